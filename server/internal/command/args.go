@@ -7,10 +7,10 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// is reports whether an argument is word (in lower case), in any case.
+// is reports whether arg equals the lower-case word, ignoring case.
 func is(arg []byte, word string) bool { return len(arg) == len(word) && equalFold(arg, word) }
 
-// IntArg reads argument i as an integer, or replies the error.
+// IntArg parses argument i as an integer, or replies with an error.
 func IntArg(c *Ctx, i int) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
@@ -19,7 +19,6 @@ func IntArg(c *Ctx, i int) (int64, bool) {
 	return n, ok
 }
 
-// int32Arg reads argument i as an integer of 32 bits, or replies the error.
 func int32Arg(c *Ctx, i int) (int, bool) {
 	n, ok := IntArg(c, i)
 	if ok && (n < math.MinInt32 || n > math.MaxInt32) {
@@ -29,7 +28,6 @@ func int32Arg(c *Ctx, i int) (int, bool) {
 	return int(n), ok
 }
 
-// expiryUnit says what the number of an expiry means.
 type expiryUnit uint8
 
 const (
@@ -42,8 +40,8 @@ const (
 func (u expiryUnit) seconds() bool  { return u == afterSeconds || u == atSeconds }
 func (u expiryUnit) relative() bool { return u == afterSeconds || u == afterMillis }
 
-// expiryArg reads argument i as the expiry of a value that is being set: a moment in unix milliseconds, above 0. It replies
-// the error where there is none.
+// expiryArg parses argument i as an expiry and returns it in Unix milliseconds. It replies with an error if the
+// argument is not positive or overflows.
 func expiryArg(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 	at, ok = IntArg(c, i)
 	if !ok {
@@ -69,14 +67,14 @@ func invalidExpiry(c *Ctx) bool {
 	return false
 }
 
-// hasPassed reports whether a key that is to expire at the given time has expired already. On a replica it never has: the
-// primary sends a DEL.
+// alreadyExpired reports whether the expiry time has passed. It is always false on a replica, which waits for the
+// primary's DEL.
 func hasPassed(c *Ctx, at int64) bool { return at <= c.Now && !c.Applying() }
 
 // maxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const maxString = 512 << 20
 
-// stringFits replies the error where a value of size+more bytes would be too long.
+// stringFits replies with an error and returns false if size+more exceeds maxString.
 func stringFits(c *Ctx, size, more int64) bool {
 	if size > maxString-more {
 		c.Out.Error(resp.ErrStringTooLong)
@@ -85,7 +83,7 @@ func stringFits(c *Ctx, size, more int64) bool {
 	return true
 }
 
-// Inspect looks up the key in argument i without counting the lookup as an access. The caller holds the key's lock.
+// Inspect looks up the key in argument i without counting an access. The caller must hold the key's latch.
 func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.ref(i)) }
 
 func count(conditions ...bool) int {

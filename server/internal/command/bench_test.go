@@ -8,12 +8,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Numbers of keys: hot ones stay in a processor's caches, cold ones are met there rarely, and of large numbers not even what
-// leads to them stays there.
+// Key counts. Hot keys fit in the CPU caches, cold keys do not, and with largeKeys not even the index does.
 const (
 	hotKeys   = 1000
 	coldKeys  = 100_000
-	largeKeys = 2_000_000 // not with -short: they take some seconds to set
+	largeKeys = 2_000_000 // skipped with -short: the setup takes seconds
 )
 
 func benchCtx(tb testing.TB, n int) (*Ctx, [][]byte) {
@@ -65,7 +64,7 @@ func BenchmarkIncr(b *testing.B) {
 	bench(b, "INCR k", func(c *Ctx, _ [][]byte, _ int) { c.Args[1] = counter })
 }
 
-// BenchmarkPart is what commands about the whole database take of the loop of each node, one of three here.
+// BenchmarkPart measures the event loop time of keyspace-wide commands on one of three nodes.
 func BenchmarkPart(b *testing.B) {
 	c, _ := benchCtx(b, coldKeys)
 	c.Cover = new(slots.Set)
@@ -93,7 +92,7 @@ func BenchmarkMget10(b *testing.B) {
 	})
 }
 
-// BenchmarkRoute is what the others cost beside the command: slot and hash of this test's making.
+// BenchmarkRoute measures the slot and hash overhead that the other benchmarks include.
 func BenchmarkRoute(b *testing.B) {
 	c, keys := benchCtx(b, hotKeys)
 	for i := 0; b.Loop(); i++ {

@@ -4,7 +4,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// bitRows are the commands of the group "bitmap".
 func bitRows() []*Row {
 	return []*Row{
 		{

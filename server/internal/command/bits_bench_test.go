@@ -11,7 +11,7 @@ import (
 
 const largeBits = 1 << 20 // bytes
 
-// bitsCtx has a string of largeBits bytes at k.
+// bitsCtx returns a cluster with a string of largeBits bytes at key k.
 func bitsCtx() *cluster {
 	cl := newCluster(1)
 	cl.nodes[0].KS = newKeyspaceWithoutSink()
@@ -19,7 +19,7 @@ func bitsCtx() *cluster {
 	return cl
 }
 
-// valueOf returns the bytes of k where they are.
+// valueOf returns the value of k without copying it.
 func valueOf(c *Ctx) []byte {
 	r := c.KS.Ref(testSlot([]byte("k")), 0, []byte("k"))
 	c.KS.LockSlot(r.Slot)
@@ -27,7 +27,7 @@ func valueOf(c *Ctx) []byte {
 	return c.KS.Lookup(r, testNow, store.Expired).Value()
 }
 
-// TestBitsChangeInPlace: what changes bits of a large string neither copies it nor allocates, whatever it is kept in.
+// Editing bits of a large string must neither copy it nor allocate.
 func TestBitsChangeInPlace(t *testing.T) {
 	cl := bitsCtx()
 	c := cl.nodes[0]
@@ -54,7 +54,7 @@ func TestBitsChangeInPlace(t *testing.T) {
 	}
 }
 
-// TestBitsGrowWithRoom: a string that grows by one byte after the other is not copied each time.
+// A string that grows byte by byte must not be copied each time.
 func TestBitsGrowWithRoom(t *testing.T) {
 	cl := bitsCtx()
 	c := cl.nodes[0]
@@ -75,7 +75,7 @@ func TestBitsGrowWithRoom(t *testing.T) {
 	}
 }
 
-// TestBitsOfLongStrings counts and finds bits of strings of which most words are the same, against looking at each bit.
+// Compares countBits and findBit on sparse strings with a bit-by-bit reference.
 func TestBitsOfLongStrings(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))

@@ -8,37 +8,36 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Errors of BITFIELD.
 const (
 	errFieldType     = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
 	errFieldOverflow = "ERR Invalid OVERFLOW type specified"
 	errFieldReadOnly = "ERR BITFIELD_RO only supports the GET subcommand"
 )
 
-// overflow says what happens to a number that does not fit its field.
+// overflow is the OVERFLOW policy of BITFIELD.
 type overflow uint8
 
 const (
-	wrap     overflow = iota // its low bits
-	saturate                 // the nearest that fits
-	fail                     // nothing
+	wrap     overflow = iota // keep the low bits
+	saturate                 // clamp to the field's range
+	fail                     // leave the field unchanged
 )
 
 // fieldOp is one operation of BITFIELD.
 type fieldOp struct {
-	kind     byte // 'g', 's', 'i'
+	kind     byte // 'g' for GET, 's' for SET, 'i' for INCRBY
 	signed   bool
 	width    int   // bits
-	offset   int64 // of the first bit
+	offset   int64 // in bits
 	value    int64
 	overflow overflow
 }
 
-// fewOps is how many operations one BITFIELD may have without allocating.
+// inlineOps is how many operations a BITFIELD may have without allocating.
 const fewOps = 8
 
-// fieldOps reads the operations from argument 2 on, into room while they fit, or replies the error. need is how many bytes the string
-// must have for those that write, or 0 where none does.
+// fieldOps parses the operations and appends them to buf, or replies with an error. need is the string length that the
+// writes require, or 0 if there are none.
 func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 	ops = room
 	mode := wrap
@@ -85,7 +84,7 @@ func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 			i++
 			need = max(need, int((op.offset+int64(op.width)-1)>>3)+1)
 		}
-		if len(ops) == cap(ops) { // one allocation for the rest, each of which has three arguments or more
+		if len(ops) == cap(ops) { // grow once: each operation has at least three arguments
 			ops = slices.Grow(ops, 1+left/3)
 		}
 		ops = append(ops, op)
@@ -93,7 +92,7 @@ func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 	return ops, need, true
 }
 
-// fieldType reads u1 to u63, or i1 to i64.
+// fieldType parses u1 to u63, or i1 to i64.
 func fieldType(arg []byte) (signed bool, width int, ok bool) {
 	if len(arg) < 2 || arg[0] != 'i' && arg[0] != 'u' {
 		return false, 0, false
@@ -106,10 +105,8 @@ func fieldType(arg []byte) (signed bool, width int, ok bool) {
 	return signed, int(n), true
 }
 
-// bitBitfield is BITFIELD: https://redis.io/docs/latest/commands/bitfield/
 func bitBitfield(c *Ctx) { bitfield(c, false) }
 
-// bitBitfieldRO is BITFIELD_RO: https://redis.io/docs/latest/commands/bitfield_ro/
 func bitBitfieldRO(c *Ctx) { bitfield(c, true) }
 
 func bitfield(c *Ctx, readOnly bool) {
@@ -134,7 +131,8 @@ func bitfield(c *Ctx, readOnly bool) {
 	}
 	var val []byte
 	grows := need > 0 && (!it.Exists() || it.Len() < need)
-	changes := !it.Exists() || it.Encoding() != store.EncRaw || it.Len() < need // whatever the fields become
+	// Creating, growing or re-encoding the string is a change even if no field changes.
+	changes := !it.Exists() || it.Encoding() != store.EncRaw || it.Len() < need
 	switch {
 	case need > 0:
 		if int64(need) > maxString {
@@ -157,7 +155,7 @@ func bitfield(c *Ctx, readOnly bool) {
 	c.eff.changed = need > 0 && changes
 }
 
-// firstWritten is the first byte that operations write, of which there is one.
+// firstWritten returns the lowest byte offset that ops write. At least one of them must write.
 func firstWritten(ops []fieldOp) int {
 	first := int64(maxString)
 	for i := range ops {
@@ -168,7 +166,7 @@ func firstWritten(ops []fieldOp) int {
 	return int(first)
 }
 
-// applyFieldOp does one operation, replies what comes of it, and reports whether it has written the field, and whether that has changed it.
+// applyFieldOp executes one operation and replies with its result.
 func applyFieldOp(c *Ctx, val []byte, op *fieldOp) (written, changed bool) {
 	raw := readField(val, op.offset, op.width)
 	was := int64(raw)
@@ -207,7 +205,7 @@ func applyFieldOp(c *Ctx, val []byte, op *fieldOp) (written, changed bool) {
 	return true, now != was
 }
 
-// addUnsigned is value+delta in width bits, fewer than 64. fit is false if the sum did not fit and was changed.
+// addUnsigned returns value+delta in width bits, which must be below 64. fit is false on overflow.
 func addUnsigned(value uint64, delta int64, width int, how overflow) (n uint64, fit bool) {
 	most := uint64(1)<<width - 1
 	low := (value + uint64(delta)) & most
@@ -226,8 +224,8 @@ func addUnsigned(value uint64, delta int64, width int, how overflow) (n uint64, 
 	return value + uint64(delta), true
 }
 
-// addSigned is value+delta in so many bits, the sign among them. How far value is from the bounds may itself not fit 64 bits: SET of a
-// number far below the least of a narrow field saturates to the greatest then, as it does in Redis.
+// addSigned is addUnsigned for signed fields. The distance to the bounds can itself overflow, so, as in Redis, SET of a
+// hugely negative number saturates a narrow field to its maximum.
 func addSigned(value, delta int64, width int, how overflow) (n int64, fit bool) {
 	most := int64(math.MaxInt64) >> (64 - width)
 	least := -most - 1
@@ -248,7 +246,7 @@ func addSigned(value, delta int64, width int, how overflow) (n int64, fit bool) 
 	return value + delta, true
 }
 
-// readField is the number in width bits from bit offset on; beyond its end a string is zeros.
+// readField returns width bits starting at bit offset. Bits past the end of val are zero.
 func readField(val []byte, offset int64, width int) (n uint64) {
 	for width > 0 {
 		at, skip := offset>>3, int(offset&7)
@@ -264,7 +262,7 @@ func readField(val []byte, offset int64, width int) (n uint64) {
 	return n
 }
 
-// writeField puts the low bits of n into width bits from bit offset on.
+// writeField stores the low width bits of n at bit offset.
 func writeField(val []byte, offset int64, width int, n uint64) {
 	for width > 0 {
 		at, skip := offset>>3, int(offset&7)
@@ -277,7 +275,7 @@ func writeField(val []byte, offset int64, width int, n uint64) {
 	}
 }
 
-// bitfieldKeyFlags is what one BITFIELD does to its key: without an operation that writes, it reads. What is wrong counts as a write.
+// bitfieldKeyFlags returns the key flags of a BITFIELD call. A malformed call counts as a write.
 func bitfieldKeyFlags(args [][]byte) KeyFlag {
 	for i := 2; i < len(args); {
 		left := len(args) - i - 1

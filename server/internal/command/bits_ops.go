@@ -8,9 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Bit 0 of a string is the highest of its first byte.
+// Bit 0 of a string is the most significant bit of its first byte.
 
-// Errors of commands on bits.
 const (
 	errBitOffset = "ERR bit offset is not an integer or out of range"
 	errBit       = "ERR bit is not an integer or out of range"
@@ -18,7 +17,7 @@ const (
 	errBitopNot  = "ERR BITOP NOT must be called with a single source key."
 )
 
-// bitOffset reads argument i as the number of a bit, or replies the error. With width above 0 it may count fields of so many bits, behind a hash sign.
+// bitOffset parses argument i as a bit offset, or replies with an error. If width > 0, "#n" means n*width.
 func bitOffset(c *Ctx, i, width int) (int64, bool) {
 	arg := c.Args[i]
 	factor := int64(1)
@@ -33,8 +32,8 @@ func bitOffset(c *Ctx, i, width int) (int64, bool) {
 	return n * factor, true
 }
 
-// bitsToChange finds the string at argument 1, or makes one, with at least size bytes, and returns its bytes, which may be
-// changed in place, from the byte first on and below size. The command itself is the effect.
+// mutableBits returns the string, created or grown to at least size bytes, for editing the range [first, size) in
+// place. The command replicates verbatim.
 func bitsToChange(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
 	if !it.Exists() {
 		notifyNew(c, r)
@@ -45,7 +44,6 @@ func bitsToChange(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
 	return val
 }
 
-// bitSetbit is SETBIT: https://redis.io/docs/latest/commands/setbit/
 func bitSetbit(c *Ctx) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
@@ -63,7 +61,7 @@ func bitSetbit(c *Ctx) {
 	}
 	at, mask := int(offset>>3), byte(0x80>>(offset&7))
 	if it.Exists() && it.Encoding() == store.EncRaw && at < it.Len() && (it.Value()[at]&mask != 0) == (on == 1) {
-		c.Out.Int(on) // as it is
+		c.Out.Int(on) // the bit already has this value
 		return
 	}
 	grows := !it.Exists() || it.Len() <= at
@@ -82,7 +80,6 @@ func bitSetbit(c *Ctx) {
 	c.Out.Int(was)
 }
 
-// bitGetbit is GETBIT: https://redis.io/docs/latest/commands/getbit/
 func bitGetbit(c *Ctx) {
 	offset, ok := bitOffset(c, 2, 0)
 	if !ok {
@@ -101,7 +98,7 @@ func bitGetbit(c *Ctx) {
 	c.Out.Int(bit)
 }
 
-// bitUnit reads argument i as BIT or BYTE, or replies the error.
+// bitUnit parses argument i as BIT or BYTE, or replies with an error.
 func bitUnit(c *Ctx, i int) (isBit, ok bool) {
 	switch {
 	case is(c.Args[i], "bit"):
@@ -113,8 +110,8 @@ func bitUnit(c *Ctx, i int) (isBit, ok bool) {
 	return false, false
 }
 
-// bitRange are the first and the last bit, from 0 on, of indexes that may count from the end, in bits or bytes of a string of size bytes;
-// or false where there is none between them.
+// bitRange converts bit or byte indexes, which may be negative, to an inclusive bit range in a string of size bytes. ok
+// is false if the range is empty.
 func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok bool) {
 	total := int64(size)
 	if isBit {
@@ -130,7 +127,6 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 	return start, end, true
 }
 
-// bitBitcount is BITCOUNT: https://redis.io/docs/latest/commands/bitcount/
 func bitBitcount(c *Ctx) {
 	it := c.read(c.ref(1))
 	if !it.Exists() {
@@ -193,7 +189,6 @@ func countBits(val []byte, first, last int64) int64 {
 	return int64(n)
 }
 
-// bitBitpos is BITPOS: https://redis.io/docs/latest/commands/bitpos/
 func bitBitpos(c *Ctx) {
 	bit, ok := IntArg(c, 2)
 	if !ok {
@@ -244,12 +239,12 @@ func bitBitpos(c *Ctx) {
 	}
 	pos := findBit(val, bit == 1, first, last)
 	if pos < 0 && bit == 0 && !bounded {
-		pos = last + 1 // behind the string there are zeros
+		pos = last + 1 // the string counts as padded with zeros
 	}
 	c.Out.Int(pos)
 }
 
-// findBit is the first bit from first to last that is on, or off; -1 if there is none.
+// findBit returns the first position in [first, last] whose bit equals on, or -1.
 func findBit(val []byte, on bool, first, last int64) int64 {
 	flip := uint64(0)
 	if !on {
@@ -277,8 +272,7 @@ func findBit(val []byte, on bool, first, last int64) int64 {
 	return -1
 }
 
-// sameWords is the length of the beginning of val that only repeats one word, in whole steps of four words. That is most
-// of a string in which few bits are set.
+// uniformPrefixLen returns how many leading bytes of val repeat word, in multiples of 32. It speeds up sparse bitmaps.
 func sameWords(val []byte, word uint64) int {
 	rest := val
 	for ; len(rest) >= 32; rest = rest[32:] {

@@ -10,41 +10,36 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Blocking commands, as their handlers see them.
+// The API for handlers of blocking commands.
 //
-// A row with the flag Blocking may make its caller wait. Its handler runs under the locks of all its keys and finds them
-// with awaitKey. If it can serve the caller, it replies like any other handler. If not, it calls [Ctx.Block] and
-// appends nothing. The command then waits in the registry (waiters.go). Whenever one of its keys is created, deleted or
-// changes its type, or a handler calls signalKey, the handler runs again, under the same locks. It looks at all keys
-// again, as if the command had just come: the first one that can serve it does, and a key of another type is an error.
-// The command is served when its handler does not call Block again.
+// The handler of a Blocking row finds its keys with lookupBlocking. If none can serve it, it calls [Ctx.Block] and
+// writes no reply. The handler runs again from the start whenever one of its keys is created, is deleted, changes type,
+// or is passed to signalKey. The command is served once the handler returns without calling Block. It must replicate as
+// its non-blocking equivalent (LPOP, not BLPOP), with [Ctx.ReplicateAs].
 //
-// Such a handler emits its changes under the name of the command that does not wait (LPOP, not BLPOP), with
-// [Ctx.ReplicateAs].
-//
-// Rejected: to serve whoever waits while the writer still has its locks, because a waiter of several keys may need locks that come earlier in their order; a lock of
-// the registry's own, because looking for an element and beginning to wait would be two steps; and a call in each handler that makes a key, because a handler that
-// forgot it would lose a wake-up, and no test of that handler would show it.
+// Rejected alternatives:
+//   - Serving waiters under the writer's latches: a multi-key waiter could violate the latch order.
+//   - A separate mutex for the registry: checking a key and blocking would not be atomic.
+//   - Signalling in every handler that creates a key: a forgotten call would lose wake-ups, unnoticed by tests.
 
-// Wait is what a command that cannot be served waits for.
+// Wait describes what a blocked command waits for.
 type Wait struct {
-	Type   store.Type // of a key that can serve it
-	Keys   []int      // positions of the keys that can serve it
-	Millis int64      // how long, 0 = for ever
-	// Gone has the handler run as well when a key is deleted or gets another type.
+	Type   store.Type // required type of the keys
+	Keys   []int      // argument positions of the keys
+	Millis int64      // timeout; 0 for none
+	// WakeOnDelete also retries the command when a key is deleted or changes type.
 	Gone bool
-	// Args is the command to run from now on, where it is not the one that was sent: XREAD's "$" means what it meant when the
-	// waiting began. It may be kept.
+	// Args, if set, replaces the command in retries, for example with XREAD's "$" resolved. The waiter retains it.
 	Args [][]byte
-	// Resolved says that Args means something else than the command that was sent would mean later.
+	// Resolved is set if resending the original command later would not be equivalent to Args.
 	Resolved bool
-	// Offered is for lookouts: the key has something for it already.
+	// InitiallyReady is set if a passive waiter's key already has data.
 	Offered bool
 	lookout bool
 }
 
-// Block makes the command wait. If it may not, because an effect is being applied or NoBlock is set, the reply is the one
-// for a time-out, at once. The handler returns without a reply of its own.
+// Block blocks the command, or writes the timeout reply if blocking is not allowed. The handler must then return
+// without replying.
 func (c *Ctx) Block(w Wait) {
 	if !mayBlock(c) {
 		c.Out.NullArray()
@@ -53,26 +48,25 @@ func (c *Ctx) Block(w Wait) {
 	c.wait.asked, c.wait.Wait = true, w
 }
 
-// waitState is what a [Ctx] knows of the waiting of the run under way.
+// waitState is the blocking state of the current command.
 type waitState struct {
 	Wait
 	asked   bool // Block was called
-	blind   bool // no key is looked at: see WaitsFor
+	blind   bool // treat all keys as missing: see WaitsFor
 	waiter  *Waiter
-	retried *Waiter       // whose command runs again; nil in a first run
-	served  []*Waiter     // scratch: by one run, the copies of a request
-	later   []*WaitQueue  // see MarkLater
-	await   *Await        // of WAIT
-	asleep  time.Duration // of DEBUG SLEEP
+	retried *Waiter       // the waiter being retried, or nil
+	served  []*Waiter     // scratch: served duplicates of one request
+	later   []*WaitQueue  // see RetryDeferredWaiters
+	await   *Await        // set by WAIT
+	asleep  time.Duration // set by DEBUG SLEEP
 }
 
 func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.nested() && !c.Applying() }
 
-// hasWaited reports whether the command runs again after it has waited.
 func hasWaited(c *Ctx) bool { return c.wait.retried != nil }
 
-// awaitKey finds a key of type t at position i of the arguments of a command that may wait. It returns no item if the command
-// has to wait for the key. A value of another type is an error, and ok is false.
+// lookupBlocking looks up the key in argument i for a blocking command. It returns no item if the command must wait for
+// the key. If the key's type is not t, it replies with an error and ok is false.
 func awaitKey(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	r = c.ref(i)
 	if c.wait.blind {
@@ -88,9 +82,8 @@ func awaitKey(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool)
 	return r, it, true
 }
 
-// queuesUp reports whether the command has to wait although the key r could serve it: the key is just being given to
-// commands that wait for it, and this one stands behind them. One that has waited passes them if its own loop serves them
-// all: this is the order of Redis.
+// mustQueue reports whether the command must block behind earlier waiters that are being served from the key. As in
+// Redis, a retried command may overtake them if its own event loop serves that queue.
 func queuesUp(c *Ctx, r store.Ref) bool {
 	if !mayBlock(c) {
 		return false
@@ -99,16 +92,15 @@ func queuesUp(c *Ctx, r store.Ref) bool {
 	return q != nil && (!hasWaited(c) || q.by != c.Loop)
 }
 
-// signalKey says that commands which wait for the key r may be served now although the key was there before: a stream has got
-// an entry, or has lost a group. It is not needed when a key is created, deleted or changes its type. The caller holds the
-// key's lock. It costs next to nothing if no command waits.
+// signalKey wakes the commands blocked on an existing key, as when a stream gains an entry or loses a group. Creation,
+// deletion and type changes signal automatically. The caller must hold the key's latch.
 func signalKey(c *Ctx, r store.Ref) {
 	if c.Waiters != nil && !c.Applying() {
 		c.Waiters.KeyChanged(r.Slot, r.DB, r.Key)
 	}
 }
 
-// The errors of a time-out, as Redis words them.
+// Redis's errors for invalid timeouts.
 const (
 	errTimeoutNotFloat = "ERR timeout is not a float or out of range"
 	errTimeoutNotInt   = "ERR timeout is not an integer or out of range"
@@ -116,12 +108,11 @@ const (
 	errTimeoutRange    = "ERR timeout is out of range"
 )
 
-// timeoutArg reads the time-out at position i in the row's unit, or replies the error. The result is in milliseconds, 0 =
-// for ever.
+// timeoutArg parses argument i as a timeout in milliseconds (0 for none), or replies with an error.
 func timeoutArg(c *Ctx, i int) (millis int64, ok bool) {
 	millis, err := c.Row.timeout(c.Args[i])
 	if err == "" && millis > math.MaxInt64-c.Now {
-		err = errTimeoutRange // its end is no time
+		err = errTimeoutRange
 	}
 	if err != "" {
 		c.Out.Error(err)
@@ -129,7 +120,7 @@ func timeoutArg(c *Ctx, i int) (millis int64, ok bool) {
 	return millis, err == ""
 }
 
-// timeout reads a time-out in the row's unit: seconds with a fraction, rounded up to milliseconds, or milliseconds.
+// timeout parses a timeout in the row's unit. Fractional seconds are rounded up to milliseconds.
 func (r *Row) timeout(arg []byte) (millis int64, err string) {
 	if r.Has(TimeoutMillis) {
 		n, ok := store.ParseInt(arg)
@@ -141,7 +132,7 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 		}
 		return n, ""
 	}
-	if n, ok := store.ParseInt(arg); ok && n >= 0 && n < math.MaxInt64/1000 { // nearly all
+	if n, ok := store.ParseInt(arg); ok && n >= 0 && n < math.MaxInt64/1000 { // fast path
 		return n * 1000, ""
 	}
 	f, ok := parseLongDouble(arg)
@@ -166,10 +157,10 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 	return millis, ""
 }
 
-// Waits reports whether a call of the row may wait.
+// MayBlock reports whether the call may block.
 func (r *Row) Waits(args [][]byte) bool { return r.Has(Blocking) && r.TimeoutAt(args) > 0 }
 
-// Takes reports whether a call of the row replies with what it removes, so that this is lost if the reply is.
+// Consumes reports whether the call returns data that it removes, so that losing the reply loses the data.
 func (r *Row) Takes(args [][]byte) bool {
 	if r.takes != nil {
 		return r.takes(args)
@@ -178,13 +169,13 @@ func (r *Row) Takes(args [][]byte) bool {
 	return r.Has(Write) && len(r.Specs) == 1 && r.Specs[0].Flags&taking == taking
 }
 
-// TimesOut reports whether a call of the row that may wait has a time-out.
+// HasTimeout reports whether a blocking call has a finite timeout.
 func (r *Row) TimesOut(args [][]byte) bool {
 	millis, _ := r.timeout(args[r.TimeoutAt(args)])
 	return millis > 0
 }
 
-// AppendWithTimeout appends, as RESP, the command args with another time-out, at least one millisecond.
+// AppendWithTimeout appends args as RESP, with the timeout replaced by millis, which must be at least 1.
 func (r *Row) AppendWithTimeout(dst []byte, args [][]byte, millis int64) []byte {
 	w := resp.Writer{B: dst}
 	at := r.TimeoutAt(args)
@@ -202,31 +193,29 @@ func (r *Row) AppendWithTimeout(dst []byte, args [][]byte, millis int64) []byte 
 	return w.B
 }
 
-// appendSeconds appends milliseconds as seconds with three places.
+// appendSeconds formats millis as seconds with three decimals.
 func appendSeconds(dst []byte, millis int64) []byte {
 	dst = strconv.AppendInt(dst, millis/1000, 10)
 	frac := millis % 1000
 	return append(dst, '.', byte('0'+frac/100), byte('0'+frac/10%10), byte('0'+frac%10))
 }
 
-// lastArg is the TimeoutAt of a row whose time-out is the last argument.
 func lastArg(args [][]byte) int { return len(args) - 1 }
 
-// firstArg is the TimeoutAt of a row whose time-out is the first argument.
 func firstArg([][]byte) int { return 1 }
 
-// TimeoutLeft is what is left, in milliseconds, of the time-out of a call that has already waited for some time.
+// TimeoutLeft returns the call's timeout minus waited, in milliseconds.
 func (r *Row) TimeoutLeft(args [][]byte, waited int64) int64 {
 	millis, _ := r.timeout(args[r.TimeoutAt(args)])
 	return millis - waited
 }
 
-// Asleep is for how long the reply of the last run has to be held back.
+// TakeReplyDelay returns and clears the delay set by DelayReply.
 func (c *Ctx) Asleep() time.Duration {
 	d := c.wait.asleep
 	c.wait.asleep = 0
 	return d
 }
 
-// DelayReply has the node hold back the reply of the current call for d.
+// DelayReply delays the reply to the current call by d.
 func DelayReply(c *Ctx, d time.Duration) { c.wait.asleep = d }

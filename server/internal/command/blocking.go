@@ -8,12 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// The blocking commands of lists and sorted sets. How they change a collection is in the files of these types.
-//
-// When a key can serve it, each of them does the same as the command that does not wait, LPOP or ZMPOP, and is replicated
-// as that one.
+// Blocking commands on lists and sorted sets. Once served, each acts and replicates as its non-blocking equivalent.
 
-// What several of the rows have.
 var (
 	floatTimeout    = [][2]string{{"6.0.0", "Takes a time-out with decimals."}}
 	timeoutParam    = TypedParam("timeout", TypeDouble)
@@ -24,14 +20,13 @@ var (
 	}}
 )
 
-// countedParams is the syntax of BLMPOP and BZMPOP.
+// mpopParams returns the syntax of BLMPOP and BZMPOP.
 func countedParams(where Param) []Param {
 	return []Param{
 		timeoutParam, IntParam("numkeys"), KeyParam("key", 0).Repeated(), where, IntParam("count").WithToken("COUNT").Opt(),
 	}
 }
 
-// blockingListRows are the commands of lists that wait.
 func blockingListRows() []*Row {
 	sourceAndTarget := []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), OneKeySpec(KeyRW|KeyInsert, 2)}
 	leftRight := func(name string) Param {
@@ -79,7 +74,6 @@ func blockingListRows() []*Row {
 	}
 }
 
-// blockingZsetRows are the commands of sorted sets that wait.
 func blockingZsetRows() []*Row {
 	return []*Row{
 		{
@@ -107,8 +101,8 @@ func blockingZsetRows() []*Row {
 	}
 }
 
-// keysAfterCount finds the keys after their number at position i. If the number is wrong, there are none, and the handler
-// replies the error.
+// keysAfterCount returns a Row.Keys function for numkeys at argument i. An invalid count yields no keys, and the
+// handler reports the error.
 func keysAfterCount(i int) func(args [][]byte, dst []int) ([]int, error) {
 	return func(args [][]byte, dst []int) ([]int, error) {
 		n, ok := store.ParseInt(args[i])
@@ -121,8 +115,8 @@ func keysAfterCount(i int) func(args [][]byte, dst []int) ([]int, error) {
 	}
 }
 
-// firstServing returns the first of the keys at positions from to end that has a value of type t. If there is none, the
-// command waits for at most millis, and ok is false, as it is after an error.
+// firstKeyOrBlock returns the first existing key in c.Args[from:end]. If there is none, it blocks the command with the
+// timeout millis. ok is false after blocking or a WRONGTYPE reply.
 func firstServing(c *Ctx, from, end int, t store.Type, millis int64) (r store.Ref, it store.Item, ok bool) {
 	for i := from; i < end; i++ {
 		r, it, ok := awaitKey(c, i, t)
@@ -141,7 +135,7 @@ func firstServing(c *Ctx, from, end int, t store.Type, millis int64) (r store.Re
 	return r, it, false
 }
 
-// keyThenTimeout is firstServing for the rows whose last argument is the time-out.
+// keyThenTimeout is firstKeyOrBlock for commands whose last argument is the timeout.
 func keyThenTimeout(c *Ctx, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	last := len(c.Args) - 1
 	millis, ok := timeoutArg(c, last)
@@ -151,7 +145,7 @@ func keyThenTimeout(c *Ctx, t store.Type) (r store.Ref, it store.Item, ok bool) 
 	return firstServing(c, 1, last, t, millis)
 }
 
-// popList is BLPOP and BRPOP: https://redis.io/docs/latest/commands/blpop/
+// popList implements BLPOP and BRPOP.
 func popList(c *Ctx, left bool) {
 	r, it, ok := keyThenTimeout(c, store.TypeList)
 	if !ok {
@@ -177,7 +171,7 @@ var (
 	zpopmaxName = []byte("ZPOPMAX")
 )
 
-// popZset is BZPOPMIN and BZPOPMAX: https://redis.io/docs/latest/commands/bzpopmin/
+// popZset implements BZPOPMIN and BZPOPMAX.
 func popZset(c *Ctx, highest bool) {
 	r, it, ok := keyThenTimeout(c, store.TypeZset)
 	if !ok {
@@ -192,7 +186,7 @@ func popZset(c *Ctx, highest bool) {
 	c.ReplicateAs(r.Slot, r.DB, zsetPopName(highest), r.Key)
 }
 
-// eitherArg reports whether argument i is the first of two words, or replies the error where it is neither.
+// eitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
 func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	switch {
 	case is(c.Args[i], first):
@@ -204,7 +198,6 @@ func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
 	return false, false
 }
 
-// listBlmove is BLMOVE: https://redis.io/docs/latest/commands/blmove/
 func listBlmove(c *Ctx) {
 	fromLeft, ok := sideArg(c, 3)
 	if !ok {
@@ -215,7 +208,7 @@ func listBlmove(c *Ctx) {
 	}
 }
 
-// moveList is what BLMOVE and BRPOPLPUSH are: https://redis.io/docs/latest/commands/brpoplpush/
+// moveList implements BLMOVE and BRPOPLPUSH.
 func moveList(c *Ctx, fromLeft, toLeft bool) {
 	millis, ok := timeoutArg(c, len(c.Args)-1)
 	if !ok {
@@ -227,13 +220,12 @@ func moveList(c *Ctx, fromLeft, toLeft bool) {
 	case it.Exists():
 		moveElement(c, fromLeft, toLeft)
 	case !mayBlock(c):
-		c.Out.Null() // not the null array that ends its waiting: so is Redis
+		c.Out.Null() // as in Redis, not the null array of a timeout
 	default:
 		c.Block(Wait{Type: store.TypeList, Keys: []int{1}, Millis: millis})
 	}
 }
 
-// listBlmpop is BLMPOP: https://redis.io/docs/latest/commands/blmpop/
 func listBlmpop(c *Ctx) {
 	keys, left, count, ok := lmpopArgs(c, 2)
 	if !ok {
@@ -264,7 +256,7 @@ type mpopCall struct {
 	millis     int64
 }
 
-// mpopArgs reads the arguments of BZMPOP; where is whether the first of the two words is there.
+// mpopArgs parses the arguments of BZMPOP. m.where is true for word and false for other.
 func mpopArgs(c *Ctx, word, other string) (m mpopCall, ok bool) {
 	n, ok := positiveArg(c, 2, "numkeys")
 	if !ok {
@@ -298,7 +290,6 @@ func mpopArgs(c *Ctx, word, other string) (m mpopCall, ok bool) {
 	return m, ok
 }
 
-// positiveArg reads argument i as a number above 0, or replies the error with its name.
 func positiveArg(c *Ctx, i int, name string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
@@ -308,7 +299,6 @@ func positiveArg(c *Ctx, i int, name string) (int64, bool) {
 	return n, true
 }
 
-// zsetBzmpop is BZMPOP: https://redis.io/docs/latest/commands/bzmpop/
 func zsetBzmpop(c *Ctx) {
 	m, ok := mpopArgs(c, "min", "max")
 	if !ok {

@@ -8,12 +8,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// waitingNode runs commands as a node's loops would, of which each client has its own.
+// waitingNode simulates a node on which each client has its own event loop.
 type waitingNode struct {
 	*cluster
 	limit   WaitLimits
 	waiters *Waiters
-	server  *Ctx // serves those that wait
+	server  *Ctx // serves blocked commands
 	served  []*Waiter
 	clients map[int]*waitingClient
 }
@@ -21,7 +21,7 @@ type waitingNode struct {
 type waitingClient struct {
 	ctx     Ctx
 	replies []string
-	waiter  *Waiter // while its command waits
+	waiter  *Waiter // set while the client is blocked
 }
 
 func newWaitingNode(limit WaitLimits) *waitingNode {
@@ -31,7 +31,6 @@ func newWaitingNode(limit WaitLimits) *waitingNode {
 	return n
 }
 
-// useKeyspace has the node begin with another keyspace.
 func (n *waitingNode) useKeyspace(ks *store.Keyspace) {
 	n.nodes[0].KS = ks
 	n.waiters = NewWaiters(ks, n.limit)
@@ -55,7 +54,7 @@ func (n *waitingNode) client(i int) *waitingClient {
 	return n.clients[i]
 }
 
-// do has a client run a command, and then whom it makes ready; it reports whether the client waits.
+// do runs a client's command, serves the waiters that it wakes, and reports whether the client blocked.
 func (n *waitingNode) do(client int, line string) (waits bool) {
 	cl := n.client(client)
 	n.run(cl, line)
@@ -63,7 +62,7 @@ func (n *waitingNode) do(client int, line string) (waits bool) {
 	return cl.waiter != nil
 }
 
-// run is do without the service.
+// run is do without serving waiters.
 func (n *waitingNode) run(cl *waitingClient, line string) {
 	c := &cl.ctx
 	c.Args = nil
@@ -84,7 +83,7 @@ func (n *waitingNode) run(cl *waitingClient, line string) {
 	cl.replies = append(cl.replies, string(c.Out.B))
 }
 
-// serve serves whom a run has made ready.
+// serve serves the queues in c.Ready.
 func (n *waitingNode) serve(c *Ctx) {
 	ready := c.Ready
 	c.Ready = nil
@@ -101,14 +100,14 @@ func (n *waitingNode) serve(c *Ctx) {
 	n.served = nil
 }
 
-// take returns what has come for a client.
+// take returns and clears the client's replies.
 func (cl *waitingClient) take() string {
 	s := strings.ReplaceAll(strings.Join(cl.replies, ""), "\r\n", "|")
 	cl.replies = nil
 	return s
 }
 
-// blocking is a random blocking command for the key, which in a workload replies at once: nobody could serve it.
+// blocking returns a random blocking command. In a workload it never blocks, since no other client could wake it.
 func (w *workload) blocking(key string) []any {
 	number := w.rnd.IntN(8)
 	t := store.TypeList
@@ -125,7 +124,7 @@ func (w *workload) blocking(key string) []any {
 		slices.Sort(there)
 		key = there[w.rnd.IntN(len(there))]
 	}
-	near := key // a key that has the same owner
+	near := key // a key on the same primary
 	side := func() string { return []string{"LEFT", "RIGHT"}[w.rnd.IntN(2)] }
 	switch number {
 	case 0:

@@ -10,8 +10,8 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestBlockingOracle has some clients wait for some keys at random, here and at redis-server, while others make, change and remove
-// them: lists, sorted sets, and streams with their groups. Who is served when, by what, and in which order is the same.
+// Runs random blocking commands and writes here and on redis-server. Both must serve the same clients in the same
+// order.
 func TestBlockingOracle(t *testing.T) {
 	steps := testenv.Often(20_000, 2500)
 	for _, proto := range []int{2, 3} {
@@ -46,7 +46,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 			n.client(i).waiter = nil
 		}
 		i = redis.Any(false, gen.Pick(clients))
-		line := gen.Next(gen.Pick(clients) > redis.Waiting()) // the fewer are idle, the more serve
+		line := gen.Next(gen.Pick(clients) > redis.Waiting()) // the more clients are blocked, the likelier a write
 		before = append(before, fmt.Sprintf("%d: %s", i, line))
 		before = before[max(0, len(before)-60):]
 		want, err := redis.Do(i, bytes.Fields([]byte(line))...)
@@ -73,7 +73,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 	}
 }
 
-// howServed says what kind of reply ended the waiting of a command.
+// howServed classifies the reply that unblocked a command.
 func howServed(reply string) string {
 	switch {
 	case strings.HasPrefix(reply, "-UNBLOCKED"), strings.HasPrefix(reply, "-NOGROUP"):

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestStreamWaiters: XREAD and XREADGROUP wait for entries, for those after what "$" was when they began, and end when their stream or
-// their group goes.
+// XREAD and XREADGROUP block for new entries, and resolve "$" once. Deleting the stream or group unblocks XREADGROUP.
 func TestStreamWaiters(t *testing.T) {
 	type m = map[int]string
 	entry := func(id string) string { return "*1|*2|$3|" + id + "|*2|$1|f|$1|v|" }
@@ -31,7 +30,7 @@ func TestStreamWaiters(t *testing.T) {
 			{0, "DEL {t}s", m{0: ":1|"}},
 			{0, "XADD {t}s 1-1 f v", m{0: "$3|1-1|", 1: read("1-1")}},
 		}},
-		{"of a group each gets one", []waitStep{
+		{"each consumer gets one entry", []waitStep{
 			{0, "XGROUP CREATE {t}s g $ MKSTREAM", m{0: "+OK|"}},
 			{1, "XREADGROUP GROUP g a BLOCK 0 STREAMS {t}s >", nil},
 			{2, "XREADGROUP GROUP g b BLOCK 0 STREAMS {t}s >", nil},
@@ -39,7 +38,7 @@ func TestStreamWaiters(t *testing.T) {
 			{0, "XADD {t}s 1-2 f v", m{0: "$3|1-2|", 2: read("1-2")}},
 			{0, "XPENDING {t}s g", m{0: "*4|:2|$3|1-1|$3|1-2|*2|*2|$1|a|$1|1|*2|$1|b|$1|1|"}},
 		}},
-		{"the group goes, the stream goes", []waitStep{
+		{"group or stream deleted", []waitStep{
 			{0, "XGROUP CREATE {t}s g $ MKSTREAM", m{0: "+OK|"}},
 			{0, "XGROUP CREATE {t}s h $", m{0: "+OK|"}},
 			{1, "XREADGROUP GROUP g a BLOCK 0 STREAMS {t}s >", nil},
@@ -66,7 +65,7 @@ func TestStreamWaiters(t *testing.T) {
 			{1, "XREAD BLOCK 0 STREAMS {t}s {t}s 1-1 1-1", nil},
 			{0, "XADD {t}s 1-2 f v", m{0: "$3|1-2|", 1: "*2|" + strings.Repeat(strings.TrimPrefix(read("1-2"), "*1|"), 2)}},
 		}},
-		{"who has run again in vain goes to the end of all queues", []waitStep{
+		{"an unsuccessful retry moves to the tail of all queues", []waitStep{
 			{0, "XGROUP CREATE {t}s g $ MKSTREAM", m{0: "+OK|"}},
 			{0, "XGROUP CREATE {t}x g $ MKSTREAM", m{0: "+OK|"}},
 			{1, "XREADGROUP GROUP g a BLOCK 0 STREAMS {t}x > ", nil},
@@ -102,7 +101,7 @@ func TestStreamWaiters(t *testing.T) {
 	}
 }
 
-// noGroup is the reply to XREADGROUP where a key has no such group.
+// noGroup returns XREADGROUP's reply for a missing group.
 func noGroup(key, group string) string {
 	return "-NOGROUP No such key '" + key + "' or consumer group '" + group + "' in XREADGROUP with GROUP option|"
 }

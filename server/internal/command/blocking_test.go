@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// waitStep is a command of one client, and what has come for whom after it.
+// waitStep is one client's command, and the replies that each client must have received after it.
 type waitStep struct {
 	client int
 	line   string
@@ -27,7 +27,7 @@ func (n *waitingNode) play(t *testing.T, steps []waitStep) {
 		}
 	}
 	if n.waiters.Marked() {
-		t.Error("queues stay marked")
+		t.Error("queues are still ready")
 	}
 }
 
@@ -90,7 +90,7 @@ func TestWaiters(t *testing.T) {
 	}
 }
 
-// TestWaitersEffects: what is served is replicated as the command that does not wait.
+// A served command must replicate as its non-blocking equivalent.
 func TestWaitersEffects(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	for i, line := range []string{"BLPOP {t}l 0", "BLMPOP 0 1 {t}l RIGHT COUNT 5", "BZPOPMAX {t}z 0", "BZMPOP 0 1 {t}z MIN COUNT 3"} {
@@ -109,12 +109,12 @@ func TestWaitersEffects(t *testing.T) {
 	}
 }
 
-// TestNewcomersQueueUp: who comes while a key is given out to those who wait for it waits behind them, on whatever loop.
+// A command that arrives while a key's queue is ready must queue behind it, on any event loop.
 func TestNewcomersQueueUp(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l 0")
 	w := n.client(0)
-	n.run(w, "RPUSH {t}l a b") // its loop has not come to serve yet
+	n.run(w, "RPUSH {t}l a b") // the queue is ready, but not served yet
 	if !n.do(2, "BLPOP {t}l 0") {
 		t.Fatal("the newcomer was first")
 	}
@@ -129,12 +129,12 @@ func TestNewcomersQueueUp(t *testing.T) {
 	}
 }
 
-// TestFirstReadyKey: of two keys that one run has made ready, the one that a waiting command names first serves it, though the other one's turn comes first.
-// If another loop serves the first key, the command stands in its queue like all others.
+// If two keys are ready, a waiter pops from the one that it names first, even while the other's queue is being served.
+// If another event loop serves the first key, the waiter must keep its position there.
 func TestFirstReadyKey(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
-		loop         any // makes the first key ready
+		loop         any // the loop that writes the first key
 		first, other string
 	}{
 		{"one loop", nil, "*2|$4|{t}l|$1|a|", ""},
@@ -158,18 +158,18 @@ func TestFirstReadyKey(t *testing.T) {
 	}
 }
 
-// TestWaiterEnds: a waiter has one end.
+// A waiter is either cancelled or served, exactly once.
 func TestWaiterEnds(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l {t}m 0")
 	n.do(2, "BLPOP {t}l 0")
 	first, second := n.client(1).waiter, n.client(2).waiter
 	if !first.End() || first.End() {
-		t.Error("it did not end once")
+		t.Error("Cancel must succeed exactly once")
 	}
 	n.do(0, "RPUSH {t}l a")
 	if second.End() {
-		t.Error("it was served and ended")
+		t.Error("cancelled a served waiter")
 	}
 	if n.client(1).take() != "" || n.client(2).take() == "" || n.waiters.Len() != 0 {
 		t.Error("the wrong one was served")
@@ -193,7 +193,7 @@ func TestWaitLimits(t *testing.T) {
 	}
 	n.client(1).waiter.End()
 	if !n.do(3, "BLPOP {t}l 0") {
-		t.Error("no room though one went")
+		t.Error("cannot block after another waiter was cancelled")
 	}
 	n = newWaitingNode(WaitLimits{Number: 2, Bytes: 10_000})
 	if n.do(1, "BLPOP {t}l {t}"+strings.Repeat("x", 10_000)+" 0"); n.client(1).take() != "-"+ErrTooManyWait+"|" || n.waiters.bytes.Load() != 0 {
@@ -201,7 +201,7 @@ func TestWaitLimits(t *testing.T) {
 	}
 }
 
-// TestMayNotWait: what is applied as an effect, or may not wait, replies as at its time-out.
+// A command that may not block must reply as on timeout.
 func TestMayNotWait(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	for line, want := range map[string]string{
@@ -231,7 +231,7 @@ func TestTimeouts(t *testing.T) {
 			t.Error(diff)
 		}
 		if s == "9223372036854775807" {
-			continue // as milliseconds it is none too many
+			continue // valid as milliseconds
 		}
 		want := redis.do(fmt.Sprintf("XREAD BLOCK %q STREAMS nokey $", s))
 		if _, err := millis.timeout([]byte(s)); "-"+err+"\r\n" != want {
@@ -253,7 +253,7 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
-// TestReady: a key that was there before serves those who wait when its handler says so.
+// signalKey must mark a queue ready, and must not allocate if there are no waiters.
 func TestReady(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l 0")
@@ -268,9 +268,9 @@ func TestReady(t *testing.T) {
 	if len(c.Ready) != 1 {
 		t.Fatalf("%d queues are ready", len(c.Ready))
 	}
-	n.serve(c) // in vain
+	n.serve(c) // the key is still missing
 	if n.waiters.Len() != 1 {
-		t.Error("it does not wait on")
+		t.Error("the command is no longer blocked")
 	}
 	other := c.KS.Ref(slot, 0, []byte("{t}other"))
 	if allocs := testing.AllocsPerRun(100, func() {
@@ -282,8 +282,7 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// TestWaitersOfASlotNotServed: who waits for a key of a slot that is not served now is left alone, without a mark that would have the loops look again at once,
-// until the slots have changed.
+// A waiter on an unserved slot is deferred. Its queue must not stay ready, or the event loops would spin.
 func TestWaitersOfASlotNotServed(t *testing.T) {
 	n, served := newWaitingNode(DefaultWaitLimits), false
 	n.server.Owned = func(uint16) bool { return served }

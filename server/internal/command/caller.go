@@ -14,8 +14,8 @@ type Caller struct {
 // stepNoTouch is the flag for Caller.NoTouch in the trailer of a plan.
 const stepNoTouch = 1
 
-// SetCaller makes the queue a step of a distributed transaction that runs for caller. The database and RESP version
-// are encoded with each command. The flags, if any are set, go into a trailer of the plan that older nodes reject.
+// SetCaller makes the queue a step of a distributed transaction that runs for caller. The database and RESP version are
+// encoded with each command. The flags, if any are set, go into a trailer of the plan that older nodes reject.
 func (q *Queue) SetCaller(caller Caller) {
 	if q.trailer = 0; caller.NoTouch {
 		q.trailer = stepNoTouch

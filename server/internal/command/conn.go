@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// DefaultUser is the only user there is: the one that --requirepass gives a password.
+// DefaultUser is the only user. --requirepass sets its password.
 const DefaultUser = "default"
 
 // ErrClusterDisabled is the reply to a ClusterOnly command in standalone mode. Clients detect the mode by this text.
@@ -77,7 +77,7 @@ func ping(c *Ctx) {
 	}
 }
 
-// SelectedDB is the database that a SELECT will select; false if it will fail.
+// SelectedDB returns the database that a SELECT call selects, or false if the call will fail.
 func SelectedDB(args [][]byte) (db uint8, ok bool) {
 	n, ok := store.ParseInt(args[1])
 	return uint8(n), ok && n >= 0 && n < store.Databases //nolint:gosec // it is checked
@@ -98,7 +98,7 @@ func selectDB(c *Ctx) {
 }
 
 func timeOfDay(c *Ctx) {
-	// The clock of the command has milliseconds; the microseconds below them come from the node's clock.
+	// c.Now has only millisecond precision.
 	now := time.Now().UnixMicro()
 	if c.mode == modeScript {
 		now = c.script.time(now)

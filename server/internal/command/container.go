@@ -1,7 +1,7 @@
 package command
 
-// Container completes a container of subcommands: subs get its group, the ACL categories acl and, where they have no keys, the
-// route Here. help is the text of its HELP, without the frame that all containers share.
+// Container attaches subs and a HELP subcommand to r. Each gets r's group, the categories acl and, if it has no keys,
+// the route Local. help is the text of HELP without the common header and footer.
 func Container(r *Row, acl, help []string, subs []*Row) *Row {
 	subs = append(subs, &Row{
 		Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
@@ -19,13 +19,13 @@ func Container(r *Row, acl, help []string, subs []*Row) *Row {
 	return r
 }
 
-// HelpSince sets since when a container has its subcommand HELP.
+// HelpSince sets the Redis version that introduced the container's HELP subcommand.
 func HelpSince(r *Row, since string) *Row {
 	r.Sub[len(r.Sub)-1].Since = since
 	return r
 }
 
-// ReplyDone answers OK, or err's text.
+// ReplyOKOrError replies with err's text, or with OK if err is nil.
 func ReplyDone(c *Ctx, err error) {
 	if err != nil {
 		c.Out.Error(err.Error())

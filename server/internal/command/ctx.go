@@ -22,7 +22,7 @@ type Env struct {
 	StampOf func(slot uint16) Stamp // detects changes to a slot during offloaded work; called under the slot's latch
 
 	// Ownership and replication.
-	Owned  func(slot uint16) bool // reports whether this node serves the slot; Everywhere rows skip other slots
+	Owned  func(slot uint16) bool // reports whether this node serves the slot; AllPrimaries rows skip other slots
 	Serves func(slot uint16) bool // reports whether a script may use a slot that it has not declared; nil allows all
 	Good   func(slot uint16) bool // reports whether the slot meets min-replicas-to-write; otherwise writes are refused
 	Once   Once                   // deduplicates retried requests
@@ -30,8 +30,8 @@ type Env struct {
 	// Memory and long work.
 	Relief   func() bool // reports whether remote eviction frees memory here, so that a write need not be refused
 	Workroom *Workroom   // memory budget of offloaded work; nil is unlimited
-	// Beside reserves a worker and bytes of the memory budget. If it is nil or returns false, the handler does all
-	// its work at once.
+	// ReserveOffload reserves a worker and bytes of the memory budget. If it is nil or returns false, the handler does
+	// all its work inline.
 	Beside func(bytes int64) bool
 
 	// Blocking commands.
@@ -42,11 +42,11 @@ type Env struct {
 
 	// Transactions.
 	Takes   bool     // commands belong to the distributed transaction that holds their slot locks
-	Notes   *Notes   // the undo log
+	Notes   *Notes   // records changes for rollback
 	Watcher Watcher  // tracks changes to keys under WATCH
 	Stats   Recorder // counts the commands inside transactions and scripts
-	// Imaged is set if KS holds only images of keys (see image.go). SORT asks it whether the key, or hash field,
-	// that a pattern names has been fetched. If one has not, the reply is meaningless.
+	// HasImage is set if KS holds only images of keys (see image.go). It reports whether the key, or hash field, that a
+	// SORT pattern names has been fetched. If one has not, the reply is meaningless.
 	Imaged func(key, field []byte) bool
 }
 
@@ -61,12 +61,12 @@ type Call struct {
 	Request  RequestID // set if the request may be retried
 	Prepared *Prepared // the result that a worker has computed for this write
 
-	// The rest describes this node's part of an Everywhere row.
+	// The remaining fields describe this node's part of an AllPrimaries command.
 	Cover *slots.Set        // the slots for which Owned is true, if they cannot change meanwhile
 	Alone bool              // no other node has a part
 	Leave func(slot uint16) // postpones a slot that a transaction has locked; nil if no slot is locked
-	// Still reports whether the slot that Owned has just accepted has been served here ever since, and Anew forgets
-	// these answers when the part restarts. Both are nil if slots cannot move during the part.
+	// StillOwned reports whether the slot that Owned has just accepted has been served here ever since. ResetOwned
+	// clears that state when the part restarts. Both are nil if slots cannot move during the part.
 	Still func(slot uint16) bool
 	Anew  func()
 }
@@ -82,28 +82,28 @@ type Ctx struct {
 	mode       mode
 	needsTxn   bool // the outcome is NeedsTransaction
 	slotLocked bool // the outcome is Locked
-	wantsSteps bool // see WantsSteps
-	full       bool // memory was over its limit when the run began, and no key could be evicted
+	wantsSteps bool
+	full       bool // maxmemory was exceeded at the start, and nothing could be evicted
 
 	rest *Rest
-	room int64 // bytes of the workroom that the run has
+	room int64 // bytes acquired from WorkBudget
 
-	held   store.LockSet // the locks of a run that may have several keys
-	more   moreSlots     // see More
-	script *scriptRun    // of this Ctx; nil until the first
+	held   store.LockSet // latches held by a multi-key command
+	more   moreSlots
+	script *scriptRun // nil until the first script runs
 	multi  scriptsNotes
 
 	draws   draws
 	eff     effectState
 	wait    waitState
-	pos     []int       // scratch: key positions
-	locked  []uint16    // see Locked
-	slots   []uint16    // scratch: of a request that may come twice
-	fetched []store.Ref // scratch: see fetch
-	popArgs [][]byte    // scratch: what SPOP emits
-	elem    [1][]byte   // scratch: what is pushed to a list
-	scores  []float64   // scratch: those of ZADD
-	hll     []byte      // scratch: a HyperLogLog that is changed
+	pos     []int // scratch: key positions
+	locked  []uint16
+	slots   []uint16 // scratch: result of keySlots
+	fetched []store.Ref
+	popArgs [][]byte  // scratch: the effect of SPOP
+	elem    [1][]byte // scratch: one list element to push
+	scores  []float64 // scratch: scores of ZADD
+	hll     []byte    // scratch: the HyperLogLog being modified
 	stream  streamScratch
 }
 
@@ -127,14 +127,14 @@ func (c *Ctx) Load(caller Caller, conn Conn, args [][]byte, slot uint16, out []b
 	c.Out.B, c.Out.Proto = out, int(caller.Proto)
 }
 
-// Waiting returns the waiter that the last run of a Blocking row has left instead of a reply; nil if it has replied.
+// TakeWaiter returns and clears the waiter of the last command, or nil if the command did not block.
 func (c *Ctx) Waiting() *Waiter {
 	w := c.wait.waiter
 	c.wait.waiter = nil
 	return w
 }
 
-// ReplyMode is what CLIENT REPLY set.
+// ReplyMode is the CLIENT REPLY setting.
 type ReplyMode uint8
 
 // The reply modes.
@@ -144,7 +144,7 @@ const (
 	ReplySkip // the next command's reply only
 )
 
-// Conn is a session, as the connection family needs it. All methods are called on the session's loop.
+// Conn is the client session as connection commands see it. All methods are called on the session's event loop.
 type Conn interface {
 	ID() uint64
 	Name() string
@@ -156,14 +156,15 @@ type Conn interface {
 	User() string
 	Authenticated() bool
 	SetAuthenticated(user string)
-	Denied(user string)       // somebody tried to log in as user, and must not
-	SetReplyMode(m ReplyMode) // takes effect with the next command; CLIENT REPLY OFF and SKIP append no reply themselves
+	Denied(user string) // records a failed login
+	// takes effect with the next command; CLIENT REPLY OFF and SKIP append no reply themselves
+	SetReplyMode(m ReplyMode)
 	SetReadOnly(on bool)
 	SetAsking()
 	SetNoEvict(on bool)
 	SetNoTouch(on bool)
 	CloseAfterReply()
-	Reset() // what RESET does to the session besides its reply
+	Reset() // resets the session state for RESET
 	Info() ClientInfo
 }
 
@@ -185,27 +186,28 @@ type ClientInfo struct {
 	LibName, LibVer  string
 	Proto            int
 	InMulti          bool
-	Queued, MultiMem int // commands since MULTI, and bytes of them
-	Watched          int // keys of WATCH
+	Queued, MultiMem int // number and bytes of the commands queued since MULTI
+	Watched          int // number of watched keys
 	NoEvict, NoTouch bool
 	Sub, PSub, SSub  int    // subscriptions
-	Redirect         int64  // what CLIENT GETREDIR answers, plus 1
+	Redirect         int64  // the reply of CLIENT GETREDIR, plus 1
 	Type             string // "normal" or "pubsub"
-	Shard            bool   // it asks about its node alone, as at the shard port
+	Shard            bool   // the client addresses only this node, as at the shard port
 }
 
 // Node is what data commands need of their node. Any goroutine may call its methods. The administrative commands
 // require more of the same value: see admin.Node.
 type Node interface {
-	News() *broker.Broker // brings messages to subscribers
-	MaxMemory() int64     // bytes, 0 = no limit
+	News() *broker.Broker
+	MaxMemory() int64 // bytes, 0 = no limit
 }
 
 // Recorder counts the commands that transactions and scripts run. It belongs to one goroutine.
 type Recorder interface {
-	Begin(row *Row)                                                // a call starts
-	Ran(row *Row, args [][]byte, reply []byte, took time.Duration) // it has ended
-	Reject(row *Row, reply []byte)                                 // a call was refused; row is nil if unknown
-	// PassedOn says whether the script that is ending returns the error of its last command, which is already counted.
+	Begin(row *Row)
+	Ran(row *Row, args [][]byte, reply []byte, took time.Duration)
+	Reject(row *Row, reply []byte) // a call was refused; row is nil if unknown
+	// SetErrorPropagated says whether the script that is ending returns the error of its last command, which is already
+	// counted.
 	PassedOn(bool)
 }

@@ -6,10 +6,10 @@ import (
 	"math/bits"
 )
 
-// distinct reports whether n texts are all different. It needs 16 to 32 bytes for each text, and no copies as a map would,
-// because payloads have millions of them.
+// distinct reports whether n strings are all different. Payloads have millions of them, so instead of a map it uses a
+// table of 16 to 32 bytes per string, and copies nothing.
 func distinct(n int, text func(i int) []byte) bool {
-	const index = 1<<32 - 1 // the low half of a place is the number of a text, from 1 on, and the upper half is that of its hash
+	const index = 1<<32 - 1 // a bucket holds i+1 in its low half, and hash bits in its high half
 	places := make([]uint64, 1<<bits.Len(uint(2*n)))
 	mask, seed := uint64(len(places)-1), maphash.MakeSeed()
 	for i := range n {

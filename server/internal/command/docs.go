@@ -33,8 +33,8 @@ nodes" says who runs the command. The *owner* of a key is the node that is prima
 What is not listed here does not exist. It is answered as Redis answers an unknown command.
 `
 
-// GenerateDocs writes docs/commands.md: the commands of t by group, with syntax, version, behaviour over several nodes and
-// what differs from Redis.
+// GenerateDocs writes docs/commands.md: the commands of t by group, with syntax, version, behaviour over several nodes
+// and what differs from Redis.
 func GenerateDocs(w io.Writer, t *Table) error {
 	b := bufio.NewWriter(w)
 	_, _ = b.WriteString(docsHead) // a bufio.Writer keeps its first error for Flush
@@ -69,7 +69,7 @@ func writeDocsRow(b *bufio.Writer, r *Row) {
 	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", cell(r.Syntax()), r.Since, where, cell(text))
 }
 
-// overNodes is the row's word in the column "over several nodes".
+// routingLabel returns the row's entry in the column that says which nodes run it.
 func (r *Row) overNodes() string {
 	switch {
 	case r.Has(PerShard):

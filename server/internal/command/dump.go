@@ -10,40 +10,39 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// DUMP and RESTORE carry a value from one cache to another, Redis and Valkey included, as a payload of [rdb]. A type of values
-// takes part by one row of dumpTypes.
+// DUMP and RESTORE use [rdb] payloads, which are compatible with Redis and Valkey.
 
-// dumpType is how the values of one type become payloads, and how payloads become values.
+// dumpType is the payload codec of one value type.
 type dumpType struct {
 	typ   store.Type
 	codes []rdb.Type // the encodings that decode reads
-	// encode appends the code of an encoding, and the value in it.
+	// encode appends the RDB type code and the value.
 	encode func(dst []byte, it store.Item) []byte
-	// exact is encode for this node's like: what it writes keeps the encoding. nil = so does encode.
+	// exact is like encode, but preserves the encoding for another ringcache node. It is nil if encode does that.
 	exact func(dst []byte, it store.Item) []byte
-	// decode reads a value, after its code, without touching the keyspace. The reader's bounds hold for what it makes.
+	// decode reads the value after its type code, within r's size limit. It does not touch the keyspace.
 	decode func(code rdb.Type, r *rdb.Reader) (restored, error)
 }
 
-// restored is the value of a payload, whole and checked, before it is in the keyspace.
+// restored is a decoded and validated value that is not in the keyspace yet.
 type restored interface {
-	// create gives the value and an expiry (unix ms, 0 = none) to a key that is not there: it is what a lookup found. It emits no
-	// effect. With c.eff.large a collection takes its large form, however small it is.
+	// create stores the value in a missing key, with the expiry at (Unix milliseconds, 0 for none). It emits no effect.
+	// c.eff.large forces a collection's large encoding.
 	create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item
 }
 
-// dumpTypes has a row for each type. No code stands in two.
+// dumpTypes has one codec per type. Their codes do not overlap.
 var dumpTypes = slices.Concat([]dumpType{
 	{typ: store.TypeString, codes: []rdb.Type{rdb.TypeString}, encode: encodeString, decode: decodeString},
 }, hashDumps, listDumps, setDumps, zsetDumps, streamDumps)
 
-// appendValue appends a value as a payload has it: code and contents.
+// appendValue appends the item's RDB type code and contents.
 func appendValue(dst []byte, it store.Item) []byte {
 	i := slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })
 	return dumpTypes[i].encode(dst, it)
 }
 
-// appendExact is appendValue for a reader that is another ringcache: the encoding stays.
+// appendExact is appendValue for another ringcache node. It preserves the encoding.
 func appendExact(dst []byte, it store.Item) []byte {
 	i := slices.IndexFunc(dumpTypes, func(t dumpType) bool { return t.typ == it.Type() })
 	if exact := dumpTypes[i].exact; exact != nil {
@@ -61,14 +60,13 @@ func decodeString(_ rdb.Type, r *rdb.Reader) (restored, error) {
 	return restoredString(s), err
 }
 
-// restoredString may be a part of the payload.
+// restoredString may alias the payload.
 type restoredString []byte
 
 func (s restoredString) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
 	return c.KS.Set(r, it, s, at, c.Now)
 }
 
-// Errors of RESTORE.
 const (
 	errPayload     = "ERR DUMP payload version or checksum are wrong"
 	errDumpFormat  = "ERR Bad data format"
@@ -77,7 +75,6 @@ const (
 	errInvalidFreq = "ERR Invalid FREQ value, must be >= 0 and <= 255"
 )
 
-// keyDump is DUMP: https://redis.io/docs/latest/commands/dump/
 func keyDump(c *Ctx) {
 	it := c.read(c.ref(1))
 	if !it.Exists() {
@@ -93,7 +90,7 @@ func keyDump(c *Ctx) {
 	c.Out.InsertBulk(at)
 }
 
-// undump is the value of a payload whose strings have at most so many bytes, or the error to reply.
+// decodePayload returns the payload's value, or an error reply. Its strings may total at most limit bytes.
 func undump(payload []byte, most int) (val restored, refusal string) {
 	r, err := rdb.Open(payload, most)
 	if err != nil {
@@ -114,16 +111,14 @@ func undump(payload []byte, most int) (val restored, refusal string) {
 	return nil, errDumpFormat
 }
 
-// restoreOptions are the options of RESTORE.
 type restoreOptions struct {
 	replace, absTTL bool
-	large, extend   bool  // of effects only: see emitValue, and Pieces
+	large, extend   bool  // only in effects: see restoreEffect and ChunkEncoder
 	idleSec         int64 // -1: not given
 	freq            int   // -1: not given
 }
 
-// parseRestoreOptions reads the arguments from position 4 on, or replies the error. IDLETIME and FREQ exclude each other; any option
-// may be given twice.
+// parseRestoreOptions replies with an error on failure. Options may repeat, but IDLETIME and FREQ exclude each other.
 func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 	o.idleSec, o.freq = -1, -1
 	for i := 4; i < len(c.Args); i++ {
@@ -133,7 +128,7 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 			o.replace = true
 		case is(arg, "absttl"):
 			o.absTTL = true
-		case (c.Applying() || c.eff.made) && is(arg, "large"): // see emitValue
+		case (c.Applying() || c.eff.made) && is(arg, "large"):
 			o.large = true
 		case c.Applying() && is(arg, "extend"):
 			o.extend = true
@@ -157,7 +152,7 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 	return o, true
 }
 
-// intWithin reads argument i as an integer from 0 to most, or replies an error: refusal where it is another integer.
+// intWithin parses argument i as an integer in [0, limit]. It replies with errText if the integer is out of range.
 func intWithin(c *Ctx, i int, most int64, refusal string) (int64, bool) {
 	n, ok := IntArg(c, i)
 	if ok && (n < 0 || n > most) {
@@ -167,9 +162,7 @@ func intWithin(c *Ctx, i int, most int64, refusal string) (int64, bool) {
 	return n, ok
 }
 
-// keyRestore is RESTORE: https://redis.io/docs/latest/commands/restore/
-//
-// The payload is made a value before anything changes, so that a bad one leaves the key as it was.
+// keyRestore implements RESTORE. It decodes the payload first, so that a corrupt one leaves the key unchanged.
 func keyRestore(c *Ctx) {
 	o, ok := parseRestoreOptions(c)
 	if !ok {
@@ -198,13 +191,13 @@ func keyRestore(c *Ctx) {
 		return
 	}
 	if at != 0 && !o.absTTL {
-		at += c.Now // beyond the end of time it becomes negative, and counts as passed: so it does in Redis
+		at += c.Now // as in Redis, an overflow counts as already expired
 	}
 	restoreKey(c, r, it, val, at, o)
 	c.Out.OK()
 }
 
-// restoreKey puts a value in the place of what is there, if anything. Nothing of the old key stays, not even how it was used.
+// restoreKey replaces the key with val, and discards its old LRU/LFU data.
 func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o restoreOptions) {
 	passed := at != 0 && hasPassed(c, at)
 	if it.Exists() {
@@ -224,13 +217,12 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	it = val.create(c, r, it, at)
 	c.eff.large = false
 	c.KS.SetAccess(it, o.idleSec, o.freq, c.Now)
-	// How a key is used is known to each node for itself, so IDLETIME and FREQ stay here.
+	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
 	notifyNew(c, r)
 	notify(c, store.EventGeneric, "restore", r)
 	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
 }
 
-// dumpRows are DUMP and RESTORE, of group "generic".
 func dumpRows() []*Row {
 	return []*Row{
 		{
@@ -273,8 +265,7 @@ func dumpRows() []*Row {
 	}
 }
 
-// SerializedLength is how many bytes Redis's file format would spend on the value, uncompressed: small integers take 2, 3 or
-// 5, strings their length and a prefix of 1, 2 or 5.
+// SerializedLength returns the size of the value in an RDB file, in bytes. Strings count as uncompressed.
 func SerializedLength(it store.Item) int {
 	if it.Type() != store.TypeString {
 		return len(appendValue(nil, it)) - 1 // without the code

@@ -15,14 +15,14 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// noise is n bytes that do not compress: the same for the same n.
+// noise returns n deterministic, incompressible bytes.
 func noise(n int) string {
 	b := make([]byte, n)
 	rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(b)
 	return string(b)
 }
 
-// run is do for arguments of any bytes, and their reply as it is.
+// run is do for binary arguments, and returns the raw reply.
 func (s *redisSession) run(line ...[]byte) []byte {
 	s.tb.Helper()
 	reply, err := s.conn.Do(line...)
@@ -32,8 +32,7 @@ func (s *redisSession) run(line ...[]byte) []byte {
 	return reply
 }
 
-// TestDumpAsRedis carries strings of all encodings from here to redis-server and back. The payloads must be the same, but for
-// what is compressed.
+// Round-trips strings of all encodings through redis-server. Uncompressed payloads must be identical.
 func TestDumpAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	compressed := 0
@@ -72,7 +71,7 @@ func TestDumpAsRedis(t *testing.T) {
 	}
 }
 
-// TestRestoreAsRedis sends the same to both, right and wrong, and compares the replies and what then is there.
+// Sends valid and invalid RESTORE calls to both servers, and compares the replies and the resulting keys.
 func TestRestoreAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	good := payloadOf("value")
@@ -122,16 +121,16 @@ func TestRestoreAsRedis(t *testing.T) {
 	}
 }
 
-// newer is a payload with a version that nobody has written yet, and the right checksum.
+// withFutureVersion returns the payload with an unknown RDB version and a valid checksum.
 func newer(payload []byte) []byte {
 	p := append(slices.Clone(payload[:len(payload)-10]), 200, 0)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), jones, p))
 }
 
-// TestSpoiltPayloadsAsRedis spoils payloads and gives them the right checksum. What is taken here, Redis takes for the same
-// value; what Redis refuses is refused here in the same words. (Redis takes more: a value that ends before the payload does, or
-// that goes on into its footer.)
+// Restores corrupted payloads with valid checksums. Whatever we accept, Redis must decode to the same value, and
+// whatever Redis rejects, we must reject with the same error. Redis also accepts values that end early or run into the
+// footer.
 func TestSpoiltPayloadsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)
@@ -152,7 +151,7 @@ func TestSpoiltPayloadsAsRedis(t *testing.T) {
 				}
 			}
 		}
-		payload := body("\x00" + string(p)) // a string still: how Redis takes other types is another matter
+		payload := body("\x00" + string(p)) // keep the string type code
 		line := args("RESTORE", "k"+strconv.Itoa(rng.IntN(2)), 0, payload, "REPLACE")
 		want, got := redis.run(line...), cl.do(line...)
 		get := args("GET", line[1])

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// args are the words of a command, each a string or bytes.
+// args builds a command from strings, byte slices and numbers.
 func args(words ...any) (list [][]byte) {
 	for _, w := range words {
 		list = append(list, fmt.Append(nil, textOf(w)))
@@ -29,7 +29,7 @@ func textOf(w any) string {
 	return fmt.Sprint(w)
 }
 
-// payloadOf is the payload of a value; body, that of any bytes.
+// payloadOf returns the DUMP payload of a string value.
 func payloadOf(value string) []byte {
 	return body(string(rdb.AppendString(rdb.AppendType(nil, rdb.TypeString), []byte(value))))
 }
@@ -45,7 +45,7 @@ func bulk(t *testing.T, reply []byte) []byte {
 	return s
 }
 
-// TestDumpTypes: each type and each code leads to one row.
+// Each value type and RDB code must have exactly one codec.
 func TestDumpTypes(t *testing.T) {
 	seen, types := map[rdb.Type]bool{}, map[store.Type]bool{}
 	for _, d := range dumpTypes {
@@ -65,7 +65,7 @@ func TestDumpTypes(t *testing.T) {
 	}
 }
 
-// TestRestoreEffects: a replica is told what the key is now, by a time that does not depend on when it hears so.
+// RESTORE must replicate with an absolute expiry.
 func TestRestoreEffects(t *testing.T) {
 	p := payloadOf("value")
 	effect := func(at any) string {
@@ -107,7 +107,7 @@ func TestRestoreEffects(t *testing.T) {
 	}
 }
 
-// TestRestoreAccess: IDLETIME and FREQ are kept, each where it means something, and nothing of the old key is.
+// IDLETIME and FREQ apply under the matching eviction policy, and the old key's access data is discarded.
 func TestRestoreAccess(t *testing.T) {
 	restore := func(cl *cluster, options string) {
 		t.Helper()
@@ -136,7 +136,7 @@ func TestRestoreAccess(t *testing.T) {
 	wantReply(t, cl, "OBJECT IDLETIME k", ":0")
 }
 
-// longest is a packed collection of the same elements, each in its longest encoding: Redis reads that, too.
+// withWidestEncodings re-encodes each element of a listpack in its widest form, which Redis also accepts.
 func longest(p store.Packed) []byte {
 	b := append([]byte(nil), "\x00\x00\x00\x00\x00\x00"...)
 	for pos := p.First(); !p.AtEnd(pos); pos, _ = p.Next(pos) {
@@ -146,7 +146,7 @@ func longest(p store.Packed) []byte {
 		} else {
 			b = append(binary.LittleEndian.AppendUint32(append(b, 0xF0), uint32(len(e.Str))), e.Str...)
 		}
-		b = append(b, byte(len(b)-from)) // short ones
+		b = append(b, byte(len(b)-from)) // a one-byte backlen is enough for these elements
 	}
 	b = append(b, 0xFF)
 	binary.LittleEndian.PutUint32(b, uint32(len(b)))
@@ -154,7 +154,7 @@ func longest(p store.Packed) []byte {
 	return b
 }
 
-// TestRestoreLongEncodings: a payload with longer encodings than it needs makes the value that commands make.
+// A payload with needlessly wide encodings must restore to the canonical value.
 func TestRestoreLongEncodings(t *testing.T) {
 	for _, line := range []string{
 		"HSET k field value 12 13", "ZADD k 1 member 2.5 12", "SADD k member 12", "RPUSH k element 12 -70000", "XADD k 5-1 field value 12 13",
@@ -197,7 +197,7 @@ func TestRestoreOutOfMemory(t *testing.T) {
 	wantReply(t, cl, "EXISTS k", ":0")
 }
 
-// TestRestoreTooLong: compression makes no string longer than one may be.
+// A compressed string must not expand beyond maxString.
 func TestRestoreTooLong(t *testing.T) {
 	const blocks = maxString/264 + 1 // each a match of 264 bytes
 	packed := append([]byte{0, 'x'}, bytes.Repeat([]byte{0xe0, 0xff, 0}, blocks)...)
@@ -226,8 +226,7 @@ func TestDumpAllocations(t *testing.T) {
 	}
 }
 
-// FuzzRestore restores whatever there is over a key: an error, and nothing has changed; or a value that DUMP and RESTORE carry
-// to another key.
+// RESTORE must either fail without changes, or create a value that survives a DUMP/RESTORE round trip.
 func FuzzRestore(f *testing.F) {
 	for _, value := range []string{"", "0", "-129", "70000", "9999999999", "hello", strings.Repeat("ab", 100), "\x00\xff"} {
 		p := payloadOf(value)
@@ -275,7 +274,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-// valuesToDump are strings of every encoding and at every border of one.
+// valuesToDump returns strings at the boundaries of every encoding.
 func valuesToDump() []string {
 	values := []string{
 		"", "a", "hello world", "\x00\xff\r\n", "-0", "+1", "01", " 1", "1 ", "1.5", "-", "99999999999", "12345678901234567890",

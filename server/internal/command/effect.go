@@ -7,34 +7,29 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Effects.
+// Effects replication.
 //
-// A handler changes the keyspace only through the methods below, which note the change. What they emit lets a replica follow:
+// Handlers change the keyspace through the methods in this file, which emit the commands that replicas apply:
+//   - By default, a single-key command that changed something is replicated verbatim after it ran.
+//   - A handler calls replicateByValue if it depends on the clock (SET EX) or on rounding (INCRBYFLOAT). Each change is
+//     then emitted as the key's new state: SET [PXAT], PEXPIREAT, PERSIST, DEL, or RESTORE REPLACE ABSTTL [LARGE] for a
+//     collection. Multi-key commands always replicate by value, because slots replicate independently.
+//   - ReplicateAs emits an arbitrary command instead.
 //
-//   - A row with one key that changed something is an effect itself, verbatim, after it ran: INCR k, APPEND k v.
-//   - byValue says that repeating the command would not do: it depends on the time (SET k v EX 10) or on how numbers
-//     are rounded (INCRBYFLOAT), or it reaches beyond one key. Then each change is emitted as it happens, as what the
-//     key is now: SET k v [PXAT t], PEXPIREAT k t, PERSIST k, DEL k. Rows with several keys are always by value,
-//     because each slot has its own stream. A collection is RESTORE k t payload REPLACE ABSTTL, and LARGE if it has
-//     its large form.
-//   - ReplicateAs emits anything else instead.
+// A command that changes nothing emits nothing.
 //
-// An unchanged keyspace has no effect, whatever the row.
-//
-// Encodings are part of the state: clients ask for them, and the answer must not change with a failover. SET gives a value
-// the encoding of a new one. If the value has another encoding, because it was copied from a key that had been changed in
-// place, or is a sum of INCRBYFLOAT, a second effect follows, which changes nothing but that: APPEND k "" or INCRBYFLOAT k
-// 0.
+// Encodings are replicated too, because OBJECT ENCODING must not change on failover. If SET would choose a different
+// encoding, a second effect corrects it: APPEND k "" or INCRBYFLOAT k 0.
 
-// effectState is what a [Ctx] knows of the effects of the run under way.
+// effectState tracks the effects of the current command.
 type effectState struct {
-	changed  bool          // a one-key row changed its key, and is to be emitted verbatim
-	values   bool          // changes are emitted one by one, by value
-	large    bool          // what RESTORE makes takes its large form: see emitValue
-	made     bool          // the command is one that a node has made: see planMade
-	aside    bool          // the result of the command is not kept: see resultOf
-	heldBack store.LockSet // the shards whose effects wait for the end of the run: see Once
-	args     [][]byte      // scratch: what is emitted, so that the sink's argument need not be allocated each time
+	changed  bool          // a single-key command changed its key, and is replicated verbatim
+	values   bool          // each change is emitted as the key's new state
+	large    bool          // RESTORE must create the large encoding
+	made     bool          // see planGenerated
+	aside    bool          // the result is not kept: see replyResultImage
+	heldBack store.LockSet // shards whose effects are buffered until the command ends
+	args     [][]byte      // scratch: arguments of the effect being emitted
 	num      [24]byte
 }
 
@@ -54,16 +49,15 @@ var (
 	zero            = []byte("0")
 )
 
-// begin readies the effects of one run of row.
 func (c *Ctx) begin(row *Row) {
 	c.eff.changed = false
 	c.eff.values = row.keyed != keyOne
 }
 
-// byValue makes this run emit its changes as values, not as the command that was sent. Handlers call it before any change.
+// replicateByValue emits the command's changes as values instead of verbatim. Call it before the first change.
 func (c *Ctx) byValue() { c.eff.values = true }
 
-// ReplicateAs emits args as the effect on slot and db in place of the command itself. Under the slot's lock.
+// ReplicateAs emits args as the effect instead of the command itself. The caller must hold the slot's latch.
 func (c *Ctx) ReplicateAs(slot uint16, db int, args ...[]byte) {
 	c.eff.changed, c.eff.values = false, true
 	c.emit(slot, db, args...)
@@ -77,11 +71,11 @@ func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
 		if cap(c.eff.args) > keepPositions {
 			c.eff.args = nil
 		}
-		clear(c.eff.args) // what a client sent is not kept
+		clear(c.eff.args) // do not retain the client's buffers
 	}
 }
 
-// ref names the key at position i of the arguments.
+// ref returns a reference to the key in argument i.
 func (c *Ctx) ref(i int) store.Ref {
 	if c.Row.keyed == keyOne {
 		return c.KS.Ref(c.Slot, c.DB, c.Args[i])
@@ -89,7 +83,7 @@ func (c *Ctx) ref(i int) store.Ref {
 	return c.KS.Ref(c.SlotOf(c.Args[i]), c.DB, c.Args[i])
 }
 
-// lookupMode adds to a lookup's mode what this run asks for.
+// lookupMode adjusts m for CLIENT NO-TOUCH and for replicas.
 func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	if c.NoTouch {
 		m &^= store.Touch
@@ -103,34 +97,34 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 	return m
 }
 
-// read finds a key whose value is read: it counts as accessed.
+// lookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.
 func (c *Ctx) read(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
 	notifyMiss(c, r, it)
 	return it
 }
 
-// peek finds a key that is only asked about.
+// peek is lookupRead without the LRU/LFU update.
 func (c *Ctx) peek(r store.Ref) store.Item {
 	it := c.inspect(r)
 	notifyMiss(c, r, it)
 	return it
 }
 
-// inspect is peek for a command that asks how a key is stored. No event tells if it is not there.
+// inspect is peek without the keymiss event.
 func (c *Ctx) inspect(r store.Ref) store.Item {
 	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Count))
 }
 
-// find finds a key that is about to be changed.
+// lookupWrite looks up a key that is about to be modified.
 func (c *Ctx) find(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch)) }
 
-// set gives a key a string and an expiry (unix ms, 0 = none).
+// set stores a string with the expiry at (Unix milliseconds, 0 for none).
 func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
 	c.setEncoded(r, it, val, store.EncodingOf(val), at)
 }
 
-// setAs is set where the encoding is known, and need not be that of a new value.
+// setAs is set with an explicit encoding, which is replicated too.
 func (c *Ctx) setAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
 	if !c.eff.values {
@@ -142,10 +136,10 @@ func (c *Ctx) setAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, 
 	return it
 }
 
-// longArgument is the length in bytes from which an argument is not copied on its way to replicas if it is the last one.
+// longArgument is the size in bytes from which an effect's last argument is replicated without copying.
 const longArgument = 1 << 20
 
-// setEncoded does what set does. It emits the value, but not its encoding.
+// setEncoded stores a string, and replicates the value but not its encoding.
 func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.KS.SetAs(r, it, val, enc, at, c.Now)
 	switch {
@@ -153,7 +147,7 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 		c.eff.changed = true
 	case at == 0:
 		c.emit(r.Slot, r.DB, setName, r.Key, val)
-	case len(val) >= longArgument: // it goes last: see copies.Lend
+	case len(val) >= longArgument: // zero-copy replication needs the value last
 		c.emit(r.Slot, r.DB, setName, r.Key, nil, pxatName, strconv.AppendInt(c.eff.num[:0], at, 10))
 		c.emit(r.Slot, r.DB, appendName, r.Key, val)
 	default:
@@ -162,20 +156,18 @@ func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encod
 	return it
 }
 
-// setInt gives a key an integer, in a one-key row that is an effect itself.
+// setInt stores an integer. The command must replicate verbatim.
 func (c *Ctx) setInt(r store.Ref, it store.Item, n, at int64) {
 	c.KS.SetInt(r, it, n, at, c.Now)
 	c.eff.changed = true
 }
 
-// resize makes a value n bytes long and returns it for changing in place. It is for one-key rows that are effects
-// themselves.
+// resize makes a string n bytes long and returns it for editing in place. The command must replicate verbatim.
 func (c *Ctx) resize(r store.Ref, it store.Item, n int) (store.Item, []byte) {
 	c.eff.changed = true
 	return c.KS.Resize(r, it, n, c.Now)
 }
 
-// del removes a key.
 func (c *Ctx) del(r store.Ref, it store.Item) {
 	c.KS.Delete(r, it)
 	if c.eff.values {
@@ -185,14 +177,14 @@ func (c *Ctx) del(r store.Ref, it store.Item) {
 	}
 }
 
-// Restate emits an effect that says what is so already about the first key of the run in each of these slots: that it is
-// not there, or when it expires. It changes nothing at a replica. The caller holds the slots' locks.
+// EmitNoOps emits one effect that changes nothing in each given slot. The effect repeats the absence or the expiry of
+// the command's first key in that slot. The caller must hold the slots' latches.
 func (c *Ctx) Restate(in []uint16) {
 	var left slots.Set
 	for _, slot := range in {
 		left.Add(slot)
 	}
-	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // the run has found them
+	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // already validated
 	for _, i := range pos {
 		key := c.Args[i]
 		slot := c.SlotOf(key)
@@ -211,7 +203,7 @@ func (c *Ctx) Restate(in []uint16) {
 	}
 }
 
-// expireAt sets (or, with at 0, removes) a key's expiry. A time that has passed deletes the key: the same here and on replicas.
+// expireAt sets a key's expiry, or removes it if at is 0. A past time expires the key here and on replicas alike.
 func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	c.KS.SetExpire(r, it, at)
 	switch {
@@ -224,16 +216,16 @@ func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	}
 }
 
-// Apply applies one effect on slot and db, as a [store.Sink] got it on the slot's primary. Meanwhile nothing expires by
-// this node's clock, memory limits do not count, and no effect is emitted. The reply in Out has no meaning. If this node
-// does not know the command or has no room, the result is false, and nothing has happened.
+// Apply applies one effect from the slot's primary. It expires nothing, ignores maxmemory, and emits no effects. The
+// reply in Out is meaningless. Apply returns false, with nothing changed, if the effect is unknown or the shard is
+// full.
 func (c *Ctx) Apply(slot uint16, db int, args [][]byte) bool {
 	c.KS.LockSlot(slot)
 	defer c.KS.UnlockSlot(slot)
 	return c.ApplyLocked(slot, db, args)
 }
 
-// ApplyLocked is Apply under the slot's lock.
+// ApplyLocked is Apply for a caller that holds the slot's latch.
 func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 	row := effectRow(c, slot, args)
 	if row == nil {
@@ -259,7 +251,7 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 // Applying reports whether an effect is being applied.
 func (c *Ctx) Applying() bool { return c.mode == modeReplicaApply }
 
-// within reports whether an effect stays within slot: whether all its keys do, or it is meant for whole slots.
+// withinSlot reports whether an effect touches only the given slot.
 func (c *Ctx) within(row *Row, args [][]byte, slot uint16) bool {
 	if row.ApplyFn != nil {
 		return true

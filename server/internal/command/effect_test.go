@@ -62,7 +62,7 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// TestReplicateAs: an effect may have any number of arguments.
+// An effect may have any number of arguments.
 func TestReplicateAs(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -83,7 +83,7 @@ func TestReplicateAs(t *testing.T) {
 	}
 }
 
-// TestApplyRefuses: what is no effect does nothing.
+// Apply must reject commands that are not valid effects.
 func TestApplyRefuses(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("SET k v")
@@ -97,7 +97,7 @@ func TestApplyRefuses(t *testing.T) {
 	}
 }
 
-// TestNoTouch: with CLIENT NO-TOUCH only TOUCH counts as using a key.
+// With CLIENT NO-TOUCH, only TOUCH counts as an access.
 func TestNoTouch(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("SET k v")

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// overLimit is one call at least of each command that writes, and some that do not, for a node without memory.
+// overLimit has at least one call of every write command, and some reads, to run above maxmemory.
 var overLimit = []string{
 	"SET k v", "SET k v EX 100", "GETSET k v", "SETRANGE k 1 x", "APPEND k x", "SETNX k v", "SETEX k 100 v", "PSETEX k 100 v",
 	"MSET k v l v", "MSETNX k v l v", "INCR k", "INCRBY k 1", "INCRBYFLOAT k 1", "DECR k", "DECRBY k 1", "COPY k l", "DEL k",
@@ -33,14 +33,14 @@ var overLimit = []string{
 	"EVAL return 0", "EVAL return{redis.call('set',KEYS[1],1)} 1 k", "EVAL return{redis.call('get',KEYS[1])} 1 k", "EVALSHA x 0", "FCALL f 0",
 }
 
-// TestOutOfMemoryAsRedis: a node without memory, where nothing may be evicted, refuses what Redis refuses, in the same words.
+// Above maxmemory with nothing to evict, the replies must equal Redis's.
 func TestOutOfMemoryAsRedis(t *testing.T) {
 	covered := map[*Row]bool{}
 	for _, line := range overLimit {
 		covered[testTable.Lookup(words(line))] = true
 	}
 	for _, row := range testTable.Rows() {
-		if row.Flags&(Write|DenyOOM) != 0 && !covered[row] && row.Since < "7.1" { // Redis 7.0 knows it
+		if row.Flags&(Write|DenyOOM) != 0 && !covered[row] && row.Since < "7.1" { // only commands that Redis 7.0 has
 			t.Errorf("%s is not among the calls compared", row.FullName())
 		}
 	}
@@ -67,7 +67,7 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 					t.Fatal(err)
 				}
 				got := cl.do(words(line)...)
-				for cl.nodes[0].needsTxn { // on a busy machine a script may pass its budget, and is undone
+				for cl.nodes[0].needsTxn { // on a busy machine a script may exceed its budget and roll back
 					got = cl.do(words(line)...)
 				}
 				if string(got) != string(want) {
@@ -78,7 +78,7 @@ func TestOutOfMemoryAsRedis(t *testing.T) {
 	}
 }
 
-// TestWritesEvict: a write makes room for itself, a read leaves things as they are, and the effects make the same keyspace.
+// Writes evict, reads do not, and evictions are replicated.
 func TestWritesEvict(t *testing.T) {
 	for _, policy := range []store.Policy{store.AllKeysLRU, store.VolatileTTL} {
 		cl := newCluster(1)
@@ -93,7 +93,7 @@ func TestWritesEvict(t *testing.T) {
 		if n := c.KS.Keys(); n != 1000 {
 			t.Errorf("%v: a read evicted %d keys", policy, 1000-n)
 		}
-		for i := 0; c.KS.MemoryUsed() > node.limit; i++ { // each write's time is bounded
+		for i := 0; c.KS.MemoryUsed() > node.limit; i++ { // each write evicts for a limited time
 			if i == 10_000 {
 				t.Fatalf("%v: %d bytes used, limit %d", policy, c.KS.MemoryUsed(), node.limit)
 			}
@@ -111,7 +111,7 @@ func TestWritesEvict(t *testing.T) {
 	}
 }
 
-// TestEvictsOwnedOnly: what is a copy of another node does not go, and where there is nothing else a write is refused.
+// Keys in replica slots must not be evicted, even if that means rejecting a write.
 func TestEvictsOwnedOnly(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -126,7 +126,7 @@ func TestEvictsOwnedOnly(t *testing.T) {
 	}
 }
 
-// BenchmarkSetLimit is a SET below the limit, and one at it: each of a new key, evicting another.
+// BenchmarkSetLimit measures SET without maxmemory, below it, and at it, where each new key evicts another.
 func BenchmarkSetLimit(b *testing.B) {
 	for _, name := range []string{"none", "below", "at"} {
 		b.Run(name, func(b *testing.B) {

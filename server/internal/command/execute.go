@@ -13,12 +13,12 @@ type Outcome uint8
 const (
 	// Done means that the reply is in Out. It may be an error.
 	Done Outcome = iota
-	// Blocked means that a blocking command waits for a key. The caller takes the waiter from [Ctx.Waiting].
+	// Blocked means that a blocking command waits for a key. The caller takes the waiter from [Ctx.TakeWaiter].
 	Blocked
-	// Locked means that a distributed transaction holds a slot lock that the command needs. Nothing has happened.
-	// The caller retries once the lock is released: see [store.Keyspace.OnAwaited].
+	// Locked means that a distributed transaction holds a slot lock that the command needs. Nothing has changed, and
+	// the caller retries once the lock is released.
 	Locked
-	// Offload means that the remaining work is too long for an event loop. The caller takes it from [Ctx.TakeRest].
+	// Offload means that the remaining work is too long for an event loop. The caller takes it from [Ctx.TakeJob].
 	Offload
 	// NeedsTransaction means that a script ran too long, or needed a key that it could not lock at once. Its
 	// changes are rolled back, and the caller restarts the request as a distributed transaction.
@@ -39,9 +39,9 @@ const (
 // nested reports whether the command is part of a transaction or a script, which has taken the latches for it.
 func (c *Ctx) nested() bool { return c.mode == modeTransaction || c.mode == modeScript }
 
-// Execute runs the loaded call as a command of row: it checks the limits on memory and replicas, takes the latches,
-// and invokes the handler. If the row has keys, the caller has checked that this node serves all of them. Of an
-// Everywhere row it runs this node's part, and [Ctx.Join] merges the replies of all parts.
+// Execute runs the loaded call as a command of row: it checks the limits on memory and replicas, takes the latches, and
+// invokes the handler. The caller must have checked that this node serves all keys. For an AllPrimaries row, Execute
+// runs this node's part, and [Ctx.Join] merges the replies of all parts.
 func (c *Ctx) Execute(row *Row) Outcome {
 	c.Row, c.needsTxn, c.slotLocked = row, false, false
 	if row.Route == Everywhere {
@@ -55,7 +55,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 		replyRefusal(c, row, resp.ErrOOM)
 		return Done
 	}
-	if !c.Request.Repeat && !c.mayWrite(row) { // of a repeat it is not known yet whether anything is written
+	if !c.Request.Repeat && !c.mayWrite(row) { // a retry is checked after deduplication
 		replyRefusal(c, row, resp.ErrNoReplicas)
 		return Done
 	}
@@ -124,7 +124,7 @@ func (c *Ctx) runHandler(row *Row) {
 	}
 }
 
-// runPart runs this node's part of an Everywhere row. The handler takes its own latches.
+// runPart runs this node's part of an AllPrimaries command. The handler takes its own latches.
 func (c *Ctx) runPart(row *Row) {
 	if c.Good != nil && row.Has(Write) && !c.ownGood() {
 		c.Out.Error(resp.ErrNoReplicas)
@@ -143,9 +143,10 @@ func (c *Ctx) Delegate(row *Row, args [][]byte) {
 	c.Args = outer
 }
 
-// mayWrite reports whether, if the row writes, the slots of all its keys have enough replicas.
+// mayWrite returns false for a write to a slot that does not meet min-replicas-to-write.
 func (c *Ctx) mayWrite(row *Row) bool {
-	if c.Good == nil || !row.Has(Write) || row.Has(scripted) || c.Table.OnlyLooks(row, c.Args) { // what a script writes is seen when it does
+	// Scripts are checked when they write.
+	if c.Good == nil || !row.Has(Write) || row.Has(scripted) || c.Table.OnlyLooks(row, c.Args) {
 		return true
 	}
 	if row.keyed == keyOne {
@@ -156,7 +157,7 @@ func (c *Ctx) mayWrite(row *Row) bool {
 		c.pos = pos[:0]
 	}
 	if err != nil {
-		return true // the run says what is wrong
+		return true // execution reports the error
 	}
 	for _, i := range pos {
 		if !c.Good(c.SlotOf(c.Args[i])) {
@@ -166,7 +167,6 @@ func (c *Ctx) mayWrite(row *Row) bool {
 	return true
 }
 
-// ownGood reports whether all slots of this node have enough replicas.
 func (c *Ctx) ownGood() bool {
 	for slot := range uint16(store.Slots) {
 		if c.Owned(slot) && !c.Good(slot) {
@@ -176,7 +176,6 @@ func (c *Ctx) ownGood() bool {
 	return true
 }
 
-// runMany is Execute for a row that may have several keys.
 func (c *Ctx) runMany(row *Row) Outcome {
 	c.wait.waiter, c.wait.asked = nil, false
 	set, ok := c.lockSet(row)
@@ -198,7 +197,7 @@ func (c *Ctx) runMany(row *Row) Outcome {
 	if c.wait.asked {
 		joinQueues(c, set)
 	}
-	c.collect(c.held) // a script may have taken more
+	c.collect(c.held) // a script may have taken more latches
 	c.KS.Unlock(c.held)
 	if c.wait.waiter != nil {
 		return Blocked
@@ -206,7 +205,7 @@ func (c *Ctx) runMany(row *Row) Outcome {
 	return c.outcome()
 }
 
-// lockSet is the set of the locks of all keys, or false after an error reply.
+// lockSet returns the latches of the command's keys. If the keys cannot be parsed, it replies with an error.
 func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
 	if cap(pos) <= keepPositions {
@@ -230,41 +229,37 @@ func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 	return set, true
 }
 
-// maxFetched is how many keys of one command are fetched ahead. They should still be in the processor's second cache when
-// their turn comes.
+// maxPrefetched limits how many keys of a command are prefetched, so that they are still in the L2 cache when used.
 const maxFetched = 8 * store.MaxFetch
 
-// fetch has lookups wait together: see [store.Keyspace.Fetch].
+// prefetch batches keys so that the CPU cache misses of their lookups overlap.
 func (c *Ctx) fetch(slot uint16, key []byte, last bool) {
 	c.fetched = append(c.fetched, c.KS.Ref(slot, c.DB, key))
 	if last || len(c.fetched) == store.MaxFetch {
 		c.KS.Fetch(c.fetched)
-		clear(c.fetched) // the keys are the caller's
+		clear(c.fetched) // do not retain the caller's keys
 		c.fetched = c.fetched[:0]
 	}
 }
 
-// Locked returns the slots of the keys that the last run has locked, one for each key, if the row may have several keys.
-// It is valid until the next run. A row with OneKey has only c.Slot.
+// LatchedSlots returns the slot of each key of the last multi-key command. The result is valid until the next command.
+// For a OneKey row, use c.Slot.
 func (c *Ctx) Locked() []uint16 { return c.locked }
 
-// keepPositions is for how many key positions a Ctx keeps memory. Commands have few keys, and one with a million must
-// leave nothing behind.
+// maxScratchLen is the largest scratch slice that a Ctx keeps, so that a huge command does not pin memory.
 const keepPositions = 1024
 
-// EvictBudget limits how long eviction may hold up a command or other work. It equals Redis's maxmemory-eviction-tenacity
-// of 10.
+// EvictBudget limits how long eviction may hold up a command or other work. It equals Redis's
+// maxmemory-eviction-tenacity of 10.
 const EvictBudget = 500 * time.Microsecond
 
-// LacksMemory reports whether a command that needs memory would be refused now.
+// OutOfMemory evicts keys if needed, and reports whether a DenyOOM command would still be refused.
 func (c *Ctx) LacksMemory() bool { return !c.makeRoom() }
 
-// makeRoom evicts keys before a write if memory is over its limit. It returns false if no key may be evicted; then
-// commands that need memory are refused. It returns true if only the time was too short, because the next writes go on
-// evicting.
+// evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted.
+// Running out of EvictBudget counts as success, because later writes continue the eviction.
 //
-// Redis does this before reads as well. Here reads do not check, and the node's background work evicts what the last write
-// has left over the limit.
+// Unlike in Redis, reads do not evict. Background eviction removes the excess that the last write left.
 func (c *Ctx) makeRoom() bool {
 	if c.Node == nil {
 		return true

@@ -6,22 +6,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// keyExpire is EXPIRE: https://redis.io/docs/latest/commands/expire/
 func keyExpire(c *Ctx) { setExpiry(c, afterSeconds) }
 
-// keyPexpire is PEXPIRE: https://redis.io/docs/latest/commands/pexpire/
 func keyPexpire(c *Ctx) { setExpiry(c, afterMillis) }
 
-// keyExpireat is EXPIREAT: https://redis.io/docs/latest/commands/expireat/
 func keyExpireat(c *Ctx) { setExpiry(c, atSeconds) }
 
-// keyPexpireat is PEXPIREAT: https://redis.io/docs/latest/commands/pexpireat/
 func keyPexpireat(c *Ctx) { setExpiry(c, atMillis) }
 
-// expireCondition says when an expiry may replace the one that is there.
+// expireCondition holds the NX, XX, GT and LT options.
 type expireCondition struct{ nx, xx, gt, lt bool }
 
-// expireConditions reads the arguments from position 3 on, or replies the error.
+// expireConditions parses the options, or replies with an error.
 func expireConditions(c *Ctx) (cond expireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
@@ -49,7 +45,7 @@ func expireConditions(c *Ctx) (cond expireCondition, ok bool) {
 	return cond, true
 }
 
-// allows reports whether the expiry at may replace old (0 = none, which counts as the end of time).
+// allows reports whether the expiry at may replace old. An old of 0 means no expiry, and counts as infinite.
 func (cond expireCondition) allows(old, at int64) bool {
 	switch {
 	case cond.nx && old != 0, cond.xx && old == 0:
@@ -100,7 +96,6 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 	c.Out.Int(1)
 }
 
-// keyPersist is PERSIST: https://redis.io/docs/latest/commands/persist/
 func keyPersist(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -113,21 +108,17 @@ func keyPersist(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// keyTtl is TTL: https://redis.io/docs/latest/commands/ttl/
 func keyTtl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return toSeconds(left(it, c.Now)) }) }
 
-// keyPttl is PTTL: https://redis.io/docs/latest/commands/pttl/
 func keyPttl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return left(it, c.Now) }) }
 
-// keyExpiretime is EXPIRETIME: https://redis.io/docs/latest/commands/expiretime/
 func keyExpiretime(c *Ctx) {
 	timeLeft(c, func(it store.Item) int64 { return toSeconds(it.ExpireAt()) })
 }
 
-// keyPexpiretime is PEXPIRETIME: https://redis.io/docs/latest/commands/pexpiretime/
 func keyPexpiretime(c *Ctx) { timeLeft(c, store.Item.ExpireAt) }
 
-// timeLeft replies -2 where there is no key, -1 where it does not expire, and what show says otherwise.
+// replyExpiry replies with -2 for a missing key, -1 for a key without expiry, and otherwise the result of show.
 func timeLeft(c *Ctx, show func(store.Item) int64) {
 	switch it := c.peek(c.ref(1)); {
 	case !it.Exists():
@@ -141,7 +132,7 @@ func timeLeft(c *Ctx, show func(store.Item) int64) {
 
 func left(it store.Item, now int64) int64 { return max(0, it.ExpireAt()-now) }
 
-// toSeconds rounds to the nearest second. The latest expiry is far below the overflow: see expire.
+// toSeconds rounds to the nearest second without overflowing.
 func toSeconds(ms int64) int64 {
 	if ms > math.MaxInt64-500 {
 		return ms / 1000

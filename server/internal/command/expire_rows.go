@@ -1,6 +1,5 @@
 package command
 
-// expireRows are the commands about the expiry of keys, of group "generic".
 func expireRows() []*Row {
 	return []*Row{
 		{

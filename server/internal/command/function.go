@@ -12,7 +12,7 @@ import (
 
 const errNoFunction = "ERR Function not found"
 
-// callFunction is FCALL and FCALL_RO.
+// callFunction implements FCALL and FCALL_RO.
 func callFunction(c *Ctx) {
 	if c.Scripts == nil {
 		c.Out.Error(errTooLong)
@@ -27,7 +27,7 @@ func callFunction(c *Ctx) {
 		c.Out.Error(errNoFunction)
 		return
 	}
-	// Transactions heed IsLong, too: an attempt that is interrupted here costs the library its Lua state.
+	// Transactions also skip known slow functions, because interrupting one discards its library's Lua state.
 	if (!c.nested() || c.multi.on) && fn.IsLong() || c.multi.isLong() {
 		c.needsTxn = true
 		return
@@ -51,7 +51,6 @@ func changeLibraries(c *Ctx, change *registry.Change) error {
 	return c.Scripts.Change(change)
 }
 
-// replyLibraryChange answers a change of the libraries.
 func replyLibraryChange(c *Ctx, change *registry.Change) {
 	if err := changeLibraries(c, change); err != nil {
 		c.Out.Error(OneLine(err.Error()))
@@ -60,7 +59,6 @@ func replyLibraryChange(c *Ctx, change *registry.Change) {
 	c.Out.OK()
 }
 
-// functionLoad is FUNCTION LOAD [REPLACE] code.
 func functionLoad(c *Ctx) {
 	last := len(c.Args) - 1
 	change := registry.Change{Load: true, Add: [][]byte{c.Args[last]}}
@@ -83,7 +81,7 @@ func functionLoad(c *Ctx) {
 }
 
 func functionDelete(c *Ctx) {
-	if len(c.Args[2]) == 0 { // a Change with this name removes nothing, and succeeds
+	if len(c.Args[2]) == 0 { // the registry would treat an empty name as a successful no-op
 		c.Out.Error("ERR Library not found")
 		return
 	}
@@ -101,7 +99,6 @@ func functionFlush(c *Ctx) {
 	}
 }
 
-// functionList is FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
 func functionList(c *Ctx) {
 	var pattern []byte
 	withCode := false
@@ -177,7 +174,6 @@ func describeFunction(c *Ctx, fn *engine.Function) {
 	}
 }
 
-// functionStats is FUNCTION STATS.
 func functionStats(c *Ctx) {
 	f, w := c.Scripts.Newest(), &c.Out
 	w.Map(2)
@@ -210,10 +206,10 @@ func functionStats(c *Ctx) {
 	w.Int(int64(f.Count()))
 }
 
-// What a payload of FUNCTION DUMP holds: for each library this code, and the source.
+// RDB opcodes that precede each library's source in a FUNCTION DUMP payload.
 const (
 	rdbFunction    = 245
-	rdbFunctionOld = 246 // of versions before 7.0
+	rdbFunctionOld = 246 // pre-GA format of Redis 7.0
 )
 
 func functionDump(c *Ctx) {
@@ -224,7 +220,6 @@ func functionDump(c *Ctx) {
 	c.Out.Bulk(rdb.AppendFooter(p, 0))
 }
 
-// functionRestore is FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE].
 func functionRestore(c *Ctx) {
 	change := registry.Change{}
 	switch {

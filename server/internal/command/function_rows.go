@@ -2,7 +2,6 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/scripting/registry"
 
-// functionRow is the container FUNCTION: https://redis.io/docs/latest/develop/interact/programmability/functions-intro/
 func functionRow() *Row {
 	primaries := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	return HelpSince(Container(&Row{

@@ -1,6 +1,5 @@
 package command
 
-// geoRows are the commands of the group "geo".
 func geoRows() []*Row {
 	return []*Row{
 		geoRow(Row{
@@ -146,7 +145,6 @@ func orderParam() Param {
 	return OneOf("order", TokenParam("asc", "ASC"), TokenParam("desc", "DESC")).Opt()
 }
 
-// withParams ask for more than the names of members.
 func withParams() []Param {
 	return []Param{
 		TokenParam("withcoord", "WITHCOORD").Opt(), TokenParam("withdist", "WITHDIST").Opt(),
@@ -154,7 +152,7 @@ func withParams() []Param {
 	}
 }
 
-// searchParams are those of GEOSEARCH and GEOSEARCHSTORE.
+// searchParams returns the parameters shared by GEOSEARCH and GEOSEARCHSTORE.
 func searchParams() []Param {
 	return []Param{
 		OneOf("from",
@@ -167,7 +165,7 @@ func searchParams() []Param {
 	}
 }
 
-// radiusKeys finds the keys of GEORADIUS and GEORADIUSBYMEMBER: the source, and the last that is stored to.
+// radiusKeys finds the keys of GEORADIUS and GEORADIUSBYMEMBER: the source, and the last STORE or STOREDIST key.
 func radiusKeys(args [][]byte, dst []int) ([]int, error) {
 	store := 0
 	for i := 5; i+1 < len(args); i++ {

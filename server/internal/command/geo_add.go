@@ -6,9 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// geoAdd is GEOADD: https://redis.io/docs/latest/commands/geoadd/
-//
-// It is ZADD of the places' scores. All places are read before any is added.
+// geoAdd implements GEOADD as a ZADD of geohashes. It validates all coordinates before adding any.
 func geoAdd(c *Ctx) {
 	var mode store.AddMode
 	ch, i := false, 2

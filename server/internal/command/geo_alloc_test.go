@@ -4,7 +4,6 @@ package command
 
 import "testing"
 
-// TestGeoSearchAllocates nothing.
 func TestGeoSearchAllocates(t *testing.T) {
 	cl := newCluster(1)
 	cl.text(sicily)

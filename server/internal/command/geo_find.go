@@ -9,16 +9,15 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// geoFindings are the members that a search found. They are used again, where they are not too many.
+// geoResults holds the members that a search found. Small instances are pooled.
 type geoFindings struct {
 	list    []geoFinding
 	members []byte
 }
 
-// geoFinding is one member.
 type geoFinding struct {
-	start, end int // the member's bytes in geoFindings.members
-	at         int // which of the findings it is; equally far ones stay in this order
+	start, end int // the member's name in geoResults.members
+	at         int // order of discovery, which breaks ties in distance
 	score      float64
 	place      geo.Point
 	dist       float64 // metres
@@ -59,7 +58,7 @@ func runGeoSearch(c *Ctx, source int, kind searchKind) {
 	}
 }
 
-// search finds the members within the shape, in the order that was asked for, and at most as many.
+// search collects the members inside the shape, sorted and limited as requested.
 func (f *geoFindings) search(q *geoQuery) {
 	enough := int64(-1)
 	if q.any {
@@ -77,7 +76,7 @@ func (f *geoFindings) search(q *geoQuery) {
 	f.sort(q)
 }
 
-// searchCell adds the members of a cell that lie within the shape, until there are enough; negative = all.
+// searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
 func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, enough int64) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
@@ -103,7 +102,7 @@ func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cel
 	}
 }
 
-// sort orders and cuts the list. COUNT without an order means the nearest, unless it is any that are wanted.
+// sort orders and truncates the results. COUNT without ANY implies ascending order.
 func (f *geoFindings) sort(q *geoQuery) {
 	order, n := q.order, len(f.list)
 	if q.count > 0 {
@@ -129,7 +128,6 @@ func (f *geoFindings) sort(q *geoQuery) {
 
 func (f *geoFindings) member(i int) []byte { return f.members[f.list[i].start:f.list[i].end] }
 
-// writeFindings replies the members, each with what was asked for of it.
 func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	more := count(q.withDist, q.withHash, q.withPlace)
 	c.Out.Array(len(f.list))
@@ -151,7 +149,7 @@ func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	}
 }
 
-// storeFindings makes a sorted set of the members, by their places or distances, and replies how many they are.
+// storeGeoResults stores the results, scored by geohash or distance, and replies with their number.
 func storeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {

@@ -9,7 +9,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// geoPos is GEOPOS: https://redis.io/docs/latest/commands/geopos/
 func geoPos(c *Ctx) {
 	it := c.read(c.ref(1))
 	if wrongType(c, it, store.TypeZset) {
@@ -25,7 +24,6 @@ func geoPos(c *Ctx) {
 	}
 }
 
-// geoHash is GEOHASH: https://redis.io/docs/latest/commands/geohash/
 func geoHash(c *Ctx) {
 	it := c.read(c.ref(1))
 	if wrongType(c, it, store.TypeZset) {
@@ -42,7 +40,6 @@ func geoHash(c *Ctx) {
 	}
 }
 
-// geoDist is GEODIST: https://redis.io/docs/latest/commands/geodist/
 func geoDist(c *Ctx) {
 	unit := 1.0
 	switch {
@@ -74,14 +71,13 @@ func writeDistance(c *Ctx, d float64) {
 	c.Out.Bulk(strconv.AppendFloat(buf[:0], d, 'f', 4, 64))
 }
 
-// writePlace writes longitude and latitude.
 func writePlace(c *Ctx, p geo.Point) {
 	c.Out.Array(2)
 	writeDegrees(c, p.Lon)
 	writeDegrees(c, p.Lat)
 }
 
-// writeDegrees writes a number as Redis writes those of the C type long double: 17 digits after the point, without zeros at the end.
+// writeDegrees formats f as Redis formats a long double: 17 decimals, without trailing zeros.
 func writeDegrees(c *Ctx, f float64) {
 	var buf [32]byte
 	s := strconv.AppendFloat(buf[:0], f, 'f', 17, 64)
@@ -98,7 +94,7 @@ func writeDegrees(c *Ctx, f float64) {
 	c.Out.B = append(c.Out.B, '\r', '\n')
 }
 
-// placeArg reads arguments i and i+1 as longitude and latitude, or replies the error.
+// pointArg parses arguments i and i+1 as longitude and latitude, or replies with an error.
 func placeArg(c *Ctx, i int) (p geo.Point, ok bool) {
 	if p.Lon, ok = geoFloatArg(c, i, resp.ErrNotFloat); !ok {
 		return p, false
@@ -113,7 +109,7 @@ func placeArg(c *Ctx, i int) (p geo.Point, ok bool) {
 	return p, true
 }
 
-// sixDigits prints what C prints by "%f".
+// sixDigits formats f like C's "%f".
 func sixDigits(f float64) string {
 	switch s := strconv.FormatFloat(f, 'f', 6, 64); s {
 	case "+Inf":
@@ -125,7 +121,7 @@ func sixDigits(f float64) string {
 	}
 }
 
-// geoFloatArg reads argument i as a number, or replies the error given.
+// geoFloatArg parses argument i as a float, or replies with errText.
 func geoFloatArg(c *Ctx, i int, refusal string) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
@@ -134,7 +130,7 @@ func geoFloatArg(c *Ctx, i int, refusal string) (float64, bool) {
 	return f, ok
 }
 
-// unitArg reads argument i as a unit of length: so many metres. Or it replies the error.
+// unitArg returns the length of the unit in argument i, or replies with an error.
 func unitArg(c *Ctx, i int) (metres float64, ok bool) {
 	switch arg := c.Args[i]; {
 	case is(arg, "m"):

@@ -6,9 +6,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Searches: GEOSEARCH, GEORADIUS and their kin have one grammar each, and one way of finding members.
-
-// searchKind says which of the commands it is.
+// searchKind selects the argument syntax of a search command.
 type searchKind uint8
 
 const (
@@ -19,25 +17,18 @@ const (
 	toKey                             // GEOSEARCHSTORE
 )
 
-// geoSearch is GEOSEARCH: https://redis.io/docs/latest/commands/geosearch/
 func geoSearch(c *Ctx) { runGeoSearch(c, 1, byOptions) }
 
-// geoSearchStore is GEOSEARCHSTORE: https://redis.io/docs/latest/commands/geosearchstore/
 func geoSearchStore(c *Ctx) { runGeoSearch(c, 2, byOptions|toKey) }
 
-// geoRadius is GEORADIUS: https://redis.io/docs/latest/commands/georadius/
 func geoRadius(c *Ctx) { runGeoSearch(c, 1, fromPlace|storable) }
 
-// geoRadiusRO is GEORADIUS_RO: https://redis.io/docs/latest/commands/georadius_ro/
 func geoRadiusRO(c *Ctx) { runGeoSearch(c, 1, fromPlace) }
 
-// geoRadiusByMember is GEORADIUSBYMEMBER: https://redis.io/docs/latest/commands/georadiusbymember/
 func geoRadiusByMember(c *Ctx) { runGeoSearch(c, 1, fromMember|storable) }
 
-// geoRadiusByMemberRO is GEORADIUSBYMEMBER_RO: https://redis.io/docs/latest/commands/georadiusbymember_ro/
 func geoRadiusByMemberRO(c *Ctx) { runGeoSearch(c, 1, fromMember) }
 
-// geoQuery is one search.
 type geoQuery struct {
 	kind                          searchKind
 	it                            store.Item // the sorted set
@@ -45,15 +36,15 @@ type geoQuery struct {
 	member, place                 bool // FROMMEMBER, FROMLONLAT
 	circle, box                   bool // BYRADIUS, BYBOX
 	withDist, withHash, withPlace bool
-	order                         int // 1 ascending, -1 descending, 0 as found
+	order                         int // 1 ascending, -1 descending, 0 unsorted
 	any                           bool
 	count                         int64 // 0 = all
 	dest                          int   // position of the key to store to, or 0
 	storeDist                     bool
 }
 
-// parse reads the arguments from i on, or replies the error. It looks members up on the way, because a missing one is an
-// error that may come before others.
+// parse reads the arguments from position i, or replies with an error. It looks up members as it goes, because a
+// missing member takes precedence over later errors.
 func (q *geoQuery) parse(c *Ctx, i int) bool {
 	switch {
 	case q.kind&fromPlace != 0:
@@ -90,8 +81,8 @@ func (q *geoQuery) parse(c *Ctx, i int) bool {
 	return true
 }
 
-// plainOption reads an option at argument i that is none of the centre or the shape. It returns how many arguments that is, whether there
-// is one, and false after an error reply.
+// plainOption parses an option other than the centre or shape. It returns the number of arguments used, and whether it
+// knows the option. ok is false after an error reply.
 func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 	switch arg, left := c.Args[i], len(c.Args)-i-1; {
 	case is(arg, "withdist"):
@@ -143,7 +134,7 @@ func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 	return 0, false, false
 }
 
-// contradiction returns the error of options that do not go together, or "".
+// conflict returns the error for incompatible options, or "".
 func (q *geoQuery) contradiction(c *Ctx) string {
 	searching := q.kind&byOptions != 0
 	switch {
@@ -163,7 +154,7 @@ func (q *geoQuery) contradiction(c *Ctx) string {
 	return ""
 }
 
-// memberArg makes the place of the member named by argument i the centre, or replies the error.
+// memberArg centres the search on the member in argument i, or replies with an error.
 func (q *geoQuery) memberArg(c *Ctx, i int) bool {
 	score, ok := geoScoreOf(q.it, c.Args[i])
 	if !ok {
@@ -174,7 +165,7 @@ func (q *geoQuery) memberArg(c *Ctx, i int) bool {
 	return true
 }
 
-// circleArgs reads a radius and its unit at argument i, or replies the error.
+// circleArgs parses a radius and unit at argument i, or replies with an error.
 func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
 	if s.Radius, ok = geoFloatArg(c, i, "ERR need numeric radius"); !ok {
@@ -189,7 +180,7 @@ func (q *geoQuery) circleArgs(c *Ctx, i int) (ok bool) {
 	return ok
 }
 
-// boxArgs reads width, height and their unit at argument i, or replies the error.
+// boxArgs parses a width, height and unit at argument i, or replies with an error.
 func (q *geoQuery) boxArgs(c *Ctx, i int) (ok bool) {
 	s := &q.shape
 	if s.Width, ok = geoFloatArg(c, i, "ERR need numeric width"); !ok {

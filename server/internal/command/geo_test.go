@@ -8,7 +8,7 @@ import (
 
 const sicily = "GEOADD {s}g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania"
 
-// TestGeoByTheBook: the examples of Redis's own pages, and what the random commands cannot show.
+// Covers the examples in Redis's documentation, and cases that random commands miss.
 func TestGeoByTheBook(t *testing.T) {
 	cl := newCluster(1)
 	wantReply(t, cl, sicily, ":2")
@@ -30,7 +30,7 @@ func TestGeoByTheBook(t *testing.T) {
 	wantReply(t, cl, "EXISTS {s}g", ":0")
 }
 
-// TestGeoEffects: GEOADD is an effect as it is; what is stored elsewhere is one by value.
+// GEOADD replicates verbatim, and stored search results replicate by value.
 func TestGeoEffects(t *testing.T) {
 	cl := newCluster(1)
 	for _, tc := range []struct{ line, effect string }{
@@ -57,7 +57,7 @@ func TestGeoEffects(t *testing.T) {
 	}
 }
 
-// TestSortEffects is the same for SORT.
+// SORT STORE replicates by value.
 func TestSortEffects(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("RPUSH {s}l 3 1 2")
@@ -82,7 +82,7 @@ func TestSortEffects(t *testing.T) {
 	wantReply(t, cl, "LRANGE {s}l 0 -1", "*3|$1|1|$1|2|$1|3")
 }
 
-// BenchmarkGeoSearch finds some hundred of ten thousand places.
+// BenchmarkGeoSearch finds a few hundred of 10,000 points.
 func BenchmarkGeoSearch(b *testing.B) {
 	cl := newCluster(1)
 	for i := range 10_000 {

@@ -2,9 +2,8 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 
-// What geo does with sorted sets: a place is a member whose score is its geohash.
+// A geo index is a sorted set whose scores are geohashes.
 
-// geoScoreOf is the score of a member of the sorted set that an item holds, if it is one.
 func geoScoreOf(it store.Item, member []byte) (float64, bool) {
 	if !it.Exists() {
 		return 0, false
@@ -13,8 +12,7 @@ func geoScoreOf(it store.Item, member []byte) (float64, bool) {
 	return scores.Score(member)
 }
 
-// addPlaces gives the members at argument first and every third after it these scores. It returns how many are new and how many have
-// another score now, or false after an error reply.
+// addPoints assigns scores to every third argument, starting at first. ok is false after an error reply.
 func addPlaces(c *Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -37,7 +35,7 @@ func addPlaces(c *Ctx, scores []float64, first int, mode store.AddMode) (added, 
 	return added, updated, true
 }
 
-// storeScores makes findings the sorted set of a key, or deletes it where there are none.
+// storeScores overwrites the key with the results, or deletes it if there are none.
 func storeScores(c *Ctx, r store.Ref, f *geoFindings) {
 	it := c.find(r)
 	notifyStore(c, c.Row, r, it, len(f.list) == 0)

@@ -14,10 +14,10 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// testHash is the same in every process, so that a seed repeats a failure to the order of keys.
+// testHash is unseeded, so that a test seed also reproduces the order of keys.
 func testHash(key []byte) uint64 { return xxhash.Sum64(key) }
 
-// testSlot places keys with the same hash tag in the same slot, and all others anywhere, like the real thing.
+// testSlot maps keys to slots, honouring hash tags.
 func testSlot(key []byte) uint16 {
 	if i := bytes.IndexByte(key, '{'); i >= 0 {
 		if j := bytes.IndexByte(key[i+1:], '}'); j > 0 {
@@ -44,10 +44,10 @@ type effect struct {
 
 func (e effect) String() string { return fmt.Sprintf("%d: %q", e.db, e.args) }
 
-// recorder keeps what a sink is handed.
+// recorder is a sink that records effects.
 type recorder struct {
 	effects []effect
-	after   func(slot uint16) // called after each effect, under the slot's lock; may be nil
+	after   func(slot uint16) // called after each effect, under the slot's latch; may be nil
 }
 
 func (r *recorder) Effect(slot uint16, db int, args [][]byte) {
@@ -61,7 +61,7 @@ func (r *recorder) Effect(slot uint16, db int, args [][]byte) {
 	}
 }
 
-// cluster is some keyspaces that share the slots, and the little of a router that a test needs.
+// cluster is a set of keyspaces that partition the slots, with a minimal router.
 type cluster struct {
 	nodes []*Ctx
 	sinks []*recorder
@@ -199,5 +199,5 @@ func wantReply(t *testing.T, cl *cluster, line, want string) {
 
 func newKeyspaceWithoutSink() *store.Keyspace { return store.New(store.Options{Hash: testHash}) }
 
-// noNews is a part in news that no client wants anything of.
+// idleBroker is a broker without subscribers.
 var noNews = broker.New(broker.Options{})

@@ -1,6 +1,5 @@
 package command
 
-// hashRows are the commands of the group "hash".
 func hashRows() []*Row {
 	rows := hashBasicRows()
 	rows = append(rows, hashLookRows()...)

@@ -9,15 +9,14 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// Encodings of hashes in payloads.
+// RDB type codes of hashes.
 const (
 	rdbHash        rdb.Type = 4  // fields and values, one after another
-	rdbHashZipmap  rdb.Type = 9  // of Redis up to 2.4
-	rdbHashZiplist rdb.Type = 13 // up to 6.2
+	rdbHashZipmap  rdb.Type = 9  // up to Redis 2.4
+	rdbHashZiplist rdb.Type = 13 // up to Redis 6.2
 	rdbPackedHash  rdb.Type = 16
 )
 
-// hashDumps are how values of the type become payloads, and payloads values.
 var hashDumps = []dumpType{{
 	typ: store.TypeHash,
 	codes: []rdb.Type{
@@ -27,7 +26,7 @@ var hashDumps = []dumpType{{
 	decode: decodeHash,
 }}
 
-// encodeHash writes a hash as Redis 7.0 does, unless fields expire, which that version does not know.
+// encodeHash uses the format of Redis 7.0, unless the hash has field TTLs, which need a later format.
 func encodeHash(dst []byte, it store.Item) []byte {
 	h := it.Hash()
 	switch {
@@ -42,7 +41,7 @@ func encodeHash(dst []byte, it store.Item) []byte {
 	return dst
 }
 
-// beginHash writes what comes before the fields of a large hash.
+// beginHash appends the header of a large hash.
 func beginHash(dst []byte, h *store.Hash) []byte {
 	if h.Volatile() == 0 {
 		dst = rdb.AppendType(dst, rdbHash)
@@ -69,8 +68,7 @@ func fieldWriter(dst *[]byte, h *store.Hash) func(field, val store.Element, at i
 	}
 }
 
-// packedEx is a hash as Redis keeps a small one whose fields expire: each field, its value and its expiry, by the expiry, and those that
-// have none, 0, last.
+// packedEx returns Redis's listpackex encoding: (field, value, expiry) triples sorted by expiry, with 0 (none) last.
 func packedEx(h *store.Hash) store.Packed {
 	fields := make([]store.HashField, 0, h.Stored())
 	h.EachExpiry(func(field, val store.Element, at int64) {
@@ -86,15 +84,13 @@ func packedEx(h *store.Hash) store.Packed {
 	return p
 }
 
-// errHash says that what a payload holds is no hash.
-var errHash = errors.New("command: no hash")
+var errHash = errors.New("command: invalid hash payload")
 
-// restoredHash is a hash of a payload.
 type restoredHash struct {
-	packed store.Packed // of a small one, as it came; or nil
+	packed store.Packed // the payload's listpack, or nil
 	fields []store.HashField
-	ex     bool // it counted as small, and fields had an expiry
-	asIs   bool // it was a small one, and is, whatever the lengths of its values
+	ex     bool // the payload used listpackex
+	asIs   bool // the payload was compact, so the hash stays compact whatever its value lengths
 }
 
 func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
@@ -112,11 +108,11 @@ func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
 	return v, err
 }
 
-// decodeSmall reads those encodings that are one string.
+// decodeSmall decodes the encodings that consist of a single string.
 func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	if code == rdb.TypeHashListpackEx {
 		v.ex = true
-		if _, err := r.Millis(); err != nil { // the soonest expiry, which the fields tell as well
+		if _, err := r.Millis(); err != nil { // the earliest expiry, which is redundant
 			return err
 		}
 	}
@@ -139,7 +135,7 @@ func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	return err
 }
 
-// readFields reads a number and as many fields, with their expiries where they have some.
+// readFields reads a count and that many fields, each with an expiry if expire is set.
 func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error) {
 	soonest, least := int64(0), 2
 	if expire {
@@ -170,10 +166,10 @@ func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error
 	return fields, nil
 }
 
-// maxMoment is the latest expiry in a payload, in unix ms: Redis has 48 bits for it.
+// maxPayloadExpiry is the latest field expiry in Unix milliseconds. Redis stores 48 bits.
 const maxMoment = 1<<48 - 1
 
-// readExpiry reads an expiry as what it comes after the soonest, from 1 on; 0 = none.
+// readExpiry decodes an expiry stored as its offset from soonest plus 1. Zero means none.
 func readExpiry(r *rdb.Reader, soonest int64) (at int64, err error) {
 	n, err := r.Length()
 	if err != nil || n == 0 {
@@ -185,7 +181,7 @@ func readExpiry(r *rdb.Reader, soonest int64) (at int64, err error) {
 	return int64(n) + soonest - 1, nil
 }
 
-// packedFields are the fields of a listpack, with their expiries where it has them.
+// packedFields decodes a listpack of pairs or, if expire is set, of triples.
 func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 	per := 2
 	if expire {
@@ -214,7 +210,7 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 	return fields, nil
 }
 
-// elementText is an element's text; a string is not copied.
+// elementText returns e as bytes, without copying a string.
 func elementText(e store.Element) []byte {
 	if e.IsInt {
 		return e.Append(nil)
@@ -222,7 +218,7 @@ func elementText(e store.Element) []byte {
 	return e.Str
 }
 
-// checkFields wants fields to be there, and each once.
+// checkFields rejects an empty hash and duplicate fields.
 func checkFields(fields []store.HashField) error {
 	if len(fields) == 0 || !distinct(len(fields), func(i int) []byte { return fields[i].Name }) {
 		return errHash
@@ -230,7 +226,6 @@ func checkFields(fields []store.HashField) error {
 	return nil
 }
 
-// create is that of [restored].
 func (v *restoredHash) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
 	small := len(v.fields) <= c.KS.Thresholds().HashEntries
 	form := store.HashAsBig

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// hashesToDump are hashes of all encodings, as arguments of HSET behind the key.
+// hashesToDump returns HSET arguments for hashes of all encodings.
 func hashesToDump() (list [][]any) {
 	list = append(list,
 		[]any{"f", "v"},
@@ -34,10 +34,10 @@ func hashesToDump() (list [][]any) {
 	return list
 }
 
-// contentsOf is a hash by HGETALL, in an order of its own.
+// contentsOf normalizes the order of an HGETALL reply.
 func contentsOf(reply []byte) string { return redisoracle.Normalize(args("HGETALL", "k"), reply) }
 
-// TestDumpHashesAsRedis carries hashes from here to redis-server and back. Small ones must be the same bytes.
+// Round-trips hashes through redis-server. Listpack payloads must be identical.
 func TestDumpHashesAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	for i, fields := range hashesToDump() {
@@ -71,7 +71,7 @@ func TestDumpHashesAsRedis(t *testing.T) {
 
 // ziplist is a ziplist of short strings and of integers of 8 bits.
 func ziplist(elements ...any) string {
-	const head = 10 // the size, the place of the last, the number of elements
+	const head = 10 // total size, tail offset and element count
 	b := append([]byte(nil), make([]byte, head)...)
 	last, before := head, 0
 	for _, e := range elements {
@@ -96,7 +96,7 @@ func ziplist(elements ...any) string {
 	return string(b)
 }
 
-// hashBodies are values of hashes in all encodings, good and bad, and what Redis 7.0 knows as well.
+// hashBodies returns valid and corrupt hashes in the encodings that Redis 7.0 knows.
 func hashBodies() (bodies []string) {
 	text := func(code rdb.Type, s string) string { return string(code) + string(rdb.AppendString(nil, []byte(s))) }
 	packed := func(words ...string) string {
@@ -123,7 +123,7 @@ func hashBodies() (bodies []string) {
 	}
 }
 
-// TestRestoreHashesAsRedis has redis-server, which is to look closely, and this restore the same payloads, good and bad.
+// Restores valid and corrupt payloads here and on a redis-server with payload sanitization.
 func TestRestoreHashesAsRedis(t *testing.T) {
 	redis, cl := startRedis(t, "--sanitize-dump-payload", "yes"), newCluster(1)
 	for _, b := range hashBodies() {
@@ -139,7 +139,7 @@ func TestRestoreHashesAsRedis(t *testing.T) {
 	}
 }
 
-// exBodies are values of hashes whose fields expire.
+// exBodies returns encoded hashes with field TTLs.
 func exBodies() []string {
 	at := func(ms int64) string { return string(rdb.AppendMillis(nil, ms)) }
 	p := store.NewPacked(nil).Append([]byte("a")).Append([]byte("1")).AppendInt(testNow + 5000).
@@ -150,7 +150,7 @@ func exBodies() []string {
 	}
 }
 
-// TestRestoreFieldExpiry: hashes of Redis 7.4 come with the expiries of their fields, and go with them.
+// Field TTLs in Redis 7.4 payloads must survive RESTORE and DUMP.
 func TestRestoreFieldExpiry(t *testing.T) {
 	for _, b := range exBodies() {
 		cl := newCluster(1)
@@ -191,14 +191,14 @@ func TestRestoreFieldExpiry(t *testing.T) {
 	}
 }
 
-// valkey is a payload with the version of Valkey 9.
+// valkey returns the payload with the RDB version of Valkey 9.
 func valkey(payload []byte) []byte {
 	p := append(slices.Clone(payload[:len(payload)-10]), rdb.ValkeyVersion, 0)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), jones, p))
 }
 
-// TestRestoreNotValkeys: what Valkey has under Redis's newer codes is something else.
+// Valkey assigns other meanings to Redis's newer type codes, so those payloads must be rejected.
 func TestRestoreNotValkeys(t *testing.T) {
 	cl := newCluster(1)
 	for _, b := range exBodies() {
@@ -211,8 +211,7 @@ func TestRestoreNotValkeys(t *testing.T) {
 	}
 }
 
-// FuzzRestoreHash: bytes with a right checksum are refused and change nothing, or become a hash that can be read, dumped, and restored
-// as the same.
+// RESTORE must either fail without changes, or create a readable hash that survives a round trip.
 func FuzzRestoreHash(f *testing.F) {
 	for _, b := range append(hashBodies(), exBodies()...) {
 		f.Add([]byte(b))
@@ -248,5 +247,5 @@ func FuzzRestoreHash(f *testing.F) {
 	})
 }
 
-// decodesOther reports whether a type of payloads is none of hashes.
+// decodesOther reports whether code is not a hash type.
 func decodesOther(code rdb.Type) bool { return !slices.Contains(hashDumps[0].codes, code) }

@@ -6,7 +6,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// hashHgetdel is HGETDEL: https://redis.io/docs/latest/commands/hgetdel/
 func hashHgetdel(c *Ctx) {
 	r, h, ok := findHash(c)
 	if !ok {
@@ -31,7 +30,6 @@ func hashHgetdel(c *Ctx) {
 	change.end()
 }
 
-// hashHgetex is HGETEX: https://redis.io/docs/latest/commands/hgetex/
 func hashHgetex(c *Ctx) {
 	o, ok := parseExOptions(c, false)
 	if !ok {
@@ -42,7 +40,8 @@ func hashHgetex(c *Ctx) {
 		return
 	}
 	var room [fewFields][]byte
-	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n { // before any is changed
+	// Check for reply amplification before changing any field.
+	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n {
 		again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 		if again.tooMany(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
 			return
@@ -64,7 +63,6 @@ func hashHgetex(c *Ctx) {
 	change.end()
 }
 
-// hashHsetex is HSETEX: https://redis.io/docs/latest/commands/hsetex/
 func hashHsetex(c *Ctx) {
 	o, ok := parseExOptions(c, true)
 	if !ok {
@@ -88,7 +86,7 @@ func hashHsetex(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// dropFields removes the fields of pairs that are to be set with an expiry that has passed.
+// dropFields deletes the fields of an HSETEX whose expiry is in the past.
 func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
 	var room [fewFields][]byte
 	change := fieldsChange{c: c, r: r, h: h, passed: true, expires: true, changed: room[:0]}
@@ -131,16 +129,16 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	c.ReplicateAs(r.Slot, r.DB, append(words, o.fields...)...)
 }
 
-// exOptions are the options of HGETEX and HSETEX, and what follows FIELDS and the number.
+// exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
 	fnx, fxx bool
 	keep     bool // KEEPTTL, PERSIST
 	expires  bool
-	at       int64 // unix ms, where it expires
+	at       int64 // Unix milliseconds; valid if expires
 	fields   [][]byte
 }
 
-// parseExOptions reads the arguments from position 2 on, or replies the error. set is HSETEX, where each field has a value.
+// parseExOptions parses HGETEX or, if set is true, HSETEX. It replies with an error on failure.
 func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 	keep, shown := "persist", "PERSIST"
 	if set {
@@ -181,7 +179,7 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 	return o, false
 }
 
-// exFields reads the number at position i and all that follows as fields, with their values where they have some.
+// exFields parses numfields at argument i, and the fields or field-value pairs after it.
 func exFields(c *Ctx, o *exOptions, i int, values bool) (ok bool) {
 	per := int64(1)
 	if values {

@@ -15,20 +15,19 @@ const (
 	errPastExpiry   = "ERR invalid expire time, must be >= 0"
 )
 
-// maxFieldExpiry is the latest expiry of a field in unix ms, and the most that an expiry may be ahead: as in Redis, 2^46, of the year
-// 4199.
+// maxFieldExpiry is Redis's limit on an absolute or relative field expiry: 2^46 milliseconds, or the year 4199.
 const maxFieldExpiry = (1<<48 - 1) >> 2
 
-// What a command says of a field.
+// Per-field reply codes.
 const (
 	fieldMissing   = -2
 	fieldNoExpiry  = -1
 	fieldUnchanged = 0 // the condition does not hold
 	fieldChanged   = 1
-	fieldDeleted   = 2 // its time has passed
+	fieldDeleted   = 2 // the expiry is in the past
 )
 
-// fieldsArg reads FIELDS, a number and as many fields, from position i to the end, or replies the error; few is that of a number below 1.
+// fieldsArg parses "FIELDS numfields field..." at argument i, or replies with an error.
 func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
 	if !is(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
@@ -47,7 +46,7 @@ func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
 	return fields, true
 }
 
-// fieldExpiry reads argument i as the expiry of fields, in unix ms, or replies the error.
+// fieldExpiry parses argument i as an expiry and returns it in Unix milliseconds, or replies with an error.
 func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 	if at, ok = IntArg(c, i); !ok {
 		return 0, false
@@ -56,7 +55,7 @@ func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 		c.Out.Error(errPastExpiry)
 		return 0, false
 	}
-	if c.Applying() { // a moment that its primary worked out
+	if c.Applying() { // the primary sends a validated absolute time
 		return at, true
 	}
 	most, base := int64(maxFieldExpiry), int64(0)
@@ -78,16 +77,12 @@ func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 	return at + base, true
 }
 
-// hashHexpire is HEXPIRE: https://redis.io/docs/latest/commands/hexpire/
 func hashHexpire(c *Ctx) { expireFields(c, afterSeconds) }
 
-// hashHpexpire is HPEXPIRE: https://redis.io/docs/latest/commands/hpexpire/
 func hashHpexpire(c *Ctx) { expireFields(c, afterMillis) }
 
-// hashHexpireat is HEXPIREAT: https://redis.io/docs/latest/commands/hexpireat/
 func hashHexpireat(c *Ctx) { expireFields(c, atSeconds) }
 
-// hashHpexpireat is HPEXPIREAT: https://redis.io/docs/latest/commands/hpexpireat/
 func hashHpexpireat(c *Ctx) { expireFields(c, atMillis) }
 
 func expireFields(c *Ctx, unit expiryUnit) {
@@ -124,24 +119,23 @@ func expireFields(c *Ctx, unit expiryUnit) {
 	change.end()
 }
 
-// fieldsChange gives fields of a hash an expiry, or takes it, or removes them, and emits that as one effect.
+// fieldsChange sets or clears the expiry of hash fields, or deletes them, and replicates all that as one effect.
 type fieldsChange struct {
 	c       *Ctx
 	r       store.Ref
 	h       *store.Hash
-	at      int64 // unix ms; 0 = they are to have none
-	passed  bool  // they are removed, as it has passed, or as that is the command
-	expires bool  // they count as expired then
+	at      int64 // Unix milliseconds; 0 clears the expiry
+	passed  bool  // delete the fields instead
+	expires bool  // count deleted fields as expired
 	changed [][]byte
 }
 
-// changeFields begins to give fields the expiry at, or with persist to remove their expiry. If the time has passed, the
-// fields are removed.
+// changeFields starts a change that sets the expiry at, or clears it if persist is set. A past time deletes the fields.
 func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, room [][]byte) fieldsChange {
 	return fieldsChange{c: c, r: r, h: h, at: at, passed: !persist && hasPassed(c, at), expires: true, changed: room}
 }
 
-// one changes a field, which is there.
+// apply changes one existing field, and returns its reply code.
 func (f *fieldsChange) one(field []byte) (reply int64) {
 	f.changed = append(f.changed, field)
 	if f.passed {
@@ -152,7 +146,7 @@ func (f *fieldsChange) one(field []byte) (reply int64) {
 	return fieldChanged
 }
 
-// end emits what has changed.
+// finish emits the keyspace event and the effect.
 func (f *fieldsChange) end() {
 	if len(f.changed) == 0 {
 		return
@@ -168,7 +162,7 @@ func (f *fieldsChange) end() {
 	}
 	var room [5 + fewFields][]byte
 	words := room[:0]
-	// A moment has 15 digits at most, and the number of a request's arguments 7.
+	// A timestamp has at most 15 digits, and an argument count at most 7.
 	at, n := c.eff.num[:0:16], c.eff.num[16:16]
 	switch {
 	case f.passed:
@@ -182,7 +176,7 @@ func (f *fieldsChange) end() {
 	c.ReplicateAs(f.r.Slot, f.r.DB, append(words, f.changed...)...)
 }
 
-// fewFields is how many fields a command may change without allocating.
+// inlineFields is how many fields a command may change without allocating.
 const fewFields = 8
 
 var (
@@ -190,7 +184,6 @@ var (
 	hpersistName   = []byte("HPERSIST")
 )
 
-// hashHpersist is HPERSIST: https://redis.io/docs/latest/commands/hpersist/
 func hashHpersist(c *Ctx) {
 	r, h, ok := findHash(c)
 	if !ok {
@@ -221,19 +214,15 @@ func hashHpersist(c *Ctx) {
 	}
 }
 
-// hashHttl is HTTL: https://redis.io/docs/latest/commands/httl/
 func hashHttl(c *Ctx) { fieldTimes(c, afterSeconds) }
 
-// hashHpttl is HPTTL: https://redis.io/docs/latest/commands/hpttl/
 func hashHpttl(c *Ctx) { fieldTimes(c, afterMillis) }
 
-// hashHexpiretime is HEXPIRETIME: https://redis.io/docs/latest/commands/hexpiretime/
 func hashHexpiretime(c *Ctx) { fieldTimes(c, atSeconds) }
 
-// hashHpexpiretime is HPEXPIRETIME: https://redis.io/docs/latest/commands/hpexpiretime/
 func hashHpexpiretime(c *Ctx) { fieldTimes(c, atMillis) }
 
-// fieldTimes replies when fields expire. Seconds are rounded up.
+// fieldTimes replies with each field's expiry. Seconds are rounded up.
 func fieldTimes(c *Ctx, unit expiryUnit) {
 	h, ok := readHash(c)
 	if !ok {
@@ -262,7 +251,6 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 	}
 }
 
-// event is the name of the change for subscribers.
 func (f *fieldsChange) event() string {
 	switch {
 	case f.passed:

@@ -1,11 +1,11 @@
 package command
 
-// fieldsParam is FIELDS, a number, and so many of what follows.
+// fieldsParam returns the syntax "FIELDS numfields each...".
 func fieldsParam(each Param) Param {
 	return BlockParam("fields", IntParam("numfields"), each.Repeated()).WithToken("FIELDS")
 }
 
-// hashExpireRows are the commands about the expiry of fields, of Redis 7.4.
+// hashExpireRows returns the field expiry commands of Redis 7.4.
 func hashExpireRows() []*Row {
 	const perField = "O(N), N being the fields"
 	update, access := []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
@@ -52,7 +52,7 @@ func hashExpireRows() []*Row {
 	return rows
 }
 
-// hashExRows are the commands that read or write fields and change their expiry, of Redis 8.0.
+// hashExRows returns the hash commands added in Redis 8.0.
 func hashExRows() []*Row {
 	units := func(last Param) Param {
 		return OneOf("expiration",

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestFieldExpiry: what the commands of Redis 7.4 about the expiry of fields reply, by their documentation.
+// Checks the field expiry commands against Redis's documentation.
 func TestFieldExpiry(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("SET s v")
@@ -86,8 +86,7 @@ func TestFieldExpiry(t *testing.T) {
 	}
 }
 
-// TestFieldsExpireUnseen: a field that has expired is seen by no command before it is removed, and is removed though nobody asks, by an
-// effect; the key goes with the last.
+// Expired fields are invisible until active expiry deletes them and replicates that. The last one deletes the key.
 func TestFieldsExpireUnseen(t *testing.T) {
 	cl := newCluster(1)
 	sink := cl.sinks[0]
@@ -123,7 +122,7 @@ func TestFieldsExpireUnseen(t *testing.T) {
 	if len(sink.effects) != mark {
 		t.Errorf("another node's fields were removed: %v", sink.effects[mark:])
 	}
-	cl.now += 2000 // by then it may have become ours
+	cl.now += 2000 // the slot may have moved here by now
 	cl.nodes[0].KS.ExpireSlice(cl.now, time.Second, nil)
 	if got := sink.effects[mark:]; len(got) != 1 || len(got[0].args) != 4 || string(got[0].args[0]) != "HDEL" {
 		t.Errorf("the effects are %v", got)
@@ -138,7 +137,7 @@ func TestFieldsExpireUnseen(t *testing.T) {
 	}
 }
 
-// TestWritesMeetExpired: a write does not see what has expired, and a replica, which does not know the time, comes to the same.
+// Writes must ignore expired fields, and a replica must reach the same state without consulting its clock.
 func TestWritesMeetExpired(t *testing.T) {
 	for _, tc := range [][2]string{
 		{"HSETNX k f0 9", ":1"},
@@ -154,7 +153,7 @@ func TestWritesMeetExpired(t *testing.T) {
 		{"COPY k l", ":1"},
 		{"RENAME k l", "+OK"},
 	} {
-		for _, fields := range []int{3, 200} { // all are removed before the write, or not
+		for _, fields := range []int{3, 200} { // with 200, some expired fields remain during the write
 			cl := newCluster(1)
 			cl.text("HSET k live 1")
 			for i := range fields {
@@ -169,7 +168,7 @@ func TestWritesMeetExpired(t *testing.T) {
 	}
 }
 
-// TestHashGoneAtOnce: of a hash whose fields have all expired a write finds nothing, the key's own expiry included.
+// A write must treat a hash whose fields have all expired as missing, including the key's TTL.
 func TestHashGoneAtOnce(t *testing.T) {
 	for _, fields := range []int{3, 1000} {
 		cl := newCluster(1)
@@ -188,7 +187,7 @@ func TestHashGoneAtOnce(t *testing.T) {
 	}
 }
 
-// TestFarExpiryReplays: the latest expiry that a client can ask for is an effect that a replica takes.
+// A replica must accept the latest expiry that a client can set.
 func TestFarExpiryReplays(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("HSET k a v b v")
@@ -200,7 +199,7 @@ func TestFarExpiryReplays(t *testing.T) {
 	}
 }
 
-// TestFieldsThatExpiredCount: INFO counts fields whose time came, or had come when they were given it, and no others.
+// The expired-fields counter includes fields given a past expiry, but not deleted fields.
 func TestFieldsThatExpiredCount(t *testing.T) {
 	cl := newCluster(1)
 	for _, tc := range []struct {

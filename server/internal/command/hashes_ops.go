@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// readHash finds the hash whose fields are read, or replies that the key holds something else. Of no key it returns an empty one.
+// readHash opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
 func readHash(c *Ctx) (h store.Hash, ok bool) {
 	r := c.ref(1)
 	it := c.read(r)
@@ -18,7 +18,7 @@ func readHash(c *Ctx) (h store.Hash, ok bool) {
 	return c.KS.Hash(r, it, c.Now, c.Applying()), true
 }
 
-// findHash finds the hash that is about to be changed, as readHash does.
+// findHash is readHash for writing. It also deletes some expired fields.
 func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	r = c.ref(1)
 	it := c.find(r)
@@ -30,7 +30,7 @@ func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	return r, h, true
 }
 
-// fieldValue replies the value of a field, or null.
+// fieldValue replies with the field's value, or null.
 func fieldValue(c *Ctx, h *store.Hash, field []byte) {
 	if val, ok := h.Get(field); ok {
 		c.element(val)
@@ -39,21 +39,19 @@ func fieldValue(c *Ctx, h *store.Hash, field []byte) {
 	}
 }
 
-// hashHset is HSET: https://redis.io/docs/latest/commands/hset/
 func hashHset(c *Ctx) {
 	if n, ok := setFields(c); ok {
 		c.Out.Int(n)
 	}
 }
 
-// hashHmset is HMSET: https://redis.io/docs/latest/commands/hmset/
 func hashHmset(c *Ctx) {
 	if _, ok := setFields(c); ok {
 		c.Out.OK()
 	}
 }
 
-// setFields sets the pairs from position 2 on and counts the new fields, or replies the error.
+// setFields sets the field-value pairs and counts the new fields, or replies with an error.
 func setFields(c *Ctx) (created int64, ok bool) {
 	if len(c.Args)%2 != 0 {
 		wrongArity(c)
@@ -68,7 +66,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 	for _, arg := range c.Args[2:] {
 		longest = max(longest, len(arg))
 	}
-	h.Widen(longest) // before any is set, as in Redis: one too long makes all of a new hash's fields large
+	h.Widen(longest) // as in Redis, convert the encoding before setting any field
 	for i := 2; i < len(c.Args); i += 2 {
 		if h.Set(c.Args[i], c.Args[i+1], 0) {
 			created++
@@ -82,7 +80,6 @@ func wrongArity(c *Ctx) {
 	c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
 }
 
-// hashHsetnx is HSETNX: https://redis.io/docs/latest/commands/hsetnx/
 func hashHsetnx(c *Ctx) {
 	r, h, ok := findHash(c)
 	if !ok {
@@ -100,14 +97,12 @@ func hashHsetnx(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// hashHget is HGET: https://redis.io/docs/latest/commands/hget/
 func hashHget(c *Ctx) {
 	if h, ok := readHash(c); ok {
 		fieldValue(c, &h, c.Args[2])
 	}
 }
 
-// hashHmget is HMGET: https://redis.io/docs/latest/commands/hmget/
 func hashHmget(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -123,7 +118,6 @@ func hashHmget(c *Ctx) {
 	}
 }
 
-// hashHgetall is HGETALL: https://redis.io/docs/latest/commands/hgetall/
 func hashHgetall(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -139,7 +133,6 @@ func hashHgetall(c *Ctx) {
 	})
 }
 
-// hashHkeys is HKEYS: https://redis.io/docs/latest/commands/hkeys/
 func hashHkeys(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -152,7 +145,6 @@ func hashHkeys(c *Ctx) {
 	h.Each(func(field, _ store.Element) { c.element(field) })
 }
 
-// hashHvals is HVALS: https://redis.io/docs/latest/commands/hvals/
 func hashHvals(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -165,14 +157,12 @@ func hashHvals(c *Ctx) {
 	h.Each(func(_, val store.Element) { c.element(val) })
 }
 
-// hashHlen is HLEN: https://redis.io/docs/latest/commands/hlen/
 func hashHlen(c *Ctx) {
 	if h, ok := readHash(c); ok {
 		c.Out.Int(int64(h.Len()))
 	}
 }
 
-// hashHstrlen is HSTRLEN: https://redis.io/docs/latest/commands/hstrlen/
 func hashHstrlen(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -186,7 +176,6 @@ func hashHstrlen(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// hashHexists is HEXISTS: https://redis.io/docs/latest/commands/hexists/
 func hashHexists(c *Ctx) {
 	h, ok := readHash(c)
 	if !ok {
@@ -199,7 +188,6 @@ func hashHexists(c *Ctx) {
 	}
 }
 
-// hashHdel is HDEL: https://redis.io/docs/latest/commands/hdel/
 func hashHdel(c *Ctx) {
 	r, h, ok := findHash(c)
 	if !ok {
@@ -219,7 +207,7 @@ func hashHdel(c *Ctx) {
 	c.Out.Int(n)
 }
 
-// delEmptied deletes the key of a hash that has no field left, and reports whether it had to.
+// deleteIfEmpty deletes a hash without fields, and reports whether it did.
 func delEmptied(c *Ctx, r store.Ref, h *store.Hash) bool {
 	if !h.Exists() || h.Stored() > 0 {
 		return false
@@ -229,7 +217,6 @@ func delEmptied(c *Ctx, r store.Ref, h *store.Hash) bool {
 	return true
 }
 
-// hashHincrby is HINCRBY: https://redis.io/docs/latest/commands/hincrby/
 func hashHincrby(c *Ctx) {
 	delta, ok := IntArg(c, 3)
 	if !ok {
@@ -260,9 +247,7 @@ func hashHincrby(c *Ctx) {
 	c.Out.Int(n)
 }
 
-// hashHincrbyfloat is HINCRBYFLOAT: https://redis.io/docs/latest/commands/hincrbyfloat/
-//
-// Its effect is the sum, so that every replica holds the same digits.
+// hashHincrbyfloat implements HINCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func hashHincrbyfloat(c *Ctx) {
 	delta, ok := parseLongDouble(c.Args[3])
 	switch {

@@ -8,8 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestHashesOracle runs random commands on hashes here and on redis-server: with its thresholds, and with such that hashes outgrow their
-// small form all the time.
+// Compares random hash commands with redis-server, with default and with tiny listpack thresholds.
 func TestHashesOracle(t *testing.T) {
 	addr := redisoracle.StartRedis(t)
 	for _, tc := range []struct {
@@ -36,7 +35,7 @@ func TestHashesOracle(t *testing.T) {
 	}
 }
 
-// setHashThresholds has redis-server and the nodes keep hashes small up to a number of fields, and strings up to a length in bytes.
+// setHashThresholds sets the hash listpack limits on redis-server and on all nodes.
 func setHashThresholds(t *testing.T, addr string, cl *cluster, entries, length int) {
 	t.Helper()
 	redis, err := redisoracle.Dial(addr)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// hashContents are the contents of a large hash.
+// hashContents returns a canonical text form of a large hash.
 func hashContents(it store.Item) string {
 	h := it.Hash()
 	fields := make([]string, 0, h.Stored())
@@ -24,7 +24,7 @@ func hashContents(it store.Item) string {
 	return strings.Join(fields, "\n")
 }
 
-// TestHrandfieldIsFair draws from a small and a large hash, some fields of which have expired, in each of its ways.
+// Every sampling strategy of HRANDFIELD must be uniform, for small and large hashes.
 func TestHrandfieldIsFair(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, fields := range []int{10, 600} {
@@ -49,7 +49,7 @@ func TestHrandfieldIsFair(t *testing.T) {
 				}
 			}
 			for f, n := range count {
-				// Six standard deviations, about.
+				// About six standard deviations.
 				if want := float64(all) / float64(fields); math.Abs(float64(n)-want) > 6*math.Sqrt(want)+1 {
 					t.Errorf("%s of %d fields: %s %d times of %d", line, fields, f, n, all)
 				}
@@ -61,7 +61,7 @@ func TestHrandfieldIsFair(t *testing.T) {
 	}
 }
 
-// TestHrandfieldAmongExpired: drawing many of a few fields among many that have expired takes no longer than looking at all of them.
+// Sampling a few live fields among many expired ones must not cost more than one scan.
 func TestHrandfieldAmongExpired(t *testing.T) {
 	cl := newCluster(1)
 	const fields = 20_000
@@ -80,7 +80,7 @@ func TestHrandfieldAmongExpired(t *testing.T) {
 	wantReply(t, cl, "HLEN k", ":2")
 }
 
-// TestHrandfieldCounts: numbers that nobody can want do not cost memory or time.
+// Absurd counts must cost neither memory nor time.
 func TestHrandfieldCounts(t *testing.T) {
 	cl := newCluster(1)
 	cl.text("HSET k f v")
@@ -93,7 +93,7 @@ func TestHrandfieldCounts(t *testing.T) {
 	wantReply(t, cl, "HRANDFIELD k 1 WITHVALUES", "*1|*2|$1|f|$1|v")
 }
 
-// TestHscanSeesAll: of a large hash that grows and shrinks meanwhile, each field that is there throughout is returned once.
+// HSCAN must return each stable field exactly once while the hash grows and shrinks.
 func TestHscanSeesAll(t *testing.T) {
 	cl := newCluster(1)
 	const fields = 5000
@@ -128,10 +128,10 @@ func TestHscanSeesAll(t *testing.T) {
 			t.Errorf("f%d was returned %d times", i, n)
 		}
 	}
-	wantReply(t, cl, "HSCAN k 281474976710656", "*2|$1|0|*0") // beyond all
+	wantReply(t, cl, "HSCAN k 281474976710656", "*2|$1|0|*0") // a cursor past the end
 }
 
-// TestHashMemory: a hash takes no more memory than in Redis.
+// A hash must use no more memory than in Redis.
 func TestHashMemory(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	redis := startRedis(t)
@@ -154,7 +154,6 @@ func TestHashMemory(t *testing.T) {
 	}
 }
 
-// TestHashNoAllocations: commands on hashes do not allocate.
 func TestHashNoAllocations(t *testing.T) {
 	for _, fields := range []int{12, 1000} {
 		c, _ := benchHashCtx(fields)
@@ -166,14 +165,15 @@ func TestHashNoAllocations(t *testing.T) {
 			if n := testing.AllocsPerRun(100, func() {
 				c.Out.B = c.Out.B[:0]
 				c.Execute(testTable.Lookup(c.Args))
-			}); n > 0 && (fields == 12 || line != "HRANDFIELD k 3") { // which has to remember what it met
+			}); n > 0 && (fields == 12 || line != "HRANDFIELD k 3") {
+				// Distinct sampling of a large hash needs a set of the fields seen.
 				t.Errorf("%s of %d fields: %v allocations", line, fields, n)
 			}
 		}
 	}
 }
 
-// benchHashCtx has a hash k of so many fields.
+// benchHashCtx returns a Ctx with a hash at key k, and the field names.
 func benchHashCtx(fields int) (*Ctx, [][]byte) {
 	cl := newCluster(1)
 	c := cl.nodes[0]

@@ -4,7 +4,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// hllRows are the commands of the group "hyperloglog".
 func hllRows() []*Row {
 	return []*Row{
 		{

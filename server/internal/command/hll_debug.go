@@ -5,7 +5,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Errors of PFDEBUG.
 const (
 	errNoHLLKey     = "ERR The specified key does not exist"
 	errHLLNotSparse = "ERR HLL encoding is not sparse"
@@ -16,7 +15,6 @@ var (
 	todenseName = []byte("TODENSE")
 )
 
-// hllPfdebug is PFDEBUG GETREG, DECODE, ENCODING and TODENSE.
 func hllPfdebug(c *Ctx) {
 	r := c.ref(2)
 	it := c.find(r)
@@ -50,7 +48,7 @@ func hllPfdebug(c *Ctx) {
 	}
 }
 
-// makeDense makes a sparse sketch dense, or replies the error.
+// makeDense converts and stores a sparse sketch, or replies with an error.
 func makeDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) (hll.Sketch, bool) {
 	d, ok := s.ToDense()
 	if !ok {
@@ -61,7 +59,7 @@ func makeDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) (hll.Sketch, bo
 	return d, true
 }
 
-// replyRegisters is PFDEBUG GETREG. Redis makes the sketch dense for it.
+// replyRegisters implements PFDEBUG GETREG which, as in Redis, makes the sketch dense.
 func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	if !s.Dense() {
 		var ok bool
@@ -76,7 +74,7 @@ func replyRegisters(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	}
 }
 
-// hllDecode is PFDEBUG DECODE: z:n or Z:n for a run of n zeros of one byte or two, v:r,n for one of n registers of rank r.
+// hllDecode implements PFDEBUG DECODE. z:n and Z:n are runs of n zeros, and v:r,n is n registers of rank r.
 func hllDecode(c *Ctx, s hll.Sketch) {
 	if s.Dense() {
 		c.Out.Error(errHLLNotSparse)
@@ -87,7 +85,6 @@ func hllDecode(c *Ctx, s hll.Sketch) {
 	c.Out.InsertBulk(begin)
 }
 
-// hllPfselftest is PFSELFTEST: registers keep what they are given, both forms hold the same, and estimates are near the truth.
 func hllPfselftest(c *Ctx) {
 	if msg := hll.SelfTest(hllSparseMax(c)); msg != "" {
 		c.Out.Error("TESTFAILED " + msg)

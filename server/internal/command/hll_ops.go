@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Errors of commands on HyperLogLogs.
 const (
 	errNotHLL     = "WRONGTYPE Key is not a valid HyperLogLog string value."
 	errCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
@@ -18,8 +17,8 @@ const (
 
 var setrangeName = []byte("SETRANGE")
 
-// hllSparseMax is how many bytes a sparse HyperLogLog may have before it becomes dense. There is no limit while an effect
-// of a primary is applied: a sketch that became dense there because of its length is sent by value.
+// hllSparseMax returns the size at which a sparse HyperLogLog becomes dense. Replicas have no limit, because the
+// primary replicates that conversion by value.
 func hllSparseMax(c *Ctx) int {
 	if c.Applying() {
 		return math.MaxInt
@@ -27,7 +26,7 @@ func hllSparseMax(c *Ctx) int {
 	return c.KS.Thresholds().HLLSparse
 }
 
-// loadSketch is the HyperLogLog at a key that exists. It replies the error where there is none.
+// loadSketch returns the HyperLogLog in an existing item, or replies with an error.
 func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
 	if wrongType(c, it, store.TypeString) {
 		return nil, false
@@ -39,8 +38,8 @@ func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
 	return nil, false
 }
 
-// ownSketch is sketch for a value that will be changed in place. As in Redis, the value has the encoding raw from now on,
-// even if the command then changes nothing. That is an effect of its own.
+// mutableSketch is loadSketch for editing in place. As in Redis, it converts the value to the raw encoding even if
+// nothing else changes. The conversion is replicated separately.
 func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
 	s, ok := loadSketch(c, it)
 	if !ok || it.Encoding() == store.EncRaw {
@@ -51,7 +50,6 @@ func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool
 	return it, s, true
 }
 
-// hllPfadd is PFADD: https://redis.io/docs/latest/commands/pfadd/
 func hllPfadd(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -90,8 +88,7 @@ func addDense(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	c.Out.Int(changed)
 }
 
-// addSparse adds the elements of PFADD to a copy, from the first that changes anything on: the sketch may turn out to be corrupt, and then
-// nothing has happened. Without a key, s is empty.
+// addSparse adds PFADD's elements copy-on-write, so that a corrupt sketch stays unchanged. s is empty for a new key.
 func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 	w := hll.NewWriter(s, c.hll, hllSparseMax(c))
 	for _, element := range c.Args[2:] {
@@ -112,13 +109,12 @@ func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 		at = it.ExpireAt()
 	}
 	if s.Dense() {
-		c.byValue() // a copy need not have the same bound
+		c.byValue() // a replica's sparse limit may differ
 	}
 	c.setAs(r, it, s, store.EncRaw, at)
 	notifyWrite(c, store.EventString, "pfadd", r, it)
 }
 
-// hllPfcount is PFCOUNT: https://redis.io/docs/latest/commands/pfcount/
 func hllPfcount(c *Ctx) {
 	if len(c.Args) == 2 {
 		countOne(c)
@@ -143,9 +139,8 @@ func hllPfcount(c *Ctx) {
 	c.Out.Int(int64(all.Estimate()))
 }
 
-// countOne is PFCOUNT of one key. The cardinality is kept in the sketch until it changes. Clients can read it there, so it
-// is part of the value, and every copy of the key gets it: as its eight bytes, not as the command, because copies count
-// nothing.
+// countOne implements PFCOUNT of one key. The sketch caches its cardinality, where GET can see it, so those eight bytes
+// are replicated with SETRANGE.
 func countOne(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
@@ -179,7 +174,7 @@ func countOne(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// gatherPfcount is PFCOUNT of keys with several owners.
+// gatherPfcount implements PFCOUNT of keys on several primaries.
 func gatherPfcount(c *Ctx, replies [][]byte) {
 	var all hll.Registers
 	for _, reply := range replies {
@@ -204,7 +199,6 @@ func gatherPfcount(c *Ctx, replies [][]byte) {
 	c.Out.Int(int64(all.Estimate()))
 }
 
-// hllPfmerge is PFMERGE: https://redis.io/docs/latest/commands/pfmerge/
 func hllPfmerge(c *Ctx) {
 	if stringsRepeatMuch(c, 1, len(c.Args)) {
 		return
@@ -229,7 +223,7 @@ func hllPfmerge(c *Ctx) {
 	var at int64
 	var s hll.Sketch
 	if it.Exists() {
-		it, s, _ = ownSketch(c, r, it) // it is one: see above
+		it, s, _ = ownSketch(c, r, it) // validated above
 		at = it.ExpireAt()
 	}
 	w := hll.NewWriter(s, c.hll, hllSparseMax(c))

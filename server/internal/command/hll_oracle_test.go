@@ -22,7 +22,7 @@ func withHLLSparse(cl *cluster, most int) {
 	}
 }
 
-// TestHLLOracle runs random commands on HyperLogLogs here and on redis-server, with several bounds of the sparse form.
+// Compares random HyperLogLog commands with redis-server, for several values of hll-sparse-max-bytes.
 func TestHLLOracle(t *testing.T) {
 	for _, tc := range []struct{ nodes, proto, most int }{{1, 2, 3000}, {1, 3, 200}, {3, 2, 0}, {3, 3, 15000}} {
 		t.Run(fmt.Sprintf("%d nodes, RESP%d, %d bytes", tc.nodes, tc.proto, tc.most), func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestHLLOracle(t *testing.T) {
 	}
 }
 
-// TestHLLBytesAsRedis adds elements one at a time, and sets of them at once, and compares all bytes after each.
+// The sketch must match Redis's byte for byte after every single and bulk PFADD.
 func TestHLLBytesAsRedis(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	testenv.SkipUnderRace(t, "TestHLLOracle works on the same memory")
@@ -77,7 +77,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 		same(args("PFMERGE", "all", key, "k0"))
 		same(args("PFCOUNT", "all", key))
 	}
-	for range 300 { // any ranks at all
+	for range 300 { // arbitrary register values
 		b := make([]byte, hll.DenseLen)
 		copy(b, "HYLL")
 		b[15] = 0x80
@@ -85,7 +85,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 			b[hll.HeaderLen+i] = byte(rnd.Uint32())
 		}
 		switch rnd.IntN(4) {
-		case 0: // all as good as full
+		case 0: // nearly saturated
 			for i := range b[hll.HeaderLen:] {
 				b[hll.HeaderLen+i] |= 0xf3
 			}
@@ -100,7 +100,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 	copy(full, "HYLL\x00")
 	same(args("SET", "any", full))
 	same(args("PFCOUNT", "any"))
-	for i := hll.HeaderLen; i < hll.DenseLen; i += 3 { // 51 in each
+	for i := hll.HeaderLen; i < hll.DenseLen; i += 3 { // every register is 51
 		copy(full[i:], "\xf3\x3c\xcf")
 	}
 	same(args("SET", "any", full))

@@ -18,7 +18,7 @@ func sparseOf(runs string) string {
 	return "HYLL\x01" + strings.Repeat("\x00", 10) + "\x80" + runs
 }
 
-// TestHLLEffects: what is counted is told by its bytes, what is added by the command, what becomes dense for its length by value.
+// PFCOUNT replicates its cached bytes, PFADD replicates verbatim, and a size-triggered dense conversion by value.
 func TestHLLEffects(t *testing.T) {
 	cl := newCluster(1)
 	withHLLSparse(cl, 24)
@@ -64,13 +64,13 @@ func TestHLLEffects(t *testing.T) {
 			t.Errorf("%s has the effects %v, want %v", tc.line, got, tc.want)
 		}
 	}
-	// A copy whose bound is another holds the same. Its default is 3000 here; it must not count at all.
+	// The replica's own sparse limit, 3000 here, must not matter.
 	if want, got := dump(cl.nodes[0].KS), replayed(t, sink.effects); fmt.Sprint(want) != fmt.Sprint(got) {
-		t.Errorf("a copy holds\n%v\nwant\n%v", got, want)
+		t.Errorf("the replica holds\n%v\nwant\n%v", got, want)
 	}
 }
 
-// TestHLLEmbstr: a sketch that a client has set becomes raw once a command has it in hand, and so do its copies.
+// Any HyperLogLog command converts an embstr sketch to raw, on replicas too.
 func TestHLLEmbstr(t *testing.T) {
 	for _, line := range []string{"PFADD k", "PFCOUNT k", "PFMERGE k", "PFDEBUG DECODE k", "PFDEBUG NOSUCH k", "PFADD k a"} {
 		cl := newCluster(1)
@@ -79,18 +79,18 @@ func TestHLLEmbstr(t *testing.T) {
 		cl.text(line)
 		wantReply(t, cl, "OBJECT ENCODING k", "$3|raw")
 		if want, got := dump(cl.nodes[0].KS), replayed(t, cl.sinks[0].effects); !maps.Equal(want, got) {
-			t.Errorf("after %s a copy holds\n%v\nwant\n%v", line, got, want)
+			t.Errorf("after %s the replica holds\n%v\nwant\n%v", line, got, want)
 		}
 	}
 }
 
-// hllLines are all commands, on the key k.
+// hllLines calls every HyperLogLog command on key k.
 var hllLines = []string{
 	"PFCOUNT k", "PFCOUNT k l", "PFCOUNT k k", "PFMERGE new k", "PFMERGE k", "PFMERGE k l", "PFADD k", "PFADD k a b c d", "PFDEBUG ENCODING k",
 	"PFDEBUG DECODE k", "PFDEBUG GETREG k", "PFDEBUG TODENSE k",
 }
 
-// hllOnString runs all commands on a string. An error leaves it as it was; none panics.
+// hllOnString runs hllLines on value. No command may panic, or change the value if it fails.
 func hllOnString(t *testing.T, value []byte) {
 	t.Helper()
 	cl := newCluster(1)
@@ -112,12 +112,12 @@ func hllOnString(t *testing.T, value []byte) {
 			t.Fatalf("%s takes %q", line, value)
 		}
 		if want, got := dump(cl.nodes[0].KS), replayed(t, cl.sinks[0].effects); fmt.Sprint(want) != fmt.Sprint(got) {
-			t.Fatalf("after %s of %q a copy holds\n%v\nwant\n%v", line, value, got, want)
+			t.Fatalf("after %s of %q the replica holds\n%v\nwant\n%v", line, value, got, want)
 		}
 	}
 }
 
-// corrupt are strings that claim to be sketches.
+// corrupt lists sketches with a valid header and an invalid body.
 var corrupt = []string{
 	sparseOf(""), sparseOf("\x7f\xfe"), sparseOf("\x7f\xff\x00"), sparseOf("\x7f"), sparseOf("\x7f\xff\x7f"), sparseOf("\x7f\xff\xff"),
 	sparseOf("\xff\x7f\xff"), sparseOf(strings.Repeat("\x00", 40_000)), sparseOf(strings.Repeat("\x7f\xff", 100)), sparseOf(strings.Repeat("\x83", 4097)),
@@ -156,7 +156,6 @@ func FuzzHLL(f *testing.F) {
 	})
 }
 
-// TestHLLDoesNotAllocate: elements that change nothing, those that change registers, and counting.
 func TestHLLDoesNotAllocate(t *testing.T) {
 	testenv.SkipUnderRace(t, "it counts allocations")
 	c := hllCtx(t, 1000, 100_000)

@@ -10,17 +10,16 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Images.
+// Key images.
 //
-// An image of a key is the effects that make the key as it is. A command whose keys have several owners runs on images of them, away from all owners. What it
-// changes there comes out as effects, and each owner then runs those of its keys: see server/internal/transaction/planner.
+// The image of a key is a list of effects that recreates it. A command whose keys span several primaries runs on images
+// in a scratch keyspace, and each primary then applies the resulting effects (see package planner). If one node has all
+// source keys, it runs the command, and only the result travels.
 //
-// If one node has all that a command reads, and another has the key for the result, then only the result travels.
-//
-// These are inner commands of a transaction: the plan says planMade.
+// The commands in this file run only as planGenerated entries of a transaction.
 
-// imageKey replies the image of a key: the time in milliseconds, then the effects, none if there is no key. If a field is named as well, only that field of
-// a hash is in the image.
+// replyImage replies with the time in milliseconds followed by the key's image, which is empty for a missing key. An
+// optional argument restricts the image to one hash field.
 func imageKey(c *Ctx) {
 	at, n := len(c.Out.B), 1
 	c.Out.Int(c.Now)
@@ -53,9 +52,9 @@ func writeStrings(c *Ctx, list [][]byte) {
 	}
 }
 
-// resultOf runs the command behind its name, which stores what it makes of keys of this node in a key of another node. The reply is an error, or the command's
-// reply and then the image of the result. For a moment, under the locks of the keys, the result lies in the slot of the first of them, where no key can have its
-// name. Nobody else sees it.
+// replyResultImage runs the command in c.Args[1:], whose sources are local and whose destination is remote. It replies
+// with an error, or with the command's reply followed by the result's image. The result is stored temporarily, under
+// the latches, in the first source's slot, where no real key can have its name.
 func resultOf(c *Ctx) {
 	all, slotOf, whole := c.Args, c.SlotOf, c.Row
 	c.Args = all[1:]
@@ -88,7 +87,7 @@ func resultOf(c *Ctx) {
 	c.Args, c.SlotOf, c.Row, c.eff.aside = all, slotOf, whole, false
 }
 
-// sourcesAndTarget appends the positions of the keys that a call reads, and finds the one that it overwrites, or 0.
+// sourcesAndDestination appends the positions of the keys that a call reads, and returns the one it overwrites.
 func (r *Row) sourcesAndTarget(args [][]byte, dst []int) (sources []int, target int, err error) {
 	from := len(dst)
 	pos, err := r.KeyPositions(args, dst)
@@ -104,15 +103,15 @@ func (r *Row) sourcesAndTarget(args [][]byte, dst []int) (sources []int, target 
 	return sources, target, err
 }
 
-// ResultRequest is the command that gets the result of another one: see [ParseResult].
+// ResultRequest returns the internal command that computes the result of args without storing it.
 func ResultRequest(args [][]byte) [][]byte {
 	return append([][]byte{[]byte(innerNames[resultFrom])}, args...)
 }
 
-// ParseResult reads the reply to a [ResultRequest], if it is no error: the command's own reply, and the effects that make what it stores.
+// ParseResult decodes a successful reply to a [ResultRequest] into the command's reply and the result's image.
 func ParseResult(reply []byte) (own []byte, effects [][][]byte, ok bool) { return parseEffects(reply) }
 
-// ImageRequest is the command that gets the image of a key, or with a field that of one field of a hash.
+// ImageRequest returns the internal command that fetches the image of a key, or of one hash field.
 func ImageRequest(key, field []byte) [][]byte {
 	args := [][]byte{[]byte(innerNames[imageOf]), key}
 	if field != nil {
@@ -121,7 +120,7 @@ func ImageRequest(key, field []byte) [][]byte {
 	return args
 }
 
-// ParseImage reads the reply to an [ImageRequest]: the time at which the key was as the effects make it.
+// ParseImage decodes the reply to an [ImageRequest] into the time of the image and its effects.
 func ParseImage(reply []byte) (now int64, effects [][][]byte, ok bool) {
 	first, effects, ok := parseEffects(reply)
 	if ok {
@@ -130,7 +129,7 @@ func ParseImage(reply []byte) (now int64, effects [][][]byte, ok bool) {
 	return now, effects, ok
 }
 
-// parseEffects reads an array of any reply and then effects.
+// parseEffects decodes an array of one arbitrary reply followed by effects.
 func parseEffects(reply []byte) (first []byte, effects [][][]byte, ok bool) {
 	n, body, ok := resp.ParseArray(reply)
 	for i := range n {
@@ -140,7 +139,7 @@ func parseEffects(reply []byte) (first []byte, effects [][][]byte, ok bool) {
 		}
 		if i == 0 {
 			first = body[:size]
-		} else if args, ok := parseStrings(body[:size]); ok && len(args) > 1 { // a name and a key
+		} else if args, ok := parseStrings(body[:size]); ok && len(args) > 1 { // at least a name and a key
 			effects = append(effects, args)
 		} else {
 			return nil, nil, false
@@ -150,7 +149,6 @@ func parseEffects(reply []byte) (first []byte, effects [][][]byte, ok bool) {
 	return first, effects, ok && n > 0
 }
 
-// parseStrings reads an array of strings.
 func parseStrings(reply []byte) (list [][]byte, ok bool) {
 	n, body, ok := resp.ParseArray(reply)
 	for range n {
@@ -167,7 +165,7 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 	return list, ok && n > 0
 }
 
-// effectsOf calls emit with the effects that make a key as it is. it is what a lookup found, and is not valid afterwards.
+// emitImage calls emit with the effects that recreate the key. The item is invalid afterwards.
 func effectsOf(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 	if mayUnlock(c, manyMembers(it)) {
 		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
@@ -189,7 +187,8 @@ func effectsOf(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 	}
 }
 
-// payloadOfTaken writes a large collection of about so many bytes, whose slot is taken, some members under each hold of the lock. The caller holds no lock.
+// dumpInLockedSlot serializes a large collection of about size bytes, taking the latch for one batch at a time. The
+// caller must hold the slot lock, but no latch.
 func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
 	var d dumping
 	payload := longcopy.Room(size)
@@ -197,7 +196,7 @@ func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
 		c.KS.LockSlot(r.Slot)
 		if it := c.KS.Lookup(r, 0, store.Expired); it.Exists() {
 			payload, done = d.step(payload, it, copyStep)
-		} else { // the node has lost the slot, and the transaction with it
+		} else { // the node lost the slot, so the transaction fails anyway
 			done = true
 		}
 		c.KS.UnlockSlot(r.Slot)
@@ -205,7 +204,7 @@ func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
 	return payload
 }
 
-// reencoding is the effect that changes nothing of a string but its encoding, or nil.
+// reencodeEffect returns the effect that changes only a string's encoding, or nil if none is needed.
 func reencoding(key []byte, to, from store.Encoding) [][]byte {
 	if to == from {
 		return nil
@@ -213,18 +212,18 @@ func reencoding(key []byte, to, from store.Encoding) [][]byte {
 	switch to {
 	case store.EncRaw:
 		return [][]byte{appendName, key, nil}
-	case store.EncEmbstr: // of a value that reads as an integer: a float of INCRBYFLOAT holds it exactly
+	case store.EncEmbstr: // the value is an integer, which INCRBYFLOAT represents exactly
 		return [][]byte{incrbyfloatName, key, zero}
 	}
 	return nil
 }
 
-// restoring is the effect that makes a collection as it is.
+// restoreEffect returns the RESTORE that recreates a collection.
 func restoring(it store.Item) [][]byte {
 	payload := rdb.AppendFooter(appendExact(roomFor(it), it), 0)
 	args := [][]byte{restoreName, it.Key(), strconv.AppendInt(nil, it.ExpireAt(), 10), payload, replaceName, absttlName}
 	if it.Object() != nil {
-		args = append(args, largeName) // it may be small now, and have been large
+		args = append(args, largeName) // a collection that shrank keeps its large encoding
 	}
 	return args
 }

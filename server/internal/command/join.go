@@ -2,9 +2,8 @@ package command
 
 import "github.com/ringcache/ringcache/server/resp"
 
-// Join writes the reply to a command that was cut into parts, from the raw replies of the parts (which may be empty). If
-// several are errors, the first one is the reply. For JoinKeys, order[i] is the index of the part that has the i-th key;
-// each part has its keys in the order of the command.
+// Join merges the raw replies of a split command into c.Out. parts may be empty, and the first error among them wins.
+// For JoinKeys, order[i] is the part that has the i-th key, and each part lists its keys in command order.
 func (c *Ctx) Join(row *Row, parts [][]byte, order []int) {
 	c.Row = row
 	for _, part := range parts {

@@ -1,6 +1,6 @@
 package command
 
-// keyRows are the commands about keys of any type, but for their expiry, and about whole databases: group "generic" and some of "server".
+// keyRows returns the generic key commands, except those for expiry, and the whole-database commands.
 func keyRows() []*Row {
 	return []*Row{
 		{

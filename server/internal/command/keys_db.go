@@ -9,9 +9,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Commands about whole databases. Each node replies about the slots of which it is primary.
+// Whole-database commands. Each node's Part function covers the slots of which it is primary.
 
-// dbsizePart is one node's part of DBSIZE: https://redis.io/docs/latest/commands/dbsize/
 func dbsizePart(c *Ctx) {
 	if c.shunsTaken() {
 		c.Out.Int(c.KS.CountUntaken(c.DB, coveredSlots(c), c.Leave))
@@ -20,11 +19,11 @@ func dbsizePart(c *Ctx) {
 	}
 }
 
-// randomSlots is how many slots RANDOMKEY tries before it takes the first key that is alive. So many are needed only if
-// nearly all keys have expired and are not deleted yet.
+// randomSlots is how many random slots RANDOMKEY tries before it scans for a live key. The limit matters only if nearly
+// all keys are expired but not yet deleted.
 const randomSlots = 100
 
-// randomkeyPart answers [number of keys, one of them] of this node, or [0, null].
+// randomkeyPart replies with [key count, random key] for this node, or [0, null].
 func randomkeyPart(c *Ctx) {
 	cover := coveredSlots(c)
 	total := c.KS.CountIn(c.DB, cover)
@@ -49,7 +48,7 @@ func randomkeyPart(c *Ctx) {
 	c.Out.Bulk(key)
 }
 
-// coveredSlots is the slots that this part is for: nil = all.
+// coveredSlots returns the slots that this part covers, or nil for all.
 func coveredSlots(c *Ctx) *slots.Set {
 	if c.Cover != nil || c.Owned == nil {
 		return c.Cover
@@ -63,7 +62,7 @@ func coveredSlots(c *Ctx) *slots.Set {
 	return cover
 }
 
-// randomKey copies the name of a key of a slot that has not expired; nil if there is none.
+// randomKey returns a copy of a random unexpired key in the slot, or nil.
 func randomKey(c *Ctx, slot int) (key []byte) {
 	if slot == store.Slots {
 		return nil
@@ -79,7 +78,7 @@ func randomKey(c *Ctx, slot int) (key []byte) {
 	return key
 }
 
-// randomkeyJoin picks a part by its number of keys: https://redis.io/docs/latest/commands/randomkey/
+// randomkeyJoin picks one part's key by reservoir sampling, weighted by key count.
 func randomkeyJoin(c *Ctx, parts [][]byte) {
 	var pick []byte
 	var total int64
@@ -100,7 +99,7 @@ func randomkeyJoin(c *Ctx, parts [][]byte) {
 	c.Out.Raw(pick)
 }
 
-// randomkeyPartOf takes a part's reply apart: the number of keys, and the raw reply that is one of them.
+// parseRandomkeyPart returns a part's key count and its RESP-encoded key.
 func randomkeyPartOf(part []byte) (keys int64, key []byte, ok bool) {
 	elements, body, ok := resp.ParseArray(part)
 	if !ok || elements != 2 {
@@ -124,8 +123,7 @@ var (
 	flushdbName  = []byte("FLUSHDB")
 )
 
-// flushOption replies the error where FLUSHALL or FLUSHDB has an argument that it does not know. ASYNC and SYNC are the same
-// here: a slot is emptied in constant time.
+// flushOption validates the option of FLUSHALL or FLUSHDB. ASYNC equals SYNC, since a slot empties in constant time.
 func flushOption(c *Ctx) bool {
 	if len(c.Args) > 2 || len(c.Args) == 2 && !is(c.Args[1], "async") && !is(c.Args[1], "sync") {
 		c.Out.Error(resp.ErrSyntax)
@@ -134,7 +132,6 @@ func flushOption(c *Ctx) bool {
 	return true
 }
 
-// flushallPart is one node's part of FLUSHALL: https://redis.io/docs/latest/commands/flushall/
 func flushallPart(c *Ctx) {
 	if flushOption(c) {
 		eachSlot(c, func(slot uint16) {
@@ -145,7 +142,6 @@ func flushallPart(c *Ctx) {
 	}
 }
 
-// flushdbPart is one node's part of FLUSHDB: https://redis.io/docs/latest/commands/flushdb/
 func flushdbPart(c *Ctx) {
 	if flushOption(c) {
 		eachSlot(c, func(slot uint16) {
@@ -156,8 +152,7 @@ func flushdbPart(c *Ctx) {
 	}
 }
 
-// eachSlot calls fn for each slot of this node that has keys, under the slot's lock, and replies OK. For a repeated
-// request, it skips the slots that are done.
+// eachSlot calls fn under the latch of each non-empty slot of this node, and replies OK. A retry skips finished slots.
 func eachSlot(c *Ctx, fn func(slot uint16)) {
 	numbered := c.Request.Origin != 0 && c.Once != nil
 	if numbered && c.Once.BeginPart(c) {
@@ -195,7 +190,6 @@ func flushallApply(c *Ctx) { c.KS.FlushSlot(c.Slot) }
 
 func flushdbApply(c *Ctx) { c.KS.FlushSlotDB(c.Slot, c.DB) }
 
-// swapdbPart is one node's part of SWAPDB: https://redis.io/docs/latest/commands/swapdb/
 func swapdbPart(c *Ctx) {
 	a, b, ok := swapDBs(c)
 	if !ok {

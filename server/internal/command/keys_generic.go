@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// keyDel is DEL and UNLINK: https://redis.io/docs/latest/commands/del/
+// keyDel implements DEL and UNLINK.
 func keyDel(c *Ctx) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
@@ -21,15 +21,13 @@ func keyDel(c *Ctx) {
 	c.Out.Int(n)
 }
 
-// keyExists is EXISTS: https://redis.io/docs/latest/commands/exists/
 func keyExists(c *Ctx) { countKeys(c, c.peek) }
 
-// keyTouch is TOUCH: https://redis.io/docs/latest/commands/touch/
 func keyTouch(c *Ctx) {
 	countKeys(c, func(r store.Ref) store.Item {
 		it := c.peek(r)
 		if it.Exists() {
-			c.KS.Touch(it, c.Now) // CLIENT NO-TOUCH does not mean this
+			c.KS.Touch(it, c.Now) // TOUCH overrides CLIENT NO-TOUCH
 		}
 		return it
 	})
@@ -45,7 +43,6 @@ func countKeys(c *Ctx, look func(store.Ref) store.Item) {
 	c.Out.Int(n)
 }
 
-// keyType is TYPE: https://redis.io/docs/latest/commands/type/
 func keyType(c *Ctx) {
 	if it := c.peek(c.ref(1)); it.Exists() {
 		c.Out.Simple(it.Type().String())
@@ -54,14 +51,12 @@ func keyType(c *Ctx) {
 	}
 }
 
-// keyRename is RENAME: https://redis.io/docs/latest/commands/rename/
 func keyRename(c *Ctx) {
 	if renameKey(c, false) {
 		c.Out.OK()
 	}
 }
 
-// keyRenamenx is RENAMENX: https://redis.io/docs/latest/commands/renamenx/
 func keyRenamenx(c *Ctx) {
 	if renameKey(c, true) {
 		c.Out.Int(1)
@@ -88,7 +83,7 @@ func renameKey(c *Ctx, ifNone bool) bool {
 		return false
 	}
 	state := copyLacks
-	if from.Slot != to.Slot { // the replicas of another slot need all of the value
+	if from.Slot != to.Slot { // the destination slot's replicas need the entire value
 		state = copiesBeside(c, it, from, to, old)
 	}
 	switch state {
@@ -105,7 +100,6 @@ func renameKey(c *Ctx, ifNone bool) bool {
 	return true
 }
 
-// keyCopy is COPY: https://redis.io/docs/latest/commands/copy/
 func keyCopy(c *Ctx) {
 	db, replace := c.DB, false
 	for i := 3; i < len(c.Args); i++ {
@@ -156,7 +150,6 @@ func keyCopy(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// keyMove is MOVE: https://redis.io/docs/latest/commands/move/
 func keyMove(c *Ctx) {
 	db, ok := int32Arg(c, 2)
 	if !ok {
@@ -184,7 +177,7 @@ func keyMove(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	c.byValue() // two databases change, and a replica that is being filled may have only one of the keys
+	c.byValue() // a replica in full sync may have only one of the two keys
 	moveValue(c, from, it, to, old)
 	notifyNew(c, to)
 	notify(c, store.EventGeneric, "move_from", from)
@@ -192,7 +185,7 @@ func keyMove(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// CopyOptions reads the options of a call of COPY without mistakes: the database of the copy, and whether a key may be replaced.
+// CopyOptions returns the destination database and the REPLACE option of an already validated COPY call.
 func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 	for i := 3; i < len(args); i++ {
 		if is(args[i], "replace") {
@@ -206,7 +199,7 @@ func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 	return db, replace
 }
 
-// notifyCopy tells the events of the key that COPY makes. It counts as new even if it replaces one.
+// notifyCopy emits the events for COPY's destination, which counts as new even if it replaces a key.
 func notifyCopy(c *Ctx, to store.Ref) {
 	notifyNew(c, to)
 	notify(c, store.EventGeneric, "copy_to", to)

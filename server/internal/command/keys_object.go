@@ -1,6 +1,6 @@
 package command
 
-// Texts of OBJECT FREQ and OBJECT IDLETIME under a policy that does not track what they show.
+// Errors of OBJECT FREQ and OBJECT IDLETIME under the wrong eviction policy.
 const (
 	errNoLFU = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching " +
 		"between policies at runtime LRU and LFU data will take some time to adjust."
@@ -8,7 +8,6 @@ const (
 		"between policies at runtime LRU and LFU data will take some time to adjust."
 )
 
-// objectEncoding is OBJECT ENCODING: https://redis.io/docs/latest/commands/object-encoding/
 func objectEncoding(c *Ctx) {
 	if it := c.inspect(c.ref(2)); it.Exists() {
 		c.Out.BulkString(it.Encoding().String())
@@ -17,7 +16,6 @@ func objectEncoding(c *Ctx) {
 	}
 }
 
-// objectFreq is OBJECT FREQ: https://redis.io/docs/latest/commands/object-freq/
 func objectFreq(c *Ctx) {
 	switch it := c.inspect(c.ref(2)); {
 	case !it.Exists():
@@ -29,7 +27,6 @@ func objectFreq(c *Ctx) {
 	}
 }
 
-// objectIdletime is OBJECT IDLETIME: https://redis.io/docs/latest/commands/object-idletime/
 func objectIdletime(c *Ctx) {
 	switch it := c.inspect(c.ref(2)); {
 	case !it.Exists():
@@ -41,7 +38,6 @@ func objectIdletime(c *Ctx) {
 	}
 }
 
-// objectRefcount is OBJECT REFCOUNT: https://redis.io/docs/latest/commands/object-refcount/
 func objectRefcount(c *Ctx) {
 	if c.inspect(c.ref(2)).Exists() {
 		c.Out.Int(1) // values are never shared
@@ -67,7 +63,7 @@ func objectHelp(c *Ctx) {
 	})
 }
 
-// replyHelp replies the help of a container: what it has, in Redis's frame.
+// replyHelp replies with a container's help lines, between Redis's standard header and footer.
 func replyHelp(c *Ctx, container string, lines []string) {
 	c.Out.Array(len(lines) + 3)
 	c.Out.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")

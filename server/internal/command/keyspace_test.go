@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// The oracle compares with Redis at random; here is what chance does not meet, and what must not change unnoticed.
+// These fixed cases cover what the randomized comparison with Redis is unlikely to hit.
 func TestReplies(t *testing.T) {
 	x45 := strings.Repeat("x", 45)
 	for _, script := range [][][2]string{
@@ -130,7 +130,7 @@ func TestCrossSlot(t *testing.T) {
 		t.Errorf("MGET: %q", got)
 	}
 	wantReply(t, cl, "DBSIZE", ":20")
-	other := 2 // a key that has another owner than key1: slots are dealt out by a seed that is new in each run
+	other := 2 // find a key whose primary differs from key1's
 	owner := func(i int) int { return int(testSlot([]byte(fmt.Sprint("key", i)))) % len(cl.nodes) }
 	for owner(other) == owner(1) {
 		other++
@@ -175,7 +175,7 @@ func TestOutOfMemory(t *testing.T) {
 	wantReply(t, cl, "GET k", "$1|v")
 	wantReply(t, cl, "EXPIRE k 100", ":1")
 	wantReply(t, cl, "DEL k", ":1")
-	wantReply(t, cl, "SET k w", "+OK") // nothing is used
+	wantReply(t, cl, "SET k w", "+OK") // the keyspace is empty
 	node.limit = 0
 	wantReply(t, cl, "SET k x", "+OK")
 }
@@ -188,7 +188,7 @@ func TestLFU(t *testing.T) {
 	wantReply(t, cl, "OBJECT IDLETIME k", "-"+errNoLRU)
 }
 
-// TestChangesAreCounted: INFO shows them as rdb_changes_since_last_save.
+// INFO reports this counter as rdb_changes_since_last_save.
 func TestChangesAreCounted(t *testing.T) {
 	cl := newCluster(1)
 	for i, line := range []string{"SET k v", "GET k", "SETBIT b 1 1", "SETBIT b 1 1", "DEL k", "DEL k", "BITFIELD b SET u8 0 64", "BITFIELD b SET u8 0 1"} {

@@ -9,16 +9,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Errors of LCS.
 const (
 	errLCSType   = "ERR The specified keys must contain string values"
 	errLCSBoth   = "ERR If you want both the length and indexes, please just use IDX."
 	errLCSMemory = "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len"
 )
 
-// stringLcs is LCS: https://redis.io/docs/latest/commands/lcs/
-//
-// The work grows with the product of the lengths, so it is done on copies, with no lock held: see package lcs.
+// stringLcs implements LCS. The work is quadratic, so it runs on copies of the strings, without latches.
 func stringLcs(c *Ctx) {
 	if c.nested() {
 		lcsAmongOthers(c)
@@ -47,7 +44,7 @@ func stringLcs(c *Ctx) {
 		var values [2][]byte
 		enough := strings && hasWorkroom(c, need)
 		for i := range items {
-			if enough || !strings { // else it looks again
+			if enough || !strings { // notify only on the last iteration
 				notifyMiss(c, c.ref(1+i), items[i])
 			}
 			if enough && sizes[i] > 0 {
@@ -62,13 +59,13 @@ func stringLcs(c *Ctx) {
 		case enough:
 			replyLCS(c, values[0], values[1])
 			return
-		case !needRoom(c, need): // they may have grown by then: so it looks once more
+		case !needRoom(c, need): // the strings may grow during the wait, so loop
 			return
 		}
 	}
 }
 
-// lcsAmongOthers is LCS in a transaction: its keys are locked, and others wait. The limit of lcsTooLong bounds that time.
+// lcsInline runs LCS in a transaction or script, under the latches. lcsTooLong bounds the time that takes.
 func lcsAmongOthers(c *Ctx) {
 	var values [2][]byte
 	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
@@ -77,13 +74,13 @@ func lcsAmongOthers(c *Ctx) {
 			return
 		}
 		if it.Exists() {
-			values[i] = bytes.Clone(it.Value()) // a number is written anew for each call
+			values[i] = bytes.Clone(it.Value()) // integers are formatted into a shared buffer
 		}
 	}
 	replyLCS(c, values[0], values[1])
 }
 
-// gatherLcs is LCS of two keys with different owners.
+// gatherLcs implements LCS of keys on different primaries.
 func gatherLcs(c *Ctx, replies [][]byte) {
 	var values [2][]byte
 	for i, reply := range replies {
@@ -137,7 +134,7 @@ func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 	return o, true
 }
 
-// lcsTooLong reports whether strings of two lengths are too long for Redis, which has a table of numbers.
+// lcsTooLong reports whether Redis would reject these lengths, because its dynamic programming table gets too large.
 func lcsTooLong(a, b int) bool {
 	const cell = 4 // bytes
 	return (int64(a)+1)*(int64(b)+1)*cell > maxString
@@ -186,7 +183,7 @@ func lcsRanges(c *Ctx, t *lcs.Table, o lcsOptions) {
 	c.Out.Int(int64(t.Length))
 }
 
-// lcsRoom is the working memory that LCS reserves for strings of lengths a and b: none if it will refuse them.
+// lcsMemory returns the working memory for strings of lengths a and b, or 0 if they will be rejected.
 func lcsRoom(a, b int) int {
 	if lcsTooLong(a, b) {
 		return 0

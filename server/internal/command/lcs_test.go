@@ -2,7 +2,7 @@ package command
 
 import "testing"
 
-// TestLCSInTransaction has LCS give the same replies inside a transaction as outside, on both sides of the limit.
+// LCS must reply the same inside and outside a transaction, below and above the size limit.
 func TestLCSInTransaction(t *testing.T) {
 	for _, sizes := range [][2]int{{0, 0}, {1, 1}, {11_584, 11_584}, {11_585, 11_585}, {20_000, 20_000}, {63, 3 << 20}, {1 << 20, 200}} {
 		cl := newCluster(1)

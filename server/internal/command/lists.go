@@ -1,6 +1,5 @@
 package command
 
-// listRows are the commands of the group "list".
 func listRows() []*Row {
 	return []*Row{
 		{

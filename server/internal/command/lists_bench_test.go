@@ -26,7 +26,7 @@ func runOnce(c *Ctx, args [][]byte) {
 	c.Execute(testTable.Lookup(args))
 }
 
-// listLines are the commands on lists that must not allocate, in the order in which they can be repeated.
+// listLines are the list commands that must not allocate, ordered so that each can be repeated.
 var listLines = []string{
 	"LPUSH mylist xxx", "RPUSH mylist xxx", "LPOP mylist", "RPOP mylist", "LRANGE mylist 0 99", "LRANGE mylist 0 599", "LLEN mylist",
 	"LINDEX mylist 500", "LSET mylist 500 yyy", "LPOS mylist none", "LINSERT mylist BEFORE xxx 17", "LREM mylist 1 17", "LPOS mylist xxx COUNT 10",
@@ -34,13 +34,12 @@ var listLines = []string{
 	"RPUSHX mylist 12", "LPOP mylist 1", "RPUSH mylist a b c", "RPOP mylist 3",
 }
 
-// TestListsDoNotAllocate: no common command on lists, small or large, leaves garbage.
 func TestListsDoNotAllocate(t *testing.T) {
 	for _, n := range []int{600, 3000, 100_000} {
 		c := listBench(n)
 		for _, line := range listLines {
 			args := words(line)
-			// What creates or empties a key may take memory for the index now and then.
+			// Creating or deleting a key may occasionally resize the index.
 			if got := testing.AllocsPerRun(20, func() { runOnce(c, args) }); got > 0 {
 				t.Errorf("%d elements: %s: %v allocations", n, line, got)
 			}
@@ -86,7 +85,7 @@ func BenchmarkLists(b *testing.B) {
 	}
 }
 
-// TestListMemory: lists take no more memory here than on redis-server, or a little where the last chunk just needs a larger block.
+// A list must use no more memory than in Redis, except when its last chunk just crosses a block size.
 func TestListMemory(t *testing.T) {
 	redis := startRedis(t)
 	for _, n := range []int{1, 10, 100, 500, 600, 1000, 10_000, 100_000} {

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// Encodings of lists in payloads.
+// RDB type codes of lists.
 const (
 	rdbList       rdb.Type = 1  // strings
 	rdbZiplist    rdb.Type = 10 // a ziplist
@@ -25,7 +25,7 @@ var listDumps = []dumpType{{
 	typ: store.TypeList, codes: []rdb.Type{rdbList, rdbZiplist, rdbQuicklist, rdbQuicklist2}, encode: encodeList, decode: decodeList,
 }}
 
-// encodeList writes a list as Redis 7.0 does, whatever its form: nodes of listpacks.
+// encodeList writes any list as a quicklist of listpacks, like Redis 7.0.
 func encodeList(dst []byte, it store.Item) []byte {
 	l := store.ListOf(it)
 	dst = beginList(dst, l.Chunks())
@@ -33,7 +33,7 @@ func encodeList(dst []byte, it store.Item) []byte {
 	return dst
 }
 
-// beginList writes what comes before so many nodes of a list.
+// beginList appends the header of a quicklist.
 func beginList(dst []byte, nodes int) []byte {
 	return rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(nodes)) //nolint:gosec // not negative
 }
@@ -47,7 +47,7 @@ var (
 	errNode      = errors.New("an unknown kind of node")
 )
 
-// restoredList is the elements of a list, in any number of runs. They may be parts of the payload.
+// restoredList holds a list's elements as listpacks, which may alias the payload.
 type restoredList []store.Packed
 
 func decodeList(code rdb.Type, r *rdb.Reader) (restored, error) {
@@ -71,7 +71,7 @@ func decodeList(code rdb.Type, r *rdb.Reader) (restored, error) {
 	return list, nil
 }
 
-// decodeNode reads a node of a list in the encoding code, and adds its elements.
+// decodeNode decodes one node of the given RDB type, and appends its elements to list.
 func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, error) {
 	kind := uint64(nodePlain)
 	if code == rdbQuicklist2 {
@@ -90,7 +90,7 @@ func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, 
 	switch {
 	case kind == nodePacked:
 		p, err := store.Check(s, len(s))
-		if err == nil && !p.AtEnd(p.First()) { // Redis leaves out empty ones, too
+		if err == nil && !p.AtEnd(p.First()) { // like Redis, skip empty nodes
 			list = append(list, p)
 		}
 		return list, err
@@ -104,10 +104,9 @@ func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, 
 	return list.add(s), nil
 }
 
-// restoredRun is about how many bytes of single elements make a run.
+// restoredRun is the target size of the listpacks that add builds, in bytes.
 const restoredRun = 4 << 10
 
-// add adds an element, to the last run if that is short.
 func (list restoredList) add(elem []byte) restoredList {
 	if n := len(list); n > 0 && len(list[n-1])+len(elem) <= restoredRun {
 		list[n-1] = list[n-1].Append(elem)
@@ -116,7 +115,6 @@ func (list restoredList) add(elem []byte) restoredList {
 	return append(list, store.NewPacked(nil).Append(elem))
 }
 
-// bytes is the length of all runs.
 func (list restoredList) bytes() (n int) {
 	for _, run := range list {
 		n += len(run)

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// listsToDump are lists of all forms, as arguments of RPUSH behind the key.
+// listsToDump returns RPUSH arguments for lists of all encodings.
 func listsToDump() (lists [][]any) {
 	lists = append(lists,
 		[]any{"a"},
@@ -34,7 +34,7 @@ func listsToDump() (lists [][]any) {
 	return lists
 }
 
-// TestDumpListsAsRedis carries lists from here to redis-server and back.
+// Round-trips lists through redis-server.
 func TestDumpListsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t, "--sanitize-dump-payload", "yes"), newCluster(1)
 	look := args("LRANGE", "k", 0, -1)
@@ -61,7 +61,7 @@ func TestDumpListsAsRedis(t *testing.T) {
 	}
 }
 
-// listBodies are values of lists in all encodings, good and bad.
+// listBodies returns valid and corrupt lists in all RDB encodings.
 func listBodies() []string {
 	text := func(s string) string { return string(rdb.AppendString(nil, []byte(s))) }
 	packed := func(words ...string) string {
@@ -85,13 +85,13 @@ func listBodies() []string {
 	}
 }
 
-// TestRestoreListsAsRedis has redis-server, which is to look closely, and this restore the same payloads, good and bad.
+// Restores valid and corrupt payloads here and on a redis-server with payload sanitization.
 func TestRestoreListsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t, "--sanitize-dump-payload", "yes"), newCluster(1)
 	for i, b := range listBodies() {
 		restore := args("RESTORE", "k", 0, body(b), "REPLACE")
 		want, got := redis.run(restore...), cl.do(restore...)
-		if strings.HasSuffix(b, "more") { // Redis does not mind
+		if strings.HasSuffix(b, "more") { // Redis ignores trailing bytes
 			if !resp.IsError(got) {
 				t.Errorf("payload %d: %q", i, got)
 			}
@@ -108,8 +108,7 @@ func TestRestoreListsAsRedis(t *testing.T) {
 	}
 }
 
-// FuzzRestoreList restores whatever there is: an error, and nothing has changed; or a list that can be read at both ends and in the
-// middle, and that DUMP and RESTORE carry on.
+// RESTORE must either fail without changes, or create a usable list that survives a round trip.
 func FuzzRestoreList(f *testing.F) {
 	for _, b := range listBodies() {
 		f.Add([]byte(b))
@@ -150,7 +149,7 @@ func FuzzRestoreList(f *testing.F) {
 	})
 }
 
-// TestListsReplayLarge: effects lead replicas to lists of the same form, whatever their chunks, where nearly all are large.
+// With tiny chunks, replicas must reach the same contents and encoding even if their chunk boundaries differ.
 func TestListsReplayLarge(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	steps := testenv.Often(4000, 1000)
@@ -166,7 +165,7 @@ func TestListsReplayLarge(t *testing.T) {
 		for range steps {
 			line := g.Next()
 			switch rnd.IntN(20) {
-			case 0: // a replica that is made anew has other chunks
+			case 0: // replication by value changes the chunk boundaries
 				key := g.Keys()[rnd.IntN(len(g.Keys()))]
 				line = args("COPY", key, g.Keys()[rnd.IntN(len(g.Keys()))], "REPLACE")
 			case 1:

@@ -36,7 +36,7 @@ func TestListsOracle(t *testing.T) {
 	}
 }
 
-// TestListEncodings: a list is small up to the limit of a chunk, and again from half of it on.
+// A list becomes a quicklist above the chunk limit, and a listpack again at half of it.
 func TestListEncodings(t *testing.T) {
 	cl := newCluster(1)
 	th := store.DefaultThresholds
@@ -62,7 +62,7 @@ func TestListEncodings(t *testing.T) {
 	encoding("listpack")
 }
 
-// listContents are the elements of a large list.
+// listContents returns a canonical text form of a large list.
 func listContents(it store.Item) string {
 	l := store.ListOf(it)
 	var b strings.Builder

@@ -7,21 +7,21 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// listToRead finds the list at argument 1 for reading, or replies WRONGTYPE. A key that is not there is an empty list.
+// listToRead opens the list in argument 1, or replies with WRONGTYPE. A missing key is an empty list.
 func listToRead(c *Ctx) (l store.List, ok bool) {
 	r := c.ref(1)
 	it := c.read(r)
 	return c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
-// listToChange finds the list at argument i, which is about to be changed.
+// listToChange opens the list in argument i for writing.
 func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
 	return r, c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
-// element replies an element of a list, a member, a field or a value.
+// element writes a collection element as a bulk string.
 func (c *Ctx) element(e store.Element) {
 	switch {
 	case e.IsInt:
@@ -33,7 +33,7 @@ func (c *Ctx) element(e store.Element) {
 	}
 }
 
-// replyElements replies n elements of a list from first on.
+// replyElements writes n elements starting at index first, without an array header.
 func replyElements(c *Ctx, l *store.List, first, n int) {
 	l.Runs(first, n, func(p store.Packed, pos store.Pos, n int) {
 		for range n {
@@ -48,8 +48,7 @@ func replyElements(c *Ctx, l *store.List, first, n int) {
 	})
 }
 
-// listCut removes n elements from an end of a list; they must be there. With the last element, it removes the key. It
-// emits nothing.
+// listCut removes n existing elements from one end, and deletes an emptied key. It emits events, but no effect.
 func listCut(c *Ctx, r store.Ref, l *store.List, left bool, n int) {
 	notifyRemoval(c, store.EventList, popEvent(left), r, n == l.Len())
 	cutEnd(c, r, l, left, n)
@@ -70,7 +69,7 @@ func listRpush(c *Ctx)  { pushElements(c, false, false) }
 func listLpushx(c *Ctx) { pushElements(c, true, true) }
 func listRpushx(c *Ctx) { pushElements(c, false, true) }
 
-// pushElements is LPUSH, RPUSH, LPUSHX and RPUSHX: https://redis.io/docs/latest/commands/lpush/
+// pushElements implements LPUSH, RPUSH, LPUSHX and RPUSHX.
 func pushElements(c *Ctx, left, ifThere bool) {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
@@ -91,7 +90,7 @@ func listRpop(c *Ctx) { popElements(c, false) }
 
 const errNotPositive = "ERR value is out of range, must be positive"
 
-// popElements is LPOP and RPOP: https://redis.io/docs/latest/commands/lpop/
+// popElements implements LPOP and RPOP.
 func popElements(c *Ctx, left bool) {
 	if len(c.Args) > 3 {
 		c.Out.Error("ERR wrong number of arguments for '" + c.Row.FullName() + "' command")
@@ -131,7 +130,6 @@ func popElements(c *Ctx, left bool) {
 	markChanged(c)
 }
 
-// listEnd replies the element at an end.
 func listEnd(c *Ctx, l *store.List, left bool) {
 	i := 0
 	if !left {
@@ -141,7 +139,7 @@ func listEnd(c *Ctx, l *store.List, left bool) {
 	c.element(e)
 }
 
-// listEnds replies an array of n elements from an end on.
+// replyFromListEnd replies with the n elements at one end, outermost first.
 func listEnds(c *Ctx, l *store.List, left bool, n int) {
 	c.Out.Array(n)
 	if left {
@@ -154,7 +152,6 @@ func listEnds(c *Ctx, l *store.List, left bool, n int) {
 	})
 }
 
-// listLinsert is LINSERT: https://redis.io/docs/latest/commands/linsert/
 func listLinsert(c *Ctx) {
 	before := is(c.Args[2], "before")
 	if !before && !is(c.Args[2], "after") {
@@ -175,7 +172,6 @@ func listLinsert(c *Ctx) {
 	}
 }
 
-// listLset is LSET: https://redis.io/docs/latest/commands/lset/
 func listLset(c *Ctx) {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
@@ -204,7 +200,6 @@ func listLset(c *Ctx) {
 	c.Out.OK()
 }
 
-// listLrem is LREM: https://redis.io/docs/latest/commands/lrem/
 func listLrem(c *Ctx) {
 	count, ok := IntArg(c, 2)
 	if !ok {
@@ -227,7 +222,6 @@ func listLrem(c *Ctx) {
 	c.Out.Int(int64(removed))
 }
 
-// listLtrim is LTRIM: https://redis.io/docs/latest/commands/ltrim/
 func listLtrim(c *Ctx) {
 	start, end, ok := listBounds(c, 2)
 	if !ok {
@@ -256,7 +250,7 @@ func listLtrim(c *Ctx) {
 	c.Out.OK()
 }
 
-// listBounds reads two indexes from argument i on.
+// listBounds parses arguments i and i+1 as indexes.
 func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
 	if start, ok = IntArg(c, i); !ok {
 		return 0, 0, false
@@ -265,8 +259,7 @@ func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
 	return start, end, ok
 }
 
-// within makes two indexes, which may count from the end, and are both part of what they mean, those of n elements from first on, as
-// far as there are size.
+// clampRange converts inclusive, possibly negative indexes to an offset and a count within size elements.
 func within(start, end int64, size int) (first, n int) {
 	start = fromStart(start, int64(size))
 	if end < 0 {
@@ -279,7 +272,7 @@ func within(start, end int64, size int) (first, n int) {
 	return int(start), int(end - start + 1)
 }
 
-// sideArg reads an argument that is LEFT or RIGHT, or replies the error.
+// sideArg parses LEFT or RIGHT, or replies with an error.
 func sideArg(c *Ctx, i int) (left, ok bool) {
 	switch {
 	case is(c.Args[i], "left"):
@@ -291,7 +284,6 @@ func sideArg(c *Ctx, i int) (left, ok bool) {
 	return false, false
 }
 
-// listLmove is LMOVE: https://redis.io/docs/latest/commands/lmove/
 func listLmove(c *Ctx) {
 	from, ok := sideArg(c, 3)
 	if !ok {
@@ -302,15 +294,14 @@ func listLmove(c *Ctx) {
 	}
 }
 
-// listRpoplpush is RPOPLPUSH: https://redis.io/docs/latest/commands/rpoplpush/
 func listRpoplpush(c *Ctx) {
 	if !moveElement(c, false, true) {
 		c.Out.Null()
 	}
 }
 
-// moveElement moves an element from an end of the list at argument 1 to one of that at argument 2, and replies it, or an error. It
-// returns false, and has replied nothing, where there is none.
+// moveElement moves an element from the list in argument 1 to the list in argument 2, and replies with it or an error.
+// If the source is missing, it returns false without replying.
 func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
@@ -343,7 +334,7 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 	return true
 }
 
-// bulkText is the string in a reply that is one.
+// bulkText returns the contents of an encoded bulk string.
 func bulkText(reply []byte) []byte {
 	return reply[bytes.IndexByte(reply, '\n')+1 : len(reply)-len("\r\n")]
 }

@@ -8,14 +8,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// listLlen is LLEN: https://redis.io/docs/latest/commands/llen/
 func listLlen(c *Ctx) {
 	if l, ok := listToRead(c); ok {
 		c.Out.Int(int64(l.Len()))
 	}
 }
 
-// listLindex is LINDEX: https://redis.io/docs/latest/commands/lindex/
 func listLindex(c *Ctx) {
 	l, ok := listToRead(c)
 	if !ok {
@@ -41,7 +39,6 @@ func listLindex(c *Ctx) {
 	c.element(e)
 }
 
-// listLrange is LRANGE: https://redis.io/docs/latest/commands/lrange/
 func listLrange(c *Ctx) {
 	start, end, ok := listBounds(c, 2)
 	if !ok {
@@ -59,7 +56,6 @@ func listLrange(c *Ctx) {
 	replyElements(c, &l, first, n)
 }
 
-// Errors of LPOS.
 const (
 	errPosRank = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start " +
 		"from the end of the list"
@@ -92,7 +88,7 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 				c.Out.Error(errPosRank)
 				return o, false
 			}
-			if o.rank == math.MinInt64 { // it has no opposite: Redis refuses it since 7.2
+			if o.rank == math.MinInt64 { // cannot be negated; Redis rejects it since 7.2
 				c.Out.Error(errPosRankRange)
 				return o, false
 			}
@@ -112,7 +108,7 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 	return o, true
 }
 
-// notNegative reads argument i as an integer from 0 on, or replies refusal.
+// notNegative parses argument i as a non-negative integer, or replies with errText.
 func notNegative(c *Ctx, i int, refusal string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 0 {
@@ -122,7 +118,6 @@ func notNegative(c *Ctx, i int, refusal string) (int64, bool) {
 	return n, true
 }
 
-// listLpos is LPOS: https://redis.io/docs/latest/commands/lpos/
 func listLpos(c *Ctx) {
 	o, ok := parsePosOptions(c)
 	if !ok {
@@ -173,13 +168,12 @@ func listLpos(c *Ctx) {
 	}
 }
 
-// Errors of commands that say how many keys they have.
 const (
 	errNumKeys = "ERR numkeys should be greater than 0"
 	errCount   = "ERR count should be greater than 0"
 )
 
-// lmpopArgs reads the arguments of LMPOP from numkeys at argument i on, or replies the error.
+// lmpopArgs parses LMPOP's arguments, starting with numkeys at i, or replies with an error.
 func lmpopArgs(c *Ctx, i int) (keys int, left bool, count int64, ok bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
@@ -214,7 +208,6 @@ func lmpopArgs(c *Ctx, i int) (keys int, left bool, count int64, ok bool) {
 	return keys, left, count, true
 }
 
-// listLmpop is LMPOP: https://redis.io/docs/latest/commands/lmpop/
 func listLmpop(c *Ctx) {
 	keys, left, count, ok := lmpopArgs(c, 1)
 	if ok && !listMpop(c, 2, keys, left, count) {
@@ -222,8 +215,8 @@ func listLmpop(c *Ctx) {
 	}
 }
 
-// listMpop pops up to count elements from the first list that is not empty of the keys from argument i on, and replies key and elements,
-// or an error. It returns false, and has replied nothing, where all are empty.
+// listMpop pops up to count elements from the first non-empty list among the keys starting at argument i. If all are
+// empty, it returns false without replying.
 func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 	for ; keys > 0; i, keys = i+1, keys-1 {
 		r, l, ok := listToChange(c, i)

@@ -7,19 +7,17 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Redis adds floating-point numbers as the C type long double: on x86-64 the 80-bit format of the x87, with 64 bits of mantissa
-// and 15 of exponent. It prints the sum with 17 digits after the point and strips trailing zeros. To answer the same digits,
-// the sum is worked out in 64 bits of precision here, each operand rounded once, correctly, and the result rounded again.
+// Redis's INCRBYFLOAT uses C's long double, which on x86-64 has a 64-bit mantissa and a 15-bit exponent. To return the
+// same digits, this file emulates it with big.Float, correctly rounding each operand and the sum.
 
 const (
 	mantissaBits = 64
-	// Exponents (of two, of a mantissa in [0.5, 1)) between which the format holds a number; beyond are infinity and zero.
+	// The range of binary exponents, for a mantissa in [0.5, 1).
 	maxExponent = 16384
 	minExponent = -16445 + 1
-	// maxFloatText is the longest text of a number in bytes, as Redis.
+	// maxFloatText is Redis's limit on the length of a number, in bytes.
 	maxFloatText = 5*1024 - 1
-	// maxDecimalExponent bounds the written exponent: with at most maxFloatText digits before or after the point, anything
-	// beyond is infinite or zero anyway, and need not be computed.
+	// maxDecimalExponent bounds the parsed exponent. Beyond it, any number of maxFloatText digits is out of range.
 	maxDecimalExponent = 5000 + maxFloatText
 )
 
@@ -43,7 +41,7 @@ func addFloats(a, b []byte) (sum []byte, errText string) {
 	return formatLongDouble(z), ""
 }
 
-// formatLongDouble prints what C prints by "%.17Lf", without trailing zeros.
+// formatLongDouble formats z like C's "%.17Lf", without trailing zeros.
 func formatLongDouble(z *big.Float) []byte {
 	p := z.Append(nil, 'f', 17)
 	p = bytes.TrimRight(p, "0")
@@ -54,8 +52,7 @@ func formatLongDouble(z *big.Float) []byte {
 	return p
 }
 
-// parseLongDouble reads what C's strtold reads, all of the text: decimal or hexadecimal, inf or infinity. NaN, and what is
-// too large or too small for the format, is no number.
+// parseLongDouble parses all of s like C's strtold. It rejects NaN, overflow and underflow.
 func parseLongDouble(s []byte) (*big.Float, bool) {
 	if len(s) == 0 || len(s) > maxFloatText {
 		return nil, false
@@ -97,8 +94,7 @@ func parseLongDouble(s []byte) (*big.Float, bool) {
 	return z, true
 }
 
-// splitNumber takes a number apart: its digits without the point, and the power of ten (base 10) or of two (base 16) by which
-// they are to be multiplied. Powers far out of the format's range are cut, not computed.
+// splitNumber returns a number's digits without the point, and its exponent: of ten for base 10, of two for base 16.
 func splitNumber(s []byte, base int) (digits []byte, scale int, ok bool) {
 	mark, perDigit := byte('e'), 1
 	if base == 16 {
@@ -133,7 +129,7 @@ mantissa:
 	return digits, scale + exp, ok
 }
 
-// smallInt reads an exponent: a sign or none, and digits. Beyond a hundred thousand the size no longer matters.
+// parseExponent parses a signed decimal integer, saturating at 100,000.
 func smallInt(s []byte) (n int, ok bool) {
 	const enough = 100_000
 	neg := len(s) > 0 && s[0] == '-'

@@ -7,30 +7,29 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
-// What MONITOR shows.
-//
-// The node of a client shows that client's commands: see server/internal/dispatch/session/monitor.go. The node that runs a script shows what the script has called, when it has ended. So nothing is
-// shown of a run that is taken back and begins again.
+// MONITOR output. A client's node publishes that client's commands (see package session). The node that runs a script
+// publishes its calls when it ends, so an attempt that is rolled back and restarted does not appear.
 
-// Bounds of what MONITOR shows, in bytes. An event loop writes it, and must not take long.
+// Limits on MONITOR output, which is formatted on an event loop.
 const (
-	MaxShownCall = 64 << 10 // of the arguments of one command
-	MaxShown     = 1 << 20  // of the lines of one transaction or script; the line that passes it is the last
+	MaxShownCall = 64 << 10 // arguments of one command
+	MaxShown     = 1 << 20  // one transaction or script; the line that exceeds the limit is the last
 )
 
-// Lines are commands as MONITOR shows them. The zero value is ready.
+// MonitorLines accumulates commands in MONITOR format. The zero value is ready to use.
 type Lines struct {
 	b []byte
 
-	leftOut int // commands that there was no room for
-	db      int // of the last of them
+	leftOut int // commands dropped because of MaxMonitorBytes
+	db      int // database of the last omitted command
 	from    string
 }
 
-// Add adds a call of a row, unless it is never shown. from says who has made it.
+// Add appends a call, unless MONITOR hides the command. from identifies the caller.
 func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
 	switch {
-	case row.Has(Admin), row.Has(SkipMonitor) && !row.Has(scripted): // the flag of a script only says that it is shown before what it calls
+	case row.Has(Admin), row.Has(SkipMonitor) && !row.Has(scripted):
+		// On scripts, SkipMonitor only means that the script appears before its calls.
 		return
 	case len(l.b) > MaxShown:
 		l.leftOut, l.db, l.from = l.leftOut+1, db, from
@@ -61,7 +60,7 @@ func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
 	l.b = append(l.b, "\r\n"...)
 }
 
-// MoreBytes stands for so many bytes of an argument that are not shown.
+// TruncationSuffix returns the placeholder for n omitted bytes of an argument.
 func MoreBytes(n int) []byte { return fmt.Appendf(nil, "... (%d more bytes)", n) }
 
 func (l *Lines) begin(db int, from string) {
@@ -70,7 +69,7 @@ func (l *Lines) begin(db int, from string) {
 	l.b = append(appendEscaped(l.b, []byte(from)), ']')
 }
 
-// appendEscaped appends text as it stands between quotes. Only printable ASCII is left, so the text can neither end a line nor steer a terminal.
+// appendEscaped escapes text to printable ASCII, so that it cannot inject line breaks or terminal control codes.
 func appendEscaped(b, text []byte) []byte {
 	const digits = "0123456789abcdef"
 	for _, c := range text {
@@ -90,7 +89,7 @@ func appendEscaped(b, text []byte) []byte {
 	return b
 }
 
-// Show gives the lines to the monitors of all nodes, and forgets them.
+// Publish sends the lines to the monitors of all nodes, and resets l.
 func (l *Lines) Show(to *broker.Broker) {
 	if len(l.b) > 0 {
 		it := l.take()
@@ -109,17 +108,16 @@ func (l *Lines) take() broker.Item {
 	return it
 }
 
-// fromScript is who has made a call that a script has made.
+// fromScript is the client address that MONITOR shows for a script's calls.
 const fromScript = "lua"
 
-// showCall notes for the monitors, if there are any, what a script is about to call.
 func (r *scriptRun) showCall(row *Row) {
 	if n := r.c.Node; n != nil && n.News().Wanted(broker.Monitor) {
 		r.shown.Add(row, r.c.Args, r.db, fromScript)
 	}
 }
 
-// showCalls follows a script that has ended on an event loop, or in a batch. What it has called is shown if the run stays.
+// publishToMonitor publishes, on commit, the calls of a script that ran on an event loop or in a group commit.
 func (r *scriptRun) showCalls() {
 	if len(r.shown.b) > 0 {
 		it := r.shown.take()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzMonitorLine checks that whatever a client sends is shown as one line of printable text, from which the argument can be read again.
+// Any input must produce one printable line, from which the argument can be recovered.
 func FuzzMonitorLine(f *testing.F) {
 	f.Add([]byte("a\"\\\r\n+OK\x1b[2J\x00\a\b\t\v\xff"), "unix:/tmp/a\nb")
 	f.Add([]byte{}, "lua")

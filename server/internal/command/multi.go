@@ -1,7 +1,6 @@
 package command
 
-// multiRows are the commands of transactions. The session that gets them runs them: it queues commands, and EXEC sends them to their owner as one request, which
-// is in transaction.go.
+// multiRows returns the transaction commands. They have no handlers, because the session runs them.
 func multiRows() []*Row {
 	const flags = NoScript | Loading | Stale | Unqueued
 	return []*Row{

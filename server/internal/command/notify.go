@@ -13,19 +13,20 @@ import (
 
 // Keyspace notifications.
 //
-// A handler names the events of what it does, under the lock of the key, as Redis names them and in its order. The store names those of expiry and eviction. The primary of
-// the key publishes each as a message. So the events of one key have the order of its changes. If the run may still be undone, they wait in its notes.
+// Handlers emit Redis's events, in Redis's order, and the store emits those for expiry and eviction. The primary
+// publishes them under the key's latch, so a key's events are ordered like its changes. While a rollback is possible,
+// events wait in the undo log.
 //
-// Rejected: to make events of the effects that replicas get, because an effect does not say which command has caused it, and some events have no effect.
+// Events cannot be derived from effects: an effect does not name its command, and some events have no effect.
 
-// eventClasses are the classes by their letters in the setting notify-keyspace-events.
+// eventClasses maps the letters of notify-keyspace-events to event classes.
 var eventClasses = map[rune]store.EventClass{
 	'g': store.EventGeneric, '$': store.EventString, 'l': store.EventList, 's': store.EventSet, 'h': store.EventHash, 'z': store.EventZset,
 	'x': store.EventExpired, 'e': store.EventEvicted, 't': store.EventStream, 'm': store.EventMiss, 'n': store.EventNew,
 	'A': ^(store.EventMiss | store.EventNew),
 }
 
-// SetNotifications has the events of a keyspace published from now on, as the letters of the setting notify-keyspace-events say. Any goroutine may call it.
+// SetNotifications applies the notify-keyspace-events setting to ks. Any goroutine may call it.
 func SetNotifications(ks *store.Keyspace, to *broker.Broker, log *slog.Logger, letters string) {
 	n := &notifier{to: to, log: log, byKey: strings.Contains(letters, "K"), byEvent: strings.Contains(letters, "E")}
 	e := &store.Events{To: n}
@@ -38,29 +39,29 @@ func SetNotifications(ks *store.Keyspace, to *broker.Broker, log *slog.Logger, l
 	ks.SetEvents(e)
 }
 
-// notifier makes messages of events.
+// notifier publishes keyspace events as pub/sub messages.
 type notifier struct {
 	to             *broker.Broker
-	byKey, byEvent bool                 // which channels get them
-	texts          [store.Shards][]byte // scratch, each guarded by its shard
+	byKey, byEvent bool                 // publish to __keyspace@ and __keyevent@ channels
+	texts          [store.Shards][]byte // scratch, guarded by each shard's latch
 
 	log     *slog.Logger
 	dropped seldom.Line
 }
 
-// maxKeptEvent is the size in bytes up to which a notifier keeps the buffer of a shard.
+// maxKeptEvent is the largest buffer that a notifier keeps per shard, in bytes.
 const maxKeptEvent = 4 << 10
 
-// maxUntoldEvents is how many bytes may wait for the end of transactions and scripts before events are dropped. A script may cause events in a loop, and an event can't
-// be refused as a message can.
+// maxPendingEventBytes limits uncommitted messages before events are dropped. A script can emit events in a loop, and
+// unlike PUBLISH an event cannot fail.
 const maxUntoldEvents = 2 * maxUntold
 
-// heard reports whether any client of the cluster has a subscription.
+// hasSubscribers reports whether any client in the cluster has a subscription.
 func (n *notifier) heard() bool { return n.to.Wanted(broker.Channel) || n.to.Wanted(broker.Pattern) }
 
 // Event implements store.EventSink.
 func (n *notifier) Event(name string, r store.Ref, notes *store.Notes) {
-	const around = 64 // bytes of a message besides the key, at most
+	const around = 64 // upper bound on a message's bytes, excluding the key
 	if !n.heard() || len(r.Key) > broker.MaxItem-around {
 		return
 	}
@@ -83,7 +84,7 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 	return append(strconv.AppendInt(append(dst, prefix...), int64(db), 10), "__:"...)
 }
 
-// publish is announceMessage for those who have no Ctx.
+// publish sends a message now, or on commit if there is an undo log.
 func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.Notes) {
 	it := broker.Item{Kind: broker.Channel, Stamp: n.to.LocalStamp(), Name: channel, Body: message}
 	if notes == nil {
@@ -101,41 +102,39 @@ func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.No
 	}
 }
 
-// notify tells of an event of a key. The caller holds the key's lock.
+// notify emits a keyspace event. The caller must hold the key's latch.
 func notify(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	if c.KS.Events() != nil {
 		emitEvent(c, class, name, r)
 	}
 }
 
-// notifyWrite is notify for a change that makes the key if it was not there.
+// notifyWrite is notify, preceded by a "new" event if the key did not exist.
 func notifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {
 	if c.KS.Events() != nil {
 		eventOfWrite(c, class, name, r, was)
 	}
 }
 
-// notifyRemoval is notify for a change that removes elements. With the last one the key goes.
+// notifyRemoval is notify, followed by a "del" event if the collection became empty.
 func notifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if c.KS.Events() != nil {
 		eventOfRemoval(c, class, name, r, emptied)
 	}
 }
 
-// notifyNew tells that a key is made.
 func notifyNew(c *Ctx, r store.Ref) { notify(c, store.EventNew, "new", r) }
 
-// notifyDel tells that a key is deleted.
 func notifyDel(c *Ctx, r store.Ref) { notify(c, store.EventGeneric, "del", r) }
 
-// notifyMiss tells that a key is not there, if a lookup has not found it.
+// notifyMiss emits "keymiss" if the item does not exist.
 func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
 	if c.KS.Events() != nil && !it.Exists() {
 		emitEvent(c, store.EventMiss, "keymiss", r)
 	}
 }
 
-// notifyStore tells that a command of a row stores its result in a key. A result that is empty deletes the key.
+// notifyStore emits the events for a command's destination key. An empty result deletes the key.
 func notifyStore(c *Ctx, row *Row, r store.Ref, was store.Item, empty bool) {
 	switch {
 	case c.KS.Events() == nil:
@@ -147,7 +146,6 @@ func notifyStore(c *Ctx, row *Row, r store.Ref, was store.Item, empty bool) {
 	}
 }
 
-// storeEvent is the event of the key in which a command stores its result.
 func storeEvent(row *Row) (class store.EventClass, name string) {
 	return cmp.Or(row.eventClass, store.EventZset), cmp.Or(row.event, row.Name)
 }
@@ -177,20 +175,20 @@ func emitEvent(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	e.To.Event(name, r, notes)
 }
 
-// missAtOnce reports whether an event is a miss that must not wait in the notes. A transaction over several nodes that only reads ends as if it were undone, which would
-// drop it. But a miss never passes an earlier event of its slot.
+// isImmediateMiss reports whether a miss event must bypass the undo log. A read-only distributed transaction ends with
+// a rollback, which would drop it. A miss never overtakes an earlier event of its slot.
 func missAtOnce(c *Ctx, class store.EventClass, slot uint16) bool {
 	return class == store.EventMiss && c.Takes && !c.Notes.HasNews(slot)
 }
 
-// wantsEvent reports whether an event of the run is one of a client's command, and has not been told before.
+// shouldEmitEvent reports whether the event belongs to a client's command and has not been emitted already.
 func wantsEvent(c *Ctx, class store.EventClass) bool {
 	switch miss := class == store.EventMiss; {
 	case c.Applying(), c.mode == modeReplicaRead:
 		return false
-	case miss && c.Prepared != nil: // the first run has told it
+	case miss && c.Prepared != nil: // emitted before the work was offloaded
 		return false
-	case c.eff.aside: // the keys that it reads are real, and its result is not
+	case c.eff.aside: // the source keys are real, but the destination is temporary
 		return miss
 	case c.eff.made:
 		return madeTells(c.Row, miss)

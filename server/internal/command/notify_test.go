@@ -27,7 +27,6 @@ func runWords(c *Ctx, args [][]byte) {
 	c.Execute(c.Table.Lookup(args))
 }
 
-// TestCopiesTellNothing holds that only a primary has events.
 func TestCopiesTellNothing(t *testing.T) {
 	c, log := eventCtx(), new(eventLog)
 	c.KS.SetEvents(&store.Events{Classes: ^store.EventClass(0), To: log})
@@ -40,14 +39,14 @@ func TestCopiesTellNothing(t *testing.T) {
 	c.Args, c.Slot, c.Now = get, c.SlotOf(get[1]), 10
 	c.RunOnCopies(c.Table.Lookup(get), func(uint16) bool { return true })
 	if len(*log) > 0 {
-		t.Fatalf("a replica tells %q", *log)
+		t.Fatalf("a replica emits %q", *log)
 	}
 	if runWords(c, get); !slices.Equal(*log, []string{"expired k", "keymiss k"}) {
-		t.Errorf("the primary tells %q", *log)
+		t.Errorf("the primary emits %q", *log)
 	}
 }
 
-// TestClassesOfEvents holds that each letter stands for its events alone.
+// Each letter of notify-keyspace-events must enable only its own events.
 func TestClassesOfEvents(t *testing.T) {
 	for letters, want := range map[string]string{
 		"Kg": "expire k", "E$": "set k", "Kl": "rpush l", "Ks": "sadd s", "Kh": "hset h", "Kz": "zadd z", "Kt": "xadd x", "Kx": "expired k", "Km": "keymiss k", "Ke": "",
@@ -67,7 +66,7 @@ func TestClassesOfEvents(t *testing.T) {
 	}
 }
 
-// TestWaitingEventsAreBounded holds that a script can't fill the memory with events, which wait for its end.
+// A script must not exhaust memory with uncommitted events.
 func TestWaitingEventsAreBounded(t *testing.T) {
 	var logged bytes.Buffer
 	var loop broker.Loop
@@ -91,7 +90,7 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 	}
 }
 
-// unheard returns a function that runs a SET and a GET that misses, where nobody has a subscription.
+// runWithoutSubscribers returns a function that runs a SET and a missing GET on a node without subscribers.
 func unheard(letters string) func() {
 	c := eventCtx()
 	SetNotifications(c.KS, broker.New(broker.Options{}), nil, letters)

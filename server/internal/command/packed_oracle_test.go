@@ -13,17 +13,16 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// Types of payloads that are listpacks, and what the nodes of a list are.
+// The RDB type of a listpack hash, and the kind of a listpack quicklist node.
 const (
 	rdbHashListpack = rdb.Type(16)
 	quicklistPacked = 2
 )
 
-// packedOracleMax is the most bytes of a collection in these tests.
+// packedOracleMax limits a collection in these tests, in bytes.
 const packedOracleMax = 1 << 22
 
-// packedPair is a small collection twice: as a key of a redis-server, and packed here. What is done to both leaves the same
-// bytes.
+// packedPair mirrors a listpack in a key on redis-server. The same edits must produce the same bytes in both.
 type packedPair struct {
 	t     *testing.T
 	redis *redisoracle.Conn
@@ -42,7 +41,7 @@ func newPackedPair(t *testing.T) *packedPair {
 	return &packedPair{t: t, redis: redis, rnd: rand.New(rand.NewPCG(seed, 0)), p: store.NewPacked(nil)}
 }
 
-// do has redis-server do a command, and returns its reply. An error is none that the test expects.
+// do runs a command on redis-server, and fails the test on an error reply.
 func (pp *packedPair) do(args ...string) []byte {
 	pp.t.Helper()
 	raw := make([][]byte, len(args))
@@ -56,7 +55,7 @@ func (pp *packedPair) do(args ...string) []byte {
 	return reply
 }
 
-// listpack is the one that the key's DUMP has.
+// listpack extracts the listpack from the key's DUMP payload.
 func (pp *packedPair) listpack(key string) []byte {
 	pp.t.Helper()
 	reply := pp.do("DUMP", key)
@@ -83,7 +82,7 @@ func (pp *packedPair) listpack(key string) []byte {
 	return b
 }
 
-// compare demands the same bytes of both, and that Check takes them.
+// compare requires both listpacks to be identical and valid.
 func (pp *packedPair) compare(key string, did []string) {
 	pp.t.Helper()
 	theirs := pp.listpack(key)
@@ -92,7 +91,7 @@ func (pp *packedPair) compare(key string, did []string) {
 	}
 }
 
-// text is a string near the borders of all encodings.
+// text returns a random string near an encoding boundary.
 func (pp *packedPair) text() string {
 	switch pp.rnd.IntN(3) {
 	case 0:
@@ -104,14 +103,14 @@ func (pp *packedPair) text() string {
 	return []string{"-0", "00", "\xff", "9223372036854775808", "1", "2"}[pp.rnd.IntN(6)]
 }
 
-// element is the text and the position of an element by chance. There must be one.
+// element returns the index, position and text of a random element. The listpack must not be empty.
 func (pp *packedPair) element() (int, store.Pos, string) {
 	i := pp.rnd.IntN(pp.p.Len())
 	pos, _ := pp.p.Seek(i)
 	return i, pos, string(pp.p.At(pos).Append(nil))
 }
 
-// TestPackedBordersOnRedis packs what is next to where encodings and backlens change, each in a list of its own.
+// Compares elements at the boundaries of encodings and backlen sizes with Redis.
 func TestPackedBordersOnRedis(t *testing.T) {
 	pp := newPackedPair(t)
 	var all []string
@@ -132,7 +131,7 @@ func TestPackedBordersOnRedis(t *testing.T) {
 	}
 }
 
-// TestPackedListOnRedis makes random changes to a list there and here.
+// Applies the same random edits to a list here and on Redis.
 func TestPackedListOnRedis(t *testing.T) {
 	pp := newPackedPair(t)
 	for range 1500 {
@@ -173,7 +172,7 @@ func TestPackedListOnRedis(t *testing.T) {
 	}
 }
 
-// TestPackedHashOnRedis makes random changes to a hash there and here, and has redis-server restore what was made here.
+// Applies the same random edits to a hash here and on Redis, which must also be able to restore our listpack.
 func TestPackedHashOnRedis(t *testing.T) {
 	pp := newPackedPair(t)
 	for i := range 1500 {

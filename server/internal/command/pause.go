@@ -8,20 +8,21 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-// Pause says which commands of clients wait. A larger one holds back more.
+// Pause is a CLIENT PAUSE mode. Larger values pause more commands.
 type Pause uint8
 
-// What CLIENT PAUSE may hold back.
+// The pause modes.
 const (
 	NoPause Pause = iota
 	PauseWrites
 	PauseAll
 )
 
-// MayWrite reports whether calls of the row are held back while writes are paused.
+// MayWrite reports whether CLIENT PAUSE WRITE delays the command.
 func (r *Row) MayWrite() bool { return r.Flags&(Write|MayReplicate) != 0 }
 
-// DeclaresNoWrites reports whether a call runs a script or a function with the flag no-writes. known is false while this node is looking for it. lost is as for ScriptReady.
+// DeclaresNoWrites reports whether the call runs a script or function with the no-writes flag. known is false while
+// this node is still fetching the script. For lost, see ScriptReady.
 func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Duration) (declares, known bool) {
 	if !r.Has(scripted) || !r.Has(bySum) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
@@ -33,6 +34,6 @@ func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Du
 		fn := n.Function(args[1])
 		return fn != nil && fn.Flags&engine.NoWrites != 0, true
 	}
-	s, _ := findScript(n, r, args, n.Script) // the run says what is wrong
+	s, _ := findScript(n, r, args, n.Script) // execution reports the error
 	return s != nil && s.Flags&engine.NoWrites != 0, true
 }

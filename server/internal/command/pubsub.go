@@ -11,15 +11,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Publishing.
-//
-// To a node, the channel of PUBLISH is a key: the command runs at the primary of its slot, under the slot's lock. That gives all subscribers one order, also of messages from
-// transactions and scripts. The session of a client sees to its subscriptions: see server/internal/dispatch/session/subscribe.go.
+// PUBLISH treats its channel as a key: it runs on the slot's primary, under the latch. All subscribers therefore see
+// one order, including messages from transactions and scripts. Package session manages the subscriptions.
 
-// ErrLongMessage refuses a message.
+// ErrLongMessage is the reply to an oversized message.
 var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxItem)
 
-// maxUntold bounds the items, in bytes, that wait for the end of their transactions and scripts: a script may publish in a loop.
+// maxPendingMessageBytes limits uncommitted messages, because a script may publish in a loop.
 const maxUntold = 2 * broker.MaxItem
 
 const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
@@ -79,7 +77,7 @@ func pubsubRows() []*Row {
 // Publishes reports whether the row publishes a message.
 func (r *Row) Publishes() bool { return r.Has(publishes) }
 
-// Subscription says to which kind of names the row subscribes, or with ends unsubscribes. The kind is 0 for other rows.
+// Subscription returns the kind of subscription that the row changes, or 0 if it changes none.
 func (r *Row) Subscription() (kind broker.Kind, ends bool) {
 	switch r.Op {
 	case opChannels:
@@ -95,7 +93,8 @@ func (r *Row) Subscription() (kind broker.Kind, ends bool) {
 // ChangesSubscriptions reports whether the row subscribes or unsubscribes.
 func (r *Row) ChangesSubscriptions() bool { return r.Op >= opChannels }
 
-// WaitsToPublish reports whether a transaction or a script has to wait as PUBLISH does: see [news.Broker.Ready]. It cannot wait once it has begun.
+// MustWaitToPublish reports whether a transaction or script may publish while the broker is not ready. Such a request
+// must wait before it starts, since it cannot wait later.
 func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
 	if !row.Has(scripted) && !row.IsTransaction() {
 		return false
@@ -104,7 +103,7 @@ func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
 	return to.Possible() && !to.Ready() && mayPublish(c, row, args)
 }
 
-// mayPublish reports whether a call publishes. For a script it goes by whether the source has the word, so that other scripts are not held up.
+// mayPublish reports whether a call may publish. For scripts it searches the source, so that others are not delayed.
 func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 	var source string
 	switch {
@@ -146,7 +145,7 @@ func publishMessage(c *Ctx, kind broker.Kind) {
 	c.Out.Int(int64(announceMessage(c, c.SlotOf(it.Name), &it)))
 }
 
-// announceMessage publishes an item that the run has caused in a slot, and returns how many clients want it. If the run may still be undone, the item waits in its notes.
+// publishOnCommit publishes a message, or buffers it if there is an undo log. It returns the number of subscribers.
 func announceMessage(c *Ctx, slot uint16, it *broker.Item) (clients int) {
 	to := c.Node.News()
 	if c.Notes == nil {
@@ -158,11 +157,11 @@ func announceMessage(c *Ctx, slot uint16, it *broker.Item) (clients int) {
 	return clients
 }
 
-// untold are the items of runs that may still be undone.
+// pendingMessages holds the pub/sub messages of commands that may still be rolled back.
 type untold struct {
 	to    *broker.Broker
-	of    map[uint16][]untoldItem // by slot
-	count int                     // numbers them
+	of    map[uint16][]untoldItem
+	count int // last sequence number
 	bytes int
 }
 
@@ -171,7 +170,7 @@ type untoldItem struct {
 	number int
 }
 
-// untoldBytes is about how much memory an item takes beside its name and its body.
+// pendingMessageOverhead is a message's approximate size in bytes, excluding its channel and body.
 const untoldBytes = 128
 
 func (u *untold) add(to *broker.Broker, slot uint16, it *broker.Item) {
@@ -184,7 +183,7 @@ func (u *untold) add(to *broker.Broker, slot uint16, it *broker.Item) {
 	u.of[slot] = append(u.of[slot], untoldItem{kept, u.count})
 }
 
-// end publishes the items of a slot, or with undo drops them.
+// finish publishes the slot's messages, or drops them if undo is set.
 func (u *untold) end(slot uint16, undo bool) {
 	if len(u.of) > 0 {
 		u.tell(u.of[slot], undo)
@@ -192,7 +191,7 @@ func (u *untold) end(slot uint16, undo bool) {
 	}
 }
 
-// endAll is end for all slots, in the order in which the items were made.
+// finishAll is finish for all slots, in the messages' original order.
 func (u *untold) endAll(undo bool) {
 	if len(u.of) == 0 {
 		return
@@ -210,13 +209,14 @@ func inOrder(list []untoldItem) []untoldItem {
 	return list
 }
 
-// NewsMade grows with each item that a run leaves for subscribers.
+// MessageCount returns the number of messages ever buffered in the log.
 func (n *Notes) NewsMade() int { return n.news.count }
 
-// HasNews reports whether items of a slot wait for the end of its notes.
+// HasMessages reports whether the slot has buffered messages.
 func (n *Notes) HasNews(slot uint16) bool { return len(n.news.of[slot]) > 0 }
 
-// Tell publishes the items of some slots now, in the order in which they were made. What has happened in these slots will not be undone, and nobody else can run commands there.
+// PublishMessages publishes the slots' buffered messages in their original order. The slots' changes must be committed,
+// and the slots still locked.
 func (n *Notes) Tell(slots []uint16) {
 	var all []untoldItem
 	for _, slot := range slots {

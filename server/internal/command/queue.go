@@ -7,43 +7,43 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Queue collects the commands of a transaction, and makes the request of them that their owner runs: see transaction.go.
+// Queue collects the commands of a transaction and encodes them as one request (see transaction.go).
 type Queue struct {
-	buf   []byte // queueHead bytes of room, then the arguments of all commands as RESP
+	buf   []byte // queueHeaderBytes of padding, then all arguments as RESP
 	plan  []byte
-	args  int // in buf
-	n     int // commands
-	marks int // watched keys
+	args  int // number of arguments in buf
+	n     int // number of commands
+	marks int // number of watched keys
 	flags Flag
-	wide  bool // a command is about all keys
-	own   bool // see Widen
-	takes bool // a command replies with what it removes
+	wide  bool
+	own   bool
+	takes bool
 
 	trailer uint8 // see SetCaller
 }
 
-// queueHead is room for what stands before the arguments in the request.
+// queueHeaderBytes is the space reserved for the request's array header and name.
 const queueHead = 48
 
-// Len is how many commands there are.
+// Len returns the number of commands.
 func (q *Queue) Len() int { return q.n }
 
-// Wide reports whether a command is about all keys.
+// KeyspaceWide reports whether any command covers the whole keyspace.
 func (q *Queue) Wide() bool { return q.wide }
 
-// Takes reports whether a command replies with what it removes, so that this is lost if the reply is.
+// Consumes reports whether [Row.Consumes] is true of any command.
 func (q *Queue) Takes() bool { return q.takes }
 
 // Empty reports whether the transaction has neither commands nor watched keys.
 func (q *Queue) Empty() bool { return q.args == 0 }
 
-// Args is how many arguments the request has.
+// Args returns the argument count of the encoded request.
 func (q *Queue) Args() int { return q.args + 2 }
 
-// Bytes is how much memory the queue uses, without the room for more.
+// Bytes returns the queue's size, excluding spare capacity.
 func (q *Queue) Bytes() int { return len(q.buf) + len(q.plan) }
 
-// Add queues a call of row, which is raw as RESP and has so many arguments. It runs on a database, and is answered in a version of RESP.
+// Add queues a call of row. raw is its RESP encoding, args its argument count, and proto the reply's RESP version.
 func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	info := db
 	if proto == 3 {
@@ -62,7 +62,8 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 	}
 }
 
-// AddArgs queues a command that belongs to one with such flags. made says that it is not that of the client, but what a node has made of it: see image.go.
+// AddArgs queues a parsed command. flags are those of the client's command, and generated says that the planner derived
+// args from it (see image.go).
 func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
 	info := db
 	if proto == 3 {
@@ -82,19 +83,19 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
 	q.flags |= flags
 }
 
-// Widen says that a command of AddArgs is about all keys. For own, see [Row.ReadsOwn].
+// SetKeyspaceWide records that AddArgs queued a keyspace-wide command. See also [Row.ReadsOwnedSlots].
 func (q *Queue) Widen(own bool) { q.wide, q.own = true, own }
 
-// Writes reports whether a command may change keys, or publishes. Either must be done once, and only if all of the transaction is.
+// Writes reports whether any command may change keys or publish. Both need deduplication and atomicity.
 func (q *Queue) Writes() bool { return q.flags&Write != 0 || q.Publishes() }
 
 // Publishes reports whether a command is PUBLISH or SPUBLISH.
 func (q *Queue) Publishes() bool { return q.flags&PubSub != 0 }
 
-// longQueue is the size in bytes from which a queue is moved in pieces when it has to grow: a copy in one go would hold up the whole process.
+// longQueue is the size in bytes from which a growing queue is copied in chunks: one long copy would stall the process.
 const longQueue = 256 << 10
 
-// grow makes room for n more bytes in a long queue.
+// grow ensures capacity for n more bytes in a long queue. Short queues grow by append.
 func (q *Queue) grow(n int) {
 	need := len(q.buf) + n
 	if need <= cap(q.buf) || need < longQueue {
@@ -105,7 +106,6 @@ func (q *Queue) grow(n int) {
 	q.buf = grown
 }
 
-// withoutCount is a request without its first line, which says how many arguments it has.
 func withoutCount(raw []byte) []byte {
 	for i, c := range raw {
 		if c == '\n' {
@@ -115,10 +115,10 @@ func withoutCount(raw []byte) []byte {
 	return nil
 }
 
-// Watch has the transaction done only if a key is as it was when it got a mark. It comes before the first Add.
+// Watch makes the transaction conditional on the key being unchanged since mark. Call it before the first Add.
 func (q *Queue) Watch(key []byte, mark Mark, db uint8) { q.WatchAs(key, mark.Append(nil), db) }
 
-// WatchAs is Watch for a mark as it stands in a transaction.
+// WatchEncoded is Watch for an already encoded mark.
 func (q *Queue) WatchAs(key, mark []byte, db uint8) {
 	q.add(db|planWatched, 2)
 	w := resp.Writer{B: q.buf}
@@ -128,10 +128,9 @@ func (q *Queue) WatchAs(key, mark []byte, db uint8) {
 	q.marks++
 }
 
-// A queue begins with firstQueue bytes of memory, of which firstPlan are for its plan.
+// A queue's first allocation, and the part of it that holds the plan.
 const firstQueue, firstPlan = 224, 16
 
-// begin leaves room for the head of the request.
 func (q *Queue) begin() {
 	if q.buf == nil {
 		first := make([]byte, firstQueue)
@@ -149,7 +148,7 @@ func (q *Queue) add(info uint8, args int) {
 	q.args += args
 }
 
-// Request is the transaction as one request. It is valid until the queue changes.
+// Request returns the encoded transaction, which is valid until the queue changes.
 func (q *Queue) Request() []byte {
 	q.begin()
 	w := resp.Writer{B: q.buf[:0:queueHead]}
@@ -164,7 +163,7 @@ func (q *Queue) Request() []byte {
 		plan = append(plan, q.trailer, 0)
 	}
 	w.Bulk(plan)
-	q.buf = w.B[:len(q.buf)] // the plan is written anew if the request is asked for again
+	q.buf = w.B[:len(q.buf)] // drop the plan, so that Request can be called again
 	return w.B[start:]
 }
 
@@ -182,7 +181,7 @@ func (q *Queue) kind() innerKind {
 	return execFills
 }
 
-// maxKeptQueue is the size in bytes up to which a queue keeps its memory for the next transaction.
+// maxKeptQueue is the largest buffer that Reset keeps for reuse, in bytes.
 const maxKeptQueue = 4 << 10
 
 // Reset empties the queue.

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/oracle"
 )
 
-// redisSession is a connection to a real redis-server, for commands by their text.
+// redisSession is a connection to a real redis-server.
 type redisSession struct {
 	tb   testing.TB
 	conn *oracle.Conn
@@ -33,7 +33,7 @@ func (s *redisSession) do(text string) string {
 	return string(reply)
 }
 
-// splitArgs cuts text at spaces; "..." holds an argument with Go's escapes.
+// splitArgs splits text at spaces. Quoted arguments may use Go escapes.
 func splitArgs(tb testing.TB, text string) [][]byte {
 	tb.Helper()
 	var args [][]byte

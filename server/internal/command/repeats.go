@@ -8,37 +8,35 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Replies of what a request names again and again.
+// Protection against reply amplification.
 //
-// A request of a few megabytes that names one long string a million times asks for terabytes. So does a SORT that finds
-// that string for each of a million equal elements. No other reply is longer than what its keys hold. So once a reply has
-// grown long, it is checked for repetitions, and refused if there are too many. Otherwise the node would run out of memory
-// and end, with everybody's keys.
+// A request of a few megabytes that names one long string a million times asks for terabytes, and would crash the node.
+// So does a SORT whose GET finds that string for a million equal elements. Only repetition makes a reply larger than
+// its keys, so a reply that grows long is checked for repeats, and rejected if there are too many.
 
 // Limits are the size limits of commands, in bytes. Tests lower them to avoid values of hundreds of megabytes.
 type Limits struct {
 	// LongReply is the length from which a reply is checked for repetitions, and also how many bytes may repeat.
 	LongReply int
-	// Restore bounds the total size of the strings in a RESTORE payload from a client. Payloads that the cluster creates
-	// have no limit, because a collection may hold more than a client can send at once.
+	// Restore bounds the total size of the strings in a RESTORE payload from a client. Payloads that the cluster
+	// creates have no limit, because a collection may hold more than a client can send at once.
 	Restore int
 }
 
-// ErrRepeats refuses a request whose reply would be huge because it names the same things many times.
+// ErrTooManyRepeats rejects a request whose reply would be huge because it names the same data many times.
 const ErrRepeats = "ERR the reply would be too long: the request names the same thing too often"
 
-// repeats bounds a reply of which each part is what a name stands for.
+// repeatGuard limits the repeated bytes in a reply that has one value per requested name.
 type repeats struct {
-	start  int // of the reply in the output
+	start  int // offset of the reply in the output
 	limit  int // Limits.LongReply
 	looked bool
 }
 
-// long reports whether the reply has grown so long that it has to be checked for repetitions.
 func (r *repeats) long(out *resp.Writer) bool { return len(out.B)-r.start > r.limit && !r.looked }
 
-// tooMany does the check, and replaces the reply by an error if too much repeats. size returns how many bytes a name
-// stands for.
+// reject replaces the reply with an error and returns true if too many bytes repeat. size returns the length of a
+// name's value.
 func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
 	r.looked = true
 	seen, left := make(map[string]struct{}, len(names)), r.limit
@@ -54,19 +52,17 @@ func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byt
 	return false
 }
 
-// tooManyAlike is tooMany if each name stands for about as many bytes as the first few, which are in the reply already.
+// rejectByAverage is reject with sizes estimated from the values already written.
 func (r *repeats) tooManyAlike(out *resp.Writer, names [][]byte, few int) bool {
 	each := (len(out.B) - r.start) / few
 	return r.tooMany(out, names, func([]byte) int { return each })
 }
 
-// fieldSize returns how long the value of a field is.
 func fieldSize(h *store.Hash, field []byte) int {
 	val, _ := h.Get(field)
 	return len(val.Str)
 }
 
-// stringSize returns how long the string of a key is.
 func (c *Ctx) stringSize(key []byte) int {
 	if it := c.KS.Lookup(c.KS.Ref(c.SlotOf(key), c.DB, key), c.Now, store.Expired); it.Exists() && it.Type() == store.TypeString {
 		return it.Len()
@@ -74,9 +70,9 @@ func (c *Ctx) stringSize(key []byte) int {
 	return 0
 }
 
-// repeatsTooMuch refuses a SORT that asks for the same patterns too often, for n elements of about so many bytes.
+// rejectRepeatedPatterns rejects a SORT that repeats GET patterns too often for n elements of the given length.
 func (s *sorting) repeatsTooMuch(c *Ctx, n, length int) bool {
-	const header = 16 // bytes of each in a reply; a list that is to be stored takes more
+	const header = 16 // reply bytes per element; a stored list needs more
 	all := n * (length + header)
 	if all*len(s.get) <= c.Table.Limits.LongReply {
 		return false
@@ -89,17 +85,17 @@ func (s *sorting) repeatsTooMuch(c *Ctx, n, length int) bool {
 	return again.tooMany(&c.Out, names, func([]byte) int { return all })
 }
 
-// findsTooMuch reports whether GET finds too much that repeats, because elements or patterns are equal, or because there
-// is nothing to find.
+// tooManyRepeatedResults reports whether duplicate elements, duplicate patterns and misses make GET return too much.
 func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
-	const header = 5 // bytes of each in a reply
+	const header = 5 // reply bytes per element
 	patterns, again := make(map[string]struct{}, len(s.get)), make([]bool, len(s.get))
 	for j := range s.get {
 		name := s.get[j].name()
 		_, again[j] = patterns[name]
 		patterns[name] = struct{}{}
 	}
-	seed, seen, left := maphash.MakeSeed(), make(map[uint64]struct{}, len(order)), c.Table.Limits.LongReply // hashes take less than elements, which may be long
+	// seen holds hashes, because elements may be long.
+	seed, seen, left := maphash.MakeSeed(), make(map[uint64]struct{}, len(order)), c.Table.Limits.LongReply
 	for _, i := range order {
 		elem := s.elems[i].elem
 		hash := maphash.Bytes(seed, elem)
@@ -107,7 +103,8 @@ func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
 		seen[hash] = struct{}{}
 		for j := range s.get {
 			p := &s.get[j]
-			if val, found := s.meaning(c, p, elem); !found || again[j] || before && !p.self { // the collection itself holds equal elements
+			// Duplicates returned by "#" exist in the collection, so they amplify nothing.
+			if val, found := s.meaning(c, p, elem); !found || again[j] || before && !p.self {
 				left -= len(val.Str) + header
 			}
 			if left < 0 {
@@ -118,14 +115,14 @@ func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
 	return false
 }
 
-// name is the same for patterns that mean the same.
+// name returns a string that is equal for equivalent patterns.
 func (p *sortPattern) name() string {
 	return string(bytes.Join([][]byte{p.before, p.after, p.field}, []byte{'*'}))
 }
 
-// claimsRepeat refuses an XCLAIM that names the same long entries too often, before anything is changed.
+// rejectRepeatedClaims rejects an XCLAIM that repeats long entries too often. Call it before any change.
 func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
-	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is longer than all are together
+	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is larger than the stream
 		return false
 	}
 	seen, left := make(map[store.StreamID]struct{}, len(ids)), c.Table.Limits.LongReply
@@ -148,8 +145,8 @@ func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 	return false
 }
 
-// historiesRepeat refuses an XREADGROUP that asks for the same histories too often, before anything is changed. A history
-// counts as long as its stream.
+// rejectRepeatedHistories rejects an XREADGROUP that reads the same pending entries too often, estimating their size by
+// that of the stream. Call it before any change.
 func historiesRepeat(c *Ctx, o *readArgs, ids []store.StreamID, again *repeats) bool {
 	var names [][]byte
 	for i, id := range ids {

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestRepeatsAreBounded: a request that names one long string again and again is refused before the reply has taken all memory. One that names many strings, or one a
-// few times, is answered.
+// Naming one long value many times must be rejected. Many distinct values, or a few repeats, must succeed.
 func TestRepeatsAreBounded(t *testing.T) {
 	const longReply = 8 << 20
 	cl := newCluster(1)
@@ -49,7 +48,7 @@ func TestRepeatsAreBounded(t *testing.T) {
 	}
 }
 
-// TestFewFieldsRepeat: HGETEX may not repeat more than others do, however few fields it names, and has changed nothing where it is refused.
+// The limit also applies to an HGETEX with few fields, and a rejected call must change nothing.
 func TestFewFieldsRepeat(t *testing.T) {
 	const longReply = 4 << 20
 	cl := newCluster(1)

@@ -1,18 +1,15 @@
 package command
 
-// Requests that name the same large key again and again.
-//
-// A union of a million times the same set takes hours, and the request for it has a few megabytes. No worker can help,
-// because there is not enough memory for so many copies. So it is refused. Each key that is named once may be as large as
-// it likes.
+// Protection against CPU amplification. A union that names one large set a million times would take hours, and is too
+// large to copy for a worker, so it is rejected. Keys named only once may have any size.
 
 const (
-	fewRepeats  = 16      // are always allowed
-	mostRepeats = 1 << 22 // elements of repeated keys beyond which there is an error: some hundred milliseconds of work
+	fewRepeats  = 16      // repeated keys that are always allowed
+	mostRepeats = 1 << 22 // a few hundred milliseconds of work
 )
 
-// repeatsMuch refuses a request whose keys at positions from first up to end repeat too much. size returns how many
-// elements the n-th of them has.
+// rejectRepeatedKeys replies with an error and returns true if the keys in c.Args[first:end] exceed both limits. size
+// returns the element count of the n-th key.
 func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
 	if end-first <= fewRepeats || c.Applying() {
 		return false
@@ -42,10 +39,9 @@ func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
 
 const errRepeatedWork = "ERR the request names the same large key too often"
 
-// bytesAtOnce is how many bytes of strings are about as much work as an element.
+// bytesPerElement is how many string bytes cost about as much CPU time as one element.
 const bytesAtOnce = 64
 
-// stringsRepeatMuch is repeatsMuch for strings.
 func stringsRepeatMuch(c *Ctx, first, end int) bool {
 	return repeatsMuch(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesAtOnce })
 }

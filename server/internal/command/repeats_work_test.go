@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestRepeatedWorkIsBounded: commands that join many keys refuse a request that names the same large one thousands of times. They
-// answer one that names it a few times, or that names many keys.
+// Naming one large key thousands of times must be rejected. A few repeats, or repeats of a small key, must succeed.
 func TestRepeatedWorkIsBounded(t *testing.T) {
 	const members, times = 10_000, 1000
 	cl := newCluster(1)

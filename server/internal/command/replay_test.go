@@ -17,10 +17,10 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// That effects lead a replica to the state of its primary is what replication, and with it every acknowledged write, rests on.
-// Here random commands run on a primary while time passes, and the effects of each slot are replayed into an empty one.
+// Replication depends on effects reproducing the primary's state. These tests run random commands while time advances,
+// and replay each slot's effects into an empty keyspace.
 
-// bySlot parts effects into the stream of each slot. The slots are in ascending order.
+// bySlot groups effects by slot, and returns the slots in ascending order.
 func bySlot(effects []effect) (slots []uint16, streams map[uint16][]effect) {
 	streams = map[uint16][]effect{}
 	for _, e := range effects {
@@ -29,12 +29,12 @@ func bySlot(effects []effect) (slots []uint16, streams map[uint16][]effect) {
 	return slices.Sorted(maps.Keys(streams)), streams
 }
 
-// replica is an empty keyspace for effects, with a clock of its own: it must not matter.
+// replica returns an empty keyspace with its own clock, which must not affect the result.
 func replica(now int64) *Ctx {
 	return &Ctx{Env: Env{KS: store.New(store.Options{Hash: testHash}), SlotOf: testSlot, Table: testTable}, Call: Call{Now: now}}
 }
 
-// replayed is what effects make of an empty keyspace.
+// replayed applies effects to an empty keyspace, and returns its contents.
 func replayed(tb testing.TB, effects []effect) map[place]held {
 	tb.Helper()
 	c := replica(testNow + 100*365*86400*1000)
@@ -69,7 +69,7 @@ func (w *workload) replay() *store.Keyspace {
 	return c.KS
 }
 
-// copied is what a full copy of every key makes of an empty keyspace.
+// fullSync copies every key into an empty keyspace.
 func (w *workload) copied() *store.Keyspace {
 	c := replica(1)
 	var whole Whole
@@ -82,7 +82,7 @@ func (w *workload) copied() *store.Keyspace {
 	return c.KS
 }
 
-// encode writes effects as a stream of requests, of which SELECT names the database.
+// encode serializes effects as RESP requests, with a SELECT for each change of database.
 func encode(effects []effect) []byte {
 	var out resp.Writer
 	db := 0
@@ -101,7 +101,7 @@ func encode(effects []effect) []byte {
 	return out.B
 }
 
-// replayBytes applies the stream of each slot from bytes, which come in pieces.
+// replayBytes replays each slot's serialized effects, split into random fragments.
 func (w *workload) replayBytes() *store.Keyspace {
 	c := replica(1)
 	slots, streams := bySlot(w.sink.effects)
@@ -130,7 +130,7 @@ func (w *workload) replayBytes() *store.Keyspace {
 			}
 			r.Keep()
 			for i := range piece {
-				piece[i] = 0xEE // it was lent; the keyspace must not have kept it
+				piece[i] = 0xEE // detects a keyspace that retains the buffer
 			}
 		}
 		if applied != len(streams[slot]) {
@@ -140,7 +140,7 @@ func (w *workload) replayBytes() *store.Keyspace {
 	return c.KS
 }
 
-// same fails where a replica holds anything else than the primary.
+// requireSame fails the test if ks differs from the primary.
 func (w *workload) same(how string, ks *store.Keyspace) {
 	want, got := dump(w.ctx.KS), dump(ks)
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -148,7 +148,7 @@ func (w *workload) same(how string, ks *store.Keyspace) {
 	}
 }
 
-// history is the last effects on one of the keys that differ.
+// history formats the last effects on one of the keys that differ.
 func (w *workload) history(want, got map[place]held) string {
 	const shown = 12
 	both := maps.Clone(got)
@@ -169,15 +169,14 @@ func (w *workload) history(want, got map[place]held) string {
 	return ""
 }
 
-// familiesOf are the families that make the commands of a group.
+// familiesOf maps each command group to the generator families that cover it.
 var familiesOf = map[string][]redisoracle.Family{
 	"bitmap": {redisoracle.Bits}, "generic": {redisoracle.Keys, redisoracle.Sort}, "geo": {redisoracle.Geo}, "hash": {redisoracle.Hashes, redisoracle.HashTTL},
 	"hyperloglog": {redisoracle.HLLs}, "list": {redisoracle.Lists}, "server": {redisoracle.Database}, "set": {redisoracle.Sets, redisoracle.Pops},
 	"sorted-set": {redisoracle.Zsets}, "stream": {redisoracle.Streams, redisoracle.StreamClock}, "string": {redisoracle.Strings},
 }
 
-// TestEffectsReplay: the effects of random commands, replayed slot by slot as they are and from bytes, give the same keys,
-// values, encodings and expiries. Every command that writes must have taken part.
+// Replaying effects must reproduce all keys, values, encodings and expiries. Every write command must be covered.
 func TestEffectsReplay(t *testing.T) {
 	const commands, most = 1500, 400
 	rounds := uint64(testenv.Often(48, 6))
@@ -185,7 +184,8 @@ func TestEffectsReplay(t *testing.T) {
 	changed := map[*Row]int{}
 	unchanged := func(yield func(*Row) bool) {
 		for i := range testTable.Len() {
-			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 && !yield(row) { // scripts change keys by other commands
+			// Scripts write through other commands.
+			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 && !yield(row) {
 				return
 			}
 		}
@@ -196,7 +196,7 @@ func TestEffectsReplay(t *testing.T) {
 		}
 		return false
 	}
-	// Some commands rarely find what they would change: they get more rounds, and in half of these little else is made.
+	// Some commands rarely change anything. Extra rounds cover them, and every other one focuses on their families.
 	for round := uint64(0); round < rounds || round < most && missing(); round++ {
 		var more []redisoracle.Family
 		switch {
@@ -204,7 +204,7 @@ func TestEffectsReplay(t *testing.T) {
 			for row := range unchanged {
 				more = append(more, slices.Repeat(familiesOf[row.Group], 10)...)
 			}
-		case round%4 >= 2: // with and without disturbance
+		case round%4 >= 2: // with and without concurrent expiry and eviction
 			more = oftenStreams
 		}
 		w := work(t, seed+round, commands, round%2 == 1, more...)
@@ -221,7 +221,7 @@ func TestEffectsReplay(t *testing.T) {
 	}
 }
 
-// TestEffectsAreDeterministic: the same commands at the same times have the same effects, byte by byte.
+// The same commands at the same times must emit identical effects.
 func TestEffectsAreDeterministic(t *testing.T) {
 	seed := testenv.Seed(t)
 	for _, disturb := range []bool{false, true} {
@@ -235,7 +235,7 @@ func TestEffectsAreDeterministic(t *testing.T) {
 	}
 }
 
-// firstDifference is where two texts first differ, or -1.
+// firstDifference returns the first offset at which a and b differ, or -1.
 func firstDifference(a, b []byte) int {
 	for i := range min(len(a), len(b)) {
 		if a[i] != b[i] {

@@ -1,18 +1,22 @@
-// Package command is the command table: one row and one function for each command, one file for each family.
+// Package command defines the command table and executes Redis commands against a node's keyspace.
 //
-// Everything else that the node knows about a command follows from its [Row]: errors about the number of arguments,
-// routing, locks, how it is cut for several owners and how the replies are joined, refusal when memory is full, COMMAND
-// and its subcommands, and docs/commands.md. There is no other list of commands.
+// Each command is one [Row] of the [Table]. The row determines arity errors, routing, latching, how the command is
+// split across primaries, out-of-memory handling, the output of COMMAND, and docs/commands.md. There is no other list
+// of commands. The package does no network I/O: its callers route requests and replicate effects.
 //
-// Handlers run on an event loop under the locks of their keys' slots, and must not block or keep what they are handed.
+// A latch is the mutex of a keyspace shard, held briefly. A slot lock belongs to a distributed transaction, and lasts
+// across round trips. An effect is a deterministic command that makes a replica repeat a change (see effect.go).
+//
+// Handlers run on an event loop under the latches of their keys. They must not block or retain their arguments, and
+// must emit an effect for every change. Long work is offloaded (see offload.go).
 package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 
-// Flag is a set of facts about a command. The first group is what COMMAND INFO shows; the second is for this node alone.
+// Flag is a set of command properties.
 type Flag uint64
 
-// Flags that COMMAND INFO shows, by Redis's names.
+// The flags up to TouchesArbitraryKeys are those of Redis's COMMAND INFO. The others are internal.
 const (
 	Write                Flag = 1 << iota // changes the keyspace
 	ReadOnly                              // reads keys, changes none
@@ -31,38 +35,39 @@ const (
 	MayReplicate                          // may replicate although not a write
 	NoMandatoryKeys                       // keys may be absent
 	NoMulti                               // not in a transaction
-	MovableKeys                           // Keys finds the keys; First, Last and Step do not tell all
+	MovableKeys                           // key positions depend on the arguments: see Row.Keys
 	AllowBusy                             // allowed while a script runs
 	NoAsyncLoading                        // not while loading asynchronously
 	TouchesArbitraryKeys                  // may touch keys that it was not given
 
-	// Slow work may take long: the node runs it on a worker goroutine, never on a loop. It takes locks by itself, in small steps.
+	// Slow commands run on a worker goroutine, never on an event loop. They take latches themselves, briefly.
 	Slow
-	// SelfLock handlers take the locks they need by themselves.
+	// SelfLock handlers take their own latches.
 	SelfLock
-	// Frees memory, and needs none for it: allowed in a shard that is full.
+	// FreesMemory commands are allowed in a full shard.
 	Frees
-	// Guarded: only whom enable-debug-command lets may run it. The node that has the client asks, whoever owns the key.
+	// Protected commands are subject to enable-debug-command, which the client's node checks.
 	Guarded
-	// Awaits: it waits for replicas. It runs once all is answered that its session has asked before, and leaves an Await.
+	// WaitsForReplicas commands run after all earlier requests of the session, and produce a [ReplicaWait].
 	Awaits
-	// Stores what it makes of other keys: a call that has only one key stores nothing. Over much data a worker prepares the result, and what the client
-	// sends next waits for it.
+	// StoresResult commands write a result computed from other keys; a call with only one key stores nothing. A worker
+	// computes large results, so the client's next command must wait.
 	Stores
-	// Moves, with Stores: it gives a key the value of another. Nodes before protocol level 6 do not have the client wait for it.
+	// MovesValue marks StoresResult commands that copy or rename a key. Nodes below protocol level 6 do not make the
+	// client's next command wait for them.
 	Moves
-	// Unqueued: MULTI does not queue it, since it is about the transaction or the whole session. The session itself runs those of the group "transactions".
+	// NoQueue commands run immediately inside MULTI. The session itself runs those of the group "transactions".
 	Unqueued
-	// Unpaused: CLIENT PAUSE does not hold it back. Nor does it hold back what is allowed before login.
+	// PauseExempt commands, like NoAuth commands, are not delayed by CLIENT PAUSE.
 	Unpaused
 	// ClusterOnly commands are refused at the client port in standalone mode, as by a Redis without cluster support.
 	ClusterOnly
-	// PerShard marks Everywhere rows whose replies cluster-aware clients collect from each primary themselves. At its
+	// PerShard marks AllPrimaries rows whose replies cluster-aware clients collect from each primary themselves. At its
 	// shard port a node answers them for its own slots only.
 	PerShard
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
-	AlwaysNotifies // with Stores: emits its keyspace event even if the destination does not change
+	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change
 
 	allSlots           // locks all slots, whatever its keys
 	scripted           // runs a script or a function
@@ -89,27 +94,27 @@ const (
 	Everywhere              // every primary runs its part, and the replies are joined
 )
 
-// Split says how a command whose keys have several owners is cut. Each part is a command of the same name.
+// Split says how a command whose keys span several primaries is divided. Each part is a command of the same name.
 type Split uint8
 
 // The splits.
 const (
-	NoSplit    Split = iota // not at all: CROSSSLOT
+	NoSplit    Split = iota // cannot be split
 	SplitKeys               // every argument after the name is a key
 	SplitPairs              // keys and values alternate after the name
 	SplitGet                // the receiving node fetches each key by GET and runs Row.Gather on the raw replies
 )
 
-// Join says how the replies of the parts of one command become its reply. An error in any part is the reply.
+// Join says how the replies of a split command are merged. An error in any part becomes the reply.
 type Join uint8
 
 // The joins.
 const (
 	JoinNone   Join = iota
 	JoinSum         // integers, added
-	JoinOK          // +OK once every part said so
-	JoinKeys        // arrays, elements put back into the order of the keys
-	JoinConcat      // arrays, one after another
+	JoinOK          // +OK if every part succeeded
+	JoinKeys        // arrays, merged in key order
+	JoinConcat      // arrays, concatenated
 	JoinCustom      // Row.JoinFn
 )
 
@@ -118,20 +123,20 @@ type Func func(c *Ctx)
 
 // Row declares one command (or, in Sub, one subcommand).
 type Row struct {
-	Name  string // lower case; a subcommand by its own name alone ("list" below "client")
-	Arity int    // arguments, the name (of a subcommand: both names) counted; negative: at least so many
+	Name  string // lower case; for a subcommand, without the container's name
+	Arity int    // number of arguments, including command and subcommand names; -n means at least n
 	Flags Flag
 	Op    Op
 	entry
 
-	// Positions of the keys among the arguments, as Redis gives them: 0 where there are none, LastKey negative from the end.
+	// Key positions, as in COMMAND INFO. They are 0 if there are no keys. A negative LastKey counts from the end.
 	FirstKey, LastKey, KeyStep int
-	// Keys finds the positions where First, Last and Step cannot say them; it appends them to dst.
+	// Keys appends the key positions to dst, for commands that FirstKey, LastKey and KeyStep cannot describe.
 	Keys func(args [][]byte, dst []int) ([]int, error)
 
 	ACL   []string // categories beyond those that the flags imply, without '@'
 	Tips  []string
-	Specs []KeySpec // what COMMAND INFO and COMMAND GETKEYSANDFLAGS say of the keys
+	Specs []KeySpec // for COMMAND INFO and COMMAND GETKEYSANDFLAGS
 
 	Group, Summary, Since, Complexity string
 	Params                            []Param // the syntax, for COMMAND DOCS and docs/commands.md
@@ -140,14 +145,14 @@ type Row struct {
 	Note                              string // what differs from Redis, for docs/commands.md
 
 	Route Route
-	// SlotArg is for rows that are about one slot and have no key: such a call is run by the slot's primary, with Ctx.Slot set.
-	// Where it answers false, the node that received the command runs it, and answers the error.
+	// SlotArg extracts the slot of a keyless command that addresses one slot. The slot's primary runs the call, with
+	// Ctx.Slot set. If ok is false, the receiving node runs it and replies with the error.
 	SlotArg func(args [][]byte) (slot uint16, ok bool)
 	Fanout
 
-	Fn     Func                     // runs the command; nil for a container, for Everywhere rows that only have PartFn, and where the session does it
-	SlowIf func(args [][]byte) bool // this very call may take long: treat it as Slow
-	// AsksPeers reports whether a call of a row without the Admin flag may wait for other nodes. It may be nil.
+	Fn     Func                     // nil for containers, rows with only a PartFn, and commands that the session runs
+	SlowIf func(args [][]byte) bool // reports whether to treat this call as Slow
+	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
 	AsksPeers func(args [][]byte, standalone bool) bool
 	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
 	Secret func(args [][]byte, i int) bool
@@ -157,13 +162,13 @@ type Row struct {
 	Effect
 }
 
-// entry is a row's place in its table. The table fills it in.
+// entry holds the fields of a row that the table computes.
 type entry struct {
 	keyed  keyMode
 	number int
 	full   string // "client|list"
 	parent *Row
-	subs   index // of Sub
+	subs   index // index of Row.Sub
 }
 
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
@@ -173,9 +178,9 @@ type Deprecation struct{ Since, By string }
 type Fanout struct {
 	Split  Split
 	Join   Join
-	PartFn Func                         // Everywhere: one node's part; it takes its own locks
-	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: the parts' raw replies to one reply; c.Args is the whole command
-	// ApplyFn applies the row as an effect on the one slot c.Slot, under its lock: Everywhere rows that write have it.
+	PartFn Func                         // AllPrimaries: runs one node's part, taking its own latches
+	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: merges the raw replies; c.Args is the original command
+	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // SplitGet: the raw replies to GET of each key, in key order
 }
@@ -184,21 +189,22 @@ type Fanout struct {
 type Block struct {
 	// TimeoutAt returns the position of the timeout among the arguments, or 0 if this call does not block.
 	TimeoutAt func(args [][]byte) int
-	// Pops is the non-blocking equivalent of a command that pops from one key.
+	// NonBlocking names the non-blocking equivalent of a command that pops from one key.
 	Pops  string
-	takes func(args [][]byte) bool // Takes of a transaction
+	takes func(args [][]byte) bool // overrides Row.Consumes for transactions
 }
 
 // Effect describes how a write changes its keys.
 type Effect struct {
-	// Room is how many bytes of blocks a call may add because of what a key holds, not of what it was sent: see room.go. nil = none.
+	// ExtraBytes bounds the shard memory that a call may allocate because of the item's contents, in addition to its
+	// arguments (see capacity.go). It may be nil.
 	Room func(c *Ctx, it store.Item) int
 	Edit Edit
 
 	valueAt uint8 // see [Row.ValueAt]
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
 
-	// The keyspace event of the destination of a Stores row. The defaults are EventZset and the command's name.
+	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.
 	eventClass store.EventClass
 	event      string
 }
@@ -217,15 +223,16 @@ func (r *Row) FullName() string { return r.full }
 // Parent is the container of a subcommand, or nil.
 func (r *Row) Parent() *Row { return r.parent }
 
-// Index numbers the rows of a table, subcommands included, from 0: for arrays of counters.
+// Index returns the row's dense, zero-based number in its table, for arrays of counters.
 func (r *Row) Index() int { return r.number }
 
-// ArityOK reports whether a call may have n arguments, names counted.
+// ArityOK reports whether a call may have n arguments, including the name.
 func (r *Row) ArityOK(n int) bool {
 	return (n == r.Arity || n >= -r.Arity && r.Arity < 0) && (!r.Has(pairedArgs) || n&1 == 1)
 }
 
-// LacksPair reports whether n arguments are enough for a call, but a key is without its value. Redis notices that only when it runs the command.
+// HasUnpairedKey reports whether n arguments satisfy the arity but leave a key without a value. Redis detects that only
+// at execution time.
 func (r *Row) LacksPair(n int) bool { return r.Has(pairedArgs) && n >= -r.Arity && n&1 == 0 }
 
 // RunsScript reports whether the row runs a script or a function.
@@ -237,7 +244,7 @@ func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 // Has reports whether the row carries all of the flags f.
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }
 
-// Reads reports whether the call changes no key.
+// IsReadOnly reports whether the call only reads keys.
 func (r *Row) Reads(args [][]byte) bool {
 	if !r.Has(Stores) {
 		return r.Has(ReadOnly)
@@ -271,5 +278,5 @@ func (r *Row) KeyPositions(args [][]byte, dst []int) ([]int, error) {
 	return dst, nil
 }
 
-// ValueAt is the position of the argument that is, byte for byte, the value that a call gives its key; 0 = there is none.
+// ValueAt returns the position of the argument that is stored verbatim as the key's value, or 0.
 func (r *Row) ValueAt() int { return int(r.valueAt) }

@@ -54,6 +54,6 @@ const (
 	editTrim
 )
 
-// Requests reports whether a call of r has asked for a replicated effect. A deletion that it has not asked for is an
-// expiry or an eviction that happened during the call.
+// RequestedEffect reports whether a call of r asked for the effect. A deletion that it did not ask for is an expiry or
+// an eviction during the call.
 func (r *Row) Requests(effect *Row) bool { return !effect.Has(reclaims) || r.Edit == effect.Edit }

@@ -9,26 +9,24 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// SCAN over a cluster.
+// Cluster-wide SCAN.
 //
-// All keys lie on one line: first by slot, then by the top 48 bits of their hash. A cursor is a position on it, slot<<48 | hash.
-// So it means the same on every node, however tables grow or slots move, and there is nothing to remember between two calls.
-// It has 62 bits at most, because some clients keep cursors in signed integers.
+// Keys are ordered by slot, then by the top 48 bits of their hash, and a cursor is the position slot<<48 | hash.
+// Cursors are thus stateless, and valid on every node however tables grow or slots move. They use at most 62 bits,
+// because some clients store them as signed integers.
 //
-// A call sends the cursor to every primary. Each goes through its own slots in order, from the cursor on, until it has
-// about its share of COUNT. It returns the keys with their positions, and its frontier, which is how far it got. Let F be
-// the lowest frontier. Everything below F has been seen by its primary. The reply is the keys below F, and F is the next
-// cursor. Keys beyond F are dropped and will come again. So a key that is there all the time is returned exactly once,
-// even while slots move, because each call covers every slot once.
+// Each primary scans its own slots from the cursor until it has its share of COUNT. It returns the keys, their
+// positions, and its frontier: the position that it reached. The lowest frontier is the next cursor. Keys beyond it are
+// dropped, and found again later. So a key that exists throughout is returned exactly once, even while slots move.
 
 const (
 	scanHashBits = 48
-	scanEnd      = store.Slots << scanHashBits // the frontier of a part that is through
+	scanEnd      = store.Slots << scanHashBits // the frontier of a finished part
 
-	scanCount   = 10    // COUNT where it is not given
-	scanSlow    = 1000  // COUNT above which a call is not for a loop: 100 us
-	scanSamples = 128   // slots asked to guess which share of all this node has
-	scanStride  = 10127 // from one such slot to the next, round the ring: no divisor of it, and near the golden section
+	scanCount   = 10    // default COUNT
+	scanSlow    = 1000  // largest COUNT for an event loop: about 100 us
+	scanSamples = 128   // slots sampled to estimate this node's share
+	scanStride  = 10127 // sampling stride: coprime to the slot count, and near its golden section
 )
 
 type scanOptions struct {
@@ -38,7 +36,6 @@ type scanOptions struct {
 	typeName []byte // nil = any
 }
 
-// parseScanOptions reads the arguments, or replies the error.
 func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
 	o.count = scanCount
 	if o.cursor, ok = parseCursor(c.Args[1]); !ok {
@@ -98,11 +95,10 @@ func (o *scanOptions) wants(it store.Item) bool {
 // ownsSlot reports whether this node is the primary of slot.
 func ownsSlot(c *Ctx, slot int) bool { return c.Owned == nil || c.Owned(uint16(slot)) }
 
-// scanShare is this node's part of n, at least 1. It is estimated from a sample of all slots, so that no node needs to know
-// what the others have.
+// scanShare returns this node's share of the count n, at least 1, estimated by sampling which slots it owns.
 //
-// A part with too few slots for the sample gets all of n. As a rule, these are slots that transactions had when the call
-// began. If one transaction follows another, that is so in every call, and each would get on by one key only.
+// A part with too few slots to sample gets all of n. It usually consists of deferred, locked slots, and under
+// back-to-back transactions every call would otherwise advance by only one key.
 func scanShare(c *Ctx, n int64) int {
 	n = min(n, math.MaxInt32)
 	if c.Alone {
@@ -120,7 +116,7 @@ func scanShare(c *Ctx, n int64) int {
 	return int(max(1, (n*owned+scanSamples-1)/scanSamples))
 }
 
-// scanPart answers [frontier, position, key, position, key ...] of this node.
+// scanPart replies with [frontier, position, key, position, key, ...] for this node.
 func scanPart(c *Ctx) {
 	o, ok := parseScanOptions(c)
 	if !ok {
@@ -154,7 +150,7 @@ func scanPart(c *Ctx) {
 				break
 			}
 			if !growRoom(c, replyRoom*len(body.B)) {
-				want = 0 // the next call goes on
+				want = 0 // out of memory budget; the next call continues
 			}
 		}
 		if slot == store.Slots {
@@ -170,7 +166,7 @@ func position(slot int, hash uint64) uint64 {
 	return uint64(slot)<<scanHashBits | hash>>(64-scanHashBits)
 }
 
-// scanJoin joins the parts of SCAN: https://redis.io/docs/latest/commands/scan/
+// scanJoin replies with the lowest frontier and the keys below it.
 func scanJoin(c *Ctx, parts [][]byte) {
 	least := uint64(scanEnd)
 	for _, part := range parts {
@@ -216,7 +212,7 @@ func scanJoin(c *Ctx, parts [][]byte) {
 	}
 }
 
-// scanHead takes a part's frontier off.
+// scanHead splits a part into its frontier and the rest.
 func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
 	elements, body, ok := resp.ParseArray(part)
 	if !ok || elements < 1 {
@@ -234,7 +230,7 @@ func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
 func scanIsSlow(args [][]byte) bool {
 	for i := 2; i+1 < len(args); i += 2 {
 		if is(args[i], "count") {
-			if n, ok := store.ParseInt(args[i+1]); ok && n > scanSlow { // the last counts, but each may be it
+			if n, ok := store.ParseInt(args[i+1]); ok && n > scanSlow { // COUNT may be given several times
 				return true
 			}
 		}
@@ -242,23 +238,23 @@ func scanIsSlow(args [][]byte) bool {
 	return false
 }
 
-// replyRoom is how many copies of the reply are in memory while it grows and is handed on.
+// replyCopies is how many copies of a reply can be in memory while it grows and is sent.
 const replyRoom = 3
 
-// keysPart is one node's part of KEYS: https://redis.io/docs/latest/commands/keys/
+// keysPart runs this node's part of KEYS.
 func keysPart(c *Ctx) {
 	const least = 4 << 20 // bytes
-	for !keysWithin(c) {  // others have the rest of the workroom
+	for !keysWithin(c) {  // out of memory budget
 		if !needRoom(c, max(least, 2*int(c.room))) {
 			return
 		}
 		if c.Anew != nil {
-			c.Anew() // slots may have moved while it waited
+			c.Anew() // slots may have moved during the wait
 		}
 	}
 }
 
-// keysWithin is keysPart as long as there is memory for its work. If there is not, it replies nothing and returns false.
+// tryKeysPart collects the matching keys. If the memory budget runs out, it returns false without replying.
 func keysWithin(c *Ctx) bool {
 	o := scanOptions{pattern: c.Args[1]}
 	if string(o.pattern) == "*" {

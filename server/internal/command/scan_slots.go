@@ -6,22 +6,22 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// How KEYS and SCAN go through slots.
-//
-// They see no slot in the middle of a transaction. On an event loop they leave a taken slot out, and are asked for it again when it has its turn. A worker would miss
-// that turn where one transaction follows another. So it has its next step done at the moment at which the slot is given back.
+// KEYS and SCAN must not see a slot in the middle of a transaction. On an event loop they defer a locked slot, and run
+// on it later. Back-to-back transactions would starve a worker that did so. A worker therefore registers its next step
+// to run at the moment when the slot lock is released.
 
 const (
-	scanStep  = 256  // keys looked at under one hold of a lock
-	visitStep = 4096 // the same between two transactions
-	// visitWithin is how long a worker waits for a taken slot. Once it has waited in vain, it waits for no other one: a transaction may have all.
+	scanStep  = 256  // keys scanned per latch acquisition
+	visitStep = 4096 // keys scanned between two transactions
+	// visitTimeout limits a worker's wait for a locked slot. After one timeout the worker waits for no other slot,
+	// because a transaction may hold them all.
 	visitWithin = 250 * time.Millisecond
-	// longWaits is how often it waits so long again for one of the slots, and longStep how many keys it looks at after that.
+	// For one slot, the wait is repeated up to maxExtraWaits times, and is then followed by a step of longStep keys.
 	longWaits = 20
 	longStep  = 8 * visitStep
 )
 
-// nextSlot returns the first slot from `from` on that is this node's and may have keys in the database, or store.Slots.
+// nextSlot returns this node's first slot at or after from that may have keys in c.DB, or store.Slots.
 func nextSlot(c *Ctx, from int) int {
 	for {
 		slot := c.KS.NextUsed(from, c.DB, c.shunsTaken())
@@ -32,16 +32,15 @@ func nextSlot(c *Ctx, from int) int {
 	}
 }
 
-// slotWalk is one run of such a command.
+// slotWalk is the state of one KEYS or SCAN part.
 type slotWalk struct {
 	c      *Ctx
-	left   bool // the last slot was left out
-	inVain bool // it has waited for a slot in vain
-	waited bool // it has waited for the end of a long transaction
+	left   bool // the last slot was deferred
+	inVain bool // a wait for a slot has timed out
+	waited bool // the one extended wait has been used
 }
 
-// walk goes through one slot from a hash on until it has seen about `want` keys, in small steps. Where it is not done, next is the
-// hash to go on from.
+// walk scans a slot in small steps, from the hash from, until it has seen about want keys. next is where to resume.
 func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item)) (next uint64, seen int, done bool) {
 	c := w.c
 	step := func(keys int) {
@@ -56,7 +55,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 		switch {
 		case !c.shunsTaken() || !c.KS.IsTaken(slot):
 			step(scanStep)
-		case c.Still != nil && !w.inVain && w.visit(slot, patient, step): // only workers have Still
+		case c.Still != nil && !w.inVain && w.visit(slot, patient, step): // only workers set StillOwned
 		default:
 			c.Leave(slot)
 			w.left, w.inVain, done = true, true, true
@@ -66,10 +65,10 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 	return from, seen, done
 }
 
-// visit has a step done when a taken slot is given back, and reports whether that has happened. Under the slot's lock.
+// visit runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's latch.
 //
-// If it is patient, it also waits for the end of a long transaction, unless that is a busy script. A slot that is left out begins anew, so a large one would never be
-// done where one long transaction follows another. A run is patient with one slot only, since a transaction may have all.
+// With mayWaitLong it outwaits long transactions, except busy scripts. A deferred slot restarts, so a large one might
+// otherwise never finish. Only one slot per command gets this wait, because a transaction may hold them all.
 func (w *slotWalk) visit(slot uint16, patient bool, step func(keys int)) bool {
 	ks, keys := w.c.KS, visitStep
 	for waits := 0; !ks.Visit(slot, visitWithin, func() { step(keys) }); waits++ {
@@ -81,7 +80,7 @@ func (w *slotWalk) visit(slot uint16, patient bool, step func(keys int)) bool {
 	return true
 }
 
-// keeps reports whether the command may use what it has found in the slot of the last walk. If that was left out, or has moved meanwhile, it is done again.
+// resultValid reports whether the last walk's keys may be used. A slot that was deferred or has moved is rescanned.
 func (w *slotWalk) keeps(slot int) bool {
 	return !w.left && (w.c.Still == nil || w.c.Still(uint16(slot)))
 }

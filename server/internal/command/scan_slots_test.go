@@ -8,7 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestWorkerWaitsForScript: where one long script follows another, a worker that left their slot out would never get through it. But it does not wait for a busy one.
+// A scanning worker must wait for a long script, or back-to-back scripts would starve it. It must not wait for a busy
+// one.
 func TestWorkerWaitsForScript(t *testing.T) {
 	const slot = 5
 	for holder, want := range map[uint8]bool{0: true, store.BusyHolder: false} {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// scanAll iterates until the cursor is 0 again, and returns how often each key came. between is called after each call.
+// scanAll runs a full SCAN and counts how often each key is returned. It calls between after each page.
 func scanAll(t testing.TB, cl *cluster, options string, between func()) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
@@ -41,7 +41,7 @@ func scanAll(t testing.TB, cl *cluster, options string, between func()) map[stri
 	}
 }
 
-// TestScanGuarantee iterates over one to four nodes while keys come and go: what is there throughout comes exactly once.
+// SCAN must return each stable key exactly once while other keys come and go, on one to four nodes.
 func TestScanGuarantee(t *testing.T) {
 	testenv.Property(t, 100, func(rt *rapid.T) {
 		cl := newCluster(rapid.IntRange(1, 4).Draw(rt, "nodes"))
@@ -79,7 +79,7 @@ func TestScanGuarantee(t *testing.T) {
 	})
 }
 
-// TestScanCount: a call answers about COUNT keys, however many nodes there are.
+// A call must return about COUNT keys for any number of nodes.
 func TestScanCount(t *testing.T) {
 	for _, nodes := range []int{1, 3, 4} {
 		cl := newCluster(nodes)
@@ -101,7 +101,7 @@ func TestScanCount(t *testing.T) {
 	}
 }
 
-// TestScanCursors: any number is a cursor, and none does harm.
+// Any uint64 must be a valid cursor.
 func TestScanCursors(t *testing.T) {
 	rng := testenv.Rand(t)
 	cl := newCluster(2)
@@ -124,7 +124,7 @@ func TestScanCursors(t *testing.T) {
 	}
 }
 
-// FuzzJoins: parts come from other nodes; nonsense is an error, not a crash.
+// Malformed parts from other nodes must cause an error, not a panic.
 func FuzzJoins(f *testing.F) {
 	for _, part := range []string{
 		"", ":1\r\n", "+OK\r\n", "*1\r\n$1\r\na\r\n", "*3\r\n:5\r\n:1\r\n$1\r\na\r\n",
@@ -151,7 +151,7 @@ func FuzzJoins(f *testing.F) {
 	})
 }
 
-// TestScanShareOfBusySlot: a slot that a transaction has is asked for again, alone. COUNT holds for it too, whether the sample has the slot or not.
+// A deferred slot is scanned alone and must get the full COUNT, whether or not it is in the sample.
 func TestScanShareOfBusySlot(t *testing.T) {
 	for _, busy := range []uint16{scanStride, scanStride + 1} {
 		c := Ctx{Env: Env{Owned: func(slot uint16) bool { return slot == busy }}}

@@ -10,45 +10,44 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Scripts at the owner of their keys.
+// Scripts on the primary.
 //
-// A script runs on an event loop, under the locks of its keys, as a transaction does: others see all that it does, or nothing. What it calls runs at once, on the same
-// Ctx. So it must be short. If it takes more than its budget, or needs a key that this run cannot have at once, all that it has done is taken back, and it begins again
-// beside the loops: see script_apart.go.
+// A script runs atomically on an event loop, under the latches of its keys, and its commands run on the same Ctx. If it
+// exceeds its budget or needs a key that it cannot latch immediately, it is rolled back and restarted as a long-running
+// script (see script_long.go).
 
-// The budget of a run on an event loop.
+// The budget of a script on an event loop.
 const (
 	scriptTime   = time.Millisecond
 	scriptMemory = 4 << 20 // bytes
-	// scriptsTime is for how long a transaction may begin scripts there.
+	// txnScriptTime is how long a transaction may keep starting scripts on an event loop.
 	scriptsTime = 50 * time.Millisecond
 )
 
-// scriptRun is a script or a function that runs. A Ctx has one, which it uses again.
+// scriptRun is the state of a running script or function. Each Ctx reuses one.
 type scriptRun struct {
 	c       *Ctx
 	request engine.Request
-	db      int // of what it calls
+	db      int // the script's selected database
 	out     []byte
-	shown   Lines // what it has called, while somebody monitors
+	shown   Lines // calls recorded while MONITOR is active
 
-	micros   int64 // what TIME has answered; 0 = it has not been called
+	micros   int64 // the first result of TIME, or 0
 	readOnly bool
-	compat   bool // it has no flags
+	compat   bool // the script declares no flags
 	allowOOM bool
-	wrote    bool                                                // it has called a command that writes
-	apart    func(row *Row, args [][]byte, db, proto int) []byte // runs what has keys, if the script runs beside the loops
+	wrote    bool                                                // the script has called a write command
+	apart    func(row *Row, args [][]byte, db, proto int) []byte // runs keyed commands of a long-running script
 	notes    Notes
-	noted    bool // notes has what the script changes
-	effects  int  // that the run had held back before the script began
-	full     bool // memory was over its limit when it began
-	asked    bool // whether memory is over its limit has been found out
+	noted    bool // undoLog is in use, rather than that of an enclosing transaction
+	effects  int  // number of effects buffered before the script began
+	full     bool // maxmemory was exceeded; valid if oomKnown
+	asked    bool
 }
 
-// errNoScript is Redis's answer to a sum that it does not know.
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
 
-// findScript finds the script that a call names: by its source, or by its SHA1 sum through lookup. The error is a reply.
+// findScript compiles the call's source, or resolves its SHA1 digest with lookup. The error is sent to the client.
 func findScript(reg *registry.Registry, row *Row, args [][]byte, lookup func([]byte) *engine.Script) (*engine.Script, error) {
 	if !row.HasSum() {
 		return reg.Compile(args[1])
@@ -59,7 +58,7 @@ func findScript(reg *registry.Registry, row *Row, args [][]byte, lookup func([]b
 	return nil, errNoScript
 }
 
-// eval is EVAL, EVALSHA, and their forms that only read.
+// eval implements EVAL, EVALSHA and their _RO variants.
 func eval(c *Ctx) {
 	if c.Scripts == nil {
 		c.Out.Error(errTooLong)
@@ -70,7 +69,8 @@ func eval(c *Ctx) {
 		return
 	}
 	s, err := findScript(c.Scripts, c.Row, c.Args, c.Scripts.Script)
-	if c.multi.on && errors.Is(err, errNoScript) { // it may have been removed since the transaction began: beside the loops, that cannot happen
+	// The script may have been removed mid-transaction. The long-running path pins its scripts.
+	if c.multi.on && errors.Is(err, errNoScript) {
 		leaveLoop(c)
 		return
 	}
@@ -93,7 +93,7 @@ func eval(c *Ctx) {
 	}
 }
 
-// outerRun is what a run has set that runs other commands inside.
+// savedCall holds the fields of a Ctx that a script's commands overwrite.
 type outerRun struct {
 	row  *Row
 	args [][]byte
@@ -104,7 +104,7 @@ type outerRun struct {
 	mode mode
 }
 
-// beginInner readies the Ctx for commands that a script calls.
+// enterScriptMode prepares c for a script's commands, and returns the state for exitScriptMode.
 func beginInner(c *Ctx) outerRun {
 	o := outerRun{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode}
 	c.Conn, c.mode = nil, modeScript
@@ -116,15 +116,17 @@ func endInner(c *Ctx, o *outerRun) {
 	c.eff.changed, c.eff.values = false, true
 }
 
-// errWritesInRO and errFlagOOM refuse scripts by their flags.
+// Errors for scripts whose flags forbid the call.
 const (
 	errWritesInRO = "ERR Can not execute a script with write flag using *_ro command."
 	errFlagOOM    = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
 )
 
-// beginScript readies a run by the flags of the script. It returns nil after an error reply, or if the script has to begin beside the loops.
+// beginScript checks the script's flags and sets up its state. It returns nil after an error reply, or if the script
+// must restart as a long-running one.
 func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
-	// A request that may come twice is looked up in the slots of its keys. Without any, only a transaction finds out that it has been done: that asks each slot which it reserves.
+	// Deduplication records are per slot. For a script without keys only a distributed transaction can find them, since
+	// it checks every slot that it locks.
 	if c.Request.Origin != 0 && len(c.locked) == 0 {
 		leaveLoop(c)
 		return nil
@@ -168,10 +170,11 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	return r
 }
 
-// errTooLong answers a script in a transaction that takes longer than an event loop may wait.
+// errTooLong is the reply to a script that exceeds its budget in a transaction that cannot restart.
 const errTooLong = "ERR the script takes too long for a transaction"
 
-// leaveLoop has the request begin again beside the loops. Its script has done nothing.
+// restartAsLongScript sets the outcome NeedsTransaction, if a restart is possible. The script must have left no
+// changes.
 func leaveLoop(c *Ctx) {
 	if c.nested() && !c.multi.on {
 		c.Out.Error(errTooLong)
@@ -180,7 +183,7 @@ func leaveLoop(c *Ctx) {
 	c.needsTxn = true
 }
 
-// endScript takes the reply of a script. It answers true if the script was too long: then nothing of it is left.
+// endScript commits the script and keeps its reply. If it exceeded its budget, endScript rolls back and returns true.
 func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) {
 	start := len(outer.out.B)
 	endInner(c, outer)
@@ -207,7 +210,7 @@ func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) 
 	return long
 }
 
-// settle takes back what the script has done, or has it stay. Under the locks of all that it has touched.
+// finish rolls back or commits the script's changes. The caller must hold the latches of all keys touched.
 func (r *scriptRun) settle(undo bool) {
 	c := r.c
 	c.Notes, r.noted = nil, false
@@ -217,10 +220,9 @@ func (r *scriptRun) settle(undo bool) {
 	}
 }
 
-// maxKeptCall is the size in bytes up to which a run keeps its buffer for replies to what scripts call.
+// maxKeptCall is the largest redis.call reply buffer that is kept for reuse, in bytes.
 const maxKeptCall = 64 << 10
 
-// scriptGood reports whether the slots of the script's keys have enough replicas.
 func scriptGood(c *Ctx) bool {
 	if c.Good == nil {
 		return true
@@ -233,7 +235,7 @@ func scriptGood(c *Ctx) bool {
 	return true
 }
 
-// time is what TIME answers, in microseconds: time stands still while a script runs.
+// time returns the result of TIME in microseconds, which is frozen for the duration of a script.
 func (r *scriptRun) time(now int64) int64 {
 	if r.micros == 0 {
 		r.micros = now
@@ -241,7 +243,8 @@ func (r *scriptRun) time(now int64) int64 {
 	return r.micros
 }
 
-// lacksMemory reports whether the script must not add to memory. A run that has locks goes by what it found before it took them: eviction would wait for these locks for ever.
+// outOfMemory reports whether the script must not allocate. Under latches it uses the result from before they were
+// taken, because evicting would deadlock.
 func (r *scriptRun) lacksMemory() bool {
 	switch {
 	case r.asked:
@@ -254,14 +257,14 @@ func (r *scriptRun) lacksMemory() bool {
 	return r.full
 }
 
-// HasSource reports whether the first argument of a call of the row is the text of a script.
+// HasSource reports whether the command's first argument is a script's source.
 func (r *Row) HasSource() bool { return r.Has(scripted) && !r.Has(bySum) && !r.CallsFunction() }
 
-// HasSum reports whether the first argument of a call of the row is the SHA1 sum of a script.
+// HasSHA reports whether the command's first argument is a script's SHA1 digest.
 func (r *Row) HasSum() bool { return r.Has(bySum) }
 
-// ScriptReady reports whether what a call of the row runs is at hand. If not, it is being looked for. The call has waited since then; 0 = not so far. lost is when the node's
-// lease was lost last: see scripts.Registry.ReadyFunctions.
+// ScriptReady reports whether the call's script or function is available, and starts fetching it if not. since is when
+// the call began to wait, or 0. lost is when the node last lost its lease.
 func (r *Row) ScriptReady(n *registry.Registry, args [][]byte, since, lost time.Duration) bool {
 	switch {
 	case r.Has(bySum):

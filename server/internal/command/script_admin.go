@@ -2,7 +2,6 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/scripting/registry"
 
-// scriptRow is the container SCRIPT.
 func scriptRow() *Row {
 	nodes := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 	modes := []Param{OneOf("flush-type", TokenParam("async", "ASYNC"), TokenParam("sync", "SYNC")).AddedIn("6.2.0").Opt()}
@@ -68,7 +67,7 @@ func scriptRow() *Row {
 	})
 }
 
-// killScript is SCRIPT KILL and FUNCTION KILL.
+// killScript implements SCRIPT KILL and FUNCTION KILL.
 func killScript(c *Ctx, kind registry.Kind) {
 	if AtShardPort(c) {
 		ReplyDone(c, c.Scripts.KillLocal(kind))
@@ -77,7 +76,6 @@ func killScript(c *Ctx, kind registry.Kind) {
 	ReplyDone(c, c.Scripts.Kill(kind))
 }
 
-// scriptLoad is SCRIPT LOAD.
 func scriptLoad(c *Ctx) {
 	sum, err := c.Scripts.Load(c.Args[2])
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// What a script is told of a call that it must not make. The words are Redis's.
+// Redis's errors for invalid calls from scripts.
 const (
 	errScriptUnknown = "ERR Unknown Redis command called from script"
 	errScriptArity   = "ERR Wrong number of args calling Redis command from script"
@@ -16,12 +16,11 @@ const (
 	errScriptReads   = "ERR Write commands are not allowed from read-only scripts."
 )
 
-// errNoBlock refuses a script to wait for streams.
 func errNoBlock(name []byte) string {
 	return OneLine("ERR " + cstring(name) + " command is not allowed with BLOCK option from scripts")
 }
 
-// Call implements script.Caller: it runs a command that the script calls.
+// Call runs a command for the script engine.
 func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	c := r.c
 	c.Out = resp.Writer{B: r.out[:0], Proto: proto}
@@ -40,13 +39,13 @@ func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	return r.out
 }
 
-// Allowed implements script.Caller.
+// Allowed implements redis.acl_check_cmd. Every known command is allowed.
 func (r *scriptRun) Allowed(args [][]byte) (allowed, known bool) {
 	known = r.c.Table.Lookup(args) != nil
 	return known, known
 }
 
-// refuse says why the script must not call a command, or "".
+// checkCall returns the error text if the script must not call the command, or "".
 func (r *scriptRun) refuse(row *Row) string {
 	c := r.c
 	switch {
@@ -70,7 +69,7 @@ func (r *scriptRun) refuse(row *Row) string {
 	return ""
 }
 
-// callGood reports whether the slots of a command that a script calls have enough replicas. The script need not have declared its keys.
+// callHasMinReplicas checks min-replicas-to-write for a script's command, whose keys may be undeclared.
 func callGood(c *Ctx, row *Row) bool {
 	if c.Good == nil {
 		return true
@@ -88,7 +87,6 @@ func callGood(c *Ctx, row *Row) bool {
 	return err != nil || !slices.ContainsFunc(pos, func(i int) bool { return !c.Good(c.SlotOf(c.Args[i])) })
 }
 
-// run runs a command that the script may call.
 func (r *scriptRun) run(row *Row) {
 	c := r.c
 	if row.LacksPair(len(c.Args)) {
@@ -102,19 +100,19 @@ func (r *scriptRun) run(row *Row) {
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
 	case r.apart != nil && row.Has(TimeoutMillis) && row.TimeoutAt(c.Args) > 0:
-		parseReadArgs(c, row.Has(Write)) // it refuses BLOCK, or a mistake before it
+		parseReadArgs(c, row.Has(Write)) // replies with the error for BLOCK, or for an earlier argument
 	case r.apart != nil && (row.Route == Everywhere || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.apart(row, c.Args, c.DB, c.Out.Proto)...)
-	case r.apart != nil: // the handler says what is wrong
+	case r.apart != nil: // the handler reports the invalid keys
 		c.runQueued(row)
 	case !r.reach(row):
-		r.request.Over = true // it begins again beside the loops
+		r.request.Over = true // restart as a long-running script
 	default:
 		c.runQueued(row)
 	}
 }
 
-// runHere runs a command that has no keys.
+// runLocal runs a command that has no keys.
 func (r *scriptRun) runHere(row *Row) {
 	c := r.c
 	switch {
@@ -123,7 +121,7 @@ func (r *scriptRun) runHere(row *Row) {
 		if c.runQueued(row); ok {
 			r.db = int(db)
 		}
-	case row.Has(Awaits): // it would not wait, and the script's connection has written nothing before
+	case row.Has(Awaits): // scripts cannot block, and have no earlier writes to wait for
 		c.Out.Int(0)
 	case row.SlotArg != nil:
 		c.Out.Error(errScriptDenied)
@@ -134,17 +132,17 @@ func (r *scriptRun) runHere(row *Row) {
 	}
 }
 
-// hasKeys reports whether keys can be told from the arguments.
+// hasKeys reports whether args has at least one valid key position.
 func hasKeys(row *Row, args [][]byte) bool {
 	var room [8]int
 	pos, err := row.KeyPositions(args, room[:0])
 	return err == nil && len(pos) > 0
 }
 
-// maxWideKeys is how many keys there may be if a script on an event loop calls a command that looks at all of them.
+// maxScriptScanKeys is the largest database that a script may scan on an event loop.
 const maxWideKeys = 1000
 
-// reach sees to it that the run has the locks of a command's keys. It answers false if it cannot have them now.
+// tryLatchKeys acquires any missing latches for a command's keys. It returns false if a key is unavailable now.
 func (r *scriptRun) reach(row *Row) bool {
 	c := r.c
 	if row.Route == Everywhere {
@@ -155,7 +153,7 @@ func (r *scriptRun) reach(row *Row) bool {
 		c.pos = pos[:0]
 	}
 	if err != nil {
-		return true // the run says what is wrong
+		return true // execution reports the error
 	}
 	for _, i := range pos {
 		if !r.reachSlot(c.SlotOf(c.Args[i])) {
@@ -184,10 +182,10 @@ func (r *scriptRun) reachSlot(slot uint16) bool {
 	return true
 }
 
-// reachAll is reach for all keys.
 func (r *scriptRun) reachAll(row *Row) bool {
 	c := r.c
-	// If the request may come twice, such a write would take the locks again, and be remembered with its own reply in place of that of the script: see eachSlot.
+	// In a retryable request, a keyspace-wide write would take the latches again, and record its own reply for
+	// deduplication instead of the script's: see eachSlot.
 	if c.Request.Origin != 0 && row.Has(Write) {
 		return false
 	}
@@ -200,10 +198,10 @@ func (r *scriptRun) reachAll(row *Row) bool {
 	return true
 }
 
-// maxLockTries is how often a run tries to get a lock that it needs besides those that it has. Others have it for microseconds.
+// maxLockTries bounds the spinning for an additional latch. Latches are held for microseconds.
 const maxLockTries = 1000
 
-// lockMore takes locks besides those that the run has. It never waits for somebody who might wait for those, so it may fail.
+// tryLatchMore acquires additional latches out of order. To avoid deadlock it never blocks, so it may fail.
 func lockMore(c *Ctx, set store.LockSet) bool {
 	for range maxLockTries {
 		if c.KS.TryLock(set) {
@@ -215,7 +213,7 @@ func lockMore(c *Ctx, set store.LockSet) bool {
 	return false
 }
 
-// keepBack has the effects in some shards go to replicas with the rest of the run.
+// bufferEffects buffers the effects on the shards in set until the command ends.
 func keepBack(c *Ctx, set store.LockSet) {
 	if c.Once == nil || set == 0 {
 		return
@@ -226,7 +224,7 @@ func keepBack(c *Ctx, set store.LockSet) {
 	c.Once.HoldBack(set)
 }
 
-// moreSlots are those that a script has touched besides those of its keys.
+// undeclaredSlots holds the slots that a script touched beyond those of its declared keys.
 type moreSlots struct {
 	set slots.Set
 	any bool
@@ -238,7 +236,8 @@ func (m *moreSlots) reset() {
 	}
 }
 
-// More returns the slots that the last run has touched besides those of its keys, or nil. It is valid until the next run.
+// UndeclaredSlots returns the slots that the last script touched beyond those of its declared keys, or nil. The result
+// is valid until the next command.
 func (c *Ctx) More() *slots.Set {
 	if !c.more.any {
 		return nil

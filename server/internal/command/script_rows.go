@@ -7,7 +7,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// scriptRows are the commands that run scripts: https://redis.io/docs/latest/develop/interact/programmability/eval-intro/
 func scriptRows() []*Row {
 	const (
 		reads  = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | ReadOnly
@@ -54,7 +53,6 @@ func scriptRows() []*Row {
 	return append(rows, scriptRow(), functionRow())
 }
 
-// What is wrong with the number of keys.
 var (
 	errKeysNumber   = errors.New(resp.ErrNotInteger)
 	errKeysMany     = errors.New("ERR Number of keys can't be greater than number of args")
@@ -62,7 +60,7 @@ var (
 	errKeysBad      = errors.New("ERR Bad number of keys provided")
 )
 
-// functionKeys is scriptKeys with the words for functions.
+// functionKeys is scriptKeys with FCALL's error text.
 func functionKeys(args [][]byte, dst []int) ([]int, error) {
 	dst, err := scriptKeys(args, dst)
 	if errors.Is(err, errKeysNumber) {

@@ -12,7 +12,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// eval runs EVAL with a script, and answers its reply.
 func (cl *cluster) eval(script string, args ...string) string {
 	all := [][]byte{[]byte("EVAL"), []byte(script)}
 	for _, arg := range args {
@@ -21,7 +20,7 @@ func (cl *cluster) eval(script string, args ...string) string {
 	return string(cl.do(all...))
 }
 
-// evalHere is eval for a script that is quick. On a busy machine it may pass its budget all the same, and is undone: then it is run again.
+// evalOnLoop is eval for a short script. It retries if a busy machine makes the script exceed its budget.
 func (cl *cluster) evalHere(script string, args ...string) string {
 	sink := cl.sinks[0]
 	for before := len(sink.effects); ; sink.effects = sink.effects[:before] {
@@ -31,7 +30,7 @@ func (cl *cluster) evalHere(script string, args ...string) string {
 	}
 }
 
-// TestScriptCalls has scripts call commands, those also that they must not call.
+// Covers allowed and forbidden calls from scripts.
 func TestScriptCalls(t *testing.T) {
 	cl := newCluster(1)
 	for _, c := range []struct {
@@ -68,7 +67,6 @@ func TestScriptCalls(t *testing.T) {
 	}
 }
 
-// TestScriptEffects looks at what replicas get of a script.
 func TestScriptEffects(t *testing.T) {
 	cl := newCluster(1)
 	cl.evalHere("redis.call('set', KEYS[1], 1) redis.call('incr', KEYS[1]) redis.call('get', KEYS[1]) redis.call('lpush', 'other', 'x')", "1", "a")
@@ -81,7 +79,7 @@ func TestScriptEffects(t *testing.T) {
 	}
 }
 
-// TestScriptBudget has scripts that would hold up the loop for long run beside it: nothing of them is left then.
+// A script that exceeds its budget must roll back completely, and ask for a restart.
 func TestScriptBudget(t *testing.T) {
 	cl := newCluster(1)
 	cl.evalHere("return redis.call('set', KEYS[1], 5)", "1", "a")
@@ -103,7 +101,7 @@ func TestScriptBudget(t *testing.T) {
 	}
 }
 
-// execOf runs a transaction on an event loop, and answers its reply.
+// execOf runs a transaction as an event loop would, and returns its reply.
 func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
 	t.Helper()
 	var q Queue
@@ -126,12 +124,12 @@ func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
 	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInner(cmd.Args)) }))
 }
 
-// slowSink makes each write take longer than a transaction may begin scripts.
+// slowSink makes each write take longer than txnScriptTime.
 type slowSink struct{}
 
 func (slowSink) Effect(uint16, int, [][]byte) { <-time.After(scriptsTime + time.Millisecond) }
 
-// TestScriptsShareABudget: each script of a transaction may be short, but together they would hold up the loop for seconds.
+// The scripts of a transaction share a time budget, because many short ones could stall the event loop.
 func TestScriptsShareABudget(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -142,7 +140,8 @@ func TestScriptsShareABudget(t *testing.T) {
 	}
 }
 
-// TestLoopsCompileNothingLong: that may take a second. A long script is not at hand if it has a fault, or if others have taken its place.
+// Compiling a long script can take a second, so an event loop must not do it. Invalid and evicted scripts are not
+// cached.
 func TestLoopsCompileNothingLong(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -162,10 +161,10 @@ func TestLoopsCompileNothingLong(t *testing.T) {
 	}
 }
 
-// TestTransactionKeepsItsScripts has somebody remove all scripts and functions in the middle of a transaction.
+// Flushes all scripts and functions in the middle of a transaction.
 func TestTransactionKeepsItsScripts(t *testing.T) {
 	const body = "return redis.call('incr', 'undeclared')"
-	for _, name := range slices.Repeat([]string{"EVALSHA", "FCALL"}, 20) { // some runs pass their budget
+	for _, name := range slices.Repeat([]string{"EVALSHA", "FCALL"}, 20) { // some attempts exceed their budget
 		cl := newCluster(1)
 		c, n := cl.nodes[0], registry.New(registry.Options{})
 		called, err := n.Load([]byte(body))
@@ -187,7 +186,7 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 	}
 }
 
-// TestLongFunctionKeepsItsStateInTransactions: an attempt on the event loop is interrupted, which discards the
+// An attempt on the event loop is interrupted, which discards the
 // library's Lua state. If each transaction made one, each would run the library's body again.
 func TestLongFunctionKeepsItsStateInTransactions(t *testing.T) {
 	cl := newCluster(1)
@@ -212,7 +211,6 @@ func TestLongFunctionKeepsItsStateInTransactions(t *testing.T) {
 	}
 }
 
-// TestDeleteLibraryWithoutName: no library has the empty name.
 func TestDeleteLibraryWithoutName(t *testing.T) {
 	cl := newCluster(1)
 	cl.nodes[0].Scripts = registry.New(registry.Options{})

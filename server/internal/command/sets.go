@@ -2,7 +2,6 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 
-// setRows are the commands of the group "set".
 func setRows() []*Row {
 	return []*Row{
 		{
@@ -227,8 +226,8 @@ func setRows() []*Row {
 	}
 }
 
-// numKeys appends the positions of the keys behind their number, which is argument 1. Where that is none, there are no keys: the
-// handler has the words for what is wrong.
+// numKeys appends the positions of the keys that follow numkeys in argument 1. An invalid count yields no keys, and the
+// handler reports the error.
 func numKeys(args [][]byte, dst []int) ([]int, error) {
 	n, ok := store.ParseInt(args[1])
 	if !ok || n < 1 || n > int64(len(args)-2) {

@@ -8,18 +8,15 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Intersections, unions and differences, as Redis chooses its ways:
+// Set operations use Redis's algorithms:
+//   - An intersection iterates over the smallest set, and looks each member up in the others, smallest first.
+//   - A difference iterates over the first set, and looks each member up in the others, largest first. If it is
+//     cheaper, it instead removes the others' members from a copy of the first.
+//   - A union adds all members to a new set.
 //
-//   - An intersection goes through the smallest set and looks each member up in the others, the small ones first.
-//   - A difference goes through the first set and looks each member up in the others, the large ones first; or, where that would be
-//     more work, it takes the members of all others out of a copy of the first.
-//   - A union is a set that all are added to.
-//
-// What needs no set to be made goes straight into the reply. A set that is stored is made in the shard of its key, so that storing
-// it copies nothing.
+// Where possible, results go straight into the reply. A stored result is built in its key's shard, to avoid a copy.
 
-// operandSets returns those of the keys at positions from first up to end; a key that is not there has an empty one. It replies the error
-// where one is something else.
+// operandSets returns the sets in c.Args[first:end], or replies with an error. Missing keys are empty sets.
 func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
 	sets = make([]store.Members, 0, end-first)
 	for i := first; i < end; i++ {
@@ -32,10 +29,9 @@ func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
 	return sets, !repeatsMuch(c, first, end, func(n int) int { return sets[n].Len() })
 }
 
-// bySize puts sets into the order of their sizes, the least first.
 func bySize(a, b store.Members) int { return a.Len() - b.Len() }
 
-// inter calls fn with the members that all sets have, until fn returns false. It changes the order of sets.
+// intersect calls fn for each common member until fn returns false. It reorders sets.
 func inter(sets []store.Members, fn func(store.Element) bool) {
 	slices.SortStableFunc(sets, bySize)
 	others := sets[1:]
@@ -49,7 +45,7 @@ func inter(sets []store.Members, fn func(store.Element) bool) {
 	})
 }
 
-// replyCounted replies the members that each passes to its function. Their number is known only at the end.
+// replyCounted replies with the members that each yields, and inserts their count afterwards.
 func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
 	start, n := len(c.Out.B), 0
 	each(func(e store.Element) bool {
@@ -60,7 +56,7 @@ func replyCounted(c *Ctx, each func(fn func(store.Element) bool)) {
 	c.Out.InsertSet(start, n)
 }
 
-// setInter is SINTER: https://redis.io/docs/latest/commands/sinter/
+// setInter implements SINTER.
 func setInter(c *Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
@@ -76,7 +72,7 @@ func setInter(c *Ctx) {
 	replyCounted(c, func(fn func(store.Element) bool) { inter(sets, fn) })
 }
 
-// setInterCard is SINTERCARD: https://redis.io/docs/latest/commands/sintercard/
+// setInterCard implements SINTERCARD.
 func setInterCard(c *Ctx) {
 	keys, ok := store.ParseInt(c.Args[1])
 	switch {
@@ -117,7 +113,7 @@ func setInterCard(c *Ctx) {
 	c.Out.Int(n)
 }
 
-// setUnion is SUNION: https://redis.io/docs/latest/commands/sunion/
+// setUnion implements SUNION.
 func setUnion(c *Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
@@ -133,7 +129,8 @@ func setUnion(c *Ctx) {
 	case 1:
 		replySet(c, &sets[0])
 	case 2:
-		slices.SortFunc(sets, func(a, b store.Members) int { return bySize(b, a) }) // the smaller is the one that is looked up from
+		// only members of the smaller set need a lookup
+		slices.SortFunc(sets, func(a, b store.Members) int { return bySize(b, a) })
 		replyCounted(c, func(fn func(store.Element) bool) {
 			sets[0].Each(fn)
 			diff(sets[1], sets[:1], fn)
@@ -154,8 +151,8 @@ func setUnion(c *Ctx) {
 	}
 }
 
-// roomToBuild reports whether the shard of the first key has room for a set of all that some sets hold, which serves a reply only. Reads are refused for no lack of room: such a
-// reply can be made without a set, by more lookups.
+// canBuildTempSet reports whether the first key's shard has capacity for a temporary union of sets. If not, the caller
+// falls back to lookups, because reads must not fail for lack of capacity.
 func roomToBuild(c *Ctx, sets []store.Members) bool {
 	need := 0
 	for i := range sets {
@@ -164,7 +161,7 @@ func roomToBuild(c *Ctx, sets []store.Members) bool {
 	return c.KS.Room(c.KS.SetOf(c.SlotOf(c.Args[1])), need)
 }
 
-// formFor is the form with which a union begins that only serves a reply. Many members are looked up in it.
+// tempSetEncoding returns the initial encoding of a temporary set, chosen for fast lookups.
 func formFor(sets []store.Members) store.Encoding {
 	for i := range sets {
 		if e := sets[i].Encoding(); e == store.EncListpack || e == store.EncHashtable {
@@ -195,8 +192,8 @@ func diff(first store.Members, others []store.Members, fn func(store.Element) bo
 	})
 }
 
-// looksUp reports whether a difference is less work by looking members up than by taking members out: the former may stop early,
-// and is given some advantage for that. Where it is, the others come into their order.
+// preferLookupDiff reports whether diff is cheaper than diffByRemoval, and if so sorts sets[1:] for it. Lookups count
+// half, because they can stop early.
 func looksUp(sets []store.Members) bool {
 	lookUp, takeOut := 0, 0
 	for i := range sets {
@@ -212,7 +209,7 @@ func looksUp(sets []store.Members) bool {
 	return true
 }
 
-// takeOut builds a difference by taking members out of a copy of the first set.
+// diffByRemoval removes the members of sets[1:] from a copy of sets[0].
 func takeOut(b *store.SetBuilder, sets []store.Members) {
 	unite(b, sets[:1])
 	for i := 1; i < len(sets) && b.Len() > 0; i++ {
@@ -223,7 +220,7 @@ func takeOut(b *store.SetBuilder, sets []store.Members) {
 	}
 }
 
-// startsAmong reports whether the first of the keys at positions from first on is among the others too, so that nothing is left.
+// firstKeyRepeats reports whether the key in argument first occurs again, which makes the difference empty.
 func startsAmong(c *Ctx, first int) bool {
 	for _, key := range c.Args[first+1:] {
 		if string(key) == string(c.Args[first]) {
@@ -233,7 +230,7 @@ func startsAmong(c *Ctx, first int) bool {
 	return false
 }
 
-// setDiff is SDIFF: https://redis.io/docs/latest/commands/sdiff/
+// setDiff implements SDIFF.
 func setDiff(c *Ctx) {
 	sets, ok := operandSets(c, 1, len(c.Args))
 	if !ok {
@@ -257,8 +254,7 @@ func setDiff(c *Ctx) {
 	}
 }
 
-// storeSet gives the key at position 1 the set that was made, whatever it held, or deletes it where there are no members, and
-// replies how many there are.
+// storeSet overwrites the key in argument 1 with b, or deletes it if b is empty, and replies with the cardinality.
 func storeSet(c *Ctx, b *store.SetBuilder) {
 	r := c.ref(1)
 	n := b.Len()
@@ -275,12 +271,12 @@ func storeSet(c *Ctx, b *store.SetBuilder) {
 	c.Out.Int(int64(n))
 }
 
-// newResultSet begins a set for the key at position 1.
+// newResultSet starts a set in the shard of the key in argument 1.
 func newResultSet(c *Ctx, form store.Encoding) store.SetBuilder {
 	return c.KS.BuildSet(c.SlotOf(c.Args[1]), form)
 }
 
-// setInterStore is SINTERSTORE: https://redis.io/docs/latest/commands/sinterstore/
+// setInterStore implements SINTERSTORE.
 func setInterStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
 	if !ok || storesBeside(c, opInter, sets) {
@@ -300,7 +296,7 @@ func setInterStore(c *Ctx) {
 	storeSet(c, &b)
 }
 
-// setUnionStore is SUNIONSTORE: https://redis.io/docs/latest/commands/sunionstore/
+// setUnionStore implements SUNIONSTORE.
 func setUnionStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
 	if !ok || storesBeside(c, opUnion, sets) {
@@ -311,7 +307,7 @@ func setUnionStore(c *Ctx) {
 	storeSet(c, &b)
 }
 
-// setDiffStore is SDIFFSTORE: https://redis.io/docs/latest/commands/sdiffstore/
+// setDiffStore implements SDIFFSTORE.
 func setDiffStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
 	if !ok || storesBeside(c, opDiff, sets) {

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// setCtx has small and large sets: "ints", "packed" of ten members, and "large" of n.
+// setCtx creates the sets "ints" and "packed" with ten members, and "large" with n.
 func setCtx(tb testing.TB, n int) *Ctx {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -33,7 +33,7 @@ func runSet(c *Ctx, args [][]byte) {
 	c.Execute(row)
 }
 
-// BenchmarkSets are commands as redis-benchmark has them, and those on small sets.
+// BenchmarkSets covers redis-benchmark's set commands, and small sets.
 func BenchmarkSets(b *testing.B) {
 	const members = 100_000
 	for _, line := range []string{
@@ -74,7 +74,7 @@ func TestSetsDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestSetMemory: sets take no more memory than in redis-server.
+// A set must use no more memory than in Redis.
 func TestSetMemory(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	redis, cl := startRedis(t), newCluster(1)

@@ -9,20 +9,19 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// Encodings of sets in payloads.
+// RDB type codes of sets.
 const (
-	rdbSet         rdb.Type = 2  // their number, and the members as strings
-	rdbSetIntset   rdb.Type = 11 // a string: a [store.Intset]
-	rdbSetListpack rdb.Type = 20 // a string: a [store.Packed]. Redis writes it from 7.2 on
+	rdbSet         rdb.Type = 2  // a count, then the members
+	rdbSetIntset   rdb.Type = 11 // one string holding a [store.Intset]
+	rdbSetListpack rdb.Type = 20 // one string holding a [store.Packed]; since Redis 7.2
 )
 
-// setDumps are how values of the type become payloads, and payloads values.
 var setDumps = []dumpType{{
 	typ: store.TypeSet, codes: []rdb.Type{rdbSet, rdbSetIntset, rdbSetListpack},
 	encode: encodeSet, exact: encodeSetExactly, decode: decodeSet,
 }}
 
-// encodeSet writes a packed set as Redis 7.0 can read it: as any other.
+// encodeSet writes listpack sets in the generic format, so that Redis 7.0 can read them.
 func encodeSet(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncIntset {
 		return rdb.AppendString(rdb.AppendType(dst, rdbSetIntset), it.Value())
@@ -41,7 +40,7 @@ func encodeSet(dst []byte, it store.Item) []byte {
 	return dst
 }
 
-// encodeSetExactly keeps a packed set apart from one of integers.
+// encodeSetExactly preserves the listpack encoding.
 func encodeSetExactly(dst []byte, it store.Item) []byte {
 	if it.Encoding() == store.EncListpack {
 		return rdb.AppendString(rdb.AppendType(dst, rdbSetListpack), it.Value())
@@ -49,10 +48,10 @@ func encodeSetExactly(dst []byte, it store.Item) []byte {
 	return encodeSet(dst, it)
 }
 
-// restoredSet is a set of a payload: its members, all different and at least one.
+// restoredSet is a decoded set, with at least one member and no duplicates.
 type restoredSet struct {
 	code    rdb.Type
-	members [][]byte // of the first and the last encoding; parts of the payload, for the most part
+	members [][]byte // unless the payload is an intset; may alias the payload
 	ints    store.Intset
 }
 
@@ -90,7 +89,7 @@ func decodeSet(code rdb.Type, r *rdb.Reader) (restored, error) {
 	})
 }
 
-// read takes n members, which must be different. What it keeps grows with what has come.
+// read reads n distinct members. It does not preallocate, because n is untrusted.
 func (s *restoredSet) read(n int, next func() ([]byte, error)) (restored, error) {
 	if n == 0 {
 		return nil, rdb.ErrFormat

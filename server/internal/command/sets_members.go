@@ -7,9 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Commands on one set, and SMOVE.
-
-// setToChange opens the set of the key at position i for changing it, or replies the error. The set need not be there.
+// setToChange opens the set in argument i for writing, or replies with WRONGTYPE. A missing key is an empty set.
 func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
@@ -19,7 +17,7 @@ func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 	return c.KS.OpenSet(r, it, c.Now), r, true
 }
 
-// setToRead returns the members of the set of the key at position i, or replies the error. There may be none.
+// setToRead is setToChange for reading.
 func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
 	it := c.read(c.ref(i))
 	if wrongType(c, it, store.TypeSet) {
@@ -28,7 +26,7 @@ func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
 	return store.MembersOf(it), true
 }
 
-// setAdd is SADD: https://redis.io/docs/latest/commands/sadd/
+// setAdd implements SADD.
 func setAdd(c *Ctx) {
 	s, r, ok := setToChange(c, 1)
 	if !ok {
@@ -51,7 +49,7 @@ func setAdd(c *Ctx) {
 	c.Out.Int(added)
 }
 
-// setRemove is SREM: https://redis.io/docs/latest/commands/srem/
+// setRemove implements SREM.
 func setRemove(c *Ctx) {
 	s, r, ok := setToChange(c, 1)
 	if !ok {
@@ -74,7 +72,7 @@ func setRemove(c *Ctx) {
 	c.Out.Int(removed)
 }
 
-// setIsMember is SISMEMBER: https://redis.io/docs/latest/commands/sismember/
+// setIsMember implements SISMEMBER.
 func setIsMember(c *Ctx) {
 	if m, ok := setToRead(c, 1); ok {
 		isMember(c, &m, c.Args[2])
@@ -89,7 +87,7 @@ func isMember(c *Ctx, m *store.Members, member []byte) {
 	c.Out.Int(0)
 }
 
-// setAreMembers is SMISMEMBER: https://redis.io/docs/latest/commands/smismember/
+// setAreMembers implements SMISMEMBER.
 func setAreMembers(c *Ctx) {
 	m, ok := setToRead(c, 1)
 	if !ok {
@@ -101,14 +99,13 @@ func setAreMembers(c *Ctx) {
 	}
 }
 
-// setMembers is SMEMBERS: https://redis.io/docs/latest/commands/smembers/
+// setMembers implements SMEMBERS.
 func setMembers(c *Ctx) {
 	if m, ok := setToRead(c, 1); ok && !setInSteps(c, m.Len()) {
 		replySet(c, &m)
 	}
 }
 
-// replySet replies all members.
 func replySet(c *Ctx, m *store.Members) {
 	c.Out.Set(m.Len())
 	m.Each(func(e store.Element) bool {
@@ -117,7 +114,7 @@ func replySet(c *Ctx, m *store.Members) {
 	})
 }
 
-// setCard is SCARD: https://redis.io/docs/latest/commands/scard/
+// setCard implements SCARD.
 func setCard(c *Ctx) {
 	if m, ok := setToRead(c, 1); ok {
 		c.Out.Int(int64(m.Len()))
@@ -129,12 +126,12 @@ var (
 	sremName = []byte("SREM")
 )
 
-// setMove is SMOVE: https://redis.io/docs/latest/commands/smove/
+// setMove implements SMOVE.
 func setMove(c *Ctx) {
 	from, to := c.ref(1), c.ref(2)
 	it := c.find(from)
 	if !it.Exists() {
-		c.find(to) // which may have expired
+		c.find(to) // expires the destination if it is due
 		c.Out.Int(0)
 		return
 	}
@@ -166,19 +163,16 @@ func setMove(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// Errors about counts.
 const (
 	errCountPositive = "ERR value is out of range, must be positive"
 	errCountRange    = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"
 	errCountRepeats  = "ERR value is out of range"
 )
 
-// popEffect is how many members one effect of SPOP names at most.
+// maxMembersPerEffect limits the size of a generated SREM or ZREM.
 const popEffect = 512
 
-// setPop is SPOP: https://redis.io/docs/latest/commands/spop/
-//
-// Which members go is chance, so its effect is SREM of those; DEL, where all go; or the set that is left, where that is small.
+// setPop implements SPOP. Being random, it replicates as SREM, as DEL, or as the remaining set if that is small.
 func setPop(c *Ctx) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
@@ -220,7 +214,7 @@ func setPop(c *Ctx) {
 	}
 }
 
-// popMany pops fewer members than there are.
+// popMany pops count members, which must be fewer than the set has.
 func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	rebuilds := s.PopRebuilds(count)
 	c.byValue()
@@ -239,7 +233,7 @@ func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	}
 }
 
-// emitPopped emits that the members in a part of the reply were removed.
+// emitPopped emits an SREM of the members in an encoded part of the reply.
 func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 	args := append(c.popArgs[:0], sremName, r.Key)
 	for len(replies) > 0 {
@@ -253,7 +247,7 @@ func emitPopped(c *Ctx, r store.Ref, replies []byte) {
 	c.popArgs = args[:0]
 }
 
-// setRandom is SRANDMEMBER: https://redis.io/docs/latest/commands/srandmember/
+// setRandom implements SRANDMEMBER.
 func setRandom(c *Ctx) {
 	if len(c.Args) > 3 {
 		c.Out.Error(resp.ErrSyntax)
@@ -290,7 +284,7 @@ func setRandom(c *Ctx) {
 	}
 }
 
-// randomRepeats replies n members that may repeat.
+// randomRepeats replies with n random members, which may repeat.
 func randomRepeats(c *Ctx, m *store.Members, n int64) {
 	if n > randomMost {
 		c.Out.Error(errCountRepeats)

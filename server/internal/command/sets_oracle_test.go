@@ -18,11 +18,11 @@ type setRun struct {
 	t      *testing.T
 	redis  *redisSession
 	cl     *cluster
-	packed bool // here are small sets in a form that Redis 7.0 does not have
+	packed bool // we use listpack sets, but the reference server (Redis 7.0) does not
 }
 
-// TestSetsAsRedis runs random commands about sets here and on a real redis-server, and compares every reply. What SPOP took there is
-// taken here as well. Redis 7.0 has no packed sets: with set-max-listpack-entries 0 encodings and all are compared.
+// Compares random set commands with redis-server, resynchronizing after SPOP. Against Redis 7.0, encodings are compared
+// only with set-max-listpack-entries 0.
 func TestSetsAsRedis(t *testing.T) {
 	sets := []redisoracle.Family{redisoracle.Sets, redisoracle.Sets, redisoracle.Pops, redisoracle.Keys, redisoracle.Keys}
 	for _, tc := range []struct {
@@ -102,8 +102,7 @@ func (r *setRun) step(command [][]byte) (diff string) {
 	return diff
 }
 
-// unlikeEncoding reports whether a command asks for the encoding of a set: Redis 7.0 has an intset or a dictionary where here there
-// may be a packed one, or what came of one.
+// exposesEncoding reports whether the reply depends on a set's encoding, which may differ from Redis 7.0's.
 func (r *setRun) unlikeEncoding(command [][]byte) bool {
 	key := command[len(command)-1]
 	switch name := strings.ToLower(string(command[0])); {
@@ -115,10 +114,10 @@ func (r *setRun) unlikeEncoding(command [][]byte) bool {
 	return string(r.cl.do(args("TYPE", key)...)) == "+set\r\n" && string(r.redis.run(args("TYPE", key)...)) == "+set\r\n"
 }
 
-// setOf is what a set has here.
+// setOf returns the members of the local set.
 func (r *setRun) setOf(key []byte) []string { return bulks(r.cl.do(args("SMEMBERS", key)...)) }
 
-// bulks are the strings of a reply that is one, or an aggregate of them.
+// bulks returns all bulk strings in a reply.
 func bulks(reply []byte) (all []string) {
 	for len(reply) > 0 {
 		line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
@@ -132,7 +131,7 @@ func bulks(reply []byte) (all []string) {
 	return all
 }
 
-// drawn checks that what was drawn are members, and different ones where they have to be.
+// checkSample verifies that the returned elements were members, and are distinct where required.
 func (r *setRun) drawn(command [][]byte, before map[string]bool, got []byte) string {
 	repeats := len(command) == 3 && strings.HasPrefix(string(command[2]), "-")
 	seen := map[string]bool{}
@@ -152,8 +151,7 @@ func (r *setRun) drawn(command [][]byte, before map[string]bool, got []byte) str
 	return ""
 }
 
-// popSame takes from the set here what was taken there, and gives back what was not. A set whose last members were chosen at random
-// may be an intset on one side only: then this side becomes what that side is.
+// resyncAfterPop replaces the local set with Redis's, because SPOP picked different members on each side.
 func (r *setRun) popSame(key, want, got []byte) string {
 	there, here := bulks(want), bulks(got)
 	if len(there) == 0 || string(r.redis.run(args("EXISTS", key)...)) == ":0\r\n" {
@@ -174,7 +172,7 @@ func (r *setRun) popSame(key, want, got []byte) string {
 	if r.packed {
 		return ""
 	}
-	// A small set that was a large one has its encoding from before. RESTORE on both sides makes them alike.
+	// A shrunken set keeps its large encoding, so restore it on Redis too.
 	r.redis.run(args("RESTORE", key, at, payload, "REPLACE", "ABSTTL")...)
 	return ""
 }

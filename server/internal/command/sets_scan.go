@@ -9,9 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// setScan is SSCAN: https://redis.io/docs/latest/commands/sscan/
-//
-// The cursor is a position in the order of hashes, as that of SCAN within a slot; a small set is the answer to one call.
+// setScan implements SSCAN. The cursor is a position in hash order. A small set is returned in one call.
 func setScan(c *Ctx) {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
@@ -23,7 +21,7 @@ func setScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if m.Len() > 0 { // Redis looks at them only then
+	if m.Len() > 0 { // Redis ignores the options for a missing key
 		if o, ok = memberScanOptions(c, 3); !ok {
 			return
 		}
@@ -51,7 +49,7 @@ func setScan(c *Ctx) {
 	c.Out.Raw(members.B)
 }
 
-// memberScanOptions reads the options of SSCAN from position i on, or replies the error.
+// memberScanOptions parses the options of SSCAN or ZSCAN from argument i, or replies with an error.
 func memberScanOptions(c *Ctx, i int) (o scanOptions, ok bool) {
 	o.count = scanCount
 	for ; i < len(c.Args); i += 2 {

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// setContents is a large set as a string that is the same for equal ones.
+// setContents returns a canonical text form of a large set.
 func setContents(it store.Item) string {
 	m := store.MembersOf(it)
 	var all []string
@@ -25,28 +25,28 @@ func setContents(it store.Item) string {
 	return "set\x00" + strings.Join(all, "\x00")
 }
 
-// TestSetForms: which encoding a set has after some commands, as in Redis 7.2, with few members allowed in small forms.
+// Set encodings must change as in Redis 7.2. The test uses tiny thresholds.
 func TestSetForms(t *testing.T) {
 	th := store.DefaultThresholds
 	th.SetIntset, th.SetEntries, th.SetValue = 4, 6, 8
 	for lines, want := range map[string]string{
 		"SADD k 1 2 3 4":                                "intset",
 		"SADD k 1 2 3 4|SADD k 5":                       "hashtable",
-		"SADD k 1 2 3 4 5":                              "listpack", // five members to come are too many for an intset from the beginning
+		"SADD k 1 2 3 4 5":                              "listpack", // the size hint exceeds the intset limit
 		"SADD k 1 1 1 1 1":                              "listpack",
 		"SADD k 1 2 3|SADD k a":                         "listpack",
 		"SADD k 1 2 3|SADD k 123456789a":                "hashtable",
-		"SADD k 123456789 2|SADD k a":                   "hashtable", // an integer is longer than a packed member may be
+		"SADD k 123456789 2|SADD k a":                   "hashtable", // the integer is too long for the listpack
 		"SADD k a b c d e f":                            "listpack",
 		"SADD k a b c d e f|SADD k g":                   "hashtable",
 		"SADD k a b c d e f g":                          "hashtable",
-		"SADD k a|SADD k a a a a a a a":                 "hashtable", // so many are expected
+		"SADD k a|SADD k a a a a a a a":                 "hashtable", // the size hint counts duplicates
 		"SADD k 1|SADD k 1 1 1 1 1":                     "hashtable",
 		"SADD k a b c d e f|SREM k g|SADD k a":          "listpack",
 		"SADD k 123456789a":                             "hashtable",
 		"SADD k a 1|SREM k a":                           "listpack",
 		"SADD k a b c d e f g|SREM k a b c d e f":       "hashtable",
-		"SADD k a b c d e f g|SPOP k 6":                 "listpack", // what is left is a new set
+		"SADD k a b c d e f g|SPOP k 6":                 "listpack", // the remainder is rebuilt
 		"SADD k a b c d e f g|SPOP k 3":                 "hashtable",
 		"SADD j 1 2 a|SADD i 1 2 b|SINTERSTORE k i j":   "intset",
 		"SADD j a 1 b|SADD i 1 b|SINTERSTORE k i j":     "listpack",
@@ -84,7 +84,6 @@ func TestSetForms(t *testing.T) {
 	}
 }
 
-// TestSetEffects: what replicas are told.
 func TestSetEffects(t *testing.T) {
 	for lines, want := range map[string][]string{
 		"SADD k a b|SADD k a":               {`0: ["SADD" "k" "a" "b"]`},
@@ -112,7 +111,7 @@ func TestSetEffects(t *testing.T) {
 	}
 }
 
-// TestSpopEffectsAreBounded: popping many members is told in parts, or, where hardly any are left, by what these are.
+// A large SPOP replicates in batches, or as the remaining set if that is small.
 func TestSpopEffectsAreBounded(t *testing.T) {
 	cl := newCluster(1)
 	for i := range 5000 {
@@ -137,7 +136,7 @@ func TestSpopEffectsAreBounded(t *testing.T) {
 	}
 }
 
-// TestSrandmemberIsBounded: a count that no memory would suffice for is refused, whatever the members' length.
+// A count whose reply would exhaust memory must be rejected, for any member length.
 func TestSrandmemberIsBounded(t *testing.T) {
 	cl := newCluster(1)
 	long := strings.Repeat("x", 1<<20)
@@ -162,7 +161,7 @@ func TestSrandmemberIsBounded(t *testing.T) {
 	}
 }
 
-// TestLongDraws: strings that are copied last stand where they were drawn.
+// Deferred long strings must end up at the right positions in the reply.
 func TestLongDraws(t *testing.T) {
 	cl := newCluster(1)
 	texts := []string{"a", "7", strings.Repeat("b", lateFrom-1), strings.Repeat("c", lateFrom), strings.Repeat("d", 3*lateFrom)}
@@ -194,7 +193,7 @@ func TestLongDraws(t *testing.T) {
 	}
 }
 
-// TestSscanLarge: a large set is scanned in parts by a cursor, and each member comes once.
+// SSCAN must page through a large set, and return each member once.
 func TestSscanLarge(t *testing.T) {
 	cl := newCluster(1)
 	for i := range 3000 {
@@ -220,7 +219,7 @@ func TestSscanLarge(t *testing.T) {
 	if len(seen) != 3000 || calls < 10 {
 		t.Errorf("%d members in %d calls", len(seen), calls)
 	}
-	wantReply(t, cl, "SSCAN k 99999999999999999", "*2|$1|0|*0") // beyond all hashes
+	wantReply(t, cl, "SSCAN k 99999999999999999", "*2|$1|0|*0") // a cursor past the end
 }
 
 // setsToDump are commands that make sets of all encodings and sizes at the key k.
@@ -241,7 +240,7 @@ func setsToDump() []string {
 	}
 }
 
-// TestSetDumpAsRedis carries sets of all encodings from here to redis-server and back.
+// Round-trips sets of all encodings through redis-server.
 func TestSetDumpAsRedis(t *testing.T) {
 	redis := startRedis(t)
 	for _, line := range setsToDump() {
@@ -279,7 +278,7 @@ func unorderedBulks(reply []byte) []string {
 	return all
 }
 
-// intsetOf is an intset with anything in its header.
+// intsetOf encodes an intset with an arbitrary header.
 func intsetOf(width, n uint32, ints ...int16) string {
 	b := binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, width), n)
 	for _, v := range ints {
@@ -288,12 +287,12 @@ func intsetOf(width, n uint32, ints ...int16) string {
 	return string(b)
 }
 
-// packedPayload is a value of bytes as one string, of a type.
+// packedPayload returns a payload that consists of a type code and one string.
 func packedPayload(code byte, content string) []byte {
 	return body(string(rdb.AppendString([]byte{code}, []byte(content))))
 }
 
-// TestSetRestore: payloads of all encodings, right and wrong. What is wrong changes nothing.
+// Restores valid and corrupt payloads of all encodings. Corrupt ones must change nothing.
 func TestSetRestore(t *testing.T) {
 	packed := string(store.NewPacked(nil).Append([]byte("a")).Append([]byte("7")).Append([]byte("b")))
 	twice := string(store.NewPacked(nil).Append([]byte("a")).Append([]byte("7")).Append([]byte("a")))
@@ -301,7 +300,7 @@ func TestSetRestore(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		payload []byte
-		want    string // members, or none
+		want    string // the members, or "" for an error
 	}{
 		{"set", body("\x02\x02\x01a\xc0\x07"), "7 a"},
 		{"intset", packedPayload(11, intsetOf(2, 2, -1, 9)), "-1 9"},
@@ -343,8 +342,7 @@ func TestSetRestore(t *testing.T) {
 	}
 }
 
-// FuzzSetRestore: whatever the value's bytes, with a right checksum: RESTORE refuses them and nothing has changed, or makes a set that
-// can be read in all ways, and that DUMPs to what RESTORE makes the same of.
+// RESTORE must either fail without changes, or create a usable set that survives a round trip.
 func FuzzSetRestore(f *testing.F) {
 	for _, seed := range []string{
 		"\x02\x02\x01a\xc0\x07", "\x02\x01\xc3\x05\x14\x00a\xe0\x09\x00\x00", string(rdb.AppendString([]byte{11}, []byte(intsetOf(2, 2, -1, 9)))),
@@ -387,8 +385,7 @@ func FuzzSetRestore(f *testing.F) {
 	})
 }
 
-// TestSetMovesAcrossSlots: COPY, RENAME and MOVE of small and large sets keep members and expiry, in one shard and from one to another,
-// and replicas follow.
+// COPY, RENAME and MOVE must preserve members and expiry, within and across shards, and on replicas.
 func TestSetMovesAcrossSlots(t *testing.T) {
 	for _, size := range []int{1, 5, 100, 2000} {
 		for _, prefix := range []string{"", "m"} {

@@ -4,7 +4,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// sortRows are the commands of the group "generic" that this file has.
 func sortRows() []*Row {
 	r := sortRow(Row{
 		Name: "sort", Flags: Write | DenyOOM | Stores | MovableKeys | sorts, Since: "1.0.0",
@@ -59,7 +58,7 @@ func sortStoreKey(args [][]byte) (pos []int) {
 		case is(args[i], "get"), is(args[i], "by"):
 			i++
 		case is(args[i], "store") && left > 0:
-			i++ // the key may be called as a keyword is
+			i++ // skip the key, which may be spelled like a keyword
 			at = i
 		}
 	}
@@ -73,11 +72,11 @@ func sortKeys(args [][]byte, dst []int) ([]int, error) {
 	return append(append(dst, 1), sortStoreKey(args)...), nil
 }
 
-// sortedKey is the key of SORT_RO. With it, a call does not go the short way of those with one key: its patterns may need others.
+// sortedKey is the Row.Keys of SORT_RO. It keeps calls off the single-key fast path, since patterns read other keys.
 func sortedKey(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
-// NeedsOthers reports whether a call, or a command of a transaction, needs keys that are not among its arguments, and may have any owner: SORT with a pattern
-// that leads out of the slot of the sorted key.
+// NeedsUndeclaredKeys reports whether a command or transaction has a SORT whose BY or GET pattern may name keys outside
+// the sorted key's slot.
 func (t *Table) NeedsOthers(row *Row, args [][]byte, slotOf func(key []byte) uint16) bool {
 	switch {
 	case !row.Has(MovableKeys):

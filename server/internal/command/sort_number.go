@@ -11,12 +11,10 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// SORT reads scores by C's strtod, with what that brings along: spaces in front, hexadecimal digits, words for infinity, and an end at
-// the first zero byte.
-
-// sortScore reads all of a text as a score. Nothing at all is zero.
+// sortScore parses a score like C's strtod: it skips leading spaces, accepts hexadecimal and "inf", and stops at NUL.
+// An empty string is zero.
 func sortScore(s []byte) (float64, bool) {
-	if n, ok := store.ParseInt(s); ok { // nearly all
+	if n, ok := store.ParseInt(s); ok { // fast path
 		return float64(n), true
 	}
 	if s = cString(s); len(s) == 0 {
@@ -25,7 +23,7 @@ func sortScore(s []byte) (float64, bool) {
 	return parseNumber(bytes.TrimLeft(s, " \t\n\v\f\r"))
 }
 
-// cString is s up to its first zero byte: what C's functions see of it.
+// truncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
 func cString(s []byte) []byte {
 	if i := bytes.IndexByte(s, 0); i >= 0 {
 		return s[:i]
@@ -33,13 +31,12 @@ func cString(s []byte) []byte {
 	return s
 }
 
-// parseNumber reads all of a text as strtod does. NaN is no number here, nor is what is too large for a double, or so close to zero
-// that it loses digits.
+// parseNumber parses all of s like strtod. It rejects NaN, overflow and inexact underflow.
 func parseNumber(s []byte) (float64, bool) {
 	text := string(s)
 	f, err := strconv.ParseFloat(text, 64)
 	if errors.Is(err, strconv.ErrSyntax) && bytes.ContainsAny(s, "xX") {
-		text += "p0" // C does without
+		text += "p0" // Go requires an exponent in hexadecimal floats
 		f, err = strconv.ParseFloat(text, 64)
 	}
 	if err != nil || math.IsNaN(f) || bytes.IndexByte(s, '_') >= 0 || math.Abs(f) < minNormal && !exactly(text, f) {
@@ -50,11 +47,11 @@ func parseNumber(s []byte) (float64, bool) {
 
 const minNormal = 0x1p-1022
 
-// exactly reports whether a number, zero or next to it, has all the digits of its text.
+// isExact reports whether the zero or subnormal f represents text exactly.
 func exactly(text string, f float64) bool {
 	const (
-		prec    = 2048 // bits: twice those that any double has behind the point; what needs more has lost some
-		longest = 4096 // digits, which take their square in time
+		prec    = 2048 // bits; about twice the fraction bits of any double
+		longest = 4096 // digits; parsing takes quadratic time
 	)
 	if digits := strings.TrimLeft(text, "+-0xX."); digits == "" || strings.ContainsAny(digits[:1], "eEpP") {
 		return true // nothing but zeros

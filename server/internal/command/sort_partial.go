@@ -1,8 +1,8 @@
 package command
 
-// partialSort brings a[from] to a[to] of the order by cmp to their places, and leaves the rest in some order. Which of elements that are
-// equal comes first depends on the algorithm, and clients see it. So it is, step by step, that of Redis: the quicksort of J. L. Bentley
-// and M. D. McIlroy, "Engineering a Sort Function" (1993), which here does not look after parts that nobody asks for.
+// partialSort sorts just enough to put a[from] through a[to] in their final positions. Clients can see the order of
+// equal elements, so it follows Redis's pqsort step by step: the quicksort of Bentley and McIlroy, "Engineering a Sort
+// Function" (1993), skipping partitions outside the range.
 func partialSort[T any](a []T, from, to int, cmp func(x, y *T) int) {
 	for len(a) >= insertionBelow {
 		swapAt(a, 0, pivot(a, cmp))
@@ -23,7 +23,7 @@ func partialSort[T any](a []T, from, to int, cmp func(x, y *T) int) {
 	}
 }
 
-// From these sizes on, the work of finding a better pivot pays.
+// Size thresholds for insertion sort and for the choice of pivot.
 const (
 	insertionBelow = 7
 	medianAbove    = 7
@@ -32,7 +32,7 @@ const (
 
 func swapAt[T any](a []T, i, j int) { a[i], a[j] = a[j], a[i] }
 
-// pivot picks the middle element, a median of three, or one of nine.
+// pivot picks the middle element, a median of three, or Tukey's ninther.
 func pivot[T any](a []T, cmp func(x, y *T) int) int {
 	n := len(a)
 	low, mid, high := 0, n/2, n-1
@@ -67,8 +67,8 @@ func median[T any](a []T, i, j, k int, cmp func(x, y *T) int) int {
 	return k
 }
 
-// partition parts a by its first element into those that are less, equal and greater, and returns how many are less and greater. What is
-// equal gathers at both ends first, and is then swapped into the middle.
+// partition does a three-way partition around a[0], and returns the sizes of the lesser and greater parts. Equal
+// elements collect at both ends, and are then swapped into the middle.
 func partition[T any](a []T, cmp func(x, y *T) int) (less, greater int) {
 	n := len(a)
 	head, i := 1, 1     // a[:head] is equal, a[head:i] less

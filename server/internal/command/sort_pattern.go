@@ -6,18 +6,18 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// sortPattern is a pattern of BY or GET: "weight_*", "object_*->name", or "#", the element itself. For each element the first '*' is
-// replaced by it, which gives a key, of which the string, or one field of the hash, is meant.
+// sortPattern is a BY or GET pattern, such as "weight_*", "object_*->name" or "#". Replacing the first '*' with an
+// element names a string key or a hash field. "#" is the element itself.
 type sortPattern struct {
 	self          bool // "#"
 	before, after []byte
-	star          bool   // without one, it never means anything
+	star          bool   // a pattern without '*' finds nothing
 	field         []byte // nil for a string
 }
 
 var arrow = []byte("->")
 
-// parseSortPattern takes a pattern apart. '*' and "->" count in front of the first zero byte only, as for C.
+// parseSortPattern parses a pattern. As in Redis, '*' and "->" are recognized only before the first NUL.
 func parseSortPattern(text []byte) (p sortPattern) {
 	seen := cString(text)
 	if len(seen) == 1 && seen[0] == '#' {
@@ -34,12 +34,12 @@ func parseSortPattern(text []byte) (p sortPattern) {
 	return p
 }
 
-// inSlot reports whether a run may follow p: whether it has images, or every key that p may mean is in the slot of key.
+// patternAllowed reports whether p's keys are accessible: as images, or because they share key's slot.
 func inSlot(c *Ctx, p *sortPattern, key []byte) bool {
 	return c.Imaged != nil || p.within(key, c.SlotOf)
 }
 
-// within reports whether every key that p may mean is in the slot of key. That is so if p has a hash tag that ends before the element.
+// within reports whether all keys that p can name are in key's slot, which needs a complete hash tag before the '*'.
 func (p *sortPattern) within(key []byte, slotOf func(key []byte) uint16) bool {
 	if !p.star {
 		return true
@@ -48,7 +48,7 @@ func (p *sortPattern) within(key []byte, slotOf func(key []byte) uint16) bool {
 	return ok && bytes.IndexByte(tag, '}') > 0 && slotOf(p.before) == slotOf(key)
 }
 
-// meaning finds what p means for an element, which lies in s's memory; false is nothing. It is valid until the next call.
+// lookupPattern returns the value that p names for elem, which must be in s's arena. It is valid until the next call.
 func (s *sorting) meaning(c *Ctx, p *sortPattern, elem []byte) (val store.Element, ok bool) {
 	if p.self {
 		return store.Element{Str: elem}, true

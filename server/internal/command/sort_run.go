@@ -10,36 +10,33 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// SORT: the elements are copied, as looking up other keys may change what lies in the keyspace (they may have expired); each gets what it
-// is compared by; they are put in order, or only those that LIMIT asks for; then replied or stored, or what GET finds for them.
-
-// sorting is one call of SORT.
+// sorter is the state of one SORT call. It copies the elements first, because looking up other keys can expire them and
+// so change keyspace memory.
 type sorting struct {
 	desc, alpha   bool
 	unsorted      bool  // BY a pattern without '*'
-	scripted      bool  // a script calls it
-	offset, count int64 // LIMIT; count is negative where there is none
+	scripted      bool  // called by a script
+	offset, count int64 // LIMIT; a negative count means all
 	by            sortPattern
 	byGiven       bool
 	get           []sortPattern
 	dest          int // position of the key to store to, or 0
 	slot          uint16
-	lacks         bool // an image is missing: see Ctx.Imaged
+	lacks         bool // see Env.HasImage
 
 	elems []sortElem
-	order []int  // of elems
-	texts        // what elems point to
+	order []int  // indexes into elems
+	texts        // backs elems
 	key   []byte // scratch
 }
 
-// sortElem is an element and what it is compared by.
+// sortElem is an element and its sort key.
 type sortElem struct {
 	elem  []byte
-	by    []byte // ALPHA with BY: what the pattern means; nil is nothing, and comes first
+	by    []byte // sort key for ALPHA with BY; nil means missing, and sorts first
 	score float64
 }
 
-// sortings are used again. Only those of moderate size are kept.
 var sortings = sync.Pool{New: func() any { return new(sorting) }}
 
 const (
@@ -47,10 +44,8 @@ const (
 	keepSortBytes = 256 << 10
 )
 
-// sortStore is SORT: https://redis.io/docs/latest/commands/sort/
 func sortStore(c *Ctx) { runSort(c) }
 
-// sortRead is SORT_RO: https://redis.io/docs/latest/commands/sort_ro/
 func sortRead(c *Ctx) { runSort(c) }
 
 func runSort(c *Ctx) {
@@ -59,7 +54,7 @@ func runSort(c *Ctx) {
 	if s.parse(c) {
 		s.run(c)
 		if c.HasLeft() {
-			return // it is in use
+			return // the job still uses s
 		}
 	}
 	if cap(s.elems) <= keepSortElems && cap(s.arena) <= keepSortBytes {
@@ -70,18 +65,19 @@ func runSort(c *Ctx) {
 	}
 }
 
-// sortedForScript is an option that only nodes send each other: a script has called SORT, which therefore sorts sets always.
+// sortedForScript is a node-to-node option that marks a SORT from a script, which must always sort sets.
 const sortedForScript = "\x00for a script"
 
-// CalledByScript answers the arguments with which a script's command runs as a part of a transaction over several nodes. The locks of a script are not there to tell.
+// ArgsFromScript adapts a script's command for a distributed transaction, whose participants are not in script mode.
 func (r *Row) CalledByScript(args [][]byte) [][]byte {
 	if !r.Has(sorts) || !r.ArityOK(len(args)) {
 		return args
 	}
-	return slices.Insert(slices.Clone(args), 2, []byte(sortedForScript)) // at the end, it might become the pattern that GET lacks
+	// if appended, a trailing GET would take it as its pattern
+	return slices.Insert(slices.Clone(args), 2, []byte(sortedForScript))
 }
 
-// parse reads the options, or replies the error.
+// parse reads the options, or replies with an error.
 func (s *sorting) parse(c *Ctx) bool {
 	s.scripted = c.mode == modeScript
 	for i := 2; i < len(c.Args); i++ {
@@ -175,20 +171,18 @@ func (s *sorting) run(c *Ctx) {
 	s.finish(c, first, end)
 }
 
-// leave has a worker finish.
 func (s *sorting) leave(c *Ctx, first, end int) {
 	c.leave(func(c *Ctx) { s.finish(c, first, end) })
 }
 
 const errSortScores = "ERR One or more scores can't be converted into double"
 
-// needsKeys reports whether the keyspace is still needed after the elements have been loaded, or whether the rest is
-// quick. In both cases no worker can help.
+// mustRunInline reports whether offloading cannot help, because nothing is sorted or GET still needs the keyspace.
 func (s *sorting) needsKeys() bool {
 	return s.unsorted || slices.ContainsFunc(s.get, func(p sortPattern) bool { return !p.self })
 }
 
-// finish sorts what is loaded, and replies or stores the elements from first to end.
+// finish sorts the loaded elements, and returns or stores those in [first, end).
 func (s *sorting) finish(c *Ctx, first, end int) {
 	if !s.put(c, first, end) {
 		c.Out.Error(errSortScores)
@@ -206,7 +200,7 @@ func (s *sorting) finish(c *Ctx, first, end int) {
 	s.store(c, list)
 }
 
-// put puts the elements from first to end into their places, or returns false where some have no score.
+// sortWindow sorts at least the range [first, end). It returns false if a sort key is not a number.
 func (s *sorting) put(c *Ctx, first, end int) bool {
 	if s.unsorted {
 		return true
@@ -218,7 +212,7 @@ func (s *sorting) put(c *Ctx, first, end int) bool {
 	return true
 }
 
-// window is the range of elements that LIMIT asks for, the end not included.
+// window returns the half-open range that LIMIT selects.
 func (s *sorting) window(size int) (first, end int) {
 	n := int64(size)
 	from := min(max(s.offset, 0), n)
@@ -228,11 +222,11 @@ func (s *sorting) window(size int) (first, end int) {
 	return int(from), int(min(from+min(s.count, n), n))
 }
 
-// load copies the elements, and returns where those from first to end are among them: where their order is the collection's own, no
-// others were copied.
+// load copies the elements, and returns the position of [first, end) among the copies. If the collection's own order is
+// kept, it copies only that range.
 func (s *sorting) load(it store.Item, size, first, end int) (int, int) {
 	set := it.Type() == store.TypeSet
-	if set && s.unsorted && (s.dest > 0 || s.scripted) { // a set has no order of its own that would be worth keeping
+	if set && s.unsorted && (s.dest > 0 || s.scripted) { // a set's own order is not deterministic
 		s.unsorted, s.byGiven, s.alpha = false, false, true
 	}
 	from, to := 0, size
@@ -252,7 +246,7 @@ func (s *sorting) load(it store.Item, size, first, end int) (int, int) {
 	return first, end
 }
 
-// weigh finds what each element is compared by. False: some scores are no numbers.
+// loadSortKeys computes each element's sort key. It returns false if a numeric key does not parse.
 func (s *sorting) weigh(c *Ctx) (ok bool) {
 	ok = true
 	for i := range s.elems {
@@ -276,7 +270,7 @@ func (s *sorting) weigh(c *Ctx) (ok bool) {
 	return ok
 }
 
-// sort orders the elements, or with LIMIT of BY only those from first to end.
+// sort orders the elements. With BY and LIMIT, it orders only the range [first, end).
 func (s *sorting) sort(first, end int) {
 	switch {
 	case end <= first:
@@ -287,12 +281,11 @@ func (s *sorting) sort(first, end int) {
 			if order := s.compare(&s.elems[i], &s.elems[j]); order != 0 {
 				return order
 			}
-			return cmp.Compare(i, j) // equal ones stay in the order of the collection
+			return cmp.Compare(i, j) // makes the sort stable
 		})
 	}
 }
 
-// compare tells which of two elements comes first.
 func (s *sorting) compare(x, y *sortElem) (order int) {
 	switch {
 	case !s.alpha && x.score < y.score:
@@ -336,11 +329,11 @@ func (s *sorting) reply(c *Ctx, order []int) {
 	}
 }
 
-// list is the result as it is stored, or false where too much of it repeats. What GET does not find is an empty element.
+// list returns the elements to store, or false if too many repeat. A GET miss becomes an empty string.
 func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 	const (
-		ahead  = 1 << 20 // elements for which there is room at once, where several are found for each
-		header = 24      // bytes of each in the list
+		ahead  = 1 << 20 // limit on preallocated elements with several GETs
+		header = 24      // bytes of overhead per element
 	)
 	list = make([][]byte, 0, min(len(order)*max(1, len(s.get)), max(len(order), ahead)))
 	size, looked := 0, false
@@ -361,7 +354,7 @@ func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 	return list, true
 }
 
-// store makes a list of the result, and replies its length.
+// store writes list to the destination, and replies with its length.
 func (s *sorting) store(c *Ctx, list [][]byte) {
 	r := c.ref(s.dest)
 	if !hasRoomForAll(c, r, list) { // GET may have found more than the sorted key holds

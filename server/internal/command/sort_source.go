@@ -2,7 +2,7 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 
-// sortSize is how many elements a collection has that SORT takes; ok is false for values of other types.
+// sortSize returns the length of a list, set or sorted set. ok is false for other types.
 func sortSize(it store.Item) (n int, ok bool) {
 	if !it.Exists() {
 		return 0, true
@@ -21,8 +21,7 @@ func sortSize(it store.Item) (n int, ok bool) {
 	return 0, false
 }
 
-// sortEach calls fn with the elements of a collection from first to end, which are within it; of lists and sorted sets in their order, or
-// backwards.
+// sortEach calls fn for the elements in the valid range [first, end). For a set, it visits all members.
 func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Element)) {
 	n := end - first
 	switch it.Type() {
@@ -55,7 +54,7 @@ func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Eleme
 	}
 }
 
-// storeList makes a list of a key, or deletes it where there are no elements. They must not lie in the keyspace.
+// storeList overwrites the key with elems, or deletes it if there are none. elems must not point into the keyspace.
 func storeList(c *Ctx, r store.Ref, elems [][]byte) {
 	it := c.find(r)
 	notifyStore(c, c.Row, r, it, len(elems) == 0)

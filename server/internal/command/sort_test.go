@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestSortScores: what C's strtod makes of a text, all of it or nothing.
+// sortScore must accept the same strings as C's strtod.
 func TestSortScores(t *testing.T) {
 	for text, want := range map[string]float64{
 		"": 0, "0": 0, "-0": 0, "7": 7, " 7": 7, "\t\n\v\f\r7": 7, "+7": 7, "007": 7, ".5": .5, "5.": 5, "1e3": 1000, "1E+3": 1000,
@@ -56,7 +56,7 @@ func TestSortPatterns(t *testing.T) {
 	}
 }
 
-// TestSortPatternsKeepToTheSlot: a pattern whose keys may lie elsewhere is refused, and nothing happens.
+// A pattern that may name keys in other slots must be rejected.
 func TestSortPatternsKeepToTheSlot(t *testing.T) {
 	cl := newCluster(1)
 	for pattern, want := range map[string]bool{
@@ -75,7 +75,7 @@ func TestSortPatternsKeepToTheSlot(t *testing.T) {
 	}
 }
 
-// TestPartialSort: the part that is asked for is that of the sorted whole, for many shapes of input.
+// The requested range must equal that of a full sort.
 func TestPartialSort(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -101,7 +101,7 @@ func TestPartialSort(t *testing.T) {
 	}
 }
 
-// FuzzSortScore: the texts that ParseFloat takes as well read the same.
+// sortScore must agree with strconv.ParseFloat wherever both accept the input.
 func FuzzSortScore(f *testing.F) {
 	for _, s := range []string{"1", "-0x1p3", " 1e5", "inf", "1_0", "4.9e-324", ""} {
 		f.Add([]byte(s))

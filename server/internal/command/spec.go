@@ -7,23 +7,23 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// KeyFlag is a set of facts about the keys that one [KeySpec] finds: what a command does to them. The names are Redis's.
+// KeyFlag describes what a command does to the keys of a [KeySpec]. The names are Redis's.
 type KeyFlag uint16
 
-// Key flags. Of the first four exactly one is set, unless NotKey is.
+// Key flags. Exactly one of the first four is set, unless KeyNotKey is.
 const (
 	KeyRO KeyFlag = 1 << iota // the value is read
 	KeyRW                     // the value is read and changed
 	KeyOW                     // the value is overwritten
 	KeyRM                     // the key is removed
 
-	KeyAccess        // the reply tells of the value
-	KeyUpdate        // data of the user's changes
+	KeyAccess        // the reply exposes the value
+	KeyUpdate        // existing data is modified
 	KeyInsert        // data is added, none changes
 	KeyDelete        // data is explicitly deleted
-	KeyNotKey        // it only looks like a key
+	KeyNotKey        // the argument is not really a key
 	KeyIncomplete    // the spec does not find every key
-	KeyVariableFlags // the facts depend on the arguments
+	KeyVariableFlags // the flags depend on the arguments
 )
 
 var keyFlagNames = [...]string{
@@ -43,28 +43,28 @@ func (f KeyFlag) Names(dst []string) []string {
 // SearchKind says how a [KeySpec] finds where the keys begin.
 type SearchKind uint8
 
-// The ways to begin.
+// The begin_search types of Redis.
 const (
 	SearchUnknown SearchKind = iota
 	SearchIndex              // at argument Index
-	SearchKeyword            // after the argument Keyword, looked for from argument StartFrom (negative: from the end, backwards)
+	SearchKeyword            // after Keyword, searched from StartFrom (if negative, backwards from the end)
 )
 
-// FindKind says how a [KeySpec] goes on from where the keys begin.
+// FindKind says how a [KeySpec] enumerates the keys from where they begin.
 type FindKind uint8
 
-// The ways to go on.
+// The find_keys types of Redis.
 const (
 	FindUnknown FindKind = iota
-	FindRange            // up to LastKey (counted from the beginning; negative: from the end), every KeyStep; Limit divides the rest
-	FindKeyNum           // a number of keys stands at KeyNumIndex, the first key at FirstKey, then every KeyStep
+	FindRange            // every KeyStep up to LastKey (if negative, from the end); Limit divides the range
+	FindKeyNum           // the key count is at KeyNumIndex, and the keys are every KeyStep from FirstKeyN
 )
 
-// KeySpec tells where keys stand among the arguments, and what is done to them; see https://redis.io/docs/reference/key-specs.
+// KeySpec describes the positions and use of a command's keys; see https://redis.io/docs/reference/key-specs.
 type KeySpec struct {
 	Notes string
 	Flags KeyFlag
-	// FlagsFor tells what a certain call does to the keys, where that varies (KeyVariableFlags).
+	// FlagsFor returns the flags of a specific call, if KeyVariableFlags is set.
 	FlagsFor func(args [][]byte) KeyFlag
 
 	Search    SearchKind
@@ -77,14 +77,14 @@ type KeySpec struct {
 	Limit                  int
 	KeyNumIndex, FirstKeyN int // FindKeyNum, relative to the beginning
 
-	// Positions finds the keys where Search and Find cannot say them.
+	// Positions finds keys that Search and Find cannot describe.
 	Positions func(args [][]byte) []int
 }
 
 // OneKeySpec is the spec of a single key at argument index.
 func OneKeySpec(flags KeyFlag, index int) KeySpec { return rangeSpec(flags, index, 0, 1) }
 
-// rangeSpec is the spec of the keys from argument index to last (relative to index; negative: from the end), every step.
+// rangeSpec describes every step-th argument from index to index+last. A negative last counts from the end.
 func rangeSpec(flags KeyFlag, index, last, step int) KeySpec {
 	return KeySpec{Flags: flags, Search: SearchIndex, Index: index, Find: FindRange, LastKey: last, KeyStep: step}
 }
@@ -105,32 +105,33 @@ const (
 	TypeBlock     ParamType = "block"
 )
 
-// Param is one parameter in a command's syntax: a value, a bare token, a choice (TypeOneOf) or a sequence (TypeBlock) of others.
+// Param is one parameter in a command's syntax: a value, a bare token, a choice (TypeOneOf) or a sequence (TypeBlock)
+// of others.
 type Param struct {
 	Name            string
-	Display         string // the name in the syntax, where it is another one
+	Display         string // display name, if different from Name
 	Type            ParamType
-	Token           string // the word in front of the value; of a pure token, the word itself
+	Token           string // keyword before the value, or the pure token itself
 	Since           string
 	DeprecatedSince string
 	Summary         string
-	Spec            int // TypeKey, and TypePattern where above 0: index into Row.Specs
+	Spec            int // index into Row.Specs, for TypeKey and (if above 0) TypePattern
 	Optional        bool
 	Multiple        bool // may be repeated
 	MultipleToken   bool // the token is repeated with it
 	Sub             []Param
 }
 
-// KeyParam is a key, which Row.Specs[spec] describes.
+// KeyParam returns a key parameter, which Row.Specs[spec] describes.
 func KeyParam(name string, spec int) Param { return Param{Name: name, Type: TypeKey, Spec: spec} }
 
-// StrParam is a string.
+// StrParam returns a string parameter.
 func StrParam(name string) Param { return Param{Name: name, Type: TypeString} }
 
-// IntParam is an integer.
+// IntParam returns an integer parameter.
 func IntParam(name string) Param { return Param{Name: name, Type: TypeInteger} }
 
-// TokenParam is a bare word; its name is the word in lower case.
+// TokenParam returns a keyword without a value.
 func TokenParam(name, token string) Param {
 	return Param{Name: name, Type: TypePureToken, Token: token}
 }
@@ -140,7 +141,7 @@ func OneOf(name string, choices ...Param) Param {
 	return Param{Name: name, Type: TypeOneOf, Sub: choices}
 }
 
-// ShownAs gives the syntax another word than the name.
+// WithDisplay sets the name that the syntax shows.
 func (p Param) ShownAs(word string) Param { p.Display = word; return p }
 
 // Opt marks the parameter as optional.
@@ -162,7 +163,6 @@ func TypedParam(name string, t ParamType) Param { return Param{Name: name, Type:
 
 func (s KeySpec) noted(notes string) KeySpec { s.Notes = notes; return s }
 
-// varying has flags tell what a certain call does to the keys.
 func (s KeySpec) varying(flags func(args [][]byte) KeyFlag) KeySpec {
 	s.FlagsFor = flags
 	return s
@@ -173,7 +173,7 @@ func BlockParam(name string, parts ...Param) Param {
 	return Param{Name: name, Type: TypeBlock, Sub: parts}
 }
 
-// Target is the position of the key in which a call stores what it makes of others, whatever that key holds, or 0.
+// Destination returns the position of the key that a call overwrites with its result, or 0.
 func (r *Row) Target(args [][]byte) int {
 	if r.Has(overwritesFirstKey) {
 		return 1
@@ -189,7 +189,7 @@ func (r *Row) Target(args [][]byte) int {
 	return 0
 }
 
-// KeysAsked is KeyPositions for somebody who asks. What is no number of keys for a script then counts as none.
+// KeyPositionsLenient is KeyPositions for COMMAND GETKEYS: a script with an invalid numkeys has no keys.
 func (r *Row) KeysAsked(args [][]byte) ([]int, error) {
 	pos, err := r.KeyPositions(args, nil)
 	if errors.Is(err, errKeysNumber) || errors.Is(err, errKeysBad) {

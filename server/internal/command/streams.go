@@ -1,6 +1,5 @@
 package command
 
-// What several of the rows have.
 var (
 	trimParam = BlockParam("trim",
 		OneOf("strategy", TokenParam("maxlen", "MAXLEN"), TokenParam("minid", "MINID").AddedIn("6.2.0")),
@@ -26,7 +25,7 @@ func groupPlus(more ...Param) []Param {
 	return append([]Param{KeyParam("key", 0), StrParam("group")}, more...)
 }
 
-// readSpec is where XREAD and XREADGROUP have their keys.
+// readSpec returns the key spec of XREAD and XREADGROUP.
 func readSpec(from int) []KeySpec {
 	return []KeySpec{{
 		Flags: KeyRO | KeyAccess, Search: SearchKeyword, Keyword: "STREAMS", StartFrom: from, Find: FindRange, LastKey: -1, KeyStep: 1,
@@ -34,7 +33,6 @@ func readSpec(from int) []KeySpec {
 	}}
 }
 
-// streamRows are the commands of the group "stream".
 func streamRows() []*Row {
 	rows := []*Row{
 		{
@@ -120,7 +118,7 @@ func streamRows() []*Row {
 	return append(append(rows, pendingRows()...), groupRows(), infoRows())
 }
 
-// pendingRows are the commands about pending entries.
+// pendingRows returns the commands on a consumer group's pending entries list.
 func pendingRows() []*Row {
 	return []*Row{
 		{
@@ -168,7 +166,6 @@ func pendingRows() []*Row {
 	}
 }
 
-// groupRows is XGROUP.
 func groupRows() *Row {
 	help := []string{
 		"CREATE <key> <groupname> <id|$> [option]", "    Create a new consumer group. Options are:", "    * MKSTREAM",
@@ -215,7 +212,6 @@ func groupRows() *Row {
 	})
 }
 
-// infoRows is XINFO.
 func infoRows() *Row {
 	help := []string{
 		"CONSUMERS <key> <groupname>", "    Show consumers of <groupname>.",

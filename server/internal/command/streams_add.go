@@ -32,20 +32,20 @@ type addArgs struct {
 	trims      bool
 	trim       store.Trim
 	limited    bool // LIMIT was given
-	idAt       int  // position of XADD's id, or behind the arguments
+	idAt       int  // position of XADD's ID, or len(args)
 	id         store.StreamID
 	autoSeq    bool // "ms-*", or "*"
 	auto       bool // "*"
 }
 
-// Bounds of what approximate trimming without LIMIT removes: as many entries as so many full nodes have.
+// The default LIMIT of approximate trimming is trimNodes full nodes.
 const (
 	trimNodes      = 100
-	trimUnbounded  = 10_000 // where nodes may have any number of entries
+	trimUnbounded  = 10_000 // if the entries per node are unlimited
 	trimMostAtOnce = 1_000_000
 )
 
-// parseAddArgs reads the options of XADD (add) or XTRIM, or replies the error.
+// parseAddArgs parses the options of XADD or, if add is false, XTRIM. It replies with an error on failure.
 func parseAddArgs(c *Ctx, add bool) (o addArgs, ok bool) {
 	i := 2
 options:
@@ -85,7 +85,7 @@ options:
 	return o, trimLimit(c, &o, add)
 }
 
-// trimArg reads MAXLEN or MINID at position i, and returns where it ends.
+// trimArg parses MAXLEN or MINID at argument i, and returns the position of its last argument.
 func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	if o.trims {
 		c.Out.Error(errTrimBoth)
@@ -109,7 +109,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	return i, ok
 }
 
-// newID reads argument i as the id of a new entry: "ms-*" has the sequence chosen. It replies the error.
+// newID parses argument i as a new entry's ID, or replies with an error. autoSeq is set for "ms-*".
 func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
 	arg := text(c.Args[i])
 	if ms, found := bytes.CutSuffix(arg, []byte("-*")); found && bytes.IndexByte(ms, '-') < 0 && len(c.Args[i]) <= maxIDText {
@@ -122,7 +122,7 @@ func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
 	return id, false, ok
 }
 
-// trimLimit checks LIMIT, or sets it where approximate trimming has none.
+// trimLimit validates LIMIT, or sets its default for approximate trimming.
 func trimLimit(c *Ctx, o *addArgs, add bool) bool {
 	switch {
 	case o.trim.AtMost > 0 && !o.trims:
@@ -145,9 +145,7 @@ func trimLimit(c *Ctx, o *addArgs, add bool) bool {
 	return false
 }
 
-// streamAdd is XADD: https://redis.io/docs/latest/commands/xadd/
-//
-// Replicas get the id that was chosen, and what approximate trimming has left.
+// streamAdd implements XADD. It replicates the generated ID and the exact result of approximate trimming.
 func streamAdd(c *Ctx) {
 	o, ok := parseAddArgs(c, true)
 	if !ok {
@@ -202,7 +200,7 @@ func streamAdd(c *Ctx) {
 	emitAdded(c, r, s, id, &o, trimmed)
 }
 
-// newStream gives a key that is not there an empty stream.
+// newStream creates an empty stream at a missing key.
 func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
 	c.KS.SetObject(r, it, s, 0, c.Now)
@@ -211,7 +209,7 @@ func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	return s
 }
 
-// chooseID is the id of a new entry, or the error to reply.
+// chooseID returns the new entry's ID, or an error reply.
 func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, refusal string) {
 	id = o.id
 	switch {
@@ -233,7 +231,7 @@ func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, refus
 	return id, ""
 }
 
-// tooLarge reports whether strings are more than a node can hold.
+// tooLarge reports whether an entry exceeds the size of a stream node.
 func tooLarge(pairs [][]byte) bool {
 	size := 0
 	for _, p := range pairs {
@@ -242,7 +240,7 @@ func tooLarge(pairs [][]byte) bool {
 	return size > store.PackedMax
 }
 
-// emitAdded emits an XADD: as it was, where that says all.
+// emitAdded replicates an XADD, verbatim if it is deterministic.
 func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addArgs, trimmed bool) {
 	if !o.autoSeq && !o.trim.Approx {
 		markChanged(c)
@@ -265,7 +263,7 @@ func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addAr
 	dropArgs(c, args)
 }
 
-// dropArgs keeps the room of scratch arguments, and nothing of what they were.
+// recycleArgs clears args and keeps the slice for reuse.
 func dropArgs(c *Ctx, args [][]byte) {
 	clear(args)
 	if cap(args) <= keepPositions {
@@ -273,8 +271,8 @@ func dropArgs(c *Ctx, args [][]byte) {
 	}
 }
 
-// appendTrim appends the option that takes the same nodes off a copy of a stream as were taken off it: those before its first one. What is
-// approximate for a client is exact in an effect (store.Trim.Nodes): ids do not say which nodes went, as deleted entries may have any.
+// appendTrim appends the option that makes a replica drop all nodes before s's first node. In an effect, "~" means
+// exactly that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
 func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
 	if edge, ok := s.Edge(); ok {
 		return append(args, minidName, aboutName, edge.Append(buf))
@@ -282,7 +280,7 @@ func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
 	return append(args, maxlenName, aboutName, zero)
 }
 
-// streamTrim is XTRIM: https://redis.io/docs/latest/commands/xtrim/
+// streamTrim implements XTRIM.
 func streamTrim(c *Ctx) {
 	o, ok := parseAddArgs(c, false)
 	if !ok {
@@ -316,7 +314,7 @@ func streamTrim(c *Ctx) {
 	}
 }
 
-// streamDel is XDEL: https://redis.io/docs/latest/commands/xdel/
+// streamDel implements XDEL.
 func streamDel(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -346,7 +344,7 @@ func streamDel(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// streamSetid is XSETID: https://redis.io/docs/latest/commands/xsetid/
+// streamSetid implements XSETID.
 func streamSetid(c *Ctx) {
 	id, ok := idArg(c, 2)
 	if !ok {
@@ -388,7 +386,7 @@ func streamSetid(c *Ctx) {
 	}
 	top, filled := s.LastEntry()
 	switch {
-	case id.Less(s.MaxDeletedID()) && !c.Applying(): // a primary of an older version may have done it
+	case id.Less(s.MaxDeletedID()) && !c.Applying(): // an older primary may have allowed it
 		c.Out.Error(errSetidGone)
 	case filled && id.Less(top):
 		c.Out.Error(errSetidTop)

@@ -7,24 +7,22 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Errors of streams, in Redis's words.
 const (
 	errStreamID      = "ERR Invalid stream ID specified as stream command argument"
 	errIntervalStart = "ERR invalid start ID for the interval"
 	errIntervalEnd   = "ERR invalid end ID for the interval"
 )
 
-// streamScratch is room for the commands of streams to work in.
+// streamScratch holds the reusable buffers of stream commands.
 type streamScratch struct {
 	buf  []byte
 	ids  []store.StreamID
 	args [][]byte
 }
 
-// keepScratch is how many bytes, ids and arguments of scratch are kept from one command to the next.
+// maxStreamScratch is the largest capacity of a buffer that is kept for reuse.
 const keepScratch = 64 << 10
 
-// give keeps what is not too much.
 func (s *streamScratch) give(buf []byte) {
 	if cap(buf) <= keepScratch {
 		s.buf = buf[:0]
@@ -42,7 +40,7 @@ func text(arg []byte) []byte {
 // maxIDText is how long an id's text may be in bytes.
 const maxIDText = 127
 
-// streamID reads an id: "ms-seq", "ms", to which missing is added, or, unless strict, "-" and "+" for the least and the greatest.
+// parseStreamID parses "ms-seq", or "ms" with defaultSeq. Unless strict is set, it also accepts "-" and "+".
 func streamID(arg []byte, missing uint64, strict bool) (id store.StreamID, ok bool) {
 	if len(arg) > maxIDText {
 		return id, false
@@ -68,8 +66,8 @@ func streamID(arg []byte, missing uint64, strict bool) (id store.StreamID, ok bo
 
 var dash = []byte("-")
 
-// streamNumber reads a number of 64 bits without a sign. What is not in canonical form is read as C's strtoull does: spaces
-// before it, a sign, leading zeros; a negative number wraps.
+// streamNumber parses a uint64. Non-canonical input is read like C's strtoull, which allows leading spaces, a sign and
+// leading zeros, and wraps negative numbers.
 func streamNumber(b []byte) (n uint64, ok bool) {
 	if len(b) == 0 {
 		return 0, false
@@ -98,7 +96,7 @@ func streamNumber(b []byte) (n uint64, ok bool) {
 	return n, true
 }
 
-// idArg reads argument i as an id, or replies the error.
+// idArg parses argument i as a stream ID, or replies with an error.
 func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	if id, ok = streamID(c.Args[i], 0, true); !ok {
 		c.Out.Error(errStreamID)
@@ -106,7 +104,7 @@ func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	return id, ok
 }
 
-// idArgs reads the arguments from i on as ids, or replies the error. The answer is scratch.
+// idArgs parses c.Args[i:] as stream IDs into a scratch slice, or replies with an error.
 func idArgs(c *Ctx, i int) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for ; i < len(c.Args); i++ {
@@ -126,8 +124,7 @@ func keepIDs(c *Ctx, ids []store.StreamID) {
 	}
 }
 
-// boundArg reads argument i as an end of an interval, "(" in front excluding the id itself; missing stands for a sequence that is not
-// given. It replies the error.
+// boundArg parses argument i as a range bound, or replies with an error. A leading "(" makes it exclusive.
 func boundArg(c *Ctx, i int, missing uint64) (id store.StreamID, excluded, ok bool) {
 	arg := c.Args[i]
 	if excluded = len(arg) > 1 && arg[0] == '('; excluded {
@@ -139,7 +136,7 @@ func boundArg(c *Ctx, i int, missing uint64) (id store.StreamID, excluded, ok bo
 	return id, excluded, ok
 }
 
-// startArg reads argument i as the beginning of an interval, or replies the error.
+// startArg returns argument i as an inclusive range start, or replies with an error.
 func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	id, excluded, ok := boundArg(c, i, 0)
 	if ok && excluded {
@@ -150,7 +147,7 @@ func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	return id, ok
 }
 
-// upTo reads argument i as the end of an interval, or replies the error.
+// endArg returns argument i as an inclusive range end, or replies with an error.
 func upTo(c *Ctx, i int) (id store.StreamID, ok bool) {
 	id, excluded, ok := boundArg(c, i, math.MaxUint64)
 	if ok && excluded {
@@ -161,7 +158,7 @@ func upTo(c *Ctx, i int) (id store.StreamID, ok bool) {
 	return id, ok
 }
 
-// asStream is the stream of an item, or nil where there is none.
+// asStream returns the item's stream, or nil.
 func asStream(it store.Item) *store.Stream {
 	if !it.Exists() {
 		return nil
@@ -170,7 +167,7 @@ func asStream(it store.Item) *store.Stream {
 	return s
 }
 
-// intArgOr is IntArg with an error of its own.
+// intArgOr is IntArg with a custom error text.
 func intArgOr(c *Ctx, i int, refusal string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
@@ -184,24 +181,23 @@ func replyNoGroup(c *Ctx, key, group []byte, rest string) {
 	c.Out.Error("NOGROUP No such key '" + string(text(key)) + "' or consumer group '" + string(text(group)) + "'" + rest)
 }
 
-// noGroupFor is the same of a key that is there.
+// noGroupFor replies that an existing stream has no such group.
 func noGroupFor(c *Ctx, key, group []byte) {
 	c.Out.Error("NOGROUP No such consumer group '" + string(text(group)) + "' for key name '" + string(text(key)) + "'")
 }
 
-// subcommandSyntax replies that a subcommand cannot be called so.
+// subcommandSyntax replies with Redis's generic syntax error for subcommands.
 func subcommandSyntax(c *Ctx) {
 	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
 		upper(string(text(c.Args[0]))) + " HELP.")
 }
 
-// writeID replies an id.
 func writeID(c *Ctx, id store.StreamID) {
 	var buf [store.StreamIDText]byte
 	c.Out.Bulk(id.Append(buf[:0]))
 }
 
-// streamEntry replies the entry at which an iterator is: its id, and its fields and values.
+// replyStreamEntry writes the iterator's current entry.
 func streamEntry(c *Ctx, it *store.StreamIter) {
 	c.Out.Array(2)
 	writeID(c, it.ID())
@@ -213,7 +209,7 @@ func streamEntry(c *Ctx, it *store.StreamIter) {
 	}
 }
 
-// streamEntries replies the entries of an interval, count at most (0 = all).
+// replyStreamEntries replies with up to count entries from lo to hi. A count of 0 means all.
 func streamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
 	at, n := len(c.Out.B), 0
 	for it := s.Iter(lo, hi, rev); (count == 0 || int64(n) < count) && it.Next(); n++ {

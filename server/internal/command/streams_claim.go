@@ -16,23 +16,23 @@ const (
 	errClaimTime   = "ERR Invalid TIME option argument for XCLAIM"
 	errClaimCount  = "ERR Invalid RETRYCOUNT option argument for XCLAIM"
 	errAutoCount   = "ERR COUNT must be > 0"
-	claimAttempts  = 10 // entries that XAUTOCLAIM looks at for each that it may claim
+	claimAttempts  = 10 // XAUTOCLAIM scans up to this many times COUNT entries
 	autoclaimCount = 100
 	autoclaimMost  = math.MaxInt64 / 16
 )
 
-// claimWriter emits deliveries: XCLAIM with the ids of those that are alike. It emits nothing where nobody listens.
+// claimWriter replicates deliveries as XCLAIM effects, batching consecutive IDs with the same delivery count.
 type claimWriter struct {
 	c     *Ctx
 	r     store.Ref
 	g     *store.StreamGroup
 	to    *store.StreamConsumer
-	time  int64 // of the deliveries, unix ms
-	count int64 // of those that wait to be emitted
+	time  int64 // delivery time in Unix milliseconds
+	count int64 // delivery count of the buffered IDs
 	ids   []store.StreamID
 }
 
-// claimBatch is how many ids one effect has at most.
+// claimBatch is the most IDs in one effect.
 const claimBatch = 1024
 
 func (w *claimWriter) add(id store.StreamID, count int64) {
@@ -59,7 +59,6 @@ func (w *claimWriter) flush() {
 	w.ids = w.ids[:0]
 }
 
-// appendIDs appends the texts of ids.
 func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 	texts := make([]byte, 0, 24*len(ids))
 	for _, id := range ids {
@@ -70,14 +69,14 @@ func appendIDs(args [][]byte, ids []store.StreamID) [][]byte {
 	return args
 }
 
-// emitAck emits that entries are pending no more.
+// emitAck replicates the removal of pending entries as XACK.
 func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 	if len(ids) > 0 && c.KS.HasSink() && !c.Applying() {
 		c.ReplicateAs(r.Slot, r.DB, appendIDs([][]byte{xackName, r.Key, []byte(g.Name)}, ids)...)
 	}
 }
 
-// streamAck is XACK: https://redis.io/docs/latest/commands/xack/
+// streamAck implements XACK.
 func streamAck(c *Ctx) {
 	r := c.ref(1)
 	it := findAsRead(c, r)
@@ -108,17 +107,15 @@ func streamAck(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// claimArgs are the arguments of XCLAIM.
 type claimArgs struct {
 	minIdle       int64
 	ids           []store.StreamID
-	time          int64 // of the delivery, unix ms
-	count         int64 // deliveries; negative: not given
+	time          int64 // delivery time in Unix milliseconds
+	count         int64 // RETRYCOUNT; negative if not given
 	force, justid bool
 	last          store.StreamID
 }
 
-// parseClaimArgs reads the arguments from position 4 on, or replies the error.
 func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	if o.minIdle, ok = intArgOr(c, 4, errClaimIdle); !ok {
 		return o, false
@@ -151,7 +148,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 			o.time, ok = intArgOr(c, i+1, errClaimTime)
 		case is(arg, "retrycount") && more:
 			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.Applying() {
-				o.count = math.MaxInt64 // it has overflowed at a primary of an older version
+				o.count = math.MaxInt64 // the count overflowed on an older primary
 			}
 		case is(arg, "lastid") && more:
 			o.last, ok = idArg(c, i+1)
@@ -164,13 +161,13 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 		}
 		i++
 	}
-	if !c.Applying() && (o.time < 0 || o.time > c.Now) { // clocks of clients may be wrong; that of a primary is right
+	if !c.Applying() && (o.time < 0 || o.time > c.Now) { // Clamp a client's time, but trust the primary's.
 		o.time = c.Now
 	}
 	return o, true
 }
 
-// groupOf is the stream and the group that arguments 1 and 2 name. It replies the error where there are none.
+// groupOf returns the stream and group in arguments 1 and 2. If either is missing, it replies with an error.
 func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
 	if wrongType(c, it, store.TypeStream) {
 		return nil, nil
@@ -184,7 +181,7 @@ func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
 	return s, g
 }
 
-// streamClaim is XCLAIM: https://redis.io/docs/latest/commands/xclaim/
+// streamClaim implements XCLAIM.
 func streamClaim(c *Ctx) {
 	r := c.ref(1)
 	s, g := groupOf(c, findAsRead(c, r))
@@ -218,7 +215,7 @@ func streamClaim(c *Ctx) {
 			continue
 		}
 		if !pending {
-			p.Count = 1 // as Redis counts: what is forced is delivered by that
+			p.Count = 1 // as in Redis, FORCE counts as a delivery
 		}
 		switch {
 		case o.count >= 0:
@@ -239,8 +236,8 @@ func streamClaim(c *Ctx) {
 	}
 }
 
-// touchConsumer notes that a consumer asks for something, even if there is nothing for it, because a consumer that gets nothing for
-// a while is not gone. A consumer that the group does not know is made. The caller settles the stream.
+// touchConsumer creates the consumer if needed, and updates its seen time even if it receives nothing. The caller must
+// then update the stream's memory accounting.
 func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *store.StreamConsumer {
 	consumer := g.Consumer(name)
 	if consumer == nil {
@@ -252,8 +249,8 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 	return consumer
 }
 
-// claimEntry gives an entry to the consumer, of whom it may be pending already. A read of what is pending is replicated as such a claim, and is no
-// activity.
+// claimEntry assigns an entry, currently pending for the consumer of, to w.to. History reads replicate as claims by the
+// same consumer, which must not update its active time.
 func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *store.StreamConsumer) {
 	if of != w.to || !c.Applying() {
 		w.to.Active = c.Now
@@ -262,7 +259,6 @@ func claimEntry(c *Ctx, w *claimWriter, id store.StreamID, count int64, of *stor
 	w.add(id, count)
 }
 
-// replyClaimed replies an entry that was claimed.
 func replyClaimed(c *Ctx, it *store.StreamIter, justid bool) {
 	if justid {
 		writeID(c, it.ID())
@@ -271,7 +267,7 @@ func replyClaimed(c *Ctx, it *store.StreamIter, justid bool) {
 	}
 }
 
-// autoclaimArgs reads the arguments of XAUTOCLAIM from position 4 on, or replies the error.
+// autoclaimArgs parses the arguments of XAUTOCLAIM, or replies with an error.
 func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, justid, ok bool) {
 	count = autoclaimCount
 	if minIdle, ok = intArgOr(c, 4, errAutoIdle); !ok {
@@ -301,10 +297,10 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 	return minIdle, start, count, justid, true
 }
 
-// streamAutoclaim is XAUTOCLAIM: https://redis.io/docs/latest/commands/xautoclaim/
+// streamAutoclaim implements XAUTOCLAIM.
 func streamAutoclaim(c *Ctx) {
 	r := c.ref(1)
-	it := findAsRead(c, r) // also if the arguments are wrong
+	it := findAsRead(c, r) // the keymiss event is emitted even if the arguments are invalid
 	minIdle, from, count, justid, ok := autoclaimArgs(c)
 	if !ok {
 		return
@@ -341,7 +337,7 @@ func streamAutoclaim(c *Ctx) {
 	if !more {
 		p.ID = store.StreamID{}
 	}
-	head := resp.Writer{B: c.stream.buf[:0]} // it says where the next call goes on, and stands in front
+	head := resp.Writer{B: c.stream.buf[:0]} // the cursor comes first in the reply, but is known only now
 	head.Array(3)
 	head.BulkString(p.ID.String())
 	head.Array(n)
@@ -355,7 +351,7 @@ func streamAutoclaim(c *Ctx) {
 	emitAck(c, r, g, gone)
 }
 
-// findAsRead is find where Redis takes the lookup for a read, so that an event tells if the key is not there.
+// lookupWriteNotifyMiss is lookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
 func findAsRead(c *Ctx, r store.Ref) store.Item {
 	it := c.find(r)
 	notifyMiss(c, r, it)

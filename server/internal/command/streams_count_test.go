@@ -2,7 +2,7 @@ package command
 
 import "testing"
 
-// TestStreamCountBeyond63Bits: XSETID takes the count of added entries to its greatest, one more entry beyond it, and Redis's copies take that.
+// An entries-added counter above MaxInt64 must survive DUMP and RESTORE, to and from Redis.
 func TestStreamCountBeyond63Bits(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	for _, line := range []string{"XADD s 1-1 f v", "XSETID s 1-1 ENTRIESADDED 9223372036854775807 MAXDELETEDID 0-0", "XADD s 1-2 f v"} {

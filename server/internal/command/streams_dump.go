@@ -7,14 +7,13 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// streamDumps are how values of the type become payloads, and payloads values.
 var streamDumps = []dumpType{{
 	typ:    store.TypeStream,
 	codes:  []rdb.Type{rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3},
 	encode: encodeStream, exact: exactStream, decode: decodeStream,
 }}
 
-// The least sizes of what a payload has many of, in bytes.
+// Minimum encoded sizes, which bound the counts that a payload can claim.
 const (
 	streamIDBytes = 16
 	leastNode     = 1 + streamIDBytes + 1
@@ -23,7 +22,7 @@ const (
 	leastConsumer = 1 + 8 + 1
 )
 
-// encodeStream writes a stream as Redis 7.0 can read it, which does not know when consumers were active.
+// encodeStream uses the format of Redis 7.0, which lacks the consumers' active times.
 func encodeStream(dst []byte, it store.Item) []byte {
 	s := asStream(it)
 	return encodeNodes(dst, rdb.TypeStreamListpacks2, s, 0, s.Nodes(), s.Groups())
@@ -34,7 +33,7 @@ func exactStream(dst []byte, it store.Item) []byte {
 	return encodeNodes(dst, rdb.TypeStreamListpacks3, s, 0, s.Nodes(), s.Groups())
 }
 
-// encodeNodes writes a stream with those of its nodes from one on and before another, and with these groups.
+// encodeNodes serializes a stream with only the nodes in [from, to) and the given groups.
 func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, groups []*store.StreamGroup) []byte {
 	length := 0
 	dst = rdb.AppendType(dst, code)
@@ -83,7 +82,7 @@ func encodeGroup(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 	return dst
 }
 
-// pendingAfter is the pending entry after an id.
+// pendingAfter returns the first pending entry after id.
 func pendingAfter(g *store.StreamGroup, id store.StreamID, of *store.StreamConsumer) (p store.PendingEntry, found bool) {
 	if id, found = id.Next(); found {
 		p, found = g.NextPending(id, of)
@@ -99,7 +98,7 @@ func appendIDLengths(dst []byte, id store.StreamID) []byte {
 	return rdb.AppendLength(rdb.AppendLength(dst, id.Ms), id.Seq)
 }
 
-// streamReader reads the payload of a stream. Its error stays.
+// streamReader reads a stream payload. Its error is sticky.
 type streamReader struct {
 	*rdb.Reader
 	err error
@@ -165,7 +164,7 @@ func decodeStream(code rdb.Type, from *rdb.Reader) (restored, error) {
 	d.Length = r.length()
 	d.Last = r.lengths()
 	if !d.Uncounted {
-		r.lengths() // the first entry's: it is found again
+		r.lengths() // skip the first ID, which is recomputed
 		d.MaxDeleted = r.lengths()
 		d.Added = r.length()
 	}
@@ -192,7 +191,7 @@ func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
 	}
 	for n := r.count(leastConsumer); n > 0 && r.err == nil; n-- {
 		c := store.StreamConsumerData{Name: r.str(), Seen: r.time()}
-		c.Active = c.Seen // the best guess
+		c.Active = c.Seen // older formats lack the active time
 		if code == rdb.TypeStreamListpacks3 {
 			c.Active = r.time()
 		}

@@ -14,18 +14,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// streamLooks show all there is of a stream.
+// streamQueries together show a stream's entire state.
 var streamLooks = []string{"XINFO STREAM %s FULL COUNT 0", "XINFO STREAM %s", "XINFO GROUPS %s", "XRANGE %s - +", "XREVRANGE %s + -"}
 
-// withoutLag is a reply to XINFO without the lag of groups and the activity of consumers, which DUMP does not carry. Redis 7.0 works out the one in
-// another way, and does not know the other.
+// withoutLag strips lag and active-time from an XINFO reply. DUMP carries neither, and Redis 7.0 computes lag
+// differently.
 func withoutLag(reply []byte) []byte { return withoutActivity(lagOf.ReplaceAll(reply, nil)) }
 
 func withoutActivity(reply []byte) []byte { return activityOf.ReplaceAll(reply, nil) }
 
 var activityOf = regexp.MustCompile(`\$11\r\nactive-time\r\n:-?\d+\r\n`)
 
-// TestStreamDumpAsRedis makes random streams, with groups, on both sides, and carries each to the other side.
+// Builds random streams with groups here and on Redis, and restores each on the other side.
 func TestStreamDumpAsRedis(t *testing.T) {
 	rounds := testenv.Often(12, 3)
 	for round := range rounds {
@@ -71,7 +71,7 @@ func TestStreamDumpAsRedis(t *testing.T) {
 	}
 }
 
-// encodeStreamAs is the payload of a stream as other versions write it.
+// encodeStreamAs returns a stream's payload in the given RDB format.
 func encodeStreamAs(code rdb.Type, s *store.Stream) []byte {
 	dst := rdb.AppendLength(rdb.AppendType(nil, code), uint64(s.Nodes()))
 	for i := range s.Nodes() {
@@ -123,7 +123,7 @@ func someStream(cl *cluster, key string) *store.Stream {
 	return asStream(c.KS.Lookup(c.KS.Ref(testSlot([]byte(key)), 0, []byte(key)), cl.now, 0))
 }
 
-// TestStreamVersions: what older and later versions write is read: of the older, as redis-server reads it.
+// All three RDB stream formats must restore, the older ones exactly as on Redis.
 func TestStreamVersions(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	s := someStream(cl, "k")
@@ -141,7 +141,7 @@ func TestStreamVersions(t *testing.T) {
 				want += string(redis.run(words(fmt.Sprintf(look, "l"))...))
 			}
 		}
-		if code != rdb.TypeStreamListpacks3 { // they do not say when consumers were active
+		if code != rdb.TypeStreamListpacks3 { // older formats lack the active time
 			got, want = string(withoutActivity([]byte(got))), string(withoutActivity([]byte(want)))
 		}
 		if got != want {
@@ -158,7 +158,7 @@ func streamLooksOf(cl *cluster, key string) (all string) {
 	return all
 }
 
-// TestStreamMoves: a stream is copied, renamed and moved, within a slot and between them, and replicas have the same.
+// COPY, RENAME and MOVE must preserve a stream, within and across slots, and on replicas.
 func TestStreamMoves(t *testing.T) {
 	cl := newCluster(1)
 	someStream(cl, "k")
@@ -181,8 +181,7 @@ func TestStreamMoves(t *testing.T) {
 	}
 }
 
-// FuzzRestoreStream restores whatever there is as a stream: an error, and nothing has changed; or a stream on which everything
-// works, and that DUMP and RESTORE carry to another key.
+// RESTORE must either fail without changes, or create a usable stream that survives a round trip.
 func FuzzRestoreStream(f *testing.F) {
 	seeds := newCluster(1)
 	s := someStream(seeds, "k")
@@ -227,7 +226,7 @@ func FuzzRestoreStream(f *testing.F) {
 	})
 }
 
-// TestStreamDumpAfterGoingBack: XSETID goes back below a deleted entry, which stays in its node before those that are added then.
+// After XSETID lowers the last ID, a deleted entry may precede entries with smaller IDs in its node.
 func TestStreamDumpAfterGoingBack(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	for _, line := range []string{
@@ -251,7 +250,7 @@ func TestStreamDumpAfterGoingBack(t *testing.T) {
 	}
 }
 
-// TestTrimOfEmptyNodes: copies lose the same nodes as the stream, those too that have no entry left.
+// Replicas must trim the same nodes as the primary, including nodes with only deleted entries.
 func TestTrimOfEmptyNodes(t *testing.T) {
 	for _, lines := range [][]string{
 		{"XADD s 50-0 f v", "XADD s 50-9 f v", "XDEL s 50-9", "XTRIM s MINID = 50-5", "XTRIM s MINID ~ 60-0"},
@@ -266,7 +265,7 @@ func TestTrimOfEmptyNodes(t *testing.T) {
 			cl.text(line)
 		}
 		if want, got := dump(cl.nodes[0].KS), replayed(t, cl.sinks[0].effects); fmt.Sprint(want) != fmt.Sprint(got) {
-			t.Errorf("after %q a copy holds\n%v\nwant\n%v", lines, got, want)
+			t.Errorf("after %q the replica holds\n%v\nwant\n%v", lines, got, want)
 		}
 	}
 }

@@ -20,7 +20,6 @@ type groupArgs struct {
 	read     int64
 }
 
-// parseGroupArgs reads the options from position 5 on, or replies the error.
 func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 	o.read = store.ReadUnknown
 	for i := 5; i < len(c.Args); i++ {
@@ -33,7 +32,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 				return o, false
 			}
 			if o.read < store.ReadUnknown && c.Applying() {
-				o.read = math.MaxInt64 // it has overflowed at a primary of an older version
+				o.read = math.MaxInt64 // the counter overflowed on an older primary
 			}
 			if o.read < store.ReadUnknown {
 				c.Out.Error(errEntriesRead)
@@ -47,7 +46,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 	return o, true
 }
 
-// groupKey is the stream of argument 2, nil where there is none and none is needed. It replies the error.
+// groupKey returns the stream in argument 2, or replies with an error. A missing key is an error only if needed is set.
 func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
 	it = c.find(c.ref(2))
 	if wrongType(c, it, store.TypeStream) {
@@ -60,7 +59,7 @@ func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
 	return it, s, true
 }
 
-// groupNamed is the stream of argument 2 and its group of argument 3. It replies the error where there are none.
+// groupNamed returns the stream in argument 2 and the group in argument 3, or replies with an error.
 func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
 	_, s, ok = groupKey(c, true)
 	if !ok {
@@ -73,7 +72,7 @@ func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
 	return s, g, true
 }
 
-// streamGroupCreate is XGROUP CREATE: https://redis.io/docs/latest/commands/xgroup-create/
+// streamGroupCreate implements XGROUP CREATE.
 func streamGroupCreate(c *Ctx) {
 	o, ok := parseGroupArgs(c, true)
 	if !ok {
@@ -83,7 +82,7 @@ func streamGroupCreate(c *Ctx) {
 	if !ok {
 		return
 	}
-	const most = 8 // arguments: more only repeat
+	const most = 8 // more arguments could only repeat options
 	if len(c.Args) > most {
 		subcommandSyntax(c)
 		return
@@ -111,7 +110,7 @@ func streamGroupCreate(c *Ctx) {
 	c.Out.OK()
 }
 
-// streamGroupSetid is XGROUP SETID: https://redis.io/docs/latest/commands/xgroup-setid/
+// streamGroupSetid implements XGROUP SETID.
 func streamGroupSetid(c *Ctx) {
 	o, ok := parseGroupArgs(c, false)
 	if !ok {
@@ -138,7 +137,7 @@ func streamGroupSetid(c *Ctx) {
 	c.Out.OK()
 }
 
-// streamGroupDestroy is XGROUP DESTROY: https://redis.io/docs/latest/commands/xgroup-destroy/
+// streamGroupDestroy implements XGROUP DESTROY.
 func streamGroupDestroy(c *Ctx) {
 	_, s, ok := groupKey(c, true)
 	if !ok {
@@ -151,13 +150,13 @@ func streamGroupDestroy(c *Ctx) {
 	}
 	s.DeleteGroup(g)
 	s.Settle(c.ref(2))
-	signalKey(c, c.ref(2)) // who waits for what is new to the group must know
+	signalKey(c, c.ref(2)) // unblock the group's readers with an error
 	markChanged(c)
 	notify(c, store.EventStream, "xgroup-destroy", c.ref(2))
 	c.Out.Int(1)
 }
 
-// streamGroupCreateconsumer is XGROUP CREATECONSUMER: https://redis.io/docs/latest/commands/xgroup-createconsumer/
+// streamGroupCreateconsumer implements XGROUP CREATECONSUMER.
 func streamGroupCreateconsumer(c *Ctx) {
 	s, g, ok := groupNamed(c)
 	if !ok {
@@ -174,7 +173,7 @@ func streamGroupCreateconsumer(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// streamGroupDelconsumer is XGROUP DELCONSUMER: https://redis.io/docs/latest/commands/xgroup-delconsumer/
+// streamGroupDelconsumer implements XGROUP DELCONSUMER.
 func streamGroupDelconsumer(c *Ctx) {
 	s, g, ok := groupNamed(c)
 	if !ok {
@@ -192,7 +191,6 @@ func streamGroupDelconsumer(c *Ctx) {
 	notify(c, store.EventStream, "xgroup-delconsumer", c.ref(2))
 }
 
-// pendingArgs are the arguments of XPENDING from position 3 on.
 type pendingArgs struct {
 	minIdle  int64
 	from, to store.StreamID
@@ -200,7 +198,6 @@ type pendingArgs struct {
 	consumer []byte // nil: any
 }
 
-// parsePendingArgs reads them, or replies the error.
 func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	at := 3
 	if is(c.Args[at], "idle") {
@@ -227,7 +224,7 @@ func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	return o, true
 }
 
-// streamPending is XPENDING: https://redis.io/docs/latest/commands/xpending/
+// streamPending implements XPENDING.
 func streamPending(c *Ctx) {
 	summary := len(c.Args) == 3
 	if n := len(c.Args); !summary && (n < 6 || n > 9) {

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// infoStream is the stream of argument 2 that XINFO is asked about. It replies the error where there is none.
+// infoStream returns the stream in argument 2, or replies with an error and returns nil.
 func infoStream(c *Ctx) *store.Stream {
 	it := c.read(c.ref(2))
 	if !it.Exists() {
@@ -18,13 +18,12 @@ func infoStream(c *Ctx) *store.Stream {
 	return asStream(it)
 }
 
-// writeName replies a name, and what is called so follows.
+// writeName writes a map key, and returns the writer for its value.
 func writeName(c *Ctx, name string) *resp.Writer {
 	c.Out.BulkString(name)
 	return &c.Out
 }
 
-// orNull replies a number, or null where it is not known.
 func orNull(c *Ctx, n int64, known bool) {
 	if known {
 		c.Out.Int(n)
@@ -33,7 +32,7 @@ func orNull(c *Ctx, n int64, known bool) {
 	}
 }
 
-// streamInfoConsumers is XINFO CONSUMERS: https://redis.io/docs/latest/commands/xinfo-consumers/
+// streamInfoConsumers implements XINFO CONSUMERS.
 func streamInfoConsumers(c *Ctx) {
 	s := infoStream(c)
 	if s == nil {
@@ -58,7 +57,7 @@ func streamInfoConsumers(c *Ctx) {
 	}
 }
 
-// streamInfoGroups is XINFO GROUPS: https://redis.io/docs/latest/commands/xinfo-groups/
+// streamInfoGroups implements XINFO GROUPS.
 func streamInfoGroups(c *Ctx) {
 	s := infoStream(c)
 	if s == nil {
@@ -76,7 +75,6 @@ func streamInfoGroups(c *Ctx) {
 	}
 }
 
-// groupProgress replies how far a group is.
 func groupProgress(c *Ctx, g *store.StreamGroup) {
 	c.Out.BulkString("entries-read")
 	orNull(c, g.Read, g.Read != store.ReadUnknown)
@@ -85,7 +83,7 @@ func groupProgress(c *Ctx, g *store.StreamGroup) {
 	orNull(c, lag, known)
 }
 
-// streamInfoStream is XINFO STREAM: https://redis.io/docs/latest/commands/xinfo-stream/
+// streamInfoStream implements XINFO STREAM.
 func streamInfoStream(c *Ctx) {
 	s := infoStream(c)
 	if s == nil {
@@ -143,7 +141,7 @@ func streamInfoStream(c *Ctx) {
 	}
 }
 
-// groupsInFull replies all groups, with up to count of their pending entries (0 = all).
+// groupsInFull writes the groups for XINFO STREAM FULL, with up to count pending entries each (0 for all).
 func groupsInFull(c *Ctx, s *store.Stream, count int64) {
 	c.Out.BulkString("groups")
 	c.Out.Array(len(s.Groups()))
@@ -169,7 +167,7 @@ func groupsInFull(c *Ctx, s *store.Stream, count int64) {
 	}
 }
 
-// pendingInFull replies pending entries, those of one consumer without its name.
+// pendingInFull writes the pending entries of a group, or of one consumer if of is set.
 func pendingInFull(c *Ctx, g *store.StreamGroup, of *store.StreamConsumer, count int64) {
 	at, n := len(c.Out.B), 0
 	p, found := g.NextPending(store.StreamID{}, of)

@@ -12,7 +12,7 @@ import (
 
 var lagOf = regexp.MustCompile(`\$3\r\nlag\r\n(:-?\d+|\$-1)\r\n`)
 
-// TestLag: a group's lag, where it is known, is how many entries it has still to read, whatever was trimmed and deleted. Once nothing is left it is known.
+// A known lag must equal the number of unread entries, despite trims and deletes. A lag of zero must always be known.
 func TestLag(t *testing.T) {
 	const read = "XREADGROUP GROUP g c COUNT %d STREAMS s >"
 	for name, lines := range map[string][]string{

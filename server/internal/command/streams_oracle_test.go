@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestStreamsOracle runs random commands of streams here and on redis-server, and compares every reply; nodes are small in most runs.
+// Compares random stream commands with redis-server, mostly with small stream nodes.
 func TestStreamsOracle(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, proto, entries, bytes int
@@ -46,7 +46,7 @@ func compareStreams(t *testing.T, redis *redisSession, cl *cluster, g *redisorac
 		want := redis.run(line...)
 		cl.now = time.Now().UnixMilli()
 		if strings.EqualFold(string(line[0]), "xadd") && bytes.Contains(want, []byte("-")) {
-			if id, ok := resp.ParseBulk(want); ok { // an id by the clock is one by Redis's clock
+			if id, ok := resp.ParseBulk(want); ok { // use Redis's clock, so that generated IDs match
 				ms, _, _ := strings.Cut(string(id), "-")
 				if n, err := strconv.ParseInt(ms, 10, 64); err == nil && n > 1_000_000_000_000 {
 					cl.now = n

@@ -5,7 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// streamLen is XLEN: https://redis.io/docs/latest/commands/xlen/
+// streamLen implements XLEN.
 func streamLen(c *Ctx) {
 	it := c.read(c.ref(1))
 	if wrongType(c, it, store.TypeStream) {
@@ -18,13 +18,13 @@ func streamLen(c *Ctx) {
 	c.Out.Int(int64(n))
 }
 
-// streamRange is XRANGE: https://redis.io/docs/latest/commands/xrange/
+// streamRange implements XRANGE.
 func streamRange(c *Ctx) { intervalArgs(c, 2, 3, false) }
 
-// streamRevrange is XREVRANGE: https://redis.io/docs/latest/commands/xrevrange/
+// streamRevrange implements XREVRANGE.
 func streamRevrange(c *Ctx) { intervalArgs(c, 3, 2, true) }
 
-// intervalArgs replies the entries between the ids at two positions.
+// replyStreamRange replies with the entries between the IDs in arguments loAt and hiAt.
 func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
 	lo, ok := startArg(c, loAt)
 	if !ok {

@@ -9,11 +9,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// XREAD and XREADGROUP.
-//
-// The options of a call are read first, and its ids resolved. Then it is served what there is. If there is nothing, it may
-// wait. When it runs again, it has the ids that were resolved at first, so that "$" keeps its meaning.
-
 const (
 	errReadGroupOption = "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead."
 	errReadNoack       = "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead."
@@ -34,11 +29,11 @@ type readArgs struct {
 	count           int64 // 0 = any number
 	noack           bool
 	blocks          bool
-	millis          int64 // how long it waits; 0 = for ever
+	millis          int64 // timeout; 0 for none
 	keyAt, keys     int   // position of the first key, and their number; as many ids follow them
 }
 
-// streamsAt is the position of the first key of XREAD and XREADGROUP, behind STREAMS, or 0 where there is none.
+// streamsAt returns the position of the first key after STREAMS, or 0.
 func streamsAt(args [][]byte) int {
 	for i := 1; i < len(args)-1; i++ {
 		switch arg := args[i]; {
@@ -55,8 +50,7 @@ func streamsAt(args [][]byte) int {
 	return 0
 }
 
-// readKeys finds the keys of XREAD and XREADGROUP. If the call is wrong, there are none, and the handler replies the
-// error.
+// readKeys finds the keys of XREAD and XREADGROUP. A malformed call has none, and the handler reports the error.
 func readKeys(args [][]byte, dst []int) ([]int, error) {
 	if at := streamsAt(args); at > 0 && (len(args)-at)%2 == 0 {
 		for i := at; i < at+(len(args)-at)/2; i++ {
@@ -66,7 +60,6 @@ func readKeys(args [][]byte, dst []int) ([]int, error) {
 	return dst, nil
 }
 
-// parseReadArgs reads the arguments, or replies the error.
 func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	o.ofGroup = ofGroup
 	for i := 1; i < len(c.Args) && o.keyAt == 0; i++ {
@@ -126,7 +119,7 @@ func parseReadArgs(c *Ctx, ofGroup bool) (o readArgs, ok bool) {
 	return o, false
 }
 
-// blockAt is the position of the time-out of XREAD and XREADGROUP, behind BLOCK, or 0 where there is none.
+// blockAt returns the position of the BLOCK timeout, or 0.
 func blockAt(args [][]byte) (at int) {
 	for i := 1; i < len(args)-1; i++ {
 		switch arg := args[i]; {
@@ -144,7 +137,7 @@ func blockAt(args [][]byte) (at int) {
 	return 0
 }
 
-// readIDs resolves the ids, those after which each stream is read, or replies the error. MaxStreamID stands for ">".
+// readIDs resolves the ID after which each stream is read, or replies with an error. MaxStreamID stands for ">".
 func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
@@ -209,13 +202,13 @@ func beforeLastEntry(s *store.Stream) (id store.StreamID) {
 	return id
 }
 
-// streamRead is XREAD: https://redis.io/docs/latest/commands/xread/
+// streamRead implements XREAD.
 func streamRead(c *Ctx) { readStreams(c, false) }
 
-// streamReadgroup is XREADGROUP: https://redis.io/docs/latest/commands/xreadgroup/
+// streamReadgroup implements XREADGROUP.
 func streamReadgroup(c *Ctx) { readStreams(c, true) }
 
-// readStreams replies each stream after its id, of which there is something; where there is nothing of any, as at a time-out.
+// readStreams implements XREAD and XREADGROUP.
 func readStreams(c *Ctx, ofGroup bool) {
 	o, ok := parseReadArgs(c, ofGroup)
 	if !ok {
@@ -227,7 +220,8 @@ func readStreams(c *Ctx, ofGroup bool) {
 	}
 	at, served := len(c.Out.B), 0
 	again := repeats{start: at, limit: c.Table.Limits.LongReply}
-	if ofGroup && slices.Contains(ids, store.MaxStreamID) { // what is new to a group has been given out once the reply is long
+	// Check for repeats now, because deliveries cannot be undone once the reply is long.
+	if ofGroup && slices.Contains(ids, store.MaxStreamID) {
 		if o.keys > 2 && historiesRepeat(c, &o, ids, &again) {
 			return
 		}
@@ -235,7 +229,7 @@ func readStreams(c *Ctx, ofGroup bool) {
 	}
 	for i, id := range ids {
 		if ofGroup && o.blocks && id == store.MaxStreamID && queuesUp(c, c.ref(o.keyAt+i)) {
-			continue // what is new to a group goes first to those who have waited for it
+			continue // new entries go to earlier waiters first
 		}
 		if serveStream(c, &o, o.keyAt+i, id) {
 			served++
@@ -255,11 +249,11 @@ func readStreams(c *Ctx, ofGroup bool) {
 	}
 	c.Out.InsertArray(at, served)
 	if c.Out.Proto == 3 {
-		c.Out.B[at] = '%' // a map's header is otherwise an array's
+		c.Out.B[at] = '%' // turn the array header into a map header
 	}
 }
 
-// serveStream replies the key at position i after an id, or nothing and returns false.
+// serveStream writes the entries that follow after in the stream in argument i, and reports whether it wrote anything.
 func serveStream(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	if o.ofGroup {
 		return serveGroup(c, o, i, after)
@@ -273,11 +267,11 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 	return filled && after.Less(last)
 }
 
-// blockRead has a call wait for what comes after the ids: "$" is what it was at first. "+" stays as it is,
-// so that the call gets the entry that is the last one when it is served, as in Redis.
+// blockRead blocks the call, with "$" resolved to the current last ID. As in Redis, "+" stays unresolved, so that it
+// means the last entry at the time of serving.
 func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 	if !mayBlock(c) || hasWaited(c) {
-		c.Block(Wait{}) // no more of it is looked at
+		c.Block(Wait{}) // the Wait is ignored in these cases
 		return
 	}
 	w := Wait{Type: store.TypeStream, Millis: o.millis, Gone: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
@@ -302,7 +296,7 @@ func readHead(c *Ctx, key []byte) {
 	c.Out.Bulk(key)
 }
 
-// serveRead replies the entries of the key at position i after an id, if there are any.
+// serveRead is serveStream for XREAD.
 func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	s := asStream(findAsRead(c, c.ref(i)))
 	if s == nil || !hasNew(s, after) {
@@ -314,7 +308,7 @@ func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	return true
 }
 
-// serveGroup replies what is new to a group, or what of it was delivered to the consumer after an id. It emits what that changes.
+// serveGroup is serveStream for XREADGROUP. It delivers new entries or the consumer's history, and replicates that.
 func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	r := c.ref(i)
 	s := asStream(c.find(r))
@@ -364,7 +358,7 @@ func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *st
 	}
 }
 
-// serveHistory replies what is pending at a consumer after an id. That is a delivery again.
+// serveHistory writes the consumer's pending entries that follow after. Each counts as another delivery.
 func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of *store.StreamConsumer, after store.StreamID, count int64) {
 	w := claimWriter{c: c, r: r, g: g, to: of, time: c.Now}
 	at, n := len(c.Out.B), int64(0)
@@ -384,7 +378,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 			w.add(p.ID, count)
 			continue
 		}
-		c.Out.Array(2) // it is deleted
+		c.Out.Array(2) // the entry has been deleted
 		writeID(c, p.ID)
 		c.Out.NullArray()
 	}
@@ -392,7 +386,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 	w.flush()
 }
 
-// emitGroup emits how far a group is.
+// emitGroup replicates the group's last delivered ID and read counter.
 func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.Applying() {
 		return
@@ -400,7 +394,7 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), readName, strconv.AppendInt(nil, g.Read, 10))
 }
 
-// GroupOf is the group of a call of XREADGROUP, or nil.
+// GroupOf returns the group name of an XREADGROUP call, or nil.
 func GroupOf(args [][]byte) (group []byte) {
 	for i := 1; i < len(args)-2 && !is(args[i], "streams"); i++ {
 		switch {

@@ -8,8 +8,7 @@ import (
 	redisoracle "github.com/ringcache/ringcache/internal/oracle"
 )
 
-// TestStreamReadsAsRedis: BLOCK and its time-out as redis-server takes them, where nothing comes meanwhile; and what a random generator
-// had better not make, as it would wait.
+// Compares BLOCK and its timeouts with Redis. The random generator avoids these calls, since they would block.
 func TestStreamReadsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	for _, proto := range []int{2, 3} {
@@ -37,7 +36,6 @@ func TestStreamReadsAsRedis(t *testing.T) {
 	}
 }
 
-// TestStreamReadsAllocateNothing: a read costs what it replies, in the steady state.
 func TestStreamReadsAllocateNothing(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -78,7 +76,7 @@ func TestStreamReadsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestWhoAsksIsNotIdle: a consumer that asks and gets nothing is told from one that is gone.
+// A read or claim that returns nothing must reset the consumer's idle time, but not its inactive time.
 func TestWhoAsksIsNotIdle(t *testing.T) {
 	cl := newCluster(1)
 	for _, line := range []string{"XADD k 1-1 f v", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c STREAMS k >"} {

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestClaimsThatRepeat: an XCLAIM that names one long entry again and again is refused, and so is an XREADGROUP that asks for one history again and again, and for new entries, too.
-// Neither has changed anything then.
+// XCLAIM and XREADGROUP calls that repeat a long entry too often must be rejected without changes.
 func TestClaimsThatRepeat(t *testing.T) {
 	const longReply = 4 << 20
 	const many = 12

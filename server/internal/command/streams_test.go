@@ -15,10 +15,10 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// oftenStreams are the families of a workload that is mostly about streams: a group needs entries and consumers before much can happen.
+// streamHeavy biases a workload towards streams, because groups need many commands to reach interesting states.
 var oftenStreams = slices.Repeat([]redisoracle.Family{redisoracle.Streams}, 40)
 
-// streamContents is what counts of a stream: all but when consumers last asked.
+// streamContents returns a canonical text form of a stream, without the consumers' timestamps.
 func streamContents(it store.Item) string {
 	s := asStream(it)
 	var b strings.Builder
@@ -42,8 +42,7 @@ func streamContents(it store.Item) string {
 	return b.String()
 }
 
-// TestStreamEffectsInSmallNodes: a replica has the same nodes as its primary, though approximate trimming takes whole ones, also such
-// as have only deleted entries left.
+// A replica must keep the same stream nodes as its primary under approximate trimming.
 func TestStreamEffectsInSmallNodes(t *testing.T) {
 	steps := testenv.Often(20_000, 4000)
 	cl, follower := newCluster(1), replica(1)
@@ -69,7 +68,7 @@ func TestStreamEffectsInSmallNodes(t *testing.T) {
 				t.Fatalf("seed %d: %v cannot be applied: %q", seed, e, follower.Out.B)
 			}
 		}
-		if step%10 != 0 { // the streams become long
+		if step%10 != 0 { // comparing long streams is slow
 			continue
 		}
 		want, got := dump(cl.nodes[0].KS), dump(follower.KS)

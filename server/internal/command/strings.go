@@ -1,6 +1,5 @@
 package command
 
-// stringRows are the commands of the group "string".
 func stringRows() []*Row {
 	return []*Row{
 		{

@@ -7,25 +7,21 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// stringIncr is INCR: https://redis.io/docs/latest/commands/incr/
 func stringIncr(c *Ctx) { incrementBy(c, 1) }
 
-// stringDecr is DECR: https://redis.io/docs/latest/commands/decr/
 func stringDecr(c *Ctx) { incrementBy(c, -1) }
 
-// stringIncrby is INCRBY: https://redis.io/docs/latest/commands/incrby/
 func stringIncrby(c *Ctx) {
 	if n, ok := IntArg(c, 2); ok {
 		incrementBy(c, n)
 	}
 }
 
-// stringDecrby is DECRBY: https://redis.io/docs/latest/commands/decrby/
 func stringDecrby(c *Ctx) {
 	n, ok := IntArg(c, 2)
 	switch {
 	case !ok:
-	case n == math.MinInt64: // it has no opposite
+	case n == math.MinInt64: // cannot be negated
 		c.Out.Error("ERR decrement would overflow")
 	default:
 		incrementBy(c, -n)
@@ -57,9 +53,7 @@ func incrementBy(c *Ctx, delta int64) {
 	c.Out.Int(n)
 }
 
-// stringIncrbyfloat is INCRBYFLOAT: https://redis.io/docs/latest/commands/incrbyfloat/
-//
-// Its effect is the sum, so that every replica holds the same digits.
+// stringIncrbyfloat implements INCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func stringIncrbyfloat(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)

@@ -69,7 +69,7 @@ func compareWithRedis(t *testing.T, addr string, cl *cluster, proto int, g *redi
 		if err != nil {
 			t.Fatalf("step %d: %s: %v", step, redisoracle.Show(args), err)
 		}
-		if strings.EqualFold(string(args[0]), "select") { // the session's, not the table's here
+		if strings.EqualFold(string(args[0]), "select") { // the harness has no session to run SELECT
 			if len(args) == 2 && string(want) == "+OK\r\n" {
 				cl.db, _ = strconv.Atoi(string(args[1]))
 			}

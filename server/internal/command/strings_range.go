@@ -6,7 +6,6 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// stringStrlen is STRLEN: https://redis.io/docs/latest/commands/strlen/
 func stringStrlen(c *Ctx) {
 	switch it := c.read(c.ref(1)); {
 	case wrongType(c, it, store.TypeString):
@@ -17,7 +16,6 @@ func stringStrlen(c *Ctx) {
 	}
 }
 
-// stringAppend is APPEND: https://redis.io/docs/latest/commands/append/
 func stringAppend(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -36,7 +34,7 @@ func stringAppend(c *Ctx) {
 	}
 	notify(c, store.EventString, "append", r)
 	changesPart(c, it, size, size)
-	if size == 0 && len(c.Args[2]) >= longArgument { // which may have its place already
+	if size == 0 && len(c.Args[2]) >= longArgument { // the store may adopt a pre-sent value without copying
 		c.eff.changed = true
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
 		c.Out.Int(int64(len(c.Args[2])))
@@ -47,7 +45,7 @@ func stringAppend(c *Ctx) {
 	c.Out.Int(int64(len(value)))
 }
 
-// stringGetrange is GETRANGE, and SUBSTR: https://redis.io/docs/latest/commands/getrange/
+// stringGetrange implements GETRANGE and SUBSTR.
 func stringGetrange(c *Ctx) {
 	start, ok := IntArg(c, 2)
 	if !ok {
@@ -75,7 +73,7 @@ func stringGetrange(c *Ctx) {
 	c.Out.Bulk(value[start : end+1])
 }
 
-// fromStart makes an index that may count from the end one that counts from the start, at least 0.
+// fromStart resolves a negative index, and clamps the result at 0.
 func fromStart(i, size int64) int64 {
 	if i < 0 {
 		i += size
@@ -83,7 +81,6 @@ func fromStart(i, size int64) int64 {
 	return max(i, 0)
 }
 
-// stringSetrange is SETRANGE: https://redis.io/docs/latest/commands/setrange/
 func stringSetrange(c *Ctx) {
 	offset, ok := IntArg(c, 2)
 	if !ok {

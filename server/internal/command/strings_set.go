@@ -7,16 +7,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// setOptions are the options of SET and GETEX. (SET: NX XX GET and one of EX PX EXAT PXAT KEEPTTL; GETEX: one of EX PX EXAT PXAT
-// PERSIST.)
+// setOptions are the options of SET and GETEX.
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	unit                          expiryUnit
-	expiry                        int // position of the expiry's number; 0 = none
+	expiry                        int // position of the expiry argument, or 0
 }
 
-// parseSetOptions reads the arguments from position i on; it replies the error where they make no sense. What excludes what, and that an
-// option may be given twice, is as in Redis.
+// parseSetOptions parses c.Args[i:], or replies with an error. Conflicts and repeats are treated as in Redis.
 func parseSetOptions(c *Ctx, i int, getex bool) (o setOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		arg := c.Args[i]
@@ -58,7 +56,6 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 	return 0, false
 }
 
-// stringSet is SET: https://redis.io/docs/latest/commands/set/
 func stringSet(c *Ctx) {
 	r := c.ref(1)
 	if len(c.Args) == 3 {
@@ -103,7 +100,7 @@ func stringSet(c *Ctx) {
 	}
 }
 
-// replyValue replies the string that an item holds, or null; of another type it replies the error, and false.
+// replyValue replies with the item's string, or null. For another type it replies with WRONGTYPE and returns false.
 func replyValue(c *Ctx, it store.Item) (ok bool) {
 	switch {
 	case wrongType(c, it, store.TypeString):
@@ -116,14 +113,12 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 	return true
 }
 
-// stringGet is GET: https://redis.io/docs/latest/commands/get/
 func stringGet(c *Ctx) {
 	if it := c.read(c.ref(1)); !lendString(c, it) {
 		replyValue(c, it)
 	}
 }
 
-// stringGetex is GETEX: https://redis.io/docs/latest/commands/getex/
 func stringGetex(c *Ctx) {
 	o, ok := parseSetOptions(c, 2, true)
 	if !ok {
@@ -159,7 +154,6 @@ func stringGetex(c *Ctx) {
 	}
 }
 
-// stringGetdel is GETDEL: https://redis.io/docs/latest/commands/getdel/
 func stringGetdel(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
@@ -169,7 +163,6 @@ func stringGetdel(c *Ctx) {
 	}
 }
 
-// stringGetset is GETSET: https://redis.io/docs/latest/commands/getset/
 func stringGetset(c *Ctx) {
 	r := c.ref(1)
 	it := c.read(r)
@@ -178,7 +171,6 @@ func stringGetset(c *Ctx) {
 	}
 }
 
-// stringSetnx is SETNX: https://redis.io/docs/latest/commands/setnx/
 func stringSetnx(c *Ctx) {
 	r := c.ref(1)
 	it := c.find(r)
@@ -190,10 +182,8 @@ func stringSetnx(c *Ctx) {
 	c.Out.Int(1)
 }
 
-// stringSetex is SETEX: https://redis.io/docs/latest/commands/setex/
 func stringSetex(c *Ctx) { setWithExpiry(c, afterSeconds) }
 
-// stringPsetex is PSETEX: https://redis.io/docs/latest/commands/psetex/
 func stringPsetex(c *Ctx) { setWithExpiry(c, afterMillis) }
 
 func setWithExpiry(c *Ctx, unit expiryUnit) {
@@ -208,7 +198,6 @@ func setWithExpiry(c *Ctx, unit expiryUnit) {
 	c.Out.OK()
 }
 
-// stringMget is MGET: https://redis.io/docs/latest/commands/mget/
 func stringMget(c *Ctx) {
 	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 1)
@@ -228,20 +217,20 @@ func stringMget(c *Ctx) {
 	}
 }
 
-// growAhead is from how many bytes on a reply gets its room at once. One of hundreds of megabytes that grows by and by is copied many times.
+// preallocThreshold is the size in bytes from which a reply is allocated at once, to avoid repeated copies.
 const growAhead = 1 << 20
 
-// growReply has the reply have room for so many bytes more, where they are many.
+// growReply preallocates n more bytes of output, if n is large.
 func growReply(c *Ctx, n int) {
-	const header = 64 // bytes, in front of it and behind
+	const header = 64 // bytes of framing
 	if n > growAhead {
 		c.Out.B = slices.Grow(c.Out.B, n+header)
 	}
 }
 
-// growForAll has the reply have room for the strings of the keys from position i on, or refuses it where too much repeats.
+// growForAll preallocates output for the values of c.Args[i:]. It returns false after rejecting too many repeats.
 func growForAll(c *Ctx, i int, again *repeats) bool {
-	const header = 16 // bytes, of each
+	const header = 16 // bytes of framing per value
 	n := 0
 	for ; i < len(c.Args); i++ {
 		n += c.stringSize(c.Args[i]) + header
@@ -253,13 +242,11 @@ func growForAll(c *Ctx, i int, again *repeats) bool {
 	return true
 }
 
-// stringMset is MSET: https://redis.io/docs/latest/commands/mset/
 func stringMset(c *Ctx) {
 	setPairs(c)
 	c.Out.OK()
 }
 
-// stringMsetnx is MSETNX: https://redis.io/docs/latest/commands/msetnx/
 func stringMsetnx(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		if c.find(c.ref(i)).Exists() {
@@ -278,7 +265,7 @@ func setPairs(c *Ctx) {
 	}
 }
 
-// setKeyFlags is what one SET does to its key: with GET it also tells of the value.
+// setKeyFlags returns the key flags of a SET call, which reads the old value only with GET.
 func setKeyFlags(args [][]byte) KeyFlag {
 	for _, a := range args[3:] {
 		if is(a, "get") {
@@ -288,10 +275,10 @@ func setKeyFlags(args [][]byte) KeyFlag {
 	return KeyOW | KeyUpdate
 }
 
-// putString is set with the events of SET.
+// putString stores a string, and emits the keyspace events of SET.
 func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.set(r, it, val, at)
-	if c.KS.Events() != nil { // notifyWrite by hand: it is too large to be inlined, and this is the path of SET
+	if c.KS.Events() != nil { // notifyWrite, inlined by hand for this hot path
 		eventOfWrite(c, store.EventString, "set", r, it)
 	}
 }

@@ -15,11 +15,11 @@ type Table struct {
 	rows  []*Row // commands, by name
 	all   []*Row // commands and subcommands, by Index
 	index index
-	inner index // the same, and what only nodes send each other
+	inner index // index, plus the node-to-node commands
 }
 
-// NewTable builds the table from its families. It panics on a malformed row: a mistake in a row is a mistake in the program,
-// and shows at the first start. admin is admin.Rows(), or nil for data commands only. More rows are for tests.
+// NewTable builds the command table, and panics on a malformed row. admin is admin.Rows(), or nil for data commands
+// only. Tests can add rows with more.
 func NewTable(admin []*Row, more ...*Row) *Table {
 	rows := slices.Concat(admin, more)
 	rows = append(rows, connRows()...)
@@ -53,7 +53,7 @@ func newTable(rows []*Row) *Table {
 	}
 	t.index = newIndex(t.rows)
 	t.inner = t.index
-	if t.index.find([]byte("exec")) != nil { // else it is a table of a test
+	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
 		t.inner = newIndex(append(append(t.innerRows(), t.lookoutRow(), t.trackRow(), t.convoyRow()), t.rows...))
 	}
 	return t
@@ -102,7 +102,7 @@ var Groups = []string{
 	"server", "set", "sorted-set", "stream", "string", "transactions",
 }
 
-// check returns what is wrong with a row, or "".
+// validate returns what is wrong with the row, or "".
 func (r *Row) check() string {
 	switch {
 	case r.Name == "" || r.Name != strings.ToLower(r.Name):
@@ -198,17 +198,17 @@ func checkParams(params []Param, specs int) string {
 // Rows lists the commands by name. Subcommands are in their containers' Sub.
 func (t *Table) Rows() []*Row { return t.rows }
 
-// Len counts rows and subcommands: each has an Index below it.
+// Len returns the number of rows, including subcommands.
 func (t *Table) Len() int { return len(t.all) }
 
-// At returns the row with an Index.
+// At returns the row with the given [Row.Index].
 func (t *Table) At(index int) *Row { return t.all[index] }
 
-// Lookup finds the row that args (at least one) name, whatever their case: a command, or where a container is called with more
-// than its name, a subcommand. It returns nil if there is none, and does not look at the arity. It does not allocate.
+// Lookup returns the command or subcommand that args name, ignoring case, or nil. args must not be empty. Lookup does
+// not check the arity, and does not allocate.
 func (t *Table) Lookup(args [][]byte) *Row { return t.index.lookup(args) }
 
-// LookupInner is Lookup for a request that another node has sent, or that was kept. It may be a transaction.
+// LookupInternal is like Lookup, but also finds node-to-node commands, such as encoded transactions.
 func (t *Table) LookupInner(args [][]byte) *Row { return t.inner.lookup(args) }
 
 func (x *index) lookup(args [][]byte) *Row {
@@ -219,7 +219,7 @@ func (x *index) lookup(args [][]byte) *Row {
 	return r.subs.find(args[1])
 }
 
-// LookupName finds a row by the name that [Row.FullName] answers, in any case; "config get" is not a name.
+// LookupName finds a row by its [Row.FullName], such as "config|get", ignoring case.
 func (t *Table) LookupName(name string) *Row {
 	name, sub, has := strings.Cut(name, "|")
 	r := t.index.find([]byte(name))
@@ -229,8 +229,7 @@ func (t *Table) LookupName(name string) *Row {
 	return r.subs.find([]byte(sub))
 }
 
-// CheckError returns the error, without '-', with which Redis refuses args: an unknown command or subcommand, a wrong number
-// of arguments. It returns "" where there is nothing to refuse.
+// CheckError returns Redis's error text, without '-', for an unknown command or a wrong arity, or "".
 func (t *Table) CheckError(args [][]byte) string {
 	r := t.Lookup(args)
 	if r != nil {
@@ -250,7 +249,7 @@ func (t *Table) CheckError(args [][]byte) string {
 	return OneLine(fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", clip(args[0], previewMax), preview))
 }
 
-// previewMax is how many bytes of a name, and of all arguments, errors show.
+// previewMax limits the bytes that an error quotes of the command name, and of all arguments together.
 const previewMax = 128
 
 // cstring is b up to its first NUL, as Redis prints it.
@@ -263,22 +262,22 @@ func cstring(b []byte) string {
 
 func clip(b []byte, most int) string { return cstring(b[:min(len(b), most)]) }
 
-// OneLine keeps what a client sent from ending the reply's line.
+// OneLine replaces CR and LF with spaces, so that client input cannot break the framing of an error reply.
 func OneLine(s string) string { return lineEnds.Replace(s) }
 
 var lineEnds = strings.NewReplacer("\r", " ", "\n", " ")
 
-// index finds rows by name: an open-addressing table at most a quarter full. A name of up to 8 letters, which is nearly every
-// one that is sent often, is folded to lower case, hashed and compared as one word.
+// index finds rows by name. It is an open-addressing hash table, at most a quarter full. Names of up to 8 letters,
+// which include nearly all hot commands, are case-folded, hashed and compared as one machine word.
 type index struct {
-	cells []cell // a power of two
+	cells []cell // the length is a power of two
 	shift uint
 }
 
 type cell struct {
 	head    uint64 // the first 8 bytes of the name, zero padded
 	row     *Row
-	letters bool // the whole name is in head, and is letters only: an equal folded word is an equal name
+	letters bool // the name is at most 8 letters, so comparing head is enough
 }
 
 const foldCase = 0x2020202020202020
@@ -301,13 +300,13 @@ func newIndex(rows []*Row) index {
 	return x
 }
 
-// nameHead packs the first 8 bytes of a name into a word, with bit 5 of each set: letters in lower case.
+// nameHead packs the first 8 bytes of a name into a word, and sets bit 5 of each to lower-case the letters.
 func nameHead(name []byte) uint64 {
 	n := len(name)
 	switch {
 	case n >= 8:
 		return binary.LittleEndian.Uint64(name) | foldCase
-	case n >= 4: // two words of four, which may overlap
+	case n >= 4: // two 4-byte loads, which may overlap
 		lo, hi := binary.LittleEndian.Uint32(name), binary.LittleEndian.Uint32(name[n-4:])
 		return uint64(lo) | uint64(hi)<<(8*(n-4)&63) | foldCase>>((64-8*n)&63)
 	case n > 0: // the first, the middle and the last byte, which may be the same
@@ -317,7 +316,7 @@ func nameHead(name []byte) uint64 {
 	return 0
 }
 
-// nameHash spreads names of the same beginning by their lengths.
+// nameHash is Fibonacci hashing. It mixes in the length to separate names with a common prefix.
 func nameHash(head uint64, n int) uint64 { return (head + uint64(n)) * 0x9E3779B97F4A7C15 }
 
 func (x *index) find(name []byte) *Row {
@@ -337,7 +336,7 @@ func (x *index) find(name []byte) *Row {
 	}
 }
 
-// equalFold reports whether b is s, which is in lower case and as long, but for the case of ASCII letters.
+// equalFold compares b to s, ignoring ASCII case. s must be lower case and as long as b.
 func equalFold(b []byte, s string) bool {
 	for i := range b {
 		c := b[i]

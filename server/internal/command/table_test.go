@@ -68,7 +68,7 @@ func TestCheckError(t *testing.T) {
 	}
 }
 
-// TestMalformedRows: a mistake in a row shows when the table is built.
+// A malformed row must panic when the table is built.
 func TestMalformedRows(t *testing.T) {
 	fn := func(*Ctx) {}
 	good := func() *Row {
@@ -130,7 +130,7 @@ func TestMalformedRows(t *testing.T) {
 	newTable([]*Row{good(), good()})
 }
 
-// TestRowsAreSafe calls every row of the keyspace's families with as few arguments as it takes, and with more, all of them odd.
+// Calls rows with varying numbers of nonsensical arguments. Each call must reply.
 func TestRowsAreSafe(t *testing.T) {
 	cl := newCluster(2)
 	for _, row := range slices.Concat(keyRows(), expireRows(), dumpRows(), stringRows(), streamRows()) {

@@ -5,22 +5,22 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TrackingConn is a [Conn] that can track.
+// TrackingConn is a [Conn] that supports CLIENT TRACKING.
 type TrackingConn interface {
-	// Track turns tracking on, or with nil off. The error is for the client.
+	// Track enables tracking, or disables it if m is nil. The error is sent to the client.
 	Track(m *tracking.Mode) error
 	// Tracker is nil while tracking is off. Only the session's loop may call it.
 	Tracker() *tracking.Client
 }
 
-// TrackingNode is a [Node] that has keys tracked.
+// TrackingNode is a [Node] that supports CLIENT TRACKING.
 type TrackingNode interface {
 	Tracking() *tracking.Tracker
-	// Aim finds a client on any node, so that clients of this one can redirect to it. It reports whether there is one, and may wait for seconds.
+	// ResolveRedirect locates a REDIRECT target on any node, and reports whether it exists. It may block for seconds.
 	Aim(id uint64) bool
 }
 
-// Redirect is what CLIENT GETREDIR answers. The client is nil while tracking is off.
+// Redirect returns the reply to CLIENT GETREDIR. t is nil if tracking is off.
 func Redirect(t *tracking.Client) int64 {
 	if t == nil {
 		return -1
@@ -28,10 +28,10 @@ func Redirect(t *tracking.Client) int64 {
 	return int64(t.Redirect) //nolint:gosec // it was parsed as such
 }
 
-// trackName is the request that marks a key for a node whose client is about to read it.
+// trackName is the internal command that subscribes a node to a key's invalidation before its client reads the key.
+// Statistics omit it.
 const trackName = "track-key"
 
-// trackRow is that request. Only nodes send it to each other, and the statistics of commands leave it out.
 func (t *Table) trackRow() *Row {
 	return &Row{
 		Name: trackName, entry: entry{full: trackName, keyed: keyOne, number: t.Len()}, Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
@@ -41,7 +41,7 @@ func (t *Table) trackRow() *Row {
 
 var trackArg = []byte(trackName)
 
-// TrackRequest appends that request as RESP, and its arguments. by names the node.
+// TrackRequest appends a track-key request to dst as RESP, and its arguments to args. by identifies the node.
 func TrackRequest(dst []byte, args [][]byte, key string, by []byte) ([]byte, [][]byte) {
 	w := resp.Writer{B: dst}
 	w.Array(3)
@@ -53,7 +53,7 @@ func TrackRequest(dst []byte, args [][]byte, key string, by []byte) ([]byte, [][
 }
 
 func trackKey(c *Ctx) {
-	c.KS.Lookup(c.ref(1), c.Now, 0) // a key that has expired goes now. Otherwise the read would remove it, and so end the mark
+	c.KS.Lookup(c.ref(1), c.Now, 0) // expire the key now, or the read would do so and end the tracking
 	if n, ok := c.Node.(TrackingNode); ok && n.Tracking().Mark(c.Slot, c.Args[1], c.Args[2]) {
 		c.Out.OK()
 	} else {
@@ -61,7 +61,7 @@ func trackKey(c *Ctx) {
 	}
 }
 
-// notifyFlushed tells all clients that track that this node has emptied or swapped databases.
+// notifyFlushed invalidates the caches of all tracking clients after a flush or SWAPDB.
 func notifyFlushed(c *Ctx) {
 	if n, ok := c.Node.(TrackingNode); ok {
 		n.Tracking().Flushed()

@@ -8,46 +8,44 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Transactions at the owner of their keys.
+// MULTI/EXEC on the primary.
 //
-// A transaction comes as one request, which the node of the client has made of the queued commands:
+// The client's node encodes the queued commands as one internal request:
 //
-//	name | the arguments of the first command | those of the second | ... | plan
+//	name | arguments of the first command | arguments of the second | ... | plan
 //
-// The plan says for each command how many arguments it has, and on which database it runs. A watched key stands there like a command, before all others, and has its mark as
-// second argument. So the keys of a transaction are arguments like those of any other command, and all that is done with requests is done with transactions as well: routing,
-// locks, waiting for replicas, and the reply that a repeated request gets.
-//
-// The name says what the transaction does: whether it writes, and whether it may take more memory. A client cannot call these rows.
+// The plan gives each command's argument count and database. Watched keys come first, each encoded like a command with
+// two arguments: the key and its mark. All keys are thus ordinary arguments, so routing, latching, replication and
+// deduplication work as for any command. The name says whether the transaction writes and whether it may allocate.
 
-// innerKind is a row that only nodes send each other.
+// internalKind identifies a node-to-node command. Clients cannot call these.
 type innerKind int
 
 const (
 	execReads  innerKind = iota // no command writes
-	execWrites                  // none needs memory
+	execWrites                  // writes, but no command is DenyOOM
 	execFills
-	execAll    // a command is about all keys: see transaction_wide.go
-	execOwn    // a part of such a command that reads, for all slots of the node, which its transaction has already
-	watchMarks // marks keys for WATCH
-	watchEnds  // says that a client watches keys no longer
-	imageOf    // gets the image of a key; only within a transaction
-	resultFrom // gets the image of what a command would store; only within a transaction
-	eventsOf   // tells the events of a key: see notify_across.go; only within a transaction
+	execAll    // has a keyspace-wide command: see transaction_keyspace.go
+	execOwn    // one node's part of a keyspace-wide read, whose slots are already locked
+	watchMarks // starts watching keys
+	watchEnds  // stops watching keys
+	imageOf    // returns a key's image; only inside a transaction
+	resultFrom // returns the image of a command's result; only inside a transaction
+	eventsOf   // emits a key's keyspace events; only inside a transaction
 )
 
 var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", execOwn: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result", eventsOf: "exec-events"}
 
-// What the plan says of a command besides the number of its arguments.
+// The bits of a plan entry's info byte.
 const (
-	planDB      = 0x0f // its database
+	planDB      = 0x0f // mask of the database number
 	planProto3  = 0x10 // the reply is written in RESP3
-	planWatched = 0x20 // it is a watched key
-	planMade    = 0x40 // a node has made it of a client's command: see image.go
-	planSorts   = 0x80 // of the first: a command may need keys that are not among its arguments: see NeedsOthers, and HasScripts
+	planWatched = 0x20 // the entry is a watched key
+	planMade    = 0x40 // the planner derived the command from a client's: see image.go
+	planSorts   = 0x80 // on the first entry: some command is a SORT or a script, and may use undeclared keys
 )
 
-// innerRows are the rows that only nodes send each other. In statistics they count as the commands that clients call.
+// internalRows returns the node-to-node commands. Statistics count them as their client-facing equivalents.
 func (t *Table) innerRows() []*Row {
 	keys := func(args [][]byte, dst []int) ([]int, error) { return t.transactionKeys(args, dst, false) }
 	wideKeys := func(args [][]byte, dst []int) ([]int, error) { return t.transactionKeys(args, dst, true) }
@@ -65,7 +63,8 @@ func (t *Table) innerRows() []*Row {
 	rows := []*Row{
 		execReads:  {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: keys, Fn: transact},
 		execWrites: {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}},
-		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}}, // each command looks for room by itself
+		// Each queued command checks shard capacity itself.
+		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}},
 		execAll:    {Arity: -2, Flags: Write | Frees | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
 		execOwn:    {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
 		watchMarks: {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: markKeys},
@@ -84,21 +83,21 @@ func (t *Table) innerRows() []*Row {
 	return rows
 }
 
-// IsInner reports whether only nodes send each other such requests.
+// IsInternal reports whether the row is a node-to-node transaction command.
 func (r *Row) IsInner() bool { return r.Fn != nil && r.Group == "transactions" }
 
-// IsTransaction reports whether the row is the request that EXEC has become.
+// IsTransaction reports whether the row is an encoded MULTI/EXEC transaction.
 func (r *Row) IsTransaction() bool { return r.IsInner() && r.Keys != nil }
 
-// planReader goes through the commands of a transaction.
+// planReader iterates over the commands of an encoded transaction.
 type planReader struct {
 	all  [][]byte
 	plan []byte
-	end  int // of the arguments read so far
+	end  int // where args ends in all
 
 	info uint8
 	at   int      // where args begins in all
-	args [][]byte // of this command
+	args [][]byte // the current command
 	bad  bool
 }
 
@@ -108,7 +107,7 @@ func readPlan(args [][]byte) planReader {
 	return planReader{all: args[:last], plan: plan, end: 1}
 }
 
-// next goes to the next command. It answers false behind the last, and if the plan does not fit.
+// next advances to the next command. It returns false at the end, or if the plan is malformed.
 func (p *planReader) next() bool {
 	if len(p.plan) == 0 {
 		p.bad = p.bad || p.end != len(p.all)
@@ -129,7 +128,6 @@ func (p *planReader) watched() bool { return p.info&planWatched != 0 }
 
 func (p *planReader) made() bool { return p.info&planMade != 0 }
 
-// planned finds the row of a command in a plan.
 func (t *Table) planned(p *planReader) *Row {
 	if name := string(p.args[0]); p.made() && (name == innerNames[imageOf] || name == innerNames[resultFrom] || name == innerNames[eventsOf]) {
 		return t.inner.find(p.args[0])
@@ -139,7 +137,7 @@ func (t *Table) planned(p *planReader) *Row {
 
 var errPlan = errors.New("ERR this is no transaction")
 
-// transactionKeys finds the keys of all commands of a transaction, and the watched ones. wide: there may be commands about all keys.
+// transactionKeys appends the positions of all keys, including watched ones. wide permits keyspace-wide commands.
 func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, error) {
 	p := readPlan(args)
 	for p.next() {
@@ -154,7 +152,7 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 		from := len(dst)
 		keys, err := row.KeyPositions(p.args, dst)
 		if err != nil {
-			continue // the run says what is wrong
+			continue // execution reports the error
 		}
 		for i := from; i < len(keys); i++ {
 			keys[i] += p.at
@@ -167,7 +165,7 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 	return dst, nil
 }
 
-// Planned is one of the commands of a transaction, or a watched key: then Args are the key and its mark.
+// Planned is a command of a transaction, or a watched key. For a watched key, Args holds the key and its mark.
 type Planned struct {
 	Row       *Row // nil for a watched key
 	Args      [][]byte
@@ -180,7 +178,7 @@ func (p *Planned) Caller(of Caller) Caller {
 	return of
 }
 
-// Plan appends to a list what a transaction consists of, in its order. It answers false if its plan does not fit.
+// Plan decodes a transaction and appends its entries to list. It returns false if the plan is malformed.
 func (t *Table) Plan(list []Planned, args [][]byte) (_ []Planned, ok bool) {
 	p := readPlan(args)
 	for p.next() {
@@ -198,7 +196,6 @@ func (t *Table) Plan(list []Planned, args [][]byte) (_ []Planned, ok bool) {
 	return list, !p.bad
 }
 
-// transactionTakes reports whether a command of a transaction replies with what it removes.
 func (t *Table) transactionTakes(args [][]byte) bool {
 	for p := readPlan(args); p.next(); {
 		if p.watched() {
@@ -211,10 +208,10 @@ func (t *Table) transactionTakes(args [][]byte) bool {
 	return false
 }
 
-// Queueable reports whether calls of the row run at the owner of their keys, as a part of a transaction.
+// Queueable reports whether, in a transaction, the command runs on the primary of its keys.
 func (r *Row) Queueable() bool { return r.Route == ByKey && r.keyed != keyNone }
 
-// transact runs a transaction. All of its keys are locked.
+// runTransaction executes an encoded transaction under the latches of all its keys.
 func transact(c *Ctx) {
 	whole := c.Row
 	p := readPlan(c.Args)
@@ -273,13 +270,13 @@ func transact(c *Ctx) {
 	}
 }
 
-// ErrLongTransaction answers a read in a transaction whose reply has grown so long that the node might run out of memory.
+// ErrLongTransaction replaces the result of a read once the transaction's reply is large enough to endanger memory.
 const ErrLongTransaction = "ERR the reply to the transaction would be too long"
 
-// IsLongReply reports whether the reply to a transaction has grown so long that it gets no more reads.
+// IsLongReply reports whether a transaction's reply of n bytes is too long to allow further reads.
 func (t *Table) IsLongReply(n int) bool { return n > t.Limits.LongReply }
 
-// runQueued runs one command of a transaction. Its arguments and its database are set, and its keys are locked.
+// runQueued runs one command of a transaction or script. c.Args and c.DB must be set, and the keys latched.
 func (c *Ctx) runQueued(row *Row) {
 	c.Row = row
 	c.begin(row)
@@ -319,17 +316,16 @@ func (c *Ctx) runQueued(row *Row) {
 	c.Stats.Ran(row, args, c.Out.B[start:], clock.Tick().Since(began))
 }
 
-// runLocked runs one command of a transaction whose keys are in the shards of a set.
+// runLocked runs the handler, unless it is a write for which the shards in set lack capacity.
 func (c *Ctx) runLocked(row *Row, set store.LockSet) {
 	if row.Flags&Write == 0 || hasRoom(c, row, set) {
 		c.runHandler(row)
 	}
 }
 
-// replyRefusal answers a command that cannot run.
 func replyRefusal(c *Ctx, row *Row, text string) { c.Out.Error(row.Refusal(text)) }
 
-// Refusal is the error for a call of the row that cannot run, for a reason. For EXEC, Redis says so in other words. The row may be nil.
+// Refusal returns the error text for a rejected call, with Redis's EXECABORT prefix for a transaction. r may be nil.
 func (r *Row) Refusal(reason string) string {
 	if r != nil && r.IsTransaction() {
 		return ExecAborted + reason
@@ -337,5 +333,5 @@ func (r *Row) Refusal(reason string) string {
 	return reason
 }
 
-// ExecAborted begins the error for a transaction that cannot run. The reason follows.
+// ExecAborted is the prefix of the error for a rejected transaction.
 const ExecAborted = "EXECABORT Transaction discarded because of: "

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// request queues commands, and returns the arguments of the request that they make.
+// request encodes commands as a transaction, and returns its arguments.
 func request(tb testing.TB, lines ...string) [][]byte {
 	tb.Helper()
 	var q Queue
@@ -34,14 +34,14 @@ func request(tb testing.TB, lines ...string) [][]byte {
 	return cmd.Args
 }
 
-// noWatcher has every key unchanged.
+// noWatcher reports every key as unchanged.
 type noWatcher struct{}
 
 func (noWatcher) Mark(store.Ref) Mark            { return Mark{} }
 func (noWatcher) Unchanged(store.Ref, Mark) bool { return true }
 func (noWatcher) Unwatch(store.Ref)              {}
 
-// TestTransactionKeys finds the keys of all commands, and says what a transaction does.
+// An encoded transaction must have the keys of all its commands, and matching flags.
 func TestTransactionKeys(t *testing.T) {
 	for _, c := range []struct {
 		flags Flag
@@ -71,7 +71,6 @@ func TestTransactionKeys(t *testing.T) {
 	}
 }
 
-// TestTransactionEffects has the effects of a transaction say what it did, on the database of each command.
 func TestTransactionEffects(t *testing.T) {
 	cl := newCluster(1)
 	cl.nodes[0].Watcher = noWatcher{}
@@ -90,7 +89,7 @@ func TestTransactionEffects(t *testing.T) {
 	}
 }
 
-// TestWatchedFieldExpires: a field that has expired is a change of its key, though nobody has removed it yet.
+// An expired field counts as a change to a watched key, even if it has not been deleted yet.
 func TestWatchedFieldExpires(t *testing.T) {
 	cl := newCluster(1)
 	cl.nodes[0].Watcher = noWatcher{}
@@ -136,7 +135,7 @@ func FuzzTransaction(f *testing.F) {
 	})
 }
 
-// TestLongTransaction queues more than can be moved in one go.
+// Queues more than longQueue bytes.
 func TestLongTransaction(t *testing.T) {
 	value := strings.Repeat("x", 1000)
 	lines := make([]string, 2000)

@@ -2,45 +2,45 @@ package command
 
 import "github.com/ringcache/ringcache/server/internal/storage/store"
 
-// Notes are what runs of commands have changed in the slots of a node since they began, so that it can be taken back. The zero value is ready.
+// UndoLog records the changes of commands per slot, so that they can be rolled back. The zero value is ready to use. It
+// is not safe for concurrent use.
 //
-// A [Ctx] that has Notes adds to them. One goroutine at a time uses them. Each slot with notes needs Undo, Forget or Abandon in the end: until then nobody else may change
-// its keys, and what they held before may take memory.
+// Every logged slot must end with Rollback, Commit or Abandon, called under the slot's latch. Until then nothing else
+// may change its keys, and their old values may stay in memory.
 type Notes struct {
 	store store.Notes
-	news  untold // what subscribers get if it stays
+	news  untold // published on commit
 }
 
-// Bytes is how much memory the notes take, about, with the values that were replaced or deleted.
+// Bytes returns the approximate size of the log, including replaced and deleted values.
 func (n *Notes) Bytes() int { return n.store.Bytes() + n.news.bytes }
 
-// Undo brings the keys of a slot back to what they were, and forgets its notes. Nothing of that is an effect for replicas, and no waiter is served. The caller
-// holds the lock of the slot.
+// Rollback restores the slot's keys and drops its entries. It emits no effects and wakes no blocked commands.
 func (n *Notes) Undo(c *Ctx, slot uint16) {
 	n.store.Undo(slot, c.Now)
 	n.news.end(slot, true)
 }
 
-// Forget drops the notes of a slot: what has happened to its keys stays. The caller holds the lock of the slot.
+// Commit keeps the slot's changes and drops its entries.
 func (n *Notes) Forget(slot uint16) {
 	n.store.Forget(slot)
 	n.news.end(slot, false)
 }
 
-// Abandon is Forget for a slot that this node loses before it knows whether the changes stay. Subscribers are told nothing of them. The caller holds the lock of the slot.
+// Abandon is Commit without publishing messages, for a slot that this node loses while the outcome is in doubt.
 func (n *Notes) Abandon(slot uint16) {
 	n.store.Forget(slot)
 	n.news.end(slot, true)
 }
 
-// ofStore returns the part of the notes that the store keeps. Events find the whole by it.
+// storeLog returns the store's part of the log, with a back pointer for the notifier.
 func (n *Notes) ofStore() *store.Notes {
 	n.store.Owner = n
 	return &n.store
 }
 
-// noteKeys notes the keys of a call, if it writes, and returns their shards. What a read removes because it has expired is noted by the store.
-// A script's keys are noted by the commands that it calls.
+// saveKeysForUndo logs the keys of a write, and returns the shards of the call's keys. The store itself logs keys that
+// a read expires. A script's keys are logged by the commands that it calls.
 func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
@@ -49,7 +49,7 @@ func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
 		}
 		return c.KS.SetOf(c.Slot)
 	}
-	pos, _ := row.KeyPositions(c.Args, c.pos[:0]) // an error is replied by the run
+	pos, _ := row.KeyPositions(c.Args, c.pos[:0]) // the handler reports the error
 	if cap(pos) <= keepPositions {
 		c.pos = pos[:0]
 	}
@@ -63,21 +63,21 @@ func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
 	return set
 }
 
-// noteKey notes one more key, which the positions of the row's keys do not tell, before it is changed.
+// saveKeyForUndo logs a key that is not among the row's key positions. Call it before changing the key.
 func noteKey(c *Ctx, r store.Ref) {
 	if c.Notes != nil {
 		c.Notes.store.Note(c.KS, r)
 	}
 }
 
-// changesPart says that a string will be changed in place, or grow, from one position to another: else what takes it back is a copy of a long one.
+// saveRangeForUndo logs the byte range of a string that is about to change, to avoid copying the whole string.
 func changesPart(c *Ctx, it store.Item, from, to int) {
 	if c.Notes != nil {
 		c.Notes.store.Range(it, from, to)
 	}
 }
 
-// setNoting has the store know, or not, that a key is changed outside of the handler of a row.
+// setUndoLogging turns the store's undo logging on or off, for changes made outside runHandler.
 func setNoting(c *Ctx, slot uint16, on bool) {
 	if c.Notes == nil {
 		return
@@ -89,7 +89,7 @@ func setNoting(c *Ctx, slot uint16, on bool) {
 	c.KS.Noting(c.KS.SetOf(slot), n)
 }
 
-// settle is Undo, or Forget, of all slots. The caller holds their locks.
+// finish rolls back or commits all slots. The caller must hold their latches.
 func (n *Notes) settle(c *Ctx, undo bool) {
 	n.news.endAll(undo)
 	for {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// notedRuns runs a command on some keys, one after another. The notes, if there are any, are forgotten after ten commands, as after a transaction.
+// benchWithUndoLog runs a command on each key in turn. It commits the undo log, if any, every ten commands.
 func notedRuns(b *testing.B, c *Ctx, line string, keys [][]byte) {
 	c.Args = words(line)
 	row := testTable.Lookup(c.Args)
@@ -28,7 +28,7 @@ func notedRuns(b *testing.B, c *Ctx, line string, keys [][]byte) {
 	}
 }
 
-// BenchmarkNotes is small commands with notes and without, on keys in the processor's caches.
+// BenchmarkNotes measures small commands on hot keys, with and without an undo log.
 func BenchmarkNotes(b *testing.B) {
 	for _, line := range []string{"GET k", "SET k a-value-of-thirty-two-bytes-yes-", "SETRANGE k 3 x", "EXPIRE k 1000"} {
 		for _, noted := range []bool{false, true} {
@@ -43,7 +43,7 @@ func BenchmarkNotes(b *testing.B) {
 	}
 }
 
-// BenchmarkNotesOfList moves an element of a list from one end to the other: what notes cost does not depend on its length.
+// BenchmarkNotesOfList shows that the undo log's cost for LMOVE does not depend on the list's length.
 func BenchmarkNotesOfList(b *testing.B) {
 	for _, elements := range []int{10, 1000, 1_000_000} {
 		for _, noted := range []bool{false, true} {

@@ -17,19 +17,18 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// smallest are thresholds that give nearly every collection its large form.
+// tinyThresholds gives nearly every collection its large encoding.
 var smallest = store.Thresholds{
 	HashEntries: 2, HashValue: 8, SetIntset: 2, SetEntries: 2, SetValue: 8, ZsetEntries: 2, ZsetValue: 8, ListSize: 3, StreamBytes: 200, StreamLength: 3, HLLSparse: 100,
 }
 
-// undoing runs random commands as transactions, most of which are taken back.
+// undoWorkload runs random transactions, and rolls back most of them.
 type undoing struct {
 	*workload
-	changed map[*Row]int // how many commands of each row have changed something and were taken back
+	changed map[*Row]int // number of calls per row that changed something
 }
 
-// TestUndo takes back what random commands did. All keys must be as before, replicas must hear nothing of it, and no memory may be lost. Every command that
-// writes must have taken part.
+// A rollback must restore all keys, emit no effects, and leak no memory. Every write command must be covered.
 func TestUndo(t *testing.T) {
 	const transactions, most = 50, 300
 	rounds := uint64(testenv.Often(48, 3))
@@ -42,7 +41,7 @@ func TestUndo(t *testing.T) {
 			for _, row := range missing {
 				more = append(more, slices.Repeat(familiesOf[row.Group], 10)...)
 			}
-			more = append(more, redisoracle.Strings) // something, so that databases stay full
+			more = append(more, redisoracle.Strings) // any extra family stops the frequent flushes
 		}
 		u := &undoing{workload: work(t, seed+round, 100, false, more...), changed: changed}
 		u.ctx.KS.SetThresholds([]store.Thresholds{store.DefaultThresholds, smallest, smallest}[round%3])
@@ -52,17 +51,18 @@ func TestUndo(t *testing.T) {
 		u.lostMemory()
 		missing = missing[:0]
 		for i := range testTable.Len() {
-			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 { // scripts change keys by other commands
+			// Scripts write through other commands.
+			if row := testTable.At(i); row.Has(Write) && row.Group != "scripting" && changed[row] == 0 {
 				missing = append(missing, row)
 			}
 		}
 	}
 	for _, row := range missing {
-		t.Errorf("seed %d: no %s changed anything: have internal/oracle make it, so that taking it back is tested", seed, strings.ToUpper(row.FullName()))
+		t.Errorf("seed %d: no %s changed anything: have internal/oracle make it, so that its rollback is tested", seed, strings.ToUpper(row.FullName()))
 	}
 }
 
-// transaction runs some commands, and takes them back or forgets the notes.
+// transaction runs a few commands, and then rolls back or commits.
 func (u *undoing) transaction() {
 	before, had := dump(u.ctx.KS), len(u.sink.effects)
 	var ran []string
@@ -98,14 +98,14 @@ func (u *undoing) transaction() {
 		u.tb.Fatalf("seed %d: left (-before +after):\n%s\nof\n%s", u.seed, cmp.Diff(before, after), strings.Join(ran, "\n"))
 	}
 	if len(u.sink.effects) != said || notes.Bytes() != 0 {
-		u.tb.Fatalf("seed %d: %d effects of undoing, %d bytes of notes are left, of\n%s", u.seed, len(u.sink.effects)-said, notes.Bytes(), strings.Join(ran, "\n"))
+		u.tb.Fatalf("seed %d: %d effects of undoing, %d bytes of undo log are left, of\n%s", u.seed, len(u.sink.effects)-said, notes.Bytes(), strings.Join(ran, "\n"))
 	}
 	if !forget {
 		u.sink.effects = u.sink.effects[:had]
 	}
 }
 
-// command makes one: a common one, one that expires keys or changes databases, or one on a long string.
+// command returns a random command: a generated one, one from extra, or one on a long string.
 func (u *undoing) command() [][]byte {
 	switch n := u.rnd.IntN(40); {
 	case n < 28:
@@ -139,7 +139,7 @@ func (u *undoing) command() [][]byte {
 		{"XGROUP", "CREATE", "{odd}1", "g", "0", "MKSTREAM"},
 		{"XGROUP", "CREATECONSUMER", "{odd}1", "g", "c"},
 		{"XGROUP", "DELCONSUMER", "{odd}1", "g", "c"},
-		{strings.Repeat("k", 20_000)}, // not a command: the key of the next
+		{strings.Repeat("k", 20_000)}, // a long key, made into a command below
 	}[u.rnd.IntN(25)]
 	if len(words) == 1 {
 		words = []any{[]string{"SET", "LPUSH", "SADD"}[u.rnd.IntN(3)], words[0], long}
@@ -151,7 +151,7 @@ func (u *undoing) command() [][]byte {
 	return args
 }
 
-// lostMemory removes all keys. Then no block may be in use.
+// checkLeaks deletes all keys, and requires that no memory remains in use.
 func (u *undoing) lostMemory() {
 	ks := u.ctx.KS
 	for slot := range uint16(store.Slots) {
@@ -167,7 +167,7 @@ func (u *undoing) lostMemory() {
 	ks.Close()
 }
 
-// queued is the request that a command becomes in a transaction, or nil if it can't be queued.
+// queued encodes a command as a transaction, or returns nil if it cannot be queued.
 func queued(args [][]byte, db int) [][]byte {
 	row := testTable.Lookup(args)
 	if testTable.CheckError(args) != "" || !row.Queueable() && row.Route != Everywhere {

@@ -9,9 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// What is done to values of any type: they are checked, copied, moved, emitted.
-
-// wrongType replies an error where there is a key, and it is not of type t.
+// wrongType replies with WRONGTYPE and returns true if the item exists and is not of type t.
 func wrongType(c *Ctx, it store.Item, t store.Type) bool {
 	if !it.Exists() || it.Type() == t {
 		return false
@@ -20,11 +18,10 @@ func wrongType(c *Ctx, it store.Item, t store.Type) bool {
 	return true
 }
 
-// markChanged notes that a value was changed in place: in a one-key row that is an effect itself.
+// markChanged records an in-place change, so that the single-key command is replicated verbatim.
 func markChanged(c *Ctx) { c.eff.changed = true }
 
-// emitValue emits what a key is now, whatever it was: nothing (DEL), a string, or a collection. A one-key row that is an effect itself
-// has it emitted instead.
+// emitValue replicates the key's current state as DEL or RESTORE, unless the command replicates verbatim.
 func emitValue(c *Ctx, r store.Ref, it store.Item) {
 	switch {
 	case !c.eff.values:
@@ -37,10 +34,10 @@ func emitValue(c *Ctx, r store.Ref, it store.Item) {
 	}
 }
 
-// roomFor is an empty buffer that has the room for a value in most of its forms: one that grew by and by would be copied many times.
+// dumpBuffer returns an empty buffer that is usually large enough for the serialized item.
 func roomFor(it store.Item) []byte { return make([]byte, 0, it.Size()) }
 
-// copyValue gives the key `to`, at which old was found, the value of another and its expiry.
+// copyValue copies an item's value and expiry to the key to, whose current item is old.
 func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	if it.Type() == store.TypeString {
 		c.setAs(to, old, it.Value(), it.Encoding(), it.ExpireAt())
@@ -57,7 +54,7 @@ func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	emitValue(c, to, old)
 }
 
-// vacateKey removes what was found at a key, if anything, and returns what is found there now.
+// deleteIfExists deletes the item, and returns a fresh lookup of its key.
 func vacateKey(c *Ctx, r store.Ref, it store.Item) store.Item {
 	if !it.Exists() {
 		return it
@@ -66,7 +63,7 @@ func vacateKey(c *Ctx, r store.Ref, it store.Item) store.Item {
 	return c.find(r)
 }
 
-// recreateKey makes a large collection from what appendValue wrote.
+// recreateKey creates a large collection from its serialized value.
 func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) store.Item {
 	val, refusal := undump(rdb.AppendFooter(value, 0), math.MaxInt)
 	if refusal != "" {
@@ -78,8 +75,8 @@ func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) s
 	return it
 }
 
-// moveValue gives the key `to`, at which old was found, the value and the expiry of from, which is no more. Within a slot's database that is
-// one effect, and no copy of a large collection; nor is it one between slots of one shard.
+// moveValue moves a value and its expiry to the key to, whose current item is old. A large collection that stays in its
+// slot and database replicates as one RENAME.
 func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.Item) {
 	if it.Type() == store.TypeString {
 		copyValue(c, it, to, old)
@@ -92,7 +89,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		return
 	}
 	at := it.ExpireAt()
-	signalKey(c, to) // it may be a stream that gets another one's entries and groups; and who waits for both keys has this one's turn first
+	signalKey(c, to) // one stream may replace another; also, the destination's waiters are served first
 	obj := c.KS.TakeObject(from, it)
 	it = c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	if from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany {
@@ -103,8 +100,8 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 	c.emit(from.Slot, from.DB, delName, from.Key)
 }
 
-// movesWhole reports whether a large collection can go from one slot to another without a copy: both are in a shard, and nobody may want to take back what
-// happens in one of them alone.
+// canMoveWithoutCopy reports whether a large collection can move by pointer. The slots must share a shard, and must not
+// be subject to separate rollbacks.
 func movesWhole(c *Ctx, from, to uint16) bool {
 	return from == to || c.KS.SetOf(from) == c.KS.SetOf(to) && c.Notes == nil
 }

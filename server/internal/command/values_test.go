@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestWrongType: commands of strings refuse other types, and change nothing.
+// String commands must reject other types, and change nothing.
 func TestWrongType(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
@@ -41,7 +41,7 @@ func TestWrongType(t *testing.T) {
 	}
 }
 
-// TestCopyBeyondTheLimitOfPayloads: a collection may hold more than a client can send. It is copied and moved all the same, here and at replicas.
+// COPY and RENAME must work, also on replicas, for collections above the client's RESTORE limit.
 func TestCopyBeyondTheLimitOfPayloads(t *testing.T) {
 	for _, add := range []string{"RPUSH l", "SADD l", "HSET l f", "ZADD l 1", "XADD l * f"} {
 		cl := newCluster(1)
@@ -68,8 +68,7 @@ func TestCopyBeyondTheLimitOfPayloads(t *testing.T) {
 	}
 }
 
-// TestLargeValuesAreMadeInBulk: what COPY and RESTORE allocate does not grow with the number of elements but for a few buffers. A copy of each text, or a look at each
-// through a map, takes as many allocations as there are elements, and seconds for a million of them.
+// COPY and RESTORE must not allocate per element, which would take seconds for a million elements.
 func TestLargeValuesAreMadeInBulk(t *testing.T) {
 	const elements = 20_000
 	for _, add := range []string{"RPUSH k element:%d", "SADD k member:%d", "HSET k field:%d v", "ZADD k 1 member:%d"} {

@@ -5,13 +5,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// WAIT and WAITAOF. Their handlers read the arguments; the node answers, which knows the streams to replicas: see [Ctx.Awaiting].
-
-// Await is what a row with the flag Awaits asks for.
+// ReplicaWait is a parsed WAIT or WAITAOF. The caller of Execute does the waiting, since it knows the replication
+// state.
 type Await struct {
-	Replicas int64 // wait until so many have all that the session wrote
-	Millis   int64 // or for so long; 0 = for ever
-	Disk     bool  // they must have it on disk: none ever has
+	Replicas int64 // number of replicas that must have all of the session's writes
+	Millis   int64 // timeout; 0 for none
+	Disk     bool  // WAITAOF, which no replica ever satisfies
 }
 
 const (
@@ -20,7 +19,6 @@ const (
 	errMustPositive = "ERR value is out of range, must be positive"
 )
 
-// waitRows are WAIT and WAITAOF.
 func waitRows() []*Row {
 	timeout := IntParam("timeout")
 	tips := []string{"request_policy:all_shards", "response_policy:agg_min"}
@@ -81,7 +79,7 @@ func waitaof(c *Ctx) {
 	}
 }
 
-// millisArg reads a time-out in milliseconds, or replies the error.
+// millisArg parses argument i as a timeout in milliseconds, or replies with an error.
 func millisArg(c *Ctx, i int) (millis int64, ok bool) {
 	millis, ok = store.ParseInt(c.Args[i])
 	switch {
@@ -94,14 +92,14 @@ func millisArg(c *Ctx, i int) (millis int64, ok bool) {
 	return millis, ok
 }
 
-// Awaiting returns what the last run of a row with the flag Awaits has left instead of a reply; nil if it has replied.
+// TakeReplicaWait returns and clears the last command's ReplicaWait, or nil if the command has replied.
 func (c *Ctx) Awaiting() *Await {
 	a := c.wait.await
 	c.wait.await = nil
 	return a
 }
 
-// AppendReply appends the reply: so many replicas have it.
+// AppendReply appends the reply for the given number of acknowledging replicas.
 func (a *Await) AppendReply(dst []byte, proto int, replicas int64) []byte {
 	w := resp.Writer{B: dst, Proto: proto}
 	if a.Disk {

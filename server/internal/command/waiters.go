@@ -7,48 +7,46 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Waiters is the registry of a node's commands that wait for keys.
+// Waiters is the registry of a node's blocked commands.
 //
-// Each key for which commands wait has a queue with the waiters of all loops, in the order in which they came. The lock of
-// the key's shard guards the queue. So "there is nothing for me" and "I wait" are one step, and so are a change of the key
-// and the look for waiters. A waiter for several keys is in several queues, and joins and leaves them under all their
-// locks.
+// Each awaited key has one FIFO queue, shared by all event loops and guarded by the key's latch. Checking a key and
+// blocking on it are therefore atomic, and no wake-up is lost. A multi-key waiter joins and leaves its queues under all
+// their latches.
 //
-// A change of a key marks its queue. The run that made the change collects the marked queues while it still has the locks
-// (see Ctx.Ready). Its loop then serves them, with [Ctx.Serve], before it runs another command. Until then the queue stays
-// marked, and a command that comes for the same key queues up and is served in its turn. So the order is kept although the
-// locks are given back between two waiters. They must be, because each waiter needs the locks of all its keys.
+// Changing a key marks its queue ready. The writer collects the ready queues in Ctx.Ready before it unlatches, and its
+// event loop calls [Ctx.Serve] before the next command. Serving releases the latches between waiters, because each
+// waiter needs those of its own keys. FIFO order still holds, since new commands must join a queue while it is ready.
 //
-// A command that has run again in vain goes to the end of all its queues, as in Redis.
+// As in Redis, a command that is retried and blocks again moves to the tail of all its queues.
 type Waiters struct {
 	ks     *store.Keyspace
 	limit  WaitLimits
 	number atomic.Int64
 	bytes  atomic.Int64
-	marked atomic.Int64 // queues that are marked and not collected
+	marked atomic.Int64 // ready queues that are not collected yet
 	shards [store.Shards]waitShard
 }
 
-// WaitLimits bound what a node's waiters take.
+// WaitLimits bounds a node's blocked commands.
 type WaitLimits struct {
-	Number int64 // of commands that wait
-	Bytes  int64 // of their arguments
+	Number int64
+	Bytes  int64 // total memory, including arguments
 }
 
-// DefaultWaitLimits let all clients of a few nodes wait at one owner of keys.
+// DefaultWaitLimits lets all clients of a few nodes block on one primary.
 var DefaultWaitLimits = WaitLimits{Number: 128 << 10, Bytes: 256 << 20}
 
-// ErrTooManyWait is the reply to a command that cannot wait because too many do already.
+// ErrTooManyBlocked is the reply to a command that would exceed the WaitLimits.
 const ErrTooManyWait = "ERR too many blocked commands, try again later"
 
-// waitShard is guarded by the lock of the keyspace's shard of the same number.
+// waitShard is guarded by the latch of the keyspace shard with the same index.
 type waitShard struct {
 	queues map[waitKey]*WaitQueue
 	marked []*WaitQueue
-	copies map[copyKey]*Waiter // of requests that may come twice, by those whose first key is here; the others of the same by Waiter.other
+	copies map[copyKey]*Waiter // retryable requests whose first key is here, chained by nextDuplicate
 }
 
-// copyKey names a request that may come twice. All copies have the same keys, and so the same locks.
+// requestKey identifies a retryable request. Its duplicates have the same keys, and so the same latches.
 type copyKey struct {
 	origin, number uint64
 	set            store.LockSet
@@ -59,19 +57,19 @@ type waitKey struct {
 	key string
 }
 
-// WaitQueue is who waits for one key.
+// WaitQueue is the FIFO queue of the commands blocked on one key.
 type WaitQueue struct {
 	ref        store.Ref
 	head, tail *waitNode
-	cursor     *waitNode // the next to look at, while it is served
-	pass       uint64    // counts how often it was gone through
-	marked     bool      // since its key changed, until it has been served
-	by         any       // the Ctx.Loop that serves it; nil = no run has collected it yet
-	again      bool      // it was marked anew meanwhile: from the head again
-	offers     int       // that lookouts have and have not answered
-	short      bool      // somebody waits only because of the offers
-	later      bool      // a Ctx has it for MarkLater
-	gone       int       // waiters that want to know when the key is gone
+	cursor     *waitNode // next waiter to visit in the current pass
+	pass       uint64    // number of the current pass over the queue
+	marked     bool      // the key changed, and the queue is not fully served yet
+	by         any       // the Ctx.Loop that collected the queue, or nil
+	again      bool      // the key changed again during this pass
+	offers     int       // unanswered wake-ups of passive waiters
+	short      bool      // a command is blocked only because wake-ups reserve all elements
+	later      bool      // listed for RetryDeferredWaiters
+	gone       int       // number of waiters with wakeOnDelete
 	types      [store.TypeStream + 1]int
 }
 
@@ -80,52 +78,52 @@ type waitNode struct {
 	w          *Waiter
 	q          *WaitQueue
 	prev, next *waitNode
-	seen       uint64 // the pass of the queue in which the waiter was looked at last
+	seen       uint64 // last pass that visited this node
 }
 
-// Waiter is one command that waits.
+// Waiter is a blocked command.
 type Waiter struct {
 	Caller
 	Row    *Row
-	Args   [][]byte // own copy
-	Millis int64    // the time-out when the waiting began, 0 = none
-	Slots  []uint16 // of all keys of the command
-	Reply  []byte   // once it is served
-	// Offered says of a lookout that the key had something for it when it came.
+	Args   [][]byte // owned by the waiter
+	Millis int64    // initial timeout; 0 for none
+	Slots  []uint16 // slot of each key
+	Reply  []byte   // set when the command is served
+	// InitiallyReady is set if a passive waiter's key had data at registration.
 	Offered bool
-	// Resolved is Wait.Resolved.
+	// Resolved is copied from [Wait].
 	Resolved bool
-	Took     time.Duration // that its runs have taken
-	User     any           // its loop's own
+	Took     time.Duration // total execution time
+	User     any           // for use by the waiter's event loop
 
 	request RequestID
-	other   *Waiter      // for another copy of the same request; nil = there is none, or it knows this one
-	old     *atomic.Bool // see Old; nil = never
-	atHome  bool         // the same request waits here for its client, which is this node's own: see Old
+	other   *Waiter      // next waiter with the same request ID, or nil
+	old     *atomic.Bool // see Deduplicator.ConnReplaced; may be nil
+	atHome  bool         // the same request is also blocked for a client of this node
 	home    func(*Waiter)
 	ws      *Waiters
 	typ     store.Type
 	gone    bool
-	waiting bool // guarded by the locks of set, all to change it, any to look
+	waiting bool // writing needs all latches of set; reading needs any one
 	lookout bool
-	offered bool // it has an offer; guarded as waiting is
-	lapsed  bool // its offer was not answered in time; guarded as waiting is
+	offered bool // has an unanswered wake-up; guarded like waiting
+	lapsed  bool // the last wake-up timed out; guarded like waiting
 	set     store.LockSet
 	nodes   []waitNode
 	bytes   int64
 }
 
-// NewWaiters makes the registry of a keyspace.
+// NewWaiters creates a registry and subscribes it to the changes of ks.
 func NewWaiters(ks *store.Keyspace, limit WaitLimits) *Waiters {
 	ws := &Waiters{ks: ks, limit: limit}
 	ks.SetWatcher(ws)
 	return ws
 }
 
-// Len counts the commands that wait.
+// Len returns the number of blocked commands.
 func (ws *Waiters) Len() int { return int(ws.number.Load()) }
 
-// Keys counts the keys that commands wait for, and those of them whose end is waited for, too. No lock may be held.
+// Keys counts the keys with blocked commands, and those with a WakeOnDelete waiter. The caller must hold no latch.
 func (ws *Waiters) Keys() (all, onGone int) {
 	for i := range ws.shards {
 		set := store.LockSet(1) << i
@@ -143,7 +141,7 @@ func (ws *Waiters) Keys() (all, onGone int) {
 	return all, onGone
 }
 
-// Marked reports whether queues are marked that no run has collected: their keys were changed beside the loops.
+// HasReady reports whether any ready queue is uncollected, as after a change by a background goroutine.
 func (ws *Waiters) Marked() bool { return ws.marked.Load() != 0 }
 
 // KeyChanged implements store.Watcher.
@@ -166,7 +164,7 @@ func (ws *Waiters) SlotChanged(slot uint16, db int) {
 	}
 }
 
-// mark has a queue served.
+// markReady schedules q to be served.
 func (ws *Waiters) mark(sh *waitShard, q *WaitQueue) {
 	if q.marked {
 		q.again = true
@@ -178,13 +176,12 @@ func (ws *Waiters) mark(sh *waitShard, q *WaitQueue) {
 	ws.marked.Add(1)
 }
 
-// begin has the queue gone through from its head.
 func (q *WaitQueue) begin() {
 	q.again, q.short, q.cursor = false, false, q.head
 	q.pass++
 }
 
-// busy returns the queue of a key if commands in it are being served just now, and otherwise nil.
+// readyQueue returns the key's queue if it is ready and not empty, or nil.
 func (ws *Waiters) busy(r store.Ref) *WaitQueue {
 	sh := &ws.shards[r.Slot%store.Shards]
 	if len(sh.queues) == 0 {
@@ -196,8 +193,8 @@ func (ws *Waiters) busy(r store.Ref) *WaitQueue {
 	return nil
 }
 
-// joinQueues makes the command of the run under way wait, or replies an error if too many wait. The caller holds the locks of
-// set.
+// registerWaiter blocks the current command, or replies with an error if that exceeds the limits. The caller must hold
+// the latches of set.
 func joinQueues(c *Ctx, set store.LockSet) {
 	ws := c.Waiters
 	wait := c.wait.Wait
@@ -208,7 +205,7 @@ func joinQueues(c *Ctx, set store.LockSet) {
 	}
 	request := c.Request
 	if request.Own {
-		request = RequestID{} // it is settled: as that it would be taken for an old copy when it is served
+		request = RequestID{} // already deduplicated; with its ID it would later look like a stale duplicate
 	}
 	w := &Waiter{
 		Row: c.Row, Args: args, Caller: c.Caller, Millis: wait.Millis,
@@ -218,7 +215,7 @@ func joinQueues(c *Ctx, set store.LockSet) {
 	for _, a := range args {
 		w.bytes += int64(len(a)) + argBytes
 	}
-	pos, _ := c.Row.KeyPositions(c.Args, nil) // Run has seen that they can be told
+	pos, _ := c.Row.KeyPositions(c.Args, nil) // Execute has validated the keys
 	w.Slots = make([]uint16, 0, len(pos))
 	for _, i := range pos {
 		w.Slots = append(w.Slots, c.SlotOf(c.Args[i]))
@@ -234,7 +231,7 @@ func joinQueues(c *Ctx, set store.LockSet) {
 		copies, k := w.copies(c.Request)
 		if c.Request.Own {
 			for other := copies[k]; other != nil; other = other.other {
-				other.atHome = true // it came by a node that may have fallen silent
+				other.atHome = true // the duplicate came through a node that may be unreachable
 			}
 		} else {
 			w.old = c.Once.Replaced()
@@ -243,7 +240,7 @@ func joinQueues(c *Ctx, set store.LockSet) {
 		}
 	}
 	w.waiting = true
-	w.nodes = make([]waitNode, 0, len(wait.Keys)) // never grows: queues point into it
+	w.nodes = make([]waitNode, 0, len(wait.Keys)) // must not be reallocated: queues point into it
 	for _, i := range wait.Keys {
 		w.enter(c.ref(i))
 	}
@@ -253,19 +250,19 @@ func joinQueues(c *Ctx, set store.LockSet) {
 	c.wait.waiter = w
 }
 
-// About how many bytes a waiter takes: itself, and each argument and each queue that it stands in.
+// Approximate memory use of a waiter, of each argument, and of each queue entry.
 const (
 	waiterBytes = 256
 	argBytes    = 32
 	nodeBytes   = 192
 )
 
-// Old reports whether the same request has come again on a newer connection, or will come. Then nobody would read the
-// reply to this one.
+// Superseded reports whether the request has been or will be resent on a newer connection, so that this waiter's reply
+// would not be read.
 func (w *Waiter) Old() bool { return w.atHome || w.old != nil && w.old.Load() }
 
-// copies returns the map with the copies of the request with that id, and the name of this request in it. The request must
-// have the keys of w. The caller holds the locks of these keys.
+// duplicates returns the map and the map key that list the waiters of request id. The request must have w's keys, and
+// the caller must hold their latches.
 func (w *Waiter) copies(id RequestID) (map[copyKey]*Waiter, copyKey) {
 	sh := &w.ws.shards[w.Slots[0]%store.Shards]
 	if sh.copies == nil {
@@ -274,7 +271,7 @@ func (w *Waiter) copies(id RequestID) (map[copyKey]*Waiter, copyKey) {
 	return sh.copies, copyKey{id.Origin, id.Number, w.set}
 }
 
-// another returns a waiter with another copy of the request of w, which has left; nil = there is none.
+// remainingDuplicate returns another waiter for the same request after w has been dequeued, or nil.
 func (w *Waiter) another() *Waiter {
 	if w.request.Origin == 0 {
 		return nil
@@ -283,7 +280,6 @@ func (w *Waiter) another() *Waiter {
 	return copies[k]
 }
 
-// forgetCopy takes w from among the copies of its request.
 func (w *Waiter) forgetCopy() {
 	copies, k := w.copies(w.request)
 	first := copies[k]
@@ -301,7 +297,7 @@ func (w *Waiter) forgetCopy() {
 	w.other = nil
 }
 
-// cloneArgs copies a command into one allocation of bytes.
+// cloneArgs copies args into one backing array.
 func cloneArgs(args [][]byte) [][]byte {
 	n := 0
 	for _, a := range args {
@@ -317,7 +313,7 @@ func cloneArgs(args [][]byte) [][]byte {
 	return out
 }
 
-// enter makes w wait for one key. A key that is named several times counts once.
+// enqueue adds w to the key's queue, unless it is there already.
 func (w *Waiter) enter(r store.Ref) {
 	sh := &w.ws.shards[r.Slot%store.Shards]
 	k := waitKey{r.DB, string(r.Key)}
@@ -346,7 +342,6 @@ func (w *Waiter) enter(r store.Ref) {
 	}
 }
 
-// add puts a waiter at the end of the queue.
 func (q *WaitQueue) add(n *waitNode) {
 	n.prev, n.next = q.tail, nil
 	if q.tail == nil {
@@ -357,7 +352,6 @@ func (q *WaitQueue) add(n *waitNode) {
 	q.tail = n
 }
 
-// remove takes a waiter out of the queue.
 func (q *WaitQueue) remove(n *waitNode) {
 	if n.prev == nil {
 		q.head = n.next
@@ -374,7 +368,7 @@ func (q *WaitQueue) remove(n *waitNode) {
 	}
 }
 
-// waitOn puts a waiter at the end of all its queues. Under the locks of its set.
+// requeue moves w to the tail of all its queues. The caller must hold the latches of w.set.
 func (w *Waiter) waitOn() {
 	for i := range w.nodes {
 		if n := &w.nodes[i]; n.next != nil {
@@ -384,7 +378,7 @@ func (w *Waiter) waitOn() {
 	}
 }
 
-// leave takes a waiter out of all its queues. Under the locks of its set.
+// dequeue removes w from all its queues. The caller must hold the latches of w.set.
 func (w *Waiter) leave() {
 	w.waiting = false
 	w.endOffer()
@@ -406,7 +400,7 @@ func (w *Waiter) leave() {
 	w.ws.bytes.Add(-w.bytes)
 }
 
-// drop removes a queue in which no command waits, unless it is being served.
+// dropIfEmpty deletes an empty queue, unless it is being served.
 func (ws *Waiters) drop(q *WaitQueue) {
 	if q.head != nil || q.marked {
 		return
@@ -418,7 +412,7 @@ func (ws *Waiters) drop(q *WaitQueue) {
 	}
 }
 
-// End ends the waiting of a command. It returns false if the command has been served: then its reply is on its way.
+// Cancel unblocks the command. It returns false if the command was already served and its reply is in flight.
 func (w *Waiter) End() bool {
 	w.ws.ks.Lock(w.set)
 	defer w.ws.ks.Unlock(w.set)

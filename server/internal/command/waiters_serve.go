@@ -7,13 +7,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// How commands that wait are served: a run collects the queues of the keys that it has changed, and its loop runs the
-// commands in them again.
-
-// collect takes the queues that this run has marked. Under the locks of set. Nearly always there are none, which is found out
-// without a call.
+// collectReady moves the ready queues of the shards in set to c.Ready. The caller must hold their latches. The common
+// case, no ready queue, is inlined.
 func (c *Ctx) collect(set store.LockSet) {
-	if c.Waiters != nil && c.Waiters.Marked() && !c.Takes { // what a transaction over several nodes marks is served when it is over, by event loops
+	// Queues that a distributed transaction makes ready are served by the event loops after it ends.
+	if c.Waiters != nil && c.Waiters.Marked() && !c.Takes {
 		c.collectMarked(set)
 	}
 }
@@ -33,8 +31,8 @@ func (c *Ctx) collectMarked(set store.LockSet) {
 	}
 }
 
-// CollectAll takes the queues that were marked by what runs beside the loops, or reaches beyond its keys: expiry, eviction, whole
-// databases. No lock may be held.
+// CollectAllReady collects the ready queues of all shards, which covers background work, expiry, eviction and flushes.
+// The caller must hold no latch.
 func (c *Ctx) CollectAll() {
 	for i := range store.Shards {
 		if c.Waiters == nil || !c.Waiters.Marked() || c.Takes {
@@ -47,10 +45,9 @@ func (c *Ctx) CollectAll() {
 	}
 }
 
-// Serve runs the commands that wait for the key of q again, in the order in which they came, as long as the key may serve
-// one. Those that are served have their Reply and are handed back to their loops. Those with a key in a slot that is not
-// served here now, or that a transaction has taken, are left for MarkLater. It also collects the queues of keys that these commands have changed. The caller
-// holds no lock. Only the run that has collected a queue serves it.
+// Serve retries the commands in q in FIFO order while the key can serve them, and delivers the served ones to their
+// event loops. Commands with a slot that is locked or not served here are left for RetryDeferredWaiters. Queues that
+// become ready are added to c.Ready. The caller must have collected q, and must hold no latch.
 func (c *Ctx) Serve(q *WaitQueue) {
 	later := false
 	for {
@@ -74,7 +71,8 @@ func (c *Ctx) Serve(q *WaitQueue) {
 			later = true
 			continue
 		}
-		for t := w; t != nil && t.waiting && c.retry(t); t = t.another() { // nobody may read the reply to the first copy of a request
+		// Serve all duplicates of the request, since the reply to the first may never be read.
+		for t := w; t != nil && t.waiting && c.retry(t); t = t.another() {
 			t.leave()
 			c.wait.served = append(c.wait.served, t)
 		}
@@ -96,10 +94,10 @@ func (c *Ctx) Serve(q *WaitQueue) {
 	}
 }
 
-// Later reports whether Serve has left a command waiting because one of its slots is not served here now.
+// HasDeferredWaiters reports whether Serve skipped a command because one of its slots was unavailable.
 func (c *Ctx) Later() bool { return len(c.wait.later) > 0 }
 
-// MarkLater marks the queues of these commands again, because their slots may be served now. The caller holds no lock.
+// RetryDeferredWaiters marks the queues of skipped commands ready again. The caller must hold no latch.
 func (c *Ctx) MarkLater() {
 	for _, q := range c.wait.later {
 		c.KS.LockSlot(q.ref.Slot)
@@ -120,12 +118,12 @@ func ownsAll(c *Ctx, slots []uint16) bool {
 	return true
 }
 
-// nextWaiter is the waiter that the key of q may serve next; nil ends the service. locked reports that a
-// transaction holds the slot lock.
+// nextWaiter returns the next waiter that q's key may serve, or nil when done. locked reports that a transaction holds
+// the slot lock.
 func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
-	q.by = c.Loop // it may have been collected beside the loops
+	q.by = c.Loop // a background goroutine may have collected q
 	if c.KS.AnyTaken() && c.meets(q.ref.Slot) {
 		q.marked = false
 		c.Waiters.drop(q)
@@ -134,13 +132,13 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	it := c.KS.Lookup(q.ref, c.Now, 0)
 	for {
 		if !it.Exists() && q.gone == 0 || it.Exists() && q.gone == 0 && q.types[it.Type()] == 0 {
-			q.cursor = nil // for nobody here, and they may be many
+			q.cursor = nil // no waiter matches, so skip the possibly long scan
 		}
 		for q.cursor != nil {
 			n := q.cursor
 			q.cursor = n.next
 			if n.seen == q.pass {
-				continue // it waits on, and has come to the end since
+				continue // requeued during this pass
 			}
 			n.seen = q.pass
 			fits := it.Exists() && it.Type() == n.w.typ && !n.w.isIdle()
@@ -163,14 +161,14 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	}
 }
 
-// retry runs a waiter's command again, and reports whether it was served. Under its locks.
+// retry runs w's command again, and reports whether it was served. The caller must hold the latches of w.set.
 func (c *Ctx) retry(w *Waiter) (served bool) {
 	c.Load(w.Caller, nil, w.Args, w.Slots[0], c.Out.B[:0])
 	c.Row = w.Row
 	c.begin(w.Row)
 	c.wait.retried, c.wait.asked = w, false
 	c.Request = w.request
-	c.Request.Repeat = true // the same may wait a second time, its connection cut, and have been served
+	c.Request.Repeat = true // a duplicate from another connection may have been served already
 	began := clock.Tick()
 	c.perform(w.Row)
 	w.Took += clock.Tick().Since(began)
@@ -187,8 +185,8 @@ func (c *Ctx) retry(w *Waiter) (served bool) {
 	return true
 }
 
-// Retrying returns the waiter whose command runs again now; nil = none does.
+// Retrying returns the waiter whose command is being retried, or nil.
 func (c *Ctx) Retrying() *Waiter { return c.wait.retried }
 
-// maxKeptRetry is the size up to which the buffer for the replies of commands that are run again is kept.
+// maxKeptRetry is the largest reply buffer that retry keeps for reuse, in bytes.
 const maxKeptRetry = 64 << 10

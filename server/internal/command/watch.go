@@ -7,15 +7,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// WATCH.
-//
-// The owner of a key gives the key a mark, which the client's node keeps and sends along with the transaction. The owner then says whether the key has changed
-// since. It may say so of a key that has not changed, but never misses a change.
+// WATCH is optimistic concurrency control. The key's primary issues a mark, which the client's node sends back with the
+// transaction. The check may report a change that did not happen, but never misses one.
 
-// Mark is the stamp that the slot of a watched key had when it was marked.
+// Mark is the version of a key's slot at the time of WATCH.
 type Mark Stamp
 
-// markBytes is the length of a mark that is sent.
 const markBytes = 16
 
 // Append appends the mark's bytes.
@@ -23,7 +20,7 @@ func (m Mark) Append(dst []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, m.Term), m.Seq)
 }
 
-// ParseMark reads a mark.
+// ParseMark decodes the output of [Mark.Append].
 func ParseMark(b []byte) (m Mark, ok bool) { return parseMark(b) }
 
 func parseMark(b []byte) (m Mark, ok bool) {
@@ -33,7 +30,7 @@ func parseMark(b []byte) (m Mark, ok bool) {
 	return Mark{Term: binary.LittleEndian.Uint64(b), Seq: binary.LittleEndian.Uint64(b[8:])}, true
 }
 
-// ParseMarks reads the reply to the request of [WatchRequest]: a mark for each of n keys, in their order. It returns nil for an error.
+// ParseMarks decodes the reply to a [WatchRequest] for n keys. It returns nil on error.
 func ParseMarks(reply []byte, n int) (marks []Mark) {
 	got, body, ok := resp.ParseArray(reply)
 	if !ok || got != n {
@@ -54,7 +51,7 @@ func ParseMarks(reply []byte, n int) (marks []Mark) {
 	return marks
 }
 
-// WatchRequest appends the request that marks keys, or with ends the one that says that a client watches them no longer.
+// WatchRequest appends the internal request that watches or unwatches keys.
 func WatchRequest(dst []byte, keys [][]byte, ends bool) []byte {
 	w := resp.Writer{B: dst}
 	w.Array(1 + len(keys))
@@ -69,27 +66,27 @@ func WatchRequest(dst []byte, keys [][]byte, ends bool) []byte {
 	return w.B
 }
 
-// Watcher notes changes of keys that are watched. Its methods are called under the lock of the key's slot.
+// Watcher tracks changes to watched keys. Its methods are called under the key's latch.
 type Watcher interface {
-	// Mark begins to note changes of a key, and returns its mark.
+	// Mark starts a watch on the key and returns its current version.
 	Mark(r store.Ref) Mark
-	// Unchanged reports whether a key is as it was when it got the mark. The transaction that asks watches it no longer.
+	// Unchanged reports whether the key is unchanged since m, and ends one watch.
 	Unchanged(r store.Ref, m Mark) bool
-	// Unwatch is called when a client does not watch a key any more.
+	// Unwatch ends one watch on the key.
 	Unwatch(r store.Ref)
 }
 
-// markKeys replies a mark for each key.
+// markKeys watches each key and replies with the marks.
 func markKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		r := c.ref(i)
-		reapKey(c, r) // what has expired by now does not change any more
+		reapKey(c, r) // so that an earlier expiry does not count as a change
 		c.Out.Bulk(c.Watcher.Mark(r).Append(nil))
 	}
 }
 
-// reapKey removes a key that has expired, and the fields of a hash that have.
+// expireIfNeeded deletes the key, or its hash fields, if they have expired.
 func reapKey(c *Ctx, r store.Ref) {
 	noteKey(c, r)
 	setNoting(c, r.Slot, true)
@@ -100,12 +97,11 @@ func reapKey(c *Ctx, r store.Ref) {
 		if at := h.Soonest(); at == 0 || at >= c.Now {
 			return
 		}
-		h.Reap() // some of them
+		h.Reap() // deletes one batch
 		it = h.Item()
 	}
 }
 
-// unwatchKeys is for keys that a client watches no longer.
 func unwatchKeys(c *Ctx) {
 	for i := 1; i < len(c.Args); i++ {
 		c.Watcher.Unwatch(c.ref(i))
@@ -113,19 +109,19 @@ func unwatchKeys(c *Ctx) {
 	c.Out.OK()
 }
 
-// isUnchanged reports whether a watched key of a transaction is as it was. args are the key and its mark.
+// isUnchanged checks a watched key of a transaction. args holds the key and its mark.
 func isUnchanged(c *Ctx, args [][]byte, db int) bool {
 	if len(args) != 2 {
 		return false
 	}
 	m, ok := parseMark(args[1])
 	r := c.KS.Ref(c.SlotOf(args[0]), db, args[0])
-	reapKey(c, r) // which is a change, if there is something to remove
+	reapKey(c, r) // expiry counts as a change
 	return ok && c.Watcher.Unchanged(r, m)
 }
 
-// watchOn keeps the keys of a transaction with scripts watched while it runs. The result ends that, unless the transaction has to begin again beside the
-// loops. Else it would then take a change of any key of their slots for one of theirs.
+// retainWatches adds a watch on each watched key of a transaction with scripts. end removes them, unless the
+// transaction restarts as a distributed one. Without the watches, any write to the same slots would abort the restart.
 func watchOn(c *Ctx, p planReader) (end func()) {
 	var keys []store.Ref
 	for p.next() && p.watched() {

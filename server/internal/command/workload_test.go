@@ -16,9 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Random commands on a primary, while time passes, keys expire and are evicted; and what it holds then.
-
-// place is where a key is, held what is there.
+// keyID identifies a key, and keyState is its contents.
 type (
 	place struct {
 		Slot uint16
@@ -33,7 +31,7 @@ type (
 	}
 )
 
-// dump is everything that a keyspace holds.
+// dump returns the contents of a keyspace.
 func dump(ks *store.Keyspace) map[place]held {
 	all := map[place]held{}
 	for slot := ks.NextNonEmpty(0); slot < store.Slots; slot = ks.NextNonEmpty(slot + 1) {
@@ -51,7 +49,7 @@ func dump(ks *store.Keyspace) map[place]held {
 	return all
 }
 
-// contents is a value as a string that is the same for equal values.
+// contents returns a canonical text form of a value.
 func contents(it store.Item) string {
 	if it.Object() == nil {
 		return string(it.Value())
@@ -62,7 +60,7 @@ func contents(it store.Item) string {
 // withLength makes text unambiguous in a list. It costs much less than quoting.
 func withLength(text []byte) string { return strconv.Itoa(len(text)) + ":" + string(text) }
 
-// objectContents are contents of large collections.
+// objectContents implements contents for large collections.
 var objectContents = map[store.Type]func(store.Item) string{
 	store.TypeList:   listContents,
 	store.TypeHash:   hashContents,
@@ -71,7 +69,7 @@ var objectContents = map[store.Type]func(store.Item) string{
 	store.TypeStream: streamContents,
 }
 
-// workload is random commands on a primary, and what came of them.
+// workload runs random commands on a primary while time advances, and checks a replica against it.
 type workload struct {
 	tb       testing.TB
 	seed     uint64
@@ -81,17 +79,16 @@ type workload struct {
 	ctx      *Ctx
 	sink     *recorder
 	follower *Ctx           // a replica that applies each effect after its command
-	applied  int            // effects that it has applied
+	applied  int            // number of effects applied to follower
 	state    map[place]held // after the last command
-	running  [][]byte       // the command under way
-	evicted  int            // keys evicted during it
+	running  [][]byte       // the current command
+	evicted  int            // keys evicted during the current command
 	changed  map[*Row]int   // how many commands of each row changed something
-	calm     bool           // no database is emptied but now and then: what is made of many commands gets done
+	calm     bool           // flush rarely, so that complex values can build up
 }
 
-// work runs commands. With disturb keys expire and are evicted in the middle of them.
-//
-// More families than the usual ones have their commands made more often, in calm.
+// runWorkload runs random commands. With disturb, keys expire and are evicted mid-command. Families in more are
+// generated more often, and imply rareFlushes.
 func work(tb testing.TB, seed uint64, commands int, disturb bool, more ...redisoracle.Family) *workload {
 	tb.Helper()
 	cl := newCluster(1)
@@ -118,11 +115,11 @@ func work(tb testing.TB, seed uint64, commands int, disturb bool, more ...rediso
 	return w
 }
 
-// step passes some time and runs one command, which must say by its effects what it changed.
+// step advances the clock, runs one command, and checks that its effects match its changes.
 func (w *workload) step() {
 	switch w.rnd.IntN(200) {
 	case 0:
-		w.cl.now += 40_000_000_000 // more than a year: far expiries pass, too
+		w.cl.now += 40_000_000_000 // over a year, so that distant expiries pass too
 	case 1, 2, 3, 4, 5, 6, 7, 8, 9:
 		w.cl.now += w.rnd.Int64N(2000)
 	case 10, 11, 12, 13, 14, 15, 16, 17, 18, 19:
@@ -168,11 +165,10 @@ func (w *workload) step() {
 	}
 }
 
-// database picks one; most commands are to meet in few.
+// database picks one of a few databases, so that commands often share keys.
 func (w *workload) database() int { return []int{0, 0, 1, 2, 15}[w.rnd.IntN(5)] }
 
-// extra makes what the generator makes never or too rarely: expiries that pass soon (its own lie far ahead), and changes of
-// whole databases.
+// extra returns commands that the generator rarely or never produces, such as short TTLs and whole-database writes.
 func (w *workload) extra() [][]byte {
 	key := w.gen.Keys()[w.rnd.IntN(len(w.gen.Keys()))]
 	value := strconv.Itoa(w.rnd.IntN(100))
@@ -221,7 +217,7 @@ func (w *workload) extra() [][]byte {
 	return args
 }
 
-// oddStream makes streams what they rarely are: with the greatest counters, and with a last id behind that of deleted entries.
+// streamEdgeCase returns a command that leads to maximal counters, or to a last ID below deleted entries.
 func (w *workload) oddStream() []any {
 	const most = "9223372036854775807"
 	key, id := []string{"{odd}1", "{odd}2"}[w.rnd.IntN(2)], fmt.Sprint(1+w.rnd.IntN(30), "-0")
@@ -247,24 +243,23 @@ func (w *workload) oddStream() []any {
 	}[w.rnd.IntN(18)]
 }
 
-// expireSlice deletes what has expired, as a node does beside its clients.
+// expireSlice runs active expiry.
 func (w *workload) expireSlice(now int64) {
 	after := w.sink.after
-	w.sink.after = nil // it is no command's work
+	w.sink.after = nil // no command is running, so do not evict
 	w.ctx.KS.ExpireSlice(now, time.Hour, nil)
 	w.sink.after = after
 }
 
-// expireInBetween stands for background expiry while a write on many slots goes from one to the next. (How many slots RANDOMKEY
-// asks about is chance of its own, which would break the repetition.) No lock is held.
+// expireInBetween simulates active expiry between the slots of a keyspace-wide write, while no latch is held. It skips
+// reads, because RANDOMKEY's own randomness would make runs irreproducible.
 func (w *workload) expireInBetween() {
 	if w.running != nil && testTable.Lookup(w.running).Has(Write) && w.rnd.IntN(8) == 0 {
 		w.expireSlice(w.cl.now + w.rnd.Int64N(100))
 	}
 }
 
-// evict removes, now and then, a key that the running command does not name, as it happens where memory is short. Under the
-// lock of slot, after one of the command's effects.
+// evict sometimes evicts a key that the current command does not name. It runs after an effect, under the slot's latch.
 func (w *workload) evict(slot uint16) {
 	if w.running == nil || w.rnd.IntN(3) > 0 {
 		return

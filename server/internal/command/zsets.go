@@ -2,10 +2,8 @@ package command
 
 import "slices"
 
-// zsetRows are the commands of the group "sorted-set".
 func zsetRows() []*Row { return slices.Concat(zsetMemberRows(), zsetRangeRows(), zsetAlgebraRows()) }
 
-// zsetMemberRows are the commands on members of one sorted set.
 func zsetMemberRows() []*Row {
 	return []*Row{
 		{

@@ -8,17 +8,15 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Unions, intersections and differences of sorted sets, and of sets, whose members all have the score 1.
-//
-// Sums of floating-point numbers depend on their order, so that is Redis's: from the set with the fewest members to that with the most,
-// and among equals as they were named.
+// Union, intersection and difference of sorted sets. Members of plain sets have the score 1. Floating-point sums depend
+// on their order, so sources are combined in Redis's order: smallest first, with ties in argument order.
 
-// source is one of the sets of an operation.
+// source is one input of an operation.
 type source struct {
 	scores store.Scores
-	set    store.Members // where it is a set
+	set    store.Members // valid if isSet
 	isSet  bool
-	kept   *tally // or a copy of its members: see keep
+	kept   *tally // replaces scores and set after snapshot
 	weight float64
 }
 
@@ -32,7 +30,6 @@ func (s *source) size() int {
 	return s.scores.Len()
 }
 
-// score is the score of a member of another source.
 func (s *source) score(e store.Element) (float64, bool) {
 	switch {
 	case s.kept != nil:
@@ -43,7 +40,7 @@ func (s *source) score(e store.Element) (float64, bool) {
 	return s.scores.ScoreOfElement(e)
 }
 
-// each calls fn with the members until it answers false.
+// each calls fn for each member until fn returns false.
 func (s *source) each(fn func(store.Element, float64) bool) {
 	if s.kept != nil {
 		s.kept.each(fn)
@@ -58,17 +55,16 @@ func (s *source) each(fn func(store.Element, float64) bool) {
 	}
 }
 
-// setOperation is one of the operations.
 type setOperation uint8
 
 const (
 	opUnion setOperation = iota
 	opInter
 	opDiff
-	opCard // of the intersection
+	opCard // cardinality of the intersection
 )
 
-// aggregate says what becomes of the scores of a member of several sets.
+// aggregate is the AGGREGATE option.
 type aggregate uint8
 
 const (
@@ -77,7 +73,7 @@ const (
 	aggregateMax
 )
 
-// join returns the score of a member that has the score a in some sets and b in another. Infinities that cancel each other are 0.
+// join combines two scores. The sum of opposite infinities is 0.
 func (g aggregate) join(a, b float64) float64 {
 	switch g {
 	case aggregateMin:
@@ -94,7 +90,6 @@ func (g aggregate) join(a, b float64) float64 {
 	return number(a + b)
 }
 
-// number is f, or 0 where it is none.
 func number(f float64) float64 {
 	if math.IsNaN(f) {
 		return 0
@@ -102,16 +97,16 @@ func number(f float64) float64 {
 	return f
 }
 
-// operation is what a command of the family asks for.
+// operation is a parsed union, intersection or difference.
 type operation struct {
 	op         setOperation
 	sources    []source
 	aggregate  aggregate
 	withScores bool
-	limit      int64 // of opCard; 0 = none
+	limit      int64 // for opCard; 0 means no limit
 }
 
-// parseOperation reads numkeys, the keys and the options from position i on, or replies the error. The keys come first: so it is in Redis.
+// parseOperation parses from numkeys at argument i, or replies with an error. As in Redis, key errors come first.
 func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, ok bool) {
 	o.op = op
 	n, ok := IntArg(c, i)
@@ -147,7 +142,7 @@ func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, 
 	return o, !repeatsMuch(c, i, i+int(n), func(n int) int { return o.sources[n].size() })
 }
 
-// operationOptions reads the options from position i on, or replies the error.
+// operationOptions parses c.Args[i:], or replies with an error.
 func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 	weighs := o.op == opUnion || o.op == opInter
 	for ; i < len(c.Args); i++ {
@@ -188,7 +183,7 @@ func operationOptions(c *Ctx, o *operation, i int, storing bool) bool {
 	return true
 }
 
-// result carries the operation out. What it returns is in any order.
+// result computes the operation, and returns its members unsorted.
 func (o *operation) result() []store.Scored {
 	if o.op != opDiff {
 		slices.SortStableFunc(o.sources, func(a, b source) int { return a.size() - b.size() })
@@ -215,8 +210,8 @@ func (o *operation) result() []store.Scored {
 	return list.members
 }
 
-// subtracts reports whether a difference is less work by [operation.subtract] than by looking each member of the first
-// source up in all others. Lookups may stop early and need no copy, so they get an advantage.
+// preferSubtract reports whether subtract is cheaper than eachByLookup for a difference. Lookups get an advantage,
+// because they can stop early and need no copy.
 func (o *operation) subtracts() bool {
 	const advantage = 4
 	all := 0
@@ -253,7 +248,7 @@ func (o *operation) subtract() []store.Scored {
 	return left
 }
 
-// common calls fn with the members of the intersection or the difference, and their scores, until it answers false.
+// eachByLookup calls fn for each member of the intersection or difference until fn returns false.
 func (o *operation) common(fn func(store.Element, float64) bool) {
 	first, others := &o.sources[0], o.sources[1:]
 	first.each(func(e store.Element, f float64) bool {
@@ -273,7 +268,6 @@ func (o *operation) common(fn func(store.Element, float64) bool) {
 	})
 }
 
-// operate is an operation whose result is the reply.
 func operate(c *Ctx, op setOperation) {
 	o, ok := parseOperation(c, op, 1, false)
 	if !ok {
@@ -286,7 +280,7 @@ func operate(c *Ctx, op setOperation) {
 	replyOperation(c, &o)
 }
 
-// replyOperation carries an operation out, and replies its result.
+// replyOperation computes o, and replies with the sorted result.
 func replyOperation(c *Ctx, o *operation) {
 	members := o.result()
 	store.SortScored(members)
@@ -306,7 +300,6 @@ func replyOperation(c *Ctx, o *operation) {
 	}
 }
 
-// operateStore is an operation whose result is stored.
 func operateStore(c *Ctx, op setOperation) {
 	o, ok := parseOperation(c, op, 2, true)
 	if !ok {
@@ -321,25 +314,25 @@ func operateStore(c *Ctx, op setOperation) {
 	}
 }
 
-// zsetUnion is ZUNION: https://redis.io/docs/latest/commands/zunion/
+// zsetUnion implements ZUNION.
 func zsetUnion(c *Ctx) { operate(c, opUnion) }
 
-// zsetInter is ZINTER: https://redis.io/docs/latest/commands/zinter/
+// zsetInter implements ZINTER.
 func zsetInter(c *Ctx) { operate(c, opInter) }
 
-// zsetDiff is ZDIFF: https://redis.io/docs/latest/commands/zdiff/
+// zsetDiff implements ZDIFF.
 func zsetDiff(c *Ctx) { operate(c, opDiff) }
 
-// zsetUnionStore is ZUNIONSTORE: https://redis.io/docs/latest/commands/zunionstore/
+// zsetUnionStore implements ZUNIONSTORE.
 func zsetUnionStore(c *Ctx) { operateStore(c, opUnion) }
 
-// zsetInterStore is ZINTERSTORE: https://redis.io/docs/latest/commands/zinterstore/
+// zsetInterStore implements ZINTERSTORE.
 func zsetInterStore(c *Ctx) { operateStore(c, opInter) }
 
-// zsetDiffStore is ZDIFFSTORE: https://redis.io/docs/latest/commands/zdiffstore/
+// zsetDiffStore implements ZDIFFSTORE.
 func zsetDiffStore(c *Ctx) { operateStore(c, opDiff) }
 
-// zsetInterCard is ZINTERCARD: https://redis.io/docs/latest/commands/zintercard/
+// zsetInterCard implements ZINTERCARD.
 func zsetInterCard(c *Ctx) {
 	o, ok := parseOperation(c, opCard, 1, false)
 	if !ok {
@@ -352,7 +345,7 @@ func zsetInterCard(c *Ctx) {
 	c.Out.Int(o.count())
 }
 
-// count is how many members an intersection has, or its limit.
+// count returns the cardinality of the intersection, capped at o.limit.
 func (o *operation) count() (n int64) {
 	slices.SortStableFunc(o.sources, func(a, b source) int { return a.size() - b.size() })
 	o.common(func(store.Element, float64) bool {

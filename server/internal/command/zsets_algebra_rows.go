@@ -1,6 +1,5 @@
 package command
 
-// zsetAlgebraRows are the commands on several sorted sets.
 func zsetAlgebraRows() []*Row {
 	return []*Row{
 		{
@@ -105,12 +104,12 @@ func zsetAlgebraRows() []*Row {
 	}
 }
 
-// numKeysSpec is the spec of keys whose number stands at argument index, before them.
+// numKeysSpec describes the keys that follow a numkeys argument at index.
 func numKeysSpec(flags KeyFlag, index int) KeySpec {
 	return KeySpec{Flags: flags, Search: SearchIndex, Index: index, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}
 }
 
-// storeNumKeys is numKeys with a key before the number.
+// storeNumKeys is numKeys for commands with a destination before numkeys.
 func storeNumKeys(args [][]byte, dst []int) ([]int, error) {
 	first := len(dst)
 	dst, err := numKeys(args[1:], append(dst, 1))

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// zsetCtx has sorted sets: "small" of a hundred members, "ten" of ten, and "large" of n, with random scores.
+// zsetCtx creates the sorted sets "ten", "small" (100 members) and "large" (n members), with random scores.
 func zsetCtx(n int) *Ctx {
 	rng := rand.New(rand.NewPCG(1, 0))
 	c := newCluster(1).nodes[0]
@@ -30,7 +30,7 @@ func zsetCtx(n int) *Ctx {
 	return c
 }
 
-// zsetLines are commands of which "#" becomes a member, and "%" a score.
+// In zsetLines, "#" stands for a varying member and "%" for a varying score.
 var zsetLines = []string{
 	"ZADD large % member:#", "ZADD large 5 member:#", "ZINCRBY large 1 member:#", "ZSCORE large member:#", "ZRANK large member:#",
 	"ZRANGE large 1000 1009", "ZRANGE large 1000 1009 WITHSCORES", "ZRANGEBYSCORE large 1000 +inf LIMIT 0 10", "ZCOUNT large 1000 5000",
@@ -38,7 +38,7 @@ var zsetLines = []string{
 	"ZRANGE ten 0 -1 WITHSCORES", "ZRANDMEMBER large", "ZADD new 1 member",
 }
 
-// eachZset runs a line with members and scores that change.
+// eachZset returns a function that runs line with the next member and score.
 func eachZset(c *Ctx, line string, members int) func() {
 	args := words(line)
 	var member, score []byte
@@ -62,7 +62,6 @@ func eachZset(c *Ctx, line string, members int) func() {
 	}
 }
 
-// BenchmarkZsets are commands on small and large sorted sets.
 func BenchmarkZsets(b *testing.B) {
 	const members = 100_000
 	c := zsetCtx(members)
@@ -85,7 +84,6 @@ func BenchmarkZsets(b *testing.B) {
 	})
 }
 
-// TestZsetsDoNotAllocate: commands as clients send them by the thousand take nothing from the heap.
 func TestZsetsDoNotAllocate(t *testing.T) {
 	const members = 5000
 	c := zsetCtx(members)
@@ -97,7 +95,7 @@ func TestZsetsDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestZsetMemoryAsRedis: sorted sets take less memory than in redis-server.
+// A sorted set must use no more memory than in Redis.
 func TestZsetMemoryAsRedis(t *testing.T) {
 	rng := testenv.Rand(t)
 	redis, c := startRedis(t), newCluster(1).nodes[0]

@@ -8,20 +8,19 @@ import (
 	"github.com/ringcache/ringcache/server/rdb"
 )
 
-// Encodings of sorted sets in payloads.
+// RDB type codes of sorted sets.
 const (
-	rdbZset         rdb.Type = 3  // their number, and the members as strings, each with its score in text. Redis wrote it up to 3.2
-	rdbZset2        rdb.Type = 5  // the same with scores of 8 bytes
-	rdbZsetZiplist  rdb.Type = 12 // a string: a ziplist of members and scores in turn. Redis wrote it up to 6.2
-	rdbZsetListpack rdb.Type = 17 // a string: a [store.Packed] of them
+	rdbZset         rdb.Type = 3  // a count, then members with text scores; up to Redis 3.2
+	rdbZset2        rdb.Type = 5  // like rdbZset, with binary scores
+	rdbZsetZiplist  rdb.Type = 12 // a ziplist of alternating members and scores; up to Redis 6.2
+	rdbZsetListpack rdb.Type = 17 // a listpack of alternating members and scores
 )
 
-// zsetDumps are how values of the type become payloads, and payloads values.
 var zsetDumps = []dumpType{{
 	typ: store.TypeZset, codes: []rdb.Type{rdbZset, rdbZset2, rdbZsetZiplist, rdbZsetListpack}, encode: encodeZset, decode: decodeZset,
 }}
 
-// encodeZset writes a large set from its end, as Redis does.
+// encodeZset writes a large set in descending order, as Redis does.
 func encodeZset(dst []byte, it store.Item) []byte {
 	if it.Object() == nil {
 		return rdb.AppendString(rdb.AppendType(dst, rdbZsetListpack), it.Value())
@@ -30,7 +29,7 @@ func encodeZset(dst []byte, it store.Item) []byte {
 	return appendScores(rdb.AppendLength(rdb.AppendType(dst, rdbZset2), uint64(s.Len())), &s, 0, s.Len())
 }
 
-// appendScores writes n members of a large set from its end, after those that come first.
+// appendScores appends n members in descending order, after skipping the given number of highest ones.
 func appendScores(dst []byte, s *store.Scores, first, n int) []byte {
 	members := s.Range(s.Len()-first-n, n, true)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
@@ -39,10 +38,10 @@ func appendScores(dst []byte, s *store.Scores, first, n int) []byte {
 	return dst
 }
 
-// restoredZset is a sorted set of a payload: its members, all different and at least one.
+// restoredZset is a decoded sorted set, with at least one member and no duplicates.
 type restoredZset struct {
-	members []store.Scored // parts of the payload, for the most part
-	packed  store.Packed   // them, where they came so
+	members []store.Scored // may alias the payload
+	packed  store.Packed   // set if the payload was a ziplist or listpack
 }
 
 func decodeZset(code rdb.Type, r *rdb.Reader) (restored, error) {
@@ -92,7 +91,7 @@ func (z *restoredZset) readPairs(code rdb.Type, r *rdb.Reader) error {
 	return nil
 }
 
-// readPacked reads members and scores in turn, in their order.
+// readPacked reads a ziplist or listpack, whose members must be sorted.
 func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 	b, err := r.String(nil)
 	if err != nil {
@@ -137,7 +136,8 @@ func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 }
 
 func (z *restoredZset) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
-	if z.packed != nil && !c.eff.large && len(z.members) <= c.KS.Thresholds().ZsetEntries { // however long they are: so does Redis
+	// Like Redis, ignore the members' lengths.
+	if z.packed != nil && !c.eff.large && len(z.members) <= c.KS.Thresholds().ZsetEntries {
 		return c.KS.SetPacked(r, it, store.TypeZset, store.EncListpack, z.packed, at, c.Now)
 	}
 	return c.KS.StoreScored(r, it, z.members, c.eff.large, at, c.Now)

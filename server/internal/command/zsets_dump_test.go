@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// zsetsToDump are ZADDs that make sorted sets of all encodings. None has what would be compressed: that is another matter.
+// zsetsToDump returns ZADD commands for sorted sets of all encodings, with incompressible members.
 func zsetsToDump() (all [][][]byte) {
 	add := func(words ...any) { all = append(all, append(args("ZADD", "k"), args(words...)...)) }
 	add(1, "a")
@@ -32,8 +32,7 @@ func zsetsToDump() (all [][][]byte) {
 	return all
 }
 
-// TestZsetDumpAsRedis carries sorted sets of all encodings from here to redis-server and back. The payloads must be the same, but for
-// what is compressed.
+// Round-trips sorted sets through redis-server. Uncompressed payloads must be identical.
 func TestZsetDumpAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	for i, add := range zsetsToDump() {
@@ -65,7 +64,7 @@ func sameZset(t *testing.T, what string, redis *redisSession, cl *cluster) {
 	}
 }
 
-// oldZset is a sorted set as Redis 3.2 dumped it: each member with its score in text.
+// oldZset encodes a sorted set with text scores, like Redis 3.2.
 func oldZset(members ...string) string {
 	b := rdb.AppendLength([]byte{byte(rdbZset)}, uint64(len(members)/2))
 	for i := 0; i < len(members); i += 2 {
@@ -84,7 +83,7 @@ func oldZset(members ...string) string {
 	return string(b)
 }
 
-// zset2 is one with scores of 8 bytes.
+// zset2 encodes a sorted set with binary scores.
 func zset2(members ...any) string {
 	b := rdb.AppendLength([]byte{byte(rdbZset2)}, uint64(len(members)/2))
 	for i := 0; i < len(members); i += 2 {
@@ -93,7 +92,7 @@ func zset2(members ...any) string {
 	return string(b)
 }
 
-// packedZset is one in a listpack, with elements of any kind.
+// packedZset encodes arbitrary elements as a listpack sorted set.
 func packedZset(elements ...string) string {
 	p := store.NewPacked(nil)
 	for _, e := range elements {
@@ -102,12 +101,12 @@ func packedZset(elements ...string) string {
 	return string(rdb.AppendString([]byte{byte(rdbZsetListpack)}, p))
 }
 
-// ziplistZset is one in a ziplist.
+// ziplistZset encodes arbitrary elements as a ziplist sorted set.
 func ziplistZset(elements ...any) string {
 	return string(rdb.AppendString([]byte{byte(rdbZsetZiplist)}, []byte(ziplist(elements...))))
 }
 
-// TestZsetRestoreOldForms restores what older versions dumped here and in redis-server.
+// Restores the formats of older Redis versions here and on redis-server.
 func TestZsetRestoreOldForms(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	long := strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyz", 1)
@@ -125,7 +124,7 @@ func TestZsetRestoreOldForms(t *testing.T) {
 	}
 }
 
-// badZsets are payloads with something wrong.
+// badZsets returns corrupt sorted sets.
 func badZsets() []string {
 	return []string{
 		oldZset(), oldZset("a", "nan"), oldZset("a", "1", "a", "2"), oldZset("a", "x"), oldZset("a", ""), zset2(), zset2("a", math.NaN()),
@@ -136,7 +135,7 @@ func badZsets() []string {
 	}
 }
 
-// TestZsetRestoreRefuses: nothing changes where a payload is wrong.
+// A corrupt payload must change nothing.
 func TestZsetRestoreRefuses(t *testing.T) {
 	cl := newCluster(1)
 	wantReply(t, cl, "ZADD k 5 old", ":1")
@@ -149,7 +148,7 @@ func TestZsetRestoreRefuses(t *testing.T) {
 	wantReply(t, cl, "ZRANGE k 0 -1 WITHSCORES", "*2|$3|old|$1|5")
 }
 
-// FuzzRestoreZset: any value is refused and changes nothing, or is a sorted set that reads, dumps and restores to the same.
+// RESTORE must either fail without changes, or create a usable sorted set that survives a round trip.
 func FuzzRestoreZset(f *testing.F) {
 	for _, payload := range append(badZsets(), oldZset("a", "1", "b", "-2.5"), zset2("a", 1.0, "b", 2.0), packedZset("a", "1", "7", "2.5"),
 		ziplistZset("a", 1, "b", 2), zset2(noise(100), 1.0)) {
@@ -198,7 +197,7 @@ func FuzzRestoreZset(f *testing.F) {
 	})
 }
 
-// TestZsetsMoveAndCopy: COPY, RENAME and MOVE keep members, scores and encoding, small and large, within a slot and across.
+// COPY, RENAME and MOVE must preserve members, scores and encoding, within and across slots.
 func TestZsetsMoveAndCopy(t *testing.T) {
 	for _, add := range zsetsToDump() {
 		cl := newCluster(1)

@@ -5,9 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Commands on members of one sorted set.
-
-// zsetToChange opens the sorted set of the key at position i for changing it, or replies the error. The set need not be there.
+// zsetToChange opens the sorted set in argument i for writing, or replies with WRONGTYPE. A missing key is empty.
 func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 	r = c.ref(i)
 	it := c.find(r)
@@ -17,7 +15,7 @@ func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 	return c.KS.OpenZset(r, it, c.Now), r, true
 }
 
-// zsetToRead returns the sorted set of the key at position i, or replies the error. It may have no members.
+// zsetToRead is zsetToChange for reading.
 func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
 	it := c.read(c.ref(i))
 	if wrongType(c, it, store.TypeZset) {
@@ -26,7 +24,6 @@ func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
 	return store.ScoresOf(it), true
 }
 
-// scoreArg reads argument i as a score, or replies the error.
 func scoreArg(c *Ctx, i int) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
@@ -35,13 +32,13 @@ func scoreArg(c *Ctx, i int) (float64, bool) {
 	return f, ok
 }
 
-// zsetAdd is ZADD: https://redis.io/docs/latest/commands/zadd/
+// zsetAdd implements ZADD.
 func zsetAdd(c *Ctx) { addScores(c, 0) }
 
-// zsetIncrby is ZINCRBY: https://redis.io/docs/latest/commands/zincrby/
+// zsetIncrby implements ZINCRBY.
 func zsetIncrby(c *Ctx) { addScores(c, store.AddIncr) }
 
-// addScores is ZADD key [options] score member [score member ...].
+// addScores implements ZADD and ZINCRBY.
 func addScores(c *Ctx, mode store.AddMode) {
 	mode, changes, first, ok := addOptions(c, mode)
 	if !ok {
@@ -76,7 +73,7 @@ func addScores(c *Ctx, mode store.AddMode) {
 			c.Out.Error(errScoreNaN)
 			return
 		}
-		if mode&store.AddIncr != 0 { // there is one only
+		if mode&store.AddIncr != 0 { // INCR allows only one pair
 			if res == store.AddNot {
 				c.Out.Null()
 			} else {
@@ -97,7 +94,6 @@ func addScores(c *Ctx, mode store.AddMode) {
 	c.Out.Int(added)
 }
 
-// Errors of ZADD.
 const (
 	errScoreNaN = "ERR resulting score is not a number (NaN)"
 	errXXNX     = "ERR XX and NX options at the same time are not compatible"
@@ -105,12 +101,12 @@ const (
 	errIncrPair = "ERR INCR option supports a single increment-element pair"
 )
 
-// addOptions reads the options of ZADD, or replies the error: whether it is to count changes, and where the scores begin.
+// addOptions parses ZADD's options, or replies with an error. changes is CH, and first is the first score's position.
 func addOptions(c *Ctx, mode store.AddMode) (_ store.AddMode, changes bool, first int, ok bool) {
 options:
 	for first = 2; first < len(c.Args); first++ {
 		switch arg := c.Args[first]; {
-		case len(arg) > 4: // as no option is
+		case len(arg) > 4: // longer than any option
 			break options
 		case is(arg, "nx"):
 			mode |= store.AddNX
@@ -145,7 +141,7 @@ options:
 	return 0, false, 0, false
 }
 
-// zsetRemove is ZREM: https://redis.io/docs/latest/commands/zrem/
+// zsetRemove implements ZREM.
 func zsetRemove(c *Ctx) {
 	z, r, ok := zsetToChange(c, 1)
 	if !ok {
@@ -168,7 +164,7 @@ func zsetRemove(c *Ctx) {
 	c.Out.Int(removed)
 }
 
-// zsetScore is ZSCORE: https://redis.io/docs/latest/commands/zscore/
+// zsetScore implements ZSCORE.
 func zsetScore(c *Ctx) {
 	if s, ok := zsetToRead(c, 1); ok {
 		scoreOf(c, &s, c.Args[2])
@@ -183,7 +179,7 @@ func scoreOf(c *Ctx, s *store.Scores, member []byte) {
 	c.Out.Null()
 }
 
-// zsetScores is ZMSCORE: https://redis.io/docs/latest/commands/zmscore/
+// zsetScores implements ZMSCORE.
 func zsetScores(c *Ctx) {
 	s, ok := zsetToRead(c, 1)
 	if !ok {
@@ -195,17 +191,17 @@ func zsetScores(c *Ctx) {
 	}
 }
 
-// zsetCard is ZCARD: https://redis.io/docs/latest/commands/zcard/
+// zsetCard implements ZCARD.
 func zsetCard(c *Ctx) {
 	if s, ok := zsetToRead(c, 1); ok {
 		c.Out.Int(int64(s.Len()))
 	}
 }
 
-// zsetRank is ZRANK: https://redis.io/docs/latest/commands/zrank/
+// zsetRank implements ZRANK.
 func zsetRank(c *Ctx) { rankOf(c, false) }
 
-// zsetRevRank is ZREVRANK: https://redis.io/docs/latest/commands/zrevrank/
+// zsetRevRank implements ZREVRANK.
 func zsetRevRank(c *Ctx) { rankOf(c, true) }
 
 func rankOf(c *Ctx, reverse bool) {

@@ -10,8 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestZsetsAsRedis runs random commands about sorted sets here and on a real redis-server, and compares every reply. Members that are
-// drawn must be members; none go by chance.
+// Compares random sorted set commands with redis-server. ZRANDMEMBER results are checked for membership.
 func TestZsetsAsRedis(t *testing.T) {
 	alone := []redisoracle.Family{redisoracle.Zsets}
 	mixed := []redisoracle.Family{redisoracle.Zsets, redisoracle.Sets, redisoracle.Zsets, redisoracle.Keys, redisoracle.Strings}
@@ -54,7 +53,7 @@ func TestZsetsAsRedis(t *testing.T) {
 			for step := range steps {
 				command := g.Next()
 				if strings.EqualFold(string(command[0]), "spop") {
-					continue // what it takes is chance
+					continue // SPOP would make the two sides diverge
 				}
 				last = append(last, redisoracle.Show(command))
 				want := redis.run(command...)
@@ -72,7 +71,7 @@ func TestZsetsAsRedis(t *testing.T) {
 	}
 }
 
-// wrongDraw says what is wrong with members that were drawn.
+// wrongDraw describes what is wrong with a ZRANDMEMBER reply, or returns "".
 func wrongDraw(cl *cluster, command [][]byte, got []byte) string {
 	withScores := len(command) == 4
 	repeats := len(command) > 2 && strings.HasPrefix(string(command[2]), "-")

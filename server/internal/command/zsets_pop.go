@@ -8,11 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Commands that take members from the ends of sorted sets, or draw some.
-
-// popScores removes the n members with the least scores, or with fromMax the greatest, from the sorted set of a key, which has members,
-// and calls fn with them before they go; or all, where there are fewer. A set that is empty then goes with its key. The effect is that
-// of a one-key row, or ZPOPMIN and ZPOPMAX.
+// popScores pops up to n lowest (or highest) members of a non-empty sorted set, and calls fn for each before removing
+// it. Multi-key commands replicate as ZPOPMIN or ZPOPMAX.
 func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(e store.Element, score float64)) {
 	z := c.KS.OpenZset(r, it, c.Now)
 	size := z.Len()
@@ -34,8 +31,8 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 	}
 }
 
-// cutScores removes n members of the sorted set of a key, of which rank is the lowest, and the key with the last one. In a one-key row
-// that is an effect itself. Subscribers get the event of that name.
+// cutScores removes n members from rank upwards, deletes an emptied key, and emits the keyspace event. A command that
+// replicates by value must emit its own effect.
 func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	if n == 0 {
 		return
@@ -51,8 +48,7 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	}
 }
 
-// takeScores takes up to count members of the lowest or highest scores out of a sorted set that has one, calls each with them, and
-// returns how many there were. The key goes with its last member. It emits nothing.
+// takeScores is like popScores, but emits no effect, and returns the number of members popped.
 func takeScores(c *Ctx, r store.Ref, it store.Item, highest bool, count int, each func(member []byte, score float64)) int {
 	z := c.KS.OpenZset(r, it, c.Now)
 	n, rank := min(count, z.Len()), 0
@@ -70,19 +66,19 @@ func takeScores(c *Ctx, r store.Ref, it store.Item, highest bool, count int, eac
 	return n
 }
 
-// scored replies a member and its score: as two of the elements around them.
+// scored writes a member and its score as two elements.
 func (c *Ctx) scored(e store.Element, score float64) {
 	c.element(e)
 	c.Out.Double(score)
 }
 
-// scoredPair replies a member and its score as an array of their own.
+// scoredPair writes a member and its score as a nested array.
 func (c *Ctx) scoredPair(e store.Element, score float64) {
 	c.Out.Array(2)
 	c.scored(e, score)
 }
 
-// scoredArray announces n members with their scores, and answers what replies each: one after another in RESP2, pairs in RESP3.
+// scoredArray writes the header for n members with scores, and returns their writer: flat in RESP2, pairs in RESP3.
 func scoredArray(c *Ctx, n int) func(store.Element, float64) {
 	if c.Out.Proto == 3 {
 		c.Out.Array(n)
@@ -92,10 +88,10 @@ func scoredArray(c *Ctx, n int) func(store.Element, float64) {
 	return c.scored
 }
 
-// zsetPopMin is ZPOPMIN: https://redis.io/docs/latest/commands/zpopmin/
+// zsetPopMin implements ZPOPMIN.
 func zsetPopMin(c *Ctx) { popEnd(c, false) }
 
-// zsetPopMax is ZPOPMAX: https://redis.io/docs/latest/commands/zpopmax/
+// zsetPopMax implements ZPOPMAX.
 func zsetPopMax(c *Ctx) { popEnd(c, true) }
 
 func popEnd(c *Ctx, fromMax bool) {
@@ -130,7 +126,7 @@ func popEnd(c *Ctx, fromMax bool) {
 	}
 }
 
-// zsetMPop is ZMPOP: https://redis.io/docs/latest/commands/zmpop/
+// zsetMPop implements ZMPOP.
 func zsetMPop(c *Ctx) {
 	keys, fromMax, count, ok := mpopOptions(c, 1)
 	if !ok {
@@ -150,7 +146,7 @@ func zsetMPop(c *Ctx) {
 	c.Out.NullArray()
 }
 
-// mpopOptions reads numkeys key [key ...] MIN | MAX [COUNT count] from position i on, or replies the error.
+// mpopOptions parses "numkeys key... MIN|MAX [COUNT count]" at argument i, or replies with an error.
 func mpopOptions(c *Ctx, i int) (keys int, fromMax bool, count int64, ok bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 1 {
@@ -180,7 +176,7 @@ func mpopOptions(c *Ctx, i int) (keys int, fromMax bool, count int64, ok bool) {
 	return int(n), fromMax, max(count, 1), true
 }
 
-// mpopFrom pops from a sorted set that is there, and replies its key and the members.
+// mpopFrom pops from an existing sorted set, and replies with its key and the members.
 func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	s := store.ScoresOf(it)
 	n := int(min(count, int64(s.Len())))
@@ -190,7 +186,7 @@ func mpopFrom(c *Ctx, r store.Ref, it store.Item, fromMax bool, count int64) {
 	popScores(c, r, it, fromMax, n, c.scoredPair)
 }
 
-// zsetRandom is ZRANDMEMBER: https://redis.io/docs/latest/commands/zrandmember/
+// zsetRandom implements ZRANDMEMBER.
 func zsetRandom(c *Ctx) {
 	if len(c.Args) == 2 {
 		if s, ok := zsetToRead(c, 1); ok && s.Len() == 0 {
@@ -227,21 +223,20 @@ func zsetRandom(c *Ctx) {
 		drawRepeats(c, &s, -count, withScores)
 	case count >= int64(size):
 		if !rangeInSteps(c, &s, 0, size, true, withScores) {
-			replyRange(c, &s, 0, size, true, withScores) // from the end, as Redis does
+			replyRange(c, &s, 0, size, true, withScores) // descending, as in Redis
 		}
 	default:
 		drawDifferent(c, &s, int(count), withScores)
 	}
 }
 
-// randomScored is a member at random.
 func randomScored(c *Ctx, s *store.Scores) (store.Element, float64) {
 	it := s.Range(c.KS.RandomBelow(s.Len()), 1, false)
 	e, f, _ := it.Next()
 	return e, f
 }
 
-// membersArray announces n members, and answers what replies each.
+// membersArray writes the header for n members, and returns their writer.
 func membersArray(c *Ctx, n int, withScores bool) func(store.Element, float64) {
 	rangeHeader(c, n, withScores)
 	return oneMember(c, withScores)
@@ -257,7 +252,7 @@ func oneMember(c *Ctx, withScores bool) func(store.Element, float64) {
 	return c.scored
 }
 
-// drawRepeats replies n members that may repeat. Its bounds are those of SRANDMEMBER.
+// randomScoredRepeats replies with n random members, which may repeat. The limits are those of SRANDMEMBER.
 func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 	if n > randomMost {
 		c.Out.Error(errCountRepeats)
@@ -270,7 +265,7 @@ func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 		e store.Element
 		f float64
 	}
-	var all []scored // of a small set, where each draw walks
+	var all []scored // a listpack has no random access, so it is unpacked once
 	if s.Small() {
 		members := s.Range(0, s.Len(), false)
 		for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
@@ -290,9 +285,9 @@ func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 	endDraws(c)
 }
 
-// drawDifferent replies n different members, fewer than there are.
+// randomScoredDistinct replies with n distinct random members. n must be below the set's size.
 func drawDifferent(c *Ctx, s *store.Scores, n int, withScores bool) {
-	const share = 4 // from one in so many members on, all are gone through
+	const share = 4 // scan the whole set if at least 1/share of it is wanted
 	size := s.Len()
 	if randomScoresInSteps(c, s, n, false, withScores) {
 		return

@@ -8,19 +8,17 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Ranges of sorted sets: by rank, by score, by name.
-
-// rangeKind is what the ends of a range are.
+// rangeKind says how the bounds of a range are interpreted.
 type rangeKind uint8
 
 const (
-	rangeAuto  rangeKind = iota // the options say it
-	rangeRank                   // ranks, negative from the end
-	rangeScore                  // scores
-	rangeLex                    // names
+	rangeAuto rangeKind = iota // chosen by BYSCORE or BYLEX
+	rangeRank                  // negative ranks count from the end
+	rangeScore
+	rangeLex
 )
 
-// rangeSpan is the range that a command asks for.
+// rangeSpan is a parsed range query.
 type rangeSpan struct {
 	kind          rangeKind
 	reverse       bool
@@ -32,14 +30,13 @@ type rangeSpan struct {
 	names         store.LexRange
 }
 
-// Errors about ranges.
 const (
 	errLexRange    = "ERR min or max not valid string range item"
 	errRangeLimit  = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
 	errRangeScores = "ERR syntax error, WITHSCORES not supported in combination with BYLEX"
 )
 
-// rangeEnds reads the arguments low and high as the ends of a range of its kind, or replies the error.
+// rangeEnds parses the arguments at low and high as the bounds of s, or replies with an error.
 func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
 	switch s.kind {
 	case rangeScore:
@@ -63,7 +60,7 @@ func rangeEnds(c *Ctx, s *rangeSpan, low, high int) (ok bool) {
 	return true
 }
 
-// parseScoreEnd reads the end of a range of scores: "(" before it leaves the score itself out.
+// parseScoreEnd parses a score bound. A leading "(" makes it exclusive.
 func parseScoreEnd(arg []byte, f *float64, open *bool) (ok bool) {
 	if *open = len(arg) > 0 && arg[0] == '('; *open {
 		arg = arg[1:]
@@ -72,7 +69,7 @@ func parseScoreEnd(arg []byte, f *float64, open *bool) (ok bool) {
 	return ok
 }
 
-// parseLexEnd reads the end of a range of names: "[name", "(name" without the name itself, "-" and "+" for no end.
+// parseLexEnd parses a lexicographic bound: "[name" (inclusive), "(name" (exclusive), "-" or "+".
 func parseLexEnd(arg []byte, e *store.LexEnd) bool {
 	if len(arg) == 0 {
 		return false
@@ -91,7 +88,7 @@ func parseLexEnd(arg []byte, e *store.LexEnd) bool {
 	return false
 }
 
-// within finds the range in a set: how many members it has, and the rank of the lowest.
+// resolve returns the lowest rank and the number of the members that the range selects.
 func (s *rangeSpan) within(set *store.Scores) (rank, n int) {
 	size := int64(set.Len())
 	switch {
@@ -137,8 +134,8 @@ func (s *rangeSpan) within(set *store.Scores) (rank, n int) {
 	return rank, int(left)
 }
 
-// parseRangeSpan reads a range whose ends begin at position i, and its options after them, or replies the error. Those that the command's name
-// says already are no options.
+// parseRangeSpan parses the bounds at argument i and the options after them, or replies with an error. REV, BYSCORE and
+// BYLEX are allowed only with rangeAuto.
 func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s rangeSpan, ok bool) {
 	s.kind, s.reverse = kind, reverse
 	s.limit = -1
@@ -186,13 +183,13 @@ func parseRangeSpan(c *Ctx, i int, kind rangeKind, reverse, storing bool) (s ran
 	return s, rangeEnds(c, &s, low, high)
 }
 
-// replyRange replies n members, of which rank is the lowest.
+// replyRange replies with the n members from rank upwards.
 func replyRange(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
 	rangeHeader(c, n, withScores)
 	rangeMembers(c, s, rank, n, reverse, withScores)
 }
 
-// rangeHeader announces n members.
+// rangeHeader writes the array header for n members.
 func rangeHeader(c *Ctx, n int, withScores bool) {
 	if withScores && c.Out.Proto != 3 {
 		n *= 2
@@ -200,7 +197,7 @@ func rangeHeader(c *Ctx, n int, withScores bool) {
 	c.Out.Array(n)
 }
 
-// rangeMembers replies them, some at a time if need be.
+// rangeMembers is replyRange without the header.
 func rangeMembers(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) {
 	members := s.Range(rank, n, reverse)
 	if !withScores {
@@ -230,25 +227,25 @@ func rangeOf(c *Ctx, kind rangeKind, reverse bool) {
 	}
 }
 
-// zsetRange is ZRANGE: https://redis.io/docs/latest/commands/zrange/
+// zsetRange implements ZRANGE.
 func zsetRange(c *Ctx) { rangeOf(c, rangeAuto, false) }
 
-// zsetRevRange is ZREVRANGE: https://redis.io/docs/latest/commands/zrevrange/
+// zsetRevRange implements ZREVRANGE.
 func zsetRevRange(c *Ctx) { rangeOf(c, rangeRank, true) }
 
-// zsetRangeByScore is ZRANGEBYSCORE: https://redis.io/docs/latest/commands/zrangebyscore/
+// zsetRangeByScore implements ZRANGEBYSCORE.
 func zsetRangeByScore(c *Ctx) { rangeOf(c, rangeScore, false) }
 
-// zsetRevRangeByScore is ZREVRANGEBYSCORE: https://redis.io/docs/latest/commands/zrevrangebyscore/
+// zsetRevRangeByScore implements ZREVRANGEBYSCORE.
 func zsetRevRangeByScore(c *Ctx) { rangeOf(c, rangeScore, true) }
 
-// zsetRangeByLex is ZRANGEBYLEX: https://redis.io/docs/latest/commands/zrangebylex/
+// zsetRangeByLex implements ZRANGEBYLEX.
 func zsetRangeByLex(c *Ctx) { rangeOf(c, rangeLex, false) }
 
-// zsetRevRangeByLex is ZREVRANGEBYLEX: https://redis.io/docs/latest/commands/zrevrangebylex/
+// zsetRevRangeByLex implements ZREVRANGEBYLEX.
 func zsetRevRangeByLex(c *Ctx) { rangeOf(c, rangeLex, true) }
 
-// zsetRangeStore is ZRANGESTORE: https://redis.io/docs/latest/commands/zrangestore/
+// zsetRangeStore implements ZRANGESTORE.
 func zsetRangeStore(c *Ctx) {
 	span, ok := parseRangeSpan(c, 3, rangeAuto, false, true)
 	if !ok {
@@ -281,9 +278,9 @@ func zsetRangeStore(c *Ctx) {
 	storeScored(c, r, list.members)
 }
 
-// packZeros takes the sign from the zeros that Redis would have put into a packed set, which has no negative zero, before what it stores
-// outgrew that form. It begins with the packed form unless it knows at once that there are too many members, and it adds them in the
-// order of the range.
+// normalizeZeros turns -0 into 0 wherever Redis's ZRANGESTORE would. Redis adds members in range order to a listpack,
+// which loses the sign, until they outgrow it. It skips the listpack only if it knows in advance that there are too
+// many.
 func packZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 	th := c.KS.Thresholds()
 	if s.kind == rangeRank && len(members) > th.ZsetEntries {
@@ -298,15 +295,15 @@ func packZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 			return
 		}
 		if m.Score == 0 {
-			m.Score = 0 // a negative zero as well
+			m.Score = 0 // clears the sign of -0
 		}
 	}
 }
 
-// scoredList is members and scores that are a result.
+// scoredList accumulates the members of a result.
 type scoredList struct {
 	members []store.Scored
-	digits  []byte // of members that are integers
+	digits  []byte // backs the text of integer members
 }
 
 func (l *scoredList) add(e store.Element, score float64) {
@@ -319,8 +316,7 @@ func (l *scoredList) add(e store.Element, score float64) {
 	l.members = longcopy.Push(l.members, store.Scored{Member: text, Score: score})
 }
 
-// storeScored gives a key the members as its sorted set, in the place of whatever it holds, and replies how many they are. Where there
-// are none the key goes.
+// storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
 func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
 	it := c.find(r)
 	notifyStore(c, c.Row, r, it, len(members) == 0)
@@ -332,10 +328,10 @@ func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
 	c.Out.Int(int64(len(members)))
 }
 
-// zsetCount is ZCOUNT: https://redis.io/docs/latest/commands/zcount/
+// zsetCount implements ZCOUNT.
 func zsetCount(c *Ctx) { countRange(c, rangeScore) }
 
-// zsetLexCount is ZLEXCOUNT: https://redis.io/docs/latest/commands/zlexcount/
+// zsetLexCount implements ZLEXCOUNT.
 func zsetLexCount(c *Ctx) { countRange(c, rangeLex) }
 
 func countRange(c *Ctx, kind rangeKind) {
@@ -349,13 +345,13 @@ func countRange(c *Ctx, kind rangeKind) {
 	}
 }
 
-// zsetRemoveByRank is ZREMRANGEBYRANK: https://redis.io/docs/latest/commands/zremrangebyrank/
+// zsetRemoveByRank implements ZREMRANGEBYRANK.
 func zsetRemoveByRank(c *Ctx) { removeRange(c, rangeRank) }
 
-// zsetRemoveByScore is ZREMRANGEBYSCORE: https://redis.io/docs/latest/commands/zremrangebyscore/
+// zsetRemoveByScore implements ZREMRANGEBYSCORE.
 func zsetRemoveByScore(c *Ctx) { removeRange(c, rangeScore) }
 
-// zsetRemoveByLex is ZREMRANGEBYLEX: https://redis.io/docs/latest/commands/zremrangebylex/
+// zsetRemoveByLex implements ZREMRANGEBYLEX.
 func zsetRemoveByLex(c *Ctx) { removeRange(c, rangeLex) }
 
 func removeRange(c *Ctx, kind rangeKind) {
@@ -375,7 +371,7 @@ func removeRange(c *Ctx, kind rangeKind) {
 	c.Out.Int(int64(n))
 }
 
-// emitCut emits that a range of members is removed: where the command itself would not remove the same elsewhere.
+// emitRangeRemoval replicates a range removal as ZREM, for ranges that could select other members on a replica.
 func emitCut(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
 	c.byValue()
 	members := s.Range(rank, n, false)

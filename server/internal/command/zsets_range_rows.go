@@ -1,6 +1,5 @@
 package command
 
-// zsetRangeRows are the commands on ranges of a sorted set.
 func zsetRangeRows() []*Row {
 	return []*Row{
 		{

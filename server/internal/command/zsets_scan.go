@@ -10,9 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// zsetScan is ZSCAN: https://redis.io/docs/latest/commands/zscan/
-//
-// The cursor is a position in the order of hashes, as that of SCAN within a slot; a small set is the answer to one call.
+// zsetScan implements ZSCAN. The cursor is a position in hash order. A small set is returned in one call.
 func zsetScan(c *Ctx) {
 	cursor, ok := parseCursor(c.Args[2])
 	if !ok {
@@ -24,7 +22,7 @@ func zsetScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if s.Len() > 0 { // Redis looks at them only then
+	if s.Len() > 0 { // Redis ignores the options for a missing key
 		if o, ok = memberScanOptions(c, 3); !ok {
 			return
 		}
@@ -58,9 +56,9 @@ func zsetScan(c *Ctx) {
 	c.Out.Raw(members.B)
 }
 
-// appendLong appends a score as ZSCAN of a large set shows it, in Redis as well: with 17 digits, as C's %.17g.
+// appendLong formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.
 func appendLong(dst []byte, f float64) []byte {
-	const exact = 1 << 53 // up to here integers print the same way with and without the detour over a float
+	const exact = 1 << 53 // smaller integers are exact in a float64
 	if math.IsInf(f, 0) || f > -exact && f < exact && f == math.Trunc(f) {
 		return decimal.Append(dst, f)
 	}

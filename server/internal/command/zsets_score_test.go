@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestScoresAsRedis reads texts that are numbers, nearly, or not at all, as scores and as ends of ranges, here and in redis-server.
+// Valid and malformed numbers must parse as in Redis, both as scores and as range bounds.
 func TestScoresAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)
@@ -24,7 +24,7 @@ func TestScoresAsRedis(t *testing.T) {
 			text.WriteString(pieces[rng.IntN(len(pieces))])
 		}
 		if strings.HasPrefix(text.String(), "xx\x00") {
-			continue // Redis reads options as C strings, and so this one as XX
+			continue // Redis stops at the NUL, and reads the option XX
 		}
 		for _, line := range [][][]byte{
 			args("ZADD", "k", "CH", text.String(), "m"), args("ZSCORE", "k", "m"), args("ZCOUNT", "k", text.String(), "+inf"),

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// zsetContents is a large sorted set as a string: members and scores, to the sign of zero.
+// zsetContents returns a canonical text form of a large sorted set, which distinguishes -0 from 0.
 func zsetContents(it store.Item) string {
 	s := store.ScoresOf(it)
 	var b strings.Builder
@@ -28,7 +28,7 @@ func zsetContents(it store.Item) string {
 	return b.String()
 }
 
-// TestZsetReplies is what the server that we compare with does not know, or chance does not meet.
+// Covers features that the reference Redis lacks, and cases that random commands miss.
 func TestZsetReplies(t *testing.T) {
 	for _, script := range [][][2]string{
 		{
@@ -62,8 +62,8 @@ func TestZsetReplies(t *testing.T) {
 	wantReply(t, cl, "ZRANK k x WITHSCORE", "_")
 }
 
-// TestZremrangebylexReplays: what a range of names finds where scores differ depends on how the set came to be. A copy that came to be
-// otherwise loses the same members.
+// With mixed scores, a lexicographic range depends on the insertion history. A replica must still remove the same
+// members.
 func TestZremrangebylexReplays(t *testing.T) {
 	rng := testenv.Rand(t)
 	removed := false
@@ -75,7 +75,7 @@ func TestZremrangebylexReplays(t *testing.T) {
 		for range 300 {
 			cl.text(fmt.Sprintf("ZADD k %d m%d", rng.IntN(5), rng.IntN(400)))
 		}
-		whole := newCluster(1) // of another shape: members came in order
+		whole := newCluster(1) // built in sorted order, so its structure differs
 		payload := bulk(t, cl.do(args("DUMP", "k")...))
 		whole.do(args("RESTORE", "k", 0, payload)...)
 		mark := len(cl.sinks[0].effects)

@@ -1,0 +1,131 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+func bitBitop(c *Ctx) {
+	var op func(a, b uint64) uint64 // nil = NOT
+	switch name := c.Args[1]; {
+	case is(name, "and"):
+		op = func(a, b uint64) uint64 { return a & b }
+	case is(name, "or"):
+		op = func(a, b uint64) uint64 { return a | b }
+	case is(name, "xor"):
+		op = func(a, b uint64) uint64 { return a ^ b }
+	case is(name, "not"):
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return
+	}
+	if op == nil && len(c.Args) != 4 {
+		c.Out.Error(errBitopNot)
+		return
+	}
+	if stringsRepeatMuch(c, 3, len(c.Args)) {
+		return
+	}
+	longest := 0
+	sources := make([][]byte, 0, len(c.Args)-3)
+	for i := 3; i < len(c.Args); i++ {
+		it := c.read(c.ref(i))
+		if wrongType(c, it, store.TypeString) {
+			return
+		}
+		var val []byte
+		if it.Exists() {
+			if val = it.Value(); it.Encoding() == store.EncInt {
+				val = append([]byte(nil), val...) // integers are formatted into a shared buffer
+			}
+		}
+		longest = max(longest, len(val))
+		sources = append(sources, val)
+	}
+	r := c.ref(2)
+	if longest == 0 {
+		if it := c.find(r); it.Exists() {
+			c.del(r, it)
+			notifyDel(c, r)
+		}
+		c.Out.Int(0)
+		return
+	}
+	out, ok := preparedValue(c).([]byte)
+	if !ok && c.mayPrepare(longest*len(sources)/bitopShare, 3, len(c.Args)) {
+		prepareBitop(c, op, longest)
+		return
+	}
+	if !ok {
+		out = make([]byte, (longest+7)&^7)
+		bitop(out, sources, op)
+	}
+	it := c.find(r)
+	c.setAs(r, it, out[:longest], store.EncRaw, 0)
+	notifyStore(c, c.Row, r, it, false)
+	c.Out.Int(int64(longest))
+}
+
+// bitop combines the sources into dst, whose length must be a multiple of 8. Sources may be shorter than dst.
+func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
+	clear(dst[copy(dst, sources[0]):])
+	for _, val := range sources[1:] {
+		combine(dst, val, op)
+	}
+	if op == nil {
+		for i := 0; i < len(dst); i += 8 {
+			binary.LittleEndian.PutUint64(dst[i:], ^binary.LittleEndian.Uint64(dst[i:]))
+		}
+	}
+}
+
+// bitopBytesPerElement is how many string bytes cost as much CPU time as one collection element.
+const bitopShare = 256
+
+// offloadBitop computes the result on a worker, which takes the latches for one chunk at a time.
+func prepareBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
+	const piece = 256 << 10 // bytes; takes tens of microseconds
+	row, args := c.Row, copyArgs(c)
+	prepareWrite(c, func(c *Ctx) any {
+		set := setUpWorker(c, row, args)
+		out := make([]byte, (longest+7)&^7)
+		sources := make([][]byte, len(args)-3)
+		for from := 0; from < len(out); from += piece {
+			ok := stillStamped(c, set, func() {
+				for i := range sources {
+					sources[i] = nil
+					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {
+						val := it.Value()
+						if it.Encoding() == store.EncInt {
+							val = bytes.Clone(val) // integers are formatted into a shared buffer
+						}
+						sources[i] = val[min(from, len(val)):]
+					}
+				}
+				bitop(out[from:min(from+piece, len(out))], sources, op)
+			})
+			if !ok {
+				return nil
+			}
+		}
+		return out
+	})
+}
+
+// combine sets dst to op(dst, src), padding src with zeros. len(dst) must be a multiple of 8.
+func combine(dst, src []byte, op func(a, b uint64) uint64) {
+	for i := 0; i < len(dst); i += 8 {
+		var w uint64
+		if i+8 <= len(src) {
+			w = binary.LittleEndian.Uint64(src[i:])
+		} else if i < len(src) {
+			var last [8]byte
+			copy(last[:], src[i:])
+			w = binary.LittleEndian.Uint64(last[:])
+		}
+		binary.LittleEndian.PutUint64(dst[i:], op(binary.LittleEndian.Uint64(dst[i:]), w))
+	}
+}

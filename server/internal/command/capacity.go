@@ -1,0 +1,187 @@
+package command
+
+import (
+	"math"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Shard capacity.
+//
+// Regardless of maxmemory, a shard has only 4 GB for small blocks, and a write must not fail halfway. So a call's
+// worst-case allocation is computed beforehand, from its arguments and its keys' contents. That costs more than most
+// commands, so it is done only if a shard is half full or the command may allocate far more than its arguments.
+
+// checkCapacity reports whether the shards in set can take the call's worst-case allocation, and replies with an error
+// if not. The caller must hold their latches.
+func hasRoom(c *Ctx, row *Row, set store.LockSet) bool {
+	if row.Flags&(Write|Frees) != Write || (row.Room == nil || c.KS.Little(set)) && c.KS.Ample(set) {
+		return true
+	}
+	if row.Has(DenyOOM) && !c.Applying() && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
+		c.Out.Error(resp.ErrOOM)
+		return false
+	}
+	return true
+}
+
+func keySet(c *Ctx) (set store.LockSet) {
+	for _, slot := range c.keySlots() {
+		set |= c.KS.SetOf(slot)
+	}
+	return set
+}
+
+// neededBytes returns an upper bound on the block memory that the call allocates in one shard.
+func neededBytes(c *Ctx, row *Row) (n int) {
+	for _, arg := range c.Args {
+		n += store.BlocksFor(len(arg))
+	}
+	pos, err := row.KeyPositions(c.Args, c.pos[:0])
+	if cap(pos) <= keepPositions {
+		c.pos = pos[:0]
+	}
+	if err != nil {
+		return n // execution reports the error
+	}
+	most := 0 // highest cost of modifying one key
+	for _, i := range pos {
+		it := c.KS.Lookup(c.ref(i), c.Now, store.Expired)
+		if !it.Exists() {
+			continue
+		}
+		if changing := it.Changing(); it.Type() == store.TypeStream {
+			n += changing
+		} else {
+			most = max(most, changing)
+		}
+		if row.Room != nil {
+			n += row.Room(c, it)
+		}
+	}
+	return n + 2*most // except for streams, a command modifies at most two keys or only stores its arguments
+}
+
+// copyCost is the ExtraBytes of commands that copy their sources into a destination.
+func copiesKey(_ *Ctx, it store.Item) int { return it.Copying() }
+
+// renameCost is the ExtraBytes of RENAME, which can usually avoid a copy within a shard.
+func movesKey(c *Ctx, it store.Item) int {
+	if movesWhole(c, c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
+		return 0
+	}
+	return copiesOnce(c, it)
+}
+
+// pendingEntryBytes bounds the size of a pending stream entry in its group and consumer, assuming half-full chunks.
+const pendingRoom = 128
+
+// readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per newly delivered entry, up to COUNT.
+func deliversNew(c *Ctx, it store.Item) int {
+	s := asStream(it)
+	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(text(arg)) == ">" }) {
+		return 0 // the call only reads entries that are already pending
+	}
+	var g *store.StreamGroup
+	most := math.MaxInt
+	for i := 1; i < len(c.Args)-2 && !is(c.Args[i], "streams"); i++ {
+		switch arg := c.Args[i]; {
+		case is(arg, "group"):
+			g = s.Group(c.Args[i+1])
+			i += 2
+		case is(arg, "count"):
+			i++
+			if n, ok := store.ParseInt(c.Args[i]); ok && n > 0 {
+				most = int(min(n, math.MaxInt))
+			}
+		case is(arg, "block"):
+			i++
+		case is(arg, "noack"):
+			return 0
+		}
+	}
+	if g == nil {
+		return 0 // the handler reports the missing group
+	}
+	return min(most, between(s, g.Last, store.MaxStreamID, most)) * pendingRoom
+}
+
+// autoclaimCost is the ExtraBytes of XAUTOCLAIM, which transfers up to COUNT pending entries.
+func claimsPending(c *Ctx, it store.Item) int {
+	s := asStream(it)
+	if s == nil || s.Group(c.Args[2]) == nil {
+		return 0
+	}
+	most := int64(autoclaimCount)
+	for i := 6; i < len(c.Args)-1; i++ {
+		if n, ok := store.ParseInt(c.Args[i+1]); ok && is(c.Args[i], "count") {
+			most = max(n, 0)
+		}
+	}
+	return int(min(most, int64(s.Group(c.Args[2]).Pending()))) * pendingRoom
+}
+
+// checkListCapacity is checkCapacity for the elements of a new list.
+func hasRoomForAll(c *Ctx, r store.Ref, elements [][]byte) bool {
+	n := 0
+	for _, e := range elements {
+		n += store.BlocksFor(len(e))
+	}
+	if c.KS.Room(c.KS.SetOf(r.Slot), n) {
+		return true
+	}
+	c.Out.Error(resp.ErrOOM)
+	return false
+}
+
+// checkRestoreCapacity is checkCapacity for a decoded RESTORE value, which may be far larger than its payload.
+func hasRoomFor(c *Ctx, val restored) bool {
+	const ample = 1 << 20 // a payload of this size always fits a shard with ample free space
+	set := c.KS.SetOf(c.Slot)
+	if len(c.Args[3]) <= ample && c.KS.Ample(set) {
+		return true
+	}
+	if c.KS.Room(set, roomOf(val)) {
+		return true
+	}
+	c.Out.Error(resp.ErrOOM)
+	return false
+}
+
+// restoredBytes returns an upper bound on the block memory of val.
+func roomOf(val restored) (n int) {
+	add := func(texts ...[]byte) {
+		for _, text := range texts {
+			n += store.BlocksFor(len(text))
+		}
+	}
+	switch v := val.(type) {
+	case restoredString:
+		add(v)
+	case restoredList:
+		for _, run := range v {
+			n += 2 * len(run)
+		}
+	case *restoredSet:
+		add(v.members...)
+		n += v.ints.Len() * store.BlocksFor(0)
+	case *restoredZset:
+		for i := range v.members {
+			add(v.members[i].Member)
+		}
+	case *restoredHash:
+		for i := range v.fields {
+			add(v.fields[i].Name, v.fields[i].Value)
+		}
+	case restoredStream:
+		for i := range v.Nodes {
+			add(v.Nodes[i].Data)
+		}
+		for i := range v.Groups {
+			n += len(v.Groups[i].Pending) * store.BlocksFor(0)
+		}
+	}
+	return n
+}

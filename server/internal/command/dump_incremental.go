@@ -1,0 +1,110 @@
+package command
+
+import (
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+// incrementalDump serializes a large collection in batches, for DUMP and COPY. The result equals dumpType.encode's.
+type dumping struct {
+	begun bool
+	from  uint64 // scan position in a hash or set
+	some  int    // position in a list or sorted set
+	sum   rdb.Sum
+}
+
+// largeCollectionLen returns the item's length if it is large enough for incremental work, or 0.
+func manyMembers(it store.Item) (n int) {
+	if !HasPieces(it, false) {
+		return 0
+	}
+	switch it.Type() {
+	case store.TypeHash:
+		h := it.Hash()
+		n = h.Stored()
+	case store.TypeSet:
+		m := store.MembersOf(it)
+		n = m.Len()
+	case store.TypeZset:
+		s := store.ScoresOf(it)
+		n = s.Len()
+	case store.TypeList:
+		l := store.ListOf(it)
+		n = l.Len()
+	default:
+	}
+	if n < besideElements {
+		return 0
+	}
+	return n
+}
+
+// step appends the next batch, and the footer after the last one. The collection must not change between steps.
+func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done bool) {
+	first := !d.begun
+	if first {
+		d.begun, d.sum = true, rdb.SumFrom(len(dst))
+	}
+	switch it.Type() {
+	case store.TypeList:
+		l := store.ListOf(it)
+		if first {
+			dst = beginList(dst, l.Chunks())
+		}
+		l.Runs(d.some, min(members, l.Len()-d.some), func(p store.Packed, _ store.Pos, _ int) { // whole chunks
+			dst = appendListNode(dst, p)
+			d.some += p.Len()
+		})
+		done = d.some == l.Len()
+	case store.TypeHash:
+		h := it.Hash()
+		if first {
+			dst = beginHash(dst, &h)
+		}
+		d.from, done = h.ScanExpiry(d.from, members, fieldWriter(&dst, &h))
+	case store.TypeSet:
+		m := store.MembersOf(it)
+		if first {
+			dst = rdb.AppendLength(rdb.AppendType(dst, rdbSet), uint64(m.Len()))
+		}
+		d.from, done = m.Scan(d.from, members, func(e store.Element) { dst = rdb.AppendString(dst, e.Str) })
+	default:
+		s := store.ScoresOf(it)
+		if first {
+			dst = rdb.AppendLength(rdb.AppendType(dst, rdbZset2), uint64(s.Len()))
+		}
+		n := min(members, s.Len()-d.some)
+		dst = appendScores(dst, &s, d.some, n)
+		d.some += n
+		done = d.some == s.Len()
+	}
+	if done {
+		return d.sum.AppendFooter(dst), true
+	}
+	d.sum.Add(dst)
+	return dst, false
+}
+
+func dumpInSteps(c *Ctx, it store.Item) bool {
+	n := manyMembers(it)
+	if n == 0 {
+		return false
+	}
+	const header = 24 // bytes reserved for the bulk length, which is known only at the end
+	var d dumping
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+		if !d.begun {
+			c.Out.B = append(c.Out.B, make([]byte, header)...)
+		}
+		if c.Out.B, done = d.step(c.Out.B, it, stepElements); !done {
+			return false
+		}
+		var length [header]byte
+		head := append(strconv.AppendInt(append(length[:0], '$'), int64(len(c.Out.B)-header), 10), "\r\n"...)
+		c.Out.B = append(c.Out.B[header-len(head):], "\r\n"...)
+		copy(c.Out.B, head)
+		return true
+	})
+}

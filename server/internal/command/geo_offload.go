@@ -1,0 +1,85 @@
+package command
+
+import (
+	"github.com/ringcache/ringcache/server/internal/datatype/geo"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
+// members of all cells that overlap the shape.
+func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
+	scores := store.ScoresOf(q.it)
+	if scores.Len() < besideElements {
+		return false
+	}
+	q.shape.Prepare()
+	type run struct{ rank, n int }
+	var runs []run
+	total := 0
+	q.shape.EachCell(func(cell geo.Cell) bool {
+		from, to := cell.Scores()
+		rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
+		runs, total = append(runs, run{rank, n}), total+n
+		return true
+	})
+	may := c.mayLeave
+	if q.dest > 0 {
+		may = c.mayPrepare
+	}
+	if !may(total, i, i+1) {
+		return false
+	}
+	f.list, f.members = make([]geoFinding, 0, total), make([]byte, 0, q.it.Size())
+	for _, r := range runs {
+		for it := scores.Range(r.rank, r.n, false); ; {
+			member, score, ok := it.Next()
+			if !ok {
+				break
+			}
+			start := len(f.members)
+			f.members = member.Append(f.members)
+			f.list = append(f.list, geoFinding{start: start, end: len(f.members), score: score})
+		}
+	}
+	return true
+}
+
+// filter drops the results outside the shape.
+func (f *geoFindings) sift(q *geoQuery) {
+	n := 0
+	for _, e := range f.list {
+		e.place, e.at = geo.Decode(e.score), n
+		var inside bool
+		if e.dist, inside = q.shape.Distance(e.place); inside {
+			f.list[n] = e
+			n++
+		}
+	}
+	f.list = f.list[:n]
+}
+
+// offloadSearch finishes a search on a worker. q is passed by value, so that it does not escape on the inline path.
+func leaveSearch(c *Ctx, q geoQuery, f *geoFindings) {
+	q.it = store.Item{}
+	if q.dest > 0 {
+		slot := c.ref(q.dest).Slot
+		prepareWrite(c, func(c *Ctx) any {
+			f.sift(&q)
+			f.sort(&q)
+			members := make([]store.Scored, len(f.list))
+			for i := range f.list {
+				members[i] = store.Scored{Member: f.member(i), Score: f.list[i].score}
+				if q.storeDist {
+					members[i].Score = f.list[i].dist / q.shape.Unit
+				}
+			}
+			return buildZset(c, slot, members)
+		})
+		return
+	}
+	c.leave(func(c *Ctx) {
+		f.sift(&q)
+		f.sort(&q)
+		writeFindings(c, &q, f)
+	})
+}

@@ -1,0 +1,215 @@
+package command
+
+import (
+	"bytes"
+	"math"
+	"sort"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// Incremental replies.
+//
+// Encoding a million elements takes hundreds of milliseconds, and copying them for a worker would take as long. So the
+// event loop writes such a reply in steps, and serves other clients in between. The reply is discarded if the key
+// changes. Later writes of the same client wait until it is complete.
+
+// stepElements is the number of elements per step, which takes under a millisecond.
+const stepElements = 1 << 9
+
+// replyIncrementally tries to start an incremental reply with n of the total elements of the key in argument 1. If it
+// returns true, write is called later, with a different Ctx, until it reports done.
+func replyInSteps(c *Ctx, some, all int, write func(c *Ctx, it store.Item) (done bool)) bool {
+	if !longEnough(c, some) || c.StampOf == nil || c.Request.Origin != 0 {
+		return false
+	}
+	r := c.ref(1)
+	it := c.KS.Lookup(r, c.Now, store.Expired)
+	const perElement = 16 // typical upper bound on the RESP framing, in bytes
+	size := int(float64(it.Size())/float64(all)*float64(some)) + perElement*some
+	tooLong := some > all && size > randomBytes // reject early, without first reserving the memory
+	if tooLong || !HasPieces(it, true) || !takeSteps(c, int64(size)) {
+		return false
+	}
+	r.Key = bytes.Clone(r.Key)
+	rest := &Rest{room: int64(size), since: stampKeys(c, false)}
+	c.rest = rest
+	c.rest.step = func(c *Ctx) (done, ok bool) {
+		c.KS.LockSlot(r.Slot)
+		defer c.KS.UnlockSlot(r.Slot)
+		it := c.KS.Lookup(r, c.Now, store.Expired)
+		if !rest.since.holds(c) || !it.Exists() || c.KS.IsTaken(r.Slot) {
+			return false, false
+		}
+		if c.Out.B == nil { // allocate once, to avoid long copies
+			c.Out.B = longcopy.Room(size)
+		}
+		return write(c, it), true
+	}
+	return true
+}
+
+// reserveIncremental reserves a permit and size bytes for an incremental reply, or returns false.
+func takeSteps(c *Ctx, room int64) bool {
+	c.wantsSteps = true
+	defer func() { c.wantsSteps = false }()
+	return c.Beside(room)
+}
+
+// WantsIncremental tells Env.ReserveOffload that the reservation is for an incremental reply, not for a worker.
+func (c *Ctx) WantsSteps() bool { return c.wantsSteps }
+
+// IsIncremental reports whether the job is a reply to be written with Step.
+func (r *Rest) InSteps() bool { return r.step != nil }
+
+// Step appends the next part of the reply to c.Out. If the key has changed or its slot is locked, ok is false and the
+// partial reply must be discarded.
+func (r *Rest) Step(c *Ctx) (done, ok bool) { return r.step(c) }
+
+// Close must be called after the last Step. The caller must hold no latch.
+func (r *Rest) End(c *Ctx) { r.since.end(c.KS) }
+
+// TransferBudget hands the job's memory budget to c, which must call ReleaseBudget.
+func (r *Rest) HoldRoom(c *Ctx) { c.room = r.room }
+
+// hashPart selects the fields or values of a hash, or both.
+type hashPart uint8
+
+const (
+	hashFields hashPart = 1 << iota
+	hashValues
+)
+
+// replyHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
+func hashInSteps(c *Ctx, h *store.Hash, what hashPart) bool {
+	n := h.Len()
+	if n < besideElements || h.Volatile() > 0 {
+		return false
+	}
+	var from uint64
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+		switch {
+		case from > 0:
+		case what == hashFields|hashValues:
+			c.Out.Map(n)
+		default:
+			c.Out.Array(n)
+		}
+		h := it.Hash()
+		from, done = h.ScanExpiry(from, stepElements, func(field, val store.Element, _ int64) {
+			if what&hashFields != 0 {
+				c.element(field)
+			}
+			if what&hashValues != 0 {
+				c.element(val)
+			}
+		})
+		return done
+	})
+}
+
+func setInSteps(c *Ctx, n int) bool {
+	if n < besideElements {
+		return false
+	}
+	var from uint64
+	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+		if from == 0 {
+			c.Out.Set(n)
+		}
+		m := store.MembersOf(it)
+		from, done = m.Scan(from, stepElements, c.element)
+		return done
+	})
+}
+
+func listInSteps(c *Ctx, l *store.List, first, n int) bool {
+	if n < besideElements {
+		return false
+	}
+	at := 0
+	return replyInSteps(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
+		if at == 0 {
+			c.Out.Array(n)
+		}
+		l, some := store.ListOf(it), min(stepElements, n-at)
+		replyElements(c, &l, first+at, some)
+		at += some
+		return at == n
+	})
+}
+
+// replyZsetIncrementally covers the n members from rank upwards.
+func rangeInSteps(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
+	if n < besideElements {
+		return false
+	}
+	at := 0
+	return replyInSteps(c, n, s.Len(), func(c *Ctx, it store.Item) bool {
+		if at == 0 {
+			rangeHeader(c, n, withScores)
+		}
+		s, some := store.ScoresOf(it), min(stepElements, n-at)
+		from := rank + at
+		if reverse {
+			from = rank + n - at - some
+		}
+		rangeMembers(c, &s, from, some, reverse, withScores)
+		at += some
+		return at == n
+	})
+}
+
+// replyStreamIncrementally covers up to count entries from lo to hi. A count of 0 means all.
+func streamInSteps(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
+	if s.Len() < besideElements || count > 0 && count < besideElements {
+		return false
+	}
+	most := between(s, lo, hi, math.MaxInt)
+	if count > 0 {
+		most = int(min(int64(most), count))
+	}
+	if most < besideElements {
+		return false
+	}
+	n, from, to := 0, lo, hi
+	return replyInSteps(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
+		entries := asStream(it).Iter(from, to, rev)
+		for some := 0; some < stepElements && !done; some++ {
+			if done = !entries.Next(); !done {
+				streamEntry(c, &entries)
+				n++
+				done = int64(n) == count
+			}
+		}
+		more := false
+		switch {
+		case done:
+		case rev:
+			to, more = entries.ID().Prev()
+		default:
+			from, more = entries.ID().Next()
+		}
+		if !more {
+			c.Out.InsertArray(0, n)
+		}
+		return !more
+	})
+}
+
+// estimateEntries counts the entries of the stream nodes that overlap lo..hi, which overestimates by about a hundred.
+// It stops at limit.
+func between(s *store.Stream, lo, hi store.StreamID, enough int) (n int) {
+	first := sort.Search(s.Nodes(), func(i int) bool {
+		id, _ := s.Node(i)
+		return lo.Less(id)
+	})
+	for i := max(0, first-1); i < s.Nodes() && n < enough; i++ {
+		if id, _ := s.Node(i); hi.Less(id) {
+			break
+		}
+		n += s.NodeLive(i)
+	}
+	return n
+}

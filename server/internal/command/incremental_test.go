@@ -1,0 +1,84 @@
+package command
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Incremental replies must equal inline ones.
+func TestRepliesInSteps(t *testing.T) {
+	const n = besideElements + 700
+	cl := newCluster(1)
+	fill := func(verb, key string, element func(i int) string) {
+		var b strings.Builder
+		fmt.Fprintf(&b, "%s {s}%s", verb, key)
+		for i := range n {
+			b.WriteString(" " + element(i))
+		}
+		cl.text(b.String())
+	}
+	fill("RPUSH", "l", func(i int) string { return fmt.Sprint(i * 7919 % 10007) })
+	fill("SADD", "s", func(i int) string { return fmt.Sprint("m", i) })
+	fill("ZADD", "z", func(i int) string { return fmt.Sprint(i%100, " m", i) })
+	fill("HSET", "h", func(i int) string { return fmt.Sprint("f", i, " ", i) })
+	for i := range n {
+		cl.text(fmt.Sprintf("XADD {s}x %d-%d f v%d", i/3+1, i%3, i))
+	}
+	c := cl.nodes[0]
+	stamp := Stamp{1, 1}
+	c.StampOf = func(uint16) Stamp { return stamp }
+	run := func(line string, proto int, beside func(int64) bool) (string, *Rest) {
+		c.Args, c.Out.B, c.Out.Proto = words(line), nil, proto
+		c.Slot, c.Beside = testSlot([]byte("{s}")), beside
+		c.Execute(testTable.Lookup(c.Args))
+		return string(c.Out.B), c.TakeRest()
+	}
+	yes := func(int64) bool { return true }
+	begin := func(line string, proto int) (*Rest, *Ctx) {
+		t.Helper()
+		reply, rest := run(line, proto, yes)
+		if rest == nil || !rest.InSteps() || reply != "" {
+			t.Fatalf("%s: no steps, %.60q", line, reply)
+		}
+		for _, arg := range c.Args { // the request buffer is reused before the steps run
+			clear(arg)
+		}
+		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
+		other.Out.Proto = proto
+		return rest, other
+	}
+	for _, line := range []string{
+		"DUMP {s}h", "DUMP {s}s", "DUMP {s}z", "HGETALL {s}h", "HKEYS {s}h", "HVALS {s}h", "SMEMBERS {s}s", "LRANGE {s}l 0 -1", "LRANGE {s}l 100 -200", "ZRANGE {s}z 0 -1", "ZREVRANGE {s}z 5 -3 WITHSCORES",
+		"ZRANGE {s}z 0 98 BYSCORE WITHSCORES", "XRANGE {s}x - +", "XREVRANGE {s}x + -", "XRANGE {s}x 5 + COUNT 16500", "XREVRANGE {s}x + 5-1 COUNT 16500",
+	} {
+		for proto := 2; proto <= 3; proto++ {
+			want, _ := run(line, proto, nil)
+			rest, other := begin(line, proto)
+			steps := 1
+			for done, ok := rest.Step(other); !done; done, ok = rest.Step(other) {
+				if !ok {
+					t.Fatalf("%s: Step failed although the key is unchanged", line)
+				}
+				steps++
+			}
+			if got := string(other.Out.B); got != want {
+				t.Errorf("%s, protocol %d: %d bytes beginning with %.60q, want %d with %.60q", line, proto, len(got), got, len(want), want)
+			}
+			if steps < besideElements/stepElements {
+				t.Errorf("%s: %d steps", line, steps)
+			}
+		}
+	}
+	for _, line := range []string{"HGETALL {s}none", "LRANGE {s}l 5 100", "ZRANGE {s}z 5 100", "XRANGE {s}x 5 9", "XRANGE {s}x - + COUNT 9", "XREVRANGE {s}x 9 5"} {
+		if _, rest := run(line, 2, yes); rest != nil {
+			t.Errorf("%s: a small reply is incremental", line)
+		}
+	}
+	rest, other := begin("SMEMBERS {s}s", 2)
+	rest.Step(other)
+	stamp.Seq++
+	if _, ok := rest.Step(other); ok {
+		t.Error("a reply goes on after the slot has changed")
+	}
+}

@@ -1,0 +1,56 @@
+package command
+
+import (
+	"strconv"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+// KeyEncoder encodes a key as effects that recreate it on a replica, overwriting any old value. The zero value is ready
+// to use. Buffers are reused, so emitted arguments are valid only during the callback.
+type Whole struct {
+	num     [24]byte
+	payload []byte
+	args    [7][]byte
+}
+
+// maxKeptPayload is the largest buffer that a KeyEncoder keeps for reuse, in bytes.
+const maxKeptPayload = 1 << 20
+
+// Emit calls emit with the effects of one item. The caller must hold the item's latch.
+func (w *Whole) Emit(it store.Item, emit func(args [][]byte)) {
+	at := it.ExpireAt()
+	if it.Type() == store.TypeString {
+		w.emitString(it, at, emit)
+		clear(w.args[:])
+		return
+	}
+	w.payload = rdb.AppendFooter(appendExact(w.payload[:0], it), 0)
+	args := append(w.args[:0], restoreName, it.Key(), strconv.AppendInt(w.num[:0], at, 10), w.payload, replaceName, absttlName)
+	if it.Object() != nil {
+		args = append(args, largeName) // a collection that shrank keeps its large encoding
+	}
+	emit(args)
+	if cap(w.payload) > maxKeptPayload {
+		w.payload = nil
+	}
+	clear(w.args[:])
+}
+
+// emitString emits a SET, and a second effect if SET would choose a different encoding.
+func (w *Whole) emitString(it store.Item, at int64, emit func(args [][]byte)) {
+	val := it.Value()
+	args := append(w.args[:0], setName, it.Key(), val)
+	if at != 0 {
+		args = append(args, pxatName, strconv.AppendInt(w.num[:0], at, 10))
+	}
+	emit(args)
+	switch enc := it.Encoding(); {
+	case enc == store.EncodingOf(val):
+	case enc == store.EncRaw:
+		emit(append(w.args[:0], appendName, it.Key(), nil))
+	case enc == store.EncEmbstr:
+		emit(append(w.args[:0], incrbyfloatName, it.Key(), zero))
+	}
+}

@@ -1,0 +1,87 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// Offloaded work must detect changes to its keys. Slot versions alone are too coarse, because in a busy cache every
+// slot is written about once a second. So the keys are also watched, as with WATCH.
+
+// Stamp is the version of a slot. It changes with every effect. Term changes if the slot changes without an effect.
+type Stamp struct{ Term, Seq uint64 }
+
+// keyVersions records the versions of a command's keys. The zero value has no keys.
+type stamped struct {
+	keys    []stampedKey // in the order of the arguments
+	watcher Watcher      // if nil, any effect on a key's slot counts as a change
+}
+
+type stampedKey struct {
+	ref   store.Ref // with Key cleared
+	at    int       // position among the arguments
+	stamp Stamp
+	mark  Mark
+}
+
+// recordVersions records the current versions of the command's keys. With bySlot, any change to their slots counts. The
+// caller must hold their latches, and call release later.
+func stampKeys(c *Ctx, bySlot bool) (s stamped) {
+	if !bySlot {
+		s.watcher = c.Watcher
+	}
+	pos, _ := c.Row.KeyPositions(c.Args, nil) // already validated
+	slices.Sort(pos)
+	for _, i := range pos {
+		k := stampedKey{ref: c.ref(i), at: i}
+		k.ref.Key, k.stamp = nil, c.StampOf(k.ref.Slot)
+		if s.watcher != nil {
+			k.mark = s.watcher.Mark(k.ref)
+		}
+		s.keys = append(s.keys, k)
+	}
+	return s
+}
+
+// unchanged reports whether the keys still have the recorded versions. The caller must hold their latches.
+func (s *stamped) holds(c *Ctx) bool {
+	for i := range s.keys {
+		k := &s.keys[i]
+		now := c.StampOf(k.ref.Slot)
+		if now == k.stamp {
+			continue
+		}
+		if s.watcher == nil || now.Term != k.stamp.Term {
+			return false
+		}
+		s.watcher.Mark(k.ref) // Unchanged consumes one watch
+		if !s.watcher.Unchanged(k.ref, k.mark) {
+			return false
+		}
+		k.stamp = now
+	}
+	return true
+}
+
+// only returns a view of v with just the key in argument at, or all of v if there is no such key.
+func (s *stamped) only(at int) stamped {
+	i, found := slices.BinarySearchFunc(s.keys, at, func(k stampedKey, at int) int { return k.at - at })
+	if !found {
+		return *s
+	}
+	return stamped{s.keys[i : i+1], s.watcher}
+}
+
+// release ends the watches. The caller must hold no latch.
+func (s *stamped) end(ks *store.Keyspace) {
+	if s.watcher == nil {
+		return
+	}
+	for _, k := range s.keys {
+		ks.LockSlot(k.ref.Slot)
+		s.watcher.Unwatch(k.ref)
+		ks.UnlockSlot(k.ref.Slot)
+	}
+	s.watcher = nil
+}

@@ -1,0 +1,205 @@
+package command
+
+import (
+	"strconv"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/rdb"
+)
+
+// builtValue is a large collection that a worker has built incrementally, and that no key holds yet.
+type built struct {
+	slot    uint16
+	members int
+	payload []byte // RESTORE payload for replicas; nil without an effect sink
+	made    *store.Builder
+}
+
+// buildStep is how many bytes are built per latch acquisition, which takes a few hundred microseconds.
+const buildStep = 32 << 10
+
+// buildResult builds a collection of n parts for slot, taking the latch for one batch at a time. need bounds the bytes
+// of part i. The result is nil if the shard is full.
+func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *built {
+	b, shard := &built{slot: slot, members: n}, c.KS.SetOf(slot)
+	step := func(bytes int, do func()) bool {
+		c.KS.LockSlot(slot)
+		defer c.KS.UnlockSlot(slot)
+		room := c.KS.Room(shard, bytes)
+		if room {
+			do()
+		} else if b.made != nil {
+			b.made.Discard()
+		}
+		return room
+	}
+	const place = 16 // upper bound per member
+	ok := step(n*place, func() { b.made = c.KS.Build(slot, t, n) })
+	for ok && b.made.IndexLacks() > 0 {
+		ok = step(b.made.IndexLacks(), b.made.GrowIndex)
+	}
+	for i := 0; ok && i < n; {
+		end, bytes := i, 0
+		for ; end < n && bytes < buildStep; end++ {
+			bytes += need(end)
+		}
+		ok = step(bytes, func() {
+			for ; i < end; i++ {
+				add(b.made, i)
+			}
+		})
+	}
+	if !ok {
+		return nil
+	}
+	return b
+}
+
+// memberCost bounds the block memory of a member of the given length, including a score and an index entry.
+func memberRoom(bytes int) int { return 2 * store.BlocksFor(bytes+16) }
+
+// storePrepared stores the sorted set that a worker has prepared, and reports whether there was one.
+func storePrepared(c *Ctx, r store.Ref) bool {
+	switch v := preparedValue(c).(type) {
+	case *built:
+		storeBuilt(c, r, v)
+	case []store.Scored:
+		storeScored(c, r, v)
+	default:
+		return false
+	}
+	return true
+}
+
+// prepareScored offloads building a sorted set. members must not point into the keyspace.
+func prepareScored(c *Ctx, slot uint16, members []store.Scored) {
+	prepareWrite(c, func(c *Ctx) any { return buildZset(c, slot, members) })
+}
+
+// isLargeZset reports whether n members are enough to build incrementally, which implies the large encoding.
+func manyScored(c *Ctx, n int) bool { return n > max(besideElements, c.KS.Thresholds().ZsetEntries) }
+
+func manyInSet(c *Ctx, n int) bool {
+	t := c.KS.Thresholds()
+	return n > max(besideElements, t.SetEntries, t.SetIntset)
+}
+
+// buildScored builds a sorted set from already sorted members.
+func buildScored(c *Ctx, slot uint16, members []store.Scored) *built {
+	return buildResult(c, slot, store.TypeZset, len(members), func(i int) int { return memberRoom(len(members[i].Member)) },
+		func(to *store.Builder, i int) { to.AddScored(members[i]) })
+}
+
+// buildMembers builds a set from n distinct members.
+func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *built {
+	return buildResult(c, slot, store.TypeSet, n, func(i int) int { return memberRoom(len(member(i))) },
+		func(to *store.Builder, i int) { to.AddMember(member(i)) })
+}
+
+// buildZset sorts members and returns a *builtValue, or nil if the shard is full. A small set is built only when it is
+// stored, so the sorted members are returned instead.
+func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
+	store.SortScored(members)
+	if !manyScored(c, len(members)) {
+		return members
+	}
+	b := buildScored(c, slot, members)
+	if b == nil {
+		return nil
+	}
+	if c.KS.HasSink() {
+		size := 0
+		for i := range members {
+			size += len(members[i].Member) + 16
+		}
+		p := rdb.AppendLength(rdb.AppendType(longcopy.Room(size), rdbZset2), uint64(len(members)))
+		for i := len(members) - 1; i >= 0; i-- { // same order as encodeZset
+			p = rdb.AppendFloat64(rdb.AppendString(p, members[i].Member), members[i].Score)
+		}
+		b.payload = rdb.AppendFooter(p, 0)
+	}
+	return b
+}
+
+// buildSet is like buildZset for a set. It ignores the scores.
+func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
+	if !manyInSet(c, len(members)) {
+		return members
+	}
+	b := buildMembers(c, slot, len(members), func(i int) []byte { return members[i].Member })
+	if b == nil {
+		return nil
+	}
+	if c.KS.HasSink() {
+		size := 0
+		for i := range members {
+			size += len(members[i].Member) + 8
+		}
+		p := rdb.AppendLength(rdb.AppendType(longcopy.Room(size), rdbSet), uint64(len(members)))
+		for i := range members {
+			p = rdb.AppendString(p, members[i].Member)
+		}
+		b.payload = rdb.AppendFooter(p, 0)
+	}
+	return b
+}
+
+// buildList is buildZset for the elements of a list.
+func buildList(c *Ctx, slot uint16, elems [][]byte) any {
+	if len(elems) < besideElements || !c.KS.IsLargeList(len(elems), len(elems)) {
+		return elems
+	}
+	b := buildResult(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
+		func(to *store.Builder, i int) { to.Push(elems[i]) })
+	if b == nil {
+		return nil
+	}
+	if c.KS.HasSink() {
+		var runs restoredList
+		for _, e := range elems {
+			runs = runs.add(e)
+		}
+		p := beginList(longcopy.Room(runs.bytes()), len(runs))
+		for _, run := range runs {
+			p = appendListNode(p, run)
+		}
+		b.payload = rdb.AppendFooter(p, 0)
+	}
+	return b
+}
+
+func discardResult(c *Ctx, b *built) {
+	c.KS.LockSlot(b.slot)
+	defer c.KS.UnlockSlot(b.slot)
+	b.made.Discard()
+}
+
+// create implements [restored]. The key may already exist.
+func (b *built) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+	c.Prepared.value = nil // the keyspace owns the value now
+	return b.made.Store(r, it, at, c.Now)
+}
+
+// storeBuilt overwrites the key with b, and replies with the number of members.
+func storeBuilt(c *Ctx, r store.Ref, b *built) {
+	notifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
+	putBuilt(c, r, b, 0)
+	c.Out.Int(int64(b.members))
+}
+
+// putBuilt stores and replicates b with the expiry at (Unix milliseconds, 0 for none).
+func putBuilt(c *Ctx, r store.Ref, b *built, at int64) {
+	b.create(c, r, c.find(r), at)
+	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
+}
+
+// Discard releases p's watches, and frees its value unless it was stored. Any goroutine that holds no latch may call
+// it.
+func (c *Ctx) Discard(p *Prepared) {
+	p.since.end(c.KS)
+	if b, ok := p.value.(*built); ok {
+		p.value = nil
+		discardResult(c, b)
+	}
+}

@@ -1,0 +1,117 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+)
+
+// Offloaded writes use optimistic concurrency control.
+//
+// A worker computes the result from large keys, and then the command runs again on its event loop. If its keys are
+// unchanged, it stores the prepared result. Otherwise it starts over, and the third attempt does the work inline. The
+// command thus stays atomic and replicates as usual. The client's node delays the next command (see StoresResult).
+//
+// A distributed transaction is already off the event loops and holds slot locks. It does the work itself, but releases
+// the latches meanwhile, because other slots share them.
+
+// Prepared is the result that a worker has computed for a write.
+type Prepared struct {
+	value any
+	since stamped // the keys' versions when the work was offloaded
+	tries int
+}
+
+const maxPrepared = 2
+
+// tryOffloadWrite is tryOffload for a write.
+func (c *Ctx) mayPrepare(elements, first, end int) bool {
+	if c.Prepared != nil && c.Prepared.tries >= maxPrepared {
+		return false
+	}
+	return mayUnlock(c, elements) || c.StampOf != nil && takeBeside(c, elements, first, end)
+}
+
+// shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
+func mayUnlock(c *Ctx, elements int) bool {
+	return elements >= besideElements && c.Takes && len(c.locked) > 0 && c.mode != modeScript && c.Once == nil && c.held != everyLock &&
+		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
+}
+
+// offloadWrite runs build on a worker, after tryOffloadWrite returned true. The handler must then return. When it runs
+// again, preparedValue returns build's result, which is nil on failure.
+func prepareWrite(c *Ctx, build func(c *Ctx) any) {
+	prepareFrom(c, func() stamped { return stampKeys(c, false) }, build)
+}
+
+// offloadWriteFrom is offloadWrite for a result that depends on the key versions that from returns.
+func prepareFrom(c *Ctx, from func() stamped, build func(c *Ctx) any) {
+	if c.rest == nil {
+		prepareHere(c, build)
+		return
+	}
+	p := &Prepared{since: from(), tries: 1}
+	if c.Prepared != nil {
+		p.tries += c.Prepared.tries
+	}
+	c.rest.write = true
+	c.leave(func(c *Ctx) {
+		c.Prepared = p
+		p.value = build(c)
+	})
+}
+
+// prepareUnlatched runs build without the latches, then reruns the handler. shouldUnlatch must have returned true.
+func prepareHere(c *Ctx, build func(c *Ctx) any) {
+	p := &Prepared{tries: maxPrepared}
+	worker := c.Fork(nil)
+	worker.Prepared = p
+	c.KS.Unlocked(c.held, func() { p.value = build(&worker) })
+	c.Prepared = p
+	c.invoke(c.Row)
+	c.Prepared = nil
+	if b, ok := p.value.(*built); ok {
+		b.made.Discard()
+	}
+}
+
+// preparedValue returns the worker's result, or nil if there is none or the keys may have changed. Call it after
+// looking up the keys, because lookups delete expired keys.
+func preparedValue(c *Ctx) any {
+	if c.Prepared == nil || !c.Prepared.since.holds(c) {
+		return nil
+	}
+	return c.Prepared.value
+}
+
+// ifUnchanged lets a worker call fn under the latches of set. It returns false instead if a key has changed.
+func stillStamped(c *Ctx, set store.LockSet, fn func()) bool {
+	return whileUnchanged(c, c.Prepared.since, set, fn)
+}
+
+// ifKeysUnchanged is ifUnchanged for a subset of the command's keys.
+func whileUnchanged(c *Ctx, keys stamped, set store.LockSet, fn func()) bool {
+	c.KS.Lock(set)
+	defer c.KS.Unlock(set)
+	if !keys.holds(c) {
+		return false
+	}
+	fn()
+	return true
+}
+
+// setUpWorker loads a command into a worker's Ctx, and returns the latches of its keys.
+func setUpWorker(c *Ctx, row *Row, args [][]byte) store.LockSet {
+	c.Row, c.Args = row, args
+	set, _ := c.lockSet(row) // the keys are already validated
+	return set
+}
+
+func copyArgs(c *Ctx) [][]byte {
+	args := make([][]byte, len(c.Args))
+	for i := range args {
+		args[i] = bytes.Clone(c.Args[i])
+	}
+	return args
+}

@@ -1,0 +1,97 @@
+package command
+
+import (
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// Pipeline groups.
+//
+// A multi-slot write holds its slot locks for one round trip to the replicas, which would serialize a pipeline of such
+// writes. So consecutive writes to the same slots travel as one request:
+//
+//	name | keys of the first member | concatenated requests of all members
+//
+// The primary runs any prefix of the members and returns an array of their replies. The client's node resends the rest.
+// Only a group commit in package driver runs members. Every other path returns [EmptyGroupReply], so groups need no
+// special handling during handoff or failover.
+
+const convoyName = "exec-convoy"
+
+// EmptyGroupReply is the reply to a pipeline group of which no member ran.
+var NoneRun = []byte("*0\r\n")
+
+func (t *Table) convoyRow() *Row {
+	return &Row{
+		Name: convoyName, entry: entry{full: convoyName, keyed: keyMany, number: t.Len()}, Arity: -3, Flags: Write | Frees | DenyOOM | convoy, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "generic",
+		Fn: func(c *Ctx) { c.Out.Raw(NoneRun) },
+	}
+}
+
+// IsPipelineGroup reports whether the row is the internal pipeline group request.
+func (r *Row) IsConvoy() bool { return r.Has(convoy) }
+
+// AppendPipelineGroup appends a group request as RESP. args and the key positions are those of the first member.
+func AppendConvoy(dst []byte, args [][]byte, keys []int, members []byte) []byte {
+	w := resp.Writer{B: dst}
+	w.Array(len(keys) + 2)
+	w.BulkString(convoyName)
+	for _, i := range keys {
+		w.Bulk(args[i])
+	}
+	w.Bulk(members)
+	return w.B
+}
+
+// AllowedInPipelineGroup reports whether the command depends only on its keys, and so may appear in a group.
+func (r *Row) FitsConvoy() bool {
+	return r.Queueable() && r.Flags&(NoMulti|Guarded|PubSub|Blocking|Stores|scripted|sorts|convoy) == 0 && !r.IsInner()
+}
+
+// CanJoinPipelineGroup reports whether a request is a write command or transaction that depends only on its keys.
+func (t *Table) IsMember(row *Row, args [][]byte) bool {
+	if row == nil || !row.ArityOK(len(args)) || !row.Has(Write) || row.Has(allSlots) {
+		return false
+	}
+	if !row.IsTransaction() {
+		return row.FitsConvoy() && row.Split == NoSplit && !row.Reads(args) && !row.IsSlow(args)
+	}
+	p := readPlan(args)
+	for p.next() {
+		if called := t.Lookup(p.args); p.watched() || called == nil || !called.FitsConvoy() {
+			return false
+		}
+	}
+	return !p.bad
+}
+
+// TouchesBlockedKeys reports whether a request adds elements to a key that has blocked commands (feeds), and whether it
+// accesses such a key in any other way (uses). The caller must hold no latch.
+func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
+	if c.Waiters == nil || c.Waiters.Len() == 0 {
+		return false, false
+	}
+	if row.IsTransaction() {
+		for p := readPlan(args); p.next(); {
+			f, u := c.MeetsWaiters(c.Table.Lookup(p.args), p.args, int(p.info&planDB))
+			feeds, uses = feeds || f, uses || u
+		}
+		return feeds, uses
+	}
+	pos, _ := row.KeyPositions(args, c.pos[:0]) // a call with invalid keys touches nothing
+	for _, i := range pos {
+		if isAwaited(c, db, args[i]) {
+			adds := i == int(row.addsAt)
+			feeds, uses = feeds || adds, uses || !adds
+		}
+	}
+	return feeds, uses
+}
+
+func isAwaited(c *Ctx, db int, key []byte) bool {
+	slot := c.SlotOf(key)
+	c.KS.LockSlot(slot)
+	defer c.KS.UnlockSlot(slot)
+	q := c.Waiters.shards[slot%store.Shards].queues[waitKey{db, string(key)}]
+	return q != nil && q.head != nil
+}

@@ -1,0 +1,64 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// Slot locks.
+//
+// A distributed transaction may lock a slot after a request was routed, so execution checks again under the latches. A
+// command that hits a lock changes nothing, writes no reply, and has the outcome [Locked]. While no slot is locked, the
+// check costs one load and one branch.
+
+// hitsSlotLock reports whether another transaction has locked the slot, and if so asks to be notified of the release.
+// The caller must hold the slot's latch.
+func (c *Ctx) meets(slot uint16) bool {
+	if c.Takes || !c.KS.IsTaken(slot) {
+		return false
+	}
+	c.KS.AwaitTaken(slot)
+	c.slotLocked = true
+	return true
+}
+
+// hitsAnySlotLock applies hitsSlotLock to every slot that the command needs.
+func (c *Ctx) meetsAny(row *Row) bool {
+	if c.Takes {
+		return false
+	}
+	if row.Has(allSlots) {
+		for slot := range uint16(store.Slots) {
+			if c.meets(slot) {
+				return true
+			}
+		}
+		return false
+	}
+	for _, slot := range c.locked {
+		if c.meets(slot) {
+			return true
+		}
+	}
+	return false
+}
+
+// defersLockedSlots reports whether this is a keyspace-wide command that must postpone locked slots.
+func (c *Ctx) shunsTaken() bool { return !c.Takes && c.Leave != nil }
+
+// deferIfLocked postpones a locked slot, and reports whether it did. The caller must hold the slot's latch.
+func (c *Ctx) leaves(slot uint16) bool {
+	if !c.shunsTaken() || !c.KS.IsTaken(slot) {
+		return false
+	}
+	c.Leave(slot)
+	return true
+}
+
+// LatchSlot takes the latch of a slot for a command without keys. If a transaction has locked the slot, LatchSlot
+// returns false and holds nothing: the handler must return without a reply, and is run again later.
+func LatchSlot(c *Ctx, slot uint16) bool {
+	c.KS.LockSlot(slot)
+	if c.meets(slot) {
+		c.KS.UnlockSlot(slot)
+		return false
+	}
+	return true
+}

@@ -1,0 +1,43 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+)
+
+var redacted = []byte("(redacted)")
+
+// SlowlogArgs returns a truncated and redacted copy of args for the slow log.
+func (r *Row) Shown(args [][]byte) [][]byte {
+	if r.IsTransaction() {
+		return shownTransaction(args)
+	}
+	return slowlog.Cut(len(args), func(i int) []byte {
+		switch {
+		case i == 0 && r.IsInner():
+			return []byte(upper(r.full))
+		case r.Secret != nil && r.Secret(args, i):
+			return redacted
+		}
+		return args[i]
+	})
+}
+
+// transactionSlowlogArgs returns EXEC followed by the name and first argument of each queued command.
+func shownTransaction(args [][]byte) [][]byte {
+	first, n := [][]byte{[]byte("EXEC")}, 1
+	for p := readPlan(args); p.next(); {
+		if p.watched() {
+			continue
+		}
+		if n++; n <= slowlog.MaxArgs {
+			line := slices.Clone(p.args[0])
+			if len(p.args) > 1 {
+				line = append(append(line, ' '), p.args[1][:min(len(p.args[1]), slowlog.MaxArgBytes/2)]...)
+			}
+			first = append(first, line)
+		}
+	}
+	return slowlog.Cut(n, func(i int) []byte { return first[i] })
+}

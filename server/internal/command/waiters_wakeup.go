@@ -1,0 +1,104 @@
+package command
+
+import "github.com/ringcache/ringcache/server/internal/storage/store"
+
+// Wake-ups.
+//
+// When its turn comes, a passive waiter (see passive_waiter.go) gets a wake-up and keeps its position. The wake-up
+// reserves one element against later blocking commands, which preserves FIFO order while the client's node decides.
+// Non-blocking commands such as LPOP can still take the element. The reservation ends when the waiter is cancelled or
+// rearmed, or when the wake-up expires.
+
+// poppableCount returns how many single-element pops the item can serve.
+func elements(it store.Item) int {
+	switch it.Type() {
+	case store.TypeList:
+		l := store.ListOf(it)
+		return l.Len()
+	case store.TypeZset:
+		s := store.ScoresOf(it)
+		return s.Len()
+	}
+	return 1
+}
+
+// fullyReserved reports whether wake-ups force the command to block although the key exists.
+func isPromised(c *Ctx, r store.Ref, it store.Item) bool {
+	if !mayBlock(c) {
+		return false
+	}
+	sh := &c.Waiters.shards[r.Slot%store.Shards]
+	if len(sh.queues) == 0 {
+		return false
+	}
+	q := sh.queues[waitKey{r.DB, string(r.Key)}]
+	return q != nil && q.offers > 0 && q.isPromised(it)
+}
+
+// fullyReserved reports whether no element is left for the next waiter, and records that in q.exhausted.
+func (q *WaitQueue) isPromised(it store.Item) bool {
+	q.short = q.short || q.offers >= elements(it)
+	return q.short
+}
+
+// awaitsAnswer reports whether a passive waiter's last wake-up is unanswered, so that it must not get another.
+func (w *Waiter) isIdle() bool { return w.lookout && (w.offered || w.lapsed) }
+
+// IsPassive reports whether the waiter receives wake-ups instead of consuming elements.
+func (w *Waiter) IsLookout() bool { return w.lookout }
+
+// wakePassive reserves an element for a passive waiter, and reports whether one was available.
+func offerTo(c *Ctx, w *Waiter) bool {
+	c.KS.Lock(w.set)
+	defer c.KS.Unlock(w.set)
+	if !w.waiting || w.isIdle() {
+		return false
+	}
+	q := w.nodes[0].q
+	it := c.KS.Lookup(q.ref, c.Now, 0)
+	if !it.Exists() || it.Type() != w.typ || q.isPromised(it) {
+		return false
+	}
+	w.offered = true
+	q.offers++
+	return true
+}
+
+// releaseWakeup makes the element reserved for w available to others. The caller must hold the key's latch.
+func (w *Waiter) endOffer() {
+	if !w.offered {
+		return
+	}
+	w.offered = false
+	q := w.nodes[0].q
+	q.offers--
+	if q.short {
+		w.markQueue()
+	}
+}
+
+func (w *Waiter) markQueue() {
+	q := w.nodes[0].q
+	w.ws.mark(&w.ws.shards[q.ref.Slot%store.Shards], q)
+}
+
+// ExpireWakeup releases an unanswered wake-up. The waiter is skipped until Rearm is called.
+func (w *Waiter) Lapse() {
+	w.ws.ks.Lock(w.set)
+	defer w.ws.ks.Unlock(w.set)
+	if w.waiting && w.offered {
+		w.lapsed = true
+		w.endOffer()
+	}
+}
+
+// Rearm releases a passive waiter's wake-up. The waiter keeps its position, and is woken again if the key has data.
+func (w *Waiter) LookAgain() {
+	w.ws.ks.Lock(w.set)
+	defer w.ws.ks.Unlock(w.set)
+	if w.waiting {
+		w.lapsed = false
+		w.endOffer()
+		w.markQueue()
+	}
+}

@@ -2,35 +2,33 @@ package replication
 
 import "sync"
 
-// chunkSize is the unit of a stream's memory in bytes. A slice that doubles would copy 128 MB under a lock on its way to 256.
+// chunkSize is a buffer's allocation unit in bytes. One growing slice would copy up to 128 MB under a lock.
 const chunkSize = 64 << 10
 
 type chunk [chunkSize]byte
 
-// chunks is where all streams of a node get their memory from and return it to.
 var chunks = sync.Pool{New: func() any { return new(chunk) }}
 
-// lendFrom is the length in bytes from which effects are lent to a stream, and not copied.
+// zeroCopyMin is the size in bytes from which a stream borrows effects instead of copying them.
 const lendFrom = 1 << 20
 
-// piece is a chunk of a stream. One that is lent is a part of somebody else's memory, which nobody changes any more. It is
-// always full.
+// segment is a chunk of a buffer. A borrowed segment is always full, and points into the caller's immutable memory.
 type piece struct {
 	*chunk
 	lent bool
 }
 
-// long is a run of effects of 1 MB or more. A replica says nothing while it applies such a run.
+// longGroup is an atomic group of effects of 1 MB or more. A replica is silent while it applies one.
 type long struct {
 	bytes int
-	end   uint64 // offset behind it
+	end   uint64 // end offset
 }
 
-// buffer keeps the bytes of a stream from base, which has been acknowledged, to end.
+// buffer holds the unacknowledged bytes of a stream, from offset base to end.
 type buffer struct {
-	list  []piece // from head on: those in use, each full but for the last
+	list  []piece // list[head:] is in use; all but the last are full
 	head  int
-	runs  []long // those that have not been acknowledged, in order
+	runs  []long // unacknowledged, in stream order
 	first uint64 // offset of the first byte of list[head]
 	base  uint64
 	end   uint64
@@ -38,7 +36,6 @@ type buffer struct {
 
 func (b *buffer) len() int { return int(b.end - b.base) }
 
-// append copies p to the end.
 func (b *buffer) append(p []byte) {
 	for len(p) > 0 {
 		at := int(b.end - b.first)
@@ -51,9 +48,9 @@ func (b *buffer) append(p []byte) {
 	}
 }
 
-// lend is append without a copy, but for the ends of p that fill no chunk. Nobody may change p after that.
+// appendZeroCopy is like append, but borrows full chunks of p instead of copying them. p must never change again.
 func (b *buffer) lend(p []byte) {
-	room := min((len(b.list)-b.head)*chunkSize-int(b.end-b.first), len(p)) // in the last chunk
+	room := min((len(b.list)-b.head)*chunkSize-int(b.end-b.first), len(p))
 	b.append(p[:room])
 	p = p[room:]
 	for ; len(p) >= chunkSize; p = p[chunkSize:] {
@@ -63,14 +60,14 @@ func (b *buffer) lend(p []byte) {
 	b.append(p)
 }
 
-// note remembers that the last n bytes are applied together, if they are many.
+// markGroup records that the replica applies n bytes at once at the current end, if n is large.
 func (b *buffer) note(n int) {
 	if n >= lendFrom {
 		b.runs = append(b.runs, long{n, b.end})
 	}
 }
 
-// longest is the length of the longest run that ends at an offset or before it, and has not been acknowledged.
+// longest returns the size of the longest unacknowledged group that ends at or before upTo.
 func (b *buffer) longest(upTo uint64) (bytes int) {
 	for _, r := range b.runs {
 		if r.end > upTo {
@@ -81,7 +78,7 @@ func (b *buffer) longest(upTo uint64) (bytes int) {
 	return bytes
 }
 
-// grow adds a chunk. Room that acknowledged chunks have left in the list is used again first.
+// grow adds a segment, compacting the list first if that avoids an allocation.
 func (b *buffer) grow(c piece) {
 	if b.head > 0 && len(b.list) == cap(b.list) {
 		n := copy(b.list, b.list[b.head:])
@@ -91,7 +88,7 @@ func (b *buffer) grow(c piece) {
 	b.list = append(b.list, c)
 }
 
-// copy appends to dst up to limit bytes from an offset on, which is within base and end.
+// copy appends up to limit bytes to dst, starting at the offset from, which must be between base and end.
 func (b *buffer) copy(dst []byte, from uint64, limit int) []byte {
 	for limit > 0 && from < b.end {
 		at := int(from - b.first)
@@ -104,7 +101,7 @@ func (b *buffer) copy(dst []byte, from uint64, limit int) []byte {
 	return dst
 }
 
-// release lets go of what is before the offset upTo.
+// release discards the bytes before the offset upTo.
 func (b *buffer) release(upTo uint64) {
 	b.base = upTo
 	for len(b.runs) > 0 && b.runs[0].end <= upTo {
@@ -114,11 +111,10 @@ func (b *buffer) release(upTo uint64) {
 		b.free()
 	}
 	if b.base == b.end {
-		b.first = b.end // the last chunk, if there is one, is written from its start again
+		b.first = b.end // reuse the last chunk from its start
 	}
 }
 
-// free gives the first chunk back.
 func (b *buffer) free() {
 	if c := b.list[b.head]; !c.lent {
 		chunks.Put(c.chunk)
@@ -128,7 +124,7 @@ func (b *buffer) free() {
 	b.first += chunkSize
 }
 
-// shrink gives back the chunk that an idle stream keeps to write into.
+// shrink frees the remaining chunk of an empty buffer.
 func (b *buffer) shrink() {
 	if b.base != b.end {
 		return
@@ -139,7 +135,7 @@ func (b *buffer) shrink() {
 	b.list, b.head, b.first = nil, 0, b.end
 }
 
-// reset forgets all bytes. The offset stays.
+// reset discards all bytes, and keeps the end offset.
 func (b *buffer) reset() {
 	b.base, b.runs = b.end, nil
 	b.shrink()

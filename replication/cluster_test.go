@@ -14,7 +14,7 @@ import (
 
 const testTimeout = time.Second
 
-// testNode is what a server makes of the package, on one goroutine.
+// testNode wires up the package as a server does, on one goroutine.
 type testNode struct {
 	id          ring.NodeID
 	incarnation uint64
@@ -28,7 +28,7 @@ type testNode struct {
 	out         map[ring.NodeID]*testLink // streams to others
 }
 
-// testLink is a Sender, and its connection: bytes under way in both directions, and what each end has left.
+// testLink is a Sender and its simulated connection, with the bytes in flight and each end's unconsumed input.
 type testLink struct {
 	s        *Sender
 	to       *testNode
@@ -36,21 +36,21 @@ type testLink struct {
 	down, up []byte
 	restR    []byte
 	restS    []byte
-	sent     int // bytes of the stream that were taken
+	sent     int // bytes returned by Take
 }
 
 func nodeID(i int) ring.NodeID { return ring.NodeID(fmt.Sprintf("%040x", i+1)) }
 
-// testCluster is nodes with one map, whose changes each node adopts when it is told to.
+// testCluster is a set of nodes, each of which adopts the cluster map only when the test says so.
 type testCluster struct {
 	t     testing.TB
 	now   time.Duration
 	nodes []*testNode
 	m     *ring.Map
-	tells bool // replicas tell of their maps, as servers have them do
-	older bool // replicas know nothing of transactions over several nodes
+	tells bool // replicas send Map frames
+	older bool // replicas do not support transaction frames
 
-	gained func(n *testNode, slot uint16, c txn.Copy) // is told of slots that get another primary, with what there is of transactions; may be nil
+	gained func(n *testNode, slot uint16, c txn.Copy) // if set, called on promotion
 }
 
 func newCluster(t testing.TB, nodes int) *testCluster {
@@ -73,7 +73,7 @@ func (c *testCluster) commit(changes ...ring.Change) {
 	c.m = m
 }
 
-// assign gives slots to the first node, with copies at the others, in sync.
+// assign makes the first node the slots' primary, and all others their in-sync replicas.
 func (c *testCluster) assign(slots ...uint16) {
 	var others []ring.NodeID
 	for _, n := range c.nodes[1:] {
@@ -86,7 +86,7 @@ func (c *testCluster) assign(slots ...uint16) {
 
 func one(slot uint16) []ring.SlotRange { return []ring.SlotRange{{Start: slot, End: slot}} }
 
-// start begins a node's life with an empty memory.
+// start starts a new, empty incarnation of a node.
 func (c *testCluster) start(n *testNode) {
 	n.incarnation++
 	n.up, n.m = true, nil
@@ -129,7 +129,7 @@ func (l *testLink) setMap(m *ring.Map) {
 	l.s.SetMap(m)
 }
 
-// adopt has a node go by the newest map, in the order in which a server does.
+// adopt switches a node to the newest map, in the same order as a server.
 func (c *testCluster) adopt(n *testNode) {
 	was := n.m
 	if was == nil {
@@ -184,7 +184,6 @@ func (c *testCluster) adoptAll() {
 	}
 }
 
-// dial makes a connection.
 func (c *testCluster) dial(n *testNode, l *testLink) {
 	if l.r != nil || !n.up {
 		return
@@ -204,7 +203,7 @@ func (c *testCluster) cut(l *testLink, refused bool) {
 	l.s.Closed(c.now, refused)
 }
 
-// take moves what the sender has onto the wire.
+// take moves the sender's pending bytes onto the wire.
 func (c *testCluster) take(l *testLink, limit int) {
 	if l.r != nil {
 		was := len(l.down)
@@ -233,7 +232,7 @@ func (c *testCluster) deliver(l *testLink, n int) {
 	c.closeOn(l, err)
 }
 
-// back gives the sender n bytes of what comes back.
+// deliverBack gives the sender up to n bytes of responses.
 func (c *testCluster) back(l *testLink, n int) {
 	if l.r == nil {
 		return
@@ -246,7 +245,7 @@ func (c *testCluster) back(l *testLink, n int) {
 	c.closeOn(l, err)
 }
 
-// closeOn closes a connection after an error. Only those that the package speaks of come from two honest ends.
+// closeOn closes a connection after an error, and fails the test if that is a protocol violation.
 func (c *testCluster) closeOn(l *testLink, err error) {
 	c.t.Helper()
 	if err == nil {
@@ -290,7 +289,7 @@ func (c *testCluster) settle() {
 	c.t.Fatal("it does not settle")
 }
 
-// pass has time pass, with ticks.
+// advance advances the clock, ticking all senders.
 func (c *testCluster) pass(d time.Duration) {
 	for ; d > 0; d -= testTimeout / 10 {
 		c.now += testTimeout / 10
@@ -333,13 +332,13 @@ func (n *testNode) run(slot uint16, db int, id writeid.ID, w ...string) map[*tes
 	return n.waits(slot)
 }
 
-// awaited is what a reply about a slot needs of one replica.
+// awaited is the offset that one replica must acknowledge before a reply is sent.
 type awaited struct {
 	slot uint16
 	last uint64
 }
 
-// waits answers what a reply about a slot waits for, as a server asks it when the command has run.
+// waits returns the acknowledgements that a reply about the slot needs now.
 func (n *testNode) waits(slot uint16) map[*testLink]awaited {
 	waits := map[*testLink]awaited{}
 	for _, l := range n.out {
@@ -350,7 +349,6 @@ func (n *testNode) waits(slot uint16) map[*testLink]awaited {
 	return waits
 }
 
-// released reports whether a reply may leave.
 func released(waits map[*testLink]awaited) bool {
 	for l, w := range waits {
 		if acked := l.s.Acked(); l.s.Waits(w.slot) && (acked < w.last || l.s.Dark(w.slot)) {
@@ -360,7 +358,7 @@ func released(waits map[*testLink]awaited) bool {
 	return true
 }
 
-// equal checks that a copy is that of the primary.
+// equal checks that two nodes have the same position and data in a slot.
 func (c *testCluster) equal(slot uint16, a, b *testNode) {
 	c.t.Helper()
 	if pa, pb := a.pos.Get(slot), b.pos.Get(slot); !pa.same(pb) {

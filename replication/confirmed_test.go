@@ -7,13 +7,12 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// TestConfirmed: a replica knows since when its primary has certainly not sent more than it has, and takes nothing that it reads late for
-// proof of it.
+// Confirmed stays recent on a healthy stream, and data that is read late does not advance it.
 func TestConfirmed(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	number := r.pos.Following(7)
 	if number == 0 {
-		t.Fatal("a copy in sync follows no stream")
+		t.Fatal("a replica in sync follows no stream")
 	}
 	age := func() time.Duration {
 		sender, at := r.recv.Confirmed(number)
@@ -37,7 +36,7 @@ func TestConfirmed(t *testing.T) {
 		t.Errorf("states %+v", st)
 	}
 
-	// The replica is stopped: what the primary sends lies unread, and what is read late proves nothing.
+	// Pause the replica, so that it reads the stream late.
 	_, before := r.recv.Confirmed(number)
 	for range 6 {
 		c.now += testTimeout / 10
@@ -79,6 +78,6 @@ func TestConfirmed(t *testing.T) {
 	}
 	r.pos.follow(7, partial, number)
 	if r.pos.Following(7) != 0 {
-		t.Error("a partial copy follows a stream as a whole one")
+		t.Error("a partial replica follows a stream as a whole one")
 	}
 }

@@ -6,30 +6,27 @@ import (
 	"time"
 )
 
-// Parts of NodeTimeout.
+// Fractions of NodeTimeout.
 const (
-	pingPart    = 4 // a quarter: how often a primary pings
-	alongPart   = 8 // an eighth: how long after its last ping it pings again, where others ping as well
-	silentAfter = 6 // eighths: after so long it takes the replica for silent, so that the map has it out of sync within NodeTimeout
+	pingPart    = 4 // ping interval
+	alongPart   = 8 // minimum interval for PingEarly
+	silentAfter = 6 // replica timeout; leaves time to update the in-sync set within NodeTimeout
 )
 
-// A stream that is of no use for a while rests. Its primary hardly pings, because a node may have streams to and from all others, and they
-// would keep it awake. Nothing depends on such a stream: no write waits, and its copies are equal whether the replica answers or not. The
-// next effect ends the rest, and so does a read of the replica's copies, which needs fresh proof that the stream stands (see Asks).
+// An unused stream becomes idle and pings rarely, so that a node with many streams can sleep. That is safe because no
+// write waits for it. The next effect ends the idle state, and so does a replica read (see Receiver.RequestPings).
 const (
-	restAfter = 5 * time.Second  // of no use
-	restPing  = 10 * time.Second // how often the primary of a resting stream pings
-	asksEvery = time.Second      // how often a replica says that its copies are read
+	restAfter = 5 * time.Second
+	restPing  = 10 * time.Second
+	asksEvery = time.Second
 )
 
-// chunkPatience is how much longer a replica may be silent for each chunk of a long effect: a busy machine applies them at
-// 32 MB a second at least.
+// timeoutPerChunk extends the replica timeout for long effects. It assumes that they are applied at 32 MB/s or more.
 const chunkPatience = 2 * time.Millisecond
 
-// patience is for how long the replica may say nothing before it counts as silent. It says nothing while it applies an
-// effect, and that takes longer the longer the effect is. It does speak while an effect arrives, and behind each long one. So
-// the longest one counts that it may have whole. All writes of its slots wait as long, so a replica that is down gets no such
-// time. One that is often silent gets more: see silences.
+// replicaTimeout returns how long the replica may stay silent. A replica sends nothing while it applies an effect, so
+// the timeout grows with the longest one that it may have received, and after repeated timeouts (timeoutHistory).
+// Writes wait that long, so a replica that is down gets no extension.
 func (s *Sender) patience() time.Duration {
 	usual := s.opt.NodeTimeout * silentAfter / 8
 	if s.mu.down {
@@ -38,14 +35,14 @@ func (s *Sender) patience() time.Duration {
 	return s.mu.silences.longer(usual) + time.Duration(s.mu.buf.longest(s.mu.sent)/chunkSize)*chunkPatience
 }
 
-// SetDown says whether the cluster holds the replica for down. It counts from the next Tick on.
+// SetDown records whether the cluster considers the replica down. It takes effect at the next Tick.
 func (s *Sender) SetDown(down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.down = down
 }
 
-// Open says that a connection and its bus handshake are complete. Take returns the hello.
+// Open starts a new connection, after its bus handshake. The next Take returns the hello frame.
 func (s *Sender) Open(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -59,8 +56,7 @@ func (s *Sender) Open(now time.Duration) {
 	s.setHealthy()
 }
 
-// Closed says that the connection is gone, or that none could be made. refused: the replica's port refused it, so its
-// process is gone.
+// Closed records a lost connection or a failed dial. refused means that the replica's process is not serving.
 func (s *Sender) Closed(now time.Duration, refused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,16 +70,15 @@ func (s *Sender) Closed(now time.Duration, refused bool) {
 	s.look()
 }
 
-// Broken is the reason why the connection must be closed, or nil. The caller then calls Closed and makes another
-// connection.
+// Broken returns why the connection must be closed, or nil. The caller then calls Closed and reconnects.
 func (s *Sender) Broken() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.broken
 }
 
-// Receive reads what the replica sent. rest is the beginning of a frame, and has to be put in front of what is read next.
-// After an error, the connection must be closed.
+// Receive processes bytes from the replica. rest is an incomplete frame, which the caller must prepend to the next
+// read. After an error, the connection must be closed.
 func (s *Sender) Receive(p []byte, now time.Duration) (rest []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,7 +115,7 @@ func (s *Sender) frame(h header, body []byte) error {
 		return s.ack(number(body, 0))
 	case s.mu.conn == connStream && h.typ == frameUnequal:
 		if offset := number(body, 0); offset > s.mu.sent {
-			return fmt.Errorf("%w: slot %d is said to be unequal at %d, and %d was sent", ErrOrder, h.slot, offset, s.mu.sent)
+			return fmt.Errorf("%w: slot %d is reported diverged at %d, and %d was sent", ErrOrder, h.slot, offset, s.mu.sent)
 		}
 		s.unequal(h.slot, number(body, 0))
 		return nil
@@ -132,18 +127,18 @@ func (s *Sender) frame(h header, body []byte) error {
 	return fmt.Errorf("%w: %s", ErrOrder, h.typ)
 }
 
-// welcome continues the stream where the replica has got to, or begins a new one.
+// handleWelcome resumes the stream at the replica's offset, or starts a new stream.
 func (s *Sender) welcome(h header, body []byte) error {
 	if h.info != version {
 		return fmt.Errorf("%w: %d, not %d", ErrVersion, h.info, version)
 	}
 	if s.mu.incarnation = number(body, 0); s.mu.incarnation < s.mu.expected {
-		return fmt.Errorf("%w: start %d of the replica answers, and it has started %d times", ErrReplaced, s.mu.incarnation, s.mu.expected)
+		return fmt.Errorf("%w: replica incarnation %d, expected %d", ErrReplaced, s.mu.incarnation, s.mu.expected)
 	}
 	stream, offset := number(body, 1), number(body, 2)
 	s.mu.conn = connStream
 	if stream == s.mu.stream && offset >= s.acked() && offset <= s.mu.sent {
-		// No acknowledgement yet: what the replica said of slots that it has lost may not have come, and is said again before that.
+		// Do not treat offset as acknowledged: Diverged frames may have been lost, and are resent before the next Ack.
 		s.mu.sent = offset
 		s.resumed.Add(1)
 	} else {
@@ -156,18 +151,17 @@ func (s *Sender) welcome(h header, body []byte) error {
 	return nil
 }
 
-// ack notes that the replica has applied the stream up to an offset.
 func (s *Sender) ack(offset uint64) error {
 	if offset < s.acked() || offset > s.mu.sent {
-		return fmt.Errorf("%w: acknowledged up to %d; kept are %d to %d, sent", ErrOrder, offset, s.acked(), s.mu.sent)
+		return fmt.Errorf("%w: acknowledged offset %d is outside %d to %d", ErrOrder, offset, s.acked(), s.mu.sent)
 	}
 	if offset > s.acked() {
 		s.mu.overflowed = false
-	} else { // it asks for pings, or is taking a long frame
+	} else { // the replica requests pings, or is receiving a long frame
 		s.mu.used = true
 		if s.mu.resting {
 			s.mu.resting, s.mu.usedAt = false, s.mu.now
-			s.mu.heard = s.mu.now // it had nothing to answer until now
+			s.mu.heard = s.mu.now // no response was due while idle
 			s.ping(s.mu.now, pingPart)
 		}
 	}
@@ -184,7 +178,7 @@ func (s *Sender) ack(offset uint64) error {
 	return nil
 }
 
-// Take appends to dst what is to be written now, up to about limit bytes. It stays with the Sender until it is acknowledged.
+// Take appends up to about limit unsent bytes to dst. The Sender keeps them until they are acknowledged.
 func (s *Sender) Take(dst []byte, limit int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,7 +197,7 @@ func (s *Sender) Take(dst []byte, limit int) []byte {
 	return dst
 }
 
-// Pending is how many bytes Take has.
+// Pending returns the number of bytes available to Take.
 func (s *Sender) Pending() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -217,8 +211,7 @@ func (s *Sender) Pending() int {
 	return len(s.mu.control) + int(s.mu.buf.end-s.mu.sent)
 }
 
-// SilentAt is the latest time for the next Tick: if nothing comes from the replica until then, it is silent. The writes
-// that wait for it depend on that.
+// SilentAt returns when the replica times out unless it responds. Call Tick by then, because writes are waiting.
 func (s *Sender) SilentAt() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -228,7 +221,7 @@ func (s *Sender) SilentAt() time.Duration {
 	return s.mu.heard + s.patience()
 }
 
-// Tick is called about every tenth of the node timeout, with or without a connection: it pings, and notices silence (see Broken).
+// Tick sends pings and detects timeouts (see Broken). Call it about ten times per NodeTimeout, even if disconnected.
 func (s *Sender) Tick(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +229,7 @@ func (s *Sender) Tick(now time.Duration) {
 	if !s.mu.ticked {
 		s.mu.heard = max(s.mu.heard, now)
 	} else if now-s.mu.now > timeout/2 {
-		s.mu.heard = max(s.mu.heard, now-timeout/2) // this node itself stood still: messages of the replica may lie unread
+		s.mu.heard = max(s.mu.heard, now-timeout/2) // this node stalled, so responses may be unread
 		s.mu.awaitedAt = max(s.mu.awaitedAt, now-timeout/2)
 	}
 	s.mu.ticked, s.mu.now = true, max(s.mu.now, now)
@@ -262,36 +255,35 @@ func (s *Sender) Tick(now time.Duration) {
 	s.look()
 }
 
-// rest decides whether the stream rests.
 func (s *Sender) rest(now time.Duration) {
 	if s.mu.used || s.mu.conn != connStream {
 		if s.mu.resting {
-			s.mu.heard = max(s.mu.heard, now) // the replica had nothing to answer until now
+			s.mu.heard = max(s.mu.heard, now) // no response was due while idle
 		}
 		s.mu.used, s.mu.usedAt = false, now
 	}
 	s.mu.resting = now-s.mu.usedAt >= restAfter
 }
 
-// Rests reports whether the stream rests, and nothing has come to it since the last Tick.
+// Idle reports whether the stream is idle, and has been unused since the last Tick.
 func (s *Sender) Rests() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.resting && !s.mu.used && s.mu.buf.len() == 0
 }
 
-// expectsNothing reports whether the replica has nothing to answer: the stream rests, and all of it is acknowledged.
+// expectsNothing reports whether the stream is idle and fully acknowledged.
 func (s *Sender) expectsNothing() bool { return s.mu.resting && s.mu.buf.len() == 0 }
 
-// PingAlong pings ahead of time, if the last ping is not too recent. It is called when another node has pinged this one. So
-// the pings of all streams go out at the same time, and nodes that have nothing else to do wake up once for all of them.
+// PingEarly pings ahead of schedule, unless the last ping is recent. Calling it when another node's ping arrives aligns
+// the pings of all streams, so that idle nodes wake up only once for them.
 func (s *Sender) PingAlong(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ping(now, alongPart)
 }
 
-// ping pings if the last ping was that part of NodeTimeout ago. While the stream rests, it must have been as much longer ago as pings are rarer.
+// ping sends a ping if NodeTimeout/divisor has passed since the last one, or proportionally more while idle.
 func (s *Sender) ping(now, part time.Duration) {
 	after := s.opt.NodeTimeout / part
 	if s.mu.resting {

@@ -1,60 +1,37 @@
-// Package replication carries the effects of a slot's primary to its replicas. It is pure: bytes come in, bytes go out,
-// and time is an argument. The server owns the connections and the locks of the slots.
+// Package replication implements primary-backup replication of slots. Like Redis's effects replication, it ships what
+// commands did. It does no I/O and reads no clock: the caller owns the connections and the slot latches (the shard
+// mutexes). See docs/design/replication.md.
 //
 // # Streams
 //
-// A Sender is the primary's end of one ordered stream to one replica. A Receiver is the other end of one connection of
-// that stream. The stream has the effects of all slots of which the one node is primary and the other a replica. An offset
-// counts its bytes, and the replica acknowledges the offset that it has applied.
+// A Sender is the primary's end of the ordered stream to one replica, and carries all slots that they share. (Streams
+// per event loop could not order a slot's effects and its full sync.) A Receiver is the replica's end of one
+// connection, and acknowledges byte offsets. Sender and Inbound outlive connections, so a stream resumes after a
+// reconnect. If it cannot, it is reset, and all slots are attached again. Offsets never decrease.
 //
-// The Sender, and what Received keeps, outlive a connection. So after a cut the stream goes on with the first byte that
-// the replica lacks. If that is impossible, the stream is reset: a new one begins, on which all slots are attached again.
-// The offset never goes back, because replies wait for offsets.
+// # Positions and full sync
 //
-// # Copies
+// Each node has a Position per slot, and equal positions imply equal data. Attaching a slot compares the positions. If
+// they differ, the replica clears the slot, and the primary scans it incrementally, interleaving its keys with new
+// effects. Keys after the cursor may be missing or wrong on the replica, so while Sender.Syncing is true:
+//   - Each effect must involve one key. RENAME is sent as the new key's value and a DEL of the old key.
+//   - An effect that empties a collection must be followed by DEL, because the scan will never correct that key.
+//   - Keys must not move across the cursor. After SWAPDB, call Sender.Restart.
 //
-// Each node has a Position for each slot: the term, and a count of effects. Copies at equal positions are equal. So after
-// a reset, or when the primary changes, nothing is sent for slots whose positions are equal. All others are synced in
-// full: the replica empties the slot, and the primary goes through the slot in small steps, sending whole values between
-// the effects of new commands. Until that is complete, the copy is partial and equals no other copy.
+// # Synchronous replication
 //
-// # What a full sync asks of effects
+// A reply is held until each required replica has acknowledged the slot's last effect (Sender.Waits, Last, Acked). A
+// replica is required if it is in sync by the cluster map, or has been or is about to be reported so. While its data is
+// not known to match, the slot is unverified: acknowledgements prove nothing, so even reads of that slot wait. A
+// replica that skips an effect must report that before it acknowledges, or a deposed primary would lose writes.
 //
-// While the primary goes through a slot, the replica has the keys before the cursor as the primary has them. Of the other
-// keys it has only what new effects have made, which will be replaced when the cursor comes to them. That works as long as
+// # Distributed transactions
 //
-//   - each effect is about one key: a RENAME must be sent as the new value of the one key and a DEL of the other;
-//   - a key that disappears at the primary also disappears at the replica: an effect that removes the last element of
-//     a key at the primary may leave other elements at the replica, so a DEL must follow it. Otherwise the key would
-//     stay, because the cursor never comes to it;
-//   - keys do not move past the cursor: after databases were exchanged, the primary begins the slot again
-//     (Sender.Restart).
+// Prepare records and outcomes (package txn) are frames that each count as one effect. A replica buffers an in-doubt
+// record, and the slot's later effects, in the slot's tail. If the tails grow too large, the slot gets a full sync.
 //
-// Sender.Syncing says when these rules apply.
+// # Deduplication
 //
-// # Waiting
-//
-// A reply about a slot leaves the primary when each replica that it waits for has acknowledged the slot's last effect: see
-// Sender.Waits, Last and Acked. The primary waits for the replicas that the map has in sync, and for those that it has
-// reported as complete, or is about to report. While it is not known that a slot is equal at such a replica, the slot is
-// *dark* there. Acknowledgements say nothing about a dark slot, so its replies wait, including those of reads. Replies
-// about other slots of the stream go on.
-//
-// Rejected: a replica that acknowledges effects which it must not apply, and says nothing else, because a primary that has
-// lost a slot would take its last writes for safe; and one stream for each event loop, because the effects of a slot and
-// its sync would have no common order.
-//
-// # Transactions over several nodes
-//
-// What a transaction does in a slot goes to the replicas as one entry, its part. They keep it unapplied, in a tail, until
-// another entry says whether the transaction exists (replication/txn). Such entries are frames, and count as one effect
-// each: see Positions.Append and Sender.AppendEntry. Effects that follow an undecided part wait in the tail, too. A copy
-// whose tail becomes too long is given up, and made anew.
-//
-// # Repeated requests
-//
-// A write that another node passes on has an id. Its effect carries the id and the reply. Primary and replica remember
-// them (Requests). If such a write comes again because its primary died, it gets the old reply and is not done twice. A
-// replica that is synced gets these records too, because a reply may be on its way for long, and its effect may be older
-// than the replica's copy.
+// The effect of a forwarded write carries its write ID and reply. Primary and replica store both in a DedupTable, so a
+// retry after a failover gets the original reply. A full sync also transfers these records.
 package replication

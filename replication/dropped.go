@@ -20,7 +20,7 @@ func (d *dropped) has(number uint64) bool {
 	return number < d.below || i < uint64(len(d.words)) && d.words[i]>>(number%64)&1 != 0
 }
 
-// add adds a number. Nobody asks for numbers below low.
+// add inserts a number. Numbers below low are never looked up.
 func (d *dropped) add(number, low uint64) {
 	d.prune(low)
 	word := number / 64
@@ -42,10 +42,10 @@ func (d *dropped) add(number, low uint64) {
 	d.words[i] |= 1 << (number % 64)
 }
 
-// end is a number above all that are in the set.
+// end returns a number above all members.
 func (d *dropped) end() uint64 { return max(d.below, d.endBefore(d.first+maxDroppedWords)) }
 
-// endBefore is one more than the highest number that the bitmap has before a word, or 0.
+// endBefore returns one more than the highest number in the bitmap before the given word, or 0.
 func (d *dropped) endBefore(word uint64) uint64 {
 	for i := min(word-d.first, uint64(len(d.words))); i > 0; i-- {
 		if w := d.words[i-1]; w != 0 {
@@ -66,7 +66,7 @@ func (d *dropped) prune(low uint64) {
 	d.first = first
 }
 
-// maxTombstones is how many evicted origins a generation of tombstones has.
+// maxTombstones is the capacity of one generation of tombstones.
 const maxTombstones = 1 << 14
 
 // tombstones keep, for each evicted origin, a number above all of its records. Thus a retry of one of these writes is

@@ -6,8 +6,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// TestRequestsOfManyLoops: a write is remembered however many event loops a cluster has. Else its retry would be
-// applied again.
+// The table must have capacity for all event loops of a large cluster, or retries would fail.
 func TestRequestsOfManyLoops(t *testing.T) {
 	const origins = 1000 * 16 * 2
 	id := func(i uint64) writeid.ID { // odd, as server/internal/dispatch/proxy makes them

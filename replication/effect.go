@@ -8,20 +8,18 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// Flags of an effect or of images, beside the database.
+// Bits of the info byte of Effect and Images frames.
 const (
 	infoDB      = 0x0f
-	infoRequest = 0x10 // it carries a request id and a reply
-	infoMore    = 0x20 // the next effect is of the same run: both are applied, or none
-	infoCounts  = 0x40 // of images: they say how often keys were used, not when
-	infoParcel  = 0x80 // the last argument has come as a parcel
+	infoRequest = 0x10 // the effect carries a write ID and a reply
+	infoMore    = 0x20 // the next effect belongs to the same atomic group
+	infoCounts  = 0x40 // the images carry LFU counters instead of LRU times
+	infoParcel  = 0x80 // the last argument was pre-sent
 )
 
-// AppendEffect appends an effect to dst: the command args on database db of a slot. The bytes are made once and go into
-// every stream of the slot. id and reply belong to the write that has the effect, if another node passed it on; else they
-// are zero. If the reply is longer than MaxReply, only the fact is kept that there was one. An effect that is too long for
-// a frame (MaxArgs, MaxEffect) is replaced by a mark, and a replica that meets the mark knows that its copy of the slot is
-// lost.
+// AppendEffect encodes the command args as an effect, once for all streams. id and reply are zero unless the write was
+// forwarded. A reply longer than MaxReply is omitted. An effect beyond MaxArgs or MaxEffect is replaced by a marker
+// that forces a full sync of the slot.
 func AppendEffect(dst []byte, slot uint16, db int, args [][]byte, id writeid.ID, reply []byte) []byte {
 	start, info := len(dst), uint8(db)&infoDB
 	dst = appendHeader(dst, 0, frameEffect, info, slot)
@@ -49,14 +47,14 @@ func AppendEffect(dst []byte, slot uint16, db int, args [][]byte, id writeid.ID,
 	return setSize(dst, start)
 }
 
-// setSize writes into the header of the frame at start that it ends where dst does.
+// setSize sets the length of the frame at start, which extends to the end of dst.
 func setSize(dst []byte, start int) []byte {
 	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-headerSize))
 	return dst
 }
 
-// AppendLent is AppendEffect without the bytes of the last argument: these, rest, have to follow. So a long one is not copied. It returns nil where it could not be
-// carried.
+// AppendEffectZeroCopy is like AppendEffect, but returns the last argument as rest instead of copying it. The caller
+// must send rest after out. If the effect is too large, rest is nil and nothing is appended.
 func AppendLent(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byte) {
 	last := len(args) - 1
 	if !carriable(args, 0) {
@@ -73,7 +71,7 @@ func AppendLent(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byt
 	return dst, rest
 }
 
-// NameLent gives an effect of AppendLent an id and a reply. rest still has to follow.
+// TagZeroCopy is AppendTagged for a result of AppendEffectZeroCopy. The caller must still send rest.
 func NameLent(dst, effect, rest []byte, id writeid.ID, reply []byte) []byte {
 	start := len(dst)
 	dst = AppendNamed(dst, effect, id, reply)
@@ -81,7 +79,7 @@ func NameLent(dst, effect, rest []byte, id writeid.ID, reply []byte) []byte {
 	return dst
 }
 
-// carriable reports whether args fit into a frame whose payload already has that many bytes.
+// fitsFrame reports whether args fit into a frame whose payload already has that many bytes.
 func carriable(args [][]byte, bytes int) bool {
 	if len(args) == 0 || len(args) > MaxArgs {
 		return false
@@ -95,14 +93,13 @@ func carriable(args [][]byte, bytes int) bool {
 	return true
 }
 
-// appendLost appends the mark that replaces an effect that is too long for a frame.
+// appendResyncMarker appends an effect without arguments, which makes the replica request a full sync.
 func appendLost(dst []byte, slot uint16) []byte {
 	return append(appendHeader(dst, 1, frameEffect, 0, slot), 0)
 }
 
-// Chain marks effects of one run and slot, which follow each other, as belonging together. A replica applies all of them
-// or none, wherever its connection breaks. They must go into one call of [Sender.Append]. The last one carries the request
-// id.
+// Chain marks consecutive effects of one slot as an atomic group, which a replica applies entirely or not at all. They
+// must be passed to one call of [Sender.Append]. The last one carries the write ID.
 func Chain(effects []byte) {
 	for len(effects) >= headerSize {
 		size := FrameSize(effects)
@@ -114,15 +111,14 @@ func Chain(effects []byte) {
 	}
 }
 
-// AppendNamed appends an effect that was made without a request id, and gives it an id and a reply. Only at the end of a
-// command is it known which effect was the last and what the reply is. Without an id, the effect is appended as it is.
+// AppendTagged appends an encoded effect, adding a write ID and a reply unless id is zero. This is a separate step
+// because a command's last effect and its reply are only known when it ends.
 func AppendNamed(dst, effect []byte, id writeid.ID, reply []byte) []byte {
 	dst, rest := NameEffect(dst, effect, id, reply)
 	return append(dst, rest...)
 }
 
-// NameEffect is AppendNamed without the last step: rest, which is a part of effect, has to follow. So a long effect is not
-// copied.
+// TagEffect is like AppendTagged, but returns the effect's payload as rest instead of copying it.
 func NameEffect(dst, effect []byte, id writeid.ID, reply []byte) (out, rest []byte) {
 	start := len(dst)
 	dst, rest = append(dst, effect[:headerSize]...), effect[headerSize:]
@@ -139,23 +135,23 @@ func NameEffect(dst, effect []byte, id writeid.ID, reply []byte) (out, rest []by
 	return dst, rest
 }
 
-// effect is an Effect frame, read. Its slices are views of the frame.
+// effect is a decoded Effect frame. Its slices alias the frame.
 type effect struct {
 	id    writeid.ID
 	reply []byte
-	args  [][]byte // none: the mark of what could not be carried
+	args  [][]byte // empty for a resync marker
 
-	parcel, size uint64 // number and length of the parcel that is the last argument, if the header says so
+	parcel, size uint64 // with infoPreSent: ID and size of the last argument
 }
 
-// parseEffect reads the payload of an Effect frame; args is room for its arguments.
+// parseEffect decodes the payload of an Effect frame, reusing the memory of args.
 func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
 	if h.info&^(infoDB|infoRequest|infoMore|infoParcel) != 0 {
 		return e, fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
 	}
 	if h.info&infoRequest != 0 {
 		if len(body) < writeid.Size {
-			return e, fmt.Errorf("%w: an effect's request id is cut", ErrFrame)
+			return e, fmt.Errorf("%w: truncated write ID in an effect", ErrFrame)
 		}
 		e.id, body, _ = writeid.Parse(body)
 		if e.reply, body, err = field(body); err != nil {
@@ -177,7 +173,7 @@ func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
 		var arg []byte
 		if h.info&infoParcel != 0 && i == n-1 {
 			if e.size, body, err = varint(body); err != nil || len(body) != parcelName {
-				return e, fmt.Errorf("%w: an effect names its parcel in %d bytes", ErrFrame, len(body))
+				return e, fmt.Errorf("%w: pre-sent value ID of %d bytes", ErrFrame, len(body))
 			}
 			e.parcel, body = number(body, 0), nil
 			e.args = append(e.args, nil)
@@ -189,24 +185,23 @@ func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
 		e.args = append(e.args, arg)
 	}
 	if len(body) > 0 {
-		return e, fmt.Errorf("%w: %d bytes behind an effect", ErrFrame, len(body))
+		return e, fmt.Errorf("%w: %d trailing bytes in an effect", ErrFrame, len(body))
 	}
 	return e, nil
 }
 
-// varint reads the number at the start of p.
 func varint(p []byte) (n uint64, rest []byte, err error) {
 	if len(p) > 0 && p[0] < 0x80 {
 		return uint64(p[0]), p[1:], nil
 	}
 	n, size := binary.Uvarint(p)
 	if size <= 0 {
-		return 0, nil, fmt.Errorf("%w: a number of an effect is cut", ErrFrame)
+		return 0, nil, fmt.Errorf("%w: truncated number in an effect", ErrFrame)
 	}
 	return n, p[size:], nil
 }
 
-// field reads a length and as many bytes from the start of p.
+// field reads a length-prefixed byte string.
 func field(p []byte) (b, rest []byte, err error) {
 	n, p, err := varint(p)
 	if err != nil {

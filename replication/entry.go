@@ -10,21 +10,20 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Frames for the entries of a slot's log that are about transactions over several nodes: see parts.go.
-//
-// Such a transaction may have thousands of slots, and each part must name all of them. So a stream names the transaction once, and the parts behind that are of it.
+// A transaction descriptor may list thousands of slots. So a stream sends it once, in a Txn frame, and the prepare
+// records that follow refer to it.
 
 const (
-	// leastTxn and maxTxn bound the name of a transaction, in bytes: its id, its slots, and the request with its reply.
+	// minTxn and maxTxn bound an encoded descriptor, in bytes.
 	leastTxn = 3 + placeSize + writeid.Size + 1
 	maxTxn   = 64 + ring.Slots*maxPlace + writeid.Size + MaxReply
-	// A slot takes three numbers.
+	// A txn.SlotLock is encoded as three varints.
 	placeSize, maxPlace = 3, 3 + 10 + 10
 
-	infoHadPart = 0x10 // of an outcome: the log has a part of the transaction
+	infoHadPart = 0x10 // in an Outcome frame: see txn.Entry.Undo
 )
 
-// appendEntry appends the frames of an entry but for its effects, which have to follow. named is the transaction that the stream has named last.
+// appendEntry encodes an entry without its effects, which must follow. lastTxn is the last descriptor in the stream.
 func appendEntry(dst []byte, slot uint16, e *txn.Entry, named txn.ID) (out []byte, now txn.ID) {
 	if e.Txn != nil && e.Txn.ID != named && (e.Kind == txn.Part || e.Kind == txn.Never && !e.Undo) {
 		dst, named = appendNamedTxn(dst, e.Txn), e.Txn.ID
@@ -44,7 +43,7 @@ func appendEntry(dst []byte, slot uint16, e *txn.Entry, named txn.ID) (out []byt
 	return dst, named
 }
 
-// appendNamedTxn appends the frame that names a transaction. Of a reply that is longer than MaxReply is only kept that it was given.
+// appendTxnFrame encodes a descriptor, omitting a reply longer than MaxReply.
 func appendNamedTxn(dst []byte, t *txn.Txn) []byte {
 	if len(t.Reply) > MaxReply {
 		short := *t
@@ -56,8 +55,8 @@ func appendNamedTxn(dst []byte, t *txn.Txn) []byte {
 	return setSize(dst, start)
 }
 
-// AppendEntry sends an entry of a slot's log that is about a transaction, if the slot is attached. Under the slot's lock, after Positions.Append, which has answered applied. Nobody may change
-// the effects after the call.
+// AppendEntry sends a transaction entry if the slot is attached. The caller must hold the slot's latch, and pass
+// applied from Positions.Append. e.Data must never change afterwards.
 func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	c := s.slots.at(slot)
 	if c == nil {
@@ -89,7 +88,8 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 	c.last.Store(s.mu.buf.end)
 }
 
-// appendParts appends what a slot has of transactions, for a full sync, as entries. None of its parts is undecided. known: the replica knows such entries.
+// appendTxnState encodes a slot's transaction state for a full sync, if the replica supports it. The slot must not be
+// in doubt.
 func (p *Positions) appendParts(dst []byte, slot uint16, known bool) []byte {
 	if !known {
 		return dst
@@ -102,7 +102,7 @@ func (p *Positions) appendParts(dst []byte, slot uint16, known bool) []byte {
 		return dst
 	}
 	for o := range t.Outcomes.All() {
-		name := &txn.Txn{ID: o.Txn.ID, Places: o.Txn.Places} // its request is among the slot's records
+		name := &txn.Txn{ID: o.Txn.ID, Places: o.Txn.Places} // the reply travels as a dedup record
 		if !o.Exists {
 			dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Never, Txn: name}, txn.ID{})
 			continue
@@ -113,31 +113,29 @@ func (p *Positions) appendParts(dst []byte, slot uint16, known bool) []byte {
 	return dst
 }
 
-// name takes the name of a transaction.
 func (r *Receiver) name(body []byte) error {
 	t, rest, err := txn.ParseTxn(body)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrFrame, err)
 	case len(rest) > 0 || len(t.Reply) > MaxReply:
-		return fmt.Errorf("%w: the name of a transaction with %d bytes of reply, and %d more", ErrFrame, len(t.Reply), len(rest))
+		return fmt.Errorf("%w: transaction descriptor with %d bytes of reply, and %d more", ErrFrame, len(t.Reply), len(rest))
 	}
-	t.Reply = bytes.Clone(t.Reply) // the bytes are the caller's
+	t.Reply = bytes.Clone(t.Reply) // do not retain the caller's buffer
 	r.in.mu.txn = t
 	r.in.mu.wide.share(t)
 	return nil
 }
 
-// wideTxns are the last transactions with many slots that a stream has named. A full sync names them again for each slot that keeps their outcome.
+// wideTxns interns the lock lists of recent large transactions, which a full sync repeats for each of their slots.
 type wideTxns struct {
 	places [8][]txn.Place
 	next   int
 }
 
-// wideSlots is from how many slots on a transaction is among them.
+// wideSlots is the length from which a lock list is interned.
 const wideSlots = 256
 
-// share has t use the memory of an equal list of slots.
 func (w *wideTxns) share(t *txn.Txn) {
 	if len(t.Places) < wideSlots {
 		return
@@ -151,7 +149,7 @@ func (w *wideTxns) share(t *txn.Txn) {
 	w.places[w.next], w.next = t.Places, (w.next+1)%len(w.places)
 }
 
-// parseEntry reads the entry of a frame. Its effects are a view of the frame.
+// parseEntry decodes a transaction entry, whose Data aliases the frame.
 func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 	named := r.in.mu.txn
 	switch {
@@ -161,7 +159,7 @@ func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 	case h.typ == frameBegun:
 		return txn.Entry{Kind: txn.Begun, Term: number(body, 0)}, nil
 	case named == nil || !named.Has(h.slot):
-		return e, fmt.Errorf("%w: a part in slot %d of a transaction that is not there", ErrOrder, h.slot)
+		return e, fmt.Errorf("%w: prepare record in slot %d of an unknown transaction", ErrOrder, h.slot)
 	default:
 		return txn.Entry{Kind: txn.Part, Txn: named, Data: body}, nil
 	}
@@ -170,7 +168,7 @@ func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 		Txn: &r.decided,
 	}
 	r.decided.ID = txn.ID{Origin: number(body, 0), Number: number(body, 1)}
-	if e.Kind == txn.Never { // the copy keeps it
+	if e.Kind == txn.Never { // the slot retains this Txn, so it must not be scratch memory
 		e.Txn = &txn.Txn{ID: r.decided.ID}
 	}
 	switch {
@@ -178,14 +176,14 @@ func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
 	case e.Kind != txn.Never:
 		return e, fmt.Errorf("%w: flags %#x of %s", ErrFrame, h.info, h.typ)
 	case named == nil || named.ID != e.Txn.ID || !named.Has(h.slot):
-		return e, fmt.Errorf("%w: the outcome in slot %d of a transaction that is not there", ErrOrder, h.slot)
+		return e, fmt.Errorf("%w: outcome in slot %d of an unknown transaction", ErrOrder, h.slot)
 	default:
 		e.Txn = named
 	}
 	return e, nil
 }
 
-// entry follows the log of a slot by an entry of a transaction. at is the offset behind it.
+// handleEntry processes a transaction entry that ends at the offset at.
 func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []byte) ([]byte, error) {
 	e, err := r.parseEntry(h, body)
 	if err != nil || f.state == followNot {
@@ -203,12 +201,13 @@ func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []by
 	if err = r.checkEffects(h.slot, e.Data); err != nil {
 		return out, err
 	}
-	if err = r.effects(e.Data, f, onlyCheck); err == nil && f.state != followNot { // what this node can't apply it must not acknowledge
+	// Check first: the replica must not acknowledge effects that it cannot apply.
+	if err = r.effects(e.Data, f, onlyCheck); err == nil && f.state != followNot {
 		r.opt.Positions.applied(h.slot, f.term)
 		if len(e.Data) > 0 {
 			e.Data = r.opt.Target.Keep(e.Data)
 		} else {
-			e.Data = nil // even an empty view would keep all that has come in memory
+			e.Data = nil // even an empty slice would pin the read buffer
 		}
 		err = r.follow(h.slot, f, e)
 	}
@@ -218,7 +217,7 @@ func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []by
 	return out, err
 }
 
-// checkEffects checks that the bytes of a part are effects on its slot.
+// checkEffects verifies that p consists of complete effects on the slot.
 func (r *Receiver) checkEffects(slot uint16, p []byte) error {
 	for len(p) > 0 {
 		h, _, rest, ok, err := cut(p, false)
@@ -226,16 +225,16 @@ func (r *Receiver) checkEffects(slot uint16, p []byte) error {
 		case err != nil:
 			return err
 		case !ok:
-			return fmt.Errorf("%w: the effects of a part are cut", ErrFrame)
+			return fmt.Errorf("%w: truncated prepare record", ErrFrame)
 		case h.typ != frameEffect || h.slot != slot:
-			return fmt.Errorf("%w: %s of slot %d within a part of slot %d", ErrOrder, h.typ, h.slot, slot)
+			return fmt.Errorf("%w: %s of slot %d within a prepare record of slot %d", ErrOrder, h.typ, h.slot, slot)
 		}
 		p = rest
 	}
 	return nil
 }
 
-// follow has the slot's copy follow its log by an entry, and applies the effects whose turn has come. If that is impossible, the copy is lost.
+// applyEntry adds an entry to the slot's state, and applies the effects that become due. On failure the slot diverges.
 func (r *Receiver) follow(slot uint16, f *followed, e txn.Entry) error {
 	var room [2]txn.Entry
 	due, refusal := r.opt.Positions.receive(slot, e, room[:0])
@@ -253,7 +252,7 @@ func (r *Receiver) follow(slot uint16, f *followed, e txn.Entry) error {
 	return nil
 }
 
-// keep has a run of effects wait in the tail of a slot, behind a part that is undecided.
+// bufferEffects queues a group of effects behind the slot's in-doubt prepare record.
 func (r *Receiver) keep(slot uint16, f *followed, p []byte) error {
 	if err := r.effects(p, f, onlyCheck); err != nil || f.state == followNot {
 		return err
@@ -268,21 +267,21 @@ func (r *Receiver) keep(slot uint16, f *followed, p []byte) error {
 	return r.follow(slot, f, txn.Entry{Kind: txn.Effects, Data: data})
 }
 
-// refuse notes that this node can't do what the stream says: its copy of the slot is lost.
+// invalidate marks the slot as diverged, because this node cannot apply the stream to it.
 func (r *Receiver) refuse(slot uint16, f *followed, why error) {
-	r.opt.Positions.drop(slot) // there may be much in its tail
+	r.opt.Positions.drop(slot) // frees the tail, which may be large
 	r.opt.Positions.follow(slot, partial, r.in.number)
 	f.state = followNot
 	r.opt.Target.Lost(slot, why)
 }
 
-// Each calls fn with the effects that are in an [txn.Entry]. The arguments are views of data. It ends with the first error.
+// EachEffect calls fn for each effect in the Data of a [txn.Entry], until the first error. The arguments alias data.
 func Each(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply []byte) error) error {
 	var room [][]byte
 	for len(data) > 0 {
 		h, body, rest, ok, err := cut(data, false)
 		if err != nil || !ok || h.typ != frameEffect {
-			return fmt.Errorf("%w: these are no effects", ErrFrame)
+			return fmt.Errorf("%w: expected an effect", ErrFrame)
 		}
 		e, err := parseEffect(h, body, room)
 		if err == nil && len(e.args) == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// change runs a command of the transaction that has a slot, and returns its effects as a part has them.
+// change runs a command inside a transaction, and returns its encoded effects.
 func (n *testNode) change(slot uint16, db int, w ...string) (effects []byte) {
 	n.ks.Lock(slot)
 	defer n.ks.Unlock(slot)
@@ -31,7 +31,7 @@ func (n *testNode) hold(slot uint16) {
 	n.pos.Hold(slot)
 }
 
-// enter gives an entry to the log of a slot, and returns what a reply would wait for.
+// appendEntry logs an entry, and returns the acknowledgements that a reply would need.
 func (n *testNode) enter(slot uint16, e txn.Entry) map[*testLink]awaited {
 	n.ks.Lock(slot)
 	defer n.ks.Unlock(slot)
@@ -43,7 +43,6 @@ func (n *testNode) enter(slot uint16, e txn.Entry) map[*testLink]awaited {
 	return n.waits(slot)
 }
 
-// transaction is one over these slots.
 func transaction(number uint64, slots ...uint16) *txn.Txn {
 	t := &txn.Txn{ID: txn.ID{Origin: 5, Number: number}, Request: writeid.ID{Origin: 9, Number: number, Low: 1}, Reply: fmt.Appendf(nil, "+%d", number)}
 	for _, slot := range slots {
@@ -52,7 +51,7 @@ func transaction(number uint64, slots ...uint16) *txn.Txn {
 	return t
 }
 
-// moved is a transaction that moves an element from slot 7 to slot 8, up to its parts.
+// prepareMove prepares a transaction that moves an element from slot 7 to slot 8.
 func moved(p *testNode, number uint64) (t *txn.Txn, waits map[*testLink]awaited) {
 	t = transaction(number, 7, 8)
 	p.hold(7)
@@ -79,7 +78,7 @@ func redo(t *testing.T, n *testNode, slot uint16, state txn.Copy) {
 	}
 }
 
-// Wherever the stream is cut when the primary dies, the replicas know of a transaction whether all its slots have their parts: it is whole, or nothing of it is left.
+// Wherever the stream ends when the primary dies, the promoted replica commits all of a transaction or none.
 func TestCutWithinTransaction(t *testing.T) {
 	outcomes := map[bool]int{}
 	for frames := 0; ; frames++ {
@@ -112,7 +111,7 @@ func TestCutWithinTransaction(t *testing.T) {
 				parts++
 			}
 			if !r.pos.Busy(slot) && len(state.Tail) > 0 {
-				t.Fatalf("slot %d is served with an undecided part", slot)
+				t.Fatalf("slot %d is served with an in-doubt record", slot)
 			}
 		}
 		exists := parts == 2
@@ -128,7 +127,7 @@ func TestCutWithinTransaction(t *testing.T) {
 				r.enter(slot, txn.Entry{Kind: txn.Never, Txn: tx, Undo: true})
 			}
 			if r.pos.Busy(slot) {
-				t.Fatalf("slot %d has something undecided still", slot)
+				t.Fatalf("slot %d has something in doubt still", slot)
 			}
 		}
 		want := "0 src=x\n0 dst=y\n"
@@ -136,7 +135,7 @@ func TestCutWithinTransaction(t *testing.T) {
 			want = "0 dst=y,x\n"
 		}
 		if got := r.ks.text(7) + r.ks.text(8); got != want {
-			t.Fatalf("cut after %d frames, exists: %v\n%s", frames, exists, got)
+			t.Fatalf("cut after %d frames, committed: %v\n%s", frames, exists, got)
 		}
 		if through {
 			break
@@ -147,7 +146,7 @@ func TestCutWithinTransaction(t *testing.T) {
 	}
 }
 
-// What follows an undecided part waits for it at a replica, which answers no reads meanwhile.
+// A replica buffers the effects after an in-doubt prepare record, and serves no reads meanwhile.
 func TestTail(t *testing.T) {
 	for _, exists := range []bool{true, false} {
 		t.Run(fmt.Sprint("exists=", exists), func(t *testing.T) {
@@ -160,20 +159,20 @@ func TestTail(t *testing.T) {
 			p.run(7, 0, later, "SET", "k", "later")
 			c.settle()
 			if r.ks.text(7) != before || r.ks.text(8) != "" || !released(waits) {
-				t.Fatalf("an undecided part is applied, or not acknowledged: %s", r.ks.text(7))
+				t.Fatalf("an in-doubt record is applied, or not acknowledged: %s", r.ks.text(7))
 			}
 			if r.pos.Following(7) != 0 || r.pos.Get(7) != p.pos.Get(7) {
 				t.Fatalf("reads are answered; positions %v and %v", r.pos.Get(7), p.pos.Get(7))
 			}
 			if _, a := r.req.Reply(later, 7); a != Unknown {
-				t.Fatal("a request is known that may be undone")
+				t.Fatal("a request is known that may be rolled back")
 			}
-			// The stream is lost with all that it knows, and the copies are equal all the same.
+			// The positions still match after a stream reset.
 			l.s.mu.stream++
 			c.cut(l, false)
 			c.settle()
 			if !l.s.Live(7) {
-				t.Fatal("copies with the same undecided part are not equal")
+				t.Fatal("replicas with the same in-doubt records are not equal")
 			}
 			if exists {
 				p.enter(7, txn.Entry{Kind: txn.Exists, Txn: tx})
@@ -191,7 +190,7 @@ func TestTail(t *testing.T) {
 					t.Errorf("request %v is answered %q, %v", id, reply, a)
 				}
 			}
-			if got := r.pos.txn.tails.Load(); got <= 0 { // that of slot 8 is left
+			if got := r.pos.txn.tails.Load(); got <= 0 { // slot 8 is still in doubt
 				t.Errorf("%d bytes are in tails", got)
 			}
 			p.enter(8, txn.Entry{Kind: txn.Exists, Txn: tx})
@@ -205,7 +204,7 @@ func TestTail(t *testing.T) {
 	}
 }
 
-// A primary that has lost a slot amid a transaction has something in its keys that may never have been.
+// A primary that is deposed during a transaction has uncommitted changes, and needs a full sync.
 func TestOldPrimaryWithPart(t *testing.T) {
 	for _, saved := range []bool{false, true} {
 		c, p, r, _ := pair(t, 7, 8)
@@ -225,7 +224,7 @@ func TestOldPrimaryWithPart(t *testing.T) {
 		c.gained = func(n *testNode, slot uint16, state txn.Copy) { redo(t, n, slot, state) }
 		c.adoptAll()
 		if !p.pos.Get(7).Partial() {
-			t.Errorf("saved: %v: its copy counts as equal", saved)
+			t.Errorf("saved: %v: its replica counts as equal", saved)
 		}
 		if saved {
 			r.enter(7, txn.Entry{Kind: txn.Exists, Txn: transaction(1, 7, 8)})
@@ -235,7 +234,7 @@ func TestOldPrimaryWithPart(t *testing.T) {
 	}
 }
 
-// A full sync waits while a transaction has the slot, and brings what the copy must know of earlier ones. One that is under way goes on behind the transaction.
+// A full sync, started or not, waits for the slot's transaction, and transfers the retained outcomes.
 func TestSyncWaitsForTransaction(t *testing.T) {
 	for _, walked := range []bool{false, true} {
 		t.Run(fmt.Sprint("walked=", walked), func(t *testing.T) {
@@ -299,13 +298,13 @@ func TestSyncWaitsForTransaction(t *testing.T) {
 			c.equal(7, p, r)
 			outcomes := r.pos.slots[7].parts.Outcomes
 			if outcomes.Len() != 2 || outcomes.Of(never.ID).Exists || !outcomes.Of(old.ID).Exists || len(outcomes.Of(old.ID).Txn.Places) != 2 {
-				t.Errorf("the new copy knows %v", outcomes)
+				t.Errorf("the new replica knows %v", outcomes)
 			}
 		})
 	}
 }
 
-// A sync that a transaction has kept waiting for long is given up, because those of other slots wait for it.
+// A full sync that waits too long for a transaction is abandoned, so that other slots can sync.
 func TestSyncGivesWay(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	for _, slot := range []uint16{7, 8} {
@@ -348,7 +347,7 @@ func TestSyncGivesWay(t *testing.T) {
 	c.equal(slot, p, r)
 }
 
-// Nodes of older versions get none of the new frames: the copy is made anew, once nobody asks for the outcome any more.
+// An older replica gets no transaction frames, but a full sync once the outcome is forgotten.
 func TestOlderReplica(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	c.older = true
@@ -365,23 +364,23 @@ func TestOlderReplica(t *testing.T) {
 	}
 	c.settle()
 	if _, behind, _ := l.s.Report(); !behind.Has(7) || !behind.Has(8) {
-		t.Fatal("copies that lack a part count as equal")
+		t.Fatal("replicas that lack a part count as equal")
 	}
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	c.settle()
 	if l.s.Live(7) {
-		t.Fatal("a copy without the outcome counts as equal")
+		t.Fatal("a replica without the outcome counts as equal")
 	}
 	p.enter(7, txn.Entry{Kind: txn.Forget, Txn: tx})
 	c.settle()
 	c.equal(7, p, r)
 }
 
-// A copy whose tail is too long is given up.
+// A slot diverges if its tail would exceed the limit.
 func TestTailsAreBounded(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8, 9)
-	const room = 10 // less than either part needs
+	const room = 10 // less than either prepare record
 	r.pos.txn.tails.Store(maxTails - tailEntry - room)
 	moved(p, 1)
 	p.run(9, 0, writeid.ID{}, "SET", "k", "v")
@@ -397,7 +396,7 @@ func TestTailsAreBounded(t *testing.T) {
 	}
 }
 
-// A part that a replica could not apply later is refused before it is acknowledged.
+// A replica refuses an inapplicable prepare record before acknowledging it.
 func TestUnknownEffectInPart(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	p.hold(7)
@@ -410,7 +409,7 @@ func TestUnknownEffectInPart(t *testing.T) {
 	}
 }
 
-// A transaction over many slots is named once on a stream.
+// A stream sends one descriptor for all slots of a transaction.
 func TestTransactionIsNamedOnce(t *testing.T) {
 	slots := make([]uint16, 200)
 	for i := range slots {
@@ -430,7 +429,7 @@ func TestTransactionIsNamedOnce(t *testing.T) {
 	}
 }
 
-// A slot that has begun anew is known as such to its replicas, whether they have been there since or come later.
+// Replicas learn a slot's reset term, even if they sync in a later term.
 func TestBegunIsKnown(t *testing.T) {
 	c, r, p, _ := pair(t, 7)
 	r.run(7, 0, writeid.ID{}, "SET", "k", "v")

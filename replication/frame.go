@@ -10,57 +10,55 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Frames.
-//
-// Everything on a stream's connection is a frame: eight bytes of header, little endian, and a payload.
+// Wire format. Each frame has an eight-byte, little-endian header, in which bytes is the payload length:
 //
 //	0       4      5      6      8
 //	| bytes | type | info | slot | payload ...
 //
-// bytes is the length of the payload. From the primary, Hello and Start belong to the connection; the others are the stream, and
-// each byte of them counts in its offset. From the replica come Welcome, Ack, Unequal and Map.
+// The replica sends Welcome, Ack, Map and Diverged. The primary's frames count in the stream offset, except Hello and
+// Start. Numbers take eight bytes unless noted.
 //
-//	Hello     info = version; incarnation, stream, first offset kept, end, number of the connection   (8 bytes each)
-//	Start     stream, offset of the byte that follows
-//	Attach    the map's epoch, term, the primary's position (term, seq)
-//	Detach    -
-//	SyncBegin number of keys in the first database, about
-//	SyncEnd   position (term, seq)
-//	Term      the slot's new term
-//	Record    request id (origin, number, low); the reply: of a write that had no effect, or in a sync
-//	Effect    info = database and flags; [request id, length of the reply, the reply;] number of arguments, then each
-//	          argument's length and bytes; these numbers are varints. Instead of the bytes of the last one, the number of its parcel may stand
-//	Images    info = database and flags; images of keys, one behind the other (images.go): in a sync
-//	Txn       a transaction over several nodes (txn.AppendTxn): the Parts and Outcomes behind it are of it, until the next Txn
-//	Part      what the transaction has done in the slot: Effects, one behind the other
-//	Outcome   info = kind (txn.EntryKind) and flag; id of a transaction (origin, number)
-//	Begun     the term in which the slot has last begun anew, empty
-//	Parcel    number and length of a long argument that comes ahead of its effect, and a piece of it (parcel.go)
-//	ParcelEnd its number: no further effect names it
-//	Ping      offset up to which the replica's acknowledgements have come
-//	Welcome   info = version; incarnation, stream that was followed last (0 = none), its offset
-//	Ack       offset up to which all has been applied; info = 1: nothing has come, and the replica asks for pings
-//	Map       epoch of the map that the replica goes by
-//	Unequal   offset up to which the stream has been read at that moment: the slot is not live from there on
+//	Hello      info = version; incarnation, stream ID, first buffered offset, end offset, connection number
+//	Start      stream ID, offset of the next byte
+//	Attach     map epoch, term, the primary's position (term, seq)
+//	Detach     -
+//	SyncBegin  approximate number of keys in database 0
+//	SyncEnd    position (term, seq)
+//	Term       the slot's new term
+//	Record     write ID (origin, number, low), reply; for a write without effects, or in a full sync
+//	Effect     info = database and flags; [write ID, reply length, reply;] argument count, then each argument's
+//	           length and bytes. Counts and lengths are varints. A pre-sent value's ID may replace the last bytes.
+//	Images     info = database and flags; key images of a full sync (images.go)
+//	Txn        descriptor (txn.AppendTxn) for the Prepare and Outcome frames up to the next Txn
+//	Prepare    the transaction's Effect frames for the slot
+//	Outcome    info = txn.EntryKind and flag; transaction ID (origin, number)
+//	Reset      term in which the slot last restarted empty
+//	PreSent    ID and size of a pre-sent value, and its next chunk (presend.go)
+//	PreSentEnd ID of a pre-sent value that no further effect uses
+//	Ping       last acknowledged offset that the primary has received
+//	Welcome    info = version; incarnation, last stream ID (0 = none), its offset
+//	Ack        applied offset; info = 1 marks a request for pings
+//	Map        the replica's map epoch
+//	Diverged   offset from which the replica no longer applies the slot's effects
 
-// Bounds of frames, in bytes where nothing else is said.
+// Frame limits, in bytes unless noted.
 const (
 	headerSize = 8
 
-	// MaxArgs is how many arguments an effect has at most: those of the longest request, and what replicating one adds.
+	// MaxArgs limits an effect's argument count: that of the longest request, plus what rewriting may add.
 	MaxArgs = 1<<20 + 1<<10
-	// MaxReply is the longest reply that is kept with a proxied write. Of a longer one is kept that it was given.
+	// MaxReply limits the reply in a dedup record. For a longer reply, the record only says that the write ran.
 	MaxReply = 1 << 20
 	// MaxEffect bounds the payload of one effect: the largest request or value, with a reply.
 	MaxEffect = bus.MaxPayload + 2*MaxReply
-	// MaxRun bounds the effects of one run that must be applied together (see Chain), headers counted.
+	// MaxGroup limits an atomic group of effects (see Chain), including headers.
 	MaxRun = MaxEffect + 64<<20
 
-	// maxControl is the longest frame but for effects and records, header counted.
+	// maxControl is the size of the largest fixed-size frame, including its header.
 	maxControl = headerSize + 40
 )
 
-// version is that of the frames. A peer of another one is refused in its Hello or Welcome.
+// version is the wire format's version. Both ends must have the same.
 const version = 4
 
 type frameType uint8
@@ -89,7 +87,7 @@ const (
 	frameParcelEnd
 )
 
-// frames is what each type is called, and how long its payload may be.
+// frames lists each type's name, payload limits and direction.
 var frames = [...]struct {
 	name      string
 	least     uint32
@@ -106,17 +104,17 @@ var frames = [...]struct {
 	frameRecord:    {name: "record", least: writeid.Size, most: writeid.Size + MaxReply},
 	frameEffect:    {name: "effect", least: 1, most: MaxEffect},
 	frameImages:    {name: "images of keys", least: 1, most: maxImages + MaxImage},
-	frameTxn:       {name: "name of a transaction", least: leastTxn, most: maxTxn},
-	framePart:      {name: "part of a transaction", most: MaxRun},
+	frameTxn:       {name: "transaction descriptor", least: leastTxn, most: maxTxn},
+	framePart:      {name: "prepare record", most: MaxRun},
 	frameOutcome:   {name: "outcome of a transaction", least: 16, most: 16},
-	frameBegun:     {name: "begin of a slot", least: 8, most: 8},
+	frameBegun:     {name: "slot reset", least: 8, most: 8},
 	framePing:      {name: "ping", least: 8, most: 8},
 	frameWelcome:   {name: "welcome", least: 24, most: 24, byReplica: true},
 	frameAck:       {name: "acknowledgement", least: 8, most: 8, byReplica: true},
-	frameUnequal:   {name: "unequal", least: 8, most: 8, byReplica: true},
+	frameUnequal:   {name: "diverged", least: 8, most: 8, byReplica: true},
 	frameMap:       {name: "map", least: 8, most: 8, byReplica: true},
-	frameParcel:    {name: "piece of a parcel", least: parcelHead + 1, most: parcelHead + parcelPiece},
-	frameParcelEnd: {name: "end of a parcel", least: 8, most: 8},
+	frameParcel:    {name: "chunk of a pre-sent value", least: parcelHead + 1, most: parcelHead + parcelPiece},
+	frameParcelEnd: {name: "end of a pre-sent value", least: 8, most: 8},
 }
 
 func (t frameType) String() string {
@@ -126,7 +124,7 @@ func (t frameType) String() string {
 	return fmt.Sprintf("type %d", uint8(t))
 }
 
-// What is wrong with what the other end sends, or with the other end. After any of them the connection is to be closed.
+// Stream errors. After any of them, the connection must be closed.
 var (
 	ErrFrame    = errors.New("replication: malformed frame")
 	ErrOrder    = errors.New("replication: frame out of order")
@@ -143,7 +141,7 @@ type header struct {
 	slot  uint16
 }
 
-// cut reads the frame at the start of p. ok=false: it is not all there yet.
+// parseFrame decodes the frame at the start of p. ok is false if it is incomplete.
 func cut(p []byte, byReplica bool) (h header, body, rest []byte, ok bool, err error) {
 	if len(p) < headerSize {
 		return header{}, nil, p, false, nil
@@ -165,8 +163,7 @@ func cut(p []byte, byReplica bool) (h header, body, rest []byte, ok bool, err er
 	return h, p[:h.bytes:h.bytes], p[h.bytes:], true, nil
 }
 
-// FrameSize is how many bytes the frame at the start of rest has, or 0 where too little of it is there to tell. Who reads into a
-// growing buffer thus makes room for a long frame once.
+// FrameSize returns the size of the first frame in rest, including its header, or 0 if the header is incomplete.
 func FrameSize(rest []byte) int {
 	if len(rest) < headerSize {
 		return 0
@@ -189,14 +186,14 @@ func appendFrame(dst []byte, t frameType, info uint8, slot uint16, numbers ...ui
 	return dst
 }
 
-// number is the i-th number of a frame's payload.
+// number returns the i-th uint64 of a payload.
 func number(body []byte, i int) uint64 { return binary.LittleEndian.Uint64(body[8*i:]) }
 
-// positionAt is the position of which the term is the i-th number of a frame's payload.
+// positionAt decodes the position that starts at the i-th uint64 of a payload.
 func positionAt(body []byte, i int) (Position, error) {
 	p := Position{number(body, i), number(body, i+1)}
 	if p.Partial() {
-		return p, fmt.Errorf("%w: the position of a partial copy", ErrFrame)
+		return p, fmt.Errorf("%w: partial position", ErrFrame)
 	}
 	return p, nil
 }

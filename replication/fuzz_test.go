@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// fuzzMap has slots 0 to 9 at the first of two nodes, with a copy at the second.
+// fuzzMap returns a map of two nodes: the primary and the replica of slots 0 to 9.
 func fuzzMap(t testing.TB) *ring.Map {
 	m := ring.NewMap()
 	for i := range 2 {
@@ -28,8 +28,7 @@ func fuzzMap(t testing.TB) *ring.Map {
 	return m
 }
 
-// FuzzReceiver feeds a receiver with anything. It must not panic; frames torn at any place must do the same as whole ones; and what it
-// answers must be frames.
+// A receiver must not panic, must behave the same however its input is split, and must respond with valid frames.
 func FuzzReceiver(f *testing.F) {
 	hello := appendFrame(nil, frameHello, version, 0, 1, 5, 0, 0, 1)
 	open := appendFrame(bytes.Clone(hello), frameStart, 0, 0, 5, 100)
@@ -97,7 +96,7 @@ func FuzzReceiver(f *testing.F) {
 	})
 }
 
-// FuzzSender feeds a sender with anything that a replica could send. It must not panic, nor release what was not sent.
+// A sender must not panic, nor treat unsent bytes as acknowledged.
 func FuzzSender(f *testing.F) {
 	welcome := appendFrame(nil, frameWelcome, version, 0, 1, 0, 0)
 	f.Add(welcome)
@@ -132,7 +131,7 @@ func FuzzSender(f *testing.F) {
 	})
 }
 
-// FuzzEffect reads payloads of effects: what can be read is written as the same.
+// Every decodable effect survives a round trip.
 func FuzzEffect(f *testing.F) {
 	for _, id := range []writeid.ID{{}, {Origin: 1, Number: 2, Low: 3}} {
 		e := AppendEffect(nil, 3, 4, words("SET", "key", string(make([]byte, 300))), id, []byte("+OK"))
@@ -157,7 +156,7 @@ func FuzzEffect(f *testing.F) {
 	})
 }
 
-// FuzzEntry reads payloads of entries about transactions: what can be read is written as the same.
+// Every decodable transaction entry survives a round trip.
 func FuzzEntry(f *testing.F) {
 	tx := transaction(1, 3, 4)
 	part := txn.Entry{Kind: txn.Part, Txn: tx, Data: AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil)}

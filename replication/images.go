@@ -5,18 +5,17 @@ import (
 	"fmt"
 )
 
-// Most keys of a full sync are sent as images: bytes that the replica's keyspace takes as they are, many in a frame. No
-// command runs for them. Only the keyspaces know what is in an image.
+// A full sync sends most keys as images: opaque bytes that the replica's keyspace loads without running a command.
 
 const (
 	// MaxImage bounds one image, in bytes.
 	MaxImage = 32 << 10
-	// maxImages is how many bytes of images a frame has before another is begun.
+	// maxImages is the frame size in bytes after which a new Images frame starts.
 	maxImages = 32 << 10
 )
 
-// AppendImage appends the image of a key in database db of a slot. last is the result of the call before, if that was
-// about the same slot and dst has only grown since; otherwise it is -1. counts is passed on to the replica: see [Target].
+// AppendImage appends a key's image, extending the frame at last if possible. last is the previous result for the same
+// slot and dst, or -1. For counts, see Target.Load.
 func AppendImage(dst []byte, last int, slot uint16, db int, counts bool, image []byte) (out []byte, frame int) {
 	info := uint8(db) & infoDB
 	if counts {
@@ -31,7 +30,6 @@ func AppendImage(dst []byte, last int, slot uint16, db int, counts bool, image [
 	return dst, last
 }
 
-// load takes the images of a frame into a slot that is being synced.
 func (r *Receiver) load(h header, body []byte, f *followed, at uint64, out []byte) ([]byte, error) {
 	switch {
 	case f.state == followNot:

@@ -15,16 +15,16 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// keyspace is a keyspace of lists of words, with commands that depend on what is there.
+// keyspace is a fake Source and Target. Its values are string lists, and its commands are not idempotent.
 type keyspace struct {
 	t     testing.TB
 	slots [ring.Slots]*testSlot
 
 	cleared  func(slot uint16) // called by Clear
-	expected []string          // keys that Expect was told of: slot, database, name
-	lacks    error             // what Filled answers
-	lost     []string          // what Lost was told
-	places   []*testPlace      // for parcels
+	expected []string          // arguments of PrefetchKeys, as "slot db name"
+	lacks    error             // result of FinishSync
+	lost     []string          // arguments of Diverged
+	places   []*testPlace
 }
 
 type testSlot struct {
@@ -35,7 +35,7 @@ type testSlot struct {
 
 func newKeyspace(t testing.TB) *keyspace { return &keyspace{t: t, cleared: func(uint16) {}} }
 
-// at is a slot, which is there from its first use on: tests with goroutines use it before.
+// at returns a slot, creating it on first use. Concurrent tests must create their slots in advance.
 func (k *keyspace) at(slot uint16) *testSlot {
 	if k.slots[slot] == nil {
 		k.slots[slot] = new(testSlot)
@@ -55,7 +55,7 @@ func (k *keyspace) Unlock(slot uint16) {
 	s.Unlock()
 }
 
-// held is the slot, whose lock must be held.
+// held returns a slot, and panics unless it is latched.
 func (k *keyspace) held(slot uint16) *testSlot {
 	s := k.at(slot)
 	if !s.held {
@@ -73,7 +73,6 @@ func (k *keyspace) Keys(slot uint16) int { return len(k.held(slot).dbs[0]) }
 
 func (k *keyspace) Reserve(slot uint16, _ int) { k.held(slot) }
 
-// testPlace is room for a parcel, and whether it has been given back.
 type testPlace struct {
 	bytes     []byte
 	discarded bool
@@ -83,11 +82,11 @@ func (p *testPlace) Bytes() []byte { return p.bytes }
 func (p *testPlace) Came(int)      {}
 func (p *testPlace) Discard()      { p.discarded = true }
 
-// hugePlace takes memory as it is written.
+// hugeBuffer uses physical memory only where it is written.
 var hugePlace = sync.OnceValue(func() []byte { return make([]byte, MaxEffect) })
 
 func (k *keyspace) Place(bytes int) Place {
-	if bytes > 16<<20 { // fuzzing asks for it
+	if bytes > 16<<20 { // only the fuzzer asks for this much
 		return &testPlace{bytes: hugePlace()[:bytes]}
 	}
 	p := &testPlace{bytes: make([]byte, bytes)}
@@ -103,7 +102,7 @@ func (k *keyspace) Expect(keys []Key) {
 	}
 }
 
-// Check knows by their names which effects there are.
+// Check rejects the command NEWER.
 func (k *keyspace) Check(slot uint16, args [][]byte) error {
 	k.held(slot)
 	if string(args[0]) == "NEWER" {
@@ -136,7 +135,7 @@ func (k *keyspace) Apply(slot uint16, db int, args [][]byte, _ bool) error {
 	return k.held(slot).apply(db, words)
 }
 
-// Load takes images that are the words of a SET, as a line.
+// Load reads images that are SET commands, one per line.
 func (k *keyspace) Load(slot uint16, db int, _ bool, images []byte) error {
 	s := k.held(slot)
 	for line := range strings.Lines(string(images)) {
@@ -163,7 +162,7 @@ func (s *testSlot) apply(db int, w []string) error {
 		delete(d, w[1])
 	case "RPUSH":
 		d[w[1]] = append(d[w[1]], w[2:]...)
-	case "LTRIM": // keeps the first so many
+	case "LTRIM": // keeps the first n elements
 		n, _ := strconv.Atoi(w[2])
 		d[w[1]] = d[w[1]][:min(n, len(d[w[1]]))]
 	case "LREM":
@@ -240,7 +239,7 @@ func words(w ...string) [][]byte {
 	return args
 }
 
-// text is what a slot holds.
+// text returns a slot's contents in canonical form.
 func (k *keyspace) text(slot uint16) string {
 	var b strings.Builder
 	for db, d := range k.at(slot).dbs {
@@ -251,8 +250,7 @@ func (k *keyspace) text(slot uint16) string {
 	return b.String()
 }
 
-// effects is what running w on the slot emits: as the server does, w itself, or while the slot is walked what needs no other key and
-// leaves none behind. It runs w.
+// effects runs the command w and returns its effects, rewritten as a full sync requires if syncing is set.
 func (k *keyspace) effects(slot uint16, db int, syncing bool, w ...string) (effects [][]string) {
 	s := k.held(slot)
 	before := s.dbs[db][w[min(1, len(w)-1)]]

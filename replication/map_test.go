@@ -6,8 +6,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A replica that answers and yet gets no new map, as one may that the leader alone can't reach, is reported behind in the slots that wait for it to have the map. In others it stays
-// in sync.
+// A replica that responds but gets no new map is reported behind only in the slots that need that map.
 func TestMapThatDoesNotCome(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.tells = true
@@ -31,7 +30,7 @@ func TestMapThatDoesNotCome(t *testing.T) {
 			break
 		}
 		if tries == 10 {
-			t.Fatal("replies about the slot wait for good")
+			t.Fatal("replies about the slot wait forever")
 		}
 	}
 	c.commit(ring.SetSlots{Slots: one(9), From: p.id, OutOfSync: []ring.NodeID{r.id}})

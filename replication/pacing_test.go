@@ -10,24 +10,24 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestPacing: a sync's window grows until the replica takes what it takes, and no further: what waits there is some hundred microseconds'
-// worth, or a share of a long way; when something else keeps the replica busy, it shrinks.
+// The window grows until it saturates the replica with little queueing delay, and shrinks when latency rises.
 func TestPacing(t *testing.T) {
 	for _, v := range []struct {
 		name        string
-		way         time.Duration // there and back
+		way         time.Duration // round-trip time
 		rate        float64       // bytes per second that the replica applies
-		least, most time.Duration // of an acknowledgement, in the end
-		share       float64       // of the rate that is reached
+		least, most time.Duration // bounds of the final acknowledgement latency
+		share       float64       // minimum fraction of rate to reach
 	}{
 		{"loopback", 100 * time.Microsecond, 100e6, 300 * time.Microsecond, 900 * time.Microsecond, 0.95},
 		{"a rack", 400 * time.Microsecond, 400e6, 400 * time.Microsecond, 1000 * time.Microsecond, 0.95},
-		{"a busy replica", 200 * time.Microsecond, 5e6, 6 * time.Millisecond, 8 * time.Millisecond, 0.95}, // the least window
+		// the minimum window
+		{"a busy replica", 200 * time.Microsecond, 5e6, 6 * time.Millisecond, 8 * time.Millisecond, 0.95},
 		{"another region", 20 * time.Millisecond, 100e6, 20 * time.Millisecond, 26 * time.Millisecond, 0.9},
 	} {
 		p := newPacing()
 		now, offset, idle := time.Duration(0), uint64(0), time.Duration(0)
-		free := now // when the replica has applied all
+		free := now // when the replica becomes idle
 		type flight struct {
 			end uint64
 			at  time.Duration
@@ -86,7 +86,7 @@ func TestPacing(t *testing.T) {
 	}
 }
 
-// TestSyncBesideManyEffects: a slot is synced though clients write so much to others that more than the window is always on its way.
+// A full sync finishes even if writes to other slots always fill the window.
 func TestSyncBesideManyEffects(t *testing.T) {
 	const busy, lacks, onItsWay = 7, 8, 2 * syncWindowMin
 	c := newCluster(t, 2)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// pair is a primary and a replica in sync, on a stream that stands.
+// pair returns a connected primary and in-sync replica.
 func pair(t *testing.T, slots ...uint16) (c *testCluster, p, r *testNode, l *testLink) {
 	t.Helper()
 	c = newCluster(t, 2)
@@ -50,7 +50,7 @@ func TestEffectsArrive(t *testing.T) {
 	}
 }
 
-// Frames may be torn anywhere.
+// Reads may split a frame at any byte.
 func TestTornAtEveryByte(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{Origin: 1, Number: 1, Low: 1}, "SET", "k", "v")
@@ -80,7 +80,7 @@ func TestTornAtEveryByte(t *testing.T) {
 	}
 }
 
-// After a cut at any byte the stream goes on, and nothing is applied twice.
+// After a disconnect at any byte the stream resumes, and nothing is applied twice.
 func TestResume(t *testing.T) {
 	for at := range 200 {
 		c, p, r, l := pair(t, 7)
@@ -103,24 +103,24 @@ func TestResume(t *testing.T) {
 		if l.s.mu.stream != stream || !released(waits) {
 			t.Fatalf("cut after %d bytes: the stream was reset", at)
 		}
-		// What is sent again is the hello, the start, and what had not been received.
+		// Only Hello, Start and the missing bytes are sent.
 		if want := headerSize + 40 + headerSize + 16 + int(l.s.End()-received); l.sent != want {
 			t.Fatalf("cut after %d bytes: %d bytes were sent, not %d", at, l.sent, want)
 		}
 	}
 }
 
-// A slot whose copy differs is reported, and synced only when the map has taken it out and no claim is under way.
+// A diverged slot is reported, but not synced until it has left the in-sync set.
 func TestNoSyncWhileInSync(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.settle()
-	r.pos.Set(7, Position{1, 1}) // as if it had missed something
+	r.pos.Set(7, Position{1, 1}) // simulate a missed effect
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "w")
-	r.ks.cleared = func(uint16) { t.Fatal("a copy that is in sync is cleared") }
+	r.ks.cleared = func(uint16) { t.Fatal("a replica that is in sync is cleared") }
 	c.settle()
 	if released(waits) || released(p.waits(7)) {
-		t.Fatal("a reply leaves though the copy is lost")
+		t.Fatal("a reply is sent though the replica is lost")
 	}
 	synced, behind, number := l.s.Report()
 	if synced != nil || !behind.Has(7) || behind.Len() != 1 {
@@ -129,7 +129,7 @@ func TestNoSyncWhileInSync(t *testing.T) {
 	l.s.Heard(number)
 	c.settle()
 	if released(waits) {
-		t.Fatal("a reply leaves before the map is told")
+		t.Fatal("a reply is sent before the map is told")
 	}
 	r.ks.cleared = func(uint16) {}
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
@@ -145,7 +145,7 @@ func TestNoSyncWhileInSync(t *testing.T) {
 	}
 }
 
-// While a claim may still be decided upon, the primary waits, though the replica is gone; and no sync begins.
+// While the leader may still act on a claim, the primary waits for the replica, even if it is disconnected.
 func TestClaims(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
@@ -153,7 +153,7 @@ func TestClaims(t *testing.T) {
 	c.settle()
 	synced, _, claim := l.s.Report()
 	if !synced.Has(7) {
-		t.Fatal("an equal copy is not claimed")
+		t.Fatal("an equal replica is not claimed")
 	}
 	c.cut(l, false)
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -166,7 +166,7 @@ func TestClaims(t *testing.T) {
 	}
 	synced, _, number := l.s.Report()
 	if synced != nil {
-		t.Fatal("a copy is claimed without a connection")
+		t.Fatal("a replica is claimed without a connection")
 	}
 	if l.s.Heard(number); !released(waits) || l.s.Waits(7) || l.s.Acked() != math.MaxUint64 {
 		t.Fatal("the claim is not over with a report without it")
@@ -175,27 +175,26 @@ func TestClaims(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// A claim about a copy that the map has dropped is over: what is decided by it, if the copy is added again, is void. Replies about other
-// slots would wait for nothing.
+// A claim is void once the map drops the replica, so replies must not wait for it.
 func TestClaimOfADroppedCopy(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	c.settle()
 	if synced, _, _ := l.s.Report(); !synced.Has(7) {
-		t.Fatal("an equal copy is not claimed")
+		t.Fatal("an equal replica is not claimed")
 	}
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Drop: []ring.NodeID{r.id}})
 	c.adoptAll()
 	waits := p.run(8, 0, writeid.ID{}, "SET", "k", "v")
 	c.settle()
 	if l.s.Waits(7) || !released(waits) {
-		t.Fatal("the primary still waits for a copy that is gone")
+		t.Fatal("the primary still waits for a replica that is gone")
 	}
 	c.equal(8, p, r)
 }
 
-// What was replied before the primary waited must be at the replica when it is claimed.
+// A replica is claimed only after it has acknowledged the writes that did not wait for it.
 func TestClaimComesAfterTheBarrier(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
@@ -218,7 +217,7 @@ func TestClaimComesAfterTheBarrier(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// A replica that has been made primary applies nothing of the old one, and the old one releases nothing.
+// A promoted replica ignores the old primary's effects, and the old primary holds their replies.
 func TestPromotedRejectsOldPrimary(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -245,7 +244,7 @@ func TestPromotedRejectsOldPrimary(t *testing.T) {
 	}
 }
 
-// A frame that goes by a newer map waits for it.
+// A frame that needs a newer map stalls the receiver until that map arrives.
 func TestReplicaWaitsForItsMap(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.commit(ring.SetSlots{Slots: one(9), Primary: p.id, Add: []ring.NodeID{r.id}})
@@ -264,8 +263,7 @@ func TestReplicaWaitsForItsMap(t *testing.T) {
 	c.equal(9, p, r)
 }
 
-// TestNoAttachBeforeTheMap: where the replica tells of its maps, a slot is attached once it has the map that says so, and replies about others
-// do not wait meanwhile.
+// If the replica reports its epoch, the primary delays Attach instead, so other slots do not stall.
 func TestNoAttachBeforeTheMap(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.tells = true
@@ -301,15 +299,15 @@ func TestSilence(t *testing.T) {
 	}
 	c.pass(testTimeout / 5)
 	if _, behind, _ := l.s.Report(); !behind.Has(7) || l.s.Broken() != ErrSilent || released(waits) || !l.s.State().Behind {
-		t.Fatal("silence is not noticed, or replies leave")
+		t.Fatal("silence is not noticed, or replies are sent")
 	}
-	c.settle() // a new connection, and the stream goes on
+	c.settle() // reconnects and resumes
 	if _, behind, _ := l.s.Report(); behind != nil || !released(waits) {
 		t.Fatal("it does not recover")
 	}
 	c.equal(7, p, r)
 
-	// Pings keep an idle stream heard.
+	// Pings prevent a timeout on an unused stream.
 	for range 30 {
 		c.pass(testTimeout / 10)
 		c.settle()
@@ -317,7 +315,7 @@ func TestSilence(t *testing.T) {
 	if l.s.Broken() != nil {
 		t.Fatal("an idle stream is taken for silent")
 	}
-	// A primary that stood still itself gives the replica time to be heard.
+	// A pause of the primary does not time out the replica.
 	c.now += 10 * testTimeout
 	if l.s.Tick(c.now); l.s.Broken() != nil {
 		t.Fatal("the replica is blamed for a pause of the primary")
@@ -328,7 +326,7 @@ func TestSilence(t *testing.T) {
 	}
 }
 
-// A long frame that is under way keeps its stream heard.
+// A long frame in transit does not cause a timeout.
 func TestLongFrame(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	value := strings.Repeat("v", 3<<20) // longer than the buffer
@@ -346,7 +344,7 @@ func TestLongFrame(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// A replica that applies a long effect can say nothing meanwhile. It gets more time for that, and no more for anything else.
+// The replica timeout is extended only while the replica may be applying a long effect.
 func TestLongEffectIsNoSilence(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	usual := l.s.SilentAt() - c.now
@@ -369,8 +367,7 @@ func TestLongEffectIsNoSilence(t *testing.T) {
 	}
 }
 
-// All writes of a replica's slots wait until it counts as silent. So it gets time for the one effect that it may be applying,
-// and none for effects that it can't have whole, or if it is down.
+// The extension covers only one fully sent effect, and none if the replica is down.
 func TestSilenceAmidLongEffects(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	l.s.opt.Buffer = 64 << 20
@@ -400,7 +397,7 @@ func TestSilenceAmidLongEffects(t *testing.T) {
 	}
 }
 
-// More than the buffer without acknowledgement: the replica is reported, the stream reset, and the slot synced.
+// After a buffer overflow, the replica is reported, the stream is reset, and the slot gets a full sync.
 func TestOverflow(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	stream := l.s.mu.stream
@@ -409,7 +406,7 @@ func TestOverflow(t *testing.T) {
 	for i := range 100 {
 		waits = p.run(7, 0, writeid.ID{}, "SET", fmt.Sprint("k", i), strings.Repeat("v", 20<<10))
 		if l.s.End() < end || len(waits) != 1 || released(waits) {
-			t.Fatal("the offset goes back, or a reply leaves")
+			t.Fatal("the offset goes back, or a reply is sent")
 		}
 		end = l.s.End()
 	}
@@ -422,7 +419,7 @@ func TestOverflow(t *testing.T) {
 	c.settle()
 	synced, behind, number := l.s.Report()
 	if synced != nil || !behind.Has(7) || behind.Has(8) || released(waits) {
-		t.Fatal("after the reset: the slot that differs is not reported, or replies leave")
+		t.Fatal("after the reset: the slot that differs is not reported, or replies are sent")
 	}
 	l.s.Heard(number)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
@@ -431,7 +428,7 @@ func TestOverflow(t *testing.T) {
 	c.equal(7, p, r)
 	c.equal(8, p, r)
 	if !released(waits) {
-		t.Fatal("replies are held for good")
+		t.Fatal("replies are held forever")
 	}
 }
 
@@ -456,13 +453,13 @@ func TestSecondConnection(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// TestConcurrentHelloBesideALongEffect: who takes a new connection of a primary does not wait for an effect that came by the one before.
+// A new connection's hello must not block on an effect that the previous connection is applying.
 func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.take(l, 1<<20)
 	old, under, applied := l.r, l.down, make(chan error, 1)
-	r.ks.Lock(7) // the effect takes until this ends
+	r.ks.Lock(7) // blocks the effect
 	go func() {
 		_, _, err := old.Receive(under, nil, c.now)
 		applied <- err
@@ -505,7 +502,7 @@ func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 	c.equal(7, p, r)
 }
 
-// An effect that the replica does not know, or that no frame carries, loses the slot there; it is synced.
+// An unknown or oversized effect causes a full sync.
 func TestLostEffect(t *testing.T) {
 	for _, effect := range [][][]byte{words("NEWER", "k"), make([][]byte, MaxArgs+1)} {
 		c, p, r, l := pair(t, 7)
@@ -514,7 +511,7 @@ func TestLostEffect(t *testing.T) {
 		l.s.Append(7, AppendEffect(nil, 7, 0, effect, writeid.ID{}, nil))
 		c.settle()
 		if _, behind, _ := l.s.Report(); !behind.Has(7) || !r.pos.Get(7).Partial() {
-			t.Fatal("a copy that lacks an effect is taken for whole")
+			t.Fatal("a replica that lacks an effect is taken for whole")
 		}
 		c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 		c.adoptAll()
@@ -523,7 +520,7 @@ func TestLostEffect(t *testing.T) {
 	}
 }
 
-// A replica whose copy was cleared by its own node is not live any more, though its stream goes on.
+// A slot that the replica has cleared locally diverges.
 func TestClearedCopy(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -535,11 +532,11 @@ func TestClearedCopy(t *testing.T) {
 	waits := p.run(7, 0, writeid.ID{}, "RPUSH", "k", "w")
 	c.settle()
 	if _, behind, _ := l.s.Report(); !behind.Has(7) || released(waits) || r.ks.text(7) != "" {
-		t.Fatal("effects go on to be applied to a cleared copy")
+		t.Fatal("effects go on to be applied to a cleared replica")
 	}
 }
 
-// TestPingsGoTogether: a node that is pinged pings as well if it is nearly time, and not again soon after.
+// PingEarly sends a nearly due ping, but not a second one soon after.
 func TestPingsGoTogether(t *testing.T) {
 	c, _, _, l := pair(t, 7)
 	c.settle()

@@ -9,48 +9,44 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Position is how far a slot's copy has come: the term under which its last effect was made, and a count of effects. Within a
-// term there is one primary, so copies at equal positions have equal contents. An empty, never used or cleared slot is at {0, 0}.
+// Position is the version of a slot's data: the term of its last effect, and a count of effects. A term has one
+// primary, so equal positions imply equal data, as with Raft's log matching. An unused or cleared slot is at {0, 0}.
 type Position struct{ Term, Seq uint64 }
 
-// partial is the position of a copy that is being filled, or was until its stream broke: it holds what no primary ever had.
+// partial is the position of data that no primary ever had, for example during a full sync.
 var partial = Position{math.MaxUint64, math.MaxUint64}
 
-// Partial reports whether p is of a copy that is not whole. Such a copy equals no other.
+// Partial reports whether p belongs to incomplete or diverged data, which matches no other position.
 func (p Position) Partial() bool { return p == partial }
 
-// same reports whether copies at p and q have equal contents.
+// same reports whether p and q imply equal data.
 func (p Position) same(q Position) bool { return p == q && !p.Partial() }
 
-// Positions are those of all slots of a node. Each is guarded by its slot's lock, which the callers hold. The zero value is that of
-// a node without keys.
+// Positions holds the positions of a node's slots. Callers must hold the slot's latch. The zero value is an empty node.
 type Positions struct {
 	slots [ring.Slots]struct {
 		at        Position
-		follower  uint32 // number of the incoming stream that the copy follows; 0 = none
+		follower  uint32 // number of the incoming stream that the slot follows, or 0
 		uncounted uint32 // see Uncounted
-		parts     *parts // of transactions; nil = there are none
+		parts     *parts // may be nil
 	}
 	txn partsOf
 }
 
-// Get is the position of a slot's copy.
+// Get returns a slot's position.
 func (p *Positions) Get(slot uint16) Position { return p.slots[slot].at }
 
-// Set says where a slot's copy is now, if that has not come by a stream. A stream that the copy followed does not change
-// it any more.
+// Set overwrites a slot's position, drops its transaction state, and detaches it from its incoming stream.
 func (p *Positions) Set(slot uint16, at Position) {
 	p.drop(slot)
 	p.slots[slot].at, p.slots[slot].follower = at, 0
 }
 
-// Clear says that this node has emptied a slot's copy itself, because it is not a replica any more. A stream that the copy
-// followed does not change it any more.
+// Clear resets the position of a slot that this node has emptied, and detaches it from its incoming stream.
 func (p *Positions) Clear(slot uint16) { p.Set(slot, Position{}) }
 
-// Next notes one effect that this node has made as the slot's primary in that term. It must come before [Sender.Append]
-// for that effect. followed is the stream that the copy followed until now, for [Received.Left]. It is 0 for all effects
-// of a primary but the first, and Kept if the effect must not be sent.
+// Next counts an effect that this node made as primary in term. It must precede [Sender.Append]. It returns the stream
+// that the slot followed until now (see [Inbound.Unfollow]), usually 0, or Withheld if the effect must not be sent.
 func (p *Positions) Next(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	if s.parts != nil && s.parts.held {
@@ -61,7 +57,7 @@ func (p *Positions) Next(slot uint16, term uint64) (followed uint32) {
 	return p.count(slot, term)
 }
 
-// count moves the copy of a primary on by one.
+// advance increments the position of a primary's slot.
 func (p *Positions) count(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	if s.follower != 0 || term < s.at.Term {
@@ -72,18 +68,18 @@ func (p *Positions) count(slot uint16, term uint64) (followed uint32) {
 	return 0
 }
 
-// Back returns to the position that a slot had before effects which have been undone, and were sent to nobody. The lock has been held since.
+// Rewind restores a position after unsent effects were rolled back. The latch must have been held throughout.
 func (p *Positions) Back(slot uint16, before Position) {
 	s := &p.slots[slot]
 	s.at = before
 	s.uncounted++
 }
 
-// begin is count for copies that followed a stream, are not whole, or have effects of a later term.
+// advanceSlow handles a slot that followed a stream, is partial, or has effects of a later term.
 func (p *Positions) begin(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	switch {
-	case s.at.Partial(): // it was made primary by force, whatever it had: its count starts far away from that of any other node
+	case s.at.Partial(): // forced promotion: pick a count that matches no other node's
 		s.at = Position{Term: term, Seq: 1<<62 | rand.Uint64()>>2}
 	case term < s.at.Term:
 		return p.Stray(slot)
@@ -94,8 +90,8 @@ func (p *Positions) begin(slot uint16, term uint64) (followed uint32) {
 	return followed
 }
 
-// Stray notes a change that this node has made although it is not the slot's primary, or is not any more. No stream has
-// that change, so the copy equals no other from now on. It returns what Next returns.
+// Invalidate makes the position partial after a change that no stream carries, such as one on a deposed primary. It
+// returns the stream that the slot followed, or 0.
 func (p *Positions) Stray(slot uint16) (followed uint32) {
 	s := &p.slots[slot]
 	followed = s.follower
@@ -103,15 +99,15 @@ func (p *Positions) Stray(slot uint16) (followed uint32) {
 	return followed
 }
 
-// follow says that the copy is at that position, and that only the stream with that number changes it from now on.
+// follow sets a slot's position, and the only stream that may change it from now on.
 func (p *Positions) follow(slot uint16, at Position, stream uint32) {
 	p.slots[slot].at, p.slots[slot].follower = at, stream
 }
 
 func (p *Positions) follows(slot uint16, stream uint32) bool { return p.slots[slot].follower == stream }
 
-// Following is the number of the stream that applies to a whole copy of a slot, for [Received.Confirmed]; 0 = none does, or
-// the copy may lack what was acknowledged, because it is not known yet whether a transaction exists.
+// Following returns the stream that a slot follows, for [Inbound.Confirmed]. It returns 0 if there is none, or if the
+// slot may lack acknowledged writes because it is partial or in doubt.
 func (p *Positions) Following(slot uint16) uint32 {
 	s := &p.slots[slot]
 	if s.at.Partial() || p.waits(slot) {
@@ -120,14 +116,13 @@ func (p *Positions) Following(slot uint16) uint32 {
 	return s.follower
 }
 
-// leave says that the stream of that number applies no more.
 func (p *Positions) leave(slot uint16, stream uint32) {
 	if p.follows(slot, stream) {
 		p.slots[slot].follower = 0
 	}
 }
 
-// applied moves the copy on by one effect of a stream.
+// applied counts an effect received from a stream.
 func (p *Positions) applied(slot uint16, term uint64) {
 	if s := &p.slots[slot]; !s.at.Partial() {
 		s.at.Term = term
@@ -135,16 +130,15 @@ func (p *Positions) applied(slot uint16, term uint64) {
 	}
 }
 
-// pageSlots is how many slots share a page. In a cluster of a hundred nodes a pair of them has two slots in common, in one of three
-// all; pages keep a stream's memory with the slots that it has.
+// pageSlots is the number of slots per page. Paging saves memory in large clusters, where streams have few slots.
 const pageSlots = 128
 
-// pages holds a value for each of some slots. Reading needs no lock; make does.
+// pages is a sparse array indexed by slot. Only writers need a lock.
 type pages[T any] struct {
 	page [ring.Slots / pageSlots]atomic.Pointer[[pageSlots]T]
 }
 
-// at is the value of a slot, or nil where its page was never made.
+// at returns a slot's value, or nil if its page is not allocated.
 func (p *pages[T]) at(slot uint16) *T {
 	if page := p.page[slot/pageSlots].Load(); page != nil {
 		return &page[slot%pageSlots]
@@ -152,7 +146,7 @@ func (p *pages[T]) at(slot uint16) *T {
 	return nil
 }
 
-// make is the value of a slot, whose page is there afterwards.
+// make returns a slot's value, allocating its page if needed.
 func (p *pages[T]) make(slot uint16) *T {
 	if v := p.at(slot); v != nil {
 		return v
@@ -162,7 +156,7 @@ func (p *pages[T]) make(slot uint16) *T {
 	return &page[slot%pageSlots]
 }
 
-// all visits the slots of the pages that are there.
+// all iterates over the slots of all allocated pages.
 func (p *pages[T]) all() iter.Seq2[uint16, *T] {
 	return func(yield func(uint16, *T) bool) {
 		for i := range p.page {
@@ -179,7 +173,6 @@ func (p *pages[T]) all() iter.Seq2[uint16, *T] {
 	}
 }
 
-// drop gives all pages back.
 func (p *pages[T]) drop() {
 	for i := range p.page {
 		p.page[i].Store(nil)

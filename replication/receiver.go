@@ -9,56 +9,54 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// aliveEvery is how often a receiver acknowledges while a long frame arrives. Without that, its primary would take it for
-// silent.
+// keepaliveInterval is how often a receiver acknowledges while a long frame arrives, to avoid the replica timeout.
 const aliveEvery = 100 * time.Millisecond
 
-// keepArgs is for how many arguments a receiver keeps room.
+// keepArgs is the capacity up to which the argument slice is reused.
 const keepArgs = 1024
 
 // Target is the keyspace of a replica.
 type Target interface {
-	// Lock and Unlock hold a slot.
+	// Lock and Unlock take and release a slot's latch. The other methods with a slot are called under it.
 	Lock(slot uint16)
 	Unlock(slot uint16)
-	// Check says why an effect cannot be applied, as far as that can be told before it is. It is asked about all effects of a run that has several.
+	// Check returns an error if Apply would foreseeably fail. All effects of an atomic group are checked first.
 	Check(slot uint16, args [][]byte) error
-	// Apply applies one effect, under the lock. args is valid during the call only. An error says that this node does not know such an
-	// effect, or cannot do it: its copy is lost, and will be made anew. filling: the slot is being synced, so keys may be missing that the effect
-	// is about. Then it is no error yet that it cannot be done: see Filled.
+	// Apply applies one effect. args is valid only during the call. An error causes a full sync. While filling, a full
+	// sync is in progress and keys may be missing, so failures are deferred to FinishSync.
 	Apply(slot uint16, db int, args [][]byte, filling bool) error
-	// ApplyLate is Apply for an effect of a transaction that has been acknowledged already, outside of a sync. No bound may refuse it, since Check has passed it.
-	// The bytes of the arguments never change, so they may be kept.
+	// ApplyLate applies a buffered effect outside a full sync. The effect was checked and acknowledged, so no limit may
+	// reject it. The argument bytes are immutable and may be retained.
 	ApplyLate(slot uint16, db int, args [][]byte) error
-	// Keep returns bytes that were given to Receive in memory that never changes. That is a copy, unless they lie in such memory already.
+	// Retain returns bytes that were passed to Receive in immutable memory, copying them if necessary.
 	Keep(p []byte) []byte
-	// Filled is called under the lock at the end of a sync. An error says that the copy lacks something.
+	// FinishSync ends a full sync. It returns an error if the slot is incomplete.
 	Filled(slot uint16) error
-	// Lost is told, under the lock, why a copy is of no use any more.
+	// Diverged is called with the reason why a slot needs a full sync.
 	Lost(slot uint16, why error)
-	// Load adds keys by their images (AppendImage) to a slot, under the lock. counts says that these tell how often keys were used, else they tell when.
+	// Load adds keys from their images (AppendImage). counts says that they carry LFU counters instead of LRU times.
 	Load(slot uint16, db int, counts bool, images []byte) error
-	// Expect is told of keys that effects will be about which are applied next: a hint, for who can prepare. It is called under no lock.
+	// PrefetchKeys hints at the keys of the next effects. No latch is held.
 	Expect(keys []Key)
-	// Place makes room for a long argument, of so many bytes, that comes ahead of its effect.
+	// NewValueBuffer allocates memory for a pre-sent value.
 	Place(bytes int) Place
-	// Clear empties the slot, under the lock. It does not touch Positions.
+	// Clear empties the slot. It does not touch Positions.
 	Clear(slot uint16)
-	// Reserve has room made, under the lock, in an empty slot for about so many keys in the first database. It is a hint.
+	// Reserve hints that an empty slot will get about this many keys in database 0.
 	Reserve(slot uint16, keys int)
 }
 
 // ReceiverOptions configure a Receiver.
 type ReceiverOptions struct {
 	Self, Peer  ring.NodeID
-	Incarnation uint64 // of this node
+	Incarnation uint64 // this node's incarnation
 	Target      Target
 	Positions   *Positions
 	Requests    *Requests // may be nil
-	Received    *Received // the node's
+	Received    *Received // shared by all Receivers of the node
 }
 
-// Receiver is a replica's end of one connection. Only one goroutine may call Receive; all may call the other methods.
+// Receiver is a replica's end of one connection. Only one goroutine may call Receive.
 type Receiver struct {
 	opt        ReceiverOptions
 	in         *incoming // nil until the hello
@@ -66,32 +64,32 @@ type Receiver struct {
 	started    bool
 	waiting    atomic.Bool
 
-	told    uint64        // epoch that the primary was told of; 0 = none
-	acked   time.Duration // when it last acknowledged
-	asked   time.Duration // when it last asked for pings
-	noted   uint64        // offset of the last acknowledgement in sent; at first, that at which the connection began
-	sent    []sentAck     // acknowledgements that the primary has not named yet
-	torn    int           // bytes of the torn frame at the last call
-	scanned int           // bytes of a run's effects that have been looked through
+	told    uint64 // last map epoch sent to the primary, or 0
+	acked   time.Duration
+	asked   time.Duration
+	noted   uint64    // last offset added to sent; initially the connection's start offset
+	sent    []sentAck // acknowledgements that the primary has not echoed yet
+	torn    int       // bytes left over by the last Receive
+	scanned int       // bytes of an incomplete group that scan has already covered
 	args    [][]byte
 	keys    [maxAhead]Key // scratch
-	decided txn.Txn       // scratch: names the transaction of an outcome
+	decided txn.Txn       // scratch: the transaction of an outcome
 }
 
-// sentAck is an acknowledgement on its way: when it was sent, and the offset in it.
+// sentAck records when an offset was acknowledged.
 type sentAck struct {
 	offset uint64
 	at     time.Duration
 }
 
-// Of the acknowledgements on their way one in sentEvery is remembered, and no more than maxSent of them.
+// A receiver samples one acknowledgement per sentEvery, and keeps at most maxSent.
 const (
 	sentEvery = 10 * time.Millisecond
 	maxSent   = 64
 )
 
-// note remembers an acknowledgement, if it is the first with its offset: the primary may name that because of an earlier one. The first one of a
-// connection proves nothing either, because its offset is the one with which the primary began.
+// sampleAck records the send time of an acknowledgement with a new offset. The echo of a repeated offset, or of the
+// connection's start offset, would not prove that this acknowledgement arrived.
 func (r *Receiver) note(offset uint64, now time.Duration) {
 	n := len(r.sent)
 	if offset > r.noted && n < maxSent && (n == 0 || now-r.sent[n-1].at >= sentEvery) {
@@ -100,7 +98,7 @@ func (r *Receiver) note(offset uint64, now time.Duration) {
 	}
 }
 
-// named notes that acknowledgements up to an offset have reached the primary.
+// handlePing records that the primary has received the acknowledgements up to offset.
 func (r *Receiver) named(offset uint64) {
 	n := 0
 	for n < len(r.sent) && r.sent[n].offset <= offset {
@@ -113,7 +111,7 @@ func (r *Receiver) named(offset uint64) {
 	r.sent = r.sent[:copy(r.sent, r.sent[n:])]
 }
 
-// Closed says that the connection is gone.
+// Closed records that the connection has ended.
 func (r *Receiver) Closed() {
 	if r.in == nil {
 		return
@@ -126,15 +124,14 @@ func (r *Receiver) Closed() {
 	}
 }
 
-// NewReceiver is the receiver of a connection that a primary has made: it expects a hello.
+// NewReceiver returns a receiver for a new connection from a primary.
 func NewReceiver(opt ReceiverOptions) *Receiver { return &Receiver{opt: opt} }
 
-// SetMap makes this and all other incoming streams of the node go by a map: see [Received.SetMap].
+// SetMap calls [Inbound.SetMap], which affects all incoming streams.
 func (r *Receiver) SetMap(m *ring.Map) { r.opt.Received.SetMap(m, r.opt.Self) }
 
-// TellMap appends to out what the primary must be told after a SetMap, or after the first Receive. The primary attaches no
-// slots until it knows that this node has its map. Otherwise the rest of the stream would have to wait for that map, with
-// all replies that depend on it.
+// ReportMap appends a Map frame if the epoch has changed. Call it after SetMap and after the first Receive. The primary
+// delays attaching slots until the replica has its map, because the whole stream would otherwise stall.
 func (r *Receiver) TellMap(out []byte) []byte {
 	if r.in == nil {
 		return out
@@ -148,16 +145,16 @@ func (r *Receiver) TellMap(out []byte) []byte {
 	return out
 }
 
-// Waiting reports whether Receive stopped before a frame that needs a map which this node has not seen. Then nothing is
-// read until the next SetMap, and Receive is called with the same rest again.
+// Waiting reports whether Receive stopped at a frame that needs a newer map. The caller must pause reading, and pass
+// the same rest to Receive after the next SetMap.
 func (r *Receiver) Waiting() bool { return r.waiting.Load() }
 
-// Behind reports whether Receive stopped before the hello because an effect from an earlier connection is being applied.
-// Receive must be called with the same rest again soon, even if no map comes.
+// HelloPending reports whether Receive stopped at the hello because an earlier connection is still applying an effect.
+// The caller must retry Receive soon, even without a new map.
 func (r *Receiver) Behind() bool { return r.in == nil && r.Waiting() }
 
-// Lacks returns how many bytes rest, which Receive has returned, must have before Receive can go on: a whole frame, or a run
-// of effects up to the end of the last frame whose header has arrived. It returns 0 if that is not known.
+// BytesNeeded returns the length that rest, as returned by Receive, must reach to complete its last frame, or 0 if that
+// is unknown.
 func (r *Receiver) Lacks(rest []byte) int {
 	at := min(r.scanned, len(rest))
 	if len(rest)-at < headerSize {
@@ -166,9 +163,8 @@ func (r *Receiver) Lacks(rest []byte) int {
 	return at + FrameSize(rest[at:])
 }
 
-// Receive applies the frames in p, and appends to out what has to be sent to the primary. rest is what is left: the
-// beginning of a frame or, if Waiting, whole frames. It has to be put in front of what is read next. After an error, the
-// connection must be closed.
+// Receive applies the frames in p, and appends the responses to out. The caller must prepend the unconsumed rest to the
+// next read. After an error, the connection must be closed.
 func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byte, err error) {
 	rest = p
 	if r.in == nil {
@@ -210,7 +206,7 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 		rest = rest[n:]
 	}
 	if err != nil {
-		in.forget() // what it did not understand it cannot go on from
+		in.forget() // the stream cannot resume after a bad frame
 		return rest, out, err
 	}
 	alive := len(rest) > r.torn && now-r.acked >= aliveEvery && !r.waiting.Load()
@@ -222,13 +218,13 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 	return rest, out, nil
 }
 
-// infoAsks marks an acknowledgement that answers nothing. It does not show that the replica hears its primary.
+// infoPingRequest marks an unsolicited acknowledgement, which does not prove that the replica hears its primary.
 const infoAsks = 1
 
-// IsRead reports whether copies have been read since Asks last said so. Atomic.
+// WasRead reports whether a replica read was attempted since the last request for pings. It takes no lock.
 func (r *Receiver) IsRead() bool { return r.in != nil && r.in.read.Load() }
 
-// Asks appends to out what has the primary go on with its pings, if copies have been read lately. It is called about ten times a second.
+// RequestPings appends a request for pings if there were recent replica reads. Call it about ten times a second.
 func (r *Receiver) Asks(out []byte, now time.Duration) []byte {
 	if !r.started || !r.IsRead() || now-r.asked < asksEvery || !r.in.mu.TryLock() {
 		return out
@@ -242,7 +238,6 @@ func (r *Receiver) Asks(out []byte, now time.Duration) []byte {
 	return appendFrame(out, frameAck, infoAsks, 0, r.in.mu.offset)
 }
 
-// hello reads the connection's first frame and answers it.
 func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error) {
 	h, body, rest, ok, err := cut(p, false)
 	switch {
@@ -262,7 +257,7 @@ func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	out = appendFrame(out, frameWelcome, version, 0, r.opt.Incarnation, in.mu.stream, in.mu.offset)
-	// What was said on the connection before may not have come.
+	// Repeat the Diverged frames, which may have been lost with the previous connection.
 	for slot, f := range in.mu.slots.all() {
 		if f.state == followNot {
 			out = appendFrame(out, frameUnequal, 0, slot, in.mu.offset)
@@ -271,7 +266,7 @@ func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error
 	return rest, out, true, nil
 }
 
-// start reads where the primary goes on: in the last stream, or at the beginning of a new one.
+// handleStart resumes the last stream or begins a new one, as the primary has chosen.
 func (r *Receiver) start(h header, body []byte) error {
 	if h.typ != frameStart {
 		return fmt.Errorf("%w: %s before the start", ErrOrder, h.typ)
@@ -279,19 +274,18 @@ func (r *Receiver) start(h header, body []byte) error {
 	mu := &r.in.mu
 	switch stream, offset := number(body, 0), number(body, 1); {
 	case stream == 0:
-		return fmt.Errorf("%w: a stream without a name", ErrFrame)
+		return fmt.Errorf("%w: stream ID 0", ErrFrame)
 	case stream != mu.stream:
 		r.in.forget()
 		mu.stream, mu.offset = stream, offset
 	case offset != mu.offset:
-		return fmt.Errorf("%w: the stream goes on at %d, and has been read up to %d", ErrOrder, offset, mu.offset)
+		return fmt.Errorf("%w: the stream resumes at %d, and has been read up to %d", ErrOrder, offset, mu.offset)
 	}
 	r.started, r.noted = true, mu.offset
 	return nil
 }
 
-// frame takes the frame at the start of p, and returns how many bytes it has read. It returns 0 if it must wait for more
-// bytes, or for a map.
+// handleFrame processes the first frame in p, and returns the bytes consumed, or 0 if it needs more input or a map.
 func (r *Receiver) frame(h header, body, p, out []byte) (n int, outNow []byte, err error) {
 	n = headerSize + len(body)
 	switch h.typ {
@@ -346,7 +340,7 @@ func (r *Receiver) frame(h header, body, p, out []byte) (n int, outNow []byte, e
 	return n, out, err
 }
 
-// waitFor reports whether this node has not seen the map of that epoch yet.
+// waitFor reports whether the local map is older than epoch, and sets Waiting accordingly.
 func (r *Receiver) waitFor(epoch uint64) bool {
 	wait := r.in.epoch() < epoch
 	r.waiting.Store(wait)

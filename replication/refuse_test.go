@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestRefusedRunIsNotBegun: of a run with an effect that the replica cannot apply it applies none.
+// A replica applies nothing of an atomic group that has an inapplicable effect.
 func TestRefusedRunIsNotBegun(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -29,8 +29,7 @@ func TestRefusedRunIsNotBegun(t *testing.T) {
 	}
 }
 
-// TestRefusedCopies: a slot that its replica refuses again and again is tried ever more rarely. Neither other slots nor writes wait for it; and once the
-// replica can take it, it does.
+// Failing full syncs back off without blocking writes, and succeed once the replica recovers.
 func TestRefusedCopies(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -49,7 +48,7 @@ func TestRefusedCopies(t *testing.T) {
 		c.pass(testTimeout / 10)
 		c.settle()
 		if !released(p.run(7, 0, writeid.ID{}, "RPUSH", "k", "x")) {
-			t.Fatal("a write waits for a copy that is refused")
+			t.Fatal("a write waits for a replica that is refused")
 		}
 	}
 	tried, _ := l.s.Syncs()
@@ -57,7 +56,7 @@ func TestRefusedCopies(t *testing.T) {
 		t.Errorf("%d syncs were tried in %v", tried-began, took)
 	}
 	if len(r.ks.lost) < 4 || l.s.Live(7) || !r.pos.Get(7).Partial() {
-		t.Errorf("the copy is live: %v, at %v; %d were lost", l.s.Live(7), r.pos.Get(7), len(r.ks.lost))
+		t.Errorf("the replica is live: %v, at %v; %d were lost", l.s.Live(7), r.pos.Get(7), len(r.ks.lost))
 	}
 	r.ks.lacks = nil
 	for end := c.now + 3*retryMost; c.now < end && (!l.s.Live(7) || !l.s.Live(8)); {
@@ -68,7 +67,7 @@ func TestRefusedCopies(t *testing.T) {
 	c.equal(8, p, r)
 }
 
-// TestRetries: the times between two tries double up to a bound, and are forgotten once all has been well for long.
+// The delay doubles up to a limit, and resets after a quiet period.
 func TestRetries(t *testing.T) {
 	var r retries
 	now := time.Hour

@@ -6,8 +6,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Report is what the leader has to be told: the slots in which the replica is complete and may enter the in-sync set, and
-// those in which it must leave it; nil if there are none. number counts the calls: see Heard.
+// Report returns, for the leader, the slots in which the replica may join the in-sync set, and those in which it must
+// leave it. Empty sets are nil. number identifies the report for ReportAcked.
 func (s *Sender) Report() (synced, behind *ring.SlotSet, number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,9 +22,8 @@ func (s *Sender) Report() (synced, behind *ring.SlotSet, number uint64) {
 	return kept(&s.mu.whole), s.behind(), s.mu.report
 }
 
-// behind is the slots in which a replica that answers must leave the in-sync set. These are the slots in which it is not
-// equal. They are also the slots that can't be attached because the replica does not get the map that this needs: perhaps
-// only the leader can't reach it, and clients of these slots would wait for as long as that lasts.
+// behind returns the slots in which a responsive replica must leave the in-sync set: diverged slots, and slots that
+// cannot be attached because its map stays outdated. A partition from the leader would otherwise block their clients.
 func (s *Sender) behind() *ring.SlotSet {
 	if !s.lacksMap() || s.mu.now-s.mu.awaitedAt < s.patience() {
 		return kept(&s.mu.unequal)
@@ -38,15 +37,14 @@ func (s *Sender) behind() *ring.SlotSet {
 	return kept(&set)
 }
 
-// lacksMap reports whether the replica answers, but has an older map than the one that it should have since awaitedAt.
+// lacksMap reports whether the replica is connected, but its map is older than the awaited epoch.
 func (s *Sender) lacksMap() bool {
 	return s.mu.conn == connStream && s.mu.theirs != 0 && s.mu.theirs < s.mu.awaited
 }
 
-// lagging reports whether the replica can't be waited for in any slot.
+// lagging reports whether the replica must leave the in-sync set of all slots.
 func (s *Sender) lagging() bool { return s.mu.silent || s.mu.refused || s.mu.overflowed }
 
-// kept is a copy of a set, or nil where it is empty.
 func kept(set *ring.SlotSet) *ring.SlotSet {
 	if set.Empty() {
 		return nil
@@ -55,12 +53,11 @@ func kept(set *ring.SlotSet) *ring.SlotSet {
 	return &c
 }
 
-// newsEvery limits how often slots that have become equal count as news, because during a full sync hundreds a second do.
-// All streams of a node have their news at the same times, so that one report has all of it.
+// reportInterval batches the reports of newly synced slots, of which there may be hundreds a second. The intervals of
+// all streams are aligned, so that one report covers them all.
 const newsEvery = 100 * time.Millisecond
 
-// News reports whether a Report now would say something that the leader may not have heard. It is quick if nothing has
-// changed since it last returned false.
+// NeedsReport reports whether Report has new information for the leader. It is cheap if nothing has changed.
 func (s *Sender) News() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +67,7 @@ func (s *Sender) News() bool {
 	lagging := s.lagging()
 	wait := s.mu.now/newsEvery == s.mu.newsAt/newsEvery
 	if wait && !lagging && s.mu.counts[tallyDark] == 0 {
-		return false // nothing that could not wait: news stays set
+		return false // nothing is urgent; reportDirty stays set
 	}
 	urgent := !s.mu.unequal.Empty() || lagging && !s.mu.synced.Empty()
 	later := !urgent && (!lagging && !s.mu.whole.Empty() || s.takesBack())
@@ -82,7 +79,7 @@ func (s *Sender) News() bool {
 	return false
 }
 
-// takesBack reports whether a copy that was claimed is not complete any more, and replies wait for that to be told.
+// retractsClaim reports whether a slot that was reported as synced is no longer live. Its replies wait for a report.
 func (s *Sender) takesBack() bool {
 	for slot := range s.mu.claimed.All() {
 		if c := s.slots.at(slot); !c.inSync && c.state != slotLive {
@@ -92,8 +89,8 @@ func (s *Sender) takesBack() bool {
 	return false
 }
 
-// Heard says that the leader has heard the report with that number. From then on, no decision based on an older report
-// comes after the map that this Sender has. So SetMap must be called before.
+// ReportAcked records that the leader has processed a report. The Sender's map must already include all decisions based
+// on older reports, so call SetMap first.
 func (s *Sender) Heard(report uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,32 +103,32 @@ func (s *Sender) Heard(report uint64) {
 	s.release()
 }
 
-// SenderState is how a stream is doing.
+// SenderState is the status of an outgoing stream.
 type SenderState struct {
 	Connected   bool
-	Since       time.Duration // when that began
-	Heard       time.Duration // when the replica was last heard
-	Incarnation uint64        // of the replica, as it last said; 0 = never
+	Since       time.Duration // when the connection last opened or closed
+	Heard       time.Duration // when the replica last responded
+	Incarnation uint64        // the replica's, or 0 if unknown
 	End, Acked  uint64        // offsets: appended, and applied by the replica
-	LagBytes    int           // between them
-	Lag         time.Duration // about how long the replica takes, or has been taking by now
+	LagBytes    int           // End - Acked
+	Lag         time.Duration // approximate acknowledgement latency
 
-	Slots    int // that the stream carries
-	Live     int // equal to the primary's
-	Syncing  int // being filled
-	Waiting  int // for their sync
-	Required int // in which replies wait for the replica
+	Slots    int // slots in the stream
+	Live     int // slots that match the primary's
+	Syncing  int // slots in a full sync
+	Waiting  int // slots that wait for a full sync
+	Required int // slots whose replies wait for the replica
 	Behind   bool
 }
 
-// PeerIncarnation is the replica's, as it last said; 0 = never.
+// PeerIncarnation returns the incarnation that the replica last reported, or 0.
 func (s *Sender) PeerIncarnation() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.incarnation
 }
 
-// State is for status and statistics.
+// State returns the stream's status.
 func (s *Sender) State() SenderState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +142,7 @@ func (s *Sender) State() SenderState {
 		st.Lag = max(st.Lag, s.mu.now-s.mu.sample)
 	}
 	if s.expectsNothing() {
-		st.Heard = s.mu.now // nobody has asked it anything since
+		st.Heard = s.mu.now // no response is due while idle
 	}
 	for _, c := range s.slots.all() {
 		switch c.state {

@@ -2,27 +2,24 @@ package replication
 
 import "time"
 
-// retries delay the full sync of slots that the replica has refused before, because something in them may be more than it
-// can take, and would be refused again. After the first refusal there is no delay, because most refusals are due to a
-// change of the map.
+// retries applies exponential backoff to the full syncs of slots that the replica has refused, since it may be unable
+// to store them. The first retry is immediate, because most refusals are due to a map change.
 type retries struct {
-	of map[uint16]*retry // none for slots that were not refused lately
+	of map[uint16]*retry // recently refused slots
 }
 
 type retry struct {
-	refused int           // how often, in a row
-	until   time.Duration // no sync begins before
-	held    bool          // that time has not come yet
+	refused int           // consecutive refusals
+	until   time.Duration // earliest start of the next sync
+	held    bool          // until has not passed yet
 }
 
-// A slot that was refused several times in a row is synced again after a time that doubles from retryLeast to retryMost.
-// If a copy has lasted for longer than retryMost since the last refusal, the count begins again.
+// The delay doubles from minRetryDelay to maxRetryDelay. It resets after more than maxRetryDelay without a refusal.
 const (
 	retryLeast = 200 * time.Millisecond
 	retryMost  = 30 * time.Second
 )
 
-// refused notes that the replica has refused a slot.
 func (r *retries) refused(slot uint16, now time.Duration) {
 	if r.of == nil {
 		r.of = map[uint16]*retry{}
@@ -38,7 +35,6 @@ func (r *retries) refused(slot uint16, now time.Duration) {
 	t.held = t.until > now
 }
 
-// holds reports whether a slot must wait for its sync.
 func (r *retries) holds(slot uint16) bool {
 	if len(r.of) == 0 {
 		return false
@@ -47,11 +43,10 @@ func (r *retries) holds(slot uint16) bool {
 	return t != nil && t.held
 }
 
-// forget is called when a slot has another term, or is not carried any more, because that may have been the reason for the
-// refusals.
+// forget resets the backoff when a slot changes its term or leaves the stream, which may explain the refusals.
 func (r *retries) forget(slot uint16) { delete(r.of, slot) }
 
-// tick returns the slots that may be synced now, and forgets those of which nothing has been heard for long.
+// tick returns the slots whose delay has ended, and drops old entries.
 func (r *retries) tick(now time.Duration) (due []uint16) {
 	for slot, t := range r.of {
 		switch {
@@ -65,7 +60,7 @@ func (r *retries) tick(now time.Duration) (due []uint16) {
 	return due
 }
 
-// retryRefused begins the sync of slots whose delay is over.
+// retryRefused makes the slots whose delay has ended eligible for a full sync.
 func (s *Sender) retryRefused() {
 	for _, slot := range s.mu.retries.tick(s.mu.now) {
 		if c := s.slots.at(slot); c != nil {

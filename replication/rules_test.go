@@ -7,16 +7,16 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A replica that is synced knows the proxied writes that its copy has, and no others.
+// A full sync replaces the replica's dedup records by the primary's.
 func TestSyncBringsRequests(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	old := writeid.ID{Origin: 1, Number: 1, Low: 1}
-	r.req.Done(old, 7, []byte("+old")) // of a copy that is given up below
+	r.req.Done(old, 7, []byte("+old")) // belongs to the data that the sync discards
 	c.cut(l, false)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	r.pos.Set(7, Position{1, 1})
-	l.s.mu.stream++ // so that the slot is compared anew
+	l.s.mu.stream++ // forces a reset, and so a new attach
 	done := writeid.ID{Origin: 2, Number: 5, Low: 5}
 	p.run(7, 0, done, "SET", "k", "v")
 	c.settle()
@@ -25,11 +25,11 @@ func TestSyncBringsRequests(t *testing.T) {
 		t.Errorf("the write before the sync: %q, %v", reply, a)
 	}
 	if reply, a := r.req.Reply(old, 7); a == Applied {
-		t.Errorf("a write that the copy does not have: %q", reply)
+		t.Errorf("a write that the replica does not have: %q", reply)
 	}
 }
 
-// A new primary releases nothing, not even a read, before it knows its replica to be equal: it may have what the replica lacks.
+// A new primary holds even reads until its replica is verified, because it may have writes that the replica lacks.
 func TestNewPrimaryHoldsReads(t *testing.T) {
 	c, p, r, _ := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -42,12 +42,11 @@ func TestNewPrimaryHoldsReads(t *testing.T) {
 	}
 	c.adopt(p)
 	if c.settle(); !released(read) {
-		t.Fatal("a read is held for good")
+		t.Fatal("a read is held forever")
 	}
 }
 
-// A new primary knows which replicas it has yet to tell where its copy is. Once it has told them, or need not wait for them, nothing brings that back within the term: what waits
-// for it, as eviction does, must not wait for each replica that dies.
+// AwaitsAttach never becomes true again within a term, or eviction would wait for each replica that dies.
 func TestUntold(t *testing.T) {
 	c, p, r, _ := pair(t, 7, 8)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Primary: r.id, Add: []ring.NodeID{p.id}, InSync: []ring.NodeID{p.id}})
@@ -69,11 +68,11 @@ func TestUntold(t *testing.T) {
 	s.overflow()
 	s.mu.Unlock()
 	if s.Live(7) || s.Untold(7) {
-		t.Fatal("a stream that begins anew makes the primary a new one")
+		t.Fatal("a stream that restarts makes the primary a new one")
 	}
 }
 
-// When the map knows a later start of the replica than the stream does, nothing of the stream may be claimed.
+// A stream to an outdated incarnation of the replica must not claim any slot.
 func TestRestartedReplica(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -97,7 +96,7 @@ func TestRestartedReplica(t *testing.T) {
 	}
 }
 
-// A primary that starts anew, with a map of a time when the replica was not complete, must not sync it with the nothing that it has.
+// A restarted, empty primary with a stale map must not wipe its replica by a full sync.
 func TestRestartedPrimaryWithAnOldMap(t *testing.T) {
 	c, p, r, _ := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -118,7 +117,7 @@ func TestRestartedPrimaryWithAnOldMap(t *testing.T) {
 	if got := r.ks.at(7).dbs[0]["k"]; len(got) == 0 {
 		t.Fatal("the replica has been emptied")
 	}
-	// The word of its end comes: the replica takes over, and has everything.
+	// The leader learns of the restart, and promotes the replica.
 	c.m = newest
 	c.commit(
 		ring.UpdateNode{ID: p.id, Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Incarnation: 2},
@@ -132,7 +131,7 @@ func TestRestartedPrimaryWithAnOldMap(t *testing.T) {
 	}
 }
 
-// What a replica said of an earlier attachment says nothing of a later one.
+// A Diverged frame from an earlier attachment is ignored.
 func TestOldWordIsNotBelieved(t *testing.T) {
 	c, p, _, l := pair(t, 7)
 	said := l.s.End()

@@ -15,16 +15,14 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A simulation: three nodes, a leader that decides by what it has heard, a network that cuts, delays and tears, clients that repeat what
-// has no reply. Each step is drawn from the seed, and the promises are checked all along:
+// A seeded simulation of three nodes, a leader, an unreliable network and retrying clients. It checks these invariants:
+//   - Every in-sync replica has each write that was acknowledged or read.
+//   - Equal positions imply equal data, and the zero position implies no data.
+//   - An in-sync replica is never cleared for a full sync.
+//   - No write is applied twice.
+//   - Stream offsets never decrease.
 //
-//   - a write that was acknowledged, or seen by an acknowledged read, is at every member of its slot's in-sync set;
-//   - copies at equal positions are equal, and an empty position is that of an empty copy;
-//   - no copy that the map has in sync is cleared for a sync;
-//   - no write is applied twice;
-//   - effective offsets and ends do not go back.
-//
-// At last everything heals, and all copies must be in sync and equal.
+// Finally all faults are healed, and all replicas must be in sync and identical.
 
 // logKey has the tokens of all writes that were applied to its slot. Nothing else touches it.
 const logKey = "log"
@@ -53,18 +51,19 @@ type sim struct {
 	writes  map[uint64]*simWrite // in flight, by number
 	number  uint64
 	acked   map[uint16]map[string]bool
-	latest  map[ring.NodeID]*simReport // what the leader knows
-	replies map[ring.NodeID]*simReport // on their way to Heard
+	latest  map[ring.NodeID]*simReport // the last report that reached the leader
+	replies map[ring.NodeID]*simReport // reports that await ReportAcked
 	states  map[uint16]map[Position]string
 	ends    map[*Sender]uint64
-	strayed map[*Positions]uint64  // by place in slots: copies that their nodes have changed themselves, once at least
-	started map[ring.NodeID]uint64 // epoch of the map in which the node last started, or became or ceased to be a replica
+	strayed map[*Positions]uint64 // bit per index in slots: the replica has changed the slot locally
+	// epoch of the map in which the node last started, or became or ceased to be a replica
+	started map[ring.NodeID]uint64
 
-	parts     map[uint16]*simPart // undecided, or not over yet, by slot
-	decided   map[txn.ID]bool     // whether a transaction exists
+	parts     map[uint16]*simPart // unfinished transactions, by slot
+	decided   map[txn.ID]bool     // true if committed
 	healing   bool
-	begun     uint64 // transactions
-	inherited int    // undecided parts that new primaries had
+	begun     uint64 // number of transactions
+	inherited int    // in-doubt records found by new primaries
 }
 
 func newSim(t testing.TB, seed uint64) *sim {
@@ -89,17 +88,17 @@ func newSim(t testing.TB, seed uint64) *sim {
 	return s
 }
 
-// hook has a node's keyspace watched.
+// hook makes the test fail if the node clears a slot that the map relies on.
 func (s *sim) hook(n *testNode) {
 	n.buffer = 8 << 10
 	n.ks.cleared = func(slot uint16) {
 		if s.m.Slots[slot].IsInSync(s.m.IndexOf(n.id)) || s.m.Slots[slot].Primary == s.m.IndexOf(n.id) {
-			s.t.Fatalf("slot %d: the copy of %s is cleared, and the map counts on it", slot, n.id)
+			s.t.Fatalf("slot %d: the replica of %s is cleared, and the map counts on it", slot, n.id)
 		}
 	}
 }
 
-// serves reports whether a node is the slot's primary in truth: it has the lease, and the map of its term.
+// serves reports whether a node is the slot's current primary, and knows it.
 func (s *sim) serves(n *testNode, slot uint16) bool {
 	now := &s.m.Slots[slot]
 	return n.up && n.m != nil && s.m.ID(now.Primary) == n.id && n.m.Slots[slot].Epoch == now.Epoch && n.m.ID(n.m.Slots[slot].Primary) == n.id
@@ -120,7 +119,7 @@ func (s *sim) link() (*testNode, *testLink) {
 
 func (n *testNode) log(slot uint16) []string { return n.ks.at(slot).dbs[15][logKey] }
 
-// write runs a write: one command on some key, and its token into the log, in one run. As the part of a transaction it is kept from the replicas.
+// write runs a random command and logs its token, as one atomic group. In a transaction, the effects are withheld.
 func (s *sim) write(n *testNode, w *simWrite, token string, part *simPart) {
 	slot := w.slot
 	n.ks.Lock(slot)
@@ -190,9 +189,9 @@ func (s *sim) write(n *testNode, w *simWrite, token string, part *simPart) {
 			l.s.Restart(slot)
 		}
 	}
-	// Another primary of the term would make other effects at this position.
+	// Two states at one position would mean two primaries in one term.
 	if n.pos.Busy(slot) {
-		return // what it follows may be undone
+		return // the state may still be rolled back
 	}
 	at, text := n.pos.Get(slot), n.ks.text(slot)
 	if old, known := s.states[slot][at]; known && old != text {
@@ -231,7 +230,7 @@ func (s *sim) send(w *simWrite) {
 				s.t.Fatalf("write %d is answered %q", w.id.Number, reply)
 			}
 		} else if n.pos.Busy(slot) {
-			return // it is held
+			return // held until the slot is unlocked
 		} else if s.r.IntN(6) == 0 {
 			s.begin(n, w, token)
 			return
@@ -243,7 +242,7 @@ func (s *sim) send(w *simWrite) {
 	}
 }
 
-// answer has replies leave that may.
+// sendReplies acknowledges the writes that are replicated.
 func (s *sim) answer() {
 	for number, w := range s.writes {
 		if w.at == nil || w.at.incarnation != w.life || w.term != s.m.Slots[w.slot].Epoch || !s.serves(w.at, w.slot) || !released(w.waits) {
@@ -254,7 +253,7 @@ func (s *sim) answer() {
 	}
 }
 
-// read has a reader see all that a slot's primary has.
+// read marks all writes that a client can read as acknowledged.
 func (s *sim) read() {
 	slot := s.slot()
 	for _, n := range s.nodes {
@@ -266,7 +265,7 @@ func (s *sim) read() {
 	}
 }
 
-// background has a node that thinks itself primary change a slot by itself, as expiry does, lease or not.
+// background simulates expiry on a node that believes it is primary, even without a lease.
 func (s *sim) background() {
 	n, slot := s.any(), s.slot()
 	if n.up && n.m != nil && n.m.ID(n.m.Slots[slot].Primary) == n.id && !n.pos.isHeld(slot) {
@@ -275,7 +274,7 @@ func (s *sim) background() {
 	}
 }
 
-// stray has a node change a copy by itself that it is not primary of, as by a command that has outlived its map.
+// stray changes a slot on a replica, like a command that runs with a stale map.
 func (s *sim) stray() {
 	n, slot := s.any(), s.slot()
 	if !n.up || n.m == nil || n.m.ID(n.m.Slots[slot].Primary) == n.id || n.m.Slots[slot].ReplicaAt(n.m.IndexOf(n.id)) < 0 {
@@ -332,7 +331,7 @@ func (s *sim) step() {
 	}
 	s.answer()
 	s.goOn(s.slot())
-	if s.steps++; s.steps%4 == 0 { // most of the time goes into looking
+	if s.steps++; s.steps%4 == 0 { // checking dominates the run time
 		s.check()
 	}
 }
@@ -379,7 +378,7 @@ func (s *sim) check() {
 	}
 }
 
-// heal brings every copy into the in-sync set.
+// heal brings every replica into the in-sync set.
 func (s *sim) heal() {
 	s.healing = true
 	for range 200 {
@@ -432,7 +431,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 			s.step()
 		}
 		s.heal()
-		t.Logf("%d transactions, %d undecided parts at new primaries", len(s.decided), s.inherited)
+		t.Logf("%d transactions, %d in-doubt records at new primaries", len(s.decided), s.inherited)
 	})
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The leader of the simulation.
+// report sends a random node's report to the simulated leader.
 
 func (s *sim) report() {
 	n := s.any()
@@ -25,14 +25,14 @@ func (s *sim) report() {
 		}
 	}
 	if s.r.IntN(4) == 0 {
-		return // it does not come to the leader
+		return // the report is lost
 	}
 	s.latest[n.id] = r
 	r.replyEpoch = s.m.Epoch
 	s.replies[n.id] = r
 }
 
-// hear has a node take the leader's answer to its report.
+// ackReport delivers the leader's response to a report.
 func (s *sim) hear() {
 	n := s.any()
 	r := s.replies[n.id]
@@ -47,7 +47,7 @@ func (s *sim) hear() {
 	}
 }
 
-// decide has the leader act upon one slot, in one of so many ways of twenty: the last ones are failovers and handoffs.
+// decide takes a random leader action on one slot. With actions at most 16, it makes no failovers or handoffs.
 func (s *sim) decide(ways int) {
 	slot := s.slot()
 	at := &s.m.Slots[slot]
@@ -62,7 +62,8 @@ func (s *sim) decide(ways int) {
 			switch {
 			case at.IsInSync(i) && r.behind[id].Has(slot):
 				set.OutOfSync = append(set.OutOfSync, id)
-			case !at.IsInSync(i) && r.synced[id].Has(slot) && r.epoch >= s.started[id]: // else it speaks of a copy that is gone
+			case !at.IsInSync(i) && r.synced[id].Has(slot) && r.epoch >= s.started[id]:
+				// an older report describes discarded data
 				set.InSync = append(set.InSync, id)
 			}
 		}
@@ -89,7 +90,7 @@ func (s *sim) decide(ways int) {
 	}
 }
 
-// quiet reports whether the slot's primary could hand it over: nothing of it is under way.
+// quiet reports whether the slot is ready for a handoff.
 func (s *sim) quiet(slot uint16) bool {
 	for _, n := range s.nodes {
 		if s.serves(n, slot) {
@@ -108,7 +109,7 @@ func (s *sim) allHave(slot uint16, n *testNode) bool {
 	return true
 }
 
-// crash ends a node's process; the leader knows when the next one asks for a lease.
+// crash restarts a random node, and fails over its slots.
 func (s *sim) crash() {
 	n := s.any()
 	s.stop(n)
@@ -126,7 +127,7 @@ func (s *sim) crash() {
 					set.Primary = s.m.ID(r)
 				}
 			}
-		case at.Primary == self: // lost, all of it
+		case at.Primary == self: // no in-sync replica, so the data is lost
 			set.Primary, set.Force = n.id, true
 			s.acked[slot] = map[string]bool{}
 		case at.IsInSync(self):

@@ -6,28 +6,25 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// How a primary carries a slot.
+// States of a slot on a primary.
 //
 //	                     acknowledged
 //	detached -> attaching ----------> live <-----------.
 //	                |                  |               | acknowledged
-//	                |    Unequal       |               |
-//	                `---> unequal <----'   .-> ending -'
-//	                         |             | walked
+//	                |    Diverged      |               |
+//	                `---> diverged <---'   .-> ending -'
+//	                         |             | scanned
 //	                         `--------> syncing
-//	                            it does not wait for the replica here
 //
-// A reset brings all back to detached. Unequal comes from any state. A sync begins by emptying the copy. So none begins while
-// the map has the copy in sync, because it may be the only complete one.
+// A reset detaches all slots, and any attached slot can diverge. A full sync clears the replica's slot, so it never
+// starts while the primary waits for the replica, whose data may be the only other complete set.
 //
-// The primary waits for the replica in a slot in three cases: the map has it in sync, a report may have claimed that it
-// is, or the slot is live at a replica that answers. The last case begins earlier than necessary, and makes the claim
-// safe: the barrier is the end of the effects whose replies did not wait for the replica, and the replica has acknowledged
-// it when the claim is made.
+// The primary waits for a replica that is in sync by the map, that a report may have claimed to be, or that is live and
+// healthy. The last case makes claims safe: the primary first starts waiting, and claims only once the replica has
+// acknowledged all earlier writes (senderSlot.barrier).
 
-// SetPeer says which start of the replica's process the map knows; 0 = the map does not say. It must be called before
-// SetMap with that map. If the stream goes to an earlier process, that process is gone with all its data, even if the
-// connection does not show it yet, and nothing may be claimed for it.
+// SetPeer sets the replica's incarnation from a map, or 0 if unknown, and must precede SetMap. It resets a stream to an
+// earlier incarnation, whose data is gone even if the connection still looks alive.
 func (s *Sender) SetPeer(incarnation uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,18 +38,17 @@ func (s *Sender) SetPeer(incarnation uint64) {
 	}
 }
 
-// SetMap makes the stream go by m. It must be called before any loop runs commands by that map, so that in slots which the
-// node gains, replies wait from the first command on.
+// SetMap adopts m. Call it before any event loop uses m, so that replies in gained slots wait from the first command.
 func (s *Sender) SetMap(m *ring.Map) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m.Epoch < s.mu.epoch {
 		return
 	}
-	// Between two maps that this node has seen the replica may have been dropped, and have dropped its copy, and been added again. It was not
-	// if it is in sync: it could not have been claimed since.
+	// In skipped maps, the replica may have been removed, emptied and added again. If it is in sync it was not, because
+	// only this node could have reported it as synced again.
 	gap := s.mu.epoch != 0 && m.Epoch > s.mu.epoch+1
-	news, _ := m.Since(s.mu.epoch) // the others are as they were in all maps between
+	news, _ := m.Since(s.mu.epoch)
 	s.mu.epoch = m.Epoch
 	self, peer := m.IndexOf(s.opt.Self), m.IndexOf(s.opt.Peer)
 	for slot := range news.All() {
@@ -71,7 +67,7 @@ func (s *Sender) SetMap(m *ring.Map) {
 			continue
 		}
 		if gap && !inSync && (c.state == slotAttaching || c.state == slotLive || c.state == slotEnding) {
-			c.state = slotDetached // positions are compared again; if a sync was under way, the replica itself sees that its copy is partial
+			c.state = slotDetached // compare positions again; a replica detects an interrupted sync itself
 		}
 		s.setSlot(slot, c, by, leads, carries, inSync)
 	}
@@ -79,7 +75,7 @@ func (s *Sender) SetMap(m *ring.Map) {
 	s.release()
 }
 
-// goesBy reports whether a slot already agrees with a map, as most slots do.
+// matches reports whether the slot's state already agrees with its map entry.
 func (c *carried) goesBy(by *ring.Slot, carries, inSync bool) bool {
 	return carries == (c.state != slotNone) && (carries || c.claim == 0) &&
 		c.term == by.Epoch && c.inSync == inSync && c.copies == inSyncCopies(by)
@@ -98,14 +94,14 @@ func (s *Sender) setSlot(slot uint16, c *carried, by *ring.Slot, leads, carries,
 		c.state = slotNone
 	}
 	if !leads || by.Epoch != c.term || !carries {
-		c.claim = 0 // reports of an earlier term decide nothing, nor do those about an earlier copy
+		c.claim = 0 // claims about an earlier term or replica are void
 		s.mu.retries.forget(slot)
 	}
 	c.term, c.inSync, c.copies = by.Epoch, inSync, inSyncCopies(by)
 	s.changed(slot, c)
 }
 
-// Differs says that this node's keys of a slot are not what its position has told the replica. The replica gets the slot anew. The caller holds the slot's lock.
+// ForceFullSync resyncs a slot whose local keys do not match its position. The caller must hold the slot's latch.
 func (s *Sender) Differs(slot uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +114,7 @@ func (s *Sender) stopWalk(slot uint16) {
 	}
 }
 
-// changed updates everything that depends on a slot's fields, except Acked, which release updates.
+// changed updates all state derived from a slot's fields, except Acked, which publish updates.
 func (s *Sender) changed(slot uint16, c *carried) {
 	s.mu.news = true
 	own := c.state == slotLive && s.mu.healthy
@@ -155,14 +151,13 @@ func (s *Sender) changed(slot uint16, c *carried) {
 		return
 	}
 	c.tags.Store(now)
-	// Before release tells of acknowledgements: see Acked.
+	// This must precede publish; see Acked.
 	s.dark.Store(int64(s.mu.counts[tallyDark]))
 	if old>>tallyDark&1 == 1 && now>>tallyDark&1 == 0 {
 		s.lit.Add(1)
 	}
 }
 
-// sort puts a slot into the sets from which reports are made.
 func (s *Sender) sort(slot uint16, c *carried) {
 	s.mu.synced.Set(slot, c.inSync)
 	s.mu.unequal.Set(slot, c.inSync && c.state == slotUnequal)
@@ -170,7 +165,6 @@ func (s *Sender) sort(slot uint16, c *carried) {
 	s.mu.claimed.Set(slot, c.claim != 0)
 }
 
-// setHealthy looks whether the replica answers on a stream that stands.
 func (s *Sender) setHealthy() {
 	s.mu.news = true
 	healthy := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
@@ -186,14 +180,14 @@ func (s *Sender) setHealthy() {
 	s.release()
 }
 
-// mark says what has to be done when the replica has acknowledged the stream up to an offset.
+// mark is a slot transition that takes place when the replica acknowledges an offset.
 type mark struct {
 	offset  uint64
 	slot    uint16
-	barrier bool // the slot's barrier; else the slot becomes live
+	barrier bool // offset is the slot's barrier; otherwise the slot becomes live
 }
 
-// markQueue is in the order of offsets.
+// markQueue is a FIFO queue ordered by offset.
 type markQueue struct {
 	list []mark
 	head int
@@ -207,10 +201,10 @@ func (q *markQueue) push(m mark) {
 	q.list = append(q.list, m)
 }
 
-// keepMarks is for how many marks an idle queue keeps room.
+// keepMarks is the capacity up to which an empty queue keeps its memory.
 const keepMarks = 256
 
-// pop takes the first mark, if it is not beyond acked.
+// pop removes and returns the first mark if its offset is acknowledged.
 func (q *markQueue) pop(acked uint64) (m mark, ok bool) {
 	if q.head == len(q.list) || q.list[q.head].offset > acked {
 		return m, false
@@ -228,7 +222,7 @@ func (q *markQueue) reset() {
 	}
 }
 
-// passed handles the slots that have become live, or whose barrier has been reached, by an acknowledgement.
+// processMarks performs the transitions whose offsets have been acknowledged.
 func (s *Sender) passed() {
 	for {
 		m, ok := s.mu.marks.pop(s.acked())
@@ -248,16 +242,16 @@ func (s *Sender) passed() {
 	}
 }
 
-// unequal notes that the replica says a slot is not live there, as of an offset.
+// markDiverged records that the replica stopped applying a slot at an offset.
 func (s *Sender) unequal(slot uint16, offset uint64) {
 	c := s.slots.at(slot)
 	if c == nil || !c.state.attached() || offset < c.since {
-		return // it speaks of an earlier attachment, or of something that a sync has replaced since
+		return // stale: the slot has since been attached or synced again
 	}
 	if c.state == slotSyncing || c.state == slotEnding {
 		s.mu.holdOff = s.mu.now + syncRetry
 	}
-	if c.state != slotAttaching { // there positions are compared, no more
+	if c.state != slotAttaching { // a position mismatch is no refusal
 		s.mu.retries.refused(slot, s.mu.now)
 	}
 	s.stopWalk(slot)

@@ -42,7 +42,7 @@ func (k *plain) Apply(uint16, int, [][]byte, bool) error {
 
 func (*plain) Walk(_ uint16, _ uint64, dst []byte, _ int) ([]byte, uint64, bool) { return dst, 0, true }
 
-// wire is a live pair over keyspaces that keep nothing, with buffers that are used again.
+// wire is a connected sender and receiver with no-op keyspaces and reused buffers.
 type wire struct {
 	s              *Sender
 	r              *Receiver
@@ -76,7 +76,7 @@ func newWire(t testing.TB) *wire {
 	return w
 }
 
-// turn takes what there is to the replica, and its answer back.
+// roundTrip delivers the pending bytes and the response.
 func (w *wire) turn(t testing.TB) {
 	var err error
 	w.down = w.s.Take(append(w.down[:0], w.rest...), 64<<10)
@@ -91,7 +91,7 @@ func (w *wire) turn(t testing.TB) {
 	}
 }
 
-// In the steady state nothing is allocated: not by an effect, nor by what it carries.
+// In the steady state, neither effects nor dedup records allocate.
 func TestNoAllocations(t *testing.T) {
 	w := newWire(t)
 	args, reply := words("SET", "key:000000000042", "a value of thirty-two bytes, yes"), []byte("+OK\r\n")
@@ -114,7 +114,7 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// BenchmarkEffect is an effect's whole way: made, appended, taken, received, applied to nothing, acknowledged.
+// BenchmarkEffect measures an effect from encoding to acknowledgement.
 func BenchmarkEffect(b *testing.B) {
 	for _, batch := range []int{1, 16, 256} {
 		b.Run(fmt.Sprint("batch=", batch), func(b *testing.B) {
@@ -136,7 +136,7 @@ func BenchmarkEffect(b *testing.B) {
 	}
 }
 
-// BenchmarkAppend is what a command costs its loop for each replica.
+// BenchmarkAppend measures the primary's cost per effect and replica.
 func BenchmarkAppend(b *testing.B) {
 	w := newWire(b)
 	effect := AppendEffect(nil, 3, 0, words("SET", "key:000000000042", "a value of thirty-two bytes, yes"), writeid.ID{}, nil)
@@ -153,7 +153,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkReceive is what an effect costs the replica, beside applying it: it gets 256 at a time.
+// BenchmarkReceive measures the replica's overhead per effect, in batches of 256.
 func BenchmarkReceive(b *testing.B) {
 	w := newWire(b)
 	effect := AppendEffect(nil, 3, 0, words("SET", "key:000000000042", "a value of thirty-two bytes, yes"), writeid.ID{}, nil)
@@ -184,7 +184,7 @@ func BenchmarkReceive(b *testing.B) {
 	}
 }
 
-// BenchmarkSetMap is what a change of the map costs each stream: of all slots, 256 go in sync, or out of it.
+// BenchmarkSetMap measures a map change that moves 256 slots into or out of the in-sync set.
 func BenchmarkSetMap(b *testing.B) {
 	w := newWire(b)
 	m, err := fuzzMap(b).Apply(ring.SetSlots{
@@ -208,7 +208,7 @@ func BenchmarkSetMap(b *testing.B) {
 	}
 }
 
-// BenchmarkAttach is a reset of a stream with all slots: each is locked, compared and acknowledged.
+// BenchmarkAttach measures attaching all slots after a stream reset.
 func BenchmarkAttach(b *testing.B) {
 	w := newWire(b)
 	m, err := fuzzMap(b).Apply(ring.SetSlots{
@@ -232,8 +232,7 @@ func BenchmarkAttach(b *testing.B) {
 	}
 }
 
-// Loops append to slots, each under its lock, while another has the connection, a third changes maps and reports, and replies are looked
-// at: what the race detector watches.
+// For the race detector: appends, connection I/O, map changes and reports all run concurrently.
 func TestConcurrentManyLoops(t *testing.T) {
 	c, p, r, l := pair(t, 1, 2, 3, 4)
 	const writes = 2000

@@ -10,27 +10,25 @@ import (
 
 // Bounds of full syncs.
 const (
-	// syncStep is about how many bytes one walk under a slot's lock gives: some ten microseconds.
+	// syncStep is about how many bytes are scanned per hold of a slot's latch, which takes tens of microseconds.
 	syncStep = 16 << 10
-	// syncWindow is how many bytes without acknowledgement let a sync pause, at most: what a fast network holds, and little beside the
-	// buffer, which is for live effects. syncWindowMin is where it begins, and goes on when the replica is slow.
+	// syncWindow and syncWindowMin bound the pacing window in bytes. The maximum fills a fast network, yet leaves most
+	// of the buffer to live effects.
 	syncWindow, syncWindowMin = 4 << 20, 32 << 10
-	// syncDelay is how much longer than at its quickest an acknowledgement may take during a sync, or syncDelayPart of the quickest where
-	// that is more. Live effects wait behind those of the sync, and clients for them.
+	// The target queueing delay is syncDelay, or the base latency divided by syncDelayDivisor if that is more. Client
+	// writes share the queue.
 	syncDelay, syncDelayPart = 250 * time.Microsecond, 4
-	// attachCost is by how much the bytes that attach a slot count less than those of keys: they are made in a fraction of a microsecond, and all
-	// replies wait that need the replica until every slot in which it is in sync is attached.
+	// attachCost divides the budget cost of Attach frames, because they are cheap and replies wait for them.
 	attachCost = 8
-	// syncRetry is how long no sync begins after the replica refused one. Its map is newer than this node's, for a moment.
+	// syncRetry pauses new syncs after the replica refused one, usually because its map is briefly newer.
 	syncRetry = 100 * time.Millisecond
-	// keepScratch is how many bytes of room are kept for a walk.
+	// keepScratch is the capacity in bytes up to which the scan buffer is reused.
 	keepScratch = 256 << 10
 )
 
-// NeedsSync reports whether Sync has something to do. Atomic.
+// NeedsSync reports whether Sync has work. It takes no lock.
 func (s *Sender) NeedsSync() bool { return s.work.Load() }
 
-// look notes whether Sync has something to do.
 func (s *Sender) look() {
 	waiting := s.mu.counts[tallyReady] > 0 && s.mu.now >= s.mu.holdOff
 	if s.mu.syncing >= 0 {
@@ -40,38 +38,36 @@ func (s *Sender) look() {
 		(s.attaches() || waiting && s.open()))
 }
 
-// attaches reports whether there are slots to attach, and the replica has the map that it needs for that.
+// canAttach reports whether there are detached slots, and the replica's map is recent enough to attach them.
 func (s *Sender) attaches() bool {
 	return s.mu.counts[tallyDetached] > 0 && (s.mu.theirs == 0 || s.mu.theirs >= s.mu.epoch)
 }
 
-// open reports whether a sync may send more. One step of its own may always be on its way. If clients write without a
-// pause, their effects alone fill the window, and no sync would ever end.
+// windowOpen reports whether a sync may send more. One step may always be in flight, so writes cannot starve it.
 func (s *Sender) open() bool {
 	n := s.mu.buf.len()
 	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0)
 }
 
-// pacing keeps a sync from filling the queue between the nodes. The window grows while acknowledgements come about as
-// quickly as the quickest one on this connection, and shrinks when they take longer, because the difference is time spent
-// in a queue. LEDBAT (RFC 6817) does the same.
+// pacing is delay-based congestion control for full syncs, like LEDBAT (RFC 6817). The window grows while the
+// acknowledgement latency is near its minimum, and shrinks when queueing raises it.
 type pacing struct {
 	window  int           // bytes
-	base    time.Duration // the quickest acknowledgement of the connection; 0 = none yet
+	base    time.Duration // lowest latency on this connection, or 0
 	sentAt  time.Duration // when the measured bytes were appended
 	measure uint64        // offset whose acknowledgement ends the measurement; 0 = none is under way
 }
 
 func newPacing() pacing { return pacing{window: syncWindowMin} }
 
-// sent begins a measurement with the bytes before end.
+// sent starts a latency measurement for the offset end, unless one is running.
 func (p *pacing) sent(end uint64, now time.Duration) {
 	if p.measure == 0 {
 		p.measure, p.sentAt = end, now
 	}
 }
 
-// acked ends it, once they are acknowledged.
+// acked completes the measurement once its offset is acknowledged, and adjusts the window.
 func (p *pacing) acked(offset uint64, now time.Duration) {
 	if p.measure == 0 || offset < p.measure {
 		return
@@ -88,9 +84,8 @@ func (p *pacing) acked(offset uint64, now time.Duration) {
 	}
 }
 
-// Sync attaches slots and goes on with full syncs, sending about budget bytes. It sends slots one after another, those
-// with the fewest copies first. One goroutine at a time calls it, holding no lock, as long as more is true or NeedsSync
-// says so.
+// Sync attaches slots and advances full syncs by about budget bytes. It syncs one slot at a time, those with the fewest
+// in-sync replicas first. Only one goroutine may call it at a time, holding no lock.
 func (s *Sender) Sync(now time.Duration, budget int) (sent int, more bool) {
 	for sent < budget {
 		n := s.step(now, min(syncStep, budget-sent))
@@ -102,8 +97,7 @@ func (s *Sender) Sync(now time.Duration, budget int) (sent int, more bool) {
 	return sent, s.NeedsSync()
 }
 
-// Attach is the part of Sync for which clients wait: it attaches about that many slots and sends no keys. It is called
-// like Sync.
+// Attach is like Sync, but only attaches up to the given number of slots, which is the part that clients wait for.
 func (s *Sender) Attach(now time.Duration, slots int) (more bool) {
 	for ; slots > 0; slots-- {
 		if s.step(now, 0) == 0 {
@@ -113,8 +107,7 @@ func (s *Sender) Attach(now time.Duration, slots int) (more bool) {
 	return true
 }
 
-// step does one piece of work under one slot's lock, and returns how many bytes it sent; 0 = there was nothing to do. With
-// a budget of 0 it only attaches.
+// step works on one slot, and returns its cost in bytes, or 0 if there is no work. With budget 0 it only attaches.
 func (s *Sender) step(now time.Duration, budget int) (sent int) {
 	slot, state := s.next(now, budget > 0)
 	if state == slotNone {
@@ -130,7 +123,7 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 	}
 	records := s.scratch[:0]
 	if state == slotUnequal {
-		// With the slot's lock none is added: those of later writes come with their effects.
+		// The latch keeps these records complete. Later records travel with their effects.
 		records = s.opt.Positions.appendParts(s.opt.Requests.appendRecords(records, slot), slot, s.transactions())
 	}
 	s.mu.Lock()
@@ -150,7 +143,7 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 		s.release()
 	}
 	s.keep(records)
-	return int(s.mu.buf.end-before)/cost + 1 // if the slot has changed meanwhile, that does not end the work
+	return int(s.mu.buf.end-before)/cost + 1 // never 0, because other slots may still have work
 }
 
 func (s *Sender) keep(scratch []byte) {
@@ -159,8 +152,7 @@ func (s *Sender) keep(scratch []byte) {
 	}
 }
 
-// next is the slot to work on: one to attach (slotDetached) or, if keys may be sent, one to begin (slotUnequal) or to
-// continue (slotSyncing).
+// next picks a slot to attach (slotDetached) or, if keys is set, a sync to start (slotDiverged) or continue.
 func (s *Sender) next(now time.Duration, keys bool) (slot uint16, state slotState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,15 +174,14 @@ func (s *Sender) next(now time.Duration, keys bool) (slot uint16, state slotStat
 func (s *Sender) nextDetached() uint16 {
 	for ; ; s.mu.hint++ {
 		if c := s.slots.at(uint16(s.mu.hint)); c == nil {
-			s.mu.hint |= pageSlots - 1 // the page's last
+			s.mu.hint |= pageSlots - 1 // skip the unallocated page
 		} else if c.state == slotDetached {
 			return uint16(s.mu.hint)
 		}
 	}
 }
 
-// nextReady takes slots from a list, which is made again when it is empty. To look through all slots for each one would be
-// quadratic.
+// nextReady returns the next slot to sync. It caches a sorted list, because a search per slot would be quadratic.
 func (s *Sender) nextReady() uint16 {
 	ready := func(c *carried) bool { return c.tags.Load()>>tallyReady&1 == 1 }
 	for {
@@ -214,7 +205,7 @@ func (s *Sender) nextReady() uint16 {
 	}
 }
 
-// attach sends this copy's position. From here on effects are sent.
+// attach sends the slot's position. From now on, its effects are sent too.
 func (s *Sender) attach(slot uint16, c *carried) {
 	at := s.position(slot, c)
 	s.control(frameAttach, slot, s.mu.epoch, c.term, at.Term, at.Seq)
@@ -222,9 +213,8 @@ func (s *Sender) attach(slot uint16, c *carried) {
 	s.arrive(slot, c, slotAttaching)
 }
 
-// position is where this node's copy is. A copy that equals no other gets a new position of its own: this node was made
-// primary by force, or has made a change outside of any term, and what it has is now the slot. The caller holds the slot's
-// lock.
+// position returns the slot's position. It first replaces a partial one, as after a forced promotion, by a unique new
+// one, since the primary's data is authoritative. The caller must hold the slot's latch.
 func (s *Sender) position(slot uint16, c *carried) Position {
 	if s.opt.Positions.Get(slot).Partial() {
 		s.opt.Positions.count(slot, c.term)
@@ -232,15 +222,14 @@ func (s *Sender) position(slot uint16, c *carried) Position {
 	return s.opt.Positions.Get(slot)
 }
 
-// arrive makes the slot live when the replica has acknowledged everything up to this point.
+// liveWhenAcked sets a transitional state, which becomes live once the current end of the stream is acknowledged.
 func (s *Sender) arrive(slot uint16, c *carried, state slotState) {
 	c.state, c.mark = state, s.mu.buf.end
 	s.mu.marks.push(mark{c.mark, slot, false})
 	s.changed(slot, c)
 }
 
-// begin makes the replica empty its copy. It is never called while the primary waits for the replica, because that copy
-// may be the only other one.
+// beginSync makes the replica clear the slot. It must not be called while the slot waits for the replica.
 func (s *Sender) begin(slot uint16, c *carried) {
 	if c.told != c.term {
 		s.tell(slot, c, c.term)
@@ -252,23 +241,23 @@ func (s *Sender) begin(slot uint16, c *carried) {
 	s.changed(slot, c)
 }
 
-// walk sends some of the slot's keys, under the slot's lock.
+// scan sends the slot's next keys. The caller must hold the slot's latch.
 func (s *Sender) walk(slot uint16, budget int) (sent int) {
 	c := s.slots.at(slot)
 	s.mu.Lock()
-	cursor := c.cursor // only this goroutine changes it, and Restart, under the slot's lock
+	cursor := c.cursor // stays valid, because it changes only under the latch
 	s.mu.Unlock()
 	out, next, done := s.opt.Source.Walk(slot, cursor, s.scratch[:0], budget)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.mu.buf.end
 	switch {
-	case c.state != slotSyncing: // a reset, or another map
+	case c.state != slotSyncing: // a reset or a new map has cancelled the sync
 	case !s.room(len(out)):
 		s.overflow()
 	default:
 		s.mu.taken.since = 0
-		s.give(out) // what is so long that it is lent is longer than what keep keeps
+		s.give(out) // safe: recycle never reuses a buffer long enough to be borrowed
 		s.mu.buf.note(len(out))
 		s.mu.pace.sent(s.mu.buf.end, s.mu.now)
 		c.cursor = next
@@ -284,14 +273,14 @@ func (s *Sender) walk(slot uint16, budget int) (sent int) {
 	return int(s.mu.buf.end-before) + 1
 }
 
-// Restart begins to send a slot again from its start, if it is being sent. It is needed after an effect that may move keys
-// past the cursor, such as an exchange of databases. The caller holds the slot's lock.
+// Restart restarts the slot's full sync, if any. Call it, under the slot's latch, after an effect such as SWAPDB that
+// may move keys across the cursor.
 func (s *Sender) Restart(slot uint16) {
 	c := s.slots.at(slot)
 	if c == nil || !s.Syncing(slot) {
 		return
 	}
-	records := s.opt.Requests.appendRecords(nil, slot) // the replica forgets those that it has
+	records := s.opt.Requests.appendRecords(nil, slot) // SyncBegin clears the replica's records
 	records = s.opt.Positions.appendParts(records, slot, s.transactions())
 	s.mu.Lock()
 	defer s.mu.Unlock()

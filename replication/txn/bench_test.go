@@ -9,8 +9,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// BenchmarkTransaction measures what the protocol itself costs for two slots, with a replica each that answers at once: of one
-// node, and of two.
+// BenchmarkTransaction measures the protocol for two slots on one or two nodes, with instant replication.
 func BenchmarkTransaction(b *testing.B) {
 	for _, test := range []struct {
 		name string
@@ -85,7 +84,7 @@ func (w *benchWork) Next([][]byte) []Step {
 }
 func (w *benchWork) Reply() ([]byte, bool) { return nil, false }
 
-// BenchmarkAllSlots measures a node timeout in which a transaction has all slots of two nodes, and waits.
+// BenchmarkAllSlots measures holding the locks of all slots on two nodes for one node timeout.
 func BenchmarkAllSlots(b *testing.B) {
 	m, store, work := ring.NewMap(), &benchStore{}, &waitingWork{}
 	var nodes [2]*StateMachine
@@ -127,7 +126,7 @@ func BenchmarkAllSlots(b *testing.B) {
 	b.ReportMetric(float64(messages)/float64(b.N), "messages/op")
 }
 
-// waitingWork has all slots, and never knows what comes next.
+// waitingWork locks all slots, and always returns Later.
 type waitingWork struct{ benchWork }
 
 func (*waitingWork) Slots() []uint16      { return slices.Collect(ring.EverySlot().All()) }

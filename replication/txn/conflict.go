@@ -2,14 +2,11 @@ package txn
 
 import "slices"
 
-// What a transaction does about conflicts: slots that another transaction has locked.
-
-// largeSlots is from how many slots on two transactions probably have one in common.
+// largeSlots is the slot count from which two transactions probably share a slot.
 const largeSlots = 128
 
-// expectsConflict reports whether a new transaction skips the optimistic first attempt, because it is large and so is
-// another one of this home. Each such attempt would lock and release thousands of slots in vain, and a burst of them
-// would overflow the queues between the nodes.
+// expectsConflict reports whether a new transaction should skip the optimistic first attempt, because it is large and
+// this node coordinates another large one. A burst of such futile attempts would overflow the queues between nodes.
 func (n *StateMachine) expectsConflict(r *run) bool {
 	if len(r.slots) < largeSlots {
 		return false
@@ -22,7 +19,7 @@ func (n *StateMachine) expectsConflict(r *run) bool {
 	return false
 }
 
-// manyUndeclared is from how many undeclared slots on a transaction is likely to conflict with others of its kind.
+// manyUndeclared is the number of undeclared slots from which scripts are likely to conflict with each other.
 const manyUndeclared = 16
 
 // conflict restarts a transaction that has found a slot locked. The next attempt locks all slots that are known by now,
@@ -36,5 +33,5 @@ func (n *StateMachine) conflict(r *run) {
 	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > n.opt.RetrySlot {
 		r.slots = slices.Insert(r.slots, 0, n.opt.RetrySlot)
 	}
-	n.retry(r, !running && r.tries > 1) // later: it has asked to wait, and the queue is full
+	n.retry(r, !running && r.tries > 1) // delay if the slot's queue was full
 }

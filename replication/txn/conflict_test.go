@@ -2,7 +2,7 @@ package txn
 
 import "testing"
 
-// TestLargeTransactionsQueue: large transactions of one home do not all ask for all of their slots at once.
+// A coordinator's second large transaction must not request all its locks at once.
 func TestLargeTransactionsQueue(t *testing.T) {
 	g, work := manySlots(t, largeSlots, writes)
 	g.hold = func(Message) bool { return true }

@@ -7,40 +7,39 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// How it is decided whether a transaction exists.
+// Deciding the outcome.
 //
-// It does if each of its slots has its part, at the primary and at all replicas that are in sync. Then no death can take a
-// part away, and every slot comes to the same answer. As a rule, the owners tell the slot of the home that their parts are
-// safe, and it tells them that the transaction exists. If a slot has got another primary, or the home is silent, each slot
-// with an undecided part asks all others.
+// A transaction is committed if each of its slots has its prepare record on the primary and all in-sync replicas. No
+// failover can then remove a record, so all slots reach the same outcome. Normally, participants report Prepared to the
+// coordinator's slot, which announces the commit. After a failover, or if the coordinator is silent, each slot in doubt
+// queries all others.
 //
-// A slot without the part answers that it does not have it. It can't get it later, because only the primary that has
-// reserved the slot can make the part, and it has given the slot back. So the transaction never exists.
+// A slot without the record answers Aborted. It cannot prepare later, because only the primary that locked the slot
+// can, and that primary has released the lock.
 //
-// A slot that has lost all its copies since can't tell. It counts as having its part: what it had is gone in any case. But
-// before it was lost, it may have told somebody that it has no part, and that word may still be on its way. So an answer
-// counts only if it was given by a map that has every change of the transaction's slots that the asker, or anybody who
-// answered, knows of. Then everybody who answers for a slot that lives knows that the other one is lost, and takes no old word
-// of it.
+// A slot that has since lost its primary and all replicas counts as prepared, because its data is gone either way. But
+// an earlier Aborted from that slot may still be in flight. So a vote counts only if its sender's map had every term of
+// the transaction's slots known to this node or to any voter. All surviving voters then know of the loss, and ignore
+// the stale vote.
 
-// ask is a question that waits for an answer, or the answer for replicas.
+// query is a request whose response waits for an outcome or for replication.
 type ask struct {
 	from ring.NodeID
 	id   ID
-	txn  *Txn   // nil: it is a Check
-	by   uint16 // the slot that asks
-	said answer // what that slot knows
+	txn  *Txn // nil for MsgValidate
+	by   uint16
+	said answer // the status that the querying slot knows
 
-	back  MessageKind // of the answer
-	stand Stand       // of an Answer; Unknown: that is not clear yet
-	at    uint64      // end of the log that has to be safe first
+	back  MessageKind
+	stand Stand  // status to respond with; Unknown until it is determined
+	at    uint64 // log index that must be replicated before the response
 }
 
-// kept is an outcome that somebody may still ask for.
+// retained is an outcome that other slots may still query.
 type kept struct {
 	txn    *Txn
 	exists bool
-	at     uint64 // end of the log that has it
+	at     uint64 // log index of the outcome
 	votes  *votes
 	next   time.Duration
 }
@@ -52,10 +51,9 @@ func (k *kept) stand() Stand {
 	return DoesNot
 }
 
-// hasWork reports whether there may be anything for look to do.
 func (s *slot) hasWork() bool { return len(s.parts)+len(s.asks)+len(s.due)+len(s.queue) > 0 }
 
-// look does what can be done in a slot now.
+// processSlot makes all possible progress in a slot: it votes, decides, answers queries and grants the lock.
 func (n *StateMachine) look(s *slot) {
 	for len(s.parts) > 0 {
 		p, left := s.parts[0], len(s.parts)
@@ -78,21 +76,21 @@ func (n *StateMachine) look(s *slot) {
 	n.grantNext(s)
 }
 
-// tell sends the slot at a place of a transaction a question or an answer of the slot s.
+// sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (n *StateMachine) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
 	m := Message{Kind: kind, Slot: t.Places[place].Slot, By: Place{Slot: s.number, Term: s.term}, ID: t.ID, Stand: stand}
-	if kind == Ask && stand != Everyone { // the others mean nothing to a slot that does not know the transaction, which may be long
+	if kind == Ask && stand != Everyone { // only these need the descriptor, which may be long
 		m.Txn = t
 	}
 	n.send(m)
 }
 
-// resolve decides about a part, if that is possible.
+// resolve commits or aborts p if the votes suffice.
 func (n *StateMachine) resolve(s *slot, p *part) {
 	if !p.votes.decisive() {
 		return
 	}
-	first := p == s.parts[0] // what comes before it in the slot exists as well, and has to be first
+	first := p == s.parts[0] // records must commit in log order
 	c := p.votes.count(n.m)
 	have, not := c.without(p.votes.answers[p.own])
 	switch {
@@ -107,21 +105,21 @@ func (n *StateMachine) resolve(s *slot, p *part) {
 	}
 }
 
-// exists ends the first part of a slot, whose transaction exists.
+// commit commits the slot's oldest prepare record.
 func (n *StateMachine) exists(s *slot) {
 	p := s.parts[0]
 	s.parts = slices.Delete(s.parts, 0, 1)
 	if s.by == p {
 		s.by = nil
 	}
-	if !p.said && p.own > 0 { // the slot of the home may still wait for this one
+	if !p.said && p.own > 0 { // the coordinator's slot may still wait for this vote
 		n.tell(s, p.txn, 0, Answer, DoesSo)
 	}
 	n.opt.Store.Done(s.number, p.mark, p.txn)
 	n.keep(s, p.txn, true, n.log(s, Entry{Kind: Exists, Txn: p.txn}))
 }
 
-// never undoes a part and all that followed it in the slot.
+// abort rolls back the prepare record at an index, and everything after it in the slot.
 func (n *StateMachine) never(s *slot, at int) {
 	dropped := slices.Clone(s.parts[at:])
 	s.parts = s.parts[:at]
@@ -135,7 +133,7 @@ func (n *StateMachine) never(s *slot, at int) {
 	}
 }
 
-// keep remembers an outcome. The slot of the home tells all others of it, and every slot tells them that there is nothing.
+// retain stores an outcome. The coordinator's slot announces a commit at once, and every slot announces an abort.
 func (n *StateMachine) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 	v := n.votesOf(t, s.number)
 	k := &v.room.kept
@@ -156,10 +154,11 @@ func (n *StateMachine) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
 	return k
 }
 
-// close tells the other slots of an outcome, and forgets it when all of them know it. It answers false if it has to be called again when the replicas have more.
+// propagate announces an outcome, and forgets it once all slots are settled. It returns false if it must be called
+// again after the next acknowledgement from the replicas.
 func (n *StateMachine) close(s *slot, k *kept) (done bool) {
 	if n.now >= k.next {
-		k.next = n.now + n.linger() // nobody is in a hurry to forget
+		k.next = n.now + n.linger() // cleanup is not urgent
 		n.tellAll(s, k.votes, k.stand())
 	}
 	if k.votes.open > 0 {
@@ -185,7 +184,6 @@ func (n *StateMachine) forget(s *slot, k *kept) {
 	n.opt.Store.Append(s.number, Entry{Kind: Forget, Txn: k.txn})
 }
 
-// ask takes a question.
 func (n *StateMachine) ask(s *slot, m *Message) {
 	if m.Stand == Everyone {
 		if k := s.kept.get(m.ID); k != nil {
@@ -199,7 +197,7 @@ func (n *StateMachine) ask(s *slot, m *Message) {
 	n.touch(s.number)
 }
 
-// answerAsks answers what can be answered now.
+// answerQueries responds to the queries whose status is known and replicated.
 func (n *StateMachine) answerAsks(s *slot) {
 	left := s.asks[:0]
 	for _, a := range s.asks {
@@ -219,11 +217,11 @@ func (n *StateMachine) answerAsks(s *slot) {
 	s.asks = left
 }
 
-// stand answers how a transaction stands here, and the end of the log that says so. Unknown: that is not clear yet.
+// status returns the slot's response to a query, or Unknown if it must wait, and the log index that backs it.
 func (n *StateMachine) stand(s *slot, a *ask) (Stand, uint64) {
 	t, news := a.txn, a.said.stand != Unknown
 	if s.by != nil && s.by.id == t.ID && s.by.txn == nil {
-		n.drop(s, t.ID) // from now on the slot can't get a part
+		n.drop(s, t.ID) // ensures that the slot can never prepare
 	}
 	if i := s.find(t.ID); i >= 0 {
 		p := s.parts[i]
@@ -248,13 +246,12 @@ func (n *StateMachine) stand(s *slot, a *ask) (Stand, uint64) {
 	case k != nil:
 		return k.stand(), k.at
 	case s.born > t.Places[t.index(s.number)].Term:
-		return HasPart, n.opt.Store.End(s.number) // it is lost, and its log says so
+		return HasPart, n.opt.Store.End(s.number) // the slot's data was lost, which counts as prepared
 	}
 	k = n.keep(s, t, false, n.log(s, Entry{Kind: Never, Txn: t}))
 	return DoesNot, k.at
 }
 
-// answered takes an answer.
 func (n *StateMachine) answered(s *slot, m *Message) {
 	v := n.votes[m.ID]
 	if v == nil {
@@ -266,7 +263,8 @@ func (n *StateMachine) answered(s *slot, m *Message) {
 		return
 	}
 	n.hearOf(v, place, answer{m.Stand, m.Epoch, m.By.Term})
-	if k := s.kept.get(m.ID); k != nil && place >= 0 && m.By.Slot != s.number && (n.now < k.next || n.now < k.votes.tellNext) { // else all are told in a moment
+	// Send the outcome to the voter, unless a broadcast is due anyway.
+	if k := s.kept.get(m.ID); k != nil && place >= 0 && m.By.Slot != s.number && (n.now < k.next || n.now < k.votes.tellNext) {
 		n.tell(s, k.txn, place, Ask, k.stand())
 	}
 	n.touch(s.number)

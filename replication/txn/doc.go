@@ -1,34 +1,25 @@
-// Package txn is a protocol for transactions over slots of several nodes: all or nothing, and isolated, whoever dies. It is
-// pure: messages, acknowledgements, maps and time come in; messages and orders to the keyspace go out. docs/design/transactions.md
-// explains the protocol. Package server/internal/transaction/driver is the process around it.
+// Package txn implements atomic, isolated transactions over the slots of several nodes, tolerating any node's failure.
 //
-// # Parts
+// The protocol is two-phase commit without a decision record, with strict two-phase locking of slots. A transaction is
+// committed exactly if every slot has replicated its prepare record. So slots in doubt can derive the outcome from each
+// other, without the coordinator (decide.go). See docs/design/transactions.md.
 //
-// A [StateMachine] is a node's part in it, in two roles. As the home of a transaction it reserves slots and has commands run
-// (home.go). As the primary of slots it does what homes ask for (owner.go), and finds out with the other slots whether a
-// transaction exists (decide.go). A [Copy] is what a replica keeps of a slot besides its keys.
+// The package must stay deterministic: no I/O, goroutines or clock. server/internal/transaction/driver runs it.
 //
-// # How a node uses it
+// # Usage
 //
-// The keyspace and the streams to replicas are the [Store] of the Node. One lock guards the Node. It is taken before those of
-// the slots, which the methods of the Store take.
+// A [StateMachine] is both coordinator and participant. The caller serializes all calls, and holds no slot latch,
+// because the [Store] takes those. It must not drive the state machine while the node has no lease.
+//   - Call Tick first, and then several times per NodeTimeout. Pass messages to Receive.
+//   - Call Begin on the primary of a transaction's first slot. A transaction with a single slot, or with one primary
+//     and no replicas, can run as a plain command instead.
+//   - Run plain commands only in slots that are Free, and cache that result. Otherwise call RequestTurn.
+//   - Call Acked when replicas acknowledge a slot's entries, or leave its in-sync set.
+//   - Once the replication streams use a new cluster map, call Lose, SetMap and Gain, in this order. A slot is lost
+//     when a handoff releases it, and gained again if the handoff is cancelled.
 //
-//   - [StateMachine.Begin] runs a transaction at the primary of its first slot. One that has a single slot, or whose slots have one
-//     primary and no replicas, needs nothing of this package but Free.
-//   - A command outside of transactions runs only in a slot that is [StateMachine.Free]. Else it waits, and [StateMachine.Knock] has it
-//     called. This is asked for each command. So a node keeps the answer beside the lock of the slot.
-//   - [StateMachine.Acked] is called when replicas have acknowledged entries of a slot, or a map says that they need not.
-//   - With a new map, [StateMachine.Lose], [StateMachine.Follow] and [StateMachine.Gain] are called, in this order, once the streams follow that map.
-//     A slot that is released in a handoff is lost at that moment. If the handoff is called off, it is gained again.
-//   - [StateMachine.Receive] takes messages, and [StateMachine.Tick] has time pass, several times in each NodeTimeout. Tick comes first of all.
-//   - Nothing is called while the node has no lease.
+// # Replicas
 //
-// # Entries in a stream
-//
-// An entry of a slot's log is a frame of its stream: see package replication. A [Part] is effects, which replicas take as
-// one run. [Exists] and [Forget] only need the ID of the transaction. [Part] and [Never] need all of it, unless the log has
-// a part that is undone. A replica hands each entry to its [Copy], which says what to apply. Each counts as one effect in
-// the position of the slot, but for [Begun]: replicas see in the map when a slot begins anew.
-//
-// A replica whose copy has a Tail does not answer reads, because it lacks what may have been acknowledged.
+// Log entries travel in the replication stream. A replica passes each to the slot's [SlotState], which says what to
+// apply. While that has a Tail, the replica must not serve reads, because it may lack acknowledged writes.
 package txn

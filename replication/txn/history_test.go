@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// What must be true at the end of a simulation. Every request that writes adds its token to the log of each of its slots,
-// and reads how long the log is. So the logs and the replies say in which order requests were done, and one order must
-// explain all of it. That is what strict serializability, or linearizability over several keys, means.
+// The strict serializability checker. Each write appends its token to a log in each of its slots, and reads the log's
+// length. The logs and replies thus give a precedence graph, which must be acyclic.
 
 // seen is what a request has read of a slot.
 type seen struct {
@@ -34,10 +33,10 @@ func (r *request) seen(s *sim) (list []seen) {
 	return list
 }
 
-// graph says which of two requests came first.
+// graph is the precedence graph of requests.
 type graph struct {
 	after map[string][]string
-	count map[string]int // of edges that come in
+	count map[string]int // in-degree
 }
 
 func (g *graph) edge(a, b string) {
@@ -85,7 +84,7 @@ func (s *sim) checkHistory() {
 			s.t.Fatalf("the accounts have %d too much", sum)
 		}
 		for _, r := range all {
-			if len(r.slots) != 2 { // else it has gone into the other list
+			if len(r.slots) != 2 { // a move pushes the element onto another list
 				for w := range strings.FieldsSeq(r.reply) {
 					if e, ok := strings.CutPrefix(w, "popped:"); ok {
 						lists[e]++
@@ -120,7 +119,7 @@ func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, born 
 		sum += x.sum
 		log := logs[x.slot]
 		if x.born != born[x.slot] {
-			continue // it is lost
+			continue // the slot's data was lost since
 		}
 		switch {
 		case x.length > len(log) || x.length > 0 && log[x.length-1] != x.last:
@@ -140,13 +139,13 @@ func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, born 
 	}
 }
 
-// order checks that there is an order of all requests. One that had its reply before another began comes first.
+// order adds the real-time edges, and checks for cycles with Kahn's algorithm.
 func (s *sim) order(g *graph, all []*request) {
 	slices.SortFunc(all, func(a, b *request) int { return a.began - b.began })
 	ends := slices.SortedFunc(slices.Values(all), func(a, b *request) int { return a.ended - b.ended })
 	now, n := "", 0
 	for _, r := range all {
-		for n < len(ends) && ends[n].ended < r.began { // a moment behind the end of each
+		for n < len(ends) && ends[n].ended < r.began { // add a vertex for each completion time
 			next := fmt.Sprint("moment ", n)
 			if now != "" {
 				g.edge(now, next)

@@ -6,14 +6,14 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// One transaction may do several requests. Its Reply is a list then, which begins with a byte that begins no reply to a client. For each request the list has
+// listMark, which starts no RESP reply, marks a Txn.Reply as the reply list of a group commit. Each element is
 //
-//	id | number of its slots | the slots, two bytes each | length of its reply | the reply
+//	write ID | slot count | slots, two bytes each | reply length | reply
 const listMark = 0
 
 func isList(reply []byte) bool { return len(reply) > 0 && reply[0] == listMark }
 
-// AppendReply adds a request to such a list, which is empty at first. The request had keys in these slots. An empty reply only says that the request was done.
+// AppendReply adds a request with keys in slots to a reply list. An empty reply only records that the request ran.
 func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byte {
 	if len(list) == 0 {
 		list = append(list, listMark)
@@ -25,7 +25,7 @@ func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byt
 	return append(binary.AppendUvarint(list, uint64(len(reply))), reply...)
 }
 
-// Replies calls fn with each request that the transaction has done in a slot, and its reply. It stops where a list makes no sense.
+// Replies calls fn for each request that the transaction ran in the slot. It stops at a malformed element.
 func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []byte)) {
 	if !isList(t.Reply) {
 		fn(t.Request, slot, t.Reply)
@@ -51,7 +51,7 @@ func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []b
 	}
 }
 
-// cutCounted reads a number, and as many things of a size in bytes.
+// cutCounted reads a varint count, and that many items of size bytes.
 func cutCounted(p []byte, size uint64) (things, rest []byte, ok bool) {
 	n, at := binary.Uvarint(p)
 	if at <= 0 || n > uint64(len(p[at:]))/size {

@@ -30,7 +30,7 @@ func TestReplies(t *testing.T) {
 	}
 }
 
-// FuzzReplies reads anything as a list of replies. What it finds is no more than there is.
+// Decoding any reply list yields no more bytes than it has.
 func FuzzReplies(f *testing.F) {
 	f.Add(someReplies(), uint16(3))
 	f.Fuzz(func(t *testing.T, list []byte, slot uint16) {

@@ -15,8 +15,7 @@ var (
 	reads  = []string{}
 )
 
-// TestMoveOfWhatIsLost: an element is pushed and moved on. The replica of its new list has the move, that of the old one has
-// neither, and the primary dies.
+// An element is pushed and then moved. Only the destination's replica has the move when the primary dies.
 func TestMoveOfWhatIsLost(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 1)
@@ -29,7 +28,7 @@ func TestMoveOfWhatIsLost(t *testing.T) {
 	g.end()
 }
 
-// TestReaderSeesHalf: the part of one slot is safe, and that of the other is not.
+// A reader must wait while only one of two prepare records is replicated.
 func TestReaderSeesHalf(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 1)
@@ -42,7 +41,7 @@ func TestReaderSeesHalf(t *testing.T) {
 	g.end()
 }
 
-// TestReadOfWhatIsLost: a transaction stores what it has read in another slot, whose last write is lost with its primary.
+// A transaction stores a value that it read from an unreplicated write, which is then lost in a failover.
 func TestReadOfWhatIsLost(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.stop(0, 1)
@@ -52,11 +51,11 @@ func TestReadOfWhatIsLost(t *testing.T) {
 		t.Fatalf("it has the reply %s", store.reply)
 	}
 	g.kill(0)
-	g.ask(2, false, 3, writes) // comes before the write that is repeated
+	g.ask(2, false, 3, writes) // precedes the retry of the lost write
 	g.end()
 }
 
-// TestOnlyCleanCopyDies: the outcome is not known when the only copy dies that was never changed.
+// The coordinator dies after only some slots have prepared, so all must roll back.
 func TestOnlyCleanCopyDies(t *testing.T) {
 	for name, at := range map[string]map[uint16][]int{
 		"replicas=1": {3: {0, 1}, 4: {2, 1}, 5: {1, 2}},
@@ -79,7 +78,7 @@ func TestOnlyCleanCopyDies(t *testing.T) {
 	}
 }
 
-// TestOutcomeIsAskedLate: the client has its reply for long when a new primary has to ask for the outcome.
+// A new primary queries the outcome long after the client got its reply.
 func TestOutcomeIsAskedLate(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
 	g.hold = func(m Message) bool { return m.Kind == Ask && m.To == g.nodes[1].id }
@@ -98,7 +97,7 @@ func TestOutcomeIsAskedLate(t *testing.T) {
 	g.end()
 }
 
-// TestOwnerRestartsAmid: an owner dies between a transaction's read and its write.
+// A participant dies between a transaction's read and its write.
 func TestOwnerRestartsAmid(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
 	g.hold = func(m Message) bool { return m.Kind == Run && m.Step == 3 }
@@ -113,8 +112,7 @@ func TestOwnerRestartsAmid(t *testing.T) {
 	g.end()
 }
 
-// TestSlotsMoveMeanwhile: two transactions need the same slots, and both slots are handed over. The first one has reserved them,
-// and has a command to run yet.
+// Both slots of two conflicting transactions are handed off while the first one holds the locks.
 func TestSlotsMoveMeanwhile(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
 	g.hold = func(m Message) bool { return m.Kind == Run }
@@ -142,7 +140,7 @@ func TestSlotsMoveMeanwhile(t *testing.T) {
 	g.end()
 }
 
-// TestHomeIsNotHeard: an owner and the home can't hear each other, and both have leases.
+// A partition separates a participant from the coordinator, and both keep their leases.
 func TestHomeIsNotHeard(t *testing.T) {
 	for name, last := range map[string]MessageKind{"running": Run, "saved": Answer} {
 		t.Run(name, func(t *testing.T) {
@@ -153,14 +151,14 @@ func TestHomeIsNotHeard(t *testing.T) {
 			g.net, g.hold = nil, func(Message) bool { return false }
 			g.wait(3 * simTimeout)
 			if !g.nodes[2].n.Free(4) || last == Answer && !g.ended(r) {
-				t.Fatal("the owner waits for the home")
+				t.Fatal("the participant waits for the coordinator")
 			}
 			g.end()
 		})
 	}
 }
 
-// TestStreamIsReset: the replica has the part, and the stream begins anew before it is told the outcome.
+// The replication stream is reset between the prepare record and the outcome.
 func TestStreamIsReset(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.hold = func(m Message) bool { return m.Kind == Ask && m.Slot == 4 }
@@ -171,18 +169,17 @@ func TestStreamIsReset(t *testing.T) {
 	g.hold = func(Message) bool { return false }
 	g.run()
 	if !g.has(2, 4, r) || g.has(1, 4, r) {
-		t.Fatal("the stage is not set")
+		t.Fatal("setup failed")
 	}
 	clear(g.stopped)
 	g.run()
 	if c := l.slots[4]; c.state == live && !g.has(1, 4, r) {
-		t.Fatal("the copy counts as equal, and is not")
+		t.Fatal("the replica counts as equal, and is not")
 	}
 	g.end()
 }
 
-// TestSyncOfUndecided: a slot is to get a new copy while it has a part that is undone later, since the primary falls silent and
-// loses the other slot.
+// A slot gets a new replica while it is in doubt, and the transaction later aborts.
 func TestSyncOfUndecided(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0}})
 	old, replica := g.nodes[0], g.nodes[2]
@@ -192,7 +189,7 @@ func TestSyncOfUndecided(t *testing.T) {
 	g.run()
 	copied := old.out[replica].slots[4]
 	if !g.has(0, 4, r) || g.has(2, 4, r) || copied.state == live {
-		t.Fatalf("the copy is made while the outcome is not known: %v", g.log(2, 4))
+		t.Fatalf("the replica is made while the outcome is not known: %v", g.log(2, 4))
 	}
 	old.leased = false
 	g.commit(ring.SetSlots{Slots: one(3), From: old.id, Primary: g.nodes[1].id})
@@ -205,7 +202,7 @@ func TestSyncOfUndecided(t *testing.T) {
 	g.end()
 }
 
-// TestRepeatAtNewHome: the client has not got its reply, and the home dies.
+// The coordinator dies before the client gets its reply, and the client retries.
 func TestRepeatAtNewHome(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.deaf = true
@@ -219,7 +216,7 @@ func TestRepeatAtNewHome(t *testing.T) {
 	g.end()
 }
 
-// TestPopOfWhatIsUndone: a client wants the element of a push that is undone.
+// A client tries to pop an element whose push is later rolled back.
 func TestPopOfWhatIsUndone(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 2)
@@ -232,7 +229,7 @@ func TestPopOfWhatIsUndone(t *testing.T) {
 	g.end()
 }
 
-// TestClearMeanwhile: all lists are emptied while an element is on its way from one to another.
+// All lists are cleared during a move between two of them.
 func TestClearMeanwhile(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}, 5: {1, 2}})
 	g.ask(0, false, 3, []string{"log", "push"})
@@ -251,7 +248,7 @@ func TestClearMeanwhile(t *testing.T) {
 	g.end()
 }
 
-// TestCommandsHaveTheirTurn: transactions follow each other in a slot without a pause, and a command waits for it.
+// Back-to-back transactions must not starve a plain command.
 func TestCommandsHaveTheirTurn(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.hold = func(m Message) bool { return m.Kind == Run && m.Slot == 4 }
@@ -272,7 +269,7 @@ func TestCommandsHaveTheirTurn(t *testing.T) {
 	g.end()
 }
 
-// TestRollingUpgrade: as long as a node is old, nobody sends what it does not know.
+// No transaction messages or entries are sent while any node is too old for them.
 func TestRollingUpgrade(t *testing.T) {
 	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}, 5: {2}})
 	for _, n := range g.nodes {
@@ -297,9 +294,9 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	g.ask(1, false, 3, writes, 5, writes)
 	known()
-	g.kill(2) // slot 5 begins anew
+	g.kill(2) // slot 5 restarts empty
 	known()
-	g.nodes[0].n.Allow() // the others have not heard of it yet
+	g.nodes[0].n.Allow() // the other nodes are not enabled yet
 	g.hold = func(Message) bool { return false }
 	clear(g.stopped)
 	r := g.ask(2, false, 3, writes, 5, writes)

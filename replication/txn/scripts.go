@@ -4,39 +4,37 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// A script may have its slots for long. Its home tells their owners so each time that it says that the transaction goes on. Others then wait
-// longer than they would for a slot that nobody serves. Once the script has run for Scripts.BusyAfter, they are refused.
-
-// Holder says what has a slot. It stands in the Step of Hold and of Taken.
+// Holder tells participants whether a script holds a slot lock. Requests wait longer for a script than for an
+// unavailable slot, and get BUSY after Scripts.BusyAfter. It travels in Message.Step.
 type Holder uint8
 
-// What may have a slot.
+// The kinds of lock holders.
 const (
-	Brief        Holder = iota // no script, as far as is known
-	Script                     // a script, for which others wait
+	Brief        Holder = iota // not known to be a script
+	Script                     // a script that has not reached the busy threshold
 	BusyScript                 // a script that has run for too long
-	BusyFunction               // the same, called by FCALL
+	BusyFunction               // like BusyScript, but called by FCALL
 )
 
-// IsBusy reports whether those who want the slot are refused.
+// IsBusy reports whether requests for the slot get a BUSY error.
 func (h Holder) IsBusy() bool { return h >= BusyScript }
 
 func holderOf(m *Message) Holder { return Holder(min(m.Step, int(BusyFunction))) } //nolint:gosec // 0 to 3
 
 // Scripted is a [Work] that may run scripts.
 type Scripted interface {
-	// Script reports whether it does, and whether the first one is a function.
+	// Script reports whether the work runs scripts (ok), and whether the first one is a function.
 	Script() (function, ok bool)
 }
 
-// Scripts is what a [StateMachine] needs in order to tell of scripts that take long.
+// Scripts connects a [StateMachine] to the handling of long-running scripts.
 type Scripts interface {
-	BusyAfter() (ms int64)                         // how long a script may run before others are refused; 0 or less = for ever
-	Holds(slot uint16, h Holder)                   // says what has a slot of this node now
-	BusyReply(request writeid.ID, h Holder) []byte // the reply to a request that is refused; nil = it has to be sent again
+	BusyAfter() (ms int64)                         // busy-reply-threshold; 0 or less disables it
+	Holds(slot uint16, h Holder)                   // records a local slot's lock holder
+	BusyReply(request writeid.ID, h Holder) []byte // nil means that the request must be retried
 }
 
-// holder is what the owners of a transaction's slots are told of it.
+// holder classifies a transaction for its keepalives.
 func (n *StateMachine) holder(r *run) Holder {
 	w, ok := r.work.(Scripted)
 	if !ok || n.opt.Scripts == nil || r.batch == nil {
@@ -54,7 +52,6 @@ func (n *StateMachine) holder(r *run) Holder {
 	return BusyScript
 }
 
-// held notes what has a reserved slot.
 func (n *StateMachine) held(s *slot, h Holder) {
 	if s.by.holder != h && n.opt.Scripts != nil && (s.by.txn == nil || h == Brief) {
 		s.by.holder = h
@@ -62,7 +59,7 @@ func (n *StateMachine) held(s *slot, h Holder) {
 	}
 }
 
-// behind takes the word of an owner that a script has a slot for which a transaction waits.
+// blockedByScript handles a conflict with a script: the transaction waits, yields, or replies BUSY.
 func (n *StateMachine) behind(r *run, h Holder) {
 	r.alive = n.now
 	if !h.IsBusy() || n.opt.Scripts == nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A simulation: some nodes, a leader, a network that loses, repeats and delays, and clients that send again what has no
-// reply. Each step is drawn from the seed. Processes end, fall silent and come back, and slots move. At last everything heals.
-// Then every request has a reply, nothing is left of transactions, and the histories are checked: see history_test.go.
+// A seeded simulation of nodes, a leader, a network that loses, duplicates and delays, and retrying clients. Nodes
+// crash, pause and return, and slots move. After healing, every request must have a reply, no transaction state may
+// remain, and the history must be strictly serializable (history_test.go).
 
 const simTimeout = time.Second
 
@@ -27,19 +27,19 @@ type sim struct {
 	nodes    []*simNode
 	slots    []uint16
 	replicas int
-	moves    bool // slots are handed over
-	quiet    bool // nothing breaks
-	deaf     bool // no reply arrives
-	oldNodes bool // a node may not understand a Hold that lists slots
+	moves    bool // enables handoffs
+	quiet    bool // disables faults
+	deaf     bool // drops all replies to clients
+	oldNodes bool // nodes ignore the slot list of a keepalive
 	net      []Message
 	cuts     map[[2]*simNode]bool
 	clients  []*client
-	lost     map[uint16]int // when a slot last lost all its copies
+	lost     map[uint16]int // step at which each slot last lost its data
 	pace     struct{ net, streams, leader, maps, clock int }
 	count    struct{ undone, syncs, handoffs, failovers, lost, crashes int }
 }
 
-// newSim begins with the slots at any nodes, and copies at the next ones.
+// newSim assigns primaries and replicas round-robin.
 func newSim(t testing.TB, seed uint64, nodes, replicas, clients int) *sim {
 	at := map[uint16][]int{}
 	for i, slot := range []uint16{3, 4, 127, 9000, 16383} {
@@ -102,14 +102,14 @@ func (s *sim) link() *stream {
 	return n.out[to]
 }
 
-// message delivers one of the messages that are under way, whichever.
+// message delivers a random in-flight message.
 func (s *sim) message() {
 	if len(s.net) == 0 {
 		return
 	}
 	i := s.r.IntN(min(len(s.net), 20))
 	m := s.net[i]
-	if s.quiet || s.r.IntN(20) > 0 { // else it comes again
+	if s.quiet || s.r.IntN(20) > 0 { // otherwise it is duplicated
 		s.net = append(s.net[:i], s.net[i+1:]...)
 	}
 	if !s.quiet && s.r.IntN(20) == 0 {
@@ -128,7 +128,7 @@ func (s *sim) give(m Message) {
 			to = n
 		}
 	}
-	if s.isCut(from, to) && m.Kind != Ask && m.Kind != Answer { // those go by the leader
+	if s.isCut(from, to) && m.Kind != Ask && m.Kind != Answer { // the simulation assumes that these are relayed
 		return
 	}
 	if s.oldNodes && m.Kind == Hold {
@@ -139,7 +139,7 @@ func (s *sim) give(m Message) {
 	}
 }
 
-// step does some of everything. How much of what is drawn once a run: the leader may be slow, or the streams, or the clock.
+// step advances all components, at relative speeds that are chosen once per run.
 func (s *sim) step() {
 	s.steps++
 	for range s.r.IntN(3) {
@@ -178,7 +178,7 @@ func (s *sim) step() {
 	s.settle()
 }
 
-// settle has replies leave, and slots become equal.
+// settle sends due replies, and makes acknowledged slots live.
 func (s *sim) settle() {
 	for _, n := range s.nodes {
 		if !n.up || !n.leased {
@@ -215,12 +215,11 @@ func (s *sim) up() (n int) {
 	return n
 }
 
-// fault breaks something.
 func (s *sim) fault(n *simNode, l *stream) {
 	switch k := s.r.IntN(12); {
 	case !n.up || !n.leased:
 	case k < 2:
-		if s.up() > 1 { // else nobody is left to begin anew
+		if s.up() > 1 { // keep one node to restart lost slots on
 			s.crash(n)
 		}
 	case k < 5:
@@ -232,7 +231,7 @@ func (s *sim) fault(n *simNode, l *stream) {
 	}
 }
 
-// mend mends something.
+// repair undoes one fault.
 func (s *sim) mend(n *simNode) {
 	switch {
 	case !n.up:
@@ -245,7 +244,7 @@ func (s *sim) mend(n *simNode) {
 	}
 }
 
-// heal mends everything, and waits until all requests have replies and nothing is left of transactions.
+// heal repairs all faults, and runs until all requests have replies and no transaction state remains.
 func (s *sim) heal() {
 	s.quiet, s.moves = true, false
 	clear(s.cuts)
@@ -290,7 +289,7 @@ func (s *sim) heal() {
 	s.t.Fatalf("it does not heal: %s", s.isClean())
 }
 
-// isClean says what is left: "" = all copies are equal, and have nothing of transactions.
+// leftovers describes any unfinished state, or returns "".
 func (s *sim) isClean() string {
 	for _, c := range s.clients {
 		if c.now != nil {
@@ -326,7 +325,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), 5)
 		for i := range steps {
-			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // they come and go
+			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // alternates during the run
 			s.step()
 		}
 		s.heal()

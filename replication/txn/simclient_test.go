@@ -17,15 +17,15 @@ type client struct {
 	history []*request
 }
 
-// request is what a client wants: for each slot in turn the commands that need nothing but that slot.
+// request is a client's transaction: commands[i] runs in slots[i].
 type request struct {
 	id       writeid.ID
 	token    string
 	slots    []uint16
 	commands []string
-	patient  bool // it waits until there is an element to take
-	undo     bool // at the end it wants to have done nothing, as if a watched key had changed
-	surprise bool // the home learns of the slots one after the other, as with a script
+	patient  bool // waits for an element to pop
+	undo     bool // rolls back at the end, as if a watched key had changed
+	surprise bool // reveals its slots one by one, like a script
 	began    int
 	ended    int
 	reply    string
@@ -36,13 +36,13 @@ func (r *request) writes(slot uint16) bool {
 	return slices.ContainsFunc(r.commands, func(c string) bool { return strings.Contains(c, fmt.Sprint("log ", slot, " ")) })
 }
 
-// next is a request that does nothing yet.
+// next returns a new, empty request.
 func (c *client) next() *request {
 	c.number++
 	return &request{id: writeid.ID{Origin: c.id, Number: c.number}, token: fmt.Sprint("t", c.id, ".", c.number), began: c.s.steps}
 }
 
-// draw makes a new request.
+// draw returns a random request.
 func (s *sim) draw(c *client) *request {
 	r := c.next()
 	slots := slices.Clone(s.slots)
@@ -67,7 +67,7 @@ func (s *sim) draw(c *client) *request {
 		r.slots, r.commands = slots[:2], []string{log(a) + fmt.Sprintf("\nadd %d -%d", a, x), log(b) + fmt.Sprintf("\nadd %d %d", b, x)}
 	case k < 16: // an element moves
 		r.slots, r.commands = slots[:2], []string{log(a) + fmt.Sprintf("\npop %d", a), log(b) + fmt.Sprintf("\npush %d $", b)}
-	default: // a look at all, or at some and a write
+	default: // a read of all slots, or of three
 		if s.r.IntN(2) == 0 {
 			slots = slots[:3]
 		}
@@ -79,10 +79,10 @@ func (s *sim) draw(c *client) *request {
 	return r
 }
 
-// patience is for how many steps a blocking command waits.
+// blockSteps is the timeout of a blocking command in simulation steps.
 const patience = 200
 
-// send sends a client's request to whoever serves its first slot by the map of some node.
+// send routes the request to its first slot's primary, using a random node's map.
 func (c *client) send() {
 	s, r := c.s, c.now
 	home := r.slots[0]
@@ -118,7 +118,7 @@ func (s *sim) replied(id writeid.ID, reply string) {
 	c.now = nil
 }
 
-// simWork is a request at its home.
+// simWork implements Work for a request.
 type simWork struct {
 	r     *request
 	next  int
@@ -134,7 +134,7 @@ func (w *simWork) Slots() []uint16 {
 
 func (w *simWork) Begin() { w.next, w.reply = 0, nil }
 
-// Next is all commands that do not need what the one before has popped, unless the home is to be surprised.
+// Next returns the commands up to the next dependency, or just one if the slots are undeclared.
 func (w *simWork) Next(results [][]byte) (steps []Step) {
 	popped := "-"
 	for _, result := range results {

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// The leader of the simulation. It knows what nodes would have reported at this moment.
+// commit changes the cluster map. The simulated leader inspects nodes directly instead of receiving reports.
 
 func (s *sim) commit(changes ...ring.Change) {
 	s.t.Helper()
@@ -25,7 +25,7 @@ func (s *sim) node(i ring.Index) *simNode {
 	return s.nodes[slices.IndexFunc(s.nodes, func(n *simNode) bool { return n.id == id })]
 }
 
-// serving is the slot's primary if it is at work by the newest term, else nil.
+// serving returns the slot's primary if it serves the current term, and otherwise nil.
 func (s *sim) serving(slot uint16) *simNode {
 	at := &s.m.Slots[slot]
 	n := s.node(at.Primary)
@@ -35,7 +35,7 @@ func (s *sim) serving(slot uint16) *simNode {
 	return nil
 }
 
-// decide has the leader look at one slot.
+// decide takes a random leader action on one slot.
 func (s *sim) decide() {
 	slot := s.slot()
 	at := &s.m.Slots[slot]
@@ -68,19 +68,19 @@ func (s *sim) decide() {
 	s.commit(set)
 }
 
-// lags reports whether a primary gives a replica up.
+// lags reports whether the primary would report the replica as behind.
 func (s *sim) lags(p, r *simNode, slot uint16) bool {
 	c := p.out[r].slots[slot]
 	return c != nil && (c.state == unequal || (!r.leased || s.isCut(p, r)) && s.r.IntN(4) == 0)
 }
 
-// isEqual reports whether a replica has all that its primary has, which waits for it.
+// isEqual reports whether a live replica has acknowledged the slot's whole log.
 func (s *sim) isEqual(p, r *simNode, slot uint16) bool {
 	c := p.out[r].slots[slot]
 	return c != nil && c.state == live && c.acked == p.copies[slot].pos.seq
 }
 
-// handOver goes on with a handoff.
+// advanceHandoff completes or cancels a pending handoff, if possible.
 func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
 	at := &s.m.Slots[slot]
 	if at.Next == ring.None {
@@ -98,7 +98,7 @@ func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
 	}
 	p.release(slot)
 	p.copies[slot].released = true
-	if !s.quiet && s.r.IntN(10) == 0 { // it is called off after all
+	if !s.quiet && s.r.IntN(10) == 0 { // cancelled after the release
 		set.ClearNext = true
 	} else {
 		set.Primary, set.Add, set.InSync = to.id, []ring.NodeID{p.id}, []ring.NodeID{p.id}
@@ -107,7 +107,7 @@ func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
 	s.commit(set)
 }
 
-// succeed finds a new primary for a slot whose primary is gone.
+// failOver finds a new primary for a slot whose primary is gone.
 func (s *sim) succeed(slot uint16, set *ring.SetSlots) {
 	at := &s.m.Slots[slot]
 	p := s.node(at.Primary)
@@ -128,7 +128,7 @@ func (s *sim) succeed(slot uint16, set *ring.SetSlots) {
 	}
 	to := s.any()
 	if !to.up || !to.leased || !hopeless && s.r.IntN(200) > 0 {
-		return // somebody may come back with it
+		return // a node with the data may still return
 	}
 	set.Primary, set.Force = to.id, true
 	for _, i := range at.Copies() {
@@ -141,7 +141,7 @@ func (s *sim) succeed(slot uint16, set *ring.SetSlots) {
 	s.count.lost++
 }
 
-// crash ends a process, with all that it has.
+// crash kills a node, which loses its data.
 func (s *sim) crash(n *simNode) {
 	n.up, n.leased = false, false
 	for _, l := range n.out {
@@ -155,7 +155,7 @@ func (s *sim) crash(n *simNode) {
 	s.count.crashes++
 }
 
-// restart begins the next process of a node, once the map counts on nothing of the last one.
+// restart starts a new incarnation, once the node is no longer primary of any slot.
 func (s *sim) restart(n *simNode) {
 	self := s.m.IndexOf(n.id)
 	var changes []ring.Change

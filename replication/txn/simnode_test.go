@@ -11,42 +11,42 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// simNode is a process: what a server makes of the package, on one goroutine.
+// simNode is a simulated server. It implements Store.
 type simNode struct {
 	s      *sim
 	id     ring.NodeID
-	life   uint64 // starts of the process
+	life   uint64
 	up     bool
-	leased bool // it has a lease, and does something
+	leased bool // without a lease, the node is paused
 	m      *ring.Map
 	n      *StateMachine
 	copies map[uint16]*simCopy
-	born   map[uint16]uint64 // Copy.Born of the slots of which it is primary
+	born   map[uint16]uint64 // SlotState.ResetTerm of each primary slot
 	out    map[*simNode]*stream
 	held   []*heldReply
-	order  uint64 // counts marks and commands
+	order  uint64 // logical clock for savepoints and commands
 }
 
 type position struct{ term, seq uint64 }
 
-// simCopy is a copy of a slot.
+// simSlot is one node's data of a slot.
 type simCopy struct {
 	keys
 	pos      position
 	partial  bool
-	txn      Copy     // while it is a replica's
-	from     *stream  // that it follows
-	journal  []string // what a primary has done
+	txn      Copy
+	from     *stream  // the stream that the slot follows
+	journal  []string // effects made as primary
 	marks    map[uint64]simMark
 	released bool
 }
 
 type simMark struct {
 	keys keys
-	at   int // place in the journal
+	at   int // journal length
 }
 
-// keys is what a slot holds: who has written, an account, a list, and what was answered.
+// keys is a slot's contents: a log of writers, an account, a list, and dedup records.
 type keys struct {
 	log  []string
 	sum  int
@@ -63,7 +63,7 @@ func (k *keys) clone() keys {
 	return keys{slices.Clone(k.log), k.sum, slices.Clone(k.list), maps.Clone(k.done)}
 }
 
-// heldReply is that of a command outside of transactions.
+// heldReply is a plain command's reply that waits for replication.
 type heldReply struct {
 	request   writeid.ID
 	slot      uint16
@@ -138,7 +138,7 @@ func (n *simNode) Done(slot uint16, mark uint64, t *Txn) {
 		c.journal = nil
 	}
 	c.answer(t.Request, t.Reply)
-	for at, m := range c.marks { // what is undone later is not this
+	for at, m := range c.marks { // the dedup record must survive later rollbacks
 		m.keys.done = maps.Clone(m.keys.done)
 		m.keys.answer(t.Request, t.Reply)
 		c.marks[at] = m
@@ -265,7 +265,7 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 		if len(c.marks) == 0 {
 			c.journal = nil
 		}
-		if len(data) > 0 { // else it has only read
+		if len(data) > 0 { // reads are not replicated
 			done := fmt.Sprint("done ", request.Origin, " ", request.Number, " ", string(reply))
 			c.change(done)
 			n.Append(slot, Entry{Kind: Effects, Data: append(data, "\n"+done...)})
@@ -274,7 +274,7 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 	n.held = append(n.held, &heldReply{request, slot, n.m.Slots[slot].Epoch, c.pos.seq, n.order, string(reply)})
 }
 
-// answer has replies leave that may.
+// sendReplies sends the held replies that are replicated.
 func (n *simNode) answer() {
 	n.held = slices.DeleteFunc(n.held, func(h *heldReply) bool {
 		if n.m.Slots[h.slot].Epoch != h.term || n.copies[h.slot].released {
@@ -288,7 +288,7 @@ func (n *simNode) answer() {
 	})
 }
 
-// adopt has the node go by the newest map.
+// adopt switches the node to the newest map.
 func (n *simNode) adopt() {
 	old := n.m
 	n.m = n.s.m
@@ -300,7 +300,7 @@ func (n *simNode) adopt() {
 		if was != ring.None && before.Primary == was && before.Epoch != now.Epoch && !c.released {
 			n.release(slot)
 		}
-		if c.released && now.Epoch == before.Epoch && now.Next == ring.None { // it was called off
+		if c.released && now.Epoch == before.Epoch && now.Next == ring.None { // the handoff was cancelled
 			gained = append(gained, slot)
 		}
 		if c.released = c.released && now.Epoch == before.Epoch && now.Next != ring.None; now.Primary != self && now.ReplicaAt(self) < 0 {
@@ -321,7 +321,7 @@ func (n *simNode) adopt() {
 		}
 		c := n.copies[slot]
 		if c.partial {
-			n.s.t.Fatalf("%s is primary of slot %d with half a copy", n.id.Short(), slot)
+			n.s.t.Fatalf("%s is primary of slot %d with half a replica", n.id.Short(), slot)
 		}
 		tail := c.txn
 		c.txn, c.from = Copy{}, nil
@@ -332,7 +332,7 @@ func (n *simNode) adopt() {
 	}
 }
 
-// release ends the node's time as primary of a slot.
+// release gives up a primary slot.
 func (n *simNode) release(slot uint16) {
 	c := n.copies[slot]
 	state, ok := n.n.Lose(slot)

@@ -4,21 +4,20 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// stream is what one node sends another of the slots that the one is primary of and the other a replica. It does what
-// package replication does, in a few lines: a frame is a whole entry.
+// stream is a minimal model of package replication's stream from a primary to a replica.
 type stream struct {
 	s        *sim
 	from, to *simNode
 	frames   []frame
 	acks     []ack
-	number   uint64 // of the last frame
+	number   uint64 // last frame number
 	slots    map[uint16]*carried
 }
 
 type carried struct {
 	state carriedState
-	heard bool   // the replica has acknowledged that, and more
-	acked uint64 // up to where it has the log
+	heard bool   // the replica has acknowledged the attach
+	acked uint64 // acknowledged log index
 	since uint64 // number of the frame that attached it
 	claim uint64 // epoch of the map that will have it in sync; 0 = none
 	term  uint64
@@ -28,7 +27,7 @@ type carriedState uint8
 
 const (
 	detached carriedState = iota
-	arriving              // attached, or sent whole; live when that is acknowledged
+	arriving              // attached or fully synced; live once acknowledged
 	live
 	unequal
 )
@@ -59,7 +58,7 @@ type ack struct {
 	ok     bool
 }
 
-// follow has the stream go by a map.
+// follow adopts a map.
 func (l *stream) follow(m *ring.Map) {
 	self, peer := m.IndexOf(l.from.id), m.IndexOf(l.to.id)
 	for _, slot := range l.s.slots {
@@ -107,7 +106,7 @@ func (l *stream) append(slot uint16, e Entry, pos position) {
 	}
 }
 
-// pump attaches slots, and sends those whole that are not equal.
+// pump attaches slots, and fully syncs the diverged ones.
 func (l *stream) pump() {
 	for _, slot := range l.s.slots {
 		c, own := l.slots[slot], l.from.copies[slot]
@@ -125,7 +124,7 @@ func (l *stream) pump() {
 	}
 }
 
-// deliver has the replica take a frame.
+// deliver passes the next frame to the replica.
 func (l *stream) deliver() {
 	if len(l.frames) == 0 || !l.to.leased || !l.to.up || l.s.isCut(l.from, l.to) {
 		return
@@ -174,7 +173,7 @@ func (l *stream) deliver() {
 	l.acks = append(l.acks, ack{f.slot, f.number, f.pos.seq, ok})
 }
 
-// back has the primary take an acknowledgement.
+// deliverAck passes the next acknowledgement to the primary.
 func (l *stream) back() {
 	if len(l.acks) == 0 || !l.from.leased || !l.from.up || l.s.isCut(l.from, l.to) {
 		return
@@ -203,7 +202,7 @@ func (l *stream) arrive(slot uint16, c *carried) {
 	n.Acked(slot)
 }
 
-// reset drops what is under way.
+// reset drops everything in flight.
 func (l *stream) reset() {
 	l.frames, l.acks = nil, nil
 	for _, c := range l.slots {

@@ -8,32 +8,32 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// ID names one attempt at a transaction. An attempt that is undone is followed by one with another id.
+// ID identifies one attempt at a transaction. Each retry gets a new ID.
 type ID struct {
-	Origin uint64 // a number that no other start of any node has
-	Number uint64 // the origin counts its attempts
+	Origin uint64 // unique per node process
+	Number uint64 // sequence number within the origin
 }
 
 func (id ID) compare(other ID) int {
 	return cmp.Or(cmp.Compare(id.Origin, other.Origin), cmp.Compare(id.Number, other.Number))
 }
 
-// Place is a slot of a transaction, as it was reserved.
+// SlotLock identifies one grant of a slot's lock.
 type Place struct {
 	Slot  uint16
-	Term  uint64 // of the slot's primary at that time
-	Grant uint64 // the primary counts its reservations: who comes with an old one has nothing
+	Term  uint64 // the slot's term at the time of the grant
+	Grant uint64 // fencing token: the primary's sequence number of the grant
 }
 
-// Txn is what every part says of its transaction. It never changes, so parts and messages share it.
+// Txn is the transaction descriptor in every prepare record. It is immutable, so records and messages share it.
 type Txn struct {
 	ID      ID
-	Places  []Place    // all slots, also those that were only read; the first is the home's, and the others ascend
-	Request writeid.ID // of the client's request; may be zero
-	Reply   []byte     // or a list of requests and their replies: see Replies
+	Places  []Place    // all slots, even if only read: first the coordinator's, then the others in ascending order
+	Request writeid.ID // may be zero
+	Reply   []byte     // the client's reply, or a reply list; see Replies
 }
 
-// newTxn is a transaction with so many places, which are zero. Most have two, and are made in one allocation.
+// newTxn returns a descriptor with zeroed locks. The common case of two slots takes one allocation.
 func newTxn(id ID, places int) *Txn {
 	if places != 2 {
 		return &Txn{ID: id, Places: make([]Place, places)}
@@ -48,7 +48,7 @@ func newTxn(id ID, places int) *Txn {
 
 func (t *Txn) home() Place { return t.Places[0] }
 
-// index is the place of a slot, or -1.
+// index returns the index of a slot in t.Locks, or -1.
 func (t *Txn) index(slot uint16) int {
 	if t.Places[0].Slot == slot {
 		return 0
@@ -63,71 +63,73 @@ func (t *Txn) index(slot uint16) int {
 	return i + 1
 }
 
-// Has reports whether a slot has a part in the transaction.
+// Has reports whether the transaction includes the slot.
 func (t *Txn) Has(slot uint16) bool { return t.index(slot) >= 0 }
 
-// EntryKind says what an [Entry] is.
+// EntryKind is the type of an [Entry].
 type EntryKind uint8
 
 // The kinds of entries.
 const (
-	Effects EntryKind = iota // what a command outside of transactions has done
-	Part                     // what a transaction has done in the slot
-	Exists                   // the transaction exists: its part counts
-	Never                    // it never will: its part is dropped, with all that followed it
-	Forget                   // nobody will ask for the outcome any more
-	Begun                    // the slot has begun anew, empty, since its data were lost
+	Effects EntryKind = iota // effects of a command outside transactions
+	Part                     // prepare record: a transaction's effects in the slot
+	Exists                   // apply the prepare record
+	Never                    // discard the prepare record and all later effects
+	Forget                   // discard the outcome, which no slot will query again
+	Begun                    // the slot has restarted empty after data loss
 )
 
-// Entry is one entry of a slot's log: of what its primary sends to its replicas. Each counts in the position of the copy.
+// Entry is an entry in a slot's replicated log. Each kind but EntryReset advances the slot's position.
 type Entry struct {
 	Kind EntryKind
-	Txn  *Txn   // none in Effects and Begun. Of Exists and Forget, only the ID is needed
-	Term uint64 // of Begun
-	Undo bool   // of Never: the log has a part of the transaction
-	Data []byte // of Effects and Part
+	Txn  *Txn   // nil for EntryEffects and EntryReset; EntryCommit and EntryForget need only the ID
+	Term uint64 // EntryReset: the new term
+	Undo bool   // EntryAbort: the log has the transaction's prepare record
+	Data []byte // EntryEffects, EntryPrepare: encoded effects
 }
 
-// MessageKind says what a [Message] is.
+// MessageKind is the type of a [Message].
 type MessageKind uint8
 
-// The kinds of messages. Home and owner are roles: a node sends such messages to itself as well.
+// The kinds of messages. Coordinator and participant are roles, so a node also sends messages to itself.
 const (
-	Reserve  MessageKind = iota // home to owner: keep Slot for ID
-	Granted                     // the answer: it is reserved, as Place says
-	Taken                       // ... another one has it
-	Moved                       // ... this node does not serve the slot
-	Answered                    // ... the request has been done already, with this Reply
-	Run                         // home to owner: run Command, which needs Slots
-	Result                      // the answer
-	Hold                        // home to owner: the transaction goes on, in Slot and in Slots
-	Drop                        // home to owner: give the slot back as it was
-	Gone                        // owner to home: nothing is reserved here for ID
-	Check                       // home to owner: only reads were done; give Place back
-	Fine                        // the answer: it was reserved until now, and what was read is safe
-	Save                        // home to owner: the transaction is over; send its part to the replicas
-	Ask                         // slot to slot: how does Txn stand with you? Stand is what the asker knows
-	Answer                      // the answer; a part that is safe tells the home's slot so without being asked
+	Reserve  MessageKind = iota // to participant: lock Slot for ID
+	Granted                     // to coordinator: Lock was granted
+	Taken                       // to coordinator: another transaction holds the lock
+	Moved                       // to coordinator: this node does not serve the slot
+	Answered                    // to coordinator: the request has already run, with Reply
+	Run                         // to participant: execute Command on Slots
+	Result                      // to coordinator: the result of MsgRun
+	Hold                        // to participant: renew the locks of Slot and Slots
+	Drop                        // to participant: roll back and unlock
+	Gone                        // to coordinator: ID does not hold the lock
+	Check                       // to participant: check and release a read-only transaction's Lock
+	Fine                        // to coordinator: the lock was held, and the data read is replicated
+	Save                        // to participant: replicate the prepare record
+	Ask                         // slot to slot: asks for the status of Txn, and carries the sender's
+	Answer                      // answers MsgQuery; also the vote after MsgPrepare
 )
 
-// Message goes from node to node. Any of them may be lost, late, or come twice.
+// Message is a protocol message. It may be lost, delayed or duplicated.
 type Message struct {
 	Kind     MessageKind
 	From, To ring.NodeID
-	Epoch    uint64 // of the map of the sender
+	Epoch    uint64 // epoch of the sender's cluster map
 	ID       ID
-	Slot     uint16 // that the receiver is asked about, or told about
-	By       Place  // the slot that asks or answers; in Reserve the home's
-	Place    Place  // of Granted and Check; of Result: the reservation under which the command has run
-	Txn      *Txn   // of Save, and of Ask unless that says Everyone
-	Stand    Stand  // of Ask and Answer
-	Wait     bool   // of Reserve: until the slot is free. Of Granted: it was not. Of Run: the slots may not be reserved yet
+	Slot     uint16 // the slot that the message is about
+	By       Place  // the sending slot; in MsgLock, the coordinator's
+	Place    Place  // MsgGranted, MsgValidate, MsgResult
+	Txn      *Txn   // MsgPrepare, and MsgQuery unless Status is AllSettled
+	Stand    Stand  // MsgQuery, MsgStatus
+	Wait     bool   // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
 	Request  writeid.ID
-	Reply    []byte // of Answered
+	Reply    []byte // MsgDuplicate
 	Slots    []uint16
-	Step     int // number of a command; of Check and Save: of the last one that needed the slot; of Hold and Taken: a Holder
-	Command  []byte
-	Result   []byte
+	// Step is a step number: the slot's last in MsgValidate and MsgPrepare. In MsgKeepalive and MsgConflict it is a
+	// Holder.
+	Step    int
+	Command []byte
+	Result  []byte
 }
 
 func (m *Message) makesSense() bool {
@@ -146,15 +148,15 @@ func (m *Message) makesSense() bool {
 	}
 }
 
-// Stand is how a transaction stands in a slot.
+// Status is the state of a transaction in one slot.
 type Stand uint8
 
-// What is known of a transaction.
+// The statuses.
 const (
 	Unknown  Stand = iota
-	HasPart        // the part is safe: whoever becomes primary of the slot has it
-	DoesNot        // the slot has no part of it, and never will: so it never exists
-	DoesSo         // the transaction exists
-	Settled        // the outcome is known wherever the slot has a copy that is in sync
-	Everyone       // of Ask: all slots are settled, and the outcome need not be kept
+	HasPart        // the prepare record is replicated, so it survives a failover
+	DoesNot        // a participant has not prepared, and never will
+	DoesSo         // all participants have prepared
+	Settled        // the slot and its in-sync replicas know the outcome
+	Everyone       // in MsgQuery: all slots are settled, so the outcome can be forgotten
 )

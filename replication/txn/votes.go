@@ -7,50 +7,49 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// votes is what a node has heard of a transaction from its slots. It serves all slots that the node has of it, because the
-// answer is the same whoever of them asks. So each node sends each slot a few messages. If each slot asked all others, a
-// transaction over thousands of slots would take millions.
+// votes collects the statuses that a transaction's slots have reported. All local slots share it, so each node, not
+// each slot, queries the others. Otherwise thousands of slots would need millions of messages.
 type votes struct {
 	txn     *Txn
-	same    *Txn     // the last copy of it that was compared
-	own     []uint16 // slots of this node that have a part, or know the outcome; ascending
-	decided bool     // none of them has a part
-	answers []answer // by place
-	heard   int      // places that have said something
-	sure    bool     // one has said that the transaction exists, or that it does not
-	settled []bool   // by place: the slot knows the outcome, wherever it has a copy that is in sync
-	open    int      // places that are not settled
+	same    *Txn     // last descriptor found equal to txn; saves comparisons
+	own     []uint16 // local slots that are in doubt or retain the outcome, ascending
+	decided bool     // no local slot is in doubt
+	answers []answer // indexed like txn.Locks
+	heard   int      // number of slots that have voted
+	sure    bool     // some slot has reported Committed or Aborted
+	settled []bool   // indexed like txn.Locks
+	open    int
 
-	askNext, tellNext time.Duration // before that, nobody is asked again, or told
-	asked             uint64        // epoch of the map by which they were asked last
+	askNext, tellNext time.Duration // earliest times of the next broadcasts
+	asked             uint64        // map epoch at the last queryAll
 
 	sum sum
 
-	room struct { // for the lists of a transaction over two slots
+	room struct { // avoids allocations for up to two slots
 		answers [2]answer
 		own     [2]uint16
 		settled [2]bool
-		kept    kept // for the first slot of this node that keeps the outcome
+		kept    kept // for the first local slot that retains the outcome
 	}
 }
 
-// sum is what the answers say by a map.
+// tally is the vote count under one cluster map.
 type sum struct {
-	epoch     uint64 // of the map, and 1; 0 = it has to be made anew
-	need      uint64 // answers by older maps do not count
+	epoch     uint64 // map epoch plus 1; 0 forces a recount
+	need      uint64 // votes cast under older maps do not count
 	exists    bool
-	have, not int  // so many places have their part, or do not
-	moved     bool // a slot has another primary than the one that did its part
+	have, not int
+	moved     bool // some slot has changed its primary since it was locked
 }
 
-// answer is what another slot has said about a transaction.
+// vote is the status that one slot has reported.
 type answer struct {
 	stand Stand
-	epoch uint64 // of the map by which it was said
-	term  uint64 // of the slot that said it
+	epoch uint64 // the voter's map epoch
+	term  uint64 // the voting slot's term
 }
 
-// votesOf is what has been heard of a transaction, for a slot that has something of it.
+// votesOf returns the shared votes of a transaction, and registers a local slot as their user.
 func (n *StateMachine) votesOf(t *Txn, slot uint16) *votes {
 	v := n.votes[t.ID]
 	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Places, t.Places) {
@@ -66,9 +65,9 @@ func (n *StateMachine) votesOf(t *Txn, slot uint16) *votes {
 	return v
 }
 
-// letGo says that a slot has nothing of the transaction any more.
+// releaseVotes unregisters a slot from v, and discards v after the last one.
 func (n *StateMachine) letGo(v *votes, slot uint16) {
-	if i, found := slices.BinarySearch(v.own, slot); found && i == 0 { // as a rule they go in their order, and there may be thousands
+	if i, found := slices.BinarySearch(v.own, slot); found && i == 0 { // fast path: slots leave in order
 		v.own = v.own[1:]
 	} else if found {
 		v.own = slices.Delete(v.own, i, i+1)
@@ -78,11 +77,10 @@ func (n *StateMachine) letGo(v *votes, slot uint16) {
 	}
 }
 
-// hearOf notes what the slot at a place says, and has all slots of this node look at it if it may decide something. That the
-// transaction exists stays true.
+// recordVote stores a slot's vote, and resolves the local slots if possible. A Committed vote is final.
 func (n *StateMachine) hearOf(v *votes, place int, a answer) {
 	if place < 0 {
-		return // who says so knows another transaction of that name
+		return // the voter is not in this transaction
 	}
 	old := &v.answers[place]
 	if old.stand == DoesSo || a.epoch < old.epoch || *old == a {
@@ -91,7 +89,7 @@ func (n *StateMachine) hearOf(v *votes, place int, a answer) {
 	if old.stand == Unknown {
 		v.heard++
 	}
-	if a.term > v.sum.need || old.term >= v.sum.need && a.term < old.term { // other answers count now
+	if a.term > v.sum.need || old.term >= v.sum.need && a.term < old.term { // minEpoch may change
 		v.sum.epoch = 0
 	}
 	v.sum.add(*old, -1)
@@ -116,10 +114,10 @@ func (n *StateMachine) hearOf(v *votes, place int, a answer) {
 	v.decided = !slices.ContainsFunc(v.own, func(number uint16) bool { return n.slots.Get(number) != nil && n.slots.Get(number).find(v.txn.ID) >= 0 })
 }
 
-// decisive reports whether the answers can decide something: a slot needs those of all others.
+// decisive reports whether there may be enough votes: an outcome, or a vote from all slots but one.
 func (v *votes) decisive() bool { return v.sure || v.heard >= len(v.answers)-1 }
 
-// count sums the answers up by a map.
+// count returns the tally under the map m.
 func (v *votes) count(m *ring.Map) *sum {
 	if v.sum.epoch == m.Epoch+1 {
 		return &v.sum
@@ -137,7 +135,7 @@ func (v *votes) count(m *ring.Map) *sum {
 	return &v.sum
 }
 
-// add counts an answer, or with -1 takes it back. Nobody takes back that the transaction exists.
+// add counts a vote, or removes it if by is -1. Committed is never removed.
 func (c *sum) add(a answer, by int) {
 	switch {
 	case a.stand == DoesSo:
@@ -150,7 +148,7 @@ func (c *sum) add(a answer, by int) {
 	}
 }
 
-// without is the sum without what one place has said.
+// without returns the counts without one vote.
 func (c *sum) without(a answer) (have, not int) {
 	have, not = c.have, c.not
 	if a.epoch >= c.need {
@@ -165,7 +163,7 @@ func (c *sum) without(a answer) (have, not int) {
 	return have, not
 }
 
-// askAll asks all slots how the transaction stands, on behalf of a slot of this node.
+// queryAll asks all slots for their status, on behalf of the local slot s.
 func (n *StateMachine) askAll(s *slot, v *votes) {
 	if n.now < v.askNext && v.asked == n.m.Epoch {
 		return
@@ -176,7 +174,7 @@ func (n *StateMachine) askAll(s *slot, v *votes) {
 	}
 }
 
-// tellAll tells all slots of the outcome that are not known to know it.
+// announce sends the outcome to all unsettled slots.
 func (n *StateMachine) tellAll(s *slot, v *votes, outcome Stand) {
 	if n.now < v.tellNext {
 		return
@@ -189,7 +187,7 @@ func (n *StateMachine) tellAll(s *slot, v *votes, outcome Stand) {
 	}
 }
 
-// settle notes that a slot knows the outcome. When all do, nobody needs to keep it.
+// settle records that a slot knows the outcome. Once all do, it schedules the outcome's removal.
 func (n *StateMachine) settle(v *votes, place int) {
 	if place < 0 || v.settled[place] {
 		return

@@ -10,19 +10,18 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// ErrWire says that bytes are no message, or no transaction.
-var ErrWire = errors.New("txn: this is no message of a transaction")
+// ErrWire is wrapped by all decoding errors.
+var ErrWire = errors.New("txn: malformed message")
 
 // Flags of a message.
 const (
 	wireWait  = 1 << iota
-	wireTxn   // a transaction is in it
-	wireNamed // its transaction is the one that the reader knows already
+	wireTxn   // a Txn follows
+	wireNamed // the Txn is the last one sent on this connection
 )
 
-// AppendMessage appends a message to dst. From and To are not in it: the connection says who speaks to whom. A transaction
-// over thousands of slots is long, and so are the messages about it many. So the one that the reader has read last, named, is
-// not repeated. It may be nil.
+// AppendMessage encodes m without From and To, which the connection implies. lastTxn, which may be nil, is the last
+// descriptor sent on the connection. It is not repeated, because it may list thousands of slots.
 func AppendMessage(dst []byte, m *Message, named *Txn) []byte {
 	flags := byte(0)
 	if m.Wait {
@@ -72,7 +71,7 @@ func appendPlace(dst []byte, p Place) []byte {
 
 func appendBytes(dst, b []byte) []byte { return longcopy.Append(appendNumbers(dst, uint64(len(b))), b) }
 
-// wire reads values one after the other. After an error, all that follow are zero.
+// decoder reads consecutive values. After an error, it returns zero values.
 type wire struct {
 	p   []byte
 	err error
@@ -87,7 +86,7 @@ func (w *wire) fail(format string, args ...any) {
 
 func (w *wire) byte() byte {
 	if len(w.p) == 0 {
-		w.fail("it is cut")
+		w.fail("truncated")
 		return 0
 	}
 	b := w.p[0]
@@ -101,7 +100,7 @@ func (w *wire) number() uint64 {
 	}
 	n, size := binary.Uvarint(w.p)
 	if size <= 0 {
-		w.fail("a number is cut")
+		w.fail("truncated number")
 		return 0
 	}
 	w.p = w.p[size:]
@@ -117,17 +116,17 @@ func (w *wire) slot() uint16 {
 	return uint16(n)
 }
 
-// count reads how many things follow, of so many bytes at least.
+// count reads an item count, and checks that the input can hold that many items of at least size bytes.
 func (w *wire) count(size int) int {
 	n := w.number()
 	if n > uint64(len(w.p)/size) {
-		w.fail("%d things in %d bytes", n, len(w.p))
+		w.fail("%d items in %d bytes", n, len(w.p))
 		return 0
 	}
 	return int(n)
 }
 
-// bytes returns a view of what is read.
+// bytes reads a length-prefixed slice, which aliases the input.
 func (w *wire) bytes() []byte {
 	n := w.count(1)
 	b := w.p[:n:n]
@@ -137,15 +136,15 @@ func (w *wire) bytes() []byte {
 
 func (w *wire) place() Place { return Place{w.slot(), w.number(), w.number()} }
 
-// request reads the id of a request, which may be zero.
+// request reads a write ID, which may be zero.
 func (w *wire) request() writeid.ID {
 	if len(w.p) < writeid.Size {
-		w.fail("the id of a request is cut")
+		w.fail("truncated write ID")
 		return writeid.ID{}
 	}
 	id, rest, ok := writeid.Parse(w.p)
 	if !ok && id != (writeid.ID{}) {
-		w.fail("the id of a request makes no sense")
+		w.fail("invalid write ID")
 		return writeid.ID{}
 	}
 	w.p = rest
@@ -154,7 +153,7 @@ func (w *wire) request() writeid.ID {
 
 func (w *wire) txn() *Txn {
 	id := ID{w.number(), w.number()}
-	const least = 3 // bytes of a place
+	const least = 3 // minimum bytes per lock
 	n := w.count(least)
 	if n == 0 || n > ring.Slots {
 		w.fail("%d slots", n)
@@ -163,23 +162,23 @@ func (w *wire) txn() *Txn {
 	t := newTxn(id, n)
 	for i := range t.Places {
 		t.Places[i] = w.place()
-		// The first is the home's. The others ascend, so each slot is there once.
+		// The slots after the coordinator's must ascend, which rules out duplicates.
 		if p := t.Places[i].Slot; i > 0 && p == t.Places[0].Slot || i > 1 && p <= t.Places[i-1].Slot {
-			w.fail("slot %d is in the wrong place", p)
+			w.fail("slot %d is out of order", p)
 		}
 	}
 	t.Request, t.Reply = w.request(), w.bytes()
 	return t
 }
 
-// ParseTxn reads the transaction at the start of p. Its reply is a view of p.
+// ParseTxn decodes the descriptor at the start of p. Its Reply aliases p.
 func ParseTxn(p []byte) (t *Txn, rest []byte, err error) {
 	w := wire{p: p}
 	t = w.txn()
 	return t, w.p, w.err
 }
 
-// ParseMessage reads a message, whose byte slices are views of p. named is the transaction of the last message that had one.
+// ParseMessage decodes a message, whose byte slices alias p. lastTxn is the last descriptor read on the connection.
 func ParseMessage(p []byte, named *Txn) (Message, error) {
 	w := wire{p: p}
 	m := Message{Kind: MessageKind(w.byte())}
@@ -201,16 +200,16 @@ func ParseMessage(p []byte, named *Txn) (Message, error) {
 	case flags&wireTxn != 0 && !known:
 		m.Txn = w.txn()
 	case known && (named == nil || flags&wireTxn != 0):
-		w.fail("it is about a transaction that has no name")
+		w.fail("reference to an unknown transaction")
 	case known:
 		m.Txn = named
 	}
 	switch {
 	case w.err != nil:
 	case len(w.p) > 0:
-		w.fail("%d bytes follow it", len(w.p))
+		w.fail("%d trailing bytes", len(w.p))
 	case !m.makesSense():
-		w.fail("it lacks something")
+		w.fail("missing field")
 	}
 	return m, w.err
 }

@@ -14,7 +14,7 @@ var someTxn = &Txn{
 	ID: ID{7, 8}, Places: []Place{{16383, 5, 6}, {3, 1, 1 << 60}, {4, 2, 9}}, Request: writeid.ID{Origin: 5, Number: 4, Low: 2}, Reply: []byte("+OK"),
 }
 
-// someMessages has each kind.
+// someMessages returns a message of each kind.
 func someMessages() (list []Message) {
 	for kind := Reserve; kind <= Answer; kind++ {
 		m := Message{Kind: kind, Epoch: 300, ID: ID{1 << 63, 2}, Slot: 3, By: Place{4, 3, 2}, Place: Place{3, 2, 1}, Wait: kind%2 == 0, Step: 5}
@@ -77,7 +77,7 @@ func FuzzMessage(f *testing.F) {
 		n := s.nodes[0]
 		n.n.Begin(writeid.ID{Origin: 1, Number: 1}, &simWork{r: &request{slots: []uint16{3, 4}, commands: []string{"log 3 a", "log 4 a"}}})
 		m.From, m.To = s.nodes[1].id, n.id
-		if m.Kind != Run { // its command is one of the simulation
+		if m.Kind != Run { // the simulated store accepts only its own commands
 			n.n.Receive(m)
 			n.n.Tick(s.now + simTimeout)
 		}

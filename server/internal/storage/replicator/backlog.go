@@ -12,24 +12,19 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Effects that take long to apply.
-//
-// To make a collection of ten million members takes a replica seconds. If its loop did that, its clients would wait, all its primaries would take it for
-// silent, and so would wait theirs. So it only keeps such an effect, and acknowledges it. A worker applies it, and then the effects of the same slot that have come
-// since: the slot's backlog. Other slots go on.
-//
-// A copy with a backlog has every write, and its position says so. But its keys are behind. So they are not read. If the node becomes the slot's
-// primary meanwhile, the slot is taken, as by a transaction, until the backlog has been applied: see [Log.Unready]. Other slots are served at once.
+// Building a collection of ten million members takes seconds, and would stall a replica's event loop and all its
+// streams. So the replica queues such an effect in the slot's backlog and acknowledges it. A worker applies it, and the
+// slot's later effects. Meanwhile the position is current but the keys are not, so the slot serves no reads. If the
+// node is promoted, the slot stays locked until the backlog is applied (see [Log.Unready]).
 
-// backlogs are those of all slots.
 type backlogs struct {
-	of    [store.Shards]map[uint16]*backlog // nil = none of the shard; guarded by its lock
-	slots [ring.Slots / 64]atomic.Uint64    // that have one
-	bytes atomic.Int64                      // of all effects in them
-	short atomic.Int64                      // bytes of those that make no large collection: Options.Buffer bounds them
+	of    [store.Shards]map[uint16]*backlog // by shard, guarded by its latch; nil if empty
+	slots [ring.Slots / 64]atomic.Uint64    // bitmap of the slots with a backlog
+	bytes atomic.Int64                      // total size of the queued effects
+	short atomic.Int64                      // size of the effects that are not long; limited by Options.Buffer
 }
 
-// backlog is what a copy has acknowledged and not applied. It is used under the lock of its slot.
+// backlog holds a slot's acknowledged but unapplied effects. The slot's latch guards it.
 type backlog struct {
 	effects []keptEffect
 	failed  bool // an effect could not be applied
@@ -39,22 +34,22 @@ type keptEffect struct {
 	db    int
 	args  [][]byte
 	bytes int
-	long  bool // it makes a large collection
+	long  bool // the effect builds a large collection
 }
 
 const (
-	// maxBacklogs bounds all backlogs of a node, in bytes. A copy whose backlog would pass it is given up, and made anew. Parts of transactions are asked about when they
-	// come, and kept when they exist, so they may pass it by what replicas keep of undecided parts.
+	// maxBacklogs limits a node's backlogs in bytes. A slot that would exceed it gets a full sync. Prepare records are
+	// checked on arrival but queued on commit, so they may overshoot.
 	maxBacklogs = 2 * replication.MaxRun
-	// keptArg is about how many bytes an argument takes besides its own.
+	// argOverhead is the approximate memory overhead of a queued argument in bytes.
 	keptArg = 48
-	// backlogStep is how many effects are applied under one hold of the lock.
+	// backlogStep is how many effects are applied per hold of the latch.
 	backlogStep = 32
 )
 
-var errBacklogs = errors.New("copies: there is no room to keep the effects that follow a large collection")
+var errBacklogs = errors.New("replicator: the backlog of unapplied effects is full")
 
-// at returns the backlog of a slot, or nil. The caller holds the slot's lock.
+// at returns the backlog of a slot, or nil. The caller must hold the slot's latch.
 func (l *backlogs) at(slot uint16) *backlog {
 	if of := l.of[slot%store.Shards]; of != nil {
 		return of[slot]
@@ -62,7 +57,6 @@ func (l *backlogs) at(slot uint16) *backlog {
 	return nil
 }
 
-// keptBytes is about how much memory an effect takes in a backlog.
 func keptBytes(args [][]byte) (n int) {
 	for _, arg := range args {
 		n += len(arg) + keptArg
@@ -70,13 +64,13 @@ func keptBytes(args [][]byte) (n int) {
 	return n
 }
 
-// hasRoom reports whether one more effect may be kept. long: it makes a large collection. The others may take so many bytes together.
+// fits reports whether another effect may be queued. Effects that are not long must also stay within shortLimit bytes.
 func (l *backlogs) hasRoom(args [][]byte, long bool, others int) bool {
 	n := int64(keptBytes(args))
 	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(others))
 }
 
-// count adds the bytes of an effect to the sums, or with -1 takes them off.
+// count adds an effect's size to the totals, or subtracts it if sign is -1.
 func (l *backlogs) count(e *keptEffect, sign int64) {
 	if l.bytes.Add(sign * int64(e.bytes)); !e.long {
 		l.short.Add(sign * int64(e.bytes))
@@ -86,7 +80,7 @@ func (l *backlogs) count(e *keptEffect, sign int64) {
 // has reports whether a slot has a backlog. It needs no lock.
 func (l *backlogs) has(slot uint16) bool { return l.slots[slot/64].Load()>>(slot%64)&1 == 1 }
 
-// drop ends the backlog of a slot, if there is one. The caller holds the slot's lock.
+// drop discards a slot's backlog, if any. The caller must hold the slot's latch.
 func (l *backlogs) drop(slot uint16) {
 	b := l.at(slot)
 	if b == nil {
@@ -103,8 +97,8 @@ func (l *backlogs) drop(slot uint16) {
 	}
 }
 
-// keep adds an effect to the backlog of a slot, which begins if there is none. The caller holds the slot's lock. lasting returns an argument in memory that
-// never changes.
+// enqueue adds an effect to a slot's backlog, starting a worker if needed. retain must return its argument in immutable
+// memory. The caller must hold the slot's latch.
 func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) []byte) {
 	c, l := t.c, &t.c.backlogs
 	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.TakesLong(args)}
@@ -128,7 +122,7 @@ func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) [
 	b.effects = append(b.effects, e)
 }
 
-// workOff applies a backlog until it is empty, or has been dropped.
+// drainBacklog applies a backlog until it is empty or dropped.
 func (c *Replicator) workOff(t *target, slot uint16, b *backlog) {
 	for more := true; more; {
 		t.Lock(slot)
@@ -143,12 +137,13 @@ func (c *Replicator) workOff(t *target, slot uint16, b *backlog) {
 			t.ctx.Prepared = t.ctx.PrepareEffect(slot, long)
 		}
 		if err != nil {
-			c.node.Logger.Error("a copy could not follow its primary, and has to be made anew", "slot", slot, "err", err)
+			c.node.Logger.Error("replica could not apply an effect and needs a full sync", "slot", slot, "err", err)
 		}
 	}
 }
 
-// applySome applies the next effects of a backlog. If the next one has to be prepared first, it returns its arguments. The caller holds the slot's lock.
+// applySome applies the next queued effects. It stops at one that must first be built outside the latch, and returns
+// its arguments. The caller must hold the slot's latch.
 func (c *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byte, err error) {
 	if c.backlogs.at(slot) != b {
 		return nil, nil
@@ -161,13 +156,14 @@ func (c *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byt
 		}
 		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
 		refusal := t.applyNow(slot, e.db, e.args, false)
-		c.backlogs.count(&e, -1)         // only now: see HasNothing
-		if refusal != nil && !b.failed { // the rest is applied all the same: it is acknowledged, and this copy may become the last one
+		c.backlogs.count(&e, -1) // only after applying; see IsEmpty
+		// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
+		if refusal != nil && !b.failed {
 			b.failed, err = true, refusal
 			c.strays(slot)
 		}
 		if t.ctx.Prepared != nil {
-			break // it was for this effect alone
+			break // the prebuilt value was only for this effect
 		}
 	}
 	if len(b.effects) == 0 {
@@ -177,7 +173,8 @@ func (c *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byt
 	return nil, err
 }
 
-// strays notes that the keys of a slot are not what its position says. Its primary is told. If that is this node by now, its replicas may have been found equal already.
+// markDiverged forces a full sync of a slot whose keys do not match its position: from its primary or, if this node has
+// been promoted, to its replicas.
 func (c *Replicator) strays(slot uint16) {
 	c.received.Left(c.positions.Stray(slot), slot)
 	if o, ok := c.leads(slot); ok {

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
-// say runs a line at the primary, which must not refuse it.
+// mustRun runs a command line on the primary, and fails the test on an error reply.
 func (w *walked) say(format string, args ...any) {
 	w.t.Helper()
 	var words [][]byte
@@ -26,7 +26,7 @@ func (w *walked) say(format string, args ...any) {
 	}
 }
 
-// behind is a pair whose replica has acknowledged copies of large collections, and what followed them. work is what it has left to a worker.
+// withBacklog returns a pair whose replica has a backlog of large collections, and the unstarted worker.
 func behind(t *testing.T) (w *walked, work []func()) {
 	t.Helper()
 	w = newWalked(t)
@@ -53,18 +53,17 @@ func behind(t *testing.T) (w *walked, work []func()) {
 	w.say("RENAME hash2 hash3")
 	w.exchange()
 	if sender := w.feed.sender; sender.Acked() < sender.End() || len(work) != 1 || w.to.node.Keyspace.SlotKeys(w.slot) != 4 {
-		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the copy has %d keys", sender.Acked(), sender.End(), len(work), w.to.node.Keyspace.SlotKeys(w.slot))
+		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the replica has %d keys", sender.Acked(), sender.End(), len(work), w.to.node.Keyspace.SlotKeys(w.slot))
 	}
 	return w, work
 }
 
-// TestBacklog: a replica acknowledges a large collection before it has made it. Its copy is not read until then, and if it takes over the slot,
-// commands and full syncs wait.
+// A slot with a backlog serves no reads. After a promotion, commands and full syncs wait for the backlog.
 func TestBacklog(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	if by, _ := w.to.Confirmed(w.slot); by != "" {
-		t.Error("a copy that is behind may be read")
+		t.Error("a replica that is behind may be read")
 	}
 	next := w.promoted()
 	log := w.to.Log()
@@ -72,7 +71,7 @@ func TestBacklog(t *testing.T) {
 		next.exchange()
 	}
 	if !log.Unready(w.slot) || !log.Coming(w.slot) || log.Unready(w.slot+1) || next.feed.sender.Live(w.slot) {
-		t.Errorf("commands wait: %v, transactions wait: %v, those of another slot wait: %v, a new copy counts: %v",
+		t.Errorf("commands wait: %v, transactions wait: %v, those of another slot wait: %v, a new replica counts: %v",
 			log.Unready(w.slot), log.Coming(w.slot), log.Unready(w.slot+1), next.feed.sender.Live(w.slot))
 	}
 	work[0]()
@@ -82,32 +81,31 @@ func TestBacklog(t *testing.T) {
 	next.to.node.Go = func(func()) { t.Error("a full sync has a backlog") }
 	next.finish()
 	if want, got := w.contents(w.from), w.contents(next.to); !maps.Equal(want, got) {
-		t.Errorf("the copy of the copy differs; it has %d of %d keys", len(got), len(want))
+		t.Errorf("the replica of the replica differs; it has %d of %d keys", len(got), len(want))
 	}
 	if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
-		t.Errorf("the copy differs; it has %d of %d keys", len(got), len(want))
+		t.Errorf("the replica differs; it has %d of %d keys", len(got), len(want))
 	}
 }
 
-// TestBacklogEnds: nothing of a backlog comes to a copy that has been emptied, and a copy whose backlog grows too long is given up.
+// Clearing a slot drops its backlog, and a backlog beyond the limit makes the slot diverge.
 func TestBacklogEnds(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := behind(t)
 	w.to.backlogs.bytes.Add(maxBacklogs)
 	w.say("SET k v")
 	if w.exchange(); w.feed.sender.Live(w.slot) {
-		t.Error("the copy counts although it lacks a write")
+		t.Error("the replica counts although it lacks a write")
 	}
 	w.to.backlogs.bytes.Add(-maxBacklogs)
 	w.target.Clear(w.slot)
 	work[0]()
 	if keys, bytes := w.to.node.Keyspace.SlotKeys(w.slot), w.to.backlogs.bytes.Load(); keys != 0 || bytes != 0 {
-		t.Errorf("an emptied copy has %d keys, and %d bytes of effects are kept", keys, bytes)
+		t.Errorf("an emptied replica has %d keys, and %d bytes of effects are kept", keys, bytes)
 	}
 }
 
-// TestBacklogTakesOnlyKnownEffects: a replica that cannot apply an effect says so before it acknowledges it, even if the effect would have to wait. Otherwise it
-// might become primary without that write, and without all that follow.
+// A replica must refuse an unknown effect before it queues and acknowledges it, or a promotion would lose writes.
 func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, _ := behind(t)
@@ -115,11 +113,11 @@ func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
 	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
 	w.from.node.Keyspace.UnlockSlot(w.slot)
 	if w.exchange(); w.feed.sender.Live(w.slot) {
-		t.Error("the copy counts although it will never have a write")
+		t.Error("the replica counts although it will never have a write")
 	}
 }
 
-// TestBacklogIsData: a node that is asked to stop does not take a copy for empty whose keys it has yet to make. That copy may be the last one.
+// At shutdown, a slot with only a backlog counts as having data, since it may be the last replica.
 func TestBacklogIsData(t *testing.T) {
 	w, work := behind(t)
 	w.target.Lock(w.slot)
@@ -129,31 +127,31 @@ func TestBacklogIsData(t *testing.T) {
 	m.Slots[w.slot].InSync = 1
 	w.receiver.Closed()
 	if !w.to.Forsaken(m) || w.to.HasNothing() {
-		t.Errorf("the copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+		t.Errorf("the replica is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
 	}
 	w.target.Clear(w.slot)
 	work[0]()
 	if w.to.Forsaken(m) || !w.to.HasNothing() {
-		t.Errorf("an emptied copy is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+		t.Errorf("an emptied replica is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
 	}
 }
 
-// TestBacklogGoesOnAfterARefusal: a copy that cannot apply an acknowledged effect is made anew. Until then it has the other writes, since it may become the last copy.
+// If a queued effect fails, the slot diverges but the other effects are still applied.
 func TestBacklogGoesOnAfterARefusal(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	w.say("SET later v")
 	w.exchange()
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
-	payload[len(payload)-1]++ // its checksum
+	payload[len(payload)-1]++ // corrupt the checksum
 	work[0]()
 	got := w.contents(w.to)
 	if want := w.contents(w.from); len(got) != len(want) || w.to.backlogs.has(w.slot) || !w.to.positions.Get(w.slot).Partial() {
-		t.Errorf("the copy has %d of %d keys, and is at %v", len(got), len(want), w.to.positions.Get(w.slot))
+		t.Errorf("the replica has %d of %d keys, and is at %v", len(got), len(want), w.to.positions.Get(w.slot))
 	}
 }
 
-// TestRedoGivesBackTheLock: a new primary makes the large collection of an undecided part without holding up the slots that share its lock.
+// A new primary releases the latch while it builds a large collection from an in-doubt record.
 func TestRedoGivesBackTheLock(t *testing.T) {
 	w, _ := behind(t)
 	effect := w.to.backlogs.at(w.slot).effects[0].args
@@ -162,8 +160,8 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 	ks.LockSlot(w.slot)
 	ks.Take(w.slot)
 	prepared, slotOf := false, ctx.SlotOf
-	ctx.SlotOf = func(key []byte) uint16 { // it is asked when the effect is applied
-		prepared = ctx.Prepared != nil // which takes the lock for each of its steps
+	ctx.SlotOf = func(key []byte) uint16 { // called when the effect is applied
+		prepared = ctx.Prepared != nil // prebuilding takes the latch step by step
 		return slotOf(key)
 	}
 	err := fresh.to.Log().Redo(ctx, w.slot, replication.AppendEffect(nil, w.slot, 0, effect, writeid.ID{}, nil))
@@ -174,13 +172,12 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 	}
 }
 
-// TestBacklogFailsAtNewPrimary: two replicas have acknowledged the same effects. One becomes primary and finds the other equal. If its worker fails
-// afterwards, their keys differ, so the other one must not count as an equal copy.
+// If the backlog of a promoted replica fails, replicas that matched its position must get a full sync.
 func TestBacklogFailsAtNewPrimary(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := behind(t)
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
-	payload[len(payload)-1]++ // its checksum; a shard without room has the same result
+	payload[len(payload)-1]++ // corrupt the checksum; lack of memory has the same result
 	other, otherWork := behind(t)
 	otherWork[0]()
 
@@ -193,11 +190,11 @@ func TestBacklogFailsAtNewPrimary(t *testing.T) {
 	next.finish()
 	want, got := w.contents(next.from), w.contents(next.to)
 	if !maps.Equal(want, got) {
-		t.Errorf("the copy is live, but differs: set2 takes %d bytes at the primary, and %d at the replica", len(want["0 set2"]), len(got["0 set2"]))
+		t.Errorf("the replica is live, but differs: set2 takes %d bytes at the primary, and %d at the replica", len(want["0 set2"]), len(got["0 set2"]))
 	}
 }
 
-// TestBacklogIsBounded: a copy keeps no more of what follows a large collection than its primary would keep for it. Then it is given up.
+// The effects queued behind a large collection are limited by Options.Buffer.
 func TestBacklogIsBounded(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, _ := behind(t)
@@ -208,12 +205,12 @@ func TestBacklogIsBounded(t *testing.T) {
 		w.say("SET k %s", value)
 		w.exchange()
 		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.feed.sender.Live(w.slot) {
-			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the copy counts: %v", i, grown, w.feed.sender.Live(w.slot))
+			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the replica counts: %v", i, grown, w.feed.sender.Live(w.slot))
 		}
 	}
 }
 
-// TestBacklogKeepsWhatIsAcknowledged: the bound refuses a part of a transaction when it comes, and never after it has been acknowledged.
+// The limit may refuse a prepare record on arrival, but never after it was acknowledged.
 func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := behind(t)
@@ -231,19 +228,19 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 	w.to.opt.Buffer = 1
 	log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
 	if w.exchange(); !w.feed.sender.Live(w.slot) {
-		t.Fatal("an acknowledged part has cost the copy")
+		t.Fatal("an acknowledged prepare record has cost the replica")
 	}
 	if part(2); w.feed.sender.Live(w.slot) {
 		t.Error("a part beyond the bound was taken")
 	}
 	work[0]()
 	if _, has := w.contents(w.to)["0 part1"]; !has {
-		t.Error("the copy lacks the acknowledged part")
+		t.Error("the replica lacks the acknowledged prepare record")
 	}
 }
 
-// TestLongPartIsNotCopied: a replica keeps a part with a large collection where it has gathered it, first in its tail and then in its backlog. A copy of
-// some hundred megabytes would keep its loop from answering for a second. Bytes that are used again for the next read are copied, once.
+// A long prepare record stays in its receive buffer, because copying would stall the loop. A reusable buffer is copied
+// once.
 func TestLongPartIsNotCopied(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	testenv.CheckOnly(t, "it takes a second or more")
@@ -278,12 +275,12 @@ func TestLongPartIsNotCopied(t *testing.T) {
 		}
 		work[0]()
 		if want, got := w.contents(w.from), w.contents(w.to); !maps.Equal(want, got) {
-			t.Errorf("gathered: %v; the copy differs; it has %d of %d keys", gathered, len(got), len(want))
+			t.Errorf("gathered: %v; the replica differs; it has %d of %d keys", gathered, len(got), len(want))
 		}
 	}
 }
 
-// TestEmptyPartKeepsNoBuffer: the part of a slot that was only read does not keep in memory what it came with. That may be very long, and no bound counts it.
+// The empty prepare record of a slot that was only read must not pin the receive buffer.
 func TestEmptyPartKeepsNoBuffer(t *testing.T) {
 	w, _ := behind(t)
 	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6

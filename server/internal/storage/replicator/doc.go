@@ -1,30 +1,30 @@
+// Package replicator connects package replication, which has all the protocol logic, to a node's keyspace, event loops
+// and connections. It also deduplicates retried writes, and feeds WATCH and client tracking from the effects.
+//
+// [Replicator] receives each effect under its slot's latch (the shard mutex), and appends it to the streams of the
+// slot's replicas. [Replicator.SetMap] must get each cluster map in order, outside the event loops. Each connection
+// belongs to one [Loop]. [Dedup] buffers a command's effects until it ends, so that a replica gets all of them for a
+// slot, with the write ID and the reply, or none.
+//
+// # Retried writes
+//
+// When a link breaks, unanswered requests are resent. So each forwarded write has an ID: a random origin per event loop
+// (one per client would leave records of every past client), a sequence number, and the lowest unanswered number. The
+// primary keeps each reply until that watermark passes it. The record is replicated within the write's last effect in
+// each slot, because a stream could break before a separate record.
+//   - DEL and UNLINK with an ID run slot by slot, because each slot must record its own count.
+//   - MSET sets all keys of a node atomically. A retry skips the slots that have a record.
+//   - FLUSHALL and similar commands have one ID for all nodes. A retry after a failover also skips such slots.
+//   - Connections are numbered, and writes from a superseded connection are refused.
+//   - Blocking commands have their own origin, or one that blocks for days would pin all later records.
+//
+// These requests still fail:
+//   - A read that might see a later write of the same client to its slot. While slots move, a write by another client
+//     of the same node can cause this too, for pipelined reads.
+//   - A write that finds no primary within --hold, or whose record was evicted. It may have run.
+//   - A write that is still unanswered after its event loop has sent 2^24 later ones.
+//   - An indivisible write, such as RENAME, that the new primary finds in only some of its slots.
+//   - An MSET that ran in some slots, and is refused in the others for lack of memory or replicas.
+//
+// With --replicas 0, an empty slot moves without its records. A retry of the DEL that emptied it then returns 0.
 package replicator
-
-// This file has reasons that concern several files of the package. What everybody should know stands in docs/design.md.
-
-// # Writes that are sent again
-//
-// When a link breaks, everything without a reply is sent again, and a write must not be done twice. So each write that goes to another node has an id: the
-// origin (a random number of each loop), the number of the request, and the lowest number that has no reply yet. The primary records each answer until
-// that lowest number has passed it. The record goes to the replicas with the last effect that the write has in a slot. So they have both, or neither.
-//
-//   - DEL and UNLINK run slot by slot when they have an id, because each slot must know how many keys were removed there.
-//   - MSET sets all keys of a node at one moment. When it comes again, the slots that have a record are left out.
-//   - FLUSHALL and its like have one id for all nodes. When a node fails, its slots are dealt out anew, and those with a record are left out.
-//   - Bytes that are still unread on an old connection must not run once the new connection has repeated them. So connections have numbers, and
-//     writes from an older one are refused.
-//   - Commands that wait for a key have numbers of their own. One of them may have no reply for days, and would keep all later records.
-//
-// These requests still end with an error:
-//
-//   - a read, if a write of the same client to the same slot came behind it and may have been done: the read could see that write. While slots
-//     move, the write of another client of the same node can cause this too, but only for a read in a pipeline;
-//   - a write that finds no primary within --hold, or whose record had to be dropped for want of room: it may have been done;
-//   - a write that waits while its loop sends 2^24 later ones: its origin gives it up;
-//   - a write that cannot be cut, such as RENAME, if the new primary knows that it was done in some of its slots only;
-//   - an MSET that was done in some slots, and is refused in the others for want of memory or of replicas.
-//
-// With --replicas 0 an empty slot moves without its records. A DEL that has emptied it, and is sent again in that moment, answers 0.
-//
-// Rejected: a number for each client connection instead of each loop, because the primary would keep a record for every client that ever was; and a record
-// that follows the effect, because a stream that breaks between the two would have the write done twice.

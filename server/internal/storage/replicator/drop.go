@@ -8,9 +8,9 @@ import (
 
 var _ store.Keeper = (*Replicator)(nil)
 
-// MayDrop implements store.Keeper: this node must be the slot's primary still, with its lease, in the term in which effects are sent, and must not be
-// about to hand the slot over. No transaction may have the slot for itself. The newest map is asked under the slot's lock. Whoever is primary by a later one compares its copy with this node's
-// under the same lock, and so after the removal. Nor may the copies be about to be compared with this node's: see comparing.
+// MayDrop reports whether expiry and eviction may remove keys from a slot. This node must be its primary with a lease,
+// with no handoff, transaction lock or attach pending. The caller holds the slot's latch, so a later primary compares
+// positions only after the removal.
 func (c *Replicator) MayDrop(slot uint16) bool {
 	o := c.out.Load()
 	if o == nil || o.term[slot] == 0 || c.node.Keyspace.Keeps(slot) {
@@ -21,15 +21,15 @@ func (c *Replicator) MayDrop(slot uint16) bool {
 	return e.Epoch == o.term[slot] && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !c.comparing(o, slot)
 }
 
-// comparing reports whether this node has just become the slot's primary, and has not told all replicas in sync yet where its own copy is. A removal would make
-// it differ from theirs, which lack nothing, and would have to be made anew. For the same reason no client is served before, where replies wait for replicas. This ends as their
-// waiting does: by the map, if a replica does not answer. Under the slot's lock.
+// awaitsAttach reports whether this node is a new primary that has not yet sent its position to all in-sync replicas. A
+// removal now would force needless full syncs. An unresponsive replica delays this until it leaves the in-sync set. The
+// caller must hold the slot's latch.
 func (c *Replicator) comparing(o *outgoing, slot uint16) bool {
 	if c.positions.Get(slot).Term == o.term[slot] {
-		return false // it has had an effect in this term
+		return false // the slot already has an effect in this term
 	}
 	if c.epoch.Load() < o.term[slot] {
-		return true // the streams have yet to hear of it
+		return true // the streams do not have the map yet
 	}
 	for _, f := range o.sets[o.of[slot]] {
 		if f.sender.Untold(slot) {
@@ -39,7 +39,7 @@ func (c *Replicator) comparing(o *outgoing, slot uint16) bool {
 	return false
 }
 
-// SettleDrops returns once no removal is under way in slots that MayDrop refuses from now on: one may have been allowed just before.
+// WaitForDrops waits for removals in the given slots that MayDrop has already allowed.
 func (c *Replicator) SettleDrops(slots []uint16) {
 	var set store.LockSet
 	for _, slot := range slots {

@@ -9,33 +9,30 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// While a slot is filled, effects come for keys that are not there yet, or not as they are at the primary. Some of them cannot be done then, and need not: the
-// key comes whole later, or goes. So what was refused is kept until that has happened. What is left at the end shows that the copy lacks something.
-
-// gaps are the keys of slots being filled about which an effect was refused. A slot's are used under its lock.
+// gaps tracks the keys on which an effect failed during a full sync. That is harmless if the key is later overwritten
+// or deleted. A gap that remains at the end fails the sync. Callers must hold the slot's latch.
 type gaps struct {
-	n  atomic.Int32 // how many there are: the common case asks no further
+	n  atomic.Int32 // number of gaps, for a lock-free fast path
 	mu struct {
-		sync.Mutex // a leaf
+		sync.Mutex // leaf lock
 		of         map[uint16]map[gap]string
 	}
 }
 
-// gap is a key in one of the slot's databases. What was refused there is kept as text, for the log.
+// gap identifies a key within a slot. It maps to the error text, for the log.
 type gap struct {
 	db  int
 	key string
 }
 
-// Bounds of what is kept. A slot that comes near them is filled anew.
+// A slot with more than maxGaps gaps fails its sync.
 const (
 	maxGaps    = 1 << 16
 	maxGapText = 100 // bytes
 )
 
-var errGaps = errors.New("copies: too many effects on keys that had not come yet were refused")
+var errGaps = errors.New("replicator: too many effects failed during a full sync")
 
-// add notes that an effect on a key was refused.
 func (g *gaps) add(slot uint16, at gap, why string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,7 +55,7 @@ func (g *gaps) add(slot uint16, at gap, why string) error {
 	return nil
 }
 
-// fill notes that a key is as it is at the primary.
+// fill records that a key now matches the primary's.
 func (g *gaps) fill(slot uint16, at gap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,7 +65,7 @@ func (g *gaps) fill(slot uint16, at gap) {
 	}
 }
 
-// flush notes that a database of a slot was emptied, or with db < 0 all of them.
+// flush removes the gaps of a flushed database, or of all databases if db < 0.
 func (g *gaps) flush(slot uint16, db int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -83,14 +80,13 @@ func (g *gaps) flush(slot uint16, db int) {
 	}
 }
 
-// forget is called when nothing of the slot is left here.
 func (g *gaps) forget(slot uint16) {
 	if g.n.Load() > 0 {
 		g.flush(slot, -1)
 	}
 }
 
-// left answers what the slot lacks now that it should be whole, and forgets it.
+// finish removes a slot's gaps, and returns an error if there were any.
 func (g *gaps) left(slot uint16) error {
 	if g.n.Load() == 0 {
 		return nil
@@ -105,17 +101,17 @@ func (g *gaps) left(slot uint16) error {
 	if g.n.Add(int32(-n)); n == 0 { //nolint:gosec // maxGaps at most
 		return nil
 	}
-	return fmt.Errorf("copies: %d keys are not what they are at the primary; of one of them was refused: %s", n, why)
+	return fmt.Errorf("replicator: %d keys differ from the primary's, for example: %s", n, why)
 }
 
-// filled notes what an effect on a slot that is being filled has done: it was refused, or reply is no error.
+// trackGaps updates the gaps after an effect during a full sync. refusal is the effect's error, if any.
 func (t *target) filled(slot uint16, db int, args [][]byte, refusal error) error {
 	g := &t.c.gaps
 	if refusal == nil && g.n.Load() == 0 {
 		return nil
 	}
 	row := t.ctx.Table.Lookup(args)
-	if row.ApplyFn != nil { // it is about whole databases
+	if row.ApplyFn != nil { // affects entire databases
 		switch one, all := command.Flushes(args); {
 		case refusal != nil:
 		case all:

@@ -9,7 +9,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds every wait of these tests; it is never what they wait for.
 const patience = 60 * time.Second
 
 // waitFor returns once cond holds.

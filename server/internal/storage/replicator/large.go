@@ -10,41 +10,36 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Large collections in a full sync.
-//
-// Where a walk comes by a large collection, it notes the key, and goes on with it in pieces, a step at a time, as with small keys. Effects that change members,
-// each by itself, may come meanwhile, as they may for keys: a member that has been sent is changed at the copy, and one that has not comes later, as it is then.
-// So may pushes and pops of a list. After any other effect the collection begins again. One that goes on changing so is read at once in the end.
+// A full sync sends a large collection in chunks, over several steps. Per-member changes may interleave: the replica
+// applies them to the members that it has, and gets the others later in their new state. So may list pushes and pops.
+// Any other effect restarts the collection.
 
-// largeFrom is the size in bytes from which a collection is sent in pieces.
+// largeFrom is the size in bytes from which a collection is sent in chunks.
 const largeFrom = 4 << 20
 
 const (
-	// largeTries is how often a collection is begun before it is sent without giving back its slot's lock.
+	// largeTries is the number of attempts after which a collection is sent under a single hold of the latch.
 	largeTries = 3
-	// largePiece is about how many bytes each piece has then; before, a step of the walk is one.
+	// largeChunk is the approximate chunk size in bytes for that last attempt.
 	largePiece = 64 << 10
 )
 
-// largeKey is a collection that a walk has come by, and has not sent yet, or not all of it.
+// largeKey is a large collection that the scan has reached but not fully sent.
 type largeKey struct {
 	at     touched
 	pieces command.Pieces
-	tries  int // how often it has been begun
+	tries  int
 }
 
-// isLarge reports whether an item is sent in pieces.
 func (s *source) isLarge(it store.Item) bool {
 	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.HasPieces(it, s.streams())
 }
 
-// streamPieces is the protocol level from which on nodes know the pieces of streams.
+// streamChunksLevel is the protocol level from which Redis streams can be sent in chunks.
 const streamPieces = 2
 
-// streams reports whether streams are sent in pieces, too.
 func (s *source) streams() bool { return speaks(s.cluster, streamPieces) }
 
-// later notes a large collection.
 func (s *source) later(db int, key []byte) {
 	at := touched{db, string(key)}
 	if !s.again(at) {
@@ -52,7 +47,7 @@ func (s *source) later(db int, key []byte) {
 	}
 }
 
-// again has a large collection begin anew that has changed, and reports whether there is such a one.
+// restartLarge restarts the transfer of a key, and reports whether it is a queued large collection.
 func (s *source) again(at touched) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at == at })
 	if i < 0 {
@@ -62,14 +57,14 @@ func (s *source) again(at touched) bool {
 	return true
 }
 
-// follows reports whether an effect is about a large collection that is under way, and whose pieces can go on after it.
+// survives reports whether key is a queued large collection whose transfer can continue after an effect.
 func (s *source) follows(db int, key []byte, row *command.Row, args [][]byte) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at.db == db && k.at.key == string(key) })
 	return i >= 0 && s.large[i].pieces.Follows(row, args)
 }
 
-// undone is told that effects on a slot have been taken back, and will not come to its copies. The pieces of a list have counted on them. The caller holds the
-// slot's lock.
+// rolledBack notifies a slot's full syncs that effects were rolled back, because list transfers have already accounted
+// for them. The caller must hold the slot's latch.
 func (c *Replicator) undone(slot uint16) {
 	o := c.out.Load()
 	if o == nil {
@@ -87,7 +82,7 @@ func (c *Replicator) undone(slot uint16) {
 	}
 }
 
-// sendLarge goes on with the large collections by about budget bytes.
+// sendLarge appends about budget bytes of the queued large collections.
 func (s *source) sendLarge(slot uint16, dst []byte, budget int) []byte {
 	for begin := len(dst); len(s.large) > 0 && len(dst)-begin < budget; {
 		k := s.large[0]

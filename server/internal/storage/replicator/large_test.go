@@ -12,8 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestLargeCollectionsThatChange: large collections whose members change all the time are sent in pieces, too, and never at once: their slot's lock would be held for
-// as long as that takes. One that is emptied meanwhile keeps its expiry.
+// A large collection is sent in chunks even if its members change constantly.
 func TestLargeCollectionsThatChange(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 64 << 10
@@ -60,14 +59,14 @@ func TestLargeCollectionsThatChange(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs (-primary +replica):\n%.2000s", diff)
+		t.Errorf("the replica differs (-primary +replica):\n%.2000s", diff)
 	}
 	if most > 128<<10 || changes < 100 {
 		t.Errorf("%d changes came in %d steps, of which one sent %d bytes", changes, steps, most)
 	}
 }
 
-// TestLargeCollectionEmptied: a collection that is emptied and filled again while it is sent is at the copy as it is at its primary.
+// A collection that is emptied and refilled during its transfer ends up identical on the replica.
 func TestLargeCollectionEmptied(t *testing.T) {
 	const largeFrom = 16 << 10
 	long := strings.Repeat("v", 100)
@@ -92,17 +91,17 @@ func TestLargeCollectionEmptied(t *testing.T) {
 		add("SADD", 2000, 2000+again)
 		w.finish()
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-			t.Errorf("with %d new members the copy differs (-primary +replica):\n%.2000s", again, diff)
+			t.Errorf("with %d new members the replica differs (-primary +replica):\n%.2000s", again, diff)
 		}
 	}
 }
 
-// TestLargeListsThatChange: a list that is used as a queue, at either end, is sent in pieces, and never at once. Effects that are taken back leave no trace.
+// A list used as a queue is sent in chunks, and rolled-back effects leave no trace.
 func TestLargeListsThatChange(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 16 << 10
 	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}
-	others := []string{"LTRIM list 1 -1", "LTRIM list 0 250", "LTRIM list 2 40", "LTRIM list 1 -3", "LSET list 30 x", "LPOP list 30", "RPOP list 30", "taken back"}
+	others := []string{"LTRIM list 1 -1", "LTRIM list 0 250", "LTRIM list 2 40", "LTRIM list 1 -3", "LSET list 30 x", "LPOP list 30", "RPOP list 30", "rolled back"}
 	for seed := range uint64(60) {
 		w, random := walkedFrom(t, nil, largeFrom), rand.New(rand.NewPCG(seed, 1))
 		for i := range 300 {
@@ -122,14 +121,15 @@ func TestLargeListsThatChange(t *testing.T) {
 			}
 			switch {
 			case steps < 30 || !sender.Syncing(w.slot):
-			case line == "taken back":
+			case line == "rolled back":
 				once := w.from.Once(nil)
 				once.HoldBack(w.from.node.Keyspace.SetOf(w.slot))
 				w.say("LPUSH list x")
 				w.say("RPUSH list y")
 				w.say("LREM list 1 x")
 				w.say("LREM list -1 y")
-				w.feed.source.touched[touched{0, "list"}] = changedAlike // the last two stand for notes, which undo without effects
+				// the two LREMs simulate the undo log, which emits no effects
+				w.feed.source.touched[touched{0, "list"}] = changedAlike
 				once.TakeBack(0)
 				once.Send()
 			default:
@@ -137,7 +137,7 @@ func TestLargeListsThatChange(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-			t.Fatalf("seed %d: the copy differs (-primary +replica):\n%.2000s", seed, diff)
+			t.Fatalf("seed %d: the replica differs (-primary +replica):\n%.2000s", seed, diff)
 		}
 		if seed%2 == 0 && most > 4<<10 {
 			t.Fatalf("seed %d: one step sent %d bytes", seed, most)

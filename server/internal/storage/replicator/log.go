@@ -13,43 +13,40 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Log is what the streams of slots do for transactions over several nodes. Its methods are called under the lock of the slot.
-//
-// While a transaction has a slot, its changes are kept from the replicas. When all of it has run, they go to the replicas as one entry, its part. The replicas keep that, and apply it when an
-// entry says that the transaction exists. So whichever node dies, the others have all of a part or nothing of it, and know what is undecided.
+// Log presents the replication streams to the transaction driver as one log per slot. While a transaction locks a slot,
+// its effects are withheld, and then sent as one prepare record. Callers must hold the slot's latch unless noted.
 type Log struct{ c *Replicator }
 
-// Log is what transactions have of the streams.
+// Log returns the transaction log.
 func (c *Replicator) Log() *Log { return &Log{c} }
 
-// slotLog is what a primary keeps for the transactions of a slot.
+// slotLog is a primary's transaction log state for one slot.
 type slotLog struct {
-	effects []byte        // since Hold, as replicas get them
-	watched []*lastChange // of keys that the transaction has changed
+	effects []byte        // withheld effects, encoded
+	watched []*lastChange // watched keys that the transaction has changed
 
-	// Places in the log that replicas have not passed yet, the oldest first.
+	// last and safe are the highest issued and replicated indexes. marks holds the unreplicated ones, oldest first.
 	last, safe uint64
 	marks      []endMark
 }
 
-// endMark is what one replica has to have acknowledged for a place. A place has one for each replica that lacked something, or one that needs nothing.
+// endMark says that log index at needs one replica to acknowledge the offset end. Each index has at least one mark.
 type endMark struct {
 	at  uint64
-	of  *replication.Sender // or nil
+	of  *replication.Sender // nil if no replica lagged
 	end uint64
 }
 
-// shardLogs is what there is of the slots of a shard.
 type shardLogs struct {
-	of     *[store.Slots / store.Shards]*slotLog // nil until a transaction has come
-	end    uint64                                // the last place that Log.End has given out in one of them
-	unused []*slotLog                            // the memory of those that were forgotten
+	of     *[store.Slots / store.Shards]*slotLog // allocated on first use
+	end    uint64                                // last index issued in the shard
+	unused []*slotLog                            // free list
 }
 
-// Bounds of the memory that is kept for the next transactions: logs of a shard, and marks in each.
+// Limits of the free list: logs per shard, and marks per log.
 const unusedLogs, unusedMarks = 32, 8
 
-// logAt is what there is of a slot, or nil.
+// logAt returns a slot's log state, or nil.
 func (c *Replicator) logAt(slot uint16) *slotLog {
 	if of := c.logs[slot%store.Shards].of; of != nil {
 		return of[slot/store.Shards]
@@ -57,7 +54,6 @@ func (c *Replicator) logAt(slot uint16) *slotLog {
 	return nil
 }
 
-// logOf is what there is of a slot, which is there afterwards.
 func (c *Replicator) logOf(slot uint16) *slotLog {
 	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
 	if l != nil {
@@ -71,12 +67,11 @@ func (c *Replicator) logOf(slot uint16) *slotLog {
 	} else {
 		l = new(slotLog)
 	}
-	l.last, l.safe = sh.end, sh.end // all places of the slot, as nothing was left to wait for
+	l.last, l.safe = sh.end, sh.end // all earlier indexes of the slot are replicated
 	sh.of[slot/store.Shards] = l
 	return l
 }
 
-// tidyLog forgets what there is of a slot, if that is nothing.
 func (c *Replicator) tidyLog(slot uint16) {
 	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
 	if l == nil || l.effects != nil || l.watched != nil || len(l.marks) > 0 {
@@ -88,26 +83,25 @@ func (c *Replicator) tidyLog(slot uint16) {
 	}
 }
 
-// leads reports whether this node sends the effects of a slot. Else its log is another node's.
+// isPrimary returns the current routes, and whether they make this node the slot's primary.
 func (c *Replicator) leads(slot uint16) (o *outgoing, ok bool) {
 	o = c.out.Load()
 	return o, o != nil && o.term[slot] != 0
 }
 
-// Prefetch has the processor ask for what an entry in a slot needs. It needs no lock.
+// Prefetch loads a slot's replication state into the CPU cache. It needs no latch.
 func (l *Log) Prefetch(slot uint16) { l.c.Prefetch(slot) }
 
-// Hold keeps from now on what changes in a slot from its replicas.
+// Withhold starts collecting a slot's effects instead of replicating them.
 func (l *Log) Hold(slot uint16) {
 	if _, ok := l.c.leads(slot); ok {
 		l.c.positions.Hold(slot)
 	}
 }
 
-// partRoom is how many bytes of effects a part has room for at first.
+// prepareCapacity is the initial capacity of a prepare record in bytes.
 const partRoom = 96
 
-// keepBack takes an effect on a slot that is held.
 func (c *Replicator) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
 	l := c.logOf(slot)
 	if w := c.watched[slot%store.Shards]; w != nil {
@@ -118,7 +112,7 @@ func (c *Replicator) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
 			f.touch(slot, db, args)
 		}
 	}
-	if len(l.effects) > replication.MaxRun { // too much for a frame: replicas are told that they lack it
+	if len(l.effects) > replication.MaxRun { // too long for a frame, so send a resync marker instead
 		l.effects, args = nil, nil
 	}
 	if l.effects == nil {
@@ -127,7 +121,7 @@ func (c *Replicator) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
 	l.effects = replication.AppendEffect(l.effects, slot, db, args, writeid.ID{}, nil)
 }
 
-// Held is what has changed since Hold, as it stands in an entry.
+// Withheld returns the encoded effects since Withhold.
 func (l *Log) Held(slot uint16) []byte {
 	if s := l.c.logAt(slot); s != nil {
 		return s.effects
@@ -135,14 +129,14 @@ func (l *Log) Held(slot uint16) []byte {
 	return nil
 }
 
-// Drop ends Hold. What has changed was undone.
+// Discard ends Withhold after a rollback.
 func (l *Log) Drop(slot uint16) {
 	l.c.undone(slot)
 	l.c.positions.Release(slot)
 	l.c.endPart(slot, nil)
 }
 
-// endPart ends what a transaction has in a slot. changed is called with the watched keys that it has changed.
+// endTxn clears a slot's withheld state, and calls changed, if set, for each watched key that was changed.
 func (c *Replicator) endPart(slot uint16, changed func(*lastChange)) {
 	if s := c.logAt(slot); s != nil {
 		for _, last := range s.watched {
@@ -156,7 +150,7 @@ func (c *Replicator) endPart(slot uint16, changed func(*lastChange)) {
 	c.syncsGoOn(slot)
 }
 
-// syncsGoOn wakes the full syncs that have waited for a slot, unless a transaction still has it. The caller holds the slot's lock.
+// resumeSyncs wakes a slot's deferred full syncs, unless it is still busy. The caller must hold the slot's latch.
 func (c *Replicator) syncsGoOn(slot uint16) {
 	o, ok := c.leads(slot)
 	if !ok || c.positions.Busy(slot) {
@@ -169,11 +163,11 @@ func (c *Replicator) syncsGoOn(slot uint16) {
 	}
 }
 
-// Append gives an entry to the slot's log. A part ends Hold.
+// Append adds an entry to the slot's log. A prepare record ends Withhold.
 func (l *Log) Append(slot uint16, e txn.Entry) {
 	c := l.c
 	o, ok := c.leads(slot)
-	if !ok || e.Kind == txn.Begun { // replicas see in the map when a slot begins anew
+	if !ok || e.Kind == txn.Begun { // replicas learn of a reset from the map
 		return
 	}
 	followed, applied := c.positions.Append(slot, o.term[slot], e)
@@ -186,7 +180,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	switch e.Kind {
 	case txn.Part:
 		if s := c.logAt(slot); s != nil {
-			s.effects = nil // the streams have them
+			s.effects = nil // the streams own the buffer now
 		}
 	case txn.Exists:
 		e.Txn.Replies(slot, c.Remember)
@@ -201,7 +195,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	}
 }
 
-// Flush has what was appended leave. Entries come from no event loop, so no batch ends that would send them. It takes no lock of a slot.
+// Flush wakes the event loops to send appended entries, which no batch would send otherwise. It needs no latch.
 func (l *Log) Flush() {
 	l.c.each(func(f *feed) {
 		if f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
@@ -210,7 +204,8 @@ func (l *Log) Flush() {
 	})
 }
 
-// Redo changes the keys of a slot by the data of an entry, as a replica does. If the slot is taken, it gives back the lock while it makes a large collection.
+// Redo applies an entry's effects as a replica does. If a transaction has locked the slot, Redo releases the latch
+// while it builds a large collection.
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	ks := l.c.node.Keyspace
 	return replication.Each(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
@@ -229,21 +224,21 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	})
 }
 
-// Unready reports whether commands must keep off a slot that this node has gained. Either a transaction has a part in it whose outcome is not known, or the slot has a
-// backlog. It needs no lock.
+// Unready reports whether commands must wait for a gained slot, because it is in doubt or has a backlog. It needs no
+// latch.
 func (l *Log) Unready(slot uint16) bool { return l.c.positions.Busy(slot) || l.c.backlogs.has(slot) }
 
-// Coming reports whether transactions cannot have a slot yet that this node has gained. Either it has a backlog, or a replica that is waited for has not been told where
-// this node's copy is. An entry before that would make equal copies differ. It needs no lock.
+// Promoting reports whether transactions must wait for a gained slot, because it has a backlog or is not attached yet.
+// An entry before the attach would make identical replicas look diverged. It needs no latch.
 func (l *Log) Coming(slot uint16) bool {
 	o, ok := l.c.leads(slot)
 	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) }))
 }
 
-// Behind reports whether a slot has a backlog. It needs no lock.
+// HasBacklog reports whether a slot has unapplied effects. It needs no latch.
 func (l *Log) Behind(slot uint16) bool { return l.c.backlogs.has(slot) }
 
-// Answered answers the reply to a request that is done in a slot.
+// LookupReply returns the reply for a write that must not run again in a slot.
 func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 	reply, a := l.c.requests.Reply(id, slot)
 	switch {
@@ -259,7 +254,7 @@ func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 
 func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
 
-// End is where the log of a slot ends now. It counts places that somebody has asked for, not entries.
+// LastIndex returns an index for the current end of a slot's log. Indexes are issued on demand, not per entry.
 func (l *Log) End(slot uint16) uint64 {
 	o, ok := l.c.leads(slot)
 	if !ok {
@@ -292,7 +287,7 @@ func (l *Log) End(slot uint16) uint64 {
 	return s.last
 }
 
-// lacks reports whether the last place can be passed while a replica does not have what n needs.
+// lacks reports whether the marks of the last index fail to cover n.
 func (s *slotLog) lacks(n endMark) bool {
 	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
 		if s.marks[i].of == n.of && s.marks[i].end >= n.end {
@@ -302,23 +297,23 @@ func (s *slotLog) lacks(n endMark) bool {
 	return true
 }
 
-// passed reports whether the replica has it, or is not waited for.
+// passed reports whether the replica has acknowledged the mark, or is no longer required.
 func (n *endMark) passed(slot uint16) bool {
 	if n.of == nil {
 		return true
 	}
-	acked := n.of.Acked() // before it is asked whether that counts
+	acked := n.of.Acked() // must be read before Unverified
 	return acked >= n.end && acked != math.MaxUint64 && !n.of.Dark(slot) || !n.of.Waits(slot)
 }
 
-// Safe is the end of what all replicas have that the slot's replies wait for.
+// ReplicatedIndex returns the highest index that all required replicas have.
 func (l *Log) Safe(slot uint16) uint64 {
 	if _, ok := l.c.leads(slot); !ok {
 		return 0
 	}
 	s := l.c.logAt(slot)
 	if s == nil {
-		return math.MaxUint64 // nothing is waited for
+		return math.MaxUint64 // everything is replicated
 	}
 	passed := 0
 	for ; passed < len(s.marks) && s.marks[passed].passed(slot); passed++ {
@@ -333,7 +328,7 @@ func (l *Log) Safe(slot uint16) uint64 {
 	return math.MaxUint64
 }
 
-// Gained answers what the copy of a slot has of transactions when this node becomes its primary by a map, and whether the slot begins anew.
+// Promote returns a slot's transaction state when m makes this node its primary, and whether the slot restarts empty.
 func (l *Log) Gained(slot uint16, m *ring.Map) (c txn.Copy, fresh bool) {
 	born := uint64(0)
 	if fresh = m.Slots[slot].Fresh; fresh {
@@ -342,7 +337,7 @@ func (l *Log) Gained(slot uint16, m *ring.Map) (c txn.Copy, fresh bool) {
 	return l.c.positions.Begin(slot, born), fresh
 }
 
-// Lost is told that this node is not primary of a slot any more.
+// Demote records that this node is no longer the slot's primary.
 func (l *Log) Lost(slot uint16) {
 	if of := l.c.logs[slot%store.Shards].of; of != nil {
 		of[slot/store.Shards] = nil

@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// newLogged is a primary and a replica that know of transactions over several nodes.
+// newLogged returns a primary and a replica with transaction support.
 func newLogged(t testing.TB) (*copiedKeyspace, *Log) {
 	k := newCopiedKeyspace(t, 1<<30)
 	k.copies.node.Cluster, k.copies.node.Transactions = levelled{level: 6}, 6
@@ -25,7 +25,6 @@ func newLogged(t testing.TB) (*copiedKeyspace, *Log) {
 	return k, k.copies.Log()
 }
 
-// slotsOf is the slots of a command's keys.
 func (k *copiedKeyspace) slotsOf(args []string) (slots []uint16) {
 	var list [][]byte
 	for _, a := range args {
@@ -40,12 +39,13 @@ func (k *copiedKeyspace) slotsOf(args []string) (slots []uint16) {
 	return slots
 }
 
-// TestRandomParts has transactions of random commands exist, or not. Replicas have nothing of them before that is known.
+// Random transactions commit or abort, and the replica applies nothing while they are in doubt.
 func TestRandomParts(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
-	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{ // without hashes and sets: what is undone may leave their elements in another order
+	// no hashes or sets, whose order a rollback may change
+	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Lists, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo, oracle.Streams,
 	}})
 	k, log := newLogged(t)
@@ -88,7 +88,7 @@ func TestRandomParts(t *testing.T) {
 		}
 		k.deliver(nil)
 		if has := contentsOf(k.replica); !maps.Equal(has, before) {
-			t.Fatalf("the replica has something of %.500q, which is undecided", commands)
+			t.Fatalf("the replica has something of %.500q, which is in doubt", commands)
 		}
 		exists = exists && saved
 		for _, slot := range slots {
@@ -113,7 +113,7 @@ func TestRandomParts(t *testing.T) {
 					t.Errorf("slot %d: the replica has of %.30q\n%.300s\nnot\n%.300s", at.slot, at.key, has[at], now[at])
 				}
 			}
-			t.Fatalf("%.500q exists: %v. The replica has %d keys, and there are %d", commands, exists, len(has), len(now))
+			t.Fatalf("%.500q committed: %v. The replica has %d keys, and there are %d", commands, exists, len(has), len(now))
 		}
 		if !maps.Equal(has, before) {
 			changed++
@@ -131,7 +131,7 @@ func TestRandomParts(t *testing.T) {
 		k.deliver(nil)
 	}
 	if changed < 50 || undone < 50 {
-		t.Errorf("%d transactions have changed something, and %d were undone", changed, undone)
+		t.Errorf("%d transactions have changed something, and %d were rolled back", changed, undone)
 	}
 	for slot := range uint16(store.Slots) {
 		if !k.copies.Plain(slot) || !k.opt.Positions.Plain(slot) || k.copies.logAt(slot) != nil {
@@ -140,7 +140,7 @@ func TestRandomParts(t *testing.T) {
 	}
 }
 
-// TestWatchedAmidTransaction: what is undone is no change of a watched key. What exists is one, and only of the keys that it has changed.
+// Only a committed transaction triggers WATCH, and only for the keys that it changed.
 func TestWatchedAmidTransaction(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))
@@ -163,18 +163,18 @@ func TestWatchedAmidTransaction(t *testing.T) {
 			log.Append(slot, txn.Entry{Kind: txn.Never, Txn: tx, Undo: true})
 		}
 		if k.copies.StampOf(slot) == stamp {
-			t.Error("a reader would go on where the value was made anew")
+			t.Error("a reader would go on where the value was recreated")
 		}
 		if got := k.copies.Unchanged(a, atA); got == exists {
-			t.Errorf("exists: %v; its key counts as unchanged: %v", exists, got)
+			t.Errorf("committed: %v; its key counts as unchanged: %v", exists, got)
 		}
 		if !k.copies.Unchanged(b, atB) {
-			t.Errorf("exists: %v; another key counts as changed", exists)
+			t.Errorf("committed: %v; another key counts as changed", exists)
 		}
 	}
 }
 
-// TestSafe: a place in a slot's log is safe once the replica has acknowledged all up to it, whatever comes behind.
+// A log index counts as replicated once it is acknowledged, regardless of later entries.
 func TestSafe(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))
@@ -189,7 +189,7 @@ func TestSafe(t *testing.T) {
 	if log.Safe(slot) >= part || k.copies.Quiet(slot) {
 		t.Fatal("a part is safe that nobody has")
 	}
-	k.pending() // is under way
+	k.pending() // puts the prepare record in flight
 	log.Append(slot, txn.Entry{Kind: txn.Never, Txn: &txn.Txn{ID: txn.ID{Origin: 1, Number: 2}, Places: tx.Places}})
 	later := log.End(slot)
 	p := k.taken
@@ -209,7 +209,7 @@ func TestSafe(t *testing.T) {
 		t.Error("what was acknowledged is not safe")
 	}
 	if k.copies.Quiet(slot) {
-		t.Error("the slot may be handed over with an undecided part")
+		t.Error("the slot may be handed over with an in-doubt record")
 	}
 	log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
 	if safe, next := log.Safe(slot), log.End(slot); safe < later || log.Safe(slot) < later || log.Safe(slot) >= next {

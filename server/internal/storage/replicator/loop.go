@@ -13,22 +13,22 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Loop is an event loop's part in copies: the streams that it reads and writes. Only that loop's goroutine touches it.
+// Loop holds the replication streams of one event loop. Only that loop's goroutine may use it.
 type Loop struct {
-	// Replicas are the streams to this node's replicas, by place in the nodes of the map. They are nil for this node itself, and where nobody has needed one yet.
+	// Replicas holds the outgoing streams by node index. An element is nil if there is no stream to that node.
 	Replicas []Replica
 
 	c       *Replicator
 	ev      Events
 	usage   *stats.Counters
 	acked   func()
-	m       *ring.Map     // that Replicas goes by
-	along   time.Duration // when pingAlong last looked at the streams
+	m       *ring.Map // the map that Replicas is indexed by
+	along   time.Duration
 	intakes map[*intake]struct{}
-	lent    atomic.Pointer[lent] // see Lend
+	lent    atomic.Pointer[lent] // see ShareRequest
 }
 
-// Events is an event loop. *front.Loop is one.
+// EventLoop is the part of *netloop.Loop that the replicator uses.
 type Events interface {
 	Post(fn func()) bool
 	PostWait(ctx context.Context, fn func()) bool
@@ -37,26 +37,26 @@ type Events interface {
 	Adopt(nc net.Conn, h func(*netloop.Conn) netloop.Handler)
 }
 
-// Replica is what replies that wait have to know of the stream to a replica.
+// Replica is what the replication barrier needs of an outgoing stream. [replication.Sender] documents the methods.
 type Replica interface {
-	Last(slot uint16) uint64 // offset after the slot's last effect
-	End() uint64             // offset after the last effect of all
-	Acked() uint64           // what the replica has acknowledged, or was given up with its stream; MaxUint64 while it is waited for nowhere
-	Waits(slot uint16) bool  // whether this node waits for it in the slot
-	Dark(slot uint16) bool   // ... though it is not known to have what the slot had: asked after Acked
-	AnyDark() bool           // whether there is a slot of that kind
-	Lit() uint64             // how often one has ceased to be
-	Live(slot uint16) bool   // whether its copy of the slot is this node's, but for what it has not acknowledged
+	Last(slot uint16) uint64
+	End() uint64
+	Acked() uint64
+	Waits(slot uint16) bool
+	Dark(slot uint16) bool // call after Acked
+	AnyDark() bool
+	Lit() uint64
+	Live(slot uint16) bool
 }
 
-// AddLoop has an event loop take part, which calls acked when replicas have answered: replies may wait for that on other loops, and slots to be served. All loops are
-// added before the first map comes.
+// AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica has made
+// progress, which may release replies on any loop.
 func (c *Replicator) AddLoop(l *Loop, ev Events, u *stats.Counters, acked func()) {
 	l.c, l.ev, l.usage, l.acked, l.intakes = c, ev, u, acked, map[*intake]struct{}{}
 	c.loops = append(c.loops, l)
 }
 
-// SetMap has Replicas fit the nodes of a map.
+// SetMap rebuilds Replicas for m.
 func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas = m, l.c.Replicas(m) }
 
 // Accept takes over a stream that a primary has opened. Any goroutine may call it.
@@ -73,14 +73,14 @@ func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 	})
 }
 
-// Send has the effects of this batch leave: on this loop's streams now, on those of others as soon as they can.
+// Send flushes this batch's effects: directly on this loop's streams, and by waking the loops of the others.
 func (l *Loop) Send() {
 	l.c.each(func(f *feed) {
 		switch {
 		case f.l == l:
 			f.pump()
 		case f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true):
-			// A loop waits for no other's queue: two that do so would wait for each other. One that is so far behind pumps at its next tick.
+			// Blocking on another loop's queue could deadlock. If the queue is full, that loop pumps at its next tick.
 			if !f.l.ev.Post(f.pumpPosted) {
 				f.posted.Store(false)
 			}
@@ -88,7 +88,7 @@ func (l *Loop) Send() {
 	})
 }
 
-// Tick looks after the streams of this loop, about ten times a second.
+// Tick runs the timers of this loop's streams. Call it about ten times a second.
 func (l *Loop) Tick() {
 	now, view := l.ev.Mono(), l.c.node.Cluster.View()
 	for in := range l.intakes {
@@ -118,7 +118,7 @@ func (l *Loop) Tick() {
 	})
 }
 
-// Rest reports whether all streams of this loop stand, and rest.
+// Idle reports whether all streams of this loop are connected and idle.
 func (l *Loop) Rest() bool {
 	for in := range l.intakes {
 		if in.r.Waiting() || in.r.HasLeft() {
@@ -132,10 +132,10 @@ func (l *Loop) Rest() bool {
 	return rests
 }
 
-// alongEvery is the least time between two looks of pingAlong.
+// earlyPingInterval rate-limits pingEarly.
 const alongEvery = 20 * time.Millisecond
 
-// pingAlong has this loop's streams ping now if it is nearly time: another node has just said something, so this one is awake.
+// pingEarly sends the pings that are nearly due, since incoming data has woken this node anyway.
 func (l *Loop) pingAlong() {
 	now := l.ev.Mono()
 	if now-l.along < alongEvery {
@@ -149,14 +149,14 @@ func (l *Loop) pingAlong() {
 	})
 }
 
-// GoOn tells the primaries of a new map, and takes what has waited for that.
+// Resume reports a new map to the primaries, and processes the frames that waited for it.
 func (l *Loop) GoOn() {
 	for in := range l.intakes {
 		in.goOn()
 	}
 }
 
-// Applying answers the effect that is being applied, and its primary, after a panic on the loop; "" = none is.
+// Applying returns the effect being applied and its primary, or empty strings. It is for reporting panics.
 func (l *Loop) Applying() (effect string, by ring.NodeID) {
 	for in := range l.intakes {
 		if c := &in.to.ctx; c.Applying() {

@@ -22,14 +22,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// member is a node that has copies and event loops, and nothing else. Its streams are real connections.
+// member is a minimal node: a replicator and event loops with real connections.
 type member struct {
 	*Replicator
 	ks   *store.Keyspace
 	m    atomic.Pointer[ring.Map]
 	ctx  context.Context
 	next atomic.Uint32 // the loop that takes the next connection
-	idle atomic.Bool   // its loops look after no streams by themselves
+	idle atomic.Bool   // stops the loops from calling Send and Tick
 }
 
 func (n *member) Map() *ring.Map            { return n.m.Load() }
@@ -37,8 +37,7 @@ func (n *member) LeaseUntil() time.Duration { return 1 << 62 }
 func (n *member) View() *control.View       { return &control.View{} }
 func (n *member) Kick()                     {}
 
-// startPair starts two members with so many loops each. The first is primary of slot 0, and the second its replica, in sync; the copy is equal. dial stands between the first
-// one's streams and the network.
+// startPair starts the primary and the in-sync replica of slot 0. dial, if set, wraps the primary's dialer.
 func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (primary, replica *member) {
 	t.Helper()
 	m := ring.NewMap()
@@ -117,11 +116,11 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 		m.Slots[0] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
 	})
 	primary, replica = both[0], both[1]
-	waitFor(t, "the copy to be equal", func() bool { return primary.to(replica).sender.Live(0) })
+	waitFor(t, "the replica to be equal", func() bool { return primary.to(replica).sender.Live(0) })
 	return primary, replica
 }
 
-// follow has members go by another map, one after the other.
+// changeMap edits the map, and makes each member adopt it.
 func follow(t *testing.T, members []*member, edit func(*ring.Map)) {
 	t.Helper()
 	m := *members[0].Map()
@@ -151,10 +150,9 @@ func (n *member) onLoops(t *testing.T, fn func(*Loop)) {
 	}
 }
 
-// to is the stream to another member.
 func (n *member) to(other *member) *feed { return n.feedTo(other.opt.Self) }
 
-// effect has an effect happen in slot 0.
+// effect emits an effect in slot 0.
 func (n *member) effect(args ...string) {
 	words := make([][]byte, len(args))
 	for i, a := range args {
@@ -165,7 +163,6 @@ func (n *member) effect(args ...string) {
 	n.ks.Effect(0, 0, words)
 }
 
-// keyInSlot0 is a key of slot 0.
 var keyInSlot0 = func() string {
 	for i := 0; ; i++ {
 		if key := fmt.Sprint("k", i); ring.SlotOf([]byte(key)) == 0 {
@@ -174,7 +171,7 @@ var keyInSlot0 = func() string {
 	}
 }()
 
-// TestLostStreamDial: a connection to a replica that could not be taken over, as where descriptors have run out, is dialled anew.
+// A stream redials if the event loop cannot adopt its connection, for example for lack of file descriptors.
 func TestLostStreamDial(t *testing.T) {
 	var dials atomic.Int32
 	startPair(t, 1, func(next bus.Dialer) bus.Dialer {
@@ -192,7 +189,7 @@ func TestLostStreamDial(t *testing.T) {
 	}
 }
 
-// TestFullLoopStopsNoOther: a loop with effects for another's stream goes on though that one is so far behind that its queue is full.
+// A loop must not block on another loop's full queue.
 func TestFullLoopStopsNoOther(t *testing.T) {
 	primary, replica := startPair(t, 2, nil)
 	f := primary.to(replica)
@@ -222,11 +219,10 @@ func TestFullLoopStopsNoOther(t *testing.T) {
 	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
 }
 
-// TestLongEffectStopsOneLoop: while a replica is busy with an effect, its primary takes it for silent and connects anew, again and again. Loops that take these
-// connections go on serving others.
+// While one loop of a replica applies a long effect, the primary's reconnects must not block the other loops.
 func TestLongEffectStopsOneLoop(t *testing.T) {
 	primary, replica := startPair(t, 2, nil)
-	replica.ks.LockSlot(0) // the effect takes until this ends
+	replica.ks.LockSlot(0) // blocks the effect
 	unlock := sync.OnceFunc(func() { replica.ks.UnlockSlot(0) })
 	t.Cleanup(unlock)
 	primary.effect("SET", keyInSlot0, "v")
@@ -245,7 +241,7 @@ func TestLongEffectStopsOneLoop(t *testing.T) {
 			return was.Load() != nil && now.Load() != nil && now.Load() != was.Load()
 		})
 	}
-	for range 3 { // a batch may have begun with what comes before the hello
+	for range 3 { // repeat, because the first probe may run before the hello
 		goesOn := make(chan struct{}, len(replica.loops))
 		for _, l := range replica.loops {
 			l.ev.Post(func() { goesOn <- struct{}{} })
@@ -258,29 +254,29 @@ func TestLongEffectStopsOneLoop(t *testing.T) {
 	}
 	unlock()
 	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
-	waitFor(t, "the copy to be equal again", func() bool { return f.sender.Live(0) })
+	waitFor(t, "the replica to be equal again", func() bool { return f.sender.Live(0) })
 	if replica.ks.SlotKeys(0) != 1 {
 		t.Error("the replica lacks the key")
 	}
 }
 
-// TestLongEffectWaitsForNoTick: a long effect leaves in pieces, and each follows as soon as the one before it is written.
+// Each chunk of a long effect is sent as soon as the previous one is written.
 func TestLongEffectWaitsForNoTick(t *testing.T) {
 	primary, replica := startPair(t, 1, nil)
 	f := primary.to(replica)
 	primary.idle.Store(true)
-	primary.onLoops(t, func(*Loop) {}) // the batch that had begun has ended
+	primary.onLoops(t, func(*Loop) {}) // wait for the current batch to end
 	primary.effect("SET", keyInSlot0, strings.Repeat("v", 32<<20))
 	f.l.ev.Post(f.pump)
 	waitFor(t, "the effect to be acknowledged", func() bool { return f.sender.Acked() >= f.sender.Last(0) })
 }
 
-// TestRateHoldsUpNoClients: a node that has sent more than the rate of a rebalance allows, as a single large value may be, attaches slots all the same: clients wait for that.
+// Slots are attached even when the rebalance rate limit is exhausted, because clients wait for that.
 func TestRateHoldsUpNoClients(t *testing.T) {
 	primary, replica := startPair(t, 1, nil)
 	both := []*member{primary, replica}
 	follow(t, both, func(m *ring.Map) { m.Rebalance = &ring.Rebalance{State: ring.RebalanceRunning, Rate: 1} })
 	primary.throttle.spend(1 << 40)
 	follow(t, both, func(m *ring.Map) { m.Slots[2] = m.Slots[0]; m.Slots[2].Epoch = m.Epoch })
-	waitFor(t, "the copy to be equal", func() bool { return primary.to(replica).sender.Live(2) })
+	waitFor(t, "the replica to be equal", func() bool { return primary.to(replica).sender.Live(2) })
 }

@@ -7,21 +7,22 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// maxSets is how many combinations of replicas are kept from map to map; beyond, those in use are collected anew.
+// maxSets is the number of replica sets above which the routes are rebuilt, to drop unused sets.
 const maxSets = 4096
 
-// outgoing says where effects go by one map.
+// routes maps each slot to its outgoing streams under one cluster map.
 type outgoing struct {
 	m    *ring.Map
 	self ring.Index
-	sets [][]*feed          // sets[0] is all streams, sets[1] none, then each combination of replicas that a slot of this node has
-	of   [ring.Slots]uint16 // by slot: place in sets
-	term [ring.Slots]uint64 // by slot: its term where this node is primary, else 0; every write reads it, and the map is four times as large
+	sets [][]*feed          // sets[0] has all streams, sets[1] none; the rest are replica sets
+	of   [ring.Slots]uint16 // by slot: index into sets
+	// term is each primary slot's term, or 0. Every write reads it, and it takes a quarter of the map's cache space.
+	term [ring.Slots]uint64
 
-	places map[[ring.MaxReplicas]ring.Index]uint16 // of combinations in sets; SetMap's own, handed on
+	places map[[ring.MaxReplicas]ring.Index]uint16 // index into sets; only SetMap uses it
 }
 
-// next is where effects go by m, but for the slots that it answers: all, or those that have changed since o.
+// next returns the routes for m, in which the caller must still fill in the changed slots.
 func (o *outgoing) next(m *ring.Map, self ring.Index) (n *outgoing, changed *ring.SlotSet, sameNodes bool) {
 	if o != nil {
 		changed, sameNodes = m.Since(o.m.Epoch)
@@ -31,11 +32,11 @@ func (o *outgoing) next(m *ring.Map, self ring.Index) (n *outgoing, changed *rin
 	}
 	n = new(outgoing)
 	*n = *o
-	n.m, n.sets = m, slices.Clone(o.sets) // who still goes by o reads these
+	n.m, n.sets = m, slices.Clone(o.sets) // others may still read o.sets
 	return n, changed, true
 }
 
-// SetMap follows the map. When it returns, loops may serve the slots that this node has gained by m.
+// SetMap adopts m. When it returns, event loops may serve the slots that this node has gained.
 func (c *Replicator) SetMap(m *ring.Map) {
 	if c.node.Leave != nil {
 		c.node.Leave(m)
@@ -48,8 +49,8 @@ func (c *Replicator) SetMap(m *ring.Map) {
 	c.throttle.setRate(rate, clock.Mono())
 	self := m.IndexOf(c.opt.Self)
 	if self != ring.None && m.Nodes[self].Incarnation != c.opt.Incarnation {
-		// What the map says is of an earlier process. It may be old, and copies that it takes for incomplete be complete since: streams
-		// would begin full syncs of nothing over them.
+		// The map describes an earlier incarnation, and may be stale. Acting as primary could wipe complete replicas
+		// with full syncs of empty slots.
 		self = ring.None
 	}
 	o, changed, sameNodes := c.out.Load().next(m, self)
@@ -78,7 +79,7 @@ func (c *Replicator) SetMap(m *ring.Map) {
 		}
 		o.of[slot] = at
 	}
-	// Effects go by m before a stream attaches a slot by it: else one that comes between would be counted, and sent to nobody.
+	// Publish the routes before any stream attaches a slot. An effect in between would be counted but not sent.
 	c.out.Store(o)
 	for _, f := range all {
 		f.sender.SetPeer(m.Node(m.IndexOf(f.id)).Incarnation)
@@ -93,10 +94,10 @@ func (c *Replicator) SetMap(m *ring.Map) {
 	}
 }
 
-// Settled answers the epoch of the last map that SetMap is through with.
+// AppliedEpoch returns the epoch of the last completed SetMap.
 func (c *Replicator) Settled() uint64 { return c.epoch.Load() }
 
-// begin empties the slots that this node has been given anew since their data were lost, whatever it has of them.
+// clearFreshSlots empties the gained slots that restart after data loss.
 func (c *Replicator) begin(o *outgoing, changed *ring.SlotSet) {
 	for slot := range changed.All() {
 		e := &o.m.Slots[slot]
@@ -115,7 +116,7 @@ func (c *Replicator) feedTo(id ring.NodeID) *feed {
 	return c.mu.feeds[id]
 }
 
-// connect makes the streams that a map needs, has every loop know them, and ends those to nodes that have left.
+// connect creates the streams that a map needs, publishes them to the loops, and ends those to removed nodes.
 func (c *Replicator) connect(o *outgoing, changed *ring.SlotSet, sameNodes bool) (all []*feed) {
 	needed := make([]bool, len(o.m.Nodes))
 	for slot := range changed.All() {
@@ -145,10 +146,10 @@ func (c *Replicator) connect(o *outgoing, changed *ring.SlotSet, sameNodes bool)
 	}
 	c.mu.Unlock()
 	if len(made) > 0 {
-		c.lookUp() // before a claim of theirs can be made: replies wait for them from then on
+		c.lookUp() // loops must know a stream before its replica is reported in sync
 	}
 	for _, f := range ended {
-		f.sender.SetMap(o.m) // nobody waits for the node any more: it may have been in sync until now
+		f.sender.SetMap(o.m) // releases the replies that wait for the removed node
 		f.end()
 	}
 	if !sameNodes {
@@ -160,7 +161,7 @@ func (c *Replicator) connect(o *outgoing, changed *ring.SlotSet, sameNodes bool)
 	return all
 }
 
-// lookUp has every loop look up the streams anew.
+// refreshLoops makes every event loop rebuild its Replicas, and waits for that.
 func (c *Replicator) lookUp() {
 	for _, l := range c.loops {
 		c.post(l, func() { l.SetMap(l.m) })
@@ -171,7 +172,7 @@ func (c *Replicator) lookUp() {
 // post hands a function to a loop, and waits while its queue is full. Once the node closes, the function is dropped.
 func (c *Replicator) post(l *Loop, fn func()) { l.ev.PostWait(c.node.Context, fn) }
 
-// Replicas answers the streams to the nodes of a map, by place there.
+// Replicas returns the outgoing streams, indexed like m.Nodes.
 func (c *Replicator) Replicas(m *ring.Map) []Replica {
 	list := make([]Replica, len(m.Nodes))
 	c.mu.Lock()
@@ -184,7 +185,7 @@ func (c *Replicator) Replicas(m *ring.Map) []Replica {
 	return list
 }
 
-// Map answers the newest map that effects go by, and where this node is in it. Before the first one it is nil.
+// Map returns the map that effects are routed by, or nil, and this node's index in it.
 func (c *Replicator) Map() (m *ring.Map, self ring.Index) {
 	if o := c.out.Load(); o != nil {
 		return o.m, o.self
@@ -192,19 +193,18 @@ func (c *Replicator) Map() (m *ring.Map, self ring.Index) {
 	return nil, ring.None
 }
 
-// Primary tells the slots that this node is primary of by the map that [Replicator.Map] answers now.
+// Primary returns a predicate for this node's primary slots in the current [Replicator.Map].
 func (c *Replicator) Primary() func(slot uint16) bool {
 	m, self := c.Map()
 	return func(slot uint16) bool { return self != ring.None && m.Slots[slot].Primary == self }
 }
 
-// ownSlots are those whose effects this node sends by one map.
 type ownSlots struct {
 	by    *outgoing
 	slots ring.SlotSet
 }
 
-// Own is the slots whose effects this node sends.
+// PrimarySlots returns a copy of the set of this node's primary slots.
 func (c *Replicator) Own() *ring.SlotSet {
 	o := c.out.Load()
 	if now := c.own.Load(); now != nil && now.by == o {

@@ -8,16 +8,16 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 )
 
-// Caller is a connection by which requests of another node come. But for what is atomic it is used by its loop alone.
+// PeerConn is a connection that delivers forwarded requests. Except for stale, only its event loop uses it.
 type Caller struct {
-	Since    time.Duration // monotonic: when it came
-	Replaced func()        // is called on any loop when the other node has opened a connection in its place
+	Since    time.Duration // monotonic time at which it was accepted
+	Replaced func()        // called, on any loop, when a newer connection supersedes this one
 
-	origins [2]uint64   // whose requests have come, of the other node's own: a loop has two
-	stale   atomic.Bool // it has been replaced
+	origins [2]uint64   // origins seen on the connection; an event loop has two
+	stale   atomic.Bool // superseded
 }
 
-// Joined reports whether a connection is the newest of an origin of requests, by the origin's count of its connections.
+// RegisterConn records that b is an origin's connection number conn, and reports whether it is the newest.
 func (c *Replicator) Joined(b *Caller, origin uint64, conn uint16) bool {
 	if b.stale.Load() {
 		return false
@@ -35,32 +35,32 @@ func (c *Replicator) Joined(b *Caller, origin uint64, conn uint16) bool {
 			return ok
 		}
 	}
-	return false // more than a link has
+	return false // a link never has a third origin
 }
 
-// Left notes that a connection is closed.
+// UnregisterConn records that a connection has closed.
 func (c *Replicator) Left(b *Caller) { c.origins.leave(b) }
 
-// origins knows the newest connection of each origin of requests. What is still read from an older one was sent again on the newer.
+// origins tracks each origin's newest connection. Requests still arriving on an older one have been resent.
 type origins struct {
-	sync.Mutex // leaf
+	sync.Mutex // leaf lock
 	newest     map[uint64]originConn
 }
 
 type originConn struct {
-	b     *Caller       // nil once it is closed
-	conn  uint16        // the origin's count of its connections, modulo 2^16
-	since time.Duration // when it came
+	b     *Caller // nil once closed
+	conn  uint16  // the origin's connection number, modulo 2^16
+	since time.Duration
 }
 
-// maxOvertaking is by how much later than its successor a connection may come: its origin has given it up by then. One that comes later still is newer,
-// whatever the counts say: they go round, and each loop has one for its connections to all nodes.
+// maxOvertaking bounds how long after its successor an older connection can arrive. A later one counts as newer
+// regardless of its number, because numbers wrap around, and a loop shares one counter among all peers.
 const maxOvertaking = 2 * bus.DialLost
 
 // maxKnownOrigins bounds the origins that are remembered though their connections are closed.
 const maxKnownOrigins = 4096
 
-// join notes that b is the origin's connection of that number, and reports false where a newer one has come before. It answers the one that b replaces.
+// join makes b the origin's newest connection, and returns the one it replaces. ok is false if b is outdated.
 func (o *origins) join(b *Caller, origin uint64, conn uint16) (replaced *Caller, ok bool) {
 	o.Lock()
 	defer o.Unlock()
@@ -87,7 +87,6 @@ func (o *origins) join(b *Caller, origin uint64, conn uint16) (replaced *Caller,
 	return replaced, true
 }
 
-// leave notes that b is closed.
 func (o *origins) leave(b *Caller) {
 	o.Lock()
 	defer o.Unlock()

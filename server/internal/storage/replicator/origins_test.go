@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestOriginAfterManyConnections: the count of a loop's connections goes round, while one of them stands.
+// Connection numbers may wrap around while one connection stays open.
 func TestOriginAfterManyConnections(t *testing.T) {
 	var o origins
 	join := func(conn uint16, since time.Duration) (b *Caller, ok bool) {

@@ -18,9 +18,9 @@ func (c *Replicator) each(fn func(*feed)) {
 	}
 }
 
-// Report adds to a node's report what it says of its replicas.
+// Report adds the state of this node's replicas to a report for the leader.
 func (c *Replicator) Report(r *control.Report) {
-	r.CopiesEpoch = c.epoch.Load() // before the streams are asked, which may have a newer map
+	r.CopiesEpoch = c.epoch.Load() // read first, so that the streams' map is at least as new
 	c.each(func(f *feed) {
 		synced, behind, n := f.sender.Report()
 		if r.Numbers == nil {
@@ -46,11 +46,11 @@ func (c *Replicator) Report(r *control.Report) {
 	})
 }
 
-// Heard follows a report that the leader has heard.
+// ReportAcked records that the leader has processed a report.
 func (c *Replicator) Heard(r control.Report) {
 	m := c.node.Cluster.Map()
 	if c.epoch.Load() < m.Epoch {
-		return // the streams do not know yet what that map says: a later report will do
+		return // the streams lack the newest map; a later report will do
 	}
 	c.each(func(f *feed) {
 		if n := r.Numbers[f.id]; n > 0 {
@@ -59,7 +59,7 @@ func (c *Replicator) Heard(r control.Report) {
 	})
 }
 
-// slotSet is a set as reports have it.
+// slotSet encodes a set for a report.
 func slotSet(set *ring.SlotSet) control.SlotSet {
 	out := make(control.SlotSet, 0, ring.Slots/8)
 	for _, word := range set {
@@ -68,7 +68,7 @@ func slotSet(set *ring.SlotSet) control.SlotSet {
 	return out
 }
 
-// Feeds are the streams to replicas, and how they are doing.
+// OutStreams yields the status of each stream to a replica.
 func (c *Replicator) Feeds() iter.Seq2[ring.NodeID, replication.SenderState] {
 	return func(yield func(ring.NodeID, replication.SenderState) bool) {
 		o := c.out.Load()
@@ -83,10 +83,10 @@ func (c *Replicator) Feeds() iter.Seq2[ring.NodeID, replication.SenderState] {
 	}
 }
 
-// Intakes are the streams that come from primaries, and how they are doing.
+// InStreams returns the status of each stream from a primary.
 func (c *Replicator) Intakes() []replication.SourceState { return c.received.States() }
 
-// Offset is the sum of the ends of all streams to replicas that there have been: it never goes back.
+// Offset returns the sum of the end offsets of all past and present outgoing streams. It never decreases.
 func (c *Replicator) Offset() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,8 +97,8 @@ func (c *Replicator) Offset() uint64 {
 	return sum
 }
 
-// Forsaken reports whether there is no stream of a primary whose data this node has a complete copy of. That primary may have died just now: the leader finds
-// out only after a while, and this copy may be the last one.
+// HasOrphanedReplica reports whether this node is an in-sync replica, with data, of a disconnected primary. That
+// primary may have died unnoticed, so this may be the last replica.
 func (c *Replicator) Forsaken(m *ring.Map) bool {
 	self, open := m.IndexOf(c.opt.Self), map[ring.NodeID]bool{}
 	for _, in := range c.received.States() {
@@ -121,8 +121,8 @@ func (c *Replicator) hasKeys(slot uint16) bool {
 	return ks.SlotKeys(slot) > 0 || c.backlogs.at(slot) != nil
 }
 
-// HasNothing reports whether there is no key here, not even in a copy or in a backlog.
+// IsEmpty reports whether the node has no keys, as primary or replica, and no backlog.
 func (c *Replicator) HasNothing() bool {
-	// Backlogs are asked first, because an effect counts there until its key has been made.
+	// Check the backlogs first, because an effect counts there until its key exists.
 	return c.backlogs.bytes.Load() == 0 && c.node.Keyspace.NextNonEmpty(0) == ring.Slots
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// source is the keyspace as a stream reads it for full syncs. What belongs to a walk is used under the lock of the slot that is walked.
+// source implements replication.Source on the keyspace, for one stream.
 type source struct {
 	ks      *store.Keyspace
 	cluster Cluster
@@ -18,35 +18,36 @@ type source struct {
 
 	largeFrom int // see Options
 
-	mu      sync.Mutex            // guards what follows: an effect may be noted yet of a slot whose walk has just been given up for that of another
-	slot    uint16                // that is walked
-	touched map[touched]keyChange // since the last step, or the beginning
-	images  int                   // where the last frame of images begins in what a step has made; -1 = there is none
-	large   []*largeKey           // to be sent in pieces, in their order
+	// guards the fields below, because an effect on an abandoned slot may race with the next scan
+	mu      sync.Mutex
+	slot    uint16                // the slot being scanned
+	touched map[touched]keyChange // keys changed since the last step
+	images  int                   // start of this step's last Images frame, or -1
+	large   []*largeKey           // queue of collections to send in chunks
 	args    [2][]byte
-	pos     []int // scratch: where an effect's keys stand
+	pos     []int // scratch for key positions
 }
 
-// touched is a key of the slot that is walked, which an effect was about. A replica that lacks a part of the keys need not come to the same
-// end by it: taking a key's last element leaves others there, and what is renamed may not be there at all.
+// touched is a key that an effect changed during a scan. The incomplete replica may get a different result: a
+// collection may not become empty there, or the source of a RENAME may be missing.
 type touched struct {
 	db  int
 	key string
 }
 
-// keyChange says how effects have changed a key. What is later here counts.
+// keyChange classifies the changes to a key. The highest value wins.
 type keyChange uint8
 
 const (
-	changedAlike keyChange = iota + 1 // a large collection is under way, and its pieces can go on: see command.Pieces.Follows
+	changedAlike keyChange = iota + 1 // the chunked transfer of the key can continue
 	changed
-	changedByOthers // what it becomes depends on other keys: it must be sent as it is
+	changedByOthers // the value depends on other keys, so it must be resent
 )
 
-// maxTouched bounds the keys that are kept between two steps of a walk; beyond, the walk begins anew.
+// maxTouched limits the keys changed between two steps. Beyond it, the scan restarts.
 const maxTouched = 1 << 16
 
-// An image of the store fits into one of the stream: else this does not compile.
+// Compile-time check that the store's images fit into the stream's.
 const _ = uint(replication.MaxImage - store.MaxImage)
 
 var (
@@ -54,23 +55,23 @@ var (
 	delName    = []byte("DEL")
 )
 
-// touch notes what an effect of the slot that is walked is about. Under the slot's lock.
+// touch records the keys of an effect on the slot being scanned. The caller must hold the slot's latch.
 func (f *feed) touch(slot uint16, db int, args [][]byte) {
 	row := f.c.node.Table.Lookup(args)
-	if row == nil || bytes.EqualFold(args[0], swapdbName) { // as the client has spelt it
+	if row == nil || bytes.EqualFold(args[0], swapdbName) { // the effect keeps the client's letter case
 		f.sender.Restart(slot)
 	} else if !f.source.note(slot, db, row, args) {
 		f.sender.Restart(slot)
-		f.source.note(slot, db, row, args) // it comes to the copy after that was emptied
+		f.source.note(slot, db, row, args) // the replica applies the effect after clearing the slot
 	}
 }
 
-// note is touch for an effect that exchanges no databases. It reports false where the walk has to begin anew.
+// record adds an effect's keys to touched. It returns false if the scan must restart.
 func (s *source) note(slot uint16, db int, row *command.Row, args [][]byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if row.ApplyFn != nil || s.slot != slot {
-		return true // FLUSHDB, FLUSHALL; or it is walked no more
+		return true // a flush, or the slot is no longer scanned
 	}
 	pos, err := row.KeyPositions(args, s.pos[:0])
 	if err != nil || len(s.touched) >= maxTouched {
@@ -93,16 +94,14 @@ func (s *source) note(slot uint16, db int, row *command.Row, args [][]byte) bool
 	return true
 }
 
-// maxKeptPositions is for how many keys of an effect a stream keeps room.
+// maxKeptPositions is the capacity up to which source.pos is reused.
 const maxKeptPositions = 1024
 
-// Lock implements replication.Source.
 func (s *source) Lock(slot uint16) { s.ks.LockSlot(slot) }
 
-// Unlock implements replication.Source.
 func (s *source) Unlock(slot uint16) { s.ks.UnlockSlot(slot) }
 
-// Keys implements replication.Source. What effects touch from here on counts: the copy is empty, and they come to it.
+// BeginScan starts tracking touched keys, because the emptied replica receives effects from now on.
 func (s *source) Keys(slot uint16) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,13 +110,13 @@ func (s *source) Keys(slot uint16) int {
 	return s.ks.SlotLen(slot, 0)
 }
 
-// walkStep is how many items a walk looks at before it asks how much they were.
+// scanStep is how many items are visited between checks of the budget.
 const walkStep = 16
 
-// walkedAll is the cursor of a walk that has been by all keys, and has large ones to send yet. No other has a low bit above the database's.
+// scannedAll is the cursor when only large collections remain. No other cursor has this bit set.
 const walkedAll = store.Databases
 
-// Walk implements replication.Source. A cursor is a hash, whose low bits are clear, and the database in them.
+// Scan uses as its cursor a hash whose low bits hold the database.
 func (s *source) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +147,7 @@ func (s *source) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out [
 	}
 }
 
-// append appends an item as its image, or as effects that make it anew.
+// append encodes an item as an image or as effects, or queues it if it is large.
 func (s *source) append(dst []byte, slot uint16, db int, it store.Item) []byte {
 	if image := it.Image(); image != nil {
 		dst, s.images = replication.AppendImage(dst, s.images, slot, db, s.ks.TracksLFU(), image)
@@ -164,7 +163,7 @@ func (s *source) append(dst []byte, slot uint16, db int, it store.Item) []byte {
 	return dst
 }
 
-// settle has the replica agree about the keys that effects have touched since the last step.
+// reconcile appends the corrections that the replica needs for the keys touched since the last step.
 func (s *source) settle(slot uint16, dst []byte) []byte {
 	for t, how := range s.touched {
 		key := []byte(t.key)
@@ -174,7 +173,7 @@ func (s *source) settle(slot uint16, dst []byte) []byte {
 			s.args = [2][]byte{delName, key}
 			dst = replication.AppendEffect(dst, slot, t.db, s.args[:], writeid.ID{}, nil)
 		case how == changedAlike:
-		case s.again(t): // it is sent anew in any case
+		case s.again(t): // will be resent anyway
 		case how == changedByOthers:
 			dst = s.append(dst, slot, t.db, it)
 		}

@@ -23,12 +23,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// walked is a primary and a replica of one slot, in which all keys are, without connections or loops: a test says when the walk of a full sync goes on.
+// syncPair is a primary and a replica of a single slot, without connections or loops. The test steps its full sync.
 type walked struct {
 	t        testing.TB
 	slot     uint16
 	now      time.Duration
-	ctx      command.Ctx // runs commands at the primary
+	ctx      command.Ctx
 	from, to *Replicator
 	feed     *feed
 	target   *target
@@ -36,7 +36,7 @@ type walked struct {
 	rest     []byte
 }
 
-// levelled is a cluster of which all is asked that a walk asks.
+// levelled is a Cluster that only reports a protocol level.
 type levelled struct {
 	Cluster
 	level int
@@ -46,10 +46,10 @@ func (l levelled) Level() int { return l.level }
 
 func newWalked(t testing.TB) *walked { return walkedFrom(t, nil, 0) }
 
-// promoted makes the replica the primary, and answers the pair of it and a new replica.
+// promoted promotes the replica, and pairs it with a new replica.
 func (w *walked) promoted() *walked { return walkedFrom(w.t, w, w.from.opt.largeFrom) }
 
-// walkedFrom makes a pair. Its primary is the replica of another pair, if there is one.
+// syncPairFrom returns a pair whose primary is the replica of before, if that is not nil.
 func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
 	const slot = 7
 	w := &walked{t: t, slot: slot, now: time.Hour}
@@ -99,7 +99,7 @@ func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
 	return w
 }
 
-// do runs a command at the primary, and answers its reply.
+// do runs a command on the primary, and returns its reply.
 func (w *walked) do(args ...[]byte) []byte {
 	w.ctx.Out = resp.Writer{Proto: 2}
 	w.ctx.Args, w.ctx.Now = args, time.Now().UnixMilli()
@@ -115,7 +115,7 @@ func (w *walked) do(args ...[]byte) []byte {
 	return w.ctx.Out.B
 }
 
-// exchange has everything that was sent arrive, after a step of a sync.
+// exchange runs one sync step, and delivers all frames in both directions.
 func (w *walked) exchange() {
 	w.t.Helper()
 	w.now += time.Millisecond
@@ -136,7 +136,7 @@ func (w *walked) exchange() {
 	}
 }
 
-// finish goes on until the copy is live.
+// finish runs until the slot is live.
 func (w *walked) finish() {
 	w.t.Helper()
 	for range 100_000 {
@@ -148,7 +148,7 @@ func (w *walked) finish() {
 	w.t.Fatalf("the sync does not end: %+v; lost: %v", w.feed.sender.State(), w.target.lost)
 }
 
-// bulks are the strings of a reply that is an array of them.
+// bulks parses an array of bulk strings.
 func bulks(reply string) (all []string) {
 	_, reply, _ = strings.Cut(reply, "\r\n")
 	for reply != "" {
@@ -163,7 +163,7 @@ func bulks(reply string) (all []string) {
 	return all
 }
 
-// contents is what a keyspace has, read by commands.
+// contents dumps a keyspace by running read commands.
 func (w *walked) contents(at *Replicator) map[string]string {
 	c := command.Ctx{Env: command.Env{KS: at.node.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table}, Call: command.Call{Slot: w.slot}}
 	run := func(words ...string) string {
@@ -215,10 +215,10 @@ func (w *walked) contents(at *Replicator) map[string]string {
 	return all
 }
 
-// TestWritesDuringAWalk: whatever commands come while a slot is synced, the copy is equal in the end, and the sync ends.
+// A full sync finishes with identical data, whatever commands run meanwhile.
 func TestWritesDuringAWalk(t *testing.T) {
 	t.Run("whole", func(t *testing.T) { testWritesDuringAWalk(t, 0) })
-	t.Run("in pieces", func(t *testing.T) { testWritesDuringAWalk(t, 100) })
+	t.Run("in chunks", func(t *testing.T) { testWritesDuringAWalk(t, 100) })
 }
 
 func testWritesDuringAWalk(t *testing.T, largeFrom int) {
@@ -235,16 +235,16 @@ func testWritesDuringAWalk(t *testing.T, largeFrom int) {
 	for round := range testenv.Often(60, 15) {
 		w.finish()
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-			t.Fatalf("seed %d, round %d: the copy differs (-primary +replica):\n%s", seed, round, diff)
+			t.Fatalf("seed %d, round %d: the replica differs (-primary +replica):\n%s", seed, round, diff)
 		}
-		// The copy is lost, and made anew among commands.
+		// Force a full sync, and run commands during it.
 		w.to.node.Keyspace.LockSlot(w.slot)
 		w.to.received.Left(w.to.positions.Stray(w.slot), w.slot)
 		w.to.node.Keyspace.UnlockSlot(w.slot)
 		if _, err := w.feed.sender.Receive(w.receiver.TellLeft(nil), w.now); err != nil {
 			t.Fatal(err)
 		}
-		w.now += time.Hour // no earlier refusal counts
+		w.now += time.Hour // resets the backoff
 		w.feed.sender.Tick(w.now)
 		synced, _ := w.feed.sender.Syncs()
 		for range 100 {
@@ -258,11 +258,11 @@ func testWritesDuringAWalk(t *testing.T, largeFrom int) {
 		}
 	}
 	if len(w.target.lost) > 0 {
-		t.Errorf("seed %d: copies were lost: %v", seed, w.target.lost)
+		t.Errorf("seed %d: replicas were lost: %v", seed, w.target.lost)
 	}
 }
 
-// TestGroupsDuringAWalk: a command whose key stands behind a word of its own does not count as one about that word.
+// For XGROUP CREATE, the key is recorded as touched, and not the subcommand.
 func TestGroupsDuringAWalk(t *testing.T) {
 	w := newWalked(t)
 	for i := range 300 {
@@ -272,7 +272,7 @@ func TestGroupsDuringAWalk(t *testing.T) {
 		w.exchange()
 	}
 	if !w.feed.sender.Syncing(w.slot) {
-		t.Fatal("the slot is not walked")
+		t.Fatal("the slot is not scanned")
 	}
 	w.do([]byte("XGROUP"), []byte("CREATE"), []byte("s"), []byte("g"), []byte("$"), []byte("MKSTREAM"))
 	if _, noted := w.feed.source.touched[touched{0, "s"}]; !noted || len(w.feed.source.touched) != 1 {
@@ -282,15 +282,15 @@ func TestGroupsDuringAWalk(t *testing.T) {
 	w.do([]byte("APPEND"), []byte("fill2"), []byte("x"))
 	w.finish()
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+		t.Errorf("the replica differs (-primary +replica):\n%s", diff)
 	}
 }
 
-// TestWritesBeforeAWalk: a key that goes between the beginning of a sync and the first step of its walk goes at the copy, too, which had another part of it.
+// A list that is emptied between SyncBegin and the first scan step also disappears on the replica.
 func TestWritesBeforeAWalk(t *testing.T) {
 	w := newWalked(t)
 	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
-	for range 3 { // the slot is compared, found to differ, and emptied
+	for range 3 { // attach, diverge, begin the sync
 		if !w.feed.sender.Syncing(w.slot) {
 			w.exchange()
 		}
@@ -305,10 +305,10 @@ func TestWritesBeforeAWalk(t *testing.T) {
 	}
 	w.finish()
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+		t.Errorf("the replica differs (-primary +replica):\n%s", diff)
 	}
 
-	// Who noted an effect while the slot's walk was given up for that of another does not meddle with this.
+	// A late effect on an abandoned slot does not disturb the next slot's scan.
 	other := w.slot + 1
 	w.from.node.Keyspace.LockSlot(other)
 	w.feed.source.Keys(other)
@@ -319,7 +319,7 @@ func TestWritesBeforeAWalk(t *testing.T) {
 	}
 }
 
-// TestSwapDuringAWalk: databases that are exchanged while a slot is walked are those of the copy, too, however the client has spelt the command.
+// SWAPDB, in any letter case, is replicated correctly during a scan.
 func TestSwapDuringAWalk(t *testing.T) {
 	for _, name := range []string{"SWAPDB", "swapdb"} {
 		w := newWalked(t)
@@ -331,34 +331,35 @@ func TestSwapDuringAWalk(t *testing.T) {
 			w.exchange()
 		}
 		if !w.feed.sender.Syncing(w.slot) {
-			t.Fatal("the slot is not walked")
+			t.Fatal("the slot is not scanned")
 		}
 		w.do([]byte(name), []byte("0"), []byte("1"))
 		w.finish()
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-			t.Errorf("%s: the copy differs (-primary +replica):\n%.1000s", name, diff)
+			t.Errorf("%s: the replica differs (-primary +replica):\n%.1000s", name, diff)
 		}
 	}
 }
 
-// TestCopyThatRefuses: a copy that cannot do what its primary has done says so, and is made anew.
+// A replica reports an effect that fails, and gets a full sync.
 func TestCopyThatRefuses(t *testing.T) {
 	w := newWalked(t)
 	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
 	w.finish()
 	w.from.node.Keyspace.LockSlot(w.slot)
-	w.from.node.Keyspace.Effect(w.slot, 0, [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")}) // as if it had ten elements
+	// as if it had ten elements
+	w.from.node.Keyspace.Effect(w.slot, 0, [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")})
 	w.from.node.Keyspace.UnlockSlot(w.slot)
 	w.exchange()
 	if len(w.target.lost) != 1 || w.feed.sender.Live(w.slot) {
-		t.Fatalf("lost: %v; the copy is live: %v", w.target.lost, w.feed.sender.Live(w.slot))
+		t.Fatalf("lost: %v; the replica is live: %v", w.target.lost, w.feed.sender.Live(w.slot))
 	}
 	w.finish()
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs (-primary +replica):\n%s", diff)
+		t.Errorf("the replica differs (-primary +replica):\n%s", diff)
 	}
 
-	// The same while it is filled, on a key that the walk has come by: that shows at the end.
+	// During a full sync, a failure on an already scanned key is reported at the end.
 	w.target.lost = nil
 	g := &w.to.gaps
 	args := [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")}
@@ -374,12 +375,11 @@ func TestCopyThatRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := w.target.Apply(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")}, true); err != nil || w.target.Filled(w.slot) != nil {
-		t.Error("a key that is gone passes for one that the copy lacks")
+		t.Error("a key that is gone passes for one that the replica lacks")
 	}
 }
 
-// TestLargeCollectionsInPieces: a collection that is too large for one effect is sent in many, with its slot's lock given back between them; changes meanwhile
-// count; and one that changes all the time is sent at last.
+// Large collections are sent in chunks, and the sync ends with identical data even if they keep changing.
 func TestLargeCollectionsInPieces(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 64 << 10
@@ -417,23 +417,23 @@ func TestLargeCollectionsInPieces(t *testing.T) {
 		before := sender.End()
 		w.exchange()
 		most = max(most, sender.End()-before)
-		if steps < 500 { // each changes what is under way, or may be
+		if steps < 500 { // change collections that may be in transfer
 			w.do([]byte("RPUSH"), []byte("list"), fmt.Append(nil, "more", steps))
 			w.do([]byte("HINCRBY"), []byte("ttl"), []byte("count"), []byte("1"))
 		}
 	}
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs (-primary +replica):\n%.2000s", diff)
+		t.Errorf("the replica differs (-primary +replica):\n%.2000s", diff)
 	}
 	if steps < 100 || most > 2*n*uint64(len(long)+50) {
 		t.Errorf("%d steps, of which one sent %d bytes", steps, most)
 	}
-	// What goes by the nodes of a stream comes to the same end at its copy.
+	// Approximate trimming depends on a stream's internal nodes, and must give the same result on the replica.
 	w.do([]byte("XTRIM"), []byte("stream"), []byte("MAXLEN"), []byte("~"), []byte("1000"))
 	w.do([]byte("XADD"), []byte("stream"), []byte("*"), []byte("f"), []byte("v"))
 	w.exchange()
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
-		t.Errorf("the copy differs after changes (-primary +replica):\n%.2000s", diff)
+		t.Errorf("the replica differs after changes (-primary +replica):\n%.2000s", diff)
 	}
 	w.do([]byte("HPERSIST"), []byte("ttl"), []byte("FIELDS"), []byte("1"), []byte("f7"))
 	w.exchange()

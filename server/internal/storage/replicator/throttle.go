@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// throttle bounds the bytes per second of full syncs, over all streams of the node, while a rebalance asks for it.
+// throttle is a token bucket that limits all full syncs of a node to the rate of a rebalance.
 type throttle struct {
-	mu   sync.Mutex // a leaf
-	rate int64      // bytes per second; 0 = no bound
+	mu   sync.Mutex // leaf lock
+	rate int64      // bytes per second; 0 means unlimited
 	left int64      // bytes that may be sent now
 	at   time.Duration
 }
 
-// throttleBurst is the time whose bytes may be sent at once. Streams that had to wait are looked at by every tick.
+// throttleBurst is the bucket size in time. Throttled streams retry at each tick.
 const throttleBurst = 200 * time.Millisecond
 
-// setRate takes a bound over.
 func (t *throttle) setRate(rate int64, now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -25,7 +24,7 @@ func (t *throttle) setRate(rate int64, now time.Duration) {
 	}
 }
 
-// allowed is how many bytes may be sent now, at most want.
+// allowed returns how many bytes may be sent now, at most want.
 func (t *throttle) allowed(want int, now time.Duration) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,7 +39,7 @@ func (t *throttle) allowed(want int, now time.Duration) int {
 	return int(max(min(t.left, int64(want)), 0))
 }
 
-// spend takes what was sent, which may be more than was allowed: a value is sent whole.
+// spend deducts sent bytes. They may exceed the allowance, because values are not split.
 func (t *throttle) spend(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

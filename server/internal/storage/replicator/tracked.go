@@ -6,20 +6,19 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Tracked keys: see package tracking. Each change of a key is an effect, whatever has caused it. So this is where clients that track learn of it.
-
-// writer is who has asked for a run.
+// writer identifies the request that caused an effect, for CLIENT TRACKING.
 type writer struct {
-	stamp broker.Stamp // as tracking.Tracker.Changed takes it
+	stamp broker.Stamp
 	row   *command.Row
 }
 
-// Sign says that the effects of the run are those of c.Request. It follows HoldBack.
+// Sign attributes the buffered effects to c.Request. Call it after buffering has started.
 func (o *Once) Sign(c *command.Ctx) {
 	o.run.by = writer{broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}, c.Row}
 }
 
-// tellTrackers tells of the keys that an effect is about. Effects on whole slots are left to their commands, which tell of all slots at once. Under the slot's lock.
+// invalidateTracked notifies tracking clients of an effect's keys. Every change is an effect, so none is missed.
+// Flushes send their own notification, once for all slots. The caller must hold the slot's latch.
 func (c *Replicator) tellTrackers(slot uint16, args [][]byte) {
 	var by writer
 	if r := c.stages[slot%store.Shards]; r != nil {
@@ -36,7 +35,7 @@ func (c *Replicator) tellTrackers(slot uint16, args [][]byte) {
 	if row != nil {
 		pos, _ = row.KeyPositions(args, room[:0])
 	}
-	if len(pos) == 0 { // it is not known what has changed
+	if len(pos) == 0 { // unknown keys, so invalidate everything
 		c.node.Tracking.Flushed()
 		return
 	}

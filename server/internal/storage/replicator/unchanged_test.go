@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// TestNeighboursDisturbNoWork: a write to another key of the slot does not make a worker's result void, and one to its own keys does. No key stays watched.
+// Only a write to its own keys invalidates an offloaded command's result. No key stays watched.
 func TestNeighboursDisturbNoWork(t *testing.T) {
 	w := newWalked(t)
 	var members strings.Builder

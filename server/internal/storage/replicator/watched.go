@@ -8,19 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// Watched keys: see server/internal/command/watch.go.
-//
-// A key counts as changed if this node is not the primary of its slot in the same term as at the time of the mark: the slot has been elsewhere, or lost. It has not changed
-// if the slot had no effect since. In between, a table says when each watched key had its last effect. The table may forget keys at any time. All that follows is that a
-// change of another key of the slot counts as one of the watched key.
-//
-// A key leaves the table when its last client has asked about it. But a transaction that has the slot may begin again, and then asks again. So such a key stays for a while.
+// WATCH. A key has changed if its slot's term differs from that of the mark, and is unchanged if the slot has had no
+// effect since. Otherwise a table of each watched key's last change decides. The table may forget a key at any time,
+// after which any change in the slot counts. A key is removed when its last client has checked it, except that it
+// lingers for a distributed transaction, which may restart and check again.
 
-// watchedKeys are the watched keys of a shard, under its lock.
+// watchedKeys is the WATCH table of one shard. The shard's latch guards it.
 type watchedKeys struct {
 	of    map[watchedKey]*lastChange
 	idle  int    // changes in the shard since a client last watched a key
-	marks uint64 // counts the marks that were given out
+	marks uint64 // number of marks issued
 }
 
 type watchedKey struct {
@@ -30,28 +27,28 @@ type watchedKey struct {
 }
 
 type lastChange struct {
-	term    uint64 // of this node as the slot's primary
-	since   uint64 // effects of the slot when the key came into the table
-	at      uint64 // effects of the slot when the key changed last; 0 = not since then
-	clients int    // that watch it, at most; or fewer, if it stays
-	marked  uint64 // the number of its last mark
-	stays   bool   // a transaction has asked about it, and may ask again
+	term    uint64 // the slot's term
+	since   uint64 // the slot's Seq when the key was added
+	at      uint64 // the slot's Seq at the key's last change, or 0
+	clients int    // approximate number of watching clients
+	marked  uint64 // watchedKeys.marks at the key's last mark
+	stays   bool   // a distributed transaction may check the key again
 }
 
-// earlierChange is what the table had of a key before an effect that may be taken back.
+// earlierChange saves a key's lastChange.at, in case an effect is rolled back.
 type earlierChange struct {
-	effect int // its place in the run
+	effect int // index in effectBuffer.list
 	last   *lastChange
 	at     uint64
 }
 
 const (
-	// maxWatched is how many keys of a shard are in the table.
+	// maxWatched is the size at which a shard's table is reset.
 	maxWatched = 4096
-	// maxIdle is after how many changes in a shard its table is dropped if nobody has watched a key there meanwhile. Clients that went away may have left something, and it would
-	// make writes slower for good.
+	// maxIdle is the number of changes without a new WATCH after which a table is dropped. Leftovers of disconnected
+	// clients would otherwise slow down writes forever.
 	maxIdle = 1 << 20
-	// stayMarks is for how many later marks in its shard a key stays at least.
+	// stayMarks is for how many later marks in its shard a lingering key is kept at least.
 	stayMarks = 256
 )
 
@@ -81,7 +78,7 @@ func (c *Replicator) Mark(r store.Ref) command.Mark {
 	return now
 }
 
-// stampAsPrimary is the term in which this node is primary of a slot, and how many effects the slot has had.
+// stampAsPrimary returns a slot's effect count and term. The term is 0 unless this node is its primary.
 func (c *Replicator) stampAsPrimary(slot uint16) command.Mark {
 	m := command.Mark{Seq: c.positions.Get(slot).Seq}
 	if o := c.out.Load(); o != nil {
@@ -98,7 +95,7 @@ func (c *Replicator) Unchanged(r store.Ref, m command.Mark) bool {
 		last.stays = true
 	}
 	c.Unwatch(r)
-	held := c.logAt(r.Slot) // what the transaction that has the slot has changed is not counted yet, be it only that a key has expired
+	held := c.logAt(r.Slot) // withheld effects, such as an expiry, are not in the position yet
 	switch {
 	case now.Term != m.Term || m.Term == 0:
 		return false
@@ -112,7 +109,6 @@ func (c *Replicator) Unchanged(r store.Ref, m command.Mark) bool {
 	return last != nil && last.term == m.Term && last.since <= m.Seq && last.at <= m.Seq
 }
 
-// lastChange is what the table has of a key, or nil.
 func (c *Replicator) lastChange(r store.Ref) *lastChange {
 	if w := c.watched[r.Slot%store.Shards]; w != nil {
 		return w.of[keyOf(r)]
@@ -136,7 +132,7 @@ func (c *Replicator) Unwatch(r store.Ref) {
 	}
 }
 
-// noteChange notes the effect that a slot has just had, which the run will hold back if there is one. Under the slot's lock.
+// recordChange updates the table for an effect, which by buffers if it is not nil. The caller must hold the latch.
 func (c *Replicator) noteChange(w *watchedKeys, by *run, slot uint16, db int, args [][]byte) {
 	if w.idle++; w.idle > maxIdle {
 		c.watched[slot%store.Shards] = nil
@@ -151,7 +147,7 @@ func (c *Replicator) noteChange(w *watchedKeys, by *run, slot uint16, db int, ar
 	})
 }
 
-// forgetChanges has the effects of a run, from the nth on, count as no change of watched keys.
+// rollBackChanges restores the WATCH table to its state before the n-th buffered effect.
 func (r *run) forgetChanges(n int) {
 	for len(r.earlier) > 0 {
 		e := r.earlier[len(r.earlier)-1]
@@ -162,7 +158,7 @@ func (r *run) forgetChanges(n int) {
 	}
 }
 
-// eachWatched calls fn for the watched keys that an effect is about. Under the slot's lock.
+// eachWatched calls fn for each watched key that an effect changes. The caller must hold the slot's latch.
 func (c *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]byte, fn func(*lastChange)) {
 	row := c.node.Table.Lookup(args)
 	var room [4]int
@@ -176,7 +172,7 @@ func (c *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]b
 			return
 		}
 	}
-	for key, last := range w.of { // whole databases
+	for key, last := range w.of { // the effect covers entire databases
 		if key.slot == slot {
 			fn(last)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// TestWatchedForNextAttempt: a transaction that begins again gets the same answer about its watched key, though another key of the slot has changed. Such keys do not pile up.
+// A restarted transaction gets the same WATCH result although another key in the slot changed. The table stays small.
 func TestWatchedForNextAttempt(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))

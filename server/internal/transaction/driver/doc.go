@@ -1,20 +1,7 @@
-// Package driver runs transactions whose keys have several primaries. replication/txn has the protocol, as pure code. This package is the process around it: one
-// goroutine, the driver, which takes messages of other nodes, requests of event loops, acknowledgements of replicas, maps and time from a queue, and runs what the protocol
-// wants done to the keys of this node.
+// Package driver runs the two-phase commit state machine of replication/txn on a node. One goroutine takes peer
+// messages, requests, replica acknowledgements and cluster maps from a queue, and applies the result to the keyspace.
+// Multi-slot writes whose slots are all local share transactions by group commit.
 //
-//	node.go     the queue, and the driver's rounds
-//	keys.go     the keyspace, as the protocol sees it
-//	lanes.go    requests whose slots are all this node's wait for each other, and are put into batches
-//	batch.go    one transaction that does several such requests
-//	convoy.go   requests of one pipeline that come as one
-//	loop.go     an event loop's part: it gives requests away, and gets their replies
-//	long.go     commands and messages that take long
-//	progress.go when waiting for a slot lock does not count for --hold
-//	map.go      maps, and slots that come and go
-//	peers.go    connections to other nodes
-//	scripts.go  scripts that keep their slots for long
-//	time.go     the time that commands of a transaction see
-//	log.go      what the streams to replicas do
-//
-// No event loop waits for the driver. While a transaction has a slot, event loops hold what comes for it: see server/internal/command/taken.go.
+// Event loops must never wait for the driver. They hold the commands for a locked slot instead (see
+// server/internal/command/slot_lock.go). The driver does not run the protocol while the node has no lease.
 package driver

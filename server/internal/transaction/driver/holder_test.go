@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestBusyHolder: commands do not know the protocol, so the store tells them which holders are busy.
+// The store and package txn must agree on which lock holders are busy.
 func TestBusyHolder(t *testing.T) {
 	for h := txn.Brief; h <= txn.BusyFunction; h++ {
 		if h.IsBusy() != (h >= store.BusyHolder) {

@@ -9,68 +9,65 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
-// Commands and messages that take long.
-//
-// A command on ten million members keeps the driver for many seconds, and its result takes a while to travel. The protocol would take that for silence. It would
-// give the slots back and begin again, for ever. So:
-//
-//   - While a command runs, a timer tells other nodes that the transactions of this home go on, and that this node is at work.
-//   - The protocol's clock stands still while the driver is kept, and while one message takes long to arrive.
-//   - It goes slowly while other long messages arrive, because short ones wait behind them. It must not stand still then: they may come for ever.
-//   - Requests do not fail by --hold while a node is at such work.
-//   - A long message is not sent again before it can have been answered.
+// A command on ten million members blocks the driver for many seconds, and its result is slow to transfer. The protocol
+// would time out and retry forever. So:
+//   - While a command runs, a timer sends keepalives and heartbeats.
+//   - The protocol's clock pauses while the driver is blocked, or while one message is slow to arrive.
+//   - It only slows down during a series of long messages, which delay short ones but may never end.
+//   - --hold does not expire while any node does such work.
+//   - A long message is not resent before a response can have arrived.
 
 const (
-	// atWorkPart is how often in a node timeout a node that is at long work says so.
+	// heartbeatDivisor is the number of heartbeats per node timeout during long work.
 	atWorkPart = 8
-	// leapPart is the part of a node timeout by which the protocol's clock goes on at most from one tick to the next.
+	// The protocol's clock advances by at most NodeTimeout/maxStepDivisor per tick.
 	leapPart = 4
-	// crowdedPart is the part of the time that passes on the protocol's clock while long messages arrive.
+	// slowdownFactor slows the protocol's clock while long messages arrive.
 	crowdedPart = 8
 	// longMessage is the length in bytes from which a message is long.
 	longMessage = 1 << 20
-	// slowBytes is how many bytes of a long message travel and are worked on in a second, at least.
+	// slowBytes is the assumed minimum rate, in bytes per second, of sending and processing a long message.
 	slowBytes = 8 << 20
 )
 
-// longWork is what a node knows of work that takes long.
+// longWork tracks slow commands and messages. Times are from clock.Mono, except now.
 type longWork struct {
-	crowded  atomic.Int64 // clock.Mono when bytes of a long message have come last
+	crowded  atomic.Int64 // when bytes of a long message last arrived
 	arriving atomic.Int64 // the same for a message that has been arriving for a while
-	seen     atomic.Int64 // see [Driver.AtWork]
+	seen     atomic.Int64 // see [Driver.LastActivity]
 
-	// mu lends the driver's state to the timer while a command runs.
+	// While runs is set, the holder of mu may use the driver's state.
 	mu struct {
 		sync.Mutex
 		runs bool
 	}
 
-	// The rest is the driver's.
+	// Only the driver uses the remaining fields.
 	timer *time.Timer
-	real  time.Duration // clock.Mono of the last tick
+	real  time.Duration // time of the last tick
 	now   time.Duration // the protocol's clock
-	told  time.Duration // clock.Mono when others were last told
+	told  time.Duration
 	sent  map[longSent]time.Duration
 }
 
-// longSent names a long message. It is not sent again before the time that is kept with it.
+// longSent identifies a long message. It maps to the earliest time for a resend.
 type longSent struct {
 	id   txn.ID
 	kind txn.MessageKind
 	step int
 }
 
-// see moves AtWork forward to a time. The caller is the driver, or has borrowed its state.
+// recordActivity advances LastActivity. The caller must have access to the driver's state.
 func (w *longWork) see(at time.Duration) { w.seen.Store(max(w.seen.Load(), int64(at))) }
 
-// AtWork is clock.Mono when this node or another one was last known to be at long work, or to make progress with
-// transactions. A request that waits for a slot lock counts --hold from then.
+// LastActivity returns the clock.Mono time of the last known long work or transaction progress on any node. A request
+// that waits for a slot lock counts --hold from then.
 func (n *Driver) AtWork() time.Duration { return time.Duration(n.long.seen.Load()) }
 
-// AtWork is [Driver.AtWork].
+// LastActivity calls [Driver.LastActivity].
 func (l *Loop) AtWork() time.Duration { return l.n.AtWork() }
 
-// running calls run, which runs a command.
+// withHeartbeat calls run, and sends heartbeats while it lasts.
 func (n *Driver) running(run func()) {
 	w := &n.long
 	w.mu.Lock()
@@ -100,7 +97,7 @@ func (n *Driver) stillRunning() {
 	}
 }
 
-// tellAtWork tells other nodes that this one is at work. That is a Hold of no transaction.
+// sendHeartbeat sends all keepalives, and tells peers of long work by a MsgKeepalive without a transaction ID.
 func (n *Driver) tellAtWork(now time.Duration) {
 	n.long.see(now)
 	if !n.tellHolds(now) {
@@ -112,7 +109,7 @@ func (n *Driver) tellAtWork(now time.Duration) {
 	}
 }
 
-// tellHolds tells other nodes that the transactions of this home go on. It reports false if the node has no lease, and so says nothing.
+// sendKeepalives renews the locks of the coordinated transactions. It returns false if the node has no lease.
 func (n *Driver) tellHolds(now time.Duration) bool {
 	n.long.told = now
 	if !n.opt.Leased() {
@@ -125,7 +122,7 @@ func (n *Driver) tellHolds(now time.Duration) bool {
 	return true
 }
 
-// noteLong notes that bytes have come of a long message that began to arrive at a time. Any goroutine may call it.
+// recordLongRead records progress on a long message that began to arrive at began. Any goroutine may call it.
 func (n *Driver) noteLong(began, now time.Duration) {
 	n.long.crowded.Store(int64(now))
 	if now-began >= n.opt.NodeTimeout/atWorkPart {
@@ -133,7 +130,7 @@ func (n *Driver) noteLong(began, now time.Duration) {
 	}
 }
 
-// protocolTime is the time on the protocol's clock at a tick that is now.
+// protocolTime advances the protocol's clock for a tick at now, and returns it.
 func (n *Driver) protocolTime(now time.Duration) time.Duration {
 	w, every := &n.long, n.opt.NodeTimeout/atWorkPart
 	passed := min(now-w.real, n.opt.NodeTimeout/leapPart)
@@ -157,7 +154,7 @@ func (n *Driver) protocolTime(now time.Duration) time.Duration {
 	return w.now
 }
 
-// isRepeated reports whether a message is a long one that has been sent a short while ago. One that waits for its slots may have been passed over.
+// isRepeated reports whether m is long and was sent recently. It exempts steps with Wait, which may have been ignored.
 func (n *Driver) isRepeated(m *txn.Message) bool {
 	size := len(m.Command) + len(m.Result)
 	if size < longMessage || m.Wait {

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
-// TestLongWorkIsNoSilence: the protocol's clock hardly goes on while the driver is kept, and not at all while a long message arrives.
+// The protocol's clock barely advances while the driver is blocked, and pauses while a slow message arrives.
 func TestLongWorkIsNoSilence(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Second, Leased: func() bool { return false }}}
 	now := time.Hour
@@ -35,7 +35,7 @@ func TestLongWorkIsNoSilence(t *testing.T) {
 	}
 }
 
-// TestLongMessagesAreNotRepeated: a long command leaves once, and again only after its time.
+// A long command is resent only after its delay.
 func TestLongMessagesAreNotRepeated(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Hour}}
 	m := &txn.Message{Kind: txn.Run, Step: 1, Command: make([]byte, longMessage)}
@@ -50,8 +50,7 @@ func TestLongMessagesAreNotRepeated(t *testing.T) {
 	}
 }
 
-// TestLongMessagesDoNotStopTheClock: long messages that come one after the other, each in a short time, only slow the protocol's clock down. If it stood still, no
-// transaction would begin again, no lost message would be repeated and no outcome forgotten, for as long as any client copies long values.
+// A series of long but fast messages only slows the clock. Pausing it would stop all resends and cleanup.
 func TestLongMessagesDoNotStopTheClock(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Hour, Leased: func() bool { return false }}}
 	p := txn.AppendMessage(make([]byte, lengthBytes), &txn.Message{Kind: txn.Result, Result: make([]byte, 2*longMessage)}, nil)
@@ -73,7 +72,7 @@ func TestLongMessagesDoNotStopTheClock(t *testing.T) {
 	}
 }
 
-// TestSlowMessagesStopTheClock: a message counts as slow by its own time, and not by that of those before it.
+// A message counts as slow only by its own transfer time.
 func TestSlowMessagesStopTheClock(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Second}}
 	if n.noteLong(time.Hour, time.Hour+time.Millisecond); n.long.arriving.Load() != 0 {

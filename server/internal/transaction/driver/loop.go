@@ -15,69 +15,69 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-// Loop is an event loop's part in transactions over several nodes. Its exported methods are called on that loop.
+// Loop connects one event loop to the driver. Its exported methods must be called on that loop.
 type Loop struct {
 	n    *Driver
 	post func(fn func()) bool
 	over func(r *request.Request, reply []byte) // see LoopOptions
-	hold func(r *request.Request)               // keeps a request until it can be tried again
+	hold func(r *request.Request)
 	ran  func(r *request.Request, took time.Duration, reply []byte)
 
-	underWay int // requests that the driver has
+	underWay int
 	out      []*begun
 
 	box struct {
 		full atomic.Bool // readable without the lock
 		mu   struct {
-			sync.Mutex // a leaf
+			sync.Mutex // leaf lock
 			replies    []*begun
 			opened     []*opening
 		}
 	}
-	tried []*opening // of the last batch, which is told to the driver
+	tried []*opening // turns collected by Poll, for EndTurns
 }
 
-// LoopOptions are what a [Loop] needs of its event loop.
+// LoopOptions are the callbacks of a [Loop] into its event loop.
 type LoopOptions struct {
-	Post func(fn func()) bool                   // see front.Loop
-	Over func(r *request.Request, reply []byte) // finishes a request
-	Hold func(r *request.Request)               // keeps a request until it can be tried again
-	// Ran notes how long the work of a request has taken, with all that it has waited for.
+	Post func(fn func()) bool // see netloop.Loop.Post
+	Over func(r *request.Request, reply []byte)
+	Hold func(r *request.Request) // holds a request for a retry
+	// Ran records a request's duration, including all waits.
 	Ran func(r *request.Request, took time.Duration, reply []byte)
 }
 
-// AddLoop has an event loop take part. All are added before Start.
+// AddLoop registers an event loop. It must precede Start.
 func (n *Driver) AddLoop(l *Loop, opt LoopOptions) {
 	l.n, l.post, l.over, l.hold, l.ran = n, opt.Post, opt.Over, opt.Hold, opt.Ran
 	n.loops = append(n.loops, l)
 }
 
-// begun is a request that a transaction answers.
+// pendingRequest is a request that was submitted to the driver.
 type begun struct {
 	l     *Loop
 	r     request.Request
-	work  txn.Work   // nil: it is for a batch
-	id    writeid.ID // as the protocol knows it
+	work  txn.Work   // nil for a member of a group commit
+	id    writeid.ID // the ID passed to the state machine
 	since time.Duration
-	given clock.Ticks // to the driver
+	given clock.Ticks
 	reply []byte
-	done  bool // else it is to be tried again
+	done  bool // if false, the request must be retried
 
-	// Of the members of batches.
-	slots         []uint16          // each once
-	lacksReplicas bool              // a slot has fewer than writes ask for
-	alone         bool              // it needs a transaction of its own
-	slow          []*slowlog.Client // of the entries that its runs have made in the slow log
+	// The remaining fields are for members of group commits.
+	slots         []uint16          // sorted and unique
+	lacksReplicas bool              // a slot has too few replicas for writes
+	alone         bool              // the request needs its own transaction
+	slow          []*slowlog.Client // slow log entries whose client must be filled in
 }
 
-// Full reports whether so much is under way that a request has to wait.
+// Full reports whether this loop has reached its share of MaxInFlight.
 func (l *Loop) Full() bool { return l.underWay >= MaxBegun/len(l.n.loops) }
 
-// Begin runs the work of a request, of which this node is the home, and completes the request with the reply. It copies what it needs of r.
+// Begin runs work with this node as coordinator, and completes r with the reply. It copies what it needs of r.
 func (l *Loop) Begin(r *request.Request, work txn.Work) { l.give(r, &begun{work: work}) }
 
-// Join is Begin for a write that may run in one transaction with others. It has an id, and is no repeat. Its slots are all this node's, and within the bounds of a batch. If it
-// cannot be done so, it is held as a repeat. lacksReplicas says that scripts may not write.
+// Join submits a write for group commit. The write must have an ID, be no retry, have only local slots, and fit the
+// group limits. If it cannot run in a group, it is held for a retry. lacksReplicas forbids scripts to write.
 func (l *Loop) Join(r *request.Request, slots []uint16, lacksReplicas bool) {
 	own := slices.Clone(slots)
 	slices.Sort(own)
@@ -92,7 +92,7 @@ func (l *Loop) give(r *request.Request, b *begun) {
 	l.n.put(func(w *round) { w.begun = append(w.begun, b) })
 }
 
-// flush gives the event loop the replies of a round. The driver calls it.
+// flush delivers a round's replies to the event loop. The driver calls it.
 func (l *Loop) flush() {
 	if len(l.out) == 0 {
 		return
@@ -102,18 +102,18 @@ func (l *Loop) flush() {
 	l.out = l.out[:0]
 }
 
-// tell has the loop look into its box in the next batch.
+// notify calls add under the mailbox's mutex, and wakes the loop.
 func (l *Loop) tell(add func()) {
 	l.box.mu.Lock()
 	add()
 	first := !l.box.full.Swap(true)
 	l.box.mu.Unlock()
 	if first {
-		l.post(func() {}) // where the queue is full, a batch is due anyway
+		l.post(func() {}) // if the queue is full, the loop wakes anyway
 	}
 }
 
-// Take completes the requests that have been answered, and reports whether slots have been given back for which requests are held.
+// Poll completes the finished requests, and reports whether held requests should be retried.
 func (l *Loop) Take() (wake bool) {
 	if !l.box.full.Load() {
 		return false
@@ -144,7 +144,7 @@ func (l *Loop) Take() (wake bool) {
 	return wake || len(opened) > 0
 }
 
-// Tried says that everything held was tried since Take.
+// EndTurns reports that the loop has retried all held requests since Poll.
 func (l *Loop) Tried() {
 	if len(l.tried) == 0 {
 		return
@@ -162,17 +162,17 @@ func (l *Loop) Tried() {
 	}
 }
 
-// opening is a slot that transactions leave to event loops until all of them have tried what they hold.
+// turn is a pause between a slot's transactions, in which each event loop retries its held commands.
 type opening struct {
 	slot uint16
-	left atomic.Int32 // loops that have not
+	left atomic.Int32 // loops that have not finished
 }
 
-// Stats counts what works do, on the driver's goroutine.
+// Stats returns the statistics that a txn.Work may update on the driver's goroutine.
 func (l *Loop) Stats() *stats.CommandStats { return l.n.opt.Stats }
 
-// Owner is [Driver.Owner], for the works that are given to Begin.
+// Primary calls [Driver.Primary], on behalf of a txn.Work passed to Begin.
 func (l *Loop) Owner(slot uint16) int { return l.n.Owner(slot) }
 
-// UnderWay returns the number of this loop's requests that the driver has not finished.
+// InFlight returns the number of this loop's requests that the driver has not finished.
 func (l *Loop) UnderWay() int { return l.underWay }

@@ -10,7 +10,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// begin makes the driver's state.
 func (n *Driver) begin() {
 	n.origin = rand.Uint64() | 1
 	n.m = ring.NewMap()
@@ -26,10 +25,10 @@ func (n *Driver) begin() {
 	})
 }
 
-// Owner is the place in the driver's map of a slot's primary. For the works of transactions, which the driver calls.
+// Primary returns the node index of a slot's primary in the driver's map. Only the driver's goroutine may call it.
 func (n *Driver) Owner(slot uint16) int { return int(n.m.Slots[slot].Primary) }
 
-// leave is what the driver does for [Driver.Leave].
+// dropLostSlots is the driver's side of [Driver.BeforeMap].
 func (n *Driver) leave(m *ring.Map) {
 	n.left = m
 	self := m.IndexOf(n.opt.Self)
@@ -57,12 +56,12 @@ func (n *Driver) lose(slot uint16) {
 			n.keys.notes.Undo(&n.keys.ctx, slot)
 			n.opt.Log.Drop(slot)
 		}
-		n.keys.notes.Abandon(slot) // the next primary decides about a part that was saved
+		n.keys.notes.Abandon(slot) // the next primary resolves a prepared transaction
 		n.opt.Log.Lost(slot)
 	})
 }
 
-// follow is what the driver does for [Driver.Follow].
+// setMap is the driver's side of [Driver.AfterMap].
 func (n *Driver) follow(m *ring.Map) {
 	was := n.released
 	for slot := range was.All() {
@@ -74,12 +73,12 @@ func (n *Driver) follow(m *ring.Map) {
 		n.adopt()
 		return
 	}
-	for slot := range n.unready(m) { // the lease may be back before the driver knows it
+	for slot := range n.unready(m) { // the lease may return before the driver notices
 		n.keys.take(slot)
 	}
 }
 
-// unready are the slots that this node gains by a map, and that event loops must keep off.
+// unready yields the slots gained by m that event loops must not serve yet.
 func (n *Driver) unready(m *ring.Map) iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		self := m.IndexOf(n.opt.Self)
@@ -91,13 +90,13 @@ func (n *Driver) unready(m *ring.Map) iter.Seq[uint16] {
 	}
 }
 
-// mayServe reports whether the node has a lease for the slots that it has by the driver's map. A lease is for the newest map, which comes here a moment later. By that one, the
-// node may have been deposed while it had none. A slot that it hands over does not count, if no transaction has it: none can get it.
+// mayServe reports whether the lease covers the driver's slots. The lease applies to the newest map, which may have
+// deposed this node. A quiescent slot in a handoff is exempt, because no transaction can lock it.
 func (n *Driver) mayServe() bool {
 	if !n.opt.Leased() {
 		return false
 	}
-	newest := n.opt.Newest() // after the lease was looked at
+	newest := n.opt.Newest() // must be read after the lease
 	if newest == n.m || n.checked == [2]*ring.Map{n.m, newest} {
 		return true
 	}
@@ -113,8 +112,8 @@ func (n *Driver) mayServe() bool {
 	return true
 }
 
-// adopt has the protocol go by the driver's map. Nothing is asked of it while the node has no lease. So this may come between Leave and Follow of the next map. Then the slots
-// that were left stay so, as do those that are released.
+// adopt passes the driver's map to the state machine. That waits for a lease, so it may fall between BeforeMap and
+// AfterMap of the next map. Slots that were dropped or released meanwhile are not gained again.
 func (n *Driver) adopt() {
 	m := n.m
 	n.adopted = m
@@ -128,9 +127,9 @@ func (n *Driver) adopt() {
 	n.gainComing()
 }
 
-// gainComing makes this node the primary of the slots that the map gives it, as soon as their keys are complete and their copies have been compared.
+// finishPromotions takes over the gained slots whose backlog is applied and whose replicas are attached.
 func (n *Driver) gainComing() {
-	n.keys.waits.Store(true) // before they are looked at: the driver hears of what replicas answer from now on
+	n.keys.waits.Store(true) // set first, so that no acknowledgement is missed
 	n.anyComing = false
 	behind := false
 	for slot := range n.coming.All() {
@@ -168,11 +167,10 @@ func (n *Driver) gain(slot uint16) {
 	}
 }
 
-// Release ends this node's time as primary of slots that it hands over, which no transaction has. The caller may have decided so by an older map. If the handoff has been
-// called off since, the slot stays, and a transaction may have it by now.
+// Release gives up quiescent slots for a handoff. It skips those whose handoff has been cancelled meanwhile.
 //
-// A slot stays released by all maps in which it is still on its way to a replica in sync, because the leader may give it away at any moment. An entry that this node added
-// then would not reach the next primary. Their copies would differ, and the slot would have no replica until a new copy was made.
+// A slot stays released as long as its successor is in sync, because the leader may complete the handoff at any time. A
+// later entry would not reach the new primary, and would force a full sync.
 func (n *Driver) Release(slots []uint16) {
 	n.call(func() {
 		for _, slot := range slots {

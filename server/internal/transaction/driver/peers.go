@@ -16,28 +16,28 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Messages leave on a connection for each direction. Each has its length in front, in four bytes, little endian. What cannot be sent is lost: the protocol sends it again.
+// Each direction has its own connection. A message has a four-byte, little-endian length prefix. Delivery is best
+// effort, because the protocol resends.
 
 const (
 	lengthBytes = 4
-	// maxMessage bounds a message in bytes: a command and its results are as long as a request between nodes may be.
+	// maxMessage limits a message in bytes. It fits the largest forwarded request or reply.
 	maxMessage = bus.MaxPayload + 1<<20
-	// readRoom is how many bytes are read at once. Messages are views of them.
-	readRoom  = 64 << 10
-	leastRoom = 4 << 10
-	// redialMost is the longest wait between two dials.
+	// readBufferSize is the size of a read buffer, which decoded messages alias.
+	readRoom   = 64 << 10
+	leastRoom  = 4 << 10
 	redialMost = time.Second
 )
 
-// peer is what this node sends to another one.
+// peer is the outgoing connection to another node.
 type peer struct {
 	n  *Driver
 	id ring.NodeID
 	ch *bus.Channel
 
-	round []byte   // messages of this round, and of earlier ones that were not urgent: the driver's own, as named and soon
-	named *txn.Txn // the last transaction in them: other rounds may be lost
-	soon  bool     // one of them is urgent
+	round []byte   // encoded messages that are not flushed yet
+	named *txn.Txn // last descriptor in round; earlier flushes may be lost
+	soon  bool     // round has an urgent message
 }
 
 func (n *Driver) newPeer(id ring.NodeID) *peer {
@@ -52,7 +52,7 @@ func (n *Driver) newPeer(id ring.NodeID) *peer {
 	})}
 }
 
-// send gives a message to the node that it is for.
+// send buffers a message for its peer.
 func (n *Driver) send(m *txn.Message) {
 	if n.isRepeated(m) {
 		return
@@ -73,12 +73,12 @@ func (n *Driver) send(m *txn.Message) {
 	p.soon = p.soon || isUrgent(m)
 }
 
-// isUrgent reports whether somebody waits for a message. Else it leaves with the next one, or at the next tick.
+// isUrgent reports whether a client may be waiting for m. Cleanup messages wait for the next flush or tick.
 func isUrgent(m *txn.Message) bool {
 	return (m.Kind != txn.Answer || m.Stand != txn.Settled) && (m.Kind != txn.Ask || m.Stand != txn.Everyone)
 }
 
-// flush has the messages of a round leave.
+// flush sends the buffered messages if one is urgent or all is set.
 func (p *peer) flush(all bool) {
 	if len(p.round) == 0 || !p.soon && !all {
 		return
@@ -96,9 +96,9 @@ func (p *peer) flush(all bool) {
 	}
 }
 
-var errMessage = errors.New("together: a message is too long")
+var errMessage = errors.New("driver: message too long")
 
-// Accept takes over a connection that another node has opened (bus kind 'T', handshake done), and returns when it ends.
+// Accept reads from an authenticated bus.KindTxn connection until it ends.
 func (n *Driver) Accept(nc net.Conn, from ring.NodeID) {
 	defer bus.CloseWith(n.opt.Context, nc)()
 	err := n.read(nc, from)
@@ -107,9 +107,9 @@ func (n *Driver) Accept(nc net.Conn, from ring.NodeID) {
 	}
 }
 
-// read hands over what comes. All messages that have come whole are handed over together.
+// read decodes messages, and queues those of each read together.
 func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
-	var buf []byte // what has come of a message that is not whole, with room behind it; nothing is ever written over
+	var buf []byte // incomplete message; consumed bytes are never overwritten
 	var list []txn.Message
 	var named *txn.Txn
 	var began time.Duration // when the long message in buf began to arrive; 0 = there is none
@@ -121,7 +121,7 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 		if need > maxMessage {
 			return errMessage
 		}
-		if cap(buf)-len(buf) < leastRoom { // a long message gets its room as it comes
+		if cap(buf)-len(buf) < leastRoom { // grow only as the bytes arrive
 			buf = longcopy.Append(longcopy.Room(len(buf)+max(readRoom, min(need-len(buf), len(buf)))), buf)
 		}
 		got, err := nc.Read(buf[len(buf):cap(buf)])
@@ -142,7 +142,7 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 			}
 			m, err := txn.ParseMessage(buf[lengthBytes:lengthBytes+size:lengthBytes+size], named)
 			if err != nil {
-				return fmt.Errorf("together: %w", err)
+				return fmt.Errorf("driver: %w", err)
 			}
 			if m.Txn != nil {
 				named = m.Txn
@@ -159,7 +159,7 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 	}
 }
 
-// receive hands messages to the driver. If too many wait, they are lost.
+// receive queues messages for the driver, or drops them if the queue is full.
 func (n *Driver) receive(list []txn.Message, bytes int) {
 	n.put(func(w *round) {
 		if len(w.messages) < maxMessages && w.bytes < maxBytes {

@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
-// pieces is a connection that delivers a stream in pieces of the given lengths, and then ends.
+// splitConn delivers its bytes in reads of the given sizes plus one, followed by EOF.
 type pieces struct {
 	net.Conn
 	all   []byte
@@ -48,7 +48,7 @@ func readAll(all, sizes []byte) ([]txn.Message, error) {
 	return n.queue.mu.messages, err
 }
 
-// TestMessagesInPieces: messages come whole, wherever the stream is cut.
+// Messages are decoded correctly however the reads split them.
 func TestMessagesInPieces(t *testing.T) {
 	long := bytes.Repeat([]byte("long"), 100_000)
 	want := []txn.Message{
@@ -70,7 +70,7 @@ func TestMessagesInPieces(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever another node sends, it costs no more than its connection.
+// Any input ends with an error rather than a panic.
 func FuzzRead(f *testing.F) {
 	f.Add(framed(txn.Message{Kind: txn.Drop, Slot: 1}, txn.Message{Kind: txn.Hold}), []byte{3, 4})
 	f.Add([]byte{1, 0, 0, 0, 0}, []byte{})

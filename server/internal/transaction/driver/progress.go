@@ -7,25 +7,19 @@ import (
 	"github.com/ringcache/ringcache/replication/txn"
 )
 
-// Waiting for a slot lock is not a failure.
-//
-// Transactions never wait for each other in a cycle. So while every primary serves and transactions make progress,
-// each queue for a slot lock moves, and --hold starts anew for everything that waits: see [Driver.AtWork]. The
-// transaction that a request waits for may itself wait at a third node, so nodes report their progress to their
-// peers.
-//
-// While a primary is down, a lock may be held for good by a transaction that is in doubt. Progress elsewhere proves
-// nothing then, and does not count.
+// Waiting for a slot lock is not a failure. Transactions cannot deadlock, so in a healthy cluster any progress restarts
+// --hold (see [Driver.LastActivity]). Waits may chain across nodes, so peers exchange their progress. While a primary
+// is down, an in-doubt transaction may hold locks indefinitely, and progress elsewhere does not count.
 
-// progressPart is how often in the time of --hold a node publishes progress.
+// progressDivisor is how often per --hold a node publishes progress.
 const progressPart = 8
 
-// progress is what the driver knows of the progress of transactions. Times are those of clock.Mono.
+// progress tracks the progress of transactions. Times are from clock.Mono.
 type progress struct {
 	made      bool          // in this round, a transaction has run a command or committed here
 	own       time.Duration // when that last happened
 	reported  time.Duration // when a peer last reported progress
-	published time.Duration // when publishProgress last looked at these
+	published time.Duration // when publishProgress last evaluated these
 }
 
 // publishProgress restarts --hold at this node and its peers, if there has been progress in a healthy cluster.
@@ -53,8 +47,8 @@ func (n *Driver) publishProgress() {
 	}
 }
 
-// takeHeartbeat reports whether a message is a Hold of no transaction, and notes it. With Wait it reports
-// progress. Else its node is at long work, which is also what older versions make of the former.
+// handleHeartbeat consumes m if it is a heartbeat, and reports whether it was. Wait signals progress instead of long
+// work. Older nodes treat both as long work.
 func (n *Driver) takeHeartbeat(m *txn.Message, now time.Duration) bool {
 	switch {
 	case m.Kind != txn.Hold || m.ID != (txn.ID{}):

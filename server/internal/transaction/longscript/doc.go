@@ -1,7 +1,6 @@
-// Package longscript runs scripts beside the event loops: those that take long, and those whose keys have several owners.
+// Package longscript runs scripts outside the event loops, if they take long or their keys have several primaries.
 //
-// Such a script is a transaction: it has a goroutine, and no lock. Each command that it calls is a work of package across, whose steps the owners of the keys run. They
-// keep the slots for the script until it has ended. Then all of it exists, or, if somebody has ended the script, nothing.
-//
-// A [Work] is what the transaction asks for the next steps. While the script computes, it answers txn.Later.
+// Such a script is a distributed transaction with its own goroutine, which must never hold a shard latch. Package
+// planner turns each command that it calls into steps for the primaries. Their slots stay locked until the script ends,
+// and a killed script is rolled back. While the script computes, its [Work] returns txn.Later.
 package longscript

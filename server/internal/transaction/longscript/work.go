@@ -17,35 +17,36 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Maker makes the works of scripts. A node has one. All fields must be set.
+// Runner creates the [Work] of scripts. A node has one. All fields are required.
 type Maker struct {
 	Works   *planner.Maker
 	Scripts *registry.Registry
 	Node    command.Node
-	GoOn    func(id writeid.ID)   // says that a work can tell more
-	Owner   func(slot uint16) int // who has a slot, by the newest map
+	GoOn    func(id writeid.ID)   // tells the driver that the work has more steps
+	Owner   func(slot uint16) int // node index of a slot's primary in the newest map
 	Go      func(func())
-	Closed  <-chan struct{} // when the node ends: nobody answers scripts then
+	Closed  <-chan struct{} // closed at shutdown, after which scripts get no replies
 }
 
-// Work is a script that runs beside the event loops. It is a txn.Work.
+// Work is the txn.Work of a long-running script, or of a MULTI that calls scripts.
 type Work struct {
-	// Good is command.Ctx.Good, for any goroutine. It may be set before the work begins.
+	// HasReplicas, if set before Begin, reports whether a slot has enough replicas for writes. It must be safe for
+	// concurrent use.
 	Good func(slot uint16) bool
 
 	m       *Maker
-	row     *command.Row      // of the request
+	row     *command.Row
 	list    []command.Planned // the commands of a transaction, or the one that calls a script
 	exec    bool
 	caller  command.Caller
 	slots   []uint16
 	id      writeid.ID
-	run     *run // the attempt that is under way
+	run     *run // the current attempt
 	running *registry.Running
 }
 
-// New makes the work of a call of a script, or of a transaction with such calls, which has taken a place. It keeps args. slots are those of its keys, or any one that this
-// node has.
+// New returns the work for a request, and retains args. The caller must hold a script permit from the registry, which
+// End releases. slots are those of the declared keys, or else any local slot.
 func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
 	w := &Work{m: m, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
 	if w.exec {
@@ -59,7 +60,7 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, slot
 // Slots implements txn.Work.
 func (w *Work) Slots() []uint16 { return w.slots }
 
-// Name implements together.Named.
+// SetID implements driver.IDSetter.
 func (w *Work) Name(id writeid.ID) { w.id = id }
 
 var (
@@ -67,7 +68,7 @@ var (
 	errOver  = errors.New("the script was interrupted, and all that it has done was taken back")
 )
 
-// Begin implements txn.Work: the script begins anew.
+// Begin implements txn.Work. It restarts the script.
 func (w *Work) Begin() {
 	if w.run != nil {
 		w.run.giveUp(errAgain)
@@ -77,12 +78,12 @@ func (w *Work) Begin() {
 	if w.running == nil {
 		w.running = w.m.Scripts.Begin(w.called())
 	}
-	w.running.Pause() // until Next: a later attempt first waits for its slots
+	w.running.Pause() // waiting for locks does not count as run time; Next resumes
 	w.running.Attempt(&r.stopper)
 	w.m.Go(r.do)
 }
 
-// End implements together.Ended.
+// End implements driver.Ender.
 func (w *Work) End() {
 	if w.run != nil {
 		w.run.giveUp(errOver)
@@ -109,7 +110,6 @@ func (w *Work) Script() (function, ok bool) {
 	return function, true
 }
 
-// called is the first script that is called.
 func (w *Work) called() (function bool, args [][]byte) {
 	for _, p := range w.list {
 		if p.Row != nil && p.Row.RunsScript() {
@@ -119,30 +119,30 @@ func (w *Work) called() (function bool, args [][]byte) {
 	return false, nil
 }
 
-// run is one attempt to run the script.
+// attempt is one execution of a Work, on its own goroutine.
 type run struct {
 	w       *Work
 	stopper engine.Stopper
-	kept    *registry.Kept // only the script looks at it
-	replies chan []byte    // to what the script has called
-	over    chan struct{}  // closed when the attempt is given up
+	kept    *registry.Kept // script goroutine only
+	replies chan []byte    // replies to the script's commands
+	over    chan struct{}  // closed by cancel
 	once    sync.Once
-	hasAll  bool          // the transaction has all slots; only the script looks at it
-	shown   command.Lines // what scripts have called; the same, until done is set
-	errors  [][]byte      // replies of scripts that no owner has counted; the same
+	hasAll  bool          // all slots are locked; script goroutine only
+	shown   command.Lines // MONITOR output; script goroutine only until done
+	errors  [][]byte      // script errors that no primary has counted; likewise
 
-	sync.Mutex          // guards what follows
-	call       txn.Work // what the script has called
+	sync.Mutex          // guards the fields below
+	call       txn.Work // the command that the script waits for
 	begun      bool
-	steps      int // of the call
+	steps      int // steps issued for call
 	writes     writes
 	ended      bool
-	done       bool // its goroutine is through
+	done       bool // the script goroutine has finished
 	reply      []byte
-	undo       bool // nothing of the script may remain
+	undo       bool // the attempt must be rolled back
 }
 
-// giveUp ends an attempt whose transaction is over, or begins again.
+// cancel stops the attempt because its transaction has ended or restarts.
 func (r *run) giveUp(why error) {
 	r.once.Do(func() {
 		close(r.over)
@@ -150,7 +150,7 @@ func (r *run) giveUp(why error) {
 	})
 }
 
-// show gives the monitors what the scripts of the last attempt have called, and counts their errors.
+// report sends the final attempt's commands to MONITOR clients, and counts its errors.
 func (r *run) show() {
 	r.Lock()
 	defer r.Unlock()
@@ -167,7 +167,7 @@ func (r *run) show() {
 
 var noMemory = failed(resp.ErrOOM)
 
-// next returns the next steps of what the script has called.
+// next returns the next steps of the script's current command.
 func (r *run) next(results [][]byte) []txn.Step {
 	r.Lock()
 	defer r.Unlock()
@@ -190,34 +190,35 @@ func (r *run) next(results [][]byte) []txn.Step {
 	}
 	reply, undo := r.call.Reply()
 	r.call = nil
-	// Redis asks for memory before a transaction, and before the first write of a script. An owner may refuse a later write, and that would leave a part done.
+	// Redis checks maxmemory only before a transaction or a script's first write. Here a primary may refuse a later
+	// write, so roll back rather than leave a partial result.
 	full := undo && bytes.Equal(reply, noMemory) && (r.writes.any() || r.w.exec)
 	if full {
 		reply = failed(r.w.row.Refusal(resp.ErrOOM))
 	}
-	if full || undo && r.steps > 1 { // a part of the command may have been done
+	if full || undo && r.steps > 1 { // the command may be partly applied
 		return r.takeBack(reply)
 	}
 	r.writes.endCall(!undo)
-	r.replies <- reply // there is room: the script waits for it
+	r.replies <- reply // never blocks: the script waits for this one reply
 	return txn.Later
 }
 
-// takeBack ends the attempt so that nothing of it remains. There are no further steps.
+// abort ends the attempt with a rollback.
 func (r *run) takeBack(reply []byte) []txn.Step {
 	r.ended, r.undo, r.reply = true, true, reply
 	r.stopper.Stop(errOver)
 	return nil
 }
 
-// do runs the script, or the commands of the transaction.
+// run is the attempt's goroutine.
 func (r *run) do() {
 	w := r.w
 	reply, undo := r.all()
 	select {
-	case <-r.over: // it may have been cut short, and its transaction may go on all the same: when the node has its lease again
+	case <-r.over: // the script may be incomplete, yet its transaction could continue once the lease returns
 		reply, undo = failed("ERR "+errOver.Error()), true
-	case <-w.m.Closed: // that stops scripts, too, and the driver may go on for a moment
+	case <-w.m.Closed: // shutdown also stops scripts, and the driver may run a little longer
 		reply, undo = failed("ERR "+errOver.Error()), true
 	default:
 	}
@@ -232,8 +233,7 @@ func (r *run) do() {
 	w.m.GoOn(w.id)
 }
 
-// killed is the reply to a request that was killed, and would have had this one. Other commands of a transaction have their results all the same, and so has a script that
-// was just about to end. All of that is taken back, so the client must not get it.
+// killed returns the reply to a killed request. Its results are rolled back, so only the kill error may be shown.
 func (w *Work) killed(reply []byte, why error) []byte {
 	if resp.IsError(reply) && bytes.Contains(reply, []byte(why.Error())) {
 		return reply
@@ -260,7 +260,8 @@ func (r *run) all() (reply []byte, undo bool) {
 			continue
 		case p.Row.Has(command.ReadOnly) && w.m.Works.Table.IsLongReply(len(out.B)):
 			out.Error(command.ErrLongTransaction)
-		case p.Row.RunsScript() && w.m.Works.Table.IsLongReply(len(out.B)): // it may write, and make a reply of any length
+		case p.Row.RunsScript() && w.m.Works.Table.IsLongReply(len(out.B)):
+			// a script may write, so it cannot be skipped like a read
 			return failed(w.row.Refusal(command.ErrLongTransaction)), true
 		default:
 			out.Raw(r.one(p))
@@ -271,7 +272,6 @@ func (r *run) all() (reply []byte, undo bool) {
 	return out.B, false
 }
 
-// one runs a command.
 func (r *run) one(p *command.Planned) []byte {
 	if !p.Row.RunsScript() {
 		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
@@ -286,7 +286,7 @@ func (r *run) one(p *command.Planned) []byte {
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
 		return failed(err.Error())
 	}
-	var last []byte // of an owner
+	var last []byte // the last reply from a primary
 	ctx.RunApart(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
@@ -306,7 +306,7 @@ func (r *run) one(p *command.Planned) []byte {
 	return ctx.Out.B
 }
 
-// look asks whether watched keys have changed.
+// checkWatched asks the primaries whether watched keys have changed.
 func (r *run) look(marks []byte) []byte {
 	var rd resp.Reader
 	rd.Feed(marks)
@@ -317,10 +317,10 @@ func (r *run) look(marks []byte) []byte {
 	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.caller.Proto), byTransaction)
 }
 
-// ask has a command done that a script calls, or else one of the transaction.
+// execute passes one command to the driver, and waits for its reply.
 func (r *run) ask(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
 	select {
-	case <-r.over: // nobody would take the reply, and the driver would wait to hand it over
+	case <-r.over: // the driver would block on a reply that is never received
 		return failed(errOver.Error())
 	default:
 	}

@@ -17,8 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/planner"
 )
 
-// TestGivenUpTransactionAsksNoMore gives a transaction up in its first command, as the end of the node does, while the driver goes on for a moment. Nobody would take the replies
-// to further commands, so the driver would wait for ever to hand them over.
+// A cancelled transaction must issue no more commands, or the driver would block on delivering their replies.
 func TestGivenUpTransactionAsksNoMore(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	incr := [][]byte{[]byte("INCR"), []byte("k")}
@@ -34,18 +33,18 @@ func TestGivenUpTransactionAsksNoMore(t *testing.T) {
 			return
 		}
 		if len(w.run.replies) == cap(w.run.replies) {
-			t.Fatal("the driver runs a command for whose reply there is no room")
+			t.Fatal("the driver runs a command whose reply would block")
 		}
 		w.Next([][]byte{[]byte("*1\r\n:1\r\n")})
 	}
 	w.Begin()
 	defer m.Scripts.End(w.running)
 	if _, undo := w.Reply(); !undo {
-		t.Error("the transaction is not undone")
+		t.Error("the transaction is not rolled back")
 	}
 }
 
-// TestScriptEndsWithItsNode closes the node while a script computes. The driver may go on for a moment, and must not save what the script has done so far.
+// A script that is interrupted by a shutdown must be rolled back, even if the driver is still running.
 func TestScriptEndsWithItsNode(t *testing.T) {
 	ctx, closeNode := context.WithCancel(t.Context())
 	table := command.NewTable(admin.Rows())
@@ -58,7 +57,7 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 	w.Begin()
 	defer m.Scripts.End(w.running)
 	if reply, undo := w.Reply(); !undo {
-		t.Errorf("the script is not undone, and answers %q", reply)
+		t.Errorf("the script is not rolled back, and answers %q", reply)
 	}
 }
 
@@ -82,7 +81,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 	})
 }
 
-// TestKilledAtItsEnd kills a script too late to stop it. It is taken back, so its result is no reply.
+// A script that is killed just as it finishes is rolled back, so the client must not get its result.
 func TestKilledAtItsEnd(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), GoOn: func(writeid.ID) {}}
@@ -102,7 +101,7 @@ func TestKilledAtItsEnd(t *testing.T) {
 	}
 }
 
-// drive runs a work as the driver would, with owners that answer each step with OK. It calls step before each.
+// drive runs a work as the driver would, answering each step with OK. It calls step before each answer.
 func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
 	t.Helper()
 	return driveWith(t, command.NewTable(admin.Rows()), n, step, lines...)
@@ -144,7 +143,7 @@ func driveWith(t *testing.T, table *command.Table, n *registry.Registry, step fu
 	}
 }
 
-// TestEndlessWrites: owners keep all that a script writes until it ends, even if it is always the same key.
+// The write limit also applies to repeated writes of one key, because primaries buffer them all.
 func TestEndlessWrites(t *testing.T) {
 	source := `local s = ("x"):rep(2^20) for i = 1, 300 do redis.pcall("set", "k", s) end`
 	if reply, undo := drive(t, registry.New(registry.Options{}), func() {}, []string{"EVAL", source, "0"}); !undo || !strings.Contains(reply, "written more") {
@@ -152,7 +151,7 @@ func TestEndlessWrites(t *testing.T) {
 	}
 }
 
-// TestLongRepliesAddUp: each script of a transaction may have a long reply, but not all of them.
+// The reply limit applies to the sum of a transaction's scripts.
 func TestLongRepliesAddUp(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	table.Limits.LongReply = 1000
@@ -162,7 +161,7 @@ func TestLongRepliesAddUp(t *testing.T) {
 	}
 }
 
-// TestTransactionKeepsItsScripts has somebody remove all scripts and functions in the middle of a transaction.
+// Flushing scripts and functions does not affect a running transaction.
 func TestTransactionKeepsItsScripts(t *testing.T) {
 	n := registry.New(registry.Options{})
 	sum, err := n.Load([]byte("return 1"))
@@ -183,7 +182,7 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 	}
 }
 
-// TestMistakeBeforeBlock: a script must not wait for streams. But options are read in their order, so a mistake before BLOCK is named first, as on an event loop.
+// Scripts must not use BLOCK, but an error in an earlier option is reported first, as on an event loop.
 func TestMistakeBeforeBlock(t *testing.T) {
 	for line, want := range map[string]string{
 		"XREAD COUNT x BLOCK 1 STREAMS k 0":                "ERR value is not an integer or out of range",

@@ -7,19 +7,17 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// What a script may write.
-//
-// A script that runs on an event loop may write beyond maxmemory if it has the flag allow-oom, or has written already, as in Redis. Whether a script runs there depends
-// on how busy the machine is. So the same must hold beside the loops. Here a script has a minute, which is enough to fill any memory. So it holds only for its first writes.
+// As in Redis, a script may exceed maxmemory if it has allow-oom or has already written. Load decides whether a script
+// runs here or on an event loop, so the same rule must apply. But here it has a minute, enough to exhaust any memory,
+// so the exemption covers only its first writes.
 
-// Bounds of what the scripts of one attempt write, in bytes.
+// Write limits per attempt, in bytes.
 const (
-	// maxWritten is after how much they may begin no further write. Owners keep each write until the end, also if the next one replaces its value, and maxmemory
-	// does not count that.
+	// maxWritten limits all writes. Primaries buffer each one until the end, outside maxmemory.
 	maxWritten = 256 << 20
-	// maxBeyond is after how much owners look at maxmemory for each write. No script writes as much in its time on an event loop, unless its values are long.
+	// maxExempt ends the exemption from maxmemory. On an event loop, only a script with long values gets that far.
 	maxBeyond = 8 << 20
-	// leastCharge is what a write counts for that at least: a new key takes more than its arguments.
+	// minCharge is the least that a write counts toward maxExempt, since a new key takes more than its arguments.
 	leastCharge = 1 << 10
 )
 
@@ -29,32 +27,32 @@ const errWritten = "ERR the script has written more than 256 MB, and all that it
 type caller uint8
 
 const (
-	byTransaction     caller = iota // it is a command of the transaction itself
-	byScript                        // which has no flags
-	byScriptWithFlags               // which has flags, but not allow-oom
-	byScriptWithOOM                 // which has the flag allow-oom
+	byTransaction     caller = iota // a command queued by MULTI
+	byScript                        // a script without flags
+	byScriptWithFlags               // a script with flags, but not allow-oom
+	byScriptWithOOM                 // a script with allow-oom
 )
 
-// writes is the account of what an attempt has written.
+// writes accounts for an attempt's writes.
 type writes struct {
-	bytes   int   // of the steps by which scripts have written
-	charged int   // see maxBeyond
-	wrote   bool  // a call that is over may have changed something
-	owners  []int // that had memory for a write
-	dirty   []int // where the running script, which has no flags, has written although they may have no memory
+	bytes   int   // total size of the scripts' write steps
+	charged int   // see maxExempt
+	wrote   bool  // a completed command may have written
+	owners  []int // primaries that have passed a maxmemory check
+	dirty   []int // primaries where the current, flagless script wrote without such a check
 
-	// Of the call that is under way.
+	// The remaining fields describe the current command.
 	row    *command.Row
 	by     caller
-	beyond bool  // the earlier calls are within maxBeyond
-	asked  []int // the owners that have got a write
+	beyond bool  // the earlier commands stayed within maxExempt
+	asked  []int // primaries that were sent a write
 }
 
 func (w *writes) beginCall(row *command.Row, by caller) {
 	w.row, w.by, w.beyond, w.asked = row, by, w.charged < maxBeyond, w.asked[:0]
 }
 
-// admit counts the steps of the call that write, and changes those that may go beyond maxmemory. It answers false if the call must not write.
+// admit accounts for write steps, and marks those exempt from maxmemory. It returns false beyond maxWritten.
 func (w *writes) admit(steps []txn.Step, ownerOf func(slot uint16) int) bool {
 	for i := range steps {
 		s := &steps[i]
@@ -76,7 +74,7 @@ func (w *writes) admit(steps []txn.Step, ownerOf func(slot uint16) int) bool {
 	return true
 }
 
-// needNotLook reports whether an owner would do the call without a look at maxmemory, if it were Redis.
+// skipsOOMCheck reports whether Redis, in this primary's position, would skip the maxmemory check.
 func (w *writes) needNotLook(owner int) bool {
 	return w.by == byScriptWithOOM || slices.Contains(w.owners, owner) || slices.Contains(w.dirty, owner)
 }
@@ -89,7 +87,7 @@ func (w *writes) charge(bytes int) {
 	}
 }
 
-// endCall ends a call, which was done or refused.
+// endCall finishes the current command. done is false if it was refused.
 func (w *writes) endCall(done bool) {
 	if !done {
 		return
@@ -97,7 +95,7 @@ func (w *writes) endCall(done bool) {
 	w.wrote = w.wrote || len(w.asked) > 0
 	for _, owner := range w.asked {
 		switch {
-		case w.by == byScriptWithOOM: // nobody has looked
+		case w.by == byScriptWithOOM: // maxmemory was not checked
 		case w.row.Has(command.DenyOOM) && !slices.Contains(w.dirty, owner):
 			w.owners = with(w.owners, owner)
 		case w.by == byScript && w.row.Has(command.Write):
@@ -106,10 +104,9 @@ func (w *writes) endCall(done bool) {
 	}
 }
 
-// endScript forgets where a script has written. That says nothing about the next command of its transaction.
+// endScript ends a script's exemption, which does not extend to the transaction's next command.
 func (w *writes) endScript() { w.dirty = w.dirty[:0] }
 
-// any reports whether a call that is over may have changed something.
 func (w *writes) any() bool { return w.wrote }
 
 func with(owners []int, owner int) []int {

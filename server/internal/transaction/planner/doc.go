@@ -1,13 +1,10 @@
-// Package planner says what a request consists of whose keys have several owners: which steps there are at which owner, and what the reply is, given their
-// results. It is pure: package txn has the steps run, all or none of them.
+// Package planner splits a request whose keys have several primaries into steps for those primaries, and builds the
+// reply from their results. It does no I/O and never touches the node's keys: package txn runs the steps atomically.
 //
-// A transaction is cut by the owners of its keys. The commands of one owner go there together, as far as they need nothing that another owner has. A command
-// whose keys have several owners goes in stages: it asks owners, and what it asks next depends on their replies. Meanwhile, later commands on its slots wait.
-//
-// Such a command is done in one of these ways:
-//
-//   - It falls into parts, like MGET or XREAD, whose replies are put together.
-//   - It is about all keys, like DBSIZE or FLUSHALL: it needs all slots, and each owner does a part.
-//   - It is made of others: LMOVE is a pop and a push, and no list travels.
-//   - It runs on images of its keys, on a [desk]. What it changes there, the owners of the keys change.
+// Independent commands for one primary share a step. A command that spans primaries runs in stages, each of which
+// depends on the previous replies. Later commands on its slots wait. There are four strategies:
+//   - Split by key and merge the replies, as for MGET and XREAD.
+//   - Lock all slots and run a part on each primary, as for DBSIZE and FLUSHALL.
+//   - Compose it of other commands: LMOVE is a pop and a push, so no list is transferred.
+//   - Fetch images (serialized values) of the keys, run it in a scratch keyspace, and send the effects back.
 package planner

@@ -8,14 +8,12 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Keyspace notifications. The effects that bring a value to its key have no events. So pieces that tell those of the client's command go before them.
-
-// event is the piece that tells the events of a key.
+// event returns an op that emits a key's keyspace notifications. The ops that write its value emit none.
 func (c *call) event(key []byte, db uint8, fate command.Fate) piece {
 	return piece{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, made: true}
 }
 
-// stored returns the pieces that tell the events of a command that has run on images.
+// storeEvents returns the notification ops of a command that ran on images.
 func (w *work) stored(c *call, changes []change, reply []byte) []piece {
 	switch {
 	case !command.Notifies(w.m.Like) || resp.IsError(reply):
@@ -32,7 +30,7 @@ func (w *work) stored(c *call, changes []change, reply []byte) []piece {
 	return []piece{c.event(effect[1], c.DB, fate)}
 }
 
-// moved returns the pieces that tell the events of RENAME, RENAMENX or COPY. The new key is in database db.
+// moveEvents returns the notification ops of RENAME, RENAMENX or COPY. The new key is in database db.
 func (w *work) moved(c *call, db uint8) (pieces []piece) {
 	if !command.Notifies(w.m.Like) {
 		return nil
@@ -43,7 +41,7 @@ func (w *work) moved(c *call, db uint8) (pieces []piece) {
 	return append(pieces, c.event(c.Args[2], db, command.FateFilled))
 }
 
-// imageToMove is the request for the image of the first key of RENAME, RENAMENX or COPY. Only for COPY, that counts as a read.
+// imageToMove returns the request for the source's image. It counts as a read only for COPY.
 func (w *work) imageToMove(c *call) [][]byte {
 	if c.Row.Edit != command.EditCopy && command.Notifies(w.m.Like) {
 		return command.QuietImageRequest(c.Args[1])

@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// FuzzResults has an owner answer anything. The work must come to an end, with one reply.
+// Whatever the primaries return, the work must end with one valid reply.
 func FuzzResults(f *testing.F) {
 	requests := []string{
 		"LMOVE k0 k5 LEFT LEFT", "SMOVE k0 k5 x", "RENAME k0 k5", "COPY k0 k5 REPLACE", "MSETNX k0 1 k5 2", "LMPOP 2 k0 k5 LEFT", "SUNION k0 k5", "ZRANGESTORE k0 k5 0 1",
@@ -51,7 +51,7 @@ func FuzzResults(f *testing.F) {
 	})
 }
 
-// FuzzPlan has a node send any transaction.
+// Planning an arbitrary transaction must not panic.
 func FuzzPlan(f *testing.F) {
 	var q command.Queue
 	q.AddArgs(command.Write, words("SET k0 1"), 0, 2, false)

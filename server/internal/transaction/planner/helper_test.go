@@ -34,8 +34,8 @@ type nodes struct {
 	rounds, steps, sent, received int // since the last reset
 	undo                          bool
 
-	later  int      // how often a work has asked for time
-	beside []func() // what it does then
+	later  int      // how often Next returned txn.Later
+	beside []func() // pending background computations
 }
 
 func newNodes(t testing.TB, n int) *nodes {
@@ -51,7 +51,7 @@ type nobody struct{}
 
 func (nobody) Effect(uint16, int, [][]byte) {}
 
-// watcher says what a test wants.
+// watcher is a fake with a fixed result.
 type watcher struct{ changed bool }
 
 func (w *watcher) Mark(store.Ref) command.Mark            { return command.Mark{Term: 1} }
@@ -60,7 +60,7 @@ func (w *watcher) Unwatch(store.Ref)                      {}
 
 func (s *nodes) owner(slot uint16) int { return int(slot) % len(s.ctx) }
 
-// do runs a request as the node does that gets it.
+// do routes and runs a request as a node would.
 func (s *nodes) do(args ...[]byte) []byte {
 	s.t.Helper()
 	if err := table.CheckError(args); err != "" {
@@ -93,7 +93,7 @@ func (s *nodes) at(node int, row *command.Row, args [][]byte, slot uint16) []byt
 	return c.Out.B
 }
 
-// work runs a request whose keys have several owners.
+// work runs a request whose keys have several primaries.
 func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 	s.t.Helper()
 	w, err := s.m.New(row, args, command.Caller{DB: int(s.db), Proto: s.proto}, s.owner)
@@ -143,7 +143,7 @@ func (s *nodes) round(steps []txn.Step) (results [][]byte) {
 		row := table.LookupInner(args)
 		owner := s.owner(step.Slots[0])
 		if slices.Contains(owners, owner) {
-			s.t.Fatal("two steps of a round have one owner")
+			s.t.Fatal("two steps of a round have one primary")
 		}
 		owners = append(owners, owner)
 		pos, err := row.KeyPositions(args, nil)
@@ -152,7 +152,7 @@ func (s *nodes) round(steps []txn.Step) (results [][]byte) {
 		}
 		for _, i := range pos {
 			if slot := ring.SlotOf(args[i]); s.owner(slot) != owner || !slices.Contains(step.Slots, slot) {
-				s.t.Fatalf("%s: the slot of %q is not in the step, or has another owner", show(args), args[i])
+				s.t.Fatalf("%s: the slot of %q is not in the step, or has another primary", show(args), args[i])
 			}
 		}
 		if step.Reads != row.Has(command.ReadOnly) {
@@ -193,7 +193,7 @@ func (s *nodes) transact(watched []string, list [][][]byte) []byte {
 	return s.work(table.LookupInner(cmd.Args), cmd.Args)
 }
 
-// thinkBeside has works do beside what takes long.
+// enableOffload makes the planner queue slow computations in offloaded.
 func (s *nodes) thinkBeside() {
 	s.m.Go = func(fn func()) { s.beside = append(s.beside, fn) }
 	s.m.GoOn = func(writeid.ID) {}

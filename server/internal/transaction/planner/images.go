@@ -9,14 +9,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// imaged is a command that runs on images of its keys.
+// imageCall is a command that runs on images of its keys.
 type imaged struct {
 	w      *work
 	c      *call
-	want   []wanted // whose images there are, or are asked for
+	want   []wanted // images fetched or requested
 	known  map[wantedName]struct{}
-	images [][][][]byte // the effects of each
-	target int          // position of the key that is overwritten, whatever it holds, or 0
+	images [][][][]byte // the effects that build each image
+	target int          // argument index of the key that is overwritten, or 0
 }
 
 // wanted is a key, or a field of a hash.
@@ -29,7 +29,7 @@ type wantedName struct {
 
 func (x wanted) name() wantedName { return wantedName{string(x.key), string(x.field), x.field == nil} }
 
-// onImages is the way of commands that work out a reply or a new value from whole keys.
+// planOnImages plans a command that computes its reply or result from entire values.
 func onImages(w *work, c *call) stage {
 	if slots, ok := w.sources(c); ok {
 		return w.resultFrom(c, slots)
@@ -45,7 +45,7 @@ func onImages(w *work, c *call) stage {
 	return x.ask(0)
 }
 
-// sources are the slots of all that a command reads, if they have one owner, and it stores its result elsewhere.
+// sources returns a storing command's source slots, and whether they all have one primary.
 func (w *work) sources(c *call) (slots []uint16, ok bool) {
 	if c.wide || !c.Row.Has(command.Write) {
 		return nil, false
@@ -65,7 +65,7 @@ func (w *work) sources(c *call) (slots []uint16, ok bool) {
 	return slots, len(slots) > 0 && len(slots) < len(pos)
 }
 
-// resultFrom has the owner of the sources work out the result.
+// resultFrom computes the result on the sources' primary, so that only the result is transferred.
 func (w *work) resultFrom(c *call, slots []uint16) stage {
 	p := piece{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto, made: true}
 	return stage{ask: []piece{p}, then: func(replies [][]byte) stage {
@@ -88,7 +88,7 @@ func (w *work) resultFrom(c *call, slots []uint16) stage {
 	}}
 }
 
-// add notes that an image is needed, and reports whether that was known.
+// add records that an image is needed, and reports whether it already was.
 func (x *imaged) add(key wanted) (known bool) {
 	name := key.name()
 	if _, known = x.known[name]; !known {
@@ -98,7 +98,7 @@ func (x *imaged) add(key wanted) (known bool) {
 	return known
 }
 
-// ask gets the images that are wanted from a place on.
+// fetch requests the images of want[from:].
 func (x *imaged) ask(from int) stage {
 	s := stage{then: x.run}
 	for _, key := range x.want[from:] {
@@ -109,7 +109,7 @@ func (x *imaged) ask(from int) stage {
 	return s
 }
 
-// run runs the command with the images that there are. If it looks for others, it has to run again.
+// run executes the command on the fetched images. If it accesses other keys, run fetches those and is called again.
 func (x *imaged) run(replies [][]byte) stage {
 	for _, reply := range replies {
 		if resp.IsError(reply) {
@@ -131,7 +131,7 @@ func (x *imaged) run(replies [][]byte) stage {
 		}
 	}
 	x.hideExpired(d)
-	if key := x.c.Args[x.target]; x.target > 0 && !x.has(key) { // so that it is deleted if there is nothing to store
+	if key := x.c.Args[x.target]; x.target > 0 && !x.has(key) { // a placeholder makes an empty result emit DEL
 		d.put(ring.SlotOf(key), x.c.DB, [][]byte{[]byte("SET"), key, nil})
 	}
 	from := len(x.want)
@@ -143,7 +143,7 @@ func (x *imaged) run(replies [][]byte) stage {
 	return x.w.apply(x.c, d.changes, reply)
 }
 
-// hideExpired has the fields count as expired on a desk that their owners have not found. The image of a whole hash also has those that have expired, and are not removed yet.
+// hideExpired expires the hash fields that their primary did not find, since a full hash image may still contain them.
 func (x *imaged) hideExpired(d *desk) {
 	for i, w := range x.want {
 		if _, whole := x.known[wanted{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
@@ -152,7 +152,7 @@ func (x *imaged) hideExpired(d *desk) {
 	}
 }
 
-// has reports whether the images say if a key exists: it was asked for as a whole, or one of its fields has been found.
+// has reports whether the images show if a key exists: it was fetched entirely, or one of its fields was found.
 func (x *imaged) has(key []byte) bool {
 	for i, w := range x.want {
 		if bytes.Equal(w.key, key) && (w.field == nil || len(x.images[i]) > 0) {
@@ -162,10 +162,10 @@ func (x *imaged) has(key []byte) bool {
 	return false
 }
 
-// apply has the owners change what a command has changed elsewhere.
+// apply returns the stage that sends a command's effects to the primaries.
 func (w *work) apply(c *call, changes []change, reply []byte) stage {
 	events := w.stored(c, changes, reply)
-	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // PFCOUNT keeps what it has counted in the key
+	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // ignore PFCOUNT's cached cardinality
 		return over(reply)
 	}
 	s := stage{ask: events, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}

@@ -8,29 +8,25 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Commands that move something from the key at argument 1 to that at argument 2. They are made of commands at each owner.
-
-// at is a command about the key at argument 1 or 2.
+// keyOp returns an op on the source (key 1) or the destination (key 2) of a move.
 func (c *call) at(key int, flags command.Flag, name string, args ...[]byte) piece {
 	return piece{slots: c.slots[key-1 : key], flags: flags, args: append([][]byte{[]byte(name), c.Args[key]}, args...), db: c.DB, proto: c.Proto}
 }
 
-// look is at for a command that changes nothing.
 func (c *call) look(key int, name string, args ...[]byte) piece {
 	return c.at(key, command.ReadOnly, name, args...)
 }
 
-// change is at for a command that changes the key.
 func (c *call) change(key int, name string, args ...[]byte) piece {
 	return c.at(key, c.Row.Flags, name, args...)
 }
 
-// both is a stage that changes both keys, after which the reply is known.
+// finalWrites returns a last, atomic stage with a known reply.
 func both(reply []byte, pieces ...piece) stage {
 	return stage{ask: pieces, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
 }
 
-// isOther reports whether the reply to TYPE names another type than this.
+// isOther reports whether a TYPE reply shows an existing key of another type than name.
 func isOther(reply []byte, name string) bool {
 	is, _ := resp.ParseBulk(reply)
 	return !missing(reply) && string(is) != name
@@ -38,7 +34,7 @@ func isOther(reply []byte, name string) bool {
 
 func missing(reply []byte) bool { return bytes.Equal(reply, []byte("+none\r\n")) }
 
-// moveElement is the way of LMOVE and its like: a pop and a push.
+// moveElement plans LMOVE and its variants as a pop and a push.
 func moveElement(w *work, c *call) stage {
 	none := w.dry(c)
 	if resp.IsError(none) {
@@ -68,7 +64,7 @@ func moveElement(w *work, c *call) stage {
 
 var wrongType = []byte("-" + resp.ErrWrongType + "\r\n")
 
-// moveMember is the way of SMOVE.
+// moveMember plans SMOVE.
 func moveMember(_ *work, c *call) stage {
 	member := c.Args[3]
 	return stage{ask: []piece{c.look(1, "TYPE"), c.look(1, "SISMEMBER", member), c.look(2, "TYPE")}, then: func(replies [][]byte) stage {
@@ -84,7 +80,7 @@ func moveMember(_ *work, c *call) stage {
 	}}
 }
 
-// moveKey is the way of RENAME, RENAMENX and COPY.
+// moveKey plans RENAME, RENAMENX and COPY.
 func moveKey(w *work, c *call) stage {
 	none := w.dry(c)
 	copies, replaces, db := c.Row.Edit == command.EditCopy, c.Row.Edit == command.EditRename, c.DB
@@ -114,7 +110,7 @@ func moveKey(w *work, c *call) stage {
 		}
 		var arrive []piece
 		for _, args := range effects {
-			args[1] = c.Args[2] // the key of each effect of an image
+			args[1] = c.Args[2] // redirect the effect to the destination
 			p := c.change(2, "")
 			p.args, p.db, p.made = args, db, true
 			arrive = append(arrive, p)
@@ -131,11 +127,11 @@ func moveKey(w *work, c *call) stage {
 	}}
 }
 
-// plainSet is how many arguments the first effect has in the image of a string that does not expire. A further effect gives a string its encoding.
+// plainSet is the argument count of a SET without expiry. In a string's image, a second effect may set the encoding.
 const plainSet = 3
 
-// ifAlive has the next stage follow a first one only if a key exists by then. A string may have expired by the time of its new owner. The effect that gives it its encoding
-// would then make a new key, which never expires.
+// ifAlive runs next after first only if the key then exists. A string may have expired by its new primary's clock, and
+// the effect that sets its encoding would recreate it without an expiry.
 func ifAlive(first stage, exists piece, next stage) stage {
 	end := first.then
 	first.ask, first.last = append(first.ask, exists), false

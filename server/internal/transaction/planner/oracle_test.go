@@ -16,7 +16,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// TestOracle runs random commands, alone and in transactions, whose keys have one to three owners, and compares each reply with that of redis-server.
+// TestOracle compares random commands and transactions on one to three primaries with redis-server.
 func TestOracle(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	addr := oracle.StartRedis(t)
@@ -68,7 +68,7 @@ func compare(t *testing.T, s *nodes, addr string, g *oracle.Gen, rnd *rand.Rand,
 	}
 	var before []string
 	for range steps {
-		n := max(1, rnd.IntN(12)-5) // commands of a transaction, or 1 alone
+		n := max(1, rnd.IntN(12)-5) // 1 means a single command outside MULTI
 		var list [][][]byte
 		var want [][]byte
 		for len(list) < n {
@@ -86,7 +86,7 @@ func compare(t *testing.T, s *nodes, addr string, g *oracle.Gen, rnd *rand.Rand,
 		before = before[max(0, len(before)-25):]
 		s.now = time.Now().UnixMilli()
 		var got [][]byte
-		if n == 1 || !slices.ContainsFunc(list, hasKeys) { // a session sends no transaction without keys to any owner
+		if n == 1 || !slices.ContainsFunc(list, hasKeys) { // a transaction without keys never reaches the planner
 			for _, args := range list {
 				got = append(got, bytes.Clone(s.do(args...)))
 			}
@@ -94,7 +94,7 @@ func compare(t *testing.T, s *nodes, addr string, g *oracle.Gen, rnd *rand.Rand,
 			got = replies(t, s.transact(nil, list), n)
 		}
 		if s.undo {
-			t.Fatalf("undone: %q\nthe commands before:\n  %s", got, strings.Join(before, "\n  "))
+			t.Fatalf("rolled back: %q\nthe commands before:\n  %s", got, strings.Join(before, "\n  "))
 		}
 		for i := range list {
 			if diff := oracle.Compare(list[i], want[i], got[i]); diff != "" {
@@ -110,7 +110,7 @@ func hasKeys(args [][]byte) bool {
 	return err == nil && len(at) > 0
 }
 
-// queueable reports whether a transaction may have a command, and sends it to the owners of its keys.
+// queueable reports whether MULTI can queue a command for its keys' primaries.
 func queueable(args [][]byte) bool {
 	row := table.Lookup(args)
 	return row != nil && row.ArityOK(len(args)) && row.Queueable() && !row.Has(command.NoMulti)

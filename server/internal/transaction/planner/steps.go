@@ -9,13 +9,12 @@ import (
 )
 
 const (
-	// maxPassed is how many calls may wait for others before later ones are no longer looked at: who queues many that need each other must not make each step slow.
+	// maxSkipped limits the waiting calls that gather looks past, so that long dependency chains stay cheap per step.
 	maxPassed = 256
-	// maxStepArgs is from how many arguments on a step gets no more pieces.
+	// maxStepArgs is the argument count beyond which a step takes no more ops.
 	maxStepArgs = 1 << 18
 )
 
-// Next implements txn.Work.
 func (w *work) Next(results [][]byte) []txn.Step {
 	w.asked = true
 	under := w.steps
@@ -26,7 +25,7 @@ func (w *work) Next(results [][]byte) []txn.Step {
 		}
 	}
 	if !w.begun {
-		for _, m := range w.marks { // all of them before anything is done
+		for _, m := range w.marks { // check all watched keys in the first round
 			s := w.stepAt(w.owner(m.slot))
 			s.queue.WatchAs(m.args[0], m.args[1], m.db)
 			s.slots = append(s.slots, m.slot)
@@ -40,7 +39,7 @@ func (w *work) Next(results [][]byte) []txn.Step {
 		return txn.Later
 	}
 	if !w.begun && len(w.steps) == 0 && len(w.known) > 0 {
-		w.stepAt(w.owner(w.known[0])).slots = w.known[:1:1] // a transaction has at least one
+		w.stepAt(w.owner(w.known[0])).slots = w.known[:1:1] // a transaction needs at least one step
 	}
 	w.begun = true
 	list := make([]txn.Step, len(w.steps))
@@ -55,9 +54,9 @@ func (w *work) Next(results [][]byte) []txn.Step {
 
 var tooLong = []byte("-" + command.ErrLongTransaction + "\r\n")
 
-// gather makes steps of all that can be asked now. It reports whether a call works out what comes next.
+// gather builds steps from all ops that can run now. It reports whether a stage is being computed in the background.
 func (w *work) gather() (thinks bool) {
-	var taken slots.Set // by calls that are not over, and those that wait for them
+	var taken slots.Set // slots of unfinished calls
 	passed, replied := 0, w.replied
 	for i := w.first; i < len(w.calls) && passed < maxPassed; i++ {
 		c := &w.calls[i]
@@ -67,13 +66,15 @@ func (w *work) gather() (thinks bool) {
 			}
 			continue
 		}
-		if !c.begun && w.m.Table.IsLongReply(replied) && c.Row.Has(command.ReadOnly) { // the home would have to keep its reply in vain
+		// Skip reads whose reply would be discarded.
+		if !c.begun && w.m.Table.IsLongReply(replied) && c.Row.Has(command.ReadOnly) {
 			c.begun = true
 			c.enter(over(tooLong))
 			continue
 		}
 		w.seen.counted = w.seen.counted && !c.Row.Has(command.Write)
-		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0 || w.sendLight(i)) { // it needs the steps for itself
+		// A keyspace-wide call needs its own steps.
+		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0 || w.sendLight(i)) {
 			return thinks
 		}
 		if !c.begun && passed > 0 && (c.wide || slices.ContainsFunc(c.slots, taken.Has)) {
@@ -108,7 +109,7 @@ func addAll(set *slots.Set, list []uint16) {
 	}
 }
 
-// send adds the pieces of a call to the steps, and reports whether all of them are there.
+// send adds a call's ops to the steps, and reports whether all of them fit.
 func (w *work) send(at int, c *call) bool {
 	for c.sent < len(c.stage.ask) {
 		s := w.stepAt(w.owner(c.stage.ask[c.sent].slots[0]))
@@ -120,7 +121,7 @@ func (w *work) send(at int, c *call) bool {
 	return true
 }
 
-// add adds the next piece of a call.
+// add appends the call's next op.
 func (s *step) add(at int, c *call) {
 	p := &c.stage.ask[c.sent]
 	if c.isEverywhere() {
@@ -132,7 +133,7 @@ func (s *step) add(at int, c *call) {
 	c.sent++
 }
 
-// stepAt is the step of an owner.
+// stepAt returns a primary's step, creating it if needed.
 func (w *work) stepAt(owner int) *step {
 	for i := range w.steps {
 		if w.steps[i].owner == owner {

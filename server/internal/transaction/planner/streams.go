@@ -5,13 +5,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// reading is XREAD or XREADGROUP of several streams. Each is read by itself.
+// streamRead is an XREAD or XREADGROUP that is split into one read per stream.
 type reading struct {
 	c   *call
-	pos []int // of the keys
+	pos []int // argument indexes of the keys
 }
 
-// readStreams is the way of XREAD: no stream changes, so the first error is the reply.
+// readStreams plans XREAD. It changes nothing, so the first error can simply be the reply.
 func readStreams(_ *work, c *call) stage {
 	r := newReading(c)
 	return r.readAll()
@@ -22,7 +22,7 @@ func newReading(c *call) *reading {
 	return &reading{c, pos}
 }
 
-// one reads one stream.
+// one returns the op that reads the n-th stream.
 func (r *reading) one(n int) piece {
 	args := append([][]byte{}, r.c.Args[:r.pos[0]]...)
 	at := r.pos[n]
@@ -39,7 +39,7 @@ func (r *reading) readAll() stage {
 	return s
 }
 
-// join puts the replies of the streams together that have something.
+// join merges the non-empty replies.
 func (r *reading) join(replies [][]byte) stage {
 	out, n := resp.Writer{Proto: int(r.c.Proto)}, 0
 	for _, reply := range replies {
@@ -48,7 +48,7 @@ func (r *reading) join(replies [][]byte) stage {
 		}
 		switch count, body, ok := resp.ParseArray(reply); {
 		case ok && count == 0:
-		case ok && count == max(1, out.Proto-1): // of a map, a key and a value
+		case ok && count == max(1, out.Proto-1): // a RESP3 map has two elements per stream
 			n++
 			out.Raw(body)
 		default:
@@ -70,8 +70,7 @@ func (r *reading) join(replies [][]byte) stage {
 	return over(out.B)
 }
 
-// readGroups is the way of XREADGROUP. It changes what groups know. So nothing is read before it is certain that each stream has the group, and that each id is
-// valid.
+// readGroups plans XREADGROUP. Reading changes the consumer groups, so it first validates all groups and IDs.
 func readGroups(w *work, c *call) stage {
 	if command.GroupOf(c.Args) == nil { // the call for one stream might have too few arguments
 		return over(w.dry(c))
@@ -86,7 +85,7 @@ func readGroups(w *work, c *call) stage {
 	s.then = func(replies [][]byte) stage {
 		for n, reply := range replies {
 			if resp.IsError(reply) {
-				return last(r.one(n)) // it finds the same mistake, and names it
+				return last(r.one(n)) // fails with XREADGROUP's own error text
 			}
 			if reply := w.tryRead(r.one(n), c); resp.IsError(reply) {
 				return over(reply)
@@ -97,7 +96,7 @@ func readGroups(w *work, c *call) stage {
 	return s
 }
 
-// tryRead is the reply to a call of XREADGROUP if its stream is empty.
+// tryRead validates an XREADGROUP by running it on an empty stream.
 func (w *work) tryRead(p piece, c *call) []byte {
 	d := w.m.desk()
 	defer w.m.leave(d)

@@ -2,7 +2,7 @@ package planner
 
 import "testing"
 
-// TestReadGroupsWithoutGroup: with several streams, a call has enough arguments even if it names no group. The call for one of its streams would have too few.
+// XREADGROUP without GROUP passes the arity check with several streams, but its per-stream parts would not.
 func TestReadGroupsWithoutGroup(t *testing.T) {
 	const missing = "-ERR Missing GROUP option for XREADGROUP|"
 	s := three(t)

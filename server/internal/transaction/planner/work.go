@@ -16,14 +16,14 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Maker makes the work of requests. A node has one.
+// Planner creates the txn.Work of requests. A node has one.
 type Maker struct {
 	Table *command.Table
-	Like  *store.Keyspace // values are made as this keyspace would
+	Like  *store.Keyspace // supplies the hash function, encoding thresholds and notification settings
 
-	Stats *stats.CommandStats // counts commands that are made of others; nil = nobody does
+	Stats *stats.CommandStats // counts composed commands; may be nil
 
-	// Go runs what takes long, and GoOn then says that a work can tell more. nil = it is done at once.
+	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, it runs inline.
 	Go   func(func())
 	GoOn func(id writeid.ID)
 
@@ -31,30 +31,30 @@ type Maker struct {
 	long  sync.Mutex
 }
 
-// work is what a request consists of. It is a txn.Work.
+// work implements txn.Work for one request.
 type work struct {
 	m      *Maker
 	owner  func(slot uint16) int
-	exec   bool // it is a transaction: the reply is an array
-	all    bool // see HasAll
+	exec   bool // the request is an EXEC, so its reply is an array
+	all    bool // see SetAllLocked
 	caller command.Caller
 	known  []uint16 // the slots of all keys, in their order
 	marks  []mark
 	calls  []call
 
-	first   int // the calls before it are over
-	replied int // bytes of their replies
+	first   int // index of the first unfinished call
+	replied int // reply bytes of calls[:first]
 	seen    seen
 
 	begun bool
-	named bool   // a call of this attempt has named all slots, and has its results
-	steps []step // that are under way
-	ended bool   // nothing remains of it
-	reply []byte // then
+	named bool   // a keyspace-wide call of this attempt has locked all slots
+	steps []step // in flight
+	ended bool
+	reply []byte // the reply if aborted
 
-	id writeid.ID // see Maker.GoOn
+	id writeid.ID // see Planner.Resume
 
-	asked bool // Next has been called, and the calls are not as New has made them
+	asked bool // Next has modified the calls, so Begin must reset them
 	room  struct {
 		known [4]uint16
 		pos   [2]int
@@ -71,39 +71,39 @@ type mark struct {
 // call is one command of a request.
 type call struct {
 	command.Planned
-	slots []uint16 // of its keys, in their order
-	wide  bool     // it may need any slot
+	slots []uint16 // one per key
+	wide  bool     // the call may access any slot
 
 	begun   bool
 	began   clock.Ticks
-	made    bool     // it is made of other commands, which do not count in statistics
-	thought *thought // the next stage, while that is worked out beside
+	made    bool     // composed of other commands, which do not count in statistics
+	thought *thought // set while the next stage is computed in the background
 	stage   stage
-	sent    int      // pieces of the stage that are under way or answered
-	left    int      // pieces of the stage without a reply
-	got     [][]byte // replies to the pieces
+	sent    int      // ops of the stage already sent
+	left    int      // ops of the stage without a reply
+	got     [][]byte // one per op
 }
 
-// stage is what a command asks owners at once, and what follows from their replies.
+// stage is a set of ops that a command issues together, and the continuation for their replies.
 type stage struct {
 	ask   []piece
-	whole bool                         // the pieces change keys together: if one is refused, nothing of the work may remain
-	last  bool                         // nothing is asked after it
-	then  func(replies [][]byte) stage // nil: the command is over
-	reply []byte                       // then
+	whole bool                         // if any op fails, the whole transaction is rolled back
+	last  bool                         // no further ops follow
+	then  func(replies [][]byte) stage // nil if the command has finished
+	reply []byte                       // the command's reply if then is nil
 }
 
-// piece is a command at one owner.
+// op is a command for one primary.
 type piece struct {
 	slots     []uint16
 	flags     command.Flag
 	args      [][]byte
 	db, proto uint8
 	made      bool // see [command.Queue.AddArgs]
-	own       bool // see [command.Row.ReadsOwn]
+	own       bool // the op reads all slots of its primary; see forShare
 }
 
-// step is what one owner gets: pieces of calls, in their order.
+// step is the sequence of ops that one primary gets in a round.
 type step struct {
 	owner  int
 	queue  command.Queue
@@ -111,14 +111,13 @@ type step struct {
 	pieces []place
 }
 
-// place says which piece of which call it is.
 type place struct{ call, piece int }
 
-// over is a stage that ends a command.
+// finished returns a stage that ends a command with a reply.
 func over(reply []byte) stage { return stage{reply: reply} }
 
-// New makes the work of a request whose keys have several owners: of a transaction as [command.Queue] makes it, or of one command. The work keeps args. owner says
-// who has a slot, by the newest map. The error is for the client.
+// New plans a single command, or a transaction as encoded by [command.Queue], and retains args. primary returns the
+// node index of a slot's primary in the newest map. The error is meant for the client.
 //
 // The request must not call a script: package longscript runs those, and calls New for each of their commands.
 func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owner func(slot uint16) int) (txn.Work, error) {
@@ -144,7 +143,7 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owne
 			if !w.exec {
 				return nil, err
 			}
-			pos = nil // the run says what is wrong
+			pos = nil // running the command reports the error
 		}
 		from := len(w.known)
 		for _, i := range pos {
@@ -156,23 +155,21 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owne
 	if row.AllSlots() {
 		w.known = withAll(w.known)
 	}
-	if len(w.known) == 0 && w.exec { // one command without keys, which a script calls, only says what is wrong with it
+	if len(w.known) == 0 && w.exec { // a script's single keyless command yields its own error later
 		return nil, errors.New(resp.ErrInternal)
 	}
 	return w, nil
 }
 
-// Slots implements txn.Work.
 func (w *work) Slots() []uint16 { return w.known }
 
-// Begin implements txn.Work.
 func (w *work) Begin() {
 	w.first, w.begun, w.named, w.steps, w.ended, w.reply = 0, false, false, nil, false, nil
 	w.replied, w.seen = 0, seen{}
 	if !w.asked {
 		return
 	}
-	old := w.calls // what is worked out beside may look at them still
+	old := w.calls // a background computation may still use these
 	w.calls = make([]call, len(old))
 	for i := range old {
 		c := &old[i]
@@ -180,10 +177,8 @@ func (w *work) Begin() {
 	}
 }
 
-// replyRoom is how many bytes the reply to a transaction has room for at first.
 const replyRoom = 64
 
-// Reply implements txn.Work.
 func (w *work) Reply() (reply []byte, undo bool) {
 	if w.ended {
 		return w.reply, true
@@ -211,10 +206,10 @@ func (w *work) Reply() (reply []byte, undo bool) {
 	return out.B, false
 }
 
-// end ends the work with a reply, so that nothing remains of it.
+// abort ends the work with a rollback.
 func (w *work) end(reply []byte) { w.ended, w.reply, w.steps = true, reply, nil }
 
-// refuse ends the work because an owner has refused a part of it.
+// refuse aborts the work with a primary's error.
 func (w *work) refuse(reply []byte) {
 	text := strings.TrimPrefix(strings.TrimSuffix(string(reply[1:]), "\r\n"), command.ExecAborted)
 	if w.exec {
@@ -225,7 +220,7 @@ func (w *work) refuse(reply []byte) {
 	w.end(out.B)
 }
 
-// takeResult hands the result of a step to the calls that have asked. False: the work has ended.
+// handleResult distributes a step's replies to their calls. It returns false if the work was aborted.
 func (w *work) takeResult(s *step, result []byte) bool {
 	if resp.IsError(result) {
 		w.refuse(result)
@@ -249,7 +244,7 @@ func (w *work) takeResult(s *step, result []byte) bool {
 			return false
 		}
 		c := &w.calls[at.call]
-		// A write that is made of other commands can't go on if its owner was not allowed to look, and the other writes must not stay without it.
+		// A composed write cannot continue if its read hit the reply limit, and the other writes must not commit alone.
 		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(rest[:size], tooLong)
 		if blind || c.stage.whole && resp.IsError(rest[:size]) {
 			w.refuse(rest[:size])
@@ -269,7 +264,7 @@ var (
 	internal  = []byte("-" + resp.ErrInternal + "\r\n")
 )
 
-// goOn takes a call to the next stage in which it asks anything, or to its end.
+// advance moves a call to its next stage with ops, or to its end.
 func (w *work) goOn(c *call) {
 	if !c.begun {
 		c.begun, c.began = true, clock.Tick()

@@ -1,0 +1,319 @@
+package replication
+
+import (
+	"bytes"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// Limits of a DedupTable.
+const (
+	requestShards = 16
+	// maxOrigins limits the origins per shard. In total, that is twice what 1,000 nodes with 16 event loops need.
+	maxOrigins = 1 << 12
+	// maxRecords limits an origin's records to about two seconds of writes. Records accumulate during a failover,
+	// because unanswered requests hold back the origin's Low.
+	maxRecords = 1 << 18
+	// keptRecords is the capacity up to which an empty queue keeps its memory.
+	keptRecords = 1 << 12
+	// maxRecordBytes limits an origin's reply bytes. Beyond it, the oldest records lose their replies.
+	maxRecordBytes = 16 << 20
+	// inlineReply is the size up to which a reply, such as +OK or an integer, is stored without an allocation.
+	inlineReply = 16
+	// A transaction has a record per slot. Records at most sharedWithin apart share a reply of sharedReply bytes or
+	// more.
+	sharedReply, sharedWithin = 1 << 10, 16
+)
+
+// DedupTable stores the replies to forwarded writes, so that a retry gets the original reply instead of running twice,
+// like client sessions in Raft. It drops records below their origin's Low, and the oldest others when it is full. The
+// zero value is empty. It is safe for concurrent use, and its mutexes come last in the lock order.
+type Requests struct {
+	lives  [ring.Slots]atomic.Uint32 // by slot; Forget increments it
+	shards [requestShards]requestShard
+}
+
+type requestShard struct {
+	mu struct {
+		sync.Mutex
+		origins map[uint64]*origin
+		evicted tombstones
+		clock   uint64 // logical LRU clock
+	}
+}
+
+// shard ignores the lowest bit of an origin, which nodes always set.
+func (q *Requests) shard(origin uint64) *requestShard { return &q.shards[origin>>1%requestShards] }
+
+// origin is the queue of one origin's records in arrival order, which is roughly the order of their numbers.
+type origin struct {
+	recall recall
+	ring   []record // its length is a power of two
+	first  int
+	n      int
+	bytes  int // total size of the long replies
+	bare   int // number of leading records known to have no long reply
+	used   uint64
+	low    uint64 // highest Low seen; the origin has the replies to all lower numbers
+	lost   dropped
+}
+
+type record struct {
+	number uint64
+	life   uint32 // the slot's generation when the record was added
+	slot   uint16
+	size   uint8 // bytes used in inline, if long is nil
+	kept   bool  // false if the reply was dropped
+	shared bool  // a later record has the same long, and counts its bytes
+	inline [inlineReply]byte
+	long   []byte
+}
+
+func (r *record) reply() []byte {
+	switch {
+	case !r.kept:
+		return nil
+	case r.long != nil:
+		return r.long
+	}
+	return r.inline[:r.size]
+}
+
+// release removes the long reply of a record.
+func (o *origin) release(r *record) {
+	if !r.shared {
+		o.bytes -= len(r.long)
+	}
+	r.long, r.shared = nil, false
+}
+
+// share returns a recent record's identical reply, or nil. The caller's record then accounts for its bytes.
+func (o *origin) share(number uint64, reply []byte) []byte {
+	for i := o.n - 1; len(reply) >= sharedReply && i >= max(0, o.n-sharedWithin); i-- {
+		if r := o.at(i); r.number == number && !r.shared && bytes.Equal(r.long, reply) {
+			r.shared = true
+			o.bytes -= len(r.long)
+			return r.long
+		}
+	}
+	return nil
+}
+
+// Record stores the reply to a write that was applied to a slot. A reply that is empty or exceeds MaxReply only records
+// that the write ran. A primary calls Record and Sender.Append under one hold of the slot's latch.
+func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
+	if q == nil || id.Origin == 0 {
+		return
+	}
+	s := q.shard(id.Origin)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.clock++
+	o := s.mu.origins[id.Origin]
+	if o == nil {
+		if s.mu.origins == nil {
+			s.mu.origins = make(map[uint64]*origin)
+		}
+		if len(s.mu.origins) >= maxOrigins {
+			s.evictQuietest()
+		}
+		o = &origin{lost: dropped{below: s.mu.evicted.get(id.Origin)}}
+		s.mu.origins[id.Origin] = o
+	}
+	o.used = s.mu.clock
+	if id.Low > o.low {
+		o.low = id.Low
+		o.prune(id.Low)
+	}
+	if id.Number >= id.Low {
+		o.add(id.Number, slot, q.lives[slot].Load(), reply)
+	}
+}
+
+// evictLRU replaces the least recently used origin by a tombstone. The caller must hold the mutex.
+func (s *requestShard) evictQuietest() {
+	quietest, least := uint64(0), ^uint64(0)
+	for id, o := range s.mu.origins {
+		if o.used <= least {
+			quietest, least = id, o.used
+		}
+	}
+	o := s.mu.origins[quietest]
+	end := max(o.low, o.lost.end())
+	for i := range o.n {
+		end = max(end, o.at(i).number+1)
+	}
+	s.mu.evicted.put(quietest, end)
+	delete(s.mu.origins, quietest)
+}
+
+// prune removes the leading records below low. Records that arrived out of order stay longer, which is harmless.
+func (o *origin) prune(low uint64) {
+	for o.n > 0 && o.at(0).number < low {
+		o.pop()
+	}
+	if o.n == 0 && len(o.ring) > keptRecords {
+		o.ring, o.first = nil, 0
+	}
+	if o.lost.words != nil {
+		o.lost.prune(low)
+	}
+}
+
+func (o *origin) at(i int) *record { return &o.ring[(o.first+i)&(len(o.ring)-1)] }
+
+func (o *origin) pop() {
+	r := o.at(0)
+	o.recall.forget(r)
+	o.release(r)
+	o.first = (o.first + 1) & (len(o.ring) - 1)
+	o.n--
+	o.bare = max(0, o.bare-1)
+}
+
+func (o *origin) strip() {
+	for ; o.bare < o.n; o.bare++ {
+		if r := o.at(o.bare); r.long != nil {
+			o.release(r)
+			r.kept = false
+			return
+		}
+	}
+}
+
+func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
+	if len(reply) > MaxReply {
+		reply = nil
+	}
+	for o.n >= maxRecords {
+		o.lost.add(o.at(0).number, o.low)
+		o.pop()
+	}
+	long := o.share(number, reply)
+	for o.bytes > 0 && o.bytes+len(reply) > maxRecordBytes {
+		o.strip()
+	}
+	if o.n == len(o.ring) {
+		grown := make([]record, max(16, 2*o.n))
+		for i := range o.n {
+			grown[i] = *o.at(i)
+		}
+		o.ring, o.first = grown, 0
+	}
+	o.n++
+	r := o.at(o.n - 1)
+	r.number, r.slot, r.life, r.kept, r.long = number, slot, life, len(reply) > 0, nil
+	if len(reply) <= inlineReply {
+		r.size = uint8(copy(r.inline[:], reply))
+	} else {
+		if r.long = long; long == nil {
+			r.long = append([]byte(nil), reply...)
+		}
+		o.bytes += len(reply)
+	}
+	o.recall.add(r, o.n)
+}
+
+// Forget invalidates a slot's records. Call it, under the slot's latch, whenever the slot's data is discarded.
+func (q *Requests) Forget(slot uint16) {
+	if q != nil {
+		q.lives[slot].Add(1)
+	}
+}
+
+// WriteStatus is the result of [DedupTable.Lookup].
+type Answered uint8
+
+// The statuses of a write.
+const (
+	Unknown   Answered = iota // not applied to the slot
+	Applied                   // applied; the reply is empty if it was not kept
+	Settled                   // a stale duplicate: the origin has its reply, or has given up
+	Forgotten                 // possibly applied, but the record was evicted
+)
+
+// Lookup returns the status of a write in a slot, and its reply. The caller must hold the slot's latch.
+func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) {
+	if q == nil || id.Origin == 0 {
+		return nil, Unknown
+	}
+	s := q.shard(id.Origin)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.mu.origins[id.Origin]
+	if o == nil {
+		if id.Number < s.mu.evicted.get(id.Origin) {
+			return nil, Forgotten
+		}
+		return nil, Unknown
+	}
+	if r := o.find(id.Number, slot); r != nil && r.life == q.lives[slot].Load() {
+		return append([]byte(nil), r.reply()...), Applied
+	}
+	switch {
+	case id.Number < o.low:
+		return nil, Settled
+	case o.lost.has(id.Number):
+		return nil, Forgotten
+	}
+	return nil, Unknown
+}
+
+// Slots returns the read-only set of slots to which a write was applied: nil for none, and all for a stale duplicate.
+// forgotten means that records were evicted, so there may be more. The caller must hold the relevant latches.
+func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
+	if q == nil || id.Origin == 0 {
+		return nil, false
+	}
+	s := q.shard(id.Origin)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.mu.origins[id.Origin]
+	if o == nil {
+		return nil, id.Number < s.mu.evicted.get(id.Origin)
+	}
+	if id.Number < o.low {
+		return ring.EverySlot(), false
+	}
+	for i := range o.n {
+		if r := o.at(i); r.number == id.Number && r.life == q.lives[r.slot].Load() {
+			if slots == nil {
+				slots = new(ring.SlotSet)
+			}
+			slots.Add(r.slot)
+		}
+	}
+	return slots, o.lost.has(id.Number)
+}
+
+// appendRecords encodes a slot's records. Their Low is 0, so the replica prunes them at the origin's next write.
+func (q *Requests) appendRecords(dst []byte, slot uint16) []byte {
+	if q == nil {
+		return dst
+	}
+	for i := range q.shards {
+		s := &q.shards[i]
+		s.mu.Lock()
+		for id, o := range s.mu.origins {
+			o.inSlot(slot, func(r *record) {
+				if r.life == q.lives[slot].Load() {
+					dst = AppendRecord(dst, slot, writeid.ID{Origin: id, Number: r.number}, r.reply())
+				}
+			})
+		}
+		s.mu.Unlock()
+	}
+	return dst
+}
+
+// AppendRecord encodes, for [Sender.Append], the dedup record of a write that has no effect to carry it.
+func AppendRecord(dst []byte, slot uint16, id writeid.ID, reply []byte) []byte {
+	if len(reply) > MaxReply {
+		reply = nil
+	}
+	dst = appendHeader(dst, uint32(writeid.Size+len(reply)), frameRecord, 0, slot)
+	return append(id.Append(dst), reply...)
+}

@@ -1,0 +1,70 @@
+package replication
+
+import (
+	"math/bits"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+// unfollowedSet holds the slots that stopped following a stream because this node changed them. Unless the node was
+// promoted, the sender must be notified, since it may have no effect to send that would reveal it. The set is
+// lock-free, because slots are added under their latches, which come after the stream's mutex in the lock order.
+type left struct {
+	any   atomic.Bool
+	slots [ring.Slots / 64]atomic.Uint64
+}
+
+func (l *left) add(slot uint16) {
+	l.slots[slot/64].Or(1 << (slot % 64))
+	l.any.Store(true)
+}
+
+// drain removes all slots, and calls fn for each.
+func (l *left) take(fn func(slot uint16)) {
+	if !l.any.Swap(false) {
+		return
+	}
+	for i := range l.slots {
+		for set := l.slots[i].Swap(0); set != 0; set &= set - 1 {
+			fn(uint16(i*64 + bits.TrailingZeros64(set)))
+		}
+	}
+}
+
+// Unfollow records that a slot no longer follows the stream number, as returned by [Positions.Next] or
+// [Positions.Invalidate]. It ignores 0. The caller must hold the slot's latch.
+func (r *Received) Left(number uint32, slot uint16) {
+	if list := r.list.Load(); number != 0 && list != nil && int(number) <= len(*list) {
+		(*list)[number-1].left.add(slot)
+	}
+}
+
+// HasUnfollowed reports whether ReportUnfollowed has work. It takes no lock.
+func (r *Receiver) HasLeft() bool { return r.in != nil && r.in.left.any.Load() }
+
+// ReportUnfollowed appends a Diverged frame for each slot that stopped following its current primary. The goroutine
+// that calls Receive calls it periodically, holding no lock.
+func (r *Receiver) TellLeft(out []byte) []byte {
+	if !r.started || !r.HasLeft() {
+		return out
+	}
+	in := r.in
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.mu.generation != r.generation {
+		return out
+	}
+	in.left.take(func(slot uint16) {
+		f := in.mu.slots.at(slot)
+		if f == nil || f.state != followLive && f.state != followSync || !in.leads(slot, f.term) {
+			return
+		}
+		r.opt.Target.Lock(slot)
+		defer r.opt.Target.Unlock(slot)
+		if !r.opt.Positions.follows(slot, in.number) {
+			out = r.lose(slot, f, in.mu.offset, out)
+		}
+	})
+	return out
+}

@@ -1,0 +1,244 @@
+package replicator
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/replication"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// inStream is the receiving end of a primary's stream.
+type intake struct {
+	l      *Loop
+	c      *netloop.Conn
+	peer   ring.NodeID
+	to     *target
+	r      *replication.Receiver
+	unread []byte // an incomplete frame, or frames that wait for a map
+}
+
+func (in *intake) Data(_ *netloop.Conn, p []byte) {
+	in.l.usage.OtherWork()
+	in.l.usage.Count[stats.ReplIn] += int64(len(p))
+	if len(in.unread) > 0 {
+		in.unread = bus.Gather(in.unread, p, in.r.Lacks(in.unread))
+		p = in.unread
+	}
+	in.take(p)
+	in.l.pingAlong()
+}
+
+func (in *intake) take(p []byte) {
+	in.c.Reserve(answerRoom)
+	in.to.ctx.Now = time.Now().UnixMilli()
+	if len(p) >= LendFrom && within(p, in.unread) {
+		in.to.gathered = p
+	}
+	rest, out, err := in.r.Receive(p, in.c.Out, clock.Mono())
+	if in.to.gathered != nil && len(rest) < len(p) {
+		in.unread = nil // do not reuse the buffer: a backlog may point into it
+	}
+	in.to.gathered = nil
+	in.c.Out = out
+	in.c.Dirty()
+	if len(in.to.lost) > 0 {
+		in.logLost()
+	}
+	if err == nil {
+		in.c.Out = in.r.TellMap(in.c.Out)
+	}
+	if err != nil {
+		in.l.c.node.Logger.Warn("closing the stream of a primary", "node", in.peer, "err", err)
+		in.c.Close(err)
+		return
+	}
+	in.unread = bus.KeepRest(in.unread, rest)
+	in.c.ReadLong(in.r.TakesLong(in.unread))
+	if in.r.Waiting() {
+		in.c.Pause()
+	}
+}
+
+// resume reports a new map to the primary, and processes the frames that waited for it.
+func (in *intake) goOn() {
+	switch {
+	case in.c.Closed():
+	case in.c.Paused():
+		in.take(in.unread)
+		if !in.r.Waiting() {
+			in.c.Resume()
+		}
+	default:
+		in.c.Reserve(answerRoom)
+		in.c.Out = in.r.TellMap(in.c.Out)
+		in.c.Dirty()
+	}
+}
+
+func (in *intake) tellLeft() {
+	if in.c.Closed() || !in.r.HasLeft() {
+		return
+	}
+	in.c.Reserve(answerRoom)
+	before := len(in.c.Out)
+	if in.c.Out = in.r.TellLeft(in.c.Out); len(in.c.Out) > before {
+		in.c.Dirty()
+	}
+}
+
+func (in *intake) ask(now time.Duration) {
+	if in.c.Closed() || !in.r.IsRead() {
+		return
+	}
+	in.c.Reserve(answerRoom)
+	before := len(in.c.Out)
+	if in.c.Out = in.r.Asks(in.c.Out, now); len(in.c.Out) > before {
+		in.c.Dirty()
+	}
+}
+
+func (in *intake) Drained(*netloop.Conn) {}
+
+func (in *intake) Close(*netloop.Conn, error) {
+	delete(in.l.intakes, in)
+	in.r.Closed()
+}
+
+// responseReserve is the output space in bytes that suffices for most responses to a primary.
+const answerRoom = 128
+
+// target implements replication.Target on the keyspace.
+type target struct {
+	c        *Replicator
+	ctx      command.Ctx
+	ahead    store.Lookahead
+	gathered []byte     // the current input, if it is long and will never change
+	lost     []lostCopy // to be logged once no lock is held
+}
+
+type lostCopy struct {
+	slot uint16
+	why  error
+}
+
+func newTarget(c *Replicator) *target {
+	return &target{c: c, ctx: command.NewCtx(command.Env{KS: c.node.Keyspace, SlotOf: ring.SlotOf, Table: c.node.Table})}
+}
+
+func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
+
+func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
+
+func (t *target) Check(slot uint16, args [][]byte) error {
+	if long := command.TakesLong(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.hasRoom(args, long, t.c.opt.Buffer) {
+		return errBacklogs
+	}
+	return t.ctx.CheckEffect(slot, args)
+}
+
+func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
+	if t.c.backlogs.at(slot) == nil && (filling || !command.TakesLong(args)) {
+		return t.applyNow(slot, db, args, filling)
+	}
+	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
+	if err == nil {
+		t.keep(slot, db, args, t.Keep)
+	}
+	return err
+}
+
+// Retain avoids copying long input, which would stall the event loop.
+func (t *target) Keep(p []byte) []byte {
+	if len(p) >= LendFrom && within(p, t.gathered) {
+		return p
+	}
+	return longcopy.Append([]byte{}, p)
+}
+
+// retainLate retains an argument of ApplyLate. It copies short ones, so that they do not pin a large buffer.
+func keepLate(arg []byte) []byte {
+	if len(arg) >= LendFrom {
+		return arg
+	}
+	return longcopy.Append([]byte{}, arg)
+}
+
+func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
+	if t.c.backlogs.at(slot) == nil && !command.TakesLong(args) {
+		return t.applyNow(slot, db, args, false)
+	}
+	t.keep(slot, db, args, keepLate)
+	return nil
+}
+
+// applyNow applies an effect. An error reply means divergence, because the command succeeded on the primary.
+func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) error {
+	t.ctx.Out.B = t.ctx.Out.B[:0]
+	done := t.ctx.ApplyLocked(slot, db, args)
+	var refusal error
+	if resp.IsError(t.ctx.Out.B) {
+		refusal = fmt.Errorf("replicator: %.20q was refused: %.100q", args[0], t.ctx.Out.B)
+	}
+	switch {
+	case !done && refusal == nil:
+		return command.ErrUnknownEffect
+	case done && filling:
+		return t.filled(slot, db, args, refusal)
+	}
+	return refusal
+}
+
+func (t *target) Filled(slot uint16) error {
+	t.c.node.Came(t.ctx.KS.SlotBytes(slot))
+	return t.c.gaps.left(slot)
+}
+
+// maxLoggedDivergences limits the log lines per read.
+const maxLostKept = 16
+
+func (t *target) Lost(slot uint16, why error) {
+	if len(t.lost) < maxLostKept {
+		t.lost = append(t.lost, lostCopy{slot, why})
+	}
+}
+
+func (in *intake) logLost() {
+	for _, c := range in.to.lost {
+		in.l.c.node.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
+	}
+	clear(in.to.lost)
+	in.to.lost = in.to.lost[:0]
+}
+
+func (t *target) Load(slot uint16, db int, counts bool, images []byte) error {
+	return t.ctx.KS.Load(slot, db, images, counts, t.ctx.Now, func(key []byte) bool {
+		if t.c.gaps.n.Load() > 0 {
+			t.c.gaps.fill(slot, gap{db, string(key)})
+		}
+		return t.ctx.SlotOf(key) == slot
+	})
+}
+
+func (t *target) Reserve(slot uint16, keys int) { t.ctx.KS.Reserve(slot, keys) }
+
+func (t *target) Clear(slot uint16) {
+	t.ctx.KS.FlushSlot(slot)
+	t.c.gaps.forget(slot)
+	t.c.backlogs.drop(slot)
+}
+
+func (t *target) Expect(keys []replication.Key) {
+	for _, k := range keys[:min(len(keys), store.MaxFetch)] {
+		t.ahead.Add(t.ctx.KS, k.Slot, k.DB, k.Name)
+	}
+	t.ahead.Fetch(t.ctx.KS)
+}

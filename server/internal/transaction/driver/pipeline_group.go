@@ -1,0 +1,49 @@
+package driver
+
+import (
+	"slices"
+
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// runPipelineGroup runs a pipelined group's commands until their replies get long. Blocked clients are served only
+// after the group commit, so it also stops before a command that could consume what an earlier one added for them.
+func (k *keys) runConvoy(m *begun, members []byte) (outcome command.Outcome) {
+	c := &k.inBatch
+	var rd resp.Reader
+	defer rd.Release()
+	rd.Feed(members)
+	start, ran, fed := len(c.Out.B), 0, false
+	for ; len(c.Out.B)-start <= batchReplies && outcome == command.Done; ran++ {
+		cmd, ok, _ := rd.Next() // a parse error ends the group
+		if !ok {
+			break
+		}
+		row := c.Table.LookupInner(cmd.Args)
+		if !c.Table.IsMember(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
+			break
+		}
+		feeds, uses := c.MeetsWaiters(row, cmd.Args, m.r.DB)
+		if fed && uses {
+			break
+		}
+		fed = fed || feeds
+		outcome = k.runCall(m, row, cmd.Args)
+	}
+	c.Out.InsertArray(start, ran)
+	return outcome
+}
+
+// withoutLast replaces the last reply of a pipelined group by an error, so that the others fit into the dedup record.
+func withoutLast(reply []byte) []byte {
+	n, rest, _ := resp.ParseArray(reply)
+	for range n - 1 {
+		size, _, _ := resp.ReplyLen(rest)
+		rest = rest[size:]
+	}
+	w := resp.Writer{B: slices.Clone(reply[:len(reply)-len(rest)])}
+	w.Error(request.ErrLostReply)
+	return w.B
+}

@@ -1,0 +1,59 @@
+package planner
+
+import (
+	"sync"
+
+	"github.com/ringcache/ringcache/internal/writeid"
+)
+
+// offloadMin is the total reply size in bytes from which the next stage is computed on another goroutine.
+const longWork = 256 << 10
+
+// offloadedStage is the result of a background computation.
+type thought struct {
+	sync.Mutex
+	done bool
+	next stage
+}
+
+// SetID sets the ID for [Planner.Resume].
+func (w *work) Name(id writeid.ID) { w.id = id }
+
+// offload computes a call's next stage in the background if that may be slow, and reports whether it does.
+func (w *work) leaves(c *call) bool {
+	n := 0
+	for _, reply := range c.got {
+		n += len(reply)
+	}
+	if n < longWork || w.m.Go == nil || w.id == (writeid.ID{}) {
+		return false
+	}
+	t, then, got, m, id := new(thought), c.stage.then, c.got, w.m, w.id
+	c.thought = t
+	m.Go(func() {
+		m.long.Lock() // one at a time, to limit CPU use
+		next := then(got)
+		m.long.Unlock()
+		t.Lock()
+		t.next, t.done = next, true
+		t.Unlock()
+		m.GoOn(id)
+	})
+	return true
+}
+
+// pollOffloaded reports whether the next stage is still being computed, and enters it once it is ready.
+func (c *call) thinks() bool {
+	t := c.thought
+	if t == nil {
+		return false
+	}
+	t.Lock()
+	defer t.Unlock()
+	if !t.done {
+		return true
+	}
+	c.thought = nil
+	c.enter(t.next)
+	return false
+}

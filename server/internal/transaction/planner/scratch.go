@@ -1,0 +1,104 @@
+package planner
+
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/storage/store"
+	"github.com/ringcache/ringcache/server/resp"
+)
+
+// scratch is a temporary keyspace in which a command runs on images of its keys. It records the command's effects.
+type desk struct {
+	ctx     command.Ctx
+	like    *store.Keyspace
+	changes []change
+	used    []uint16 // slots to flush on release
+	bytes   int      // total size of images and effects
+}
+
+// change is an effect of a command.
+type change struct {
+	slot uint16
+	db   uint8
+	args [][]byte
+}
+
+func (d *desk) Effect(slot uint16, db int, args [][]byte) {
+	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))} //nolint:gosec // there are 16
+	for i, arg := range args {
+		e.args[i] = longcopy.Append([]byte{}, arg)
+		d.bytes += len(arg)
+	}
+	d.changes = append(d.changes, e)
+	d.used = append(d.used, slot)
+}
+
+func (m *Maker) desk() *desk {
+	if d, ok := m.desks.Get().(*desk); ok {
+		return d
+	}
+	d := &desk{like: m.Like}
+	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Like.Ref(0, 0, key).Hash }, Sink: d})
+	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, Takes: true})
+	return d
+}
+
+const (
+	keptDesk = 1 << 20 // bytes above which a scratch keyspace is freed instead of pooled
+	tidying  = time.Millisecond
+)
+
+// putScratch releases a scratch keyspace. Its replies and effects stay valid.
+func (m *Maker) leave(d *desk) {
+	ks := d.ctx.KS
+	if d.bytes > keptDesk {
+		ks.Close()
+		return
+	}
+	for _, slot := range d.used {
+		ks.LockSlot(slot)
+		ks.FlushSlot(slot)
+		ks.UnlockSlot(slot)
+	}
+	for ks.MaintainSlice(tidying) { //nolint:revive // it does the work
+	}
+	d.ctx.Args, d.ctx.Out, d.ctx.Imaged = nil, resp.Writer{}, nil
+	d.changes, d.used, d.bytes = nil, d.used[:0], 0
+	m.desks.Put(d)
+}
+
+// put applies an effect of an image.
+func (d *desk) put(slot uint16, db uint8, args [][]byte) bool {
+	for _, arg := range args {
+		d.bytes += len(arg)
+	}
+	d.used = append(d.used, slot)
+	return d.ctx.Apply(slot, int(db), args)
+}
+
+// scratchTime is the clock of a scratch keyspace in Unix milliseconds. It is so early that no key expires there,
+// because only the key's primary may decide that.
+const deskTime = 2
+
+const beforeDesk = "1"
+
+// run executes a call and returns its reply.
+func (d *desk) run(c *call) []byte {
+	d.ctx.KS.SetThresholds(*d.like.Thresholds())
+	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), deskTime, resp.Writer{Proto: int(c.Proto)}
+	if len(c.slots) > 0 {
+		d.ctx.Slot = c.slots[0]
+	}
+	d.ctx.Execute(c.Row)
+	return d.ctx.Out.B
+}
+
+// dryRun returns a command's reply on an empty keyspace.
+func (w *work) dry(c *call) []byte {
+	d := w.m.desk()
+	defer w.m.leave(d)
+	return d.run(c)
+}

@@ -69,7 +69,7 @@ func invalidExpiry(c *Ctx) bool {
 
 // alreadyExpired reports whether the expiry time has passed. It is always false on a replica, which waits for the
 // primary's DEL.
-func hasPassed(c *Ctx, at int64) bool { return at <= c.Now && !c.Applying() }
+func alreadyExpired(c *Ctx, at int64) bool { return at <= c.Now && !c.Applying() }
 
 // maxString is the longest string value in bytes: Redis's proto-max-bulk-len.
 const maxString = 512 << 20
@@ -86,7 +86,7 @@ func stringFits(c *Ctx, size, more int64) bool {
 // Inspect looks up the key in argument i without counting an access. The caller must hold the key's latch.
 func Inspect(c *Ctx, i int) store.Item { return c.inspect(c.ref(i)) }
 
-func count(conditions ...bool) int {
+func countTrue(conditions ...bool) int {
 	n := 0
 	for _, b := range conditions {
 		if b {

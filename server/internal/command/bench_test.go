@@ -67,11 +67,11 @@ func BenchmarkIncr(b *testing.B) {
 // BenchmarkPart measures the event loop time of keyspace-wide commands on one of three nodes.
 func BenchmarkPart(b *testing.B) {
 	c, _ := benchCtx(b, coldKeys)
-	c.Cover = new(slots.Set)
+	c.CoveredSlots = new(slots.Set)
 	for slot := 0; slot < store.Slots; slot += 3 {
-		c.Cover.Add(uint16(slot))
+		c.CoveredSlots.Add(uint16(slot))
 	}
-	c.Owned = c.Cover.Has
+	c.Owned = c.CoveredSlots.Has
 	for _, line := range []string{"DBSIZE", "RANDOMKEY"} {
 		b.Run(line, func(b *testing.B) {
 			c.Args = words(line)

@@ -78,7 +78,7 @@ func bitRows() []*Row {
 			Fn: bitBitpos,
 		},
 		{
-			Name: "bitop", Arity: -4, Flags: Write | DenyOOM | Stores, FirstKey: 2, LastKey: -1, KeyStep: 1,
+			Name: "bitop", Arity: -4, Flags: Write | DenyOOM | StoresResult, FirstKey: 2, LastKey: -1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.6.0",
 			Complexity: "O(N), N being the bytes of the strings",
@@ -100,7 +100,7 @@ func bitRows() []*Row {
 			Group: "bitmap", Since: "3.2.0",
 			Complexity: "O(N), N being the integers read or changed",
 			Summary:    "Reads and changes integers of any width up to 64 bits within a string.",
-			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).varying(bitfieldKeyFlags).noted("Some calls only read the value")},
+			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).withFlagsFor(bitfieldKeyFlags).withNotes("Some calls only read the value")},
 			Params: []Param{
 				KeyParam("key", 0),
 				OneOf("operation",

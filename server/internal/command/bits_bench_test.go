@@ -55,7 +55,7 @@ func TestBitsChangeInPlace(t *testing.T) {
 }
 
 // A string that grows byte by byte must not be copied each time.
-func TestBitsGrowWithRoom(t *testing.T) {
+func TestBitsGrowthIsAmortized(t *testing.T) {
 	cl := bitsCtx()
 	c := cl.nodes[0]
 	moves := 0

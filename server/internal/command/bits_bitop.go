@@ -26,13 +26,13 @@ func bitBitop(c *Ctx) {
 		c.Out.Error(errBitopNot)
 		return
 	}
-	if stringsRepeatMuch(c, 3, len(c.Args)) {
+	if rejectRepeatedStrings(c, 3, len(c.Args)) {
 		return
 	}
 	longest := 0
 	sources := make([][]byte, 0, len(c.Args)-3)
 	for i := 3; i < len(c.Args); i++ {
-		it := c.read(c.ref(i))
+		it := c.lookupRead(c.ref(i))
 		if wrongType(c, it, store.TypeString) {
 			return
 		}
@@ -47,7 +47,7 @@ func bitBitop(c *Ctx) {
 	}
 	r := c.ref(2)
 	if longest == 0 {
-		if it := c.find(r); it.Exists() {
+		if it := c.lookupWrite(r); it.Exists() {
 			c.del(r, it)
 			notifyDel(c, r)
 		}
@@ -55,15 +55,15 @@ func bitBitop(c *Ctx) {
 		return
 	}
 	out, ok := preparedValue(c).([]byte)
-	if !ok && c.mayPrepare(longest*len(sources)/bitopShare, 3, len(c.Args)) {
-		prepareBitop(c, op, longest)
+	if !ok && c.tryOffloadWrite(longest*len(sources)/bitopBytesPerElement, 3, len(c.Args)) {
+		offloadBitop(c, op, longest)
 		return
 	}
 	if !ok {
 		out = make([]byte, (longest+7)&^7)
 		bitop(out, sources, op)
 	}
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	c.setAs(r, it, out[:longest], store.EncRaw, 0)
 	notifyStore(c, c.Row, r, it, false)
 	c.Out.Int(int64(longest))
@@ -83,18 +83,18 @@ func bitop(dst []byte, sources [][]byte, op func(a, b uint64) uint64) {
 }
 
 // bitopBytesPerElement is how many string bytes cost as much CPU time as one collection element.
-const bitopShare = 256
+const bitopBytesPerElement = 256
 
 // offloadBitop computes the result on a worker, which takes the latches for one chunk at a time.
-func prepareBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
-	const piece = 256 << 10 // bytes; takes tens of microseconds
+func offloadBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
+	const chunk = 256 << 10 // bytes; takes tens of microseconds
 	row, args := c.Row, copyArgs(c)
-	prepareWrite(c, func(c *Ctx) any {
+	offloadWrite(c, func(c *Ctx) any {
 		set := setUpWorker(c, row, args)
 		out := make([]byte, (longest+7)&^7)
 		sources := make([][]byte, len(args)-3)
-		for from := 0; from < len(out); from += piece {
-			ok := stillStamped(c, set, func() {
+		for from := 0; from < len(out); from += chunk {
+			ok := ifUnchanged(c, set, func() {
 				for i := range sources {
 					sources[i] = nil
 					if it := c.KS.Lookup(c.ref(3+i), c.Now, store.Expired); it.Exists() {
@@ -105,7 +105,7 @@ func prepareBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
 						sources[i] = val[min(from, len(val)):]
 					}
 				}
-				bitop(out[from:min(from+piece, len(out))], sources, op)
+				bitop(out[from:min(from+chunk, len(out))], sources, op)
 			})
 			if !ok {
 				return nil

@@ -34,12 +34,12 @@ type fieldOp struct {
 }
 
 // inlineOps is how many operations a BITFIELD may have without allocating.
-const fewOps = 8
+const inlineOps = 8
 
 // fieldOps parses the operations and appends them to buf, or replies with an error. need is the string length that the
 // writes require, or 0 if there are none.
-func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
-	ops = room
+func fieldOps(c *Ctx, buf []fieldOp) (ops []fieldOp, need int, ok bool) {
+	ops = buf
 	mode := wrap
 	for i := 2; i < len(c.Args); {
 		left := len(c.Args) - i - 1
@@ -52,12 +52,12 @@ func fieldOps(c *Ctx, room []fieldOp) (ops []fieldOp, need int, ok bool) {
 		case is(word, "incrby") && left >= 3:
 			op.kind = 'i'
 		case is(word, "overflow") && left >= 1:
-			switch how := c.Args[i+1]; {
-			case is(how, "wrap"):
+			switch policy := c.Args[i+1]; {
+			case is(policy, "wrap"):
 				mode = wrap
-			case is(how, "sat"):
+			case is(policy, "sat"):
 				mode = saturate
-			case is(how, "fail"):
+			case is(policy, "fail"):
 				mode = fail
 			default:
 				c.Out.Error(errFieldOverflow)
@@ -110,8 +110,8 @@ func bitBitfield(c *Ctx) { bitfield(c, false) }
 func bitBitfieldRO(c *Ctx) { bitfield(c, true) }
 
 func bitfield(c *Ctx, readOnly bool) {
-	var room [fewOps]fieldOp
-	ops, need, ok := fieldOps(c, room[:0])
+	var buf [inlineOps]fieldOp
+	ops, need, ok := fieldOps(c, buf[:0])
 	if !ok {
 		return
 	}
@@ -119,12 +119,12 @@ func bitfield(c *Ctx, readOnly bool) {
 	var it store.Item
 	switch {
 	case need == 0:
-		it = c.read(r)
+		it = c.lookupRead(r)
 	case readOnly:
 		c.Out.Error(errFieldReadOnly)
 		return
 	default:
-		it = c.find(r)
+		it = c.lookupWrite(r)
 	}
 	if wrongType(c, it, store.TypeString) {
 		return
@@ -139,17 +139,17 @@ func bitfield(c *Ctx, readOnly bool) {
 			c.Out.Error(resp.ErrStringTooLong)
 			return
 		}
-		val = bitsToChange(c, r, it, firstWritten(ops), need)
+		val = mutableBits(c, r, it, firstWritten(ops), need)
 	case it.Exists():
 		val = it.Value()
 	}
 	c.Out.Array(len(ops))
-	told := false
+	emit := false
 	for i := range ops {
 		written, changed := applyFieldOp(c, val, &ops[i])
-		changes, told = changes || changed, told || changed || written && grows
+		changes, emit = changes || changed, emit || changed || written && grows
 	}
-	if told {
+	if emit {
 		notify(c, store.EventString, "setbit", r)
 	}
 	c.eff.changed = need > 0 && changes
@@ -206,17 +206,17 @@ func applyFieldOp(c *Ctx, val []byte, op *fieldOp) (written, changed bool) {
 }
 
 // addUnsigned returns value+delta in width bits, which must be below 64. fit is false on overflow.
-func addUnsigned(value uint64, delta int64, width int, how overflow) (n uint64, fit bool) {
+func addUnsigned(value uint64, delta int64, width int, policy overflow) (n uint64, fit bool) {
 	most := uint64(1)<<width - 1
 	low := (value + uint64(delta)) & most
 	switch {
 	case value > most || delta > 0 && uint64(delta) > most-value:
-		if how == saturate {
+		if policy == saturate {
 			return most, false
 		}
 		return low, false
 	case delta < 0 && delta < -int64(value):
-		if how == saturate {
+		if policy == saturate {
 			return 0, false
 		}
 		return low, false
@@ -226,19 +226,19 @@ func addUnsigned(value uint64, delta int64, width int, how overflow) (n uint64, 
 
 // addSigned is addUnsigned for signed fields. The distance to the bounds can itself overflow, so, as in Redis, SET of a
 // hugely negative number saturates a narrow field to its maximum.
-func addSigned(value, delta int64, width int, how overflow) (n int64, fit bool) {
+func addSigned(value, delta int64, width int, policy overflow) (n int64, fit bool) {
 	most := int64(math.MaxInt64) >> (64 - width)
 	least := -most - 1
 	up, down := most-value, least-value
 	low := int64(uint64(value)+uint64(delta)) << (64 - width) >> (64 - width)
 	switch {
 	case value > most || width < 64 && delta > up || value >= 0 && delta > 0 && delta > up:
-		if how == saturate {
+		if policy == saturate {
 			return most, false
 		}
 		return low, false
 	case value < least || width < 64 && delta < down || value < 0 && delta < 0 && delta < down:
-		if how == saturate {
+		if policy == saturate {
 			return least, false
 		}
 		return low, false

@@ -34,12 +34,12 @@ func bitOffset(c *Ctx, i, width int) (int64, bool) {
 
 // mutableBits returns the string, created or grown to at least size bytes, for editing the range [first, size) in
 // place. The command replicates verbatim.
-func bitsToChange(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
+func mutableBits(c *Ctx, r store.Ref, it store.Item, first, size int) []byte {
 	if !it.Exists() {
 		notifyNew(c, r)
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}
-	changesPart(c, it, first, size)
+	saveRangeForUndo(c, it, first, size)
 	_, val := c.resize(r, it, max(size, it.Len()))
 	return val
 }
@@ -55,7 +55,7 @@ func bitSetbit(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -65,7 +65,7 @@ func bitSetbit(c *Ctx) {
 		return
 	}
 	grows := !it.Exists() || it.Len() <= at
-	val := bitsToChange(c, r, it, at, at+1)
+	val := mutableBits(c, r, it, at, at+1)
 	was := int64(0)
 	if val[at]&mask != 0 {
 		was = 1
@@ -85,7 +85,7 @@ func bitGetbit(c *Ctx) {
 	if !ok {
 		return
 	}
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -128,7 +128,7 @@ func bitRange(start, end int64, isBit bool, size int) (first, last int64, ok boo
 }
 
 func bitBitcount(c *Ctx) {
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
@@ -198,7 +198,7 @@ func bitBitpos(c *Ctx) {
 		c.Out.Error(errBitPos)
 		return
 	}
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if !it.Exists() {
 		c.Out.Int(-bit)
 		return
@@ -255,7 +255,7 @@ func findBit(val []byte, on bool, first, last int64) int64 {
 			w := binary.BigEndian.Uint64(val[at:]) ^ flip
 			if w == 0 {
 				at += 8
-				at += int64(sameWords(val[at:], flip))
+				at += int64(uniformPrefixLen(val[at:], flip))
 				continue
 			}
 			return within64(at*8+int64(bits.LeadingZeros64(w)), last)
@@ -273,7 +273,7 @@ func findBit(val []byte, on bool, first, last int64) int64 {
 }
 
 // uniformPrefixLen returns how many leading bytes of val repeat word, in multiples of 32. It speeds up sparse bitmaps.
-func sameWords(val []byte, word uint64) int {
+func uniformPrefixLen(val []byte, word uint64) int {
 	rest := val
 	for ; len(rest) >= 32; rest = rest[32:] {
 		w := rest[:32]

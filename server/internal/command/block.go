@@ -28,14 +28,14 @@ type Wait struct {
 	Keys   []int      // argument positions of the keys
 	Millis int64      // timeout; 0 for none
 	// WakeOnDelete also retries the command when a key is deleted or changes type.
-	Gone bool
+	WakeOnDelete bool
 	// Args, if set, replaces the command in retries, for example with XREAD's "$" resolved. The waiter retains it.
 	Args [][]byte
 	// Resolved is set if resending the original command later would not be equivalent to Args.
 	Resolved bool
 	// InitiallyReady is set if a passive waiter's key already has data.
-	Offered bool
-	lookout bool
+	InitiallyReady bool
+	passive        bool
 }
 
 // Block blocks the command, or writes the timeout reply if blocking is not allowed. The handler must then return
@@ -45,38 +45,38 @@ func (c *Ctx) Block(w Wait) {
 		c.Out.NullArray()
 		return
 	}
-	c.wait.asked, c.wait.Wait = true, w
+	c.wait.blocked, c.wait.Wait = true, w
 }
 
 // waitState is the blocking state of the current command.
 type waitState struct {
 	Wait
-	asked   bool // Block was called
-	blind   bool // treat all keys as missing: see WaitsFor
-	waiter  *Waiter
-	retried *Waiter       // the waiter being retried, or nil
-	served  []*Waiter     // scratch: served duplicates of one request
-	later   []*WaitQueue  // see RetryDeferredWaiters
-	await   *Await        // set by WAIT
-	asleep  time.Duration // set by DEBUG SLEEP
+	blocked     bool // Block was called
+	dryRun      bool // treat all keys as missing: see WaitsFor
+	waiter      *Waiter
+	retried     *Waiter       // the waiter being retried, or nil
+	served      []*Waiter     // scratch: served duplicates of one request
+	deferred    []*WaitQueue  // see RetryDeferredWaiters
+	replicaWait *ReplicaWait  // set by WAIT
+	replyDelay  time.Duration // set by DEBUG SLEEP
 }
 
 func mayBlock(c *Ctx) bool { return c.Waiters != nil && !c.NoBlock && !c.nested() && !c.Applying() }
 
-func hasWaited(c *Ctx) bool { return c.wait.retried != nil }
+func wasBlocked(c *Ctx) bool { return c.wait.retried != nil }
 
 // lookupBlocking looks up the key in argument i for a blocking command. It returns no item if the command must wait for
 // the key. If the key's type is not t, it replies with an error and ok is false.
-func awaitKey(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
+func lookupBlocking(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool) {
 	r = c.ref(i)
-	if c.wait.blind {
+	if c.wait.dryRun {
 		return r, store.Item{}, true
 	}
-	it = c.find(r)
+	it = c.lookupWrite(r)
 	switch {
 	case wrongType(c, it, t):
 		return r, store.Item{}, false
-	case it.Exists() && (queuesUp(c, r) || isPromised(c, r, it)):
+	case it.Exists() && (mustQueue(c, r) || fullyReserved(c, r, it)):
 		it = store.Item{}
 	}
 	return r, it, true
@@ -84,12 +84,12 @@ func awaitKey(c *Ctx, i int, t store.Type) (r store.Ref, it store.Item, ok bool)
 
 // mustQueue reports whether the command must block behind earlier waiters that are being served from the key. As in
 // Redis, a retried command may overtake them if its own event loop serves that queue.
-func queuesUp(c *Ctx, r store.Ref) bool {
+func mustQueue(c *Ctx, r store.Ref) bool {
 	if !mayBlock(c) {
 		return false
 	}
-	q := c.Waiters.busy(r)
-	return q != nil && (!hasWaited(c) || q.by != c.Loop)
+	q := c.Waiters.readyQueue(r)
+	return q != nil && (!wasBlocked(c) || q.servedBy != c.Loop)
 }
 
 // signalKey wakes the commands blocked on an existing key, as when a stream gains an entry or loses a group. Creation,
@@ -158,19 +158,19 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 }
 
 // MayBlock reports whether the call may block.
-func (r *Row) Waits(args [][]byte) bool { return r.Has(Blocking) && r.TimeoutAt(args) > 0 }
+func (r *Row) MayBlock(args [][]byte) bool { return r.Has(Blocking) && r.TimeoutAt(args) > 0 }
 
 // Consumes reports whether the call returns data that it removes, so that losing the reply loses the data.
-func (r *Row) Takes(args [][]byte) bool {
-	if r.takes != nil {
-		return r.takes(args)
+func (r *Row) Consumes(args [][]byte) bool {
+	if r.consumes != nil {
+		return r.consumes(args)
 	}
 	const taking = KeyAccess | KeyDelete
 	return r.Has(Write) && len(r.Specs) == 1 && r.Specs[0].Flags&taking == taking
 }
 
 // HasTimeout reports whether a blocking call has a finite timeout.
-func (r *Row) TimesOut(args [][]byte) bool {
+func (r *Row) HasTimeout(args [][]byte) bool {
 	millis, _ := r.timeout(args[r.TimeoutAt(args)])
 	return millis > 0
 }
@@ -211,11 +211,11 @@ func (r *Row) TimeoutLeft(args [][]byte, waited int64) int64 {
 }
 
 // TakeReplyDelay returns and clears the delay set by DelayReply.
-func (c *Ctx) Asleep() time.Duration {
-	d := c.wait.asleep
-	c.wait.asleep = 0
+func (c *Ctx) TakeReplyDelay() time.Duration {
+	d := c.wait.replyDelay
+	c.wait.replyDelay = 0
 	return d
 }
 
 // DelayReply delays the reply to the current call by d.
-func DelayReply(c *Ctx, d time.Duration) { c.wait.asleep = d }
+func DelayReply(c *Ctx, d time.Duration) { c.wait.replyDelay = d }

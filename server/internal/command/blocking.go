@@ -14,14 +14,14 @@ var (
 	floatTimeout    = [][2]string{{"6.0.0", "Takes a time-out with decimals."}}
 	timeoutParam    = TypedParam("timeout", TypeDouble)
 	keysThenTimeout = []Param{KeyParam("key", 0).Repeated(), timeoutParam}
-	takenSpecs      = []KeySpec{rangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
-	countedSpecs    = []KeySpec{{
+	popSpecs        = []KeySpec{rangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
+	mpopSpecs       = []KeySpec{{
 		Flags: KeyRW | KeyAccess | KeyDelete, Search: SearchIndex, Index: 2, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1,
 	}}
 )
 
 // mpopParams returns the syntax of BLMPOP and BZMPOP.
-func countedParams(where Param) []Param {
+func mpopParams(where Param) []Param {
 	return []Param{
 		timeoutParam, IntParam("numkeys"), KeyParam("key", 0).Repeated(), where, IntParam("count").WithToken("COUNT").Opt(),
 	}
@@ -37,15 +37,15 @@ func blockingListRows() []*Row {
 			Name: "blpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the first element out of a list. Waits for one if all the lists are empty.",
-			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, Pops: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
+			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
+			Block: Block{TimeoutAt: lastArg, NonBlocking: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
 		},
 		{
 			Name: "brpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
 			Summary: "Takes the last element out of a list. Waits for one if all the lists are empty.",
-			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, Pops: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
+			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
+			Block: Block{TimeoutAt: lastArg, NonBlocking: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
 			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -54,7 +54,7 @@ func blockingListRows() []*Row {
 			Specs:   sourceAndTarget, Params: []Param{
 				KeyParam("source", 0), KeyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
 			},
-			Block: Block{TimeoutAt: lastArg, Pops: "LMOVE"}, Fn: listBlmove,
+			Block: Block{TimeoutAt: lastArg, NonBlocking: "LMOVE"}, Fn: listBlmove,
 		},
 		{
 			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
@@ -62,14 +62,14 @@ func blockingListRows() []*Row {
 			Summary: "Moves the last element of a list to the front of another. Waits for one if the first list is empty.",
 			Specs:   sourceAndTarget, Params: []Param{KeyParam("source", 0), KeyParam("destination", 1), timeoutParam}, History: floatTimeout,
 			Deprecated: Deprecation{Since: "6.2.0", By: "`BLMOVE` with `RIGHT` and `LEFT`"},
-			Block:      Block{TimeoutAt: lastArg, Pops: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
+			Block:      Block{TimeoutAt: lastArg, NonBlocking: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
 		},
 		{
 			Name: "blmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"list"},
 			Group: "list", Since: "7.0.0",
 			Complexity: "O(N+M), N being the keys and M the elements returned",
 			Summary:    "Takes elements out of the first list that has any. Waits for one if all the lists are empty.",
-			Specs:      countedSpecs, Params: countedParams(leftRight("where")), Block: Block{TimeoutAt: firstArg, Pops: "LMPOP"}, Fn: listBlmpop,
+			Specs:      mpopSpecs, Params: mpopParams(leftRight("where")), Block: Block{TimeoutAt: firstArg, NonBlocking: "LMPOP"}, Fn: listBlmpop,
 		},
 	}
 }
@@ -80,23 +80,23 @@ func blockingZsetRows() []*Row {
 			Name: "bzpopmin", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the lowest score. Waits for one if all the sorted sets are empty.",
-			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, Pops: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
+			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
+			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
 		},
 		{
 			Name: "bzpopmax", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
 			Summary: "Takes out the member with the highest score. Waits for one if all the sorted sets are empty.",
-			Specs:   takenSpecs, Params: keysThenTimeout, History: floatTimeout,
-			Block: Block{TimeoutAt: lastArg, Pops: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
+			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
+			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
 		},
 		{
 			Name: "bzmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
 			Complexity: "O(K)+O(M*log(N)), K being the keys, N the members of the sorted set and M those taken",
 			Summary:    "Takes members with the lowest or highest scores out of the first sorted set that has any. Waits for one if all are empty.",
-			Specs:      countedSpecs, Params: countedParams(OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX"))),
-			Block: Block{TimeoutAt: firstArg, Pops: "ZMPOP"}, Fn: zsetBzmpop,
+			Specs:      mpopSpecs, Params: mpopParams(OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX"))),
+			Block: Block{TimeoutAt: firstArg, NonBlocking: "ZMPOP"}, Fn: zsetBzmpop,
 		},
 	}
 }
@@ -117,9 +117,9 @@ func keysAfterCount(i int) func(args [][]byte, dst []int) ([]int, error) {
 
 // firstKeyOrBlock returns the first existing key in c.Args[from:end]. If there is none, it blocks the command with the
 // timeout millis. ok is false after blocking or a WRONGTYPE reply.
-func firstServing(c *Ctx, from, end int, t store.Type, millis int64) (r store.Ref, it store.Item, ok bool) {
+func firstKeyOrBlock(c *Ctx, from, end int, t store.Type, millis int64) (r store.Ref, it store.Item, ok bool) {
 	for i := from; i < end; i++ {
-		r, it, ok := awaitKey(c, i, t)
+		r, it, ok := lookupBlocking(c, i, t)
 		if !ok {
 			return r, it, false
 		}
@@ -142,7 +142,7 @@ func keyThenTimeout(c *Ctx, t store.Type) (r store.Ref, it store.Item, ok bool) 
 	if !ok {
 		return r, it, false
 	}
-	return firstServing(c, 1, last, t, millis)
+	return firstKeyOrBlock(c, 1, last, t, millis)
 }
 
 // popList implements BLPOP and BRPOP.
@@ -154,7 +154,7 @@ func popList(c *Ctx, left bool) {
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
 	l := c.KS.List(r, it, c.Now)
-	listEnd(c, &l, left)
+	replyListEnd(c, &l, left)
 	listCut(c, r, &l, left, 1)
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key)
 }
@@ -214,7 +214,7 @@ func moveList(c *Ctx, fromLeft, toLeft bool) {
 	if !ok {
 		return
 	}
-	_, it, ok := awaitKey(c, 1, store.TypeList)
+	_, it, ok := lookupBlocking(c, 1, store.TypeList)
 	switch {
 	case !ok:
 	case it.Exists():
@@ -235,7 +235,7 @@ func listBlmpop(c *Ctx) {
 	if !ok {
 		return
 	}
-	r, it, ok := firstServing(c, 3, 3+keys, store.TypeList, millis)
+	r, it, ok := firstKeyOrBlock(c, 3, 3+keys, store.TypeList, millis)
 	if !ok {
 		return
 	}
@@ -243,7 +243,7 @@ func listBlmpop(c *Ctx) {
 	n := int(min(count, int64(l.Len())))
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
-	listEnds(c, &l, left, n)
+	replyFromListEnd(c, &l, left, n)
 	listCut(c, r, &l, left, n)
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(nil, int64(n), 10))
 }
@@ -304,7 +304,7 @@ func zsetBzmpop(c *Ctx) {
 	if !ok {
 		return
 	}
-	r, it, ok := firstServing(c, m.first, m.end, store.TypeZset, m.millis)
+	r, it, ok := firstKeyOrBlock(c, m.first, m.end, store.TypeZset, m.millis)
 	if !ok {
 		return
 	}

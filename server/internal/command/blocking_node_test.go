@@ -41,7 +41,7 @@ func (n *waitingNode) ctx() *Ctx {
 	return &Ctx{
 		Env: Env{
 			KS: n.nodes[0].KS, SlotOf: testSlot, Table: testTable, Owned: func(uint16) bool { return true }, Waiters: n.waiters,
-			Home: func(w *Waiter) { n.served = append(n.served, w) },
+			DeliverWaiter: func(w *Waiter) { n.served = append(n.served, w) },
 		},
 		Call: Call{Now: testNow},
 	}
@@ -75,8 +75,8 @@ func (n *waitingNode) run(cl *waitingClient, line string) {
 		c.Slot = testSlot(c.Args[pos[0]])
 	}
 	c.Execute(row)
-	if w := c.Waiting(); w != nil {
-		w.User = cl
+	if w := c.TakeWaiter(); w != nil {
+		w.LoopData = cl
 		cl.waiter = w
 		return
 	}
@@ -93,7 +93,7 @@ func (n *waitingNode) serve(c *Ctx) {
 		n.server.Ready = nil
 	}
 	for _, w := range n.served {
-		cl := w.User.(*waitingClient)
+		cl := w.LoopData.(*waitingClient)
 		cl.waiter = nil
 		cl.replies = append(cl.replies, string(w.Reply))
 	}
@@ -114,15 +114,15 @@ func (w *workload) blocking(key string) []any {
 	if number >= 5 {
 		t = store.TypeZset
 	}
-	var there []string
+	var exists []string
 	for p, h := range w.state {
 		if p.DB == w.cl.db && h.Type == t {
-			there = append(there, p.Key)
+			exists = append(exists, p.Key)
 		}
 	}
-	if len(there) > 0 {
-		slices.Sort(there)
-		key = there[w.rnd.IntN(len(there))]
+	if len(exists) > 0 {
+		slices.Sort(exists)
+		key = exists[w.rnd.IntN(len(exists))]
 	}
 	near := key // a key on the same primary
 	side := func() string { return []string{"LEFT", "RIGHT"}[w.rnd.IntN(2)] }

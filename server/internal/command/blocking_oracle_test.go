@@ -42,7 +42,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 			if _, err := redis.Unblock(i, "ERROR"); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, step, err)
 			}
-			n.client(i).waiter.End()
+			n.client(i).waiter.Cancel()
 			n.client(i).waiter = nil
 		}
 		i = redis.Any(false, gen.Pick(clients))

@@ -97,7 +97,7 @@ func TestStreamWaiters(t *testing.T) {
 			{0, "RENAME {t}s {t}x", m{0: "+OK|", 2: noGroup("{t}s", "g")}},
 		}},
 	} {
-		t.Run(tc.name, func(t *testing.T) { newWaitingNode(WaitLimits{Number: 100, Bytes: 1 << 20}).play(t, tc.steps) })
+		t.Run(tc.name, func(t *testing.T) { newWaitingNode(WaitLimits{Count: 100, Bytes: 1 << 20}).play(t, tc.steps) })
 	}
 }
 

@@ -26,7 +26,7 @@ func (n *waitingNode) play(t *testing.T, steps []waitStep) {
 			}
 		}
 	}
-	if n.waiters.Marked() {
+	if n.waiters.HasReady() {
 		t.Error("queues are still ready")
 	}
 }
@@ -159,16 +159,16 @@ func TestFirstReadyKey(t *testing.T) {
 }
 
 // A waiter is either cancelled or served, exactly once.
-func TestWaiterEnds(t *testing.T) {
+func TestWaiterCancel(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l {t}m 0")
 	n.do(2, "BLPOP {t}l 0")
 	first, second := n.client(1).waiter, n.client(2).waiter
-	if !first.End() || first.End() {
+	if !first.Cancel() || first.Cancel() {
 		t.Error("Cancel must succeed exactly once")
 	}
 	n.do(0, "RPUSH {t}l a")
-	if second.End() {
+	if second.Cancel() {
 		t.Error("cancelled a served waiter")
 	}
 	if n.client(1).take() != "" || n.client(2).take() == "" || n.waiters.Len() != 0 {
@@ -179,30 +179,30 @@ func TestWaiterEnds(t *testing.T) {
 			t.Error("a queue stays")
 		}
 	}
-	if n.waiters.bytes.Load() != 0 || n.waiters.Marked() {
+	if n.waiters.bytes.Load() != 0 || n.waiters.HasReady() {
 		t.Errorf("%d bytes stay", n.waiters.bytes.Load())
 	}
 }
 
 func TestWaitLimits(t *testing.T) {
-	n := newWaitingNode(WaitLimits{Number: 2, Bytes: 1 << 20})
+	n := newWaitingNode(WaitLimits{Count: 2, Bytes: 1 << 20})
 	n.do(1, "BLPOP {t}l 0")
 	n.do(2, "BLPOP {t}l 0")
-	if n.do(3, "BLPOP {t}l 0"); n.client(3).take() != "-"+ErrTooManyWait+"|" {
+	if n.do(3, "BLPOP {t}l 0"); n.client(3).take() != "-"+ErrTooManyBlocked+"|" {
 		t.Error("a third waits")
 	}
-	n.client(1).waiter.End()
+	n.client(1).waiter.Cancel()
 	if !n.do(3, "BLPOP {t}l 0") {
 		t.Error("cannot block after another waiter was cancelled")
 	}
-	n = newWaitingNode(WaitLimits{Number: 2, Bytes: 10_000})
-	if n.do(1, "BLPOP {t}l {t}"+strings.Repeat("x", 10_000)+" 0"); n.client(1).take() != "-"+ErrTooManyWait+"|" || n.waiters.bytes.Load() != 0 {
+	n = newWaitingNode(WaitLimits{Count: 2, Bytes: 10_000})
+	if n.do(1, "BLPOP {t}l {t}"+strings.Repeat("x", 10_000)+" 0"); n.client(1).take() != "-"+ErrTooManyBlocked+"|" || n.waiters.bytes.Load() != 0 {
 		t.Error("too many bytes wait")
 	}
 }
 
 // A command that may not block must reply as on timeout.
-func TestMayNotWait(t *testing.T) {
+func TestNoBlock(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	for line, want := range map[string]string{
 		"BLPOP {t}l 0": "*-1|", "BLMOVE {t}l {t}m LEFT LEFT 0": "$-1|", "BRPOPLPUSH {t}l {t}m 0": "$-1|", "BZMPOP 0 1 {t}l MIN": "*-1|",
@@ -254,7 +254,7 @@ func TestTimeouts(t *testing.T) {
 }
 
 // signalKey must mark a queue ready, and must not allocate if there are no waiters.
-func TestReady(t *testing.T) {
+func TestSignalKey(t *testing.T) {
 	n := newWaitingNode(DefaultWaitLimits)
 	n.do(1, "BLPOP {t}l 0")
 	c := &n.client(0).ctx
@@ -263,7 +263,7 @@ func TestReady(t *testing.T) {
 	c.KS.LockSlot(slot)
 	signalKey(c, r)
 	signalKey(c, c.KS.Ref(slot, 0, []byte("{t}other")))
-	c.collect(c.KS.SetOf(slot))
+	c.collectReady(c.KS.SetOf(slot))
 	c.KS.UnlockSlot(slot)
 	if len(c.Ready) != 1 {
 		t.Fatalf("%d queues are ready", len(c.Ready))
@@ -289,14 +289,14 @@ func TestWaitersOfASlotNotServed(t *testing.T) {
 	n.do(1, "BLPOP {t}l 0")
 	n.do(0, "RPUSH {t}l a")
 	n.do(0, "RPUSH {t}l b")
-	if n.client(1).waiter == nil || n.waiters.Marked() || !n.server.Later() {
-		t.Fatalf("it waits: %v, its queue is marked: %v, and kept for later: %v", n.client(1).waiter != nil, n.waiters.Marked(), n.server.Later())
+	if n.client(1).waiter == nil || n.waiters.HasReady() || !n.server.HasDeferredWaiters() {
+		t.Fatalf("it waits: %v, its queue is marked: %v, and kept for later: %v", n.client(1).waiter != nil, n.waiters.HasReady(), n.server.HasDeferredWaiters())
 	}
 	served = true
-	n.server.MarkLater()
-	n.server.CollectAll()
+	n.server.RetryDeferredWaiters()
+	n.server.CollectAllReady()
 	n.serve(n.server)
-	if got := n.client(1).take(); got != "*2|$4|{t}l|$1|a|" || n.server.Later() {
+	if got := n.client(1).take(); got != "*2|$4|{t}l|$1|a|" || n.server.HasDeferredWaiters() {
 		t.Errorf("it got %q", got)
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 // checkCapacity reports whether the shards in set can take the call's worst-case allocation, and replies with an error
 // if not. The caller must hold their latches.
-func hasRoom(c *Ctx, row *Row, set store.LockSet) bool {
-	if row.Flags&(Write|Frees) != Write || (row.Room == nil || c.KS.Little(set)) && c.KS.Ample(set) {
+func checkCapacity(c *Ctx, row *Row, set store.LockSet) bool {
+	if row.Flags&(Write|FreesMemory) != Write || (row.ExtraBytes == nil || c.KS.Little(set)) && c.KS.Ample(set) {
 		return true
 	}
 	if row.Has(DenyOOM) && !c.Applying() && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
@@ -27,7 +27,7 @@ func hasRoom(c *Ctx, row *Row, set store.LockSet) bool {
 	return true
 }
 
-func keySet(c *Ctx) (set store.LockSet) {
+func keyShards(c *Ctx) (set store.LockSet) {
 	for _, slot := range c.keySlots() {
 		set |= c.KS.SetOf(slot)
 	}
@@ -40,7 +40,7 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 		n += store.BlocksFor(len(arg))
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
@@ -57,29 +57,29 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 		} else {
 			most = max(most, changing)
 		}
-		if row.Room != nil {
-			n += row.Room(c, it)
+		if row.ExtraBytes != nil {
+			n += row.ExtraBytes(c, it)
 		}
 	}
 	return n + 2*most // except for streams, a command modifies at most two keys or only stores its arguments
 }
 
 // copyCost is the ExtraBytes of commands that copy their sources into a destination.
-func copiesKey(_ *Ctx, it store.Item) int { return it.Copying() }
+func copyCost(_ *Ctx, it store.Item) int { return it.Copying() }
 
 // renameCost is the ExtraBytes of RENAME, which can usually avoid a copy within a shard.
-func movesKey(c *Ctx, it store.Item) int {
-	if movesWhole(c, c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
+func renameCost(c *Ctx, it store.Item) int {
+	if canMoveWithoutCopy(c, c.SlotOf(c.Args[1]), c.SlotOf(c.Args[2])) {
 		return 0
 	}
-	return copiesOnce(c, it)
+	return unpreparedCopyCost(c, it)
 }
 
 // pendingEntryBytes bounds the size of a pending stream entry in its group and consumer, assuming half-full chunks.
-const pendingRoom = 128
+const pendingEntryBytes = 128
 
 // readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per newly delivered entry, up to COUNT.
-func deliversNew(c *Ctx, it store.Item) int {
+func readGroupCost(c *Ctx, it store.Item) int {
 	s := asStream(it)
 	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(text(arg)) == ">" }) {
 		return 0 // the call only reads entries that are already pending
@@ -105,11 +105,11 @@ func deliversNew(c *Ctx, it store.Item) int {
 	if g == nil {
 		return 0 // the handler reports the missing group
 	}
-	return min(most, between(s, g.Last, store.MaxStreamID, most)) * pendingRoom
+	return min(most, estimateEntries(s, g.Last, store.MaxStreamID, most)) * pendingEntryBytes
 }
 
 // autoclaimCost is the ExtraBytes of XAUTOCLAIM, which transfers up to COUNT pending entries.
-func claimsPending(c *Ctx, it store.Item) int {
+func autoclaimCost(c *Ctx, it store.Item) int {
 	s := asStream(it)
 	if s == nil || s.Group(c.Args[2]) == nil {
 		return 0
@@ -120,11 +120,11 @@ func claimsPending(c *Ctx, it store.Item) int {
 			most = max(n, 0)
 		}
 	}
-	return int(min(most, int64(s.Group(c.Args[2]).Pending()))) * pendingRoom
+	return int(min(most, int64(s.Group(c.Args[2]).Pending()))) * pendingEntryBytes
 }
 
 // checkListCapacity is checkCapacity for the elements of a new list.
-func hasRoomForAll(c *Ctx, r store.Ref, elements [][]byte) bool {
+func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
 	n := 0
 	for _, e := range elements {
 		n += store.BlocksFor(len(e))
@@ -137,13 +137,13 @@ func hasRoomForAll(c *Ctx, r store.Ref, elements [][]byte) bool {
 }
 
 // checkRestoreCapacity is checkCapacity for a decoded RESTORE value, which may be far larger than its payload.
-func hasRoomFor(c *Ctx, val restored) bool {
+func checkRestoreCapacity(c *Ctx, val restored) bool {
 	const ample = 1 << 20 // a payload of this size always fits a shard with ample free space
 	set := c.KS.SetOf(c.Slot)
 	if len(c.Args[3]) <= ample && c.KS.Ample(set) {
 		return true
 	}
-	if c.KS.Room(set, roomOf(val)) {
+	if c.KS.Room(set, restoredBytes(val)) {
 		return true
 	}
 	c.Out.Error(resp.ErrOOM)
@@ -151,7 +151,7 @@ func hasRoomFor(c *Ctx, val restored) bool {
 }
 
 // restoredBytes returns an upper bound on the block memory of val.
-func roomOf(val restored) (n int) {
+func restoredBytes(val restored) (n int) {
 	add := func(texts ...[]byte) {
 		for _, text := range texts {
 			n += store.BlocksFor(len(text))

@@ -122,7 +122,7 @@ func (f *fullShard) change() {
 }
 
 // In a full shard every command must succeed or fail cleanly, also on a smaller replica. Deletes must always work.
-func TestFullShardStandsAll(t *testing.T) {
+func TestFullShardRandomCommands(t *testing.T) {
 	seed := testenv.Seed(t)
 	const arena, commands = 24 << 20, 40_000
 	f := newFullShard(t, seed, arena)
@@ -161,7 +161,7 @@ func TestFullShardStandsAll(t *testing.T) {
 }
 
 // A short command or payload can create a value larger than all its keys.
-func TestRoomForWhatGrows(t *testing.T) {
+func TestCapacityForAmplifyingCommands(t *testing.T) {
 	f := newFullShard(t, 1, 16<<20)
 	f.text("SET {a}text:1 %s", strings.Repeat("x", 10_000))
 	f.text("RPUSH {a}list%s", strings.Repeat(" 1", 3000))
@@ -185,23 +185,23 @@ func TestRoomForWhatGrows(t *testing.T) {
 }
 
 // alreadyApplied is a Deduplicator that treats every request as a duplicate.
-type done struct{ Once }
+type alreadyApplied struct{ Deduplicator }
 
-func (done) Before(c *Ctx, _ []uint16) bool {
+func (alreadyApplied) Before(c *Ctx, _ []uint16) bool {
 	c.Out.Simple("done")
 	return true
 }
 
 // A duplicate must get its recorded reply even if the shard has filled up since.
-func TestRepeatInFullShard(t *testing.T) {
+func TestRetryInFullShard(t *testing.T) {
 	f := newFullShard(t, 1, 8<<20)
 	for i := 0; !f.text("SET key:%d %s", i, strings.Repeat("x", 1000)); i++ {
 	}
-	f.node.Once, f.node.Request = done{}, RequestID{ID: writeid.ID{Origin: 1, Number: 1}}
+	f.node.Dedup, f.node.Request = alreadyApplied{}, RequestID{ID: writeid.ID{Origin: 1, Number: 1}}
 	if !f.text("APPEND key value") {
 		t.Errorf("a new request is answered %q", f.node.Out.B)
 	}
-	f.node.Request.Repeat = true
+	f.node.Request.Retry = true
 	for _, line := range []string{"APPEND key value", "MSET key value other value"} {
 		if f.text("%s", line); string(f.node.Out.B) != "+done\r\n" {
 			t.Errorf("%s, repeated: %q", line, f.node.Out.B)
@@ -210,7 +210,7 @@ func TestRepeatInFullShard(t *testing.T) {
 }
 
 // The capacity estimate must not reject a command just because it has many small keys.
-func TestRoomForManyKeys(t *testing.T) {
+func TestCapacityForManyKeys(t *testing.T) {
 	f := newFullShard(t, 1, 64<<20)
 	const keys = 5000
 	mset, union := args("MSET"), args("SUNIONSTORE", "all")
@@ -277,7 +277,7 @@ func TestReadsInFullShard(t *testing.T) {
 }
 
 // SUNION and SDIFF must free temporary sets immediately, or reads could fill a shard faster than background cleanup.
-func TestReadsLeaveNothing(t *testing.T) {
+func TestReadsFreeTemporarySets(t *testing.T) {
 	cl := newCluster(1)
 	add := args("SADD", "{s}many")
 	for i := range 5000 {

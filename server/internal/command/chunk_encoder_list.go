@@ -14,10 +14,10 @@ import (
 
 // Follow accounts for an effect on the key that the replica also receives. If it returns false, the caller must
 // Restart.
-func (p *Pieces) Follows(row *Row, args [][]byte) bool {
-	if p.of == nil || p.of.Type() != store.TypeList {
+func (ce *ChunkEncoder) Follow(row *Row, args [][]byte) bool {
+	if ce.object == nil || ce.object.Type() != store.TypeList {
 		// These edits change each member independently, so they can interleave with chunks in hash order.
-		return p.loose && (row.Edit == editMembers || row.Edit == editDeleteFields || row.Edit == editExpiry)
+		return ce.hashOrder && (row.Edit == editMembers || row.Edit == editDeleteFields || row.Edit == editExpiry)
 	}
 	n := 1 // count of a pop
 	if len(args) == 3 {
@@ -28,48 +28,48 @@ func (p *Pieces) Follows(row *Row, args [][]byte) bool {
 	switch row.Edit {
 	case editExpiry:
 	case editPushHead:
-		p.at += len(args) - 2
+		ce.sent += len(args) - 2
 	case editPushTail:
-		p.strays += len(args) - 2
+		ce.surplus += len(args) - 2
 	case editPopHead:
-		p.at -= n
+		ce.sent -= n
 	case editPopTail:
-		strays := min(n, p.strays)
-		p.at, p.strays = p.at-(n-strays), p.strays-strays
+		surplus := min(n, ce.surplus)
+		ce.sent, ce.surplus = ce.sent-(n-surplus), ce.surplus-surplus
 	case editTrim:
-		return p.trimmed(args[2], args[3])
+		return ce.followTrim(args[2], args[3])
 	default:
 		return false
 	}
-	return p.at > 0 // otherwise the replica may have lost the key, or too many elements
+	return ce.sent > 0 // otherwise the replica may have lost the key, or too many elements
 }
 
 // RolledBack must be called when effects passed to Follow may have been rolled back.
-func (p *Pieces) Undone() {
-	if p.of != nil && p.of.Type() == store.TypeList {
-		p.Restart()
+func (ce *ChunkEncoder) RolledBack() {
+	if ce.object != nil && ce.object.Type() == store.TypeList {
+		ce.Restart()
 	}
 }
 
 // followTrim is Follow for LTRIM. Negative indexes, except an end of -1, select other elements on the replica.
-func (p *Pieces) trimmed(from, to []byte) bool {
+func (ce *ChunkEncoder) followTrim(from, to []byte) bool {
 	first, ok := store.ParseInt(from)
 	last, ok2 := store.ParseInt(to)
-	if !ok || !ok2 || first < 0 || last < -1 || first >= int64(p.at) {
+	if !ok || !ok2 || first < 0 || last < -1 || first >= int64(ce.sent) {
 		return false
 	}
-	if has := p.at + p.strays; last >= 0 && last < int64(has) {
+	if has := ce.sent + ce.surplus; last >= 0 && last < int64(has) {
 		has = int(last) + 1
-		p.at, p.strays = min(p.at, has), max(0, has-p.at)
+		ce.sent, ce.surplus = min(ce.sent, has), max(0, has-ce.sent)
 	}
-	p.at -= int(first)
-	return p.at > 0
+	ce.sent -= int(first)
+	return ce.sent > 0
 }
 
 // popSurplus emits an RPOP that removes the replica's surplus elements.
-func (p *Pieces) popStrays(it store.Item, emit func(args [][]byte)) {
-	if p.strays > 0 {
-		emit(append(p.args[:0], popName(false), it.Key(), strconv.AppendInt(p.num[:0], int64(p.strays), 10)))
-		p.strays = 0
+func (ce *ChunkEncoder) popSurplus(it store.Item, emit func(args [][]byte)) {
+	if ce.surplus > 0 {
+		emit(append(ce.args[:0], popName(false), it.Key(), strconv.AppendInt(ce.num[:0], int64(ce.surplus), 10)))
+		ce.surplus = 0
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A replica must get the same contents and encoding for any chunk size.
-func TestPieces(t *testing.T) {
+func TestChunkEncoder(t *testing.T) {
 	cl := newCluster(1)
 	long := strings.Repeat("v", 70)
 	for i := range 150 {
@@ -34,17 +34,17 @@ func TestPieces(t *testing.T) {
 		var items []store.Item
 		from.Walk(slot, 0, 0, 1<<20, 0, func(it store.Item) { items = append(items, it) })
 		for _, it := range items {
-			if !HasPieces(it, true) || HasPieces(it, false) != (it.Type() != store.TypeStream) {
+			if !IsChunkable(it, true) || IsChunkable(it, false) != (it.Type() != store.TypeStream) {
 				t.Fatalf("%s is not chunkable", it.Key())
 			}
-			var p Pieces
+			var p ChunkEncoder
 			for n, done := 0, false; !done; n++ {
 				done = p.Next(it, bytes, func(args [][]byte) {
 					to.Out = resp.Writer{}
 					if !to.Apply(slot, 0, args) || resp.IsError(to.Out.B) {
 						t.Fatalf("%.100q: %s", args, to.Out.B)
 					}
-					if first := n == 0 && string(args[0]) == "RESTORE"; MakesWhole(args) != first {
+					if first := n == 0 && string(args[0]) == "RESTORE"; OverwritesKey(args) != first {
 						t.Errorf("%.60q overwrites its key: %v", args, !first)
 					}
 				})

@@ -25,25 +25,25 @@ func connRows() []*Row {
 			Name: "ping", Arity: -1, Flags: Fast, Op: OpPing, ACL: conn,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers `PONG`, or the message.",
-			Params: []Param{StrParam("message").Opt()}, Route: Here, Fn: ping,
+			Params: []Param{StrParam("message").Opt()}, Route: Local, Fn: ping,
 		},
 		{
 			Name: "echo", Arity: 2, Flags: Loading | Stale | Fast, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers the message.",
-			Params: []Param{StrParam("message")}, Route: Here, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
+			Params: []Param{StrParam("message")}, Route: Local, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
 		},
 		{
 			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Op: OpSelect, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Chooses the database that the connection uses.", Params: []Param{IntParam("index")},
 			Note:  "There are 16 databases, although Redis Cluster has only one.",
-			Route: Here, Fn: selectDB,
+			Route: Local, Fn: selectDB,
 		},
 		{
 			Name: "time", Arity: 1, Flags: Loading | Stale | Fast, Tips: []string{"nondeterministic_output"},
 			Group: "server", Since: "2.6.0", Complexity: "O(1)", Summary: "Tells the time of the node's clock, in seconds and microseconds.",
 			Note:  "The clock of the node that answers.",
-			Route: Here, Fn: timeOfDay,
+			Route: Local, Fn: timeOfDay,
 		},
 	}
 }

@@ -12,10 +12,10 @@ func Container(r *Row, acl, help []string, subs []*Row) *Row {
 		s.Group = r.Group
 		s.ACL = append(s.ACL, acl...)
 		if s.FirstKey == 0 && s.Keys == nil {
-			s.Route = Here
+			s.Route = Local
 		}
 	}
-	r.Sub, r.Route = subs, Here
+	r.Sub, r.Route = subs, Local
 	return r
 }
 
@@ -26,7 +26,7 @@ func HelpSince(r *Row, since string) *Row {
 }
 
 // ReplyOKOrError replies with err's text, or with OK if err is nil.
-func ReplyDone(c *Ctx, err error) {
+func ReplyOKOrError(c *Ctx, err error) {
 	if err != nil {
 		c.Out.Error(err.Error())
 		return

@@ -10,30 +10,30 @@ import (
 )
 
 // A slot can be emptied without a version change during an offloaded COPY. The worker must then give up cleanly.
-func TestCopyOfWhatIsGone(t *testing.T) {
+func TestOffloadedCopyOfFlushedKey(t *testing.T) {
 	cl := newCluster(1)
 	var members strings.Builder
-	for i := range 2 * besideElements {
+	for i := range 2 * offloadThreshold {
 		fmt.Fprint(&members, " m", i)
 	}
 	for _, holds := range []int{0, 3} { // latch acquisitions before the slot is emptied
 		cl.text("SADD {s}s" + members.String())
 		c := cl.nodes[0]
-		c.Beside, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{} }
-		if reply := cl.text("COPY {s}s {s}out"); reply != "" || !c.HasLeft() {
+		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{} }
+		if reply := cl.text("COPY {s}s {s}out"); reply != "" || !c.HasJob() {
 			t.Fatalf("not offloaded, and the reply is %q", reply)
 		}
-		c.Beside, c.StampOf = nil, nil
+		c.ReserveOffload, c.StampOf = nil, nil
 		looks := 0
-		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience), StampOf: func(slot uint16) Stamp {
+		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, WorkBudget: testBudget(1<<40, testTimeout), StampOf: func(slot uint16) Stamp {
 			if looks++; looks > holds {
 				c.KS.FlushSlot(slot)
 			}
 			return Stamp{}
 		}}}
-		rest := c.TakeRest()
-		worker.Workroom.Try(rest.room)
-		worker.Finish(rest)
+		job := c.TakeJob()
+		worker.WorkBudget.TryAcquire(job.budget)
+		worker.RunJob(job)
 		if worker.Prepared.value != nil {
 			t.Errorf("after %d steps: there is a copy of what is gone", holds)
 		}
@@ -42,7 +42,7 @@ func TestCopyOfWhatIsGone(t *testing.T) {
 
 // A worker's finished copy must not count twice against shard capacity. If the destination expires and so invalidates
 // the copy, capacity must be checked again.
-func TestCopyHasItsRoom(t *testing.T) {
+func TestOffloadedCopyCapacity(t *testing.T) {
 	for _, expires := range []bool{false, true} {
 		sink := new(recorder)
 		cl := newCluster(1)
@@ -58,16 +58,16 @@ func TestCopyHasItsRoom(t *testing.T) {
 		}
 		sink.effects = nil
 		stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(sink.effects))} }
-		c.Beside, c.StampOf = func(int64) bool { return true }, stamp
+		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, stamp
 		cl.text("COPY {s}h {s}out REPLACE")
-		if !c.HasLeft() {
+		if !c.HasJob() {
 			t.Fatal("not offloaded")
 		}
-		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
-		rest := c.TakeRest()
-		worker.Workroom.Try(rest.room)
-		worker.Finish(rest)
-		c.Beside, c.Prepared = func(int64) bool { return false }, worker.Prepared
+		worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, WorkBudget: testBudget(1<<40, testTimeout)}}
+		job := c.TakeJob()
+		worker.WorkBudget.TryAcquire(job.budget)
+		worker.RunJob(job)
+		c.ReserveOffload, c.Prepared = func(int64) bool { return false }, worker.Prepared
 		want := ":1\r\n"
 		if expires {
 			cl.now += 20

@@ -22,32 +22,32 @@ type Env struct {
 	StampOf func(slot uint16) Stamp // detects changes to a slot during offloaded work; called under the slot's latch
 
 	// Ownership and replication.
-	Owned  func(slot uint16) bool // reports whether this node serves the slot; AllPrimaries rows skip other slots
-	Serves func(slot uint16) bool // reports whether a script may use a slot that it has not declared; nil allows all
-	Good   func(slot uint16) bool // reports whether the slot meets min-replicas-to-write; otherwise writes are refused
-	Once   Once                   // deduplicates retried requests
+	Owned          func(slot uint16) bool // reports whether this node serves the slot; AllPrimaries rows skip other slots
+	Serves         func(slot uint16) bool // reports whether a script may use a slot that it has not declared; nil allows all
+	HasMinReplicas func(slot uint16) bool // reports whether the slot meets min-replicas-to-write; otherwise writes are refused
+	Dedup          Deduplicator           // deduplicates retried requests
 
 	// Memory and long work.
-	Relief   func() bool // reports whether remote eviction frees memory here, so that a write need not be refused
-	Workroom *Workroom   // memory budget of offloaded work; nil is unlimited
+	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write need not be refused
+	WorkBudget     *WorkBudget // memory budget of offloaded work; nil is unlimited
 	// ReserveOffload reserves a worker and bytes of the memory budget. If it is nil or returns false, the handler does
 	// all its work inline.
-	Beside func(bytes int64) bool
+	ReserveOffload func(bytes int64) bool
 
 	// Blocking commands.
-	Waiters *Waiters      // the node's blocked commands; if nil, no command blocks
-	NoBlock bool          // a command that would block replies as if it had timed out
-	Loop    any           // identifies the event loop that serves the waiters in Ready
-	Home    func(*Waiter) // returns a served waiter to its loop; called on any goroutine, without latches
+	Waiters       *Waiters      // the node's blocked commands; if nil, no command blocks
+	NoBlock       bool          // a command that would block replies as if it had timed out
+	Loop          any           // identifies the event loop that serves the waiters in Ready
+	DeliverWaiter func(*Waiter) // returns a served waiter to its loop; called on any goroutine, without latches
 
 	// Transactions.
-	Takes   bool     // commands belong to the distributed transaction that holds their slot locks
-	Notes   *Notes   // records changes for rollback
-	Watcher Watcher  // tracks changes to keys under WATCH
-	Stats   Recorder // counts the commands inside transactions and scripts
+	OwnsSlotLocks bool     // commands belong to the distributed transaction that holds their slot locks
+	UndoLog       *UndoLog // records changes for rollback
+	Watcher       Watcher  // tracks changes to keys under WATCH
+	Stats         Recorder // counts the commands inside transactions and scripts
 	// HasImage is set if KS holds only images of keys (see image.go). It reports whether the key, or hash field, that a
 	// SORT pattern names has been fetched. If one has not, the reply is meaningless.
-	Imaged func(key, field []byte) bool
+	HasImage func(key, field []byte) bool
 }
 
 // Call is the request that a [Ctx] executes.
@@ -62,13 +62,13 @@ type Call struct {
 	Prepared *Prepared // the result that a worker has computed for this write
 
 	// The remaining fields describe this node's part of an AllPrimaries command.
-	Cover *slots.Set        // the slots for which Owned is true, if they cannot change meanwhile
-	Alone bool              // no other node has a part
-	Leave func(slot uint16) // postpones a slot that a transaction has locked; nil if no slot is locked
+	CoveredSlots *slots.Set        // the slots for which Owned is true, if they cannot change meanwhile
+	OnlyPart     bool              // no other node has a part
+	DeferSlot    func(slot uint16) // postpones a slot that a transaction has locked; nil if no slot is locked
 	// StillOwned reports whether the slot that Owned has just accepted has been served here ever since. ResetOwned
 	// clears that state when the part restarts. Both are nil if slots cannot move during the part.
-	Still func(slot uint16) bool
-	Anew  func()
+	StillOwned func(slot uint16) bool
+	ResetOwned func()
 }
 
 // Ctx executes commands, one at a time. The caller uses [Ctx.Load] and [Ctx.Execute], and finds the reply in
@@ -79,32 +79,32 @@ type Ctx struct {
 	Out   resp.Writer  // receives the reply; the caller owns the buffer
 	Ready []*WaitQueue // queues of blocked commands that this command has woken; the caller passes them to [Ctx.Serve]
 
-	mode       mode
-	needsTxn   bool // the outcome is NeedsTransaction
-	slotLocked bool // the outcome is Locked
-	wantsSteps bool
-	full       bool // maxmemory was exceeded at the start, and nothing could be evicted
+	mode             mode
+	needsTxn         bool // the outcome is NeedsTransaction
+	slotLocked       bool // the outcome is Locked
+	wantsIncremental bool
+	outOfMemory      bool // maxmemory was exceeded at the start, and nothing could be evicted
 
-	rest *Rest
-	room int64 // bytes acquired from WorkBudget
+	job        *Job
+	budgetHeld int64 // bytes acquired from WorkBudget
 
-	held   store.LockSet // latches held by a multi-key command
-	more   moreSlots
-	script *scriptRun // nil until the first script runs
-	multi  scriptsNotes
+	latches    store.LockSet // latches held by a multi-key command
+	undeclared undeclaredSlots
+	script     *scriptRun // nil until the first script runs
+	txnScripts txnScriptState
 
-	draws   draws
-	eff     effectState
-	wait    waitState
-	pos     []int // scratch: key positions
-	locked  []uint16
-	slots   []uint16 // scratch: result of keySlots
-	fetched []store.Ref
-	popArgs [][]byte  // scratch: the effect of SPOP
-	elem    [1][]byte // scratch: one list element to push
-	scores  []float64 // scratch: scores of ZADD
-	hll     []byte    // scratch: the HyperLogLog being modified
-	stream  streamScratch
+	random       randomReply
+	eff          effectState
+	wait         waitState
+	pos          []int // scratch: key positions
+	latchedSlots []uint16
+	slots        []uint16 // scratch: result of keySlots
+	prefetched   []store.Ref
+	popArgs      [][]byte  // scratch: the effect of SPOP
+	elem         [1][]byte // scratch: one list element to push
+	scores       []float64 // scratch: scores of ZADD
+	hll          []byte    // scratch: the HyperLogLog being modified
+	stream       streamScratch
 }
 
 // NewCtx returns a Ctx for one goroutine.
@@ -112,9 +112,9 @@ func NewCtx(env Env) Ctx { return Ctx{Env: env} }
 
 // Fork returns a Ctx that continues the current command on another goroutine, or later, within a memory budget. It
 // has neither the arguments, which the caller reuses, nor anything that belongs to an event loop.
-func (c *Ctx) Fork(budget *Workroom) Ctx {
+func (c *Ctx) Fork(budget *WorkBudget) Ctx {
 	f := NewCtx(Env{
-		KS: c.KS, SlotOf: c.SlotOf, Table: c.Table, Node: c.Node, Scripts: c.Scripts, StampOf: c.StampOf, Workroom: budget,
+		KS: c.KS, SlotOf: c.SlotOf, Table: c.Table, Node: c.Node, Scripts: c.Scripts, StampOf: c.StampOf, WorkBudget: budget,
 	})
 	f.Row, f.Caller, f.Slot, f.Now, f.Out.Proto = c.Row, c.Caller, c.Slot, c.Now, c.Out.Proto
 	return f
@@ -128,7 +128,7 @@ func (c *Ctx) Load(caller Caller, conn Conn, args [][]byte, slot uint16, out []b
 }
 
 // TakeWaiter returns and clears the waiter of the last command, or nil if the command did not block.
-func (c *Ctx) Waiting() *Waiter {
+func (c *Ctx) TakeWaiter() *Waiter {
 	w := c.wait.waiter
 	c.wait.waiter = nil
 	return w
@@ -156,7 +156,7 @@ type Conn interface {
 	User() string
 	Authenticated() bool
 	SetAuthenticated(user string)
-	Denied(user string) // records a failed login
+	AuthFailed(user string) // records a failed login
 	// takes effect with the next command; CLIENT REPLY OFF and SKIP append no reply themselves
 	SetReplyMode(m ReplyMode)
 	SetReadOnly(on bool)
@@ -198,7 +198,7 @@ type ClientInfo struct {
 // Node is what data commands need of their node. Any goroutine may call its methods. The administrative commands
 // require more of the same value: see admin.Node.
 type Node interface {
-	News() *broker.Broker
+	Broker() *broker.Broker
 	MaxMemory() int64 // bytes, 0 = no limit
 }
 
@@ -209,5 +209,5 @@ type Recorder interface {
 	Reject(row *Row, reply []byte) // a call was refused; row is nil if unknown
 	// SetErrorPropagated says whether the script that is ending returns the error of its last command, which is already
 	// counted.
-	PassedOn(bool)
+	SetErrorPropagated(bool)
 }

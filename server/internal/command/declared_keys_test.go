@@ -85,7 +85,7 @@ func TestOnlyNamedKeysAreTouched(t *testing.T) {
 }
 
 // Buffered effects are flushed only for keyed commands that Execute latches. Every other write needs a PartFn.
-func TestWritesArePerformed(t *testing.T) {
+func TestAllWritesFlushEffects(t *testing.T) {
 	for i := range testTable.Len() {
 		// scripts write through other commands
 		if row := testTable.At(i); row.Has(Write) && row.PartFn == nil && row.Group != "scripting" &&

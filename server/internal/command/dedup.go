@@ -18,25 +18,25 @@ import (
 // RequestID identifies a retryable request. The zero value means no ID.
 type RequestID struct {
 	writeid.ID
-	Repeat bool // the request may have been applied already
-	Own    bool // the request is back on its client's node; once it blocks here, it supersedes its duplicates
+	Retry    bool // the request may have been applied already
+	AtOrigin bool // the request is back on its client's node; once it blocks here, it supersedes its duplicates
 }
 
 // LocalRequestID returns the ID for a local client's request, which is never retried. It only identifies the writer,
 // for CLIENT TRACKING NOLOOP.
-func OfClient(id uint64) RequestID { return RequestID{ID: writeid.ID{Number: id}} }
+func LocalRequestID(id uint64) RequestID { return RequestID{ID: writeid.ID{Number: id}} }
 
 // Deduplicator prevents retried requests from executing twice, and replicates a command's effects atomically. Except
 // for ConnReplaced and BeginPart, its methods are called under the latches of the slots involved.
-type Once interface {
+type Deduplicator interface {
 	// BufferEffects buffers the effects on the shards in set until FlushEffects.
-	HoldBack(set store.LockSet)
+	BufferEffects(set store.LockSet)
 	// FlushEffects replicates the buffered effects at the end of a command, atomically per slot.
-	Send()
+	FlushEffects()
 
 	// BufferedEffects counts the buffered effects. TruncateEffects keeps only the first n, after a rollback.
-	HeldBack() int
-	TakeBack(n int)
+	BufferedEffects() int
+	TruncateEffects(n int)
 
 	// Before is called before c.Request runs, with its slots sorted and distinct. It writes the reply and returns true
 	// if the request must not run. For a command split by key, it may remove already applied keys from c.Args.
@@ -46,7 +46,7 @@ type Once interface {
 
 	// ConnReplaced returns a flag that is set once c.Request's connection is replaced, which means that the request
 	// will be resent. It returns nil if the request came over no connection.
-	Replaced() *atomic.Bool
+	ConnReplaced() *atomic.Bool
 
 	// BeginPart is called without latches before this node's part of a cluster-wide write. It writes the reply and
 	// returns true if the part must not run.
@@ -56,51 +56,51 @@ type Once interface {
 }
 
 // runDeduplicated runs the handler, unless the request is a duplicate. The caller must hold the keys' latches.
-func (c *Ctx) perform(row *Row) {
-	if c.Request.Origin == 0 || c.Once == nil {
+func (c *Ctx) runDeduplicated(row *Row) {
+	if c.Request.Origin == 0 || c.Dedup == nil {
 		if c.Request.Number != 0 {
-			c.sign()
+			c.attributeToClient()
 		}
-		if !c.Request.Repeat || retryFits(c, row) {
+		if !c.Request.Retry || retryFits(c, row) {
 			c.runHandler(row)
 		}
-		if c.eff.heldBack != 0 {
-			c.eff.heldBack = 0
-			c.Once.Send()
+		if c.eff.buffered != 0 {
+			c.eff.buffered = 0
+			c.Dedup.FlushEffects()
 		}
 		return
 	}
 	start := len(c.Out.B)
-	if c.Once.Before(c, c.keySlots()) {
+	if c.Dedup.Before(c, c.keySlots()) {
 		return
 	}
-	if c.Request.Repeat && !hasWaited(c) && !c.mayWrite(row) {
+	if c.Request.Retry && !wasBlocked(c) && !c.mayWrite(row) {
 		c.Out.Error(resp.ErrNoReplicas)
-	} else if !c.Request.Repeat || retryFits(c, row) {
+	} else if !c.Request.Retry || retryFits(c, row) {
 		c.runHandler(row)
 	}
 	if c.needsTxn { // rolled back, so there is no reply to record
-		c.Once.Send()
+		c.Dedup.FlushEffects()
 		return
 	}
-	c.Once.After(c, c.Out.B[start:])
+	c.Dedup.After(c, c.Out.B[start:])
 }
 
 // attributeToClient tags the command's effects with the client of a [LocalRequestID].
-func (c *Ctx) sign() {
-	if once, ok := c.Once.(interface{ Sign(*Ctx) }); ok {
+func (c *Ctx) attributeToClient() {
+	if dedup, ok := c.Dedup.(interface{ Sign(*Ctx) }); ok {
 		for _, slot := range c.keySlots() {
-			c.holdBack(slot)
+			c.bufferSlotEffects(slot)
 		}
-		if c.eff.heldBack != 0 { // otherwise no flush would clear the tag
-			once.Sign(c)
+		if c.eff.buffered != 0 { // otherwise no flush would clear the tag
+			dedup.Sign(c)
 		}
 	}
 }
 
 // retryFits reports whether a retried request has the memory that it needs, or else replies with the error. Execute
 // cannot check that earlier, because a duplicate needs none.
-func retryFits(c *Ctx, row *Row) bool { return hasRoom(c, row, keySet(c)) }
+func retryFits(c *Ctx, row *Row) bool { return checkCapacity(c, row, keyShards(c)) }
 
 // keySlots returns the sorted, distinct slots of the command's keys.
 func (c *Ctx) keySlots() []uint16 {
@@ -113,7 +113,7 @@ func (c *Ctx) keySlots() []uint16 {
 	for _, i := range pos {
 		c.slots = append(c.slots, c.SlotOf(c.Args[i]))
 	}
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	slices.Sort(c.slots)
@@ -123,12 +123,12 @@ func (c *Ctx) keySlots() []uint16 {
 
 // bufferSlotEffects buffers the slot's effects until the command ends. That is unnecessary for keyspace-wide commands,
 // which emit one effect per slot, and for requests with an ID, which are buffered anyway.
-func (c *Ctx) holdBack(slot uint16) {
-	if c.Once == nil || c.Request.Origin != 0 || c.Row.PartFn != nil {
+func (c *Ctx) bufferSlotEffects(slot uint16) {
+	if c.Dedup == nil || c.Request.Origin != 0 || c.Row.PartFn != nil {
 		return
 	}
-	if set := c.KS.SetOf(slot); c.eff.heldBack&set == 0 {
-		c.eff.heldBack |= set
-		c.Once.HoldBack(set)
+	if set := c.KS.SetOf(slot); c.eff.buffered&set == 0 {
+		c.eff.buffered |= set
+		c.Dedup.BufferEffects(set)
 	}
 }

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	namedKeys     = 8
-	namedKeyBytes = 64
+	maxDescribedKeys     = 8
+	maxDescribedKeyBytes = 64
 )
 
 // Describe returns the command's name and first keys, truncated, for logging. It never includes values.
-func (c *Ctx) Named() string {
+func (c *Ctx) Describe() string {
 	if c.Row == nil {
 		return "none"
 	}
@@ -22,13 +22,13 @@ func (c *Ctx) Named() string {
 		return b.String()
 	}
 	for n, i := range pos {
-		if n == namedKeys {
+		if n == maxDescribedKeys {
 			b.WriteString(" and " + strconv.Itoa(len(pos)-n) + " more")
 			break
 		}
 		key, cut := c.Args[i], ""
-		if len(key) > namedKeyBytes {
-			key, cut = key[:namedKeyBytes], "..."
+		if len(key) > maxDescribedKeyBytes {
+			key, cut = key[:maxDescribedKeyBytes], "..."
 		}
 		b.WriteString(" " + strconv.Quote(string(key)) + cut)
 	}

@@ -10,17 +10,17 @@ import (
 // table of 16 to 32 bytes per string, and copies nothing.
 func distinct(n int, text func(i int) []byte) bool {
 	const index = 1<<32 - 1 // a bucket holds i+1 in its low half, and hash bits in its high half
-	places := make([]uint64, 1<<bits.Len(uint(2*n)))
-	mask, seed := uint64(len(places)-1), maphash.MakeSeed()
+	buckets := make([]uint64, 1<<bits.Len(uint(2*n)))
+	mask, seed := uint64(len(buckets)-1), maphash.MakeSeed()
 	for i := range n {
 		hash := maphash.Bytes(seed, text(i))
 		at := hash & mask
-		for ; places[at] != 0; at = (at + 1) & mask {
-			if (places[at]^hash)&^index == 0 && bytes.Equal(text(int(places[at]&index)-1), text(i)) {
+		for ; buckets[at] != 0; at = (at + 1) & mask {
+			if (buckets[at]^hash)&^index == 0 && bytes.Equal(text(int(buckets[at]&index)-1), text(i)) {
 				return false
 			}
 		}
-		places[at] = hash&^index | uint64(i+1) //nolint:gosec // no payload has 2^32 elements
+		buckets[at] = hash&^index | uint64(i+1) //nolint:gosec // no payload has 2^32 elements
 	}
 	return true
 }

@@ -63,22 +63,22 @@ func writeDocsRow(b *bufio.Writer, r *Row) {
 	}
 	where := ""
 	if r.Fn != nil || r.PartFn != nil {
-		where = r.overNodes()
+		where = r.routingLabel()
 	}
 	cell := func(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", cell(r.Syntax()), r.Since, where, cell(text))
 }
 
 // routingLabel returns the row's entry in the column that says which nodes run it.
-func (r *Row) overNodes() string {
+func (r *Row) routingLabel() string {
 	switch {
 	case r.Has(PerShard):
 		return "shared"
-	case r.Route == Everywhere:
+	case r.Route == AllPrimaries:
 		return "cluster-wide"
 	case r.SlotArg != nil:
 		return "owner"
-	case r.Route == Here:
+	case r.Route == Local:
 		return "here"
 	case r.Split == SplitKeys || r.Split == SplitPairs:
 		return "split"
@@ -93,7 +93,7 @@ func (r *Row) overNodes() string {
 
 // Syntax is the row's syntax in one line: "SET key value [NX | XX] [GET] ...".
 func (r *Row) Syntax() string {
-	s := upper(strings.ReplaceAll(r.full, "|", " "))
+	s := upper(strings.ReplaceAll(r.fullName, "|", " "))
 	if len(r.Sub) > 0 && r.Fn == nil {
 		return s + " subcommand [argument ...]"
 	}

@@ -76,12 +76,12 @@ const (
 )
 
 func keyDump(c *Ctx) {
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if !it.Exists() {
 		c.Out.Null()
 		return
 	}
-	if dumpInSteps(c, it) {
+	if dumpIncrementally(c, it) {
 		return
 	}
 	at := len(c.Out.B)
@@ -91,8 +91,8 @@ func keyDump(c *Ctx) {
 }
 
 // decodePayload returns the payload's value, or an error reply. Its strings may total at most limit bytes.
-func undump(payload []byte, most int) (val restored, refusal string) {
-	r, err := rdb.Open(payload, most)
+func decodePayload(payload []byte, limit int) (val restored, errText string) {
+	r, err := rdb.Open(payload, limit)
 	if err != nil {
 		return nil, errPayload
 	}
@@ -128,7 +128,7 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 			o.replace = true
 		case is(arg, "absttl"):
 			o.absTTL = true
-		case (c.Applying() || c.eff.made) && is(arg, "large"):
+		case (c.Applying() || c.eff.generated) && is(arg, "large"):
 			o.large = true
 		case c.Applying() && is(arg, "extend"):
 			o.extend = true
@@ -153,10 +153,10 @@ func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 }
 
 // intWithin parses argument i as an integer in [0, limit]. It replies with errText if the integer is out of range.
-func intWithin(c *Ctx, i int, most int64, refusal string) (int64, bool) {
+func intWithin(c *Ctx, i int, limit int64, errText string) (int64, bool) {
 	n, ok := IntArg(c, i)
-	if ok && (n < 0 || n > most) {
-		c.Out.Error(refusal)
+	if ok && (n < 0 || n > limit) {
+		c.Out.Error(errText)
 		return 0, false
 	}
 	return n, ok
@@ -169,7 +169,7 @@ func keyRestore(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if it.Exists() && !o.replace && !o.extend {
 		c.Out.Error(resp.ErrBusyKey)
 		return
@@ -178,16 +178,16 @@ func keyRestore(c *Ctx) {
 	if !ok {
 		return
 	}
-	most := c.Table.Limits.Restore
-	if c.Applying() || c.eff.made {
-		most = math.MaxInt
+	limit := c.Table.Limits.Restore
+	if c.Applying() || c.eff.generated {
+		limit = math.MaxInt
 	}
-	val := restoredValue(c, c.Args[3], most)
-	if val == nil || !hasRoomFor(c, val) {
+	val := restoredValue(c, c.Args[3], limit)
+	if val == nil || !checkRestoreCapacity(c, val) {
 		return
 	}
 	if o.extend {
-		extendValue(c, r, it, val)
+		extendStream(c, r, it, val)
 		return
 	}
 	if at != 0 && !o.absTTL {
@@ -199,18 +199,18 @@ func keyRestore(c *Ctx) {
 
 // restoreKey replaces the key with val, and discards its old LRU/LFU data.
 func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o restoreOptions) {
-	passed := at != 0 && hasPassed(c, at)
+	expired := at != 0 && alreadyExpired(c, at)
 	if it.Exists() {
-		if passed {
-			c.byValue()
+		if expired {
+			c.replicateByValue()
 			c.del(r, it)
 			notifyDel(c, r)
 			return
 		}
 		c.KS.Delete(r, it)
-		it = c.find(r)
+		it = c.lookupWrite(r)
 	}
-	if passed {
+	if expired {
 		return
 	}
 	c.eff.large = o.large
@@ -220,7 +220,7 @@ func restoreKey(c *Ctx, r store.Ref, it store.Item, val restored, at int64, o re
 	// LRU/LFU data is local to each node, so IDLETIME and FREQ are not replicated.
 	notifyNew(c, r)
 	notify(c, store.EventGeneric, "restore", r)
-	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
+	emitRestore(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), c.Args[3], o.large)
 }
 
 func dumpRows() []*Row {

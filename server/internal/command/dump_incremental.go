@@ -8,16 +8,16 @@ import (
 )
 
 // incrementalDump serializes a large collection in batches, for DUMP and COPY. The result equals dumpType.encode's.
-type dumping struct {
-	begun bool
-	from  uint64 // scan position in a hash or set
-	some  int    // position in a list or sorted set
-	sum   rdb.Sum
+type incrementalDump struct {
+	begun   bool
+	cursor  uint64 // scan position in a hash or set
+	written int    // position in a list or sorted set
+	sum     rdb.Sum
 }
 
 // largeCollectionLen returns the item's length if it is large enough for incremental work, or 0.
-func manyMembers(it store.Item) (n int) {
-	if !HasPieces(it, false) {
+func largeCollectionLen(it store.Item) (n int) {
+	if !IsChunkable(it, false) {
 		return 0
 	}
 	switch it.Type() {
@@ -35,14 +35,14 @@ func manyMembers(it store.Item) (n int) {
 		n = l.Len()
 	default:
 	}
-	if n < besideElements {
+	if n < offloadThreshold {
 		return 0
 	}
 	return n
 }
 
 // step appends the next batch, and the footer after the last one. The collection must not change between steps.
-func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done bool) {
+func (d *incrementalDump) step(dst []byte, it store.Item, members int) (_ []byte, done bool) {
 	first := !d.begun
 	if first {
 		d.begun, d.sum = true, rdb.SumFrom(len(dst))
@@ -53,32 +53,32 @@ func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done b
 		if first {
 			dst = beginList(dst, l.Chunks())
 		}
-		l.Runs(d.some, min(members, l.Len()-d.some), func(p store.Packed, _ store.Pos, _ int) { // whole chunks
+		l.Runs(d.written, min(members, l.Len()-d.written), func(p store.Packed, _ store.Pos, _ int) { // whole chunks
 			dst = appendListNode(dst, p)
-			d.some += p.Len()
+			d.written += p.Len()
 		})
-		done = d.some == l.Len()
+		done = d.written == l.Len()
 	case store.TypeHash:
 		h := it.Hash()
 		if first {
 			dst = beginHash(dst, &h)
 		}
-		d.from, done = h.ScanExpiry(d.from, members, fieldWriter(&dst, &h))
+		d.cursor, done = h.ScanExpiry(d.cursor, members, fieldWriter(&dst, &h))
 	case store.TypeSet:
 		m := store.MembersOf(it)
 		if first {
 			dst = rdb.AppendLength(rdb.AppendType(dst, rdbSet), uint64(m.Len()))
 		}
-		d.from, done = m.Scan(d.from, members, func(e store.Element) { dst = rdb.AppendString(dst, e.Str) })
+		d.cursor, done = m.Scan(d.cursor, members, func(e store.Element) { dst = rdb.AppendString(dst, e.Str) })
 	default:
 		s := store.ScoresOf(it)
 		if first {
 			dst = rdb.AppendLength(rdb.AppendType(dst, rdbZset2), uint64(s.Len()))
 		}
-		n := min(members, s.Len()-d.some)
-		dst = appendScores(dst, &s, d.some, n)
-		d.some += n
-		done = d.some == s.Len()
+		n := min(members, s.Len()-d.written)
+		dst = appendScores(dst, &s, d.written, n)
+		d.written += n
+		done = d.written == s.Len()
 	}
 	if done {
 		return d.sum.AppendFooter(dst), true
@@ -87,14 +87,14 @@ func (d *dumping) step(dst []byte, it store.Item, members int) (_ []byte, done b
 	return dst, false
 }
 
-func dumpInSteps(c *Ctx, it store.Item) bool {
-	n := manyMembers(it)
+func dumpIncrementally(c *Ctx, it store.Item) bool {
+	n := largeCollectionLen(it)
 	if n == 0 {
 		return false
 	}
 	const header = 24 // bytes reserved for the bulk length, which is known only at the end
-	var d dumping
-	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+	var d incrementalDump
+	return replyIncrementally(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		if !d.begun {
 			c.Out.B = append(c.Out.B, make([]byte, header)...)
 		}

@@ -78,7 +78,7 @@ func TestRestoreAsRedis(t *testing.T) {
 	payloads := map[string][]byte{
 		"GOOD": good, "INT": payloadOf("-77"), "LZF": payloadOf(strings.Repeat("value ", 100)), "EMPTY": {},
 		"SHORT": good[:9], "CUT": good[:len(good)-1], "SPOILT": append([]byte{1}, good[1:]...),
-		"NEWER": newer(good), "ENCODING": body("\x00\xc4\x00"), "TYPE": body("\x1eabc"), "LENGTH": body("\x00\x82abc"),
+		"NEWER": withFutureVersion(good), "ENCODING": body("\x00\xc4\x00"), "TYPE": body("\x1eabc"), "LENGTH": body("\x00\x82abc"),
 		"BADLZF": body("\x00\xc3\x03\x05\x00aaa"), "FAR": body("\x00\x80\x7f\xff\xff\xffabc"),
 	}
 	for _, line := range []string{
@@ -122,7 +122,7 @@ func TestRestoreAsRedis(t *testing.T) {
 }
 
 // withFutureVersion returns the payload with an unknown RDB version and a valid checksum.
-func newer(payload []byte) []byte {
+func withFutureVersion(payload []byte) []byte {
 	p := append(slices.Clone(payload[:len(payload)-10]), 200, 0)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), jones, p))
@@ -131,7 +131,7 @@ func newer(payload []byte) []byte {
 // Restores corrupted payloads with valid checksums. Whatever we accept, Redis must decode to the same value, and
 // whatever Redis rejects, we must reject with the same error. Redis also accepts values that end early or run into the
 // footer.
-func TestSpoiltPayloadsAsRedis(t *testing.T) {
+func TestCorruptPayloadsAsRedis(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -137,7 +137,7 @@ func TestRestoreAccess(t *testing.T) {
 }
 
 // withWidestEncodings re-encodes each element of a listpack in its widest form, which Redis also accepts.
-func longest(p store.Packed) []byte {
+func withWidestEncodings(p store.Packed) []byte {
 	b := append([]byte(nil), "\x00\x00\x00\x00\x00\x00"...)
 	for pos := p.First(); !p.AtEnd(pos); pos, _ = p.Next(pos) {
 		from := len(b)
@@ -173,7 +173,7 @@ func TestRestoreLongEncodings(t *testing.T) {
 		} else {
 			packed = it.Value()
 		}
-		payload := bytes.Replace(want, rdb.AppendString(nil, packed), rdb.AppendString(nil, longest(packed)), 1)
+		payload := bytes.Replace(want, rdb.AppendString(nil, packed), rdb.AppendString(nil, withWidestEncodings(packed)), 1)
 		if bytes.Equal(payload, want) {
 			t.Fatalf("%s: the payload has no packed bytes", line)
 		}

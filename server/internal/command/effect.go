@@ -23,14 +23,14 @@ import (
 
 // effectState tracks the effects of the current command.
 type effectState struct {
-	changed  bool          // a single-key command changed its key, and is replicated verbatim
-	values   bool          // each change is emitted as the key's new state
-	large    bool          // RESTORE must create the large encoding
-	made     bool          // see planGenerated
-	aside    bool          // the result is not kept: see replyResultImage
-	heldBack store.LockSet // shards whose effects are buffered until the command ends
-	args     [][]byte      // scratch: arguments of the effect being emitted
-	num      [24]byte
+	changed   bool          // a single-key command changed its key, and is replicated verbatim
+	byValue   bool          // each change is emitted as the key's new state
+	large     bool          // RESTORE must create the large encoding
+	generated bool          // see planGenerated
+	temporary bool          // the result is not kept: see replyResultImage
+	buffered  store.LockSet // shards whose effects are buffered until the command ends
+	args      [][]byte      // scratch: arguments of the effect being emitted
+	num       [24]byte
 }
 
 var (
@@ -49,26 +49,26 @@ var (
 	zero            = []byte("0")
 )
 
-func (c *Ctx) begin(row *Row) {
+func (c *Ctx) resetEffects(row *Row) {
 	c.eff.changed = false
-	c.eff.values = row.keyed != keyOne
+	c.eff.byValue = row.keyed != keyOne
 }
 
 // replicateByValue emits the command's changes as values instead of verbatim. Call it before the first change.
-func (c *Ctx) byValue() { c.eff.values = true }
+func (c *Ctx) replicateByValue() { c.eff.byValue = true }
 
 // ReplicateAs emits args as the effect instead of the command itself. The caller must hold the slot's latch.
 func (c *Ctx) ReplicateAs(slot uint16, db int, args ...[]byte) {
-	c.eff.changed, c.eff.values = false, true
+	c.eff.changed, c.eff.byValue = false, true
 	c.emit(slot, db, args...)
 }
 
 func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
-	if c.KS.HasSink() && !c.Applying() && !c.eff.aside {
-		c.holdBack(slot)
+	if c.KS.HasSink() && !c.Applying() && !c.eff.temporary {
+		c.bufferSlotEffects(slot)
 		c.eff.args = append(c.eff.args[:0], args...)
 		c.KS.Effect(slot, db, c.eff.args)
-		if cap(c.eff.args) > keepPositions {
+		if cap(c.eff.args) > maxScratchLen {
 			c.eff.args = nil
 		}
 		clear(c.eff.args) // do not retain the client's buffers
@@ -98,7 +98,7 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 }
 
 // lookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.
-func (c *Ctx) read(r store.Ref) store.Item {
+func (c *Ctx) lookupRead(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
 	notifyMiss(c, r, it)
 	return it
@@ -117,7 +117,9 @@ func (c *Ctx) inspect(r store.Ref) store.Item {
 }
 
 // lookupWrite looks up a key that is about to be modified.
-func (c *Ctx) find(r store.Ref) store.Item { return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch)) }
+func (c *Ctx) lookupWrite(r store.Ref) store.Item {
+	return c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch))
+}
 
 // set stores a string with the expiry at (Unix milliseconds, 0 for none).
 func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
@@ -127,10 +129,10 @@ func (c *Ctx) set(r store.Ref, it store.Item, val []byte, at int64) {
 // setAs is set with an explicit encoding, which is replicated too.
 func (c *Ctx) setAs(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.setEncoded(r, it, val, enc, at)
-	if !c.eff.values {
+	if !c.eff.byValue {
 		return it
 	}
-	if args := reencoding(r.Key, enc, store.EncodingOf(val)); args != nil {
+	if args := reencodeEffect(r.Key, enc, store.EncodingOf(val)); args != nil {
 		c.emit(r.Slot, r.DB, args...)
 	}
 	return it
@@ -143,7 +145,7 @@ const longArgument = 1 << 20
 func (c *Ctx) setEncoded(r store.Ref, it store.Item, val []byte, enc store.Encoding, at int64) store.Item {
 	it = c.KS.SetAs(r, it, val, enc, at, c.Now)
 	switch {
-	case !c.eff.values:
+	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
 		c.emit(r.Slot, r.DB, setName, r.Key, val)
@@ -170,7 +172,7 @@ func (c *Ctx) resize(r store.Ref, it store.Item, n int) (store.Item, []byte) {
 
 func (c *Ctx) del(r store.Ref, it store.Item) {
 	c.KS.Delete(r, it)
-	if c.eff.values {
+	if c.eff.byValue {
 		c.emit(r.Slot, r.DB, delName, r.Key)
 	} else {
 		c.eff.changed = true
@@ -179,7 +181,7 @@ func (c *Ctx) del(r store.Ref, it store.Item) {
 
 // EmitNoOps emits one effect that changes nothing in each given slot. The effect repeats the absence or the expiry of
 // the command's first key in that slot. The caller must hold the slots' latches.
-func (c *Ctx) Restate(in []uint16) {
+func (c *Ctx) EmitNoOps(in []uint16) {
 	var left slots.Set
 	for _, slot := range in {
 		left.Add(slot)
@@ -207,7 +209,7 @@ func (c *Ctx) Restate(in []uint16) {
 func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	c.KS.SetExpire(r, it, at)
 	switch {
-	case !c.eff.values:
+	case !c.eff.byValue:
 		c.eff.changed = true
 	case at == 0:
 		c.emit(r.Slot, r.DB, persistName, r.Key)
@@ -233,17 +235,17 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 	}
 	c.Args, c.DB, c.Slot, c.Row = args, db, slot, row
 	c.mode = modeReplicaApply
-	if !hasRoom(c, row, c.KS.SetOf(slot)) {
+	if !checkCapacity(c, row, c.KS.SetOf(slot)) {
 		c.mode = modeNormal
 		return false
 	}
-	c.begin(row)
-	if c.Notes != nil && row.ApplyFn == nil {
-		noteKeys(c, row)
+	c.resetEffects(row)
+	if c.UndoLog != nil && row.ApplyFn == nil {
+		saveKeysForUndo(c, row)
 	}
-	setNoting(c, slot, true)
+	setUndoLogging(c, slot, true)
 	c.invoke(row)
-	setNoting(c, slot, false)
+	setUndoLogging(c, slot, false)
 	c.mode = modeNormal
 	return true
 }
@@ -252,7 +254,7 @@ func (c *Ctx) ApplyLocked(slot uint16, db int, args [][]byte) bool {
 func (c *Ctx) Applying() bool { return c.mode == modeReplicaApply }
 
 // withinSlot reports whether an effect touches only the given slot.
-func (c *Ctx) within(row *Row, args [][]byte, slot uint16) bool {
+func (c *Ctx) withinSlot(row *Row, args [][]byte, slot uint16) bool {
 	if row.ApplyFn != nil {
 		return true
 	}

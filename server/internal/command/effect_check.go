@@ -8,12 +8,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-var errNoRoom = errors.New("the shard of the slot is full")
+var errShardFull = errors.New("the shard of the slot is full")
 
 // effectRow returns the row of an effect, or nil if args is not a valid effect on slot.
 func effectRow(c *Ctx, slot uint16, args [][]byte) *Row {
 	row := c.Table.Lookup(args)
-	if row == nil || !row.Has(Write) || row.Has(SelfLock) || row.Has(scripted) || !row.ArityOK(len(args)) || !c.within(row, args, slot) {
+	if row == nil || !row.Has(Write) || row.Has(SelfLock) || row.Has(scripted) || !row.ArityOK(len(args)) || !c.withinSlot(row, args, slot) {
 		return nil
 	}
 	return row
@@ -27,11 +27,11 @@ func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 	switch row := effectRow(c, slot, args); {
 	case row == nil:
 		return ErrUnknownEffect
-	case row.Flags&(Write|Frees) == Write && !c.KS.Ample(set) && !c.KS.Room(set, blocksFor(args)):
-		return errNoRoom
-	case bytes.EqualFold(args[0], restoreName) && !TakesLong(args):
-		if _, refusal := undump(args[3], math.MaxInt); refusal != "" {
-			return errors.New(refusal)
+	case row.Flags&(Write|FreesMemory) == Write && !c.KS.Ample(set) && !c.KS.Room(set, blocksFor(args)):
+		return errShardFull
+	case bytes.EqualFold(args[0], restoreName) && !IsSlowEffect(args):
+		if _, errText := decodePayload(args[3], math.MaxInt); errText != "" {
+			return errors.New(errText)
 		}
 	}
 	return nil
@@ -50,7 +50,7 @@ var ErrUnknownEffect = errors.New("command: an effect that this node does not kn
 
 // OverwritesKey reports whether an effect fully determines its key, whatever the replica held before. That is true of
 // DEL and of the output of a [KeyEncoder]. Names are compared ignoring case, since effects may be verbatim commands.
-func MakesWhole(args [][]byte) bool {
+func OverwritesKey(args [][]byte) bool {
 	switch name := args[0]; {
 	case bytes.EqualFold(name, delName):
 		return true

@@ -44,39 +44,39 @@ func (c *Ctx) nested() bool { return c.mode == modeTransaction || c.mode == mode
 // runs this node's part, and [Ctx.Join] merges the replies of all parts.
 func (c *Ctx) Execute(row *Row) Outcome {
 	c.Row, c.needsTxn, c.slotLocked = row, false, false
-	if row.Route == Everywhere {
+	if row.Route == AllPrimaries {
 		c.runPart(row)
 		return Done
 	}
-	c.locked = c.locked[:0]
-	c.more.reset()
-	c.full = row.Flags&(Write|DenyOOM) != 0 && !c.makeRoom()
-	if c.full && row.Has(DenyOOM) && !c.Request.Repeat {
+	c.latchedSlots = c.latchedSlots[:0]
+	c.undeclared.reset()
+	c.outOfMemory = row.Flags&(Write|DenyOOM) != 0 && !c.evictIfNeeded()
+	if c.outOfMemory && row.Has(DenyOOM) && !c.Request.Retry {
 		replyRefusal(c, row, resp.ErrOOM)
 		return Done
 	}
-	if !c.Request.Repeat && !c.mayWrite(row) { // a retry is checked after deduplication
+	if !c.Request.Retry && !c.mayWrite(row) { // a retry is checked after deduplication
 		replyRefusal(c, row, resp.ErrNoReplicas)
 		return Done
 	}
-	c.begin(row)
+	c.resetEffects(row)
 	switch {
 	case row.Flags&SelfLock != 0 || row.keyed == keyNone:
 		c.invoke(row)
-		c.CollectAll()
+		c.CollectAllReady()
 	case row.keyed == keyOne:
 		c.KS.LockSlot(c.Slot)
-		if c.KS.AnyTaken() && c.meets(c.Slot) {
+		if c.KS.AnyTaken() && c.hitsSlotLock(c.Slot) {
 			c.KS.UnlockSlot(c.Slot)
 			return Locked
 		}
-		if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, c.KS.SetOf(c.Slot)) {
-			c.perform(row)
+		if row.Flags&Write == 0 || c.Request.Retry || checkCapacity(c, row, c.KS.SetOf(c.Slot)) {
+			c.runDeduplicated(row)
 		}
-		c.collect(c.KS.SetOf(c.Slot))
+		c.collectReady(c.KS.SetOf(c.Slot))
 		c.KS.UnlockSlot(c.Slot)
 	default:
-		return c.runMany(row)
+		return c.executeMultiKey(row)
 	}
 	return c.outcome()
 }
@@ -88,7 +88,7 @@ func (c *Ctx) outcome() Outcome {
 		return Locked
 	case c.needsTxn:
 		return NeedsTransaction
-	case c.rest != nil:
+	case c.job != nil:
 		return Offload
 	}
 	return Done
@@ -111,11 +111,11 @@ func (c *Ctx) invoke(row *Row) {
 // runHandler invokes the handler under the latches of its keys, keeps the undo log if there is one, and emits the
 // effect of a command with one key.
 func (c *Ctx) runHandler(row *Row) {
-	if c.Notes == nil || row.IsInner() { // the commands of a transaction are logged one by one
+	if c.UndoLog == nil || row.IsInternal() { // the commands of a transaction are logged one by one
 		c.invoke(row)
 	} else {
-		set := noteKeys(c, row)
-		c.KS.Noting(set, c.Notes.ofStore())
+		set := saveKeysForUndo(c, row)
+		c.KS.Noting(set, c.UndoLog.storeLog())
 		c.invoke(row)
 		c.KS.Noting(set, nil)
 	}
@@ -126,13 +126,13 @@ func (c *Ctx) runHandler(row *Row) {
 
 // runPart runs this node's part of an AllPrimaries command. The handler takes its own latches.
 func (c *Ctx) runPart(row *Row) {
-	if c.Good != nil && row.Has(Write) && !c.ownGood() {
+	if c.HasMinReplicas != nil && row.Has(Write) && !c.ownedSlotsHaveMinReplicas() {
 		c.Out.Error(resp.ErrNoReplicas)
 		return
 	}
-	c.begin(row)
+	c.resetEffects(row)
 	c.invoke(row)
-	c.CollectAll()
+	c.CollectAllReady()
 }
 
 // Delegate lets the running handler answer with the handler of another command, which must have no keys.
@@ -146,59 +146,59 @@ func (c *Ctx) Delegate(row *Row, args [][]byte) {
 // mayWrite returns false for a write to a slot that does not meet min-replicas-to-write.
 func (c *Ctx) mayWrite(row *Row) bool {
 	// Scripts are checked when they write.
-	if c.Good == nil || !row.Has(Write) || row.Has(scripted) || c.Table.OnlyLooks(row, c.Args) {
+	if c.HasMinReplicas == nil || !row.Has(Write) || row.Has(scripted) || c.Table.IsReadOnlyTransaction(row, c.Args) {
 		return true
 	}
 	if row.keyed == keyOne {
-		return c.Good(c.Slot)
+		return c.HasMinReplicas(c.Slot)
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
 		return true // execution reports the error
 	}
 	for _, i := range pos {
-		if !c.Good(c.SlotOf(c.Args[i])) {
+		if !c.HasMinReplicas(c.SlotOf(c.Args[i])) {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *Ctx) ownGood() bool {
+func (c *Ctx) ownedSlotsHaveMinReplicas() bool {
 	for slot := range uint16(store.Slots) {
-		if c.Owned(slot) && !c.Good(slot) {
+		if c.Owned(slot) && !c.HasMinReplicas(slot) {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *Ctx) runMany(row *Row) Outcome {
-	c.wait.waiter, c.wait.asked = nil, false
+func (c *Ctx) executeMultiKey(row *Row) Outcome {
+	c.wait.waiter, c.wait.blocked = nil, false
 	set, ok := c.lockSet(row)
 	if !ok {
 		return Done
 	}
 	if row.Has(allSlots) {
-		set = everyLock
+		set = allLatches
 	}
 	c.KS.Lock(set)
-	if c.KS.AnyTaken() && c.meetsAny(row) {
+	if c.KS.AnyTaken() && c.hitsAnySlotLock(row) {
 		c.KS.Unlock(set)
 		return Locked
 	}
-	c.held = set
-	if row.Flags&Write == 0 || c.Request.Repeat || hasRoom(c, row, set) {
-		c.perform(row)
+	c.latches = set
+	if row.Flags&Write == 0 || c.Request.Retry || checkCapacity(c, row, set) {
+		c.runDeduplicated(row)
 	}
-	if c.wait.asked {
-		joinQueues(c, set)
+	if c.wait.blocked {
+		registerWaiter(c, set)
 	}
-	c.collect(c.held) // a script may have taken more latches
-	c.KS.Unlock(c.held)
+	c.collectReady(c.latches) // a script may have taken more latches
+	c.KS.Unlock(c.latches)
 	if c.wait.waiter != nil {
 		return Blocked
 	}
@@ -208,59 +208,59 @@ func (c *Ctx) runMany(row *Row) Outcome {
 // lockSet returns the latches of the command's keys. If the keys cannot be parsed, it replies with an error.
 func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
 		c.Out.Error(err.Error())
 		return 0, false
 	}
-	if c.locked = c.locked[:0]; cap(c.locked) > keepPositions {
-		c.locked = nil
+	if c.latchedSlots = c.latchedSlots[:0]; cap(c.latchedSlots) > maxScratchLen {
+		c.latchedSlots = nil
 	}
 	for n, i := range pos {
 		slot := c.SlotOf(c.Args[i])
 		set |= c.KS.SetOf(slot)
-		c.locked = append(c.locked, slot)
-		if len(pos) > 1 && n < maxFetched {
-			c.fetch(slot, c.Args[i], n == min(len(pos), maxFetched)-1)
+		c.latchedSlots = append(c.latchedSlots, slot)
+		if len(pos) > 1 && n < maxPrefetched {
+			c.prefetch(slot, c.Args[i], n == min(len(pos), maxPrefetched)-1)
 		}
 	}
 	return set, true
 }
 
 // maxPrefetched limits how many keys of a command are prefetched, so that they are still in the L2 cache when used.
-const maxFetched = 8 * store.MaxFetch
+const maxPrefetched = 8 * store.MaxFetch
 
 // prefetch batches keys so that the CPU cache misses of their lookups overlap.
-func (c *Ctx) fetch(slot uint16, key []byte, last bool) {
-	c.fetched = append(c.fetched, c.KS.Ref(slot, c.DB, key))
-	if last || len(c.fetched) == store.MaxFetch {
-		c.KS.Fetch(c.fetched)
-		clear(c.fetched) // do not retain the caller's keys
-		c.fetched = c.fetched[:0]
+func (c *Ctx) prefetch(slot uint16, key []byte, last bool) {
+	c.prefetched = append(c.prefetched, c.KS.Ref(slot, c.DB, key))
+	if last || len(c.prefetched) == store.MaxFetch {
+		c.KS.Fetch(c.prefetched)
+		clear(c.prefetched) // do not retain the caller's keys
+		c.prefetched = c.prefetched[:0]
 	}
 }
 
 // LatchedSlots returns the slot of each key of the last multi-key command. The result is valid until the next command.
 // For a OneKey row, use c.Slot.
-func (c *Ctx) Locked() []uint16 { return c.locked }
+func (c *Ctx) LatchedSlots() []uint16 { return c.latchedSlots }
 
 // maxScratchLen is the largest scratch slice that a Ctx keeps, so that a huge command does not pin memory.
-const keepPositions = 1024
+const maxScratchLen = 1024
 
 // EvictBudget limits how long eviction may hold up a command or other work. It equals Redis's
 // maxmemory-eviction-tenacity of 10.
 const EvictBudget = 500 * time.Microsecond
 
 // OutOfMemory evicts keys if needed, and reports whether a DenyOOM command would still be refused.
-func (c *Ctx) LacksMemory() bool { return !c.makeRoom() }
+func (c *Ctx) OutOfMemory() bool { return !c.evictIfNeeded() }
 
 // evictIfNeeded evicts keys before a write if maxmemory is exceeded. It returns false if nothing can be evicted.
 // Running out of EvictBudget counts as success, because later writes continue the eviction.
 //
 // Unlike in Redis, reads do not evict. Background eviction removes the excess that the last write left.
-func (c *Ctx) makeRoom() bool {
+func (c *Ctx) evictIfNeeded() bool {
 	if c.Node == nil {
 		return true
 	}
@@ -268,5 +268,5 @@ func (c *Ctx) makeRoom() bool {
 	if limit <= 0 || !c.KS.OverMemory(limit) {
 		return true
 	}
-	return c.KS.Evict(c.Now, limit, EvictBudget, c.Owned) != store.EvictNothing || c.Relief != nil && c.Relief()
+	return c.KS.Evict(c.Now, limit, EvictBudget, c.Owned) != store.EvictNothing || c.RemoteEviction != nil && c.RemoteEviction()
 }

@@ -65,7 +65,7 @@ func TestExecuteOutcomes(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	c.Waiters = NewWaiters(c.KS, DefaultWaitLimits)
-	c.Beside = func(int64) bool { return true }
+	c.ReserveOffload = func(int64) bool { return true }
 	c.Serves = func(uint16) bool { return false }
 
 	check := func(want Outcome, words ...string) {
@@ -84,14 +84,14 @@ func TestExecuteOutcomes(t *testing.T) {
 	check(Done, "INCR", "k") // an error is a reply
 
 	check(Blocked, "BLPOP", "list", "0")
-	c.Waiting().End()
+	c.TakeWaiter().Cancel()
 
 	check(NeedsTransaction, "EVAL", "return redis.call('GET', 'undeclared')", "1", "k")
 	check(Done, "GET", "k")
 
-	check(Done, append([]string{"RPUSH", "long"}, slices.Repeat([]string{"1"}, besideElements)...)...)
+	check(Done, append([]string{"RPUSH", "long"}, slices.Repeat([]string{"1"}, offloadThreshold)...)...)
 	check(Offload, "SORT_RO", "long")
-	c.TakeRest()
+	c.TakeJob()
 
 	slot := c.SlotOf([]byte("k"))
 	c.KS.LockSlot(slot)
@@ -99,6 +99,6 @@ func TestExecuteOutcomes(t *testing.T) {
 	c.KS.UnlockSlot(slot)
 	check(Locked, "GET", "k")
 	check(Locked, "MGET", "long", "k")
-	c.Takes = true
+	c.OwnsSlotLocks = true
 	check(Done, "GET", "k")
 }

@@ -80,13 +80,13 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 		at += c.Now
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if !it.Exists() || !cond.allows(it.ExpireAt(), at) {
 		c.Out.Int(0)
 		return
 	}
-	c.byValue()
-	if hasPassed(c, at) {
+	c.replicateByValue()
+	if alreadyExpired(c, at) {
 		c.del(r, it)
 		notifyDel(c, r)
 	} else {
@@ -98,7 +98,7 @@ func setExpiry(c *Ctx, unit expiryUnit) {
 
 func keyPersist(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if !it.Exists() || it.ExpireAt() == 0 {
 		c.Out.Int(0)
 		return
@@ -108,18 +108,20 @@ func keyPersist(c *Ctx) {
 	c.Out.Int(1)
 }
 
-func keyTtl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return toSeconds(left(it, c.Now)) }) }
-
-func keyPttl(c *Ctx) { timeLeft(c, func(it store.Item) int64 { return left(it, c.Now) }) }
-
-func keyExpiretime(c *Ctx) {
-	timeLeft(c, func(it store.Item) int64 { return toSeconds(it.ExpireAt()) })
+func keyTtl(c *Ctx) {
+	replyExpiry(c, func(it store.Item) int64 { return toSeconds(remainingTTL(it, c.Now)) })
 }
 
-func keyPexpiretime(c *Ctx) { timeLeft(c, store.Item.ExpireAt) }
+func keyPttl(c *Ctx) { replyExpiry(c, func(it store.Item) int64 { return remainingTTL(it, c.Now) }) }
+
+func keyExpiretime(c *Ctx) {
+	replyExpiry(c, func(it store.Item) int64 { return toSeconds(it.ExpireAt()) })
+}
+
+func keyPexpiretime(c *Ctx) { replyExpiry(c, store.Item.ExpireAt) }
 
 // replyExpiry replies with -2 for a missing key, -1 for a key without expiry, and otherwise the result of show.
-func timeLeft(c *Ctx, show func(store.Item) int64) {
+func replyExpiry(c *Ctx, show func(store.Item) int64) {
 	switch it := c.peek(c.ref(1)); {
 	case !it.Exists():
 		c.Out.Int(-2)
@@ -130,7 +132,7 @@ func timeLeft(c *Ctx, show func(store.Item) int64) {
 	}
 }
 
-func left(it store.Item, now int64) int64 { return max(0, it.ExpireAt()-now) }
+func remainingTTL(it store.Item, now int64) int64 { return max(0, it.ExpireAt()-now) }
 
 // toSeconds rounds to the nearest second without overflowing.
 func toSeconds(ms int64) int64 {

@@ -127,7 +127,7 @@ func expireRows() []*Row {
 			Fn: keyPttl,
 		},
 		{
-			Name: "persist", Arity: 2, Flags: Write | Frees | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "persist", Arity: 2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Has a key expire no more.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},

@@ -19,8 +19,8 @@ func callFunction(c *Ctx) {
 		return
 	}
 	functions := c.Scripts.Functions()
-	if c.multi.on {
-		functions = c.multi.functions
+	if c.txnScripts.active {
+		functions = c.txnScripts.functions
 	}
 	fn := functions.Find(c.Args[1])
 	if fn == nil {
@@ -28,7 +28,7 @@ func callFunction(c *Ctx) {
 		return
 	}
 	// Transactions also skip known slow functions, because interrupting one discards its library's Lua state.
-	if (!c.nested() || c.multi.on) && fn.IsLong() || c.multi.isLong() {
+	if (!c.nested() || c.txnScripts.active) && fn.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return
 	}
@@ -36,7 +36,7 @@ func callFunction(c *Ctx) {
 	if r == nil {
 		return
 	}
-	outer := beginInner(c)
+	outer := enterScriptMode(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
 	if endScript(c, r, &outer, reply) {
 		fn.WasLong()

@@ -45,21 +45,21 @@ func geoRows() []*Row {
 			Fn:      geoSearch,
 		}),
 		geoRow(Row{
-			Name: "geosearchstore", Arity: -8, Flags: Write | DenyOOM | Stores, LastKey: 2, Since: "6.2.0", Complexity: searchComplexity,
+			Name: "geosearchstore", Arity: -8, Flags: Write | DenyOOM | StoresResult, LastKey: 2, Since: "6.2.0", Complexity: searchComplexity,
 			Summary: "Finds the members in a circle or a rectangle, and stores them.",
 			Specs:   []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), OneKeySpec(KeyRO|KeyAccess, 2)},
 			Params: append(append([]Param{KeyParam("destination", 0), KeyParam("source", 1)}, searchParams()...),
 				TokenParam("storedist", "STOREDIST").Opt()),
 			History: [][2]string{upperUnits},
 			Note:    digitsNote,
-			Effect:  Effect{Room: copiesKey}, Fn: geoSearchStore,
+			Effect:  Effect{ExtraBytes: copyCost}, Fn: geoSearchStore,
 		}),
 		radiusRow(Row{
-			Name: "georadius", Flags: Write | DenyOOM | Stores | MovableKeys, Since: "3.2.0",
+			Name: "georadius", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "3.2.0",
 			Summary:    "Finds the members in a circle around a position. Can store them, too.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`"},
 			History:    [][2]string{anyAdded, upperUnits},
-			Effect:     Effect{event: "georadiusstore", Room: copiesKey}, Fn: geoRadius,
+			Effect:     Effect{event: "georadiusstore", ExtraBytes: copyCost}, Fn: geoRadius,
 		}, false),
 		radiusRow(Row{
 			Name: "georadius_ro", Flags: ReadOnly, Since: "3.2.10",
@@ -69,11 +69,11 @@ func geoRows() []*Row {
 			Fn:         geoRadiusRO,
 		}, false),
 		radiusRow(Row{
-			Name: "georadiusbymember", Flags: Write | DenyOOM | Stores | MovableKeys, Since: "3.2.0",
+			Name: "georadiusbymember", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "3.2.0",
 			Summary:    "Finds the members in a circle around a member. Can store them, too.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`"},
 			History:    [][2]string{upperUnits},
-			Effect:     Effect{event: "georadiusstore", Room: copiesKey}, Fn: geoRadiusByMember,
+			Effect:     Effect{event: "georadiusstore", ExtraBytes: copyCost}, Fn: geoRadiusByMember,
 		}, true),
 		radiusRow(Row{
 			Name: "georadiusbymember_ro", Flags: ReadOnly, Since: "3.2.10",
@@ -123,8 +123,8 @@ func radiusRow(r Row, byMember bool) *Row {
 		r.Specs = []KeySpec{
 			OneKeySpec(KeyRO|KeyAccess, 1), radiusStoreSpec("STORE", -r.Arity), radiusStoreSpec("STOREDIST", -r.Arity),
 		}
-		r.Params = append(r.Params, OneOf("store", KeyParam("storekey", 1).ShownAs("key").WithToken("STORE"),
-			KeyParam("storedistkey", 2).ShownAs("key").WithToken("STOREDIST")).Opt())
+		r.Params = append(r.Params, OneOf("store", KeyParam("storekey", 1).WithDisplay("key").WithToken("STORE"),
+			KeyParam("storedistkey", 2).WithDisplay("key").WithToken("STOREDIST")).Opt())
 	}
 	return geoRow(r)
 }

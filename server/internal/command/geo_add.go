@@ -30,13 +30,13 @@ options:
 	var few [16]float64
 	scores := few[:0]
 	for at := i; at < len(c.Args); at += 3 {
-		p, ok := placeArg(c, at)
+		p, ok := pointArg(c, at)
 		if !ok {
 			return
 		}
 		scores = append(scores, geo.Encode(p))
 	}
-	added, updated, ok := addPlaces(c, scores, i+2, mode)
+	added, updated, ok := addPoints(c, scores, i+2, mode)
 	switch {
 	case !ok:
 	case ch:

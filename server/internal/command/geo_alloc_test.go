@@ -4,7 +4,7 @@ package command
 
 import "testing"
 
-func TestGeoSearchAllocates(t *testing.T) {
+func TestGeoSearchDoesNotAllocate(t *testing.T) {
 	cl := newCluster(1)
 	cl.text(sicily)
 	c := cl.nodes[0]

@@ -10,74 +10,74 @@ import (
 )
 
 // geoResults holds the members that a search found. Small instances are pooled.
-type geoFindings struct {
-	list    []geoFinding
+type geoResults struct {
+	list    []geoResult
 	members []byte
 }
 
-type geoFinding struct {
+type geoResult struct {
 	start, end int // the member's name in geoResults.members
-	at         int // order of discovery, which breaks ties in distance
+	seq        int // order of discovery, which breaks ties in distance
 	score      float64
-	place      geo.Point
+	point      geo.Point
 	dist       float64 // metres
 }
 
-var findings = sync.Pool{New: func() any { return new(geoFindings) }}
+var geoResultsPool = sync.Pool{New: func() any { return new(geoResults) }}
 
 const (
-	keepFindings    = 4096
-	keepFindingsMem = 256 << 10
+	maxPooledResults     = 4096
+	maxPooledResultBytes = 256 << 10
 )
 
 // runGeoSearch runs a search of the key at argument source.
 func runGeoSearch(c *Ctx, source int, kind searchKind) {
-	q := geoQuery{kind: kind, it: c.read(c.ref(source))}
+	q := geoQuery{kind: kind, it: c.lookupRead(c.ref(source))}
 	if wrongType(c, q.it, store.TypeZset) || !q.parse(c, source+1) {
 		return
 	}
-	f := findings.Get().(*geoFindings)
+	f := geoResultsPool.Get().(*geoResults)
 	if q.it.Exists() {
 		if q.dest > 0 && storePrepared(c, c.ref(q.dest)) {
 			return
 		}
-		if !q.any && f.loads(c, &q, source) {
-			leaveSearch(c, q, f)
+		if !q.any && f.copyForOffload(c, &q, source) {
+			offloadSearch(c, q, f)
 			return
 		}
 		f.search(&q)
 	}
 	if q.dest > 0 {
-		storeFindings(c, &q, f)
+		storeGeoResults(c, &q, f)
 	} else {
-		writeFindings(c, &q, f)
+		writeGeoResults(c, &q, f)
 	}
-	if cap(f.list) <= keepFindings && cap(f.members) <= keepFindingsMem {
+	if cap(f.list) <= maxPooledResults && cap(f.members) <= maxPooledResultBytes {
 		f.list, f.members = f.list[:0], f.members[:0]
-		findings.Put(f)
+		geoResultsPool.Put(f)
 	}
 }
 
 // search collects the members inside the shape, sorted and limited as requested.
-func (f *geoFindings) search(q *geoQuery) {
-	enough := int64(-1)
+func (f *geoResults) search(q *geoQuery) {
+	limit := int64(-1)
 	if q.any {
-		enough = q.count
+		limit = q.count
 	}
 	q.shape.Prepare()
 	scores := store.ScoresOf(q.it)
 	q.shape.EachCell(func(cell geo.Cell) bool {
-		if enough >= 0 && int64(len(f.list)) >= enough {
+		if limit >= 0 && int64(len(f.list)) >= limit {
 			return false
 		}
-		f.searchCell(q, &scores, cell, enough)
+		f.searchCell(q, &scores, cell, limit)
 		return true
 	})
 	f.sort(q)
 }
 
 // searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
-func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, enough int64) {
+func (f *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
@@ -95,15 +95,15 @@ func (f *geoFindings) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cel
 		}
 		start := len(f.members)
 		f.members = member.Append(f.members)
-		f.list = append(f.list, geoFinding{start, len(f.members), len(f.list), score, p, d})
-		if enough >= 0 && int64(len(f.list)) >= enough {
+		f.list = append(f.list, geoResult{start, len(f.members), len(f.list), score, p, d})
+		if limit >= 0 && int64(len(f.list)) >= limit {
 			return
 		}
 	}
 }
 
 // sort orders and truncates the results. COUNT without ANY implies ascending order.
-func (f *geoFindings) sort(q *geoQuery) {
+func (f *geoResults) sort(q *geoQuery) {
 	order, n := q.order, len(f.list)
 	if q.count > 0 {
 		n = int(min(q.count, int64(n)))
@@ -114,22 +114,22 @@ func (f *geoFindings) sort(q *geoQuery) {
 	switch {
 	case order == 0 || n == 0:
 	case n == len(f.list):
-		slices.SortFunc(f.list, func(x, y geoFinding) int {
+		slices.SortFunc(f.list, func(x, y geoResult) int {
 			if nearer := cmp.Compare(x.dist, y.dist); nearer != 0 {
 				return order * nearer
 			}
-			return cmp.Compare(x.at, y.at)
+			return cmp.Compare(x.seq, y.seq)
 		})
 	default:
-		partialSort(f.list, 0, n-1, func(x, y *geoFinding) int { return order * cmp.Compare(x.dist, y.dist) })
+		partialSort(f.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
 	}
 	f.list = f.list[:n]
 }
 
-func (f *geoFindings) member(i int) []byte { return f.members[f.list[i].start:f.list[i].end] }
+func (f *geoResults) member(i int) []byte { return f.members[f.list[i].start:f.list[i].end] }
 
-func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
-	more := count(q.withDist, q.withHash, q.withPlace)
+func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
+	more := countTrue(q.withDist, q.withHash, q.withCoord)
 	c.Out.Array(len(f.list))
 	for i := range f.list {
 		e := &f.list[i]
@@ -143,14 +143,14 @@ func writeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
 		if q.withHash {
 			c.Out.Int(int64(geo.ScoreBits(e.score))) //nolint:gosec // as wide
 		}
-		if q.withPlace {
-			writePlace(c, e.place)
+		if q.withCoord {
+			writePoint(c, e.point)
 		}
 	}
 }
 
 // storeGeoResults stores the results, scored by geohash or distance, and replies with their number.
-func storeFindings(c *Ctx, q *geoQuery, f *geoFindings) {
+func storeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
 	for i := range f.list {
 		if e := &f.list[i]; q.storeDist {
 			e.score = e.dist / q.shape.Unit

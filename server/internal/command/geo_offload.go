@@ -7,9 +7,9 @@ import (
 
 // copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
 // members of all cells that overlap the shape.
-func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
+func (f *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 	scores := store.ScoresOf(q.it)
-	if scores.Len() < besideElements {
+	if scores.Len() < offloadThreshold {
 		return false
 	}
 	q.shape.Prepare()
@@ -22,14 +22,14 @@ func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
 		runs, total = append(runs, run{rank, n}), total+n
 		return true
 	})
-	may := c.mayLeave
+	may := c.tryOffload
 	if q.dest > 0 {
-		may = c.mayPrepare
+		may = c.tryOffloadWrite
 	}
 	if !may(total, i, i+1) {
 		return false
 	}
-	f.list, f.members = make([]geoFinding, 0, total), make([]byte, 0, q.it.Size())
+	f.list, f.members = make([]geoResult, 0, total), make([]byte, 0, q.it.Size())
 	for _, r := range runs {
 		for it := scores.Range(r.rank, r.n, false); ; {
 			member, score, ok := it.Next()
@@ -38,19 +38,19 @@ func (f *geoFindings) loads(c *Ctx, q *geoQuery, i int) bool {
 			}
 			start := len(f.members)
 			f.members = member.Append(f.members)
-			f.list = append(f.list, geoFinding{start: start, end: len(f.members), score: score})
+			f.list = append(f.list, geoResult{start: start, end: len(f.members), score: score})
 		}
 	}
 	return true
 }
 
 // filter drops the results outside the shape.
-func (f *geoFindings) sift(q *geoQuery) {
+func (f *geoResults) filter(q *geoQuery) {
 	n := 0
 	for _, e := range f.list {
-		e.place, e.at = geo.Decode(e.score), n
+		e.point, e.seq = geo.Decode(e.score), n
 		var inside bool
-		if e.dist, inside = q.shape.Distance(e.place); inside {
+		if e.dist, inside = q.shape.Distance(e.point); inside {
 			f.list[n] = e
 			n++
 		}
@@ -59,12 +59,12 @@ func (f *geoFindings) sift(q *geoQuery) {
 }
 
 // offloadSearch finishes a search on a worker. q is passed by value, so that it does not escape on the inline path.
-func leaveSearch(c *Ctx, q geoQuery, f *geoFindings) {
+func offloadSearch(c *Ctx, q geoQuery, f *geoResults) {
 	q.it = store.Item{}
 	if q.dest > 0 {
 		slot := c.ref(q.dest).Slot
-		prepareWrite(c, func(c *Ctx) any {
-			f.sift(&q)
+		offloadWrite(c, func(c *Ctx) any {
+			f.filter(&q)
 			f.sort(&q)
 			members := make([]store.Scored, len(f.list))
 			for i := range f.list {
@@ -77,9 +77,9 @@ func leaveSearch(c *Ctx, q geoQuery, f *geoFindings) {
 		})
 		return
 	}
-	c.leave(func(c *Ctx) {
-		f.sift(&q)
+	c.offload(func(c *Ctx) {
+		f.filter(&q)
 		f.sort(&q)
-		writeFindings(c, &q, f)
+		writeGeoResults(c, &q, f)
 	})
 }

@@ -10,14 +10,14 @@ import (
 )
 
 func geoPos(c *Ctx) {
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeZset) {
 		return
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		if score, ok := geoScoreOf(it, member); ok {
-			writePlace(c, geo.Decode(score))
+			writePoint(c, geo.Decode(score))
 		} else {
 			c.Out.NullArray()
 		}
@@ -25,7 +25,7 @@ func geoPos(c *Ctx) {
 }
 
 func geoHash(c *Ctx) {
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeZset) {
 		return
 	}
@@ -52,7 +52,7 @@ func geoDist(c *Ctx) {
 			return
 		}
 	}
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeZset) {
 		return
 	}
@@ -71,7 +71,7 @@ func writeDistance(c *Ctx, d float64) {
 	c.Out.Bulk(strconv.AppendFloat(buf[:0], d, 'f', 4, 64))
 }
 
-func writePlace(c *Ctx, p geo.Point) {
+func writePoint(c *Ctx, p geo.Point) {
 	c.Out.Array(2)
 	writeDegrees(c, p.Lon)
 	writeDegrees(c, p.Lat)
@@ -95,7 +95,7 @@ func writeDegrees(c *Ctx, f float64) {
 }
 
 // pointArg parses arguments i and i+1 as longitude and latitude, or replies with an error.
-func placeArg(c *Ctx, i int) (p geo.Point, ok bool) {
+func pointArg(c *Ctx, i int) (p geo.Point, ok bool) {
 	if p.Lon, ok = geoFloatArg(c, i, resp.ErrNotFloat); !ok {
 		return p, false
 	}
@@ -122,10 +122,10 @@ func sixDigits(f float64) string {
 }
 
 // geoFloatArg parses argument i as a float, or replies with errText.
-func geoFloatArg(c *Ctx, i int, refusal string) (float64, bool) {
+func geoFloatArg(c *Ctx, i int, errText string) (float64, bool) {
 	f, ok := store.ParseScore(c.Args[i])
 	if !ok {
-		c.Out.Error(refusal)
+		c.Out.Error(errText)
 	}
 	return f, ok
 }

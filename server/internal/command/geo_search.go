@@ -10,7 +10,7 @@ import (
 type searchKind uint8
 
 const (
-	fromPlace  searchKind = 1 << iota // GEORADIUS
+	fromLonLat searchKind = 1 << iota // GEORADIUS
 	fromMember                        // GEORADIUSBYMEMBER
 	storable                          // STORE and STOREDIST are options
 	byOptions                         // GEOSEARCH and GEOSEARCHSTORE: the centre and the shape are options
@@ -21,9 +21,9 @@ func geoSearch(c *Ctx) { runGeoSearch(c, 1, byOptions) }
 
 func geoSearchStore(c *Ctx) { runGeoSearch(c, 2, byOptions|toKey) }
 
-func geoRadius(c *Ctx) { runGeoSearch(c, 1, fromPlace|storable) }
+func geoRadius(c *Ctx) { runGeoSearch(c, 1, fromLonLat|storable) }
 
-func geoRadiusRO(c *Ctx) { runGeoSearch(c, 1, fromPlace) }
+func geoRadiusRO(c *Ctx) { runGeoSearch(c, 1, fromLonLat) }
 
 func geoRadiusByMember(c *Ctx) { runGeoSearch(c, 1, fromMember|storable) }
 
@@ -33,9 +33,9 @@ type geoQuery struct {
 	kind                          searchKind
 	it                            store.Item // the sorted set
 	shape                         geo.Shape
-	member, place                 bool // FROMMEMBER, FROMLONLAT
+	member, lonLat                bool // FROMMEMBER, FROMLONLAT
 	circle, box                   bool // BYRADIUS, BYBOX
-	withDist, withHash, withPlace bool
+	withDist, withHash, withCoord bool
 	order                         int // 1 ascending, -1 descending, 0 unsorted
 	any                           bool
 	count                         int64 // 0 = all
@@ -47,9 +47,9 @@ type geoQuery struct {
 // missing member takes precedence over later errors.
 func (q *geoQuery) parse(c *Ctx, i int) bool {
 	switch {
-	case q.kind&fromPlace != 0:
+	case q.kind&fromLonLat != 0:
 		var ok bool
-		if q.shape.Center, ok = placeArg(c, i); !ok || !q.circleArgs(c, i+2) {
+		if q.shape.Center, ok = pointArg(c, i); !ok || !q.circleArgs(c, i+2) {
 			return false
 		}
 		i += 4
@@ -74,8 +74,8 @@ func (q *geoQuery) parse(c *Ctx, i int) bool {
 		}
 		i += n
 	}
-	if refusal := q.contradiction(c); refusal != "" {
-		c.Out.Error(refusal)
+	if errText := q.conflict(c); errText != "" {
+		c.Out.Error(errText)
 		return false
 	}
 	return true
@@ -90,7 +90,7 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 	case is(arg, "withhash"):
 		q.withHash = true
 	case is(arg, "withcoord"):
-		q.withPlace = true
+		q.withCoord = true
 	case is(arg, "any"):
 		q.any = true
 	case is(arg, "asc"):
@@ -117,12 +117,12 @@ func (q *geoQuery) plainOption(c *Ctx, i int) (n int, known, ok bool) {
 // shapeOption is plainOption for the centre and the shape.
 func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 	switch arg, left := c.Args[i], len(c.Args)-i-1; {
-	case is(arg, "frommember") && left >= 1 && !q.place:
+	case is(arg, "frommember") && left >= 1 && !q.lonLat:
 		q.member = true
 		return 2, true, !q.it.Exists() || q.memberArg(c, i+1)
 	case is(arg, "fromlonlat") && left >= 2 && !q.member:
-		q.place = true
-		q.shape.Center, ok = placeArg(c, i+1)
+		q.lonLat = true
+		q.shape.Center, ok = pointArg(c, i+1)
 		return 3, true, ok
 	case is(arg, "byradius") && left >= 2 && !q.box:
 		q.circle = true
@@ -135,16 +135,16 @@ func (q *geoQuery) shapeOption(c *Ctx, i int) (n int, known, ok bool) {
 }
 
 // conflict returns the error for incompatible options, or "".
-func (q *geoQuery) contradiction(c *Ctx) string {
+func (q *geoQuery) conflict(c *Ctx) string {
 	searching := q.kind&byOptions != 0
 	switch {
-	case q.dest > 0 && (q.withDist || q.withHash || q.withPlace):
+	case q.dest > 0 && (q.withDist || q.withHash || q.withCoord):
 		name := "STORE option in GEORADIUS"
 		if searching {
 			name = "GEOSEARCHSTORE"
 		}
 		return "ERR " + name + " is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
-	case searching && !q.member && !q.place:
+	case searching && !q.member && !q.lonLat:
 		return "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for " + string(c.Args[0])
 	case searching && !q.circle && !q.box:
 		return "ERR exactly one of BYRADIUS and BYBOX can be specified for " + string(c.Args[0])

@@ -9,7 +9,7 @@ import (
 const sicily = "GEOADD {s}g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania"
 
 // Covers the examples in Redis's documentation, and cases that random commands miss.
-func TestGeoByTheBook(t *testing.T) {
+func TestGeoDocumentedExamples(t *testing.T) {
 	cl := newCluster(1)
 	wantReply(t, cl, sicily, ":2")
 	wantReply(t, cl, sicily, ":0")

@@ -13,9 +13,9 @@ func geoScoreOf(it store.Item, member []byte) (float64, bool) {
 }
 
 // addPoints assigns scores to every third argument, starting at first. ok is false after an error reply.
-func addPlaces(c *Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
+func addPoints(c *Ctx, scores []float64, first int, mode store.AddMode) (added, updated int64, ok bool) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeZset) {
 		return 0, 0, false
 	}
@@ -36,8 +36,8 @@ func addPlaces(c *Ctx, scores []float64, first int, mode store.AddMode) (added, 
 }
 
 // storeScores overwrites the key with the results, or deletes it if there are none.
-func storeScores(c *Ctx, r store.Ref, f *geoFindings) {
-	it := c.find(r)
+func storeScores(c *Ctx, r store.Ref, f *geoResults) {
+	it := c.lookupWrite(r)
 	notifyStore(c, c.Row, r, it, len(f.list) == 0)
 	if len(f.list) == 0 {
 		if it.Exists() {

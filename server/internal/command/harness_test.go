@@ -111,7 +111,7 @@ func (cl *cluster) do(args ...[]byte) []byte {
 		return cl.on(0, args, func(c *Ctx) { c.Out.Error(err) })
 	}
 	row := testTable.Lookup(args)
-	if row.Route == Everywhere {
+	if row.Route == AllPrimaries {
 		var parts [][]byte
 		for i := range cl.nodes {
 			parts = append(parts, cl.on(i, args, func(c *Ctx) { c.Execute(row) }))
@@ -125,22 +125,22 @@ func (cl *cluster) do(args ...[]byte) []byte {
 	if len(pos) == 0 {
 		return cl.on(0, args, func(c *Ctx) { c.Execute(row) })
 	}
-	owners := make([]int, len(pos))
+	primaries := make([]int, len(pos))
 	several := false
 	for i, p := range pos {
-		owners[i] = int(c.SlotOf(args[p])) % len(cl.nodes)
-		several = several || owners[i] != owners[0]
+		primaries[i] = int(c.SlotOf(args[p])) % len(cl.nodes)
+		several = several || primaries[i] != primaries[0]
 	}
 	if !several {
-		return cl.on(owners[0], args, func(c *Ctx) {
+		return cl.on(primaries[0], args, func(c *Ctx) {
 			c.Slot = testSlot(args[pos[0]])
 			c.Execute(row)
 		})
 	}
-	return cl.split(row, args, pos, owners)
+	return cl.split(row, args, pos, primaries)
 }
 
-func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
+func (cl *cluster) split(row *Row, args [][]byte, pos, primaries []int) []byte {
 	switch row.Split {
 	case NoSplit:
 		return []byte("-" + resp.ErrCrossSlot + "\r\n")
@@ -148,7 +148,7 @@ func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
 		get := testTable.LookupName("get")
 		var replies [][]byte
 		for i, p := range pos {
-			replies = append(replies, cl.on(owners[i], [][]byte{[]byte("GET"), args[p]}, func(c *Ctx) {
+			replies = append(replies, cl.on(primaries[i], [][]byte{[]byte("GET"), args[p]}, func(c *Ctx) {
 				c.Slot = testSlot(args[p])
 				c.Execute(get)
 			}))
@@ -157,10 +157,10 @@ func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
 	}
 	partOf := make([][][]byte, len(cl.nodes))
 	for i, p := range pos {
-		if partOf[owners[i]] == nil {
-			partOf[owners[i]] = [][]byte{args[0]}
+		if partOf[primaries[i]] == nil {
+			partOf[primaries[i]] = [][]byte{args[0]}
 		}
-		partOf[owners[i]] = append(partOf[owners[i]], args[p:p+row.KeyStep]...)
+		partOf[primaries[i]] = append(partOf[primaries[i]], args[p:p+row.KeyStep]...)
 	}
 	var parts [][]byte
 	partIndex := make([]int, len(cl.nodes))
@@ -173,8 +173,8 @@ func (cl *cluster) split(row *Row, args [][]byte, pos, owners []int) []byte {
 			}))
 		}
 	}
-	order := make([]int, len(owners))
-	for i, o := range owners {
+	order := make([]int, len(primaries))
+	for i, o := range primaries {
 		order[i] = partIndex[o]
 	}
 	return cl.on(0, args, func(c *Ctx) { c.Join(row, parts, order) })
@@ -200,4 +200,4 @@ func wantReply(t *testing.T, cl *cluster, line, want string) {
 func newKeyspaceWithoutSink() *store.Keyspace { return store.New(store.Options{Hash: testHash}) }
 
 // idleBroker is a broker without subscribers.
-var noNews = broker.New(broker.Options{})
+var idleBroker = broker.New(broker.Options{})

@@ -2,7 +2,7 @@ package command
 
 func hashRows() []*Row {
 	rows := hashBasicRows()
-	rows = append(rows, hashLookRows()...)
+	rows = append(rows, hashReadRows()...)
 	rows = append(rows, hashExpireRows()...)
 	rows = append(rows, hashExRows()...)
 	for _, r := range rows {
@@ -65,7 +65,7 @@ func hashBasicRows() []*Row {
 	}
 }
 
-func hashLookRows() []*Row {
+func hashReadRows() []*Row {
 	access := []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
 	look := []KeySpec{OneKeySpec(KeyRO, 1)}
 	unordered := []string{"nondeterministic_output_order"}

@@ -87,10 +87,10 @@ func packedEx(h *store.Hash) store.Packed {
 var errHash = errors.New("command: invalid hash payload")
 
 type restoredHash struct {
-	packed store.Packed // the payload's listpack, or nil
-	fields []store.HashField
-	ex     bool // the payload used listpackex
-	asIs   bool // the payload was compact, so the hash stays compact whatever its value lengths
+	packed     store.Packed // the payload's listpack, or nil
+	fields     []store.HashField
+	ex         bool // the payload used listpackex
+	keepPacked bool // the payload was compact, so the hash stays compact whatever its value lengths
 }
 
 func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
@@ -120,10 +120,10 @@ func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	if err != nil {
 		return err
 	}
-	v.asIs = true
+	v.keepPacked = true
 	switch code {
 	case rdbHashZipmap:
-		v.asIs = false
+		v.keepPacked = false
 		v.fields, err = zipmapFields(s)
 	case rdbHashZiplist:
 		v.fields, err = ziplistFields(s)
@@ -167,7 +167,7 @@ func readFields(r *rdb.Reader, expire bool) (fields []store.HashField, err error
 }
 
 // maxPayloadExpiry is the latest field expiry in Unix milliseconds. Redis stores 48 bits.
-const maxMoment = 1<<48 - 1
+const maxPayloadExpiry = 1<<48 - 1
 
 // readExpiry decodes an expiry stored as its offset from soonest plus 1. Zero means none.
 func readExpiry(r *rdb.Reader, soonest int64) (at int64, err error) {
@@ -175,7 +175,7 @@ func readExpiry(r *rdb.Reader, soonest int64) (at int64, err error) {
 	if err != nil || n == 0 {
 		return 0, err
 	}
-	if n > maxMoment || soonest < 0 || soonest > maxMoment || int64(n)+soonest-1 > maxMoment || int64(n)+soonest-1 == 0 {
+	if n > maxPayloadExpiry || soonest < 0 || soonest > maxPayloadExpiry || int64(n)+soonest-1 > maxPayloadExpiry || int64(n)+soonest-1 == 0 {
 		return 0, errHash
 	}
 	return int64(n) + soonest - 1, nil
@@ -199,7 +199,7 @@ func packedFields(p store.Packed, expire bool) ([]store.HashField, error) {
 		pos, _ = p.Next(pos)
 		if expire {
 			at := p.At(pos)
-			if !at.IsInt || at.Int < 0 || at.Int > maxMoment {
+			if !at.IsInt || at.Int < 0 || at.Int > maxPayloadExpiry {
 				return nil, errHash
 			}
 			f.At = at.Int
@@ -232,9 +232,9 @@ func (v *restoredHash) create(c *Ctx, r store.Ref, it store.Item, at int64) stor
 	switch {
 	case v.ex && (small || c.eff.large):
 		form = store.HashSmallEx
-	case c.eff.large, v.asIs && !small:
+	case c.eff.large, v.keepPacked && !small:
 		form = store.HashLarge
-	case v.asIs:
+	case v.keepPacked:
 		if v.packed == nil {
 			v.packed = store.NewPacked(nil)
 			for _, f := range v.fields {

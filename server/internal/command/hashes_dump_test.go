@@ -199,7 +199,7 @@ func valkey(payload []byte) []byte {
 }
 
 // Valkey assigns other meanings to Redis's newer type codes, so those payloads must be rejected.
-func TestRestoreNotValkeys(t *testing.T) {
+func TestRestoreRejectsValkeyTypes(t *testing.T) {
 	cl := newCluster(1)
 	for _, b := range exBodies() {
 		if got := string(cl.do(args("RESTORE", "k", 0, valkey(body(b)))...)); got != "-"+errDumpFormat+"\r\n" {

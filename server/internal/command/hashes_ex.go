@@ -15,19 +15,19 @@ func hashHgetdel(c *Ctx) {
 	if !ok {
 		return
 	}
-	var room [fewFields][]byte
-	change := fieldsChange{c: c, r: r, h: &h, passed: true, changed: room[:0]}
+	var buf [inlineFields][]byte
+	change := fieldsChange{c: c, r: r, h: &h, deletes: true, changed: buf[:0]}
 	c.Out.Array(len(fields))
 	for _, field := range fields {
-		val, there := h.Get(field)
-		if !there {
+		val, exists := h.Get(field)
+		if !exists {
 			c.Out.Null()
 			continue
 		}
 		c.element(val)
-		change.one(field)
+		change.apply(field)
 	}
-	change.end()
+	change.finish()
 }
 
 func hashHgetex(c *Ctx) {
@@ -39,28 +39,28 @@ func hashHgetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	var room [fewFields][]byte
+	var buf [inlineFields][]byte
 	// Check for reply amplification before changing any field.
 	if n := len(o.fields); n > 1 && h.Exists() && h.Item().Size() > c.Table.Limits.LongReply/n {
-		again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
-		if again.tooMany(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
+		guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+		if guard.reject(&c.Out, o.fields, func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
 	}
-	change := changeFields(c, r, &h, o.at, o.keep, room[:0])
+	change := changeFields(c, r, &h, o.at, o.keep, buf[:0])
 	c.Out.Array(len(o.fields))
 	for _, field := range o.fields {
-		val, there := h.Get(field)
-		if !there {
+		val, exists := h.Get(field)
+		if !exists {
 			c.Out.Null()
 			continue
 		}
 		c.element(val)
 		if old, _ := h.Expiry(field); o.expires || o.keep && old != 0 {
-			change.one(field)
+			change.apply(field)
 		}
 	}
-	change.end()
+	change.finish()
 }
 
 func hashHsetex(c *Ctx) {
@@ -73,12 +73,12 @@ func hashHsetex(c *Ctx) {
 		return
 	}
 	for i := 0; (o.fnx || o.fxx) && i < len(o.fields); i += 2 {
-		if _, there := h.Get(o.fields[i]); there == o.fnx {
+		if _, exists := h.Get(o.fields[i]); exists == o.fnx {
 			c.Out.Int(0)
 			return
 		}
 	}
-	if o.expires && hasPassed(c, o.at) {
+	if o.expires && alreadyExpired(c, o.at) {
 		dropFields(c, r, &h, o.fields)
 	} else {
 		setFieldsEx(c, r, &h, &o)
@@ -88,14 +88,14 @@ func hashHsetex(c *Ctx) {
 
 // dropFields deletes the fields of an HSETEX whose expiry is in the past.
 func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
-	var room [fewFields][]byte
-	change := fieldsChange{c: c, r: r, h: h, passed: true, expires: true, changed: room[:0]}
+	var buf [inlineFields][]byte
+	change := fieldsChange{c: c, r: r, h: h, deletes: true, expires: true, changed: buf[:0]}
 	for i := 0; i < len(pairs); i += 2 {
-		if _, there := h.Get(pairs[i]); there {
-			change.one(pairs[i])
+		if _, exists := h.Get(pairs[i]); exists {
+			change.apply(pairs[i])
 		}
 	}
-	change.end()
+	change.finish()
 }
 
 // setFieldsEx sets the pairs of HSETEX.
@@ -116,8 +116,8 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 		}
 		h.Set(o.fields[i], o.fields[i+1], at)
 	}
-	var room [6 + 2*fewFields][]byte
-	words := append(room[:0], hsetexName, r.Key)
+	var buf [6 + 2*inlineFields][]byte
+	words := append(buf[:0], hsetexName, r.Key)
 	switch {
 	case o.keep:
 		words = append(words, keepttlName)

@@ -28,7 +28,7 @@ const (
 )
 
 // fieldsArg parses "FIELDS numfields field..." at argument i, or replies with an error.
-func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
+func fieldsArg(c *Ctx, i int, errTooFew string) (fields [][]byte, ok bool) {
 	if !is(c.Args[i], "fields") {
 		c.Out.Error(errNoFields)
 		return nil, false
@@ -37,7 +37,7 @@ func fieldsArg(c *Ctx, i int, few string) (fields [][]byte, ok bool) {
 	fields = c.Args[i+2:]
 	switch {
 	case !ok || n < 1:
-		c.Out.Error(few)
+		c.Out.Error(errTooFew)
 		return nil, false
 	case n != int64(len(fields)):
 		c.Out.Error(errFieldsMatch)
@@ -103,20 +103,20 @@ func expireFields(c *Ctx, unit expiryUnit) {
 	if !ok {
 		return
 	}
-	var room [fewFields][]byte
-	change := changeFields(c, r, &h, at, false, room[:0])
+	var buf [inlineFields][]byte
+	change := changeFields(c, r, &h, at, false, buf[:0])
 	c.Out.Array(len(fields))
 	for _, field := range fields {
-		switch old, there := h.Expiry(field); {
-		case !there:
+		switch old, exists := h.Expiry(field); {
+		case !exists:
 			c.Out.Int(fieldMissing)
 		case !cond.allows(old, at):
 			c.Out.Int(fieldUnchanged)
 		default:
-			c.Out.Int(change.one(field))
+			c.Out.Int(change.apply(field))
 		}
 	}
-	change.end()
+	change.finish()
 }
 
 // fieldsChange sets or clears the expiry of hash fields, or deletes them, and replicates all that as one effect.
@@ -125,20 +125,20 @@ type fieldsChange struct {
 	r       store.Ref
 	h       *store.Hash
 	at      int64 // Unix milliseconds; 0 clears the expiry
-	passed  bool  // delete the fields instead
+	deletes bool  // delete the fields instead
 	expires bool  // count deleted fields as expired
 	changed [][]byte
 }
 
 // changeFields starts a change that sets the expiry at, or clears it if persist is set. A past time deletes the fields.
-func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, room [][]byte) fieldsChange {
-	return fieldsChange{c: c, r: r, h: h, at: at, passed: !persist && hasPassed(c, at), expires: true, changed: room}
+func changeFields(c *Ctx, r store.Ref, h *store.Hash, at int64, persist bool, buf [][]byte) fieldsChange {
+	return fieldsChange{c: c, r: r, h: h, at: at, deletes: !persist && alreadyExpired(c, at), expires: true, changed: buf}
 }
 
 // apply changes one existing field, and returns its reply code.
-func (f *fieldsChange) one(field []byte) (reply int64) {
+func (f *fieldsChange) apply(field []byte) (reply int64) {
 	f.changed = append(f.changed, field)
-	if f.passed {
+	if f.deletes {
 		f.h.Delete(field)
 		return fieldDeleted
 	}
@@ -147,25 +147,25 @@ func (f *fieldsChange) one(field []byte) (reply int64) {
 }
 
 // finish emits the keyspace event and the effect.
-func (f *fieldsChange) end() {
+func (f *fieldsChange) finish() {
 	if len(f.changed) == 0 {
 		return
 	}
 	c := f.c
-	if f.passed && f.expires {
+	if f.deletes && f.expires {
 		c.KS.CountExpiredFields(f.r.Slot, len(f.changed))
 	}
 	notify(c, store.EventHash, f.event(), f.r)
-	c.byValue()
-	if delEmptied(c, f.r, f.h) {
+	c.replicateByValue()
+	if deleteIfEmpty(c, f.r, f.h) {
 		return
 	}
-	var room [5 + fewFields][]byte
-	words := room[:0]
+	var buf [5 + inlineFields][]byte
+	words := buf[:0]
 	// A timestamp has at most 15 digits, and an argument count at most 7.
 	at, n := c.eff.num[:0:16], c.eff.num[16:16]
 	switch {
-	case f.passed:
+	case f.deletes:
 		words = append(words, hdelName, f.r.Key)
 	case f.at == 0:
 		words = append(words, hpersistName, f.r.Key, fieldsName, strconv.AppendInt(n, int64(len(f.changed)), 10))
@@ -177,7 +177,7 @@ func (f *fieldsChange) end() {
 }
 
 // inlineFields is how many fields a command may change without allocating.
-const fewFields = 8
+const inlineFields = 8
 
 var (
 	hpexpireatName = []byte("HPEXPIREAT")
@@ -197,8 +197,8 @@ func hashHpersist(c *Ctx) {
 	changed := false
 	for _, field := range fields {
 		h.Bury(field)
-		switch at, there := h.Expiry(field); {
-		case !there:
+		switch at, exists := h.Expiry(field); {
+		case !exists:
 			c.Out.Int(fieldMissing)
 		case at == 0:
 			c.Out.Int(fieldNoExpiry)
@@ -234,8 +234,8 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 	}
 	c.Out.Array(len(fields))
 	for _, field := range fields {
-		switch at, there := h.Expiry(field); {
-		case !there:
+		switch at, exists := h.Expiry(field); {
+		case !exists:
 			c.Out.Int(fieldMissing)
 		case at == 0:
 			c.Out.Int(fieldNoExpiry)
@@ -253,7 +253,7 @@ func fieldTimes(c *Ctx, unit expiryUnit) {
 
 func (f *fieldsChange) event() string {
 	switch {
-	case f.passed:
+	case f.deletes:
 		return "hdel"
 	case f.at == 0:
 		return "hpersist"

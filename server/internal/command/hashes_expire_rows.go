@@ -76,7 +76,7 @@ func hashExRows() []*Row {
 			Name: "hgetex", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
 			Complexity: "O(N), N being the fields",
 			Summary:    "Gets the values of fields. Can change when they expire, too.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).noted(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
 				"Can change when fields expire")},
 			Params: []Param{KeyParam("key", 0), units(TokenParam("persist", "PERSIST")), fields},
 			Fn:     hashHgetex,

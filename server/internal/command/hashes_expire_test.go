@@ -138,7 +138,7 @@ func TestFieldsExpireUnseen(t *testing.T) {
 }
 
 // Writes must ignore expired fields, and a replica must reach the same state without consulting its clock.
-func TestWritesMeetExpired(t *testing.T) {
+func TestWritesIgnoreExpiredFields(t *testing.T) {
 	for _, tc := range [][2]string{
 		{"HSETNX k f0 9", ":1"},
 		{"HINCRBY k f0 9", ":9"},
@@ -169,7 +169,7 @@ func TestWritesMeetExpired(t *testing.T) {
 }
 
 // A write must treat a hash whose fields have all expired as missing, including the key's TTL.
-func TestHashGoneAtOnce(t *testing.T) {
+func TestFullyExpiredHashIsMissing(t *testing.T) {
 	for _, fields := range []int{3, 1000} {
 		cl := newCluster(1)
 		for i := range fields {

@@ -11,7 +11,7 @@ import (
 // readHash opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
 func readHash(c *Ctx) (h store.Hash, ok bool) {
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	if wrongType(c, it, store.TypeHash) {
 		return h, false
 	}
@@ -21,7 +21,7 @@ func readHash(c *Ctx) (h store.Hash, ok bool) {
 // findHash is readHash for writing. It also deletes some expired fields.
 func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	r = c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeHash) {
 		return r, h, false
 	}
@@ -87,7 +87,7 @@ func hashHsetnx(c *Ctx) {
 	}
 	field := c.Args[2]
 	h.Bury(field)
-	if _, there := h.Get(field); there {
+	if _, exists := h.Get(field); exists {
 		c.Out.Int(0)
 		return
 	}
@@ -108,11 +108,11 @@ func hashHmget(c *Ctx) {
 	if !ok {
 		return
 	}
-	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
 		fieldValue(c, &h, field)
-		if again.long(&c.Out) && again.tooMany(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
+		if guard.needsCheck(&c.Out) && guard.reject(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
 	}
@@ -123,7 +123,7 @@ func hashHgetall(c *Ctx) {
 	if !ok {
 		return
 	}
-	if hashInSteps(c, &h, hashFields|hashValues) {
+	if replyHashIncrementally(c, &h, hashFields|hashValues) {
 		return
 	}
 	c.Out.Map(h.Len())
@@ -138,7 +138,7 @@ func hashHkeys(c *Ctx) {
 	if !ok {
 		return
 	}
-	if hashInSteps(c, &h, hashFields) {
+	if replyHashIncrementally(c, &h, hashFields) {
 		return
 	}
 	c.Out.Array(h.Len())
@@ -150,7 +150,7 @@ func hashHvals(c *Ctx) {
 	if !ok {
 		return
 	}
-	if hashInSteps(c, &h, hashValues) {
+	if replyHashIncrementally(c, &h, hashValues) {
 		return
 	}
 	c.Out.Array(h.Len())
@@ -181,7 +181,7 @@ func hashHexists(c *Ctx) {
 	if !ok {
 		return
 	}
-	if _, there := h.Get(c.Args[2]); there {
+	if _, exists := h.Get(c.Args[2]); exists {
 		c.Out.Int(1)
 	} else {
 		c.Out.Int(0)
@@ -203,12 +203,12 @@ func hashHdel(c *Ctx) {
 	if n > 0 {
 		notify(c, store.EventHash, "hdel", r)
 	}
-	delEmptied(c, r, &h)
+	deleteIfEmpty(c, r, &h)
 	c.Out.Int(n)
 }
 
 // deleteIfEmpty deletes a hash without fields, and reports whether it did.
-func delEmptied(c *Ctx, r store.Ref, h *store.Hash) bool {
+func deleteIfEmpty(c *Ctx, r store.Ref, h *store.Hash) bool {
 	if !h.Exists() || h.Stored() > 0 {
 		return false
 	}
@@ -228,9 +228,9 @@ func hashHincrby(c *Ctx) {
 	}
 	field := c.Args[2]
 	h.Bury(field)
-	val, there := h.Get(field)
+	val, exists := h.Get(field)
 	n := val.Int
-	if there && !val.IsInt {
+	if exists && !val.IsInt {
 		if n, ok = store.ParseInt(val.Str); !ok {
 			c.Out.Error("ERR hash value is not an integer")
 			return
@@ -264,7 +264,7 @@ func hashHincrbyfloat(c *Ctx) {
 	}
 	field := c.Args[2]
 	h.Bury(field)
-	if val, there := h.Get(field); there {
+	if val, exists := h.Get(field); exists {
 		n, ok := parseLongDouble(val.Append(nil))
 		switch {
 		case !ok:

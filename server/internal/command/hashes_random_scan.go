@@ -35,24 +35,24 @@ func hashHrandfield(c *Ctx) {
 		c.Out.Array(0)
 		return
 	}
-	many := int(min(max(n, -n), randomMost))
+	many := int(min(max(n, -n), maxRandomCount))
 	if n > 0 {
 		many = min(int(min(n, math.MaxInt32)), size)
 	}
-	if randomFieldsInSteps(c, &h, many, n < 0, withValues) {
+	if sampleHashIncrementally(c, &h, many, n < 0, withValues) {
 		return
 	}
 	reply := func(field, val store.Element) { randomField(c, field, val, withValues) }
 	if n < 0 {
-		beginDraws(c)
-		defer endDraws(c)
+		beginRandomReply(c)
+		defer endRandomReply(c)
 	}
 	rangeHeader(c, many, withValues)
 	switch {
 	case n < 0:
 		h.Draw(many, func(field, val store.Element) bool {
 			reply(field, val)
-			return drawsFit(c)
+			return randomReplyFits(c)
 		})
 	case many == size:
 		h.Each(reply)
@@ -85,7 +85,7 @@ func randomOptions(c *Ctx) (n int64, withValues, ok bool) {
 		return 0, false, false
 	}
 	withValues = len(c.Args) == 4
-	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -randomMost {
+	if withValues && (n < -math.MaxInt64/2 || n > math.MaxInt64/2) || n < -maxRandomCount {
 		c.Out.Error(resp.ErrOutOfRange)
 		return 0, false, false
 	}

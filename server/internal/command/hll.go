@@ -25,7 +25,7 @@ func hllRows() []*Row {
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "O(N), N being the keys",
 			Summary:    "Estimates how many different elements HyperLogLogs have seen.",
-			Specs: []KeySpec{rangeSpec(KeyRW|KeyAccess, 1, -1, 1).noted(
+			Specs: []KeySpec{rangeSpec(KeyRW|KeyAccess, 1, -1, 1).withNotes(
 				"Keeps the count with the value")},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
@@ -62,7 +62,7 @@ func hllRows() []*Row {
 			Fn: hllPfdebug,
 		},
 		{
-			Name: "pfselftest", Arity: 1, Flags: Admin | Slow | SysCmd, Route: Here,
+			Name: "pfselftest", Arity: 1, Flags: Admin | Slow | SysCmd, Route: Local,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",

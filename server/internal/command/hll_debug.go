@@ -17,12 +17,12 @@ var (
 
 func hllPfdebug(c *Ctx) {
 	r := c.ref(2)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if !it.Exists() {
 		c.Out.Error(errNoHLLKey)
 		return
 	}
-	it, s, ok := ownSketch(c, r, it)
+	it, s, ok := mutableSketch(c, r, it)
 	if !ok {
 		return
 	}

@@ -40,7 +40,7 @@ func loadSketch(c *Ctx, it store.Item) (hll.Sketch, bool) {
 
 // mutableSketch is loadSketch for editing in place. As in Redis, it converts the value to the raw encoding even if
 // nothing else changes. The conversion is replicated separately.
-func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
+func mutableSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool) {
 	s, ok := loadSketch(c, it)
 	if !ok || it.Encoding() == store.EncRaw {
 		return it, s, ok
@@ -52,11 +52,11 @@ func ownSketch(c *Ctx, r store.Ref, it store.Item) (store.Item, hll.Sketch, bool
 
 func hllPfadd(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	var s hll.Sketch
 	if it.Exists() {
 		var ok bool
-		if it, s, ok = ownSketch(c, r, it); !ok {
+		if it, s, ok = mutableSketch(c, r, it); !ok {
 			return
 		}
 		if s.Dense() {
@@ -109,7 +109,7 @@ func addSparse(c *Ctx, r store.Ref, it store.Item, s hll.Sketch) {
 		at = it.ExpireAt()
 	}
 	if s.Dense() {
-		c.byValue() // a replica's sparse limit may differ
+		c.replicateByValue() // a replica's sparse limit may differ
 	}
 	c.setAs(r, it, s, store.EncRaw, at)
 	notifyWrite(c, store.EventString, "pfadd", r, it)
@@ -120,12 +120,12 @@ func hllPfcount(c *Ctx) {
 		countOne(c)
 		return
 	}
-	if stringsRepeatMuch(c, 1, len(c.Args)) {
+	if rejectRepeatedStrings(c, 1, len(c.Args)) {
 		return
 	}
 	var all hll.Registers
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.read(c.ref(i)); it.Exists() {
+		if it := c.lookupRead(c.ref(i)); it.Exists() {
 			s, ok := loadSketch(c, it)
 			if !ok {
 				return
@@ -143,7 +143,7 @@ func hllPfcount(c *Ctx) {
 // are replicated with SETRANGE.
 func countOne(c *Ctx) {
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
@@ -153,7 +153,7 @@ func countOne(c *Ctx) {
 	if c.mode == modeReplicaRead {
 		s, ok = loadSketch(c, it)
 	} else {
-		it, s, ok = ownSketch(c, r, it)
+		it, s, ok = mutableSketch(c, r, it)
 	}
 	if !ok {
 		return
@@ -200,13 +200,13 @@ func gatherPfcount(c *Ctx, replies [][]byte) {
 }
 
 func hllPfmerge(c *Ctx) {
-	if stringsRepeatMuch(c, 1, len(c.Args)) {
+	if rejectRepeatedStrings(c, 1, len(c.Args)) {
 		return
 	}
 	var all hll.Registers
 	dense := false
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.read(c.ref(i)); it.Exists() {
+		if it := c.lookupRead(c.ref(i)); it.Exists() {
 			s, ok := loadSketch(c, it)
 			if !ok {
 				return
@@ -219,11 +219,11 @@ func hllPfmerge(c *Ctx) {
 		}
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	var at int64
 	var s hll.Sketch
 	if it.Exists() {
-		it, s, _ = ownSketch(c, r, it) // validated above
+		it, s, _ = mutableSketch(c, r, it) // validated above
 		at = it.ExpireAt()
 	}
 	w := hll.NewWriter(s, c.hll, hllSparseMax(c))

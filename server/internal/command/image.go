@@ -20,7 +20,7 @@ import (
 
 // replyImage replies with the time in milliseconds followed by the key's image, which is empty for a missing key. An
 // optional argument restricts the image to one hash field.
-func imageKey(c *Ctx) {
+func replyImage(c *Ctx) {
 	at, n := len(c.Out.B), 1
 	c.Out.Int(c.Now)
 	each := func(args ...[]byte) {
@@ -28,14 +28,14 @@ func imageKey(c *Ctx) {
 		writeStrings(c, args)
 	}
 	r, quiet := c.ref(1), len(c.Args) == quietImageArgs
-	look := c.read
+	look := c.lookupRead
 	if quiet {
-		look = c.find
+		look = c.lookupWrite
 	}
 	switch it := look(r); {
 	case !it.Exists():
 	case len(c.Args) == 2 || quiet:
-		effectsOf(c, r, it, each)
+		emitImage(c, r, it, each)
 	case it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, false)
 		if val, ok := h.Get(c.Args[2]); ok {
@@ -55,11 +55,11 @@ func writeStrings(c *Ctx, list [][]byte) {
 // replyResultImage runs the command in c.Args[1:], whose sources are local and whose destination is remote. It replies
 // with an error, or with the command's reply followed by the result's image. The result is stored temporarily, under
 // the latches, in the first source's slot, where no real key can have its name.
-func resultOf(c *Ctx) {
-	all, slotOf, whole := c.Args, c.SlotOf, c.Row
+func replyResultImage(c *Ctx) {
+	all, slotOf, outer := c.Args, c.SlotOf, c.Row
 	c.Args = all[1:]
 	c.Row = c.Table.Lookup(c.Args)
-	pos, target, _ := c.Row.sourcesAndTarget(c.Args, nil)
+	pos, target, _ := c.Row.sourcesAndDestination(c.Args, nil)
 	key, slot := c.Args[target], slotOf(c.Args[pos[0]])
 	c.SlotOf = func(name []byte) uint16 {
 		if bytes.Equal(name, key) {
@@ -67,16 +67,16 @@ func resultOf(c *Ctx) {
 		}
 		return slotOf(name)
 	}
-	c.eff.aside, c.eff.values, c.Slot = true, true, slot
+	c.eff.temporary, c.eff.byValue, c.Slot = true, true, slot
 	at, n := len(c.Out.B), 1
 	r := c.KS.Ref(slot, c.DB, key)
-	noteKey(c, r)
-	if hasRoom(c, c.Row, keySet(c)) {
+	saveKeyForUndo(c, r)
+	if checkCapacity(c, c.Row, keyShards(c)) {
 		c.invoke(c.Row)
 	}
 	if !resp.IsError(c.Out.B[at:]) {
 		if it := c.KS.Lookup(r, c.Now, store.Expired); it.Exists() {
-			effectsOf(c, r, it, func(args ...[]byte) {
+			emitImage(c, r, it, func(args ...[]byte) {
 				n++
 				writeStrings(c, args)
 			})
@@ -84,14 +84,14 @@ func resultOf(c *Ctx) {
 		}
 		c.Out.InsertArray(at, n)
 	}
-	c.Args, c.SlotOf, c.Row, c.eff.aside = all, slotOf, whole, false
+	c.Args, c.SlotOf, c.Row, c.eff.temporary = all, slotOf, outer, false
 }
 
 // sourcesAndDestination appends the positions of the keys that a call reads, and returns the one it overwrites.
-func (r *Row) sourcesAndTarget(args [][]byte, dst []int) (sources []int, target int, err error) {
+func (r *Row) sourcesAndDestination(args [][]byte, dst []int) (sources []int, target int, err error) {
 	from := len(dst)
 	pos, err := r.KeyPositions(args, dst)
-	sources, target = pos[:from], r.Target(args)
+	sources, target = pos[:from], r.Destination(args)
 	for _, i := range pos[from:] {
 		if i != target {
 			sources = append(sources, i)
@@ -105,7 +105,7 @@ func (r *Row) sourcesAndTarget(args [][]byte, dst []int) (sources []int, target 
 
 // ResultRequest returns the internal command that computes the result of args without storing it.
 func ResultRequest(args [][]byte) [][]byte {
-	return append([][]byte{[]byte(innerNames[resultFrom])}, args...)
+	return append([][]byte{[]byte(internalNames[execResult])}, args...)
 }
 
 // ParseResult decodes a successful reply to a [ResultRequest] into the command's reply and the result's image.
@@ -113,7 +113,7 @@ func ParseResult(reply []byte) (own []byte, effects [][][]byte, ok bool) { retur
 
 // ImageRequest returns the internal command that fetches the image of a key, or of one hash field.
 func ImageRequest(key, field []byte) [][]byte {
-	args := [][]byte{[]byte(innerNames[imageOf]), key}
+	args := [][]byte{[]byte(internalNames[execImage]), key}
 	if field != nil {
 		args = append(args, field)
 	}
@@ -166,14 +166,14 @@ func parseStrings(reply []byte) (list [][]byte, ok bool) {
 }
 
 // emitImage calls emit with the effects that recreate the key. The item is invalid afterwards.
-func effectsOf(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
-	if mayUnlock(c, manyMembers(it)) {
+func emitImage(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
+	if shouldUnlatch(c, largeCollectionLen(it)) {
 		at, size := strconv.AppendInt(nil, it.ExpireAt(), 10), it.Size()
-		c.KS.Unlocked(c.held, func() { emit(restoreName, r.Key, at, payloadOfTaken(c, r, size), replaceName, absttlName, largeName) })
+		c.KS.Unlocked(c.latches, func() { emit(restoreName, r.Key, at, dumpInLockedSlot(c, r, size), replaceName, absttlName, largeName) })
 		return
 	}
 	if it.Type() != store.TypeString {
-		emit(restoring(it)...)
+		emit(restoreEffect(it)...)
 		return
 	}
 	key, val, enc := it.Key(), it.Value(), it.Encoding()
@@ -182,15 +182,15 @@ func effectsOf(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 	} else {
 		emit(setName, key, val, pxatName, strconv.AppendInt(nil, at, 10))
 	}
-	if args := reencoding(key, enc, store.EncodingOf(val)); args != nil {
+	if args := reencodeEffect(key, enc, store.EncodingOf(val)); args != nil {
 		emit(args...)
 	}
 }
 
 // dumpInLockedSlot serializes a large collection of about size bytes, taking the latch for one batch at a time. The
 // caller must hold the slot lock, but no latch.
-func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
-	var d dumping
+func dumpInLockedSlot(c *Ctx, r store.Ref, size int) []byte {
+	var d incrementalDump
 	payload := longcopy.Room(size)
 	for done := false; !done; {
 		c.KS.LockSlot(r.Slot)
@@ -205,7 +205,7 @@ func payloadOfTaken(c *Ctx, r store.Ref, size int) []byte {
 }
 
 // reencodeEffect returns the effect that changes only a string's encoding, or nil if none is needed.
-func reencoding(key []byte, to, from store.Encoding) [][]byte {
+func reencodeEffect(key []byte, to, from store.Encoding) [][]byte {
 	if to == from {
 		return nil
 	}
@@ -219,8 +219,8 @@ func reencoding(key []byte, to, from store.Encoding) [][]byte {
 }
 
 // restoreEffect returns the RESTORE that recreates a collection.
-func restoring(it store.Item) [][]byte {
-	payload := rdb.AppendFooter(appendExact(roomFor(it), it), 0)
+func restoreEffect(it store.Item) [][]byte {
+	payload := rdb.AppendFooter(appendExact(dumpBuffer(it), it), 0)
 	args := [][]byte{restoreName, it.Key(), strconv.AppendInt(nil, it.ExpireAt(), 10), payload, replaceName, absttlName}
 	if it.Object() != nil {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding

@@ -20,26 +20,26 @@ const stepElements = 1 << 9
 
 // replyIncrementally tries to start an incremental reply with n of the total elements of the key in argument 1. If it
 // returns true, write is called later, with a different Ctx, until it reports done.
-func replyInSteps(c *Ctx, some, all int, write func(c *Ctx, it store.Item) (done bool)) bool {
-	if !longEnough(c, some) || c.StampOf == nil || c.Request.Origin != 0 {
+func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) (done bool)) bool {
+	if !worthOffloading(c, n) || c.StampOf == nil || c.Request.Origin != 0 {
 		return false
 	}
 	r := c.ref(1)
 	it := c.KS.Lookup(r, c.Now, store.Expired)
 	const perElement = 16 // typical upper bound on the RESP framing, in bytes
-	size := int(float64(it.Size())/float64(all)*float64(some)) + perElement*some
-	tooLong := some > all && size > randomBytes // reject early, without first reserving the memory
-	if tooLong || !HasPieces(it, true) || !takeSteps(c, int64(size)) {
+	size := int(float64(it.Size())/float64(total)*float64(n)) + perElement*n
+	tooLong := n > total && size > maxRandomBytes // reject early, without first reserving the memory
+	if tooLong || !IsChunkable(it, true) || !reserveIncremental(c, int64(size)) {
 		return false
 	}
 	r.Key = bytes.Clone(r.Key)
-	rest := &Rest{room: int64(size), since: stampKeys(c, false)}
-	c.rest = rest
-	c.rest.step = func(c *Ctx) (done, ok bool) {
+	job := &Job{budget: int64(size), versions: recordVersions(c, false)}
+	c.job = job
+	c.job.step = func(c *Ctx) (done, ok bool) {
 		c.KS.LockSlot(r.Slot)
 		defer c.KS.UnlockSlot(r.Slot)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
-		if !rest.since.holds(c) || !it.Exists() || c.KS.IsTaken(r.Slot) {
+		if !job.versions.unchanged(c) || !it.Exists() || c.KS.IsTaken(r.Slot) {
 			return false, false
 		}
 		if c.Out.B == nil { // allocate once, to avoid long copies
@@ -51,27 +51,27 @@ func replyInSteps(c *Ctx, some, all int, write func(c *Ctx, it store.Item) (done
 }
 
 // reserveIncremental reserves a permit and size bytes for an incremental reply, or returns false.
-func takeSteps(c *Ctx, room int64) bool {
-	c.wantsSteps = true
-	defer func() { c.wantsSteps = false }()
-	return c.Beside(room)
+func reserveIncremental(c *Ctx, size int64) bool {
+	c.wantsIncremental = true
+	defer func() { c.wantsIncremental = false }()
+	return c.ReserveOffload(size)
 }
 
 // WantsIncremental tells Env.ReserveOffload that the reservation is for an incremental reply, not for a worker.
-func (c *Ctx) WantsSteps() bool { return c.wantsSteps }
+func (c *Ctx) WantsIncremental() bool { return c.wantsIncremental }
 
 // IsIncremental reports whether the job is a reply to be written with Step.
-func (r *Rest) InSteps() bool { return r.step != nil }
+func (j *Job) IsIncremental() bool { return j.step != nil }
 
 // Step appends the next part of the reply to c.Out. If the key has changed or its slot is locked, ok is false and the
 // partial reply must be discarded.
-func (r *Rest) Step(c *Ctx) (done, ok bool) { return r.step(c) }
+func (j *Job) Step(c *Ctx) (done, ok bool) { return j.step(c) }
 
 // Close must be called after the last Step. The caller must hold no latch.
-func (r *Rest) End(c *Ctx) { r.since.end(c.KS) }
+func (j *Job) Close(c *Ctx) { j.versions.release(c.KS) }
 
 // TransferBudget hands the job's memory budget to c, which must call ReleaseBudget.
-func (r *Rest) HoldRoom(c *Ctx) { c.room = r.room }
+func (j *Job) TransferBudget(c *Ctx) { c.budgetHeld = j.budget }
 
 // hashPart selects the fields or values of a hash, or both.
 type hashPart uint8
@@ -82,13 +82,13 @@ const (
 )
 
 // replyHashIncrementally declines hashes with field TTLs, because fields could expire between steps.
-func hashInSteps(c *Ctx, h *store.Hash, what hashPart) bool {
+func replyHashIncrementally(c *Ctx, h *store.Hash, what hashPart) bool {
 	n := h.Len()
-	if n < besideElements || h.Volatile() > 0 {
+	if n < offloadThreshold || h.Volatile() > 0 {
 		return false
 	}
 	var from uint64
-	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+	return replyIncrementally(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		switch {
 		case from > 0:
 		case what == hashFields|hashValues:
@@ -109,12 +109,12 @@ func hashInSteps(c *Ctx, h *store.Hash, what hashPart) bool {
 	})
 }
 
-func setInSteps(c *Ctx, n int) bool {
-	if n < besideElements {
+func replySetIncrementally(c *Ctx, n int) bool {
+	if n < offloadThreshold {
 		return false
 	}
 	var from uint64
-	return replyInSteps(c, n, n, func(c *Ctx, it store.Item) (done bool) {
+	return replyIncrementally(c, n, n, func(c *Ctx, it store.Item) (done bool) {
 		if from == 0 {
 			c.Out.Set(n)
 		}
@@ -124,12 +124,12 @@ func setInSteps(c *Ctx, n int) bool {
 	})
 }
 
-func listInSteps(c *Ctx, l *store.List, first, n int) bool {
-	if n < besideElements {
+func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
+	if n < offloadThreshold {
 		return false
 	}
 	at := 0
-	return replyInSteps(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
+	return replyIncrementally(c, n, l.Len(), func(c *Ctx, it store.Item) bool {
 		if at == 0 {
 			c.Out.Array(n)
 		}
@@ -141,12 +141,12 @@ func listInSteps(c *Ctx, l *store.List, first, n int) bool {
 }
 
 // replyZsetIncrementally covers the n members from rank upwards.
-func rangeInSteps(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
-	if n < besideElements {
+func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
+	if n < offloadThreshold {
 		return false
 	}
 	at := 0
-	return replyInSteps(c, n, s.Len(), func(c *Ctx, it store.Item) bool {
+	return replyIncrementally(c, n, s.Len(), func(c *Ctx, it store.Item) bool {
 		if at == 0 {
 			rangeHeader(c, n, withScores)
 		}
@@ -162,23 +162,23 @@ func rangeInSteps(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool
 }
 
 // replyStreamIncrementally covers up to count entries from lo to hi. A count of 0 means all.
-func streamInSteps(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
-	if s.Len() < besideElements || count > 0 && count < besideElements {
+func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
+	if s.Len() < offloadThreshold || count > 0 && count < offloadThreshold {
 		return false
 	}
-	most := between(s, lo, hi, math.MaxInt)
+	most := estimateEntries(s, lo, hi, math.MaxInt)
 	if count > 0 {
 		most = int(min(int64(most), count))
 	}
-	if most < besideElements {
+	if most < offloadThreshold {
 		return false
 	}
 	n, from, to := 0, lo, hi
-	return replyInSteps(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
+	return replyIncrementally(c, most, s.Len(), func(c *Ctx, it store.Item) (done bool) {
 		entries := asStream(it).Iter(from, to, rev)
 		for some := 0; some < stepElements && !done; some++ {
 			if done = !entries.Next(); !done {
-				streamEntry(c, &entries)
+				replyStreamEntry(c, &entries)
 				n++
 				done = int64(n) == count
 			}
@@ -200,12 +200,12 @@ func streamInSteps(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, 
 
 // estimateEntries counts the entries of the stream nodes that overlap lo..hi, which overestimates by about a hundred.
 // It stops at limit.
-func between(s *store.Stream, lo, hi store.StreamID, enough int) (n int) {
+func estimateEntries(s *store.Stream, lo, hi store.StreamID, limit int) (n int) {
 	first := sort.Search(s.Nodes(), func(i int) bool {
 		id, _ := s.Node(i)
 		return lo.Less(id)
 	})
-	for i := max(0, first-1); i < s.Nodes() && n < enough; i++ {
+	for i := max(0, first-1); i < s.Nodes() && n < limit; i++ {
 		if id, _ := s.Node(i); hi.Less(id) {
 			break
 		}

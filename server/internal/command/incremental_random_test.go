@@ -10,9 +10,9 @@ import (
 )
 
 // Incremental random replies must have the requested count, and distinct elements for a positive count.
-func TestRandomRepliesInSteps(t *testing.T) {
+func TestIncrementalRandomReplies(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine replies one at a time")
-	const n = besideElements + 700
+	const n = offloadThreshold + 700
 	cl := newCluster(1)
 	var members, scored strings.Builder
 	for i := range n {
@@ -24,42 +24,42 @@ func TestRandomRepliesInSteps(t *testing.T) {
 	cl.text("HSET {s}h" + scored.String()) // the fields are the numbers
 	c := cl.nodes[0]
 	c.StampOf = func(uint16) Stamp { return Stamp{1, 1} }
-	begin := func(args [][]byte, proto int) (*Rest, *Ctx) {
+	begin := func(args [][]byte, proto int) (*Job, *Ctx) {
 		t.Helper()
 		c.Args, c.Out.B, c.Out.Proto, c.Slot = args, nil, proto, testSlot([]byte("{s}"))
-		c.Beside = func(int64) bool { return true }
+		c.ReserveOffload = func(int64) bool { return true }
 		c.Execute(testTable.Lookup(c.Args))
-		rest := c.TakeRest()
-		if rest == nil || !rest.InSteps() || len(c.Out.B) > 0 {
+		job := c.TakeJob()
+		if job == nil || !job.IsIncremental() || len(c.Out.B) > 0 {
 			t.Fatalf("%s: no steps, %.60q", args, c.Out.B)
 		}
 		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
-		return rest, other
+		return job, other
 	}
 	runs := 0
 	for _, verb := range []string{"SRANDMEMBER {s}s", "ZRANDMEMBER {s}z", "ZRANDMEMBER {s}z WITHSCORES", "HRANDFIELD {s}h", "HRANDFIELD {s}h WITHVALUES"} {
-		for _, count := range []int{besideElements, -besideElements} {
+		for _, count := range []int{offloadThreshold, -offloadThreshold} {
 			runs++
 			proto := 2 + runs/2%2 // covers pairs in RESP2 and RESP3
 			args := words(verb)
 			args = append(args[:2:2], append([][]byte{[]byte(strconv.Itoa(count))}, args[2:]...)...)
-			rest, other := begin(args, proto)
+			job, other := begin(args, proto)
 			steps := 1
-			for done, ok := rest.Step(other); !done; done, ok = rest.Step(other) {
+			for done, ok := job.Step(other); !done; done, ok = job.Step(other) {
 				if !ok {
 					t.Fatalf("%s: Step failed although the key is unchanged", args)
 				}
 				steps++
 			}
-			if steps < besideElements/stepElements {
+			if steps < offloadThreshold/stepElements {
 				t.Errorf("%s: %d steps", args, steps)
 			}
 			checkRandom(t, string(other.Out.B), args, count, proto)
 		}
 	}
-	c.Args = words(fmt.Sprint("SRANDMEMBER {s}s ", besideElements-1))
-	if c.Execute(testTable.Lookup(c.Args)); c.HasLeft() {
+	c.Args = words(fmt.Sprint("SRANDMEMBER {s}s ", offloadThreshold-1))
+	if c.Execute(testTable.Lookup(c.Args)); c.HasJob() {
 		t.Error("few members are replied in steps")
 	}
 	// One huge member makes the reply outgrow its estimate if it is drawn often enough, which may take several
@@ -69,9 +69,9 @@ func TestRandomRepliesInSteps(t *testing.T) {
 		if attempts == 500 {
 			t.Fatal("steps go on, however long the reply gets")
 		}
-		rest, other := begin(words(fmt.Sprint("SRANDMEMBER {s}s -", besideElements)), 2)
+		job, other := begin(words(fmt.Sprint("SRANDMEMBER {s}s -", offloadThreshold)), 2)
 		for done := false; !done && !long; {
-			done, long = rest.Step(other)
+			done, long = job.Step(other)
 			long = !long
 		}
 	}
@@ -130,8 +130,8 @@ func TestTooManyRandomElements(t *testing.T) {
 	}
 	c := cl.nodes[0]
 	c.StampOf = func(uint16) Stamp { return Stamp{1, 1} }
-	c.Beside = func(room int64) bool {
-		t.Errorf("a reply of %d MB is begun", room>>20)
+	c.ReserveOffload = func(bytes int64) bool {
+		t.Errorf("a reply of %d MB is begun", bytes>>20)
 		return false
 	}
 	c.Args, c.Out.B, c.Out.Proto, c.Slot = words("SRANDMEMBER {s}s -1000000"), nil, 2, testSlot([]byte("{s}"))

@@ -7,8 +7,8 @@ import (
 )
 
 // Incremental replies must equal inline ones.
-func TestRepliesInSteps(t *testing.T) {
-	const n = besideElements + 700
+func TestIncrementalReplies(t *testing.T) {
+	const n = offloadThreshold + 700
 	cl := newCluster(1)
 	fill := func(verb, key string, element func(i int) string) {
 		var b strings.Builder
@@ -28,17 +28,17 @@ func TestRepliesInSteps(t *testing.T) {
 	c := cl.nodes[0]
 	stamp := Stamp{1, 1}
 	c.StampOf = func(uint16) Stamp { return stamp }
-	run := func(line string, proto int, beside func(int64) bool) (string, *Rest) {
+	run := func(line string, proto int, reserve func(int64) bool) (string, *Job) {
 		c.Args, c.Out.B, c.Out.Proto = words(line), nil, proto
-		c.Slot, c.Beside = testSlot([]byte("{s}")), beside
+		c.Slot, c.ReserveOffload = testSlot([]byte("{s}")), reserve
 		c.Execute(testTable.Lookup(c.Args))
-		return string(c.Out.B), c.TakeRest()
+		return string(c.Out.B), c.TakeJob()
 	}
 	yes := func(int64) bool { return true }
-	begin := func(line string, proto int) (*Rest, *Ctx) {
+	begin := func(line string, proto int) (*Job, *Ctx) {
 		t.Helper()
-		reply, rest := run(line, proto, yes)
-		if rest == nil || !rest.InSteps() || reply != "" {
+		reply, job := run(line, proto, yes)
+		if job == nil || !job.IsIncremental() || reply != "" {
 			t.Fatalf("%s: no steps, %.60q", line, reply)
 		}
 		for _, arg := range c.Args { // the request buffer is reused before the steps run
@@ -46,7 +46,7 @@ func TestRepliesInSteps(t *testing.T) {
 		}
 		other := &Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: c.StampOf}, Call: Call{Row: c.Row, Now: c.Now, Slot: c.Slot}}
 		other.Out.Proto = proto
-		return rest, other
+		return job, other
 	}
 	for _, line := range []string{
 		"DUMP {s}h", "DUMP {s}s", "DUMP {s}z", "HGETALL {s}h", "HKEYS {s}h", "HVALS {s}h", "SMEMBERS {s}s", "LRANGE {s}l 0 -1", "LRANGE {s}l 100 -200", "ZRANGE {s}z 0 -1", "ZREVRANGE {s}z 5 -3 WITHSCORES",
@@ -54,9 +54,9 @@ func TestRepliesInSteps(t *testing.T) {
 	} {
 		for proto := 2; proto <= 3; proto++ {
 			want, _ := run(line, proto, nil)
-			rest, other := begin(line, proto)
+			job, other := begin(line, proto)
 			steps := 1
-			for done, ok := rest.Step(other); !done; done, ok = rest.Step(other) {
+			for done, ok := job.Step(other); !done; done, ok = job.Step(other) {
 				if !ok {
 					t.Fatalf("%s: Step failed although the key is unchanged", line)
 				}
@@ -65,20 +65,20 @@ func TestRepliesInSteps(t *testing.T) {
 			if got := string(other.Out.B); got != want {
 				t.Errorf("%s, protocol %d: %d bytes beginning with %.60q, want %d with %.60q", line, proto, len(got), got, len(want), want)
 			}
-			if steps < besideElements/stepElements {
+			if steps < offloadThreshold/stepElements {
 				t.Errorf("%s: %d steps", line, steps)
 			}
 		}
 	}
 	for _, line := range []string{"HGETALL {s}none", "LRANGE {s}l 5 100", "ZRANGE {s}z 5 100", "XRANGE {s}x 5 9", "XRANGE {s}x - + COUNT 9", "XREVRANGE {s}x 9 5"} {
-		if _, rest := run(line, 2, yes); rest != nil {
+		if _, job := run(line, 2, yes); job != nil {
 			t.Errorf("%s: a small reply is incremental", line)
 		}
 	}
-	rest, other := begin("SMEMBERS {s}s", 2)
-	rest.Step(other)
+	job, other := begin("SMEMBERS {s}s", 2)
+	job.Step(other)
 	stamp.Seq++
-	if _, ok := rest.Step(other); ok {
+	if _, ok := job.Step(other); ok {
 		t.Error("a reply goes on after the slot has changed")
 	}
 }

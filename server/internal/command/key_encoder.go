@@ -9,7 +9,7 @@ import (
 
 // KeyEncoder encodes a key as effects that recreate it on a replica, overwriting any old value. The zero value is ready
 // to use. Buffers are reused, so emitted arguments are valid only during the callback.
-type Whole struct {
+type KeyEncoder struct {
 	num     [24]byte
 	payload []byte
 	args    [7][]byte
@@ -19,38 +19,38 @@ type Whole struct {
 const maxKeptPayload = 1 << 20
 
 // Emit calls emit with the effects of one item. The caller must hold the item's latch.
-func (w *Whole) Emit(it store.Item, emit func(args [][]byte)) {
+func (e *KeyEncoder) Emit(it store.Item, emit func(args [][]byte)) {
 	at := it.ExpireAt()
 	if it.Type() == store.TypeString {
-		w.emitString(it, at, emit)
-		clear(w.args[:])
+		e.emitString(it, at, emit)
+		clear(e.args[:])
 		return
 	}
-	w.payload = rdb.AppendFooter(appendExact(w.payload[:0], it), 0)
-	args := append(w.args[:0], restoreName, it.Key(), strconv.AppendInt(w.num[:0], at, 10), w.payload, replaceName, absttlName)
+	e.payload = rdb.AppendFooter(appendExact(e.payload[:0], it), 0)
+	args := append(e.args[:0], restoreName, it.Key(), strconv.AppendInt(e.num[:0], at, 10), e.payload, replaceName, absttlName)
 	if it.Object() != nil {
 		args = append(args, largeName) // a collection that shrank keeps its large encoding
 	}
 	emit(args)
-	if cap(w.payload) > maxKeptPayload {
-		w.payload = nil
+	if cap(e.payload) > maxKeptPayload {
+		e.payload = nil
 	}
-	clear(w.args[:])
+	clear(e.args[:])
 }
 
 // emitString emits a SET, and a second effect if SET would choose a different encoding.
-func (w *Whole) emitString(it store.Item, at int64, emit func(args [][]byte)) {
+func (e *KeyEncoder) emitString(it store.Item, at int64, emit func(args [][]byte)) {
 	val := it.Value()
-	args := append(w.args[:0], setName, it.Key(), val)
+	args := append(e.args[:0], setName, it.Key(), val)
 	if at != 0 {
-		args = append(args, pxatName, strconv.AppendInt(w.num[:0], at, 10))
+		args = append(args, pxatName, strconv.AppendInt(e.num[:0], at, 10))
 	}
 	emit(args)
 	switch enc := it.Encoding(); {
 	case enc == store.EncodingOf(val):
 	case enc == store.EncRaw:
-		emit(append(w.args[:0], appendName, it.Key(), nil))
+		emit(append(e.args[:0], appendName, it.Key(), nil))
 	case enc == store.EncEmbstr:
-		emit(append(w.args[:0], incrbyfloatName, it.Key(), zero))
+		emit(append(e.args[:0], incrbyfloatName, it.Key(), zero))
 	}
 }

@@ -13,12 +13,12 @@ import (
 type Stamp struct{ Term, Seq uint64 }
 
 // keyVersions records the versions of a command's keys. The zero value has no keys.
-type stamped struct {
-	keys    []stampedKey // in the order of the arguments
+type keyVersions struct {
+	keys    []keyVersion // in the order of the arguments
 	watcher Watcher      // if nil, any effect on a key's slot counts as a change
 }
 
-type stampedKey struct {
+type keyVersion struct {
 	ref   store.Ref // with Key cleared
 	at    int       // position among the arguments
 	stamp Stamp
@@ -27,14 +27,14 @@ type stampedKey struct {
 
 // recordVersions records the current versions of the command's keys. With bySlot, any change to their slots counts. The
 // caller must hold their latches, and call release later.
-func stampKeys(c *Ctx, bySlot bool) (s stamped) {
+func recordVersions(c *Ctx, bySlot bool) (s keyVersions) {
 	if !bySlot {
 		s.watcher = c.Watcher
 	}
 	pos, _ := c.Row.KeyPositions(c.Args, nil) // already validated
 	slices.Sort(pos)
 	for _, i := range pos {
-		k := stampedKey{ref: c.ref(i), at: i}
+		k := keyVersion{ref: c.ref(i), at: i}
 		k.ref.Key, k.stamp = nil, c.StampOf(k.ref.Slot)
 		if s.watcher != nil {
 			k.mark = s.watcher.Mark(k.ref)
@@ -45,18 +45,18 @@ func stampKeys(c *Ctx, bySlot bool) (s stamped) {
 }
 
 // unchanged reports whether the keys still have the recorded versions. The caller must hold their latches.
-func (s *stamped) holds(c *Ctx) bool {
-	for i := range s.keys {
-		k := &s.keys[i]
+func (v *keyVersions) unchanged(c *Ctx) bool {
+	for i := range v.keys {
+		k := &v.keys[i]
 		now := c.StampOf(k.ref.Slot)
 		if now == k.stamp {
 			continue
 		}
-		if s.watcher == nil || now.Term != k.stamp.Term {
+		if v.watcher == nil || now.Term != k.stamp.Term {
 			return false
 		}
-		s.watcher.Mark(k.ref) // Unchanged consumes one watch
-		if !s.watcher.Unchanged(k.ref, k.mark) {
+		v.watcher.Mark(k.ref) // Unchanged consumes one watch
+		if !v.watcher.Unchanged(k.ref, k.mark) {
 			return false
 		}
 		k.stamp = now
@@ -65,23 +65,23 @@ func (s *stamped) holds(c *Ctx) bool {
 }
 
 // only returns a view of v with just the key in argument at, or all of v if there is no such key.
-func (s *stamped) only(at int) stamped {
-	i, found := slices.BinarySearchFunc(s.keys, at, func(k stampedKey, at int) int { return k.at - at })
+func (v *keyVersions) only(at int) keyVersions {
+	i, found := slices.BinarySearchFunc(v.keys, at, func(k keyVersion, at int) int { return k.at - at })
 	if !found {
-		return *s
+		return *v
 	}
-	return stamped{s.keys[i : i+1], s.watcher}
+	return keyVersions{v.keys[i : i+1], v.watcher}
 }
 
 // release ends the watches. The caller must hold no latch.
-func (s *stamped) end(ks *store.Keyspace) {
-	if s.watcher == nil {
+func (v *keyVersions) release(ks *store.Keyspace) {
+	if v.watcher == nil {
 		return
 	}
-	for _, k := range s.keys {
+	for _, k := range v.keys {
 		ks.LockSlot(k.ref.Slot)
-		s.watcher.Unwatch(k.ref)
+		v.watcher.Unwatch(k.ref)
 		ks.UnlockSlot(k.ref.Slot)
 	}
-	s.watcher = nil
+	v.watcher = nil
 }

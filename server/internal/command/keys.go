@@ -4,7 +4,7 @@ package command
 func keyRows() []*Row {
 	return []*Row{
 		{
-			Name: "del", Arity: -2, Flags: Write | Frees | reclaims | imageEffect, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "del", Arity: -2, Flags: Write | FreesMemory | reclaims | imageEffect, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0",
 			Complexity: "O(N), N being the keys",
 			Summary:    "Deletes keys.",
@@ -16,7 +16,7 @@ func keyRows() []*Row {
 			Fanout: Fanout{Split: SplitKeys, Join: JoinSum}, Effect: Effect{Edit: editDeleteKeys}, Fn: keyDel,
 		},
 		{
-			Name: "unlink", Arity: -2, Flags: Write | Frees | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "unlink", Arity: -2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "4.0.0",
 			Complexity: "O(N), N being the keys",
 			Summary:    "Deletes keys, as `DEL` does.",
@@ -72,7 +72,7 @@ func keyRows() []*Row {
 			Params: []Param{
 				TypedParam("pattern", TypePattern),
 			},
-			Route: Everywhere, Fanout: Fanout{Join: JoinConcat, PartFn: keysPart},
+			Route: AllPrimaries, Fanout: Fanout{Join: JoinConcat, PartFn: keysPart},
 		},
 		{
 			Name: "scan", Arity: -2, Flags: ReadOnly | PerShard, Op: OpScan, ACL: []string{"keyspace"},
@@ -90,17 +90,17 @@ func keyRows() []*Row {
 				{"6.0.0", "Takes `TYPE`."},
 			},
 			Note:  "One cursor for the whole cluster. Any node can go on with it, even after slots have moved.",
-			Route: Everywhere, Fanout: Fanout{Join: JoinCustom, PartFn: scanPart, JoinFn: scanJoin}, SlowIf: scanIsSlow,
+			Route: AllPrimaries, Fanout: Fanout{Join: JoinCustom, PartFn: scanPart, JoinFn: scanJoin}, SlowIf: scanIsSlow,
 		},
 		{
 			Name: "randomkey", Arity: 1, Flags: ReadOnly, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Picks a key at random.",
 			Tips:    []string{"request_policy:all_shards", "response_policy:special", "nondeterministic_output"},
-			Route:   Everywhere, Fanout: Fanout{Join: JoinCustom, PartFn: randomkeyPart, JoinFn: randomkeyJoin},
+			Route:   AllPrimaries, Fanout: Fanout{Join: JoinCustom, PartFn: randomkeyPart, JoinFn: randomkeyJoin},
 		},
 		{
-			Name: "rename", Arity: 3, Flags: Write | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "rename", Arity: 3, Flags: Write | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Gives a key another name. Replaces the key that had this name.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), OneKeySpec(KeyOW|KeyUpdate, 2)},
@@ -108,10 +108,10 @@ func keyRows() []*Row {
 				KeyParam("key", 0),
 				KeyParam("newkey", 1),
 			},
-			Effect: Effect{Edit: EditRename, Room: movesKey}, Fn: keyRename,
+			Effect: Effect{Edit: EditRename, ExtraBytes: renameCost}, Fn: keyRename,
 		},
 		{
-			Name: "renamenx", Arity: 3, Flags: Write | Fast | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "renamenx", Arity: 3, Flags: Write | Fast | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Gives a key another name, unless a key has it.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), OneKeySpec(KeyOW|KeyInsert, 2)},
@@ -122,10 +122,10 @@ func keyRows() []*Row {
 			History: [][2]string{
 				{"3.2.0", "Takes the same name twice, without an error."},
 			},
-			Effect: Effect{Edit: EditRenameNX, Room: movesKey}, Fn: keyRenamenx,
+			Effect: Effect{Edit: EditRenameNX, ExtraBytes: renameCost}, Fn: keyRenamenx,
 		},
 		{
-			Name: "copy", Arity: -3, Flags: Write | DenyOOM | Stores | Moves, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
+			Name: "copy", Arity: -3, Flags: Write | DenyOOM | StoresResult | MovesValue, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "6.2.0",
 			Complexity: "O(N), N being the elements; O(1) for strings",
 			Summary:    "Copies a value to another key.",
@@ -136,7 +136,7 @@ func keyRows() []*Row {
 				IntParam("destination-db").WithToken("DB").Opt(),
 				TokenParam("replace", "REPLACE").Opt(),
 			},
-			Effect: Effect{Edit: EditCopy, Room: copiesOnce}, Fn: keyCopy,
+			Effect: Effect{Edit: EditCopy, ExtraBytes: unpreparedCopyCost}, Fn: keyCopy,
 		},
 		{
 			Name: "move", Arity: 3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
@@ -180,7 +180,7 @@ func keyRows() []*Row {
 					Name: "help", Arity: 2, Flags: Loading | Stale, ACL: []string{"keyspace"},
 					Group: "generic", Since: "6.2.0", Complexity: "O(1)",
 					Summary: "Lists the subcommands, with a line about each.",
-					Route:   Here, Fn: objectHelp,
+					Route:   Local, Fn: objectHelp,
 				},
 				{
 					Name: "idletime", Arity: 3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, ACL: []string{"keyspace"},
@@ -212,10 +212,10 @@ func keyRows() []*Row {
 			Group: "server", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys of the database.",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_sum"},
-			Route:   Everywhere, Fanout: Fanout{Join: JoinSum, PartFn: dbsizePart},
+			Route:   AllPrimaries, Fanout: Fanout{Join: JoinSum, PartFn: dbsizePart},
 		},
 		{
-			Name: "flushall", Arity: -1, Flags: Write | Frees, ACL: []string{"keyspace", "dangerous"},
+			Name: "flushall", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
 			Group: "server", Since: "1.0.0",
 			Complexity: "O(N), N being the keys of all databases",
 			Summary:    "Deletes all keys of all databases.",
@@ -230,10 +230,10 @@ func keyRows() []*Row {
 				{"6.2.0", "Takes `SYNC`."},
 			},
 			Note:  "`ASYNC` and `SYNC` do the same: both are quick for any number of keys.",
-			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: flushallPart, ApplyFn: flushallApply},
+			Route: AllPrimaries, Fanout: Fanout{Join: JoinOK, PartFn: flushallPart, ApplyFn: flushallApply},
 		},
 		{
-			Name: "flushdb", Arity: -1, Flags: Write | Frees, ACL: []string{"keyspace", "dangerous"},
+			Name: "flushdb", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
 			Group: "server", Since: "1.0.0",
 			Complexity: "O(N), N being the keys of the database",
 			Summary:    "Deletes all keys of the database.",
@@ -248,10 +248,10 @@ func keyRows() []*Row {
 				{"6.2.0", "Takes `SYNC`."},
 			},
 			Note:  "`ASYNC` and `SYNC` do the same: both are quick for any number of keys.",
-			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: flushdbPart, ApplyFn: flushdbApply},
+			Route: AllPrimaries, Fanout: Fanout{Join: JoinOK, PartFn: flushdbPart, ApplyFn: flushdbApply},
 		},
 		{
-			Name: "swapdb", Arity: 3, Flags: Write | Frees | Fast, ACL: []string{"keyspace", "dangerous"},
+			Name: "swapdb", Arity: 3, Flags: Write | FreesMemory | Fast, ACL: []string{"keyspace", "dangerous"},
 			Group: "server", Since: "4.0.0",
 			Complexity: "O(N), N being the slots",
 			Summary:    "Exchanges the keys of two databases.",
@@ -260,7 +260,7 @@ func keyRows() []*Row {
 				IntParam("index2"),
 			},
 			Note:  "Not atomic over the whole cluster: one slot is swapped after the other.",
-			Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: swapdbPart, ApplyFn: swapdbApply},
+			Route: AllPrimaries, Fanout: Fanout{Join: JoinOK, PartFn: swapdbPart, ApplyFn: swapdbApply},
 		},
 	}
 }

@@ -12,8 +12,8 @@ import (
 // Whole-database commands. Each node's Part function covers the slots of which it is primary.
 
 func dbsizePart(c *Ctx) {
-	if c.shunsTaken() {
-		c.Out.Int(c.KS.CountUntaken(c.DB, coveredSlots(c), c.Leave))
+	if c.defersLockedSlots() {
+		c.Out.Int(c.KS.CountUntaken(c.DB, coveredSlots(c), c.DeferSlot))
 	} else {
 		c.Out.Int(c.KS.CountIn(c.DB, coveredSlots(c)))
 	}
@@ -50,8 +50,8 @@ func randomkeyPart(c *Ctx) {
 
 // coveredSlots returns the slots that this part covers, or nil for all.
 func coveredSlots(c *Ctx) *slots.Set {
-	if c.Cover != nil || c.Owned == nil {
-		return c.Cover
+	if c.CoveredSlots != nil || c.Owned == nil {
+		return c.CoveredSlots
 	}
 	cover := new(slots.Set)
 	for slot := range uint16(store.Slots) {
@@ -69,7 +69,7 @@ func randomKey(c *Ctx, slot int) (key []byte) {
 	}
 	lockSlot(c, uint16(slot))
 	defer unlockSlot(c, uint16(slot))
-	if c.leaves(uint16(slot)) {
+	if c.deferIfLocked(uint16(slot)) {
 		return nil
 	}
 	if it := c.KS.Random(uint16(slot), c.DB, c.Now); it.Exists() {
@@ -83,7 +83,7 @@ func randomkeyJoin(c *Ctx, parts [][]byte) {
 	var pick []byte
 	var total int64
 	for _, part := range parts {
-		keys, key, ok := randomkeyPartOf(part)
+		keys, key, ok := parseRandomkeyPart(part)
 		if !ok || keys > math.MaxInt64-total {
 			c.Out.Error(resp.ErrInternal)
 			return
@@ -100,7 +100,7 @@ func randomkeyJoin(c *Ctx, parts [][]byte) {
 }
 
 // parseRandomkeyPart returns a part's key count and its RESP-encoded key.
-func randomkeyPartOf(part []byte) (keys int64, key []byte, ok bool) {
+func parseRandomkeyPart(part []byte) (keys int64, key []byte, ok bool) {
 	elements, body, ok := resp.ParseArray(part)
 	if !ok || elements != 2 {
 		return 0, nil, false
@@ -154,30 +154,30 @@ func flushdbPart(c *Ctx) {
 
 // eachSlot calls fn under the latch of each non-empty slot of this node, and replies OK. A retry skips finished slots.
 func eachSlot(c *Ctx, fn func(slot uint16)) {
-	numbered := c.Request.Origin != 0 && c.Once != nil
-	if numbered && c.Once.BeginPart(c) {
+	dedup := c.Request.Origin != 0 && c.Dedup != nil
+	if dedup && c.Dedup.BeginPart(c) {
 		return
 	}
-	next := func(from int) int { return c.KS.NextUsed(from, store.AnyDB, c.shunsTaken()) }
+	next := func(from int) int { return c.KS.NextUsed(from, store.AnyDB, c.defersLockedSlots()) }
 	for slot := next(0); slot < store.Slots; slot = next(slot + 1) {
 		if !ownsSlot(c, slot) {
 			continue
 		}
 		slot := uint16(slot)
 		lockSlot(c, slot)
-		if c.KS.AnyTaken() && c.leaves(slot) {
+		if c.KS.AnyTaken() && c.deferIfLocked(slot) {
 			unlockSlot(c, slot)
 			continue
 		}
-		setNoting(c, slot, true)
+		setUndoLogging(c, slot, true)
 		switch {
-		case !numbered:
+		case !dedup:
 			fn(slot)
-		case !c.Once.BeforeSlot(c, slot):
+		case !c.Dedup.BeforeSlot(c, slot):
 			fn(slot)
-			c.Once.After(c, replyOK)
+			c.Dedup.After(c, replyOK)
 		}
-		setNoting(c, slot, false)
+		setUndoLogging(c, slot, false)
 		unlockSlot(c, slot)
 	}
 	notifyFlushed(c)

@@ -12,7 +12,7 @@ func keyDel(c *Ctx) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
 		r := c.ref(i)
-		if it := c.find(r); it.Exists() {
+		if it := c.lookupWrite(r); it.Exists() {
 			c.del(r, it)
 			notifyDel(c, r)
 			n++
@@ -66,7 +66,7 @@ func keyRenamenx(c *Ctx) {
 // renameKey renames the key, and reports whether the caller still has to reply.
 func renameKey(c *Ctx, ifNone bool) bool {
 	from, to := c.ref(1), c.ref(2)
-	it := c.find(from)
+	it := c.lookupWrite(from)
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return false
@@ -77,19 +77,19 @@ func renameKey(c *Ctx, ifNone bool) bool {
 		}
 		return !ifNone
 	}
-	old := c.find(to)
+	old := c.lookupWrite(to)
 	if old.Exists() && ifNone {
 		c.Out.Int(0)
 		return false
 	}
-	state := copyLacks
+	state := copyInline
 	if from.Slot != to.Slot { // the destination slot's replicas need the entire value
-		state = copiesBeside(c, it, from, to, old)
+		state = offloadCopy(c, it, from, to, old)
 	}
 	switch state {
-	case copyOver:
+	case copyHandled:
 		return false
-	case copyLacks:
+	case copyInline:
 		moveValue(c, from, it, to, old)
 	case copyStored:
 		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
@@ -128,21 +128,21 @@ func keyCopy(c *Ctx) {
 		c.Out.Error(resp.ErrSameObject)
 		return
 	}
-	it := c.read(from)
+	it := c.lookupRead(from)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
-	noteKey(c, to) // it may be in another database
-	old := c.find(to)
+	saveKeyForUndo(c, to) // it may be in another database
+	old := c.lookupWrite(to)
 	if old.Exists() && !replace {
 		c.Out.Int(0)
 		return
 	}
-	switch copiesBeside(c, it, from, to, old) {
-	case copyOver:
+	switch offloadCopy(c, it, from, to, old) {
+	case copyHandled:
 		return
-	case copyLacks:
+	case copyInline:
 		copyValue(c, it, to, old)
 	case copyStored:
 	}
@@ -166,18 +166,18 @@ func keyMove(c *Ctx) {
 	from := c.ref(1)
 	to := from
 	to.DB = db
-	it := c.find(from)
+	it := c.lookupWrite(from)
 	if !it.Exists() {
 		c.Out.Int(0)
 		return
 	}
-	noteKey(c, to)
-	old := c.find(to)
+	saveKeyForUndo(c, to)
+	old := c.lookupWrite(to)
 	if old.Exists() {
 		c.Out.Int(0)
 		return
 	}
-	c.byValue() // a replica in full sync may have only one of the two keys
+	c.replicateByValue() // a replica in full sync may have only one of the two keys
 	moveValue(c, from, it, to, old)
 	notifyNew(c, to)
 	notify(c, store.EventGeneric, "move_from", from)

@@ -131,8 +131,8 @@ func TestCrossSlot(t *testing.T) {
 	}
 	wantReply(t, cl, "DBSIZE", ":20")
 	other := 2 // find a key whose primary differs from key1's
-	owner := func(i int) int { return int(testSlot([]byte(fmt.Sprint("key", i)))) % len(cl.nodes) }
-	for owner(other) == owner(1) {
+	primary := func(i int) int { return int(testSlot([]byte(fmt.Sprint("key", i)))) % len(cl.nodes) }
+	for primary(other) == primary(1) {
 		other++
 	}
 	wantReply(t, cl, fmt.Sprintf("RENAME key1 key%d", other), "-"+resp.ErrCrossSlot)
@@ -163,8 +163,8 @@ type limitNode struct {
 	limit int64
 }
 
-func (n *limitNode) MaxMemory() int64     { return n.limit }
-func (n *limitNode) News() *broker.Broker { return noNews }
+func (n *limitNode) MaxMemory() int64       { return n.limit }
+func (n *limitNode) Broker() *broker.Broker { return idleBroker }
 
 func TestOutOfMemory(t *testing.T) {
 	cl := newCluster(1)

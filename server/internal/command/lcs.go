@@ -18,7 +18,7 @@ const (
 // stringLcs implements LCS. The work is quadratic, so it runs on copies of the strings, without latches.
 func stringLcs(c *Ctx) {
 	if c.nested() {
-		lcsAmongOthers(c)
+		lcsInline(c)
 		return
 	}
 	set, ok := c.lockSet(c.Row)
@@ -29,7 +29,7 @@ func stringLcs(c *Ctx) {
 		var items [2]store.Item
 		var sizes [2]int
 		c.KS.Lock(set)
-		if c.KS.AnyTaken() && c.meetsAny(c.Row) {
+		if c.KS.AnyTaken() && c.hitsAnySlotLock(c.Row) {
 			c.KS.Unlock(set)
 			return
 		}
@@ -40,9 +40,9 @@ func stringLcs(c *Ctx) {
 				sizes[i] = items[i].Len()
 			}
 		}
-		need := sizes[0] + sizes[1] + lcsRoom(sizes[0], sizes[1])
+		need := sizes[0] + sizes[1] + lcsMemory(sizes[0], sizes[1])
 		var values [2][]byte
-		enough := strings && hasWorkroom(c, need)
+		enough := strings && hasBudget(c, need)
 		for i := range items {
 			if enough || !strings { // notify only on the last iteration
 				notifyMiss(c, c.ref(1+i), items[i])
@@ -59,16 +59,16 @@ func stringLcs(c *Ctx) {
 		case enough:
 			replyLCS(c, values[0], values[1])
 			return
-		case !needRoom(c, need): // the strings may grow during the wait, so loop
+		case !acquireBudget(c, need): // the strings may grow during the wait, so loop
 			return
 		}
 	}
 }
 
 // lcsInline runs LCS in a transaction or script, under the latches. lcsTooLong bounds the time that takes.
-func lcsAmongOthers(c *Ctx) {
+func lcsInline(c *Ctx) {
 	var values [2][]byte
-	for i, it := range [...]store.Item{c.read(c.ref(1)), c.read(c.ref(2))} {
+	for i, it := range [...]store.Item{c.lookupRead(c.ref(1)), c.lookupRead(c.ref(2))} {
 		if it.Exists() && it.Type() != store.TypeString {
 			c.Out.Error(errLCSType)
 			return
@@ -98,7 +98,7 @@ func gatherLcs(c *Ctx, replies [][]byte) {
 		}
 		values[i] = v
 	}
-	if needRoom(c, lcsRoom(len(values[0]), len(values[1]))) {
+	if acquireBudget(c, lcsMemory(len(values[0]), len(values[1]))) {
 		replyLCS(c, values[0], values[1])
 	}
 }
@@ -184,7 +184,7 @@ func lcsRanges(c *Ctx, t *lcs.Table, o lcsOptions) {
 }
 
 // lcsMemory returns the working memory for strings of lengths a and b, or 0 if they will be rejected.
-func lcsRoom(a, b int) int {
+func lcsMemory(a, b int) int {
 	if lcsTooLong(a, b) {
 		return 0
 	}

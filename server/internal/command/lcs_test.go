@@ -12,7 +12,7 @@ func TestLCSInTransaction(t *testing.T) {
 		for _, line := range []string{"LCS a b LEN", "LCS a b IDX", "LCS a b WHAT", "LCS a b LEN IDX"} {
 			want := "*1\r\n" + string(cl.do(words(line)...))
 			args := request(t, line)
-			if got := string(cl.on(0, args, func(c *Ctx) { c.Execute(testTable.LookupInner(args)) })); got != want {
+			if got := string(cl.on(0, args, func(c *Ctx) { c.Execute(testTable.LookupInternal(args)) })); got != want {
 				t.Errorf("%s with lengths %v: got %.100q, want %.100q", line, sizes, got, want)
 			}
 		}

@@ -10,14 +10,14 @@ import (
 // listToRead opens the list in argument 1, or replies with WRONGTYPE. A missing key is an empty list.
 func listToRead(c *Ctx) (l store.List, ok bool) {
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	return c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
 // listToChange opens the list in argument i for writing.
 func listToChange(c *Ctx, i int) (r store.Ref, l store.List, ok bool) {
 	r = c.ref(i)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	return r, c.KS.List(r, it, c.Now), !wrongType(c, it, store.TypeList)
 }
 
@@ -26,8 +26,8 @@ func (c *Ctx) element(e store.Element) {
 	switch {
 	case e.IsInt:
 		c.Out.BulkInt(e.Int)
-	case c.draws.on && len(e.Str) >= lateFrom:
-		c.draws.add(c, e.Str)
+	case c.random.active && len(e.Str) >= minDeferredLen:
+		c.random.add(c, e.Str)
 	default:
 		c.Out.Bulk(e.Str)
 	}
@@ -70,12 +70,12 @@ func listLpushx(c *Ctx) { pushElements(c, true, true) }
 func listRpushx(c *Ctx) { pushElements(c, false, true) }
 
 // pushElements implements LPUSH, RPUSH, LPUSHX and RPUSHX.
-func pushElements(c *Ctx, left, ifThere bool) {
+func pushElements(c *Ctx, left, ifExists bool) {
 	r, l, ok := listToChange(c, 1)
 	if !ok {
 		return
 	}
-	if !l.Item().Exists() && ifThere {
+	if !l.Item().Exists() && ifExists {
 		c.Out.Int(0)
 		return
 	}
@@ -120,17 +120,17 @@ func popElements(c *Ctx, left bool) {
 		return
 	}
 	if count < 0 {
-		listEnd(c, &l, left)
+		replyListEnd(c, &l, left)
 		listCut(c, r, &l, left, 1)
 	} else {
 		n := int(min(count, int64(l.Len())))
-		listEnds(c, &l, left, n)
+		replyFromListEnd(c, &l, left, n)
 		listCut(c, r, &l, left, n)
 	}
 	markChanged(c)
 }
 
-func listEnd(c *Ctx, l *store.List, left bool) {
+func replyListEnd(c *Ctx, l *store.List, left bool) {
 	i := 0
 	if !left {
 		i = l.Len() - 1
@@ -140,7 +140,7 @@ func listEnd(c *Ctx, l *store.List, left bool) {
 }
 
 // replyFromListEnd replies with the n elements at one end, outermost first.
-func listEnds(c *Ctx, l *store.List, left bool, n int) {
+func replyFromListEnd(c *Ctx, l *store.List, left bool, n int) {
 	c.Out.Array(n)
 	if left {
 		replyElements(c, l, 0, n)
@@ -235,7 +235,7 @@ func listLtrim(c *Ctx) {
 		c.Out.OK()
 		return
 	}
-	first, n := within(start, end, l.Len())
+	first, n := clampRange(start, end, l.Len())
 	notifyRemoval(c, store.EventList, "ltrim", r, n == 0)
 	switch size := l.Len(); {
 	case n == 0:
@@ -260,7 +260,7 @@ func listBounds(c *Ctx, i int) (start, end int64, ok bool) {
 }
 
 // clampRange converts inclusive, possibly negative indexes to an offset and a count within size elements.
-func within(start, end int64, size int) (first, n int) {
+func clampRange(start, end int64, size int) (first, n int) {
 	start = fromStart(start, int64(size))
 	if end < 0 {
 		end += int64(size)
@@ -311,12 +311,12 @@ func moveElement(c *Ctx, fromLeft, toLeft bool) bool {
 		return false
 	}
 	to := c.ref(2)
-	was := c.find(to)
+	was := c.lookupWrite(to)
 	if wrongType(c, was, store.TypeList) {
 		return true
 	}
 	at := len(c.Out.B)
-	listEnd(c, &l, fromLeft)
+	replyListEnd(c, &l, fromLeft)
 	stays := l.Len() == 1 && bytes.Equal(c.Args[1], c.Args[2])
 	notifyWrite(c, store.EventList, pushEvent(toLeft), to, was)
 	notifyRemoval(c, store.EventList, popEvent(fromLeft), r, l.Len() == 1 && !stays)

@@ -48,8 +48,8 @@ func listLrange(c *Ctx) {
 	if !ok {
 		return
 	}
-	first, n := within(start, end, l.Len())
-	if listInSteps(c, &l, first, n) {
+	first, n := clampRange(start, end, l.Len())
+	if replyListIncrementally(c, &l, first, n) {
 		return
 	}
 	c.Out.Array(n)
@@ -109,10 +109,10 @@ func parsePosOptions(c *Ctx) (o posOptions, ok bool) {
 }
 
 // notNegative parses argument i as a non-negative integer, or replies with errText.
-func notNegative(c *Ctx, i int, refusal string) (int64, bool) {
+func notNegative(c *Ctx, i int, errText string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok || n < 0 {
-		c.Out.Error(refusal)
+		c.Out.Error(errText)
 		return 0, false
 	}
 	return n, true
@@ -229,7 +229,7 @@ func listMpop(c *Ctx, i, keys int, left bool, count int64) bool {
 		n := int(min(count, int64(l.Len())))
 		c.Out.Array(2)
 		c.Out.Bulk(r.Key)
-		listEnds(c, &l, left, n)
+		replyFromListEnd(c, &l, left, n)
 		listCut(c, r, &l, left, n)
 		c.emit(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(c.eff.num[:0], int64(n), 10))
 		return true

@@ -125,12 +125,12 @@ mantissa:
 	if s[i]|0x20 != mark {
 		return nil, 0, false
 	}
-	exp, ok := smallInt(s[i+1:])
+	exp, ok := parseExponent(s[i+1:])
 	return digits, scale + exp, ok
 }
 
 // parseExponent parses a signed decimal integer, saturating at 100,000.
-func smallInt(s []byte) (n int, ok bool) {
+func parseExponent(s []byte) (n int, ok bool) {
 	const enough = 100_000
 	neg := len(s) > 0 && s[0] == '-'
 	if neg || len(s) > 0 && s[0] == '+' {

@@ -12,27 +12,27 @@ import (
 
 // Limits on MONITOR output, which is formatted on an event loop.
 const (
-	MaxShownCall = 64 << 10 // arguments of one command
-	MaxShown     = 1 << 20  // one transaction or script; the line that exceeds the limit is the last
+	MaxMonitorCallBytes = 64 << 10 // arguments of one command
+	MaxMonitorBytes     = 1 << 20  // one transaction or script; the line that exceeds the limit is the last
 )
 
 // MonitorLines accumulates commands in MONITOR format. The zero value is ready to use.
-type Lines struct {
+type MonitorLines struct {
 	b []byte
 
-	leftOut int // commands dropped because of MaxMonitorBytes
+	omitted int // commands dropped because of MaxMonitorBytes
 	db      int // database of the last omitted command
 	from    string
 }
 
 // Add appends a call, unless MONITOR hides the command. from identifies the caller.
-func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
+func (l *MonitorLines) Add(row *Row, args [][]byte, db int, from string) {
 	switch {
 	case row.Has(Admin), row.Has(SkipMonitor) && !row.Has(scripted):
 		// On scripts, SkipMonitor only means that the script appears before its calls.
 		return
-	case len(l.b) > MaxShown:
-		l.leftOut, l.db, l.from = l.leftOut+1, db, from
+	case len(l.b) > MaxMonitorBytes:
+		l.omitted, l.db, l.from = l.omitted+1, db, from
 		return
 	}
 	if row.Op == OpSelect {
@@ -41,29 +41,29 @@ func (l *Lines) Add(row *Row, args [][]byte, db int, from string) {
 		}
 	}
 	l.begin(db, from)
-	room := MaxShownCall
+	remaining := MaxMonitorCallBytes
 	for i, arg := range args {
-		if room <= 0 {
+		if remaining <= 0 {
 			l.b = fmt.Appendf(l.b, ` "... (%d more arguments)"`, len(args)-i)
 			break
 		}
 		if row.Secret != nil && row.Secret(args, i) {
 			arg = redacted
 		}
-		shown := arg[:min(len(arg), room)]
+		shown := arg[:min(len(arg), remaining)]
 		if l.b = appendEscaped(append(l.b, ` "`...), shown); len(shown) < len(arg) {
-			l.b = append(l.b, MoreBytes(len(arg)-len(shown))...)
+			l.b = append(l.b, TruncationSuffix(len(arg)-len(shown))...)
 		}
 		l.b = append(l.b, '"')
-		room -= max(len(shown), 1)
+		remaining -= max(len(shown), 1)
 	}
 	l.b = append(l.b, "\r\n"...)
 }
 
 // TruncationSuffix returns the placeholder for n omitted bytes of an argument.
-func MoreBytes(n int) []byte { return fmt.Appendf(nil, "... (%d more bytes)", n) }
+func TruncationSuffix(n int) []byte { return fmt.Appendf(nil, "... (%d more bytes)", n) }
 
-func (l *Lines) begin(db int, from string) {
+func (l *MonitorLines) begin(db int, from string) {
 	now := time.Now().UnixMicro()
 	l.b = fmt.Appendf(l.b, "+%d.%06d [%d ", now/1e6, now%1e6, db)
 	l.b = append(appendEscaped(l.b, []byte(from)), ']')
@@ -90,7 +90,7 @@ func appendEscaped(b, text []byte) []byte {
 }
 
 // Publish sends the lines to the monitors of all nodes, and resets l.
-func (l *Lines) Show(to *broker.Broker) {
+func (l *MonitorLines) Publish(to *broker.Broker) {
 	if len(l.b) > 0 {
 		it := l.take()
 		it.Stamp = to.LocalStamp()
@@ -98,30 +98,30 @@ func (l *Lines) Show(to *broker.Broker) {
 	}
 }
 
-func (l *Lines) take() broker.Item {
-	if l.leftOut > 0 {
+func (l *MonitorLines) take() broker.Item {
+	if l.omitted > 0 {
 		l.begin(l.db, l.from)
-		l.b = fmt.Appendf(l.b, " \"... (%d more commands)\"\r\n", l.leftOut)
+		l.b = fmt.Appendf(l.b, " \"... (%d more commands)\"\r\n", l.omitted)
 	}
 	it := broker.Item{Kind: broker.Monitor, Body: l.b}
-	*l = Lines{}
+	*l = MonitorLines{}
 	return it
 }
 
 // fromScript is the client address that MONITOR shows for a script's calls.
 const fromScript = "lua"
 
-func (r *scriptRun) showCall(row *Row) {
-	if n := r.c.Node; n != nil && n.News().Wanted(broker.Monitor) {
-		r.shown.Add(row, r.c.Args, r.db, fromScript)
+func (r *scriptRun) recordForMonitor(row *Row) {
+	if n := r.c.Node; n != nil && n.Broker().Wanted(broker.Monitor) {
+		r.monitor.Add(row, r.c.Args, r.db, fromScript)
 	}
 }
 
 // publishToMonitor publishes, on commit, the calls of a script that ran on an event loop or in a group commit.
-func (r *scriptRun) showCalls() {
-	if len(r.shown.b) > 0 {
-		it := r.shown.take()
-		it.Stamp = r.c.Node.News().LocalStamp()
-		announceMessage(r.c, r.c.Slot, &it)
+func (r *scriptRun) publishToMonitor() {
+	if len(r.monitor.b) > 0 {
+		it := r.monitor.take()
+		it.Stamp = r.c.Node.Broker().LocalStamp()
+		publishOnCommit(r.c, r.c.Slot, &it)
 	}
 }

@@ -13,14 +13,14 @@ func FuzzMonitorLine(f *testing.F) {
 	f.Add([]byte{}, "lua")
 	echo := testTable.LookupName("echo")
 	f.Fuzz(func(t *testing.T, arg []byte, from string) {
-		var lines Lines
+		var lines MonitorLines
 		lines.Add(echo, [][]byte{[]byte("echo"), arg}, 0, from)
 		line, ended := bytes.CutSuffix(lines.take().Body, []byte("\r\n"))
 		if !ended || bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' || r > '~' }) {
 			t.Fatalf("%q is no printable line", line)
 		}
 		_, quoted, _ := strings.Cut(string(line), `] "echo" `)
-		if got, err := strconv.Unquote(quoted); len(arg) < MaxShownCall/2 && (err != nil || got != string(arg)) {
+		if got, err := strconv.Unquote(quoted); len(arg) < MaxMonitorCallBytes/2 && (err != nil || got != string(arg)) {
 			t.Fatalf("%q is shown as %s", arg, quoted)
 		}
 	})

@@ -28,7 +28,7 @@ var eventClasses = map[rune]store.EventClass{
 
 // SetNotifications applies the notify-keyspace-events setting to ks. Any goroutine may call it.
 func SetNotifications(ks *store.Keyspace, to *broker.Broker, log *slog.Logger, letters string) {
-	n := &notifier{to: to, log: log, byKey: strings.Contains(letters, "K"), byEvent: strings.Contains(letters, "E")}
+	n := &notifier{broker: to, log: log, byKey: strings.Contains(letters, "K"), byEvent: strings.Contains(letters, "E")}
 	e := &store.Events{To: n}
 	for _, letter := range letters {
 		e.Classes |= eventClasses[letter]
@@ -41,9 +41,9 @@ func SetNotifications(ks *store.Keyspace, to *broker.Broker, log *slog.Logger, l
 
 // notifier publishes keyspace events as pub/sub messages.
 type notifier struct {
-	to             *broker.Broker
+	broker         *broker.Broker
 	byKey, byEvent bool                 // publish to __keyspace@ and __keyevent@ channels
-	texts          [store.Shards][]byte // scratch, guarded by each shard's latch
+	buffers        [store.Shards][]byte // scratch, guarded by each shard's latch
 
 	log     *slog.Logger
 	dropped seldom.Line
@@ -54,29 +54,31 @@ const maxKeptEvent = 4 << 10
 
 // maxPendingEventBytes limits uncommitted messages before events are dropped. A script can emit events in a loop, and
 // unlike PUBLISH an event cannot fail.
-const maxUntoldEvents = 2 * maxUntold
+const maxPendingEventBytes = 2 * maxPendingMessageBytes
 
 // hasSubscribers reports whether any client in the cluster has a subscription.
-func (n *notifier) heard() bool { return n.to.Wanted(broker.Channel) || n.to.Wanted(broker.Pattern) }
+func (n *notifier) hasSubscribers() bool {
+	return n.broker.Wanted(broker.Channel) || n.broker.Wanted(broker.Pattern)
+}
 
 // Event implements store.EventSink.
-func (n *notifier) Event(name string, r store.Ref, notes *store.Notes) {
-	const around = 64 // upper bound on a message's bytes, excluding the key
-	if !n.heard() || len(r.Key) > broker.MaxItem-around {
+func (n *notifier) Event(name string, r store.Ref, undo *store.Notes) {
+	const overhead = 64 // upper bound on a message's bytes, excluding the key
+	if !n.hasSubscribers() || len(r.Key) > broker.MaxItem-overhead {
 		return
 	}
-	text := n.texts[r.Slot%store.Shards]
+	text := n.buffers[r.Slot%store.Shards]
 	if n.byKey {
 		text = append(append(appendChannel(text[:0], "__keyspace@", r.DB), r.Key...), name...)
 		end := len(text) - len(name)
-		n.publish(r.Slot, text[:end], text[end:], notes)
+		n.publish(r.Slot, text[:end], text[end:], undo)
 	}
 	if n.byEvent {
 		text = append(appendChannel(text[:0], "__keyevent@", r.DB), name...)
-		n.publish(r.Slot, text, r.Key, notes)
+		n.publish(r.Slot, text, r.Key, undo)
 	}
 	if cap(text) <= maxKeptEvent {
-		n.texts[r.Slot%store.Shards] = text
+		n.buffers[r.Slot%store.Shards] = text
 	}
 }
 
@@ -85,16 +87,16 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 }
 
 // publish sends a message now, or on commit if there is an undo log.
-func (n *notifier) publish(slot uint16, channel, message []byte, notes *store.Notes) {
-	it := broker.Item{Kind: broker.Channel, Stamp: n.to.LocalStamp(), Name: channel, Body: message}
-	if notes == nil {
-		n.to.Publish(&it)
+func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.Notes) {
+	it := broker.Item{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
+	if undo == nil {
+		n.broker.Publish(&it)
 		return
 	}
-	switch of, ok := notes.Owner.(*Notes); {
-	case !ok || n.to.Audience(it.Kind, it.Name) == 0:
-	case of.news.bytes < maxUntoldEvents:
-		of.news.add(n.to, slot, &it)
+	switch of, ok := undo.Owner.(*UndoLog); {
+	case !ok || n.broker.Audience(it.Kind, it.Name) == 0:
+	case of.messages.bytes < maxPendingEventBytes:
+		of.messages.add(n.broker, slot, &it)
 	default:
 		if leftOut, due := n.dropped.Due(); due {
 			n.log.Warn("subscribers miss keyspace events, because too many wait for the end of a transaction or script", "unlogged_before", leftOut)
@@ -110,16 +112,16 @@ func notify(c *Ctx, class store.EventClass, name string, r store.Ref) {
 }
 
 // notifyWrite is notify, preceded by a "new" event if the key did not exist.
-func notifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {
+func notifyWrite(c *Ctx, class store.EventClass, name string, r store.Ref, old store.Item) {
 	if c.KS.Events() != nil {
-		eventOfWrite(c, class, name, r, was)
+		emitWriteEvent(c, class, name, r, old)
 	}
 }
 
 // notifyRemoval is notify, followed by a "del" event if the collection became empty.
 func notifyRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if c.KS.Events() != nil {
-		eventOfRemoval(c, class, name, r, emptied)
+		emitRemovalEvent(c, class, name, r, emptied)
 	}
 }
 
@@ -135,13 +137,13 @@ func notifyMiss(c *Ctx, r store.Ref, it store.Item) {
 }
 
 // notifyStore emits the events for a command's destination key. An empty result deletes the key.
-func notifyStore(c *Ctx, row *Row, r store.Ref, was store.Item, empty bool) {
+func notifyStore(c *Ctx, row *Row, r store.Ref, old store.Item, empty bool) {
 	switch {
 	case c.KS.Events() == nil:
 	case !empty:
 		class, name := storeEvent(row)
-		eventOfWrite(c, class, name, r, was)
-	case was.Exists():
+		emitWriteEvent(c, class, name, r, old)
+	case old.Exists():
 		notifyDel(c, r)
 	}
 }
@@ -150,14 +152,14 @@ func storeEvent(row *Row) (class store.EventClass, name string) {
 	return cmp.Or(row.eventClass, store.EventZset), cmp.Or(row.event, row.Name)
 }
 
-func eventOfWrite(c *Ctx, class store.EventClass, name string, r store.Ref, was store.Item) {
-	if !was.Exists() {
+func emitWriteEvent(c *Ctx, class store.EventClass, name string, r store.Ref, old store.Item) {
+	if !old.Exists() {
 		notifyNew(c, r)
 	}
 	emitEvent(c, class, name, r)
 }
 
-func eventOfRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
+func emitRemovalEvent(c *Ctx, class store.EventClass, name string, r store.Ref, emptied bool) {
 	if emitEvent(c, class, name, r); emptied {
 		notifyDel(c, r)
 	}
@@ -165,33 +167,33 @@ func eventOfRemoval(c *Ctx, class store.EventClass, name string, r store.Ref, em
 
 func emitEvent(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	e := c.KS.Events()
-	if e == nil || e.Classes&class == 0 || !wantsEvent(c, class) {
+	if e == nil || e.Classes&class == 0 || !shouldEmitEvent(c, class) {
 		return
 	}
-	var notes *store.Notes
-	if c.Notes != nil && !missAtOnce(c, class, r.Slot) {
-		notes = c.Notes.ofStore()
+	var undo *store.Notes
+	if c.UndoLog != nil && !isImmediateMiss(c, class, r.Slot) {
+		undo = c.UndoLog.storeLog()
 	}
-	e.To.Event(name, r, notes)
+	e.To.Event(name, r, undo)
 }
 
 // isImmediateMiss reports whether a miss event must bypass the undo log. A read-only distributed transaction ends with
 // a rollback, which would drop it. A miss never overtakes an earlier event of its slot.
-func missAtOnce(c *Ctx, class store.EventClass, slot uint16) bool {
-	return class == store.EventMiss && c.Takes && !c.Notes.HasNews(slot)
+func isImmediateMiss(c *Ctx, class store.EventClass, slot uint16) bool {
+	return class == store.EventMiss && c.OwnsSlotLocks && !c.UndoLog.HasMessages(slot)
 }
 
 // shouldEmitEvent reports whether the event belongs to a client's command and has not been emitted already.
-func wantsEvent(c *Ctx, class store.EventClass) bool {
+func shouldEmitEvent(c *Ctx, class store.EventClass) bool {
 	switch miss := class == store.EventMiss; {
 	case c.Applying(), c.mode == modeReplicaRead:
 		return false
 	case miss && c.Prepared != nil: // emitted before the work was offloaded
 		return false
-	case c.eff.aside: // the source keys are real, but the destination is temporary
+	case c.eff.temporary: // the source keys are real, but the destination is temporary
 		return miss
-	case c.eff.made:
-		return madeTells(c.Row, miss)
+	case c.eff.generated:
+		return generatedEmitsEvent(c.Row, miss)
 	}
 	return true
 }

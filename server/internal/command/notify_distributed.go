@@ -12,38 +12,38 @@ import (
 // command's events.
 
 // generatedEmitsEvent reports whether a generated command emits its own events or, if miss is set, "keymiss".
-func madeTells(row *Row, miss bool) bool {
+func generatedEmitsEvent(row *Row, miss bool) bool {
 	return row.Has(notifiesMiss) || !miss && !row.Has(imageEffect)
 }
 
 // HasEventSubscribers reports whether any client may receive keyspace events. If so, all nodes support the requests
 // below.
-func Notifies(ks *store.Keyspace) bool {
+func HasEventSubscribers(ks *store.Keyspace) bool {
 	e := ks.Events()
 	if e == nil {
 		return false
 	}
 	n, ok := e.To.(*notifier)
-	return ok && n.heard() && n.to.Possible()
+	return ok && n.hasSubscribers() && n.broker.Possible()
 }
 
 // KeyChange says what a command is about to do to a key.
-type Fate string
+type KeyChange string
 
 // The values are sent between nodes.
 const (
-	FateFilled  Fate = "filled"
-	FateEmptied Fate = "emptied"
+	KeyStored  KeyChange = "filled"
+	KeyDeleted KeyChange = "emptied"
 )
 
 // EventRequest returns the internal command that emits row's events for key. row must move a key or store a result.
-func EventRequest(row *Row, key []byte, fate Fate) [][]byte {
-	return [][]byte{[]byte(innerNames[eventsOf]), key, []byte(row.Name), []byte(fate)}
+func EventRequest(row *Row, key []byte, change KeyChange) [][]byte {
+	return [][]byte{[]byte(internalNames[execEvents]), key, []byte(row.Name), []byte(change)}
 }
 
 // emitRequestedEvents handles an [EventRequest].
-func tellEvents(c *Ctx) {
-	row, r, emptied := c.Table.index.find(c.Args[2]), c.ref(1), Fate(c.Args[3]) == FateEmptied
+func emitRequestedEvents(c *Ctx) {
+	row, r, emptied := c.Table.index.find(c.Args[2]), c.ref(1), KeyChange(c.Args[3]) == KeyDeleted
 	if row == nil {
 		c.Out.Error(resp.ErrSyntax)
 		return
@@ -67,5 +67,5 @@ const quietImageArgs = 4
 
 // QuietImageRequest is an [ImageRequest] without the keymiss event, for a key that the command does not read.
 func QuietImageRequest(key []byte) [][]byte {
-	return [][]byte{[]byte(innerNames[imageOf]), key, nil, []byte("quiet")}
+	return [][]byte{[]byte(internalNames[execImage]), key, nil, []byte("quiet")}
 }

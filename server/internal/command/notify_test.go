@@ -27,7 +27,7 @@ func runWords(c *Ctx, args [][]byte) {
 	c.Execute(c.Table.Lookup(args))
 }
 
-func TestCopiesTellNothing(t *testing.T) {
+func TestReplicasEmitNoEvents(t *testing.T) {
 	c, log := eventCtx(), new(eventLog)
 	c.KS.SetEvents(&store.Events{Classes: ^store.EventClass(0), To: log})
 	for _, effect := range []string{"SET k 1 PXAT 5", "RPUSH l a", "LPOP l", "HSET h a 1", "DEL h"} {
@@ -37,7 +37,7 @@ func TestCopiesTellNothing(t *testing.T) {
 	}
 	get := bytes.Fields([]byte("GET k"))
 	c.Args, c.Slot, c.Now = get, c.SlotOf(get[1]), 10
-	c.RunOnCopies(c.Table.Lookup(get), func(uint16) bool { return true })
+	c.ExecuteOnReplica(c.Table.Lookup(get), func(uint16) bool { return true })
 	if len(*log) > 0 {
 		t.Fatalf("a replica emits %q", *log)
 	}
@@ -67,7 +67,7 @@ func TestClassesOfEvents(t *testing.T) {
 }
 
 // A script must not exhaust memory with uncommitted events.
-func TestWaitingEventsAreBounded(t *testing.T) {
+func TestPendingEventsAreBounded(t *testing.T) {
 	var logged bytes.Buffer
 	var loop broker.Loop
 	log := slog.New(slog.NewTextHandler(&logged, nil))
@@ -77,21 +77,21 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 
 	c := eventCtx()
 	SetNotifications(c.KS, to, log, "E$")
-	const room = 10
-	c.Notes = new(Notes)
-	c.Notes.news.bytes = maxUntoldEvents - room*(len("__keyevent@0__:set")+len("k")+untoldBytes)
-	for range 10 * room {
+	const capacity = 10
+	c.UndoLog = new(UndoLog)
+	c.UndoLog.messages.bytes = maxPendingEventBytes - capacity*(len("__keyevent@0__:set")+len("k")+pendingMessageOverhead)
+	for range 10 * capacity {
 		if runWords(c, bytes.Fields([]byte("SET k v"))); string(c.Out.B) != "+OK\r\n" {
 			t.Fatalf("SET answers %q", c.Out.B)
 		}
 	}
-	if n := c.Notes.NewsMade(); n != room || !strings.Contains(logged.String(), "miss keyspace events") {
-		t.Errorf("%d events wait, want %d; the log has %q", n, room, &logged)
+	if n := c.UndoLog.MessageCount(); n != capacity || !strings.Contains(logged.String(), "miss keyspace events") {
+		t.Errorf("%d events wait, want %d; the log has %q", n, capacity, &logged)
 	}
 }
 
 // runWithoutSubscribers returns a function that runs a SET and a missing GET on a node without subscribers.
-func unheard(letters string) func() {
+func runWithoutSubscribers(letters string) func() {
 	c := eventCtx()
 	SetNotifications(c.KS, broker.New(broker.Options{}), nil, letters)
 	set, get := bytes.Fields([]byte("SET k v")), bytes.Fields([]byte("GET missing"))
@@ -101,9 +101,9 @@ func unheard(letters string) func() {
 	}
 }
 
-func TestUnheardEventsAllocateNothing(t *testing.T) {
+func TestEventsWithoutSubscribersDoNotAllocate(t *testing.T) {
 	for _, letters := range []string{"", "KEAmn"} {
-		if n := testing.AllocsPerRun(100, unheard(letters)); n > 0 {
+		if n := testing.AllocsPerRun(100, runWithoutSubscribers(letters)); n > 0 {
 			t.Errorf("%q: %v allocations", letters, n)
 		}
 	}
@@ -112,7 +112,7 @@ func TestUnheardEventsAllocateNothing(t *testing.T) {
 func BenchmarkUnheardEvents(b *testing.B) {
 	for name, letters := range map[string]string{"off": "", "on": "KEAmn"} {
 		b.Run(name, func(b *testing.B) {
-			for run := unheard(letters); b.Loop(); {
+			for run := runWithoutSubscribers(letters); b.Loop(); {
 				run()
 			}
 		})

@@ -16,108 +16,108 @@ import (
 // and every command of a single-node transaction.
 
 // offloadThreshold is the element count from which work is offloaded. It equals a few milliseconds of CPU time.
-const besideElements = 1 << 14
+const offloadThreshold = 1 << 14
 
 // elementOverhead is the approximate working memory per element in bytes, excluding two copies of its text.
-const elementRoom = 128
+const elementOverhead = 128
 
 // Job is the unfinished work of a command whose outcome is [Offload].
-type Rest struct {
-	do    func(c *Ctx)
-	step  func(c *Ctx) (done, ok bool) // replaces do for an incremental reply
-	lent  *longcopy.Loan               // replaces do for a zero-copy reply
-	since stamped                      // version of the key that step reads
-	room  int64                        // bytes acquired from the WorkBudget
-	write bool                         // the result must be stored: see offload_write.go
+type Job struct {
+	do       func(c *Ctx)
+	step     func(c *Ctx) (done, ok bool) // replaces do for an incremental reply
+	zeroCopy *longcopy.Loan               // replaces do for a zero-copy reply
+	versions keyVersions                  // version of the key that step reads
+	budget   int64                        // bytes acquired from the WorkBudget
+	write    bool                         // the result must be stored: see offload_write.go
 }
 
 // Writes reports whether the command must run again to store the result of [Ctx.RunJob].
-func (r *Rest) Writes() bool { return r.write }
+func (j *Job) Writes() bool { return j.write }
 
 // ZeroCopyReply returns the reply if the job only has to send it from keyspace memory, or nil.
-func (r *Rest) Lent() *longcopy.Loan { return r.lent }
+func (j *Job) ZeroCopyReply() *longcopy.Loan { return j.zeroCopy }
 
 // ZeroCopyBytes returns the length of the last command's zero-copy reply, or 0 if there is none.
-func (c *Ctx) LentBytes() int {
-	if c.rest == nil || c.rest.lent == nil {
+func (c *Ctx) ZeroCopyBytes() int {
+	if c.job == nil || c.job.zeroCopy == nil {
 		return 0
 	}
-	return c.rest.lent.Len()
+	return c.job.zeroCopy.Len()
 }
 
 // replyZeroCopy replies with a long string without copying it. It returns false if the item does not qualify.
-func lendString(c *Ctx, it store.Item) bool {
-	if !it.Exists() || it.Len() < store.PinFrom || it.Type() != store.TypeString || !longEnough(c, besideElements) || c.Request.Origin != 0 {
+func replyZeroCopy(c *Ctx, it store.Item) bool {
+	if !it.Exists() || it.Len() < store.PinFrom || it.Type() != store.TypeString || !worthOffloading(c, offloadThreshold) || c.Request.Origin != 0 {
 		return false
 	}
 	val, unpin := c.KS.Pin(it)
 	var head resp.Writer
 	head.BulkHead(len(val))
-	c.rest = &Rest{lent: &longcopy.Loan{Parts: [][]byte{head.B, val, []byte("\r\n")}, End: unpin}}
+	c.job = &Job{zeroCopy: &longcopy.Loan{Parts: [][]byte{head.B, val, []byte("\r\n")}, End: unpin}}
 	return true
 }
 
 // tryOffload reserves a worker for a read of the given number of elements from the keys in c.Args[first:end]. If it
 // returns false, the handler must work inline. Requests with an ID are never offloaded, because their reply is recorded
 // when the handler returns. Older nodes send an ID even for SORT without STORE.
-func (c *Ctx) mayLeave(elements, first, end int) bool {
-	return c.Request.Origin == 0 && takeBeside(c, elements, first, end)
+func (c *Ctx) tryOffload(elements, first, end int) bool {
+	return c.Request.Origin == 0 && reserveOffload(c, elements, first, end)
 }
 
 // reserveOffload reserves a worker and memory if the work is large enough, and reports whether it did.
-func takeBeside(c *Ctx, elements, first, end int) bool {
-	if !longEnough(c, elements) {
+func reserveOffload(c *Ctx, elements, first, end int) bool {
+	if !worthOffloading(c, elements) {
 		return false
 	}
-	n := int64(elements) * elementRoom
+	n := int64(elements) * elementOverhead
 	for i := first; i < end; i++ {
 		if it := c.KS.Lookup(c.ref(i), c.Now, store.Expired); it.Exists() {
 			n += 2 * int64(it.Size())
 		}
 	}
-	if !c.Beside(n) {
+	if !c.ReserveOffload(n) {
 		return false
 	}
-	c.rest = &Rest{room: n}
+	c.job = &Job{budget: n}
 	return true
 }
 
-func longEnough(c *Ctx, elements int) bool {
-	return elements >= besideElements && c.Beside != nil && c.mode == modeNormal
+func worthOffloading(c *Ctx, elements int) bool {
+	return elements >= offloadThreshold && c.ReserveOffload != nil && c.mode == modeNormal
 }
 
 // offload schedules do on a worker, after tryOffload returned true. do holds no latches, so it must use only copied
 // data, not the arguments or the keyspace. It replies through the Ctx that it receives.
-func (c *Ctx) leave(do func(c *Ctx)) { c.rest.do = do }
+func (c *Ctx) offload(do func(c *Ctx)) { c.job.do = do }
 
 // HasJob reports whether the last command produced a [Job] instead of a reply.
-func (c *Ctx) HasLeft() bool { return c.rest != nil }
+func (c *Ctx) HasJob() bool { return c.job != nil }
 
 // TakeJob returns and clears the last command's job.
-func (c *Ctx) TakeRest() *Rest {
-	r := c.rest
-	c.rest = nil
-	return r
+func (c *Ctx) TakeJob() *Job {
+	job := c.job
+	c.job = nil
+	return job
 }
 
 // RunJob runs a job created by another Ctx, and releases its memory budget.
-func (c *Ctx) Finish(r *Rest) {
-	c.room = r.room
-	defer c.LeaveRoom()
-	r.do(c)
+func (c *Ctx) RunJob(job *Job) {
+	c.budgetHeld = job.budget
+	defer c.ReleaseBudget()
+	job.do(c)
 }
 
 // textArena holds copies of collection elements.
-type texts struct{ arena []byte }
+type textArena struct{ arena []byte }
 
 // clone copies e's text into the arena, and never returns nil. Earlier results stay valid when the arena grows.
-func (t *texts) keep(e store.Element) []byte {
+func (t *textArena) clone(e store.Element) []byte {
 	const (
 		least   = 4 << 10
 		integer = 20 // longest decimal int64, in bytes
 	)
 	if need := max(len(e.Str), integer); len(t.arena)+need > cap(t.arena) {
-		t.arena = make([]byte, 0, max(least, need, min(2*cap(t.arena), keepSortBytes)))
+		t.arena = make([]byte, 0, max(least, need, min(2*cap(t.arena), maxPooledSortBytes)))
 	}
 	at := len(t.arena)
 	t.arena = e.Append(t.arena)

@@ -9,11 +9,11 @@ import (
 )
 
 // builtValue is a large collection that a worker has built incrementally, and that no key holds yet.
-type built struct {
+type builtValue struct {
 	slot    uint16
 	members int
 	payload []byte // RESTORE payload for replicas; nil without an effect sink
-	made    *store.Builder
+	builder *store.Builder
 }
 
 // buildStep is how many bytes are built per latch acquisition, which takes a few hundred microseconds.
@@ -21,23 +21,23 @@ const buildStep = 32 << 10
 
 // buildResult builds a collection of n parts for slot, taking the latch for one batch at a time. need bounds the bytes
 // of part i. The result is nil if the shard is full.
-func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *built {
-	b, shard := &built{slot: slot, members: n}, c.KS.SetOf(slot)
+func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *builtValue {
+	b, shard := &builtValue{slot: slot, members: n}, c.KS.SetOf(slot)
 	step := func(bytes int, do func()) bool {
 		c.KS.LockSlot(slot)
 		defer c.KS.UnlockSlot(slot)
-		room := c.KS.Room(shard, bytes)
-		if room {
+		fits := c.KS.Room(shard, bytes)
+		if fits {
 			do()
-		} else if b.made != nil {
-			b.made.Discard()
+		} else if b.builder != nil {
+			b.builder.Discard()
 		}
-		return room
+		return fits
 	}
-	const place = 16 // upper bound per member
-	ok := step(n*place, func() { b.made = c.KS.Build(slot, t, n) })
-	for ok && b.made.IndexLacks() > 0 {
-		ok = step(b.made.IndexLacks(), b.made.GrowIndex)
+	const indexEntryBytes = 16 // upper bound per member
+	ok := step(n*indexEntryBytes, func() { b.builder = c.KS.Build(slot, t, n) })
+	for ok && b.builder.IndexLacks() > 0 {
+		ok = step(b.builder.IndexLacks(), b.builder.GrowIndex)
 	}
 	for i := 0; ok && i < n; {
 		end, bytes := i, 0
@@ -46,7 +46,7 @@ func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int,
 		}
 		ok = step(bytes, func() {
 			for ; i < end; i++ {
-				add(b.made, i)
+				add(b.builder, i)
 			}
 		})
 	}
@@ -57,12 +57,12 @@ func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int,
 }
 
 // memberCost bounds the block memory of a member of the given length, including a score and an index entry.
-func memberRoom(bytes int) int { return 2 * store.BlocksFor(bytes+16) }
+func memberCost(bytes int) int { return 2 * store.BlocksFor(bytes+16) }
 
 // storePrepared stores the sorted set that a worker has prepared, and reports whether there was one.
 func storePrepared(c *Ctx, r store.Ref) bool {
 	switch v := preparedValue(c).(type) {
-	case *built:
+	case *builtValue:
 		storeBuilt(c, r, v)
 	case []store.Scored:
 		storeScored(c, r, v)
@@ -74,26 +74,26 @@ func storePrepared(c *Ctx, r store.Ref) bool {
 
 // prepareScored offloads building a sorted set. members must not point into the keyspace.
 func prepareScored(c *Ctx, slot uint16, members []store.Scored) {
-	prepareWrite(c, func(c *Ctx) any { return buildZset(c, slot, members) })
+	offloadWrite(c, func(c *Ctx) any { return buildZset(c, slot, members) })
 }
 
 // isLargeZset reports whether n members are enough to build incrementally, which implies the large encoding.
-func manyScored(c *Ctx, n int) bool { return n > max(besideElements, c.KS.Thresholds().ZsetEntries) }
+func isLargeZset(c *Ctx, n int) bool { return n > max(offloadThreshold, c.KS.Thresholds().ZsetEntries) }
 
-func manyInSet(c *Ctx, n int) bool {
+func isLargeSet(c *Ctx, n int) bool {
 	t := c.KS.Thresholds()
-	return n > max(besideElements, t.SetEntries, t.SetIntset)
+	return n > max(offloadThreshold, t.SetEntries, t.SetIntset)
 }
 
 // buildScored builds a sorted set from already sorted members.
-func buildScored(c *Ctx, slot uint16, members []store.Scored) *built {
-	return buildResult(c, slot, store.TypeZset, len(members), func(i int) int { return memberRoom(len(members[i].Member)) },
+func buildScored(c *Ctx, slot uint16, members []store.Scored) *builtValue {
+	return buildResult(c, slot, store.TypeZset, len(members), func(i int) int { return memberCost(len(members[i].Member)) },
 		func(to *store.Builder, i int) { to.AddScored(members[i]) })
 }
 
 // buildMembers builds a set from n distinct members.
-func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *built {
-	return buildResult(c, slot, store.TypeSet, n, func(i int) int { return memberRoom(len(member(i))) },
+func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *builtValue {
+	return buildResult(c, slot, store.TypeSet, n, func(i int) int { return memberCost(len(member(i))) },
 		func(to *store.Builder, i int) { to.AddMember(member(i)) })
 }
 
@@ -101,7 +101,7 @@ func buildMembers(c *Ctx, slot uint16, n int, member func(i int) []byte) *built 
 // stored, so the sorted members are returned instead.
 func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 	store.SortScored(members)
-	if !manyScored(c, len(members)) {
+	if !isLargeZset(c, len(members)) {
 		return members
 	}
 	b := buildScored(c, slot, members)
@@ -124,7 +124,7 @@ func buildZset(c *Ctx, slot uint16, members []store.Scored) any {
 
 // buildSet is like buildZset for a set. It ignores the scores.
 func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
-	if !manyInSet(c, len(members)) {
+	if !isLargeSet(c, len(members)) {
 		return members
 	}
 	b := buildMembers(c, slot, len(members), func(i int) []byte { return members[i].Member })
@@ -147,7 +147,7 @@ func buildSet(c *Ctx, slot uint16, members []store.Scored) any {
 
 // buildList is buildZset for the elements of a list.
 func buildList(c *Ctx, slot uint16, elems [][]byte) any {
-	if len(elems) < besideElements || !c.KS.IsLargeList(len(elems), len(elems)) {
+	if len(elems) < offloadThreshold || !c.KS.IsLargeList(len(elems), len(elems)) {
 		return elems
 	}
 	b := buildResult(c, slot, store.TypeList, len(elems), func(i int) int { return store.BlocksFor(len(elems[i])) },
@@ -169,36 +169,36 @@ func buildList(c *Ctx, slot uint16, elems [][]byte) any {
 	return b
 }
 
-func discardResult(c *Ctx, b *built) {
+func discardResult(c *Ctx, b *builtValue) {
 	c.KS.LockSlot(b.slot)
 	defer c.KS.UnlockSlot(b.slot)
-	b.made.Discard()
+	b.builder.Discard()
 }
 
 // create implements [restored]. The key may already exist.
-func (b *built) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
+func (b *builtValue) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
 	c.Prepared.value = nil // the keyspace owns the value now
-	return b.made.Store(r, it, at, c.Now)
+	return b.builder.Store(r, it, at, c.Now)
 }
 
 // storeBuilt overwrites the key with b, and replies with the number of members.
-func storeBuilt(c *Ctx, r store.Ref, b *built) {
+func storeBuilt(c *Ctx, r store.Ref, b *builtValue) {
 	notifyStore(c, c.Row, r, c.KS.Lookup(r, c.Now, 0), false)
 	putBuilt(c, r, b, 0)
 	c.Out.Int(int64(b.members))
 }
 
 // putBuilt stores and replicates b with the expiry at (Unix milliseconds, 0 for none).
-func putBuilt(c *Ctx, r store.Ref, b *built, at int64) {
-	b.create(c, r, c.find(r), at)
-	emitLong(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
+func putBuilt(c *Ctx, r store.Ref, b *builtValue, at int64) {
+	b.create(c, r, c.lookupWrite(r), at)
+	emitRestore(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
 }
 
 // Discard releases p's watches, and frees its value unless it was stored. Any goroutine that holds no latch may call
 // it.
 func (c *Ctx) Discard(p *Prepared) {
-	p.since.end(c.KS)
-	if b, ok := p.value.(*built); ok {
+	p.versions.release(c.KS)
+	if b, ok := p.value.(*builtValue); ok {
 		p.value = nil
 		discardResult(c, b)
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // Offloaded commands must give the same replies as inline ones.
-func TestWorkIsLeft(t *testing.T) {
-	const n = besideElements + 100
+func TestOffloadedReads(t *testing.T) {
+	const n = offloadThreshold + 100
 	cl := newCluster(1)
 	fill := func(verb, key string, element func(i int) string) {
 		var b strings.Builder
@@ -28,11 +28,11 @@ func TestWorkIsLeft(t *testing.T) {
 	fill("GEOADD", "g", func(i int) string { return fmt.Sprint(float64(i%200)/10, " ", float64(i/200)/10, " m", i) })
 	cl.text("RPUSH {s}words a b c")
 	c := cl.nodes[0]
-	run := func(line string, beside func(int64) bool) (reply string, left bool) {
+	run := func(line string, reserve func(int64) bool) (reply string, offloaded bool) {
 		c.Args, c.Out.B = words(line), nil
-		c.Slot, c.Beside = testSlot([]byte("{s}")), beside
+		c.Slot, c.ReserveOffload = testSlot([]byte("{s}")), reserve
 		c.Execute(testTable.Lookup(c.Args))
-		if !c.HasLeft() {
+		if !c.HasJob() {
 			return string(c.Out.B), false
 		}
 		if len(c.Out.B) > 0 {
@@ -43,11 +43,11 @@ func TestWorkIsLeft(t *testing.T) {
 				arg[i] = '?'
 			}
 		}
-		worker := Ctx{Env: Env{Table: testTable, Workroom: testWorkroom(1<<30, testPatience)}}
-		rest := c.TakeRest()
-		worker.Workroom.Try(rest.room)
-		worker.Finish(rest)
-		if taken, _ := worker.Workroom.Taken(); taken != 0 {
+		worker := Ctx{Env: Env{Table: testTable, WorkBudget: testBudget(1<<30, testTimeout)}}
+		job := c.TakeJob()
+		worker.WorkBudget.TryAcquire(job.budget)
+		worker.RunJob(job)
+		if taken, _ := worker.WorkBudget.Usage(); taken != 0 {
 			t.Errorf("%s: %d bytes of budget leaked", line, taken)
 		}
 		return string(worker.Out.B), true
@@ -78,12 +78,12 @@ func TestWorkIsLeft(t *testing.T) {
 		{"GEOSEARCH {s}g FROMMEMBER m7 BYRADIUS 20000 km DESC COUNT 10 WITHHASH", true},
 		{"GEORADIUS {s}g 5 5 20000 km COUNT 10", true},
 	} {
-		want, left := run(tc.line, nil)
-		if left {
+		want, offloaded := run(tc.line, nil)
+		if offloaded {
 			t.Fatalf("%s: offloaded without a worker", tc.line)
 		}
-		got, left := run(tc.line, func(room int64) bool { return room > n*elementRoom })
-		if !left {
+		got, offloaded := run(tc.line, func(size int64) bool { return size > n*elementOverhead })
+		if !offloaded {
 			t.Errorf("%s: not offloaded", tc.line)
 		}
 		if !tc.inOrder {
@@ -92,7 +92,7 @@ func TestWorkIsLeft(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: %.200q, want %.200q", tc.line, got, want)
 		}
-		if got, left := run(tc.line, func(int64) bool { return false }); left || tc.inOrder && got != want {
+		if got, offloaded := run(tc.line, func(int64) bool { return false }); offloaded || tc.inOrder && got != want {
 			t.Errorf("%s: offloaded without budget, or the reply differs", tc.line)
 		}
 	}
@@ -100,7 +100,7 @@ func TestWorkIsLeft(t *testing.T) {
 		"SORT {s}words ALPHA", "SORT {s}l BY nosort LIMIT 0 10", "SORT {s}l GET {s}w_*", "SINTER {s}s {s}none", "ZINTERCARD 2 {s}z {s}z2 LIMIT 5",
 		"GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 1 km", "GEOSEARCH {s}g FROMLONLAT 5 5 BYRADIUS 20000 km COUNT 3 ANY",
 	} {
-		if _, left := run(line, func(int64) bool { return true }); left {
+		if _, offloaded := run(line, func(int64) bool { return true }); offloaded {
 			t.Errorf("%s: offloaded, want inline", line)
 		}
 	}
@@ -122,7 +122,7 @@ func TestDifferenceOfManySources(t *testing.T) {
 
 // A worker that copies n sources must do O(n) version checks.
 func TestPreparingChecksEachSourceOnce(t *testing.T) {
-	const sources, members = 200, besideElements/200 + 1
+	const sources, members = 200, offloadThreshold/200 + 1
 	cl := newCluster(1)
 	line := "SUNIONSTORE {s}union"
 	for i := range sources {
@@ -133,14 +133,14 @@ func TestPreparingChecksEachSourceOnce(t *testing.T) {
 		}
 	}
 	c, checks := cl.nodes[0], 0
-	c.Args, c.Slot, c.Beside = words(line), testSlot([]byte("{s}")), func(int64) bool { return true }
+	c.Args, c.Slot, c.ReserveOffload = words(line), testSlot([]byte("{s}")), func(int64) bool { return true }
 	c.StampOf = func(uint16) Stamp { checks++; return Stamp{} }
 	c.Execute(testTable.Lookup(c.Args))
-	rest := c.TakeRest()
-	worker := Ctx{Env: Env{Table: testTable, Workroom: testWorkroom(1<<30, testPatience), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}}
-	worker.Workroom.Try(rest.room)
+	job := c.TakeJob()
+	worker := Ctx{Env: Env{Table: testTable, WorkBudget: testBudget(1<<30, testTimeout), KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf}}
+	worker.WorkBudget.TryAcquire(job.budget)
 	checks = 0
-	if worker.Finish(rest); worker.Prepared.value == nil || checks > 2*sources {
+	if worker.RunJob(job); worker.Prepared.value == nil || checks > 2*sources {
 		t.Errorf("%d checks for %d sources; prepared: %t", checks, sources, worker.Prepared.value != nil)
 	}
 }

@@ -18,83 +18,83 @@ import (
 
 // Prepared is the result that a worker has computed for a write.
 type Prepared struct {
-	value any
-	since stamped // the keys' versions when the work was offloaded
-	tries int
+	value    any
+	versions keyVersions // the keys' versions when the work was offloaded
+	tries    int
 }
 
-const maxPrepared = 2
+const maxPrepareTries = 2
 
 // tryOffloadWrite is tryOffload for a write.
-func (c *Ctx) mayPrepare(elements, first, end int) bool {
-	if c.Prepared != nil && c.Prepared.tries >= maxPrepared {
+func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
+	if c.Prepared != nil && c.Prepared.tries >= maxPrepareTries {
 		return false
 	}
-	return mayUnlock(c, elements) || c.StampOf != nil && takeBeside(c, elements, first, end)
+	return shouldUnlatch(c, elements) || c.StampOf != nil && reserveOffload(c, elements, first, end)
 }
 
 // shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
-func mayUnlock(c *Ctx, elements int) bool {
-	return elements >= besideElements && c.Takes && len(c.locked) > 0 && c.mode != modeScript && c.Once == nil && c.held != everyLock &&
-		!slices.ContainsFunc(c.locked, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
+func shouldUnlatch(c *Ctx, elements int) bool {
+	return elements >= offloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode != modeScript && c.Dedup == nil && c.latches != allLatches &&
+		!slices.ContainsFunc(c.latchedSlots, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
 }
 
 // offloadWrite runs build on a worker, after tryOffloadWrite returned true. The handler must then return. When it runs
 // again, preparedValue returns build's result, which is nil on failure.
-func prepareWrite(c *Ctx, build func(c *Ctx) any) {
-	prepareFrom(c, func() stamped { return stampKeys(c, false) }, build)
+func offloadWrite(c *Ctx, build func(c *Ctx) any) {
+	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, false) }, build)
 }
 
 // offloadWriteFrom is offloadWrite for a result that depends on the key versions that from returns.
-func prepareFrom(c *Ctx, from func() stamped, build func(c *Ctx) any) {
-	if c.rest == nil {
-		prepareHere(c, build)
+func offloadWriteFrom(c *Ctx, from func() keyVersions, build func(c *Ctx) any) {
+	if c.job == nil {
+		prepareUnlatched(c, build)
 		return
 	}
-	p := &Prepared{since: from(), tries: 1}
+	p := &Prepared{versions: from(), tries: 1}
 	if c.Prepared != nil {
 		p.tries += c.Prepared.tries
 	}
-	c.rest.write = true
-	c.leave(func(c *Ctx) {
+	c.job.write = true
+	c.offload(func(c *Ctx) {
 		c.Prepared = p
 		p.value = build(c)
 	})
 }
 
 // prepareUnlatched runs build without the latches, then reruns the handler. shouldUnlatch must have returned true.
-func prepareHere(c *Ctx, build func(c *Ctx) any) {
-	p := &Prepared{tries: maxPrepared}
+func prepareUnlatched(c *Ctx, build func(c *Ctx) any) {
+	p := &Prepared{tries: maxPrepareTries}
 	worker := c.Fork(nil)
 	worker.Prepared = p
-	c.KS.Unlocked(c.held, func() { p.value = build(&worker) })
+	c.KS.Unlocked(c.latches, func() { p.value = build(&worker) })
 	c.Prepared = p
 	c.invoke(c.Row)
 	c.Prepared = nil
-	if b, ok := p.value.(*built); ok {
-		b.made.Discard()
+	if b, ok := p.value.(*builtValue); ok {
+		b.builder.Discard()
 	}
 }
 
 // preparedValue returns the worker's result, or nil if there is none or the keys may have changed. Call it after
 // looking up the keys, because lookups delete expired keys.
 func preparedValue(c *Ctx) any {
-	if c.Prepared == nil || !c.Prepared.since.holds(c) {
+	if c.Prepared == nil || !c.Prepared.versions.unchanged(c) {
 		return nil
 	}
 	return c.Prepared.value
 }
 
 // ifUnchanged lets a worker call fn under the latches of set. It returns false instead if a key has changed.
-func stillStamped(c *Ctx, set store.LockSet, fn func()) bool {
-	return whileUnchanged(c, c.Prepared.since, set, fn)
+func ifUnchanged(c *Ctx, set store.LockSet, fn func()) bool {
+	return ifKeysUnchanged(c, c.Prepared.versions, set, fn)
 }
 
 // ifKeysUnchanged is ifUnchanged for a subset of the command's keys.
-func whileUnchanged(c *Ctx, keys stamped, set store.LockSet, fn func()) bool {
+func ifKeysUnchanged(c *Ctx, keys keyVersions, set store.LockSet, fn func()) bool {
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
-	if !keys.holds(c) {
+	if !keys.unchanged(c) {
 		return false
 	}
 	fn()

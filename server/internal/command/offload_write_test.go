@@ -8,8 +8,8 @@ import (
 )
 
 // An offloaded write must store the same result as an inline one, even if its keys change meanwhile.
-func TestWritesArePrepared(t *testing.T) {
-	const n = besideElements + 100
+func TestOffloadedWrites(t *testing.T) {
+	const n = offloadThreshold + 100
 	cl := newCluster(1)
 	var list, set, set2, ints, places strings.Builder
 	for i := range n {
@@ -39,33 +39,33 @@ func TestWritesArePrepared(t *testing.T) {
 	c := cl.nodes[0]
 	stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(cl.sinks[0].effects))} }
 	// run repeats line until it replies, applying one change per attempt. It returns how often the work was offloaded.
-	run := func(line string, changes ...string) (reply string, left int) {
+	run := func(line string, changes ...string) (reply string, offloads int) {
 		var prepared *Prepared
 		for {
-			c.Beside, c.StampOf, c.Prepared = func(int64) bool { return true }, stamp, prepared
+			c.ReserveOffload, c.StampOf, c.Prepared = func(int64) bool { return true }, stamp, prepared
 			reply = cl.text(line)
-			c.Beside, c.StampOf, c.Prepared = nil, nil, nil
+			c.ReserveOffload, c.StampOf, c.Prepared = nil, nil, nil
 			if prepared != nil {
 				c.Discard(prepared)
 			}
-			if !c.HasLeft() {
-				return reply, left
+			if !c.HasJob() {
+				return reply, offloads
 			}
-			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
-			rest := c.TakeRest()
-			if !rest.Writes() || reply != "" {
+			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, WorkBudget: testBudget(1<<40, testTimeout)}}
+			job := c.TakeJob()
+			if !job.Writes() || reply != "" {
 				t.Fatalf("%s: a write was offloaded as a read, or replied %q", line, reply)
 			}
-			worker.Workroom.Try(rest.room)
-			if left < len(changes) && left%2 == 0 { // alternate between changes before and after the job
-				cl.text(changes[left])
+			worker.WorkBudget.TryAcquire(job.budget)
+			if offloads < len(changes) && offloads%2 == 0 { // alternate between changes before and after the job
+				cl.text(changes[offloads])
 			}
-			worker.Finish(rest)
-			if left < len(changes) && left%2 == 1 {
-				cl.text(changes[left])
+			worker.RunJob(job)
+			if offloads < len(changes) && offloads%2 == 1 {
+				cl.text(changes[offloads])
 			}
 			prepared = worker.Prepared
-			left++
+			offloads++
 		}
 	}
 	content := func(key string) string {
@@ -100,27 +100,27 @@ func TestWritesArePrepared(t *testing.T) {
 		if strings.HasSuffix(tc.line, "l2") {
 			out = "{s}l2"
 		}
-		same := func(how string, got string, left, times int) {
+		same := func(how string, got string, offloads, times int) {
 			t.Helper()
 			stored := content(out)
 			cl.text("DEL " + out)
 			want := cl.text(tc.line)
-			if c.HasLeft() || got != want || stored != content(out) {
+			if c.HasJob() || got != want || stored != content(out) {
 				t.Errorf("%s, %s: it answers %q, want %q, or has stored something else", tc.line, how, got, want)
 			}
-			if left != times {
-				t.Errorf("%s, %s: offloaded %d times, not %d", tc.line, how, left, times)
+			if offloads != times {
+				t.Errorf("%s, %s: offloaded %d times, not %d", tc.line, how, offloads, times)
 			}
 		}
-		got, left := run(tc.line)
-		same("undisturbed", got, left, 1)
-		got, left = run(tc.line, tc.change)
-		same("disturbed once", got, left, 2)
-		got, left = run(tc.line, "SET {s}x 1", "SET {s}x 2")
-		same("disturbed always", got, left, maxPrepared)
+		got, offloads := run(tc.line)
+		same("undisturbed", got, offloads, 1)
+		got, offloads = run(tc.line, tc.change)
+		same("disturbed once", got, offloads, 2)
+		got, offloads = run(tc.line, "SET {s}x 1", "SET {s}x 2")
+		same("disturbed always", got, offloads, maxPrepareTries)
 	}
-	if reply, left := run("SORT {s}s STORE {s}out"); reply != "-"+errSortScores+"\r\n" {
-		t.Errorf("SORT of what has no scores: %q after %d times", reply, left)
+	if reply, offloads := run("SORT {s}s STORE {s}out"); reply != "-"+errSortScores+"\r\n" {
+		t.Errorf("SORT of what has no scores: %q after %d times", reply, offloads)
 	}
 	if want, got := dump(c.KS), replayed(t, cl.sinks[0].effects); !maps.Equal(want, got) {
 		t.Error("a replica has something else")
@@ -129,7 +129,7 @@ func TestWritesArePrepared(t *testing.T) {
 
 // The worker, not the event loop, must copy the sources. It does so in batches, and gives up if a key changes.
 func TestSourcesAreCopiedInSteps(t *testing.T) {
-	const n = besideElements + 100
+	const n = offloadThreshold + 100
 	cl := newCluster(1)
 	var set, scored strings.Builder
 	for i := range n {
@@ -142,23 +142,23 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 	for _, line := range []string{"SUNIONSTORE {s}out {s}s", "SDIFFSTORE {s}out {s}s {s}none", "ZUNIONSTORE {s}out 2 {s}z {s}s", "COPY {s}s {s}new", "COPY {s}z {s}new"} {
 		for _, changes := range []bool{false, true} {
 			seq, holds := uint64(0), 0
-			c.Beside, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{Seq: seq} }
-			if reply := cl.text(line); reply != "" || !c.HasLeft() {
+			c.ReserveOffload, c.StampOf = func(int64) bool { return true }, func(uint16) Stamp { return Stamp{Seq: seq} }
+			if reply := cl.text(line); reply != "" || !c.HasJob() {
 				t.Fatalf("%s: not offloaded, and the reply is %q", line, reply)
 			}
-			c.Beside, c.StampOf = nil, nil
-			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, Workroom: testWorkroom(1<<40, testPatience)}}
+			c.ReserveOffload, c.StampOf = nil, nil
+			worker := Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, WorkBudget: testBudget(1<<40, testTimeout)}}
 			worker.StampOf = func(uint16) Stamp {
 				holds++
-				if changes && holds > n/keepStep/2 {
+				if changes && holds > n/snapshotStep/2 {
 					seq++
 				}
 				return Stamp{Seq: seq}
 			}
-			rest := c.TakeRest()
-			worker.Workroom.Try(rest.room)
-			worker.Finish(rest)
-			if !changes && holds < n/keepStep {
+			job := c.TakeJob()
+			worker.WorkBudget.TryAcquire(job.budget)
+			worker.RunJob(job)
+			if !changes && holds < n/snapshotStep {
 				t.Errorf("%s: %d members were copied with %d version checks", line, n, holds)
 			}
 			if made := worker.Prepared.value != nil; made == changes {
@@ -170,16 +170,16 @@ func TestSourcesAreCopiedInSteps(t *testing.T) {
 }
 
 // A command that holds slot locks must release the latches while it works on a large collection.
-func TestTakenSlotsAreUnlocked(t *testing.T) {
+func TestSlotLockHolderReleasesLatches(t *testing.T) {
 	cl := newCluster(1)
 	var members strings.Builder
-	for i := range 2 * besideElements {
+	for i := range 2 * offloadThreshold {
 		fmt.Fprint(&members, " m", i)
 	}
 	cl.text("SADD from" + members.String())
 	c := cl.nodes[0]
 	slotOf := c.SlotOf
-	c.Takes = true
+	c.OwnsSlotLocks = true
 	for _, key := range []string{"from", "to"} {
 		c.KS.Take(slotOf([]byte(key)))
 	}
@@ -194,7 +194,7 @@ func TestTakenSlotsAreUnlocked(t *testing.T) {
 		if reply := cl.text(line); reply[0] == '-' || reruns == 0 {
 			t.Errorf("%s: %q; a result was prepared: %v", line, reply, reruns > 0)
 		}
-		if got, want := cl.text("SCARD to"), fmt.Sprintf(":%d\r\n", 2*besideElements); got != want {
+		if got, want := cl.text("SCARD to"), fmt.Sprintf(":%d\r\n", 2*offloadThreshold); got != want {
 			t.Errorf("%s: %q members", line, got)
 		}
 	}

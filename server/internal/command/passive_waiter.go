@@ -14,21 +14,21 @@ import (
 // but gets a wake-up instead of an element. The client's node picks one wake-up and pops with a non-blocking command,
 // so only the element that the client receives is removed. See docs/design/waiting.md.
 
-const lookoutName = "look-out"
+const passiveWaitName = "look-out"
 
 // passiveWaitRow returns the internal command "LOOK-OUT key type 0", which statistics omit.
-func (t *Table) lookoutRow() *Row {
+func (t *Table) passiveWaitRow() *Row {
 	return &Row{
-		Name: lookoutName, entry: entry{full: lookoutName, keyed: keyMany, number: t.Len()}, Arity: 4, Flags: ReadOnly | Blocking, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
-		Block: Block{TimeoutAt: lastArg}, Fn: lookOut,
+		Name: passiveWaitName, entry: entry{fullName: passiveWaitName, keyed: keyMany, number: t.Len()}, Arity: 4, Flags: ReadOnly | Blocking, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
+		Block: Block{TimeoutAt: lastArg}, Fn: passiveWait,
 	}
 }
 
 // AppendPassiveWait appends, as RESP, the request that registers a passive waiter on a key of type t.
-func AppendLookout(dst, key []byte, t store.Type) []byte {
+func AppendPassiveWait(dst, key []byte, t store.Type) []byte {
 	w := resp.Writer{B: dst}
 	w.Array(4)
-	w.BulkString(lookoutName)
+	w.BulkString(passiveWaitName)
 	w.Bulk(key)
 	w.BulkInt(int64(t))
 	w.BulkInt(0)
@@ -36,15 +36,15 @@ func AppendLookout(dst, key []byte, t store.Type) []byte {
 }
 
 // passiveWait registers a passive waiter. It replies only on errors.
-func lookOut(c *Ctx) {
+func passiveWait(c *Ctx) {
 	n, ok := store.ParseInt(c.Args[2])
 	t := store.Type(n) //nolint:gosec // it is compared next
 	if !ok || t != store.TypeList && t != store.TypeZset {
 		c.Out.Error(resp.ErrSyntax)
 		return
 	}
-	if _, it, ok := awaitKey(c, 1, t); ok {
-		c.Block(Wait{Type: t, Keys: []int{1}, lookout: true, Offered: it.Exists()})
+	if _, it, ok := lookupBlocking(c, 1, t); ok {
+		c.Block(Wait{Type: t, Keys: []int{1}, passive: true, InitiallyReady: it.Exists()})
 	}
 }
 
@@ -61,7 +61,7 @@ func AppendOneStream(dst []byte, args [][]byte, i int) []byte {
 
 // AppendNoOpWrite appends, as RESP, a write that changes nothing. Sent with the ID of an earlier request, it fetches
 // that request's reply, if the request was executed.
-func AppendNoPop(dst, key []byte, t store.Type) []byte {
+func AppendNoOpWrite(dst, key []byte, t store.Type) []byte {
 	w := resp.Writer{B: dst}
 	if t == store.TypeStream {
 		w.Array(4)
@@ -83,7 +83,7 @@ func AppendNoPop(dst, key []byte, t store.Type) []byte {
 }
 
 // IsNoOpReply reports whether a reply comes from the no-op write itself, and not from the earlier request.
-func IsNoPop(reply []byte) bool {
+func IsNoOpReply(reply []byte) bool {
 	n, _, isArray := resp.ParseArray(reply)
 	return isArray && n <= 0 || string(reply) == "$-1\r\n" || string(reply) == ":0\r\n" || bytes.HasPrefix(reply, wrongTypeReply)
 }
@@ -94,32 +94,32 @@ var wrongTypeReply = []byte("-WRONGTYPE ")
 // returns false with the error in c.Out.
 func (c *Ctx) WaitsFor(row *Row) (w Wait, ok bool) {
 	c.Row = row
-	c.wait.asked, c.wait.blind = false, true
+	c.wait.blocked, c.wait.dryRun = false, true
 	c.invoke(row)
-	w, ok = c.wait.Wait, c.wait.asked
-	c.wait.asked, c.wait.blind, c.wait.Wait = false, false, Wait{}
+	w, ok = c.wait.Wait, c.wait.blocked
+	c.wait.blocked, c.wait.dryRun, c.wait.Wait = false, false, Wait{}
 	return w, ok
 }
 
 // AppendNonBlocking appends, as RESP, the non-blocking equivalent of args for the key at position i.
-func (r *Row) AppendAtOnce(dst []byte, args [][]byte, i int) []byte {
+func (r *Row) AppendNonBlocking(dst []byte, args [][]byte, i int) []byte {
 	w := resp.Writer{B: dst}
 	switch {
 	case r.Keys != nil: // timeout numkeys key ... and more
 		n, _ := strconv.Atoi(string(args[2]))
 		rest := args[3+n:]
 		w.Array(3 + len(rest))
-		w.BulkString(r.Pops)
+		w.BulkString(r.NonBlocking)
 		w.BulkInt(1)
 		w.Bulk(args[i])
 		appendBulks(&w, rest)
 	case r.LastKey > 0: // source destination ... timeout
 		w.Array(len(args) - 1)
-		w.BulkString(r.Pops)
+		w.BulkString(r.NonBlocking)
 		appendBulks(&w, args[1:len(args)-1])
 	default:
 		w.Array(2)
-		w.BulkString(r.Pops)
+		w.BulkString(r.NonBlocking)
 		w.Bulk(args[i])
 	}
 	return w.B

@@ -24,7 +24,7 @@ func (r *Row) MayWrite() bool { return r.Flags&(Write|MayReplicate) != 0 }
 // DeclaresNoWrites reports whether the call runs a script or function with the no-writes flag. known is false while
 // this node is still fetching the script. For lost, see ScriptReady.
 func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Duration) (declares, known bool) {
-	if !r.Has(scripted) || !r.Has(bySum) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
+	if !r.Has(scripted) || !r.Has(bySHA) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
 	}
 	if !r.ScriptReady(n, args, registry.Always, lost) {

@@ -16,26 +16,26 @@ import (
 // Only a group commit in package driver runs members. Every other path returns [EmptyGroupReply], so groups need no
 // special handling during handoff or failover.
 
-const convoyName = "exec-convoy"
+const pipelineGroupName = "exec-convoy"
 
 // EmptyGroupReply is the reply to a pipeline group of which no member ran.
-var NoneRun = []byte("*0\r\n")
+var EmptyGroupReply = []byte("*0\r\n")
 
-func (t *Table) convoyRow() *Row {
+func (t *Table) pipelineGroupRow() *Row {
 	return &Row{
-		Name: convoyName, entry: entry{full: convoyName, keyed: keyMany, number: t.Len()}, Arity: -3, Flags: Write | Frees | DenyOOM | convoy, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "generic",
-		Fn: func(c *Ctx) { c.Out.Raw(NoneRun) },
+		Name: pipelineGroupName, entry: entry{fullName: pipelineGroupName, keyed: keyMany, number: t.Len()}, Arity: -3, Flags: Write | FreesMemory | DenyOOM | pipelineGroup, FirstKey: 1, LastKey: -2, KeyStep: 1, Group: "generic",
+		Fn: func(c *Ctx) { c.Out.Raw(EmptyGroupReply) },
 	}
 }
 
 // IsPipelineGroup reports whether the row is the internal pipeline group request.
-func (r *Row) IsConvoy() bool { return r.Has(convoy) }
+func (r *Row) IsPipelineGroup() bool { return r.Has(pipelineGroup) }
 
 // AppendPipelineGroup appends a group request as RESP. args and the key positions are those of the first member.
-func AppendConvoy(dst []byte, args [][]byte, keys []int, members []byte) []byte {
+func AppendPipelineGroup(dst []byte, args [][]byte, keys []int, members []byte) []byte {
 	w := resp.Writer{B: dst}
 	w.Array(len(keys) + 2)
-	w.BulkString(convoyName)
+	w.BulkString(pipelineGroupName)
 	for _, i := range keys {
 		w.Bulk(args[i])
 	}
@@ -44,43 +44,43 @@ func AppendConvoy(dst []byte, args [][]byte, keys []int, members []byte) []byte 
 }
 
 // AllowedInPipelineGroup reports whether the command depends only on its keys, and so may appear in a group.
-func (r *Row) FitsConvoy() bool {
-	return r.Queueable() && r.Flags&(NoMulti|Guarded|PubSub|Blocking|Stores|scripted|sorts|convoy) == 0 && !r.IsInner()
+func (r *Row) AllowedInPipelineGroup() bool {
+	return r.Queueable() && r.Flags&(NoMulti|Protected|PubSub|Blocking|StoresResult|scripted|sorts|pipelineGroup) == 0 && !r.IsInternal()
 }
 
 // CanJoinPipelineGroup reports whether a request is a write command or transaction that depends only on its keys.
-func (t *Table) IsMember(row *Row, args [][]byte) bool {
+func (t *Table) CanJoinPipelineGroup(row *Row, args [][]byte) bool {
 	if row == nil || !row.ArityOK(len(args)) || !row.Has(Write) || row.Has(allSlots) {
 		return false
 	}
 	if !row.IsTransaction() {
-		return row.FitsConvoy() && row.Split == NoSplit && !row.Reads(args) && !row.IsSlow(args)
+		return row.AllowedInPipelineGroup() && row.Split == NoSplit && !row.IsReadOnly(args) && !row.IsSlow(args)
 	}
 	p := readPlan(args)
 	for p.next() {
-		if called := t.Lookup(p.args); p.watched() || called == nil || !called.FitsConvoy() {
+		if called := t.Lookup(p.args); p.watched() || called == nil || !called.AllowedInPipelineGroup() {
 			return false
 		}
 	}
-	return !p.bad
+	return !p.malformed
 }
 
 // TouchesBlockedKeys reports whether a request adds elements to a key that has blocked commands (feeds), and whether it
 // accesses such a key in any other way (uses). The caller must hold no latch.
-func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
+func (c *Ctx) TouchesBlockedKeys(row *Row, args [][]byte, db int) (feeds, uses bool) {
 	if c.Waiters == nil || c.Waiters.Len() == 0 {
 		return false, false
 	}
 	if row.IsTransaction() {
 		for p := readPlan(args); p.next(); {
-			f, u := c.MeetsWaiters(c.Table.Lookup(p.args), p.args, int(p.info&planDB))
+			f, u := c.TouchesBlockedKeys(c.Table.Lookup(p.args), p.args, int(p.info&planDB))
 			feeds, uses = feeds || f, uses || u
 		}
 		return feeds, uses
 	}
 	pos, _ := row.KeyPositions(args, c.pos[:0]) // a call with invalid keys touches nothing
 	for _, i := range pos {
-		if isAwaited(c, db, args[i]) {
+		if hasWaiters(c, db, args[i]) {
 			adds := i == int(row.addsAt)
 			feeds, uses = feeds || adds, uses || !adds
 		}
@@ -88,7 +88,7 @@ func (c *Ctx) MeetsWaiters(row *Row, args [][]byte, db int) (feeds, uses bool) {
 	return feeds, uses
 }
 
-func isAwaited(c *Ctx, db int, key []byte) bool {
+func hasWaiters(c *Ctx, db int, key []byte) bool {
 	slot := c.SlotOf(key)
 	c.KS.LockSlot(slot)
 	defer c.KS.UnlockSlot(slot)

@@ -18,7 +18,7 @@ import (
 var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxItem)
 
 // maxPendingMessageBytes limits uncommitted messages, because a script may publish in a loop.
-const maxUntold = 2 * broker.MaxItem
+const maxPendingMessageBytes = 2 * broker.MaxItem
 
 const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
 
@@ -67,7 +67,7 @@ func pubsubRows() []*Row {
 	}
 	for _, r := range rows {
 		if r.Group = "pubsub"; r.ChangesSubscriptions() {
-			r.Route, r.Complexity = Here, "O(N), N being the names"
+			r.Route, r.Complexity = Local, "O(N), N being the names"
 			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
 		}
 	}
@@ -78,7 +78,7 @@ func pubsubRows() []*Row {
 func (r *Row) Publishes() bool { return r.Has(publishes) }
 
 // Subscription returns the kind of subscription that the row changes, or 0 if it changes none.
-func (r *Row) Subscription() (kind broker.Kind, ends bool) {
+func (r *Row) Subscription() (kind broker.Kind, unsubscribes bool) {
 	switch r.Op {
 	case opChannels:
 		kind = broker.Channel
@@ -95,11 +95,11 @@ func (r *Row) ChangesSubscriptions() bool { return r.Op >= opChannels }
 
 // MustWaitToPublish reports whether a transaction or script may publish while the broker is not ready. Such a request
 // must wait before it starts, since it cannot wait later.
-func (c *Ctx) WaitsToPublish(row *Row, args [][]byte) bool {
+func (c *Ctx) MustWaitToPublish(row *Row, args [][]byte) bool {
 	if !row.Has(scripted) && !row.IsTransaction() {
 		return false
 	}
-	to := c.Node.News()
+	to := c.Node.Broker()
 	return to.Possible() && !to.Ready() && mayPublish(c, row, args)
 }
 
@@ -119,7 +119,7 @@ func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 		if fn := c.Scripts.Function(args[1]); fn != nil {
 			source = fn.Library.Source
 		}
-	case row.Has(bySum):
+	case row.Has(bySHA):
 		source, _ = c.Scripts.Source(args[1])
 	default:
 		source = string(args[1])
@@ -135,101 +135,101 @@ func publishMessage(c *Ctx, kind broker.Kind) {
 		c.Out.Error(ErrLongMessage)
 		return
 	}
-	if c.Notes != nil && c.Notes.news.bytes+len(it.Name)+len(it.Body) > maxUntold {
+	if c.UndoLog != nil && c.UndoLog.messages.bytes+len(it.Name)+len(it.Body) > maxPendingMessageBytes {
 		c.Out.Error(errManyMessages)
 		return
 	}
 	if !c.nested() {
 		it.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
 	}
-	c.Out.Int(int64(announceMessage(c, c.SlotOf(it.Name), &it)))
+	c.Out.Int(int64(publishOnCommit(c, c.SlotOf(it.Name), &it)))
 }
 
 // publishOnCommit publishes a message, or buffers it if there is an undo log. It returns the number of subscribers.
-func announceMessage(c *Ctx, slot uint16, it *broker.Item) (clients int) {
-	to := c.Node.News()
-	if c.Notes == nil {
+func publishOnCommit(c *Ctx, slot uint16, it *broker.Item) (clients int) {
+	to := c.Node.Broker()
+	if c.UndoLog == nil {
 		return to.Publish(it)
 	}
 	if clients = to.Audience(it.Kind, it.Name); clients > 0 {
-		c.Notes.news.add(to, slot, it)
+		c.UndoLog.messages.add(to, slot, it)
 	}
 	return clients
 }
 
 // pendingMessages holds the pub/sub messages of commands that may still be rolled back.
-type untold struct {
-	to    *broker.Broker
-	of    map[uint16][]untoldItem
-	count int // last sequence number
-	bytes int
+type pendingMessages struct {
+	broker *broker.Broker
+	bySlot map[uint16][]pendingMessage
+	count  int // last sequence number
+	bytes  int
 }
 
-type untoldItem struct {
+type pendingMessage struct {
 	broker.Item
-	number int
+	seq int
 }
 
 // pendingMessageOverhead is a message's approximate size in bytes, excluding its channel and body.
-const untoldBytes = 128
+const pendingMessageOverhead = 128
 
-func (u *untold) add(to *broker.Broker, slot uint16, it *broker.Item) {
-	if u.to = to; u.of == nil {
-		u.of = map[uint16][]untoldItem{}
+func (p *pendingMessages) add(to *broker.Broker, slot uint16, it *broker.Item) {
+	if p.broker = to; p.bySlot == nil {
+		p.bySlot = map[uint16][]pendingMessage{}
 	}
-	u.count++
-	u.bytes += len(it.Name) + len(it.Body) + untoldBytes
+	p.count++
+	p.bytes += len(it.Name) + len(it.Body) + pendingMessageOverhead
 	kept := broker.Item{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
-	u.of[slot] = append(u.of[slot], untoldItem{kept, u.count})
+	p.bySlot[slot] = append(p.bySlot[slot], pendingMessage{kept, p.count})
 }
 
 // finish publishes the slot's messages, or drops them if undo is set.
-func (u *untold) end(slot uint16, undo bool) {
-	if len(u.of) > 0 {
-		u.tell(u.of[slot], undo)
-		delete(u.of, slot)
+func (p *pendingMessages) finish(slot uint16, undo bool) {
+	if len(p.bySlot) > 0 {
+		p.flush(p.bySlot[slot], undo)
+		delete(p.bySlot, slot)
 	}
 }
 
 // finishAll is finish for all slots, in the messages' original order.
-func (u *untold) endAll(undo bool) {
-	if len(u.of) == 0 {
+func (p *pendingMessages) finishAll(undo bool) {
+	if len(p.bySlot) == 0 {
 		return
 	}
-	var all []untoldItem
-	for _, list := range u.of {
+	var all []pendingMessage
+	for _, list := range p.bySlot {
 		all = append(all, list...)
 	}
-	u.tell(inOrder(all), undo)
-	u.of = nil
+	p.flush(sortBySeq(all), undo)
+	p.bySlot = nil
 }
 
-func inOrder(list []untoldItem) []untoldItem {
-	slices.SortFunc(list, func(a, b untoldItem) int { return cmp.Compare(a.number, b.number) })
+func sortBySeq(list []pendingMessage) []pendingMessage {
+	slices.SortFunc(list, func(a, b pendingMessage) int { return cmp.Compare(a.seq, b.seq) })
 	return list
 }
 
 // MessageCount returns the number of messages ever buffered in the log.
-func (n *Notes) NewsMade() int { return n.news.count }
+func (u *UndoLog) MessageCount() int { return u.messages.count }
 
 // HasMessages reports whether the slot has buffered messages.
-func (n *Notes) HasNews(slot uint16) bool { return len(n.news.of[slot]) > 0 }
+func (u *UndoLog) HasMessages(slot uint16) bool { return len(u.messages.bySlot[slot]) > 0 }
 
 // PublishMessages publishes the slots' buffered messages in their original order. The slots' changes must be committed,
 // and the slots still locked.
-func (n *Notes) Tell(slots []uint16) {
-	var all []untoldItem
+func (u *UndoLog) PublishMessages(slots []uint16) {
+	var all []pendingMessage
 	for _, slot := range slots {
-		all = append(all, n.news.of[slot]...)
-		delete(n.news.of, slot)
+		all = append(all, u.messages.bySlot[slot]...)
+		delete(u.messages.bySlot, slot)
 	}
-	n.news.tell(inOrder(all), false)
+	u.messages.flush(sortBySeq(all), false)
 }
 
-func (u *untold) tell(list []untoldItem, undo bool) {
+func (p *pendingMessages) flush(list []pendingMessage, undo bool) {
 	for i := range list {
-		if u.bytes -= len(list[i].Name) + len(list[i].Body) + untoldBytes; !undo {
-			u.to.Publish(&list[i].Item)
+		if p.bytes -= len(list[i].Name) + len(list[i].Body) + pendingMessageOverhead; !undo {
+			p.broker.Publish(&list[i].Item)
 		}
 	}
 }

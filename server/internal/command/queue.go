@@ -9,30 +9,30 @@ import (
 
 // Queue collects the commands of a transaction and encodes them as one request (see transaction.go).
 type Queue struct {
-	buf   []byte // queueHeaderBytes of padding, then all arguments as RESP
-	plan  []byte
-	args  int // number of arguments in buf
-	n     int // number of commands
-	marks int // number of watched keys
-	flags Flag
-	wide  bool
-	own   bool
-	takes bool
+	buf          []byte // queueHeaderBytes of padding, then all arguments as RESP
+	plan         []byte
+	args         int // number of arguments in buf
+	n            int // number of commands
+	marks        int // number of watched keys
+	flags        Flag
+	keyspaceWide bool
+	readsOwned   bool
+	consumes     bool
 
 	trailer uint8 // see SetCaller
 }
 
 // queueHeaderBytes is the space reserved for the request's array header and name.
-const queueHead = 48
+const queueHeaderBytes = 48
 
 // Len returns the number of commands.
 func (q *Queue) Len() int { return q.n }
 
 // KeyspaceWide reports whether any command covers the whole keyspace.
-func (q *Queue) Wide() bool { return q.wide }
+func (q *Queue) KeyspaceWide() bool { return q.keyspaceWide }
 
 // Consumes reports whether [Row.Consumes] is true of any command.
-func (q *Queue) Takes() bool { return q.takes }
+func (q *Queue) Consumes() bool { return q.consumes }
 
 // Empty reports whether the transaction has neither commands nor watched keys.
 func (q *Queue) Empty() bool { return q.args == 0 }
@@ -50,27 +50,27 @@ func (q *Queue) Add(row *Row, raw []byte, args int, db, proto uint8) {
 		info |= planProto3
 	}
 	q.add(info, args)
-	raw = withoutCount(raw)
+	raw = trimArrayHeader(raw)
 	q.grow(len(raw))
 	q.buf = longcopy.Append(q.buf, raw)
 	q.n++
-	q.wide = q.wide || row.Route == Everywhere
-	q.takes = q.takes || row.Takes(nil)
+	q.keyspaceWide = q.keyspaceWide || row.Route == AllPrimaries
+	q.consumes = q.consumes || row.Consumes(nil)
 	q.flags |= row.Flags
 	if row.Has(sorts) || row.Has(scripted) {
-		q.plan[0] |= planSorts
+		q.plan[0] |= planUndeclaredKeys
 	}
 }
 
 // AddArgs queues a parsed command. flags are those of the client's command, and generated says that the planner derived
 // args from it (see image.go).
-func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
+func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, generated bool) {
 	info := db
 	if proto == 3 {
 		info |= planProto3
 	}
-	if made {
-		info |= planMade
+	if generated {
+		info |= planGenerated
 	}
 	q.add(info, len(args))
 	w := resp.Writer{B: q.buf}
@@ -84,7 +84,7 @@ func (q *Queue) AddArgs(flags Flag, args [][]byte, db, proto uint8, made bool) {
 }
 
 // SetKeyspaceWide records that AddArgs queued a keyspace-wide command. See also [Row.ReadsOwnedSlots].
-func (q *Queue) Widen(own bool) { q.wide, q.own = true, own }
+func (q *Queue) SetKeyspaceWide(readsOwned bool) { q.keyspaceWide, q.readsOwned = true, readsOwned }
 
 // Writes reports whether any command may change keys or publish. Both need deduplication and atomicity.
 func (q *Queue) Writes() bool { return q.flags&Write != 0 || q.Publishes() }
@@ -106,7 +106,7 @@ func (q *Queue) grow(n int) {
 	q.buf = grown
 }
 
-func withoutCount(raw []byte) []byte {
+func trimArrayHeader(raw []byte) []byte {
 	for i, c := range raw {
 		if c == '\n' {
 			return raw[i+1:]
@@ -116,10 +116,10 @@ func withoutCount(raw []byte) []byte {
 }
 
 // Watch makes the transaction conditional on the key being unchanged since mark. Call it before the first Add.
-func (q *Queue) Watch(key []byte, mark Mark, db uint8) { q.WatchAs(key, mark.Append(nil), db) }
+func (q *Queue) Watch(key []byte, mark Mark, db uint8) { q.WatchEncoded(key, mark.Append(nil), db) }
 
 // WatchEncoded is Watch for an already encoded mark.
-func (q *Queue) WatchAs(key, mark []byte, db uint8) {
+func (q *Queue) WatchEncoded(key, mark []byte, db uint8) {
 	q.add(db|planWatched, 2)
 	w := resp.Writer{B: q.buf}
 	w.Bulk(key)
@@ -129,34 +129,34 @@ func (q *Queue) WatchAs(key, mark []byte, db uint8) {
 }
 
 // A queue's first allocation, and the part of it that holds the plan.
-const firstQueue, firstPlan = 224, 16
+const initialQueueBytes, initialPlanBytes = 224, 16
 
-func (q *Queue) begin() {
+func (q *Queue) reserveHeader() {
 	if q.buf == nil {
-		first := make([]byte, firstQueue)
-		q.plan, q.buf = first[:0:firstPlan], first[firstPlan:firstPlan]
+		first := make([]byte, initialQueueBytes)
+		q.plan, q.buf = first[:0:initialPlanBytes], first[initialPlanBytes:initialPlanBytes]
 	}
 	if len(q.buf) == 0 {
-		var room [queueHead]byte
-		q.buf = append(q.buf, room[:]...)
+		var header [queueHeaderBytes]byte
+		q.buf = append(q.buf, header[:]...)
 	}
 }
 
 func (q *Queue) add(info uint8, args int) {
-	q.begin()
+	q.reserveHeader()
 	q.plan = binary.AppendUvarint(append(q.plan, info), uint64(args))
 	q.args += args
 }
 
 // Request returns the encoded transaction, which is valid until the queue changes.
 func (q *Queue) Request() []byte {
-	q.begin()
-	w := resp.Writer{B: q.buf[:0:queueHead]}
+	q.reserveHeader()
+	w := resp.Writer{B: q.buf[:0:queueHeaderBytes]}
 	w.Array(q.Args())
-	w.BulkString(innerNames[q.kind()])
-	start := queueHead - len(w.B)
+	w.BulkString(internalNames[q.kind()])
+	start := queueHeaderBytes - len(w.B)
 	copy(q.buf[start:], w.B)
-	q.grow(len(q.plan) + queueHead)
+	q.grow(len(q.plan) + queueHeaderBytes)
 	w.B = q.buf
 	plan := q.plan
 	if q.trailer != 0 {
@@ -167,18 +167,18 @@ func (q *Queue) Request() []byte {
 	return w.B[start:]
 }
 
-func (q *Queue) kind() innerKind {
+func (q *Queue) kind() internalKind {
 	switch {
-	case q.own:
-		return execOwn
-	case q.wide:
-		return execAll
+	case q.readsOwned:
+		return execReadsOwned
+	case q.keyspaceWide:
+		return execAllSlots
 	case !q.Writes():
 		return execReads
 	case q.flags&DenyOOM == 0:
 		return execWrites
 	}
-	return execFills
+	return execAllocates
 }
 
 // maxKeptQueue is the largest buffer that Reset keeps for reuse, in bytes.

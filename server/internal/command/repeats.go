@@ -24,28 +24,30 @@ type Limits struct {
 }
 
 // ErrTooManyRepeats rejects a request whose reply would be huge because it names the same data many times.
-const ErrRepeats = "ERR the reply would be too long: the request names the same thing too often"
+const ErrTooManyRepeats = "ERR the reply would be too long: the request names the same thing too often"
 
 // repeatGuard limits the repeated bytes in a reply that has one value per requested name.
-type repeats struct {
-	start  int // offset of the reply in the output
-	limit  int // Limits.LongReply
-	looked bool
+type repeatGuard struct {
+	start   int // offset of the reply in the output
+	limit   int // Limits.LongReply
+	checked bool
 }
 
-func (r *repeats) long(out *resp.Writer) bool { return len(out.B)-r.start > r.limit && !r.looked }
+func (r *repeatGuard) needsCheck(out *resp.Writer) bool {
+	return len(out.B)-r.start > r.limit && !r.checked
+}
 
 // reject replaces the reply with an error and returns true if too many bytes repeat. size returns the length of a
 // name's value.
-func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
-	r.looked = true
+func (r *repeatGuard) reject(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
+	r.checked = true
 	seen, left := make(map[string]struct{}, len(names)), r.limit
 	for _, name := range names {
 		if _, again := seen[string(name)]; !again {
 			seen[string(name)] = struct{}{}
 		} else if left -= size(name); left < 0 {
 			out.B = out.B[:r.start]
-			out.Error(ErrRepeats)
+			out.Error(ErrTooManyRepeats)
 			return true
 		}
 	}
@@ -53,9 +55,9 @@ func (r *repeats) tooMany(out *resp.Writer, names [][]byte, size func(name []byt
 }
 
 // rejectByAverage is reject with sizes estimated from the values already written.
-func (r *repeats) tooManyAlike(out *resp.Writer, names [][]byte, few int) bool {
-	each := (len(out.B) - r.start) / few
-	return r.tooMany(out, names, func([]byte) int { return each })
+func (r *repeatGuard) rejectByAverage(out *resp.Writer, names [][]byte, written int) bool {
+	each := (len(out.B) - r.start) / written
+	return r.reject(out, names, func([]byte) int { return each })
 }
 
 func fieldSize(h *store.Hash, field []byte) int {
@@ -71,7 +73,7 @@ func (c *Ctx) stringSize(key []byte) int {
 }
 
 // rejectRepeatedPatterns rejects a SORT that repeats GET patterns too often for n elements of the given length.
-func (s *sorting) repeatsTooMuch(c *Ctx, n, length int) bool {
+func (s *sorter) rejectRepeatedPatterns(c *Ctx, n, length int) bool {
 	const header = 16 // reply bytes per element; a stored list needs more
 	all := n * (length + header)
 	if all*len(s.get) <= c.Table.Limits.LongReply {
@@ -81,12 +83,12 @@ func (s *sorting) repeatsTooMuch(c *Ctx, n, length int) bool {
 	for i := range names {
 		names[i] = []byte(s.get[i].name())
 	}
-	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
-	return again.tooMany(&c.Out, names, func([]byte) int { return all })
+	again := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	return again.reject(&c.Out, names, func([]byte) int { return all })
 }
 
 // tooManyRepeatedResults reports whether duplicate elements, duplicate patterns and misses make GET return too much.
-func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
+func (s *sorter) tooManyRepeatedResults(c *Ctx, order []int) bool {
 	const header = 5 // reply bytes per element
 	patterns, again := make(map[string]struct{}, len(s.get)), make([]bool, len(s.get))
 	for j := range s.get {
@@ -104,7 +106,7 @@ func (s *sorting) findsTooMuch(c *Ctx, order []int) bool {
 		for j := range s.get {
 			p := &s.get[j]
 			// Duplicates returned by "#" exist in the collection, so they amplify nothing.
-			if val, found := s.meaning(c, p, elem); !found || again[j] || before && !p.self {
+			if val, found := s.lookupPattern(c, p, elem); !found || again[j] || before && !p.self {
 				left -= len(val.Str) + header
 			}
 			if left < 0 {
@@ -121,7 +123,7 @@ func (p *sortPattern) name() string {
 }
 
 // rejectRepeatedClaims rejects an XCLAIM that repeats long entries too often. Call it before any change.
-func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
+func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 	if s.Size() <= c.Table.Limits.LongReply/max(1, len(ids)) { // no entry is larger than the stream
 		return false
 	}
@@ -138,7 +140,7 @@ func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 			}
 		}
 		if left < 0 {
-			c.Out.Error(ErrRepeats)
+			c.Out.Error(ErrTooManyRepeats)
 			return true
 		}
 	}
@@ -147,14 +149,14 @@ func claimsRepeat(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 
 // rejectRepeatedHistories rejects an XREADGROUP that reads the same pending entries too often, estimating their size by
 // that of the stream. Call it before any change.
-func historiesRepeat(c *Ctx, o *readArgs, ids []store.StreamID, again *repeats) bool {
+func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, again *repeatGuard) bool {
 	var names [][]byte
 	for i, id := range ids {
 		if id != store.MaxStreamID {
 			names = append(names, c.Args[o.keyAt+i])
 		}
 	}
-	return len(names) > 1 && again.tooMany(&c.Out, names, func(key []byte) int {
+	return len(names) > 1 && again.reject(&c.Out, names, func(key []byte) int {
 		if s := asStream(c.KS.Lookup(c.KS.Ref(c.SlotOf(key), c.DB, key), c.Now, store.Expired)); s != nil {
 			return s.Size()
 		}

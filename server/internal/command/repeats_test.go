@@ -31,7 +31,7 @@ func TestRepeatsAreBounded(t *testing.T) {
 			line := func(n int) string {
 				return strings.Replace(c.line, "%d", strconv.Itoa(n), 1) + strings.Repeat(c.name, n) + strings.Repeat(c.after, n)
 			}
-			wantReply(t, cl, line(times), "-"+ErrRepeats)
+			wantReply(t, cl, line(times), "-"+ErrTooManyRepeats)
 			if got := cl.text(line(2)); strings.Count(got, long) < 2 {
 				t.Errorf("%s: the reply has %d bytes", line(2), len(got))
 			}
@@ -55,7 +55,7 @@ func TestFewFieldsRepeat(t *testing.T) {
 	cl.setLimits(func(l *Limits) { l.LongReply = longReply })
 	long := strings.Repeat("x", 1<<20)
 	cl.text("HSET h f " + long)
-	wantReply(t, cl, "HGETEX h EX 100 FIELDS 8"+strings.Repeat(" f", 8), "-"+ErrRepeats)
+	wantReply(t, cl, "HGETEX h EX 100 FIELDS 8"+strings.Repeat(" f", 8), "-"+ErrTooManyRepeats)
 	wantReply(t, cl, "HTTL h FIELDS 1 f", "*1|:-1")
 	if got := cl.text("HGETEX h EX 100 FIELDS 2 f f"); strings.Count(got, long) != 2 {
 		t.Errorf("the reply has %d bytes", len(got))

@@ -4,21 +4,21 @@ package command
 // large to copy for a worker, so it is rejected. Keys named only once may have any size.
 
 const (
-	fewRepeats  = 16      // repeated keys that are always allowed
-	mostRepeats = 1 << 22 // a few hundred milliseconds of work
+	freeRepeats         = 16      // repeated keys that are always allowed
+	maxRepeatedElements = 1 << 22 // a few hundred milliseconds of work
 )
 
 // rejectRepeatedKeys replies with an error and returns true if the keys in c.Args[first:end] exceed both limits. size
 // returns the element count of the n-th key.
-func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
-	if end-first <= fewRepeats || c.Applying() {
+func rejectRepeatedKeys(c *Ctx, first, end int, size func(n int) int) bool {
+	if end-first <= freeRepeats || c.Applying() {
 		return false
 	}
 	all := 0
 	for n := range end - first {
 		all += size(n)
 	}
-	if all <= mostRepeats {
+	if all <= maxRepeatedElements {
 		return false
 	}
 	seen, again, repeated := make(map[string]struct{}, end-first), 0, 0
@@ -30,7 +30,7 @@ func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
 		again++
 		repeated += size(n)
 	}
-	if again <= fewRepeats || repeated <= mostRepeats {
+	if again <= freeRepeats || repeated <= maxRepeatedElements {
 		return false
 	}
 	c.Out.Error(errRepeatedWork)
@@ -40,8 +40,8 @@ func repeatsMuch(c *Ctx, first, end int, size func(n int) int) bool {
 const errRepeatedWork = "ERR the request names the same large key too often"
 
 // bytesPerElement is how many string bytes cost about as much CPU time as one element.
-const bytesAtOnce = 64
+const bytesPerElement = 64
 
-func stringsRepeatMuch(c *Ctx, first, end int) bool {
-	return repeatsMuch(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesAtOnce })
+func rejectRepeatedStrings(c *Ctx, first, end int) bool {
+	return rejectRepeatedKeys(c, first, end, func(n int) int { return c.stringSize(c.Args[first+n]) / bytesPerElement })
 }

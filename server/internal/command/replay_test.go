@@ -35,7 +35,7 @@ func replica(now int64) *Ctx {
 }
 
 // replayed applies effects to an empty keyspace, and returns its contents.
-func replayed(tb testing.TB, effects []effect) map[place]held {
+func replayed(tb testing.TB, effects []effect) map[keyID]keyState {
 	tb.Helper()
 	c := replica(testNow + 100*365*86400*1000)
 	for _, e := range effects {
@@ -70,13 +70,13 @@ func (w *workload) replay() *store.Keyspace {
 }
 
 // fullSync copies every key into an empty keyspace.
-func (w *workload) copied() *store.Keyspace {
+func (w *workload) fullSync() *store.Keyspace {
 	c := replica(1)
-	var whole Whole
+	var encoder KeyEncoder
 	ks := w.ctx.KS
 	for at := range dump(ks) {
 		ks.LockSlot(at.Slot)
-		whole.Emit(ks.Lookup(ks.Ref(at.Slot, at.DB, []byte(at.Key)), 0, store.Expired), func(args [][]byte) { w.apply(c, at.Slot, at.DB, args) })
+		encoder.Emit(ks.Lookup(ks.Ref(at.Slot, at.DB, []byte(at.Key)), 0, store.Expired), func(args [][]byte) { w.apply(c, at.Slot, at.DB, args) })
 		ks.UnlockSlot(at.Slot)
 	}
 	return c.KS
@@ -141,7 +141,7 @@ func (w *workload) replayBytes() *store.Keyspace {
 }
 
 // requireSame fails the test if ks differs from the primary.
-func (w *workload) same(how string, ks *store.Keyspace) {
+func (w *workload) requireSame(how string, ks *store.Keyspace) {
 	want, got := dump(w.ctx.KS), dump(ks)
 	if diff := cmp.Diff(want, got); diff != "" {
 		w.tb.Fatalf("seed %d: %s: the replica differs (-primary +replica):\n%s\n%s", w.seed, how, diff, w.history(want, got))
@@ -149,7 +149,7 @@ func (w *workload) same(how string, ks *store.Keyspace) {
 }
 
 // history formats the last effects on one of the keys that differ.
-func (w *workload) history(want, got map[place]held) string {
+func (w *workload) history(want, got map[keyID]keyState) string {
 	const shown = 12
 	both := maps.Clone(got)
 	maps.Copy(both, want)
@@ -205,12 +205,12 @@ func TestEffectsReplay(t *testing.T) {
 				more = append(more, slices.Repeat(familiesOf[row.Group], 10)...)
 			}
 		case round%4 >= 2: // with and without concurrent expiry and eviction
-			more = oftenStreams
+			more = streamHeavy
 		}
-		w := work(t, seed+round, commands, round%2 == 1, more...)
-		w.same("effects", w.replay())
-		w.same("bytes", w.replayBytes())
-		w.same("copies", w.copied())
+		w := runWorkload(t, seed+round, commands, round%2 == 1, more...)
+		w.requireSame("effects", w.replay())
+		w.requireSame("bytes", w.replayBytes())
+		w.requireSame("copies", w.fullSync())
 		for row, n := range w.changed {
 			changed[row] += n
 		}
@@ -225,7 +225,7 @@ func TestEffectsReplay(t *testing.T) {
 func TestEffectsAreDeterministic(t *testing.T) {
 	seed := testenv.Seed(t)
 	for _, disturb := range []bool{false, true} {
-		a, b := encode(work(t, seed, 2000, disturb).sink.effects), encode(work(t, seed, 2000, disturb).sink.effects)
+		a, b := encode(runWorkload(t, seed, 2000, disturb).sink.effects), encode(runWorkload(t, seed, 2000, disturb).sink.effects)
 		if at := firstDifference(a, b); at >= 0 {
 			t.Errorf("seed %d: the effects differ at byte %d:\n%.100q\n%.100q", seed, at, a[at:], b[at:])
 		}

@@ -3,9 +3,9 @@ package command
 // ExecuteOnReplica runs a ReadOnly row on slots of which this node may be only a replica. Expired keys are hidden but
 // not deleted. readable is called under the latches; if it rejects a slot, there is no reply and the result is false.
 // The row must not block, be Slow, or run a script.
-func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
+func (c *Ctx) ExecuteOnReplica(row *Row, readable func(slot uint16) bool) bool {
 	c.Row = row
-	c.begin(row)
+	c.resetEffects(row)
 	set := c.KS.SetOf(c.Slot)
 	if row.keyed != keyOne {
 		var ok bool
@@ -15,7 +15,7 @@ func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	}
 	c.KS.Lock(set)
 	defer c.KS.Unlock(set)
-	if !allLive(c, row, live) {
+	if !allReadable(c, row, readable) {
 		return false
 	}
 	c.mode = modeReplicaRead
@@ -24,13 +24,13 @@ func (c *Ctx) RunOnCopies(row *Row, live func(slot uint16) bool) bool {
 	return true
 }
 
-func allLive(c *Ctx, row *Row, live func(slot uint16) bool) bool {
+func allReadable(c *Ctx, row *Row, readable func(slot uint16) bool) bool {
 	if row.keyed == keyOne {
-		return live(c.Slot)
+		return readable(c.Slot)
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
 	for _, i := range pos {
-		if !live(c.SlotOf(c.Args[i])) {
+		if !readable(c.SlotOf(c.Args[i])) {
 			return false
 		}
 	}

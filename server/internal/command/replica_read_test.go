@@ -8,7 +8,7 @@ import (
 )
 
 // onReplica runs a command as a replica does for a READONLY connection.
-func (cl *cluster) onCopy(line string, live func(uint16) bool) (reply string, ok bool) {
+func (cl *cluster) onReplica(line string, live func(uint16) bool) (reply string, ok bool) {
 	var args [][]byte
 	for _, w := range strings.Fields(line) {
 		args = append(args, []byte(w))
@@ -19,12 +19,12 @@ func (cl *cluster) onCopy(line string, live func(uint16) bool) (reply string, ok
 	if pos, err := row.KeyPositions(args, nil); err == nil {
 		c.Slot = testSlot(args[pos[0]])
 	}
-	ok = c.RunOnCopies(row, live)
+	ok = c.ExecuteOnReplica(row, live)
 	return string(c.Out.B), ok
 }
 
 // Replica reads must match the primary's and change nothing. Expired keys are hidden, but not deleted.
-func TestRunOnCopies(t *testing.T) {
+func TestExecuteOnReplica(t *testing.T) {
 	reads := []string{
 		"GET a", "GET dying", "TTL dying", "PTTL a", "EXPIRETIME dying", "EXISTS a dying list none", "MGET a dying none", "TYPE dying",
 		"TYPE list", "STRLEN dying", "GETRANGE a 0 1", "LRANGE list 0 -1", "LLEN list", "HGETALL hash", "HGET hash f", "HLEN hash",
@@ -52,7 +52,7 @@ func TestRunOnCopies(t *testing.T) {
 		primary, copied := fill(), fill()
 		before := dump(copied.nodes[0].KS)
 		want := primary.text(line)
-		got, ok := copied.onCopy(line, all)
+		got, ok := copied.onReplica(line, all)
 		if want != got || !ok {
 			t.Errorf("%s: a replica answers %q, %v, its primary %q", line, got, ok, want)
 		}
@@ -73,7 +73,7 @@ func TestRunOnCopies(t *testing.T) {
 	cl := fill()
 	for _, line := range []string{"GET a", "MGET a list"} {
 		slot := testSlot([]byte("a"))
-		if got, ok := cl.onCopy(line, func(s uint16) bool { return s != slot }); ok || got != "" {
+		if got, ok := cl.onReplica(line, func(s uint16) bool { return s != slot }); ok || got != "" {
 			t.Errorf("%s of a replica that may not be read: %q, %v", line, got, ok)
 		}
 	}

@@ -9,28 +9,28 @@ import (
 // Decoding ten million members takes seconds, so a worker builds the value of a large RESTORE, and the event loop only
 // stores it. Replicas do the same, because every command that stores a collection replicates as RESTORE.
 
-const payloadShare = 16
+const payloadBytesPerElement = 16
 
 // payloadError is the error reply for a payload that failed to decode.
-type payloadRefusal string
+type payloadError string
 
 // restoredValue decodes a payload whose strings may total limit bytes. It returns nil after an error reply, or if it
 // offloaded the work.
-func restoredValue(c *Ctx, payload []byte, most int) restored {
+func restoredValue(c *Ctx, payload []byte, limit int) restored {
 	prepared := preparedValue(c)
 	if prepared == nil {
-		if len(payload) >= longArgument && c.Prepared == nil && c.mayPrepare(len(payload)/payloadShare, 0, 0) {
+		if len(payload) >= longArgument && c.Prepared == nil && c.tryOffloadWrite(len(payload)/payloadBytesPerElement, 0, 0) {
 			slot := c.Slot // payload needs no copy: only requests that own their buffer are offloaded
-			prepareFrom(c, func() stamped { return stamped{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, most) })
+			offloadWriteFrom(c, func() keyVersions { return keyVersions{} }, func(c *Ctx) any { return buildPayload(c, slot, payload, limit) })
 			return nil
 		}
-		val, refusal := undump(payload, most)
-		if prepared = val; refusal != "" {
-			prepared = payloadRefusal(refusal)
+		val, errText := decodePayload(payload, limit)
+		if prepared = val; errText != "" {
+			prepared = payloadError(errText)
 		}
 	}
-	if refusal, ok := prepared.(payloadRefusal); ok {
-		c.Out.Error(string(refusal))
+	if errText, ok := prepared.(payloadError); ok {
+		c.Out.Error(string(errText))
 		return nil
 	}
 	return prepared.(restored)
@@ -38,29 +38,29 @@ func restoredValue(c *Ctx, payload []byte, most int) restored {
 
 // buildPayload decodes a payload and, if the collection is large, builds it for slot. It returns a [restored] or a
 // payloadError. If the shard is full, it returns the unbuilt value, and the handler reports the error.
-func buildPayload(c *Ctx, slot uint16, payload []byte, most int) any {
-	val, refusal := undump(payload, most)
-	if refusal != "" {
-		return payloadRefusal(refusal)
+func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
+	val, errText := decodePayload(payload, limit)
+	if errText != "" {
+		return payloadError(errText)
 	}
-	var b *built
+	var b *builtValue
 	switch v := val.(type) {
 	case restoredList:
 		if c.KS.IsLargeList(len(v), v.bytes()/2) { // halved to discount the listpack headers
 			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddRun(v[i]) })
 		}
 	case *restoredSet:
-		if manyInSet(c, len(v.members)) {
+		if isLargeSet(c, len(v.members)) {
 			b = buildMembers(c, slot, len(v.members), func(i int) []byte { return v.members[i] })
 		}
 	case *restoredZset:
-		if manyScored(c, len(v.members)) {
+		if isLargeZset(c, len(v.members)) {
 			store.SortScored(v.members)
 			b = buildScored(c, slot, v.members)
 		}
 	case *restoredHash:
-		if f := v.fields; !v.ex && len(f) > max(besideElements, c.KS.Thresholds().HashEntries) {
-			b = buildResult(c, slot, store.TypeHash, len(f), func(i int) int { return memberRoom(len(f[i].Name) + len(f[i].Value)) },
+		if f := v.fields; !v.ex && len(f) > max(offloadThreshold, c.KS.Thresholds().HashEntries) {
+			b = buildResult(c, slot, store.TypeHash, len(f), func(i int) int { return memberCost(len(f[i].Name) + len(f[i].Value)) },
 				func(to *store.Builder, i int) { to.AddField(f[i]) })
 		}
 	}
@@ -72,7 +72,7 @@ func buildPayload(c *Ctx, slot uint16, payload []byte, most int) any {
 }
 
 // emitRestore replicates the command as a RESTORE. at is the expiry in decimal.
-func emitLong(c *Ctx, r store.Ref, at, payload []byte, large bool) {
+func emitRestore(c *Ctx, r store.Ref, at, payload []byte, large bool) {
 	args := [][]byte{restoreName, r.Key, at, payload, replaceName, absttlName}
 	if large {
 		args = append(args, largeName)
@@ -89,10 +89,10 @@ func longPayload(args [][]byte) []byte {
 }
 
 // IsSlowEffect reports whether an effect should go through [Ctx.PrepareEffect] before it is applied.
-func TakesLong(args [][]byte) bool { return longPayload(args) != nil }
+func IsSlowEffect(args [][]byte) bool { return longPayload(args) != nil }
 
 // PrepareEffect does most of the work of a slow effect. The caller must hold no latch. It sets the result as Prepared
 // on the Ctx that applies the effect, and calls [Ctx.Discard] afterwards.
 func (c *Ctx) PrepareEffect(slot uint16, args [][]byte) *Prepared {
-	return &Prepared{value: buildPayload(c, slot, longPayload(args), math.MaxInt), tries: maxPrepared}
+	return &Prepared{value: buildPayload(c, slot, longPayload(args), math.MaxInt), tries: maxPrepareTries}
 }

@@ -22,29 +22,29 @@ func (cl *cluster) runArgs(args ...string) string {
 }
 
 // An offloaded RESTORE must give the same result as an inline one, whatever happens to the slot meanwhile.
-func TestRestoreIsPrepared(t *testing.T) {
+func TestOffloadedRestore(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	var members, pairs strings.Builder
-	for i := range uint64(besideElements + 4000) {
+	for i := range uint64(offloadThreshold + 4000) {
 		name := fmt.Sprintf("%x%x%x%x", i*0x9e3779b97f4a7c15, i*0xc2b2ae3d27d4eb4f, i*0x165667b19e3779f9, ^i*0xd6e8feb86659fd93)
 		fmt.Fprint(&members, " ", name)
 		fmt.Fprint(&pairs, " ", i%100, ".", i, " ", name)
 	}
-	beside := func(meanwhile string, args ...string) string {
+	runOffloaded := func(meanwhile string, args ...string) string {
 		t.Helper()
 		stamp := func(uint16) Stamp { return Stamp{Seq: uint64(len(cl.sinks[0].effects))} }
-		c.Beside, c.StampOf = func(int64) bool { return true }, stamp
-		if reply := cl.runArgs(args...); reply != "" || !c.HasLeft() {
+		c.ReserveOffload, c.StampOf = func(int64) bool { return true }, stamp
+		if reply := cl.runArgs(args...); reply != "" || !c.HasJob() {
 			t.Fatalf("not offloaded, and the reply is %q", reply)
 		}
-		rest, worker := c.TakeRest(), Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, Workroom: testWorkroom(1<<40, testPatience)}}
-		worker.Workroom.Try(rest.room)
-		worker.Finish(rest)
+		job, worker := c.TakeJob(), Ctx{Env: Env{KS: c.KS, Table: c.Table, SlotOf: c.SlotOf, StampOf: stamp, WorkBudget: testBudget(1<<40, testTimeout)}}
+		worker.WorkBudget.TryAcquire(job.budget)
+		worker.RunJob(job)
 		cl.text(meanwhile)
 		c.Prepared = worker.Prepared
 		reply := cl.runArgs(args...)
-		c.Beside, c.StampOf, c.Prepared = nil, nil, nil
+		c.ReserveOffload, c.StampOf, c.Prepared = nil, nil, nil
 		c.Discard(worker.Prepared)
 		return reply
 	}
@@ -53,17 +53,17 @@ func TestRestoreIsPrepared(t *testing.T) {
 		cl.text(fill)
 		text, _ := resp.ParseBulk([]byte(cl.text("DUMP {s}k")))
 		payload := string(text)
-		if reply := beside("SET {s}to v", "RESTORE", "{s}to", "5000000000000", payload, "REPLACE", "ABSTTL"); reply != "+OK\r\n" {
+		if reply := runOffloaded("SET {s}to v", "RESTORE", "{s}to", "5000000000000", payload, "REPLACE", "ABSTTL"); reply != "+OK\r\n" {
 			t.Fatalf("%.5s: %q", fill, reply)
 		}
 		if cl.text("DUMP {s}to") != cl.text("DUMP {s}k") && cl.text("TYPE {s}k") == "+zset\r\n" ||
 			len(cl.text("DUMP {s}to")) != len(cl.text("DUMP {s}k")) || cl.text("PEXPIRETIME {s}to") != ":5000000000000\r\n" {
 			t.Errorf("%.5s: the key has something else", fill)
 		}
-		if reply := beside("SET {s}busy v", "RESTORE", "{s}busy", "0", payload); reply != "-"+resp.ErrBusyKey+"\r\n" {
+		if reply := runOffloaded("SET {s}busy v", "RESTORE", "{s}busy", "0", payload); reply != "-"+resp.ErrBusyKey+"\r\n" {
 			t.Errorf("%.5s to a key that has come meanwhile: %q", fill, reply)
 		}
-		if reply := beside("SET {s}x 1", "RESTORE", "{s}to", "0", "x"+payload, "REPLACE"); reply != "-"+errPayload+"\r\n" {
+		if reply := runOffloaded("SET {s}x 1", "RESTORE", "{s}to", "0", "x"+payload, "REPLACE"); reply != "-"+errPayload+"\r\n" {
 			t.Errorf("%.5s with a wrong checksum: %q", fill, reply)
 		}
 		if want, got := dump(c.KS), replayed(t, cl.sinks[0].effects); !maps.Equal(want, got) {

@@ -45,21 +45,21 @@ const (
 	// SelfLock handlers take their own latches.
 	SelfLock
 	// FreesMemory commands are allowed in a full shard.
-	Frees
+	FreesMemory
 	// Protected commands are subject to enable-debug-command, which the client's node checks.
-	Guarded
+	Protected
 	// WaitsForReplicas commands run after all earlier requests of the session, and produce a [ReplicaWait].
-	Awaits
+	WaitsForReplicas
 	// StoresResult commands write a result computed from other keys; a call with only one key stores nothing. A worker
 	// computes large results, so the client's next command must wait.
-	Stores
+	StoresResult
 	// MovesValue marks StoresResult commands that copy or rename a key. Nodes below protocol level 6 do not make the
 	// client's next command wait for them.
-	Moves
+	MovesValue
 	// NoQueue commands run immediately inside MULTI. The session itself runs those of the group "transactions".
-	Unqueued
+	NoQueue
 	// PauseExempt commands, like NoAuth commands, are not delayed by CLIENT PAUSE.
-	Unpaused
+	PauseExempt
 	// ClusterOnly commands are refused at the client port in standalone mode, as by a Redis without cluster support.
 	ClusterOnly
 	// PerShard marks AllPrimaries rows whose replies cluster-aware clients collect from each primary themselves. At its
@@ -71,12 +71,12 @@ const (
 
 	allSlots           // locks all slots, whatever its keys
 	scripted           // runs a script or a function
-	bySum              // with scripted: names the script by its SHA1
+	bySHA              // with scripted: names the script by its SHA1
 	callsFunction      // with scripted: FCALL and FCALL_RO
 	publishes          // publishes a message
 	pairedArgs         // keys and values alternate after the name
 	sorts              // may read keys that its BY and GET patterns name
-	convoy             // the internal request that carries a pipelined group
+	pipelineGroup      // the internal request that carries a pipelined group
 	amplifies          // a short call can allocate any amount of memory
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
@@ -89,9 +89,9 @@ type Route uint8
 
 // The routes.
 const (
-	ByKey      Route = iota // the primary of its keys' slots
-	Here                    // the node that received it
-	Everywhere              // every primary runs its part, and the replies are joined
+	ByKey        Route = iota // the primary of its keys' slots
+	Local                     // the node that received it
+	AllPrimaries              // every primary runs its part, and the replies are joined
 )
 
 // Split says how a command whose keys span several primaries is divided. Each part is a command of the same name.
@@ -153,7 +153,7 @@ type Row struct {
 	Fn     Func                     // nil for containers, rows with only a PartFn, and commands that the session runs
 	SlowIf func(args [][]byte) bool // reports whether to treat this call as Slow
 	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
-	AsksPeers func(args [][]byte, standalone bool) bool
+	QueriesPeersIf func(args [][]byte, standalone bool) bool
 	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
 	Secret func(args [][]byte, i int) bool
 	Sub    []*Row
@@ -164,11 +164,11 @@ type Row struct {
 
 // entry holds the fields of a row that the table computes.
 type entry struct {
-	keyed  keyMode
-	number int
-	full   string // "client|list"
-	parent *Row
-	subs   index // index of Row.Sub
+	keyed    keyMode
+	number   int
+	fullName string // "client|list"
+	parent   *Row
+	subs     index // index of Row.Sub
 }
 
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
@@ -190,16 +190,16 @@ type Block struct {
 	// TimeoutAt returns the position of the timeout among the arguments, or 0 if this call does not block.
 	TimeoutAt func(args [][]byte) int
 	// NonBlocking names the non-blocking equivalent of a command that pops from one key.
-	Pops  string
-	takes func(args [][]byte) bool // overrides Row.Consumes for transactions
+	NonBlocking string
+	consumes    func(args [][]byte) bool // overrides Row.Consumes for transactions
 }
 
 // Effect describes how a write changes its keys.
 type Effect struct {
 	// ExtraBytes bounds the shard memory that a call may allocate because of the item's contents, in addition to its
 	// arguments (see capacity.go). It may be nil.
-	Room func(c *Ctx, it store.Item) int
-	Edit Edit
+	ExtraBytes func(c *Ctx, it store.Item) int
+	Edit       Edit
 
 	valueAt uint8 // see [Row.ValueAt]
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
@@ -218,7 +218,7 @@ const (
 )
 
 // FullName is the name that Redis shows: "get", "client|list".
-func (r *Row) FullName() string { return r.full }
+func (r *Row) FullName() string { return r.fullName }
 
 // Parent is the container of a subcommand, or nil.
 func (r *Row) Parent() *Row { return r.parent }
@@ -233,7 +233,7 @@ func (r *Row) ArityOK(n int) bool {
 
 // HasUnpairedKey reports whether n arguments satisfy the arity but leave a key without a value. Redis detects that only
 // at execution time.
-func (r *Row) LacksPair(n int) bool { return r.Has(pairedArgs) && n >= -r.Arity && n&1 == 0 }
+func (r *Row) HasUnpairedKey(n int) bool { return r.Has(pairedArgs) && n >= -r.Arity && n&1 == 0 }
 
 // RunsScript reports whether the row runs a script or a function.
 func (r *Row) RunsScript() bool { return r.Has(scripted) }
@@ -245,12 +245,12 @@ func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }
 
 // IsReadOnly reports whether the call only reads keys.
-func (r *Row) Reads(args [][]byte) bool {
-	if !r.Has(Stores) {
+func (r *Row) IsReadOnly(args [][]byte) bool {
+	if !r.Has(StoresResult) {
 		return r.Has(ReadOnly)
 	}
-	var room [4]int
-	pos, err := r.KeyPositions(args, room[:0])
+	var buf [4]int
+	pos, err := r.KeyPositions(args, buf[:0])
 	return err == nil && len(pos) == 1
 }
 

@@ -56,4 +56,6 @@ const (
 
 // RequestedEffect reports whether a call of r asked for the effect. A deletion that it did not ask for is an expiry or
 // an eviction during the call.
-func (r *Row) Requests(effect *Row) bool { return !effect.Has(reclaims) || r.Edit == effect.Edit }
+func (r *Row) RequestedEffect(effect *Row) bool {
+	return !effect.Has(reclaims) || r.Edit == effect.Edit
+}

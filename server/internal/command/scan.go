@@ -88,7 +88,7 @@ func parseCursor(b []byte) (uint64, bool) {
 	return n, err == nil
 }
 
-func (o *scanOptions) wants(it store.Item) bool {
+func (o *scanOptions) matches(it store.Item) bool {
 	return (o.pattern == nil || glob.Match(o.pattern, it.Key())) && (o.typeName == nil || is(o.typeName, it.Type().String()))
 }
 
@@ -101,7 +101,7 @@ func ownsSlot(c *Ctx, slot int) bool { return c.Owned == nil || c.Owned(uint16(s
 // back-to-back transactions every call would otherwise advance by only one key.
 func scanShare(c *Ctx, n int64) int {
 	n = min(n, math.MaxInt32)
-	if c.Alone {
+	if c.OnlyPart {
 		return int(n)
 	}
 	owned := int64(0)
@@ -136,20 +136,20 @@ func scanPart(c *Ctx) {
 			frontier = uint64(slot+1) << scanHashBits
 			bytes, before := len(body.B), elements
 			next, seen, done := w.walk(uint16(slot), from, want, func(it store.Item) {
-				if o.wants(it) {
+				if o.matches(it) {
 					body.Int(int64(position(slot, c.KS.HashOf(it))))
 					body.Bulk(it.Key())
 					elements += 2
 				}
 			})
-			if !w.keeps(slot) {
+			if !w.resultValid(slot) {
 				body.B, elements = body.B[:bytes], before
 			}
 			if want -= seen; !done {
 				frontier = position(slot, next)
 				break
 			}
-			if !growRoom(c, replyRoom*len(body.B)) {
+			if !growBudget(c, replyCopies*len(body.B)) {
 				want = 0 // out of memory budget; the next call continues
 			}
 		}
@@ -239,23 +239,23 @@ func scanIsSlow(args [][]byte) bool {
 }
 
 // replyCopies is how many copies of a reply can be in memory while it grows and is sent.
-const replyRoom = 3
+const replyCopies = 3
 
 // keysPart runs this node's part of KEYS.
 func keysPart(c *Ctx) {
 	const least = 4 << 20 // bytes
-	for !keysWithin(c) {  // out of memory budget
-		if !needRoom(c, max(least, 2*int(c.room))) {
+	for !tryKeysPart(c) { // out of memory budget
+		if !acquireBudget(c, max(least, 2*int(c.budgetHeld))) {
 			return
 		}
-		if c.Anew != nil {
-			c.Anew() // slots may have moved during the wait
+		if c.ResetOwned != nil {
+			c.ResetOwned() // slots may have moved during the wait
 		}
 	}
 }
 
 // tryKeysPart collects the matching keys. If the memory budget runs out, it returns false without replying.
-func keysWithin(c *Ctx) bool {
+func tryKeysPart(c *Ctx) bool {
 	o := scanOptions{pattern: c.Args[1]}
 	if string(o.pattern) == "*" {
 		o.pattern = nil
@@ -265,15 +265,15 @@ func keysWithin(c *Ctx) bool {
 	for slot := nextSlot(c, 0); slot < store.Slots; slot = nextSlot(c, slot+1) {
 		bytes, before := len(body.B), n
 		w.walk(uint16(slot), 0, math.MaxInt, func(it store.Item) {
-			if o.wants(it) {
+			if o.matches(it) {
 				body.Bulk(it.Key())
 				n++
 			}
 		})
-		if !w.keeps(slot) {
+		if !w.resultValid(slot) {
 			body.B, n = body.B[:bytes], before
 		}
-		if !growRoom(c, replyRoom*len(body.B)) {
+		if !growBudget(c, replyCopies*len(body.B)) {
 			return false
 		}
 	}

@@ -15,16 +15,16 @@ const (
 	visitStep = 4096 // keys scanned between two transactions
 	// visitTimeout limits a worker's wait for a locked slot. After one timeout the worker waits for no other slot,
 	// because a transaction may hold them all.
-	visitWithin = 250 * time.Millisecond
+	visitTimeout = 250 * time.Millisecond
 	// For one slot, the wait is repeated up to maxExtraWaits times, and is then followed by a step of longStep keys.
-	longWaits = 20
-	longStep  = 8 * visitStep
+	maxExtraWaits = 20
+	longStep      = 8 * visitStep
 )
 
 // nextSlot returns this node's first slot at or after from that may have keys in c.DB, or store.Slots.
 func nextSlot(c *Ctx, from int) int {
 	for {
-		slot := c.KS.NextUsed(from, c.DB, c.shunsTaken())
+		slot := c.KS.NextUsed(from, c.DB, c.defersLockedSlots())
 		if slot == store.Slots || ownsSlot(c, slot) {
 			return slot
 		}
@@ -34,10 +34,10 @@ func nextSlot(c *Ctx, from int) int {
 
 // slotWalk is the state of one KEYS or SCAN part.
 type slotWalk struct {
-	c      *Ctx
-	left   bool // the last slot was deferred
-	inVain bool // a wait for a slot has timed out
-	waited bool // the one extended wait has been used
+	c        *Ctx
+	deferred bool // the last slot was deferred
+	timedOut bool // a wait for a slot has timed out
+	waited   bool // the one extended wait has been used
 }
 
 // walk scans a slot in small steps, from the hash from, until it has seen about want keys. next is where to resume.
@@ -49,16 +49,16 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 			seen++
 		})
 	}
-	patient := !w.waited
-	for w.left = false; seen < want && !done; {
+	mayWaitLong := !w.waited
+	for w.deferred = false; seen < want && !done; {
 		lockSlot(c, slot)
 		switch {
-		case !c.shunsTaken() || !c.KS.IsTaken(slot):
+		case !c.defersLockedSlots() || !c.KS.IsTaken(slot):
 			step(scanStep)
-		case c.Still != nil && !w.inVain && w.visit(slot, patient, step): // only workers set StillOwned
+		case c.StillOwned != nil && !w.timedOut && w.visit(slot, mayWaitLong, step): // only workers set StillOwned
 		default:
-			c.Leave(slot)
-			w.left, w.inVain, done = true, true, true
+			c.DeferSlot(slot)
+			w.deferred, w.timedOut, done = true, true, true
 		}
 		unlockSlot(c, slot)
 	}
@@ -69,10 +69,10 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 //
 // With mayWaitLong it outwaits long transactions, except busy scripts. A deferred slot restarts, so a large one might
 // otherwise never finish. Only one slot per command gets this wait, because a transaction may hold them all.
-func (w *slotWalk) visit(slot uint16, patient bool, step func(keys int)) bool {
+func (w *slotWalk) visit(slot uint16, mayWaitLong bool, step func(keys int)) bool {
 	ks, keys := w.c.KS, visitStep
-	for waits := 0; !ks.Visit(slot, visitWithin, func() { step(keys) }); waits++ {
-		if !patient || waits == longWaits || ks.Holder(slot) >= store.BusyHolder {
+	for waits := 0; !ks.Visit(slot, visitTimeout, func() { step(keys) }); waits++ {
+		if !mayWaitLong || waits == maxExtraWaits || ks.Holder(slot) >= store.BusyHolder {
 			return false
 		}
 		w.waited, keys = true, longStep
@@ -81,6 +81,6 @@ func (w *slotWalk) visit(slot uint16, patient bool, step func(keys int)) bool {
 }
 
 // resultValid reports whether the last walk's keys may be used. A slot that was deferred or has moved is rescanned.
-func (w *slotWalk) keeps(slot int) bool {
-	return !w.left && (w.c.Still == nil || w.c.Still(uint16(slot)))
+func (w *slotWalk) resultValid(slot int) bool {
+	return !w.deferred && (w.c.StillOwned == nil || w.c.StillOwned(uint16(slot)))
 }

@@ -17,7 +17,7 @@ func TestWorkerWaitsForScript(t *testing.T) {
 		ks.Set(ks.Ref(slot, 0, []byte("k")), store.Item{}, []byte("v"), 0, 0)
 		ks.OnAwaited(func(uint16) {
 			if want {
-				time.AfterFunc(2*visitWithin, func() {
+				time.AfterFunc(2*visitTimeout, func() {
 					ks.LockSlot(slot)
 					defer ks.UnlockSlot(slot)
 					ks.GiveBack(slot)
@@ -28,9 +28,9 @@ func TestWorkerWaitsForScript(t *testing.T) {
 		ks.Take(slot)
 		ks.SetHolder(slot, holder)
 
-		w := slotWalk{c: &Ctx{Env: Env{KS: ks}, Call: Call{Leave: func(uint16) {}, Still: func(uint16) bool { return true }}}}
+		w := slotWalk{c: &Ctx{Env: Env{KS: ks}, Call: Call{DeferSlot: func(uint16) {}, StillOwned: func(uint16) bool { return true }}}}
 		_, seen, _ := w.walk(slot, 0, math.MaxInt, func(store.Item) {})
-		if got := w.keeps(slot); got != want || want && seen != 1 {
+		if got := w.resultValid(slot); got != want || want && seen != 1 {
 			t.Errorf("holder %d: the slot is done: %v, with %d keys", holder, got, seen)
 		}
 	}

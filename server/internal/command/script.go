@@ -21,7 +21,7 @@ const (
 	scriptTime   = time.Millisecond
 	scriptMemory = 4 << 20 // bytes
 	// txnScriptTime is how long a transaction may keep starting scripts on an event loop.
-	scriptsTime = 50 * time.Millisecond
+	txnScriptTime = 50 * time.Millisecond
 )
 
 // scriptRun is the state of a running script or function. Each Ctx reuses one.
@@ -30,26 +30,26 @@ type scriptRun struct {
 	request engine.Request
 	db      int // the script's selected database
 	out     []byte
-	shown   Lines // calls recorded while MONITOR is active
+	monitor MonitorLines // calls recorded while MONITOR is active
 
-	micros   int64 // the first result of TIME, or 0
-	readOnly bool
-	compat   bool // the script declares no flags
-	allowOOM bool
-	wrote    bool                                                // the script has called a write command
-	apart    func(row *Row, args [][]byte, db, proto int) []byte // runs keyed commands of a long-running script
-	notes    Notes
-	noted    bool // undoLog is in use, rather than that of an enclosing transaction
-	effects  int  // number of effects buffered before the script began
-	full     bool // maxmemory was exceeded; valid if oomKnown
-	asked    bool
+	micros      int64 // the first result of TIME, or 0
+	readOnly    bool
+	compat      bool // the script declares no flags
+	allowOOM    bool
+	wrote       bool                                                // the script has called a write command
+	remoteCall  func(row *Row, args [][]byte, db, proto int) []byte // runs keyed commands of a long-running script
+	undoLog     UndoLog
+	ownsUndoLog bool // undoLog is in use, rather than that of an enclosing transaction
+	effects     int  // number of effects buffered before the script began
+	oom         bool // maxmemory was exceeded; valid if oomKnown
+	oomKnown    bool
 }
 
 var errNoScript = errors.New("NOSCRIPT No matching script. Please use EVAL.") //nolint:staticcheck // Redis's words
 
 // findScript compiles the call's source, or resolves its SHA1 digest with lookup. The error is sent to the client.
 func findScript(reg *registry.Registry, row *Row, args [][]byte, lookup func([]byte) *engine.Script) (*engine.Script, error) {
-	if !row.HasSum() {
+	if !row.HasSHA() {
 		return reg.Compile(args[1])
 	}
 	if s := lookup(args[1]); s != nil {
@@ -64,21 +64,21 @@ func eval(c *Ctx) {
 		c.Out.Error(errTooLong)
 		return
 	}
-	if c.Row.Has(bySum) && c.Scripts.SlowSum(c.Args[1]) || !c.Row.Has(bySum) && c.Scripts.SlowSource(c.Args[1]) {
-		leaveLoop(c)
+	if c.Row.Has(bySHA) && c.Scripts.SlowSum(c.Args[1]) || !c.Row.Has(bySHA) && c.Scripts.SlowSource(c.Args[1]) {
+		restartAsLongScript(c)
 		return
 	}
 	s, err := findScript(c.Scripts, c.Row, c.Args, c.Scripts.Script)
 	// The script may have been removed mid-transaction. The long-running path pins its scripts.
-	if c.multi.on && errors.Is(err, errNoScript) {
-		leaveLoop(c)
+	if c.txnScripts.active && errors.Is(err, errNoScript) {
+		restartAsLongScript(c)
 		return
 	}
 	if err != nil {
 		c.Out.Error(OneLine(err.Error()))
 		return
 	}
-	if !c.nested() && s.IsLong() || c.multi.isLong() {
+	if !c.nested() && s.IsLong() || c.txnScripts.overBudget() {
 		c.needsTxn = true
 		return
 	}
@@ -86,7 +86,7 @@ func eval(c *Ctx) {
 	if r == nil {
 		return
 	}
-	outer := beginInner(c)
+	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
 	if endScript(c, r, &outer, reply) {
 		s.WasLong()
@@ -94,7 +94,7 @@ func eval(c *Ctx) {
 }
 
 // savedCall holds the fields of a Ctx that a script's commands overwrite.
-type outerRun struct {
+type savedCall struct {
 	row  *Row
 	args [][]byte
 	db   int
@@ -105,15 +105,15 @@ type outerRun struct {
 }
 
 // enterScriptMode prepares c for a script's commands, and returns the state for exitScriptMode.
-func beginInner(c *Ctx) outerRun {
-	o := outerRun{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode}
+func enterScriptMode(c *Ctx) savedCall {
+	o := savedCall{c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode}
 	c.Conn, c.mode = nil, modeScript
 	return o
 }
 
-func endInner(c *Ctx, o *outerRun) {
+func exitScriptMode(c *Ctx, o *savedCall) {
 	c.Row, c.Args, c.DB, c.Slot, c.Out, c.Conn, c.mode = o.row, o.args, o.db, o.slot, o.out, o.conn, o.mode
-	c.eff.changed, c.eff.values = false, true
+	c.eff.changed, c.eff.byValue = false, true
 }
 
 // Errors for scripts whose flags forbid the call.
@@ -127,8 +127,8 @@ const (
 func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	// Deduplication records are per slot. For a script without keys only a distributed transaction can find them, since
 	// it checks every slot that it locks.
-	if c.Request.Origin != 0 && len(c.locked) == 0 {
-		leaveLoop(c)
+	if c.Request.Origin != 0 && len(c.latchedSlots) == 0 {
+		restartAsLongScript(c)
 		return nil
 	}
 	if c.script == nil {
@@ -140,7 +140,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	compat, reads := flags&engine.Compat != 0, flags&engine.NoWrites != 0
 	ro := c.Row.Has(ReadOnly)
 	*r = scriptRun{
-		c: c, db: c.DB, out: r.out[:0], notes: r.notes, compat: compat, readOnly: ro || reads, allowOOM: flags&engine.AllowOOM != 0,
+		c: c, db: c.DB, out: r.out[:0], undoLog: r.undoLog, compat: compat, readOnly: ro || reads, allowOOM: flags&engine.AllowOOM != 0,
 		request: engine.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
 	}
 	switch {
@@ -148,10 +148,10 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 	case ro:
 		c.Out.Error(errWritesInRO)
 		return nil
-	case !scriptGood(c):
+	case !scriptHasMinReplicas(c):
 		c.Out.Error(resp.ErrNoReplicas)
 		return nil
-	case !r.allowOOM && r.lacksMemory():
+	case !r.allowOOM && r.outOfMemory():
 		c.Out.Error(errFlagOOM)
 		return nil
 	}
@@ -159,12 +159,12 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 		return r
 	}
 	if !c.nested() && c.Request.Origin == 0 {
-		keepBack(c, c.held)
+		bufferEffects(c, c.latches)
 	}
-	if r.noted = c.Notes == nil; r.noted {
-		c.Notes = &r.notes
-		if c.Once != nil {
-			r.effects = c.Once.HeldBack()
+	if r.ownsUndoLog = c.UndoLog == nil; r.ownsUndoLog {
+		c.UndoLog = &r.undoLog
+		if c.Dedup != nil {
+			r.effects = c.Dedup.BufferedEffects()
 		}
 	}
 	return r
@@ -175,8 +175,8 @@ const errTooLong = "ERR the script takes too long for a transaction"
 
 // restartAsLongScript sets the outcome NeedsTransaction, if a restart is possible. The script must have left no
 // changes.
-func leaveLoop(c *Ctx) {
-	if c.nested() && !c.multi.on {
+func restartAsLongScript(c *Ctx) {
+	if c.nested() && !c.txnScripts.active {
 		c.Out.Error(errTooLong)
 		return
 	}
@@ -184,24 +184,24 @@ func leaveLoop(c *Ctx) {
 }
 
 // endScript commits the script and keeps its reply. If it exceeded its budget, endScript rolls back and returns true.
-func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) {
+func endScript(c *Ctx, r *scriptRun, outer *savedCall, reply []byte) (long bool) {
 	start := len(outer.out.B)
-	endInner(c, outer)
+	exitScriptMode(c, outer)
 	c.Out.B = reply
-	if long = r.request.Over; !long && r.apart == nil {
-		r.showCalls()
+	if long = r.request.Over; !long && r.remoteCall == nil {
+		r.publishToMonitor()
 	}
-	if r.noted {
-		r.settle(long)
+	if r.ownsUndoLog {
+		r.finish(long)
 	}
 	switch {
 	case !long:
 		if c.Stats != nil {
-			c.Stats.PassedOn(PassesOn(reply[start:], r.out))
+			c.Stats.SetErrorPropagated(PropagatesError(reply[start:], r.out))
 		}
 	default:
 		c.Out.B = c.Out.B[:start]
-		leaveLoop(c)
+		restartAsLongScript(c)
 	}
 	r.request = engine.Request{}
 	if cap(r.out) > maxKeptCall {
@@ -211,24 +211,24 @@ func endScript(c *Ctx, r *scriptRun, outer *outerRun, reply []byte) (long bool) 
 }
 
 // finish rolls back or commits the script's changes. The caller must hold the latches of all keys touched.
-func (r *scriptRun) settle(undo bool) {
+func (r *scriptRun) finish(undo bool) {
 	c := r.c
-	c.Notes, r.noted = nil, false
-	r.notes.settle(c, undo)
-	if undo && c.Once != nil {
-		c.Once.TakeBack(r.effects)
+	c.UndoLog, r.ownsUndoLog = nil, false
+	r.undoLog.finish(c, undo)
+	if undo && c.Dedup != nil {
+		c.Dedup.TruncateEffects(r.effects)
 	}
 }
 
 // maxKeptCall is the largest redis.call reply buffer that is kept for reuse, in bytes.
 const maxKeptCall = 64 << 10
 
-func scriptGood(c *Ctx) bool {
-	if c.Good == nil {
+func scriptHasMinReplicas(c *Ctx) bool {
+	if c.HasMinReplicas == nil {
 		return true
 	}
-	for _, slot := range c.locked {
-		if !c.Good(slot) {
+	for _, slot := range c.latchedSlots {
+		if !c.HasMinReplicas(slot) {
 			return false
 		}
 	}
@@ -245,29 +245,29 @@ func (r *scriptRun) time(now int64) int64 {
 
 // outOfMemory reports whether the script must not allocate. Under latches it uses the result from before they were
 // taken, because evicting would deadlock.
-func (r *scriptRun) lacksMemory() bool {
+func (r *scriptRun) outOfMemory() bool {
 	switch {
-	case r.asked:
-	case r.c.held != 0:
-		r.full = r.c.full
+	case r.oomKnown:
+	case r.c.latches != 0:
+		r.oom = r.c.outOfMemory
 	default:
-		r.full = r.c.LacksMemory()
+		r.oom = r.c.OutOfMemory()
 	}
-	r.asked = true
-	return r.full
+	r.oomKnown = true
+	return r.oom
 }
 
 // HasSource reports whether the command's first argument is a script's source.
-func (r *Row) HasSource() bool { return r.Has(scripted) && !r.Has(bySum) && !r.CallsFunction() }
+func (r *Row) HasSource() bool { return r.Has(scripted) && !r.Has(bySHA) && !r.CallsFunction() }
 
 // HasSHA reports whether the command's first argument is a script's SHA1 digest.
-func (r *Row) HasSum() bool { return r.Has(bySum) }
+func (r *Row) HasSHA() bool { return r.Has(bySHA) }
 
 // ScriptReady reports whether the call's script or function is available, and starts fetching it if not. since is when
 // the call began to wait, or 0. lost is when the node last lost its lease.
 func (r *Row) ScriptReady(n *registry.Registry, args [][]byte, since, lost time.Duration) bool {
 	switch {
-	case r.Has(bySum):
+	case r.Has(bySHA):
 		return n.ReadySum(args[1], since)
 	case r.CallsFunction():
 		return n.ReadyFunctions(lost)

@@ -70,10 +70,10 @@ func scriptRow() *Row {
 // killScript implements SCRIPT KILL and FUNCTION KILL.
 func killScript(c *Ctx, kind registry.Kind) {
 	if AtShardPort(c) {
-		ReplyDone(c, c.Scripts.KillLocal(kind))
+		ReplyOKOrError(c, c.Scripts.KillLocal(kind))
 		return
 	}
-	ReplyDone(c, c.Scripts.Kill(kind))
+	ReplyOKOrError(c, c.Scripts.Kill(kind))
 }
 
 func scriptLoad(c *Ctx) {

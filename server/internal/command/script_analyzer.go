@@ -11,79 +11,79 @@ import (
 
 // ScriptAnalyzer checks statically whether scripts use only their declared keys: every call must have a constant name
 // and take its keys from KEYS. It caches the results. The zero value is ready to use, by one goroutine.
-type Confined struct {
-	bySource, bySum map[string]bool
+type ScriptAnalyzer struct {
+	bySource, bySHA map[string]bool
 	bytes           int
 	due             time.Time // rate limiter: when the analysis done so far is paid off
 }
 
 // Limits of a [ScriptAnalyzer], in bytes.
 const (
-	confinedSource = 4 << 10 // longer sources would stall the event loop
-	confinedBytes  = 1 << 20
-	confinedEntry  = 200 // cache overhead per script
+	maxAnalyzedSource  = 4 << 10 // longer sources would stall the event loop
+	analyzerCacheBytes = 1 << 20
+	analyzerEntryBytes = 200 // cache overhead per script
 )
 
 // Analysis is rate-limited, because a client may use more scripts than the cache holds. A script that cannot be
 // analyzed now is assumed to use any key.
 const (
-	confinedPace  = time.Microsecond // several times the worst real cost
-	confinedAhead = 16 * time.Millisecond
+	analyzerCostPerByte = time.Microsecond // several times the worst real cost
+	analyzerBurst       = 16 * time.Millisecond
 )
 
 // UsesOnlyDeclaredKeys reports whether the scripts of a command or transaction provably use only declared keys. It is
 // always false for functions, which can be replaced.
-func (k *Confined) Is(t *Table, n *registry.Registry, row *Row, args [][]byte) bool {
+func (a *ScriptAnalyzer) UsesOnlyDeclaredKeys(t *Table, n *registry.Registry, row *Row, args [][]byte) bool {
 	switch {
 	case row.IsTransaction():
 		for p := readPlan(args); p.next(); {
-			if row := t.planned(&p); !p.watched() && row != nil && row.Has(scripted) && !k.Is(t, n, row, p.args) {
+			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) && !a.UsesOnlyDeclaredKeys(t, n, row, p.args) {
 				return false
 			}
 		}
 		return true
 	case row.CallsFunction() || n == nil:
 		return false
-	case row.Has(bySum):
-		if is, known := k.bySum[string(args[1])]; known {
-			return is
+	case row.Has(bySHA):
+		if declared, known := a.bySHA[string(args[1])]; known {
+			return declared
 		}
 		source, known := n.Source(args[1])
-		return known && len(source) <= confinedSource && k.learnInTime(t, source)
-	case len(args[1]) > confinedSource:
+		return known && len(source) <= maxAnalyzedSource && a.analyzeRateLimited(t, source)
+	case len(args[1]) > maxAnalyzedSource:
 		return false
 	}
-	if is, known := k.bySource[string(args[1])]; known {
-		return is
+	if declared, known := a.bySource[string(args[1])]; known {
+		return declared
 	}
-	return k.learnInTime(t, string(args[1]))
+	return a.analyzeRateLimited(t, string(args[1]))
 }
 
 // analyzeRateLimited returns the cached result, or analyzes source if the rate limit allows.
-func (k *Confined) learnInTime(t *Table, source string) bool {
-	if is, known := k.bySource[source]; known {
-		return is
+func (a *ScriptAnalyzer) analyzeRateLimited(t *Table, source string) bool {
+	if declared, known := a.bySource[source]; known {
+		return declared
 	}
 	now := time.Now()
-	if k.due.Sub(now) > confinedAhead {
+	if a.due.Sub(now) > analyzerBurst {
 		return false
 	}
-	k.due = now.Add(max(k.due.Sub(now), 0) + time.Duration(len(source))*confinedPace)
-	return k.learn(t, source)
+	a.due = now.Add(max(a.due.Sub(now), 0) + time.Duration(len(source))*analyzerCostPerByte)
+	return a.analyze(t, source)
 }
 
-func (k *Confined) learn(t *Table, source string) bool {
-	if k.bySource == nil || k.bytes > confinedBytes {
-		k.bySource, k.bySum, k.bytes = map[string]bool{}, map[string]bool{}, 0
+func (a *ScriptAnalyzer) analyze(t *Table, source string) bool {
+	if a.bySource == nil || a.bytes > analyzerCacheBytes {
+		a.bySource, a.bySHA, a.bytes = map[string]bool{}, map[string]bool{}, 0
 	}
-	calls, is := engine.Calls(source)
+	calls, declared := engine.Calls(source)
 	for _, call := range calls {
-		is = is && t.hasDeclaredKeys(call)
+		declared = declared && t.hasDeclaredKeys(call)
 	}
 	sum := sha1.Sum([]byte(source))
-	k.bySource[source], k.bySum[hex.EncodeToString(sum[:])] = is, is
-	k.bytes += len(source) + confinedEntry
-	return is
+	a.bySource[source], a.bySHA[hex.EncodeToString(sum[:])] = declared, declared
+	a.bytes += len(source) + analyzerEntryBytes
+	return declared
 }
 
 // hasDeclaredKeys reports whether all keys of a call are elements of KEYS.
@@ -97,7 +97,7 @@ func (t *Table) hasDeclaredKeys(call []engine.Argument) bool {
 	}
 	row := t.Lookup(args)
 	switch {
-	case row == nil || row.Fn == nil || row.Keys != nil || row.Has(MovableKeys) || row.Route == Everywhere:
+	case row == nil || row.Fn == nil || row.Keys != nil || row.Has(MovableKeys) || row.Route == AllPrimaries:
 		return false
 	case call[len(call)-1].Many && (row.LastKey < 0 || row.LastKey >= len(call)-1):
 		return false

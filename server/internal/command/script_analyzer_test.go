@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 )
 
-var confinedSources = map[string]bool{
+var analyzerCases = map[string]bool{
 	"return 1": true,
 	"#!lua flags=no-writes\nreturn redis.call('GET', KEYS[1])":                                                true,
 	"redis.call('SET',KEYS[1],ARGV[1]) return redis.pcall('incr',KEYS[2])":                                    true,
@@ -60,40 +60,40 @@ var confinedSources = map[string]bool{
 	"repeat until redis.call('get', 'x')":                                       false,
 	"if false then elseif true then else redis.call('get', 'x') end":            false,
 	"local t = {} t[redis.call('get', 'x')] = 1":                                false,
-	"return 1" + strings.Repeat(" ", confinedSource):                            false,
+	"return 1" + strings.Repeat(" ", maxAnalyzedSource):                         false,
 }
 
-func TestConfined(t *testing.T) {
+func TestScriptAnalyzer(t *testing.T) {
 	table, n := testTable, registry.New(registry.Options{})
-	is := func(k *Confined, name, what string) bool {
+	is := func(k *ScriptAnalyzer, name, what string) bool {
 		args := [][]byte{[]byte(name), []byte(what), []byte("0")}
-		return k.Is(table, n, table.Lookup(args), args)
+		return k.UsesOnlyDeclaredKeys(table, n, table.Lookup(args), args)
 	}
-	var k Confined
-	for source, want := range confinedSources {
+	var k ScriptAnalyzer
+	for source, want := range analyzerCases {
 		sum, _ := n.Load([]byte(source))
-		if got := []bool{is(&k, "EVAL", source), is(&k, "EVAL", source), is(&k, "EVALSHA", sum), is(new(Confined), "EVALSHA", sum)}; fmt.Sprint(got) != fmt.Sprint([]bool{want, want, want, want}) {
+		if got := []bool{is(&k, "EVAL", source), is(&k, "EVAL", source), is(&k, "EVALSHA", sum), is(new(ScriptAnalyzer), "EVALSHA", sum)}; fmt.Sprint(got) != fmt.Sprint([]bool{want, want, want, want}) {
 			t.Errorf("%q: got %v, want %v", source, got, want)
 		}
 	}
 	if is(&k, "FCALL", "return 1") {
 		t.Error("a function passed the analysis")
 	}
-	for i := range 2 * confinedBytes / confinedEntry {
-		k.learn(table, fmt.Sprint("return ", i))
+	for i := range 2 * analyzerCacheBytes / analyzerEntryBytes {
+		k.analyze(table, fmt.Sprint("return ", i))
 	}
-	if len(k.bySource) > confinedBytes/confinedEntry {
+	if len(k.bySource) > analyzerCacheBytes/analyzerEntryBytes {
 		t.Errorf("%d scripts are remembered", len(k.bySource))
 	}
 }
 
 // A burst of new scripts must be analyzed only as fast as the rate limit allows.
-func TestConfinedTakesLittleTime(t *testing.T) {
+func TestScriptAnalyzerRateLimit(t *testing.T) {
 	table, n := testTable, registry.New(registry.Options{})
-	var k Confined
+	var k ScriptAnalyzer
 	is := func(i int) bool {
 		args := [][]byte{[]byte("EVAL"), fmt.Appendf(nil, "return %4000d", i), []byte("0")}
-		return k.Is(table, n, table.Lookup(args), args)
+		return k.UsesOnlyDeclaredKeys(table, n, table.Lookup(args), args)
 	}
 	began, read := time.Now(), 0
 	for i := range 200 {
@@ -101,7 +101,7 @@ func TestConfinedTakesLittleTime(t *testing.T) {
 			read++
 		}
 	}
-	if took := time.Since(began); read == 0 || time.Duration(read-1)*4000*confinedPace > took+confinedAhead {
+	if took := time.Since(began); read == 0 || time.Duration(read-1)*4000*analyzerCostPerByte > took+analyzerBurst {
 		t.Errorf("%d scripts were read in %v", read, took)
 	}
 	if !is(0) {
@@ -115,17 +115,17 @@ func TestConfinedTakesLittleTime(t *testing.T) {
 
 // No source may crash the analyzer, or hide a call with an undeclared key.
 func FuzzConfined(f *testing.F) {
-	for source := range confinedSources {
+	for source := range analyzerCases {
 		f.Add(source)
 	}
 	table := testTable
 	f.Fuzz(func(t *testing.T, source string) {
-		if len(source) > confinedSource {
+		if len(source) > maxAnalyzedSource {
 			return
 		}
-		var k Confined
-		k.learn(table, source)
-		if k.learn(table, "redis.call('get', 'x');\n"+source) {
+		var k ScriptAnalyzer
+		k.analyze(table, source)
+		if k.analyze(table, "redis.call('get', 'x');\n"+source) {
 			t.Fatal("a script with an undeclared key passed the analysis")
 		}
 	})

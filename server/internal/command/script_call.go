@@ -26,13 +26,13 @@ func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	c.Out = resp.Writer{B: r.out[:0], Proto: proto}
 	c.Args, c.DB = args, r.db
 	row := c.Table.Lookup(args)
-	if text := r.refuse(row); text != "" {
+	if text := r.checkCall(row); text != "" {
 		c.Out.Error(text)
 		if c.Stats != nil {
 			c.Stats.Reject(row, c.Out.B)
 		}
 	} else {
-		r.showCall(row)
+		r.recordForMonitor(row)
 		r.run(row)
 	}
 	r.out = c.Out.B
@@ -46,66 +46,66 @@ func (r *scriptRun) Allowed(args [][]byte) (allowed, known bool) {
 }
 
 // checkCall returns the error text if the script must not call the command, or "".
-func (r *scriptRun) refuse(row *Row) string {
+func (r *scriptRun) checkCall(row *Row) string {
 	c := r.c
 	switch {
 	case row == nil:
 		return errScriptUnknown
-	case !row.ArityOK(len(c.Args)) && !row.LacksPair(len(c.Args)):
+	case !row.ArityOK(len(c.Args)) && !row.HasUnpairedKey(len(c.Args)):
 		return errScriptArity
-	case row.Has(NoScript), row.Has(Unqueued), row.Fn == nil && row.PartFn == nil:
+	case row.Has(NoScript), row.Has(NoQueue), row.Fn == nil && row.PartFn == nil:
 		return errScriptDenied
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
-	case row.Has(publishes) && !c.Node.News().Possible():
+	case row.Has(publishes) && !c.Node.Broker().Possible():
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
-	case r.compat && !scriptGood(c), !callGood(c, row):
+	case r.compat && !scriptHasMinReplicas(c), !callHasMinReplicas(c, row):
 		return resp.ErrNoReplicas
-	case row.Has(DenyOOM) && !r.allowOOM && r.lacksMemory():
+	case row.Has(DenyOOM) && !r.allowOOM && r.outOfMemory():
 		return resp.ErrOOM
 	}
 	return ""
 }
 
 // callHasMinReplicas checks min-replicas-to-write for a script's command, whose keys may be undeclared.
-func callGood(c *Ctx, row *Row) bool {
-	if c.Good == nil {
+func callHasMinReplicas(c *Ctx, row *Row) bool {
+	if c.HasMinReplicas == nil {
 		return true
 	}
-	if row.Route == Everywhere {
+	if row.Route == AllPrimaries {
 		for slot := range uint16(store.Slots) {
-			if !c.Good(slot) {
+			if !c.HasMinReplicas(slot) {
 				return false
 			}
 		}
 		return true
 	}
-	var room [8]int
-	pos, err := row.KeyPositions(c.Args, room[:0])
-	return err != nil || !slices.ContainsFunc(pos, func(i int) bool { return !c.Good(c.SlotOf(c.Args[i])) })
+	var buf [8]int
+	pos, err := row.KeyPositions(c.Args, buf[:0])
+	return err != nil || !slices.ContainsFunc(pos, func(i int) bool { return !c.HasMinReplicas(c.SlotOf(c.Args[i])) })
 }
 
 func (r *scriptRun) run(row *Row) {
 	c := r.c
-	if row.LacksPair(len(c.Args)) {
+	if row.HasUnpairedKey(len(c.Args)) {
 		c.Out.Error(c.Table.CheckError(c.Args))
 		return
 	}
-	if row.Route == Here {
-		r.runHere(row)
+	if row.Route == Local {
+		r.runLocal(row)
 		return
 	}
 	r.wrote = r.wrote || row.Has(Write)
 	switch {
-	case r.apart != nil && row.Has(TimeoutMillis) && row.TimeoutAt(c.Args) > 0:
+	case r.remoteCall != nil && row.Has(TimeoutMillis) && row.TimeoutAt(c.Args) > 0:
 		parseReadArgs(c, row.Has(Write)) // replies with the error for BLOCK, or for an earlier argument
-	case r.apart != nil && (row.Route == Everywhere || hasKeys(row, c.Args)):
-		c.Out.B = append(c.Out.B, r.apart(row, c.Args, c.DB, c.Out.Proto)...)
-	case r.apart != nil: // the handler reports the invalid keys
+	case r.remoteCall != nil && (row.Route == AllPrimaries || hasKeys(row, c.Args)):
+		c.Out.B = append(c.Out.B, r.remoteCall(row, c.Args, c.DB, c.Out.Proto)...)
+	case r.remoteCall != nil: // the handler reports the invalid keys
 		c.runQueued(row)
-	case !r.reach(row):
+	case !r.tryLatchKeys(row):
 		r.request.Over = true // restart as a long-running script
 	default:
 		c.runQueued(row)
@@ -113,7 +113,7 @@ func (r *scriptRun) run(row *Row) {
 }
 
 // runLocal runs a command that has no keys.
-func (r *scriptRun) runHere(row *Row) {
+func (r *scriptRun) runLocal(row *Row) {
 	c := r.c
 	switch {
 	case row.Op == OpSelect:
@@ -121,11 +121,11 @@ func (r *scriptRun) runHere(row *Row) {
 		if c.runQueued(row); ok {
 			r.db = int(db)
 		}
-	case row.Has(Awaits): // scripts cannot block, and have no earlier writes to wait for
+	case row.Has(WaitsForReplicas): // scripts cannot block, and have no earlier writes to wait for
 		c.Out.Int(0)
 	case row.SlotArg != nil:
 		c.Out.Error(errScriptDenied)
-	case row.IsSlow(c.Args) && r.apart == nil:
+	case row.IsSlow(c.Args) && r.remoteCall == nil:
 		r.request.Over = true
 	default:
 		c.runQueued(row)
@@ -134,55 +134,55 @@ func (r *scriptRun) runHere(row *Row) {
 
 // hasKeys reports whether args has at least one valid key position.
 func hasKeys(row *Row, args [][]byte) bool {
-	var room [8]int
-	pos, err := row.KeyPositions(args, room[:0])
+	var buf [8]int
+	pos, err := row.KeyPositions(args, buf[:0])
 	return err == nil && len(pos) > 0
 }
 
 // maxScriptScanKeys is the largest database that a script may scan on an event loop.
-const maxWideKeys = 1000
+const maxScriptScanKeys = 1000
 
 // tryLatchKeys acquires any missing latches for a command's keys. It returns false if a key is unavailable now.
-func (r *scriptRun) reach(row *Row) bool {
+func (r *scriptRun) tryLatchKeys(row *Row) bool {
 	c := r.c
-	if row.Route == Everywhere {
-		return r.reachAll(row)
+	if row.Route == AllPrimaries {
+		return r.tryLatchAll(row)
 	}
 	pos, err := row.KeyPositions(c.Args, c.pos[:0])
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	if err != nil {
 		return true // execution reports the error
 	}
 	for _, i := range pos {
-		if !r.reachSlot(c.SlotOf(c.Args[i])) {
+		if !r.tryLatchSlot(c.SlotOf(c.Args[i])) {
 			return false
 		}
 	}
-	return !c.Table.NeedsOthers(row, c.Args, c.SlotOf)
+	return !c.Table.NeedsUndeclaredKeys(row, c.Args, c.SlotOf)
 }
 
-func (r *scriptRun) reachSlot(slot uint16) bool {
+func (r *scriptRun) tryLatchSlot(slot uint16) bool {
 	c := r.c
-	if slices.Contains(c.locked, slot) {
+	if slices.Contains(c.latchedSlots, slot) {
 		return true
 	}
 	if c.Serves != nil && !c.Serves(slot) {
 		return false
 	}
-	if set := c.KS.SetOf(slot); c.held&set == 0 && !lockMore(c, set) {
+	if set := c.KS.SetOf(slot); c.latches&set == 0 && !tryLatchMore(c, set) {
 		return false
 	}
 	if c.KS.AnyTaken() && c.KS.IsTaken(slot) {
 		return false
 	}
-	c.more.set.Add(slot)
-	c.more.any = true
+	c.undeclared.set.Add(slot)
+	c.undeclared.any = true
 	return true
 }
 
-func (r *scriptRun) reachAll(row *Row) bool {
+func (r *scriptRun) tryLatchAll(row *Row) bool {
 	c := r.c
 	// In a retryable request, a keyspace-wide write would take the latches again, and record its own reply for
 	// deduplication instead of the script's: see eachSlot.
@@ -191,7 +191,7 @@ func (r *scriptRun) reachAll(row *Row) bool {
 	}
 	keys, slow := 0, row.IsSlow(c.Args)
 	for slot := range uint16(store.Slots) {
-		if keys += c.KS.SlotLen(slot, c.DB); slow && keys > maxWideKeys || !r.reachSlot(slot) {
+		if keys += c.KS.SlotLen(slot, c.DB); slow && keys > maxScriptScanKeys || !r.tryLatchSlot(slot) {
 			return false
 		}
 	}
@@ -202,11 +202,11 @@ func (r *scriptRun) reachAll(row *Row) bool {
 const maxLockTries = 1000
 
 // tryLatchMore acquires additional latches out of order. To avoid deadlock it never blocks, so it may fail.
-func lockMore(c *Ctx, set store.LockSet) bool {
+func tryLatchMore(c *Ctx, set store.LockSet) bool {
 	for range maxLockTries {
 		if c.KS.TryLock(set) {
-			c.held |= set
-			keepBack(c, set)
+			c.latches |= set
+			bufferEffects(c, set)
 			return true
 		}
 	}
@@ -214,33 +214,33 @@ func lockMore(c *Ctx, set store.LockSet) bool {
 }
 
 // bufferEffects buffers the effects on the shards in set until the command ends.
-func keepBack(c *Ctx, set store.LockSet) {
-	if c.Once == nil || set == 0 {
+func bufferEffects(c *Ctx, set store.LockSet) {
+	if c.Dedup == nil || set == 0 {
 		return
 	}
 	if c.Request.Origin == 0 {
-		c.eff.heldBack |= set
+		c.eff.buffered |= set
 	}
-	c.Once.HoldBack(set)
+	c.Dedup.BufferEffects(set)
 }
 
 // undeclaredSlots holds the slots that a script touched beyond those of its declared keys.
-type moreSlots struct {
+type undeclaredSlots struct {
 	set slots.Set
 	any bool
 }
 
-func (m *moreSlots) reset() {
+func (m *undeclaredSlots) reset() {
 	if m.any {
-		*m = moreSlots{}
+		*m = undeclaredSlots{}
 	}
 }
 
 // UndeclaredSlots returns the slots that the last script touched beyond those of its declared keys, or nil. The result
 // is valid until the next command.
-func (c *Ctx) More() *slots.Set {
-	if !c.more.any {
+func (c *Ctx) UndeclaredSlots() *slots.Set {
+	if !c.undeclared.any {
 		return nil
 	}
-	return &c.more.set
+	return &c.undeclared.set
 }

@@ -19,25 +19,25 @@ import (
 type CallFunc func(row *Row, args [][]byte, db, proto int) []byte
 
 // PinScripts retains the scripts that the commands call, so that they cannot disappear mid-transaction.
-func KeepScripts(n *registry.Registry, list []Planned) *registry.Kept {
-	var sums [][]byte
+func PinScripts(n *registry.Registry, list []Planned) *registry.Kept {
+	var digests [][]byte
 	for _, p := range list {
-		if p.Row != nil && p.Row.Has(bySum) {
-			sums = append(sums, p.Args[1])
+		if p.Row != nil && p.Row.Has(bySHA) {
+			digests = append(digests, p.Args[1])
 		}
 	}
-	return n.Keep(sums)
+	return n.Keep(digests)
 }
 
 // RunLongScript runs the script call in c.Row and c.Args on this goroutine. slots, those of its keys, are checked
 // against min-replicas-to-write. While MONITOR is active, the script's calls are added to monitor.
-func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uint16, shown *Lines, call CallFunc) {
-	c.locked = slots
+func (c *Ctx) RunLongScript(pinned *registry.Kept, stopper *engine.Stopper, slots []uint16, monitor *MonitorLines, call CallFunc) {
+	c.latchedSlots = slots
 	var flags engine.Flags
 	var run func(dst []byte, r *engine.Request) []byte
 	switch {
 	case c.Row.CallsFunction():
-		fn := kept.Find(c.Args[1])
+		fn := pinned.Find(c.Args[1])
 		if fn == nil {
 			c.Out.Error(errNoFunction)
 			return
@@ -45,7 +45,7 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 		flags = fn.Flags
 		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallApart(dst, fn, r) }
 	default:
-		s, err := findScript(c.Scripts, c.Row, c.Args, kept.Script)
+		s, err := findScript(c.Scripts, c.Row, c.Args, pinned.Script)
 		if err != nil {
 			c.Out.Error(OneLine(err.Error()))
 			return
@@ -57,16 +57,16 @@ func (c *Ctx) RunApart(kept *registry.Kept, stopper *engine.Stopper, slots []uin
 	if r == nil {
 		return
 	}
-	r.apart, r.request.Stopper, r.request.Budget, r.request.Memory = call, stopper, 0, 0
-	r.asked = true // the primaries check their own memory
-	r.shown = *shown
-	outer := beginInner(c)
+	r.remoteCall, r.request.Stopper, r.request.Budget, r.request.Memory = call, stopper, 0, 0
+	r.oomKnown = true // the primaries check their own memory
+	r.monitor = *monitor
+	outer := enterScriptMode(c)
 	endScript(c, r, &outer, run(outer.out.B, &r.request))
-	*shown = r.shown
+	*monitor = r.monitor
 }
 
 // PropagatesError reports whether a script's reply is the error of a command that it called.
-func PassesOn(reply, called []byte) bool {
+func PropagatesError(reply, called []byte) bool {
 	return resp.IsError(called) && bytes.HasPrefix(reply, bytes.TrimRight(called, "\r\n"))
 }
 
@@ -77,32 +77,32 @@ func (c *Ctx) AllowsOOM() bool { return c.script.allowOOM }
 func (c *Ctx) HasFlags() bool { return !c.script.compat }
 
 // WithoutDenyOOM returns a form of a [Queue.Request] that a primary accepts at maxmemory. request is not modified.
-func DespiteMaxMemory(request []byte) []byte {
-	args := withoutCount(request)
-	rest, fills := bytes.CutPrefix(args, fillsName)
+func WithoutDenyOOM(request []byte) []byte {
+	args := trimArrayHeader(request)
+	rest, fills := bytes.CutPrefix(args, allocatesName)
 	if !fills {
 		return request
 	}
 	return slices.Concat(request[:len(request)-len(args)], writesName, rest)
 }
 
-var fillsName, writesName = encodedName(execFills), encodedName(execWrites)
+var allocatesName, writesName = encodedName(execAllocates), encodedName(execWrites)
 
-func encodedName(kind innerKind) []byte {
+func encodedName(kind internalKind) []byte {
 	w := resp.Writer{}
-	w.BulkString(innerNames[kind])
+	w.BulkString(internalNames[kind])
 	return w.B
 }
 
 // AllocatesUnbounded reports whether a short call can allocate any amount of memory.
-func (r *Row) OutgrowsArgs() bool {
-	return r.Has(amplifies) || r.Has(DenyOOM) && (r.Room != nil || r.Has(Stores))
+func (r *Row) AllocatesUnbounded() bool {
+	return r.Has(amplifies) || r.Has(DenyOOM) && (r.ExtraBytes != nil || r.Has(StoresResult))
 }
 
 // txnScriptState lets a transaction on an event loop roll back and restart if one of its scripts runs too long.
-type scriptsNotes struct {
-	notes   Notes
-	on      bool
+type txnScriptState struct {
+	undoLog UndoLog
+	active  bool
 	effects int
 	began   time.Time
 
@@ -110,16 +110,16 @@ type scriptsNotes struct {
 }
 
 // overBudget reports whether the transaction has run too long to start another script.
-func (m *scriptsNotes) isLong() bool { return m.on && time.Since(m.began) > scriptsTime }
+func (s *txnScriptState) overBudget() bool { return s.active && time.Since(s.began) > txnScriptTime }
 
 // HasScripts reports whether a transaction calls scripts.
 func (t *Table) HasScripts(args [][]byte) bool {
 	p := readPlan(args)
-	if len(p.plan) == 0 || p.plan[0]&planSorts == 0 {
+	if len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 {
 		return false
 	}
 	for p.next() {
-		if row := t.planned(&p); !p.watched() && row != nil && row.Has(scripted) {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) {
 			return true
 		}
 	}
@@ -127,39 +127,39 @@ func (t *Table) HasScripts(args [][]byte) bool {
 }
 
 // beginTxnScripts starts an undo log if the transaction calls scripts, and reports whether it did.
-func noteScripts(c *Ctx, p *planReader) bool {
-	if c.Notes != nil || len(p.plan) == 0 || p.plan[0]&planSorts == 0 || !c.Table.HasScripts(c.Args) {
+func beginTxnScripts(c *Ctx, p *planReader) bool {
+	if c.UndoLog != nil || len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 || !c.Table.HasScripts(c.Args) {
 		return false
 	}
-	c.multi.on, c.multi.began, c.Notes = true, time.Now(), &c.multi.notes
+	c.txnScripts.active, c.txnScripts.began, c.UndoLog = true, time.Now(), &c.txnScripts.undoLog
 	if c.Scripts != nil {
-		c.multi.functions = c.Scripts.Functions()
+		c.txnScripts.functions = c.Scripts.Functions()
 	}
-	if c.Once != nil {
-		c.multi.effects = c.Once.HeldBack()
+	if c.Dedup != nil {
+		c.txnScripts.effects = c.Dedup.BufferedEffects()
 	}
 	return true
 }
 
 // finishTxnScripts commits, or rolls back if a script ran too long. start is the reply's offset in c.Out.
-func settleScripts(c *Ctx, start int) {
+func finishTxnScripts(c *Ctx, start int) {
 	undo := c.needsTxn
-	c.multi.on, c.multi.functions, c.Notes = false, nil, nil
-	c.multi.notes.settle(c, undo)
+	c.txnScripts.active, c.txnScripts.functions, c.UndoLog = false, nil, nil
+	c.txnScripts.undoLog.finish(c, undo)
 	if undo {
 		c.Out.B = c.Out.B[:start]
-		if c.Once != nil {
-			c.Once.TakeBack(c.multi.effects)
+		if c.Dedup != nil {
+			c.Dedup.TruncateEffects(c.txnScripts.effects)
 		}
 	}
 }
 
 // WatchCheckRequest returns a request that only checks the transaction's watched keys, or nil if there are none.
-func Marks(list []Planned) []byte {
+func WatchCheckRequest(list []Planned) []byte {
 	var q Queue
 	for _, p := range list {
 		if p.Row == nil {
-			q.WatchAs(p.Args[0], p.Args[1], p.DB)
+			q.WatchEncoded(p.Args[0], p.Args[1], p.DB)
 		}
 	}
 	if q.Empty() {

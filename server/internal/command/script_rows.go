@@ -10,19 +10,19 @@ import (
 func scriptRows() []*Row {
 	const (
 		reads  = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | ReadOnly
-		writes = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | MayReplicate | Write | Frees
+		writes = NoScript | SkipMonitor | NoMandatoryKeys | Stale | MovableKeys | MayReplicate | Write | FreesMemory
 	)
 	row := func(name, since, what string, flags Flag, fn Func) *Row {
 		spec := KeySpec{Flags: KeyRW | KeyAccess | KeyUpdate, Search: SearchIndex, Index: 2, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}
 		if flags&Write == 0 {
 			spec.Flags = KeyRO | KeyAccess
 		}
-		if flags&bySum == 0 {
+		if flags&bySHA == 0 {
 			notes := "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE"
 			if flags&Write == 0 {
 				notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"
 			}
-			spec = spec.noted(notes)
+			spec = spec.withNotes(notes)
 		}
 		return &Row{
 			Name: name, Arity: -3, Flags: flags | scripted, Keys: scriptKeys, ACL: []string{"scripting"}, Specs: []KeySpec{spec},
@@ -34,8 +34,8 @@ func scriptRows() []*Row {
 	rows := []*Row{
 		row("eval", "2.6.0", "script", writes, eval),
 		row("eval_ro", "7.0.0", "script", reads, eval),
-		row("evalsha", "2.6.0", "sha1", writes|bySum, eval),
-		row("evalsha_ro", "7.0.0", "sha1", reads|bySum, eval),
+		row("evalsha", "2.6.0", "sha1", writes|bySHA, eval),
+		row("evalsha_ro", "7.0.0", "sha1", reads|bySHA, eval),
 		row("fcall", "7.0.0", "function", writes|callsFunction, callFunction),
 		row("fcall_ro", "7.0.0", "function", reads|callsFunction, callFunction),
 	}

@@ -21,7 +21,7 @@ func (cl *cluster) eval(script string, args ...string) string {
 }
 
 // evalOnLoop is eval for a short script. It retries if a busy machine makes the script exceed its budget.
-func (cl *cluster) evalHere(script string, args ...string) string {
+func (cl *cluster) evalOnLoop(script string, args ...string) string {
 	sink := cl.sinks[0]
 	for before := len(sink.effects); ; sink.effects = sink.effects[:before] {
 		if reply := cl.eval(script, args...); !cl.nodes[0].needsTxn {
@@ -60,7 +60,7 @@ func TestScriptCalls(t *testing.T) {
 		{"return", []string{"0"}, "$-1\r\n"},
 		{"return }", []string{"0"}, "-ERR Error compiling script (new function): user_script:1: unexpected symbol near '}'\r\n"},
 	} {
-		got := cl.evalHere(c.script, c.args...)
+		got := cl.evalOnLoop(c.script, c.args...)
 		if c.want != "-" && got != c.want {
 			t.Errorf("%s %v\n got %q\nwant %q", c.script, c.args, got, c.want)
 		}
@@ -69,7 +69,7 @@ func TestScriptCalls(t *testing.T) {
 
 func TestScriptEffects(t *testing.T) {
 	cl := newCluster(1)
-	cl.evalHere("redis.call('set', KEYS[1], 1) redis.call('incr', KEYS[1]) redis.call('get', KEYS[1]) redis.call('lpush', 'other', 'x')", "1", "a")
+	cl.evalOnLoop("redis.call('set', KEYS[1], 1) redis.call('incr', KEYS[1]) redis.call('get', KEYS[1]) redis.call('lpush', 'other', 'x')", "1", "a")
 	var got []string
 	for _, e := range cl.sinks[0].effects {
 		got = append(got, strings.ToLower(e.String()))
@@ -82,7 +82,7 @@ func TestScriptEffects(t *testing.T) {
 // A script that exceeds its budget must roll back completely, and ask for a restart.
 func TestScriptBudget(t *testing.T) {
 	cl := newCluster(1)
-	cl.evalHere("return redis.call('set', KEYS[1], 5)", "1", "a")
+	cl.evalOnLoop("return redis.call('set', KEYS[1], 5)", "1", "a")
 	cl.sinks[0].effects = nil
 	c := cl.nodes[0]
 	for _, script := range []string{
@@ -96,7 +96,7 @@ func TestScriptBudget(t *testing.T) {
 			t.Errorf("%s has left %q", script, got)
 		}
 	}
-	if got := cl.evalHere("return redis.call('incr', KEYS[1])", "1", "a"); got != ":6\r\n" {
+	if got := cl.evalOnLoop("return redis.call('incr', KEYS[1])", "1", "a"); got != ":6\r\n" {
 		t.Errorf("after that: %q", got)
 	}
 }
@@ -121,20 +121,20 @@ func (cl *cluster) execOf(t *testing.T, lines ...[]string) string {
 	if !ok || err != nil {
 		t.Fatal(err)
 	}
-	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInner(cmd.Args)) }))
+	return string(cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInternal(cmd.Args)) }))
 }
 
 // slowSink makes each write take longer than txnScriptTime.
 type slowSink struct{}
 
-func (slowSink) Effect(uint16, int, [][]byte) { <-time.After(scriptsTime + time.Millisecond) }
+func (slowSink) Effect(uint16, int, [][]byte) { <-time.After(txnScriptTime + time.Millisecond) }
 
 // The scripts of a transaction share a time budget, because many short ones could stall the event loop.
 func TestScriptsShareABudget(t *testing.T) {
 	cl := newCluster(1)
 	c := cl.nodes[0]
 	c.KS = store.New(store.Options{Hash: testHash, Sink: slowSink{}})
-	cl.evalHere("return 1", "0")
+	cl.evalOnLoop("return 1", "0")
 	if got := cl.execOf(t, []string{"INCR", "a"}, []string{"EVAL", "return 1", "1", "a"}); got != "" || !c.needsTxn || cl.text("EXISTS a") != ":0\r\n" {
 		t.Errorf("got %q", got)
 	}

@@ -173,7 +173,7 @@ func setRows() []*Row {
 			Fn: setInterCard,
 		},
 		{
-			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | Stores | overwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
+			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | StoresResult | overwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N*M), N being the members of the smallest set and M the sets",
 			Summary:    "Stores the members that all the sets have.",
@@ -182,10 +182,10 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setInterStore,
+			Effect: Effect{eventClass: store.EventSet, ExtraBytes: copyCost}, Fn: setInterStore,
 		},
 		{
-			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
+			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N), N being the members of all the sets",
 			Summary:    "Stores the members that any of the sets has.",
@@ -194,10 +194,10 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setUnionStore,
+			Effect: Effect{eventClass: store.EventSet, ExtraBytes: copyCost}, Fn: setUnionStore,
 		},
 		{
-			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
+			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N), N being the members of all the sets",
 			Summary:    "Stores the members of the first set that no other set has.",
@@ -206,7 +206,7 @@ func setRows() []*Row {
 				KeyParam("destination", 0),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{eventClass: store.EventSet, Room: copiesKey}, Fn: setDiffStore,
+			Effect: Effect{eventClass: store.EventSet, ExtraBytes: copyCost}, Fn: setDiffStore,
 		},
 		{
 			Name: "sscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},

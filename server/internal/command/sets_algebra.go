@@ -26,13 +26,13 @@ func operandSets(c *Ctx, first, end int) (sets []store.Members, ok bool) {
 		}
 		sets = append(sets, m)
 	}
-	return sets, !repeatsMuch(c, first, end, func(n int) int { return sets[n].Len() })
+	return sets, !rejectRepeatedKeys(c, first, end, func(n int) int { return sets[n].Len() })
 }
 
 func bySize(a, b store.Members) int { return a.Len() - b.Len() }
 
 // intersect calls fn for each common member until fn returns false. It reorders sets.
-func inter(sets []store.Members, fn func(store.Element) bool) {
+func intersect(sets []store.Members, fn func(store.Element) bool) {
 	slices.SortStableFunc(sets, bySize)
 	others := sets[1:]
 	sets[0].Each(func(e store.Element) bool {
@@ -66,10 +66,10 @@ func setInter(c *Ctx) {
 		replySet(c, &sets[0])
 		return
 	}
-	if leaveSets(c, opInter, sets, 1, 0) {
+	if offloadSetOperation(c, opInter, sets, 1, 0) {
 		return
 	}
-	replyCounted(c, func(fn func(store.Element) bool) { inter(sets, fn) })
+	replyCounted(c, func(fn func(store.Element) bool) { intersect(sets, fn) })
 }
 
 // setInterCard implements SINTERCARD.
@@ -99,14 +99,14 @@ func setInterCard(c *Ctx) {
 	if !ok {
 		return
 	}
-	if leaveSets(c, opCard, sets, 2, limit) {
+	if offloadSetOperation(c, opCard, sets, 2, limit) {
 		return
 	}
 	if limit == 0 {
 		limit = math.MaxInt64
 	}
 	n := int64(0)
-	inter(sets, func(store.Element) bool {
+	intersect(sets, func(store.Element) bool {
 		n++
 		return n < limit
 	})
@@ -119,7 +119,7 @@ func setUnion(c *Ctx) {
 	if !ok {
 		return
 	}
-	if len(sets) > 1 && leaveSets(c, opUnion, sets, 1, 0) {
+	if len(sets) > 1 && offloadSetOperation(c, opUnion, sets, 1, 0) {
 		return
 	}
 	sets = slices.DeleteFunc(sets, func(m store.Members) bool { return m.Len() == 0 })
@@ -136,7 +136,7 @@ func setUnion(c *Ctx) {
 			diff(sets[1], sets[:1], fn)
 		})
 	default:
-		if !roomToBuild(c, sets) {
+		if !canBuildTempSet(c, sets) {
 			replyCounted(c, func(fn func(store.Element) bool) {
 				for i := range sets {
 					diff(sets[i], sets[:i], fn)
@@ -144,8 +144,8 @@ func setUnion(c *Ctx) {
 			})
 			return
 		}
-		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), formFor(sets))
-		unite(&b, sets)
+		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
+		addAll(&b, sets)
 		replySet(c, &b.Members)
 		b.Drop()
 	}
@@ -153,7 +153,7 @@ func setUnion(c *Ctx) {
 
 // canBuildTempSet reports whether the first key's shard has capacity for a temporary union of sets. If not, the caller
 // falls back to lookups, because reads must not fail for lack of capacity.
-func roomToBuild(c *Ctx, sets []store.Members) bool {
+func canBuildTempSet(c *Ctx, sets []store.Members) bool {
 	need := 0
 	for i := range sets {
 		need += sets[i].Copying()
@@ -162,7 +162,7 @@ func roomToBuild(c *Ctx, sets []store.Members) bool {
 }
 
 // tempSetEncoding returns the initial encoding of a temporary set, chosen for fast lookups.
-func formFor(sets []store.Members) store.Encoding {
+func tempSetEncoding(sets []store.Members) store.Encoding {
 	for i := range sets {
 		if e := sets[i].Encoding(); e == store.EncListpack || e == store.EncHashtable {
 			return store.EncHashtable
@@ -171,7 +171,7 @@ func formFor(sets []store.Members) store.Encoding {
 	return store.EncIntset
 }
 
-func unite(b *store.SetBuilder, sets []store.Members) {
+func addAll(b *store.SetBuilder, sets []store.Members) {
 	for i := range sets {
 		sets[i].Each(func(e store.Element) bool {
 			b.Add(e)
@@ -194,7 +194,7 @@ func diff(first store.Members, others []store.Members, fn func(store.Element) bo
 
 // preferLookupDiff reports whether diff is cheaper than diffByRemoval, and if so sorts sets[1:] for it. Lookups count
 // half, because they can stop early.
-func looksUp(sets []store.Members) bool {
+func preferLookupDiff(sets []store.Members) bool {
 	lookUp, takeOut := 0, 0
 	for i := range sets {
 		if n := sets[i].Len(); n > 0 {
@@ -210,8 +210,8 @@ func looksUp(sets []store.Members) bool {
 }
 
 // diffByRemoval removes the members of sets[1:] from a copy of sets[0].
-func takeOut(b *store.SetBuilder, sets []store.Members) {
-	unite(b, sets[:1])
+func diffByRemoval(b *store.SetBuilder, sets []store.Members) {
+	addAll(b, sets[:1])
 	for i := 1; i < len(sets) && b.Len() > 0; i++ {
 		sets[i].Each(func(e store.Element) bool {
 			b.Remove(e)
@@ -221,7 +221,7 @@ func takeOut(b *store.SetBuilder, sets []store.Members) {
 }
 
 // firstKeyRepeats reports whether the key in argument first occurs again, which makes the difference empty.
-func startsAmong(c *Ctx, first int) bool {
+func firstKeyRepeats(c *Ctx, first int) bool {
 	for _, key := range c.Args[first+1:] {
 		if string(key) == string(c.Args[first]) {
 			return true
@@ -236,19 +236,19 @@ func setDiff(c *Ctx) {
 	if !ok {
 		return
 	}
-	if sets[0].Len() == 0 || startsAmong(c, 1) {
+	if sets[0].Len() == 0 || firstKeyRepeats(c, 1) {
 		c.Out.Set(0)
 		return
 	}
-	if leaveSets(c, opDiff, sets, 1, 0) {
+	if offloadSetOperation(c, opDiff, sets, 1, 0) {
 		return
 	}
 	switch {
-	case looksUp(sets) || !roomToBuild(c, sets[:1]):
+	case preferLookupDiff(sets) || !canBuildTempSet(c, sets[:1]):
 		replyCounted(c, func(fn func(store.Element) bool) { diff(sets[0], sets[1:], fn) })
 	default:
-		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), formFor(sets))
-		takeOut(&b, sets)
+		b := c.KS.BuildSet(c.SlotOf(c.Args[1]), tempSetEncoding(sets))
+		diffByRemoval(&b, sets)
 		replySet(c, &b.Members)
 		b.Drop()
 	}
@@ -258,7 +258,7 @@ func setDiff(c *Ctx) {
 func storeSet(c *Ctx, b *store.SetBuilder) {
 	r := c.ref(1)
 	n := b.Len()
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	notifyStore(c, c.Row, r, it, n == 0)
 	if n > 0 {
 		emitValue(c, r, b.Store(r, it, 0, c.Now))
@@ -279,7 +279,7 @@ func newResultSet(c *Ctx, form store.Encoding) store.SetBuilder {
 // setInterStore implements SINTERSTORE.
 func setInterStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || storesBeside(c, opInter, sets) {
+	if !ok || offloadSetStore(c, opInter, sets) {
 		return
 	}
 	slices.SortStableFunc(sets, bySize)
@@ -288,7 +288,7 @@ func setInterStore(c *Ctx) {
 		form = store.EncListpack // cheaper to add to; see ToInts
 	}
 	b := newResultSet(c, form)
-	inter(sets, func(e store.Element) bool {
+	intersect(sets, func(e store.Element) bool {
 		b.Add(e)
 		return true
 	})
@@ -299,30 +299,30 @@ func setInterStore(c *Ctx) {
 // setUnionStore implements SUNIONSTORE.
 func setUnionStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || storesBeside(c, opUnion, sets) {
+	if !ok || offloadSetStore(c, opUnion, sets) {
 		return
 	}
 	b := newResultSet(c, store.EncIntset)
-	unite(&b, sets)
+	addAll(&b, sets)
 	storeSet(c, &b)
 }
 
 // setDiffStore implements SDIFFSTORE.
 func setDiffStore(c *Ctx) {
 	sets, ok := operandSets(c, 2, len(c.Args))
-	if !ok || storesBeside(c, opDiff, sets) {
+	if !ok || offloadSetStore(c, opDiff, sets) {
 		return
 	}
 	b := newResultSet(c, store.EncIntset)
 	switch {
-	case sets[0].Len() == 0 || startsAmong(c, 2):
-	case looksUp(sets):
+	case sets[0].Len() == 0 || firstKeyRepeats(c, 2):
+	case preferLookupDiff(sets):
 		diff(sets[0], sets[1:], func(e store.Element) bool {
 			b.Add(e)
 			return true
 		})
 	default:
-		takeOut(&b, sets)
+		diffByRemoval(&b, sets)
 	}
 	storeSet(c, &b)
 }

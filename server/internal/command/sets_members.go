@@ -10,7 +10,7 @@ import (
 // setToChange opens the set in argument i for writing, or replies with WRONGTYPE. A missing key is an empty set.
 func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 	r = c.ref(i)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeSet) {
 		return s, r, false
 	}
@@ -19,7 +19,7 @@ func setToChange(c *Ctx, i int) (s store.Set, r store.Ref, ok bool) {
 
 // setToRead is setToChange for reading.
 func setToRead(c *Ctx, i int) (m store.Members, ok bool) {
-	it := c.read(c.ref(i))
+	it := c.lookupRead(c.ref(i))
 	if wrongType(c, it, store.TypeSet) {
 		return m, false
 	}
@@ -101,7 +101,7 @@ func setAreMembers(c *Ctx) {
 
 // setMembers implements SMEMBERS.
 func setMembers(c *Ctx) {
-	if m, ok := setToRead(c, 1); ok && !setInSteps(c, m.Len()) {
+	if m, ok := setToRead(c, 1); ok && !replySetIncrementally(c, m.Len()) {
 		replySet(c, &m)
 	}
 }
@@ -129,14 +129,14 @@ var (
 // setMove implements SMOVE.
 func setMove(c *Ctx) {
 	from, to := c.ref(1), c.ref(2)
-	it := c.find(from)
+	it := c.lookupWrite(from)
 	if !it.Exists() {
-		c.find(to) // expires the destination if it is due
+		c.lookupWrite(to) // expires the destination if it is due
 		c.Out.Int(0)
 		return
 	}
 	same := string(from.Key) == string(to.Key)
-	if wrongType(c, it, store.TypeSet) || !same && wrongType(c, c.find(to), store.TypeSet) {
+	if wrongType(c, it, store.TypeSet) || !same && wrongType(c, c.lookupWrite(to), store.TypeSet) {
 		return
 	}
 	member := c.Args[3]
@@ -154,7 +154,7 @@ func setMove(c *Ctx) {
 		c.KS.Delete(from, s.Item())
 	}
 	c.emit(from.Slot, from.DB, sremName, from.Key, member)
-	was := c.find(to)
+	was := c.lookupWrite(to)
 	d := c.KS.OpenSet(to, was, c.Now)
 	if d.Add(member) {
 		c.emit(to.Slot, to.DB, saddName, to.Key, member)
@@ -170,7 +170,7 @@ const (
 )
 
 // maxMembersPerEffect limits the size of a generated SREM or ZREM.
-const popEffect = 512
+const maxMembersPerEffect = 512
 
 // setPop implements SPOP. Being random, it replicates as SREM, as DEL, or as the remaining set if that is small.
 func setPop(c *Ctx) {
@@ -200,13 +200,13 @@ func setPop(c *Ctx) {
 		popMany(c, r, &s, 1)
 	case len(c.Args) == 2:
 		c.element(c.KS.RandomMember(&s.Members))
-		c.byValue()
+		c.replicateByValue()
 		c.del(r, s.Item())
 	case count == 0 || size == 0:
 		c.Out.Set(0)
 	case count >= int64(size):
 		replySet(c, &s.Members)
-		c.byValue()
+		c.replicateByValue()
 		c.del(r, s.Item())
 	default:
 		c.Out.Set(int(count))
@@ -217,11 +217,11 @@ func setPop(c *Ctx) {
 // popMany pops count members, which must be fewer than the set has.
 func popMany(c *Ctx, r store.Ref, s *store.Set, count int) {
 	rebuilds := s.PopRebuilds(count)
-	c.byValue()
+	c.replicateByValue()
 	for count > 0 {
 		n := count
 		if !rebuilds {
-			n = min(n, popEffect)
+			n = min(n, maxMembersPerEffect)
 		}
 		from := len(c.Out.B)
 		s.Pop(n, c.element)
@@ -277,7 +277,7 @@ func setRandom(c *Ctx) {
 	case count < 0:
 		randomRepeats(c, &m, -count)
 	default:
-		if n := int(min(count, int64(size))); !randomMembersInSteps(c, n, size, false) {
+		if n := int(min(count, int64(size))); !sampleSetIncrementally(c, n, size, false) {
 			c.Out.Array(n)
 			c.KS.PickMembers(&m, n, c.element)
 		}
@@ -286,18 +286,18 @@ func setRandom(c *Ctx) {
 
 // randomRepeats replies with n random members, which may repeat.
 func randomRepeats(c *Ctx, m *store.Members, n int64) {
-	if n > randomMost {
+	if n > maxRandomCount {
 		c.Out.Error(errCountRepeats)
 		return
 	}
-	if randomMembersInSteps(c, int(n), m.Len(), true) {
+	if sampleSetIncrementally(c, int(n), m.Len(), true) {
 		return
 	}
-	beginDraws(c)
+	beginRandomReply(c)
 	c.Out.Array(int(n))
 	c.KS.RandomMembers(m, int(n), func(e store.Element) bool {
 		c.element(e)
-		return drawsFit(c)
+		return randomReplyFits(c)
 	})
-	endDraws(c)
+	endRandomReply(c)
 }

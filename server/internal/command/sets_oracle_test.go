@@ -86,7 +86,7 @@ func (r *setRun) step(command [][]byte) (diff string) {
 	want := r.redis.run(command...)
 	r.cl.now = time.Now().UnixMilli()
 	got := r.cl.do(command...)
-	if r.packed && r.unlikeEncoding(command) {
+	if r.packed && r.exposesEncoding(command) {
 		return ""
 	}
 	if diff = redisoracle.Compare(command, want, got); diff != "" || want[0] == '-' {
@@ -94,16 +94,16 @@ func (r *setRun) step(command [][]byte) (diff string) {
 	}
 	switch name {
 	case "spop", "srandmember":
-		diff = r.drawn(command, before, got)
+		diff = r.checkSample(command, before, got)
 		if diff == "" && name == "spop" {
-			diff = r.popSame(command[1], want, got)
+			diff = r.resyncAfterPop(command[1], want, got)
 		}
 	}
 	return diff
 }
 
 // exposesEncoding reports whether the reply depends on a set's encoding, which may differ from Redis 7.0's.
-func (r *setRun) unlikeEncoding(command [][]byte) bool {
+func (r *setRun) exposesEncoding(command [][]byte) bool {
 	key := command[len(command)-1]
 	switch name := strings.ToLower(string(command[0])); {
 	case name == "dump" && len(command) == 2:
@@ -132,7 +132,7 @@ func bulks(reply []byte) (all []string) {
 }
 
 // checkSample verifies that the returned elements were members, and are distinct where required.
-func (r *setRun) drawn(command [][]byte, before map[string]bool, got []byte) string {
+func (r *setRun) checkSample(command [][]byte, before map[string]bool, got []byte) string {
 	repeats := len(command) == 3 && strings.HasPrefix(string(command[2]), "-")
 	seen := map[string]bool{}
 	for _, m := range bulks(got) {
@@ -152,12 +152,12 @@ func (r *setRun) drawn(command [][]byte, before map[string]bool, got []byte) str
 }
 
 // resyncAfterPop replaces the local set with Redis's, because SPOP picked different members on each side.
-func (r *setRun) popSame(key, want, got []byte) string {
-	there, here := bulks(want), bulks(got)
-	if len(there) == 0 || string(r.redis.run(args("EXISTS", key)...)) == ":0\r\n" {
+func (r *setRun) resyncAfterPop(key, want, got []byte) string {
+	exists, here := bulks(want), bulks(got)
+	if len(exists) == 0 || string(r.redis.run(args("EXISTS", key)...)) == ":0\r\n" {
 		return ""
 	}
-	if slicesEqual(there, here) {
+	if slicesEqual(exists, here) {
 		return ""
 	}
 	ttl := r.cl.do(args("PEXPIRETIME", key)...)

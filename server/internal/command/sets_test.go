@@ -26,7 +26,7 @@ func setContents(it store.Item) string {
 }
 
 // Set encodings must change as in Redis 7.2. The test uses tiny thresholds.
-func TestSetForms(t *testing.T) {
+func TestSetEncodings(t *testing.T) {
 	th := store.DefaultThresholds
 	th.SetIntset, th.SetEntries, th.SetValue = 4, 6, 8
 	for lines, want := range map[string]string{
@@ -125,7 +125,7 @@ func TestSpopEffectsAreBounded(t *testing.T) {
 			t.Errorf("popping %d has %d effects, want %d", tc.pop, len(effects), tc.effects)
 		}
 		for _, e := range effects {
-			if len(e.args) > popEffect+2 {
+			if len(e.args) > maxMembersPerEffect+2 {
 				t.Errorf("an effect of %d arguments", len(e.args))
 			}
 		}
@@ -162,27 +162,27 @@ func TestSrandmemberIsBounded(t *testing.T) {
 }
 
 // Deferred long strings must end up at the right positions in the reply.
-func TestLongDraws(t *testing.T) {
+func TestRandomReplyWithLongStrings(t *testing.T) {
 	cl := newCluster(1)
-	texts := []string{"a", "7", strings.Repeat("b", lateFrom-1), strings.Repeat("c", lateFrom), strings.Repeat("d", 3*lateFrom)}
+	texts := []string{"a", "7", strings.Repeat("b", minDeferredLen-1), strings.Repeat("c", minDeferredLen), strings.Repeat("d", 3*minDeferredLen)}
 	for i, text := range texts {
 		cl.text("SADD s " + text)
 		cl.text(fmt.Sprintf("ZADD z %d %s", i, text))
 		cl.text(fmt.Sprintf("HSET h %d %s", i, text))
 	}
-	for line, apart := range map[string]int{"SRANDMEMBER s -300": 1, "ZRANDMEMBER z -300 WITHSCORES": 2, "HRANDFIELD h -300 WITHVALUES": 2} {
+	for line, stride := range map[string]int{"SRANDMEMBER s -300": 1, "ZRANDMEMBER z -300 WITHSCORES": 2, "HRANDFIELD h -300 WITHVALUES": 2} {
 		all := bulks([]byte(cl.text(line)))
-		if len(all) != 300*apart {
+		if len(all) != 300*stride {
 			t.Fatalf("%s: %d strings", line, len(all))
 		}
 		seen := map[string]int{}
-		for i := 0; i < len(all); i += apart {
+		for i := 0; i < len(all); i += stride {
 			text := all[i]
 			if line[0] == 'H' {
 				text = all[i+1]
 			}
 			n := slices.Index(texts, text)
-			if n < 0 || apart == 2 && all[i+1] != fmt.Sprint(n) && all[i] != fmt.Sprint(n) {
+			if n < 0 || stride == 2 && all[i+1] != fmt.Sprint(n) && all[i] != fmt.Sprint(n) {
 				t.Fatalf("%s: %.20q and %.20q at %d", line, all[i], all[min(i+1, len(all)-1)], i)
 			}
 			seen[text]++
@@ -396,7 +396,7 @@ func TestSetMovesAcrossSlots(t *testing.T) {
 				}
 				cl.text("SADD y old members")
 				cl.text("PEXPIREAT {a}1 1900000000000")
-				from := dump(cl.nodes[0].KS)[place{testSlot([]byte("{a}1")), 0, "{a}1"}]
+				from := dump(cl.nodes[0].KS)[keyID{testSlot([]byte("{a}1")), 0, "{a}1"}]
 				if reply := cl.text(move); reply[0] == '-' || reply == ":0\r\n" {
 					t.Errorf("%s: %q", move, reply)
 				}

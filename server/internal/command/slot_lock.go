@@ -10,8 +10,8 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 
 // hitsSlotLock reports whether another transaction has locked the slot, and if so asks to be notified of the release.
 // The caller must hold the slot's latch.
-func (c *Ctx) meets(slot uint16) bool {
-	if c.Takes || !c.KS.IsTaken(slot) {
+func (c *Ctx) hitsSlotLock(slot uint16) bool {
+	if c.OwnsSlotLocks || !c.KS.IsTaken(slot) {
 		return false
 	}
 	c.KS.AwaitTaken(slot)
@@ -20,20 +20,20 @@ func (c *Ctx) meets(slot uint16) bool {
 }
 
 // hitsAnySlotLock applies hitsSlotLock to every slot that the command needs.
-func (c *Ctx) meetsAny(row *Row) bool {
-	if c.Takes {
+func (c *Ctx) hitsAnySlotLock(row *Row) bool {
+	if c.OwnsSlotLocks {
 		return false
 	}
 	if row.Has(allSlots) {
 		for slot := range uint16(store.Slots) {
-			if c.meets(slot) {
+			if c.hitsSlotLock(slot) {
 				return true
 			}
 		}
 		return false
 	}
-	for _, slot := range c.locked {
-		if c.meets(slot) {
+	for _, slot := range c.latchedSlots {
+		if c.hitsSlotLock(slot) {
 			return true
 		}
 	}
@@ -41,14 +41,14 @@ func (c *Ctx) meetsAny(row *Row) bool {
 }
 
 // defersLockedSlots reports whether this is a keyspace-wide command that must postpone locked slots.
-func (c *Ctx) shunsTaken() bool { return !c.Takes && c.Leave != nil }
+func (c *Ctx) defersLockedSlots() bool { return !c.OwnsSlotLocks && c.DeferSlot != nil }
 
 // deferIfLocked postpones a locked slot, and reports whether it did. The caller must hold the slot's latch.
-func (c *Ctx) leaves(slot uint16) bool {
-	if !c.shunsTaken() || !c.KS.IsTaken(slot) {
+func (c *Ctx) deferIfLocked(slot uint16) bool {
+	if !c.defersLockedSlots() || !c.KS.IsTaken(slot) {
 		return false
 	}
-	c.Leave(slot)
+	c.DeferSlot(slot)
 	return true
 }
 
@@ -56,7 +56,7 @@ func (c *Ctx) leaves(slot uint16) bool {
 // returns false and holds nothing: the handler must return without a reply, and is run again later.
 func LatchSlot(c *Ctx, slot uint16) bool {
 	c.KS.LockSlot(slot)
-	if c.meets(slot) {
+	if c.hitsSlotLock(slot) {
 		c.KS.UnlockSlot(slot)
 		return false
 	}

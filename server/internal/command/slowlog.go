@@ -9,14 +9,14 @@ import (
 var redacted = []byte("(redacted)")
 
 // SlowlogArgs returns a truncated and redacted copy of args for the slow log.
-func (r *Row) Shown(args [][]byte) [][]byte {
+func (r *Row) SlowlogArgs(args [][]byte) [][]byte {
 	if r.IsTransaction() {
-		return shownTransaction(args)
+		return transactionSlowlogArgs(args)
 	}
 	return slowlog.Cut(len(args), func(i int) []byte {
 		switch {
-		case i == 0 && r.IsInner():
-			return []byte(upper(r.full))
+		case i == 0 && r.IsInternal():
+			return []byte(upper(r.fullName))
 		case r.Secret != nil && r.Secret(args, i):
 			return redacted
 		}
@@ -25,7 +25,7 @@ func (r *Row) Shown(args [][]byte) [][]byte {
 }
 
 // transactionSlowlogArgs returns EXEC followed by the name and first argument of each queued command.
-func shownTransaction(args [][]byte) [][]byte {
+func transactionSlowlogArgs(args [][]byte) [][]byte {
 	first, n := [][]byte{[]byte("EXEC")}, 1
 	for p := readPlan(args); p.next(); {
 		if p.watched() {

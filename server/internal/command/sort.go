@@ -6,10 +6,10 @@ import (
 
 func sortRows() []*Row {
 	r := sortRow(Row{
-		Name: "sort", Flags: Write | DenyOOM | Stores | MovableKeys | sorts, Since: "1.0.0",
+		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set. Can store the result, too.",
 		Keys:    sortKeys,
-		Effect:  Effect{eventClass: store.EventList, event: "sortstore", Room: copiesKey}, Fn: sortStore,
+		Effect:  Effect{eventClass: store.EventList, event: "sortstore", ExtraBytes: copyCost}, Fn: sortStore,
 	})
 	r.Specs = append(r.Specs, KeySpec{
 		Notes: "The key after `STORE`, wherever that stands",
@@ -77,17 +77,17 @@ func sortedKey(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), ni
 
 // NeedsUndeclaredKeys reports whether a command or transaction has a SORT whose BY or GET pattern may name keys outside
 // the sorted key's slot.
-func (t *Table) NeedsOthers(row *Row, args [][]byte, slotOf func(key []byte) uint16) bool {
+func (t *Table) NeedsUndeclaredKeys(row *Row, args [][]byte, slotOf func(key []byte) uint16) bool {
 	switch {
 	case !row.Has(MovableKeys):
 		return false
 	case row.IsTransaction():
 		p := readPlan(args)
-		if len(p.plan) == 0 || p.plan[0]&planSorts == 0 {
+		if len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 {
 			return false
 		}
 		for p.next() {
-			if row := t.planned(&p); !p.watched() && row != nil && row.Has(sorts) && t.NeedsOthers(row, p.args, slotOf) {
+			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(sorts) && t.NeedsUndeclaredKeys(row, p.args, slotOf) {
 				return true
 			}
 		}

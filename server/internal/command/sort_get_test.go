@@ -8,7 +8,7 @@ import (
 
 // Duplicate elements or GET patterns must not amplify SORT's reply or stored list. Data returned once may have any
 // size.
-func TestSortFindsAreBounded(t *testing.T) {
+func TestSortGetIsBounded(t *testing.T) {
 	const longReply = 4 << 20
 	const many = 12
 	cl := newCluster(1)
@@ -40,12 +40,12 @@ func TestSortFindsAreBounded(t *testing.T) {
 		{"SORT {s}long BY no GET #", many},
 	} {
 		got := cl.text(tc.line)
-		if tc.finds == refused && got != "-"+ErrRepeats+"\r\n" || tc.finds != refused && strings.Count(got, long) != tc.finds {
+		if tc.finds == refused && got != "-"+ErrTooManyRepeats+"\r\n" || tc.finds != refused && strings.Count(got, long) != tc.finds {
 			t.Errorf("%.60s: the reply has %d bytes: %.60q", tc.line, len(got), got)
 		}
 		cl.text("SET {s}out old")
 		got = cl.text(tc.line + " STORE {s}out")
-		if kept := cl.text("TYPE {s}out") == "+string\r\n"; kept != (tc.finds == refused) || kept && got != "-"+ErrRepeats+"\r\n" {
+		if kept := cl.text("TYPE {s}out") == "+string\r\n"; kept != (tc.finds == refused) || kept && got != "-"+ErrTooManyRepeats+"\r\n" {
 			t.Errorf("%.60s: to store it answers %.60q", tc.line, got)
 		}
 	}

@@ -17,14 +17,14 @@ func sortScore(s []byte) (float64, bool) {
 	if n, ok := store.ParseInt(s); ok { // fast path
 		return float64(n), true
 	}
-	if s = cString(s); len(s) == 0 {
+	if s = truncateAtNUL(s); len(s) == 0 {
 		return 0, true
 	}
 	return parseNumber(bytes.TrimLeft(s, " \t\n\v\f\r"))
 }
 
 // truncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
-func cString(s []byte) []byte {
+func truncateAtNUL(s []byte) []byte {
 	if i := bytes.IndexByte(s, 0); i >= 0 {
 		return s[:i]
 	}
@@ -39,7 +39,7 @@ func parseNumber(s []byte) (float64, bool) {
 		text += "p0" // Go requires an exponent in hexadecimal floats
 		f, err = strconv.ParseFloat(text, 64)
 	}
-	if err != nil || math.IsNaN(f) || bytes.IndexByte(s, '_') >= 0 || math.Abs(f) < minNormal && !exactly(text, f) {
+	if err != nil || math.IsNaN(f) || bytes.IndexByte(s, '_') >= 0 || math.Abs(f) < minNormal && !isExact(text, f) {
 		return 0, false
 	}
 	return f, true
@@ -48,7 +48,7 @@ func parseNumber(s []byte) (float64, bool) {
 const minNormal = 0x1p-1022
 
 // isExact reports whether the zero or subnormal f represents text exactly.
-func exactly(text string, f float64) bool {
+func isExact(text string, f float64) bool {
 	const (
 		prec    = 2048 // bits; about twice the fraction bits of any double
 		longest = 4096 // digits; parsing takes quadratic time

@@ -4,16 +4,16 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 
 // offloadStore sorts the loaded elements and builds the list on a worker. Any change to the slot invalidates the
 // result, because BY may have read any of its keys.
-func (s *sorting) prepare(c *Ctx, first, end int) {
+func (s *sorter) offloadStore(c *Ctx, first, end int) {
 	slot := c.SlotOf(c.Args[s.dest])
-	prepareFrom(c, func() stamped { return stampKeys(c, true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
+	offloadWriteFrom(c, func() keyVersions { return recordVersions(c, true) }, func(c *Ctx) any { return s.build(c, slot, first, end) })
 }
 
 // offloadLoadAndStore is offloadStore for a SORT that reads no other keys. The worker also loads the elements.
-func (s *sorting) prepareAll(c *Ctx, size, first, end int) {
+func (s *sorter) offloadLoadAndStore(c *Ctx, size, first, end int) {
 	row, args, slot := c.Row, copyArgs(c), c.SlotOf(c.Args[s.dest])
-	prepareWrite(c, func(c *Ctx) any {
-		if !s.loadInSteps(c, setUpWorker(c, row, args), size) {
+	offloadWrite(c, func(c *Ctx) any {
+		if !s.loadIncrementally(c, setUpWorker(c, row, args), size) {
 			return nil
 		}
 		return s.build(c, slot, first, end)
@@ -21,28 +21,28 @@ func (s *sorting) prepareAll(c *Ctx, size, first, end int) {
 }
 
 // loadIncrementally copies all elements, latching for one batch at a time. It returns false if the key has changed.
-func (s *sorting) loadInSteps(c *Ctx, locks store.LockSet, size int) bool {
+func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 	s.elems, s.order = make([]sortElem, 0, size), make([]int, 0, size)
 	keep := func(e store.Element) {
 		s.order = append(s.order, len(s.elems))
-		s.elems = append(s.elems, sortElem{elem: s.keep(e)})
+		s.elems = append(s.elems, sortElem{elem: s.clone(e)})
 	}
 	for r, from := c.ref(1), uint64(0); len(s.elems) < size; {
-		there := false
-		ok := stillStamped(c, locks, func() {
+		exists := false
+		ok := ifUnchanged(c, locks, func() {
 			it := c.KS.Lookup(r, 0, store.Expired)
 			switch n, _ := sortSize(it); {
 			case n != size: // a slot that moved away may be emptied without an effect
 				return
 			case it.Type() == store.TypeSet:
 				m := store.MembersOf(it)
-				from, _ = m.Scan(from, keepStep, keep)
+				from, _ = m.Scan(from, snapshotStep, keep)
 			default:
-				sortEach(it, len(s.elems), min(size, len(s.elems)+keepStep), false, keep)
+				sortEach(it, len(s.elems), min(size, len(s.elems)+snapshotStep), false, keep)
 			}
-			there = true
+			exists = true
 		})
-		if !ok || !there {
+		if !ok || !exists {
 			return false
 		}
 	}
@@ -50,8 +50,8 @@ func (s *sorting) loadInSteps(c *Ctx, locks store.LockSet, size int) bool {
 }
 
 // build sorts the loaded elements and builds the list for slot. On failure it returns nil, and the rerun reports why.
-func (s *sorting) build(c *Ctx, slot uint16, first, end int) any {
-	if !s.put(c, first, end) {
+func (s *sorter) build(c *Ctx, slot uint16, first, end int) any {
+	if !s.sortWindow(c, first, end) {
 		return nil
 	}
 	if list, ok := s.list(c, s.order[first:end]); ok {
@@ -61,13 +61,13 @@ func (s *sorting) build(c *Ctx, slot uint16, first, end int) any {
 }
 
 // storePrepared stores the list that a worker has prepared, and reports whether there was one.
-func (s *sorting) storesPrepared(c *Ctx) bool {
+func (s *sorter) storePrepared(c *Ctx) bool {
 	switch v := preparedValue(c).(type) {
-	case *built:
+	case *builtValue:
 		r := c.ref(s.dest)
-		it := c.find(r)
+		it := c.lookupWrite(r)
 		notifyStore(c, c.Row, r, it, false)
-		vacateKey(c, r, it)
+		deleteIfExists(c, r, it)
 		putBuilt(c, r, v, 0)
 		c.Out.Int(int64(v.members))
 	case [][]byte:

@@ -27,7 +27,7 @@ func partialSort[T any](a []T, from, to int, cmp func(x, y *T) int) {
 const (
 	insertionBelow = 7
 	medianAbove    = 7
-	ninesAbove     = 40
+	nintherAbove   = 40
 )
 
 func swapAt[T any](a []T, i, j int) { a[i], a[j] = a[j], a[i] }
@@ -39,7 +39,7 @@ func pivot[T any](a []T, cmp func(x, y *T) int) int {
 	if n <= medianAbove {
 		return mid
 	}
-	if n > ninesAbove {
+	if n > nintherAbove {
 		d := n / 8
 		low = median(a, low, low+d, low+2*d, cmp)
 		mid = median(a, mid-d, mid, mid+d, cmp)

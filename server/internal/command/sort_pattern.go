@@ -19,7 +19,7 @@ var arrow = []byte("->")
 
 // parseSortPattern parses a pattern. As in Redis, '*' and "->" are recognized only before the first NUL.
 func parseSortPattern(text []byte) (p sortPattern) {
-	seen := cString(text)
+	seen := truncateAtNUL(text)
 	if len(seen) == 1 && seen[0] == '#' {
 		return sortPattern{self: true}
 	}
@@ -35,8 +35,8 @@ func parseSortPattern(text []byte) (p sortPattern) {
 }
 
 // patternAllowed reports whether p's keys are accessible: as images, or because they share key's slot.
-func inSlot(c *Ctx, p *sortPattern, key []byte) bool {
-	return c.Imaged != nil || p.within(key, c.SlotOf)
+func patternAllowed(c *Ctx, p *sortPattern, key []byte) bool {
+	return c.HasImage != nil || p.within(key, c.SlotOf)
 }
 
 // within reports whether all keys that p can name are in key's slot, which needs a complete hash tag before the '*'.
@@ -49,7 +49,7 @@ func (p *sortPattern) within(key []byte, slotOf func(key []byte) uint16) bool {
 }
 
 // lookupPattern returns the value that p names for elem, which must be in s's arena. It is valid until the next call.
-func (s *sorting) meaning(c *Ctx, p *sortPattern, elem []byte) (val store.Element, ok bool) {
+func (s *sorter) lookupPattern(c *Ctx, p *sortPattern, elem []byte) (val store.Element, ok bool) {
 	if p.self {
 		return store.Element{Str: elem}, true
 	}
@@ -58,14 +58,14 @@ func (s *sorting) meaning(c *Ctx, p *sortPattern, elem []byte) (val store.Elemen
 	}
 	s.key = append(append(append(s.key[:0], p.before...), elem...), p.after...)
 	slot := s.slot
-	if c.Imaged != nil {
-		if slot = c.SlotOf(s.key); !c.Imaged(s.key, p.field) {
-			s.lacks = true
+	if c.HasImage != nil {
+		if slot = c.SlotOf(s.key); !c.HasImage(s.key, p.field) {
+			s.missingImage = true
 			return val, false
 		}
 	}
 	r := c.KS.Ref(slot, c.DB, s.key)
-	switch it := c.read(r); {
+	switch it := c.lookupRead(r); {
 	case !it.Exists():
 	case p.field != nil && it.Type() == store.TypeHash:
 		h := c.KS.Hash(r, it, c.Now, c.Applying())

@@ -12,7 +12,7 @@ import (
 
 // sorter is the state of one SORT call. It copies the elements first, because looking up other keys can expire them and
 // so change keyspace memory.
-type sorting struct {
+type sorter struct {
 	desc, alpha   bool
 	unsorted      bool  // BY a pattern without '*'
 	scripted      bool  // called by a script
@@ -22,12 +22,12 @@ type sorting struct {
 	get           []sortPattern
 	dest          int // position of the key to store to, or 0
 	slot          uint16
-	lacks         bool // see Env.HasImage
+	missingImage  bool // see Env.HasImage
 
-	elems []sortElem
-	order []int  // indexes into elems
-	texts        // backs elems
-	key   []byte // scratch
+	elems     []sortElem
+	order     []int  // indexes into elems
+	textArena        // backs elems
+	key       []byte // scratch
 }
 
 // sortElem is an element and its sort key.
@@ -37,11 +37,11 @@ type sortElem struct {
 	score float64
 }
 
-var sortings = sync.Pool{New: func() any { return new(sorting) }}
+var sorterPool = sync.Pool{New: func() any { return new(sorter) }}
 
 const (
-	keepSortElems = 4096
-	keepSortBytes = 256 << 10
+	maxPooledSortElems = 4096
+	maxPooledSortBytes = 256 << 10
 )
 
 func sortStore(c *Ctx) { runSort(c) }
@@ -49,19 +49,19 @@ func sortStore(c *Ctx) { runSort(c) }
 func sortRead(c *Ctx) { runSort(c) }
 
 func runSort(c *Ctx) {
-	s := sortings.Get().(*sorting)
-	*s = sorting{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], texts: texts{s.arena[:0]}, key: s.key[:0]}
+	s := sorterPool.Get().(*sorter)
+	*s = sorter{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], textArena: textArena{s.arena[:0]}, key: s.key[:0]}
 	if s.parse(c) {
 		s.run(c)
-		if c.HasLeft() {
+		if c.HasJob() {
 			return // the job still uses s
 		}
 	}
-	if cap(s.elems) <= keepSortElems && cap(s.arena) <= keepSortBytes {
+	if cap(s.elems) <= maxPooledSortElems && cap(s.arena) <= maxPooledSortBytes {
 		clear(s.elems)
 		clear(s.get)
 		s.by = sortPattern{}
-		sortings.Put(s)
+		sorterPool.Put(s)
 	}
 }
 
@@ -69,7 +69,7 @@ func runSort(c *Ctx) {
 const sortedForScript = "\x00for a script"
 
 // ArgsFromScript adapts a script's command for a distributed transaction, whose participants are not in script mode.
-func (r *Row) CalledByScript(args [][]byte) [][]byte {
+func (r *Row) ArgsFromScript(args [][]byte) [][]byte {
 	if !r.Has(sorts) || !r.ArityOK(len(args)) {
 		return args
 	}
@@ -78,7 +78,7 @@ func (r *Row) CalledByScript(args [][]byte) [][]byte {
 }
 
 // parse reads the options, or replies with an error.
-func (s *sorting) parse(c *Ctx) bool {
+func (s *sorter) parse(c *Ctx) bool {
 	s.scripted = c.mode == modeScript
 	for i := 2; i < len(c.Args); i++ {
 		switch arg, left := c.Args[i], len(c.Args)-i-1; {
@@ -86,7 +86,7 @@ func (s *sorting) parse(c *Ctx) bool {
 			s.desc = false
 		case is(arg, "desc"):
 			s.desc = true
-		case c.Takes && string(arg) == sortedForScript:
+		case c.OwnsSlotLocks && string(arg) == sortedForScript:
 			s.scripted = true
 		case is(arg, "alpha"):
 			s.alpha = true
@@ -107,14 +107,14 @@ func (s *sorting) parse(c *Ctx) bool {
 			s.by, s.byGiven = parseSortPattern(c.Args[i]), true
 			if !s.by.star {
 				s.unsorted = true
-			} else if !inSlot(c, &s.by, c.Args[1]) {
+			} else if !patternAllowed(c, &s.by, c.Args[1]) {
 				c.Out.Error("ERR BY option of SORT denied in Cluster mode.")
 				return false
 			}
 		case is(arg, "get") && left >= 1:
 			i++
 			p := parseSortPattern(c.Args[i])
-			if !inSlot(c, &p, c.Args[1]) {
+			if !patternAllowed(c, &p, c.Args[1]) {
 				c.Out.Error("ERR GET option of SORT denied in Cluster mode.")
 				return false
 			}
@@ -127,32 +127,32 @@ func (s *sorting) parse(c *Ctx) bool {
 	return true
 }
 
-func (s *sorting) run(c *Ctx) {
+func (s *sorter) run(c *Ctx) {
 	r := c.ref(1)
 	s.slot = r.Slot
-	it := c.read(r)
+	it := c.lookupRead(r)
 	size, ok := sortSize(it)
 	if !ok {
 		c.Out.Error(resp.ErrWrongType)
 		return
 	}
-	if s.storesPrepared(c) {
+	if s.storePrepared(c) {
 		return
 	}
 	first, end := s.window(size)
-	if size > 0 && len(s.get) > 1 && s.repeatsTooMuch(c, end-first, it.Size()/size) {
+	if size > 0 && len(s.get) > 1 && s.rejectRepeatedPatterns(c, end-first, it.Size()/size) {
 		return
 	}
-	if s.dest > 0 && !s.byGiven && !s.needsKeys() && c.mayPrepare(size, 1, 2) {
-		s.prepareAll(c, size, first, end)
+	if s.dest > 0 && !s.byGiven && !s.mustRunInline() && c.tryOffloadWrite(size, 1, 2) {
+		s.offloadLoadAndStore(c, size, first, end)
 		return
 	}
 	if size > 0 {
 		first, end = s.load(it, size, first, end)
 	}
 	if s.byGiven && !s.unsorted {
-		switch ok := s.weigh(c); {
-		case s.lacks:
+		switch ok := s.loadSortKeys(c); {
+		case s.missingImage:
 			return
 		case !ok:
 			c.Out.Error(errSortScores)
@@ -160,31 +160,31 @@ func (s *sorting) run(c *Ctx) {
 		}
 	}
 	switch {
-	case s.needsKeys():
-	case s.dest == 0 && c.mayLeave(size, 1, 2):
-		s.leave(c, first, end)
+	case s.mustRunInline():
+	case s.dest == 0 && c.tryOffload(size, 1, 2):
+		s.offloadReply(c, first, end)
 		return
-	case s.dest > 0 && c.mayPrepare(size, 1, 2):
-		s.prepare(c, first, end)
+	case s.dest > 0 && c.tryOffloadWrite(size, 1, 2):
+		s.offloadStore(c, first, end)
 		return
 	}
 	s.finish(c, first, end)
 }
 
-func (s *sorting) leave(c *Ctx, first, end int) {
-	c.leave(func(c *Ctx) { s.finish(c, first, end) })
+func (s *sorter) offloadReply(c *Ctx, first, end int) {
+	c.offload(func(c *Ctx) { s.finish(c, first, end) })
 }
 
 const errSortScores = "ERR One or more scores can't be converted into double"
 
 // mustRunInline reports whether offloading cannot help, because nothing is sorted or GET still needs the keyspace.
-func (s *sorting) needsKeys() bool {
+func (s *sorter) mustRunInline() bool {
 	return s.unsorted || slices.ContainsFunc(s.get, func(p sortPattern) bool { return !p.self })
 }
 
 // finish sorts the loaded elements, and returns or stores those in [first, end).
-func (s *sorting) finish(c *Ctx, first, end int) {
-	if !s.put(c, first, end) {
+func (s *sorter) finish(c *Ctx, first, end int) {
+	if !s.sortWindow(c, first, end) {
 		c.Out.Error(errSortScores)
 		return
 	}
@@ -194,18 +194,18 @@ func (s *sorting) finish(c *Ctx, first, end int) {
 	}
 	list, ok := s.list(c, s.order[first:end])
 	if !ok {
-		c.Out.Error(ErrRepeats)
+		c.Out.Error(ErrTooManyRepeats)
 		return
 	}
 	s.store(c, list)
 }
 
 // sortWindow sorts at least the range [first, end). It returns false if a sort key is not a number.
-func (s *sorting) put(c *Ctx, first, end int) bool {
+func (s *sorter) sortWindow(c *Ctx, first, end int) bool {
 	if s.unsorted {
 		return true
 	}
-	if !s.byGiven && !s.weigh(c) {
+	if !s.byGiven && !s.loadSortKeys(c) {
 		return false
 	}
 	s.sort(first, end)
@@ -213,7 +213,7 @@ func (s *sorting) put(c *Ctx, first, end int) bool {
 }
 
 // window returns the half-open range that LIMIT selects.
-func (s *sorting) window(size int) (first, end int) {
+func (s *sorter) window(size int) (first, end int) {
 	n := int64(size)
 	from := min(max(s.offset, 0), n)
 	if s.count < 0 {
@@ -224,7 +224,7 @@ func (s *sorting) window(size int) (first, end int) {
 
 // load copies the elements, and returns the position of [first, end) among the copies. If the collection's own order is
 // kept, it copies only that range.
-func (s *sorting) load(it store.Item, size, first, end int) (int, int) {
+func (s *sorter) load(it store.Item, size, first, end int) (int, int) {
 	set := it.Type() == store.TypeSet
 	if set && s.unsorted && (s.dest > 0 || s.scripted) { // a set's own order is not deterministic
 		s.unsorted, s.byGiven, s.alpha = false, false, true
@@ -234,26 +234,26 @@ func (s *sorting) load(it store.Item, size, first, end int) (int, int) {
 		from, to = first, end
 		first, end = 0, end-first
 	}
-	if to-from > keepSortElems {
+	if to-from > maxPooledSortElems {
 		s.elems, s.order = slices.Grow(s.elems, to-from), slices.Grow(s.order, to-from)
 	}
 	if from < to {
 		sortEach(it, from, to, s.unsorted && s.desc, func(e store.Element) {
 			s.order = append(s.order, len(s.elems))
-			s.elems = append(s.elems, sortElem{elem: s.keep(e)})
+			s.elems = append(s.elems, sortElem{elem: s.clone(e)})
 		})
 	}
 	return first, end
 }
 
 // loadSortKeys computes each element's sort key. It returns false if a numeric key does not parse.
-func (s *sorting) weigh(c *Ctx) (ok bool) {
+func (s *sorter) loadSortKeys(c *Ctx) (ok bool) {
 	ok = true
 	for i := range s.elems {
 		e := &s.elems[i]
 		by, found := store.Element{Str: e.elem}, true
 		if s.byGiven {
-			by, found = s.meaning(c, &s.by, e.elem)
+			by, found = s.lookupPattern(c, &s.by, e.elem)
 		}
 		switch {
 		case !found:
@@ -264,14 +264,14 @@ func (s *sorting) weigh(c *Ctx) (ok bool) {
 			e.score, number = sortScore(by.Str)
 			ok = ok && number
 		case s.byGiven:
-			e.by = s.keep(by)
+			e.by = s.clone(by)
 		}
 	}
 	return ok
 }
 
 // sort orders the elements. With BY and LIMIT, it orders only the range [first, end).
-func (s *sorting) sort(first, end int) {
+func (s *sorter) sort(first, end int) {
 	switch {
 	case end <= first:
 	case s.byGiven && end-first < len(s.elems):
@@ -286,7 +286,7 @@ func (s *sorting) sort(first, end int) {
 	}
 }
 
-func (s *sorting) compare(x, y *sortElem) (order int) {
+func (s *sorter) compare(x, y *sortElem) (order int) {
 	switch {
 	case !s.alpha && x.score < y.score:
 		order = -1
@@ -295,7 +295,7 @@ func (s *sorting) compare(x, y *sortElem) (order int) {
 	case !s.alpha || !s.byGiven:
 		order = bytes.Compare(x.elem, y.elem)
 	case x.by == nil || y.by == nil:
-		order = count(x.by != nil) - count(y.by != nil)
+		order = countTrue(x.by != nil) - countTrue(y.by != nil)
 	default:
 		order = bytes.Compare(x.by, y.by)
 	}
@@ -305,23 +305,23 @@ func (s *sorting) compare(x, y *sortElem) (order int) {
 	return order
 }
 
-func (s *sorting) reply(c *Ctx, order []int) {
-	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+func (s *sorter) reply(c *Ctx, order []int) {
+	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(order) * max(1, len(s.get)))
 	for _, i := range order {
 		if len(s.get) == 0 {
 			c.Out.Bulk(s.elems[i].elem)
 		}
 		for j := range s.get {
-			if val, ok := s.meaning(c, &s.get[j], s.elems[i].elem); ok {
+			if val, ok := s.lookupPattern(c, &s.get[j], s.elems[i].elem); ok {
 				c.element(val)
 			} else {
 				c.Out.Null()
 			}
-			if again.long(&c.Out) {
-				if again.looked = true; s.findsTooMuch(c, order) {
-					c.Out.B = c.Out.B[:again.start]
-					c.Out.Error(ErrRepeats)
+			if guard.needsCheck(&c.Out) {
+				if guard.checked = true; s.tooManyRepeatedResults(c, order) {
+					c.Out.B = c.Out.B[:guard.start]
+					c.Out.Error(ErrTooManyRepeats)
 					return
 				}
 			}
@@ -330,7 +330,7 @@ func (s *sorting) reply(c *Ctx, order []int) {
 }
 
 // list returns the elements to store, or false if too many repeat. A GET miss becomes an empty string.
-func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
+func (s *sorter) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 	const (
 		ahead  = 1 << 20 // limit on preallocated elements with several GETs
 		header = 24      // bytes of overhead per element
@@ -342,10 +342,10 @@ func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 			list = append(list, s.elems[i].elem)
 		}
 		for j := range s.get {
-			val, _ := s.meaning(c, &s.get[j], s.elems[i].elem)
-			list = append(list, s.keep(val))
+			val, _ := s.lookupPattern(c, &s.get[j], s.elems[i].elem)
+			list = append(list, s.clone(val))
 			if size += len(val.Str) + header; size > c.Table.Limits.LongReply && !looked {
-				if looked = true; s.findsTooMuch(c, order) {
+				if looked = true; s.tooManyRepeatedResults(c, order) {
 					return nil, false
 				}
 			}
@@ -355,9 +355,9 @@ func (s *sorting) list(c *Ctx, order []int) (list [][]byte, ok bool) {
 }
 
 // store writes list to the destination, and replies with its length.
-func (s *sorting) store(c *Ctx, list [][]byte) {
+func (s *sorter) store(c *Ctx, list [][]byte) {
 	r := c.ref(s.dest)
-	if !hasRoomForAll(c, r, list) { // GET may have found more than the sorted key holds
+	if !checkListCapacity(c, r, list) { // GET may have found more than the sorted key holds
 		return
 	}
 	storeList(c, r, list)

@@ -56,7 +56,7 @@ func sortEach(it store.Item, first, end int, backwards bool, fn func(store.Eleme
 
 // storeList overwrites the key with elems, or deletes it if there are none. elems must not point into the keyspace.
 func storeList(c *Ctx, r store.Ref, elems [][]byte) {
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	notifyStore(c, c.Row, r, it, len(elems) == 0)
 	if len(elems) == 0 {
 		if it.Exists() {
@@ -66,7 +66,7 @@ func storeList(c *Ctx, r store.Ref, elems [][]byte) {
 	}
 	if it.Exists() {
 		c.KS.Delete(r, it)
-		it = c.find(r)
+		it = c.lookupWrite(r)
 	}
 	l := c.KS.List(r, it, c.Now)
 	l.Push(false, elems...)

@@ -64,10 +64,10 @@ func TestSortPatternsKeepToTheSlot(t *testing.T) {
 		"w_*": false, "{other}*": false, "*{s}": false, "{*}": false, "{s*}": false, "{}{s}*": false, "w_*->{s}": false,
 	} {
 		for option, text := range map[string]string{"BY": "BY", "GET": "GET"} {
-			refusal := "-ERR " + text + " option of SORT denied in Cluster mode.\r\n"
+			errText := "-ERR " + text + " option of SORT denied in Cluster mode.\r\n"
 			for _, name := range []string{"SORT", "SORT_RO"} {
 				got := string(cl.do([]byte(name), []byte("{s}list"), []byte(option), []byte(pattern)))
-				if (got != refusal) != want {
+				if (got != errText) != want {
 					t.Errorf("%s {s}list %s %s: %q", name, option, pattern, got)
 				}
 			}

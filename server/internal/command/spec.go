@@ -142,7 +142,7 @@ func OneOf(name string, choices ...Param) Param {
 }
 
 // WithDisplay sets the name that the syntax shows.
-func (p Param) ShownAs(word string) Param { p.Display = word; return p }
+func (p Param) WithDisplay(word string) Param { p.Display = word; return p }
 
 // Opt marks the parameter as optional.
 func (p Param) Opt() Param { p.Optional = true; return p }
@@ -161,9 +161,9 @@ func (p Param) multipleToken() Param { p.MultipleToken = true; return p }
 // TypedParam is a value of a type that has no helper of its own.
 func TypedParam(name string, t ParamType) Param { return Param{Name: name, Type: t} }
 
-func (s KeySpec) noted(notes string) KeySpec { s.Notes = notes; return s }
+func (s KeySpec) withNotes(notes string) KeySpec { s.Notes = notes; return s }
 
-func (s KeySpec) varying(flags func(args [][]byte) KeyFlag) KeySpec {
+func (s KeySpec) withFlagsFor(flags func(args [][]byte) KeyFlag) KeySpec {
 	s.FlagsFor = flags
 	return s
 }
@@ -174,7 +174,7 @@ func BlockParam(name string, parts ...Param) Param {
 }
 
 // Destination returns the position of the key that a call overwrites with its result, or 0.
-func (r *Row) Target(args [][]byte) int {
+func (r *Row) Destination(args [][]byte) int {
 	if r.Has(overwritesFirstKey) {
 		return 1
 	}
@@ -190,7 +190,7 @@ func (r *Row) Target(args [][]byte) int {
 }
 
 // KeyPositionsLenient is KeyPositions for COMMAND GETKEYS: a script with an invalid numkeys has no keys.
-func (r *Row) KeysAsked(args [][]byte) ([]int, error) {
+func (r *Row) KeyPositionsLenient(args [][]byte) ([]int, error) {
 	pos, err := r.KeyPositions(args, nil)
 	if errors.Is(err, errKeysNumber) || errors.Is(err, errKeysBad) {
 		err = nil

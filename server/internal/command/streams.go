@@ -11,7 +11,7 @@ var (
 	streamsParam     = BlockParam("streams", KeyParam("key", 0).Repeated(), StrParam("id").Repeated()).WithToken("STREAMS")
 	groupIDParam     = OneOf("id-selector", StrParam("id"), TokenParam("new-id", "$"))
 	readParam        = IntParam("entries-read").WithToken("ENTRIESREAD").Opt()
-	setidReadParam   = IntParam("entriesread").ShownAs("entries-read").WithToken("ENTRIESREAD").Opt()
+	setidReadParam   = IntParam("entriesread").WithDisplay("entries-read").WithToken("ENTRIESREAD").Opt()
 	exclusiveSince   = [][2]string{{"6.2.0", "Takes `(` before an id, which leaves that id out."}}
 	readSince        = [][2]string{{"7.0.0", "Shows `entries-read` and `lag`."}}
 	groupKeyParams   = []Param{KeyParam("key", 0), StrParam("group")}
@@ -40,7 +40,7 @@ func streamRows() []*Row {
 			Group: "stream", Since: "5.0.0",
 			Complexity: "O(1); O(N) if old entries are deleted, N being those",
 			Summary:    "Adds an entry to a stream.", Tips: []string{"nondeterministic_output"},
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).noted(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).withNotes(
 				"Can delete old entries, too")},
 			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(), trimParam.Opt(),
 				OneOf("id-selector", TokenParam("auto-id", "*"), StrParam("id")),
@@ -104,7 +104,7 @@ func streamRows() []*Row {
 				TokenParam("noack", "NOACK").Opt(), streamsParam,
 			},
 			Note:  "Delivery times and counts survive a failover.",
-			Block: Block{TimeoutAt: blockAt}, Effect: Effect{Room: deliversNew}, Fn: streamReadgroup,
+			Block: Block{TimeoutAt: blockAt}, Effect: Effect{ExtraBytes: readGroupCost}, Fn: streamReadgroup,
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
@@ -115,7 +115,7 @@ func streamRows() []*Row {
 			History: [][2]string{{"7.0.0", "Takes `ENTRIESADDED` and `MAXDELETEDID`."}}, Fn: streamSetid,
 		},
 	}
-	return append(append(rows, pendingRows()...), groupRows(), infoRows())
+	return append(append(rows, pendingRows()...), xgroupRow(), xinfoRow())
 }
 
 // pendingRows returns the commands on a consumer group's pending entries list.
@@ -161,12 +161,12 @@ func pendingRows() []*Row {
 			History: [][2]string{
 				{"7.0.0", "Also returns the ids of entries that were deleted meanwhile."},
 			},
-			Effect: Effect{Room: claimsPending}, Fn: streamAutoclaim,
+			Effect: Effect{ExtraBytes: autoclaimCost}, Fn: streamAutoclaim,
 		},
 	}
 }
 
-func groupRows() *Row {
+func xgroupRow() *Row {
 	help := []string{
 		"CREATE <key> <groupname> <id|$> [option]", "    Create a new consumer group. Options are:", "    * MKSTREAM",
 		"      Create the empty stream if it does not exist.", "    * ENTRIESREAD entries_read",
@@ -212,7 +212,7 @@ func groupRows() *Row {
 	})
 }
 
-func infoRows() *Row {
+func xinfoRow() *Row {
 	help := []string{
 		"CONSUMERS <key> <groupname>", "    Show consumers of <groupname>.",
 		"GROUPS <key>", "    Show the stream consumer groups.",

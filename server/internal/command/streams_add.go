@@ -40,9 +40,9 @@ type addArgs struct {
 
 // The default LIMIT of approximate trimming is trimNodes full nodes.
 const (
-	trimNodes      = 100
-	trimUnbounded  = 10_000 // if the entries per node are unlimited
-	trimMostAtOnce = 1_000_000
+	trimNodes     = 100
+	trimUnbounded = 10_000 // if the entries per node are unlimited
+	maxTrimLimit  = 1_000_000
 )
 
 // parseAddArgs parses the options of XADD or, if add is false, XTRIM. It replies with an error on failure.
@@ -137,7 +137,7 @@ func trimLimit(c *Ctx, o *addArgs, add bool) bool {
 			if n <= 0 || n > math.MaxInt64/trimNodes {
 				o.trim.AtMost = trimUnbounded
 			} else {
-				o.trim.AtMost = min(int64(n)*trimNodes, trimMostAtOnce)
+				o.trim.AtMost = min(int64(n)*trimNodes, maxTrimLimit)
 			}
 		}
 		return true
@@ -160,7 +160,7 @@ func streamAdd(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -173,19 +173,19 @@ func streamAdd(c *Ctx) {
 	if s != nil {
 		last = s.LastID()
 	}
-	id, refusal := chooseID(c, &o, last)
+	id, errText := chooseID(c, &o, last)
 	pairs := c.Args[o.idAt+1:]
-	if refusal == "" && tooLarge(pairs) {
-		refusal = errAddTooLarge
+	if errText == "" && tooLarge(pairs) {
+		errText = errAddTooLarge
 	}
-	if refusal != "" {
-		c.Out.Error(refusal)
+	if errText != "" {
+		c.Out.Error(errText)
 		return
 	}
 	if s == nil {
 		s = newStream(c, r, it)
 	}
-	c.stream.give(s.Append(id, pairs, c.stream.buf))
+	c.stream.recycle(s.Append(id, pairs, c.stream.buf))
 	notify(c, store.EventStream, "xadd", r)
 	trimmed := false
 	if o.trims {
@@ -210,7 +210,7 @@ func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 }
 
 // chooseID returns the new entry's ID, or an error reply.
-func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, refusal string) {
+func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, errText string) {
 	id = o.id
 	switch {
 	case last == store.MaxStreamID:
@@ -260,13 +260,13 @@ func emitAdded(c *Ctx, r store.Ref, s *store.Stream, id store.StreamID, o *addAr
 	args = append(args, id.Append(text[:0]))
 	args = append(args, c.Args[o.idAt+1:]...)
 	c.ReplicateAs(r.Slot, r.DB, args...)
-	dropArgs(c, args)
+	recycleArgs(c, args)
 }
 
 // recycleArgs clears args and keeps the slice for reuse.
-func dropArgs(c *Ctx, args [][]byte) {
+func recycleArgs(c *Ctx, args [][]byte) {
 	clear(args)
-	if cap(args) <= keepPositions {
+	if cap(args) <= maxScratchLen {
 		c.stream.args = args[:0]
 	}
 }
@@ -275,9 +275,9 @@ func dropArgs(c *Ctx, args [][]byte) {
 // exactly that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
 func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
 	if edge, ok := s.Edge(); ok {
-		return append(args, minidName, aboutName, edge.Append(buf))
+		return append(args, minidName, approxName, edge.Append(buf))
 	}
-	return append(args, maxlenName, aboutName, zero)
+	return append(args, maxlenName, approxName, zero)
 }
 
 // streamTrim implements XTRIM.
@@ -287,7 +287,7 @@ func streamTrim(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -308,7 +308,7 @@ func streamTrim(c *Ctx) {
 		args := append(c.stream.args[:0], xtrimName, r.Key)
 		args = appendTrim(args, s, nil)
 		c.ReplicateAs(r.Slot, r.DB, args...)
-		dropArgs(c, args)
+		recycleArgs(c, args)
 	default:
 		markChanged(c)
 	}
@@ -317,7 +317,7 @@ func streamTrim(c *Ctx) {
 // streamDel implements XDEL.
 func streamDel(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -375,7 +375,7 @@ func streamSetid(c *Ctx) {
 		}
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}

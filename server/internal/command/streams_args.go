@@ -21,10 +21,10 @@ type streamScratch struct {
 }
 
 // maxStreamScratch is the largest capacity of a buffer that is kept for reuse.
-const keepScratch = 64 << 10
+const maxStreamScratch = 64 << 10
 
-func (s *streamScratch) give(buf []byte) {
-	if cap(buf) <= keepScratch {
+func (s *streamScratch) recycle(buf []byte) {
+	if cap(buf) <= maxStreamScratch {
 		s.buf = buf[:0]
 	}
 }
@@ -41,7 +41,7 @@ func text(arg []byte) []byte {
 const maxIDText = 127
 
 // parseStreamID parses "ms-seq", or "ms" with defaultSeq. Unless strict is set, it also accepts "-" and "+".
-func streamID(arg []byte, missing uint64, strict bool) (id store.StreamID, ok bool) {
+func parseStreamID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamID, ok bool) {
 	if len(arg) > maxIDText {
 		return id, false
 	}
@@ -52,12 +52,12 @@ func streamID(arg []byte, missing uint64, strict bool) (id store.StreamID, ok bo
 		}
 		return id, !strict
 	}
-	ms, seq, whole := bytes.Cut(arg, dash)
+	ms, seq, hasSeq := bytes.Cut(arg, dash)
 	if id.Ms, ok = streamNumber(ms); !ok {
 		return id, false
 	}
-	if !whole {
-		id.Seq = missing
+	if !hasSeq {
+		id.Seq = defaultSeq
 		return id, true
 	}
 	id.Seq, ok = streamNumber(seq)
@@ -98,7 +98,7 @@ func streamNumber(b []byte) (n uint64, ok bool) {
 
 // idArg parses argument i as a stream ID, or replies with an error.
 func idArg(c *Ctx, i int) (id store.StreamID, ok bool) {
-	if id, ok = streamID(c.Args[i], 0, true); !ok {
+	if id, ok = parseStreamID(c.Args[i], 0, true); !ok {
 		c.Out.Error(errStreamID)
 	}
 	return id, ok
@@ -114,23 +114,23 @@ func idArgs(c *Ctx, i int) (ids []store.StreamID, ok bool) {
 		}
 		ids = append(ids, id)
 	}
-	keepIDs(c, ids)
+	recycleIDs(c, ids)
 	return ids, true
 }
 
-func keepIDs(c *Ctx, ids []store.StreamID) {
-	if cap(ids) <= keepScratch {
+func recycleIDs(c *Ctx, ids []store.StreamID) {
+	if cap(ids) <= maxStreamScratch {
 		c.stream.ids = ids[:0]
 	}
 }
 
 // boundArg parses argument i as a range bound, or replies with an error. A leading "(" makes it exclusive.
-func boundArg(c *Ctx, i int, missing uint64) (id store.StreamID, excluded, ok bool) {
+func boundArg(c *Ctx, i int, defaultSeq uint64) (id store.StreamID, excluded, ok bool) {
 	arg := c.Args[i]
 	if excluded = len(arg) > 1 && arg[0] == '('; excluded {
 		arg = arg[1:]
 	}
-	if id, ok = streamID(arg, missing, excluded); !ok {
+	if id, ok = parseStreamID(arg, defaultSeq, excluded); !ok {
 		c.Out.Error(errStreamID)
 	}
 	return id, excluded, ok
@@ -148,7 +148,7 @@ func startArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 }
 
 // endArg returns argument i as an inclusive range end, or replies with an error.
-func upTo(c *Ctx, i int) (id store.StreamID, ok bool) {
+func endArg(c *Ctx, i int) (id store.StreamID, ok bool) {
 	id, excluded, ok := boundArg(c, i, math.MaxUint64)
 	if ok && excluded {
 		if id, ok = id.Prev(); !ok {
@@ -168,10 +168,10 @@ func asStream(it store.Item) *store.Stream {
 }
 
 // intArgOr is IntArg with a custom error text.
-func intArgOr(c *Ctx, i int, refusal string) (int64, bool) {
+func intArgOr(c *Ctx, i int, errText string) (int64, bool) {
 	n, ok := store.ParseInt(c.Args[i])
 	if !ok {
-		c.Out.Error(refusal)
+		c.Out.Error(errText)
 	}
 	return n, ok
 }
@@ -198,7 +198,7 @@ func writeID(c *Ctx, id store.StreamID) {
 }
 
 // replyStreamEntry writes the iterator's current entry.
-func streamEntry(c *Ctx, it *store.StreamIter) {
+func replyStreamEntry(c *Ctx, it *store.StreamIter) {
 	c.Out.Array(2)
 	writeID(c, it.ID())
 	c.Out.Array(2 * it.Fields())
@@ -210,10 +210,10 @@ func streamEntry(c *Ctx, it *store.StreamIter) {
 }
 
 // replyStreamEntries replies with up to count entries from lo to hi. A count of 0 means all.
-func streamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
+func replyStreamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) {
 	at, n := len(c.Out.B), 0
 	for it := s.Iter(lo, hi, rev); (count == 0 || int64(n) < count) && it.Next(); n++ {
-		streamEntry(c, &it)
+		replyStreamEntry(c, &it)
 	}
 	c.Out.InsertArray(at, n)
 }
@@ -226,7 +226,7 @@ var (
 	xgroupName  = []byte("XGROUP")
 	maxlenName  = []byte("MAXLEN")
 	minidName   = []byte("MINID")
-	aboutName   = []byte("~")
+	approxName  = []byte("~")
 	setidName   = []byte("SETID")
 	createName  = []byte("CREATECONSUMER")
 	readName    = []byte("ENTRIESREAD")

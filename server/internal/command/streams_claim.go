@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	errClaimIdle   = "ERR Invalid min-idle-time argument for XCLAIM"
-	errAutoIdle    = "ERR Invalid min-idle-time argument for XAUTOCLAIM"
-	errClaimIDLE   = "ERR Invalid IDLE option argument for XCLAIM"
-	errClaimTime   = "ERR Invalid TIME option argument for XCLAIM"
-	errClaimCount  = "ERR Invalid RETRYCOUNT option argument for XCLAIM"
-	errAutoCount   = "ERR COUNT must be > 0"
-	claimAttempts  = 10 // XAUTOCLAIM scans up to this many times COUNT entries
-	autoclaimCount = 100
-	autoclaimMost  = math.MaxInt64 / 16
+	errClaimIdle      = "ERR Invalid min-idle-time argument for XCLAIM"
+	errAutoIdle       = "ERR Invalid min-idle-time argument for XAUTOCLAIM"
+	errClaimIDLE      = "ERR Invalid IDLE option argument for XCLAIM"
+	errClaimTime      = "ERR Invalid TIME option argument for XCLAIM"
+	errClaimCount     = "ERR Invalid RETRYCOUNT option argument for XCLAIM"
+	errAutoCount      = "ERR COUNT must be > 0"
+	claimAttempts     = 10 // XAUTOCLAIM scans up to this many times COUNT entries
+	autoclaimCount    = 100
+	maxAutoclaimCount = math.MaxInt64 / 16
 )
 
 // claimWriter replicates deliveries as XCLAIM effects, batching consecutive IDs with the same delivery count.
@@ -55,7 +55,7 @@ func (w *claimWriter) flush() {
 	args = append(args, timeName, strconv.AppendInt(nil, w.time, 10), retriesName, strconv.AppendInt(nil, w.count, 10),
 		forceName, justidName, lastidName, w.g.Last.Append(nil))
 	w.c.ReplicateAs(w.r.Slot, w.r.DB, args...)
-	dropArgs(w.c, args)
+	recycleArgs(w.c, args)
 	w.ids = w.ids[:0]
 }
 
@@ -79,7 +79,7 @@ func emitAck(c *Ctx, r store.Ref, g *store.StreamGroup, ids []store.StreamID) {
 // streamAck implements XACK.
 func streamAck(c *Ctx) {
 	r := c.ref(1)
-	it := findAsRead(c, r)
+	it := lookupWriteNotifyMiss(c, r)
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -124,13 +124,13 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 	i := 5
 	o.ids = c.stream.ids[:0]
 	for ; i < len(c.Args); i++ {
-		id, ok := streamID(c.Args[i], 0, true)
+		id, ok := parseStreamID(c.Args[i], 0, true)
 		if !ok {
 			break
 		}
 		o.ids = append(o.ids, id)
 	}
-	keepIDs(c, o.ids)
+	recycleIDs(c, o.ids)
 	o.time, o.count = -1, -1
 	for ; i < len(c.Args); i++ {
 		arg, more := c.Args[i], i < len(c.Args)-1
@@ -184,7 +184,7 @@ func groupOf(c *Ctx, it store.Item) (s *store.Stream, g *store.StreamGroup) {
 // streamClaim implements XCLAIM.
 func streamClaim(c *Ctx) {
 	r := c.ref(1)
-	s, g := groupOf(c, findAsRead(c, r))
+	s, g := groupOf(c, lookupWriteNotifyMiss(c, r))
 	if g == nil {
 		return
 	}
@@ -192,7 +192,7 @@ func streamClaim(c *Ctx) {
 	if !ok {
 		return
 	}
-	if !o.justid && claimsRepeat(c, s, o.ids) {
+	if !o.justid && rejectRepeatedClaims(c, s, o.ids) {
 		return
 	}
 	moved := g.Last.Less(o.last)
@@ -200,13 +200,13 @@ func streamClaim(c *Ctx) {
 		g.Last = o.last
 	}
 	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: o.time}
-	var gone []store.StreamID
+	var deleted []store.StreamID
 	at, n := len(c.Out.B), 0
 	for _, id := range o.ids {
 		it := s.Iter(id, id, false)
 		if !it.Next() {
 			if g.Ack(id) {
-				gone = append(gone, id)
+				deleted = append(deleted, id)
 			}
 			continue
 		}
@@ -230,7 +230,7 @@ func streamClaim(c *Ctx) {
 	c.Out.InsertArray(at, n)
 	s.Settle(r)
 	w.flush()
-	emitAck(c, r, g, gone)
+	emitAck(c, r, g, deleted)
 	if moved && n == 0 {
 		emitGroup(c, r, g)
 	}
@@ -263,7 +263,7 @@ func replyClaimed(c *Ctx, it *store.StreamIter, justid bool) {
 	if justid {
 		writeID(c, it.ID())
 	} else {
-		streamEntry(c, it)
+		replyStreamEntry(c, it)
 	}
 }
 
@@ -283,7 +283,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 			if count, ok = intArgOr(c, i, errAutoCount); !ok {
 				return
 			}
-			if count < 1 || count > autoclaimMost {
+			if count < 1 || count > maxAutoclaimCount {
 				c.Out.Error(errAutoCount)
 				return minIdle, start, count, justid, false
 			}
@@ -300,7 +300,7 @@ func autoclaimArgs(c *Ctx) (minIdle int64, start store.StreamID, count int64, ju
 // streamAutoclaim implements XAUTOCLAIM.
 func streamAutoclaim(c *Ctx) {
 	r := c.ref(1)
-	it := findAsRead(c, r) // the keymiss event is emitted even if the arguments are invalid
+	it := lookupWriteNotifyMiss(c, r) // the keymiss event is emitted even if the arguments are invalid
 	minIdle, from, count, justid, ok := autoclaimArgs(c)
 	if !ok {
 		return
@@ -310,7 +310,7 @@ func streamAutoclaim(c *Ctx) {
 		return
 	}
 	w := claimWriter{c: c, r: r, g: g, to: touchConsumer(c, r, g, c.Args[3]), time: c.Now}
-	var gone []store.StreamID
+	var deleted []store.StreamID
 	begin := len(c.Out.B)
 	n := 0
 	p, more := g.NextPending(from, nil)
@@ -319,7 +319,7 @@ func streamAutoclaim(c *Ctx) {
 		switch {
 		case !it.Next():
 			g.Ack(p.ID)
-			gone = append(gone, p.ID)
+			deleted = append(deleted, p.ID)
 			count--
 		case minIdle <= 0 || c.Now-p.Time >= minIdle:
 			if !justid {
@@ -342,18 +342,18 @@ func streamAutoclaim(c *Ctx) {
 	head.BulkString(p.ID.String())
 	head.Array(n)
 	c.Out.B = slices.Insert(c.Out.B, begin, head.B...)
-	c.Out.Array(len(gone))
-	for _, id := range gone {
+	c.Out.Array(len(deleted))
+	for _, id := range deleted {
 		writeID(c, id)
 	}
 	s.Settle(r)
 	w.flush()
-	emitAck(c, r, g, gone)
+	emitAck(c, r, g, deleted)
 }
 
 // lookupWriteNotifyMiss is lookupWrite with a keymiss event, for commands whose lookup Redis treats as a read.
-func findAsRead(c *Ctx, r store.Ref) store.Item {
-	it := c.find(r)
+func lookupWriteNotifyMiss(c *Ctx, r store.Ref) store.Item {
+	it := c.lookupWrite(r)
 	notifyMiss(c, r, it)
 	return it
 }

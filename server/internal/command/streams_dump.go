@@ -15,11 +15,11 @@ var streamDumps = []dumpType{{
 
 // Minimum encoded sizes, which bound the counts that a payload can claim.
 const (
-	streamIDBytes = 16
-	leastNode     = 1 + streamIDBytes + 1
-	leastGroup    = 4
-	leastPending  = streamIDBytes + 8 + 1
-	leastConsumer = 1 + 8 + 1
+	streamIDBytes    = 16
+	minNodeBytes     = 1 + streamIDBytes + 1
+	minGroupBytes    = 4
+	minPendingBytes  = streamIDBytes + 8 + 1
+	minConsumerBytes = 1 + 8 + 1
 )
 
 // encodeStream uses the format of Redis 7.0, which lacks the consumers' active times.
@@ -154,7 +154,7 @@ func parseRawID(b []byte) store.StreamID {
 func decodeStream(code rdb.Type, from *rdb.Reader) (restored, error) {
 	r := streamReader{Reader: from}
 	d := &store.StreamData{Uncounted: code == rdb.TypeStreamListpacks}
-	for range r.count(leastNode) {
+	for range r.count(minNodeBytes) {
 		id, node := r.str(), r.str()
 		if r.err != nil || len(id) != streamIDBytes {
 			return nil, rdb.ErrFormat
@@ -168,7 +168,7 @@ func decodeStream(code rdb.Type, from *rdb.Reader) (restored, error) {
 		d.MaxDeleted = r.lengths()
 		d.Added = r.length()
 	}
-	for n := r.count(leastGroup); n > 0 && r.err == nil; n-- {
+	for n := r.count(minGroupBytes); n > 0 && r.err == nil; n-- {
 		d.Groups = append(d.Groups, r.group(code))
 	}
 	if r.err != nil {
@@ -186,10 +186,10 @@ func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
 	if code != rdb.TypeStreamListpacks {
 		g.Read = int64(r.length()) //nolint:gosec // the greatest is -1
 	}
-	for n := r.count(leastPending); n > 0 && r.err == nil; n-- {
+	for n := r.count(minPendingBytes); n > 0 && r.err == nil; n-- {
 		g.Pending = append(g.Pending, store.PendingData{ID: r.rawID(), Time: r.time(), Count: int64(r.length())}) //nolint:gosec // as it is
 	}
-	for n := r.count(leastConsumer); n > 0 && r.err == nil; n-- {
+	for n := r.count(minConsumerBytes); n > 0 && r.err == nil; n-- {
 		c := store.StreamConsumerData{Name: r.str(), Seen: r.time()}
 		c.Active = c.Seen // older formats lack the active time
 		if code == rdb.TypeStreamListpacks3 {

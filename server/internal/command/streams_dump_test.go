@@ -15,7 +15,7 @@ import (
 )
 
 // streamQueries together show a stream's entire state.
-var streamLooks = []string{"XINFO STREAM %s FULL COUNT 0", "XINFO STREAM %s", "XINFO GROUPS %s", "XRANGE %s - +", "XREVRANGE %s + -"}
+var streamQueries = []string{"XINFO STREAM %s FULL COUNT 0", "XINFO STREAM %s", "XINFO GROUPS %s", "XRANGE %s - +", "XREVRANGE %s + -"}
 
 // withoutLag strips lag and active-time from an XINFO reply. DUMP carries neither, and Redis 7.0 computes lag
 // differently.
@@ -55,7 +55,7 @@ func TestStreamDumpAsRedis(t *testing.T) {
 						t.Fatalf("seed %d: %s after %d commands: %q", seed, key, step, reply)
 					}
 				}
-				for _, look := range streamLooks {
+				for _, look := range streamQueries {
 					ask := func(key string) [][]byte { return words(fmt.Sprintf(look, key)) }
 					if want, got := withoutLag(cl.do(ask(key)...)), withoutLag(redis.run(ask("theirs")...)); !bytes.Equal(want, got) {
 						t.Fatalf("seed %d: %s there\n got %q\nwant %q", seed, look, got, want)
@@ -127,17 +127,17 @@ func someStream(cl *cluster, key string) *store.Stream {
 func TestStreamVersions(t *testing.T) {
 	redis, cl := startRedis(t), newCluster(1)
 	s := someStream(cl, "k")
-	want := streamLooksOf(cl, "k")
+	want := queryStream(cl, "k")
 	for _, code := range []rdb.Type{rdb.TypeStreamListpacks, rdb.TypeStreamListpacks2, rdb.TypeStreamListpacks3} {
 		line := args("RESTORE", "l", 0, encodeStreamAs(code, s), "REPLACE")
 		if got := string(cl.do(line...)); got != "+OK\r\n" {
 			t.Fatalf("code %d: %q", code, got)
 		}
-		got := streamLooksOf(cl, "l")
+		got := queryStream(cl, "l")
 		if code != rdb.TypeStreamListpacks3 {
 			redis.run(line...)
 			want = ""
-			for _, look := range streamLooks {
+			for _, look := range streamQueries {
 				want += string(redis.run(words(fmt.Sprintf(look, "l"))...))
 			}
 		}
@@ -147,12 +147,12 @@ func TestStreamVersions(t *testing.T) {
 		if got != want {
 			t.Errorf("code %d\n got %q\nwant %q", code, got, want)
 		}
-		want = streamLooksOf(cl, "k")
+		want = queryStream(cl, "k")
 	}
 }
 
-func streamLooksOf(cl *cluster, key string) (all string) {
-	for _, look := range streamLooks {
+func queryStream(cl *cluster, key string) (all string) {
+	for _, look := range streamQueries {
 		all += cl.text(fmt.Sprintf(look, key))
 	}
 	return all
@@ -162,7 +162,7 @@ func streamLooksOf(cl *cluster, key string) (all string) {
 func TestStreamMoves(t *testing.T) {
 	cl := newCluster(1)
 	someStream(cl, "k")
-	want := streamLooksOf(cl, "k")
+	want := queryStream(cl, "k")
 	for _, line := range []string{"COPY k l", "RENAME l {k}m", "RENAME {k}m {k}n", "RENAME {k}n o", "COPY o o DB 1", "DEL o"} {
 		if got := cl.text(line); got[0] == '-' || got == ":0\r\n" {
 			t.Fatalf("%s: %q", line, got)
@@ -173,7 +173,7 @@ func TestStreamMoves(t *testing.T) {
 		t.Fatal(got)
 	}
 	cl.db = 2
-	if got := streamLooksOf(cl, "o"); got != want {
+	if got := queryStream(cl, "o"); got != want {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 	if a, b := dump(cl.nodes[0].KS), replayed(t, cl.sinks[0].effects); fmt.Sprint(a) != fmt.Sprint(b) {
@@ -204,12 +204,12 @@ func FuzzRestoreStream(f *testing.F) {
 		if cl.text("TYPE k") != "+stream\r\n" {
 			return
 		}
-		want := string(withoutActivity([]byte(streamLooksOf(cl, "k"))))
+		want := string(withoutActivity([]byte(queryStream(cl, "k"))))
 		carried := bulk(t, cl.do(args("DUMP", "k")...))
 		if got := string(cl.do(args("RESTORE", "l", 0, carried)...)); got != "+OK\r\n" {
 			t.Fatalf("%q cannot be restored: %q", carried, got)
 		}
-		if got := string(withoutActivity([]byte(streamLooksOf(cl, "l")))); got != want {
+		if got := string(withoutActivity([]byte(queryStream(cl, "l")))); got != want {
 			t.Fatalf("%q became %q", want, got)
 		}
 		if again := bulk(t, cl.do(args("DUMP", "l")...)); !bytes.Equal(again, carried) {
@@ -222,7 +222,7 @@ func FuzzRestoreStream(f *testing.F) {
 		} {
 			cl.text(line)
 		}
-		streamLooksOf(cl, "k")
+		queryStream(cl, "k")
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // Streams with maximal counters, or a last ID below a deleted entry, must survive COPY, RENAME, effects and full sync.
-func TestOddStreams(t *testing.T) {
+func TestStreamEdgeCases(t *testing.T) {
 	const most = "9223372036854775807"
 	for name, lines := range map[string][]string{
 		"set back":   {"RESTORE s 0 SETBACK", "XADD s 6-0 a 1"},
@@ -35,10 +35,10 @@ func TestOddStreams(t *testing.T) {
 				t.Errorf("by its effects a replica has (-primary +replica):\n%s", diff)
 			}
 			r := replica(1)
-			var whole Whole
+			var encoder KeyEncoder
 			for at := range want {
 				ks.LockSlot(at.Slot)
-				whole.Emit(ks.Lookup(ks.Ref(at.Slot, at.DB, []byte(at.Key)), 0, store.Expired), func(args [][]byte) {
+				encoder.Emit(ks.Lookup(ks.Ref(at.Slot, at.DB, []byte(at.Key)), 0, store.Expired), func(args [][]byte) {
 					if r.Out = (resp.Writer{}); !r.Apply(at.Slot, at.DB, args) || resp.IsError(r.Out.B) {
 						t.Errorf("a replica refuses the copy of %s: %s", at.Key, r.Out.B)
 					}

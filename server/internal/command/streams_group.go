@@ -48,7 +48,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 
 // groupKey returns the stream in argument 2, or replies with an error. A missing key is an error only if needed is set.
 func groupKey(c *Ctx, needed bool) (it store.Item, s *store.Stream, ok bool) {
-	it = c.find(c.ref(2))
+	it = c.lookupWrite(c.ref(2))
 	if wrongType(c, it, store.TypeStream) {
 		return it, nil, false
 	}
@@ -126,7 +126,7 @@ func streamGroupSetid(c *Ctx) {
 	}
 	id := s.LastID()
 	if string(text(c.Args[4])) != "$" {
-		if id, ok = streamID(c.Args[4], 0, false); !ok {
+		if id, ok = parseStreamID(c.Args[4], 0, false); !ok {
 			c.Out.Error(errStreamID)
 			return
 		}
@@ -215,7 +215,7 @@ func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {
 	if o.from, ok = startArg(c, at); !ok {
 		return o, false
 	}
-	if o.to, ok = upTo(c, at+1); !ok {
+	if o.to, ok = endArg(c, at+1); !ok {
 		return o, false
 	}
 	if at+3 < len(c.Args) {
@@ -238,7 +238,7 @@ func streamPending(c *Ctx) {
 			return
 		}
 	}
-	_, g := groupOf(c, c.read(c.ref(1)))
+	_, g := groupOf(c, c.lookupRead(c.ref(1)))
 	switch {
 	case g == nil:
 	case summary:

@@ -7,7 +7,7 @@ import (
 
 // infoStream returns the stream in argument 2, or replies with an error and returns nil.
 func infoStream(c *Ctx) *store.Stream {
-	it := c.read(c.ref(2))
+	it := c.lookupRead(c.ref(2))
 	if !it.Exists() {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return nil
@@ -24,7 +24,7 @@ func writeName(c *Ctx, name string) *resp.Writer {
 	return &c.Out
 }
 
-func orNull(c *Ctx, n int64, known bool) {
+func replyIntOrNull(c *Ctx, n int64, known bool) {
 	if known {
 		c.Out.Int(n)
 	} else {
@@ -71,16 +71,16 @@ func streamInfoGroups(c *Ctx) {
 		writeName(c, "pending").Int(int64(g.Pending()))
 		c.Out.BulkString("last-delivered-id")
 		writeID(c, g.Last)
-		groupProgress(c, g)
+		replyGroupProgress(c, g)
 	}
 }
 
-func groupProgress(c *Ctx, g *store.StreamGroup) {
+func replyGroupProgress(c *Ctx, g *store.StreamGroup) {
 	c.Out.BulkString("entries-read")
-	orNull(c, g.Read, g.Read != store.ReadUnknown)
+	replyIntOrNull(c, g.Read, g.Read != store.ReadUnknown)
 	lag, known := g.Lag()
 	c.Out.BulkString("lag")
-	orNull(c, lag, known)
+	replyIntOrNull(c, lag, known)
 }
 
 // streamInfoStream implements XINFO STREAM.
@@ -123,7 +123,7 @@ func streamInfoStream(c *Ctx) {
 	writeID(c, s.FirstID())
 	if full {
 		c.Out.BulkString("entries")
-		streamEntries(c, s, store.StreamID{}, store.MaxStreamID, count, false)
+		replyStreamEntries(c, s, store.StreamID{}, store.MaxStreamID, count, false)
 		groupsInFull(c, s, count)
 		return
 	}
@@ -134,7 +134,7 @@ func streamInfoStream(c *Ctx) {
 	}{{"first-entry", false}, {"last-entry", true}} {
 		c.Out.BulkString(end.name)
 		if it := s.Iter(store.StreamID{}, store.MaxStreamID, end.rev); it.Next() {
-			streamEntry(c, &it)
+			replyStreamEntry(c, &it)
 		} else {
 			c.Out.Null()
 		}
@@ -150,7 +150,7 @@ func groupsInFull(c *Ctx, s *store.Stream, count int64) {
 		writeName(c, "name").BulkString(g.Name)
 		c.Out.BulkString("last-delivered-id")
 		writeID(c, g.Last)
-		groupProgress(c, g)
+		replyGroupProgress(c, g)
 		writeName(c, "pel-count").Int(int64(g.Pending()))
 		c.Out.BulkString("pending")
 		pendingInFull(c, g, nil, count)

@@ -7,7 +7,7 @@ import (
 
 // streamLen implements XLEN.
 func streamLen(c *Ctx) {
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -19,18 +19,18 @@ func streamLen(c *Ctx) {
 }
 
 // streamRange implements XRANGE.
-func streamRange(c *Ctx) { intervalArgs(c, 2, 3, false) }
+func streamRange(c *Ctx) { replyStreamRange(c, 2, 3, false) }
 
 // streamRevrange implements XREVRANGE.
-func streamRevrange(c *Ctx) { intervalArgs(c, 3, 2, true) }
+func streamRevrange(c *Ctx) { replyStreamRange(c, 3, 2, true) }
 
 // replyStreamRange replies with the entries between the IDs in arguments loAt and hiAt.
-func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
+func replyStreamRange(c *Ctx, loAt, hiAt int, rev bool) {
 	lo, ok := startArg(c, loAt)
 	if !ok {
 		return
 	}
-	hi, ok := upTo(c, hiAt)
+	hi, ok := endArg(c, hiAt)
 	if !ok {
 		return
 	}
@@ -45,7 +45,7 @@ func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
 		}
 		count = max(count, 0)
 	}
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeStream) {
 		return
 	}
@@ -55,7 +55,7 @@ func intervalArgs(c *Ctx, loAt, hiAt int, rev bool) {
 		c.Out.Array(0)
 	case count == 0:
 		c.Out.NullArray()
-	case !streamInSteps(c, s, lo, hi, max(count, 0), rev):
-		streamEntries(c, s, lo, hi, max(count, 0), rev)
+	case !replyStreamIncrementally(c, s, lo, hi, max(count, 0), rev):
+		replyStreamEntries(c, s, lo, hi, max(count, 0), rev)
 	}
 }

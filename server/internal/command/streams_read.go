@@ -142,7 +142,7 @@ func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 	ids = c.stream.ids[:0]
 	for i := o.keyAt; i < o.keyAt+o.keys; i++ {
 		r := c.ref(i)
-		it := c.read(r)
+		it := c.lookupRead(r)
 		if wrongType(c, it, store.TypeStream) {
 			return nil, false
 		}
@@ -157,7 +157,7 @@ func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 		}
 		ids = append(ids, id)
 	}
-	keepIDs(c, ids)
+	recycleIDs(c, ids)
 	return ids, true
 }
 
@@ -219,22 +219,22 @@ func readStreams(c *Ctx, ofGroup bool) {
 		return
 	}
 	at, served := len(c.Out.B), 0
-	again := repeats{start: at, limit: c.Table.Limits.LongReply}
+	guard := repeatGuard{start: at, limit: c.Table.Limits.LongReply}
 	// Check for repeats now, because deliveries cannot be undone once the reply is long.
 	if ofGroup && slices.Contains(ids, store.MaxStreamID) {
-		if o.keys > 2 && historiesRepeat(c, &o, ids, &again) {
+		if o.keys > 2 && rejectRepeatedHistories(c, &o, ids, &guard) {
 			return
 		}
-		again.looked = true
+		guard.checked = true
 	}
 	for i, id := range ids {
-		if ofGroup && o.blocks && id == store.MaxStreamID && queuesUp(c, c.ref(o.keyAt+i)) {
+		if ofGroup && o.blocks && id == store.MaxStreamID && mustQueue(c, c.ref(o.keyAt+i)) {
 			continue // new entries go to earlier waiters first
 		}
 		if serveStream(c, &o, o.keyAt+i, id) {
 			served++
 		}
-		if again.long(&c.Out) && again.tooManyAlike(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
+		if guard.needsCheck(&c.Out) && guard.rejectByAverage(&c.Out, c.Args[o.keyAt:o.keyAt+o.keys], i+1) {
 			return
 		}
 	}
@@ -270,11 +270,11 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 // blockRead blocks the call, with "$" resolved to the current last ID. As in Redis, "+" stays unresolved, so that it
 // means the last entry at the time of serving.
 func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
-	if !mayBlock(c) || hasWaited(c) {
+	if !mayBlock(c) || wasBlocked(c) {
 		c.Block(Wait{}) // the Wait is ignored in these cases
 		return
 	}
-	w := Wait{Type: store.TypeStream, Millis: o.millis, Gone: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
+	w := Wait{Type: store.TypeStream, Millis: o.millis, WakeOnDelete: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}
 	for i, arg := range c.Args {
 		w.Args[i] = bytes.Clone(arg)
 	}
@@ -298,20 +298,20 @@ func readHead(c *Ctx, key []byte) {
 
 // serveRead is serveStream for XREAD.
 func serveRead(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
-	s := asStream(findAsRead(c, c.ref(i)))
+	s := asStream(lookupWriteNotifyMiss(c, c.ref(i)))
 	if s == nil || !hasNew(s, after) {
 		return false
 	}
 	readHead(c, c.Args[i])
 	from, _ := after.Next()
-	streamEntries(c, s, from, store.MaxStreamID, o.count, false)
+	replyStreamEntries(c, s, from, store.MaxStreamID, o.count, false)
 	return true
 }
 
 // serveGroup is serveStream for XREADGROUP. It delivers new entries or the consumer's history, and replicates that.
 func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	r := c.ref(i)
-	s := asStream(c.find(r))
+	s := asStream(c.lookupWrite(r))
 	g := s.Group(o.group)
 	consumer := touchConsumer(c, r, g, o.consumer)
 	history := after != store.MaxStreamID
@@ -344,7 +344,7 @@ func serveNew(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, to *st
 			g.Delivered(id)
 			moved = true
 		}
-		streamEntry(c, &it)
+		replyStreamEntry(c, &it)
 		if !o.noack {
 			g.Deliver(id, to, c.Now, 1)
 			w.add(id, 1)
@@ -372,7 +372,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 		}
 		after = p.ID
 		if it := s.Iter(p.ID, p.ID, false); it.Next() {
-			streamEntry(c, &it)
+			replyStreamEntry(c, &it)
 			count := store.OneMore(p.Count)
 			g.Deliver(p.ID, of, c.Now, count)
 			w.add(p.ID, count)

@@ -77,7 +77,7 @@ func TestStreamReadsAllocateNothing(t *testing.T) {
 }
 
 // A read or claim that returns nothing must reset the consumer's idle time, but not its inactive time.
-func TestWhoAsksIsNotIdle(t *testing.T) {
+func TestEmptyReadResetsIdleTime(t *testing.T) {
 	cl := newCluster(1)
 	for _, line := range []string{"XADD k 1-1 f v", "XGROUP CREATE k g 0", "XREADGROUP GROUP g c STREAMS k >"} {
 		if reply := cl.text(line); reply[0] == '-' {

@@ -17,8 +17,8 @@ func TestClaimsThatRepeat(t *testing.T) {
 	cl.text("XREADGROUP GROUP g me STREAMS s >")
 	cl.text("XADD s 2-1 f new")
 	was := len(cl.sinks[0].effects)
-	wantReply(t, cl, "XCLAIM s g you 0"+strings.Repeat(" 1-1", many), "-"+ErrRepeats)
-	wantReply(t, cl, "XREADGROUP GROUP g me STREAMS s"+strings.Repeat(" s", many)+" >"+strings.Repeat(" 0", many), "-"+ErrRepeats)
+	wantReply(t, cl, "XCLAIM s g you 0"+strings.Repeat(" 1-1", many), "-"+ErrTooManyRepeats)
+	wantReply(t, cl, "XREADGROUP GROUP g me STREAMS s"+strings.Repeat(" s", many)+" >"+strings.Repeat(" 0", many), "-"+ErrTooManyRepeats)
 	if now := len(cl.sinks[0].effects); now != was {
 		t.Errorf("%d effects of what was refused", now-was)
 	}

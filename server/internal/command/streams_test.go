@@ -16,7 +16,7 @@ import (
 )
 
 // streamHeavy biases a workload towards streams, because groups need many commands to reach interesting states.
-var oftenStreams = slices.Repeat([]redisoracle.Family{redisoracle.Streams}, 40)
+var streamHeavy = slices.Repeat([]redisoracle.Family{redisoracle.Streams}, 40)
 
 // streamContents returns a canonical text form of a stream, without the consumers' timestamps.
 func streamContents(it store.Item) string {

@@ -6,8 +6,8 @@ func stringRows() []*Row {
 			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Sets the value of a key, whatever it was before.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).noted(
-				"Returns the old value only with `GET`").varying(setKeyFlags)},
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).withNotes(
+				"Returns the old value only with `GET`").withFlagsFor(setKeyFlags)},
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("value"),
@@ -42,7 +42,7 @@ func stringRows() []*Row {
 			Name: "getex", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Gets the value of a key. Can change when it expires, too.",
-			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).noted(
+			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
 				"Can change when the value expires")},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -56,7 +56,7 @@ func stringRows() []*Row {
 			Fn: stringGetex,
 		},
 		{
-			Name: "getdel", Arity: 2, Flags: Write | Frees | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
+			Name: "getdel", Arity: 2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Gets the value of a key, and deletes the key.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},

@@ -30,7 +30,7 @@ func stringDecrby(c *Ctx) {
 
 func incrementBy(c *Ctx, delta int64) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -56,7 +56,7 @@ func incrementBy(c *Ctx, delta int64) {
 // stringIncrbyfloat implements INCRBYFLOAT. It replicates the result, so that all replicas hold the same digits.
 func stringIncrbyfloat(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -74,7 +74,7 @@ func stringIncrbyfloat(c *Ctx) {
 	if len(sum) > store.EmbstrMax {
 		enc = store.EncRaw
 	}
-	c.byValue()
+	c.replicateByValue()
 	c.setAs(r, it, sum, enc, at)
 	notifyWrite(c, store.EventString, "incrbyfloat", r, it)
 	c.Out.Bulk(sum)

@@ -7,7 +7,7 @@ import (
 )
 
 func stringStrlen(c *Ctx) {
-	switch it := c.read(c.ref(1)); {
+	switch it := c.lookupRead(c.ref(1)); {
 	case wrongType(c, it, store.TypeString):
 	case it.Exists():
 		c.Out.Int(int64(it.Len()))
@@ -18,7 +18,7 @@ func stringStrlen(c *Ctx) {
 
 func stringAppend(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -33,7 +33,7 @@ func stringAppend(c *Ctx) {
 		return
 	}
 	notify(c, store.EventString, "append", r)
-	changesPart(c, it, size, size)
+	saveRangeForUndo(c, it, size, size)
 	if size == 0 && len(c.Args[2]) >= longArgument { // the store may adopt a pre-sent value without copying
 		c.eff.changed = true
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
@@ -55,7 +55,7 @@ func stringGetrange(c *Ctx) {
 	if !ok {
 		return
 	}
-	it := c.read(c.ref(1))
+	it := c.lookupRead(c.ref(1))
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -91,7 +91,7 @@ func stringSetrange(c *Ctx) {
 		return
 	}
 	r, part := c.ref(1), c.Args[3]
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeString) {
 		return
 	}
@@ -110,7 +110,7 @@ func stringSetrange(c *Ctx) {
 	if !it.Exists() {
 		it = c.setAs(r, it, nil, store.EncRaw, 0)
 	}
-	changesPart(c, it, int(offset), int(offset)+len(part))
+	saveRangeForUndo(c, it, int(offset), int(offset)+len(part))
 	_, value := c.resize(r, it, max(size, int(offset)+len(part)))
 	copy(value[offset:], part)
 	c.Out.Int(int64(len(value)))

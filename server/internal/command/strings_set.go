@@ -59,7 +59,7 @@ func expiryOption(arg []byte) (expiryUnit, bool) {
 func stringSet(c *Ctx) {
 	r := c.ref(1)
 	if len(c.Args) == 3 {
-		putString(c, r, c.find(r), c.Args[2], 0)
+		putString(c, r, c.lookupWrite(r), c.Args[2], 0)
 		c.Out.OK()
 		return
 	}
@@ -75,11 +75,11 @@ func stringSet(c *Ctx) {
 	}
 	var it store.Item
 	if o.get {
-		if it = c.read(r); !replyValue(c, it) {
+		if it = c.lookupRead(r); !replyValue(c, it) {
 			return
 		}
 	} else {
-		it = c.find(r)
+		it = c.lookupWrite(r)
 	}
 	if o.nx && it.Exists() || o.xx && !it.Exists() {
 		if !o.get {
@@ -90,7 +90,7 @@ func stringSet(c *Ctx) {
 	if o.keepTTL && it.Exists() {
 		at = it.ExpireAt()
 	}
-	c.byValue()
+	c.replicateByValue()
 	putString(c, r, it, c.Args[2], at)
 	if o.expiry != 0 {
 		notify(c, store.EventGeneric, "expire", r)
@@ -114,7 +114,7 @@ func replyValue(c *Ctx, it store.Item) (ok bool) {
 }
 
 func stringGet(c *Ctx) {
-	if it := c.read(c.ref(1)); !lendString(c, it) {
+	if it := c.lookupRead(c.ref(1)); !replyZeroCopy(c, it) {
 		replyValue(c, it)
 	}
 }
@@ -125,7 +125,7 @@ func stringGetex(c *Ctx) {
 		return
 	}
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	if !it.Exists() {
 		c.Out.Null()
 		return
@@ -140,9 +140,9 @@ func stringGetex(c *Ctx) {
 		}
 	}
 	c.Out.Bulk(it.Value())
-	c.byValue()
+	c.replicateByValue()
 	switch {
-	case o.expiry != 0 && !o.unit.relative() && hasPassed(c, at):
+	case o.expiry != 0 && !o.unit.relative() && alreadyExpired(c, at):
 		c.del(r, it)
 		notifyDel(c, r)
 	case o.expiry != 0:
@@ -156,7 +156,7 @@ func stringGetex(c *Ctx) {
 
 func stringGetdel(c *Ctx) {
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	if replyValue(c, it) && it.Exists() {
 		c.del(r, it)
 		notifyDel(c, r)
@@ -165,7 +165,7 @@ func stringGetdel(c *Ctx) {
 
 func stringGetset(c *Ctx) {
 	r := c.ref(1)
-	it := c.read(r)
+	it := c.lookupRead(r)
 	if replyValue(c, it) {
 		putString(c, r, it, c.Args[2], 0)
 	}
@@ -173,7 +173,7 @@ func stringGetset(c *Ctx) {
 
 func stringSetnx(c *Ctx) {
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if it.Exists() {
 		c.Out.Int(0)
 		return
@@ -192,50 +192,50 @@ func setWithExpiry(c *Ctx, unit expiryUnit) {
 		return
 	}
 	r := c.ref(1)
-	c.byValue()
-	putString(c, r, c.find(r), c.Args[3], at)
+	c.replicateByValue()
+	putString(c, r, c.lookupWrite(r), c.Args[3], at)
 	notify(c, store.EventGeneric, "expire", r)
 	c.Out.OK()
 }
 
 func stringMget(c *Ctx) {
-	again := repeats{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
+	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
-		if it := c.read(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
+		if it := c.lookupRead(c.ref(i)); it.Exists() && it.Type() == store.TypeString {
 			val := it.Value()
-			if len(val) > growAhead && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &again) {
+			if len(val) > preallocThreshold && cap(c.Out.B)-len(c.Out.B) < len(val) && !growForAll(c, i, &guard) {
 				return
 			}
 			c.Out.Bulk(val)
 		} else {
 			c.Out.Null()
 		}
-		if again.long(&c.Out) && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
+		if guard.needsCheck(&c.Out) && guard.reject(&c.Out, c.Args[1:], c.stringSize) {
 			return
 		}
 	}
 }
 
 // preallocThreshold is the size in bytes from which a reply is allocated at once, to avoid repeated copies.
-const growAhead = 1 << 20
+const preallocThreshold = 1 << 20
 
 // growReply preallocates n more bytes of output, if n is large.
 func growReply(c *Ctx, n int) {
 	const header = 64 // bytes of framing
-	if n > growAhead {
+	if n > preallocThreshold {
 		c.Out.B = slices.Grow(c.Out.B, n+header)
 	}
 }
 
 // growForAll preallocates output for the values of c.Args[i:]. It returns false after rejecting too many repeats.
-func growForAll(c *Ctx, i int, again *repeats) bool {
+func growForAll(c *Ctx, i int, guard *repeatGuard) bool {
 	const header = 16 // bytes of framing per value
 	n := 0
 	for ; i < len(c.Args); i++ {
 		n += c.stringSize(c.Args[i]) + header
 	}
-	if n > c.Table.Limits.LongReply && again.tooMany(&c.Out, c.Args[1:], c.stringSize) {
+	if n > c.Table.Limits.LongReply && guard.reject(&c.Out, c.Args[1:], c.stringSize) {
 		return false
 	}
 	growReply(c, n)
@@ -249,7 +249,7 @@ func stringMset(c *Ctx) {
 
 func stringMsetnx(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
-		if c.find(c.ref(i)).Exists() {
+		if c.lookupWrite(c.ref(i)).Exists() {
 			c.Out.Int(0)
 			return
 		}
@@ -261,7 +261,7 @@ func stringMsetnx(c *Ctx) {
 func setPairs(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		r := c.ref(i)
-		putString(c, r, c.find(r), c.Args[i+1], 0)
+		putString(c, r, c.lookupWrite(r), c.Args[i+1], 0)
 	}
 }
 
@@ -279,6 +279,6 @@ func setKeyFlags(args [][]byte) KeyFlag {
 func putString(c *Ctx, r store.Ref, it store.Item, val []byte, at int64) {
 	c.set(r, it, val, at)
 	if c.KS.Events() != nil { // notifyWrite, inlined by hand for this hot path
-		eventOfWrite(c, store.EventString, "set", r, it)
+		emitWriteEvent(c, store.EventString, "set", r, it)
 	}
 }

@@ -12,10 +12,10 @@ import (
 type Table struct {
 	Limits Limits // may be changed only before the first command runs
 
-	rows  []*Row // commands, by name
-	all   []*Row // commands and subcommands, by Index
-	index index
-	inner index // index, plus the node-to-node commands
+	rows     []*Row // commands, by name
+	all      []*Row // commands and subcommands, by Index
+	index    index
+	internal index // index, plus the node-to-node commands
 }
 
 // NewTable builds the command table, and panics on a malformed row. admin is admin.Rows(), or nil for data commands
@@ -52,17 +52,17 @@ func newTable(rows []*Row) *Table {
 		t.add(r, nil)
 	}
 	t.index = newIndex(t.rows)
-	t.inner = t.index
+	t.internal = t.index
 	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
-		t.inner = newIndex(append(append(t.innerRows(), t.lookoutRow(), t.trackRow(), t.convoyRow()), t.rows...))
+		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.pipelineGroupRow()), t.rows...))
 	}
 	return t
 }
 
 func (t *Table) add(r, parent *Row) {
-	r.parent, r.full = parent, r.Name
+	r.parent, r.fullName = parent, r.Name
 	if parent != nil {
-		r.full = parent.Name + "|" + r.Name
+		r.fullName = parent.Name + "|" + r.Name
 		if r.Group == "" {
 			r.Group = parent.Group
 		}
@@ -85,8 +85,8 @@ func (t *Table) add(r, parent *Row) {
 	}
 	r.number = len(t.all)
 	t.all = append(t.all, r)
-	if err := r.check(); err != "" {
-		panic("command: row " + r.full + ": " + err)
+	if err := r.validate(); err != "" {
+		panic("command: row " + r.fullName + ": " + err)
 	}
 	if len(r.Sub) > 0 {
 		for _, sub := range r.Sub {
@@ -103,7 +103,7 @@ var Groups = []string{
 }
 
 // validate returns what is wrong with the row, or "".
-func (r *Row) check() string {
+func (r *Row) validate() string {
 	switch {
 	case r.Name == "" || r.Name != strings.ToLower(r.Name):
 		return "the name is not in lower case"
@@ -117,19 +117,19 @@ func (r *Row) check() string {
 		return "a subcommand has subcommands"
 	case r.Has(Write) && r.Has(ReadOnly):
 		return "both write and readonly"
-	case r.Route == Everywhere && r.PartFn == nil:
+	case r.Route == AllPrimaries && r.PartFn == nil:
 		return "an Everywhere row has no PartFn"
-	case r.Route == Everywhere && r.keyed != keyNone:
+	case r.Route == AllPrimaries && r.keyed != keyNone:
 		return "an Everywhere row has keys"
-	case r.Route == Everywhere && r.Has(Write) != (r.ApplyFn != nil):
+	case r.Route == AllPrimaries && r.Has(Write) != (r.ApplyFn != nil):
 		return "an Everywhere row that writes needs an ApplyFn"
-	case r.Route != Everywhere && r.Fn == nil && len(r.Sub) == 0 && !r.Has(Unqueued):
+	case r.Route != AllPrimaries && r.Fn == nil && len(r.Sub) == 0 && !r.Has(NoQueue):
 		return "no Fn"
 	case r.Route == ByKey && r.keyed == keyNone && r.Fn != nil:
 		return "routed by key and has none"
 	case (r.Join == JoinCustom) != (r.JoinFn != nil):
 		return "JoinFn and Join disagree"
-	case r.Join == JoinNone && (r.Route == Everywhere || r.Split == SplitKeys || r.Split == SplitPairs):
+	case r.Join == JoinNone && (r.Route == AllPrimaries || r.Split == SplitKeys || r.Split == SplitPairs):
 		return "split, but not joined"
 	case (r.Split == SplitGet) != (r.Gather != nil):
 		return "Gather and Split disagree"
@@ -140,13 +140,13 @@ func (r *Row) check() string {
 	case r.Split == SplitPairs && (r.FirstKey != 1 || r.LastKey != -1 || r.KeyStep != 2):
 		return "SplitPairs, but the arguments are not pairs"
 	}
-	if err := r.checkKeys(); err != "" {
+	if err := r.validateKeys(); err != "" {
 		return err
 	}
-	return checkParams(r.Params, len(r.Specs))
+	return validateParams(r.Params, len(r.Specs))
 }
 
-func (r *Row) checkKeys() string {
+func (r *Row) validateKeys() string {
 	first := 1
 	if r.parent != nil {
 		first = 2
@@ -164,7 +164,7 @@ func (r *Row) checkKeys() string {
 		return "keys without specs"
 	case r.Keys != nil && !r.Has(MovableKeys):
 		return "Keys without MovableKeys"
-	case r.SlotArg != nil && (r.Route != Here || r.keyed != keyNone):
+	case r.SlotArg != nil && (r.Route != Local || r.keyed != keyNone):
 		return "SlotArg in a row with keys or another route"
 	}
 	for i := range r.Specs {
@@ -175,7 +175,7 @@ func (r *Row) checkKeys() string {
 	return ""
 }
 
-func checkParams(params []Param, specs int) string {
+func validateParams(params []Param, specs int) string {
 	for i := range params {
 		p := &params[i]
 		switch {
@@ -188,7 +188,7 @@ func checkParams(params []Param, specs int) string {
 		case p.Type == TypePureToken && p.Token == "":
 			return "parameter " + p.Name + " is a token without a word"
 		}
-		if err := checkParams(p.Sub, specs); err != "" {
+		if err := validateParams(p.Sub, specs); err != "" {
 			return err
 		}
 	}
@@ -209,7 +209,7 @@ func (t *Table) At(index int) *Row { return t.all[index] }
 func (t *Table) Lookup(args [][]byte) *Row { return t.index.lookup(args) }
 
 // LookupInternal is like Lookup, but also finds node-to-node commands, such as encoded transactions.
-func (t *Table) LookupInner(args [][]byte) *Row { return t.inner.lookup(args) }
+func (t *Table) LookupInternal(args [][]byte) *Row { return t.internal.lookup(args) }
 
 func (x *index) lookup(args [][]byte) *Row {
 	r := x.find(args[0])
@@ -236,7 +236,7 @@ func (t *Table) CheckError(args [][]byte) string {
 		if r.ArityOK(len(args)) {
 			return ""
 		}
-		return "ERR wrong number of arguments for '" + r.full + "' command"
+		return "ERR wrong number of arguments for '" + r.fullName + "' command"
 	}
 	if t.index.find(args[0]) != nil {
 		return OneLine(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.",

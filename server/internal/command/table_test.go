@@ -86,8 +86,8 @@ func TestMalformedRows(t *testing.T) {
 		"since":           func(r *Row) { r.Since = "" },
 		"no Fn":           func(r *Row) { r.Fn = nil },
 		"both write":      func(r *Row) { r.Flags = Write | ReadOnly },
-		"PartFn":          func(r *Row) { r.Route = Everywhere },
-		"has keys":        func(r *Row) { r.Route, r.PartFn, r.Join = Everywhere, fn, JoinOK },
+		"PartFn":          func(r *Row) { r.Route = AllPrimaries },
+		"has keys":        func(r *Row) { r.Route, r.PartFn, r.Join = AllPrimaries, fn, JoinOK },
 		"has none":        func(r *Row) { r.FirstKey, r.LastKey, r.KeyStep = 0, 0, 0 },
 		"JoinFn":          func(r *Row) { r.Join = JoinCustom },
 		"not joined":      func(r *Row) { r.Split = SplitKeys },
@@ -96,7 +96,7 @@ func TestMalformedRows(t *testing.T) {
 		"pairs":           func(r *Row) { r.Split, r.Join = SplitPairs, JoinOK },
 		"first key or":    func(r *Row) { r.FirstKey, r.LastKey = 2, 2 },
 		"the last key":    func(r *Row) { r.LastKey = 5 },
-		"no first key":    func(r *Row) { r.Route, r.FirstKey = Here, 0 },
+		"no first key":    func(r *Row) { r.Route, r.FirstKey = Local, 0 },
 		"without specs":   func(r *Row) { r.Specs = nil },
 		"MovableKeys":     func(r *Row) { r.Keys = func(_ [][]byte, dst []int) ([]int, error) { return dst, nil } },
 		"names no key":    func(r *Row) { r.Params = []Param{KeyParam("key", 1)} },
@@ -107,7 +107,7 @@ func TestMalformedRows(t *testing.T) {
 		"needs an ApplyFn": func(r *Row) {
 			*r = Row{
 				Name: "x", Arity: 1, Group: "string", Summary: "s", Since: "1",
-				Route: Everywhere, Fanout: Fanout{Join: JoinOK, PartFn: fn}, Flags: Write,
+				Route: AllPrimaries, Fanout: Fanout{Join: JoinOK, PartFn: fn}, Flags: Write,
 			}
 		},
 	} {

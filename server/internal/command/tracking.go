@@ -17,7 +17,7 @@ type TrackingConn interface {
 type TrackingNode interface {
 	Tracking() *tracking.Tracker
 	// ResolveRedirect locates a REDIRECT target on any node, and reports whether it exists. It may block for seconds.
-	Aim(id uint64) bool
+	ResolveRedirect(id uint64) bool
 }
 
 // Redirect returns the reply to CLIENT GETREDIR. t is nil if tracking is off.
@@ -34,7 +34,7 @@ const trackName = "track-key"
 
 func (t *Table) trackRow() *Row {
 	return &Row{
-		Name: trackName, entry: entry{full: trackName, keyed: keyOne, number: t.Len()}, Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
+		Name: trackName, entry: entry{fullName: trackName, keyed: keyOne, number: t.Len()}, Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, Group: "generic",
 		Fn: trackKey,
 	}
 }

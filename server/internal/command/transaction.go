@@ -19,34 +19,34 @@ import (
 // deduplication work as for any command. The name says whether the transaction writes and whether it may allocate.
 
 // internalKind identifies a node-to-node command. Clients cannot call these.
-type innerKind int
+type internalKind int
 
 const (
-	execReads  innerKind = iota // no command writes
-	execWrites                  // writes, but no command is DenyOOM
-	execFills
-	execAll    // has a keyspace-wide command: see transaction_keyspace.go
-	execOwn    // one node's part of a keyspace-wide read, whose slots are already locked
-	watchMarks // starts watching keys
-	watchEnds  // stops watching keys
-	imageOf    // returns a key's image; only inside a transaction
-	resultFrom // returns the image of a command's result; only inside a transaction
-	eventsOf   // emits a key's keyspace events; only inside a transaction
+	execReads  internalKind = iota // no command writes
+	execWrites                     // writes, but no command is DenyOOM
+	execAllocates
+	execAllSlots   // has a keyspace-wide command: see transaction_keyspace.go
+	execReadsOwned // one node's part of a keyspace-wide read, whose slots are already locked
+	watchMarks     // starts watching keys
+	watchEnds      // stops watching keys
+	execImage      // returns a key's image; only inside a transaction
+	execResult     // returns the image of a command's result; only inside a transaction
+	execEvents     // emits a key's keyspace events; only inside a transaction
 )
 
-var innerNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execFills: "exec-fills", execAll: "exec-all", execOwn: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", imageOf: "exec-image", resultFrom: "exec-result", eventsOf: "exec-events"}
+var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events"}
 
 // The bits of a plan entry's info byte.
 const (
-	planDB      = 0x0f // mask of the database number
-	planProto3  = 0x10 // the reply is written in RESP3
-	planWatched = 0x20 // the entry is a watched key
-	planMade    = 0x40 // the planner derived the command from a client's: see image.go
-	planSorts   = 0x80 // on the first entry: some command is a SORT or a script, and may use undeclared keys
+	planDB             = 0x0f // mask of the database number
+	planProto3         = 0x10 // the reply is written in RESP3
+	planWatched        = 0x20 // the entry is a watched key
+	planGenerated      = 0x40 // the planner derived the command from a client's: see image.go
+	planUndeclaredKeys = 0x80 // on the first entry: some command is a SORT or a script, and may use undeclared keys
 )
 
 // internalRows returns the node-to-node commands. Statistics count them as their client-facing equivalents.
-func (t *Table) innerRows() []*Row {
+func (t *Table) internalRows() []*Row {
 	keys := func(args [][]byte, dst []int) ([]int, error) { return t.transactionKeys(args, dst, false) }
 	wideKeys := func(args [][]byte, dst []int) ([]int, error) { return t.transactionKeys(args, dst, true) }
 	resultKeys := func(args [][]byte, dst []int) ([]int, error) {
@@ -54,40 +54,40 @@ func (t *Table) innerRows() []*Row {
 		if row == nil || !row.ArityOK(len(args)-1) || row.Route != ByKey {
 			return dst, errPlan
 		}
-		pos, _, err := row.sourcesAndTarget(args[1:], dst)
+		pos, _, err := row.sourcesAndDestination(args[1:], dst)
 		for i := len(dst); i < len(pos); i++ {
 			pos[i]++
 		}
 		return pos, err
 	}
 	rows := []*Row{
-		execReads:  {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: keys, Fn: transact},
-		execWrites: {Arity: -2, Flags: Write | Frees | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}},
+		execReads:  {Arity: -2, Flags: ReadOnly | MovableKeys, Keys: keys, Fn: runTransaction},
+		execWrites: {Arity: -2, Flags: Write | FreesMemory | MovableKeys, Keys: keys, Fn: runTransaction, Block: Block{consumes: t.transactionConsumes}},
 		// Each queued command checks shard capacity itself.
-		execFills:  {Arity: -2, Flags: Write | Frees | DenyOOM | MovableKeys, Keys: keys, Fn: transact, Block: Block{takes: t.transactionTakes}},
-		execAll:    {Arity: -2, Flags: Write | Frees | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
-		execOwn:    {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: transact},
-		watchMarks: {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: markKeys},
-		watchEnds:  {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
-		imageOf:    {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: imageKey},
-		resultFrom: {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: resultOf},
-		eventsOf:   {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: tellEvents},
+		execAllocates:  {Arity: -2, Flags: Write | FreesMemory | DenyOOM | MovableKeys, Keys: keys, Fn: runTransaction, Block: Block{consumes: t.transactionConsumes}},
+		execAllSlots:   {Arity: -2, Flags: Write | FreesMemory | MovableKeys | allSlots, Keys: wideKeys, Fn: runTransaction},
+		execReadsOwned: {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: runTransaction},
+		watchMarks:     {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: markKeys},
+		watchEnds:      {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
+		execImage:      {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: replyImage},
+		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
+		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execFills: "exec", execAll: "exec", execOwn: "exec", watchMarks: "watch", watchEnds: "unwatch", imageOf: "dump", resultFrom: "dump", eventsOf: "dump",
+			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchMarks: "watch", watchEnds: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump",
 		}[kind]))
-		r.Name, r.full, r.number, r.Group, r.keyed = innerNames[kind], same.full, same.number, same.Group, keyMany
+		r.Name, r.fullName, r.number, r.Group, r.keyed = internalNames[kind], same.fullName, same.number, same.Group, keyMany
 	}
-	rows[imageOf].keyed, rows[eventsOf].keyed = keyOne, keyOne
+	rows[execImage].keyed, rows[execEvents].keyed = keyOne, keyOne
 	return rows
 }
 
 // IsInternal reports whether the row is a node-to-node transaction command.
-func (r *Row) IsInner() bool { return r.Fn != nil && r.Group == "transactions" }
+func (r *Row) IsInternal() bool { return r.Fn != nil && r.Group == "transactions" }
 
 // IsTransaction reports whether the row is an encoded MULTI/EXEC transaction.
-func (r *Row) IsTransaction() bool { return r.IsInner() && r.Keys != nil }
+func (r *Row) IsTransaction() bool { return r.IsInternal() && r.Keys != nil }
 
 // planReader iterates over the commands of an encoded transaction.
 type planReader struct {
@@ -95,10 +95,10 @@ type planReader struct {
 	plan []byte
 	end  int // where args ends in all
 
-	info uint8
-	at   int      // where args begins in all
-	args [][]byte // the current command
-	bad  bool
+	info      uint8
+	at        int      // where args begins in all
+	args      [][]byte // the current command
+	malformed bool
 }
 
 func readPlan(args [][]byte) planReader {
@@ -110,12 +110,12 @@ func readPlan(args [][]byte) planReader {
 // next advances to the next command. It returns false at the end, or if the plan is malformed.
 func (p *planReader) next() bool {
 	if len(p.plan) == 0 {
-		p.bad = p.bad || p.end != len(p.all)
+		p.malformed = p.malformed || p.end != len(p.all)
 		return false
 	}
 	n, size := binary.Uvarint(p.plan[1:])
 	if size <= 0 || n == 0 || n > uint64(len(p.all)-p.end) {
-		p.bad = true
+		p.malformed = true
 		return false
 	}
 	p.info, p.plan = p.plan[0], p.plan[1+size:]
@@ -126,11 +126,11 @@ func (p *planReader) next() bool {
 
 func (p *planReader) watched() bool { return p.info&planWatched != 0 }
 
-func (p *planReader) made() bool { return p.info&planMade != 0 }
+func (p *planReader) generated() bool { return p.info&planGenerated != 0 }
 
-func (t *Table) planned(p *planReader) *Row {
-	if name := string(p.args[0]); p.made() && (name == innerNames[imageOf] || name == innerNames[resultFrom] || name == innerNames[eventsOf]) {
-		return t.inner.find(p.args[0])
+func (t *Table) plannedRow(p *planReader) *Row {
+	if name := string(p.args[0]); p.generated() && (name == internalNames[execImage] || name == internalNames[execResult] || name == internalNames[execEvents]) {
+		return t.internal.find(p.args[0])
 	}
 	return t.Lookup(p.args)
 }
@@ -145,8 +145,8 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 			dst = append(dst, p.at)
 			continue
 		}
-		row := t.planned(&p)
-		if row == nil || !row.Queueable() && (!wide || row.Route != Everywhere) || !row.ArityOK(len(p.args)) {
+		row := t.plannedRow(&p)
+		if row == nil || !row.Queueable() && (!wide || row.Route != AllPrimaries) || !row.ArityOK(len(p.args)) {
 			return dst, errPlan
 		}
 		from := len(dst)
@@ -159,7 +159,7 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 		}
 		dst = keys
 	}
-	if p.bad {
+	if p.malformed {
 		return dst, errPlan
 	}
 	return dst, nil
@@ -187,21 +187,21 @@ func (t *Table) Plan(list []Planned, args [][]byte) (_ []Planned, ok bool) {
 			next.Proto = 3
 		}
 		if !p.watched() {
-			if next.Row = t.Lookup(p.args); next.Row == nil || p.made() {
+			if next.Row = t.Lookup(p.args); next.Row == nil || p.generated() {
 				return nil, false
 			}
 		}
 		list = append(list, next)
 	}
-	return list, !p.bad
+	return list, !p.malformed
 }
 
-func (t *Table) transactionTakes(args [][]byte) bool {
+func (t *Table) transactionConsumes(args [][]byte) bool {
 	for p := readPlan(args); p.next(); {
 		if p.watched() {
 			continue
 		}
-		if row := t.planned(&p); row != nil && row.Takes(p.args) {
+		if row := t.plannedRow(&p); row != nil && row.Consumes(p.args) {
 			return true
 		}
 	}
@@ -212,11 +212,11 @@ func (t *Table) transactionTakes(args [][]byte) bool {
 func (r *Row) Queueable() bool { return r.Route == ByKey && r.keyed != keyNone }
 
 // runTransaction executes an encoded transaction under the latches of all its keys.
-func transact(c *Ctx) {
-	whole := c.Row
+func runTransaction(c *Ctx) {
+	outer := c.Row
 	p := readPlan(c.Args)
-	if len(p.plan) > 0 && p.plan[0]&planWatched != 0 && c.Notes == nil && c.Table.HasScripts(c.Args) {
-		defer watchOn(c, p)()
+	if len(p.plan) > 0 && p.plan[0]&planWatched != 0 && c.UndoLog == nil && c.Table.HasScripts(c.Args) {
+		defer retainWatches(c, p)()
 	}
 	count, changed := 0, false
 	for q := p; q.next(); {
@@ -230,22 +230,22 @@ func transact(c *Ctx) {
 		c.Out.NullArray()
 		return
 	}
-	if whole.Has(Write) && c.Once != nil && c.Request.Origin == 0 {
+	if outer.Has(Write) && c.Dedup != nil && c.Request.Origin == 0 {
 		var set store.LockSet
-		for _, slot := range c.locked {
+		for _, slot := range c.latchedSlots {
 			set |= c.KS.SetOf(slot)
 		}
-		if whole.Has(allSlots) {
-			set = everyLock
+		if outer.Has(allSlots) {
+			set = allLatches
 		}
-		c.eff.heldBack |= set
-		c.Once.HoldBack(set)
+		c.eff.buffered |= set
+		c.Dedup.BufferEffects(set)
 	}
 	args, db, slot, proto := c.Args, c.DB, c.Slot, c.Out.Proto
 	c.mode = modeTransaction
 	start := len(c.Out.B)
 	c.Out.Array(count)
-	noted := noteScripts(c, &p)
+	undoable := beginTxnScripts(c, &p)
 	for !c.needsTxn && p.next() {
 		if p.watched() {
 			continue
@@ -254,19 +254,19 @@ func transact(c *Ctx) {
 		if p.info&planProto3 != 0 {
 			c.Out.Proto = 3
 		}
-		row := c.Table.planned(&p)
+		row := c.Table.plannedRow(&p)
 		if row.Has(ReadOnly) && c.Table.IsLongReply(len(c.Out.B)-start) {
 			c.Out.Error(ErrLongTransaction)
 			continue
 		}
-		c.eff.made = p.made()
+		c.eff.generated = p.generated()
 		c.runQueued(row)
 	}
-	c.eff.made = false
-	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = whole, args, db, slot, proto
-	c.eff.changed, c.eff.values, c.mode = false, true, modeNormal
-	if noted {
-		settleScripts(c, start)
+	c.eff.generated = false
+	c.Row, c.Args, c.DB, c.Slot, c.Out.Proto = outer, args, db, slot, proto
+	c.eff.changed, c.eff.byValue, c.mode = false, true, modeNormal
+	if undoable {
+		finishTxnScripts(c, start)
 	}
 }
 
@@ -279,9 +279,9 @@ func (t *Table) IsLongReply(n int) bool { return n > t.Limits.LongReply }
 // runQueued runs one command of a transaction or script. c.Args and c.DB must be set, and the keys latched.
 func (c *Ctx) runQueued(row *Row) {
 	c.Row = row
-	c.begin(row)
-	if row.Route == Everywhere {
-		c.runWide(row)
+	c.resetEffects(row)
+	if row.Route == AllPrimaries {
+		c.runKeyspaceWide(row)
 		return
 	}
 	var set store.LockSet
@@ -290,7 +290,7 @@ func (c *Ctx) runQueued(row *Row) {
 		set = c.KS.SetOf(c.Slot)
 	} else {
 		pos, err := row.KeyPositions(c.Args, c.pos[:0])
-		if cap(pos) <= keepPositions {
+		if cap(pos) <= maxScratchLen {
 			c.pos = pos[:0]
 		}
 		if err != nil {
@@ -305,7 +305,7 @@ func (c *Ctx) runQueued(row *Row) {
 			}
 		}
 	}
-	if c.Stats == nil || c.eff.made {
+	if c.Stats == nil || c.eff.generated {
 		c.runLocked(row, set)
 		return
 	}
@@ -318,7 +318,7 @@ func (c *Ctx) runQueued(row *Row) {
 
 // runLocked runs the handler, unless it is a write for which the shards in set lack capacity.
 func (c *Ctx) runLocked(row *Row, set store.LockSet) {
-	if row.Flags&Write == 0 || hasRoom(c, row, set) {
+	if row.Flags&Write == 0 || checkCapacity(c, row, set) {
 		c.runHandler(row)
 	}
 }

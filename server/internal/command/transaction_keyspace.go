@@ -12,12 +12,12 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 func (r *Row) AllSlots() bool { return r.Has(allSlots) }
 
 // ReadsOwnedSlots reports whether the row is a step that reads all of the node's slots, not only those of the step.
-func (r *Row) ReadsOwn() bool { return r.Has(allSlots) && r.Has(ReadOnly) }
+func (r *Row) ReadsOwnedSlots() bool { return r.Has(allSlots) && r.Has(ReadOnly) }
 
 // KeyspaceWideTraits reports whether any keyspace-wide command of a transaction writes, and whether any is slow.
-func (t *Table) Wide(args [][]byte) (writes, slow bool) {
+func (t *Table) KeyspaceWideTraits(args [][]byte) (writes, slow bool) {
 	for p := readPlan(args); p.next(); {
-		if row := t.planned(&p); !p.watched() && row != nil && row.Route == Everywhere {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Route == AllPrimaries {
 			writes, slow = writes || row.Has(Write), slow || row.IsSlow(p.args)
 		}
 	}
@@ -26,12 +26,12 @@ func (t *Table) Wide(args [][]byte) (writes, slow bool) {
 
 // IsReadOnlyTransaction reports whether a transaction writes nothing, although publishing or a keyspace-wide command
 // gave its row the Write flag.
-func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
+func (t *Table) IsReadOnlyTransaction(row *Row, args [][]byte) bool {
 	if !row.Has(allSlots) && (!row.IsTransaction() || row.Flags&(Write|DenyOOM) != Write) {
 		return false
 	}
 	for p := readPlan(args); p.next(); {
-		if row := t.planned(&p); !p.watched() && row != nil && row.Has(Write) {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(Write) {
 			return false
 		}
 	}
@@ -39,17 +39,17 @@ func (t *Table) OnlyLooks(row *Row, args [][]byte) bool {
 }
 
 // runKeyspaceWide runs a keyspace-wide command, or the part of it that the coordinator requested.
-func (c *Ctx) runWide(row *Row) {
-	if c.eff.made {
-		c.Alone = false
+func (c *Ctx) runKeyspaceWide(row *Row) {
+	if c.eff.generated {
+		c.OnlyPart = false
 		c.invoke(row)
 		return
 	}
 	out := c.Out
-	c.Out.B, c.Alone = nil, true
+	c.Out.B, c.OnlyPart = nil, true
 	c.invoke(row)
 	part := c.Out.B
-	c.Out, c.Alone = out, false
+	c.Out, c.OnlyPart = out, false
 	c.Join(row, [][]byte{part}, nil)
 }
 
@@ -66,4 +66,4 @@ func unlockSlot(c *Ctx, slot uint16) {
 	}
 }
 
-const everyLock = ^store.LockSet(0)
+const allLatches = ^store.LockSet(0)

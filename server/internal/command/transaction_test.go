@@ -49,11 +49,11 @@ func TestTransactionKeys(t *testing.T) {
 		keys  string
 	}{
 		{ReadOnly, []string{"GET a", "LCS b c"}, "a b c"},
-		{Write | Frees, []string{"GET a", "DEL b c", "GET d"}, "a b c d"},
-		{Write | Frees | DenyOOM, []string{"DEL a", "ZUNIONSTORE b 2 c d", "BLPOP e f 0", "ZUNION x y"}, "a b c d e f"},
+		{Write | FreesMemory, []string{"GET a", "DEL b c", "GET d"}, "a b c d"},
+		{Write | FreesMemory | DenyOOM, []string{"DEL a", "ZUNIONSTORE b 2 c d", "BLPOP e f 0", "ZUNION x y"}, "a b c d e f"},
 	} {
 		args := request(t, c.lines...)
-		row := testTable.LookupInner(args)
+		row := testTable.LookupInternal(args)
 		if row == nil || testTable.Lookup(args) != nil {
 			t.Fatalf("%q: %s is not for nodes alone", c.lines, args[0])
 		}
@@ -75,7 +75,7 @@ func TestTransactionEffects(t *testing.T) {
 	cl := newCluster(1)
 	cl.nodes[0].Watcher = noWatcher{}
 	args := request(t, "SET a 1", "INCR a", "GET a", "LPUSH a x", "SET b 2 EX 100")
-	row := testTable.LookupInner(args)
+	row := testTable.LookupInternal(args)
 	reply := string(cl.on(0, args, func(c *Ctx) { c.Execute(row) }))
 	if want := "*5\r\n+OK\r\n:2\r\n$1\r\n2\r\n"; !strings.HasPrefix(reply, want) {
 		t.Errorf("got %q, want %q...", reply, want)
@@ -102,7 +102,7 @@ func TestWatchedFieldExpires(t *testing.T) {
 	var rd resp.Reader
 	rd.Feed(q.Request())
 	cmd, _, _ := rd.Next()
-	cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInner(cmd.Args)) })
+	cl.on(0, cmd.Args, func(c *Ctx) { c.Execute(testTable.LookupInternal(cmd.Args)) })
 	if got := cl.sinks[0].effects; len(got) != 1 || got[0].String() != `0: ["HDEL" "h" "f"]` {
 		t.Errorf("effects: %v", got)
 	}
@@ -119,7 +119,7 @@ func FuzzTransaction(f *testing.F) {
 		if len(args) < 2 {
 			return
 		}
-		row := testTable.LookupInner(args)
+		row := testTable.LookupInternal(args)
 		if row == nil || !row.IsTransaction() {
 			return
 		}
@@ -143,7 +143,7 @@ func TestLongTransaction(t *testing.T) {
 		lines[i] = "SET " + strconv.Itoa(i) + " " + value
 	}
 	args := request(t, lines...)
-	if len(args) != 1+3*len(lines)+1 || string(args[0]) != innerNames[execFills] {
+	if len(args) != 1+3*len(lines)+1 || string(args[0]) != internalNames[execAllocates] {
 		t.Fatalf("%d arguments of %s", len(args), args[0])
 	}
 	for i := range lines {

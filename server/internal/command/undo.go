@@ -7,56 +7,56 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 //
 // Every logged slot must end with Rollback, Commit or Abandon, called under the slot's latch. Until then nothing else
 // may change its keys, and their old values may stay in memory.
-type Notes struct {
-	store store.Notes
-	news  untold // published on commit
+type UndoLog struct {
+	store    store.Notes
+	messages pendingMessages // published on commit
 }
 
 // Bytes returns the approximate size of the log, including replaced and deleted values.
-func (n *Notes) Bytes() int { return n.store.Bytes() + n.news.bytes }
+func (u *UndoLog) Bytes() int { return u.store.Bytes() + u.messages.bytes }
 
 // Rollback restores the slot's keys and drops its entries. It emits no effects and wakes no blocked commands.
-func (n *Notes) Undo(c *Ctx, slot uint16) {
-	n.store.Undo(slot, c.Now)
-	n.news.end(slot, true)
+func (u *UndoLog) Rollback(c *Ctx, slot uint16) {
+	u.store.Undo(slot, c.Now)
+	u.messages.finish(slot, true)
 }
 
 // Commit keeps the slot's changes and drops its entries.
-func (n *Notes) Forget(slot uint16) {
-	n.store.Forget(slot)
-	n.news.end(slot, false)
+func (u *UndoLog) Commit(slot uint16) {
+	u.store.Forget(slot)
+	u.messages.finish(slot, false)
 }
 
 // Abandon is Commit without publishing messages, for a slot that this node loses while the outcome is in doubt.
-func (n *Notes) Abandon(slot uint16) {
-	n.store.Forget(slot)
-	n.news.end(slot, true)
+func (u *UndoLog) Abandon(slot uint16) {
+	u.store.Forget(slot)
+	u.messages.finish(slot, true)
 }
 
 // storeLog returns the store's part of the log, with a back pointer for the notifier.
-func (n *Notes) ofStore() *store.Notes {
-	n.store.Owner = n
-	return &n.store
+func (u *UndoLog) storeLog() *store.Notes {
+	u.store.Owner = u
+	return &u.store
 }
 
 // saveKeysForUndo logs the keys of a write, and returns the shards of the call's keys. The store itself logs keys that
 // a read expires. A script's keys are logged by the commands that it calls.
-func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
+func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
 		if writes {
-			c.Notes.store.Note(c.KS, c.ref(row.FirstKey))
+			c.UndoLog.store.Note(c.KS, c.ref(row.FirstKey))
 		}
 		return c.KS.SetOf(c.Slot)
 	}
 	pos, _ := row.KeyPositions(c.Args, c.pos[:0]) // the handler reports the error
-	if cap(pos) <= keepPositions {
+	if cap(pos) <= maxScratchLen {
 		c.pos = pos[:0]
 	}
 	for _, i := range pos {
 		r := c.ref(i)
 		if writes {
-			c.Notes.store.Note(c.KS, r)
+			c.UndoLog.store.Note(c.KS, r)
 		}
 		set |= c.KS.SetOf(r.Slot)
 	}
@@ -64,25 +64,25 @@ func noteKeys(c *Ctx, row *Row) (set store.LockSet) {
 }
 
 // saveKeyForUndo logs a key that is not among the row's key positions. Call it before changing the key.
-func noteKey(c *Ctx, r store.Ref) {
-	if c.Notes != nil {
-		c.Notes.store.Note(c.KS, r)
+func saveKeyForUndo(c *Ctx, r store.Ref) {
+	if c.UndoLog != nil {
+		c.UndoLog.store.Note(c.KS, r)
 	}
 }
 
 // saveRangeForUndo logs the byte range of a string that is about to change, to avoid copying the whole string.
-func changesPart(c *Ctx, it store.Item, from, to int) {
-	if c.Notes != nil {
-		c.Notes.store.Range(it, from, to)
+func saveRangeForUndo(c *Ctx, it store.Item, from, to int) {
+	if c.UndoLog != nil {
+		c.UndoLog.store.Range(it, from, to)
 	}
 }
 
 // setUndoLogging turns the store's undo logging on or off, for changes made outside runHandler.
-func setNoting(c *Ctx, slot uint16, on bool) {
-	if c.Notes == nil {
+func setUndoLogging(c *Ctx, slot uint16, on bool) {
+	if c.UndoLog == nil {
 		return
 	}
-	n := c.Notes.ofStore()
+	n := c.UndoLog.storeLog()
 	if !on {
 		n = nil
 	}
@@ -90,17 +90,17 @@ func setNoting(c *Ctx, slot uint16, on bool) {
 }
 
 // finish rolls back or commits all slots. The caller must hold their latches.
-func (n *Notes) settle(c *Ctx, undo bool) {
-	n.news.endAll(undo)
+func (u *UndoLog) finish(c *Ctx, undo bool) {
+	u.messages.finishAll(undo)
 	for {
-		slot, ok := n.store.Any()
+		slot, ok := u.store.Any()
 		switch {
 		case !ok:
 			return
 		case undo:
-			n.Undo(c, slot)
+			u.Rollback(c, slot)
 		default:
-			n.Forget(slot)
+			u.Commit(slot)
 		}
 	}
 }

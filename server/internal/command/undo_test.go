@@ -18,12 +18,12 @@ import (
 )
 
 // tinyThresholds gives nearly every collection its large encoding.
-var smallest = store.Thresholds{
+var tinyThresholds = store.Thresholds{
 	HashEntries: 2, HashValue: 8, SetIntset: 2, SetEntries: 2, SetValue: 8, ZsetEntries: 2, ZsetValue: 8, ListSize: 3, StreamBytes: 200, StreamLength: 3, HLLSparse: 100,
 }
 
 // undoWorkload runs random transactions, and rolls back most of them.
-type undoing struct {
+type undoWorkload struct {
 	*workload
 	changed map[*Row]int // number of calls per row that changed something
 }
@@ -43,12 +43,12 @@ func TestUndo(t *testing.T) {
 			}
 			more = append(more, redisoracle.Strings) // any extra family stops the frequent flushes
 		}
-		u := &undoing{workload: work(t, seed+round, 100, false, more...), changed: changed}
-		u.ctx.KS.SetThresholds([]store.Thresholds{store.DefaultThresholds, smallest, smallest}[round%3])
+		u := &undoWorkload{workload: runWorkload(t, seed+round, 100, false, more...), changed: changed}
+		u.ctx.KS.SetThresholds([]store.Thresholds{store.DefaultThresholds, tinyThresholds, tinyThresholds}[round%3])
 		for range transactions {
 			u.transaction()
 		}
-		u.lostMemory()
+		u.checkLeaks()
 		missing = missing[:0]
 		for i := range testTable.Len() {
 			// Scripts write through other commands.
@@ -63,11 +63,11 @@ func TestUndo(t *testing.T) {
 }
 
 // transaction runs a few commands, and then rolls back or commits.
-func (u *undoing) transaction() {
+func (u *undoWorkload) transaction() {
 	before, had := dump(u.ctx.KS), len(u.sink.effects)
 	var ran []string
-	notes := new(Notes)
-	u.ctx.Notes = notes
+	undoLog := new(UndoLog)
+	u.ctx.UndoLog = undoLog
 	for range 1 + u.rnd.IntN(12) {
 		args := u.command()
 		req := queued(args, u.database())
@@ -75,38 +75,38 @@ func (u *undoing) transaction() {
 			continue
 		}
 		mark := len(u.sink.effects)
-		u.cl.on(0, req, func(c *Ctx) { c.Execute(testTable.LookupInner(req)) })
+		u.cl.on(0, req, func(c *Ctx) { c.Execute(testTable.LookupInternal(req)) })
 		if len(u.sink.effects) > mark {
 			u.changed[testTable.Lookup(args)]++
 		}
 		u.cl.now += u.rnd.Int64N(300)
 		ran = append(ran, redisoracle.Show(args))
 	}
-	u.ctx.Notes = nil
-	forget, said := u.rnd.IntN(8) == 0 || u.calm && u.rnd.IntN(2) == 0, len(u.sink.effects)
+	u.ctx.UndoLog = nil
+	commit, emitted := u.rnd.IntN(8) == 0 || u.rareFlushes && u.rnd.IntN(2) == 0, len(u.sink.effects)
 	for slot := range uint16(store.Slots) {
 		u.ctx.KS.LockSlot(slot)
-		if forget {
-			notes.Forget(slot)
+		if commit {
+			undoLog.Commit(slot)
 		} else {
-			notes.Undo(u.ctx, slot)
+			undoLog.Rollback(u.ctx, slot)
 		}
 		u.ctx.KS.UnlockSlot(slot)
 	}
 	after := dump(u.ctx.KS)
-	if !forget && !maps.Equal(before, after) {
+	if !commit && !maps.Equal(before, after) {
 		u.tb.Fatalf("seed %d: left (-before +after):\n%s\nof\n%s", u.seed, cmp.Diff(before, after), strings.Join(ran, "\n"))
 	}
-	if len(u.sink.effects) != said || notes.Bytes() != 0 {
-		u.tb.Fatalf("seed %d: %d effects of undoing, %d bytes of undo log are left, of\n%s", u.seed, len(u.sink.effects)-said, notes.Bytes(), strings.Join(ran, "\n"))
+	if len(u.sink.effects) != emitted || undoLog.Bytes() != 0 {
+		u.tb.Fatalf("seed %d: %d effects of undoing, %d bytes of undo log are left, of\n%s", u.seed, len(u.sink.effects)-emitted, undoLog.Bytes(), strings.Join(ran, "\n"))
 	}
-	if !forget {
+	if !commit {
 		u.sink.effects = u.sink.effects[:had]
 	}
 }
 
 // command returns a random command: a generated one, one from extra, or one on a long string.
-func (u *undoing) command() [][]byte {
+func (u *undoWorkload) command() [][]byte {
 	switch n := u.rnd.IntN(40); {
 	case n < 28:
 		return u.gen.Next()
@@ -152,7 +152,7 @@ func (u *undoing) command() [][]byte {
 }
 
 // checkLeaks deletes all keys, and requires that no memory remains in use.
-func (u *undoing) lostMemory() {
+func (u *undoWorkload) checkLeaks() {
 	ks := u.ctx.KS
 	for slot := range uint16(store.Slots) {
 		ks.LockSlot(slot)
@@ -170,7 +170,7 @@ func (u *undoing) lostMemory() {
 // queued encodes a command as a transaction, or returns nil if it cannot be queued.
 func queued(args [][]byte, db int) [][]byte {
 	row := testTable.Lookup(args)
-	if testTable.CheckError(args) != "" || !row.Queueable() && row.Route != Everywhere {
+	if testTable.CheckError(args) != "" || !row.Queueable() && row.Route != AllPrimaries {
 		return nil
 	}
 	if _, err := row.KeyPositions(args, nil); err != nil {

@@ -24,18 +24,18 @@ func markChanged(c *Ctx) { c.eff.changed = true }
 // emitValue replicates the key's current state as DEL or RESTORE, unless the command replicates verbatim.
 func emitValue(c *Ctx, r store.Ref, it store.Item) {
 	switch {
-	case !c.eff.values:
+	case !c.eff.byValue:
 		c.eff.changed = true
-	case !c.KS.HasSink() || c.Applying() || c.eff.aside:
+	case !c.KS.HasSink() || c.Applying() || c.eff.temporary:
 	case !it.Exists():
 		c.emit(r.Slot, r.DB, delName, r.Key)
 	default:
-		c.emit(r.Slot, r.DB, restoring(it)...)
+		c.emit(r.Slot, r.DB, restoreEffect(it)...)
 	}
 }
 
 // dumpBuffer returns an empty buffer that is usually large enough for the serialized item.
-func roomFor(it store.Item) []byte { return make([]byte, 0, it.Size()) }
+func dumpBuffer(it store.Item) []byte { return make([]byte, 0, it.Size()) }
 
 // copyValue copies an item's value and expiry to the key to, whose current item is old.
 func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
@@ -47,30 +47,30 @@ func copyValue(c *Ctx, it store.Item, to store.Ref, old store.Item) {
 	if it.Object() == nil {
 		old = c.KS.SetPacked(to, old, it.Type(), it.Encoding(), slices.Clone(it.Value()), at, c.Now)
 	} else if obj, ok := c.KS.CopyObject(it, to.Slot); ok {
-		old = c.KS.SetObject(to, vacateKey(c, to, old), obj, at, c.Now)
+		old = c.KS.SetObject(to, deleteIfExists(c, to, old), obj, at, c.Now)
 	} else {
-		old = recreateKey(c, appendExact(roomFor(it), it), to, old, at)
+		old = recreateKey(c, appendExact(dumpBuffer(it), it), to, old, at)
 	}
 	emitValue(c, to, old)
 }
 
 // deleteIfExists deletes the item, and returns a fresh lookup of its key.
-func vacateKey(c *Ctx, r store.Ref, it store.Item) store.Item {
+func deleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
 	if !it.Exists() {
 		return it
 	}
 	c.KS.Delete(r, it)
-	return c.find(r)
+	return c.lookupWrite(r)
 }
 
 // recreateKey creates a large collection from its serialized value.
 func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) store.Item {
-	val, refusal := undump(rdb.AppendFooter(value, 0), math.MaxInt)
-	if refusal != "" {
-		panic("command: a value that was written cannot be read: " + refusal)
+	val, errText := decodePayload(rdb.AppendFooter(value, 0), math.MaxInt)
+	if errText != "" {
+		panic("command: a value that was written cannot be read: " + errText)
 	}
 	c.eff.large = true
-	it := val.create(c, to, vacateKey(c, to, old), at)
+	it := val.create(c, to, deleteIfExists(c, to, old), at)
 	c.eff.large = false
 	return it
 }
@@ -83,7 +83,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		c.del(from, it)
 		return
 	}
-	if it.Object() == nil || !movesWhole(c, from.Slot, to.Slot) {
+	if it.Object() == nil || !canMoveWithoutCopy(c, from.Slot, to.Slot) {
 		copyValue(c, it, to, old)
 		c.del(from, c.KS.Lookup(from, c.Now, store.Expired))
 		return
@@ -102,8 +102,8 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 
 // canMoveWithoutCopy reports whether a large collection can move by pointer. The slots must share a shard, and must not
 // be subject to separate rollbacks.
-func movesWhole(c *Ctx, from, to uint16) bool {
-	return from == to || c.KS.SetOf(from) == c.KS.SetOf(to) && c.Notes == nil
+func canMoveWithoutCopy(c *Ctx, from, to uint16) bool {
+	return from == to || c.KS.SetOf(from) == c.KS.SetOf(to) && c.UndoLog == nil
 }
 
 var renameName = []byte("RENAME")

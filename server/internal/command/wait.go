@@ -7,7 +7,7 @@ import (
 
 // ReplicaWait is a parsed WAIT or WAITAOF. The caller of Execute does the waiting, since it knows the replication
 // state.
-type Await struct {
+type ReplicaWait struct {
 	Replicas int64 // number of replicas that must have all of the session's writes
 	Millis   int64 // timeout; 0 for none
 	Disk     bool  // WAITAOF, which no replica ever satisfies
@@ -24,21 +24,21 @@ func waitRows() []*Row {
 	tips := []string{"request_policy:all_shards", "response_policy:agg_min"}
 	return []*Row{
 		{
-			Name: "wait", Arity: 3, Flags: Awaits, ACL: []string{"connection"}, Tips: tips,
+			Name: "wait", Arity: 3, Flags: WaitsForReplicas, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Waits until replicas have what the connection has written.",
 			Params:  []Param{IntParam("numreplicas"), timeout},
 			Note: "Counts the replicas that have everything that this connection has written, through any node. With `--acks " +
 				"in-sync`, all replicas in sync have a write before its reply leaves.",
-			Route: Here, Fn: NeedsConn(wait),
+			Route: Local, Fn: NeedsConn(wait),
 		},
 		{
-			Name: "waitaof", Arity: 4, Flags: NoScript | Awaits, ACL: []string{"connection"}, Tips: tips,
+			Name: "waitaof", Arity: 4, Flags: NoScript | WaitsForReplicas, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "7.2.0", Complexity: "O(1)",
 			Summary: "Waits until writes are on disk.",
 			Params:  []Param{IntParam("numlocal"), IntParam("numreplicas"), timeout},
 			Note:    "Nothing is on disk. So a `numlocal` of 1 is refused, as in Redis without `appendonly`, and no replica ever counts.",
-			Route:   Here, Fn: NeedsConn(waitaof),
+			Route:   Local, Fn: NeedsConn(waitaof),
 		},
 	}
 }
@@ -50,7 +50,7 @@ func wait(c *Ctx) {
 		return
 	}
 	if millis, ok := millisArg(c, 2); ok {
-		c.wait.await = &Await{Replicas: replicas, Millis: millis}
+		c.wait.replicaWait = &ReplicaWait{Replicas: replicas, Millis: millis}
 	}
 }
 
@@ -75,7 +75,7 @@ func waitaof(c *Ctx) {
 	case local > 0:
 		c.Out.Error(errAOFOff)
 	default:
-		c.wait.await = &Await{Replicas: replicas, Millis: millis, Disk: true}
+		c.wait.replicaWait = &ReplicaWait{Replicas: replicas, Millis: millis, Disk: true}
 	}
 }
 
@@ -93,14 +93,14 @@ func millisArg(c *Ctx, i int) (millis int64, ok bool) {
 }
 
 // TakeReplicaWait returns and clears the last command's ReplicaWait, or nil if the command has replied.
-func (c *Ctx) Awaiting() *Await {
-	a := c.wait.await
-	c.wait.await = nil
+func (c *Ctx) TakeReplicaWait() *ReplicaWait {
+	a := c.wait.replicaWait
+	c.wait.replicaWait = nil
 	return a
 }
 
 // AppendReply appends the reply for the given number of acknowledging replicas.
-func (a *Await) AppendReply(dst []byte, proto int, replicas int64) []byte {
+func (a *ReplicaWait) AppendReply(dst []byte, proto int, replicas int64) []byte {
 	w := resp.Writer{B: dst, Proto: proto}
 	if a.Disk {
 		w.Array(2)

@@ -19,35 +19,35 @@ import (
 //
 // As in Redis, a command that is retried and blocks again moves to the tail of all its queues.
 type Waiters struct {
-	ks     *store.Keyspace
-	limit  WaitLimits
-	number atomic.Int64
-	bytes  atomic.Int64
-	marked atomic.Int64 // ready queues that are not collected yet
-	shards [store.Shards]waitShard
+	ks         *store.Keyspace
+	limit      WaitLimits
+	count      atomic.Int64
+	bytes      atomic.Int64
+	readyCount atomic.Int64 // ready queues that are not collected yet
+	shards     [store.Shards]waitShard
 }
 
 // WaitLimits bounds a node's blocked commands.
 type WaitLimits struct {
-	Number int64
-	Bytes  int64 // total memory, including arguments
+	Count int64
+	Bytes int64 // total memory, including arguments
 }
 
 // DefaultWaitLimits lets all clients of a few nodes block on one primary.
-var DefaultWaitLimits = WaitLimits{Number: 128 << 10, Bytes: 256 << 20}
+var DefaultWaitLimits = WaitLimits{Count: 128 << 10, Bytes: 256 << 20}
 
 // ErrTooManyBlocked is the reply to a command that would exceed the WaitLimits.
-const ErrTooManyWait = "ERR too many blocked commands, try again later"
+const ErrTooManyBlocked = "ERR too many blocked commands, try again later"
 
 // waitShard is guarded by the latch of the keyspace shard with the same index.
 type waitShard struct {
-	queues map[waitKey]*WaitQueue
-	marked []*WaitQueue
-	copies map[copyKey]*Waiter // retryable requests whose first key is here, chained by nextDuplicate
+	queues     map[waitKey]*WaitQueue
+	ready      []*WaitQueue
+	duplicates map[requestKey]*Waiter // retryable requests whose first key is here, chained by nextDuplicate
 }
 
 // requestKey identifies a retryable request. Its duplicates have the same keys, and so the same latches.
-type copyKey struct {
+type requestKey struct {
 	origin, number uint64
 	set            store.LockSet
 }
@@ -59,18 +59,18 @@ type waitKey struct {
 
 // WaitQueue is the FIFO queue of the commands blocked on one key.
 type WaitQueue struct {
-	ref        store.Ref
-	head, tail *waitNode
-	cursor     *waitNode // next waiter to visit in the current pass
-	pass       uint64    // number of the current pass over the queue
-	marked     bool      // the key changed, and the queue is not fully served yet
-	by         any       // the Ctx.Loop that collected the queue, or nil
-	again      bool      // the key changed again during this pass
-	offers     int       // unanswered wake-ups of passive waiters
-	short      bool      // a command is blocked only because wake-ups reserve all elements
-	later      bool      // listed for RetryDeferredWaiters
-	gone       int       // number of waiters with wakeOnDelete
-	types      [store.TypeStream + 1]int
+	ref           store.Ref
+	head, tail    *waitNode
+	cursor        *waitNode // next waiter to visit in the current pass
+	pass          uint64    // number of the current pass over the queue
+	ready         bool      // the key changed, and the queue is not fully served yet
+	servedBy      any       // the Ctx.Loop that collected the queue, or nil
+	rescan        bool      // the key changed again during this pass
+	wakeups       int       // unanswered wake-ups of passive waiters
+	exhausted     bool      // a command is blocked only because wake-ups reserve all elements
+	deferred      bool      // listed for RetryDeferredWaiters
+	deleteWaiters int       // number of waiters with wakeOnDelete
+	types         [store.TypeStream + 1]int
 }
 
 // waitNode is one waiter in one queue.
@@ -90,27 +90,27 @@ type Waiter struct {
 	Slots  []uint16 // slot of each key
 	Reply  []byte   // set when the command is served
 	// InitiallyReady is set if a passive waiter's key had data at registration.
-	Offered bool
+	InitiallyReady bool
 	// Resolved is copied from [Wait].
 	Resolved bool
 	Took     time.Duration // total execution time
-	User     any           // for use by the waiter's event loop
+	LoopData any           // for use by the waiter's event loop
 
-	request RequestID
-	other   *Waiter      // next waiter with the same request ID, or nil
-	old     *atomic.Bool // see Deduplicator.ConnReplaced; may be nil
-	atHome  bool         // the same request is also blocked for a client of this node
-	home    func(*Waiter)
-	ws      *Waiters
-	typ     store.Type
-	gone    bool
-	waiting bool // writing needs all latches of set; reading needs any one
-	lookout bool
-	offered bool // has an unanswered wake-up; guarded like waiting
-	lapsed  bool // the last wake-up timed out; guarded like waiting
-	set     store.LockSet
-	nodes   []waitNode
-	bytes   int64
+	request           RequestID
+	nextDuplicate     *Waiter      // next waiter with the same request ID, or nil
+	connReplaced      *atomic.Bool // see Deduplicator.ConnReplaced; may be nil
+	hasLocalDuplicate bool         // the same request is also blocked for a client of this node
+	deliver           func(*Waiter)
+	ws                *Waiters
+	typ               store.Type
+	wakeOnDelete      bool
+	waiting           bool // writing needs all latches of set; reading needs any one
+	passive           bool
+	woken             bool // has an unanswered wake-up; guarded like waiting
+	wakeupExpired     bool // the last wake-up timed out; guarded like waiting
+	set               store.LockSet
+	nodes             []waitNode
+	bytes             int64
 }
 
 // NewWaiters creates a registry and subscribes it to the changes of ks.
@@ -121,7 +121,7 @@ func NewWaiters(ks *store.Keyspace, limit WaitLimits) *Waiters {
 }
 
 // Len returns the number of blocked commands.
-func (ws *Waiters) Len() int { return int(ws.number.Load()) }
+func (ws *Waiters) Len() int { return int(ws.count.Load()) }
 
 // Keys counts the keys with blocked commands, and those with a WakeOnDelete waiter. The caller must hold no latch.
 func (ws *Waiters) Keys() (all, onGone int) {
@@ -132,7 +132,7 @@ func (ws *Waiters) Keys() (all, onGone int) {
 			if q.head != nil {
 				all++
 			}
-			if q.gone > 0 {
+			if q.deleteWaiters > 0 {
 				onGone++
 			}
 		}
@@ -142,14 +142,14 @@ func (ws *Waiters) Keys() (all, onGone int) {
 }
 
 // HasReady reports whether any ready queue is uncollected, as after a change by a background goroutine.
-func (ws *Waiters) Marked() bool { return ws.marked.Load() != 0 }
+func (ws *Waiters) HasReady() bool { return ws.readyCount.Load() != 0 }
 
 // KeyChanged implements store.Watcher.
 func (ws *Waiters) KeyChanged(slot uint16, db int, key []byte) {
 	sh := &ws.shards[slot%store.Shards]
 	if len(sh.queues) > 0 {
 		if q := sh.queues[waitKey{db, string(key)}]; q != nil {
-			ws.mark(sh, q)
+			ws.markReady(sh, q)
 		}
 	}
 }
@@ -159,35 +159,35 @@ func (ws *Waiters) SlotChanged(slot uint16, db int) {
 	sh := &ws.shards[slot%store.Shards]
 	for _, q := range sh.queues {
 		if q.ref.Slot == slot && q.ref.DB == db {
-			ws.mark(sh, q)
+			ws.markReady(sh, q)
 		}
 	}
 }
 
 // markReady schedules q to be served.
-func (ws *Waiters) mark(sh *waitShard, q *WaitQueue) {
-	if q.marked {
-		q.again = true
+func (ws *Waiters) markReady(sh *waitShard, q *WaitQueue) {
+	if q.ready {
+		q.rescan = true
 		return
 	}
-	q.marked, q.by = true, nil
-	q.begin()
-	sh.marked = append(sh.marked, q)
-	ws.marked.Add(1)
+	q.ready, q.servedBy = true, nil
+	q.startPass()
+	sh.ready = append(sh.ready, q)
+	ws.readyCount.Add(1)
 }
 
-func (q *WaitQueue) begin() {
-	q.again, q.short, q.cursor = false, false, q.head
+func (q *WaitQueue) startPass() {
+	q.rescan, q.exhausted, q.cursor = false, false, q.head
 	q.pass++
 }
 
 // readyQueue returns the key's queue if it is ready and not empty, or nil.
-func (ws *Waiters) busy(r store.Ref) *WaitQueue {
+func (ws *Waiters) readyQueue(r store.Ref) *WaitQueue {
 	sh := &ws.shards[r.Slot%store.Shards]
 	if len(sh.queues) == 0 {
 		return nil
 	}
-	if q := sh.queues[waitKey{r.DB, string(r.Key)}]; q != nil && q.marked && q.head != nil {
+	if q := sh.queues[waitKey{r.DB, string(r.Key)}]; q != nil && q.ready && q.head != nil {
 		return q
 	}
 	return nil
@@ -195,7 +195,7 @@ func (ws *Waiters) busy(r store.Ref) *WaitQueue {
 
 // registerWaiter blocks the current command, or replies with an error if that exceeds the limits. The caller must hold
 // the latches of set.
-func joinQueues(c *Ctx, set store.LockSet) {
+func registerWaiter(c *Ctx, set store.LockSet) {
 	ws := c.Waiters
 	wait := c.wait.Wait
 	c.wait.Wait = Wait{}
@@ -204,13 +204,13 @@ func joinQueues(c *Ctx, set store.LockSet) {
 		args = cloneArgs(c.Args)
 	}
 	request := c.Request
-	if request.Own {
+	if request.AtOrigin {
 		request = RequestID{} // already deduplicated; with its ID it would later look like a stale duplicate
 	}
 	w := &Waiter{
 		Row: c.Row, Args: args, Caller: c.Caller, Millis: wait.Millis,
-		request: request, home: c.Home, ws: ws, typ: wait.Type, gone: wait.Gone, set: set, bytes: waiterBytes,
-		lookout: wait.lookout, Offered: wait.Offered, Resolved: wait.Resolved, offered: wait.Offered,
+		request: request, deliver: c.DeliverWaiter, ws: ws, typ: wait.Type, wakeOnDelete: wait.WakeOnDelete, set: set, bytes: waiterBytes,
+		passive: wait.passive, InitiallyReady: wait.InitiallyReady, Resolved: wait.Resolved, woken: wait.InitiallyReady,
 	}
 	for _, a := range args {
 		w.bytes += int64(len(a)) + argBytes
@@ -221,31 +221,31 @@ func joinQueues(c *Ctx, set store.LockSet) {
 		w.Slots = append(w.Slots, c.SlotOf(c.Args[i]))
 	}
 	w.bytes += int64(len(pos)+len(wait.Keys)) * nodeBytes
-	if number, bytes := ws.number.Add(1), ws.bytes.Add(w.bytes); number > ws.limit.Number || bytes > ws.limit.Bytes {
-		ws.number.Add(-1)
+	if number, bytes := ws.count.Add(1), ws.bytes.Add(w.bytes); number > ws.limit.Count || bytes > ws.limit.Bytes {
+		ws.count.Add(-1)
 		ws.bytes.Add(-w.bytes)
-		c.Out.Error(ErrTooManyWait)
+		c.Out.Error(ErrTooManyBlocked)
 		return
 	}
 	if c.Request.Origin != 0 {
-		copies, k := w.copies(c.Request)
-		if c.Request.Own {
-			for other := copies[k]; other != nil; other = other.other {
-				other.atHome = true // the duplicate came through a node that may be unreachable
+		duplicates, k := w.duplicates(c.Request)
+		if c.Request.AtOrigin {
+			for other := duplicates[k]; other != nil; other = other.nextDuplicate {
+				other.hasLocalDuplicate = true // the duplicate came through a node that may be unreachable
 			}
 		} else {
-			w.old = c.Once.Replaced()
-			w.other = copies[k]
-			copies[k] = w
+			w.connReplaced = c.Dedup.ConnReplaced()
+			w.nextDuplicate = duplicates[k]
+			duplicates[k] = w
 		}
 	}
 	w.waiting = true
 	w.nodes = make([]waitNode, 0, len(wait.Keys)) // must not be reallocated: queues point into it
 	for _, i := range wait.Keys {
-		w.enter(c.ref(i))
+		w.enqueue(c.ref(i))
 	}
-	if w.offered {
-		w.nodes[0].q.offers++
+	if w.woken {
+		w.nodes[0].q.wakeups++
 	}
 	c.wait.waiter = w
 }
@@ -259,42 +259,44 @@ const (
 
 // Superseded reports whether the request has been or will be resent on a newer connection, so that this waiter's reply
 // would not be read.
-func (w *Waiter) Old() bool { return w.atHome || w.old != nil && w.old.Load() }
+func (w *Waiter) Superseded() bool {
+	return w.hasLocalDuplicate || w.connReplaced != nil && w.connReplaced.Load()
+}
 
 // duplicates returns the map and the map key that list the waiters of request id. The request must have w's keys, and
 // the caller must hold their latches.
-func (w *Waiter) copies(id RequestID) (map[copyKey]*Waiter, copyKey) {
+func (w *Waiter) duplicates(id RequestID) (map[requestKey]*Waiter, requestKey) {
 	sh := &w.ws.shards[w.Slots[0]%store.Shards]
-	if sh.copies == nil {
-		sh.copies = make(map[copyKey]*Waiter)
+	if sh.duplicates == nil {
+		sh.duplicates = make(map[requestKey]*Waiter)
 	}
-	return sh.copies, copyKey{id.Origin, id.Number, w.set}
+	return sh.duplicates, requestKey{id.Origin, id.Number, w.set}
 }
 
 // remainingDuplicate returns another waiter for the same request after w has been dequeued, or nil.
-func (w *Waiter) another() *Waiter {
+func (w *Waiter) remainingDuplicate() *Waiter {
 	if w.request.Origin == 0 {
 		return nil
 	}
-	copies, k := w.copies(w.request)
-	return copies[k]
+	duplicates, k := w.duplicates(w.request)
+	return duplicates[k]
 }
 
-func (w *Waiter) forgetCopy() {
-	copies, k := w.copies(w.request)
-	first := copies[k]
+func (w *Waiter) unlinkDuplicate() {
+	duplicates, k := w.duplicates(w.request)
+	first := duplicates[k]
 	switch {
 	case first != w:
-		for first.other != w {
-			first = first.other
+		for first.nextDuplicate != w {
+			first = first.nextDuplicate
 		}
-		first.other = w.other
-	case w.other != nil:
-		copies[k] = w.other
+		first.nextDuplicate = w.nextDuplicate
+	case w.nextDuplicate != nil:
+		duplicates[k] = w.nextDuplicate
 	default:
-		delete(copies, k)
+		delete(duplicates, k)
 	}
-	w.other = nil
+	w.nextDuplicate = nil
 }
 
 // cloneArgs copies args into one backing array.
@@ -314,7 +316,7 @@ func cloneArgs(args [][]byte) [][]byte {
 }
 
 // enqueue adds w to the key's queue, unless it is there already.
-func (w *Waiter) enter(r store.Ref) {
+func (w *Waiter) enqueue(r store.Ref) {
 	sh := &w.ws.shards[r.Slot%store.Shards]
 	k := waitKey{r.DB, string(r.Key)}
 	q := sh.queues[k]
@@ -333,12 +335,12 @@ func (w *Waiter) enter(r store.Ref) {
 	w.nodes = append(w.nodes, waitNode{w: w, q: q})
 	n := &w.nodes[len(w.nodes)-1]
 	q.add(n)
-	if q.marked && q.cursor == nil {
+	if q.ready && q.cursor == nil {
 		q.cursor = n
 	}
 	q.types[w.typ]++
-	if w.gone {
-		q.gone++
+	if w.wakeOnDelete {
+		q.deleteWaiters++
 	}
 }
 
@@ -369,7 +371,7 @@ func (q *WaitQueue) remove(n *waitNode) {
 }
 
 // requeue moves w to the tail of all its queues. The caller must hold the latches of w.set.
-func (w *Waiter) waitOn() {
+func (w *Waiter) requeue() {
 	for i := range w.nodes {
 		if n := &w.nodes[i]; n.next != nil {
 			n.q.remove(n)
@@ -379,30 +381,30 @@ func (w *Waiter) waitOn() {
 }
 
 // dequeue removes w from all its queues. The caller must hold the latches of w.set.
-func (w *Waiter) leave() {
+func (w *Waiter) dequeue() {
 	w.waiting = false
-	w.endOffer()
+	w.releaseWakeup()
 	for i := range w.nodes {
 		n := &w.nodes[i]
 		q := n.q
 		q.remove(n)
 		q.types[w.typ]--
-		if w.gone {
-			q.gone--
+		if w.wakeOnDelete {
+			q.deleteWaiters--
 		}
-		w.ws.drop(q)
+		w.ws.dropIfEmpty(q)
 	}
 	w.nodes = nil
 	if w.request.Origin != 0 {
-		w.forgetCopy()
+		w.unlinkDuplicate()
 	}
-	w.ws.number.Add(-1)
+	w.ws.count.Add(-1)
 	w.ws.bytes.Add(-w.bytes)
 }
 
 // dropIfEmpty deletes an empty queue, unless it is being served.
-func (ws *Waiters) drop(q *WaitQueue) {
-	if q.head != nil || q.marked {
+func (ws *Waiters) dropIfEmpty(q *WaitQueue) {
+	if q.head != nil || q.ready {
 		return
 	}
 	sh := &ws.shards[q.ref.Slot%store.Shards]
@@ -413,12 +415,12 @@ func (ws *Waiters) drop(q *WaitQueue) {
 }
 
 // Cancel unblocks the command. It returns false if the command was already served and its reply is in flight.
-func (w *Waiter) End() bool {
+func (w *Waiter) Cancel() bool {
 	w.ws.ks.Lock(w.set)
 	defer w.ws.ks.Unlock(w.set)
 	was := w.waiting
 	if was {
-		w.leave()
+		w.dequeue()
 	}
 	return was
 }

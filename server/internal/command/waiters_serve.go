@@ -9,38 +9,38 @@ import (
 
 // collectReady moves the ready queues of the shards in set to c.Ready. The caller must hold their latches. The common
 // case, no ready queue, is inlined.
-func (c *Ctx) collect(set store.LockSet) {
+func (c *Ctx) collectReady(set store.LockSet) {
 	// Queues that a distributed transaction makes ready are served by the event loops after it ends.
-	if c.Waiters != nil && c.Waiters.Marked() && !c.Takes {
-		c.collectMarked(set)
+	if c.Waiters != nil && c.Waiters.HasReady() && !c.OwnsSlotLocks {
+		c.collectReadySlow(set)
 	}
 }
 
-func (c *Ctx) collectMarked(set store.LockSet) {
+func (c *Ctx) collectReadySlow(set store.LockSet) {
 	for i := range store.Shards {
 		if set&(1<<i) != 0 {
 			sh := &c.Waiters.shards[i]
-			for _, q := range sh.marked {
-				q.by = c.Loop
+			for _, q := range sh.ready {
+				q.servedBy = c.Loop
 			}
-			c.Ready = append(c.Ready, sh.marked...)
-			c.Waiters.marked.Add(-int64(len(sh.marked)))
-			clear(sh.marked)
-			sh.marked = sh.marked[:0]
+			c.Ready = append(c.Ready, sh.ready...)
+			c.Waiters.readyCount.Add(-int64(len(sh.ready)))
+			clear(sh.ready)
+			sh.ready = sh.ready[:0]
 		}
 	}
 }
 
 // CollectAllReady collects the ready queues of all shards, which covers background work, expiry, eviction and flushes.
 // The caller must hold no latch.
-func (c *Ctx) CollectAll() {
+func (c *Ctx) CollectAllReady() {
 	for i := range store.Shards {
-		if c.Waiters == nil || !c.Waiters.Marked() || c.Takes {
+		if c.Waiters == nil || !c.Waiters.HasReady() || c.OwnsSlotLocks {
 			return
 		}
 		set := store.LockSet(1) << i
 		c.KS.Lock(set)
-		c.collect(set)
+		c.collectReady(set)
 		c.KS.Unlock(set)
 	}
 }
@@ -49,64 +49,64 @@ func (c *Ctx) CollectAll() {
 // event loops. Commands with a slot that is locked or not served here are left for RetryDeferredWaiters. Queues that
 // become ready are added to c.Ready. The caller must have collected q, and must hold no latch.
 func (c *Ctx) Serve(q *WaitQueue) {
-	later := false
+	deferred := false
 	for {
 		w, locked := nextWaiter(c, q)
-		if later = later || locked; w == nil {
+		if deferred = deferred || locked; w == nil {
 			break
 		}
 		if !ownsAll(c, w.Slots) {
-			later = true
+			deferred = true
 			continue
 		}
-		if w.lookout {
-			if offerTo(c, w) {
-				w.home(w)
+		if w.passive {
+			if wakePassive(c, w) {
+				w.deliver(w)
 			}
 			continue
 		}
 		c.KS.Lock(w.set)
-		if c.KS.AnyTaken() && slices.ContainsFunc(w.Slots, c.meets) {
+		if c.KS.AnyTaken() && slices.ContainsFunc(w.Slots, c.hitsSlotLock) {
 			c.KS.Unlock(w.set)
-			later = true
+			deferred = true
 			continue
 		}
 		// Serve all duplicates of the request, since the reply to the first may never be read.
-		for t := w; t != nil && t.waiting && c.retry(t); t = t.another() {
-			t.leave()
+		for t := w; t != nil && t.waiting && c.retry(t); t = t.remainingDuplicate() {
+			t.dequeue()
 			c.wait.served = append(c.wait.served, t)
 		}
-		c.collect(w.set)
+		c.collectReady(w.set)
 		c.KS.Unlock(w.set)
 		for _, t := range c.wait.served {
-			t.home(t)
+			t.deliver(t)
 		}
 		clear(c.wait.served)
 		c.wait.served = c.wait.served[:0]
 	}
-	if later {
+	if deferred {
 		c.KS.LockSlot(q.ref.Slot)
-		if !q.later {
-			q.later = true
-			c.wait.later = append(c.wait.later, q)
+		if !q.deferred {
+			q.deferred = true
+			c.wait.deferred = append(c.wait.deferred, q)
 		}
 		c.KS.UnlockSlot(q.ref.Slot)
 	}
 }
 
 // HasDeferredWaiters reports whether Serve skipped a command because one of its slots was unavailable.
-func (c *Ctx) Later() bool { return len(c.wait.later) > 0 }
+func (c *Ctx) HasDeferredWaiters() bool { return len(c.wait.deferred) > 0 }
 
 // RetryDeferredWaiters marks the queues of skipped commands ready again. The caller must hold no latch.
-func (c *Ctx) MarkLater() {
-	for _, q := range c.wait.later {
+func (c *Ctx) RetryDeferredWaiters() {
+	for _, q := range c.wait.deferred {
 		c.KS.LockSlot(q.ref.Slot)
-		q.later = false
+		q.deferred = false
 		c.Waiters.KeyChanged(q.ref.Slot, q.ref.DB, q.ref.Key)
 		c.KS.UnlockSlot(q.ref.Slot)
 	}
-	clear(c.wait.later)
-	c.wait.later = c.wait.later[:0]
+	clear(c.wait.deferred)
+	c.wait.deferred = c.wait.deferred[:0]
 }
 
 func ownsAll(c *Ctx, slots []uint16) bool {
@@ -123,15 +123,15 @@ func ownsAll(c *Ctx, slots []uint16) bool {
 func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
-	q.by = c.Loop // a background goroutine may have collected q
-	if c.KS.AnyTaken() && c.meets(q.ref.Slot) {
-		q.marked = false
-		c.Waiters.drop(q)
+	q.servedBy = c.Loop // a background goroutine may have collected q
+	if c.KS.AnyTaken() && c.hitsSlotLock(q.ref.Slot) {
+		q.ready = false
+		c.Waiters.dropIfEmpty(q)
 		return nil, true
 	}
 	it := c.KS.Lookup(q.ref, c.Now, 0)
 	for {
-		if !it.Exists() && q.gone == 0 || it.Exists() && q.gone == 0 && q.types[it.Type()] == 0 {
+		if !it.Exists() && q.deleteWaiters == 0 || it.Exists() && q.deleteWaiters == 0 && q.types[it.Type()] == 0 {
 			q.cursor = nil // no waiter matches, so skip the possibly long scan
 		}
 		for q.cursor != nil {
@@ -141,23 +141,23 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 				continue // requeued during this pass
 			}
 			n.seen = q.pass
-			fits := it.Exists() && it.Type() == n.w.typ && !n.w.isIdle()
-			if fits && q.offers > 0 && q.isPromised(it) {
-				if q.gone == 0 {
+			fits := it.Exists() && it.Type() == n.w.typ && !n.w.awaitsAnswer()
+			if fits && q.wakeups > 0 && q.fullyReserved(it) {
+				if q.deleteWaiters == 0 {
 					q.cursor = nil
 				}
 				fits = false
 			}
-			if fits || n.w.gone {
+			if fits || n.w.wakeOnDelete {
 				return n.w, false
 			}
 		}
-		if !q.again {
-			q.marked = false
-			c.Waiters.drop(q)
+		if !q.rescan {
+			q.ready = false
+			c.Waiters.dropIfEmpty(q)
 			return nil, false
 		}
-		q.begin()
+		q.startPass()
 	}
 }
 
@@ -165,17 +165,17 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 func (c *Ctx) retry(w *Waiter) (served bool) {
 	c.Load(w.Caller, nil, w.Args, w.Slots[0], c.Out.B[:0])
 	c.Row = w.Row
-	c.begin(w.Row)
-	c.wait.retried, c.wait.asked = w, false
+	c.resetEffects(w.Row)
+	c.wait.retried, c.wait.blocked = w, false
 	c.Request = w.request
-	c.Request.Repeat = true // a duplicate from another connection may have been served already
+	c.Request.Retry = true // a duplicate from another connection may have been served already
 	began := clock.Tick()
-	c.perform(w.Row)
+	c.runDeduplicated(w.Row)
 	w.Took += clock.Tick().Since(began)
 	c.Request = RequestID{}
 	c.wait.retried, c.wait.Wait = nil, Wait{}
-	if c.wait.asked {
-		w.waitOn()
+	if c.wait.blocked {
+		w.requeue()
 		return false
 	}
 	w.Reply = append(w.Reply, c.Out.B...)

@@ -10,7 +10,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // rearmed, or when the wake-up expires.
 
 // poppableCount returns how many single-element pops the item can serve.
-func elements(it store.Item) int {
+func poppableCount(it store.Item) int {
 	switch it.Type() {
 	case store.TypeList:
 		l := store.ListOf(it)
@@ -23,7 +23,7 @@ func elements(it store.Item) int {
 }
 
 // fullyReserved reports whether wake-ups force the command to block although the key exists.
-func isPromised(c *Ctx, r store.Ref, it store.Item) bool {
+func fullyReserved(c *Ctx, r store.Ref, it store.Item) bool {
 	if !mayBlock(c) {
 		return false
 	}
@@ -32,73 +32,73 @@ func isPromised(c *Ctx, r store.Ref, it store.Item) bool {
 		return false
 	}
 	q := sh.queues[waitKey{r.DB, string(r.Key)}]
-	return q != nil && q.offers > 0 && q.isPromised(it)
+	return q != nil && q.wakeups > 0 && q.fullyReserved(it)
 }
 
 // fullyReserved reports whether no element is left for the next waiter, and records that in q.exhausted.
-func (q *WaitQueue) isPromised(it store.Item) bool {
-	q.short = q.short || q.offers >= elements(it)
-	return q.short
+func (q *WaitQueue) fullyReserved(it store.Item) bool {
+	q.exhausted = q.exhausted || q.wakeups >= poppableCount(it)
+	return q.exhausted
 }
 
 // awaitsAnswer reports whether a passive waiter's last wake-up is unanswered, so that it must not get another.
-func (w *Waiter) isIdle() bool { return w.lookout && (w.offered || w.lapsed) }
+func (w *Waiter) awaitsAnswer() bool { return w.passive && (w.woken || w.wakeupExpired) }
 
 // IsPassive reports whether the waiter receives wake-ups instead of consuming elements.
-func (w *Waiter) IsLookout() bool { return w.lookout }
+func (w *Waiter) IsPassive() bool { return w.passive }
 
 // wakePassive reserves an element for a passive waiter, and reports whether one was available.
-func offerTo(c *Ctx, w *Waiter) bool {
+func wakePassive(c *Ctx, w *Waiter) bool {
 	c.KS.Lock(w.set)
 	defer c.KS.Unlock(w.set)
-	if !w.waiting || w.isIdle() {
+	if !w.waiting || w.awaitsAnswer() {
 		return false
 	}
 	q := w.nodes[0].q
 	it := c.KS.Lookup(q.ref, c.Now, 0)
-	if !it.Exists() || it.Type() != w.typ || q.isPromised(it) {
+	if !it.Exists() || it.Type() != w.typ || q.fullyReserved(it) {
 		return false
 	}
-	w.offered = true
-	q.offers++
+	w.woken = true
+	q.wakeups++
 	return true
 }
 
 // releaseWakeup makes the element reserved for w available to others. The caller must hold the key's latch.
-func (w *Waiter) endOffer() {
-	if !w.offered {
+func (w *Waiter) releaseWakeup() {
+	if !w.woken {
 		return
 	}
-	w.offered = false
+	w.woken = false
 	q := w.nodes[0].q
-	q.offers--
-	if q.short {
-		w.markQueue()
+	q.wakeups--
+	if q.exhausted {
+		w.markQueueReady()
 	}
 }
 
-func (w *Waiter) markQueue() {
+func (w *Waiter) markQueueReady() {
 	q := w.nodes[0].q
-	w.ws.mark(&w.ws.shards[q.ref.Slot%store.Shards], q)
+	w.ws.markReady(&w.ws.shards[q.ref.Slot%store.Shards], q)
 }
 
 // ExpireWakeup releases an unanswered wake-up. The waiter is skipped until Rearm is called.
-func (w *Waiter) Lapse() {
+func (w *Waiter) ExpireWakeup() {
 	w.ws.ks.Lock(w.set)
 	defer w.ws.ks.Unlock(w.set)
-	if w.waiting && w.offered {
-		w.lapsed = true
-		w.endOffer()
+	if w.waiting && w.woken {
+		w.wakeupExpired = true
+		w.releaseWakeup()
 	}
 }
 
 // Rearm releases a passive waiter's wake-up. The waiter keeps its position, and is woken again if the key has data.
-func (w *Waiter) LookAgain() {
+func (w *Waiter) Rearm() {
 	w.ws.ks.Lock(w.set)
 	defer w.ws.ks.Unlock(w.set)
 	if w.waiting {
-		w.lapsed = false
-		w.endOffer()
-		w.markQueue()
+		w.wakeupExpired = false
+		w.releaseWakeup()
+		w.markQueueReady()
 	}
 }

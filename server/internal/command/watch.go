@@ -52,13 +52,13 @@ func ParseMarks(reply []byte, n int) (marks []Mark) {
 }
 
 // WatchRequest appends the internal request that watches or unwatches keys.
-func WatchRequest(dst []byte, keys [][]byte, ends bool) []byte {
+func WatchRequest(dst []byte, keys [][]byte, unwatch bool) []byte {
 	w := resp.Writer{B: dst}
 	w.Array(1 + len(keys))
-	if ends {
-		w.BulkString(innerNames[watchEnds])
+	if unwatch {
+		w.BulkString(internalNames[watchEnds])
 	} else {
-		w.BulkString(innerNames[watchMarks])
+		w.BulkString(internalNames[watchMarks])
 	}
 	for _, key := range keys {
 		w.Bulk(key)
@@ -81,16 +81,16 @@ func markKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		r := c.ref(i)
-		reapKey(c, r) // so that an earlier expiry does not count as a change
+		expireIfNeeded(c, r) // so that an earlier expiry does not count as a change
 		c.Out.Bulk(c.Watcher.Mark(r).Append(nil))
 	}
 }
 
 // expireIfNeeded deletes the key, or its hash fields, if they have expired.
-func reapKey(c *Ctx, r store.Ref) {
-	noteKey(c, r)
-	setNoting(c, r.Slot, true)
-	defer setNoting(c, r.Slot, false)
+func expireIfNeeded(c *Ctx, r store.Ref) {
+	saveKeyForUndo(c, r)
+	setUndoLogging(c, r.Slot, true)
+	defer setUndoLogging(c, r.Slot, false)
 	it := c.KS.Lookup(r, c.Now, 0)
 	for it.Exists() && it.Type() == store.TypeHash {
 		h := c.KS.Hash(r, it, c.Now, false)
@@ -116,13 +116,13 @@ func isUnchanged(c *Ctx, args [][]byte, db int) bool {
 	}
 	m, ok := parseMark(args[1])
 	r := c.KS.Ref(c.SlotOf(args[0]), db, args[0])
-	reapKey(c, r) // expiry counts as a change
+	expireIfNeeded(c, r) // expiry counts as a change
 	return ok && c.Watcher.Unchanged(r, m)
 }
 
 // retainWatches adds a watch on each watched key of a transaction with scripts. end removes them, unless the
 // transaction restarts as a distributed one. Without the watches, any write to the same slots would abort the restart.
-func watchOn(c *Ctx, p planReader) (end func()) {
+func retainWatches(c *Ctx, p planReader) (end func()) {
 	var keys []store.Ref
 	for p.next() && p.watched() {
 		r := c.KS.Ref(c.SlotOf(p.args[0]), int(p.info&planDB), p.args[0])

@@ -18,12 +18,12 @@ import (
 
 // keyID identifies a key, and keyState is its contents.
 type (
-	place struct {
+	keyID struct {
 		Slot uint16
 		DB   int
 		Key  string
 	}
-	held struct {
+	keyState struct {
 		Type     store.Type
 		Encoding store.Encoding
 		Value    string
@@ -32,8 +32,8 @@ type (
 )
 
 // dump returns the contents of a keyspace.
-func dump(ks *store.Keyspace) map[place]held {
-	all := map[place]held{}
+func dump(ks *store.Keyspace) map[keyID]keyState {
+	all := map[keyID]keyState{}
 	for slot := ks.NextNonEmpty(0); slot < store.Slots; slot = ks.NextNonEmpty(slot + 1) {
 		for db := range store.Databases {
 			if ks.SlotLen(uint16(slot), db) == 0 {
@@ -41,7 +41,7 @@ func dump(ks *store.Keyspace) map[place]held {
 			}
 			ks.LockSlot(uint16(slot))
 			ks.Walk(uint16(slot), db, 0, 1<<30, 0, func(it store.Item) {
-				all[place{uint16(slot), db, string(it.Key())}] = held{it.Type(), it.Encoding(), contents(it), it.ExpireAt()}
+				all[keyID{uint16(slot), db, string(it.Key())}] = keyState{it.Type(), it.Encoding(), contents(it), it.ExpireAt()}
 			})
 			ks.UnlockSlot(uint16(slot))
 		}
@@ -71,25 +71,25 @@ var objectContents = map[store.Type]func(store.Item) string{
 
 // workload runs random commands on a primary while time advances, and checks a replica against it.
 type workload struct {
-	tb       testing.TB
-	seed     uint64
-	rnd      *rand.Rand
-	gen      *redisoracle.Gen
-	cl       *cluster
-	ctx      *Ctx
-	sink     *recorder
-	follower *Ctx           // a replica that applies each effect after its command
-	applied  int            // number of effects applied to follower
-	state    map[place]held // after the last command
-	running  [][]byte       // the current command
-	evicted  int            // keys evicted during the current command
-	changed  map[*Row]int   // how many commands of each row changed something
-	calm     bool           // flush rarely, so that complex values can build up
+	tb          testing.TB
+	seed        uint64
+	rnd         *rand.Rand
+	gen         *redisoracle.Gen
+	cl          *cluster
+	ctx         *Ctx
+	sink        *recorder
+	follower    *Ctx               // a replica that applies each effect after its command
+	applied     int                // number of effects applied to follower
+	state       map[keyID]keyState // after the last command
+	running     [][]byte           // the current command
+	evicted     int                // keys evicted during the current command
+	changed     map[*Row]int       // how many commands of each row changed something
+	rareFlushes bool               // flush rarely, so that complex values can build up
 }
 
 // runWorkload runs random commands. With disturb, keys expire and are evicted mid-command. Families in more are
 // generated more often, and imply rareFlushes.
-func work(tb testing.TB, seed uint64, commands int, disturb bool, more ...redisoracle.Family) *workload {
+func runWorkload(tb testing.TB, seed uint64, commands int, disturb bool, more ...redisoracle.Family) *workload {
 	tb.Helper()
 	cl := newCluster(1)
 	w := &workload{
@@ -99,7 +99,7 @@ func work(tb testing.TB, seed uint64, commands int, disturb bool, more ...rediso
 			redisoracle.Hashes, redisoracle.HashTTL, redisoracle.Lists, redisoracle.Sets, redisoracle.Pops,
 			redisoracle.Zsets, redisoracle.Geo, redisoracle.Bits, redisoracle.HLLs, redisoracle.Streams, redisoracle.StreamClock, redisoracle.Sort,
 		)}),
-		state: map[place]held{}, changed: map[*Row]int{}, calm: len(more) > 0,
+		state: map[keyID]keyState{}, changed: map[*Row]int{}, rareFlushes: len(more) > 0,
 	}
 	w.ctx.KS = store.New(store.Options{Hash: testHash, Sink: w.sink, Random: rand.New(rand.NewPCG(seed, 2))})
 	if disturb {
@@ -130,7 +130,7 @@ func (w *workload) step() {
 	}
 	w.cl.db = w.database()
 	args := w.gen.Next()
-	if !w.calm && w.rnd.IntN(4) == 0 {
+	if !w.rareFlushes && w.rnd.IntN(4) == 0 {
 		args = w.extra()
 	}
 	expired, mark := w.ctx.KS.Stats().Expired, len(w.sink.effects)
@@ -176,7 +176,7 @@ func (w *workload) extra() [][]byte {
 	var words []any
 	switch w.rnd.IntN(36) {
 	case 32, 33, 34, 35:
-		words = w.oddStream()
+		words = w.streamEdgeCase()
 	case 0, 1:
 		words = []any{"SET", key, value, "PX", ms}
 	case 2, 3:
@@ -218,7 +218,7 @@ func (w *workload) extra() [][]byte {
 }
 
 // streamEdgeCase returns a command that leads to maximal counters, or to a last ID below deleted entries.
-func (w *workload) oddStream() []any {
+func (w *workload) streamEdgeCase() []any {
 	const most = "9223372036854775807"
 	key, id := []string{"{odd}1", "{odd}2"}[w.rnd.IntN(2)], fmt.Sprint(1+w.rnd.IntN(30), "-0")
 	return [][]any{

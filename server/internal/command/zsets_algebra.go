@@ -16,14 +16,14 @@ type source struct {
 	scores store.Scores
 	set    store.Members // valid if isSet
 	isSet  bool
-	kept   *tally // replaces scores and set after snapshot
+	copied *memberTable // replaces scores and set after snapshot
 	weight float64
 }
 
 func (s *source) size() int {
 	switch {
-	case s.kept != nil:
-		return len(s.kept.members)
+	case s.copied != nil:
+		return len(s.copied.members)
 	case s.isSet:
 		return s.set.Len()
 	}
@@ -32,8 +32,8 @@ func (s *source) size() int {
 
 func (s *source) score(e store.Element) (float64, bool) {
 	switch {
-	case s.kept != nil:
-		return s.kept.score(e.Str)
+	case s.copied != nil:
+		return s.copied.score(e.Str)
 	case s.isSet:
 		return 1, s.set.HasElement(e)
 	}
@@ -42,8 +42,8 @@ func (s *source) score(e store.Element) (float64, bool) {
 
 // each calls fn for each member until fn returns false.
 func (s *source) each(fn func(store.Element, float64) bool) {
-	if s.kept != nil {
-		s.kept.each(fn)
+	if s.copied != nil {
+		s.copied.each(fn)
 		return
 	}
 	if s.isSet {
@@ -87,10 +87,10 @@ func (g aggregate) join(a, b float64) float64 {
 		}
 		return a
 	}
-	return number(a + b)
+	return zeroIfNaN(a + b)
 }
 
-func number(f float64) float64 {
+func zeroIfNaN(f float64) float64 {
 	if math.IsNaN(f) {
 		return 0
 	}
@@ -126,7 +126,7 @@ func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, 
 	for j := range o.sources {
 		s := &o.sources[j]
 		s.weight = 1
-		it := c.read(c.ref(i + j))
+		it := c.lookupRead(c.ref(i + j))
 		if s.isSet = it.Exists() && it.Type() == store.TypeSet; s.isSet {
 			s.set = store.MembersOf(it)
 			continue
@@ -139,7 +139,7 @@ func parseOperation(c *Ctx, op setOperation, i int, storing bool) (o operation, 
 	if !operationOptions(c, &o, i+int(n), storing) {
 		return o, false
 	}
-	return o, !repeatsMuch(c, i, i+int(n), func(n int) int { return o.sources[n].size() })
+	return o, !rejectRepeatedKeys(c, i, i+int(n), func(n int) int { return o.sources[n].size() })
 }
 
 // operationOptions parses c.Args[i:], or replies with an error.
@@ -189,21 +189,21 @@ func (o *operation) result() []store.Scored {
 		slices.SortStableFunc(o.sources, func(a, b source) int { return a.size() - b.size() })
 	}
 	if o.op == opUnion {
-		var t tally
+		var t memberTable
 		for i := range o.sources {
 			s := &o.sources[i]
 			s.each(func(e store.Element, f float64) bool {
-				t.add(e, number(float64(s.weight*f)), o.aggregate)
+				t.add(e, zeroIfNaN(float64(s.weight*f)), o.aggregate)
 				return true
 			})
 		}
 		return t.members
 	}
-	if o.op == opDiff && o.subtracts() {
+	if o.op == opDiff && o.preferSubtract() {
 		return o.subtract()
 	}
 	var list scoredList
-	o.common(func(e store.Element, f float64) bool {
+	o.eachByLookup(func(e store.Element, f float64) bool {
 		list.add(e, f)
 		return true
 	})
@@ -212,7 +212,7 @@ func (o *operation) result() []store.Scored {
 
 // preferSubtract reports whether subtract is cheaper than eachByLookup for a difference. Lookups get an advantage,
 // because they can stop early and need no copy.
-func (o *operation) subtracts() bool {
+func (o *operation) preferSubtract() bool {
 	const advantage = 4
 	all := 0
 	for i := range o.sources {
@@ -223,7 +223,7 @@ func (o *operation) subtracts() bool {
 
 // subtract returns a difference by visiting each member of each source once.
 func (o *operation) subtract() []store.Scored {
-	var first tally
+	var first memberTable
 	o.sources[0].each(func(e store.Element, f float64) bool {
 		first.add(e, f, o.aggregate)
 		return true
@@ -249,11 +249,11 @@ func (o *operation) subtract() []store.Scored {
 }
 
 // eachByLookup calls fn for each member of the intersection or difference until fn returns false.
-func (o *operation) common(fn func(store.Element, float64) bool) {
+func (o *operation) eachByLookup(fn func(store.Element, float64) bool) {
 	first, others := &o.sources[0], o.sources[1:]
 	first.each(func(e store.Element, f float64) bool {
 		if o.op != opDiff {
-			f = number(float64(first.weight * f))
+			f = zeroIfNaN(float64(first.weight * f))
 		}
 		for i := range others {
 			g, has := others[i].score(e)
@@ -268,13 +268,13 @@ func (o *operation) common(fn func(store.Element, float64) bool) {
 	})
 }
 
-func operate(c *Ctx, op setOperation) {
+func runZsetOperation(c *Ctx, op setOperation) {
 	o, ok := parseOperation(c, op, 1, false)
 	if !ok {
 		return
 	}
-	if o.leaves(c, 2) {
-		leaveOperation(c, o)
+	if o.copyForOffload(c, 2) {
+		offloadZsetOperation(c, o)
 		return
 	}
 	replyOperation(c, &o)
@@ -300,37 +300,37 @@ func replyOperation(c *Ctx, o *operation) {
 	}
 }
 
-func operateStore(c *Ctx, op setOperation) {
+func runZsetStoreOperation(c *Ctx, op setOperation) {
 	o, ok := parseOperation(c, op, 2, true)
 	if !ok {
 		return
 	}
 	switch r := c.ref(1); {
 	case storePrepared(c, r):
-	case o.worthCopying(3, c.mayPrepare):
-		prepareOperation(c, o, r.Slot)
+	case o.worthCopying(3, c.tryOffloadWrite):
+		offloadZsetStore(c, o, r.Slot)
 	default:
 		storeScored(c, r, o.result())
 	}
 }
 
 // zsetUnion implements ZUNION.
-func zsetUnion(c *Ctx) { operate(c, opUnion) }
+func zsetUnion(c *Ctx) { runZsetOperation(c, opUnion) }
 
 // zsetInter implements ZINTER.
-func zsetInter(c *Ctx) { operate(c, opInter) }
+func zsetInter(c *Ctx) { runZsetOperation(c, opInter) }
 
 // zsetDiff implements ZDIFF.
-func zsetDiff(c *Ctx) { operate(c, opDiff) }
+func zsetDiff(c *Ctx) { runZsetOperation(c, opDiff) }
 
 // zsetUnionStore implements ZUNIONSTORE.
-func zsetUnionStore(c *Ctx) { operateStore(c, opUnion) }
+func zsetUnionStore(c *Ctx) { runZsetStoreOperation(c, opUnion) }
 
 // zsetInterStore implements ZINTERSTORE.
-func zsetInterStore(c *Ctx) { operateStore(c, opInter) }
+func zsetInterStore(c *Ctx) { runZsetStoreOperation(c, opInter) }
 
 // zsetDiffStore implements ZDIFFSTORE.
-func zsetDiffStore(c *Ctx) { operateStore(c, opDiff) }
+func zsetDiffStore(c *Ctx) { runZsetStoreOperation(c, opDiff) }
 
 // zsetInterCard implements ZINTERCARD.
 func zsetInterCard(c *Ctx) {
@@ -338,8 +338,8 @@ func zsetInterCard(c *Ctx) {
 	if !ok {
 		return
 	}
-	if o.leaves(c, 2) {
-		leaveOperation(c, o)
+	if o.copyForOffload(c, 2) {
+		offloadZsetOperation(c, o)
 		return
 	}
 	c.Out.Int(o.count())
@@ -348,7 +348,7 @@ func zsetInterCard(c *Ctx) {
 // count returns the cardinality of the intersection, capped at o.limit.
 func (o *operation) count() (n int64) {
 	slices.SortStableFunc(o.sources, func(a, b source) int { return a.size() - b.size() })
-	o.common(func(store.Element, float64) bool {
+	o.eachByLookup(func(store.Element, float64) bool {
 		n++
 		return n != o.limit
 	})

@@ -46,7 +46,7 @@ func zsetAlgebraRows() []*Row {
 			Fn: zsetDiff,
 		},
 		{
-			Name: "zunionstore", Arity: -4, Flags: Write | DenyOOM | Stores | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
+			Name: "zunionstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
 			Complexity: "O(N)+O(M*log(M)), N being the members of all the sorted sets and M those of the result",
 			Summary:    "Stores the members that any of the sorted sets has.",
@@ -58,10 +58,10 @@ func zsetAlgebraRows() []*Row {
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
 				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
 			},
-			Effect: Effect{Room: copiesKey}, Fn: zsetUnionStore,
+			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetUnionStore,
 		},
 		{
-			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | Stores | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
+			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
 			Complexity: "O(N*K)+O(M*log(M)), N being the members of the smallest sorted set, K the sorted sets and M the members of the result",
 			Summary:    "Stores the members that all the sorted sets have.",
@@ -73,10 +73,10 @@ func zsetAlgebraRows() []*Row {
 				IntParam("weight").WithToken("WEIGHTS").Opt().Repeated(),
 				OneOf("aggregate", TokenParam("sum", "SUM"), TokenParam("min", "MIN"), TokenParam("max", "MAX")).WithToken("AGGREGATE").Opt(),
 			},
-			Effect: Effect{Room: copiesKey}, Fn: zsetInterStore,
+			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetInterStore,
 		},
 		{
-			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | Stores | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
+			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(L+(N-K)*log(N)), L being the members of all the sorted sets, N those of the first and K those of the result",
 			Summary:    "Stores the members of the first sorted set that no other one has.",
@@ -86,7 +86,7 @@ func zsetAlgebraRows() []*Row {
 				IntParam("numkeys"),
 				KeyParam("key", 1).Repeated(),
 			},
-			Effect: Effect{Room: copiesKey}, Fn: zsetDiffStore,
+			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetDiffStore,
 		},
 		{
 			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},

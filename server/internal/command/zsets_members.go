@@ -8,7 +8,7 @@ import (
 // zsetToChange opens the sorted set in argument i for writing, or replies with WRONGTYPE. A missing key is empty.
 func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 	r = c.ref(i)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeZset) {
 		return z, r, false
 	}
@@ -17,7 +17,7 @@ func zsetToChange(c *Ctx, i int) (z store.Zset, r store.Ref, ok bool) {
 
 // zsetToRead is zsetToChange for reading.
 func zsetToRead(c *Ctx, i int) (s store.Scores, ok bool) {
-	it := c.read(c.ref(i))
+	it := c.lookupRead(c.ref(i))
 	if wrongType(c, it, store.TypeZset) {
 		return s, false
 	}
@@ -52,7 +52,7 @@ func addScores(c *Ctx, mode store.AddMode) {
 		}
 		scores = append(scores, f)
 	}
-	if cap(scores) <= keepPositions {
+	if cap(scores) <= maxScratchLen {
 		c.scores = scores
 	}
 	z, r, ok := zsetToChange(c, 1)

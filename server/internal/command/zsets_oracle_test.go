@@ -75,10 +75,10 @@ func TestZsetsAsRedis(t *testing.T) {
 func wrongDraw(cl *cluster, command [][]byte, got []byte) string {
 	withScores := len(command) == 4
 	repeats := len(command) > 2 && strings.HasPrefix(string(command[2]), "-")
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	all := bulks(cl.do(args("ZRANGE", command[1], 0, -1)...))
 	for _, m := range all {
-		there[m] = true
+		exists[m] = true
 	}
 	if withScores && cl.proto == 2 {
 		var members []string
@@ -87,15 +87,15 @@ func wrongDraw(cl *cluster, command [][]byte, got []byte) string {
 				members = append(members, m)
 			}
 		}
-		return drawnFrom(there, members, repeats)
+		return drawnFrom(exists, members, repeats)
 	}
-	return drawnFrom(there, bulks(got), repeats)
+	return drawnFrom(exists, bulks(got), repeats)
 }
 
-func drawnFrom(there map[string]bool, members []string, repeats bool) string {
+func drawnFrom(exists map[string]bool, members []string, repeats bool) string {
 	seen := map[string]bool{}
 	for _, m := range members {
-		if !there[m] || seen[m] && !repeats {
+		if !exists[m] || seen[m] && !repeats {
 			return "drew " + m
 		}
 		seen[m] = true

@@ -22,7 +22,7 @@ func popScores(c *Ctx, r store.Ref, it store.Item, fromMax bool, n int, fn func(
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		fn(e, f)
 	}
-	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.values {
+	if cutScores(c, &z, r, rank, n, zpopEvent(fromMax)); c.eff.byValue {
 		name := zpopminName
 		if fromMax {
 			name = zpopmaxName
@@ -43,7 +43,7 @@ func cutScores(c *Ctx, z *store.Zset, r store.Ref, rank, n int, event string) {
 	} else {
 		z.RemoveRange(rank, n)
 	}
-	if !c.eff.values {
+	if !c.eff.byValue {
 		markChanged(c)
 	}
 }
@@ -109,7 +109,7 @@ func popEnd(c *Ctx, fromMax bool) {
 		count = n
 	}
 	r := c.ref(1)
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeZset) {
 		return
 	}
@@ -134,7 +134,7 @@ func zsetMPop(c *Ctx) {
 	}
 	for i := 2; i < 2+keys; i++ {
 		r := c.ref(i)
-		it := c.find(r)
+		it := c.lookupWrite(r)
 		if !it.Exists() {
 			continue
 		}
@@ -220,13 +220,13 @@ func zsetRandom(c *Ctx) {
 	case count == 0 || size == 0:
 		c.Out.Array(0)
 	case count < 0:
-		drawRepeats(c, &s, -count, withScores)
+		randomScoredRepeats(c, &s, -count, withScores)
 	case count >= int64(size):
-		if !rangeInSteps(c, &s, 0, size, true, withScores) {
+		if !replyZsetIncrementally(c, &s, 0, size, true, withScores) {
 			replyRange(c, &s, 0, size, true, withScores) // descending, as in Redis
 		}
 	default:
-		drawDifferent(c, &s, int(count), withScores)
+		randomScoredDistinct(c, &s, int(count), withScores)
 	}
 }
 
@@ -239,10 +239,10 @@ func randomScored(c *Ctx, s *store.Scores) (store.Element, float64) {
 // membersArray writes the header for n members, and returns their writer.
 func membersArray(c *Ctx, n int, withScores bool) func(store.Element, float64) {
 	rangeHeader(c, n, withScores)
-	return oneMember(c, withScores)
+	return memberWriter(c, withScores)
 }
 
-func oneMember(c *Ctx, withScores bool) func(store.Element, float64) {
+func memberWriter(c *Ctx, withScores bool) func(store.Element, float64) {
 	switch {
 	case !withScores:
 		return func(e store.Element, _ float64) { c.element(e) }
@@ -253,12 +253,12 @@ func oneMember(c *Ctx, withScores bool) func(store.Element, float64) {
 }
 
 // randomScoredRepeats replies with n random members, which may repeat. The limits are those of SRANDMEMBER.
-func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
-	if n > randomMost {
+func randomScoredRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
+	if n > maxRandomCount {
 		c.Out.Error(errCountRepeats)
 		return
 	}
-	if randomScoresInSteps(c, s, int(n), true, withScores) {
+	if sampleZsetIncrementally(c, s, int(n), true, withScores) {
 		return
 	}
 	type scored struct {
@@ -272,9 +272,9 @@ func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 			all = append(all, scored{e, f})
 		}
 	}
-	beginDraws(c)
+	beginRandomReply(c)
 	reply := membersArray(c, int(n), withScores)
-	for i := int64(0); i < n && drawsFit(c); i++ {
+	for i := int64(0); i < n && randomReplyFits(c); i++ {
 		if all != nil {
 			m := all[c.KS.RandomBelow(len(all))]
 			reply(m.e, m.f)
@@ -282,14 +282,14 @@ func drawRepeats(c *Ctx, s *store.Scores, n int64, withScores bool) {
 			reply(randomScored(c, s))
 		}
 	}
-	endDraws(c)
+	endRandomReply(c)
 }
 
 // randomScoredDistinct replies with n distinct random members. n must be below the set's size.
-func drawDifferent(c *Ctx, s *store.Scores, n int, withScores bool) {
+func randomScoredDistinct(c *Ctx, s *store.Scores, n int, withScores bool) {
 	const share = 4 // scan the whole set if at least 1/share of it is wanted
 	size := s.Len()
-	if randomScoresInSteps(c, s, n, false, withScores) {
+	if sampleZsetIncrementally(c, s, n, false, withScores) {
 		return
 	}
 	reply := membersArray(c, n, withScores)

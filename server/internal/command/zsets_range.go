@@ -89,7 +89,7 @@ func parseLexEnd(arg []byte, e *store.LexEnd) bool {
 }
 
 // resolve returns the lowest rank and the number of the members that the range selects.
-func (s *rangeSpan) within(set *store.Scores) (rank, n int) {
+func (s *rangeSpan) resolve(set *store.Scores) (rank, n int) {
 	size := int64(set.Len())
 	switch {
 	case size == 0:
@@ -220,8 +220,8 @@ func rangeOf(c *Ctx, kind rangeKind, reverse bool) {
 		return
 	}
 	if s, ok := zsetToRead(c, 1); ok {
-		rank, n := span.within(&s)
-		if !rangeInSteps(c, &s, rank, n, span.reverse, span.withScores) {
+		rank, n := span.resolve(&s)
+		if !replyZsetIncrementally(c, &s, rank, n, span.reverse, span.withScores) {
 			replyRange(c, &s, rank, n, span.reverse, span.withScores)
 		}
 	}
@@ -259,18 +259,18 @@ func zsetRangeStore(c *Ctx) {
 	if storePrepared(c, r) {
 		return
 	}
-	rank, n := span.within(&s)
+	rank, n := span.resolve(&s)
 	var list scoredList
-	prepares := c.mayPrepare(n, 2, 3)
-	var names texts
+	prepares := c.tryOffloadWrite(n, 2, 3)
+	var names textArena
 	members := s.Range(rank, n, false)
 	for e, f, ok := members.Next(); ok; e, f, ok = members.Next() {
 		if prepares {
-			e = store.Element{Str: names.keep(e)}
+			e = store.Element{Str: names.clone(e)}
 		}
 		list.add(e, f)
 	}
-	packZeros(c, list.members, &span)
+	normalizeZeros(c, list.members, &span)
 	if prepares {
 		prepareScored(c, r.Slot, list.members)
 		return
@@ -281,7 +281,7 @@ func zsetRangeStore(c *Ctx) {
 // normalizeZeros turns -0 into 0 wherever Redis's ZRANGESTORE would. Redis adds members in range order to a listpack,
 // which loses the sign, until they outgrow it. It skips the listpack only if it knows in advance that there are too
 // many.
-func packZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
+func normalizeZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 	th := c.KS.Thresholds()
 	if s.kind == rangeRank && len(members) > th.ZsetEntries {
 		return
@@ -318,7 +318,7 @@ func (l *scoredList) add(e store.Element, score float64) {
 
 // storeScored overwrites the key with members, or deletes it if there are none, and replies with their number.
 func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
-	it := c.find(r)
+	it := c.lookupWrite(r)
 	notifyStore(c, c.Row, r, it, len(members) == 0)
 	if len(members) > 0 {
 		emitValue(c, r, c.KS.StoreScored(r, it, members, false, 0, c.Now))
@@ -340,7 +340,7 @@ func countRange(c *Ctx, kind rangeKind) {
 		return
 	}
 	if s, ok := zsetToRead(c, 1); ok {
-		_, n := span.within(&s)
+		_, n := span.resolve(&s)
 		c.Out.Int(int64(n))
 	}
 }
@@ -363,21 +363,21 @@ func removeRange(c *Ctx, kind rangeKind) {
 	if !ok {
 		return
 	}
-	rank, n := span.within(&z.Scores)
+	rank, n := span.resolve(&z.Scores)
 	if kind == rangeLex && z.Mixed() {
-		emitCut(c, &z.Scores, r, rank, n)
+		emitRangeRemoval(c, &z.Scores, r, rank, n)
 	}
 	cutScores(c, &z, r, rank, n, c.Row.Name)
 	c.Out.Int(int64(n))
 }
 
 // emitRangeRemoval replicates a range removal as ZREM, for ranges that could select other members on a replica.
-func emitCut(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
-	c.byValue()
+func emitRangeRemoval(c *Ctx, s *store.Scores, r store.Ref, rank, n int) {
+	c.replicateByValue()
 	members := s.Range(rank, n, false)
 	for n > 0 {
-		list := scoredList{members: make([]store.Scored, 0, min(n, popEffect))}
-		for range min(n, popEffect) {
+		list := scoredList{members: make([]store.Scored, 0, min(n, maxMembersPerEffect))}
+		for range min(n, maxMembersPerEffect) {
 			e, f, _ := members.Next()
 			list.add(e, f)
 		}

@@ -106,7 +106,7 @@ func zsetRangeRows() []*Row {
 			Fn: zsetRevRangeByLex,
 		},
 		{
-			Name: "zrangestore", Arity: -5, Flags: Write | DenyOOM | Stores, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zrangestore", Arity: -5, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(log(N)+M), N being the members of the sorted set and M those stored",
 			Summary:    "Stores the members between two positions, scores or names.",
@@ -120,7 +120,7 @@ func zsetRangeRows() []*Row {
 				TokenParam("rev", "REV").Opt(),
 				BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
 			},
-			Effect: Effect{Room: copiesKey}, Fn: zsetRangeStore,
+			Effect: Effect{ExtraBytes: copyCost}, Fn: zsetRangeStore,
 		},
 		{
 			Name: "zremrangebyrank", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},

@@ -75,19 +75,19 @@ func TestZremrangebylexReplays(t *testing.T) {
 		for range 300 {
 			cl.text(fmt.Sprintf("ZADD k %d m%d", rng.IntN(5), rng.IntN(400)))
 		}
-		whole := newCluster(1) // built in sorted order, so its structure differs
+		synced := newCluster(1) // built in sorted order, so its structure differs
 		payload := bulk(t, cl.do(args("DUMP", "k")...))
-		whole.do(args("RESTORE", "k", 0, payload)...)
+		synced.do(args("RESTORE", "k", 0, payload)...)
 		mark := len(cl.sinks[0].effects)
 		low := rng.IntN(400)
 		if reply := cl.text(fmt.Sprintf("ZREMRANGEBYLEX k [m%d (m%d", low, low+rng.IntN(300))); reply != ":0\r\n" {
 			removed = true
 		}
 		for _, e := range cl.sinks[0].effects[mark:] {
-			whole.do(e.args...)
+			synced.do(e.args...)
 		}
 		const look = "ZRANGE k 0 -1 WITHSCORES"
-		if want, got := cl.text(look), whole.text(look); want != got {
+		if want, got := cl.text(look), synced.text(look); want != got {
 			t.Fatalf("want %.300q, got %.300q", want, got)
 		}
 	}

@@ -28,4 +28,4 @@ func (s *Server) newNews() *broker.Broker {
 // AcceptEvents serves a peer's connection for an event stream (bus kind 'N', after the handshake).
 func (s *Server) AcceptNews(nc net.Conn, from bus.Peer) { s.news.Accept(nc, ring.NodeID(from.NodeID)) }
 
-func (n *node) News() *broker.Broker { return n.news }
+func (n *node) Broker() *broker.Broker { return n.news }

@@ -27,7 +27,7 @@ func (s *Server) maintain() {
 	defer clock.Regularly(roundEvery, func() {
 		used := s.opt.Keyspace.MemoryUsed()
 		s.usage.Sample(time.Now(), used)
-		if skipped++; used == 0 && skipped < emptyRounds && !s.owner.Waiters.Marked() {
+		if skipped++; used == 0 && skipped < emptyRounds && !s.owner.Waiters.HasReady() {
 			return
 		}
 		skipped = 0
@@ -66,7 +66,7 @@ func (s *Server) slice(now int64) (more bool) {
 		more = s.memory.Slice(now)
 		s.slow.Event(slowlog.EventExpireCycle, clock.Tick().Since(began))
 	}
-	if s.owner.Waiters.Marked() { // a command is blocked on a key that was just removed
+	if s.owner.Waiters.HasReady() { // a command is blocked on a key that was just removed
 		s.loops[0].ev.Post(nothing)
 	}
 	more = s.serving.Drop(maxmemory.SliceBudget) || more

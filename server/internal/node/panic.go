@@ -46,7 +46,7 @@ func (l *loop) panickedAlone() {
 
 // reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
 func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
-	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Named())
+	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Describe())
 	if by.To == nil {
 		return // a transaction step, whose coordinator has been notified
 	}

@@ -27,7 +27,7 @@ func (n *node) Tracking() *tracking.Tracker { return n.tracking }
 // Timeout and polling interval while waiting for a REDIRECT target's subscription to reach this node.
 const aimPatience, aimStep = 2 * time.Second, 200 * time.Microsecond
 
-func (n *node) Aim(id uint64) bool {
+func (n *node) ResolveRedirect(id uint64) bool {
 	if !n.srv().findTarget(id) {
 		return false
 	}

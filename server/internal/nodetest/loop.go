@@ -68,8 +68,8 @@ func AllSettled(l *node.LoopComponents) bool {
 func CountOffloads(nd *Node) *atomic.Int64 {
 	n := new(atomic.Int64)
 	nd.OnLoops(func(l *node.LoopComponents) {
-		take := l.Executor.Ctx.Beside
-		l.Executor.Ctx.Beside = func(room int64) bool {
+		take := l.Executor.Ctx.ReserveOffload
+		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
 			ok := take(room)
 			if ok {
 				n.Add(1)

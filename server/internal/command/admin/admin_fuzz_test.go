@@ -30,7 +30,7 @@ func FuzzAdmin(f *testing.F) {
 			a := newAdmin(t)
 			a.conn.info.Proto = proto
 			row := a.ctx.Table.Lookup(args)
-			if row != nil && (row.Route == command.Everywhere || row.Keyed() && row.Parent() == nil) {
+			if row != nil && (row.Route == command.AllPrimaries || row.Keyed() && row.Parent() == nil) {
 				return // data commands have their own fuzz tests
 			}
 			reply := a.run(args)

@@ -159,7 +159,7 @@ func TestAdminScripts(t *testing.T) {
 			{"DEBUG SEGFAULT", "-ERR unknown subcommand 'SEGFAULT'. Try DEBUG HELP.|"},
 		}},
 		{name: "sleep is the caller's", steps: []step{{"DEBUG SLEEP 1e300", "+OK|"}}, check: func(t *testing.T, a *admin) {
-			if d := a.ctx.Asleep(); d != debugSleepMax {
+			if d := a.ctx.TakeReplyDelay(); d != debugSleepMax {
 				t.Errorf("the reply is to be held back for %v", d)
 			}
 		}},
@@ -260,7 +260,7 @@ func TestWithoutSession(t *testing.T) {
 	a.ctx.Conn = nil
 	for i := range a.ctx.Table.Len() {
 		r := a.ctx.Table.At(i)
-		if r.Route != command.Here || r.Fn == nil || r.FullName() == "debug|sleep" {
+		if r.Route != command.Local || r.Fn == nil || r.FullName() == "debug|sleep" {
 			continue
 		}
 		call := strings.Split(r.FullName(), "|")
@@ -306,7 +306,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 	a := newAdmin(t)
 	for _, name := range []string{"COMMAND DOCS client", "COMMAND INFO client", "CLIENT LIST ID 8"} {
 		begin, again := name[:strings.LastIndexByte(name, ' ')], name[strings.LastIndexByte(name, ' '):]
-		a.expect(begin+strings.Repeat(again, 100_000), "-"+command.ErrRepeats+"|")
+		a.expect(begin+strings.Repeat(again, 100_000), "-"+command.ErrTooManyRepeats+"|")
 		if got := a.do(begin + strings.Repeat(again, 100)); len(got) < 90*len(a.do(name)) {
 			t.Errorf("%s, a hundred times: %.100q", name, got)
 		}

@@ -230,7 +230,7 @@ func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 			continue
 		}
 		if again.tooOften(i, clientLine+len(all[i].Name)+len(all[i].LibName)+len(all[i].LibVer)) {
-			c.Out.Error(command.ErrRepeats)
+			c.Out.Error(command.ErrTooManyRepeats)
 			return nil
 		}
 		clients = append(clients, all[i])

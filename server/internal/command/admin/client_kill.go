@@ -131,7 +131,7 @@ var clientKillHistory = [][2]string{
 }
 
 func clientKillParams() []command.Param {
-	old := command.StrParam("old-format").ShownAs("ip:port")
+	old := command.StrParam("old-format").WithDisplay("ip:port")
 	old.DeprecatedSince = "2.8.12"
 	return []command.Param{command.OneOf("filter", old, command.Param{
 		Name: "new-format", Type: command.TypeOneOf, Multiple: true, Sub: []command.Param{
@@ -144,8 +144,8 @@ func clientKillParams() []command.Param {
 				},
 			},
 			command.StrParam("username").WithToken("USER").Opt(),
-			command.StrParam("addr").ShownAs("ip:port").WithToken("ADDR").Opt(),
-			command.StrParam("laddr").ShownAs("ip:port").WithToken("LADDR").AddedIn("6.2.0").Opt(),
+			command.StrParam("addr").WithDisplay("ip:port").WithToken("ADDR").Opt(),
+			command.StrParam("laddr").WithDisplay("ip:port").WithToken("LADDR").AddedIn("6.2.0").Opt(),
 			command.OneOf("skipme", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO")).WithToken("SKIPME").Opt(),
 			command.IntParam("maxage").WithToken("MAXAGE").AddedIn("7.4.0").Opt(),
 		},

@@ -29,9 +29,9 @@ func pauseRow(flags command.Flag) *command.Row {
 // unpauseRow is CLIENT UNPAUSE: https://redis.io/docs/latest/commands/client-unpause/
 func unpauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
-		Name: "unpause", Arity: 2, Flags: flags | command.Slow | command.Unpaused, Since: "6.2.0", Complexity: "O(N), N being the clients that wait",
+		Name: "unpause", Arity: 2, Flags: flags | command.Slow | command.PauseExempt, Since: "6.2.0", Complexity: "O(N), N being the clients that wait",
 		Summary: "Ends a pause.",
-		Fn:      func(c *command.Ctx) { command.ReplyDone(c, scopeOf(c).Unpause()) },
+		Fn:      func(c *command.Ctx) { command.ReplyOKOrError(c, scopeOf(c).Unpause()) },
 	}
 }
 
@@ -56,7 +56,7 @@ func clientPause(c *command.Ctx) {
 	case millis > math.MaxInt64-c.Now:
 		c.Out.Error("ERR timeout is out of range")
 	default:
-		command.ReplyDone(c, scopeOf(c).Pause(what, time.Duration(min(millis, maxPause.Milliseconds()))*time.Millisecond))
+		command.ReplyOKOrError(c, scopeOf(c).Pause(what, time.Duration(min(millis, maxPause.Milliseconds()))*time.Millisecond))
 	}
 }
 

@@ -32,7 +32,7 @@ func trackingRows(flags command.Flag) []*command.Row {
 				command.TokenParam("optout", "OPTOUT").Opt(), command.TokenParam("noloop", "NOLOOP").Opt(),
 			},
 			SlowIf: redirects, Fn: tracked(clientTracking),
-			AsksPeers: func(args [][]byte, _ bool) bool { return redirects(args) },
+			QueriesPeersIf: func(args [][]byte, _ bool) bool { return redirects(args) },
 		},
 		{
 			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
@@ -121,7 +121,7 @@ func parseRedirect(c *command.Ctx, m *tracking.Mode, at int) bool {
 	if !ok {
 		return false
 	}
-	if n, ok := c.Node.(command.TrackingNode); !ok || id <= 0 || !n.Aim(uint64(id)) {
+	if n, ok := c.Node.(command.TrackingNode); !ok || id <= 0 || !n.ResolveRedirect(uint64(id)) {
 		c.Out.Error(errNoRedirect)
 		return false
 	}

@@ -106,7 +106,7 @@ func clusterRows() []*command.Row {
 			Note: "Only in ringcache. `cachectl drain --undo` uses it.",
 			Fn: func(c *command.Ctx) {
 				_, _, err := nodeOf(c).Drain(string(c.Args[2]), false)
-				command.ReplyDone(c, err)
+				command.ReplyOKOrError(c, err)
 			},
 		},
 		hotKeysRow(),
@@ -116,7 +116,7 @@ func clusterRows() []*command.Row {
 			Summary: "Removes a node from the cluster.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Works at any node, for the whole cluster. `cachectl remove` uses it. Refuses a node that is up and holds data (see " +
 				"`CLUSTER DRAIN`), and the last node that may have the data of a slot.",
-			Fn: func(c *command.Ctx) { command.ReplyDone(c, nodeOf(c).Remove(string(c.Args[2]))) },
+			Fn: func(c *command.Ctx) { command.ReplyOKOrError(c, nodeOf(c).Remove(string(c.Args[2]))) },
 		},
 		{
 			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
@@ -192,7 +192,7 @@ func clusterRebalance(c *command.Ctx) {
 	case is(action, "status"):
 		c.Out.Bulk(nodeOf(c).RebalanceStatus())
 	case is(action, "cancel"):
-		command.ReplyDone(c, nodeOf(c).CancelRebalance())
+		command.ReplyOKOrError(c, nodeOf(c).CancelRebalance())
 	default:
 		c.Out.Error(resp.ErrSyntax)
 	}

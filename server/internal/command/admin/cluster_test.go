@@ -237,7 +237,7 @@ func TestSlotArg(t *testing.T) {
 		row := testTable.Lookup(args)
 		slot, ok := row.SlotArg(args)
 		slow := row.SlowIf != nil && row.SlowIf(args)
-		if slot != tc.slot || ok != tc.ok || slow != tc.slow || row.Route != command.Here {
+		if slot != tc.slot || ok != tc.ok || slow != tc.slow || row.Route != command.Local {
 			t.Errorf("%s: slot %d %v, slow %v", tc.command, slot, ok, slow)
 		}
 	}

@@ -41,7 +41,7 @@ func connRows() []*command.Row {
 					command.StrParam("clientname").WithToken("SETNAME").Opt(),
 				},
 			}},
-			Route: command.Here, Fn: hello,
+			Route: command.Local, Fn: hello,
 		},
 		{
 			Name: "auth", Arity: -2, Flags: beforeLogin, Op: command.OpAuth, ACL: conn, Secret: authSecret,
@@ -49,18 +49,18 @@ func connRows() []*command.Row {
 			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
 			Params: []command.Param{command.StrParam("username").AddedIn("6.0.0").Opt(), command.StrParam("password")},
 			Note:   "The only user is `default`.",
-			Route:  command.Here, Fn: auth,
+			Route:  command.Local, Fn: auth,
 		},
 		{
-			Name: "quit", Arity: -1, Flags: beforeLogin | command.Unqueued, Op: command.OpQuit, ACL: conn,
+			Name: "quit", Arity: -1, Flags: beforeLogin | command.NoQueue, Op: command.OpQuit, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Ends the connection.",
 			Deprecated: command.Deprecation{Since: "7.2.0", By: "closing the connection"},
-			Route:      command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
+			Route:      command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
 		},
 		{
-			Name: "reset", Arity: 1, Flags: beforeLogin | command.Unqueued, Op: command.OpReset, ACL: conn,
+			Name: "reset", Arity: 1, Flags: beforeLogin | command.NoQueue, Op: command.OpReset, ACL: conn,
 			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Makes the connection as if it were new.",
-			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) {
+			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) {
 				c.Conn.Reset()
 				c.Out.Proto = 2
 				c.Out.Simple("RESET")
@@ -73,19 +73,19 @@ func connRows() []*command.Row {
 			Summary: "Lets the connection read from copies.",
 			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
 				"quarters of `--node-timeout` old. All other requests, and all scripts, go to the primary.",
-			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
+			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
 		},
 		{
 			Name: "readwrite", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Ends what `READONLY` has begun.",
-			Route:   command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
+			Route:   command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
 		},
 		{
 			Name: "asking", Arity: 1, Flags: command.Fast | command.ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Says that the next command follows an `-ASK` redirect.",
 			Note:  "Accepted, and changes nothing that you could notice, since no node answers `-ASK`.",
-			Route: command.Here, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
+			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
 		},
 	}
 }
@@ -114,7 +114,7 @@ func auth(c *command.Ctx) {
 func login(c *command.Ctx, user, pass string) bool {
 	if user != command.DefaultUser || nodeOf(c).PasswordSet() && !nodeOf(c).CheckPassword(user, pass) {
 		if c.Conn != nil {
-			c.Conn.Denied(user)
+			c.Conn.AuthFailed(user)
 		}
 		c.Out.Error(resp.ErrWrongPass)
 		return false

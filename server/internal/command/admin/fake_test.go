@@ -44,7 +44,7 @@ func (f *fakeConn) SetNoTouch(on bool)               { f.info.NoTouch = on }
 func (f *fakeConn) CloseAfterReply()                 { f.closing = true }
 func (f *fakeConn) Info() command.ClientInfo         { return f.info }
 func (f *fakeConn) SetAuthenticated(u string)        { f.authenticated, f.info.User = true, u }
-func (f *fakeConn) Denied(string)                    { f.denied++ }
+func (f *fakeConn) AuthFailed(string)                { f.denied++ }
 
 func (f *fakeConn) SetLib(name, ver string) {
 	f.info.LibName, f.info.LibVer = name, ver
@@ -138,9 +138,9 @@ func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
 	return append([]byte(name), query...), nil
 }
 
-func (n *fakeNode) News() *broker.Broker { return noNews }
-func (n *fakeNode) StatusJSON() []byte   { n.mayWait(); return []byte(`{"epoch":7}`) }
-func (n *fakeNode) MaxMemory() int64     { return 0 }
+func (n *fakeNode) Broker() *broker.Broker { return noNews }
+func (n *fakeNode) StatusJSON() []byte     { n.mayWait(); return []byte(`{"epoch":7}`) }
+func (n *fakeNode) MaxMemory() int64       { return 0 }
 
 func (n *fakeNode) SlotStats() []stats.SlotStat {
 	n.mayWait()

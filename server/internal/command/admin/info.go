@@ -51,8 +51,8 @@ func infoRow() *command.Row {
 		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
 			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
 			"With `--client-mode standalone`, the client port gives [the totals of all nodes](differences.md#client-modes).",
-		Route: command.Here, Fn: info,
-		AsksPeers: func(args [][]byte, standalone bool) bool { return infoSurveys(args) || standalone && infoTotals(args) },
+		Route: command.Local, Fn: info,
+		QueriesPeersIf: func(args [][]byte, standalone bool) bool { return infoSurveys(args) || standalone && infoTotals(args) },
 	}
 }
 

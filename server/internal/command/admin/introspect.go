@@ -183,7 +183,7 @@ func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*com
 		write(c, r)
 		if again.tooOften(r.Index(), len(c.Out.B)-before) {
 			c.Out.B = c.Out.B[:start]
-			c.Out.Error(command.ErrRepeats)
+			c.Out.Error(command.ErrTooManyRepeats)
 			return
 		}
 	}

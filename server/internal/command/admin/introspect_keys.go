@@ -28,7 +28,7 @@ func commandGetKeys(c *command.Ctx) {
 	if r == nil {
 		return
 	}
-	pos, err := r.KeysAsked(args)
+	pos, err := r.KeyPositionsLenient(args)
 	if err != nil || specMissing(r, args) || len(pos) == 0 && !r.Has(command.NoMandatoryKeys) {
 		c.Out.Error(errGetKeysArgs)
 		return
@@ -60,7 +60,7 @@ func commandGetKeysAndFlags(c *command.Ctx) {
 	for i := range r.Specs {
 		found = r.Specs[i].AppendKeys(args, found)
 	}
-	pos, err := r.KeysAsked(args)
+	pos, err := r.KeyPositionsLenient(args)
 	if err != nil || specMissing(r, args) || min(len(found), len(pos)) == 0 && !r.Has(command.NoMandatoryKeys) {
 		c.Out.Error(errGetKeysArgs)
 		return

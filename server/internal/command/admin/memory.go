@@ -32,12 +32,12 @@ func memoryRow() *command.Row {
 		{
 			Name: "stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Tells what a node needs its memory for.", Note: note,
-			Fn: memoryStats, AsksPeers: ifStandalone,
+			Fn: memoryStats, QueriesPeersIf: ifStandalone,
 		},
 		{
 			Name: "doctor", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Looks for trouble with the memory of a node.", Note: note,
-			Fn: memoryDoctor, AsksPeers: ifStandalone,
+			Fn: memoryDoctor, QueriesPeersIf: ifStandalone,
 		},
 		{
 			Name: "malloc-stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
@@ -208,7 +208,7 @@ func lastsaveRow() *command.Row {
 		Name: "lastsave", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.Slow, ACL: []string{"admin", "dangerous"}, Tips: []string{"nondeterministic_output"},
 		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Tells when the node started, as a Unix time in seconds.",
 		Note:  "Redis answers this, too, where nothing was saved.",
-		Route: command.Here, Fn: func(c *command.Ctx) { c.Out.Int(nodeOf(c).Stats().StartMilli / 1000) },
+		Route: command.Local, Fn: func(c *command.Ctx) { c.Out.Int(nodeOf(c).Stats().StartMilli / 1000) },
 	}
 }
 
@@ -218,7 +218,7 @@ func lolwutRow() *command.Row {
 		Name: "lolwut", Arity: -1, Flags: command.ReadOnly | command.Fast, Group: "server", Since: "5.0.0",
 		Params:  []command.Param{command.IntParam("version").WithToken("VERSION").Opt()},
 		Summary: "Tells the version of Redis that the node is compatible with.", Note: "Draws no picture.",
-		Route: command.Here, Fn: func(c *command.Ctx) {
+		Route: command.Local, Fn: func(c *command.Ctx) {
 			if len(c.Args) > 2 && is(c.Args[1], "version") {
 				if _, ok := command.IntArg(c, 2); !ok {
 					return

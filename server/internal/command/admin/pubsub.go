@@ -59,9 +59,9 @@ func pubsubRow() *command.Row {
 // subscriptions returns the cluster's subscriptions, or on the shard port only this node's.
 func subscriptions(c *command.Ctx) broker.Subscriptions {
 	if command.AtShardPort(c) {
-		return c.Node.News().Local()
+		return c.Node.Broker().Local()
 	}
-	return c.Node.News()
+	return c.Node.Broker()
 }
 
 func listChannels(c *command.Ctx, kind broker.Kind) {

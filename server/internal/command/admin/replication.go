@@ -22,7 +22,7 @@ func roleRow() *command.Row {
 		Summary: "Tells whether a node is primary or replica, and of which nodes.",
 		Note: "`master` if the node is primary of any slot. A node that only has copies is `slave` of the primary of which it " +
 			"copies most. In standalone mode, always `master` without replicas.",
-		Route: command.Here, Fn: role,
+		Route: command.Local, Fn: role,
 	}
 }
 

@@ -44,7 +44,7 @@ func serverRows() []*command.Row {
 			},
 			Note: "Stops the node that answers, when other nodes have all its data or `--shutdown-timeout` is over. `NOW` does not " +
 				"wait for that. `SAVE` is refused unless `FORCE` is given too, because nothing is ever saved.",
-			Route: command.Here, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
+			Route: command.Local, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
 		},
 	}
 }
@@ -125,7 +125,7 @@ func configRow() *command.Row {
 		{
 			Name: "rewrite", Arity: 2, Flags: admin, Since: "2.8.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			Summary: "Is refused, because a node never writes to its config file.",
-			Fn:      func(c *command.Ctx) { command.ReplyDone(c, nodeOf(c).ConfigRewrite()) },
+			Fn:      func(c *command.Ctx) { command.ReplyOKOrError(c, nodeOf(c).ConfigRewrite()) },
 		},
 	})
 }
@@ -166,12 +166,12 @@ func configSet(c *command.Ctx) {
 	for ; len(args) > 0; args = args[2:] {
 		pairs = append(pairs, [2]string{string(args[0]), string(args[1])})
 	}
-	command.ReplyDone(c, scopeOf(c).ConfigSet(pairs))
+	command.ReplyOKOrError(c, scopeOf(c).ConfigSet(pairs))
 }
 
 // debugRow defines the DEBUG subcommands that tests and tools use.
 func debugRow() *command.Row {
-	const debug = command.Admin | command.NoScript | command.Loading | command.Stale | command.Guarded
+	const debug = command.Admin | command.NoScript | command.Loading | command.Stale | command.Protected
 	return command.Container(&command.Row{
 		Name: "debug", Arity: -2, Flags: debug | command.SysCmd, Group: "server", Since: "1.0.0",
 		Complexity: "Depends on the subcommand", Summary: "Helps to look into a node.",

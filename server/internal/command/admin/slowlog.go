@@ -83,7 +83,7 @@ var slowlogHelp = []string{
 // monitorRow is MONITOR. The session runs it.
 func monitorRow() *command.Row {
 	return &command.Row{
-		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.Unqueued, Op: command.OpMonitor, Route: command.Here, Group: "server", Since: "1.0.0",
+		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
 		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](pubsub.md#monitor).",
 	}
 }

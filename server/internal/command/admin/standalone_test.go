@@ -61,8 +61,8 @@ func TestStandaloneSurveys(t *testing.T) {
 		"INFO server": false, "INFO replication cluster": false, "ROLE": false,
 	} {
 		args := bytes.Fields([]byte(line))
-		if row := testTable.Lookup(args); row.Surveys(args, true) != want || row.Surveys(args, false) {
-			t.Errorf("%s: queries peers %v in standalone mode, %v in cluster mode", line, row.Surveys(args, true), row.Surveys(args, false))
+		if row := testTable.Lookup(args); row.QueriesPeers(args, true) != want || row.QueriesPeers(args, false) {
+			t.Errorf("%s: queries peers %v in standalone mode, %v in cluster mode", line, row.QueriesPeers(args, true), row.QueriesPeers(args, false))
 		}
 	}
 }

@@ -198,7 +198,7 @@ func (l *Executor) needsAcksFor(r *request.Request, slot uint16) bool {
 			wait = l.NeedsAcks(other) || wait
 		}
 	}
-	if more := l.Ctx.More(); more != nil && (r.Row.RunsScript() || r.Row.IsTransaction()) {
+	if more := l.Ctx.UndeclaredSlots(); more != nil && (r.Row.RunsScript() || r.Row.IsTransaction()) {
 		for other := range more.All() {
 			if l.view.Copied(other) {
 				wait = l.NeedsAcks(other) || wait

@@ -82,15 +82,15 @@ func (l *Executor) wait(r *request.Request, w *command.Waiter) {
 		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: w.Millis > 0},
 		l:    l, w: w, took: l.timing.left,
 	}
-	w.User = b
+	w.LoopData = b
 	l.waiting.addSlots(w.Slots)
 	l.req.Waits.Put(b)
 	if now := clock.Mono(); w.Millis > 0 && w.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		b.deadline = now + time.Duration(w.Millis)*time.Millisecond
 		l.req.Waits.SetAlarm(b, b.deadline)
 	}
-	if w.IsLookout() {
-		b.tell(w.Offered)
+	if w.IsPassive() {
+		b.tell(w.InitiallyReady)
 	}
 	if peer, ok := r.To.(request.Peer); ok && w.Resolved {
 		peer.Resolved(r.Tag, w.Row.AppendWithTimeout(nil, w.Args, w.Millis))
@@ -111,7 +111,7 @@ func (b *Waiter) tell(something bool) {
 }
 
 // Recheck implements request.PassiveWaiter.
-func (b *Waiter) LookAgain() { b.w.LookAgain() }
+func (b *Waiter) LookAgain() { b.w.Rearm() }
 
 func (b *Waiter) reply(reply []byte) {
 	b.l.req.Waits.Forget(b)
@@ -128,7 +128,7 @@ func (b *Waiter) count(reply []byte) {
 
 // Cancel implements request.Blocked.
 func (b *Waiter) Cancel(why request.Ending) bool {
-	if !b.w.End() {
+	if !b.w.Cancel() {
 		return false
 	}
 	if why == request.ClientGone { // no client gets this error, so it is not counted
@@ -142,7 +142,7 @@ func (b *Waiter) Cancel(why request.Ending) bool {
 
 // Withdraw implements request.Blocked. A waiter that was already served still gets its reply.
 func (b *Waiter) Leave() {
-	if b.w.End() {
+	if b.w.Cancel() {
 		b.l.req.Waits.Forget(b)
 		b.ID.To.(request.Client).Withdrawn(b.ID.Tag)
 	}
@@ -150,15 +150,15 @@ func (b *Waiter) Leave() {
 
 // OnTimer implements request.Blocked. The command's timeout, or a passive waiter's wake-up, has expired.
 func (b *Waiter) Due() {
-	if b.w.IsLookout() {
-		b.w.Lapse()
+	if b.w.IsPassive() {
+		b.w.ExpireWakeup()
 		return
 	}
 	b.Cancel(request.TimedOut)
 }
 
 // Drop implements request.Blocked.
-func (b *Waiter) Drop() { b.w.End() }
+func (b *Waiter) Drop() { b.w.Cancel() }
 
 // postServed returns a served waiter to its own event loop. It may be called from any goroutine.
 func (l *Executor) served(w *command.Waiter) {
@@ -184,8 +184,8 @@ func (l *Executor) takeServed() {
 	x.full.Store(false)
 	x.mu.Unlock()
 	for _, s := range list {
-		b := s.w.User.(*Waiter)
-		if s.w.IsLookout() {
+		b := s.w.LoopData.(*Waiter)
+		if s.w.IsPassive() {
 			b.tell(true)
 			continue
 		}
@@ -242,8 +242,8 @@ func (l *Executor) serveReady() {
 
 // ServeBlocked serves the waiters whose keys became ready in this batch, and delivers their replies.
 func (l *Executor) ServeWaiting() {
-	if l.n.Waiters.Marked() {
-		l.waiting.ctx.CollectAll()
+	if l.n.Waiters.HasReady() {
+		l.waiting.ctx.CollectAllReady()
 		l.takeReady(&l.waiting.ctx)
 	}
 	if len(l.waiting.toServe) > 0 {
@@ -253,10 +253,10 @@ func (l *Executor) ServeWaiting() {
 }
 
 // RetryDeferred makes the next ServeBlocked retry the waiters whose keys were inaccessible.
-func (l *Executor) RetryLater() { l.waiting.ctx.MarkLater() }
+func (l *Executor) RetryLater() { l.waiting.ctx.RetryDeferredWaiters() }
 
 // HasDeferred reports whether RetryDeferred has anything to retry.
-func (l *Executor) HasLater() bool { return l.waiting.ctx.Later() }
+func (l *Executor) HasLater() bool { return l.waiting.ctx.HasDeferredWaiters() }
 
 // RedirectBlocked redirects the waiters whose slots have moved, or that need a transaction now that the cluster has
 // replicas. With all, used after a long time without a lease, it redirects every waiter.
@@ -296,7 +296,7 @@ func (l *Executor) SendBack(of func(request.ReplySink) bool) {
 // redirectIf redirects the matching waiters in arrival order.
 func (l *Executor) sendOn(which func(b *Waiter) bool) {
 	for _, p := range l.req.Waits.Sorted(func(p request.Pending) bool { b, ok := p.(*Waiter); return ok && which(b) }) {
-		if b := p.(*Waiter); b.w.End() {
+		if b := p.(*Waiter); b.w.Cancel() {
 			b.moved()
 		}
 	}
@@ -326,7 +326,7 @@ func (b *Waiter) moved() {
 // Serve completes the blocked command with reply, as if another loop had served it. Tests use it to order that event
 // against a map change.
 func (b *Waiter) Serve(reply []byte) {
-	if b.w.End() {
+	if b.w.Cancel() {
 		b.w.Reply = reply
 		b.l.served(b.w)
 	}

@@ -56,8 +56,8 @@ type Executor struct {
 // BeginBatch sets the time and the min-replicas-to-write check for the commands of a batch.
 func (l *Executor) Begin() {
 	l.Ctx.Now = l.ev.Now()
-	if l.Ctx.Good = nil; l.view.Settings.MinReplicas > 0 {
-		l.Ctx.Good = l.good
+	if l.Ctx.HasMinReplicas = nil; l.view.Settings.MinReplicas > 0 {
+		l.Ctx.HasMinReplicas = l.good
 	}
 }
 
@@ -81,7 +81,7 @@ func (l *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	if began == 0 {
 		began = clock.Tick()
 	}
-	if row.Route == command.Everywhere {
+	if row.Route == command.AllPrimaries {
 		outcome = l.executePart(row)
 	} else {
 		outcome = c.Execute(row)
@@ -93,7 +93,7 @@ func (l *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 		l.count(row, outcome, b[start:], took)
 	}
 	if row.Keyed() {
-		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.LentBytes(), int(took))
+		l.usage.Ran(c, row, bytes, len(c.Out.B)-start+c.ZeroCopyBytes(), int(took))
 	}
 	if len(c.Ready) > 0 {
 		l.takeReady(c)
@@ -104,9 +104,9 @@ func (l *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 // executePart restricts a cluster-wide command to the slots of e.part.
 func (l *Executor) executePart(row *command.Row) command.Outcome {
 	c, owned := &l.Ctx, l.Ctx.Owned
-	c.Owned, c.Cover, c.Leave = l.part.cover.Has, &l.part.cover, l.part.leave
+	c.Owned, c.CoveredSlots, c.DeferSlot = l.part.cover.Has, &l.part.cover, l.part.leave
 	outcome := c.Execute(row)
-	c.Owned, c.Cover, c.Leave = owned, nil, nil
+	c.Owned, c.CoveredSlots, c.DeferSlot = owned, nil, nil
 	return outcome
 }
 
@@ -129,11 +129,11 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	c := &l.Ctx
 	c.Load(r.Caller, nil, r.Args, slot, l.out[:0])
 	if r.Part {
-		c.Alone = isAlone(r.To)
+		c.OnlyPart = isAlone(r.To)
 	}
 	if r.ID.Origin != 0 {
 		c.Request, l.once.By = r.ID, callerOf(r.To)
-		c.Request.Own = l.once.By == nil
+		c.Request.AtOrigin = l.once.By == nil
 	}
 	l.asker = asker{request.ID{To: r.To, Tag: r.Tag}, r.Hops, r.InVain, r.Kept && l.Brings(r.Row, len(r.Raw))}
 	outcome := l.Execute(r.Row, len(r.Raw))
@@ -150,7 +150,7 @@ func (l *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		l.FinishBeside(r.To, r.Tag, r)
 		return request.Finished
 	case command.Blocked:
-		l.wait(r, c.Waiting())
+		l.wait(r, c.TakeWaiter())
 		return request.Finished
 	case command.Done:
 	}
@@ -200,7 +200,7 @@ func (l *Executor) RunPart(r *request.Request) {
 
 // MinReplicasCheck returns a snapshot of the min-replicas-to-write check for use on any goroutine, or nil if it is off.
 func (l *Executor) GoodNow() func(slot uint16) bool {
-	if l.Ctx.Good == nil {
+	if l.Ctx.HasMinReplicas == nil {
 		return nil
 	}
 	m, least := l.view.Map, l.view.Settings.MinReplicas
@@ -215,7 +215,7 @@ func enough(m *ring.Map, slot uint16, n int) bool { return bits.OnesCount8(m.Slo
 func (l *Executor) UnderWay() (c *command.Ctx, by request.ID) {
 	switch w := l.waiting.ctx.Retrying(); {
 	case w != nil:
-		return &l.waiting.ctx, w.User.(*Waiter).ID
+		return &l.waiting.ctx, w.LoopData.(*Waiter).ID
 	case l.readings.now != nil:
 		rd := l.readings.now
 		return &rd.ctx, request.ID{To: rd.again.To, Tag: rd.again.Tag}
@@ -227,5 +227,5 @@ func (l *Executor) UnderWay() (c *command.Ctx, by request.ID) {
 
 // HasMore reports whether the next batch has work even if no request arrives.
 func (l *Executor) HasMore() bool {
-	return !l.readings.none() || l.n.Waiters.Marked() || len(l.waiting.toServe) > 0
+	return !l.readings.none() || l.n.Waiters.HasReady() || len(l.waiting.toServe) > 0
 }

@@ -22,7 +22,7 @@ import (
 
 type reading struct {
 	ctx    command.Ctx
-	rest   *command.Rest
+	rest   *command.Job
 	again  request.Request // to dispatch if the read must restart
 	took   time.Duration
 	ready  bool   // the reply is complete
@@ -47,14 +47,14 @@ func (r *readings) none() bool { return len(r.list) == 0 }
 func (r *readings) bytes() (n int) {
 	longest := 0
 	for _, rd := range r.list {
-		room := int(rd.ctx.Room())
+		room := int(rd.ctx.BudgetHeld())
 		n, longest = n+room, max(longest, room)
 	}
 	return n - longest
 }
 
 // startIncremental continues the current command as an incremental read that replies to sink.
-func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.Rest) {
+func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.Job) {
 	c := &l.Ctx
 	rd := &reading{rest: rest, took: l.timing.left, ctx: c.Fork(l.n.Workroom)}
 	rd.ctx.Owned = c.Owned
@@ -69,7 +69,7 @@ func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.R
 		rd.again.Hops, rd.again.InVain = l.asker.hops, l.asker.inVain
 	}
 	l.noteRead(rd)
-	rest.HoldRoom(&rd.ctx)
+	rest.TransferBudget(&rd.ctx)
 	if c, ok := to.(farClient); ok {
 		c.Stop()
 	}
@@ -205,8 +205,8 @@ func (l *Executor) letPass(rd *reading) bool {
 
 // endRead releases the memory budget and the permit of rd, and records its duration.
 func (l *Executor) endReading(rd *reading) {
-	rd.rest.End(&rd.ctx)
-	rd.ctx.LeaveRoom()
+	rd.rest.Close(&rd.ctx)
+	rd.ctx.ReleaseBudget()
 	l.n.Tasks.end(rd.ctx.Row)
 	l.Took(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{To: rd.again.To, Tag: rd.again.Tag})
 	l.req.Wake = true // a request may be waiting for the permit

@@ -21,7 +21,7 @@ func (l *Executor) hasParts() bool { return l.view.AnyCopied() && l.n.Level() >=
 // and DEL need not, as they are not atomic across slots. The router handles transactions that need all slots.
 func (l *Executor) NeedsParts(row *command.Row, args [][]byte, slots []uint16) bool {
 	return row.Split == command.NoSplit && row.Has(command.Write) && slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) &&
-		l.hasParts() && !row.AllSlots() && !row.Reads(args)
+		l.hasParts() && !row.AllSlots() && !row.IsReadOnly(args)
 }
 
 // scriptMayAccess reports whether the running script may use an undeclared slot. If not, it restarts as a transaction.
@@ -32,6 +32,6 @@ func (l *Executor) mayReach(slot uint16) bool {
 	if row := l.running; row == nil || !row.Has(command.Write) || !l.hasParts() {
 		return true
 	}
-	more := l.Ctx.More()
-	return len(l.Ctx.Locked()) == 0 && (more == nil || more.Has(slot)) // slot is the script's only one
+	more := l.Ctx.UndeclaredSlots()
+	return len(l.Ctx.LatchedSlots()) == 0 && (more == nil || more.Has(slot)) // slot is the script's only one
 }

@@ -22,9 +22,9 @@ const (
 	leastWork    = 64 << 20
 )
 
-func newWorkroom(set *atomic.Pointer[settings.Set]) *command.Workroom {
+func newWorkroom(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
 	machine := stats.ReadProcess().Machine
-	return command.NewWorkroom(func() int64 {
+	return command.NewWorkBudget(func() int64 {
 		if limit := set.Load().MaxMemory; limit > 0 {
 			return max(leastWork, limit/workShare)
 		}
@@ -88,10 +88,10 @@ func (l *Executor) mayOvertake(reads bool) bool {
 	if request.PeerOf(l.asker.To) == nil {
 		return reads || l.asker.isLast()
 	}
-	if row.Has(command.Moves) {
+	if row.Has(command.MovesValue) {
 		return l.n.Level() >= feature.PreSentValues
 	}
-	return l.n.Level() >= feature.OrderedOffload && (reads && l.asker.hops == 1 || !reads && row.Has(command.Stores))
+	return l.n.Level() >= feature.OrderedOffload && (reads && l.asker.hops == 1 || !reads && row.Has(command.StoresResult))
 }
 
 // maxWastedOffloads is how many offloaded attempts a request may lose to slot locks before it runs inline. Between
@@ -103,12 +103,12 @@ const maxInVain = 2
 // Offloaded writes and incremental reads are safe, because they check ownership again at the end.
 func (l *Executor) mayBeside(room int64) bool {
 	n, row := l.n, l.Ctx.Row
-	reads := row.Reads(l.Ctx.Args)
+	reads := row.IsReadOnly(l.Ctx.Args)
 	if !l.mayOvertake(reads) || l.Ctx.Conn == nil && l.asker.inVain >= maxInVain {
 		return false
 	}
-	if inSteps := row.OneKey() && l.Ctx.WantsSteps(); reads && !inSteps && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
-		slots := l.Ctx.Locked()
+	if inSteps := row.OneKey() && l.Ctx.WantsIncremental(); reads && !inSteps && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
+		slots := l.Ctx.LatchedSlots()
 		if row.OneKey() {
 			slots = []uint16{l.Ctx.Slot}
 		}
@@ -119,7 +119,7 @@ func (l *Executor) mayBeside(room int64) bool {
 	if !n.Tasks.begin(row) {
 		return false
 	}
-	if !n.Workroom.Try(room) {
+	if !n.Workroom.TryAcquire(room) {
 		n.Tasks.end(row)
 		return false
 	}
@@ -129,13 +129,13 @@ func (l *Executor) mayBeside(room int64) bool {
 // FinishOffloaded finishes the current command after the outcome Offload, and sends its reply to sink. For a write, r
 // is dispatched again to store the worker's result.
 func (l *Executor) FinishBeside(to request.ReplySink, tag uint32, r *request.Request) {
-	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeRest()
-	if reply := rest.Lent(); reply != nil {
+	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeJob()
+	if reply := rest.ZeroCopyReply(); reply != nil {
 		l.Took(row, l.Ctx.Args, l.timing.left, request.ID{To: to, Tag: tag})
 		l.giveLent(to, tag, reply)
 		return
 	}
-	if rest.InSteps() {
+	if rest.IsIncremental() {
 		l.readInSteps(to, tag, rest)
 		return
 	}
@@ -160,7 +160,7 @@ func (l *Executor) FinishBeside(to request.ReplySink, tag uint32, r *request.Req
 				n.Panicked(&ctx, request.ID{To: to, Tag: tag})
 			}
 		}()
-		ctx.Finish(rest)
+		ctx.RunJob(rest)
 		done = true
 		n.Tasks.end(row)
 		took := before + time.Since(began)

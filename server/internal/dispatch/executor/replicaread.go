@@ -17,7 +17,7 @@ func copyFresh(nodeTimeout time.Duration) time.Duration { return nodeTimeout * 3
 func (l *Executor) RunOnCopies(row *command.Row, now time.Duration, of request.ID) bool {
 	l.fresh = now - copyFresh(l.n.Serving.Copies.Options().NodeTimeout)
 	c, start, began := &l.Ctx, len(l.Ctx.Out.B), clock.Tick()
-	if !c.RunOnCopies(row, l.live) {
+	if !c.ExecuteOnReplica(row, l.live) {
 		return false
 	}
 	l.usage.Count[stats.Executed]++

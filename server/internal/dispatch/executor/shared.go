@@ -47,8 +47,8 @@ type Shared struct {
 	Slow     *slowlog.Log
 	Scripts  *registry.Registry
 
-	Waiters  *command.Waiters  // commands blocked on keys
-	Workroom *command.Workroom // memory for offloaded work
+	Waiters  *command.Waiters    // commands blocked on keys
+	Workroom *command.WorkBudget // memory for offloaded work
 	Tasks    Tasks
 }
 
@@ -79,15 +79,15 @@ func (n *Shared) AddLoop(l *Executor, r Rooms) {
 	l.live = l.liveHere
 
 	env := command.Env{
-		KS: n.Keyspace, SlotOf: ring.SlotOf, Table: n.Table, Node: n.Commands, Relief: n.Relief,
-		Waiters: n.Waiters, Loop: l, Home: l.served, Watcher: n.Serving.Copies, Stats: r.Usage.Commands,
+		KS: n.Keyspace, SlotOf: ring.SlotOf, Table: n.Table, Node: n.Commands, RemoteEviction: n.Relief,
+		Waiters: n.Waiters, Loop: l, DeliverWaiter: l.served, Watcher: n.Serving.Copies, Stats: r.Usage.Commands,
 	}
 	// A blocked command that is woken never offloads its work. Its keys may be in a slot that has just been released.
-	env.Once, env.Owned = n.Serving.Copies.Once(nil), l.view.Local
+	env.Dedup, env.Owned = n.Serving.Copies.Once(nil), l.view.Local
 	l.waiting.ctx = command.NewCtx(env)
 
-	env.Once, env.Owned = l.once, l.view.Owned
-	env.Beside, env.StampOf, env.Scripts, env.Serves = l.mayBeside, n.Serving.Copies.StampOf, n.Scripts, l.mayReach
+	env.Dedup, env.Owned = l.once, l.view.Owned
+	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = l.mayBeside, n.Serving.Copies.StampOf, n.Scripts, l.mayReach
 	l.Ctx = command.NewCtx(env)
 }
 

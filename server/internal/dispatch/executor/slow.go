@@ -61,7 +61,7 @@ func (t *Tasks) Running() (n int64) {
 func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
 	n := l.n
 	kind := slowKind(r.Row)
-	if c, ok := r.To.(interface{ Standalone() bool }); r.Row.Surveys(r.Args, ok && c.Standalone()) {
+	if c, ok := r.To.(interface{ Standalone() bool }); r.Row.QueriesPeers(r.Args, ok && c.Standalone()) {
 		kind = slowSurveys
 	}
 	if !n.Tasks.beginKind(kind) {
@@ -78,16 +78,16 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	if part {
 		far = &farPart{n: n, begun: m}
 		l.cover(&far.coverage, r.Cover)
-		ctx.Owned, ctx.Still, ctx.Leave, ctx.Anew, ctx.Alone = far.owned, far.still, far.leave, far.anew, isAlone(r.To)
+		ctx.Owned, ctx.StillOwned, ctx.DeferSlot, ctx.ResetOwned, ctx.OnlyPart = far.owned, far.still, far.leave, far.anew, isAlone(r.To)
 	}
 	if least := l.view.Settings.MinReplicas; least > 0 {
-		ctx.Good = func(slot uint16) bool { return enough(m, slot, least) }
+		ctx.HasMinReplicas = func(slot uint16) bool { return enough(m, slot, least) }
 	}
 	if c, ok := r.To.(farClient); ok {
 		ctx.Conn = c.FarConn()
 	}
 	if r.ID.Origin != 0 {
-		ctx.Request, ctx.Once = r.ID, n.Serving.Copies.Once(callerOf(r.To))
+		ctx.Request, ctx.Dedup = r.ID, n.Serving.Copies.Once(callerOf(r.To))
 	}
 	if len(l.waiting.toServe) > 0 {
 		l.serveReady()
@@ -116,7 +116,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 			}
 		}
 		done = true
-		ctx.LeaveRoom()
+		ctx.ReleaseBudget()
 		if outcome == command.Locked {
 			n.Tasks[kind].Add(-1)
 			again.Raw = raw
@@ -126,7 +126,7 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 			return
 		}
 		n.Tasks[kind].Add(-1) // before waking the loop, which may start another task
-		asleep := ctx.Asleep()
+		asleep := ctx.TakeReplyDelay()
 		took := time.Since(began) + asleep
 		n.postAfter(l.ev, asleep, to, func() {
 			reply := ctx.Out.B
@@ -175,7 +175,7 @@ func (l *Executor) WorkBeside(work func(c *command.Ctx), then func()) {
 	n.Tasks[SlowData].Add(1) // exempt from MaxSlowTasks, because the input has already been fetched
 	n.Go(func() {
 		work(&ctx)
-		ctx.LeaveRoom()
+		ctx.ReleaseBudget()
 		n.Tasks[SlowData].Add(-1)
 		l.ev.PostWait(n.Context, func() {
 			then()

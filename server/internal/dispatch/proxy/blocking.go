@@ -102,7 +102,7 @@ func (k *Link) resolved(f *flight, raw []byte) error {
 	}
 	row, count := req.Lookup(args), len(args)
 	timeout := row.TimeoutLeft(args, 0) // the peer's may be shorter, if it has held the request
-	if args, ok = req.Parse(raw); !ok || len(args) != count || req.Lookup(args) != row || !row.Waits(args) {
+	if args, ok = req.Parse(raw); !ok || len(args) != count || req.Lookup(args) != row || !row.MayBlock(args) {
 		return fmt.Errorf("%w: a request was resolved to another one", bus.ErrFrame)
 	}
 	raw = row.AppendWithTimeout(nil, args, timeout)
@@ -137,7 +137,7 @@ func (k *Link) moved(id uint32, raw []byte) {
 	case b.cancelled: // the cancel and the redirect crossed
 		k.l.Finish(b.ID.To, b.ID.Tag, name, b.why.Reply(b.Proto))
 	default:
-		if !passedOn && !name.Repeat { // it has never run, so it starts again as a new request
+		if !passedOn && !name.Retry { // it has never run, so it starts again as a new request
 			k.l.Finish(b.ID.To, b.ID.Tag, name, nil)
 			name = command.RequestID{}
 		} // otherwise keep the ID: an earlier primary may have served it, or a duplicate is in flight
@@ -189,7 +189,7 @@ func (k *Link) retryWaiting(id uint32, name command.RequestID, deadline time.Dur
 	if args, ok := l.req.Parse(raw); ok && b != nil && b.Timed {
 		row := l.req.Lookup(args)
 		left := row.TimeoutLeft(args, (clock.Mono() - b.since).Milliseconds())
-		if left <= 0 && !name.Repeat {
+		if left <= 0 && !name.Retry {
 			l.Finish(f.to, f.tag, name, request.TimedOut.Reply(f.Proto))
 			return
 		}

@@ -134,7 +134,7 @@ func KindBySize(size int) int {
 // its reply arrives, and its client may have sent the next one by then, hence twice the number.
 func (k *Link) Crowded() bool {
 	limit := command.DefaultWaitLimits
-	return int64(k.waiting) >= 2*limit.Number || int64(k.waitingBytes) >= limit.Bytes
+	return int64(k.waiting) >= 2*limit.Count || int64(k.waitingBytes) >= limit.Bytes
 }
 
 // Send forwards r to the peer. The link must be up.
@@ -157,8 +157,8 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 	}
 	f := &k.flights[id-1]
 	k.free = f.next
-	waits := r.Row.Has(command.Blocking) && r.Row.Waits(r.Args)
-	reads := r.Row.Flags&(command.ReadOnly|command.Stores) != 0 && r.Row.Reads(r.Args)
+	waits := r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args)
+	reads := r.Row.Flags&(command.ReadOnly|command.StoresResult) != 0 && r.Row.IsReadOnly(r.Args)
 	numbered := !reads && (!r.Part || r.Cover != nil)
 	if numbered {
 		k.l.identify(r, waits || size >= bus.LongFrame)
@@ -189,7 +189,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		h.Flags |= bus.FlagNumbered
 		h.Bytes += writeid.Size
 		h.Conn = k.conn
-		if r.ID.Repeat || r.Hops > 0 {
+		if r.ID.Retry || r.Hops > 0 {
 			h.Flags |= bus.FlagRepeat // a relayed request may also have reached the peer by another path
 		}
 	}
@@ -206,7 +206,7 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		k.waitingBytes += size
 		k.l.req.Waits.Put(&Wait{
 			Wait: request.Wait{
-				ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: r.Row.TimesOut(r.Args),
+				ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: r.Row.HasTimeout(r.Args),
 			},
 			k: k, flight: id, since: clock.Mono(),
 		})
@@ -336,7 +336,7 @@ func (k *Link) fail(written uint64) {
 		} else if b := k.waitOf(&f); f.waits && b != nil {
 			deadline += now - b.since // time spent blocked does not count as held
 		}
-		f.id.Repeat = f.id.Repeat || f.end <= written && f.id.Origin != 0
+		f.id.Retry = f.id.Retry || f.end <= written && f.id.Origin != 0
 		f.to = k.l.req.Heir(f.to, f.id, f.ck.buf[f.off:f.off+f.n])
 		switch {
 		case f.to.Gone():

@@ -242,7 +242,7 @@ type Insister interface {
 // primary may have served it, and the sink needs that reply.
 func Insists(to ReplySink, name command.RequestID) bool {
 	i, ok := to.(Insister)
-	return ok && name.Repeat && i.Insists()
+	return ok && name.Retry && i.Insists()
 }
 
 // WithMinTimeout returns a blocking request with its timeout set to one millisecond.
@@ -257,7 +257,7 @@ func (r *Reader) Shortest(raw []byte) []byte {
 // ReplyInTransit is the reply to a request that was cancelled while it was queued or its link was down. A retried write
 // of a local client may already have run. A peer's request is marked as a retry even if it was only forwarded.
 func (why Ending) ReplyInTransit(to ReplySink, proto uint8, id command.RequestID) []byte {
-	if id.Repeat && PeerOf(to) == nil {
+	if id.Retry && PeerOf(to) == nil {
 		return ErrorReply(ErrLostWrite)
 	}
 	return why.Reply(proto)

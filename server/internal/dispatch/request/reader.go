@@ -26,7 +26,7 @@ func NewReader(table *command.Table) Reader {
 }
 
 // Lookup returns the command table row for args, or nil.
-func (r *Reader) Lookup(args [][]byte) *command.Row { return r.table.LookupInner(args) }
+func (r *Reader) Lookup(args [][]byte) *command.Row { return r.table.LookupInternal(args) }
 
 // Parse parses exactly one request. The arguments alias raw, and are valid until the next call on r.
 func (r *Reader) Parse(raw []byte) (args [][]byte, ok bool) {
@@ -45,7 +45,7 @@ func (r *Reader) Slots(raw []byte) []uint16 {
 	if !ok {
 		return nil
 	}
-	row := r.table.LookupInner(args)
+	row := r.table.LookupInternal(args)
 	if row == nil || !row.ArityOK(len(args)) {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (r *Reader) MayWait(args [][]byte) bool {
 	if len(args) == 0 {
 		return false
 	}
-	row := r.table.LookupInner(args)
+	row := r.table.LookupInternal(args)
 	return row != nil && row.ArityOK(len(args)) && row.Has(command.Blocking)
 }
 
@@ -76,5 +76,5 @@ func CutID(h *bus.Header, payload []byte) (id command.RequestID, rest []byte, ok
 		return id, payload, true
 	}
 	r, rest, ok := writeid.Parse(payload)
-	return command.RequestID{ID: r, Repeat: h.Flags&bus.FlagRepeat != 0}, rest, ok
+	return command.RequestID{ID: r, Retry: h.Flags&bus.FlagRepeat != 0}, rest, ok
 }

@@ -166,7 +166,7 @@ const (
 
 // SeesKeys reports whether a command's reply may depend on the keyspace. Only such replies wait for replicas, so that a
 // partitioned node can still report its status.
-func SeesKeys(row *command.Row) bool { return row.Route != command.Here || row.SlotArg != nil }
+func SeesKeys(row *command.Row) bool { return row.Route != command.Local || row.SlotArg != nil }
 
 // MayHaveFollowers reports whether the same client's later commands may be held on this node with no session to keep
 // their order. That is so if r was forwarded here or has been held itself.

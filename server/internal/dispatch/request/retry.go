@@ -17,14 +17,14 @@ func (f finisher) By(tag uint32) ID      { return ID{To: f, Tag: tag} }
 // RetrySink returns the sink to use when a request is retried. That is sink itself, unless its client has disconnected
 // and a failed primary may have applied only part of the write.
 func (r *Reader) Heir(to ReplySink, id command.RequestID, raw []byte) ReplySink {
-	if _, ok := to.(Client); !ok || !to.Gone() || !id.Repeat {
+	if _, ok := to.(Client); !ok || !to.Gone() || !id.Retry {
 		return to
 	}
 	args, ok := r.Parse(raw)
 	if !ok {
 		return to
 	}
-	if row := r.table.LookupInner(args); row == nil || !row.Has(command.Write) || row.Split == command.NoSplit {
+	if row := r.table.LookupInternal(args); row == nil || !row.Has(command.Write) || row.Split == command.NoSplit {
 		return to
 	}
 	slots := r.Slots(raw)

@@ -85,7 +85,7 @@ func (l *Router) everywhere(r *request.Request) request.Verdict {
 		g.add(len(shares) - 1)
 	}
 	if r.Row.Has(command.Write) && (len(shares) > 1 || shares[0].node != l.view.Self) {
-		g.identify(r.ID.Repeat)
+		g.identify(r.ID.Retry)
 	}
 	for n, sh := range shares {
 		part := request.Request{
@@ -110,10 +110,10 @@ func (g *gather) IsOnly() bool { return len(g.parts) == 1 }
 
 // Redo is called by the executor when it loses slots before their part was acknowledged.
 func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
-	if g.row.Route != command.Everywhere || g.id.Origin == 0 {
+	if g.row.Route != command.AllPrimaries || g.id.Origin == 0 {
 		return false
 	}
-	g.id.Repeat = true
+	g.id.Retry = true
 	g.Complete(part, executor.AppendLeft([]byte("+OK\r\n"), left, by))
 	return true
 }
@@ -123,7 +123,7 @@ func (g *gather) identify(repeat bool) {
 	if g.id.Origin == 0 {
 		g.id = g.l.links.NewID(false)
 	}
-	g.id.Repeat = g.id.Repeat || repeat
+	g.id.Retry = g.id.Retry || repeat
 }
 
 // retrySkipped queues the skipped slots for another round, after all parts have replied. The command fails if their

@@ -44,7 +44,7 @@ func (g *gather) By(uint32) request.ID { return g.to.By(g.tag) }
 func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.to) }
 
 func (g *gather) Complete(part uint32, reply []byte) {
-	if g.row.Route == command.Everywhere {
+	if g.row.Route == command.AllPrimaries {
 		reply = g.took(reply)
 	}
 	g.parts[part] = append(g.l.req.Buffers.Get(), reply...)
@@ -117,12 +117,12 @@ func (l *Router) split(r *request.Request) request.Verdict {
 	}
 	if r.Row.Split == command.NoSplit {
 		text := resp.ErrCrossSlot
-		if r.ID.Repeat { // the first attempt may have run while the keys had one primary
+		if r.ID.Retry { // the first attempt may have run while the keys had one primary
 			text = request.ErrLostWrite
 		}
 		return l.notAmongOld(r, text)
 	}
-	if r.Row.IsInner() && l.own.Level() < feature.ForwardedMulti {
+	if r.Row.IsInternal() && l.own.Level() < feature.ForwardedMulti {
 		return l.notAmongOld(r, errOldNodes)
 	}
 	if r.Row.Split == command.SplitPairs && len(r.Args)%2 == 0 {

@@ -252,7 +252,7 @@ func (l *Router) hasPrimary(slots []uint16) bool {
 
 // holdError returns the error text for a request that can no longer be held.
 func (l *Router) notDone(id command.RequestID, raw []byte, cover *ring.SlotSet) string {
-	if id.Repeat {
+	if id.Retry {
 		return request.ErrLostWrite
 	}
 	return l.downError(raw, cover)
@@ -292,7 +292,7 @@ func (l *Router) cancelHeld(id request.ID, why request.Ending) bool {
 // withdraw removes a held request, unless it is a retry and may already have run.
 func (l *Router) withdraw(id request.ID) bool {
 	h := l.held.find(id)
-	if h == nil || h.id.Repeat {
+	if h == nil || h.id.Retry {
 		return false
 	}
 	l.release(h)
@@ -332,7 +332,7 @@ func (l *Router) SendBack(id ring.NodeID) {
 // WithTimeLeft subtracts the time held from a blocking command's timeout. It leaves at least a millisecond, so that the
 // keys are checked once.
 func (l *Router) WithTimeLeft(row *command.Row, args [][]byte, raw []byte, since time.Duration) ([][]byte, []byte) {
-	if !row.ArityOK(len(args)) || !row.Waits(args) || !row.TimesOut(args) {
+	if !row.ArityOK(len(args)) || !row.MayBlock(args) || !row.HasTimeout(args) {
 		return args, raw
 	}
 	left := max(1, row.TimeoutLeft(args, (l.ev.Mono()-since).Milliseconds()))

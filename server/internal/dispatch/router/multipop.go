@@ -55,7 +55,7 @@ func (c *choice) takeTag() uint32 { return uint32(len(c.keys)) } //nolint:gosec 
 func (c *choice) begin() {
 	c.busy = true
 	for i := range c.keys {
-		c.s.send(command.AppendLookout(nil, c.s.args[c.keys[i].at], c.typ), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
+		c.s.send(command.AppendPassiveWait(nil, c.s.args[c.keys[i].at], c.typ), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
 	}
 	c.busy = false
 	c.next()
@@ -76,7 +76,7 @@ func (c *choice) next() {
 			return
 		case offered:
 			c.taking = c.first + 1
-			c.s.send(c.s.row.AppendAtOnce(nil, c.s.args, k.at), c.takeTag(), command.RequestID{})
+			c.s.send(c.s.row.AppendNonBlocking(nil, c.s.args, k.at), c.takeTag(), command.RequestID{})
 			return
 		}
 	}

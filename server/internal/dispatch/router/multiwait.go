@@ -43,7 +43,7 @@ var errSpreadKeys = fmt.Sprintf("ERR a command can wait for %d keys at most, unl
 
 // isMultiWait reports whether r, whose keys have several primaries, runs as a multiWait.
 func (l *Router) spreads(r *request.Request) bool {
-	return r.Row.Has(command.Blocking) && r.Row.Waits(r.Args) && (r.Row.Pops != "" || r.Row.Group == "stream") && l.own.Level() >= feature.PassiveWaiters
+	return r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args) && (r.Row.NonBlocking != "" || r.Row.Group == "stream") && l.own.Level() >= feature.PassiveWaiters
 }
 
 // startMultiWait starts a multiWait, or returns a peer's request so that the client's node does.
@@ -56,7 +56,7 @@ func (l *Router) spread(r *request.Request) request.Verdict {
 		peer.Moved(r.Tag, r.Raw)
 		return request.Finished
 	}
-	if len(l.slots) > MaxSpreadKeys && !r.ID.Repeat { // a retry may have been served on a single primary
+	if len(l.slots) > MaxSpreadKeys && !r.ID.Retry { // a retry may have been served on a single primary
 		request.Fail(r.To, r.Tag, errSpreadKeys)
 		return request.Finished
 	}
@@ -67,11 +67,11 @@ func (l *Router) spread(r *request.Request) request.Verdict {
 		return request.Finished
 	}
 	s := &spread{
-		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Timed: r.Row.TimesOut(r.Args)},
+		Wait: request.Wait{ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Timed: r.Row.HasTimeout(r.Args)},
 		l:    l, row: r.Row, args: cloneArgs(r.Args),
 	}
 	key, typ, due := l.pos[0], store.TypeStream, time.Duration(0)
-	if r.Row.Pops == "" {
+	if r.Row.NonBlocking == "" {
 		s.how = newReading(s, l.pos)
 	} else {
 		wait, refusal := l.own.WaitsFor(r)
@@ -92,9 +92,9 @@ func (l *Router) spread(r *request.Request) request.Verdict {
 	if due > 0 {
 		l.req.Waits.SetAlarm(s, due)
 	}
-	if r.ID.Repeat {
+	if r.ID.Retry {
 		r.Sent, s.before = true, r.ID
-		s.send(command.AppendNoPop(nil, s.args[key], typ), s.beforeTag(), r.ID)
+		s.send(command.AppendNoOpWrite(nil, s.args[key], typ), s.beforeTag(), r.ID)
 	} else {
 		s.how.begin()
 	}
@@ -123,7 +123,7 @@ func (s *spread) Complete(tag uint32, reply []byte) {
 		s.l.links.Finish(s.ID.To, s.ID.Tag, s.before, nil)
 		s.before = command.RequestID{}
 		switch {
-		case !command.IsNoPop(reply):
+		case !command.IsNoOpReply(reply):
 			s.end(reply)
 		case s.ending != nil:
 			s.end(s.ending.Reply(s.Proto))

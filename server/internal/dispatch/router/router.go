@@ -138,7 +138,7 @@ func (l *Router) dispatch(r *request.Request) request.Verdict {
 		return request.Finished
 	case r.Part:
 		return l.runPart(r)
-	case r.Row.Route == command.Everywhere:
+	case r.Row.Route == command.AllPrimaries:
 		if c, ok := r.To.(client); ok && r.Row.Has(command.Write) {
 			c.WroteAny()
 		}
@@ -148,7 +148,7 @@ func (l *Router) dispatch(r *request.Request) request.Verdict {
 			return l.toOwner(r, slot)
 		}
 		return l.run(r, 0)
-	case r.Row.Route == command.Here:
+	case r.Row.Route == command.Local:
 		return l.own.RunSlow(r, false, 0)
 	}
 	pos, err := r.Row.KeyPositions(r.Args, l.pos[:0])
@@ -167,7 +167,7 @@ func (l *Router) dispatch(r *request.Request) request.Verdict {
 		return l.run(r, 0)
 	}
 	var writer client // the session tracks the slots that it writes to
-	if r.Row.Has(command.Write) && !r.Row.Reads(r.Args) {
+	if r.Row.Has(command.Write) && !r.Row.IsReadOnly(r.Args) {
 		writer, _ = r.To.(client)
 	}
 	l.slots = l.slots[:0]
@@ -191,7 +191,7 @@ func (l *Router) dispatch(r *request.Request) request.Verdict {
 	if !one || len(pos) > 1 && l.own.NeedsParts(r.Row, r.Args, l.slots) {
 		return l.split(r)
 	}
-	if l.own.Level() >= feature.Transactions && l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) {
+	if l.own.Level() >= feature.Transactions && l.n.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {
 		return l.together(r)
 	}
 	if l.view.Map.Slots[l.slots[0]].Primary != l.view.Self {
@@ -224,7 +224,7 @@ func (l *Router) toOwner(r *request.Request, slot uint16) request.Verdict {
 		return l.run(r, slot)
 	}
 	if l.mayNotForward(r) {
-		if peer, ok := r.To.(request.Peer); ok && r.Epoch <= l.view.Map.Epoch && r.Row.Waits(r.Args) {
+		if peer, ok := r.To.(request.Peer); ok && r.Epoch <= l.view.Map.Epoch && r.Row.MayBlock(r.Args) {
 			peer.Moved(r.Tag, r.Raw) // it may block for long, during which its slot may move again
 			return request.Finished
 		}
@@ -233,7 +233,7 @@ func (l *Router) toOwner(r *request.Request, slot uint16) request.Verdict {
 	}
 	k := l.LinkTo(slot)
 	switch {
-	case r.Row.IsInner() && l.own.Level() < feature.ForwardedMulti:
+	case r.Row.IsInternal() && l.own.Level() < feature.ForwardedMulti:
 		return l.notAmongOld(r, errOldNodes)
 	case r.Row.RunsScript() && l.own.Level() < feature.Scripts:
 		return l.notAmongOld(r, errOldScripts)
@@ -241,8 +241,8 @@ func (l *Router) toOwner(r *request.Request, slot uint16) request.Verdict {
 		return request.MustHold
 	case waitsForLink(r, k, len(r.Raw)):
 		return request.LinkFull
-	case r.Row.Waits(r.Args) && k.Crowded():
-		request.Fail(r.To, r.Tag, command.ErrTooManyWait)
+	case r.Row.MayBlock(r.Args) && k.Crowded():
+		request.Fail(r.To, r.Tag, command.ErrTooManyBlocked)
 		return request.Finished
 	}
 	if r.Row.Has(command.MovableKeys) {
@@ -297,7 +297,7 @@ func (l *Router) mayNotForward(r *request.Request) bool {
 // rejectNoReplicas fails a multi-node write that violates min-replicas-to-write before any part runs, and reports
 // whether it did. Each primary checks again.
 func (l *Router) refused(r *request.Request, slots iter.Seq[uint16]) bool {
-	if r.ID.Repeat || !l.needsReplicas(r) || l.allGood(slots) {
+	if r.ID.Retry || !l.needsReplicas(r) || l.allGood(slots) {
 		return false
 	}
 	request.Fail(r.To, r.Tag, resp.ErrNoReplicas)
@@ -306,14 +306,14 @@ func (l *Router) refused(r *request.Request, slots iter.Seq[uint16]) bool {
 
 // needsReplicas reports whether min-replicas-to-write must be checked before r runs.
 func (l *Router) needsReplicas(r *request.Request) bool {
-	return l.own.Ctx.Good != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !l.n.Table.OnlyLooks(r.Row, r.Args)
+	return l.own.Ctx.HasMinReplicas != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !l.n.Table.IsReadOnlyTransaction(r.Row, r.Args)
 }
 
 // haveMinReplicas reports whether all slots satisfy min-replicas-to-write. It must not take the request: its loop body
 // is a closure, which would make every request escape to the heap.
 func (l *Router) allGood(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
-		if !l.own.Ctx.Good(slot) {
+		if !l.own.Ctx.HasMinReplicas(slot) {
 			return false
 		}
 	}

@@ -13,7 +13,7 @@ const errOldScripts = "ERR scripts with keys of other nodes are possible when al
 
 // ready reports whether the scripts that r calls are available, and r need not wait to publish.
 func (l *Router) ready(r *request.Request) bool {
-	if l.hasScripts(r) && !l.own.Ctx.WaitsToPublish(r.Row, r.Args) {
+	if l.hasScripts(r) && !l.own.Ctx.MustWaitToPublish(r.Row, r.Args) {
 		return true
 	}
 	l.since = 0
@@ -24,7 +24,7 @@ func (l *Router) ready(r *request.Request) bool {
 func (l *Router) hasScripts(r *request.Request) bool {
 	var sums [][]byte // a transaction's scripts are fetched in one lookup
 	ready := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
-		if row != r.Row && row.HasSum() {
+		if row != r.Row && row.HasSHA() {
 			sums = append(sums, args[1])
 			return true
 		}

@@ -15,8 +15,8 @@ import (
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of rt.slots[0].
 func (l *Router) together(r *request.Request) request.Verdict {
-	if r.Row.IsConvoy() && !r.ID.Repeat && r.Deadline != 0 { // its client may have left while it was held
-		r.To.Complete(r.Tag, command.NoneRun)
+	if r.Row.IsPipelineGroup() && !r.ID.Retry && r.Deadline != 0 { // its client may have left while it was held
+		r.To.Complete(r.Tag, command.EmptyGroupReply)
 		return request.Finished
 	}
 	if c, ok := r.To.(client); ok && !c.MaySpread(r.Tag, l.slots) {
@@ -41,7 +41,7 @@ func (l *Router) together(r *request.Request) request.Verdict {
 		}
 		l.learn(r)
 		l.lead(r)
-		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.Waits(r.Args)
+		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.MayBlock(r.Args)
 		if l.links.At(to).Send(r, home); r.Sent && r.KeepsTurn {
 			l.keepTurn(r)
 		}
@@ -62,9 +62,9 @@ func (l *Router) together(r *request.Request) request.Verdict {
 	}
 	var work txn.Work
 	switch {
-	case r.Row.IsConvoy():
-		work = l.decline(command.NoneRun)
-	case r.ID.Repeat && l.lacksReplicas(r):
+	case r.Row.IsPipelineGroup():
+		work = l.decline(command.EmptyGroupReply)
+	case r.ID.Retry && l.lacksReplicas(r):
 		work = l.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
 	case r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args):
 		if !l.takePlace(r) {
@@ -98,7 +98,7 @@ func (l *Router) lacksReplicas(r *request.Request) bool {
 		return false
 	}
 	if r.Row.AllSlots() {
-		if writes, _ := l.n.Table.Wide(r.Args); writes {
+		if writes, _ := l.n.Table.KeyspaceWideTraits(r.Args); writes {
 			return !l.allGood(everySlot)
 		}
 	}
@@ -107,7 +107,7 @@ func (l *Router) lacksReplicas(r *request.Request) bool {
 
 // needsID reports whether r is a local client's write that has no write ID yet.
 func needsID(r *request.Request) bool {
-	return r.ID.Origin == 0 && !r.Row.Reads(r.Args) && request.PeerOf(r.To) == nil
+	return r.ID.Origin == 0 && !r.Row.IsReadOnly(r.Args) && request.PeerOf(r.To) == nil
 }
 
 func (l *Router) toDriver(r *request.Request) {
@@ -123,13 +123,13 @@ func (l *Router) toDriver(r *request.Request) {
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (l *Router) mayJoin(r *request.Request) bool {
-	return !r.ID.Repeat && len(r.Raw) <= driver.BatchRequest && len(l.slots) <= driver.BatchSlots &&
+	return !r.ID.Retry && len(r.Raw) <= driver.BatchRequest && len(l.slots) <= driver.BatchSlots &&
 		!slices.ContainsFunc(l.slots, func(slot uint16) bool { return !l.view.Local(slot) }) && l.own.NeedsParts(r.Row, r.Args, l.slots) &&
-		!l.n.Table.NeedsOthers(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args))
+		!l.n.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args))
 }
 
 func (l *Router) join(r *request.Request) request.Verdict {
-	good := l.own.Ctx.Good
+	good := l.own.Ctx.HasMinReplicas
 	l.toDriver(r)
 	l.txns.Join(r, l.slots, good != nil && slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) }))
 	return request.Finished
@@ -146,7 +146,7 @@ func (l *Router) withAllSlots(r *request.Request) request.Verdict {
 		l.slots = append(l.slots, 0)
 	}
 	r.Slots = l.slots
-	writes, slow := l.n.Table.Wide(r.Args)
+	writes, slow := l.n.Table.KeyspaceWideTraits(r.Args)
 	old := l.own.Level() < feature.Transactions
 	switch {
 	case writes && l.refused(r, everySlot):

@@ -40,7 +40,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 		l.usage.Count[stats.Reads]++
 	case row.Has(command.Write):
 		l.usage.Count[stats.Writes]++
-	case row.Has(command.Guarded) && !s.mayDebug():
+	case row.Has(command.Protected) && !s.mayDebug():
 		s.reject(row, ErrDebug)
 		return notParked
 	case row.Has(command.ClusterOnly) && s.Standalone():
@@ -52,15 +52,15 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 			return why
 		}
 	}
-	if s.txn.inMulti() && !row.Has(command.Unqueued) {
+	if s.txn.inMulti() && !row.Has(command.NoQueue) {
 		s.txn.enqueue(row, args, raw)
 		return notParked
 	}
 	if !request.SeesKeys(row) && !row.IsSlow(args) {
-		if row.Has(command.Awaits) && !s.out.empty() {
+		if row.Has(command.WaitsForReplicas) && !s.out.empty() {
 			return parkDrain
 		}
-		if row.Has(command.Unqueued) {
+		if row.Has(command.NoQueue) {
 			if why, done := s.txn.transact(row, args); done {
 				return why
 			}
@@ -93,7 +93,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.parked.heldSince(), Leads: true}
 	s.barrier = alone
-	stores := row.Has(command.Stores) && !row.Reads(args)
+	stores := row.Has(command.StoresResult) && !row.IsReadOnly(args)
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
@@ -208,7 +208,7 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 	start, before := len(b), s.mode
 	c.Load(s.caller, s, args, 0, b)
 	s.l.own.Execute(row, 0)
-	if a := c.Awaiting(); a != nil {
+	if a := c.TakeReplicaWait(); a != nil {
 		s.await(a)
 		return
 	}

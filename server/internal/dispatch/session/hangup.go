@@ -160,9 +160,9 @@ func (s *Session) Withdrawn(tag uint32) {
 func (h *hangup) withdraws(args [][]byte) bool {
 	row := h.s.l.node.Table.Lookup(args)
 	if row != nil && h.s.txn.inMulti() {
-		return row.Op == command.OpExec && h.s.txn.multi.queue.Takes()
+		return row.Op == command.OpExec && h.s.txn.multi.queue.Consumes()
 	}
-	return row != nil && row.ArityOK(len(args)) && (row.Waits(args) || row.Takes(args))
+	return row != nil && row.ArityOK(len(args)) && (row.MayBlock(args) || row.Consumes(args))
 }
 
 // WithdrawalSink implements request.Client.
@@ -202,11 +202,11 @@ func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) router.Prese
 	switch {
 	case row == nil:
 		return router.Present
-	case s.ending && row.Waits(args):
+	case s.ending && row.MayBlock(args):
 		return router.Absent // graceful shutdown; see Manager.EndSessions
 	case !s.hangup.seen():
 		return router.Present
-	case row.Waits(args) || row.Takes(args) && tag+1 == s.out.tail:
+	case row.MayBlock(args) || row.Consumes(args) && tag+1 == s.out.tail:
 		if who := s.hangup.presence(); who != router.Awaited || tag != s.out.head || s.c.Produced() > s.hangup.endTo {
 			return who
 		}

@@ -24,7 +24,7 @@ func (o *output) goesOn(r *request.Request) {
 	if !r.Sent {
 		return
 	}
-	if r.Row.IsConvoy() {
+	if r.Row.IsPipelineGroup() {
 		o.s.barrier = true
 		return
 	}

@@ -49,8 +49,8 @@ type Manager struct {
 
 	markers
 
-	spareMulti []*multi         // pool
-	confined   command.Confined // which scripts use only the keys that they declare
+	spareMulti []*multi               // pool
+	confined   command.ScriptAnalyzer // which scripts use only the keys that they declare
 
 	stalled []*Peer      // peers paused because of their reply backlog
 	named   ring.SlotSet // scratch: the slots of a peer's part

@@ -240,7 +240,7 @@ func (x *mixed) run(raw []byte) {
 	start, before := len(x.reply), s.modeSet
 	s.modeSet = false
 	l.own.Execute(row, 0)
-	if a := c.Awaiting(); a != nil {
+	if a := c.TakeReplicaWait(); a != nil {
 		c.Out.B = a.AppendReply(c.Out.B, int(s.caller.Proto), s.surelyAcked())
 	}
 	if s.modeSet && s.mode != command.ReplySkip { // SKIP applies to the command after EXEC

@@ -138,7 +138,7 @@ func (mon *monitorState) show(args [][]byte) {
 	case !s.authed && !row.Has(command.NoAuth) && !s.letIn():
 	case s.l.pause != command.NoPause && s.parked.pauses(row, args) != notParked:
 	case s.subs.forbidden(row) != "":
-	case s.txn.inMulti() && (!row.Has(command.Unqueued) || row.Op == command.OpUnwatch):
+	case s.txn.inMulti() && (!row.Has(command.NoQueue) || row.Op == command.OpUnwatch):
 	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // EXEC is shown after its commands
 	default:
 		mon.showCall(row, args)
@@ -146,16 +146,16 @@ func (mon *monitorState) show(args [][]byte) {
 }
 
 func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
-	var lines command.Lines
+	var lines command.MonitorLines
 	lines.Add(row, args, mon.s.caller.DB, mon.shownAs())
-	lines.Show(mon.s.l.news.Node())
+	lines.Publish(mon.s.l.news.Node())
 	mon.shown = true
 }
 
 // showLong is showCall for a write whose large value was diverted. It shows the size instead.
 func (mon *monitorState) showLong(row *command.Row, args [][]byte, size int) {
 	args = slices.Clone(args)
-	args[row.ValueAt()] = command.MoreBytes(size)
+	args[row.ValueAt()] = command.TruncationSuffix(size)
 	mon.showCall(row, args)
 }
 
@@ -173,7 +173,7 @@ func (mon *monitorState) showQueued(m *multi) {
 		return
 	}
 	m.shown = true
-	var lines command.Lines
+	var lines command.MonitorLines
 	var theirs []command.Planned
 	if !m.queue.Empty() {
 		theirs, _ = mon.s.l.node.Table.Plan(nil, parse(m.queue.Request()))
@@ -190,14 +190,14 @@ func (mon *monitorState) showQueued(m *multi) {
 			lines.Add(theirs[i].Row, theirs[i].Args, int(theirs[i].DB), from)
 		}
 	}
-	lines.Show(mon.s.l.news.Node())
+	lines.Publish(mon.s.l.news.Node())
 }
 
 func (mon *monitorState) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
-	var lines command.Lines
+	var lines command.MonitorLines
 	lines.Add(mon.s.l.node.Table.Lookup(args), args, mon.s.caller.DB, mon.shownAs())
-	lines.Show(mon.s.l.news.Node())
+	lines.Publish(mon.s.l.news.Node())
 }
 
 // parse returns the arguments of a stored request, or nil. It avoids the event loop's parser, which may be in use.

@@ -112,7 +112,7 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		return
 	case kind == broker.Shard && !ends:
 		m.setAnswered([]byte(errShardInMulti))
-	case row.Queueable() || row.Route == command.Everywhere:
+	case row.Queueable() || row.Route == command.AllPrimaries:
 		row, raw = m.withSource(s.l.node.Table, row, args, raw)
 		m.queue.Add(row, raw, len(args), m.db, m.proto)
 	default:
@@ -140,7 +140,7 @@ func (tx *multiState) overfull() {
 // lacksMemory reports whether the command's first key is local and this node is out of memory.
 func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
 	pos, err := row.KeyPositions(args, tx.s.l.pos[:0])
-	return err == nil && len(pos) > 0 && tx.s.l.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.l.own.Ctx.LacksMemory()
+	return err == nil && len(pos) > 0 && tx.s.l.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.l.own.Ctx.OutOfMemory()
 }
 
 var errLongMulti = errors.New("session: the client's transaction is too long")
@@ -234,7 +234,7 @@ func (s *Session) fail(row *command.Row, text string) {
 func (tx *multiState) execute(row *command.Row) parkReason {
 	s := tx.s
 	m := tx.multi
-	mixed := m != nil && (len(m.apart) > 0 || m.queue.Wide() || s.l.monitored())
+	mixed := m != nil && (len(m.apart) > 0 || m.queue.KeyspaceWide() || s.l.monitored())
 	switch {
 	case !tx.inMulti():
 		s.fail(row, resp.ErrExecNoMulti)

@@ -35,7 +35,7 @@ func (l *Manager) Paused() int { return len(l.paused) }
 func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
 	s := pc.s
 	switch {
-	case row.Flags&(command.NoAuth|command.Unpaused) != 0:
+	case row.Flags&(command.NoAuth|command.PauseExempt) != 0:
 		return notParked
 	case s.l.pause == command.PauseAll:
 		return parkPause

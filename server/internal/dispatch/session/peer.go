@@ -156,8 +156,8 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 	part := h.Flags&bus.FlagPart != 0
 	l.usage.Count[stats.Served]++
 	row := l.req.Lookup(args)
-	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.Everywhere) || part != (cover != nil)) {
-		if part && row.Has(command.Awaits) {
+	if row != nil && (!request.SeesKeys(row) || part != (row.Route == command.AllPrimaries) || part != (cover != nil)) {
+		if part && row.Has(command.WaitsForReplicas) {
 			return b.tellAcked(args, h)
 		}
 		return fmt.Errorf("%w: %q is not for another node", bus.ErrFrame, row.FullName())

@@ -38,7 +38,7 @@ func (s *Session) mayLeadConvoy(r *request.Request) bool {
 	if s.txn.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
 		return false
 	}
-	if l.view.Settings.MaxMemory > 0 && l.own.Ctx.LacksMemory() { // MULTI must reject commands when they are queued
+	if l.view.Settings.MaxMemory > 0 && l.own.Ctx.OutOfMemory() { // MULTI must reject commands when they are queued
 		return false
 	}
 	return s.mode == command.ReplyOn && s.subs.listens == nil && s.long.value == nil && !s.hangup.seen() && l.pause == command.NoPause && !l.monitored()
@@ -49,7 +49,7 @@ func (s *Session) TakeAlong(r *request.Request, slots []uint16, most int) {
 	const around = 64 // bytes of framing, excluding the members and the first one's keys
 	most -= around + len(r.Raw)
 	unread := s.rd.Unread()
-	if len(unread) == 0 || len(r.Raw) >= most || !s.mayLeadConvoy(r) || !s.l.node.Table.IsMember(r.Row, r.Args) {
+	if len(unread) == 0 || len(r.Raw) >= most || !s.mayLeadConvoy(r) || !s.l.node.Table.CanJoinPipelineGroup(r.Row, r.Args) {
 		return
 	}
 	look := scout{s: s, slots: sortedOnce(slices.Clone(slots))}
@@ -73,7 +73,7 @@ func (s *Session) TakeAlong(r *request.Request, slots []uint16, most int) {
 	v := &convoy{s: s, first: *r, others: others}
 	v.first.Raw, v.first.Args, v.first.Slots, v.first.Leads = members[:len(r.Raw)], nil, nil, false
 	keys, _ := r.Row.KeyPositions(r.Args, nil) // the router has validated them
-	r.Raw = command.AppendConvoy(nil, r.Args, keys, members)
+	r.Raw = command.AppendPipelineGroup(nil, r.Args, keys, members)
 	r.Args, _ = s.l.req.Parse(r.Raw)
 	r.Row, r.To = s.l.req.Lookup(r.Args), v
 }
@@ -130,14 +130,14 @@ func (k *scout) next() (f follower, raw []byte, ok bool) {
 	row, cmd := k.call(&f)
 	if row == nil || row.Op != command.OpMulti {
 		f.row = row
-		return f, cmd.Raw, l.node.Table.IsMember(row, cmd.Args) && slices.Equal(sortedOnce(k.seen), k.slots)
+		return f, cmd.Raw, l.node.Table.CanJoinPipelineGroup(row, cmd.Args) && slices.Equal(sortedOnce(k.seen), k.slots)
 	}
 	if k.m == nil {
 		k.m = l.newMulti()
 	}
 	q := &k.m.queue
 	q.Reset()
-	for row, cmd = k.call(&f); row != nil && row.FitsConvoy(); row, cmd = k.call(&f) {
+	for row, cmd = k.call(&f); row != nil && row.AllowedInPipelineGroup(); row, cmd = k.call(&f) {
 		q.Add(row, cmd.Raw, len(cmd.Args), uint8(k.s.caller.DB), k.s.caller.Proto)
 	}
 	f.row = row

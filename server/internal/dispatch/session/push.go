@@ -85,7 +85,7 @@ func (q *pushQueue) push(p, long []byte) bool {
 // pushesOvertake reports whether pushes precede the reply to row. An unsubscribe follows its channels' last messages.
 func isPassed(row *command.Row) bool {
 	kind, ends := row.Subscription()
-	return row.Flags&(command.Blocking|command.Awaits) != 0 || kind != 0 && ends
+	return row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 || kind != 0 && ends
 }
 
 func (p *push) takes(behind uint32) bool {

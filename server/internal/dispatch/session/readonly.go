@@ -19,14 +19,14 @@ import (
 // isReplicaRead reports whether a replica may serve a command. Scripts are excluded: they may need other keys, or
 // restart as a transaction.
 func readsHere(row *command.Row, args [][]byte) bool {
-	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.Waits(args)
+	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.MayBlock(args)
 }
 
 // tryReplicaRead serves a read from local replicas. It returns false, having done nothing, if it cannot.
 func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	l := s.l
 	now := clock.Mono()
-	if l.view.Self == ring.None || now >= l.node.LeaseUntil() || l.router.Held() > 0 || l.node.Table.NeedsOthers(row, args, ring.SlotOf) {
+	if l.view.Self == ring.None || now >= l.node.LeaseUntil() || l.router.Held() > 0 || l.node.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
 		return false
 	}
 	pos, err := row.KeyPositions(args, l.pos[:0])

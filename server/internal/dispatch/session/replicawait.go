@@ -71,7 +71,7 @@ const (
 
 // replicaWait is a WAIT in progress.
 type await struct {
-	command.Await
+	command.ReplicaWait
 	request.Wait
 	s     *Session
 	until time.Duration // monotonic deadline; 0 = none
@@ -95,9 +95,9 @@ type round struct {
 }
 
 // waitForReplicas starts a WAIT. All earlier requests of the session must be answered.
-func (s *Session) await(ask *command.Await) {
+func (s *Session) await(ask *command.ReplicaWait) {
 	l := s.l
-	a := &await{Await: *ask, s: s, known: -1, pause: awaitFirst}
+	a := &await{ReplicaWait: *ask, s: s, known: -1, pause: awaitFirst}
 	s.barrier, s.waitTag = true, s.Owe()
 	a.Wait = request.Wait{ID: request.ID{To: s, Tag: s.waitTag}, Caller: s.caller, Timed: a.Millis > 0}
 	l.req.Waits.Put(a)

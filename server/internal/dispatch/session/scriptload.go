@@ -28,7 +28,7 @@ func (m *multi) noteLoad(row *command.Row, args [][]byte) {
 
 // withSource rewrites the first EVALSHA of a remembered script to EVAL, and returns other commands unchanged.
 func (m *multi) withSource(t *command.Table, row *command.Row, args [][]byte, raw []byte) (*command.Row, []byte) {
-	if len(m.loaded) == 0 || !row.HasSum() {
+	if len(m.loaded) == 0 || !row.HasSHA() {
 		return row, raw
 	}
 	sum := strings.ToLower(string(args[1]))

@@ -150,7 +150,7 @@ func (s *Session) unknown(row *command.Row, args [][]byte) {
 		return
 	}
 	text := s.l.node.Table.CheckError(args)
-	if s.txn.inMulti() && row != nil && row.LacksPair(len(args)) {
+	if s.txn.inMulti() && row != nil && row.HasUnpairedKey(len(args)) {
 		s.txn.multi.setAnswered(request.ErrorReply(text))
 		s.txn.answerQueued()
 		return
@@ -164,9 +164,9 @@ func fromBrowser(word []byte) bool {
 	return bytes.EqualFold(word, []byte("post")) || bytes.EqualFold(word, []byte("host:"))
 }
 
-// Denied records a failed authentication. It logs only existing user names, because clients may send the password as
+// AuthFailed records a failed authentication. It logs only existing user names, because clients may send the password as
 // the name, as for the URL redis://PASSWORD@HOST.
-func (s *Session) Denied(user string) {
+func (s *Session) AuthFailed(user string) {
 	s.l.usage.Count[stats.Denied]++
 	if user != command.DefaultUser {
 		user = "unknown"
@@ -174,5 +174,5 @@ func (s *Session) Denied(user string) {
 	s.tell(&s.l.node.denied, slog.LevelWarn, "a client has failed to log in", slog.String("user", user))
 }
 
-// Denied is never called, because AUTH and HELLO run on the event loop.
-func (f *farConn) Denied(string) {}
+// AuthFailed is never called, because AUTH and HELLO run on the event loop.
+func (f *farConn) AuthFailed(string) {}

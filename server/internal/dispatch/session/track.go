@@ -157,7 +157,7 @@ func (t *tracker) takesPlace(key, raw []byte) bool {
 
 func (q *pushQueue) Owed(waiting bool) uint32 {
 	s := q.s
-	if !waiting && !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.Awaits) != 0 {
+	if !waiting && !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return s.out.tail - 1
 	}
 	return s.out.tail
@@ -194,7 +194,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
 	from := s.l.links.NextNumber()
 	if signs {
-		s.l.own.Ctx.Request = command.OfClient(s.id)
+		s.l.own.Ctx.Request = command.LocalRequestID(s.id)
 	}
 	t.trying = true
 	why := s.try(args, raw)
@@ -231,7 +231,7 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	}
 	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // running the command reports any error
 	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.Keeps()
-	writes := row.Has(command.Write) && !row.Reads(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
+	writes := row.Has(command.Write) && !row.IsReadOnly(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
 	for n, i := range s.l.pos {
 		slot := ring.SlotOf(args[i])
 		if t.slots = append(t.slots, slot); reads {
@@ -289,7 +289,7 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 func (t *tracker) mayPassMarks(row *command.Row) bool {
 	slots, of := t.slots, &t.s.l.view.Map.Slots
 	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
-	if t.s.txn.inMulti() && (t.s.txn.multi.queue.Wide() || slices.ContainsFunc(t.s.txn.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
+	if t.s.txn.inMulti() && (t.s.txn.multi.queue.KeyspaceWide() || slices.ContainsFunc(t.s.txn.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
 		return true
 	}
 	return row.Split == command.NoSplit && slices.ContainsFunc(slots, elsewhere)

@@ -18,7 +18,7 @@ func (l *Manager) roams(row *command.Row, args [][]byte) bool {
 		return false
 	}
 	t := l.node.Table
-	return (row.RunsScript() || row.IsTransaction() && t.HasScripts(args)) && !l.confined.Is(t, l.own.Ctx.Scripts, row, args) || t.NeedsOthers(row, args, ring.SlotOf)
+	return (row.RunsScript() || row.IsTransaction() && t.HasScripts(args)) && !l.confined.UsesOnlyDeclaredKeys(t, l.own.Ctx.Scripts, row, args) || t.NeedsUndeclaredKeys(row, args, ring.SlotOf)
 }
 
 // afterUndeclared orders later commands after r, which may use undeclared keys and was just dispatched.

@@ -83,7 +83,7 @@ func TestBlockedOnSeveralKeys(t *testing.T) {
 		c2.WantReply(nodetest.TakeReply(a, "3"))
 		nodetest.WaitForWaiters(t, owner, 0)
 		c1.Want("TAKE "+a+" "+b+" "+a+" 0", nodetest.TakeReply(b, "2"))
-		if owner.Executor.Waiters.Marked() {
+		if owner.Executor.Waiters.HasReady() {
 			t.Error("a queue stays marked")
 		}
 	})

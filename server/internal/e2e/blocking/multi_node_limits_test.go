@@ -55,7 +55,7 @@ func TestLinkCarriesAllWaiters(t *testing.T) {
 		args = append(args, nodetest.KeyOn(1, 2, fmt.Sprint(i)))
 	}
 	request := nodetest.Encode(append(args, "0")...)
-	for waiting := far; waiting <= int(command.DefaultWaitLimits.Number); waiting += far {
+	for waiting := far; waiting <= int(command.DefaultWaitLimits.Count); waiting += far {
 		nodes[0].Client(t).Send(request)
 		nodetest.WaitForWaiters(t, nodes[1], waiting)
 	}

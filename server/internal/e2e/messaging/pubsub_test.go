@@ -343,14 +343,14 @@ func TestMonitorCutsWhatIsLong(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	m, c := nd.Monitor(t), nd.Client(t)
-	long := strings.Repeat("v", command.MaxShownCall+100)
+	long := strings.Repeat("v", command.MaxMonitorCallBytes+100)
 	c.Send(nodetest.Encode("RPUSH", "l", long, "a", "b"))
 	c.WantReply(":3|")
 	m.WantMonitorLines(`[0] "RPUSH" "l" "` + long[106:] + `... (106 more bytes)" "... (2 more arguments)"`)
 
 	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 8<<20)))
 	c.WantReply("+OK|")
-	if got := nodetest.NormalizeMonitorLine(m.Reply()); !strings.HasPrefix(got, `[0] "SET" "k" "`) || !strings.HasSuffix(got, ` more bytes)"|`) || len(got) > 2*command.MaxShownCall {
+	if got := nodetest.NormalizeMonitorLine(m.Reply()); !strings.HasPrefix(got, `[0] "SET" "k" "`) || !strings.HasSuffix(got, ` more bytes)"|`) || len(got) > 2*command.MaxMonitorCallBytes {
 		t.Errorf("a long value: %.100q, %d bytes", got, len(got))
 	}
 

@@ -130,9 +130,9 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 	var begun atomic.Bool
 	goOn := make(chan struct{})
 	nodes[0].OnLoops(func(l *node.LoopComponents) {
-		take := l.Executor.Ctx.Beside
-		l.Executor.Ctx.Beside = func(room int64) bool {
-			l.Executor.Ctx.Beside = take
+		take := l.Executor.Ctx.ReserveOffload
+		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
+			l.Executor.Ctx.ReserveOffload = take
 			l.Events.Post(func() { // between two steps
 				begun.Store(true)
 				select {

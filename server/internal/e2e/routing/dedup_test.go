@@ -194,7 +194,7 @@ func TestPartAppliedOnce(t *testing.T) {
 	nd.Replicator.Joined(by, 8, 1)
 	nd.Replicator.Joined(&replicator.Caller{}, 8, 2)
 	stale := nd.Replicator.Once(by)
-	ctx := command.Ctx{Env: command.Env{KS: nd.Options.Keyspace}, Call: command.Call{Request: command.RequestID{ID: writeid.ID{Origin: 7, Number: 11, Low: 9}, Repeat: true}}}
+	ctx := command.Ctx{Env: command.Env{KS: nd.Options.Keyspace}, Call: command.Call{Request: command.RequestID{ID: writeid.ID{Origin: 7, Number: 11, Low: 9}, Retry: true}}}
 	stale.BeginPart(&ctx)
 	if !stale.BeforeSlot(&ctx, nodetest.SlotOf(b)) {
 		t.Error("a copy on a connection that has been replaced is run")

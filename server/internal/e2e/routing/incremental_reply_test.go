@@ -49,7 +49,7 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 		})
 	}
 	nodetest.WaitFor(t, "the work budget to be released", func() bool {
-		room, _ := nodes[0].Executor.Workroom.Taken()
+		room, _ := nodes[0].Executor.Workroom.Usage()
 		return room == 0 && nodes[0].Executor.Tasks.Running() == 0
 	})
 }
@@ -136,8 +136,8 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 		fillHash(c, "h", 50000)
 		const step = 512 * len("$6||f12345||$1||v||")
 		nd.OnLoops(func(l *node.LoopComponents) {
-			take := l.Executor.Ctx.Beside
-			l.Executor.Ctx.Beside = func(room int64) bool { // the reply begins
+			take := l.Executor.Ctx.ReserveOffload
+			l.Executor.Ctx.ReserveOffload = func(room int64) bool { // the reply begins
 				l.Executor.Backdate(-time.Hour)
 				l.Events.Post(func() {
 					before := l.Executor.InSteps()

@@ -60,7 +60,7 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 	}
 	for _, nd := range nodes {
 		nodetest.WaitFor(t, "the work to end", func() bool {
-			room, waiting := nd.Executor.Workroom.Taken()
+			room, waiting := nd.Executor.Workroom.Usage()
 			return nd.Executor.Tasks.Running() == 0 && room == 0 && waiting == 0
 		})
 	}

@@ -108,8 +108,8 @@ func TestRepeatIsPrepared(t *testing.T) {
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	l := nd.Loops[0]
 	nodetest.OnLoop(t, l, func() {
-		take := l.Executor.Ctx.Beside
-		l.Executor.Ctx.Beside = func(room int64) bool {
+		take := l.Executor.Ctx.ReserveOffload
+		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
 			l.Events.Post(func() { // before the worker finishes, a later write from this node is replicated back to it
 				id := l.Proxy.NewID(false)
 				l.Proxy.Finish(nodetest.DiscardSink{}, 0, id, nil)

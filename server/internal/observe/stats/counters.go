@@ -139,7 +139,7 @@ func (u *Counters) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
 		u.hot.access(row, c.Args, c.DB, 1)
 		return
 	}
-	touched := c.Locked()
+	touched := c.LatchedSlots()
 	if len(touched) == 0 {
 		return
 	}
@@ -160,7 +160,7 @@ func (u *Counters) RanBeside(c *command.Ctx, row *command.Row, in, out int, took
 	if !row.Keyed() {
 		return
 	}
-	touched := c.Locked()
+	touched := c.LatchedSlots()
 	if row.OneKey() {
 		touched = []uint16{c.Slot}
 	}

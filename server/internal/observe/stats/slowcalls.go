@@ -34,8 +34,8 @@ func (s *CommandStats) Ran(row *command.Row, args [][]byte, reply []byte, took t
 	}
 }
 
-// PassedOn implements [command.Recorder].
-func (s *CommandStats) PassedOn(on bool) { s.passedOn = on }
+// SetErrorPropagated implements [command.Recorder].
+func (s *CommandStats) SetErrorPropagated(on bool) { s.passedOn = on }
 
 // TryRecordFast is the inlinable fast path of RecordDuration. It must directly follow Begin and the command's
 // execution. If it returns false, it has recorded nothing.
@@ -59,7 +59,7 @@ func (s *CommandStats) Slow(row *command.Row, args [][]byte, took time.Duration)
 // BeginInPlace must precede a call whose value argument already lies in keyspace memory. It copies the arguments for
 // the slow log now, because another key may have reused that memory when the call ends.
 func (s *CommandStats) Placed(row *command.Row, args [][]byte) {
-	s.slow.placed, s.slow.shown = &args[row.ValueAt()][0], row.Shown(args)
+	s.slow.placed, s.slow.shown = &args[row.ValueAt()][0], row.SlowlogArgs(args)
 }
 
 // EndInPlace drops the arguments saved by BeginInPlace.
@@ -70,7 +70,7 @@ func (s *CommandStats) Shown(row *command.Row, args [][]byte) [][]byte {
 	if s.slow.placed != nil && slices.ContainsFunc(args, func(arg []byte) bool { return len(arg) > 0 && &arg[0] == s.slow.placed }) {
 		return s.slow.shown
 	}
-	return row.Shown(args)
+	return row.SlowlogArgs(args)
 }
 
 // RecordWithLogArgs is RecordDuration for arguments that are already in their slow log form.

@@ -101,7 +101,7 @@ func (l *backlogs) drop(slot uint16) {
 // memory. The caller must hold the slot's latch.
 func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) []byte) {
 	c, l := t.c, &t.c.backlogs
-	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.TakesLong(args)}
+	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.IsSlowEffect(args)}
 	l.count(&e, 1)
 	for i, arg := range args {
 		e.args[i] = lasting(arg)

@@ -44,11 +44,11 @@ const (
 func (o *Once) Before(c *command.Ctx, slots []uint16) bool {
 	o.name(c)
 	switch {
-	case c.Request.Repeat:
+	case c.Request.Retry:
 		if o.answered(c, slots) {
 			return true
 		}
-		if w := c.Retrying(); w != nil && w.Old() {
+		if w := c.Retrying(); w != nil && w.Superseded() {
 			c.Out.Error(ErrOldCopy)
 			return true
 		}
@@ -58,22 +58,22 @@ func (o *Once) Before(c *command.Ctx, slots []uint16) bool {
 	}
 	o.all = append(o.all[:0], slots...)
 	for _, slot := range slots {
-		o.HoldBack(c.KS.SetOf(slot))
+		o.BufferEffects(c.KS.SetOf(slot))
 	}
 	o.Sign(c)
 	return false
 }
 
-// Replaced returns the flag that is set when the request's connection is superseded, or nil.
-func (o *Once) Replaced() *atomic.Bool {
+// ConnReplaced returns the flag that is set when the request's connection is superseded, or nil.
+func (o *Once) ConnReplaced() *atomic.Bool {
 	if o.By == nil {
 		return nil
 	}
 	return &o.By.stale
 }
 
-// HoldBack starts buffering the effects in a set of shards.
-func (o *Once) HoldBack(set store.LockSet) {
+// BufferEffects starts buffering the effects in a set of shards.
+func (o *Once) BufferEffects(set store.LockSet) {
 	o.set |= set
 	for left := uint64(set); left != 0; left &= left - 1 {
 		o.copies.stages[bits.TrailingZeros64(left)] = &o.run
@@ -88,8 +88,8 @@ func (o *Once) letGo() {
 	o.run.sort()
 }
 
-// Send replicates the buffered effects without a write ID.
-func (o *Once) Send() {
+// FlushEffects replicates the buffered effects without a write ID.
+func (o *Once) FlushEffects() {
 	o.letGo()
 	for i := 0; i < len(o.run.list); {
 		slot, effects, rest, after := o.run.next(i, writeid.ID{}, nil)
@@ -99,12 +99,12 @@ func (o *Once) Send() {
 	o.run.reset()
 }
 
-// HeldBack returns the number of buffered effects.
-func (o *Once) HeldBack() int { return len(o.run.list) }
+// BufferedEffects returns the number of buffered effects.
+func (o *Once) BufferedEffects() int { return len(o.run.list) }
 
-// TakeBack discards all but the first n buffered effects. It also rewinds the positions, or complete replicas would
+// TruncateEffects discards all but the first n buffered effects. It also rewinds the positions, or complete replicas would
 // look diverged at the next handoff.
-func (o *Once) TakeBack(n int) {
+func (o *Once) TruncateEffects(n int) {
 	for _, p := range slices.Backward(o.run.list[n:]) {
 		o.copies.positions.Back(p.slot, p.before)
 		o.copies.undone(p.slot)
@@ -123,7 +123,7 @@ func (o *Once) name(c *command.Ctx) {
 func (o *Once) BeginPart(c *command.Ctx) bool {
 	o.name(c)
 	o.seen = nil
-	if !c.Request.Repeat {
+	if !c.Request.Retry {
 		return false
 	}
 	var forgotten bool
@@ -145,7 +145,7 @@ func (o *Once) BeforeSlot(c *command.Ctx, slot uint16) bool {
 		return true
 	}
 	o.all = o.all[:0]
-	o.HoldBack(c.KS.SetOf(slot))
+	o.BufferEffects(c.KS.SetOf(slot))
 	return false
 }
 
@@ -162,7 +162,7 @@ func (o *Once) answered(c *command.Ctx, slots []uint16) bool {
 			c.Out.Error(ErrOldCopy)
 			return true
 		case replication.Forgotten:
-			if c.Row.Waits(c.Args) {
+			if c.Row.MayBlock(c.Args) {
 				continue // a command that blocked for long is as old as evicted records without having run
 			}
 			c.Out.Error(request.ErrLostWrite)
@@ -218,7 +218,7 @@ func (o *Once) After(c *command.Ctx, reply []byte) {
 		o.run.sort()
 		if slots := o.unchanged(); len(slots) > 0 {
 			o.run.restates = true
-			c.Restate(slots)
+			c.EmitNoOps(slots)
 			o.run.restates = false
 		}
 	}
@@ -240,7 +240,7 @@ func (c *Replicator) Remember(id writeid.ID, slot uint16, reply []byte) {
 // blocksLocally reports whether a retried command now blocks on its client's node, without its ID. A forwarded
 // duplicate may still arrive, here or at a later primary, so the ID must be recorded as done.
 func staysHome(c *command.Ctx) bool {
-	return c.Request.Own && c.Request.Repeat && !c.HasLeft()
+	return c.Request.AtOrigin && c.Request.Retry && !c.HasJob()
 }
 
 // unchanged reduces o.all to the slots without effects. The buffer must be sorted.

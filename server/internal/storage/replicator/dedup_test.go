@@ -8,15 +8,15 @@ func TestEffectsTakenBackDoNotCount(t *testing.T) {
 		w := newWalked(t)
 		w.finish()
 		once := w.from.Once(nil)
-		once.HoldBack(w.from.node.Keyspace.SetOf(w.slot))
+		once.BufferEffects(w.from.node.Keyspace.SetOf(w.slot))
 		for range kept {
 			w.say("SET kept v")
 		}
 		before := w.from.StampOf(w.slot)
 		w.say("SET undone v")
 		w.say("DEL undone") // simulates the undo log, which emits no effects
-		once.TakeBack(kept)
-		once.Send()
+		once.TruncateEffects(kept)
+		once.FlushEffects()
 		if w.from.StampOf(w.slot) == before {
 			t.Error("who reads the slot in steps would not notice that its keys have been rewritten")
 		}

@@ -51,8 +51,8 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 	k.copies.Attach(Host{Keyspace: ks, Table: table})
 	k.ctx = command.Ctx{
 		Env: command.Env{
-			KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Once: k.copies.Once(nil),
-			Waiters: command.NewWaiters(ks, command.DefaultWaitLimits), Home: func(*command.Waiter) {},
+			KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Dedup: k.copies.Once(nil),
+			Waiters: command.NewWaiters(ks, command.DefaultWaitLimits), DeliverWaiter: func(*command.Waiter) {},
 		},
 		Call: command.Call{Now: 1_750_000_000_000},
 	}
@@ -131,7 +131,7 @@ type keyPlace struct {
 
 func contentsOf(ks *store.Keyspace) map[keyPlace]string {
 	all := map[keyPlace]string{}
-	var whole command.Whole
+	var whole command.KeyEncoder
 	for slot := ks.NextNonEmpty(0); slot < store.Slots; slot = ks.NextNonEmpty(slot + 1) {
 		ks.LockSlot(uint16(slot))
 		for db := range store.Databases {
@@ -202,7 +202,7 @@ func (k *copiedKeyspace) run(proxied bool, args ...string) (effects int) {
 		return 0
 	}
 	c := &k.ctx
-	c.Waiting()
+	c.TakeWaiter()
 	effects = k.whole(args)
 	for ready := c.Ready; len(ready) > 0; ready = append(ready[1:], c.Ready...) {
 		c.Ready = nil

@@ -121,7 +121,7 @@ func (t *target) filled(slot uint16, db int, args [][]byte, refusal error) error
 		}
 		return refusal
 	}
-	whole := command.MakesWhole(args)
+	whole := command.OverwritesKey(args)
 	pos, err := row.KeyPositions(args, nil)
 	if err != nil || refusal != nil && whole {
 		return errors.Join(refusal, err)

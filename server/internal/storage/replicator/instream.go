@@ -139,14 +139,14 @@ func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
 func (t *target) Check(slot uint16, args [][]byte) error {
-	if long := command.TakesLong(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.hasRoom(args, long, t.c.opt.Buffer) {
+	if long := command.IsSlowEffect(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.hasRoom(args, long, t.c.opt.Buffer) {
 		return errBacklogs
 	}
 	return t.ctx.CheckEffect(slot, args)
 }
 
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
-	if t.c.backlogs.at(slot) == nil && (filling || !command.TakesLong(args)) {
+	if t.c.backlogs.at(slot) == nil && (filling || !command.IsSlowEffect(args)) {
 		return t.applyNow(slot, db, args, filling)
 	}
 	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
@@ -173,7 +173,7 @@ func keepLate(arg []byte) []byte {
 }
 
 func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
-	if t.c.backlogs.at(slot) == nil && !command.TakesLong(args) {
+	if t.c.backlogs.at(slot) == nil && !command.IsSlowEffect(args) {
 		return t.applyNow(slot, db, args, false)
 	}
 	t.keep(slot, db, args, keepLate)

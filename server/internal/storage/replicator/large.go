@@ -27,12 +27,12 @@ const (
 // largeKey is a large collection that the scan has reached but not fully sent.
 type largeKey struct {
 	at     touched
-	pieces command.Pieces
+	pieces command.ChunkEncoder
 	tries  int
 }
 
 func (s *source) isLarge(it store.Item) bool {
-	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.HasPieces(it, s.streams())
+	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.IsChunkable(it, s.streams())
 }
 
 // streamChunksLevel is the protocol level from which Redis streams can be sent in chunks.
@@ -60,7 +60,7 @@ func (s *source) again(at touched) bool {
 // survives reports whether key is a queued large collection whose transfer can continue after an effect.
 func (s *source) follows(db int, key []byte, row *command.Row, args [][]byte) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at.db == db && k.at.key == string(key) })
-	return i >= 0 && s.large[i].pieces.Follows(row, args)
+	return i >= 0 && s.large[i].pieces.Follow(row, args)
 }
 
 // rolledBack notifies a slot's full syncs that effects were rolled back, because list transfers have already accounted
@@ -76,7 +76,7 @@ func (c *Replicator) undone(slot uint16) {
 		}
 		f.source.mu.Lock()
 		for _, k := range f.source.large {
-			k.pieces.Undone()
+			k.pieces.RolledBack()
 		}
 		f.source.mu.Unlock()
 	}
@@ -87,7 +87,7 @@ func (s *source) sendLarge(slot uint16, dst []byte, budget int) []byte {
 	for begin := len(dst); len(s.large) > 0 && len(dst)-begin < budget; {
 		k := s.large[0]
 		it := s.ks.Lookup(s.ks.Ref(slot, k.at.db, []byte(k.at.key)), 0, store.Expired)
-		if !it.Exists() || !command.HasPieces(it, s.streams()) {
+		if !it.Exists() || !command.IsChunkable(it, s.streams()) {
 			s.large = s.large[1:]
 			if it.Exists() {
 				dst = s.append(dst, slot, k.at.db, it)

@@ -123,15 +123,15 @@ func TestLargeListsThatChange(t *testing.T) {
 			case steps < 30 || !sender.Syncing(w.slot):
 			case line == "rolled back":
 				once := w.from.Once(nil)
-				once.HoldBack(w.from.node.Keyspace.SetOf(w.slot))
+				once.BufferEffects(w.from.node.Keyspace.SetOf(w.slot))
 				w.say("LPUSH list x")
 				w.say("RPUSH list y")
 				w.say("LREM list 1 x")
 				w.say("LREM list -1 y")
 				// the two LREMs simulate the undo log, which emits no effects
 				w.feed.source.touched[touched{0, "list"}] = changedAlike
-				once.TakeBack(0)
-				once.Send()
+				once.TruncateEffects(0)
+				once.FlushEffects()
 			default:
 				w.do(bytes.Fields([]byte(line))...)
 			}

@@ -21,7 +21,7 @@ import (
 func newLogged(t testing.TB) (*copiedKeyspace, *Log) {
 	k := newCopiedKeyspace(t, 1<<30)
 	k.copies.node.Cluster, k.copies.node.Transactions = levelled{level: 6}, 6
-	k.ctx.Notes = new(command.Notes)
+	k.ctx.UndoLog = new(command.UndoLog)
 	return k, k.copies.Log()
 }
 
@@ -94,11 +94,11 @@ func TestRandomParts(t *testing.T) {
 		for _, slot := range slots {
 			switch {
 			case exists:
-				k.ctx.Notes.Forget(slot)
+				k.ctx.UndoLog.Commit(slot)
 				log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
 				continue
 			default:
-				k.ctx.Notes.Undo(&k.ctx, slot)
+				k.ctx.UndoLog.Rollback(&k.ctx, slot)
 				log.Drop(slot)
 			}
 			if saved {
@@ -155,10 +155,10 @@ func TestWatchedAmidTransaction(t *testing.T) {
 		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: uint64(number)}, Places: []txn.Place{{Slot: slot}}}
 		log.Append(slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(slot)})
 		if exists {
-			k.ctx.Notes.Forget(slot)
+			k.ctx.UndoLog.Commit(slot)
 			log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
 		} else {
-			k.ctx.Notes.Undo(&k.ctx, slot)
+			k.ctx.UndoLog.Rollback(&k.ctx, slot)
 			log.Drop(slot)
 			log.Append(slot, txn.Entry{Kind: txn.Never, Txn: tx, Undo: true})
 		}

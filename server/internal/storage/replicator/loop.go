@@ -160,7 +160,7 @@ func (l *Loop) GoOn() {
 func (l *Loop) Applying() (effect string, by ring.NodeID) {
 	for in := range l.intakes {
 		if c := &in.to.ctx; c.Applying() {
-			return c.Named(), in.peer
+			return c.Describe(), in.peer
 		}
 	}
 	return "", ""

@@ -14,7 +14,7 @@ import (
 type source struct {
 	ks      *store.Keyspace
 	cluster Cluster
-	whole   command.Whole
+	whole   command.KeyEncoder
 
 	largeFrom int // see Options
 

@@ -107,7 +107,7 @@ func (w *walked) do(args ...[]byte) []byte {
 		return nil
 	}
 	row := w.ctx.Table.Lookup(args)
-	if row.Route == command.Everywhere {
+	if row.Route == command.AllPrimaries {
 		w.ctx.Execute(row)
 	} else if row.Keyed() {
 		w.ctx.Execute(row)

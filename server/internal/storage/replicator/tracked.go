@@ -39,7 +39,7 @@ func (c *Replicator) tellTrackers(slot uint16, args [][]byte) {
 		c.node.Tracking.Flushed()
 		return
 	}
-	if by.row != nil && !by.row.Requests(row) {
+	if by.row != nil && !by.row.RequestedEffect(row) {
 		by = writer{}
 	}
 	for _, i := range pos {

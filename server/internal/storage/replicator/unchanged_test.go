@@ -17,12 +17,12 @@ func TestNeighboursDisturbNoWork(t *testing.T) {
 		fmt.Fprint(&members, " m", i)
 	}
 	w.say("SADD from%s", &members)
-	room := command.NewWorkroom(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
+	room := command.NewWorkBudget(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
 	c := &w.ctx
-	c.Beside, c.StampOf, c.Watcher = room.Try, w.from.StampOf, w.from
+	c.ReserveOffload, c.StampOf, c.Watcher = room.TryAcquire, w.from.StampOf, w.from
 	work := func() *command.Prepared {
-		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, Workroom: room}}
-		worker.Finish(c.TakeRest())
+		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, WorkBudget: room}}
+		worker.RunJob(c.TakeJob())
 		return worker.Prepared
 	}
 	for change, void := range map[string]bool{"SET neighbour v": false, "SADD from more": true} {
@@ -34,10 +34,10 @@ func TestNeighboursDisturbNoWork(t *testing.T) {
 		w.do(args...)
 		c.Prepared = nil
 		c.Discard(p)
-		if c.HasLeft() != void {
-			t.Errorf("after %s the work begins again: %v", change, c.HasLeft())
+		if c.HasJob() != void {
+			t.Errorf("after %s the work begins again: %v", change, c.HasJob())
 		}
-		if c.HasLeft() {
+		if c.HasJob() {
 			c.Discard(work())
 		}
 	}

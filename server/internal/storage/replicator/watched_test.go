@@ -17,7 +17,7 @@ func TestWatchedForNextAttempt(t *testing.T) {
 		mark := k.copies.Mark(key)
 		for attempt := range 3 {
 			k.do(command.RequestID{}, "INCR", "{a}other")
-			k.ctx.Notes.Forget(slot)
+			k.ctx.UndoLog.Commit(slot)
 			log.Hold(slot)
 			if !k.copies.Unchanged(key, mark) {
 				t.Fatalf("key %d counts as changed in attempt %d", n, attempt)

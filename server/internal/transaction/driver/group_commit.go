@@ -97,7 +97,7 @@ func (b *batch) run(k *keys) {
 		m.reply = slices.Clip(c.Out.B[start:])
 		kept := m.reply
 		if len(kept) > keptReply {
-			if kept = nil; m.r.Row.IsConvoy() {
+			if kept = nil; m.r.Row.IsPipelineGroup() {
 				kept = withoutLast(m.reply)
 			}
 		}
@@ -111,7 +111,7 @@ func (b *batch) run(k *keys) {
 
 // changed returns a number that grows whenever the transaction changes these slots or publishes an event.
 func (k *keys) changed(slots []uint16) int {
-	n := k.notes.NewsMade()
+	n := k.notes.MessageCount()
 	for _, slot := range slots {
 		n += len(k.Since(slot, 0))
 	}
@@ -126,7 +126,7 @@ func (k *keys) runMember(m *begun) command.Outcome {
 		k.rd.Release()
 		k.inBatch.Out.Error(resp.ErrInternal)
 		return command.Done
-	case m.r.Row.IsConvoy():
+	case m.r.Row.IsPipelineGroup():
 		return k.runConvoy(m, cmd.Args[len(cmd.Args)-1])
 	default:
 		return k.runCall(m, m.r.Row, cmd.Args)
@@ -136,8 +136,8 @@ func (k *keys) runMember(m *begun) command.Outcome {
 func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcome {
 	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
 	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
-	if c.Good = nil; m.lacksReplicas {
-		c.Good = noSlot
+	if c.HasMinReplicas = nil; m.lacksReplicas {
+		c.HasMinReplicas = noSlot
 	}
 	done := false
 	defer func() {

@@ -135,7 +135,7 @@ func (l *Loop) Take() (wake bool) {
 			l.over(&b.r, b.reply)
 			continue
 		}
-		b.r.ID.Repeat = b.r.ID.Repeat || b.r.ID.Origin != 0
+		b.r.ID.Retry = b.r.ID.Retry || b.r.ID.Origin != 0
 		b.r.Sent = false
 		l.hold(&b.r)
 		wake = true

@@ -53,7 +53,7 @@ func (n *Driver) lose(slot uint16) {
 	n.keys.newsOf.Delete(slot)
 	n.keys.under(slot, func() {
 		if n.keys.taken.Get(slot) {
-			n.keys.notes.Undo(&n.keys.ctx, slot)
+			n.keys.notes.Rollback(&n.keys.ctx, slot)
 			n.opt.Log.Drop(slot)
 		}
 		n.keys.notes.Abandon(slot) // the next primary resolves a prepared transaction

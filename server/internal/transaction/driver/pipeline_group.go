@@ -21,11 +21,11 @@ func (k *keys) runConvoy(m *begun, members []byte) (outcome command.Outcome) {
 		if !ok {
 			break
 		}
-		row := c.Table.LookupInner(cmd.Args)
-		if !c.Table.IsMember(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
+		row := c.Table.LookupInternal(cmd.Args)
+		if !c.Table.CanJoinPipelineGroup(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
 			break
 		}
-		feeds, uses := c.MeetsWaiters(row, cmd.Args, m.r.DB)
+		feeds, uses := c.TouchesBlockedKeys(row, cmd.Args, m.r.DB)
 		if fed && uses {
 			break
 		}

@@ -94,7 +94,7 @@ func (n *Driver) giveUp(now time.Duration) {
 // timeoutError returns the error for a timed-out request. For a retry, an earlier attempt may still be in doubt.
 func (n *Driver) inVain(id writeid.ID) string {
 	for _, b := range n.begun[id.Number] {
-		if b.id.Origin == id.Origin && b.r.ID.Repeat {
+		if b.id.Origin == id.Origin && b.r.ID.Retry {
 			return request.ErrLostWrite
 		}
 	}
@@ -182,7 +182,7 @@ func (n *Driver) giveBack() {
 	} else if awaited {
 		n.opt.WakeAll()
 	}
-	if n.keys.ctx.Waiters.Marked() { // a transaction has changed keys of blocked commands
+	if n.keys.ctx.Waiters.HasReady() { // a transaction has changed keys of blocked commands
 		n.loops[0].post(func() {})
 	}
 }

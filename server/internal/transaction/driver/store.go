@@ -17,7 +17,7 @@ import (
 type keys struct {
 	n       *Driver
 	ctx     command.Ctx
-	notes   command.Notes
+	notes   command.UndoLog
 	inBatch command.Ctx // context for members of group commits
 	rd      resp.Reader
 	pos     []int  // scratch for key positions
@@ -39,8 +39,8 @@ func (k *keys) init(n *Driver) {
 	k.rd.SetLimits(request.BusLimits)
 	k.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
-		Owned: func(slot uint16) bool { return n.own.Has(slot) }, Takes: true, NoBlock: true, Relief: o.Relief,
-		Notes: &k.notes,
+		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.Relief,
+		UndoLog: &k.notes,
 	})
 	o.Stats.Quiet(true)
 }
@@ -87,7 +87,7 @@ func (k *keys) Undo(slot uint16, _ uint64) {
 	k.ended = append(k.ended, slot)
 	k.newsOf.Delete(slot)
 	k.under(slot, func() {
-		k.notes.Undo(&k.ctx, slot)
+		k.notes.Rollback(&k.ctx, slot)
 		k.n.opt.Log.Drop(slot)
 	})
 }
@@ -96,16 +96,16 @@ func (k *keys) Done(slot uint16, _ uint64, t *txn.Txn) {
 	k.ended = append(k.ended, slot)
 	k.n.progress.made = true
 	k.tell(slot, t)
-	k.under(slot, func() { k.notes.Forget(slot) })
+	k.under(slot, func() { k.notes.Commit(slot) })
 }
 
 // trackEvents records the slots in which the running step has left events. before is the earlier event count.
 func (k *keys) noteNews(slots []uint16, before int) {
-	if k.notes.NewsMade() == before {
+	if k.notes.MessageCount() == before {
 		return
 	}
 	for _, slot := range slots {
-		if k.notes.HasNews(slot) {
+		if k.notes.HasMessages(slot) {
 			k.newsOf.Put(slot, k.n.txn.Running())
 		}
 	}
@@ -125,7 +125,7 @@ func (k *keys) tell(slot uint16, t *txn.Txn) {
 			list = append(list, p.Slot)
 		}
 	}
-	k.notes.Tell(list)
+	k.notes.PublishMessages(list)
 }
 
 // errInvalidStep is the reply to a step that is malformed or uses slots outside its transaction.
@@ -134,7 +134,7 @@ const errNoPart = "ERR a node has sent a command that no transaction has"
 const resultRoom = 64
 
 func (k *keys) Run(slots []uint16, raw []byte) []byte {
-	defer k.noteNews(slots, k.notes.NewsMade())
+	defer k.noteNews(slots, k.notes.MessageCount())
 	k.n.progress.made = true
 	if k.runBatch(slots, raw) {
 		return nil
@@ -148,7 +148,7 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 		c.Out.Error(errNoPart)
 		return c.Out.B
 	}
-	row := c.Table.LookupInner(cmd.Args)
+	row := c.Table.LookupInternal(cmd.Args)
 	if row == nil || !k.within(row, cmd.Args, slots) {
 		c.Out.Error(errNoPart)
 		return c.Out.B
@@ -179,11 +179,11 @@ func (k *keys) cover(row *command.Row, slots []uint16) (end func()) {
 	for _, slot := range slots {
 		set.Add(slot)
 	}
-	if row.ReadsOwn() {
+	if row.ReadsOwnedSlots() {
 		set = &k.n.own
 	}
-	c.Cover, c.Owned = set, set.Has
-	return func() { c.Cover, c.Owned = nil, owned }
+	c.CoveredSlots, c.Owned = set, set.Has
+	return func() { c.CoveredSlots, c.Owned = nil, owned }
 }
 
 // within reports whether a command is a valid step on these slots.

@@ -127,9 +127,9 @@ type run struct {
 	replies chan []byte    // replies to the script's commands
 	over    chan struct{}  // closed by cancel
 	once    sync.Once
-	hasAll  bool          // all slots are locked; script goroutine only
-	shown   command.Lines // MONITOR output; script goroutine only until done
-	errors  [][]byte      // script errors that no primary has counted; likewise
+	hasAll  bool                 // all slots are locked; script goroutine only
+	shown   command.MonitorLines // MONITOR output; script goroutine only until done
+	errors  [][]byte             // script errors that no primary has counted; likewise
 
 	sync.Mutex          // guards the fields below
 	call       txn.Work // the command that the script waits for
@@ -157,7 +157,7 @@ func (r *run) show() {
 	if !r.done {
 		return
 	}
-	r.shown.Show(r.w.m.Node.News())
+	r.shown.Publish(r.w.m.Node.Broker())
 	if stats := r.w.m.Works.Stats; stats != nil && !r.undo {
 		for _, reply := range r.errors {
 			stats.Reject(nil, reply)
@@ -243,11 +243,11 @@ func (w *Work) killed(reply []byte, why error) []byte {
 
 func (r *run) all() (reply []byte, undo bool) {
 	w := r.w
-	r.kept = command.KeepScripts(w.m.Scripts, w.list)
+	r.kept = command.PinScripts(w.m.Scripts, w.list)
 	if !w.exec {
 		return r.one(&w.list[0]), false
 	}
-	if marks := command.Marks(w.list); marks != nil {
+	if marks := command.WatchCheckRequest(w.list); marks != nil {
 		if reply := r.look(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' { // a watched key has changed
 			return reply, true
 		}
@@ -279,7 +279,7 @@ func (r *run) one(p *command.Planned) []byte {
 	m := r.w.m
 	ctx := command.NewCtx(command.Env{
 		KS: m.Works.Like, SlotOf: ring.SlotOf, Table: m.Works.Table, Node: m.Node, Scripts: m.Scripts,
-		Good: r.w.Good, NoBlock: true,
+		HasMinReplicas: r.w.Good, NoBlock: true,
 	})
 	ctx.Load(p.Caller(r.w.caller), nil, p.Args, 0, nil)
 	ctx.Row, ctx.Now = p.Row, time.Now().UnixMilli()
@@ -287,17 +287,17 @@ func (r *run) one(p *command.Planned) []byte {
 		return failed(err.Error())
 	}
 	var last []byte // the last reply from a primary
-	ctx.RunApart(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunLongScript(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
 			by = byScriptWithOOM
 		} else if ctx.HasFlags() {
 			by = byScriptWithFlags
 		}
-		last = r.ask(row, row.CalledByScript(args), db, proto, by)
+		last = r.ask(row, row.ArgsFromScript(args), db, proto, by)
 		return last
 	})
-	if resp.IsError(ctx.Out.B) && !command.PassesOn(ctx.Out.B, last) {
+	if resp.IsError(ctx.Out.B) && !command.PropagatesError(ctx.Out.B, last) {
 		r.errors = append(r.errors, ctx.Out.B)
 	}
 	r.Lock()
@@ -314,7 +314,7 @@ func (r *run) look(marks []byte) []byte {
 	if !ok || err != nil {
 		return failed(resp.ErrInternal)
 	}
-	return r.ask(r.w.m.Works.Table.LookupInner(cmd.Args), cmd.Args, 0, int(r.w.caller.Proto), byTransaction)
+	return r.ask(r.w.m.Works.Table.LookupInternal(cmd.Args), cmd.Args, 0, int(r.w.caller.Proto), byTransaction)
 }
 
 // execute passes one command to the driver, and waits for its reply.
@@ -341,7 +341,7 @@ func (r *run) ask(row *command.Row, args [][]byte, db, proto int, by caller) []b
 	m.GoOn(r.w.id)
 	select {
 	case reply := <-r.replies:
-		r.hasAll = r.hasAll || row.Route == command.Everywhere && !resp.IsError(reply)
+		r.hasAll = r.hasAll || row.Route == command.AllPrimaries && !resp.IsError(reply)
 		return reply
 	case <-r.over:
 		return failed(errOver.Error()) // the script has been stopped

@@ -66,7 +66,7 @@ func (w *writes) admit(steps []txn.Step, ownerOf func(slot uint16) int) bool {
 			}
 			w.charge(len(s.Command))
 			if w.beyond && len(s.Command) < maxBeyond && w.needNotLook(owner) {
-				s.Command = command.DespiteMaxMemory(s.Command)
+				s.Command = command.WithoutDenyOOM(s.Command)
 			}
 		}
 		w.asked = with(w.asked, owner)
@@ -82,7 +82,7 @@ func (w *writes) needNotLook(owner int) bool {
 func (w *writes) charge(bytes int) {
 	w.bytes += bytes
 	w.charged += max(bytes, leastCharge)
-	if w.row.OutgrowsArgs() {
+	if w.row.AllocatesUnbounded() {
 		w.charged += maxBeyond
 	}
 }

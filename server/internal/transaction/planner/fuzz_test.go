@@ -64,7 +64,7 @@ func FuzzPlan(f *testing.F) {
 		if !ok || err != nil || len(cmd.Args) < 2 {
 			return
 		}
-		row := table.LookupInner(cmd.Args)
+		row := table.LookupInternal(cmd.Args)
 		if row == nil || !row.IsTransaction() {
 			return
 		}

@@ -71,7 +71,7 @@ func (s *nodes) do(args ...[]byte) []byte {
 	if err != nil {
 		return []byte("-" + err.Error() + "\r\n")
 	}
-	several := table.NeedsOthers(row, args, ring.SlotOf)
+	several := table.NeedsUndeclaredKeys(row, args, ring.SlotOf)
 	for _, i := range pos {
 		several = several || s.owner(ring.SlotOf(args[i])) != s.owner(ring.SlotOf(args[pos[0]]))
 	}
@@ -140,7 +140,7 @@ func (s *nodes) round(steps []txn.Step) (results [][]byte) {
 		for i, arg := range cmd.Args {
 			args[i] = bytes.Clone(arg)
 		}
-		row := table.LookupInner(args)
+		row := table.LookupInternal(args)
 		owner := s.owner(step.Slots[0])
 		if slices.Contains(owners, owner) {
 			s.t.Fatal("two steps of a round have one primary")
@@ -190,7 +190,7 @@ func (s *nodes) transact(watched []string, list [][][]byte) []byte {
 	if !ok || err != nil {
 		s.t.Fatal("no request")
 	}
-	return s.work(table.LookupInner(cmd.Args), cmd.Args)
+	return s.work(table.LookupInternal(cmd.Args), cmd.Args)
 }
 
 // enableOffload makes the planner queue slow computations in offloaded.

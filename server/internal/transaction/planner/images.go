@@ -36,7 +36,7 @@ func onImages(w *work, c *call) stage {
 	}
 	x := &imaged{w: w, c: c, known: map[wantedName]struct{}{}}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	x.target = c.Row.Target(c.Args)
+	x.target = c.Row.Destination(c.Args)
 	for _, i := range pos {
 		if i != x.target {
 			x.add(wanted{key: c.Args[i]})
@@ -51,7 +51,7 @@ func (w *work) sources(c *call) (slots []uint16, ok bool) {
 		return nil, false
 	}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	target := c.Row.Target(c.Args)
+	target := c.Row.Destination(c.Args)
 	for n, i := range pos {
 		if i != target {
 			slots = append(slots, c.slots[n])
@@ -76,7 +76,7 @@ func (w *work) resultFrom(c *call, slots []uint16) stage {
 		if !ok {
 			return over(internal)
 		}
-		target := c.Args[c.Row.Target(c.Args)]
+		target := c.Args[c.Row.Destination(c.Args)]
 		if len(effects) == 0 {
 			effects = [][][]byte{{[]byte("DEL"), target}}
 		}
@@ -135,7 +135,7 @@ func (x *imaged) run(replies [][]byte) stage {
 		d.put(ring.SlotOf(key), x.c.DB, [][]byte{[]byte("SET"), key, nil})
 	}
 	from := len(x.want)
-	d.ctx.Imaged = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
+	d.ctx.HasImage = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
 	reply := d.run(x.c)
 	if len(x.want) > from {
 		return x.ask(from)

@@ -13,7 +13,7 @@ import (
 // A chunk has at least chunkSlots slots, because each costs a round trip.
 const pieceKeys, pieceSlots = 16 << 10, 256
 
-func (c *call) isEverywhere() bool { return c.Row.Route == command.Everywhere }
+func (c *call) isEverywhere() bool { return c.Row.Route == command.AllPrimaries }
 
 // SetAllLocked tells a result of [Planner.New] that its transaction has already locked all slots.
 func HasAll(w txn.Work) { w.(*work).all = true }

@@ -50,7 +50,7 @@ func workOf(t *testing.T, lines ...string) txn.Work {
 	rd.Feed(q.Request())
 	cmd, _, _ := rd.Next()
 	s := newNodes(t, 3)
-	w, err := s.m.New(table.LookupInner(cmd.Args), cmd.Args, command.Caller{Proto: 2}, s.owner)
+	w, err := s.m.New(table.LookupInternal(cmd.Args), cmd.Args, command.Caller{Proto: 2}, s.owner)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -129,7 +129,7 @@ func TestWatched(t *testing.T) {
 func TestRefused(t *testing.T) {
 	s := three(t)
 	s.want("SET "+a+" 1", "+OK|")
-	s.ctx[s.owner(slotOf(b))].Good = func(uint16) bool { return false }
+	s.ctx[s.owner(slotOf(b))].HasMinReplicas = func(uint16) bool { return false }
 	s.want("RENAME "+a+" "+b, "-NOREPLICAS Not enough good replicas to write.|")
 	if !s.undo {
 		t.Error("not rolled back")

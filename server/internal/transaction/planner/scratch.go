@@ -42,7 +42,7 @@ func (m *Maker) desk() *desk {
 	}
 	d := &desk{like: m.Like}
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Like.Ref(0, 0, key).Hash }, Sink: d})
-	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, Takes: true})
+	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, OwnsSlotLocks: true})
 	return d
 }
 
@@ -65,7 +65,7 @@ func (m *Maker) leave(d *desk) {
 	}
 	for ks.MaintainSlice(tidying) { //nolint:revive // it does the work
 	}
-	d.ctx.Args, d.ctx.Out, d.ctx.Imaged = nil, resp.Writer{}, nil
+	d.ctx.Args, d.ctx.Out, d.ctx.HasImage = nil, resp.Writer{}, nil
 	d.changes, d.used, d.bytes = nil, d.used[:0], 0
 	m.desks.Put(d)
 }

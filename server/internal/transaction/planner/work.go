@@ -149,7 +149,7 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owne
 		for _, i := range pos {
 			w.known = append(w.known, ring.SlotOf(next.Args[i]))
 		}
-		wide := next.Row.Route == command.Everywhere || m.Table.NeedsOthers(next.Row, next.Args, ring.SlotOf)
+		wide := next.Row.Route == command.AllPrimaries || m.Table.NeedsUndeclaredKeys(next.Row, next.Args, ring.SlotOf)
 		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
 	if row.AllSlots() {

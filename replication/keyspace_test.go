@@ -78,9 +78,9 @@ type testPlace struct {
 	discarded bool
 }
 
-func (p *testPlace) Bytes() []byte { return p.bytes }
-func (p *testPlace) Came(int)      {}
-func (p *testPlace) Discard()      { p.discarded = true }
+func (p *testPlace) Bytes() []byte  { return p.bytes }
+func (p *testPlace) SetWritten(int) {}
+func (p *testPlace) Discard()       { p.discarded = true }
 
 // hugeBuffer uses physical memory only where it is written.
 var hugePlace = sync.OnceValue(func() []byte { return make([]byte, MaxEffect) })

@@ -192,7 +192,7 @@ type Place interface {
 	// Bytes returns the buffer. The keyspace may take it over when it is an effect's last argument.
 	Bytes() []byte
 	// SetFilled records how many bytes have been written. Only those count as used memory.
-	Came(n int)
+	SetWritten(n int)
 	// Discard frees the buffer, unless the keyspace has taken it over.
 	Discard()
 }
@@ -225,7 +225,7 @@ func (r *Receiver) piece(body []byte) error {
 		return fmt.Errorf("%w: %d bytes behind %d of a pre-sent value of %d", ErrFrame, len(body), p.n, len(p.bytes))
 	}
 	p.n += copy(p.bytes[p.n:], body)
-	p.place.Came(p.n)
+	p.place.SetWritten(p.n)
 	return nil
 }
 

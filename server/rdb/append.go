@@ -96,14 +96,14 @@ func appendInt(dst []byte, n int32) []byte {
 
 // appendLZF appends s compressed, or returns false if that saves too little.
 func appendLZF(dst, s []byte) ([]byte, bool) {
-	room := len(s) - compressGain
+	maxLen := len(s) - compressGain
 	from := len(dst)
 	dst = slices.Grow(dst, len(s)+9)
 	dst = append(dst, encLZF)
 	// The compressed length comes first but is not known yet. Reserve its maximum size, and close the gap afterwards.
-	guess := lengthSize(uint64(room)) + lengthSize(uint64(len(s)))
+	guess := lengthSize(uint64(maxLen)) + lengthSize(uint64(len(s)))
 	begin := len(dst) + guess
-	packed, ok := compress(dst[:begin], s, room)
+	packed, ok := compress(dst[:begin], s, maxLen)
 	if !ok {
 		return dst[:from], false
 	}

@@ -9,7 +9,7 @@ const (
 
 	metadataVersion = 12
 	// firstValkeyType is the lowest type that has a different meaning in ValkeyVersion.
-	typeOther Type = 22
+	firstValkeyType Type = 22
 )
 
 // versionOf returns the RDB version to write in a payload's footer.

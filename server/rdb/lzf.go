@@ -25,9 +25,9 @@ const (
 )
 
 const (
-	lzfLoad   = 4  // bytes loaded to hash and compare 3, so no match starts in the last 3 bytes
-	lzfHurry  = 7  // the search step grows by one after each 1<<lzfSkipShift bytes without a match
-	lzfStride = 32 // maximum search step, so that compressible data is noticed soon
+	lzfLoad      = 4  // bytes loaded to hash and compare 3, so no match starts in the last 3 bytes
+	lzfSkipShift = 7  // the search step grows by one after each 1<<lzfSkipShift bytes without a match
+	lzfStride    = 32 // maximum search step, so that compressible data is noticed soon
 )
 
 // Hash table sizes, in bits. For a short string, clearing the 16 KB table would take longer than compressing.
@@ -38,18 +38,18 @@ const (
 )
 
 // compress appends the LZF form of src (under 4 GB) to dst. If that exceeds maxLen bytes, it returns dst and false.
-func compress(dst, src []byte, room int) ([]byte, bool) {
+func compress(dst, src []byte, maxLen int) ([]byte, bool) {
 	if len(src) <= lzfSmall {
 		var seen [1 << lzfSmallBits]uint32
-		return compressWith(seen[:], lzfSmallBits, dst, src, room)
+		return compressWith(seen[:], lzfSmallBits, dst, src, maxLen)
 	}
 	var seen [1 << lzfLargeBits]uint32
-	return compressWith(seen[:], lzfLargeBits, dst, src, room)
+	return compressWith(seen[:], lzfLargeBits, dst, src, maxLen)
 }
 
 // compressWith implements compress with a zeroed table of 1<<width entries, which hold positions plus one.
-func compressWith(seen []uint32, width uint, dst, src []byte, room int) ([]byte, bool) {
-	start, limit := len(dst), len(dst)+room
+func compressWith(seen []uint32, width uint, dst, src []byte, maxLen int) ([]byte, bool) {
+	start, limit := len(dst), len(dst)+maxLen
 	run := 0 // src[run:i] are pending literals
 	for i := 0; i+lzfLoad <= len(src); {
 		head := binary.LittleEndian.Uint32(src[i:]) << 8
@@ -58,7 +58,7 @@ func compressWith(seen []uint32, width uint, dst, src []byte, room int) ([]byte,
 		seen[h] = uint32(i + 1)
 		// Compare the bytes before the distance, because that branch is predictable even in incompressible data.
 		if at < 0 || binary.LittleEndian.Uint32(src[at:])<<8 != head || i-at > lzfMaxOffset {
-			i += 1 + min((i-run)>>lzfHurry, lzfStride-1)
+			i += 1 + min((i-run)>>lzfSkipShift, lzfStride-1)
 			continue
 		}
 		n := matchLen(src, at, i)

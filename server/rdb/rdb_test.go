@@ -135,7 +135,7 @@ func TestLimitIsForAll(t *testing.T) {
 	for range 3 {
 		p = AppendString(p, bytes.Repeat([]byte("x"), 1000))
 	}
-	r := Reader{p: p, room: 2999}
+	r := Reader{p: p, budget: 2999}
 	for i := range 3 {
 		if _, err := r.String(nil); (err == nil) != (i < 2) {
 			t.Errorf("string %d: %v", i, err)
@@ -153,7 +153,7 @@ func TestBadStrings(t *testing.T) {
 		"\xc3\x02\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00a", // declares more than two bytes of LZF can expand to
 		"\xc3\x81\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00a",
 	} {
-		r := Reader{p: []byte(bad), room: 1 << 30}
+		r := Reader{p: []byte(bad), budget: 1 << 30}
 		if s, err := r.String(nil); !errors.Is(err, ErrFormat) {
 			t.Errorf("%x is %.100q, %v", bad, s, err)
 		}
@@ -163,7 +163,7 @@ func TestBadStrings(t *testing.T) {
 func TestNoRoomForLies(t *testing.T) {
 	lie := []byte("\xc3\x03\x80\x40\x00\x00\x00\x00a\x20")
 	if n := testing.AllocsPerRun(10, func() {
-		r := Reader{p: lie, room: math.MaxInt}
+		r := Reader{p: lie, budget: math.MaxInt}
 		if _, err := r.String(nil); err == nil {
 			t.Fatal("the bogus length is accepted")
 		}
@@ -235,7 +235,7 @@ func FuzzReader(f *testing.F) {
 	f.Add(AppendFloat64([]byte{0x80, 0, 0, 1, 0}, 1.5), []byte("lf"))
 	f.Fuzz(func(t *testing.T, p, methods []byte) {
 		const limit = 1 << 20
-		r := Reader{p: p, room: limit}
+		r := Reader{p: p, budget: limit}
 		total := 0
 		for _, m := range methods {
 			before := r.Remaining()
@@ -244,7 +244,7 @@ func FuzzReader(f *testing.F) {
 			case 's':
 				var s, back []byte
 				if s, err = r.String(nil); err == nil {
-					again := Reader{p: AppendString(nil, s), room: len(s)}
+					again := Reader{p: AppendString(nil, s), budget: len(s)}
 					if back, err = again.String(nil); err != nil || !bytes.Equal(back, s) || again.Remaining() != 0 {
 						t.Fatalf("%.100q comes back as %.100q, %v", s, back, err)
 					}

@@ -9,8 +9,8 @@ import (
 
 // Reader decodes a value sequentially. It must not be used after an error. The zero value has no input.
 type Reader struct {
-	p    []byte // unread input
-	room int    // remaining limit for decoded strings, in bytes
+	p      []byte // unread input
+	budget int    // remaining limit for decoded strings, in bytes
 
 	valkey bool // the payload has ValkeyVersion
 }
@@ -19,7 +19,7 @@ type Reader struct {
 // size of all strings, because LZF can expand 88-fold.
 func Open(payload []byte, limit int) (Reader, error) {
 	p, err := body(payload)
-	return Reader{p: p, room: limit, valkey: err == nil && binary.LittleEndian.Uint16(payload[len(p):]) == ValkeyVersion}, err
+	return Reader{p: p, budget: limit, valkey: err == nil && binary.LittleEndian.Uint16(payload[len(p):]) == ValkeyVersion}, err
 }
 
 // Remaining returns the number of unread bytes, which is 0 after a complete value.
@@ -31,7 +31,7 @@ func (r *Reader) Type() (Type, error) {
 	if err != nil {
 		return 0, err
 	}
-	if t := Type(b[0]); !r.valkey || t < typeOther {
+	if t := Type(b[0]); !r.valkey || t < firstValkeyType {
 		return t, nil
 	}
 	return 0, errType
@@ -151,10 +151,10 @@ func (r *Reader) take(n uint64) ([]byte, error) {
 
 // charge deducts n bytes from the string budget.
 func (r *Reader) charge(n uint64) error {
-	if r.room < 0 || n > uint64(r.room) {
+	if r.budget < 0 || n > uint64(r.budget) {
 		return errLimit
 	}
-	r.room -= int(n)
+	r.budget -= int(n)
 	return nil
 }
 

@@ -17,10 +17,10 @@ import (
 // checkCapacity reports whether the shards in set can take the call's worst-case allocation, and replies with an error
 // if not. The caller must hold their latches.
 func checkCapacity(c *Ctx, row *Row, set store.LockSet) bool {
-	if row.Flags&(Write|FreesMemory) != Write || (row.ExtraBytes == nil || c.KS.Little(set)) && c.KS.Ample(set) {
+	if row.Flags&(Write|FreesMemory) != Write || (row.ExtraBytes == nil || c.KS.HasLittleData(set)) && c.KS.HasAmpleCapacity(set) {
 		return true
 	}
-	if row.Has(DenyOOM) && !c.Applying() && c.KS.Full(set) || !c.KS.Room(set, neededBytes(c, row)) {
+	if row.Has(DenyOOM) && !c.Applying() && c.KS.Full(set) || !c.KS.HasCapacity(set, neededBytes(c, row)) {
 		c.Out.Error(resp.ErrOOM)
 		return false
 	}
@@ -52,7 +52,7 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 		if !it.Exists() {
 			continue
 		}
-		if changing := it.Changing(); it.Type() == store.TypeStream {
+		if changing := it.ChangeCost(); it.Type() == store.TypeStream {
 			n += changing
 		} else {
 			most = max(most, changing)
@@ -65,7 +65,7 @@ func neededBytes(c *Ctx, row *Row) (n int) {
 }
 
 // copyCost is the ExtraBytes of commands that copy their sources into a destination.
-func copyCost(_ *Ctx, it store.Item) int { return it.Copying() }
+func copyCost(_ *Ctx, it store.Item) int { return it.CopyCost() }
 
 // renameCost is the ExtraBytes of RENAME, which can usually avoid a copy within a shard.
 func renameCost(c *Ctx, it store.Item) int {
@@ -129,7 +129,7 @@ func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
 	for _, e := range elements {
 		n += store.BlocksFor(len(e))
 	}
-	if c.KS.Room(c.KS.SetOf(r.Slot), n) {
+	if c.KS.HasCapacity(c.KS.SetOf(r.Slot), n) {
 		return true
 	}
 	c.Out.Error(resp.ErrOOM)
@@ -140,10 +140,10 @@ func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
 func checkRestoreCapacity(c *Ctx, val restored) bool {
 	const ample = 1 << 20 // a payload of this size always fits a shard with ample free space
 	set := c.KS.SetOf(c.Slot)
-	if len(c.Args[3]) <= ample && c.KS.Ample(set) {
+	if len(c.Args[3]) <= ample && c.KS.HasAmpleCapacity(set) {
 		return true
 	}
-	if c.KS.Room(set, restoredBytes(val)) {
+	if c.KS.HasCapacity(set, restoredBytes(val)) {
 		return true
 	}
 	c.Out.Error(resp.ErrOOM)

@@ -224,6 +224,6 @@ func extendStream(c *Ctx, r store.Ref, it store.Item, val restored) {
 		c.Out.Error(errAddSmaller)
 		return
 	}
-	s.Settle(r)
+	s.SyncUsage(r)
 	c.Out.OK()
 }

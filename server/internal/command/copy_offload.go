@@ -60,18 +60,18 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 			if !it.Exists() || largeCollectionLen(it) != n { // a slot that moved away may be emptied without an effect
 				return
 			}
-			need := it.Copying()
+			need := it.CopyCost()
 			if to != nil {
-				need = max(need/n*copyStep, buildStep, to.IndexLacks()) // a list is copied by whole chunks
+				need = max(need/n*copyStep, buildStep, to.NextIndexBytes()) // a list is copied by whole chunks
 			}
-			if !c.KS.Room(c.KS.SetOf(slot), need) {
+			if !c.KS.HasCapacity(c.KS.SetOf(slot), need) {
 				return
 			}
 			if to == nil {
 				to = c.KS.CopyInSteps(it, slot)
 				b.builder = to.Builder
 			}
-			if ok = true; to.IndexLacks() > 0 {
+			if ok = true; to.NextIndexBytes() > 0 {
 				to.GrowIndex()
 				return
 			}
@@ -95,5 +95,5 @@ func unpreparedCopyCost(c *Ctx, it store.Item) int {
 	if _, made := preparedValue(c).(*builtValue); made {
 		return 0
 	}
-	return it.Copying()
+	return it.CopyCost()
 }

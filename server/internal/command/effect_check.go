@@ -27,7 +27,7 @@ func (c *Ctx) CheckEffect(slot uint16, args [][]byte) error {
 	switch row := effectRow(c, slot, args); {
 	case row == nil:
 		return ErrUnknownEffect
-	case row.Flags&(Write|FreesMemory) == Write && !c.KS.Ample(set) && !c.KS.Room(set, blocksFor(args)):
+	case row.Flags&(Write|FreesMemory) == Write && !c.KS.HasAmpleCapacity(set) && !c.KS.HasCapacity(set, blocksFor(args)):
 		return errShardFull
 	case bytes.EqualFold(args[0], restoreName) && !IsSlowEffect(args):
 		if _, errText := decodePayload(args[3], math.MaxInt); errText != "" {

@@ -66,7 +66,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 		c.CollectAllReady()
 	case row.keyed == keyOne:
 		c.KS.LockSlot(c.Slot)
-		if c.KS.AnyTaken() && c.hitsSlotLock(c.Slot) {
+		if c.KS.AnyTxnLocked() && c.hitsSlotLock(c.Slot) {
 			c.KS.UnlockSlot(c.Slot)
 			return Locked
 		}
@@ -115,9 +115,9 @@ func (c *Ctx) runHandler(row *Row) {
 		c.invoke(row)
 	} else {
 		set := saveKeysForUndo(c, row)
-		c.KS.Noting(set, c.UndoLog.storeLog())
+		c.KS.SetUndoLog(set, c.UndoLog.storeLog())
 		c.invoke(row)
-		c.KS.Noting(set, nil)
+		c.KS.SetUndoLog(set, nil)
 	}
 	if row.keyed == keyOne && c.eff.changed {
 		c.KS.Effect(c.Slot, c.DB, c.Args)
@@ -186,7 +186,7 @@ func (c *Ctx) executeMultiKey(row *Row) Outcome {
 		set = allLatches
 	}
 	c.KS.Lock(set)
-	if c.KS.AnyTaken() && c.hitsAnySlotLock(row) {
+	if c.KS.AnyTxnLocked() && c.hitsAnySlotLock(row) {
 		c.KS.Unlock(set)
 		return Locked
 	}
@@ -230,13 +230,13 @@ func (c *Ctx) lockSet(row *Row) (set store.LockSet, ok bool) {
 }
 
 // maxPrefetched limits how many keys of a command are prefetched, so that they are still in the L2 cache when used.
-const maxPrefetched = 8 * store.MaxFetch
+const maxPrefetched = 8 * store.MaxPrefetch
 
 // prefetch batches keys so that the CPU cache misses of their lookups overlap.
 func (c *Ctx) prefetch(slot uint16, key []byte, last bool) {
 	c.prefetched = append(c.prefetched, c.KS.Ref(slot, c.DB, key))
-	if last || len(c.prefetched) == store.MaxFetch {
-		c.KS.Fetch(c.prefetched)
+	if last || len(c.prefetched) == store.MaxPrefetch {
+		c.KS.Prefetch(c.prefetched)
 		clear(c.prefetched) // do not retain the caller's keys
 		c.prefetched = c.prefetched[:0]
 	}

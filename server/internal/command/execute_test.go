@@ -95,7 +95,7 @@ func TestExecuteOutcomes(t *testing.T) {
 
 	slot := c.SlotOf([]byte("k"))
 	c.KS.LockSlot(slot)
-	c.KS.Take(slot)
+	c.KS.TxnLock(slot)
 	c.KS.UnlockSlot(slot)
 	check(Locked, "GET", "k")
 	check(Locked, "MGET", "long", "k")

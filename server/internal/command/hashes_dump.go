@@ -228,7 +228,7 @@ func checkFields(fields []store.HashField) error {
 
 func (v *restoredHash) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
 	small := len(v.fields) <= c.KS.Thresholds().HashEntries
-	form := store.HashAsBig
+	form := store.HashBySize
 	switch {
 	case v.ex && (small || c.eff.large):
 		form = store.HashSmallEx

@@ -109,10 +109,10 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	for _, arg := range o.fields {
 		longest = max(longest, len(arg))
 	}
-	h.Widen(longest)
+	h.ConvertIfTooLong(longest)
 	for i := 0; i < len(o.fields); i += 2 {
 		if o.keep {
-			h.Bury(o.fields[i])
+			h.ExpireField(o.fields[i])
 		}
 		h.Set(o.fields[i], o.fields[i+1], at)
 	}

@@ -196,7 +196,7 @@ func hashHpersist(c *Ctx) {
 	c.Out.Array(len(fields))
 	changed := false
 	for _, field := range fields {
-		h.Bury(field)
+		h.ExpireField(field)
 		switch at, exists := h.Expiry(field); {
 		case !exists:
 			c.Out.Int(fieldMissing)

@@ -26,7 +26,7 @@ func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 		return r, h, false
 	}
 	h = c.KS.Hash(r, it, c.Now, c.Applying())
-	h.Reap()
+	h.ExpireFields()
 	return r, h, true
 }
 
@@ -66,7 +66,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 	for _, arg := range c.Args[2:] {
 		longest = max(longest, len(arg))
 	}
-	h.Widen(longest) // as in Redis, convert the encoding before setting any field
+	h.ConvertIfTooLong(longest) // as in Redis, convert the encoding before setting any field
 	for i := 2; i < len(c.Args); i += 2 {
 		if h.Set(c.Args[i], c.Args[i+1], 0) {
 			created++
@@ -86,7 +86,7 @@ func hashHsetnx(c *Ctx) {
 		return
 	}
 	field := c.Args[2]
-	h.Bury(field)
+	h.ExpireField(field)
 	if _, exists := h.Get(field); exists {
 		c.Out.Int(0)
 		return
@@ -227,7 +227,7 @@ func hashHincrby(c *Ctx) {
 		return
 	}
 	field := c.Args[2]
-	h.Bury(field)
+	h.ExpireField(field)
 	val, exists := h.Get(field)
 	n := val.Int
 	if exists && !val.IsInt {
@@ -263,7 +263,7 @@ func hashHincrbyfloat(c *Ctx) {
 		return
 	}
 	field := c.Args[2]
-	h.Bury(field)
+	h.ExpireField(field)
 	if val, exists := h.Get(field); exists {
 		n, ok := parseLongDouble(val.Append(nil))
 		switch {

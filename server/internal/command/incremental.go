@@ -39,7 +39,7 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 		c.KS.LockSlot(r.Slot)
 		defer c.KS.UnlockSlot(r.Slot)
 		it := c.KS.Lookup(r, c.Now, store.Expired)
-		if !job.versions.unchanged(c) || !it.Exists() || c.KS.IsTaken(r.Slot) {
+		if !job.versions.unchanged(c) || !it.Exists() || c.KS.IsTxnLocked(r.Slot) {
 			return false, false
 		}
 		if c.Out.B == nil { // allocate once, to avoid long copies

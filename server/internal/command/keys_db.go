@@ -13,7 +13,7 @@ import (
 
 func dbsizePart(c *Ctx) {
 	if c.defersLockedSlots() {
-		c.Out.Int(c.KS.CountUntaken(c.DB, coveredSlots(c), c.DeferSlot))
+		c.Out.Int(c.KS.CountUnlocked(c.DB, coveredSlots(c), c.DeferSlot))
 	} else {
 		c.Out.Int(c.KS.CountIn(c.DB, coveredSlots(c)))
 	}
@@ -165,7 +165,7 @@ func eachSlot(c *Ctx, fn func(slot uint16)) {
 		}
 		slot := uint16(slot)
 		lockSlot(c, slot)
-		if c.KS.AnyTaken() && c.deferIfLocked(slot) {
+		if c.KS.AnyTxnLocked() && c.deferIfLocked(slot) {
 			unlockSlot(c, slot)
 			continue
 		}

@@ -29,7 +29,7 @@ func stringLcs(c *Ctx) {
 		var items [2]store.Item
 		var sizes [2]int
 		c.KS.Lock(set)
-		if c.KS.AnyTaken() && c.hitsAnySlotLock(c.Row) {
+		if c.KS.AnyTxnLocked() && c.hitsAnySlotLock(c.Row) {
 			c.KS.Unlock(set)
 			return
 		}

@@ -62,7 +62,7 @@ func (n *notifier) hasSubscribers() bool {
 }
 
 // Event implements store.EventSink.
-func (n *notifier) Event(name string, r store.Ref, undo *store.Notes) {
+func (n *notifier) Event(name string, r store.Ref, undo *store.UndoLog) {
 	const overhead = 64 // upper bound on a message's bytes, excluding the key
 	if !n.hasSubscribers() || len(r.Key) > broker.MaxItem-overhead {
 		return
@@ -87,7 +87,7 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 }
 
 // publish sends a message now, or on commit if there is an undo log.
-func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.Notes) {
+func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.UndoLog) {
 	it := broker.Item{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
 	if undo == nil {
 		n.broker.Publish(&it)
@@ -170,7 +170,7 @@ func emitEvent(c *Ctx, class store.EventClass, name string, r store.Ref) {
 	if e == nil || e.Classes&class == 0 || !shouldEmitEvent(c, class) {
 		return
 	}
-	var undo *store.Notes
+	var undo *store.UndoLog
 	if c.UndoLog != nil && !isImmediateMiss(c, class, r.Slot) {
 		undo = c.UndoLog.storeLog()
 	}

@@ -14,7 +14,7 @@ import (
 // eventLog is a store.EventSink.
 type eventLog []string
 
-func (l *eventLog) Event(name string, r store.Ref, _ *store.Notes) {
+func (l *eventLog) Event(name string, r store.Ref, _ *store.UndoLog) {
 	*l = append(*l, name+" "+string(r.Key))
 }
 

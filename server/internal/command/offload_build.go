@@ -26,7 +26,7 @@ func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int,
 	step := func(bytes int, do func()) bool {
 		c.KS.LockSlot(slot)
 		defer c.KS.UnlockSlot(slot)
-		fits := c.KS.Room(shard, bytes)
+		fits := c.KS.HasCapacity(shard, bytes)
 		if fits {
 			do()
 		} else if b.builder != nil {
@@ -36,8 +36,8 @@ func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int,
 	}
 	const indexEntryBytes = 16 // upper bound per member
 	ok := step(n*indexEntryBytes, func() { b.builder = c.KS.Build(slot, t, n) })
-	for ok && b.builder.IndexLacks() > 0 {
-		ok = step(b.builder.IndexLacks(), b.builder.GrowIndex)
+	for ok && b.builder.NextIndexBytes() > 0 {
+		ok = step(b.builder.NextIndexBytes(), b.builder.GrowIndex)
 	}
 	for i := 0; ok && i < n; {
 		end, bytes := i, 0

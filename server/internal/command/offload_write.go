@@ -36,7 +36,7 @@ func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
 // shouldUnlatch reports whether the work is large enough to release the latches, and slot locks make that safe.
 func shouldUnlatch(c *Ctx, elements int) bool {
 	return elements >= offloadThreshold && c.OwnsSlotLocks && len(c.latchedSlots) > 0 && c.mode != modeScript && c.Dedup == nil && c.latches != allLatches &&
-		!slices.ContainsFunc(c.latchedSlots, func(slot uint16) bool { return !c.KS.IsTaken(slot) })
+		!slices.ContainsFunc(c.latchedSlots, func(slot uint16) bool { return !c.KS.IsTxnLocked(slot) })
 }
 
 // offloadWrite runs build on a worker, after tryOffloadWrite returned true. The handler must then return. When it runs

@@ -181,7 +181,7 @@ func TestSlotLockHolderReleasesLatches(t *testing.T) {
 	slotOf := c.SlotOf
 	c.OwnsSlotLocks = true
 	for _, key := range []string{"from", "to"} {
-		c.KS.Take(slotOf([]byte(key)))
+		c.KS.TxnLock(slotOf([]byte(key)))
 	}
 	for _, line := range []string{"COPY from to", "SUNIONSTORE to from", "RENAME from to"} {
 		reruns := 0

@@ -53,7 +53,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 	for w.deferred = false; seen < want && !done; {
 		lockSlot(c, slot)
 		switch {
-		case !c.defersLockedSlots() || !c.KS.IsTaken(slot):
+		case !c.defersLockedSlots() || !c.KS.IsTxnLocked(slot):
 			step(scanStep)
 		case c.StillOwned != nil && !w.timedOut && w.visit(slot, mayWaitLong, step): // only workers set StillOwned
 		default:
@@ -71,7 +71,7 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 // otherwise never finish. Only one slot per command gets this wait, because a transaction may hold them all.
 func (w *slotWalk) visit(slot uint16, mayWaitLong bool, step func(keys int)) bool {
 	ks, keys := w.c.KS, visitStep
-	for waits := 0; !ks.Visit(slot, visitTimeout, func() { step(keys) }); waits++ {
+	for waits := 0; !ks.ReadOnUnlock(slot, visitTimeout, func() { step(keys) }); waits++ {
 		if !mayWaitLong || waits == maxExtraWaits || ks.Holder(slot) >= store.BusyHolder {
 			return false
 		}

@@ -15,17 +15,17 @@ func TestWorkerWaitsForScript(t *testing.T) {
 	for holder, want := range map[uint8]bool{0: true, store.BusyHolder: false} {
 		ks := newKeyspaceWithoutSink()
 		ks.Set(ks.Ref(slot, 0, []byte("k")), store.Item{}, []byte("v"), 0, 0)
-		ks.OnAwaited(func(uint16) {
+		ks.OnContended(func(uint16) {
 			if want {
 				time.AfterFunc(2*visitTimeout, func() {
 					ks.LockSlot(slot)
 					defer ks.UnlockSlot(slot)
-					ks.GiveBack(slot)
-					ks.Take(slot)
+					ks.TxnUnlock(slot)
+					ks.TxnLock(slot)
 				})
 			}
 		})
-		ks.Take(slot)
+		ks.TxnLock(slot)
 		ks.SetHolder(slot, holder)
 
 		w := slotWalk{c: &Ctx{Env: Env{KS: ks}, Call: Call{DeferSlot: func(uint16) {}, StillOwned: func(uint16) bool { return true }}}}

@@ -174,7 +174,7 @@ func (r *scriptRun) tryLatchSlot(slot uint16) bool {
 	if set := c.KS.SetOf(slot); c.latches&set == 0 && !tryLatchMore(c, set) {
 		return false
 	}
-	if c.KS.AnyTaken() && c.KS.IsTaken(slot) {
+	if c.KS.AnyTxnLocked() && c.KS.IsTxnLocked(slot) {
 		return false
 	}
 	c.undeclared.set.Add(slot)

@@ -156,9 +156,9 @@ func setUnion(c *Ctx) {
 func canBuildTempSet(c *Ctx, sets []store.Members) bool {
 	need := 0
 	for i := range sets {
-		need += sets[i].Copying()
+		need += sets[i].CopyCost()
 	}
-	return c.KS.Room(c.KS.SetOf(c.SlotOf(c.Args[1])), need)
+	return c.KS.HasCapacity(c.KS.SetOf(c.SlotOf(c.Args[1])), need)
 }
 
 // tempSetEncoding returns the initial encoding of a temporary set, chosen for fast lookups.

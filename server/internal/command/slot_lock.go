@@ -11,10 +11,10 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // hitsSlotLock reports whether another transaction has locked the slot, and if so asks to be notified of the release.
 // The caller must hold the slot's latch.
 func (c *Ctx) hitsSlotLock(slot uint16) bool {
-	if c.OwnsSlotLocks || !c.KS.IsTaken(slot) {
+	if c.OwnsSlotLocks || !c.KS.IsTxnLocked(slot) {
 		return false
 	}
-	c.KS.AwaitTaken(slot)
+	c.KS.MarkContended(slot)
 	c.slotLocked = true
 	return true
 }
@@ -45,7 +45,7 @@ func (c *Ctx) defersLockedSlots() bool { return !c.OwnsSlotLocks && c.DeferSlot 
 
 // deferIfLocked postpones a locked slot, and reports whether it did. The caller must hold the slot's latch.
 func (c *Ctx) deferIfLocked(slot uint16) bool {
-	if !c.defersLockedSlots() || !c.KS.IsTaken(slot) {
+	if !c.defersLockedSlots() || !c.KS.IsTxnLocked(slot) {
 		return false
 	}
 	c.DeferSlot(slot)

@@ -194,7 +194,7 @@ func streamAdd(c *Ctx) {
 			notify(c, store.EventStream, "xtrim", r)
 		}
 	}
-	s.Settle(r)
+	s.SyncUsage(r)
 	signalKey(c, r)
 	writeID(c, id)
 	emitAdded(c, r, s, id, &o, trimmed)
@@ -204,7 +204,7 @@ func streamAdd(c *Ctx) {
 func newStream(c *Ctx, r store.Ref, it store.Item) *store.Stream {
 	s := c.KS.NewStream(r.Slot)
 	c.KS.SetObject(r, it, s, 0, c.Now)
-	s.Adopted()
+	s.MarkAccounted()
 	notifyNew(c, r)
 	return s
 }
@@ -274,7 +274,7 @@ func recycleArgs(c *Ctx, args [][]byte) {
 // appendTrim appends the option that makes a replica drop all nodes before s's first node. In an effect, "~" means
 // exactly that (store.Trim.Nodes). Entry IDs alone cannot identify the nodes, because deleted entries may have any ID.
 func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
-	if edge, ok := s.Edge(); ok {
+	if edge, ok := s.FirstNodeID(); ok {
 		return append(args, minidName, approxName, edge.Append(buf))
 	}
 	return append(args, maxlenName, approxName, zero)
@@ -297,7 +297,7 @@ func streamTrim(c *Ctx) {
 		return
 	}
 	removed, changed := s.Trim(&o.trim)
-	s.Settle(r)
+	s.SyncUsage(r)
 	if removed > 0 {
 		notify(c, store.EventStream, "xtrim", r)
 	}
@@ -337,7 +337,7 @@ func streamDel(c *Ctx) {
 		}
 	}
 	if n > 0 {
-		s.Settle(r)
+		s.SyncUsage(r)
 		markChanged(c)
 		notify(c, store.EventStream, "xdel", r)
 	}

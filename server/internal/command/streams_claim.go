@@ -101,7 +101,7 @@ func streamAck(c *Ctx) {
 		}
 	}
 	if n > 0 {
-		s.Settle(r)
+		s.SyncUsage(r)
 		markChanged(c)
 	}
 	c.Out.Int(int64(n))
@@ -221,14 +221,14 @@ func streamClaim(c *Ctx) {
 		case o.count >= 0:
 			p.Count = o.count
 		case !o.justid:
-			p.Count = store.OneMore(p.Count)
+			p.Count = store.SaturatingInc(p.Count)
 		}
 		claimEntry(c, &w, id, p.Count, p.Consumer)
 		replyClaimed(c, &it, o.justid)
 		n++
 	}
 	c.Out.InsertArray(at, n)
-	s.Settle(r)
+	s.SyncUsage(r)
 	w.flush()
 	emitAck(c, r, g, deleted)
 	if moved && n == 0 {
@@ -323,7 +323,7 @@ func streamAutoclaim(c *Ctx) {
 			count--
 		case minIdle <= 0 || c.Now-p.Time >= minIdle:
 			if !justid {
-				p.Count = store.OneMore(p.Count)
+				p.Count = store.SaturatingInc(p.Count)
 			}
 			claimEntry(c, &w, p.ID, p.Count, p.Consumer)
 			replyClaimed(c, &it, justid)
@@ -346,7 +346,7 @@ func streamAutoclaim(c *Ctx) {
 	for _, id := range deleted {
 		writeID(c, id)
 	}
-	s.Settle(r)
+	s.SyncUsage(r)
 	w.flush()
 	emitAck(c, r, g, deleted)
 }

@@ -208,6 +208,6 @@ type restoredStream struct{ *store.StreamData }
 func (s restoredStream) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
 	o := c.KS.LoadStream(r.Slot, s.StreamData)
 	it = c.KS.SetObject(r, it, o, at, c.Now)
-	o.Adopted()
+	o.MarkAccounted()
 	return it
 }

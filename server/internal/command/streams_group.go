@@ -104,7 +104,7 @@ func streamGroupCreate(c *Ctx) {
 		return
 	}
 	s.AddGroup(c.Args[3], id, o.read)
-	s.Settle(r)
+	s.SyncUsage(r)
 	markChanged(c)
 	notify(c, store.EventStream, "xgroup-create", r)
 	c.Out.OK()
@@ -149,7 +149,7 @@ func streamGroupDestroy(c *Ctx) {
 		return
 	}
 	s.DeleteGroup(g)
-	s.Settle(c.ref(2))
+	s.SyncUsage(c.ref(2))
 	signalKey(c, c.ref(2)) // unblock the group's readers with an error
 	markChanged(c)
 	notify(c, store.EventStream, "xgroup-destroy", c.ref(2))
@@ -167,7 +167,7 @@ func streamGroupCreateconsumer(c *Ctx) {
 		return
 	}
 	g.AddConsumer(c.Args[4], c.Now)
-	s.Settle(c.ref(2))
+	s.SyncUsage(c.ref(2))
 	markChanged(c)
 	notify(c, store.EventStream, "xgroup-createconsumer", c.ref(2))
 	c.Out.Int(1)
@@ -186,7 +186,7 @@ func streamGroupDelconsumer(c *Ctx) {
 	}
 	c.Out.Int(int64(consumer.Pending()))
 	g.DeleteConsumer(consumer)
-	s.Settle(c.ref(2))
+	s.SyncUsage(c.ref(2))
 	markChanged(c)
 	notify(c, store.EventStream, "xgroup-delconsumer", c.ref(2))
 }

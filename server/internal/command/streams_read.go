@@ -317,7 +317,7 @@ func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	history := after != store.MaxStreamID
 	if !history {
 		if !hasNew(s, g.Last) {
-			s.Settle(r)
+			s.SyncUsage(r)
 			return false
 		}
 		after = g.Last
@@ -328,7 +328,7 @@ func serveGroup(c *Ctx, o *readArgs, i int, after store.StreamID) bool {
 	} else {
 		serveNew(c, r, s, g, consumer, after, o)
 	}
-	s.Settle(r)
+	s.SyncUsage(r)
 	return true
 }
 
@@ -373,7 +373,7 @@ func serveHistory(c *Ctx, r store.Ref, s *store.Stream, g *store.StreamGroup, of
 		after = p.ID
 		if it := s.Iter(p.ID, p.ID, false); it.Next() {
 			replyStreamEntry(c, &it)
-			count := store.OneMore(p.Count)
+			count := store.SaturatingInc(p.Count)
 			g.Deliver(p.ID, of, c.Now, count)
 			w.add(p.ID, count)
 			continue

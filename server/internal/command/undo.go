@@ -8,7 +8,7 @@ import "github.com/ringcache/ringcache/server/internal/storage/store"
 // Every logged slot must end with Rollback, Commit or Abandon, called under the slot's latch. Until then nothing else
 // may change its keys, and their old values may stay in memory.
 type UndoLog struct {
-	store    store.Notes
+	store    store.UndoLog
 	messages pendingMessages // published on commit
 }
 
@@ -17,24 +17,24 @@ func (u *UndoLog) Bytes() int { return u.store.Bytes() + u.messages.bytes }
 
 // Rollback restores the slot's keys and drops its entries. It emits no effects and wakes no blocked commands.
 func (u *UndoLog) Rollback(c *Ctx, slot uint16) {
-	u.store.Undo(slot, c.Now)
+	u.store.Rollback(slot, c.Now)
 	u.messages.finish(slot, true)
 }
 
 // Commit keeps the slot's changes and drops its entries.
 func (u *UndoLog) Commit(slot uint16) {
-	u.store.Forget(slot)
+	u.store.Discard(slot)
 	u.messages.finish(slot, false)
 }
 
 // Abandon is Commit without publishing messages, for a slot that this node loses while the outcome is in doubt.
 func (u *UndoLog) Abandon(slot uint16) {
-	u.store.Forget(slot)
+	u.store.Discard(slot)
 	u.messages.finish(slot, true)
 }
 
 // storeLog returns the store's part of the log, with a back pointer for the notifier.
-func (u *UndoLog) storeLog() *store.Notes {
+func (u *UndoLog) storeLog() *store.UndoLog {
 	u.store.Owner = u
 	return &u.store
 }
@@ -45,7 +45,7 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 	writes := row.Flags&(Write|MayReplicate) != 0 && !row.Has(publishes) && !row.Has(scripted)
 	if row.keyed == keyOne {
 		if writes {
-			c.UndoLog.store.Note(c.KS, c.ref(row.FirstKey))
+			c.UndoLog.store.Record(c.KS, c.ref(row.FirstKey))
 		}
 		return c.KS.SetOf(c.Slot)
 	}
@@ -56,7 +56,7 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 	for _, i := range pos {
 		r := c.ref(i)
 		if writes {
-			c.UndoLog.store.Note(c.KS, r)
+			c.UndoLog.store.Record(c.KS, r)
 		}
 		set |= c.KS.SetOf(r.Slot)
 	}
@@ -66,14 +66,14 @@ func saveKeysForUndo(c *Ctx, row *Row) (set store.LockSet) {
 // saveKeyForUndo logs a key that is not among the row's key positions. Call it before changing the key.
 func saveKeyForUndo(c *Ctx, r store.Ref) {
 	if c.UndoLog != nil {
-		c.UndoLog.store.Note(c.KS, r)
+		c.UndoLog.store.Record(c.KS, r)
 	}
 }
 
 // saveRangeForUndo logs the byte range of a string that is about to change, to avoid copying the whole string.
 func saveRangeForUndo(c *Ctx, it store.Item, from, to int) {
 	if c.UndoLog != nil {
-		c.UndoLog.store.Range(it, from, to)
+		c.UndoLog.store.RecordRange(it, from, to)
 	}
 }
 
@@ -86,14 +86,14 @@ func setUndoLogging(c *Ctx, slot uint16, on bool) {
 	if !on {
 		n = nil
 	}
-	c.KS.Noting(c.KS.SetOf(slot), n)
+	c.KS.SetUndoLog(c.KS.SetOf(slot), n)
 }
 
 // finish rolls back or commits all slots. The caller must hold their latches.
 func (u *UndoLog) finish(c *Ctx, undo bool) {
 	u.messages.finishAll(undo)
 	for {
-		slot, ok := u.store.Any()
+		slot, ok := u.store.AnySlot()
 		switch {
 		case !ok:
 			return

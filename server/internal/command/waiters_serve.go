@@ -66,7 +66,7 @@ func (c *Ctx) Serve(q *WaitQueue) {
 			continue
 		}
 		c.KS.Lock(w.set)
-		if c.KS.AnyTaken() && slices.ContainsFunc(w.Slots, c.hitsSlotLock) {
+		if c.KS.AnyTxnLocked() && slices.ContainsFunc(w.Slots, c.hitsSlotLock) {
 			c.KS.Unlock(w.set)
 			deferred = true
 			continue
@@ -124,7 +124,7 @@ func nextWaiter(c *Ctx, q *WaitQueue) (_ *Waiter, locked bool) {
 	c.KS.LockSlot(q.ref.Slot)
 	defer c.KS.UnlockSlot(q.ref.Slot)
 	q.servedBy = c.Loop // a background goroutine may have collected q
-	if c.KS.AnyTaken() && c.hitsSlotLock(q.ref.Slot) {
+	if c.KS.AnyTxnLocked() && c.hitsSlotLock(q.ref.Slot) {
 		q.ready = false
 		c.Waiters.dropIfEmpty(q)
 		return nil, true

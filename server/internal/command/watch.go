@@ -97,7 +97,7 @@ func expireIfNeeded(c *Ctx, r store.Ref) {
 		if at := h.Soonest(); at == 0 || at >= c.Now {
 			return
 		}
-		h.Reap() // deletes one batch
+		h.ExpireFields() // deletes one batch
 		it = h.Item()
 	}
 }

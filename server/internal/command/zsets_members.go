@@ -74,7 +74,7 @@ func addScores(c *Ctx, mode store.AddMode) {
 			return
 		}
 		if mode&store.AddIncr != 0 { // INCR allows only one pair
-			if res == store.AddNot {
+			if res == store.AddSkipped {
 				c.Out.Null()
 			} else {
 				c.Out.Double(score)

@@ -32,7 +32,7 @@ type Components struct {
 	Proxy      *proxy.Shared
 	Executor   *executor.Shared
 	Replicator *replicator.Replicator
-	MaxMemory  *maxmemory.Keeper
+	MaxMemory  *maxmemory.Manager
 	Driver     *driver.Driver
 	Broker     *broker.Broker
 	Tracking   *tracking.Tracker

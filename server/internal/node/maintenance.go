@@ -49,8 +49,8 @@ func (s *Server) maintain() {
 			return
 		case <-s.newLimit:
 			slice()
-		case <-s.memory.Wanted():
-			s.memory.MakeRoom(s.ctx)
+		case <-s.memory.MemoryNeeded():
+			s.memory.FreeMemory(s.ctx)
 		case <-rounds:
 			slice()
 		case <-more.C:
@@ -70,17 +70,17 @@ func (s *Server) slice(now int64) (more bool) {
 		s.loops[0].ev.Post(nothing)
 	}
 	more = s.serving.Drop(maxmemory.SliceBudget) || more
-	return s.memory.Tidy(s.opt.Cluster.Map().Rebalance.Running()) || more
+	return s.memory.Reclaim(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 
 // catchUp runs maintenance on a slot between two of its transactions, and reports whether work remains.
 func (s *Server) catchUp(slot uint16) (more bool) {
-	return s.overview.Paused() != command.NoPause || s.memory.CatchUp(slot)
+	return s.overview.Paused() != command.NoPause || s.memory.CleanUpSlot(slot)
 }
 
 // HandleRemoteEviction evicts keys at the request of a node that replicates them.
-func (s *Server) Relieve(from ring.NodeID, req *maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
-	return s.memory.Relieve(from, req)
+func (s *Server) Relieve(from ring.NodeID, req *maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
+	return s.memory.HandleRemoteEviction(from, req)
 }
 
 // Load holds the load figures that a node reports to the leader.

@@ -95,15 +95,15 @@ func TestLargeBesideCopies(t *testing.T) {
 	nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) {
 		e := &nodes[0].CurrentMap.Slots[1] // node 1 is its primary
 		e.Replicas[0], e.ReplicaCount = 0, 1
-		nodes[0].RemoteEvict = func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+		nodes[0].RemoteEvict = func(context.Context, ring.NodeID, maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
 			if !helps.Load() {
-				return maxmemory.ReliefReply{}, nil
+				return maxmemory.RemoteEvictionReply{}, nil
 			}
 			before := nodes[0].Keyspace.MemoryUsed()
 			nodes[0].Keyspace.LockSlot(1)
 			nodes[0].Keyspace.FlushSlot(1)
 			nodes[0].Keyspace.UnlockSlot(1)
-			return maxmemory.ReliefReply{Freed: before - nodes[0].Keyspace.MemoryUsed()}, nil
+			return maxmemory.RemoteEvictionReply{Freed: before - nodes[0].Keyspace.MemoryUsed()}, nil
 		}
 	})[0]
 	nd.Keyspace.SetEviction(store.AllKeysLRU, 5)
@@ -160,7 +160,7 @@ func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 				nd.Keyspace.Set(nd.Keyspace.Ref(slot, 0, fmt.Append(nil, i)), store.Item{}, make([]byte, 10_000), 0, 1)
 			}
 			if slot == 1 { // node 1 is its primary
-				nd.MaxMemory.CopiesCame(nd.Keyspace.SlotBytes(slot))
+				nd.MaxMemory.ReplicaDataAdded(nd.Keyspace.SlotBytes(slot))
 			}
 		}
 		if fill(0, 205); copies {
@@ -208,7 +208,7 @@ func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
 		return n
 	}
 	nodetest.WaitFor(t, "the write to wait", func() bool { return parked(0) == 1 })
-	nd.MaxMemory.Freed(clock.Mono() + 30*time.Minute)
+	nd.MaxMemory.MarkFreed(clock.Mono() + 30*time.Minute)
 	if parked(80*time.Minute) != 1 {
 		t.Error("a write was refused while eviction made progress")
 	}

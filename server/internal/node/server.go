@@ -104,7 +104,7 @@ type Options struct {
 	// SetCluster replaces Config.Set on the client port, to change settings cluster-wide. It is nil for a lone node.
 	SetCluster func(pairs [][2]string) (localOnly bool, err error)
 	// RemoteEvict calls [Server.HandleRemoteEviction] on another node. Nil disables remote eviction.
-	AskRelief func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error)
+	AskRelief func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 	// CallScripts calls [Server.HandleScriptRequest] on another node. It is nil for a lone node.
 	AskScripts func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error)
 	// Stop requests a graceful shutdown (SHUTDOWN), which with now does not wait for replicas to sync. The channel is
@@ -135,7 +135,7 @@ type Server struct {
 
 	nextLoop atomic.Uint32 // round robin for inbound links
 	copies   *replicator.Replicator
-	memory   *maxmemory.Keeper
+	memory   *maxmemory.Manager
 	sessions session.Shared
 	serving  ownership.Manager
 	links    proxy.Shared
@@ -184,7 +184,7 @@ func New(opt Options) (*Server, error) {
 		s.copies = replicator.New(replicator.Options{Self: opt.Self.ID, NodeTimeout: control.DefaultNodeTimeout})
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
-		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.copies.Map, Own: s.copies.Primary, Retry: s.serving.WakeAll, Ask: opt.AskRelief,
+		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.copies.Map, PrimarySlots: s.copies.Primary, Retry: s.serving.WakeAll, RequestEviction: opt.AskRelief,
 	})
 	s.settings.Store(&opt.Settings)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -202,12 +202,12 @@ func New(opt Options) (*Server, error) {
 	s.tracking = s.newTracking()
 	s.serving.Released = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(replicator.Host{
-		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.CopiesCame,
+		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.ReplicaDataAdded,
 		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.owner = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Serving: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
-		Slow: s.slow, Commands: (*node)(s), Relief: s.memory.Relieved, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+		Slow: s.slow, Commands: (*node)(s), Relief: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	}
 	s.owner.Scripts = s.newScripts()
 	s.owner.Init()
@@ -234,7 +234,7 @@ func New(opt Options) (*Server, error) {
 	s.news.Start()
 	opt.Cluster.Subscribe(func(m *ring.Map) { s.news.Look(); s.serving.Follow(m) })
 	s.wg.Go(s.maintain)
-	s.wg.Go(func() { s.memory.AskOthers(s.ctx) })
+	s.wg.Go(func() { s.memory.RunRemoteEviction(s.ctx) })
 	return s, nil
 }
 

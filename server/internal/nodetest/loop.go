@@ -148,9 +148,9 @@ func SetSlotLocked(nd *Node, key string, taken bool) {
 	nd.Keyspace.LockSlot(slot)
 	defer nd.Keyspace.UnlockSlot(slot)
 	if taken {
-		nd.Keyspace.Take(slot)
+		nd.Keyspace.TxnLock(slot)
 	} else {
-		nd.Keyspace.GiveBack(slot)
+		nd.Keyspace.TxnUnlock(slot)
 	}
 }
 

@@ -34,7 +34,7 @@ type Node struct {
 	Logger   *slog.Logger
 
 	// nil disables remote eviction
-	RemoteEvict func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error)
+	RemoteEvict func(context.Context, ring.NodeID, maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 
 	// nil keeps scripts local
 	QueryScripts func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error)

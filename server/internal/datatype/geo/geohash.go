@@ -97,9 +97,9 @@ func gatherBits(x uint64) uint32 {
 	return uint32(x | x>>16)
 }
 
-func (h Cell) bounds() rect {
-	x, y := gatherBits(h.bits>>1), gatherBits(h.bits)
-	scale := float64(uint64(1) << h.step)
+func (c Cell) bounds() rect {
+	x, y := gatherBits(c.bits>>1), gatherBits(c.bits)
+	scale := float64(uint64(1) << c.step)
 	return rect{
 		minLon: -lonMax + float64(float64(x)/scale*(2*lonMax)), maxLon: -lonMax + float64((float64(x)+1)/scale*(2*lonMax)),
 		minLat: -latMax + float64(float64(y)/scale*(2*latMax)), maxLat: -latMax + float64((float64(y)+1)/scale*(2*latMax)),
@@ -108,22 +108,22 @@ func (h Cell) bounds() rect {
 
 // neighbor returns the cell at the given offset, wrapping around the map. An unchanged coordinate is not wrapped,
 // because points on the upper edge lie in a cell beyond the last.
-func (h Cell) next(east, north int) Cell {
-	mask := uint32(1)<<h.step - 1
-	x, y := gatherBits(h.bits>>1), gatherBits(h.bits)
+func (c Cell) neighbor(east, north int) Cell {
+	mask := uint32(1)<<c.step - 1
+	x, y := gatherBits(c.bits>>1), gatherBits(c.bits)
 	if east != 0 {
 		x = (x + uint32(east)) & mask //nolint:gosec // a negative number wraps, as does the map
 	}
 	if north != 0 {
 		y = (y + uint32(north)) & mask //nolint:gosec // wraps likewise
 	}
-	return Cell{spreadBits(x)<<1 | spreadBits(y), h.step}
+	return Cell{spreadBits(x)<<1 | spreadBits(y), c.step}
 }
 
 // Scores returns the cell's score range [from, to).
-func (h Cell) Scores() (from, to float64) {
-	shift := 2 * (cellSteps - h.step)
-	return float64(h.bits << shift), float64((h.bits + 1) << shift)
+func (c Cell) Scores() (from, to float64) {
+	shift := 2 * (cellSteps - c.step)
+	return float64(c.bits << shift), float64((c.bits + 1) << shift)
 }
 
 // Shape is a circle or a box around a centre. Lengths are in the client's unit.
@@ -135,12 +135,12 @@ type Shape struct {
 	Unit          float64 // metres per unit
 
 	// Set by Prepare.
-	cosLat, far float64
-	limits      rect
-	limited     bool
+	cosLat, maxHaversine float64
+	limits               rect
+	limited              bool
 }
 
-func (s *Shape) around() rect {
+func (s *Shape) boundingBox() rect {
 	h, w := s.Unit*s.Radius, s.Unit*s.Radius
 	if s.Box {
 		h, w = s.Unit*(s.Height/2), s.Unit*(s.Width/2)
@@ -178,7 +178,7 @@ func (s *Shape) steps() uint {
 
 // cells returns the cells that may intersect the shape, in search order. Unneeded ones are zero.
 func (s *Shape) cells() [9]Cell {
-	limits, step := s.around(), s.steps()
+	limits, step := s.boundingBox(), s.steps()
 	centre := cellOf(s.Center, latMax, step)
 	if step > 1 && !centre.covered(limits) {
 		step--
@@ -194,30 +194,30 @@ func (s *Shape) cells() [9]Cell {
 			to.east < 0 && own.minLon < limits.minLon, to.east > 0 && own.maxLon > limits.maxLon:
 			continue
 		}
-		list[i] = centre.next(to.east, to.north)
+		list[i] = centre.neighbor(to.east, to.north)
 	}
 	return list
 }
 
 // covered reports whether a cell and its neighbours cover limits.
-func (h Cell) covered(limits rect) bool {
-	return !(h.next(0, 1).bounds().maxLat < limits.maxLat || h.next(0, -1).bounds().minLat > limits.minLat ||
-		h.next(1, 0).bounds().maxLon < limits.maxLon || h.next(-1, 0).bounds().minLon > limits.minLon)
+func (c Cell) covered(limits rect) bool {
+	return !(c.neighbor(0, 1).bounds().maxLat < limits.maxLat || c.neighbor(0, -1).bounds().minLat > limits.minLat ||
+		c.neighbor(1, 0).bounds().maxLon < limits.maxLon || c.neighbor(-1, 0).bounds().minLon > limits.minLon)
 }
 
 // Prepare precomputes the values that [Shape.Distance] needs.
 func (s *Shape) Prepare() {
-	s.limit()
+	s.setLimits()
 	s.cosLat = cosOf(s.Center.Lat * degree)
-	s.far = 2 // no limit: a haversine is at most 1
+	s.maxHaversine = 2 // no limit: a haversine is at most 1
 	if half := s.Radius * s.Unit / (2 * earthRadius); !s.Box && half < math.Pi/2 {
-		s.far = math.Sin(half) * math.Sin(half) * (1 + slack)
+		s.maxHaversine = math.Sin(half) * math.Sin(half) * (1 + slack)
 	}
 }
 
 // setLimits sets the bounding box that rejects points quickly. It applies to circles that cross no map edge or pole.
-func (s *Shape) limit() {
-	b := s.around()
+func (s *Shape) setLimits() {
+	b := s.boundingBox()
 	s.limits = rect{b.minLon - slack, b.minLat - slack, b.maxLon + slack, b.maxLat + slack}
 	s.limited = !s.Box && b.minLon > -lonMax && b.maxLon < lonMax && b.minLat > -90 && b.maxLat < 90
 }
@@ -240,7 +240,7 @@ func (s *Shape) Distance(p Point) (float64, bool) {
 		return 0, false
 	}
 	a, same := haversine(s.Center, p, s.cosLat)
-	if a > s.far {
+	if a > s.maxHaversine {
 		return 0, false
 	}
 	d := arc(a)

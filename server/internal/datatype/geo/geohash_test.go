@@ -82,11 +82,11 @@ func TestGeoCells(t *testing.T) {
 
 func TestGeoCellNeighbours(t *testing.T) {
 	h := cellOf(palermo, latMax, 4)
-	if got := h.next(1, 1).next(-1, -1); got != h {
+	if got := h.neighbor(1, 1).neighbor(-1, -1); got != h {
 		t.Errorf("there and back again: %v, want %v", got, h)
 	}
 	east := cellOf(Point{179, 10}, latMax, 5)
-	if got, want := east.next(1, 0), cellOf(Point{-179, 10}, latMax, 5); got != want {
+	if got, want := east.neighbor(1, 0), cellOf(Point{-179, 10}, latMax, 5); got != want {
 		t.Errorf("over the edge of the map: %v, want %v", got, want)
 	}
 }

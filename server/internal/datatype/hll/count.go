@@ -10,13 +10,13 @@ import (
 // so the estimate equals Redis's on every CPU.
 
 // histogram counts registers by rank. Ranks above maxRank, which a client can write, do not affect the estimate's sum.
-type ranks [rankMask + 1]int
+type histogram [rankMask + 1]int
 
 // laneHistograms has one histogram per position in a group, so that equal neighbours do not stall on one counter.
-type rankParts [groupLen][rankMask + 1]uint32
+type laneHistograms [groupLen][rankMask + 1]uint32
 
 // add counts eight registers, given as one byte each.
-func (p *rankParts) add(w uint64) {
+func (p *laneHistograms) add(w uint64) {
 	p[0][w>>0&rankMask]++
 	p[1][w>>8&rankMask]++
 	p[2][w>>16&rankMask]++
@@ -27,7 +27,7 @@ func (p *rankParts) add(w uint64) {
 	p[7][w>>56&rankMask]++
 }
 
-func (p *rankParts) sum() (h ranks) {
+func (p *laneHistograms) sum() (h histogram) {
 	for i := range p {
 		for rank, n := range p[i] {
 			h[rank] += int(n)
@@ -36,8 +36,8 @@ func (p *rankParts) sum() (h ranks) {
 	return h
 }
 
-func (r *Registers) count() ranks {
-	var parts rankParts
+func (r *Registers) count() histogram {
+	var parts laneHistograms
 	for i := 0; i < NumRegisters; i += groupLen {
 		parts.add(binary.LittleEndian.Uint64(r[i:]))
 	}
@@ -45,12 +45,12 @@ func (r *Registers) count() ranks {
 }
 
 // count returns the histogram of the registers, or false if the sketch is corrupt.
-func (s Sketch) count() (h ranks, ok bool) {
+func (s Sketch) count() (h histogram, ok bool) {
 	if !s.Dense() {
 		ok = s.runs(func(_, n int, rank uint8) { h[rank] += n })
 		return h, ok
 	}
-	var parts rankParts
+	var parts laneHistograms
 	for b := s[HeaderLen:DenseLen]; len(b) > 0; b = b[groupBytes:] {
 		parts.add(spread(group(b)))
 	}
@@ -58,7 +58,7 @@ func (s Sketch) count() (h ranks, ok bool) {
 }
 
 // estimate returns the cardinality. If all registers are saturated or invalid, it returns 1<<63, as Redis does.
-func (h *ranks) estimate() uint64 {
+func (h *histogram) estimate() uint64 {
 	const (
 		m     = float64(NumRegisters)
 		alpha = 0.5 / math.Ln2

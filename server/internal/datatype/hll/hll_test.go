@@ -14,8 +14,8 @@ func TestSparseAgainstRegisters(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for range 300 {
 		var want Registers
-		e := sparseEdit{s: appendSketch(nil), most: 1 << 20}
-		plain := sparseEdit{s: appendSketch(nil), most: 1 << 20}
+		e := sparseEdit{s: appendSketch(nil), maxLen: 1 << 20}
+		plain := sparseEdit{s: appendSketch(nil), maxLen: 1 << 20}
 		index, stride := 0, 1+rnd.IntN(60)
 		for range rnd.IntN(600) {
 			if index += rnd.IntN(stride); rnd.IntN(50) == 0 || index >= NumRegisters {

@@ -65,9 +65,9 @@ func appendRun(dst []byte, rank uint8, n int) []byte {
 
 // sparseEdit is a sparse sketch that is being changed.
 type sparseEdit struct {
-	s    Sketch
-	most int       // size limit in bytes
-	from sparseRun // where searches for later registers resume; zero = the start
+	s      Sketch
+	maxLen int       // size limit in bytes
+	from   sparseRun // where searches for later registers resume; zero = the start
 }
 
 // sparseRun locates one run of a sparse sketch. Offsets are in bytes from the end of the header.
@@ -78,10 +78,10 @@ type sparseRun struct {
 }
 
 // registerPos describes the run that contains a register.
-type sparseSpot struct {
+type registerPos struct {
 	sparseRun
 	prev    sparseRun
-	known   bool // prev is set, so a search may resume there
+	hasPrev bool // prev is set, so a search may resume there
 	n, size int
 	rank    uint8
 }
@@ -114,7 +114,7 @@ func eightRuns(w uint64) (sum, last int) {
 }
 
 // find locates a register. It returns false if the sketch ends too early.
-func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
+func (e *sparseEdit) find(index int) (spot registerPos, ok bool) {
 	var begin sparseRun
 	if index >= e.from.first {
 		begin = e.from
@@ -138,8 +138,8 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 			}
 		}
 		if index < first+n {
-			spot = sparseSpot{sparseRun: sparseRun{at, first, before}, known: at > begin.at, n: n, size: size}
-			if spot.known {
+			spot = registerPos{sparseRun: sparseRun{at, first, before}, hasPrev: at > begin.at, n: n, size: size}
+			if spot.hasPrev {
 				spot.prev = sparseRun{before, prevFirst, prevBefore}
 				e.from = spot.prev
 			}
@@ -155,17 +155,17 @@ func (e *sparseEdit) find(index int) (spot sparseSpot, ok bool) {
 }
 
 // put raises the register at spot to rank. If the sketch must become dense first, it changes nothing and returns false.
-func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
+func (e *sparseEdit) put(spot *registerPos, index int, rank uint8) bool {
 	if rank > maxSparseRank {
 		return false
 	}
-	var room [5]byte
+	var buf [5]byte
 	left := index - spot.first
-	seq := appendRun(room[:0], spot.rank, left)
+	seq := appendRun(buf[:0], spot.rank, left)
 	seq = appendRun(seq, rank, 1)
 	seq = appendRun(seq, spot.rank, spot.n-left-1)
 	grown := len(seq) - spot.size
-	if grown > 0 && len(e.s)+grown > e.most {
+	if grown > 0 && len(e.s)+grown > e.maxLen {
 		return false
 	}
 	at := HeaderLen + spot.at
@@ -175,7 +175,7 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	}
 	end := len(e.s)
 	if grown > 0 {
-		e.s = append(e.s, room[:grown]...)
+		e.s = append(e.s, buf[:grown]...)
 	}
 	copy(e.s[at+len(seq):], e.s[at+spot.size:end])
 	e.s = e.s[:end+grown]
@@ -185,7 +185,7 @@ func (e *sparseEdit) put(spot *sparseSpot, index int, rank uint8) bool {
 	}
 
 	e.from = sparseRun{}
-	if spot.known {
+	if spot.hasPrev {
 		e.from = spot.prev
 	}
 	e.join(HeaderLen + spot.before)

@@ -12,7 +12,7 @@ type Writer struct {
 // NewWriter returns a writer for s, or for a new sketch if s is nil. The copy reuses scratch. A sparse sketch becomes
 // dense when it would grow beyond sparseMax bytes. Only [Writer.Fill] accepts a dense s.
 func NewWriter(s Sketch, scratch []byte, sparseMax int) Writer {
-	w := Writer{sparse: sparseEdit{s: s, most: sparseMax}, scratch: scratch}
+	w := Writer{sparse: sparseEdit{s: s, maxLen: sparseMax}, scratch: scratch}
 	if s == nil {
 		w.sparse.s, w.owned = appendSketch(scratch[:0]), true
 	}

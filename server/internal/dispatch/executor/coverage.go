@@ -68,8 +68,8 @@ func (p *coverage) leave(slot uint16) {
 func (l *Executor) cover(p *coverage, requested *ring.SlotSet) {
 	p.cover = *requested
 	p.left = l.view.TakeLeft(&p.cover)
-	if l.n.Keyspace.AnyTaken() {
-		l.n.Keyspace.EachTaken(&p.cover, p.leave)
+	if l.n.Keyspace.AnyTxnLocked() {
+		l.n.Keyspace.EachTxnLocked(&p.cover, p.leave)
 	}
 }
 

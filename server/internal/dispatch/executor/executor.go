@@ -189,7 +189,7 @@ const maxKeptReply = 1 << 20
 
 // AllLocked reports whether transactions have locked every slot of cover. The caller then retries after an unlock.
 func (l *Executor) AwaitsAll(cover *ring.SlotSet) bool {
-	return l.n.Keyspace.AnyTaken() && l.n.Keyspace.AwaitAll(cover)
+	return l.n.Keyspace.AnyTxnLocked() && l.n.Keyspace.MarkAllContended(cover)
 }
 
 // RunPart runs this node's own part of a cluster-wide command for those of its slots that this node serves.

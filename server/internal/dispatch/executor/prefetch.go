@@ -16,7 +16,7 @@ import (
 // batches. Prefetching the keys of the next requests lets their misses overlap. It is only a hint: the requests are
 // still parsed and routed as usual.
 type ahead struct {
-	keys [store.MaxFetch][]byte
+	keys [store.MaxPrefetch][]byte
 	refs store.Lookahead
 }
 
@@ -48,14 +48,14 @@ func (l *Executor) LookAhead(rd *resp.Reader, db int) int {
 		}
 	}
 	clear(a.keys[:n])
-	a.refs.Fetch(l.Ctx.KS)
+	a.refs.Prefetch(l.Ctx.KS)
 	return n
 }
 
 // PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.
 func (l *Executor) LookAheadFrames(p []byte) int {
 	a, n := &l.ahead, 0
-	for ; l.view.Leased && n < store.MaxFetch; n++ {
+	for ; l.view.Leased && n < store.MaxPrefetch; n++ {
 		h, ok, err := bus.ParseHeader(p)
 		if !ok || err != nil || len(p)-bus.HeaderSize < int(h.Bytes) {
 			break
@@ -69,6 +69,6 @@ func (l *Executor) LookAheadFrames(p []byte) int {
 			}
 		}
 	}
-	a.refs.Fetch(l.Ctx.KS)
+	a.refs.Prefetch(l.Ctx.KS)
 	return max(n, 1)
 }

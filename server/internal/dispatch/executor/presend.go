@@ -34,10 +34,10 @@ type Bringing struct {
 	slot  uint16
 	left  atomic.Int32 // unfinished steps: the local copy, and the transfer to the replicas
 	ahead *replicator.Ahead
-	draft *store.Draft // the argument in keyspace memory; nil if it is not stored verbatim
-	came  int          // bytes of draft filled so far
-	at    int          // position of the argument if r omits it; otherwise 0
-	kind  int          // of the task permit held
+	draft *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
+	came  int                // bytes of draft filled so far
+	at    int                // position of the argument if r omits it; otherwise 0
+	kind  int                // of the task permit held
 }
 
 // PreSend ships the large argument of r in the background, and then runs r, which must own its bytes. It returns false,
@@ -61,7 +61,7 @@ func (l *Executor) Bring(r *request.Request, slot uint16) bool {
 	keeps := r.Row.ValueAt() > 0
 	l.n.Go(func() {
 		if keeps {
-			b.draft = l.n.Keyspace.DraftOf(arg)
+			b.draft = l.n.Keyspace.StageCopy(arg)
 		}
 		b.arrived()
 	})
@@ -75,8 +75,8 @@ func (l *Executor) Receive(row *command.Row, slot uint16, size int) *Bringing {
 	if !l.Brings(row, size) || !l.n.Tasks.beginKind(slowSenders) {
 		return nil
 	}
-	b := &Bringing{l: l, slot: slot, at: row.ValueAt(), kind: slowSenders, draft: l.n.Keyspace.NewDraft(size)}
-	b.draft.Came(0)
+	b := &Bringing{l: l, slot: slot, at: row.ValueAt(), kind: slowSenders, draft: l.n.Keyspace.NewStagedValue(size)}
+	b.draft.SetWritten(0)
 	b.left.Store(2)
 	b.ahead = l.n.Serving.Copies.SendAhead(slot, b.draft.Bytes(), 0, b.arrived)
 	return b
@@ -86,7 +86,7 @@ func (l *Executor) Receive(row *command.Row, slot uint16, size int) *Bringing {
 func (b *Bringing) Add(p []byte) (rest []byte) {
 	n := longcopy.Copy(b.draft.Bytes()[b.came:], p[:min(len(p), b.Lacks())])
 	b.came += n
-	b.draft.Came(b.came)
+	b.draft.SetWritten(b.came)
 	b.ahead.More(b.came)
 	return p[n:]
 }

@@ -29,7 +29,7 @@ func (l *Executor) RunOnCopies(row *command.Row, now time.Duration, of request.I
 // e.freshSince. The caller must hold the slot's latch.
 func (l *Executor) liveHere(slot uint16) bool {
 	if l.view.Local(slot) {
-		return !l.n.Keyspace.IsTaken(slot)
+		return !l.n.Keyspace.IsTxnLocked(slot)
 	}
 	primary, at := l.n.Serving.Copies.Confirmed(slot)
 	return at > max(0, l.fresh) && primary == l.view.Map.ID(l.view.Map.Slots[slot].Primary)

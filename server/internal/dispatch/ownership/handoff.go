@@ -173,14 +173,14 @@ func (n *Manager) answer(m *ring.Map, free, kept []uint16) (later []uint16) {
 func (n *Manager) hasTransactions(slot uint16) bool {
 	n.Keyspace.LockSlot(slot)
 	defer n.Keyspace.UnlockSlot(slot)
-	return n.Keyspace.IsTaken(slot) || !n.Copies.Plain(slot)
+	return n.Keyspace.IsTxnLocked(slot) || !n.Copies.Plain(slot)
 }
 
 // isLocked reports whether a distributed transaction has locked slot.
 func (n *Manager) isTaken(slot uint16) bool {
 	n.Keyspace.LockSlot(slot)
 	defer n.Keyspace.UnlockSlot(slot)
-	return n.Keyspace.IsTaken(slot)
+	return n.Keyspace.IsTxnLocked(slot)
 }
 
 func (n *Manager) takenOf(slots iter.Seq[uint16]) *ring.SlotSet {

@@ -229,12 +229,12 @@ func (l *Router) downError(raw []byte, cover *ring.SlotSet) string {
 // anyLocked reports whether a transaction has locked any of slots on this node.
 func (l *Router) taken(slots iter.Seq[uint16]) bool {
 	ks := l.own.Ctx.KS
-	if !ks.AnyTaken() {
+	if !ks.AnyTxnLocked() {
 		return false
 	}
 	for slot := range slots {
 		ks.LockSlot(slot)
-		taken := ks.IsTaken(slot)
+		taken := ks.IsTxnLocked(slot)
 		ks.UnlockSlot(slot)
 		if taken {
 			return true

@@ -25,7 +25,7 @@ func (l *Router) HoldsUp(row *command.Row, slot uint16, hops uint8, bytes int) b
 // lacksMemory reports whether raw is a write that does not fit within maxmemory.
 func (l *Router) lacksRoom(raw []byte) bool {
 	limit := l.view.Settings.MaxMemory
-	return limit > 0 && l.needsRoom(raw) && l.n.Memory.LacksRoom(limit, int64(len(raw)))
+	return limit > 0 && l.needsRoom(raw) && l.n.Memory.LacksCapacity(limit, int64(len(raw)))
 }
 
 func (l *Router) needsRoom(raw []byte) bool {

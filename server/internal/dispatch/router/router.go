@@ -31,7 +31,7 @@ import (
 // Shared is the state common to the routers of all event loops.
 type Shared struct {
 	Table  *command.Table
-	Memory *maxmemory.Keeper // large writes may have to wait for eviction
+	Memory *maxmemory.Manager // large writes may have to wait for eviction
 
 	get   *command.Row // GET, for the parts of commands that fetch keys
 	works *planner.Maker

@@ -39,7 +39,7 @@ func TestHeldPartsKeepTheirPlace(t *testing.T) {
 	owner, key := nodes[1], nodetest.KeyOn(1, 2, "k")
 	script, c, l := owner.Client(t), nodes[0].Client(t), owner.Loops[0]
 	script.Send(nodetest.Encode("EVAL", "while true do end", "1", key))
-	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTxnLocked)
 	c.Send(nodetest.Cmd("DEL "+key+" "+key) + nodetest.Cmd("SET "+key+" new"))
 	nodetest.WaitFor(t, "both commands to be held", func() (both bool) {
 		nodetest.OnLoop(t, l, func() { both = l.Router.Holding().Requests == 2 })
@@ -65,7 +65,7 @@ func TestHeldPartsKeepTheirID(t *testing.T) {
 	peer.Expect(line)
 	failover(nodes, 0)
 	script.Send(nodetest.Encode("EVAL_RO", "while true do end", "1", key))
-	nodetest.WaitFor(t, "the script to have the slot", nd.Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have the slot", nd.Keyspace.AnyTxnLocked)
 	peer.Conn.Close()
 	nodetest.WaitForHeld(t, nd, 1, 0)
 	nodetest.OnLoop(t, l, l.Router.RetryHeld)
@@ -92,7 +92,7 @@ func TestHeldPartLeavesOthersTheirKeys(t *testing.T) {
 	script, client := owner.Client(t), nodes[0].Client(t)
 	client.Want("MSET "+a+" 1 "+b+" 2 "+c+" 3", "+OK|")
 	script.Send(nodetest.Encode("EVAL", "while true do end", "1", a))
-	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTxnLocked)
 	client.Send(nodetest.Cmd("DEL " + a + " " + b + " " + a + " " + c))
 	nodetest.WaitFor(t, "a part to be held", func() bool { return owner.Count(stats.Holding) > 0 })
 	owner.Client(t).Want("SCRIPT KILL", "+OK|")

@@ -67,7 +67,7 @@ func TestBlockingReadIncludesLockedStream(t *testing.T) {
 		c.Want("XADD "+calm+" 1-1 f v", "$3|1-1|")
 		c.Want("XADD "+busy+" 1-1 f v", "$3|1-1|")
 		ks.LockSlot(slot)
-		ks.Take(slot)
+		ks.TxnLock(slot)
 		ks.UnlockSlot(slot)
 
 		executed := nodes[0].Count(stats.Executed)
@@ -77,7 +77,7 @@ func TestBlockingReadIncludesLockedStream(t *testing.T) {
 			nodes[client].Client(t).Want("GET "+nodetest.KeyOn(owner, 3, "other"), "$-1|")
 		}
 		ks.LockSlot(slot)
-		ks.GiveBack(slot)
+		ks.TxnUnlock(slot)
 		ks.UnlockSlot(slot)
 		entry := "*2|K|*1|*2|1-1|*2|f|v|"
 		c.WantReply("*2|" + spreadReply(entry, calm, "") + spreadReply(entry, busy, ""))

@@ -282,7 +282,7 @@ func TestKilledScriptPublishesNothing(t *testing.T) {
 	nodetest.WaitFor(t, "the script to have the slot of its second channel", func() bool {
 		nodes[1].Keyspace.LockSlot(nodetest.SlotOf(far))
 		defer nodes[1].Keyspace.UnlockSlot(nodetest.SlotOf(far))
-		return nodes[1].Keyspace.IsTaken(nodetest.SlotOf(far))
+		return nodes[1].Keyspace.IsTxnLocked(nodetest.SlotOf(far))
 	})
 	nodetest.WaitFor(t, "the script to be killed", func() bool { return admin.Do("SCRIPT KILL") == "+OK|" })
 	if got := c.Reply(); !strings.HasPrefix(got, "-") {

@@ -128,7 +128,7 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 					t.Errorf("got %q, want %q", got, want)
 				}
 			}
-			nodetest.WaitFor(t, "the slot to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+			nodetest.WaitFor(t, "the slot to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
 		})
 	}
 	t.Run("FLUSHALL", func(t *testing.T) {

@@ -16,7 +16,7 @@ func TestWaitingWriteIsNotForgotten(t *testing.T) {
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	runner, waiter, loader := nodes[1].Client(t), nodes[0].Client(t), nodes[0].Client(t)
 	runner.Send(nodetest.Eval("redis.call('set', KEYS[1], 1) while true do redis.call('get', KEYS[1]) end", b, nodetest.KeyOn(0, 2, "other")))
-	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTxnLocked)
 	waiter.SendMulti("INCR "+a, "INCR "+b)
 
 	const slots = 4096

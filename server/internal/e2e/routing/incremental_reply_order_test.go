@@ -15,10 +15,10 @@ import (
 
 // lockForAttempts locks a key's slot until that many commands have found it locked. Call it on the loop.
 func takeForLooks(nd *nodetest.Node, key string, looks int) {
-	nd.Keyspace.OnAwaited(func(slot uint16) {
-		nd.Keyspace.GiveBack(slot)
+	nd.Keyspace.OnContended(func(slot uint16) {
+		nd.Keyspace.TxnUnlock(slot)
 		if looks--; looks > 0 {
-			nd.Keyspace.Take(slot)
+			nd.Keyspace.TxnLock(slot)
 		}
 	})
 	nodetest.SetSlotLocked(nd, key, true)

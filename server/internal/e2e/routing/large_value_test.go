@@ -82,12 +82,12 @@ func TestLongValueArrives(t *testing.T) {
 	slow, other := primary.Client(t), primary.Client(t)
 	set := nodetest.Encode("SET", key, longValue("n"))
 	slow.Send(set[:len(set)/2])
-	nodetest.WaitFor(t, "the value to be staged", func() bool { return primary.Keyspace.Drafts() == 1 && replica.Keyspace.Drafts() == 1 })
+	nodetest.WaitFor(t, "the value to be staged", func() bool { return primary.Keyspace.StagedValues() == 1 && replica.Keyspace.StagedValues() == 1 })
 	other.Send(nodetest.Cmd("SET "+key+" old"), nodetest.Cmd("GET "+key))
 	other.WantReply("+OK|")
 	other.WantReply("$3|old|")
 	slow.Conn.Close()
-	nodetest.WaitFor(t, "the value to be forgotten", func() bool { return primary.Keyspace.Drafts() == 0 && replica.Keyspace.Drafts() == 0 })
+	nodetest.WaitFor(t, "the value to be forgotten", func() bool { return primary.Keyspace.StagedValues() == 0 && replica.Keyspace.StagedValues() == 0 })
 	slow = primary.Client(t)
 	slow.Send(set[:len(set)-1])
 	other.Send(nodetest.Cmd("GET " + key))
@@ -114,7 +114,7 @@ func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 		return out
 	}
 	drafts := func(n int) func() bool {
-		return func() bool { return primary.Keyspace.Drafts() == n && replica.Keyspace.Drafts() == n }
+		return func() bool { return primary.Keyspace.StagedValues() == n && replica.Keyspace.StagedValues() == n }
 	}
 	write := func(in *nodetest.PeerConn, p []byte) {
 		t.Helper()
@@ -168,7 +168,7 @@ func TestLongValuesThatNeverCome(t *testing.T) {
 		primary.Client(t).Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n", len(key), key, announced), strings.Repeat("n", sent))
 	}
 	nodetest.WaitFor(t, "the values to be staged", func() bool {
-		return primary.Keyspace.Drafts() == executor.MaxSlowTasks && replica.Keyspace.Drafts() > 0
+		return primary.Keyspace.StagedValues() == executor.MaxSlowTasks && replica.Keyspace.StagedValues() > 0
 	})
 	for _, nd := range []*nodetest.Node{primary, replica} {
 		if n := nd.Keyspace.Footprint(); n >= announced {
@@ -206,7 +206,7 @@ func TestLongValueWithinMaxmemory(t *testing.T) {
 		c := primary.Client(t)
 		set := nodetest.Encode("SET", key, strings.Repeat("v", 40<<20))
 		c.Send(set[:part])
-		nodetest.WaitFor(t, "the value to be staged", func() bool { return part == 0 || primary.Keyspace.Drafts() == 1 })
+		nodetest.WaitFor(t, "the value to be staged", func() bool { return part == 0 || primary.Keyspace.StagedValues() == 1 })
 		c.Send(set[part:])
 		c.WantReply("+OK|")
 		c.Want("DEL "+key, ":1|")

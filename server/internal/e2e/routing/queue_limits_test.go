@@ -55,7 +55,7 @@ func startWithLockedSlot(t *testing.T) (nodes []*nodetest.Node, key string) {
 	key = nodetest.KeyOn(0, 4, "k")
 	nodes[3].SetLease(0)
 	nodes[0].Client(t).SendRawMulti(nodetest.Cmd("EXISTS "+key), nodetest.Cmd("DEL "+nodetest.KeyOn(3, 4, "slow")))
-	nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTxnLocked)
 	return nodes, key
 }
 

@@ -21,7 +21,7 @@ const execAborted = "-EXECABORT Transaction discarded because of: "
 func waitFree(t *testing.T, nodes []*nodetest.Node) {
 	t.Helper()
 	for _, nd := range nodes {
-		nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+		nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
 	}
 }
 
@@ -95,7 +95,7 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 			c := nodes[0].Client(t)
 			nodes[1].SetLease(0) // the participant stops responding
 			send(c)
-			nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
+			nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTxnLocked)
 			nodes[0].SetLease(0)
 			nodes[0].SetHold(50 * time.Millisecond)
 			if got := c.Reply(); got[0] != '-' {
@@ -162,7 +162,7 @@ func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Cl
 	} else {
 		nodes[2].SetLease(0)
 		send(c, nodes[0])
-		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
+		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTxnLocked)
 	}
 	killFirst(nodes, cutters, l, keys)
 	nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })

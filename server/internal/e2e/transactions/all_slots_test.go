@@ -180,7 +180,7 @@ func TestScriptEndsBeforeItHasItsSlots(t *testing.T) {
 		c.Send(nodetest.Eval("return 1", keys...))
 		c.WantReply(":1|")
 		for _, nd := range nodes {
-			nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+			nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
 		}
 	}
 }

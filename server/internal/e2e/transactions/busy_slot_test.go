@@ -40,7 +40,7 @@ func TestKeysGoBetweenTransactions(t *testing.T) {
 			for i := range keys {
 				put(fmt.Sprint(i), 20_000, expireAt)
 			}
-			nodetest.WaitFor(t, "the slot to be passed over", func() bool { return nd.Keyspace.Misses() > 0 })
+			nodetest.WaitFor(t, "the slot to be passed over", func() bool { return nd.Keyspace.CleanupSkips() > 0 })
 			put("first", 1, 0)
 			first.WantReply(":1|")
 			nodetest.WaitFor(t, "keys to go", func() bool { return nd.Keyspace.SlotKeys(slot) <= keys })

@@ -129,7 +129,7 @@ func TestVirtualTransactionWithoutLease(t *testing.T) {
 		c.WantReply("+OK|")
 		c.WantReply("+QUEUED|")
 		c.WantReply("+QUEUED|")
-		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTaken)
+		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTxnLocked)
 		nodes[0].SetLease(0)
 		if reply := c.Reply(); reply[0] != '-' {
 			t.Errorf("got %q", reply)

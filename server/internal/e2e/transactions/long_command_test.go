@@ -42,7 +42,7 @@ func TestVirtualFailoverPassesLongCommand(t *testing.T) {
 		goOn()
 		behind.WantReply(":0|")
 		c.Want("RENAME {a}k "+own[0], "+OK|")
-		nodetest.WaitFor(t, "all slots to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+		nodetest.WaitFor(t, "all slots to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
 	})
 }
 

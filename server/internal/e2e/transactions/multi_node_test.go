@@ -73,7 +73,7 @@ func TestBusy(t *testing.T) {
 	runner := nodes[0].Client(t)
 	runner.Want("SET "+free+" 1", "+OK|")
 	runner.Send(nodetest.Eval("redis.call('set', KEYS[2], 1) while true do redis.call('get', KEYS[1]) end", a, b))
-	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTxnLocked)
 	busy, aborted := "-"+resp.ErrBusy+"|", "-EXECABORT Transaction discarded because of: "+resp.ErrBusy+"|"
 	for _, nd := range nodes {
 		c := nd.Client(t)
@@ -90,7 +90,7 @@ func TestBusy(t *testing.T) {
 	if reply := runner.Reply(); !strings.Contains(reply, "killed") {
 		t.Errorf("the script answers %q", reply)
 	}
-	nodetest.WaitFor(t, "the slot to be free", func() bool { return !nodes[1].Keyspace.AnyTaken() })
+	nodetest.WaitFor(t, "the slot to be free", func() bool { return !nodes[1].Keyspace.AnyTxnLocked() })
 	runner.Want("GET "+b, "$-1|")
 }
 
@@ -109,7 +109,7 @@ func TestNotBusyBeforeThreshold(t *testing.T) {
 		redis.call('set', KEYS[2], 0, 'px', 1)
 		while redis.call('info', 'memory'):find('number_of_cached_scripts:1') do redis.call('get', KEYS[2]) end
 		return {redis.call('persist', KEYS[2]), redis.call('incr', KEYS[2]), redis.call('time')[2] == time[2]}`, a, b))
-	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTaken)
+	nodetest.WaitFor(t, "the script to have its slot", nodes[1].Keyspace.AnyTxnLocked)
 	single.Send(nodetest.Cmd("GET " + b))
 	multi.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("GET "+a), nodetest.Cmd("GET "+b), nodetest.Cmd("EXEC"))
 	began := time.Now()
@@ -209,6 +209,6 @@ func TestScriptWithoutLease(t *testing.T) {
 		t.Errorf("got %q", reply)
 	}
 	nd.SetLease(1 << 62)
-	nodetest.WaitFor(t, "the slot to be free", func() bool { return !nd.Keyspace.AnyTaken() })
+	nodetest.WaitFor(t, "the slot to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
 	other.Want("GET k", "$-1|")
 }

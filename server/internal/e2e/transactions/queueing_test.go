@@ -55,7 +55,7 @@ func TestVirtualQueueOutlastsHold(t *testing.T) {
 				first, second := nodes[0].Client(t), nodes[0].Client(t)
 				near, far := nodes[0].Client(t), nodes[1].Client(t)
 				first.SendRawMulti(nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+slow))
-				nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTaken)
+				nodetest.WaitFor(t, "the slot to be locked", nodes[0].Keyspace.AnyTxnLocked)
 				second.SendRawMulti(nodetest.Cmd("EXISTS "+a), nodetest.Cmd("EXISTS "+slow))
 				near.Send(nodetest.Cmd("TYPE " + a))
 				far.Send(nodetest.Cmd("TYPE " + a))

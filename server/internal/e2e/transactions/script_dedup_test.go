@@ -131,13 +131,13 @@ func TestRetriedScriptKeepsItsHome(t *testing.T) {
 				nd, c := nodes[0], nodes[0].Client(t)
 				nodes[1].SetLease(0) // the participant stops responding
 				send(c)
-				nodetest.WaitFor(t, "the script to have its coordinator slot", nd.Keyspace.AnyTaken)
+				nodetest.WaitFor(t, "the script to have its coordinator slot", nd.Keyspace.AnyTxnLocked)
 				var id writeid.ID
 				nodetest.OnLoop(t, nd.Loops[0], func() {
 					id = writeid.ID{Origin: nd.Loops[0].Proxy.Origin(), Number: nd.Loops[0].Proxy.NextNumber() - 1}
 				})
 				all, home := *ring.EverySlot(), uint16(0)
-				nd.Keyspace.EachTaken(&all, func(slot uint16) { home = slot })
+				nd.Keyspace.EachTxnLocked(&all, func(slot uint16) { home = slot })
 				nodes[1].Replicator.Remember(id, home, []byte(":7\r\n")) // as a replica of the slot would
 				nodetest.ChangeMap(nodes, func(m *ring.Map) {
 					for i := range m.Slots {

@@ -66,7 +66,7 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 		stall <- struct{}{}
 		defer func() { <-stall }()
 		writer.Send(nodetest.Cmd("RENAME {a}k {b}k"))
-		nodetest.WaitFor(t, "the slots to be locked", nodes[0].Keyspace.AnyTaken)
+		nodetest.WaitFor(t, "the slots to be locked", nodes[0].Keyspace.AnyTxnLocked)
 		reader.Send(nodetest.Cmd("GET {b}k"))
 		nodetest.WaitFor(t, "the replica to be silent", silent)
 		// as the leader does

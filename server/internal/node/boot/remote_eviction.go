@@ -14,17 +14,17 @@ import (
 const reliefCall = "relief"
 
 // remoteEvictionCaller returns a function that asks a primary to evict keys that this node replicates.
-func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
-	return func(ctx context.Context, to ring.NodeID, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+func askRelief(ctl *control.Plane) func(context.Context, ring.NodeID, maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
+	return func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
 		if ctl.Level() < feature.RemoteEviction {
-			return maxmemory.ReliefReply{}, nil
+			return maxmemory.RemoteEvictionReply{}, nil
 		}
-		return control.Call[maxmemory.ReliefReply](ctx, ctl, to, reliefCall, req)
+		return control.Call[maxmemory.RemoteEvictionReply](ctx, ctl, to, reliefCall, req)
 	}
 }
 
 func giveRelief(ctl *control.Plane, s *node.Server) {
-	control.HandleCall(ctl, reliefCall, func(_ context.Context, from bus.Peer, req maxmemory.ReliefRequest) (maxmemory.ReliefReply, error) {
+	control.HandleCall(ctl, reliefCall, func(_ context.Context, from bus.Peer, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
 		return s.Relieve(ring.NodeID(from.NodeID), &req)
 	})
 }

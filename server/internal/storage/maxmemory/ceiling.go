@@ -11,38 +11,38 @@ import (
 // bytes must be evicted per byte written. Usage is measured, so the next write pays for any overhead.
 
 // tryAdmit reports whether a write of n bytes fits under the ceiling and, if so, lowers the ceiling by n.
-func (q *squeeze) passes(ks *store.Keyspace, limit, n int64) bool {
-	if q.lid.Load() == 0 || q.overPages(ks, limit, n) {
+func (t *throttle) tryAdmit(ks *store.Keyspace, limit, n int64) bool {
+	if t.ceiling.Load() == 0 || t.overFootprint(ks, limit, n) {
 		return false
 	}
-	if ks.MemoryUsed() <= q.lid.Add(-n) {
+	if ks.MemoryUsed() <= t.ceiling.Add(-n) {
 		return true
 	}
-	q.lid.Add(n)
+	t.ceiling.Add(n)
 	return false
 }
 
 // canAdmit reports whether a write of n bytes fits under the ceiling.
-func (q *squeeze) fits(ks *store.Keyspace, limit, n int64) bool {
-	return !q.overPages(ks, limit, n) && ks.MemoryUsed() <= q.lid.Load()-n
+func (t *throttle) canAdmit(ks *store.Keyspace, limit, n int64) bool {
+	return !t.overFootprint(ks, limit, n) && ks.MemoryUsed() <= t.ceiling.Load()-n
 }
 
 // limitLowered sets the ceiling to the current usage.
-func (q *squeeze) lowered(ks *store.Keyspace) {
-	q.lid.Store(ks.MemoryUsed())
-	q.floor.Store(max(q.floor.Load(), footprint(ks)))
+func (t *throttle) limitLowered(ks *store.Keyspace) {
+	t.ceiling.Store(ks.MemoryUsed())
+	t.floor.Store(max(t.floor.Load(), footprint(ks)))
 }
 
 // replicaDataAdded raises the ceiling by n bytes, if memory is over the limit.
-func (q *squeeze) came(ks *store.Keyspace, limit, n int64) {
+func (t *throttle) replicaDataAdded(ks *store.Keyspace, limit, n int64) {
 	if limit > 0 && ks.OverMemory(limit) {
-		lift(&q.lid, limit+limit/usedShare, n)
-		lift(&q.floor, limit+limit/pageShare, n)
+		raise(&t.ceiling, limit+limit/usedSlackDivisor, n)
+		raise(&t.floor, limit+limit/footprintSlackDivisor, n)
 	}
 }
 
 // raise atomically sets bound to max(bound, least)+n.
-func lift(bound *atomic.Int64, least, n int64) {
+func raise(bound *atomic.Int64, least, n int64) {
 	for {
 		was := bound.Load()
 		if bound.CompareAndSwap(was, max(was, least)+n) {
@@ -53,15 +53,15 @@ func lift(bound *atomic.Int64, least, n int64) {
 
 // updateCeiling lowers the ceiling to the current usage plus headroom for writes, and removes it once usage is back
 // within bounds. compacted means that there is nothing left to compact.
-func (q *squeeze) settle(ks *store.Keyspace, limit int64, tidy bool) {
-	if was := q.lid.Load(); was != 0 {
-		lid := int64(0)
-		if limit > 0 && ks.OverMemory(limit+limit/usedShare) {
-			lid = min(was, ks.MemoryUsed()+max(limit/usedShare, q.wanted()))
+func (t *throttle) updateCeiling(ks *store.Keyspace, limit int64, compacted bool) {
+	if was := t.ceiling.Load(); was != 0 {
+		ceiling := int64(0)
+		if limit > 0 && ks.OverMemory(limit+limit/usedSlackDivisor) {
+			ceiling = min(was, ks.MemoryUsed()+max(limit/usedSlackDivisor, t.neededBytes()))
 		}
-		q.lid.CompareAndSwap(was, lid) // if a write raced with this, the next call retries
+		t.ceiling.CompareAndSwap(was, ceiling) // if a write raced with this, the next call retries
 	}
-	if was := q.floor.Load(); tidy && footprint(ks) < was {
-		q.floor.CompareAndSwap(was, footprint(ks))
+	if was := t.floor.Load(); compacted && footprint(ks) < was {
+		t.floor.CompareAndSwap(was, footprint(ks))
 	}
 }

@@ -12,7 +12,7 @@ import (
 type takenKept struct{ ks *store.Keyspace }
 
 func (*takenKept) Effect(uint16, int, [][]byte) {}
-func (s *takenKept) MayDrop(slot uint16) bool   { return !s.ks.Keeps(slot) }
+func (s *takenKept) MayDrop(slot uint16) bool   { return !s.ks.CleanupBlocked(slot) }
 
 // TestRemoteEvictionBetweenTransactions checks that a request for an always-locked slot is deferred to its cleanup.
 func TestReliefBetweenTransactions(t *testing.T) {
@@ -28,16 +28,16 @@ func TestReliefBetweenTransactions(t *testing.T) {
 	for i := range keys {
 		k.fill(slot, i, 1000)
 	}
-	ks.Take(slot)
+	ks.TxnLock(slot)
 	for range 100 { // on a busy machine, the request may time out before the cleanup
-		reply, err := k.Relieve(m.Nodes[1].ID, &ReliefRequest{Even: 10_000, Now: time.Now().UnixMilli(), Policy: "allkeys-random"})
+		reply, err := k.HandleRemoteEviction(m.Nodes[1].ID, &RemoteEvictionRequest{Even: 10_000, Now: time.Now().UnixMilli(), Policy: "allkeys-random"})
 		if err != nil || reply.Freed != 0 || !reply.More || ks.Keys() != keys {
 			t.Fatalf("while the slot is locked: %+v, %v, and %d keys are left", reply, err, ks.Keys())
 		}
-		if !ks.LendIfMissed(slot) {
+		if !ks.BeginCleanup(slot) {
 			t.Fatal("no cleanup is pending")
 		}
-		ks.EndLoan(slot, k.CatchUp(slot))
+		ks.EndCleanup(slot, k.CleanUpSlot(slot))
 		if ks.Keys() < keys {
 			break
 		}

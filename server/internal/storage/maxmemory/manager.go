@@ -23,26 +23,26 @@ type Options struct {
 
 	// Map returns the cluster map that replication currently uses (nil if none) and this node's index. PrimarySlots
 	// returns a filter for the node's primary slots in that map. Changes to other slots would not be replicated.
-	Map func() (m *ring.Map, self ring.Index)
-	Own func() func(slot uint16) bool
+	Map          func() (m *ring.Map, self ring.Index)
+	PrimarySlots func() func(slot uint16) bool
 
 	Retry func() // retries the writes that wait for memory
 
 	// RequestEviction calls [Manager.HandleRemoteEviction] on another node. nil disables remote eviction.
-	Ask func(ctx context.Context, to ring.NodeID, req ReliefRequest) (ReliefReply, error)
+	RequestEviction func(ctx context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error)
 }
 
 // Manager enforces the memory limit of one node.
-type Keeper struct {
-	opt     Options
-	relief  relief
-	squeeze squeeze
-	tidying tidying
+type Manager struct {
+	opt       Options
+	remote    remoteEviction
+	throttle  throttle
+	reclaimer reclaimer
 }
 
 // New returns a Manager. It starts no goroutines.
-func New(opt Options) *Keeper {
-	return &Keeper{opt: opt, relief: relief{wake: make(chan struct{}, 1)}, squeeze: squeeze{wake: make(chan struct{}, 1)}}
+func New(opt Options) *Manager {
+	return &Manager{opt: opt, remote: remoteEviction{wake: make(chan struct{}, 1)}, throttle: throttle{wake: make(chan struct{}, 1)}}
 }
 
 // SliceBudget is how long a slice of background work takes.
@@ -50,19 +50,19 @@ const SliceBudget = time.Millisecond
 
 // Slice expires and evicts keys for about SliceBudget, and reports whether work remains. It brings memory back under
 // the limit even without writes, for example after the limit is lowered.
-func (k *Keeper) Slice(now int64) (more bool) {
-	if !k.opt.Leased() {
+func (mgr *Manager) Slice(now int64) (more bool) {
+	if !mgr.opt.Leased() {
 		return false
 	}
-	own := k.opt.Own()
-	_, more = k.opt.Keyspace.ExpireSlice(now, SliceBudget, own)
-	return k.opt.Keyspace.Evict(now, k.opt.Limit(), command.EvictBudget, own) == store.EvictMore || more
+	own := mgr.opt.PrimarySlots()
+	_, more = mgr.opt.Keyspace.ExpireSlice(now, SliceBudget, own)
+	return mgr.opt.Keyspace.Evict(now, mgr.opt.Limit(), command.EvictBudget, own) == store.EvictMore || more
 }
 
 // Reclaim frees unused memory for about SliceBudget, and reports whether work remains. moving means slots are moving.
-func (k *Keeper) Tidy(moving bool) (more bool) {
-	more = k.tidying.slice(k.opt.Keyspace, moving, clock.Mono())
-	k.squeeze.settle(k.opt.Keyspace, k.opt.Limit(), !more)
+func (mgr *Manager) Reclaim(moving bool) (more bool) {
+	more = mgr.reclaimer.slice(mgr.opt.Keyspace, moving, clock.Mono())
+	mgr.throttle.updateCeiling(mgr.opt.Keyspace, mgr.opt.Limit(), !more)
 	return more
 }
 
@@ -70,17 +70,17 @@ func (k *Keeper) Tidy(moving bool) (more bool) {
 const movingPause = time.Second
 
 // reclaimer is the state of Reclaim.
-type tidying struct {
+type reclaimer struct {
 	at   time.Duration // monotonic time of the last full slice
 	more bool          // that slice left work to do
 }
 
 // slice implements Reclaim. While slots move it mostly just frees dropped data, whose memory incoming slots may need.
 // Compaction would only have to be repeated.
-func (t *tidying) slice(ks *store.Keyspace, moving bool, now time.Duration) (more bool) {
-	if moving && now-t.at < movingPause {
-		return ks.ReleaseSlice(SliceBudget) || t.more
+func (r *reclaimer) slice(ks *store.Keyspace, moving bool, now time.Duration) (more bool) {
+	if moving && now-r.at < movingPause {
+		return ks.ReleaseSlice(SliceBudget) || r.more
 	}
-	t.at, t.more = now, ks.TidySlice(SliceBudget)
-	return t.more
+	r.at, r.more = now, ks.LazyMaintainSlice(SliceBudget)
+	return r.more
 }

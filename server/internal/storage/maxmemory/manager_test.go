@@ -9,7 +9,7 @@ import (
 )
 
 // newTestManager returns the Manager of the first of two nodes. It is primary of the even slots, and replicates slot 1.
-func startKeeper(tb testing.TB, limit *int64, p store.Policy) *Keeper {
+func startKeeper(tb testing.TB, limit *int64, p store.Policy) *Manager {
 	tb.Helper()
 	ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})
 	tb.Cleanup(ks.Close)
@@ -25,14 +25,14 @@ func startKeeper(tb testing.TB, limit *int64, p store.Policy) *Keeper {
 	m.Slots[1].Replicas[0], m.Slots[1].ReplicaCount = 0, 1
 	return New(Options{
 		Keyspace: ks, Limit: func() int64 { return *limit }, Leased: func() bool { return true }, Retry: func() {},
-		Map: func() (*ring.Map, ring.Index) { return m, 0 },
-		Own: func() func(uint16) bool { return func(slot uint16) bool { return m.Slots[slot].Primary == 0 } },
+		Map:          func() (*ring.Map, ring.Index) { return m, 0 },
+		PrimarySlots: func() func(uint16) bool { return func(slot uint16) bool { return m.Slots[slot].Primary == 0 } },
 	})
 }
 
 // fill sets a key to size zero bytes.
-func (k *Keeper) fill(slot uint16, key, size int) {
-	ks := k.opt.Keyspace
+func (mgr *Manager) fill(slot uint16, key, size int) {
+	ks := mgr.opt.Keyspace
 	ks.LockSlot(slot)
 	defer ks.UnlockSlot(slot)
 	ks.Set(ks.Ref(slot, 0, fmt.Append(nil, key)), store.Item{}, make([]byte, size), 0, 1)

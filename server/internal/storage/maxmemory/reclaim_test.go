@@ -22,7 +22,7 @@ func TestReleaseWhileSlotsMove(t *testing.T) {
 	if ks.Memory().Pending == 0 {
 		t.Fatal("all is released at once")
 	}
-	tidy := tidying{at: now}
+	tidy := reclaimer{at: now}
 	for tidy.slice(ks, true, now) {
 		continue
 	}

@@ -22,7 +22,7 @@ import (
 // Rejected: ranking keys on the replica, because it does not see the reads that the primary serves.
 
 // RemoteEvictionRequest is the wire form of [store.RemoteEviction].
-type ReliefRequest struct {
+type RemoteEvictionRequest struct {
 	Older  int64  `json:"older"` // bytes
 	Even   int64  `json:"even"`  // bytes
 	Rank   int64  `json:"rank"`
@@ -31,62 +31,62 @@ type ReliefRequest struct {
 }
 
 // RemoteEvictionReply is a primary's response to a [RemoteEvictionRequest].
-type ReliefReply struct {
-	Freed int64 `json:"freed"` // bytes
-	Older int64 `json:"older"` // the part of Freed from keys colder than the requester's
-	More  bool  `json:"more"`  // another request may free more
-	Room  bool  `json:"room"`  // the primary has no need to evict for itself
+type RemoteEvictionReply struct {
+	Freed       int64 `json:"freed"` // bytes
+	Older       int64 `json:"older"` // the part of Freed from keys colder than the requester's
+	More        bool  `json:"more"`  // another request may free more
+	HasCapacity bool  `json:"room"`  // the primary has no need to evict for itself
 }
 
 const (
-	reliefEvery   = 100 * time.Millisecond // between rounds while little needs freeing
-	reliefPause   = 5 * time.Millisecond   // between rounds while primaries would not evict enough unasked
-	reliefBudget  = 3 * time.Millisecond   // time that a primary spends on one request
-	reliefTimeout = 500 * time.Millisecond // per request
-	reliefAsked   = 8                      // primaries per round, chosen round-robin
-	reliefMargin  = 32                     // keep at most 1/32 of the limit free
-	reliefLeast   = 4 << 10                // bytes evicted per round that warrant the busy interval
-	reliefExcess  = 64                     // so does usage more than 1/64 over the limit
-	reliefRoom    = 16                     // a node with 1/16 of its limit free need not evict
-	reliefShares  = 500 * time.Millisecond // how long per-primary sizes are cached
+	remoteIdleInterval = 100 * time.Millisecond // between rounds while little needs freeing
+	remoteBusyInterval = 5 * time.Millisecond   // between rounds while primaries would not evict enough unasked
+	remoteBudget       = 3 * time.Millisecond   // time that a primary spends on one request
+	remoteTimeout      = 500 * time.Millisecond // per request
+	remoteFanout       = 8                      // primaries per round, chosen round-robin
+	headroomDivisor    = 32                     // keep at most 1/32 of the limit free
+	minBusyFlow        = 4 << 10                // bytes evicted per round that warrant the busy interval
+	excessDivisor      = 64                     // so does usage more than 1/64 over the limit
+	capacityDivisor    = 16                     // a node with 1/16 of its limit free need not evict
+	sizesMaxAge        = 500 * time.Millisecond // how long per-primary sizes are cached
 )
 
-var errRelief = errors.New("server: malformed request for relief")
+var errMalformedRequest = errors.New("server: malformed request for relief")
 
 // Values of remoteEviction.state.
 const (
-	reliefUnknown int32 = iota // no request was sent since memory was last within the limit
-	reliefComes
-	reliefNone // the last round freed nothing
+	remoteUnknown int32 = iota // no request was sent since memory was last within the limit
+	remoteFreeing
+	remoteExhausted // the last round freed nothing
 )
 
 // remoteEviction is the state of remote eviction. Only RunRemoteEviction's goroutine uses the non-atomic fields.
-type relief struct {
-	state atomic.Int32
-	wake  chan struct{}
-	owed  atomic.Pointer[owedRelief] // from the latest requester, or nil
+type remoteEviction struct {
+	state    atomic.Int32
+	wake     chan struct{}
+	deferred atomic.Pointer[deferredEviction] // from the latest requester, or nil
 
-	shed    int64 // Keyspace.EvictedBytes at the last round
-	freed   int64 // bytes that primaries freed in the last round
-	flow    int64 // decaying maximum of the bytes evicted per round
-	uneven  bool  // in the last round, primaries had colder keys or spare capacity
-	holders []holder
-	copies  int64 // sum over primaries
-	summed  time.Time
-	epoch   uint64 // epoch of the map that primaries was computed from
-	next    int    // index of the primary to ask next
+	evicted      int64 // Keyspace.EvictedBytes at the last round
+	freed        int64 // bytes that primaries freed in the last round
+	flow         int64 // decaying maximum of the bytes evicted per round
+	uneven       bool  // in the last round, primaries had colder keys or spare capacity
+	primaries    []primaryUsage
+	replicaBytes int64 // sum over primaries
+	summed       time.Time
+	epoch        uint64 // epoch of the map that primaries was computed from
+	next         int    // index of the primary to ask next
 }
 
 // primaryUsage is the size of the data that this node replicates from one primary.
-type holder struct {
+type primaryUsage struct {
 	id    ring.NodeID
 	bytes int64
 }
 
 // RemoteMayFree wakes remote eviction, and reports whether it may free memory. If so, writes are not refused yet.
-func (k *Keeper) Relieved() bool {
-	r := &k.relief
-	if p, _ := k.opt.Keyspace.Eviction(); k.opt.Ask == nil || p == store.NoEviction {
+func (mgr *Manager) RemoteMayFree() bool {
+	r := &mgr.remote
+	if p, _ := mgr.opt.Keyspace.Eviction(); mgr.opt.RequestEviction == nil || p == store.NoEviction {
 		return false
 	}
 	select {
@@ -94,12 +94,12 @@ func (k *Keeper) Relieved() bool {
 	default:
 	}
 	switch r.state.Load() {
-	case reliefComes:
+	case remoteFreeing:
 		return true
-	case reliefNone:
+	case remoteExhausted:
 		return false
 	}
-	m, self := k.opt.Map()
+	m, self := mgr.opt.Map()
 	if m == nil || self == ring.None {
 		return false
 	}
@@ -112,13 +112,13 @@ func (k *Keeper) Relieved() bool {
 }
 
 // RunRemoteEviction sends eviction requests to primaries as needed, until ctx is done.
-func (k *Keeper) AskOthers(ctx context.Context) {
-	if k.opt.Ask == nil {
+func (mgr *Manager) RunRemoteEviction(ctx context.Context) {
+	if mgr.opt.RequestEviction == nil {
 		return
 	}
 	rounds := make(chan struct{}, 1)
-	defer clock.Regularly(reliefEvery, func() {
-		if p, _ := k.opt.Keyspace.Eviction(); (k.opt.Limit() <= 0 || p == store.NoEviction) && k.relief.state.Load() == reliefUnknown {
+	defer clock.Regularly(remoteIdleInterval, func() {
+		if p, _ := mgr.opt.Keyspace.Eviction(); (mgr.opt.Limit() <= 0 || p == store.NoEviction) && mgr.remote.state.Load() == remoteUnknown {
 			return
 		}
 		select {
@@ -131,95 +131,97 @@ func (k *Keeper) AskOthers(ctx context.Context) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(reliefPause):
+			case <-time.After(remoteBusyInterval):
 			}
 		} else {
 			select {
 			case <-ctx.Done():
 				return
 			case <-rounds:
-			case <-k.relief.wake:
+			case <-mgr.remote.wake:
 				soon = true // wait briefly, so that one round serves many writes
 				continue
 			}
 		}
-		soon = k.askRound(ctx)
+		soon = mgr.requestRound(ctx)
 	}
 }
 
 // requestRound sends one round of requests, and reports whether the next should follow soon: while primaries have
 // colder keys, or would not evict on their own. Otherwise an occasional round is enough to keep the shares even.
-func (k *Keeper) askRound(ctx context.Context) (soon bool) {
-	r, ks, limit := &k.relief, k.opt.Keyspace, k.opt.Limit()
+func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
+	r, ks, limit := &mgr.remote, mgr.opt.Keyspace, mgr.opt.Limit()
 	p, _ := ks.Eviction()
-	shed := ks.Shed()
-	gone := shed - r.shed + r.freed
-	r.shed, r.freed = shed, 0
+	evicted := ks.EvictedBytes()
+	gone := evicted - r.evicted + r.freed
+	r.evicted, r.freed = evicted, 0
 	r.flow = max(gone, r.flow*7/8)
 	if limit <= 0 || p == store.NoEviction {
-		r.state.Store(reliefUnknown) // earlier replies say nothing about a future limit or policy
+		r.state.Store(remoteUnknown) // earlier replies say nothing about a future limit or policy
 		return false
 	}
-	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/reliefMargin), min(k.squeeze.wanted(), limit/2))
+	need := ks.MemoryUsed() - limit + max(min(2*r.flow, limit/headroomDivisor), min(mgr.throttle.neededBytes(), limit/2))
 	if need <= 0 {
-		r.state.Store(reliefUnknown)
-		return r.uneven && r.flow > reliefLeast
+		r.state.Store(remoteUnknown)
+		return r.uneven && r.flow > minBusyFlow
 	}
-	asked, sum := k.choose()
+	asked, sum := mgr.nextPrimaries()
 	if sum == 0 {
-		r.state.Store(reliefNone)
+		r.state.Store(remoteExhausted)
 		return false
 	}
 	now := time.Now().UnixMilli()
-	req := ReliefRequest{Rank: ks.LeastUsed(now, k.opt.Own()), Now: now, Policy: p.String()}
+	req := RemoteEvictionRequest{Rank: ks.NextVictimRank(now, mgr.opt.PrimarySlots()), Now: now, Policy: p.String()}
 	used := ks.MemoryUsed()
 	goes := need
 	if r.uneven {
 		goes = max(gone, need)
 	}
-	even := float64(goes) * float64(r.copies) / float64(max(r.copies, used))
-	got := k.askAll(ctx, asked, func(h holder) ReliefRequest {
+	even := float64(goes) * float64(r.replicaBytes) / float64(max(r.replicaBytes, used))
+	got := mgr.requestAll(ctx, asked, func(h primaryUsage) RemoteEvictionRequest {
 		req, share := req, float64(h.bytes)/float64(sum)
 		req.Older, req.Even = int64(float64(need)*share)+1, int64(even*share)
 		return req
 	})
-	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.Room
+	r.freed, r.uneven = got.Freed, got.Older >= need/2 || got.HasCapacity
 	if got.Freed > 0 || got.More {
-		r.state.Store(reliefComes)
-		return r.uneven || got.Freed == 0 || used > limit+limit/reliefExcess
+		r.state.Store(remoteFreeing)
+		return r.uneven || got.Freed == 0 || used > limit+limit/excessDivisor
 	}
-	r.state.Store(reliefNone)
+	r.state.Store(remoteExhausted)
 	return false
 }
 
-// askAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.
-func (k *Keeper) askAll(ctx context.Context, asked []holder, req func(holder) ReliefRequest) (sum ReliefReply) {
-	ask := func(ctx context.Context, h holder) (ReliefReply, error) { return k.opt.Ask(ctx, h.id, req(h)) }
-	rpc.Broadcast(ctx, asked, rpc.Limits{Timeout: reliefTimeout}, ask, func(_ int, reply ReliefReply, err error) {
+// requestAll asks the given primaries in parallel, and sums their replies. It calls req concurrently.
+func (mgr *Manager) requestAll(ctx context.Context, asked []primaryUsage, req func(primaryUsage) RemoteEvictionRequest) (sum RemoteEvictionReply) {
+	ask := func(ctx context.Context, h primaryUsage) (RemoteEvictionReply, error) {
+		return mgr.opt.RequestEviction(ctx, h.id, req(h))
+	}
+	rpc.Broadcast(ctx, asked, rpc.Limits{Timeout: remoteTimeout}, ask, func(_ int, reply RemoteEvictionReply, err error) {
 		if err != nil {
 			return // a node that does not answer frees nothing
 		}
 		sum.Freed += max(0, reply.Freed)
 		sum.Older += max(0, reply.Older)
 		sum.More = sum.More || reply.More
-		sum.Room = sum.Room || reply.Room
+		sum.HasCapacity = sum.HasCapacity || reply.HasCapacity
 	})
 	return sum
 }
 
 // nextPrimaries returns the primaries to ask in this round, and the total size of their data on this node.
-func (k *Keeper) choose() (asked []holder, sum int64) {
-	r := &k.relief
-	m, self := k.opt.Map()
+func (mgr *Manager) nextPrimaries() (asked []primaryUsage, sum int64) {
+	r := &mgr.remote
+	m, self := mgr.opt.Map()
 	if m == nil || self == ring.None {
 		return nil, 0
 	}
-	if m.Epoch != r.epoch || time.Since(r.summed) > reliefShares {
+	if m.Epoch != r.epoch || time.Since(r.summed) > sizesMaxAge {
 		r.epoch, r.summed = m.Epoch, time.Now()
-		r.weigh(m, self, k.opt.Keyspace.SlotSizes())
+		r.sumByPrimary(m, self, mgr.opt.Keyspace.SlotSizes())
 	}
-	for range min(reliefAsked, len(r.holders)) {
-		h := r.holders[r.next%len(r.holders)]
+	for range min(remoteFanout, len(r.primaries)) {
+		h := r.primaries[r.next%len(r.primaries)]
 		r.next++
 		asked = append(asked, h)
 		sum += h.bytes
@@ -228,53 +230,53 @@ func (k *Keeper) choose() (asked []holder, sum int64) {
 }
 
 // sumByPrimary recomputes the size of this node's replica data per primary.
-func (r *relief) weigh(m *ring.Map, self ring.Index, sizes *[store.Slots]store.SlotSize) {
+func (r *remoteEviction) sumByPrimary(m *ring.Map, self ring.Index, sizes *[store.Slots]store.SlotSize) {
 	bytes := make([]int64, len(m.Nodes))
 	for slot := range m.Slots {
 		if e := &m.Slots[slot]; e.Primary != ring.None && e.Primary != self && e.ReplicaAt(self) >= 0 {
 			bytes[e.Primary] += sizes[slot].Bytes
 		}
 	}
-	r.holders, r.copies = r.holders[:0], 0
+	r.primaries, r.replicaBytes = r.primaries[:0], 0
 	for i, n := range bytes {
 		if n > 0 {
-			r.holders = append(r.holders, holder{m.Nodes[i].ID, n})
-			r.copies += n
+			r.primaries = append(r.primaries, primaryUsage{m.Nodes[i].ID, n})
+			r.replicaBytes += n
 		}
 	}
 }
 
 // parse validates and converts a request from another node.
-func (req *ReliefRequest) read() (r store.Relief, err error) {
+func (req *RemoteEvictionRequest) parse() (r store.RemoteEviction, err error) {
 	p, err := store.ParsePolicy(req.Policy)
 	if err != nil || req.Older < 0 || req.Even < 0 || req.Now < 0 {
-		return r, fmt.Errorf("%w: %d and %d bytes, at %d, policy %.32q", errRelief, req.Older, req.Even, req.Now, req.Policy)
+		return r, fmt.Errorf("%w: %d and %d bytes, at %d, policy %.32q", errMalformedRequest, req.Older, req.Even, req.Now, req.Policy)
 	}
-	return store.Relief{Older: req.Older, Even: req.Even, Rank: req.Rank, Now: req.Now, By: p}, nil
+	return store.RemoteEviction{Older: req.Older, Even: req.Even, Rank: req.Rank, Now: req.Now, Policy: p}, nil
 }
 
 // HandleRemoteEviction evicts keys, as requested, from the slots that node from replicates.
-func (k *Keeper) Relieve(from ring.NodeID, req *ReliefRequest) (ReliefReply, error) {
-	r, err := req.read()
+func (mgr *Manager) HandleRemoteEviction(from ring.NodeID, req *RemoteEvictionRequest) (RemoteEvictionReply, error) {
+	r, err := req.parse()
 	if err != nil {
-		return ReliefReply{}, err
+		return RemoteEvictionReply{}, err
 	}
-	m, self := k.opt.Map()
-	if !k.opt.Leased() || m == nil || self == ring.None {
-		return ReliefReply{}, nil
+	m, self := mgr.opt.Map()
+	if !mgr.opt.Leased() || m == nil || self == ring.None {
+		return RemoteEvictionReply{}, nil
 	}
-	r.Asker = string(from)
-	at, own := m.IndexOf(from), k.opt.Own()
+	r.Requester = string(from)
+	at, own := m.IndexOf(from), mgr.opt.PrimarySlots()
 	if at == ring.None {
-		return ReliefReply{}, nil
+		return RemoteEvictionReply{}, nil
 	}
-	ks, limit := k.opt.Keyspace, k.opt.Limit()
-	room := limit <= 0 || ks.MemoryUsed() < limit-limit/reliefRoom
-	copied := func(slot uint16) bool { return own(slot) && m.Slots[slot].ReplicaAt(at) >= 0 }
-	misses := ks.Misses()
-	got := ks.Relieve(time.Now().UnixMilli(), &r, reliefBudget, copied)
-	if ks.Misses() != misses && k.owe(r, got, copied) {
+	ks, limit := mgr.opt.Keyspace, mgr.opt.Limit()
+	hasCapacity := limit <= 0 || ks.MemoryUsed() < limit-limit/capacityDivisor
+	replicated := func(slot uint16) bool { return own(slot) && m.Slots[slot].ReplicaAt(at) >= 0 }
+	misses := ks.CleanupSkips()
+	got := ks.EvictForReplica(time.Now().UnixMilli(), &r, remoteBudget, replicated)
+	if ks.CleanupSkips() != misses && mgr.deferEviction(r, got, replicated) {
 		got.More = true
 	}
-	return ReliefReply{Freed: got.Freed, Older: got.Older, More: got.More, Room: room}, nil
+	return RemoteEvictionReply{Freed: got.Freed, Older: got.Older, More: got.More, HasCapacity: hasCapacity}, nil
 }

@@ -20,24 +20,24 @@ func TestAsksForRelief(t *testing.T) {
 			k.fill(1, i, 1000)
 		}
 		over := k.opt.Keyspace.MemoryUsed() - limit
-		var got ReliefRequest
-		var reply ReliefReply
-		k.opt.Ask = func(_ context.Context, to ring.NodeID, req ReliefRequest) (ReliefReply, error) {
+		var got RemoteEvictionRequest
+		var reply RemoteEvictionReply
+		k.opt.RequestEviction = func(_ context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error) {
 			if m, _ := k.opt.Map(); to != m.Nodes[1].ID {
 				t.Errorf("%v: %s was asked", p, to)
 			}
 			got = req
 			return reply, nil
 		}
-		if !k.Relieved() {
+		if !k.RemoteMayFree() {
 			t.Errorf("%v: a write is refused before anybody was asked", p)
 		}
 		reply.Freed = 1000
-		if soon := k.askRound(t.Context()); !soon || !k.Relieved() || got.Older < over || got.Even < over || got.Policy != p.String() {
-			t.Errorf("%v: %+v was asked for, %d bytes are too much; writes are refused: %v", p, got, over, !k.Relieved())
+		if soon := k.requestRound(t.Context()); !soon || !k.RemoteMayFree() || got.Older < over || got.Even < over || got.Policy != p.String() {
+			t.Errorf("%v: %+v was asked for, %d bytes are too much; writes are refused: %v", p, got, over, !k.RemoteMayFree())
 		}
 		reply.Freed = 0
-		if k.askRound(t.Context()); k.Relieved() {
+		if k.requestRound(t.Context()); k.RemoteMayFree() {
 			t.Errorf("%v: writes wait for a node that freed nothing", p)
 		}
 	}
@@ -52,14 +52,14 @@ func TestReliefAfterALimitIsSet(t *testing.T) {
 	}{{0, store.VolatileLRU}, {1, store.NoEviction}} {
 		limit := c.limit
 		k := startKeeper(t, &limit, c.policy)
-		k.opt.Ask = func(context.Context, ring.NodeID, ReliefRequest) (ReliefReply, error) {
+		k.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
 			t.Errorf("limit %d, %v: somebody was asked", c.limit, c.policy)
-			return ReliefReply{}, nil
+			return RemoteEvictionReply{}, nil
 		}
-		k.askRound(t.Context())
+		k.requestRound(t.Context())
 		limit = 1
 		k.opt.Keyspace.SetEviction(store.VolatileLRU, 5)
-		if !k.Relieved() {
+		if !k.RemoteMayFree() {
 			t.Errorf("limit %d, %v: the first write after that is refused before anybody was asked", c.limit, c.policy)
 		}
 	}
@@ -70,21 +70,23 @@ func TestReliefAfterALimitIsSet(t *testing.T) {
 func TestReliefIsSeldomAskedFor(t *testing.T) {
 	limit := int64(100_000)
 	for _, c := range []struct {
-		reply ReliefReply
+		reply RemoteEvictionReply
 		soon  bool
 	}{
-		{ReliefReply{Freed: 5000}, false},
-		{ReliefReply{Freed: 5000, Older: 5000}, true},
-		{ReliefReply{Freed: 5000, Room: true}, true},
-		{ReliefReply{More: true}, true},
-		{ReliefReply{}, false},
+		{RemoteEvictionReply{Freed: 5000}, false},
+		{RemoteEvictionReply{Freed: 5000, Older: 5000}, true},
+		{RemoteEvictionReply{Freed: 5000, HasCapacity: true}, true},
+		{RemoteEvictionReply{More: true}, true},
+		{RemoteEvictionReply{}, false},
 	} {
 		k := startKeeper(t, &limit, store.AllKeysLRU)
 		for i := 0; k.opt.Keyspace.MemoryUsed() < limit; i++ {
 			k.fill(uint16(i%2), i, 100)
 		}
-		k.opt.Ask = func(context.Context, ring.NodeID, ReliefRequest) (ReliefReply, error) { return c.reply, nil }
-		if soon := k.askRound(t.Context()); soon != c.soon {
+		k.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
+			return c.reply, nil
+		}
+		if soon := k.requestRound(t.Context()); soon != c.soon {
 			t.Errorf("after %+v the next request comes soon: %v", c.reply, soon)
 		}
 	}
@@ -96,22 +98,22 @@ func FuzzReliefRequest(f *testing.F) {
 	f.Add([]byte(`{"older":9223372036854775807,"rank":9223372036854775807,"policy":"allkeys-lfu"}`))
 	f.Add([]byte(`{"older":-1,"rank":-9223372036854775808,"now":-1,"policy":"lru"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var req ReliefRequest
+		var req RemoteEvictionRequest
 		if json.Unmarshal(body, &req) != nil {
 			return
 		}
-		r, err := req.read()
+		r, err := req.parse()
 		if err != nil {
 			return
 		}
 		ks := store.New(store.Options{Hash: func(key []byte) uint64 { return uint64(len(key)) << 60 }})
 		defer ks.Close()
-		ks.SetEviction(r.By, 5)
+		ks.SetEviction(r.Policy, 5)
 		for i := range 10 {
 			ks.Set(ks.Ref(uint16(i), 0, fmt.Append(nil, i)), store.Item{}, body, 0, 1)
 		}
 		before := ks.MemoryUsed()
-		freed := ks.Relieve(2, &r, reliefBudget, nil).Freed
+		freed := ks.EvictForReplica(2, &r, remoteBudget, nil).Freed
 		if freed < 0 || freed > 2*before || freed == 0 && ks.Keys() != 10 {
 			t.Errorf("%d bytes freed of %d, %d keys left", freed, before, ks.Keys())
 		}

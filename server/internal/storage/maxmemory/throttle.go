@@ -16,134 +16,138 @@ import (
 //   - Always admitting small writes: with 16 KB values, a write evicts less in its time budget than it adds.
 //   - Letting writers evict in turns of a few milliseconds: memory still grew to 1.5 times the limit.
 //   - Evicting whole pages: a page holds keys of all ages.
-type squeeze struct {
-	wake    chan struct{}
-	waiting atomic.Bool  // writes are held
-	need    atomic.Int64 // size of the largest held write
-	floor   atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
-	vain    atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
-	gave    atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
-	lid     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
+type throttle struct {
+	wake        chan struct{}
+	waiting     atomic.Bool  // writes are held
+	need        atomic.Int64 // size of the largest held write
+	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
+	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
+	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
+	ceiling     atomic.Int64 // temporary limit in bytes (see ceiling.go); 0 = none
 }
 
 const (
-	usedShare = 20      // key memory may exceed the limit by 1/20
-	pageShare = 12      // the footprint by 1/12, as some fragmentation is unavoidable
-	pageSpare = 4 << 20 // bytes that the footprint may grow before it is compacted again
+	usedSlackDivisor      = 20      // key memory may exceed the limit by 1/20
+	footprintSlackDivisor = 12      // the footprint by 1/12, as some fragmentation is unavoidable
+	footprintSlack        = 4 << 20 // bytes that the footprint may grow before it is compacted again
 
-	squeezeFor = 20 * time.Millisecond // then other background work gets a turn
-	vainFor    = 10 * time.Millisecond
+	freeMemoryBudget = 20 * time.Millisecond // then other background work gets a turn
+	bypassDuration   = 10 * time.Millisecond
 )
 
 // MustWait reports whether a write of n bytes must wait for memory to be freed.
-func (k *Keeper) MustWait(limit, n int64) bool { return k.squeeze.holds(k.opt.Keyspace, limit, n) }
+func (mgr *Manager) MustWait(limit, n int64) bool {
+	return mgr.throttle.mustWait(mgr.opt.Keyspace, limit, n)
+}
 
 // LacksCapacity reports whether a write of n bytes still does not fit after being held.
-func (k *Keeper) LacksRoom(limit, n int64) bool {
-	return k.squeeze.over(k.opt.Keyspace, limit, min(n, limit/2))
+func (mgr *Manager) LacksCapacity(limit, n int64) bool {
+	return mgr.throttle.over(mgr.opt.Keyspace, limit, min(n, limit/2))
 }
 
 // MarkFreed records that memory was freed for held writes at the monotonic time at.
-func (k *Keeper) Freed(at time.Duration) { k.squeeze.gave.Store(int64(at)) }
+func (mgr *Manager) MarkFreed(at time.Duration) { mgr.throttle.lastFreed.Store(int64(at)) }
 
 // FreedSince reports whether memory was freed for held writes after the monotonic time from.
-func (k *Keeper) FreedSince(from time.Duration) bool {
-	gave := time.Duration(k.squeeze.gave.Load())
-	return gave > 0 && gave > from
+func (mgr *Manager) FreedSince(from time.Duration) bool {
+	freed := time.Duration(mgr.throttle.lastFreed.Load())
+	return freed > 0 && freed > from
 }
 
 // LimitLowered must be called after maxmemory is lowered.
-func (k *Keeper) LimitLowered() { k.squeeze.lowered(k.opt.Keyspace) }
+func (mgr *Manager) LimitLowered() { mgr.throttle.limitLowered(mgr.opt.Keyspace) }
 
 // ReplicaDataAdded must be called after n bytes of replica data have arrived.
-func (k *Keeper) CopiesCame(n int64) { k.squeeze.came(k.opt.Keyspace, k.opt.Limit(), n) }
+func (mgr *Manager) ReplicaDataAdded(n int64) {
+	mgr.throttle.replicaDataAdded(mgr.opt.Keyspace, mgr.opt.Limit(), n)
+}
 
-func (q *squeeze) holds(ks *store.Keyspace, limit, n int64) bool {
+func (t *throttle) mustWait(ks *store.Keyspace, limit, n int64) bool {
 	n = min(n, limit/2)
-	if !q.over(ks, limit, n) || time.Duration(q.vain.Load()) > clock.Mono() {
+	if !t.over(ks, limit, n) || time.Duration(t.bypassUntil.Load()) > clock.Mono() {
 		return false
 	}
 	if p, _ := ks.Eviction(); p == store.NoEviction && ks.OverMemory(limit) {
 		return false // the write is refused instead
 	}
-	if q.passes(ks, limit, n) {
+	if t.tryAdmit(ks, limit, n) {
 		return false
 	}
-	for was := q.need.Load(); n > was && !q.need.CompareAndSwap(was, n); {
-		was = q.need.Load()
+	for was := t.need.Load(); n > was && !t.need.CompareAndSwap(was, n); {
+		was = t.need.Load()
 	}
-	q.waiting.Store(true)
+	t.waiting.Store(true)
 	select {
-	case q.wake <- struct{}{}:
+	case t.wake <- struct{}{}:
 	default:
 	}
 	return true
 }
 
 // neededBytes returns the size of the largest held write, or 0.
-func (q *squeeze) wanted() int64 {
-	if !q.waiting.Load() {
+func (t *throttle) neededBytes() int64 {
+	if !t.waiting.Load() {
 		return 0
 	}
-	return q.need.Load()
+	return t.need.Load()
 }
 
 // over reports whether n bytes more would take memory too far beyond the limit.
-func (q *squeeze) over(ks *store.Keyspace, limit, n int64) bool {
-	return ks.OverMemory(limit+limit/usedShare-n) || q.overPages(ks, limit, n)
+func (t *throttle) over(ks *store.Keyspace, limit, n int64) bool {
+	return ks.OverMemory(limit+limit/usedSlackDivisor-n) || t.overFootprint(ks, limit, n)
 }
 
 // footprint returns the resident key memory. It excludes staged values, which count once they are stored under a key.
-func footprint(ks *store.Keyspace) int64 { return ks.Footprint() - ks.DraftBytes() }
+func footprint(ks *store.Keyspace) int64 { return ks.Footprint() - ks.StagedBytes() }
 
-func (q *squeeze) overPages(ks *store.Keyspace, limit, n int64) bool {
-	return footprint(ks)+n > max(limit+limit/pageShare, q.floor.Load()+pageSpare)
+func (t *throttle) overFootprint(ks *store.Keyspace, limit, n int64) bool {
+	return footprint(ks)+n > max(limit+limit/footprintSlackDivisor, t.floor.Load()+footprintSlack)
 }
 
 // MemoryNeeded returns a channel that signals when writes wait for memory. The receiver calls [Manager.FreeMemory].
-func (k *Keeper) Wanted() <-chan struct{} { return k.squeeze.wake }
+func (mgr *Manager) MemoryNeeded() <-chan struct{} { return mgr.throttle.wake }
 
 // FreeMemory evicts and compacts for up to about 20 ms. It retries held writes once they fit, or nothing can be freed.
-func (k *Keeper) MakeRoom(ctx context.Context) {
-	q, ks := &k.squeeze, k.opt.Keyspace
-	limit := k.opt.Limit()
-	used, given, shed := ks.MemoryUsed(), footprint(ks), ks.Shed()
-	for start := clock.Mono(); q.waiting.Load(); {
-		need, now := min(q.need.Load(), limit/2), time.Now().UnixMilli() // the limit may have been lowered since
+func (mgr *Manager) FreeMemory(ctx context.Context) {
+	t, ks := &mgr.throttle, mgr.opt.Keyspace
+	limit := mgr.opt.Limit()
+	used, resident, evicted := ks.MemoryUsed(), footprint(ks), ks.EvictedBytes()
+	for start := clock.Mono(); t.waiting.Load(); {
+		need, now := min(t.need.Load(), limit/2), time.Now().UnixMilli() // the limit may have been lowered since
 		result := store.EvictNothing
-		if limit > 0 && k.opt.Leased() { // the limit may have been removed meanwhile
-			result = ks.Evict(now, max(1, limit-need), SliceBudget, k.opt.Own())
+		if limit > 0 && mgr.opt.Leased() { // the limit may have been removed meanwhile
+			result = ks.Evict(now, max(1, limit-need), SliceBudget, mgr.opt.PrimarySlots())
 		}
 		more := ks.MaintainSlice(SliceBudget)
 		if !more {
-			q.floor.Store(footprint(ks))
+			t.floor.Store(footprint(ks))
 		}
 		at := clock.Mono()
-		if ks.MemoryUsed() < used || footprint(ks) < given || ks.Shed() > shed {
-			k.Freed(at)
+		if ks.MemoryUsed() < used || footprint(ks) < resident || ks.EvictedBytes() > evicted {
+			mgr.MarkFreed(at)
 		}
-		if limit > 0 && q.over(ks, limit, need) && !q.fits(ks, limit, need) {
-			if more || result == store.EvictMore || result == store.EvictNothing && k.Relieved() {
+		if limit > 0 && t.over(ks, limit, need) && !t.canAdmit(ks, limit, need) {
+			if more || result == store.EvictMore || result == store.EvictNothing && mgr.RemoteMayFree() {
 				if !more && result == store.EvictNothing { // wait for remote eviction
 					select {
 					case <-ctx.Done():
 						return
-					case <-time.After(reliefPause):
+					case <-time.After(remoteBusyInterval):
 					}
 				}
-				if at-start < squeezeFor {
+				if at-start < freeMemoryBudget {
 					continue
 				}
 				select {
-				case q.wake <- struct{}{}:
+				case t.wake <- struct{}{}:
 				default:
 				}
 				return
 			}
-			q.vain.Store(int64(at + vainFor))
+			t.bypassUntil.Store(int64(at + bypassDuration))
 		}
-		q.waiting.Store(false)
-		q.need.Store(0)
-		k.opt.Retry()
+		t.waiting.Store(false)
+		t.need.Store(0)
+		mgr.opt.Retry()
 	}
 }

@@ -29,14 +29,14 @@ func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
 			set(i, 100)
 		}
 		begun := ks.MemoryUsed()
-		limit, q := begun/3, &squeeze{wake: make(chan struct{}, 1)}
-		q.lowered(ks)
+		limit, q := begun/3, &throttle{wake: make(chan struct{}, 1)}
+		q.limitLowered(ks)
 		written := 0
-		for ks.OverMemory(limit + limit/usedShare) {
-			if q.holds(ks, limit, int64(size+50)) {
+		for ks.OverMemory(limit + limit/usedSlackDivisor) {
+			if q.mustWait(ks, limit, int64(size+50)) {
 				ks.Evict(1, limit, 1, nil) // a few keys
 				ks.MaintainSlice(time.Millisecond)
-				q.settle(ks, limit, false)
+				q.updateCeiling(ks, limit, false)
 				continue
 			}
 			set(n+written, size)
@@ -46,8 +46,8 @@ func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
 				t.Fatalf("after %d writes of %d bytes %d bytes are used, at first %d", written, size, used, begun)
 			}
 		}
-		if q.settle(ks, limit, false); written == 0 || q.lid.Load() != 0 {
-			t.Errorf("%d writes of %d bytes went on; the ceiling is %d", written, size, q.lid.Load())
+		if q.updateCeiling(ks, limit, false); written == 0 || q.ceiling.Load() != 0 {
+			t.Errorf("%d writes of %d bytes went on; the ceiling is %d", written, size, q.ceiling.Load())
 		}
 	}
 }
@@ -67,12 +67,12 @@ func TestRoomBeyondTheLimitIsTakenAway(t *testing.T) {
 	for k.opt.Keyspace.SlotKeys(0) > 0 {
 		k.Slice(1)
 	}
-	if k.Tidy(false); k.squeeze.lid.Load() == 0 || k.MustWait(limit, 100) {
-		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", k.squeeze.lid.Load())
+	if k.Reclaim(false); k.throttle.ceiling.Load() == 0 || k.MustWait(limit, 100) {
+		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", k.throttle.ceiling.Load())
 	}
 	limit *= 100
-	if k.Tidy(false); k.squeeze.lid.Load() != 0 {
-		t.Errorf("the ceiling is still %d bytes", k.squeeze.lid.Load())
+	if k.Reclaim(false); k.throttle.ceiling.Load() != 0 {
+		t.Errorf("the ceiling is still %d bytes", k.throttle.ceiling.Load())
 	}
 }
 
@@ -90,10 +90,10 @@ func testMakesNoRoom(t *testing.T, limit, need int64) {
 	for i := range 100 {
 		k.fill(uint16(2*i), i, 1)
 	}
-	k.squeeze.need.Store(need)
-	k.squeeze.waiting.Store(true)
-	k.MakeRoom(t.Context())
-	if n := k.opt.Keyspace.CountIn(0, nil); n != 100 || k.squeeze.waiting.Load() || retried != 1 {
-		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, k.squeeze.waiting.Load(), retried)
+	k.throttle.need.Store(need)
+	k.throttle.waiting.Store(true)
+	k.FreeMemory(t.Context())
+	if n := k.opt.Keyspace.CountIn(0, nil); n != 100 || k.throttle.waiting.Load() || retried != 1 {
+		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, k.throttle.waiting.Load(), retried)
 	}
 }

@@ -158,7 +158,7 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 	fresh := newWalked(t)
 	ks, ctx := fresh.to.node.Keyspace, &fresh.target.ctx
 	ks.LockSlot(w.slot)
-	ks.Take(w.slot)
+	ks.TxnLock(w.slot)
 	prepared, slotOf := false, ctx.SlotOf
 	ctx.SlotOf = func(key []byte) uint16 { // called when the effect is applied
 		prepared = ctx.Prepared != nil // prebuilding takes the latch step by step

@@ -6,14 +6,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-var _ store.Keeper = (*Replicator)(nil)
+var _ store.DropGuard = (*Replicator)(nil)
 
 // MayDrop reports whether expiry and eviction may remove keys from a slot. This node must be its primary with a lease,
 // with no handoff, transaction lock or attach pending. The caller holds the slot's latch, so a later primary compares
 // positions only after the removal.
 func (c *Replicator) MayDrop(slot uint16) bool {
 	o := c.out.Load()
-	if o == nil || o.term[slot] == 0 || c.node.Keyspace.Keeps(slot) {
+	if o == nil || o.term[slot] == 0 || c.node.Keyspace.CleanupBlocked(slot) {
 		return false
 	}
 	cluster := c.node.Cluster

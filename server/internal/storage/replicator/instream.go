@@ -237,8 +237,8 @@ func (t *target) Clear(slot uint16) {
 }
 
 func (t *target) Expect(keys []replication.Key) {
-	for _, k := range keys[:min(len(keys), store.MaxFetch)] {
+	for _, k := range keys[:min(len(keys), store.MaxPrefetch)] {
 		t.ahead.Add(t.ctx.KS, k.Slot, k.DB, k.Name)
 	}
-	t.ahead.Fetch(t.ctx.KS)
+	t.ahead.Prefetch(t.ctx.KS)
 }

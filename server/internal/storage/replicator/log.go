@@ -209,7 +209,7 @@ func (l *Log) Flush() {
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	ks := l.c.node.Keyspace
 	return replication.Each(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
-		if command.IsSlowEffect(args) && ks.IsTaken(slot) {
+		if command.IsSlowEffect(args) && ks.IsTxnLocked(slot) {
 			var p *command.Prepared
 			ks.Unlocked(ks.SetOf(slot), func() { p = ctx.PrepareEffect(slot, args) })
 			ctx.Prepared = p

@@ -64,7 +64,7 @@ func (f *feed) tellCarried() {
 }
 
 func (t *target) Place(bytes int) replication.Place {
-	d := t.ctx.KS.NewDraft(bytes)
-	d.Came(0)
+	d := t.ctx.KS.NewStagedValue(bytes)
+	d.SetWritten(0)
 	return d
 }

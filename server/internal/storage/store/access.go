@@ -59,7 +59,7 @@ func (ks *Keyspace) lastUse(it Item, now int64) int64 {
 // Touch records an access to an item that was looked up without the Touch mode. The caller must hold the latch.
 func (ks *Keyspace) Touch(it Item, now int64) { ks.touch(it.e, now) }
 
-func (ks *Keyspace) accessOfNew(now int64) uint32 {
+func (ks *Keyspace) initialAccess(now int64) uint32 {
 	if ks.trackLFU.Load() {
 		return lfuAccess(lfuInit, now)
 	}
@@ -77,7 +77,7 @@ func (ks *Keyspace) touch(e entry, now int64) {
 		n := ks.decayed(was, now)
 		if n < 255 {
 			base := max(0, int64(n)-lfuInit)
-			if ks.chance.below64(uint64(base*ks.lfuFactor.Load()+1)) == 0 {
+			if ks.rand.uint64N(uint64(base*ks.lfuFactor.Load()+1)) == 0 {
 				n++
 			}
 		}

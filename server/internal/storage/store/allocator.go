@@ -3,50 +3,52 @@ package store
 import "unsafe"
 
 // allocator allocates and counts the blocks of the Object that embeds it. It is guarded by the shard's latch.
-type parts struct {
-	ks      *Keyspace
-	sh      *shard
-	bytes   int      // size of the blocks in use
-	counted int      // bytes already charged to the slot: see syncUsage
-	log     *changes // nil unless the Object is in an undo log
+type allocator struct {
+	ks        *Keyspace
+	sh        *shard
+	bytes     int         // size of the blocks in use
+	accounted int         // bytes already charged to the slot: see syncUsage
+	log       *objectUndo // nil unless the Object is in an undo log
 }
 
-func (ks *Keyspace) partsOf(slot uint16) parts { return parts{ks: ks, sh: ks.shardOf(slot)} }
+func (ks *Keyspace) newAllocator(slot uint16) allocator {
+	return allocator{ks: ks, sh: ks.shardOf(slot)}
+}
 
 // Size returns the Object's memory in bytes.
-func (m *parts) Size() int { return m.bytes }
+func (a *allocator) Size() int { return a.bytes }
 
 // syncUsage charges r's slot for the Object's change in size. Call it after each change, before releasing the latch.
-func (m *parts) settle(r Ref) {
-	if d := m.bytes - m.counted; d != 0 {
-		m.counted = m.bytes
-		m.ks.grew(m.sh, r.Slot, r.DB, d)
+func (a *allocator) syncUsage(r Ref) {
+	if d := a.bytes - a.accounted; d != 0 {
+		a.accounted = a.bytes
+		a.ks.addSlotBytes(a.sh, r.Slot, r.DB, d)
 	}
 }
 
 // markAccounted records that SetObject has charged the slot for the Object's current size.
-func (m *parts) adopted() { m.counted = m.bytes }
+func (a *allocator) markAccounted() { a.accounted = a.bytes }
 
 // alloc returns an uninitialized block of at least n bytes. n must be at most maxBlock.
-func (m *parts) alloc(n int) ref {
+func (a *allocator) alloc(n int) ref {
 	c := classOf(n)
-	m.bytes += classSize(c)
-	return m.sh.mu.pool.alloc(c)
+	a.bytes += classSize(c)
+	return a.sh.mu.pool.alloc(c)
 }
 
-func (m *parts) free(r ref) {
-	m.bytes -= classSize(m.sh.mu.pool.classAt(r))
-	m.sh.mu.pool.free(r)
+func (a *allocator) free(r ref) {
+	a.bytes -= classSize(a.sh.mu.pool.classAt(r))
+	a.sh.mu.pool.free(r)
 }
 
 // at returns a block's address, which is valid until the block is freed or evacuated.
-func (m *parts) at(r ref) unsafe.Pointer { return m.sh.mu.pool.at(r) }
+func (a *allocator) at(r ref) unsafe.Pointer { return a.sh.mu.pool.at(r) }
 
-func (m *parts) room(r ref) int { return classSize(m.sh.mu.pool.classAt(r)) }
+func (a *allocator) blockSize(r ref) int { return classSize(a.sh.mu.pool.classAt(r)) }
 
 // evacuate moves a block if its page is marked, and returns its current ref.
-func (m *parts) evacuate(r ref) ref {
-	p := &m.sh.mu.pool
+func (a *allocator) evacuate(r ref) ref {
+	p := &a.sh.mu.pool
 	if p.pages[r.page()].state != pageMarked {
 		return r
 	}
@@ -64,7 +66,7 @@ type span struct {
 	large uint8   // log2 of the large block's address space; 0 = a block of the pool
 }
 
-func (s *span) pointer(m *parts) unsafe.Pointer {
+func (s *span) pointer(m *allocator) unsafe.Pointer {
 	if s.large != 0 {
 		// The address is outside the Go heap, so the garbage collector need not see it.
 		return *(*unsafe.Pointer)(unsafe.Pointer(&s.at))
@@ -73,7 +75,7 @@ func (s *span) pointer(m *parts) unsafe.Pointer {
 }
 
 // data returns the bytes in use, which are valid until the span is resized, freed or evacuated.
-func (s *span) data(m *parts) []byte {
+func (s *span) data(m *allocator) []byte {
 	if s.at == 0 {
 		return nil
 	}
@@ -81,7 +83,7 @@ func (s *span) data(m *parts) []byte {
 }
 
 // resize sets the length to n and returns the bytes; added ones are uninitialized. A new block gets extra capacity.
-func (s *span) resize(m *parts, n, extra int) []byte {
+func (s *span) resize(m *allocator, n, extra int) []byte {
 	if s.at != 0 && s.fits(m, n) {
 		if s.large != 0 {
 			m.ks.large.trim(s.pointer(m), n, int(s.n))
@@ -98,15 +100,15 @@ func (s *span) resize(m *parts, n, extra int) []byte {
 }
 
 // fits reports whether the current block holds n bytes without being mostly empty.
-func (s *span) fits(m *parts, n int) bool {
+func (s *span) fits(m *allocator, n int) bool {
 	if s.large != 0 {
 		return n > maxBlock && n <= 1<<s.large && m.ks.maps.largeClass(n) >= int(s.large)-1
 	}
-	room := m.room(ref(s.at))
-	return n <= room && room <= 2*n+wasteMin
+	blockSize := m.blockSize(ref(s.at))
+	return n <= blockSize && blockSize <= 2*n+wasteMin
 }
 
-func newSpan(m *parts, n, extra int) span {
+func newSpan(m *allocator, n, extra int) span {
 	if n == 0 {
 		return span{}
 	}
@@ -118,17 +120,17 @@ func newSpan(m *parts, n, extra int) span {
 }
 
 // memory returns the size of the span's block in bytes.
-func (s *span) memory(m *parts) int {
+func (s *span) memory(m *allocator) int {
 	switch {
 	case s.at == 0:
 		return 0
 	case s.large != 0:
 		return m.ks.maps.largeSize(int(s.n))
 	}
-	return m.room(ref(s.at))
+	return m.blockSize(ref(s.at))
 }
 
-func (s *span) free(m *parts) {
+func (s *span) free(m *allocator) {
 	switch {
 	case s.at == 0:
 	case s.large != 0:
@@ -141,7 +143,7 @@ func (s *span) free(m *parts) {
 }
 
 // evacuate moves the block out of a marked page.
-func (s *span) evacuate(m *parts) {
+func (s *span) evacuate(m *allocator) {
 	if s.at != 0 && s.large == 0 {
 		s.at = uintptr(m.evacuate(ref(s.at)))
 	}

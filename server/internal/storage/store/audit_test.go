@@ -65,7 +65,7 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			return fmt.Errorf("database %d: %d volatile keys counted, %d there", db, n, volatile)
 		}
 	}
-	for _, o := range slices.Concat(sh.mu.objects.all, sh.mu.graves.objects) {
+	for _, o := range slices.Concat(sh.mu.objects.all, sh.mu.lazyFree.objects) {
 		if o, ok := o.(pooled); ok {
 			n, err := o.auditPool()
 			if err != nil {
@@ -74,8 +74,8 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 			inPool += n
 		}
 	}
-	for i := range sh.mu.graves.tables { // tables queued for lazy freeing still hold blocks
-		a := tableAudit{ks: ks, sh: sh, t: &sh.mu.graves.tables[i], seen: map[string]bool{}, grave: true}
+	for i := range sh.mu.lazyFree.tables { // tables queued for lazy freeing still hold blocks
+		a := tableAudit{ks: ks, sh: sh, t: &sh.mu.lazyFree.tables[i], seen: map[string]bool{}, grave: true}
 		if err := a.run(); err != nil {
 			return fmt.Errorf("detached table %d: %w", i, err)
 		}
@@ -194,7 +194,7 @@ func (a *tableAudit) segment(s *segment, prefix uint64) error {
 			if f := fragment(hash, s.depth); f != b.frag(j) {
 				return fmt.Errorf("%q has the fragment %x, should have %x", it.Key(), b.frag(j), f)
 			}
-			for at := home(b.frag(j), s.n); at != i; at = (at + 1) % s.n {
+			for at := homeBucket(b.frag(j), s.n); at != i; at = (at + 1) % s.n {
 				over[at]++
 			}
 			if a.seen[string(it.Key())] {
@@ -214,7 +214,7 @@ func (a *tableAudit) segment(s *segment, prefix uint64) error {
 		}
 	}
 	for i, want := range over {
-		if got := s.bucket(p, uint32(i)).over; got != maxOver && int(got) != want {
+		if got := s.bucket(p, uint32(i)).overflow; got != maxOverflow && int(got) != want {
 			return fmt.Errorf("bucket %d of %d: over is %d, should be %d", i, s.n, got, want)
 		}
 	}
@@ -244,14 +244,14 @@ func (p *pool) audit() error {
 	}
 	held := 0
 	for i := range p.pages {
-		if p.pages[i].held() {
+		if p.pages[i].markedFree() {
 			held++
 		}
 	}
 	for name, c := range map[string]struct {
 		head    uint32
 		n, each int
-	}{"dirty": {p.dirty, p.nDirty, p.sheetPages()}, "clean": {p.clean, p.nClean, p.sheetPages()}, "stranded": {p.loose, p.nLoose - held, 1}} {
+	}{"dirty": {p.dirty, p.nDirty, p.pagesPerOSPage()}, "clean": {p.clean, p.nClean, p.pagesPerOSPage()}, "stranded": {p.stranded, p.nStranded - held, 1}} {
 		if n, err := follow(name, c.head); err != nil || n*c.each != c.n {
 			return fmt.Errorf("%d pages are %s, %d counted: %w", n*c.each, name, c.n, err)
 		}
@@ -264,7 +264,7 @@ func (p *pool) audit() error {
 	live, used := 0, 0
 	for i := range p.pages {
 		pg := &p.pages[i]
-		if i < p.wholeSheets(1+int(p.color%colors)) {
+		if i < p.roundToOSPages(1+int(p.color%colors)) {
 			continue
 		}
 		name := chained[uint32(i)]
@@ -280,7 +280,7 @@ func (p *pool) audit() error {
 			if name != "" {
 				return fmt.Errorf("the marked page %d is in the chain %q", i, name)
 			}
-			if pg.held() {
+			if pg.markedFree() {
 				continue
 			}
 			live += int(pg.used) * classSize(pg.class)
@@ -304,8 +304,8 @@ func (p *pool) audit() error {
 
 // auditFree returns the lists that a free page may be in. In a wholly free OS page, only the first page is listed.
 func (p *pool) auditFree(n int) []string {
-	first := n &^ (p.sheetPages() - 1)
-	for i := range p.sheetPages() {
+	first := n &^ (p.pagesPerOSPage() - 1)
+	for i := range p.pagesPerOSPage() {
 		if p.pages[first+i].state != pageFree {
 			return []string{"stranded"}
 		}

@@ -13,14 +13,14 @@ func TestIndexIsBuiltInSteps(t *testing.T) {
 		ks.LockSlot(slot)
 		before := ks.Footprint()
 		b := ks.Build(slot, TypeSet, members)
-		for i := 0; i < steps && b.IndexLacks() > 0; i++ {
+		for i := 0; i < steps && b.NextIndexBytes() > 0; i++ {
 			b.GrowIndex()
 			if grown := ks.Footprint() - before; grown > most {
 				t.Fatalf("step %d takes %d bytes", i, grown)
 			}
 			before = ks.Footprint()
 		}
-		if complete := b.IndexLacks() == 0; complete != (steps == members) {
+		if complete := b.NextIndexBytes() == 0; complete != (steps == members) {
 			t.Fatalf("after %d steps the index is complete: %v", steps, complete)
 		} else if complete {
 			for i := range members {

@@ -13,8 +13,8 @@ import (
 //	the rest             is kept for deletes, expiry, eviction and compaction, which avoid allocating if they can
 
 const (
-	fullShare  = 16
-	spareShare = 64
+	fullDivisor    = 16
+	reserveDivisor = 64
 
 	amplePages = maxPages / 2 // 2 GB, which no single request can fill
 )
@@ -22,12 +22,12 @@ const (
 // ErrFull is returned when a shard lacks the capacity for the data to be loaded.
 var ErrFull = errors.New("store: a shard is full")
 
-func (p *pool) left() int { return p.limit - p.nUsed }
+func (p *pool) freePages() int { return p.limit - p.nUsed }
 
-func (p *pool) full() bool { return p.left() < p.limit/fullShare }
+func (p *pool) full() bool { return p.freePages() < p.limit/fullDivisor }
 
 // reserveOnly reports whether only the reserve for operations that free memory is left.
-func (p *pool) spare() bool { return p.left() <= p.limit/spareShare }
+func (p *pool) reserveOnly() bool { return p.freePages() <= p.limit/reserveDivisor }
 
 // Full reports whether any shard of set has nearly filled its arena, as tens of millions of keys with one hash tag can.
 // Writes that may be refused must then be refused. The caller must hold the latches.
@@ -41,9 +41,9 @@ func (ks *Keyspace) Full(set LockSet) bool {
 }
 
 // HasAmpleCapacity reports whether any request fits in every shard of set. The caller must hold the latches.
-func (ks *Keyspace) Ample(set LockSet) bool {
+func (ks *Keyspace) HasAmpleCapacity(set LockSet) bool {
 	for s := uint64(set); s != 0; s &= s - 1 {
-		if ks.shards[bits.TrailingZeros64(s)].mu.pool.left() < amplePages {
+		if ks.shards[bits.TrailingZeros64(s)].mu.pool.freePages() < amplePages {
 			return false
 		}
 	}
@@ -52,7 +52,7 @@ func (ks *Keyspace) Ample(set LockSet) bool {
 
 // HasLittleData reports whether the shards of set hold so little that no command can expand it beyond what
 // HasAmpleCapacity guarantees. The caller must hold the latches.
-func (ks *Keyspace) Little(set LockSet) bool {
+func (ks *Keyspace) HasLittleData(set LockSet) bool {
 	const most = amplePages * pageSize / 32 // bytes; an intset may grow 32-fold as a large sorted set
 	n := int64(0)
 	for s := uint64(set); s != 0; s &= s - 1 {
@@ -62,10 +62,10 @@ func (ks *Keyspace) Little(set LockSet) bool {
 }
 
 // HasCapacity reports whether each shard of set can allocate n bytes (see BlocksFor). The caller must hold the latches.
-func (ks *Keyspace) Room(set LockSet, n int) bool {
+func (ks *Keyspace) HasCapacity(set LockSet, n int) bool {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		p := &ks.shards[bits.TrailingZeros64(s)].mu.pool
-		if p.left()-p.limit/spareShare < n/pageSize+numClasses { // each class may start a new page
+		if p.freePages()-p.limit/reserveDivisor < n/pageSize+numClasses { // each class may start a new page
 			return false
 		}
 	}
@@ -73,47 +73,47 @@ func (ks *Keyspace) Room(set LockSet, n int) bool {
 }
 
 // memberOverhead bounds the overhead of a key or member: entry header, score, and its share of index and tree.
-const besideMember = 128
+const memberOverhead = 128
 
 // BlocksFor returns an upper bound on the pool bytes for a key, value or member of n bytes.
 func BlocksFor(n int) int {
 	switch {
 	case n <= stepsUntil: // these classes waste at most an eighth
-		return n + n/8 + besideMember
+		return n + n/8 + memberOverhead
 	case n <= maxBlock:
-		return 2*n + besideMember
+		return 2*n + memberOverhead
 	default: // stored in a large block, outside the pool
-		return besideMember
+		return memberOverhead
 	}
 }
 
 // ChangeCost bounds the pool bytes needed to move the item or convert it to its large form, excluding added data.
-func (it Item) Changing() int {
+func (it Item) ChangeCost() int {
 	if !it.Exists() {
 		return 0
 	}
 	if t, enc := it.e.kind(); t != TypeString && !enc.structured() {
-		return maxBlock + it.spread()
+		return maxBlock + it.unpackedCost()
 	}
 	return maxBlock
 }
 
 // unpackedCost bounds the pool bytes of a packed collection's members in the large form.
-func (it Item) spread() int {
+func (it Item) unpackedCost() int {
 	b := it.e.stored()
 	if _, enc := it.e.kind(); enc == EncIntset {
-		return Intset(b).Len() * besideMember
+		return Intset(b).Len() * memberOverhead
 	}
-	return len(b) + len(b)/8 + Packed(b).Len()*besideMember
+	return len(b) + len(b)/8 + Packed(b).Len()*memberOverhead
 }
 
 // CopyCost bounds the pool bytes of a large set with the same members.
-func (m *Members) Copying() int {
+func (m *Members) CopyCost() int {
 	switch m.enc {
 	case EncIntset:
-		return m.Len() * besideMember
+		return m.Len() * memberOverhead
 	case EncListpack:
-		return len(m.small) + len(m.small)/8 + m.Len()*besideMember
+		return len(m.small) + len(m.small)/8 + m.Len()*memberOverhead
 	case EncHashtable:
 		return 2 * m.large.Size()
 	}
@@ -121,7 +121,7 @@ func (m *Members) Copying() int {
 }
 
 // CopyCost bounds the pool bytes of a copy of the value, even as a collection of another type.
-func (it Item) Copying() int {
+func (it Item) CopyCost() int {
 	if !it.Exists() {
 		return 0
 	}
@@ -130,7 +130,7 @@ func (it Item) Copying() int {
 	case o == nil && it.Type() == TypeString:
 		return BlocksFor(it.Len())
 	case o == nil:
-		return BlocksFor(len(it.e.stored())) + it.spread()
+		return BlocksFor(len(it.e.stored())) + it.unpackedCost()
 	case o.Type() == TypeSet:
 		return 4 * o.Size() // the copy may be a sorted set, which has more overhead per member
 	default:

@@ -24,7 +24,7 @@ func TestFullShard(t *testing.T) {
 	if ks.Full(ks.SetOf(slot + 1)) {
 		t.Error("another shard is full, too")
 	}
-	for i := range n / fullShare / 2 { // writes that cannot be refused still fit
+	for i := range n / fullDivisor / 2 { // writes that cannot be refused still fit
 		r := ks.Ref(slot, 0, fmt.Appendf(nil, "more%d", i))
 		ks.Set(r, Item{}, value, 0, now)
 	}

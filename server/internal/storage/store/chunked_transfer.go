@@ -19,7 +19,7 @@ func (s *Stream) Extend(d *StreamData) bool {
 	} else if d.Length > 0 && !last.Less(d.first) {
 		return false
 	}
-	d.fill(s)
+	d.copyNodes(s)
 	s.length += int(d.Length) //nolint:gosec // verified by Check
 	s.last, s.maxDeleted, s.added = d.Last, d.MaxDeleted, d.Added
 	return true

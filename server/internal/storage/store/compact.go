@@ -13,25 +13,25 @@ import (
 // entries need no back references.
 
 const (
-	compactShare   = 16  // a run starts when 1/16 of a shard's pages could be freed
+	compactDivisor = 16  // a run starts when 1/16 of a shard's pages could be freed
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
 	compactEntries = 128 // minimum entries per latch hold: tens of microseconds if all move
-	maintainHolds  = 8   // steps in one shard before moving on to the next
+	maintainSteps  = 8   // steps in one shard before moving on to the next
 )
 
 // compaction is the state of a shard's run. Between steps, a slot may be emptied or an Object's handle reused, so a
 // saved position is valid only while the same table or Object is there.
 type compaction struct {
-	running bool
-	db      int
-	slot    int    // index among the shard's slots
-	object  int    // index among the shard's Objects, which follow the tables
-	from    uint64 // resume position in the table or Object; 0 = its start
-	inside  Object // the Object that from refers to, or nil
-	sheets  bool   // the run empties OS pages: see markOSPages
-	quiet   int    // bytes in use when compaction was last found not worthwhile
+	running  bool
+	db       int
+	slot     int    // index among the shard's slots
+	object   int    // index among the shard's Objects, which follow the tables
+	from     uint64 // resume position in the table or Object; 0 = its start
+	current  Object // the Object that from refers to, or nil
+	osPages  bool   // the run empties OS pages: see markOSPages
+	idleLive int    // bytes in use when compaction was last found not worthwhile
 }
 
 // excess returns how many pages compaction could free.
@@ -101,9 +101,9 @@ func (pg *page) level() int {
 func (p *pool) unmark() {
 	for i := range p.pages {
 		if pg := &p.pages[i]; pg.state == pageMarked {
-			if pg.held() {
+			if pg.markedFree() {
 				pg.state = pageFree
-				p.link(&p.loose, uint32(i))
+				p.link(&p.stranded, uint32(i))
 				continue
 			}
 			pg.state = pageUsed
@@ -118,23 +118,23 @@ func (p *pool) unmark() {
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
 	if !c.running {
-		if changed := p.live - c.quiet; max(changed, -changed) < compactMin*pageSize/2+p.live/compactShare/4 {
+		if changed := p.live - c.idleLive; max(changed, -changed) < compactMin*pageSize/2+p.live/compactDivisor/4 {
 			return false
 		}
 		n := p.excess()
-		byClass := n >= compactMin && n >= p.nUsed/compactShare && p.mark()
-		if !byClass && !p.markSheets() {
-			c.quiet = p.live
+		byClass := n >= compactMin && n >= p.nUsed/compactDivisor && p.mark()
+		if !byClass && !p.markOSPages() {
+			c.idleLive = p.live
 			return false
 		}
-		*c = compaction{running: true, sheets: !byClass}
+		*c = compaction{running: true, osPages: !byClass}
 	}
 	for budget := compactEntries; budget > 0; {
 		// moving needs free pages
-		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.left() < p.limit/spareShare/2 {
+		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.freePages() < p.limit/reserveDivisor/2 {
 			p.unmark()
-			again := !c.sheets && p.markSheets()
-			*c = compaction{running: again, sheets: again, quiet: p.live}
+			again := !c.osPages && p.markOSPages()
+			*c = compaction{running: again, osPages: again, idleLive: p.live}
 			return again
 		}
 		if c.db == Databases {
@@ -169,17 +169,17 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 
 // evacuateObject moves part of an Object (nil if deleted) out of marked pages, and returns the budget it used.
 func (c *compaction) evacuateObject(o Object, budget int) (n int) {
-	if o != c.inside { // the previous Object was deleted or moved to another key
+	if o != c.current { // the previous Object was deleted or moved to another key
 		c.from = 0
 	}
-	c.inside = nil
+	c.current = nil
 	if o != nil {
 		n, c.from = o.Evacuate(c.from, budget)
 	}
 	if c.from == 0 {
 		c.object++
 	} else {
-		c.inside = o
+		c.current = o
 	}
 	return n + 1
 }
@@ -187,7 +187,7 @@ func (c *compaction) evacuateObject(o Object, budget int) (n int) {
 // evacuate moves the segment for hash, and its entries, out of marked pages. It returns the number of entries visited
 // and the first hash of the next segment, or 0. It calls moved, if not nil, for each entry that moves.
 func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int, next uint64) {
-	s := *t.counting(hash)
+	s := *t.canonical(hash)
 	if s.n*bucketSize <= maxBlock && p.pages[s.at.page()].state == pageMarked {
 		to := p.alloc(p.classAt(s.at))
 		copy(bytesAt(p.at(to), int(s.n)*bucketSize), bytesAt(p.at(s.at), int(s.n)*bucketSize))
@@ -219,9 +219,9 @@ func (t *table) evacuate(p *pool, hash uint64, moved func(from, to ref)) (n int,
 
 // maintainer is the state of MaintainSlice and ReleaseSlice.
 type maintainer struct {
-	sync.Mutex     // guards the fields below; acquired before any latch
-	shard      int // next shard for MaintainSlice
-	grave      int // next shard for ReleaseSlice
+	sync.Mutex       // guards the fields below; acquired before any latch
+	shard        int // next shard for MaintainSlice
+	releaseShard int // next shard for ReleaseSlice
 }
 
 // MaintainSlice frees flushed tables and deleted collections, compacts pages, and returns free pages to the OS. It runs
@@ -232,7 +232,7 @@ func (ks *Keyspace) MaintainSlice(budget time.Duration) (more bool) {
 }
 
 // LazyMaintainSlice is MaintainSlice for when memory is not short: it briefly keeps huge free blocks for reuse.
-func (ks *Keyspace) TidySlice(budget time.Duration) (more bool) {
+func (ks *Keyspace) LazyMaintainSlice(budget time.Duration) (more bool) {
 	return ks.maintainSlice(budget, keepHuge)
 }
 
@@ -250,7 +250,7 @@ func (ks *Keyspace) maintainSlice(budget, keep time.Duration) (more bool) {
 				quiet = 0
 			}
 		} else {
-			for range maintainHolds {
+			for range maintainSteps {
 				if !ks.maintain(m.shard) {
 					break
 				}
@@ -270,13 +270,13 @@ func (ks *Keyspace) maintainSlice(budget, keep time.Duration) (more bool) {
 
 // maintain runs one maintenance step in a shard, and reports whether work remains.
 func (ks *Keyspace) maintain(index int) (more bool) {
-	free, more := ks.tidy(index)
-	ks.giveBack(index, &free)
+	free, more := ks.maintainStep(index)
+	ks.purgePages(index, &free)
 	return more
 }
 
 // maintainStep is the part of maintain that holds the latch. It returns pages for purgePages.
-func (ks *Keyspace) tidy(index int) (free purged, more bool) {
+func (ks *Keyspace) maintainStep(index int) (free purgeList, more bool) {
 	sh := &ks.shards[index]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -287,7 +287,7 @@ func (ks *Keyspace) tidy(index int) (free purged, more bool) {
 }
 
 // purgePages returns the memory of free pages to the OS.
-func (ks *Keyspace) giveBack(index int, free *purged) {
+func (ks *Keyspace) purgePages(index int, free *purgeList) {
 	if free.n == 0 {
 		return
 	}
@@ -295,5 +295,5 @@ func (ks *Keyspace) giveBack(index int, free *purged) {
 	sh.mu.pool.decommit(free)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	sh.mu.pool.giveClean(free)
+	sh.mu.pool.addClean(free)
 }

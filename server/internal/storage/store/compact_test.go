@@ -24,7 +24,7 @@ func (ks *Keyspace) pages() (used, dirty int) {
 		sh := &ks.shards[i]
 		sh.mu.Lock()
 		used += sh.mu.pool.nUsed
-		dirty += sh.mu.pool.nDirty + sh.mu.pool.nLoose
+		dirty += sh.mu.pool.nDirty + sh.mu.pool.nStranded
 		sh.mu.Unlock()
 	}
 	return used, dirty
@@ -96,7 +96,7 @@ func TestCompactionGivesMemoryBack(t *testing.T) {
 	if used*100 > need*115 {
 		t.Errorf("%d pages in use, a new keyspace needs %d", used, need)
 	}
-	if most := (used + dirty) * pageSize; there > most || dirty > Shards+used/keepShare {
+	if most := (used + dirty) * pageSize; there > most || dirty > Shards+used/keepDirtyDivisor {
 		t.Errorf("%d KB resident, %d pages dirty; %d KB are in use", there>>10, dirty, used*pageSize>>10)
 	}
 	if err := ks.audit(); err != nil {
@@ -202,10 +202,10 @@ func worstHold(ks *Keyspace) (worst time.Duration, steps int) {
 		for i := range ks.shards {
 			for left := true; left; { // finish each shard first: timing all idle shards after every step is too slow
 				begin := cpuTime()
-				var free purged
-				free, left = ks.tidy(i)
+				var free purgeList
+				free, left = ks.maintainStep(i)
 				all.add(cpuTime() - begin)
-				ks.giveBack(i, &free)
+				ks.purgePages(i, &free)
 				if left {
 					more = true
 					steps++
@@ -315,5 +315,5 @@ func addStream(ks *Keyspace, slot uint16) {
 	s := ks.NewStream(slot)
 	s.Append(StreamID{1, 1}, [][]byte{[]byte("field"), []byte("value")}, nil)
 	ks.SetObject(r, Item{}, s, 0, now)
-	s.Adopted()
+	s.MarkAccounted()
 }

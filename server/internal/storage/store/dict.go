@@ -4,13 +4,13 @@ package store
 // entries in the shard's pool. So a member costs as much as a key, SSCAN is Walk, SPOP is Random, and freeing and
 // compaction work the same way. Its Items are valid until its next change. The caller must hold the shard's latch.
 type Dict struct {
-	parts
+	allocator
 	t         table
 	volatile  int  // members with an expiry
 	releasing bool // the dictionary is being freed, and is no longer reachable
 }
 
-func (ks *Keyspace) newDict(slot uint16) Dict { return Dict{parts: ks.partsOf(slot)} }
+func (ks *Keyspace) newDict(slot uint16) Dict { return Dict{allocator: ks.newAllocator(slot)} }
 
 // Len returns the number of members.
 func (d *Dict) Len() int { return int(d.t.keys) }
@@ -35,13 +35,13 @@ func (d *Dict) Find(hash uint64, key []byte) Item {
 func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 	v := value{layout: layoutOf(len(key), len(val), 0, expiryFlag(at)), bytes: val, at: at}
 	if d.log != nil {
-		d.log.member(it, key)
+		d.log.recordMember(it, key)
 	}
 	if it.r == 0 {
 		it = d.ks.newEntry(d.sh, key, &v)
 		it.e.setAccess(0)
 		d.bytes += d.sh.entryBytes(it.r) + d.t.insert(d.ks, &d.sh.mu.pool, hash, it.r)
-		d.counted1(0, at)
+		d.updateVolatile(0, at)
 		return it
 	}
 	was := it.e.expiry()
@@ -54,11 +54,11 @@ func (d *Dict) Put(hash uint64, it Item, key, val []byte, at int64) Item {
 		d.t.replace(&d.sh.mu.pool, hash, old.r, it.r)
 		d.bytes += d.sh.entryBytes(it.r) - d.ks.freeBlocks(old)
 	}
-	d.counted1(was, at)
+	d.updateVolatile(was, at)
 	return it
 }
 
-func (d *Dict) counted1(was, at int64) {
+func (d *Dict) updateVolatile(was, at int64) {
 	if was != 0 {
 		d.volatile--
 	}
@@ -70,9 +70,9 @@ func (d *Dict) counted1(was, at int64) {
 // Delete removes a member that Find returned.
 func (d *Dict) Delete(hash uint64, it Item) {
 	if d.log != nil {
-		d.log.member(it, it.Key())
+		d.log.recordMember(it, it.Key())
 	}
-	d.counted1(it.e.expiry(), 0)
+	d.updateVolatile(it.e.expiry(), 0)
 	d.bytes += d.t.remove(&d.sh.mu.pool, hash, it.r)
 	d.bytes -= d.ks.freeBlocks(it)
 }
@@ -86,9 +86,9 @@ func (d *Dict) SetExpire(hash uint64, it Item, at int64) Item {
 		return d.Put(hash, it, it.Key(), it.e.stored(), at)
 	}
 	if d.log != nil {
-		d.log.member(it, it.Key())
+		d.log.recordMember(it, it.Key())
 	}
-	d.counted1(it.e.expiry(), at)
+	d.updateVolatile(it.e.expiry(), at)
 	it.e.putExpiry(at)
 	return it
 }
@@ -106,7 +106,7 @@ func (d *Dict) Random(now int64) Item {
 	if d.t.keys == 0 {
 		return Item{}
 	}
-	return d.ks.random(d.sh, &d.t, now, d.ks.chance)
+	return d.ks.random(d.sh, &d.t, now, d.ks.rand)
 }
 
 // Release implements [Object] for types whose only memory is the dictionary.

@@ -32,7 +32,7 @@ func newDictModel(t *testing.T, seed uint64) *dictModel {
 	m.r = m.ks.Ref(0, 0, []byte("dictionary"))
 	m.d = &dictObject{Dict: m.ks.newDict(0)}
 	m.ks.SetObject(m.r, Item{}, m.d, 0, now)
-	m.d.adopted()
+	m.d.markAccounted()
 	return m
 }
 
@@ -93,7 +93,7 @@ func (m *dictModel) step() {
 		m.d.Delete(hash, it)
 		delete(m.want, name)
 	}
-	m.d.settle(m.r)
+	m.d.syncUsage(m.r)
 }
 
 // compare checks all members and some random draws against the map.
@@ -162,7 +162,7 @@ func TestDictReleasesInSteps(t *testing.T) {
 		name := fmt.Append(nil, "member", i)
 		m.d.Put(m.d.Hash(name), Item{}, name, nil, 0)
 	}
-	m.d.settle(m.r)
+	m.d.syncUsage(m.r)
 	calls := 0
 	for left := m.d.Len(); ; calls++ {
 		done := m.d.Release(releaseStep)
@@ -210,16 +210,16 @@ func TestFieldsExpireInSteps(t *testing.T) {
 	steps := 0
 	for before := len(fields); sh.fieldsDue.Load() < now+2; steps++ {
 		sh.mu.Lock()
-		ks.reapShard(sh, now+2, nil, nil)
+		ks.expireFieldsStep(sh, now+2, nil, nil)
 		sh.mu.Unlock()
 		h := ks.Hash(r, ks.Lookup(r, now, 0), now, true)
-		if n := before - h.Stored(); n > reapStep {
+		if n := before - h.Stored(); n > fieldExpireStep {
 			t.Fatalf("%d fields were removed at once", n)
 		}
 		before = h.Stored()
 	}
 	h := ks.Hash(r, ks.Lookup(r, now, 0), now, true)
-	if h.Stored() != 1 || steps < len(fields)/reapStep {
+	if h.Stored() != 1 || steps < len(fields)/fieldExpireStep {
 		t.Errorf("%d fields are left after %d steps", h.Stored(), steps)
 	}
 	if err := ks.audit(); err != nil {

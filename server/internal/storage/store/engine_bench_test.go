@@ -114,7 +114,7 @@ func BenchmarkLookupFetched(b *testing.B) {
 					i := e.random()
 					refs[k] = e.ks.Ref(e.slots[i], 0, e.key(i))
 				}
-				e.ks.Fetch(refs[:])
+				e.ks.Prefetch(refs[:])
 				next = 0
 			}
 			r := refs[next]

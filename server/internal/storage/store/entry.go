@@ -31,11 +31,11 @@ const (
 	formInt64  = 7
 	formMask   = 7
 
-	flagExpiry  = 1 << 3
-	flagLongKey = 1 << 4 // the key's length has 4 bytes
-	flagFar     = 1 << 5 // the key is in the large block
-	flagKind    = 1 << 6
-	flagRaw     = 1 << 7 // the string has Redis's raw encoding, whatever its length
+	flagExpiry      = 1 << 3
+	flagLongKey     = 1 << 4 // the key's length has 4 bytes
+	flagExternalKey = 1 << 5 // the key is in the large block
+	flagKind        = 1 << 6
+	flagRaw         = 1 << 7 // the string has Redis's raw encoding, whatever its length
 )
 
 const (
@@ -109,7 +109,7 @@ func (e entry) key() []byte {
 		panicFreed()
 	}
 	n := e.keyLen()
-	if f&flagFar != 0 {
+	if f&flagExternalKey != 0 {
 		p, _, _ := e.large()
 		return bytesAt(p, n)
 	}
@@ -155,7 +155,7 @@ func (e entry) stored() []byte {
 		return bytesAt(unsafe.Add(e.p, at), n)
 	}
 	p, _, _ := e.large()
-	if f&flagFar != 0 {
+	if f&flagExternalKey != 0 {
 		p = unsafe.Add(p, e.keyLen())
 	}
 	return bytesAt(p, n)
@@ -277,11 +277,11 @@ func (e entry) putLarge(p unsafe.Pointer, n, class int) {
 
 // layout describes an entry's form and size.
 type layout struct {
-	flags  uint8
-	klen   int
-	vlen   int // as stored
-	size   int // bytes of the entry itself
-	beside int // bytes in a large block: the value, and an external key
+	flags    uint8
+	klen     int
+	vlen     int // as stored
+	size     int // bytes of the entry itself
+	external int // bytes in a large block: the value, and an external key
 }
 
 // layoutOf computes a layout. form is an integer form, or 0 for vlen bytes. flags may be flagExpiry, flagKind, flagRaw.
@@ -307,10 +307,10 @@ func layoutOf(klen, vlen int, form, flags uint8) layout {
 		panic("store: a number with a key beyond a block")
 	}
 	l.flags = flags | formLarge
-	l.size, l.beside = int(keyStart[l.flags])+klen, vlen
+	l.size, l.external = int(keyStart[l.flags])+klen, vlen
 	if l.size > maxBlock {
-		l.flags |= flagFar
-		l.size, l.beside = int(keyStart[l.flags]), klen+vlen
+		l.flags |= flagExternalKey
+		l.size, l.external = int(keyStart[l.flags]), klen+vlen
 	}
 	return l
 }
@@ -332,7 +332,7 @@ func (l *layout) write(e entry, key, val []byte, kind uint8, at int64) {
 	if l.flags&flagExpiry != 0 {
 		e.putExpiry(at)
 	}
-	if l.flags&flagFar == 0 {
+	if l.flags&flagExternalKey == 0 {
 		copy(bytesAt(unsafe.Add(e.p, keyStart[l.flags]), l.klen), key)
 	}
 	if form := l.flags & formMask; form == formShort || form == formMedium {

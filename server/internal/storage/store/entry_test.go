@@ -30,18 +30,18 @@ func checkEntry(t *testing.T, c entryCase) {
 	e := entry{unsafe.Pointer(&block[0])}
 	val := c.val
 	l.write(e, c.key, val, c.kind, c.at)
-	beside := make([]byte, l.beside+1)
+	beside := make([]byte, l.external+1)
 	switch form := l.flags & formMask; {
 	case form >= formInt8:
 		e.putInt(c.n)
 	case form == formLarge:
 		p := unsafe.Pointer(&beside[0])
 		e.putLarge(p, l.vlen, 33)
-		if l.flags&flagFar != 0 {
+		if l.flags&flagExternalKey != 0 {
 			copy(beside, c.key)
 		}
-		copy(beside[l.beside-l.vlen:], c.val)
-		if q, n, class := e.large(); q != p || n != len(c.val) || class != 33 || e.besideLen() != l.beside {
+		copy(beside[l.external-l.vlen:], c.val)
+		if q, n, class := e.large(); q != p || n != len(c.val) || class != 33 || e.externalLen() != l.external {
 			t.Fatalf("the large block is %p, %d, %d", q, n, class)
 		}
 	}
@@ -70,10 +70,10 @@ func checkEntry(t *testing.T, c entryCase) {
 	if typ, enc := e.kind(); c.flags&flagKind != 0 && kindOf(typ, enc) != c.kind {
 		t.Fatalf("the kind %x is %v, %v", c.kind, typ, enc)
 	}
-	if string(block[l.size:]) != string(bytes.Repeat([]byte{0xEE}, 16)) || beside[l.beside] != 0 {
+	if string(block[l.size:]) != string(bytes.Repeat([]byte{0xEE}, 16)) || beside[l.external] != 0 {
 		t.Fatalf("an entry of %d bytes wrote beyond its end", l.size)
 	}
-	if uint(len(c.key)+len(c.val)+5+1) <= maxBlock/2 && l.beside != 0 {
+	if uint(len(c.key)+len(c.val)+5+1) <= maxBlock/2 && l.external != 0 {
 		t.Fatalf("a key of %d and a value of %d bytes need a large block", len(c.key), len(c.val))
 	}
 }

@@ -28,7 +28,7 @@ type Events struct {
 type EventSink interface {
 	// Event is called under the slot's latch. The key is valid only during the call. undo is not nil if the change may
 	// still be rolled back.
-	Event(name string, r Ref, notes *Notes)
+	Event(name string, r Ref, undo *UndoLog)
 }
 
 // SetEvents configures keyspace events; nil disables them. It needs no latch.
@@ -40,6 +40,6 @@ func (ks *Keyspace) Events() *Events { return ks.events.Load() }
 // event emits an event for an item that is about to be expired or evicted. The caller must hold the latch.
 func (ks *Keyspace) event(class EventClass, name string, slot uint16, db int, it Item) {
 	if e := ks.Events(); e != nil && e.Classes&class != 0 {
-		e.To.Event(name, Ref{Slot: slot, DB: db, Key: it.Key()}, it.sh.mu.notes)
+		e.To.Event(name, Ref{Slot: slot, DB: db, Key: it.Key()}, it.sh.mu.undo)
 	}
 }

@@ -32,16 +32,16 @@ const (
 )
 
 const (
-	evictors   = 8    // concurrent callers; further ones get EvictMore at once
-	maxSamples = 1024 // keys sampled per eviction; the pool makes more pointless
-	maxRun     = 64   // keys sampled per latch hold: a few microseconds
-	maxLook    = 512  // keys sampled per eviction when few have an expiry
-	sumEvery   = 8    // evictions between checks of the clock and of total memory
-	huntShare  = 2    // urgent expiry gets half of a call's time
-	huntMargin = 64   // urgent expiry frees an extra 1/64 of the limit, for the next writes
-	huntRest   = 5 * time.Millisecond
-	restFactor = 10 // wait 10 times as long as a failed search took: at most 10% of a CPU
-	maxKeptKey = 64 << 10
+	evictors            = 8    // concurrent callers; further ones get EvictMore at once
+	maxSamples          = 1024 // keys sampled per eviction; the pool makes more pointless
+	maxRun              = 64   // keys sampled per latch hold: a few microseconds
+	maxSampledKeys      = 512  // keys sampled per eviction when few have an expiry
+	sumEvery            = 8    // evictions between checks of the clock and of total memory
+	urgentExpiryDivisor = 2    // urgent expiry gets half of a call's time
+	urgentExpiryMargin  = 64   // urgent expiry frees an extra 1/64 of the limit, for the next writes
+	urgentExpiryBackoff = 5 * time.Millisecond
+	backoffFactor       = 10 // wait 10 times as long as a failed search took: at most 10% of a CPU
+	maxKeptKey          = 64 << 10
 )
 
 // defaultSamples is Redis's maxmemory-samples.
@@ -49,18 +49,18 @@ const defaultSamples = 5
 
 // eviction is the eviction state of a [Keyspace].
 type eviction struct {
-	start     time.Time     // origin of the monotonic nanosecond times below
-	setting   atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
-	evicted   atomic.Uint64 // keys
-	restUntil atomic.Int64  // no search until then, because the last one failed; negative while one runs
-	huntAfter atomic.Int64  // until then, evict without first looking for expired keys
-	hunted    atomic.Int64  // unix ms
-	overSince atomic.Int64  // when Evict first found memory over the limit; 0 = within the limit
-	overFor   atomic.Int64  // total nanoseconds over the limit before overSince
-	walker    walker
-	parts     [evictors]evictor
-	shed      atomic.Int64
-	relief    relief
+	start            time.Time     // origin of the monotonic nanosecond times below
+	setting          atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
+	evicted          atomic.Uint64 // keys
+	backoffUntil     atomic.Int64  // no search until then, because the last one failed; negative while one runs
+	nextUrgentExpiry atomic.Int64  // until then, evict without first looking for expired keys
+	noneExpiredAt    atomic.Int64  // unix ms
+	overSince        atomic.Int64  // when Evict first found memory over the limit; 0 = within the limit
+	overFor          atomic.Int64  // total nanoseconds over the limit before overSince
+	scanner          volatileScanner
+	evictors         [evictors]evictor
+	evictedBytes     atomic.Int64
+	remote           remoteEvictor
 }
 
 func (x *eviction) clock() time.Duration { return time.Since(x.start) }
@@ -70,7 +70,7 @@ func (ks *Keyspace) SetEviction(p Policy, samples int) {
 	samples = max(1, min(samples, maxSamples))
 	ks.TrackLFU(p.LFU())
 	ks.eviction.setting.Store(uint64(p)<<32 | uint64(samples))
-	ks.eviction.restUntil.Store(0)
+	ks.eviction.backoffUntil.Store(0)
 }
 
 // Eviction returns the current policy, initially NoEviction, and the number of samples.
@@ -110,31 +110,31 @@ func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(
 		return ks.evictExpired(now, limit, until-at, owned)
 	case p.Volatile() && !ks.anyVolatile():
 		return EvictNothing
-	case int64(at) < x.restUntil.Load():
+	case int64(at) < x.backoffUntil.Load():
 		return EvictNothing
 	}
-	if int64(at) >= x.huntAfter.Load() {
-		ks.hunt(now, limit-limit/huntMargin, (until-at)/huntShare, owned)
+	if int64(at) >= x.nextUrgentExpiry.Load() {
+		ks.expireUrgently(now, limit-limit/urgentExpiryMargin, (until-at)/urgentExpiryDivisor, owned)
 		end := x.clock()
-		x.huntAfter.Store(int64(end + max(huntRest, restFactor*(end-at))))
+		x.nextUrgentExpiry.Store(int64(end + max(urgentExpiryBackoff, backoffFactor*(end-at))))
 		if !ks.OverMemory(limit) {
 			return EvictDone
 		}
 	}
-	x.restUntil.Store(-int64(at))
-	for i := range x.parts {
-		e := &x.parts[i]
+	x.backoffUntil.Store(-int64(at))
+	for i := range x.evictors {
+		e := &x.evictors[i]
 		if !e.mu.TryLock() {
 			continue
 		}
 		e.begin(ks, p, samples, now, at, until, owned)
 		result := e.run(limit)
-		x.shed.Add(e.freed)
+		x.evictedBytes.Add(e.freed)
 		e.owned = nil
 		e.mu.Unlock()
 		if result == EvictNothing {
 			end := x.clock()
-			x.restUntil.CompareAndSwap(-int64(at), int64(end+restFactor*(end-at))) // unless reset meanwhile
+			x.backoffUntil.CompareAndSwap(-int64(at), int64(end+backoffFactor*(end-at))) // unless reset meanwhile
 		}
 		return result
 	}
@@ -143,7 +143,7 @@ func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(
 
 // evictExpired implements evict for NoEviction, where only expired keys may be removed.
 func (ks *Keyspace) evictExpired(now, limit int64, budget time.Duration, owned func(slot uint16) bool) EvictResult {
-	more := ks.hunt(now, limit, budget, owned)
+	more := ks.expireUrgently(now, limit, budget, owned)
 	switch {
 	case !ks.OverMemory(limit):
 		return EvictDone
@@ -166,9 +166,9 @@ func (ks *Keyspace) anyVolatile() bool {
 type evictor struct {
 	mu sync.Mutex // guards the fields below; acquired before any latch
 
-	best   candidates
-	picks  picks
-	walker *walker
+	best    candidates
+	sampler slotSampler
+	scanner *volatileScanner
 
 	// State of the current call.
 	ks      *Keyspace
@@ -179,7 +179,7 @@ type evictor struct {
 	until   time.Duration
 	owned   func(slot uint16) bool
 	ceiling int64 // keys with a higher rank are not evicted
-	gone    int   // keys
+	evicted int   // keys
 	freed   int64 // bytes
 
 	// State of the slot being sampled.
@@ -191,21 +191,21 @@ type evictor struct {
 	hash  uint64
 	found Item
 
-	lookFn, matchFn func(Item) // bound once, so that passing them allocates nothing
-	key             []byte     // scratch buffer for the victim's key
-	_               [128]byte  // avoids false sharing
+	considerFn, matchFn func(Item) // bound once, so that passing them allocates nothing
+	key                 []byte     // scratch buffer for the victim's key
+	_                   [128]byte  // avoids false sharing
 }
 
 // begin prepares e for a call. It drops the candidates if the policy or the number of samples has changed.
 func (e *evictor) begin(ks *Keyspace, p Policy, samples int, now int64, at, until time.Duration, owned func(slot uint16) bool) {
 	if e.ks == nil {
-		e.ks, e.walker, e.lookFn, e.matchFn, e.ceiling = ks, &ks.eviction.walker, e.look, e.match, math.MaxInt64
+		e.ks, e.scanner, e.considerFn, e.matchFn, e.ceiling = ks, &ks.eviction.scanner, e.consider, e.match, math.MaxInt64
 	}
 	if p != e.policy || samples != e.samples {
 		e.policy, e.samples = p, samples
-		e.best.n, e.picks.left = 0, 0
+		e.best.n, e.sampler.left = 0, 0
 	}
-	e.now, e.at, e.until, e.owned, e.gone, e.freed = now, at, until, owned, 0, 0
+	e.now, e.at, e.until, e.owned, e.evicted, e.freed = now, at, until, owned, 0, 0
 }
 
 // run evicts until memory is within limit.
@@ -218,12 +218,12 @@ func (e *evictor) run(limit int64) EvictResult {
 		// Estimating the freed bytes avoids most sums over all shards. The estimate omits the table that is freed with
 		// a slot's last key, so it is corrected every sumEvery evictions.
 		for tries := 0; over > 0 && tries < sumEvery; tries++ {
-			if result := e.gather(); result != EvictDone {
+			if result := e.fillPool(); result != EvictDone {
 				return e.end(result, limit)
 			}
 			over -= e.evictBest()
 		}
-		if e.spent() {
+		if e.timedOut() {
 			return EvictMore
 		}
 	}
@@ -234,44 +234,44 @@ func (e *evictor) end(result EvictResult, limit int64) EvictResult {
 	switch {
 	case !e.ks.OverMemory(limit):
 		return EvictDone
-	case e.gone > 0:
+	case e.evicted > 0:
 		return EvictMore
 	}
 	return result
 }
 
-func (e *evictor) spent() bool { return e.ks.eviction.clock() >= e.until }
+func (e *evictor) timedOut() bool { return e.ks.eviction.clock() >= e.until }
 
 // fillPool samples keys for one eviction. It returns EvictDone if the pool may hold a candidate.
-func (e *evictor) gather() EvictResult {
-	if !e.picks.fresh(e.at) {
-		e.picks.count(e.ks, e.policy.Volatile(), e.samples, e.owned, e.at)
-		if e.picks.total() == 0 {
-			e.picks.left, e.best.n = 0, 0
+func (e *evictor) fillPool() EvictResult {
+	if !e.sampler.fresh(e.at) {
+		e.sampler.rebuild(e.ks, e.policy.Volatile(), e.samples, e.owned, e.at)
+		if e.sampler.total() == 0 {
+			e.sampler.left, e.best.n = 0, 0
 			return EvictNothing // this node is primary for no keys
 		}
 	}
-	if e.picks.rare {
+	if e.sampler.rare {
 		if e.best.n > poolSize/2 {
 			return EvictDone
 		}
-		return e.walk()
+		return e.scanVolatile()
 	}
 	e.seen = 0
 	visits := 2*e.samples + 1 // small slots hold less than a run, and some may be empty by now
 	if e.policy.Volatile() {
-		visits = min(visits, maxLook/e.picks.run)
+		visits = min(visits, maxSampledKeys/e.sampler.run)
 	}
-	for ; e.seen < e.samples && visits > 0 && e.picks.left > 0; visits-- {
-		slot, db, ok := e.picks.draw(e.ks)
+	for ; e.seen < e.samples && visits > 0 && e.sampler.left > 0; visits-- {
+		slot, db, ok := e.sampler.draw(e.ks)
 		if !ok || e.owned != nil && !e.owned(slot) {
-			e.picks.missed()
+			e.sampler.missed()
 			continue
 		}
-		e.visit(slot, db)
+		e.sampleSlot(slot, db)
 	}
 	if e.best.n == 0 && e.policy.Volatile() {
-		return e.walk()
+		return e.scanVolatile()
 	}
 	return EvictDone
 }

@@ -3,21 +3,21 @@ package store
 import "math"
 
 // sampleSlot considers a run of adjacent items, starting at a random position in a slot.
-func (e *evictor) visit(slot uint16, db int) {
+func (e *evictor) sampleSlot(slot uint16, db int) {
 	e.slot, e.db = slot, db
 	e.ks.LockSlot(slot)
-	e.ks.sample(slot, db, e.ks.chance.uint64(), e.picks.run, e.lookFn)
+	e.ks.sample(slot, db, e.ks.rand.uint64(), e.sampler.run, e.considerFn)
 	e.ks.UnlockSlot(slot)
 }
 
 // consider adds an item of the current slot to the pool if it ranks low enough. The caller must hold the latch.
-func (e *evictor) look(it Item) {
+func (e *evictor) consider(it Item) {
 	rank, ok := e.rank(it)
 	if !ok {
 		return
 	}
 	e.seen++
-	if e.best.wants(rank) {
+	if e.best.accepts(rank) {
 		e.best.put(candidate{rank: rank, hash: e.ks.hash(it.Key()), slot: e.slot, db: uint8(e.db)})
 	}
 }
@@ -33,7 +33,7 @@ func (e *evictor) rank(it Item) (rank int64, ok bool) {
 	case e.policy == VolatileTTL:
 		return at, true
 	case e.policy.random():
-		return int64(e.ks.chance.uint64() >> 1), true
+		return int64(e.ks.rand.uint64() >> 1), true
 	}
 	used := e.ks.lastUse(it, e.now)
 	if e.policy.LFU() {
@@ -78,13 +78,13 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 	if !ok || rank > e.ceiling {
 		return 0
 	}
-	if mayReturn && rank > c.rank && e.best.n > 0 && rank > e.best.held[e.best.n-1].rank && !e.policy.random() {
+	if mayReturn && rank > c.rank && e.best.n > 0 && rank > e.best.items[e.best.n-1].rank && !e.policy.random() {
 		c.rank = rank
 		e.best.put(*c)
 		return 0
 	}
 	size := int64(it.Size())
-	e.gone++
+	e.evicted++
 	e.freed += size
 	e.key = append(e.key[:0], it.Key()...) // deletion frees the item's own copy
 	r := Ref{Slot: c.slot, DB: db, Hash: c.hash, Key: e.key}

@@ -18,33 +18,33 @@ const poolSize = 16
 
 // candidates keeps the best candidates seen so far, in falling order of rank: the best is the last.
 type candidates struct {
-	n    int
-	held [poolSize]candidate
+	n     int
+	items [poolSize]candidate
 }
 
-func (p *candidates) wants(rank int64) bool { return p.n < poolSize || rank < p.held[0].rank }
+func (p *candidates) accepts(rank int64) bool { return p.n < poolSize || rank < p.items[0].rank }
 
 // put adds or updates c. If the pool is full, it drops the worst candidate.
 func (p *candidates) put(c candidate) {
-	for i := range p.held[:p.n] {
-		if p.held[i].same(&c) {
+	for i := range p.items[:p.n] {
+		if p.items[i].same(&c) {
 			p.n--
-			copy(p.held[i:p.n], p.held[i+1:])
+			copy(p.items[i:p.n], p.items[i+1:])
 			break
 		}
 	}
-	if !p.wants(c.rank) {
+	if !p.accepts(c.rank) {
 		return
 	}
 	if p.n == poolSize {
 		p.n--
-		copy(p.held[:], p.held[1:])
+		copy(p.items[:], p.items[1:])
 	}
 	i := p.n
-	for ; i > 0 && p.held[i-1].rank < c.rank; i-- {
-		p.held[i] = p.held[i-1]
+	for ; i > 0 && p.items[i-1].rank < c.rank; i-- {
+		p.items[i] = p.items[i-1]
 	}
-	p.held[i] = c
+	p.items[i] = c
 	p.n++
 }
 
@@ -54,5 +54,5 @@ func (p *candidates) pop() (c candidate, ok bool) {
 		return candidate{}, false
 	}
 	p.n--
-	return p.held[p.n], true
+	return p.items[p.n], true
 }

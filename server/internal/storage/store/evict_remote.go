@@ -7,69 +7,69 @@ import (
 
 // RemoteEviction is a replica's request that a primary evict keys, since a replica cannot evict them itself. Together,
 // the two nodes evict the least used keys.
-type Relief struct {
-	Older int64  // bytes to free from keys that rank below Rank
-	Even  int64  // bytes to free even from keys that rank equal: these slots' share of the requester's evictions
-	Rank  int64  // rank of the requester's own next victim; see NextVictimRank
-	Now   int64  // the requester's clock, unix ms
-	By    Policy // the requester's policy; if ours differs, ranks are not comparable and only Even applies
-	Asker string // node name; scan state is per requester, because each replicates different slots
+type RemoteEviction struct {
+	Older     int64  // bytes to free from keys that rank below Rank
+	Even      int64  // bytes to free even from keys that rank equal: these slots' share of the requester's evictions
+	Rank      int64  // rank of the requester's own next victim; see NextVictimRank
+	Now       int64  // the requester's clock, unix ms
+	Policy    Policy // the requester's policy; if ours differs, ranks are not comparable and only Even applies
+	Requester string // node name; scan state is per requester, because each replicates different slots
 }
 
 const (
-	reliefTries   = 16   // consecutive failed samplings before giving up
-	leastTries    = 16   // samplings to estimate the next victim's rank
-	reliefSamples = 16   // maximum keys per sampling; the retries multiply this
-	maxAskers     = 1024 // requesters whose scan state is kept
+	remoteEvictTries   = 16   // consecutive failed samplings before giving up
+	victimRankTries    = 16   // samplings to estimate the next victim's rank
+	remoteEvictSamples = 16   // maximum keys per sampling; the retries multiply this
+	maxRequesters      = 1024 // requesters whose scan state is kept
 )
 
 // remoteEvictor evicts for replicas and estimates ranks. It keeps no candidates, as each call covers different slots.
-type relief struct {
+type remoteEvictor struct {
 	evictor
-	walkers map[string]*walker // by requester
+	scanners map[string]*volatileScanner // by requester
 }
 
-func (r *relief) walkerFor(asker string) *walker {
-	w := r.walkers[asker]
+func (r *remoteEvictor) scannerFor(requester string) *volatileScanner {
+	w := r.scanners[requester]
 	if w == nil {
-		if r.walkers == nil || len(r.walkers) == maxAskers {
-			r.walkers = make(map[string]*walker)
+		if r.scanners == nil || len(r.scanners) == maxRequesters {
+			r.scanners = make(map[string]*volatileScanner)
 		}
-		w = new(walker)
-		r.walkers[asker] = w
+		w = new(volatileScanner)
+		r.scanners[requester] = w
 	}
 	return w
 }
 
 // EvictedBytes returns the total bytes evicted because of this node's own memory limit.
-func (ks *Keyspace) Shed() int64 { return ks.eviction.shed.Load() }
+func (ks *Keyspace) EvictedBytes() int64 { return ks.eviction.evictedBytes.Load() }
 
 // NextVictimRank estimates the rank of the key that would be evicted next from the owned slots. It returns MaxInt64 if
 // no key is evictable. The caller must hold no latch.
-func (ks *Keyspace) LeastUsed(now int64, owned func(slot uint16) bool) (rank int64) {
+func (ks *Keyspace) NextVictimRank(now int64, owned func(slot uint16) bool) (rank int64) {
 	p, samples := ks.Eviction()
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return math.MaxInt64
 	}
-	e := &ks.eviction.relief
+	e := &ks.eviction.remote
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	at := ks.eviction.clock()
-	e.begin(ks, p, min(samples, reliefSamples), now, at, at+time.Millisecond, owned)
-	defer e.forget()
-	for range leastTries {
-		if e.gather() == EvictNothing {
+	e.begin(ks, p, min(samples, remoteEvictSamples), now, at, at+time.Millisecond, owned)
+	defer e.reset()
+	for range victimRankTries {
+		if e.fillPool() == EvictNothing {
 			break
 		}
 	}
 	if e.best.n == 0 {
 		return math.MaxInt64
 	}
-	return e.best.held[e.best.n-1].rank
+	return e.best.items[e.best.n-1].rank
 }
 
 // RemoteEvictionResult is the outcome of a [RemoteEviction].
-type Relieved struct {
+type RemoteEvictionResult struct {
 	Freed int64 // bytes
 	Older int64 // the part of Freed from keys that ranked below Rank
 	More  bool  // the search has not ended, and may find more
@@ -78,24 +78,24 @@ type Relieved struct {
 // EvictForReplica evicts keys from the owned slots on a replica's behalf, for about budget. The replica keeps asking
 // only while something is freed, so a call that has freed nothing ignores the budget until it is sure. Only a scan for
 // rare volatile keys may span several calls. The caller must hold no latch.
-func (ks *Keyspace) Relieve(now int64, r *Relief, budget time.Duration, owned func(slot uint16) bool) (done Relieved) {
+func (ks *Keyspace) EvictForReplica(now int64, r *RemoteEviction, budget time.Duration, owned func(slot uint16) bool) (done RemoteEvictionResult) {
 	p, samples := ks.Eviction()
 	if p == NoEviction || p.Volatile() && !ks.anyVolatile() {
 		return done
 	}
-	e := &ks.eviction.relief
+	e := &ks.eviction.remote
 	e.mu.Lock() // may block for milliseconds while another replica is served
 	defer e.mu.Unlock()
 	at := ks.eviction.clock()
-	e.begin(ks, p, min(samples, reliefSamples), now, at, at+budget, owned)
-	e.walker = e.walkerFor(r.Asker)
-	defer e.forget()
+	e.begin(ks, p, min(samples, remoteEvictSamples), now, at, at+budget, owned)
+	e.scanner = e.scannerFor(r.Requester)
+	defer e.reset()
 	older, even := r.ceilings(p, now)
 	if older > math.MinInt64 {
 		done.Older, done.More = e.free(r.Older, older)
 	}
 	done.Freed = done.Older
-	if done.Freed < r.Even && (done.Freed == 0 || !e.spent()) {
+	if done.Freed < r.Even && (done.Freed == 0 || !e.timedOut()) {
 		var n int64
 		n, done.More = e.free(r.Even-done.Freed, even)
 		done.Freed += n
@@ -104,17 +104,17 @@ func (ks *Keyspace) Relieve(now int64, r *Relief, budget time.Duration, owned fu
 }
 
 // free evicts keys ranked up to ceiling until n bytes are freed, none are left, or time is up after some progress.
-func (r *relief) free(n, ceiling int64) (freed int64, more bool) {
+func (r *remoteEvictor) free(n, ceiling int64) (freed int64, more bool) {
 	r.ceiling = ceiling
-	for vain := 0; freed < n && vain < reliefTries; vain++ {
-		if result := r.gather(); result != EvictDone {
+	for misses := 0; freed < n && misses < remoteEvictTries; misses++ {
+		if result := r.fillPool(); result != EvictDone {
 			return freed, result == EvictMore
 		}
 		if got := r.evictBest(); got > 0 {
 			freed += got
-			vain = -1
+			misses = -1
 		}
-		if freed > 0 && r.spent() {
+		if freed > 0 && r.timedOut() {
 			return freed, true
 		}
 	}
@@ -122,8 +122,8 @@ func (r *relief) free(n, ceiling int64) (freed int64, more bool) {
 }
 
 // ceilings returns the highest evictable ranks for Older and Even, adjusted to the local clock. MinInt64 means none.
-func (r *Relief) ceilings(p Policy, now int64) (older, even int64) {
-	if p.random() || p != r.By {
+func (r *RemoteEviction) ceilings(p Policy, now int64) (older, even int64) {
+	if p.random() || p != r.Policy {
 		return math.MinInt64, math.MaxInt64
 	}
 	even = r.Rank
@@ -133,6 +133,6 @@ func (r *Relief) ceilings(p Policy, now int64) (older, even int64) {
 	return max(even, math.MinInt64+1) - 1, even
 }
 
-func (r *relief) forget() {
-	r.best.n, r.picks.left, r.owned, r.ceiling, r.walker = 0, 0, nil, math.MaxInt64, &r.ks.eviction.walker
+func (r *remoteEvictor) reset() {
+	r.best.n, r.sampler.left, r.owned, r.ceiling, r.scanner = 0, 0, nil, math.MaxInt64, &r.ks.eviction.scanner
 }

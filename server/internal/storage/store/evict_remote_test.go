@@ -50,9 +50,9 @@ func (w *twins) set(slot uint16, key string) {
 func (w *twins) relieve() {
 	for i, ks := range w.ks {
 		if need := ks.MemoryUsed() - w.limit + w.limit/32; need > 0 {
-			r := Relief{Older: need, Rank: ks.LeastUsed(w.at, twinOwned(i)), Now: w.at}
-			r.By, _ = ks.Eviction()
-			w.ks[1-i].Relieve(w.at, &r, long, twinOwned(1-i))
+			r := RemoteEviction{Older: need, Rank: ks.NextVictimRank(w.at, twinOwned(i)), Now: w.at}
+			r.Policy, _ = ks.Eviction()
+			w.ks[1-i].EvictForReplica(w.at, &r, long, twinOwned(1-i))
 		}
 	}
 }
@@ -102,41 +102,41 @@ func TestReliefBounds(t *testing.T) {
 			ks.UnlockSlot(r.Slot)
 		}
 		even := twinOwned(0)
-		least := ks.LeastUsed(now+1e6, even)
-		ask := func(r Relief) int64 {
-			r.Now, r.By = now+1e6, p
+		least := ks.NextVictimRank(now+1e6, even)
+		ask := func(r RemoteEviction) int64 {
+			r.Now, r.Policy = now+1e6, p
 			before := ks.MemoryUsed()
-			freed := ks.Relieve(now+1e6, &r, long, even).Freed
+			freed := ks.EvictForReplica(now+1e6, &r, long, even).Freed
 			if got := before - ks.MemoryUsed(); (got > 0) != (freed > 0) {
 				t.Errorf("%v: %d bytes were freed, %d reported", p, got, freed)
 			}
 			return freed
 		}
-		if freed := ask(Relief{Older: 10_000, Rank: math.MinInt64}); freed != 0 {
+		if freed := ask(RemoteEviction{Older: 10_000, Rank: math.MinInt64}); freed != 0 {
 			t.Errorf("%v: %d bytes of hotter keys were evicted", p, freed)
 		}
-		if freed := ask(Relief{Even: 10_000, Rank: least}); !p.random() && !p.LFU() && p != VolatileTTL && (freed < 10_000 || freed > 11_000) {
+		if freed := ask(RemoteEviction{Even: 10_000, Rank: least}); !p.random() && !p.LFU() && p != VolatileTTL && (freed < 10_000 || freed > 11_000) {
 			t.Errorf("%v: %d bytes of equally cold keys were evicted, of 10000", p, freed)
 		}
-		if freed := ask(Relief{Older: 10_000, Rank: math.MaxInt64}); !p.random() && (freed < 10_000 || freed > 11_000) {
+		if freed := ask(RemoteEviction{Older: 10_000, Rank: math.MaxInt64}); !p.random() && (freed < 10_000 || freed > 11_000) {
 			t.Errorf("%v: %d bytes of 10000 were evicted for a requester without victims", p, freed)
 		}
-		other := Relief{Older: 1 << 30, Rank: math.MaxInt64, Now: now + 1e6, By: (p + 1) % (VolatileTTL + 1)}
-		if got := ks.Relieve(now+1e6, &other, long, even); got != (Relieved{}) {
+		other := RemoteEviction{Older: 1 << 30, Rank: math.MaxInt64, Now: now + 1e6, Policy: (p + 1) % (VolatileTTL + 1)}
+		if got := ks.EvictForReplica(now+1e6, &other, long, even); got != (RemoteEvictionResult{}) {
 			t.Errorf("%v: %+v went by the ranks of another policy", p, got)
 		}
-		ask(Relief{Even: 1 << 30, Rank: math.MaxInt64})
+		ask(RemoteEviction{Even: 1 << 30, Rank: math.MaxInt64})
 		odd := 0
 		for slot := 1; slot < Slots; slot += 2 {
 			odd += ks.SlotKeys(uint16(slot))
 		}
-		if n := ks.Keys(); n != int64(odd) || odd != 500 || ks.LeastUsed(now, even) != math.MaxInt64 || ks.Shed() != 0 {
+		if n := ks.Keys(); n != int64(odd) || odd != 500 || ks.NextVictimRank(now, even) != math.MaxInt64 || ks.EvictedBytes() != 0 {
 			t.Errorf("%v: %d keys are left, %d of them of the slots that do not count", p, n, odd)
 		}
-		if got := ks.Relieve(now, &Relief{By: p}, time.Second, nil); got != (Relieved{}) {
+		if got := ks.EvictForReplica(now, &RemoteEviction{Policy: p}, time.Second, nil); got != (RemoteEvictionResult{}) {
 			t.Errorf("%v: %+v went that nobody asked for", p, got)
 		}
-		if got := ks.Relieve(now, &Relief{Even: 1, By: p}, time.Second, even); got != (Relieved{}) {
+		if got := ks.EvictForReplica(now, &RemoteEviction{Even: 1, Policy: p}, time.Second, even); got != (RemoteEvictionResult{}) {
 			t.Errorf("%v: there is nothing, and %+v went", p, got)
 		}
 		ks.Close()
@@ -151,8 +151,8 @@ func TestReliefKnowsItsEnd(t *testing.T) {
 	for i := range 20_000 {
 		put(ks, spread(i), 0, fmt.Sprint("k", i), 0)
 	}
-	r := Relief{Older: 10_000, Even: 10_000, Rank: math.MinInt64, Now: now, By: AllKeysLRU, Asker: "a"}
-	if got := ks.Relieve(now, &r, 1, nil); got != (Relieved{}) {
+	r := RemoteEviction{Older: 10_000, Even: 10_000, Rank: math.MinInt64, Now: now, Policy: AllKeysLRU, Requester: "a"}
+	if got := ks.EvictForReplica(now, &r, 1, nil); got != (RemoteEvictionResult{}) {
 		t.Errorf("of keys that are used more: %+v", got)
 	}
 }
@@ -170,13 +170,13 @@ func TestSearchesAreApart(t *testing.T) {
 	for i := range 40 {
 		put(ks, uint16(400*i+1), 0, "copy", now+1e6)
 	}
-	search := func(asker string, rest int) Relieved {
-		r := Relief{Even: 1, Rank: math.MaxInt64, Now: now, By: VolatileLRU, Asker: asker}
-		return ks.Relieve(now, &r, 1, func(slot uint16) bool { return int(slot%4) == rest })
+	search := func(requester string, rest int) RemoteEvictionResult {
+		r := RemoteEviction{Even: 1, Rank: math.MaxInt64, Now: now, Policy: VolatileLRU, Requester: requester}
+		return ks.EvictForReplica(now, &r, 1, func(slot uint16) bool { return int(slot%4) == rest })
 	}
-	vain := func() {
+	misses := func() {
 		t.Helper()
-		for calls, got := 0, (Relieved{More: true}); got.More; calls++ {
+		for calls, got := 0, (RemoteEvictionResult{More: true}); got.More; calls++ {
 			if got = search("a", 0); got.Freed != 0 || calls > 1000 {
 				t.Fatalf("of slots that have nothing, after %d calls: %+v", calls, got)
 			}
@@ -184,16 +184,16 @@ func TestSearchesAreApart(t *testing.T) {
 	}
 	for round := range 3 {
 		r := put(ks, 8002, 0, "may go", now+1e6)
-		vain()
+		misses()
 		for calls := 0; exists(ks, r); calls++ {
 			if got := ks.Evict(now, 1, 1, twinOwned(0)); got != EvictMore || calls > 1000 {
 				t.Fatalf("round %d: a key may go: result %v after %d calls", round, got, calls)
 			}
 		}
 		r = put(ks, 8002, 0, "may go", now+1e6)
-		vain()
+		misses()
 		for calls := 0; exists(ks, r); calls++ {
-			if got := search("b", 2); got == (Relieved{}) || calls > 1000 {
+			if got := search("b", 2); got == (RemoteEvictionResult{}) || calls > 1000 {
 				t.Fatalf("round %d: another requester is told that there is nothing, after %d calls", round, calls)
 			}
 		}

@@ -12,9 +12,9 @@ func (ks *Keyspace) sample(slot uint16, db int, r uint64, n int, fn func(Item)) 
 	n = min(n, int(t.keys))
 	for hash := r; n > 0; {
 		s := t.segment(hash)
-		places := s.n * bucketSlots
-		at := home(fragment(hash, s.depth), s.n)*bucketSlots + uint32(r%bucketSlots)
-		for range places {
+		positions := s.n * bucketSlots
+		at := homeBucket(fragment(hash, s.depth), s.n)*bucketSlots + uint32(r%bucketSlots)
+		for range positions {
 			b := s.bucket(&sh.mu.pool, at/bucketSlots)
 			if j := at % bucketSlots; b.used>>j&1 == 1 {
 				e := ref(b.refs[j] & refMask)
@@ -23,7 +23,7 @@ func (ks *Keyspace) sample(slot uint16, db int, r uint64, n int, fn func(Item)) 
 					return
 				}
 			}
-			if at++; at == places {
+			if at++; at == positions {
 				at = 0
 			}
 		}

@@ -77,7 +77,7 @@ func TestPool(t *testing.T) {
 	for range 1000 {
 		c := candidate{rank: rng.Int64N(100_000), hash: rng.Uint64N(60)}
 		_, held := ranks[c.hash]
-		if wants := p.wants(c.rank); !wants && !held {
+		if wants := p.accepts(c.rank); !wants && !held {
 			continue
 		}
 		if ranks[c.hash] = c.rank; len(ranks) > poolSize {
@@ -336,10 +336,10 @@ func TestVolatileOfOthers(t *testing.T) {
 	if ks.Stats().Evicted != 0 {
 		t.Errorf("%d replica keys were evicted", ks.Stats().Evicted)
 	}
-	if ks.eviction.restUntil.Load() == 0 {
+	if ks.eviction.backoffUntil.Load() == 0 {
 		t.Error("after a failed search the next call searches at once")
 	}
-	ks.eviction.restUntil.Store(math.MaxInt64)
+	ks.eviction.backoffUntil.Store(math.MaxInt64)
 	if got := ks.Evict(now, 1, long, nil); got != EvictNothing || ks.Stats().Evicted != 0 {
 		t.Errorf("during backoff: %v, %d evicted", got, ks.Stats().Evicted)
 	}
@@ -359,13 +359,13 @@ func TestEvictBudget(t *testing.T) {
 	if got := ks.Evict(now, 1, 0, nil); got != EvictMore || ks.Stats().Evicted == 0 || ks.Stats().Evicted > sumEvery {
 		t.Errorf("without time: %v, %+v", got, ks.Stats())
 	}
-	for i := range ks.eviction.parts {
-		ks.eviction.parts[i].mu.Lock()
+	for i := range ks.eviction.evictors {
+		ks.eviction.evictors[i].mu.Lock()
 	}
 	if got := ks.Evict(now, 1, long, nil); got != EvictMore {
 		t.Errorf("while all evictors are busy: %v", got)
 	}
-	ks.eviction.parts[3].mu.Unlock()
+	ks.eviction.evictors[3].mu.Unlock()
 	if got := ks.Evict(now, 1, long, nil); got != EvictDone && got != EvictNothing || ks.Keys() != 0 {
 		t.Errorf("with one evictor: %v, %d keys", got, ks.Keys())
 	}
@@ -403,7 +403,7 @@ func TestSetLFU(t *testing.T) {
 func TestStaleCandidate(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	used, idle := put(ks, 5, 0, "used", 0), put(ks, 5, 0, "idle", 0)
-	e := &ks.eviction.parts[0]
+	e := &ks.eviction.evictors[0]
 	e.begin(ks, AllKeysLRU, 5, now, 0, long, nil)
 	e.best.put(candidate{rank: now/1000 - 100, hash: used.Hash, slot: 5}) // a stale rank: the key has been used since
 	e.best.put(candidate{rank: now/1000 - 50, hash: idle.Hash, slot: 5})

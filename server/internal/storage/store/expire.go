@@ -28,17 +28,17 @@ type expiry struct {
 const never = math.MaxInt64
 
 // maxDue caps due times. Clients may set any expiry, but the value never must keep its special meaning.
-const latest = never - 1
+const maxDue = never - 1
 
 var noExpiry = expiry{first: never, due: never}
 
 const (
-	expireStep  = 64 // items per latch hold: a few microseconds
-	expireSlots = 64 // idle slots between clock checks
-	expireWorth = 32 // a pass is due when 1/32 of the volatile keys have expired
+	expireStep    = 64 // items per latch hold: a few microseconds
+	expireSlots   = 64 // idle slots between clock checks
+	expireDivisor = 32 // a pass is due when 1/32 of the volatile keys have expired
 
-	minPatience  = 1000 // minimum of maxLag, in ms
-	patientShare = 200  // maxLag is 1 ms per this many keys; scanning them takes 1% of that
+	minExpiryLag    = 1000 // minimum of maxLag, in ms
+	keysPerLagMilli = 200  // maxLag is 1 ms per this many keys; scanning them takes 1% of that
 )
 
 // expirer is the state of background expiry.
@@ -47,18 +47,18 @@ type expirer struct {
 	slot       int // next slot to visit
 
 	pass uint16 // slot of the current pass
-	progress
-	aside map[uint16]*progress // other interrupted passes, by slot
+	passProgress
+	suspended map[uint16]*passProgress // other interrupted passes, by slot
 
 	fields int // next shard for hash field expiry
 	looked int // total items scanned, as a measure of cost
 
-	limit    int64 // memory target of expireUrgently; 0 = not running
-	patience int64 // how long an expired key may linger, in ms
-	weighed  int64 // unix ms
+	limit         int64 // memory target of expireUrgently; 0 = not running
+	maxLag        int64 // how long an expired key may linger, in ms
+	maxLagUpdated int64 // unix ms
 }
 
-type progress struct {
+type passProgress struct {
 	db      int
 	begun   bool    // a pass is in progress
 	from    uint64  // hash to resume from
@@ -69,46 +69,46 @@ type progress struct {
 
 // switchTo makes slot's pass the current one, and suspends an unfinished pass. If that pass restarted instead, it might
 // never finish a large slot, because slots with many transactions keep interrupting it.
-func (x *expirer) turnTo(slot uint16) {
+func (x *expirer) switchTo(slot uint16) {
 	if x.pass == slot {
 		return
 	}
 	if x.begun {
-		if x.aside == nil {
-			x.aside = map[uint16]*progress{}
+		if x.suspended == nil {
+			x.suspended = map[uint16]*passProgress{}
 		}
-		cut := x.progress
-		x.aside[x.pass] = &cut
+		cut := x.passProgress
+		x.suspended[x.pass] = &cut
 	}
 	x.pass, x.db, x.begun = slot, 0, false
-	if cut := x.aside[slot]; cut != nil {
-		x.progress = *cut
-		delete(x.aside, slot)
+	if cut := x.suspended[slot]; cut != nil {
+		x.passProgress = *cut
+		delete(x.suspended, slot)
 	}
 }
 
 // updateMaxLag recomputes maxLag about once a second, and publishes it atomically for writers.
-func (ks *Keyspace) bePatient(x *expirer, now int64) {
-	if d := now - x.weighed; x.weighed == 0 || d >= minPatience || d < 0 {
-		x.weighed, x.patience = now, max(minPatience, ks.Keys()/patientShare)
-		ks.patience.Store(x.patience)
+func (ks *Keyspace) updateMaxLag(x *expirer, now int64) {
+	if d := now - x.maxLagUpdated; x.maxLagUpdated == 0 || d >= minExpiryLag || d < 0 {
+		x.maxLagUpdated, x.maxLag = now, max(minExpiryLag, ks.Keys()/keysPerLagMilli)
+		ks.maxExpiryLag.Store(x.maxLag)
 	}
 }
 
 // addLag returns at+lag, capped at maxDue.
-func later(at, patience int64) int64 { return min(at, latest-patience) + patience }
+func addLag(at, lag int64) int64 { return min(at, maxDue-lag) + lag }
 
 // trackExpiry updates the schedule after a key's expiry changed from was to at. The caller must hold the latch.
-func (ks *Keyspace) noteExpiry(slot uint16, db int, was, at int64) {
+func (ks *Keyspace) trackExpiry(slot uint16, db int, was, at int64) {
 	sh := ks.shardOf(slot)
 	x := &ks.dbs[db].Load().info[slot].expiry
-	at = min(at, latest)
+	at = min(at, maxDue)
 	switch {
 	case was == 0:
 		x.volatile++
 		sh.volatile[db].Add(1)
 		if x.volatile == 1 {
-			ks.mayEvict(slot)
+			ks.resetEvictionBackoff(slot)
 		}
 	case at == 0:
 		x.volatile--
@@ -133,9 +133,9 @@ func (ks *Keyspace) noteExpiry(slot uint16, db int, was, at int64) {
 		if x.early++; x.early == 1 || at < x.soonest {
 			x.soonest = at
 		}
-		x.due = min(due, later(at, ks.patience.Load()))
+		x.due = min(due, addLag(at, ks.maxExpiryLag.Load()))
 	}
-	if x.earlyPay() {
+	if x.needsEarlyPass() {
 		x.due = x.soonest
 	}
 	if x.due == due {
@@ -148,8 +148,8 @@ func (ks *Keyspace) noteExpiry(slot uint16, db int, was, at int64) {
 }
 
 // needsEarlyPass reports whether the early keys are a large enough share of the volatile keys to advance the pass.
-func (x *expiry) earlyPay() bool {
-	return x.early > 0 && x.soonest < x.due && x.early*expireWorth >= x.volatile
+func (x *expiry) needsEarlyPass() bool {
+	return x.early > 0 && x.soonest < x.due && x.early*expireDivisor >= x.volatile
 }
 
 // refreshDue recomputes a slot's due time from all its databases. The caller must hold the latch.
@@ -188,8 +188,8 @@ func (ks *Keyspace) expire(slot uint16, db int, hash uint64, it Item) {
 
 // deleteWithEffect deletes an expired or evicted item, and emits a DEL effect. The caller must hold the latch.
 func (ks *Keyspace) deleteWithEffect(slot uint16, db int, hash uint64, it Item) {
-	if n := it.sh.mu.notes; n != nil {
-		n.Note(ks, Ref{Slot: slot, DB: db, Hash: hash, Key: it.Key()})
+	if n := it.sh.mu.undo; n != nil {
+		n.Record(ks, Ref{Slot: slot, DB: db, Hash: hash, Key: it.Key()})
 	}
 	if ks.sink != nil { // emit before the key's memory is freed; the latch keeps effects in order
 		mu := &it.sh.mu
@@ -209,7 +209,7 @@ func (ks *Keyspace) ExpireSlice(now int64, budget time.Duration, owned func(slot
 		return 0, false
 	}
 	defer x.Unlock()
-	ks.bePatient(x, now)
+	ks.updateMaxLag(x, now)
 	return ks.expireRound(x, now, budget, owned)
 }
 
@@ -221,8 +221,8 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 	}
 	defer x.Unlock()
 	sh, start := ks.shardOf(slot), time.Now()
-	ks.reapLent(sh, now, budget/reapShare)
-	more = sh.fieldsDue.Load() <= now+reapAgain // a skipped hash was postponed by that long
+	ks.expireFieldsInCleanup(sh, now, budget/fieldExpireDivisor)
+	more = sh.fieldsDue.Load() <= now+fieldExpireRetry // a skipped hash was postponed by that long
 	if due := ks.dueAt(x, int(slot)); due == 0 || due >= now {
 		return more
 	}
@@ -233,7 +233,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 // expireRound visits each due slot once, for about budget.
 func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, owned func(slot uint16) bool) (expired int, more bool) {
 	start := time.Now()
-	quiet, again := 0, ks.reapSlice(now, budget/reapShare, owned)
+	quiet, again := 0, ks.expireFieldsSlice(now, budget/fieldExpireDivisor, owned)
 	for wrapped, first := false, x.slot; ; x.slot++ {
 		if x.slot = ks.dueSlots.next(x.slot); x.slot == Slots {
 			if wrapped {
@@ -271,7 +271,7 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 // expired. An interrupted pass is due at once, because the schedule then covers only newly set keys.
 func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 	switch {
-	case x.begun && int(x.pass) == slot, x.aside[uint16(slot)] != nil:
+	case x.begun && int(x.pass) == slot, x.suspended[uint16(slot)] != nil:
 		return 1
 	case x.limit > 0:
 		return ks.first[slot].Load()
@@ -281,17 +281,17 @@ func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 
 // expireSlot continues the passes over a slot's databases. done is false if the budget ran out.
 func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Time, budget time.Duration) (expired int, done bool) {
-	x.turnTo(slot)
+	x.switchTo(slot)
 	for ; x.db < Databases; x.db, x.begun = x.db+1, false {
 		if ks.dbs[x.db].Load() == nil {
 			continue
 		}
-		for through := false; !through; {
+		for finished := false; !finished; {
 			var n int
 			ks.LockSlot(slot)
 			ours := ks.mayDrop(slot)
 			if ours {
-				n, through = ks.expireStep(x, slot, now)
+				n, finished = ks.expireStep(x, slot, now)
 			}
 			ks.UnlockSlot(slot)
 			if !ours { // an unfinished pass resumes when keys may be removed again
@@ -300,7 +300,7 @@ func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Ti
 				}
 				return expired, true
 			}
-			if expired += n; time.Since(start) >= budget && !through {
+			if expired += n; time.Since(start) >= budget && !finished {
 				return expired, false
 			}
 		}
@@ -310,7 +310,7 @@ func (ks *Keyspace) expireSlot(x *expirer, slot uint16, now int64, start time.Ti
 }
 
 // expireStep advances the pass over slot in x.db by one step. The caller must hold the latch.
-func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int, through bool) {
+func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int, finished bool) {
 	info := &ks.dbs[x.db].Load().info[slot]
 	due := info.due
 	if x.limit > 0 {
@@ -323,13 +323,13 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 		x.begun, x.from, x.since, x.seen, x.soonest = true, 0, now, [64]int{}, never
 		info.due, info.early = never, 0
 	}
-	var doomed [2 * expireStep]Item // more than a step and a bucket's worth
+	var victims [2 * expireStep]Item // more than a step and a bucket's worth
 	next, done := ks.Walk(slot, x.db, x.from, expireStep, 0, func(it Item) {
 		x.looked++
 		switch at := it.e.expiry(); {
 		case at == 0:
-		case at < now && expired < len(doomed):
-			doomed[expired] = it
+		case at < now && expired < len(victims):
+			victims[expired] = it
 			expired++
 		default:
 			x.seen[bits.Len64(uint64(max(at-x.since, 0)))]++
@@ -337,14 +337,14 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 		}
 	})
 	x.from = next
-	for _, it := range doomed[:expired] {
+	for _, it := range victims[:expired] {
 		ks.expire(slot, x.db, ks.HashOf(it), it)
 	}
 	if !done && info.volatile > 0 { // the pass ends early if no volatile key is left
 		return expired, false
 	}
 	if info.volatile > 0 {
-		info.due = min(info.due, x.nextDue(info.volatile), later(x.soonest, x.patience))
+		info.due = min(info.due, x.nextDue(info.volatile), addLag(x.soonest, x.maxLag))
 		if info.first = x.soonest; info.early > 0 {
 			info.first = min(info.first, info.soonest)
 		}
@@ -355,7 +355,7 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 
 // nextDue returns the time of the next pass, based on the histogram x.seen.
 func (x *expirer) nextDue(volatile int) int64 {
-	worth := max(1, volatile/expireWorth)
+	worth := max(1, volatile/expireDivisor)
 	n := 0
 	for i, seen := range x.seen {
 		if n += seen; n >= worth {

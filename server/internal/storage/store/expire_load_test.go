@@ -167,7 +167,7 @@ func TestPassEndsWithTheLastExpiry(t *testing.T) {
 			if n > keys {
 				t.Fatal("the key stays")
 			}
-			ks.ExpireSlice(at+minPatience+1, 0, nil) // a zero budget runs one step
+			ks.ExpireSlice(at+minExpiryLag+1, 0, nil) // a zero budget runs one step
 		}
 	}
 }

@@ -82,14 +82,14 @@ func TestExpireSlice(t *testing.T) {
 
 // TestExpiryAtTheEndOfTime checks that an expiry near MaxInt64 does not keep background expiry busy.
 func TestExpiryAtTheEndOfTime(t *testing.T) {
-	for _, at := range []int64{math.MaxInt64, math.MaxInt64 - 1, math.MaxInt64 - minPatience/2} {
+	for _, at := range []int64{math.MaxInt64, math.MaxInt64 - 1, math.MaxInt64 - minExpiryLag/2} {
 		ks := newKeyspace(Options{Hash: hash})
 		put(ks, 5, 0, "nearly for ever", at)
 		put(ks, 5, 0, "soon", now+10)
-		if n, _ := ks.ExpireSlice(now+2*minPatience, long, nil); n != 1 {
+		if n, _ := ks.ExpireSlice(now+2*minExpiryLag, long, nil); n != 1 {
 			t.Errorf("%d keys expired", n)
 		}
-		if n, more := ks.ExpireSlice(now+3*minPatience, long, nil); n != 0 || more {
+		if n, more := ks.ExpireSlice(now+3*minExpiryLag, long, nil); n != 0 || more {
 			t.Errorf("%d more keys expired, and there is more to do: %v", n, more)
 		}
 		if err := ks.audit(); err != nil {

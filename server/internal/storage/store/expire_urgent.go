@@ -5,10 +5,10 @@ import "time"
 // expireUrgently deletes expired keys and fields in owned slots (nil = all) until memory is within limit or about
 // budget has elapsed. Unlike background expiry it looks for even a few expired keys, because that saves live keys from
 // eviction. It reports whether more may have expired. If nothing has expired, it reads no keys.
-func (ks *Keyspace) hunt(now, limit int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
+func (ks *Keyspace) expireUrgently(now, limit int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
 	x := &ks.eviction
-	if x.hunted.Load() == now || !ks.anyExpired(now, owned) {
-		x.hunted.Store(now)
+	if x.noneExpiredAt.Load() == now || !ks.anyExpired(now, owned) {
+		x.noneExpiredAt.Store(now)
 		return false
 	}
 	e := &ks.expirer
@@ -39,12 +39,12 @@ func (ks *Keyspace) anyExpired(now int64, owned func(slot uint16) bool) bool {
 
 // resetEvictionBackoff is called when a slot gets its first key with an expiry. It ends the backoff after a failed
 // search, and makes a running scan do another round before it gives up. The caller must hold the latch.
-func (ks *Keyspace) mayEvict(slot uint16) {
+func (ks *Keyspace) resetEvictionBackoff(slot uint16) {
 	x := &ks.eviction
-	if x.restUntil.Load() != 0 {
-		x.restUntil.Store(0)
+	if x.backoffUntil.Load() != 0 {
+		x.backoffUntil.Store(0)
 	}
-	if w := &x.walker; w.walked.Load() && !w.news.Load() && ks.mayDrop(slot) {
-		w.news.Store(true)
+	if w := &x.scanner; w.started.Load() && !w.newKeys.Load() && ks.mayDrop(slot) {
+		w.newKeys.Store(true)
 	}
 }

@@ -20,7 +20,7 @@ func TestFewLargeExpire(t *testing.T) {
 		setLong(ks, 5, fmt.Sprint("large", i), now+1000)
 	}
 	ks.ExpireSlice(now, long, nil)
-	ks.ExpireSlice(now+1001+minPatience, long, nil)
+	ks.ExpireSlice(now+1001+minExpiryLag, long, nil)
 	if n := ks.Keys(); n != 1000 || ks.MemoryUsed() > 2*small {
 		t.Errorf("%d keys are there, in %d bytes; without those that expired it were %d", n, ks.MemoryUsed(), small)
 	}
@@ -110,7 +110,7 @@ func TestExpireEndsRest(t *testing.T) {
 		if got := ks.Evict(now, 1, long, even); got != EvictNothing {
 			t.Fatalf("with no evictable key: %v", got)
 		}
-		ks.eviction.restUntil.Store(int64(ks.eviction.clock() + time.Hour))
+		ks.eviction.backoffUntil.Store(int64(ks.eviction.clock() + time.Hour))
 		r := put(ks, uint16(8000+2*round), 0, "may go", now+1e6)
 		if got := ks.Evict(now, 1, long, even); exists(ks, r) || got != EvictMore {
 			t.Errorf("the evictable key exists: %v; result %v", exists(ks, r), got)

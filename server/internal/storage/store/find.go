@@ -26,7 +26,7 @@ func (t *table) find(p *pool, hash uint64, key []byte) ref {
 	buckets := unsafe.Add(base, uintptr(s.at)*unit)
 	frag := fragment(hash, s.depth)
 	tag := uint64(uint8(frag)) * lows
-	i := home(frag, s.n)
+	i := homeBucket(frag, s.n)
 	for range s.n {
 		b := (*bucket)(unsafe.Add(buckets, uintptr(i)*bucketSize))
 		x := binary.LittleEndian.Uint64(b.tags[:8]) ^ tag
@@ -43,7 +43,7 @@ func (t *table) find(p *pool, hash uint64, key []byte) ref {
 				return ref(w & refMask)
 			}
 		}
-		if b.over == 0 {
+		if b.overflow == 0 {
 			break
 		}
 		if i++; i == s.n {
@@ -56,7 +56,7 @@ func (t *table) find(p *pool, hash uint64, key []byte) ref {
 // keyIs reports whether the key of the entry at p is key.
 func keyIs(p unsafe.Pointer, key []byte) bool {
 	f := *(*uint8)(p)
-	if f&(flagLongKey|flagFar) != 0 {
+	if f&(flagLongKey|flagExternalKey) != 0 {
 		return string(entry{p}.key()) == string(key)
 	}
 	n := *(*uint8)(unsafe.Add(p, 4))

@@ -23,18 +23,18 @@ func (ks *Keyspace) Hash(r Ref, it Item, now int64, keep bool) Hash {
 	if keep {
 		h.asOf = 0
 	}
-	h.found(it)
+	h.setItem(it)
 	return h
 }
 
 // Hash returns a read-only handle for Stored, Volatile, Soonest and EachExpiry. It shows expired fields too.
 func (it Item) Hash() Hash {
 	h := Hash{}
-	h.found(it)
+	h.setItem(it)
 	return h
 }
 
-func (h *Hash) found(it Item) {
+func (h *Hash) setItem(it Item) {
 	h.it, h.t = it, nil
 	if it.r != 0 {
 		h.t, _ = it.Object().(*hashTable)
@@ -76,7 +76,7 @@ func (h *Hash) Get(field []byte) (val Element, ok bool) {
 		return Element{}, false
 	case h.t != nil:
 		it := h.t.Find(h.ks.hash(field), field)
-		if it.r == 0 || h.dead(it) {
+		if it.r == 0 || h.isExpired(it) {
 			return Element{}, false
 		}
 		return Element{Str: it.e.stored()}, true
@@ -89,7 +89,7 @@ func (h *Hash) Get(field []byte) (val Element, ok bool) {
 	return p.At(p.after(pos)), true
 }
 
-func (h *Hash) dead(it Item) bool {
+func (h *Hash) isExpired(it Item) bool {
 	at := it.e.expiry()
 	return at != 0 && at < h.asOf
 }
@@ -101,7 +101,7 @@ func (h *Hash) Expiry(field []byte) (at int64, ok bool) {
 		return 0, ok
 	}
 	it := h.t.Find(h.ks.hash(field), field)
-	if it.r == 0 || h.dead(it) {
+	if it.r == 0 || h.isExpired(it) {
 		return 0, false
 	}
 	return it.e.expiry(), true
@@ -189,7 +189,7 @@ func (h *Hash) Random() (field, val Element, ok bool) {
 
 // Draw calls fn with n random fields, with replacement, until fn returns false. The hash must not be empty.
 func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
-	if h.t != nil && n > 1 && h.Len()*sampleFew < h.Stored() { // most fields have expired
+	if h.t != nil && n > 1 && h.Len()*sampleRatio < h.Stored() { // most fields have expired
 		h.drawAlive(n, fn)
 		return
 	}
@@ -225,12 +225,12 @@ func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
 }
 
 // sampleRatio is the number of fields per wanted field above which drawing with retries beats a full scan.
-const sampleFew = 3
+const sampleRatio = 3
 
 // Sample calls fn with n distinct, uniformly chosen fields. n must be at most Len.
 func (h *Hash) Sample(n int, fn func(field, val Element)) {
 	left := h.Len()
-	if h.t != nil && n*sampleFew < left && h.t.Volatile() == 0 {
+	if h.t != nil && n*sampleRatio < left && h.t.Volatile() == 0 {
 		met := make(map[ref]struct{}, n)
 		for len(met) < n {
 			it := h.t.Random(0)
@@ -265,13 +265,13 @@ func (p Packed) findField(name []byte) (Pos, bool) {
 		if p[pos] == kind && string(p[pos+1:int(pos)+1+n]) == string(name) {
 			return pos, true
 		}
-		pos = p.pass(p.pass(pos))
+		pos = p.skip(p.skip(pos))
 	}
 	return p.end(), false
 }
 
 // skip is like after, with a fast path for short strings and small integers.
-func (p Packed) pass(pos Pos) Pos {
+func (p Packed) skip(pos Pos) Pos {
 	switch c := p[pos]; {
 	case c < packedStr6:
 		return pos + 2

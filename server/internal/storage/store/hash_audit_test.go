@@ -11,12 +11,12 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 	if t.releasing {
 		return a.inPool, nil
 	}
-	all := t.due.all(&t.parts)
+	all := t.due.all(&t.allocator)
 	heap := 0
 	if t.due.at.large != 0 {
 		heap = testSystem.largeSize(int(t.due.at.n))
 	} else if t.due.at.at != 0 {
-		heap = t.room(ref(t.due.at.at))
+		heap = t.blockSize(ref(t.due.at.at))
 		a.inPool += heap
 	}
 	if want := a.bytes + heap + hashTableSize; want != t.bytes || a.volatile != t.volatile || len(all) != t.volatile {
@@ -24,7 +24,7 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 	}
 	for i, f := range all {
 		e := entry{t.at(f.entry)}
-		if e.expiry() != f.when() || int(e.access()) != i/dueGroup || i > 0 && all[(i-1)/2].when() > f.when() {
+		if e.expiry() != f.when() || int(e.access()) != i/heapPosGranularity || i > 0 && all[(i-1)/2].when() > f.when() {
 			return 0, fmt.Errorf("position %d of the heap: %q, at %d, entry %d, group %d", i, e.key(), f.when(), e.expiry(), e.access())
 		}
 		if f.when() > t.latest {
@@ -38,20 +38,20 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 func (t *hashTable) auditPlace() error {
 	x := &t.sh.mu.dueHashes
 	if t.due.n == 0 {
-		if t.place != 0 {
+		if t.heapPos != 0 {
 			return fmt.Errorf("a hash without expiries is due")
 		}
 		return nil
 	}
-	if t.place == 0 || int(t.place) > len(x.heap) {
-		return fmt.Errorf("a hash with expiries has the position %d of %d", t.place, len(x.heap))
+	if t.heapPos == 0 || int(t.heapPos) > len(x.heap) {
+		return fmt.Errorf("a hash with expiries has the position %d of %d", t.heapPos, len(x.heap))
 	}
-	me := x.heap[t.place-1]
+	me := x.heap[t.heapPos-1]
 	if t.sh.mu.objects.get(me.object) != Object(t) {
-		return fmt.Errorf("position %d is another's", t.place)
+		return fmt.Errorf("position %d is another's", t.heapPos)
 	}
-	if up := (t.place - 2) / 2; t.place > 1 && x.heap[up].at > me.at {
-		return fmt.Errorf("position %d is due before the one above it", t.place)
+	if up := (t.heapPos - 2) / 2; t.heapPos > 1 && x.heap[up].at > me.at {
+		return fmt.Errorf("position %d is due before the one above it", t.heapPos)
 	}
 	if first := t.sh.fieldsDue.Load(); first != x.heap[0].at {
 		return fmt.Errorf("the first is due at %d, published is %d", x.heap[0].at, first)

@@ -13,10 +13,10 @@ import (
 // Replicas leave field expiry to their primary, and check such hashes again after fieldExpireRetry.
 
 const (
-	reapStep  = 64   // fields removed per latch hold, and per effect
-	reapLook  = 64   // hashes with nothing to remove that are checked per latch hold
-	reapAgain = 1000 // ms until a skipped hash is checked again; this node may be its primary by then
-	reapShare = 2    // fields get at most half of ExpireSlice's time
+	fieldExpireStep    = 64   // fields removed per latch hold, and per effect
+	fieldExpireHashes  = 64   // hashes with nothing to remove that are checked per latch hold
+	fieldExpireRetry   = 1000 // ms until a skipped hash is checked again; this node may be its primary by then
+	fieldExpireDivisor = 2    // fields get at most half of ExpireSlice's time
 )
 
 // dueHashes are the hashes of a shard that have fields with an expiry.
@@ -34,50 +34,50 @@ type dueHash struct {
 var hdelName = []byte("HDEL")
 
 // ExpireFields removes up to fieldExpireStep expired fields. If all fields have expired, it deletes the key.
-func (h *Hash) Reap() {
+func (h *Hash) ExpireFields() {
 	if h.t != nil && h.t.soonest() < h.asOf {
-		gone := h.ks.reap(h.r.Slot, h.r.DB, h.r.Hash, h.it, h.t, h.asOf)
-		if t := h.t; !gone && t.due.n == t.Len() && t.due.allBefore(&t.parts, h.asOf) {
-			h.ks.reapAll(h.r.Slot, h.r.DB, h.r.Hash, h.it, t)
+		gone := h.ks.expireFields(h.r.Slot, h.r.DB, h.r.Hash, h.it, h.t, h.asOf)
+		if t := h.t; !gone && t.due.n == t.Len() && t.due.allBefore(&t.allocator, h.asOf) {
+			h.ks.expireHash(h.r.Slot, h.r.DB, h.r.Hash, h.it, t)
 			gone = true
 		}
 		if gone {
-			h.found(Item{sh: h.it.sh})
+			h.setItem(Item{sh: h.it.sh})
 		}
 	}
 }
 
 // expireFields removes up to fieldExpireStep expired fields of t, and reports whether it deleted the key.
-func (ks *Keyspace) reap(slot uint16, db int, hash uint64, it Item, t *hashTable, now int64) (gone bool) {
+func (ks *Keyspace) expireFields(slot uint16, db int, hash uint64, it Item, t *hashTable, now int64) (gone bool) {
 	if t.due.n == t.Len() && t.latest < now {
-		ks.reapAll(slot, db, hash, it, t)
+		ks.expireHash(slot, db, hash, it, t)
 		return true
 	}
-	var doomed [reapStep]Item
+	var victims [fieldExpireStep]Item
 	n := 0
 	p := &t.sh.mu.pool
-	for n < reapStep && t.soonest() < now {
-		r := t.due.all(&t.parts)[0].entry
-		t.due.remove(&t.parts, 0)
-		doomed[n] = Item{e: entry{p.at(r)}, sh: t.sh, r: r}
+	for n < fieldExpireStep && t.soonest() < now {
+		r := t.due.all(&t.allocator)[0].entry
+		t.due.remove(&t.allocator, 0)
+		victims[n] = Item{e: entry{p.at(r)}, sh: t.sh, r: r}
 		n++
 	}
 	if n == t.Len() {
-		t.settle(Ref{Slot: slot, DB: db})
-		ks.reapAll(slot, db, hash, it, t)
+		t.syncUsage(Ref{Slot: slot, DB: db})
+		ks.expireHash(slot, db, hash, it, t)
 		return true
 	}
-	ks.reaped(slot, db, it, doomed[:n]...)
-	for _, f := range doomed[:n] {
+	ks.emitFieldsExpired(slot, db, it, victims[:n]...)
+	for _, f := range victims[:n] {
 		t.Delete(ks.hash(f.Key()), f)
 	}
-	t.settle(Ref{Slot: slot, DB: db})
-	t.index()
+	t.syncUsage(Ref{Slot: slot, DB: db})
+	t.schedule()
 	return false
 }
 
 // expireHash deletes a hash whose fields have all expired.
-func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTable) {
+func (ks *Keyspace) expireHash(slot uint16, db int, hash uint64, it Item, t *hashTable) {
 	t.sh.mu.dueHashes.removed += uint64(t.Len()) //nolint:gosec // not negative
 	ks.event(EventHash, "hexpired", slot, db, it)
 	ks.event(EventGeneric, "del", slot, db, it)
@@ -85,7 +85,7 @@ func (ks *Keyspace) reapAll(slot uint16, db int, hash uint64, it Item, t *hashTa
 }
 
 // emitFieldsExpired emits the event and the HDEL effect. Call it under the latch, before the fields are freed.
-func (ks *Keyspace) reaped(slot uint16, db int, it Item, fields ...Item) {
+func (ks *Keyspace) emitFieldsExpired(slot uint16, db int, it Item, fields ...Item) {
 	x := &it.sh.mu.dueHashes
 	x.removed += uint64(len(fields))
 	ks.event(EventHash, "hexpired", slot, db, it)
@@ -106,31 +106,31 @@ func (ks *Keyspace) CountExpiredFields(slot uint16, n int) {
 }
 
 // attach records the hash's key and Object handle, and schedules its field expiry. The caller must hold the latch.
-func (t *hashTable) enter(r Ref, object uint32) {
+func (t *hashTable) attach(r Ref, object uint32) {
 	t.slot, t.db, t.hash, t.object = r.Slot, uint8(r.DB), r.Hash, object //nolint:gosec // 0..15
-	t.place = 0
-	t.index()
+	t.heapPos = 0
+	t.schedule()
 }
 
 // unschedule removes the hash from the shard's expiry heap.
-func (t *hashTable) leave() {
-	if t.place != 0 {
-		t.sh.mu.dueHashes.remove(t.sh, int(t.place)-1)
-		t.place = 0
+func (t *hashTable) unschedule() {
+	if t.heapPos != 0 {
+		t.sh.mu.dueHashes.remove(t.sh, int(t.heapPos)-1)
+		t.heapPos = 0
 	}
 }
 
 // schedule updates the shard's expiry heap after the hash's field expiries changed.
-func (t *hashTable) index() {
+func (t *hashTable) schedule() {
 	x := &t.sh.mu.dueHashes
 	switch at := t.soonest(); {
 	case at == never:
-		t.leave()
-	case t.place == 0:
+		t.unschedule()
+	case t.heapPos == 0:
 		x.heap = append(x.heap, dueHash{})
-		x.settle(t.sh, len(x.heap)-1, dueHash{at, t.object})
-	case at < x.heap[t.place-1].at:
-		x.settle(t.sh, int(t.place)-1, dueHash{at, t.object})
+		x.sift(t.sh, len(x.heap)-1, dueHash{at, t.object})
+	case at < x.heap[t.heapPos-1].at:
+		x.sift(t.sh, int(t.heapPos)-1, dueHash{at, t.object})
 	}
 }
 
@@ -138,17 +138,17 @@ func (x *dueHashes) remove(sh *shard, pos int) {
 	last := x.heap[len(x.heap)-1]
 	x.heap = x.heap[:len(x.heap)-1]
 	if pos < len(x.heap) {
-		x.settle(sh, pos, last)
+		x.sift(sh, pos, last)
 		return
 	}
 	x.publish(sh)
 }
 
 // sift moves the hole at pos up or down, and stores f in it.
-func (x *dueHashes) settle(sh *shard, pos int, f dueHash) {
+func (x *dueHashes) sift(sh *shard, pos int, f dueHash) {
 	put := func(pos int, f dueHash) {
 		x.heap[pos] = f
-		sh.mu.objects.get(f.object).(*hashTable).place = int32(pos + 1) //nolint:gosec,forcetypeassert // bounded; only hashes
+		sh.mu.objects.get(f.object).(*hashTable).heapPos = int32(pos + 1) //nolint:gosec,forcetypeassert // bounded; only hashes
 	}
 	for pos > 0 && x.heap[(pos-1)/2].at > f.at {
 		put(pos, x.heap[(pos-1)/2])
@@ -179,14 +179,14 @@ func (x *dueHashes) publish(sh *shard) {
 
 // expireFieldsSlice removes expired fields in owned slots (nil = all) for about budget, and reports whether work
 // remains. The caller must hold the expirer's mutex and no latch.
-func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
+func (ks *Keyspace) expireFieldsSlice(now int64, budget time.Duration, owned func(slot uint16) bool) (more bool) {
 	x := &ks.expirer
 	start := time.Now()
 	for range Shards {
 		sh := &ks.shards[x.fields]
 		for sh.fieldsDue.Load() < now {
 			sh.mu.Lock()
-			ks.reapShard(sh, now, owned, nil)
+			ks.expireFieldsStep(sh, now, owned, nil)
 			sh.mu.Unlock()
 			if time.Since(start) >= budget {
 				x.fields = (x.fields + 1) % Shards // so that no shard starves
@@ -200,18 +200,18 @@ func (ks *Keyspace) reapSlice(now int64, budget time.Duration, owned func(slot u
 
 // expireFieldsInCleanup is expireFieldsSlice for one shard, during BeginCleanup. It postpones the hashes of other
 // locked slots only until it returns. Otherwise a slot that is always cleaned up second would never find them due.
-func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
+func (ks *Keyspace) expireFieldsInCleanup(sh *shard, now int64, budget time.Duration) {
 	var kept []uint32
 	for start := time.Now(); sh.fieldsDue.Load() < now && time.Since(start) < budget; {
 		sh.mu.Lock()
-		ks.reapShard(sh, now, nil, &kept)
+		ks.expireFieldsStep(sh, now, nil, &kept)
 		sh.mu.Unlock()
 	}
-	for some := range slices.Chunk(kept, reapLook) {
+	for some := range slices.Chunk(kept, fieldExpireHashes) {
 		sh.mu.Lock()
 		for _, object := range some {
-			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.place != 0 { // a reused handle is harmless
-				t.index()
+			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.heapPos != 0 { // a reused handle is harmless
+				t.schedule()
 			}
 		}
 		sh.mu.Unlock()
@@ -220,33 +220,33 @@ func (ks *Keyspace) reapLent(sh *shard, now int64, budget time.Duration) {
 
 // expireFieldsStep does one step of field expiry in a shard. If kept is not nil, it collects the hashes that were
 // postponed because a transaction has locked their slot. The caller must hold the latch.
-func (ks *Keyspace) reapShard(sh *shard, now int64, owned func(slot uint16) bool, kept *[]uint32) {
+func (ks *Keyspace) expireFieldsStep(sh *shard, now int64, owned func(slot uint16) bool, kept *[]uint32) {
 	x := &sh.mu.dueHashes
-	for look := 0; look < reapLook && len(x.heap) > 0 && x.heap[0].at < now; look++ {
+	for look := 0; look < fieldExpireHashes && len(x.heap) > 0 && x.heap[0].at < now; look++ {
 		t := sh.mu.objects.get(x.heap[0].object).(*hashTable) //nolint:forcetypeassert // the heap holds only hashes
 		if soonest := t.soonest(); soonest >= now {
-			x.settle(sh, 0, dueHash{soonest, t.object})
+			x.sift(sh, 0, dueHash{soonest, t.object})
 			continue
 		}
 		if owned != nil && !owned(t.slot) || !ks.mayDrop(t.slot) {
-			if kept != nil && ks.Keeps(t.slot) {
+			if kept != nil && ks.CleanupBlocked(t.slot) {
 				*kept = append(*kept, t.object)
 			}
-			x.settle(sh, 0, dueHash{now + reapAgain, t.object})
+			x.sift(sh, 0, dueHash{now + fieldExpireRetry, t.object})
 			continue
 		}
-		it, db := ks.holder(t)
+		it, db := ks.findHashKey(t)
 		if it.r == 0 { // the slot was flushed, and the hash is queued for lazy freeing
-			t.leave()
+			t.unschedule()
 			continue
 		}
-		ks.reap(t.slot, db, t.hash, it, t, now)
+		ks.expireFields(t.slot, db, t.hash, it, t, now)
 		return
 	}
 }
 
 // findHashKey returns the key that holds t, and its database. It searches, because SWAPDB and flushes do not update t.
-func (ks *Keyspace) holder(t *hashTable) (it Item, db int) {
+func (ks *Keyspace) findHashKey(t *hashTable) (it Item, db int) {
 	for i := range Databases {
 		db = (int(t.db) + i) % Databases
 		d := ks.dbs[db].Load()

@@ -107,7 +107,7 @@ func (m *hashModel) step() {
 	_, there := fields[name]
 	switch op := m.rnd.IntN(100); {
 	case op < 45:
-		h.Reap()
+		h.ExpireFields()
 		f := modelField{val: m.value()}
 		at := int64(0)
 		switch m.rnd.IntN(8) {
@@ -115,7 +115,7 @@ func (m *hashModel) step() {
 			at = m.soon()
 			f.at = at
 		case 1:
-			h.Bury([]byte(name))
+			h.ExpireField([]byte(name))
 			at, f.at = KeepExpiry, fields[name].at
 		}
 		if created := h.Set([]byte(name), []byte(f.val), at); created == there {
@@ -123,7 +123,7 @@ func (m *hashModel) step() {
 		}
 		fields[name] = f
 	case op < 60:
-		h.Reap()
+		h.ExpireFields()
 		if gone := h.Delete([]byte(name)); gone != there {
 			m.fail("Delete of %.20q, which was there: %v, returned %v", name, there, gone)
 		}
@@ -132,7 +132,7 @@ func (m *hashModel) step() {
 			m.ks.Delete(r, h.Item())
 		}
 	case op < 75:
-		h.Reap()
+		h.ExpireFields()
 		if there {
 			f := fields[name]
 			if f.at = 0; m.rnd.IntN(4) > 0 {
@@ -192,7 +192,7 @@ func (m *hashModel) look(h *Hash, name string, fields map[string]modelField) {
 // rename moves a hash to another key of its shard.
 func (m *hashModel) rename(k modelKey, r Ref, h *Hash) {
 	to := m.key()
-	h.Reap()
+	h.ExpireFields()
 	if !h.Exists() || h.Item().Object() == nil || to == k || to.slot%Shards != k.slot%Shards {
 		return
 	}

@@ -6,15 +6,15 @@ import "unsafe"
 // expiry also uses it, because the packed form cannot store expiries.
 type hashTable struct {
 	Dict
-	due dueFields
+	due fieldHeap
 
-	small  bool  // still within the thresholds, so reported as listpackex, as in Redis
-	db     uint8 // the key's last known database: see findHashKey
-	slot   uint16
-	object uint32 // handle among the shard's Objects
-	place  int32  // 1-based position in the shard's dueHashes; 0 = absent
-	hash   uint64 // hash of the key
-	latest int64  // upper bound of the field expiries, unix ms
+	small   bool  // still within the thresholds, so reported as listpackex, as in Redis
+	db      uint8 // the key's last known database: see findHashKey
+	slot    uint16
+	object  uint32 // handle among the shard's Objects
+	heapPos int32  // 1-based position in the shard's dueHashes; 0 = absent
+	hash    uint64 // hash of the key
+	latest  int64  // upper bound of the field expiries, unix ms
 }
 
 // hashTableSize is the Go heap size of a hashTable and its element in the shard's Objects, in bytes.
@@ -36,17 +36,17 @@ func (t *hashTable) Encoding() Encoding {
 }
 
 func (t *hashTable) Release(budget int) (done bool) {
-	t.due.free(&t.parts)
+	t.due.free(&t.allocator)
 	return t.Dict.Release(budget)
 }
 
 func (t *hashTable) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	if from == 0 {
-		t.due.at.evacuate(&t.parts)
+		t.due.at.evacuate(&t.allocator)
 	}
 	return t.evacuateMembers(from, budget, func(from, to ref) {
 		if (entry{t.at(to)}).expiry() != 0 {
-			t.due.moved(&t.parts, from, to)
+			t.due.moved(&t.allocator, from, to)
 		}
 	})
 }
@@ -56,7 +56,7 @@ func (t *hashTable) set(hash uint64, it Item, field, val []byte, at int64) {
 	pos := t.unexpire(it, at)
 	t.latest = max(t.latest, at)
 	it = t.Put(hash, it, field, val, at)
-	t.due.put(&t.parts, pos, it.r, at)
+	t.due.put(&t.allocator, pos, it.r, at)
 }
 
 // expire sets the expiry of an existing field.
@@ -64,7 +64,7 @@ func (t *hashTable) expire(hash uint64, it Item, at int64) {
 	pos := t.unexpire(it, at)
 	t.latest = max(t.latest, at)
 	it = t.SetExpire(hash, it, at)
-	t.due.put(&t.parts, pos, it.r, at)
+	t.due.put(&t.allocator, pos, it.r, at)
 }
 
 // unset removes an existing field.
@@ -78,9 +78,9 @@ func (t *hashTable) unexpire(it Item, at int64) (pos int) {
 	if it.r == 0 || it.e.expiry() == 0 {
 		return -1
 	}
-	pos = t.due.find(&t.parts, it.r)
+	pos = t.due.find(&t.allocator, it.r)
 	if at == 0 {
-		t.due.remove(&t.parts, pos)
+		t.due.remove(&t.allocator, pos)
 		return -1
 	}
 	return pos
@@ -91,8 +91,8 @@ func (t *hashTable) soonest() int64 {
 	if t.due.n == 0 {
 		return never
 	}
-	return t.due.all(&t.parts)[0].when()
+	return t.due.all(&t.allocator)[0].when()
 }
 
 // expired counts the fields that have expired at now.
-func (t *hashTable) expired(now int64) int { return t.due.before(&t.parts, now) }
+func (t *hashTable) expired(now int64) int { return t.due.before(&t.allocator, now) }

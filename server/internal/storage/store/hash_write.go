@@ -1,7 +1,7 @@
 package store
 
 // ConvertIfTooLong converts the hash to the large form if a field or value of n bytes exceeds the small form's limit.
-func (h *Hash) Widen(n int) {
+func (h *Hash) ConvertIfTooLong(n int) {
 	if n <= h.ks.Thresholds().HashValue {
 		return
 	}
@@ -17,7 +17,7 @@ func (h *Hash) Widen(n int) {
 // Set sets a field's value and expiry (unix ms, 0 = never, or KeepExpiry), and reports whether the field is new. It
 // creates the key if needed, without an expiry. field and val must not alias the hash's memory.
 func (h *Hash) Set(field, val []byte, at int64) (created bool) {
-	h.Widen(max(len(field), len(val)))
+	h.ConvertIfTooLong(max(len(field), len(val)))
 	if h.it.r == 0 {
 		h.create(field, val)
 		created = true
@@ -32,14 +32,14 @@ func (h *Hash) Set(field, val []byte, at int64) (created bool) {
 	}
 	hash := h.ks.hash(field)
 	it := h.t.Find(hash, field)
-	created = created || it.r == 0 || h.dead(it)
+	created = created || it.r == 0 || h.isExpired(it)
 	if at == KeepExpiry {
 		if at = 0; it.r != 0 {
 			at = it.e.expiry()
 		}
 	}
 	h.t.set(hash, it, field, val, at)
-	h.changed()
+	h.afterChange()
 	return created
 }
 
@@ -47,25 +47,25 @@ func (h *Hash) Set(field, val []byte, at int64) (created bool) {
 const KeepExpiry = -1
 
 // afterChange updates the encoding, memory accounting and expiry schedule of the large form.
-func (h *Hash) changed() {
+func (h *Hash) afterChange() {
 	if h.t.small && h.t.Len() > h.ks.Thresholds().HashEntries {
 		h.t.small = false
 	}
-	h.t.settle(h.r)
-	h.t.index()
+	h.t.syncUsage(h.r)
+	h.t.schedule()
 }
 
 // ExpireField removes the field if it has expired, and emits an effect. Call it before a change that depends on whether
 // the field exists, or that keeps its expiry.
-func (h *Hash) Bury(field []byte) {
+func (h *Hash) ExpireField(field []byte) {
 	if h.t == nil || h.t.soonest() >= h.asOf {
 		return
 	}
 	hash := h.ks.hash(field)
-	if it := h.t.Find(hash, field); it.r != 0 && h.dead(it) {
-		h.ks.reaped(h.r.Slot, h.r.DB, h.it, it)
+	if it := h.t.Find(hash, field); it.r != 0 && h.isExpired(it) {
+		h.ks.emitFieldsExpired(h.r.Slot, h.r.DB, h.it, it)
 		h.t.unset(hash, it)
-		h.changed()
+		h.afterChange()
 	}
 }
 
@@ -73,7 +73,7 @@ func (h *Hash) create(field, val []byte) {
 	if th := h.ks.Thresholds(); max(len(field), len(val)) > th.HashValue || th.HashEntries < 1 {
 		t := h.ks.newHashTable(h.r.Slot, false)
 		t.set(h.ks.hash(field), Item{}, field, val, 0)
-		h.adopt(t, 0)
+		h.setTable(t, 0)
 		return
 	}
 	f, v := packText(field), packText(val)
@@ -141,13 +141,13 @@ func (h *Hash) enlarge(small bool) {
 		}
 		t.set(h.ks.hash(name), Item{}, name, text, 0)
 	})
-	h.adopt(t, h.it.ExpireAt())
+	h.setTable(t, h.it.ExpireAt())
 }
 
 // setTable stores t under the key, with key expiry at.
-func (h *Hash) adopt(t *hashTable, at int64) {
-	h.found(h.ks.SetObject(h.r, h.it, t, at, h.now))
-	t.adopted()
+func (h *Hash) setTable(t *hashTable, at int64) {
+	h.setItem(h.ks.SetObject(h.r, h.it, t, at, h.now))
+	t.markAccounted()
 }
 
 // Delete removes a field, and reports whether there was one. The caller deletes the key of a hash that has none left.
@@ -156,14 +156,14 @@ func (h *Hash) Delete(field []byte) bool {
 	case h.it.r == 0:
 		return false
 	case h.t != nil:
-		h.Bury(field)
+		h.ExpireField(field)
 		hash := h.ks.hash(field)
 		it := h.t.Find(hash, field)
 		if it.r == 0 {
 			return false
 		}
 		h.t.unset(hash, it)
-		h.changed()
+		h.afterChange()
 		return true
 	}
 	p := h.packed()
@@ -186,7 +186,7 @@ func (h *Hash) SetExpiry(field []byte, at int64) {
 	hash := h.ks.hash(field)
 	if it := h.t.Find(hash, field); it.r != 0 {
 		h.t.expire(hash, it, at)
-		h.changed()
+		h.afterChange()
 	}
 }
 
@@ -195,7 +195,7 @@ type HashForm uint8
 
 // Values of HashForm.
 const (
-	HashAsBig   HashForm = iota // chosen by the thresholds
+	HashBySize  HashForm = iota // chosen by the thresholds
 	HashSmallEx                 // a hashTable that is reported as listpackex
 	HashLarge
 )
@@ -209,20 +209,20 @@ type HashField struct {
 // CreateHash creates key r, which must not exist, with expiry at. There must be at least one field, and no duplicates.
 func (ks *Keyspace) CreateHash(r Ref, it Item, fields []HashField, form HashForm, at, now int64) Item {
 	h := ks.Hash(r, it, now, true)
-	if form == HashAsBig && ks.fitsPacked(fields) {
+	if form == HashBySize && ks.fitsPacked(fields) {
 		p := NewPacked(nil)
 		for i := range fields {
 			p = p.Append(fields[i].Name).Append(fields[i].Value)
 		}
 		return ks.SetPacked(r, it, TypeHash, EncListpack, p, at, now)
 	}
-	t := ks.newHashTable(r.Slot, form == HashSmallEx || form == HashAsBig && ks.smallHash(fields))
+	t := ks.newHashTable(r.Slot, form == HashSmallEx || form == HashBySize && ks.smallHash(fields))
 	t.reserve(len(fields))
 	for i := range fields {
 		f := &fields[i]
 		t.set(ks.hash(f.Name), Item{}, f.Name, f.Value, f.At)
 	}
-	h.adopt(t, at)
+	h.setTable(t, at)
 	return h.it
 }
 

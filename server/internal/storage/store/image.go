@@ -17,7 +17,7 @@ var ErrImage = errors.New("store: malformed image of a key")
 // Image returns the item's image for [Keyspace.Load], or nil if it has none. It is read-only and valid under the latch.
 func (it Item) Image() []byte {
 	f := it.e.flags()
-	if f&(flagKind|flagFar) != 0 || f&formMask == formLarge {
+	if f&(flagKind|flagExternalKey) != 0 || f&formMask == formLarge {
 		return nil
 	}
 	return bytesAt(it.e.p, int(keyStart[f])+it.e.keyLen()+it.e.valueLen())
@@ -38,7 +38,7 @@ func parseImage(p []byte) (im image, err error) {
 	e := entry{unsafe.Pointer(&p[0])}
 	f := e.flags()
 	form := f & formMask
-	if f&(flagKind|flagFar) != 0 || form == 0 || form == formLarge || f&flagRaw != 0 && form > formMedium {
+	if f&(flagKind|flagExternalKey) != 0 || form == 0 || form == formLarge || f&flagRaw != 0 && form > formMedium {
 		return im, ErrImage
 	}
 	klen, vlen, start := e.keyLen(), e.valueLen(), int(keyStart[f])
@@ -54,7 +54,7 @@ func parseImage(p []byte) (im image, err error) {
 }
 
 // imageExpansion bounds the ratio of an image's pool usage, including the index, to its length.
-const imageSpread = 4
+const imageExpansion = 4
 
 // Load adds the concatenated images in p to a slot, replacing existing keys, and emits no effect. lfu is the source's
 // TracksLFU; if ours differs, the keys count as just accessed. belongs reports whether a key hashes to the slot. After
@@ -62,16 +62,16 @@ const imageSpread = 4
 func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, belongs func(key []byte) bool) error {
 	sh, d := ks.shardOf(slot), ks.database(db)
 	t, pool := &d.tables[slot], &sh.mu.pool
-	if set := ks.SetOf(slot); !ks.Ample(set) && !ks.Room(set, imageSpread*len(p)) {
+	if set := ks.SetOf(slot); !ks.HasAmpleCapacity(set) && !ks.HasCapacity(set, imageExpansion*len(p)) {
 		return ErrFull
 	}
 	sameAccess := lfu == ks.trackLFU.Load()
 	bytes, keys := 0, int32(0)
 	account := func() { // batched rather than per key
 		if keys > 0 {
-			ks.counted(slot, db, keys)
+			ks.addSlotKeys(slot, db, keys)
 		}
-		ks.grew(sh, slot, db, bytes)
+		ks.addSlotBytes(sh, slot, db, bytes)
 		bytes, keys = 0, 0
 	}
 	defer account()
@@ -82,7 +82,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 		}
 		hash := ks.hash(im.key)
 		if sh.mu.awaited.keys > 0 {
-			bytes += ks.makeRoom(sh, Ref{Slot: slot, DB: db, Hash: hash})
+			bytes += ks.applySizeHint(sh, Ref{Slot: slot, DB: db, Hash: hash})
 		}
 		if old := t.find(pool, hash, im.key); old != 0 {
 			account()
@@ -93,12 +93,12 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 		e := entry{pool.at(r)}
 		copy(bytesAt(e.p, im.size), p)
 		if !sameAccess {
-			e.setAccess(ks.accessOfNew(now))
+			e.setAccess(ks.initialAccess(now))
 		}
 		bytes += classSize(class) + t.insert(ks, pool, hash, r)
 		keys++
 		if im.at != 0 {
-			ks.noteExpiry(slot, db, 0, im.at)
+			ks.trackExpiry(slot, db, 0, im.at)
 		}
 		if sh.mu.watched {
 			ks.watcher.KeyChanged(slot, db, im.key)

@@ -20,7 +20,7 @@ type Intset []byte
 
 const (
 	intsetHeader = 8       // bytes before the first integer
-	intsetMost   = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
+	intsetMaxLen = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
 	intsetNarrow = 2       // minimum width in bytes
 	intsetWidest = 8
 	intsetNumber = 4 // bytes of a number in the header
@@ -39,13 +39,13 @@ func (s Intset) Len() int {
 
 func (s Intset) width() int { return int(s[0]) }
 
-func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) } //nolint:gosec // intsetMost
+func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) } //nolint:gosec // intsetMaxLen
 
 // At returns the member at index i, in ascending order.
-func (s Intset) At(i int) int64 { return s.as(s.width(), i) }
+func (s Intset) At(i int) int64 { return s.atWidth(s.width(), i) }
 
 // atWidth is At for an explicit width.
-func (s Intset) as(width, i int) int64 {
+func (s Intset) atWidth(width, i int) int64 {
 	b := s[intsetHeader+i*width:]
 	switch width {
 	case intsetNarrow:
@@ -82,22 +82,22 @@ func intWidth(v int64) int {
 // Find returns the index of v, or its insertion point and false.
 func (s Intset) Find(v int64) (i int, found bool) {
 	width, low, high := s.width(), 0, s.Len()
-	if high == 0 || v > s.as(width, high-1) {
+	if high == 0 || v > s.atWidth(width, high-1) {
 		return high, false // fast path: new members are often the greatest
 	}
 	for low < high {
 		mid := int(uint(low+high) >> 1)
-		if s.as(width, mid) < v {
+		if s.atWidth(width, mid) < v {
 			low = mid + 1
 		} else {
 			high = mid
 		}
 	}
-	return low, s.as(width, low) == v
+	return low, s.atWidth(width, low) == v
 }
 
 // sizeWith returns the size in bytes after adding v.
-func (s Intset) grown(v int64) int { return intsetHeader + (s.Len()+1)*max(s.width(), intWidth(v)) }
+func (s Intset) sizeWith(v int64) int { return intsetHeader + (s.Len()+1)*max(s.width(), intWidth(v)) }
 
 // insert adds the new member v at index i. s must already be extended to sizeWith(v) bytes.
 func (s Intset) insert(i int, v int64) {
@@ -111,7 +111,7 @@ func (s Intset) insert(i int, v int64) {
 			if j >= i {
 				to++
 			}
-			s.put(width, to, s.as(was, j))
+			s.put(width, to, s.atWidth(was, j))
 		}
 		s[0] = byte(width)
 	}
@@ -125,7 +125,7 @@ func (s Intset) Add(v int64) (Intset, bool) {
 	if found {
 		return s, false
 	}
-	n := s.grown(v)
+	n := s.sizeWith(v)
 	s = slices.Grow(s, n-len(s))[:n]
 	s.insert(i, v)
 	return s, true

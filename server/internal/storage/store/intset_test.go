@@ -35,7 +35,7 @@ func TestIntset(t *testing.T) {
 			if there && rnd.IntN(2) == 0 {
 				s, want = s.remove(at), slices.Delete(want, at, at+1)
 			} else {
-				if n := s.grown(v); !there && n != intsetHeader+(len(want)+1)*max(width, intWidth(v)) {
+				if n := s.sizeWith(v); !there && n != intsetHeader+(len(want)+1)*max(width, intWidth(v)) {
 					t.Fatalf("%d bytes with %d", n, v)
 				}
 				var added bool

@@ -124,15 +124,15 @@ func (sh *shard) entryBytes(r ref) int {
 	e := entry{p.at(r)}
 	n := classSize(p.classAt(r))
 	if e.flags()&formMask == formLarge {
-		n += p.maps.largeSize(e.besideLen())
+		n += p.maps.largeSize(e.externalLen())
 	}
 	return n
 }
 
 // externalLen returns the number of bytes in the entry's large block.
-func (e entry) besideLen() int {
+func (e entry) externalLen() int {
 	_, n, _ := e.large()
-	if e.flags()&flagFar != 0 {
+	if e.flags()&flagExternalKey != 0 {
 		n += e.keyLen()
 	}
 	return n

@@ -60,7 +60,7 @@ func (l *large) alloc(n int) unsafe.Pointer {
 		*free = (*free)[:len(*free)-1]
 		l.mu.nDirty -= b.touched
 		l.trim(b.p, n, b.touched)
-		l.back(b.p, c, n)
+		l.adviseHugePages(b.p, c, n)
 		if l.poison {
 			fill(bytesAt(b.p, n), poisonNew)
 		}
@@ -68,23 +68,23 @@ func (l *large) alloc(n int) unsafe.Pointer {
 	}
 	free := &l.mu.clean[c]
 	if len(*free) == 0 {
-		l.carve(c)
+		l.addRegion(c)
 	}
 	b := (*free)[len(*free)-1]
 	*free = (*free)[:len(*free)-1]
 	l.maps.resident.Add(int64(l.maps.largeSize(n)))
-	l.back(b.p, c, n)
+	l.adviseHugePages(b.p, c, n)
 	return b.p
 }
 
-func (l *large) back(p unsafe.Pointer, c, n int) {
+func (l *large) adviseHugePages(p unsafe.Pointer, c, n int) {
 	if c >= hugeClass {
 		l.maps.hugePages(bytesAt(p, 1<<c), n)
 	}
 }
 
 // addRegion reserves a region and splits it into free blocks of class c.
-func (l *large) carve(c int) {
+func (l *large) addRegion(c int) {
 	region := l.maps.reserve(max(largeRegion, 1<<c))
 	if err := l.maps.commit(region); err != nil {
 		panic(err)
@@ -143,9 +143,9 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 		return false
 	}
 	var (
-		taken block
-		class int
-		found bool
+		victim block
+		class  int
+		found  bool
 	)
 	for c := maxLarge; c >= minLarge; c-- {
 		if n := len(l.mu.dirty[c]); n > 0 {
@@ -161,10 +161,10 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 			b.touched -= piece
 			l.mu.nDirty -= piece
 			l.maps.resident.Add(-int64(piece))
-			taken, class = block{p: unsafe.Add(b.p, b.touched), touched: min(piece+trimStep, 1<<c-b.touched)}, c
+			victim, class = block{p: unsafe.Add(b.p, b.touched), touched: min(piece+trimStep, 1<<c-b.touched)}, c
 			if b.touched > 0 {
-				l.maps.decommit(bytesAt(taken.p, taken.touched))
-				taken.p = nil
+				l.maps.decommit(bytesAt(victim.p, victim.touched))
+				victim.p = nil
 			} else {
 				l.mu.dirty[c] = slices.Delete(l.mu.dirty[c], i, i+1)
 			}
@@ -174,13 +174,13 @@ func (l *large) purgeOld(age time.Duration) (more bool) {
 	}
 	more = found && l.mu.nDirty > 0
 	l.mu.Unlock()
-	if taken.p == nil {
+	if victim.p == nil {
 		return more
 	}
-	l.maps.decommit(bytesAt(taken.p, taken.touched)) // the block is in no list, so no lock is needed
+	l.maps.decommit(bytesAt(victim.p, victim.touched)) // the block is in no list, so no lock is needed
 	l.mu.Lock()
-	taken.touched = 0
-	l.mu.clean[class] = append(l.mu.clean[class], taken)
+	victim.touched = 0
+	l.mu.clean[class] = append(l.mu.clean[class], victim)
 	l.mu.Unlock()
 	return more
 }

@@ -70,7 +70,7 @@ func (l *List) EachChunk(fn func(Packed)) {
 		}
 		return
 	}
-	for at, ok := l.q.there(chunkPos{}); ok; at, ok = l.q.next(at) {
+	for at, ok := l.q.normalize(chunkPos{}); ok; at, ok = l.q.next(at) {
 		fn(l.q.packed(at))
 	}
 }
@@ -111,7 +111,7 @@ func (l *List) Runs(first, n int, fn func(p Packed, pos Pos, n int)) {
 	at, index := l.q.seek(first)
 	for {
 		c := l.q.chunk(at)
-		p := c.packed(&l.q.parts)
+		p := c.packed(&l.q.allocator)
 		pos := p.First()
 		if index > 0 {
 			pos, _ = p.Seek(index)
@@ -171,12 +171,12 @@ func (l *List) Push(left bool, elems ...[]byte) {
 		l.Grow()
 	}
 	if l.q.log != nil {
-		l.q.log.pushed(left, len(elems))
+		l.q.log.recordPush(left, len(elems))
 	}
 	for _, e := range elems {
 		l.q.push(left, packText(e), limit)
 	}
-	l.q.settle(l.r)
+	l.q.syncUsage(l.r)
 }
 
 // Add appends the elements of p, converting the list as Push would.
@@ -196,10 +196,10 @@ func (l *List) Add(p Packed) {
 		l.Grow()
 	}
 	if l.q.log != nil {
-		l.q.log.pushed(false, count)
+		l.q.log.recordPush(false, count)
 	}
 	l.q.add(elements, count, limit)
-	l.q.settle(l.r)
+	l.q.syncUsage(l.r)
 }
 
 // Grow converts the list to a quicklist, unless it is one already.
@@ -207,7 +207,7 @@ func (l *List) Grow() {
 	if l.q != nil {
 		return
 	}
-	q := &quicklist{parts: l.ks.partsOf(l.r.Slot)}
+	q := &quicklist{allocator: l.ks.newAllocator(l.r.Slot)}
 	at := int64(0)
 	if l.it.r != 0 {
 		p := l.small()
@@ -215,7 +215,7 @@ func (l *List) Grow() {
 		q.add(p[packedHeader:len(p)-1], p.Len(), l.ks.listLimit())
 	}
 	l.it = l.ks.SetObject(l.r, l.it, q, at, l.now)
-	q.adopted()
+	q.markAccounted()
 	l.q = q
 }
 
@@ -237,7 +237,7 @@ func (l *List) Cut(left bool, n int) {
 	case n == 0:
 	case l.q != nil:
 		l.q.cut(left, n)
-		l.q.settle(l.r)
+		l.q.syncUsage(l.r)
 	default:
 		p := l.small()
 		pos := p.First()
@@ -256,10 +256,10 @@ func (l *List) Set(i int, elem []byte) {
 	e := packText(elem)
 	if l.q != nil {
 		if l.q.log != nil {
-			l.q.log.element(undoSet, i, p.At(pos).Append(nil))
+			l.q.log.recordElement(undoSet, i, p.At(pos).Append(nil))
 		}
 		l.q.replace(at, pos, e, limit)
-		l.q.settle(l.r)
+		l.q.syncUsage(l.r)
 		return
 	}
 	l.spliceSmall(pos, int(p.after(pos)-pos), e)
@@ -294,10 +294,10 @@ func (l *List) Insert(before bool, pivot, elem []byte) bool {
 		pos = l.q.packed(at).after(pos)
 	}
 	if l.q.log != nil {
-		l.q.log.element(undoInsert, l.q.index(at, pos), nil)
+		l.q.log.recordElement(undoInsert, l.q.index(at, pos), nil)
 	}
 	l.q.insert(at, pos, e, limit)
-	l.q.settle(l.r)
+	l.q.syncUsage(l.r)
 	return true
 }
 
@@ -328,10 +328,10 @@ func (l *List) Remove(count int, elem []byte) (removed int) {
 	}
 	if l.q != nil {
 		if l.q.log != nil {
-			l.removing(back, most, elem)
+			l.recordRemove(back, most, elem)
 		}
 		removed = l.q.remove(back, most, elem, l.ks.listLimit())
-		l.q.settle(l.r)
+		l.q.syncUsage(l.r)
 		return removed
 	}
 	p, removed := l.small().without(back, most, elem)

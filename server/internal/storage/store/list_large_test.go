@@ -90,7 +90,7 @@ func TestListGroups(t *testing.T) {
 			}
 			maintainAll(ks)
 			m.check()
-			if left := ks.shardOf(7).mu.graves; len(left.objects) > 0 || left.bytes != 0 {
+			if left := ks.shardOf(7).mu.lazyFree; len(left.objects) > 0 || left.bytes != 0 {
 				t.Errorf("%d parts of lists, of %d bytes, are left", len(left.objects), left.bytes)
 			}
 		})

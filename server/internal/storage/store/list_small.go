@@ -78,7 +78,7 @@ func (p Packed) Take(pos Pos) (str []byte, n int64, after Pos) {
 		return b[1 : 1+size : 1+size], 0, pos + 2 + Pos(size)
 	}
 	head, data := p.head(pos)
-	after = behind(pos, head+data)
+	after = posAfter(pos, head+data)
 	if n, ok := packedInt(b, head); ok {
 		return nil, n, after
 	}

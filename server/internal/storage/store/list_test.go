@@ -14,16 +14,16 @@ func (q *quicklist) auditPool() (inPool int, err error) {
 	n, size, large := 0, 0, 0
 	for i := range q.groups {
 		g := &q.groups[i]
-		inPool += q.room(g.at)
+		inPool += q.blockSize(g.at)
 		in := 0
 		for j := range q.chunksOf(g) {
 			c := q.chunkOf(g, j)
 			if c.large != 0 {
-				large += c.memory(&q.parts)
+				large += c.memory(&q.allocator)
 			} else {
-				inPool += c.memory(&q.parts)
+				inPool += c.memory(&q.allocator)
 			}
-			p, err := Check(c.packed(&q.parts), 1<<30)
+			p, err := Check(c.packed(&q.allocator), 1<<30)
 			if err != nil {
 				return 0, err
 			}

@@ -172,7 +172,7 @@ func packedOf(s Intset) Packed {
 // Set encodings change as in Redis 7.2. With set-max-listpack-entries 0 they change as in Redis 7.0, which has no
 // listpack sets and ignores the expected number of members.
 
-func (t *Thresholds) maxInts() int { return min(t.SetIntset, intsetMost) }
+func (t *Thresholds) maxInts() int { return min(t.SetIntset, intsetMaxLen) }
 
 // setForm returns the encoding of a new set, given its first member and expected size.
 func (t *Thresholds) setForm(text []byte, expected int) Encoding {
@@ -202,6 +202,6 @@ func (t *Thresholds) withText(s Intset, text []byte) Encoding {
 }
 
 // fitsPackedSet reports whether a listpack set stays within the thresholds when text is added.
-func (t *Thresholds) holds(p Packed, text []byte) bool {
+func (t *Thresholds) fitsPackedSet(p Packed, text []byte) bool {
 	return p.Len() < t.SetEntries && len(text) <= t.SetValue && p.Fits(len(text))
 }

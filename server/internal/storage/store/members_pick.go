@@ -10,26 +10,26 @@ import (
 // S) or, if few are wanted, by drawing until enough distinct ones are found.
 
 // pickRatio is the members per wanted member above which drawing beats a scan: a draw costs 3 steps, and may repeat.
-const pickShare = 4
+const pickRatio = 4
 
 // randSource supplies random numbers from the runtime or, in tests, from a seeded generator.
-type chance struct{ r *rand.Rand }
+type randSource struct{ r *rand.Rand }
 
-func (c chance) uint64() uint64 {
+func (c randSource) uint64() uint64 {
 	if c.r != nil {
 		return c.r.Uint64()
 	}
 	return rand.Uint64()
 }
 
-func (c chance) below(n int) int {
+func (c randSource) intN(n int) int {
 	if c.r != nil {
 		return c.r.IntN(n)
 	}
 	return rand.IntN(n)
 }
 
-func (c chance) below64(n uint64) uint64 {
+func (c randSource) uint64N(n uint64) uint64 {
 	if c.r != nil {
 		return c.r.Uint64N(n)
 	}
@@ -41,10 +41,10 @@ func (ks *Keyspace) RandomMember(m *Members) Element {
 	switch m.enc {
 	case EncIntset:
 		s := Intset(m.small)
-		return Element{Int: s.At(ks.chance.below(s.Len())), IsInt: true}
+		return Element{Int: s.At(ks.rand.intN(s.Len())), IsInt: true}
 	case EncListpack:
 		p := Packed(m.small)
-		pos, _ := p.Seek(ks.chance.below(p.Len()))
+		pos, _ := p.Seek(ks.rand.intN(p.Len()))
 		return p.At(pos)
 	}
 	return Element{Str: m.large.Random(0).Key()}
@@ -52,7 +52,7 @@ func (ks *Keyspace) RandomMember(m *Members) Element {
 
 // RandomMembers calls fn with n random members, with replacement, until fn returns false.
 func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
-	if m.enc != EncListpack || n < m.Len()/pickShare {
+	if m.enc != EncListpack || n < m.Len()/pickRatio {
 		for range n {
 			if !fn(ks.RandomMember(m)) {
 				return
@@ -66,7 +66,7 @@ func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 		at = append(at, uint32(pos)) //nolint:gosec // PackedMax
 	}
 	for range n {
-		if !fn(p.At(Pos(at[ks.chance.below(len(at))]))) {
+		if !fn(p.At(Pos(at[ks.rand.intN(len(at))]))) {
 			return
 		}
 	}
@@ -74,13 +74,13 @@ func (ks *Keyspace) RandomMembers(m *Members, n int, fn func(Element) bool) {
 
 // PickMembers calls fn with n distinct, uniformly chosen members. n must be at most m.Len().
 func (ks *Keyspace) PickMembers(m *Members, n int, fn func(Element)) {
-	if m.enc == EncHashtable && n < m.Len()/pickShare {
+	if m.enc == EncHashtable && n < m.Len()/pickRatio {
 		ks.drawMembers(m.large, n, func(it Item) { fn(Element{Str: it.Key()}) })
 		return
 	}
 	left := m.Len()
 	m.Each(func(e Element) bool {
-		if ks.chance.below(left) < n {
+		if ks.rand.intN(left) < n {
 			fn(e)
 			n--
 		}
@@ -118,4 +118,4 @@ func (ks *Keyspace) drawMembers(l *largeSet, n int, fn func(Item)) {
 }
 
 // RandomBelow returns a random number in [0, n). The caller must hold a latch.
-func (ks *Keyspace) RandomBelow(n int) int { return ks.chance.below(n) }
+func (ks *Keyspace) RandomBelow(n int) int { return ks.rand.intN(n) }

@@ -299,11 +299,11 @@ func (m *mixed) changeStream(r Ref, it Item, v *mixedValue) Item {
 		v.members[id.String()] = text
 	}
 	if it.Exists() {
-		s.Settle(r)
+		s.SyncUsage(r)
 		return it
 	}
 	it = m.ks.SetObject(r, it, s, 0, now)
-	s.Adopted()
+	s.MarkAccounted()
 	return it
 }
 

@@ -42,13 +42,13 @@ func (o *objects) remove(h uint32) Object {
 	o.all[h] = nil
 	o.free = append(o.free, h)
 	if t, ok := obj.(*hashTable); ok {
-		t.leave()
+		t.unschedule()
 	}
 	return obj
 }
 
 // lazyFreeQueue holds deleted collections and flushed tables until MaintainSlice frees them. MemoryUsed excludes them.
-type graves struct {
+type lazyFreeQueue struct {
 	objects []Object
 	tables  []table
 	bytes   int // approximate memory still held
@@ -62,26 +62,26 @@ const (
 )
 
 // freeObject unregisters an object and frees it lazily, unless the undo log retains it. It returns the object's size.
-func (sh *shard) bury(h uint32) (bytes int) {
+func (sh *shard) freeObject(h uint32) (bytes int) {
 	obj := sh.mu.objects.remove(h)
 	bytes = obj.Size()
-	if n := sh.mu.notes; n == nil || !n.keeps(obj) {
-		sh.inter(obj)
+	if n := sh.mu.undo; n == nil || !n.retainObject(obj) {
+		sh.freeLazily(obj)
 	}
 	return bytes
 }
 
 // freeLazily frees an object that no key holds: a small one at once, a large one in the background.
-func (sh *shard) inter(obj Object) {
+func (sh *shard) freeLazily(obj Object) {
 	if !obj.Release(releaseAtOnce) {
-		sh.mu.graves.objects = append(sh.mu.graves.objects, obj)
-		sh.mu.graves.bytes += obj.Size()
+		sh.mu.lazyFree.objects = append(sh.mu.lazyFree.objects, obj)
+		sh.mu.lazyFree.bytes += obj.Size()
 	}
 }
 
 // release does one step of lazy freeing, and reports whether it found any work. The caller must hold the latch.
 func (ks *Keyspace) release(sh *shard) (some bool) {
-	g := &sh.mu.graves
+	g := &sh.mu.lazyFree
 	if n := len(g.objects); n > 0 {
 		obj := g.objects[n-1]
 		before := obj.Size()
@@ -149,7 +149,7 @@ func (ks *Keyspace) detach(sh *shard, t *table, bytes int) {
 	if old.depth > 0 {
 		old.root.n = 1 << old.depth
 	}
-	g := &sh.mu.graves
+	g := &sh.mu.lazyFree
 	g.bytes += bytes
 	g.bytes -= ks.releaseTable(sh, &old, releaseAtOnce)
 	if !old.released() {
@@ -170,12 +170,12 @@ func (ks *Keyspace) ReleaseSlice(budget time.Duration) (more bool) {
 	start := time.Now()
 	for quiet := 0; quiet < Shards; {
 		quiet++
-		for hold := 0; hold < maintainHolds && ks.releaseIn(m.grave); hold++ {
+		for hold := 0; hold < maintainSteps && ks.releaseIn(m.releaseShard); hold++ {
 			if quiet = 0; time.Since(start) >= budget {
 				break
 			}
 		}
-		m.grave = (m.grave + 1) % Shards
+		m.releaseShard = (m.releaseShard + 1) % Shards
 		if quiet == 0 && time.Since(start) >= budget {
 			return true
 		}

@@ -7,12 +7,12 @@ func (ks *Keyspace) CopyObject(it Item, slot uint16) (Object, bool) {
 	if c == nil {
 		return nil, false
 	}
-	for c.IndexLacks() > 0 {
+	for c.NextIndexBytes() > 0 {
 		c.GrowIndex()
 	}
 	c.Step(it, c.members)
-	c.adopted()
-	return c.made, true
+	c.markAccounted()
+	return c.object, true
 }
 
 // ObjectCopy copies a large collection in steps, each under the latches of both slots. The source must not change.
@@ -34,14 +34,14 @@ func (ks *Keyspace) CopyInSteps(it Item, slot uint16) *ObjectCopy {
 		c.members = from.Len()
 	case *largeSet:
 		c.members = from.Len()
-	case *ranked:
+	case *largeZset:
 		c.members = from.Len()
 	default:
 		return nil
 	}
 	c.Builder = ks.Build(slot, it.Type(), c.members)
 	if from, ok := it.Object().(*hashTable); ok {
-		c.made.(*hashTable).small = from.small
+		c.object.(*hashTable).small = from.small
 	}
 	return c
 }
@@ -60,7 +60,7 @@ func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 		c.from, done = from.Walk(c.from, members, 0, func(it Item) { c.AddField(HashField{Name: it.Key(), Value: it.e.stored(), At: it.e.expiry()}) })
 	case *largeSet:
 		c.from, done = from.Walk(c.from, members, 0, func(it Item) { c.AddMember(it.Key()) })
-	case *ranked:
+	case *largeZset:
 		scores := Scores{large: from}
 		some := scores.Range(c.rank, min(members, c.members-c.rank), false)
 		for e, f, ok := some.Next(); ok; e, f, ok = some.Next() {

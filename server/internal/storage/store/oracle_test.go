@@ -374,10 +374,10 @@ func checkAllGone(t *testing.T, ks *Keyspace) {
 	t.Helper()
 	for i := range ks.shards {
 		p := &ks.shards[i].mu.pool
-		if p.live != 0 || p.nUsed != 0 || p.nDirty != 0 || p.nLoose != 0 {
-			t.Errorf("shard %d: %d bytes live, %d pages used, %d dirty, %d stranded", i, p.live, p.nUsed, p.nDirty, p.nLoose)
+		if p.live != 0 || p.nUsed != 0 || p.nDirty != 0 || p.nStranded != 0 {
+			t.Errorf("shard %d: %d bytes live, %d pages used, %d dirty, %d stranded", i, p.live, p.nUsed, p.nDirty, p.nStranded)
 		}
-		if g := &ks.shards[i].mu.graves; len(g.objects) != 0 || len(g.tables) != 0 || g.bytes != 0 {
+		if g := &ks.shards[i].mu.lazyFree; len(g.objects) != 0 || len(g.tables) != 0 || g.bytes != 0 {
 			t.Errorf("shard %d: %d objects, %d tables, %d bytes wait for their release", i, len(g.objects), len(g.tables), g.bytes)
 		}
 	}

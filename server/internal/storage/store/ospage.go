@@ -10,69 +10,71 @@ package store
 // stranded pages of others. The free pages of an OS page that is being emptied are marked, and in no list.
 
 // pagesPerOSPage returns the number of pool pages per OS page: a power of two.
-func (p *pool) sheetPages() int { return max(1, p.maps.page/pageSize) }
+func (p *pool) pagesPerOSPage() int { return max(1, p.maps.page/pageSize) }
 
 // roundToOSPages rounds n pool pages up to fill whole OS pages.
-func (p *pool) wholeSheets(n int) int { return (n + p.sheetPages() - 1) &^ (p.sheetPages() - 1) }
+func (p *pool) roundToOSPages(n int) int {
+	return (n + p.pagesPerOSPage() - 1) &^ (p.pagesPerOSPage() - 1)
+}
 
 // splitOSPage strands all but the first page of a free OS page, and returns pagesPerOSPage.
-func (p *pool) open(first uint32) int {
-	n := p.sheetPages()
-	p.addLoose(int(first)+1, int(first)+n)
+func (p *pool) splitOSPage(first uint32) int {
+	n := p.pagesPerOSPage()
+	p.addStranded(int(first)+1, int(first)+n)
 	return n
 }
 
 // addStranded puts pages [from, to) on the stranded list, lowest first.
-func (p *pool) addLoose(from, to int) {
+func (p *pool) addStranded(from, to int) {
 	for n := to - 1; n >= from; n-- {
-		p.link(&p.loose, uint32(n))
-		p.nLoose++
+		p.link(&p.stranded, uint32(n))
+		p.nStranded++
 	}
 }
 
 // releaseInOSPage strands the just-freed page n or, if its whole OS page is now free, moves that to the dirty list.
-func (p *pool) spread(n uint32, marked bool) {
-	size := uint32(p.sheetPages())
+func (p *pool) releaseInOSPage(n uint32, marked bool) {
+	size := uint32(p.pagesPerOSPage())
 	first := n &^ (size - 1)
-	sheet := p.pages[first : first+size]
-	p.nLoose++
-	for i := range sheet {
-		if sheet[i].state == pageFree || sheet[i].held() {
+	osPage := p.pages[first : first+size]
+	p.nStranded++
+	for i := range osPage {
+		if osPage[i].state == pageFree || osPage[i].markedFree() {
 			continue
 		}
 		if marked {
 			p.pages[n].state = pageMarked
 		} else {
-			p.link(&p.loose, n)
+			p.link(&p.stranded, n)
 		}
 		return
 	}
 	for i := range size {
-		if at := first + i; at != n && !p.pages[at].held() {
-			p.unlink(&p.loose, at)
+		if at := first + i; at != n && !p.pages[at].markedFree() {
+			p.unlink(&p.stranded, at)
 		}
-		sheet[i] = page{state: pageFree}
+		osPage[i] = page{state: pageFree}
 	}
-	p.nLoose -= int(size)
+	p.nStranded -= int(size)
 	p.link(&p.dirty, first)
 	p.nDirty += int(size)
 }
 
 // markedFree reports whether a page is free, but unusable until its OS page is empty or the compaction run ends.
-func (pg *page) held() bool { return pg.state == pageMarked && pg.used == 0 }
+func (pg *page) markedFree() bool { return pg.state == pageMarked && pg.used == 0 }
 
 // markOSPages marks the OS pages that are worth emptying into stranded pages, and reports whether there are any.
-func (p *pool) markSheets() bool {
-	size := p.sheetPages()
-	left := p.nLoose / size // each emptied OS page uses up size stranded pages, including its own
-	if n := left * size; n < compactMin || n < p.nUsed/compactShare {
+func (p *pool) markOSPages() bool {
+	size := p.pagesPerOSPage()
+	left := p.nStranded / size // each emptied OS page uses up size stranded pages, including its own
+	if n := left * size; n < compactMin || n < p.nUsed/compactDivisor {
 		return false
 	}
 	found := false
 	for used := 1; used < size; used++ { // the emptiest first
 		for first := 0; first < len(p.pages) && left > 0; first += size {
 			if p.usedOf(first, size) == used {
-				p.markSheet(first, size)
+				p.markOSPage(first, size)
 				left--
 				found = true
 			}
@@ -94,11 +96,11 @@ func (p *pool) usedOf(first, size int) (n int) {
 	return n
 }
 
-func (p *pool) markSheet(first, size int) {
+func (p *pool) markOSPage(first, size int) {
 	for n := uint32(first); n < uint32(first+size); n++ {
 		switch pg := &p.pages[n]; {
 		case pg.state == pageFree:
-			p.unlink(&p.loose, n)
+			p.unlink(&p.stranded, n)
 		case pg.used < classes.blocks[pg.class]:
 			p.unlink(&p.partial[pg.class], n)
 		}

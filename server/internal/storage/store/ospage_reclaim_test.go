@@ -30,7 +30,7 @@ func TestSizesThatGo(t *testing.T) {
 		t.Error(err)
 	}
 	used, more := ks.pages()
-	if most := compactMin + used/compactShare + used/keepShare + 2*ks.shards[0].mu.pool.sheetPages(); more > most {
+	if most := compactMin + used/compactDivisor + used/keepDirtyDivisor + 2*ks.shards[0].mu.pool.pagesPerOSPage(); more > most {
 		t.Errorf("%d pages are in use, and %d more are resident; it should be %d at most", used, more, most)
 	}
 	if there, told := residentOf(t, ks), int(ks.Footprint()); there > told || told != (used+more)*pageSize {
@@ -48,7 +48,7 @@ func TestLastPages(t *testing.T) {
 	p := newPool(0)
 	defer p.maps.close()
 	p.limit = 64
-	room := p.limit - p.wholeSheets(1)
+	room := p.limit - p.roundToOSPages(1)
 	var blocks []ref
 	for range room {
 		blocks = append(blocks, p.alloc(numClasses-1)) // each takes a page
@@ -58,7 +58,7 @@ func TestLastPages(t *testing.T) {
 		p.free(blocks[i])
 		freed++
 	}
-	if p.markSheets() != (p.sheetPages() > 1) {
+	if p.markOSPages() != (p.pagesPerOSPage() > 1) {
 		t.Error("OS pages must be marked if and only if they hold several pool pages")
 	}
 	for i := range freed {
@@ -67,8 +67,8 @@ func TestLastPages(t *testing.T) {
 		}
 		p.alloc(numClasses - 1)
 	}
-	if p.nUsed != room || p.nLoose != 0 {
-		t.Errorf("%d pages are in use, %d stranded; there are %d", p.nUsed, p.nLoose, room)
+	if p.nUsed != room || p.nStranded != 0 {
+		t.Errorf("%d pages are in use, %d stranded; there are %d", p.nUsed, p.nStranded, room)
 	}
 }
 

@@ -61,13 +61,13 @@ func (p Packed) Len() int {
 	if n := p.count(); n != packedUncounted {
 		return n
 	}
-	return p.walked()
+	return p.countByWalking()
 }
 
 // count returns the header's count field, which may be packedUncounted.
 func (p Packed) count() int { return int(binary.LittleEndian.Uint16(p[4:])) }
 
-func (p Packed) walked() int {
+func (p Packed) countByWalking() int {
 	n := 0
 	for pos := p.First(); !p.AtEnd(pos); pos = p.after(pos) {
 		n++
@@ -83,11 +83,11 @@ func (p Packed) after(pos Pos) Pos {
 		return pos + 2 + Pos(c&^packedStr6)
 	}
 	head, data := p.head(pos)
-	return behind(pos, head+data)
+	return posAfter(pos, head+data)
 }
 
 // posAfter returns the position after an element at pos whose encoding and data take size bytes.
-func behind(pos Pos, size int) Pos { return pos + Pos(size+backlenSize(size)) }
+func posAfter(pos Pos, size int) Pos { return pos + Pos(size+backlenSize(size)) }
 
 // head returns the sizes of the encoding and of the data of the element at pos.
 func (p Packed) head(pos Pos) (head, data int) {
@@ -182,7 +182,7 @@ func (p Packed) Find(from Pos, skip int, elem []byte) (Pos, bool) {
 				return pos, true
 			}
 		}
-		pos = behind(pos, head+data)
+		pos = posAfter(pos, head+data)
 		for i := 0; i < skip && pos != end; i++ {
 			pos = p.after(pos)
 		}
@@ -262,7 +262,7 @@ func (p Packed) setHeader(added int) {
 	case n != packedUncounted:
 		n = min(n+added, packedUncounted)
 	case added < 0 && len(p) < packedHeader+1+packedUncounted*packedMinimum:
-		n = p.walked()
+		n = p.countByWalking()
 	}
 	binary.LittleEndian.PutUint16(p[4:], uint16(n)) //nolint:gosec // packedUncounted
 }

@@ -12,15 +12,15 @@ func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
 		return ks.movePacked(r, it, l)
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
-		if l.beside > 1<<class || ks.maps.largeClass(l.beside) < class-1 {
+		if l.external > 1<<class || ks.maps.largeClass(l.external) < class-1 {
 			return ks.movePacked(r, it, l)
 		}
-		old := it.e.besideLen()
+		old := it.e.externalLen()
 		it.e.putLarge(p, n, class)
-		ks.large.trim(p, l.beside, old)
-		ks.grew(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.beside)-ks.maps.largeSize(old))
+		ks.large.trim(p, l.external, old)
+		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.external)-ks.maps.largeSize(old))
 	default:
-		if room := classSize(it.sh.mu.pool.classAt(it.r)); l.size > room || room > 2*l.size+wasteMin {
+		if blockSize := classSize(it.sh.mu.pool.classAt(it.r)); l.size > blockSize || blockSize > 2*l.size+wasteMin {
 			return ks.movePacked(r, it, l)
 		}
 		l.putLen(it.e, lengthAt(f))
@@ -38,6 +38,6 @@ func (ks *Keyspace) movePacked(r Ref, old Item, l layout) Item {
 	it := ks.newEntry(old.sh, r.Key, &v)
 	it.e.setAccess(old.e.access())
 	ks.replace(r, old, it)
-	ks.grew(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
 	return it
 }

@@ -6,7 +6,7 @@ import "unsafe"
 // pinned: a write to the key allocates a new block, and the last reader frees the old one.
 
 // MinPinLen is the length in bytes of the shortest string worth pinning.
-const PinFrom = 256 << 10
+const MinPinLen = 256 << 10
 
 // pin is the reference count of a large block that is read without a latch.
 type pin struct {

@@ -10,14 +10,14 @@ func TestPins(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	r := ks.Ref(7, 0, []byte("key"))
-	old := bytes.Repeat([]byte("o"), 4*PinFrom)
+	old := bytes.Repeat([]byte("o"), 4*MinPinLen)
 	for name, change := range map[string]func(it Item){
 		"overwritten": func(it Item) { ks.Set(r, it, bytes.Repeat([]byte("n"), len(old)), 0, now) },
 		"changed": func(it Item) {
 			_, val := ks.Resize(r, it, len(old), now)
 			val[0] = 'n'
 		},
-		"shortened": func(it Item) { ks.Resize(r, it, len(old)-PinFrom, now) },
+		"shortened": func(it Item) { ks.Resize(r, it, len(old)-MinPinLen, now) },
 		"deleted":   func(it Item) { ks.Delete(r, it) },
 		"flushed":   func(Item) { ks.FlushSlot(7) },
 	} {
@@ -34,7 +34,7 @@ func TestPins(t *testing.T) {
 		if !bytes.Equal(val, old) {
 			t.Errorf("a pinned string changed after it was %s", name)
 		}
-		if n := ks.Footprint(); n >= PinFrom {
+		if n := ks.Footprint(); n >= MinPinLen {
 			t.Errorf("%d bytes count as memory after it was %s", n, name)
 		}
 		second()

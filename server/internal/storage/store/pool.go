@@ -21,8 +21,8 @@ const (
 	maxPages  = arenaSize / pageSize
 	noBlock   = 0xFFF8 // ends a page's free list; also a multiple of 8
 
-	commitMin   = 16 // minimum pages committed at a time
-	commitShare = 8  // commit at least 1/8 of the pages in use at a time
+	commitMin     = 16 // minimum pages committed at a time
+	commitDivisor = 8  // commit at least 1/8 of the pages in use at a time
 )
 
 // ref identifies a block in its shard's pool. Callers may use the bits above refBits.
@@ -61,16 +61,16 @@ type pool struct {
 	maps      *mappings
 	committed uint32 // pages made usable
 
-	partial [numClasses]uint32 // per class, the list of pages with free blocks
-	filled  [numClasses]uint8  // pages of each class that have been full, up to populateFrom
-	dirty   uint32             // list of free pages that are still resident
-	clean   uint32             // list of free pages that were returned to the OS
-	loose   uint32             // list of free pages that share an OS page with pages in use
+	partial  [numClasses]uint32 // per class, the list of pages with free blocks
+	filled   [numClasses]uint8  // pages of each class that have been full, up to populateFrom
+	dirty    uint32             // list of free pages that are still resident
+	clean    uint32             // list of free pages that were returned to the OS
+	stranded uint32             // list of free pages that share an OS page with pages in use
 
-	nDirty, nClean, nLoose int // free pages
-	live                   int // bytes of blocks in use
-	poison                 bool
-	color                  uint32 // the shard's index, for cache coloring
+	nDirty, nClean, nStranded int // free pages
+	live                      int // bytes of blocks in use
+	poison                    bool
+	color                     uint32 // the shard's index, for cache coloring
 }
 
 // Cache coloring: each arena starts at a different page, and each page at a different block, so that the first blocks
@@ -91,10 +91,10 @@ func (p *pool) alloc(c uint8) ref {
 		n = p.newPage(c)
 	}
 	pg := &p.pages[n]
-	place := pg.free
+	offset := pg.free
 	r := ref(n * pageUnits)
-	if place != noBlock {
-		r += ref(place / unit)
+	if offset != noBlock {
+		r += ref(offset / unit)
 		pg.free = *(*uint16)(p.at(r))
 		if p.poison {
 			p.checkPoison(r, classSize(c))
@@ -156,21 +156,21 @@ func (p *pool) checkPoison(r ref, size int) {
 func (p *pool) newPage(c uint8) uint32 {
 	n := p.dirty
 	switch {
-	case p.loose != 0:
-		n = p.loose
-		p.unlink(&p.loose, n)
-		p.nLoose--
+	case p.stranded != 0:
+		n = p.stranded
+		p.unlink(&p.stranded, n)
+		p.nStranded--
 	case n != 0:
 		p.unlink(&p.dirty, n)
-		p.nDirty -= p.open(n)
+		p.nDirty -= p.splitOSPage(n)
 	case p.clean != 0:
 		n = p.clean
 		p.unlink(&p.clean, n)
-		taken := p.open(n)
-		p.nClean -= taken
-		p.maps.resident.Add(int64(taken) * pageSize)
+		pages := p.splitOSPage(n)
+		p.nClean -= pages
+		p.maps.resident.Add(int64(pages) * pageSize)
 		p.populate(n, c)
-	case p.nLoose != 0 && len(p.pages)+p.sheetPages() > p.limit:
+	case p.nStranded != 0 && len(p.pages)+p.pagesPerOSPage() > p.limit:
 		p.unmark() // the only free pages left are marked by compaction
 		return p.newPage(c)
 	default:
@@ -198,15 +198,15 @@ func (p *pool) extend(n int) uint32 {
 	if p.base == nil {
 		p.arena = p.maps.reserve(arenaSize)
 		p.base = unsafe.Pointer(&p.arena[0])
-		p.pages = make([]page, p.wholeSheets(1+int(p.color%colors))) // skipped pages, including page 0
+		p.pages = make([]page, p.roundToOSPages(1+int(p.color%colors))) // skipped pages, including page 0
 	}
 	first := len(p.pages)
-	end := first + p.wholeSheets(n)
+	end := first + p.roundToOSPages(n)
 	if end > p.limit {
 		panic("store: a shard outgrew its arena") // callers prevent this with Keyspace.HasCapacity
 	}
 	if end > int(p.committed) {
-		upto := p.wholeSheets(min(max(end, first+commitMin, first+p.nUsed/commitShare), p.limit))
+		upto := p.roundToOSPages(min(max(end, first+commitMin, first+p.nUsed/commitDivisor), p.limit))
 		if err := p.maps.commit(p.arena[int(p.committed)*pageSize : upto*pageSize]); err != nil {
 			panic(err)
 		}
@@ -215,7 +215,7 @@ func (p *pool) extend(n int) uint32 {
 	p.maps.resident.Add(int64(end-first) * pageSize) // the pages are used at once
 	p.pages = slices.Grow(p.pages, end-first)[:end]
 	clear(p.pages[first:])
-	p.addLoose(first+n, end)
+	p.addStranded(first+n, end)
 	return uint32(first)
 }
 
@@ -245,8 +245,8 @@ func (p *pool) release(n uint32) {
 	if p.poison {
 		fill(p.memory(n, 1), poisonFreed)
 	}
-	if p.sheetPages() > 1 {
-		p.spread(n, marked)
+	if p.pagesPerOSPage() > 1 {
+		p.releaseInOSPage(n, marked)
 		return
 	}
 	p.link(&p.dirty, n)
@@ -281,48 +281,48 @@ func (p *pool) unlink(head *uint32, n uint32) {
 }
 
 const (
-	purgeBatch = 16 // OS pages released at a time
-	keepShare  = 64 // keep 1/64 as many dirty pages as are in use, for reuse
+	purgeBatch       = 16 // OS pages released at a time
+	keepDirtyDivisor = 64 // keep 1/64 as many dirty pages as are in use, for reuse
 )
 
 // purgeList holds free memory on its way back to the OS. Its pages are in no other list meanwhile.
-type purged struct {
+type purgeList struct {
 	first [purgeBatch]uint32 // the first pool page of each OS page
 	n     int
 }
 
 // takeDirty removes a batch from the dirty list, for decommit and addClean, and reports whether more remain.
-func (p *pool) takeDirty() (batch purged, more bool) {
-	keep, sheet := p.nUsed/keepShare, p.sheetPages()
-	batch.n = max(0, min((p.nDirty-keep)/sheet, purgeBatch))
+func (p *pool) takeDirty() (batch purgeList, more bool) {
+	keep, perOSPage := p.nUsed/keepDirtyDivisor, p.pagesPerOSPage()
+	batch.n = max(0, min((p.nDirty-keep)/perOSPage, purgeBatch))
 	for i := range batch.n {
 		batch.first[i] = p.dirty
 		p.unlink(&p.dirty, p.dirty)
 	}
-	p.nDirty -= batch.n * sheet
+	p.nDirty -= batch.n * perOSPage
 	slices.Sort(batch.first[:batch.n])
-	return batch, p.nDirty-keep >= sheet
+	return batch, p.nDirty-keep >= perOSPage
 }
 
 // decommit returns a batch to the OS. Call it without the latch: the TLB shootdown can stall on a busy machine.
-func (p *pool) decommit(batch *purged) {
-	sheet := p.sheetPages()
+func (p *pool) decommit(batch *purgeList) {
+	perOSPage := p.pagesPerOSPage()
 	for i := 0; i < batch.n; { // one system call per contiguous range
 		run := 1
-		for i+run < batch.n && batch.first[i+run] == batch.first[i]+uint32(run*sheet) {
+		for i+run < batch.n && batch.first[i+run] == batch.first[i]+uint32(run*perOSPage) {
 			run++
 		}
-		p.maps.decommit(p.memory(batch.first[i], run*sheet))
+		p.maps.decommit(p.memory(batch.first[i], run*perOSPage))
 		i += run
 	}
 }
 
 // addClean puts a decommitted batch on the clean list.
-func (p *pool) giveClean(batch *purged) {
+func (p *pool) addClean(batch *purgeList) {
 	for i := batch.n - 1; i >= 0; i-- { // lowest page at the head, to keep usage dense
 		p.link(&p.clean, batch.first[i])
 	}
-	n := batch.n * p.sheetPages()
+	n := batch.n * p.pagesPerOSPage()
 	p.nClean += n
 	p.maps.resident.Add(-int64(n) * pageSize)
 }

@@ -121,7 +121,7 @@ func TestPoolBlocks(t *testing.T) {
 				}
 			}
 		}
-		most := p.nUsed + p.nDirty + p.nClean + p.nLoose
+		most := p.nUsed + p.nDirty + p.nClean + p.nStranded
 		for len(blocks) > 0 {
 			free(len(blocks) - 1)
 		}
@@ -204,7 +204,7 @@ func TestPoolFull(t *testing.T) {
 	p.poison = false
 	p.limit = 256
 	defer p.maps.close()
-	for used := range p.limit - p.wholeSheets(1) {
+	for used := range p.limit - p.roundToOSPages(1) {
 		if full := p.full(); full != (used > 240) {
 			t.Fatalf("with %d pages of %d: full %v", used, p.limit, full)
 		}
@@ -242,6 +242,6 @@ func residentOf(t testing.TB, ks *Keyspace) int {
 func (p *pool) purge() (more bool) {
 	batch, more := p.takeDirty()
 	p.decommit(&batch)
-	p.giveClean(&batch)
+	p.addClean(&batch)
 	return more
 }

@@ -9,40 +9,40 @@ import (
 )
 
 // MaxPrefetch is the most keys per [Keyspace.Prefetch]. Their cache lines must stay in the L1 cache until used.
-const MaxFetch = 32
+const MaxPrefetch = 32
 
 // Prefetch loads the memory that lookups of these keys will need into the CPU cache. A lookup has up to four dependent
 // cache misses (table, directory, bucket, entry), and batching overlaps those of different keys. Prefetch is only a
 // hint, and skips keys whose latch is busy. The caller must hold no latch.
-func (ks *Keyspace) Fetch(refs []Ref) {
-	refs = refs[:min(len(refs), MaxFetch)]
+func (ks *Keyspace) Prefetch(refs []Ref) {
+	refs = refs[:min(len(refs), MaxPrefetch)]
 	for i := range refs {
 		if d := ks.dbs[refs[i].DB].Load(); d != nil {
 			prefetch.Line(unsafe.Pointer(&d.tables[refs[i].Slot]))
 		}
 	}
-	var next [MaxFetch]expected
+	var next [MaxPrefetch]prefetchTarget
 	directories := false
 	for i := range refs {
-		directories = ks.expect(&refs[i], &next[i], false) || directories
+		directories = ks.prefetchBucket(&refs[i], &next[i], false) || directories
 	}
 	if directories {
 		for i := range refs {
 			if next[i].bucket == nil {
-				ks.expect(&refs[i], &next[i], true)
+				ks.prefetchBucket(&refs[i], &next[i], true)
 			}
 		}
 	}
 	for i := range refs {
 		if next[i].bucket != nil {
-			next[i].fetchEntry()
+			next[i].prefetchEntry()
 		}
 	}
 }
 
 // Lookahead collects the keys of commands that are about to run, for [Keyspace.Fetch].
 type Lookahead struct {
-	refs [MaxFetch]Ref
+	refs [MaxPrefetch]Ref
 	n    int
 }
 
@@ -53,16 +53,16 @@ func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) {
 }
 
 // Prefetch prefetches the collected keys and resets a.
-func (a *Lookahead) Fetch(ks *Keyspace) {
+func (a *Lookahead) Prefetch(ks *Keyspace) {
 	if a.n > 1 {
-		ks.Fetch(a.refs[:a.n])
+		ks.Prefetch(a.refs[:a.n])
 	}
 	clear(a.refs[:a.n]) // the keys would keep a client's buffer alive
 	a.n = 0
 }
 
 // prefetchTarget is where a key's reference is expected.
-type expected struct {
+type prefetchTarget struct {
 	bucket *bucket // the key's home bucket; nil = unknown
 	base   unsafe.Pointer
 	frag   uint32
@@ -70,7 +70,7 @@ type expected struct {
 
 // prefetchBucket prefetches a key's home bucket. If the table has a directory, it prefetches the directory entry
 // instead and returns true. The caller then calls it again with fetched set.
-func (ks *Keyspace) expect(r *Ref, e *expected, fetched bool) (directory bool) {
+func (ks *Keyspace) prefetchBucket(r *Ref, e *prefetchTarget, fetched bool) (directory bool) {
 	d := ks.dbs[r.DB].Load()
 	sh := ks.shardOf(r.Slot)
 	if d == nil || !sh.mu.TryLock() {
@@ -85,7 +85,7 @@ func (ks *Keyspace) expect(r *Ref, e *expected, fetched bool) (directory bool) {
 	}
 	if s.n > 0 {
 		e.base, e.frag = sh.mu.pool.base, fragment(r.Hash, s.depth)
-		e.bucket = s.bucket(&sh.mu.pool, home(e.frag, s.n))
+		e.bucket = s.bucket(&sh.mu.pool, homeBucket(e.frag, s.n))
 	}
 	sh.mu.Unlock()
 	prefetch.Line(unsafe.Pointer(e.bucket))
@@ -93,11 +93,11 @@ func (ks *Keyspace) expect(r *Ref, e *expected, fetched bool) (directory bool) {
 }
 
 // entryPrefetchOffset is a second byte offset to prefetch, because most small entries straddle two cache lines.
-const entryReach = 48
+const entryPrefetchOffset = 48
 
 // prefetchEntry prefetches the key's most likely entry. It reads the bucket without the latch, which is harmless: a
 // freed bucket stays readable while the keyspace is open, and prefetching a wrong address has no effect.
-func (e *expected) fetchEntry() {
+func (e *prefetchTarget) prefetchEntry() {
 	b, tag := e.bucket, uint64(uint8(e.frag))*lows
 	var i int
 	x := binary.LittleEndian.Uint64(b.tags[:8]) ^ tag
@@ -113,5 +113,5 @@ func (e *expected) fetchEntry() {
 	}
 	at := unsafe.Add(e.base, uintptr(b.refs[i]&refMask)*unit)
 	prefetch.Line(at)
-	prefetch.Line(unsafe.Add(at, entryReach))
+	prefetch.Line(unsafe.Add(at, entryPrefetchOffset))
 }

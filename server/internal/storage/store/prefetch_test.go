@@ -33,13 +33,13 @@ func TestConcurrentFetch(t *testing.T) {
 			put(ks, slotOf(i), key, make([]byte, i%100))
 		}
 	})
-	refs := make([]store.Ref, 2*store.MaxFetch)
+	refs := make([]store.Ref, 2*store.MaxPrefetch)
 	for round := range 2000 {
 		for i := range refs {
 			k := (round*len(refs) + i) % (2 * keys)
 			refs[i] = ks.Ref(slotOf(k), round%store.Databases, fmt.Appendf(nil, "key%d", k))
 		}
-		ks.Fetch(refs[:round%len(refs)])
+		ks.Prefetch(refs[:round%len(refs)])
 	}
 	close(stop)
 	writer.Wait()

@@ -18,7 +18,7 @@ import (
 //
 // Chunk boundaries depend on the list's history, and must not affect behaviour: a replica's may differ.
 type quicklist struct {
-	parts
+	allocator
 	groups []group // none is empty
 	n      int     // elements
 	size   int     // total encoded size of the elements
@@ -35,9 +35,9 @@ type group struct {
 
 // chunk is the 24-byte descriptor of a non-empty Packed.
 type chunk struct {
-	span          // includes the headroom
-	before uint32 // free bytes before the Packed
-	count  uint32 // elements
+	span            // includes the headroom
+	headroom uint32 // free bytes before the Packed
+	count    uint32 // elements
 }
 
 // chunkPos is a chunk's position: its group's index, and its index in the group.
@@ -65,7 +65,7 @@ func (q *quicklist) chunksOf(g *group) []chunk {
 	return unsafe.Slice((*chunk)(q.at(g.at)), int(g.chunks))
 }
 
-func (q *quicklist) packed(at chunkPos) Packed { return q.chunk(at).packed(&q.parts) }
+func (q *quicklist) packed(at chunkPos) Packed { return q.chunk(at).packed(&q.allocator) }
 
 // last returns the position of the last chunk. The list must not be empty.
 func (q *quicklist) last() chunkPos {
@@ -82,7 +82,7 @@ func (q *quicklist) end(left bool) chunkPos {
 }
 
 // normalize moves a position past a group's end to the next group's start, and reports whether a chunk is there.
-func (q *quicklist) there(at chunkPos) (chunkPos, bool) {
+func (q *quicklist) normalize(at chunkPos) (chunkPos, bool) {
 	if at.group < len(q.groups) && at.chunk >= int(q.groups[at.group].chunks) {
 		at = chunkPos{at.group + 1, 0}
 	}
@@ -90,7 +90,7 @@ func (q *quicklist) there(at chunkPos) (chunkPos, bool) {
 }
 
 func (q *quicklist) next(at chunkPos) (chunkPos, bool) {
-	return q.there(chunkPos{at.group, at.chunk + 1})
+	return q.normalize(chunkPos{at.group, at.chunk + 1})
 }
 
 func (q *quicklist) prev(at chunkPos) (chunkPos, bool) {
@@ -132,7 +132,7 @@ func (q *quicklist) seek(index int) (at chunkPos, rest int) {
 }
 
 // addCounts adjusts the counters of a chunk, its group and the list.
-func (q *quicklist) counted(at chunkPos, elements, bytes int) {
+func (q *quicklist) addCounts(at chunkPos, elements, bytes int) {
 	c := q.chunk(at)
 	c.count = uint32(int(c.count) + elements)
 	q.groups[at.group].n += elements
@@ -142,7 +142,7 @@ func (q *quicklist) counted(at chunkPos, elements, bytes int) {
 
 // insertChunk inserts an empty chunk at a position, which may be a group's end, and returns the final position.
 func (q *quicklist) insertChunk(at chunkPos) chunkPos {
-	at = q.makeRoom(at)
+	at = q.growGroup(at)
 	g := &q.groups[at.group]
 	g.chunks++
 	all := q.chunksOf(g)
@@ -152,14 +152,14 @@ func (q *quicklist) insertChunk(at chunkPos) chunkPos {
 }
 
 // growGroup ensures capacity for one more chunk at a position, and returns the adjusted position.
-func (q *quicklist) makeRoom(at chunkPos) chunkPos {
+func (q *quicklist) growGroup(at chunkPos) chunkPos {
 	if len(q.groups) == 0 {
 		q.insertGroup(0, groupMin)
 	}
 	g := &q.groups[at.group]
 	used := int(g.chunks)
 	switch {
-	case used < q.room(g.at)/chunkBytes:
+	case used < q.blockSize(g.at)/chunkBytes:
 	case used < groupMax:
 		q.resizeGroup(g, min(used+used/2+1, groupMax))
 	case at.chunk == used:
@@ -177,8 +177,8 @@ func (q *quicklist) makeRoom(at chunkPos) chunkPos {
 }
 
 // insertGroup inserts an empty group at index i.
-func (q *quicklist) insertGroup(i, room int) {
-	q.groups = slices.Insert(q.groups, i, group{at: q.alloc(room * chunkBytes)})
+func (q *quicklist) insertGroup(i, capacity int) {
+	q.groups = slices.Insert(q.groups, i, group{at: q.alloc(capacity * chunkBytes)})
 	q.bytes += chunkGroupBytes
 }
 
@@ -195,8 +195,8 @@ func (q *quicklist) splitGroup(i int) {
 	from.n -= to.n
 }
 
-func (q *quicklist) resizeGroup(g *group, room int) {
-	to := group{at: q.alloc(room * chunkBytes), chunks: g.chunks, n: g.n}
+func (q *quicklist) resizeGroup(g *group, capacity int) {
+	to := group{at: q.alloc(capacity * chunkBytes), chunks: g.chunks, n: g.n}
 	copy(q.chunksOf(&to), q.chunksOf(g))
 	q.free(g.at)
 	*g = to
@@ -205,18 +205,18 @@ func (q *quicklist) resizeGroup(g *group, room int) {
 // removeChunk removes a chunk and its elements. Afterwards normalize(at) is the next chunk.
 func (q *quicklist) removeChunk(at chunkPos) {
 	c := q.chunk(at)
-	q.counted(at, -int(c.count), -c.elementBytes())
-	c.free(&q.parts)
+	q.addCounts(at, -int(c.count), -c.elementBytes())
+	c.free(&q.allocator)
 	g := &q.groups[at.group]
 	all := q.chunksOf(g)
 	copy(all[at.chunk:], all[at.chunk+1:])
 	g.chunks--
-	room := q.room(g.at) / chunkBytes
+	capacity := q.blockSize(g.at) / chunkBytes
 	switch used := int(g.chunks); {
 	case used == 0:
 		q.removeGroup(at.group)
-	case used <= room/4:
-		q.resizeGroup(g, max(room/2, groupMin))
+	case used <= capacity/4:
+		q.resizeGroup(g, max(capacity/2, groupMin))
 	}
 }
 
@@ -242,7 +242,7 @@ func (q *quicklist) Release(budget int) (done bool) {
 		for ; g.chunks > 0 && budget > 0; budget -= releaseChunk {
 			g.chunks--
 			c := q.chunkOf(g, int(g.chunks))
-			c.free(&q.parts)
+			c.free(&q.allocator)
 		}
 		if g.chunks == 0 {
 			q.removeGroup(i)
@@ -269,7 +269,7 @@ func (q *quicklist) Evacuate(from uint64, budget int) (looked int, next uint64) 
 			}
 			c := q.chunkOf(g, at.chunk)
 			was := c.at
-			if c.evacuate(&q.parts); c.at != was {
+			if c.evacuate(&q.allocator); c.at != was {
 				looked += int(c.n) / evacuateUnit
 			}
 			looked++

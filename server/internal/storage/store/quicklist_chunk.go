@@ -9,31 +9,31 @@ import (
 type listLimit struct {
 	count   int  // elements
 	bytes   int  // size of the Packed
-	counted bool // the setting limits elements rather than bytes
+	byCount bool // the setting limits elements rather than bytes
 }
 
 // Limits of chunks, by Redis's configuration:
 // https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/
 const (
-	listSafety    = 8 << 10   // size cap of a chunk that is limited by count
-	listCountMax  = 1<<15 - 1 // largest count limit
-	listLeastSize = 4 << 10   // bytes for -1; each further step doubles it
-	listSteps     = 5
+	listSafety   = 8 << 10   // size cap of a chunk that is limited by count
+	listCountMax = 1<<15 - 1 // largest count limit
+	listMinSize  = 4 << 10   // bytes for -1; each further step doubles it
+	listSteps    = 5
 )
 
 func (ks *Keyspace) listLimit() listLimit {
 	size := ks.Thresholds().ListSize
 	if size < 0 {
-		return listLimit{count: math.MaxInt, bytes: listLeastSize << (min(-size, listSteps) - 1)}
+		return listLimit{count: math.MaxInt, bytes: listMinSize << (min(-size, listSteps) - 1)}
 	}
-	return listLimit{count: min(max(size, 1), listCountMax), bytes: listSafety, counted: true}
+	return listLimit{count: min(max(size, 1), listCountMax), bytes: listSafety, byCount: true}
 }
 
 func (l listLimit) allows(count, bytes int) bool { return count <= l.count && bytes <= l.bytes }
 
 // half is the limit below which a large list becomes small again.
 func (l listLimit) half() listLimit {
-	if l.counted {
+	if l.byCount {
 		l.count /= 2
 	} else {
 		l.bytes /= 2
@@ -54,45 +54,45 @@ const chunkSpare = 8
 const packedFrame = packedHeader + 1
 
 // bytes returns the size of the chunk's Packed, without headroom.
-func (c *chunk) bytes() int { return int(c.n - c.before) }
+func (c *chunk) bytes() int { return int(c.n - c.headroom) }
 
 func (c *chunk) elementBytes() int { return max(0, c.bytes()-packedFrame) }
 
-func (c *chunk) packed(m *parts) Packed { return c.data(m)[c.before:] }
+func (c *chunk) packed(m *allocator) Packed { return c.data(m)[c.headroom:] }
 
 // pooled reports whether the chunk, were it n bytes long, could stay in a block of the pool.
 func (c *chunk) pooled(n int) bool { return c.large == 0 && n <= maxBlock }
 
 // growFront opens a gap of size bytes before the first element. most is the chunk's size limit.
-func (c *chunk) front(m *parts, size, most int) Packed {
+func (c *chunk) growFront(m *allocator, size, most int) Packed {
 	n := c.bytes()
 	if !c.pooled(n + size) {
-		p := c.back(m, size, most)[:n+size]
+		p := c.growBack(m, size, most)[:n+size]
 		copy(p[packedHeader+size:], p[packedHeader:n])
 		return p
 	}
-	if int(c.before) < size {
-		if room := m.room(ref(c.at)); n+size <= room {
-			block := bytesAt(m.at(ref(c.at)), room)
-			copy(block[room-n:], block[c.before:c.n])
-			c.before, c.n = uint32(room-n), uint32(room)
+	if int(c.headroom) < size {
+		if blockSize := m.blockSize(ref(c.at)); n+size <= blockSize {
+			block := bytesAt(m.at(ref(c.at)), blockSize)
+			copy(block[blockSize-n:], block[c.headroom:c.n])
+			c.headroom, c.n = uint32(blockSize-n), uint32(blockSize)
 		} else {
 			c.move(m, max(n+size, min(n+n/chunkSpare, most)), true)
 		}
 	}
-	c.before -= uint32(size)
+	c.headroom -= uint32(size)
 	return c.packed(m)
 }
 
 // growBack extends the chunk by size bytes, and returns its Packed with them as spare capacity. most is the size limit.
-func (c *chunk) back(m *parts, size, most int) Packed {
+func (c *chunk) growBack(m *allocator, size, most int) Packed {
 	n := c.bytes()
 	if !c.pooled(n + size) {
 		c.align(m)
 		return Packed(c.resize(m, n+size, 0)[: n : n+size])
 	}
-	if room := m.room(ref(c.at)); int(c.n)+size > room {
-		if n+size <= room {
+	if blockSize := m.blockSize(ref(c.at)); int(c.n)+size > blockSize {
+		if n+size <= blockSize {
 			c.align(m)
 		} else {
 			c.move(m, max(n+size, min(n+n/chunkSpare, most)), false)
@@ -103,20 +103,20 @@ func (c *chunk) back(m *parts, size, most int) Packed {
 }
 
 // align moves the Packed to the start of its block.
-func (c *chunk) align(m *parts) {
-	if c.before > 0 {
+func (c *chunk) align(m *allocator) {
+	if c.headroom > 0 {
 		c.n = uint32(copy(c.data(m), c.packed(m)))
-		c.before = 0
+		c.headroom = 0
 	}
 }
 
 // move copies the chunk to the start or the end of a new pool block.
-func (c *chunk) move(m *parts, room int, atEnd bool) {
+func (c *chunk) move(m *allocator, blockSize int, atEnd bool) {
 	n := c.bytes()
-	to := chunk{span: newSpan(m, min(room, maxBlock), 0), count: c.count}
+	to := chunk{span: newSpan(m, min(blockSize, maxBlock), 0), count: c.count}
 	if atEnd {
-		to.n = uint32(m.room(ref(to.at)))
-		to.before = to.n - uint32(n)
+		to.n = uint32(m.blockSize(ref(to.at)))
+		to.headroom = to.n - uint32(n)
 	} else {
 		to.n = uint32(n)
 	}
@@ -126,29 +126,29 @@ func (c *chunk) move(m *parts, room int, atEnd bool) {
 }
 
 // truncate records that the Packed was shortened in place to p, and frees excess capacity.
-func (c *chunk) shrunk(m *parts, p Packed) {
+func (c *chunk) truncate(m *allocator, p Packed) {
 	if c.large != 0 {
 		c.resize(m, len(p), 0)
 		return
 	}
-	c.n = c.before + uint32(len(p))
-	c.spare(m)
+	c.n = c.headroom + uint32(len(p))
+	c.shrinkIfSparse(m)
 }
 
-func (c *chunk) spare(m *parts) {
-	if n := c.bytes(); c.large == 0 && m.room(ref(c.at)) > 2*n+wasteMin {
+func (c *chunk) shrinkIfSparse(m *allocator) {
+	if n := c.bytes(); c.large == 0 && m.blockSize(ref(c.at)) > 2*n+wasteMin {
 		c.move(m, n, false)
 	}
 }
 
-func (c *chunk) fit(m *parts) {
-	if n := c.bytes(); c.large == 0 && m.room(ref(c.at)) > classSize(classOf(n)) {
+func (c *chunk) shrinkToFit(m *allocator) {
+	if n := c.bytes(); c.large == 0 && m.blockSize(ref(c.at)) > classSize(classOf(n)) {
 		c.move(m, n, false)
 	}
 }
 
 // fill initializes an empty chunk with count listpack-encoded elements.
-func (c *chunk) fill(m *parts, elements []byte, count int) {
+func (c *chunk) fill(m *allocator, elements []byte, count int) {
 	c.span = newSpan(m, packedFrame+len(elements), 0)
 	p := c.data(m)
 	copy(p[packedHeader:], elements)

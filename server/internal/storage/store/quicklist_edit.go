@@ -9,7 +9,7 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 			q.put(at, left, e, limit)
 			return
 		}
-		q.chunk(at).fit(&q.parts) // the chunk is full
+		q.chunk(at).shrinkToFit(&q.allocator) // the chunk is full
 		if !left {
 			at.chunk++
 		}
@@ -21,23 +21,23 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 func (q *quicklist) put(at chunkPos, left bool, e packedElement, limit listLimit) {
 	c, size := q.chunk(at), e.total()
 	if left {
-		p := c.front(&q.parts, size, limit.bytes)
+		p := c.growFront(&q.allocator, size, limit.bytes)
 		e.put(p[packedHeader:])
 		putPackedHeader(p, int(c.count)+1)
 	} else {
-		p := c.back(&q.parts, size, limit.bytes)
+		p := c.growBack(&q.allocator, size, limit.bytes)
 		p.splice(p.end(), 0, e)
 	}
-	q.counted(at, 1, size)
+	q.addCounts(at, 1, size)
 }
 
 // newChunk inserts a chunk that holds only e.
 func (q *quicklist) newChunk(at chunkPos, e packedElement) {
 	at = q.insertChunk(at)
 	c, size := q.chunk(at), e.total()
-	c.span = newSpan(&q.parts, packedFrame+size, 0)
-	NewPacked(c.data(&q.parts)[:0:packedFrame+size]).splice(packedHeader, 0, e)
-	q.counted(at, 1, size)
+	c.span = newSpan(&q.allocator, packedFrame+size, 0)
+	NewPacked(c.data(&q.allocator)[:0:packedFrame+size]).splice(packedHeader, 0, e)
+	q.addCounts(at, 1, size)
 }
 
 // add appends count listpack-encoded elements to the list, starting new chunks as needed.
@@ -52,18 +52,18 @@ func (q *quicklist) add(elements []byte, count int, limit listLimit) {
 			q.join(at, elements, count, limit)
 			return
 		}
-		q.chunk(at).fit(&q.parts)
+		q.chunk(at).shrinkToFit(&q.allocator)
 		at.chunk++
 	}
 	if count == 1 || limit.allows(count, packedFrame+len(elements)) {
 		at = q.insertChunk(at)
-		q.chunk(at).fill(&q.parts, elements, count)
-		q.counted(at, count, len(elements))
+		q.chunk(at).fill(&q.allocator, elements, count)
+		q.addCounts(at, count, len(elements))
 		return
 	}
 	for ; count > 0; count-- {
 		head, data := packedHead(elements)
-		n := int(behind(0, head+data))
+		n := int(posAfter(0, head+data))
 		q.add(elements[:n], 1, limit)
 		elements = elements[n:]
 	}
@@ -72,19 +72,19 @@ func (q *quicklist) add(elements []byte, count int, limit listLimit) {
 // join appends count listpack-encoded elements to a chunk. They must not alias the chunk.
 func (q *quicklist) join(at chunkPos, elements []byte, count int, limit listLimit) {
 	c := q.chunk(at)
-	p := c.back(&q.parts, len(elements), limit.bytes)
+	p := c.growBack(&q.allocator, len(elements), limit.bytes)
 	n := len(p) - 1
 	p = p[:len(p)+len(elements)]
 	p[n+copy(p[n:], elements)] = packedEnd
 	putPackedHeader(p, int(c.count)+count)
-	q.counted(at, count, len(elements))
+	q.addCounts(at, count, len(elements))
 }
 
 // cut removes n elements from an end. n must not exceed the length.
 func (q *quicklist) cut(left bool, n int) {
 	n -= q.cutGroups(left, n)
 	if q.log != nil && n > 0 {
-		q.log.cutting(q, left, n)
+		q.log.recordCut(q, left, n)
 	}
 	for n > 0 {
 		at := q.end(left)
@@ -94,20 +94,20 @@ func (q *quicklist) cut(left bool, n int) {
 			q.removeChunk(at)
 			continue
 		}
-		p, was := c.packed(&q.parts), c.bytes()
+		p, was := c.packed(&q.allocator), c.bytes()
 		switch {
 		case left && c.large == 0:
 			pos, _ := p.Seek(n)
-			c.before += uint32(pos - packedHeader)
-			putPackedHeader(c.packed(&q.parts), int(c.count)-n)
-			c.spare(&q.parts)
+			c.headroom += uint32(pos - packedHeader)
+			putPackedHeader(c.packed(&q.allocator), int(c.count)-n)
+			c.shrinkIfSparse(&q.allocator)
 		case left:
-			c.shrunk(&q.parts, p.Delete(p.First(), n))
+			c.truncate(&q.allocator, p.Delete(p.First(), n))
 		default:
 			pos, _ := p.Seek(-n)
-			c.shrunk(&q.parts, p.Delete(pos, n))
+			c.truncate(&q.allocator, p.Delete(pos, n))
 		}
-		q.counted(at, -n, c.bytes()-was)
+		q.addCounts(at, -n, c.bytes()-was)
 		return
 	}
 }
@@ -128,7 +128,7 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 	if k == 0 {
 		return 0
 	}
-	gone := &quicklist{parts: parts{ks: q.ks, sh: q.sh}}
+	gone := &quicklist{allocator: allocator{ks: q.ks, sh: q.sh}}
 	if left {
 		gone.groups, q.groups = q.groups[:k:k], q.groups[k:]
 	} else {
@@ -136,22 +136,22 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 	}
 	for i := range gone.groups {
 		g := &gone.groups[i]
-		gone.bytes += chunkGroupBytes + q.room(g.at)
+		gone.bytes += chunkGroupBytes + q.blockSize(g.at)
 		for j := range int(g.chunks) {
 			c := q.chunkOf(g, j)
-			gone.bytes += c.memory(&q.parts)
+			gone.bytes += c.memory(&q.allocator)
 			q.size -= c.elementBytes()
 		}
 	}
 	q.n -= cut
 	q.bytes -= gone.bytes
 	if q.log != nil {
-		q.log.cutOff(left, cut, gone)
+		q.log.recordCutGroups(left, cut, gone)
 		return cut
 	}
 	bytes := gone.bytes
 	if !gone.Release(releaseAtOnce) {
-		g := &q.sh.mu.graves
+		g := &q.sh.mu.lazyFree
 		g.objects = append(g.objects, gone)
 		g.bytes += bytes
 	}
@@ -161,19 +161,19 @@ func (q *quicklist) cutGroups(left bool, n int) (cut int) {
 // insert adds an element at pos of a chunk, which may be the chunk's end.
 func (q *quicklist) insert(at chunkPos, pos Pos, e packedElement, limit listLimit) {
 	c, size := q.chunk(at), e.total()
-	p := c.packed(&q.parts)
+	p := c.packed(&q.allocator)
 	switch {
 	case limit.allows(int(c.count)+1, c.bytes()+size):
-		c.back(&q.parts, size, limit.bytes).splice(pos, 0, e)
-		q.counted(at, 1, size)
+		c.growBack(&q.allocator, size, limit.bytes).splice(pos, 0, e)
+		q.addCounts(at, 1, size)
 	case pos == p.First():
-		if before, ok := q.prev(at); ok && q.takes(before, size, limit) {
+		if before, ok := q.prev(at); ok && q.fitsChunk(before, size, limit) {
 			q.put(before, false, e, limit)
 			return
 		}
 		q.newChunk(at, e)
 	case p.AtEnd(pos):
-		if after, ok := q.next(at); ok && q.takes(after, size, limit) {
+		if after, ok := q.next(at); ok && q.fitsChunk(after, size, limit) {
 			q.put(after, true, e, limit)
 			return
 		}
@@ -183,7 +183,7 @@ func (q *quicklist) insert(at chunkPos, pos Pos, e packedElement, limit listLimi
 	}
 }
 
-func (q *quicklist) takes(at chunkPos, size int, limit listLimit) bool {
+func (q *quicklist) fitsChunk(at chunkPos, size int, limit listLimit) bool {
 	c := q.chunk(at)
 	return limit.allows(int(c.count)+1, c.bytes()+size)
 }
@@ -193,23 +193,23 @@ func (q *quicklist) split(at chunkPos, pos Pos, e packedElement, limit listLimit
 	right := q.insertChunk(chunkPos{at.group, at.chunk + 1})
 	at, _ = q.prev(right) // the chunk's group may have been split
 	c := q.chunk(at)
-	p := c.packed(&q.parts)
+	p := c.packed(&q.allocator)
 	left := 0
 	for i := p.First(); i < pos; i = p.after(i) {
 		left++
 	}
 	count, size := int(c.count)-left, len(p)-1-int(pos)
-	q.chunk(right).fill(&q.parts, p[pos:len(p)-1], count)
-	q.counted(right, count, size)
+	q.chunk(right).fill(&q.allocator, p[pos:len(p)-1], count)
+	q.addCounts(right, count, size)
 	p[pos] = packedEnd
 	putPackedHeader(p[:pos+1], left)
-	c.shrunk(&q.parts, p[:pos+1])
-	q.counted(at, -count, -size)
+	c.truncate(&q.allocator, p[:pos+1])
+	q.addCounts(at, -count, -size)
 	toRight := q.chunk(right).bytes() < c.bytes()
 	switch {
-	case toRight && q.takes(right, e.total(), limit):
+	case toRight && q.fitsChunk(right, e.total(), limit):
 		q.put(right, true, e, limit)
-	case !toRight && q.takes(at, e.total(), limit):
+	case !toRight && q.fitsChunk(at, e.total(), limit):
 		q.put(at, false, e, limit)
 	default:
 		q.newChunk(right, e)
@@ -218,33 +218,33 @@ func (q *quicklist) split(at chunkPos, pos Pos, e packedElement, limit listLimit
 
 func (q *quicklist) replace(at chunkPos, pos Pos, e packedElement, limit listLimit) {
 	c := q.chunk(at)
-	p := c.packed(&q.parts)
+	p := c.packed(&q.allocator)
 	old := int(p.after(pos) - pos)
 	grow := e.total() - old
 	if c.count > 1 && !limit.allows(int(c.count), c.bytes()+grow) {
-		c.shrunk(&q.parts, p.Delete(pos, 1))
-		q.counted(at, -1, -old)
+		c.truncate(&q.allocator, p.Delete(pos, 1))
+		q.addCounts(at, -1, -old)
 		q.insert(at, pos, e, limit)
 		return
 	}
 	if grow > 0 {
-		c.back(&q.parts, grow, max(limit.bytes, c.bytes()+grow)).splice(pos, old, e)
+		c.growBack(&q.allocator, grow, max(limit.bytes, c.bytes()+grow)).splice(pos, old, e)
 	} else {
-		c.shrunk(&q.parts, p.splice(pos, old, e))
+		c.truncate(&q.allocator, p.splice(pos, old, e))
 	}
-	q.counted(at, 0, grow)
+	q.addCounts(at, 0, grow)
 }
 
 // removeFrom removes the first (with back, the last) most occurrences of elem from a chunk, and returns how many.
 func (q *quicklist) removeFrom(at chunkPos, back bool, most int, elem []byte) (removed int) {
 	c := q.chunk(at)
 	was := c.bytes()
-	p, removed := c.packed(&q.parts).without(back, most, elem)
+	p, removed := c.packed(&q.allocator).without(back, most, elem)
 	if removed == 0 {
 		return 0
 	}
-	c.shrunk(&q.parts, p)
-	q.counted(at, -removed, len(p)-was)
+	c.truncate(&q.allocator, p)
+	q.addCounts(at, -removed, len(p)-was)
 	return removed
 }
 
@@ -258,7 +258,7 @@ func (q *quicklist) merge(at chunkPos, limit listLimit) bool {
 	if !limit.allows(2*int(a.count+b.count), 2*(a.bytes()+b.bytes())) {
 		return false
 	}
-	p := b.packed(&q.parts)
+	p := b.packed(&q.allocator)
 	q.join(at, p[packedHeader:len(p)-1], int(b.count), limit)
 	q.removeChunk(after)
 	return true
@@ -286,7 +286,7 @@ func (q *quicklist) remove(back bool, most int, elem []byte, limit listLimit) (r
 		case back:
 			at, more = q.prev(at)
 		case gone:
-			at, more = q.there(at)
+			at, more = q.normalize(at)
 		default:
 			at, more = q.next(at)
 		}

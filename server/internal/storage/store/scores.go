@@ -12,7 +12,7 @@ import (
 //	skiplist    all others: a [largeZset]
 type Scores struct {
 	small Packed
-	large *ranked
+	large *largeZset
 }
 
 // ScoresOf returns a view of an item's sorted set, which is empty if the item does not exist.
@@ -21,7 +21,7 @@ func ScoresOf(it Item) Scores {
 		return Scores{}
 	}
 	if _, enc := it.e.kind(); enc == EncSkiplist {
-		return Scores{large: it.Object().(*ranked)} //nolint:forcetypeassert // the item holds a sorted set
+		return Scores{large: it.Object().(*largeZset)} //nolint:forcetypeassert // the item holds a sorted set
 	}
 	return Scores{small: it.Value()}
 }
@@ -30,7 +30,7 @@ func ScoresOf(it Item) Scores {
 func (s *Scores) Len() int {
 	switch {
 	case s.large != nil:
-		return s.large.ranks.n
+		return s.large.tree.n
 	case s.small != nil:
 		return s.small.Len() / 2
 	}
@@ -67,7 +67,7 @@ func (s *Scores) Rank(member []byte) (rank int, score float64, ok bool) {
 	case s.large != nil:
 		if it := s.large.Find(s.large.Hash(member), member); it.Exists() {
 			var path rankPath
-			return s.large.way(it, &path), entryScore(it.e), true
+			return s.large.seekMember(it, &path), entryScore(it.e), true
 		}
 	case s.small != nil:
 		if pos, ok := s.small.Find(packedHeader, 1, member); ok {
@@ -349,7 +349,7 @@ func (e Element) compare(text []byte) int {
 
 // Mixed reports whether a large set has unequal scores, in which case ByLex depends on the shape of the tree.
 func (s *Scores) Mixed() bool {
-	if s.large == nil || s.large.ranks.n == 0 {
+	if s.large == nil || s.large.tree.n == 0 {
 		return false
 	}
 	first, last := s.Range(0, 1, false), s.Range(s.Len()-1, 1, false)

@@ -27,16 +27,16 @@ const (
 
 // bucket is one cache line of pool memory.
 type bucket struct {
-	tags [bucketSlots]uint8
-	used uint16 // a bit for each slot in use
-	over uint8  // never decremented once it reaches maxOverflow
-	_    uint8
-	refs [bucketSlots]uint32 // the fragment's upper bits, and the entry's ref
+	tags     [bucketSlots]uint8
+	used     uint16 // a bit for each slot in use
+	overflow uint8  // never decremented once it reaches maxOverflow
+	_        uint8
+	refs     [bucketSlots]uint32 // the fragment's upper bits, and the entry's ref
 }
 
 const (
-	allUsed = 1<<bucketSlots - 1
-	maxOver = 255
+	allUsed     = 1<<bucketSlots - 1
+	maxOverflow = 255
 )
 
 // segment is a segment's descriptor. A directory repeats it for each matching prefix; only the first maintains used.
@@ -111,7 +111,7 @@ func fragment(hash uint64, depth uint32) uint32 {
 	return uint32(hash << (depth & 63) >> (64 - fragBits))
 }
 
-func home(frag, n uint32) uint32 { return uint32(uint64(frag) * uint64(n) >> fragBits) }
+func homeBucket(frag, n uint32) uint32 { return uint32(uint64(frag) * uint64(n) >> fragBits) }
 
 func (b *bucket) frag(i int) uint32 { return b.refs[i]>>refBits<<tagBits | uint32(b.tags[i]) }
 
@@ -123,7 +123,7 @@ func (b *bucket) put(i int, frag uint32, r ref) {
 
 // locate returns the position of entry r, which must be in the segment.
 func (s *segment) locate(p *pool, hash uint64, r ref) (bucket uint32, slot int) {
-	i := home(fragment(hash, s.depth), s.n)
+	i := homeBucket(fragment(hash, s.depth), s.n)
 	for range s.n {
 		b := s.bucket(p, i)
 		for u := b.used; u != 0; u &= u - 1 {
@@ -140,15 +140,15 @@ func (s *segment) locate(p *pool, hash uint64, r ref) (bucket uint32, slot int) 
 
 // insert adds an entry. The segment must not be full.
 func (s *segment) insert(p *pool, frag uint32, r ref) {
-	i := home(frag, s.n)
+	i := homeBucket(frag, s.n)
 	for {
 		b := s.bucket(p, i)
 		if b.used != allUsed {
 			b.put(bits.TrailingZeros16(^b.used), frag, r)
 			return
 		}
-		if b.over < maxOver {
-			b.over++
+		if b.overflow < maxOverflow {
+			b.overflow++
 		}
 		if i++; i == s.n {
 			i = 0
@@ -161,9 +161,9 @@ func (s *segment) remove(p *pool, hash uint64, at uint32, slot int) {
 	b := s.bucket(p, at)
 	b.used &^= 1 << slot
 	b.tags[slot], b.refs[slot] = 0, 0
-	for i := home(fragment(hash, s.depth), s.n); i != at; {
-		if b := s.bucket(p, i); b.over < maxOver {
-			b.over--
+	for i := homeBucket(fragment(hash, s.depth), s.n); i != at; {
+		if b := s.bucket(p, i); b.overflow < maxOverflow {
+			b.overflow--
 		}
 		if i++; i == s.n {
 			i = 0
@@ -173,9 +173,9 @@ func (s *segment) remove(p *pool, hash uint64, at uint32, slot int) {
 
 // each calls fn with every entry and its fragment.
 func (s *segment) each(p *pool, fn func(frag uint32, r ref)) {
-	s.fetch(p, 0)
+	s.prefetchEntries(p, 0)
 	for i := range s.n {
-		s.fetch(p, i+1)
+		s.prefetchEntries(p, i+1)
 		b := s.bucket(p, i)
 		for u := b.used; u != 0; u &= u - 1 {
 			j := bits.TrailingZeros16(u)
@@ -185,7 +185,7 @@ func (s *segment) each(p *pool, fn func(frag uint32, r ref)) {
 }
 
 // prefetchEntries prefetches the entries of bucket i, if it exists. They are scattered in memory.
-func (s *segment) fetch(p *pool, i uint32) {
+func (s *segment) prefetchEntries(p *pool, i uint32) {
 	if i >= s.n {
 		return
 	}
@@ -193,7 +193,7 @@ func (s *segment) fetch(p *pool, i uint32) {
 	for u := b.used; u != 0; u &= u - 1 {
 		at := p.at(ref(b.refs[bits.TrailingZeros16(u)] & refMask))
 		prefetch.Line(at)
-		prefetch.Line(unsafe.Add(at, entryReach))
+		prefetch.Line(unsafe.Add(at, entryPrefetchOffset))
 	}
 }
 

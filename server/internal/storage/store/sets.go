@@ -42,7 +42,7 @@ func (s *Set) Add(text []byte) (added bool) {
 		return s.addToPacked(text)
 	case EncHashtable:
 		added = s.large.put(text)
-		s.large.settle(s.r)
+		s.large.syncUsage(s.r)
 		return added
 	}
 	s.create(text)
@@ -84,15 +84,15 @@ func (s *Set) expiry() int64 {
 func (s *Set) createLarge(text []byte) {
 	l := s.ks.newLarge(s.r.Slot, &Members{})
 	l.put(text)
-	s.adopt(l)
+	s.setLarge(l)
 }
 
 // enlarge converts a small set to the large form.
-func (s *Set) enlarge() { s.adopt(s.ks.newLarge(s.r.Slot, &s.Members)) }
+func (s *Set) enlarge() { s.setLarge(s.ks.newLarge(s.r.Slot, &s.Members)) }
 
-func (s *Set) adopt(l *largeSet) {
+func (s *Set) setLarge(l *largeSet) {
 	s.it = s.ks.SetObject(s.r, s.it, l, s.expiry(), s.now)
-	l.adopted()
+	l.markAccounted()
 	s.Members = MembersOf(s.it)
 }
 
@@ -106,7 +106,7 @@ func (s *Set) addToInts(text []byte) (added bool) {
 			return false
 		}
 		if ints.Len() < t.maxInts() {
-			s.resize(ints.grown(v))
+			s.resize(ints.sizeWith(v))
 			Intset(s.small).insert(i, v)
 			return true
 		}
@@ -116,7 +116,7 @@ func (s *Set) addToInts(text []byte) (added bool) {
 	}
 	s.enlarge()
 	s.large.put(text)
-	s.large.settle(s.r)
+	s.large.syncUsage(s.r)
 	return true
 }
 
@@ -125,10 +125,10 @@ func (s *Set) addToPacked(text []byte) (added bool) {
 	if _, found := p.Find(p.First(), 0, text); found {
 		return false
 	}
-	if !s.ks.Thresholds().holds(p, text) {
+	if !s.ks.Thresholds().fitsPackedSet(p, text) {
 		s.enlarge()
 		s.large.put(text)
-		s.large.settle(s.r)
+		s.large.syncUsage(s.r)
 		return true
 	}
 	was := len(p)
@@ -159,7 +159,7 @@ func (s *Set) Remove(text []byte) (removed bool) {
 		return found
 	case EncHashtable:
 		removed = s.large.drop(text)
-		s.large.settle(s.r)
+		s.large.syncUsage(s.r)
 	}
 	return removed
 }
@@ -232,7 +232,7 @@ func (b *SetBuilder) Add(e Element) (added bool) {
 		if _, found := p.Find(p.First(), 0, text); found {
 			return false
 		}
-		if t.holds(p, text) {
+		if t.fitsPackedSet(p, text) {
 			b.small = p.Append(text)
 			return true
 		}
@@ -314,14 +314,14 @@ func (b *SetBuilder) Store(r Ref, it Item, at, now int64) Item {
 		return b.ks.SetPacked(r, it, TypeSet, b.enc, b.small, at, now)
 	}
 	it = b.ks.SetObject(r, it, b.large, at, now)
-	b.large.adopted()
+	b.large.markAccounted()
 	return it
 }
 
 // Discard lazily frees a set that was not stored.
 func (b *SetBuilder) Discard() {
 	if b.enc == EncHashtable {
-		b.ks.shardOf(b.slot).inter(b.large)
+		b.ks.shardOf(b.slot).freeLazily(b.large)
 	}
 }
 

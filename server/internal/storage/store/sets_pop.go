@@ -2,11 +2,11 @@ package store
 
 // popRatio is the ratio of popped to remaining members from which it is cheaper to rebuild the set. As in Redis,
 // rebuilding resets the encoding.
-const popShare = 5
+const popRatio = 5
 
 // PopRebuilds reports whether popping n members rebuilds the set from the remaining ones.
 func (s *Set) PopRebuilds(n int) bool {
-	return (s.Len()-n)*popShare <= n && s.ks.Ample(s.ks.SetOf(s.r.Slot)) // both sets exist briefly
+	return (s.Len()-n)*popRatio <= n && s.ks.HasAmpleCapacity(s.ks.SetOf(s.r.Slot)) // both sets exist briefly
 }
 
 // Pop removes n uniformly chosen members, and calls fn with each before removing it. n must be less than Len.
@@ -20,7 +20,7 @@ func (s *Set) Pop(n int, fn func(Element)) {
 			fn(Element{Str: it.Key()})
 			s.large.Delete(s.large.Hash(it.Key()), it)
 		}
-		s.large.settle(s.r)
+		s.large.syncUsage(s.r)
 	case n == 1:
 		s.popOne(fn)
 	default:
@@ -30,7 +30,7 @@ func (s *Set) Pop(n int, fn func(Element)) {
 
 // popOne is Pop of one member of a small set.
 func (s *Set) popOne(fn func(Element)) {
-	i := s.ks.chance.below(s.Len())
+	i := s.ks.rand.intN(s.Len())
 	if s.enc == EncIntset {
 		fn(Element{Int: Intset(s.small).At(i), IsInt: true})
 		s.shrink(Intset(s.small).remove(i))
@@ -47,7 +47,7 @@ func (s *Set) popPacked(n int, fn func(Element)) {
 	left := s.Len()
 	stays := left - n
 	popped := func(e Element) bool {
-		pop := s.ks.chance.below(left) < n
+		pop := s.ks.rand.intN(left) < n
 		if left--; pop {
 			fn(e)
 			n--
@@ -93,14 +93,14 @@ func (s *Set) popMost(n int, fn func(Element)) {
 			kept[it.r] = struct{}{}
 			b.Add(Element{Str: it.Key()})
 		})
-		s.large.Walk(0, everyMember, 0, func(it Item) {
+		s.large.Walk(0, noLimit, 0, func(it Item) {
 			if _, keep := kept[it.r]; !keep {
 				fn(Element{Str: it.Key()})
 			}
 		})
 	} else {
 		s.Each(func(e Element) bool {
-			if s.ks.chance.below(left) < stays {
+			if s.ks.rand.intN(left) < stays {
 				b.Add(e)
 				stays--
 			} else {
@@ -113,7 +113,7 @@ func (s *Set) popMost(n int, fn func(Element)) {
 	s.replace(&b)
 }
 
-const everyMember = 1 << 62
+const noLimit = 1 << 62
 
 // formOfRest returns the initial encoding of the set that popMost builds.
 func (s *Set) formOfRest() Encoding {

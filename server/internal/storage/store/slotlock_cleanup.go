@@ -4,47 +4,47 @@ import "sync/atomic"
 
 // cleanupStates tracks the locked slots that cleanup (expiry and eviction) had to skip. Back-to-back transactions would
 // starve such a slot, so cleanup gets a turn between two of them. The slot stays locked for commands.
-type missed struct {
-	of    [Slots]missedState // guarded by the slot's latch
+type cleanupStates struct {
+	state [Slots]cleanupState // guarded by the slot's latch
 	count atomic.Int64
 }
 
-type missedState uint8
+type cleanupState uint8
 
 const (
-	notMissed missedState = iota
-	isMissed
-	isLent
+	cleanupNone cleanupState = iota
+	cleanupPending
+	cleanupRunning
 )
 
 // CleanupBlocked reports whether a transaction keeps expiry and eviction out of a slot. The caller must hold the latch.
-func (ks *Keyspace) Keeps(slot uint16) bool {
-	return ks.IsTaken(slot) && ks.taken.missed.of[slot] != isLent
+func (ks *Keyspace) CleanupBlocked(slot uint16) bool {
+	return ks.IsTxnLocked(slot) && ks.locks.cleanup.state[slot] != cleanupRunning
 }
 
 // markSkipped records that expiry or eviction has work left in a slot. The caller must hold the latch.
-func (m *missed) miss(slot uint16) {
-	m.of[slot] = isMissed
+func (m *cleanupStates) markSkipped(slot uint16) {
+	m.state[slot] = cleanupPending
 	m.count.Add(1)
 }
 
 // CleanupSkips returns how often expiry or eviction has skipped a locked slot. It needs no latch.
-func (ks *Keyspace) Misses() int64 { return ks.taken.missed.count.Load() }
+func (ks *Keyspace) CleanupSkips() int64 { return ks.locks.cleanup.count.Load() }
 
 // BeginCleanup reports whether expiry or eviction has skipped a locked slot and, if so, admits them until EndCleanup.
 // The caller must hold the latch.
-func (ks *Keyspace) LendIfMissed(slot uint16) bool {
-	state := &ks.taken.missed.of[slot]
-	if *state != isMissed {
+func (ks *Keyspace) BeginCleanup(slot uint16) bool {
+	state := &ks.locks.cleanup.state[slot]
+	if *state != cleanupPending {
 		return false
 	}
-	*state = isLent
+	*state = cleanupRunning
 	return true
 }
 
 // EndCleanup ends what BeginCleanup started. more requests another turn. The caller must hold the latch.
-func (ks *Keyspace) EndLoan(slot uint16, more bool) {
-	if ks.taken.missed.of[slot] = notMissed; more {
-		ks.taken.missed.miss(slot)
+func (ks *Keyspace) EndCleanup(slot uint16, more bool) {
+	if ks.locks.cleanup.state[slot] = cleanupNone; more {
+		ks.locks.cleanup.markSkipped(slot)
 	}
 }

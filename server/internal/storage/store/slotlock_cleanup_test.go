@@ -12,10 +12,10 @@ type busySlots struct{ *Keyspace }
 func newBusySlots(t *testing.T, slots ...uint16) busySlots {
 	t.Helper()
 	var ks *Keyspace
-	ks = newKeyspace(Options{Hash: hash, Sink: keeper(func(slot uint16) bool { return !ks.Keeps(slot) })})
+	ks = newKeyspace(Options{Hash: hash, Sink: keeper(func(slot uint16) bool { return !ks.CleanupBlocked(slot) })})
 	t.Cleanup(ks.Close)
 	for _, slot := range slots {
-		ks.Take(slot)
+		ks.TxnLock(slot)
 	}
 	return busySlots{ks}
 }
@@ -29,8 +29,8 @@ func (b busySlots) fill(slot uint16, n int, at int64) {
 
 // cleanUp runs the cleanup that happens between two transactions. A zero budget runs one step.
 func (b busySlots) between(slot uint16, at int64, budget time.Duration) {
-	if b.LendIfMissed(slot) {
-		b.EndLoan(slot, b.ExpireIn(slot, at, budget))
+	if b.BeginCleanup(slot) {
+		b.EndCleanup(slot, b.ExpireIn(slot, at, budget))
 	}
 }
 
@@ -80,12 +80,12 @@ func TestFieldsExpireBetweenTransactions(t *testing.T) {
 	for _, busy := range [][]uint16{{7}, {7, 7 + Shards}} {
 		b := newBusySlots(t, busy...)
 		for _, slot := range busy {
-			for i := range 3 * reapLook {
+			for i := range 3 * fieldExpireHashes {
 				h := b.Hash(b.Ref(slot, 0, fmt.Append(nil, i)), Item{}, now, false)
 				h.Set([]byte("field"), nil, now+1)
 			}
 		}
-		for at := int64(now + 2); at < now+3*reapAgain; at += 100 {
+		for at := int64(now + 2); at < now+3*fieldExpireRetry; at += 100 {
 			for _, slot := range busy {
 				b.between(slot, at, time.Minute)
 			}

@@ -16,7 +16,7 @@ const AnyDB = -1
 
 // NextUsed returns the first slot at or after from with keys in db, or Slots. With orLocked it also stops at locked
 // slots, and checks each skipped slot under its latch, so the caller must hold none.
-func (ks *Keyspace) NextUsed(from, db int, orTaken bool) int {
+func (ks *Keyspace) NextUsed(from, db int, orLocked bool) int {
 	hasKeys := func(slot int) bool {
 		return ks.nonEmpty[slot/64].Load()>>(slot%64)&1 != 0 && (db == AnyDB || ks.SlotLen(uint16(slot), db) > 0)
 	}
@@ -24,10 +24,10 @@ func (ks *Keyspace) NextUsed(from, db int, orTaken bool) int {
 	for next < Slots && !hasKeys(next) {
 		next = ks.NextNonEmpty(next + 1)
 	}
-	for first := from; orTaken && first < min(next, from+Shards); first++ { // recheck the skipped slots by shard
+	for first := from; orLocked && first < min(next, from+Shards); first++ { // recheck the skipped slots by shard
 		ks.LockSlot(uint16(first))
 		for slot := first; slot < next; slot += Shards {
-			if ks.IsTaken(uint16(slot)) || hasKeys(slot) {
+			if ks.IsTxnLocked(uint16(slot)) || hasKeys(slot) {
 				next = slot
 			}
 		}
@@ -38,14 +38,14 @@ func (ks *Keyspace) NextUsed(from, db int, orTaken bool) int {
 
 // CountUnlocked is like CountIn, but skips locked slots and passes them to onLocked under their latch. The caller must
 // hold no latch.
-func (ks *Keyspace) CountUntaken(db int, in *slots.Set, leave func(slot uint16)) (n int64) {
+func (ks *Keyspace) CountUnlocked(db int, in *slots.Set, onLocked func(slot uint16)) (n int64) {
 	for shard := range uint16(Shards) {
 		ks.LockSlot(shard)
 		for slot := shard; slot < Slots; slot += Shards {
 			switch {
 			case !in.Has(slot):
-			case ks.IsTaken(slot):
-				leave(slot)
+			case ks.IsTxnLocked(slot):
+				onLocked(slot)
 			default:
 				n += int64(ks.SlotLen(slot, db))
 			}
@@ -56,12 +56,12 @@ func (ks *Keyspace) CountUntaken(db int, in *slots.Set, leave func(slot uint16))
 }
 
 // pendingReads lists the reads that wait for locked slots. Each blocks a goroutine, which bounds their number.
-type visits struct {
+type pendingReads struct {
 	sync.Mutex // no other lock is acquired under it
-	list       []*visit
+	list       []*pendingRead
 }
 
-type visit struct {
+type pendingRead struct {
 	slot uint16
 	read func()
 	done chan struct{}
@@ -70,12 +70,12 @@ type visit struct {
 // ReadOnUnlock runs read when a locked slot is unlocked, and reports whether that happened within the timeout. read
 // runs under the latch on the unlocking goroutine, because the next transaction could lock the slot before the caller
 // wakes. The caller must hold the latch, which is released during the wait.
-func (ks *Keyspace) Visit(slot uint16, within time.Duration, read func()) bool {
-	all, v := &ks.taken.visits, &visit{slot, read, make(chan struct{})}
+func (ks *Keyspace) ReadOnUnlock(slot uint16, within time.Duration, read func()) bool {
+	all, v := &ks.locks.reads, &pendingRead{slot, read, make(chan struct{})}
 	all.Lock()
 	all.list = append(all.list, v)
 	all.Unlock()
-	ks.AwaitTaken(slot)
+	ks.MarkContended(slot)
 
 	ks.UnlockSlot(slot)
 	select {
@@ -83,25 +83,25 @@ func (ks *Keyspace) Visit(slot uint16, within time.Duration, read func()) bool {
 	case <-time.After(within):
 	}
 	ks.LockSlot(slot)
-	return len(all.remove(func(other *visit) bool { return other == v })) == 0
+	return len(all.remove(func(other *pendingRead) bool { return other == v })) == 0
 }
 
 // remove removes and returns the matching reads.
-func (all *visits) remove(some func(*visit) bool) (removed []*visit) {
+func (all *pendingReads) remove(match func(*pendingRead) bool) (removed []*pendingRead) {
 	all.Lock()
 	defer all.Unlock()
-	all.list = slices.DeleteFunc(all.list, func(v *visit) bool {
-		if some(v) {
+	all.list = slices.DeleteFunc(all.list, func(v *pendingRead) bool {
+		if match(v) {
 			removed = append(removed, v)
 		}
-		return some(v)
+		return match(v)
 	})
 	return removed
 }
 
 // run executes the reads that wait for slot. The caller must hold the latch.
-func (all *visits) admit(slot uint16) {
-	for _, v := range all.remove(func(v *visit) bool { return v.slot == slot }) {
+func (all *pendingReads) run(slot uint16) {
+	for _, v := range all.remove(func(v *pendingRead) bool { return v.slot == slot }) {
 		v.read()
 		close(v.done)
 	}

@@ -12,13 +12,13 @@ import (
 func TestTakenSlotIsNotEmpty(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
-	ks.Take(5)
+	ks.TxnLock(5)
 	for _, c := range []struct {
 		from, db int
-		orTaken  bool
+		orLocked bool
 		want     int
 	}{{0, 0, false, 9}, {0, 0, true, 5}, {0, AnyDB, true, 5}, {6, AnyDB, true, 9}, {6, 1, true, Slots}, {0, 1, false, Slots}, {Slots, 0, true, Slots}} {
-		if got := ks.NextUsed(c.from, c.db, c.orTaken); got != c.want {
+		if got := ks.NextUsed(c.from, c.db, c.orLocked); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}
@@ -26,7 +26,7 @@ func TestTakenSlotIsNotEmpty(t *testing.T) {
 	set.Add(5)
 	set.Add(9)
 	var left []uint16
-	if n := ks.CountUntaken(0, &set, func(slot uint16) { left = append(left, slot) }); n != 1 || !slices.Equal(left, []uint16{5}) {
+	if n := ks.CountUnlocked(0, &set, func(slot uint16) { left = append(left, slot) }); n != 1 || !slices.Equal(left, []uint16{5}) {
 		t.Errorf("%d keys, and %v are left out", n, left)
 	}
 }
@@ -37,20 +37,20 @@ func TestConcurrentVisit(t *testing.T) {
 	next := func() {
 		ks.LockSlot(5)
 		defer ks.UnlockSlot(5)
-		ks.GiveBack(5)
-		ks.Take(5)
+		ks.TxnUnlock(5)
+		ks.TxnLock(5)
 	}
 	visit := func(within time.Duration) bool {
 		ks.LockSlot(5)
 		defer ks.UnlockSlot(5)
-		return ks.Visit(5, within, func() { reads++ })
+		return ks.ReadOnUnlock(5, within, func() { reads++ })
 	}
 	next()
 	if visit(time.Millisecond) {
 		t.Error("the read ran while the slot was locked")
 	}
 	next()
-	ks.OnAwaited(func(uint16) { go next() })
+	ks.OnContended(func(uint16) { go next() })
 	if !visit(time.Minute) || reads != 1 {
 		t.Errorf("%d reads", reads)
 	}
@@ -65,7 +65,7 @@ func TestConcurrentLockedSlotIsNotEmpty(t *testing.T) {
 	for name, finds := range map[string]func(ks *Keyspace) bool{
 		"KEYS":     func(ks *Keyspace) bool { return ks.NextUsed(0, 0, true) == slot },
 		"FLUSHALL": func(ks *Keyspace) bool { return ks.NextUsed(slot, AnyDB, true) == slot },
-		"DBSIZE":   func(ks *Keyspace) bool { return ks.CountUntaken(0, &set, nil) == 1 },
+		"DBSIZE":   func(ks *Keyspace) bool { return ks.CountUnlocked(0, &set, nil) == 1 },
 	} {
 		ks, found := newKeyspace(Options{Hash: goodHash}), make(chan bool, 1)
 		ks.LockSlot(slot)

@@ -12,25 +12,25 @@ func TestTaken(t *testing.T) {
 	ks := newKeyspace(Options{Hash: func([]byte) uint64 { return 0 }})
 	defer ks.Close()
 	var told []uint16
-	ks.OnAwaited(func(slot uint16) { told = append(told, slot) })
+	ks.OnContended(func(slot uint16) { told = append(told, slot) })
 	under := func(slot uint16, fn func()) {
 		ks.LockSlot(slot)
 		defer ks.UnlockSlot(slot)
 		fn()
 	}
-	if ks.AnyTaken() {
+	if ks.AnyTxnLocked() {
 		t.Error("a slot is locked at first")
 	}
 	for _, slot := range []uint16{7, 7, 8, 7 + Shards} {
-		under(slot, func() { ks.Take(slot) })
+		under(slot, func() { ks.TxnLock(slot) })
 	}
 	under(7, func() {
-		if !ks.IsTaken(7) || ks.IsTaken(7+2*Shards) {
+		if !ks.IsTxnLocked(7) || ks.IsTxnLocked(7+2*Shards) {
 			t.Error("the wrong slots are locked")
 		}
-		ks.AwaitTaken(7)
-		ks.AwaitTaken(7)
-		ks.AwaitTaken(7 + 2*Shards)
+		ks.MarkContended(7)
+		ks.MarkContended(7)
+		ks.MarkContended(7 + 2*Shards)
 	})
 	if !slices.Equal(told, []uint16{7}) {
 		t.Errorf("notified of %v", told)
@@ -38,18 +38,18 @@ func TestTaken(t *testing.T) {
 	of, list := slots.Set{}, []uint16(nil)
 	of.Add(8)
 	of.Add(9)
-	ks.EachTaken(&of, func(slot uint16) { list = append(list, slot) })
+	ks.EachTxnLocked(&of, func(slot uint16) { list = append(list, slot) })
 	if !slices.Equal(list, []uint16{8}) {
 		t.Errorf("locked of 8 and 9: %v", list)
 	}
 	for slot, want := range map[uint16]bool{7: true, 8: false, 7 + Shards: false} {
 		under(slot, func() {
-			if got := ks.GiveBack(slot); got != want {
+			if got := ks.TxnUnlock(slot); got != want {
 				t.Errorf("slot %d was contended: %v", slot, got)
 			}
 		})
 	}
-	if ks.AnyTaken() {
+	if ks.AnyTxnLocked() {
 		t.Error("a slot is locked in the end")
 	}
 }

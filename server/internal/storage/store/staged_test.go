@@ -16,13 +16,13 @@ func TestDrafts(t *testing.T) {
 		it := ks.Set(r, ks.Lookup(r, now, 0), val, 0, now)
 		return it.Value()
 	}
-	for i, size := range []int{draftFrom, 3 * draftFrom, 3*draftFrom + 1, 3 * draftFrom, 5, draftFrom} {
+	for i, size := range []int{minStagedLen, 3 * minStagedLen, 3*minStagedLen + 1, 3 * minStagedLen, 5, minStagedLen} {
 		val := bytes.Repeat([]byte{byte('a' + i)}, size)
-		if size < draftFrom {
+		if size < minStagedLen {
 			set(val)
 			continue
 		}
-		d := ks.DraftOf(val)
+		d := ks.StageCopy(val)
 		if got := set(val); !bytes.Equal(got, val) || &got[0] != &d.Bytes()[0] {
 			t.Errorf("value %d is not in the staged block", i)
 		}
@@ -31,25 +31,25 @@ func TestDrafts(t *testing.T) {
 			t.Errorf("value %d differs when it is set again", i)
 		}
 	}
-	mine := ks.NewDraft(2 * draftFrom)
-	copy(mine.Bytes(), bytes.Repeat([]byte("m"), 2*draftFrom))
+	mine := ks.NewStagedValue(2 * minStagedLen)
+	copy(mine.Bytes(), bytes.Repeat([]byte("m"), 2*minStagedLen))
 	if got := set(mine.Bytes()); &got[0] != &mine.Bytes()[0] || got[len(got)-1] != 'm' {
 		t.Error("a value written directly to a staged block was copied")
 	}
 	mine.Discard()
-	unused := ks.DraftOf(bytes.Repeat([]byte("u"), draftFrom))
+	unused := ks.StageCopy(bytes.Repeat([]byte("u"), minStagedLen))
 	unused.Discard()
 	unused.Discard()
 	before := ks.Footprint()
-	slow := ks.NewDraft(8 * draftFrom)
-	slow.Came(0)
-	fill(slow.Bytes()[:draftFrom], 's')
-	slow.Came(draftFrom)
-	if n := ks.Footprint() - before; n > draftFrom {
-		t.Errorf("%d bytes count as memory, and %d have been written", n, draftFrom)
+	slow := ks.NewStagedValue(8 * minStagedLen)
+	slow.SetWritten(0)
+	fill(slow.Bytes()[:minStagedLen], 's')
+	slow.SetWritten(minStagedLen)
+	if n := ks.Footprint() - before; n > minStagedLen {
+		t.Errorf("%d bytes count as memory, and %d have been written", n, minStagedLen)
 	}
 	slow.Discard()
-	if n := ks.drafts.n.Load(); n != 0 {
+	if n := ks.staged.n.Load(); n != 0 {
 		t.Errorf("%d staged values are left", n)
 	}
 	ks.Delete(r, ks.Lookup(r, now, 0))

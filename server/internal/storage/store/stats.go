@@ -66,7 +66,7 @@ func (ks *Keyspace) ResetStats() {
 		sh := &ks.shards[i]
 		sh.mu.Lock()
 		sh.mu.hits, sh.mu.misses, sh.mu.expired, sh.mu.dueHashes.removed = 0, 0, 0, 0
-		sh.mu.graves.released = 0
+		sh.mu.lazyFree.released = 0
 		sh.mu.Unlock()
 	}
 	x := &ks.eviction
@@ -134,7 +134,7 @@ func (ks *Keyspace) DBLen(db int) int64 { return ks.CountIn(db, nil) }
 
 // CountIn counts the keys of one database in the given slots (nil = all). It needs no latch.
 func (ks *Keyspace) CountIn(db int, in *slots.Set) (n int64) {
-	ks.lens(db, in, func(_, keys int) bool {
+	ks.eachSlotLen(db, in, func(_, keys int) bool {
 		n += int64(keys)
 		return true
 	})
@@ -144,7 +144,7 @@ func (ks *Keyspace) CountIn(db int, in *slots.Set) (n int64) {
 // NthIn returns the slot of key number n (from 0) among the given slots, or Slots if there is none. It needs no latch.
 func (ks *Keyspace) NthIn(db int, in *slots.Set, n int64) int {
 	at := Slots
-	ks.lens(db, in, func(slot, keys int) bool {
+	ks.eachSlotLen(db, in, func(slot, keys int) bool {
 		if n -= int64(keys); n < 0 {
 			at = slot
 		}
@@ -154,7 +154,7 @@ func (ks *Keyspace) NthIn(db int, in *slots.Set, n int64) int {
 }
 
 // eachSlotLen calls yield with each non-empty slot of the set and its key count in db, until yield returns false.
-func (ks *Keyspace) lens(db int, in *slots.Set, yield func(slot, keys int) bool) {
+func (ks *Keyspace) eachSlotLen(db int, in *slots.Set, yield func(slot, keys int) bool) {
 	d := ks.dbs[db].Load()
 	if d == nil {
 		return
@@ -258,7 +258,7 @@ func (ks *Keyspace) account(sh *shard, delta int) {
 }
 
 // addSlotBytes adds delta bytes to the memory usage of a slot and its shard. The caller must hold the latch.
-func (ks *Keyspace) grew(sh *shard, slot uint16, db int, delta int) {
+func (ks *Keyspace) addSlotBytes(sh *shard, slot uint16, db int, delta int) {
 	if delta != 0 {
 		ks.dbs[db].Load().info[slot].bytes += delta
 		ks.account(sh, delta)
@@ -266,7 +266,7 @@ func (ks *Keyspace) grew(sh *shard, slot uint16, db int, delta int) {
 }
 
 // addSlotKeys adjusts a slot's key count and its nonEmpty bit. The caller must hold the latch.
-func (ks *Keyspace) counted(slot uint16, db int, delta int32) {
+func (ks *Keyspace) addSlotKeys(slot uint16, db int, delta int32) {
 	switch n := ks.dbs[db].Load().counts[slot].Add(delta); {
 	case n == delta && delta > 0:
 		ks.nonEmpty.set(slot)
@@ -295,18 +295,18 @@ func (ks *Keyspace) Memory() Memory {
 		p := &sh.mu.pool
 		live += p.live
 		m.Active += int64(p.nUsed) * pageSize
-		m.Resident += int64(p.nUsed+p.nDirty+p.nLoose) * pageSize
-		pending += sh.mu.graves.bytes
-		m.Released += sh.mu.graves.released
-		m.Pending += len(sh.mu.graves.objects) + len(sh.mu.graves.tables)
+		m.Resident += int64(p.nUsed+p.nDirty+p.nStranded) * pageSize
+		pending += sh.mu.lazyFree.bytes
+		m.Released += sh.mu.lazyFree.released
+		m.Pending += len(sh.mu.lazyFree.objects) + len(sh.mu.lazyFree.tables)
 		if sh.mu.compaction.running {
 			m.Moving++
 		}
 		sh.mu.Unlock()
 	}
 	m.Used = ks.MemoryUsed()
-	beside := max(0, m.Used+int64(pending-live))
-	m.Active += beside
-	m.Resident += beside + ks.large.dirty()
+	unpooled := max(0, m.Used+int64(pending-live))
+	m.Active += unpooled
+	m.Resident += unpooled + ks.large.dirty()
 	return m
 }

@@ -54,13 +54,13 @@ type Keyspace struct {
 	dbs    [Databases]atomic.Pointer[database] // nil until a database's first key
 	maps   *mappings
 	large  large
-	drafts drafts
+	staged stagedValues
 
-	nonEmpty bitmap              // slots that hold a key in any database
-	due      [Slots]atomic.Int64 // time of the slot's next expiry pass, unix ms; 0 = nothing expires
-	first    [Slots]atomic.Int64 // lower bound of the slot's expiries, unix ms; 0 = nothing expires
-	dueSlots bitmap              // slots whose due is not 0: those with a key that expires
-	patience atomic.Int64        // copy of expirer.maxLag, in ms
+	nonEmpty     bitmap              // slots that hold a key in any database
+	due          [Slots]atomic.Int64 // time of the slot's next expiry pass, unix ms; 0 = nothing expires
+	first        [Slots]atomic.Int64 // lower bound of the slot's expiries, unix ms; 0 = nothing expires
+	dueSlots     bitmap              // slots whose due is not 0: those with a key that expires
+	maxExpiryLag atomic.Int64        // copy of expirer.maxLag, in ms
 
 	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
 	trackLFU   atomic.Bool
@@ -70,10 +70,10 @@ type Keyspace struct {
 	eviction   eviction
 	expirer    expirer
 	maintainer maintainer
-	chance     chance
+	rand       randSource
 
-	taken   taken
-	awaited func(slot uint16)
+	locks       slotLocks
+	onContended func(slot uint16)
 }
 
 // database holds the per-slot state of one database, in separate arrays so that lookups touch only tables.
@@ -106,11 +106,11 @@ type shard struct {
 		watched    bool   // see Watch
 		effect     [2][]byte
 		objects    objects
-		graves     graves
+		lazyFree   lazyFreeQueue
 		dueHashes  dueHashes
 		compaction compaction
-		awaited    awaited
-		notes      *Notes          // see SetUndoLog
+		awaited    sizeHint
+		undo       *UndoLog        // see SetUndoLog
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
 	mem      atomic.Int64            // bytes; changed under mu
@@ -125,7 +125,7 @@ func New(o Options) *Keyspace {
 	if o.Hash == nil {
 		panic("store: Options.Hash is nil")
 	}
-	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem())}, chance: chance{o.Random}}
+	ks := &Keyspace{hash: o.Hash, sink: o.Sink, maps: &mappings{system: *cmp.Or(o.system, realSystem())}, rand: randSource{o.Random}}
 	poison := o.Poison || raceEnabled
 	ks.large.maps, ks.large.poison = ks.maps, poison
 	for i := range ks.shards {

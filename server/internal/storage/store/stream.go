@@ -10,7 +10,7 @@ import (
 // boundaries and tombstones follow Redis exactly, because DUMP and approximate trimming expose them. The caller must
 // hold the shard's latch, and call SyncUsage after changes.
 type Stream struct {
-	parts
+	allocator
 	streamHead
 	nodes  []streamNode
 	groups []*StreamGroup // sorted by name
@@ -33,16 +33,16 @@ const (
 
 // NewStream returns an empty stream for a key of slot.
 func (ks *Keyspace) NewStream(slot uint16) *Stream {
-	s := &Stream{parts: ks.partsOf(slot)}
+	s := &Stream{allocator: ks.newAllocator(slot)}
 	s.account(streamHeader)
 	return s
 }
 
 // SyncUsage charges r's slot for the stream's change in size.
-func (s *Stream) Settle(r Ref) { s.settle(r) }
+func (s *Stream) SyncUsage(r Ref) { s.syncUsage(r) }
 
 // MarkAccounted records that SetObject has charged the slot for the stream's current size.
-func (s *Stream) Adopted() { s.adopted() }
+func (s *Stream) MarkAccounted() { s.markAccounted() }
 
 // account adds delta bytes of Go heap to the stream's size.
 func (s *Stream) account(delta int) {
@@ -88,7 +88,7 @@ func (s *Stream) SetID(last StreamID, added int64, maxDeleted StreamID) {
 	}
 }
 
-func (s *Stream) packed(i int) Packed { return Packed(s.nodes[i].data.data(&s.parts)) }
+func (s *Stream) packed(i int) Packed { return Packed(s.nodes[i].data.data(&s.allocator)) }
 
 // Append adds an entry of field-value pairs. id must exceed LastID. buf is scratch space, and is returned for reuse.
 func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
@@ -105,11 +105,11 @@ func (s *Stream) Append(id StreamID, pairs [][]byte, buf []byte) []byte {
 	}
 	if s.full(size, limit) {
 		buf = newNodeBytes(buf[:0], pairs)
-		data := newSpan(&s.parts, len(buf), min(len(buf)/2, max(0, limit-len(buf))))
-		copy(data.data(&s.parts), buf)
+		data := newSpan(&s.allocator, len(buf), min(len(buf)/2, max(0, limit-len(buf))))
+		copy(data.data(&s.allocator), buf)
 		s.push(streamNode{id: id, data: data, live: 1, total: 1})
 		if s.log != nil {
-			s.log.stream(streamChange{kind: undoNewNode, id: id})
+			s.log.recordStream(streamChange{kind: undoNewNode, id: id})
 		}
 	} else {
 		buf = s.extend(&s.nodes[len(s.nodes)-1], id, pairs, buf[:0], limit)
@@ -133,23 +133,23 @@ func (s *Stream) full(size, limit int) bool {
 	if int(n.data.n)+size < limit && (entries <= 0 || int(n.total) < entries) {
 		return false
 	}
-	n.data.fit(&s.parts)
+	n.data.shrinkToFit(&s.allocator)
 	return true
 }
 
 // extend adds an entry to a node.
 func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, limit int) []byte {
 	if s.log != nil {
-		s.log.changing(s, n)
+		s.log.recordNode(s, n)
 	}
-	p := Packed(n.data.data(&s.parts))
+	p := Packed(n.data.data(&s.allocator))
 	h := p.nodeHead()
 	delta := StreamID{id.Ms - n.id.Ms, id.Seq - n.id.Seq}
 	buf, elements := appendEntry(buf, delta, pairs, p.sameFields(&h, pairs))
 	elements += p.count() // an unknown count stays unknown
 	was := len(p)
 	size := was + len(buf)
-	p = Packed(n.data.resize(&s.parts, size, min(size/2, max(0, limit-size))))
+	p = Packed(n.data.resize(&s.allocator, size, min(size/2, max(0, limit-size))))
 	copy(p[was-1:], buf)
 	p[size-1] = packedEnd
 	p.recount(elements)
@@ -161,18 +161,18 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 
 // setNodeInt replaces the integer at pos, and returns how far the following bytes shifted.
 func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
-	p := Packed(n.data.data(&s.parts))
+	p := Packed(n.data.data(&s.allocator))
 	e := packInt(v)
 	next := int(p.after(pos))
 	moved = int(pos) + e.total() - next
 	if moved != 0 {
 		was := len(p)
 		if moved > 0 {
-			p = Packed(n.data.resize(&s.parts, was+moved, 0))
+			p = Packed(n.data.resize(&s.allocator, was+moved, 0))
 		}
 		copy(p[next+moved:], p[next:was])
 		if moved < 0 {
-			p = Packed(n.data.resize(&s.parts, was+moved, 0))
+			p = Packed(n.data.resize(&s.allocator, was+moved, 0))
 		}
 		binary.LittleEndian.PutUint32(p, uint32(len(p))) //nolint:gosec // PackedMax
 	}
@@ -183,7 +183,7 @@ func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 // setCounts writes the live and deleted counts into a node's master entry.
 func (s *Stream) setCounts(n *streamNode) {
 	s.setNodeInt(n, packedHeader, int64(n.live))
-	p := Packed(n.data.data(&s.parts))
+	p := Packed(n.data.data(&s.allocator))
 	s.setNodeInt(n, p.after(packedHeader), int64(n.total-n.live))
 }
 
@@ -196,10 +196,10 @@ func (s *Stream) push(n streamNode) {
 // dropNodes removes nodes [i, j).
 func (s *Stream) dropNodes(i, j int) {
 	if s.log != nil {
-		s.log.removing(s, i, j)
+		s.log.recordDropNodes(s, i, j)
 	} else {
 		for k := i; k < j; k++ {
-			s.nodes[k].data.free(&s.parts)
+			s.nodes[k].data.free(&s.allocator)
 		}
 	}
 	was := cap(s.nodes)
@@ -243,7 +243,7 @@ func (s *Stream) Delete(id StreamID) bool {
 		s.dropNodes(it.node, it.node+1)
 	} else {
 		if s.log != nil {
-			s.log.changing(s, n)
+			s.log.recordNode(s, n)
 		}
 		s.setNodeInt(n, it.flagsAt, it.entry.flags|entryDeleted)
 		n.live--
@@ -284,7 +284,7 @@ func (s *Stream) Release(budget int) (done bool) {
 	const block = 4 // budget cost of freeing one block
 	for ; budget > 0 && len(s.nodes) > 0; budget -= block {
 		n := len(s.nodes) - 1
-		s.nodes[n].data.free(&s.parts)
+		s.nodes[n].data.free(&s.allocator)
 		s.nodes = s.nodes[:n]
 	}
 	for ; budget > 0 && len(s.groups) > 0; budget -= block {
@@ -309,7 +309,7 @@ func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 		if looked >= budget {
 			return looked, uint64(at) //nolint:gosec // not negative
 		}
-		s.nodes[at].data.evacuate(&s.parts)
+		s.nodes[at].data.evacuate(&s.allocator)
 		looked++
 	}
 	end := len(s.nodes)
@@ -319,7 +319,7 @@ func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 				if looked >= budget {
 					return looked, uint64(end + i) //nolint:gosec // not negative
 				}
-				c.evacuate(&s.parts, i)
+				c.evacuate(&s.allocator, i)
 				looked++
 			}
 			end += c.chunks()
@@ -378,19 +378,19 @@ func (s *Stream) Trim(t *Trim) (removed int64, changed bool) {
 // trimNode marks the leading entries of a node as deleted, as far as t requires.
 func (s *Stream) trimNode(n *streamNode, t *Trim) (removed int64) {
 	if s.log != nil {
-		s.log.changing(s, n)
+		s.log.recordNode(s, n)
 	}
-	p := Packed(n.data.data(&s.parts))
+	p := Packed(n.data.data(&s.allocator))
 	h := p.nodeHead()
 	for pos := h.entries; !p.AtEnd(pos); {
 		e := p.entryAt(pos, &h, n.id)
 		if t.MinID && !e.id.Less(t.ID) || !t.MinID && int64(s.length) <= t.MaxLen {
 			break
 		}
-		next := p.behindEntry(&e)
+		next := p.entryEnd(&e)
 		if e.flags&entryDeleted == 0 {
 			next += Pos(s.setNodeInt(n, pos, e.flags|entryDeleted))
-			p = Packed(n.data.data(&s.parts))
+			p = Packed(n.data.data(&s.allocator))
 			removed++
 			n.live--
 			s.length--
@@ -422,13 +422,13 @@ func (s *Stream) lastLive(i int) (last StreamID) {
 			last = e.id
 			left--
 		}
-		pos = p.behindEntry(&e)
+		pos = p.entryEnd(&e)
 	}
 	return last
 }
 
 // FirstNodeID returns the ID of the first node, for Trim.Nodes, or false if there is none.
-func (s *Stream) Edge() (StreamID, bool) {
+func (s *Stream) FirstNodeID() (StreamID, bool) {
 	if len(s.nodes) == 0 {
 		return StreamID{}, false
 	}

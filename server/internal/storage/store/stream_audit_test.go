@@ -13,7 +13,7 @@ func (s *Stream) auditPool() (inPool int, err error) {
 		case d.large != 0:
 			bytes += testSystem.largeSize(int(d.n))
 		default:
-			n := s.room(ref(d.at))
+			n := s.blockSize(ref(d.at))
 			bytes, inPool = bytes+n, inPool+n
 		}
 	}
@@ -41,9 +41,9 @@ func (s *Stream) auditPool() (inPool int, err error) {
 			if err := auditRecords(s, &c.ids, block); err != nil {
 				return 0, fmt.Errorf("group %q, consumer %q: %w", g.Name, c.Name, err)
 			}
-			for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(&s.parts, at) {
-				if p := g.pending.get(&s.parts, *c.ids.at(&s.parts, at)); p == nil || g.all[p.consumer] != c {
-					return 0, fmt.Errorf("consumer %q has %v, and its group does not know", c.Name, *c.ids.at(&s.parts, at))
+			for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(&s.allocator, at) {
+				if p := g.pending.get(&s.allocator, *c.ids.at(&s.allocator, at)); p == nil || g.all[p.consumer] != c {
+					return 0, fmt.Errorf("consumer %q has %v, and its group does not know", c.Name, *c.ids.at(&s.allocator, at))
 				}
 			}
 			had += c.ids.n
@@ -63,7 +63,7 @@ func auditRecords[T record](s *Stream, l *records[T], block func(*span)) error {
 	var last StreamID
 	for i := range l.dir {
 		block(&l.dir[i].data)
-		c := l.chunk(&s.parts, i)
+		c := l.chunk(&s.allocator, i)
 		if len(c) == 0 || len(c) > l.perChunk() || c[0].key().Less(l.dir[i].first) {
 			return fmt.Errorf("chunk %d has %d records, from %v on", i, len(c), l.dir[i].first)
 		}

@@ -76,7 +76,7 @@ func (s *Stream) Group(name []byte) *StreamGroup {
 		return nil
 	}
 	if s.log != nil {
-		s.log.group(s.groups[i]) // the caller may modify the group's fields
+		s.log.recordGroup(s.groups[i]) // the caller may modify the group's fields
 	}
 	return s.groups[i]
 }
@@ -88,7 +88,7 @@ func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 	s.groups = slices.Insert(s.groups, i, g)
 	s.account(groupBytes + len(name))
 	if s.log != nil {
-		s.log.stream(streamChange{kind: undoNewGroup, group: g.Name})
+		s.log.recordStream(streamChange{kind: undoNewGroup, group: g.Name})
 	}
 	return g
 }
@@ -96,7 +96,7 @@ func (s *Stream) AddGroup(name []byte, last StreamID, read int64) *StreamGroup {
 // DeleteGroup removes a group with its consumers and pending entries.
 func (s *Stream) DeleteGroup(g *StreamGroup) {
 	if s.log != nil {
-		s.log.groupGoes(g)
+		s.log.recordDeleteGroup(g)
 	}
 	for !g.release(s) {
 	}
@@ -128,7 +128,7 @@ func (g *StreamGroup) release(s *Stream) (done bool) {
 // chunkList is a records list of any element type.
 type chunkList interface {
 	chunks() int
-	evacuate(m *parts, i int)
+	evacuate(m *allocator, i int)
 }
 
 func (g *StreamGroup) chunkLists() []chunkList {
@@ -153,7 +153,7 @@ func (g *StreamGroup) Consumer(name []byte) *StreamConsumer {
 		return nil
 	}
 	if g.s.log != nil {
-		g.s.log.consumer(g, g.sorted[i]) // the caller may modify the consumer's fields
+		g.s.log.recordConsumer(g, g.sorted[i]) // the caller may modify the consumer's fields
 	}
 	return g.sorted[i]
 }
@@ -173,7 +173,7 @@ func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 	g.sorted = slices.Insert(g.sorted, i, c)
 	g.s.account(consumerBytes + len(name))
 	if g.s.log != nil {
-		g.s.log.stream(streamChange{kind: undoNewConsumer, group: g.Name, consumer: c.Name})
+		g.s.log.recordStream(streamChange{kind: undoNewConsumer, group: g.Name, consumer: c.Name})
 	}
 	return c
 }
@@ -181,9 +181,9 @@ func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 // DeleteConsumer removes a consumer with its pending entries.
 func (g *StreamGroup) DeleteConsumer(c *StreamConsumer) {
 	if g.s.log != nil {
-		g.s.log.consumerGoes(g, c)
+		g.s.log.recordDeleteConsumer(g, c)
 	}
-	m := &g.s.parts
+	m := &g.s.allocator
 	for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(m, at) {
 		g.pending.remove(g.s, *c.ids.at(m, at))
 	}
@@ -200,7 +200,7 @@ func (g *StreamGroup) Pending() int { return g.pending.n }
 
 // PendingOf finds a pending entry.
 func (g *StreamGroup) PendingOf(id StreamID) (PendingEntry, bool) {
-	if p := g.pending.get(&g.s.parts, id); p != nil {
+	if p := g.pending.get(&g.s.allocator, id); p != nil {
 		return g.entry(p), true
 	}
 	return PendingEntry{}, false
@@ -212,16 +212,16 @@ func (g *StreamGroup) entry(p *pending) PendingEntry {
 
 // PendingEnds returns the lowest and highest pending IDs. At least one entry must be pending.
 func (g *StreamGroup) PendingEnds() (first, last StreamID) {
-	m := &g.s.parts
+	m := &g.s.allocator
 	return g.pending.at(m, recordAt{}).id, g.pending.last(m).id
 }
 
 // Deliver makes an entry pending for c, with the given delivery time and count. It may take it from another consumer.
 func (g *StreamGroup) Deliver(id StreamID, c *StreamConsumer, time, count int64) {
 	if g.s.log != nil {
-		g.s.log.pending(g, id)
+		g.s.log.recordPending(g, id)
 	}
-	p := g.pending.get(&g.s.parts, id)
+	p := g.pending.get(&g.s.allocator, id)
 	if p == nil {
 		g.pending.insert(g.s, pending{id, time, count, c.number})
 		c.ids.insert(g.s, id)
@@ -237,21 +237,21 @@ func (g *StreamGroup) Deliver(id StreamID, c *StreamConsumer, time, count int64)
 
 // Ack removes a pending entry, and reports whether there was one.
 func (g *StreamGroup) Ack(id StreamID) bool {
-	at, found := g.pending.find(&g.s.parts, id)
+	at, found := g.pending.find(&g.s.allocator, id)
 	if !found {
 		return false
 	}
 	if g.s.log != nil {
-		g.s.log.pending(g, id)
+		g.s.log.recordPending(g, id)
 	}
-	g.all[g.pending.at(&g.s.parts, at).consumer].ids.remove(g.s, id)
+	g.all[g.pending.at(&g.s.allocator, at).consumer].ids.remove(g.s, id)
 	g.pending.cut(g.s, at)
 	return true
 }
 
 // NextPending returns the first pending entry of c (nil = any consumer) with an ID of at least from.
 func (g *StreamGroup) NextPending(from StreamID, c *StreamConsumer) (PendingEntry, bool) {
-	m := &g.s.parts
+	m := &g.s.allocator
 	if c != nil {
 		id := c.ids.at(m, c.ids.seek(m, from))
 		if id == nil {

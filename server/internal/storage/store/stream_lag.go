@@ -37,7 +37,7 @@ func (g *StreamGroup) Delivered(id StreamID) {
 	s := g.s
 	// The count can simply be incremented if no entry after Last was trimmed or deleted.
 	if g.Read != ReadUnknown && !g.Last.Less(s.first) && !s.deletedFrom(g.Last) {
-		g.Read = OneMore(g.Read)
+		g.Read = SaturatingInc(g.Read)
 	} else if s.added > 0 {
 		g.Read = s.readUpTo(id)
 	}
@@ -45,7 +45,7 @@ func (g *StreamGroup) Delivered(id StreamID) {
 }
 
 // SaturatingInc returns n+1, capped at MaxInt64, because clients may set a group's counters to any value.
-func OneMore(n int64) int64 {
+func SaturatingInc(n int64) int64 {
 	if n == math.MaxInt64 {
 		return n
 	}

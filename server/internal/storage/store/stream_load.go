@@ -19,9 +19,9 @@ type StreamData struct {
 	Uncounted  bool // the payload lacks MaxDeleted, Added and Read, so they are estimated
 	Groups     []StreamGroupData
 
-	counts []streamNode
-	first  StreamID
-	loose  bool // node IDs do not bound their entries, as Redis can produce; entries are re-added singly
+	counts    []streamNode
+	first     StreamID
+	unordered bool // node IDs do not bound their entries, as Redis can produce; entries are re-added singly
 }
 
 // StreamNodeData is the ID and listpack of a node in a payload.
@@ -62,11 +62,11 @@ func (d *StreamData) Check() error {
 	d.counts = make([]streamNode, 0, len(d.Nodes))
 	for i := range d.Nodes {
 		n := &d.Nodes[i]
-		c, first, loose, err := checkNode(n)
+		c, first, unordered, err := checkNode(n)
 		if err != nil {
 			return err
 		}
-		d.loose = d.loose || loose || i > 0 && (!last.Less(n.ID) || !d.Nodes[i-1].ID.Less(n.ID))
+		d.unordered = d.unordered || unordered || i > 0 && (!last.Less(n.ID) || !d.Nodes[i-1].ID.Less(n.ID))
 		if c.live > 0 {
 			if length > 0 && !last.Less(first) {
 				return ErrStream
@@ -96,7 +96,7 @@ func (d *StreamData) Check() error {
 
 // checkNode validates and normalizes n.Data. It returns the node's counts with its last live ID, its first live ID, and
 // whether any ID is below the node's own. Deleted entries may be out of order, because XSETID can go back.
-func checkNode(n *StreamNodeData) (c streamNode, first StreamID, loose bool, err error) {
+func checkNode(n *StreamNodeData) (c streamNode, first StreamID, unordered bool, err error) {
 	p, err := Check(n.Data, math.MaxInt)
 	if err != nil {
 		return c, first, false, err
@@ -113,7 +113,7 @@ func checkNode(n *StreamNodeData) (c streamNode, first StreamID, loose bool, err
 	}
 	for !r.bad && !p.AtEnd(r.pos) {
 		id, gone := r.entry(n.ID, int(fields))
-		loose = loose || id.Less(n.ID)
+		unordered = unordered || id.Less(n.ID)
 		c.total++
 		if !gone {
 			if c.live > 0 && !c.id.Less(id) {
@@ -129,7 +129,7 @@ func checkNode(n *StreamNodeData) (c streamNode, first StreamID, loose bool, err
 	if r.bad || c.total == 0 || int64(c.live) != live || int64(c.total)-int64(c.live) != deleted {
 		return c, first, false, ErrStream
 	}
-	return c, first, loose, nil
+	return c, first, unordered, nil
 }
 
 // nodeReader reads an untrusted node.
@@ -234,15 +234,15 @@ func distinct[T any](list []T, name func(*T) []byte) error {
 	return nil
 }
 
-func (d *StreamData) fill(s *Stream) {
+func (d *StreamData) copyNodes(s *Stream) {
 	for i, n := range d.counts {
-		n.data = newSpan(&s.parts, len(d.Nodes[i].Data), 0)
-		copy(n.data.data(&s.parts), d.Nodes[i].Data)
+		n.data = newSpan(&s.allocator, len(d.Nodes[i].Data), 0)
+		copy(n.data.data(&s.allocator), d.Nodes[i].Data)
 		s.push(n)
 	}
 }
 
-func (d *StreamData) refill(s *Stream) {
+func (d *StreamData) appendEntries(s *Stream) {
 	var pairs [][]byte
 	var buf []byte
 	for i := range d.Nodes {
@@ -259,7 +259,7 @@ func (d *StreamData) refill(s *Stream) {
 				}
 				buf = s.Append(e.id, pairs, buf)
 			}
-			pos = p.behindEntry(&e)
+			pos = p.entryEnd(&e)
 		}
 	}
 }
@@ -267,10 +267,10 @@ func (d *StreamData) refill(s *Stream) {
 // LoadStream builds a stream for a key of slot from d, which must have passed Check.
 func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 	s := ks.NewStream(slot)
-	if d.loose {
-		d.refill(s)
+	if d.unordered {
+		d.appendEntries(s)
 	} else {
-		d.fill(s)
+		d.copyNodes(s)
 	}
 	s.length, s.last, s.first, s.maxDeleted, s.added = int(d.Length), d.Last, d.first, d.MaxDeleted, d.Added //nolint:gosec // verified by Check
 	for i := range d.Groups {

@@ -76,7 +76,7 @@ func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
 	return e
 }
 
-func (p Packed) behindEntry(e *streamEntry) Pos {
+func (p Packed) entryEnd(e *streamEntry) Pos {
 	pos := e.values
 	for range e.elements {
 		pos = p.after(pos)
@@ -162,7 +162,7 @@ func (p Packed) sameFields(h *nodeHead, pairs [][]byte) bool {
 }
 
 // shrinkToFit moves the span into the smallest block that holds it.
-func (s *span) fit(m *parts) {
+func (s *span) shrinkToFit(m *allocator) {
 	if s.at == 0 || s.large != 0 || m.sh.mu.pool.classAt(ref(s.at)) == classOf(int(s.n)) {
 		return
 	}

@@ -50,17 +50,17 @@ func (l *records[T]) perChunk() int {
 
 func (l *records[T]) chunks() int { return len(l.dir) }
 
-func (l *records[T]) evacuate(m *parts, i int) { l.dir[i].data.evacuate(m) }
+func (l *records[T]) evacuate(m *allocator, i int) { l.dir[i].data.evacuate(m) }
 
 // chunk returns the records of chunk i, which alias pool memory.
-func (l *records[T]) chunk(m *parts, i int) []T {
+func (l *records[T]) chunk(m *allocator, i int) []T {
 	var zero T
 	d := &l.dir[i].data
 	return unsafe.Slice((*T)(d.pointer(m)), int(d.n)/int(unsafe.Sizeof(zero)))
 }
 
 // seek returns the position of the first record at or after id. If there is none, its chunk is len(l.dir).
-func (l *records[T]) seek(m *parts, id StreamID) recordAt {
+func (l *records[T]) seek(m *allocator, id StreamID) recordAt {
 	at, _ := l.find(m, id)
 	if at.chunk < len(l.dir) && at.i == len(l.chunk(m, at.chunk)) {
 		return recordAt{at.chunk + 1, 0}
@@ -69,7 +69,7 @@ func (l *records[T]) seek(m *parts, id StreamID) recordAt {
 }
 
 // find returns the position of id, or its insertion point and false.
-func (l *records[T]) find(m *parts, id StreamID) (at recordAt, found bool) {
+func (l *records[T]) find(m *allocator, id StreamID) (at recordAt, found bool) {
 	if len(l.dir) == 0 {
 		return at, false
 	}
@@ -89,35 +89,35 @@ func (l *records[T]) find(m *parts, id StreamID) (at recordAt, found bool) {
 }
 
 // at returns the record at a position, or nil past the end.
-func (l *records[T]) at(m *parts, at recordAt) *T {
+func (l *records[T]) at(m *allocator, at recordAt) *T {
 	if at.chunk >= len(l.dir) {
 		return nil
 	}
 	return &l.chunk(m, at.chunk)[at.i]
 }
 
-func (l *records[T]) next(m *parts, at recordAt) recordAt {
+func (l *records[T]) next(m *allocator, at recordAt) recordAt {
 	if at.i+1 < len(l.chunk(m, at.chunk)) {
 		return recordAt{at.chunk, at.i + 1}
 	}
 	return recordAt{at.chunk + 1, 0}
 }
 
-func (l *records[T]) get(m *parts, id StreamID) *T {
+func (l *records[T]) get(m *allocator, id StreamID) *T {
 	if at, found := l.find(m, id); found {
 		return l.at(m, at)
 	}
 	return nil
 }
 
-func (l *records[T]) last(m *parts) *T {
+func (l *records[T]) last(m *allocator) *T {
 	c := l.chunk(m, len(l.dir)-1)
 	return &c[len(c)-1]
 }
 
 // insert adds a record unless its ID exists, and reports whether it did.
 func (l *records[T]) insert(s *Stream, r T) bool {
-	at, found := l.find(&s.parts, r.key())
+	at, found := l.find(&s.allocator, r.key())
 	if found {
 		return false
 	}
@@ -127,7 +127,7 @@ func (l *records[T]) insert(s *Stream, r T) bool {
 		l.put(s, at, r)
 		return true
 	}
-	if n := len(l.chunk(&s.parts, at.chunk)); n == l.perChunk() {
+	if n := len(l.chunk(&s.allocator, at.chunk)); n == l.perChunk() {
 		if at.chunk == len(l.dir)-1 && at.i == n {
 			at = recordAt{at.chunk + 1, 0}
 			l.grow(s, at.chunk, r.key())
@@ -144,8 +144,8 @@ func (l *records[T]) put(s *Stream, at recordAt, r T) {
 	d := &l.dir[at.chunk]
 	size := int(unsafe.Sizeof(r))
 	n := int(d.data.n) + size
-	d.data.resize(&s.parts, n, min(n/2, max(0, recordChunk-n)))
-	c := l.chunk(&s.parts, at.chunk)
+	d.data.resize(&s.allocator, n, min(n/2, max(0, recordChunk-n)))
+	c := l.chunk(&s.allocator, at.chunk)
 	copy(c[at.i+1:], c[at.i:])
 	c[at.i] = r
 	if r.key().Less(d.first) {
@@ -162,15 +162,15 @@ func (l *records[T]) grow(s *Stream, i int, first StreamID) {
 
 // split halves a full chunk, and returns the adjusted position.
 func (l *records[T]) split(s *Stream, at recordAt) recordAt {
-	c := l.chunk(&s.parts, at.chunk)
+	c := l.chunk(&s.allocator, at.chunk)
 	half := len(c) / 2
 	l.grow(s, at.chunk+1, c[half].key())
 	size := int(unsafe.Sizeof(c[0]))
 	from, to := &l.dir[at.chunk].data, &l.dir[at.chunk+1].data
-	b := from.data(&s.parts)
-	*to = newSpan(&s.parts, len(b)-half*size, 0)
-	copy(to.data(&s.parts), b[half*size:])
-	from.resize(&s.parts, half*size, 0)
+	b := from.data(&s.allocator)
+	*to = newSpan(&s.allocator, len(b)-half*size, 0)
+	copy(to.data(&s.allocator), b[half*size:])
+	from.resize(&s.allocator, half*size, 0)
 	if at.i > half {
 		return recordAt{at.chunk + 1, at.i - half}
 	}
@@ -179,7 +179,7 @@ func (l *records[T]) split(s *Stream, at recordAt) recordAt {
 
 // remove removes the record with an id, and reports whether there was one.
 func (l *records[T]) remove(s *Stream, id StreamID) bool {
-	at, found := l.find(&s.parts, id)
+	at, found := l.find(&s.allocator, id)
 	if found {
 		l.cut(s, at)
 	}
@@ -188,7 +188,7 @@ func (l *records[T]) remove(s *Stream, id StreamID) bool {
 
 // cut removes the record at a position.
 func (l *records[T]) cut(s *Stream, at recordAt) {
-	c := l.chunk(&s.parts, at.chunk)
+	c := l.chunk(&s.allocator, at.chunk)
 	l.n--
 	if len(c) == 1 {
 		l.drop(s, at.chunk)
@@ -197,11 +197,11 @@ func (l *records[T]) cut(s *Stream, at recordAt) {
 	size := int(unsafe.Sizeof(c[0]))
 	copy(c[at.i:], c[at.i+1:])
 	d := &l.dir[at.chunk].data
-	d.resize(&s.parts, (len(c)-1)*size, 0)
+	d.resize(&s.allocator, (len(c)-1)*size, 0)
 	if int(d.n) < recordChunk/4 && at.chunk+1 < len(l.dir) { // merge two small chunks
 		if other := &l.dir[at.chunk+1].data; int(other.n) < recordChunk/4 {
 			n := int(d.n)
-			copy(d.resize(&s.parts, n+int(other.n), 0)[n:], other.data(&s.parts))
+			copy(d.resize(&s.allocator, n+int(other.n), 0)[n:], other.data(&s.allocator))
 			l.drop(s, at.chunk+1)
 		}
 	}
@@ -209,7 +209,7 @@ func (l *records[T]) cut(s *Stream, at recordAt) {
 
 // drop removes a chunk.
 func (l *records[T]) drop(s *Stream, i int) {
-	l.dir[i].data.free(&s.parts)
+	l.dir[i].data.free(&s.allocator)
 	was := cap(l.dir)
 	if i == 0 {
 		l.dir = l.dir[1:]
@@ -226,7 +226,7 @@ func (l *records[T]) drop(s *Stream, i int) {
 func (l *records[T]) release(s *Stream, budget int) (done bool) {
 	for ; budget > 0 && len(l.dir) > 0; budget-- {
 		n := len(l.dir) - 1
-		l.dir[n].data.free(&s.parts)
+		l.dir[n].data.free(&s.allocator)
 		l.dir = l.dir[:n]
 	}
 	if len(l.dir) > 0 {

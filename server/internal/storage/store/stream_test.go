@@ -45,7 +45,7 @@ func (m *streamModel) stream(key string) (Ref, *Stream) {
 		}
 		s := m.ks.NewStream(r.Slot)
 		m.ks.SetObject(r, it, s, 0, now)
-		s.Adopted()
+		s.MarkAccounted()
 		m.has[key] = &modelStream{fields: map[StreamID]string{}, groups: map[string]map[StreamID]modelPending{}}
 		return r, s
 	}
@@ -75,7 +75,7 @@ func (m *streamModel) step() {
 	default:
 		m.pending(s, w)
 	}
-	s.Settle(r)
+	s.SyncUsage(r)
 	if s.Len() != len(w.ids) || s.LastID() != w.last {
 		m.t.Fatalf("seed %d: %d entries up to %v, want %d, %v", m.seed, s.Len(), s.LastID(), len(w.ids), w.last)
 	}
@@ -307,7 +307,7 @@ func TestStreamRelease(t *testing.T) {
 		g.Deliver(id, c, now, 1)
 	}
 	ks.SetObject(r, Item{}, s, 0, now)
-	s.Adopted()
+	s.MarkAccounted()
 	if err := ks.audit(); err != nil {
 		t.Fatal(err)
 	}

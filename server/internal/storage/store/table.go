@@ -46,7 +46,7 @@ func (t *table) copies(hash uint64) (first, n uint64) {
 }
 
 // canonical returns the first copy of the segment descriptor for hash, whose used field is maintained.
-func (t *table) counting(hash uint64) *segment {
+func (t *table) canonical(hash uint64) *segment {
 	if t.depth == 0 {
 		return &t.root
 	}
@@ -68,10 +68,10 @@ func (t *table) put(hash uint64, s segment) {
 
 // insert adds an entry for a new key, and returns the table's growth in bytes.
 func (t *table) insert(ks *Keyspace, p *pool, hash uint64, r ref) (bytes int) {
-	s := t.counting(hash)
+	s := t.canonical(hash)
 	for s.used >= capacity(s.n) || s.n == 0 {
 		bytes += t.grow(ks, p, hash)
-		s = t.counting(hash)
+		s = t.canonical(hash)
 	}
 	s.insert(p, fragment(hash, s.depth), r)
 	s.used++
@@ -81,7 +81,7 @@ func (t *table) insert(ks *Keyspace, p *pool, hash uint64, r ref) (bytes int) {
 
 // grow enlarges or splits the segment for hash, and returns the table's growth in bytes.
 func (t *table) grow(ks *Keyspace, p *pool, hash uint64) (bytes int) {
-	s := *t.counting(hash)
+	s := *t.canonical(hash)
 	if s.n >= maxSegment && s.depth < maxDepth &&
 		(s.depth < t.depth || t.keys >= dirMinFill<<t.depth) {
 		return t.split(ks, p, hash)
@@ -91,7 +91,7 @@ func (t *table) grow(ks *Keyspace, p *pool, hash uint64) (bytes int) {
 
 // resize gives the segment for a hash n buckets.
 func (t *table) resize(p *pool, hash uint64, n uint32) (bytes int) {
-	s := *t.counting(hash)
+	s := *t.canonical(hash)
 	to := segment{at: p.allocSegment(n), n: n, depth: s.depth}
 	bytes = segmentBytes(n)
 	if s.n > 0 {
@@ -147,10 +147,10 @@ func (t *table) install(dir []segment) (bytes int) {
 
 // split divides a segment by the next hash bit. It rehashes the keys, because the new fragments need one more bit.
 func (t *table) split(ks *Keyspace, p *pool, hash uint64) (bytes int) {
-	if t.counting(hash).depth == t.depth {
+	if t.canonical(hash).depth == t.depth {
 		bytes += t.double()
 	}
-	s := *t.counting(hash)
+	s := *t.canonical(hash)
 	first, copies := t.copies(hash)
 	var n [2]uint32
 	s.each(p, func(frag uint32, _ ref) { n[frag>>(fragBits-1)]++ })
@@ -204,7 +204,7 @@ func (t *table) replace(p *pool, hash uint64, from, to ref) {
 
 // remove removes an existing entry, and returns the change in the table's size in bytes.
 func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
-	s := t.counting(hash)
+	s := t.canonical(hash)
 	at, slot := s.locate(p, hash, r)
 	s.remove(p, hash, at, slot)
 	s.used--
@@ -212,7 +212,7 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 	switch {
 	case t.keys == 0:
 		return t.clear(p)
-	case p.spare(): // shrinking would need a new block
+	case p.reserveOnly(): // shrinking would need a new block
 		return 0
 	case s.depth > 0 && s.used <= mergeAt:
 		if bytes, merged := t.merge(p, hash); merged {
@@ -221,10 +221,10 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 	}
 	if t.depth > 0 {
 		bytes = t.halve()
-		s = t.counting(hash)
+		s = t.canonical(hash)
 	}
 	if s.n > 1 && s.used*shrinkAt < capacity(s.n) {
-		bytes += t.resize(p, hash, bucketsFor(s.used+s.used/shrinkRoom+1))
+		bytes += t.resize(p, hash, bucketsFor(s.used+s.used/shrinkSlack+1))
 	}
 	return bytes
 }
@@ -232,16 +232,16 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 // Hysteresis, so that adding and removing one key does not rebuild a segment each time: a segment shrinks when under
 // half full, to a quarter more than it needs, and siblings merge when together they are at most half the split size.
 const (
-	shrinkAt   = 2
-	shrinkRoom = 4
-	mergeAt    = maxSegment * bucketSlots * 7 / 8 / 4 // entries per sibling
+	shrinkAt    = 2
+	shrinkSlack = 4
+	mergeAt     = maxSegment * bucketSlots * 7 / 8 / 4 // entries per sibling
 )
 
 // merge joins the segment for hash with its sibling, whose prefix differs in the last bit, if both are small.
 func (t *table) merge(p *pool, hash uint64) (bytes int, merged bool) {
-	s := *t.counting(hash)
+	s := *t.canonical(hash)
 	bit := uint64(1) << (64 - s.depth)
-	other := *t.counting(hash ^ bit)
+	other := *t.canonical(hash ^ bit)
 	if other.depth != s.depth || other.used > mergeAt {
 		return 0, false
 	}
@@ -249,7 +249,7 @@ func (t *table) merge(p *pool, hash uint64) (bytes int, merged bool) {
 	if hash&bit != 0 {
 		lo, hi = other, s
 	}
-	n := bucketsFor(lo.used + hi.used + (lo.used+hi.used)/shrinkRoom + 1)
+	n := bucketsFor(lo.used + hi.used + (lo.used+hi.used)/shrinkSlack + 1)
 	to := segment{at: p.allocSegment(n), n: n, depth: s.depth - 1, used: lo.used + hi.used}
 	bytes = segmentBytes(n) - segmentBytes(lo.n) - segmentBytes(hi.n)
 	lo.each(p, func(frag uint32, r ref) { to.insert(p, frag>>1, r) })

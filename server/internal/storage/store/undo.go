@@ -14,33 +14,33 @@ import (
 //
 // The shards must therefore know the log while commands run: see [Keyspace.SetUndoLog]. One goroutine at a time may use
 // a log, under the latches of its slots. Nothing else may change those slots until Rollback or Discard.
-type Notes struct {
+type UndoLog struct {
 	Owner any // identifies the log's user to an [EventSink]
 
 	ks     *Keyspace
 	slots  []uint16       // slots that have records
-	notes  []*slotNotes   // parallel to slots
-	places *[Slots]uint16 // 1-based positions in slots; nil while there are few
-	last   *slotNotes     // cache for findOrAdd
-	spare  []*slotNotes
-	blocks map[uintptr]*blockNote // recorded long strings, by address
+	logs   []*slotUndo    // parallel to slots
+	index  *[Slots]uint16 // 1-based positions in slots; nil while there are few
+	last   *slotUndo      // cache for findOrAdd
+	spare  []*slotUndo
+	blocks map[uintptr]*blockUndo // recorded long strings, by address
 	bytes  int
 }
 
 // slotUndo holds the undo records of one slot.
-type slotNotes struct {
+type slotUndo struct {
 	slot  uint16
-	keys  []keyNote
+	keys  []keyUndo
 	index []uint32 // open-addressing table of 1-based positions in keys; nil while there are few
 	text  []byte   // saved key names, entries and values
-	dbs   *dbNotes // nil until a database is swapped or flushed
+	dbs   *dbUndo  // nil until a database is swapped or flushed
 }
 
 const (
-	fewSlots   = 32
-	fewNotes   = 8
-	spareNotes = 16       // slot logs kept for reuse
-	spareText  = 64 << 10 // largest text buffer that is kept, in bytes
+	maxUnindexedSlots = 32
+	maxUnindexedKeys  = 8
+	spareLogs         = 16       // slot logs kept for reuse
+	spareText         = 64 << 10 // largest text buffer that is kept, in bytes
 
 	// More small slot logs are kept, because each running distributed transaction needs some.
 	spareSmall           = 512
@@ -48,100 +48,100 @@ const (
 )
 
 // SetUndoLog attaches an undo log to the shards of set, or detaches it if n is nil. The caller must hold the latches.
-func (ks *Keyspace) Noting(set LockSet, n *Notes) {
+func (ks *Keyspace) SetUndoLog(set LockSet, n *UndoLog) {
 	if n != nil {
 		n.ks = ks
 	}
 	for s := uint64(set); s != 0; s &= s - 1 {
-		ks.shards[bits.TrailingZeros64(s)].mu.notes = n
+		ks.shards[bits.TrailingZeros64(s)].mu.undo = n
 	}
 }
 
 // Bytes returns the approximate memory that the log uses and retains.
-func (n *Notes) Bytes() int { return n.bytes }
+func (u *UndoLog) Bytes() int { return u.bytes }
 
 // AnySlot returns a slot that has records, if there is one.
-func (n *Notes) Any() (slot uint16, ok bool) {
-	if k := len(n.slots); k > 0 {
-		return n.slots[k-1], true
+func (u *UndoLog) AnySlot() (slot uint16, ok bool) {
+	if k := len(u.slots); k > 0 {
+		return u.slots[k-1], true
 	}
 	return 0, false
 }
 
 // indexOf returns a slot's position in u.slots, or -1.
-func (n *Notes) place(slot uint16) int {
-	if n.places == nil {
-		return slices.Index(n.slots, slot)
+func (u *UndoLog) indexOf(slot uint16) int {
+	if u.index == nil {
+		return slices.Index(u.slots, slot)
 	}
-	return int(n.places[slot]) - 1
+	return int(u.index[slot]) - 1
 }
 
-func (n *Notes) has(slot uint16) *slotNotes {
-	if i := n.place(slot); i >= 0 {
-		return n.notes[i]
+func (u *UndoLog) find(slot uint16) *slotUndo {
+	if i := u.indexOf(slot); i >= 0 {
+		return u.logs[i]
 	}
 	return nil
 }
 
-func (n *Notes) of(slot uint16) *slotNotes {
-	if n.last != nil && n.last.slot == slot {
-		return n.last
+func (u *UndoLog) findOrAdd(slot uint16) *slotUndo {
+	if u.last != nil && u.last.slot == slot {
+		return u.last
 	}
-	s := n.has(slot)
+	s := u.find(slot)
 	if s == nil {
-		if k := len(n.spare); k > 0 {
-			s, n.spare = n.spare[k-1], n.spare[:k-1]
+		if k := len(u.spare); k > 0 {
+			s, u.spare = u.spare[k-1], u.spare[:k-1]
 		} else {
-			s = new(slotNotes)
+			s = new(slotUndo)
 		}
 		s.slot = slot
-		n.slots, n.notes = append(n.slots, slot), append(n.notes, s)
-		n.placed()
+		u.slots, u.logs = append(u.slots, slot), append(u.logs, s)
+		u.indexLast()
 	}
-	n.last = s
+	u.last = s
 	return s
 }
 
 // indexLast adds the newest slot to the index, which it creates once there are enough slots.
-func (n *Notes) placed() {
-	switch k := len(n.slots); {
-	case n.places != nil:
-		n.places[n.slots[k-1]] = uint16(k) //nolint:gosec // at most Slots
-	case k > fewSlots:
-		n.places = new([Slots]uint16)
-		for i, slot := range n.slots {
-			n.places[slot] = uint16(i) + 1 //nolint:gosec // a few
+func (u *UndoLog) indexLast() {
+	switch k := len(u.slots); {
+	case u.index != nil:
+		u.index[u.slots[k-1]] = uint16(k) //nolint:gosec // at most Slots
+	case k > maxUnindexedSlots:
+		u.index = new([Slots]uint16)
+		for i, slot := range u.slots {
+			u.index[slot] = uint16(i) + 1 //nolint:gosec // a few
 		}
 	}
 }
 
 // drop removes a slot's records after rollback or discard, and recycles their buffers.
-func (n *Notes) drop(s *slotNotes) {
-	n.bytes -= len(s.text) + len(s.keys)*keyNoteSize
-	i, k := n.place(s.slot), len(n.slots)-1
-	n.slots[i], n.notes[i] = n.slots[k], n.notes[k]
-	n.slots, n.notes[k], n.notes = n.slots[:k], nil, n.notes[:k]
-	if n.places != nil {
-		n.places[s.slot] = 0
+func (u *UndoLog) drop(s *slotUndo) {
+	u.bytes -= len(s.text) + len(s.keys)*keyUndoSize
+	i, k := u.indexOf(s.slot), len(u.slots)-1
+	u.slots[i], u.logs[i] = u.slots[k], u.logs[k]
+	u.slots, u.logs[k], u.logs = u.slots[:k], nil, u.logs[:k]
+	if u.index != nil {
+		u.index[s.slot] = 0
 		if i < k {
-			n.places[n.slots[i]] = uint16(i) + 1 //nolint:gosec // at most Slots
+			u.index[u.slots[i]] = uint16(i) + 1 //nolint:gosec // at most Slots
 		}
 	}
-	n.last = nil
+	u.last = nil
 	small := cap(s.text) <= smallText && cap(s.keys) <= smallKeys
-	if len(n.spare) < spareNotes && cap(s.text) <= spareText || small && len(n.spare) < spareSmall {
+	if len(u.spare) < spareLogs && cap(s.text) <= spareText || small && len(u.spare) < spareSmall {
 		clear(s.keys)
-		*s = slotNotes{keys: s.keys[:0], text: s.text[:0]}
-		n.spare = append(n.spare, s)
+		*s = slotUndo{keys: s.keys[:0], text: s.text[:0]}
+		u.spare = append(u.spare, s)
 	}
 }
 
 // Record saves the state of a key that is about to change. The caller must hold the latch.
-func (n *Notes) Note(ks *Keyspace, r Ref) {
-	s := n.of(r.Slot)
+func (u *UndoLog) Record(ks *Keyspace, r Ref) {
+	s := u.findOrAdd(r.Slot)
 	db := uint8(r.DB) //nolint:gosec // 0..15
 	if s.dbs != nil {
-		if db = s.dbs.was[r.DB]; s.dbs.kept[db] != nil {
+		if db = s.dbs.origin[r.DB]; s.dbs.flushed[db] != nil {
 			return // the database was flushed, so rollback removes all its current keys anyway
 		}
 	}
@@ -149,24 +149,24 @@ func (n *Notes) Note(ks *Keyspace, r Ref) {
 		return
 	}
 	it := ks.Lookup(r, 0, Expired)
-	k, was := keyNote{hash: r.Hash, db: db}, len(s.text)
+	k, was := keyUndo{hash: r.Hash, db: db}, len(s.text)
 	if it.r == 0 {
 		k.key, k.n = was, len(r.Key)
 		s.text = append(s.text, r.Key...)
 	} else {
-		n.keep(s, &k, it)
+		u.recordExisting(s, &k, it)
 	}
-	n.bytes += len(s.text) - was + keyNoteSize
+	u.bytes += len(s.text) - was + keyUndoSize
 	s.keys = append(s.keys, k)
-	if len(s.keys) > fewNotes {
+	if len(s.keys) > maxUnindexedKeys {
 		s.indexLast()
 	}
 }
 
-func (s *slotNotes) has(hash uint64, db uint8, key []byte) bool {
+func (s *slotUndo) has(hash uint64, db uint8, key []byte) bool {
 	if s.index == nil {
 		for i := range s.keys {
-			if k := &s.keys[i]; k.hash == hash && s.is(k, db, key) {
+			if k := &s.keys[i]; k.hash == hash && s.matches(k, db, key) {
 				return true
 			}
 		}
@@ -174,19 +174,19 @@ func (s *slotNotes) has(hash uint64, db uint8, key []byte) bool {
 	}
 	mask := len(s.index) - 1
 	for i := int(hash) & mask; s.index[i] != 0; i = (i + 1) & mask { //nolint:gosec // masked
-		if k := &s.keys[s.index[i]-1]; k.hash == hash && s.is(k, db, key) {
+		if k := &s.keys[s.index[i]-1]; k.hash == hash && s.matches(k, db, key) {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *slotNotes) is(k *keyNote, db uint8, key []byte) bool {
+func (s *slotUndo) matches(k *keyUndo, db uint8, key []byte) bool {
 	return k.db == db && string(s.keyOf(k)) == string(key)
 }
 
 // indexLast adds the newest key to the index, which it keeps at most half full.
-func (s *slotNotes) indexLast() {
+func (s *slotUndo) indexLast() {
 	from := len(s.keys) - 1
 	if 2*len(s.keys) > len(s.index) {
 		s.index = make([]uint32, 4<<bits.Len(uint(len(s.keys)))) //nolint:gosec // not negative
@@ -203,41 +203,41 @@ func (s *slotNotes) indexLast() {
 }
 
 // Rollback restores a slot's recorded keys and drops the records. It emits no effects. The caller must hold the latch.
-func (n *Notes) Undo(slot uint16, now int64) {
-	s, ks := n.has(slot), n.ks
+func (u *UndoLog) Rollback(slot uint16, now int64) {
+	s, ks := u.find(slot), u.ks
 	if s == nil {
 		return
 	}
 	// Delete the current keys first, so that every value to restore is retained, whichever key it has moved to.
 	sh := ks.shardOf(slot)
 	if s.dbs != nil {
-		s.dbs.restore(n, slot)
+		s.dbs.restore(u, slot)
 	}
-	sh.mu.notes = n
+	sh.mu.undo = u
 	for i := range s.keys {
 		r := s.ref(&s.keys[i])
 		if it := ks.Lookup(r, 0, Expired); it.r != 0 {
 			ks.Delete(r, it)
 		}
 	}
-	sh.mu.notes = nil
+	sh.mu.undo = nil
 	for i := range s.keys {
-		n.restore(s, &s.keys[i], now)
+		u.restoreKey(s, &s.keys[i], now)
 	}
-	n.drop(s)
+	u.drop(s)
 }
 
 // Discard drops a slot's records and frees the values they retained. The caller must hold the latch.
-func (n *Notes) Forget(slot uint16) {
-	s := n.has(slot)
+func (u *UndoLog) Discard(slot uint16) {
+	s := u.find(slot)
 	if s == nil {
 		return
 	}
 	for i := range s.keys {
-		n.forget(s, &s.keys[i])
+		u.discardKey(s, &s.keys[i])
 	}
 	if s.dbs != nil {
-		s.dbs.forget(n, slot)
+		s.dbs.discard(u, slot)
 	}
-	n.drop(s)
+	u.drop(s)
 }

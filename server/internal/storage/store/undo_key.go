@@ -3,7 +3,7 @@ package store
 import "unsafe"
 
 // keyUndo is the saved state of one key.
-type keyNote struct {
+type keyUndo struct {
 	hash   uint64
 	at     int64  // expiry in unix ms, unless the entry is copied
 	object Object // a large collection
@@ -12,58 +12,58 @@ type keyNote struct {
 	size   int    // length of the copied entry, or of the value that follows the name
 	access uint32
 	db     uint8
-	form   noteForm
+	form   savedForm
 	class  uint8 // size class of the entry's block
 	kind   uint8 // type and encoding
 	flags  uint8 // flagKind and flagRaw
 }
 
-const keyNoteSize = int(unsafe.Sizeof(keyNote{}))
+const keyUndoSize = int(unsafe.Sizeof(keyUndo{}))
 
 // savedForm says what a [keyUndo] has saved.
-type noteForm uint8
+type savedForm uint8
 
 const (
-	noteNone   noteForm = iota // nothing: the key did not exist
-	noteEntry                  // a copy of the entry, including the value
-	noteLong                   // a copy of the entry, whose string stays in its large block
-	noteValue                  // the name, followed by the value
-	noteObject                 // the name, and the collection itself
+	savedAbsent savedForm = iota // nothing: the key did not exist
+	savedEntry                   // a copy of the entry, including the value
+	savedLong                    // a copy of the entry, whose string stays in its large block
+	savedValue                   // the name, followed by the value
+	savedObject                  // the name, and the collection itself
 )
 
-func (s *slotNotes) keyOf(k *keyNote) []byte { return s.text[k.key:][:k.n:k.n] }
+func (s *slotUndo) keyOf(k *keyUndo) []byte { return s.text[k.key:][:k.n:k.n] }
 
-func (s *slotNotes) ref(k *keyNote) Ref {
+func (s *slotUndo) ref(k *keyUndo) Ref {
 	return Ref{Slot: s.slot, DB: int(k.db), Hash: k.hash, Key: s.keyOf(k)}
 }
 
-func (n *Notes) keep(s *slotNotes, k *keyNote, it Item) {
+func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	e := it.e
 	f := e.flags()
 	_, enc := e.kind()
 	k.entry, k.n = len(s.text), e.keyLen()
 	k.class, k.access = it.sh.mu.pool.classAt(it.r), e.access()
 	long := f&formMask == formLarge
-	if enc.structured() || long && f&(flagKind|flagFar) != 0 {
+	if enc.structured() || long && f&(flagKind|flagExternalKey) != 0 {
 		k.key, k.at = k.entry, e.expiry()
 		s.text = append(s.text, e.key()...)
 		if enc.structured() {
-			k.form, k.object = noteObject, it.Object()
-			beginChanges(n, k.object)
+			k.form, k.object = savedObject, it.Object()
+			beginObjectUndo(u, k.object)
 			return
 		}
-		k.form, k.size, k.flags = noteValue, e.valueLen(), f&(flagKind|flagRaw)
+		k.form, k.size, k.flags = savedValue, e.valueLen(), f&(flagKind|flagRaw)
 		if f&flagKind != 0 {
 			k.kind = kindOf(e.kind())
 		}
 		s.text = append(s.text, e.stored()...)
 		return
 	}
-	k.form, k.size = noteEntry, int(keyStart[f])+k.n
+	k.form, k.size = savedEntry, int(keyStart[f])+k.n
 	k.key = k.entry + int(keyStart[f])
 	if long {
-		k.form = noteLong
-		n.noteBlock(e)
+		k.form = savedLong
+		u.recordBlock(e)
 	} else {
 		k.size += e.valueLen()
 	}
@@ -71,29 +71,29 @@ func (n *Notes) keep(s *slotNotes, k *keyNote, it Item) {
 }
 
 // restoreKey recreates a key from its record. The key must have been deleted first.
-func (n *Notes) restore(s *slotNotes, k *keyNote, now int64) {
-	r, ks := s.ref(k), n.ks
+func (u *UndoLog) restoreKey(s *slotUndo, k *keyUndo, now int64) {
+	r, ks := s.ref(k), u.ks
 	var it Item
 	switch k.form {
-	case noteNone:
+	case savedAbsent:
 		return
-	case noteEntry, noteLong:
+	case savedEntry, savedLong:
 		sh := ks.shardOf(r.Slot)
-		if k.form == noteLong && !n.restoreBlock(entry{unsafe.Pointer(&s.text[k.entry])}) {
+		if k.form == savedLong && !u.restoreBlock(entry{unsafe.Pointer(&s.text[k.entry])}) {
 			return
 		}
 		it = Item{sh: sh, r: sh.mu.pool.alloc(k.class)}
 		it.e = entry{sh.mu.pool.at(it.r)}
 		copy(bytesAt(it.e.p, k.size), s.text[k.entry:])
-		ks.enter(r, it)
+		ks.insertEntry(r, it)
 		return
-	case noteObject:
-		if !undoChanges(k.object) {
+	case savedObject:
+		if !rollBackObject(k.object) {
 			return
 		}
 		it = ks.SetObject(r, Item{}, k.object, k.at, now)
-		partsIn(k.object).adopted()
-	case noteValue:
+		allocatorOf(k.object).markAccounted()
+	case savedValue:
 		val := s.text[k.key+k.n:][:k.size]
 		it = ks.store(r, Item{}, value{
 			layout: layoutOf(k.n, k.size, 0, k.flags|expiryFlag(k.at)), bytes: val, kind: k.kind, at: k.at,
@@ -103,12 +103,12 @@ func (n *Notes) restore(s *slotNotes, k *keyNote, now int64) {
 }
 
 // insertEntry adds an already allocated entry to the index. Its key must not exist.
-func (ks *Keyspace) enter(r Ref, it Item) {
+func (ks *Keyspace) insertEntry(r Ref, it Item) {
 	bytes := it.sh.entryBytes(it.r) + ks.database(r.DB).tables[r.Slot].insert(ks, &it.sh.mu.pool, r.Hash, it.r)
-	ks.grew(it.sh, r.Slot, r.DB, bytes)
-	ks.counted(r.Slot, r.DB, 1)
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, bytes)
+	ks.addSlotKeys(r.Slot, r.DB, 1)
 	if at := it.e.expiry(); at != 0 {
-		ks.noteExpiry(r.Slot, r.DB, 0, at)
+		ks.trackExpiry(r.Slot, r.DB, 0, at)
 	}
 	if it.sh.mu.watched {
 		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
@@ -116,11 +116,11 @@ func (ks *Keyspace) enter(r Ref, it Item) {
 }
 
 // discardKey frees whatever a key's record has retained.
-func (n *Notes) forget(s *slotNotes, k *keyNote) {
+func (u *UndoLog) discardKey(s *slotUndo, k *keyUndo) {
 	switch k.form {
-	case noteObject:
-		forgetChanges(k.object)
-	case noteLong:
-		n.releaseBlock(entry{unsafe.Pointer(&s.text[k.entry])})
+	case savedObject:
+		discardObjectUndo(k.object)
+	case savedLong:
+		u.releaseBlock(entry{unsafe.Pointer(&s.text[k.entry])})
 	}
 }

@@ -28,21 +28,21 @@ const (
 	undoRemove                 // insert the text as element n
 )
 
-func (l *changes) list(c listChange) {
+func (l *objectUndo) recordList(c listChange) {
 	l.lists = append(l.lists, c)
-	l.takes(listChangeSize + c.size)
+	l.addBytes(listChangeSize + c.size)
 }
 
-func (l *changes) pushed(left bool, n int) {
+func (l *objectUndo) recordPush(left bool, n int) {
 	if k := len(l.lists); k > 0 && l.lists[k-1].kind == undoPush && l.lists[k-1].left == left {
 		l.lists[k-1].n += n
 		return
 	}
-	l.list(listChange{kind: undoPush, left: left, n: n})
+	l.recordList(listChange{kind: undoPush, left: left, n: n})
 }
 
 // recordCut saves the n elements that are about to be removed from an end.
-func (l *changes) cutting(q *quicklist, left bool, n int) {
+func (l *objectUndo) recordCut(q *quicklist, left bool, n int) {
 	first := 0
 	if !left {
 		first = q.n - n
@@ -56,22 +56,22 @@ func (l *changes) cutting(q *quicklist, left bool, n int) {
 		l.text = append(l.text, p[pos:end]...)
 	})
 	c.size = len(l.text) - c.at
-	l.list(c)
+	l.recordList(c)
 }
 
 // recordCutGroups retains groups, with n elements in total, that were removed from an end.
-func (l *changes) cutOff(left bool, n int, gone *quicklist) {
-	l.list(listChange{kind: undoGroups, left: left, n: n, gone: gone})
-	l.takes(gone.bytes)
+func (l *objectUndo) recordCutGroups(left bool, n int, gone *quicklist) {
+	l.recordList(listChange{kind: undoGroups, left: left, n: n, gone: gone})
+	l.addBytes(gone.bytes)
 }
 
-func (l *changes) element(kind listUndo, i int, text []byte) {
+func (l *objectUndo) recordElement(kind listUndo, i int, text []byte) {
 	c := listChange{kind: kind, n: i, at: len(l.text), size: len(text)}
 	l.text = append(l.text, text...)
-	l.list(c)
+	l.recordList(c)
 }
 
-func (l *changes) undoList(q *quicklist) {
+func (l *objectUndo) undoList(q *quicklist) {
 	limit := q.ks.listLimit()
 	for i := len(l.lists) - 1; i >= 0; i-- {
 		c := &l.lists[i]
@@ -104,7 +104,7 @@ func (q *quicklist) putBack(left bool, elements []byte, n int, limit listLimit) 
 	ends := make([]int, 0, n)
 	for at := 0; at < len(elements); {
 		head, data := packedHead(elements[at:])
-		at = int(behind(Pos(at), head+data))
+		at = int(posAfter(Pos(at), head+data))
 		ends = append(ends, at)
 	}
 	var digits [maxIntLen]byte
@@ -161,10 +161,10 @@ func (q *quicklist) removeAt(i int) {
 		q.removeChunk(at)
 		return
 	}
-	p, was := c.packed(&q.parts), c.bytes()
+	p, was := c.packed(&q.allocator), c.bytes()
 	pos, _ := p.Seek(i)
-	c.shrunk(&q.parts, p.Delete(pos, 1))
-	q.counted(at, -1, c.bytes()-was)
+	c.truncate(&q.allocator, p.Delete(pos, 1))
+	q.addCounts(at, -1, c.bytes()-was)
 }
 
 // insertAt adds an element before element i, or at the end if i is the length.
@@ -221,20 +221,20 @@ func (q *quicklist) matches(back bool, most int, elem []byte) (all []int) {
 }
 
 // copyRatio is a threshold: if over 1/64 of a list is removed, copying it is faster than undoing each removal.
-const copyShare = 64
+const copyRatio = 64
 
 // recordRemove saves the elements that Remove will remove. If there are many, it retains the list and edits a copy.
-func (l *List) removing(back bool, most int, elem []byte) {
+func (l *List) recordRemove(back bool, most int, elem []byte) {
 	all := l.q.matches(back, most, elem)
-	if len(all) > copyShare && len(all)*copyShare > l.q.n {
+	if len(all) > copyRatio && len(all)*copyRatio > l.q.n {
 		if o, ok := l.ks.CopyObject(l.it, l.r.Slot); ok {
 			l.it = l.ks.SetObject(l.r, l.it, o, l.it.ExpireAt(), l.now)
 			l.q = o.(*quicklist) //nolint:forcetypeassert // a copy is of the same type
-			l.q.adopted()
+			l.q.markAccounted()
 			return
 		}
 	}
 	for _, i := range slices.Backward(all) { // rollback then reinserts them in ascending order
-		l.q.log.element(undoRemove, i, elem)
+		l.q.log.recordElement(undoRemove, i, elem)
 	}
 }

@@ -4,11 +4,11 @@ import "unsafe"
 
 // objectUndo lists, oldest first, how to undo each change to a large collection since its key entered the undo log. Its
 // cost is proportional to the changes, not to the size of the collection.
-type changes struct {
-	n     *Notes
-	aside bool // no key holds the collection; it is kept only for rollback
-	size  int  // the collection's size in bytes when it was retained
-	bytes int  // approximate size of the records
+type objectUndo struct {
+	log      *UndoLog
+	retained bool // no key holds the collection; it is kept only for rollback
+	size     int  // the collection's size in bytes when it was retained
+	bytes    int  // approximate size of the records
 
 	text    []byte // names and values
 	members []memberChange
@@ -31,29 +31,29 @@ type memberChange struct {
 const memberChangeSize = int(unsafe.Sizeof(memberChange{}))
 
 // allocatorOf returns a large collection's allocator, or nil for the Object types that tests define.
-func partsIn(o Object) *parts {
+func allocatorOf(o Object) *allocator {
 	switch o := o.(type) {
 	case *quicklist:
-		return &o.parts
+		return &o.allocator
 	case *hashTable:
-		return &o.parts
+		return &o.allocator
 	case *largeSet:
-		return &o.parts
-	case *ranked:
-		return &o.parts
+		return &o.allocator
+	case *largeZset:
+		return &o.allocator
 	case *Stream:
-		return &o.parts
+		return &o.allocator
 	}
 	return nil
 }
 
 // beginObjectUndo makes a collection start recording its changes.
-func beginChanges(n *Notes, o Object) {
-	p := partsIn(o)
+func beginObjectUndo(n *UndoLog, o Object) {
+	p := allocatorOf(o)
 	if p.log != nil {
 		panic("store: a collection is in an undo log twice")
 	}
-	p.log = &changes{n: n}
+	p.log = &objectUndo{log: n}
 	switch o := o.(type) {
 	case *hashTable:
 		p.log.small, p.log.latest = o.small, o.latest
@@ -62,36 +62,36 @@ func beginChanges(n *Notes, o Object) {
 	}
 }
 
-func (l *changes) takes(bytes int) {
+func (l *objectUndo) addBytes(bytes int) {
 	l.bytes += bytes
-	l.n.bytes += bytes
+	l.log.bytes += bytes
 }
 
 // retainObject keeps a collection that its key has dropped, if rollback needs it, and reports whether it did.
-func (n *Notes) keeps(o Object) bool {
-	p := partsIn(o)
+func (u *UndoLog) retainObject(o Object) bool {
+	p := allocatorOf(o)
 	if p == nil || p.log == nil {
 		return false
 	}
 	l := p.log
-	l.aside, l.size = true, o.Size()
-	l.n.bytes += l.size
+	l.retained, l.size = true, o.Size()
+	l.log.bytes += l.size
 	return true
 }
 
 // endObjectUndo stops recording a collection's changes, and returns the records.
-func endChanges(o Object) *changes {
-	p := partsIn(o)
+func endObjectUndo(o Object) *objectUndo {
+	p := allocatorOf(o)
 	l := p.log
 	p.log = nil
-	l.n.bytes -= l.size + l.bytes
+	l.log.bytes -= l.size + l.bytes
 	return l
 }
 
 // rollBackObject undoes a collection's changes. It returns false if the collection was not retained, and so is lost.
-func undoChanges(o Object) bool {
-	l := endChanges(o)
-	if !l.aside {
+func rollBackObject(o Object) bool {
+	l := endObjectUndo(o)
+	if !l.retained {
 		return false
 	}
 	switch o := o.(type) {
@@ -106,21 +106,21 @@ func undoChanges(o Object) bool {
 }
 
 // discardObjectUndo drops a collection's undo records, and frees the collection if it was kept only for rollback.
-func forgetChanges(o Object) {
-	l, p := endChanges(o), partsIn(o)
+func discardObjectUndo(o Object) {
+	l, p := endObjectUndo(o), allocatorOf(o)
 	for i := range l.lists {
 		if gone := l.lists[i].gone; gone != nil {
-			p.sh.inter(gone)
+			p.sh.freeLazily(gone)
 		}
 	}
 	l.releaseNodes(p)
-	if l.aside {
-		p.sh.inter(o)
+	if l.retained {
+		p.sh.freeLazily(o)
 	}
 }
 
 // recordMember saves a member's state before a change. The item must come from Find.
-func (l *changes) member(it Item, name []byte) {
+func (l *objectUndo) recordMember(it Item, name []byte) {
 	c := memberChange{at: len(l.text), name: len(name)}
 	l.text = append(l.text, name...)
 	if it.r != 0 {
@@ -129,10 +129,10 @@ func (l *changes) member(it Item, name []byte) {
 		l.text = append(l.text, val...)
 	}
 	l.members = append(l.members, c)
-	l.takes(memberChangeSize + c.name + c.val)
+	l.addBytes(memberChangeSize + c.name + c.val)
 }
 
-func (l *changes) undoMembers(o Object) {
+func (l *objectUndo) undoMembers(o Object) {
 	for i := len(l.members) - 1; i >= 0; i-- {
 		c := &l.members[i]
 		name, val := l.text[c.at:][:c.name], l.text[c.at+c.name:][:c.val]
@@ -143,7 +143,7 @@ func (l *changes) undoMembers(o Object) {
 			} else {
 				o.drop(name)
 			}
-		case *ranked:
+		case *largeZset:
 			hash := o.Hash(name)
 			if it := o.Find(hash, name); c.had {
 				o.put(hash, it, name, scoreIn(val))

@@ -24,26 +24,26 @@ const streamChangeSize = int(unsafe.Sizeof(streamChange{}))
 type streamUndo uint8
 
 const (
-	undoNode         streamUndo = iota // restore a node's data
-	undoNewNode                        // remove a node
-	undoNodes                          // put nodes back
-	undoGroup                          // restore a group's position
-	undoNewGroup                       // remove a group
-	undoGoneGroup                      // add a group
-	undoConsumer                       // restore a consumer's timestamps
-	undoNewConsumer                    // remove a consumer
-	undoGoneConsumer                   // add a consumer
-	undoPending                        // restore a pending entry
-	undoNewPending                     // remove a pending entry
+	undoNode           streamUndo = iota // restore a node's data
+	undoNewNode                          // remove a node
+	undoNodes                            // put nodes back
+	undoGroup                            // restore a group's position
+	undoNewGroup                         // remove a group
+	undoDeleteGroup                      // add a group
+	undoConsumer                         // restore a consumer's timestamps
+	undoNewConsumer                      // remove a consumer
+	undoDeleteConsumer                   // add a consumer
+	undoPending                          // restore a pending entry
+	undoNewPending                       // remove a pending entry
 )
 
-func (l *changes) stream(c streamChange) {
+func (l *objectUndo) recordStream(c streamChange) {
 	l.streams = append(l.streams, c)
-	l.takes(streamChangeSize + c.size)
+	l.addBytes(streamChangeSize + c.size)
 }
 
 // lastIs reports whether the latest record has the given kind and target.
-func (l *changes) lately(kind streamUndo, id StreamID, group, consumer string) bool {
+func (l *objectUndo) lastIs(kind streamUndo, id StreamID, group, consumer string) bool {
 	if len(l.streams) == 0 {
 		return false
 	}
@@ -51,75 +51,75 @@ func (l *changes) lately(kind streamUndo, id StreamID, group, consumer string) b
 	return c.kind == kind && c.id == id && c.group == group && c.consumer == consumer
 }
 
-func (l *changes) changing(s *Stream, n *streamNode) {
-	if l.lately(undoNode, n.id, "", "") || l.lately(undoNewNode, n.id, "", "") {
+func (l *objectUndo) recordNode(s *Stream, n *streamNode) {
+	if l.lastIs(undoNode, n.id, "", "") || l.lastIs(undoNewNode, n.id, "", "") {
 		return
 	}
-	b := n.data.data(&s.parts)
+	b := n.data.data(&s.allocator)
 	c := streamChange{kind: undoNode, id: n.id, node: *n, at: len(l.text), size: len(b)}
 	l.text = append(l.text, b...)
-	l.stream(c)
+	l.recordStream(c)
 }
 
 // recordDropNodes retains nodes i to j-1, which are about to be removed, with their data.
-func (l *changes) removing(s *Stream, i, j int) {
+func (l *objectUndo) recordDropNodes(s *Stream, i, j int) {
 	gone := slices.Clone(s.nodes[i:j])
 	bytes := 0
 	for k := range gone {
-		bytes += gone[k].data.memory(&s.parts)
+		bytes += gone[k].data.memory(&s.allocator)
 	}
 	s.bytes -= bytes
-	l.stream(streamChange{kind: undoNodes, i: i, nodes: gone})
-	l.takes(bytes + len(gone)*streamNodeSize)
+	l.recordStream(streamChange{kind: undoNodes, i: i, nodes: gone})
+	l.addBytes(bytes + len(gone)*streamNodeSize)
 }
 
 // releaseNodes frees the nodes that were retained for rollback.
-func (l *changes) releaseNodes(p *parts) {
-	apart := parts{ks: p.ks, sh: p.sh} // the stream's size no longer includes these nodes
+func (l *objectUndo) releaseNodes(p *allocator) {
+	unaccounted := allocator{ks: p.ks, sh: p.sh} // the stream's size no longer includes these nodes
 	for i := range l.streams {
 		for k := range l.streams[i].nodes {
-			l.streams[i].nodes[k].data.free(&apart)
+			l.streams[i].nodes[k].data.free(&unaccounted)
 		}
 	}
 }
 
-func (l *changes) group(g *StreamGroup) {
+func (l *objectUndo) recordGroup(g *StreamGroup) {
 	if c := len(l.streams) - 1; c < 0 || l.streams[c].kind != undoGroup || l.streams[c].group != g.Name {
-		l.stream(streamChange{kind: undoGroup, group: g.Name, id: g.Last, count: g.Read})
+		l.recordStream(streamChange{kind: undoGroup, group: g.Name, id: g.Last, count: g.Read})
 	}
 }
 
-func (l *changes) consumer(g *StreamGroup, c *StreamConsumer) {
-	if !l.lately(undoConsumer, StreamID{}, g.Name, c.Name) {
-		l.stream(streamChange{kind: undoConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
+func (l *objectUndo) recordConsumer(g *StreamGroup, c *StreamConsumer) {
+	if !l.lastIs(undoConsumer, StreamID{}, g.Name, c.Name) {
+		l.recordStream(streamChange{kind: undoConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
 	}
 }
 
 // recordPending saves whether an entry is pending, and for which consumer.
-func (l *changes) pending(g *StreamGroup, id StreamID) {
+func (l *objectUndo) recordPending(g *StreamGroup, id StreamID) {
 	c := streamChange{kind: undoNewPending, group: g.Name, id: id}
 	if p, ok := g.PendingOf(id); ok {
 		c.kind, c.consumer, c.time, c.count = undoPending, p.Consumer.Name, p.Time, p.Count
 	}
-	l.stream(c)
+	l.recordStream(c)
 }
 
-func (l *changes) consumerGoes(g *StreamGroup, c *StreamConsumer) {
-	m := &g.s.parts
+func (l *objectUndo) recordDeleteConsumer(g *StreamGroup, c *StreamConsumer) {
+	m := &g.s.allocator
 	for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(m, at) {
-		l.pending(g, *c.ids.at(m, at))
+		l.recordPending(g, *c.ids.at(m, at))
 	}
-	l.stream(streamChange{kind: undoGoneConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
+	l.recordStream(streamChange{kind: undoDeleteConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
 }
 
-func (l *changes) groupGoes(g *StreamGroup) {
+func (l *objectUndo) recordDeleteGroup(g *StreamGroup) {
 	for _, c := range g.sorted {
-		l.consumerGoes(g, c)
+		l.recordDeleteConsumer(g, c)
 	}
-	l.stream(streamChange{kind: undoGoneGroup, group: g.Name, id: g.Last, count: g.Read})
+	l.recordStream(streamChange{kind: undoDeleteGroup, group: g.Name, id: g.Last, count: g.Read})
 }
 
-func (l *changes) undoStream(s *Stream) {
+func (l *objectUndo) undoStream(s *Stream) {
 	for i := len(l.streams) - 1; i >= 0; i-- {
 		if c := &l.streams[i]; c.kind <= undoNodes {
 			s.undoNode(c, l.text[c.at:][:c.size])
@@ -134,9 +134,9 @@ func (s *Stream) undoNode(c *streamChange, bytes []byte) {
 	switch c.kind {
 	case undoNode:
 		n := &s.nodes[s.nodeFor(c.id)]
-		n.data.free(&s.parts)
-		*n = streamNode{id: n.id, data: newSpan(&s.parts, len(bytes), 0), live: c.node.live, total: c.node.total}
-		copy(n.data.data(&s.parts), bytes)
+		n.data.free(&s.allocator)
+		*n = streamNode{id: n.id, data: newSpan(&s.allocator, len(bytes), 0), live: c.node.live, total: c.node.total}
+		copy(n.data.data(&s.allocator), bytes)
 	case undoNewNode:
 		i := s.nodeFor(c.id)
 		s.dropNodes(i, i+1)
@@ -145,14 +145,14 @@ func (s *Stream) undoNode(c *streamChange, bytes []byte) {
 		s.nodes = slices.Insert(s.nodes, c.i, c.nodes...)
 		s.account((cap(s.nodes) - was) * streamNodeSize)
 		for k := range c.nodes {
-			s.bytes += c.nodes[k].data.memory(&s.parts)
+			s.bytes += c.nodes[k].data.memory(&s.allocator)
 		}
 	}
 }
 
 func (s *Stream) undoGroup(c *streamChange) {
 	name, consumer := []byte(c.group), []byte(c.consumer)
-	if c.kind == undoGoneGroup {
+	if c.kind == undoDeleteGroup {
 		s.AddGroup(name, c.id, c.count)
 		return
 	}
@@ -167,7 +167,7 @@ func (s *Stream) undoGroup(c *streamChange) {
 		to.Seen, to.Active = c.time, c.count
 	case undoNewConsumer:
 		g.DeleteConsumer(g.Consumer(consumer))
-	case undoGoneConsumer:
+	case undoDeleteConsumer:
 		g.AddConsumer(consumer, c.time).Active = c.count
 	case undoPending:
 		g.Deliver(c.id, g.Consumer(consumer), c.time, c.count)

@@ -16,7 +16,7 @@ type undoer struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	ks    *Keyspace
-	notes *Notes // nil = not recording
+	notes *UndoLog // nil = not recording
 	now   int64
 	seq   uint64   // last stream ID used
 	done  []string // operations since recording began
@@ -40,7 +40,7 @@ func TestNotes(t *testing.T) {
 				u.change()
 			}
 			before := u.all()
-			u.notes, u.done = new(Notes), nil
+			u.notes, u.done = new(UndoLog), nil
 			for range 1 + u.rnd.IntN(30) {
 				u.change()
 			}
@@ -66,9 +66,9 @@ func (u *undoer) end(before map[modelKey]string) {
 	for _, slot := range undoSlots {
 		u.ks.LockSlot(slot)
 		if forget {
-			notes.Forget(slot)
+			notes.Discard(slot)
 		} else {
-			notes.Undo(slot, u.now)
+			notes.Rollback(slot, u.now)
 		}
 		u.ks.UnlockSlot(slot)
 	}
@@ -80,7 +80,7 @@ func (u *undoer) end(before map[modelKey]string) {
 		}
 		u.t.Fatalf("%d keys, %d before; discarded: %v\n%s", len(after), len(before), forget, strings.Join(u.done, "\n"))
 	}
-	if notes.Bytes() != 0 || len(notes.blocks)+len(notes.slots) > 0 || notes.places != nil && *notes.places != [Slots]uint16{} {
+	if notes.Bytes() != 0 || len(notes.blocks)+len(notes.slots) > 0 || notes.index != nil && *notes.index != [Slots]uint16{} {
 		u.t.Fatalf("%d bytes, %d blocks, %d slots of the undo log are left", notes.Bytes(), len(notes.blocks), len(notes.slots))
 	}
 }
@@ -91,7 +91,7 @@ func (u *undoer) all() map[modelKey]string {
 	for _, slot := range undoSlots {
 		for db := range 3 {
 			u.ks.LockSlot(slot)
-			u.ks.Walk(slot, db, 0, everyMember, 0, func(it Item) {
+			u.ks.Walk(slot, db, 0, noLimit, 0, func(it Item) {
 				what := fmt.Sprint(it.Type(), it.Encoding(), it.ExpireAt(), it.e.access(), " ")
 				all[modelKey{slot, db, string(it.Key())}] = what + u.content(it)
 			})
@@ -164,10 +164,10 @@ func (u *undoer) change() {
 	u.ks.Lock(set)
 	defer u.ks.Unlock(set)
 	if u.notes != nil {
-		u.notes.Note(u.ks, r)
-		u.notes.Note(u.ks, other)
-		u.ks.Noting(set, u.notes)
-		defer u.ks.Noting(set, nil)
+		u.notes.Record(u.ks, r)
+		u.notes.Record(u.ks, other)
+		u.ks.SetUndoLog(set, u.notes)
+		defer u.ks.SetUndoLog(set, nil)
 	}
 	it := u.ks.Lookup(r, u.now, Touch)
 	say := func(what ...any) {
@@ -253,7 +253,7 @@ func (u *undoer) changeString(r Ref, it Item) string {
 		return fmt.Sprint("cut to ", from)
 	}
 	if to = max(to, from+n); u.notes != nil && u.rnd.IntN(4) > 0 {
-		u.notes.Range(it, from, from+n)
+		u.notes.RecordRange(it, from, from+n)
 	}
 	_, val := u.ks.Resize(r, it, max(to, 1), u.now)
 	copy(val[from:], text)
@@ -318,7 +318,7 @@ func (u *undoer) changeList(r Ref, it Item) string {
 
 func (u *undoer) changeHash(r Ref, it Item) string {
 	h := u.ks.Hash(r, it, u.now, false)
-	h.Reap()
+	h.ExpireFields()
 	for range 1 + u.rnd.IntN(20) {
 		field, at := fmt.Append(nil, "f", u.rnd.IntN(60)), int64(0)
 		if u.rnd.IntN(4) == 0 {
@@ -343,10 +343,10 @@ func (u *undoer) changeStream(r Ref, it Item) string {
 	if !it.Exists() {
 		s := u.ks.NewStream(r.Slot)
 		it = u.ks.SetObject(r, it, s, 0, u.now)
-		s.Adopted()
+		s.MarkAccounted()
 	}
 	s := it.Object().(*Stream)
-	defer s.Settle(r)
+	defer s.SyncUsage(r)
 	id := StreamID{Ms: u.seq - min(u.seq, u.rnd.Uint64N(40))}
 	name, consumer := fmt.Append(nil, "g", u.rnd.IntN(2)), fmt.Append(nil, "c", u.rnd.IntN(3))
 	g := s.Group(name)

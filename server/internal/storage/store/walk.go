@@ -21,10 +21,10 @@ func (ks *Keyspace) walk(sh *shard, t *table, from uint64, limit int, now int64,
 	for {
 		s := t.segment(from)
 		begin := from >> 1 >> (63 - s.depth) << 1 << (63 - s.depth) // the segment's lowest hash; each shift is below 64
-		first := home(fragment(from, s.depth), s.n)
-		s.fetch(&sh.mu.pool, first)
+		first := homeBucket(fragment(from, s.depth), s.n)
+		s.prefetchEntries(&sh.mu.pool, first)
 		for i := first; i < s.n; i++ {
-			s.fetch(&sh.mu.pool, i+1) // overlaps with visiting bucket i
+			s.prefetchEntries(&sh.mu.pool, i+1) // overlaps with visiting bucket i
 			limit -= ks.walkHome(sh, s, i, from, now, fn)
 			next = s.homeEnd(begin, i)
 			if limit <= 0 && next != 0 {
@@ -61,7 +61,7 @@ func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now i
 		for u := b.used; u != 0; u &= u - 1 {
 			j := bits.TrailingZeros16(u)
 			frag := b.frag(j)
-			if home(frag, s.n) != i || frag < least {
+			if homeBucket(frag, s.n) != i || frag < least {
 				continue
 			}
 			r := ref(b.refs[j] & refMask)
@@ -74,7 +74,7 @@ func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now i
 				fn(Item{e: e, sh: sh, r: r})
 			}
 		}
-		if b.over == 0 {
+		if b.overflow == 0 {
 			break
 		}
 		if at++; at == s.n {
@@ -94,20 +94,20 @@ func (ks *Keyspace) Random(slot uint16, db int, now int64) Item {
 	if d == nil || d.tables[slot].keys == 0 {
 		return Item{}
 	}
-	return ks.random(ks.shardOf(slot), &d.tables[slot], now, chance{})
+	return ks.random(ks.shardOf(slot), &d.tables[slot], now, randSource{})
 }
 
 // random implements Random for a non-empty table by rejection sampling. It rejects segments with a short prefix or few
 // buckets more often, so that every position in the table is equally likely.
-func (ks *Keyspace) random(sh *shard, t *table, now int64, by chance) Item {
+func (ks *Keyspace) random(sh *shard, t *table, now int64, by randSource) Item {
 	for range randomTries {
 		s := t.segment(by.uint64())
-		if most := maxSegment << (t.depth - s.depth); t.depth > 0 && int(s.n) < most && by.below(most) >= int(s.n) {
+		if most := maxSegment << (t.depth - s.depth); t.depth > 0 && int(s.n) < most && by.intN(most) >= int(s.n) {
 			continue
 		}
-		place := by.below(int(s.n) * bucketSlots)
-		b := s.bucket(&sh.mu.pool, uint32(place/bucketSlots))
-		j := place % bucketSlots
+		pos := by.intN(int(s.n) * bucketSlots)
+		b := s.bucket(&sh.mu.pool, uint32(pos/bucketSlots))
+		j := pos % bucketSlots
 		if b.used>>j&1 == 0 {
 			continue
 		}
@@ -146,16 +146,16 @@ func (ks *Keyspace) FlushSlotDB(slot uint16, db int) int {
 	}
 	sh, t, info := ks.shardOf(slot), &d.tables[slot], &d.info[slot]
 	n := int(t.keys)
-	switch notes := sh.mu.notes; {
-	case notes == nil:
+	switch undo := sh.mu.undo; {
+	case undo == nil:
 		ks.detach(sh, t, info.bytes)
-	case !notes.emptied(slot, db, t, info):
+	case !undo.recordFlush(slot, db, t, info):
 		ks.clear(slot, db)
 		return n
 	}
 	ks.account(sh, -info.bytes)
 	sh.volatile[db].Add(int32(-info.volatile))
-	ks.counted(slot, db, int32(-n))
+	ks.addSlotKeys(slot, db, int32(-n))
 	*info = slotInfo{expiry: noExpiry}
 	ks.refreshDue(slot)
 	if sh.mu.watched {
@@ -169,8 +169,8 @@ func (ks *Keyspace) SwapSlot(slot uint16, a, b int) {
 	if a == b || ks.SlotLen(slot, a) == 0 && ks.SlotLen(slot, b) == 0 {
 		return
 	}
-	if n := ks.shardOf(slot).mu.notes; n != nil {
-		n.swapped(slot, a, b)
+	if n := ks.shardOf(slot).mu.undo; n != nil {
+		n.recordSwap(slot, a, b)
 	}
 	da, db := ks.database(a), ks.database(b)
 	da.tables[slot], db.tables[slot] = db.tables[slot], da.tables[slot]
@@ -184,11 +184,11 @@ func (ks *Keyspace) SwapSlot(slot uint16, a, b int) {
 	// Increment first, so that the slot never appears empty.
 	switch n := int32(da.tables[slot].keys) - int32(db.tables[slot].keys); {
 	case n > 0:
-		ks.counted(slot, a, n)
-		ks.counted(slot, b, -n)
+		ks.addSlotKeys(slot, a, n)
+		ks.addSlotKeys(slot, b, -n)
 	case n < 0:
-		ks.counted(slot, b, -n)
-		ks.counted(slot, a, n)
+		ks.addSlotKeys(slot, b, -n)
+		ks.addSlotKeys(slot, a, n)
 	}
 	sh := ks.shardOf(slot)
 	if sh.mu.watched {

@@ -79,9 +79,9 @@ func (ks *Keyspace) SetObject(r Ref, it Item, o Object, at, now int64) Item {
 		v.layout = layoutOf(len(r.Key), len(v.bytes), 0, flagKind|expiryFlag(at))
 	}
 	it = ks.store(r, it, v, now)
-	ks.grew(it.sh, r.Slot, r.DB, o.Size())
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, o.Size())
 	if t, ok := o.(*hashTable); ok {
-		t.enter(r, h)
+		t.attach(r, h)
 	}
 	return it
 }
@@ -93,16 +93,18 @@ func (ks *Keyspace) TakeObject(r Ref, it Item) Object {
 	}
 	o := it.sh.mu.objects.remove(it.handle())
 	if at := it.e.expiry(); at != 0 {
-		ks.noteExpiry(r.Slot, r.DB, at, 0)
+		ks.trackExpiry(r.Slot, r.DB, at, 0)
 	}
 	bytes := ks.dbs[r.DB].Load().tables[r.Slot].remove(&it.sh.mu.pool, r.Hash, it.r)
-	ks.grew(it.sh, r.Slot, r.DB, bytes-o.Size()-ks.freeBlocks(it))
-	ks.counted(r.Slot, r.DB, -1)
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, bytes-o.Size()-ks.freeBlocks(it))
+	ks.addSlotKeys(r.Slot, r.DB, -1)
 	return o
 }
 
 // ObjectGrew accounts for r's Object having grown by delta bytes. The caller must hold the latch.
-func (ks *Keyspace) ObjectGrew(r Ref, delta int) { ks.grew(ks.shardOf(r.Slot), r.Slot, r.DB, delta) }
+func (ks *Keyspace) ObjectGrew(r Ref, delta int) {
+	ks.addSlotBytes(ks.shardOf(r.Slot), r.Slot, r.DB, delta)
+}
 
 func expiryFlag(at int64) uint8 {
 	if at != 0 {
@@ -121,17 +123,17 @@ func (ks *Keyspace) store(r Ref, it Item, v value, now int64) Item {
 		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
 	}
 	if ks.fits(it, &v.layout) {
-		ks.grew(it.sh, r.Slot, r.DB, ks.overwrite(it, &v))
+		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.overwrite(it, &v))
 	} else {
 		old := it
 		it = ks.newEntry(it.sh, r.Key, &v)
 		it.e.setAccess(old.e.access())
 		ks.replace(r, old, it)
-		ks.grew(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeEntry(old))
+		ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeEntry(old))
 	}
 	ks.touch(it.e, now)
 	if was != v.at {
-		ks.noteExpiry(r.Slot, r.DB, was, v.at)
+		ks.trackExpiry(r.Slot, r.DB, was, v.at)
 	}
 	return it
 }
@@ -140,16 +142,16 @@ func (ks *Keyspace) create(r Ref, v *value, now int64) Item {
 	sh := ks.shardOf(r.Slot)
 	d := ks.database(r.DB)
 	it := ks.newEntry(sh, r.Key, v)
-	it.e.setAccess(ks.accessOfNew(now))
+	it.e.setAccess(ks.initialAccess(now))
 	bytes := sh.entryBytes(it.r)
 	if sh.mu.awaited.keys > 0 {
-		bytes += ks.makeRoom(sh, r)
+		bytes += ks.applySizeHint(sh, r)
 	}
 	bytes += d.tables[r.Slot].insert(ks, &sh.mu.pool, r.Hash, it.r)
-	ks.grew(sh, r.Slot, r.DB, bytes)
-	ks.counted(r.Slot, r.DB, 1)
+	ks.addSlotBytes(sh, r.Slot, r.DB, bytes)
+	ks.addSlotKeys(r.Slot, r.DB, 1)
 	if v.at != 0 {
-		ks.noteExpiry(r.Slot, r.DB, 0, v.at)
+		ks.trackExpiry(r.Slot, r.DB, 0, v.at)
 	}
 	if sh.mu.watched {
 		ks.watcher.KeyChanged(r.Slot, r.DB, r.Key)
@@ -158,7 +160,7 @@ func (ks *Keyspace) create(r Ref, v *value, now int64) Item {
 }
 
 // sizeHint is the number of keys expected in database 0 of a slot. It is applied when the first key is added.
-type awaited struct {
+type sizeHint struct {
 	slot uint16
 	keys uint32
 }
@@ -166,17 +168,17 @@ type awaited struct {
 // Reserve hints that an empty slot will soon have this many keys in database 0. Presizing the table halves the cost of
 // filling it. Each shard remembers only the latest hint. The caller must hold the latch.
 func (ks *Keyspace) Reserve(slot uint16, keys int) {
-	ks.shardOf(slot).mu.awaited = awaited{slot, uint32(min(keys, maxReserved))}
+	ks.shardOf(slot).mu.awaited = sizeHint{slot, uint32(min(keys, maxReserved))}
 }
 
 // applySizeHint presizes an empty table as Reserve requested, and returns the bytes allocated.
-func (ks *Keyspace) makeRoom(sh *shard, r Ref) (bytes int) {
+func (ks *Keyspace) applySizeHint(sh *shard, r Ref) (bytes int) {
 	t, a := &ks.dbs[r.DB].Load().tables[r.Slot], &sh.mu.awaited
 	if a.slot != r.Slot || r.DB != 0 || t.keys > 0 {
 		return 0
 	}
 	keys := a.keys
-	*a = awaited{}
+	*a = sizeHint{}
 	return t.reserve(&sh.mu.pool, keys)
 }
 
@@ -187,14 +189,14 @@ func (ks *Keyspace) newEntry(sh *shard, key []byte, v *value) Item {
 	v.write(e, key, v.bytes, v.kind, v.at)
 	switch form := v.flags & formMask; {
 	case form == formLarge:
-		p := ks.drafted(v)
+		p := ks.takeStaged(v)
 		if p != nil {
-			e.putLarge(p, v.vlen, ks.maps.largeClass(v.beside))
+			e.putLarge(p, v.vlen, ks.maps.largeClass(v.external))
 			break
 		}
-		p = ks.large.alloc(v.beside)
-		e.putLarge(p, v.vlen, ks.maps.largeClass(v.beside))
-		if v.flags&flagFar != 0 {
+		p = ks.large.alloc(v.external)
+		e.putLarge(p, v.vlen, ks.maps.largeClass(v.external))
+		if v.flags&flagExternalKey != 0 {
 			copy(bytesAt(p, v.klen), key)
 			p = unsafe.Add(p, v.klen)
 		}
@@ -214,7 +216,7 @@ func (ks *Keyspace) replace(r Ref, old, it Item) {
 func (ks *Keyspace) freeEntry(it Item) (bytes int) {
 	if it.e.flags()&flagKind != 0 {
 		if _, enc := it.e.kind(); enc.structured() {
-			bytes = it.sh.bury(it.handle())
+			bytes = it.sh.freeObject(it.handle())
 		}
 	}
 	return bytes + ks.freeBlocks(it)
@@ -224,9 +226,9 @@ func (ks *Keyspace) freeEntry(it Item) (bytes int) {
 func (ks *Keyspace) freeBlocks(it Item) (bytes int) {
 	bytes = it.sh.entryBytes(it.r)
 	if it.e.flags()&formMask == formLarge {
-		if n := it.sh.mu.notes; n == nil || !n.keepBlock(it.e) {
+		if n := it.sh.mu.undo; n == nil || !n.retainBlock(it.e) {
 			p, _, class := it.e.large()
-			ks.large.free(p, class, it.e.besideLen())
+			ks.large.free(p, class, it.e.externalLen())
 		}
 	}
 	it.sh.mu.pool.free(it.r)
@@ -242,7 +244,7 @@ func (ks *Keyspace) fits(it Item, l *layout) bool {
 	if f&formMask == formLarge {
 		p, _, class := it.e.large()
 		// rollback may need the old block
-		return class == ks.maps.largeClass(l.beside) && it.sh.mu.notes == nil && !ks.large.isPinned(p)
+		return class == ks.maps.largeClass(l.external) && it.sh.mu.undo == nil && !ks.large.isPinned(p)
 	}
 	size := l.size
 	if f&flagExpiry > l.flags&flagExpiry {
@@ -264,17 +266,17 @@ func (ks *Keyspace) overwrite(it Item, v *value) (bytes int) {
 		copy(bytesAt(unsafe.Add(e.p, int(keyStart[f])+v.klen), v.vlen), v.bytes)
 		v.putLen(e, lengthAt(f))
 	case formLarge:
-		was := e.besideLen()
+		was := e.externalLen()
 		p, _, class := e.large()
-		if drafted := ks.drafted(v); drafted != nil {
-			e.putLarge(drafted, v.vlen, class)
+		if staged := ks.takeStaged(v); staged != nil {
+			e.putLarge(staged, v.vlen, class)
 			ks.large.free(p, class, was)
 		} else {
-			longcopy.Copy(bytesAt(unsafe.Add(p, v.beside-v.vlen), v.vlen), v.bytes)
+			longcopy.Copy(bytesAt(unsafe.Add(p, v.external-v.vlen), v.vlen), v.bytes)
 			e.putLarge(p, v.vlen, class)
-			ks.large.trim(p, v.beside, was)
+			ks.large.trim(p, v.external, was)
 		}
-		return ks.maps.largeSize(v.beside) - ks.maps.largeSize(was)
+		return ks.maps.largeSize(v.external) - ks.maps.largeSize(was)
 	default:
 		e.putInt(v.n)
 	}
@@ -292,16 +294,16 @@ func (ks *Keyspace) Resize(r Ref, it Item, n int, now int64) (Item, []byte) {
 		it = ks.rewrite(r, it, l, it.Value())
 	case l.flags&formMask == formLarge:
 		p, _, class := it.e.large()
-		if notes := it.sh.mu.notes; l.beside > 1<<class || ks.maps.largeClass(l.beside) < class-1 || notes != nil && !notes.mayChange(it.e) || ks.large.isPinned(p) {
+		if undo := it.sh.mu.undo; l.external > 1<<class || ks.maps.largeClass(l.external) < class-1 || undo != nil && !undo.mayChangeInPlace(it.e) || ks.large.isPinned(p) {
 			it = ks.rewrite(r, it, l, it.Value())
 			break
 		}
-		old := it.e.besideLen()
+		old := it.e.externalLen()
 		it.e.putLarge(p, n, class)
-		ks.large.trim(p, l.beside, old)
-		ks.grew(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.beside)-ks.maps.largeSize(old))
+		ks.large.trim(p, l.external, old)
+		ks.addSlotBytes(it.sh, r.Slot, r.DB, ks.maps.largeSize(l.external)-ks.maps.largeSize(old))
 	default:
-		if room := classSize(it.sh.mu.pool.classAt(it.r)); l.size > room || room > 2*l.size+wasteMin {
+		if blockSize := classSize(it.sh.mu.pool.classAt(it.r)); l.size > blockSize || blockSize > 2*l.size+wasteMin {
 			it = ks.rewrite(r, it, l, it.Value())
 			break
 		}
@@ -332,7 +334,7 @@ func (ks *Keyspace) rewrite(r Ref, it Item, l layout, val []byte) Item {
 	it = ks.newEntry(it.sh, r.Key, &v)
 	it.e.setAccess(old.e.access())
 	ks.replace(r, old, it)
-	ks.grew(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
+	ks.addSlotBytes(it.sh, r.Slot, r.DB, it.sh.entryBytes(it.r)-ks.freeBlocks(old))
 	return it
 }
 
@@ -344,11 +346,11 @@ func (ks *Keyspace) drop(slot uint16, db int, hash uint64, it Item) {
 		ks.watcher.KeyChanged(slot, db, it.Key())
 	}
 	if at := it.e.expiry(); at != 0 {
-		ks.noteExpiry(slot, db, at, 0)
+		ks.trackExpiry(slot, db, at, 0)
 	}
 	bytes := ks.dbs[db].Load().tables[slot].remove(&it.sh.mu.pool, hash, it.r)
-	ks.grew(it.sh, slot, db, bytes-ks.freeEntry(it))
-	ks.counted(slot, db, -1)
+	ks.addSlotBytes(it.sh, slot, db, bytes-ks.freeEntry(it))
+	ks.addSlotKeys(slot, db, -1)
 }
 
 // SetExpire sets an existing key's expiry (0 = none), and returns its new handle. The caller must hold the latch.
@@ -358,19 +360,19 @@ func (ks *Keyspace) SetExpire(r Ref, it Item, at int64) Item {
 		return it
 	}
 	if it.e.flags()&flagExpiry == 0 {
-		it = ks.makeRoomForExpiry(r, it)
+		it = ks.addExpiryField(r, it)
 	}
 	it.e.putExpiry(at)
-	ks.noteExpiry(r.Slot, r.DB, was, at)
+	ks.trackExpiry(r.Slot, r.DB, was, at)
 	return it
 }
 
 // addExpiryField inserts an empty expiry field into an entry, moving the entry if its block is too small.
-func (ks *Keyspace) makeRoomForExpiry(r Ref, it Item) Item {
+func (ks *Keyspace) addExpiryField(r Ref, it Item) Item {
 	p := &it.sh.mu.pool
 	f := it.e.flags()
 	size := int(keyStart[f])
-	if f&flagFar == 0 {
+	if f&flagExternalKey == 0 {
 		size += it.e.keyLen()
 	}
 	if f&formMask != formLarge {
@@ -393,7 +395,7 @@ func (ks *Keyspace) makeRoomForExpiry(r Ref, it Item) Item {
 	to.e.putExpiry(0)
 	if to.r != it.r {
 		ks.replace(r, it, to)
-		ks.grew(it.sh, r.Slot, r.DB, classSize(p.classAt(to.r))-classSize(class))
+		ks.addSlotBytes(it.sh, r.Slot, r.DB, classSize(p.classAt(to.r))-classSize(class))
 		p.free(it.r)
 	}
 	return to

@@ -42,8 +42,8 @@ type AddResult uint8
 
 // The results of Add.
 const (
-	AddNot  AddResult = iota // the mode forbids the change
-	AddSame                  // the score is unchanged
+	AddSkipped AddResult = iota // the mode forbids the change
+	AddSame                     // the score is unchanged
 	AddUpdated
 	AddNew
 	AddNaN // the sum is NaN, so nothing changed
@@ -56,7 +56,7 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 	}
 	if z.small == nil {
 		if mode&AddXX != 0 {
-			return 0, AddNot
+			return 0, AddSkipped
 		}
 		z.create(member, f)
 		return f, AddNew
@@ -71,7 +71,7 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 	}
 	switch t := z.ks.Thresholds(); {
 	case mode&AddXX != 0:
-		return 0, AddNot
+		return 0, AddSkipped
 	case z.Len() >= t.ZsetEntries || len(member) > t.ZsetValue || !z.small.Fits(len(member)+packedOverhead+maxScoreText):
 		z.enlarge()
 		return z.addLarge(member, f, mode)
@@ -83,7 +83,7 @@ func (z *Zset) Add(member []byte, f float64, mode AddMode) (float64, AddResult) 
 // rescore applies f and mode to an existing score.
 func rescore(was, f float64, mode AddMode) (float64, AddResult) {
 	if mode&AddNX != 0 {
-		return 0, AddNot
+		return 0, AddSkipped
 	}
 	if mode&AddIncr != 0 {
 		if f += was; math.IsNaN(f) {
@@ -92,7 +92,7 @@ func rescore(was, f float64, mode AddMode) (float64, AddResult) {
 	}
 	switch {
 	case mode&AddLT != 0 && f >= was || mode&AddGT != 0 && f <= was:
-		return 0, AddNot
+		return 0, AddSkipped
 	case f == was:
 		return f, AddSame
 	}
@@ -108,23 +108,23 @@ func (z *Zset) addLarge(member []byte, f float64, mode AddMode) (float64, AddRes
 			return f, res
 		}
 	} else if mode&AddXX != 0 {
-		return 0, AddNot
+		return 0, AddSkipped
 	}
 	z.large.put(hash, it, member, f)
-	z.large.settle(z.r)
+	z.large.syncUsage(z.r)
 	return f, res
 }
 
 // create creates the key with one member.
 func (z *Zset) create(member []byte, f float64) {
 	if t := z.ks.Thresholds(); t.ZsetEntries < 1 || len(member) > t.ZsetValue {
-		l := &ranked{Dict: z.ks.newDict(z.r.Slot)}
+		l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
 		l.put(l.Hash(member), Item{}, member, f)
-		z.adopt(l)
+		z.setLarge(l)
 		return
 	}
-	var room [packedHeader + 1 + 2*packedOverhead + 96 + maxScoreText]byte
-	z.it = z.ks.SetPacked(z.r, z.it, TypeZset, EncListpack, NewPacked(room[:]).Append(member).appendScore(f), 0, z.now)
+	var buf [packedHeader + 1 + 2*packedOverhead + 96 + maxScoreText]byte
+	z.it = z.ks.SetPacked(z.r, z.it, TypeZset, EncListpack, NewPacked(buf[:]).Append(member).appendScore(f), 0, z.now)
 	z.small = z.it.Value()
 }
 
@@ -144,7 +144,7 @@ func packScore(text *[maxScoreText]byte, f float64) packedElement {
 // insert adds a new member to a small set, in sort order.
 func (z *Zset) insert(member []byte, f float64) {
 	p := z.small
-	pos := p.place(member, f)
+	pos := p.insertPos(member, f)
 	var text [maxScoreText]byte
 	m, score := packText(member), packScore(&text, f)
 	size := m.total() + score.total()
@@ -158,7 +158,7 @@ func (z *Zset) insert(member []byte, f float64) {
 	z.small.recount(n + 2)
 }
 
-func (p Packed) place(member []byte, f float64) Pos {
+func (p Packed) insertPos(member []byte, f float64) Pos {
 	pos, _ := p.search(func(pos Pos) bool {
 		was := p.scoreAfter(pos)
 		return was < f || was == f && p.At(pos).compare(member) < 0
@@ -223,7 +223,7 @@ func (z *Zset) Remove(member []byte) bool {
 			return false
 		}
 		z.large.drop(hash, it)
-		z.large.settle(z.r)
+		z.large.syncUsage(z.r)
 		return true
 	case z.small != nil:
 		pos, ok := z.small.Find(packedHeader, 1, member)
@@ -242,7 +242,7 @@ func (z *Zset) RemoveRange(rank, n int) {
 	case n == 0:
 	case z.large != nil:
 		z.large.dropRanks(rank, n)
-		z.large.settle(z.r)
+		z.large.syncUsage(z.r)
 	default:
 		pos, _ := z.small.Seek(2 * rank)
 		z.cut(pos, n)
@@ -252,7 +252,7 @@ func (z *Zset) RemoveRange(rank, n int) {
 
 // enlarge converts a small set to the large form.
 func (z *Zset) enlarge() {
-	l := &ranked{Dict: z.ks.newDict(z.r.Slot)}
+	l := &largeZset{Dict: z.ks.newDict(z.r.Slot)}
 	var digits [maxIntLen]byte
 	for it := z.Range(0, z.Len(), false); ; {
 		e, f, ok := it.Next()
@@ -262,17 +262,17 @@ func (z *Zset) enlarge() {
 		name := e.text(&digits)
 		l.put(l.Hash(name), Item{}, name, f)
 	}
-	z.adopt(l)
+	z.setLarge(l)
 }
 
 // setLarge stores l under the key, keeping the expiry.
-func (z *Zset) adopt(l *ranked) {
+func (z *Zset) setLarge(l *largeZset) {
 	at := int64(0)
 	if z.it.Exists() {
 		at = z.it.ExpireAt()
 	}
 	z.it = z.ks.SetObject(z.r, z.it, l, at, z.now)
-	l.adopted()
+	l.markAccounted()
 	z.Scores = Scores{large: l}
 }
 
@@ -300,12 +300,12 @@ func (ks *Keyspace) StoreScored(r Ref, it Item, members []Scored, large bool, at
 		}
 		return ks.SetPacked(r, it, TypeZset, EncListpack, p, at, now)
 	}
-	l := &ranked{Dict: ks.newDict(r.Slot)}
+	l := &largeZset{Dict: ks.newDict(r.Slot)}
 	l.reserve(len(members))
 	for i := range members {
 		l.put(l.Hash(members[i].Member), Item{}, members[i].Member, members[i].Score)
 	}
 	it = ks.SetObject(r, it, l, at, now)
-	l.adopted()
+	l.markAccounted()
 	return it
 }

@@ -6,14 +6,14 @@ import (
 )
 
 // largeZset is the large form of a sorted set: a dictionary from member to score, and a tree of the same members.
-type ranked struct {
+type largeZset struct {
 	Dict
-	ranks ranks
+	tree rankTree
 }
 
-func (*ranked) Type() Type { return TypeZset }
+func (*largeZset) Type() Type { return TypeZset }
 
-func (*ranked) Encoding() Encoding { return EncSkiplist }
+func (*largeZset) Encoding() Encoding { return EncSkiplist }
 
 const scoreLen = 8 // bytes of a score in a dictionary
 
@@ -22,7 +22,7 @@ func entryScore(e entry) float64 { return scoreIn(e.stored()) }
 func scoreIn(val []byte) float64 { return math.Float64frombits(binary.LittleEndian.Uint64(val)) }
 
 // put sets a member's score. The item must come from Find.
-func (z *ranked) put(hash uint64, it Item, member []byte, f float64) {
+func (z *largeZset) put(hash uint64, it Item, member []byte, f float64) {
 	var val [scoreLen]byte
 	binary.LittleEndian.PutUint64(val[:], math.Float64bits(f))
 	if !it.Exists() {
@@ -31,8 +31,8 @@ func (z *ranked) put(hash uint64, it Item, member []byte, f float64) {
 		return
 	}
 	var path rankPath
-	z.way(it, &path)
-	if !z.rescored(&path, f) {
+	z.seekMember(it, &path)
+	if !z.rescoreInPlace(&path, f) {
 		z.cut(&path)
 		z.add(f, it.r, member)
 	}
@@ -40,7 +40,7 @@ func (z *ranked) put(hash uint64, it Item, member []byte, f float64) {
 }
 
 // seekMember fills path for an existing member, and returns its rank.
-func (z *ranked) way(it Item, path *rankPath) (rank int) {
+func (z *largeZset) seekMember(it Item, path *rankPath) (rank int) {
 	rank = z.seek(&bound{score: entryScore(it.e), name: it.e.key(), self: it.r}, path)
 	if n := z.node(path[0].at, 0); path[0].i == n.used() || n.member(path[0].i) != it.r {
 		panic("store: a member of a sorted set has no rank")
@@ -49,15 +49,15 @@ func (z *ranked) way(it Item, path *rankPath) (rank int) {
 }
 
 // drop removes a member that Find returned.
-func (z *ranked) drop(hash uint64, it Item) {
+func (z *largeZset) drop(hash uint64, it Item) {
 	var path rankPath
-	z.way(it, &path)
+	z.seekMember(it, &path)
 	z.cut(&path)
 	z.Delete(hash, it)
 }
 
 // dropRanks removes n members, starting at rank.
-func (z *ranked) dropRanks(rank, n int) {
+func (z *largeZset) dropRanks(rank, n int) {
 	for range n {
 		var path rankPath
 		z.seekRank(rank, &path)
@@ -69,12 +69,12 @@ func (z *ranked) dropRanks(rank, n int) {
 }
 
 // Release frees the tree first, because it refers to the dictionary's entries.
-func (z *ranked) Release(budget int) (done bool) {
+func (z *largeZset) Release(budget int) (done bool) {
 	return z.releaseRanks(budget) && z.Dict.Release(budget)
 }
 
 // Evacuate moves the members and then the tree nodes. Cursors are even in the first phase, and odd in the second.
-func (z *ranked) Evacuate(from uint64, budget int) (looked int, next uint64) {
+func (z *largeZset) Evacuate(from uint64, budget int) (looked int, next uint64) {
 	if from&1 == 0 {
 		looked, next = z.evacuateMembers(from, budget, z.moved)
 		if next == 0 {

@@ -13,14 +13,14 @@ import (
 )
 
 // auditPool checks a large sorted set: its dictionary, its tree, and that both hold the same.
-func (z *ranked) auditPool() (inPool int, err error) {
+func (z *largeZset) auditPool() (inPool int, err error) {
 	a := tableAudit{ks: z.ks, sh: z.sh, t: &z.t, seen: map[string]bool{}, grave: z.releasing}
 	if err := a.run(); err != nil {
 		return 0, err
 	}
-	b := ranksAudit{z: z, grave: z.releasing || z.ranks.n != z.Len()}
-	if z.ranks.root != 0 {
-		if err := b.node(z.ranks.root, z.ranks.height); err != nil {
+	b := ranksAudit{z: z, grave: z.releasing || z.tree.n != z.Len()}
+	if z.tree.root != 0 {
+		if err := b.node(z.tree.root, z.tree.height); err != nil {
 			return 0, err
 		}
 	}
@@ -30,14 +30,14 @@ func (z *ranked) auditPool() (inPool int, err error) {
 	if a.bytes+b.bytes != z.bytes {
 		return 0, fmt.Errorf("%d bytes of members, %d of the tree; it has %d", a.bytes, b.bytes, z.bytes)
 	}
-	if b.members != z.ranks.n || b.members != a.keys {
-		return 0, fmt.Errorf("%d members in the tree, %d counted, %d in the dictionary", b.members, z.ranks.n, a.keys)
+	if b.members != z.tree.n || b.members != a.keys {
+		return 0, fmt.Errorf("%d members in the tree, %d counted, %d in the dictionary", b.members, z.tree.n, a.keys)
 	}
 	return a.inPool + b.bytes, nil
 }
 
 type ranksAudit struct {
-	z              *ranked
+	z              *largeZset
 	grave          bool
 	members, bytes int
 	leaves         int
@@ -46,8 +46,8 @@ type ranksAudit struct {
 
 func (a *ranksAudit) node(at ref, level int) error {
 	n := a.z.node(at, level)
-	a.bytes += a.z.room(at)
-	if n.used() < 1 || n.used() > mostOf(level) {
+	a.bytes += a.z.blockSize(at)
+	if n.used() < 1 || n.used() > nodeCap(level) {
 		return fmt.Errorf("a node of level %d with %d entries", level, n.used())
 	}
 	if level == 0 {
@@ -183,7 +183,7 @@ func (m *zsetModel) add(z *Zset, i int) {
 	}
 	switch {
 	case has && mode == AddNX || !has && mode&AddXX != 0, has && mode&AddGT != 0 && f <= was, has && mode&AddLT != 0 && f >= was:
-		want = AddNot
+		want = AddSkipped
 	case math.IsNaN(sum):
 		want = AddNaN
 	case has && sum == was:
@@ -412,11 +412,11 @@ func TestRanksFill(t *testing.T) {
 				t.Fatal(err)
 			}
 			a := ranksAudit{z: z.large}
-			if err := a.node(z.large.ranks.root, z.large.ranks.height); err != nil {
+			if err := a.node(z.large.tree.root, z.large.tree.height); err != nil {
 				t.Fatal(err)
 			}
-			fill := float64(a.members) / float64(a.leaves*leafMost)
-			t.Logf("%d members, %d leaves, %.0f%% full, height %d", a.members, a.leaves, fill*100, z.large.ranks.height)
+			fill := float64(a.members) / float64(a.leaves*leafCap)
+			t.Logf("%d members, %d leaves, %.0f%% full, height %d", a.members, a.leaves, fill*100, z.large.tree.height)
 			if fill < tc.least {
 				t.Errorf("leaves are %.0f%% full", fill*100)
 			}

@@ -20,7 +20,7 @@ import (
 // A full node shares entries with a sibling, or the two split into three, so random inserts leave leaves 80% full. A
 // node below rankSparse is rebalanced or merged. Inserting at either end starts a new leaf, so sorted input fills
 // leaves completely. Source: B* trees in D. Comer, "The Ubiquitous B-Tree", ACM Computing Surveys 11 (2), 1979.
-type ranks struct {
+type rankTree struct {
 	root   ref // 0 = empty
 	height int // levels above the leaves
 	n      int // members
@@ -28,13 +28,13 @@ type ranks struct {
 
 // Node layout. Sizes are in bytes.
 const (
-	rankHead  = 8
-	leafEntry = 12
-	leafNode  = 512
-	leafMost  = (leafNode - rankHead) / leafEntry // entries: 42
-	forkEntry = 20
-	forkNode  = 1024
-	forkMost  = (forkNode - rankHead) / forkEntry // entries: 50
+	rankHead   = 8
+	leafEntry  = 12
+	leafNode   = 512
+	leafCap    = (leafNode - rankHead) / leafEntry // entries: 42
+	innerEntry = 20
+	innerNode  = 1024
+	innerCap   = (innerNode - rankHead) / innerEntry // entries: 50
 
 	rankSparse = 60 // fill percentage below which a node is rebalanced
 	rankDense  = 96 // highest fill percentage after rebalancing
@@ -51,18 +51,18 @@ func strideOf(level int) int {
 	if level == 0 {
 		return leafEntry
 	}
-	return forkEntry
+	return innerEntry
 }
 
-func mostOf(level int) int {
+func nodeCap(level int) int {
 	if level == 0 {
-		return leafMost
+		return leafCap
 	}
-	return forkMost
+	return innerCap
 }
 
 func (n rankNode) used() int     { return int(*(*uint32)(n.p)) }
-func (n rankNode) setUsed(u int) { *(*uint32)(n.p) = uint32(u) } //nolint:gosec // at most forkMost
+func (n rankNode) setUsed(u int) { *(*uint32)(n.p) = uint32(u) } //nolint:gosec // at most innerCap
 
 func (n rankNode) entry(i int) unsafe.Pointer { return unsafe.Add(n.p, rankHead+i*n.stride) }
 
@@ -134,7 +134,7 @@ const (
 )
 
 // compare compares a member with a bound of kind boundMember.
-func (z *ranked) compare(f float64, r ref, b *bound) int {
+func (z *largeZset) compare(f float64, r ref, b *bound) int {
 	switch {
 	case f < b.score:
 		return -1
@@ -147,7 +147,7 @@ func (z *ranked) compare(f float64, r ref, b *bound) int {
 }
 
 // before reports whether a member sorts before a bound.
-func (z *ranked) before(f float64, r ref, b *bound) bool {
+func (z *largeZset) before(f float64, r ref, b *bound) bool {
 	switch b.kind {
 	case boundScore:
 		return f < b.score
@@ -163,13 +163,13 @@ func (z *ranked) before(f float64, r ref, b *bound) bool {
 	return z.compare(f, r, b) < 0
 }
 
-func (z *ranked) node(r ref, level int) rankNode { return rankNode{z.at(r), strideOf(level)} }
+func (z *largeZset) node(r ref, level int) rankNode { return rankNode{z.at(r), strideOf(level)} }
 
 // seek descends to a bound, and returns the number of members before it. The tree must not be empty. The path ends in
 // the leaf of the last member before the bound or, for an existing member, in that member's leaf.
-func (z *ranked) seek(b *bound, path *rankPath) (rank int) {
-	at, large := z.ranks.root, z.ranks.n >= prefetchMembers
-	for level := z.ranks.height; level > 0; level-- {
+func (z *largeZset) seek(b *bound, path *rankPath) (rank int) {
+	at, large := z.tree.root, z.tree.n >= prefetchMembers
+	for level := z.tree.height; level > 0; level-- {
 		n := z.node(at, level)
 		low, high := 1, n.used() // entry 0 is the default, and needs no comparison
 		for low < high {
@@ -217,15 +217,15 @@ const prefetchMembers = 1 << 15
 
 // prefetchNames fetches both names that a binary search may compare after that at mid. Where scores are equal, each
 // step would otherwise wait for a cache miss of its own.
-func (z *ranked) prefetchNames(n rankNode, low, mid, high int) {
+func (z *largeZset) prefetchNames(n rankNode, low, mid, high int) {
 	prefetch.Line(z.at(n.member((low + mid) / 2)))
 	prefetch.Line(z.at(n.member((mid + high) / 2)))
 }
 
 // seekRank fills path for the member at an existing rank.
-func (z *ranked) seekRank(rank int, path *rankPath) {
-	at := z.ranks.root
-	for level := z.ranks.height; level > 0; level-- {
+func (z *largeZset) seekRank(rank int, path *rankPath) {
+	at := z.tree.root
+	for level := z.tree.height; level > 0; level-- {
 		n, i := z.node(at, level), 0
 		for below := n.below(0); rank >= below; below = n.below(i) {
 			rank -= below
@@ -238,10 +238,10 @@ func (z *ranked) seekRank(rank int, path *rankPath) {
 }
 
 // advance moves path to the next leaf (step 1) or the previous one (step -1), and reports whether there is one.
-func (z *ranked) advance(path *rankPath, step int) bool {
+func (z *largeZset) advance(path *rankPath, step int) bool {
 	level := 1
 	for ; ; level++ {
-		if level > z.ranks.height {
+		if level > z.tree.height {
 			return false
 		}
 		s := &path[level]
@@ -262,8 +262,8 @@ func (z *ranked) advance(path *rankPath, step int) bool {
 }
 
 // count returns the number of members before a bound.
-func (z *ranked) count(b *bound) int {
-	if z.ranks.n == 0 {
+func (z *largeZset) count(b *bound) int {
+	if z.tree.n == 0 {
 		return 0
 	}
 	var path rankPath

@@ -1,8 +1,8 @@
 package store
 
 // add inserts a member that is not in the tree yet.
-func (z *ranked) add(f float64, r ref, name []byte) {
-	t := &z.ranks
+func (z *largeZset) add(f float64, r ref, name []byte) {
+	t := &z.tree
 	if t.root == 0 {
 		t.root = z.newNode(0)
 	}
@@ -12,25 +12,25 @@ func (z *ranked) add(f float64, r ref, name []byte) {
 		z.seek(&b, &path)
 		s := path[0]
 		n := z.node(s.at, 0)
-		if n.used() < leafMost {
+		if n.used() < leafCap {
 			n.open(s.i, 1)
 			n.setScore(s.i, f)
 			n.setMember(s.i, r)
 			t.n++
-			z.counted(&path, 1)
+			z.addCounts(&path, 1)
 			if s.i == 0 {
-				z.renamed(&path, 0)
+				z.propagateFirst(&path, 0)
 			}
 			return
 		}
-		z.makeRoom(&path)
+		z.splitOrShare(&path)
 	}
 }
 
-func (z *ranked) newNode(level int) ref {
+func (z *largeZset) newNode(level int) ref {
 	size := leafNode
 	if level > 0 {
-		size = forkNode
+		size = innerNode
 	}
 	r := z.alloc(size)
 	z.node(r, level).setUsed(0)
@@ -38,17 +38,17 @@ func (z *ranked) newNode(level int) ref {
 }
 
 // addCounts adds delta to the subtree sizes along a path.
-func (z *ranked) counted(path *rankPath, delta int) {
-	for level := z.ranks.height; level > 0; level-- {
+func (z *largeZset) addCounts(path *rankPath, delta int) {
+	for level := z.tree.height; level > 0; level-- {
 		n := z.node(path[level].at, level)
 		n.setBelow(path[level].i, n.below(path[level].i)+delta)
 	}
 }
 
 // propagateFirst updates the ancestors' keys after the first member of the node at level has changed.
-func (z *ranked) renamed(path *rankPath, level int) {
+func (z *largeZset) propagateFirst(path *rankPath, level int) {
 	f, r := z.node(path[level].at, level).first()
-	for level++; level <= z.ranks.height; level++ {
+	for level++; level <= z.tree.height; level++ {
 		n, i := z.node(path[level].at, level), path[level].i
 		n.setScore(i, f)
 		n.setMember(i, r)
@@ -60,10 +60,10 @@ func (z *ranked) renamed(path *rankPath, level int) {
 
 // splitOrShare splits one full node on path, or moves entries to a sibling. The caller retries until the leaf has
 // space.
-func (z *ranked) makeRoom(path *rankPath) {
-	t := &z.ranks
+func (z *largeZset) splitOrShare(path *rankPath) {
+	t := &z.tree
 	level := 0 // the highest of the consecutive full nodes, counting from the leaf
-	for level < t.height && z.node(path[level+1].at, level+1).used() == forkMost {
+	for level < t.height && z.node(path[level+1].at, level+1).used() == innerCap {
 		level++
 	}
 	if level == t.height {
@@ -74,13 +74,13 @@ func (z *ranked) makeRoom(path *rankPath) {
 	end := z.end(path)
 	switch {
 	case end > 0:
-		z.split(up, level, i, mostOf(level)-1)
+		z.split(up, level, i, nodeCap(level)-1)
 		return
 	case end < 0:
 		z.split(up, level, i, 1)
 		return
 	case up.used() == 1:
-		z.split(up, level, i, mostOf(level)/2)
+		z.split(up, level, i, nodeCap(level)/2)
 		return
 	}
 	j := i // left index of the pair: the node and its emptier sibling
@@ -88,26 +88,26 @@ func (z *ranked) makeRoom(path *rankPath) {
 		j = i - 1
 	}
 	sum := z.node(up.child(j), level).used() + z.node(up.child(j+1), level).used()
-	if sum*100 < 2*mostOf(level)*rankDense-100 {
-		z.spread(up, level, j, 2, 2)
+	if sum*100 < 2*nodeCap(level)*rankDense-100 {
+		z.redistribute(up, level, j, 2, 2)
 	} else {
-		z.spread(up, level, j, 2, 3)
+		z.redistribute(up, level, j, 2, 3)
 	}
 }
 
 // grow puts a new root above the old one.
-func (z *ranked) grow() {
-	t := &z.ranks
+func (z *largeZset) grow() {
+	t := &z.tree
 	old := z.node(t.root, t.height)
 	top := z.newNode(t.height + 1)
 	n := z.node(top, t.height+1)
 	n.setUsed(1)
-	z.describe(n, 0, t.root, old)
+	z.setChildEntry(n, 0, t.root, old)
 	t.root = top
 	t.height++
 }
 
-func (z *ranked) describe(up rankNode, i int, at ref, child rankNode) {
+func (z *largeZset) setChildEntry(up rankNode, i int, at ref, child rankNode) {
 	f, r := child.first()
 	up.setScore(i, f)
 	up.setMember(i, r)
@@ -116,9 +116,9 @@ func (z *ranked) describe(up rankNode, i int, at ref, child rankNode) {
 }
 
 // end returns 1 if path points past the last member, -1 if before the first, and 0 otherwise.
-func (z *ranked) end(path *rankPath) int {
+func (z *largeZset) end(path *rankPath) int {
 	last, first := path[0].i == z.node(path[0].at, 0).used(), path[0].i == 0
-	for level := 1; level <= z.ranks.height; level++ {
+	for level := 1; level <= z.tree.height; level++ {
 		last = last && path[level].i == z.node(path[level].at, level).used()-1
 		first = first && path[level].i == 0
 	}
@@ -132,7 +132,7 @@ func (z *ranked) end(path *rankPath) int {
 }
 
 // split leaves keep entries in child i of up, and moves the rest to a new child.
-func (z *ranked) split(up rankNode, level, i, keep int) {
+func (z *largeZset) split(up rankNode, level, i, keep int) {
 	n := z.node(up.child(i), level)
 	at := z.newNode(level)
 	to := z.node(at, level)
@@ -140,14 +140,14 @@ func (z *ranked) split(up rankNode, level, i, keep int) {
 	copy(to.bytes(0, to.used()), n.bytes(keep, to.used()))
 	n.setUsed(keep)
 	up.open(i+1, 1)
-	z.describe(up, i, up.child(i), n)
-	z.describe(up, i+1, at, to)
+	z.setChildEntry(up, i, up.child(i), n)
+	z.setChildEntry(up, i+1, at, to)
 }
 
 // redistribute spreads the entries of m adjacent children, starting at child i, evenly over k children.
-func (z *ranked) spread(up rankNode, level, i, m, k int) {
+func (z *largeZset) redistribute(up rankNode, level, i, m, k int) {
 	var (
-		buf   [rankWindow * forkNode]byte
+		buf   [rankWindow * innerNode]byte
 		nodes [rankWindow]ref
 	)
 	all, sum := buf[:0], 0
@@ -172,7 +172,7 @@ func (z *ranked) spread(up rankNode, level, i, m, k int) {
 		n := z.node(nodes[j], level)
 		n.setUsed(sum*(j+1)/k - sum*j/k)
 		all = all[copy(n.bytes(0, n.used()), all):]
-		z.describe(up, i+j, nodes[j], n)
+		z.setChildEntry(up, i+j, nodes[j], n)
 	}
 }
 
@@ -180,10 +180,10 @@ func (z *ranked) spread(up rankNode, level, i, m, k int) {
 const rankWindow = 3
 
 // cut removes the member that path points to, which invalidates path.
-func (z *ranked) cut(path *rankPath) {
-	t := &z.ranks
+func (z *largeZset) cut(path *rankPath) {
+	t := &z.tree
 	t.n--
-	z.counted(path, -1)
+	z.addCounts(path, -1)
 	level := 0
 	for {
 		n := z.node(path[level].at, level)
@@ -193,15 +193,15 @@ func (z *ranked) cut(path *rankPath) {
 		}
 		z.free(path[level].at)
 		if level == t.height {
-			*t = ranks{}
+			*t = rankTree{}
 			return
 		}
 		level++
 	}
 	if path[level].i == 0 {
-		z.renamed(path, level)
+		z.propagateFirst(path, level)
 	}
-	for ; level < t.height && z.evenOut(path, level); level++ {
+	for ; level < t.height && z.rebalance(path, level); level++ {
 	}
 	for t.height > 0 && z.node(t.root, t.height).used() == 1 {
 		old := t.root
@@ -212,8 +212,8 @@ func (z *ranked) cut(path *rankPath) {
 }
 
 // rebalance evens out an underfull node with its siblings, and reports whether the parent may now be underfull.
-func (z *ranked) evenOut(path *rankPath, level int) bool {
-	most, used := mostOf(level), z.node(path[level].at, level).used()
+func (z *largeZset) rebalance(path *rankPath, level int) bool {
+	most, used := nodeCap(level), z.node(path[level].at, level).used()
 	if used*100 >= most*rankSparse {
 		return false
 	}
@@ -233,12 +233,12 @@ func (z *ranked) evenOut(path *rankPath, level int) bool {
 	if k == m && fullest-used < most/4 {
 		return false // the node would soon be underfull again
 	}
-	z.spread(up, level, first, m, k)
+	z.redistribute(up, level, first, m, k)
 	return k < m
 }
 
 // rescoreInPlace changes a member's score if that keeps its position inside the leaf, and reports whether it did.
-func (z *ranked) rescored(path *rankPath, f float64) bool {
+func (z *largeZset) rescoreInPlace(path *rankPath, f float64) bool {
 	n, i := z.node(path[0].at, 0), path[0].i
 	if i == 0 || i == n.used()-1 || n.score(i-1) >= f || n.score(i+1) <= f {
 		return false
@@ -248,7 +248,7 @@ func (z *ranked) rescored(path *rankPath, f float64) bool {
 }
 
 // moved updates the tree after compaction moved a member's entry.
-func (z *ranked) moved(from, to ref) {
+func (z *largeZset) moved(from, to ref) {
 	e := entry{z.at(to)}
 	var path rankPath
 	z.seek(&bound{score: entryScore(e), name: e.key(), self: from}, &path)
@@ -258,14 +258,14 @@ func (z *ranked) moved(from, to ref) {
 	}
 	n.setMember(i, to)
 	if i == 0 {
-		z.renamed(&path, 0)
+		z.propagateFirst(&path, 0)
 	}
 }
 
 // evacuateRanks moves tree nodes out of marked pages, starting at rank. It returns the rank to resume from, or 0.
-func (z *ranked) evacuateRanks(rank, budget int) (looked, next int) {
+func (z *largeZset) evacuateRanks(rank, budget int) (looked, next int) {
 	const perNode = 8 // budget cost of one leaf
-	t := &z.ranks
+	t := &z.tree
 	for rank < t.n && looked < budget {
 		var path rankPath
 		z.seekRank(rank, &path)
@@ -289,23 +289,23 @@ func (z *ranked) evacuateRanks(rank, budget int) (looked, next int) {
 }
 
 // releaseRanks frees the leaves of about budget members, from the right, and reports whether the tree is gone.
-func (z *ranked) releaseRanks(budget int) (done bool) {
-	t := &z.ranks
+func (z *largeZset) releaseRanks(budget int) (done bool) {
+	t := &z.tree
 	t.n = 0
-	for ; t.root != 0 && budget > 0; budget -= leafMost {
-		var way [rankLevels]ref
-		way[t.height] = t.root
+	for ; t.root != 0 && budget > 0; budget -= leafCap {
+		var path [rankLevels]ref
+		path[t.height] = t.root
 		for level := t.height; level > 0; level-- {
-			n := z.node(way[level], level)
-			way[level-1] = n.child(n.used() - 1)
+			n := z.node(path[level], level)
+			path[level-1] = n.child(n.used() - 1)
 		}
 		for level := 0; ; level++ {
-			z.free(way[level])
+			z.free(path[level])
 			if level == t.height {
 				t.root = 0
 				break
 			}
-			up := z.node(way[level+1], level+1)
+			up := z.node(path[level+1], level+1)
 			up.setUsed(up.used() - 1)
 			if up.used() > 0 {
 				break

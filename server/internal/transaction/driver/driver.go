@@ -130,7 +130,7 @@ func New(opt Options) *Driver {
 	n := &Driver{opt: opt}
 	n.queue.wake = make(chan struct{}, 1)
 	n.begin()
-	opt.Keyspace.OnAwaited(func(slot uint16) { n.put(func(w *round) { w.awaited = append(w.awaited, slot) }) })
+	opt.Keyspace.OnContended(func(slot uint16) { n.put(func(w *round) { w.awaited = append(w.awaited, slot) }) })
 	return n
 }
 

@@ -170,7 +170,7 @@ func (n *Driver) giveBack() {
 			continue
 		}
 		n.keys.taken.Delete(slot)
-		n.keys.under(slot, func() { awaited = n.opt.Keyspace.GiveBack(slot) || awaited })
+		n.keys.under(slot, func() { awaited = n.opt.Keyspace.TxnUnlock(slot) || awaited })
 	}
 	n.keys.ended = n.keys.ended[:0]
 	if len(n.opened) > 0 {

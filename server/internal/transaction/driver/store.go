@@ -53,7 +53,7 @@ func (k *keys) under(slot uint16, fn func()) {
 
 func (k *keys) Mark(slot uint16) uint64 {
 	k.under(slot, func() {
-		k.ctx.KS.Take(slot)
+		k.ctx.KS.TxnLock(slot)
 		k.n.opt.Log.Hold(slot)
 	})
 	k.taken.Put(slot, true)
@@ -64,10 +64,10 @@ func (k *keys) Mark(slot uint16) uint64 {
 // catchUp runs the expiry and eviction that a slot missed while locked, before the next transaction gets it.
 func (k *keys) catchUp(slot uint16) {
 	ks, lent := k.ctx.KS, false
-	k.under(slot, func() { lent = ks.LendIfMissed(slot) })
+	k.under(slot, func() { lent = ks.BeginCleanup(slot) })
 	if lent {
 		more := k.n.opt.CatchUp(slot)
-		k.under(slot, func() { ks.EndLoan(slot, more) })
+		k.under(slot, func() { ks.EndCleanup(slot, more) })
 	}
 }
 
@@ -79,7 +79,7 @@ func (k *keys) take(slot uint16) {
 
 // lock locks a slot against the event loops without scheduling its release.
 func (k *keys) keepOff(slot uint16) {
-	k.under(slot, func() { k.ctx.KS.Take(slot) })
+	k.under(slot, func() { k.ctx.KS.TxnLock(slot) })
 	k.taken.Put(slot, false)
 }
 

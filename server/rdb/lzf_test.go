@@ -139,18 +139,18 @@ func FuzzDecompress(f *testing.F) {
 		if n < 0 || n > 1<<16 {
 			return
 		}
-		room := bytes.Repeat([]byte{0xA5}, n+64)
-		if decompress(room[:n:n], packed) {
+		buf := bytes.Repeat([]byte{0xA5}, n+64)
+		if decompress(buf[:n:n], packed) {
 			if n > len(packed)*lzfMaxRatio {
 				t.Fatalf("%d bytes hold %d", len(packed), n)
 			}
-			again, ok := compress(nil, room[:n], n+n/32+1)
+			again, ok := compress(nil, buf[:n], n+n/32+1)
 			back := make([]byte, n)
-			if !ok || !decompress(back, again) || !bytes.Equal(back, room[:n]) {
-				t.Fatalf("%x does not come back", room[:n])
+			if !ok || !decompress(back, again) || !bytes.Equal(back, buf[:n]) {
+				t.Fatalf("%x does not come back", buf[:n])
 			}
 		}
-		if !bytes.Equal(room[n:], bytes.Repeat([]byte{0xA5}, 64)) {
+		if !bytes.Equal(buf[n:], bytes.Repeat([]byte{0xA5}, 64)) {
 			t.Fatal("bytes behind the end were written")
 		}
 	})

@@ -96,7 +96,7 @@ func TestAppendString(t *testing.T) {
 	}
 }
 
-func TestStringsComeBack(t *testing.T) {
+func TestStringRoundTrip(t *testing.T) {
 	all := samples(3)
 	for _, n := range []int64{
 		math.MinInt64 + 1, math.MinInt32, math.MinInt16, math.MinInt8, 0,
@@ -130,7 +130,7 @@ func TestStringsComeBack(t *testing.T) {
 	}
 }
 
-func TestLimitIsForAll(t *testing.T) {
+func TestLimitCoversAllStrings(t *testing.T) {
 	var p []byte
 	for range 3 {
 		p = AppendString(p, bytes.Repeat([]byte("x"), 1000))
@@ -160,10 +160,10 @@ func TestBadStrings(t *testing.T) {
 	}
 }
 
-func TestNoRoomForLies(t *testing.T) {
-	lie := []byte("\xc3\x03\x80\x40\x00\x00\x00\x00a\x20")
+func TestBogusLengthDoesNotAllocate(t *testing.T) {
+	bogus := []byte("\xc3\x03\x80\x40\x00\x00\x00\x00a\x20")
 	if n := testing.AllocsPerRun(10, func() {
-		r := Reader{p: lie, budget: math.MaxInt}
+		r := Reader{p: bogus, budget: math.MaxInt}
 		if _, err := r.String(nil); err == nil {
 			t.Fatal("the bogus length is accepted")
 		}

@@ -16,7 +16,7 @@ var (
 
 func TestGeoScores(t *testing.T) {
 	for _, tc := range []struct {
-		place Point
+		point Point
 		score float64
 		hash  string
 	}{
@@ -25,11 +25,11 @@ func TestGeoScores(t *testing.T) {
 		{Point{0, 0}, 3377699720527872, "s0000000000"},
 		{Point{-180, -latMax}, 0, "00bh0hbj200"},
 	} {
-		if got := Encode(tc.place); got != tc.score {
-			t.Errorf("%v: score %.0f, want %.0f", tc.place, got, tc.score)
+		if got := Encode(tc.point); got != tc.score {
+			t.Errorf("%v: score %.0f, want %.0f", tc.point, got, tc.score)
 		}
 		if got := string(AppendHash(nil, Decode(tc.score))); got != tc.hash {
-			t.Errorf("%v: geohash %s, want %s", tc.place, got, tc.hash)
+			t.Errorf("%v: geohash %s, want %s", tc.point, got, tc.hash)
 		}
 	}
 	if got, want := Decode(Encode(palermo)), (Point{13.36138933897018433, 38.11555639549629859}); got != want {
@@ -92,7 +92,7 @@ func TestGeoCellNeighbours(t *testing.T) {
 }
 
 // TestOutOfRangeScores checks that scores that are not geohashes still decode to valid points.
-func TestOddScores(t *testing.T) {
+func TestOutOfRangeScores(t *testing.T) {
 	for score, want := range map[float64]uint64{
 		-1: math.MaxUint64, 1.9: 1, 1e19: 1e19, 1e300: 0, math.Inf(1): 0, math.Inf(-1): 1 << 63, -1e300: 1 << 63, -9e18: 1<<64 - 9e18,
 	} {

@@ -67,7 +67,7 @@ func TestLCSByBits(t *testing.T) {
 }
 
 // TestLCSMemory uses about the longest strings that LCS accepts, for which a table of integers would take 512 MB.
-func TestLCSTakesLittleRoom(t *testing.T) {
+func TestLCSMemory(t *testing.T) {
 	const most = 16 << 20 // bytes
 	long := make([]byte, 11000)
 	for i := range long {

@@ -9,7 +9,7 @@ import (
 )
 
 // newTestManager returns the Manager of the first of two nodes. It is primary of the even slots, and replicates slot 1.
-func startKeeper(tb testing.TB, limit *int64, p store.Policy) *Manager {
+func newTestManager(tb testing.TB, limit *int64, p store.Policy) *Manager {
 	tb.Helper()
 	ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})
 	tb.Cleanup(ks.Close)

@@ -22,11 +22,11 @@ func TestReleaseWhileSlotsMove(t *testing.T) {
 	if ks.Memory().Pending == 0 {
 		t.Fatal("all is released at once")
 	}
-	tidy := reclaimer{at: now}
-	for tidy.slice(ks, true, now) {
+	r := reclaimer{at: now}
+	for r.slice(ks, true, now) {
 		continue
 	}
-	if m := ks.Memory(); m.Pending > 0 || tidy.at != now {
+	if m := ks.Memory(); m.Pending > 0 || r.at != now {
 		t.Errorf("%d tables wait for their release", m.Pending)
 	}
 }

@@ -12,32 +12,32 @@ import (
 
 // TestRequestsRemoteEviction checks that a node full of replica data asks the primary to free the whole excess, and
 // refuses writes only after a request has freed nothing.
-func TestAsksForRelief(t *testing.T) {
+func TestRequestsRemoteEviction(t *testing.T) {
 	limit := int64(20_000)
 	for _, p := range []store.Policy{store.AllKeysLRU, store.AllKeysRandom} {
-		k := startKeeper(t, &limit, p)
+		mgr := newTestManager(t, &limit, p)
 		for i := range 100 {
-			k.fill(1, i, 1000)
+			mgr.fill(1, i, 1000)
 		}
-		over := k.opt.Keyspace.MemoryUsed() - limit
+		over := mgr.opt.Keyspace.MemoryUsed() - limit
 		var got RemoteEvictionRequest
 		var reply RemoteEvictionReply
-		k.opt.RequestEviction = func(_ context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error) {
-			if m, _ := k.opt.Map(); to != m.Nodes[1].ID {
+		mgr.opt.RequestEviction = func(_ context.Context, to ring.NodeID, req RemoteEvictionRequest) (RemoteEvictionReply, error) {
+			if m, _ := mgr.opt.Map(); to != m.Nodes[1].ID {
 				t.Errorf("%v: %s was asked", p, to)
 			}
 			got = req
 			return reply, nil
 		}
-		if !k.RemoteMayFree() {
+		if !mgr.RemoteMayFree() {
 			t.Errorf("%v: a write is refused before anybody was asked", p)
 		}
 		reply.Freed = 1000
-		if soon := k.requestRound(t.Context()); !soon || !k.RemoteMayFree() || got.Older < over || got.Even < over || got.Policy != p.String() {
-			t.Errorf("%v: %+v was asked for, %d bytes are too much; writes are refused: %v", p, got, over, !k.RemoteMayFree())
+		if soon := mgr.requestRound(t.Context()); !soon || !mgr.RemoteMayFree() || got.Older < over || got.Even < over || got.Policy != p.String() {
+			t.Errorf("%v: %+v was asked for, %d bytes are too much; writes are refused: %v", p, got, over, !mgr.RemoteMayFree())
 		}
 		reply.Freed = 0
-		if k.requestRound(t.Context()); k.RemoteMayFree() {
+		if mgr.requestRound(t.Context()); mgr.RemoteMayFree() {
 			t.Errorf("%v: writes wait for a node that freed nothing", p)
 		}
 	}
@@ -45,21 +45,21 @@ func TestAsksForRelief(t *testing.T) {
 
 // TestRemoteEvictionAfterLimitIsSet checks that no request is sent without a limit and a policy, and that the first
 // write after they are set is not refused.
-func TestReliefAfterALimitIsSet(t *testing.T) {
+func TestRemoteEvictionAfterLimitIsSet(t *testing.T) {
 	for _, c := range []struct {
 		limit  int64
 		policy store.Policy
 	}{{0, store.VolatileLRU}, {1, store.NoEviction}} {
 		limit := c.limit
-		k := startKeeper(t, &limit, c.policy)
-		k.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
+		mgr := newTestManager(t, &limit, c.policy)
+		mgr.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
 			t.Errorf("limit %d, %v: somebody was asked", c.limit, c.policy)
 			return RemoteEvictionReply{}, nil
 		}
-		k.requestRound(t.Context())
+		mgr.requestRound(t.Context())
 		limit = 1
-		k.opt.Keyspace.SetEviction(store.VolatileLRU, 5)
-		if !k.RemoteMayFree() {
+		mgr.opt.Keyspace.SetEviction(store.VolatileLRU, 5)
+		if !mgr.RemoteMayFree() {
 			t.Errorf("limit %d, %v: the first write after that is refused before anybody was asked", c.limit, c.policy)
 		}
 	}
@@ -67,7 +67,7 @@ func TestReliefAfterALimitIsSet(t *testing.T) {
 
 // TestRemoteEvictionPacing checks that requests repeat quickly only if primaries have colder keys or spare capacity, or
 // report that more can be freed.
-func TestReliefIsSeldomAskedFor(t *testing.T) {
+func TestRemoteEvictionPacing(t *testing.T) {
 	limit := int64(100_000)
 	for _, c := range []struct {
 		reply RemoteEvictionReply
@@ -79,21 +79,21 @@ func TestReliefIsSeldomAskedFor(t *testing.T) {
 		{RemoteEvictionReply{More: true}, true},
 		{RemoteEvictionReply{}, false},
 	} {
-		k := startKeeper(t, &limit, store.AllKeysLRU)
-		for i := 0; k.opt.Keyspace.MemoryUsed() < limit; i++ {
-			k.fill(uint16(i%2), i, 100)
+		mgr := newTestManager(t, &limit, store.AllKeysLRU)
+		for i := 0; mgr.opt.Keyspace.MemoryUsed() < limit; i++ {
+			mgr.fill(uint16(i%2), i, 100)
 		}
-		k.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
+		mgr.opt.RequestEviction = func(context.Context, ring.NodeID, RemoteEvictionRequest) (RemoteEvictionReply, error) {
 			return c.reply, nil
 		}
-		if soon := k.requestRound(t.Context()); soon != c.soon {
+		if soon := mgr.requestRound(t.Context()); soon != c.soon {
 			t.Errorf("after %+v the next request comes soon: %v", c.reply, soon)
 		}
 	}
 }
 
 // FuzzRemoteEvictionRequest checks that any request is either rejected or reports a plausible number of bytes.
-func FuzzReliefRequest(f *testing.F) {
+func FuzzRemoteEvictionRequest(f *testing.F) {
 	f.Add([]byte(`{"older":1000,"even":500,"rank":1700000000,"now":1700000000000,"policy":"allkeys-lru"}`))
 	f.Add([]byte(`{"older":9223372036854775807,"rank":9223372036854775807,"policy":"allkeys-lfu"}`))
 	f.Add([]byte(`{"older":-1,"rank":-9223372036854775808,"now":-1,"policy":"lru"}`))

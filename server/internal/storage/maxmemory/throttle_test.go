@@ -54,46 +54,48 @@ func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
 
 // TestCeilingIsRemovedWhenLimitRises checks that the ceiling admits writes while over a lowered limit, and is then
 // removed.
-func TestRoomBeyondTheLimitIsTakenAway(t *testing.T) {
+func TestCeilingIsRemovedWhenLimitRises(t *testing.T) {
 	limit := int64(1 << 20)
-	k := startKeeper(t, &limit, store.AllKeysLRU)
+	mgr := newTestManager(t, &limit, store.AllKeysLRU)
 	for i := range 300 {
-		k.fill(1, i, 10_000) // replica data
+		mgr.fill(1, i, 10_000) // replica data
 	}
 	for i := range 20 {
-		k.fill(0, i, 10_000)
+		mgr.fill(0, i, 10_000)
 	}
-	k.LimitLowered()
-	for k.opt.Keyspace.SlotKeys(0) > 0 {
-		k.Slice(1)
+	mgr.LimitLowered()
+	for mgr.opt.Keyspace.SlotKeys(0) > 0 {
+		mgr.Slice(1)
 	}
-	if k.Reclaim(false); k.throttle.ceiling.Load() == 0 || k.MustWait(limit, 100) {
-		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", k.throttle.ceiling.Load())
+	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() == 0 || mgr.MustWait(limit, 100) {
+		t.Errorf("small writes wait for keys that are not evictable; the ceiling is %d bytes", mgr.throttle.ceiling.Load())
 	}
 	limit *= 100
-	if k.Reclaim(false); k.throttle.ceiling.Load() != 0 {
-		t.Errorf("the ceiling is still %d bytes", k.throttle.ceiling.Load())
+	if mgr.Reclaim(false); mgr.throttle.ceiling.Load() != 0 {
+		t.Errorf("the ceiling is still %d bytes", mgr.throttle.ceiling.Load())
 	}
 }
 
 // TestNoEvictionAfterLimitIsRemoved covers a write that was being held when the limit was removed.
-func TestNoRoomIsMadeWithoutALimit(t *testing.T) { testMakesNoRoom(t, 0, 1000) }
+func TestNoEvictionAfterLimitIsRemoved(t *testing.T) { testRetriesWithoutEviction(t, 0, 1000) }
 
 // TestOversizedWriteDoesNotEvictEverything covers a held write that is larger than the current limit.
-func TestRoomIsAPartOfTheLimit(t *testing.T) { testMakesNoRoom(t, 64<<20, 128<<20) }
+func TestOversizedWriteDoesNotEvictEverything(t *testing.T) {
+	testRetriesWithoutEviction(t, 64<<20, 128<<20)
+}
 
 // testRetriesWithoutEviction checks that a held write of need bytes is retried without any key being evicted.
-func testMakesNoRoom(t *testing.T, limit, need int64) {
-	k := startKeeper(t, &limit, store.AllKeysLRU)
+func testRetriesWithoutEviction(t *testing.T, limit, need int64) {
+	mgr := newTestManager(t, &limit, store.AllKeysLRU)
 	retried := 0
-	k.opt.Retry = func() { retried++ }
+	mgr.opt.Retry = func() { retried++ }
 	for i := range 100 {
-		k.fill(uint16(2*i), i, 1)
+		mgr.fill(uint16(2*i), i, 1)
 	}
-	k.throttle.need.Store(need)
-	k.throttle.waiting.Store(true)
-	k.FreeMemory(t.Context())
-	if n := k.opt.Keyspace.CountIn(0, nil); n != 100 || k.throttle.waiting.Load() || retried != 1 {
-		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, k.throttle.waiting.Load(), retried)
+	mgr.throttle.need.Store(need)
+	mgr.throttle.waiting.Store(true)
+	mgr.FreeMemory(t.Context())
+	if n := mgr.opt.Keyspace.CountIn(0, nil); n != 100 || mgr.throttle.waiting.Load() || retried != 1 {
+		t.Errorf("%d keys are left; writes wait: %v; they were tried again %d times", n, mgr.throttle.waiting.Load(), retried)
 	}
 }

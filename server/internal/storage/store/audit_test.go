@@ -75,7 +75,7 @@ func (ks *Keyspace) auditShard(index int, sh *shard) error {
 		}
 	}
 	for i := range sh.mu.lazyFree.tables { // tables queued for lazy freeing still hold blocks
-		a := tableAudit{ks: ks, sh: sh, t: &sh.mu.lazyFree.tables[i], seen: map[string]bool{}, grave: true}
+		a := tableAudit{ks: ks, sh: sh, t: &sh.mu.lazyFree.tables[i], seen: map[string]bool{}, releasing: true}
 		if err := a.run(); err != nil {
 			return fmt.Errorf("detached table %d: %w", i, err)
 		}
@@ -96,7 +96,7 @@ type pooled interface {
 }
 
 func (d *Dict) auditPool() (inPool int, err error) {
-	a := tableAudit{ks: d.ks, sh: d.sh, t: &d.t, seen: map[string]bool{}, grave: d.releasing}
+	a := tableAudit{ks: d.ks, sh: d.sh, t: &d.t, seen: map[string]bool{}, releasing: d.releasing}
 	if err := a.run(); err != nil {
 		return 0, err
 	}
@@ -110,19 +110,19 @@ func (d *Dict) auditPool() (inPool int, err error) {
 }
 
 type tableAudit struct {
-	ks    *Keyspace
-	sh    *shard
-	t     *table
-	grave bool
-	seen  map[string]bool
+	ks        *Keyspace
+	sh        *shard
+	t         *table
+	releasing bool
+	seen      map[string]bool
 
 	keys, volatile, bytes, inPool int
 }
 
 func (a *tableAudit) run() error {
 	t := a.t
-	if t.keys == 0 && (!a.grave || t.released()) {
-		if *t != (table{}) && !a.grave {
+	if t.keys == 0 && (!a.releasing || t.released()) {
+		if *t != (table{}) && !a.releasing {
 			return fmt.Errorf("a table without keys is %+v", *t)
 		}
 		return nil
@@ -133,7 +133,7 @@ func (a *tableAudit) run() error {
 		}
 	} else {
 		end := uint64(1) << t.depth
-		if a.grave {
+		if a.releasing {
 			end = uint64(t.root.n)
 		}
 		deepest := uint32(0)
@@ -157,7 +157,7 @@ func (a *tableAudit) run() error {
 			}
 			i += n
 		}
-		if !a.grave && deepest != t.root.used {
+		if !a.releasing && deepest != t.root.used {
 			return fmt.Errorf("%d segments of the directory's depth, %d counted", deepest, t.root.used)
 		}
 	}

@@ -112,7 +112,7 @@ func TestCompactionGivesMemoryBack(t *testing.T) {
 }
 
 // TestConcurrentMaintenance runs reads, writes, walks and expiry while maintenance moves their blocks.
-func TestConcurrentMaintenanceBesideOthers(t *testing.T) {
+func TestConcurrentMaintenance(t *testing.T) {
 	keys, rounds := 60_000, 3
 	if !testenv.Soak() || raceEnabled {
 		keys, rounds = 10_000, 2
@@ -257,7 +257,7 @@ func TestMaintenanceStepsAreShort(t *testing.T) {
 
 // TestCompactionResetsStaleCursor deletes the value or slot that a run has paused in. The next object is a stream,
 // which would misread the stale hash cursor as a block index.
-func TestCompactionForgetsItsPlace(t *testing.T) {
+func TestCompactionResetsStaleCursor(t *testing.T) {
 	const slot, other = 3, 3 + Shards // in the same shard
 	for _, c := range []struct {
 		name   string

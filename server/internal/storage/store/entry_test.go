@@ -30,17 +30,17 @@ func checkEntry(t *testing.T, c entryCase) {
 	e := entry{unsafe.Pointer(&block[0])}
 	val := c.val
 	l.write(e, c.key, val, c.kind, c.at)
-	beside := make([]byte, l.external+1)
+	external := make([]byte, l.external+1)
 	switch form := l.flags & formMask; {
 	case form >= formInt8:
 		e.putInt(c.n)
 	case form == formLarge:
-		p := unsafe.Pointer(&beside[0])
+		p := unsafe.Pointer(&external[0])
 		e.putLarge(p, l.vlen, 33)
 		if l.flags&flagExternalKey != 0 {
-			copy(beside, c.key)
+			copy(external, c.key)
 		}
-		copy(beside[l.external-l.vlen:], c.val)
+		copy(external[l.external-l.vlen:], c.val)
 		if q, n, class := e.large(); q != p || n != len(c.val) || class != 33 || e.externalLen() != l.external {
 			t.Fatalf("the large block is %p, %d, %d", q, n, class)
 		}
@@ -70,7 +70,7 @@ func checkEntry(t *testing.T, c entryCase) {
 	if typ, enc := e.kind(); c.flags&flagKind != 0 && kindOf(typ, enc) != c.kind {
 		t.Fatalf("the kind %x is %v, %v", c.kind, typ, enc)
 	}
-	if string(block[l.size:]) != string(bytes.Repeat([]byte{0xEE}, 16)) || beside[l.external] != 0 {
+	if string(block[l.size:]) != string(bytes.Repeat([]byte{0xEE}, 16)) || external[l.external] != 0 {
 		t.Fatalf("an entry of %d bytes wrote beyond its end", l.size)
 	}
 	if uint(len(c.key)+len(c.val)+5+1) <= maxBlock/2 && l.external != 0 {
@@ -103,7 +103,7 @@ func randomEntry(rnd *rand.Rand, text []byte) entryCase {
 	return c
 }
 
-func TestEntryKeepsAll(t *testing.T) {
+func TestEntryRoundTrip(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	seen := map[uint8]bool{}
 	text := make([]byte, 50_000)

@@ -12,17 +12,17 @@ import (
 )
 
 // replicaSink applies effects to a replica keyspace.
-type floodSink struct{ copy *Keyspace }
+type replicaSink struct{ replica *Keyspace }
 
-func (f *floodSink) Effect(slot uint16, db int, args [][]byte) {
-	r := f.copy.Ref(slot, db, args[1])
-	f.copy.LockSlot(slot)
-	defer f.copy.UnlockSlot(slot)
-	it := f.copy.Lookup(r, now, Expired)
+func (f *replicaSink) Effect(slot uint16, db int, args [][]byte) {
+	r := f.replica.Ref(slot, db, args[1])
+	f.replica.LockSlot(slot)
+	defer f.replica.UnlockSlot(slot)
+	it := f.replica.Lookup(r, now, Expired)
 	if string(args[0]) == "SET" {
-		f.copy.Set(r, it, args[2], 0, now)
+		f.replica.Set(r, it, args[2], 0, now)
 	} else if it.Exists() {
-		f.copy.Delete(r, it)
+		f.replica.Delete(r, it)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestConcurrentFlood(t *testing.T) {
 		limit, writes = 16<<20, 20_000
 	}
 	for _, p := range evicting[:testenv.Raced(len(evicting), 3)] {
-		sink := &floodSink{copy: newKeyspace(Options{Hash: hash})}
+		sink := &replicaSink{replica: newKeyspace(Options{Hash: hash})}
 		f := &flood{ks: newKeyspace(Options{Hash: hash, Sink: sink}), limit: limit}
 		f.ks.SetEviction(p, 5)
 		f.run(writes, func(i int) int64 {
@@ -117,7 +117,7 @@ func TestConcurrentFlood(t *testing.T) {
 		if f.ks.Stats().Evicted == 0 {
 			t.Errorf("%v: nothing was evicted", p)
 		}
-		got, want := contents(sink.copy), contents(f.ks)
+		got, want := contents(sink.replica), contents(f.ks)
 		if len(got) != len(want) || len(want) != int(f.ks.Keys()) {
 			t.Fatalf("%v: the replica has %d keys, the primary %d", p, len(got), len(want))
 		}
@@ -171,7 +171,7 @@ func TestFairness(t *testing.T) {
 	per := map[modelKey]int{}
 	for range rounds {
 		for range perRound {
-			shed(ks, 1, now)
+			evictBytes(ks, 1, now)
 		}
 		for _, r := range refs {
 			if k := (modelKey{r.Slot, r.DB, string(r.Key)}); !exists(ks, r) {

@@ -10,34 +10,34 @@ import (
 )
 
 // replicaPair is two keyspaces that replicate each other. One is primary for the even slots, the other for the odd.
-type twins struct {
-	ks    [2]*Keyspace
-	limit int64
-	at    int64 // unix ms
-	alone int   // writes that found nothing to evict locally
+type replicaPair struct {
+	ks      [2]*Keyspace
+	limit   int64
+	at      int64 // unix ms
+	starved int   // writes that found nothing to evict locally
 }
 
-func twinOwned(i int) func(slot uint16) bool {
+func primarySlots(i int) func(slot uint16) bool {
 	return func(slot uint16) bool { return int(slot%2) == i }
 }
 
-func newTwins(p Policy, limit int64) *twins {
-	w := &twins{limit: limit, at: now}
-	sinks := [2]*floodSink{{}, {}}
+func newReplicaPair(p Policy, limit int64) *replicaPair {
+	w := &replicaPair{limit: limit, at: now}
+	sinks := [2]*replicaSink{{}, {}}
 	for i := range w.ks {
 		w.ks[i] = newKeyspace(Options{Hash: hash, Sink: sinks[i]})
 		w.ks[i].SetEviction(p, 5)
 	}
-	sinks[0].copy, sinks[1].copy = w.ks[1], w.ks[0]
+	sinks[0].replica, sinks[1].replica = w.ks[1], w.ks[0]
 	return w
 }
 
 // set evicts locally and then writes a key, as a node would.
-func (w *twins) set(slot uint16, key string) {
+func (w *replicaPair) set(slot uint16, key string) {
 	i := int(slot % 2)
 	ks := w.ks[i]
-	if ks.Evict(w.at, w.limit, long, twinOwned(i)) == EvictNothing {
-		w.alone++
+	if ks.Evict(w.at, w.limit, long, primarySlots(i)) == EvictNothing {
+		w.starved++
 	}
 	r, v := ks.Ref(slot, 0, []byte(key)), make([]byte, 200)
 	ks.LockSlot(slot)
@@ -47,20 +47,20 @@ func (w *twins) set(slot uint16, key string) {
 }
 
 // evictRemotely makes each keyspace ask the other to free its excess.
-func (w *twins) relieve() {
+func (w *replicaPair) evictRemotely() {
 	for i, ks := range w.ks {
 		if need := ks.MemoryUsed() - w.limit + w.limit/32; need > 0 {
-			r := RemoteEviction{Older: need, Rank: ks.NextVictimRank(w.at, twinOwned(i)), Now: w.at}
+			r := RemoteEviction{Older: need, Rank: ks.NextVictimRank(w.at, primarySlots(i)), Now: w.at}
 			r.Policy, _ = ks.Eviction()
-			w.ks[1-i].EvictForReplica(w.at, &r, long, twinOwned(1-i))
+			w.ks[1-i].EvictForReplica(w.at, &r, long, primarySlots(1-i))
 		}
 	}
 }
 
 // TestRemoteEviction checks that the pair evicts the coldest keys overall, although one is primary for all of them.
-func TestRelief(t *testing.T) {
+func TestRemoteEviction(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	w := newTwins(AllKeysLRU, 2<<20)
+	w := newReplicaPair(AllKeysLRU, 2<<20)
 	for i := range 10_000 {
 		w.set(2, fmt.Sprint("old", i))
 		w.at += 5
@@ -68,7 +68,7 @@ func TestRelief(t *testing.T) {
 	const keys = 12_000
 	for i := range keys {
 		if i%50 == 0 {
-			w.relieve()
+			w.evictRemotely()
 		}
 		w.set(spread(i), fmt.Sprint("k", i))
 		w.at += 5
@@ -81,8 +81,8 @@ func TestRelief(t *testing.T) {
 			lost++
 		}
 	}
-	if old > n/50 || lost > n/50 || w.alone > 0 {
-		t.Errorf("of %d keys %d are old, %d of the newest are gone; %d writes found nothing to evict", n, old, lost, w.alone)
+	if old > n/50 || lost > n/50 || w.starved > 0 {
+		t.Errorf("of %d keys %d are old, %d of the newest are gone; %d writes found nothing to evict", n, old, lost, w.starved)
 	}
 	if a, b := w.ks[0].MemoryUsed(), w.ks[1].MemoryUsed(); a > w.limit*102/100 || a < w.limit*9/10 || a-b > w.limit/50 || b-a > w.limit/50 {
 		t.Errorf("%d and %d bytes are used, limit %d", a, b, w.limit)
@@ -90,7 +90,7 @@ func TestRelief(t *testing.T) {
 }
 
 // TestRemoteEvictionBounds checks that keys hotter than the requester's, and keys of other slots, are not evicted.
-func TestReliefBounds(t *testing.T) {
+func TestRemoteEvictionBounds(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, p := range evicting {
 		ks := newKeyspace(Options{Hash: hash})
@@ -101,7 +101,7 @@ func TestReliefBounds(t *testing.T) {
 			ks.Touch(ks.Lookup(r, now, 0), now+1e6)
 			ks.UnlockSlot(r.Slot)
 		}
-		even := twinOwned(0)
+		even := primarySlots(0)
 		least := ks.NextVictimRank(now+1e6, even)
 		ask := func(r RemoteEviction) int64 {
 			r.Now, r.Policy = now+1e6, p
@@ -144,7 +144,7 @@ func TestReliefBounds(t *testing.T) {
 }
 
 // TestRemoteEvictionReportsExhaustion checks that More is false if nothing is evictable, even with a tiny budget.
-func TestReliefKnowsItsEnd(t *testing.T) {
+func TestRemoteEvictionReportsExhaustion(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	ks.SetEviction(AllKeysLRU, 1000)
@@ -159,9 +159,9 @@ func TestReliefKnowsItsEnd(t *testing.T) {
 
 // TestVolatileScansAreIndependent checks that one requester's failed scan for rare volatile keys affects neither local
 // writes nor other requesters, and that a new evictable key is found before a write is refused.
-func TestSearchesAreApart(t *testing.T) {
+func TestVolatileScansAreIndependent(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	ks := newKeyspace(Options{Hash: hash, Sink: keeper(twinOwned(0))})
+	ks := newKeyspace(Options{Hash: hash, Sink: dropGuardFunc(primarySlots(0))})
 	defer ks.Close()
 	ks.SetEviction(VolatileLRU, 5)
 	for i := range 30_000 {
@@ -174,7 +174,7 @@ func TestSearchesAreApart(t *testing.T) {
 		r := RemoteEviction{Even: 1, Rank: math.MaxInt64, Now: now, Policy: VolatileLRU, Requester: requester}
 		return ks.EvictForReplica(now, &r, 1, func(slot uint16) bool { return int(slot%4) == rest })
 	}
-	misses := func() {
+	scanEmptySlots := func() {
 		t.Helper()
 		for calls, got := 0, (RemoteEvictionResult{More: true}); got.More; calls++ {
 			if got = search("a", 0); got.Freed != 0 || calls > 1000 {
@@ -184,20 +184,20 @@ func TestSearchesAreApart(t *testing.T) {
 	}
 	for round := range 3 {
 		r := put(ks, 8002, 0, "may go", now+1e6)
-		misses()
+		scanEmptySlots()
 		for calls := 0; exists(ks, r); calls++ {
-			if got := ks.Evict(now, 1, 1, twinOwned(0)); got != EvictMore || calls > 1000 {
+			if got := ks.Evict(now, 1, 1, primarySlots(0)); got != EvictMore || calls > 1000 {
 				t.Fatalf("round %d: a key may go: result %v after %d calls", round, got, calls)
 			}
 		}
 		r = put(ks, 8002, 0, "may go", now+1e6)
-		misses()
+		scanEmptySlots()
 		for calls := 0; exists(ks, r); calls++ {
 			if got := search("b", 2); got == (RemoteEvictionResult{}) || calls > 1000 {
 				t.Fatalf("round %d: another requester is told that there is nothing, after %d calls", round, calls)
 			}
 		}
-		for calls := 0; ks.Evict(now, 1, 1, twinOwned(0)) != EvictNothing; calls++ {
+		for calls := 0; ks.Evict(now, 1, 1, primarySlots(0)) != EvictNothing; calls++ {
 			if calls > 1000 {
 				t.Fatalf("round %d: nothing is evictable, but the scan never ends", round)
 			}
@@ -208,7 +208,7 @@ func TestSearchesAreApart(t *testing.T) {
 }
 
 // dropGuardFunc adapts a function to Sink and DropGuard.
-type keeper func(slot uint16) bool
+type dropGuardFunc func(slot uint16) bool
 
-func (k keeper) Effect(uint16, int, [][]byte) {}
-func (k keeper) MayDrop(slot uint16) bool     { return k(slot) }
+func (k dropGuardFunc) Effect(uint16, int, [][]byte) {}
+func (k dropGuardFunc) MayDrop(slot uint16) bool     { return k(slot) }

@@ -36,7 +36,9 @@ func exists(ks *Keyspace, r Ref) bool {
 func spread(i int) uint16 { return uint16(i * 7919 % Slots) }
 
 // evictBytes evicts until usage has dropped by n bytes.
-func shed(ks *Keyspace, n, at int64) EvictResult { return ks.Evict(at, ks.MemoryUsed()-n, long, nil) }
+func evictBytes(ks *Keyspace, n, at int64) EvictResult {
+	return ks.Evict(at, ks.MemoryUsed()-n, long, nil)
+}
 
 func TestPolicyNames(t *testing.T) {
 	for p := NoEviction; p <= VolatileTTL; p++ {
@@ -199,8 +201,8 @@ func TestEvictOrder(t *testing.T) {
 		ks.SetEviction(p, 10)
 		ks.SetLFU(0, 0) // an exact counter, up to 255
 		refs := make([]Ref, n)
-		for i, place := range rng.Perm(n) {
-			refs[i] = put(ks, spread(place), 0, fmt.Sprint("k", place), now+1e9+int64(i))
+		for i, id := range rng.Perm(n) {
+			refs[i] = put(ks, spread(id), 0, fmt.Sprint("k", id), now+1e9+int64(i))
 			ks.LockSlot(refs[i].Slot)
 			it := ks.Lookup(refs[i], now, 0)
 			if p.LFU() {
@@ -247,11 +249,11 @@ func TestUsedSinceSampled(t *testing.T) {
 	for i, r := range refs {
 		touch(r, now+int64(i)*1000)
 	}
-	shed(ks, 1, now+200_000)
+	evictBytes(ks, 1, now+200_000)
 	for _, i := range []int{1, 2, 3, 4} {
 		touch(refs[i], now+100_000)
 	}
-	shed(ks, 1, now+200_000)
+	evictBytes(ks, 1, now+200_000)
 	for i, r := range refs {
 		if want := i != 0 && i != 5; exists(ks, r) != want {
 			t.Errorf("key %d: there %v, want %v", i, !want, want)
@@ -268,7 +270,7 @@ func TestExpiredGoFirst(t *testing.T) {
 			put(ks, 5, 0, fmt.Sprint("k", i), now+1e6)
 		}
 		dead := put(ks, 5, 0, "dead", now-1)
-		if shed(ks, 1, now); exists(ks, dead) || ks.Stats().Expired != 1 || ks.Stats().Evicted != 0 {
+		if evictBytes(ks, 1, now); exists(ks, dead) || ks.Stats().Expired != 1 || ks.Stats().Evicted != 0 {
 			t.Errorf("%v: %+v", p, ks.Stats())
 		}
 	}
@@ -316,7 +318,7 @@ func TestRareVolatile(t *testing.T) {
 }
 
 // TestVolatileReplicaKeysCauseBackoff checks that volatile replica keys do not trigger a scan on every call.
-func TestVolatileOfOthers(t *testing.T) {
+func TestVolatileReplicaKeysCauseBackoff(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	ks := newKeyspace(Options{Hash: hash})
 	ks.SetEviction(VolatileLRU, 5)

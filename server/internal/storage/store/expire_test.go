@@ -120,7 +120,7 @@ func TestExpireSliceBudget(t *testing.T) {
 }
 
 // TestPassSurvivesChangeInOtherDB checks that a pass resumes after another database loses its last volatile key.
-func TestExpireGoesOnBesideOthers(t *testing.T) {
+func TestPassSurvivesChangeInOtherDB(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	for i := range 100 * expireStep {

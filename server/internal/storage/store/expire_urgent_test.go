@@ -68,7 +68,7 @@ func TestExpiredBeforeOthers(t *testing.T) {
 }
 
 // TestUrgentExpiryIsBounded checks that each call scans few keys, and that no write is refused before the scan ends.
-func TestHuntIsBounded(t *testing.T) {
+func TestUrgentExpiryIsBounded(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	const n = 20_000
@@ -93,7 +93,7 @@ func TestHuntIsBounded(t *testing.T) {
 }
 
 // TestNewExpiryEndsBackoff checks that a key that gains an expiry is evictable at once after a failed search.
-func TestExpireEndsRest(t *testing.T) {
+func TestNewExpiryEndsBackoff(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash})
 	defer ks.Close()
 	ks.SetEviction(VolatileLRU, 5)

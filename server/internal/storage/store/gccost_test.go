@@ -109,8 +109,8 @@ func measureGC(t *testing.T, window time.Duration, load func() (stop func())) gc
 	c.cycle = time.Duration((last.gc - before.gc) / (last.cycles - before.cycles) * float64(time.Second))
 	perSecond := (after.allocs - before.allocs) / wall.Seconds()
 	c.interval = forcedEvery
-	if room := after.goal - after.live; perSecond > 0 {
-		c.interval = time.Duration(min(room/perSecond, forcedEvery.Seconds()) * float64(time.Second))
+	if headroom := after.goal - after.live; perSecond > 0 {
+		c.interval = time.Duration(min(headroom/perSecond, forcedEvery.Seconds()) * float64(time.Second))
 	}
 	if natural := after.cycles - before.cycles; natural > 0 {
 		c.interval = min(c.interval, time.Duration(float64(wall)/natural))

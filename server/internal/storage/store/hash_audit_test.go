@@ -4,7 +4,7 @@ import "fmt"
 
 // auditPool checks the dictionary, the field heap, and the hash's position in the shard's expiry heap.
 func (t *hashTable) auditPool() (inPool int, err error) {
-	a := tableAudit{ks: t.ks, sh: t.sh, t: &t.t, seen: map[string]bool{}, grave: t.releasing}
+	a := tableAudit{ks: t.ks, sh: t.sh, t: &t.t, seen: map[string]bool{}, releasing: t.releasing}
 	if err := a.run(); err != nil {
 		return 0, err
 	}
@@ -31,11 +31,11 @@ func (t *hashTable) auditPool() (inPool int, err error) {
 			return 0, fmt.Errorf("%q expires at %d, after the latest %d", e.key(), f.when(), t.latest)
 		}
 	}
-	return a.inPool, t.auditPlace()
+	return a.inPool, t.auditSchedule()
 }
 
 // auditSchedule checks that the hash is in the shard's expiry heap if and only if it has field expiries.
-func (t *hashTable) auditPlace() error {
+func (t *hashTable) auditSchedule() error {
 	x := &t.sh.mu.dueHashes
 	if t.due.n == 0 {
 		if t.heapPos != 0 {

@@ -84,7 +84,7 @@ func (m *hashModel) open(k modelKey) (Ref, Hash) {
 
 func (f modelField) alive(now int64) bool { return f.at == 0 || f.at >= now }
 
-func (m *hashModel) forget(k modelKey) map[string]modelField {
+func (m *hashModel) dropExpired(k modelKey) map[string]modelField {
 	fields := m.want[k]
 	if fields == nil {
 		fields = map[string]modelField{}
@@ -101,7 +101,7 @@ func (m *hashModel) forget(k modelKey) map[string]modelField {
 func (m *hashModel) step() {
 	m.now += m.rnd.Int64N(3)
 	k := m.key()
-	fields := m.forget(k)
+	fields := m.dropExpired(k)
 	r, h := m.open(k)
 	name := m.field()
 	_, there := fields[name]
@@ -142,7 +142,7 @@ func (m *hashModel) step() {
 			fields[name] = f
 		}
 	case op < 97:
-		m.look(&h, name, fields)
+		m.compare(&h, name, fields)
 	case op < 98:
 		if h.Exists() {
 			m.ks.Delete(r, h.Item())
@@ -156,7 +156,7 @@ func (m *hashModel) step() {
 func (m *hashModel) soon() int64 { return m.now + m.rnd.Int64N(1+int64(1)<<m.rnd.IntN(14)) }
 
 // compare checks one field, and occasionally all of them.
-func (m *hashModel) look(h *Hash, name string, fields map[string]modelField) {
+func (m *hashModel) compare(h *Hash, name string, fields map[string]modelField) {
 	f, there := fields[name]
 	val, ok := h.Get([]byte(name))
 	at, ok2 := h.Expiry([]byte(name))
@@ -205,7 +205,7 @@ func (m *hashModel) rename(k modelKey, r Ref, h *Hash) {
 }
 
 // background runs a random background operation, such as expiry, compaction, a flush or a swap.
-func (m *hashModel) beside() {
+func (m *hashModel) background() {
 	switch m.rnd.IntN(8) {
 	case 0:
 		m.now += m.rnd.Int64N(2000)
@@ -275,7 +275,7 @@ func TestHashModel(t *testing.T) {
 			m.step()
 			m.ks.Unlock(3)
 			if m.rnd.IntN(20) == 0 {
-				m.beside()
+				m.background()
 			}
 			if i%500 == 0 {
 				if err := m.ks.audit(); err != nil {
@@ -294,7 +294,7 @@ func (m *hashModel) end() {
 		_, more = m.ks.ExpireSlice(m.now, time.Hour, nil)
 	}
 	for k := range m.want {
-		fields := m.forget(k)
+		fields := m.dropExpired(k)
 		_, h := m.open(k)
 		if h.Stored() != len(fields) || h.Exists() != (len(fields) > 0) {
 			m.fail("%d fields are left, should be %d", h.Stored(), len(fields))

@@ -81,7 +81,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 			return ErrImage
 		}
 		hash := ks.hash(im.key)
-		if sh.mu.awaited.keys > 0 {
+		if sh.mu.sizeHint.keys > 0 {
 			bytes += ks.applySizeHint(sh, Ref{Slot: slot, DB: db, Hash: hash})
 		}
 		if old := t.find(pool, hash, im.key); old != 0 {

@@ -124,7 +124,7 @@ func TestListAdd(t *testing.T) {
 }
 
 // TestListMergesSmallChunks checks that a list stays compact after 99% of its elements are removed throughout.
-func TestListCrumbs(t *testing.T) {
+func TestListMergesSmallChunks(t *testing.T) {
 	for _, back := range []int{1, -1} {
 		ks, r := listOf(t, 0, 0, -2)
 		l := ks.List(r, ks.Lookup(r, now, 0), now)

@@ -113,13 +113,13 @@ func (m *mixed) step() {
 	case m.rnd.IntN(25) == 0:
 		m.ks.Delete(r, it)
 		delete(m.want, k)
-		m.note("delete", k, v)
+		m.trace("delete", k, v)
 		return
 	case m.rnd.IntN(25) == 0:
 		m.rename(k, r, it)
 		return
 	}
-	m.note("change", k, v)
+	m.trace("change", k, v)
 	it = m.change(r, it, v)
 	if m.rnd.IntN(5) == 0 {
 		v.at = int64(m.rnd.IntN(2)) * (now + mixedLater + m.rnd.Int64N(1000))
@@ -130,7 +130,7 @@ func (m *mixed) step() {
 	}
 }
 
-func (m *mixed) note(what string, k modelKey, v *mixedValue) {
+func (m *mixed) trace(what string, k modelKey, v *mixedValue) {
 	m.last = fmt.Sprintf("%s %v %.10s in %d/%d, %.200s", what, v.typ, k.key, k.slot, k.db, m.last)
 }
 
@@ -140,7 +140,7 @@ func (m *mixed) rename(from modelKey, r Ref, it Item) {
 		return
 	}
 	v := m.want[from]
-	m.note("rename", from, v)
+	m.trace("rename", from, v)
 	rt, old := m.find(to)
 	switch {
 	case it.Object() != nil:
@@ -354,7 +354,7 @@ func (m *mixed) check(k modelKey, it Item, v *mixedValue) {
 }
 
 // background runs a little maintenance, and occasionally flushes or swaps a slot.
-func (m *mixed) beside() {
+func (m *mixed) background() {
 	switch m.rnd.IntN(24) {
 	case 0, 1, 2, 3, 4, 5, 6, 7:
 		for range m.rnd.IntN(6) {
@@ -396,7 +396,7 @@ func TestMixedTypes(t *testing.T) {
 	for range testenv.Often(48, 12) {
 		for range mixedSteps {
 			m.step()
-			m.beside()
+			m.background()
 		}
 		for k, v := range m.want {
 			_, it := m.find(k)

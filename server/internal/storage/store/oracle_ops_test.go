@@ -9,40 +9,40 @@ import (
 
 // operation is one of the oracle's operations, with its relative frequency in each phase.
 type operation struct {
-	weight [moods]int
-	run    func(*place)
+	weight [numPhases]int
+	run    func(*modelTable)
 }
 
 func (o *oracle) operations() []operation {
 	return []operation{
-		{[moods]int{40, 30, 10}, o.set},
-		{[moods]int{10, 8, 2}, o.setAs},
-		{[moods]int{10, 8, 2}, o.setInt},
-		{[moods]int{6, 5, 2}, o.setPacked},
-		{[moods]int{4, 3, 1}, o.setObject},
-		{[moods]int{3, 3, 1}, o.copyValue},
-		{[moods]int{3, 3, 1}, o.setPart},
-		{[moods]int{3, 3, 1}, o.load},
-		{[moods]int{6, 6, 6}, o.objectGrew},
-		{[moods]int{10, 10, 10}, o.resize},
-		{[moods]int{15, 20, 20}, o.setExpire},
-		{[moods]int{10, 30, 80}, o.delete},
-		{[moods]int{30, 40, 30}, o.look},
-		{[moods]int{2, 2, 2}, o.setAccess},
-		{[moods]int{5, 5, 5}, o.random},
-		{[moods]int{6, 6, 6}, o.walkOn},
-		{[moods]int{2, 2, 2}, o.walkOnce},
-		{[moods]int{12, 0, 0}, o.grow},
-		{[moods]int{0, 0, 6}, o.shrink},
-		{[moods]int{3, 3, 3}, o.passTime},
-		{[moods]int{4, 6, 6}, func(*place) { o.expire(0) }},
-		{[moods]int{10, 10, 20}, func(*place) { o.ks.MaintainSlice(0) }},
-		{[moods]int{1, 1, 1}, o.seldom},
+		{[numPhases]int{40, 30, 10}, o.set},
+		{[numPhases]int{10, 8, 2}, o.setAs},
+		{[numPhases]int{10, 8, 2}, o.setInt},
+		{[numPhases]int{6, 5, 2}, o.setPacked},
+		{[numPhases]int{4, 3, 1}, o.setObject},
+		{[numPhases]int{3, 3, 1}, o.copyValue},
+		{[numPhases]int{3, 3, 1}, o.setPart},
+		{[numPhases]int{3, 3, 1}, o.load},
+		{[numPhases]int{6, 6, 6}, o.objectGrew},
+		{[numPhases]int{10, 10, 10}, o.resize},
+		{[numPhases]int{15, 20, 20}, o.setExpire},
+		{[numPhases]int{10, 30, 80}, o.delete},
+		{[numPhases]int{30, 40, 30}, o.look},
+		{[numPhases]int{2, 2, 2}, o.setAccess},
+		{[numPhases]int{5, 5, 5}, o.random},
+		{[numPhases]int{6, 6, 6}, o.walkOn},
+		{[numPhases]int{2, 2, 2}, o.walkOnce},
+		{[numPhases]int{12, 0, 0}, o.grow},
+		{[numPhases]int{0, 0, 6}, o.shrink},
+		{[numPhases]int{3, 3, 3}, o.passTime},
+		{[numPhases]int{4, 6, 6}, func(*modelTable) { o.expire(0) }},
+		{[numPhases]int{10, 10, 20}, func(*modelTable) { o.ks.MaintainSlice(0) }},
+		{[numPhases]int{1, 1, 1}, o.rareOp},
 	}
 }
 
 // rareOp runs one of the destructive operations, which would keep the tables empty if they ran often.
-func (o *oracle) seldom(p *place) {
+func (o *oracle) rareOp(p *modelTable) {
 	switch o.rnd.IntN(24) {
 	case 0, 1:
 		o.swap(p)
@@ -61,10 +61,10 @@ func (o *oracle) seldom(p *place) {
 	}
 }
 
-func (o *oracle) ref(p *place, id int32) Ref { return o.ks.Ref(p.slot, p.db, []byte(o.names[id])) }
+func (o *oracle) ref(p *modelTable, id int32) Ref { return o.ks.Ref(p.slot, p.db, []byte(o.names[id])) }
 
 // pick returns a random key, usually an existing one.
-func (o *oracle) pick(p *place) int32 {
+func (o *oracle) pick(p *modelTable) int32 {
 	if len(p.live) > 0 && o.rnd.IntN(8) != 0 {
 		return p.live[o.rnd.IntN(len(p.live))]
 	}
@@ -72,12 +72,12 @@ func (o *oracle) pick(p *place) int32 {
 }
 
 // lookup finds and checks a key, in a random mode that is valid before a write.
-func (o *oracle) lookup(p *place, id int32) (Ref, Item, bool) {
+func (o *oracle) lookup(p *modelTable, id int32) (Ref, Item, bool) {
 	modes := [...]Mode{0, Touch, Count, Touch | Count, Expired, Expired | Touch}
 	return o.lookupAs(p, id, modes[o.rnd.IntN(len(modes))])
 }
 
-func (o *oracle) lookupAs(p *place, id int32, mode Mode) (Ref, Item, bool) {
+func (o *oracle) lookupAs(p *modelTable, id int32, mode Mode) (Ref, Item, bool) {
 	there := p.has(id)
 	if there && mode&Expired == 0 && p.at(id).at != 0 && p.at(id).at < o.now {
 		there = false
@@ -107,14 +107,14 @@ func (o *oracle) lookupAs(p *place, id int32, mode Mode) (Ref, Item, bool) {
 }
 
 // put records a write in the model, and checks the item that it returned.
-func (o *oracle) put(p *place, id int32, it Item, v truth) {
+func (o *oracle) put(p *modelTable, id int32, it Item, v modelValue) {
 	v.used = o.now / 1000
 	p.put(id, v, o.ops)
 	o.compare(p, it, id)
 }
 
 // stringOf returns the model value of a string that was set with encoding enc.
-func stringOf(val []byte, enc Encoding, at int64) truth {
+func stringOf(val []byte, enc Encoding, at int64) modelValue {
 	_, isInt := ParseInt(val)
 	switch {
 	case enc == EncInt && isInt:
@@ -123,12 +123,12 @@ func stringOf(val []byte, enc Encoding, at int64) truth {
 	case enc != EncRaw:
 		enc = EncEmbstr
 	}
-	return truth{val: val, enc: enc, at: at}
+	return modelValue{val: val, enc: enc, at: at}
 }
 
-func (o *oracle) set(p *place) { o.setKey(p, int32(o.rnd.IntN(p.keys))) }
+func (o *oracle) set(p *modelTable) { o.setKey(p, int32(o.rnd.IntN(p.keys))) }
 
-func (o *oracle) setKey(p *place, id int32) {
+func (o *oracle) setKey(p *modelTable, id int32) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	r, it, _ := o.lookup(p, id)
@@ -137,7 +137,7 @@ func (o *oracle) setKey(p *place, id int32) {
 	o.put(p, id, it, stringOf(val, EncodingOf(val), at))
 }
 
-func (o *oracle) setAs(p *place) {
+func (o *oracle) setAs(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -147,7 +147,7 @@ func (o *oracle) setAs(p *place) {
 	o.put(p, id, it, stringOf(val, enc, at))
 }
 
-func (o *oracle) setInt(p *place) {
+func (o *oracle) setInt(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -157,30 +157,30 @@ func (o *oracle) setInt(p *place) {
 	o.put(p, id, it, stringOf(strconv.AppendInt(nil, n, 10), EncInt, at))
 }
 
-func (o *oracle) setPacked(p *place) {
+func (o *oracle) setPacked(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
 	r, it, _ := o.lookup(p, id)
-	v := truth{val: o.bytes(), typ: TypeList + Type(o.rnd.IntN(4)), enc: EncListpack, at: o.expiryTime()}
+	v := modelValue{val: o.bytes(), typ: TypeList + Type(o.rnd.IntN(4)), enc: EncListpack, at: o.expiryTime()}
 	if v.typ == TypeSet && o.rnd.IntN(2) == 0 {
 		v.enc = EncIntset
 	}
 	o.put(p, id, o.ks.SetPacked(r, it, v.typ, v.enc, v.val, v.at, o.now), v)
 }
 
-func (o *oracle) setObject(p *place) {
+func (o *oracle) setObject(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
 	r, it, _ := o.lookup(p, id)
 	obj := o.object()
-	v := truth{obj: obj, typ: obj.typ, enc: obj.enc, at: o.expiryTime()}
+	v := modelValue{obj: obj, typ: obj.typ, enc: obj.enc, at: o.expiryTime()}
 	o.put(p, id, o.ks.SetObject(r, it, obj, v.at, o.now), v)
 }
 
 // copyValue sets a key to a slice that aliases another key's value.
-func (o *oracle) copyValue(p *place) {
+func (o *oracle) copyValue(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	from, id := o.pick(p), o.pick(p)
@@ -194,16 +194,16 @@ func (o *oracle) copyValue(p *place) {
 }
 
 // load copies some keys to a random table, as images.
-func (o *oracle) load(p *place) {
-	q := o.places[o.rnd.IntN(len(o.places))]
+func (o *oracle) load(p *modelTable) {
+	q := o.tables[o.rnd.IntN(len(o.tables))]
 	var images []byte
-	var taken []int32
-	var values []truth
+	var ids []int32
+	var values []modelValue
 	o.ks.LockSlot(p.slot)
 	for range o.rnd.IntN(20) {
 		id := o.pick(p)
 		_, it, ok := o.lookupAs(p, id, Expired)
-		if !ok || int(id) >= q.keys || slices.Contains(taken, id) {
+		if !ok || int(id) >= q.keys || slices.Contains(ids, id) {
 			continue
 		}
 		image := it.Image()
@@ -212,23 +212,23 @@ func (o *oracle) load(p *place) {
 		}
 		if image != nil {
 			images = append(images, image...)
-			taken, values = append(taken, id), append(values, *p.at(id))
+			ids, values = append(ids, id), append(values, *p.at(id))
 		}
 	}
 	o.ks.UnlockSlot(p.slot)
 	o.ks.LockSlot(q.slot)
 	defer o.ks.UnlockSlot(q.slot)
 	if err := o.ks.Load(q.slot, q.db, images, false, o.now, func([]byte) bool { return true }); err != nil {
-		o.fail("loading %d keys: %v", len(taken), err)
+		o.fail("loading %d keys: %v", len(ids), err)
 	}
-	for i, id := range taken {
+	for i, id := range ids {
 		q.put(id, values[i], o.ops)
 		o.lookupAs(q, id, Expired)
 	}
 }
 
 // setPart gives a key a part of its own value.
-func (o *oracle) setPart(p *place) {
+func (o *oracle) setPart(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -243,7 +243,7 @@ func (o *oracle) setPart(p *place) {
 	o.put(p, id, it, stringOf(val, EncodingOf(val), at))
 }
 
-func (o *oracle) objectGrew(p *place) {
+func (o *oracle) objectGrew(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	r, it, ok := o.lookup(p, o.pick(p))
@@ -256,7 +256,7 @@ func (o *oracle) objectGrew(p *place) {
 	o.ks.ObjectGrew(r, delta*fakeMember)
 }
 
-func (o *oracle) resize(p *place) {
+func (o *oracle) resize(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -279,10 +279,10 @@ func (o *oracle) resize(p *place) {
 		val[i] = byte(i)
 		want[i] = byte(i)
 	}
-	o.put(p, id, it, truth{val: want, enc: EncRaw, at: it.ExpireAt()})
+	o.put(p, id, it, modelValue{val: want, enc: EncRaw, at: it.ExpireAt()})
 }
 
-func (o *oracle) setExpire(p *place) {
+func (o *oracle) setExpire(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -297,7 +297,7 @@ func (o *oracle) setExpire(p *place) {
 	o.compare(p, it, id)
 }
 
-func (o *oracle) delete(p *place) {
+func (o *oracle) delete(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -311,13 +311,13 @@ func (o *oracle) delete(p *place) {
 }
 
 // look reads a random key in a random mode.
-func (o *oracle) look(p *place) {
+func (o *oracle) look(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	o.lookupAs(p, o.pick(p), Mode(o.rnd.IntN(1<<4)))
 }
 
-func (o *oracle) setAccess(p *place) {
+func (o *oracle) setAccess(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	id := o.pick(p)
@@ -328,21 +328,21 @@ func (o *oracle) setAccess(p *place) {
 	}
 }
 
-func (o *oracle) grow(p *place) {
+func (o *oracle) grow(p *modelTable) {
 	for range min(p.keys, 200) {
 		o.set(p)
 		o.ops++
 	}
 }
 
-func (o *oracle) shrink(p *place) {
+func (o *oracle) shrink(p *modelTable) {
 	for range min(len(p.live), 200) {
 		o.delete(p)
 		o.ops++
 	}
 }
 
-func (o *oracle) random(p *place) {
+func (o *oracle) random(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	it := o.ks.Random(p.slot, p.db, o.now)
@@ -360,7 +360,7 @@ func (o *oracle) random(p *place) {
 	}
 }
 
-func (o *oracle) passTime(*place) {
+func (o *oracle) passTime(*modelTable) {
 	most := 30
 	switch o.rnd.IntN(200) {
 	case 0:
@@ -375,7 +375,7 @@ func (o *oracle) passTime(*place) {
 func (o *oracle) expire(budget time.Duration) bool {
 	var owned func(uint16) bool
 	if budget == 0 && o.rnd.IntN(10) == 0 {
-		not := o.places[o.rnd.IntN(len(o.places))].slot
+		not := o.tables[o.rnd.IntN(len(o.tables))].slot
 		owned = func(slot uint16) bool { return slot != not }
 	}
 	n, more := o.ks.ExpireSlice(o.now, budget, owned)
@@ -397,12 +397,12 @@ func (o *oracle) evict() {
 	o.policy = NoEviction
 }
 
-func (o *oracle) flush(p *place) {
+func (o *oracle) flush(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	var n, want int
 	one := o.rnd.IntN(2) == 0
-	for _, q := range o.places {
+	for _, q := range o.tables {
 		if q == p || q.slot == p.slot && !one {
 			want += len(q.live)
 			q.content = &content{}
@@ -418,11 +418,11 @@ func (o *oracle) flush(p *place) {
 	}
 }
 
-func (o *oracle) swap(p *place) {
+func (o *oracle) swap(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
-	q := o.places[o.rnd.IntN(len(o.places))]
-	q = o.place(p.slot, q.db)
+	q := o.tables[o.rnd.IntN(len(o.tables))]
+	q = o.table(p.slot, q.db)
 	o.ks.SwapSlot(p.slot, p.db, q.db)
 	p.content, q.content = q.content, p.content
 	p.keys, q.keys = q.keys, p.keys

@@ -22,11 +22,11 @@ type oracle struct {
 	text  []byte
 	now   int64
 
-	places  []*place
-	focus   *place // where most operations of an epoch go
-	keys    int    // maximum distinct keys
-	ops     int    // operations so far
-	objects int    // unreleased Objects
+	tables  []*modelTable
+	focus   *modelTable // where most operations of an epoch go
+	keys    int         // maximum distinct keys
+	ops     int         // operations so far
+	objects int         // unreleased Objects
 
 	hits, misses, expired, evicted uint64 // as Stats should count them
 
@@ -36,42 +36,42 @@ type oracle struct {
 }
 
 // modelTable is the model of one slot in one database.
-type place struct {
+type modelTable struct {
 	slot uint16
 	db   int
 	*content
-	keys int // distinct keys currently in use
-	mood mood
+	keys  int // distinct keys currently in use
+	phase phase
 }
 
 // content holds the keys of a modelTable. SwapSlot exchanges it.
 type content struct {
-	vals     []truth // by number of key; grows
-	live     []int32 // the keys that are there, in any order
-	volatile int     // live keys with an expiry
+	vals     []modelValue // by number of key; grows
+	live     []int32      // the keys that are there, in any order
+	volatile int          // live keys with an expiry
 	walks    []*walk
 }
 
 // modelValue is the expected state of a key.
-type truth struct {
-	val  []byte // of a string or a packed collection
-	obj  *fakeObject
-	typ  Type
-	enc  Encoding
-	at   int64
-	used int64 // second of the last access
-	pos  int32 // 1-based index in live; 0 = the key does not exist
-	born int   // operation number
-	calm int   // operation number
+type modelValue struct {
+	val         []byte // of a string or a packed collection
+	obj         *fakeObject
+	typ         Type
+	enc         Encoding
+	at          int64
+	used        int64 // second of the last access
+	pos         int32 // 1-based index in live; 0 = the key does not exist
+	createdAt   int   // operation number
+	expirySetAt int   // operation number
 }
 
-type mood int
+type phase int
 
 const (
-	growing mood = iota
+	growing phase = iota
 	steady
 	shrinking
-	moods
+	numPhases
 )
 
 func newOracle(t *testing.T, seed uint64, keys int, hash func([]byte) uint64) *oracle {
@@ -84,7 +84,7 @@ func newOracle(t *testing.T, seed uint64, keys int, hash func([]byte) uint64) *o
 	o.ks = newKeyspace(Options{Hash: hash, Sink: sinkFunc(o.effect), Poison: true})
 	for _, slot := range []uint16{0, 64, 16320, 1, 16383} { // three share a shard
 		for _, db := range []int{0, 1, 15} {
-			o.places = append(o.places, &place{slot: slot, db: db, content: &content{}, keys: 100, mood: steady})
+			o.tables = append(o.tables, &modelTable{slot: slot, db: db, content: &content{}, keys: 100, phase: steady})
 		}
 	}
 	o.newEpoch()
@@ -93,7 +93,7 @@ func newOracle(t *testing.T, seed uint64, keys int, hash func([]byte) uint64) *o
 
 // effect is the keyspace's sink. It accepts only the DEL of an expired or evicted key, and applies it to the model.
 func (o *oracle) effect(slot uint16, db int, args [][]byte) {
-	p := o.place(slot, db)
+	p := o.table(slot, db)
 	id, ok := o.ids[string(args[len(args)-1])]
 	if len(args) != 2 || string(args[0]) != "DEL" || !ok || !p.has(id) {
 		o.fail("the effect %.100q on a key that is not there", args)
@@ -120,8 +120,8 @@ func (o *oracle) fail(format string, args ...any) {
 	o.t.Fatalf("operation %d: %s", o.ops, fmt.Sprintf(format, args...))
 }
 
-func (o *oracle) place(slot uint16, db int) *place {
-	for _, p := range o.places {
+func (o *oracle) table(slot uint16, db int) *modelTable {
+	for _, p := range o.tables {
 		if p.slot == slot && p.db == db {
 			return p
 		}
@@ -130,9 +130,9 @@ func (o *oracle) place(slot uint16, db int) *place {
 	return nil
 }
 
-func (c *content) at(id int32) *truth {
+func (c *content) at(id int32) *modelValue {
 	if int(id) >= len(c.vals) {
-		c.vals = append(c.vals, make([]truth, int(id)+1-len(c.vals))...)
+		c.vals = append(c.vals, make([]modelValue, int(id)+1-len(c.vals))...)
 	}
 	return &c.vals[id]
 }
@@ -140,15 +140,15 @@ func (c *content) at(id int32) *truth {
 func (c *content) has(id int32) bool { return int(id) < len(c.vals) && c.vals[id].pos != 0 }
 
 // put records a key's new value and expiry.
-func (c *content) put(id int32, v truth, op int) {
+func (c *content) put(id int32, v modelValue, op int) {
 	was := c.at(id)
-	v.pos, v.born, v.calm = was.pos, was.born, was.calm
+	v.pos, v.createdAt, v.expirySetAt = was.pos, was.createdAt, was.expirySetAt
 	if v.pos == 0 {
 		c.live = append(c.live, id)
-		v.pos, v.born = int32(len(c.live)), op
+		v.pos, v.createdAt = int32(len(c.live)), op
 	}
 	if was.pos == 0 || was.at != v.at {
-		v.calm = op
+		v.expirySetAt = op
 	}
 	if was.pos != 0 && was.at != 0 {
 		c.volatile--
@@ -168,19 +168,19 @@ func (c *content) remove(id int32) {
 	c.live[v.pos-1] = last
 	c.vals[last].pos = v.pos
 	c.live = c.live[:len(c.live)-1]
-	*v = truth{}
+	*v = modelValue{}
 }
 
 // newEpoch picks a new focus table, and a new phase for every table.
 func (o *oracle) newEpoch() {
-	for _, p := range o.places {
+	for _, p := range o.tables {
 		p.keys = min([...]int{3, 30, 300, 3000}[o.rnd.IntN(4)], o.keys)
-		p.mood = mood(o.rnd.IntN(int(moods)))
+		p.phase = phase(o.rnd.IntN(int(numPhases)))
 	}
-	o.focus = o.places[o.rnd.IntN(len(o.places))]
+	o.focus = o.tables[o.rnd.IntN(len(o.tables))]
 	if o.rnd.IntN(3) == 0 {
 		o.focus.keys = o.keys
-		o.focus.mood = growing
+		o.focus.phase = growing
 	}
 }
 
@@ -188,7 +188,7 @@ const (
 	epoch      = 20_000 // mean turns per epoch
 	countEach  = 500    // turns between two comparisons of counts
 	auditEach  = 60_000 // operations between two audits, and comparisons of all keys
-	swapsMoods = 60     // mean turns per phase, for every 100 keys of a table
+	phaseTurns = 60     // mean turns per phase, for every 100 keys of a table
 )
 
 // run executes n operations.
@@ -199,7 +199,7 @@ func (o *oracle) run(n int) {
 		}
 	}()
 	debug.SetPanicOnFault(true) // so that a segfault also reports the seed
-	choices := make([][]func(*place), moods)
+	choices := make([][]func(*modelTable), numPhases)
 	for m := range choices {
 		for _, op := range o.operations() {
 			for range op.weight[m] {
@@ -214,12 +214,12 @@ func (o *oracle) run(n int) {
 		}
 		p := o.focus
 		if o.rnd.IntN(4) == 0 {
-			p = o.places[o.rnd.IntN(len(o.places))]
+			p = o.tables[o.rnd.IntN(len(o.tables))]
 		}
-		if o.rnd.IntN(swapsMoods*(1+p.keys/100)) == 0 {
-			p.mood = mood(o.rnd.IntN(int(moods)))
+		if o.rnd.IntN(phaseTurns*(1+p.keys/100)) == 0 {
+			p.phase = phase(o.rnd.IntN(int(numPhases)))
 		}
-		run := choices[p.mood]
+		run := choices[p.phase]
 		run[o.rnd.IntN(len(run))](p)
 		o.ops++
 		if o.due != 0 {
@@ -242,7 +242,7 @@ func (o *oracle) compareCounts() {
 	var keys, volatile [Databases]int64
 	var total int64
 	slots := map[uint16]int{}
-	for _, p := range o.places {
+	for _, p := range o.tables {
 		if n := o.ks.SlotLen(p.slot, p.db); n != len(p.live) {
 			o.fail("slot %d, database %d: %d keys, should be %d", p.slot, p.db, n, len(p.live))
 		}
@@ -282,7 +282,7 @@ func (o *oracle) compareCounts() {
 
 // compareAll compares every key, and audits the keyspace.
 func (o *oracle) compareAll() {
-	for _, p := range o.places {
+	for _, p := range o.tables {
 		o.ks.LockSlot(p.slot)
 		n := 0
 		_, done := o.ks.Walk(p.slot, p.db, 0, 1<<30, 0, func(it Item) {
@@ -309,7 +309,7 @@ func (o *oracle) id(it Item) int32 {
 }
 
 // compare checks an item against the model.
-func (o *oracle) compare(p *place, it Item, id int32) {
+func (o *oracle) compare(p *modelTable, it Item, id int32) {
 	if !p.has(id) {
 		o.fail("the key %d, %.100q, should not be there", id, it.Key())
 	}
@@ -346,7 +346,7 @@ func (o *oracle) end() {
 	o.now += 1 << 31
 	for o.expire(time.Hour) {
 	}
-	for _, p := range o.places {
+	for _, p := range o.tables {
 		if p.volatile != 0 {
 			o.fail("slot %d, database %d: %d keys have expired and are still there: %+v, slot due at %d",
 				p.slot, p.db, p.volatile, o.ks.dbs[p.db].Load().info[p.slot].expiry, o.ks.due[p.slot].Load())

@@ -6,19 +6,19 @@ import "math/bits"
 type walk struct {
 	begin, from uint64
 	all         bool   // expired keys are seen too
-	born        int    // operation at which it began
+	startedAt   int    // operation at which it began
 	seen        []byte // bitmap by key number
 }
 
 const walksAtOnce = 4 // per table
 
 // walkOn starts or advances a walk. It checks that no key is seen twice, and that none present throughout is missed.
-func (o *oracle) walkOn(p *place) {
+func (o *oracle) walkOn(p *modelTable) {
 	o.ks.LockSlot(p.slot)
 	defer o.ks.UnlockSlot(p.slot)
 	i := o.rnd.IntN(walksAtOnce)
 	if i >= len(p.walks) {
-		w := &walk{all: o.rnd.IntN(2) == 0, born: o.ops, seen: make([]byte, oracleKeys/8+1)}
+		w := &walk{all: o.rnd.IntN(2) == 0, startedAt: o.ops, seen: make([]byte, oracleKeys/8+1)}
 		if o.rnd.IntN(2) == 0 {
 			w.begin = o.rnd.Uint64() >> o.rnd.IntN(64)
 		}
@@ -32,7 +32,7 @@ func (o *oracle) walkOn(p *place) {
 	}
 	for _, id := range p.live {
 		v := p.at(id)
-		throughout := v.born < w.born && (w.all || v.at == 0 && v.calm < w.born)
+		throughout := v.createdAt < w.startedAt && (w.all || v.at == 0 && v.expirySetAt < w.startedAt)
 		if o.hash[id] >= w.begin && throughout && w.seen[id/8]>>(id%8)&1 == 0 {
 			o.fail("a walk from %x missed the key %d of hash %x", w.begin, id, o.hash[id])
 		}
@@ -41,7 +41,7 @@ func (o *oracle) walkOn(p *place) {
 }
 
 // step advances a walk, and reports whether it is finished.
-func (o *oracle) step(p *place, w *walk) (done bool) {
+func (o *oracle) step(p *modelTable, w *walk) (done bool) {
 	at, limit := o.now, 1<<o.rnd.IntN(11)
 	if w.all {
 		at = 0
@@ -69,7 +69,7 @@ func (o *oracle) step(p *place, w *walk) (done bool) {
 }
 
 // walkOnce checks that one step from a random cursor sees exactly the keys in its hash range.
-func (o *oracle) walkOnce(p *place) {
+func (o *oracle) walkOnce(p *modelTable) {
 	if len(p.live) > 3000 && o.rnd.IntN(50) != 0 {
 		return
 	}

@@ -33,8 +33,8 @@ func TestSizesThatGo(t *testing.T) {
 	if most := compactMin + used/compactDivisor + used/keepDirtyDivisor + 2*ks.shards[0].mu.pool.pagesPerOSPage(); more > most {
 		t.Errorf("%d pages are in use, and %d more are resident; it should be %d at most", used, more, most)
 	}
-	if there, told := residentOf(t, ks), int(ks.Footprint()); there > told || told != (used+more)*pageSize {
-		t.Errorf("%d bytes are resident in %d pages; it is said to be %d", there, used+more, told)
+	if there, reported := residentOf(t, ks), int(ks.Footprint()); there > reported || reported != (used+more)*pageSize {
+		t.Errorf("%d bytes are resident in %d pages; it is said to be %d", there, used+more, reported)
 	}
 	for i := 3; i < keys; i += len(sizes) {
 		if it := ks.Lookup(ref(i), now, 0); !it.Exists() || !bytes.Equal(it.Value(), value(i)) {
@@ -48,13 +48,13 @@ func TestLastPages(t *testing.T) {
 	p := newPool(0)
 	defer p.maps.close()
 	p.limit = 64
-	room := p.limit - p.roundToOSPages(1)
+	usable := p.limit - p.roundToOSPages(1)
 	var blocks []ref
-	for range room {
+	for range usable {
 		blocks = append(blocks, p.alloc(numClasses-1)) // each takes a page
 	}
 	freed := 0
-	for i := 0; i < room; i += 2 {
+	for i := 0; i < usable; i += 2 {
 		p.free(blocks[i])
 		freed++
 	}
@@ -67,8 +67,8 @@ func TestLastPages(t *testing.T) {
 		}
 		p.alloc(numClasses - 1)
 	}
-	if p.nUsed != room || p.nStranded != 0 {
-		t.Errorf("%d pages are in use, %d stranded; there are %d", p.nUsed, p.nStranded, room)
+	if p.nUsed != usable || p.nStranded != 0 {
+		t.Errorf("%d pages are in use, %d stranded; there are %d", p.nUsed, p.nStranded, usable)
 	}
 }
 

@@ -54,7 +54,7 @@ func newKeyspace(o Options) *Keyspace {
 func NewOnTestSystem(o Options) *Keyspace { return newKeyspace(o) }
 
 // pageSizeTests selects the tests that TestPagesOfOtherSystems reruns: those that map and release memory.
-const ofPages = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceGivesAllBack|TestFullShard|TestFootprint|TestOracle|TestSizesThatGo|TestLastPages)$"
+const pageSizeTests = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceGivesAllBack|TestFullShard|TestFootprint|TestOracle|TestSizesThatGo|TestLastPages)$"
 
 // TestPagesOfOtherSystems checks that the engine works with OS pages of 16 and 64 KB.
 func TestPagesOfOtherSystems(t *testing.T) {
@@ -67,7 +67,7 @@ func TestPagesOfOtherSystems(t *testing.T) {
 		if page <= osPage {
 			continue // only larger pages can be simulated
 		}
-		cmd := testenv.CommandContext(t.Context(), exe, "-test.run="+ofPages)
+		cmd := testenv.CommandContext(t.Context(), exe, "-test.run="+pageSizeTests)
 		cmd.Env = append(os.Environ(), "RINGCACHE_TEST_TIER=test", fmt.Sprintf("%s=%d", pageVariable, page))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("with pages of %d bytes: %v\n%s", page, err, out)

@@ -335,8 +335,8 @@ func TestPackedMisuse(t *testing.T) {
 			misuse()
 		}()
 	}
-	if room := PackedMax - len(p) - packedOverhead; !p.Fits(room) || p.Fits(room+1) {
-		t.Errorf("with %d bytes %d more do not fit, or a byte more does", len(p), room)
+	if spare := PackedMax - len(p) - packedOverhead; !p.Fits(spare) || p.Fits(spare+1) {
+		t.Errorf("with %d bytes %d more do not fit, or a byte more does", len(p), spare)
 	}
 }
 

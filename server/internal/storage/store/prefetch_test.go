@@ -9,7 +9,7 @@ import (
 )
 
 // TestConcurrentPrefetch checks that prefetching present and absent keys is safe while the tables change.
-func TestConcurrentFetch(t *testing.T) {
+func TestConcurrentPrefetch(t *testing.T) {
 	ks := newEngine()
 	defer release(ks)
 	const keys = 20_000

@@ -31,7 +31,7 @@ func largeOf(ks *Keyspace, r Ref, n int) Set {
 
 // chiSquareZ returns the deviation of counts from uniform as a z-score: chi-square with the Wilson-Hilferty transform.
 // Without the transform, one fair run in a thousand with few members would be off by five sigma.
-func unevenly(counts map[string]int, members, draws int) float64 {
+func chiSquareZ(counts map[string]int, members, draws int) float64 {
 	expected := float64(draws) / float64(members)
 	chi := expected * float64(members-len(counts)) // those that were never drawn
 	for _, n := range counts {
@@ -107,12 +107,12 @@ func TestRandomMembersAreFair(t *testing.T) {
 					ks.PickMembers(&s.Members, n, func(e Element) { picked[string(e.Str)]++ })
 				}
 				// Sampling without replacement is more even than independent draws, so the test is one-sided.
-				if z := unevenly(picked, members, draws/n*n); z > 5 {
+				if z := chiSquareZ(picked, members, draws/n*n); z > 5 {
 					t.Errorf("%s, %v: members picked are off by %.1f deviations", name, form, z)
 				}
 			}
 			for how, counts := range map[string]map[string]int{"one by one": each, "several": several} {
-				if z := unevenly(counts, members, draws); members > 1 && math.Abs(z) > 5 {
+				if z := chiSquareZ(counts, members, draws); members > 1 && math.Abs(z) > 5 {
 					t.Errorf("%s, %v: %d members drawn %s are off by %.1f deviations", name, form, members, how, z)
 				}
 			}
@@ -151,7 +151,7 @@ func TestPopIsFair(t *testing.T) {
 				}
 				s.Pop(n, func(e Element) { counts[string(e.Append(nil))]++ })
 			}
-			if z := unevenly(counts, members, rounds*n); z > 5 {
+			if z := chiSquareZ(counts, members, rounds*n); z > 5 {
 				t.Errorf("%v: popping %d of %d is off by %.1f deviations", form, n, members, z)
 			}
 		}

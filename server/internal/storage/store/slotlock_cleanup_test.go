@@ -12,7 +12,7 @@ type busySlots struct{ *Keyspace }
 func newBusySlots(t *testing.T, slots ...uint16) busySlots {
 	t.Helper()
 	var ks *Keyspace
-	ks = newKeyspace(Options{Hash: hash, Sink: keeper(func(slot uint16) bool { return !ks.CleanupBlocked(slot) })})
+	ks = newKeyspace(Options{Hash: hash, Sink: dropGuardFunc(func(slot uint16) bool { return !ks.CleanupBlocked(slot) })})
 	t.Cleanup(ks.Close)
 	for _, slot := range slots {
 		ks.TxnLock(slot)
@@ -28,7 +28,7 @@ func (b busySlots) fill(slot uint16, n int, at int64) {
 }
 
 // cleanUp runs the cleanup that happens between two transactions. A zero budget runs one step.
-func (b busySlots) between(slot uint16, at int64, budget time.Duration) {
+func (b busySlots) cleanUp(slot uint16, at int64, budget time.Duration) {
 	if b.BeginCleanup(slot) {
 		b.EndCleanup(slot, b.ExpireIn(slot, at, budget))
 	}
@@ -46,7 +46,7 @@ func TestLargeSlotsExpireBetweenTransactions(t *testing.T) {
 		for range turns {
 			b.ExpireSlice(now+2, 0, nil)
 			for _, slot := range busy {
-				b.between(slot, now+2, 0)
+				b.cleanUp(slot, now+2, 0)
 			}
 		}
 		if left := b.Keys() - 2*alive; left != 0 {
@@ -59,7 +59,7 @@ func TestLargeSlotsExpireBetweenTransactions(t *testing.T) {
 }
 
 // TestBusySlotDoesNotStarveOthers checks that cleaning up a busy slot does not reset background expiry's position.
-func TestBusySlotLeavesExpiryItsRound(t *testing.T) {
+func TestBusySlotDoesNotStarveOthers(t *testing.T) {
 	const busy, next, far = 7, 8, 9000
 	b := newBusySlots(t, busy)
 	b.fill(far, 1, now+1)
@@ -67,7 +67,7 @@ func TestBusySlotLeavesExpiryItsRound(t *testing.T) {
 		b.fill(busy, 1, at)
 		b.fill(next, 1, at)
 		b.ExpireSlice(at+1, 0, nil)
-		b.between(busy, at+1, time.Minute)
+		b.cleanUp(busy, at+1, time.Minute)
 	}
 	if b.SlotKeys(far) != 0 {
 		t.Error("expiry has never come to the last slot")
@@ -87,7 +87,7 @@ func TestFieldsExpireBetweenTransactions(t *testing.T) {
 		}
 		for at := int64(now + 2); at < now+3*fieldExpireRetry; at += 100 {
 			for _, slot := range busy {
-				b.between(slot, at, time.Minute)
+				b.cleanUp(slot, at, time.Minute)
 			}
 			b.ExpireSlice(at, time.Minute, nil)
 		}

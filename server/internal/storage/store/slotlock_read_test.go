@@ -9,7 +9,7 @@ import (
 )
 
 // TestTxnLockedSlotIsNotEmpty checks that a locked slot never counts as empty, as its transaction may roll back.
-func TestTakenSlotIsNotEmpty(t *testing.T) {
+func TestTxnLockedSlotIsNotEmpty(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	ks.Set(ks.Ref(9, 0, []byte("k")), Item{}, []byte("v"), 0, 0)
 	ks.TxnLock(5)
@@ -32,7 +32,7 @@ func TestTakenSlotIsNotEmpty(t *testing.T) {
 }
 
 // TestConcurrentReadOnUnlock checks that a read runs between back-to-back transactions, but never after its timeout.
-func TestConcurrentVisit(t *testing.T) {
+func TestConcurrentReadOnUnlock(t *testing.T) {
 	ks, reads := newKeyspace(Options{Hash: goodHash}), 0
 	next := func() {
 		ks.LockSlot(5)
@@ -58,7 +58,7 @@ func TestConcurrentVisit(t *testing.T) {
 
 // TestConcurrentLatchedSlotIsNotEmpty covers a script on an event loop, which holds only the latch while its key is
 // gone.
-func TestConcurrentLockedSlotIsNotEmpty(t *testing.T) {
+func TestConcurrentLatchedSlotIsNotEmpty(t *testing.T) {
 	const slot = 200
 	var set slots.Set
 	set.Add(slot)

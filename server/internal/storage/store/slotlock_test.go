@@ -8,11 +8,11 @@ import (
 )
 
 // TestTxnLock checks that contention runs the callback once, and that TxnUnlock reports it.
-func TestTaken(t *testing.T) {
+func TestTxnLock(t *testing.T) {
 	ks := newKeyspace(Options{Hash: func([]byte) uint64 { return 0 }})
 	defer ks.Close()
-	var told []uint16
-	ks.OnContended(func(slot uint16) { told = append(told, slot) })
+	var notified []uint16
+	ks.OnContended(func(slot uint16) { notified = append(notified, slot) })
 	under := func(slot uint16, fn func()) {
 		ks.LockSlot(slot)
 		defer ks.UnlockSlot(slot)
@@ -32,8 +32,8 @@ func TestTaken(t *testing.T) {
 		ks.MarkContended(7)
 		ks.MarkContended(7 + 2*Shards)
 	})
-	if !slices.Equal(told, []uint16{7}) {
-		t.Errorf("notified of %v", told)
+	if !slices.Equal(notified, []uint16{7}) {
+		t.Errorf("notified of %v", notified)
 	}
 	of, list := slots.Set{}, []uint16(nil)
 	of.Add(8)

@@ -6,7 +6,7 @@ import (
 )
 
 // TestStagedValues checks that new and overwritten keys take over the staged block, and that no memory leaks.
-func TestDrafts(t *testing.T) {
+func TestStagedValues(t *testing.T) {
 	ks := newKeyspace(Options{Hash: hash, Poison: true})
 	defer ks.Close()
 	r := ks.Ref(7, 0, []byte("key"))

@@ -109,7 +109,7 @@ type shard struct {
 		lazyFree   lazyFreeQueue
 		dueHashes  dueHashes
 		compaction compaction
-		awaited    sizeHint
+		sizeHint   sizeHint
 		undo       *UndoLog        // see SetUndoLog
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}

@@ -197,7 +197,7 @@ func TestReserve(t *testing.T) {
 }
 
 // TestReserveDoesNotOverallocate checks that a correctly presized table is at most 5% larger than one that grew.
-func TestReserveSpares(t *testing.T) {
+func TestReserveDoesNotOverallocate(t *testing.T) {
 	for _, keys := range []int{122, 488, 1220, 10_000} {
 		size := func(promised int) int64 {
 			ks := newKeyspace(Options{Hash: goodHash})

@@ -13,19 +13,19 @@ import (
 
 // undoer changes keys of all types at random, with or without an undo log.
 type undoer struct {
-	t     *testing.T
-	rnd   *rand.Rand
-	ks    *Keyspace
-	notes *UndoLog // nil = not recording
-	now   int64
-	seq   uint64   // last stream ID used
-	done  []string // operations since recording began
+	t    *testing.T
+	rnd  *rand.Rand
+	ks   *Keyspace
+	undo *UndoLog // nil = not recording
+	now  int64
+	seq  uint64   // last stream ID used
+	done []string // operations since recording began
 }
 
 var undoSlots = []uint16{3, 3 + Shards, 4}
 
 // TestUndoLog checks that rolling back random changes restores values, encodings, expiries and access times.
-func TestNotes(t *testing.T) {
+func TestUndoLog(t *testing.T) {
 	const changes, audits = 60, 10
 	seed := testenv.Seed(t)
 	for round := range uint64(testenv.Often(120, 6)) {
@@ -40,7 +40,7 @@ func TestNotes(t *testing.T) {
 				u.change()
 			}
 			before := u.all()
-			u.notes, u.done = new(UndoLog), nil
+			u.undo, u.done = new(UndoLog), nil
 			for range 1 + u.rnd.IntN(30) {
 				u.change()
 			}
@@ -58,17 +58,17 @@ func TestNotes(t *testing.T) {
 
 // end rolls back or discards the undo log, and checks the result.
 func (u *undoer) end(before map[modelKey]string) {
-	notes, forget := u.notes, u.rnd.IntN(5) == 0
-	u.notes = nil
-	if forget {
+	undo, discard := u.undo, u.rnd.IntN(5) == 0
+	u.undo = nil
+	if discard {
 		before = u.all()
 	}
 	for _, slot := range undoSlots {
 		u.ks.LockSlot(slot)
-		if forget {
-			notes.Discard(slot)
+		if discard {
+			undo.Discard(slot)
 		} else {
-			notes.Rollback(slot, u.now)
+			undo.Rollback(slot, u.now)
 		}
 		u.ks.UnlockSlot(slot)
 	}
@@ -78,10 +78,10 @@ func (u *undoer) end(before map[modelKey]string) {
 				u.t.Errorf("%+v\nis  %.2000s\nwas %.2000s", k, after[k], before[k])
 			}
 		}
-		u.t.Fatalf("%d keys, %d before; discarded: %v\n%s", len(after), len(before), forget, strings.Join(u.done, "\n"))
+		u.t.Fatalf("%d keys, %d before; discarded: %v\n%s", len(after), len(before), discard, strings.Join(u.done, "\n"))
 	}
-	if notes.Bytes() != 0 || len(notes.blocks)+len(notes.slots) > 0 || notes.index != nil && *notes.index != [Slots]uint16{} {
-		u.t.Fatalf("%d bytes, %d blocks, %d slots of the undo log are left", notes.Bytes(), len(notes.blocks), len(notes.slots))
+	if undo.Bytes() != 0 || len(undo.blocks)+len(undo.slots) > 0 || undo.index != nil && *undo.index != [Slots]uint16{} {
+		u.t.Fatalf("%d bytes, %d blocks, %d slots of the undo log are left", undo.Bytes(), len(undo.blocks), len(undo.slots))
 	}
 }
 
@@ -163,10 +163,10 @@ func (u *undoer) change() {
 	set := u.ks.SetOf(r.Slot)
 	u.ks.Lock(set)
 	defer u.ks.Unlock(set)
-	if u.notes != nil {
-		u.notes.Record(u.ks, r)
-		u.notes.Record(u.ks, other)
-		u.ks.SetUndoLog(set, u.notes)
+	if u.undo != nil {
+		u.undo.Record(u.ks, r)
+		u.undo.Record(u.ks, other)
+		u.ks.SetUndoLog(set, u.undo)
 		defer u.ks.SetUndoLog(set, nil)
 	}
 	it := u.ks.Lookup(r, u.now, Touch)
@@ -252,8 +252,8 @@ func (u *undoer) changeString(r Ref, it Item) string {
 		copy(val, text)
 		return fmt.Sprint("cut to ", from)
 	}
-	if to = max(to, from+n); u.notes != nil && u.rnd.IntN(4) > 0 {
-		u.notes.RecordRange(it, from, from+n)
+	if to = max(to, from+n); u.undo != nil && u.rnd.IntN(4) > 0 {
+		u.undo.RecordRange(it, from, from+n)
 	}
 	_, val := u.ks.Resize(r, it, max(to, 1), u.now)
 	copy(val[from:], text)

@@ -144,7 +144,7 @@ func (ks *Keyspace) create(r Ref, v *value, now int64) Item {
 	it := ks.newEntry(sh, r.Key, v)
 	it.e.setAccess(ks.initialAccess(now))
 	bytes := sh.entryBytes(it.r)
-	if sh.mu.awaited.keys > 0 {
+	if sh.mu.sizeHint.keys > 0 {
 		bytes += ks.applySizeHint(sh, r)
 	}
 	bytes += d.tables[r.Slot].insert(ks, &sh.mu.pool, r.Hash, it.r)
@@ -168,12 +168,12 @@ type sizeHint struct {
 // Reserve hints that an empty slot will soon have this many keys in database 0. Presizing the table halves the cost of
 // filling it. Each shard remembers only the latest hint. The caller must hold the latch.
 func (ks *Keyspace) Reserve(slot uint16, keys int) {
-	ks.shardOf(slot).mu.awaited = sizeHint{slot, uint32(min(keys, maxReserved))}
+	ks.shardOf(slot).mu.sizeHint = sizeHint{slot, uint32(min(keys, maxReserved))}
 }
 
 // applySizeHint presizes an empty table as Reserve requested, and returns the bytes allocated.
 func (ks *Keyspace) applySizeHint(sh *shard, r Ref) (bytes int) {
-	t, a := &ks.dbs[r.DB].Load().tables[r.Slot], &sh.mu.awaited
+	t, a := &ks.dbs[r.DB].Load().tables[r.Slot], &sh.mu.sizeHint
 	if a.slot != r.Slot || r.DB != 0 || t.keys > 0 {
 		return 0
 	}

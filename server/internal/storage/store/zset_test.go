@@ -14,17 +14,17 @@ import (
 
 // auditPool checks a large sorted set: its dictionary, its tree, and that both hold the same.
 func (z *largeZset) auditPool() (inPool int, err error) {
-	a := tableAudit{ks: z.ks, sh: z.sh, t: &z.t, seen: map[string]bool{}, grave: z.releasing}
+	a := tableAudit{ks: z.ks, sh: z.sh, t: &z.t, seen: map[string]bool{}, releasing: z.releasing}
 	if err := a.run(); err != nil {
 		return 0, err
 	}
-	b := ranksAudit{z: z, grave: z.releasing || z.tree.n != z.Len()}
+	b := ranksAudit{z: z, releasing: z.releasing || z.tree.n != z.Len()}
 	if z.tree.root != 0 {
 		if err := b.node(z.tree.root, z.tree.height); err != nil {
 			return 0, err
 		}
 	}
-	if b.grave { // partly freed, so the counts do not match
+	if b.releasing { // partly freed, so the counts do not match
 		return a.inPool + b.bytes, nil
 	}
 	if a.bytes+b.bytes != z.bytes {
@@ -38,7 +38,7 @@ func (z *largeZset) auditPool() (inPool int, err error) {
 
 type ranksAudit struct {
 	z              *largeZset
-	grave          bool
+	releasing      bool
 	members, bytes int
 	leaves         int
 	last           Scored
@@ -56,14 +56,14 @@ func (a *ranksAudit) node(at ref, level int) error {
 	}
 	for i := range n.used() {
 		child := a.z.node(n.child(i), level-1)
-		if f, r := child.first(); !a.grave && (f != n.score(i) || r != n.member(i)) {
+		if f, r := child.first(); !a.releasing && (f != n.score(i) || r != n.member(i)) {
 			return fmt.Errorf("entry %d of level %d names %v %d, the child begins with %v %d", i, level, n.score(i), n.member(i), f, r)
 		}
 		before := a.members
 		if err := a.node(n.child(i), level-1); err != nil {
 			return err
 		}
-		if !a.grave && a.members-before != n.below(i) {
+		if !a.releasing && a.members-before != n.below(i) {
 			return fmt.Errorf("%d members below entry %d of level %d, which says %d", a.members-before, i, level, n.below(i))
 		}
 	}
@@ -73,7 +73,7 @@ func (a *ranksAudit) node(at ref, level int) error {
 func (a *ranksAudit) leaf(n rankNode) error {
 	for i := range n.used() {
 		a.members++
-		if a.grave {
+		if a.releasing {
 			continue
 		}
 		e := entry{a.z.at(n.member(i))}
@@ -155,7 +155,7 @@ func (m *zsetModel) step(i int) {
 	case op < 82:
 		m.removeRange(&z, i)
 	case op < 99:
-		m.look(&z, i)
+		m.compare(&z, i)
 	default:
 		m.store(i)
 		return
@@ -213,7 +213,7 @@ func (m *zsetModel) removeRange(z *Zset, i int) {
 }
 
 // compare checks the read methods against the model.
-func (m *zsetModel) look(z *Zset, i int) {
+func (m *zsetModel) compare(z *Zset, i int) {
 	all := m.sorted(i)
 	name := m.name()
 	want, has := m.sets[i][name]
@@ -425,7 +425,7 @@ func TestRanksFill(t *testing.T) {
 }
 
 // TestLargeZsetStepsAreShort checks that compacting and freeing a large sorted set hold the latch only briefly.
-func TestRankedGoesQuickly(t *testing.T) {
+func TestLargeZsetStepsAreShort(t *testing.T) {
 	rng := testenv.Rand(t)
 	n := 200_000
 	if !testenv.Soak() || raceEnabled {

@@ -53,7 +53,7 @@ var blocks [mostBlock + 1 - leastBlock]sync.Pool
 func NewHeap(size int) *Heap { return &Heap{size: size} }
 
 // Len returns the number of bytes received so far.
-func (h *Heap) Came() int { return h.came }
+func (h *Heap) Received() int { return h.came }
 
 // Add copies bytes from p until the value is complete, and returns the rest of p.
 func (h *Heap) Add(p []byte) (rest []byte) {

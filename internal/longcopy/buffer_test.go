@@ -16,17 +16,17 @@ func TestHeap(t *testing.T) {
 			want[i] = byte(rnd.Uint32())
 		}
 		h := NewHeap(size)
-		for h.Came() < size {
-			upTo := min(size+1, h.Came()+1+rnd.IntN(2*least))
-			if rest := h.Add(want[h.Came():upTo]); len(rest) != max(0, upTo-size) {
+		for h.Received() < size {
+			upTo := min(size+1, h.Received()+1+rnd.IntN(2*least))
+			if rest := h.Add(want[h.Received():upTo]); len(rest) != max(0, upTo-size) {
 				t.Fatalf("%d bytes are left of those up to %d, of %d", len(rest), upTo, size)
 			}
 			room := 0
 			for _, p := range h.parts {
 				room += cap(p)
 			}
-			if room > min(size, 2*h.Came())+least {
-				t.Fatalf("%d of %d bytes received, but the capacity is %d", h.Came(), size, room)
+			if room > min(size, 2*h.Received())+least {
+				t.Fatalf("%d of %d bytes received, but the capacity is %d", h.Received(), size, room)
 			}
 		}
 		loan := h.Lend([]byte("b"), want[size:])

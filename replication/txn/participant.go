@@ -105,7 +105,7 @@ func (n *StateMachine) Knock(slot uint16) {
 	}
 }
 
-// EndTurn reports that the commands admitted by Store.GiveTurn have run.
+// EndExclusive reports that the commands admitted by Store.GiveTurn have run.
 func (n *StateMachine) Opened(slot uint16) {
 	if s := n.slots.Get(slot); s != nil && s.open {
 		s.open = false

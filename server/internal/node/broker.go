@@ -21,7 +21,7 @@ func (s *Server) newNews() *broker.Broker {
 		Warmed: s.opt.Cluster.Kick,
 		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
-	s.serving.Sent = n.Sent
+	s.serving.EventsDelivered = n.Sent
 	return n
 }
 

@@ -75,7 +75,7 @@ func (s *Server) Components() Components {
 			Events: l.ev, Requests: &l.req, Sessions: &l.sessions, Ownership: &l.view,
 			Router: &l.router, Proxy: &l.links, Executor: &l.own, Replicator: &l.copies,
 			Driver: &l.txns, Broker: &l.news, Tracking: &l.tracking, Stats: &l.usage,
-			Follow: l.Follow,
+			Follow: l.ApplyMap,
 		})
 	}
 	return c

@@ -28,7 +28,7 @@ func TestEvictsInTheBackground(t *testing.T) {
 	for range n {
 		c.WantReply("+OK|")
 	}
-	nodetest.WaitFor(t, "the slots to be looked through for what is not the node's", func() bool { return nd.Ownership.Dropped() == nd.Map().Epoch })
+	nodetest.WaitFor(t, "the slots to be looked through for what is not the node's", func() bool { return nd.Ownership.DroppedEpoch() == nd.Map().Epoch })
 	foreign := int64(0)
 	nd.Keyspace.LockSlot(1) // node 1 is its primary
 	for i := range 100 {

@@ -102,7 +102,7 @@ func FuzzInboundFrames(f *testing.F) {
 				continue
 			}
 			body := out[bus.HeaderSize : bus.HeaderSize+int(h.Bytes)]
-			if reply, _, _, ok := executor.CutLeft(body); ok {
+			if reply, _, _, ok := executor.CutSkipped(body); ok {
 				body = reply
 			}
 			if k, rest, err := nodetest.CountReplies(body); k != 1 || len(rest) != 0 || err != nil {
@@ -134,7 +134,7 @@ func FuzzLinkReplies(f *testing.F) {
 	}
 	for _, seed := range []string{
 		resolved(1, "GET a"), resolved(8, "TAKE a 0"), resolved(8, "GET a b"), resolved(8, "TAKE"), resolved(9, "TAKE a 0"),
-		reply(3, string(executor.AppendLeft([]byte(":1\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(0)))) + reply(5, string(executor.AppendLeft(nil, nodetest.SlotsOn(0, 2), nodetest.StableMap(1<<60)))),
+		reply(3, string(executor.AppendSkipped([]byte(":1\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(0)))) + reply(5, string(executor.AppendSkipped(nil, nodetest.SlotsOn(0, 2), nodetest.StableMap(1<<60)))),
 		"", "x", reply(1, "$1\r\nv\r\n"), reply(1, "") + reply(2, "*2\r\n:1\r\n"), reply(9, "+OK\r\n"), reply(0, "+OK\r\n"),
 		reply(1, "$-1\r\n") + reply(2, "*1\r\n$1\r\nx\r\n") + reply(3, ":5\r\n") + reply(4, "$3\r\nabc\r\n"), reply(1, "a") + reply(1, "b"),
 		reply(4, "*0\r\n") + reply(3, "_\r\n") + reply(2, "*-1\r\n") + reply(1, "*1\r\n*1\r\n*1\r\n"),

@@ -83,7 +83,7 @@ func (s *Server) linger(ctx context.Context) {
 		n := s.usage.Totals()
 		owed := n[stats.Parked] + n[stats.Holding] + n[stats.InFlight] - n[stats.Blocked] + s.owner.Tasks[executor.SlowData].Load()
 		for _, l := range s.loops {
-			owed += int64(l.own.Gates())
+			owed += int64(l.own.Barriers())
 		}
 		switch now := n[stats.Served]; {
 		case now != served || owed > 0:

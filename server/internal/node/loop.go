@@ -42,50 +42,50 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.usage.Add(&l.usage)
 	s.copies.AddLoop(&l.copies, ev, &l.usage, l.tellGated)
 	s.serving.AddLoop(&l.view, ev, &l.usage, &l.copies, l)
-	s.links.AddLoop(&l.links, proxy.Rooms{Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Later: &l.router})
+	s.links.AddLoop(&l.links, proxy.Deps{Loop: ev, Counters: &l.usage, Request: &l.req, View: &l.view, Holder: &l.router})
 	s.news.AddLoop(&l.news, ev.Post)
 	l.channels.Init(&l.news)
 	s.tracking.AddLoop(&l.tracking, &l.news, l.links.Origin())
-	s.owner.AddLoop(&l.own, executor.Rooms{
-		Events: ev, Usage: &l.usage, Request: &l.req, Copies: &l.copies, Serving: &l.view, Links: &l.links, Onward: &l.router, News: &l.news,
+	s.owner.AddLoop(&l.own, executor.Deps{
+		Loop: ev, Counters: &l.usage, Request: &l.req, Replication: &l.copies, View: &l.view, Proxy: &l.links, Router: &l.router, Broker: &l.news,
 	})
-	s.together.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Over: l.router.Answered, Hold: l.router.CameBack, Ran: l.own.RanTogether})
-	s.route.AddLoop(&l.router, router.Rooms{
-		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Together: &l.txns,
+	s.together.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Over: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.own.RecordTransaction})
+	s.route.AddLoop(&l.router, router.Deps{
+		Loop: ev, Counters: &l.usage, Request: &l.req, View: &l.view, Proxy: &l.links, Executor: &l.own, Driver: &l.txns,
 	})
 	s.sessions.AddLoop(&l.sessions, session.Rooms{
 		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router, News: &l.news, Channels: &l.channels,
 		Tracking: &l.tracking,
 	})
-	l.Follow(s.opt.Cluster.Map())
+	l.ApplyMap(s.opt.Cluster.Map())
 	return l
 }
 
 // batchStart snapshots the cluster map, lease, clock and settings for one batch.
 func (l *loop) batchStart() {
 	if m := l.srv.opt.Cluster.Map(); m != l.view.Map {
-		l.Follow(m)
+		l.ApplyMap(m)
 	}
-	l.req.Wake = l.view.Begin() || l.req.Wake
+	l.req.Wake = l.view.BeginBatch() || l.req.Wake
 	l.usage.BatchStart()
-	l.own.Begin()
+	l.own.BeginBatch()
 	l.news.Begin()
 }
 
 // batchEnd resumes the work that the batch has unblocked, before output is flushed.
 func (l *loop) batchEnd() {
-	l.req.Wake = l.view.LookAgain(false) || l.req.Wake
-	l.own.ReadOn()
-	l.own.OpenGates()
+	l.req.Wake = l.view.RecheckPending(false) || l.req.Wake
+	l.own.ContinueReads()
+	l.own.OpenBarriers()
 	l.news.Work()
 	l.req.Wake = l.news.Retry() || l.req.Wake
 	l.req.Wake = l.txns.Take() || l.req.Wake
-	l.req.Waits.Ring(l.ev.Mono())
+	l.req.Waits.FireTimers(l.ev.Mono())
 	for range maxRounds {
-		l.own.ServeWaiting()
+		l.own.ServeBlocked()
 		if l.req.Wake {
 			l.req.Wake = false
-			l.own.RetryLater()
+			l.own.RetryDeferred()
 			l.router.RetryHeld()
 			l.sessions.Unpark()
 		}
@@ -94,7 +94,7 @@ func (l *loop) batchEnd() {
 		}
 		l.sessions.RunReady()
 	}
-	l.own.ServeWaiting()
+	l.own.ServeBlocked()
 	l.news.Work()
 	l.txns.Tried()
 	evicts := l.tracking.Work(l.ev.Mono(), l.view.Leased, l.view.Settings.TrackedKeys)
@@ -102,7 +102,7 @@ func (l *loop) batchEnd() {
 		l.ev.Post(nothing) // continue in the next batch, so that other connections are not starved
 	}
 	l.sessions.HearStrangers()
-	l.own.CloseGate()
+	l.own.CloseBarrier()
 	l.copies.Send()
 	l.sessions.SetAlarm()
 	l.stir()
@@ -125,7 +125,7 @@ func nothing() {}
 
 func (l *loop) WakeUp() { l.req.Wake = true }
 
-func (l *loop) GatedSlots() *ring.SlotSet { return l.own.GatedSlots() }
+func (l *loop) UnackedSlots() *ring.SlotSet { return l.own.UnackedSlots() }
 
 // tick checks deadlines, about ten times per second.
 func (l *loop) tick() {
@@ -139,26 +139,26 @@ func (l *loop) tick() {
 	l.links.Check(now, l.router.SendBack)
 	l.sessions.CheckSessions()
 	l.sessions.CheckFlooded()
-	l.links.Count()
+	l.links.UpdateStats()
 	l.srv.tracking.Tidy(now, l.view.Map)
 	l.copies.Tick()
-	l.req.Wake = l.view.LookAgain(true) || l.req.Wake
-	if !l.view.Leased && l.view.LostLease > 0 && now > l.view.LostLease+l.view.Settings.Hold {
-		l.own.MoveWaiting(true)
+	l.req.Wake = l.view.RecheckPending(true) || l.req.Wake
+	if !l.view.Leased && l.view.LeaseLostAt > 0 && now > l.view.LeaseLostAt+l.view.Settings.Hold {
+		l.own.RedirectBlocked(true)
 	}
-	if l.sessions.Parked() > 0 || l.router.Held() > 0 || l.own.HasLater() {
+	if l.sessions.Parked() > 0 || l.router.Held() > 0 || l.own.HasDeferred() {
 		l.req.Wake = true
 	}
 }
 
-// Follow switches the loop to cluster map m, and updates its proxy links, tracked keys and blocked commands.
-func (l *loop) Follow(m *ring.Map) {
-	if sameNodes := l.view.Follow(m); !sameNodes {
+// ApplyMap switches the loop to cluster map m, and updates its proxy links, tracked keys and blocked commands.
+func (l *loop) ApplyMap(m *ring.Map) {
+	if sameNodes := l.view.ApplyMap(m); !sameNodes {
 		l.links.SetNodes(m)
 	}
 	l.tracking.Follow(m)
-	l.own.MoveWaiting(false)
-	l.links.LeaveFallen(l.ev.Mono())
+	l.own.RedirectBlocked(false)
+	l.links.DisconnectDeposed(l.ev.Mono())
 	l.req.Wake = true
 }
 
@@ -166,7 +166,7 @@ func (l *loop) Follow(m *ring.Map) {
 func (l *loop) tellGated() {
 	l.srv.together.Acked()
 	for _, other := range l.srv.loops {
-		if other != l && (other.own.Gates() > 0 || other.view.Waits()) {
+		if other != l && (other.own.Barriers() > 0 || other.view.HasPending()) {
 			other.ev.Post(nothing)
 		}
 	}

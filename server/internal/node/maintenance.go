@@ -69,7 +69,7 @@ func (s *Server) slice(now int64) (more bool) {
 	if s.owner.Waiters.HasReady() { // a command is blocked on a key that was just removed
 		s.loops[0].ev.Post(nothing)
 	}
-	more = s.serving.Drop(maxmemory.SliceBudget) || more
+	more = s.serving.DropStale(maxmemory.SliceBudget) || more
 	return s.memory.Reclaim(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 

@@ -29,7 +29,7 @@ func BenchmarkMapChange(b *testing.B) {
 	}
 	follow := func() {
 		nd.SetMap(m)
-		nd.Ownership.Barrier()
+		nd.Ownership.SyncLoops()
 	}
 	follow()
 	b.ReportAllocs()

@@ -107,7 +107,7 @@ func (n *node) KillClients(match func(*command.ClientInfo) bool, self uint64) in
 		if s.ID() == self {
 			s.CloseAfterReply()
 		} else {
-			s.Cut(nil)
+			s.Disconnect(nil)
 		}
 		return true, true
 	}))

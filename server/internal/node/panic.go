@@ -24,7 +24,7 @@ func (l *loop) panicked() {
 			l.srv.log.ErrorContext(logs.LastWords(), "cannot report the request that caused the panic", "err", r)
 		}
 	}()
-	c, by := l.own.UnderWay()
+	c, by := l.own.Running()
 	if c == nil {
 		l.panickedAlone()
 		return
@@ -47,13 +47,13 @@ func (l *loop) panickedAlone() {
 // reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
 func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Describe())
-	if by.To == nil {
+	if by.Sink == nil {
 		return // a transaction step, whose coordinator has been notified
 	}
 	out := resp.Writer{Proto: 2}
 	out.Error(errPanicked)
-	by = by.To.By(by.Tag)
-	to, ok := by.To.(interface {
+	by = by.Sink.Requester(by.Tag)
+	to, ok := by.Sink.(interface {
 		On() *netloop.Loop
 		LastWords(tag uint32, reply []byte)
 	})

@@ -196,22 +196,22 @@ func New(opt Options) (*Server, error) {
 	s.links.Context, s.links.Go, s.links.Dial, s.links.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
 	s.links.Timeout, s.links.Logger, s.links.Level, s.sessions.Level = s.copies.Options().NodeTimeout, s.log, s.level, s.level
 	s.serving = ownership.Manager{
-		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Copies: s.copies, Usage: s.usage, Context: s.ctx, Go: s.wg.Go,
+		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Replicator: s.copies, Stats: s.usage, Context: s.ctx, Go: s.wg.Go,
 	}
 	s.together, s.news = s.newTogether(), s.newNews()
 	s.tracking = s.newTracking()
-	s.serving.Released = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
+	s.serving.OnRelease = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(replicator.Host{
-		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.Barrier, Came: s.memory.ReplicaDataAdded,
+		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.SyncLoops, Came: s.memory.ReplicaDataAdded,
 		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.owner = executor.Shared{
-		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Serving: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
-		Slow: s.slow, Commands: (*node)(s), Relief: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
+		SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
 	}
 	s.owner.Scripts = s.newScripts()
 	s.owner.Init()
-	s.route = router.Shared{Table: opt.Table, Memory: s.memory, Apart: s.newApart()}
+	s.route = router.Shared{Table: opt.Table, Memory: s.memory, LongScripts: s.newApart()}
 	group, err := netloop.New(netloop.Options{
 		Loops:      opt.Loops,
 		NewConn:    func(c *netloop.Conn) netloop.Handler { return c.Loop().User.(*loop).sessions.NewConn(c) },
@@ -232,7 +232,7 @@ func New(opt Options) (*Server, error) {
 	s.startOverview()
 	s.together.Start()
 	s.news.Start()
-	opt.Cluster.Subscribe(func(m *ring.Map) { s.news.Look(); s.serving.Follow(m) })
+	opt.Cluster.Subscribe(func(m *ring.Map) { s.news.Look(); s.serving.ApplyMap(m) })
 	s.wg.Go(s.maintain)
 	s.wg.Go(func() { s.memory.RunRemoteEviction(s.ctx) })
 	return s, nil

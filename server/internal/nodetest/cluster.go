@@ -124,7 +124,7 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	}
 	n.Server, n.Components = srv, srv.Components()
 	tb.Cleanup(srv.Close)
-	n.Ownership.Follow(n.Map()) // the real Subscribe delivers the current map too
+	n.Ownership.ApplyMap(n.Map()) // the real Subscribe delivers the current map too
 	n.Bus.Handle(bus.KindProxy, srv.AcceptLink)
 	n.Bus.Handle(bus.KindTogether, srv.AcceptTogether)
 	n.Bus.Handle(bus.KindNews, srv.AcceptNews)

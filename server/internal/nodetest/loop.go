@@ -89,8 +89,8 @@ func (DiscardSink) Complete(uint32, []byte) {}
 // Gone implements the reply sink.
 func (DiscardSink) Gone() bool { return false }
 
-// By implements the reply sink.
-func (n DiscardSink) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }
+// Requester implements the reply sink.
+func (n DiscardSink) Requester(tag uint32) request.ID { return request.ID{Sink: n, Tag: tag} }
 
 // ReplyCollector is a reply sink for requests that a test gives directly to a loop.
 type ReplyCollector struct {
@@ -101,8 +101,8 @@ type ReplyCollector struct {
 // Complete implements the reply sink.
 func (c *ReplyCollector) Complete(_ uint32, reply []byte) { c.Replies <- string(reply) }
 
-// By implements the reply sink.
-func (c *ReplyCollector) By(tag uint32) request.ID { return request.ID{To: c, Tag: tag} }
+// Requester implements the reply sink.
+func (c *ReplyCollector) Requester(tag uint32) request.ID { return request.ID{Sink: c, Tag: tag} }
 
 // Gone implements the reply sink.
 func (c *ReplyCollector) Gone() bool {
@@ -119,7 +119,7 @@ func NewReplyCollector() *ReplyCollector { return &ReplyCollector{Replies: make(
 func (c *ReplyCollector) NewRequest(l *node.LoopComponents, line string) *request.Request {
 	raw := []byte(Cmd(line))
 	args, _ := l.Requests.Parse(raw)
-	return &request.Request{Row: l.Requests.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{Proto: 2}, To: c}
+	return &request.Request{Row: l.Requests.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{Proto: 2}, Sink: c}
 }
 
 // Want checks the next reply.

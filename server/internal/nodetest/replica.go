@@ -79,7 +79,7 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn 
 	t.Cleanup(goOn)
 	OnLoop(t, nd.Loops[0], func() {
 		nd.Replicator.Attach(replicator.Host{
-			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.Barrier, Came: nd.MaxMemory.ReplicaDataAdded,
+			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.SyncLoops, Came: nd.MaxMemory.ReplicaDataAdded,
 			Leave: nd.Driver.Leave, Follow: nd.Driver.Follow, Transactions: feature.Transactions,
 			Go: func(fn func()) {
 				if holds.Swap(false) {

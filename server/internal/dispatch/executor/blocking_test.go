@@ -17,17 +17,17 @@ func TestMapOfOtherSlotsVisitsNoWaiter(t *testing.T) {
 		m.Slots[slot].Primary = 0
 	}
 	l := &Executor{view: &ownership.View{Map: m}, req: new(request.Loop)}
-	l.wait(new(request.Request), &command.Waiter{Row: new(command.Row), Slots: []uint16{kept}})
-	l.waiting.addSlots([]uint16{ended})
+	l.block(new(request.Request), &command.Waiter{Row: new(command.Row), Slots: []uint16{kept}})
+	l.blocked.addSlots([]uint16{ended})
 	visits := func(lost uint16) bool { // a scan shows by clearing the slots of ended waiters
 		m.Slots[lost].Primary = 1
-		l.MoveWaiting(false)
-		return !l.waiting.slots.Has(ended)
+		l.RedirectBlocked(false)
+		return !l.blocked.slots.Has(ended)
 	}
 	if visits(unused) {
 		t.Error("the waiters were visited for a slot that never had one")
 	}
-	if !visits(ended) || !l.waiting.slots.Has(kept) {
+	if !visits(ended) || !l.blocked.slots.Has(kept) {
 		t.Error("the slots were not rebuilt from the waiters that stay")
 	}
 }

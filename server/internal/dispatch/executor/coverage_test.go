@@ -37,42 +37,42 @@ func TestSlotsThatMoveUnderASlowPart(t *testing.T) {
 	cluster := &testCluster{m: m, lease: forever}
 	c := replicator.New(replicator.Options{Self: "a"})
 	c.Attach(replicator.Host{Keyspace: store.New(store.Options{Hash: ring.Hash, Sink: c})})
-	move := func(to ring.Index, slots ...uint16) {
+	move := func(sink ring.Index, slots ...uint16) {
 		next := *cluster.m
 		next.Epoch++
 		for _, slot := range slots {
-			next.Slots[slot].Primary, next.Slots[slot].Epoch = to, next.Epoch
+			next.Slots[slot].Primary, next.Slots[slot].Epoch = sink, next.Epoch
 		}
 		cluster.m = &next
 		c.SetMap(&next)
 	}
 	move(0)
 
-	far := &farPart{n: &Shared{Map: cluster.Map, Serving: &ownership.Manager{Self: "a", Cluster: cluster, Copies: c}}, begun: cluster.m}
-	far.cover = *cover
-	if far.owned(1) {
+	wp := &workerPart{shared: &Shared{Map: cluster.Map, Ownership: &ownership.Manager{Self: "a", Cluster: cluster, Replicator: c}}, startMap: cluster.m}
+	wp.cover = *cover
+	if wp.owned(1) {
 		t.Error("a slot outside the cover counts as owned")
 	}
-	if !far.owned(0) || !far.still(0) {
+	if !wp.owned(0) || !wp.stillOwned(0) {
 		t.Error("a slot that stays does not count")
 	}
-	if !far.owned(2) {
+	if !wp.owned(2) {
 		t.Error("a covered slot is not owned")
 	}
 	move(1, 0, 2, 4) // slot 0 is already done
-	if far.still(2) || far.owned(4) {
+	if wp.stillOwned(2) || wp.owned(4) {
 		t.Error("a slot that has gone counts")
 	}
 	move(0, 2, 6)
 	cluster.lease = 0
-	if far.owned(8) {
+	if wp.owned(8) {
 		t.Error("a slot counts without a lease")
 	}
 	cluster.lease = forever
 	ctx := command.Ctx{}
 	ctx.Out.OK()
-	far.finish(&ctx)
-	reply, left, by, ok := CutLeft(ctx.Out.B)
+	wp.finish(&ctx)
+	reply, left, by, ok := CutSkipped(ctx.Out.B)
 	if !ok || string(reply) != "+OK\r\n" || left == nil || by != cluster.m.Epoch {
 		t.Fatalf("%q, skipped %v, epoch %d", reply, left, by)
 	}
@@ -86,12 +86,12 @@ func TestSlotsThatMoveUnderASlowPart(t *testing.T) {
 func TestNoAnswerOfAPart(t *testing.T) {
 	some := new(ring.SlotSet)
 	some.Add(7)
-	whole := AppendLeft(nil, some, ring.NewMap())
-	if len(whole) != leftBytes {
-		t.Fatalf("%d bytes, want %d", len(whole), leftBytes)
+	whole := AppendSkipped(nil, some, ring.NewMap())
+	if len(whole) != skippedTrailerSize {
+		t.Fatalf("%d bytes, want %d", len(whole), skippedTrailerSize)
 	}
-	for _, answer := range []string{"", "+OK", string(whole), "+OK\r\n" + strings.Repeat("\x00", leftBytes)} {
-		if reply, left, by, ok := CutLeft([]byte(answer)); ok {
+	for _, answer := range []string{"", "+OK", string(whole), "+OK\r\n" + strings.Repeat("\x00", skippedTrailerSize)} {
+		if reply, left, by, ok := CutSkipped([]byte(answer)); ok {
 			t.Errorf("%.20q: the reply %q, skipped %v, epoch %d", answer, reply, left, by)
 		}
 	}
@@ -104,7 +104,7 @@ func FuzzEndOf(f *testing.F) {
 	f.Add([]byte(id), id)
 	f.Add([]byte{}, "")
 	f.Fuzz(func(t *testing.T, ends []byte, id string) {
-		end, ok := endOf(ends, ring.NodeID(id))
+		end, ok := offsetOf(ends, ring.NodeID(id))
 		if ok && !bytes.Contains(ends, binary.LittleEndian.AppendUint64([]byte(id), end)) {
 			t.Errorf("%q has the end %d in %q", id, end, ends)
 		}

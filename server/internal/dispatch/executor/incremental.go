@@ -20,43 +20,43 @@ import (
 // forwards a write to the key, or runs a read from that link. Writes on other loops come from other clients and may be
 // seen: the reply is then rebuilt in one go.
 
-type reading struct {
-	ctx    command.Ctx
-	rest   *command.Job
-	again  request.Request // to dispatch if the read must restart
-	took   time.Duration
-	ready  bool   // the reply is complete
-	void   bool   // the partial reply was dropped, so no further step may run
-	owed   bool   // the reply has been handed to a barrier
-	term   uint64 // when the read ran
-	unsafe bool   // the reply may reflect a write that replicas lack
+type incrementalRead struct {
+	ctx       command.Ctx
+	rest      *command.Job
+	retry     request.Request // to dispatch if the read must restart
+	took      time.Duration
+	ready     bool   // the reply is complete
+	discarded bool   // the partial reply was dropped, so no further step may run
+	atBarrier bool   // the reply has been handed to a barrier
+	slotEpoch uint64 // when the read ran
+	unacked   bool   // the reply may reflect a write that replicas lack
 }
 
-type readings struct {
-	list  []*reading
-	now   *reading  // the read whose step is running, for [Executor.Running]
-	since time.Time // when the last time slice ended
+type incrementalReads struct {
+	list    []*incrementalRead
+	current *incrementalRead // the read whose step is running, for [Executor.Running]
+	since   time.Time        // when the last time slice ended
 }
 
 // MaxTimeSlice limits how long an event loop works on incremental reads before it polls for requests again.
-const LongestTurn = 10 * time.Millisecond
+const MaxTimeSlice = 10 * time.Millisecond
 
-func (r *readings) none() bool { return len(r.list) == 0 }
+func (r *incrementalReads) empty() bool { return len(r.list) == 0 }
 
 // bytes returns the memory budgeted for the replies, except the largest, which alone could stall all peer input.
-func (r *readings) bytes() (n int) {
+func (r *incrementalReads) bytes() (n int) {
 	longest := 0
 	for _, rd := range r.list {
-		room := int(rd.ctx.BudgetHeld())
-		n, longest = n+room, max(longest, room)
+		size := int(rd.ctx.BudgetHeld())
+		n, longest = n+size, max(longest, size)
 	}
 	return n - longest
 }
 
 // startIncremental continues the current command as an incremental read that replies to sink.
-func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.Job) {
-	c := &l.Ctx
-	rd := &reading{rest: rest, took: l.timing.left, ctx: c.Fork(l.n.Workroom)}
+func (e *Executor) startIncremental(sink request.ReplySink, tag uint32, rest *command.Job) {
+	c := &e.Ctx
+	rd := &incrementalRead{rest: rest, took: e.timing.unfinished, ctx: c.Fork(e.shared.WorkBudget)}
 	rd.ctx.Owned = c.Owned
 	raw := resp.Writer{}
 	raw.Array(len(c.Args))
@@ -64,123 +64,123 @@ func (l *Executor) readInSteps(to request.ReplySink, tag uint32, rest *command.J
 		raw.Bulk(arg)
 		rd.ctx.Args = append(rd.ctx.Args, slices.Clone(arg))
 	}
-	rd.again = request.Request{Caller: c.Caller, Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, To: to, Tag: tag}
+	rd.retry = request.Request{Caller: c.Caller, Row: c.Row, Args: rd.ctx.Args, Raw: raw.B, Sink: sink, Tag: tag}
 	if c.Conn == nil {
-		rd.again.Hops, rd.again.InVain = l.asker.hops, l.asker.inVain
+		rd.retry.Hops, rd.retry.WastedOffloads = e.requester.hops, e.requester.wastedOffloads
 	}
-	l.noteRead(rd)
+	e.noteRead(rd)
 	rest.TransferBudget(&rd.ctx)
-	if c, ok := to.(farClient); ok {
-		c.Stop()
+	if c, ok := sink.(localClient); ok {
+		c.Serialize()
 	}
-	if l.readings.none() {
-		l.readings.since = time.Now()
+	if e.reads.empty() {
+		e.reads.since = time.Now()
 	}
-	l.readings.list = append(l.readings.list, rd)
+	e.reads.list = append(e.reads.list, rd)
 }
 
 // noteRead records the replication state of the slot just after the command of rd has run.
-func (l *Executor) noteRead(rd *reading) {
+func (e *Executor) noteRead(rd *incrementalRead) {
 	c := &rd.ctx
-	rd.term = l.view.Map.Slots[c.Slot].Epoch
-	rd.unsafe = c.Row.OneKey() && !l.view.NoReplicas && !l.view.Settings.AcksPrimary && !l.n.Serving.Copies.Quiet(c.Slot)
+	rd.slotEpoch = e.view.Map.Slots[c.Slot].Epoch
+	rd.unacked = c.Row.OneKey() && !e.view.NoReplicas && !e.view.Settings.AcksPrimary && !e.shared.Ownership.Replicator.Quiet(c.Slot)
 }
 
 // mayDeliver returns false if the reply may reflect an unacknowledged write and this node has lost the slot since.
-func (l *Executor) mayGive(rd *reading) bool {
+func (e *Executor) mayDeliver(rd *incrementalRead) bool {
 	slot := rd.ctx.Slot
-	return !rd.unsafe || l.view.Local(slot) && l.view.Map.Slots[slot].Epoch == rd.term
+	return !rd.unacked || e.view.Local(slot) && e.view.Map.Slots[slot].Epoch == rd.slotEpoch
 }
 
 // ContinueReads runs steps for as long as other work has taken since the last call, but at least one.
-func (l *Executor) ReadOn() {
-	r := &l.readings
-	if r.none() {
+func (e *Executor) ContinueReads() {
+	r := &e.reads
+	if r.empty() {
 		r.since = time.Now()
 		return
 	}
 	began := time.Now()
-	for turn := min(began.Sub(r.since), LongestTurn); ; {
-		l.readStep()
-		if r.since = time.Now(); r.none() || r.since.Sub(began) >= turn {
+	for slice := min(began.Sub(r.since), MaxTimeSlice); ; {
+		e.readStep()
+		if r.since = time.Now(); r.empty() || r.since.Sub(began) >= slice {
 			return
 		}
 	}
 }
 
 // readStep advances the next read in round-robin order, and delivers its reply if that is complete.
-func (l *Executor) readStep() {
-	r := &l.readings
+func (e *Executor) readStep() {
+	r := &e.reads
 	rd := r.list[0]
 	r.list = slices.Delete(r.list, 0, 1) // Delete zeroes the tail, so the slice does not retain the reply
-	if !rd.ready && !rd.again.To.Gone() {
-		done, ok := l.step(rd)
+	if !rd.ready && !rd.retry.Sink.Gone() {
+		done, ok := e.step(rd)
 		switch {
-		case !ok && !l.finish(rd):
-			l.askAgain(rd)
+		case !ok && !e.finish(rd):
+			e.retryRead(rd)
 			return
 		case ok && !done:
 			r.list = append(r.list, rd)
 			return
 		}
 	}
-	if !l.mayGive(rd) {
-		l.askAgain(rd)
+	if !e.mayDeliver(rd) {
+		e.retryRead(rd)
 		return
 	}
-	if l.endReading(rd); !rd.owed {
-		l.giveRead(rd)
+	if e.endRead(rd); !rd.atBarrier {
+		e.deliverRead(rd)
 	}
 }
 
 // isLast reports whether rd is a local client's latest request, so that all later writes come from other clients.
-func (rd *reading) isLast() bool {
-	c, ok := rd.again.To.(farClient)
-	return ok && c.IsLast(rd.again.Tag)
+func (rd *incrementalRead) isLast() bool {
+	c, ok := rd.retry.Sink.(localClient)
+	return ok && c.IsLast(rd.retry.Tag)
 }
 
 // deliverRead delivers a complete reply, subject to the same replication barrier as an ordinary one.
-func (l *Executor) giveRead(rd *reading) {
-	to, tag, slot := rd.again.To, rd.again.Tag, rd.ctx.Slot
-	keeper, ok := to.(request.Keeper)
+func (e *Executor) deliverRead(rd *incrementalRead) {
+	sink, tag, slot := rd.retry.Sink, rd.retry.Tag, rd.ctx.Slot
+	owning, ok := sink.(request.OwningSink)
 	switch {
-	case !ok || !rd.ctx.Row.OneKey() || !l.view.Local(slot):
-		l.deliver(to, tag, rd.ctx.Out.B)
-	case l.view.Copied(slot) && l.NeedsAcks(slot):
-		l.Gate.owe(to, tag, rd.ctx.Out.B)
+	case !ok || !rd.ctx.Row.OneKey() || !e.view.Local(slot):
+		e.deliver(sink, tag, rd.ctx.Out.B)
+	case e.view.Replicated(slot) && e.NeedsAcks(slot):
+		e.Barrier.holdReply(sink, tag, rd.ctx.Out.B)
 	default:
-		keeper.Keep(tag, rd.ctx.Out.B)
+		owning.CompleteOwned(tag, rd.ctx.Out.B)
 	}
 }
 
-func (l *Executor) step(rd *reading) (done, ok bool) {
-	if rd.void {
+func (e *Executor) step(rd *incrementalRead) (done, ok bool) {
+	if rd.discarded {
 		return false, false
 	}
 	began := time.Now()
-	l.readings.now = rd
+	e.reads.current = rd
 	done, ok = rd.rest.Step(&rd.ctx)
-	l.readings.now = nil
+	e.reads.current = nil
 	rd.took += time.Since(began)
 	return done, ok
 }
 
 // finish completes the reply now, or rebuilds it if the key has changed. It returns false if the slot is unavailable.
-func (l *Executor) finish(rd *reading) bool {
+func (e *Executor) finish(rd *incrementalRead) bool {
 	for !rd.ready {
-		done, ok := l.step(rd)
+		done, ok := e.step(rd)
 		if !ok {
-			if !l.view.Local(rd.ctx.Slot) {
+			if !e.view.Local(rd.ctx.Slot) {
 				return false
 			}
-			rd.ctx.Out.B, rd.ctx.Now, rd.void = rd.ctx.Out.B[:0], l.Ctx.Now, true
-			l.readings.now = rd
+			rd.ctx.Out.B, rd.ctx.Now, rd.discarded = rd.ctx.Out.B[:0], e.Ctx.Now, true
+			e.reads.current = rd
 			outcome := rd.ctx.Execute(rd.ctx.Row)
-			l.readings.now = nil
+			e.reads.current = nil
 			if outcome == command.Locked {
 				return false
 			}
-			l.noteRead(rd)
+			e.noteRead(rd)
 		}
 		rd.ready = done || !ok
 	}
@@ -189,51 +189,51 @@ func (l *Executor) finish(rd *reading) bool {
 
 // finishEarly completes a reply so that a later command may run. It returns false if the read must be retried first. An
 // overtaken read cannot be retried, so an unacknowledged reply moves to the barrier, which a handoff waits for.
-func (l *Executor) letPass(rd *reading) bool {
-	if !l.finish(rd) || !l.mayGive(rd) {
+func (e *Executor) finishEarly(rd *incrementalRead) bool {
+	if !e.finish(rd) || !e.mayDeliver(rd) {
 		return false
 	}
-	if rd.unsafe && !rd.isLast() {
-		rd.unsafe = false
-		if slot := rd.ctx.Slot; l.view.Copied(slot) && l.NeedsAcks(slot) {
-			l.Gate.owe(rd.again.To, rd.again.Tag, rd.ctx.Out.B)
-			rd.ctx.Out.B, rd.owed = nil, true
+	if rd.unacked && !rd.isLast() {
+		rd.unacked = false
+		if slot := rd.ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
+			e.Barrier.holdReply(rd.retry.Sink, rd.retry.Tag, rd.ctx.Out.B)
+			rd.ctx.Out.B, rd.atBarrier = nil, true
 		}
 	}
 	return true
 }
 
 // endRead releases the memory budget and the permit of rd, and records its duration.
-func (l *Executor) endReading(rd *reading) {
+func (e *Executor) endRead(rd *incrementalRead) {
 	rd.rest.Close(&rd.ctx)
 	rd.ctx.ReleaseBudget()
-	l.n.Tasks.end(rd.ctx.Row)
-	l.Took(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{To: rd.again.To, Tag: rd.again.Tag})
-	l.req.Wake = true // a request may be waiting for the permit
+	e.shared.Tasks.end(rd.ctx.Row)
+	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{Sink: rd.retry.Sink, Tag: rd.retry.Tag})
+	e.req.Wake = true // a request may be waiting for the permit
 }
 
-func (l *Executor) askAgain(rd *reading) {
-	l.endReading(rd)
-	rd.again.InVain++
-	if r := &rd.again; l.onward.Dispatch(r) != request.Finished {
-		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
+func (e *Executor) retryRead(rd *incrementalRead) {
+	e.endRead(rd)
+	rd.retry.WastedOffloads++
+	if r := &rd.retry; e.router.Dispatch(r) != request.Finished {
+		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0))
 	}
 }
 
 // precedes reports whether rd must finish before a command on the same slot: a write, or a read that may be from the
 // same client and must not see older data than a rebuilt reply. A command on a single other key never waits.
-func (rd *reading) precedes(row *command.Row, args [][]byte, to request.ReplySink) bool {
+func (rd *incrementalRead) precedes(row *command.Row, args [][]byte, sink request.ReplySink) bool {
 	if row.OneKey() && !bytes.Equal(args[row.FirstKey], rd.ctx.Args[1]) {
 		return false
 	}
-	return !row.Has(command.ReadOnly) || rd.again.To == to
+	return !row.Has(command.ReadOnly) || rd.retry.Sink == sink
 }
 
 // FollowsIncremental reports whether a command is ordered after an incremental read. It must then go through the
 // router, because the read may have to be held first.
-func (l *Executor) IsBehindSteps(row *command.Row, args [][]byte, slot uint16, to request.ReplySink) bool {
-	for _, rd := range l.readings.list {
-		if rd.ctx.Slot == slot && rd.precedes(row, args, to) {
+func (e *Executor) FollowsIncremental(row *command.Row, args [][]byte, slot uint16, sink request.ReplySink) bool {
+	for _, rd := range e.reads.list {
+		if rd.ctx.Slot == slot && rd.precedes(row, args, sink) {
 			return true
 		}
 	}
@@ -242,27 +242,27 @@ func (l *Executor) IsBehindSteps(row *command.Row, args [][]byte, slot uint16, t
 
 // finishSlotReads finishes the reads that precede the current command. A read that cannot finish now belongs to another
 // client, and may see the command.
-func (l *Executor) readBefore(row *command.Row, slot uint16) {
-	to := l.asker.To
-	if l.Ctx.Conn != nil {
-		to = nil // a session runs no command during its own incremental read
+func (e *Executor) finishSlotReads(row *command.Row, slot uint16) {
+	sink := e.requester.Sink
+	if e.Ctx.Conn != nil {
+		sink = nil // a session runs no command during its own incremental read
 	}
-	for _, rd := range l.readings.list {
-		if rd.ctx.Slot == slot && rd.precedes(row, l.Ctx.Args, to) {
-			l.letPass(rd)
+	for _, rd := range e.reads.list {
+		if rd.ctx.Slot == slot && rd.precedes(row, e.Ctx.Args, sink) {
+			e.finishEarly(rd)
 		}
 	}
 }
 
 // FinishEarlierReads finishes the incremental reads that precede r, before r is dispatched. It may hold a read instead,
 // and r must then be held behind it.
-func (l *Executor) ReadBefore(r *request.Request) {
-	if !l.readings.none() && r.Row != nil && r.Row.ArityOK(len(r.Args)) {
-		l.readBeforeAll(r)
+func (e *Executor) FinishEarlierReads(r *request.Request) {
+	if !e.reads.empty() && r.Row != nil && r.Row.ArityOK(len(r.Args)) {
+		e.finishEarlierReads(r)
 	}
 }
 
-func (l *Executor) readBeforeAll(r *request.Request) {
+func (e *Executor) finishEarlierReads(r *request.Request) {
 	if !r.Row.Keyed() && (r.Row.Has(command.ReadOnly) || !request.SeesKeys(r.Row)) {
 		return
 	}
@@ -273,12 +273,12 @@ func (l *Executor) readBeforeAll(r *request.Request) {
 			return // a malformed command changes nothing
 		}
 		for _, i := range pos {
-			slots = append(slots, l.Ctx.SlotOf(r.Args[i]))
+			slots = append(slots, e.Ctx.SlotOf(r.Args[i]))
 		}
 	}
-	var moved []*reading
-	l.readings.list = slices.DeleteFunc(l.readings.list, func(rd *reading) bool {
-		if !rd.precedes(r.Row, r.Args, r.To) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || l.letPass(rd) {
+	var moved []*incrementalRead
+	e.reads.list = slices.DeleteFunc(e.reads.list, func(rd *incrementalRead) bool {
+		if !rd.precedes(r.Row, r.Args, r.Sink) || r.Row.Keyed() && !slices.Contains(slots, rd.ctx.Slot) || e.finishEarly(rd) {
 			return false
 		}
 		moved = append(moved, rd)
@@ -293,14 +293,14 @@ func (l *Executor) readBeforeAll(r *request.Request) {
 	}
 	r.Args = args
 	for _, rd := range moved {
-		l.askAgain(rd)
+		e.retryRead(rd)
 	}
-	l.ReadBefore(r) // the reads may have restarted here, if the slot was unlocked meanwhile
+	e.FinishEarlierReads(r) // the reads may have restarted here, if the slot was unlocked meanwhile
 }
 
 // IncrementalBytes returns the buffered bytes of the replies that are being built incrementally.
-func (l *Executor) InSteps() (n int) {
-	for _, rd := range l.readings.list[:cap(l.readings.list)] { // include spare capacity, to detect retained replies
+func (e *Executor) IncrementalBytes() (n int) {
+	for _, rd := range e.reads.list[:cap(e.reads.list)] { // include spare capacity, to detect retained replies
 		if rd != nil {
 			n += len(rd.ctx.Out.B)
 		}
@@ -309,4 +309,4 @@ func (l *Executor) InSteps() (n int) {
 }
 
 // Backdate moves the end of the last time slice into the past. Tests use it to lengthen the next slice.
-func (l *Executor) Backdate(by time.Duration) { l.readings.since = l.readings.since.Add(-by) }
+func (e *Executor) Backdate(by time.Duration) { e.reads.since = e.reads.since.Add(-by) }

@@ -15,23 +15,25 @@ import (
 // multiSlotUsesTxn reports whether multi-slot writes run as transactions. It checks the whole cluster for replicas, so
 // that a failover does not change the result, and the client's node, which orders the pipeline, agrees with the
 // primary.
-func (l *Executor) hasParts() bool { return l.view.AnyCopied() && l.n.Level() >= feature.Transactions }
+func (e *Executor) multiSlotUsesTxn() bool {
+	return e.view.AnyReplicated() && e.shared.Level() >= feature.Transactions
+}
 
 // NeedsTransaction reports whether a command whose slots have one primary must run as a distributed transaction. MSET
 // and DEL need not, as they are not atomic across slots. The router handles transactions that need all slots.
-func (l *Executor) NeedsParts(row *command.Row, args [][]byte, slots []uint16) bool {
+func (e *Executor) NeedsTransaction(row *command.Row, args [][]byte, slots []uint16) bool {
 	return row.Split == command.NoSplit && row.Has(command.Write) && slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) &&
-		l.hasParts() && !row.AllSlots() && !row.IsReadOnly(args)
+		e.multiSlotUsesTxn() && !row.AllSlots() && !row.IsReadOnly(args)
 }
 
 // scriptMayAccess reports whether the running script may use an undeclared slot. If not, it restarts as a transaction.
-func (l *Executor) mayReach(slot uint16) bool {
-	if !l.view.Local(slot) {
+func (e *Executor) scriptMayAccess(slot uint16) bool {
+	if !e.view.Local(slot) {
 		return false
 	}
-	if row := l.running; row == nil || !row.Has(command.Write) || !l.hasParts() {
+	if row := e.running; row == nil || !row.Has(command.Write) || !e.multiSlotUsesTxn() {
 		return true
 	}
-	more := l.Ctx.UndeclaredSlots()
-	return len(l.Ctx.LatchedSlots()) == 0 && (more == nil || more.Has(slot)) // slot is the script's only one
+	more := e.Ctx.UndeclaredSlots()
+	return len(e.Ctx.LatchedSlots()) == 0 && (more == nil || more.Has(slot)) // slot is the script's only one
 }

@@ -17,59 +17,59 @@ import (
 
 // The memory budget of offloaded work is a fraction of maxmemory, but always enough for a few large commands.
 const (
-	workShare    = 8  // divisor of maxmemory
-	machineShare = 16 // divisor of the machine's memory, if maxmemory is not set
-	leastWork    = 64 << 20
+	workShare     = 8  // divisor of maxmemory
+	machineShare  = 16 // divisor of the machine's memory, if maxmemory is not set
+	minWorkBudget = 64 << 20
 )
 
-func newWorkroom(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
+func newWorkBudget(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
 	machine := stats.ReadProcess().Machine
 	return command.NewWorkBudget(func() int64 {
 		if limit := set.Load().MaxMemory; limit > 0 {
-			return max(leastWork, limit/workShare)
+			return max(minWorkBudget, limit/workShare)
 		}
-		return max(leastWork, machine/machineShare)
+		return max(minWorkBudget, machine/machineShare)
 	}, func() time.Duration { return max(time.Second, set.Load().Hold) })
 }
 
 // SetRequester must be called before Execute for a forwarded request. id is set only for a write.
-func (l *Executor) AskedBy(by request.ID, hops uint8, id command.RequestID, caller *replicator.Caller) {
-	l.Ctx.Request, l.once.By = id, caller
-	l.asker = asker{ID: by, hops: hops}
+func (e *Executor) SetRequester(by request.ID, hops uint8, id command.RequestID, caller *replicator.Caller) {
+	e.Ctx.Request, e.dedup.By = id, caller
+	e.requester = requester{ID: by, hops: hops}
 }
 
 // localClient is the executor's view of a session on this node.
-type farClient interface {
+type localClient interface {
 	// WorkerConn returns a view of the session that is safe to use on a worker.
-	FarConn() command.Conn
+	WorkerConn() command.Conn
 	// Serialize makes the session's next command wait for the pending replies.
-	Stop()
+	Serialize()
 	// IsLast reports whether tag is the client's latest request, or the client has disconnected.
 	IsLast(tag uint32) bool
 }
 
 // requester describes the origin of a request that does not run directly from a session.
-type asker struct {
+type requester struct {
 	request.ID
-	hops    uint8
-	inVain  uint8 // see request.Request.WastedOffloads
-	brought bool  // the request owns a large argument, and its client waits; see MayPreSend
+	hops           uint8
+	wastedOffloads uint8 // see request.Request.WastedOffloads
+	preSent        bool  // the request owns a large argument, and its client waits; see MayPreSend
 }
 
 // isLast returns false only if the requester is a local client that has a later request in flight.
-func (a *asker) isLast() bool {
-	by := a.To.By(a.Tag)
-	c, ok := by.To.(farClient)
+func (r *requester) isLast() bool {
+	by := r.Sink.Requester(r.Tag)
+	c, ok := by.Sink.(localClient)
 	return !ok || c.IsLast(by.Tag)
 }
 
 // dispatcher is the router, which takes over the requests that the executor cannot finish.
-type onward interface {
-	request.Later
+type dispatcher interface {
+	request.Holder
 	// Dispatch routes r. Any verdict other than Finished means that r had no effect and must be retried.
 	Dispatch(r *request.Request) request.Verdict
 	// MustDelay reports whether a write of that size must wait although this node serves its slot.
-	HoldsUp(row *command.Row, slot uint16, hops uint8, bytes int) bool
+	MustDelay(row *command.Row, slot uint16, hops uint8, bytes int) bool
 }
 
 // mayBeOvertaken reports whether the current command can finish asynchronously without reordering its client's
@@ -77,49 +77,49 @@ type onward interface {
 //   - a read relayed by a third node, which knows nothing of the client and would retry it;
 //   - a forwarded write without the Stores flag, because the client's node does not wait for it;
 //   - a local client's retried write that is not its latest request, because retries run back to back.
-func (l *Executor) mayOvertake(reads bool) bool {
-	row := l.Ctx.Row
+func (e *Executor) mayBeOvertaken(reads bool) bool {
+	row := e.Ctx.Row
 	if !reads && row.OneKey() {
-		return l.Ctx.Conn == nil && l.asker.brought
+		return e.Ctx.Conn == nil && e.requester.preSent
 	}
-	if l.Ctx.Conn != nil {
+	if e.Ctx.Conn != nil {
 		return true
 	}
-	if request.PeerOf(l.asker.To) == nil {
-		return reads || l.asker.isLast()
+	if request.PeerOf(e.requester.Sink) == nil {
+		return reads || e.requester.isLast()
 	}
 	if row.Has(command.MovesValue) {
-		return l.n.Level() >= feature.PreSentValues
+		return e.shared.Level() >= feature.PreSentValues
 	}
-	return l.n.Level() >= feature.OrderedOffload && (reads && l.asker.hops == 1 || !reads && row.Has(command.StoresResult))
+	return e.shared.Level() >= feature.OrderedOffload && (reads && e.requester.hops == 1 || !reads && row.Has(command.StoresResult))
 }
 
 // maxWastedOffloads is how many offloaded attempts a request may lose to slot locks before it runs inline. Between
 // back-to-back transactions a slot is free for only one batch, so the request would otherwise restart forever.
-const maxInVain = 2
+const maxWastedOffloads = 2
 
 // tryOffload acquires a task permit and size bytes of the work budget for the current command, or returns false. It
 // refuses a read that may have seen an unacknowledged write, which a failover could lose before the reply is sent.
 // Offloaded writes and incremental reads are safe, because they check ownership again at the end.
-func (l *Executor) mayBeside(room int64) bool {
-	n, row := l.n, l.Ctx.Row
-	reads := row.IsReadOnly(l.Ctx.Args)
-	if !l.mayOvertake(reads) || l.Ctx.Conn == nil && l.asker.inVain >= maxInVain {
+func (e *Executor) tryOffload(size int64) bool {
+	n, row := e.shared, e.Ctx.Row
+	reads := row.IsReadOnly(e.Ctx.Args)
+	if !e.mayBeOvertaken(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= maxWastedOffloads {
 		return false
 	}
-	if inSteps := row.OneKey() && l.Ctx.WantsIncremental(); reads && !inSteps && !l.view.NoReplicas && !l.view.Settings.AcksPrimary {
-		slots := l.Ctx.LatchedSlots()
+	if incremental := row.OneKey() && e.Ctx.WantsIncremental(); reads && !incremental && !e.view.NoReplicas && !e.view.Settings.AcksPrimary {
+		slots := e.Ctx.LatchedSlots()
 		if row.OneKey() {
-			slots = []uint16{l.Ctx.Slot}
+			slots = []uint16{e.Ctx.Slot}
 		}
-		if slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Serving.Copies.Quiet(slot) }) {
+		if slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Ownership.Replicator.Quiet(slot) }) {
 			return false
 		}
 	}
 	if !n.Tasks.begin(row) {
 		return false
 	}
-	if !n.Workroom.TryAcquire(room) {
+	if !n.WorkBudget.TryAcquire(size) {
 		n.Tasks.end(row)
 		return false
 	}
@@ -128,86 +128,86 @@ func (l *Executor) mayBeside(room int64) bool {
 
 // FinishOffloaded finishes the current command after the outcome Offload, and sends its reply to sink. For a write, r
 // is dispatched again to store the worker's result.
-func (l *Executor) FinishBeside(to request.ReplySink, tag uint32, r *request.Request) {
-	n, row, rest := l.n, l.Ctx.Row, l.Ctx.TakeJob()
+func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *request.Request) {
+	n, row, rest := e.shared, e.Ctx.Row, e.Ctx.TakeJob()
 	if reply := rest.ZeroCopyReply(); reply != nil {
-		l.Took(row, l.Ctx.Args, l.timing.left, request.ID{To: to, Tag: tag})
-		l.giveLent(to, tag, reply)
+		e.RecordDuration(row, e.Ctx.Args, e.timing.unfinished, request.ID{Sink: sink, Tag: tag})
+		e.deliverZeroCopy(sink, tag, reply)
 		return
 	}
 	if rest.IsIncremental() {
-		l.readInSteps(to, tag, rest)
+		e.startIncremental(sink, tag, rest)
 		return
 	}
-	var again request.Request
+	var retry request.Request
 	if rest.Writes() {
-		again = *r
-		if again.Args, again.Sent = nil, false; !r.Kept {
-			again.Raw = bytes.Clone(r.Raw)
+		retry = *r
+		if retry.Args, retry.Sent = nil, false; !r.OwnsRaw {
+			retry.Raw = bytes.Clone(r.Raw)
 		}
 		r.Sent = true // the second dispatch releases the write ID
-		if c, ok := to.(farClient); ok {
-			c.Stop() // the client's next command must see this write
+		if c, ok := sink.(localClient); ok {
+			c.Serialize() // the client's next command must see this write
 		}
 	}
-	ctx := l.Ctx.Fork(n.Workroom)
+	ctx := e.Ctx.Fork(n.WorkBudget)
 	ctx.Args = [][]byte{[]byte(row.FullName())}
-	shown, before := l.usage.Commands.Shown(row, l.Ctx.Args), l.timing.left
+	shown, before := e.counters.Commands.Shown(row, e.Ctx.Args), e.timing.unfinished
 	n.Go(func() {
 		began, done := time.Now(), false
 		defer func() {
 			if !done {
-				n.Panicked(&ctx, request.ID{To: to, Tag: tag})
+				n.Panicked(&ctx, request.ID{Sink: sink, Tag: tag})
 			}
 		}()
 		ctx.RunJob(rest)
 		done = true
 		n.Tasks.end(row)
 		took := before + time.Since(began)
-		l.ev.PostWait(n.Context, func() {
+		e.loop.PostWait(n.Context, func() {
 			if rest.Writes() {
-				l.runAgain(&again, ctx.Prepared, took)
+				e.runAgain(&retry, ctx.Prepared, took)
 			} else {
-				l.usage.Commands.TookShown(row, shown, took)
-				l.nameSlow(request.ID{To: to, Tag: tag})
-				l.deliver(to, tag, ctx.Out.B)
+				e.counters.Commands.TookShown(row, shown, took)
+				e.identifySlowClient(request.ID{Sink: sink, Tag: tag})
+				e.deliver(sink, tag, ctx.Out.B)
 			}
-			l.req.Wake = true
+			e.req.Wake = true
 		})
 	})
 }
 
 // runAgain calls RunPrepared, and counts both runs of the write as one call. took is the time spent so far.
-func (l *Executor) runAgain(r *request.Request, p *command.Prepared, took time.Duration) {
-	l.usage.Commands.Again(r.Row)
-	l.timing.before = took
-	l.RunPrepared(r, p)
-	l.timing.before = 0
+func (e *Executor) runAgain(r *request.Request, p *command.Prepared, took time.Duration) {
+	e.counters.Commands.Again(r.Row)
+	e.timing.before = took
+	e.RunPrepared(r, p)
+	e.timing.before = 0
 }
 
 // RunPrepared dispatches a write again after a worker has computed its result p.
-func (l *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
-	defer l.Ctx.Discard(p) // frees the result unless it was stored
-	if request.PeerOf(r.To) != nil && r.To.Gone() {
+func (e *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
+	defer e.Ctx.Discard(p) // frees the result unless it was stored
+	if request.PeerOf(r.Sink) != nil && r.Sink.Gone() {
 		return // the peer retries the request
 	}
-	args, ok := l.req.Parse(r.Raw)
+	args, ok := e.req.Parse(r.Raw)
 	if !ok {
-		l.links.Finish(r.To, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
+		e.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(resp.ErrInternal))
 		return
 	}
-	r.Args, l.Ctx.Prepared = args, p
-	v := l.onward.Dispatch(r)
-	l.Ctx.Prepared = nil // the request may not have run on this node
+	r.Args, e.Ctx.Prepared = args, p
+	v := e.router.Dispatch(r)
+	e.Ctx.Prepared = nil // the request may not have run on this node
 	if v != request.Finished {
-		r.InVain++
-		l.onward.Hold(r, l.view.HoldFor(l.ev.Mono(), 0)) // the retry recomputes the result
+		r.WastedOffloads++
+		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0)) // the retry recomputes the result
 	}
 }
 
 // callerOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.
-func callerOf(to request.ReplySink) *replicator.Caller {
-	if peer, ok := to.By(0).To.(interface{ Caller() *replicator.Caller }); ok {
+func callerOf(sink request.ReplySink) *replicator.Caller {
+	if peer, ok := sink.Requester(0).Sink.(interface{ Caller() *replicator.Caller }); ok {
 		return peer.Caller()
 	}
 	return nil

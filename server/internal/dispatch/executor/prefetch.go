@@ -15,25 +15,25 @@ import (
 // lookahead is scratch space for prefetching. A key lookup is several dependent cache misses, and requests arrive in
 // batches. Prefetching the keys of the next requests lets their misses overlap. It is only a hint: the requests are
 // still parsed and routed as usual.
-type ahead struct {
+type lookahead struct {
 	keys [store.MaxPrefetch][]byte
 	refs store.Lookahead
 }
 
 // prefetch loads the per-slot state that a command needs into the CPU cache.
-func (l *Executor) prefetch(slot uint16) {
-	l.usage.Prefetch(slot)
-	l.n.Serving.Copies.Prefetch(slot)
-	if !l.view.NoReplicas {
-		prefetch.Line(unsafe.Pointer(&l.view.Map.Slots[slot]))
+func (e *Executor) prefetch(slot uint16) {
+	e.counters.Prefetch(slot)
+	e.shared.Ownership.Replicator.Prefetch(slot)
+	if !e.view.NoReplicas {
+		prefetch.Line(unsafe.Pointer(&e.view.Map.Slots[slot]))
 	}
 }
 
 // PrefetchRequests prefetches the keys of rd's next requests. It returns how many to run before the next call (>= 1).
-func (l *Executor) LookAhead(rd *resp.Reader, db int) int {
-	a := &l.ahead
+func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) int {
+	a := &e.lookahead
 	n := rd.Ahead(a.keys[:])
-	if n < 2 || !l.view.Leased { // a node does not know the hash seed before it has joined
+	if n < 2 || !e.view.Leased { // a node does not know the hash seed before it has joined
 		return max(n, 1)
 	}
 	var last []byte
@@ -42,20 +42,20 @@ func (l *Executor) LookAhead(rd *resp.Reader, db int) int {
 			continue
 		}
 		last = key
-		if slot := ring.SlotOf(key); l.view.Elsewhere(slot) < 0 {
-			l.prefetch(slot)
-			a.refs.Add(l.Ctx.KS, slot, db, key)
+		if slot := ring.SlotOf(key); e.view.RemotePrimary(slot) < 0 {
+			e.prefetch(slot)
+			a.refs.Add(e.Ctx.KS, slot, db, key)
 		}
 	}
 	clear(a.keys[:n])
-	a.refs.Prefetch(l.Ctx.KS)
+	a.refs.Prefetch(e.Ctx.KS)
 	return n
 }
 
 // PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.
-func (l *Executor) LookAheadFrames(p []byte) int {
-	a, n := &l.ahead, 0
-	for ; l.view.Leased && n < store.MaxPrefetch; n++ {
+func (e *Executor) PrefetchFrames(p []byte) int {
+	a, n := &e.lookahead, 0
+	for ; e.view.Leased && n < store.MaxPrefetch; n++ {
 		h, ok, err := bus.ParseHeader(p)
 		if !ok || err != nil || len(p)-bus.HeaderSize < int(h.Bytes) {
 			break
@@ -64,11 +64,11 @@ func (l *Executor) LookAheadFrames(p []byte) int {
 		p = p[bus.HeaderSize+int(h.Bytes):]
 		if _, request, whole := request.CutID(&h, payload); whole && h.Flags&bus.FlagPart == 0 {
 			if key, size := resp.KeyOf(request); size > 0 && key != nil {
-				l.prefetch(h.Slot)
-				a.refs.Add(l.Ctx.KS, h.Slot, int(h.DB), key)
+				e.prefetch(h.Slot)
+				a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key)
 			}
 		}
 	}
-	a.refs.Prefetch(l.Ctx.KS)
+	a.refs.Prefetch(e.Ctx.KS)
 	return max(n, 1)
 }

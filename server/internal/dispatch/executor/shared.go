@@ -33,63 +33,63 @@ import (
 
 // Shared is the state common to a node's executors. Set the fields up to Scripts, then call Init, then AddLoop.
 type Shared struct {
-	Context  context.Context // cancelled when the server closes
-	Go       func(func())    // starts a background goroutine
-	Logger   *slog.Logger
-	Serving  *ownership.Manager
-	Map      func() *ring.Map // returns the newest cluster map
-	Level    func() int       // protocol level of the cluster; 0 = unknown
-	Keyspace *store.Keyspace
-	Table    *command.Table
-	Commands command.Node                        // node services that command handlers use
-	Relief   func() bool                         // passed on to command.Env
-	Panicked func(c *command.Ctx, by request.ID) // replies to a request whose worker panicked
-	Slow     *slowlog.Log
-	Scripts  *registry.Registry
+	Context        context.Context // cancelled when the server closes
+	Go             func(func())    // starts a background goroutine
+	Logger         *slog.Logger
+	Ownership      *ownership.Manager
+	Map            func() *ring.Map // returns the newest cluster map
+	Level          func() int       // protocol level of the cluster; 0 = unknown
+	Keyspace       *store.Keyspace
+	Table          *command.Table
+	Commands       command.Node                        // node services that command handlers use
+	RemoteEviction func() bool                         // passed on to command.Env
+	Panicked       func(c *command.Ctx, by request.ID) // replies to a request whose worker panicked
+	SlowLog        *slowlog.Log
+	Scripts        *registry.Registry
 
-	Waiters  *command.Waiters    // commands blocked on keys
-	Workroom *command.WorkBudget // memory for offloaded work
-	Tasks    Tasks
+	Waiters    *command.Waiters    // commands blocked on keys
+	WorkBudget *command.WorkBudget // memory for offloaded work
+	Tasks      Tasks
 }
 
 // Init creates Waiters and WorkBudget.
-func (n *Shared) Init() {
-	n.Waiters = command.NewWaiters(n.Keyspace, command.DefaultWaitLimits)
-	n.Workroom = newWorkroom(n.Serving.Settings)
+func (sh *Shared) Init() {
+	sh.Waiters = command.NewWaiters(sh.Keyspace, command.DefaultWaitLimits)
+	sh.WorkBudget = newWorkBudget(sh.Ownership.Settings)
 }
 
 // Deps are the components of the same event loop that an Executor uses.
-type Rooms struct {
-	Events  *netloop.Loop
-	Usage   *stats.Counters
-	Request *request.Loop
-	Copies  *replicator.Loop
-	Serving *ownership.View
-	Links   *proxy.Proxy
-	News    *broker.Loop
-	Onward  onward
+type Deps struct {
+	Loop        *netloop.Loop
+	Counters    *stats.Counters
+	Request     *request.Loop
+	Replication *replicator.Loop
+	View        *ownership.View
+	Proxy       *proxy.Proxy
+	Broker      *broker.Loop
+	Router      dispatcher
 }
 
 // AddLoop initializes the Executor of an event loop.
-func (n *Shared) AddLoop(l *Executor, r Rooms) {
-	l.n, l.ev, l.usage, l.req, l.copies, l.view, l.links, l.onward = n, r.Events, r.Usage, r.Request, r.Copies, r.Serving, r.Links, r.Onward
-	l.Gate, l.news = &Barrier{}, r.News
-	l.once = n.Serving.Copies.Once(nil)
-	l.good = func(slot uint16) bool { return enough(l.view.Map, slot, l.view.Settings.MinReplicas) }
-	l.live = l.liveHere
+func (sh *Shared) AddLoop(e *Executor, deps Deps) {
+	e.shared, e.loop, e.counters, e.req, e.repl, e.view, e.proxy, e.router = sh, deps.Loop, deps.Counters, deps.Request, deps.Replication, deps.View, deps.Proxy, deps.Router
+	e.Barrier, e.broker = &Barrier{}, deps.Broker
+	e.dedup = sh.Ownership.Replicator.Once(nil)
+	e.hasMinReplicas = func(slot uint16) bool { return hasInSync(e.view.Map, slot, e.view.Settings.MinReplicas) }
+	e.readable = e.isReadable
 
 	env := command.Env{
-		KS: n.Keyspace, SlotOf: ring.SlotOf, Table: n.Table, Node: n.Commands, RemoteEviction: n.Relief,
-		Waiters: n.Waiters, Loop: l, DeliverWaiter: l.served, Watcher: n.Serving.Copies, Stats: r.Usage.Commands,
+		KS: sh.Keyspace, SlotOf: ring.SlotOf, Table: sh.Table, Node: sh.Commands, RemoteEviction: sh.RemoteEviction,
+		Waiters: sh.Waiters, Loop: e, DeliverWaiter: e.postServed, Watcher: sh.Ownership.Replicator, Stats: deps.Counters.Commands,
 	}
 	// A blocked command that is woken never offloads its work. Its keys may be in a slot that has just been released.
-	env.Dedup, env.Owned = n.Serving.Copies.Once(nil), l.view.Local
-	l.waiting.ctx = command.NewCtx(env)
+	env.Dedup, env.Owned = sh.Ownership.Replicator.Once(nil), e.view.Local
+	e.blocked.ctx = command.NewCtx(env)
 
-	env.Dedup, env.Owned = l.once, l.view.Owned
-	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = l.mayBeside, n.Serving.Copies.StampOf, n.Scripts, l.mayReach
-	l.Ctx = command.NewCtx(env)
+	env.Dedup, env.Owned = e.dedup, e.view.Owned
+	env.ReserveOffload, env.StampOf, env.Scripts, env.Serves = e.tryOffload, sh.Ownership.Replicator.StampOf, sh.Scripts, e.scriptMayAccess
+	e.Ctx = command.NewCtx(env)
 }
 
 // Level returns the protocol level of the cluster, or 0 if it is unknown.
-func (l *Executor) Level() int { return l.n.Level() }
+func (e *Executor) Level() int { return e.shared.Level() }

@@ -18,11 +18,11 @@ const MaxSlowTasks = 64
 type Tasks [slowKinds]atomic.Int64
 
 const (
-	slowViews   = iota // local information: INFO, CLUSTER SLOTS
-	slowOrders         // may wait for the leader or for shutdown: CLUSTER DRAIN, SHUTDOWN
-	SlowData           // reads keys: KEYS, LCS
-	slowSenders        // large values that arrive at the client's pace
-	slowSurveys        // may wait for a hung node: INFO commandstats
+	slowInfo       = iota // local information: INFO, CLUSTER SLOTS
+	slowAdmin             // may wait for the leader or for shutdown: CLUSTER DRAIN, SHUTDOWN
+	SlowData              // reads keys: KEYS, LCS
+	slowUploads           // large values that arrive at the client's pace
+	slowBroadcasts        // may wait for a hung node: INFO commandstats
 	slowKinds
 )
 
@@ -31,9 +31,9 @@ func slowKind(row *command.Row) int {
 	case request.SeesKeys(row):
 		return SlowData
 	case row.Has(command.Admin):
-		return slowOrders
+		return slowAdmin
 	}
-	return slowViews
+	return slowInfo
 }
 
 // begin acquires a permit for row, or returns false if none is free.
@@ -58,48 +58,48 @@ func (t *Tasks) Running() (n int64) {
 }
 
 // RunSlow runs r on its own goroutine, so that it does not stall the event loop.
-func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
-	n := l.n
+func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.Verdict {
+	n := e.shared
 	kind := slowKind(r.Row)
-	if c, ok := r.To.(interface{ Standalone() bool }); r.Row.QueriesPeers(r.Args, ok && c.Standalone()) {
-		kind = slowSurveys
+	if c, ok := r.Sink.(interface{ Standalone() bool }); r.Row.QueriesPeers(r.Args, ok && c.Standalone()) {
+		kind = slowBroadcasts
 	}
 	if !n.Tasks.beginKind(kind) {
 		return request.LinkFull
 	}
-	l.usage.Count[stats.Executed]++
-	l.usage.Commands.Publish() // the command may show or reset the statistics of earlier ones
-	m, self, settled := l.view.Map, l.view.Self, n.Serving.Copies.Settled()
-	ctx := l.Ctx.Fork(n.Workroom)
+	e.counters.Count[stats.Executed]++
+	e.counters.Commands.Publish() // the command may show or reset the statistics of earlier ones
+	m, self, settled := e.view.Map, e.view.Self, n.Ownership.Replicator.Settled()
+	ctx := e.Ctx.Fork(n.WorkBudget)
 	ctx.Load(r.Caller, nil, nil, slot, nil) // the worker parses the arguments
-	ctx.Row, ctx.Now, ctx.Waiters, ctx.NoBlock = r.Row, l.ev.Now(), n.Waiters, true
+	ctx.Row, ctx.Now, ctx.Waiters, ctx.NoBlock = r.Row, e.loop.Now(), n.Waiters, true
 	ctx.Owned = func(slot uint16) bool { return m.Slots[slot].Primary == self && m.Slots[slot].Epoch <= settled }
-	var far *farPart
+	var wp *workerPart
 	if part {
-		far = &farPart{n: n, begun: m}
-		l.cover(&far.coverage, r.Cover)
-		ctx.Owned, ctx.StillOwned, ctx.DeferSlot, ctx.ResetOwned, ctx.OnlyPart = far.owned, far.still, far.leave, far.anew, isAlone(r.To)
+		wp = &workerPart{shared: n, startMap: m}
+		e.cover(&wp.coverage, r.Cover)
+		ctx.Owned, ctx.StillOwned, ctx.DeferSlot, ctx.ResetOwned, ctx.OnlyPart = wp.owned, wp.stillOwned, wp.skip, wp.restart, isOnlyPart(r.Sink)
 	}
-	if least := l.view.Settings.MinReplicas; least > 0 {
-		ctx.HasMinReplicas = func(slot uint16) bool { return enough(m, slot, least) }
+	if least := e.view.Settings.MinReplicas; least > 0 {
+		ctx.HasMinReplicas = func(slot uint16) bool { return hasInSync(m, slot, least) }
 	}
-	if c, ok := r.To.(farClient); ok {
-		ctx.Conn = c.FarConn()
+	if c, ok := r.Sink.(localClient); ok {
+		ctx.Conn = c.WorkerConn()
 	}
 	if r.ID.Origin != 0 {
-		ctx.Request, ctx.Dedup = r.ID, n.Serving.Copies.Once(callerOf(r.To))
+		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.Once(callerOf(r.Sink))
 	}
-	if len(l.waiting.toServe) > 0 {
-		l.serveReady()
+	if len(e.blocked.toServe) > 0 {
+		e.serveReady()
 	}
 	raw := append([]byte(nil), r.Raw...)
-	row, to, tag, again := r.Row, r.To, r.Tag, *r
-	again.Args, again.Slots = nil, nil
+	row, sink, tag, retry := r.Row, r.Sink, r.Tag, *r
+	retry.Args, retry.Slots = nil, nil
 	n.Go(func() {
 		began, done := time.Now(), false
 		defer func() {
 			if !done {
-				n.Panicked(&ctx, request.ID{To: to, Tag: tag})
+				n.Panicked(&ctx, request.ID{Sink: sink, Tag: tag})
 			}
 		}()
 		var rd resp.Reader
@@ -112,54 +112,54 @@ func (l *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		} else {
 			ctx.Args = cmd.Args
 			if outcome = ctx.Execute(row); part {
-				far.finish(&ctx)
+				wp.finish(&ctx)
 			}
 		}
 		done = true
 		ctx.ReleaseBudget()
 		if outcome == command.Locked {
 			n.Tasks[kind].Add(-1)
-			again.Raw = raw
-			l.ev.PostWait(n.Context, func() {
-				l.onward.Hold(&again, l.view.HoldFor(l.ev.Mono(), 0))
+			retry.Raw = raw
+			e.loop.PostWait(n.Context, func() {
+				e.router.Hold(&retry, e.view.HoldDeadline(e.loop.Mono(), 0))
 			})
 			return
 		}
 		n.Tasks[kind].Add(-1) // before waking the loop, which may start another task
 		asleep := ctx.TakeReplyDelay()
 		took := time.Since(began) + asleep
-		n.postAfter(l.ev, asleep, to, func() {
+		n.postAfter(e.loop, asleep, sink, func() {
 			reply := ctx.Out.B
-			l.record(row, cmd.Args, reply, took, request.ID{To: to, Tag: tag})
-			l.usage.RanBeside(&ctx, row, len(raw), len(reply), took)
+			e.record(row, cmd.Args, reply, took, request.ID{Sink: sink, Tag: tag})
+			e.counters.RanBeside(&ctx, row, len(raw), len(reply), took)
 			if part || request.SeesKeys(row) {
-				l.deliver(to, tag, reply)
+				e.deliver(sink, tag, reply)
 			} else {
-				to.Complete(tag, reply)
+				sink.Complete(tag, reply)
 			}
-			l.takeReady(&ctx)
-			l.req.Wake = true
+			e.takeReady(&ctx)
+			e.req.Wake = true
 		})
 	})
 	return request.Finished
 }
 
 // disconnectPollInterval is how often postAfter checks that the client is still connected.
-const sleepLook = time.Second
+const disconnectPollInterval = time.Second
 
 // postAfter runs fn on the event loop after d, unless sink goes away meanwhile. It uses a timer, not a goroutine.
-func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.ReplySink, fn func()) {
+func (sh *Shared) postAfter(ev *netloop.Loop, d time.Duration, sink request.ReplySink, fn func()) {
 	if d <= 0 {
-		ev.PostWait(n.Context, fn)
+		ev.PostWait(sh.Context, fn)
 		return
 	}
-	now := min(d, sleepLook)
+	now := min(d, disconnectPollInterval)
 	time.AfterFunc(now, func() {
-		ev.PostWait(n.Context, func() {
+		ev.PostWait(sh.Context, func() {
 			switch {
-			case to.Gone():
+			case sink.Gone():
 			case d > now:
-				n.postAfter(ev, d-now, to, fn)
+				sh.postAfter(ev, d-now, sink, fn)
 			default:
 				fn()
 			}
@@ -168,18 +168,18 @@ func (n *Shared) postAfter(ev *netloop.Loop, d time.Duration, to request.ReplySi
 }
 
 // Offload runs work on a worker, and afterwards the callback then on the event loop.
-func (l *Executor) WorkBeside(work func(c *command.Ctx), then func()) {
-	n := l.n
-	ctx := l.Ctx.Fork(n.Workroom)
-	ctx.Now = l.ev.Now()
+func (e *Executor) Offload(work func(c *command.Ctx), then func()) {
+	n := e.shared
+	ctx := e.Ctx.Fork(n.WorkBudget)
+	ctx.Now = e.loop.Now()
 	n.Tasks[SlowData].Add(1) // exempt from MaxSlowTasks, because the input has already been fetched
 	n.Go(func() {
 		work(&ctx)
 		ctx.ReleaseBudget()
 		n.Tasks[SlowData].Add(-1)
-		l.ev.PostWait(n.Context, func() {
+		e.loop.PostWait(n.Context, func() {
 			then()
-			l.req.Wake = true
+			e.req.Wake = true
 		})
 	})
 }

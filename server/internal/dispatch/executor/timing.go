@@ -16,10 +16,10 @@ import (
 // Rejected: sampling, or timing whole pipelines, which would not identify the slow command; and a coarse clock advanced
 // by a goroutine, which would wake a thousand times a second and not resolve microseconds.
 type timing struct {
-	from   clock.Ticks   // start of the next command; 0 = read the clock
-	ended  clock.Ticks   // end of the last command, if the next may start there
-	left   time.Duration // time used by the last command that blocked or was offloaded
-	before time.Duration // time that the next command has used in an earlier run
+	from       clock.Ticks   // start of the next command; 0 = read the clock
+	ended      clock.Ticks   // end of the last command, if the next may start there
+	unfinished time.Duration // time used by the last command that blocked or was offloaded
+	before     time.Duration // time that the next command has used in an earlier run
 }
 
 // briefRun is the longest run whose end doubles as the next start. A longer one may leave a large reply to copy.
@@ -27,79 +27,79 @@ const briefRun = 20 * time.Microsecond
 
 // StartAt reuses t, a result of [Executor.Ended], as the start of the next command. The caller must have done nothing
 // but parse a request since, and must call Ended after the command.
-func (l *Executor) StartAt(t clock.Ticks) { l.timing.from, l.timing.ended = t, 0 }
+func (e *Executor) StartAt(t clock.Ticks) { e.timing.from, e.timing.ended = t, 0 }
 
 // Ended returns when the command after StartAt ended, or 0 if none ran or the next one must read the clock.
-func (l *Executor) Ended() clock.Ticks {
-	l.timing.from = 0
-	return l.timing.ended
+func (e *Executor) Ended() clock.Ticks {
+	e.timing.from = 0
+	return e.timing.ended
 }
 
 // count is the slow path of command statistics: the run took over a microsecond, failed, or is unfinished.
-func (l *Executor) count(row *command.Row, outcome command.Outcome, reply []byte, took time.Duration) {
-	st, t := l.usage.Commands, &l.timing
+func (e *Executor) count(row *command.Row, outcome command.Outcome, reply []byte, took time.Duration) {
+	st, t := e.counters.Commands, &e.timing
 	if took > briefRun {
 		t.ended = 0
 	}
 	took, t.before = took+t.before, 0
 	if ran := st.End(row, reply); outcome != command.Done {
-		t.left = took
+		t.unfinished = took
 	} else if ran {
-		st.Took(row, l.Ctx.Args, took)
+		st.Took(row, e.Ctx.Args, took)
 	}
 	if outcome == command.Locked || outcome == command.NeedsTransaction { // the retry is counted instead
-		l.usage.Count[stats.Executed]--
+		e.counters.Count[stats.Executed]--
 		st.Again(row)
 	}
 	if st.HasSlow() {
-		l.nameSlow(l.runFor())
+		e.identifySlowClient(e.lastRequester())
 		t.ended = 0
 	}
 }
 
 // RecordDuration records the time of a call that ended outside [Executor.Execute]. It must precede the reply.
-func (l *Executor) Took(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
-	l.usage.Commands.Took(row, args, took)
-	l.nameSlow(of)
+func (e *Executor) RecordDuration(row *command.Row, args [][]byte, took time.Duration, id request.ID) {
+	e.counters.Commands.Took(row, args, took)
+	e.identifySlowClient(id)
 }
 
 // record counts a whole call that did not go through [Executor.Execute]: one on a worker, or a read of a replica.
-func (l *Executor) record(row *command.Row, args [][]byte, reply []byte, took time.Duration, of request.ID) {
-	l.usage.Commands.Begin(row)
-	l.usage.Commands.Ran(row, args, reply, took)
-	l.nameSlow(of)
+func (e *Executor) record(row *command.Row, args [][]byte, reply []byte, took time.Duration, id request.ID) {
+	e.counters.Commands.Begin(row)
+	e.counters.Commands.Ran(row, args, reply, took)
+	e.identifySlowClient(id)
 }
 
 // LogSlow is like RecordDuration, but only updates the slow log.
-func (l *Executor) Slow(row *command.Row, args [][]byte, took time.Duration, of request.ID) {
-	l.usage.Commands.Slow(row, args, took)
-	l.nameSlow(of)
+func (e *Executor) LogSlow(row *command.Row, args [][]byte, took time.Duration, id request.ID) {
+	e.counters.Commands.Slow(row, args, took)
+	e.identifySlowClient(id)
 }
 
 // identifySlowClient fills in the client of any slow log entries that the request has just caused.
-func (l *Executor) nameSlow(of request.ID) {
-	if by := l.usage.Commands.TakeSlow(); by != nil {
-		request.Identify(of, by.Name)
+func (e *Executor) identifySlowClient(id request.ID) {
+	if by := e.counters.Commands.TakeSlow(); by != nil {
+		request.Identify(id, by.Name)
 	}
 }
 
-func (l *Executor) runFor() request.ID {
-	if to, ok := l.Ctx.Conn.(request.ReplySink); ok {
-		return request.ID{To: to}
+func (e *Executor) lastRequester() request.ID {
+	if sink, ok := e.Ctx.Conn.(request.ReplySink); ok {
+		return request.ID{Sink: sink}
 	}
-	return l.asker.ID
+	return e.requester.ID
 }
 
 // RecordTransaction records a distributed transaction or long-running script as a whole. Its commands and their errors
 // were counted where they ran.
-func (l *Executor) RanTogether(r *request.Request, took time.Duration, reply []byte) {
+func (e *Executor) RecordTransaction(r *request.Request, took time.Duration, reply []byte) {
 	if r.Row.RunsScript() || r.Row.IsTransaction() {
-		l.usage.Commands.Whole(r.Row, took, reply)
+		e.counters.Commands.Whole(r.Row, took, reply)
 	}
-	if !l.n.Slow.Wants(took) {
+	if !e.shared.SlowLog.Wants(took) {
 		return
 	}
-	if args, ok := l.req.Parse(r.Raw); ok {
-		l.Slow(r.Row, args, took, request.ID{To: r.To, Tag: r.Tag})
+	if args, ok := e.req.Parse(r.Raw); ok {
+		e.LogSlow(r.Row, args, took, request.ID{Sink: r.Sink, Tag: r.Tag})
 	}
 }

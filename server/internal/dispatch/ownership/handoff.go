@@ -33,39 +33,39 @@ func (h *handoffs) refused(slot uint16) bool { return h.state[slot].Load() == re
 // ApplyMap switches the node to a new cluster map. Calls must be in order, not concurrent, and not on an event loop.
 // Maps may be skipped, so a handoff may have been cancelled and restarted unnoticed, and the slot served in between.
 // Every open handoff is therefore decided again for each map.
-func (n *Manager) Follow(m *ring.Map) {
-	self := m.IndexOf(n.Self)
-	changed, _ := m.Since(n.handoff.epoch)
-	n.Usage.Follow(m, self, changed)
-	look := *changed
-	for _, slot := range n.handoff.open {
-		look.Add(slot)
+func (mgr *Manager) ApplyMap(m *ring.Map) {
+	self := m.IndexOf(mgr.Self)
+	changed, _ := m.Since(mgr.handoff.epoch)
+	mgr.Stats.Follow(m, self, changed)
+	check := *changed
+	for _, slot := range mgr.handoff.open {
+		check.Add(slot)
 	}
 	var open []uint16
-	for slot := range look.All() {
+	for slot := range check.All() {
 		e := &m.Slots[slot]
 		if self != ring.None && e.Primary == self && e.Next != ring.None {
 			open = append(open, slot)
 		}
-		if st := &n.handoff.state[slot]; st.Load() != undecided {
+		if st := &mgr.handoff.state[slot]; st.Load() != undecided {
 			st.Store(undecided)
 		}
 	}
-	n.handoff.epoch, n.handoff.open = m.Epoch, open
-	n.Barrier()
-	n.Copies.SetMap(m)
-	n.reroute()
+	mgr.handoff.epoch, mgr.handoff.open = m.Epoch, open
+	mgr.SyncLoops()
+	mgr.Replicator.SetMap(m)
+	mgr.reroute()
 	var busy, free, kept []uint16
-	gated, taken, sending := new(ring.SlotSet), new(ring.SlotSet), false
+	unacked, locked, sending := new(ring.SlotSet), new(ring.SlotSet), false
 	if len(open) > 0 {
-		gated, taken = n.gatedSlots(), n.takenOf(slices.Values(open))
-		sending = !n.sent()()
+		unacked, locked = mgr.unackedSlots(), mgr.lockedSlots(slices.Values(open))
+		sending = !mgr.eventsDelivered()()
 	}
 	for _, slot := range open {
-		st := &n.handoff.state[slot]
-		empty := n.Keyspace.SlotKeys(slot) == 0
+		st := &mgr.handoff.state[slot]
+		empty := mgr.Keyspace.SlotKeys(slot) == 0
 		switch e := &m.Slots[slot]; {
-		case e.IsInSync(e.Next), taken.Has(slot), n.isTaken(slot), empty && (sending || gated.Has(slot) || n.hasTransactions(slot)):
+		case e.IsInSync(e.Next), locked.Has(slot), mgr.isLocked(slot), empty && (sending || unacked.Has(slot) || mgr.hasTransactions(slot)):
 			busy = append(busy, slot)
 		case empty:
 			st.Store(released)
@@ -76,23 +76,23 @@ func (n *Manager) Follow(m *ring.Map) {
 		}
 	}
 	if len(free)+len(kept) > 0 {
-		n.release(free)
-		n.Cluster.Answer(m.Epoch, free, kept)
+		mgr.release(free)
+		mgr.Cluster.Answer(m.Epoch, free, kept)
 	}
 	if len(open) > 0 {
-		n.WakeAll()
+		mgr.WakeAll()
 	}
 	if len(busy) > 0 {
-		n.Go(func() { n.quiesce(m, busy) })
+		mgr.Go(func() { mgr.quiesce(m, busy) })
 	}
-	n.drops.by.Store(m)
+	mgr.drops.applied.Store(m)
 }
 
 const (
-	quietEvery = time.Millisecond
+	quiescePollInterval = time.Millisecond
 	// quiesceBatchDelay is how long quiesced slots wait for the others before they are reported. Each report may change
 	// the cluster map, which delays the remaining slots.
-	quietGather = 10 * time.Millisecond
+	quiesceBatchDelay = 10 * time.Millisecond
 )
 
 // quiesce releases slots that no longer take writes. For each slot it first waits until:
@@ -101,46 +101,46 @@ const (
 //   - published messages have arrived, or those of the next primary could overtake them.
 //
 // It returns early if a newer cluster map replaces m.
-func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
-	tick := time.NewTicker(quietEvery)
+func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
+	tick := time.NewTicker(quiescePollInterval)
 	defer tick.Stop()
 	began := clock.Mono()
-	n.Copies.SettleDrops(slots)
-	taken := n.takenOf(slices.Values(slots))
-	arrived := n.sent()
-	var free, kept, ending []uint16
-	for n.Cluster.Map() == m {
-		if still := n.takenOf(taken.All()); *still != *taken { // a transaction publishes when it ends
-			taken, arrived = still, n.sent()
+	mgr.Replicator.SettleDrops(slots)
+	locked := mgr.lockedSlots(slices.Values(slots))
+	arrived := mgr.eventsDelivered()
+	var free, kept, unreported []uint16
+	for mgr.Cluster.Map() == m {
+		if still := mgr.lockedSlots(locked.All()); *still != *locked { // a transaction publishes when it ends
+			locked, arrived = still, mgr.eventsDelivered()
 		}
 		rest := slots[:0]
-		gated, sending := n.gatedSlots(), !arrived()
+		unacked, sending := mgr.unackedSlots(), !arrived()
 		for _, slot := range slots {
-			copied := m.Slots[slot].IsInSync(m.Slots[slot].Next)
+			inSync := m.Slots[slot].IsInSync(m.Slots[slot].Next)
 			switch {
-			case sending || gated.Has(slot) || !n.Copies.Quiet(slot) || taken.Has(slot) || n.isTaken(slot):
+			case sending || unacked.Has(slot) || !mgr.Replicator.Quiet(slot) || locked.Has(slot) || mgr.isLocked(slot):
 				rest = append(rest, slot)
-			case !copied && n.Keyspace.SlotKeys(slot) > 0: // written by a transaction that had locked it
-				n.handoff.state[slot].Store(refused)
+			case !inSync && mgr.Keyspace.SlotKeys(slot) > 0: // written by a transaction that had locked it
+				mgr.handoff.state[slot].Store(refused)
 				kept = append(kept, slot)
-			case !copied && n.hasTransactions(slot):
+			case !inSync && mgr.hasTransactions(slot):
 				rest = append(rest, slot)
 			default:
-				n.handoff.state[slot].Store(released)
+				mgr.handoff.state[slot].Store(released)
 				free = append(free, slot)
 			}
 		}
 		slots = rest
-		if len(slots) == 0 || clock.Mono()-began >= quietGather {
-			n.release(free)
-			ending = n.answer(m, append(ending, free...), kept)
+		if len(slots) == 0 || clock.Mono()-began >= quiesceBatchDelay {
+			mgr.release(free)
+			unreported = mgr.reportHandoffs(m, append(unreported, free...), kept)
 			free, kept = nil, nil
 		}
-		if len(slots)+len(ending) == 0 {
+		if len(slots)+len(unreported) == 0 {
 			return
 		}
 		select {
-		case <-n.Context.Done():
+		case <-mgr.Context.Done():
 			return
 		case <-tick.C:
 		}
@@ -150,75 +150,75 @@ func (n *Manager) quiesce(m *ring.Map, slots []uint16) {
 // reportHandoffs tells the leader which slots are released and which are refused. It withholds and returns released
 // slots whose replicas lag: until the release, transactions could append to the replication stream (for example to
 // forget an outcome), and the next primary needs those entries.
-func (n *Manager) answer(m *ring.Map, free, kept []uint16) (later []uint16) {
+func (mgr *Manager) reportHandoffs(m *ring.Map, free, kept []uint16) (later []uint16) {
 	var now []uint16
 	for _, slot := range free {
-		if n.Copies.Quiet(slot) {
+		if mgr.Replicator.Quiet(slot) {
 			now = append(now, slot)
 		} else {
 			later = append(later, slot)
 		}
 	}
 	if len(now)+len(kept) > 0 {
-		n.Cluster.Answer(m.Epoch, now, kept)
+		mgr.Cluster.Answer(m.Epoch, now, kept)
 	}
 	if len(kept) > 0 {
-		n.WakeAll()
+		mgr.WakeAll()
 	}
 	return later
 }
 
 // hasTransactions reports whether a distributed transaction has locked slot, or has left a record there that others may
 // query. A new primary that was not a replica could not answer such a query.
-func (n *Manager) hasTransactions(slot uint16) bool {
-	n.Keyspace.LockSlot(slot)
-	defer n.Keyspace.UnlockSlot(slot)
-	return n.Keyspace.IsTxnLocked(slot) || !n.Copies.Plain(slot)
+func (mgr *Manager) hasTransactions(slot uint16) bool {
+	mgr.Keyspace.LockSlot(slot)
+	defer mgr.Keyspace.UnlockSlot(slot)
+	return mgr.Keyspace.IsTxnLocked(slot) || !mgr.Replicator.Plain(slot)
 }
 
 // isLocked reports whether a distributed transaction has locked slot.
-func (n *Manager) isTaken(slot uint16) bool {
-	n.Keyspace.LockSlot(slot)
-	defer n.Keyspace.UnlockSlot(slot)
-	return n.Keyspace.IsTxnLocked(slot)
+func (mgr *Manager) isLocked(slot uint16) bool {
+	mgr.Keyspace.LockSlot(slot)
+	defer mgr.Keyspace.UnlockSlot(slot)
+	return mgr.Keyspace.IsTxnLocked(slot)
 }
 
-func (n *Manager) takenOf(slots iter.Seq[uint16]) *ring.SlotSet {
-	taken := new(ring.SlotSet)
+func (mgr *Manager) lockedSlots(slots iter.Seq[uint16]) *ring.SlotSet {
+	locked := new(ring.SlotSet)
 	for slot := range slots {
-		taken.Set(slot, n.isTaken(slot))
+		locked.Set(slot, mgr.isLocked(slot))
 	}
-	return taken
+	return locked
 }
 
-// sent returns a function that reports whether other nodes have all that this node has published so far.
-func (n *Manager) sent() (arrived func() bool) {
-	if n.Sent == nil {
+// eventsDelivered returns a function that reports whether other nodes have all that this node has published so far.
+func (mgr *Manager) eventsDelivered() (arrived func() bool) {
+	if mgr.EventsDelivered == nil {
 		return func() bool { return true }
 	}
-	return n.Sent()
+	return mgr.EventsDelivered()
 }
 
-func (n *Manager) release(slots []uint16) {
-	if n.Released != nil && len(slots) > 0 {
-		n.Released(slots)
+func (mgr *Manager) release(slots []uint16) {
+	if mgr.OnRelease != nil && len(slots) > 0 {
+		mgr.OnRelease(slots)
 	}
 }
 
 // unackedSlots returns the slots with a reply at a replication barrier, over all event loops.
-func (n *Manager) gatedSlots() *ring.SlotSet {
-	of := make(chan *ring.SlotSet, len(n.loops))
-	for _, l := range n.loops {
-		if !n.post(l, func() { of <- l.rest.GatedSlots() }) {
+func (mgr *Manager) unackedSlots() *ring.SlotSet {
+	of := make(chan *ring.SlotSet, len(mgr.loops))
+	for _, l := range mgr.loops {
+		if !mgr.post(l, func() { of <- l.hooks.UnackedSlots() }) {
 			break
 		}
 	}
 	all := new(ring.SlotSet)
-	for range n.loops {
+	for range mgr.loops {
 		select {
 		case set := <-of:
 			all.AddAll(set)
-		case <-n.Context.Done():
+		case <-mgr.Context.Done():
 			return all
 		}
 	}
@@ -226,13 +226,13 @@ func (n *Manager) gatedSlots() *ring.SlotSet {
 }
 
 // reroute makes the event loops serve the slots that were waiting for their replication streams.
-func (n *Manager) reroute() {
-	for _, l := range n.loops {
-		n.post(l, func() {
+func (mgr *Manager) reroute() {
+	for _, l := range mgr.loops {
+		mgr.post(l, func() {
 			if !l.Settled() {
-				l.rest.Follow(l.Map)
+				l.hooks.ApplyMap(l.Map)
 			}
-			l.copies.GoOn()
+			l.repl.GoOn()
 		})
 	}
 }

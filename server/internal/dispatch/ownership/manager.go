@@ -36,76 +36,76 @@ type Cluster interface {
 
 // Manager coordinates the Views of a node. Set the exported fields, then add all event loops, then call ApplyMap.
 type Manager struct {
-	Self     ring.NodeID
-	Cluster  Cluster
-	Keyspace *store.Keyspace
-	Settings *atomic.Pointer[settings.Set]
-	Copies   *replicator.Replicator
-	Usage    *stats.Totals
+	Self       ring.NodeID
+	Cluster    Cluster
+	Keyspace   *store.Keyspace
+	Settings   *atomic.Pointer[settings.Set]
+	Replicator *replicator.Replicator
+	Stats      *stats.Totals
 
 	// OnRelease, if not nil, is called with the slots just released in a handoff, before the leader is told.
-	Released func(slots []uint16)
+	OnRelease func(slots []uint16)
 	// EventsDelivered, if not nil, returns a function that reports whether all events sent so far have arrived.
-	Sent func() (arrived func() bool)
+	EventsDelivered func() (arrived func() bool)
 
 	Context context.Context // cancelled when the node closes
 	Go      func(func())    // starts a goroutine that the node waits for when it closes
 
 	loops   []*View
 	handoff handoffs
-	drops   drops
+	drops   dropState
 }
 
 // LoopHooks is how the Manager reaches the other components of an event loop. Its methods are called on that loop.
-type Rest interface {
-	Follow(m *ring.Map)        // switches all components to m, the [View] first
-	WakeUp()                   // retries the waiting requests in this batch
-	GatedSlots() *ring.SlotSet // returns the slots with a reply at a replication barrier
+type LoopHooks interface {
+	ApplyMap(m *ring.Map)        // switches all components to m, the [View] first
+	WakeUp()                     // retries the waiting requests in this batch
+	UnackedSlots() *ring.SlotSet // returns the slots with a reply at a replication barrier
 }
 
 // AddLoop initializes the View of an event loop. It serves no slot before its first cluster map.
-func (n *Manager) AddLoop(l *View, ev *netloop.Loop, u *stats.Counters, c *replicator.Loop, rest Rest) {
-	l.n, l.ev, l.usage, l.copies, l.rest = n, ev, u, c, rest
-	l.Settings = n.Settings.Load()
-	l.unleased.Store(true)
-	n.loops = append(n.loops, l)
+func (mgr *Manager) AddLoop(v *View, ev *netloop.Loop, u *stats.Counters, c *replicator.Loop, hooks LoopHooks) {
+	v.mgr, v.loop, v.counters, v.repl, v.hooks = mgr, ev, u, c, hooks
+	v.Settings = mgr.Settings.Load()
+	v.unleased.Store(true)
+	mgr.loops = append(mgr.loops, v)
 }
 
 // IsLeased reports whether the node's lease is valid. It is safe for concurrent use.
-func (n *Manager) IsLeased() bool { return clock.Mono() < n.Cluster.LeaseUntil() }
+func (mgr *Manager) IsLeased() bool { return clock.Mono() < mgr.Cluster.LeaseUntil() }
 
 // SyncLoops returns once every event loop has begun a batch with the newest cluster map, or the node closes.
-func (n *Manager) Barrier() {
-	done := make(chan struct{}, len(n.loops))
-	for _, l := range n.loops {
-		if !n.post(l, func() { l.rest.WakeUp(); done <- struct{}{} }) {
+func (mgr *Manager) SyncLoops() {
+	done := make(chan struct{}, len(mgr.loops))
+	for _, l := range mgr.loops {
+		if !mgr.post(l, func() { l.hooks.WakeUp(); done <- struct{}{} }) {
 			return
 		}
 	}
-	for range n.loops {
+	for range mgr.loops {
 		select {
 		case <-done:
-		case <-n.Context.Done():
+		case <-mgr.Context.Done():
 			return
 		}
 	}
 }
 
 // WakeAll makes every event loop retry its held requests.
-func (n *Manager) WakeAll() {
-	for _, l := range n.loops {
-		l.ev.Post(l.rest.WakeUp)
+func (mgr *Manager) WakeAll() {
+	for _, l := range mgr.loops {
+		l.loop.Post(l.hooks.WakeUp)
 	}
 }
 
 // WakeUnleased wakes the event loops whose last batch had no lease. If all their clients wait, nothing else would.
-func (n *Manager) WakeUnleased() {
-	for _, l := range n.loops {
+func (mgr *Manager) WakeUnleased() {
+	for _, l := range mgr.loops {
 		if l.unleased.Load() {
-			n.post(l, func() {})
+			mgr.post(l, func() {})
 		}
 	}
 }
 
 // post queues fn on an event loop, and blocks while the queue is full. It returns false if the node closes.
-func (n *Manager) post(l *View, fn func()) bool { return l.ev.PostWait(n.Context, fn) }
+func (mgr *Manager) post(l *View, fn func()) bool { return l.loop.PostWait(mgr.Context, fn) }

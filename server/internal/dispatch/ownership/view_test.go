@@ -46,7 +46,7 @@ func TestFollowsChangesOnly(t *testing.T) {
 	c.Attach(replicator.Host{Keyspace: ks, Context: t.Context(), Barrier: func() {}})
 	var set atomic.Pointer[settings.Set]
 	set.Store(&settings.Set{AcksPrimary: true}) // otherwise a route also depends on the slot's history
-	n := &Manager{Self: ids[0], Keyspace: ks, Settings: &set, Copies: c}
+	n := &Manager{Self: ids[0], Keyspace: ks, Settings: &set, Replicator: c}
 	newLoop := func() *View {
 		l, of := new(View), new(replicator.Loop)
 		c.AddLoop(of, noEvents{}, nil, nil)
@@ -80,14 +80,14 @@ func TestFollowsChangesOnly(t *testing.T) {
 		if rnd.IntN(3) > 0 { // otherwise the replication streams lag behind the map
 			c.SetMap(m)
 		}
-		l.Follow(m)
+		l.ApplyMap(m)
 		if step%10 > 0 {
 			continue
 		}
 		fresh := newLoop()
-		fresh.Follow(m)
-		if l.route != fresh.route || l.mine != fresh.mine || l.withCopies != fresh.withCopies || l.NoReplicas != fresh.NoReplicas || l.Self != fresh.Self || len(l.soon) != len(fresh.soon) {
-			t.Fatalf("step %d: %d replicated slots, want %d; %d pending, want %d", step, l.withCopies, fresh.withCopies, len(l.soon), len(fresh.soon))
+		fresh.ApplyMap(m)
+		if l.route != fresh.route || l.served != fresh.served || l.ownReplicated != fresh.ownReplicated || l.NoReplicas != fresh.NoReplicas || l.Self != fresh.Self || len(l.pending) != len(fresh.pending) {
+			t.Fatalf("step %d: %d replicated slots, want %d; %d pending, want %d", step, l.ownReplicated, fresh.ownReplicated, len(l.pending), len(fresh.pending))
 		}
 	}
 	if changes < 100 {

@@ -16,7 +16,7 @@ type chunk struct {
 }
 
 // flatten copies a zero-copy request into buf, as a retry requires.
-func (c *chunk) join() {
+func (c *chunk) flatten() {
 	if c.long != nil {
 		c.buf, c.long = c.long.AppendTo(nil), nil
 	}

@@ -13,13 +13,13 @@ import (
 //
 // The ID stays allocated if the request is only a part of the one that owns the ID: it came from a peer, even if it
 // began on this node, or its sink joins several parts.
-func (l *Proxy) Finish(to request.ReplySink, tag uint32, id command.RequestID, reply []byte) {
-	if id.Origin != 0 && !request.SharesID(to) && request.PeerOf(to) == nil {
-		if n := l.numberingOf(id); n != nil {
+func (px *Proxy) Finish(sink request.ReplySink, tag uint32, id command.RequestID, reply []byte) {
+	if id.Origin != 0 && !request.SharesID(sink) && request.PeerOf(sink) == nil {
+		if n := px.allocatorOf(id); n != nil {
 			n.done(id.Number)
 		}
 	}
 	if reply != nil {
-		to.Complete(tag, reply)
+		sink.Complete(tag, reply)
 	}
 }

@@ -20,21 +20,21 @@ type recordingSink struct {
 func (s *recordingSink) Complete(_ uint32, reply []byte) {
 	s.replies = append(s.replies, string(reply))
 }
-func (s *recordingSink) Gone() bool               { return false }
-func (s *recordingSink) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag} }
-func (s *recordingSink) SharesID() bool           { return s.shares }
+func (s *recordingSink) Gone() bool                      { return false }
+func (s *recordingSink) Requester(tag uint32) request.ID { return request.ID{Sink: s, Tag: tag} }
+func (s *recordingSink) SharesID() bool                  { return s.shares }
 
 // peerSink is the connection of another node.
 type peerSink struct{ request.Peer }
 
-func (s peerSink) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag} }
+func (s peerSink) Requester(tag uint32) request.ID { return request.ID{Sink: s, Tag: tag} }
 
 func TestFinish(t *testing.T) {
 	var l Proxy
-	l.numbers[0].origin = 1
+	l.ids[0].origin = 1
 	client, part := &recordingSink{}, &recordingSink{shares: true}
 	id := l.NewID(false)
-	released := func() bool { return l.numbers[0].low() > id.Number }
+	released := func() bool { return l.ids[0].low() > id.Number }
 
 	l.Finish(part, 0, id, []byte("+part\r\n"))
 	if released() || len(part.replies) != 1 {

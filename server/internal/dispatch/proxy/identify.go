@@ -6,18 +6,18 @@ import (
 )
 
 // identify tells the peer which client sent a request, for its slow log. For a relayed request it asks upstream first.
-func (k *Link) identify(question *bus.Header) {
+func (l *Link) identify(query *bus.Header) {
 	var of request.ID
-	if id := question.ID; id > 0 && int(id) <= len(k.flights) && k.flights[id-1].used {
-		of = request.ID{To: k.flights[id-1].to, Tag: k.flights[id-1].tag}
+	if id := query.ID; id > 0 && int(id) <= len(l.calls) && l.calls[id-1].used {
+		of = request.ID{Sink: l.calls[id-1].sink, Tag: l.calls[id-1].tag}
 	}
-	c, number := k.c, question.Epoch
+	c, number := l.c, query.Epoch
 	request.Identify(of, func(addr, name string) {
-		if k.c != c || k.Down() {
+		if l.c != c || l.Down() {
 			return
 		}
 		frame := bus.AppendClient(nil, number, addr, name)
-		k.appended += uint64(len(frame))
+		l.appended += uint64(len(frame))
 		c.Reserve(len(frame))
 		c.Out = append(c.Out, frame...)
 		c.Dirty()

@@ -39,41 +39,41 @@ const (
 // Link multiplexes one event loop's requests to one peer. The requests of a batch are sent in one write. Replies arrive
 // in any order, and are matched by ID.
 type Link struct {
-	l  *Proxy
-	id ring.NodeID
-	ch *bus.Channel
-	c  *netloop.Conn // nil while the link is down
+	proxy *Proxy
+	id    ring.NodeID
+	ch    *bus.Channel
+	c     *netloop.Conn // nil while the link is down
 
-	loss     control.HeldWarning // log warning about the loss of the last connection
-	saidDown bool                // the peer was marked down at the last Check
-	downAt   time.Duration       // monotonic: since when the peer is unreachable; 0 = no failure
-	conn     uint16              // sequence number of this connection on its loop, modulo 2^16
+	loss    control.HeldWarning // log warning about the loss of the last connection
+	wasDown bool                // the peer was marked down at the last Check
+	downAt  time.Duration       // monotonic: since when the peer is unreachable; 0 = no failure
+	connSeq uint16              // sequence number of this connection on its loop, modulo 2^16
 
-	flights      []flight
-	free         uint32 // head of the free list in calls, as index + 1; 0 = empty
-	inflight     int
-	bytes        [2]int // in flight, per SizeClass
-	waiting      int    // unanswered blocking requests; not counted in inflight
-	waitingBytes int
-	cur          *chunk
-	appended     uint64        // total bytes appended to this connection's output
-	lanes        bus.Lanes     // large requests, and those that must not overtake them
-	queued       uint64        // total requests added to lanes
-	pieces       bus.Pieces    // reassembles large replies
-	in           []byte        // an incomplete frame
-	heard        time.Duration // monotonic; 0 = nothing received on this connection
-	owes         time.Duration // monotonic: when inflight last rose from zero
-	starved      [2]bool       // per SizeClass: a request waits for capacity
+	calls         []call
+	free          uint32 // head of the free list in calls, as index + 1; 0 = empty
+	inflight      int
+	bytes         [2]int // in flight, per SizeClass
+	blocking      int    // unanswered blocking requests; not counted in inflight
+	blockingBytes int
+	cur           *chunk
+	appended      uint64        // total bytes appended to this connection's output
+	lanes         bus.Lanes     // large requests, and those that must not overtake them
+	queued        uint64        // total requests added to lanes
+	pieces        bus.Pieces    // reassembles large replies
+	in            []byte        // an incomplete frame
+	lastRecv      time.Duration // monotonic; 0 = nothing received on this connection
+	busySince     time.Duration // monotonic: when inflight last rose from zero
+	starved       [2]bool       // per SizeClass: a request waits for capacity
 }
 
 // call is a forwarded request that has no reply yet.
-type flight struct {
+type call struct {
 	command.Caller
 
-	to       request.ReplySink
-	ck       *chunk
+	sink     request.ReplySink
+	chunk    *chunk
 	cover    *ring.SlotSet // the slots of a part of a cluster-wide command
-	passage  *passage      // set if later requests may wait for this one
+	relay    *relay        // set if later requests may wait for this one
 	off, n   int
 	end      uint64        // Link.appended after its frame; at least notSent while in Link.lanes
 	deadline time.Duration // hold deadline; 0 = never held
@@ -83,101 +83,101 @@ type flight struct {
 	hops     uint8
 	part     bool
 	readOnly bool
-	waits    bool // has its own chunk, and is registered in request.Waits
+	blocking bool // has its own chunk, and is registered in request.Waits
 	used     bool
 }
 
 var (
 	errLinkRemoved = errors.New("proxy: the node has left the cluster")
 	// ErrPeerDown closes the connections to a node that the cluster has marked down.
-	ErrPeerDown = errors.New("proxy: the node is marked down")
-	errNoAnswer = errors.New("proxy: the node's host is not responding")
+	ErrPeerDown     = errors.New("proxy: the node is marked down")
+	errUnresponsive = errors.New("proxy: the node's host is not responding")
 )
 
-func newLink(l *Proxy, id ring.NodeID) *Link {
-	k := &Link{l: l, id: id}
-	k.ch = bus.NewChannel(l.n.Context, bus.ChannelConfig{
-		Peer: id, Dial: l.n.Dial, Go: l.n.Go, Now: l.ev.Mono, MaxBackoff: redialMax, NodeTimeout: l.n.Timeout,
-		DialFailed: k.dialFailed,
-		Adopt:      func(nc net.Conn) { l.ev.Adopt(nc, k.opened) },
-		Post:       func(fn func()) { l.ev.PostWait(l.n.Context, fn) },
+func newLink(px *Proxy, id ring.NodeID) *Link {
+	l := &Link{proxy: px, id: id}
+	l.ch = bus.NewChannel(px.shared.Context, bus.ChannelConfig{
+		Peer: id, Dial: px.shared.Dial, Go: px.shared.Go, Now: px.loop.Mono, MaxBackoff: redialMax, NodeTimeout: px.shared.Timeout,
+		DialFailed: l.dialFailed,
+		Adopt:      func(nc net.Conn) { px.loop.Adopt(nc, l.opened) },
+		Post:       func(fn func()) { px.loop.PostWait(px.shared.Context, fn) },
 	})
-	k.pieces.Divert = k.collect
-	return k
+	l.pieces.Divert = l.collect
+	return l
 }
 
 // Down reports whether the link cannot send. That includes a connection closed earlier in this batch, whose Close
 // callback is still to come: a request added to it would wrongly count as sent.
-func (k *Link) Down() bool { return k.c == nil || k.c.Closed() }
+func (l *Link) Down() bool { return l.c == nil || l.c.Closed() }
 
 // Full reports whether the link has no capacity for a request of that size. If so, the event loop is woken when it has.
 // Large requests have their own byte budget, so that they do not block small ones.
-func (k *Link) Full(size int) bool {
-	kind := KindBySize(size)
-	if k.inflight < MaxInflight && k.bytes[kind] < maxInflightBytes {
+func (l *Link) Full(size int) bool {
+	kind := SizeClass(size)
+	if l.inflight < MaxInflight && l.bytes[kind] < maxInflightBytes {
 		return false
 	}
-	k.starved[kind] = true
+	l.starved[kind] = true
 	return true
 }
 
 // SizeClass returns 1 for a large request, and 0 otherwise.
-func KindBySize(size int) int {
+func SizeClass(size int) int {
 	if size >= bus.LongFrame {
 		return 1
 	}
 	return 0
 }
 
-// Crowded reports whether the link takes no further blocking request. The peer enforces the limits that users see, so
+// BlockingFull reports whether the link takes no further blocking request. The peer enforces the limits that users see, so
 // this bound must not be reached first: it only matters when the peer does not answer. A cancelled request counts until
 // its reply arrives, and its client may have sent the next one by then, hence twice the number.
-func (k *Link) Crowded() bool {
+func (l *Link) BlockingFull() bool {
 	limit := command.DefaultWaitLimits
-	return int64(k.waiting) >= 2*limit.Count || int64(k.waitingBytes) >= limit.Bytes
+	return int64(l.blocking) >= 2*limit.Count || int64(l.blockingBytes) >= limit.Bytes
 }
 
 // Send forwards r to the peer. The link must be up.
-func (k *Link) Send(r *request.Request, slot uint16) { k.send(r, slot, nil, len(r.Raw)) }
+func (l *Link) Send(r *request.Request, slot uint16) { l.send(r, slot, nil, len(r.Raw)) }
 
 // send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
-func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
-	if size > request.MaxFrame(k.l.view.Settings)-writeid.Size-slots.Bytes {
+func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
+	if size > request.MaxFrame(l.proxy.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
 			long.End()
 		}
-		k.l.Finish(r.To, r.Tag, r.ID, request.ErrorReply(request.ErrTooLarge))
+		l.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(request.ErrTooLarge))
 		return
 	}
 	r.Sent = true
-	id := k.free
+	id := l.free
 	if id == 0 {
-		k.flights = append(k.flights, flight{})
-		id = uint32(len(k.flights))
+		l.calls = append(l.calls, call{})
+		id = uint32(len(l.calls))
 	}
-	f := &k.flights[id-1]
-	k.free = f.next
-	waits := r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args)
+	f := &l.calls[id-1]
+	l.free = f.next
+	blocking := r.Row.Has(command.Blocking) && r.Row.MayBlock(r.Args)
 	reads := r.Row.Flags&(command.ReadOnly|command.StoresResult) != 0 && r.Row.IsReadOnly(r.Args)
 	numbered := !reads && (!r.Part || r.Cover != nil)
 	if numbered {
-		k.l.identify(r, waits || size >= bus.LongFrame)
+		l.proxy.assignID(r, blocking || size >= bus.LongFrame)
 	}
 	var ck *chunk
 	off := 0
 	switch {
 	case long != nil:
 		ck = &chunk{long: long}
-	case r.Kept:
+	case r.OwnsRaw:
 		ck = &chunk{buf: r.Raw}
 	default:
-		ck = k.chunkFor(size, waits)
+		ck = l.chunkFor(size, blocking)
 		off = len(ck.buf)
 		ck.buf = longcopy.Append(ck.buf, r.Raw)
 	}
 	ck.refs++
 	h := r.Header()
-	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, k.l.view.Map.Epoch
+	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, l.proxy.view.Map.Epoch
 	if r.Part {
 		h.Flags |= bus.FlagPart
 	}
@@ -188,47 +188,47 @@ func (k *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 	if numbered {
 		h.Flags |= bus.FlagNumbered
 		h.Bytes += writeid.Size
-		h.Conn = k.conn
+		h.Conn = l.connSeq
 		if r.ID.Retry || r.Hops > 0 {
 			h.Flags |= bus.FlagRepeat // a relayed request may also have reached the peer by another path
 		}
 	}
-	*f = flight{
-		to: r.To, tag: r.Tag, ck: ck, off: off, n: size, Caller: r.Caller, hops: r.Hops,
-		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, waits: waits,
+	*f = call{
+		sink: r.Sink, tag: r.Tag, chunk: ck, off: off, n: size, Caller: r.Caller, hops: r.Hops,
+		part: r.Part, cover: r.Cover, readOnly: reads, used: true, deadline: r.Deadline, blocking: blocking,
 		id: r.ID,
 	}
-	if r.KeepsTurn || r.MayHaveFollowers() && !waits && !r.Part {
-		f.passage = k.l.pass(r, slot)
+	if r.Exclusive || r.MayHaveFollowers() && !blocking && !r.Part {
+		f.relay = l.proxy.beginRelay(r, slot)
 	}
-	if waits {
-		k.waiting++
-		k.waitingBytes += size
-		k.l.req.Waits.Put(&Wait{
+	if blocking {
+		l.blocking++
+		l.blockingBytes += size
+		l.proxy.req.Waits.Put(&Wait{
 			Wait: request.Wait{
-				ID: request.ID{To: r.To, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, Timed: r.Row.HasTimeout(r.Args),
+				ID: request.ID{Sink: r.Sink, Tag: r.Tag}, Caller: r.Caller, Hops: r.Hops, HasTimeout: r.Row.HasTimeout(r.Args),
 			},
-			k: k, flight: id, since: clock.Mono(),
+			link: l, callID: id, since: clock.Mono(),
 		})
 	} else {
-		if k.inflight == 0 {
-			k.owes = k.l.ev.Mono()
+		if l.inflight == 0 {
+			l.busySince = l.proxy.loop.Mono()
 		}
-		k.inflight++
-		k.bytes[KindBySize(size)] += size
+		l.inflight++
+		l.bytes[SizeClass(size)] += size
 	}
 
-	k.l.usage.Count[stats.Forwarded]++
-	if long != nil || k.mustQueue(f, int(h.Bytes)) {
-		k.queue(f, h, r)
+	l.proxy.counters.Count[stats.Forwarded]++
+	if long != nil || l.mustQueue(f, int(h.Bytes)) {
+		l.queue(f, h, r)
 		return
 	}
-	k.appended += uint64(bus.HeaderSize) + uint64(h.Bytes)
-	f.end = k.appended
-	k.c.Reserve(bus.HeaderSize + int(h.Bytes))
-	k.c.Out = longcopy.Append(appendHead(k.c.Out, h, r), r.Raw)
-	k.c.Dirty()
-	k.passed(bus.HeaderSize + int(h.Bytes))
+	l.appended += uint64(bus.HeaderSize) + uint64(h.Bytes)
+	f.end = l.appended
+	l.c.Reserve(bus.HeaderSize + int(h.Bytes))
+	l.c.Out = longcopy.Append(appendHead(l.c.Out, h, r), r.Raw)
+	l.c.Dirty()
+	l.interleave(bus.HeaderSize + int(h.Bytes))
 }
 
 // appendHead appends the frame header, and the write ID and slot set if there are any.
@@ -244,144 +244,144 @@ func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
 }
 
 // chunkFor returns a chunk with n free bytes. A blocking request gets its own, so that it does not pin 64 KB.
-func (k *Link) chunkFor(n int, waits bool) *chunk {
-	if waits {
+func (l *Link) chunkFor(n int, blocking bool) *chunk {
+	if blocking {
 		return &chunk{buf: make([]byte, 0, n)}
 	}
-	if k.cur == nil || len(k.cur.buf)+n > cap(k.cur.buf) {
-		k.newChunk(n)
+	if l.cur == nil || len(l.cur.buf)+n > cap(l.cur.buf) {
+		l.newChunk(n)
 	}
-	return k.cur
+	return l.cur
 }
 
-func (k *Link) newChunk(atLeast int) {
-	if old := k.cur; old != nil && old.refs == 0 {
-		k.l.chunks.put(old)
+func (l *Link) newChunk(atLeast int) {
+	if old := l.cur; old != nil && old.refs == 0 {
+		l.proxy.chunks.put(old)
 	}
-	k.cur = k.l.chunks.get(atLeast)
+	l.cur = l.proxy.chunks.get(atLeast)
 }
 
 // drop releases a call, whose id may then be reused.
-func (k *Link) drop(id uint32) {
-	f := &k.flights[id-1]
-	f.ck.refs--
-	if f.ck.refs == 0 {
+func (l *Link) drop(id uint32) {
+	f := &l.calls[id-1]
+	f.chunk.refs--
+	if f.chunk.refs == 0 {
 		switch {
-		case f.ck.long != nil:
-			f.ck.long.End()
-		case f.ck != k.cur:
-			k.l.chunks.put(f.ck)
-		case cap(f.ck.buf) > ChunkBytes:
-			k.cur = nil // the chunk was sized for one large request
+		case f.chunk.long != nil:
+			f.chunk.long.End()
+		case f.chunk != l.cur:
+			l.proxy.chunks.put(f.chunk)
+		case cap(f.chunk.buf) > ChunkBytes:
+			l.cur = nil // the chunk was sized for one large request
 		default:
-			f.ck.buf = f.ck.buf[:0]
+			f.chunk.buf = f.chunk.buf[:0]
 		}
 	}
-	if f.waits {
-		k.waiting--
-		k.waitingBytes -= f.n
-		if b := k.waitOf(f); b != nil && b.k == k && b.flight == id {
-			k.l.req.Waits.Forget(b)
+	if f.blocking {
+		l.blocking--
+		l.blockingBytes -= f.n
+		if b := l.waitOf(f); b != nil && b.link == l && b.callID == id {
+			l.proxy.req.Waits.Remove(b)
 		}
 	} else {
-		k.inflight--
-		k.bytes[KindBySize(f.n)] -= f.n
+		l.inflight--
+		l.bytes[SizeClass(f.n)] -= f.n
 	}
-	if f.passage != nil {
-		k.l.landed(f)
+	if f.relay != nil {
+		l.proxy.endRelay(f)
 	}
-	*f = flight{next: k.free}
-	k.free = id
-	for kind, starved := range k.starved {
-		if starved && k.inflight <= MaxInflight/2 && k.bytes[kind] <= maxInflightBytes/2 {
-			k.starved[kind] = false
-			k.l.req.Wake = true
+	*f = call{next: l.free}
+	l.free = id
+	for kind, starved := range l.starved {
+		if starved && l.inflight <= MaxInflight/2 && l.bytes[kind] <= maxInflightBytes/2 {
+			l.starved[kind] = false
+			l.proxy.req.Wake = true
 		}
 	}
 }
 
 // Close implements netloop.Handler. It has the unanswered requests retried, and reconnects.
-func (k *Link) Close(c *netloop.Conn, err error) {
-	written := k.appended - uint64(c.Backlog())
-	k.c, k.in = nil, nil
-	k.downAt = k.l.ev.Mono()
-	k.ch.Lost(k.heard != 0)
-	k.l.n.changed(k.id, -1)
-	if !k.ch.Closed() {
-		k.loss = k.l.n.witness().Warn("link to a node lost", k.id, err, "addr", k.ch.Addr(), "in_flight", k.inflight)
+func (l *Link) Close(c *netloop.Conn, err error) {
+	written := l.appended - uint64(c.Backlog())
+	l.c, l.in = nil, nil
+	l.downAt = l.proxy.loop.Mono()
+	l.ch.Lost(l.lastRecv != 0)
+	l.proxy.shared.countLink(l.id, -1)
+	if !l.ch.Closed() {
+		l.loss = l.proxy.shared.failureLog().Warn("link to a node lost", l.id, err, "addr", l.ch.Addr(), "in_flight", l.inflight)
 	}
-	k.fail(written)
-	k.ch.Poll()
+	l.retryAll(written)
+	l.ch.Poll()
 }
 
 // retryAll retries or fails every request in flight. The peer can have read only the first written bytes.
-func (k *Link) fail(written uint64) {
-	ids := make([]uint32, 0, k.inflight+k.waiting)
-	for i := range k.flights {
-		if k.flights[i].used {
-			k.flights[i].ck.join()
+func (l *Link) retryAll(written uint64) {
+	ids := make([]uint32, 0, l.inflight+l.blocking)
+	for i := range l.calls {
+		if l.calls[i].used {
+			l.calls[i].chunk.flatten()
 			ids = append(ids, uint32(i+1))
 		}
 	}
-	slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(k.flights[a-1].end, k.flights[b-1].end) })
-	tooLate := k.tooLate(ids, written)
-	k.overtaken(ids, tooLate)
-	now := k.l.ev.Mono()
-	first := k.l.view.HoldFor(now, 0)
+	slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(l.calls[a-1].end, l.calls[b-1].end) })
+	unretryable := l.unretryableReads(ids, written)
+	l.markOvertaken(ids, unretryable)
+	now := l.proxy.loop.Mono()
+	first := l.proxy.view.HoldDeadline(now, 0)
 	for _, id := range ids {
-		f := k.flights[id-1]
+		f := l.calls[id-1]
 		deadline := f.deadline // never renewed, or a request that crashes peers would be retried forever
 		if deadline == 0 {
 			deadline = first
-		} else if b := k.waitOf(&f); f.waits && b != nil {
+		} else if b := l.waitOf(&f); f.blocking && b != nil {
 			deadline += now - b.since // time spent blocked does not count as held
 		}
 		f.id.Retry = f.id.Retry || f.end <= written && f.id.Origin != 0
-		f.to = k.l.req.Heir(f.to, f.id, f.ck.buf[f.off:f.off+f.n])
+		f.sink = l.proxy.req.RetrySink(f.sink, f.id, f.chunk.buf[f.off:f.off+f.n])
 		switch {
-		case f.to.Gone():
-			k.l.Finish(f.to, f.tag, f.id, nil)
+		case f.sink.Gone():
+			l.proxy.Finish(f.sink, f.tag, f.id, nil)
 		case f.part && f.cover == nil: // a poll for WAIT, which is repeated anyway
-			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
-		case f.end <= written && tooLate[id]:
-			k.l.Finish(f.to, f.tag, f.id, []byte(lostRead))
-		case f.waits:
-			k.retryWaiting(id, f.id, deadline)
+			l.proxy.Finish(f.sink, f.tag, f.id, []byte(lostRead))
+		case f.end <= written && unretryable[id]:
+			l.proxy.Finish(f.sink, f.tag, f.id, []byte(lostRead))
+		case f.blocking:
+			l.retryBlocking(id, f.id, deadline)
 		default: // safe for a write too, because its ID deduplicates it
-			k.hold(&f, deadline)
+			l.hold(&f, deadline)
 		}
-		k.drop(id)
+		l.drop(id)
 	}
-	k.flights, k.free, k.appended = nil, 0, 0
-	k.lanes.Drop()
-	k.pieces.Drop()
-	k.l.req.Wake = true
+	l.calls, l.free, l.appended = nil, 0, 0
+	l.lanes.Drop()
+	l.pieces.Drop()
+	l.proxy.req.Wake = true
 }
 
 // hold queues the request of f for a retry.
-func (k *Link) hold(f *flight, deadline time.Duration) {
-	k.l.later.Hold(&request.Request{
-		Raw: f.ck.buf[f.off : f.off+f.n], Caller: f.Caller, Hops: f.hops, Cover: f.cover, To: f.to, Tag: f.tag, ID: f.id,
-		KeepsTurn: f.passage != nil,
+func (l *Link) hold(f *call, deadline time.Duration) {
+	l.proxy.holder.Hold(&request.Request{
+		Raw: f.chunk.buf[f.off : f.off+f.n], Caller: f.Caller, Hops: f.hops, Cover: f.cover, Sink: f.sink, Tag: f.tag, ID: f.id,
+		Exclusive: f.relay != nil,
 	}, deadline)
 }
 
 // unretryableReads returns the reads among ids (in send order) whose retry could see a later write of the same client
 // to the same slot. Blocking reads are exempt: the client's next command waits for them, and a passive waiter may see
 // its own command's pop.
-func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
+func (l *Link) unretryableReads(ids []uint32, written uint64) map[uint32]bool {
 	type lost struct {
 		by   request.ReplySink
 		slot uint16
 	}
 	writes, reads := map[lost]bool{}, map[uint32]bool{}
 	for _, id := range slices.Backward(ids) {
-		f := &k.flights[id-1]
-		if f.end > written || f.readOnly && (f.waits || len(writes) == 0) {
+		f := &l.calls[id-1]
+		if f.end > written || f.readOnly && (f.blocking || len(writes) == 0) {
 			continue
 		}
-		by := f.to.By(f.tag).To
-		for _, slot := range k.l.req.Slots(f.ck.buf[f.off : f.off+f.n]) {
+		by := f.sink.Requester(f.tag).Sink
+		for _, slot := range l.proxy.req.Slots(f.chunk.buf[f.off : f.off+f.n]) {
 			if !f.readOnly {
 				writes[lost{by, slot}] = true
 			} else if writes[lost{by, slot}] {
@@ -393,56 +393,56 @@ func (k *Link) tooLate(ids []uint32, written uint64) map[uint32]bool {
 }
 
 // remove closes the link to a node that has left the cluster.
-func (k *Link) remove() {
-	k.ch.Close()
-	k.Cut(errLinkRemoved)
+func (l *Link) remove() {
+	l.ch.Close()
+	l.Disconnect(errLinkRemoved)
 }
 
 // Disconnect closes the current connection, if there is one.
-func (k *Link) Cut(err error) {
-	if k.c != nil {
-		k.c.Close(err)
+func (l *Link) Disconnect(err error) {
+	if l.c != nil {
+		l.c.Close(err)
 	}
 }
 
-func (k *Link) dialFailed(addr string, err error, persistent bool) {
-	k.loss.Dialled(err)
-	if k.downAt == 0 {
-		k.downAt = k.l.ev.Mono()
+func (l *Link) dialFailed(addr string, err error, persistent bool) {
+	l.loss.Dialled(err)
+	if l.downAt == 0 {
+		l.downAt = l.proxy.loop.Mono()
 	}
 	if persistent { // the first dial to a node that is still starting may fail
-		k.l.n.witness().Warn("cannot reach a node", k.id, err, "addr", addr)
+		l.proxy.shared.failureLog().Warn("cannot reach a node", l.id, err, "addr", addr)
 	}
 }
 
 // opened installs a newly dialled connection.
-func (k *Link) opened(c *netloop.Conn) netloop.Handler {
-	k.loss.Dialled(nil)
-	if !k.ch.Opened() {
+func (l *Link) opened(c *netloop.Conn) netloop.Handler {
+	l.loss.Dialled(nil)
+	if !l.ch.Opened() {
 		return nil
 	}
-	k.c, k.downAt, k.heard = c, 0, 0
-	k.l.conns++
-	k.conn = k.l.conns
-	k.l.req.Wake = true
-	k.l.n.changed(k.id, +1)
-	return k
+	l.c, l.downAt, l.lastRecv = c, 0, 0
+	l.proxy.conns++
+	l.connSeq = l.proxy.conns
+	l.proxy.req.Wake = true
+	l.proxy.shared.countLink(l.id, +1)
+	return l
 }
 
 // DownSince returns the start of the outage, for hold deadlines. It returns 0 (now) while the cluster considers the
 // peer up, because the link should then recover soon.
-func (k *Link) DownSince() time.Duration {
-	if k.l.n.View().Nodes[k.id].State == control.StateDown {
-		return k.downAt
+func (l *Link) DownSince() time.Duration {
+	if l.proxy.shared.View().Nodes[l.id].State == control.StateDown {
+		return l.downAt
 	}
 	return 0
 }
 
 // InFlight returns the number and the size of the unanswered requests, except blocked ones, and the capacity of the
 // buffer for the next requests.
-func (k *Link) InFlight() (requests, bytes, kept int) {
-	if k.cur != nil {
-		kept = cap(k.cur.buf)
+func (l *Link) InFlight() (requests, bytes, kept int) {
+	if l.cur != nil {
+		kept = cap(l.cur.buf)
 	}
-	return k.inflight, k.bytes[0] + k.bytes[1], kept
+	return l.inflight, l.bytes[0] + l.bytes[1], kept
 }

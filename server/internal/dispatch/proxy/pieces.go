@@ -15,80 +15,80 @@ import (
 const notSent = 1 << 63
 
 // SendLong is Send for a non-blocking write whose bytes are borrowed until the reply. It needs feature.FramePieces.
-func (k *Link) SendLong(r *request.Request, slot uint16, raw *longcopy.Loan) {
-	k.send(r, slot, raw, raw.Len())
+func (l *Link) SendLong(r *request.Request, slot uint16, raw *longcopy.Loan) {
+	l.send(r, slot, raw, raw.Len())
 }
 
 // mustQueue reports whether a frame with that payload size is large, or follows a queued request of its client.
-func (k *Link) mustQueue(f *flight, size int) bool {
-	if k.lanes.Empty() && size < bus.LongFrame {
+func (l *Link) mustQueue(f *call, size int) bool {
+	if l.lanes.Empty() && size < bus.LongFrame {
 		return false
 	}
-	return size >= bus.LongFrame && k.l.n.Level() >= feature.FramePieces || k.lanes.Has(f.to.By(f.tag).To)
+	return size >= bus.LongFrame && l.proxy.shared.Level() >= feature.FramePieces || l.lanes.Has(f.sink.Requester(f.tag).Sink)
 }
 
 // queue adds a request to l.lanes. Its bytes stay in the call's chunk until the reply arrives.
-func (k *Link) queue(f *flight, h bus.Header, r *request.Request) {
-	k.queued++
-	f.end = notSent + k.queued
+func (l *Link) queue(f *call, h bus.Header, r *request.Request) {
+	l.queued++
+	f.end = notSent + l.queued
 	var body [][]byte
-	if f.ck.long != nil {
-		body = f.ck.long.Parts
+	if f.chunk.long != nil {
+		body = f.chunk.long.Parts
 	} else {
-		body = append(body, f.ck.buf[f.off:f.off+f.n])
+		body = append(body, f.chunk.buf[f.off:f.off+f.n])
 	}
-	k.lanes.Add(f.to.By(f.tag).To, h.ID, appendHead(nil, h, r), body...)
-	k.goOn()
+	l.lanes.Add(f.sink.Requester(f.tag).Sink, h.ID, appendHead(nil, h, r), body...)
+	l.sendPieces()
 }
 
 // sendPieces sends queued pieces while the connection's backlog is small.
-func (k *Link) goOn() {
-	if k.Down() {
+func (l *Link) sendPieces() {
+	if l.Down() {
 		return
 	}
-	for !k.lanes.Empty() && k.c.Backlog() < bus.PiecesAhead {
-		k.sendPiece()
+	for !l.lanes.Empty() && l.c.Backlog() < bus.PiecesAhead {
+		l.sendPiece()
 	}
-	if !k.lanes.Empty() {
-		k.c.TellDrained()
+	if !l.lanes.Empty() {
+		l.c.TellDrained()
 	}
 }
 
-func (k *Link) sendPiece() {
-	k.c.Reserve(bus.HeaderSize + bus.PieceSize)
-	before := len(k.c.Out)
-	out, id, whole := k.lanes.Next(k.c.Out)
-	k.c.Out = out
-	k.appended += uint64(len(out) - before)
-	k.c.Dirty()
+func (l *Link) sendPiece() {
+	l.c.Reserve(bus.HeaderSize + bus.PieceSize)
+	before := len(l.c.Out)
+	out, id, whole := l.lanes.Next(l.c.Out)
+	l.c.Out = out
+	l.appended += uint64(len(out) - before)
+	l.c.Dirty()
 	if whole {
-		k.left(id)
+		l.markSent(id)
 	}
 }
 
 // interleave advances the large requests after a frame of n bytes has overtaken them. Under constant traffic the output
 // never empties, so Drained alone would starve them.
-func (k *Link) passed(n int) {
-	if k.lanes.Empty() {
+func (l *Link) interleave(n int) {
+	if l.lanes.Empty() {
 		return
 	}
-	if k.lanes.Passed(n) {
-		k.sendPiece()
+	if l.lanes.Passed(n) {
+		l.sendPiece()
 	}
-	k.goOn()
+	l.sendPieces()
 }
 
 // markSent records that a queued request is completely sent, and sends any cancel that was waiting for that.
-func (k *Link) left(id uint32) {
-	f := &k.flights[id-1]
-	f.end = k.appended
-	if !f.waits {
+func (l *Link) markSent(id uint32) {
+	f := &l.calls[id-1]
+	f.end = l.appended
+	if !f.blocking {
 		return
 	}
-	if b := k.waitOf(f); b != nil && b.cancelled {
-		b.send()
+	if b := l.waitOf(f); b != nil && b.cancelled {
+		b.sendCancel()
 	}
 }
 
 // Drained implements netloop.Handler.
-func (k *Link) Drained(*netloop.Conn) { k.goOn() }
+func (l *Link) Drained(*netloop.Conn) { l.sendPieces() }

@@ -30,8 +30,8 @@ type Shared struct {
 	peers sync.Map // ring.NodeID to *Peer; small, and never shrinks
 }
 
-func (n *Shared) witness() control.Witness {
-	return control.Witness{Context: n.Context, Log: n.Logger, View: n.View, NodeTimeout: n.Timeout}
+func (sh *Shared) failureLog() control.Witness {
+	return control.Witness{Context: sh.Context, Log: sh.Logger, View: sh.View, NodeTimeout: sh.Timeout}
 }
 
 // Peer has the statistics of all links to one node, for CLUSTER LINKS and CLUSTER NODES.
@@ -42,17 +42,17 @@ type Peer struct {
 }
 
 // Peer returns the statistics of the links to a node.
-func (n *Shared) Peer(id ring.NodeID) *Peer {
-	if p, ok := n.peers.Load(id); ok {
+func (sh *Shared) Peer(id ring.NodeID) *Peer {
+	if p, ok := sh.peers.Load(id); ok {
 		return p.(*Peer)
 	}
-	p, _ := n.peers.LoadOrStore(id, &Peer{})
+	p, _ := sh.peers.LoadOrStore(id, &Peer{})
 	return p.(*Peer)
 }
 
 // countLink records that a link has come up (+1) or gone down (-1).
-func (n *Shared) changed(id ring.NodeID, by int64) {
-	p := n.Peer(id)
+func (sh *Shared) countLink(id ring.NodeID, by int64) {
+	p := sh.Peer(id)
 	switch n := p.Links.Add(by); {
 	case n == 1 && by > 0:
 		p.Since.Store(time.Now().UnixMilli())
@@ -62,19 +62,19 @@ func (n *Shared) changed(id ring.NodeID, by int64) {
 }
 
 // Deps are the components of the same event loop that a Proxy uses.
-type Rooms struct {
-	Events  *netloop.Loop
-	Usage   *stats.Counters
-	Request *request.Loop
-	Serving *ownership.View
-	Later   request.Later // retries the requests of a broken link
+type Deps struct {
+	Loop     *netloop.Loop
+	Counters *stats.Counters
+	Request  *request.Loop
+	View     *ownership.View
+	Holder   request.Holder // retries the requests of a broken link
 }
 
 // AddLoop initializes the Proxy of an event loop.
-func (n *Shared) AddLoop(l *Proxy, r Rooms) {
-	l.n, l.ev, l.usage, l.req, l.view, l.later = n, r.Events, r.Usage, r.Request, r.Serving, r.Later
-	l.links = map[ring.NodeID]*Link{}
-	for i := range l.numbers {
-		l.numbers[i] = numbering{origin: rand.Uint64() | 1, waits: i == kindOf(true)}
+func (sh *Shared) AddLoop(px *Proxy, deps Deps) {
+	px.shared, px.loop, px.counters, px.req, px.view, px.holder = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Holder
+	px.links = map[ring.NodeID]*Link{}
+	for i := range px.ids {
+		px.ids[i] = idAllocator{origin: rand.Uint64() | 1, longLived: i == kindOf(true)}
 	}
 }

@@ -12,12 +12,12 @@ import (
 func TestNumbering(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	n := numbering{origin: 7}
+	n := idAllocator{origin: 7}
 	var open []uint64
 	last := uint64(0)
 	for step := range 20_000 {
 		if len(open) == 0 || rnd.IntN(1000) < 480+40*(step/1000%2) {
-			id := n.id()
+			id := n.alloc()
 			if id.Origin != 7 || id.Number <= last {
 				t.Fatalf("step %d: id %v after %d", step, id, last)
 			}
@@ -47,17 +47,17 @@ func TestNumbering(t *testing.T) {
 	}
 
 	// A short-lived ID that is never released is evicted eventually.
-	m := numbering{origin: 7}
-	first := m.id().Number
-	m.pass()
-	if m.low() <= first || len(m.open) > maxOpenNumbers/64+2 {
+	m := idAllocator{origin: 7}
+	first := m.alloc().Number
+	m.exhaust()
+	if m.low() <= first || len(m.open) > maxOpenIDs/64+2 {
 		t.Errorf("the lowest is %d, of %d words", m.low(), len(m.open))
 	}
 	// Long-lived IDs leave the bitmap, but stay allocated until they are released.
-	m = numbering{origin: 7, waits: true}
-	first = m.id().Number
-	second := m.id().Number
-	m.pass()
+	m = idAllocator{origin: 7, longLived: true}
+	first = m.alloc().Number
+	second := m.alloc().Number
+	m.exhaust()
 	if m.low() != first || len(m.open) > 2 {
 		t.Errorf("the lowest is %d, not %d; %d words", m.low(), first, len(m.open))
 	}
@@ -69,10 +69,10 @@ func TestNumbering(t *testing.T) {
 	}
 
 	// Beyond maxOldIDs, the lowest are evicted.
-	m.old = make([]uint64, maxOldNumbers)
-	last = m.id().Number
+	m.old = make([]uint64, maxOldIDs)
+	last = m.alloc().Number
 	m.open[0] = ^uint64(0)
-	if m.leaveBehind(); len(m.old) != maxOldNumbers || m.old[maxOldNumbers-1] < last {
+	if m.evictOldest(); len(m.old) != maxOldIDs || m.old[maxOldIDs-1] < last {
 		t.Errorf("%d are old, up to %d", len(m.old), m.old[len(m.old)-1])
 	}
 }

@@ -15,16 +15,16 @@ type Loop struct {
 }
 
 // Holder queues requests for a retry after the cluster map, a link or the lease has changed.
-type Later interface {
+type Holder interface {
 	// Hold queues a copy of r, which fails if it cannot be served by the deadline until.
 	Hold(r *Request, until time.Duration)
 	// EndExclusive unblocks the requests held behind an Exclusive one, and reports whether it was still exclusive.
-	EndTurn(id ID) bool
+	EndExclusive(id ID) bool
 }
 
 // OrderKey groups requests that must stay in order. One client's commands for one slot take the same path, so they
 // reach a node after the same number of hops.
-type Line struct {
+type OrderKey struct {
 	Slot uint16
 	Hops uint8
 }
@@ -35,7 +35,7 @@ type Client interface {
 	// Withdrawn ends the session instead of replying: the client hung up before the request was served.
 	Withdrawn(tag uint32)
 	// WithdrawalSink returns the sink for a request withdrawn from another node, which may have served it already.
-	Leaving() ReplySink
+	WithdrawalSink() ReplySink
 }
 
 // Peer is an inbound connection on which another node forwards its clients' requests.
@@ -47,11 +47,11 @@ type Peer interface {
 	// Resolved tells the peer that a request blocks here, and to retry it as raw if this node fails.
 	Resolved(tag uint32, raw []byte)
 	// Disconnect closes the connection. The other node then retries its requests.
-	Cut(err error)
+	Disconnect(err error)
 }
 
 // PeerOf returns the connection that a request arrived on, or nil if the request originated on this node.
-func PeerOf(to ReplySink) Peer {
-	p, _ := to.By(0).To.(Peer)
+func PeerOf(sink ReplySink) Peer {
+	p, _ := sink.Requester(0).Sink.(Peer)
 	return p
 }

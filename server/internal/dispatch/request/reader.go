@@ -62,7 +62,7 @@ func (r *Reader) Slots(raw []byte) []uint16 {
 }
 
 // MayBlock reports whether args is a well-formed call of a blocking command.
-func (r *Reader) MayWait(args [][]byte) bool {
+func (r *Reader) MayBlock(args [][]byte) bool {
 	if len(args) == 0 {
 		return false
 	}

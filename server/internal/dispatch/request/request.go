@@ -29,54 +29,54 @@ type ReplySink interface {
 	// Gone reports whether the reply is no longer wanted, so that the request need not be retried.
 	Gone() bool
 	// Requester returns the original request that tag belongs to.
-	By(tag uint32) ID
+	Requester(tag uint32) ID
 }
 
 // SharesID reports whether a sink joins the replies of parts that all carry one write ID. Such a sink finishes the
 // whole request itself, after the last part.
-func SharesID(to ReplySink) bool {
-	joiner, ok := to.(interface{ SharesID() bool })
+func SharesID(sink ReplySink) bool {
+	joiner, ok := sink.(interface{ SharesID() bool })
 	return ok && joiner.SharesID()
 }
 
 // OwningSink is a ReplySink that can take ownership of a reply instead of copying it.
-type Keeper interface {
+type OwningSink interface {
 	ReplySink
 	// CompleteOwned is like Complete, but the caller must not use reply afterwards.
-	Keep(tag uint32, reply []byte)
+	CompleteOwned(tag uint32, reply []byte)
 }
 
 // ZeroCopySink is a ReplySink that can send a large reply from borrowed memory.
-type Borrower interface {
+type ZeroCopySink interface {
 	ReplySink
 	// CompleteZeroCopy is like Complete, and the sink releases reply when it is done with it.
-	Borrow(tag uint32, reply *longcopy.Loan)
+	CompleteZeroCopy(tag uint32, reply *longcopy.Loan)
 }
 
 // CompleteZeroCopy delivers a reply in borrowed memory, and copies it only if sink is not a ZeroCopySink.
-func Lend(to ReplySink, tag uint32, reply *longcopy.Loan) {
-	if b, ok := to.(Borrower); ok {
-		b.Borrow(tag, reply)
+func CompleteZeroCopy(sink ReplySink, tag uint32, reply *longcopy.Loan) {
+	if b, ok := sink.(ZeroCopySink); ok {
+		b.CompleteZeroCopy(tag, reply)
 		return
 	}
-	to.Complete(tag, reply.AppendTo(nil))
+	sink.Complete(tag, reply.AppendTo(nil))
 }
 
 // WakeupSink is a ReplySink for passive waiters.
-type Chooser interface {
+type WakeupSink interface {
 	ReplySink
 	// Wakeup is called when the passive waiter registers, and again whenever its key has data for it.
-	Offered(tag uint32, something bool)
+	Wakeup(tag uint32, hasData bool)
 }
 
 // ID identifies an unanswered request.
 type ID struct {
-	To  ReplySink
-	Tag uint32
+	Sink ReplySink
+	Tag  uint32
 }
 
 // Fail completes a request with an error.
-func Fail(to ReplySink, tag uint32, text string) { to.Complete(tag, ErrorReply(text)) }
+func Fail(sink ReplySink, tag uint32, text string) { sink.Complete(tag, ErrorReply(text)) }
 
 // ErrorReply encodes an error as RESP.
 func ErrorReply(text string) []byte {
@@ -93,25 +93,25 @@ const MaxHops = 2
 type Request struct {
 	command.Caller
 
-	Row    *command.Row
-	Args   [][]byte
-	Raw    []byte
-	Hops   uint8
-	InVain uint8         // offloaded attempts discarded because the request had to be held
-	Part   bool          // one node's part of a cluster-wide command
-	Cover  *ring.SlotSet // the slots of a part, or the remaining slots of a cluster-wide command
-	Epoch  uint64        // of the forwarding node's cluster map; 0 for a local client
-	To     ReplySink
-	Tag    uint32
-	Slots  []uint16 // of the keys, set by dispatch; the reply waits for their replicas
+	Row            *command.Row
+	Args           [][]byte
+	Raw            []byte
+	Hops           uint8
+	WastedOffloads uint8         // offloaded attempts discarded because the request had to be held
+	Part           bool          // one node's part of a cluster-wide command
+	Cover          *ring.SlotSet // the slots of a part, or the remaining slots of a cluster-wide command
+	Epoch          uint64        // of the forwarding node's cluster map; 0 for a local client
+	Sink           ReplySink
+	Tag            uint32
+	Slots          []uint16 // of the keys, set by dispatch; the reply waits for their replicas
 
-	ID    command.RequestID // deduplication ID of a forwarded write
-	Kept  bool              // Raw is private and immutable, so it need not be copied
-	Sent  bool              // handed to another component, which will release ID
-	Alone bool              // the client's next command could overtake this one, so it must wait
+	ID      command.RequestID // deduplication ID of a forwarded write
+	OwnsRaw bool              // Raw is private and immutable, so it need not be copied
+	Sent    bool              // handed to another component, which will release ID
+	Serial  bool              // the client's next command could overtake this one, so it must wait
 
-	Leads     bool // comes directly from its session, so it may start a pipelined group
-	KeepsTurn bool // later requests for its slots wait for its reply, even across a retry
+	MayGroup  bool // comes directly from its session, so it may start a pipelined group
+	Exclusive bool // later requests for its slots wait for its reply, even across a retry
 
 	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = it is not
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
@@ -143,11 +143,11 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	Finished     Verdict = iota // the sink has the reply, or will get it
-	MustHold                    // retry when the cluster map, a link or the lease has changed
-	MustRunApart                // a script that cannot run on the event loop; it had no effect
-	LinkFull                    // too much is in flight; retry when there is capacity
-	MustDrain                   // retry when the client's earlier requests are answered
+	Finished         Verdict = iota // the sink has the reply, or will get it
+	MustHold                        // retry when the cluster map, a link or the lease has changed
+	NeedsTransaction                // a script that cannot run on the event loop; it had no effect
+	LinkFull                        // too much is in flight; retry when there is capacity
+	MustDrain                       // retry when the client's earlier requests are answered
 )
 
 // MaxFrame returns the size limit of a request or reply between nodes, in bytes. The sender must enforce it, because

@@ -8,28 +8,28 @@ import (
 
 // orphanSink replaces a client that disconnected during a multi-slot write. It is never gone, so the write is retried
 // until it has reached all of its slots.
-type finisher struct{}
+type orphanSink struct{}
 
-func (finisher) Complete(uint32, []byte) {}
-func (finisher) Gone() bool              { return false }
-func (f finisher) By(tag uint32) ID      { return ID{To: f, Tag: tag} }
+func (orphanSink) Complete(uint32, []byte)   {}
+func (orphanSink) Gone() bool                { return false }
+func (f orphanSink) Requester(tag uint32) ID { return ID{Sink: f, Tag: tag} }
 
 // RetrySink returns the sink to use when a request is retried. That is sink itself, unless its client has disconnected
 // and a failed primary may have applied only part of the write.
-func (r *Reader) Heir(to ReplySink, id command.RequestID, raw []byte) ReplySink {
-	if _, ok := to.(Client); !ok || !to.Gone() || !id.Retry {
-		return to
+func (r *Reader) RetrySink(sink ReplySink, id command.RequestID, raw []byte) ReplySink {
+	if _, ok := sink.(Client); !ok || !sink.Gone() || !id.Retry {
+		return sink
 	}
 	args, ok := r.Parse(raw)
 	if !ok {
-		return to
+		return sink
 	}
 	if row := r.table.LookupInternal(args); row == nil || !row.Has(command.Write) || row.Split == command.NoSplit {
-		return to
+		return sink
 	}
 	slots := r.Slots(raw)
 	if slices.ContainsFunc(slots, func(slot uint16) bool { return slot != slots[0] }) {
-		return finisher{}
+		return orphanSink{}
 	}
-	return to
+	return sink
 }

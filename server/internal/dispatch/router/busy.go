@@ -13,12 +13,12 @@ import (
 // A request for a slot that a script has locked is held until busy-reply-threshold, regardless of --hold.
 
 // lockHolder returns the longest-running holder of a local lock on the slots of a request.
-func (l *Router) holder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
-	ks := l.own.Ctx.KS
+func (rt *Router) lockHolder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
+	ks := rt.exec.Ctx.KS
 	if !ks.AnyHolder() {
 		return txn.Brief
 	}
-	for slot := range l.wants(raw, cover) {
+	for slot := range rt.slotsOf(raw, cover) {
 		ks.LockSlot(slot)
 		h = max(h, txn.Holder(ks.Holder(slot)))
 		ks.UnlockSlot(slot)
@@ -26,28 +26,28 @@ func (l *Router) holder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
 	return h
 }
 
-func (l *Router) wants(raw []byte, cover *ring.SlotSet) iter.Seq[uint16] {
+func (rt *Router) slotsOf(raw []byte, cover *ring.SlotSet) iter.Seq[uint16] {
 	if cover != nil {
 		return cover.All()
 	}
-	if row := l.rowOf(raw); row != nil && row.AllSlots() {
+	if row := rt.rowOf(raw); row != nil && row.AllSlots() {
 		return everySlot
 	}
-	return slices.Values(l.req.Slots(raw))
+	return slices.Values(rt.req.Slots(raw))
 }
 
-func (l *Router) rowOf(raw []byte) *command.Row {
-	if args, ok := l.req.Parse(raw); ok {
-		return l.req.Lookup(args)
+func (rt *Router) rowOf(raw []byte) *command.Row {
+	if args, ok := rt.req.Parse(raw); ok {
+		return rt.req.Lookup(args)
 	}
 	return nil
 }
 
 // busyWindow is how long after a BUSY error further requests, probably the rest of a pipeline, fail immediately. Later
 // ones wait for a tick, because the script may just have ended.
-const stillBusy = 10 * time.Millisecond
+const busyWindow = 10 * time.Millisecond
 
 // Busy reports whether a request that could not run should fail with BUSY immediately.
-func (l *Router) Busy(raw []byte) bool {
-	return l.busyAt != 0 && l.ev.Mono() < l.busyAt+stillBusy && l.holder(raw, nil).IsBusy()
+func (rt *Router) Busy(raw []byte) bool {
+	return rt.busyAt != 0 && rt.loop.Mono() < rt.busyAt+busyWindow && rt.lockHolder(raw, nil).IsBusy()
 }

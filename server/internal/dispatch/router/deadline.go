@@ -19,95 +19,95 @@ import (
 // have lost their links too, they may be held behind it. Only its deadline breaks that cycle, so nothing extends it.
 
 // scriptGrace is the minimum time that a request may still wait after the script ahead of it has ended.
-const afterScript = time.Second
+const scriptGrace = time.Second
 
 // Overdue reports whether the request of a parked session has timed out. It may extend the deadline.
-func (l *Router) Overdue(raw []byte, deadline *time.Duration, now time.Duration) bool {
-	return l.overdue(raw, nil, 0, deadline, now)
+func (rt *Router) Overdue(raw []byte, deadline *time.Duration, now time.Duration) bool {
+	return rt.overdue(raw, nil, 0, deadline, now)
 }
 
 // overdue is Overdue for any held request. cover is nil except for cluster-wide commands.
-func (l *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
-	if !l.view.Leased {
+func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
+	if !rt.view.Leased {
 		return now >= *deadline
 	}
-	if h := l.holder(raw, cover); h.IsBusy() {
-		l.busyAt = now
+	if h := rt.lockHolder(raw, cover); h.IsBusy() {
+		rt.busyAt = now
 		return true
 	} else if h != txn.Brief {
-		*deadline = max(*deadline, now+afterScript)
+		*deadline = max(*deadline, now+scriptGrace)
 	}
-	if until := l.txns.AtWork() + l.view.Settings.Hold; until > *deadline && l.onlyQueues(raw, cover) {
+	if until := rt.txns.AtWork() + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
 		*deadline = until
 	}
 	if now >= *deadline {
-		*deadline = max(*deadline, l.deadlineAhead(l.req.Slots(raw), hops, now))
+		*deadline = max(*deadline, rt.deadlineAhead(rt.req.Slots(raw), hops, now))
 	}
-	return now >= *deadline && !l.MakesRoom(raw, now)
+	return now >= *deadline && !rt.EvictingFor(raw, now)
 }
 
-// onlyQueues reports whether a request lacks neither a primary nor memory. A locked slot counts as served, because its
+// onlyQueued reports whether a request lacks neither a primary nor memory. A locked slot counts as served, because its
 // handoff waits for the transaction.
-func (l *Router) onlyQueues(raw []byte, cover *ring.SlotSet) bool {
-	return (l.reaches(l.wants(raw, cover)) || l.taken(l.wants(raw, cover))) && !l.lacksRoom(raw)
+func (rt *Router) onlyQueued(raw []byte, cover *ring.SlotSet) bool {
+	return (rt.allServed(rt.slotsOf(raw, cover)) || rt.anyLocked(rt.slotsOf(raw, cover))) && !rt.lacksMemory(raw)
 }
 
 // deadlineAhead returns the latest deadline of the requests queued ahead for slots. It returns 0 if there are none, or
 // if the slots are not served anyway.
-func (l *Router) deadlineAhead(slots []uint16, hops uint8, now time.Duration) (until time.Duration) {
-	if l.links.PassedOn(slots, hops) { // the relayed request may be a long script, and another node times it out
-		return now + afterScript
+func (rt *Router) deadlineAhead(slots []uint16, hops uint8, now time.Duration) (until time.Duration) {
+	if rt.proxy.HasRelayed(slots, hops) { // the relayed request may be a long script, and another node times it out
+		return now + scriptGrace
 	}
 	for _, slot := range slots {
-		until = max(until, l.extended[request.Line{Slot: slot, Hops: hops}])
+		until = max(until, rt.extended[request.OrderKey{Slot: slot, Hops: hops}])
 	}
-	if until > 0 && !l.reaches(slices.Values(slots)) {
+	if until > 0 && !rt.allServed(slices.Values(slots)) {
 		return 0
 	}
 	return until
 }
 
 // extend lets later requests for slots wait at least until the given time.
-func (l *Router) extend(slots []uint16, hops uint8, until time.Duration) {
-	if l.extended == nil {
-		l.extended = map[request.Line]time.Duration{}
+func (rt *Router) extend(slots []uint16, hops uint8, until time.Duration) {
+	if rt.extended == nil {
+		rt.extended = map[request.OrderKey]time.Duration{}
 	}
 	for _, slot := range slots {
-		line := request.Line{Slot: slot, Hops: hops}
-		l.extended[line] = max(l.extended[line], until)
+		key := request.OrderKey{Slot: slot, Hops: hops}
+		rt.extended[key] = max(rt.extended[key], until)
 	}
 }
 
 // ExpireHeld fails the held requests that have timed out. In each tick it must be called before Overdue.
-func (l *Router) ExpireHeld(now time.Duration) {
-	l.extended = nil
-	for _, t := range l.turns { // the driver or the coordinator times these out
-		l.extend(t.slots, t.hops, now+afterScript)
+func (rt *Router) ExpireHeld(now time.Duration) {
+	rt.extended = nil
+	for _, t := range rt.exclusive { // the driver or the coordinator times these out
+		rt.extend(t.slots, t.hops, now+scriptGrace)
 	}
-	var over []held
-	list := l.held.drain()
+	var over []heldRequest
+	list := rt.held.drain()
 	keep := list[:0]
 	for _, h := range list {
-		if h.drains && now >= h.since+l.view.Settings.Hold || l.overdue(h.raw, h.cover, h.hops, &h.deadline, now) {
-			l.release(&h)
+		if h.drains && now >= h.since+rt.view.Settings.Hold || rt.overdue(h.raw, h.cover, h.hops, &h.deadline, now) {
+			rt.untrack(&h)
 			over = append(over, h)
 			continue
 		}
-		if keep = append(keep, h); now >= h.since+l.view.Settings.Hold {
-			l.extend(h.slots, h.hops, max(h.deadline, now+1))
+		if keep = append(keep, h); now >= h.since+rt.view.Settings.Hold {
+			rt.extend(h.slots, h.hops, max(h.deadline, now+1))
 		}
 	}
 	clear(list[len(keep):])
-	l.held.refill(keep)
+	rt.held.refill(keep)
 	for _, h := range over { // done last, because a sink may cancel or add held requests
-		l.links.Finish(h.to, h.tag, h.id, request.ErrorReply(l.notDone(h.id, h.raw, h.cover)))
+		rt.proxy.Finish(h.sink, h.tag, h.id, request.ErrorReply(rt.holdError(h.id, h.raw, h.cover)))
 	}
 }
 
 // allServed reports whether every slot is served by this node or by a connected peer.
-func (l *Router) reaches(slots iter.Seq[uint16]) bool {
+func (rt *Router) allServed(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
-		if !l.view.Local(slot) && l.LinkTo(slot) == nil {
+		if !rt.view.Local(slot) && rt.LinkTo(slot) == nil {
 			return false
 		}
 	}

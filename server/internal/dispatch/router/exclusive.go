@@ -18,74 +18,74 @@ import (
 // send each other a transaction would deadlock.
 
 // exclusiveSet has the exclusive requests in flight. The limits of the driver and the links bound its size.
-type turns map[request.ID]turn
+type exclusiveSet map[request.ID]exclusiveSlots
 
-type turn struct {
+type exclusiveSlots struct {
 	slots []uint16
 	hops  uint8
 }
 
 // mayBeOvertaken reports whether the client's later commands may already be in flight behind the transaction r.
-func (l *Router) mayBePassed(r *request.Request) bool {
-	switch r.To.(type) {
+func (rt *Router) mayBeOvertaken(r *request.Request) bool {
+	switch r.Sink.(type) {
 	case client:
 		return r.Deadline != 0 // r was held, so its session has moved on
 	case request.Peer:
-		return r.Epoch != l.view.Map.Epoch || l.hasOneOwner() && !l.own.NeedsParts(r.Row, r.Args, l.slots)
+		return r.Epoch != rt.view.Map.Epoch || rt.hasOnePrimary() && !rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots)
 	}
 	return false
 }
 
 // mayOvertake reports whether the transaction r could overtake a command of its client that this node has relayed.
-func (l *Router) mayOvertake(r *request.Request) bool {
-	return r.Hops > 0 && r.Epoch != l.view.Map.Epoch && l.links.PassedOn(l.slots, r.Hops)
+func (rt *Router) mayOvertake(r *request.Request) bool {
+	return r.Hops > 0 && r.Epoch != rt.view.Map.Epoch && rt.proxy.HasRelayed(rt.slots, r.Hops)
 }
 
-func (l *Router) hasOneOwner() bool {
-	of := &l.view.Map.Slots
-	return !slices.ContainsFunc(l.slots, func(slot uint16) bool { return of[slot].Primary != of[l.slots[0]].Primary })
+func (rt *Router) hasOnePrimary() bool {
+	of := &rt.view.Map.Slots
+	return !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return of[slot].Primary != of[rt.slots[0]].Primary })
 }
 
 // beginExclusive makes later requests for rt.slots wait for r.
-func (l *Router) keepTurn(r *request.Request) {
-	id := request.ID{To: r.To, Tag: r.Tag}
-	l.EndTurn(id) // a peer may reuse a tag
-	l.turns[id] = turn{slices.Clone(l.slots), r.Hops}
-	l.holdSlots(l.slots, r.Hops)
+func (rt *Router) beginExclusive(r *request.Request) {
+	id := request.ID{Sink: r.Sink, Tag: r.Tag}
+	rt.EndExclusive(id) // a peer may reuse a tag
+	rt.exclusive[id] = exclusiveSlots{slices.Clone(rt.slots), r.Hops}
+	rt.holdSlots(rt.slots, r.Hops)
 }
 
 // EndExclusive implements request.Holder.
-func (l *Router) EndTurn(id request.ID) bool {
-	t, kept := l.turns[id]
+func (rt *Router) EndExclusive(id request.ID) bool {
+	t, kept := rt.exclusive[id]
 	if kept {
-		delete(l.turns, id)
-		l.releaseSlots(t.slots, t.hops)
-		l.req.Wake = true
+		delete(rt.exclusive, id)
+		rt.releaseSlots(t.slots, t.hops)
+		rt.req.Wake = true
 	}
 	return kept
 }
 
-// Answered finishes a request with the reply of the transaction driver.
-func (l *Router) Answered(r *request.Request, reply []byte) {
-	l.EndTurn(request.ID{To: r.To, Tag: r.Tag})
-	l.links.Finish(r.To, r.Tag, r.ID, reply)
+// FinishTransaction finishes a request with the reply of the transaction driver.
+func (rt *Router) FinishTransaction(r *request.Request, reply []byte) {
+	rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	rt.proxy.Finish(r.Sink, r.Tag, r.ID, reply)
 }
 
 // Requeue holds a request that the driver could not run. An exclusive one stays ahead of those that waited for it.
-func (l *Router) CameBack(r *request.Request) {
-	r.KeepsTurn = l.EndTurn(request.ID{To: r.To, Tag: r.Tag})
-	l.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
+func (rt *Router) Requeue(r *request.Request) {
+	r.Exclusive = rt.EndExclusive(request.ID{Sink: r.Sink, Tag: r.Tag})
+	rt.Hold(r, rt.view.HoldDeadline(rt.loop.Mono(), 0))
 }
 
-func inTurn(list []held) {
-	if !slices.ContainsFunc(list, func(h held) bool { return h.first }) {
+func moveRequeuedToFront(list []heldRequest) {
+	if !slices.ContainsFunc(list, func(h heldRequest) bool { return h.front }) {
 		return
 	}
-	var rest []held
+	var rest []heldRequest
 	front := list[:0]
 	for _, h := range list {
-		if h.first {
-			h.first = false
+		if h.front {
+			h.front = false
 			front = append(front, h)
 		} else {
 			rest = append(rest, h)

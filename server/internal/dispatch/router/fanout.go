@@ -21,23 +21,23 @@ type share struct {
 }
 
 // sharesOf groups the slots of cover (nil = all) by primary. It returns false if a slot has none.
-func (l *Router) sharesOf(cover *ring.SlotSet) ([]share, bool) {
+func (rt *Router) sharesOf(cover *ring.SlotSet) ([]share, bool) {
 	if cover != nil {
-		return dealOut(l.view.Map, cover)
+		return groupByPrimary(rt.view.Map, cover)
 	}
-	if l.sharedBy != l.view.Map {
-		l.shares, l.allShared = dealOut(l.view.Map, ring.EverySlot())
-		l.sharedBy = l.view.Map
+	if rt.sharesMap != rt.view.Map {
+		rt.shares, rt.allAssigned = groupByPrimary(rt.view.Map, ring.EverySlot())
+		rt.sharesMap = rt.view.Map
 	}
-	return l.shares, l.allShared
+	return rt.shares, rt.allAssigned
 }
 
-func (l *Router) hasAll() bool {
-	shares, all := l.sharesOf(nil)
-	return all && len(shares) == 1 && shares[0].node == l.view.Self && l.view.Leased && l.view.Settled()
+func (rt *Router) servesAll() bool {
+	shares, all := rt.sharesOf(nil)
+	return all && len(shares) == 1 && shares[0].node == rt.view.Self && rt.view.Leased && rt.view.Settled()
 }
 
-func dealOut(m *ring.Map, cover *ring.SlotSet) (shares []share, ok bool) {
+func groupByPrimary(m *ring.Map, cover *ring.SlotSet) (shares []share, ok bool) {
 	byNode := make([]*ring.SlotSet, len(m.Nodes))
 	for slot := range cover.All() {
 		i := m.Slots[slot].Primary
@@ -54,59 +54,59 @@ func dealOut(m *ring.Map, cover *ring.SlotSet) (shares []share, ok bool) {
 }
 
 // fanOut sends each primary its part of r. If r.Cover is set, r retries those slots for the gather in r.Sink.
-func (l *Router) everywhere(r *request.Request) request.Verdict {
-	l.since = 0
-	if r.Epoch > l.view.Map.Epoch {
+func (rt *Router) fanOut(r *request.Request) request.Verdict {
+	rt.downSince = 0
+	if r.Epoch > rt.view.Map.Epoch {
 		return request.MustHold
 	}
 	var shares []share
-	if r.Cover == nil && ofThisNode(r) {
-		shares = l.ownShare()
-	} else if all, ok := l.sharesOf(r.Cover); ok {
+	if r.Cover == nil && isShardScoped(r) {
+		shares = rt.ownShare()
+	} else if all, ok := rt.sharesOf(r.Cover); ok {
 		shares = all
 	} else {
 		return request.MustHold
 	}
 	for _, sh := range shares {
-		if v := l.reachable(r, sh.node); v != request.Finished {
+		if v := rt.reachable(r, sh.node); v != request.Finished {
 			return v
 		}
 	}
-	if r.Cover == nil && l.refused(r, everySlot) {
+	if r.Cover == nil && rt.rejectNoReplicas(r, everySlot) {
 		return request.Finished
 	}
 	var g *gather
 	var first, last uint32 // the tag of the first new part, and the highest tag in use
 	if r.Cover == nil {
-		g = l.newGather(r, len(shares))
+		g = rt.newGather(r, len(shares))
 	} else {
-		g = r.To.(*gather)
+		g = r.Sink.(*gather)
 		first, last = r.Tag, uint32(len(g.parts)-1)
 		g.add(len(shares) - 1)
 	}
-	if r.Row.Has(command.Write) && (len(shares) > 1 || shares[0].node != l.view.Self) {
-		g.identify(r.ID.Retry)
+	if r.Row.Has(command.Write) && (len(shares) > 1 || shares[0].node != rt.view.Self) {
+		g.assignID(r.ID.Retry)
 	}
 	for n, sh := range shares {
 		part := request.Request{
-			Row: r.Row, Args: r.Args, Raw: r.Raw, Caller: r.Caller, Hops: r.Hops, Part: true, Cover: sh.cover, To: g, Tag: first,
+			Row: r.Row, Args: r.Args, Raw: r.Raw, Caller: r.Caller, Hops: r.Hops, Part: true, Cover: sh.cover, Sink: g, Tag: first,
 			Deadline: r.Deadline, ID: g.id,
 		}
 		if n > 0 {
 			part.Tag = last + uint32(n)
 		}
-		if sh.node != l.view.Self {
-			l.links.At(sh.node).Send(&part, 0)
+		if sh.node != rt.view.Self {
+			rt.proxy.At(sh.node).Send(&part, 0)
 			continue
 		}
-		if v := l.runPart(&part); v != request.Finished {
-			l.Hold(&part, l.view.HoldFor(l.ev.Mono(), 0))
+		if v := rt.runPart(&part); v != request.Finished {
+			rt.Hold(&part, rt.view.HoldDeadline(rt.loop.Mono(), 0))
 		}
 	}
 	return request.Finished
 }
 
-func (g *gather) IsOnly() bool { return len(g.parts) == 1 }
+func (g *gather) HasOnePart() bool { return len(g.parts) == 1 }
 
 // Redo is called by the executor when it loses slots before their part was acknowledged.
 func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
@@ -114,54 +114,54 @@ func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
 		return false
 	}
 	g.id.Retry = true
-	g.Complete(part, executor.AppendLeft([]byte("+OK\r\n"), left, by))
+	g.Complete(part, executor.AppendSkipped([]byte("+OK\r\n"), left, by))
 	return true
 }
 
 // assignID gives a cluster-wide write an ID, so that each slot applies it once even across a failover.
-func (g *gather) identify(repeat bool) {
+func (g *gather) assignID(repeat bool) {
 	if g.id.Origin == 0 {
-		g.id = g.l.links.NewID(false)
+		g.id = g.router.proxy.NewID(false)
 	}
 	g.id.Retry = g.id.Retry || repeat
 }
 
 // retrySkipped queues the skipped slots for another round, after all parts have replied. The command fails if their
 // number has not shrunk for --hold.
-func (g *gather) goOn() {
-	l, rest := g.l, g.rest
+func (g *gather) retrySkipped() {
+	rt, rest := g.router, g.skipped
 	fewer := false
-	if n := rest.Len(); g.fewest == 0 || n < g.fewest {
+	if n := rest.Len(); g.minSkipped == 0 || n < g.minSkipped {
 		fewer = true
-		g.fewest, g.until = n, l.view.HoldFor(l.ev.Mono(), 0)
-	} else if now := l.ev.Mono(); now >= g.until && l.overdue(g.raw, rest, 0, &g.until, now) {
-		g.finish(request.ErrorReply(l.downError(g.raw, rest)))
+		g.minSkipped, g.until = n, rt.view.HoldDeadline(rt.loop.Mono(), 0)
+	} else if now := rt.loop.Mono(); now >= g.until && rt.overdue(g.raw, rest, 0, &g.until, now) {
+		g.finish(request.ErrorReply(rt.downError(g.raw, rest)))
 		return
 	}
-	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.restBy, To: g, Tag: uint32(len(g.parts)), ID: g.id}
-	g.rest, g.restBy = nil, 0
+	r := request.Request{Row: g.row, Raw: g.raw, Caller: g.Caller, Cover: rest, Epoch: g.skippedEpoch, Sink: g, Tag: uint32(len(g.parts)), ID: g.id}
+	g.skipped, g.skippedEpoch = nil, 0
 	g.add(1)
-	l.Hold(&r, g.until)
-	l.req.Wake = l.req.Wake || fewer && r.Epoch <= l.view.Map.Epoch
+	rt.Hold(&r, g.until)
+	rt.req.Wake = rt.req.Wake || fewer && r.Epoch <= rt.view.Map.Epoch
 }
 
 func (g *gather) add(n int) {
 	g.parts = append(g.parts, make([][]byte, n)...)
-	g.left += n
+	g.remaining += n
 }
 
 // reachable returns Finished if node i can take a part of r now, and otherwise the reason to wait.
-func (l *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
-	if i == l.view.Self {
-		if !l.view.Leased {
-			l.since = l.view.LostLease
+func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
+	if i == rt.view.Self {
+		if !rt.view.Leased {
+			rt.downSince = rt.view.LeaseLostAt
 			return request.MustHold
 		}
 		return request.Finished
 	}
-	k := l.links.At(i)
+	k := rt.proxy.At(i)
 	if k.Down() {
-		l.since = k.DownSince()
+		rt.downSince = k.DownSince()
 		return request.MustHold
 	}
 	if waitsForLink(r, k, 0) {
@@ -171,39 +171,39 @@ func (l *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
 }
 
 // runPart executes this node's own part of a cluster-wide command.
-func (l *Router) runPart(r *request.Request) request.Verdict {
-	if r.Epoch > l.view.Map.Epoch || !l.view.Leased || !l.view.Settled() {
-		l.since = 0
-		if !l.view.Leased {
-			l.since = l.view.LostLease
+func (rt *Router) runPart(r *request.Request) request.Verdict {
+	if r.Epoch > rt.view.Map.Epoch || !rt.view.Leased || !rt.view.Settled() {
+		rt.downSince = 0
+		if !rt.view.Leased {
+			rt.downSince = rt.view.LeaseLostAt
 		}
 		return request.MustHold
 	}
-	if l.own.AwaitsAll(r.Cover) { // the part would skip every slot and be retried in a busy loop
-		l.since = 0
+	if rt.exec.AllLocked(r.Cover) { // the part would skip every slot and be retried in a busy loop
+		rt.downSince = 0
 		return request.MustHold
 	}
 	if r.Row.IsSlow(r.Args) {
-		return l.own.RunSlow(r, true, 0)
+		return rt.exec.RunSlow(r, true, 0)
 	}
-	l.own.RunPart(r)
+	rt.exec.RunPart(r)
 	return request.Finished
 }
 
 // cutSkipped records the slots that a part has skipped, and returns its plain reply.
-func (g *gather) took(answer []byte) (reply []byte) {
-	reply, left, by, ok := executor.CutLeft(answer)
+func (g *gather) cutSkipped(answer []byte) (reply []byte) {
+	reply, left, by, ok := executor.CutSkipped(answer)
 	if !ok {
 		w := resp.Writer{}
 		w.Error(resp.ErrInternal)
 		return w.B
 	}
 	if left != nil {
-		if g.rest == nil {
-			g.rest = new(ring.SlotSet)
+		if g.skipped == nil {
+			g.skipped = new(ring.SlotSet)
 		}
-		g.rest.AddAll(left)
-		g.restBy = max(g.restBy, by)
+		g.skipped.AddAll(left)
+		g.skippedEpoch = max(g.skippedEpoch, by)
 	}
 	return reply
 }
@@ -219,24 +219,24 @@ func (g *gather) failed() bool {
 }
 
 // isShardScoped reports whether a cluster-wide command covers only this node's slots, as on the shard port.
-func ofThisNode(r *request.Request) bool {
-	c, ok := r.To.(client)
-	return ok && r.Row.Has(command.PerShard) && c.OfShard()
+func isShardScoped(r *request.Request) bool {
+	c, ok := r.Sink.(client)
+	return ok && r.Row.Has(command.PerShard) && c.ShardScoped()
 }
 
 // ownShare returns this node's primary slots, possibly none. It works even while other slots have no primary.
-func (l *Router) ownShare() []share {
-	all, _ := l.sharesOf(nil)
+func (rt *Router) ownShare() []share {
+	all, _ := rt.sharesOf(nil)
 	for i := range all {
-		if all[i].node == l.view.Self {
+		if all[i].node == rt.view.Self {
 			return all[i : i+1 : i+1]
 		}
 	}
 	own := new(ring.SlotSet)
-	for slot := range l.view.Map.Slots {
-		if l.view.Map.Slots[slot].Primary == l.view.Self {
+	for slot := range rt.view.Map.Slots {
+		if rt.view.Map.Slots[slot].Primary == rt.view.Self {
 			own.Add(uint16(slot))
 		}
 	}
-	return []share{{l.view.Self, own}}
+	return []share{{rt.view.Self, own}}
 }

@@ -16,60 +16,60 @@ import (
 type gather struct {
 	command.Caller
 
-	l   *Router
-	row *command.Row
-	to  request.ReplySink
-	tag uint32
-	raw []byte // a copy of the whole command
+	router *Router
+	row    *command.Row
+	sink   request.ReplySink
+	tag    uint32
+	raw    []byte // a copy of the whole command
 
-	parts [][]byte // raw replies by part
-	left  int      // parts without a reply
-	order []int    // the part index of each key
+	parts     [][]byte // raw replies by part
+	remaining int      // parts without a reply
+	order     []int    // the part index of each key
 
-	id     command.RequestID // of a cluster-wide write; shared by all parts, released after the last
-	rest   *ring.SlotSet     // slots that the parts have skipped, or nil
-	restBy uint64            // minimum map epoch for retrying them
-	fewest int               // smallest size of skipped so far; 0 = none yet
-	until  time.Duration     // monotonic: deadline for skipped to shrink
+	id           command.RequestID // of a cluster-wide write; shared by all parts, released after the last
+	skipped      *ring.SlotSet     // slots that the parts have skipped, or nil
+	skippedEpoch uint64            // minimum map epoch for retrying them
+	minSkipped   int               // smallest size of skipped so far; 0 = none yet
+	until        time.Duration     // monotonic: deadline for skipped to shrink
 }
 
 // Gone is false for a local client's write, which may be partly applied and must finish. A peer retries by itself.
 func (g *gather) Gone() bool {
-	return g.to.Gone() && (!g.row.Has(command.Write) || request.PeerOf(g.to) != nil)
+	return g.sink.Gone() && (!g.row.Has(command.Write) || request.PeerOf(g.sink) != nil)
 }
 
-func (g *gather) By(uint32) request.ID { return g.to.By(g.tag) }
+func (g *gather) Requester(uint32) request.ID { return g.sink.Requester(g.tag) }
 
 // SharesID is called by request.SharesID.
-func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.to) }
+func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.sink) }
 
 func (g *gather) Complete(part uint32, reply []byte) {
 	if g.row.Route == command.AllPrimaries {
-		reply = g.took(reply)
+		reply = g.cutSkipped(reply)
 	}
-	g.parts[part] = append(g.l.req.Buffers.Get(), reply...)
-	if g.left--; g.left > 0 {
+	g.parts[part] = append(g.router.req.Buffers.Get(), reply...)
+	if g.remaining--; g.remaining > 0 {
 		return
 	}
-	if g.rest != nil && !g.failed() {
-		g.goOn()
+	if g.skipped != nil && !g.failed() {
+		g.retrySkipped()
 		return
 	}
 	if g.row.Split == command.SplitGet && g.row.Has(command.Slow) {
-		g.joinBeside()
+		g.joinOffloaded()
 		return
 	}
-	args, ok := g.l.req.Parse(g.raw)
+	args, ok := g.router.req.Parse(g.raw)
 	began := clock.Tick()
-	reply = g.join(&g.l.own.Ctx, args, ok, g.l.req.Buffers.Get())
-	g.joined(args, clock.Tick().Since(began))
+	reply = g.join(&g.router.exec.Ctx, args, ok, g.router.req.Buffers.Get())
+	g.logSlow(args, clock.Tick().Since(began))
 	g.finish(reply)
 }
 
 // logSlow updates the slow log for a command that computes its result here from fetched values.
-func (g *gather) joined(args [][]byte, took time.Duration) {
+func (g *gather) logSlow(args [][]byte, took time.Duration) {
 	if g.row.Split == command.SplitGet {
-		g.l.own.Slow(g.row, args, took, request.ID{To: g.to, Tag: g.tag})
+		g.router.exec.LogSlow(g.row, args, took, request.ID{Sink: g.sink, Tag: g.tag})
 	}
 }
 
@@ -93,113 +93,113 @@ func (g *gather) join(c *command.Ctx, args [][]byte, ok bool, b []byte) []byte {
 }
 
 func (g *gather) finish(reply []byte) {
-	g.l.links.Finish(g.to, g.tag, g.id, reply)
-	g.l.req.Buffers.Put(reply)
+	g.router.proxy.Finish(g.sink, g.tag, g.id, reply)
+	g.router.req.Buffers.Put(reply)
 	for _, p := range g.parts {
-		g.l.req.Buffers.Put(p)
+		g.router.req.Buffers.Put(p)
 	}
 }
 
-func (l *Router) newGather(r *request.Request, parts int) *gather {
+func (rt *Router) newGather(r *request.Request, parts int) *gather {
 	return &gather{
-		l: l, row: r.Row, to: r.To, tag: r.Tag, raw: append([]byte(nil), r.Raw...), Caller: r.Caller,
-		parts: make([][]byte, parts), left: parts,
+		router: rt, row: r.Row, sink: r.Sink, tag: r.Tag, raw: append([]byte(nil), r.Raw...), Caller: r.Caller,
+		parts: make([][]byte, parts), remaining: parts,
 	}
 }
 
 // split dispatches a request whose keys have several primaries or need a transaction. It uses rt.pos and rt.slots.
-func (l *Router) split(r *request.Request) request.Verdict {
-	if l.spreads(r) {
-		return l.spread(r)
+func (rt *Router) split(r *request.Request) request.Verdict {
+	if rt.isMultiWait(r) {
+		return rt.startMultiWait(r)
 	}
-	if r.Row.Split == command.NoSplit && l.own.Level() >= feature.Transactions {
-		return l.together(r)
+	if r.Row.Split == command.NoSplit && rt.exec.Level() >= feature.Transactions {
+		return rt.runTransaction(r)
 	}
 	if r.Row.Split == command.NoSplit {
 		text := resp.ErrCrossSlot
 		if r.ID.Retry { // the first attempt may have run while the keys had one primary
 			text = request.ErrLostWrite
 		}
-		return l.notAmongOld(r, text)
+		return rt.rejectUnsupported(r, text)
 	}
-	if r.Row.IsInternal() && l.own.Level() < feature.ForwardedMulti {
-		return l.notAmongOld(r, errOldNodes)
+	if r.Row.IsInternal() && rt.exec.Level() < feature.ForwardedMulti {
+		return rt.rejectUnsupported(r, errOldNodes)
 	}
 	if r.Row.Split == command.SplitPairs && len(r.Args)%2 == 0 {
-		return l.run(r, l.slots[0]) // the handler only replies with the arity error
+		return rt.run(r, rt.slots[0]) // the handler only replies with the arity error
 	}
-	if l.mayNotForward(r) {
-		l.since = 0
+	if rt.needsNewerMap(r) {
+		rt.downSince = 0
 		return request.MustHold
 	}
-	if l.refused(r, slices.Values(l.slots)) {
+	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
 	if r.Row.Split == command.SplitGet {
-		l.dropRepeats(r.Args)
+		rt.dedupKeys(r.Args)
 	}
 	// Assign the keys to parts: one part per primary, or one per key for SplitGet.
-	order := make([]int, len(l.slots))
-	owners := l.owners[:0]
-	for n, slot := range l.slots {
-		owner := l.view.Map.Slots[slot].Primary
-		if owner == ring.None || owner == l.view.Self && !l.view.Local(slot) {
-			l.LinkTo(slot)
+	order := make([]int, len(rt.slots))
+	primaries := rt.primaries[:0]
+	for n, slot := range rt.slots {
+		primary := rt.view.Map.Slots[slot].Primary
+		if primary == ring.None || primary == rt.view.Self && !rt.view.Local(slot) {
+			rt.LinkTo(slot)
 			return request.MustHold
 		}
-		if v := l.reachable(r, owner); v != request.Finished {
+		if v := rt.reachable(r, primary); v != request.Finished {
 			return v
 		}
 		part := -1
 		if r.Row.Split != command.SplitGet {
-			for i, o := range owners {
-				if o == owner {
+			for i, o := range primaries {
+				if o == primary {
 					part = i
 				}
 			}
 		}
 		if part < 0 {
-			part = len(owners)
-			owners = append(owners, owner)
+			part = len(primaries)
+			primaries = append(primaries, primary)
 		}
 		order[n] = part
 	}
-	if knownBySlot(r) {
-		owners = l.apart(order, owners)
+	if dedupsPerSlot(r) {
+		primaries = rt.splitLocalPart(order, primaries)
 	}
-	l.owners = owners
-	g := l.newGather(r, len(owners))
+	rt.primaries = primaries
+	g := rt.newGather(r, len(primaries))
 	g.order = order
 	if r.ID.Origin != 0 {
-		l.shareID(r, g)
+		rt.shareID(r, g)
 	}
-	l.sendParts(r, g)
+	rt.sendParts(r, g)
 	return request.Finished
 }
 
 // dedupKeys removes duplicate keys from rt.pos and rt.slots, or a short request could exhaust memory by fetching one
 // large value many times. PFCOUNT ignores duplicates, and a split LCS has none.
-func (l *Router) dropRepeats(args [][]byte) {
+func (rt *Router) dedupKeys(args [][]byte) {
 	seen, kept := map[string]bool{}, 0
-	for n, at := range l.pos {
+	for n, at := range rt.pos {
 		if !seen[string(args[at])] {
 			seen[string(args[at])] = true
-			l.pos[kept], l.slots[kept] = at, l.slots[n]
+			rt.pos[kept], rt.slots[kept] = at, rt.slots[n]
 			kept++
 		}
 	}
-	l.pos, l.slots = l.pos[:kept], l.slots[:kept]
+	rt.pos, rt.slots = rt.pos[:kept], rt.slots[:kept]
 }
 
 // allReachable is reachable for the primaries of all of rt.slots.
-func (l *Router) allReachable(r *request.Request) request.Verdict {
-	for _, slot := range l.slots {
-		owner := l.view.Map.Slots[slot].Primary
-		if owner == ring.None || owner == l.view.Self && !l.view.Local(slot) {
-			l.LinkTo(slot)
+func (rt *Router) allReachable(r *request.Request) request.Verdict {
+	for _, slot := range rt.slots {
+		primary := rt.view.Map.Slots[slot].Primary
+		if primary == ring.None || primary == rt.view.Self && !rt.view.Local(slot) {
+			rt.LinkTo(slot)
 			return request.MustHold
 		}
-		if v := l.reachable(r, owner); v != request.Finished {
+		if v := rt.reachable(r, primary); v != request.Finished {
 			return v
 		}
 	}
@@ -208,44 +208,44 @@ func (l *Router) allReachable(r *request.Request) request.Verdict {
 
 // dedupsPerSlot reports whether r needs a deduplication record per slot. A retry may find it applied in only some
 // slots, or the slots on different primaries.
-func knownBySlot(r *request.Request) bool {
+func dedupsPerSlot(r *request.Request) bool {
 	return r.ID.Origin != 0 && r.Row.Split == command.SplitKeys
 }
 
 // runPerSlot runs r, whose keys are all local, as one part per slot.
-func (l *Router) bySlot(r *request.Request) {
-	order := make([]int, len(l.slots))
-	l.owners = l.apart(order, append(l.owners[:0], l.view.Self))
-	g := l.newGather(r, len(l.owners))
+func (rt *Router) runPerSlot(r *request.Request) {
+	order := make([]int, len(rt.slots))
+	rt.primaries = rt.splitLocalPart(order, append(rt.primaries[:0], rt.view.Self))
+	g := rt.newGather(r, len(rt.primaries))
 	g.order = order
-	if request.PeerOf(r.To) == nil {
-		l.shareID(r, g)
+	if request.PeerOf(r.Sink) == nil {
+		rt.shareID(r, g)
 	}
-	l.sendParts(r, g)
+	rt.sendParts(r, g)
 }
 
 // isSlotPart reports whether r, with keys in rt.slots, is a part that cannot be split further.
-func (l *Router) isSlotPart(r *request.Request) bool {
-	_, part := r.To.(*gather)
-	return part && !slices.ContainsFunc(l.slots, func(slot uint16) bool { return slot != l.slots[0] })
+func (rt *Router) isSlotPart(r *request.Request) bool {
+	_, part := r.Sink.(*gather)
+	return part && !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return slot != rt.slots[0] })
 }
 
 // shareID keeps the write ID of r allocated until all its parts are answered.
-func (l *Router) shareID(r *request.Request, g *gather) {
+func (rt *Router) shareID(r *request.Request, g *gather) {
 	r.Sent = true
-	if !request.SharesID(r.To) {
-		g.to = &shared{l, r.To, r.ID}
+	if !request.SharesID(r.Sink) {
+		g.sink = &sharedIDSink{rt, r.Sink, r.ID}
 	}
 }
 
 // splitLocalPart splits this node's part into one per slot. order maps keys to parts, and primaries parts to nodes.
-func (l *Router) apart(order []int, owners []ring.Index) []ring.Index {
-	own := slices.Index(owners, l.view.Self)
+func (rt *Router) splitLocalPart(order []int, primaries []ring.Index) []ring.Index {
+	own := slices.Index(primaries, rt.view.Self)
 	if own < 0 {
-		return owners
+		return primaries
 	}
 	parts := map[uint16]int{}
-	for n, slot := range l.slots {
+	for n, slot := range rt.slots {
 		if order[n] != own {
 			continue
 		}
@@ -253,27 +253,27 @@ func (l *Router) apart(order []int, owners []ring.Index) []ring.Index {
 		if !known {
 			part = own
 			if len(parts) > 0 {
-				part = len(owners)
-				owners = append(owners, l.view.Self)
+				part = len(primaries)
+				primaries = append(primaries, rt.view.Self)
 			}
 			parts[slot] = part
 		}
 		order[n] = part
 	}
-	return owners
+	return primaries
 }
 
 // sendParts dispatches the parts of r to rt.primaries.
-func (l *Router) sendParts(r *request.Request, g *gather) {
-	l.byPart.sort(g.order, l.slots, len(l.owners))
-	l.whole = append(l.whole[:0], r.Args...) // r.Args may alias the parser, which holding a part reuses
-	for part, owner := range l.owners {
-		l.sendPart(r, g, part, owner)
+func (rt *Router) sendParts(r *request.Request, g *gather) {
+	rt.byPart.sort(g.order, rt.slots, len(rt.primaries))
+	rt.splitArgs = append(rt.splitArgs[:0], r.Args...) // r.Args may alias the parser, which holding a part reuses
+	for part, primary := range rt.primaries {
+		rt.sendPart(r, g, part, primary)
 	}
-	clear(l.whole)
-	if cap(l.partRaw) > maxKeptPart {
-		l.partRaw = nil
-		l.parts.Release()
+	clear(rt.splitArgs)
+	if cap(rt.partRaw) > maxKeptPart {
+		rt.partRaw = nil
+		rt.parts.Release()
 	}
 }
 
@@ -316,53 +316,53 @@ var nameGet = []byte("GET")
 
 // sendPart builds one part and runs it on its primary. A part lists only its own slots, because the replication barrier
 // and the link visit each slot, and there may be as many parts as keys.
-func (l *Router) sendPart(r *request.Request, g *gather, part int, owner ring.Index) {
-	w := resp.Writer{B: l.partRaw[:0]}
-	name, row, width := l.whole[0], r.Row, 1
+func (rt *Router) sendPart(r *request.Request, g *gather, part int, primary ring.Index) {
+	w := resp.Writer{B: rt.partRaw[:0]}
+	name, row, width := rt.splitArgs[0], r.Row, 1
 	switch r.Row.Split {
 	case command.SplitPairs:
 		width = 2
 	case command.SplitGet:
 		name = nameGet
-		row = l.n.get
+		row = rt.shared.get
 	}
-	keys, slots := l.byPart.of(part)
+	keys, slots := rt.byPart.of(part)
 	slot := slots[0]
 	w.Array(1 + len(keys)*width)
 	w.Bulk(name)
 	for _, n := range keys {
 		for i := range width {
-			w.Bulk(l.whole[l.pos[n]+i])
+			w.Bulk(rt.splitArgs[rt.pos[n]+i])
 		}
 	}
-	l.partRaw = w.B
+	rt.partRaw = w.B
 	sub := request.Request{
-		Row: row, Raw: w.B, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, To: g, Tag: uint32(part), ID: r.ID,
+		Row: row, Raw: w.B, Caller: r.Caller, Hops: r.Hops, Epoch: r.Epoch, Sink: g, Tag: uint32(part), ID: r.ID,
 		Deadline: r.Deadline, Slots: slots,
 	}
-	if owner != l.view.Self {
-		l.links.At(owner).Send(&sub, slot)
+	if primary != rt.view.Self {
+		rt.proxy.At(primary).Send(&sub, slot)
 		return
 	}
-	l.parts.Feed(w.B)
-	cmd, ok, err := l.parts.Next()
+	rt.parts.Feed(w.B)
+	cmd, ok, err := rt.parts.Next()
 	if err != nil || !ok {
-		l.parts.Release()
+		rt.parts.Release()
 		request.Fail(g, uint32(part), resp.ErrInternal)
 		return
 	}
 	sub.Args = cmd.Args
-	if l.run(&sub, slot) != request.Finished {
-		l.Hold(&sub, l.view.HoldFor(l.ev.Mono(), 0))
+	if rt.run(&sub, slot) != request.Finished {
+		rt.Hold(&sub, rt.view.HoldDeadline(rt.loop.Mono(), 0))
 	}
 }
 
 // joinOffloaded runs join on a worker, for a command whose merge is expensive.
-func (g *gather) joinBeside() {
+func (g *gather) joinOffloaded() {
 	var reply []byte
 	var args [][]byte
 	var took time.Duration
-	g.l.own.WorkBeside(func(ctx *command.Ctx) {
+	g.router.exec.Offload(func(ctx *command.Ctx) {
 		var rd resp.Reader
 		rd.SetLimits(request.BusLimits)
 		rd.Feed(g.raw)
@@ -371,23 +371,25 @@ func (g *gather) joinBeside() {
 		reply = g.join(ctx, cmd.Args, ok && err == nil, nil)
 		args, took = cmd.Args, time.Since(began)
 	}, func() {
-		g.joined(args, took)
+		g.logSlow(args, took)
 		g.finish(reply)
 	})
 }
 
 // sharedIDSink delivers the reply of a request that was split on retry, and releases the write ID of its parts.
-type shared struct {
-	l  *Router
-	to request.ReplySink
-	id command.RequestID
+type sharedIDSink struct {
+	router *Router
+	sink   request.ReplySink
+	id     command.RequestID
 }
 
-func (s *shared) Complete(tag uint32, reply []byte) { s.l.links.Finish(s.to, tag, s.id, reply) }
+func (s *sharedIDSink) Complete(tag uint32, reply []byte) {
+	s.router.proxy.Finish(s.sink, tag, s.id, reply)
+}
 
-func (s *shared) Gone() bool { return s.to.Gone() }
+func (s *sharedIDSink) Gone() bool { return s.sink.Gone() }
 
-func (s *shared) By(tag uint32) request.ID { return s.to.By(tag) }
+func (s *sharedIDSink) Requester(tag uint32) request.ID { return s.sink.Requester(tag) }
 
 // SharesID is called by request.SharesID.
-func (s *shared) SharesID() bool { return true }
+func (s *sharedIDSink) SharesID() bool { return true }

@@ -12,7 +12,7 @@ import (
 //
 // The index is built by the first search after a drain, so requests that nobody cancels do not pay for it.
 type heldQueue struct {
-	list    []held             // a removed request stays as a zero value until the next drain
+	list    []heldRequest      // a removed request stays as a zero value until the next drain
 	removed int                // number of zero values in list
 	index   map[request.ID]int // positions in list[:indexed]
 	indexed int
@@ -20,12 +20,12 @@ type heldQueue struct {
 
 func (q *heldQueue) len() int { return len(q.list) - q.removed }
 
-func (q *heldQueue) push(h held) { q.list = append(q.list, h) }
+func (q *heldQueue) push(h heldRequest) { q.list = append(q.list, h) }
 
-func (q *heldQueue) all() iter.Seq[*held] {
-	return func(yield func(*held) bool) {
+func (q *heldQueue) all() iter.Seq[*heldRequest] {
+	return func(yield func(*heldRequest) bool) {
 		for i := range q.list {
-			if h := &q.list[i]; h.to != nil && !yield(h) {
+			if h := &q.list[i]; h.sink != nil && !yield(h) {
 				return
 			}
 		}
@@ -33,13 +33,13 @@ func (q *heldQueue) all() iter.Seq[*held] {
 }
 
 // find returns the request with an id, or nil. The pointer is valid until the queue changes.
-func (q *heldQueue) find(id request.ID) *held {
+func (q *heldQueue) find(id request.ID) *heldRequest {
 	if q.index == nil && len(q.list) > 0 {
 		q.index = make(map[request.ID]int, len(q.list))
 	}
 	for ; q.indexed < len(q.list); q.indexed++ {
 		h := &q.list[q.indexed]
-		q.index[request.ID{To: h.to, Tag: h.tag}] = q.indexed
+		q.index[request.ID{Sink: h.sink, Tag: h.tag}] = q.indexed
 	}
 	if i, ok := q.index[id]; ok {
 		return &q.list[i]
@@ -48,10 +48,10 @@ func (q *heldQueue) find(id request.ID) *held {
 }
 
 // remove takes out a request that find has returned.
-func (q *heldQueue) remove(h *held) held {
+func (q *heldQueue) remove(h *heldRequest) heldRequest {
 	was := *h
-	delete(q.index, request.ID{To: h.to, Tag: h.tag})
-	*h = held{}
+	delete(q.index, request.ID{Sink: h.sink, Tag: h.tag})
+	*h = heldRequest{}
 	if q.removed++; q.removed > q.len() { // so removed requests never take more than half of the list
 		q.refill(q.drain())
 	}
@@ -59,13 +59,13 @@ func (q *heldQueue) remove(h *held) held {
 }
 
 // drain empties the queue, and returns its requests in their order.
-func (q *heldQueue) drain() []held {
+func (q *heldQueue) drain() []heldRequest {
 	list := q.list
 	if q.removed > 0 {
-		list = slices.DeleteFunc(list, func(h held) bool { return h.to == nil })
+		list = slices.DeleteFunc(list, func(h heldRequest) bool { return h.sink == nil })
 	}
 	*q = heldQueue{}
 	return list
 }
 
-func (q *heldQueue) refill(list []held) { *q = heldQueue{list: list} }
+func (q *heldQueue) refill(list []heldRequest) { *q = heldQueue{list: list} }

@@ -10,15 +10,15 @@ import (
 
 // TestHeldQueue compares the queue with a slice, under random pushes, removals and drains.
 func TestHeldQueue(t *testing.T) {
-	rng, to := testenv.Rand(t), new(spread)
+	rng, to := testenv.Rand(t), new(multiWait)
 	var q heldQueue
 	var want []uint32
 	for tag := range uint32(2000) {
-		q.push(held{to: to, tag: tag})
+		q.push(heldRequest{sink: to, tag: tag})
 		want = append(want, tag)
 		for rng.IntN(3) > 0 {
 			wanted := tag - rng.Uint32N(20)
-			h, i := q.find(request.ID{To: to, Tag: wanted}), slices.Index(want, wanted)
+			h, i := q.find(request.ID{Sink: to, Tag: wanted}), slices.Index(want, wanted)
 			if (h != nil) != (i >= 0) {
 				t.Fatalf("request %d of %v: found %+v", wanted, want, h)
 			}

@@ -12,122 +12,122 @@ import (
 //
 // It registers a passive waiter per key, and on a wake-up pops with a non-blocking command. Only one pop is in flight
 // at a time, so the client never gets two elements. If another client was faster, the waiter checks again.
-type choice struct {
-	s    *spread
+type multiPop struct {
+	wait *multiWait
 	typ  store.Type // the type that the keys must have
-	keys []chosenKey
+	keys []popKey
 
-	first  int  // all keys before this index are empty
-	looked bool // every key has been found empty once
-	late   bool // the timeout expired before allChecked
-	taking int  // index + 1 of the key being popped; 0 = none
-	busy   bool // the passive waiters are being dispatched
+	first      int  // all keys before this index are empty
+	allChecked bool // every key has been found empty once
+	timedOut   bool // the timeout expired before allChecked
+	popping    int  // index + 1 of the key being popped; 0 = none
+	sending    bool // the passive waiters are being dispatched
 }
 
-type chosenKey struct {
-	at      int // position among the arguments
-	state   keyState
-	refusal []byte // set for keyFailed
+type popKey struct {
+	at       int // position among the arguments
+	state    keyState
+	errReply []byte // set for keyFailed
 }
 
 type keyState uint8
 
 const (
-	unseen keyState = iota
-	without
-	offered
-	refused // the passive waiter ended with an error
+	keyUnknown keyState = iota
+	keyEmpty
+	keyReady
+	keyFailed // the passive waiter ended with an error
 )
 
-func newChoice(s *spread, wait *command.Wait) *choice {
-	c := &choice{s: s, typ: wait.Type, keys: make([]chosenKey, len(wait.Keys))}
+func newMultiPop(s *multiWait, wait *command.Wait) *multiPop {
+	c := &multiPop{wait: s, typ: wait.Type, keys: make([]popKey, len(wait.Keys))}
 	for i, at := range wait.Keys {
 		c.keys[i].at = at
 	}
 	return c
 }
 
-func (c *choice) tags() int { return len(c.keys) + 1 }
+func (m *multiPop) tags() int { return len(m.keys) + 1 }
 
 // popTag returns the tag of the pop. The passive waiters are tagged with their key's index.
-func (c *choice) takeTag() uint32 { return uint32(len(c.keys)) } //nolint:gosec // fewer than arguments
+func (m *multiPop) popTag() uint32 { return uint32(len(m.keys)) } //nolint:gosec // fewer than arguments
 
-func (c *choice) begin() {
-	c.busy = true
-	for i := range c.keys {
-		c.s.send(command.AppendPassiveWait(nil, c.s.args[c.keys[i].at], c.typ), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
+func (m *multiPop) begin() {
+	m.sending = true
+	for i := range m.keys {
+		m.wait.send(command.AppendPassiveWait(nil, m.wait.args[m.keys[i].at], m.typ), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
 	}
-	c.busy = false
-	c.next()
+	m.sending = false
+	m.next()
 }
 
 // next pops from the first key that has data, once all earlier keys are known to be empty.
-func (c *choice) next() {
-	if c.busy || c.s.over || c.taking > 0 {
+func (m *multiPop) next() {
+	if m.sending || m.wait.done || m.popping > 0 {
 		return
 	}
-	for ; c.first < len(c.keys); c.first++ {
-		k := &c.keys[c.first]
+	for ; m.first < len(m.keys); m.first++ {
+		k := &m.keys[m.first]
 		switch k.state {
-		case unseen:
+		case keyUnknown:
 			return
-		case refused:
-			c.s.end(k.refusal)
+		case keyFailed:
+			m.wait.end(k.errReply)
 			return
-		case offered:
-			c.taking = c.first + 1
-			c.s.send(c.s.row.AppendNonBlocking(nil, c.s.args, k.at), c.takeTag(), command.RequestID{})
+		case keyReady:
+			m.popping = m.first + 1
+			m.wait.send(m.wait.row.AppendNonBlocking(nil, m.wait.args, k.at), m.popTag(), command.RequestID{})
 			return
 		}
 	}
-	if c.looked = true; c.late {
-		c.s.Cancel(request.TimedOut)
+	if m.allChecked = true; m.timedOut {
+		m.wait.Cancel(request.TimedOut)
 	}
 }
 
-func (c *choice) offered(tag uint32, something bool) {
-	c.keys[tag].state = without
-	if something {
-		c.keys[tag].state, c.first = offered, min(c.first, int(tag))
+func (m *multiPop) wakeup(tag uint32, hasData bool) {
+	m.keys[tag].state = keyEmpty
+	if hasData {
+		m.keys[tag].state, m.first = keyReady, min(m.first, int(tag))
 	}
-	c.next()
+	m.next()
 }
 
-func (c *choice) complete(tag uint32, reply []byte) {
-	if tag == c.takeTag() {
-		c.took(reply)
+func (m *multiPop) complete(tag uint32, reply []byte) {
+	if tag == m.popTag() {
+		m.popped(reply)
 		return
 	}
-	c.keys[tag].state, c.keys[tag].refusal = refused, bytes.Clone(reply)
-	c.first = min(c.first, int(tag))
-	c.next()
+	m.keys[tag].state, m.keys[tag].errReply = keyFailed, bytes.Clone(reply)
+	m.first = min(m.first, int(tag))
+	m.next()
 }
 
 // popped handles the reply to the pop.
-func (c *choice) took(reply []byte) {
-	i := c.taking - 1
-	c.taking = 0
-	k, s := &c.keys[i], c.s
-	answer, ok := s.row.AppendPopped(s.l.req.Buffers.Get(), s.args[k.at], reply)
+func (m *multiPop) popped(reply []byte) {
+	i := m.popping - 1
+	m.popping = 0
+	k, s := &m.keys[i], m.wait
+	answer, ok := s.row.AppendPopped(s.router.req.Buffers.Get(), s.args[k.at], reply)
 	switch {
 	case ok:
 		s.end(answer)
-	case s.ending != nil:
-		s.end(s.ending.Reply(s.Proto))
+	case s.cancelled != nil:
+		s.end(s.cancelled.Reply(s.Proto))
 	default:
-		if k.state == offered {
-			k.state = without
+		if k.state == keyReady {
+			k.state = keyEmpty
 		}
-		if p, ok := s.l.req.Waits.Get(request.ID{To: s, Tag: uint32(i)}).(request.Lookout); ok && !c.late { //nolint:gosec // fewer than arguments
-			p.LookAgain()
+		if p, ok := s.router.req.Waits.Get(request.ID{Sink: s, Tag: uint32(i)}).(request.PassiveWaiter); ok && !m.timedOut { //nolint:gosec // fewer than arguments
+			p.Recheck()
 		}
-		c.next()
+		m.next()
 	}
-	s.l.req.Buffers.Put(answer)
+	s.router.req.Buffers.Put(answer)
 }
 
-func (c *choice) leave() {
-	if c.taking == 0 || c.s.l.withdraw(request.ID{To: c.s, Tag: c.takeTag()}) {
-		c.s.end(c.s.ending.Reply(c.s.Proto))
+func (m *multiPop) cancel() {
+	if m.popping == 0 || m.wait.router.withdraw(request.ID{Sink: m.wait, Tag: m.popTag()}) {
+		m.wait.end(m.wait.cancelled.Reply(m.wait.Proto))
 	}
 }

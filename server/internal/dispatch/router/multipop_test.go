@@ -8,14 +8,14 @@ import (
 // TestMultiPopManyKeys checks that wake-ups take linear time in total. Rescanning the keys for each would take minutes.
 func TestChoiceAmongManyKeys(t *testing.T) {
 	const keys = 1 << 20
-	c := &choice{s: new(spread), keys: make([]chosenKey, keys)}
+	c := &multiPop{wait: new(multiWait), keys: make([]popKey, keys)}
 	began := time.Now()
 	for tag := range uint32(keys) {
-		if c.offered(tag, false); time.Since(began) > time.Minute {
+		if c.wakeup(tag, false); time.Since(began) > time.Minute {
 			t.Fatalf("%d wake-ups took a minute", tag)
 		}
 	}
-	if !c.looked {
+	if !c.allChecked {
 		t.Error("allChecked is not set")
 	}
 }

@@ -13,101 +13,101 @@ import (
 // It sends one blocking request per stream, and cancels the others after the first reply. Each still reads its stream
 // once, unless its primary has failed. So the client gets every stream that has entries, and all that a group has
 // delivered to it.
-type reading struct {
-	s       *spread
-	keys    []int    // positions among the arguments
-	replies [][]byte // per key; nil = pending, empty = no entries
-	left    int      // keys without a reply
-	found   bool     // some stream returned entries or an error
-	busy    bool     // requests are being sent or cancelled
+type multiRead struct {
+	wait      *multiWait
+	keys      []int    // positions among the arguments
+	replies   [][]byte // per key; nil = pending, empty = no entries
+	remaining int      // keys without a reply
+	found     bool     // some stream returned entries or an error
+	busy      bool     // requests are being sent or cancelled
 
 	withdrawn bool // all requests have been cancelled, and only their replies are awaited
 }
 
-func newReading(s *spread, keys []int) *reading {
-	return &reading{s: s, keys: append([]int(nil), keys...), replies: make([][]byte, len(keys)), left: len(keys)}
+func newMultiRead(s *multiWait, keys []int) *multiRead {
+	return &multiRead{wait: s, keys: append([]int(nil), keys...), replies: make([][]byte, len(keys)), remaining: len(keys)}
 }
 
-func (x *reading) tags() int { return len(x.keys) }
+func (m *multiRead) tags() int { return len(m.keys) }
 
-func (x *reading) begin() {
-	x.busy = true
-	for i, at := range x.keys {
-		x.s.send(command.AppendOneStream(nil, x.s.args, at), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
+func (m *multiRead) begin() {
+	m.busy = true
+	for i, at := range m.keys {
+		m.wait.send(command.AppendOneStream(nil, m.wait.args, at), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
 	}
-	x.busy = false
-	x.next()
+	m.busy = false
+	m.next()
 }
 
-func (x *reading) complete(tag uint32, reply []byte) {
-	if x.replies[tag] != nil {
+func (m *multiRead) complete(tag uint32, reply []byte) {
+	if m.replies[tag] != nil {
 		return
 	}
-	x.left--
+	m.remaining--
 	n, _, isArray := resp.ParseArray(reply)
 	if isArray && n <= 0 {
-		x.replies[tag] = []byte{}
+		m.replies[tag] = []byte{}
 	} else {
-		x.replies[tag] = bytes.Clone(reply)
-		x.found = true
+		m.replies[tag] = bytes.Clone(reply)
+		m.found = true
 	}
-	x.next()
+	m.next()
 }
 
 // next cancels the other requests after the first result, and replies once all have finished.
-func (x *reading) next() {
-	if x.busy || x.s.over {
+func (m *multiRead) next() {
+	if m.busy || m.wait.done {
 		return
 	}
-	if x.found && x.left > 0 && !x.withdrawn {
-		x.leave()
+	if m.found && m.remaining > 0 && !m.withdrawn {
+		m.cancel()
 		return
 	}
-	if x.left == 0 {
-		x.s.end(x.join())
+	if m.remaining == 0 {
+		m.wait.end(m.join())
 	}
 }
 
-func (x *reading) leave() {
+func (m *multiRead) cancel() {
 	why := request.Superseded
-	if x.s.ending != nil {
+	if m.wait.cancelled != nil {
 		why = request.TimedOut
 	}
-	x.busy, x.withdrawn = true, true
-	for i, reply := range x.replies {
+	m.busy, m.withdrawn = true, true
+	for i, reply := range m.replies {
 		if reply == nil {
-			x.s.l.Cancel(request.ID{To: x.s, Tag: uint32(i)}, why) //nolint:gosec // fewer than arguments
+			m.wait.router.Cancel(request.ID{Sink: m.wait, Tag: uint32(i)}, why) //nolint:gosec // fewer than arguments
 		}
 	}
-	x.busy = false
-	if x.left == 0 {
-		x.next()
+	m.busy = false
+	if m.remaining == 0 {
+		m.next()
 	}
 }
 
-const headerRoom = 16
+const maxHeaderSize = 16
 
 // join merges the replies. An error wins, unless a consumer group has delivered entries: the client must get those, and
 // sees the error on its next call.
-func (x *reading) join() []byte {
-	w := resp.Writer{Proto: int(x.s.Proto)}
+func (m *multiRead) join() []byte {
+	w := resp.Writer{Proto: int(m.wait.Proto)}
 	streams := 0
-	var refusal []byte
-	for _, reply := range x.replies {
+	var errReply []byte
+	for _, reply := range m.replies {
 		switch n, body, isArray := resp.ParseArray(reply); {
 		case isArray:
 			streams += n
 			w.Raw(body)
-		case len(reply) > 0 && refusal == nil:
-			refusal = reply
+		case len(reply) > 0 && errReply == nil:
+			errReply = reply
 		}
 	}
 	switch {
-	case refusal != nil && (streams == 0 || x.s.row.Has(command.ReadOnly)):
-		return refusal
+	case errReply != nil && (streams == 0 || m.wait.row.Has(command.ReadOnly)):
+		return errReply
 	case streams > 0:
 		body := w.B
-		w.B = make([]byte, 0, len(body)+headerRoom)
+		w.B = make([]byte, 0, len(body)+maxHeaderSize)
 		if w.Proto == 3 {
 			w.Map(streams / 2) // keys and values were counted
 		} else {
@@ -115,8 +115,8 @@ func (x *reading) join() []byte {
 		}
 		w.Raw(body)
 		return w.B
-	case x.s.ending != nil:
-		return x.s.ending.Reply(x.s.Proto)
+	case m.wait.cancelled != nil:
+		return m.wait.cancelled.Reply(m.wait.Proto)
 	}
 	w.NullArray()
 	return w.B

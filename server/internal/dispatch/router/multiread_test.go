@@ -10,7 +10,7 @@ import (
 // TestMultiReadManyStreams checks that the other requests are cancelled only once. Once per reply would take hours.
 func TestReadingOfManyStreams(t *testing.T) {
 	const streams = 1 << 20
-	x := newReading(&spread{l: &Router{req: new(request.Loop)}}, make([]int, streams))
+	x := newMultiRead(&multiWait{router: &Router{req: new(request.Loop)}}, make([]int, streams))
 	x.complete(0, []byte("*1\r\n+entry\r\n"))
 	began := time.Now()
 	for tag := uint32(1); tag < streams-1; tag++ {
@@ -18,7 +18,7 @@ func TestReadingOfManyStreams(t *testing.T) {
 			t.Fatalf("the replies for %d streams have taken a minute", tag)
 		}
 	}
-	if x.left != 1 {
-		t.Errorf("%d replies are awaited", x.left)
+	if x.remaining != 1 {
+		t.Errorf("%d replies are awaited", x.remaining)
 	}
 }

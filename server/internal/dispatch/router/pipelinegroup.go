@@ -11,38 +11,38 @@ import (
 )
 
 // groupPipeline lets the session extend r to a pipelined group, if r qualifies for group commit. It uses rt.slots.
-func (l *Router) lead(r *request.Request) {
-	if c, ok := r.To.(client); ok && r.Leads && l.own.Level() >= feature.PipelinedGroups && len(l.slots) <= driver.BatchSlots &&
-		l.hasOneOwner() && l.own.NeedsParts(r.Row, r.Args, l.slots) {
+func (rt *Router) groupPipeline(r *request.Request) {
+	if c, ok := r.Sink.(client); ok && r.MayGroup && rt.exec.Level() >= feature.PipelinedGroups && len(rt.slots) <= driver.BatchSlots &&
+		rt.hasOnePrimary() && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {
 		led := *r // passing r itself to an interface would make every request escape to the heap
-		c.TakeAlong(&led, l.slots, driver.BatchRequest)
+		c.GroupPipeline(&led, rt.slots, driver.BatchRequest)
 		*r = led
 	}
 }
 
 // declinedWork stands in for a retried request that must not run now. If the request already ran, deduplication returns
 // its original reply. Otherwise reply is recorded, so that a duplicate still in flight has no effect.
-type declined struct {
-	slots []uint16
-	reply []byte
-	asked bool
+type declinedWork struct {
+	slots   []uint16
+	reply   []byte
+	started bool
 }
 
-func (l *Router) decline(reply []byte) txn.Work {
-	return &declined{slots: slices.Clone(l.slots), reply: reply}
+func (rt *Router) decline(reply []byte) txn.Work {
+	return &declinedWork{slots: slices.Clone(rt.slots), reply: reply}
 }
 
-func (w *declined) Slots() []uint16 { return w.slots }
-func (w *declined) Begin()          { w.asked = false }
+func (w *declinedWork) Slots() []uint16 { return w.slots }
+func (w *declinedWork) Begin()          { w.started = false }
 
 // Next returns a single no-op step that counts as a write.
-func (w *declined) Next([][]byte) []txn.Step {
-	if w.asked {
+func (w *declinedWork) Next([][]byte) []txn.Step {
+	if w.started {
 		return nil
 	}
-	w.asked = true
+	w.started = true
 	var none command.Queue
 	return []txn.Step{{Slots: w.slots[:1], Command: none.Request()}}
 }
 
-func (w *declined) Reply() (reply []byte, undo bool) { return w.reply, false }
+func (w *declinedWork) Reply() (reply []byte, undo bool) { return w.reply, false }

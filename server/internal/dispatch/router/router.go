@@ -33,87 +33,87 @@ type Shared struct {
 	Table  *command.Table
 	Memory *maxmemory.Manager // large writes may have to wait for eviction
 
-	get   *command.Row // GET, for the parts of commands that fetch keys
-	works *planner.Maker
-	Apart *longscript.Maker
+	get         *command.Row // GET, for the parts of commands that fetch keys
+	planner     *planner.Maker
+	LongScripts *longscript.Maker
 }
 
 // Deps are the components of the same event loop that a Router uses.
-type Rooms struct {
-	Events   *netloop.Loop
-	Usage    *stats.Counters
+type Deps struct {
+	Loop     *netloop.Loop
+	Counters *stats.Counters
 	Request  *request.Loop
-	Serving  *ownership.View
-	Links    *proxy.Proxy
-	Owner    *executor.Executor
-	Together *driver.Loop
+	View     *ownership.View
+	Proxy    *proxy.Proxy
+	Executor *executor.Executor
+	Driver   *driver.Loop
 }
 
 // AddLoop initializes the Router of an event loop.
-func (n *Shared) AddLoop(l *Router, r Rooms) {
-	if n.get == nil {
-		n.get = n.Table.Lookup([][]byte{nameGet})
-		n.works = &planner.Maker{Table: n.Table, Like: r.Owner.Ctx.KS, Stats: r.Together.Stats()}
-		if n.Apart != nil {
-			n.Apart.Works = n.works
-			n.works.Go, n.works.GoOn = n.Apart.Go, n.Apart.GoOn
+func (sh *Shared) AddLoop(rt *Router, deps Deps) {
+	if sh.get == nil {
+		sh.get = sh.Table.Lookup([][]byte{nameGet})
+		sh.planner = &planner.Maker{Table: sh.Table, Like: deps.Executor.Ctx.KS, Stats: deps.Driver.Stats()}
+		if sh.LongScripts != nil {
+			sh.LongScripts.Works = sh.planner
+			sh.planner.Go, sh.planner.GoOn = sh.LongScripts.Go, sh.LongScripts.GoOn
 		}
 	}
-	l.n, l.ev, l.usage, l.req, l.view, l.links, l.own = n, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner
-	l.txns = r.Together
-	l.heldSlots, l.turns = map[request.Line]int{}, turns{}
-	l.parts.SetLimits(request.BusLimits)
+	rt.shared, rt.loop, rt.counters, rt.req, rt.view, rt.proxy, rt.exec = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor
+	rt.txns = deps.Driver
+	rt.heldSlots, rt.exclusive = map[request.OrderKey]int{}, exclusiveSet{}
+	rt.parts.SetLimits(request.BusLimits)
 }
 
 // Router routes the requests of one event loop, and holds those that cannot be served yet.
 type Router struct {
-	n     *Shared
-	ev    *netloop.Loop
-	usage *stats.Counters
-	req   *request.Loop
-	view  *ownership.View
-	links *proxy.Proxy
-	own   *executor.Executor
-	txns  *driver.Loop
+	shared   *Shared
+	loop     *netloop.Loop
+	counters *stats.Counters
+	req      *request.Loop
+	view     *ownership.View
+	proxy    *proxy.Proxy
+	exec     *executor.Executor
+	txns     *driver.Loop
 
 	held      heldQueue
-	spareHeld []held                         // scratch for RetryHeld
-	heldBytes [2]int                         // per proxy.SizeClass
-	heldSlots map[request.Line]int           // number of held and exclusive requests
-	extended  map[request.Line]time.Duration // see extend; as of the last tick
-	retrying  retrying
+	spareHeld []heldRequest                      // scratch for RetryHeld
+	heldBytes [2]int                             // per proxy.SizeClass
+	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
+	extended  map[request.OrderKey]time.Duration // see extend; as of the last tick
+	retry     retryState
 	missed    []missedCancel
-	turns     turns
-	since     time.Duration // start of the outage that stopped the last request; 0 = now
+	exclusive exclusiveSet
+	downSince time.Duration // start of the outage that stopped the last request; 0 = now
 	busyAt    time.Duration // monotonic: when a request last got BUSY
 
-	shares    []share   // cache of sharesOf(nil)
-	allShared bool      // every slot has a primary in sharesMap
-	sharedBy  *ring.Map // the map that shares was computed from, or nil
+	shares      []share   // cache of sharesOf(nil)
+	allAssigned bool      // every slot has a primary in sharesMap
+	sharesMap   *ring.Map // the map that shares was computed from, or nil
 
-	parts   resp.Reader  // parses this node's own part of a split command
-	slots   []uint16     // scratch: the slots of the current request's keys
-	pos     []int        // scratch: their positions among the arguments
-	owners  []ring.Index // scratch: the node of each part
-	whole   [][]byte     // scratch: the arguments of a split command
-	partRaw []byte       // scratch: one part of a split command
-	byPart  partKeys     // scratch
+	parts     resp.Reader  // parses this node's own part of a split command
+	slots     []uint16     // scratch: the slots of the current request's keys
+	pos       []int        // scratch: their positions among the arguments
+	primaries []ring.Index // scratch: the node of each part
+	splitArgs [][]byte     // scratch: the arguments of a split command
+	partRaw   []byte       // scratch: one part of a split command
+	byPart    partKeys     // scratch
 }
 
 // LinkTo returns the link to the primary of slot. If the link is down or there is no remote primary, it returns nil and
 // records when the outage began, for HoldUntil.
-func (l *Router) LinkTo(slot uint16) *proxy.Link {
-	l.since = 0
-	to := l.view.Elsewhere(slot)
+func (rt *Router) LinkTo(slot uint16) *proxy.Link {
+	rt.downSince = 0
+	to := rt.view.RemotePrimary(slot)
 	if to < 0 {
-		if !l.view.Leased {
-			l.since = l.view.LostLease
+		if !rt.view.Leased {
+			rt.downSince = rt.view.LeaseLostAt
 		}
 		return nil
 	}
-	k := l.links.At(ring.Index(to))
+	k := rt.proxy.At(ring.Index(to))
 	if k.Down() {
-		l.since = k.DownSince()
+		rt.downSince = k.DownSince()
 		return nil
 	}
 	return k
@@ -121,132 +121,132 @@ func (l *Router) LinkTo(slot uint16) *proxy.Link {
 
 // Dispatch routes r. If it returns Finished, r.Sink is completed exactly once. Otherwise r had no effect, and the
 // caller must retry it.
-func (l *Router) Dispatch(r *request.Request) request.Verdict {
-	v := l.dispatch(r)
+func (rt *Router) Dispatch(r *request.Request) request.Verdict {
+	v := rt.dispatch(r)
 	if v == request.Finished && !r.Sent { // it was answered here, so it is never sent again
-		l.links.Finish(r.To, r.Tag, r.ID, nil)
+		rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil)
 	}
 	return v
 }
 
-func (l *Router) dispatch(r *request.Request) request.Verdict {
+func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	r.Slots = nil
-	l.own.ReadBefore(r)
+	rt.exec.FinishEarlierReads(r)
 	switch {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
-		request.Fail(r.To, r.Tag, l.n.Table.CheckError(r.Args))
+		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
 		return request.Finished
 	case r.Part:
-		return l.runPart(r)
+		return rt.runPart(r)
 	case r.Row.Route == command.AllPrimaries:
-		if c, ok := r.To.(client); ok && r.Row.Has(command.Write) {
+		if c, ok := r.Sink.(client); ok && r.Row.Has(command.Write) {
 			c.WroteAny()
 		}
-		return l.everywhere(r)
+		return rt.fanOut(r)
 	case r.Row.SlotArg != nil:
 		if slot, ok := r.Row.SlotArg(r.Args); ok {
-			return l.toOwner(r, slot)
+			return rt.toPrimary(r, slot)
 		}
-		return l.run(r, 0)
+		return rt.run(r, 0)
 	case r.Row.Route == command.Local:
-		return l.own.RunSlow(r, false, 0)
+		return rt.exec.RunSlow(r, false, 0)
 	}
-	pos, err := r.Row.KeyPositions(r.Args, l.pos[:0])
-	l.pos = pos
+	pos, err := r.Row.KeyPositions(r.Args, rt.pos[:0])
+	rt.pos = pos
 	if err != nil {
-		request.Fail(r.To, r.Tag, err.Error())
+		request.Fail(r.Sink, r.Tag, err.Error())
 		return request.Finished
 	}
 	if r.Row.AllSlots() {
-		return l.withAllSlots(r)
+		return rt.withAllSlots(r)
 	}
 	if len(pos) == 0 {
-		if !l.ready(r) {
+		if !rt.ready(r) {
 			return request.MustHold
 		}
-		return l.run(r, 0)
+		return rt.run(r, 0)
 	}
 	var writer client // the session tracks the slots that it writes to
 	if r.Row.Has(command.Write) && !r.Row.IsReadOnly(r.Args) {
-		writer, _ = r.To.(client)
+		writer, _ = r.Sink.(client)
 	}
-	l.slots = l.slots[:0]
+	rt.slots = rt.slots[:0]
 	one := true
 	for _, i := range pos {
 		slot := ring.SlotOf(r.Args[i])
-		if l.HeldBefore(slot, r.Hops) {
+		if rt.HeldBefore(slot, r.Hops) {
 			return request.MustHold
 		}
-		l.slots = append(l.slots, slot)
+		rt.slots = append(rt.slots, slot)
 		if writer != nil {
 			writer.Wrote(r.Tag, slot)
 		}
-		one = one && l.view.Map.Slots[slot].Primary == l.view.Map.Slots[l.slots[0]].Primary
+		one = one && rt.view.Map.Slots[slot].Primary == rt.view.Map.Slots[rt.slots[0]].Primary
 	}
-	r.Slots = l.slots
+	r.Slots = rt.slots
 	// wait for eviction instead of failing with OOM
-	if (!one || l.view.Map.Slots[l.slots[0]].Primary == l.view.Self) && l.mayHold(len(r.Raw)) && l.Tight(r.Row, len(r.Raw)) {
+	if (!one || rt.view.Map.Slots[rt.slots[0]].Primary == rt.view.Self) && rt.mayHold(len(r.Raw)) && rt.WaitsForMemory(r.Row, len(r.Raw)) {
 		return request.MustHold
 	}
-	if !one || len(pos) > 1 && l.own.NeedsParts(r.Row, r.Args, l.slots) {
-		return l.split(r)
+	if !one || len(pos) > 1 && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {
+		return rt.split(r)
 	}
-	if l.own.Level() >= feature.Transactions && l.n.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {
-		return l.together(r)
+	if rt.exec.Level() >= feature.Transactions && rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) {
+		return rt.runTransaction(r)
 	}
-	if l.view.Map.Slots[l.slots[0]].Primary != l.view.Self {
-		return l.toOwner(r, l.slots[0])
+	if rt.view.Map.Slots[rt.slots[0]].Primary != rt.view.Self {
+		return rt.toPrimary(r, rt.slots[0])
 	}
-	for _, slot := range l.slots {
-		if !l.view.Local(slot) {
-			l.LinkTo(slot) // sets downSince
+	for _, slot := range rt.slots {
+		if !rt.view.Local(slot) {
+			rt.LinkTo(slot) // sets downSince
 			return request.MustHold
 		}
 	}
-	if knownBySlot(r) && len(l.slots) > 1 && !l.isSlotPart(r) {
-		if !l.refused(r, slices.Values(l.slots)) {
-			l.bySlot(r)
+	if dedupsPerSlot(r) && len(rt.slots) > 1 && !rt.isSlotPart(r) {
+		if !rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
+			rt.runPerSlot(r)
 		}
 		return request.Finished
 	}
-	return l.toOwner(r, l.slots[0])
+	return rt.toPrimary(r, rt.slots[0])
 }
 
 // toPrimary runs r on the primary of slot, which has all its keys.
-func (l *Router) toOwner(r *request.Request, slot uint16) request.Verdict {
-	if l.view.Local(slot) {
+func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
+	if rt.view.Local(slot) {
 		if r.Row.IsSlow(r.Args) {
-			return l.own.RunSlow(r, false, slot)
+			return rt.exec.RunSlow(r, false, slot)
 		}
-		if !l.ready(r) {
+		if !rt.ready(r) {
 			return request.MustHold
 		}
-		return l.run(r, slot)
+		return rt.run(r, slot)
 	}
-	if l.mayNotForward(r) {
-		if peer, ok := r.To.(request.Peer); ok && r.Epoch <= l.view.Map.Epoch && r.Row.MayBlock(r.Args) {
+	if rt.needsNewerMap(r) {
+		if peer, ok := r.Sink.(request.Peer); ok && r.Epoch <= rt.view.Map.Epoch && r.Row.MayBlock(r.Args) {
 			peer.Moved(r.Tag, r.Raw) // it may block for long, during which its slot may move again
 			return request.Finished
 		}
-		l.since = 0
+		rt.downSince = 0
 		return request.MustHold // a newer cluster map is about to arrive
 	}
-	k := l.LinkTo(slot)
+	k := rt.LinkTo(slot)
 	switch {
-	case r.Row.IsInternal() && l.own.Level() < feature.ForwardedMulti:
-		return l.notAmongOld(r, errOldNodes)
-	case r.Row.RunsScript() && l.own.Level() < feature.Scripts:
-		return l.notAmongOld(r, errOldScripts)
+	case r.Row.IsInternal() && rt.exec.Level() < feature.ForwardedMulti:
+		return rt.rejectUnsupported(r, errOldNodes)
+	case r.Row.RunsScript() && rt.exec.Level() < feature.Scripts:
+		return rt.rejectUnsupported(r, errOldScripts)
 	case k == nil:
 		return request.MustHold
 	case waitsForLink(r, k, len(r.Raw)):
 		return request.LinkFull
-	case r.Row.MayBlock(r.Args) && k.Crowded():
-		request.Fail(r.To, r.Tag, command.ErrTooManyBlocked)
+	case r.Row.MayBlock(r.Args) && k.BlockingFull():
+		request.Fail(r.Sink, r.Tag, command.ErrTooManyBlocked)
 		return request.Finished
 	}
 	if r.Row.Has(command.MovableKeys) {
-		l.learn(r)
+		rt.cacheScripts(r)
 	}
 	k.Send(r, slot)
 	return request.Finished
@@ -261,59 +261,59 @@ func waitsForLink(r *request.Request, k *proxy.Link, size int) bool {
 }
 
 // run runs r on this node. It returns MustHold while a transaction has locked one of its slots.
-func (l *Router) run(r *request.Request, slot uint16) request.Verdict {
-	v := l.own.RunNow(r, slot)
-	if v == request.MustRunApart {
-		return l.runApart(r)
+func (rt *Router) run(r *request.Request, slot uint16) request.Verdict {
+	v := rt.exec.RunNow(r, slot)
+	if v == request.NeedsTransaction {
+		return rt.runLongScript(r)
 	}
 	if v != request.Finished {
-		l.since = 0
+		rt.downSince = 0
 	}
 	return v
 }
 
 // ResetDownSince gives the last request the full --hold, because what stopped it has only just begun.
-func (l *Router) ForNow() { l.since = 0 }
+func (rt *Router) ResetDownSince() { rt.downSince = 0 }
 
 const errOldNodes = "ERR transactions with keys of other nodes are possible when all nodes have this version"
 
 // rejectUnsupported fails a request that older nodes may not understand. Without a lease it holds the request instead,
 // because a starting node is sure to know the protocol level only once it has one.
-func (l *Router) notAmongOld(r *request.Request, text string) request.Verdict {
-	if !l.view.Leased {
-		l.since = l.view.LostLease
+func (rt *Router) rejectUnsupported(r *request.Request, text string) request.Verdict {
+	if !rt.view.Leased {
+		rt.downSince = rt.view.LeaseLostAt
 		return request.MustHold
 	}
-	request.Fail(r.To, r.Tag, text)
+	request.Fail(r.Sink, r.Tag, text)
 	return request.Finished
 }
 
 // needsNewerMap reports whether a peer's request must wait before it is relayed: for a cluster map as new as the
 // sender's, or after MaxHops for a newer one. That prevents forwarding loops.
-func (l *Router) mayNotForward(r *request.Request) bool {
-	return r.Epoch > l.view.Map.Epoch || r.Hops >= request.MaxHops && (r.Epoch == l.view.Map.Epoch || r.Hops == math.MaxUint8)
+func (rt *Router) needsNewerMap(r *request.Request) bool {
+	return r.Epoch > rt.view.Map.Epoch || r.Hops >= request.MaxHops && (r.Epoch == rt.view.Map.Epoch || r.Hops == math.MaxUint8)
 }
 
 // rejectNoReplicas fails a multi-node write that violates min-replicas-to-write before any part runs, and reports
 // whether it did. Each primary checks again.
-func (l *Router) refused(r *request.Request, slots iter.Seq[uint16]) bool {
-	if r.ID.Retry || !l.needsReplicas(r) || l.allGood(slots) {
+func (rt *Router) rejectNoReplicas(r *request.Request, slots iter.Seq[uint16]) bool {
+	if r.ID.Retry || !rt.needsReplicas(r) || rt.haveMinReplicas(slots) {
 		return false
 	}
-	request.Fail(r.To, r.Tag, resp.ErrNoReplicas)
+	request.Fail(r.Sink, r.Tag, resp.ErrNoReplicas)
 	return true
 }
 
 // needsReplicas reports whether min-replicas-to-write must be checked before r runs.
-func (l *Router) needsReplicas(r *request.Request) bool {
-	return l.own.Ctx.HasMinReplicas != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !l.n.Table.IsReadOnlyTransaction(r.Row, r.Args)
+func (rt *Router) needsReplicas(r *request.Request) bool {
+	return rt.exec.Ctx.HasMinReplicas != nil && r.Row.Has(command.Write) && !r.Row.RunsScript() && !rt.shared.Table.IsReadOnlyTransaction(r.Row, r.Args)
 }
 
 // haveMinReplicas reports whether all slots satisfy min-replicas-to-write. It must not take the request: its loop body
 // is a closure, which would make every request escape to the heap.
-func (l *Router) allGood(slots iter.Seq[uint16]) bool {
+func (rt *Router) haveMinReplicas(slots iter.Seq[uint16]) bool {
 	for slot := range slots {
-		if !l.own.Ctx.HasMinReplicas(slot) {
+		if !rt.exec.Ctx.HasMinReplicas(slot) {
 			return false
 		}
 	}
@@ -336,15 +336,15 @@ type client interface {
 	// WroteAny records that a request may write to any slot.
 	WroteAny()
 	// ShardScoped reports whether commands such as DBSIZE cover only this node's slots.
-	OfShard() bool
+	ShardScoped() bool
 	// MayBeginTxn reports whether a distributed transaction on slots can start without overtaking earlier requests.
-	MaySpread(tag uint32, slots []uint16) bool
+	MayBeginTxn(tag uint32, slots []uint16) bool
 	// GroupPipeline may replace r with a pipelined group of r and the next commands on the same slots.
-	TakeAlong(r *request.Request, slots []uint16, most int)
+	GroupPipeline(r *request.Request, slots []uint16, maxBytes int)
 	// WakeAtReply makes the event loop retry held requests when the client's next reply arrives.
 	WakeAtReply()
 	// CheckHeld returns whether a held request should run (Present), wait (Unknown) or be withdrawn (Absent).
-	Held(row *command.Row, args [][]byte, tag uint32) Presence
+	CheckHeld(row *command.Row, args [][]byte, tag uint32) Presence
 }
 
 // Presence is whether a client that has stopped sending still reads replies.
@@ -352,6 +352,6 @@ type Presence uint8
 
 const (
 	Absent  Presence = iota // the client may have disconnected
-	Awaited                 // replies are in flight, and their TCP acknowledgement will show
+	Unknown                 // replies are in flight, and their TCP acknowledgement will show
 	Present                 // the client has received replies since it stopped sending
 )

@@ -42,11 +42,11 @@ func TestOwnShare(t *testing.T) {
 			m.Slots[0].Primary = ring.None
 		}
 		for self, want := range map[ring.Index]int{0: ring.Slots / 2, 1: ring.Slots / 2, 2: 0} {
-			l := &Router{view: &ownership.View{Map: m, Self: self}}
+			rt := &Router{view: &ownership.View{Map: m, Self: self}}
 			if lost && self == 0 {
 				want--
 			}
-			if got := l.ownShare(); len(got) != 1 || got[0].node != self || got[0].cover.Len() != want || want > 0 && !got[0].cover.Has(uint16(2+self)) {
+			if got := rt.ownShare(); len(got) != 1 || got[0].node != self || got[0].cover.Len() != want || want > 0 && !got[0].cover.Has(uint16(2+self)) {
 				t.Errorf("a slot without a primary: %v; node %d: %v", lost, self, got)
 			}
 		}

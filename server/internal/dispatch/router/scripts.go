@@ -12,48 +12,48 @@ import (
 const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
 
 // ready reports whether the scripts that r calls are available, and r need not wait to publish.
-func (l *Router) ready(r *request.Request) bool {
-	if l.hasScripts(r) && !l.own.Ctx.MustWaitToPublish(r.Row, r.Args) {
+func (rt *Router) ready(r *request.Request) bool {
+	if rt.hasScripts(r) && !rt.exec.Ctx.MustWaitToPublish(r.Row, r.Args) {
 		return true
 	}
-	l.since = 0
+	rt.downSince = 0
 	return false
 }
 
 // hasScripts reports whether this node has the scripts that r calls. If not, it starts fetching them.
-func (l *Router) hasScripts(r *request.Request) bool {
-	var sums [][]byte // a transaction's scripts are fetched in one lookup
-	ready := l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+func (rt *Router) hasScripts(r *request.Request) bool {
+	var digests [][]byte // a transaction's scripts are fetched in one lookup
+	ready := rt.allScripts(r, func(row *command.Row, args [][]byte) bool {
 		if row != r.Row && row.HasSHA() {
-			sums = append(sums, args[1])
+			digests = append(digests, args[1])
 			return true
 		}
-		return row.ScriptReady(l.own.Ctx.Scripts, args, r.HeldAt, l.view.LostLease)
+		return row.ScriptReady(rt.exec.Ctx.Scripts, args, r.HeldAt, rt.view.LeaseLostAt)
 	})
-	return (sums == nil || l.own.Ctx.Scripts.ReadySums(sums, r.HeldAt)) && ready
+	return (digests == nil || rt.exec.Ctx.Scripts.ReadySums(digests, r.HeldAt)) && ready
 }
 
 // cacheScripts caches the script sources in a forwarded request, so that EVALSHA still works if the primary fails.
-func (l *Router) learn(r *request.Request) {
-	l.allScripts(r, func(row *command.Row, args [][]byte) bool {
+func (rt *Router) cacheScripts(r *request.Request) {
+	rt.allScripts(r, func(row *command.Row, args [][]byte) bool {
 		if row.HasSource() {
-			l.own.Ctx.Scripts.Learn(args[1])
+			rt.exec.Ctx.Scripts.Learn(args[1])
 		}
 		return true
 	})
 }
 
 // allScripts reports whether a predicate holds for every script call in r. It visits all, so their fetches overlap.
-func (l *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) bool) bool {
+func (rt *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) bool) bool {
 	switch {
-	case l.own.Ctx.Scripts == nil:
+	case rt.exec.Ctx.Scripts == nil:
 		return true
 	case r.Row.RunsScript():
 		return is(r.Row, r.Args)
-	case !r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args):
+	case !r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args):
 		return true
 	}
-	list, ok := l.n.Table.Plan(nil, r.Args)
+	list, ok := rt.shared.Table.Plan(nil, r.Args)
 	for _, p := range list {
 		if p.Row != nil && p.Row.RunsScript() && !is(p.Row, p.Args) {
 			ok = false
@@ -63,41 +63,41 @@ func (l *Router) allScripts(r *request.Request, is func(*command.Row, [][]byte) 
 }
 
 // runLongScript runs a script as a transaction, off the event loop.
-func (l *Router) runApart(r *request.Request) request.Verdict {
-	if l.own.Level() < feature.Scripts {
-		return l.notAmongOld(r, errOldScripts)
+func (rt *Router) runLongScript(r *request.Request) request.Verdict {
+	if rt.exec.Level() < feature.Scripts {
+		return rt.rejectUnsupported(r, errOldScripts)
 	}
 	if len(r.Slots) == 0 {
-		l.slots = append(l.slots[:0], l.keylessHome(r))
-		r.Slots = l.slots
+		rt.slots = append(rt.slots[:0], rt.keylessCoordinator(r))
+		r.Slots = rt.slots
 	}
-	return l.together(r)
+	return rt.runTransaction(r)
 }
 
 // keylessCoordinator returns the slot that coordinates a script without keys, and keeps its deduplication record.
 //
 // A retry may use other keys, and its node may have other slots by then. So for a write the slot depends only on the
 // write ID. A write without an ID is about to get one that maps to a local slot, if possible.
-func (l *Router) keylessHome(r *request.Request) uint16 {
+func (rt *Router) keylessCoordinator(r *request.Request) uint16 {
 	switch {
 	case r.ID.Origin != 0:
-		return homeOfID(r.ID)
+		return coordinatorOfID(r.ID)
 	case needsID(r):
-		return homeOfID(l.links.PreferID(func(id command.RequestID) bool { return l.view.Local(homeOfID(id)) }))
+		return coordinatorOfID(rt.proxy.PreferID(func(id command.RequestID) bool { return rt.view.Local(coordinatorOfID(id)) }))
 	}
-	return homeWithoutKeys(r.Raw, r.Tag, l.view.Local)
+	return localCoordinator(r.Raw, r.Tag, rt.view.Local)
 }
 
 // coordinatorOfID maps a write ID to a slot by Fibonacci hashing. All nodes get the same result.
-func homeOfID(id command.RequestID) uint16 {
+func coordinatorOfID(id command.RequestID) uint16 {
 	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) //nolint:gosec // 14 bits
 }
 
-var homeSeed = maphash.MakeSeed()
+var coordinatorSeed = maphash.MakeSeed()
 
 // localCoordinator picks a local slot for a read-only script without keys. It varies, so that scripts do not contend.
-func homeWithoutKeys(raw []byte, tag uint32, local func(uint16) bool) uint16 {
-	from := uint16((maphash.Bytes(homeSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) //nolint:gosec // 14 bits
+func localCoordinator(raw []byte, tag uint32, local func(uint16) bool) uint16 {
+	from := uint16((maphash.Bytes(coordinatorSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) //nolint:gosec // 14 bits
 	for i := range uint16(ring.Slots) {
 		if slot := (from + i) % ring.Slots; local(slot) {
 			return slot

@@ -7,11 +7,11 @@ func TestHomeWithoutKeys(t *testing.T) {
 	half := func(slot uint16) bool { return slot%2 == 1 }
 	homes := map[uint16]bool{}
 	for tag := range uint32(100) {
-		home := homeWithoutKeys([]byte("a script"), tag, half)
-		if !half(home) || home != homeWithoutKeys([]byte("a script"), tag, half) {
-			t.Fatalf("request %d gets slot %d", tag, home)
+		coordinator := localCoordinator([]byte("a script"), tag, half)
+		if !half(coordinator) || coordinator != localCoordinator([]byte("a script"), tag, half) {
+			t.Fatalf("request %d gets slot %d", tag, coordinator)
 		}
-		homes[home] = true
+		homes[coordinator] = true
 	}
 	if len(homes) < 90 {
 		t.Errorf("100 requests share %d slots", len(homes))

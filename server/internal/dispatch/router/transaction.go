@@ -14,152 +14,152 @@ import (
 )
 
 // runTransaction runs r as a distributed transaction on its coordinator, the primary of rt.slots[0].
-func (l *Router) together(r *request.Request) request.Verdict {
+func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 	if r.Row.IsPipelineGroup() && !r.ID.Retry && r.Deadline != 0 { // its client may have left while it was held
-		r.To.Complete(r.Tag, command.EmptyGroupReply)
+		r.Sink.Complete(r.Tag, command.EmptyGroupReply)
 		return request.Finished
 	}
-	if c, ok := r.To.(client); ok && !c.MaySpread(r.Tag, l.slots) {
+	if c, ok := r.Sink.(client); ok && !c.MayBeginTxn(r.Tag, rt.slots) {
 		return request.MustDrain
 	}
-	home := l.slots[0]
-	to := l.view.Map.Slots[home].Primary
-	if r.Epoch > l.view.Map.Epoch || to != l.view.Self && l.mayNotForward(r) || l.mayOvertake(r) {
-		l.since = 0
+	coordinator := rt.slots[0]
+	to := rt.view.Map.Slots[coordinator].Primary
+	if r.Epoch > rt.view.Map.Epoch || to != rt.view.Self && rt.needsNewerMap(r) || rt.mayOvertake(r) {
+		rt.downSince = 0
 		return request.MustHold
 	}
-	if to == ring.None || to == l.view.Self && !l.view.Local(home) {
-		l.LinkTo(home) // sets downSince
+	if to == ring.None || to == rt.view.Self && !rt.view.Local(coordinator) {
+		rt.LinkTo(coordinator) // sets downSince
 		return request.MustHold
 	}
-	if v := l.reachable(r, to); v != request.Finished {
+	if v := rt.reachable(r, to); v != request.Finished {
 		return v
 	}
-	if to != l.view.Self {
-		if waitsForLink(r, l.links.At(to), len(r.Raw)) {
+	if to != rt.view.Self {
+		if waitsForLink(r, rt.proxy.At(to), len(r.Raw)) {
 			return request.LinkFull
 		}
-		l.learn(r)
-		l.lead(r)
-		r.Alone, r.KeepsTurn = true, l.mayBePassed(r) && !r.Row.MayBlock(r.Args)
-		if l.links.At(to).Send(r, home); r.Sent && r.KeepsTurn {
-			l.keepTurn(r)
+		rt.cacheScripts(r)
+		rt.groupPipeline(r)
+		r.Serial, r.Exclusive = true, rt.mayBeOvertaken(r) && !r.Row.MayBlock(r.Args)
+		if rt.proxy.At(to).Send(r, coordinator); r.Sent && r.Exclusive {
+			rt.beginExclusive(r)
 		}
 		return request.Finished
 	}
-	if l.txns.Full() {
+	if rt.txns.Full() {
 		return request.LinkFull
 	}
-	if l.refused(r, slices.Values(l.slots)) {
+	if rt.rejectNoReplicas(r, slices.Values(rt.slots)) {
 		return request.Finished
 	}
-	if !l.ready(r) {
+	if !rt.ready(r) {
 		return request.MustHold
 	}
-	if l.mayJoin(r) {
-		l.lead(r)
-		return l.join(r)
+	if rt.mayGroupCommit(r) {
+		rt.groupPipeline(r)
+		return rt.groupCommit(r)
 	}
 	var work txn.Work
 	switch {
 	case r.Row.IsPipelineGroup():
-		work = l.decline(command.EmptyGroupReply)
-	case r.ID.Retry && l.lacksReplicas(r):
-		work = l.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
-	case r.Row.RunsScript() || r.Row.IsTransaction() && l.n.Table.HasScripts(r.Args):
-		if !l.takePlace(r) {
+		work = rt.decline(command.EmptyGroupReply)
+	case r.ID.Retry && rt.lacksReplicas(r):
+		work = rt.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
+	case r.Row.RunsScript() || r.Row.IsTransaction() && rt.shared.Table.HasScripts(r.Args):
+		if !rt.acquireScriptPermit(r) {
 			return request.LinkFull
 		}
-		script := l.n.Apart.New(r.Row, cloneArgs(r.Args), l.stepCaller(r), slices.Clone(l.slots))
-		script.Good = l.own.GoodNow() // also for a retry, which gets its recorded reply if it ran
+		script := rt.shared.LongScripts.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
+		script.Good = rt.exec.MinReplicasCheck() // also for a retry, which gets its recorded reply if it ran
 		work = script
 	default:
 		var err error
-		if work, err = l.n.works.New(r.Row, cloneArgs(r.Args), l.stepCaller(r), l.txns.Owner); err != nil {
-			request.Fail(r.To, r.Tag, err.Error())
+		if work, err = rt.shared.planner.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), rt.txns.Owner); err != nil {
+			request.Fail(r.Sink, r.Tag, err.Error())
 			return request.Finished
 		}
 	}
-	l.toDriver(r)
-	l.txns.Begin(r, work)
+	rt.prepareForDriver(r)
+	rt.txns.Begin(r, work)
 	return request.Finished
 }
 
 // stepCaller returns the caller for the steps of r's transaction, without the flags that an older node would reject.
-func (l *Router) stepCaller(r *request.Request) command.Caller {
+func (rt *Router) stepCaller(r *request.Request) command.Caller {
 	caller := r.Caller
-	caller.NoTouch = caller.NoTouch && l.own.Level() >= feature.StepCaller
+	caller.NoTouch = caller.NoTouch && rt.exec.Level() >= feature.StepCaller
 	return caller
 }
 
 // lacksReplicas reports whether a first attempt of r, with keys in rt.slots, would violate min-replicas-to-write.
-func (l *Router) lacksReplicas(r *request.Request) bool {
-	if !l.needsReplicas(r) {
+func (rt *Router) lacksReplicas(r *request.Request) bool {
+	if !rt.needsReplicas(r) {
 		return false
 	}
 	if r.Row.AllSlots() {
-		if writes, _ := l.n.Table.KeyspaceWideTraits(r.Args); writes {
-			return !l.allGood(everySlot)
+		if writes, _ := rt.shared.Table.KeyspaceWideTraits(r.Args); writes {
+			return !rt.haveMinReplicas(everySlot)
 		}
 	}
-	return !l.allGood(slices.Values(l.slots))
+	return !rt.haveMinReplicas(slices.Values(rt.slots))
 }
 
 // needsID reports whether r is a local client's write that has no write ID yet.
 func needsID(r *request.Request) bool {
-	return r.ID.Origin == 0 && !r.Row.IsReadOnly(r.Args) && request.PeerOf(r.To) == nil
+	return r.ID.Origin == 0 && !r.Row.IsReadOnly(r.Args) && request.PeerOf(r.Sink) == nil
 }
 
-func (l *Router) toDriver(r *request.Request) {
+func (rt *Router) prepareForDriver(r *request.Request) {
 	if needsID(r) {
-		r.ID = l.links.NewID(false)
+		r.ID = rt.proxy.NewID(false)
 	}
-	r.Alone = true
-	l.usage.Met(l.slots)
-	if l.mayBePassed(r) {
-		l.keepTurn(r)
+	r.Serial = true
+	rt.counters.Met(rt.slots)
+	if rt.mayBeOvertaken(r) {
+		rt.beginExclusive(r)
 	}
 }
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
-func (l *Router) mayJoin(r *request.Request) bool {
-	return !r.ID.Retry && len(r.Raw) <= driver.BatchRequest && len(l.slots) <= driver.BatchSlots &&
-		!slices.ContainsFunc(l.slots, func(slot uint16) bool { return !l.view.Local(slot) }) && l.own.NeedsParts(r.Row, r.Args, l.slots) &&
-		!l.n.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !l.n.Table.HasScripts(r.Args))
+func (rt *Router) mayGroupCommit(r *request.Request) bool {
+	return !r.ID.Retry && len(r.Raw) <= driver.BatchRequest && len(rt.slots) <= driver.BatchSlots &&
+		!slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) &&
+		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
 }
 
-func (l *Router) join(r *request.Request) request.Verdict {
-	good := l.own.Ctx.HasMinReplicas
-	l.toDriver(r)
-	l.txns.Join(r, l.slots, good != nil && slices.ContainsFunc(l.slots, func(slot uint16) bool { return !good(slot) }))
+func (rt *Router) groupCommit(r *request.Request) request.Verdict {
+	good := rt.exec.Ctx.HasMinReplicas
+	rt.prepareForDriver(r)
+	rt.txns.Join(r, rt.slots, good != nil && slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !good(slot) }))
 	return request.Finished
 }
 
 // withAllSlots dispatches a MULTI with commands on the whole keyspace. It uses rt.pos; without keys, slot 0
 // coordinates.
-func (l *Router) withAllSlots(r *request.Request) request.Verdict {
-	l.slots = l.slots[:0]
-	for _, i := range l.pos {
-		l.slots = append(l.slots, ring.SlotOf(r.Args[i]))
+func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
+	rt.slots = rt.slots[:0]
+	for _, i := range rt.pos {
+		rt.slots = append(rt.slots, ring.SlotOf(r.Args[i]))
 	}
-	if len(l.slots) == 0 {
-		l.slots = append(l.slots, 0)
+	if len(rt.slots) == 0 {
+		rt.slots = append(rt.slots, 0)
 	}
-	r.Slots = l.slots
-	writes, slow := l.n.Table.KeyspaceWideTraits(r.Args)
-	old := l.own.Level() < feature.Transactions
+	r.Slots = rt.slots
+	writes, slow := rt.shared.Table.KeyspaceWideTraits(r.Args)
+	old := rt.exec.Level() < feature.Transactions
 	switch {
-	case writes && l.refused(r, everySlot):
+	case writes && rt.rejectNoReplicas(r, everySlot):
 		return request.Finished
-	case !slow && r.ID.Origin == 0 && (l.view.NoReplicas || old) && l.hasAll():
-		if !l.ready(r) {
+	case !slow && r.ID.Origin == 0 && (rt.view.NoReplicas || old) && rt.servesAll():
+		if !rt.ready(r) {
 			return request.MustHold
 		}
-		return l.run(r, l.slots[0])
+		return rt.run(r, rt.slots[0])
 	case old:
-		return l.notAmongOld(r, errOldNodes)
+		return rt.rejectUnsupported(r, errOldNodes)
 	}
-	return l.together(r)
+	return rt.runTransaction(r)
 }
 
 // cloneArgs copies args into a single backing array.

@@ -18,27 +18,27 @@ func (s *Session) Wrote(tag uint32, slot uint16) {
 func (s *Session) WroteAny() { s.wrote.fill() }
 
 // ShardScoped reports whether commands such as DBSIZE cover only this node's slots.
-func (s *Session) OfShard() bool { return s.flags&flagShard != 0 }
+func (s *Session) ShardScoped() bool { return s.flags&flagShard != 0 }
 
 // WorkerConn returns a view of the session that is safe to use on a worker.
-func (s *Session) FarConn() command.Conn { return newFarConn(s) }
+func (s *Session) WorkerConn() command.Conn { return newFarConn(s) }
 
 // Serialize makes the next command wait until all earlier ones are answered.
-func (s *Session) Stop() { s.barrier = true }
+func (s *Session) Serialize() { s.barrier = true }
 
 // IsLast reports whether tag is the client's latest request, or the client has disconnected.
 func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }
 
 // Disconnect closes the connection.
-func (s *Session) Cut(err error) { s.c.Close(err) }
+func (s *Session) Disconnect(err error) { s.c.Close(err) }
 
 // Unblock cancels the session's blocked command. It returns false if there is none.
-func (s *Session) Unblock(why request.Ending) bool {
-	return s.waits() && s.l.router.Cancel(request.ID{To: s, Tag: s.waitTag}, why)
+func (s *Session) Unblock(why request.CancelReason) bool {
+	return s.waits() && s.l.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, why)
 }
 
 // Current returns the request ID of the running command.
-func (s *Session) Current() request.ID { return request.ID{To: s, Tag: s.out.tail} }
+func (s *Session) Current() request.ID { return request.ID{Sink: s, Tag: s.out.tail} }
 
 // On returns the session's event loop.
 func (s *Session) On() *netloop.Loop { return s.l.ev }

@@ -91,13 +91,13 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if alone {
 		s.opens(before, args)
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.parked.heldSince(), Leads: true}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.Owe(), HeldAt: s.parked.heldSince(), MayGroup: true}
 	s.barrier = alone
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(args)
 	if why := s.dispatched(l.router.Dispatch(&r)); why != notParked {
 		return why
 	}
-	s.barrier = (s.barrier || r.Alone) && !s.out.empty() || r.Sent && stores // see feature.OrderedOffload
+	s.barrier = (s.barrier || r.Serial) && !s.out.empty() || r.Sent && stores // see feature.OrderedOffload
 	if roams {
 		s.roamed(&r)
 	}
@@ -112,7 +112,7 @@ const maxBehindWait = 64 << 10
 
 // waitFor stops the session until the command with that tag is answered, if it has blocked or may block on a peer.
 func (s *Session) waitFor(tag uint32) {
-	if s.l.req.Waits.Get(request.ID{To: s, Tag: tag}) == nil {
+	if s.l.req.Waits.Get(request.ID{Sink: s, Tag: tag}) == nil {
 		return
 	}
 	s.barrier, s.waitTag = true, tag
@@ -124,7 +124,7 @@ func (s *Session) waitFor(tag uint32) {
 }
 
 func (s *Session) waits() bool {
-	return s.barrier && s.l.req.Waits.Get(request.ID{To: s, Tag: s.waitTag}) != nil
+	return s.barrier && s.l.req.Waits.Get(request.ID{Sink: s, Tag: s.waitTag}) != nil
 }
 
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
@@ -138,7 +138,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		return parkHold
 	}
 	if l.view.Local(slot) {
-		if l.router.Tight(row, len(raw)) {
+		if l.router.WaitsForMemory(row, len(raw)) {
 			return parkHold
 		}
 		lent := len(raw) >= replicator.LendFrom && row.Has(command.Write) && s.rd.Give(raw)
@@ -157,13 +157,13 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		if outcome != command.Done {
 			s.out.end(c.Out.B, len(b))
 			if outcome == command.Locked {
-				l.router.ForNow()
+				l.router.ResetDownSince()
 				return parkHold
 			}
-			l.own.FinishBeside(s, s.Owe(), nil)
+			l.own.FinishOffloaded(s, s.Owe(), nil)
 			return notParked
 		}
-		if l.view.Copied(slot) && l.own.NeedsAcks(slot) {
+		if l.view.Replicated(slot) && l.own.NeedsAcks(slot) {
 			s.out.endHeld(c.Out.B, len(b))
 		} else {
 			s.out.end(c.Out.B, len(b))
@@ -177,23 +177,23 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 	if k.Full(len(raw)) {
 		return parkWait
 	}
-	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe()}
+	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s, Tag: s.Owe()}
 	if row.Has(command.Write) {
 		s.out.writes(r.Tag, slot)
 	}
 	if len(raw) > proxy.ChunkBytes {
-		r.Kept = s.rd.Give(raw)
+		r.OwnsRaw = s.rd.Give(raw)
 	}
 	k.Send(&r, slot)
-	s.barrier = l.own.Brings(row, len(raw)) // later commands would overtake a pre-sent value on the primary
+	s.barrier = l.own.MayPreSend(row, len(raw)) // later commands would overtake a pre-sent value on the primary
 	return notParked
 }
 
 // preSend ships a large argument to the replicas before the write runs, while the session waits. It returns false if
 // the caller should run the write now.
 func (s *Session) bring(row *command.Row, args [][]byte, raw []byte, slot uint16) bool {
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), Kept: true}
-	if !s.l.own.Bring(&r, slot) {
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.Owe(), OwnsRaw: true}
+	if !s.l.own.PreSend(&r, slot) {
 		s.out.disown()
 		return false
 	}

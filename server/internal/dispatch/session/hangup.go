@@ -68,7 +68,7 @@ func (h *hangup) presence() router.Presence {
 		h.reads = true
 		return router.Present
 	case ok && (h.s.c.Produced() > h.endTo || !h.s.out.empty()):
-		return router.Awaited
+		return router.Unknown
 	}
 	return router.Absent
 }
@@ -140,8 +140,8 @@ func (h *hangup) leaveWaiting() {
 	if !h.s.barrier {
 		return
 	}
-	if p := h.s.l.req.Waits.Get(request.ID{To: h.s, Tag: h.s.waitTag}); p != nil {
-		p.Leave()
+	if p := h.s.l.req.Waits.Get(request.ID{Sink: h.s, Tag: h.s.waitTag}); p != nil {
+		p.Withdraw()
 	}
 }
 
@@ -166,7 +166,7 @@ func (h *hangup) withdraws(args [][]byte) bool {
 }
 
 // WithdrawalSink implements request.Client.
-func (s *Session) Leaving() request.ReplySink { return leaving{s} }
+func (s *Session) WithdrawalSink() request.ReplySink { return leaving{s} }
 
 // withdrawalSink receives the reply to a command that was on a peer when its client hung up. Values for the same
 // session compare equal, so the session can still look the command up.
@@ -177,7 +177,7 @@ func (v leaving) Complete(tag uint32, reply []byte) {
 	case v.s.closed:
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
 		v.s.Withdrawn(tag)
-	case v.Insists() && bytes.Equal(reply, request.TimedOut.Reply(v.s.caller.Proto)):
+	case v.NeedsOutcome() && bytes.Equal(reply, request.TimedOut.Reply(v.s.caller.Proto)):
 		// the timeout may come from WithMinTimeout
 		v.s.Withdrawn(tag)
 	default:
@@ -187,18 +187,18 @@ func (v leaving) Complete(tag uint32, reply []byte) {
 
 // NeedsOutcome implements request.OutcomeSink. In a graceful shutdown the client is still there, so it must get an
 // element that a failed primary has popped for it.
-func (v leaving) Insists() bool { return v.s.l.ending && !v.s.closed && !v.s.hangup.seen() }
+func (v leaving) NeedsOutcome() bool { return v.s.l.ending && !v.s.closed && !v.s.hangup.seen() }
 
 func (v leaving) Gone() bool { return v.s.closed }
 
-func (v leaving) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
+func (v leaving) Requester(tag uint32) request.ID { return request.ID{Sink: v.s, Tag: tag} }
 
 // Prefixes of the replies to a cancelled command, and to one that a failed primary may have served.
 var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)
 
 // CheckHeld returns whether a held request should run (Present), wait (Unknown) or be withdrawn (Absent). A
 // non-blocking request always runs if later ones were dispatched, so that the pipeline has no gap.
-func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) router.Presence {
+func (s *Session) CheckHeld(row *command.Row, args [][]byte, tag uint32) router.Presence {
 	switch {
 	case row == nil:
 		return router.Present
@@ -207,7 +207,7 @@ func (s *Session) Held(row *command.Row, args [][]byte, tag uint32) router.Prese
 	case !s.hangup.seen():
 		return router.Present
 	case row.MayBlock(args) || row.Consumes(args) && tag+1 == s.out.tail:
-		if who := s.hangup.presence(); who != router.Awaited || tag != s.out.head || s.c.Produced() > s.hangup.endTo {
+		if who := s.hangup.presence(); who != router.Unknown || tag != s.out.head || s.c.Produced() > s.hangup.endTo {
 			return who
 		}
 		return router.Absent // no other reply could show that the client still reads

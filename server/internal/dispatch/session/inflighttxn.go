@@ -55,7 +55,7 @@ func (s *Session) WakeAtReply() { s.flags |= flagWakes }
 
 // MayBeginTxn reports whether a distributed transaction on slots can start: every earlier request has run, or is itself
 // a distributed transaction on other slots.
-func (s *Session) MaySpread(tag uint32, slots []uint16) bool {
+func (s *Session) MayBeginTxn(tag uint32, slots []uint16) bool {
 	if len(s.out.apart) >= maxApart && !s.out.at(tag).apart { // a retry is already counted
 		return false
 	}

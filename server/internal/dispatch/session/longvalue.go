@@ -21,9 +21,9 @@ import (
 type longValue interface {
 	// Add consumes the bytes of p that belong to the value, and returns the rest.
 	Add(p []byte) (rest []byte)
-	Came() int
+	Received() int
 	// Assemble returns the encoded request including the value. No other call may follow.
-	Whole(args [][]byte) (raw []byte)
+	Assemble(args [][]byte) (raw []byte)
 	Discard()
 }
 
@@ -42,7 +42,7 @@ func (in *longInput) receive() {
 	row, slot := s.l.longWrite(&s.rd)
 	switch {
 	case row == nil:
-	case s.l.view.Elsewhere(slot) >= 0:
+	case s.l.view.RemotePrimary(slot) >= 0:
 		in.value = &passing{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
 	default:
@@ -59,15 +59,15 @@ func (l *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 		return nil, 0
 	}
 	row = l.req.Lookup(args)
-	if row == nil || row.ValueAt() != len(args) || !l.own.Brings(row, rd.Coming()) {
+	if row == nil || row.ValueAt() != len(args) || !l.own.MayPreSend(row, rd.Coming()) {
 		return nil, 0
 	}
 	return row, ring.SlotOf(args[row.FirstKey])
 }
 
 // receiveInPlace diverts the value in rd into the keyspace, or returns nil if this node cannot run the write now.
-func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.Bringing {
-	if !l.view.Local(slot) || l.router.HoldsUp(row, slot, hops, rd.Coming()) {
+func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.PreSend {
+	if !l.view.Local(slot) || l.router.MustDelay(row, slot, hops, rd.Coming()) {
 		return nil
 	}
 	b := l.own.Receive(row, slot, rd.Coming())
@@ -82,10 +82,10 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s := in.s
 	long := in.value
 	in.value = nil
-	row, mode, size := s.l.req.Lookup(args), s.mode, long.Came()
+	row, mode, size := s.l.req.Lookup(args), s.mode, long.Received()
 	mustWait := !s.out.empty() && s.out.routed != s.l.view.Map.Epoch || len(s.out.apart) > 0 && s.out.overtakes(row, args)
 	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.l.pause != command.NoPause || !in.begins(long, row, args, raw) {
-		raw = long.Whole(args)
+		raw = long.Assemble(args)
 		if args, ok := s.l.req.Parse(raw); ok {
 			s.exec(args, raw)
 		}
@@ -103,15 +103,15 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 // start hands the write to the executor or to a link, and reports whether that was possible now.
 func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
 	s := in.s
-	r := request.Request{Row: row, Raw: raw, Caller: s.caller, To: s}
+	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s}
 	switch long := long.(type) {
-	case *executor.Bringing:
+	case *executor.PreSend:
 		r.Tag = s.Owe()
 		long.Run(&r)
 	case *passing:
 		slot := ring.SlotOf(args[row.FirstKey])
 		k := s.l.router.LinkTo(slot)
-		if k == nil || s.l.router.HeldBefore(slot, 0) || k.Full(long.Came()) || !s.l.own.Brings(row, long.Came()) {
+		if k == nil || s.l.router.HeldBefore(slot, 0) || k.Full(long.Received()) || !s.l.own.MayPreSend(row, long.Received()) {
 			return false
 		}
 		r.Tag = s.Owe()
@@ -125,7 +125,7 @@ func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw
 func (s *Session) held() int {
 	n := s.rd.Buffered()
 	if s.long.value != nil {
-		n += s.long.value.Came()
+		n += s.long.value.Received()
 	}
 	return n
 }
@@ -136,7 +136,7 @@ type passing struct {
 	at int // its position among the arguments
 }
 
-func (v *passing) Whole(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
+func (v *passing) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
 
 // request returns the encoded request without copying the value.
 func (v *passing) request(args [][]byte) *longcopy.Loan {
@@ -145,7 +145,7 @@ func (v *passing) request(args [][]byte) *longcopy.Loan {
 	for _, arg := range args[:v.at] {
 		before.Bulk(arg)
 	}
-	before.BulkHead(v.Came())
+	before.BulkHead(v.Received())
 	for _, arg := range args[v.at+1:] {
 		behind.Bulk(arg)
 	}
@@ -153,7 +153,7 @@ func (v *passing) request(args [][]byte) *longcopy.Loan {
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink.
-func (s *Session) Borrow(pos uint32, reply *longcopy.Loan) {
+func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Loan) {
 	if s.closed || s.out.at(pos).mute {
 		reply.End()
 		s.Complete(pos, nil)

@@ -120,7 +120,7 @@ func (l *Manager) eachSession(fn func(*Session)) {
 
 // ScheduleWakeup sets the event loop's timer for the next blocked request or throttled unauthenticated client.
 func (l *Manager) SetAlarm() {
-	at := l.req.Waits.NextAlarm()
+	at := l.req.Waits.NextTimer()
 	if len(l.lobby.queue) > 0 && (at == 0 || l.lobby.next < at) {
 		at = l.lobby.next
 	}

@@ -108,7 +108,7 @@ func (tx *multiState) executeMixed() parkReason {
 func (x *mixed) request() request.Request {
 	s := x.s
 	r := s.txn.transactionRequest(s.txn.multi)
-	r.To, r.Tag = x, mixedTheirs
+	r.Sink, r.Tag = x, mixedTheirs
 	if s.txn.multi.queue.Writes() && (r.Row.AllSlots() || s.l.roams(r.Row, r.Args)) {
 		s.WroteAny()
 	} else if r.Row.Has(command.Write) {
@@ -123,7 +123,7 @@ func (x *mixed) request() request.Request {
 // dispatch routes or holds r. The session cannot park it, because it has already consumed EXEC.
 func (x *mixed) dispatch(r request.Request) {
 	if l := x.s.l; l.router.Dispatch(&r) != request.Finished {
-		l.router.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
+		l.router.Hold(&r, l.view.HoldDeadline(l.ev.Mono(), 0))
 	}
 }
 
@@ -232,7 +232,7 @@ func (x *mixed) run(raw []byte) {
 	row := l.req.Lookup(args)
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waits = true
-		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: x, Tag: mixedOwn})
+		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: mixedOwn})
 		return
 	}
 	c := &l.own.Ctx
@@ -254,13 +254,13 @@ func (x *mixed) run(raw []byte) {
 
 func (x *mixed) Gone() bool { return x.s.closed }
 
-func (x *mixed) By(uint32) request.ID { return request.ID{To: x.s, Tag: x.tag} }
+func (x *mixed) Requester(uint32) request.ID { return request.ID{Sink: x.s, Tag: x.tag} }
 
 // WorkerConn and the next methods let a mixedExec stand in for its session.
-func (x *mixed) FarConn() command.Conn { return x.s.FarConn() }
+func (x *mixed) WorkerConn() command.Conn { return x.s.WorkerConn() }
 
 // Serialize does nothing, because the session already waits for EXEC.
-func (x *mixed) Stop() {}
+func (x *mixed) Serialize() {}
 
 func (x *mixed) IsLast(uint32) bool { return x.s.IsLast(x.tag) }
 

@@ -216,7 +216,7 @@ func (s *Session) count(row *command.Row, reply []byte) {
 func (s *Session) counted(row *command.Row) {
 	s.l.usage.Commands.Begin(row)
 	if s.l.usage.Commands.Time(row, 0); s.l.node.Slow.Wants(0) {
-		s.l.own.Slow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
+		s.l.own.LogSlow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
 	}
 }
 
@@ -258,12 +258,12 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 	if roams && !s.out.allRun() || len(s.out.apart) > 0 && s.out.overtakes(r.Row, r.Args) {
 		return parkDrain
 	}
-	r.To, r.Tag, r.Leads = s, s.Owe(), true
+	r.Sink, r.Tag, r.MayGroup = s, s.Owe(), true
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked {
 		if roams {
 			s.roamed(&r)
-		} else if r.Alone {
+		} else if r.Serial {
 			s.out.goesOn(&r)
 		}
 		tx.endMulti()

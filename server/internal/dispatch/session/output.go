@@ -35,7 +35,7 @@ func (o *output) begin() []byte {
 		s.c.Reserve(minReplyRoom)
 		return s.c.Out
 	}
-	if p := o.last(s.l.own.Gate); p != nil && !s.pushes.endsWithPush() {
+	if p := o.last(s.l.own.Barrier); p != nil && !s.pushes.endsWithPush() {
 		return p.buf
 	}
 	pos := o.push()
@@ -58,7 +58,7 @@ func (o *output) give(b []byte, start int, mute bool) {
 		o.s.c.Dirty()
 		return
 	}
-	o.last(o.s.l.own.Gate).buf = b
+	o.last(o.s.l.own.Barrier).buf = b
 	o.bytes += len(b) - start
 }
 
@@ -68,13 +68,13 @@ func (o *output) endHeld(b []byte, start int) {
 		o.end(b, start)
 		return
 	}
-	g := o.s.l.own.Gate
+	g := o.s.l.own.Barrier
 	if o.empty() {
 		o.s.c.Hold(o.s.c.Produced()) // c.Out ends where the reply begins
 		o.holdBy(g)
 	} else if p := o.last(g); p.done {
 		p.done, p.gate = false, g
-		g.HoldPlace(o, o.tail-1)
+		g.HoldPending(o, o.tail-1)
 	}
 	o.end(b, start)
 }
@@ -149,7 +149,7 @@ func (o *output) BarrierOpened(end int64, lost error) {
 }
 
 // PendingReady releases the pending reply at pos, or closes the connection if lost is set.
-func (o *output) PlaceReady(pos uint32, lost error) {
+func (o *output) PendingReady(pos uint32, lost error) {
 	if lost != nil {
 		o.s.c.Close(lost)
 	}

@@ -86,7 +86,7 @@ func (pc *parkedCommand) retry() bool {
 			pc.unparked()
 			s.finish()
 			return true
-		case router.Awaited:
+		case router.Unknown:
 			return false
 		}
 	}

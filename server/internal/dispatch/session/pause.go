@@ -44,7 +44,7 @@ func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
 	case !row.MayWrite():
 		return notParked
 	}
-	switch reads, known := row.DeclaresNoWrites(s.l.own.Ctx.Scripts, args, s.l.view.LostLease); {
+	switch reads, known := row.DeclaresNoWrites(s.l.own.Ctx.Scripts, args, s.l.view.LeaseLostAt); {
 	case !known:
 		return parkWait
 	case reads:

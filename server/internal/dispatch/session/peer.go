@@ -50,7 +50,7 @@ func NewPeer(l *Manager, c *netloop.Conn, peer string) *Peer {
 
 // Data implements netloop.Handler.
 func (b *Peer) Data(c *netloop.Conn, p []byte) {
-	b.l.view.Renew()
+	b.l.view.RecheckLease()
 	if len(b.in) > 0 {
 		b.in = bus.Gather(b.in, p, bus.FrameSize(b.in))
 		p = b.in
@@ -79,7 +79,7 @@ func (b *Peer) Data(c *netloop.Conn, p []byte) {
 }
 
 // backlog returns the size of the unsent and held replies. The largest does not count, because others overtake it.
-func (b *Peer) owes() int { return b.c.Backlog() + b.lanes.Beside() + b.l.own.OwedBytes() }
+func (b *Peer) owes() int { return b.c.Backlog() + b.lanes.Beside() + b.l.own.HeldReplyBytes() }
 
 // handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
 func (b *Peer) requests(p []byte) ([]byte, error) {
@@ -102,7 +102,7 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 			return p, nil
 		}
 		if known == 0 {
-			known, ended = b.l.own.LookAheadFrames(p), 0
+			known, ended = b.l.own.PrefetchFrames(p), 0
 		}
 		h, ok, err := bus.ParseHeader(p)
 		if err != nil {
@@ -138,7 +138,7 @@ func (b *Peer) requests(p []byte) ([]byte, error) {
 
 // run runs or dispatches one request. Node-local and unsplit cluster-wide commands are protocol errors. long, if not
 // nil, has the value that payload omits; after an error the caller still owns it.
-func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error {
+func (b *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error {
 	l := b.l
 	id, payload, whole := request.CutID(h, payload)
 	var cover *ring.SlotSet
@@ -163,15 +163,15 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 		return fmt.Errorf("%w: %q is not for another node", bus.ErrFrame, row.FullName())
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
-		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot, h.Hops) && !l.router.Tight(row, len(payload)) {
-			if !l.own.IsBehindSteps(row, args, slot, b) && b.runLocal(row, args, slot, h, id, payload) {
+		if slot := ring.SlotOf(args[row.FirstKey]); l.view.Local(slot) && !l.router.HeldBefore(slot, h.Hops) && !l.router.WaitsForMemory(row, len(payload)) {
+			if !l.own.FollowsIncremental(row, args, slot, b) && b.runLocal(row, args, slot, h, id, payload) {
 				return nil
 			}
 		}
 	}
 	r := request.Request{
 		Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Part: part, Cover: cover,
-		Epoch: h.Epoch, To: b, Tag: h.ID, ID: id,
+		Epoch: h.Epoch, Sink: b, Tag: h.ID, ID: id,
 	}
 	if long != nil {
 		long.Run(&r)
@@ -182,19 +182,19 @@ func (b *Peer) run(h *bus.Header, payload []byte, long *executor.Bringing) error
 			r.Cover = new(ring.SlotSet)
 			*r.Cover = *cover
 		}
-		l.router.Hold(&r, l.view.HoldFor(l.ev.Mono(), 0))
+		l.router.Hold(&r, l.view.HoldDeadline(l.ev.Mono(), 0))
 	}
 	return nil
 }
 
 // runLocal is the fast path: it writes the reply directly into the output. It returns false if the slot is locked.
 func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Header, id command.RequestID, payload []byte) bool {
-	if b.whole && b.l.own.Brings(row, len(payload)) {
+	if b.whole && b.l.own.MayPreSend(row, len(payload)) {
 		r := request.Request{
-			Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Epoch: h.Epoch, To: b, Tag: h.ID, ID: id,
-			Kept: true,
+			Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Epoch: h.Epoch, Sink: b, Tag: h.ID, ID: id,
+			OwnsRaw: true,
 		}
-		if b.l.own.Bring(&r, slot) {
+		if b.l.own.PreSend(&r, slot) {
 			return true
 		}
 	}
@@ -203,7 +203,7 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 	c := &b.l.own.Ctx
 	out := bus.AppendHeader(b.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
 	c.Load(request.CallerOf(h), nil, args, slot, out)
-	b.l.own.AskedBy(request.ID{To: b, Tag: h.ID}, h.Hops, id, &b.caller)
+	b.l.own.SetRequester(request.ID{Sink: b, Tag: h.ID}, h.Hops, id, &b.caller)
 	b.who.later = true
 	var outcome command.Outcome
 	if b.whole && len(payload) >= replicator.LendFrom {
@@ -218,11 +218,11 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 		if outcome == command.Locked {
 			return false
 		}
-		b.l.own.FinishBeside(b, h.ID, nil)
+		b.l.own.FinishOffloaded(b, h.ID, nil)
 		return true
 	}
-	if b.l.view.Copied(slot) && b.l.own.NeedsAcks(slot) {
-		b.l.own.Owe(b, h.ID, c.Out.B[start+bus.HeaderSize:])
+	if b.l.view.Replicated(slot) && b.l.own.NeedsAcks(slot) {
+		b.l.own.HoldReply(b, h.ID, c.Out.B[start+bus.HeaderSize:])
 		b.c.Out = c.Out.B[:start]
 		b.ask()
 		return true
@@ -254,7 +254,7 @@ func (b *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.Hea
 func (b *Peer) Complete(id uint32, reply []byte) { b.complete(id, reply, false) }
 
 // CompleteOwned implements request.OwningSink.
-func (b *Peer) Keep(id uint32, reply []byte) { b.complete(id, reply, true) }
+func (b *Peer) CompleteOwned(id uint32, reply []byte) { b.complete(id, reply, true) }
 
 // complete sends a reply. own means that it need not be copied.
 func (b *Peer) complete(id uint32, reply []byte, own bool) {
@@ -282,7 +282,7 @@ func (b *Peer) complete(id uint32, reply []byte, own bool) {
 func (b *Peer) Gone() bool { return b.closed }
 
 // Requester implements request.ReplySink.
-func (b *Peer) By(id uint32) request.ID { return request.ID{To: b, Tag: id} }
+func (b *Peer) Requester(id uint32) request.ID { return request.ID{Sink: b, Tag: id} }
 
 // Node returns the ID of the other node.
 func (b *Peer) Node() ring.NodeID { return ring.NodeID(b.peer) }
@@ -291,7 +291,7 @@ func (b *Peer) Node() ring.NodeID { return ring.NodeID(b.peer) }
 func (b *Peer) Caller() *replicator.Caller { return &b.caller }
 
 // Disconnect implements request.Peer.
-func (b *Peer) Cut(err error) { b.c.Close(err) }
+func (b *Peer) Disconnect(err error) { b.c.Close(err) }
 
 // Drained implements netloop.Handler.
 func (b *Peer) Drained(*netloop.Conn) {
@@ -321,8 +321,8 @@ func (b *Peer) goOn() {
 // cancel handles a bus.FrameCancel. It does nothing if the request has already ended.
 func (b *Peer) cancel(h *bus.Header) {
 	if h.Flags&bus.FlagAgain != 0 {
-		if p, ok := b.l.req.Waits.Get(request.ID{To: b, Tag: h.ID}).(request.Lookout); ok {
-			p.LookAgain()
+		if p, ok := b.l.req.Waits.Get(request.ID{Sink: b, Tag: h.ID}).(request.PassiveWaiter); ok {
+			p.Recheck()
 		}
 		return
 	}
@@ -335,7 +335,7 @@ func (b *Peer) cancel(h *bus.Header) {
 	case h.Flags&bus.FlagGone != 0:
 		why = request.ClientGone
 	}
-	b.l.router.Cancel(request.ID{To: b, Tag: h.ID}, why)
+	b.l.router.Cancel(request.ID{Sink: b, Tag: h.ID}, why)
 }
 
 // Moved implements request.Peer.
@@ -351,7 +351,7 @@ func (b *Peer) Resolved(id uint32, raw []byte) {
 }
 
 // Wakeup implements request.WakeupSink.
-func (b *Peer) Offered(id uint32, something bool) {
+func (b *Peer) Wakeup(id uint32, something bool) {
 	payload := byte(0)
 	if something {
 		payload = 1

@@ -19,12 +19,12 @@ func (b *Peer) queue(id uint32, reply []byte) {
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink.
-func (b *Peer) Borrow(id uint32, reply *longcopy.Loan) {
+func (b *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Loan) {
 	switch size := reply.Len(); {
 	case b.closed:
 		reply.End()
 	case size > request.MaxFrame(b.l.view.Settings) || !b.inPieces(size):
-		b.Keep(id, reply.AppendTo(nil))
+		b.CompleteOwned(id, reply.AppendTo(nil))
 	default:
 		b.lanes.Lend(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
 		b.sendOn()

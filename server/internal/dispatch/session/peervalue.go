@@ -16,7 +16,7 @@ type arrival struct {
 	h    bus.Header
 	id   []byte // the encoded write ID that precedes the request
 	rd   resp.Reader
-	long *executor.Bringing
+	long *executor.PreSend
 }
 
 // receive returns a sink for a large frame that carries a value for a local key, or nil for any other frame.

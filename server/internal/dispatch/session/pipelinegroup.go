@@ -45,7 +45,7 @@ func (s *Session) mayLeadConvoy(r *request.Request) bool {
 }
 
 // GroupPipeline replaces r with a pipelined group of at most maxBytes, if the next commands use exactly the same slots.
-func (s *Session) TakeAlong(r *request.Request, slots []uint16, most int) {
+func (s *Session) GroupPipeline(r *request.Request, slots []uint16, most int) {
 	const around = 64 // bytes of framing, excluding the members and the first one's keys
 	most -= around + len(r.Raw)
 	unread := s.rd.Unread()
@@ -71,11 +71,11 @@ func (s *Session) TakeAlong(r *request.Request, slots []uint16, most int) {
 		return
 	}
 	v := &convoy{s: s, first: *r, others: others}
-	v.first.Raw, v.first.Args, v.first.Slots, v.first.Leads = members[:len(r.Raw)], nil, nil, false
+	v.first.Raw, v.first.Args, v.first.Slots, v.first.MayGroup = members[:len(r.Raw)], nil, nil, false
 	keys, _ := r.Row.KeyPositions(r.Args, nil) // the router has validated them
 	r.Raw = command.AppendPipelineGroup(nil, r.Args, keys, members)
 	r.Args, _ = s.l.req.Parse(r.Raw)
-	r.Row, r.To = s.l.req.Lookup(r.Args), v
+	r.Row, r.Sink = s.l.req.Lookup(r.Args), v
 }
 
 func sortedOnce(slots []uint16) []uint16 {
@@ -171,7 +171,7 @@ func (v *convoy) sendFirst() {
 	l, r := v.s.l, &v.first
 	r.Args, _ = l.req.Parse(r.Raw)
 	if v.s.hangup.late() || l.router.Dispatch(r) != request.Finished {
-		l.router.Hold(r, l.view.HoldFor(l.ev.Mono(), 0))
+		l.router.Hold(r, l.view.HoldDeadline(l.ev.Mono(), 0))
 		l.req.Wake = true
 	}
 }
@@ -224,4 +224,4 @@ func (s *Session) passOver(f *follower, out []byte) []byte {
 
 func (v *convoy) Gone() bool { return v.s.closed }
 
-func (v *convoy) By(tag uint32) request.ID { return request.ID{To: v.s, Tag: tag} }
+func (v *convoy) Requester(tag uint32) request.ID { return request.ID{Sink: v.s, Tag: tag} }

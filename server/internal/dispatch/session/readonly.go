@@ -54,14 +54,14 @@ func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
 	start := len(b)
 	c := &l.own.Ctx
 	c.Load(s.caller, s, args, ring.SlotOf(args[pos[0]]), b)
-	if !l.own.RunOnCopies(row, now, s.Current()) {
+	if !l.own.RunOnReplica(row, now, s.Current()) {
 		s.out.end(b, start)
 		return false
 	}
 	l.usage.ReadCopies(row, args, s.caller.DB, len(pos))
 	held := false
 	for _, slot := range l.slots {
-		held = l.view.Copied(slot) && l.own.NeedsAcks(slot) || held
+		held = l.view.Replicated(slot) && l.own.NeedsAcks(slot) || held
 	}
 	if held {
 		s.out.endHeld(c.Out.B, start)

@@ -99,7 +99,7 @@ func (s *Session) await(ask *command.ReplicaWait) {
 	l := s.l
 	a := &await{ReplicaWait: *ask, s: s, known: -1, pause: awaitFirst}
 	s.barrier, s.waitTag = true, s.Owe()
-	a.Wait = request.Wait{ID: request.ID{To: s, Tag: s.waitTag}, Caller: s.caller, Timed: a.Millis > 0}
+	a.Wait = request.Wait{ID: request.ID{Sink: s, Tag: s.waitTag}, Caller: s.caller, HasTimeout: a.Millis > 0}
 	l.req.Waits.Put(a)
 	if now := clock.Mono(); a.Millis > 0 && a.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		a.until = now + time.Duration(a.Millis)*time.Millisecond
@@ -109,7 +109,7 @@ func (s *Session) await(ask *command.ReplicaWait) {
 	switch {
 	case a.over:
 	case s.hangup.seen():
-		a.Leave()
+		a.Withdraw()
 	case s.rd.Buffered() < maxBehindWait:
 		s.c.Resume() // keep reading, to notice a disconnect
 	}
@@ -120,15 +120,15 @@ func (a *await) alarm(at time.Duration) {
 	if a.until > 0 {
 		at = min(at, a.until)
 	}
-	a.s.l.req.Waits.SetAlarm(a, at)
+	a.s.l.req.Waits.SetTimer(a, at)
 }
 
 // OnTimer handles the deadline, or starts the next round.
-func (a *await) Due() {
+func (a *await) OnTimer() {
 	late := a.until > 0 && clock.Mono() >= a.until
 	switch {
 	case late && a.left:
-		a.Leave()
+		a.Withdraw()
 	case late && (a.known >= 0 || a.graced):
 		a.end(request.TimedOut)
 	case late: // the first round is still in flight
@@ -144,7 +144,7 @@ func (a *await) Due() {
 }
 
 // end replies with the last known count, or with the error of CLIENT UNBLOCK.
-func (a *await) end(why request.Ending) {
+func (a *await) end(why request.CancelReason) {
 	if a.over {
 		return
 	}
@@ -153,11 +153,11 @@ func (a *await) end(why request.Ending) {
 	if why != request.Unblocked {
 		reply = a.AppendReply(nil, int(a.Proto), max(0, a.known))
 	}
-	a.s.l.req.Waits.Forget(a)
+	a.s.l.req.Waits.Remove(a)
 	a.s.Complete(a.ID.Tag, reply)
 }
 
-func (a *await) Cancel(why request.Ending) bool {
+func (a *await) Cancel(why request.CancelReason) bool {
 	a.end(why)
 	return true
 }
@@ -165,7 +165,7 @@ func (a *await) Cancel(why request.Ending) bool {
 func (a *await) Drop() {}
 
 // Withdraw ends the session without a reply, unless the first round finds enough replicas or none was required.
-func (a *await) Leave() {
+func (a *await) Withdraw() {
 	if a.over {
 		return
 	}
@@ -180,7 +180,7 @@ func (a *await) Leave() {
 		return
 	}
 	a.over, a.round = true, nil
-	a.s.l.req.Waits.Forget(a)
+	a.s.l.req.Waits.Remove(a)
 	a.s.Withdrawn(a.ID.Tag)
 }
 
@@ -239,7 +239,7 @@ func (r *round) askPrimaries(l *Manager) {
 		w.Bulk(awaitName)
 		w.Bulk(a.s.wrote.encode())
 		w.Bulk(a.ends[id])
-		k.Send(&request.Request{Row: l.node.wait, Raw: w.B, Part: true, To: r, Tag: uint32(len(r.asked) - 1)}, slot)
+		k.Send(&request.Request{Row: l.node.wait, Raw: w.B, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
 	}
 }
 
@@ -257,7 +257,7 @@ func (r *round) Complete(tag uint32, reply []byte) {
 
 func (r *round) Gone() bool { return r.a.round != r || r.a.s.closed }
 
-func (r *round) By(tag uint32) request.ID { return request.ID{To: r, Tag: tag} }
+func (r *round) Requester(tag uint32) request.ID { return request.ID{Sink: r, Tag: tag} }
 
 func (r *round) took(id ring.NodeID, n int64, ends []byte) {
 	r.least = min(r.least, n)
@@ -282,7 +282,7 @@ func (r *round) answered(n int64) {
 	case a.known >= a.Replicas:
 		a.end(request.TimedOut)
 	case a.left:
-		a.Leave()
+		a.Withdraw()
 	case a.until > 0 && now >= a.until:
 		a.end(request.TimedOut)
 	case a.Disk:
@@ -312,7 +312,7 @@ func (g *slotGroups) decode(b []byte) bool {
 // replyAcked replies to a peer's WAIT poll.
 func (b *Peer) tellAcked(args [][]byte, h *bus.Header) error {
 	var g slotGroups
-	if len(args) != 3 || !g.decode(args[1]) || len(args[2])%executor.EndBytes != 0 || len(args[2]) > ring.MaxNodes*executor.EndBytes {
+	if len(args) != 3 || !g.decode(args[1]) || len(args[2])%executor.OffsetEntrySize != 0 || len(args[2]) > ring.MaxNodes*executor.OffsetEntrySize {
 		return fmt.Errorf("%w: malformed WAIT poll", bus.ErrFrame)
 	}
 	var n int64
@@ -351,7 +351,7 @@ func parseAcked(reply []byte) (n int64, ends []byte, err error) {
 		return 0, nil, errAcked
 	}
 	size, ok := line("$")
-	if !ok || size < 0 || size%executor.EndBytes != 0 || int64(len(reply)) != size+2 {
+	if !ok || size < 0 || size%executor.OffsetEntrySize != 0 || int64(len(reply)) != size+2 {
 		return 0, nil, errAcked
 	}
 	return n, reply[:size], nil

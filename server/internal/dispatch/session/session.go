@@ -95,7 +95,7 @@ const longRest = 128 << 10
 
 // Data implements netloop.Handler. It runs the commands in p, or buffers them if the session must wait.
 func (s *Session) Data(_ *netloop.Conn, p []byte) {
-	s.l.view.Renew()
+	s.l.view.RecheckLease()
 	s.l.usage.Count[stats.BytesIn] += int64(len(p))
 	s.flow.active = s.l.ev.Now()
 	if s.long.value != nil {
@@ -132,7 +132,7 @@ func (s *Session) run() {
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
 	for known := 0; !s.blocked(); known-- {
 		if known == 0 {
-			known, ended = s.l.own.LookAhead(&s.rd, s.caller.DB), 0
+			known, ended = s.l.own.PrefetchRequests(&s.rd, s.caller.DB), 0
 		}
 		cmd, ok, err := s.rd.Next()
 		if err != nil {
@@ -147,7 +147,7 @@ func (s *Session) run() {
 			case router.Absent:
 				s.finish()
 				return
-			case router.Awaited:
+			case router.Unknown:
 				s.parked.parkWith(cmd.Raw, parkDrain)
 				return
 			case router.Present:
@@ -174,7 +174,7 @@ func (s *Session) exec(args [][]byte, raw []byte) {
 	if s.l.monitored() {
 		s.monitor.show(args)
 	}
-	if why := s.try(args, raw); why == parkHold && (s.l.router.InVain() || s.l.router.Busy(s.txn.wanted(raw))) {
+	if why := s.try(args, raw); why == parkHold && (s.l.router.HoldExpired() || s.l.router.Busy(s.txn.wanted(raw))) {
 		s.parked.refuse(raw)
 	} else if why != notParked {
 		s.parked.parkWith(raw, why)
@@ -224,7 +224,7 @@ func (s *Session) Owe() uint32 {
 func (s *Session) Complete(pos uint32, reply []byte) { s.out.complete(pos, reply, false) }
 
 // CompleteOwned implements request.OwningSink.
-func (s *Session) Keep(pos uint32, reply []byte) { s.out.complete(pos, reply, true) }
+func (s *Session) CompleteOwned(pos uint32, reply []byte) { s.out.complete(pos, reply, true) }
 
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {
@@ -251,7 +251,7 @@ const idlePlaces = 64
 func (s *Session) Gone() bool { return s.closed }
 
 // Requester implements request.ReplySink.
-func (s *Session) By(tag uint32) request.ID { return request.ID{To: s, Tag: tag} }
+func (s *Session) Requester(tag uint32) request.ID { return request.ID{Sink: s, Tag: tag} }
 
 func (s *Session) protocolError(err error) {
 	s.tell(&s.l.node.broken, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
@@ -276,8 +276,8 @@ func (s *Session) reject(row *command.Row, text string) {
 func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.closed = true
 	if s.barrier {
-		s.l.router.Cancel(request.ID{To: s, Tag: s.waitTag}, request.ClientGone)
-		if p := s.l.req.Waits.Get(request.ID{To: s.Leaving(), Tag: s.waitTag}); p != nil {
+		s.l.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, request.ClientGone)
+		if p := s.l.req.Waits.Get(request.ID{Sink: s.WithdrawalSink(), Tag: s.waitTag}); p != nil {
 			p.Cancel(request.ClientGone)
 		}
 	}

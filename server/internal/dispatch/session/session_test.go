@@ -58,7 +58,7 @@ func FuzzAcked(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if n < 0 || n > ring.MaxReplicas || len(ends)%executor.EndBytes != 0 {
+		if n < 0 || n > ring.MaxReplicas || len(ends)%executor.OffsetEntrySize != 0 {
 			t.Errorf("%d, %d bytes", n, len(ends))
 		}
 	})
@@ -71,7 +71,7 @@ func TestAnsweredWritesBehindGates(t *testing.T) {
 	const slot = 7
 	write := q.push()
 	q.writes(write, slot)
-	if w := q.answeredWrites(); w.Some {
+	if w := q.answeredWrites(); w.Any {
 		t.Error("a write without a reply counts as answered")
 	}
 	q.at(write).done = true

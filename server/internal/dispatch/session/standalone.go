@@ -3,7 +3,7 @@ package session
 import "github.com/ringcache/ringcache/server/internal/command"
 
 // Standalone reports whether the client sees a single server: see command/admin/standalone.go.
-func (s *Session) Standalone() bool { return s.l.view.Settings.Standalone && !s.OfShard() }
+func (s *Session) Standalone() bool { return s.l.view.Settings.Standalone && !s.ShardScoped() }
 
 var clusterDisabledReply = []byte("-" + command.ErrClusterDisabled + "\r\n")
 

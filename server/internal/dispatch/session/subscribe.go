@@ -174,7 +174,7 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) pa
 	if !sb.follows(way) {
 		return parkDrain
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, To: s, Tag: s.Owe(), HeldAt: s.parked.heldSince()}
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.Owe(), HeldAt: s.parked.heldSince()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	if why == notParked && !s.out.empty() {
 		sb.listener().series = series{way, s.out.tail}
@@ -218,7 +218,7 @@ func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32)
 	sb.floods()
 	sb.beginChange(row, names, s.caller.Proto).finish(func(reply []byte) {
 		own.names -= count
-		s.Keep(tag, reply)
+		s.CompleteOwned(tag, reply)
 		if sb.lowerFences(end); len(own.list) > 0 || own.flood {
 			s.l.enqueue(s) // resume lowers the fences if no subscription follows
 		}

@@ -102,7 +102,7 @@ func (f *farConn) Tracker() *tracking.Client { return nil }
 func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
 	s := sb.s
 	if !s.l.news.Node().Possible() && !s.l.view.Leased { // the cluster's protocol level may still be unknown
-		s.l.router.ForNow()
+		s.l.router.ResetDownSince()
 		return parkHold
 	}
 	tag := s.Owe()
@@ -152,7 +152,7 @@ func (q *pushQueue) PushAhead(p []byte) {
 // needsPendingReply reports whether a short command must avoid the fast path, where a reply held for replicas would sit
 // in the connection's output and delay invalidations.
 func (t *tracker) takesPlace(key, raw []byte) bool {
-	return len(raw) < replicator.LendFrom && t.s.l.view.Copied(ring.SlotOf(key))
+	return len(raw) < replicator.LendFrom && t.s.l.view.Replicated(ring.SlotOf(key))
 }
 
 func (q *pushQueue) Owed(waiting bool) uint32 {
@@ -262,7 +262,7 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 			continue
 		}
 		if by := l.tracking.NeedsMark(t.client, k); by != nil {
-			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, To: &marking{l, k}}
+			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, Sink: &marking{l, k}}
 			l.markRaw, l.markArgs = command.TrackRequest(l.markRaw[:0], l.markArgs[:0], key.name, by)
 			r.Row, r.Raw, r.Args = l.req.Lookup(l.markArgs), l.markRaw, l.markArgs
 			switch l.router.Dispatch(&r) {
@@ -329,4 +329,4 @@ func (m *marking) Complete(_ uint32, reply []byte) {
 
 func (m *marking) Gone() bool { return false }
 
-func (m *marking) By(tag uint32) request.ID { return request.ID{To: m, Tag: tag} }
+func (m *marking) Requester(tag uint32) request.ID { return request.ID{Sink: m, Tag: tag} }

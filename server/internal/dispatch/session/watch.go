@@ -40,7 +40,7 @@ func (tx *multiState) watch(args [][]byte) parkReason {
 	}
 	raw := command.WatchRequest(nil, w.keys, false)
 	parsed, _ := s.l.req.Parse(raw)
-	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, To: w, Tag: s.Owe()}
+	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.Owe()}
 	why := s.dispatched(s.l.router.Dispatch(&r))
 	s.barrier = why == notParked && !s.out.empty()
 	return why
@@ -105,7 +105,7 @@ func (w *watching) Complete(tag uint32, reply []byte) {
 
 func (w *watching) Gone() bool { return w.s.closed }
 
-func (w *watching) By(tag uint32) request.ID { return request.ID{To: w.s, Tag: tag} }
+func (w *watching) Requester(tag uint32) request.ID { return request.ID{Sink: w.s, Tag: tag} }
 
 // unwatch forgets the watched keys, and tells their primaries without waiting. If that fails, a primary merely keeps
 // tracking the keys.
@@ -126,7 +126,7 @@ func (tx *multiState) unwatch() {
 		}
 		raw := command.WatchRequest(nil, keys, true)
 		args, _ := tx.s.l.req.Parse(raw)
-		tx.s.l.router.Dispatch(&request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, To: nobody{}})
+		tx.s.l.router.Dispatch(&request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, Sink: nobody{}})
 	}
 }
 
@@ -136,4 +136,4 @@ func (nobody) Complete(uint32, []byte) {}
 
 func (nobody) Gone() bool { return true }
 
-func (n nobody) By(tag uint32) request.ID { return request.ID{To: n, Tag: tag} }
+func (n nobody) Requester(tag uint32) request.ID { return request.ID{Sink: n, Tag: tag} }

@@ -18,7 +18,7 @@ func (q *places) writes(pos uint32, slot uint16) {
 func (q *places) writesAlso(pos uint32, slot uint16) {
 	p := q.at(pos)
 	p.writes = writesMany
-	p.slots |= 1 << (slot % proxy.ManyBits)
+	p.slots |= 1 << (slot % proxy.SlotMaskBits)
 }
 
 // AnsweredWrites returns the writes that were answered out of order, and the tag of the oldest pending reply.

@@ -62,7 +62,7 @@ func TestBlockedForLong(t *testing.T) {
 	owner, quiet, busy := nodes[1], lastKey(nodes, "quiet"), lastKey(nodes, "busy")
 	c, w := nodes[0].Client(t), nodes[0].Client(t)
 	c.Block(t, owner, 1, "TAKE "+quiet+" 0")
-	nodetest.OnLoop(t, nodes[0].Loops[0], nodes[0].Loops[0].Proxy.PassNumbers)
+	nodetest.OnLoop(t, nodes[0].Loops[0], nodes[0].Loops[0].Proxy.ExhaustIDs)
 	w.Want("SET "+busy+" x", "+OK|")
 	w.Want("TAKE "+busy+" 0", nodetest.TakeReply(busy, "x"))
 	w.Want("SET "+quiet+" job", "+OK|")
@@ -382,7 +382,7 @@ func TestVirtualBlockedTimeoutWhileHeld(t *testing.T) {
 		nodetest.WaitForWaiters(t, nd, 1)
 		nodetest.OnLoop(t, nd.Loops[0], func() {
 			for p := range nd.Loops[0].Requests.Waits.All() {
-				if late := p.(*executor.Waiter).Alarm() - began - timeout; late > held/2 {
+				if late := p.(*executor.Waiter).TimerAt() - began - timeout; late > held/2 {
 					t.Errorf("it times out %v late", late)
 				}
 			}

@@ -38,7 +38,7 @@ func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 				nodetest.WaitForWaiters(t, nd, 0)
 				l := nd.Loops[0]
 				nodetest.OnLoop(t, l, func() {
-					if h := l.Router.Holding(); h.Requests != 0 || h.Bytes != 0 || h.Slots != 0 {
+					if h := l.Router.HoldStats(); h.Requests != 0 || h.Bytes != 0 || h.Slots != 0 {
 						t.Errorf("the loop holds %+v", h)
 					}
 				})
@@ -128,7 +128,7 @@ func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 				c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0.001"))
 				lookout := peer.Expect("look-out " + far + " 1 0").ID
 				nodetest.WaitFor(t, "the time to be up", func() (up bool) {
-					nodetest.OnLoop(t, l, func() { up = l.Requests.Waits.NextAlarm() == 0 })
+					nodetest.OnLoop(t, l, func() { up = l.Requests.Waits.NextTimer() == 0 })
 					return up
 				})
 				if test.popped == "" {
@@ -160,7 +160,7 @@ func TestSpreadSettlesWithItsClient(t *testing.T) {
 	f.LastSeq.Store(6)
 	peer.Conn.Close()
 	nodetest.AwaitPeer(t, nd, links, nodes[1])
-	nodetest.WaitFor(t, "the answer to wait for the replica", func() bool { return nd.Loops[0].Executor.Gates() > 0 })
+	nodetest.WaitFor(t, "the answer to wait for the replica", func() bool { return nd.Loops[0].Executor.Barriers() > 0 })
 	admin.Want("CLIENT KILL ID "+id, ":1|")
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
 	f.AckedSeq.Store(6)

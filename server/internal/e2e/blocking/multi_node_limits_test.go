@@ -34,9 +34,9 @@ func TestSpreadLimit(t *testing.T) {
 			keys   int
 			want   string
 		}{
-			{"k", router.MaxSpreadKeys, "*-1|"},
-			{"k", router.MaxSpreadKeys + 1, "-ERR a command can wait for 4096 keys at most, unless they have a common hash tag|"},
-			{"{k}", router.MaxSpreadKeys + 1, "*-1|"},
+			{"k", router.MaxWaitKeys, "*-1|"},
+			{"k", router.MaxWaitKeys + 1, "-ERR a command can wait for 4096 keys at most, unless they have a common hash tag|"},
+			{"{k}", router.MaxWaitKeys + 1, "*-1|"},
 		} {
 			c.Send(nodetest.Cmd(line(test.prefix, test.keys)))
 			c.WantReply(test.want)

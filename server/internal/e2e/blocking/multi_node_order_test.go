@@ -42,7 +42,7 @@ func TestHeldPartsKeepTheirPlace(t *testing.T) {
 	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTxnLocked)
 	c.Send(nodetest.Cmd("DEL "+key+" "+key) + nodetest.Cmd("SET "+key+" new"))
 	nodetest.WaitFor(t, "both commands to be held", func() (both bool) {
-		nodetest.OnLoop(t, l, func() { both = l.Router.Holding().Requests == 2 })
+		nodetest.OnLoop(t, l, func() { both = l.Router.HoldStats().Requests == 2 })
 		return both
 	})
 	nodetest.OnLoop(t, l, l.Router.RetryHeld)
@@ -70,8 +70,8 @@ func TestHeldPartsKeepTheirID(t *testing.T) {
 	nodetest.WaitForHeld(t, nd, 1, 0)
 	nodetest.OnLoop(t, l, l.Router.RetryHeld)
 	nodetest.OnLoop(t, l, func() {
-		before := l.Router.Holding().Until
-		if l.Router.RetryHeld(); l.Router.Holding().Until != before {
+		before := l.Router.HoldStats().Until
+		if l.Router.RetryHeld(); l.Router.HoldStats().Until != before {
 			t.Error("the part was cut again")
 		}
 		if nodetest.AllSettled(l) {

@@ -18,7 +18,7 @@ func TestLostGateOfLongRead(t *testing.T) {
 	c.Want("SET "+key+" "+strings.Repeat("v", 300<<10), "+OK|")
 	f.LastSeq.Store(10)
 	c.Send(nodetest.Cmd("GET " + key))
-	nodetest.WaitFor(t, "the reply to wait", func() bool { return nodes[0].Loops[0].Executor.Gates() > 0 })
+	nodetest.WaitFor(t, "the reply to wait", func() bool { return nodes[0].Loops[0].Executor.Barriers() > 0 })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		e := &m.Slots[nodetest.SlotOf(key)]
 		e.Primary, e.Epoch = 1, m.Epoch

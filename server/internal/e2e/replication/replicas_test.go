@@ -138,7 +138,7 @@ func TestReplicaIsRemoved(t *testing.T) {
 	t.Cleanup(func() { replica.Keyspace.UnlockSlot(slot) })
 	c := primary.Client(t)
 	c.Send(nodetest.Cmd("SET " + key + " v"))
-	nodetest.WaitFor(t, "the reply to wait", func() bool { return primary.Loops[0].Executor.Gates() > 0 })
+	nodetest.WaitFor(t, "the reply to wait", func() bool { return primary.Loops[0].Executor.Barriers() > 0 })
 	nodetest.ChangeMap([]*nodetest.Node{primary}, func(m *ring.Map) {
 		m.Nodes = m.Nodes[:1]
 		for i := range m.Slots {

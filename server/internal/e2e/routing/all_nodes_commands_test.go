@@ -31,7 +31,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 		left.Add(went)
 		now := nodes[0].Map().Epoch
 		reply := []string{":40\r\n", "+OK\r\n"}[i]
-		peer.SendReply(h.ID, string(executor.AppendLeft([]byte(reply), left, nodetest.StableMap(now+1))))
+		peer.SendReply(h.ID, string(executor.AppendSkipped([]byte(reply), left, nodetest.StableMap(now+1))))
 		nodetest.WaitFor(t, "the rest to be held", func() bool { return nd.Count(stats.Holding) == 1 })
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[went].Primary, m.Slots[went].Epoch = 0, m.Epoch })
 		c.WantReply([]string{":41|", "+OK|"}[i])
@@ -45,7 +45,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 		}
 		left = new(ring.SlotSet)
 		left.Add(went + 2)
-		peer.SendReply(h.ID, string(executor.AppendLeft([]byte(reply), left, nodetest.StableMap(0))))
+		peer.SendReply(h.ID, string(executor.AppendSkipped([]byte(reply), left, nodetest.StableMap(0))))
 		h = peer.Expect(line)
 		if peer.LastSlots != *left {
 			t.Errorf("%s: the peer is asked of %d slots for the second time", line, peer.LastSlots.Len())
@@ -56,7 +56,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 	}
 
 	// An error ends the command even if slots remain, and so does a malformed reply.
-	for _, answer := range []string{string(executor.AppendLeft([]byte("-ERR no\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(99))), "", "+OK", strings.Repeat("\x00", 4096)} {
+	for _, answer := range []string{string(executor.AppendSkipped([]byte("-ERR no\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(99))), "", "+OK", strings.Repeat("\x00", 4096)} {
 		c.Send(nodetest.Cmd("DBSIZE"))
 		peer.SendReply(peer.Expect("DBSIZE").ID, answer)
 		if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") {
@@ -80,7 +80,7 @@ func TestVirtualPartThatIsNeverDone(t *testing.T) {
 				if err != nil {
 					return
 				}
-				answer := string(executor.AppendLeft([]byte(":1\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(0)))
+				answer := string(executor.AppendSkipped([]byte(":1\r\n"), nodetest.SlotsOn(1, 2), nodetest.StableMap(0)))
 				if _, err := peer.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{ID: h.ID, Type: bus.FrameReply}, answer))); err != nil {
 					return
 				}
@@ -110,7 +110,7 @@ func TestPartNamesItsSlots(t *testing.T) {
 		}
 		in.SendRequest(bus.Header{ID: 1, Flags: bus.FlagPart | bus.FlagSlots, Hops: 1, Epoch: 1}, string(set.Append(nil))+nodetest.Cmd(line))
 		_, answer := in.ReadReply()
-		b, rest, by, ok := executor.CutLeft([]byte(answer))
+		b, rest, by, ok := executor.CutSkipped([]byte(answer))
 		if !ok {
 			t.Fatalf("%s: answered %q", line, answer)
 		}

@@ -19,7 +19,7 @@ func TestReplyInStepsOutlivesTransaction(t *testing.T) {
 			t.Error("the reply is not written in steps")
 			return
 		}
-		l.Executor.ReadOn()
+		l.Executor.ContinueReads()
 		nodetest.SetSlotLocked(nd, "list", true)
 		if l.Executor.RunNow(nodetest.NewReplyCollector().NewRequest(l, "RPUSH list more"), nodetest.SlotOf("list")) != request.MustHold {
 			t.Error("the write has not waited")

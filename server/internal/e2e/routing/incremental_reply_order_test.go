@@ -31,7 +31,7 @@ func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *sessio
 	nodetest.WaitFor(t, "the request to wait", func() bool {
 		nodetest.OnLoop(t, nd.Loops[0], func() {
 			for w := range nd.Loops[0].Requests.Waits.All() {
-				peer = w.(*executor.Waiter).ID.To.(*session.Peer)
+				peer = w.(*executor.Waiter).ID.Sink.(*session.Peer)
 			}
 		})
 		return peer != nil
@@ -110,7 +110,7 @@ func TestStepsOutliveHandoff(t *testing.T) {
 					l.Follow(&m)
 				}
 				if r := writer.NewRequest(l, "RPUSH "+key+" more"); l.Router.Dispatch(r) != request.Finished {
-					l.Router.Hold(r, l.Ownership.HoldFor(l.Events.Mono(), 0))
+					l.Router.Hold(r, l.Ownership.HoldDeadline(l.Events.Mono(), 0))
 				}
 				nd.SetMapSilently(&m)
 				l.Follow(&m)

@@ -49,7 +49,7 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 		})
 	}
 	nodetest.WaitFor(t, "the work budget to be released", func() bool {
-		room, _ := nodes[0].Executor.Workroom.Usage()
+		room, _ := nodes[0].Executor.WorkBudget.Usage()
 		return room == 0 && nodes[0].Executor.Tasks.Running() == 0
 	})
 }
@@ -140,13 +140,13 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 			l.Executor.Ctx.ReserveOffload = func(room int64) bool { // the reply begins
 				l.Executor.Backdate(-time.Hour)
 				l.Events.Post(func() {
-					before := l.Executor.InSteps()
-					if l.Executor.ReadOn(); l.Executor.InSteps() <= before || l.Executor.InSteps() > before+2*step {
-						t.Errorf("others took no time, and the reply grew from %d to %d bytes", before, l.Executor.InSteps())
+					before := l.Executor.IncrementalBytes()
+					if l.Executor.ContinueReads(); l.Executor.IncrementalBytes() <= before || l.Executor.IncrementalBytes() > before+2*step {
+						t.Errorf("others took no time, and the reply grew from %d to %d bytes", before, l.Executor.IncrementalBytes())
 					}
-					l.Executor.Backdate(executor.LongestTurn)
-					if l.Executor.ReadOn(); l.Executor.InSteps() > 0 {
-						t.Errorf("its share of the time is not used up, and the reply has only %d bytes", l.Executor.InSteps())
+					l.Executor.Backdate(executor.MaxTimeSlice)
+					if l.Executor.ContinueReads(); l.Executor.IncrementalBytes() > 0 {
+						t.Errorf("its share of the time is not used up, and the reply has only %d bytes", l.Executor.IncrementalBytes())
 					}
 				})
 				return take(room)

@@ -42,7 +42,7 @@ const mostBatches = 1000
 // otherSink is a reply sink that counts as a different client from nodetest.DiscardSink.
 type passer struct{ nodetest.DiscardSink }
 
-func (p passer) By(tag uint32) request.ID { return request.ID{To: p, Tag: tag} }
+func (p passer) Requester(tag uint32) request.ID { return request.ID{Sink: p, Tag: tag} }
 
 // TestLongRequestIsNotStarved checks that a long request is sent although another client sends a short one in every
 // batch.
@@ -55,7 +55,7 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 		for _, w := range words {
 			args = append(args, []byte(w))
 		}
-		l.Proxy.At(1).Send(&request.Request{Row: l.Requests.Lookup(args), Args: args, Raw: []byte(nodetest.Encode(words...)), To: to}, nodetest.SlotOf(key))
+		l.Proxy.At(1).Send(&request.Request{Row: l.Requests.Lookup(args), Args: args, Raw: []byte(nodetest.Encode(words...)), Sink: to}, nodetest.SlotOf(key))
 	}
 	nodetest.OnLoop(t, l, func() { send(nodetest.DiscardSink{}, "SET", key, strings.Repeat("v", 4<<20)) })
 	eachBatch(t, l, func() {

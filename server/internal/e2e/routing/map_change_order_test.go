@@ -172,7 +172,7 @@ func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 	nodetest.WaitForHeld(t, nodes[1], 1, 0)
 	l := nodes[0].Loops[0]
 	nodetest.OnLoop(t, l, func() {
-		if here, there := l.Proxy.PassedOn([]uint16{nodetest.SlotOf(a)}, 1), l.Proxy.PassedOn([]uint16{nodetest.SlotOf(b)}, 1); here || !there {
+		if here, there := l.Proxy.HasRelayed([]uint16{nodetest.SlotOf(a)}, 1), l.Proxy.HasRelayed([]uint16{nodetest.SlotOf(b)}, 1); here || !there {
 			t.Errorf("forwarded: %v for the key that is here, %v for the other", here, there)
 		}
 	})

@@ -60,7 +60,7 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 	}
 	for _, nd := range nodes {
 		nodetest.WaitFor(t, "the work to end", func() bool {
-			room, waiting := nd.Executor.Workroom.Usage()
+			room, waiting := nd.Executor.WorkBudget.Usage()
 			return nd.Executor.Tasks.Running() == 0 && room == 0 && waiting == 0
 		})
 	}
@@ -174,7 +174,7 @@ func TestPreparedForWhoHasGone(t *testing.T) {
 	line := "SUNIONSTORE " + far + "d " + far + "a " + far + "b"
 	nodetest.OnLoop(t, nd.Loops[0], func() {
 		row := nd.Options.Table.Lookup([][]byte{[]byte("SUNIONSTORE")})
-		nd.Loops[0].Executor.RunPrepared(&request.Request{Row: row, Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, To: gone, Tag: 0}, &command.Prepared{})
+		nd.Loops[0].Executor.RunPrepared(&request.Request{Row: row, Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, Sink: gone, Tag: 0}, &command.Prepared{})
 	})
 	peer.SendReply(peer.Expect(line).ID, ":1\r\n")
 	nd.Client(t).Want("PING", "+PONG|")
@@ -190,7 +190,7 @@ func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
 		l := nd.Loops[0]
 		// as the proxy does when a link fails
 		for _, line := range []string{"COPY {h} {h}copy", "DEL {h}", "HLEN {h}copy"} {
-			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, To: s, Tag: s.Owe()}, l.Ownership.HoldFor(l.Events.Mono(), 0))
+			l.Router.Hold(&request.Request{Raw: []byte(nodetest.Cmd(line)), Caller: command.Caller{Proto: 2}, Sink: s, Tag: s.Owe()}, l.Ownership.HoldDeadline(l.Events.Mono(), 0))
 		}
 		l.Requests.Wake = true
 	})

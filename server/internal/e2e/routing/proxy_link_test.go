@@ -267,7 +267,7 @@ func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 		}
 	}
 	nodetest.OnLoop(t, l, func() {
-		if h := l.Router.Holding(); h.Slots != 0 || h.Bytes != 0 {
+		if h := l.Router.HoldStats(); h.Slots != 0 || h.Bytes != 0 {
 			t.Errorf("left over: %+v", h)
 		}
 	})
@@ -407,7 +407,7 @@ func TestVirtualNodeLosesItsSlots(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, control.DefaultNodeTimeout, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 		c := nd.Client(t)
-		far, silence := nodetest.KeyOn(1, 2, "far"), nd.Replicator.Options().NodeTimeout/proxy.FallenSilence
+		far, silence := nodetest.KeyOn(1, 2, "far"), nd.Replicator.Options().NodeTimeout/proxy.DeposedSilenceDivisor
 		l := nd.Loops[0]
 		waitOnLoop := func(what string, cond func() bool) {
 			nodetest.WaitFor(t, what, func() (ok bool) {

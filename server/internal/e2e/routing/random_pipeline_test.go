@@ -72,7 +72,7 @@ func TestRandomPipelines(t *testing.T) {
 						continue
 					}
 					if n == 0 {
-						k.Cut(proxy.ErrPeerDown)
+						k.Disconnect(proxy.ErrPeerDown)
 						return
 					}
 					n--
@@ -94,7 +94,7 @@ func TestRandomPipelines(t *testing.T) {
 		})
 		for _, l := range nd.Loops {
 			nodetest.OnLoop(t, l, func() {
-				if h := l.Router.Holding(); h.Bytes != 0 || h.Slots != 0 {
+				if h := l.Router.HoldStats(); h.Bytes != 0 || h.Slots != 0 {
 					t.Errorf("left over: %+v", h)
 				}
 			})

@@ -18,7 +18,7 @@ func TestOvertakenByPart(t *testing.T) {
 	one, two := nodetest.AwaitPeer(t, nd, links[1], nodes[1]), nodetest.AwaitPeer(t, nd, links[2], nodes[2])
 	a, b := nodetest.KeyOn(1, 3, "a"), nodetest.KeyOn(2, 3, "b")
 	other := nodetest.KeyOn(1, 3, "other")
-	for i := 0; nodetest.SlotOf(other)%proxy.ManyBits == nodetest.SlotOf(a)%proxy.ManyBits || nodetest.SlotOf(other)%proxy.ManyBits == nodetest.SlotOf(b)%proxy.ManyBits; i++ {
+	for i := 0; nodetest.SlotOf(other)%proxy.SlotMaskBits == nodetest.SlotOf(a)%proxy.SlotMaskBits || nodetest.SlotOf(other)%proxy.SlotMaskBits == nodetest.SlotOf(b)%proxy.SlotMaskBits; i++ {
 		other = nodetest.KeyOn(1, 3, other)
 	}
 	c := nd.Client(t)

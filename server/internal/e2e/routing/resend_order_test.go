@@ -51,7 +51,7 @@ func TestResentCommandIsNotOvertaken(t *testing.T) {
 	peer.SendReply(getID, "$-1\r\n")
 	other.WantReply("$-1|")
 	nodetest.OnLoop(t, l, func() {
-		if l.Router.RetryHeld(); l.Router.Holding().Requests == 0 {
+		if l.Router.RetryHeld(); l.Router.HoldStats().Requests == 0 {
 			t.Error("the second write was done before the first")
 		}
 	})

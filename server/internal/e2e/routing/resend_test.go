@@ -208,7 +208,7 @@ func TestWaitsThroughTwoFailures(t *testing.T) {
 	owner.Conn.Close()
 	nodetest.WaitFor(t, "the link to be lost", func() bool { return nd.Proxy.Peer(nodes[1].ID).Links.Load() == 0 })
 	nodetest.OnLoop(t, l, func() {
-		if h := l.Router.Holding(); h.Requests != 1 || h.Until <= l.Events.Mono() || h.Until > l.Events.Mono()+nodetest.DefaultSettings().Hold {
+		if h := l.Router.HoldStats(); h.Requests != 1 || h.Until <= l.Events.Mono() || h.Until > l.Events.Mono()+nodetest.DefaultSettings().Hold {
 			t.Errorf("it is not held as long as others: %+v", h)
 		}
 	})
@@ -490,9 +490,9 @@ func TestHeldForDownNode(t *testing.T) {
 	})
 	link := nodes[1].DialPeer(t, nd)
 	link.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+key+" 0"))
-	onLoopSoon("the request to be held", func() bool { return l.Router.Holding().Requests == 1 })
+	onLoopSoon("the request to be held", func() bool { return l.Router.HoldStats().Requests == 1 })
 	nd.SetView(func(v *control.View) { v.Nodes[nodes[1].ID] = control.NodeView{State: control.StateDown} })
-	onLoopSoon("the request to be given up", func() bool { return l.Router.Holding().Requests == 0 })
+	onLoopSoon("the request to be given up", func() bool { return l.Router.HoldStats().Requests == 0 })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 0, m.Epoch
 	})

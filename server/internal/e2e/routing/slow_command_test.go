@@ -114,11 +114,11 @@ func TestKeysBeginsAnew(t *testing.T) {
 	c, ks := nodes[0].Client(t), nodes[0].Options.Keyspace
 	c.Want("SET "+key+" v", "+OK|")
 	const all = 1 << 60
-	if !nodes[0].Executor.Workroom.TryAcquire(all) {
+	if !nodes[0].Executor.WorkBudget.TryAcquire(all) {
 		t.Fatal("the work budget rejects its only user")
 	}
 	c.Send(nodetest.Cmd("KEYS *"))
-	nodetest.WaitFor(t, "KEYS to wait for the work budget", func() bool { _, waiting := nodes[0].Executor.Workroom.Usage(); return waiting == 1 })
+	nodetest.WaitFor(t, "KEYS to wait for the work budget", func() bool { _, waiting := nodes[0].Executor.WorkBudget.Usage(); return waiting == 1 })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 1, m.Epoch
 	})
@@ -126,6 +126,6 @@ func TestKeysBeginsAnew(t *testing.T) {
 	ks.LockSlot(nodetest.SlotOf(key))
 	ks.FlushSlot(nodetest.SlotOf(key))
 	ks.UnlockSlot(nodetest.SlotOf(key))
-	nodes[0].Executor.Workroom.Release(all)
+	nodes[0].Executor.WorkBudget.Release(all)
 	c.WantReply(fmt.Sprintf("*1|$%d|%s|", len(key), key))
 }

@@ -115,7 +115,7 @@ func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 			}
 			client := nodes[c.through].Client(t)
 			client.Send(strings.Join(requests, ""))
-			nodetest.WaitFor(t, "replies to wait", func() bool { return owner.Loops[0].Executor.Gates() > 0 })
+			nodetest.WaitFor(t, "replies to wait", func() bool { return owner.Loops[0].Executor.Barriers() > 0 })
 			if pinned := owner.Keyspace.Pinned() * size; pinned > c.most+size {
 				t.Errorf("%d MB are pinned for replies that wait", pinned>>20)
 			}

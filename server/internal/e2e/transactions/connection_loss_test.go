@@ -355,8 +355,8 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
-	release, due, forgotten := nd.Ownership.Released, make(chan struct{}), make(chan struct{})
-	nd.Ownership.Released = func(slots []uint16) {
+	release, due, forgotten := nd.Ownership.OnRelease, make(chan struct{}), make(chan struct{})
+	nd.Ownership.OnRelease = func(slots []uint16) {
 		close(due)
 		<-forgotten
 		release(slots)

@@ -85,8 +85,8 @@ func TestReleaseComesLate(t *testing.T) {
 		nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 		c.Want("MSET from 5 to 5", "+OK|")
 		var late []uint16
-		release, due := nd.Ownership.Released, make(chan struct{})
-		nd.Ownership.Released = func(slots []uint16) {
+		release, due := nd.Ownership.OnRelease, make(chan struct{})
+		nd.Ownership.OnRelease = func(slots []uint16) {
 			if late != nil {
 				release(slots)
 				return
@@ -134,10 +134,10 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
-	release, given := nd.Ownership.Released, make(chan struct{})
+	release, given := nd.Ownership.OnRelease, make(chan struct{})
 	defer close(given)
 	var told atomic.Bool
-	nd.Ownership.Released = func(slots []uint16) {
+	nd.Ownership.OnRelease = func(slots []uint16) {
 		if told.Load() { // the leader is faster than the second release
 			<-given
 		}

@@ -31,7 +31,7 @@ func TestLargeWorkEndsBetweenTransactions(t *testing.T) {
 					nodetest.SetSlotLocked(nd, "{t}", true)
 				})
 				nodetest.WaitFor(t, "the command to end or to be held again", func() (over bool) {
-					nodetest.OnLoop(t, l, func() { over = len(c.Replies) > 0 || l.Router.Holding().Requests > 0 })
+					nodetest.OnLoop(t, l, func() { over = len(c.Replies) > 0 || l.Router.HoldStats().Requests > 0 })
 					return over
 				})
 			}

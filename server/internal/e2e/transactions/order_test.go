@@ -43,7 +43,7 @@ func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 	nodes[1].SetLease(0)
 	c.Send(nodetest.Eval("redis.call('INCR', KEYS[2]) return redis.call('INCR', KEYS[1])", key, far), nodetest.Cmd("INCR "+key))
 	nodetest.WaitFor(t, "the second command to wait", func() (held bool) {
-		nodetest.OnLoop(t, nodes[0].Loops[0], func() { held = nodes[0].Loops[0].Router.Holding().Requests == 1 })
+		nodetest.OnLoop(t, nodes[0].Loops[0], func() { held = nodes[0].Loops[0].Router.HoldStats().Requests == 1 })
 		return held
 	})
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {

@@ -142,7 +142,7 @@ func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcom
 	done := false
 	defer func() {
 		if !done {
-			k.n.opt.Panicked(c, request.ID{To: r.To, Tag: r.Tag})
+			k.n.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
 		}
 	}()
 	start := len(c.Out.B)

@@ -126,7 +126,7 @@ func (l *Loop) Take() (wake bool) {
 	for _, b := range replies {
 		l.underWay--
 		for _, by := range b.slow {
-			request.Identify(request.ID{To: b.r.To, Tag: b.r.Tag}, by.Name)
+			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Name)
 		}
 		if b.done {
 			if b.work != nil {

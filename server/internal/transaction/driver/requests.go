@@ -109,7 +109,7 @@ func (n *Driver) panicked() {
 	if id, here := n.txn.Fail(out.B); here {
 		for _, b := range n.begun[id.Number] {
 			if b.id.Origin == id.Origin {
-				by = request.ID{To: b.r.To, Tag: b.r.Tag}
+				by = request.ID{Sink: b.r.Sink, Tag: b.r.Tag}
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestReaderGrowsAhead(t *testing.T) {
 		var got [][]byte
 		for rest := []byte(encode(args)); len(rest) > 0; {
 			n := min(piece, len(rest))
-			room, uncopied := cap(r.in), len(r.in)-len(r.next)
+			capacity, uncopied := cap(r.in), len(r.in)-len(r.next)
 			r.Feed(rest[:n])
 			rest = rest[n:]
 			cmd, ok, err := r.Next()
@@ -31,7 +31,7 @@ func TestReaderGrowsAhead(t *testing.T) {
 				break
 			}
 			r.Keep()
-			if len(r.args) == 3 && cap(r.in) != room && uncopied > max(5*piece, 1<<maxBufferBits) {
+			if len(r.args) == 3 && cap(r.in) != capacity && uncopied > max(5*piece, 1<<maxBufferBits) {
 				t.Errorf("with pieces of %d bytes, %d are copied at once", piece, uncopied)
 			}
 		}

@@ -1,13 +1,13 @@
 package resp
 
 // inline parses the inline (telnet-style) request at r.pos into r.args and r.line. It skips a blank line.
-func (r *Reader) inline() verdict {
+func (r *Reader) inline() parseStatus {
 	end, found := r.lineEnd('\n', r.limits.Inline)
 	if !found {
 		if len(r.in)-r.pos > r.limits.Inline {
 			return r.fail(errInlineTooBig)
 		}
-		return more
+		return needMore
 	}
 	line := r.in[r.pos:end]
 	if n := len(line); n > 0 && line[n-1] == '\r' {
@@ -35,10 +35,10 @@ func (r *Reader) inline() verdict {
 		args = append(args, words[at:])
 	}
 	if len(args) == 0 {
-		return passed
+		return lineDone
 	}
 	r.encodeLine(args)
-	return whole
+	return complete
 }
 
 // encodeLine writes words as a multibulk request into r.line and makes r.args point there.

@@ -4,13 +4,13 @@ import "bytes"
 
 const crlf = "\r\n"
 
-type verdict uint8
+type parseStatus uint8
 
 const (
-	more   verdict = iota // the input ends inside a request
-	whole                 // a request was read
-	failed                // Reader.err is set
-	passed                // a line was consumed; continue
+	needMore parseStatus = iota // the input ends inside a request
+	complete                    // a request was read
+	failed                      // Reader.err is set
+	lineDone                    // a line was consumed; continue
 )
 
 // parse continues the request at r.start until it is complete or the input ends.
@@ -18,19 +18,19 @@ const (
 // One-digit counts and lengths of up to two digits take a fast path. All other headers, including incomplete and
 // invalid ones, go to countLine and bulkLine. The result is not a Command, because the compiler keeps two slices in
 // registers, but not a struct of them.
-func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
+func (r *Reader) parse() (_ [][]byte, raw []byte, _ parseStatus) {
 	in, pos, args, left, need := r.in, r.pos, r.args, r.left, r.need
 	if left == 0 {
 		for left == 0 {
 			r.start = pos
 			if pos == len(in) {
-				return nil, nil, more
+				return nil, nil, needMore
 			}
 			if in[pos] != '*' {
-				if v := r.inline(); v == whole {
+				if v := r.inline(); v == complete {
 					r.start = r.pos
-					return r.args, r.line, whole
-				} else if v != passed {
+					return r.args, r.line, complete
+				} else if v != lineDone {
 					return nil, nil, v
 				}
 				pos = r.pos
@@ -41,7 +41,7 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 				pos += 4
 				break
 			}
-			if v := r.countLine(); v != passed {
+			if v := r.countLine(); v != lineDone {
 				return nil, nil, v
 			}
 			pos, left = r.pos, r.left
@@ -67,7 +67,7 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 				need = n + len(crlf)
 			} else {
 				r.pos, r.left, r.args, r.need = pos, left, args, 0
-				if v := r.bulkLine(); v != passed {
+				if v := r.bulkLine(); v != lineDone {
 					return nil, nil, v
 				}
 				pos, need = r.pos, r.need
@@ -79,7 +79,7 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 		// As in Redis, the CRLF after an argument is skipped without being checked.
 		if len(in)-pos < need {
 			r.pos, r.left, r.args, r.need = pos, left, args, need
-			return nil, nil, more
+			return nil, nil, needMore
 		}
 		if len(args) == cap(args) {
 			args = r.growArgs(args, len(args)+left)
@@ -92,15 +92,15 @@ func (r *Reader) parse() (_ [][]byte, raw []byte, _ verdict) {
 		if left == 0 {
 			raw = in[r.start:pos:pos]
 			r.start, r.pos, r.left, r.need = pos, pos, 0, 0
-			return args, raw, whole
+			return args, raw, complete
 		}
 	}
 }
 
 // countLine parses the line "*count" at r.pos. A count below one is ignored, and leaves r.left at 0.
-func (r *Reader) countLine() verdict {
+func (r *Reader) countLine() parseStatus {
 	s, v := r.headerLine(errCountTooBig)
-	if v != passed {
+	if v != lineDone {
 		return v
 	}
 	n, ok := parseInt(s[1:])
@@ -111,13 +111,13 @@ func (r *Reader) countLine() verdict {
 		return r.fail(err)
 	}
 	r.left = int(max(n, 0))
-	return passed
+	return lineDone
 }
 
 // bulkLine parses the line "$length" at r.pos, and sets r.need.
-func (r *Reader) bulkLine() verdict {
+func (r *Reader) bulkLine() parseStatus {
 	s, v := r.headerLine(errBulkTooBig)
-	if v != passed {
+	if v != lineDone {
 		return v
 	}
 	if first := r.in[r.pos-len(s)-len(crlf)]; first != '$' {
@@ -131,21 +131,21 @@ func (r *Reader) bulkLine() verdict {
 		return r.fail(err)
 	}
 	r.need = int(n) + len(crlf)
-	return passed
+	return lineDone
 }
 
 // headerLine returns the line at r.pos up to '\r'. As in Redis, it skips the next byte without checking it.
-func (r *Reader) headerLine(tooBig *ProtocolError) ([]byte, verdict) {
+func (r *Reader) headerLine(tooBig *ProtocolError) ([]byte, parseStatus) {
 	end, found := r.lineEnd('\r', maxHeaderBytes)
 	switch {
 	case found && end+1 < len(r.in):
 		s := r.in[r.pos:end]
 		r.pos = end + len(crlf)
-		return s, passed
+		return s, lineDone
 	case !found && len(r.in)-r.pos > maxHeaderBytes:
 		return nil, r.fail(tooBig)
 	}
-	return nil, more
+	return nil, needMore
 }
 
 // lineEnd returns the offset in r.in of the byte end, if it is within limit+1 bytes of r.pos. As in Redis, the search

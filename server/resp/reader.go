@@ -81,10 +81,10 @@ func (r *Reader) Feed(p []byte) {
 func (r *Reader) Next() (Command, bool, error) {
 	for r.err == nil {
 		args, raw, v := r.parse()
-		if v == whole {
+		if v == complete {
 			return Command{Args: args, Raw: raw}, true, nil
 		}
-		if v == more && !r.pull() {
+		if v == needMore && !r.pull() {
 			return Command{}, false, nil
 		}
 	}
@@ -115,7 +115,7 @@ func (r *Reader) Keep() {
 		r.rest = nil
 	default:
 		tail := r.in[r.start:]
-		buf := getBuffer(r.room(len(tail))) // must precede the update of the offsets
+		buf := getBuffer(r.bufferSize(len(tail))) // must precede the update of the offsets
 		r.pos, r.seen = r.pos-r.start, r.seen-r.start
 		r.in, r.start = append(buf, tail...), 0
 		r.owned = true
@@ -182,7 +182,7 @@ func (r *Reader) Release() {
 }
 
 // fail drops all input and makes err sticky.
-func (r *Reader) fail(err *ProtocolError) verdict {
+func (r *Reader) fail(err *ProtocolError) parseStatus {
 	r.Release()
 	r.err = err
 	return failed
@@ -230,7 +230,7 @@ func (r *Reader) hold(p []byte) {
 	case len(live)+len(p) <= cap(r.next):
 		buf = r.next
 	default:
-		buf = getBuffer(r.room(len(live) + len(p)))
+		buf = getBuffer(r.bufferSize(len(live) + len(p)))
 	}
 	buf = append(longcopy.Append(buf, live[len(buf):]), p...) // live may overlap buf
 	r.next = nil
@@ -244,21 +244,21 @@ func (r *Reader) hold(p []byte) {
 
 // growAhead copies a large request to its next buffer incrementally, while the last quarter of r.in fills. Copying 256
 // MB at once would stall the event loop for a second. added is the number of bytes just appended.
-func (r *Reader) growAhead(came int) {
+func (r *Reader) growAhead(added int) {
 	const pace = 4 // bytes copied per byte received
 	if cap(r.in) <= 1<<maxBufferBits || r.start > 0 || r.pos+r.need <= cap(r.in) || len(r.in) < cap(r.in)-cap(r.in)/pace {
 		return
 	}
 	if r.next == nil {
-		r.next = getBuffer(r.room(cap(r.in)))
+		r.next = getBuffer(r.bufferSize(cap(r.in)))
 	}
-	r.next = longcopy.Append(r.next, r.in[len(r.next):min(len(r.in), len(r.next)+pace*came)])
+	r.next = longcopy.Append(r.next, r.in[len(r.next):min(len(r.in), len(r.next)+pace*added)])
 }
 
 // bufferSize returns the capacity to allocate for n received bytes. It is at most 2n, so a header alone commits no
 // memory. It stops at the end of the current argument, but grows by at least a quarter, to avoid one copy per argument.
 // With thousands of short arguments it always doubles, because each move also rebases them all.
-func (r *Reader) room(n int) int {
+func (r *Reader) bufferSize(n int) int {
 	size := 2 * n
 	if manyShort := len(r.args) > 1<<maxArgsBits && r.need < growSlack; r.need > 0 && !manyShort {
 		size = min(size, max(r.pos-r.start+r.need+growSlack, n+n/4))

@@ -257,22 +257,22 @@ func TestReaderMemoryFollowsArrival(t *testing.T) {
 }
 
 // TestReaderAmortizesGrowth checks that a request with thousands of arguments is reallocated only a few times.
-func TestReaderMovesManyArgumentsSeldom(t *testing.T) {
+func TestReaderAmortizesGrowth(t *testing.T) {
 	const n, size, piece = 4000, 1000, 64 << 10
 	in := fmt.Appendf(nil, "*%d\r\n", n)
 	for range n {
 		in = fmt.Appendf(in, "$%d\r\n%0*d\r\n", size, size, 1)
 	}
 	var r Reader
-	moves, room := 0, 0
+	moves, capacity := 0, 0
 	for p := range slices.Chunk(in, piece) {
 		r.Feed(p)
 		cmd, ok, err := r.Next()
 		if err != nil || ok && len(cmd.Args) != n {
 			t.Fatalf("%d arguments, %v", len(cmd.Args), err)
 		}
-		if r.Keep(); cap(r.in) != room {
-			moves, room = moves+1, cap(r.in)
+		if r.Keep(); cap(r.in) != capacity {
+			moves, capacity = moves+1, cap(r.in)
 		}
 	}
 	if r.Buffered() > 0 || moves > 30 {
@@ -281,7 +281,7 @@ func TestReaderMovesManyArgumentsSeldom(t *testing.T) {
 }
 
 // TestReaderKeepsAtAnyOffset checks that Keep preserves an incomplete request after a request of any length.
-func TestReaderKeepsBehindAnyLength(t *testing.T) {
+func TestReaderKeepsAtAnyOffset(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	const waited = 5000 // length of the incomplete argument
 	value := strings.Repeat("v", 2*(waited+growSlack))

@@ -69,7 +69,7 @@ func (p *poller) throttle(ln *listener, index int) {
 }
 
 // acceptReady accepts up to acceptsPerBatch connections.
-func (p *poller) acceptable(l *Loop, index int) {
+func (p *poller) acceptReady(l *Loop, index int) {
 	g := l.group
 	ln := (*g.listeners.Load())[index]
 	for range acceptsPerBatch {

@@ -22,10 +22,10 @@ const (
 	readSkew = 192
 
 	// minOpsPerCall is the number of operations from which io_uring beats plain system calls.
-	fewestPerCall = 2
+	minOpsPerCall = 2
 )
 
-type many struct {
+type batchIO struct {
 	ring    *uring                // nil if io_uring is unavailable
 	buffers []byte                // mmapped: readsPerCall buffers of readSize+readSkew
 	read    [readsPerCall]int32   // results, by event index
@@ -40,85 +40,85 @@ type keptRead struct {
 }
 
 // open sets up io_uring if possible. Kernels before 5.18 and Docker's default seccomp profile do not allow it.
-func (m *many) open() {
+func (b *batchIO) open() {
 	ring, err := openUring(eventsPerBatch)
 	if err != nil {
 		return
 	}
-	m.buffers, err = unix.Mmap(-1, 0, readsPerCall*(readSize+readSkew), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	b.buffers, err = unix.Mmap(-1, 0, readsPerCall*(readSize+readSkew), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		ring.close()
 		return
 	}
-	m.ring = ring
+	b.ring = ring
 }
 
-func (m *many) close() {
-	if m.ring != nil {
-		m.ring.close()
-		m.ring = nil
+func (b *batchIO) close() {
+	if b.ring != nil {
+		b.ring.close()
+		b.ring = nil
 	}
-	if m.buffers != nil {
-		_ = unix.Munmap(m.buffers)
-		m.buffers = nil
+	if b.buffers != nil {
+		_ = unix.Munmap(b.buffers)
+		b.buffers = nil
 	}
 }
 
-func (m *many) buffer(at int) []byte {
+func (b *batchIO) buffer(at int) []byte {
 	at *= readSize + readSkew
-	return m.buffers[at : at+readSize : at+readSize]
+	return b.buffers[at : at+readSize : at+readSize]
 }
 
 // readBatch reads the readable connections among events, of which there are at most readsPerCall.
-func (p *poller) readMany(l *Loop, events []unix.EpollEvent) {
-	m := &p.many
+func (p *poller) readBatch(l *Loop, events []unix.EpollEvent) {
+	m := &p.batch
 	for i := range events {
 		m.read[i] = notDone
 		if m.ring == nil || !readable(events[i].Events) {
 			continue
 		}
-		if c := l.connOf(&events[i]); c != nil && c.reads() && !m.keeps(c) {
-			m.ring.add(uringReceive, c.sock.fd, c.shorten(m.buffer(i)), 0, i)
+		if c := l.connOf(&events[i]); c != nil && c.canRead() && !m.keeps(c) {
+			m.ring.add(uringReceive, c.sock.fd, c.limitRead(m.buffer(i)), 0, i)
 		}
 	}
 	m.run(m.read[:])
 }
 
 // run submits the queued operations, unless they are too few. Skipped operations keep the result notDone.
-func (m *many) run(results []int32) {
+func (b *batchIO) run(results []int32) {
 	switch {
-	case m.ring == nil:
-	case m.ring.added < fewestPerCall:
-		m.ring.added = 0
-	case !m.ring.run(results):
-		m.ring.close()
-		m.ring = nil
+	case b.ring == nil:
+	case b.ring.added < minOpsPerCall:
+		b.ring.added = 0
+	case !b.ring.run(results):
+		b.ring.close()
+		b.ring = nil
 	}
 }
 
 // result returns the outcome of the batched read for an event index. done is false if there was no such read.
-func (m *many) taken(at int) (buf []byte, n int, errno syscall.Errno, done bool) {
-	if m.read[at] == notDone {
+func (b *batchIO) result(at int) (buf []byte, n int, errno syscall.Errno, done bool) {
+	if b.read[at] == notDone {
 		return nil, 0, 0, false
 	}
-	n, errno = count(m.read[at])
-	return m.buffer(at), n, errno, true
+	n, errno = splitResult(b.read[at])
+	return b.buffer(at), n, errno, true
 }
 
 // keep saves the input read from a connection that has since been paused, and reports whether there was any.
-func (m *many) keep(c *Conn, at int) bool {
-	buf, n, _, _ := m.taken(at)
+func (b *batchIO) keep(c *Conn, at int) bool {
+	buf, n, _, _ := b.result(at)
 	if n == 0 || !c.paused {
 		return false
 	}
-	m.kept = append(m.kept, keptRead{c, append([]byte(nil), buf[:n]...)})
+	b.kept = append(b.kept, keptRead{c, append([]byte(nil), buf[:n]...)})
 	return true
 }
 
 // keeps reports whether c has saved input. To keep the order, c must not be read until that is delivered.
-func (m *many) keeps(c *Conn) bool {
-	for i := range m.kept {
-		if m.kept[i].c == c {
+func (b *batchIO) keeps(c *Conn) bool {
+	for i := range b.kept {
+		if b.kept[i].c == c {
 			return true
 		}
 	}
@@ -126,31 +126,31 @@ func (m *many) keeps(c *Conn) bool {
 }
 
 // resumed schedules another batch if c has saved input.
-func (m *many) resumed(c *Conn) {
-	if m.keeps(c) {
+func (b *batchIO) resumed(c *Conn) {
+	if b.keeps(c) {
 		c.loop.postAlways(func() {})
 	}
 }
 
 // deliverKept delivers the saved input. It runs before a batch reads anything else.
-func (m *many) deliverKept() {
-	if len(m.kept) == 0 {
+func (b *batchIO) deliverKept() {
+	if len(b.kept) == 0 {
 		return
 	}
-	list := m.kept
-	m.kept = nil
+	list := b.kept
+	b.kept = nil
 	for _, k := range list {
 		switch {
-		case k.c.reads():
+		case k.c.canRead():
 			k.c.deliver(k.p)
 		case k.c.paused && !k.c.closed:
-			m.kept = append(m.kept, k)
+			b.kept = append(b.kept, k)
 		}
 	}
 }
 
 func (p *poller) flush(list []*Conn) {
-	m := &p.many
+	m := &p.batch
 	for len(list) > 0 {
 		some := list[:min(len(list), eventsPerBatch)]
 		list = list[len(some):]
@@ -159,7 +159,7 @@ func (p *poller) flush(list []*Conn) {
 			if m.ring == nil || c.closed {
 				continue
 			}
-			if p := c.due(); len(p) > 0 {
+			if p := c.nextWrite(); len(p) > 0 {
 				m.ring.add(uringSend, c.sock.fd, p, unix.MSG_NOSIGNAL, i)
 			}
 		}
@@ -170,7 +170,7 @@ func (p *poller) flush(list []*Conn) {
 			case m.written[i] == notDone:
 				c.flush()
 			default:
-				c.wrote(count(m.written[i]))
+				c.wrote(splitResult(m.written[i]))
 				c.flushed(true)
 			}
 		}

@@ -37,13 +37,13 @@ func TestPausedByAnother(t *testing.T) {
 	eventually(t, "accepted", func() (ok bool) { on(t, l, func() { ok = len(all) == len(conns) }); return ok })
 	for range 10 {
 		// Block the loop, so that all input arrives in one batch.
-		entered, gate := make(chan struct{}), make(chan struct{})
-		l.Post(func() { stop = true; close(entered); <-gate })
+		entered, unblock := make(chan struct{}), make(chan struct{})
+		l.Post(func() { stop = true; close(entered); <-unblock })
 		wait(t, entered)
 		for _, nc := range conns {
 			send(t, nc, "one")
 		}
-		close(gate)
+		close(unblock)
 		wait(t, stopped)
 		for _, nc := range conns {
 			send(t, nc, "two,")
@@ -91,13 +91,13 @@ func TestResumedByAnother(t *testing.T) {
 		eventually(t, "accepted", func() (ok bool) { on(t, l, func() { ok = len(all) == n+1 }); return ok })
 	}
 	sendTogether := func(text string, do func(c *Conn)) {
-		entered, gate := make(chan struct{}), make(chan struct{})
-		l.Post(func() { does = do; close(entered); <-gate })
+		entered, unblock := make(chan struct{}), make(chan struct{})
+		l.Post(func() { does = do; close(entered); <-unblock })
 		wait(t, entered)
 		for _, nc := range conns {
 			send(t, nc, text)
 		}
-		close(gate)
+		close(unblock)
 		expect(t, conns[0], text)
 	}
 	for range 10 {
@@ -110,11 +110,11 @@ func TestResumedByAnother(t *testing.T) {
 }
 
 // TestBatchIO echoes messages of various sizes on many connections: with io_uring, without, and when it fails midway.
-func TestManyAtOnce(t *testing.T) {
+func TestBatchIO(t *testing.T) {
 	for _, name := range []string{"ring", "no ring", "broken ring"} {
 		t.Run(name, func(t *testing.T) {
 			g, addr := start(t, Options{Loops: 1, NewConn: always(&funcs{data: echo})})
-			m := &g.Loops()[0].poll.many
+			m := &g.Loops()[0].poll.batch
 			on(t, g.Loops()[0], func() {
 				switch {
 				case m.ring == nil:

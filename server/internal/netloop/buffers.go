@@ -29,7 +29,7 @@ const (
 	poolClassBytes = eventsPerBatch << poolMinShift
 
 	// maxHintClass caps a sizeHint at 64 KB, because one batch may use eventsPerBatch such buffers.
-	maxLent = 4
+	maxHintClass = 4
 )
 
 // get returns an empty buffer with a capacity of n bytes or more.
@@ -66,17 +66,17 @@ func (p *bufferPool) put(b []byte) {
 
 // sizeHint is the size class of a connection's recent outputs, used for its next buffer. It is per connection: a
 // loop-wide hint would follow the busy peer links, and give 64 KB to each of a thousand small clients.
-type usual uint8
+type sizeHint uint8
 
-func (p *bufferPool) lend(u usual) []byte { return p.get(1 << (poolMinShift + int(u))) }
+func (p *bufferPool) getHinted(u sizeHint) []byte { return p.get(1 << (poolMinShift + int(u))) }
 
 // note records an output of n bytes. The hint rises immediately, and decays one class at a time.
-func (u *usual) note(n int) {
-	now := usual(min(classAbove(n), maxLent)) //nolint:gosec // at most maxLent
-	if now < *u {
-		now = *u - 1
+func (h *sizeHint) note(n int) {
+	now := sizeHint(min(classAbove(n), maxHintClass)) //nolint:gosec // at most maxHintClass
+	if now < *h {
+		now = *h - 1
 	}
-	*u = now
+	*h = now
 }
 
 // tick drops an eighth of the buffers that were unused since the last tick.

@@ -9,15 +9,15 @@ import "time"
 
 const (
 	// coalesceDelay is the minimum time between coalesced flushes. A sleeping loop may wake a millisecond late.
-	crowdPause = time.Millisecond
+	coalesceDelay = time.Millisecond
 	// coalesceMaxConns waiting connections end the delay early, because other clients wait while all are written.
-	crowdConns = 256
+	coalesceMaxConns = 256
 	// coalesceMaxBytes is the backlog at which a connection is flushed without delay; more would save little.
-	crowdBytes = 8 << 10
+	coalesceMaxBytes = 8 << 10
 )
 
 // coalescer is the set of a loop's connections whose flush is delayed.
-type crowd struct {
+type coalescer struct {
 	conns []*Conn
 	until time.Duration // end of the delay, on Loop.Mono
 }
@@ -25,27 +25,27 @@ type crowd struct {
 // DirtySoon is Dirty for fan-out. The write may be delayed by up to two milliseconds, to coalesce it with later output.
 func (c *Conn) DirtySoon() {
 	switch {
-	case c.dirty || c.closed || c.Backlog() >= crowdBytes:
+	case c.dirty || c.closed || c.Backlog() >= coalesceMaxBytes:
 		c.Dirty()
-	case !c.inCrowd:
-		c.inCrowd = true
-		c.loop.crowd.conns = append(c.loop.crowd.conns, c)
+	case !c.coalescing:
+		c.coalescing = true
+		c.loop.coalescer.conns = append(c.loop.coalescer.conns, c)
 	}
 }
 
-func (q *crowd) waits() bool { return len(q.conns) > 0 }
+func (q *coalescer) pending() bool { return len(q.conns) > 0 }
 
-func (q *crowd) releaseIfDue(now time.Duration) {
-	if q.waits() && (now >= q.until || len(q.conns) >= crowdConns) {
-		q.until = now + crowdPause
+func (q *coalescer) releaseIfDue(now time.Duration) {
+	if q.pending() && (now >= q.until || len(q.conns) >= coalesceMaxConns) {
+		q.until = now + coalesceDelay
 		q.release()
 	}
 }
 
 // release schedules the delayed output for this batch.
-func (q *crowd) release() {
+func (q *coalescer) release() {
 	for _, c := range q.conns {
-		c.inCrowd = false
+		c.coalescing = false
 		c.Dirty()
 	}
 	clear(q.conns)

@@ -8,7 +8,7 @@ import (
 )
 
 // coalesceFixture is one loop with connections and their client ends.
-type crowded struct {
+type coalesceFixture struct {
 	t     *testing.T
 	group *Group
 	l     *Loop
@@ -16,14 +16,14 @@ type crowded struct {
 	peers []net.Conn
 }
 
-func newCrowded(t *testing.T, n int) *crowded {
+func newCoalesceFixture(t *testing.T, n int) *coalesceFixture {
 	t.Helper()
 	conns := make(chan *Conn, 1)
 	g, addr := start(t, Options{Loops: 1, NewConn: func(c *Conn) Handler {
 		conns <- c
 		return &funcs{data: echo}
 	}})
-	q := &crowded{t: t, group: g, l: g.Loops()[0]}
+	q := &coalesceFixture{t: t, group: g, l: g.Loops()[0]}
 	for range n {
 		q.peers = append(q.peers, dial(t, addr))
 		q.conns = append(q.conns, wait(t, conns))
@@ -32,9 +32,9 @@ func newCrowded(t *testing.T, n int) *crowded {
 }
 
 // write appends text to connections with DirtySoon, after setting the remaining coalescing delay to pause.
-func (q *crowded) say(pause time.Duration, text string, to ...*Conn) {
+func (q *coalesceFixture) write(pause time.Duration, text string, to ...*Conn) {
 	on(q.t, q.l, func() {
-		q.l.crowd.until = q.l.Mono() + pause
+		q.l.coalescer.until = q.l.Mono() + pause
 		for _, c := range to {
 			c.Out = append(c.Out, text...)
 			c.DirtySoon()
@@ -43,21 +43,21 @@ func (q *crowded) say(pause time.Duration, text string, to ...*Conn) {
 }
 
 // TestCoalesceDelay checks that the first output is sent at once, and later output when the delay expires.
-func TestCrowdPause(t *testing.T) {
-	q := newCrowded(t, 1)
-	q.say(-time.Hour, "first", q.conns...)
+func TestCoalesceDelay(t *testing.T) {
+	q := newCoalesceFixture(t, 1)
+	q.write(-time.Hour, "first", q.conns...)
 	on(t, q.l, func() {
-		if q.l.crowd.waits() || q.l.crowd.until <= 0 {
-			t.Errorf("after a quiet time: %+v", q.l.crowd)
+		if q.l.coalescer.pending() || q.l.coalescer.until <= 0 {
+			t.Errorf("after a quiet time: %+v", q.l.coalescer)
 		}
 	})
 	expect(t, q.peers[0], "first")
 
-	q.say(time.Hour, "second,", q.conns...)
+	q.write(time.Hour, "second,", q.conns...)
 	expectNothing(t, q.peers[0])
-	q.say(TickInterval/10, "third", q.conns...)
+	q.write(TickInterval/10, "third", q.conns...)
 	on(t, q.l, func() {
-		if q.l.crowd.waits() && q.l.nextEvent() > q.l.crowd.until {
+		if q.l.coalescer.pending() && q.l.nextEvent() > q.l.coalescer.until {
 			t.Error("the loop would sleep beyond the pause")
 		}
 	})
@@ -65,22 +65,22 @@ func TestCrowdPause(t *testing.T) {
 }
 
 // TestCoalesceEndsEarly checks each event that flushes delayed output before the delay expires.
-func TestCrowdDoesNotWait(t *testing.T) {
-	long := strings.Repeat("x", crowdBytes)
+func TestCoalesceEndsEarly(t *testing.T) {
+	long := strings.Repeat("x", coalesceMaxBytes)
 	for name, test := range map[string]struct {
 		conns int
-		then  func(*crowded)
+		then  func(*coalesceFixture)
 		rest  string
 	}{
-		"a reply":          {1, func(q *crowded) { send(q.t, q.peers[0], "reply") }, "reply"},
-		"much output":      {1, func(q *crowded) { q.say(time.Hour, long, q.conns[0]) }, long},
-		"many connections": {crowdConns, func(q *crowded) { q.say(time.Hour, "more", q.conns...) }, "more"},
-		"its end":          {1, func(q *crowded) { on(q.t, q.l, q.conns[0].CloseAfterFlush) }, ""},
-		"the loop's end":   {1, func(q *crowded) { q.group.Close() }, ""},
+		"a reply":          {1, func(q *coalesceFixture) { send(q.t, q.peers[0], "reply") }, "reply"},
+		"much output":      {1, func(q *coalesceFixture) { q.write(time.Hour, long, q.conns[0]) }, long},
+		"many connections": {coalesceMaxConns, func(q *coalesceFixture) { q.write(time.Hour, "more", q.conns...) }, "more"},
+		"its end":          {1, func(q *coalesceFixture) { on(q.t, q.l, q.conns[0].CloseAfterFlush) }, ""},
+		"the loop's end":   {1, func(q *coalesceFixture) { q.group.Close() }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			q := newCrowded(t, test.conns)
-			q.say(time.Hour, "waits,", q.conns[0])
+			q := newCoalesceFixture(t, test.conns)
+			q.write(time.Hour, "waits,", q.conns[0])
 			expectNothing(t, q.peers[0])
 			test.then(q)
 			expect(t, q.peers[0], "waits,"+test.rest)
@@ -89,11 +89,11 @@ func TestCrowdDoesNotWait(t *testing.T) {
 }
 
 // TestCoalesceClosedConn checks that closing a connection with delayed output does not affect the others.
-func TestCrowdLosesAConnection(t *testing.T) {
-	q := newCrowded(t, 2)
-	q.say(time.Hour, "one,", q.conns...)
+func TestCoalesceClosedConn(t *testing.T) {
+	q := newCoalesceFixture(t, 2)
+	q.write(time.Hour, "one,", q.conns...)
 	on(t, q.l, func() { q.conns[0].Close(nil) })
 	expectEnd(t, q.peers[0])
-	q.say(0, "two", q.conns...)
+	q.write(0, "two", q.conns...)
 	expect(t, q.peers[1], "one,two")
 }

@@ -25,38 +25,38 @@ type Conn struct {
 	ln      *listener // nil if adopted; otherwise it counts in Loop.load
 	remote  netip.AddrPort
 
-	lent       *lent         // output that precedes Out; usually nil
-	sent       int           // bytes at the front of Out that are written already
-	base       int64         // offset of Out's first byte in all output
-	heldFrom   int64         // if held, the offset from which output waits for Release
-	deadline   time.Duration // of CloseAfterFlush, on Loop.Mono
-	untaken    int           // unacknowledged bytes when deadline was set
-	slot       int32         // in Loop.conns
-	generation uint32        // distinguishes connections that reuse a slot
+	zeroCopy   *zeroCopyQueue // output that precedes Out; usually nil
+	sent       int            // bytes at the front of Out that are written already
+	base       int64          // offset of Out's first byte in all output
+	heldFrom   int64          // if held, the offset from which output waits for Release
+	deadline   time.Duration  // of CloseAfterFlush, on Loop.Mono
+	unacked    int            // unacknowledged bytes when deadline was set
+	slot       int32          // in Loop.conns
+	generation uint32         // distinguishes connections that reuse a slot
 
-	usual   usual
-	isUnix  bool
-	dirty   bool // in Loop.dirty
-	inCrowd bool // in Loop.coalescer
-	blocked bool // waiting for the socket to become writable
-	held    bool // some output waits for Release
-	paused  bool
-	closing bool // CloseAfterFlush was called
-	eof     bool // the peer will send no more
-	stays   bool // after EOF, the EOFHandler closes the connection itself
-	closed  bool // Close was called
-	short   bool // ReadShort is on
-	long    bool // ReadLong is on
-	tells   bool // a Drained call was requested by NotifyDrained
+	sizeHint      sizeHint
+	isUnix        bool
+	dirty         bool // in Loop.dirty
+	coalescing    bool // in Loop.coalescer
+	blocked       bool // waiting for the socket to become writable
+	held          bool // some output waits for Release
+	paused        bool
+	closing       bool // CloseAfterFlush was called
+	eof           bool // the peer will send no more
+	keepOpen      bool // after EOF, the EOFHandler closes the connection itself
+	closed        bool // Close was called
+	short         bool // ReadShort is on
+	long          bool // ReadLong is on
+	notifyDrained bool // a Drained call was requested by NotifyDrained
 }
 
 // zeroCopyQueue is output in borrowed memory. See [Conn.WriteZeroCopy].
-type lent struct {
-	loans []*longcopy.Loan // the unwritten remainder
+type zeroCopyQueue struct {
+	bufs  []*longcopy.Loan // the unwritten remainder
 	bytes int
 }
 
-func (q *lent) len() int {
+func (q *zeroCopyQueue) len() int {
 	if q == nil {
 		return 0
 	}
@@ -64,13 +64,13 @@ func (q *lent) len() int {
 }
 
 // releaseZeroCopy releases the borrowed buffers that will never be written.
-func (c *Conn) endLoans() {
-	if c.lent != nil {
-		for _, loan := range c.lent.loans {
-			loan.End()
+func (c *Conn) releaseZeroCopy() {
+	if c.zeroCopy != nil {
+		for _, buf := range c.zeroCopy.bufs {
+			buf.End()
 		}
-		c.base -= int64(c.lent.bytes)
-		c.lent = nil
+		c.base -= int64(c.zeroCopy.bytes)
+		c.zeroCopy = nil
 	}
 }
 
@@ -96,47 +96,47 @@ func (c *Conn) Reserve(n int) {
 		return
 	}
 	old := c.Out
-	room := len(old) + n
-	if room > 1<<(poolMinShift+poolClasses-1) {
-		room += room / 4 // beyond the size classes, grow geometrically to amortize the copying
+	size := len(old) + n
+	if size > 1<<(poolMinShift+poolClasses-1) {
+		size += size / 4 // beyond the size classes, grow geometrically to amortize the copying
 	}
-	c.Out = longcopy.Append(c.loop.pool.get(room), old)
+	c.Out = longcopy.Append(c.loop.pool.get(size), old)
 	c.loop.pool.put(old)
 }
 
 // earlyFlushBytes is the threshold of [Conn.FlushIfLarge]: half of the largest hinted buffer, so the next reply fits.
-const easeAt = 1 << (poolMinShift + maxLent - 1)
+const earlyFlushBytes = 1 << (poolMinShift + maxHintClass - 1)
 
 // FlushIfLarge writes the output now if it is large, and reports whether it was. Handlers call it between requests, so
 // that large replies reuse a few cached buffers instead of accumulating until the batch ends.
-func (c *Conn) Ease() bool {
-	if len(c.Out)-c.sent < easeAt && c.lent == nil {
+func (c *Conn) FlushIfLarge() bool {
+	if len(c.Out)-c.sent < earlyFlushBytes && c.zeroCopy == nil {
 		return false
 	}
-	c.ease()
+	c.flushEarly()
 	return true
 }
 
 // flushEarly is the slow path of FlushIfLarge, split off so that the fast path is inlined.
-func (c *Conn) ease() {
-	if c.free()-c.sent < easeAt || c.blocked || c.closing || c.eof || c.closed {
+func (c *Conn) flushEarly() {
+	if c.writableLen()-c.sent < earlyFlushBytes || c.blocked || c.closing || c.eof || c.closed {
 		return
 	}
 	c.flush()
 	if cap(c.Out) == 0 && !c.closed {
-		c.Out = c.loop.pool.lend(c.usual)
+		c.Out = c.loop.pool.getHinted(c.sizeHint)
 	}
 }
 
 // NotifyDrained requests a Drained call once the output is written, even if no write blocks. Use it to stream in
 // pieces.
-func (c *Conn) TellDrained() { c.tells = true }
+func (c *Conn) NotifyDrained() { c.notifyDrained = true }
 
 // Produced returns the total number of bytes ever appended to the output.
 func (c *Conn) Produced() int64 { return c.base + int64(len(c.Out)) }
 
 // Written returns the offset up to which the output has been written, counted as by Produced.
-func (c *Conn) Written() int64 { return c.base + int64(c.sent-c.lent.len()) }
+func (c *Conn) Written() int64 { return c.base + int64(c.sent-c.zeroCopy.len()) }
 
 // Hold withholds the output from that offset on until Release. An existing hold is left unchanged.
 func (c *Conn) Hold(from int64) {
@@ -155,7 +155,7 @@ func (c *Conn) Release(upTo int64) {
 }
 
 // writableLen returns the length of the prefix of Out that is not held.
-func (c *Conn) free() int {
+func (c *Conn) writableLen() int {
 	if c.held {
 		return min(len(c.Out), int(max(0, c.heldFrom-c.base)))
 	}
@@ -163,10 +163,10 @@ func (c *Conn) free() int {
 }
 
 // Backlog returns the number of bytes of output that are not written yet.
-func (c *Conn) Backlog() int { return c.lent.len() + len(c.Out) - c.sent + c.sock.inFlight() }
+func (c *Conn) Backlog() int { return c.zeroCopy.len() + len(c.Out) - c.sent + c.sock.inFlight() }
 
 // Unacked returns Backlog plus the written bytes that TCP has not acknowledged. It costs a system call.
-func (c *Conn) Untaken() int { return c.Backlog() + max(0, c.sock.unread()) }
+func (c *Conn) Unacked() int { return c.Backlog() + max(0, c.sock.unacked()) }
 
 // ReadShort limits each Data call to ShortRead bytes, which bounds the time that it takes.
 func (c *Conn) ReadShort(on bool) { c.short = on }
@@ -175,7 +175,7 @@ func (c *Conn) ReadShort(on bool) { c.short = on }
 func (c *Conn) ReadLong(on bool) { c.long = on }
 
 // SetLowPriority makes the loop serve c last, with a few such connections per batch. The portable transport ignores it.
-func (c *Conn) Aside(on bool) { c.moveAside(on) }
+func (c *Conn) SetLowPriority(on bool) { c.setLowPriority(on) }
 
 // Pause stops Data calls until Resume, so TCP applies backpressure. A disconnect is still noticed if no input is
 // unread.
@@ -198,27 +198,27 @@ func (c *Conn) CloseAfterFlush() {
 		return
 	}
 	c.closing = true
-	c.setDeadline(c.Backlog() + c.sock.unread())
+	c.setDeadline(c.Backlog() + c.sock.unacked())
 	c.loop.lingering = append(c.loop.lingering, c)
 	c.Dirty()
 }
 
-func (c *Conn) setDeadline(untaken int) {
-	c.deadline, c.untaken = c.loop.mono+FlushTimeout, untaken
+func (c *Conn) setDeadline(unacked int) {
+	c.deadline, c.unacked = c.loop.mono+FlushTimeout, unacked
 }
 
 // lingers reports whether a closing connection may keep flushing. The timeout restarts while the peer makes progress,
 // and while the output is held, which may last longer than FlushTimeout.
 func (c *Conn) lingers() bool {
-	if c.held && c.sent >= c.free() && (c.lent == nil || !c.blocked) {
-		c.setDeadline(c.Backlog() + c.sock.unread())
+	if c.held && c.sent >= c.writableLen() && (c.zeroCopy == nil || !c.blocked) {
+		c.setDeadline(c.Backlog() + c.sock.unacked())
 		return true
 	}
 	if c.loop.mono < c.deadline {
 		return true
 	}
-	now := c.Backlog() + c.sock.unread()
-	if now >= c.untaken {
+	now := c.Backlog() + c.sock.unacked()
+	if now >= c.unacked {
 		return false
 	}
 	c.setDeadline(now)
@@ -264,7 +264,7 @@ func (c *Conn) LocalAddr() string {
 }
 
 // Secondary reports whether the connection was accepted by a listener from [Group.ListenSecondary].
-func (c *Conn) Side() bool { return c.ln != nil && c.ln.side }
+func (c *Conn) Secondary() bool { return c.ln != nil && c.ln.secondary }
 
 // FD returns the file descriptor for display, or -1 if there is none.
 func (c *Conn) FD() int { return c.sock.number() }
@@ -277,13 +277,13 @@ func (c *Conn) unixAddr() string {
 }
 
 // canRead reports whether Data may be called.
-func (c *Conn) reads() bool { return !c.paused && !c.closing && !c.eof && !c.closed }
+func (c *Conn) canRead() bool { return !c.paused && !c.closing && !c.eof && !c.closed }
 
 // deliver calls Data, with a pooled buffer in Out for the replies.
 func (c *Conn) deliver(p []byte) {
 	pool := &c.loop.pool
 	if cap(c.Out) == 0 {
-		c.Out = pool.lend(c.usual)
+		c.Out = pool.getHinted(c.sizeHint)
 	}
 	c.handler.Data(c, p)
 	if len(c.Out) == 0 {
@@ -293,26 +293,26 @@ func (c *Conn) deliver(p []byte) {
 }
 
 // recycleOut returns Out to the pool after it is completely written.
-func (c *Conn) written() {
+func (c *Conn) recycleOut() {
 	pool := &c.loop.pool
-	c.usual.note(len(c.Out))
+	c.sizeHint.note(len(c.Out))
 	pool.put(c.Out)
 	c.base += int64(len(c.Out))
 	c.Out, c.sent = nil, 0
 }
 
 // notifyEOF records the EOF, and reports whether the handler keeps the connection open for output.
-func (c *Conn) ended() bool {
+func (c *Conn) notifyEOF() bool {
 	c.eof = true
-	e, ok := c.handler.(Ender)
-	c.stays = ok && e.Ended(c)
-	return c.stays
+	e, ok := c.handler.(EOFHandler)
+	c.keepOpen = ok && e.OnEOF(c)
+	return c.keepOpen
 }
 
 // drained tells the handler that a backlog is gone.
 func (c *Conn) drained() {
-	c.tells = false
-	if c.handler != nil && !c.closed && !c.closing && (!c.eof || c.stays) {
+	c.notifyDrained = false
+	if c.handler != nil && !c.closed && !c.closing && (!c.eof || c.keepOpen) {
 		c.handler.Drained(c)
 	}
 }

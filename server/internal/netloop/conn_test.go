@@ -11,11 +11,11 @@ func TestReserveGrowsLargeOutputs(t *testing.T) {
 	on(t, g.Loops()[0], func() {
 		g.Loops()[0].Each(func(c *Conn) {
 			const total, piece = 32 << 20, 100
-			moves, room := 0, cap(c.Out)
+			moves, size := 0, cap(c.Out)
 			for len(c.Out) < total {
 				c.Reserve(piece)
-				if cap(c.Out) != room {
-					room, moves = cap(c.Out), moves+1
+				if cap(c.Out) != size {
+					size, moves = cap(c.Out), moves+1
 				}
 				c.Out = append(c.Out, make([]byte, piece)...)
 			}

@@ -77,7 +77,7 @@ func New(opts Options) (*Group, error) {
 	g.ticks = clock.Regularly(TickInterval, func() {
 		now := g.opts.mono(time.Now())
 		for _, l := range g.loops {
-			l.goAlong(now)
+			l.tickIfDue(now)
 		}
 	})
 	return g, nil

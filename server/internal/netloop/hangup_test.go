@@ -9,12 +9,12 @@ import (
 )
 
 // keepOpenHandler keeps its connection open after EOF.
-type stayer struct {
+type keepOpenHandler struct {
 	funcs
 	ended chan bool
 }
 
-func (h *stayer) Ended(*Conn) bool {
+func (h *keepOpenHandler) OnEOF(*Conn) bool {
 	h.ended <- true
 	return true
 }
@@ -26,10 +26,10 @@ func TestUnixPeerCloses(t *testing.T) {
 	t.Run("low priority", func(t *testing.T) { testUnixPeerCloses(t, true) })
 }
 
-func testUnixPeerCloses(t *testing.T, aside bool) {
+func testUnixPeerCloses(t *testing.T, lowPriority bool) {
 	var batches, ticks atomic.Int64
 	conns, got, closed := make(chan *Conn, 1), make(chan string, 1), make(chan error, 1)
-	h := &stayer{ended: make(chan bool, 1)}
+	h := &keepOpenHandler{ended: make(chan bool, 1)}
 	h.data = func(c *Conn, p []byte) { c.Pause(); got <- string(p) }
 	h.close = func(_ *Conn, err error) { closed <- err }
 	g, _ := start(t, Options{
@@ -46,7 +46,7 @@ func testUnixPeerCloses(t *testing.T, aside bool) {
 	}
 	defer nc.Close()
 	c := wait(t, conns)
-	on(t, c.Loop(), func() { c.Aside(aside) })
+	on(t, c.Loop(), func() { c.SetLowPriority(lowPriority) })
 	batch := func() {
 		for range 5 { // enough batches to handle all pending events
 			on(t, c.Loop(), func() {})
@@ -61,7 +61,7 @@ func testUnixPeerCloses(t *testing.T, aside bool) {
 			}
 		case err := <-closed:
 			t.Fatalf("closed before %q was served: %v", want, err)
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("%q is not served", want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // testTimeout limits every wait in these tests. A passing test never reaches it.
-const patience = 60 * time.Second
+const testTimeout = 60 * time.Second
 
 func TestMain(m *testing.M) {
 	if childMain() {
@@ -75,12 +75,12 @@ func start(t testing.TB, opts Options) (*Group, string) {
 
 func dial(t testing.TB, addr string) *net.TCPConn {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nc, err := net.DialTimeout("tcp", addr, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(patience))
+	nc.SetDeadline(time.Now().Add(testTimeout))
 	return nc.(*net.TCPConn)
 }
 
@@ -114,7 +114,7 @@ func wait[T any](t testing.TB, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("timed out")
 		panic("unreachable")
 	}
@@ -132,7 +132,7 @@ func on(t testing.TB, l *Loop, fn func()) {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !cond(); {
+	for deadline := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(deadline) {
 			t.Fatal("not in time:", what)
 		}

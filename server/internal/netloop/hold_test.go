@@ -59,7 +59,7 @@ func TestHold(t *testing.T) {
 func expectNothing(t *testing.T, nc net.Conn) {
 	t.Helper()
 	nc.SetReadDeadline(time.Now().Add(30 * time.Millisecond))
-	defer nc.SetReadDeadline(time.Now().Add(patience))
+	defer nc.SetReadDeadline(time.Now().Add(testTimeout))
 	var b [1]byte
 	if n, _ := nc.Read(b[:]); n > 0 {
 		t.Fatalf("%q was written though it is held", b[0])
@@ -100,7 +100,7 @@ func TestHoldAtRandom(t *testing.T) {
 				c.Release(c.heldFrom + rnd.Int64N(c.Produced()-c.heldFrom+1))
 			}
 			if ease {
-				c.Ease()
+				c.FlushIfLarge()
 			}
 		})
 		if rnd.IntN(10) == 0 {

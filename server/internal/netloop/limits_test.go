@@ -83,7 +83,7 @@ func descriptorsChild() error {
 		}
 		conns = append(conns, nc)
 	}
-	for deadline := time.Now().Add(patience); !strings.Contains(logged.String(), "too many open files"); {
+	for deadline := time.Now().Add(testTimeout); !strings.Contains(logged.String(), "too many open files"); {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("no log line about descriptors; %d clients", len(conns))
 		}
@@ -102,7 +102,7 @@ func descriptorsChild() error {
 	for _, nc := range conns[:len(conns)/2] {
 		nc.Close()
 	}
-	last.SetDeadline(time.Now().Add(patience))
+	last.SetDeadline(time.Now().Add(testTimeout))
 	buf := make([]byte, 4)
 	if _, err := last.Write([]byte("ping")); err != nil {
 		return err

@@ -17,10 +17,10 @@ const unixProbeTimeout = time.Second
 
 // A listener is one listening socket, shared by all loops of a group.
 type listener struct {
-	addr net.Addr
-	side bool        // see ListenSecondary
-	path string      // of a unix socket; "" for TCP
-	file os.FileInfo // of the socket file that this listener created, or nil
+	addr      net.Addr
+	secondary bool        // see ListenSecondary
+	path      string      // of a unix socket; "" for TCP
+	file      os.FileInfo // of the socket file that this listener created, or nil
 
 	// mu keeps the descriptor from being closed and reused during an accept. No other lock is acquired under it.
 	mu struct {
@@ -35,9 +35,9 @@ type listener struct {
 func (g *Group) ListenTCP(addr string) (net.Addr, error) { return g.listenTCP(addr, false) }
 
 // ListenSecondary is like ListenTCP, but [Conn.Secondary] is true for its connections.
-func (g *Group) ListenSide(addr string) (net.Addr, error) { return g.listenTCP(addr, true) }
+func (g *Group) ListenSecondary(addr string) (net.Addr, error) { return g.listenTCP(addr, true) }
 
-func (g *Group) listenTCP(addr string, side bool) (net.Addr, error) {
+func (g *Group) listenTCP(addr string, secondary bool) (net.Addr, error) {
 	// Multipath TCP, the default of package net, slows every read and write and does not help a cache.
 	lc := net.ListenConfig{KeepAlive: -1}
 	lc.SetMultipathTCP(false)
@@ -45,7 +45,7 @@ func (g *Group) listenTCP(addr string, side bool) (net.Addr, error) {
 	if err != nil {
 		return nil, fmt.Errorf("netloop: %w", err)
 	}
-	ln := &listener{addr: nl.Addr(), side: side}
+	ln := &listener{addr: nl.Addr(), secondary: secondary}
 	if err := g.serve(ln, nl); err != nil {
 		return nil, err
 	}

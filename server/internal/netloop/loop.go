@@ -24,24 +24,24 @@ type Loop struct {
 	now  int64         // unix milliseconds at the start of the batch
 	mono time.Duration // since Options.Origin at the start of the batch
 
-	conns []*Conn // by Conn.slot, nil where free
-	free  []int32 // the free slots
-	birth uint32  // of the latest connection
+	conns      []*Conn // by Conn.slot, nil where free
+	free       []int32 // the free slots
+	generation uint32  // of the latest connection
 
-	dirty      []*Conn       // to be flushed at the end of the batch
-	dirtySpare []*Conn       // the other half of a double buffer
-	crowd      crowd         // to be flushed soon
-	dead       []*Conn       // closed, but the Close callback has not run yet
-	lingering  []*Conn       // CloseAfterFlush was called, with a deadline
-	nextTick   time.Duration // when the next tick is due
-	tickBy     time.Duration // latest time of that tick; an idle loop waits for a shared wake-up until then
-	alongAt    atomic.Int64  // Mono time from which a shared wake-up triggers the tick; 0 = not idle
-	resting    bool          // see SlowTicks
-	alarm      time.Duration // see WakeAt; 0 = none
-	running    []func()      // posted functions taken from the queue
-	runningPos int
-	stopping   bool
-	linger     bool // see Linger
+	dirty        []*Conn       // to be flushed at the end of the batch
+	dirtySpare   []*Conn       // the other half of a double buffer
+	coalescer    coalescer     // to be flushed soon
+	dead         []*Conn       // closed, but the Close callback has not run yet
+	lingering    []*Conn       // CloseAfterFlush was called, with a deadline
+	nextTick     time.Duration // when the next tick is due
+	tickBy       time.Duration // latest time of that tick; an idle loop waits for a shared wake-up until then
+	sharedTickAt atomic.Int64  // Mono time from which a shared wake-up triggers the tick; 0 = not idle
+	slowTicks    bool          // see SlowTicks
+	wakeAt       time.Duration // see WakeAt; 0 = none
+	running      []func()      // posted functions taken from the queue
+	runningPos   int
+	stopping     bool
+	linger       bool // see Linger
 
 	load   atomic.Int32 // accepted connections assigned to this loop
 	asleep atomic.Bool  // the loop waits, or is about to: a post must wake it
@@ -74,39 +74,39 @@ func (l *Loop) Mono() time.Duration { return l.mono }
 
 // WakeAt starts a batch within about a millisecond of that Mono time; 0 cancels it. The setting persists, so after that
 // time the loop spins until the next call.
-func (l *Loop) WakeAt(at time.Duration) { l.alarm = at }
+func (l *Loop) WakeAt(at time.Duration) { l.wakeAt = at }
 
 // TickBy makes sure that the next tick comes no later than that time of Mono.
 func (l *Loop) TickBy(at time.Duration) {
 	l.nextTick, l.tickBy = min(l.nextTick, at), min(l.tickBy, at)
-	if l.nextTick < time.Duration(l.alongAt.Load()) {
-		l.alongAt.Store(int64(l.nextTick))
+	if l.nextTick < time.Duration(l.sharedTickAt.Load()) {
+		l.sharedTickAt.Store(int64(l.nextTick))
 	}
 }
 
 // SlowTicks makes an idle loop tick less often, until it gets busy or TickBy is called. It may be called only at the
 // start of Options.Tick.
-func (l *Loop) Rest() {
-	if l.resting = l.alongAt.Load() != 0; l.resting {
-		l.nextTick += (restTicks - 1) * TickInterval
-		l.tickBy = l.nextTick + restPatience
-		l.alongAt.Store(int64(l.nextTick))
+func (l *Loop) SlowTicks() {
+	if l.slowTicks = l.sharedTickAt.Load() != 0; l.slowTicks {
+		l.nextTick += (slowTickFactor - 1) * TickInterval
+		l.tickBy = l.nextTick + slowTickSlack
+		l.sharedTickAt.Store(int64(l.nextTick))
 	}
 }
 
 // HasSlowTicks reports whether SlowTicks is in effect.
-func (l *Loop) Rests() bool { return l.resting }
+func (l *Loop) HasSlowTicks() bool { return l.slowTicks }
 
 const (
 	// slowTickFactor multiplies TickInterval under SlowTicks.
-	restTicks = 5
+	slowTickFactor = 5
 	// slowTickSlack is how long a slow tick may be postponed to share a wake-up with other periodic work.
-	restPatience = time.Second
+	slowTickSlack = time.Second
 )
 
 // tickIfDue wakes an idle loop whose tick is due.
-func (l *Loop) goAlong(now time.Duration) {
-	if at := l.alongAt.Load(); at != 0 && int64(now) >= at {
+func (l *Loop) tickIfDue(now time.Duration) {
+	if at := l.sharedTickAt.Load(); at != 0 && int64(now) >= at {
 		l.Post(func() {})
 	}
 }
@@ -124,7 +124,7 @@ func (l *Loop) Each(fn func(*Conn)) {
 }
 
 // EachInRange is Each for part of the connection table. It returns the next value of from, or 0 at the end.
-func (l *Loop) EachOf(from, most int, fn func(*Conn)) (next int) {
+func (l *Loop) EachInRange(from, most int, fn func(*Conn)) (next int) {
 	end := min(from+most, len(l.conns))
 	for _, c := range l.conns[min(from, end):end] {
 		if c != nil && !c.closed {
@@ -193,8 +193,8 @@ func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) {
 
 // open starts to serve a connection.
 func (l *Loop) open(c *Conn, newHandler func(*Conn) Handler) {
-	l.birth++
-	c.generation = l.birth
+	l.generation++
+	c.generation = l.generation
 	if n := len(l.free); n > 0 {
 		c.slot = l.free[n-1]
 		l.free = l.free[:n-1]
@@ -245,9 +245,9 @@ func (l *Loop) run() {
 		}
 	}()
 	for !l.stopping {
-		l.poll.wait(l, l.patience())
+		l.poll.wait(l, l.pollTimeout())
 		l.readClock()
-		if l.poll.idle() && !l.pending() && l.mono < min(l.nextTick, l.nextEvent()) {
+		if l.poll.noEvents() && !l.pending() && l.mono < min(l.nextTick, l.nextEvent()) {
 			continue
 		}
 		l.batch()
@@ -257,7 +257,7 @@ func (l *Loop) run() {
 }
 
 // pollTimeout returns how long the loop may sleep.
-func (l *Loop) patience() time.Duration {
+func (l *Loop) pollTimeout() time.Duration {
 	if l.pending() {
 		return 0
 	}
@@ -267,11 +267,11 @@ func (l *Loop) patience() time.Duration {
 // nextEvent returns when the next timed work is due.
 func (l *Loop) nextEvent() time.Duration {
 	at := l.tickBy
-	if l.alarm != 0 {
-		at = min(at, l.alarm)
+	if l.wakeAt != 0 {
+		at = min(at, l.wakeAt)
 	}
-	if l.crowd.waits() {
-		at = min(at, l.crowd.until)
+	if l.coalescer.pending() {
+		at = min(at, l.coalescer.until)
 	}
 	return at
 }
@@ -296,14 +296,14 @@ func (l *Loop) batch() {
 	}
 	l.poll.dispatch(l)
 	l.runPosted()
-	if l.mono >= l.nextTick || l.poll.stirs() {
+	if l.mono >= l.nextTick || l.poll.becameBusy() {
 		l.tick()
 	}
 	l.reap()
 	if l.opts.BatchEnd != nil {
 		l.opts.BatchEnd(l)
 	}
-	l.crowd.releaseIfDue(l.mono)
+	l.coalescer.releaseIfDue(l.mono)
 	l.settle()
 }
 
@@ -317,7 +317,7 @@ func (l *Loop) runPosted() {
 				return
 			}
 			took = true
-			l.take()
+			l.swapQueue()
 		}
 		fn := l.running[l.runningPos]
 		l.running[l.runningPos] = nil
@@ -327,7 +327,7 @@ func (l *Loop) runPosted() {
 }
 
 // swapQueue swaps the posted functions with the exhausted l.running.
-func (l *Loop) take() {
+func (l *Loop) swapQueue() {
 	spent := l.running[:0]
 	if cap(spent) > postedPerBatch {
 		spent = nil // release the memory of a burst
@@ -344,12 +344,12 @@ func (l *Loop) tick() {
 	l.poll.tick(l)
 	l.nextTick = l.mono + TickInterval
 	l.tickBy = l.nextTick
-	l.resting = false
-	if l.poll.calm() {
+	l.slowTicks = false
+	if l.poll.idle() {
 		l.tickBy += TickInterval / 2
-		l.alongAt.Store(int64(l.nextTick))
+		l.sharedTickAt.Store(int64(l.nextTick))
 	} else {
-		l.alongAt.Store(0)
+		l.sharedTickAt.Store(0)
 	}
 	keep := l.lingering[:0]
 	for _, c := range l.lingering {
@@ -399,7 +399,7 @@ func (l *Loop) reap() {
 			c.handler = nil
 		}
 		c.release()
-		c.endLoans()
+		c.releaseZeroCopy()
 		l.pool.put(c.Out)
 		c.Out, c.sent = nil, 0
 		l.conns[c.slot] = nil
@@ -436,7 +436,7 @@ func (l *Loop) shutdown() {
 	if l.opts.BatchEnd != nil {
 		l.opts.BatchEnd(l)
 	}
-	l.crowd.release()
+	l.coalescer.release()
 	l.settle()
 	l.poll.lastWrites(l)
 	l.Each(func(c *Conn) { c.Close(nil) })

@@ -46,8 +46,8 @@ func TestPostStorm(t *testing.T) {
 func TestPostBoundAndOrder(t *testing.T) {
 	g, _ := start(t, Options{Loops: 1})
 	l := g.Loops()[0]
-	entered, gate := make(chan struct{}), make(chan struct{})
-	l.Post(func() { close(entered); <-gate })
+	entered, unblock := make(chan struct{}), make(chan struct{})
+	l.Post(func() { close(entered); <-unblock })
 	wait(t, entered)
 	n := 0
 	for l.Post(func() {}) {
@@ -56,7 +56,7 @@ func TestPostBoundAndOrder(t *testing.T) {
 	if n != MaxPosted {
 		t.Errorf("queue took %d functions, want %d", n, MaxPosted)
 	}
-	close(gate)
+	close(unblock)
 	// A function that keeps reposting itself must not starve other work.
 	var again func()
 	stop := false
@@ -200,10 +200,10 @@ func TestClock(t *testing.T) {
 	g, _ := start(t, Options{Loops: 1, Origin: origin})
 	l := g.Loops()[0]
 	on(t, l, func() {
-		if d := time.Since(time.UnixMilli(l.Now())); d < -time.Second || d > patience {
+		if d := time.Since(time.UnixMilli(l.Now())); d < -time.Second || d > testTimeout {
 			t.Errorf("Now is off by %v", d)
 		}
-		if d := time.Since(origin) - l.Mono(); d < 0 || d > patience {
+		if d := time.Since(origin) - l.Mono(); d < 0 || d > testTimeout {
 			t.Errorf("Mono is off by %v", d)
 		}
 	})
@@ -236,7 +236,7 @@ func TestUnix(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(patience))
+	nc.SetDeadline(time.Now().Add(testTimeout))
 	send(t, nc, "ping")
 	expect(t, nc, "ping")
 	if a := wait(t, addrs); a != path+":0" {
@@ -317,14 +317,14 @@ func TestBufferPool(t *testing.T) {
 			t.Errorf("class %d keeps %d bytes, counts %d", i, total, class.bytes)
 		}
 	}
-	var u usual
-	if u.note(40 << 10); cap(p.lend(u)) < 40<<10 {
-		t.Errorf("returns %d bytes after an output of 40 KB", cap(p.lend(u)))
+	var u sizeHint
+	if u.note(40 << 10); cap(p.getHinted(u)) < 40<<10 {
+		t.Errorf("returns %d bytes after an output of 40 KB", cap(p.getHinted(u)))
 	}
-	for range maxLent {
+	for range maxHintClass {
 		u.note(10)
 	}
-	if c := cap(p.lend(u)); c >= 16<<10 {
+	if c := cap(p.getHinted(u)); c >= 16<<10 {
 		t.Errorf("still returns %d bytes", c)
 	}
 	for range 100 {
@@ -350,7 +350,7 @@ func TestWakeAt(t *testing.T) {
 		}
 	}})
 	l := g.Loops()[0]
-	best, end := time.Hour, time.Now().Add(patience)
+	best, end := time.Hour, time.Now().Add(testTimeout)
 	// on a busy machine, one timely wake-up is enough
 	for i := 0; i < 20 || best > TickInterval/4 && time.Now().Before(end); i++ {
 		on(t, l, func() {
@@ -384,7 +384,7 @@ func TestTickBy(t *testing.T) {
 		}
 	}})
 	short, long := time.Hour, time.Hour // minimums, to tolerate a busy machine
-	last, end := wait(t, ticks), time.Now().Add(patience)
+	last, end := wait(t, ticks), time.Now().Add(testTimeout)
 	for i := 0; i < 20 || short > TickInterval/4 && time.Now().Before(end); i++ {
 		next := wait(t, ticks)
 		if i%2 == 0 {
@@ -400,7 +400,7 @@ func TestTickBy(t *testing.T) {
 }
 
 // TestHalfClose checks that a half-close is reported while reading is paused with unread input.
-func TestShut(t *testing.T) {
+func TestHalfClose(t *testing.T) {
 	if portable {
 		return // the portable transport cannot detect it
 	}
@@ -421,4 +421,4 @@ type shutFuncs struct {
 	shut chan bool
 }
 
-func (h *shutFuncs) Shut(*Conn) { h.shut <- true }
+func (h *shutFuncs) OnHalfClose(*Conn) { h.shut <- true }

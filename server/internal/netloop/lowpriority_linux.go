@@ -9,45 +9,45 @@ import (
 )
 
 // lowPrioritySet is a nested epoll set. All its ready connections together are one event in the loop's main set.
-type aside struct {
+type lowPrioritySet struct {
 	epoll int
-	waits bool // at least one connection has an event
+	ready bool // at least one connection has an event
 }
 
-func (a *aside) open(outer int) (err error) {
+func (a *lowPrioritySet) open(outer int) (err error) {
 	if a.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return os.NewSyscallError("epoll_create1", err)
 	}
-	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: asideEvent}
+	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: lowPriorityEvent}
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(outer, unix.EPOLL_CTL_ADD, a.epoll, &ev))
 }
 
-func (a *aside) close() {
+func (a *lowPrioritySet) close() {
 	if a.epoll > 0 {
 		unix.Close(a.epoll)
 	}
 }
 
 // next returns some low-priority events for a batch with that many others. epoll reports the rest in the next batch.
-func (a *aside) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
-	a.waits = false
-	return events[:rawEpollWait(a.epoll, events[:max(others, asidePerBatch)], 0)]
+func (a *lowPrioritySet) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
+	a.ready = false
+	return events[:rawEpollWait(a.epoll, events[:max(others, lowPriorityPerBatch)], 0)]
 }
 
-func (c *Conn) set() int {
-	if c.sock.aside {
-		return c.loop.poll.aside.epoll
+func (c *Conn) epollSet() int {
+	if c.sock.lowPriority {
+		return c.loop.poll.lowPriority.epoll
 	}
 	return c.loop.poll.epoll
 }
 
-func (c *Conn) moveAside(on bool) {
-	if c.closed || c.sock.aside == on {
+func (c *Conn) setLowPriority(on bool) {
+	if c.closed || c.sock.lowPriority == on {
 		return
 	}
 	events := c.sock.interest
-	_ = unix.EpollCtl(c.set(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
-	c.sock.interest, c.sock.aside = 0, on
+	_ = unix.EpollCtl(c.epollSet(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
+	c.sock.interest, c.sock.lowPriority = 0, on
 	if err := c.control(unix.EPOLL_CTL_ADD, events); err != nil {
 		c.Close(err)
 	}

@@ -12,8 +12,8 @@ import (
 
 // TestLowPriority checks that a batch serves normal connections first and then a few low-priority ones, that none
 // starves, and that the priority can be restored.
-func TestAside(t *testing.T) {
-	const crowd = 5 * asidePerBatch
+func TestLowPriority(t *testing.T) {
+	const lowCount = 5 * lowPriorityPerBatch
 	var all []*Conn // the loop owns all, order and batches
 	var order []int // indexes of the connections served in this batch
 	var batches [][]int
@@ -32,15 +32,15 @@ func TestAside(t *testing.T) {
 		},
 	})
 	l := g.Loops()[0]
-	conns := make([]net.Conn, crowd+1) // the last one keeps normal priority
+	conns := make([]net.Conn, lowCount+1) // the last one keeps normal priority
 	for i := range conns {
 		conns[i] = dial(t, addr)
 		eventually(t, "accepted", func() (ok bool) { on(t, l, func() { ok = len(all) == i+1 }); return ok })
 	}
 	talk := func() [][]int {
 		on(t, l, func() { batches = nil })
-		entered, gate := make(chan struct{}), make(chan struct{})
-		l.Post(func() { close(entered); <-gate })
+		entered, unblock := make(chan struct{}), make(chan struct{})
+		l.Post(func() { close(entered); <-unblock })
 		wait(t, entered)
 		for _, nc := range conns {
 			send(t, nc, "x")
@@ -51,7 +51,7 @@ func TestAside(t *testing.T) {
 				return err != nil || n == 0
 			})
 		})
-		close(gate)
+		close(unblock)
 		for _, nc := range conns {
 			expect(t, nc, "x")
 		}
@@ -61,17 +61,17 @@ func TestAside(t *testing.T) {
 	}
 
 	on(t, l, func() {
-		for _, c := range all[:crowd] {
-			c.Aside(true)
+		for _, c := range all[:lowCount] {
+			c.SetLowPriority(true)
 		}
 	})
 	seen := talk()
-	if first := seen[0]; first[0] != crowd || len(first) > 1+asidePerBatch {
-		t.Errorf("the first batch served %v, want %d first and %d others at most", first, crowd, asidePerBatch)
+	if first := seen[0]; first[0] != lowCount || len(first) > 1+lowPriorityPerBatch {
+		t.Errorf("the first batch served %v, want %d first and %d others at most", first, lowCount, lowPriorityPerBatch)
 	}
 	on(t, l, func() {
 		for _, c := range all {
-			c.Aside(false)
+			c.SetLowPriority(false)
 		}
 	})
 	if seen := talk(); len(seen[0]) != len(conns) {

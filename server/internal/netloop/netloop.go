@@ -56,7 +56,7 @@ const (
 	acceptsPerBatch = 16
 
 	// lowPriorityPerBatch is the minimum quota of low-priority events per batch. It grows to match the others.
-	asidePerBatch = 16
+	lowPriorityPerBatch = 16
 
 	// settleRounds limits a batch's flush rounds when callbacks keep adding output. The rest waits for the next batch.
 	settleRounds = 16
@@ -90,17 +90,17 @@ type Handler interface {
 }
 
 // An EOFHandler is a Handler that can keep replying after its peer has half-closed the connection.
-type Ender interface {
+type EOFHandler interface {
 	// OnEOF is called at the end of input. If it returns true, the connection stays open until the handler closes it;
 	// otherwise it closes with io.EOF. A full close looks like a half-close until the next write.
-	Ended(c *Conn) (stay bool)
+	OnEOF(c *Conn) (stay bool)
 }
 
 // A HalfCloseHandler is a Handler that is told of a half-close while reading is paused with input still unread. The
 // portable transport cannot detect that.
-type ShutWatcher interface {
+type HalfCloseHandler interface {
 	// OnHalfClose is called at most once. OnEOF still follows when all input has been read.
-	Shut(c *Conn)
+	OnHalfClose(c *Conn)
 }
 
 // Options configures a Group. Callbacks may be nil.

@@ -72,7 +72,7 @@ func TestEcho(t *testing.T) {
 }
 
 // TestConnsBalanced checks that even a few connections are spread evenly over the loops.
-func TestSpread(t *testing.T) {
+func TestConnsBalanced(t *testing.T) {
 	used := make(chan int, 8)
 	_, addr := start(t, Options{Loops: 4, NewConn: func(c *Conn) Handler {
 		used <- c.Loop().Index
@@ -140,14 +140,14 @@ func TestSlowReader(t *testing.T) {
 }
 
 // TestNotifyDrained checks that NotifyDrained triggers Drained even if no write blocks.
-func TestTellDrained(t *testing.T) {
+func TestNotifyDrained(t *testing.T) {
 	const pieces = 100
 	left := pieces
 	piece := func(c *Conn) {
 		if left--; left >= 0 {
 			c.Out = append(c.Out, "piece"...)
 			c.Dirty()
-			c.TellDrained()
+			c.NotifyDrained()
 		}
 	}
 	h := &funcs{data: func(c *Conn, _ []byte) { piece(c) }, drained: piece}
@@ -308,7 +308,7 @@ func TestSlowReaderGetsItsLastBytes(t *testing.T) {
 			break
 		}
 		on(t, c.Loop(), func() {
-			if !c.closed && c.Backlog()+c.sock.unread() < c.untaken {
+			if !c.closed && c.Backlog()+c.sock.unacked() < c.unacked {
 				c.deadline = 0
 				c.Loop().tick()
 				passed++
@@ -462,7 +462,7 @@ func TestReuse(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				nc.SetDeadline(time.Now().Add(patience))
+				nc.SetDeadline(time.Now().Add(testTimeout))
 				msg := fmt.Sprintf("%02d-%05d", w, i)
 				buf := make([]byte, 8)
 				for range 4 {
@@ -484,7 +484,7 @@ func TestReuse(t *testing.T) {
 }
 
 // TestNotifyDrainedSlowPeer checks that Drained is not called while a backlog remains.
-func TestTellDrainedOnceWritten(t *testing.T) {
+func TestNotifyDrainedSlowPeer(t *testing.T) {
 	const pieces, size = 20, 16 << 20
 	var early atomic.Int64
 	left := pieces
@@ -496,7 +496,7 @@ func TestTellDrainedOnceWritten(t *testing.T) {
 		if left--; left >= 0 {
 			c.Out = append(c.Out, make([]byte, size)...)
 			c.Dirty()
-			c.TellDrained()
+			c.NotifyDrained()
 		}
 	}
 	h := &funcs{data: func(c *Conn, _ []byte) { piece(c) }, drained: piece}

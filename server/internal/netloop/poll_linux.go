@@ -30,9 +30,9 @@ import (
 const Portable = false
 
 const (
-	wakeEvent   = -1 // EpollEvent.Fd of the eventfd
-	asideEvent  = -2 // of the lowPrioritySet
-	listenEvent = -3 // of the first listener; later ones count down. Values >= 0 are Conn.slot.
+	wakeEvent        = -1 // EpollEvent.Fd of the eventfd
+	lowPriorityEvent = -2 // of the lowPrioritySet
+	listenEvent      = -3 // of the first listener; later ones count down. Values >= 0 are Conn.slot.
 
 	writableEvents = unix.EPOLLOUT | unix.EPOLLERR | unix.EPOLLHUP
 	goneEvents     = unix.EPOLLERR | unix.EPOLLHUP
@@ -50,15 +50,15 @@ type poller struct {
 	epoll int
 	event int // eventfd; edge-triggered, so it is written and never read
 
-	quiet  quiet
-	sleep  sleeper
-	ready  int // events[:ready] are to be dispatched
-	events [eventsPerBatch]unix.EpollEvent
-	buf    []byte // the shared read buffer
-	many   many
-	aside  aside
+	rawWait     rawWait
+	sleep       sleeper
+	ready       int // events[:ready] are to be dispatched
+	events      [eventsPerBatch]unix.EpollEvent
+	buf         []byte // the shared read buffer
+	batch       batchIO
+	lowPriority lowPrioritySet
 
-	watching watching
+	watch watchState
 
 	throttled []int // listeners removed from the set until the next tick, after a failed accept
 }
@@ -80,12 +80,12 @@ func (p *poller) open() (err error) {
 		p.close()
 		return os.NewSyscallError("epoll_ctl", err)
 	}
-	if err = p.aside.open(p.epoll); err != nil {
+	if err = p.lowPriority.open(p.epoll); err != nil {
 		p.close()
 		return err
 	}
 	p.buf = make([]byte, readBufferSize)
-	p.many.open()
+	p.batch.open()
 	return nil
 }
 
@@ -100,8 +100,8 @@ func (p *poller) lastWrites(l *Loop) {
 }
 
 func (p *poller) close() {
-	p.many.close()
-	p.aside.close()
+	p.batch.close()
+	p.lowPriority.close()
 	p.sleep.close()
 	unix.Close(p.event)
 	unix.Close(p.epoll)
@@ -128,34 +128,34 @@ func (p *poller) wake() {
 }
 
 // wait collects events, for at most the given time.
-func (p *poller) wait(l *Loop, patience time.Duration) {
-	quiet := min(patience, p.quiet.next(l.mono))
-	if patience == 0 {
+func (p *poller) wait(l *Loop, timeout time.Duration) {
+	raw := min(timeout, p.rawWait.next(l.mono))
+	if timeout == 0 {
 		p.ready = rawEpollWait(p.epoll, p.events[:], 0)
 		return
 	}
 	l.asleep.Store(true)
 	if l.posted.Load() == 0 { // checked after setting asleep, so no wake-up is lost
-		p.ready = rawEpollWait(p.epoll, p.events[:], millis(quiet))
-		p.quiet.vain = p.ready == 0
-		if p.ready == 0 && patience > quiet && l.posted.Load() == 0 {
-			p.ready = p.sleep.wait(p.events[:], patience-quiet)
+		p.ready = rawEpollWait(p.epoll, p.events[:], millis(raw))
+		p.rawWait.timedOut = p.ready == 0
+		if p.ready == 0 && timeout > raw && l.posted.Load() == 0 {
+			p.ready = p.sleep.wait(p.events[:], timeout-raw)
 		}
 	}
 	l.asleep.Store(false)
 	p.sleep.count(p.ready)
 }
 
-func (p *poller) idle() bool { return p.ready == 0 }
+func (p *poller) noEvents() bool { return p.ready == 0 }
 
 // dispatch handles the events of a batch.
 func (p *poller) dispatch(l *Loop) {
-	p.watching.begin(l, p.events[:p.ready])
-	p.many.deliverKept()
+	p.watch.begin(l, p.events[:p.ready])
+	p.batch.deliverKept()
 	p.serve(l, p.events[:p.ready])
-	p.watching.end()
-	if p.aside.waits {
-		p.serve(l, p.aside.next(p.events[:], p.ready))
+	p.watch.end()
+	if p.lowPriority.ready {
+		p.serve(l, p.lowPriority.next(p.events[:], p.ready))
 	}
 	p.ready = 0
 }
@@ -163,18 +163,18 @@ func (p *poller) dispatch(l *Loop) {
 func (p *poller) serve(l *Loop, all []unix.EpollEvent) {
 	for from := 0; from < len(all); from += readsPerCall {
 		events := all[from:min(from+readsPerCall, len(all))]
-		p.readMany(l, events)
+		p.readBatch(l, events)
 		for i := range events {
 			ev := &events[i]
 			switch {
 			case ev.Fd == wakeEvent:
-			case ev.Fd == asideEvent:
-				p.aside.waits = true
+			case ev.Fd == lowPriorityEvent:
+				p.lowPriority.ready = true
 			case ev.Fd <= listenEvent:
-				p.acceptable(l, int(listenEvent-ev.Fd))
+				p.acceptReady(l, int(listenEvent-ev.Fd))
 			default:
 				if c := l.connOf(ev); c != nil {
-					c.ready(ev.Events, i)
+					c.handleEvent(ev.Events, i)
 				}
 			}
 		}
@@ -196,7 +196,7 @@ func (l *Loop) connOf(ev *unix.EpollEvent) *Conn {
 
 // tick re-enables throttled listeners, and checks whether the loops leave a P for other goroutines.
 func (p *poller) tick(l *Loop) {
-	p.quiet.allowed = runtime.GOMAXPROCS(0) > int(running.Load())
+	p.rawWait.allowed = runtime.GOMAXPROCS(0) > int(running.Load())
 	p.sleep.tick()
 	still := p.throttled[:0]
 	for _, index := range p.throttled {
@@ -211,12 +211,12 @@ func (p *poller) tick(l *Loop) {
 
 // sock is the descriptor of a Conn.
 type sock struct {
-	fd       int32
-	interest uint32 // events asked for; 0 = not in the set
-	aside    bool   // registered in poller.lowPriority
-	halfShut bool   // EPOLLRDHUP was seen, and is no longer requested
-	hungUp   bool   // EPOLLHUP was seen on a unix socket
-	gone     bool   // fd is closed
+	fd          int32
+	interest    uint32 // events asked for; 0 = not in the set
+	lowPriority bool   // registered in poller.lowPriority
+	halfClosed  bool   // EPOLLRDHUP was seen, and is no longer requested
+	hungUp      bool   // EPOLLHUP was seen on a unix socket
+	gone        bool   // fd is closed
 
 	host                uint8 // see hostBit
 	watched, inWatchSet bool  // see Conn.Watch
@@ -226,7 +226,7 @@ func (s *sock) inFlight() int { return 0 }
 func (s *sock) number() int   { return int(s.fd) }
 
 // unacked returns the number of written bytes that the peer has not acknowledged.
-func (s *sock) unread() int {
+func (s *sock) unacked() int {
 	n, err := unix.IoctlGetInt(int(s.fd), unix.SIOCOUTQ)
 	if err != nil {
 		return 0
@@ -257,7 +257,7 @@ func (c *Conn) register() error {
 // has a duplicate, between fork and exec.
 func (c *Conn) release() {
 	if c.sock.interest != 0 {
-		_ = unix.EpollCtl(c.set(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
+		_ = unix.EpollCtl(c.epollSet(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
 	}
 	c.syncWatch(0)
 	c.sock.gone = true
@@ -265,12 +265,12 @@ func (c *Conn) release() {
 }
 
 // updateInterest makes the epoll event mask match the connection's state.
-func (c *Conn) want() {
+func (c *Conn) updateInterest() {
 	var events uint32
 	switch {
-	case c.reads():
+	case c.canRead():
 		events = unix.EPOLLIN
-	case !c.sock.halfShut && !c.closing && !c.eof:
+	case !c.sock.halfClosed && !c.closing && !c.eof:
 		events = unix.EPOLLRDHUP
 	}
 	if c.blocked {
@@ -279,7 +279,7 @@ func (c *Conn) want() {
 	if events == 0 {
 		events = goneEvents // always reported; here so that interest is never 0
 	}
-	if c.sock.hungUp && !c.reads() {
+	if c.sock.hungUp && !c.canRead() {
 		events |= unix.EPOLLET // a level-triggered EPOLLHUP would fire forever
 	}
 	if !c.closed && events != c.sock.interest {
@@ -291,7 +291,7 @@ func (c *Conn) want() {
 
 func (c *Conn) control(op int, events uint32) error {
 	ev := unix.EpollEvent{Events: events, Fd: c.slot, Pad: int32(c.generation)}
-	if err := unix.EpollCtl(c.set(), op, int(c.sock.fd), &ev); err != nil {
+	if err := unix.EpollCtl(c.epollSet(), op, int(c.sock.fd), &ev); err != nil {
 		return os.NewSyscallError("epoll_ctl", err)
 	}
 	c.sock.interest = events
@@ -301,12 +301,12 @@ func (c *Conn) control(op int, events uint32) error {
 
 // resumed completes Resume. Pause changes the epoll mask only once input arrives, so short pauses cost no system call.
 func (c *Conn) resumed() {
-	c.want()
-	c.loop.poll.many.resumed(c)
+	c.updateInterest()
+	c.loop.poll.batch.resumed(c)
 }
 
 // handleEvent handles one epoll event. at is its index in the batched read.
-func (c *Conn) ready(events uint32, at int) {
+func (c *Conn) handleEvent(events uint32, at int) {
 	if c.blocked && events&writableEvents != 0 {
 		c.blocked = false
 		c.write()
@@ -314,29 +314,29 @@ func (c *Conn) ready(events uint32, at int) {
 		if !c.blocked && !c.closed {
 			c.drained()
 		}
-		c.want()
+		c.updateInterest()
 	}
 	switch {
 	case c.closed:
-	case c.reads():
+	case c.canRead():
 		// Read on a hangup too, because earlier input may remain.
-		if readable(events) && !c.loop.poll.many.keeps(c) {
+		if readable(events) && !c.loop.poll.batch.keeps(c) {
 			c.read(at)
 		}
-	case c.loop.poll.many.keep(c, at):
-	case events&goneEvents != 0 && !c.hangsUp(events):
+	case c.loop.poll.batch.keep(c, at):
+	case events&goneEvents != 0 && !c.isUnixHangup(events):
 		c.Close(c.failure())
 	default:
 		if events&unix.EPOLLRDHUP != 0 {
-			c.peerShut()
+			c.handleHalfClose()
 		}
-		c.want() // turns off the EPOLLIN that caused this event
+		c.updateInterest() // turns off the EPOLLIN that caused this event
 	}
 }
 
 // isUnixHangup reports whether the peer closed a unix socket cleanly. epoll reports that like a broken TCP connection,
 // but the remaining input must still be read, as after a half-close.
-func (c *Conn) hangsUp(events uint32) bool {
+func (c *Conn) isUnixHangup(events uint32) bool {
 	if !c.isUnix || events&unix.EPOLLERR != 0 {
 		return false
 	}
@@ -348,24 +348,24 @@ func readable(events uint32) bool { return events&^unix.EPOLLOUT != 0 }
 
 // read delivers the result of the batched read, and reads directly if there was none or it filled its buffer.
 func (c *Conn) read(at int) {
-	if buf, n, errno, done := c.loop.poll.many.taken(at); done {
+	if buf, n, errno, done := c.loop.poll.batch.result(at); done {
 		c.received(buf, n, errno)
-		if n < len(buf) || !c.reads() {
+		if n < len(buf) || !c.canRead() {
 			return
 		}
 	}
 	for reads := 1; ; reads++ {
-		buf := c.shorten(c.loop.poll.buf)
+		buf := c.limitRead(c.loop.poll.buf)
 		n, errno := rawRecv(c.sock.fd, buf)
 		c.received(buf, n, errno)
-		if !c.long || reads == longReads || n < len(buf) || !c.reads() {
+		if !c.long || reads == longReads || n < len(buf) || !c.canRead() {
 			return
 		}
 	}
 }
 
 // limitRead truncates buf under ReadShort.
-func (c *Conn) shorten(buf []byte) []byte {
+func (c *Conn) limitRead(buf []byte) []byte {
 	if c.short {
 		return buf[:ShortRead]
 	}
@@ -381,29 +381,29 @@ func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
 	case errno != 0:
 		c.Close(os.NewSyscallError("read", errno))
 	default:
-		c.shut()
+		c.handleEOF()
 	}
 }
 
 // handleEOF handles the end of input. Unless the handler keeps it open, the connection closes after one last write.
-func (c *Conn) shut() {
-	if c.ended() {
-		c.want()
+func (c *Conn) handleEOF() {
+	if c.notifyEOF() {
+		c.updateInterest()
 	}
 	c.Dirty()
 }
 
 // handleHalfClose handles EPOLLRDHUP while reading is paused. Without unread input, that is an immediate EOF.
-func (c *Conn) peerShut() {
+func (c *Conn) handleHalfClose() {
 	var b [1]byte
 	n, _, err := unix.Recvfrom(int(c.sock.fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
 	if n == 0 && err == nil {
-		c.shut()
+		c.handleEOF()
 		return
 	}
-	c.sock.halfShut = true
-	if h, ok := c.handler.(ShutWatcher); ok {
-		h.Shut(c)
+	c.sock.halfClosed = true
+	if h, ok := c.handler.(HalfCloseHandler); ok {
+		h.OnHalfClose(c)
 	}
 }
 

@@ -43,20 +43,20 @@ func (p *poller) open() error {
 	return nil
 }
 
-func (p *poller) close()         { p.timer.Stop() }
-func (p *poller) start() func()  { return func() {} }
-func (p *poller) idle() bool     { return true }
-func (p *poller) dispatch(*Loop) {}
-func (p *poller) tick(*Loop)     {}
-func (p *poller) calm() bool     { return false }
-func (p *poller) stirs() bool    { return false }
-func (s *sock) inFlight() int    { return s.flying }
-func (s *sock) unread() int      { return -int(s.flown.Load()) }
-func (s *sock) number() int      { return -1 }
-func (s *sock) discard()         { s.nc.Close() }
-func (s *listenSock) close()     { s.nl.Close() }
-func (c *Conn) resumed()         { c.loop.postAlways(c.arrived) }
-func (c *Conn) moveAside(bool)   {}
+func (p *poller) close()            { p.timer.Stop() }
+func (p *poller) start() func()     { return func() {} }
+func (p *poller) noEvents() bool    { return true }
+func (p *poller) dispatch(*Loop)    {}
+func (p *poller) tick(*Loop)        {}
+func (p *poller) idle() bool        { return false }
+func (p *poller) becameBusy() bool  { return false }
+func (s *sock) inFlight() int       { return s.writing }
+func (s *sock) unacked() int        { return -int(s.written.Load()) }
+func (s *sock) number() int         { return -1 }
+func (s *sock) discard()            { s.nc.Close() }
+func (s *listenSock) close()        { s.nl.Close() }
+func (c *Conn) resumed()            { c.loop.postAlways(c.arrived) }
+func (c *Conn) setLowPriority(bool) {}
 
 // watchSet is empty: this transport cannot tell what another connection has received.
 type watchSet struct{}
@@ -76,25 +76,25 @@ func (c *Conn) Overtakes(func(*Loop)) {}
 func limitMode(syscall.RawConn, os.FileMode) error { return nil }
 
 // WriteZeroCopy appends buf to the output. This transport copies it.
-func (c *Conn) Lend(loan *longcopy.Loan) {
-	c.Reserve(loan.Len())
-	c.Out = loan.AppendTo(c.Out)
+func (c *Conn) WriteZeroCopy(buf *longcopy.Loan) {
+	c.Reserve(buf.Len())
+	c.Out = buf.AppendTo(c.Out)
 	c.Dirty()
 }
 
 // Acked always returns false on this transport.
-func (c *Conn) Taken() (upTo int64, ok bool) { return 0, false }
+func (c *Conn) Acked() (upTo int64, ok bool) { return 0, false }
 
 // Silence always returns false on this transport.
-func (c *Conn) Silence() (d time.Duration, owes bool) { return 0, false }
+func (c *Conn) Silence() (d time.Duration, awaitingAck bool) { return 0, false }
 
 // lastWrites waits up to lastWriteTime for the writes in flight.
 func (p *poller) lastWrites(l *Loop) {
 	deadline := time.Now().Add(lastWriteTime)
 	l.Each(func(c *Conn) { c.sock.nc.SetWriteDeadline(deadline) })
 	l.Each(func(c *Conn) {
-		if c.sock.flying > 0 {
-			<-c.sock.landed
+		if c.sock.writing > 0 {
+			<-c.sock.writeDone
 		}
 	})
 }
@@ -114,13 +114,13 @@ func (p *poller) wake() {
 	}
 }
 
-func (p *poller) wait(l *Loop, patience time.Duration) {
-	if patience == 0 {
+func (p *poller) wait(l *Loop, timeout time.Duration) {
+	if timeout == 0 {
 		return
 	}
 	l.asleep.Store(true)
 	if l.posted.Load() == 0 { // checked after setting asleep, so no wake-up is lost
-		p.timer.Reset(patience)
+		p.timer.Reset(timeout)
 		select {
 		case <-p.woken:
 		case <-p.timer.C:
@@ -131,13 +131,13 @@ func (p *poller) wait(l *Loop, patience time.Duration) {
 
 // sock is the net.Conn of a Conn, and its I/O in flight.
 type sock struct {
-	nc     net.Conn
-	next   chan struct{} // tells the reader that its buffer is free; closed on release
-	got    []byte        // input not yet delivered to the handler
-	err    error         // the reader's final error
-	flying int           // size of the write in flight
-	flown  *atomic.Int64 // progress of that write, in bytes
-	landed chan struct{} // closed when that write ends
+	nc        net.Conn
+	next      chan struct{} // tells the reader that its buffer is free; closed on release
+	got       []byte        // input not yet delivered to the handler
+	err       error         // the reader's final error
+	writing   int           // size of the write in flight
+	written   *atomic.Int64 // progress of that write, in bytes
+	writeDone chan struct{} // closed when that write ends
 }
 
 func detach(nc net.Conn) (sock, error) {
@@ -158,7 +158,7 @@ func (s *sock) localAddr() string {
 
 // register starts the reader.
 func (c *Conn) register() error {
-	c.sock.next, c.sock.flown = make(chan struct{}, 1), new(atomic.Int64)
+	c.sock.next, c.sock.written = make(chan struct{}, 1), new(atomic.Int64)
 	nc, next := c.sock.nc, c.sock.next
 	c.loop.group.wg.Go(func() {
 		buf := make([]byte, portableBuffer)
@@ -202,7 +202,7 @@ func (c *Conn) arrived() {
 	case len(s.got) > 0 || s.err == nil || c.closed:
 	case errors.Is(s.err, io.EOF):
 		// Flush the remaining output, subject to FlushTimeout.
-		if !c.ended() {
+		if !c.notifyEOF() {
 			c.CloseAfterFlush()
 		}
 	default:
@@ -213,15 +213,15 @@ func (c *Conn) arrived() {
 // flush starts a goroutine that writes the output, unless a write is in flight.
 func (c *Conn) flush() {
 	switch {
-	case c.sock.flying > 0:
+	case c.sock.writing > 0:
 		c.blocked = true
-	case c.free() > 0:
-		buf := c.takeFree()
-		landed := make(chan struct{})
-		c.sock.flying, c.sock.landed = len(buf), landed
+	case c.writableLen() > 0:
+		buf := c.takeWritable()
+		writeDone := make(chan struct{})
+		c.sock.writing, c.sock.writeDone = len(buf), writeDone
 		c.loop.group.wg.Go(func() {
 			err := c.sock.write(buf)
-			close(landed)
+			close(writeDone)
 			c.loop.postAlways(func() { c.wrote(buf, err) })
 		})
 	case c.closing && len(c.Out) == 0:
@@ -236,7 +236,7 @@ func (s *sock) write(buf []byte) error {
 		if err != nil {
 			return err
 		}
-		s.flown.Add(int64(n))
+		s.written.Add(int64(n))
 		buf = buf[n:]
 	}
 	return nil
@@ -244,18 +244,18 @@ func (s *sock) write(buf []byte) error {
 
 // WriteOnPanic makes a best-effort write of the output and p before a panic ends the process; c is unusable afterwards.
 // It does nothing if output is held, or if a write is in flight that it could interleave with.
-func (c *Conn) LastWords(p []byte) {
-	if !c.closed && c.sock.flying == 0 && c.free() == len(c.Out) {
-		c.sock.nc.SetWriteDeadline(time.Now().Add(lastWords))
+func (c *Conn) WriteOnPanic(p []byte) {
+	if !c.closed && c.sock.writing == 0 && c.writableLen() == len(c.Out) {
+		c.sock.nc.SetWriteDeadline(time.Now().Add(panicWriteTimeout))
 		c.sock.nc.Write(append(c.Out, p...))
 	}
 }
 
-const lastWords = 100 * time.Millisecond
+const panicWriteTimeout = 100 * time.Millisecond
 
 // takeWritable removes and returns the part of Out that is not held.
-func (c *Conn) takeFree() []byte {
-	end := c.free()
+func (c *Conn) takeWritable() []byte {
+	end := c.writableLen()
 	buf, rest := c.Out[:end], c.Out[end:]
 	c.base += int64(end)
 	c.Out = nil
@@ -267,17 +267,17 @@ func (c *Conn) takeFree() []byte {
 
 // wrote is called on the loop when a write is done.
 func (c *Conn) wrote(buf []byte, err error) {
-	c.sock.flying = 0
-	c.sock.flown.Store(0)
+	c.sock.writing = 0
+	c.sock.written.Store(0)
 	// Every write is asynchronous here. Call Drained only for those that a handler may have seen as a backlog.
-	waited := c.blocked || c.tells || len(buf) > portableBuffer
-	c.usual.note(len(buf))
+	waited := c.blocked || c.notifyDrained || len(buf) > portableBuffer
+	c.sizeHint.note(len(buf))
 	c.loop.pool.put(buf)
 	switch {
 	case c.closed:
 	case err != nil:
 		c.Close(err)
-	case c.free() > 0:
+	case c.writableLen() > 0:
 		c.blocked = waited
 		c.flush()
 	case c.closing && len(c.Out) == 0:

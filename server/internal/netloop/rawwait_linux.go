@@ -6,9 +6,9 @@ import "time"
 
 const (
 	// rawWaitTimeout is how long a busy loop waits in a raw system call.
-	quietWait = 2 * time.Millisecond
+	rawWaitTimeout = 2 * time.Millisecond
 	// rawWaitAfter is how many consecutive batches, each within rawWaitTimeout of the last, make a loop busy.
-	quietAfter = 8
+	rawWaitAfter = 8
 )
 
 // rawWait decides when a loop waits in a raw system call, unseen by Go's scheduler. That pays only under load: sysmon
@@ -16,24 +16,24 @@ const (
 //
 // Load begins with batches in quick succession, and ends when a raw wait times out. A long gap alone does not end it,
 // since the batch may have been long or the thread descheduled.
-type quiet struct {
-	allowed bool          // the loops leave a P for other goroutines
-	last    time.Duration // when the last batch began
-	quick   int           // consecutive quick batches, capped at rawWaitAfter
-	vain    bool          // the last raw wait returned no event
+type rawWait struct {
+	allowed  bool          // the loops leave a P for other goroutines
+	last     time.Duration // when the last batch began
+	quick    int           // consecutive quick batches, capped at rawWaitAfter
+	timedOut bool          // the last raw wait returned no event
 }
 
 // next returns the raw wait timeout after the batch that began at now; 0 means none.
-func (q *quiet) next(now time.Duration) time.Duration {
-	switch late := now-q.last >= quietWait; {
-	case late && (q.vain || q.quick < quietAfter):
-		q.quick = 0
-	case !late && q.quick < quietAfter:
-		q.quick++
+func (w *rawWait) next(now time.Duration) time.Duration {
+	switch late := now-w.last >= rawWaitTimeout; {
+	case late && (w.timedOut || w.quick < rawWaitAfter):
+		w.quick = 0
+	case !late && w.quick < rawWaitAfter:
+		w.quick++
 	}
-	q.last, q.vain = now, false
-	if !q.allowed || q.quick < quietAfter {
+	w.last, w.timedOut = now, false
+	if !w.allowed || w.quick < rawWaitAfter {
 		return 0
 	}
-	return quietWait
+	return rawWaitTimeout
 }

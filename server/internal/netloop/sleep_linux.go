@@ -20,7 +20,7 @@ type sleeper struct {
 	set   *os.File        // a duplicate of epoll, registered with the netpoller; nil unless idle
 	raw   syscall.RawConn // of set
 
-	look   func(epoll uintptr) bool // collects events and reports whether there are any; stored to avoid allocating
+	poll   func(epoll uintptr) bool // collects events and reports whether there are any; stored to avoid allocating
 	events []unix.EpollEvent        // output buffer of poll
 	ready  int                      // number of events that poll found
 
@@ -29,7 +29,7 @@ type sleeper struct {
 
 // maxIdleBatches is how many batches with events an idle loop may have per tick. Peers cause a few even without
 // clients.
-const calmBatches = 10
+const maxIdleBatches = 10
 
 // open initializes s for an epoll set, which the caller still owns.
 func (s *sleeper) open(epoll int) error {
@@ -37,7 +37,7 @@ func (s *sleeper) open(epoll int) error {
 		return os.NewSyscallError("fcntl", err)
 	}
 	s.epoll = epoll
-	s.look = func(epoll uintptr) bool {
+	s.poll = func(epoll uintptr) bool {
 		s.ready = rawEpollWait(int(epoll), s.events, 0)
 		return s.ready > 0
 	}
@@ -55,10 +55,10 @@ func (s *sleeper) close() {
 // tick chooses how the loop waits until the next tick. A busy loop's set must leave the netpoller, which would
 // otherwise wake an extra thread for each event.
 func (s *sleeper) tick() {
-	calm := s.batches <= calmBatches
+	idle := s.batches <= maxIdleBatches
 	s.batches = 0
 	switch {
-	case !calm:
+	case !idle:
 		s.close()
 	case s.set == nil:
 		s.watch()
@@ -84,22 +84,22 @@ func (s *sleeper) count(events int) {
 }
 
 // idle reports whether the loop had almost no work between the last two ticks.
-func (p *poller) calm() bool { return p.sleep.set != nil }
+func (p *poller) idle() bool { return p.sleep.set != nil }
 
-func (p *poller) stirs() bool { return p.sleep.set != nil && p.sleep.batches > calmBatches }
+func (p *poller) becameBusy() bool { return p.sleep.set != nil && p.sleep.batches > maxIdleBatches }
 
 func millis(d time.Duration) int { return int((d + time.Millisecond - 1) / time.Millisecond) }
 
 // wait collects events, for at most the given time.
-func (s *sleeper) wait(events []unix.EpollEvent, patience time.Duration) (ready int) {
+func (s *sleeper) wait(events []unix.EpollEvent, timeout time.Duration) (ready int) {
 	if s.set == nil {
-		ready, _ = unix.EpollWait(s.epoll, events, millis(patience))
+		ready, _ = unix.EpollWait(s.epoll, events, millis(timeout))
 		return max(0, ready) // the only possible error is EINTR
 	}
-	if s.set.SetReadDeadline(time.Now().Add(patience)) != nil {
+	if s.set.SetReadDeadline(time.Now().Add(timeout)) != nil {
 		return 0
 	}
 	s.events, s.ready = events, 0
-	_ = s.raw.Read(s.look) // an error means that the deadline passed
+	_ = s.raw.Read(s.poll) // an error means that the deadline passed
 	return s.ready
 }

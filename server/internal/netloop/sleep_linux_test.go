@@ -68,7 +68,7 @@ func TestBusyLoopsAreNotWatched(t *testing.T) {
 		if n := watchedSets(t) - before; n != 1 {
 			t.Errorf("%d sets of an idle loop are watched", n)
 		}
-		for range calmBatches + 1 {
+		for range maxIdleBatches + 1 {
 			s.count(1)
 		}
 		s.tick()

@@ -10,11 +10,11 @@ import (
 
 // Acked returns the output offset (as in Produced) that the peer's TCP stack has acknowledged. It returns false if that
 // is unknown or the connection was reset, as happens on the first write after the peer closed its socket.
-func (c *Conn) Taken() (upTo int64, ok bool) {
+func (c *Conn) Acked() (upTo int64, ok bool) {
 	if c.closed {
 		return 0, false
 	}
-	left := c.sock.unread()
+	left := c.sock.unacked()
 	if !c.isUnix { // checked second, because a reset also empties the send queue
 		info, err := unix.GetsockoptTCPInfo(int(c.sock.fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err != nil || info.State == unix.BPF_TCP_CLOSE {
@@ -26,7 +26,7 @@ func (c *Conn) Taken() (upTo int64, ok bool) {
 
 // Silence returns the time since the peer's last TCP acknowledgement, and whether one is outstanding. A peer that
 // answers zero-window probes has none outstanding.
-func (c *Conn) Silence() (d time.Duration, owes bool) {
+func (c *Conn) Silence() (d time.Duration, awaitingAck bool) {
 	if c.closed || c.isUnix {
 		return 0, false
 	}

@@ -23,9 +23,9 @@ type uring struct {
 	operations []byte // mmapped backing store of entries
 	entries    []uringEntry
 	results    []uringResult
-	tail       *atomic.Uint32 // submission queue tail, written by the loop
-	ended      *atomic.Uint32 // completion queue tail, written by the kernel
-	seen       *atomic.Uint32 // completion queue head, written by the loop
+	sqTail     *atomic.Uint32 // submission queue tail, written by the loop
+	cqTail     *atomic.Uint32 // completion queue tail, written by the kernel
+	cqHead     *atomic.Uint32 // completion queue head, written by the loop
 	added      int            // operations queued for the next run
 }
 
@@ -64,7 +64,7 @@ const (
 
 	uringSubmitAll   = 1 << 7  // IORING_SETUP_SUBMIT_ALL: keep submitting after an error
 	uringCoopTaskrun = 1 << 8  // IORING_SETUP_COOP_TASKRUN: completions do not interrupt
-	uringOneMap      = 1 << 0  // IORING_FEAT_SINGLE_MMAP
+	uringSingleMmap  = 1 << 0  // IORING_FEAT_SINGLE_MMAP
 	uringGetEvents   = 1 << 0  // IORING_ENTER_GETEVENTS
 	uringEntriesAt   = 1 << 28 // IORING_OFF_SQES
 
@@ -85,7 +85,7 @@ func openUring(operations int) (u *uring, err error) {
 			u.close()
 		}
 	}()
-	if p.features&uringOneMap == 0 {
+	if p.features&uringSingleMmap == 0 {
 		return nil, errors.ErrUnsupported
 	}
 	size := max(p.operationsAt.order+4*p.operations, p.resultsAt.results+uint32(unsafe.Sizeof(uringResult{}))*p.results)
@@ -98,8 +98,8 @@ func openUring(operations int) (u *uring, err error) {
 	at := func(offset uint32) unsafe.Pointer { return unsafe.Pointer(&u.rings[offset]) }
 	u.entries = unsafe.Slice((*uringEntry)(unsafe.Pointer(&u.operations[0])), p.operations)
 	u.results = unsafe.Slice((*uringResult)(at(p.resultsAt.results)), p.results)
-	u.tail = (*atomic.Uint32)(at(p.operationsAt.tail))
-	u.ended, u.seen = (*atomic.Uint32)(at(p.resultsAt.tail)), (*atomic.Uint32)(at(p.resultsAt.head))
+	u.sqTail = (*atomic.Uint32)(at(p.operationsAt.tail))
+	u.cqTail, u.cqHead = (*atomic.Uint32)(at(p.resultsAt.tail)), (*atomic.Uint32)(at(p.resultsAt.head))
 	for i, order := 0, unsafe.Slice((*uint32)(at(p.operationsAt.order)), p.operations); i < len(order); i++ {
 		order[i] = uint32(i) // identity mapping
 	}
@@ -121,10 +121,10 @@ func (u *uring) close() {
 }
 
 // add queues a send from p or a receive into p, whose result goes to index. The caller must not exceed the capacity.
-func (u *uring) add(opcode uint8, fd int32, p []byte, flags uint32, place int) {
-	u.entries[(u.tail.Load()+uint32(u.added))&uint32(len(u.entries)-1)] = uringEntry{
+func (u *uring) add(opcode uint8, fd int32, p []byte, flags uint32, index int) {
+	u.entries[(u.sqTail.Load()+uint32(u.added))&uint32(len(u.entries)-1)] = uringEntry{
 		opcode: opcode, fd: fd, address: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), length: uint32(len(p)),
-		messageFlags: flags | unix.MSG_DONTWAIT, user: uint64(place),
+		messageFlags: flags | unix.MSG_DONTWAIT, user: uint64(index),
 	}
 	u.added++
 }
@@ -132,7 +132,7 @@ func (u *uring) add(opcode uint8, fd int32, p []byte, flags uint32, place int) {
 // run executes the queued operations, and stores each result: a byte count or a negated errno. If it returns false, the
 // ring is unusable, and the results of operations that did not run are unchanged.
 func (u *uring) run(results []int32) (ok bool) {
-	u.tail.Store(u.tail.Load() + uint32(u.added))
+	u.sqTail.Store(u.sqTail.Load() + uint32(u.added))
 	submit, left := u.added, u.added
 	for u.added = 0; left > 0; {
 		taken, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(u.fd), uintptr(submit), uintptr(left), uringGetEvents, 0, 0)
@@ -141,19 +141,19 @@ func (u *uring) run(results []int32) (ok bool) {
 		} else if errno != unix.EINTR {
 			return false
 		}
-		seen := u.seen.Load()
-		for ended := u.ended.Load(); seen != ended; seen++ {
+		seen := u.cqHead.Load()
+		for ended := u.cqTail.Load(); seen != ended; seen++ {
 			r := &u.results[seen&uint32(len(u.results)-1)]
 			results[r.user] = r.result
 			left--
 		}
-		u.seen.Store(seen)
+		u.cqHead.Store(seen)
 	}
 	return true
 }
 
 // splitResult converts an io_uring result to the form that rawRecv and rawSend return.
-func count(result int32) (n int, errno syscall.Errno) {
+func splitResult(result int32) (n int, errno syscall.Errno) {
 	if result < 0 {
 		return 0, syscall.Errno(-result)
 	}

@@ -45,12 +45,12 @@ func (w *watchSet) open() (err error) {
 func (w *watchSet) close() { unix.Close(w.epoll) }
 
 // watchState is a loop's state for watched connections.
-type watching struct {
+type watchState struct {
 	conns   int           // of this loop that are in the set
 	reading atomic.Uint64 // hosts whose watched connections this batch reads
 
-	behind []uint64 // per loop: mask of hosts with undelivered input; empty until poll
-	events [16]unix.EpollEvent
+	undelivered []uint64 // per loop: mask of hosts with undelivered input; empty until poll
+	events      [16]unix.EpollEvent
 }
 
 // Watch sets whether [Conn.Overtakes] considers this connection's input.
@@ -77,13 +77,13 @@ func (c *Conn) syncWatch(events uint32) {
 		return
 	}
 	c.sock.inWatchSet = in
-	c.loop.poll.watching.conns += more
+	c.loop.poll.watch.conns += more
 	set.count[c.sock.host].Add(int32(more))
 }
 
 // begin announces which watched connections a batch is about to read.
-func (w *watching) begin(l *Loop, events []unix.EpollEvent) {
-	if w.behind = w.behind[:0]; w.conns == 0 {
+func (w *watchState) begin(l *Loop, events []unix.EpollEvent) {
+	if w.undelivered = w.undelivered[:0]; w.conns == 0 {
 		return
 	}
 	var hosts uint64
@@ -96,25 +96,25 @@ func (w *watching) begin(l *Loop, events []unix.EpollEvent) {
 }
 
 // end clears the announcement after the batch's input is delivered.
-func (w *watching) end() {
+func (w *watchState) end() {
 	if w.reading.Load() != 0 {
 		w.reading.Store(0)
 	}
 }
 
 // poll fills undelivered. It asks the kernel first, because input that has left the kernel is announced by then.
-func (w *watching) look(g *Group) {
-	w.behind = append(w.behind, make([]uint64, len(g.loops))...)
+func (w *watchState) poll(g *Group) {
+	w.undelivered = append(w.undelivered, make([]uint64, len(g.loops))...)
 	ready := 0
 	if len(g.loops) > 1 {
 		ready = rawEpollWait(g.watched.epoll, w.events[:], 0)
 	}
 	for _, ev := range w.events[:ready] {
-		w.behind[ev.Fd] |= 1 << ev.Pad
+		w.undelivered[ev.Fd] |= 1 << ev.Pad
 	}
 	for i, l := range g.loops {
-		if w.behind[i] |= l.poll.watching.reading.Load(); ready == len(w.events) {
-			w.behind[i] = ^uint64(0) // there may be more events
+		if w.undelivered[i] |= l.poll.watch.reading.Load(); ready == len(w.events) {
+			w.undelivered[i] = ^uint64(0) // there may be more events
 		}
 	}
 }
@@ -127,11 +127,11 @@ func (c *Conn) MayOvertake() bool {
 // Overtakes calls fn with each loop that may not have delivered earlier input of a watched connection from the same
 // host. It is for Handler.Data. [Loop.PostAfterRead] waits for that input.
 func (c *Conn) Overtakes(fn func(*Loop)) {
-	w, g := &c.loop.poll.watching, c.loop.group
-	if len(w.behind) == 0 {
-		w.look(g)
+	w, g := &c.loop.poll.watch, c.loop.group
+	if len(w.undelivered) == 0 {
+		w.poll(g)
 	}
-	for i, hosts := range w.behind {
+	for i, hosts := range w.undelivered {
 		if hosts>>c.sock.host&1 != 0 {
 			fn(g.loops[i])
 		}

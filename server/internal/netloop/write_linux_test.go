@@ -12,8 +12,8 @@ import (
 )
 
 // TestWriteZeroCopy checks that zero-copy output stays in order, obeys the write quota, and is released once.
-func TestLoansLeaveInTurns(t *testing.T) {
-	long := strings.Repeat("0123456789", 2*writeTurn)
+func TestWriteZeroCopy(t *testing.T) {
+	long := strings.Repeat("0123456789", 2*maxWritePerBatch)
 	var (
 		conn          *Conn
 		written, most atomic.Int64
@@ -24,7 +24,7 @@ func TestLoansLeaveInTurns(t *testing.T) {
 		NewConn: always(&funcs{data: func(c *Conn, p []byte) {
 			conn = c
 			echo(c, p)
-			c.Lend(&longcopy.Loan{Parts: [][]byte{[]byte(long[:7]), nil, []byte(long[7:])}, End: func() { ended.Add(1) }})
+			c.WriteZeroCopy(&longcopy.Loan{Parts: [][]byte{[]byte(long[:7]), nil, []byte(long[7:])}, End: func() { ended.Add(1) }})
 			echo(c, p)
 		}}),
 		BatchStart: func(*Loop) {
@@ -36,7 +36,7 @@ func TestLoansLeaveInTurns(t *testing.T) {
 	nc := dial(t, addr)
 	send(t, nc, "|")
 	expect(t, nc, "|"+long+"|")
-	if most.Load() > 2*writeTurn || ended.Load() != 1 {
+	if most.Load() > 2*maxWritePerBatch || ended.Load() != 1 {
 		t.Errorf("%d bytes were written in one batch, and the buffer was released %d times", most.Load(), ended.Load())
 	}
 }

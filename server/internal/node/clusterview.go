@@ -76,7 +76,7 @@ func (n *node) AwaitRequests(most time.Duration) {
 	look := func(l *loop) bool {
 		still := underWay[l]
 		if *still == nil {
-			*still = l.sessions.UnderWay()
+			*still = l.sessions.InFlight()
 		}
 		return (*still)()
 	}

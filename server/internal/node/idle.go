@@ -10,7 +10,7 @@ func (l *loop) rests() bool {
 
 // resumeTicks schedules a tick if the loop has stopped ticking but is no longer idle.
 func (l *loop) stir() {
-	if l.ev.Rests() && !l.rests() {
+	if l.ev.HasSlowTicks() && !l.rests() {
 		l.ev.TickBy(l.ev.Mono() + netloop.TickInterval)
 	}
 }

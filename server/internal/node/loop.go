@@ -53,8 +53,8 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.route.AddLoop(&l.router, router.Deps{
 		Loop: ev, Counters: &l.usage, Request: &l.req, View: &l.view, Proxy: &l.links, Executor: &l.own, Driver: &l.txns,
 	})
-	s.sessions.AddLoop(&l.sessions, session.Rooms{
-		Events: ev, Usage: &l.usage, Request: &l.req, Serving: &l.view, Links: &l.links, Owner: &l.own, Router: &l.router, News: &l.news, Channels: &l.channels,
+	s.sessions.AddLoop(&l.sessions, session.Deps{
+		Loop: ev, Counters: &l.usage, Request: &l.req, View: &l.view, Proxy: &l.links, Executor: &l.own, Router: &l.router, Broker: &l.news, Channels: &l.channels,
 		Tracking: &l.tracking,
 	})
 	l.ApplyMap(s.opt.Cluster.Map())
@@ -101,10 +101,10 @@ func (l *loop) batchEnd() {
 	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
 		l.ev.Post(nothing) // continue in the next batch, so that other connections are not starved
 	}
-	l.sessions.HearStrangers()
+	l.sessions.ResumeUnauthenticated()
 	l.own.CloseBarrier()
 	l.copies.Send()
-	l.sessions.SetAlarm()
+	l.sessions.ScheduleWakeup()
 	l.stir()
 	l.showUsage()
 }
@@ -131,14 +131,14 @@ func (l *loop) UnackedSlots() *ring.SlotSet { return l.own.UnackedSlots() }
 func (l *loop) tick() {
 	now := l.ev.Mono()
 	if l.rests() {
-		l.ev.Rest()
+		l.ev.SlowTicks()
 	}
 	l.usage.Tick(now, l.view.Map, l.view.Self)
 	l.router.ExpireHeld(now)
 	l.sessions.ExpireParked(now)
 	l.links.Check(now, l.router.SendBack)
 	l.sessions.CheckSessions()
-	l.sessions.CheckFlooded()
+	l.sessions.CheckThrottled()
 	l.links.UpdateStats()
 	l.srv.tracking.Tidy(now, l.view.Map)
 	l.copies.Tick()

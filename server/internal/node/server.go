@@ -174,7 +174,7 @@ func New(opt Options) (*Server, error) {
 	}
 	s.slow = slowlog.New(s.place)
 	s.slow.Apply(slowlog.ReadSettings(opt.Config.Get))
-	s.usage.Commands.Slow, s.sessions.Slow, s.sessions.Place = s.slow, s.slow, s.place
+	s.usage.Commands.Slow, s.sessions.SlowLog, s.sessions.NodeIndex = s.slow, s.slow, s.place
 	for _, name := range []string{"GET", "WAIT"} { // nodes send these to each other internally
 		if opt.Table.Lookup([][]byte{[]byte(name)}) == nil {
 			return nil, fmt.Errorf("node: the command table has no %s", name)
@@ -188,9 +188,9 @@ func New(opt Options) (*Server, error) {
 	})
 	s.settings.Store(&opt.Settings)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Copies, s.sessions.Settings = s.ctx, s.log, opt.Table, s.copies, &s.settings
+	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.copies, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFiles(), opt.Cluster.LeaseUntil
-	s.sessions.HasShard = func() bool { return opt.Cluster.View().Nodes[opt.Self.ID].ShardPort != 0 }
+	s.sessions.HasShardPort = func() bool { return opt.Cluster.View().Nodes[opt.Self.ID].ShardPort != 0 }
 	s.sessions.WakeAll = s.serving.WakeAll
 	s.sessions.LogMaxClients()
 	s.links.Context, s.links.Go, s.links.Dial, s.links.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
@@ -277,7 +277,7 @@ func (s *Server) Apply(set Settings) {
 	s.slow.Apply(slowlog.ReadSettings(s.opt.Config.Get))
 	s.group.SetKeepAlive(set.KeepAlive)
 	for _, l := range s.loops {
-		l.ev.Post(l.sessions.LimitSessions)
+		l.ev.Post(l.sessions.ApplyLimits)
 	}
 	select {
 	case s.newLimit <- struct{}{}:

@@ -18,7 +18,7 @@ import (
 // addresses. StackExchange.Redis also counts at its seed address, so it must be configured with shard ports.
 
 // ListenShard is ListenTCP for the shard port.
-func (s *Server) ListenShard(addr string) (net.Addr, error) { return s.group.ListenSide(addr) }
+func (s *Server) ListenShard(addr string) (net.Addr, error) { return s.group.ListenSecondary(addr) }
 
 func (s *Server) ownSlots() *ring.SlotSet {
 	m, own := s.opt.Cluster.Map(), new(ring.SlotSet)

@@ -16,7 +16,7 @@ const topicAim = "redirect"
 
 func (s *Server) newTracking() *tracking.Tracker {
 	rpc.HandleTopic(s.opt.Survey, topicAim, func(_ context.Context, from ring.NodeID, id uint64) (bool, error) {
-		return slices.Contains(slices.Collect(perLoop(s, func(l *loop) bool { return l.sessions.Aim(id, from) })), true), nil
+		return slices.Contains(slices.Collect(perLoop(s, func(l *loop) bool { return l.sessions.SetRedirectTarget(id, from) })), true), nil
 	})
 	return tracking.New(s.opt.Self.ID, s.news, func() int { return s.settings.Load().TrackedKeys })
 }

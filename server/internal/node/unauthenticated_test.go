@@ -20,7 +20,7 @@ func guarded() node.Settings {
 }
 
 func strangersOf(n *nodetest.Node) (count int) {
-	return n.Sessions.Strangers()
+	return n.Sessions.Unauthenticated()
 }
 
 // TestUnauthenticatedClientsAreEvicted checks that at maxclients a new client displaces only an unauthenticated one.
@@ -58,7 +58,7 @@ func TestStrangersGoInTime(t *testing.T) {
 	known.Want("AUTH secret", "+OK|")
 	busy.Want("PING", "-NOAUTH Authentication required.|")
 	nodetest.WaitFor(t, "the others to be listed", func() bool { return strangersOf(nd) == 2 })
-	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(2 * session.LoginWithin) })
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(2 * session.AuthTimeout) })
 	silent.WantClosed()
 	busy.WantClosed()
 	known.Want("PING", "+PONG|")
@@ -108,7 +108,7 @@ func TestStrangersShareMemory(t *testing.T) {
 		return c
 	}
 	l := nd.Loops[0]
-	held := func() (n int) { nodetest.OnLoop(t, l, func() { n = l.Sessions.HeldByStrangers() }); return n }
+	held := func() (n int) { nodetest.OnLoop(t, l, func() { n = l.Sessions.UnauthenticatedBytes() }); return n }
 	first := half(4000)
 	nodetest.WaitFor(t, "the request to have arrived", func() bool { return held() > 4000 })
 	nd.ChangeSettings(func(s *node.Settings) { s.MaxUnauthenticated = 1 })

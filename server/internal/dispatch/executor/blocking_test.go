@@ -10,7 +10,7 @@ import (
 )
 
 // TestUnrelatedMapChangeSkipsWaiters checks that waiters are scanned only if one of their slots may have moved.
-func TestMapOfOtherSlotsVisitsNoWaiter(t *testing.T) {
+func TestUnrelatedMapChangeSkipsWaiters(t *testing.T) {
 	const kept, ended, unused = 1, 2, 3
 	m := ring.NewMap()
 	for slot := range m.Slots {

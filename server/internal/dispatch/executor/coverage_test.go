@@ -25,7 +25,7 @@ func (c *testCluster) LeaseUntil() time.Duration         { return c.lease }
 func (c *testCluster) Answer(uint64, []uint16, []uint16) {}
 
 // TestSlotsMoveDuringWorkerPart checks that a slot counts as done only if this node served it throughout the visit.
-func TestSlotsThatMoveUnderASlowPart(t *testing.T) {
+func TestSlotsMoveDuringWorkerPart(t *testing.T) {
 	const forever = time.Duration(1 << 62)
 	m := ring.NewMap()
 	m.Nodes = []ring.Node{{ID: "a"}, {ID: "b"}}
@@ -83,7 +83,7 @@ func TestSlotsThatMoveUnderASlowPart(t *testing.T) {
 }
 
 // TestCutSkippedRejectsMalformed checks that a trailer needs a reply before it, and at least one slot.
-func TestNoAnswerOfAPart(t *testing.T) {
+func TestCutSkippedRejectsMalformed(t *testing.T) {
 	some := new(ring.SlotSet)
 	some.Add(7)
 	whole := AppendSkipped(nil, some, ring.NewMap())
@@ -98,7 +98,7 @@ func TestNoAnswerOfAPart(t *testing.T) {
 }
 
 // FuzzOffsetOf checks that offsetOf returns only offsets that are in its input.
-func FuzzEndOf(f *testing.F) {
+func FuzzOffsetOf(f *testing.F) {
 	id := strings.Repeat("a", idBytes)
 	f.Add([]byte(id+"12345678"), id)
 	f.Add([]byte(id), id)

@@ -19,16 +19,16 @@ import (
 )
 
 // inlineLoop is a fake event loop that runs posted functions immediately.
-type noEvents struct{}
+type inlineLoop struct{}
 
-func (noEvents) Post(fn func()) bool                                 { fn(); return true }
-func (noEvents) PostWait(_ context.Context, fn func()) bool          { fn(); return true }
-func (noEvents) Mono() time.Duration                                 { return 0 }
-func (noEvents) TickBy(time.Duration)                                {}
-func (noEvents) Adopt(net.Conn, func(*netloop.Conn) netloop.Handler) {}
+func (inlineLoop) Post(fn func()) bool                                 { fn(); return true }
+func (inlineLoop) PostWait(_ context.Context, fn func()) bool          { fn(); return true }
+func (inlineLoop) Mono() time.Duration                                 { return 0 }
+func (inlineLoop) TickBy(time.Duration)                                {}
+func (inlineLoop) Adopt(net.Conn, func(*netloop.Conn) netloop.Handler) {}
 
 // TestIncrementalApplyMap checks that a View updated map by map equals one built from the last map alone.
-func TestFollowsChangesOnly(t *testing.T) {
+func TestIncrementalApplyMap(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	m := ring.NewMap()
@@ -49,7 +49,7 @@ func TestFollowsChangesOnly(t *testing.T) {
 	n := &Manager{Self: ids[0], Keyspace: ks, Settings: &set, Replicator: c}
 	newLoop := func() *View {
 		l, of := new(View), new(replicator.Loop)
-		c.AddLoop(of, noEvents{}, nil, nil)
+		c.AddLoop(of, inlineLoop{}, nil, nil)
 		n.AddLoop(l, nil, new(stats.Counters), of, nil)
 		return l
 	}

@@ -50,7 +50,7 @@ func (l *Link) sendPieces() {
 		l.sendPiece()
 	}
 	if !l.lanes.Empty() {
-		l.c.TellDrained()
+		l.c.NotifyDrained()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // TestIDAllocator compares the allocator with a sorted list of unreleased numbers.
-func TestNumbering(t *testing.T) {
+func TestIDAllocator(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	n := idAllocator{origin: 7}

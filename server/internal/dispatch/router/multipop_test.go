@@ -6,7 +6,7 @@ import (
 )
 
 // TestMultiPopManyKeys checks that wake-ups take linear time in total. Rescanning the keys for each would take minutes.
-func TestChoiceAmongManyKeys(t *testing.T) {
+func TestMultiPopManyKeys(t *testing.T) {
 	const keys = 1 << 20
 	c := &multiPop{wait: new(multiWait), keys: make([]popKey, keys)}
 	began := time.Now()

@@ -8,7 +8,7 @@ import (
 )
 
 // TestMultiReadManyStreams checks that the other requests are cancelled only once. Once per reply would take hours.
-func TestReadingOfManyStreams(t *testing.T) {
+func TestMultiReadManyStreams(t *testing.T) {
 	const streams = 1 << 20
 	x := newMultiRead(&multiWait{router: &Router{req: new(request.Loop)}}, make([]int, streams))
 	x.complete(0, []byte("*1\r\n+entry\r\n"))

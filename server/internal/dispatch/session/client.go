@@ -9,7 +9,7 @@ import (
 // Wrote records that the request with that tag may write to slot.
 func (s *Session) Wrote(tag uint32, slot uint16) {
 	s.wrote.add(slot)
-	if !s.closed && !s.l.view.Local(slot) { // an offloaded write still runs after its client has gone
+	if !s.closed && !s.mgr.view.Local(slot) { // an offloaded write still runs after its client has gone
 		s.out.writesAlso(tag, slot)
 	}
 }
@@ -21,10 +21,10 @@ func (s *Session) WroteAny() { s.wrote.fill() }
 func (s *Session) ShardScoped() bool { return s.flags&flagShard != 0 }
 
 // WorkerConn returns a view of the session that is safe to use on a worker.
-func (s *Session) WorkerConn() command.Conn { return newFarConn(s) }
+func (s *Session) WorkerConn() command.Conn { return newWorkerConn(s) }
 
 // Serialize makes the next command wait until all earlier ones are answered.
-func (s *Session) Serialize() { s.barrier = true }
+func (s *Session) Serialize() { s.serial = true }
 
 // IsLast reports whether tag is the client's latest request, or the client has disconnected.
 func (s *Session) IsLast(tag uint32) bool { return s.closed || tag+1 == s.out.tail }
@@ -34,18 +34,18 @@ func (s *Session) Disconnect(err error) { s.c.Close(err) }
 
 // Unblock cancels the session's blocked command. It returns false if there is none.
 func (s *Session) Unblock(why request.CancelReason) bool {
-	return s.waits() && s.l.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, why)
+	return s.hasBlockedCommand() && s.mgr.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, why)
 }
 
 // Current returns the request ID of the running command.
 func (s *Session) Current() request.ID { return request.ID{Sink: s, Tag: s.out.tail} }
 
 // On returns the session's event loop.
-func (s *Session) On() *netloop.Loop { return s.l.ev }
+func (s *Session) On() *netloop.Loop { return s.mgr.loop }
 
 // LastWords writes a reply just before a panic ends the process, unless an earlier reply is pending.
 func (s *Session) LastWords(tag uint32, reply []byte) {
 	if tag == s.out.head {
-		s.c.LastWords(reply)
+		s.c.WriteOnPanic(reply)
 	}
 }

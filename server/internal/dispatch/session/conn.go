@@ -23,21 +23,21 @@ func (s *Session) Authenticated() bool { return s.authed }
 func (s *Session) SetAsking() {}
 
 // CloseAfterReply ends the session after the reply to the running command.
-func (s *Session) CloseAfterReply() { s.ending = true }
+func (s *Session) CloseAfterReply() { s.closing = true }
 
 func (s *Session) info() *sessionInfo {
-	if s.more == nil {
-		s.more = &sessionInfo{}
+	if s.details == nil {
+		s.details = &sessionInfo{}
 	}
-	return s.more
+	return s.details
 }
 
 // Name returns the name set by CLIENT SETNAME, or "".
 func (s *Session) Name() string {
-	if s.more == nil {
+	if s.details == nil {
 		return ""
 	}
-	return s.more.name
+	return s.details.name
 }
 
 // SetName names the connection.
@@ -51,15 +51,15 @@ func (s *Session) SetLib(name, ver string) {
 // SetProto selects RESP2 or RESP3.
 func (s *Session) SetProto(proto int) {
 	s.caller.Proto = uint8(proto)
-	s.l.own.Ctx.Out.Proto = proto // the reply to HELLO itself is already in the new protocol
+	s.mgr.exec.Ctx.Out.Proto = proto // the reply to HELLO itself is already in the new protocol
 }
 
 // User returns the name of the authenticated user.
 func (s *Session) User() string {
-	if s.more == nil || s.more.user == "" {
+	if s.details == nil || s.details.user == "" {
 		return "default"
 	}
-	return s.more.user
+	return s.details.user
 }
 
 // SetAuthenticated marks the session as authenticated as user.
@@ -103,24 +103,24 @@ func (s *Session) Reset() {
 		s.mode = command.ReplyOn
 	}
 	s.SetProto(2)
-	if s.more != nil {
-		s.more.name, s.more.user = "", ""
+	if s.details != nil {
+		s.details.name, s.details.user = "", ""
 	}
-	s.authed = s.l.node.Settings.Load().RequirePass == ""
+	s.authed = s.mgr.shared.Settings.Load().RequirePass == ""
 	s.setLimits()
 }
 
 // Info returns the session's entry in CLIENT LIST.
 func (s *Session) Info() command.ClientInfo {
-	now := s.l.ev.Now()
+	now := s.mgr.loop.Now()
 	ci := command.ClientInfo{
 		ID: s.id, Addr: s.c.RemoteAddr(), LAddr: s.c.LocalAddr(), FD: s.c.FD(), Name: s.Name(),
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
-		QBuf: s.held(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.caller.Proto),
+		QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory(), Events: "r", User: s.User(), Proto: int(s.caller.Proto),
 		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), Flags: s.flagLetters(),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {
-		sub := s.subs.listens.subscriber
+		sub := s.subs.state.subscriber
 		ci.Type, ci.Sub, ci.PSub, ci.SSub = "pubsub", sub.Count(broker.Channel), sub.Count(broker.Pattern), sub.Count(broker.Shard)
 	}
 	if s.c.Backlog() > 0 {
@@ -130,20 +130,20 @@ func (s *Session) Info() command.ClientInfo {
 		ci.Watched = len(s.txn.multi.names)
 	}
 	if s.txn.inMulti() {
-		ci.InMulti, ci.Queued, ci.MultiMem = true, s.txn.multi.queue.Len()+len(s.txn.multi.apart), s.txn.multi.bytes()
+		ci.InMulti, ci.Queued, ci.MultiMem = true, s.txn.multi.queue.Len()+len(s.txn.multi.local), s.txn.multi.bytes()
 	}
 	if s.row != nil {
 		ci.Cmd = s.row.FullName()
 	}
-	if s.more != nil {
-		ci.LibName, ci.LibVer = s.more.libName, s.more.libVer
+	if s.details != nil {
+		ci.LibName, ci.LibVer = s.details.libName, s.details.libVer
 	}
 	return ci
 }
 
 func (s *Session) flagLetters() string {
 	f := ""
-	if s.monitor.monitors() {
+	if s.monitor.active() {
 		f += "O"
 	}
 	if s.subs.subscribed() {
@@ -152,7 +152,7 @@ func (s *Session) flagLetters() string {
 	if s.txn.inMulti() {
 		f += "x"
 	}
-	if s.parked.why != notParked || s.waits() {
+	if s.parked.why != notParked || s.hasBlockedCommand() {
 		f += "b"
 	}
 	if t := s.Tracker(); t != nil {
@@ -181,7 +181,7 @@ const ErrDebug = `ERR DEBUG command not allowed. If the enable-debug-command opt
 
 // mayDebug reports whether enable-debug-command admits this client.
 func (s *Session) mayDebug() bool {
-	switch s.l.view.Settings.Debug {
+	switch s.mgr.view.Settings.Debug {
 	case "yes":
 		return true
 	case "no":
@@ -201,40 +201,42 @@ const sessionBytes = 768
 
 // memory returns the approximate size of the session, in bytes.
 func (s *Session) memory() int {
-	n := sessionBytes + s.held() + s.c.Backlog() + s.out.bytes + cap(s.out.ring)*40 + s.txn.multi.bytes() + s.pushes.bytes
-	if s.subs.listens != nil {
-		n += s.subs.listens.subscriber.Bytes()
+	n := sessionBytes + s.inputBytes() + s.c.Backlog() + s.out.bytes + cap(s.out.ring)*40 + s.txn.multi.bytes() + s.pushes.bytes
+	if s.subs.state != nil {
+		n += s.subs.state.subscriber.Bytes()
 	}
 	return n
 }
 
 // workerConn is the command.Conn of a command on a worker. Getters return a snapshot from the start of the command.
 // Setters are posted to the event loop, and take effect before the reply is sent.
-type farConn struct {
+type workerConn struct {
 	s     *Session
 	info  command.ClientInfo
 	authd bool
 }
 
-func newFarConn(s *Session) command.Conn { return &farConn{s: s, info: s.Info(), authd: s.authed} }
+func newWorkerConn(s *Session) command.Conn {
+	return &workerConn{s: s, info: s.Info(), authd: s.authed}
+}
 
-func (f *farConn) post(fn func()) { f.s.l.ev.PostWait(f.s.l.node.Context, fn) }
+func (w *workerConn) post(fn func()) { w.s.mgr.loop.PostWait(w.s.mgr.shared.Context, fn) }
 
-func (f *farConn) ID() uint64                       { return f.info.ID }
-func (f *farConn) Name() string                     { return f.info.Name }
-func (f *farConn) SetName(name string)              { f.post(func() { f.s.SetName(name) }) }
-func (f *farConn) SetLib(name, ver string)          { f.post(func() { f.s.SetLib(name, ver) }) }
-func (f *farConn) DB() int                          { return f.info.DB }
-func (f *farConn) SetDB(db int)                     { f.post(func() { f.s.SetDB(db) }) }
-func (f *farConn) SetProto(proto int)               { f.post(func() { f.s.caller.Proto = uint8(proto) }) }
-func (f *farConn) User() string                     { return f.info.User }
-func (f *farConn) Authenticated() bool              { return f.authd }
-func (f *farConn) SetAuthenticated(user string)     { f.post(func() { f.s.SetAuthenticated(user) }) }
-func (f *farConn) SetReplyMode(m command.ReplyMode) { f.post(func() { f.s.SetReplyMode(m) }) }
-func (f *farConn) SetReadOnly(on bool)              { f.post(func() { f.s.SetReadOnly(on) }) }
-func (f *farConn) SetAsking()                       {}
-func (f *farConn) SetNoEvict(on bool)               { f.post(func() { f.s.SetNoEvict(on) }) }
-func (f *farConn) SetNoTouch(on bool)               { f.post(func() { f.s.SetNoTouch(on) }) }
-func (f *farConn) CloseAfterReply()                 { f.post(func() { f.s.ending = true }) }
-func (f *farConn) Reset()                           { f.post(f.s.Reset) }
-func (f *farConn) Info() command.ClientInfo         { return f.info }
+func (w *workerConn) ID() uint64                       { return w.info.ID }
+func (w *workerConn) Name() string                     { return w.info.Name }
+func (w *workerConn) SetName(name string)              { w.post(func() { w.s.SetName(name) }) }
+func (w *workerConn) SetLib(name, ver string)          { w.post(func() { w.s.SetLib(name, ver) }) }
+func (w *workerConn) DB() int                          { return w.info.DB }
+func (w *workerConn) SetDB(db int)                     { w.post(func() { w.s.SetDB(db) }) }
+func (w *workerConn) SetProto(proto int)               { w.post(func() { w.s.caller.Proto = uint8(proto) }) }
+func (w *workerConn) User() string                     { return w.info.User }
+func (w *workerConn) Authenticated() bool              { return w.authd }
+func (w *workerConn) SetAuthenticated(user string)     { w.post(func() { w.s.SetAuthenticated(user) }) }
+func (w *workerConn) SetReplyMode(m command.ReplyMode) { w.post(func() { w.s.SetReplyMode(m) }) }
+func (w *workerConn) SetReadOnly(on bool)              { w.post(func() { w.s.SetReadOnly(on) }) }
+func (w *workerConn) SetAsking()                       {}
+func (w *workerConn) SetNoEvict(on bool)               { w.post(func() { w.s.SetNoEvict(on) }) }
+func (w *workerConn) SetNoTouch(on bool)               { w.post(func() { w.s.SetNoTouch(on) }) }
+func (w *workerConn) CloseAfterReply()                 { w.post(func() { w.s.closing = true }) }
+func (w *workerConn) Reset()                           { w.post(w.s.Reset) }
+func (w *workerConn) Info() command.ClientInfo         { return w.info }

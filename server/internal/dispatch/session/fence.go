@@ -139,11 +139,11 @@ func (sb *subscriptions) noteInput(n int) {
 	if sb.s.c.MayOvertake() {
 		sb.s.c.Overtakes(sb.awaitRead)
 	}
-	if f := &sb.s.l.node.fences; f.raised.Load() > 0 {
+	if f := &sb.s.mgr.shared.fences; f.raised.Load() > 0 {
 		sb.fence = f.last.Load()
 	}
-	if sb.listens != nil {
-		if sb.listens.fences.received += n; n >= maxWatchedRead {
+	if sb.state != nil {
+		if sb.state.fences.received += n; n >= maxWatchedRead {
 			sb.s.c.Watch(false)
 		}
 	}
@@ -153,11 +153,11 @@ func (sb *subscriptions) noteInput(n int) {
 }
 
 // awaitRead raises a fence until a loop has read its subscribers' input.
-func (sb *subscriptions) awaitRead(l *netloop.Loop) {
-	node, host := sb.s.l.node, sb.s.c.RemoteIP()
-	number := node.fences.raise(host, sb.s.l.ev.Mono())
+func (sb *subscriptions) awaitRead(loop *netloop.Loop) {
+	node, host := sb.s.mgr.shared, sb.s.c.RemoteIP()
+	number := node.fences.raise(host, sb.s.mgr.loop.Mono())
 	sb.fenceAgain = true
-	l.PostAfterRead(func() {
+	loop.PostAfterRead(func() {
 		if node.fences.lower(host, number) {
 			node.WakeAll()
 		}
@@ -166,28 +166,28 @@ func (sb *subscriptions) awaitRead(l *netloop.Loop) {
 
 // changing reports whether a subscribe or unsubscribe command is running or parked.
 func (sb *subscriptions) changing() bool {
-	if sb.listens == nil {
+	if sb.state == nil {
 		return false
 	}
-	return sb.listens.fences.names > 0 || sb.s.parked.why == parkDrain && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
+	return sb.state.fences.names > 0 || sb.s.parked.why == parkDrain && sb.s.row != nil && sb.s.row.ChangesSubscriptions()
 }
 
 // raiseFence makes sure that a fence covers all input so far.
 func (sb *subscriptions) raiseFence() {
-	own := &sb.listener().fences
+	own := &sb.ensureState().fences
 	switch n := len(own.list); {
-	case sb.floods() || len(sb.s.l.view.Map.Nodes) < 2:
+	case sb.floods() || len(sb.s.mgr.view.Map.Nodes) < 2:
 	case n == maxSessionFences || n > 0 && own.list[n-1].end == own.received:
 		own.list[n-1].end = own.received
 	default:
-		own.list = append(own.list, ownFence{sb.s.l.node.fences.raise(sb.s.c.RemoteIP(), sb.s.l.ev.Mono()), own.received})
+		own.list = append(own.list, ownFence{sb.s.mgr.shared.fences.raise(sb.s.c.RemoteIP(), sb.s.mgr.loop.Mono()), own.received})
 	}
 }
 
 // floods reports whether a subscriber is too far behind for others to wait for it, and then lowers its fences.
 func (sb *subscriptions) floods() bool {
-	own := &sb.listens.fences
-	if !own.flood && (own.names >= maxFencedNames || sb.s.rd.Buffered() >= maxBehindWait) {
+	own := &sb.state.fences
+	if !own.flood && (own.names >= maxFencedNames || sb.s.rd.Buffered() >= maxInputWhileBlocked) {
 		own.flood = true
 		sb.s.c.Watch(false)
 		sb.lowerFences(own.received)
@@ -198,19 +198,19 @@ func (sb *subscriptions) floods() bool {
 // lowerFences lowers the fences that cover input up to an offset.
 func (sb *subscriptions) lowerFences(upTo int) {
 	s := sb.s
-	own, wake := &sb.listens.fences, false
+	own, wake := &sb.state.fences, false
 	for ; len(own.list) > 0 && own.list[0].end <= upTo; own.list = own.list[1:] {
-		wake = s.l.node.fences.lower(s.c.RemoteIP(), own.list[0].number) || wake
+		wake = s.mgr.shared.fences.lower(s.c.RemoteIP(), own.list[0].number) || wake
 	}
-	if s.l.req.Wake = s.l.req.Wake || wake; wake && s.l.node.Loops > 1 {
-		s.l.node.WakeAll()
+	if s.mgr.req.Wake = s.mgr.req.Wake || wake; wake && s.mgr.shared.Loops > 1 {
+		s.mgr.shared.WakeAll()
 	}
 }
 
 // settleFences lowers all fences of a session that has closed, or has no subscription left to wait for.
 func (sb *subscriptions) settleFences() {
-	if sb.listens != nil && (sb.s.closed || !sb.changing()) {
-		own := &sb.listens.fences
+	if sb.state != nil && (sb.s.closed || !sb.changing()) {
+		own := &sb.state.fences
 		own.flood = own.flood && sb.s.rd.Buffered() > 0
 		sb.lowerFences(own.received)
 	}
@@ -219,10 +219,10 @@ func (sb *subscriptions) settleFences() {
 // fenced reports whether a command has to wait for a subscription that arrived before it. A subscriber's own PING does
 // not, since a SUBSCRIBE may be behind it.
 func (sb *subscriptions) fenced(row *command.Row) bool {
-	if row.ChangesSubscriptions() || sb.listens != nil && sb.listens.subscriber != nil && !request.SeesKeys(row) {
+	if row.ChangesSubscriptions() || sb.state != nil && sb.state.subscriber != nil && !request.SeesKeys(row) {
 		return false
 	}
-	for f := &sb.s.l.node.fences; !f.holds(sb.s.c.RemoteIP(), sb.fence, sb.s.l.ev.Mono()); {
+	for f := &sb.s.mgr.shared.fences; !f.holds(sb.s.c.RemoteIP(), sb.fence, sb.s.mgr.loop.Mono()); {
 		if !sb.fenceAgain {
 			sb.fence = 0
 			return false

@@ -19,11 +19,11 @@ import (
 type flowControl struct {
 	s *Session
 
-	flooded bool          // the next command waits for the client to read
-	listed  bool          // in Manager.throttled
-	ahead   int           // replaces MaxUnread for a stalled client; 0 = not raised
-	unread  int           // unread bytes at progressAt
-	taken   time.Duration // monotonic: when throttling began, or the client last read
+	throttled   bool          // the next command waits for the client to read
+	listed      bool          // in Manager.throttled
+	raisedLimit int           // replaces MaxUnread for a stalled client; 0 = not raised
+	unread      int           // unread bytes at progressAt
+	progressAt  time.Duration // monotonic: when throttling began, or the client last read
 
 	active    int64 // unix ms of the last input
 	written   int64 // output offset at the last call of idleSince
@@ -33,24 +33,24 @@ type flowControl struct {
 const (
 	// MaxUnread is the unread output, in bytes, that throttles a session. It exceeds a client's socket buffers, so a
 	// reading client never notices.
-	MaxAhead = 4 << 20
+	MaxUnread = 4 << 20
 	// maxInputWhileThrottled is how many bytes of input a throttled session buffers.
-	maxBehindFlood = 512 << 10
+	maxInputWhileThrottled = 512 << 10
 	// StallTimeout is how long a client may read nothing before it is assumed to be stuck sending.
-	TakesNothing = time.Second
+	StallTimeout = time.Second
 	// maxLimitStep limits each increase of raisedLimit, in bytes, and so the delay for other clients.
-	maxAheadStep = 32 << 20
+	maxLimitStep = 32 << 20
 	// maxOutputPerRun is how many bytes of replies a session produces before it yields to others.
-	maxTurn = 4 << 20
+	maxOutputPerRun = 4 << 20
 )
 
 // unreadLimit returns the unread output that throttles the session. Unless raised, it is well below the output limits.
-func (fc *flowControl) mayLead() int {
-	if fc.ahead > 0 {
-		return fc.ahead
+func (fc *flowControl) unreadLimit() int {
+	if fc.raisedLimit > 0 {
+		return fc.raisedLimit
 	}
-	most := MaxAhead
-	for _, limit := range []int{fc.s.l.view.Settings.OutputHard, fc.s.l.view.Settings.OutputSoft} {
+	most := MaxUnread
+	for _, limit := range []int{fc.s.mgr.view.Settings.OutputHard, fc.s.mgr.view.Settings.OutputSoft} {
 		if limit > 0 {
 			most = min(most, limit/2)
 		}
@@ -61,50 +61,50 @@ func (fc *flowControl) mayLead() int {
 // pace reports whether the session may continue after producing much output. start is the offset where this run began.
 func (fc *flowControl) pace(start int64) bool {
 	s := fc.s
-	if n := s.c.Backlog(); n > fc.mayLead() {
-		fc.flooded, fc.unread, fc.taken = true, n, s.l.ev.Mono()
+	if n := s.c.Backlog(); n > fc.unreadLimit() {
+		fc.throttled, fc.unread, fc.progressAt = true, n, s.mgr.loop.Mono()
 		if !fc.listed {
 			fc.listed = true
-			s.l.flooded = append(s.l.flooded, s)
+			s.mgr.throttled = append(s.mgr.throttled, s)
 		}
-		if s.rd.Buffered() < maxBehindFlood {
+		if s.rd.Buffered() < maxInputWhileThrottled {
 			s.c.Resume()
 		}
 		return false
 	}
-	if s.c.Produced()-start <= maxTurn {
+	if s.c.Produced()-start <= maxOutputPerRun {
 		return true
 	}
 	s.c.Pause() // until the buffered input has run
-	s.l.enqueue(s)
+	s.mgr.enqueue(s)
 	return false
 }
 
 // check resumes a throttled session whose client has caught up or is stuck sending.
 func (fc *flowControl) check() {
 	s := fc.s
-	if !fc.flooded {
+	if !fc.throttled {
 		return
 	}
 	n := s.c.Backlog()
 	if n < fc.unread {
-		fc.active = s.l.ev.Now() // a client that reads is not idle
+		fc.active = s.mgr.loop.Now() // a client that reads is not idle
 	}
 	switch {
-	case n == 0, n <= fc.mayLead()/2 && fc.ahead == 0:
-		fc.ahead = 0
+	case n == 0, n <= fc.unreadLimit()/2 && fc.raisedLimit == 0:
+		fc.raisedLimit = 0
 	case n < fc.unread:
-		fc.unread, fc.taken = n, s.l.ev.Mono()
+		fc.unread, fc.progressAt = n, s.mgr.loop.Mono()
 		return
 	case !s.c.Paused() || s.hangup.seen(): // the client is not stuck sending
 		return
-	case fc.ahead == 0 && s.l.ev.Mono()-fc.taken < TakesNothing:
+	case fc.raisedLimit == 0 && s.mgr.loop.Mono()-fc.progressAt < StallTimeout:
 		return
 	default:
-		fc.ahead = n + min(max(n, MaxAhead), maxAheadStep)
+		fc.raisedLimit = n + min(max(n, MaxUnread), maxLimitStep)
 	}
-	fc.flooded = false
-	s.l.enqueue(s)
+	fc.throttled = false
+	s.mgr.enqueue(s)
 }
 
 // idleSince returns when the client last sent or received data, in unix ms. It must be called periodically, because it
@@ -117,33 +117,33 @@ func (fc *flowControl) idleSince(now int64) int64 {
 }
 
 // CheckThrottled resumes the throttled sessions that may continue.
-func (l *Manager) CheckFlooded() {
-	list := l.flooded
-	l.flooded = l.flooded[:0]
+func (mgr *Manager) CheckThrottled() {
+	list := mgr.throttled
+	mgr.throttled = mgr.throttled[:0]
 	for _, s := range list {
 		s.flow.check()
-		if s.flow.listed = s.flow.flooded && !s.closed; s.flow.listed {
-			l.flooded = append(l.flooded, s)
+		if s.flow.listed = s.flow.throttled && !s.closed; s.flow.listed {
+			mgr.throttled = append(mgr.throttled, s)
 		}
 	}
-	clear(list[len(l.flooded):])
+	clear(list[len(mgr.throttled):])
 }
 
 // Drained implements netloop.Handler.
 func (s *Session) Drained(*netloop.Conn) {
-	s.flow.ahead = 0
+	s.flow.raisedLimit = 0
 	s.flow.check()
 }
 
 // State is a snapshot of a session's buffers and flow control.
 type State struct {
-	Unread int  // bytes of unsent output
-	Unrun  int  // bytes of buffered requests
-	Owed   int  // replies that wait for another node or for an earlier reply
-	Kept   int  // size of the pending replies that are complete
-	Full   bool // the window of pending replies is full
-	Ended  bool // EOF was read
-	Shut   bool // the client half-closed with input still unread
+	Unread     int  // bytes of unsent output
+	Input      int  // bytes of buffered requests
+	Pending    int  // replies that wait for another node or for an earlier reply
+	ReadyBytes int  // size of the pending replies that are complete
+	Full       bool // the window of pending replies is full
+	Ended      bool // EOF was read
+	Shut       bool // the client half-closed with input still unread
 }
 
 // State returns the current state. It must be called on the loop.
@@ -154,8 +154,8 @@ func (s *Session) State() State {
 // Backdate moves the client's activity into the past. Tests that need real sockets use it instead of virtual time.
 func (s *Session) Backdate(by time.Duration) {
 	s.flow.active -= by.Milliseconds()
-	s.flow.taken -= by
-	if s.login != nil {
-		s.login.since -= by.Milliseconds()
+	s.flow.progressAt -= by
+	if s.unauth != nil {
+		s.unauth.since -= by.Milliseconds()
 	}
 }

@@ -28,13 +28,13 @@ import (
 type hangup struct {
 	s *Session
 
-	eof      bool          // all input has been read
-	shut     bool          // the client half-closed with input still unread
-	endAt    time.Duration // monotonic: when the hangup was seen, or input was last processed
-	endBy    uint64        // epoch of the cluster map at the hangup, or of the requests then in flight
-	endTo    int64         // output offset written when the hangup was seen
-	reads    bool          // the client has received replies since, so it only half-closed
-	resuming bool          // Session.resume is running buffered commands
+	eof        bool          // all input has been read
+	shut       bool          // the client half-closed with input still unread
+	endAt      time.Duration // monotonic: when the hangup was seen, or input was last processed
+	endEpoch   uint64        // epoch of the cluster map at the hangup, or of the requests then in flight
+	endOffset  int64         // output offset written when the hangup was seen
+	stillReads bool          // the client has received replies since, so it only half-closed
+	resuming   bool          // Session.resume is running buffered commands
 }
 
 // seen reports whether the client has stopped sending.
@@ -42,15 +42,15 @@ func (h *hangup) seen() bool { return h.eof || h.shut }
 
 // maxDelayAfterEOF is how long a pipeline may stall after a hangup and still count as run immediately, as in Redis. It
 // catches a node that hangs and recovers; a failover shows in the map epoch.
-const promptness = time.Second
+const maxDelayAfterEOF = time.Second
 
 // late reports whether the client has hung up and its pipeline has stalled since. Call it whenever processing resumes.
 func (h *hangup) late() bool {
-	if !h.seen() || h.reads {
+	if !h.seen() || h.stillReads {
 		return false
 	}
-	now := h.s.l.ev.Mono()
-	late := h.endBy != h.s.l.view.Map.Epoch || now-h.endAt > promptness
+	now := h.s.mgr.loop.Mono()
+	late := h.endEpoch != h.s.mgr.view.Map.Epoch || now-h.endAt > maxDelayAfterEOF
 	if !late {
 		h.endAt = now
 	}
@@ -59,36 +59,36 @@ func (h *hangup) late() bool {
 
 // presence infers from TCP acknowledgements whether the client still reads. A closed socket acknowledges no more data.
 func (h *hangup) presence() router.Presence {
-	if h.reads {
+	if h.stillReads {
 		return router.Present
 	}
-	upTo, ok := h.s.c.Taken()
+	upTo, ok := h.s.c.Acked()
 	switch {
-	case ok && upTo > h.endTo:
-		h.reads = true
+	case ok && upTo > h.endOffset:
+		h.stillReads = true
 		return router.Present
-	case ok && (h.s.c.Produced() > h.endTo || !h.s.out.empty()):
+	case ok && (h.s.c.Produced() > h.endOffset || !h.s.out.empty()):
 		return router.Unknown
 	}
 	return router.Absent
 }
 
 // OnEOF implements netloop.EOFHandler. The connection stays open for the remaining replies.
-func (s *Session) Ended(*netloop.Conn) bool {
+func (s *Session) OnEOF(*netloop.Conn) bool {
 	s.hangup.noteEnd()
 	s.hangup.eof = true
 	s.parked.leavePause()
-	s.hangup.leaveWaiting()
-	s.hangup.over()
+	s.hangup.withdrawBlocked()
+	s.hangup.closeIfDone()
 	return true
 }
 
 // OnHalfClose implements netloop.HalfCloseHandler.
-func (s *Session) Shut(*netloop.Conn) {
+func (s *Session) OnHalfClose(*netloop.Conn) {
 	s.hangup.noteEnd()
 	s.hangup.shut = true
 	s.parked.leavePause()
-	s.hangup.leaveWaiting()
+	s.hangup.withdrawBlocked()
 }
 
 func (h *hangup) noteEnd() {
@@ -96,23 +96,23 @@ func (h *hangup) noteEnd() {
 	if h.seen() {
 		return
 	}
-	h.endAt, h.endBy, h.endTo = s.l.ev.Mono(), s.l.view.Map.Epoch, s.c.Written()
+	h.endAt, h.endEpoch, h.endOffset = s.mgr.loop.Mono(), s.mgr.view.Map.Epoch, s.c.Written()
 	if !s.out.empty() {
-		h.endBy = s.out.routed
+		h.endEpoch = s.out.routedEpoch
 	}
 }
 
 // closeIfDone closes the connection after EOF, once every command is answered.
-func (h *hangup) over() {
+func (h *hangup) closeIfDone() {
 	s := h.s
-	if h.eof && !h.resuming && s.parked.why == notParked && !s.barrier && !s.flow.flooded && !s.queued && s.out.empty() {
+	if h.eof && !h.resuming && s.parked.why == notParked && !s.serial && !s.flow.throttled && !s.queued && s.out.empty() {
 		s.c.CloseAfterFlush()
 	}
 }
 
 // finish stops reading, and closes the connection after the pending replies.
 func (s *Session) finish() {
-	s.ending = true
+	s.closing = true
 	s.c.Pause()
 	if s.out.empty() {
 		s.c.CloseAfterFlush()
@@ -121,33 +121,33 @@ func (s *Session) finish() {
 
 // EndSessions begins a graceful shutdown. No further command is run, and blocked commands are withdrawn. A
 // connection closes once it has its outstanding replies, among them an element that was popped for it a moment ago.
-func (l *Manager) EndSessions() {
-	l.ending = true
-	for _, s := range slices.Concat(l.parked, l.paused) {
-		s.parked.unparked()
+func (mgr *Manager) EndSessions() {
+	mgr.shuttingDown = true
+	for _, s := range slices.Concat(mgr.parked, mgr.paused) {
+		s.parked.unpark()
 	}
-	l.parked, l.paused = nil, nil
-	l.eachSession(func(s *Session) {
+	mgr.parked, mgr.paused = nil, nil
+	mgr.eachSession(func(s *Session) {
 		s.finish()
-		if s.hangup.leaveWaiting(); s.barrier && s.standsBy() {
+		if s.hangup.withdrawBlocked(); s.serial && s.lastIsKeyless() {
 			s.c.CloseAfterFlush() // SHUTDOWN, for example, is never answered
 		}
 	})
-	l.req.Wake = true // for held requests
+	mgr.req.Wake = true // for held requests
 }
 
-func (h *hangup) leaveWaiting() {
-	if !h.s.barrier {
+func (h *hangup) withdrawBlocked() {
+	if !h.s.serial {
 		return
 	}
-	if p := h.s.l.req.Waits.Get(request.ID{Sink: h.s, Tag: h.s.waitTag}); p != nil {
+	if p := h.s.mgr.req.Waits.Get(request.ID{Sink: h.s, Tag: h.s.waitTag}); p != nil {
 		p.Withdraw()
 	}
 }
 
 // Withdrawn implements request.Client. It drops the replies from tag on, and closes after the earlier ones.
 func (s *Session) Withdrawn(tag uint32) {
-	s.ending = true
+	s.closing = true
 	for pos := tag; pos != s.out.tail; pos++ {
 		p := s.out.at(pos)
 		s.out.bytes -= len(p.buf)
@@ -157,8 +157,8 @@ func (s *Session) Withdrawn(tag uint32) {
 }
 
 // mustWithdraw reports whether a command blocks or consumes data, and so must not run late for a client that is gone.
-func (h *hangup) withdraws(args [][]byte) bool {
-	row := h.s.l.node.Table.Lookup(args)
+func (h *hangup) mustWithdraw(args [][]byte) bool {
+	row := h.s.mgr.shared.Table.Lookup(args)
 	if row != nil && h.s.txn.inMulti() {
 		return row.Op == command.OpExec && h.s.txn.multi.queue.Consumes()
 	}
@@ -166,32 +166,34 @@ func (h *hangup) withdraws(args [][]byte) bool {
 }
 
 // WithdrawalSink implements request.Client.
-func (s *Session) WithdrawalSink() request.ReplySink { return leaving{s} }
+func (s *Session) WithdrawalSink() request.ReplySink { return withdrawalSink{s} }
 
 // withdrawalSink receives the reply to a command that was on a peer when its client hung up. Values for the same
 // session compare equal, so the session can still look the command up.
-type leaving struct{ s *Session }
+type withdrawalSink struct{ s *Session }
 
-func (v leaving) Complete(tag uint32, reply []byte) {
+func (w withdrawalSink) Complete(tag uint32, reply []byte) {
 	switch {
-	case v.s.closed:
+	case w.s.closed:
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
-		v.s.Withdrawn(tag)
-	case v.NeedsOutcome() && bytes.Equal(reply, request.TimedOut.Reply(v.s.caller.Proto)):
+		w.s.Withdrawn(tag)
+	case w.NeedsOutcome() && bytes.Equal(reply, request.TimedOut.Reply(w.s.caller.Proto)):
 		// the timeout may come from WithMinTimeout
-		v.s.Withdrawn(tag)
+		w.s.Withdrawn(tag)
 	default:
-		v.s.Complete(tag, reply)
+		w.s.Complete(tag, reply)
 	}
 }
 
 // NeedsOutcome implements request.OutcomeSink. In a graceful shutdown the client is still there, so it must get an
 // element that a failed primary has popped for it.
-func (v leaving) NeedsOutcome() bool { return v.s.l.ending && !v.s.closed && !v.s.hangup.seen() }
+func (w withdrawalSink) NeedsOutcome() bool {
+	return w.s.mgr.shuttingDown && !w.s.closed && !w.s.hangup.seen()
+}
 
-func (v leaving) Gone() bool { return v.s.closed }
+func (w withdrawalSink) Gone() bool { return w.s.closed }
 
-func (v leaving) Requester(tag uint32) request.ID { return request.ID{Sink: v.s, Tag: tag} }
+func (w withdrawalSink) Requester(tag uint32) request.ID { return request.ID{Sink: w.s, Tag: tag} }
 
 // Prefixes of the replies to a cancelled command, and to one that a failed primary may have served.
 var unservedReply, lostReply = []byte("-UNBLOCKED "), []byte("-" + request.ErrLostWrite)
@@ -202,12 +204,12 @@ func (s *Session) CheckHeld(row *command.Row, args [][]byte, tag uint32) router.
 	switch {
 	case row == nil:
 		return router.Present
-	case s.ending && row.MayBlock(args):
+	case s.closing && row.MayBlock(args):
 		return router.Absent // graceful shutdown; see Manager.EndSessions
 	case !s.hangup.seen():
 		return router.Present
 	case row.MayBlock(args) || row.Consumes(args) && tag+1 == s.out.tail:
-		if who := s.hangup.presence(); who != router.Unknown || tag != s.out.head || s.c.Produced() > s.hangup.endTo {
+		if who := s.hangup.presence(); who != router.Unknown || tag != s.out.head || s.c.Produced() > s.hangup.endOffset {
 			return who
 		}
 		return router.Absent // no other reply could show that the client still reads

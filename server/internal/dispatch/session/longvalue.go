@@ -39,38 +39,38 @@ func (in *longInput) receive() {
 	if s.rd.Lacks() == 0 || in.value != nil || !s.authed || s.txn.inMulti() || s.blocked() {
 		return
 	}
-	row, slot := s.l.longWrite(&s.rd)
+	row, slot := s.mgr.longWrite(&s.rd)
 	switch {
 	case row == nil:
-	case s.l.view.RemotePrimary(slot) >= 0:
-		in.value = &passing{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
+	case s.mgr.view.RemotePrimary(slot) >= 0:
+		in.value = &forwardedValue{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
 	default:
-		if b := s.l.place(&s.rd, row, slot, 0); b != nil {
+		if b := s.mgr.receiveInPlace(&s.rd, row, slot, 0); b != nil {
 			in.value = b
 		}
 	}
 }
 
 // longWrite returns the row and slot of the write in rd if much of a large value is still to come, or else a nil row.
-func (l *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
+func (mgr *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 	args := rd.Begun()
 	if rd.Coming() < replicator.LendFrom || rd.Lacks() < replicator.LendFrom/2 || len(args) == 0 {
 		return nil, 0
 	}
-	row = l.req.Lookup(args)
-	if row == nil || row.ValueAt() != len(args) || !l.own.MayPreSend(row, rd.Coming()) {
+	row = mgr.req.Lookup(args)
+	if row == nil || row.ValueAt() != len(args) || !mgr.exec.MayPreSend(row, rd.Coming()) {
 		return nil, 0
 	}
 	return row, ring.SlotOf(args[row.FirstKey])
 }
 
 // receiveInPlace diverts the value in rd into the keyspace, or returns nil if this node cannot run the write now.
-func (l *Manager) place(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.PreSend {
-	if !l.view.Local(slot) || l.router.MustDelay(row, slot, hops, rd.Coming()) {
+func (mgr *Manager) receiveInPlace(rd *resp.Reader, row *command.Row, slot uint16, hops uint8) *executor.PreSend {
+	if !mgr.view.Local(slot) || mgr.router.MustDelay(row, slot, hops, rd.Coming()) {
 		return nil
 	}
-	b := l.own.Receive(row, slot, rd.Coming())
+	b := mgr.exec.Receive(row, slot, rd.Coming())
 	if b != nil {
 		b.Add(rd.Divert())
 	}
@@ -82,39 +82,39 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	s := in.s
 	long := in.value
 	in.value = nil
-	row, mode, size := s.l.req.Lookup(args), s.mode, long.Received()
-	mustWait := !s.out.empty() && s.out.routed != s.l.view.Map.Epoch || len(s.out.apart) > 0 && s.out.overtakes(row, args)
-	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.l.pause != command.NoPause || !in.begins(long, row, args, raw) {
+	row, mode, size := s.mgr.req.Lookup(args), s.mode, long.Received()
+	mustWait := !s.out.empty() && s.out.routedEpoch != s.mgr.view.Map.Epoch || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args)
+	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)
-		if args, ok := s.l.req.Parse(raw); ok {
+		if args, ok := s.mgr.req.Parse(raw); ok {
 			s.exec(args, raw)
 		}
 		return
 	}
-	if s.row = row; s.l.monitored() {
+	if s.row = row; s.mgr.monitored() {
 		s.monitor.showLong(row, args, size)
 	}
-	s.l.usage.Count[stats.Writes]++
+	s.mgr.counters.Count[stats.Writes]++
 	s.wrote.add(ring.SlotOf(args[row.FirstKey]))
-	s.barrier = !s.out.empty()
-	s.ran(mode)
+	s.serial = !s.out.empty()
+	s.afterCommand(mode)
 }
 
 // start hands the write to the executor or to a link, and reports whether that was possible now.
-func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
+func (in *longInput) start(long longValue, row *command.Row, args [][]byte, raw []byte) bool {
 	s := in.s
 	r := request.Request{Row: row, Raw: raw, Caller: s.caller, Sink: s}
 	switch long := long.(type) {
 	case *executor.PreSend:
-		r.Tag = s.Owe()
+		r.Tag = s.ReserveReply()
 		long.Run(&r)
-	case *passing:
+	case *forwardedValue:
 		slot := ring.SlotOf(args[row.FirstKey])
-		k := s.l.router.LinkTo(slot)
-		if k == nil || s.l.router.HeldBefore(slot, 0) || k.Full(long.Received()) || !s.l.own.MayPreSend(row, long.Received()) {
+		k := s.mgr.router.LinkTo(slot)
+		if k == nil || s.mgr.router.HeldBefore(slot, 0) || k.Full(long.Received()) || !s.mgr.exec.MayPreSend(row, long.Received()) {
 			return false
 		}
-		r.Tag = s.Owe()
+		r.Tag = s.ReserveReply()
 		s.out.writes(r.Tag, slot)
 		k.SendLong(&r, slot, long.request(args))
 	}
@@ -122,7 +122,7 @@ func (in *longInput) begins(long longValue, row *command.Row, args [][]byte, raw
 }
 
 // inputBytes returns the size of the input that was received but has not run.
-func (s *Session) held() int {
+func (s *Session) inputBytes() int {
 	n := s.rd.Buffered()
 	if s.long.value != nil {
 		n += s.long.value.Received()
@@ -131,15 +131,15 @@ func (s *Session) held() int {
 }
 
 // forwardedValue is a large value for a key on another node.
-type passing struct {
+type forwardedValue struct {
 	*longcopy.Heap
 	at int // its position among the arguments
 }
 
-func (v *passing) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
+func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
 
 // request returns the encoded request without copying the value.
-func (v *passing) request(args [][]byte) *longcopy.Loan {
+func (v *forwardedValue) request(args [][]byte) *longcopy.Loan {
 	before, behind := resp.Writer{}, resp.Writer{B: []byte("\r\n")}
 	before.Array(len(args))
 	for _, arg := range args[:v.at] {
@@ -160,12 +160,12 @@ func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Loan) {
 		return
 	}
 	p, size, before := s.out.at(pos), reply.Len(), s.out.halfFull()
-	if p.apart {
-		s.out.apartEnded(pos)
+	if p.isTxn {
+		s.out.untrackTxn(pos)
 	}
-	s.l.usage.Count[stats.BytesOut] += int64(size)
-	s.out.learn(size, s.flow.mayLead()/2, before && pos == s.out.head)
-	p.lent, p.done = reply, true
+	s.mgr.counters.Count[stats.BytesOut] += int64(size)
+	s.out.adjustWindow(size, s.flow.unreadLimit()/2, before && pos == s.out.head)
+	p.zeroCopy, p.done = reply, true
 	s.out.bytes += size
 	if pos == s.out.head {
 		s.out.advance(before)

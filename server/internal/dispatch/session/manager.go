@@ -25,37 +25,37 @@ var (
 
 // Manager owns the sessions and the inbound peer connections of one event loop.
 type Manager struct {
-	ev       *netloop.Loop
-	usage    *stats.Counters
+	loop     *netloop.Loop
+	counters *stats.Counters
 	req      *request.Loop
 	view     *ownership.View
-	links    *proxy.Proxy
-	own      *executor.Executor
+	proxy    *proxy.Proxy
+	exec     *executor.Executor
 	router   *router.Router
-	news     *broker.Loop
+	broker   *broker.Loop
 	channels *pubsub.Subscriptions
 	tracking *tracking.Clients
-	node     *Shared
+	shared   *Shared
 
-	parked  []*Session // sessions whose next command cannot run yet
-	ready   []*Session // sessions to resume at the end of the batch
-	flooded []*Session // sessions that were throttled at or since the last tick
-	pausing
-	lobby  lobby
-	ending bool // see EndSessions
-	sweep  sweep
+	parked    []*Session // sessions whose next command cannot run yet
+	ready     []*Session // sessions to resume at the end of the batch
+	throttled []*Session // sessions that were throttled at or since the last tick
+	pauseState
+	unauth       unauthThrottle
+	shuttingDown bool // see EndSessions
+	sweep        sweep
 
 	monitors monitorList
 
-	markers
+	markState
 
 	spareMulti []*multi               // pool
 	confined   command.ScriptAnalyzer // which scripts use only the keys that they declare
 
-	stalled []*Peer      // peers paused because of their reply backlog
-	named   ring.SlotSet // scratch: the slots of a peer's part
-	pos     []int        // scratch: key positions
-	slots   []uint16     // scratch: the local slots of a replica read
+	stalled   []*Peer      // peers paused because of their reply backlog
+	partSlots ring.SlotSet // scratch: the slots of a peer's part
+	pos       []int        // scratch: key positions
+	slots     []uint16     // scratch: the local slots of a replica read
 }
 
 // sweep is an incremental scan of the sessions. Visiting 10,000 in one tick would stall the loop for milliseconds.
@@ -71,24 +71,24 @@ const (
 )
 
 // CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout and the soft output limit.
-func (l *Manager) CheckSessions() {
-	now, w, n := l.ev.Now(), &l.sweep, &l.usage.Count
-	idleAfter := l.view.Settings.Timeout.Milliseconds()
-	w.at = l.ev.EachOf(w.at, max(sweepSessions, l.ev.Conns()/sweepTicks), func(c *netloop.Conn) {
+func (mgr *Manager) CheckSessions() {
+	now, w, n := mgr.loop.Now(), &mgr.sweep, &mgr.counters.Count
+	idleAfter := mgr.view.Settings.Timeout.Milliseconds()
+	w.at = mgr.loop.EachInRange(w.at, max(sweepSessions, mgr.loop.Conns()/sweepTicks), func(c *netloop.Conn) {
 		s, ok := c.User.(*Session)
 		if !ok || s.closed {
 			return
 		}
-		in, out := s.held(), s.c.Backlog()
+		in, out := s.inputBytes(), s.c.Backlog()
 		w.input, w.output = max(w.input, int64(in)), max(w.output, int64(out))
 		w.buffered += int64(in + out + s.txn.multi.bytes())
 		idle := now - s.flow.idleSince(now)
 		switch {
-		case idleAfter > 0 && idle > idleAfter && s.parked.why == notParked && s.out.empty() && s.out.gates == 0 && !s.subs.subscribed() && !s.monitor.monitors():
-			s.tell(&l.node.idle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
+		case idleAfter > 0 && idle > idleAfter && s.parked.why == notParked && s.out.empty() && s.out.barriers == 0 && !s.subs.subscribed() && !s.monitor.active():
+			s.logLimited(&mgr.shared.logIdle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
-		case s.login != nil && now-s.login.since > LoginWithin.Milliseconds() && l.view.Settings.RequirePass != "":
-			s.login.turnAway(errNoLogin)
+		case s.unauth != nil && now-s.unauth.since > AuthTimeout.Milliseconds() && mgr.view.Settings.RequirePass != "":
+			s.unauth.disconnect(errAuthTimeout)
 		default:
 			s.out.checkOutput()
 		}
@@ -97,21 +97,21 @@ func (l *Manager) CheckSessions() {
 		n[stats.MaxInput], n[stats.MaxOutput], n[stats.ClientBytes] = w.input, w.output, w.buffered
 		*w = sweep{}
 	}
-	stalled := l.stalled
-	l.stalled = l.stalled[:0]
+	stalled := mgr.stalled
+	mgr.stalled = mgr.stalled[:0]
 	for _, b := range stalled {
-		if b.readOn(); b.paused && !b.closed {
-			l.stalled = append(l.stalled, b)
+		if b.maybeResume(); b.paused && !b.closed {
+			mgr.stalled = append(mgr.stalled, b)
 		}
 	}
-	clear(stalled[len(l.stalled):])
+	clear(stalled[len(mgr.stalled):])
 }
 
 // ApplyLimits applies the current request size limits to existing sessions.
-func (l *Manager) LimitSessions() { l.eachSession((*Session).setLimits) }
+func (mgr *Manager) ApplyLimits() { mgr.eachSession((*Session).setLimits) }
 
-func (l *Manager) eachSession(fn func(*Session)) {
-	l.ev.Each(func(c *netloop.Conn) {
+func (mgr *Manager) eachSession(fn func(*Session)) {
+	mgr.loop.Each(func(c *netloop.Conn) {
 		if s, ok := c.User.(*Session); ok && !s.closed {
 			fn(s)
 		}
@@ -119,24 +119,24 @@ func (l *Manager) eachSession(fn func(*Session)) {
 }
 
 // ScheduleWakeup sets the event loop's timer for the next blocked request or throttled unauthenticated client.
-func (l *Manager) SetAlarm() {
-	at := l.req.Waits.NextTimer()
-	if len(l.lobby.queue) > 0 && (at == 0 || l.lobby.next < at) {
-		at = l.lobby.next
+func (mgr *Manager) ScheduleWakeup() {
+	at := mgr.req.Waits.NextTimer()
+	if len(mgr.unauth.queue) > 0 && (at == 0 || mgr.unauth.next < at) {
+		at = mgr.unauth.next
 	}
-	l.ev.WakeAt(at)
+	mgr.loop.WakeAt(at)
 }
 
 // Parked returns the number of sessions whose next command cannot run yet.
-func (l *Manager) Parked() int { return len(l.parked) }
+func (mgr *Manager) Parked() int { return len(mgr.parked) }
 
 // HasReady reports whether RunReady has sessions to resume.
-func (l *Manager) HasReady() bool { return len(l.ready) > 0 }
+func (mgr *Manager) HasReady() bool { return len(mgr.ready) > 0 }
 
 // Stalled returns the number of peers that are paused because they do not read their replies, and the unread bytes.
-func (l *Manager) Stalled() (peers, bytes int) {
-	for _, b := range l.stalled {
+func (mgr *Manager) Stalled() (peers, bytes int) {
+	for _, b := range mgr.stalled {
 		bytes += b.c.Backlog()
 	}
-	return len(l.stalled), bytes
+	return len(mgr.stalled), bytes
 }

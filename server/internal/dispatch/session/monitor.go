@@ -30,36 +30,36 @@ type monitorState struct {
 }
 
 // active reports whether the client has called MONITOR.
-func (mon *monitorState) monitors() bool { return mon.list != nil }
+func (mon *monitorState) active() bool { return mon.list != nil }
 
 // monitored reports whether any node has a monitor.
-func (l *Manager) monitored() bool { return l.news.Node().Wanted(broker.Monitor) }
+func (mgr *Manager) monitored() bool { return mgr.broker.Node().Wanted(broker.Monitor) }
 
 // start implements the MONITOR command.
 func (mon *monitorState) start(row *command.Row) parkReason {
 	s := mon.s
 	switch {
 	case s.txn.inMulti():
-		s.txn.multi.setAnswered([]byte(errMonitorInMulti))
-		s.txn.answerQueued()
+		s.txn.multi.queueReply([]byte(errMonitorInMulti))
+		s.txn.replyQueued()
 		return notParked
-	case mon.monitors(): // Redis does not answer either
+	case mon.active(): // Redis does not answer either
 		return notParked
-	case !s.l.news.Node().Possible():
-		return s.subs.amongOld(row, errMonitorOld)
+	case !s.mgr.broker.Node().Possible():
+		return s.subs.rejectUnsupported(row, errMonitorOld)
 	case !s.out.empty():
 		return parkDrain
 	}
-	s.subs.listener() // so that subscriptions.intercept sees its commands
-	all := &s.l.monitors
-	all.node = s.l.news.Node()
-	s.l.news.SetAudience(all, broker.Monitor)
-	mon.list, s.barrier = all, true
-	s.counted(row)
-	tag := s.Owe()
-	s.l.news.Want(broker.Monitor, "", 1)
-	s.l.news.WhenKnown(func() {
-		if s.Complete(tag, okReply); mon.monitors() {
+	s.subs.ensureState() // so that subscriptions.intercept sees its commands
+	all := &s.mgr.monitors
+	all.node = s.mgr.broker.Node()
+	s.mgr.broker.SetAudience(all, broker.Monitor)
+	mon.list, s.serial = all, true
+	s.countCall(row)
+	tag := s.ReserveReply()
+	s.mgr.broker.Want(broker.Monitor, "", 1)
+	s.mgr.broker.WhenKnown(func() {
+		if s.Complete(tag, okReply); mon.active() {
 			all.sessions = append(all.sessions, s)
 		}
 	})
@@ -71,22 +71,22 @@ func (mon *monitorState) endMonitor() {
 		mon.list = nil
 		// cloned because Flush may be iterating over the list
 		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == mon.s })
-		mon.s.l.news.Want(broker.Monitor, "", -1)
+		mon.s.mgr.broker.Want(broker.Monitor, "", -1)
 	}
 }
 
 // monitorList receives MONITOR lines from the broker, and pushes them to the monitors of one event loop.
 type monitorList struct {
-	node     *broker.Broker
-	sessions []*Session
-	lines    []byte     // buffered for the next Flush
-	local    []byte     // the lines from this node, for monitors on the shard port
-	left     []*Session // monitors that an interrupted Flush has yet to serve, or nil
+	node      *broker.Broker
+	sessions  []*Session
+	lines     []byte     // buffered for the next Flush
+	local     []byte     // the lines from this node, for monitors on the shard port
+	remaining []*Session // monitors that an interrupted Flush has yet to serve, or nil
 }
 
 const (
 	// monitorFlushBytes is the size at which buffered lines must be flushed before more are accepted.
-	collectedLines = 32 << 10
+	monitorFlushBytes = 32 << 10
 	// monitorCost is the approximate cost of a short push, in nanoseconds.
 	monitorCost = 2000
 )
@@ -94,7 +94,7 @@ const (
 func (m *monitorList) Hear(it *broker.Item, budget *int) bool {
 	switch {
 	case it.Kind != broker.Monitor:
-	case m.left != nil || len(m.lines) >= collectedLines:
+	case m.remaining != nil || len(m.lines) >= monitorFlushBytes:
 		return false
 	default:
 		if m.lines = append(m.lines, it.Body...); !m.node.IsRemote(it) {
@@ -107,23 +107,23 @@ func (m *monitorList) Hear(it *broker.Item, budget *int) bool {
 
 // Flush pushes the buffered lines within budget, and reports whether it finished.
 func (m *monitorList) Flush(budget *int) bool {
-	if m.left == nil {
-		m.left = m.sessions
+	if m.remaining == nil {
+		m.remaining = m.sessions
 	}
-	for ; len(m.left) > 0 && len(m.lines) > 0; m.left = m.left[1:] {
+	for ; len(m.remaining) > 0 && len(m.lines) > 0; m.remaining = m.remaining[1:] {
 		if *budget <= 0 {
 			return false
 		}
-		s, lines := m.left[0], m.lines
+		s, lines := m.remaining[0], m.lines
 		if s.pushes.AtShardPort() {
 			lines = m.local
 		}
-		if s.monitor.monitors() && len(lines) > 0 {
+		if s.monitor.active() && len(lines) > 0 {
 			s.pushes.Push(lines)
 		}
 		*budget -= monitorCost + len(m.lines)/2
 	}
-	if m.left, m.lines, m.local = nil, m.lines[:0], m.local[:0]; cap(m.lines) > 2*collectedLines {
+	if m.remaining, m.lines, m.local = nil, m.lines[:0], m.local[:0]; cap(m.lines) > 2*monitorFlushBytes {
 		m.lines, m.local = nil, nil
 	}
 	return true
@@ -132,11 +132,11 @@ func (m *monitorList) Flush(budget *int) bool {
 // show reports the next command to the monitors, unless it will be rejected, queued or paused.
 func (mon *monitorState) show(args [][]byte) {
 	s := mon.s
-	row := s.l.node.Table.Lookup(args)
+	row := s.mgr.shared.Table.Lookup(args)
 	switch {
 	case mon.shown, row == nil, !row.ArityOK(len(args)):
-	case !s.authed && !row.Has(command.NoAuth) && !s.letIn():
-	case s.l.pause != command.NoPause && s.parked.pauses(row, args) != notParked:
+	case !s.authed && !row.Has(command.NoAuth) && !s.authIfNoPassword():
+	case s.mgr.pause != command.NoPause && s.parked.pauseReason(row, args) != notParked:
 	case s.subs.forbidden(row) != "":
 	case s.txn.inMulti() && (!row.Has(command.NoQueue) || row.Op == command.OpUnwatch):
 	case s.txn.inMulti() && row.Op == command.OpExec && s.txn.multi.hasWork(): // EXEC is shown after its commands
@@ -147,8 +147,8 @@ func (mon *monitorState) show(args [][]byte) {
 
 func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 	var lines command.MonitorLines
-	lines.Add(row, args, mon.s.caller.DB, mon.shownAs())
-	lines.Publish(mon.s.l.news.Node())
+	lines.Add(row, args, mon.s.caller.DB, mon.clientAddr())
+	lines.Publish(mon.s.mgr.broker.Node())
 	mon.shown = true
 }
 
@@ -160,7 +160,7 @@ func (mon *monitorState) showLong(row *command.Row, args [][]byte, size int) {
 }
 
 // clientAddr returns the client's address as MONITOR prints it.
-func (mon *monitorState) shownAs() string {
+func (mon *monitorState) clientAddr() string {
 	if mon.s.c.IsUnix() {
 		return "unix:" + strings.TrimSuffix(mon.s.c.RemoteAddr(), ":0")
 	}
@@ -174,30 +174,30 @@ func (mon *monitorState) showQueued(m *multi) {
 	}
 	m.shown = true
 	var lines command.MonitorLines
-	var theirs []command.Planned
+	var keyed []command.Planned
 	if !m.queue.Empty() {
-		theirs, _ = mon.s.l.node.Table.Plan(nil, parse(m.queue.Request()))
-		theirs = slices.DeleteFunc(theirs, func(p command.Planned) bool { return p.Row == nil })
+		keyed, _ = mon.s.mgr.shared.Table.Plan(nil, parse(m.queue.Request()))
+		keyed = slices.DeleteFunc(keyed, func(p command.Planned) bool { return p.Row == nil })
 	}
-	from, own := mon.shownAs(), m.apart
-	for i := 0; i <= len(theirs); i++ {
+	from, own := mon.clientAddr(), m.local
+	for i := 0; i <= len(keyed); i++ {
 		for ; len(own) > 0 && own[0].after == i; own = own[1:] {
 			if args := parse(own[0].raw); args != nil {
-				lines.Add(mon.s.l.node.Table.Lookup(args), args, int(own[0].db), from)
+				lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, int(own[0].db), from)
 			}
 		}
-		if i < len(theirs) {
-			lines.Add(theirs[i].Row, theirs[i].Args, int(theirs[i].DB), from)
+		if i < len(keyed) {
+			lines.Add(keyed[i].Row, keyed[i].Args, int(keyed[i].DB), from)
 		}
 	}
-	lines.Publish(mon.s.l.news.Node())
+	lines.Publish(mon.s.mgr.broker.Node())
 }
 
 func (mon *monitorState) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
 	var lines command.MonitorLines
-	lines.Add(mon.s.l.node.Table.Lookup(args), args, mon.s.caller.DB, mon.shownAs())
-	lines.Publish(mon.s.l.news.Node())
+	lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, mon.s.caller.DB, mon.clientAddr())
+	lines.Publish(mon.s.mgr.broker.Node())
 }
 
 // parse returns the arguments of a stored request, or nil. It avoids the event loop's parser, which may be in use.

@@ -23,7 +23,7 @@ type multiState struct {
 // multi is a transaction that has not been sent yet.
 type multi struct {
 	begun      bool    // MULTI was called
-	broken     bool    // a command was rejected, so EXEC fails with EXECABORT
+	aborted    bool    // a command was rejected, so EXEC fails with EXECABORT
 	mayWrite   bool    // a command other than a script may write
 	pauses     bool    // a command is CLIENT PAUSE
 	subscribes bool    // a command is SUBSCRIBE or PSUBSCRIBE
@@ -31,8 +31,8 @@ type multi struct {
 	exec       [4]byte // EXEC as the client spelled it, for monitors
 	db, proto  uint8
 	queue      command.Queue
-	apart      []apartCommand // in queue order
-	apartSize  int            // approximate size of local
+	local      []localCommand // in queue order
+	localBytes int            // approximate size of local
 	watched    []watchedKey
 	names      map[string]struct{} // the watched keys, by watchedName
 	nameBytes  int
@@ -44,39 +44,39 @@ const maxSpareMulti = 64
 func (tx *multiState) inMulti() bool { return tx.multi != nil && tx.multi.begun }
 
 // hasWork reports whether EXEC would do anything.
-func (m *multi) hasWork() bool { return !m.broken && (!m.queue.Empty() || len(m.apart) > 0) }
+func (m *multi) hasWork() bool { return !m.aborted && (!m.queue.Empty() || len(m.local) > 0) }
 
 // transaction returns the session's transaction, and creates it if necessary.
 func (tx *multiState) transaction() *multi {
 	if tx.multi == nil {
-		tx.multi = tx.s.l.newMulti()
+		tx.multi = tx.s.mgr.newMulti()
 	}
 	return tx.multi
 }
 
 // newMulti returns an empty transaction from the pool. Return it with recycle.
-func (l *Manager) newMulti() (m *multi) {
-	n := len(l.spareMulti)
+func (mgr *Manager) newMulti() (m *multi) {
+	n := len(mgr.spareMulti)
 	if n == 0 {
 		return new(multi)
 	}
-	m, l.spareMulti = l.spareMulti[n-1], l.spareMulti[:n-1]
+	m, mgr.spareMulti = mgr.spareMulti[n-1], mgr.spareMulti[:n-1]
 	return m
 }
 
 // endMulti discards the transaction and its watched keys, without telling their primaries.
 func (tx *multiState) endMulti() {
 	if tx.multi != nil {
-		tx.s.l.recycle(tx.multi)
+		tx.s.mgr.recycle(tx.multi)
 		tx.multi = nil
 	}
 }
 
-func (l *Manager) recycle(m *multi) {
+func (mgr *Manager) recycle(m *multi) {
 	m.queue.Reset()
 	*m = multi{queue: m.queue}
-	if len(l.spareMulti) < maxSpareMulti {
-		l.spareMulti = append(l.spareMulti, m)
+	if len(mgr.spareMulti) < maxSpareMulti {
+		mgr.spareMulti = append(mgr.spareMulti, m)
 	}
 }
 
@@ -85,7 +85,7 @@ func (m *multi) bytes() int {
 	if m == nil {
 		return 0
 	}
-	return m.queue.Bytes() + m.apartSize + 2*m.nameBytes + len(m.watched)*watchedBytes
+	return m.queue.Bytes() + m.localBytes + 2*m.nameBytes + len(m.watched)*watchedBytes
 }
 
 // Errors for commands that cannot be queued.
@@ -103,44 +103,44 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	case row.Has(command.NoMulti):
 		s.reject(row, errNotInMulti)
 		return
-	case row.Has(command.DenyOOM) && s.l.view.Settings.MaxMemory > 0 && tx.lacksMemory(row, args):
+	case row.Has(command.DenyOOM) && s.mgr.view.Settings.MaxMemory > 0 && tx.lacksMemory(row, args):
 		s.reject(row, resp.ErrOOM)
 		return
-	case m.broken: // it will not run
+	case m.aborted: // it will not run
 	case m.queue.Args()+len(args) > request.BusLimits.Args:
 		s.reject(row, errMultiTooLong)
 		return
 	case kind == broker.Shard && !ends:
-		m.setAnswered([]byte(errShardInMulti))
+		m.queueReply([]byte(errShardInMulti))
 	case row.Queueable() || row.Route == command.AllPrimaries:
-		row, raw = m.withSource(s.l.node.Table, row, args, raw)
+		row, raw = m.withSource(s.mgr.shared.Table, row, args, raw)
 		m.queue.Add(row, raw, len(args), m.db, m.proto)
 	default:
 		m.noteLoad(row, args)
-		m.setApart(row, args, raw)
+		m.queueLocal(row, args, raw)
 	}
-	tx.answerQueued()
+	tx.replyQueued()
 }
 
 // replyQueued replies QUEUED, or closes the connection if the transaction has grown too large.
-func (tx *multiState) answerQueued() {
-	if tx.multi.bytes()+tx.s.rd.Buffered() > min(tx.s.l.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
-		tx.overfull()
+func (tx *multiState) replyQueued() {
+	if tx.multi.bytes()+tx.s.rd.Buffered() > min(tx.s.mgr.view.Settings.QueryBuffer, request.BusLimits.Buffer) {
+		tx.closeOverLimit()
 		return
 	}
-	tx.s.out.answer(queuedReply)
+	tx.s.out.reply(queuedReply)
 }
 
 // closeOverLimit disconnects a client whose transaction exceeds client-query-buffer-limit, as Redis does.
-func (tx *multiState) overfull() {
-	tx.s.tell(&tx.s.l.node.broken, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", tx.multi.bytes()))
+func (tx *multiState) closeOverLimit() {
+	tx.s.logLimited(&tx.s.mgr.shared.logProtocol, slog.LevelWarn, "closing a client: its transaction is longer than client-query-buffer-limit", slog.Int("bytes", tx.multi.bytes()))
 	tx.s.c.Close(errLongMulti)
 }
 
 // lacksMemory reports whether the command's first key is local and this node is out of memory.
 func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
-	pos, err := row.KeyPositions(args, tx.s.l.pos[:0])
-	return err == nil && len(pos) > 0 && tx.s.l.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.l.own.Ctx.OutOfMemory()
+	pos, err := row.KeyPositions(args, tx.s.mgr.pos[:0])
+	return err == nil && len(pos) > 0 && tx.s.mgr.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.mgr.exec.Ctx.OutOfMemory()
 }
 
 var errLongMulti = errors.New("session: the client's transaction is too long")
@@ -171,7 +171,7 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 		for i := range m.watched {
 			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
 		}
-		s.count(row, okReply)
+		s.replyCounted(row, okReply)
 	case command.OpDiscard:
 		if !tx.inMulti() {
 			s.fail(row, resp.ErrDiscardMulti)
@@ -179,21 +179,21 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 		}
 		tx.unwatch()
 		tx.endMulti()
-		s.count(row, okReply)
+		s.replyCounted(row, okReply)
 	case command.OpUnwatch:
 		if tx.inMulti() { // a no-op, since EXEC unwatches all keys first
-			tx.multi.setAnswered(okReply).raw = unwatchCall
-			tx.answerQueued()
+			tx.multi.queueReply(okReply).raw = unwatchCall
+			tx.replyQueued()
 			return notParked, true
 		}
 		tx.unwatch()
-		s.count(row, okReply)
+		s.replyCounted(row, okReply)
 	case command.OpWatch:
 		if tx.inMulti() {
 			s.fail(row, resp.ErrWatchInMulti)
 			return notParked, true
 		}
-		if len(s.out.apart) > 0 && !s.out.empty() {
+		if len(s.out.txns) > 0 && !s.out.empty() {
 			return parkDrain, true
 		}
 		return tx.watch(args), true
@@ -207,26 +207,26 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 }
 
 // replyCounted counts and answers a command that the session handles itself.
-func (s *Session) count(row *command.Row, reply []byte) {
-	s.counted(row)
-	s.out.answer(reply)
+func (s *Session) replyCounted(row *command.Row, reply []byte) {
+	s.countCall(row)
+	s.out.reply(reply)
 }
 
 // countCall counts a command that is too cheap to be worth timing.
-func (s *Session) counted(row *command.Row) {
-	s.l.usage.Commands.Begin(row)
-	if s.l.usage.Commands.Time(row, 0); s.l.node.Slow.Wants(0) {
-		s.l.own.LogSlow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
+func (s *Session) countCall(row *command.Row) {
+	s.mgr.counters.Commands.Begin(row)
+	if s.mgr.counters.Commands.Time(row, 0); s.mgr.shared.SlowLog.Wants(0) {
+		s.mgr.exec.LogSlow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
 	}
 }
 
 // fail is replyCounted for an error reply.
 func (s *Session) fail(row *command.Row, text string) {
-	s.counted(row)
+	s.countCall(row)
 	b := s.out.begin()
 	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
-	s.l.usage.Commands.End(row, w.B[len(b):])
+	s.mgr.counters.Commands.End(row, w.B[len(b):])
 	s.out.end(w.B, len(b))
 }
 
@@ -234,37 +234,37 @@ func (s *Session) fail(row *command.Row, text string) {
 func (tx *multiState) execute(row *command.Row) parkReason {
 	s := tx.s
 	m := tx.multi
-	mixed := m != nil && (len(m.apart) > 0 || m.queue.KeyspaceWide() || s.l.monitored())
+	mixed := m != nil && (len(m.local) > 0 || m.queue.KeyspaceWide() || s.mgr.monitored())
 	switch {
 	case !tx.inMulti():
 		s.fail(row, resp.ErrExecNoMulti)
 		return notParked
-	case m.broken:
+	case m.aborted:
 		tx.unwatch()
 		tx.endMulti()
 		s.fail(row, resp.ErrExecAbort)
 		return notParked
 	case !m.hasWork():
 		tx.endMulti()
-		s.count(row, emptyReply)
+		s.replyCounted(row, emptyReply)
 		return notParked
-	case !s.out.empty() && (s.out.routed != s.l.view.Map.Epoch || mixed || m.queue.Publishes()):
+	case !s.out.empty() && (s.out.routedEpoch != s.mgr.view.Map.Epoch || mixed || m.queue.Publishes()):
 		return parkDrain
 	case mixed:
 		return tx.executeMixed()
 	}
 	r := tx.transactionRequest(m)
-	roams := s.l.roams(r.Row, r.Args)
-	if roams && !s.out.allRun() || len(s.out.apart) > 0 && s.out.overtakes(r.Row, r.Args) {
+	undeclared := s.mgr.usesUndeclaredKeys(r.Row, r.Args)
+	if undeclared && !s.out.allRun() || len(s.out.txns) > 0 && s.out.overtakesTxn(r.Row, r.Args) {
 		return parkDrain
 	}
-	r.Sink, r.Tag, r.MayGroup = s, s.Owe(), true
-	why := s.dispatched(s.l.router.Dispatch(&r))
+	r.Sink, r.Tag, r.MayGroup = s, s.ReserveReply(), true
+	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
 	if why == notParked {
-		if roams {
-			s.roamed(&r)
+		if undeclared {
+			s.afterUndeclared(&r)
 		} else if r.Serial {
-			s.out.goesOn(&r)
+			s.out.trackTxn(&r)
 		}
 		tx.endMulti()
 	}
@@ -274,12 +274,12 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 // transactionRequest returns the keyed commands of m as one request.
 func (tx *multiState) transactionRequest(m *multi) request.Request {
 	raw := m.queue.Request()
-	args, _ := tx.s.l.req.Parse(raw)
-	return request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: tx.s.caller, HeldAt: tx.s.parked.heldSince()}
+	args, _ := tx.s.mgr.req.Parse(raw)
+	return request.Request{Row: tx.s.mgr.req.Lookup(args), Args: args, Raw: raw, Caller: tx.s.caller, HeldAt: tx.s.parked.heldSince()}
 }
 
 // effectiveRequest returns the request that raw is routed as: for EXEC, the whole transaction.
-func (tx *multiState) wanted(raw []byte) []byte {
+func (tx *multiState) effectiveRequest(raw []byte) []byte {
 	if tx.inMulti() && !tx.multi.queue.Empty() {
 		return tx.multi.queue.Request()
 	}
@@ -287,16 +287,16 @@ func (tx *multiState) wanted(raw []byte) []byte {
 }
 
 // parkReasonFor converts the verdict on the latest request. If the request must wait, its pending reply is cancelled.
-func (s *Session) dispatched(v request.Verdict) parkReason {
+func (s *Session) parkReasonFor(v request.Verdict) parkReason {
 	switch v {
 	case request.MustHold:
-		s.out.disown()
+		s.out.cancelPending()
 		return parkHold
 	case request.LinkFull:
-		s.out.disown()
+		s.out.cancelPending()
 		return parkWait
 	case request.MustDrain:
-		s.out.disown()
+		s.out.cancelPending()
 		return parkDrain
 	}
 	return notParked

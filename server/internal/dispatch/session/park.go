@@ -31,19 +31,19 @@ const (
 )
 
 // park saves a command for a retry. The session runs nothing else meanwhile.
-func (pc *parkedCommand) parkWith(raw []byte, why parkReason) {
+func (pc *parkedCommand) park(raw []byte, why parkReason) {
 	s := pc.s
 	first := pc.why == notParked
 	if pc.why = why; first || why == parkPause {
 		pc.until = 0
 	}
 	if first {
-		pc.raw = longcopy.Append(s.l.req.Buffers.Get(), raw)
-		s.l.parked = s.l.list(s.l.parked, s)
+		pc.raw = longcopy.Append(s.mgr.req.Buffers.Get(), raw)
+		s.mgr.parked = s.mgr.appendParked(s.mgr.parked, s)
 	}
 	if why == parkHold && pc.until == 0 {
-		pc.heldAt = s.l.ev.Mono()
-		pc.until = s.l.router.HoldUntil(pc.heldAt)
+		pc.heldAt = s.mgr.loop.Mono()
+		pc.until = s.mgr.router.HoldUntil(pc.heldAt)
 	}
 }
 
@@ -56,9 +56,9 @@ func (pc *parkedCommand) heldSince() time.Duration {
 }
 
 // appendParked appends s to parked, or to mgr.paused if CLIENT PAUSE is what stops it.
-func (l *Manager) list(parked []*Session, s *Session) []*Session {
-	if s.parked.sitsOut() {
-		l.paused = append(l.paused, s)
+func (mgr *Manager) appendParked(parked []*Session, s *Session) []*Session {
+	if s.parked.isPaused() {
+		mgr.paused = append(mgr.paused, s)
 		return parked
 	}
 	return append(parked, s)
@@ -70,109 +70,109 @@ func (pc *parkedCommand) retry() bool {
 	if s.closed {
 		return true
 	}
-	if pc.why == parkPause && !pc.sitsOut() {
-		pc.unparked()
+	if pc.why == parkPause && !pc.isPaused() {
+		pc.unpark()
 		s.finish()
 		return true
 	}
-	args, ok := s.l.req.Parse(pc.raw)
+	args, ok := s.mgr.req.Parse(pc.raw)
 	if !ok { // unreachable: the command was parsed before
 		s.c.Close(errors.New("session: a parked command does not parse"))
 		return true
 	}
-	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.withdraws(args) {
+	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.mustWithdraw(args) {
 		switch s.hangup.presence() {
 		case router.Absent:
-			pc.unparked()
+			pc.unpark()
 			s.finish()
 			return true
 		case router.Unknown:
 			return false
 		}
 	}
-	if s.l.monitored() {
+	if s.mgr.monitored() {
 		s.monitor.show(args)
 	}
 	raw := pc.raw
-	if row := s.l.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.until != 0 {
-		args, raw = s.l.router.WithTimeLeft(row, args, raw, pc.heldAt)
+	if row := s.mgr.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.until != 0 {
+		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.heldAt)
 	}
 	mode := s.mode
 	if why := s.try(args, raw); why != notParked {
-		pc.parkWith(nil, why)
+		pc.park(nil, why)
 		return false
 	}
-	s.ran(mode)
-	pc.unparked()
+	s.afterCommand(mode)
+	pc.unpark()
 	return true
 }
 
 // unpark discards the parked command, and schedules the session to resume.
-func (pc *parkedCommand) unparked() {
-	pc.s.l.req.Buffers.Put(pc.raw)
+func (pc *parkedCommand) unpark() {
+	pc.s.mgr.req.Buffers.Put(pc.raw)
 	pc.raw, pc.why = nil, notParked
-	pc.s.l.enqueue(pc.s)
+	pc.s.mgr.enqueue(pc.s)
 }
 
 // enqueue schedules s to resume at the end of the batch.
-func (l *Manager) enqueue(s *Session) {
+func (mgr *Manager) enqueue(s *Session) {
 	if !s.queued && !s.closed {
 		s.queued = true
-		l.ready = append(l.ready, s)
+		mgr.ready = append(mgr.ready, s)
 	}
 }
 
 // RunReady resumes the scheduled sessions.
-func (l *Manager) RunReady() {
-	n := len(l.ready)
+func (mgr *Manager) RunReady() {
+	n := len(mgr.ready)
 	for i := range n {
-		s := l.ready[i]
+		s := mgr.ready[i]
 		s.queued = false
 		s.resume()
 	}
-	l.ready = append(l.ready[:0], l.ready[n:]...)
+	mgr.ready = append(mgr.ready[:0], mgr.ready[n:]...)
 }
 
 // Unpark retries the parked sessions in FIFO order.
-func (l *Manager) Unpark() {
-	parked := l.parked
-	l.parked = nil
+func (mgr *Manager) Unpark() {
+	parked := mgr.parked
+	mgr.parked = nil
 	keep := parked[:0]
 	for _, s := range parked {
 		if !s.parked.retry() {
-			keep = l.list(keep, s)
+			keep = mgr.appendParked(keep, s)
 		}
 	}
 	clear(parked[len(keep):])
-	l.parked = append(keep, l.parked...)
+	mgr.parked = append(keep, mgr.parked...)
 }
 
 // ExpireParked fails the parked commands that have timed out.
-func (l *Manager) ExpireParked(now time.Duration) {
-	keep := l.parked[:0]
-	for _, s := range l.parked {
+func (mgr *Manager) ExpireParked(now time.Duration) {
+	keep := mgr.parked[:0]
+	for _, s := range mgr.parked {
 		if s.closed {
 			continue
 		}
-		if s.parked.why != parkHold || !l.router.Overdue(s.txn.wanted(s.parked.raw), &s.parked.until, now) {
+		if s.parked.why != parkHold || !mgr.router.Overdue(s.txn.effectiveRequest(s.parked.raw), &s.parked.until, now) {
 			keep = append(keep, s)
 			continue
 		}
 		s.parked.refuse(s.parked.raw)
-		s.ran(s.mode)
-		s.parked.unparked()
+		s.afterCommand(s.mode)
+		s.parked.unpark()
 	}
-	clear(l.parked[len(keep):])
-	l.parked = keep
+	clear(mgr.parked[len(keep):])
+	mgr.parked = keep
 }
 
 // refuse replies with an error to a command that cannot be served. For EXEC, it also discards the transaction.
 func (pc *parkedCommand) refuse(raw []byte) {
 	s := pc.s
-	text := s.l.router.DownError(s.txn.wanted(raw))
+	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw))
 	if s.txn.inMulti() {
 		s.txn.unwatch()
 		s.txn.endMulti()
 	}
-	s.out.answer(request.ErrorReply(text))
+	s.out.reply(request.ErrorReply(text))
 }

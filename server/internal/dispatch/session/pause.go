@@ -13,38 +13,38 @@ import (
 // Each node pauses its own clients' commands before routing. Leases, failovers, replication and requests already in
 // flight continue. Paused sessions are parked on a separate list, without a deadline, until the pause changes.
 
-type pausing struct {
+type pauseState struct {
 	pause  command.Pause
 	paused []*Session // in arrival order
 }
 
 // SetPause sets which commands are paused, and retries the paused sessions.
-func (l *Manager) SetPause(what command.Pause) {
-	if what == l.pause {
+func (mgr *Manager) SetPause(what command.Pause) {
+	if what == mgr.pause {
 		return
 	}
-	l.pause = what
-	l.parked, l.paused = append(l.parked, l.paused...), nil
-	l.req.Wake = true
+	mgr.pause = what
+	mgr.parked, mgr.paused = append(mgr.parked, mgr.paused...), nil
+	mgr.req.Wake = true
 }
 
 // Paused returns the number of paused sessions.
-func (l *Manager) Paused() int { return len(l.paused) }
+func (mgr *Manager) Paused() int { return len(mgr.paused) }
 
 // pauseReason returns why a command must wait during a pause, or notParked.
-func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
+func (pc *parkedCommand) pauseReason(row *command.Row, args [][]byte) parkReason {
 	s := pc.s
 	switch {
 	case row.Flags&(command.NoAuth|command.PauseExempt) != 0:
 		return notParked
-	case s.l.pause == command.PauseAll:
+	case s.mgr.pause == command.PauseAll:
 		return parkPause
 	case s.txn.inMulti() && row.Op == command.OpExec:
-		return s.txn.pausesExec()
+		return s.txn.execPauseReason()
 	case !row.MayWrite():
 		return notParked
 	}
-	switch reads, known := row.DeclaresNoWrites(s.l.own.Ctx.Scripts, args, s.l.view.LeaseLostAt); {
+	switch reads, known := row.DeclaresNoWrites(s.mgr.exec.Ctx.Scripts, args, s.mgr.view.LeaseLostAt); {
 	case !known:
 		return parkWait
 	case reads:
@@ -54,7 +54,7 @@ func (pc *parkedCommand) pauses(row *command.Row, args [][]byte) parkReason {
 }
 
 // execPauseReason is pauseReason for EXEC while writes are paused.
-func (tx *multiState) pausesExec() parkReason {
+func (tx *multiState) execPauseReason() parkReason {
 	switch {
 	case tx.multi.mayWrite:
 		return parkPause
@@ -68,12 +68,12 @@ func (tx *multiState) pausesExec() parkReason {
 	if !ok || err != nil {
 		return parkPause
 	}
-	list, _ := tx.s.l.node.Table.Plan(nil, cmd.Args)
+	list, _ := tx.s.mgr.shared.Table.Plan(nil, cmd.Args)
 	for _, p := range list {
 		if p.Row == nil {
 			continue // a watched key
 		}
-		if why := tx.s.parked.pauses(p.Row, p.Args); why != notParked {
+		if why := tx.s.parked.pauseReason(p.Row, p.Args); why != notParked {
 			return why
 		}
 	}
@@ -81,7 +81,7 @@ func (tx *multiState) pausesExec() parkReason {
 }
 
 // isPaused reports whether a parked session belongs in Manager.paused.
-func (pc *parkedCommand) sitsOut() bool { return pc.why == parkPause && !pc.s.hangup.seen() }
+func (pc *parkedCommand) isPaused() bool { return pc.why == parkPause && !pc.s.hangup.seen() }
 
 // leavePause schedules a paused session to end after its client hung up. As in Redis, the command does not run.
 func (pc *parkedCommand) leavePause() {
@@ -89,14 +89,14 @@ func (pc *parkedCommand) leavePause() {
 	if pc.why != parkPause {
 		return
 	}
-	if i := slices.Index(s.l.paused, s); i >= 0 {
-		s.l.parked, s.l.paused = append(s.l.parked, s), slices.Delete(s.l.paused, i, i+1)
-		s.l.req.Wake = true
+	if i := slices.Index(s.mgr.paused, s); i >= 0 {
+		s.mgr.parked, s.mgr.paused = append(s.mgr.parked, s), slices.Delete(s.mgr.paused, i, i+1)
+		s.mgr.req.Wake = true
 	}
 }
 
 // lastIsKeyless reports whether the last command uses no keys, or contains CLIENT PAUSE, which must not await itself.
-func (s *Session) standsBy() bool {
+func (s *Session) lastIsKeyless() bool {
 	switch {
 	case s.row == nil:
 		return false
@@ -108,21 +108,21 @@ func (s *Session) standsBy() bool {
 
 // InFlight snapshots the unanswered keyed requests, except blocked ones. The returned function, which must also run on
 // the event loop, reports whether any of them is still unanswered.
-func (l *Manager) UnderWay() (still func() bool) {
-	type owed struct {
+func (mgr *Manager) InFlight() (still func() bool) {
+	type pending struct {
 		s    *Session
 		tail uint32
 	}
-	var list []owed
-	l.eachSession(func(s *Session) {
+	var list []pending
+	mgr.eachSession(func(s *Session) {
 		tail := s.out.tail
-		if s.waits() || s.barrier && s.standsBy() {
+		if s.hasBlockedCommand() || s.serial && s.lastIsKeyless() {
 			tail--
 		}
-		list = append(list, owed{s, tail})
+		list = append(list, pending{s, tail})
 	})
 	return func() bool {
-		list = slices.DeleteFunc(list, func(o owed) bool { return o.s.closed || int32(o.tail-o.s.out.head) <= 0 })
+		list = slices.DeleteFunc(list, func(o pending) bool { return o.s.closed || int32(o.tail-o.s.out.head) <= 0 })
 		return len(list) > 0
 	}
 }

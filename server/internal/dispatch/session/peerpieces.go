@@ -8,53 +8,53 @@ import (
 )
 
 // inPieces reports whether a reply of that size is sent in pieces, so that other replies can overtake it.
-func (b *Peer) inPieces(size int) bool {
-	return size >= bus.LongFrame && b.l.node.Level() >= feature.FramePieces
+func (pr *Peer) inPieces(size int) bool {
+	return size >= bus.LongFrame && pr.mgr.shared.Level() >= feature.FramePieces
 }
 
 // queue takes ownership of a large reply, and sends it in pieces.
-func (b *Peer) queue(id uint32, reply []byte) {
-	b.lanes.Add(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply}), reply)
-	b.sendOn()
+func (pr *Peer) queue(id uint32, reply []byte) {
+	pr.lanes.Add(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply}), reply)
+	pr.sendPieces()
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink.
-func (b *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Loan) {
+func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Loan) {
 	switch size := reply.Len(); {
-	case b.closed:
+	case pr.closed:
 		reply.End()
-	case size > request.MaxFrame(b.l.view.Settings) || !b.inPieces(size):
-		b.CompleteOwned(id, reply.AppendTo(nil))
+	case size > request.MaxFrame(pr.mgr.view.Settings) || !pr.inPieces(size):
+		pr.CompleteOwned(id, reply.AppendTo(nil))
 	default:
-		b.lanes.Lend(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
-		b.sendOn()
+		pr.lanes.Lend(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
+		pr.sendPieces()
 	}
 }
 
 // sendPieces sends queued pieces while the connection's backlog is small.
-func (b *Peer) sendOn() {
-	for !b.lanes.Empty() && b.c.Backlog() < bus.PiecesAhead {
-		b.sendPiece()
+func (pr *Peer) sendPieces() {
+	for !pr.lanes.Empty() && pr.c.Backlog() < bus.PiecesAhead {
+		pr.sendPiece()
 	}
-	if !b.lanes.Empty() {
-		b.c.TellDrained()
+	if !pr.lanes.Empty() {
+		pr.c.NotifyDrained()
 	}
 }
 
-func (b *Peer) sendPiece() {
-	b.c.Reserve(bus.HeaderSize + bus.PieceSize)
-	b.c.Out, _, _ = b.lanes.Next(b.c.Out)
-	b.c.Dirty()
+func (pr *Peer) sendPiece() {
+	pr.c.Reserve(bus.HeaderSize + bus.PieceSize)
+	pr.c.Out, _, _ = pr.lanes.Next(pr.c.Out)
+	pr.c.Dirty()
 }
 
 // interleave advances the large replies after a frame of n bytes has overtaken them. Under constant traffic the output
 // never empties, so Drained alone would starve them.
-func (b *Peer) passed(n int) {
-	if b.lanes.Empty() {
+func (pr *Peer) interleave(n int) {
+	if pr.lanes.Empty() {
 		return
 	}
-	if b.lanes.Passed(n) {
-		b.sendPiece()
+	if pr.lanes.Passed(n) {
+		pr.sendPiece()
 	}
-	b.sendOn()
+	pr.sendPieces()
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // peerLongRequest is a forwarded write whose large value streams directly into the keyspace. See longvalue.go.
-type arrival struct {
-	b    *Peer
+type peerLongRequest struct {
+	peer *Peer
 	h    bus.Header
 	id   []byte // the encoded write ID that precedes the request
 	rd   resp.Reader
@@ -20,18 +20,18 @@ type arrival struct {
 }
 
 // receive returns a sink for a large frame that carries a value for a local key, or nil for any other frame.
-func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
+func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	_, raw, ok := request.CutID(&h, begun)
 	if !ok || h.Type != bus.FrameRequest || h.Flags&(bus.FlagPart|bus.FlagSlots) != 0 || h.Bytes < replicator.LendFrom {
 		return nil
 	}
-	a := &arrival{b: b, h: h, id: bytes.Clone(begun[:len(begun)-len(raw)])}
+	a := &peerLongRequest{peer: pr, h: h, id: bytes.Clone(begun[:len(begun)-len(raw)])}
 	a.rd.SetLimits(request.BusLimits)
 	a.rd.Feed(raw)
 	if _, whole, err := a.rd.Next(); !whole && err == nil {
 		a.rd.Keep()
-		if row, slot := b.l.longWrite(&a.rd); row != nil {
-			a.long = b.l.place(&a.rd, row, slot, h.Hops)
+		if row, slot := pr.mgr.longWrite(&a.rd); row != nil {
+			a.long = pr.mgr.receiveInPlace(&a.rd, row, slot, h.Hops)
 		}
 	}
 	if a.long == nil {
@@ -41,7 +41,7 @@ func (b *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	return a
 }
 
-func (a *arrival) Add(p []byte, last bool) error {
+func (a *peerLongRequest) Add(p []byte, last bool) error {
 	a.rd.Feed(a.long.Add(p))
 	if !last {
 		a.rd.Keep()
@@ -49,7 +49,7 @@ func (a *arrival) Add(p []byte, last bool) error {
 	}
 	err := bus.ErrFrame
 	if cmd, ok, _ := a.rd.Next(); ok && a.rd.Buffered() == 0 {
-		err = a.b.run(&a.h, append(a.id, cmd.Raw...), a.long)
+		err = a.peer.run(&a.h, append(a.id, cmd.Raw...), a.long)
 	}
 	if err != nil {
 		a.long.Discard()
@@ -58,7 +58,7 @@ func (a *arrival) Add(p []byte, last bool) error {
 	return err
 }
 
-func (a *arrival) Drop() {
+func (a *peerLongRequest) Drop() {
 	a.long.Discard()
 	a.rd.Release()
 }

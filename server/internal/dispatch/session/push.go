@@ -28,7 +28,7 @@ type push struct {
 }
 
 // pushChunkSize is the size, in bytes, at which a new buffer is started instead of growing the current one.
-const pushRoom = 64 << 10
+const pushChunkSize = 64 << 10
 
 // Proto returns the client's RESP version.
 func (q *pushQueue) Proto() int { return int(q.s.caller.Proto) }
@@ -58,22 +58,22 @@ func (q *pushQueue) PushLong(head, body []byte) {
 func (q *pushQueue) push(p, long []byte) bool {
 	s := q.s
 	size := len(p) + len(long)
-	if s.c.Closed() || s.ending || !s.out.hasRoomFor(size) {
+	if s.c.Closed() || s.closing || !s.out.checkLimits(size) {
 		return false
 	}
-	if s.l.usage.Count[stats.BytesOut] += int64(size); long != nil {
-		s.l.usage.Count[stats.BytesOut] += int64(len(endOfString))
+	if s.mgr.counters.Count[stats.BytesOut] += int64(size); long != nil {
+		s.mgr.counters.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail
 	// a parked command has a row, but no pending reply
-	if !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && isPassed(s.row) {
+	if !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && pushesOvertake(s.row) {
 		behind--
 	}
 	if behind == s.out.head {
 		q.write(p, long)
 		return true
 	}
-	if last := len(q.list) - 1; last < 0 || !q.list[last].takes(behind) {
+	if last := len(q.list) - 1; last < 0 || !q.list[last].canAppend(behind) {
 		q.list = append(q.list, push{behind: behind})
 	}
 	last := &q.list[len(q.list)-1]
@@ -83,13 +83,13 @@ func (q *pushQueue) push(p, long []byte) bool {
 }
 
 // pushesOvertake reports whether pushes precede the reply to row. An unsubscribe follows its channels' last messages.
-func isPassed(row *command.Row) bool {
+func pushesOvertake(row *command.Row) bool {
 	kind, ends := row.Subscription()
 	return row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 || kind != 0 && ends
 }
 
-func (p *push) takes(behind uint32) bool {
-	return p.behind == behind && len(p.buf) < pushRoom && p.long == nil
+func (p *push) canAppend(behind uint32) bool {
+	return p.behind == behind && len(p.buf) < pushChunkSize && p.long == nil
 }
 
 // endsWithPush reports whether a push is queued after the last pending reply. The next reply must not overtake it:
@@ -104,23 +104,23 @@ const endOfString = "\r\n"
 // copied or over-allocated.
 func (q *pushQueue) write(p, long []byte) {
 	c := q.s.c
-	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushRoom {
+	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushChunkSize {
 		fits := cap(c.Out) - len(c.Out)
 		c.Out, p = append(c.Out, p[:fits]...), p[fits:]
-		c.Lend(&longcopy.Loan{End: func() {}}) // an empty zero-copy write seals the current chunk
-		c.Reserve(pushRoom)
+		c.WriteZeroCopy(&longcopy.Loan{End: func() {}}) // an empty zero-copy write seals the current chunk
+		c.Reserve(pushChunkSize)
 	}
 	c.Reserve(len(p))
 	c.Out = longcopy.Append(c.Out, p)
 	if long != nil {
-		c.Lend(&longcopy.Loan{Parts: [][]byte{long}, End: func() {}})
+		c.WriteZeroCopy(&longcopy.Loan{Parts: [][]byte{long}, End: func() {}})
 		c.Reserve(len(endOfString))
 		c.Out = append(c.Out, endOfString...)
 	}
 }
 
 // flushReady writes the queued pushes whose preceding replies have been sent.
-func (q *pushQueue) givePushes() {
+func (q *pushQueue) flushReady() {
 	for len(q.list) > 0 && int32(q.list[0].behind-q.s.out.head) <= 0 { //nolint:gosec // positions may have begun anew
 		p := q.list[0]
 		q.write(p.buf, p.long)

@@ -18,50 +18,50 @@ import (
 
 // isReplicaRead reports whether a replica may serve a command. Scripts are excluded: they may need other keys, or
 // restart as a transaction.
-func readsHere(row *command.Row, args [][]byte) bool {
+func isReplicaRead(row *command.Row, args [][]byte) bool {
 	return row.Has(command.ReadOnly) && !row.RunsScript() && row.Route == command.ByKey && row.SlotArg == nil && !row.IsSlow(args) && !row.MayBlock(args)
 }
 
 // tryReplicaRead serves a read from local replicas. It returns false, having done nothing, if it cannot.
-func (s *Session) tryCopies(row *command.Row, args [][]byte) bool {
-	l := s.l
+func (s *Session) tryReplicaRead(row *command.Row, args [][]byte) bool {
+	mgr := s.mgr
 	now := clock.Mono()
-	if l.view.Self == ring.None || now >= l.node.LeaseUntil() || l.router.Held() > 0 || l.node.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
+	if mgr.view.Self == ring.None || now >= mgr.shared.LeaseUntil() || mgr.router.Held() > 0 || mgr.shared.Table.NeedsUndeclaredKeys(row, args, ring.SlotOf) {
 		return false
 	}
-	pos, err := row.KeyPositions(args, l.pos[:0])
-	l.pos = pos
+	pos, err := row.KeyPositions(args, mgr.pos[:0])
+	mgr.pos = pos
 	if err != nil || len(pos) == 0 {
 		return false
 	}
-	copies := false
-	l.slots = l.slots[:0]
+	anyReplica := false
+	mgr.slots = mgr.slots[:0]
 	for _, i := range pos {
 		slot := ring.SlotOf(args[i])
 		switch {
-		case l.view.Local(slot):
-			l.slots = append(l.slots, slot)
-		case l.view.Map.Slots[slot].ReplicaAt(l.view.Self) < 0:
+		case mgr.view.Local(slot):
+			mgr.slots = append(mgr.slots, slot)
+		case mgr.view.Map.Slots[slot].ReplicaAt(mgr.view.Self) < 0:
 			return false
 		default:
-			copies = true
+			anyReplica = true
 		}
 	}
-	if !copies {
+	if !anyReplica {
 		return false
 	}
 	b := s.out.begin()
 	start := len(b)
-	c := &l.own.Ctx
+	c := &mgr.exec.Ctx
 	c.Load(s.caller, s, args, ring.SlotOf(args[pos[0]]), b)
-	if !l.own.RunOnReplica(row, now, s.Current()) {
+	if !mgr.exec.RunOnReplica(row, now, s.Current()) {
 		s.out.end(b, start)
 		return false
 	}
-	l.usage.ReadCopies(row, args, s.caller.DB, len(pos))
+	mgr.counters.ReadCopies(row, args, s.caller.DB, len(pos))
 	held := false
-	for _, slot := range l.slots {
-		held = l.view.Replicated(slot) && l.own.NeedsAcks(slot) || held
+	for _, slot := range mgr.slots {
+		held = mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) || held
 	}
 	if held {
 		s.out.endHeld(c.Out.B, start)

@@ -64,231 +64,231 @@ func (g *slotGroups) empty() bool { return *g == slotGroups{} }
 
 // The range of the poll interval, and how long WAIT may overrun its timeout to complete its first round.
 const (
-	awaitFirst = time.Millisecond
-	awaitMost  = 64 * time.Millisecond
-	awaitGrace = 100 * time.Millisecond
+	waitPollMin = time.Millisecond
+	waitPollMax = 64 * time.Millisecond
+	waitGrace   = 100 * time.Millisecond
 )
 
 // replicaWait is a WAIT in progress.
-type await struct {
+type replicaWait struct {
 	command.ReplicaWait
 	request.Wait
-	s     *Session
-	until time.Duration // monotonic deadline; 0 = none
-	pause time.Duration // delay before the next round
+	s       *Session
+	until   time.Duration // monotonic deadline; 0 = none
+	backoff time.Duration // delay before the next round
 
-	left   bool // the client stopped sending; only the first round may still satisfy it
-	graced bool // until has been extended by waitGrace
+	withdrawn bool // the client stopped sending; only the first round may still satisfy it
+	extended  bool // until has been extended by waitGrace
 
-	known int64 // result of the last complete round; -1 = none yet
-	round *round
+	acked int64 // result of the last complete round; -1 = none yet
+	round *pollRound
 	ends  map[ring.NodeID][]byte // stream offsets from each primary's first reply
-	over  bool
+	done  bool
 }
 
 // pollRound is the reply sink for one poll of all primaries.
-type round struct {
-	a     *await
-	asked []ring.NodeID // by tag
-	left  int
-	least int64
+type pollRound struct {
+	wait      *replicaWait
+	asked     []ring.NodeID // by tag
+	remaining int
+	minAcked  int64
 }
 
 // waitForReplicas starts a WAIT. All earlier requests of the session must be answered.
-func (s *Session) await(ask *command.ReplicaWait) {
-	l := s.l
-	a := &await{ReplicaWait: *ask, s: s, known: -1, pause: awaitFirst}
-	s.barrier, s.waitTag = true, s.Owe()
+func (s *Session) waitForReplicas(ask *command.ReplicaWait) {
+	mgr := s.mgr
+	a := &replicaWait{ReplicaWait: *ask, s: s, acked: -1, backoff: waitPollMin}
+	s.serial, s.waitTag = true, s.ReserveReply()
 	a.Wait = request.Wait{ID: request.ID{Sink: s, Tag: s.waitTag}, Caller: s.caller, HasTimeout: a.Millis > 0}
-	l.req.Waits.Put(a)
+	mgr.req.Waits.Put(a)
 	if now := clock.Mono(); a.Millis > 0 && a.Millis < int64(request.Never-now)/int64(time.Millisecond) {
 		a.until = now + time.Duration(a.Millis)*time.Millisecond
-		a.alarm(a.until)
+		a.setTimer(a.until)
 	}
-	a.ask()
+	a.poll()
 	switch {
-	case a.over:
+	case a.done:
 	case s.hangup.seen():
 		a.Withdraw()
-	case s.rd.Buffered() < maxBehindWait:
+	case s.rd.Buffered() < maxInputWhileBlocked:
 		s.c.Resume() // keep reading, to notice a disconnect
 	}
 }
 
 // setTimer schedules OnTimer for the given time, or for the deadline if that is earlier.
-func (a *await) alarm(at time.Duration) {
-	if a.until > 0 {
-		at = min(at, a.until)
+func (w *replicaWait) setTimer(at time.Duration) {
+	if w.until > 0 {
+		at = min(at, w.until)
 	}
-	a.s.l.req.Waits.SetTimer(a, at)
+	w.s.mgr.req.Waits.SetTimer(w, at)
 }
 
 // OnTimer handles the deadline, or starts the next round.
-func (a *await) OnTimer() {
-	late := a.until > 0 && clock.Mono() >= a.until
+func (w *replicaWait) OnTimer() {
+	late := w.until > 0 && clock.Mono() >= w.until
 	switch {
-	case late && a.left:
-		a.Withdraw()
-	case late && (a.known >= 0 || a.graced):
-		a.end(request.TimedOut)
+	case late && w.withdrawn:
+		w.Withdraw()
+	case late && (w.acked >= 0 || w.extended):
+		w.end(request.TimedOut)
 	case late: // the first round is still in flight
-		a.graced = true
-		a.until += awaitGrace
-		a.alarm(a.until)
-	case a.round == nil:
-		if a.until > 0 {
-			a.alarm(a.until)
+		w.extended = true
+		w.until += waitGrace
+		w.setTimer(w.until)
+	case w.round == nil:
+		if w.until > 0 {
+			w.setTimer(w.until)
 		}
-		a.ask()
+		w.poll()
 	}
 }
 
 // end replies with the last known count, or with the error of CLIENT UNBLOCK.
-func (a *await) end(why request.CancelReason) {
-	if a.over {
+func (w *replicaWait) end(why request.CancelReason) {
+	if w.done {
 		return
 	}
-	a.over, a.round = true, nil
-	reply := request.Unblocked.Reply(a.Proto)
+	w.done, w.round = true, nil
+	reply := request.Unblocked.Reply(w.Proto)
 	if why != request.Unblocked {
-		reply = a.AppendReply(nil, int(a.Proto), max(0, a.known))
+		reply = w.AppendReply(nil, int(w.Proto), max(0, w.acked))
 	}
-	a.s.l.req.Waits.Remove(a)
-	a.s.Complete(a.ID.Tag, reply)
+	w.s.mgr.req.Waits.Remove(w)
+	w.s.Complete(w.ID.Tag, reply)
 }
 
-func (a *await) Cancel(why request.CancelReason) bool {
-	a.end(why)
+func (w *replicaWait) Cancel(why request.CancelReason) bool {
+	w.end(why)
 	return true
 }
 
-func (a *await) Drop() {}
+func (w *replicaWait) Drop() {}
 
 // Withdraw ends the session without a reply, unless the first round finds enough replicas or none was required.
-func (a *await) Withdraw() {
-	if a.over {
+func (w *replicaWait) Withdraw() {
+	if w.done {
 		return
 	}
-	if a.known < 0 && !a.left { // the first round is still in flight
-		a.left = true
-		a.until = clock.Mono() + awaitGrace
-		a.alarm(a.until)
+	if w.acked < 0 && !w.withdrawn { // the first round is still in flight
+		w.withdrawn = true
+		w.until = clock.Mono() + waitGrace
+		w.setTimer(w.until)
 		return
 	}
-	if a.Replicas <= 0 {
-		a.end(request.TimedOut)
+	if w.Replicas <= 0 {
+		w.end(request.TimedOut)
 		return
 	}
-	a.over, a.round = true, nil
-	a.s.l.req.Waits.Remove(a)
-	a.s.Withdrawn(a.ID.Tag)
+	w.done, w.round = true, nil
+	w.s.mgr.req.Waits.Remove(w)
+	w.s.Withdrawn(w.ID.Tag)
 }
 
-func (a *await) ask() {
-	l := a.s.l
-	r := &round{a: a, least: math.MaxInt64, left: 1}
-	a.round = r
+func (w *replicaWait) poll() {
+	mgr := w.s.mgr
+	r := &pollRound{wait: w, minAcked: math.MaxInt64, remaining: 1}
+	w.round = r
 	switch {
-	case a.Disk:
-		r.least = 0
-	case a.s.wrote.empty():
-		r.least = int64(l.view.Map.MinInSync()) // without writes, every in-sync replica counts
+	case w.Disk:
+		r.minAcked = 0
+	case w.s.wrote.empty():
+		r.minAcked = int64(mgr.view.Map.MinInSync()) // without writes, every in-sync replica counts
 	default:
-		r.askPrimaries(l)
+		r.pollPrimaries(mgr)
 	}
-	r.answered(r.least)
+	r.answered(r.minAcked)
 }
 
 // knownAcked returns how many replicas are known to have the session's writes without polling, for WAIT inside MULTI.
 // With --acks primary, a write's reply proves nothing about replicas.
-func (s *Session) surelyAcked() int64 {
-	if s.l.view.Settings.AcksPrimary && !s.wrote.empty() {
+func (s *Session) knownAcked() int64 {
+	if s.mgr.view.Settings.AcksPrimary && !s.wrote.empty() {
 		return 0
 	}
-	return int64(s.l.view.Map.MinInSync())
+	return int64(s.mgr.view.Map.MinInSync())
 }
 
-func (r *round) askPrimaries(l *Manager) {
-	a := r.a
-	asked := make([]bool, len(l.view.Map.Nodes))
+func (r *pollRound) pollPrimaries(mgr *Manager) {
+	a := r.wait
+	asked := make([]bool, len(mgr.view.Map.Nodes))
 	for slot := range a.s.wrote.slots {
-		i := l.view.Map.Slots[slot].Primary
+		i := mgr.view.Map.Slots[slot].Primary
 		if i == ring.None {
-			r.least = 0
+			r.minAcked = 0
 			return
 		}
 		if asked[i] {
 			continue
 		}
 		asked[i] = true
-		id := l.view.Map.ID(i)
-		if i == l.view.Self {
-			n, ends := l.own.Acked(a.s.wrote.slots, a.ends[id])
-			r.took(id, n, ends)
+		id := mgr.view.Map.ID(i)
+		if i == mgr.view.Self {
+			n, ends := mgr.exec.Acked(a.s.wrote.slots, a.ends[id])
+			r.record(id, n, ends)
 			continue
 		}
-		k := l.links.At(i)
+		k := mgr.proxy.At(i)
 		if k.Down() || k.Full(0) {
-			r.least = 0
+			r.minAcked = 0
 			continue
 		}
-		r.left++
+		r.remaining++
 		r.asked = append(r.asked, id)
 		w := resp.Writer{}
 		w.Array(3)
-		w.Bulk(awaitName)
+		w.Bulk(waitName)
 		w.Bulk(a.s.wrote.encode())
 		w.Bulk(a.ends[id])
-		k.Send(&request.Request{Row: l.node.wait, Raw: w.B, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
+		k.Send(&request.Request{Row: mgr.shared.wait, Raw: w.B, Part: true, Sink: r, Tag: uint32(len(r.asked) - 1)}, slot)
 	}
 }
 
-var awaitName = []byte("WAIT")
+var waitName = []byte("WAIT")
 
-func (r *round) Complete(tag uint32, reply []byte) {
+func (r *pollRound) Complete(tag uint32, reply []byte) {
 	n, ends, err := parseAcked(reply)
 	if err != nil {
 		n = 0 // the primary or its link failed
 	} else {
-		r.took(r.asked[tag], n, ends)
+		r.record(r.asked[tag], n, ends)
 	}
 	r.answered(n)
 }
 
-func (r *round) Gone() bool { return r.a.round != r || r.a.s.closed }
+func (r *pollRound) Gone() bool { return r.wait.round != r || r.wait.s.closed }
 
-func (r *round) Requester(tag uint32) request.ID { return request.ID{Sink: r, Tag: tag} }
+func (r *pollRound) Requester(tag uint32) request.ID { return request.ID{Sink: r, Tag: tag} }
 
-func (r *round) took(id ring.NodeID, n int64, ends []byte) {
-	r.least = min(r.least, n)
-	if r.a.ends == nil {
-		r.a.ends = make(map[ring.NodeID][]byte)
+func (r *pollRound) record(id ring.NodeID, n int64, ends []byte) {
+	r.minAcked = min(r.minAcked, n)
+	if r.wait.ends == nil {
+		r.wait.ends = make(map[ring.NodeID][]byte)
 	}
-	if r.a.ends[id] == nil && len(ends) > 0 {
-		r.a.ends[id] = append([]byte(nil), ends...)
+	if r.wait.ends[id] == nil && len(ends) > 0 {
+		r.wait.ends[id] = append([]byte(nil), ends...)
 	}
 }
 
 // answered counts one reply. After the last, it ends the WAIT or schedules the next round.
-func (r *round) answered(n int64) {
-	a := r.a
-	r.least = min(r.least, n)
-	if r.left--; r.left > 0 || a.round != r || a.over {
+func (r *pollRound) answered(n int64) {
+	a := r.wait
+	r.minAcked = min(r.minAcked, n)
+	if r.remaining--; r.remaining > 0 || a.round != r || a.done {
 		return
 	}
-	a.round, a.known = nil, r.least
+	a.round, a.acked = nil, r.minAcked
 	now := clock.Mono()
 	switch {
-	case a.known >= a.Replicas:
+	case a.acked >= a.Replicas:
 		a.end(request.TimedOut)
-	case a.left:
+	case a.withdrawn:
 		a.Withdraw()
 	case a.until > 0 && now >= a.until:
 		a.end(request.TimedOut)
 	case a.Disk:
 	default:
-		a.alarm(now + a.pause)
-		a.pause = min(2*a.pause, awaitMost)
+		a.setTimer(now + a.backoff)
+		a.backoff = min(2*a.backoff, waitPollMax)
 	}
 }
 
@@ -310,21 +310,21 @@ func (g *slotGroups) decode(b []byte) bool {
 }
 
 // replyAcked replies to a peer's WAIT poll.
-func (b *Peer) tellAcked(args [][]byte, h *bus.Header) error {
+func (pr *Peer) replyAcked(args [][]byte, h *bus.Header) error {
 	var g slotGroups
 	if len(args) != 3 || !g.decode(args[1]) || len(args[2])%executor.OffsetEntrySize != 0 || len(args[2]) > ring.MaxNodes*executor.OffsetEntrySize {
 		return fmt.Errorf("%w: malformed WAIT poll", bus.ErrFrame)
 	}
 	var n int64
 	var ends []byte
-	if h.Epoch == b.l.view.Map.Epoch {
-		n, ends = b.l.own.Acked(g.slots, args[2])
+	if h.Epoch == pr.mgr.view.Map.Epoch {
+		n, ends = pr.mgr.exec.Acked(g.slots, args[2])
 	}
 	w := resp.Writer{}
 	w.Array(2)
 	w.Int(n)
 	w.Bulk(ends)
-	b.Complete(h.ID, w.B)
+	pr.Complete(h.ID, w.B)
 	return nil
 }
 

@@ -6,79 +6,79 @@ import (
 )
 
 // MaxPending limits the pending replies of a session. A deeper pipeline resumes when half of them are sent.
-const MaxPlaces = 8192
+const MaxPending = 8192
 
 // Peers reply at full speed however slowly the client reads. So the window of pending replies starts small, and adapts
 // to the reply size (see replyRing.adjustWindow).
 const (
-	firstPlaces = 64  // of a new session
-	laterPlaces = 512 // maximum at the start of a later pipeline
+	initialWindow = 64  // of a new session
+	restartWindow = 512 // maximum at the start of a later pipeline
 )
 
 // MaxPendingBytes limits a session's complete replies that wait for an earlier one; a single reply may exceed it. They
 // are not the client's fault, so they delay its next commands instead of counting towards its output limit.
-const MaxPlaceBytes = 4 << 20
+const MaxPendingBytes = 4 << 20
 
 // pendingReply is a position in a session's reply order. Consecutive local replies share one.
-type place struct {
-	lent  *longcopy.Loan // a large reply that precedes buf; usually nil
-	buf   []byte
-	gate  *executor.Barrier // set while buf is complete but waits for replicas; only compared
-	done  bool              // buf is complete and may be sent
-	apart bool              // the request is an inflightTxn
-	ran   bool              // this command and all earlier ones have run; see undeclared.go
-	mute  bool              // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
+type pendingReply struct {
+	zeroCopy *longcopy.Loan // a large reply that precedes buf; usually nil
+	buf      []byte
+	barrier  *executor.Barrier // set while buf is complete but waits for replicas; only compared
+	done     bool              // buf is complete and may be sent
+	isTxn    bool              // the request is an inflightTxn
+	ran      bool              // this command and all earlier ones have run; see undeclared.go
+	mute     bool              // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
 	slots  uint32 // the slot or slot mask of that write
 }
 
 // replyRing keeps a session's pending replies in request order. It is a lazily allocated ring of power-of-two size.
-type places struct {
-	ring       []place
+type replyRing struct {
+	ring       []pendingReply
 	head, tail uint32 // wrapping counters; tail is one past the last
 	bytes      int    // size of the stored replies
-	most       int    // current limit of pending replies; at least 1
+	window     int    // current limit of pending replies; at least 1
 }
 
 // adjustWindow shrinks the window so that replies of this size fit in budget bytes, or else grows it if more is set.
-func (q *places) learn(reply, room int, more bool) {
+func (q *replyRing) adjustWindow(reply, budget int, more bool) {
 	switch {
-	case reply*q.most > room:
-		q.most = max(1, room/reply)
+	case reply*q.window > budget:
+		q.window = max(1, budget/reply)
 	case more:
-		q.most = min(q.most+q.most/8+1, MaxPlaces)
+		q.window = min(q.window+q.window/8+1, MaxPending)
 	}
 }
 
 // shrink frees a large ring and caps the window, once the ring is empty.
-func (q *places) rest() {
-	if len(q.ring) > idlePlaces {
-		*q = places{most: q.most}
+func (q *replyRing) shrink() {
+	if len(q.ring) > maxIdleRing {
+		*q = replyRing{window: q.window}
 	}
-	q.most = min(q.most, laterPlaces)
+	q.window = min(q.window, restartWindow)
 }
 
-func (q *places) empty() bool          { return q.head == q.tail }
-func (q *places) len() int             { return int(q.tail - q.head) }
-func (q *places) full() bool           { return q.len() >= q.most || q.bytes >= MaxPlaceBytes }
-func (q *places) halfFull() bool       { return q.len() > q.most/2 || q.bytes > MaxPlaceBytes/2 }
-func (q *places) at(pos uint32) *place { return &q.ring[pos&uint32(len(q.ring)-1)] }
+func (q *replyRing) empty() bool                 { return q.head == q.tail }
+func (q *replyRing) len() int                    { return int(q.tail - q.head) }
+func (q *replyRing) full() bool                  { return q.len() >= q.window || q.bytes >= MaxPendingBytes }
+func (q *replyRing) halfFull() bool              { return q.len() > q.window/2 || q.bytes > MaxPendingBytes/2 }
+func (q *replyRing) at(pos uint32) *pendingReply { return &q.ring[pos&uint32(len(q.ring)-1)] }
 
 // push appends a pending reply, and returns its position.
-func (q *places) push() uint32 {
+func (q *replyRing) push() uint32 {
 	if q.len() == len(q.ring) {
 		q.grow()
 	}
 	pos := q.tail
 	q.tail++
-	*q.at(pos) = place{}
+	*q.at(pos) = pendingReply{}
 	return pos
 }
 
-func (q *places) grow() {
+func (q *replyRing) grow() {
 	size := max(16, 2*len(q.ring))
-	ring := make([]place, size)
+	ring := make([]pendingReply, size)
 	for pos := q.head; pos != q.tail; pos++ {
 		ring[pos&uint32(size-1)] = *q.at(pos)
 	}
@@ -86,15 +86,15 @@ func (q *places) grow() {
 }
 
 // last returns the last pending reply if a local reply may be appended to it (it is done, or waits for g), or nil.
-func (q *places) last(g *executor.Barrier) *place {
+func (q *replyRing) last(g *executor.Barrier) *pendingReply {
 	if q.empty() {
 		return nil
 	}
-	if p := q.at(q.tail - 1); (p.done || p.gate == g) && !p.mute {
+	if p := q.at(q.tail - 1); (p.done || p.barrier == g) && !p.mute {
 		return p
 	}
 	return nil
 }
 
-// MayOwe sets the window of pending replies, which otherwise grows with each short reply. Tests use it to skip that.
-func (s *Session) MayOwe(n int) { s.out.most = n }
+// SetWindow sets the window of pending replies, which otherwise grows with each short reply. Tests use it to skip that.
+func (s *Session) SetWindow(n int) { s.out.window = n }

@@ -21,9 +21,9 @@ func (m *multi) noteLoad(row *command.Row, args [][]byte) {
 	if m.loaded == nil {
 		m.loaded = map[string][]byte{}
 	}
-	sum := sha1.Sum(args[2])
-	m.loaded[hex.EncodeToString(sum[:])] = bytes.Clone(args[2])
-	m.apartSize += len(args[2]) + watchedBytes
+	digest := sha1.Sum(args[2])
+	m.loaded[hex.EncodeToString(digest[:])] = bytes.Clone(args[2])
+	m.localBytes += len(args[2]) + watchedBytes
 }
 
 // withSource rewrites the first EVALSHA of a remembered script to EVAL, and returns other commands unchanged.
@@ -31,12 +31,12 @@ func (m *multi) withSource(t *command.Table, row *command.Row, args [][]byte, ra
 	if len(m.loaded) == 0 || !row.HasSHA() {
 		return row, raw
 	}
-	sum := strings.ToLower(string(args[1]))
-	source, ok := m.loaded[sum]
+	digest := strings.ToLower(string(args[1]))
+	source, ok := m.loaded[digest]
 	if !ok {
 		return row, raw
 	}
-	delete(m.loaded, sum)
+	delete(m.loaded, digest)
 	name := strings.Replace(row.Name, "sha", "", 1)
 	w := resp.Writer{}
 	w.Array(len(args))

@@ -24,9 +24,9 @@ import (
 // Session is one client connection on its event loop. It reads commands and runs them one at a time. Each of its
 // components owns one aspect of the connection, and refers back to the session. An idle session owns no buffer.
 type Session struct {
-	l  *Manager
-	c  *netloop.Conn
-	rd resp.Reader
+	mgr *Manager
+	c   *netloop.Conn
+	rd  resp.Reader
 
 	out     output
 	pushes  pushQueue
@@ -37,7 +37,7 @@ type Session struct {
 	long    longInput
 	flow    flowControl
 	hangup  hangup
-	login   *stranger // nil once authenticated
+	unauth  *unauthClient // nil once authenticated
 
 	id      uint64
 	caller  command.Caller
@@ -45,8 +45,8 @@ type Session struct {
 	modeSet bool // the current command has set mode
 	authed  bool
 	closed  bool
-	ending  bool // no further command is read: QUIT, or a protocol error
-	barrier bool // the next command waits for all pending replies
+	closing bool // no further command is read: QUIT, or a protocol error
+	serial  bool // the next command waits for all pending replies
 	queued  bool // in Manager.ready
 	flags   sessionFlags
 	waitTag uint32     // of the last command that blocked
@@ -54,12 +54,12 @@ type Session struct {
 
 	created int64 // unix ms
 	row     *command.Row
-	more    *sessionInfo // allocated on first use
+	details *sessionInfo // allocated on first use
 }
 
-func newSession(l *Manager, c *netloop.Conn, id uint64) *Session {
-	s := &Session{l: l, c: c, id: id, caller: command.Caller{Proto: 2}, created: l.ev.Now()}
-	s.out = output{s: s, places: places{most: firstPlaces}}
+func newSession(mgr *Manager, c *netloop.Conn, id uint64) *Session {
+	s := &Session{mgr: mgr, c: c, id: id, caller: command.Caller{Proto: 2}, created: mgr.loop.Now()}
+	s.out = output{s: s, replyRing: replyRing{window: initialWindow}}
 	s.flow = flowControl{s: s, active: s.created}
 	s.pushes.s, s.txn.s, s.subs.s, s.monitor.s, s.parked.s, s.long.s, s.hangup.s = s, s, s, s, s, s, s
 	return s
@@ -70,34 +70,34 @@ type sessionFlags uint8
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagShard  // see ShardScoped
-	flagOpened // see detectClusterCLI
-	flagWakes  // see WakeAtReply
+	flagShard   // see ShardScoped
+	flagSawInfo // see detectClusterCLI
+	flagWakes   // see WakeAtReply
 )
 
 type sessionInfo struct{ name, libName, libVer, user string }
 
 // setLimits applies the request size limits for the session's authentication state.
 func (s *Session) setLimits() {
-	s.meet()
+	s.syncAuthState()
 	if !s.authed {
 		s.rd.SetLimits(resp.PreAuthLimits)
 		return
 	}
-	set := s.l.node.Settings.Load()
+	set := s.mgr.shared.Settings.Load()
 	lim := resp.DefaultLimits
 	lim.Bulk, lim.Buffer = set.MaxBulk, set.QueryBuffer
 	s.rd.SetLimits(lim)
 }
 
 // longReadThreshold is how many bytes a request must still lack to enable netloop.Conn.ReadLong.
-const longRest = 128 << 10
+const longReadThreshold = 128 << 10
 
 // Data implements netloop.Handler. It runs the commands in p, or buffers them if the session must wait.
 func (s *Session) Data(_ *netloop.Conn, p []byte) {
-	s.l.view.RecheckLease()
-	s.l.usage.Count[stats.BytesIn] += int64(len(p))
-	s.flow.active = s.l.ev.Now()
+	s.mgr.view.RecheckLease()
+	s.mgr.counters.Count[stats.BytesIn] += int64(len(p))
+	s.flow.active = s.mgr.loop.Now()
 	if s.long.value != nil {
 		if p = s.long.value.Add(p); len(p) == 0 {
 			return
@@ -106,33 +106,33 @@ func (s *Session) Data(_ *netloop.Conn, p []byte) {
 	s.rd.Feed(p)
 	s.subs.noteInput(len(p))
 	if s.blocked() {
-		if n := s.rd.Buffered(); n >= maxBehindFlood || !s.flow.flooded && (n >= maxBehindWait || !s.waits() && !s.subs.changing()) {
+		if n := s.rd.Buffered(); n >= maxInputWhileThrottled || !s.flow.throttled && (n >= maxInputWhileBlocked || !s.hasBlockedCommand() && !s.subs.changing()) {
 			s.c.Pause()
 		} // further input stays in the kernel until the session resumes
 	} else {
 		s.run()
 	}
-	s.l.usage.ChargeTime()
+	s.mgr.counters.ChargeTime()
 	s.rd.Keep()
 	s.long.receive()
-	s.c.ReadLong(s.long.value != nil || s.rd.Lacks() > longRest)
-	if s.login != nil {
-		s.login.heard()
+	s.c.ReadLong(s.long.value != nil || s.rd.Lacks() > longReadThreshold)
+	if s.unauth != nil {
+		s.unauth.afterRead()
 	}
 }
 
 // blocked reports whether the next command has to wait for something.
 func (s *Session) blocked() bool {
-	return s.parked.why != notParked || s.barrier || s.ending || s.flow.flooded || s.closed || s.c.Closed() || s.out.full()
+	return s.parked.why != notParked || s.serial || s.closing || s.flow.throttled || s.closed || s.c.Closed() || s.out.full()
 }
 
 // run runs the buffered commands until one must wait or none is left.
 func (s *Session) run() {
 	late, start := s.hangup.late(), s.c.Produced()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
-	for known := 0; !s.blocked(); known-- {
-		if known == 0 {
-			known, ended = s.l.own.PrefetchRequests(&s.rd, s.caller.DB), 0
+	for prefetched := 0; !s.blocked(); prefetched-- {
+		if prefetched == 0 {
+			prefetched, ended = s.mgr.exec.PrefetchRequests(&s.rd, s.caller.DB), 0
 		}
 		cmd, ok, err := s.rd.Next()
 		if err != nil {
@@ -142,25 +142,25 @@ func (s *Session) run() {
 		if !ok {
 			return
 		}
-		if late && s.hangup.withdraws(cmd.Args) {
+		if late && s.hangup.mustWithdraw(cmd.Args) {
 			switch s.hangup.presence() {
 			case router.Absent:
 				s.finish()
 				return
 			case router.Unknown:
-				s.parked.parkWith(cmd.Raw, parkDrain)
+				s.parked.park(cmd.Raw, parkDrain)
 				return
 			case router.Present:
 				late = false
 			}
 		}
-		s.l.own.StartAt(ended)
+		s.mgr.exec.StartAt(ended)
 		if s.long.value != nil {
 			s.long.execLong(cmd.Args, cmd.Raw)
 		} else {
 			s.exec(cmd.Args, cmd.Raw)
 		}
-		if ended = s.l.own.Ended(); s.c.Ease() {
+		if ended = s.mgr.exec.Ended(); s.c.FlushIfLarge() {
 			if ended = 0; !s.flow.pace(start) {
 				return
 			}
@@ -171,21 +171,21 @@ func (s *Session) run() {
 // exec runs one command, or parks the session with it.
 func (s *Session) exec(args [][]byte, raw []byte) {
 	mode := s.mode
-	if s.l.monitored() {
+	if s.mgr.monitored() {
 		s.monitor.show(args)
 	}
-	if why := s.try(args, raw); why == parkHold && (s.l.router.HoldExpired() || s.l.router.Busy(s.txn.wanted(raw))) {
+	if why := s.try(args, raw); why == parkHold && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
 		s.parked.refuse(raw)
 	} else if why != notParked {
-		s.parked.parkWith(raw, why)
+		s.parked.park(raw, why)
 		return
 	}
-	s.ran(mode)
+	s.afterCommand(mode)
 	s.out.checkOutput()
 }
 
 // afterCommand resets per-command state, such as CLIENT REPLY SKIP. mode is the reply mode that the command began in.
-func (s *Session) ran(mode command.ReplyMode) {
+func (s *Session) afterCommand(mode command.ReplyMode) {
 	if mode == command.ReplySkip && !s.modeSet {
 		s.mode = command.ReplyOn
 	}
@@ -195,7 +195,7 @@ func (s *Session) ran(mode command.ReplyMode) {
 // resume runs the buffered commands, and reads the socket again only when they are done. Otherwise each waiting command
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
-	if s.closed || s.parked.why != notParked || s.barrier || s.out.halfFull() {
+	if s.closed || s.parked.why != notParked || s.serial || s.out.halfFull() {
 		s.subs.settleFences() // it may be parked behind its own fence, or blocked for long
 		return
 	}
@@ -207,13 +207,13 @@ func (s *Session) resume() {
 	if !s.blocked() && !s.queued {
 		s.c.Resume()
 	}
-	s.hangup.over()
+	s.hangup.closeIfDone()
 }
 
 // ReserveReply appends a pending reply, and returns its position for use as the request's tag.
-func (s *Session) Owe() uint32 {
+func (s *Session) ReserveReply() uint32 {
 	if s.out.empty() {
-		s.out.routed = s.l.view.Map.Epoch
+		s.out.routedEpoch = s.mgr.view.Map.Epoch
 	}
 	pos := s.out.push()
 	s.out.at(pos).mute = s.mode != command.ReplyOn
@@ -228,24 +228,24 @@ func (s *Session) CompleteOwned(pos uint32, reply []byte) { s.out.complete(pos, 
 
 // drained is called when no reply is pending any more.
 func (s *Session) drained() {
-	if s.out.rest(); s.subs.listens != nil {
-		s.subs.listens.series = series{}
+	if s.out.shrink(); s.subs.state != nil {
+		s.subs.state.series = series{}
 	}
 	switch {
-	case s.ending:
+	case s.closing:
 		s.c.CloseAfterFlush()
-	case s.barrier:
-		s.barrier = false
-		s.l.enqueue(s)
+	case s.serial:
+		s.serial = false
+		s.mgr.enqueue(s)
 	case s.parked.why == parkDrain:
-		s.l.req.Wake = true
+		s.mgr.req.Wake = true
 	default:
-		s.hangup.over()
+		s.hangup.closeIfDone()
 	}
 }
 
 // maxIdleRing is the largest reply ring, in entries, that a session keeps between pipelines.
-const idlePlaces = 64
+const maxIdleRing = 64
 
 // Gone implements request.ReplySink.
 func (s *Session) Gone() bool { return s.closed }
@@ -254,9 +254,9 @@ func (s *Session) Gone() bool { return s.closed }
 func (s *Session) Requester(tag uint32) request.ID { return request.ID{Sink: s, Tag: tag} }
 
 func (s *Session) protocolError(err error) {
-	s.tell(&s.l.node.broken, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
-	s.l.usage.Count[stats.ProtocolErrors]++
-	s.out.answer(request.ErrorReply("ERR " + err.Error()))
+	s.logLimited(&s.mgr.shared.logProtocol, slog.LevelWarn, "protocol error, closing the connection", slog.Any("err", err))
+	s.mgr.counters.Count[stats.ProtocolErrors]++
+	s.out.reply(request.ErrorReply("ERR " + err.Error()))
 	s.finish()
 }
 
@@ -265,31 +265,31 @@ func (s *Session) reject(row *command.Row, text string) {
 	b := s.out.begin()
 	w := resp.Writer{B: b, Proto: int(s.caller.Proto)}
 	w.Error(text)
-	s.l.usage.Commands.Reject(row, w.B[len(b):])
+	s.mgr.counters.Commands.Reject(row, w.B[len(b):])
 	s.out.end(w.B, len(b))
 	if s.txn.inMulti() {
-		s.txn.multi.broken = true
+		s.txn.multi.aborted = true
 	}
 }
 
 // Close implements netloop.Handler.
 func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.closed = true
-	if s.barrier {
-		s.l.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, request.ClientGone)
-		if p := s.l.req.Waits.Get(request.ID{Sink: s.WithdrawalSink(), Tag: s.waitTag}); p != nil {
+	if s.serial {
+		s.mgr.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, request.ClientGone)
+		if p := s.mgr.req.Waits.Get(request.ID{Sink: s.WithdrawalSink(), Tag: s.waitTag}); p != nil {
 			p.Cancel(request.ClientGone)
 		}
 	}
-	s.l.node.clients.Add(-1)
-	s.forget()
+	s.mgr.shared.clients.Add(-1)
+	s.dropAuthState()
 	s.txn.unwatch()
 	s.txn.endMulti()
 	s.subs.leaveChannels()
 	s.subs.settleFences()
 	s.subs.endTracking()
-	if n := s.held(); n > 0 && err != nil && !s.ending {
-		s.tell(&s.l.node.left, slog.LevelInfo, "a client disconnected in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
+	if n := s.inputBytes(); n > 0 && err != nil && !s.closing {
+		s.logLimited(&s.mgr.shared.logDisconnect, slog.LevelInfo, "a client disconnected in the middle of a request", slog.Int("bytes", n), slog.Any("err", err))
 	}
 	s.rd.Release()
 	if s.long.value != nil {
@@ -298,12 +298,12 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	}
 	for pos := s.out.head; pos != s.out.tail; pos++ {
 		p := s.out.at(pos)
-		if s.l.req.Buffers.Put(p.buf); p.lent != nil {
-			p.lent.End()
+		if s.mgr.req.Buffers.Put(p.buf); p.zeroCopy != nil {
+			p.zeroCopy.End()
 		}
 	}
-	s.out.places, s.out.apart = places{}, nil
+	s.out.replyRing, s.out.txns = replyRing{}, nil
 	if s.parked.leavePause(); s.parked.why != notParked {
-		s.l.req.Wake = true // so that Unpark removes the session from its list
+		s.mgr.req.Wake = true // so that Unpark removes the session from its list
 	}
 }

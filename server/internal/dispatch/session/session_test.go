@@ -65,8 +65,8 @@ func FuzzAcked(f *testing.F) {
 }
 
 // TestAnsweredWritesAtBarrier checks that a write stays answered when a held local reply is appended to its own.
-func TestAnsweredWritesBehindGates(t *testing.T) {
-	q := places{most: firstPlaces}
+func TestAnsweredWritesAtBarrier(t *testing.T) {
+	q := replyRing{window: initialWindow}
 	q.push() // a read that has no reply yet
 	const slot = 7
 	write := q.push()
@@ -78,7 +78,7 @@ func TestAnsweredWritesBehindGates(t *testing.T) {
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count")
 	}
-	q.at(write).done, q.at(write).gate = false, &executor.Barrier{} // as endHeld does
+	q.at(write).done, q.at(write).barrier = false, &executor.Barrier{} // as endHeld does
 	if w := q.answeredWrites(); w.Last(slot) != 1 {
 		t.Error("an answered write does not count while its pending reply waits at a barrier")
 	}

@@ -3,13 +3,13 @@ package session
 import "github.com/ringcache/ringcache/server/internal/command"
 
 // AtShardPort reports whether the client connected to the shard port. Unlike ShardScoped, it never changes.
-func (q *pushQueue) AtShardPort() bool { return q.s.c.Side() }
+func (q *pushQueue) AtShardPort() bool { return q.s.c.Secondary() }
 
 // detectClusterCLI recognizes redis-cli --cluster, which opens with INFO and CLUSTER NODES on the client port, and then
 // adds this connection's next result to those from the other nodes' shard ports. That one command becomes shard-scoped,
 // so another program with the same opening, which is rare, still sees one cache afterwards. last is the previous
 // command, or nil.
-func (s *Session) opens(last *command.Row, args [][]byte) {
+func (s *Session) detectClusterCLI(last *command.Row, args [][]byte) {
 	if s.parked.why == parkHold || s.parked.why == parkWait {
 		return // a retry: the command was examined before it was parked
 	}
@@ -18,23 +18,23 @@ func (s *Session) opens(last *command.Row, args [][]byte) {
 		after = last.Op
 	}
 	// a SCAN cursor must stay valid for the next, cluster-wide call
-	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Side() {
+	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Secondary() {
 		s.setFlag(flagShard, false)
 	}
-	if s.flags&flagOpened == 0 && s.c.Produced() > int64(openingBytes) {
+	if s.flags&flagSawInfo == 0 && s.c.Produced() > int64(openingBytes) {
 		return
 	}
 	switch {
 	case len(args) == 1 && string(args[0]) == "INFO" && (last == nil || after == command.OpAuth):
-		s.setFlag(flagOpened, true)
+		s.setFlag(flagSawInfo, true)
 		return
-	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagOpened != 0 && after == command.OpInfo:
+	case len(args) == 2 && string(args[0]) == "CLUSTER" && string(args[1]) == "NODES" && s.flags&flagSawInfo != 0 && after == command.OpInfo:
 		// If this node has no shard port, the others probably have none either.
-		if s.l.node.HasShard() {
+		if s.mgr.shared.HasShardPort() {
 			s.setFlag(flagShard, true)
 		}
 	}
-	s.setFlag(flagOpened, false)
+	s.setFlag(flagSawInfo, false)
 }
 
 // openingBytes is the most output that can precede the INFO of redis-cli --cluster: the reply to AUTH.

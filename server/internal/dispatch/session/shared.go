@@ -29,55 +29,55 @@ import (
 
 // Shared is the state common to the sessions of all event loops.
 type Shared struct {
-	Context    context.Context // cancelled when the server closes
-	Logger     *slog.Logger
-	Table      *command.Table
-	Copies     *replicator.Replicator
-	Settings   *atomic.Pointer[settings.Set]
-	Loops      int
-	Files      int64                // the process's open file limit; 0 = none
-	LeaseUntil func() time.Duration // on the clock of clock.Mono
-	HasShard   func() bool          // whether this node advertises a shard port
-	Level      func() int           // the protocol level that all nodes speak
-	Place      func() int           // this node's index in the cluster map, for client IDs
-	Slow       *slowlog.Log
-	WakeAll    func() // makes every loop retry its parked commands; never blocks
+	Context      context.Context // cancelled when the server closes
+	Logger       *slog.Logger
+	Table        *command.Table
+	Replicator   *replicator.Replicator
+	Settings     *atomic.Pointer[settings.Set]
+	Loops        int
+	Files        int64                // the process's open file limit; 0 = none
+	LeaseUntil   func() time.Duration // on the clock of clock.Mono
+	HasShardPort func() bool          // whether this node advertises a shard port
+	Level        func() int           // the protocol level that all nodes speak
+	NodeIndex    func() int           // this node's index in the cluster map, for client IDs
+	SlowLog      *slowlog.Log
+	WakeAll      func() // makes every loop retry its parked commands; never blocks
 
-	wait      *command.Row // the row of WAIT, for polls
-	clients   atomic.Int64
-	ids       serial.Source
-	strangers strangers
-	fences    fences
+	wait    *command.Row // the row of WAIT, for polls
+	clients atomic.Int64
+	ids     serial.Source
+	unauth  unauthList
+	fences  fences
 
 	// Log lines that clients can cause, each at its own limited rate.
-	broken, left, idle, unread, browser, denied, strange, full seldom.Line
+	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients seldom.Line
 }
 
 // Deps are the components of the same event loop that a Manager uses.
-type Rooms struct {
-	Events   *netloop.Loop
-	Usage    *stats.Counters
+type Deps struct {
+	Loop     *netloop.Loop
+	Counters *stats.Counters
 	Request  *request.Loop
-	Serving  *ownership.View
-	Links    *proxy.Proxy
-	Owner    *executor.Executor
+	View     *ownership.View
+	Proxy    *proxy.Proxy
+	Executor *executor.Executor
 	Router   *router.Router
-	News     *broker.Loop
+	Broker   *broker.Loop
 	Channels *pubsub.Subscriptions
 	Tracking *tracking.Clients
 }
 
 // AddLoop initializes the Manager of an event loop.
-func (d *Shared) AddLoop(l *Manager, r Rooms) {
-	if d.wait == nil {
-		d.wait = d.Table.Lookup([][]byte{awaitName})
+func (sh *Shared) AddLoop(mgr *Manager, deps Deps) {
+	if sh.wait == nil {
+		sh.wait = sh.Table.Lookup([][]byte{waitName})
 	}
-	l.node, l.ev, l.usage, l.req, l.view, l.links, l.own, l.router = d, r.Events, r.Usage, r.Request, r.Serving, r.Links, r.Owner, r.Router
-	l.news, l.channels, l.tracking = r.News, r.Channels, r.Tracking
+	mgr.shared, mgr.loop, mgr.counters, mgr.req, mgr.view, mgr.proxy, mgr.exec, mgr.router = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor, deps.Router
+	mgr.broker, mgr.channels, mgr.tracking = deps.Broker, deps.Channels, deps.Tracking
 }
 
 // Clients returns the number of connected clients.
-func (d *Shared) Clients() int64 { return d.clients.Load() }
+func (sh *Shared) Clients() int64 { return sh.clients.Load() }
 
 // File descriptors that clients may not use, so that the node can still reach its peers and its disk.
 const (
@@ -88,40 +88,40 @@ const (
 )
 
 // MaxClients returns maxclients, reduced to what the open file limit allows in a cluster of that size.
-func (d *Shared) MaxClients(nodes int) int64 {
-	most := int64(d.Settings.Load().MaxClients)
-	if d.Files == 0 {
+func (sh *Shared) MaxClients(nodes int) int64 {
+	most := int64(sh.Settings.Load().MaxClients)
+	if sh.Files == 0 {
 		return most
 	}
-	kept := int64(ownFiles + max(0, nodes-1)*(nodeFiles+2*d.Loops))
-	return min(most, d.Files-min(kept, d.Files/2))
+	kept := int64(ownFiles + max(0, nodes-1)*(nodeFiles+2*sh.Loops))
+	return min(most, sh.Files-min(kept, sh.Files/2))
 }
 
 // LogMaxClients logs a warning if the open file limit allows fewer clients than maxclients.
-func (d *Shared) LogMaxClients() {
-	if most, clients := d.Settings.Load().MaxClients, d.MaxClients(1); clients < int64(most) {
-		d.Logger.Warn("the limit of open files (ulimit -n) allows fewer clients than maxclients", "maxclients", most, "clients", clients, "open_files", d.Files)
+func (sh *Shared) LogMaxClients() {
+	if most, clients := sh.Settings.Load().MaxClients, sh.MaxClients(1); clients < int64(most) {
+		sh.Logger.Warn("the limit of open files (ulimit -n) allows fewer clients than maxclients", "maxclients", most, "clients", clients, "open_files", sh.Files)
 	}
 }
 
 // NewConn creates the session of an accepted connection, or returns nil to reject it.
-func (l *Manager) NewConn(c *netloop.Conn) netloop.Handler {
-	d := l.node
-	if l.ending {
+func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
+	d := mgr.shared
+	if mgr.shuttingDown {
 		return nil // it was accepted just before the listener closed
 	}
-	l.usage.Count[stats.Connections]++
-	if most := d.MaxClients(len(l.view.Map.Nodes)); d.clients.Add(1) > most && !d.strangers.makeRoom() {
+	mgr.counters.Count[stats.Connections]++
+	if most := d.MaxClients(len(mgr.view.Map.Nodes)); d.clients.Add(1) > most && !d.unauth.evictOldest() {
 		d.clients.Add(-1)
-		l.usage.Count[stats.Rejected]++
-		if leftOut, due := d.full.Due(); due {
-			d.Logger.Warn("refusing clients: maxclients or the open file limit is reached", "most", most, "unlogged_before", leftOut)
+		mgr.counters.Count[stats.Rejected]++
+		if suppressed, due := d.logMaxClients.Due(); due {
+			d.Logger.Warn("refusing clients: maxclients or the open file limit is reached", "most", most, "unlogged_before", suppressed)
 		}
 		c.Out = append(c.Out, "-"+resp.ErrMaxClients+"\r\n"...)
 		return nil
 	}
-	ss := newSession(l, c, d.ids.Next(time.Now(), d.Place()))
-	ss.setFlag(flagShard, c.Side())
+	ss := newSession(mgr, c, d.ids.Next(time.Now(), d.NodeIndex()))
+	ss.setFlag(flagShard, c.Secondary())
 	ss.authed = d.Settings.Load().RequirePass == ""
 	ss.setLimits()
 	c.User = ss
@@ -129,30 +129,30 @@ func (l *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 }
 
 // logLimited logs an event that this client caused, subject to the rate limit of line.
-func (s *Session) tell(line *seldom.Line, level slog.Level, text string, attrs ...slog.Attr) {
-	leftOut, due := line.Due()
+func (s *Session) logLimited(line *seldom.Line, level slog.Level, text string, attrs ...slog.Attr) {
+	suppressed, due := line.Due()
 	if !due {
 		return
 	}
-	attrs = append(attrs, slog.String("client", s.c.RemoteAddr()), slog.Uint64("id", s.id), slog.Int64("unlogged_before", leftOut))
-	s.l.node.Logger.LogAttrs(s.l.node.Context, level, text, attrs...)
+	attrs = append(attrs, slog.String("client", s.c.RemoteAddr()), slog.Uint64("id", s.id), slog.Int64("unlogged_before", suppressed))
+	s.mgr.shared.Logger.LogAttrs(s.mgr.shared.Context, level, text, attrs...)
 }
 
 var errBrowser = errors.New("session: the client is a browser")
 
 // rejectUnknown rejects an unknown command or a wrong arity. Like Redis, it closes the connection on an HTTP request,
 // whose body would otherwise run as inline commands (cross-protocol scripting).
-func (s *Session) unknown(row *command.Row, args [][]byte) {
+func (s *Session) rejectUnknown(row *command.Row, args [][]byte) {
 	if row == nil && fromBrowser(args[0]) {
-		s.tell(&s.l.node.browser, slog.LevelWarn, "closing the connection of a browser or another HTTP client: a web page may be trying to reach this node's data")
-		s.ending = true
+		s.logLimited(&s.mgr.shared.logBrowser, slog.LevelWarn, "closing the connection of a browser or another HTTP client: a web page may be trying to reach this node's data")
+		s.closing = true
 		s.c.Close(errBrowser)
 		return
 	}
-	text := s.l.node.Table.CheckError(args)
+	text := s.mgr.shared.Table.CheckError(args)
 	if s.txn.inMulti() && row != nil && row.HasUnpairedKey(len(args)) {
-		s.txn.multi.setAnswered(request.ErrorReply(text))
-		s.txn.answerQueued()
+		s.txn.multi.queueReply(request.ErrorReply(text))
+		s.txn.replyQueued()
 		return
 	}
 	s.reject(row, text)
@@ -167,12 +167,12 @@ func fromBrowser(word []byte) bool {
 // AuthFailed records a failed authentication. It logs only existing user names, because clients may send the password as
 // the name, as for the URL redis://PASSWORD@HOST.
 func (s *Session) AuthFailed(user string) {
-	s.l.usage.Count[stats.Denied]++
+	s.mgr.counters.Count[stats.Denied]++
 	if user != command.DefaultUser {
 		user = "unknown"
 	}
-	s.tell(&s.l.node.denied, slog.LevelWarn, "a client has failed to log in", slog.String("user", user))
+	s.logLimited(&s.mgr.shared.logAuthFailure, slog.LevelWarn, "a client has failed to log in", slog.String("user", user))
 }
 
 // AuthFailed is never called, because AUTH and HELLO run on the event loop.
-func (f *farConn) AuthFailed(string) {}
+func (w *workerConn) AuthFailed(string) {}

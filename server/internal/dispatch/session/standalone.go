@@ -3,7 +3,7 @@ package session
 import "github.com/ringcache/ringcache/server/internal/command"
 
 // Standalone reports whether the client sees a single server: see command/admin/standalone.go.
-func (s *Session) Standalone() bool { return s.l.view.Settings.Standalone && !s.ShardScoped() }
+func (s *Session) Standalone() bool { return s.mgr.view.Settings.Standalone && !s.ShardScoped() }
 
 var clusterDisabledReply = []byte("-" + command.ErrClusterDisabled + "\r\n")
 
@@ -14,6 +14,6 @@ func (s *Session) refuseCluster(row *command.Row) {
 		s.fail(row, command.ErrClusterDisabled)
 		return
 	}
-	s.txn.multi.setAnswered(clusterDisabledReply)
-	s.txn.answerQueued()
+	s.txn.multi.queueReply(clusterDisabledReply)
+	s.txn.replyQueued()
 }

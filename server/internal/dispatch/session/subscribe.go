@@ -22,63 +22,63 @@ import (
 // It also orders the session's commands after subscriptions that are not confirmed yet.
 type subscriptions struct {
 	s          *Session
-	listens    *listener // nil for most clients
-	fence      uint64    // the newest fence when the input arrived; 0 = none; see fence.go
-	fenceAgain bool      // after fence, also wait for the fences raised meanwhile
+	state      *pushState // nil for most clients
+	fence      uint64     // the newest fence when the input arrived; 0 = none; see fence.go
+	fenceAgain bool       // after fence, also wait for the fences raised meanwhile
 }
 
 // pushState is the lazily allocated state of a client that uses Pub/Sub, MONITOR or CLIENT TRACKING.
-type listener struct {
+type pushState struct {
 	subscriber *pubsub.Subscriber // nil until the client subscribes
 	series     series
 	fences     ownFences
 	tracker
 }
 
-func (sb *subscriptions) listener() *listener {
-	if sb.listens == nil {
-		sb.listens = &listener{tracker: tracker{s: sb.s}}
+func (sb *subscriptions) ensureState() *pushState {
+	if sb.state == nil {
+		sb.state = &pushState{tracker: tracker{s: sb.s}}
 	}
-	return sb.listens
+	return sb.state
 }
 
 // series records that all pending replies belong to commands that take the same path, and so stay in order.
 type series struct {
-	way  int    // 0 = none
+	path int    // 0 = none
 	tail uint32 // replyRing.tail after the last of them
 }
 
 // Values of series.path.
 const (
-	waySubscribes = iota + 1
-	wayHere       // PUBLISH to any local slot
-	wayToSlot     // plus the slot number, because remote slots are held and fail over individually
+	pathSubscribe  = iota + 1
+	pathLocal      // PUBLISH to any local slot
+	pathRemoteSlot // plus the slot number, because remote slots are held and fail over individually
 )
 
 // mayFollow reports whether a command on path can run without overtaking a pending one.
-func (sb *subscriptions) follows(way int) bool {
-	return sb.s.out.empty() || sb.listener().series == series{way, sb.s.out.tail} && sb.s.out.routed == sb.s.l.view.Map.Epoch
+func (sb *subscriptions) mayFollow(path int) bool {
+	return sb.s.out.empty() || sb.ensureState().series == series{path, sb.s.out.tail} && sb.s.out.routedEpoch == sb.s.mgr.view.Map.Epoch
 }
 
 // subscribed reports whether the client has a subscription.
-func (sb *subscriptions) subscribed() bool { return sb.listens != nil && sb.listens.subscriber.Any() }
+func (sb *subscriptions) subscribed() bool { return sb.state != nil && sb.state.subscriber.Any() }
 
 // intercept handles Pub/Sub commands, and rejects those forbidden to a subscriber or monitor. If done is false, the
 // caller runs the command as usual.
-func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
+func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) (why parkReason, done bool) {
 	if text := sb.forbidden(row); text != "" {
 		sb.forbid(row, text)
 		return notParked, true
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
-		sb.s.c.Watch(kind != 0 && !sb.listener().fences.flood) // see fence.go
+		sb.s.c.Watch(kind != 0 && !sb.ensureState().fences.flood) // see fence.go
 	}
 	switch {
-	case kind == 0 && sb.listens != nil && sb.listens.series.way == waySubscribes:
+	case kind == 0 && sb.state != nil && sb.state.series.path == pathSubscribe:
 		// the command may cause a message that the client must get
 		return parkDrain, true
-	case leaves(row):
+	case endsSubscriptions(row):
 		sb.leave()
 		return notParked, false
 	case sb.restricted() && row.Op == command.OpPing && len(args) <= 2:
@@ -86,8 +86,8 @@ func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (wh
 		return notParked, true
 	case kind == 0 && !row.Publishes():
 		return notParked, false
-	case !ends && !sb.s.l.news.Node().Possible():
-		return sb.amongOld(row, command.ErrOldNodes), true
+	case !ends && !sb.s.mgr.broker.Node().Possible():
+		return sb.rejectUnsupported(row, command.ErrOldNodes), true
 	case sb.s.txn.inMulti():
 		return notParked, false
 	case kind == 0:
@@ -99,8 +99,8 @@ func (sb *subscriptions) listen(row *command.Row, args [][]byte, raw []byte) (wh
 }
 
 // rejectUnsupported rejects a command that older nodes do not support.
-func (sb *subscriptions) amongOld(row *command.Row, text string) parkReason {
-	if !sb.s.l.view.Leased { // the cluster's protocol level may still be unknown
+func (sb *subscriptions) rejectUnsupported(row *command.Row, text string) parkReason {
+	if !sb.s.mgr.view.Leased { // the cluster's protocol level may still be unknown
 		return parkHold
 	}
 	sb.s.reject(row, text)
@@ -110,14 +110,16 @@ func (sb *subscriptions) amongOld(row *command.Row, text string) parkReason {
 // restricted reports whether the client is a RESP2 subscriber, which cannot distinguish most replies from messages.
 func (sb *subscriptions) restricted() bool { return sb.s.caller.Proto == 2 && sb.subscribed() }
 
-func leaves(row *command.Row) bool { return row.Op == command.OpQuit || row.Op == command.OpReset }
+func endsSubscriptions(row *command.Row) bool {
+	return row.Op == command.OpQuit || row.Op == command.OpReset
+}
 
 // forbidden returns the error for a command that a subscriber or monitor may not call, or "".
 func (sb *subscriptions) forbidden(row *command.Row) string {
-	if kind, _ := row.Subscription(); sb.restricted() && kind == 0 && !leaves(row) && row.Op != command.OpPing {
+	if kind, _ := row.Subscription(); sb.restricted() && kind == 0 && !endsSubscriptions(row) && row.Op != command.OpPing {
 		return "ERR Can't execute '" + row.FullName() + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	}
-	if sb.s.monitor.monitors() && (row.MayWrite() || row.Has(command.ReadOnly)) {
+	if sb.s.monitor.active() && (row.MayWrite() || row.Has(command.ReadOnly)) {
 		return errMonitorKeys
 	}
 	return ""
@@ -140,7 +142,7 @@ func (sb *subscriptions) pong(row *command.Row, args [][]byte) {
 	} else {
 		w.BulkString("")
 	}
-	sb.s.count(row, w.B)
+	sb.s.replyCounted(row, w.B)
 }
 
 // leave ends all subscriptions. The next reply and the next command wait until all nodes know of that.
@@ -149,14 +151,14 @@ func (sb *subscriptions) leave() {
 	if !sb.subscribed() {
 		return
 	}
-	sub, tag := sb.listens.subscriber, s.Owe()
-	s.barrier = true
+	sub, tag := sb.state.subscriber, s.ReserveReply()
+	s.serial = true
 	sb.unsubscribeAll()
-	s.l.news.InSteps(func() bool {
+	s.mgr.broker.InSteps(func() bool {
 		if sub.Any() { // large subscription sets are removed incrementally
 			return true
 		}
-		s.l.news.WhenKnown(func() { s.Complete(tag, nil) })
+		s.mgr.broker.WhenKnown(func() { s.Complete(tag, nil) })
 		return false
 	})
 }
@@ -167,43 +169,43 @@ func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) pa
 		s.fail(row, command.ErrLongMessage)
 		return notParked
 	}
-	way := wayHere
-	if slot := ring.SlotOf(args[1]); s.l.view.Map.Slots[slot].Primary != s.l.view.Self {
-		way = wayToSlot + int(slot)
+	path := pathLocal
+	if slot := ring.SlotOf(args[1]); s.mgr.view.Map.Slots[slot].Primary != s.mgr.view.Self {
+		path = pathRemoteSlot + int(slot)
 	}
-	if !sb.follows(way) {
+	if !sb.mayFollow(path) {
 		return parkDrain
 	}
-	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.Owe(), HeldAt: s.parked.heldSince()}
-	why := s.dispatched(s.l.router.Dispatch(&r))
+	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince()}
+	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
 	if why == notParked && !s.out.empty() {
-		sb.listener().series = series{way, s.out.tail}
+		sb.ensureState().series = series{path, s.out.tail}
 	}
 	return why
 }
 
 func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason {
-	if sb.raiseFence(); !sb.follows(waySubscribes) {
+	if sb.raiseFence(); !sb.mayFollow(pathSubscribe) {
 		return parkDrain
 	}
-	tag := sb.s.out.oweConfirmation()
-	sb.listener().series = series{waySubscribes, sb.s.out.tail}
+	tag := sb.s.out.reserveConfirmation()
+	sb.ensureState().series = series{pathSubscribe, sb.s.out.tail}
 	if len(names) >= broker.StepsAtOnce {
-		sb.s.barrier = true
+		sb.s.serial = true
 	}
 	sb.runChange(row, names, tag)
 	return notParked
 }
 
 func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) parkReason {
-	if sb.listener(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
+	if sb.ensureState(); sb.s.rd.Buffered() > 0 { // a SUBSCRIBE may follow
 		sb.raiseFence()
 	}
 	if !sb.s.out.empty() {
 		return parkDrain
 	}
-	tag := sb.s.out.oweConfirmation()
-	sb.s.barrier = true // so that the last messages come before the confirmation
+	tag := sb.s.out.reserveConfirmation()
+	sb.s.serial = true // so that the last messages come before the confirmation
 	sb.runChange(row, names, tag)
 	return notParked
 }
@@ -211,7 +213,7 @@ func (sb *subscriptions) unsubscribe(row *command.Row, names [][]byte) parkReaso
 // runChange subscribes or unsubscribes, and completes the pending reply tag when all nodes know of it.
 func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32) {
 	s := sb.s
-	own := &sb.listener().fences
+	own := &sb.ensureState().fences
 	end := own.received - s.rd.Buffered()
 	count := max(1, len(names))
 	own.names += count
@@ -220,14 +222,14 @@ func (sb *subscriptions) runChange(row *command.Row, names [][]byte, tag uint32)
 		own.names -= count
 		s.CompleteOwned(tag, reply)
 		if sb.lowerFences(end); len(own.list) > 0 || own.flood {
-			s.l.enqueue(s) // resume lowers the fences if no subscription follows
+			s.mgr.enqueue(s) // resume lowers the fences if no subscription follows
 		}
 	})
 }
 
 // subscriptionChange is a running subscribe or unsubscribe command. It may have a million names, so it handles one per
 // step, and yields to other clients.
-type change struct {
+type subscriptionChange struct {
 	s     *Session
 	row   *command.Row
 	sub   *pubsub.Subscriber
@@ -237,13 +239,13 @@ type change struct {
 }
 
 // beginChange starts a subscriptionChange. It copies names if they are too many to process without yielding.
-func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uint8) *change {
-	sb.s.counted(row)
-	ls := sb.listener()
+func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uint8) *subscriptionChange {
+	sb.s.countCall(row)
+	ls := sb.ensureState()
 	if ls.subscriber == nil {
 		ls.subscriber = pubsub.NewSubscriber(&sb.s.pushes)
 	}
-	c := &change{s: sb.s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
+	c := &subscriptionChange{s: sb.s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
 	switch kind, _ := row.Subscription(); {
 	case len(names) >= broker.StepsAtOnce:
 		c.names = cloneNames(names)
@@ -269,21 +271,21 @@ func cloneNames(names [][]byte) [][]byte {
 }
 
 // finish runs all steps, and calls done with the confirmations once all nodes know. It stops if the session closes.
-func (c *change) finish(done func(reply []byte)) {
-	c.s.l.news.InSteps(func() bool {
+func (c *subscriptionChange) finish(done func(reply []byte)) {
+	c.s.mgr.broker.InSteps(func() bool {
 		if c.s.closed {
 			return false
 		}
 		if c.step() {
 			return true
 		}
-		c.s.l.news.WhenKnown(func() { done(c.w.B) })
+		c.s.mgr.broker.WhenKnown(func() { done(c.w.B) })
 		return false
 	})
 }
 
 // step processes the next name, and reports whether there may be more. A rejected name ends the command with an error.
-func (c *change) step() (more bool) {
+func (c *subscriptionChange) step() (more bool) {
 	var name []byte
 	switch {
 	case len(c.own) > 0:
@@ -294,8 +296,8 @@ func (c *change) step() (more bool) {
 		return false
 	}
 	if kind, ends := c.row.Subscription(); ends {
-		c.s.l.channels.Unsubscribe(c.sub, kind, string(name))
-	} else if err := c.s.l.channels.Subscribe(c.sub, kind, name); err != nil {
+		c.s.mgr.channels.Unsubscribe(c.sub, kind, string(name))
+	} else if err := c.s.mgr.channels.Subscribe(c.sub, kind, name); err != nil {
 		c.w.Error(err.Error())
 		return false
 	}
@@ -304,7 +306,7 @@ func (c *change) step() (more bool) {
 }
 
 // confirm appends the confirmation for one name, or with a null name if there was no subscription.
-func (c *change) confirm(name []byte, named bool) {
+func (c *subscriptionChange) confirm(name []byte, named bool) {
 	c.w.Push(3)
 	if c.w.BulkString(c.row.Name); !named {
 		c.w.Null()
@@ -325,8 +327,8 @@ func (sb *subscriptions) leaveChannels() {
 }
 
 func (sb *subscriptions) unsubscribeAll() {
-	if ls := sb.listens; ls != nil && ls.subscriber != nil {
-		sb.s.l.channels.Leave(ls.subscriber)
+	if ls := sb.state; ls != nil && ls.subscriber != nil {
+		sb.s.mgr.channels.Leave(ls.subscriber)
 		ls.subscriber = nil
 	}
 }

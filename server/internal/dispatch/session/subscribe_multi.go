@@ -11,29 +11,29 @@ import "github.com/ringcache/ringcache/server/internal/push/broker"
 const errShardInMulti = "-ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client\r\n"
 
 // earlySubscription is a subscription made before its transaction has run.
-type earlyName struct {
+type earlySubscription struct {
 	kind broker.Kind
 	name string
 }
 
 // subscribeFirst runs the transaction's subscribe commands, saves their replies, and then dispatches the transaction.
 // It stops at the first unsubscribe, since order matters from there on.
-func (x *mixed) subscribeFirst() {
-	s, left := x.s, x.apart
-	var c *change // of left[0]
-	s.l.news.InSteps(func() bool {
+func (x *mixedExec) subscribeFirst() {
+	s, left := x.s, x.local
+	var c *subscriptionChange // of left[0]
+	s.mgr.broker.InSteps(func() bool {
 		switch {
 		case s.closed:
 			return false
 		case c != nil:
 			if kind, _ := c.row.Subscription(); len(c.names) > 0 && !c.sub.Has(kind, string(c.names[0])) {
-				x.early = append(x.early, earlyName{kind, string(c.names[0])})
+				x.early = append(x.early, earlySubscription{kind, string(c.names[0])})
 			}
 			if !c.step() {
 				left[0].reply, left, c = c.w.B, left[1:], nil
 			}
 		case len(left) == 0 || left[0].unsubscribes:
-			s.l.news.WhenKnown(func() {
+			s.mgr.broker.WhenKnown(func() {
 				if !s.closed {
 					x.dispatch(x.request())
 				}
@@ -48,32 +48,32 @@ func (x *mixed) subscribeFirst() {
 	})
 }
 
-func (x *mixed) beginChange(a *apartCommand) *change {
+func (x *mixedExec) beginChange(a *localCommand) *subscriptionChange {
 	args := parse(a.raw)
-	return x.s.subs.beginChange(x.s.l.node.Table.Lookup(args), args[1:], a.proto)
+	return x.s.subs.beginChange(x.s.mgr.shared.Table.Lookup(args), args[1:], a.proto)
 }
 
 // abort ends a transaction that did not run, and rolls back its early subscriptions.
-func (x *mixed) endInVain() {
+func (x *mixedExec) abort() {
 	s := x.s
 	// a RESP2 client had no subscription before, and must get no more messages
 	if len(x.early) > 0 && s.caller.Proto == 2 && !s.closed {
 		s.subs.unsubscribeAll()
 		x.early = nil
 	}
-	s.l.news.InSteps(func() bool {
+	s.mgr.broker.InSteps(func() bool {
 		if len(x.early) == 0 || s.closed {
 			x.end()
 			return false
 		}
-		s.l.channels.Unsubscribe(s.subs.listens.subscriber, x.early[0].kind, x.early[0].name)
+		s.mgr.channels.Unsubscribe(s.subs.state.subscriber, x.early[0].kind, x.early[0].name)
 		x.early = x.early[1:]
 		return true
 	})
 }
 
 // runChange runs a subscribe or unsubscribe command that subscribeFirst did not.
-func (x *mixed) changeInTurn(a *apartCommand) {
-	x.waits = true
-	x.beginChange(a).finish(func(reply []byte) { x.Complete(mixedOwn, reply) })
+func (x *mixedExec) runChange(a *localCommand) {
+	x.waiting = true
+	x.beginChange(a).finish(func(reply []byte) { x.Complete(tagLocal, reply) })
 }

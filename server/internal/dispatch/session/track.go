@@ -36,7 +36,7 @@ type tracker struct {
 }
 
 // markState is an event loop's state for sending marks.
-type markers struct {
+type markState struct {
 	awaitsMarks bool     // a session is parked until marks are answered
 	markRaw     []byte   // scratch
 	markArgs    [][]byte // scratch
@@ -54,14 +54,14 @@ var errOldTracking = errors.New("ERR tracking is possible when all nodes have th
 
 // Tracker implements command.TrackingConn.
 func (s *Session) Tracker() *tracking.Client {
-	if s.subs.listens == nil {
+	if s.subs.state == nil {
 		return nil
 	}
-	return s.subs.listens.client
+	return s.subs.state.client
 }
 
 // tracks reports whether CLIENT TRACKING is on.
-func (sb *subscriptions) tracks() bool { return sb.listens != nil && sb.listens.client != nil }
+func (sb *subscriptions) tracks() bool { return sb.state != nil && sb.state.client != nil }
 
 // Track implements command.TrackingConn.
 func (s *Session) Track(m *tracking.Mode) (err error) {
@@ -69,68 +69,68 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 	case m == nil || s.closed:
 		s.subs.stopTracking()
 		return nil
-	case !s.l.news.Node().Possible():
+	case !s.mgr.broker.Node().Possible():
 		return errOldTracking
 	}
-	t := &s.subs.listener().tracker
-	if t.client, err = s.l.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
+	t := &s.subs.ensureState().tracker
+	if t.client, err = s.mgr.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
 		c := t.client // reads in or just after this transaction may go untracked, so invalidate everything
-		s.l.tracking.WhenKnown(func() { s.l.tracking.Forget(c) })
+		s.mgr.tracking.WhenKnown(func() { s.mgr.tracking.Forget(c) })
 	}
 	return err
 }
 
 // Track implements command.TrackingConn. It returns when all nodes know of it.
-func (f *farConn) Track(m *tracking.Mode) error {
+func (w *workerConn) Track(m *tracking.Mode) error {
 	done := make(chan error, 1)
-	f.post(func() {
-		err := f.s.Track(m)
-		f.s.l.tracking.WhenKnown(func() { done <- err })
+	w.post(func() {
+		err := w.s.Track(m)
+		w.s.mgr.tracking.WhenKnown(func() { done <- err })
 	})
 	select {
 	case err := <-done:
 		return err
-	case <-f.s.l.node.Context.Done():
+	case <-w.s.mgr.shared.Context.Done():
 		return errors.New(resp.ErrInternal)
 	}
 }
 
 // Tracker is never called: the commands that need it run on the loop.
-func (f *farConn) Tracker() *tracking.Client { return nil }
+func (w *workerConn) Tracker() *tracking.Client { return nil }
 
 // runTracking runs CLIENT TRACKING. Its reply and the next command wait until all nodes know of the change.
 func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
 	s := sb.s
-	if !s.l.news.Node().Possible() && !s.l.view.Leased { // the cluster's protocol level may still be unknown
-		s.l.router.ResetDownSince()
+	if !s.mgr.broker.Node().Possible() && !s.mgr.view.Leased { // the cluster's protocol level may still be unknown
+		s.mgr.router.ResetDownSince()
 		return parkHold
 	}
-	tag := s.Owe()
+	tag := s.ReserveReply()
 	s.runHere(row, args)
-	s.l.tracking.WhenKnown(func() { s.Complete(tag, nil) })
-	s.barrier = !s.pushes.Given(tag+1) && !s.out.at(tag).done
+	s.mgr.tracking.WhenKnown(func() { s.Complete(tag, nil) })
+	s.serial = !s.pushes.Given(tag+1) && !s.out.at(tag).done
 	return notParked
 }
 
 func (sb *subscriptions) stopTracking() {
 	if sb.tracks() {
-		sb.s.l.tracking.Off(sb.listens.client)
-		sb.listens.tracker = tracker{s: sb.s}
+		sb.s.mgr.tracking.Off(sb.state.client)
+		sb.state.tracker = tracker{s: sb.s}
 	}
 }
 
 // endTracking is stopTracking for a closed session, which also stops being a REDIRECT target.
 func (sb *subscriptions) endTracking() {
 	sb.stopTracking()
-	sb.s.l.tracking.Closed(sb.s.id)
+	sb.s.mgr.tracking.Closed(sb.s.id)
 }
 
 // SetRedirectTarget makes client id a REDIRECT target for the node from. It returns false if id is not on this loop.
-func (l *Manager) Aim(id uint64, from ring.NodeID) (found bool) {
-	l.eachSession(func(s *Session) {
+func (mgr *Manager) SetRedirectTarget(id uint64, from ring.NodeID) (found bool) {
+	mgr.eachSession(func(s *Session) {
 		if s.id == id {
 			found = true
-			l.tracking.Aim(&s.pushes, from)
+			mgr.tracking.Aim(&s.pushes, from)
 		}
 	})
 	return found
@@ -142,8 +142,8 @@ func (q *pushQueue) Subscribes() bool { return q.s.subs.subscribed() }
 
 func (q *pushQueue) PushAhead(p []byte) {
 	s := q.s
-	if !s.c.Closed() && !s.ending && s.out.hasRoomFor(len(p)) {
-		s.l.usage.Count[stats.BytesOut] += int64(len(p))
+	if !s.c.Closed() && !s.closing && s.out.checkLimits(len(p)) {
+		s.mgr.counters.Count[stats.BytesOut] += int64(len(p))
 		q.write(p, nil)
 		s.c.Dirty()
 	}
@@ -151,13 +151,13 @@ func (q *pushQueue) PushAhead(p []byte) {
 
 // needsPendingReply reports whether a short command must avoid the fast path, where a reply held for replicas would sit
 // in the connection's output and delay invalidations.
-func (t *tracker) takesPlace(key, raw []byte) bool {
-	return len(raw) < replicator.LendFrom && t.s.l.view.Replicated(ring.SlotOf(key))
+func (t *tracker) needsPendingReply(key, raw []byte) bool {
+	return len(raw) < replicator.LendFrom && t.s.mgr.view.Replicated(ring.SlotOf(key))
 }
 
 func (q *pushQueue) Owed(waiting bool) uint32 {
 	s := q.s
-	if !waiting && !s.out.empty() && s.barrier && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
+	if !waiting && !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return s.out.tail - 1
 	}
 	return s.out.tail
@@ -173,7 +173,7 @@ func (q *pushQueue) Given(end uint32) bool {
 // tryTracked wraps Session.try for a client with tracking on.
 func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 	s := t.s
-	row := s.l.node.Table.Lookup(args)
+	row := s.mgr.shared.Table.Lookup(args)
 	if row != nil && !row.ArityOK(len(args)) {
 		row = nil
 	}
@@ -187,23 +187,23 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 			return why
 		}
 		if s.parked.why != notParked { // sending marks may have reused the parser that args alias
-			args, _ = s.l.req.Parse(raw)
+			args, _ = s.mgr.req.Parse(raw)
 		}
 	}
 	// NOLOOP: leftover work of other clients may run first, and must not be attributed to this client.
-	signs := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.l.own.HasMore()
-	from := s.l.links.NextNumber()
-	if signs {
-		s.l.own.Ctx.Request = command.LocalRequestID(s.id)
+	tagWrites := runs && t.client.NoLoop && (row.Has(command.Write) || row.RunsScript() || s.txn.inMulti()) && len(t.slots) > 0 && !s.mgr.exec.HasMore()
+	from := s.mgr.proxy.NextNumber()
+	if tagWrites {
+		s.mgr.exec.Ctx.Request = command.LocalRequestID(s.id)
 	}
 	t.trying = true
 	why := s.try(args, raw)
-	t.trying, s.l.own.Ctx.Request = false, command.RequestID{}
+	t.trying, s.mgr.exec.Ctx.Request = false, command.RequestID{}
 	if !runs || why != notParked || t.client == nil {
 		return why
 	}
-	if signs {
-		t.client.Wrote(from, s.l.links.NextNumber())
+	if tagWrites {
+		t.client.Wrote(from, s.mgr.proxy.NextNumber())
 	}
 	t.sentKeys(row)
 	return why
@@ -226,17 +226,17 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	if s.txn.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching {
 		t.client.Caching = true
 	}
-	if row.Route != command.ByKey || s.txn.inMulti() && s.txn.multi.broken {
+	if row.Route != command.ByKey || s.txn.inMulti() && s.txn.multi.aborted {
 		return
 	}
-	s.l.pos, _ = row.KeyPositions(args, s.l.pos[:0]) // running the command reports any error
+	s.mgr.pos, _ = row.KeyPositions(args, s.mgr.pos[:0]) // running the command reports any error
 	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.Keeps()
 	writes := row.Has(command.Write) && !row.IsReadOnly(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
-	for n, i := range s.l.pos {
+	for n, i := range s.mgr.pos {
 		slot := ring.SlotOf(args[i])
 		if t.slots = append(t.slots, slot); reads {
 			t.reads = append(t.reads, usedKey{string(args[i]), slot})
-		} else if writes && (n == 0 || row.Split != command.NoSplit) && len(args[i]) <= tracking.MaxKey && !s.l.view.Local(slot) {
+		} else if writes && (n == 0 || row.Split != command.NoSplit) && len(args[i]) <= tracking.MaxKey && !s.mgr.view.Local(slot) {
 			t.writes = append(t.writes, usedKey{string(args[i]), slot})
 		}
 	}
@@ -254,18 +254,18 @@ func (t *tracker) forgetKeys() {
 
 // markKeys sends the marks for the command's reads. It returns why the command must wait, or notParked.
 func (t *tracker) markKeys(row *command.Row) parkReason {
-	l := t.s.l
+	mgr := t.s.mgr
 	for ; t.marked < len(t.reads); t.marked++ {
 		key := t.reads[t.marked]
-		k := l.tracking.Read(t.client, key.name, key.slot)
+		k := mgr.tracking.Read(t.client, key.name, key.slot)
 		if k == nil {
 			continue
 		}
-		if by := l.tracking.NeedsMark(t.client, k); by != nil {
-			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, Sink: &marking{l, k}}
-			l.markRaw, l.markArgs = command.TrackRequest(l.markRaw[:0], l.markArgs[:0], key.name, by)
-			r.Row, r.Raw, r.Args = l.req.Lookup(l.markArgs), l.markRaw, l.markArgs
-			switch l.router.Dispatch(&r) {
+		if by := mgr.tracking.NeedsMark(t.client, k); by != nil {
+			r := request.Request{Caller: command.Caller{DB: t.s.caller.DB, Proto: 2}, Sink: &markSink{mgr, k}}
+			mgr.markRaw, mgr.markArgs = command.TrackRequest(mgr.markRaw[:0], mgr.markArgs[:0], key.name, by)
+			r.Row, r.Raw, r.Args = mgr.req.Lookup(mgr.markArgs), mgr.markRaw, mgr.markArgs
+			switch mgr.router.Dispatch(&r) {
 			case request.Finished:
 				k.Marking(t.client)
 			case request.LinkFull:
@@ -278,16 +278,16 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 			t.marks = append(t.marks, k)
 		}
 	}
-	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && t.mayPassMarks(row) {
-		l.awaitsMarks = true
+	if t.marks = slices.DeleteFunc(t.marks, (*tracking.Key).Marked); len(t.marks) > 0 && t.mayOvertakeMarks(row) {
+		mgr.awaitsMarks = true
 		return parkDrain
 	}
 	return notParked
 }
 
 // mayOvertakeMarks reports whether a command may take a different path from the marks of its keys.
-func (t *tracker) mayPassMarks(row *command.Row) bool {
-	slots, of := t.slots, &t.s.l.view.Map.Slots
+func (t *tracker) mayOvertakeMarks(row *command.Row) bool {
+	slots, of := t.slots, &t.s.mgr.view.Map.Slots
 	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
 	if t.s.txn.inMulti() && (t.s.txn.multi.queue.KeyspaceWide() || slices.ContainsFunc(t.s.txn.multi.watched, func(w watchedKey) bool { return elsewhere(ring.SlotOf(w.key)) })) {
 		return true
@@ -297,7 +297,7 @@ func (t *tracker) mayPassMarks(row *command.Row) bool {
 
 // sentKeys updates the tracking state after the command was dispatched.
 func (t *tracker) sentKeys(row *command.Row) {
-	l := t.s.l
+	mgr := t.s.mgr
 	if row.Has(command.Blocking) && !t.s.out.empty() {
 		names := make([]string, len(t.reads))
 		for i, key := range t.reads {
@@ -306,27 +306,27 @@ func (t *tracker) sentKeys(row *command.Row) {
 		t.client.Awaits(names)
 	}
 	for _, key := range t.reads {
-		l.tracking.Sent(t.client, key.name, key.slot, l.view.Leased)
+		mgr.tracking.Sent(t.client, key.name, key.slot, mgr.view.Leased)
 	}
 	for _, key := range t.writes {
-		l.tracking.Writes(t.client, key.name, key.slot)
+		mgr.tracking.Writes(t.client, key.name, key.slot)
 	}
 	t.forgetKeys()
 }
 
 // markSink receives the reply to a mark. It is never gone, because other clients may rely on the same mark.
-type marking struct {
-	l   *Manager
+type markSink struct {
+	mgr *Manager
 	key *tracking.Key
 }
 
-func (m *marking) Complete(_ uint32, reply []byte) {
-	m.l.tracking.Answered(m.key, !resp.IsError(reply))
-	if m.l.awaitsMarks {
-		m.l.awaitsMarks, m.l.req.Wake = false, true
+func (m *markSink) Complete(_ uint32, reply []byte) {
+	m.mgr.tracking.Answered(m.key, !resp.IsError(reply))
+	if m.mgr.awaitsMarks {
+		m.mgr.awaitsMarks, m.mgr.req.Wake = false, true
 	}
 }
 
-func (m *marking) Gone() bool { return false }
+func (m *markSink) Gone() bool { return false }
 
-func (m *marking) Requester(tag uint32) request.ID { return request.ID{Sink: m, Tag: tag} }
+func (m *markSink) Requester(tag uint32) request.ID { return request.ID{Sink: m, Tag: tag} }

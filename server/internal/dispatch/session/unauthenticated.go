@@ -15,129 +15,129 @@ import (
 //   - CPU: their connections have low priority, and their reads are rate-limited after the first freeReads.
 const (
 	// AuthTimeout is how long a client may stay unauthenticated: long enough to type a password.
-	LoginWithin = time.Minute
+	AuthTimeout = time.Minute
 
 	// maxUnauthOutput limits the unread replies of one client, in bytes, as in Redis.
-	maxUnheard = 16 << 10
+	maxUnauthOutput = 16 << 10
 
 	// MaxUnauthInput limits their incomplete requests per node, in bytes. The event loops get equal shares.
-	StrangerBytes = 8 << 20
-	fairBytes     = 512 // bytes that each client may always buffer; enough for AUTH
+	MaxUnauthInput = 8 << 20
+	minUnauthInput = 512 // bytes that each client may always buffer; enough for AUTH
 
 	// freeReads is how many reads of netloop.ShortRead bytes a handshake may need: HELLO, AUTH, CLIENT SETINFO.
 	freeReads = 4
 
 	// The read rate per event loop. Even with the shortest requests, it uses only a fortieth of the loop's time.
-	strangersAtOnce = 2
-	strangerTurn    = 4 * time.Millisecond
+	unauthReadsPerInterval = 2
+	unauthReadInterval     = 4 * time.Millisecond
 )
 
 var (
-	errNoLogin    = errors.New("authentication timed out")
-	errNoPlace    = errors.New("evicted for a new client")
-	errTooMuch    = errors.New("unauthenticated clients use too much memory")
-	errUnlistened = errors.New("too many unread replies")
+	errAuthTimeout   = errors.New("authentication timed out")
+	errUnauthEvicted = errors.New("evicted for a new client")
+	errUnauthInput   = errors.New("unauthenticated clients use too much memory")
+	errUnauthOutput  = errors.New("too many unread replies")
 )
 
 // unauthClient is the extra state of an unauthenticated session. Except for the list fields, its event loop owns it.
-type stranger struct {
+type unauthClient struct {
 	s      *Session
 	since  int64 // unix ms
 	reads  int
 	held   int  // bytes of an incomplete request
 	queued bool // in unauthThrottle.queue
 
-	before, behind *stranger // in unauthList
-	listed         bool
+	prev, next *unauthClient // in unauthList
+	listed     bool
 }
 
 // unauthThrottle rate-limits an event loop's reads from unauthenticated clients.
-type lobby struct {
-	queue []*stranger
+type unauthThrottle struct {
+	queue []*unauthClient
 	next  time.Duration // monotonic: when the next clients are resumed
 	held  int           // input buffered for all of them, in bytes
 }
 
 // unauthList lists the unauthenticated clients of all event loops, oldest first.
-type strangers struct {
+type unauthList struct {
 	mu          sync.Mutex // guards the list; nothing is locked under it
-	first, last *stranger
+	first, last *unauthClient
 }
 
-func (q *strangers) add(st *stranger) {
+func (q *unauthList) add(u *unauthClient) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	st.listed, st.before = true, q.last
+	u.listed, u.prev = true, q.last
 	if q.last == nil {
-		q.first = st
+		q.first = u
 	} else {
-		q.last.behind = st
+		q.last.next = u
 	}
-	q.last = st
+	q.last = u
 }
 
-func (q *strangers) remove(st *stranger) {
+func (q *unauthList) remove(u *unauthClient) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.unlist(st)
+	q.removeLocked(u)
 }
 
-func (q *strangers) unlist(st *stranger) {
-	if !st.listed {
+func (q *unauthList) removeLocked(u *unauthClient) {
+	if !u.listed {
 		return
 	}
-	if st.before == nil {
-		q.first = st.behind
+	if u.prev == nil {
+		q.first = u.next
 	} else {
-		st.before.behind = st.behind
+		u.prev.next = u.next
 	}
-	if st.behind == nil {
-		q.last = st.before
+	if u.next == nil {
+		q.last = u.prev
 	} else {
-		st.behind.before = st.before
+		u.next.prev = u.prev
 	}
-	st.before, st.behind, st.listed = nil, nil, false
+	u.prev, u.next, u.listed = nil, nil, false
 }
 
 // evictOldest disconnects the oldest unauthenticated client, and reports whether there was one.
-func (q *strangers) makeRoom() bool {
+func (q *unauthList) evictOldest() bool {
 	q.mu.Lock()
-	st := q.first
-	if st != nil {
-		q.unlist(st)
+	u := q.first
+	if u != nil {
+		q.removeLocked(u)
 	}
 	q.mu.Unlock()
-	return st != nil && st.s.l.ev.Post(func() {
-		if st.s.login == st {
-			st.turnAway(errNoPlace)
+	return u != nil && u.s.mgr.loop.Post(func() {
+		if u.s.unauth == u {
+			u.disconnect(errUnauthEvicted)
 		}
 	})
 }
 
 // syncAuthState applies or lifts the limits on unauthenticated clients, to match s.authed.
-func (s *Session) meet() {
-	switch st := s.login; {
-	case s.authed && st != nil:
-		s.login = nil
-		s.l.node.strangers.remove(st)
-		s.l.lobby.held -= st.held
-	case !s.authed && st == nil:
-		s.login = &stranger{s: s, since: s.l.ev.Now()}
-		s.l.node.strangers.add(s.login)
+func (s *Session) syncAuthState() {
+	switch u := s.unauth; {
+	case s.authed && u != nil:
+		s.unauth = nil
+		s.mgr.shared.unauth.remove(u)
+		s.mgr.unauth.held -= u.held
+	case !s.authed && u == nil:
+		s.unauth = &unauthClient{s: s, since: s.mgr.loop.Now()}
+		s.mgr.shared.unauth.add(s.unauth)
 	}
 	s.c.ReadShort(!s.authed)
-	s.c.Aside(!s.authed)
+	s.c.SetLowPriority(!s.authed)
 }
 
 // dropAuthState removes a closing session from the unauthenticated clients.
-func (s *Session) forget() {
+func (s *Session) dropAuthState() {
 	s.authed = true
-	s.meet()
+	s.syncAuthState()
 }
 
 // authIfNoPassword authenticates the session if requirepass has been cleared, and reports whether it did.
-func (s *Session) letIn() bool {
-	if s.l.node.Settings.Load().RequirePass != "" {
+func (s *Session) authIfNoPassword() bool {
+	if s.mgr.shared.Settings.Load().RequirePass != "" {
 		return false
 	}
 	s.authed = true
@@ -146,43 +146,43 @@ func (s *Session) letIn() bool {
 }
 
 // afterRead enforces the memory limits and the read rate after the client's input was processed.
-func (st *stranger) heard() {
-	s, l := st.s, st.s.l
+func (u *unauthClient) afterRead() {
+	s, mgr := u.s, u.s.mgr
 	held := s.rd.Buffered()
-	l.lobby.held += held - st.held
-	st.held = held
-	if held > fairBytes && l.lobby.held > cmp.Or(l.view.Settings.MaxUnauthenticated, StrangerBytes)/l.node.Loops {
-		st.turnAway(errTooMuch)
+	mgr.unauth.held += held - u.held
+	u.held = held
+	if held > minUnauthInput && mgr.unauth.held > cmp.Or(mgr.view.Settings.MaxUnauthenticated, MaxUnauthInput)/mgr.shared.Loops {
+		u.disconnect(errUnauthInput)
 		return
 	}
-	if st.reads++; st.reads <= freeReads || s.blocked() {
+	if u.reads++; u.reads <= freeReads || s.blocked() {
 		return
 	}
-	if s.c.Untaken() > maxUnheard {
-		st.turnAway(errUnlistened)
+	if s.c.Unacked() > maxUnauthOutput {
+		u.disconnect(errUnauthOutput)
 		return
 	}
 	s.c.Pause()
-	if !st.queued {
-		st.queued = true
-		l.lobby.queue = append(l.lobby.queue, st)
+	if !u.queued {
+		u.queued = true
+		mgr.unauth.queue = append(mgr.unauth.queue, u)
 	}
 }
 
 // ResumeUnauthenticated resumes reading from the next throttled clients, if the interval has passed.
-func (l *Manager) HearStrangers() {
-	q := &l.lobby
-	if len(q.queue) == 0 || l.ev.Mono() < q.next {
+func (mgr *Manager) ResumeUnauthenticated() {
+	q := &mgr.unauth
+	if len(q.queue) == 0 || mgr.loop.Mono() < q.next {
 		return
 	}
-	q.next = l.ev.Mono() + strangerTurn
-	for n := 0; n < strangersAtOnce && len(q.queue) > 0; {
-		st := q.queue[0]
+	q.next = mgr.loop.Mono() + unauthReadInterval
+	for n := 0; n < unauthReadsPerInterval && len(q.queue) > 0; {
+		u := q.queue[0]
 		q.queue[0] = nil
 		q.queue = q.queue[1:]
-		st.queued = false
-		if st.s.login == st && !st.s.blocked() {
-			st.s.c.Resume()
+		u.queued = false
+		if u.s.unauth == u && !u.s.blocked() {
+			u.s.c.Resume()
 			n++
 		}
 	}
@@ -191,26 +191,26 @@ func (l *Manager) HearStrangers() {
 	}
 }
 
-func (st *stranger) turnAway(why error) {
-	s := st.s
+func (u *unauthClient) disconnect(why error) {
+	s := u.s
 	if s.c.Closed() {
 		return
 	}
-	s.tell(&s.l.node.strange, slog.LevelInfo, "closing the connection of a client that has not logged in", slog.Any("why", why))
-	s.ending = true
+	s.logLimited(&s.mgr.shared.logUnauth, slog.LevelInfo, "closing the connection of a client that has not logged in", slog.Any("why", why))
+	s.closing = true
 	s.c.Close(why)
 }
 
-// Strangers returns the number of unauthenticated clients.
-func (d *Shared) Strangers() (count int) {
-	q := &d.strangers
+// Unauthenticated returns the number of unauthenticated clients.
+func (sh *Shared) Unauthenticated() (count int) {
+	q := &sh.unauth
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for st := q.first; st != nil; st = st.behind {
+	for u := q.first; u != nil; u = u.next {
 		count++
 	}
 	return count
 }
 
-// HeldByStrangers returns the bytes of incomplete requests that this loop buffers for unauthenticated clients.
-func (l *Manager) HeldByStrangers() int { return l.lobby.held }
+// UnauthenticatedBytes returns the bytes of incomplete requests that this loop buffers for unauthenticated clients.
+func (mgr *Manager) UnauthenticatedBytes() int { return mgr.unauth.held }

@@ -13,35 +13,35 @@ import (
 // run. A script that runs immediately on this event loop causes no wait.
 
 // usesUndeclaredKeys reports whether a request has such a pattern, or a script not proven to use only its KEYS.
-func (l *Manager) roams(row *command.Row, args [][]byte) bool {
+func (mgr *Manager) usesUndeclaredKeys(row *command.Row, args [][]byte) bool {
 	if !row.Has(command.MovableKeys) {
 		return false
 	}
-	t := l.node.Table
-	return (row.RunsScript() || row.IsTransaction() && t.HasScripts(args)) && !l.confined.UsesOnlyDeclaredKeys(t, l.own.Ctx.Scripts, row, args) || t.NeedsUndeclaredKeys(row, args, ring.SlotOf)
+	t := mgr.shared.Table
+	return (row.RunsScript() || row.IsTransaction() && t.HasScripts(args)) && !mgr.confined.UsesOnlyDeclaredKeys(t, mgr.exec.Ctx.Scripts, row, args) || t.NeedsUndeclaredKeys(row, args, ring.SlotOf)
 }
 
 // afterUndeclared orders later commands after r, which may use undeclared keys and was just dispatched.
-func (s *Session) roamed(r *request.Request) {
+func (s *Session) afterUndeclared(r *request.Request) {
 	if r.Row.Has(command.Write) && (r.Row.RunsScript() || r.Row.IsTransaction()) {
 		s.WroteAny() // WAIT cannot know which slots
 	}
 	switch {
 	case s.out.empty():
 	case r.Sent:
-		s.barrier = true
+		s.serial = true
 	default: // r has run, but its reply may wait for replicas
 		s.out.at(r.Tag).ran = true
 	}
 }
 
 // allRun reports whether all commands have run, even if their replies are still held.
-func (q *places) allRun() bool {
+func (q *replyRing) allRun() bool {
 	for pos := q.tail; pos != q.head; pos-- {
 		switch p := q.at(pos - 1); {
 		case p.ran:
 			return true
-		case !p.done && p.gate == nil:
+		case !p.done && p.barrier == nil:
 			return false
 		}
 	}

@@ -21,17 +21,17 @@ const watchedBytes = 128
 // watch implements WATCH. It registers the keys on their primaries, and the next command waits for that.
 func (tx *multiState) watch(args [][]byte) parkReason {
 	s := tx.s
-	if !s.out.empty() && s.out.routed != s.l.view.Map.Epoch {
+	if !s.out.empty() && s.out.routedEpoch != s.mgr.view.Map.Epoch {
 		return parkDrain
 	}
-	w := &watching{s: s, db: uint8(s.caller.DB)}
+	w := &watchSink{s: s, db: uint8(s.caller.DB)}
 	for _, key := range args[1:] {
 		if !tx.watches(key) {
 			w.keys = append(w.keys, bytes.Clone(key))
 		}
 	}
 	if len(w.keys) == 0 {
-		s.out.answer(okReply)
+		s.out.reply(okReply)
 		return notParked
 	}
 	if tx.watchedKeys()+len(w.keys) > maxWatched {
@@ -39,10 +39,10 @@ func (tx *multiState) watch(args [][]byte) parkReason {
 		return notParked
 	}
 	raw := command.WatchRequest(nil, w.keys, false)
-	parsed, _ := s.l.req.Parse(raw)
-	r := request.Request{Row: s.l.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.Owe()}
-	why := s.dispatched(s.l.router.Dispatch(&r))
-	s.barrier = why == notParked && !s.out.empty()
+	parsed, _ := s.mgr.req.Parse(raw)
+	r := request.Request{Row: s.mgr.req.Lookup(parsed), Args: parsed, Raw: raw, Caller: command.Caller{DB: s.caller.DB, Proto: 2}, Sink: w, Tag: s.ReserveReply()}
+	why := s.parkReasonFor(s.mgr.router.Dispatch(&r))
+	s.serial = why == notParked && !s.out.empty()
 	return why
 }
 
@@ -69,13 +69,13 @@ func (tx *multiState) watches(key []byte) bool {
 func watchedName(db uint8, key []byte) string { return string(rune(db)) + string(key) }
 
 // watchSink receives the tokens for the keys of one WATCH.
-type watching struct {
+type watchSink struct {
 	s    *Session
 	db   uint8
 	keys [][]byte
 }
 
-func (w *watching) Complete(tag uint32, reply []byte) {
+func (w *watchSink) Complete(tag uint32, reply []byte) {
 	if w.s.closed {
 		return
 	}
@@ -98,14 +98,14 @@ func (w *watching) Complete(tag uint32, reply []byte) {
 		m.nameBytes += len(w.keys[i])
 	}
 	w.s.Complete(tag, okReply)
-	if m.bytes() > w.s.l.view.Settings.QueryBuffer {
-		w.s.txn.overfull()
+	if m.bytes() > w.s.mgr.view.Settings.QueryBuffer {
+		w.s.txn.closeOverLimit()
 	}
 }
 
-func (w *watching) Gone() bool { return w.s.closed }
+func (w *watchSink) Gone() bool { return w.s.closed }
 
-func (w *watching) Requester(tag uint32) request.ID { return request.ID{Sink: w.s, Tag: tag} }
+func (w *watchSink) Requester(tag uint32) request.ID { return request.ID{Sink: w.s, Tag: tag} }
 
 // unwatch forgets the watched keys, and tells their primaries without waiting. If that fails, a primary merely keeps
 // tracking the keys.
@@ -125,15 +125,15 @@ func (tx *multiState) unwatch() {
 			keys, watched = append(keys, watched[0].key), watched[1:]
 		}
 		raw := command.WatchRequest(nil, keys, true)
-		args, _ := tx.s.l.req.Parse(raw)
-		tx.s.l.router.Dispatch(&request.Request{Row: tx.s.l.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, Sink: nobody{}})
+		args, _ := tx.s.mgr.req.Parse(raw)
+		tx.s.mgr.router.Dispatch(&request.Request{Row: tx.s.mgr.req.Lookup(args), Args: args, Raw: raw, Caller: command.Caller{DB: int(db), Proto: 2}, Sink: discardSink{}})
 	}
 }
 
-type nobody struct{}
+type discardSink struct{}
 
-func (nobody) Complete(uint32, []byte) {}
+func (discardSink) Complete(uint32, []byte) {}
 
-func (nobody) Gone() bool { return true }
+func (discardSink) Gone() bool { return true }
 
-func (n nobody) Requester(tag uint32) request.ID { return request.ID{Sink: n, Tag: tag} }
+func (n discardSink) Requester(tag uint32) request.ID { return request.ID{Sink: n, Tag: tag} }

@@ -9,13 +9,13 @@ const (
 )
 
 // writes records that the request at pos writes to slot only.
-func (q *places) writes(pos uint32, slot uint16) {
+func (q *replyRing) writes(pos uint32, slot uint16) {
 	p := q.at(pos)
 	p.writes, p.slots = writesSlot, uint32(slot)
 }
 
 // writesAlso records that the request at pos writes to slot, among others.
-func (q *places) writesAlso(pos uint32, slot uint16) {
+func (q *replyRing) writesAlso(pos uint32, slot uint16) {
 	p := q.at(pos)
 	p.writes = writesMany
 	p.slots |= 1 << (slot % proxy.SlotMaskBits)
@@ -26,13 +26,13 @@ func (s *Session) AnsweredWrites() (w proxy.AnsweredWrites, first uint32) {
 	return s.out.answeredWrites(), s.out.head
 }
 
-func (q *places) answeredWrites() (w proxy.AnsweredWrites) {
+func (q *replyRing) answeredWrites() (w proxy.AnsweredWrites) {
 	for at := range uint32(q.len()) {
 		p := q.at(q.head + at)
 		switch {
 		case p.writes == writesMany:
 			w.AddMany(p.slots, at)
-		case p.writes == writesSlot && (p.done || p.gate != nil):
+		case p.writes == writesSlot && (p.done || p.barrier != nil):
 			// a barrier means that local replies were appended after it was answered
 			w.Add(uint16(p.slots), at) //nolint:gosec // it is one
 		}

@@ -55,7 +55,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 			}
 		}
 		c.WantReply("+PONG|")
-		if most > session.MaxAhead+session.MaxPlaceBytes+2*size {
+		if most > session.MaxUnread+session.MaxPendingBytes+2*size {
 			t.Errorf("%d bytes were unread", most)
 		}
 		if half {
@@ -84,7 +84,9 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 	for read := range n {
 		for owed := 1; owed > 0 || answered == read; { // the peer answers all requests before the client reads more
 			asked := -1
-			nodetest.OnSessions(t, nd, func(s *session.Session) { owed, asked = s.State().Owed, int(nd.Loops[0].Stats.Count[stats.Forwarded]) })
+			nodetest.OnSessions(t, nd, func(s *session.Session) {
+				owed, asked = s.State().Pending, int(nd.Loops[0].Stats.Count[stats.Forwarded])
+			})
 			if asked < 0 {
 				t.Fatal("the client has been disconnected")
 			}
@@ -131,14 +133,14 @@ func TestClientThatHangs(t *testing.T) {
 	c.WantReply("+OK|")
 	c.Send(strings.Repeat(nodetest.Cmd("GET big"), n), nodetest.Cmd("PING"))
 	l := nd.Loops[0]
-	nodetest.WaitFor(t, "the session to wait for its client", func() bool { return backlog(t, nd) > session.MaxAhead })
+	nodetest.WaitFor(t, "the session to wait for its client", func() bool { return backlog(t, nd) > session.MaxUnread })
 	for range 10 {
 		nodetest.OnLoop(t, l, func() {
-			l.Events.Each(func(fc *netloop.Conn) { fc.User.(*session.Session).Backdate(session.TakesNothing) })
-			l.Sessions.CheckFlooded()
+			l.Events.Each(func(fc *netloop.Conn) { fc.User.(*session.Session).Backdate(session.StallTimeout) })
+			l.Sessions.CheckThrottled()
 		})
 	}
-	if most := backlog(t, nd); most > session.MaxAhead+2*size {
+	if most := backlog(t, nd); most > session.MaxUnread+2*size {
 		t.Errorf("%d bytes are unread", most)
 	}
 	for i := range n {

@@ -322,7 +322,7 @@ func TestFullLink(t *testing.T) {
 		all = append(all, c)
 	}
 	// open the window, as after many short replies
-	nodetest.OnSessions(t, nd, func(s *session.Session) { s.MayOwe(session.MaxPlaces) })
+	nodetest.OnSessions(t, nd, func(s *session.Session) { s.SetWindow(session.MaxPending) })
 	for _, c := range all {
 		go c.Send(strings.Repeat(nodetest.Cmd("GET "+far), each))
 	}

@@ -190,7 +190,7 @@ func TestFullPlacesAreResumed(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
-	const n = 3 * session.MaxPlaces
+	const n = 3 * session.MaxPending
 	c := nd.Client(t)
 	request := nodetest.Cmd("GET " + far)
 	go c.Send(strings.Repeat(request, n))
@@ -200,7 +200,7 @@ func TestFullPlacesAreResumed(t *testing.T) {
 			nodetest.OnSessions(t, nd, func(s *session.Session) {
 				asked := int(nd.Loops[0].Stats.Count[stats.Forwarded])
 				batch = asked - answered
-				full = s.State().Owed == batch && (s.State().Full || asked == n)
+				full = s.State().Pending == batch && (s.State().Full || asked == n)
 			})
 			return full
 		})
@@ -240,13 +240,13 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 		nodetest.OnLoop(t, nd.Loops[0], func() {
 			nd.Loops[0].Events.Each(func(fc *netloop.Conn) {
 				if s, ok := fc.User.(*session.Session); ok {
-					bytes = s.State().Kept
+					bytes = s.State().ReadyBytes
 				}
 			})
 		})
-		return bytes >= session.MaxPlaceBytes
+		return bytes >= session.MaxPendingBytes
 	})
-	if bytes > session.MaxPlaceBytes+2*size {
+	if bytes > session.MaxPendingBytes+2*size {
 		t.Errorf("%d bytes of replies wait", bytes)
 	}
 	peer.SendReply(h.ID, ":1\r\n")
@@ -276,7 +276,7 @@ func TestBarriersDoNotGatherTheirPipeline(t *testing.T) {
 			nodetest.OnLoop(t, nd.Loops[0], func() {
 				nd.Loops[0].Events.Each(func(fc *netloop.Conn) {
 					if s, ok := fc.User.(*session.Session); ok {
-						most = max(most, s.State().Unrun)
+						most = max(most, s.State().Input)
 					}
 				})
 			})

@@ -97,7 +97,7 @@ func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 	const pairs, size = 24, 4 << 20
 	key := nodetest.KeyOn(0, 2, "large")
 	for name, c := range map[string]struct{ through, most int }{
-		"at the primary":       {0, session.MaxAhead},
+		"at the primary":       {0, session.MaxUnread},
 		"through another node": {1, session.MaxPeerBacklog},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -98,7 +98,7 @@ func (f *feed) pump() {
 		return
 	}
 	if f.conn.Backlog() >= streamBacklog {
-		f.conn.TellDrained()
+		f.conn.NotifyDrained()
 		return
 	}
 	if f.sender.NeedsSync() {
@@ -125,7 +125,7 @@ func (f *feed) hand() {
 	f.l.usage.Count[stats.ReplOut] += int64(len(f.conn.Out) - before)
 	f.conn.Dirty()
 	if some < n || f.sender.Carries() {
-		f.conn.TellDrained()
+		f.conn.NotifyDrained()
 	}
 }
 

@@ -28,53 +28,53 @@ func (r *Receiver) attach(slot uint16, body, out []byte) ([]byte, error) {
 		return out, err
 	}
 	f := in.mu.slots.make(slot)
-	f.term, f.state = term, followNot
-	if in.leads(slot, term) {
+	f.term, f.state = term, followDiverged
+	if in.accepts(slot, term) {
 		r.opt.Target.Lock(slot)
-		r.began(slot, term)
-		if r.opt.Positions.Get(slot).same(theirs) && r.opt.Positions.yield(slot) {
+		r.recordReset(slot, term)
+		if r.opt.Positions.Get(slot).same(theirs) && r.opt.Positions.becomeReplica(slot) {
 			r.opt.Positions.follow(slot, theirs, in.number)
 			f.state = followLive
 		} else {
-			r.opt.Positions.leave(slot, in.number)
+			r.opt.Positions.unfollow(slot, in.number)
 		}
 		r.opt.Target.Unlock(slot)
 	}
-	if f.state == followNot {
-		out = appendFrame(out, frameUnequal, 0, slot, in.mu.offset+headerSize+uint64(len(body)))
+	if f.state == followDiverged {
+		out = appendFrame(out, frameDiverged, 0, slot, in.mu.offset+headerSize+uint64(len(body)))
 	}
 	return out, nil
 }
 
 // recordReset stores the term if the map says that the slot restarted empty in it. The caller must hold the latch.
-func (r *Receiver) began(slot uint16, term uint64) {
+func (r *Receiver) recordReset(slot uint16, term uint64) {
 	if r.in.mu.m.Slots[slot].Fresh {
-		r.opt.Positions.txn.born[slot] = term
+		r.opt.Positions.txn.resetTerm[slot] = term
 	}
 }
 
 // detach stops following a slot, and keeps its data.
-func (r *Receiver) leave(slot uint16, f *followed) {
+func (r *Receiver) detach(slot uint16, f *replicaSlot) {
 	r.opt.Target.Lock(slot)
-	r.opt.Positions.leave(slot, r.in.number)
+	r.opt.Positions.unfollow(slot, r.in.number)
 	r.opt.Target.Unlock(slot)
 	f.state = notFollowed
 }
 
 // diverge stops applying to a slot, and appends a Diverged frame for the offset at.
-func (r *Receiver) lose(slot uint16, f *followed, at uint64, out []byte) []byte {
-	r.opt.Positions.leave(slot, r.in.number)
-	f.state = followNot
-	return appendFrame(out, frameUnequal, 0, slot, at)
+func (r *Receiver) diverge(slot uint16, f *replicaSlot, at uint64, out []byte) []byte {
+	r.opt.Positions.unfollow(slot, r.in.number)
+	f.state = followDiverged
+	return appendFrame(out, frameDiverged, 0, slot, at)
 }
 
 // handleRecord stores a dedup record, which comes from a full sync or from a write without effects.
-func (r *Receiver) record(slot uint16, f *followed, body []byte) {
+func (r *Receiver) handleRecord(slot uint16, f *replicaSlot, body []byte) {
 	r.opt.Target.Lock(slot)
 	defer r.opt.Target.Unlock(slot)
-	if f.state != followNot && r.in.leads(slot, f.term) && r.opt.Positions.follows(slot, r.in.number) {
+	if f.state != followDiverged && r.in.accepts(slot, f.term) && r.opt.Positions.follows(slot, r.in.number) {
 		id, reply, _ := writeid.Parse(body)
-		r.opt.Requests.Done(id, slot, reply)
+		r.opt.Dedup.Record(id, slot, reply)
 	}
 }
 
@@ -82,27 +82,27 @@ func (r *Receiver) record(slot uint16, f *followed, body []byte) {
 const maxReserve = 1 << 20
 
 // beginSync clears the slot. Its position is partial until the sync ends.
-func (r *Receiver) beginSync(slot uint16, f *followed, body []byte, at uint64, out []byte) []byte {
+func (r *Receiver) beginSync(slot uint16, f *replicaSlot, body []byte, at uint64, out []byte) []byte {
 	r.opt.Target.Lock(slot)
 	defer r.opt.Target.Unlock(slot)
-	if !r.in.leads(slot, f.term) {
-		return r.lose(slot, f, at, out)
+	if !r.in.accepts(slot, f.term) {
+		return r.diverge(slot, f, at, out)
 	}
 	r.opt.Target.Clear(slot)
 	r.opt.Target.Reserve(slot, int(min(number(body, 0), maxReserve)))
-	r.opt.Requests.Forget(slot)
-	r.opt.Positions.drop(slot)
-	r.opt.Positions.txn.born[slot] = 0
-	r.began(slot, f.term)
+	r.opt.Dedup.Forget(slot)
+	r.opt.Positions.dropTxnState(slot)
+	r.opt.Positions.txn.resetTerm[slot] = 0
+	r.recordReset(slot, f.term)
 	r.opt.Positions.follow(slot, partial, r.in.number)
 	f.state = followSync
 	return out
 }
 
 // endSync makes the slot live, unless it diverged during the sync.
-func (r *Receiver) endSync(slot uint16, f *followed, body []byte, at uint64, out []byte) ([]byte, error) {
+func (r *Receiver) endSync(slot uint16, f *replicaSlot, body []byte, at uint64, out []byte) ([]byte, error) {
 	theirs, err := positionAt(body, 0)
-	if err != nil || f.state == followNot {
+	if err != nil || f.state == followDiverged {
 		return out, err
 	}
 	if f.state != followSync {
@@ -110,12 +110,12 @@ func (r *Receiver) endSync(slot uint16, f *followed, body []byte, at uint64, out
 	}
 	r.opt.Target.Lock(slot)
 	defer r.opt.Target.Unlock(slot)
-	if !r.in.leads(slot, f.term) || !r.opt.Positions.follows(slot, r.in.number) {
-		return r.lose(slot, f, at, out), nil
+	if !r.in.accepts(slot, f.term) || !r.opt.Positions.follows(slot, r.in.number) {
+		return r.diverge(slot, f, at, out), nil
 	}
-	if err := r.opt.Target.Filled(slot); err != nil {
-		r.opt.Target.Lost(slot, err)
-		return r.lose(slot, f, at, out), nil // the position stays partial
+	if err := r.opt.Target.FinishSync(slot); err != nil {
+		r.opt.Target.Diverged(slot, err)
+		return r.diverge(slot, f, at, out), nil // the position stays partial
 	}
 	r.opt.Positions.follow(slot, theirs, r.in.number)
 	f.state = followLive
@@ -123,7 +123,7 @@ func (r *Receiver) endSync(slot uint16, f *followed, body []byte, at uint64, out
 }
 
 // handleGroup applies the atomic group of effects at the start of p, once all of it has arrived.
-func (r *Receiver) run(h header, p, out []byte) (n int, outNow []byte, err error) {
+func (r *Receiver) handleGroup(h header, p, out []byte) (n int, outNow []byte, err error) {
 	f := r.in.mu.slots.at(h.slot)
 	if f == nil || f.state == notFollowed {
 		return 0, out, fmt.Errorf("%w: effect on slot %d, which is not attached", ErrOrder, h.slot)
@@ -133,50 +133,50 @@ func (r *Receiver) run(h header, p, out []byte) (n int, outNow []byte, err error
 		return 0, out, err
 	}
 	r.scanned = 0
-	if f.state == followNot {
+	if f.state == followDiverged {
 		return n, out, nil
 	}
 	r.opt.Target.Lock(h.slot)
 	defer r.opt.Target.Unlock(h.slot)
-	if !r.in.leads(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
-		return n, r.lose(h.slot, f, r.in.mu.offset+uint64(n), out), nil
+	if !r.in.accepts(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
+		return n, r.diverge(h.slot, f, r.in.mu.offset+uint64(n), out), nil
 	}
 	switch {
-	case r.opt.Positions.waits(h.slot):
-		err = r.keep(h.slot, f, p[:n])
+	case r.opt.Positions.inDoubt(h.slot):
+		err = r.bufferEffects(h.slot, f, p[:n])
 	case h.info&infoMore != 0: // check all effects first, for atomicity
-		if err = r.effects(p[:n], f, onlyCheck); err != nil || f.state == followNot {
+		if err = r.applyEffects(p[:n], f, onlyCheck); err != nil || f.state == followDiverged {
 			break
 		}
 		fallthrough
 	default:
-		err = r.effects(p[:n], f, applyNow)
+		err = r.applyEffects(p[:n], f, applyNow)
 	}
 	if err != nil {
 		return 0, out, err
 	}
-	if f.state == followNot {
-		out = r.lose(h.slot, f, r.in.mu.offset+uint64(n), out)
+	if f.state == followDiverged {
+		out = r.diverge(h.slot, f, r.in.mu.offset+uint64(n), out)
 	}
 	return n, out, nil
 }
 
-type way uint8
+type applyMode uint8
 
 const (
-	onlyCheck way = iota
+	onlyCheck applyMode = iota
 	applyNow
 	applyLate // apply buffered effects, which the position already counts
 )
 
 // applyEffects applies or checks the effects in p, and stops if the slot diverges.
-func (r *Receiver) effects(p []byte, f *followed, how way) error {
-	for len(p) > 0 && f.state != followNot {
-		h, body, rest, _, err := cut(p, false)
+func (r *Receiver) applyEffects(p []byte, f *replicaSlot, mode applyMode) error {
+	for len(p) > 0 && f.state != followDiverged {
+		h, body, rest, _, err := parseFrame(p, false)
 		if err != nil {
 			return err
 		}
-		if err := r.effect(h, body, f, how); err != nil {
+		if err := r.applyEffect(h, body, f, mode); err != nil {
 			return err
 		}
 		p = rest
@@ -190,7 +190,7 @@ func (r *Receiver) scan(slot uint16, p []byte) (n int, err error) {
 		r.scanned = 0
 	}
 	for at := r.scanned; ; {
-		h, _, rest, ok, err := cut(p[at:], false)
+		h, _, rest, ok, err := parseFrame(p[at:], false)
 		switch {
 		case err != nil:
 			return 0, err
@@ -200,8 +200,8 @@ func (r *Receiver) scan(slot uint16, p []byte) (n int, err error) {
 		case h.typ != frameEffect || h.slot != slot:
 			return 0, fmt.Errorf("%w: %s of slot %d within an effect group of slot %d", ErrOrder, h.typ, h.slot, slot)
 		}
-		if at = len(p) - len(rest); at > MaxRun {
-			return 0, fmt.Errorf("%w: an effect group of more than %d bytes", ErrFrame, MaxRun)
+		if at = len(p) - len(rest); at > MaxGroup {
+			return 0, fmt.Errorf("%w: an effect group of more than %d bytes", ErrFrame, MaxGroup)
 		}
 		if h.info&infoMore == 0 {
 			return at, nil
@@ -209,28 +209,28 @@ func (r *Receiver) scan(slot uint16, p []byte) (n int, err error) {
 	}
 }
 
-var errNotCarried = errors.New("replication: an effect was too long to be sent")
+var errEffectTooLong = errors.New("replication: an effect was too long to be sent")
 
 // applyEffect applies or checks one effect. On failure the slot diverges. The caller must hold the slot's latch.
-func (r *Receiver) effect(h header, body []byte, f *followed, how way) error {
+func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode applyMode) error {
 	e, err := parseEffect(h, body, r.args)
 	if err != nil {
 		return err
 	}
-	if h.info&infoParcel != 0 && len(e.args) > 0 {
-		if e.args[len(e.args)-1], err = r.in.parcel(e.parcel, e.size); err != nil {
+	if h.info&infoPreSent != 0 && len(e.args) > 0 {
+		if e.args[len(e.args)-1], err = r.in.preSentValue(e.preSentID, e.size); err != nil {
 			return err
 		}
-		if how == applyLate { // no sender does this, but ApplyLate must never get mutable memory
-			e.args[len(e.args)-1] = r.opt.Target.Keep(e.args[len(e.args)-1])
+		if mode == applyLate { // no sender does this, but ApplyLate must never get mutable memory
+			e.args[len(e.args)-1] = r.opt.Target.Retain(e.args[len(e.args)-1])
 		}
 	}
-	refusal := errNotCarried
+	refusal := errEffectTooLong
 	switch {
 	case len(e.args) == 0:
-	case how == onlyCheck:
+	case mode == onlyCheck:
 		refusal = r.opt.Target.Check(h.slot, e.args)
-	case how == applyLate && f.state != followSync:
+	case mode == applyLate && f.state != followSync:
 		refusal = r.opt.Target.ApplyLate(h.slot, int(h.info&infoDB), e.args)
 	default:
 		refusal = r.opt.Target.Apply(h.slot, int(h.info&infoDB), e.args, f.state == followSync)
@@ -241,13 +241,13 @@ func (r *Receiver) effect(h header, body []byte, f *followed, how way) error {
 	}
 	switch {
 	case refusal != nil:
-		r.refuse(h.slot, f, refusal)
-	case how != onlyCheck:
-		if how == applyNow {
+		r.invalidate(h.slot, f, refusal)
+	case mode != onlyCheck:
+		if mode == applyNow {
 			r.opt.Positions.applied(h.slot, f.term)
 		}
 		if e.id.Origin != 0 {
-			r.opt.Requests.Done(e.id, h.slot, e.reply)
+			r.opt.Dedup.Record(e.id, h.slot, e.reply)
 		}
 	}
 	return nil

@@ -7,31 +7,31 @@ const chunkSize = 64 << 10
 
 type chunk [chunkSize]byte
 
-var chunks = sync.Pool{New: func() any { return new(chunk) }}
+var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
 
 // zeroCopyMin is the size in bytes from which a stream borrows effects instead of copying them.
-const lendFrom = 1 << 20
+const zeroCopyMin = 1 << 20
 
 // segment is a chunk of a buffer. A borrowed segment is always full, and points into the caller's immutable memory.
-type piece struct {
+type segment struct {
 	*chunk
-	lent bool
+	borrowed bool
 }
 
 // longGroup is an atomic group of effects of 1 MB or more. A replica is silent while it applies one.
-type long struct {
+type longGroup struct {
 	bytes int
 	end   uint64 // end offset
 }
 
 // buffer holds the unacknowledged bytes of a stream, from offset base to end.
 type buffer struct {
-	list  []piece // list[head:] is in use; all but the last are full
-	head  int
-	runs  []long // unacknowledged, in stream order
-	first uint64 // offset of the first byte of list[head]
-	base  uint64
-	end   uint64
+	list       []segment // list[head:] is in use; all but the last are full
+	head       int
+	longGroups []longGroup // unacknowledged, in stream order
+	first      uint64      // offset of the first byte of list[head]
+	base       uint64
+	end        uint64
 }
 
 func (b *buffer) len() int { return int(b.end - b.base) }
@@ -40,7 +40,7 @@ func (b *buffer) append(p []byte) {
 	for len(p) > 0 {
 		at := int(b.end - b.first)
 		if at == (len(b.list)-b.head)*chunkSize {
-			b.grow(piece{chunk: chunks.Get().(*chunk)})
+			b.grow(segment{chunk: chunkPool.Get().(*chunk)})
 		}
 		n := copy(b.list[b.head+at/chunkSize].chunk[at%chunkSize:], p)
 		b.end += uint64(n)
@@ -49,27 +49,27 @@ func (b *buffer) append(p []byte) {
 }
 
 // appendZeroCopy is like append, but borrows full chunks of p instead of copying them. p must never change again.
-func (b *buffer) lend(p []byte) {
-	room := min((len(b.list)-b.head)*chunkSize-int(b.end-b.first), len(p))
-	b.append(p[:room])
-	p = p[room:]
+func (b *buffer) appendZeroCopy(p []byte) {
+	free := min((len(b.list)-b.head)*chunkSize-int(b.end-b.first), len(p))
+	b.append(p[:free])
+	p = p[free:]
 	for ; len(p) >= chunkSize; p = p[chunkSize:] {
-		b.grow(piece{(*chunk)(p), true})
+		b.grow(segment{(*chunk)(p), true})
 		b.end += chunkSize
 	}
 	b.append(p)
 }
 
 // markGroup records that the replica applies n bytes at once at the current end, if n is large.
-func (b *buffer) note(n int) {
-	if n >= lendFrom {
-		b.runs = append(b.runs, long{n, b.end})
+func (b *buffer) markGroup(n int) {
+	if n >= zeroCopyMin {
+		b.longGroups = append(b.longGroups, longGroup{n, b.end})
 	}
 }
 
 // longest returns the size of the longest unacknowledged group that ends at or before upTo.
 func (b *buffer) longest(upTo uint64) (bytes int) {
-	for _, r := range b.runs {
+	for _, r := range b.longGroups {
 		if r.end > upTo {
 			break
 		}
@@ -79,7 +79,7 @@ func (b *buffer) longest(upTo uint64) (bytes int) {
 }
 
 // grow adds a segment, compacting the list first if that avoids an allocation.
-func (b *buffer) grow(c piece) {
+func (b *buffer) grow(c segment) {
 	if b.head > 0 && len(b.list) == cap(b.list) {
 		n := copy(b.list, b.list[b.head:])
 		clear(b.list[n:])
@@ -104,22 +104,22 @@ func (b *buffer) copy(dst []byte, from uint64, limit int) []byte {
 // release discards the bytes before the offset upTo.
 func (b *buffer) release(upTo uint64) {
 	b.base = upTo
-	for len(b.runs) > 0 && b.runs[0].end <= upTo {
-		b.runs = b.runs[1:]
+	for len(b.longGroups) > 0 && b.longGroups[0].end <= upTo {
+		b.longGroups = b.longGroups[1:]
 	}
 	for b.head < len(b.list) && b.base-b.first >= chunkSize {
-		b.free()
+		b.freeFirst()
 	}
 	if b.base == b.end {
 		b.first = b.end // reuse the last chunk from its start
 	}
 }
 
-func (b *buffer) free() {
-	if c := b.list[b.head]; !c.lent {
-		chunks.Put(c.chunk)
+func (b *buffer) freeFirst() {
+	if c := b.list[b.head]; !c.borrowed {
+		chunkPool.Put(c.chunk)
 	}
-	b.list[b.head] = piece{}
+	b.list[b.head] = segment{}
 	b.head++
 	b.first += chunkSize
 }
@@ -130,13 +130,13 @@ func (b *buffer) shrink() {
 		return
 	}
 	for b.head < len(b.list) {
-		b.free()
+		b.freeFirst()
 	}
 	b.list, b.head, b.first = nil, 0, b.end
 }
 
 // reset discards all bytes, and keeps the end offset.
 func (b *buffer) reset() {
-	b.base, b.runs = b.end, nil
+	b.base, b.longGroups = b.end, nil
 	b.shrink()
 }

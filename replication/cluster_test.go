@@ -22,8 +22,8 @@ type testNode struct {
 	buffer      int
 	ks          *keyspace
 	pos         *Positions
-	req         *Requests
-	recv        *Received
+	req         *DedupTable
+	recv        *Inbound
 	m           *ring.Map
 	out         map[ring.NodeID]*testLink // streams to others
 }
@@ -43,14 +43,14 @@ func nodeID(i int) ring.NodeID { return ring.NodeID(fmt.Sprintf("%040x", i+1)) }
 
 // testCluster is a set of nodes, each of which adopts the cluster map only when the test says so.
 type testCluster struct {
-	t     testing.TB
-	now   time.Duration
-	nodes []*testNode
-	m     *ring.Map
-	tells bool // replicas send Map frames
-	older bool // replicas do not support transaction frames
+	t           testing.TB
+	now         time.Duration
+	nodes       []*testNode
+	m           *ring.Map
+	reportsMaps bool // replicas send Map frames
+	older       bool // replicas do not support transaction frames
 
-	gained func(n *testNode, slot uint16, c txn.Copy) // if set, called on promotion
+	gained func(n *testNode, slot uint16, c txn.SlotState) // if set, called on promotion
 }
 
 func newCluster(t testing.TB, nodes int) *testCluster {
@@ -90,13 +90,13 @@ func one(slot uint16) []ring.SlotRange { return []ring.SlotRange{{Start: slot, E
 func (c *testCluster) start(n *testNode) {
 	n.incarnation++
 	n.up, n.m = true, nil
-	n.ks, n.pos, n.req, n.recv = newKeyspace(c.t), new(Positions), new(Requests), new(Received)
+	n.ks, n.pos, n.req, n.recv = newKeyspace(c.t), new(Positions), new(DedupTable), new(Inbound)
 	n.out = map[ring.NodeID]*testLink{}
 	for _, to := range c.nodes {
 		if to != n {
 			c.sender(n, to)
 			if l := to.out[n.id]; l != nil {
-				c.cut(l, true)
+				c.disconnect(l, true)
 			} else if to.up {
 				c.sender(to, n)
 			}
@@ -107,18 +107,18 @@ func (c *testCluster) start(n *testNode) {
 func (c *testCluster) sender(n, to *testNode) {
 	n.out[to.id] = &testLink{to: to, s: NewSender(SenderOptions{
 		Self: n.id, Peer: to.id, Incarnation: n.incarnation, Buffer: n.buffer, NodeTimeout: testTimeout,
-		Source: n.ks, Positions: n.pos, Requests: n.req, Transactions: func() bool { return !c.older },
+		Source: n.ks, Positions: n.pos, Dedup: n.req, Transactions: func() bool { return !c.older },
 	})}
 }
 
 func (c *testCluster) stop(n *testNode) {
 	n.up = false
 	for _, l := range n.out {
-		c.cut(l, true)
+		c.disconnect(l, true)
 	}
 	for _, from := range c.nodes {
 		if l := from.out[n.id]; l != nil {
-			c.cut(l, true)
+			c.disconnect(l, true)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (c *testCluster) adopt(n *testNode) {
 	for slot := range n.ks.slots {
 		if n.ks.slots[slot] != nil && was.ID(was.Slots[slot].Primary) == n.id && was.Slots[slot].Epoch != n.m.Slots[slot].Epoch {
 			n.ks.Lock(uint16(slot))
-			n.recv.Left(n.pos.End(uint16(slot)), uint16(slot))
+			n.recv.Unfollow(n.pos.Demote(uint16(slot)), uint16(slot))
 			n.ks.Unlock(uint16(slot))
 		}
 	}
@@ -148,8 +148,8 @@ func (c *testCluster) adopt(n *testNode) {
 		l.setMap(n.m)
 	}
 	for _, from := range c.nodes {
-		if l := from.out[n.id]; l != nil && l.r != nil && c.tells {
-			l.up = l.r.TellMap(l.up)
+		if l := from.out[n.id]; l != nil && l.r != nil && c.reportsMaps {
+			l.up = l.r.ReportMap(l.up)
 		}
 	}
 	self := n.m.IndexOf(n.id)
@@ -164,11 +164,11 @@ func (c *testCluster) adopt(n *testNode) {
 		}
 		if n.ks.slots[slot] != nil && s.Primary == self && was.Slots[slot].Epoch != s.Epoch {
 			n.ks.Lock(uint16(slot))
-			born := uint64(0)
+			resetTerm := uint64(0)
 			if s.Fresh {
-				born = s.Epoch
+				resetTerm = s.Epoch
 			}
-			if state := n.pos.Begin(uint16(slot), born); c.gained != nil {
+			if state := n.pos.Promote(uint16(slot), resetTerm); c.gained != nil {
 				c.gained(n, uint16(slot), state)
 			}
 			n.ks.Unlock(uint16(slot))
@@ -193,12 +193,12 @@ func (c *testCluster) dial(n *testNode, l *testLink) {
 		return
 	}
 	l.r = NewReceiver(ReceiverOptions{
-		Self: l.to.id, Peer: n.id, Incarnation: l.to.incarnation, Target: l.to.ks, Positions: l.to.pos, Requests: l.to.req, Received: l.to.recv,
+		Self: l.to.id, Peer: n.id, Incarnation: l.to.incarnation, Target: l.to.ks, Positions: l.to.pos, Dedup: l.to.req, Inbound: l.to.recv,
 	})
 	l.s.Open(c.now)
 }
 
-func (c *testCluster) cut(l *testLink, refused bool) {
+func (c *testCluster) disconnect(l *testLink, refused bool) {
 	l.r, l.down, l.up, l.restR, l.restS = nil, nil, nil, nil, nil
 	l.s.Closed(c.now, refused)
 }
@@ -224,16 +224,16 @@ func (c *testCluster) deliver(l *testLink, n int) {
 	l.restR = slices.Clone(rest)
 	l.up = append(l.up, out...)
 	if err == nil {
-		l.up = l.r.TellLeft(l.up)
+		l.up = l.r.ReportUnfollowed(l.up)
 	}
-	if c.tells && err == nil {
-		l.up = l.r.TellMap(l.up)
+	if c.reportsMaps && err == nil {
+		l.up = l.r.ReportMap(l.up)
 	}
 	c.closeOn(l, err)
 }
 
 // deliverBack gives the sender up to n bytes of responses.
-func (c *testCluster) back(l *testLink, n int) {
+func (c *testCluster) deliverBack(l *testLink, n int) {
 	if l.r == nil {
 		return
 	}
@@ -254,7 +254,7 @@ func (c *testCluster) closeOn(l *testLink, err error) {
 	if text := err.Error(); !strings.HasPrefix(text, ErrReplaced.Error()) && err != ErrOverflow && err != ErrSilent {
 		c.t.Fatalf("a connection breaks: %v", err)
 	}
-	c.cut(l, false)
+	c.disconnect(l, false)
 }
 
 // settle runs everything until nothing is left to do.
@@ -268,18 +268,18 @@ func (c *testCluster) settle() {
 					continue
 				}
 				if l.s.Broken() != nil {
-					c.cut(l, false)
+					c.disconnect(l, false)
 				}
 				c.dial(n, l)
 				if l.s.NeedsSync() {
 					l.s.Sync(c.now, 1<<14)
 				}
 				c.take(l, 1<<20)
-				if len(l.down)+len(l.up) > 0 || l.r != nil && (l.s.NeedsSync() || l.r.Behind()) {
+				if len(l.down)+len(l.up) > 0 || l.r != nil && (l.s.NeedsSync() || l.r.HelloPending()) {
 					idle = false
 				}
 				c.deliver(l, len(l.down))
-				c.back(l, len(l.up))
+				c.deliverBack(l, len(l.up))
 			}
 		}
 		if idle {
@@ -290,7 +290,7 @@ func (c *testCluster) settle() {
 }
 
 // advance advances the clock, ticking all senders.
-func (c *testCluster) pass(d time.Duration) {
+func (c *testCluster) advance(d time.Duration) {
 	for ; d > 0; d -= testTimeout / 10 {
 		c.now += testTimeout / 10
 		for _, n := range c.nodes {
@@ -322,7 +322,7 @@ func (n *testNode) run(slot uint16, db int, id writeid.ID, w ...string) map[*tes
 		}
 	}
 	Chain(run)
-	n.req.Done(id, slot, []byte("+"+w[len(w)-1]))
+	n.req.Record(id, slot, []byte("+"+w[len(w)-1]))
 	for _, l := range n.out {
 		l.s.Append(slot, run)
 		if w[0] == "SWAPDB" {
@@ -351,7 +351,7 @@ func (n *testNode) waits(slot uint16) map[*testLink]awaited {
 
 func released(waits map[*testLink]awaited) bool {
 	for l, w := range waits {
-		if acked := l.s.Acked(); l.s.Waits(w.slot) && (acked < w.last || l.s.Dark(w.slot)) {
+		if acked := l.s.Acked(); l.s.Waits(w.slot) && (acked < w.last || l.s.Unverified(w.slot)) {
 			return false
 		}
 	}

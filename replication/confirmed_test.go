@@ -22,7 +22,7 @@ func TestConfirmed(t *testing.T) {
 		return c.now - at
 	}
 	for range 30 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	if got := age(); got > testTimeout*3/4 {
@@ -55,7 +55,7 @@ func TestConfirmed(t *testing.T) {
 
 	// The acknowledgements of a connection that was lost prove nothing on the next one.
 	l.r.Closed()
-	c.cut(l, false)
+	c.disconnect(l, false)
 	if st := r.recv.States(); st[0].Open {
 		t.Error("the connection is gone, and open")
 	}
@@ -67,7 +67,7 @@ func TestConfirmed(t *testing.T) {
 		t.Errorf("a connection that has just begun proves the stream at %v", now)
 	}
 	for range 10 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	if got := age(); got > testTimeout*3/4 {

@@ -8,31 +8,31 @@ import (
 
 // Fractions of NodeTimeout.
 const (
-	pingPart    = 4 // ping interval
-	alongPart   = 8 // minimum interval for PingEarly
-	silentAfter = 6 // replica timeout; leaves time to update the in-sync set within NodeTimeout
+	pingDivisor      = 4 // ping interval
+	earlyPingDivisor = 8 // minimum interval for PingEarly
+	timeoutEighths   = 6 // replica timeout; leaves time to update the in-sync set within NodeTimeout
 )
 
 // An unused stream becomes idle and pings rarely, so that a node with many streams can sleep. That is safe because no
 // write waits for it. The next effect ends the idle state, and so does a replica read (see Receiver.RequestPings).
 const (
-	restAfter = 5 * time.Second
-	restPing  = 10 * time.Second
-	asksEvery = time.Second
+	idleAfter           = 5 * time.Second
+	idlePingInterval    = 10 * time.Second
+	pingRequestInterval = time.Second
 )
 
 // timeoutPerChunk extends the replica timeout for long effects. It assumes that they are applied at 32 MB/s or more.
-const chunkPatience = 2 * time.Millisecond
+const timeoutPerChunk = 2 * time.Millisecond
 
 // replicaTimeout returns how long the replica may stay silent. A replica sends nothing while it applies an effect, so
 // the timeout grows with the longest one that it may have received, and after repeated timeouts (timeoutHistory).
 // Writes wait that long, so a replica that is down gets no extension.
-func (s *Sender) patience() time.Duration {
-	usual := s.opt.NodeTimeout * silentAfter / 8
+func (s *Sender) replicaTimeout() time.Duration {
+	usual := s.opt.NodeTimeout * timeoutEighths / 8
 	if s.mu.down {
 		return usual
 	}
-	return s.mu.silences.longer(usual) + time.Duration(s.mu.buf.longest(s.mu.sent)/chunkSize)*chunkPatience
+	return s.mu.timeouts.extend(usual) + time.Duration(s.mu.buf.longest(s.mu.sent)/chunkSize)*timeoutPerChunk
 }
 
 // SetDown records whether the cluster considers the replica down. It takes effect at the next Tick.
@@ -48,12 +48,12 @@ func (s *Sender) Open(now time.Duration) {
 	defer s.mu.Unlock()
 	s.mu.now = max(s.mu.now, now)
 	s.mu.conn, s.mu.broken, s.mu.refused = connHello, nil, false
-	s.mu.heard, s.mu.since = now, now
+	s.mu.lastContact, s.mu.since = now, now
 	s.mu.conns++
-	s.mu.pace, s.mu.theirs = newPacing(), 0
+	s.mu.pace, s.mu.peerEpoch = newPacing(), 0
 	s.mu.control = appendFrame(s.mu.control[:0], frameHello, version, 0,
 		s.opt.Incarnation, s.mu.stream, s.acked(), s.mu.buf.end, s.mu.conns)
-	s.setHealthy()
+	s.updateHealthy()
 }
 
 // Closed records a lost connection or a failed dial. refused means that the replica's process is not serving.
@@ -66,8 +66,8 @@ func (s *Sender) Closed(now time.Duration, refused bool) {
 	}
 	s.mu.conn, s.mu.broken, s.mu.refused = connClosed, nil, refused
 	s.mu.control = s.mu.control[:0]
-	s.setHealthy()
-	s.look()
+	s.updateHealthy()
+	s.updateNeedsSync()
 }
 
 // Broken returns why the connection must be closed, or nil. The caller then calls Closed and reconnects.
@@ -87,48 +87,48 @@ func (s *Sender) Receive(p []byte, now time.Duration) (rest []byte, err error) {
 		if s.mu.broken != nil {
 			return p, s.mu.broken
 		}
-		h, body, after, ok, err := cut(p, true)
+		h, body, after, ok, err := parseFrame(p, true)
 		if err != nil || !ok {
 			return p, err
 		}
-		if err := s.frame(h, body); err != nil {
+		if err := s.handleFrame(h, body); err != nil {
 			return p, err
 		}
 		p = after
-		if h.typ == frameAck && h.info == infoAsks {
+		if h.typ == frameAck && h.info == infoPingRequest {
 			continue
 		}
-		s.mu.heard = s.mu.now
+		s.mu.lastContact = s.mu.now
 		if s.mu.silent {
 			s.mu.silent = false
-			s.mu.silences.ended(s.mu.now, s.mu.incarnation)
-			s.setHealthy()
+			s.mu.timeouts.recovered(s.mu.now, s.mu.incarnation)
+			s.updateHealthy()
 		}
 	}
 }
 
-func (s *Sender) frame(h header, body []byte) error {
+func (s *Sender) handleFrame(h header, body []byte) error {
 	switch {
 	case s.mu.conn == connHello && h.typ == frameWelcome:
-		return s.welcome(h, body)
+		return s.handleWelcome(h, body)
 	case s.mu.conn == connStream && h.typ == frameAck:
-		return s.ack(number(body, 0))
-	case s.mu.conn == connStream && h.typ == frameUnequal:
+		return s.handleAck(number(body, 0))
+	case s.mu.conn == connStream && h.typ == frameDiverged:
 		if offset := number(body, 0); offset > s.mu.sent {
 			return fmt.Errorf("%w: slot %d is reported diverged at %d, and %d was sent", ErrOrder, h.slot, offset, s.mu.sent)
 		}
-		s.unequal(h.slot, number(body, 0))
+		s.diverged(h.slot, number(body, 0))
 		return nil
 	case s.mu.conn == connStream && h.typ == frameMap:
-		s.mu.theirs = number(body, 0)
-		s.look()
+		s.mu.peerEpoch = number(body, 0)
+		s.updateNeedsSync()
 		return nil
 	}
 	return fmt.Errorf("%w: %s", ErrOrder, h.typ)
 }
 
 // handleWelcome resumes the stream at the replica's offset, or starts a new stream.
-func (s *Sender) welcome(h header, body []byte) error {
+func (s *Sender) handleWelcome(h header, body []byte) error {
 	if h.info != version {
 		return fmt.Errorf("%w: %d, not %d", ErrVersion, h.info, version)
 	}
@@ -146,12 +146,12 @@ func (s *Sender) welcome(h header, body []byte) error {
 	}
 	s.mu.control = appendFrame(s.mu.control, frameStart, 0, 0, s.mu.stream, s.mu.sent)
 	s.mu.pinged = s.mu.now
-	s.setHealthy()
-	s.look()
+	s.updateHealthy()
+	s.updateNeedsSync()
 	return nil
 }
 
-func (s *Sender) ack(offset uint64) error {
+func (s *Sender) handleAck(offset uint64) error {
 	if offset < s.acked() || offset > s.mu.sent {
 		return fmt.Errorf("%w: acknowledged offset %d is outside %d to %d", ErrOrder, offset, s.acked(), s.mu.sent)
 	}
@@ -159,10 +159,10 @@ func (s *Sender) ack(offset uint64) error {
 		s.mu.overflowed = false
 	} else { // the replica requests pings, or is receiving a long frame
 		s.mu.used = true
-		if s.mu.resting {
-			s.mu.resting, s.mu.usedAt = false, s.mu.now
-			s.mu.heard = s.mu.now // no response was due while idle
-			s.ping(s.mu.now, pingPart)
+		if s.mu.idle {
+			s.mu.idle, s.mu.usedAt = false, s.mu.now
+			s.mu.lastContact = s.mu.now // no response was due while idle
+			s.ping(s.mu.now, pingDivisor)
 		}
 	}
 	s.mu.buf.release(offset)
@@ -173,8 +173,8 @@ func (s *Sender) ack(offset uint64) error {
 	if s.mu.sampleAt != 0 && offset >= s.mu.sampleAt {
 		s.mu.lag, s.mu.sampleAt = s.mu.now-s.mu.sample, 0
 	}
-	s.passed()
-	s.release()
+	s.processMarks()
+	s.publish()
 	return nil
 }
 
@@ -190,7 +190,7 @@ func (s *Sender) Take(dst []byte, limit int) []byte {
 	if s.mu.conn != connStream {
 		return dst
 	}
-	s.carry()
+	s.pumpPreSent()
 	was := len(dst)
 	dst = s.mu.buf.copy(dst, s.mu.sent, limit)
 	s.mu.sent += uint64(len(dst) - was)
@@ -201,7 +201,7 @@ func (s *Sender) Take(dst []byte, limit int) []byte {
 func (s *Sender) Pending() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.carry()
+	s.pumpPreSent()
 	switch {
 	case s.mu.broken != nil:
 		return 0
@@ -218,7 +218,7 @@ func (s *Sender) SilentAt() time.Duration {
 	if s.mu.silent || s.expectsNothing() {
 		return math.MaxInt64
 	}
-	return s.mu.heard + s.patience()
+	return s.mu.lastContact + s.replicaTimeout()
 }
 
 // Tick sends pings and detects timeouts (see Broken). Call it about ten times per NodeTimeout, even if disconnected.
@@ -227,73 +227,73 @@ func (s *Sender) Tick(now time.Duration) {
 	defer s.mu.Unlock()
 	timeout := s.opt.NodeTimeout
 	if !s.mu.ticked {
-		s.mu.heard = max(s.mu.heard, now)
+		s.mu.lastContact = max(s.mu.lastContact, now)
 	} else if now-s.mu.now > timeout/2 {
-		s.mu.heard = max(s.mu.heard, now-timeout/2) // this node stalled, so responses may be unread
+		s.mu.lastContact = max(s.mu.lastContact, now-timeout/2) // this node stalled, so responses may be unread
 		s.mu.awaitedAt = max(s.mu.awaitedAt, now-timeout/2)
 	}
 	s.mu.ticked, s.mu.now = true, max(s.mu.now, now)
-	s.rest(now)
-	s.mu.silences.tick(now, timeout, s.mu.incarnation, s.mu.silent)
-	if now-s.mu.heard >= s.patience() && !s.expectsNothing() {
+	s.updateIdle(now)
+	s.mu.timeouts.tick(now, timeout, s.mu.incarnation, s.mu.silent)
+	if now-s.mu.lastContact >= s.replicaTimeout() && !s.expectsNothing() {
 		s.mu.silent = true
 		if s.mu.conn != connClosed && s.mu.broken == nil {
 			s.mu.broken = ErrSilent
 		}
-		s.setHealthy()
+		s.updateHealthy()
 	}
 	if !s.lacksMap() {
 		s.mu.awaited, s.mu.awaitedAt = s.mu.epoch, now
 	}
-	s.ping(now, pingPart)
+	s.ping(now, pingDivisor)
 	if s.mu.sampleAt == 0 && s.mu.buf.len() > 0 {
 		s.mu.sample, s.mu.sampleAt = now, s.mu.buf.end
 	}
 	s.mu.buf.shrink()
 	s.retryRefused()
-	s.retryTaken()
-	s.look()
+	s.retryDeferred()
+	s.updateNeedsSync()
 }
 
-func (s *Sender) rest(now time.Duration) {
+func (s *Sender) updateIdle(now time.Duration) {
 	if s.mu.used || s.mu.conn != connStream {
-		if s.mu.resting {
-			s.mu.heard = max(s.mu.heard, now) // no response was due while idle
+		if s.mu.idle {
+			s.mu.lastContact = max(s.mu.lastContact, now) // no response was due while idle
 		}
 		s.mu.used, s.mu.usedAt = false, now
 	}
-	s.mu.resting = now-s.mu.usedAt >= restAfter
+	s.mu.idle = now-s.mu.usedAt >= idleAfter
 }
 
 // Idle reports whether the stream is idle, and has been unused since the last Tick.
-func (s *Sender) Rests() bool {
+func (s *Sender) Idle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.resting && !s.mu.used && s.mu.buf.len() == 0
+	return s.mu.idle && !s.mu.used && s.mu.buf.len() == 0
 }
 
 // expectsNothing reports whether the stream is idle and fully acknowledged.
-func (s *Sender) expectsNothing() bool { return s.mu.resting && s.mu.buf.len() == 0 }
+func (s *Sender) expectsNothing() bool { return s.mu.idle && s.mu.buf.len() == 0 }
 
 // PingEarly pings ahead of schedule, unless the last ping is recent. Calling it when another node's ping arrives aligns
 // the pings of all streams, so that idle nodes wake up only once for them.
-func (s *Sender) PingAlong(now time.Duration) {
+func (s *Sender) PingEarly(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ping(now, alongPart)
+	s.ping(now, earlyPingDivisor)
 }
 
 // ping sends a ping if NodeTimeout/divisor has passed since the last one, or proportionally more while idle.
-func (s *Sender) ping(now, part time.Duration) {
-	after := s.opt.NodeTimeout / part
-	if s.mu.resting {
-		after = restPing * pingPart / part
+func (s *Sender) ping(now, divisor time.Duration) {
+	after := s.opt.NodeTimeout / divisor
+	if s.mu.idle {
+		after = idlePingInterval * pingDivisor / divisor
 	}
 	if s.mu.conn != connStream || s.mu.broken != nil || now-s.mu.pinged < after {
 		return
 	}
 	if s.expectsNothing() {
-		s.mu.heard = max(s.mu.heard, now)
+		s.mu.lastContact = max(s.mu.lastContact, now)
 	}
 	s.mu.pinged = now
 	used := s.mu.used

@@ -11,7 +11,7 @@ import (
 
 // Limits of a DedupTable.
 const (
-	requestShards = 16
+	dedupShards = 16
 	// maxOrigins limits the origins per shard. In total, that is twice what 1,000 nodes with 16 event loops need.
 	maxOrigins = 1 << 12
 	// maxRecords limits an origin's records to about two seconds of writes. Records accumulate during a failover,
@@ -31,12 +31,12 @@ const (
 // DedupTable stores the replies to forwarded writes, so that a retry gets the original reply instead of running twice,
 // like client sessions in Raft. It drops records below their origin's Low, and the oldest others when it is full. The
 // zero value is empty. It is safe for concurrent use, and its mutexes come last in the lock order.
-type Requests struct {
-	lives  [ring.Slots]atomic.Uint32 // by slot; Forget increments it
-	shards [requestShards]requestShard
+type DedupTable struct {
+	generations [ring.Slots]atomic.Uint32 // by slot; Forget increments it
+	shards      [dedupShards]dedupShard
 }
 
-type requestShard struct {
+type dedupShard struct {
 	mu struct {
 		sync.Mutex
 		origins map[uint64]*origin
@@ -46,35 +46,35 @@ type requestShard struct {
 }
 
 // shard ignores the lowest bit of an origin, which nodes always set.
-func (q *Requests) shard(origin uint64) *requestShard { return &q.shards[origin>>1%requestShards] }
+func (q *DedupTable) shard(origin uint64) *dedupShard { return &q.shards[origin>>1%dedupShards] }
 
 // origin is the queue of one origin's records in arrival order, which is roughly the order of their numbers.
 type origin struct {
-	recall recall
-	ring   []record // its length is a power of two
-	first  int
-	n      int
-	bytes  int // total size of the long replies
-	bare   int // number of leading records known to have no long reply
-	used   uint64
-	low    uint64 // highest Low seen; the origin has the replies to all lower numbers
-	lost   dropped
+	index recordIndex
+	ring  []record // its length is a power of two
+	first int
+	n     int
+	bytes int // total size of the long replies
+	bare  int // number of leading records known to have no long reply
+	used  uint64
+	low   uint64 // highest Low seen; the origin has the replies to all lower numbers
+	lost  dropped
 }
 
 type record struct {
-	number uint64
-	life   uint32 // the slot's generation when the record was added
-	slot   uint16
-	size   uint8 // bytes used in inline, if long is nil
-	kept   bool  // false if the reply was dropped
-	shared bool  // a later record has the same long, and counts its bytes
-	inline [inlineReply]byte
-	long   []byte
+	number     uint64
+	generation uint32 // the slot's generation when the record was added
+	slot       uint16
+	size       uint8 // bytes used in inline, if long is nil
+	hasReply   bool  // false if the reply was dropped
+	shared     bool  // a later record has the same long, and counts its bytes
+	inline     [inlineReply]byte
+	long       []byte
 }
 
 func (r *record) reply() []byte {
 	switch {
-	case !r.kept:
+	case !r.hasReply:
 		return nil
 	case r.long != nil:
 		return r.long
@@ -104,7 +104,7 @@ func (o *origin) share(number uint64, reply []byte) []byte {
 
 // Record stores the reply to a write that was applied to a slot. A reply that is empty or exceeds MaxReply only records
 // that the write ran. A primary calls Record and Sender.Append under one hold of the slot's latch.
-func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
+func (q *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 	if q == nil || id.Origin == 0 {
 		return
 	}
@@ -118,7 +118,7 @@ func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
 			s.mu.origins = make(map[uint64]*origin)
 		}
 		if len(s.mu.origins) >= maxOrigins {
-			s.evictQuietest()
+			s.evictLRU()
 		}
 		o = &origin{lost: dropped{below: s.mu.evicted.get(id.Origin)}}
 		s.mu.origins[id.Origin] = o
@@ -129,25 +129,25 @@ func (q *Requests) Done(id writeid.ID, slot uint16, reply []byte) {
 		o.prune(id.Low)
 	}
 	if id.Number >= id.Low {
-		o.add(id.Number, slot, q.lives[slot].Load(), reply)
+		o.add(id.Number, slot, q.generations[slot].Load(), reply)
 	}
 }
 
 // evictLRU replaces the least recently used origin by a tombstone. The caller must hold the mutex.
-func (s *requestShard) evictQuietest() {
-	quietest, least := uint64(0), ^uint64(0)
+func (s *dedupShard) evictLRU() {
+	oldest, least := uint64(0), ^uint64(0)
 	for id, o := range s.mu.origins {
 		if o.used <= least {
-			quietest, least = id, o.used
+			oldest, least = id, o.used
 		}
 	}
-	o := s.mu.origins[quietest]
+	o := s.mu.origins[oldest]
 	end := max(o.low, o.lost.end())
 	for i := range o.n {
 		end = max(end, o.at(i).number+1)
 	}
-	s.mu.evicted.put(quietest, end)
-	delete(s.mu.origins, quietest)
+	s.mu.evicted.put(oldest, end)
+	delete(s.mu.origins, oldest)
 }
 
 // prune removes the leading records below low. Records that arrived out of order stay longer, which is harmless.
@@ -167,24 +167,24 @@ func (o *origin) at(i int) *record { return &o.ring[(o.first+i)&(len(o.ring)-1)]
 
 func (o *origin) pop() {
 	r := o.at(0)
-	o.recall.forget(r)
+	o.index.forget(r)
 	o.release(r)
 	o.first = (o.first + 1) & (len(o.ring) - 1)
 	o.n--
 	o.bare = max(0, o.bare-1)
 }
 
-func (o *origin) strip() {
+func (o *origin) dropOldestLongReply() {
 	for ; o.bare < o.n; o.bare++ {
 		if r := o.at(o.bare); r.long != nil {
 			o.release(r)
-			r.kept = false
+			r.hasReply = false
 			return
 		}
 	}
 }
 
-func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
+func (o *origin) add(number uint64, slot uint16, generation uint32, reply []byte) {
 	if len(reply) > MaxReply {
 		reply = nil
 	}
@@ -194,7 +194,7 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 	}
 	long := o.share(number, reply)
 	for o.bytes > 0 && o.bytes+len(reply) > maxRecordBytes {
-		o.strip()
+		o.dropOldestLongReply()
 	}
 	if o.n == len(o.ring) {
 		grown := make([]record, max(16, 2*o.n))
@@ -205,7 +205,7 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 	}
 	o.n++
 	r := o.at(o.n - 1)
-	r.number, r.slot, r.life, r.kept, r.long = number, slot, life, len(reply) > 0, nil
+	r.number, r.slot, r.generation, r.hasReply, r.long = number, slot, generation, len(reply) > 0, nil
 	if len(reply) <= inlineReply {
 		r.size = uint8(copy(r.inline[:], reply))
 	} else {
@@ -214,29 +214,29 @@ func (o *origin) add(number uint64, slot uint16, life uint32, reply []byte) {
 		}
 		o.bytes += len(reply)
 	}
-	o.recall.add(r, o.n)
+	o.index.add(r, o.n)
 }
 
 // Forget invalidates a slot's records. Call it, under the slot's latch, whenever the slot's data is discarded.
-func (q *Requests) Forget(slot uint16) {
+func (q *DedupTable) Forget(slot uint16) {
 	if q != nil {
-		q.lives[slot].Add(1)
+		q.generations[slot].Add(1)
 	}
 }
 
 // WriteStatus is the result of [DedupTable.Lookup].
-type Answered uint8
+type WriteStatus uint8
 
 // The statuses of a write.
 const (
-	Unknown   Answered = iota // not applied to the slot
-	Applied                   // applied; the reply is empty if it was not kept
-	Settled                   // a stale duplicate: the origin has its reply, or has given up
-	Forgotten                 // possibly applied, but the record was evicted
+	Unknown   WriteStatus = iota // not applied to the slot
+	Applied                      // applied; the reply is empty if it was not kept
+	Stale                        // a stale duplicate: the origin has its reply, or has given up
+	Forgotten                    // possibly applied, but the record was evicted
 )
 
 // Lookup returns the status of a write in a slot, and its reply. The caller must hold the slot's latch.
-func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) {
+func (q *DedupTable) Lookup(id writeid.ID, slot uint16) (reply []byte, a WriteStatus) {
 	if q == nil || id.Origin == 0 {
 		return nil, Unknown
 	}
@@ -250,12 +250,12 @@ func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) 
 		}
 		return nil, Unknown
 	}
-	if r := o.find(id.Number, slot); r != nil && r.life == q.lives[slot].Load() {
+	if r := o.find(id.Number, slot); r != nil && r.generation == q.generations[slot].Load() {
 		return append([]byte(nil), r.reply()...), Applied
 	}
 	switch {
 	case id.Number < o.low:
-		return nil, Settled
+		return nil, Stale
 	case o.lost.has(id.Number):
 		return nil, Forgotten
 	}
@@ -264,7 +264,7 @@ func (q *Requests) Reply(id writeid.ID, slot uint16) (reply []byte, a Answered) 
 
 // Slots returns the read-only set of slots to which a write was applied: nil for none, and all for a stale duplicate.
 // forgotten means that records were evicted, so there may be more. The caller must hold the relevant latches.
-func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
+func (q *DedupTable) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
 	if q == nil || id.Origin == 0 {
 		return nil, false
 	}
@@ -279,7 +279,7 @@ func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
 		return ring.EverySlot(), false
 	}
 	for i := range o.n {
-		if r := o.at(i); r.number == id.Number && r.life == q.lives[r.slot].Load() {
+		if r := o.at(i); r.number == id.Number && r.generation == q.generations[r.slot].Load() {
 			if slots == nil {
 				slots = new(ring.SlotSet)
 			}
@@ -290,7 +290,7 @@ func (q *Requests) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
 }
 
 // appendRecords encodes a slot's records. Their Low is 0, so the replica prunes them at the origin's next write.
-func (q *Requests) appendRecords(dst []byte, slot uint16) []byte {
+func (q *DedupTable) appendRecords(dst []byte, slot uint16) []byte {
 	if q == nil {
 		return dst
 	}
@@ -299,7 +299,7 @@ func (q *Requests) appendRecords(dst []byte, slot uint16) []byte {
 		s.mu.Lock()
 		for id, o := range s.mu.origins {
 			o.inSlot(slot, func(r *record) {
-				if r.life == q.lives[slot].Load() {
+				if r.generation == q.generations[slot].Load() {
 					dst = AppendRecord(dst, slot, writeid.ID{Origin: id, Number: r.number}, r.reply())
 				}
 			})

@@ -2,12 +2,12 @@ package replication
 
 // recordIndex indexes an origin's records by request number and slot. It is built at the first retry and dropped when
 // unused, so normal writes hardly pay for it. With linear search, the retries after a failover would take seconds.
-type recall struct {
-	places map[recordKey]uint64 // absolute queue position of the newest matching record
-	first  uint64               // absolute position of the queue's first record
-	unused int                  // records added since the last lookup
-	bySlot bySlot
-	recent *recent // nil until the first lookup in a long queue
+type recordIndex struct {
+	positions map[recordKey]uint64 // absolute queue position of the newest matching record
+	first     uint64               // absolute position of the queue's first record
+	unused    int                  // records added since the last lookup
+	bySlot    bySlot
+	recent    *recentFilter // nil until the first lookup in a long queue
 }
 
 type recordKey struct {
@@ -17,37 +17,37 @@ type recordKey struct {
 
 const (
 	// indexMinRecords is the queue length from which an index pays off.
-	recallFrom = 64
+	indexMinRecords = 64
 	// indexMaxUnused is how many records may be added without a lookup before an index is dropped.
-	recallUnused = 1 << 16
+	indexMaxUnused = 1 << 16
 )
 
 // add indexes the record just appended. n is the new queue length.
-func (c *recall) add(r *record, n int) {
+func (c *recordIndex) add(r *record, n int) {
 	if c.recent != nil {
 		c.recent.add(r.number)
 	}
-	if c.bySlot.places != nil {
+	if c.bySlot.positions != nil {
 		c.bySlot.add(r.slot, c.first+uint64(n)-1) //nolint:gosec // not negative
 	}
-	if c.places == nil {
+	if c.positions == nil {
 		return
 	}
-	if c.unused++; c.unused > recallUnused {
-		c.places = nil
+	if c.unused++; c.unused > indexMaxUnused {
+		c.positions = nil
 		return
 	}
-	c.places[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1 //nolint:gosec // not negative
+	c.positions[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1 //nolint:gosec // not negative
 }
 
 // forget must be called before the first record is removed.
-func (c *recall) forget(r *record) {
-	if c.bySlot.places != nil {
+func (c *recordIndex) forget(r *record) {
+	if c.bySlot.positions != nil {
 		c.bySlot.forget(r.slot)
 	}
-	if c.places != nil {
-		if key := (recordKey{r.number, r.slot}); c.places[key] == c.first {
-			delete(c.places, key)
+	if c.positions != nil {
+		if key := (recordKey{r.number, r.slot}); c.positions[key] == c.first {
+			delete(c.positions, key)
 		}
 	}
 	c.first++
@@ -55,12 +55,12 @@ func (c *recall) forget(r *record) {
 
 // find returns the newest record of a request in a slot, or nil.
 func (o *origin) find(number uint64, slot uint16) *record {
-	c := &o.recall
+	c := &o.index
 	if c.recent != nil && c.recent.lacks(number) {
 		return nil
 	}
-	if c.places == nil {
-		if o.n < recallFrom {
+	if c.positions == nil {
+		if o.n < indexMinRecords {
 			for i := o.n - 1; i >= 0; i-- {
 				if r := o.at(i); r.number == number && r.slot == slot {
 					return r
@@ -69,7 +69,7 @@ func (o *origin) find(number uint64, slot uint16) *record {
 			return nil
 		}
 		if c.recent == nil {
-			c.recent = new(recent)
+			c.recent = new(recentFilter)
 			for i := range o.n {
 				c.recent.add(o.at(i).number)
 			}
@@ -77,29 +77,29 @@ func (o *origin) find(number uint64, slot uint16) *record {
 		if c.recent.lacks(number) {
 			return nil
 		}
-		c.places = make(map[recordKey]uint64, o.n)
+		c.positions = make(map[recordKey]uint64, o.n)
 		for i := range o.n {
 			r := o.at(i)
-			c.places[recordKey{r.number, r.slot}] = c.first + uint64(i) //nolint:gosec // not negative
+			c.positions[recordKey{r.number, r.slot}] = c.first + uint64(i) //nolint:gosec // not negative
 		}
 	}
 	c.unused = 0
-	if place, known := c.places[recordKey{number, slot}]; known {
-		return o.at(int(place - c.first)) //nolint:gosec // within the queue
+	if pos, known := c.positions[recordKey{number, slot}]; known {
+		return o.at(int(pos - c.first)) //nolint:gosec // within the queue
 	}
 	return nil
 }
 
 // recentFilter is a sliding bitmap of the highest request numbers that have had a record. A transaction looks up its
 // request in each of its slots, mostly in vain, and the filter answers that without building the index.
-type recent struct {
+type recentFilter struct {
 	top  uint64              // the highest number, divided by 64
 	bits [recentWords]uint64 // ring buffer that ends with the word top
 }
 
 const recentWords = 256
 
-func (r *recent) add(number uint64) {
+func (r *recentFilter) add(number uint64) {
 	word := number / 64
 	if word > r.top {
 		for i := range min(word-r.top, recentWords) {
@@ -113,7 +113,7 @@ func (r *recent) add(number uint64) {
 }
 
 // lacks reports whether a number has certainly had no record.
-func (r *recent) lacks(number uint64) bool {
+func (r *recentFilter) lacks(number uint64) bool {
 	word := number / 64
 	return word > r.top || r.top-word < recentWords && r.bits[word%recentWords]>>(number%64)&1 == 0
 }
@@ -121,32 +121,32 @@ func (r *recent) lacks(number uint64) bool {
 // bySlot indexes an origin's records by slot during full syncs, and is built and dropped like recordIndex. A blocked
 // command may pin hundreds of thousands of records, and scanning them for each slot would stall the event loop.
 type bySlot struct {
-	places map[uint16][]uint64 // absolute queue positions, ascending
-	unused int                 // records added since the last lookup
+	positions map[uint16][]uint64 // absolute queue positions, ascending
+	unused    int                 // records added since the last lookup
 }
 
-func (b *bySlot) add(slot uint16, place uint64) {
-	if b.unused++; b.unused > recallUnused {
-		b.places = nil
+func (b *bySlot) add(slot uint16, pos uint64) {
+	if b.unused++; b.unused > indexMaxUnused {
+		b.positions = nil
 		return
 	}
-	b.places[slot] = append(b.places[slot], place)
+	b.positions[slot] = append(b.positions[slot], pos)
 }
 
 // forget removes the slot's oldest record from the index.
 func (b *bySlot) forget(slot uint16) {
-	if left := b.places[slot][1:]; len(left) > 0 {
-		b.places[slot] = left
+	if left := b.positions[slot][1:]; len(left) > 0 {
+		b.positions[slot] = left
 	} else {
-		delete(b.places, slot)
+		delete(b.positions, slot)
 	}
 }
 
 // inSlot calls fn for each record of a slot, oldest first.
 func (o *origin) inSlot(slot uint16, fn func(*record)) {
-	b := &o.recall.bySlot
-	if b.places == nil {
-		if o.n < recallFrom {
+	b := &o.index.bySlot
+	if b.positions == nil {
+		if o.n < indexMinRecords {
 			for i := range o.n {
 				if r := o.at(i); r.slot == slot {
 					fn(r)
@@ -154,14 +154,14 @@ func (o *origin) inSlot(slot uint16, fn func(*record)) {
 			}
 			return
 		}
-		b.places = map[uint16][]uint64{}
+		b.positions = map[uint16][]uint64{}
 		for i := range o.n {
 			at := o.at(i).slot
-			b.places[at] = append(b.places[at], o.recall.first+uint64(i)) //nolint:gosec // not negative
+			b.positions[at] = append(b.positions[at], o.index.first+uint64(i)) //nolint:gosec // not negative
 		}
 	}
 	b.unused = 0
-	for _, place := range b.places[slot] {
-		fn(o.at(int(place - o.recall.first))) //nolint:gosec // within the queue
+	for _, pos := range b.positions[slot] {
+		fn(o.at(int(pos - o.index.first))) //nolint:gosec // within the queue
 	}
 }

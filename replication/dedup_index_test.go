@@ -13,10 +13,10 @@ import (
 )
 
 // Lookups must match a model while records are added and pruned.
-func TestRecall(t *testing.T) {
+func TestRecordIndex(t *testing.T) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	var q Requests
+	var q DedupTable
 	type key struct {
 		number uint64
 		slot   uint16
@@ -37,7 +37,7 @@ func TestRecall(t *testing.T) {
 			low += rnd.Uint64N(next - low + 1)
 		case 2, 3, 4, 5, 6, 7, 8, 9:
 			number := low + rnd.Uint64N(next-low+3)
-			reply, known := q.Reply(writeid.ID{Origin: 7, Number: number, Low: low}, slot)
+			reply, known := q.Lookup(writeid.ID{Origin: 7, Number: number, Low: low}, slot)
 			if want, there := model[key{number, slot}]; there != (known == Applied) || string(reply) != want {
 				t.Fatalf("step %d: request %d in slot %d: %q (%v), want %q (%v)", step, number, slot, reply, known, want, there)
 			}
@@ -45,18 +45,18 @@ func TestRecall(t *testing.T) {
 			number := next - min(next-low, rnd.Uint64N(4)) // slightly out of order
 			next = max(next, number+1)
 			reply := fmt.Sprint("+", step)
-			q.Done(writeid.ID{Origin: 7, Number: number, Low: low}, slot, []byte(reply))
+			q.Record(writeid.ID{Origin: 7, Number: number, Low: low}, slot, []byte(reply))
 			model[key{number, slot}] = reply
 		}
 	}
 	o := q.shard(7).mu.origins[7]
-	if o.recall.places == nil {
+	if o.index.positions == nil {
 		t.Fatal("the records were looked through one by one")
 	}
-	for i := range uint64(recallUnused + 1) {
-		q.Done(writeid.ID{Origin: 7, Number: next + i, Low: next + i}, 1, nil)
+	for i := range uint64(indexMaxUnused + 1) {
+		q.Record(writeid.ID{Origin: 7, Number: next + i, Low: next + i}, 1, nil)
 	}
-	if o.recall.places != nil {
+	if o.index.positions != nil {
 		t.Error("they can still be looked for, though nobody has for long")
 	}
 }
@@ -64,9 +64,9 @@ func TestRecall(t *testing.T) {
 // Lookups of new requests do not build the index, and the filter never hides an old record.
 func TestNewRequestsNeedNoMap(t *testing.T) {
 	for _, stride := range []uint64{1, 7, 64, 64*recentWords - 1, 64 * recentWords, 1 << 40} {
-		var q Requests
-		ask := func(number uint64) Answered {
-			_, a := q.Reply(writeid.ID{Origin: 7, Number: number, Low: 1}, 3)
+		var q DedupTable
+		ask := func(number uint64) WriteStatus {
+			_, a := q.Lookup(writeid.ID{Origin: 7, Number: number, Low: 1}, 3)
 			return a
 		}
 		const requests = 40_000
@@ -75,9 +75,9 @@ func TestNewRequestsNeedNoMap(t *testing.T) {
 			if a := ask(number); a != Unknown {
 				t.Fatalf("stride %d: request %d is %d before it is done", stride, number, a)
 			}
-			q.Done(writeid.ID{Origin: 7, Number: number, Low: 1}, 3, []byte("+OK"))
+			q.Record(writeid.ID{Origin: 7, Number: number, Low: 1}, 3, []byte("+OK"))
 		}
-		if stride <= 64 && q.shard(7).mu.origins[7].recall.places != nil {
+		if stride <= 64 && q.shard(7).mu.origins[7].index.positions != nil {
 			t.Errorf("stride %d: there is a map", stride)
 		}
 		for i := range uint64(requests) {
@@ -91,15 +91,15 @@ func TestNewRequestsNeedNoMap(t *testing.T) {
 // The slot index stays correct while records are added and pruned.
 func TestRecordsBySlot(t *testing.T) {
 	rng := testenv.Rand(t)
-	var q Requests
+	var q DedupTable
 	o := func() *origin { return q.shard(1).mu.origins[1] }
 	low := uint64(1)
-	for number := uint64(1); number < 3*recallUnused; number++ {
-		q.Done(writeid.ID{Origin: 1, Number: number, Low: low}, uint16(number*7%100), nil)
+	for number := uint64(1); number < 3*indexMaxUnused; number++ {
+		q.Record(writeid.ID{Origin: 1, Number: number, Low: low}, uint16(number*7%100), nil)
 		if number%1000 == 0 {
 			low = number - uint64(rng.IntN(500))
 		}
-		pause := number > recallUnused && number < 2*recallUnused+5000 // long enough to drop the index
+		pause := number > indexMaxUnused && number < 2*indexMaxUnused+5000 // long enough to drop the index
 		if pause || number != 10 && number%5000 != 0 {
 			continue
 		}
@@ -126,9 +126,9 @@ func TestRecordsBySlot(t *testing.T) {
 
 // Full syncs must not scan all records once per slot.
 func TestManyRecordsBeforeSyncs(t *testing.T) {
-	var q Requests
+	var q DedupTable
 	for number := range uint64(maxRecords) {
-		q.Done(writeid.ID{Origin: 1, Number: number + 1, Low: 1}, uint16(number%ring.Slots), nil)
+		q.Record(writeid.ID{Origin: 1, Number: number + 1, Low: 1}, uint16(number%ring.Slots), nil)
 	}
 	began := time.Now()
 	all := len(q.appendRecords(nil, 0))

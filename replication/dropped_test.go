@@ -7,17 +7,17 @@ import (
 )
 
 // The table must have capacity for all event loops of a large cluster, or retries would fail.
-func TestRequestsOfManyLoops(t *testing.T) {
+func TestDedupWithManyLoops(t *testing.T) {
 	const origins = 1000 * 16 * 2
 	id := func(i uint64) writeid.ID { // odd, as server/internal/dispatch/proxy makes them
 		return writeid.ID{Origin: i*0x9e3779b97f4a7c15<<1 | 1, Number: 64, Low: 64}
 	}
-	var q Requests
+	var q DedupTable
 	for i := range uint64(origins) {
-		q.Done(id(i), 5, []byte(":1\r\n"))
+		q.Record(id(i), 5, []byte(":1\r\n"))
 	}
 	for i := range uint64(origins) {
-		if _, a := q.Reply(id(i), 5); a != Applied {
+		if _, a := q.Lookup(id(i), 5); a != Applied {
 			t.Fatalf("the write of origin %d is %d", i, a)
 		}
 	}
@@ -26,34 +26,34 @@ func TestRequestsOfManyLoops(t *testing.T) {
 // TestEvictedOrigin: the writes of an evicted origin count as forgotten, also when the origin comes back. Its later
 // writes do not.
 func TestEvictedOrigin(t *testing.T) {
-	var q Requests
+	var q DedupTable
 	id := func(number uint64) writeid.ID { return writeid.ID{Origin: 1, Number: number, Low: 1} }
-	q.Done(id(7), 5, nil)
+	q.Record(id(7), 5, nil)
 	for n := range uint64(maxOrigins) {
-		q.Done(writeid.ID{Origin: 1 + 2*requestShards*(n+1), Number: 1, Low: 1}, 5, nil)
+		q.Record(writeid.ID{Origin: 1 + 2*dedupShards*(n+1), Number: 1, Low: 1}, 5, nil)
 	}
 	for range 2 {
-		for number, want := range map[uint64]Answered{7: Forgotten, 8: Unknown} {
-			_, a := q.Reply(id(number), 5)
+		for number, want := range map[uint64]WriteStatus{7: Forgotten, 8: Unknown} {
+			_, a := q.Lookup(id(number), 5)
 			if _, forgotten := q.Slots(id(number)); a != want || forgotten != (want == Forgotten) {
 				t.Errorf("write %d is %d, forgotten: %v", number, a, forgotten)
 			}
 		}
-		q.Done(id(9), 5, nil)
+		q.Record(id(9), 5, nil)
 	}
 }
 
 // TestWaitingWriteIsUnknown: a write that has not run stays unknown while the records of later writes are evicted.
 func TestWaitingWriteIsUnknown(t *testing.T) {
-	var q Requests
+	var q DedupTable
 	id := func(number uint64) writeid.ID { return writeid.ID{Origin: 1, Number: number, Low: 100} }
 	for n := range uint64(maxRecords + 200) {
 		if n != 70 {
-			q.Done(id(101+n), 5, nil)
+			q.Record(id(101+n), 5, nil)
 		}
 	}
-	for number, want := range map[uint64]Answered{99: Settled, 100: Unknown, 101: Forgotten, 171: Unknown, 300: Forgotten, 301: Applied} {
-		if _, a := q.Reply(id(number), 5); a != want {
+	for number, want := range map[uint64]WriteStatus{99: Stale, 100: Unknown, 101: Forgotten, 171: Unknown, 300: Forgotten, 301: Applied} {
+		if _, a := q.Lookup(id(number), 5); a != want {
 			t.Errorf("write %d is %d, not %d", number, a, want)
 		}
 	}

@@ -14,7 +14,7 @@ const (
 	infoRequest = 0x10 // the effect carries a write ID and a reply
 	infoMore    = 0x20 // the next effect belongs to the same atomic group
 	infoCounts  = 0x40 // the images carry LFU counters instead of LRU times
-	infoParcel  = 0x80 // the last argument was pre-sent
+	infoPreSent = 0x80 // the last argument was pre-sent
 )
 
 // AppendEffect encodes the command args as an effect, once for all streams. id and reply are zero unless the write was
@@ -32,7 +32,7 @@ func AppendEffect(dst []byte, slot uint16, db int, args [][]byte, id writeid.ID,
 		dst = binary.AppendUvarint(dst, uint64(len(reply)))
 		dst = append(dst, reply...)
 	}
-	if !carriable(args, len(dst)-start-headerSize) {
+	if !fitsFrame(args, len(dst)-start-headerSize) {
 		args = nil
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(args)))
@@ -55,9 +55,9 @@ func setSize(dst []byte, start int) []byte {
 
 // AppendEffectZeroCopy is like AppendEffect, but returns the last argument as rest instead of copying it. The caller
 // must send rest after out. If the effect is too large, rest is nil and nothing is appended.
-func AppendLent(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byte) {
+func AppendEffectZeroCopy(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byte) {
 	last := len(args) - 1
-	if !carriable(args, 0) {
+	if !fitsFrame(args, 0) {
 		return dst, nil
 	}
 	start := len(dst)
@@ -72,15 +72,15 @@ func AppendLent(dst []byte, slot uint16, db int, args [][]byte) (out, rest []byt
 }
 
 // TagZeroCopy is AppendTagged for a result of AppendEffectZeroCopy. The caller must still send rest.
-func NameLent(dst, effect, rest []byte, id writeid.ID, reply []byte) []byte {
+func TagZeroCopy(dst, effect, rest []byte, id writeid.ID, reply []byte) []byte {
 	start := len(dst)
-	dst = AppendNamed(dst, effect, id, reply)
+	dst = AppendTagged(dst, effect, id, reply)
 	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)+len(rest)-start-headerSize))
 	return dst
 }
 
 // fitsFrame reports whether args fit into a frame whose payload already has that many bytes.
-func carriable(args [][]byte, bytes int) bool {
+func fitsFrame(args [][]byte, bytes int) bool {
 	if len(args) == 0 || len(args) > MaxArgs {
 		return false
 	}
@@ -94,7 +94,7 @@ func carriable(args [][]byte, bytes int) bool {
 }
 
 // appendResyncMarker appends an effect without arguments, which makes the replica request a full sync.
-func appendLost(dst []byte, slot uint16) []byte {
+func appendResyncMarker(dst []byte, slot uint16) []byte {
 	return append(appendHeader(dst, 1, frameEffect, 0, slot), 0)
 }
 
@@ -113,13 +113,13 @@ func Chain(effects []byte) {
 
 // AppendTagged appends an encoded effect, adding a write ID and a reply unless id is zero. This is a separate step
 // because a command's last effect and its reply are only known when it ends.
-func AppendNamed(dst, effect []byte, id writeid.ID, reply []byte) []byte {
-	dst, rest := NameEffect(dst, effect, id, reply)
+func AppendTagged(dst, effect []byte, id writeid.ID, reply []byte) []byte {
+	dst, rest := TagEffect(dst, effect, id, reply)
 	return append(dst, rest...)
 }
 
 // TagEffect is like AppendTagged, but returns the effect's payload as rest instead of copying it.
-func NameEffect(dst, effect []byte, id writeid.ID, reply []byte) (out, rest []byte) {
+func TagEffect(dst, effect []byte, id writeid.ID, reply []byte) (out, rest []byte) {
 	start := len(dst)
 	dst, rest = append(dst, effect[:headerSize]...), effect[headerSize:]
 	if id.Origin == 0 {
@@ -141,12 +141,12 @@ type effect struct {
 	reply []byte
 	args  [][]byte // empty for a resync marker
 
-	parcel, size uint64 // with infoPreSent: ID and size of the last argument
+	preSentID, size uint64 // with infoPreSent: ID and size of the last argument
 }
 
 // parseEffect decodes the payload of an Effect frame, reusing the memory of args.
 func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
-	if h.info&^(infoDB|infoRequest|infoMore|infoParcel) != 0 {
+	if h.info&^(infoDB|infoRequest|infoMore|infoPreSent) != 0 {
 		return e, fmt.Errorf("%w: flags %#x of an effect", ErrFrame, h.info)
 	}
 	if h.info&infoRequest != 0 {
@@ -171,11 +171,11 @@ func parseEffect(h header, body []byte, args [][]byte) (e effect, err error) {
 	e.args = args[:0]
 	for i := range n {
 		var arg []byte
-		if h.info&infoParcel != 0 && i == n-1 {
-			if e.size, body, err = varint(body); err != nil || len(body) != parcelName {
+		if h.info&infoPreSent != 0 && i == n-1 {
+			if e.size, body, err = varint(body); err != nil || len(body) != preSentIDSize {
 				return e, fmt.Errorf("%w: pre-sent value ID of %d bytes", ErrFrame, len(body))
 			}
-			e.parcel, body = number(body, 0), nil
+			e.preSentID, body = number(body, 0), nil
 			e.args = append(e.args, nil)
 			break
 		}

@@ -15,36 +15,36 @@ import (
 
 const (
 	// minTxn and maxTxn bound an encoded descriptor, in bytes.
-	leastTxn = 3 + placeSize + writeid.Size + 1
-	maxTxn   = 64 + ring.Slots*maxPlace + writeid.Size + MaxReply
+	minTxn = 3 + minLockSize + writeid.Size + 1
+	maxTxn = 64 + ring.Slots*maxLockSize + writeid.Size + MaxReply
 	// A txn.SlotLock is encoded as three varints.
-	placeSize, maxPlace = 3, 3 + 10 + 10
+	minLockSize, maxLockSize = 3, 3 + 10 + 10
 
-	infoHadPart = 0x10 // in an Outcome frame: see txn.Entry.Undo
+	infoPrepared = 0x10 // in an Outcome frame: see txn.Entry.Undo
 )
 
 // appendEntry encodes an entry without its effects, which must follow. lastTxn is the last descriptor in the stream.
-func appendEntry(dst []byte, slot uint16, e *txn.Entry, named txn.ID) (out []byte, now txn.ID) {
-	if e.Txn != nil && e.Txn.ID != named && (e.Kind == txn.Part || e.Kind == txn.Never && !e.Undo) {
-		dst, named = appendNamedTxn(dst, e.Txn), e.Txn.ID
+func appendEntry(dst []byte, slot uint16, e *txn.Entry, lastTxn txn.ID) (out []byte, now txn.ID) {
+	if e.Txn != nil && e.Txn.ID != lastTxn && (e.Kind == txn.EntryPrepare || e.Kind == txn.EntryAbort && !e.Undo) {
+		dst, lastTxn = appendTxnFrame(dst, e.Txn), e.Txn.ID
 	}
 	switch e.Kind {
-	case txn.Part:
-		dst = appendHeader(dst, uint32(len(e.Data)), framePart, 0, slot)
-	case txn.Begun:
-		dst = appendFrame(dst, frameBegun, 0, slot, e.Term)
+	case txn.EntryPrepare:
+		dst = appendHeader(dst, uint32(len(e.Data)), framePrepare, 0, slot)
+	case txn.EntryReset:
+		dst = appendFrame(dst, frameReset, 0, slot, e.Term)
 	default:
 		info := uint8(e.Kind)
 		if e.Undo {
-			info |= infoHadPart
+			info |= infoPrepared
 		}
 		dst = appendFrame(dst, frameOutcome, info, slot, e.Txn.ID.Origin, e.Txn.ID.Number)
 	}
-	return dst, named
+	return dst, lastTxn
 }
 
 // appendTxnFrame encodes a descriptor, omitting a reply longer than MaxReply.
-func appendNamedTxn(dst []byte, t *txn.Txn) []byte {
+func appendTxnFrame(dst []byte, t *txn.Txn) []byte {
 	if len(t.Reply) > MaxReply {
 		short := *t
 		short.Reply = nil
@@ -68,52 +68,52 @@ func (s *Sender) AppendEntry(slot uint16, e *txn.Entry, applied int) {
 		return
 	}
 	at := s.opt.Positions.Get(slot)
-	var room [256]byte
-	head, named := appendEntry(room[:0], slot, e, s.mu.named)
+	var scratch [256]byte
+	head, lastTxn := appendEntry(scratch[:0], slot, e, s.mu.lastTxn)
 	effects := e.Data
-	if len(effects) > MaxRun || at.Partial() || !s.transactions() {
-		head, effects, named = appendLost(nil, slot), nil, s.mu.named
+	if len(effects) > MaxGroup || at.Partial() || !s.transactions() {
+		head, effects, lastTxn = appendResyncMarker(nil, slot), nil, s.mu.lastTxn
 	}
-	if !s.room(len(head) + len(effects)) {
+	if !s.admit(len(head) + len(effects)) {
 		s.overflow()
 		return
 	}
-	if at.Term != c.told && !at.Partial() {
-		s.tell(slot, c, at.Term)
+	if at.Term != c.sentTerm && !at.Partial() {
+		s.sendTerm(slot, c, at.Term)
 	}
 	s.put(head)
-	s.give(effects)
-	s.mu.named = named
-	s.mu.buf.note(max(len(effects), applied))
+	s.putZeroCopy(effects)
+	s.mu.lastTxn = lastTxn
+	s.mu.buf.markGroup(max(len(effects), applied))
 	c.last.Store(s.mu.buf.end)
 }
 
 // appendTxnState encodes a slot's transaction state for a full sync, if the replica supports it. The slot must not be
 // in doubt.
-func (p *Positions) appendParts(dst []byte, slot uint16, known bool) []byte {
-	if !known {
+func (p *Positions) appendTxnState(dst []byte, slot uint16, supported bool) []byte {
+	if !supported {
 		return dst
 	}
-	if born := p.txn.born[slot]; born != 0 {
-		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Begun, Term: born}, txn.ID{})
+	if resetTerm := p.txn.resetTerm[slot]; resetTerm != 0 {
+		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.EntryReset, Term: resetTerm}, txn.ID{})
 	}
-	t := p.slots[slot].parts
+	t := p.slots[slot].txnState
 	if t == nil {
 		return dst
 	}
 	for o := range t.Outcomes.All() {
-		name := &txn.Txn{ID: o.Txn.ID, Places: o.Txn.Places} // the reply travels as a dedup record
-		if !o.Exists {
-			dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Never, Txn: name}, txn.ID{})
+		name := &txn.Txn{ID: o.Txn.ID, Locks: o.Txn.Locks} // the reply travels as a dedup record
+		if !o.Committed {
+			dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.EntryAbort, Txn: name}, txn.ID{})
 			continue
 		}
-		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Part, Txn: name}, txn.ID{})
-		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.Exists, Txn: name}, txn.ID{})
+		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.EntryPrepare, Txn: name}, txn.ID{})
+		dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.EntryCommit, Txn: name}, txn.ID{})
 	}
 	return dst
 }
 
-func (r *Receiver) name(body []byte) error {
+func (r *Receiver) handleTxn(body []byte) error {
 	t, rest, err := txn.ParseTxn(body)
 	switch {
 	case err != nil:
@@ -123,96 +123,96 @@ func (r *Receiver) name(body []byte) error {
 	}
 	t.Reply = bytes.Clone(t.Reply) // do not retain the caller's buffer
 	r.in.mu.txn = t
-	r.in.mu.wide.share(t)
+	r.in.mu.wide.intern(t)
 	return nil
 }
 
 // wideTxns interns the lock lists of recent large transactions, which a full sync repeats for each of their slots.
 type wideTxns struct {
-	places [8][]txn.Place
-	next   int
+	locks [8][]txn.SlotLock
+	next  int
 }
 
 // wideSlots is the length from which a lock list is interned.
 const wideSlots = 256
 
-func (w *wideTxns) share(t *txn.Txn) {
-	if len(t.Places) < wideSlots {
+func (w *wideTxns) intern(t *txn.Txn) {
+	if len(t.Locks) < wideSlots {
 		return
 	}
-	for _, places := range w.places {
-		if slices.Equal(places, t.Places) {
-			t.Places = places
+	for _, locks := range w.locks {
+		if slices.Equal(locks, t.Locks) {
+			t.Locks = locks
 			return
 		}
 	}
-	w.places[w.next], w.next = t.Places, (w.next+1)%len(w.places)
+	w.locks[w.next], w.next = t.Locks, (w.next+1)%len(w.locks)
 }
 
 // parseEntry decodes a transaction entry, whose Data aliases the frame.
 func (r *Receiver) parseEntry(h header, body []byte) (e txn.Entry, err error) {
-	named := r.in.mu.txn
+	lastTxn := r.in.mu.txn
 	switch {
 	case h.typ == frameOutcome:
 	case h.info != 0:
 		return e, fmt.Errorf("%w: flags %#x of %s", ErrFrame, h.info, h.typ)
-	case h.typ == frameBegun:
-		return txn.Entry{Kind: txn.Begun, Term: number(body, 0)}, nil
-	case named == nil || !named.Has(h.slot):
+	case h.typ == frameReset:
+		return txn.Entry{Kind: txn.EntryReset, Term: number(body, 0)}, nil
+	case lastTxn == nil || !lastTxn.Has(h.slot):
 		return e, fmt.Errorf("%w: prepare record in slot %d of an unknown transaction", ErrOrder, h.slot)
 	default:
-		return txn.Entry{Kind: txn.Part, Txn: named, Data: body}, nil
+		return txn.Entry{Kind: txn.EntryPrepare, Txn: lastTxn, Data: body}, nil
 	}
 	e = txn.Entry{
-		Kind: txn.EntryKind(h.info &^ infoHadPart), Undo: h.info&infoHadPart != 0,
+		Kind: txn.EntryKind(h.info &^ infoPrepared), Undo: h.info&infoPrepared != 0,
 		Txn: &r.decided,
 	}
 	r.decided.ID = txn.ID{Origin: number(body, 0), Number: number(body, 1)}
-	if e.Kind == txn.Never { // the slot retains this Txn, so it must not be scratch memory
+	if e.Kind == txn.EntryAbort { // the slot retains this Txn, so it must not be scratch memory
 		e.Txn = &txn.Txn{ID: r.decided.ID}
 	}
 	switch {
-	case e.Kind == txn.Exists && !e.Undo, e.Kind == txn.Forget && !e.Undo, e.Kind == txn.Never && e.Undo:
-	case e.Kind != txn.Never:
+	case e.Kind == txn.EntryCommit && !e.Undo, e.Kind == txn.EntryForget && !e.Undo, e.Kind == txn.EntryAbort && e.Undo:
+	case e.Kind != txn.EntryAbort:
 		return e, fmt.Errorf("%w: flags %#x of %s", ErrFrame, h.info, h.typ)
-	case named == nil || named.ID != e.Txn.ID || !named.Has(h.slot):
+	case lastTxn == nil || lastTxn.ID != e.Txn.ID || !lastTxn.Has(h.slot):
 		return e, fmt.Errorf("%w: outcome in slot %d of an unknown transaction", ErrOrder, h.slot)
 	default:
-		e.Txn = named
+		e.Txn = lastTxn
 	}
 	return e, nil
 }
 
 // handleEntry processes a transaction entry that ends at the offset at.
-func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []byte) ([]byte, error) {
+func (r *Receiver) handleEntry(h header, body []byte, f *replicaSlot, at uint64, out []byte) ([]byte, error) {
 	e, err := r.parseEntry(h, body)
-	if err != nil || f.state == followNot {
+	if err != nil || f.state == followDiverged {
 		return out, err
 	}
 	r.opt.Target.Lock(h.slot)
 	defer r.opt.Target.Unlock(h.slot)
-	if !r.in.leads(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
-		return r.lose(h.slot, f, at, out), nil
+	if !r.in.accepts(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
+		return r.diverge(h.slot, f, at, out), nil
 	}
-	if e.Kind == txn.Begun {
-		r.opt.Positions.txn.born[h.slot] = e.Term
+	if e.Kind == txn.EntryReset {
+		r.opt.Positions.txn.resetTerm[h.slot] = e.Term
 		return out, nil
 	}
 	if err = r.checkEffects(h.slot, e.Data); err != nil {
 		return out, err
 	}
 	// Check first: the replica must not acknowledge effects that it cannot apply.
-	if err = r.effects(e.Data, f, onlyCheck); err == nil && f.state != followNot {
+	if err = r.applyEffects(e.Data, f, onlyCheck); err == nil && f.state != followDiverged {
 		r.opt.Positions.applied(h.slot, f.term)
 		if len(e.Data) > 0 {
-			e.Data = r.opt.Target.Keep(e.Data)
+			e.Data = r.opt.Target.Retain(e.Data)
 		} else {
 			e.Data = nil // even an empty slice would pin the read buffer
 		}
-		err = r.follow(h.slot, f, e)
+		err = r.applyEntry(h.slot, f, e)
 	}
-	if f.state == followNot {
-		out = r.lose(h.slot, f, at, out)
+	if f.state == followDiverged {
+		out = r.diverge(h.slot, f, at, out)
 	}
 	return out, err
 }
@@ -220,7 +220,7 @@ func (r *Receiver) entry(h header, body []byte, f *followed, at uint64, out []by
 // checkEffects verifies that p consists of complete effects on the slot.
 func (r *Receiver) checkEffects(slot uint16, p []byte) error {
 	for len(p) > 0 {
-		h, _, rest, ok, err := cut(p, false)
+		h, _, rest, ok, err := parseFrame(p, false)
 		switch {
 		case err != nil:
 			return err
@@ -235,57 +235,57 @@ func (r *Receiver) checkEffects(slot uint16, p []byte) error {
 }
 
 // applyEntry adds an entry to the slot's state, and applies the effects that become due. On failure the slot diverges.
-func (r *Receiver) follow(slot uint16, f *followed, e txn.Entry) error {
-	var room [2]txn.Entry
-	due, refusal := r.opt.Positions.receive(slot, e, room[:0])
+func (r *Receiver) applyEntry(slot uint16, f *replicaSlot, e txn.Entry) error {
+	var scratch [2]txn.Entry
+	due, refusal := r.opt.Positions.receive(slot, e, scratch[:0])
 	if refusal != nil {
-		r.refuse(slot, f, refusal)
+		r.invalidate(slot, f, refusal)
 	}
 	for _, d := range due {
-		if err := r.effects(d.Data, f, applyLate); err != nil || f.state == followNot {
+		if err := r.applyEffects(d.Data, f, applyLate); err != nil || f.state == followDiverged {
 			return err
 		}
 		if d.Txn != nil {
-			d.Txn.Replies(slot, r.opt.Requests.Done)
+			d.Txn.Replies(slot, r.opt.Dedup.Record)
 		}
 	}
 	return nil
 }
 
 // bufferEffects queues a group of effects behind the slot's in-doubt prepare record.
-func (r *Receiver) keep(slot uint16, f *followed, p []byte) error {
-	if err := r.effects(p, f, onlyCheck); err != nil || f.state == followNot {
+func (r *Receiver) bufferEffects(slot uint16, f *replicaSlot, p []byte) error {
+	if err := r.applyEffects(p, f, onlyCheck); err != nil || f.state == followDiverged {
 		return err
 	}
 	for left := p; len(left) > 0; left = left[FrameSize(left):] {
 		r.opt.Positions.applied(slot, f.term)
 	}
-	data := r.in.unpack(p)
+	data := r.in.inlinePreSent(p)
 	if data == nil {
-		data = r.opt.Target.Keep(p)
+		data = r.opt.Target.Retain(p)
 	}
-	return r.follow(slot, f, txn.Entry{Kind: txn.Effects, Data: data})
+	return r.applyEntry(slot, f, txn.Entry{Kind: txn.EntryEffects, Data: data})
 }
 
 // invalidate marks the slot as diverged, because this node cannot apply the stream to it.
-func (r *Receiver) refuse(slot uint16, f *followed, why error) {
-	r.opt.Positions.drop(slot) // frees the tail, which may be large
+func (r *Receiver) invalidate(slot uint16, f *replicaSlot, why error) {
+	r.opt.Positions.dropTxnState(slot) // frees the tail, which may be large
 	r.opt.Positions.follow(slot, partial, r.in.number)
-	f.state = followNot
-	r.opt.Target.Lost(slot, why)
+	f.state = followDiverged
+	r.opt.Target.Diverged(slot, why)
 }
 
 // EachEffect calls fn for each effect in the Data of a [txn.Entry], until the first error. The arguments alias data.
-func Each(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply []byte) error) error {
-	var room [][]byte
+func EachEffect(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply []byte) error) error {
+	var scratch [][]byte
 	for len(data) > 0 {
-		h, body, rest, ok, err := cut(data, false)
+		h, body, rest, ok, err := parseFrame(data, false)
 		if err != nil || !ok || h.typ != frameEffect {
 			return fmt.Errorf("%w: expected an effect", ErrFrame)
 		}
-		e, err := parseEffect(h, body, room)
+		e, err := parseEffect(h, body, scratch)
 		if err == nil && len(e.args) == 0 {
-			err = errNotCarried
+			err = errEffectTooLong
 		}
 		if err == nil {
 			err = fn(int(h.info&infoDB), e.args, e.id, e.reply)
@@ -293,7 +293,7 @@ func Each(data []byte, fn func(db int, args [][]byte, id writeid.ID, reply []byt
 		if err != nil {
 			return err
 		}
-		data, room = rest, e.args[:0]
+		data, scratch = rest, e.args[:0]
 	}
 	return nil
 }

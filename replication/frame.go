@@ -52,7 +52,7 @@ const (
 	// MaxEffect bounds the payload of one effect: the largest request or value, with a reply.
 	MaxEffect = bus.MaxPayload + 2*MaxReply
 	// MaxGroup limits an atomic group of effects (see Chain), including headers.
-	MaxRun = MaxEffect + 64<<20
+	MaxGroup = MaxEffect + 64<<20
 
 	// maxControl is the size of the largest fixed-size frame, including its header.
 	maxControl = headerSize + 40
@@ -77,44 +77,44 @@ const (
 	framePing
 	frameWelcome
 	frameAck
-	frameUnequal
+	frameDiverged
 	frameMap
 	frameTxn
-	framePart
+	framePrepare
 	frameOutcome
-	frameBegun
-	frameParcel
-	frameParcelEnd
+	frameReset
+	framePreSent
+	framePreSentEnd
 )
 
 // frames lists each type's name, payload limits and direction.
 var frames = [...]struct {
 	name      string
-	least     uint32
-	most      uint32
+	min       uint32
+	max       uint32
 	byReplica bool
 }{
-	frameHello:     {name: "hello", least: 40, most: 40},
-	frameStart:     {name: "start", least: 16, most: 16},
-	frameAttach:    {name: "attach", least: 32, most: 32},
-	frameDetach:    {name: "detach"},
-	frameSyncBegin: {name: "begin of a sync", least: 8, most: 8},
-	frameSyncEnd:   {name: "end of a sync", least: 16, most: 16},
-	frameTerm:      {name: "term", least: 8, most: 8},
-	frameRecord:    {name: "record", least: writeid.Size, most: writeid.Size + MaxReply},
-	frameEffect:    {name: "effect", least: 1, most: MaxEffect},
-	frameImages:    {name: "images of keys", least: 1, most: maxImages + MaxImage},
-	frameTxn:       {name: "transaction descriptor", least: leastTxn, most: maxTxn},
-	framePart:      {name: "prepare record", most: MaxRun},
-	frameOutcome:   {name: "outcome of a transaction", least: 16, most: 16},
-	frameBegun:     {name: "slot reset", least: 8, most: 8},
-	framePing:      {name: "ping", least: 8, most: 8},
-	frameWelcome:   {name: "welcome", least: 24, most: 24, byReplica: true},
-	frameAck:       {name: "acknowledgement", least: 8, most: 8, byReplica: true},
-	frameUnequal:   {name: "diverged", least: 8, most: 8, byReplica: true},
-	frameMap:       {name: "map", least: 8, most: 8, byReplica: true},
-	frameParcel:    {name: "chunk of a pre-sent value", least: parcelHead + 1, most: parcelHead + parcelPiece},
-	frameParcelEnd: {name: "end of a pre-sent value", least: 8, most: 8},
+	frameHello:      {name: "hello", min: 40, max: 40},
+	frameStart:      {name: "start", min: 16, max: 16},
+	frameAttach:     {name: "attach", min: 32, max: 32},
+	frameDetach:     {name: "detach"},
+	frameSyncBegin:  {name: "begin of a sync", min: 8, max: 8},
+	frameSyncEnd:    {name: "end of a sync", min: 16, max: 16},
+	frameTerm:       {name: "term", min: 8, max: 8},
+	frameRecord:     {name: "record", min: writeid.Size, max: writeid.Size + MaxReply},
+	frameEffect:     {name: "effect", min: 1, max: MaxEffect},
+	frameImages:     {name: "images of keys", min: 1, max: maxImages + MaxImage},
+	frameTxn:        {name: "transaction descriptor", min: minTxn, max: maxTxn},
+	framePrepare:    {name: "prepare record", max: MaxGroup},
+	frameOutcome:    {name: "outcome of a transaction", min: 16, max: 16},
+	frameReset:      {name: "slot reset", min: 8, max: 8},
+	framePing:       {name: "ping", min: 8, max: 8},
+	frameWelcome:    {name: "welcome", min: 24, max: 24, byReplica: true},
+	frameAck:        {name: "acknowledgement", min: 8, max: 8, byReplica: true},
+	frameDiverged:   {name: "diverged", min: 8, max: 8, byReplica: true},
+	frameMap:        {name: "map", min: 8, max: 8, byReplica: true},
+	framePreSent:    {name: "chunk of a pre-sent value", min: preSendHeader + 1, max: preSendHeader + preSendChunk},
+	framePreSentEnd: {name: "end of a pre-sent value", min: 8, max: 8},
 }
 
 func (t frameType) String() string {
@@ -142,7 +142,7 @@ type header struct {
 }
 
 // parseFrame decodes the frame at the start of p. ok is false if it is incomplete.
-func cut(p []byte, byReplica bool) (h header, body, rest []byte, ok bool, err error) {
+func parseFrame(p []byte, byReplica bool) (h header, body, rest []byte, ok bool, err error) {
 	if len(p) < headerSize {
 		return header{}, nil, p, false, nil
 	}
@@ -150,7 +150,7 @@ func cut(p []byte, byReplica bool) (h header, body, rest []byte, ok bool, err er
 	if h.typ == 0 || int(h.typ) >= len(frames) || frames[h.typ].byReplica != byReplica {
 		return header{}, nil, nil, false, fmt.Errorf("%w: type %d", ErrFrame, uint8(h.typ))
 	}
-	if f := &frames[h.typ]; h.bytes < f.least || h.bytes > f.most {
+	if f := &frames[h.typ]; h.bytes < f.min || h.bytes > f.max {
 		return header{}, nil, nil, false, fmt.Errorf("%w: %s of %d bytes", ErrFrame, f.name, h.bytes)
 	}
 	if h.slot >= ring.Slots {

@@ -46,25 +46,25 @@ func FuzzReceiver(f *testing.F) {
 	f.Add(append(bytes.Clone(live), run...), 140)
 	f.Add(appendFrame(appendFrame(appendFrame(bytes.Clone(live), frameTerm, 0, 3, 9), framePing, 0, 0, 7), frameDetach, 0, 3), 10)
 	f.Add(appendFrame(bytes.Clone(open), frameAttach, 0, 3, 1<<40, 3, 0, 0), 10)
-	f.Add(appendLost(bytes.Clone(live), 3), 10)
+	f.Add(appendResyncMarker(bytes.Clone(live), 3), 10)
 	f.Add(appendFrame(nil, frameAck, 0, 0, 1), 3)
 	tx := transaction(1, 3, 4)
-	part := txn.Entry{Kind: txn.Part, Txn: tx, Data: AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil)}
+	part := txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil)}
 	decided, _ := appendEntry(bytes.Clone(live), 3, &part, txn.ID{})
 	decided = append(append(decided, part.Data...), run...)
-	decided, _ = appendEntry(decided, 3, &txn.Entry{Kind: txn.Exists, Txn: tx}, tx.ID)
+	decided, _ = appendEntry(decided, 3, &txn.Entry{Kind: txn.EntryCommit, Txn: tx}, tx.ID)
 	f.Add(decided, 200)
-	for _, e := range []txn.Entry{{Kind: txn.Never, Txn: tx}, {Kind: txn.Never, Txn: tx, Undo: true}, {Kind: txn.Forget, Txn: tx}, {Kind: txn.Begun, Term: 3}} {
+	for _, e := range []txn.Entry{{Kind: txn.EntryAbort, Txn: tx}, {Kind: txn.EntryAbort, Txn: tx, Undo: true}, {Kind: txn.EntryForget, Txn: tx}, {Kind: txn.EntryReset, Term: 3}} {
 		decided, _ = appendEntry(decided, 3, &e, txn.ID{})
 		f.Add(decided, 220)
 	}
 	m := fuzzMap(f)
 	f.Fuzz(func(t *testing.T, p []byte, at int) {
 		run := func(parts ...[]byte) (string, bool) {
-			ks, recv := newKeyspace(t), new(Received)
+			ks, recv := newKeyspace(t), new(Inbound)
 			recv.SetMap(m, nodeID(1))
 			r := NewReceiver(ReceiverOptions{
-				Self: nodeID(1), Peer: nodeID(0), Incarnation: 1, Target: ks, Positions: new(Positions), Requests: new(Requests), Received: recv,
+				Self: nodeID(1), Peer: nodeID(0), Incarnation: 1, Target: ks, Positions: new(Positions), Dedup: new(DedupTable), Inbound: recv,
 			})
 			var rest, out []byte
 			var err error
@@ -74,13 +74,13 @@ func FuzzReceiver(f *testing.F) {
 				}
 			}
 			for left := out; len(left) > 0; {
-				_, _, after, ok, err := cut(left, true)
+				_, _, after, ok, err := parseFrame(left, true)
 				if err != nil || !ok {
 					t.Fatalf("it answers no frames: %v", err)
 				}
 				left = after
 			}
-			text := fmt.Sprint(r.opt.Positions.Get(3), r.opt.Positions.waits(3), r.opt.Positions.txn.tails.Load())
+			text := fmt.Sprint(r.opt.Positions.Get(3), r.opt.Positions.inDoubt(3), r.opt.Positions.txn.tails.Load())
 			for slot := range ks.slots {
 				if ks.slots[slot] != nil {
 					text += ks.text(uint16(slot))
@@ -101,7 +101,7 @@ func FuzzSender(f *testing.F) {
 	welcome := appendFrame(nil, frameWelcome, version, 0, 1, 0, 0)
 	f.Add(welcome)
 	f.Add(appendFrame(bytes.Clone(welcome), frameAck, 0, 0, 40))
-	f.Add(appendFrame(appendFrame(bytes.Clone(welcome), frameUnequal, 0, 3, 80), frameAck, 0, 0, 400))
+	f.Add(appendFrame(appendFrame(bytes.Clone(welcome), frameDiverged, 0, 3, 80), frameAck, 0, 0, 400))
 	f.Add(appendFrame(bytes.Clone(welcome), frameAck, 0, 0, 1<<60))
 	f.Add(appendFrame(nil, frameHello, version, 0, 1, 5, 0, 0, 1))
 	m := fuzzMap(f)
@@ -125,7 +125,7 @@ func FuzzSender(f *testing.F) {
 			}
 		}
 		s.Report()
-		s.Heard(1)
+		s.ReportAcked(1)
 		s.Tick(testTimeout)
 		s.Closed(testTimeout, false)
 	})
@@ -145,7 +145,7 @@ func FuzzEffect(f *testing.F) {
 			return
 		}
 		again := AppendEffect(nil, 3, int(info&infoDB), e.args, e.id, e.reply)
-		h, b, rest, ok, err := cut(again, false)
+		h, b, rest, ok, err := parseFrame(again, false)
 		if err != nil || !ok || len(rest) > 0 {
 			t.Fatalf("its frame is wrong: %v", err)
 		}
@@ -159,19 +159,19 @@ func FuzzEffect(f *testing.F) {
 // Every decodable transaction entry survives a round trip.
 func FuzzEntry(f *testing.F) {
 	tx := transaction(1, 3, 4)
-	part := txn.Entry{Kind: txn.Part, Txn: tx, Data: AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil)}
-	for _, e := range []txn.Entry{part, {Kind: txn.Exists, Txn: tx}, {Kind: txn.Never, Txn: tx}, {Kind: txn.Forget, Txn: tx}, {Kind: txn.Begun, Term: 3}} {
+	part := txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: AppendEffect(nil, 3, 0, words("SET", "a", "1"), writeid.ID{}, nil)}
+	for _, e := range []txn.Entry{part, {Kind: txn.EntryCommit, Txn: tx}, {Kind: txn.EntryAbort, Txn: tx}, {Kind: txn.EntryForget, Txn: tx}, {Kind: txn.EntryReset, Term: 3}} {
 		frames, _ := appendEntry(nil, 3, &e, tx.ID)
 		f.Add(frames[4], frames[5], append(frames[headerSize:], e.Data...))
 	}
 	f.Fuzz(func(t *testing.T, typ, info uint8, body []byte) {
 		r := &Receiver{in: new(incoming)}
-		if err := r.name(txn.AppendTxn(nil, tx)); err != nil {
+		if err := r.handleTxn(txn.AppendTxn(nil, tx)); err != nil {
 			t.Fatal(err)
 		}
 		frame := append(appendHeader(nil, uint32(len(body)), frameType(typ), info, 3), body...)
-		h, body, _, ok, err := cut(frame, false)
-		if err != nil || !ok || h.typ != framePart && h.typ != frameOutcome && h.typ != frameBegun {
+		h, body, _, ok, err := parseFrame(frame, false)
+		if err != nil || !ok || h.typ != framePrepare && h.typ != frameOutcome && h.typ != frameReset {
 			return
 		}
 		e, err := r.parseEntry(h, body)

@@ -7,25 +7,25 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-func rested(t *testing.T) (c *testCluster, p, r *testNode, l *testLink) {
+func idlePair(t *testing.T) (c *testCluster, p, r *testNode, l *testLink) {
 	c, p, r, l = pair(t, 7)
-	for range 2 * int(restPing/testTimeout) * 10 {
-		c.pass(testTimeout / 10)
+	for range 2 * int(idlePingInterval/testTimeout) * 10 {
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	return c, p, r, l
 }
 
 // An idle stream pings rarely, and its replica stays in sync.
-func TestRest(t *testing.T) {
-	c, p, r, l := rested(t)
+func TestIdleStream(t *testing.T) {
+	c, p, r, l := idlePair(t)
 	before := l.sent
 	for range 50 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		if at := l.s.SilentAt(); l.down == nil && at < c.now+testTimeout {
 			t.Fatalf("the replica has nothing to answer, and is silent in %v", at-c.now)
 		}
-		if lag := c.now - l.s.State().Heard; lag >= testTimeout {
+		if lag := c.now - l.s.State().LastContact; lag >= testTimeout {
 			t.Fatalf("the replica has nothing to answer, and is shown to be late by %v", lag)
 		}
 		c.settle()
@@ -46,7 +46,7 @@ func TestRest(t *testing.T) {
 	c.equal(7, p, r)
 	before = l.sent
 	for range 10 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	if l.sent-before < 3*(headerSize+8) {
@@ -55,74 +55,74 @@ func TestRest(t *testing.T) {
 }
 
 // The first write on an idle stream gets the normal replica timeout.
-func TestSilenceAfterRest(t *testing.T) {
-	c, p, _, l := rested(t)
+func TestTimeoutAfterIdle(t *testing.T) {
+	c, p, _, l := idlePair(t)
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "v")
-	c.pass(testTimeout * silentAfter / 8)
+	c.advance(testTimeout * timeoutEighths / 8)
 	if _, behind, _ := l.s.Report(); behind != nil {
 		t.Fatal("silent before its time")
 	}
-	c.pass(testTimeout / 5)
+	c.advance(testTimeout / 5)
 	if _, behind, _ := l.s.Report(); !behind.Has(7) || l.s.Broken() != ErrSilent || released(waits) {
 		t.Fatal("silence is not noticed")
 	}
 }
 
 // The primary keeps pinging for as long as the replica serves reads.
-func TestReadsEndRest(t *testing.T) {
-	c, _, r, l := rested(t)
+func TestReadsEndIdle(t *testing.T) {
+	c, _, r, l := idlePair(t)
 	number, fresh := r.pos.Following(7), 0
 	const ticks = 200
 	for range ticks {
 		if _, at := r.recv.Confirmed(number); c.now-at < testTimeout*3/4 {
 			fresh++
 		}
-		l.up = l.r.Asks(l.up, c.now)
-		c.pass(testTimeout / 10)
+		l.up = l.r.RequestPings(l.up, c.now)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	if fresh < ticks-10 {
 		t.Errorf("replicas could be read at %d of %d ticks", fresh, ticks)
 	}
 	before := l.sent
-	for range 2 * int(restPing/testTimeout) * 10 {
-		l.up = l.r.Asks(l.up, c.now)
-		c.pass(testTimeout / 10)
+	for range 2 * int(idlePingInterval/testTimeout) * 10 {
+		l.up = l.r.RequestPings(l.up, c.now)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
-	if pings := (l.sent - before) / (headerSize + 8); pings > int((restAfter+asksEvery)/testTimeout)*pingPart+2 {
+	if pings := (l.sent - before) / (headerSize + 8); pings > int((idleAfter+pingRequestInterval)/testTimeout)*pingDivisor+2 {
 		t.Errorf("%d pings after the last read", pings)
 	}
 }
 
 // A replica that receives nothing times out, even if it keeps requesting pings.
-func TestDeafReplicaIsRead(t *testing.T) {
+func TestPingRequestsDoNotPreventTimeout(t *testing.T) {
 	c, p, r, l := pair(t, 7)
-	c.pass(asksEvery)
+	c.advance(pingRequestInterval)
 	c.settle()
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
-	c.pass(testTimeout / 2)
+	c.advance(testTimeout / 2)
 	r.recv.Confirmed(r.pos.Following(7))
-	if l.up = l.r.Asks(l.up, c.now); len(l.up) == 0 {
+	if l.up = l.r.RequestPings(l.up, c.now); len(l.up) == 0 {
 		t.Fatal("the replica does not ask")
 	}
-	c.back(l, len(l.up))
-	c.pass(testTimeout * 3 / 8)
+	c.deliverBack(l, len(l.up))
+	c.advance(testTimeout * 3 / 8)
 	if l.s.Broken() != ErrSilent {
 		t.Errorf("the primary waits for it still: %v", l.s.Broken())
 	}
 }
 
 // Repeated acknowledgements of one offset, sent while a long frame arrives, must not advance Confirmed.
-func TestProofNamesNothingNew(t *testing.T) {
+func TestRepeatedAckConfirmsNothing(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	number := r.pos.Following(7)
 	for range 5 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	p.run(7, 0, writeid.ID{}, "SET", "k", strings.Repeat("v", 2<<20))
-	c.pass(testTimeout / 2) // queues a ping after the effect
+	c.advance(testTimeout / 2) // queues a ping after the effect
 	pinged := c.now
 	c.take(l, 8<<20)
 	for len(l.down) > 100<<10 {

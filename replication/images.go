@@ -30,9 +30,9 @@ func AppendImage(dst []byte, last int, slot uint16, db int, counts bool, image [
 	return dst, last
 }
 
-func (r *Receiver) load(h header, body []byte, f *followed, at uint64, out []byte) ([]byte, error) {
+func (r *Receiver) handleImages(h header, body []byte, f *replicaSlot, at uint64, out []byte) ([]byte, error) {
 	switch {
-	case f.state == followNot:
+	case f.state == followDiverged:
 		return out, nil
 	case f.state != followSync:
 		return out, fmt.Errorf("%w: %s of slot %d, which is not being synced", ErrOrder, h.typ, h.slot)
@@ -41,12 +41,12 @@ func (r *Receiver) load(h header, body []byte, f *followed, at uint64, out []byt
 	}
 	r.opt.Target.Lock(h.slot)
 	defer r.opt.Target.Unlock(h.slot)
-	if !r.in.leads(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
-		return r.lose(h.slot, f, at, out), nil
+	if !r.in.accepts(h.slot, f.term) || !r.opt.Positions.follows(h.slot, r.in.number) {
+		return r.diverge(h.slot, f, at, out), nil
 	}
 	if err := r.opt.Target.Load(h.slot, int(h.info&infoDB), h.info&infoCounts != 0, body); err != nil {
-		r.opt.Target.Lost(h.slot, err)
-		return r.lose(h.slot, f, at, out), nil
+		r.opt.Target.Diverged(h.slot, err)
+		return r.diverge(h.slot, f, at, out), nil
 	}
 	return out, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // Inbound holds the state of a node's incoming streams across connections, so that they can resume. All Receivers of a
 // node share one. The zero value is ready to use. The lock order is Inbound, incoming, slot latch.
-type Received struct {
+type Inbound struct {
 	mu struct {
 		sync.Mutex
 		m    *ring.Map
@@ -27,9 +27,9 @@ type incoming struct {
 	peer   ring.NodeID
 	number uint32 // identifies the stream in Positions; never 0
 
-	confirmed atomic.Int64 // see Inbound.Confirmed
-	read      atomic.Bool  // a replica read was attempted; see Receiver.RequestPings
-	left      left
+	confirmed  atomic.Int64 // see Inbound.Confirmed
+	read       atomic.Bool  // a replica read was attempted; see Receiver.RequestPings
+	unfollowed unfollowedSet
 
 	mu struct {
 		sync.Mutex
@@ -40,17 +40,17 @@ type incoming struct {
 		conn        uint64 // the sender's connection number
 		stream      uint64 // stream ID, or 0
 		offset      uint64 // offset of the next byte
-		slots       pages[followed]
+		slots       pages[replicaSlot]
 		txn         *txn.Txn // the last descriptor received
 		wide        wideTxns
-		parcels     map[uint64]*arriving
+		preSent     map[uint64]*incomingValue
 		open        bool          // the current connection is open
-		heard       time.Duration // when data last arrived
+		lastContact time.Duration // when data last arrived
 	}
 }
 
 // replicaSlot is the state of one slot in an incoming stream.
-type followed struct {
+type replicaSlot struct {
 	state followState
 	term  uint64 // the sender's term for the slot
 }
@@ -58,15 +58,15 @@ type followed struct {
 type followState uint8
 
 const (
-	notFollowed followState = iota
-	followLive              // the slot matches the primary's as of the current offset
-	followSync              // full sync in progress; effects apply to the keys present
-	followNot               // attached, but effects are dropped
+	notFollowed    followState = iota
+	followLive                 // the slot matches the primary's as of the current offset
+	followSync                 // full sync in progress; effects apply to the keys present
+	followDiverged             // attached, but effects are dropped
 )
 
 // SetMap switches all incoming streams to m, waiting for effects in progress. Afterwards, only m's primaries can apply
 // effects. It must be called before any event loop uses m.
-func (r *Received) SetMap(m *ring.Map, self ring.NodeID) {
+func (r *Inbound) SetMap(m *ring.Map, self ring.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.m != nil && m.Epoch <= r.mu.m.Epoch {
@@ -87,7 +87,7 @@ func (in *incoming) adopt(m *ring.Map, self ring.NodeID) {
 		in.mu.generation++
 		in.forget()
 	}
-	in.leaveParcels()
+	in.dropOrphanedPreSent()
 }
 
 // forget makes the next connection begin a new stream.
@@ -95,14 +95,14 @@ func (in *incoming) forget() {
 	in.mu.stream, in.mu.offset = 0, 0
 	in.mu.slots.drop()
 	in.mu.txn = nil
-	for id := range in.mu.parcels {
-		in.endParcel(id)
+	for id := range in.mu.preSent {
+		in.discardPreSent(id)
 	}
 }
 
 // join makes a connection the only one that may apply peer's stream. conn orders the connections, whose hellos may be
 // read out of order. If a mutex is busy, which may last seconds, join returns nil without an error instead of blocking.
-func (r *Received) join(self, peer ring.NodeID, incarnation, conn uint64) (in *incoming, generation uint64, err error) {
+func (r *Inbound) join(self, peer ring.NodeID, incarnation, conn uint64) (in *incoming, generation uint64, err error) {
 	if !r.mu.TryLock() {
 		return nil, 0, nil
 	}
@@ -145,7 +145,7 @@ func (r *Received) join(self, peer ring.NodeID, incarnation, conn uint64) (in *i
 // Confirmed returns a stream's sender, and a local time such that everything sent before it has arrived, or 0. This is
 // the send time of an acknowledgement that the sender has echoed, so a paused replica cannot mistake old data for
 // fresh. The call counts as a replica read, which keeps the pings coming. It takes no lock.
-func (r *Received) Confirmed(number uint32) (sender ring.NodeID, at time.Duration) {
+func (r *Inbound) Confirmed(number uint32) (sender ring.NodeID, at time.Duration) {
 	list := r.list.Load()
 	if number == 0 || list == nil || int(number) > len(*list) {
 		return "", 0
@@ -158,26 +158,26 @@ func (r *Received) Confirmed(number uint32) (sender ring.NodeID, at time.Duratio
 }
 
 // InboundState is the status of one incoming stream.
-type SourceState struct {
-	Sender  ring.NodeID
-	Open    bool          // connected
-	Heard   time.Duration // when data last arrived; 0 if never
-	Offset  uint64        // applied offset
-	Slots   int           // attached slots
-	Live    int           // slots that match the sender's as of Offset
-	Syncing int           // slots in a full sync
+type InboundState struct {
+	Sender      ring.NodeID
+	Open        bool          // connected
+	LastContact time.Duration // when data last arrived; 0 if never
+	Offset      uint64        // applied offset
+	Slots       int           // attached slots
+	Live        int           // slots that match the sender's as of Offset
+	Syncing     int           // slots in a full sync
 }
 
 // States returns the status of all incoming streams. It waits for effects that are being applied.
-func (r *Received) States() []SourceState {
+func (r *Inbound) States() []InboundState {
 	list := r.list.Load()
 	if list == nil {
 		return nil
 	}
-	out := make([]SourceState, len(*list))
+	out := make([]InboundState, len(*list))
 	for i, in := range *list {
 		in.mu.Lock()
-		st := SourceState{Sender: in.peer, Open: in.mu.open, Heard: in.mu.heard, Offset: in.mu.offset}
+		st := InboundState{Sender: in.peer, Open: in.mu.open, LastContact: in.mu.lastContact, Offset: in.mu.offset}
 		for _, f := range in.mu.slots.all() {
 			switch f.state {
 			case notFollowed:
@@ -186,7 +186,7 @@ func (r *Received) States() []SourceState {
 				st.Live++
 			case followSync:
 				st.Syncing++
-			case followNot:
+			case followDiverged:
 			}
 			st.Slots++
 		}
@@ -205,7 +205,7 @@ func (in *incoming) epoch() uint64 {
 
 // accepts reports whether, by the local map, the sender is the slot's primary in term and this node is a replica. The
 // incarnation must match too, because a restarted sender has lost its data, whatever its old map says.
-func (in *incoming) leads(slot uint16, term uint64) bool {
+func (in *incoming) accepts(slot uint16, term uint64) bool {
 	if in.mu.m == nil || in.mu.at == ring.None || in.mu.self == ring.None {
 		return false
 	}

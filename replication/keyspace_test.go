@@ -22,9 +22,9 @@ type keyspace struct {
 
 	cleared  func(slot uint16) // called by Clear
 	expected []string          // arguments of PrefetchKeys, as "slot db name"
-	lacks    error             // result of FinishSync
+	syncErr  error             // result of FinishSync
 	lost     []string          // arguments of Diverged
-	places   []*testPlace
+	buffers  []*testBuffer
 }
 
 type testSlot struct {
@@ -69,34 +69,34 @@ func (k *keyspace) Clear(slot uint16) {
 	k.held(slot).dbs = [16]map[string][]string{}
 }
 
-func (k *keyspace) Keys(slot uint16) int { return len(k.held(slot).dbs[0]) }
+func (k *keyspace) BeginScan(slot uint16) int { return len(k.held(slot).dbs[0]) }
 
 func (k *keyspace) Reserve(slot uint16, _ int) { k.held(slot) }
 
-type testPlace struct {
+type testBuffer struct {
 	bytes     []byte
 	discarded bool
 }
 
-func (p *testPlace) Bytes() []byte  { return p.bytes }
-func (p *testPlace) SetWritten(int) {}
-func (p *testPlace) Discard()       { p.discarded = true }
+func (p *testBuffer) Bytes() []byte  { return p.bytes }
+func (p *testBuffer) SetWritten(int) {}
+func (p *testBuffer) Discard()       { p.discarded = true }
 
 // hugeBuffer uses physical memory only where it is written.
-var hugePlace = sync.OnceValue(func() []byte { return make([]byte, MaxEffect) })
+var hugeBuffer = sync.OnceValue(func() []byte { return make([]byte, MaxEffect) })
 
-func (k *keyspace) Place(bytes int) Place {
+func (k *keyspace) NewValueBuffer(bytes int) ValueBuffer {
 	if bytes > 16<<20 { // only the fuzzer asks for this much
-		return &testPlace{bytes: hugePlace()[:bytes]}
+		return &testBuffer{bytes: hugeBuffer()[:bytes]}
 	}
-	p := &testPlace{bytes: make([]byte, bytes)}
-	k.places = append(k.places, p)
+	p := &testBuffer{bytes: make([]byte, bytes)}
+	k.buffers = append(k.buffers, p)
 	return p
 }
 
 var errUnknown = errors.New("unknown effect")
 
-func (k *keyspace) Expect(keys []Key) {
+func (k *keyspace) PrefetchKeys(keys []Key) {
 	for _, key := range keys {
 		k.expected = append(k.expected, fmt.Sprintf("%d %d %s", key.Slot, key.DB, key.Name))
 	}
@@ -111,17 +111,17 @@ func (k *keyspace) Check(slot uint16, args [][]byte) error {
 	return nil
 }
 
-func (k *keyspace) Filled(slot uint16) error {
+func (k *keyspace) FinishSync(slot uint16) error {
 	k.held(slot)
-	return k.lacks
+	return k.syncErr
 }
 
-func (k *keyspace) Lost(slot uint16, why error) {
+func (k *keyspace) Diverged(slot uint16, why error) {
 	k.held(slot)
 	k.lost = append(k.lost, fmt.Sprintf("%d: %v", slot, why))
 }
 
-func (*keyspace) Keep(p []byte) []byte { return append([]byte{}, p...) }
+func (*keyspace) Retain(p []byte) []byte { return append([]byte{}, p...) }
 
 func (k *keyspace) ApplyLate(slot uint16, db int, args [][]byte) error {
 	return k.Apply(slot, db, args, false)
@@ -189,13 +189,13 @@ func (s *testSlot) apply(db int, w []string) error {
 	return nil
 }
 
-func place(db int, key string) uint64 {
+func cursorOf(db int, key string) uint64 {
 	h := fnv.New64a()
 	fmt.Fprint(h, key)
 	return uint64(db)<<56 | h.Sum64()>>8
 }
 
-func (k *keyspace) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
+func (k *keyspace) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
 	s := k.held(slot)
 	type entry struct {
 		at  uint64
@@ -205,7 +205,7 @@ func (k *keyspace) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out
 	var all []entry
 	for db, d := range s.dbs {
 		for key := range d {
-			if at := place(db, key); at >= cursor {
+			if at := cursorOf(db, key); at >= cursor {
 				all = append(all, entry{at, db, key})
 			}
 		}

@@ -7,16 +7,16 @@ import (
 )
 
 // A replica that responds but gets no new map is reported behind only in the slots that need that map.
-func TestMapThatDoesNotCome(t *testing.T) {
+func TestReplicaWithStaleMap(t *testing.T) {
 	c, p, r, l := pair(t, 7)
-	c.tells = true
+	c.reportsMaps = true
 	c.adoptAll()
 	c.settle()
 	c.commit(ring.SetSlots{Slots: one(9), Primary: p.id, Add: []ring.NodeID{r.id}, InSync: []ring.NodeID{r.id}})
 	c.adopt(p)
 	waits := p.waits(9)
 	behind := func() *ring.SlotSet {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 		_, behind, _ := l.s.Report()
 		return behind

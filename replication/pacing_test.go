@@ -14,7 +14,7 @@ import (
 func TestPacing(t *testing.T) {
 	for _, v := range []struct {
 		name        string
-		way         time.Duration // round-trip time
+		rtt         time.Duration // round-trip time
 		rate        float64       // bytes per second that the replica applies
 		least, most time.Duration // bounds of the final acknowledgement latency
 		share       float64       // minimum fraction of rate to reach
@@ -42,14 +42,14 @@ func TestPacing(t *testing.T) {
 				const piece = 8 << 10
 				offset += piece
 				bytes += piece
-				arrives := now + v.way/2
+				arrives := now + v.rtt/2
 				if arrives > free {
 					idle += arrives - free
 					free = arrives
 				}
 				free += time.Duration(piece / v.rate * float64(time.Second))
 				p.sent(offset, now)
-				acks = append(acks, flight{offset, free + v.way/2})
+				acks = append(acks, flight{offset, free + v.rtt/2})
 				continue
 			}
 			now = max(now, acks[0].at)
@@ -87,7 +87,7 @@ func TestPacing(t *testing.T) {
 }
 
 // A full sync finishes even if writes to other slots always fill the window.
-func TestSyncBesideManyEffects(t *testing.T) {
+func TestSyncUnderWriteLoad(t *testing.T) {
 	const busy, lacks, onItsWay = 7, 8, 2 * syncWindowMin
 	c := newCluster(t, 2)
 	c.assign(busy, lacks)
@@ -117,7 +117,7 @@ func TestSyncBesideManyEffects(t *testing.T) {
 		} else if !l.s.Live(busy) {
 			c.deliver(l, left)
 		}
-		c.back(l, len(l.up))
+		c.deliverBack(l, len(l.up))
 	}
 	c.settle()
 	c.equal(lacks, p, r)

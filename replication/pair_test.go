@@ -70,12 +70,12 @@ func TestTornAtEveryByte(t *testing.T) {
 			t.Fatal("half of a run has been applied")
 		}
 		if n := len(l.up); n > 0 {
-			c.back(l, 1)
+			c.deliverBack(l, 1)
 		}
 	}
 	c.settle()
 	c.equal(7, p, r)
-	if reply, a := r.req.Reply(writeid.ID{Origin: 1, Number: 1, Low: 1}, 7); a != Applied || string(reply) != "+v" {
+	if reply, a := r.req.Lookup(writeid.ID{Origin: 1, Number: 1, Low: 1}, 7); a != Applied || string(reply) != "+v" {
 		t.Errorf("the replica remembers %q, %v", reply, a)
 	}
 }
@@ -90,8 +90,8 @@ func TestResume(t *testing.T) {
 		}
 		c.take(l, 1<<20)
 		c.deliver(l, at)
-		c.back(l, at%3*6)
-		c.cut(l, false)
+		c.deliverBack(l, at%3*6)
+		c.disconnect(l, false)
 		waits := p.run(7, 0, writeid.ID{}, "RPUSH", "k", "while cut")
 		if _, behind, _ := l.s.Report(); behind != nil {
 			t.Fatal("a cut that is new is reported")
@@ -126,7 +126,7 @@ func TestNoSyncWhileInSync(t *testing.T) {
 	if synced != nil || !behind.Has(7) || behind.Len() != 1 {
 		t.Fatalf("reported: synced %v, behind %v", synced, behind)
 	}
-	l.s.Heard(number)
+	l.s.ReportAcked(number)
 	c.settle()
 	if released(waits) {
 		t.Fatal("a reply is sent before the map is told")
@@ -155,12 +155,12 @@ func TestClaims(t *testing.T) {
 	if !synced.Has(7) {
 		t.Fatal("an equal replica is not claimed")
 	}
-	c.cut(l, false)
+	c.disconnect(l, false)
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	if len(waits) != 1 || released(waits) {
 		t.Fatal("the primary does not wait for whom it has claimed")
 	}
-	l.s.Heard(claim)
+	l.s.ReportAcked(claim)
 	if released(waits) {
 		t.Fatal("the claim is not over with its own report")
 	}
@@ -168,7 +168,7 @@ func TestClaims(t *testing.T) {
 	if synced != nil {
 		t.Fatal("a replica is claimed without a connection")
 	}
-	if l.s.Heard(number); !released(waits) || l.s.Waits(7) || l.s.Acked() != math.MaxUint64 {
+	if l.s.ReportAcked(number); !released(waits) || l.s.Waits(7) || l.s.Acked() != math.MaxUint64 {
 		t.Fatal("the claim is not over with a report without it")
 	}
 	c.settle()
@@ -176,7 +176,7 @@ func TestClaims(t *testing.T) {
 }
 
 // A claim is void once the map drops the replica, so replies must not wait for it.
-func TestClaimOfADroppedCopy(t *testing.T) {
+func TestClaimOfDroppedReplica(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
@@ -198,7 +198,7 @@ func TestClaimOfADroppedCopy(t *testing.T) {
 func TestClaimComesAfterTheBarrier(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
-	c.cut(l, false)
+	c.disconnect(l, false)
 	c.adoptAll()
 	if waits := p.run(7, 0, writeid.ID{}, "SET", "k", "v"); len(waits) != 0 {
 		t.Fatal("the primary waits for a replica that is out of sync and away")
@@ -206,7 +206,7 @@ func TestClaimComesAfterTheBarrier(t *testing.T) {
 	c.dial(p, l)
 	c.take(l, 1<<20) // hello
 	c.deliver(l, 100)
-	c.back(l, 100) // welcome
+	c.deliverBack(l, 100) // welcome
 	if synced, _, _ := l.s.Report(); synced != nil || !l.s.Waits(7) {
 		t.Fatal("it is claimed before it has acknowledged the effect")
 	}
@@ -266,7 +266,7 @@ func TestReplicaWaitsForItsMap(t *testing.T) {
 // If the replica reports its epoch, the primary delays Attach instead, so other slots do not stall.
 func TestNoAttachBeforeTheMap(t *testing.T) {
 	c, p, r, l := pair(t, 7)
-	c.tells = true
+	c.reportsMaps = true
 	c.adoptAll()
 	c.settle()
 	c.commit(ring.SetSlots{Slots: one(9), Primary: p.id, Add: []ring.NodeID{r.id}})
@@ -286,7 +286,7 @@ func TestNoAttachBeforeTheMap(t *testing.T) {
 func TestSilence(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", "v")
-	c.pass(testTimeout * (silentAfter - 1) / 8)
+	c.advance(testTimeout * (timeoutEighths - 1) / 8)
 	if _, behind, _ := l.s.Report(); behind != nil || l.s.Broken() != nil {
 		t.Fatal("silent before its time")
 	}
@@ -297,7 +297,7 @@ func TestSilence(t *testing.T) {
 	if l.s.Tick(due); l.s.Broken() != ErrSilent || l.s.SilentAt() <= due {
 		t.Fatalf("not silent when it is due: %v, which is at %v now", l.s.Broken(), l.s.SilentAt())
 	}
-	c.pass(testTimeout / 5)
+	c.advance(testTimeout / 5)
 	if _, behind, _ := l.s.Report(); !behind.Has(7) || l.s.Broken() != ErrSilent || released(waits) || !l.s.State().Behind {
 		t.Fatal("silence is not noticed, or replies are sent")
 	}
@@ -309,7 +309,7 @@ func TestSilence(t *testing.T) {
 
 	// Pings prevent a timeout on an unused stream.
 	for range 30 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	if l.s.Broken() != nil {
@@ -320,7 +320,7 @@ func TestSilence(t *testing.T) {
 	if l.s.Tick(c.now); l.s.Broken() != nil {
 		t.Fatal("the replica is blamed for a pause of the primary")
 	}
-	c.cut(l, true)
+	c.disconnect(l, true)
 	if _, behind, _ := l.s.Report(); !behind.Has(7) {
 		t.Fatal("a refused connection is not reported at once")
 	}
@@ -332,10 +332,10 @@ func TestLongFrame(t *testing.T) {
 	value := strings.Repeat("v", 3<<20) // longer than the buffer
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", value)
 	for range 40 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.take(l, 1<<20)
 		c.deliver(l, 50<<10)
-		c.back(l, 1000)
+		c.deliverBack(l, 1000)
 	}
 	if l.s.Broken() != nil || released(waits) || len(l.down) == 0 {
 		t.Fatalf("a long frame breaks its stream: %v", l.s.Broken())
@@ -355,7 +355,7 @@ func TestLongEffectIsNoSilence(t *testing.T) {
 		t.Fatalf("silent after %v, and usually after %v", due-c.now, usual)
 	}
 	for c.now < due-testTimeout/10 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 	}
 	if _, behind, _ := l.s.Report(); l.s.Broken() != nil || behind != nil {
 		t.Fatalf("the replica is given up while it applies the effect: %v", l.s.Broken())
@@ -371,7 +371,7 @@ func TestLongEffectIsNoSilence(t *testing.T) {
 func TestSilenceAmidLongEffects(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	l.s.opt.Buffer = 64 << 20
-	after := func() time.Duration { return l.s.SilentAt() - l.s.mu.heard }
+	after := func() time.Duration { return l.s.SilentAt() - l.s.mu.lastContact }
 	usual := after()
 	const effects, size = 16, 2 << 20
 	for i := range effects {
@@ -382,7 +382,7 @@ func TestSilenceAmidLongEffects(t *testing.T) {
 		t.Errorf("silent after %v while an effect is being sent, and usually after %v", got, usual)
 	}
 	c.take(l, effects*size*2)
-	if got, most := after(), usual+2*size/chunkSize*chunkPatience; got <= usual || got > most {
+	if got, most := after(), usual+2*size/chunkSize*timeoutPerChunk; got <= usual || got > most {
 		t.Errorf("silent after %v with %d long effects, and usually after %v; one of them is worth %v at most", got, effects, usual, most-usual)
 	}
 	l.s.SetDown(true)
@@ -421,7 +421,7 @@ func TestOverflow(t *testing.T) {
 	if synced != nil || !behind.Has(7) || behind.Has(8) || released(waits) {
 		t.Fatal("after the reset: the slot that differs is not reported, or replies are sent")
 	}
-	l.s.Heard(number)
+	l.s.ReportAcked(number)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	c.settle()
@@ -438,12 +438,12 @@ func TestSecondConnection(t *testing.T) {
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.take(l, 1<<20)
 	old, under := l.r, l.down
-	c.cut(l, false)
+	c.disconnect(l, false)
 	c.settle()
 	if _, _, err := old.Receive(under, nil, c.now); err != ErrReplaced {
 		t.Errorf("the first connection: %v", err)
 	}
-	late := NewReceiver(ReceiverOptions{Self: r.id, Peer: p.id, Target: r.ks, Positions: r.pos, Received: r.recv})
+	late := NewReceiver(ReceiverOptions{Self: r.id, Peer: p.id, Target: r.ks, Positions: r.pos, Inbound: r.recv})
 	hello := appendFrame(nil, frameHello, version, 0, 1, 5, 0, 0, 1)
 	if _, _, err := late.Receive(hello, nil, c.now); err != ErrReplaced {
 		t.Errorf("a hello that comes late: %v", err)
@@ -454,7 +454,7 @@ func TestSecondConnection(t *testing.T) {
 }
 
 // A new connection's hello must not block on an effect that the previous connection is applying.
-func TestConcurrentHelloBesideALongEffect(t *testing.T) {
+func TestConcurrentHelloDuringLongEffect(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.take(l, 1<<20)
@@ -468,7 +468,7 @@ func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 		old.in.mu.Unlock()
 		runtime.Gosched()
 	}
-	c.cut(l, false)
+	c.disconnect(l, false)
 	c.dial(p, l)
 	c.take(l, 1<<20)
 	type result struct {
@@ -482,7 +482,7 @@ func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 	}()
 	select {
 	case got := <-answered:
-		if !l.r.Behind() || !slices.Equal(got.rest, l.down) || len(got.out) > 0 || got.err != nil {
+		if !l.r.HelloPending() || !slices.Equal(got.rest, l.down) || len(got.out) > 0 || got.err != nil {
 			t.Errorf("the hello was taken: %+v", got)
 		}
 	case <-time.After(30 * time.Second):
@@ -496,7 +496,7 @@ func TestConcurrentHelloBesideALongEffect(t *testing.T) {
 		return
 	}
 	c.settle()
-	if l.r.Behind() {
+	if l.r.HelloPending() {
 		t.Error("the hello is not taken afterwards")
 	}
 	c.equal(7, p, r)
@@ -521,7 +521,7 @@ func TestLostEffect(t *testing.T) {
 }
 
 // A slot that the replica has cleared locally diverges.
-func TestClearedCopy(t *testing.T) {
+func TestClearedReplica(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", "v")
 	c.settle()
@@ -537,22 +537,22 @@ func TestClearedCopy(t *testing.T) {
 }
 
 // PingEarly sends a nearly due ping, but not a second one soon after.
-func TestPingsGoTogether(t *testing.T) {
+func TestPingEarly(t *testing.T) {
 	c, _, _, l := pair(t, 7)
 	c.settle()
 	pings := func() int { return l.s.Pending() / (headerSize + 8) }
-	for l.s.PingAlong(c.now); pings() == 0; l.s.PingAlong(c.now) {
+	for l.s.PingEarly(c.now); pings() == 0; l.s.PingEarly(c.now) {
 		c.now += testTimeout / 100
 	}
-	c.now += testTimeout / alongPart / 2
-	if l.s.PingAlong(c.now); pings() != 1 {
+	c.now += testTimeout / earlyPingDivisor / 2
+	if l.s.PingEarly(c.now); pings() != 1 {
 		t.Errorf("%d pings, where one was due", pings())
 	}
 	if l.s.Tick(c.now); pings() != 1 {
 		t.Errorf("%d pings, after one of its own accord", pings())
 	}
-	c.now += testTimeout / alongPart
-	if l.s.PingAlong(c.now); pings() != 2 {
+	c.now += testTimeout / earlyPingDivisor
+	if l.s.PingEarly(c.now); pings() != 2 {
 		t.Errorf("%d pings, where the second was due", pings())
 	}
 }

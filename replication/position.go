@@ -26,11 +26,11 @@ func (p Position) same(q Position) bool { return p == q && !p.Partial() }
 type Positions struct {
 	slots [ring.Slots]struct {
 		at        Position
-		follower  uint32 // number of the incoming stream that the slot follows, or 0
-		uncounted uint32 // see Uncounted
-		parts     *parts // may be nil
+		following uint32        // number of the incoming stream that the slot follows, or 0
+		uncounted uint32        // see Uncounted
+		txnState  *slotTxnState // may be nil
 	}
-	txn partsOf
+	txn txnTable
 }
 
 // Get returns a slot's position.
@@ -38,8 +38,8 @@ func (p *Positions) Get(slot uint16) Position { return p.slots[slot].at }
 
 // Set overwrites a slot's position, drops its transaction state, and detaches it from its incoming stream.
 func (p *Positions) Set(slot uint16, at Position) {
-	p.drop(slot)
-	p.slots[slot].at, p.slots[slot].follower = at, 0
+	p.dropTxnState(slot)
+	p.slots[slot].at, p.slots[slot].following = at, 0
 }
 
 // Clear resets the position of a slot that this node has emptied, and detaches it from its incoming stream.
@@ -49,19 +49,19 @@ func (p *Positions) Clear(slot uint16) { p.Set(slot, Position{}) }
 // that the slot followed until now (see [Inbound.Unfollow]), usually 0, or Withheld if the effect must not be sent.
 func (p *Positions) Next(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
-	if s.parts != nil && s.parts.held {
-		s.parts.changed = true
+	if s.txnState != nil && s.txnState.withholding {
+		s.txnState.changed = true
 		s.uncounted++
-		return Kept
+		return Withheld
 	}
-	return p.count(slot, term)
+	return p.advance(slot, term)
 }
 
 // advance increments the position of a primary's slot.
-func (p *Positions) count(slot uint16, term uint64) (followed uint32) {
+func (p *Positions) advance(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
-	if s.follower != 0 || term < s.at.Term {
-		return p.begin(slot, term)
+	if s.following != 0 || term < s.at.Term {
+		return p.advanceSlow(slot, term)
 	}
 	s.at.Term = term
 	s.at.Seq++
@@ -69,22 +69,22 @@ func (p *Positions) count(slot uint16, term uint64) (followed uint32) {
 }
 
 // Rewind restores a position after unsent effects were rolled back. The latch must have been held throughout.
-func (p *Positions) Back(slot uint16, before Position) {
+func (p *Positions) Rewind(slot uint16, before Position) {
 	s := &p.slots[slot]
 	s.at = before
 	s.uncounted++
 }
 
 // advanceSlow handles a slot that followed a stream, is partial, or has effects of a later term.
-func (p *Positions) begin(slot uint16, term uint64) (followed uint32) {
+func (p *Positions) advanceSlow(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	switch {
 	case s.at.Partial(): // forced promotion: pick a count that matches no other node's
 		s.at = Position{Term: term, Seq: 1<<62 | rand.Uint64()>>2}
 	case term < s.at.Term:
-		return p.Stray(slot)
+		return p.Invalidate(slot)
 	}
-	followed, s.follower = s.follower, 0
+	followed, s.following = s.following, 0
 	s.at.Term = term
 	s.at.Seq++
 	return followed
@@ -92,33 +92,35 @@ func (p *Positions) begin(slot uint16, term uint64) (followed uint32) {
 
 // Invalidate makes the position partial after a change that no stream carries, such as one on a deposed primary. It
 // returns the stream that the slot followed, or 0.
-func (p *Positions) Stray(slot uint16) (followed uint32) {
+func (p *Positions) Invalidate(slot uint16) (followed uint32) {
 	s := &p.slots[slot]
-	followed = s.follower
-	s.at, s.follower = partial, 0
+	followed = s.following
+	s.at, s.following = partial, 0
 	return followed
 }
 
 // follow sets a slot's position, and the only stream that may change it from now on.
 func (p *Positions) follow(slot uint16, at Position, stream uint32) {
-	p.slots[slot].at, p.slots[slot].follower = at, stream
+	p.slots[slot].at, p.slots[slot].following = at, stream
 }
 
-func (p *Positions) follows(slot uint16, stream uint32) bool { return p.slots[slot].follower == stream }
+func (p *Positions) follows(slot uint16, stream uint32) bool {
+	return p.slots[slot].following == stream
+}
 
 // Following returns the stream that a slot follows, for [Inbound.Confirmed]. It returns 0 if there is none, or if the
 // slot may lack acknowledged writes because it is partial or in doubt.
 func (p *Positions) Following(slot uint16) uint32 {
 	s := &p.slots[slot]
-	if s.at.Partial() || p.waits(slot) {
+	if s.at.Partial() || p.inDoubt(slot) {
 		return 0
 	}
-	return s.follower
+	return s.following
 }
 
-func (p *Positions) leave(slot uint16, stream uint32) {
+func (p *Positions) unfollow(slot uint16, stream uint32) {
 	if p.follows(slot, stream) {
-		p.slots[slot].follower = 0
+		p.slots[slot].following = 0
 	}
 }
 

@@ -15,18 +15,18 @@ type Key struct {
 }
 
 // maxLookahead is how many frames a receiver prefetches at a time.
-const maxAhead = 32
+const maxLookahead = 32
 
 // lookAhead prefetches the keys of the effects at the start of p, and returns the number of frames covered, at least 1.
 // It does not validate them.
 func (r *Receiver) lookAhead(p []byte) int {
 	keys, n := r.keys[:0], 0
-	for ; r.in.mu.m != nil && n < maxAhead; n++ { // key hashing is unknown without a map
-		h, body, rest, ok, err := cut(p, false)
+	for ; r.in.mu.m != nil && n < maxLookahead; n++ { // key hashing is unknown without a map
+		h, body, rest, ok, err := parseFrame(p, false)
 		if !ok || err != nil {
 			break
 		}
-		if h.typ == frameEffect || h.typ == framePart || h.typ == frameOutcome {
+		if h.typ == frameEffect || h.typ == framePrepare || h.typ == frameOutcome {
 			r.prefetch(h.slot)
 		}
 		if h.typ == frameEffect {
@@ -37,7 +37,7 @@ func (r *Receiver) lookAhead(p []byte) int {
 		p = rest
 	}
 	if len(keys) > 1 {
-		r.opt.Target.Expect(keys)
+		r.opt.Target.PrefetchKeys(keys)
 	}
 	clear(keys) // do not retain the caller's buffer
 	return max(n, 1)

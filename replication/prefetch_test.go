@@ -9,7 +9,7 @@ import (
 )
 
 // Keys are prefetched only if several effects arrive together.
-func TestExpect(t *testing.T) {
+func TestPrefetchKeys(t *testing.T) {
 	c, p, r, _ := pair(t, 7, 300)
 	r.ks.expected = nil
 	p.run(7, 0, writeid.ID{}, "SET", "alone", "v")
@@ -41,7 +41,7 @@ func TestRecordAlone(t *testing.T) {
 		t.Error("the reply does not wait for the replica")
 	}
 	c.settle()
-	if reply, a := r.req.Reply(id, 7); a != Applied || string(reply) != ":0" {
+	if reply, a := r.req.Lookup(id, 7); a != Applied || string(reply) != ":0" {
 		t.Errorf("the replica remembers %q, %v", reply, a)
 	}
 	c.equal(7, p, r)

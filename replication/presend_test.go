@@ -13,31 +13,31 @@ import (
 )
 
 // preSendTest is a value that is being pre-sent for a SET in slot 7.
-type carrying struct {
-	t    *testing.T
-	p    *testNode
-	l    *testLink
-	word []byte
-	a    *Parcel
-	told int // number of callbacks
+type preSendTest struct {
+	t         *testing.T
+	p         *testNode
+	l         *testLink
+	word      []byte
+	a         *PreSent
+	callbacks int // number of callbacks
 }
 
-func carry(t *testing.T, p *testNode, l *testLink, have int) *carrying {
-	c := &carrying{t: t, p: p, l: l, word: bytes.Repeat([]byte("long word "), 3*parcelWindow/10)}
-	c.a = l.s.Carry(7, c.word, min(have, len(c.word)), func() { c.told++ })
+func startPreSend(t *testing.T, p *testNode, l *testLink, have int) *preSendTest {
+	c := &preSendTest{t: t, p: p, l: l, word: bytes.Repeat([]byte("long word "), 3*preSendWindow/10)}
+	c.a = l.s.PreSend(7, c.word, min(have, len(c.word)), func() { c.callbacks++ })
 	return c
 }
 
 // done runs due callbacks, and reports whether the effect may be sent.
-func (c *carrying) follows() bool {
-	for _, then := range c.l.s.Carried() {
+func (c *preSendTest) done() bool {
+	for _, then := range c.l.s.PreSendCallbacks() {
 		then()
 	}
-	return c.told == 1
+	return c.callbacks == 1
 }
 
 // set runs the SET on the primary, and returns the bytes that it added to the stream.
-func (c *carrying) set(id writeid.ID) int {
+func (c *preSendTest) set(id writeid.ID) int {
 	p, l := c.p, c.l
 	p.ks.Lock(7)
 	defer p.ks.Unlock(7)
@@ -46,25 +46,25 @@ func (c *carrying) set(id writeid.ID) int {
 	}
 	p.pos.Next(7, p.m.Slots[7].Epoch)
 	before := l.s.End()
-	effect, rest := AppendLent(nil, 7, 0, [][]byte{[]byte("SET"), []byte("k"), c.word})
-	l.s.AppendWith(7, NameLent(nil, effect, rest, id, []byte("+OK")), rest)
+	effect, rest := AppendEffectZeroCopy(nil, 7, 0, [][]byte{[]byte("SET"), []byte("k"), c.word})
+	l.s.AppendWith(7, TagZeroCopy(nil, effect, rest, id, []byte("+OK")), rest)
 	return int(l.s.End() - before)
 }
 
 // Other effects wait for only a few chunks of a pre-sent value, and its own effect is short.
-func TestParcelsLetOthersPass(t *testing.T) {
+func TestPreSendInterleaves(t *testing.T) {
 	c, p, r, l := pair(t, 7, 300)
-	a := carry(t, p, l, 1<<30)
-	for i := 0; !a.follows(); i++ {
+	a := startPreSend(t, p, l, 1<<30)
+	for i := 0; !a.done(); i++ {
 		c.take(l, 1<<20)
 		before := l.s.Acked()
 		p.run(300, 0, writeid.ID{}, "SET", "k", "v")
-		if wait := l.s.Last(300) - before; wait > parcelWindow+2*parcelTurn {
+		if wait := l.s.Last(300) - before; wait > preSendWindow+2*preSendBurst {
 			t.Fatalf("an effect waits for %d bytes", wait)
 		}
 		c.deliver(l, len(l.down))
-		c.back(l, len(l.up))
-		if i > len(a.word)/parcelTurn+10 {
+		c.deliverBack(l, len(l.up))
+		if i > len(a.word)/preSendBurst+10 {
 			t.Fatal("the pre-sent value does not come to an end")
 		}
 	}
@@ -72,14 +72,14 @@ func TestParcelsLetOthersPass(t *testing.T) {
 	if n := a.set(id); n > 200 {
 		t.Errorf("the effect has %d bytes", n)
 	}
-	l.s.Arrived(a.a)
+	l.s.EndPreSent(a.a)
 	c.settle()
 	c.equal(7, p, r)
 	c.equal(300, p, r)
-	if reply, how := r.req.Reply(id, 7); how != Applied || string(reply) != "+OK" {
+	if reply, how := r.req.Lookup(id, 7); how != Applied || string(reply) != "+OK" {
 		t.Errorf("the replica remembers %q, %v", reply, how)
 	}
-	if len(r.ks.places) != 1 || !r.ks.places[0].discarded || len(r.recv.mu.from[p.id].mu.parcels) > 0 {
+	if len(r.ks.buffers) != 1 || !r.ks.buffers[0].discarded || len(r.recv.mu.from[p.id].mu.preSent) > 0 {
 		t.Error("the replica keeps the pre-sent value")
 	}
 	if n := a.set(writeid.ID{}); n < len(a.word) { // again, without pre-sending
@@ -90,64 +90,64 @@ func TestParcelsLetOthersPass(t *testing.T) {
 }
 
 // A value is pre-sent while it is still arriving from the client.
-func TestParcelGrows(t *testing.T) {
+func TestPreSendStreams(t *testing.T) {
 	c, p, r, l := pair(t, 7)
-	a := carry(t, p, l, 0)
+	a := startPreSend(t, p, l, 0)
 	c.settle()
 	if got := a.a.sent; got != 0 {
 		t.Fatalf("%d bytes have left, and none was there", got)
 	}
-	l.s.More(a.a, len(a.word)/2)
+	l.s.ExtendPreSent(a.a, len(a.word)/2)
 	c.settle()
-	if got := a.a.sent; got < len(a.word)/2-parcelTurn || a.follows() {
+	if got := a.a.sent; got < len(a.word)/2-preSendBurst || a.done() {
 		t.Fatalf("%d bytes have left of half of %d", got, len(a.word))
 	}
-	l.s.More(a.a, len(a.word))
+	l.s.ExtendPreSent(a.a, len(a.word))
 	c.settle()
-	if !a.follows() {
+	if !a.done() {
 		t.Fatal("the pre-sent value is not whole")
 	}
 	a.set(writeid.ID{})
-	l.s.Arrived(a.a)
+	l.s.EndPreSent(a.a)
 	c.settle()
 	c.equal(7, p, r)
 }
 
 // Wherever the connection breaks, the callback runs once and the replica converges.
-func TestParcelsAndCuts(t *testing.T) {
+func TestPreSendAcrossDisconnects(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, reset := range []bool{false, true} {
-		for pieces := range 3*parcelWindow/parcelTurn + 2 {
+		for pieces := range 3*preSendWindow/preSendBurst + 2 {
 			c, p, r, l := pair(t, 7)
-			a := carry(t, p, l, 1<<30)
+			a := startPreSend(t, p, l, 1<<30)
 			for range pieces {
-				c.take(l, parcelTurn)
+				c.take(l, preSendBurst)
 				c.deliver(l, len(l.down)-1)
-				c.back(l, len(l.up))
+				c.deliverBack(l, len(l.up))
 			}
-			c.cut(l, false)
-			l.s.LoseParcels()
+			c.disconnect(l, false)
+			l.s.AbortPreSends()
 			if reset {
 				r.recv.mu.from[p.id].mu.Lock()
 				r.recv.mu.from[p.id].forget()
 				r.recv.mu.from[p.id].mu.Unlock()
 			}
-			if !a.follows() && a.a.sent < len(a.word) {
+			if !a.done() && a.a.sent < len(a.word) {
 				t.Fatalf("cut after %d chunks: the effect waits for a pre-sent value that has been given up", pieces)
 			}
 			c.settle()
-			for _, then := range l.s.Carried() {
+			for _, then := range l.s.PreSendCallbacks() {
 				then()
 			}
-			if a.told != 1 {
-				t.Fatalf("cut after %d chunks: told %d times", pieces, a.told)
+			if a.callbacks != 1 {
+				t.Fatalf("cut after %d chunks: told %d times", pieces, a.callbacks)
 			}
 			a.set(writeid.ID{})
-			l.s.Arrived(a.a)
+			l.s.EndPreSent(a.a)
 			c.settle()
 			c.equal(7, p, r)
-			for _, place := range r.ks.places {
-				if !place.discarded {
+			for _, buf := range r.ks.buffers {
+				if !buf.discarded {
 					t.Fatalf("cut after %d chunks: the replica keeps a pre-sent value", pieces)
 				}
 			}
@@ -156,35 +156,35 @@ func TestParcelsAndCuts(t *testing.T) {
 }
 
 // An effect buffered behind an in-doubt transaction keeps its argument after the pre-sent value is discarded.
-func TestParcelBehindATransaction(t *testing.T) {
+func TestPreSendBehindTransaction(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	p.run(7, 0, writeid.ID{}, "RPUSH", "src", "x")
-	tx, _ := moved(p, 1)
-	a := carry(t, p, l, 1<<30)
-	for !a.follows() {
+	tx, _ := prepareMove(p, 1)
+	a := startPreSend(t, p, l, 1<<30)
+	for !a.done() {
 		c.settle()
 	}
 	a.set(writeid.ID{})
-	l.s.Arrived(a.a)
+	l.s.EndPreSent(a.a)
 	c.settle()
 	for _, slot := range []uint16{7, 8} {
-		p.enter(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+		p.appendEntry(slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
 	}
 	c.settle()
 	c.equal(7, p, r)
 	c.equal(8, p, r)
-	if len(r.recv.mu.from[p.id].mu.parcels) > 0 {
+	if len(r.recv.mu.from[p.id].mu.preSent) > 0 {
 		t.Error("the replica keeps the pre-sent value")
 	}
 }
 
 // A replica frees the pre-sent values of a dead sender that has lost its slots.
-func TestParcelOfADeadNode(t *testing.T) {
+func TestPreSendFromDeadNode(t *testing.T) {
 	for _, mapFirst := range []bool{false, true} {
 		c, p, r, l := pair(t, 7)
-		carry(t, p, l, parcelTurn)
+		startPreSend(t, p, l, preSendBurst)
 		c.settle()
-		if len(r.ks.places) != 1 || r.ks.places[0].discarded {
+		if len(r.ks.buffers) != 1 || r.ks.buffers[0].discarded {
 			t.Fatal("the replica has not got the beginning of a pre-sent value")
 		}
 		c.commit(ring.SetSlots{Slots: one(7), From: p.id, Primary: r.id})
@@ -195,25 +195,25 @@ func TestParcelOfADeadNode(t *testing.T) {
 		c.stop(p)
 		conn.Closed()
 		c.adopt(r)
-		if !r.ks.places[0].discarded {
+		if !r.ks.buffers[0].discarded {
 			t.Errorf("the replica keeps the beginning of a pre-sent value; it had the map first: %v", mapFirst)
 		}
 	}
 }
 
 // A replica rejects inconsistent chunks, too many values, and references to missing values.
-func TestParcelsOfStrangeLengths(t *testing.T) {
+func TestMalformedPreSend(t *testing.T) {
 	piece := func(id, size uint64, bytes int) []byte {
-		out := appendFrame(nil, frameParcel, 0, 0, id, size)
+		out := appendFrame(nil, framePreSent, 0, 0, id, size)
 		out[0] += byte(bytes)
 		return append(out, strings.Repeat("x", bytes)...)
 	}
 	effect := AppendEffect(nil, 7, 0, words("SET", "k", ""), writeid.ID{}, nil)
-	effect[5] |= infoParcel
-	effect[0] += parcelName
+	effect[5] |= infoPreSent
+	effect[0] += preSentIDSize
 	effect = append(effect, 9, 0, 0, 0, 0, 0, 0, 0)
 	var many []byte
-	for i := range uint64(maxParcels + 1) {
+	for i := range uint64(maxPreSent + 1) {
 		many = append(many, piece(i, 10, 1)...)
 	}
 	for name, frames := range map[string][]byte{

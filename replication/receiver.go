@@ -10,7 +10,7 @@ import (
 )
 
 // keepaliveInterval is how often a receiver acknowledges while a long frame arrives, to avoid the replica timeout.
-const aliveEvery = 100 * time.Millisecond
+const keepaliveInterval = 100 * time.Millisecond
 
 // keepArgs is the capacity up to which the argument slice is reused.
 const keepArgs = 1024
@@ -29,17 +29,17 @@ type Target interface {
 	// reject it. The argument bytes are immutable and may be retained.
 	ApplyLate(slot uint16, db int, args [][]byte) error
 	// Retain returns bytes that were passed to Receive in immutable memory, copying them if necessary.
-	Keep(p []byte) []byte
+	Retain(p []byte) []byte
 	// FinishSync ends a full sync. It returns an error if the slot is incomplete.
-	Filled(slot uint16) error
+	FinishSync(slot uint16) error
 	// Diverged is called with the reason why a slot needs a full sync.
-	Lost(slot uint16, why error)
+	Diverged(slot uint16, why error)
 	// Load adds keys from their images (AppendImage). counts says that they carry LFU counters instead of LRU times.
 	Load(slot uint16, db int, counts bool, images []byte) error
 	// PrefetchKeys hints at the keys of the next effects. No latch is held.
-	Expect(keys []Key)
+	PrefetchKeys(keys []Key)
 	// NewValueBuffer allocates memory for a pre-sent value.
-	Place(bytes int) Place
+	NewValueBuffer(bytes int) ValueBuffer
 	// Clear empties the slot. It does not touch Positions.
 	Clear(slot uint16)
 	// Reserve hints that an empty slot will get about this many keys in database 0.
@@ -52,8 +52,8 @@ type ReceiverOptions struct {
 	Incarnation uint64 // this node's incarnation
 	Target      Target
 	Positions   *Positions
-	Requests    *Requests // may be nil
-	Received    *Received // shared by all Receivers of the node
+	Dedup       *DedupTable // may be nil
+	Inbound     *Inbound    // shared by all Receivers of the node
 }
 
 // Receiver is a replica's end of one connection. Only one goroutine may call Receive.
@@ -64,16 +64,16 @@ type Receiver struct {
 	started    bool
 	waiting    atomic.Bool
 
-	told    uint64 // last map epoch sent to the primary, or 0
-	acked   time.Duration
-	asked   time.Duration
-	noted   uint64    // last offset added to sent; initially the connection's start offset
-	sent    []sentAck // acknowledgements that the primary has not echoed yet
-	torn    int       // bytes left over by the last Receive
-	scanned int       // bytes of an incomplete group that scan has already covered
-	args    [][]byte
-	keys    [maxAhead]Key // scratch
-	decided txn.Txn       // scratch: the transaction of an outcome
+	reportedEpoch     uint64 // last map epoch sent to the primary, or 0
+	lastAckAt         time.Duration
+	lastPingRequestAt time.Duration
+	sampled           uint64    // last offset added to sent; initially the connection's start offset
+	sent              []sentAck // acknowledgements that the primary has not echoed yet
+	leftover          int       // bytes left over by the last Receive
+	scanned           int       // bytes of an incomplete group that scan has already covered
+	args              [][]byte
+	keys              [maxLookahead]Key // scratch
+	decided           txn.Txn           // scratch: the transaction of an outcome
 }
 
 // sentAck records when an offset was acknowledged.
@@ -90,16 +90,16 @@ const (
 
 // sampleAck records the send time of an acknowledgement with a new offset. The echo of a repeated offset, or of the
 // connection's start offset, would not prove that this acknowledgement arrived.
-func (r *Receiver) note(offset uint64, now time.Duration) {
+func (r *Receiver) sampleAck(offset uint64, now time.Duration) {
 	n := len(r.sent)
-	if offset > r.noted && n < maxSent && (n == 0 || now-r.sent[n-1].at >= sentEvery) {
+	if offset > r.sampled && n < maxSent && (n == 0 || now-r.sent[n-1].at >= sentEvery) {
 		r.sent = append(r.sent, sentAck{offset, now})
-		r.noted = offset
+		r.sampled = offset
 	}
 }
 
 // handlePing records that the primary has received the acknowledgements up to offset.
-func (r *Receiver) named(offset uint64) {
+func (r *Receiver) handlePing(offset uint64) {
 	n := 0
 	for n < len(r.sent) && r.sent[n].offset <= offset {
 		n++
@@ -120,7 +120,7 @@ func (r *Receiver) Closed() {
 	defer r.in.mu.Unlock()
 	if r.in.mu.generation == r.generation {
 		r.in.mu.open = false
-		r.in.leaveParcels()
+		r.in.dropOrphanedPreSent()
 	}
 }
 
@@ -128,18 +128,18 @@ func (r *Receiver) Closed() {
 func NewReceiver(opt ReceiverOptions) *Receiver { return &Receiver{opt: opt} }
 
 // SetMap calls [Inbound.SetMap], which affects all incoming streams.
-func (r *Receiver) SetMap(m *ring.Map) { r.opt.Received.SetMap(m, r.opt.Self) }
+func (r *Receiver) SetMap(m *ring.Map) { r.opt.Inbound.SetMap(m, r.opt.Self) }
 
 // ReportMap appends a Map frame if the epoch has changed. Call it after SetMap and after the first Receive. The primary
 // delays attaching slots until the replica has its map, because the whole stream would otherwise stall.
-func (r *Receiver) TellMap(out []byte) []byte {
+func (r *Receiver) ReportMap(out []byte) []byte {
 	if r.in == nil {
 		return out
 	}
 	r.in.mu.Lock()
 	defer r.in.mu.Unlock()
-	if epoch := r.in.epoch(); epoch != r.told {
-		r.told = epoch
+	if epoch := r.in.epoch(); epoch != r.reportedEpoch {
+		r.reportedEpoch = epoch
 		out = appendFrame(out, frameMap, 0, 0, epoch)
 	}
 	return out
@@ -151,11 +151,11 @@ func (r *Receiver) Waiting() bool { return r.waiting.Load() }
 
 // HelloPending reports whether Receive stopped at the hello because an earlier connection is still applying an effect.
 // The caller must retry Receive soon, even without a new map.
-func (r *Receiver) Behind() bool { return r.in == nil && r.Waiting() }
+func (r *Receiver) HelloPending() bool { return r.in == nil && r.Waiting() }
 
 // BytesNeeded returns the length that rest, as returned by Receive, must reach to complete its last frame, or 0 if that
 // is unknown.
-func (r *Receiver) Lacks(rest []byte) int {
+func (r *Receiver) BytesNeeded(rest []byte) int {
 	at := min(r.scanned, len(rest))
 	if len(rest)-at < headerSize {
 		return 0
@@ -169,10 +169,10 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 	rest = p
 	if r.in == nil {
 		var ok bool
-		if rest, out, ok, err = r.hello(rest, out); !ok || err != nil {
+		if rest, out, ok, err = r.handleHello(rest, out); !ok || err != nil {
 			return rest, out, err
 		}
-		r.acked = now
+		r.lastAckAt = now
 	}
 	in := r.in
 	in.mu.Lock()
@@ -181,25 +181,25 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 		return rest, out, ErrReplaced
 	}
 	before, began := in.mu.offset, r.started
-	in.mu.heard = now
+	in.mu.lastContact = now
 	r.waiting.Store(false)
 	for known := 0; err == nil && !r.waiting.Load(); known-- {
 		if known == 0 {
 			known = r.lookAhead(rest)
 		}
-		h, body, after, ok, cutErr := cut(rest, false)
+		h, body, after, ok, cutErr := parseFrame(rest, false)
 		if cutErr != nil || !ok {
 			err = cutErr
 			break
 		}
 		if !r.started {
-			err = r.start(h, body)
+			err = r.handleStart(h, body)
 			rest = after
 			before = in.mu.offset
 			continue
 		}
 		var n int
-		if n, out, err = r.frame(h, body, rest, out); n == 0 {
+		if n, out, err = r.handleFrame(h, body, rest, out); n == 0 {
 			break
 		}
 		in.mu.offset += uint64(n)
@@ -209,24 +209,24 @@ func (r *Receiver) Receive(p, out []byte, now time.Duration) (rest, outNow []byt
 		in.forget() // the stream cannot resume after a bad frame
 		return rest, out, err
 	}
-	alive := len(rest) > r.torn && now-r.acked >= aliveEvery && !r.waiting.Load()
-	if r.torn = len(rest); r.started && (in.mu.offset != before || !began || alive) {
-		r.acked = now
-		r.note(in.mu.offset, now)
+	alive := len(rest) > r.leftover && now-r.lastAckAt >= keepaliveInterval && !r.waiting.Load()
+	if r.leftover = len(rest); r.started && (in.mu.offset != before || !began || alive) {
+		r.lastAckAt = now
+		r.sampleAck(in.mu.offset, now)
 		out = appendFrame(out, frameAck, 0, 0, in.mu.offset)
 	}
 	return rest, out, nil
 }
 
 // infoPingRequest marks an unsolicited acknowledgement, which does not prove that the replica hears its primary.
-const infoAsks = 1
+const infoPingRequest = 1
 
 // WasRead reports whether a replica read was attempted since the last request for pings. It takes no lock.
-func (r *Receiver) IsRead() bool { return r.in != nil && r.in.read.Load() }
+func (r *Receiver) WasRead() bool { return r.in != nil && r.in.read.Load() }
 
 // RequestPings appends a request for pings if there were recent replica reads. Call it about ten times a second.
-func (r *Receiver) Asks(out []byte, now time.Duration) []byte {
-	if !r.started || !r.IsRead() || now-r.asked < asksEvery || !r.in.mu.TryLock() {
+func (r *Receiver) RequestPings(out []byte, now time.Duration) []byte {
+	if !r.started || !r.WasRead() || now-r.lastPingRequestAt < pingRequestInterval || !r.in.mu.TryLock() {
 		return out
 	}
 	defer r.in.mu.Unlock()
@@ -234,12 +234,12 @@ func (r *Receiver) Asks(out []byte, now time.Duration) []byte {
 		return out
 	}
 	r.in.read.Store(false)
-	r.asked = now
-	return appendFrame(out, frameAck, infoAsks, 0, r.in.mu.offset)
+	r.lastPingRequestAt = now
+	return appendFrame(out, frameAck, infoPingRequest, 0, r.in.mu.offset)
 }
 
-func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error) {
-	h, body, rest, ok, err := cut(p, false)
+func (r *Receiver) handleHello(p, out []byte) (rest, outNow []byte, ok bool, err error) {
+	h, body, rest, ok, err := parseFrame(p, false)
 	switch {
 	case err != nil || !ok:
 		return p, out, false, err
@@ -248,7 +248,7 @@ func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error
 	case h.info != version:
 		return p, out, false, fmt.Errorf("%w: %d, not %d", ErrVersion, h.info, version)
 	}
-	in, generation, err := r.opt.Received.join(r.opt.Self, r.opt.Peer, number(body, 0), number(body, 4))
+	in, generation, err := r.opt.Inbound.join(r.opt.Self, r.opt.Peer, number(body, 0), number(body, 4))
 	r.waiting.Store(in == nil && err == nil)
 	if in == nil {
 		return p, out, false, err
@@ -259,15 +259,15 @@ func (r *Receiver) hello(p, out []byte) (rest, outNow []byte, ok bool, err error
 	out = appendFrame(out, frameWelcome, version, 0, r.opt.Incarnation, in.mu.stream, in.mu.offset)
 	// Repeat the Diverged frames, which may have been lost with the previous connection.
 	for slot, f := range in.mu.slots.all() {
-		if f.state == followNot {
-			out = appendFrame(out, frameUnequal, 0, slot, in.mu.offset)
+		if f.state == followDiverged {
+			out = appendFrame(out, frameDiverged, 0, slot, in.mu.offset)
 		}
 	}
 	return rest, out, true, nil
 }
 
 // handleStart resumes the last stream or begins a new one, as the primary has chosen.
-func (r *Receiver) start(h header, body []byte) error {
+func (r *Receiver) handleStart(h header, body []byte) error {
 	if h.typ != frameStart {
 		return fmt.Errorf("%w: %s before the start", ErrOrder, h.typ)
 	}
@@ -281,23 +281,23 @@ func (r *Receiver) start(h header, body []byte) error {
 	case offset != mu.offset:
 		return fmt.Errorf("%w: the stream resumes at %d, and has been read up to %d", ErrOrder, offset, mu.offset)
 	}
-	r.started, r.noted = true, mu.offset
+	r.started, r.sampled = true, mu.offset
 	return nil
 }
 
 // handleFrame processes the first frame in p, and returns the bytes consumed, or 0 if it needs more input or a map.
-func (r *Receiver) frame(h header, body, p, out []byte) (n int, outNow []byte, err error) {
+func (r *Receiver) handleFrame(h header, body, p, out []byte) (n int, outNow []byte, err error) {
 	n = headerSize + len(body)
 	switch h.typ {
 	case frameEffect:
-		return r.run(h, p, out)
+		return r.handleGroup(h, p, out)
 	case framePing:
-		r.named(number(body, 0))
+		r.handlePing(number(body, 0))
 		return n, out, nil
-	case frameParcel:
-		return n, out, r.piece(body)
-	case frameParcelEnd:
-		r.in.endParcel(number(body, 0))
+	case framePreSent:
+		return n, out, r.handlePreSent(body)
+	case framePreSentEnd:
+		r.in.discardPreSent(number(body, 0))
 		return n, out, nil
 	case frameAttach:
 		if r.waitFor(number(body, 0)) {
@@ -306,8 +306,8 @@ func (r *Receiver) frame(h header, body, p, out []byte) (n int, outNow []byte, e
 		out, err = r.attach(h.slot, body, out)
 		return n, out, err
 	case frameTxn:
-		return n, out, r.name(body)
-	case frameDetach, frameSyncBegin, frameSyncEnd, frameTerm, frameRecord, frameImages, framePart, frameOutcome, frameBegun:
+		return n, out, r.handleTxn(body)
+	case frameDetach, frameSyncBegin, frameSyncEnd, frameTerm, frameRecord, frameImages, framePrepare, frameOutcome, frameReset:
 	default:
 		return 0, out, fmt.Errorf("%w: %s within the stream", ErrOrder, h.typ)
 	}
@@ -325,17 +325,17 @@ func (r *Receiver) frame(h header, body, p, out []byte) (n int, outNow []byte, e
 		}
 		f.term = number(body, 0)
 	case frameDetach:
-		r.leave(h.slot, f)
+		r.detach(h.slot, f)
 	case frameSyncBegin:
 		out = r.beginSync(h.slot, f, body, r.in.mu.offset+uint64(n), out)
 	case frameSyncEnd:
 		out, err = r.endSync(h.slot, f, body, r.in.mu.offset+uint64(n), out)
 	case frameRecord:
-		r.record(h.slot, f, body)
+		r.handleRecord(h.slot, f, body)
 	case frameImages:
-		out, err = r.load(h, body, f, r.in.mu.offset+uint64(n), out)
-	case framePart, frameOutcome, frameBegun:
-		out, err = r.entry(h, body, f, r.in.mu.offset+uint64(n), out)
+		out, err = r.handleImages(h, body, f, r.in.mu.offset+uint64(n), out)
+	case framePrepare, frameOutcome, frameReset:
+		out, err = r.handleEntry(h, body, f, r.in.mu.offset+uint64(n), out)
 	}
 	return n, out, err
 }

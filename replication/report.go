@@ -13,39 +13,39 @@ func (s *Sender) Report() (synced, behind *ring.SlotSet, number uint64) {
 	defer s.mu.Unlock()
 	s.mu.report++
 	if s.lagging() {
-		return nil, kept(&s.mu.synced), s.mu.report
+		return nil, cloneOrNil(&s.mu.synced), s.mu.report
 	}
-	for slot := range s.mu.whole.All() {
+	for slot := range s.mu.caughtUp.All() {
 		s.slots.at(slot).claim = s.mu.report
 	}
-	s.mu.claimed.AddAll(&s.mu.whole)
-	return kept(&s.mu.whole), s.behind(), s.mu.report
+	s.mu.claimed.AddAll(&s.mu.caughtUp)
+	return cloneOrNil(&s.mu.caughtUp), s.behind(), s.mu.report
 }
 
 // behind returns the slots in which a responsive replica must leave the in-sync set: diverged slots, and slots that
 // cannot be attached because its map stays outdated. A partition from the leader would otherwise block their clients.
 func (s *Sender) behind() *ring.SlotSet {
-	if !s.lacksMap() || s.mu.now-s.mu.awaitedAt < s.patience() {
-		return kept(&s.mu.unequal)
+	if !s.lacksMap() || s.mu.now-s.mu.awaitedAt < s.replicaTimeout() {
+		return cloneOrNil(&s.mu.diverged)
 	}
-	set := s.mu.unequal
+	set := s.mu.diverged
 	for slot, c := range s.slots.all() {
 		if c.inSync && c.state == slotDetached {
 			set.Set(slot, true)
 		}
 	}
-	return kept(&set)
+	return cloneOrNil(&set)
 }
 
 // lacksMap reports whether the replica is connected, but its map is older than the awaited epoch.
 func (s *Sender) lacksMap() bool {
-	return s.mu.conn == connStream && s.mu.theirs != 0 && s.mu.theirs < s.mu.awaited
+	return s.mu.conn == connStream && s.mu.peerEpoch != 0 && s.mu.peerEpoch < s.mu.awaited
 }
 
 // lagging reports whether the replica must leave the in-sync set of all slots.
 func (s *Sender) lagging() bool { return s.mu.silent || s.mu.refused || s.mu.overflowed }
 
-func kept(set *ring.SlotSet) *ring.SlotSet {
+func cloneOrNil(set *ring.SlotSet) *ring.SlotSet {
 	if set.Empty() {
 		return nil
 	}
@@ -55,32 +55,32 @@ func kept(set *ring.SlotSet) *ring.SlotSet {
 
 // reportInterval batches the reports of newly synced slots, of which there may be hundreds a second. The intervals of
 // all streams are aligned, so that one report covers them all.
-const newsEvery = 100 * time.Millisecond
+const reportInterval = 100 * time.Millisecond
 
 // NeedsReport reports whether Report has new information for the leader. It is cheap if nothing has changed.
-func (s *Sender) News() bool {
+func (s *Sender) NeedsReport() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.mu.news {
+	if !s.mu.reportDirty {
 		return false
 	}
 	lagging := s.lagging()
-	wait := s.mu.now/newsEvery == s.mu.newsAt/newsEvery
-	if wait && !lagging && s.mu.counts[tallyDark] == 0 {
+	wait := s.mu.now/reportInterval == s.mu.reportedAt/reportInterval
+	if wait && !lagging && s.mu.counts[tallyUnverified] == 0 {
 		return false // nothing is urgent; reportDirty stays set
 	}
-	urgent := !s.mu.unequal.Empty() || lagging && !s.mu.synced.Empty()
-	later := !urgent && (!lagging && !s.mu.whole.Empty() || s.takesBack())
+	urgent := !s.mu.diverged.Empty() || lagging && !s.mu.synced.Empty()
+	later := !urgent && (!lagging && !s.mu.caughtUp.Empty() || s.retractsClaim())
 	if urgent || later && !wait {
-		s.mu.newsAt = s.mu.now
+		s.mu.reportedAt = s.mu.now
 		return true
 	}
-	s.mu.news = later
+	s.mu.reportDirty = later
 	return false
 }
 
 // retractsClaim reports whether a slot that was reported as synced is no longer live. Its replies wait for a report.
-func (s *Sender) takesBack() bool {
+func (s *Sender) retractsClaim() bool {
 	for slot := range s.mu.claimed.All() {
 		if c := s.slots.at(slot); !c.inSync && c.state != slotLive {
 			return true
@@ -91,7 +91,7 @@ func (s *Sender) takesBack() bool {
 
 // ReportAcked records that the leader has processed a report. The Sender's map must already include all decisions based
 // on older reports, so call SetMap first.
-func (s *Sender) Heard(report uint64) {
+func (s *Sender) ReportAcked(report uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for slot := range s.mu.claimed.All() {
@@ -100,14 +100,14 @@ func (s *Sender) Heard(report uint64) {
 			s.changed(slot, c)
 		}
 	}
-	s.release()
+	s.publish()
 }
 
 // SenderState is the status of an outgoing stream.
 type SenderState struct {
 	Connected   bool
 	Since       time.Duration // when the connection last opened or closed
-	Heard       time.Duration // when the replica last responded
+	LastContact time.Duration // when the replica last responded
 	Incarnation uint64        // the replica's, or 0 if unknown
 	End, Acked  uint64        // offsets: appended, and applied by the replica
 	LagBytes    int           // End - Acked
@@ -133,16 +133,16 @@ func (s *Sender) State() SenderState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := SenderState{
-		Connected: s.mu.conn == connStream, Since: s.mu.since, Heard: s.mu.heard, Incarnation: s.mu.incarnation,
+		Connected: s.mu.conn == connStream, Since: s.mu.since, LastContact: s.mu.lastContact, Incarnation: s.mu.incarnation,
 		End: s.mu.buf.end, Acked: s.acked(), LagBytes: s.mu.buf.len(), Lag: s.mu.lag,
-		Live: s.mu.counts[tallyLive], Waiting: s.mu.counts[tallyUnequal], Required: s.mu.counts[tallyWaits],
+		Live: s.mu.counts[tallyLive], Waiting: s.mu.counts[tallyDiverged], Required: s.mu.counts[tallyWaits],
 		Behind: s.mu.silent || s.mu.refused || s.mu.overflowed,
 	}
 	if s.mu.sampleAt != 0 {
 		st.Lag = max(st.Lag, s.mu.now-s.mu.sample)
 	}
 	if s.expectsNothing() {
-		st.Heard = s.mu.now // no response is due while idle
+		st.LastContact = s.mu.now // no response is due while idle
 	}
 	for _, c := range s.slots.all() {
 		switch c.state {

@@ -5,7 +5,7 @@ import "time"
 // retries applies exponential backoff to the full syncs of slots that the replica has refused, since it may be unable
 // to store them. The first retry is immediate, because most refusals are due to a map change.
 type retries struct {
-	of map[uint16]*retry // recently refused slots
+	bySlot map[uint16]*retry // recently refused slots
 }
 
 type retry struct {
@@ -16,45 +16,45 @@ type retry struct {
 
 // The delay doubles from minRetryDelay to maxRetryDelay. It resets after more than maxRetryDelay without a refusal.
 const (
-	retryLeast = 200 * time.Millisecond
-	retryMost  = 30 * time.Second
+	minRetryDelay = 200 * time.Millisecond
+	maxRetryDelay = 30 * time.Second
 )
 
-func (r *retries) refused(slot uint16, now time.Duration) {
-	if r.of == nil {
-		r.of = map[uint16]*retry{}
+func (r *retries) recordRefusal(slot uint16, now time.Duration) {
+	if r.bySlot == nil {
+		r.bySlot = map[uint16]*retry{}
 	}
-	t := r.of[slot]
+	t := r.bySlot[slot]
 	if t == nil {
 		t = &retry{until: now}
-		r.of[slot] = t
+		r.bySlot[slot] = t
 	} else {
-		t.until = now + min(retryLeast<<min(t.refused-1, 20), retryMost)
+		t.until = now + min(minRetryDelay<<min(t.refused-1, 20), maxRetryDelay)
 	}
 	t.refused++
 	t.held = t.until > now
 }
 
-func (r *retries) holds(slot uint16) bool {
-	if len(r.of) == 0 {
+func (r *retries) backingOff(slot uint16) bool {
+	if len(r.bySlot) == 0 {
 		return false
 	}
-	t := r.of[slot]
+	t := r.bySlot[slot]
 	return t != nil && t.held
 }
 
 // forget resets the backoff when a slot changes its term or leaves the stream, which may explain the refusals.
-func (r *retries) forget(slot uint16) { delete(r.of, slot) }
+func (r *retries) forget(slot uint16) { delete(r.bySlot, slot) }
 
 // tick returns the slots whose delay has ended, and drops old entries.
 func (r *retries) tick(now time.Duration) (due []uint16) {
-	for slot, t := range r.of {
+	for slot, t := range r.bySlot {
 		switch {
 		case t.held && now >= t.until:
 			t.held = false
 			due = append(due, slot)
-		case !t.held && now-t.until > retryMost+min(retryLeast<<min(t.refused, 20), retryMost):
-			delete(r.of, slot)
+		case !t.held && now-t.until > maxRetryDelay+min(minRetryDelay<<min(t.refused, 20), maxRetryDelay):
+			delete(r.bySlot, slot)
 		}
 	}
 	return due

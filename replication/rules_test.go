@@ -8,11 +8,11 @@ import (
 )
 
 // A full sync replaces the replica's dedup records by the primary's.
-func TestSyncBringsRequests(t *testing.T) {
+func TestSyncTransfersDedupRecords(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	old := writeid.ID{Origin: 1, Number: 1, Low: 1}
-	r.req.Done(old, 7, []byte("+old")) // belongs to the data that the sync discards
-	c.cut(l, false)
+	r.req.Record(old, 7, []byte("+old")) // belongs to the data that the sync discards
+	c.disconnect(l, false)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	r.pos.Set(7, Position{1, 1})
@@ -21,10 +21,10 @@ func TestSyncBringsRequests(t *testing.T) {
 	p.run(7, 0, done, "SET", "k", "v")
 	c.settle()
 	c.equal(7, p, r)
-	if reply, a := r.req.Reply(done, 7); a != Applied || string(reply) != "+v" {
+	if reply, a := r.req.Lookup(done, 7); a != Applied || string(reply) != "+v" {
 		t.Errorf("the write before the sync: %q, %v", reply, a)
 	}
-	if reply, a := r.req.Reply(old, 7); a == Applied {
+	if reply, a := r.req.Lookup(old, 7); a == Applied {
 		t.Errorf("a write that the replica does not have: %q", reply)
 	}
 }
@@ -47,27 +47,27 @@ func TestNewPrimaryHoldsReads(t *testing.T) {
 }
 
 // AwaitsAttach never becomes true again within a term, or eviction would wait for each replica that dies.
-func TestUntold(t *testing.T) {
+func TestAwaitsAttach(t *testing.T) {
 	c, p, r, _ := pair(t, 7, 8)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Primary: r.id, Add: []ring.NodeID{p.id}, InSync: []ring.NodeID{p.id}})
 	c.commit(ring.SetSlots{Slots: one(8), From: p.id, Primary: r.id, Add: []ring.NodeID{p.id}, InSync: []ring.NodeID{p.id}})
 	c.adopt(r)
 	s := r.out[p.id].s
-	if !s.Untold(7) || !s.Untold(8) || s.Untold(9) {
+	if !s.AwaitsAttach(7) || !s.AwaitsAttach(8) || s.AwaitsAttach(9) {
 		t.Fatal("the new primary takes its replica for told, or has a slot that it does not carry")
 	}
 	c.commit(ring.SetSlots{Slots: one(8), From: r.id, OutOfSync: []ring.NodeID{p.id}})
-	if c.adopt(r); !s.Untold(7) || s.Untold(8) {
+	if c.adopt(r); !s.AwaitsAttach(7) || s.AwaitsAttach(8) {
 		t.Fatal("it waits for a replica that the map has out of sync, or not for the other")
 	}
 	c.adopt(p)
-	if c.settle(); s.Untold(7) {
+	if c.settle(); s.AwaitsAttach(7) {
 		t.Fatal("the replica is equal, and not told")
 	}
 	s.mu.Lock()
 	s.overflow()
 	s.mu.Unlock()
-	if s.Live(7) || s.Untold(7) {
+	if s.Live(7) || s.AwaitsAttach(7) {
 		t.Fatal("a stream that restarts makes the primary a new one")
 	}
 }
@@ -85,7 +85,7 @@ func TestRestartedReplica(t *testing.T) {
 	if synced, _, _ := l.s.Report(); synced != nil || l.s.Waits(7) || l.s.Broken() != ErrReplaced {
 		t.Fatalf("a process that is gone is claimed; %v", l.s.Broken())
 	}
-	c.cut(l, false)
+	c.disconnect(l, false)
 	c.stop(r)
 	c.start(r)
 	c.adoptAll()
@@ -132,7 +132,7 @@ func TestRestartedPrimaryWithAnOldMap(t *testing.T) {
 }
 
 // A Diverged frame from an earlier attachment is ignored.
-func TestOldWordIsNotBelieved(t *testing.T) {
+func TestStaleDivergedIsIgnored(t *testing.T) {
 	c, p, _, l := pair(t, 7)
 	said := l.s.End()
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Drop: []ring.NodeID{nodeID(1)}})
@@ -141,10 +141,10 @@ func TestOldWordIsNotBelieved(t *testing.T) {
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Add: []ring.NodeID{nodeID(1)}})
 	c.adoptAll()
 	c.settle()
-	if _, err := l.s.Receive(appendFrame(nil, frameUnequal, 0, 7, said), c.now); err != nil || l.s.State().Live != 1 {
+	if _, err := l.s.Receive(appendFrame(nil, frameDiverged, 0, 7, said), c.now); err != nil || l.s.State().Live != 1 {
 		t.Fatalf("live %d, %v", l.s.State().Live, err)
 	}
-	if _, err := l.s.Receive(appendFrame(nil, frameUnequal, 0, 7, l.s.End()), c.now); err != nil || l.s.State().Live != 0 {
+	if _, err := l.s.Receive(appendFrame(nil, frameDiverged, 0, 7, l.s.End()), c.now); err != nil || l.s.State().Live != 0 {
 		t.Fatalf("live %d, %v", l.s.State().Live, err)
 	}
 }

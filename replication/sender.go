@@ -18,10 +18,10 @@ type Source interface {
 	Unlock(slot uint16)
 	// BeginScan is called when a slot's full sync starts or restarts. It returns the approximate key count of database
 	// 0.
-	Keys(slot uint16) int
+	BeginScan(slot uint16) int
 	// Scan appends about budget bytes of the slot's keys in all databases, as effects or images, starting at cursor
 	// (initially 0). The latch is released between calls. As with SCAN, keys that exist throughout must be visited.
-	Walk(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool)
+	Scan(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool)
 }
 
 // SenderOptions configure a Sender.
@@ -33,15 +33,15 @@ type SenderOptions struct {
 	Source      Source
 	Stride      int // slots this far apart share a shard, and sync faster consecutively
 	Positions   *Positions
-	Requests    *Requests // if set, full syncs include the slot's dedup records
+	Dedup       *DedupTable // if set, full syncs include the slot's dedup records
 
 	// Transactions, if set, reports whether the replica supports transaction frames. It must not take a lock.
 	Transactions func() bool
 	// HasBacklog, if set, reports whether a slot has unapplied effects that its position counts. Its full sync then
 	// waits for [Sender.ResumeSync]. It must not take a lock.
-	Behind func(slot uint16) bool
+	HasBacklog func(slot uint16) bool
 	// Mutable, if set, reports whether long bytes may change after Append, and so must be copied.
-	Changes func(p []byte) bool
+	Mutable func(p []byte) bool
 }
 
 // Sender is the primary's end of the replication stream to one replica. It outlives connections.
@@ -49,25 +49,25 @@ type SenderOptions struct {
 // The lock order is slot latch, then the Sender's mutex. Append and Restart are called under the latch, whereas Sync
 // takes latches itself.
 type Sender struct {
-	opt       SenderOptions
-	slots     pages[carried]
-	end       atomic.Uint64
-	confirmed atomic.Uint64 // see Acked
-	dark      atomic.Int64  // number of unverified slots
-	lit       atomic.Uint64 // see VerifiedCount
-	work      atomic.Bool   // see NeedsSync
-	full      atomic.Uint64
-	resumed   atomic.Uint64
+	opt        SenderOptions
+	slots      pages[senderSlot]
+	end        atomic.Uint64
+	confirmed  atomic.Uint64 // see Acked
+	unverified atomic.Int64  // number of unverified slots
+	verified   atomic.Uint64 // see VerifiedCount
+	needsSync  atomic.Bool   // see NeedsSync
+	full       atomic.Uint64
+	resumed    atomic.Uint64
 
 	scratch []byte // used only by Sync
 
 	mu struct {
 		sync.Mutex
-		epoch   uint64
-		theirs  uint64 // map epoch that the replica last reported on this connection, or 0
-		buf     buffer
-		sent    uint64 // offset up to which Take has returned the stream
-		control []byte // Hello and Start frames, which precede the stream
+		epoch     uint64
+		peerEpoch uint64 // map epoch that the replica last reported on this connection, or 0
+		buf       buffer
+		sent      uint64 // offset up to which Take has returned the stream
+		control   []byte // Hello and Start frames, which precede the stream
 
 		conn        connState
 		broken      error // why the connection must be closed
@@ -77,41 +77,41 @@ type Sender struct {
 		expected    uint64 // the replica's incarnation according to the map
 		since       time.Duration
 
-		now, heard, pinged time.Duration
-		ticked             bool
-		used               bool // something other than pings was sent since the last Tick
-		usedAt             time.Duration
-		resting            bool // see idleAfter
-		silent, refused    bool
-		down               bool          // the cluster considers the replica down
-		awaited            uint64        // map epoch that the replica should reach; see lacksMap
-		awaitedAt          time.Duration // when awaited was set
-		overflowed         bool          // the buffer overflowed, and nothing was acknowledged since
-		healthy            bool          // the replica is connected and responsive
+		now, lastContact, pinged time.Duration
+		ticked                   bool
+		used                     bool // something other than pings was sent since the last Tick
+		usedAt                   time.Duration
+		idle                     bool // see idleAfter
+		silent, refused          bool
+		down                     bool          // the cluster considers the replica down
+		awaited                  uint64        // map epoch that the replica should reach; see lacksMap
+		awaitedAt                time.Duration // when awaited was set
+		overflowed               bool          // the buffer overflowed, and nothing was acknowledged since
+		healthy                  bool          // the replica is connected and responsive
 
 		giant    int // size of one unacknowledged huge effect, which is exempt from Buffer
 		giantEnd uint64
 
 		counts [tallies]int
 		// Report's sets are maintained incrementally, because scanning all slots is too slow.
-		synced, unequal ring.SlotSet // in sync by the map; and the diverged ones among those
-		whole           ring.SlotSet // caught up, but not yet in sync by the map
-		claimed         ring.SlotSet // senderSlot.claim is not 0
+		synced, diverged ring.SlotSet // in sync by the map; and the diverged ones among those
+		caughtUp         ring.SlotSet // caught up, but not yet in sync by the map
+		claimed          ring.SlotSet // senderSlot.claim is not 0
 
-		named    txn.ID // the last descriptor sent
-		marks    markQueue
-		parcels  parcels
-		report   uint64        // number of the last report
-		news     bool          // see NeedsReport
-		newsAt   time.Duration // when NeedsReport last returned true
-		syncing  int           // the slot being scanned, or -1
-		ready    []uint16      // cached candidates for a full sync
-		pace     pacing
-		holdOff  time.Duration // no sync begins before: see syncRetry
-		retries  retries
-		silences silences
-		taken    taken
-		hint     int // all slots below this one are attached
+		lastTxn     txn.ID // the last descriptor sent
+		marks       markQueue
+		preSent     preSendQueue
+		report      uint64        // number of the last report
+		reportDirty bool          // see NeedsReport
+		reportedAt  time.Duration // when NeedsReport last returned true
+		syncing     int           // the slot being scanned, or -1
+		ready       []uint16      // cached candidates for a full sync
+		pace        pacing
+		holdOff     time.Duration // no sync begins before: see syncRetry
+		retries     retries
+		timeouts    timeoutHistory
+		deferred    deferredSyncs
+		hint        int // all slots below this one are attached
 
 		sample, sampleEnd, lag time.Duration
 		sampleAt               uint64
@@ -127,22 +127,22 @@ const (
 )
 
 // senderSlot is the Sender's state of one slot. The Sender's mutex guards the fields that are not atomic.
-type carried struct {
+type senderSlot struct {
 	last atomic.Uint64 // end offset of the slot's last effect
 	tags atomic.Uint32 // one bit per tally that includes the slot
 
-	state   slotState
-	copies  uint8 // in-sync replicas by the map
-	inSync  bool  // by the map, the replica is in sync
-	own     bool  // live on a healthy replica, so replies wait for it regardless of the map
-	barrier uint64
-	settled bool   // the replica has acknowledged barrier, the end of the writes that did not wait for it
-	claim   uint64 // last report that claimed the slot as synced; 0 if the leader can no longer act on one
-	term    uint64 // according to the map
-	told    uint64
-	since   uint64 // end offset of the last Attach or SyncBegin frame
-	mark    uint64 // offset at which the slot becomes live
-	cursor  uint64 // scan cursor of the full sync
+	state       slotState
+	inSyncCount uint8 // in-sync replicas by the map
+	inSync      bool  // by the map, the replica is in sync
+	tracking    bool  // live on a healthy replica, so replies wait for it regardless of the map
+	barrier     uint64
+	settled     bool   // the replica has acknowledged barrier, the end of the writes that did not wait for it
+	claim       uint64 // last report that claimed the slot as synced; 0 if the leader can no longer act on one
+	term        uint64 // according to the map
+	sentTerm    uint64
+	since       uint64 // end offset of the last Attach or SyncBegin frame
+	mark        uint64 // offset at which the slot becomes live
+	cursor      uint64 // scan cursor of the full sync
 }
 
 type slotState uint8
@@ -152,7 +152,7 @@ const (
 	slotDetached                   // to be attached
 	slotAttaching                  // Attach is in flight; live once acknowledged
 	slotLive                       // the replica matches, except for effects in flight
-	slotUnequal                    // needs a full sync; no effects are sent
+	slotDiverged                   // needs a full sync; no effects are sent
 	slotSyncing                    // being scanned
 	slotEnding                     // SyncEnd is in flight; live once acknowledged
 )
@@ -164,30 +164,30 @@ func (s slotState) attached() bool {
 
 // Tallies are the categories in which the Sender counts slots.
 const (
-	tallyWaits  = iota // see Waits
-	tallyDark          // see Unverified
-	tallyUntold        // see AwaitsAttach
+	tallyWaits        = iota // see Waits
+	tallyUnverified          // see Unverified
+	tallyAwaitsAttach        // see AwaitsAttach
 	tallyDetached
 	tallyReady // a sync may begin
 	tallySyncing
 	tallyLive
-	tallyUnequal
+	tallyDiverged
 	tallies
 )
 
 // An effect larger than Buffer/giantDivisor may exceed the buffer limit.
-const giantPart = 4
+const giantDivisor = 4
 
 // NewSender returns a Sender without a connection or a map.
 func NewSender(opt SenderOptions) *Sender {
 	s := &Sender{opt: opt}
-	s.mu.stream = newStream()
+	s.mu.stream = newStreamID()
 	s.mu.syncing, s.mu.pace = -1, newPacing()
 	s.confirmed.Store(math.MaxUint64)
 	return s
 }
 
-func newStream() uint64 { return max(1, rand.Uint64()) }
+func newStreamID() uint64 { return max(1, rand.Uint64()) }
 
 // Waits reports whether the slot's replies must wait for this replica. Call it after the command has read its values
 // and appended its effects. It takes no lock.
@@ -226,17 +226,17 @@ func (s *Sender) Acked() uint64 { return s.confirmed.Load() }
 
 // Unverified reports whether a slot waits for the replica without being live there, so that acknowledgements prove
 // nothing about it. Once the slot is live, the replica has all its earlier effects. It takes no lock.
-func (s *Sender) Dark(slot uint16) bool { return s.has(slot, tallyDark) }
+func (s *Sender) Unverified(slot uint16) bool { return s.has(slot, tallyUnverified) }
 
 // AwaitsAttach reports whether a slot waits for the replica, but has not been attached in this term. An effect now
 // would make an identical replica look diverged. Once false, it stays false for the term. It takes no lock.
-func (s *Sender) Untold(slot uint16) bool { return s.has(slot, tallyUntold) }
+func (s *Sender) AwaitsAttach(slot uint16) bool { return s.has(slot, tallyAwaitsAttach) }
 
 // AnyUnverified reports whether any slot is Unverified. It takes no lock.
-func (s *Sender) AnyDark() bool { return s.dark.Load() > 0 }
+func (s *Sender) AnyUnverified() bool { return s.unverified.Load() > 0 }
 
 // VerifiedCount returns how often a slot has stopped being Unverified. It takes no lock.
-func (s *Sender) Lit() uint64 { return s.lit.Load() }
+func (s *Sender) VerifiedCount() uint64 { return s.verified.Load() }
 
 // Append sends a slot's encoded effects or dedup record, if the slot is attached. Call it under the slot's latch, after
 // Positions.Next. Effects of 1 MB or more are borrowed and must never change, unless SenderOptions.Mutable says so.
@@ -252,19 +252,19 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 	defer s.mu.Unlock()
 	if c.state.attached() {
 		at := s.opt.Positions.Get(slot)
-		if len(effects)+len(rest) > MaxRun || at.Partial() { // see Positions.Invalidate
-			effects, rest = appendLost(nil, slot), nil
+		if len(effects)+len(rest) > MaxGroup || at.Partial() { // see Positions.Invalidate
+			effects, rest = appendResyncMarker(nil, slot), nil
 		}
 		size := len(effects) + len(rest)
-		effects, rest = s.name(effects, rest)
-		if s.room(len(effects) + len(rest)) {
+		effects, rest = s.referToPreSent(effects, rest)
+		if s.admit(len(effects) + len(rest)) {
 			// A dedup record does not advance the position, whose term may therefore be outdated.
-			if at.Term != c.told && !at.Partial() && frameType(effects[4]) == frameEffect {
-				s.tell(slot, c, at.Term)
+			if at.Term != c.sentTerm && !at.Partial() && frameType(effects[4]) == frameEffect {
+				s.sendTerm(slot, c, at.Term)
 			}
-			s.give(effects)
-			s.give(rest)
-			s.mu.buf.note(size)
+			s.putZeroCopy(effects)
+			s.putZeroCopy(rest)
+			s.mu.buf.markGroup(size)
 			c.last.Store(s.mu.buf.end)
 			return
 		}
@@ -280,13 +280,13 @@ func (s *Sender) put(p []byte) {
 }
 
 // putZeroCopy is like put, but borrows p if it is long and immutable.
-func (s *Sender) give(p []byte) {
-	if len(p) < lendFrom || s.opt.Changes != nil && s.opt.Changes(p) {
+func (s *Sender) putZeroCopy(p []byte) {
+	if len(p) < zeroCopyMin || s.opt.Mutable != nil && s.opt.Mutable(p) {
 		s.put(p)
 		return
 	}
 	s.mu.used = true
-	s.mu.buf.lend(p)
+	s.mu.buf.appendZeroCopy(p)
 	s.end.Store(s.mu.buf.end)
 }
 
@@ -295,22 +295,22 @@ func (s *Sender) control(t frameType, slot uint16, numbers ...uint64) {
 	s.put(appendFrame(f[:0], t, 0, slot, numbers...))
 }
 
-func (s *Sender) tell(slot uint16, c *carried, term uint64) {
-	c.told = term
+func (s *Sender) sendTerm(slot uint16, c *senderSlot, term uint64) {
+	c.sentTerm = term
 	s.control(frameTerm, slot, term)
 }
 
 // admit reports whether n more bytes fit into the buffer. One huge effect is exempt from the limit.
-func (s *Sender) room(n int) bool {
-	beside := s.mu.giant
-	if n > s.opt.Buffer/giantPart {
-		beside = max(beside, n)
+func (s *Sender) admit(n int) bool {
+	exempt := s.mu.giant
+	if n > s.opt.Buffer/giantDivisor {
+		exempt = max(exempt, n)
 	}
-	if s.mu.buf.len()+n > s.opt.Buffer+beside {
+	if s.mu.buf.len()+n > s.opt.Buffer+exempt {
 		return false
 	}
-	if beside > s.mu.giant || n > s.opt.Buffer/giantPart {
-		s.mu.giant, s.mu.giantEnd = beside, s.mu.buf.end+uint64(n)
+	if exempt > s.mu.giant || n > s.opt.Buffer/giantDivisor {
+		s.mu.giant, s.mu.giantEnd = exempt, s.mu.buf.end+uint64(n)
 	}
 	return true
 }
@@ -318,23 +318,23 @@ func (s *Sender) room(n int) bool {
 func (s *Sender) acked() uint64 { return s.mu.buf.base }
 
 // publish updates the results of Acked and NeedsSync.
-func (s *Sender) release() {
+func (s *Sender) publish() {
 	if s.mu.counts[tallyWaits] == 0 {
 		s.confirmed.Store(math.MaxUint64)
 	} else {
 		s.confirmed.Store(s.acked())
 	}
-	s.look()
+	s.updateNeedsSync()
 }
 
 // reset starts a new stream when the old one cannot be resumed. Offsets continue.
 func (s *Sender) reset() {
 	s.mu.buf.reset()
-	s.mu.stream, s.mu.sent = newStream(), s.mu.buf.end
+	s.mu.stream, s.mu.sent = newStreamID(), s.mu.buf.end
 	s.mu.giant, s.mu.giantEnd = 0, 0
 	s.mu.marks.reset()
-	s.mu.named = txn.ID{}
-	s.loseParcels()
+	s.mu.lastTxn = txn.ID{}
+	s.resetPreSent()
 	s.mu.syncing, s.mu.hint = -1, 0
 	for slot, c := range s.slots.all() {
 		if c.state != slotNone {
@@ -342,7 +342,7 @@ func (s *Sender) reset() {
 			s.changed(slot, c)
 		}
 	}
-	s.release()
+	s.publish()
 }
 
 // overflow resets the stream because the replica lags too far.
@@ -351,6 +351,6 @@ func (s *Sender) overflow() {
 	if s.mu.conn != connClosed {
 		s.mu.broken = ErrOverflow
 	}
-	s.setHealthy()
+	s.updateHealthy()
 	s.reset()
 }

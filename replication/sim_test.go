@@ -59,8 +59,8 @@ type sim struct {
 	// epoch of the map in which the node last started, or became or ceased to be a replica
 	started map[ring.NodeID]uint64
 
-	parts     map[uint16]*simPart // unfinished transactions, by slot
-	decided   map[txn.ID]bool     // true if committed
+	txns      map[uint16]*simTxn // unfinished transactions, by slot
+	decided   map[txn.ID]bool    // true if committed
 	healing   bool
 	begun     uint64 // number of transactions
 	inherited int    // in-doubt records found by new primaries
@@ -72,10 +72,10 @@ func newSim(t testing.TB, seed uint64) *sim {
 		writes: map[uint64]*simWrite{}, acked: map[uint16]map[string]bool{}, latest: map[ring.NodeID]*simReport{},
 		replies: map[ring.NodeID]*simReport{}, states: map[uint16]map[Position]string{}, ends: map[*Sender]uint64{},
 		started: map[ring.NodeID]uint64{}, strayed: map[*Positions]uint64{},
-		parts: map[uint16]*simPart{}, decided: map[txn.ID]bool{},
+		txns: map[uint16]*simTxn{}, decided: map[txn.ID]bool{},
 	}
 	s.gained = s.inherit
-	s.tells = seed%2 == 0
+	s.reportsMaps = seed%2 == 0
 	for i, slot := range s.slots {
 		n := s.nodes[i%3]
 		s.commit(ring.SetSlots{Slots: one(slot), Primary: n.id})
@@ -120,7 +120,7 @@ func (s *sim) link() (*testNode, *testLink) {
 func (n *testNode) log(slot uint16) []string { return n.ks.at(slot).dbs[15][logKey] }
 
 // write runs a random command and logs its token, as one atomic group. In a transaction, the effects are withheld.
-func (s *sim) write(n *testNode, w *simWrite, token string, part *simPart) {
+func (s *sim) write(n *testNode, w *simWrite, token string, part *simTxn) {
 	slot := w.slot
 	n.ks.Lock(slot)
 	defer n.ks.Unlock(slot)
@@ -158,10 +158,10 @@ func (s *sim) write(n *testNode, w *simWrite, token string, part *simPart) {
 	id := w.id
 	if part != nil {
 		id = writeid.ID{}
-		n.pos.Hold(slot)
+		n.pos.Withhold(slot)
 	}
 	put := func(db int, id writeid.ID, e []string) {
-		if kept := n.pos.Next(slot, n.m.Slots[slot].Epoch) == Kept; kept != (part != nil) {
+		if kept := n.pos.Next(slot, n.m.Slots[slot].Epoch) == Withheld; kept != (part != nil) {
 			s.t.Fatalf("an effect is kept: %v", kept)
 		}
 		run = AppendEffect(run, slot, db, words(e...), id, []byte(token))
@@ -182,7 +182,7 @@ func (s *sim) write(n *testNode, w *simWrite, token string, part *simPart) {
 		return
 	}
 	Chain(run)
-	n.req.Done(w.id, slot, []byte(token))
+	n.req.Record(w.id, slot, []byte(token))
 	for _, l := range n.out {
 		l.s.Append(slot, run)
 		if swap {
@@ -225,7 +225,7 @@ func (s *sim) send(w *simWrite) {
 			s.writes[s.number] = w
 		}
 		token := fmt.Sprint("t", w.id.Number)
-		if reply, a := n.req.Reply(w.id, slot); a == Applied {
+		if reply, a := n.req.Lookup(w.id, slot); a == Applied {
 			if string(reply) != token {
 				s.t.Fatalf("write %d is answered %q", w.id.Number, reply)
 			}
@@ -243,7 +243,7 @@ func (s *sim) send(w *simWrite) {
 }
 
 // sendReplies acknowledges the writes that are replicated.
-func (s *sim) answer() {
+func (s *sim) sendReplies() {
 	for number, w := range s.writes {
 		if w.at == nil || w.at.incarnation != w.life || w.term != s.m.Slots[w.slot].Epoch || !s.serves(w.at, w.slot) || !released(w.waits) {
 			continue
@@ -285,7 +285,7 @@ func (s *sim) stray() {
 	if err := n.ks.at(slot).apply(14, []string{"RPUSH", "stray", "x"}); err != nil {
 		s.t.Fatal(err)
 	}
-	n.recv.Left(n.pos.Stray(slot), slot)
+	n.recv.Unfollow(n.pos.Invalidate(slot), slot)
 	s.strayed[n.pos] |= 1 << slices.Index(s.slots, slot)
 }
 
@@ -298,17 +298,17 @@ func (s *sim) step() {
 		s.take(l, 1+s.r.IntN(500))
 		s.deliver(l, s.r.IntN(600))
 	case k < 55:
-		s.back(l, s.r.IntN(100))
+		s.deliverBack(l, s.r.IntN(100))
 	case k < 65:
 		l.s.Sync(s.now, 1+s.r.IntN(400))
 	case k < 72:
 		s.dial(n, l)
 	case k < 73:
-		s.cut(l, s.r.IntN(3) == 0)
+		s.disconnect(l, s.r.IntN(3) == 0)
 	case k < 78:
 		s.report()
 	case k < 83:
-		s.hear()
+		s.ackReport()
 	case k < 89:
 		s.decide(20)
 	case k < 93:
@@ -322,15 +322,15 @@ func (s *sim) step() {
 	case k < 97:
 		s.stray()
 	case k < 99:
-		s.pass(testTimeout / 10)
+		s.advance(testTimeout / 10)
 	case s.r.IntN(6) == 0:
 		s.crash()
 	}
 	if n.up && l.s.Broken() != nil && s.r.IntN(3) == 0 {
-		s.cut(l, false)
+		s.disconnect(l, false)
 	}
-	s.answer()
-	s.goOn(s.slot())
+	s.sendReplies()
+	s.stepTxn(s.slot())
 	if s.steps++; s.steps%4 == 0 { // checking dominates the run time
 		s.check()
 	}
@@ -383,13 +383,13 @@ func (s *sim) heal() {
 	s.healing = true
 	for range 200 {
 		s.adoptAll()
-		s.pass(testTimeout / 10)
+		s.advance(testTimeout / 10)
 		s.settle()
-		s.answer()
+		s.sendReplies()
 		s.check()
 		for range 60 {
 			s.report()
-			s.hear()
+			s.ackReport()
 			s.decide(16)
 		}
 		s.adoptAll()

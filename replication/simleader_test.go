@@ -33,7 +33,7 @@ func (s *sim) report() {
 }
 
 // ackReport delivers the leader's response to a report.
-func (s *sim) hear() {
+func (s *sim) ackReport() {
 	n := s.any()
 	r := s.replies[n.id]
 	if r == nil || !n.up || n.m.Epoch < r.replyEpoch {
@@ -42,20 +42,20 @@ func (s *sim) hear() {
 	delete(s.replies, n.id)
 	for l, number := range r.numbers {
 		if n.out[l.to.id] == l {
-			l.s.Heard(number)
+			l.s.ReportAcked(number)
 		}
 	}
 }
 
 // decide takes a random leader action on one slot. With actions at most 16, it makes no failovers or handoffs.
-func (s *sim) decide(ways int) {
+func (s *sim) decide(actions int) {
 	slot := s.slot()
 	at := &s.m.Slots[slot]
 	p := s.m.ID(at.Primary)
 	set := ring.SetSlots{Slots: one(slot), From: p, Term: at.Epoch}
 	r := s.latest[p]
 	other := s.any().id
-	switch k := s.r.IntN(ways); {
+	switch k := s.r.IntN(actions); {
 	case k < 14 && r != nil && r.epoch >= at.Epoch:
 		for _, i := range at.Copies() {
 			id := s.m.ID(i)

@@ -12,21 +12,21 @@ import (
 // simTxn is one slot's share of a simulated transaction. Its outcome is random but the same for all nodes, and it
 // commits only once its prepare record is replicated.
 
-type simPart struct {
-	at      *testNode
-	life    uint64
-	term    uint64
-	w       *simWrite // nil if inherited from a former primary
-	token   string
-	txn     *txn.Txn
-	effects []byte
-	saved   bool
-	waits   map[*testLink]awaited
-	before  [16]map[string][]string
+type simTxn struct {
+	at       *testNode
+	life     uint64
+	term     uint64
+	w        *simWrite // nil if inherited from a former primary
+	token    string
+	txn      *txn.Txn
+	effects  []byte
+	prepared bool
+	waits    map[*testLink]awaited
+	before   [16]map[string][]string
 }
 
 func (p *Positions) isHeld(slot uint16) bool {
-	return p.slots[slot].parts != nil && p.slots[slot].parts.held
+	return p.slots[slot].txnState != nil && p.slots[slot].txnState.withholding
 }
 
 func copyOf(dbs [16]map[string][]string) (out [16]map[string][]string) {
@@ -43,43 +43,43 @@ func copyOf(dbs [16]map[string][]string) (out [16]map[string][]string) {
 func (s *sim) begin(n *testNode, w *simWrite, token string) {
 	s.begun++
 	t := &txn.Txn{ID: txn.ID{Origin: 1, Number: s.begun}, Request: w.id, Reply: []byte(token)}
-	t.Places = []txn.Place{{Slot: w.slot}, {Slot: w.slot ^ 1}}
-	p := &simPart{at: n, life: n.incarnation, term: s.m.Slots[w.slot].Epoch, w: w, token: token, txn: t, before: copyOf(n.ks.at(w.slot).dbs)}
-	s.parts[w.slot] = p
+	t.Locks = []txn.SlotLock{{Slot: w.slot}, {Slot: w.slot ^ 1}}
+	p := &simTxn{at: n, life: n.incarnation, term: s.m.Slots[w.slot].Epoch, w: w, token: token, txn: t, before: copyOf(n.ks.at(w.slot).dbs)}
+	s.txns[w.slot] = p
 	s.write(n, w, token, p)
 }
 
 // inherit makes a new primary take over the in-doubt record in its tail.
-func (s *sim) inherit(n *testNode, slot uint16, state txn.Copy) {
+func (s *sim) inherit(n *testNode, slot uint16, state txn.SlotState) {
 	if len(state.Tail) == 0 {
 		return
 	}
-	p := &simPart{at: n, life: n.incarnation, term: n.m.Slots[slot].Epoch, txn: state.Tail[0].Txn, saved: true, before: copyOf(n.ks.at(slot).dbs)}
+	p := &simTxn{at: n, life: n.incarnation, term: n.m.Slots[slot].Epoch, txn: state.Tail[0].Txn, prepared: true, before: copyOf(n.ks.at(slot).dbs)}
 	p.token = string(p.txn.Reply)
 	s.inherited++
 	for _, e := range state.Tail {
-		err := Each(e.Data, func(db int, args [][]byte, _ writeid.ID, _ []byte) error { return n.ks.Apply(slot, db, args, false) })
+		err := EachEffect(e.Data, func(db int, args [][]byte, _ writeid.ID, _ []byte) error { return n.ks.Apply(slot, db, args, false) })
 		if err != nil {
 			s.t.Fatal(err)
 		}
 	}
-	s.parts[slot] = p
+	s.txns[slot] = p
 	if s.r.IntN(2) == 0 { // a server locks such a slot
-		n.pos.Hold(slot)
+		n.pos.Withhold(slot)
 	}
 }
 
 // stepTxn advances the slot's transaction.
-func (s *sim) goOn(slot uint16) {
-	p := s.parts[slot]
+func (s *sim) stepTxn(slot uint16) {
+	p := s.txns[slot]
 	switch {
 	case p == nil || s.r.IntN(4) > 0:
 	case !s.leads(slot, p):
 		// The node was deposed. Its successor has either the whole prepare record or nothing.
-	case p.saved:
+	case p.prepared:
 		switch k := s.r.IntN(8); {
 		case k < 2:
-			s.settlePart(slot, p)
+			s.resolveTxn(slot, p)
 		case k == 2 && !s.healing:
 			s.failOver(slot)
 		}
@@ -90,7 +90,7 @@ func (s *sim) goOn(slot uint16) {
 		p.at.ks.Unlock(slot)
 		s.free(slot, p)
 	default:
-		p.saved, p.waits = true, p.at.enter(slot, txn.Entry{Kind: txn.Part, Txn: p.txn, Data: p.effects})
+		p.prepared, p.waits = true, p.at.appendEntry(slot, txn.Entry{Kind: txn.EntryPrepare, Txn: p.txn, Data: p.effects})
 	}
 }
 
@@ -108,53 +108,53 @@ func (s *sim) failOver(slot uint16) {
 }
 
 // leads reports whether the transaction's node is still the slot's primary.
-func (s *sim) leads(slot uint16, p *simPart) bool {
+func (s *sim) leads(slot uint16, p *simTxn) bool {
 	return s.serves(p.at, slot) && p.life == p.at.incarnation && p.term == s.m.Slots[slot].Epoch
 }
 
 // resolveTxn applies a transaction's outcome, choosing one if it has none yet.
-func (s *sim) settlePart(slot uint16, p *simPart) {
-	exists, known := s.decided[p.txn.ID]
+func (s *sim) resolveTxn(slot uint16, p *simTxn) {
+	committed, known := s.decided[p.txn.ID]
 	if !known {
-		exists = s.r.IntN(4) > 0
+		committed = s.r.IntN(4) > 0
 		if p.waits == nil {
 			p.waits = p.at.waits(slot)
 		}
-		if exists && !released(p.waits) {
+		if committed && !released(p.waits) {
 			return
 		}
-		s.decided[p.txn.ID] = exists
+		s.decided[p.txn.ID] = committed
 	}
-	kind := txn.Exists
-	if exists {
-		p.at.req.Done(p.txn.Request, slot, p.txn.Reply)
+	kind := txn.EntryCommit
+	if committed {
+		p.at.req.Record(p.txn.Request, slot, p.txn.Reply)
 		s.acked[slot][p.token] = true
 		delete(s.writes, p.txn.Request.Number)
 	} else {
-		kind = txn.Never
+		kind = txn.EntryAbort
 		s.undo(slot, p)
 	}
-	p.at.enter(slot, txn.Entry{Kind: kind, Txn: p.txn, Undo: !exists})
+	p.at.appendEntry(slot, txn.Entry{Kind: kind, Txn: p.txn, Undo: !committed})
 	s.free(slot, p)
 	if s.r.IntN(2) == 0 {
-		p.at.enter(slot, txn.Entry{Kind: txn.Forget, Txn: p.txn})
+		p.at.appendEntry(slot, txn.Entry{Kind: txn.EntryForget, Txn: p.txn})
 	}
 }
 
-func (s *sim) undo(slot uint16, p *simPart) { p.at.ks.at(slot).dbs = p.before }
+func (s *sim) undo(slot uint16, p *simTxn) { p.at.ks.at(slot).dbs = p.before }
 
-func (s *sim) free(slot uint16, p *simPart) {
-	delete(s.parts, slot)
+func (s *sim) free(slot uint16, p *simTxn) {
+	delete(s.txns, slot)
 	for _, l := range p.at.out {
-		l.s.Free(slot)
+		l.s.ResumeSync(slot)
 	}
 }
 
 // tail returns the tokens of committed transactions that a replica still buffers.
 func (s *sim) tail(n *testNode, slot uint16) (tokens []string) {
-	if t := n.pos.slots[slot].parts; t != nil && !t.own {
+	if t := n.pos.slots[slot].txnState; t != nil && !t.primary {
 		for _, e := range t.Tail {
-			if e.Kind == txn.Part && s.decided[e.Txn.ID] {
+			if e.Kind == txn.EntryPrepare && s.decided[e.Txn.ID] {
 				tokens = append(tokens, string(e.Txn.Reply))
 			}
 		}
@@ -165,14 +165,14 @@ func (s *sim) tail(n *testNode, slot uint16) (tokens []string) {
 // finish tries to end the slot's transaction, and returns 1 if it remained, and otherwise 0.
 func (s *sim) finish(slot uint16) int {
 	for range 50 {
-		s.goOn(slot)
+		s.stepTxn(slot)
 	}
-	p := s.parts[slot]
+	p := s.txns[slot]
 	if p == nil {
 		return 0
 	}
 	if !s.leads(slot, p) { // the transaction was lost with its node
-		delete(s.parts, slot)
+		delete(s.txns, slot)
 	}
 	return 1
 }

@@ -33,7 +33,7 @@ func (s *Sender) SetPeer(incarnation uint64) {
 		if s.mu.conn == connStream {
 			s.mu.broken = ErrReplaced
 		}
-		s.setHealthy()
+		s.updateHealthy()
 		s.reset()
 	}
 }
@@ -48,95 +48,95 @@ func (s *Sender) SetMap(m *ring.Map) {
 	// In skipped maps, the replica may have been removed, emptied and added again. If it is in sync it was not, because
 	// only this node could have reported it as synced again.
 	gap := s.mu.epoch != 0 && m.Epoch > s.mu.epoch+1
-	news, _ := m.Since(s.mu.epoch)
+	changed, _ := m.Since(s.mu.epoch)
 	s.mu.epoch = m.Epoch
 	self, peer := m.IndexOf(s.opt.Self), m.IndexOf(s.opt.Peer)
-	for slot := range news.All() {
-		by := &m.Slots[slot]
-		leads := self != ring.None && by.Primary == self
-		carries := leads && peer != ring.None && by.ReplicaAt(peer) >= 0
+	for slot := range changed.All() {
+		entry := &m.Slots[slot]
+		isPrimary := self != ring.None && entry.Primary == self
+		isReplica := isPrimary && peer != ring.None && entry.ReplicaAt(peer) >= 0
 		c := s.slots.at(slot)
 		if c == nil {
-			if !carries {
+			if !isReplica {
 				continue
 			}
 			c = s.slots.make(slot)
 		}
-		inSync := carries && by.IsInSync(peer)
-		if !gap && c.goesBy(by, carries, inSync) {
+		inSync := isReplica && entry.IsInSync(peer)
+		if !gap && c.matches(entry, isReplica, inSync) {
 			continue
 		}
 		if gap && !inSync && (c.state == slotAttaching || c.state == slotLive || c.state == slotEnding) {
 			c.state = slotDetached // compare positions again; a replica detects an interrupted sync itself
 		}
-		s.setSlot(slot, c, by, leads, carries, inSync)
+		s.setSlot(slot, c, entry, isPrimary, isReplica, inSync)
 	}
-	s.mu.hint, s.mu.news = 0, true
-	s.release()
+	s.mu.hint, s.mu.reportDirty = 0, true
+	s.publish()
 }
 
 // matches reports whether the slot's state already agrees with its map entry.
-func (c *carried) goesBy(by *ring.Slot, carries, inSync bool) bool {
-	return carries == (c.state != slotNone) && (carries || c.claim == 0) &&
-		c.term == by.Epoch && c.inSync == inSync && c.copies == inSyncCopies(by)
+func (c *senderSlot) matches(entry *ring.Slot, isReplica, inSync bool) bool {
+	return isReplica == (c.state != slotNone) && (isReplica || c.claim == 0) &&
+		c.term == entry.Epoch && c.inSync == inSync && c.inSyncCount == countInSync(entry)
 }
 
-func inSyncCopies(by *ring.Slot) uint8 { return uint8(bits.OnesCount8(by.InSync)) }
+func countInSync(entry *ring.Slot) uint8 { return uint8(bits.OnesCount8(entry.InSync)) }
 
 // setSlot makes one slot agree with the map.
-func (s *Sender) setSlot(slot uint16, c *carried, by *ring.Slot, leads, carries, inSync bool) {
+func (s *Sender) setSlot(slot uint16, c *senderSlot, entry *ring.Slot, isPrimary, isReplica, inSync bool) {
 	switch {
-	case carries && c.state == slotNone:
+	case isReplica && c.state == slotNone:
 		c.state = slotDetached
-	case !carries && c.state != slotNone:
+	case !isReplica && c.state != slotNone:
 		s.control(frameDetach, slot)
-		s.stopWalk(slot)
+		s.stopScan(slot)
 		c.state = slotNone
 	}
-	if !leads || by.Epoch != c.term || !carries {
+	if !isPrimary || entry.Epoch != c.term || !isReplica {
 		c.claim = 0 // claims about an earlier term or replica are void
 		s.mu.retries.forget(slot)
 	}
-	c.term, c.inSync, c.copies = by.Epoch, inSync, inSyncCopies(by)
+	c.term, c.inSync, c.inSyncCount = entry.Epoch, inSync, countInSync(entry)
 	s.changed(slot, c)
 }
 
 // ForceFullSync resyncs a slot whose local keys do not match its position. The caller must hold the slot's latch.
-func (s *Sender) Differs(slot uint16) {
+func (s *Sender) ForceFullSync(slot uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unequal(slot, s.mu.buf.end)
+	s.diverged(slot, s.mu.buf.end)
 }
 
-func (s *Sender) stopWalk(slot uint16) {
+func (s *Sender) stopScan(slot uint16) {
 	if s.mu.syncing == int(slot) {
 		s.mu.syncing = -1
 	}
 }
 
 // changed updates all state derived from a slot's fields, except Acked, which publish updates.
-func (s *Sender) changed(slot uint16, c *carried) {
-	s.mu.news = true
-	own := c.state == slotLive && s.mu.healthy
-	if own && !c.own {
+func (s *Sender) changed(slot uint16, c *senderSlot) {
+	s.mu.reportDirty = true
+	tracking := c.state == slotLive && s.mu.healthy
+	if tracking && !c.tracking {
 		c.barrier, c.settled = s.mu.buf.end, s.acked() == s.mu.buf.end
 		if !c.settled {
 			s.mu.marks.push(mark{c.barrier, slot, true})
 		}
 	}
-	c.own = own
-	s.sort(slot, c)
-	waits := c.inSync || c.claim != 0 || own
+	c.tracking = tracking
+	s.updateReportSets(slot, c)
+	waits := c.inSync || c.claim != 0 || tracking
 	old, now := c.tags.Load(), uint32(0)
 	for tally, in := range [tallies]bool{
-		tallyWaits:    waits,
-		tallyDark:     waits && c.state != slotLive,
-		tallyUntold:   waits && c.state == slotDetached && c.told != c.term,
-		tallyDetached: c.state == slotDetached,
-		tallyReady:    c.state == slotUnequal && !waits && !s.mu.taken.slots.Has(slot) && !s.mu.retries.holds(slot),
-		tallySyncing:  c.state == slotSyncing,
-		tallyLive:     c.state == slotLive,
-		tallyUnequal:  c.state == slotUnequal,
+		tallyWaits:        waits,
+		tallyUnverified:   waits && c.state != slotLive,
+		tallyAwaitsAttach: waits && c.state == slotDetached && c.sentTerm != c.term,
+		tallyDetached:     c.state == slotDetached,
+		tallyReady:        c.state == slotDiverged && !waits && !s.mu.deferred.slots.Has(slot) && !s.mu.retries.backingOff(slot),
+		tallySyncing:      c.state == slotSyncing,
+		tallyLive:         c.state == slotLive,
+		tallyDiverged:     c.state == slotDiverged,
 	} {
 		if in {
 			now |= 1 << tally
@@ -152,21 +152,21 @@ func (s *Sender) changed(slot uint16, c *carried) {
 	}
 	c.tags.Store(now)
 	// This must precede publish; see Acked.
-	s.dark.Store(int64(s.mu.counts[tallyDark]))
-	if old>>tallyDark&1 == 1 && now>>tallyDark&1 == 0 {
-		s.lit.Add(1)
+	s.unverified.Store(int64(s.mu.counts[tallyUnverified]))
+	if old>>tallyUnverified&1 == 1 && now>>tallyUnverified&1 == 0 {
+		s.verified.Add(1)
 	}
 }
 
-func (s *Sender) sort(slot uint16, c *carried) {
+func (s *Sender) updateReportSets(slot uint16, c *senderSlot) {
 	s.mu.synced.Set(slot, c.inSync)
-	s.mu.unequal.Set(slot, c.inSync && c.state == slotUnequal)
-	s.mu.whole.Set(slot, !c.inSync && c.own && c.settled)
+	s.mu.diverged.Set(slot, c.inSync && c.state == slotDiverged)
+	s.mu.caughtUp.Set(slot, !c.inSync && c.tracking && c.settled)
 	s.mu.claimed.Set(slot, c.claim != 0)
 }
 
-func (s *Sender) setHealthy() {
-	s.mu.news = true
+func (s *Sender) updateHealthy() {
+	s.mu.reportDirty = true
 	healthy := s.mu.conn == connStream && s.mu.broken == nil && !s.mu.silent
 	if healthy == s.mu.healthy {
 		return
@@ -177,7 +177,7 @@ func (s *Sender) setHealthy() {
 			s.changed(slot, c)
 		}
 	}
-	s.release()
+	s.publish()
 }
 
 // mark is a slot transition that takes place when the replica acknowledges an offset.
@@ -223,7 +223,7 @@ func (q *markQueue) reset() {
 }
 
 // processMarks performs the transitions whose offsets have been acknowledged.
-func (s *Sender) passed() {
+func (s *Sender) processMarks() {
 	for {
 		m, ok := s.mu.marks.pop(s.acked())
 		if !ok {
@@ -232,9 +232,9 @@ func (s *Sender) passed() {
 		c := s.slots.at(m.slot)
 		switch {
 		case m.barrier:
-			c.settled = c.settled || c.own && c.barrier == m.offset
-			s.sort(m.slot, c)
-			s.mu.news = true
+			c.settled = c.settled || c.tracking && c.barrier == m.offset
+			s.updateReportSets(m.slot, c)
+			s.mu.reportDirty = true
 		case (c.state == slotAttaching || c.state == slotEnding) && c.mark == m.offset:
 			c.state = slotLive
 			s.changed(m.slot, c)
@@ -243,7 +243,7 @@ func (s *Sender) passed() {
 }
 
 // markDiverged records that the replica stopped applying a slot at an offset.
-func (s *Sender) unequal(slot uint16, offset uint64) {
+func (s *Sender) diverged(slot uint16, offset uint64) {
 	c := s.slots.at(slot)
 	if c == nil || !c.state.attached() || offset < c.since {
 		return // stale: the slot has since been attached or synced again
@@ -252,10 +252,10 @@ func (s *Sender) unequal(slot uint16, offset uint64) {
 		s.mu.holdOff = s.mu.now + syncRetry
 	}
 	if c.state != slotAttaching { // a position mismatch is no refusal
-		s.mu.retries.refused(slot, s.mu.now)
+		s.mu.retries.recordRefusal(slot, s.mu.now)
 	}
-	s.stopWalk(slot)
-	c.state = slotUnequal
+	s.stopScan(slot)
+	c.state = slotDiverged
 	s.changed(slot, c)
-	s.release()
+	s.publish()
 }

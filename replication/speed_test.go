@@ -15,21 +15,21 @@ import (
 // plain is a keyspace that keeps nothing.
 type plain struct{ applied int }
 
-func (*plain) Lock(uint16)         {}
-func (*plain) Unlock(uint16)       {}
-func (*plain) Clear(uint16)        {}
-func (*plain) Expect([]Key)        {}
-func (*plain) Keys(uint16) int     { return 0 }
-func (*plain) Reserve(uint16, int) {}
-func (*plain) Place(n int) Place   { return &testPlace{bytes: make([]byte, n)} }
+func (*plain) Lock(uint16)                      {}
+func (*plain) Unlock(uint16)                    {}
+func (*plain) Clear(uint16)                     {}
+func (*plain) PrefetchKeys([]Key)               {}
+func (*plain) BeginScan(uint16) int             { return 0 }
+func (*plain) Reserve(uint16, int)              {}
+func (*plain) NewValueBuffer(n int) ValueBuffer { return &testBuffer{bytes: make([]byte, n)} }
 
 func (*plain) Load(uint16, int, bool, []byte) error { return nil }
 
 func (*plain) Check(uint16, [][]byte) error { return nil }
-func (*plain) Filled(uint16) error          { return nil }
-func (*plain) Lost(uint16, error)           {}
+func (*plain) FinishSync(uint16) error      { return nil }
+func (*plain) Diverged(uint16, error)       {}
 
-func (*plain) Keep(p []byte) []byte { return append([]byte{}, p...) }
+func (*plain) Retain(p []byte) []byte { return append([]byte{}, p...) }
 
 func (k *plain) ApplyLate(slot uint16, db int, args [][]byte) error {
 	return k.Apply(slot, db, args, false)
@@ -40,7 +40,7 @@ func (k *plain) Apply(uint16, int, [][]byte, bool) error {
 	return nil
 }
 
-func (*plain) Walk(_ uint16, _ uint64, dst []byte, _ int) ([]byte, uint64, bool) { return dst, 0, true }
+func (*plain) Scan(_ uint16, _ uint64, dst []byte, _ int) ([]byte, uint64, bool) { return dst, 0, true }
 
 // wire is a connected sender and receiver with no-op keyspaces and reused buffers.
 type wire struct {
@@ -59,15 +59,15 @@ func newWire(t testing.TB) *wire {
 	w.s = NewSender(SenderOptions{
 		Self: nodeID(0), Peer: nodeID(1), Incarnation: 1, Buffer: 256 << 20, NodeTimeout: testTimeout, Source: w.ks, Positions: w.pos,
 	})
-	recv := new(Received)
+	recv := new(Inbound)
 	w.r = NewReceiver(ReceiverOptions{
-		Self: nodeID(1), Peer: nodeID(0), Incarnation: 1, Target: w.ks, Positions: new(Positions), Requests: new(Requests), Received: recv,
+		Self: nodeID(1), Peer: nodeID(0), Incarnation: 1, Target: w.ks, Positions: new(Positions), Dedup: new(DedupTable), Inbound: recv,
 	})
 	recv.SetMap(m, nodeID(1))
 	w.s.SetMap(m)
 	w.s.Open(0)
 	for range 5 {
-		w.turn(t)
+		w.roundTrip(t)
 		w.s.Sync(0, 1<<20)
 	}
 	if w.s.State().Live != 10 {
@@ -77,7 +77,7 @@ func newWire(t testing.TB) *wire {
 }
 
 // roundTrip delivers the pending bytes and the response.
-func (w *wire) turn(t testing.TB) {
+func (w *wire) roundTrip(t testing.TB) {
 	var err error
 	w.down = w.s.Take(append(w.down[:0], w.rest...), 64<<10)
 	rest, up, err := w.r.Receive(w.down, w.up[:0], w.now)
@@ -104,7 +104,7 @@ func TestNoAllocations(t *testing.T) {
 			w.pos.Next(3, w.term)
 			w.s.Append(3, effect)
 		}
-		w.turn(t)
+		w.roundTrip(t)
 	})
 	if got > 0 {
 		t.Errorf("%v allocations in 100 effects", got)
@@ -128,7 +128,7 @@ func BenchmarkEffect(b *testing.B) {
 				w.pos.Next(3, w.term)
 				w.s.Append(3, effect)
 				if i%batch == batch-1 {
-					w.turn(b)
+					w.roundTrip(b)
 				}
 			}
 			b.ReportMetric(float64(w.s.End()-start)/float64(b.N), "bytes/effect")
@@ -146,8 +146,8 @@ func BenchmarkAppend(b *testing.B) {
 		w.s.Append(3, effect)
 		if i%1024 == 1023 {
 			b.StopTimer()
-			w.turn(b)
-			w.turn(b)
+			w.roundTrip(b)
+			w.roundTrip(b)
 			b.StartTimer()
 		}
 	}
@@ -227,7 +227,7 @@ func BenchmarkAttach(b *testing.B) {
 		w.r.started = false
 		for w.s.State().Live < ring.Slots {
 			w.s.Sync(0, 1<<16)
-			w.turn(b)
+			w.roundTrip(b)
 		}
 	}
 }
@@ -277,7 +277,7 @@ func TestConcurrentManyLoops(t *testing.T) {
 			l.s.SetMap(m)
 			r.recv.SetMap(m, r.id)
 			_, _, number := l.s.Report()
-			l.s.Heard(number)
+			l.s.ReportAcked(number)
 			l.s.State()
 		}
 	}()
@@ -294,13 +294,13 @@ func TestConcurrentManyLoops(t *testing.T) {
 		default:
 		}
 		if rnd.IntN(200) == 0 {
-			c.cut(l, false)
+			c.disconnect(l, false)
 		}
 		c.dial(p, l)
 		l.s.Sync(c.now, 1<<12)
 		c.take(l, 1+rnd.IntN(1<<16))
 		c.deliver(l, rnd.IntN(1<<16))
-		c.back(l, rnd.IntN(1000))
+		c.deliverBack(l, rnd.IntN(1000))
 	}
 	rest.Wait()
 	c.settle()

@@ -17,7 +17,7 @@ const (
 	syncWindow, syncWindowMin = 4 << 20, 32 << 10
 	// The target queueing delay is syncDelay, or the base latency divided by syncDelayDivisor if that is more. Client
 	// writes share the queue.
-	syncDelay, syncDelayPart = 250 * time.Microsecond, 4
+	syncDelay, syncDelayDivisor = 250 * time.Microsecond, 4
 	// attachCost divides the budget cost of Attach frames, because they are cheap and replies wait for them.
 	attachCost = 8
 	// syncRetry pauses new syncs after the replica refused one, usually because its map is briefly newer.
@@ -27,24 +27,24 @@ const (
 )
 
 // NeedsSync reports whether Sync has work. It takes no lock.
-func (s *Sender) NeedsSync() bool { return s.work.Load() }
+func (s *Sender) NeedsSync() bool { return s.needsSync.Load() }
 
-func (s *Sender) look() {
+func (s *Sender) updateNeedsSync() {
 	waiting := s.mu.counts[tallyReady] > 0 && s.mu.now >= s.mu.holdOff
 	if s.mu.syncing >= 0 {
-		waiting = !s.mu.taken.slots.Has(uint16(s.mu.syncing))
+		waiting = !s.mu.deferred.slots.Has(uint16(s.mu.syncing))
 	}
-	s.work.Store(s.mu.conn == connStream && s.mu.broken == nil &&
-		(s.attaches() || waiting && s.open()))
+	s.needsSync.Store(s.mu.conn == connStream && s.mu.broken == nil &&
+		(s.canAttach() || waiting && s.windowOpen()))
 }
 
 // canAttach reports whether there are detached slots, and the replica's map is recent enough to attach them.
-func (s *Sender) attaches() bool {
-	return s.mu.counts[tallyDetached] > 0 && (s.mu.theirs == 0 || s.mu.theirs >= s.mu.epoch)
+func (s *Sender) canAttach() bool {
+	return s.mu.counts[tallyDetached] > 0 && (s.mu.peerEpoch == 0 || s.mu.peerEpoch >= s.mu.epoch)
 }
 
 // windowOpen reports whether a sync may send more. One step may always be in flight, so writes cannot starve it.
-func (s *Sender) open() bool {
+func (s *Sender) windowOpen() bool {
 	n := s.mu.buf.len()
 	return n < s.opt.Buffer/2 && (n < s.mu.pace.window || s.mu.pace.measure == 0)
 }
@@ -76,7 +76,7 @@ func (p *pacing) acked(offset uint64, now time.Duration) {
 	if p.measure = 0; p.base == 0 || took < p.base {
 		p.base = took
 	}
-	delay := max(syncDelay, p.base/syncDelayPart)
+	delay := max(syncDelay, p.base/syncDelayDivisor)
 	if queue := took - p.base; queue > delay {
 		p.window = max(p.window-p.window/4, syncWindowMin)
 	} else {
@@ -115,16 +115,16 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 	}
 	s.opt.Source.Lock(slot)
 	defer s.opt.Source.Unlock(slot)
-	if state != slotDetached && s.isTaken(slot) {
+	if state != slotDetached && s.deferSync(slot) {
 		return 1
 	}
 	if state == slotSyncing {
-		return s.walk(slot, budget)
+		return s.scan(slot, budget)
 	}
 	records := s.scratch[:0]
-	if state == slotUnequal {
+	if state == slotDiverged {
 		// The latch keeps these records complete. Later records travel with their effects.
-		records = s.opt.Positions.appendParts(s.opt.Requests.appendRecords(records, slot), slot, s.transactions())
+		records = s.opt.Positions.appendTxnState(s.opt.Dedup.appendRecords(records, slot), slot, s.transactions())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,17 +136,17 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 		if state == slotDetached {
 			s.attach(slot, c)
 		} else if c.tags.Load()>>tallyReady&1 == 1 {
-			s.begin(slot, c)
+			s.beginSync(slot, c)
 			s.put(records)
-			s.mu.named = txn.ID{}
+			s.mu.lastTxn = txn.ID{}
 		}
-		s.release()
+		s.publish()
 	}
-	s.keep(records)
+	s.recycle(records)
 	return int(s.mu.buf.end-before)/cost + 1 // never 0, because other slots may still have work
 }
 
-func (s *Sender) keep(scratch []byte) {
+func (s *Sender) recycle(scratch []byte) {
 	if s.scratch = scratch[:0]; cap(scratch) > keepScratch {
 		s.scratch = nil
 	}
@@ -157,18 +157,18 @@ func (s *Sender) next(now time.Duration, keys bool) (slot uint16, state slotStat
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.now = max(s.mu.now, now)
-	s.look()
+	s.updateNeedsSync()
 	switch {
-	case !s.work.Load():
+	case !s.needsSync.Load():
 		return 0, slotNone
-	case s.attaches():
+	case s.canAttach():
 		return s.nextDetached(), slotDetached
 	case !keys:
 		return 0, slotNone
 	case s.mu.syncing >= 0:
 		return uint16(s.mu.syncing), slotSyncing
 	}
-	return s.nextReady(), slotUnequal
+	return s.nextReady(), slotDiverged
 }
 
 func (s *Sender) nextDetached() uint16 {
@@ -183,7 +183,7 @@ func (s *Sender) nextDetached() uint16 {
 
 // nextReady returns the next slot to sync. It caches a sorted list, because a search per slot would be quadratic.
 func (s *Sender) nextReady() uint16 {
-	ready := func(c *carried) bool { return c.tags.Load()>>tallyReady&1 == 1 }
+	ready := func(c *senderSlot) bool { return c.tags.Load()>>tallyReady&1 == 1 }
 	for {
 		for len(s.mu.ready) > 0 {
 			slot := s.mu.ready[0]
@@ -200,41 +200,41 @@ func (s *Sender) nextReady() uint16 {
 		}
 		stride := max(1, s.opt.Stride)
 		slices.SortStableFunc(s.mu.ready, func(a, b uint16) int {
-			return cmp.Or(int(s.slots.at(a).copies)-int(s.slots.at(b).copies), int(a)%stride-int(b)%stride)
+			return cmp.Or(int(s.slots.at(a).inSyncCount)-int(s.slots.at(b).inSyncCount), int(a)%stride-int(b)%stride)
 		})
 	}
 }
 
 // attach sends the slot's position. From now on, its effects are sent too.
-func (s *Sender) attach(slot uint16, c *carried) {
+func (s *Sender) attach(slot uint16, c *senderSlot) {
 	at := s.position(slot, c)
 	s.control(frameAttach, slot, s.mu.epoch, c.term, at.Term, at.Seq)
-	c.told, c.since = c.term, s.mu.buf.end
-	s.arrive(slot, c, slotAttaching)
+	c.sentTerm, c.since = c.term, s.mu.buf.end
+	s.liveWhenAcked(slot, c, slotAttaching)
 }
 
 // position returns the slot's position. It first replaces a partial one, as after a forced promotion, by a unique new
 // one, since the primary's data is authoritative. The caller must hold the slot's latch.
-func (s *Sender) position(slot uint16, c *carried) Position {
+func (s *Sender) position(slot uint16, c *senderSlot) Position {
 	if s.opt.Positions.Get(slot).Partial() {
-		s.opt.Positions.count(slot, c.term)
+		s.opt.Positions.advance(slot, c.term)
 	}
 	return s.opt.Positions.Get(slot)
 }
 
 // liveWhenAcked sets a transitional state, which becomes live once the current end of the stream is acknowledged.
-func (s *Sender) arrive(slot uint16, c *carried, state slotState) {
+func (s *Sender) liveWhenAcked(slot uint16, c *senderSlot, state slotState) {
 	c.state, c.mark = state, s.mu.buf.end
 	s.mu.marks.push(mark{c.mark, slot, false})
 	s.changed(slot, c)
 }
 
 // beginSync makes the replica clear the slot. It must not be called while the slot waits for the replica.
-func (s *Sender) begin(slot uint16, c *carried) {
-	if c.told != c.term {
-		s.tell(slot, c, c.term)
+func (s *Sender) beginSync(slot uint16, c *senderSlot) {
+	if c.sentTerm != c.term {
+		s.sendTerm(slot, c, c.term)
 	}
-	s.control(frameSyncBegin, slot, uint64(s.opt.Source.Keys(slot)))
+	s.control(frameSyncBegin, slot, uint64(s.opt.Source.BeginScan(slot)))
 	s.full.Add(1)
 	c.state, c.since, c.cursor = slotSyncing, s.mu.buf.end, 0
 	s.mu.syncing = int(slot)
@@ -242,34 +242,34 @@ func (s *Sender) begin(slot uint16, c *carried) {
 }
 
 // scan sends the slot's next keys. The caller must hold the slot's latch.
-func (s *Sender) walk(slot uint16, budget int) (sent int) {
+func (s *Sender) scan(slot uint16, budget int) (sent int) {
 	c := s.slots.at(slot)
 	s.mu.Lock()
 	cursor := c.cursor // stays valid, because it changes only under the latch
 	s.mu.Unlock()
-	out, next, done := s.opt.Source.Walk(slot, cursor, s.scratch[:0], budget)
+	out, next, done := s.opt.Source.Scan(slot, cursor, s.scratch[:0], budget)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.mu.buf.end
 	switch {
 	case c.state != slotSyncing: // a reset or a new map has cancelled the sync
-	case !s.room(len(out)):
+	case !s.admit(len(out)):
 		s.overflow()
 	default:
-		s.mu.taken.since = 0
-		s.give(out) // safe: recycle never reuses a buffer long enough to be borrowed
-		s.mu.buf.note(len(out))
+		s.mu.deferred.since = 0
+		s.putZeroCopy(out) // safe: recycle never reuses a buffer long enough to be borrowed
+		s.mu.buf.markGroup(len(out))
 		s.mu.pace.sent(s.mu.buf.end, s.mu.now)
 		c.cursor = next
 		if done {
 			at := s.position(slot, c)
 			s.control(frameSyncEnd, slot, at.Term, at.Seq)
-			s.stopWalk(slot)
-			s.arrive(slot, c, slotEnding)
+			s.stopScan(slot)
+			s.liveWhenAcked(slot, c, slotEnding)
 		}
 	}
-	s.keep(out)
-	s.release()
+	s.recycle(out)
+	s.publish()
 	return int(s.mu.buf.end-before) + 1
 }
 
@@ -280,14 +280,14 @@ func (s *Sender) Restart(slot uint16) {
 	if c == nil || !s.Syncing(slot) {
 		return
 	}
-	records := s.opt.Requests.appendRecords(nil, slot) // SyncBegin clears the replica's records
-	records = s.opt.Positions.appendParts(records, slot, s.transactions())
+	records := s.opt.Dedup.appendRecords(nil, slot) // SyncBegin clears the replica's records
+	records = s.opt.Positions.appendTxnState(records, slot, s.transactions())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c.state == slotSyncing {
-		s.control(frameSyncBegin, slot, uint64(s.opt.Source.Keys(slot)))
+		s.control(frameSyncBegin, slot, uint64(s.opt.Source.BeginScan(slot)))
 		c.since, c.cursor = s.mu.buf.end, 0
 		s.put(records)
-		s.mu.named = txn.ID{}
+		s.mu.lastTxn = txn.ID{}
 	}
 }

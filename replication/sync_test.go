@@ -14,7 +14,7 @@ import (
 )
 
 // These cases need the rules for effects during a full sync (see the package comment).
-func TestEffectsWhileWalked(t *testing.T) {
+func TestEffectsDuringScan(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		careful bool
@@ -48,27 +48,27 @@ func TestEffectsWhileWalked(t *testing.T) {
 			for i := range 40 {
 				p.run(7, 0, writeid.ID{}, "SET", fmt.Sprint("k", i), "v")
 			}
-			c.cut(l, false)
+			c.disconnect(l, false)
 			l.s.mu.stream++ // forces a reset, and so a new attach
 			c.adoptAll()
 			c.dial(p, l)
 			for !l.s.Syncing(7) {
 				c.take(l, 1<<20)
 				c.deliver(l, 1<<20)
-				c.back(l, 1<<20)
+				c.deliverBack(l, 1<<20)
 				l.s.Sync(c.now, 1)
 			}
 			l.s.Sync(c.now, 100)
 			first, last := "", ""
 			for key := range p.ks.at(7).dbs[0] {
-				if first == "" || place(0, key) < place(0, first) {
+				if first == "" || cursorOf(0, key) < cursorOf(0, first) {
 					first = key
 				}
-				if last == "" || place(0, key) > place(0, last) {
+				if last == "" || cursorOf(0, key) > cursorOf(0, last) {
 					last = key
 				}
 			}
-			if cursor := l.s.slots.at(7).cursor; !l.s.Syncing(7) || cursor <= place(0, first) || cursor > place(0, last) {
+			if cursor := l.s.slots.at(7).cursor; !l.s.Syncing(7) || cursor <= cursorOf(0, first) || cursor > cursorOf(0, last) {
 				t.Fatalf("the scan is at %d, and should be between two keys", cursor)
 			}
 			test.run(p, first, last)
@@ -87,14 +87,14 @@ func TestRecordsOutliveARestart(t *testing.T) {
 	r.ks.Lock(7)
 	r.pos.Set(7, partial)
 	r.ks.Unlock(7)
-	c.cut(l, false)
+	c.disconnect(l, false)
 	l.s.mu.stream++ // forces a reset, and so a new attach
 	c.adoptAll()
 	c.dial(p, l)
 	for !l.s.Syncing(7) {
 		c.take(l, 1<<20)
 		c.deliver(l, 1<<20)
-		c.back(l, 1<<20)
+		c.deliverBack(l, 1<<20)
 		l.s.Sync(c.now, 1)
 	}
 	p.run(7, 0, writeid.ID{Origin: 1, Number: 2, Low: 1}, "SET", "k", "w")
@@ -102,7 +102,7 @@ func TestRecordsOutliveARestart(t *testing.T) {
 	c.settle()
 	c.equal(7, p, r)
 	for number, want := range map[uint64]string{1: "+v", 2: "+w"} {
-		if reply, a := r.req.Reply(writeid.ID{Origin: 1, Number: number, Low: 1}, 7); a != Applied || string(reply) != want {
+		if reply, a := r.req.Lookup(writeid.ID{Origin: 1, Number: number, Low: 1}, 7); a != Applied || string(reply) != want {
 			t.Errorf("of write %d the replica knows %q, %v", number, reply, a)
 		}
 	}
@@ -147,9 +147,9 @@ func TestBuffer(t *testing.T) {
 	}
 }
 
-func lentChunks(b *buffer) (n int) {
+func borrowedChunks(b *buffer) (n int) {
 	for _, p := range b.list {
-		if p.lent {
+		if p.borrowed {
 			n++
 		}
 	}
@@ -157,8 +157,8 @@ func lentChunks(b *buffer) (n int) {
 }
 
 // Long input is borrowed except for its ends, and borrowed memory is never reused.
-func TestBufferLends(t *testing.T) {
-	long := bytes.Repeat([]byte("long"), lendFrom/4+chunkSize/2)
+func TestBufferZeroCopy(t *testing.T) {
+	long := bytes.Repeat([]byte("long"), zeroCopyMin/4+chunkSize/2)
 	want := bytes.Clone(long)
 	for _, before := range []int{0, 1, chunkSize - 1, chunkSize, 3*chunkSize + 5} {
 		var a, b buffer // one slice goes to several streams
@@ -166,8 +166,8 @@ func TestBufferLends(t *testing.T) {
 			to.append(make([]byte, before))
 			to.release(to.end)
 			to.append(make([]byte, before))
-			to.lend(long)
-			if n := lentChunks(to); n < lendFrom/chunkSize {
+			to.appendZeroCopy(long)
+			if n := borrowedChunks(to); n < zeroCopyMin/chunkSize {
 				t.Errorf("behind %d bytes, %d chunks are borrowed", before, n)
 			}
 			to.append([]byte("short"))
@@ -177,29 +177,29 @@ func TestBufferLends(t *testing.T) {
 		if got := b.copy(nil, b.base+uint64(before), len(long)+5); string(got) != string(want)+"short" {
 			t.Errorf("behind %d bytes, the stream has others", before)
 		}
-		if a.release(a.end); lentChunks(&a) != 0 || !bytes.Equal(long, want) {
-			t.Errorf("behind %d bytes, %d chunks are borrowed forever, or were written to", before, lentChunks(&a))
+		if a.release(a.end); borrowedChunks(&a) != 0 || !bytes.Equal(long, want) {
+			t.Errorf("behind %d bytes, %d chunks are borrowed forever, or were written to", before, borrowedChunks(&a))
 		}
 	}
 }
 
-func TestRequests(t *testing.T) {
-	var q Requests
+func TestDedupTable(t *testing.T) {
+	var q DedupTable
 	id := func(origin, number, low uint64) writeid.ID {
 		return writeid.ID{Origin: origin, Number: number, Low: low}
 	}
 	check := func(id writeid.ID, slot uint16, want string, known bool) {
 		t.Helper()
-		if reply, a := q.Reply(id, slot); (a == Applied) != known || string(reply) != want {
+		if reply, a := q.Lookup(id, slot); (a == Applied) != known || string(reply) != want {
 			t.Errorf("%v, slot %d: %.20q, %v", id, slot, reply, a)
 		}
 	}
 	long := bytes.Repeat([]byte("x"), 100)
-	q.Done(id(1, 1, 1), 5, []byte("+OK"))
-	q.Done(id(1, 2, 1), 5, long)
-	q.Done(id(1, 2, 1), 6, []byte(":6"))
-	q.Done(id(1, 3, 1), 5, make([]byte, MaxReply+1))
-	q.Done(writeid.ID{}, 5, []byte("none"))
+	q.Record(id(1, 1, 1), 5, []byte("+OK"))
+	q.Record(id(1, 2, 1), 5, long)
+	q.Record(id(1, 2, 1), 6, []byte(":6"))
+	q.Record(id(1, 3, 1), 5, make([]byte, MaxReply+1))
+	q.Record(writeid.ID{}, 5, []byte("none"))
 	check(id(1, 1, 1), 5, "+OK", true)
 	check(id(1, 2, 1), 5, string(long), true)
 	check(id(1, 2, 1), 6, ":6", true)
@@ -208,11 +208,11 @@ func TestRequests(t *testing.T) {
 	check(id(2, 1, 1), 5, "", false)
 	check(writeid.ID{}, 5, "", false)
 
-	q.Done(id(1, 4, 3), 5, []byte("+4"))
+	q.Record(id(1, 4, 3), 5, []byte("+4"))
 	check(id(1, 2, 1), 5, "", false)
 	check(id(1, 3, 1), 5, "", true)
-	for number, want := range map[uint64]Answered{2: Settled, 3: Applied, 5: Unknown} {
-		if _, a := q.Reply(id(1, number, 1), 5); a != want {
+	for number, want := range map[uint64]WriteStatus{2: Stale, 3: Applied, 5: Unknown} {
+		if _, a := q.Lookup(id(1, number, 1), 5); a != want {
 			t.Errorf("request %d is %d, not %d", number, a, want)
 		}
 	}
@@ -227,36 +227,36 @@ func TestRequests(t *testing.T) {
 
 	// Exceed the limits on records, reply bytes and origins.
 	for n := range uint64(maxRecords + 10) {
-		q.Done(id(1, 100+n, 1), 5, []byte("+OK"))
+		q.Record(id(1, 100+n, 1), 5, []byte("+OK"))
 	}
 	check(id(1, 109, 1), 5, "", false)
 	check(id(1, 110, 1), 5, "+OK", true)
 	for n := range uint64(maxRecordBytes/MaxReply + 1) {
-		q.Done(id(3, n, 0), 5, make([]byte, MaxReply))
+		q.Record(id(3, n, 0), 5, make([]byte, MaxReply))
 	}
 	check(id(3, 0, 0), 5, "", true) // still counts as applied without its reply
-	if reply, a := q.Reply(id(3, 1, 0), 5); a != Applied || len(reply) != MaxReply {
+	if reply, a := q.Lookup(id(3, 1, 0), 5); a != Applied || len(reply) != MaxReply {
 		t.Error("more is forgotten than must be")
 	}
 	for n := range uint64(maxOrigins) {
-		q.Done(id(1+32*(n+1), 1, 1), 5, []byte("+OK"))
+		q.Record(id(1+32*(n+1), 1, 1), 5, []byte("+OK"))
 	}
 	check(id(1, 110, 1), 5, "", false) // evicted as least recently used
 	check(id(1+32*maxOrigins, 1, 1), 5, "+OK", true)
-	var none *Requests
-	none.Done(id(1, 1, 1), 1, nil)
-	if _, a := none.Reply(id(1, 1, 1), 1); a == Applied || none.appendRecords(nil, 1) != nil {
+	var none *DedupTable
+	none.Record(id(1, 1, 1), 1, nil)
+	if _, a := none.Lookup(id(1, 1, 1), 1); a == Applied || none.appendRecords(nil, 1) != nil {
 		t.Error("nothing remembers something")
 	}
 }
 
 // Tagging an effect later gives the same bytes as encoding it with the write ID.
-func TestAppendNamed(t *testing.T) {
+func TestAppendTagged(t *testing.T) {
 	first := AppendEffect(nil, 7, 3, words("SET", "a", "1"), writeid.ID{}, nil)
 	for _, reply := range []string{"", "+OK", strings.Repeat("r", 200), strings.Repeat("r", MaxReply+1)} {
 		id := writeid.ID{Origin: 5, Number: 6, Low: 7}
 		last := AppendEffect(nil, 7, 3, words("SET", "b", strings.Repeat("2", 300)), writeid.ID{}, nil)
-		got := AppendNamed(bytes.Clone(first), last, id, []byte(reply))
+		got := AppendTagged(bytes.Clone(first), last, id, []byte(reply))
 		want := AppendEffect(bytes.Clone(first), 7, 3, words("SET", "b", strings.Repeat("2", 300)), id, []byte(reply))
 		if !bytes.Equal(got, want) {
 			t.Errorf("a reply of %d bytes: %d bytes, not %d", len(reply), len(got), len(want))
@@ -281,7 +281,7 @@ func TestForcedPrimary(t *testing.T) {
 }
 
 // Slots with the fewest in-sync replicas are synced first.
-func TestFewestCopiesFirst(t *testing.T) {
+func TestFewestReplicasFirst(t *testing.T) {
 	c := newCluster(t, 3)
 	c.assign(1, 2, 3)
 	p, r, other := c.nodes[0], c.nodes[1], c.nodes[2]
@@ -301,12 +301,12 @@ func TestFewestCopiesFirst(t *testing.T) {
 	}
 }
 
-func TestAliveWhileTorn(t *testing.T) {
+func TestKeepaliveDuringPartialFrame(t *testing.T) {
 	c, p, _, l := pair(t, 7)
 	p.run(7, 0, writeid.ID{}, "SET", "k", strings.Repeat("v", 1000))
 	c.take(l, 1<<20)
 	c.deliver(l, 10)
-	if c.now += aliveEvery - time.Millisecond; len(l.up) != 0 {
+	if c.now += keepaliveInterval - time.Millisecond; len(l.up) != 0 {
 		t.Fatal("it acknowledges nothing at once")
 	}
 	c.deliver(l, 10)

@@ -7,49 +7,49 @@ import "time"
 
 const (
 	// maxDoublings is low because writes wait out the timeout, and requests queued behind them fail after --hold.
-	mostDoublings = 2
+	maxDoublings = 2
 	// historyLifetime is how long the history lasts after the last timeout, in multiples of NodeTimeout.
-	silencesKept = 120
+	historyLifetime = 120
 )
 
 // timeoutHistory counts how often a replica has timed out while its node was up.
-type silences struct {
+type timeoutHistory struct {
 	count       int
 	last        time.Duration // when the replica last recovered
 	incarnation uint64        // the replica's incarnation that count refers to
 	down        bool          // the node was down at some point of the current timeout
-	untold      bool          // see [Sender.Slow]
+	unreported  bool          // see [Sender.Slow]
 }
 
 // recovered records that a replica responds again after a timeout.
-func (q *silences) ended(now time.Duration, incarnation uint64) {
+func (q *timeoutHistory) recovered(now time.Duration, incarnation uint64) {
 	if incarnation != q.incarnation {
-		*q = silences{incarnation: incarnation}
+		*q = timeoutHistory{incarnation: incarnation}
 	} else if !q.down {
 		q.count, q.last = q.count+1, now
-		q.untold = q.count > 1
+		q.unreported = q.count > 1
 	}
 	q.down = false
 }
 
 // tick resets an outdated history.
-func (q *silences) tick(now, nodeTimeout time.Duration, incarnation uint64, silent bool) {
-	if !silent && (incarnation != q.incarnation || now-q.last > silencesKept*nodeTimeout) {
-		*q = silences{incarnation: incarnation}
+func (q *timeoutHistory) tick(now, nodeTimeout time.Duration, incarnation uint64, silent bool) {
+	if !silent && (incarnation != q.incarnation || now-q.last > historyLifetime*nodeTimeout) {
+		*q = timeoutHistory{incarnation: incarnation}
 	}
 }
 
-func (q *silences) longer(usual time.Duration) time.Duration {
-	return usual << min(max(q.count-1, 0), mostDoublings)
+func (q *timeoutHistory) extend(usual time.Duration) time.Duration {
+	return usual << min(max(q.count-1, 0), maxDoublings)
 }
 
 // Slow must be called after each Tick, with up telling whether the replica's node renews its lease. It returns the
 // number of timeouts and the current replica timeout. again is true once for each repeated timeout.
-func (s *Sender) Slow(up bool) (times int, patience time.Duration, again bool) {
+func (s *Sender) Slow(up bool) (times int, timeout time.Duration, again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	q := &s.mu.silences
+	q := &s.mu.timeouts
 	q.down = s.mu.silent && (q.down || !up)
-	again, q.untold = q.untold, false
-	return q.count, q.longer(s.opt.NodeTimeout * silentAfter / 8), again
+	again, q.unreported = q.unreported, false
+	return q.count, q.extend(s.opt.NodeTimeout * timeoutEighths / 8), again
 }

@@ -8,12 +8,12 @@ import (
 )
 
 // Repeated timeouts extend the replica timeout up to a limit, unless the node is down. A quiet period resets it.
-func TestPatienceGrows(t *testing.T) {
+func TestReplicaTimeoutGrows(t *testing.T) {
 	c, p, _, l := pair(t, 7)
-	const tick, usual = testTimeout / 20, testTimeout * silentAfter / 8
+	const tick, usual = testTimeout / 20, testTimeout * timeoutEighths / 8
 	well := func(d time.Duration) {
 		for range d / (2 * tick) {
-			c.pass(2 * tick)
+			c.advance(2 * tick)
 			c.settle()
 		}
 	}
@@ -24,13 +24,13 @@ func TestPatienceGrows(t *testing.T) {
 		p.run(7, 0, writeid.ID{}, "SET", "k", "w")
 		began := c.now
 		for l.s.Broken() == nil && c.now-began < 20*testTimeout {
-			c.pass(tick)
+			c.advance(tick)
 		}
 		if took := c.now - began; took < want-2*tick || took > want+2*tick {
 			t.Fatalf("the replica is given up after %v, not %v", took, want)
 		}
 		l.s.Slow(up)
-		c.cut(l, false)
+		c.disconnect(l, false)
 		c.settle()
 		if _, _, again := l.s.Slow(true); again != told {
 			t.Errorf("after a silence of %v, logged: %v", want, again)
@@ -43,6 +43,6 @@ func TestPatienceGrows(t *testing.T) {
 	l.s.SetDown(true)
 	silence(usual, false, false)
 	l.s.SetDown(false)
-	well((silencesKept + 1) * testTimeout)
+	well((historyLifetime + 1) * testTimeout)
 	silence(usual, true, false)
 }

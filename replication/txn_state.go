@@ -16,35 +16,35 @@ import (
 // The primary applies a transaction's changes at once, but withholds them until it sends the prepare record. Replicas
 // buffer the record until its outcome arrives. So a current or former primary with uncommitted changes matches no
 // replica, whatever its position.
-type parts struct {
-	txn.Copy // its ResetTerm is unused; see txnTable
+type slotTxnState struct {
+	txn.SlotState // its ResetTerm is unused; see txnTable
 
-	bytes   int  // size of the effects in the tail
-	own     bool // this node has applied the tail as primary, so the entries have no data
-	held    bool // a transaction has locked the slot, and its effects are withheld
-	changed bool // at least one effect was withheld
-	busy    bool // mirrors the bit in txnTable.busy
+	bytes       int  // size of the effects in the tail
+	primary     bool // this node has applied the tail as primary, so the entries have no data
+	withholding bool // a transaction has locked the slot, and its effects are withheld
+	changed     bool // at least one effect was withheld
+	busy        bool // mirrors the bit in txnTable.busy
 
-	room txn.Room
+	storage txn.StateStorage
 }
 
-var unusedParts = sync.Pool{New: func() any {
-	t := new(parts)
-	t.Copy = t.room.Copy()
+var txnStatePool = sync.Pool{New: func() any {
+	t := new(slotTxnState)
+	t.SlotState = t.storage.State()
 	return t
 }}
 
 // txnTable is the transaction state that Positions keeps across slots.
-type partsOf struct {
-	busy  [ring.Slots / 64]atomic.Uint64 // bitmap of slots that are locked or in doubt
-	tails atomic.Int64                   // total bytes buffered as a replica
-	born  [ring.Slots]uint64             // see txn.SlotState.ResetTerm
+type txnTable struct {
+	busy      [ring.Slots / 64]atomic.Uint64 // bitmap of slots that are locked or in doubt
+	tails     atomic.Int64                   // total bytes buffered as a replica
+	resetTerm [ring.Slots]uint64             // see txn.SlotState.ResetTerm
 }
 
 const (
 	// maxTails limits a node's buffered entries in bytes. A slot that would exceed it gets a full sync. A single
 	// prepare record is always accepted.
-	maxTails = MaxRun
+	maxTails = MaxGroup
 	// tailEntry is the approximate overhead of a buffered entry in bytes.
 	tailEntry = 128
 )
@@ -52,39 +52,39 @@ const (
 var errTails = errors.New("replication: the buffer for in-doubt transactions is full")
 
 // Withheld is returned by [Positions.Next] for an effect that must not be sent. See [Positions.Withhold].
-const Kept = math.MaxUint32
+const Withheld = math.MaxUint32
 
 // Withhold marks a slot as locked by a transaction. Its effects are neither counted nor sent until Release, or until
 // Append gets a prepare record or its outcome.
-func (p *Positions) Hold(slot uint16) {
-	t := p.made(slot)
-	t.own, t.held, t.changed = true, true, false
-	p.settle(slot)
+func (p *Positions) Withhold(slot uint16) {
+	t := p.ensureTxnState(slot)
+	t.primary, t.withholding, t.changed = true, true, false
+	p.txnStateChanged(slot)
 }
 
 // Release ends Withhold after a rollback.
 func (p *Positions) Release(slot uint16) {
 	s := &p.slots[slot]
 	s.uncounted++
-	if s.parts != nil {
-		s.parts.held, s.parts.changed = false, false
-		p.settle(slot)
+	if s.txnState != nil {
+		s.txnState.withholding, s.txnState.changed = false, false
+		p.txnStateChanged(slot)
 	}
 }
 
 // Append counts an entry that this node logs as primary. It must precede [Sender.AppendEntry]. followed is as for Next.
 // applied is how many bytes of effects the entry makes a replica apply.
 func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint32, applied int) {
-	t := p.made(slot)
-	t.own = true
+	t := p.ensureTxnState(slot)
+	t.primary = true
 	// An outcome ends Withhold on a promoted replica that found the prepare record in its tail.
-	if e.Kind == txn.Part || e.Kind == txn.Exists || e.Undo {
-		t.held, t.changed = false, false
+	if e.Kind == txn.EntryPrepare || e.Kind == txn.EntryCommit || e.Undo {
+		t.withholding, t.changed = false, false
 	}
 	switch e.Kind {
-	case txn.Part:
+	case txn.EntryPrepare:
 		t.bytes += len(e.Data)
-	case txn.Exists:
+	case txn.EntryCommit:
 		applied = t.bytes
 	default:
 	}
@@ -93,47 +93,47 @@ func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint
 	if len(t.Tail) == 0 {
 		t.bytes = 0
 	}
-	p.settle(slot)
-	return p.count(slot, term), applied
+	p.txnStateChanged(slot)
+	return p.advance(slot, term), applied
 }
 
 // Promote returns a slot's transaction state when this node becomes its primary. The caller must apply the tail.
 // resetTerm is the new term if the slot restarts empty, and otherwise 0.
-func (p *Positions) Begin(slot uint16, born uint64) txn.Copy {
-	if born != 0 {
-		p.txn.born[slot] = born
+func (p *Positions) Promote(slot uint16, resetTerm uint64) txn.SlotState {
+	if resetTerm != 0 {
+		p.txn.resetTerm[slot] = resetTerm
 	}
-	c := txn.Copy{Born: p.txn.born[slot]}
+	c := txn.SlotState{ResetTerm: p.txn.resetTerm[slot]}
 	s := &p.slots[slot]
-	t := s.parts
+	t := s.txnState
 	if t == nil {
 		return c
 	}
 	s.uncounted++
 	c.Outcomes, c.Tail = t.Outcomes.Clone(), slices.Clone(t.Tail)
-	if !t.own {
+	if !t.primary {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
-	t.own, t.held, t.changed, t.Tail = true, false, false, nil
+	t.primary, t.withholding, t.changed, t.Tail = true, false, false, nil
 	for _, e := range c.Tail {
-		if e.Kind == txn.Part {
+		if e.Kind == txn.EntryPrepare {
 			e.Data = nil
 			t.Tail = append(t.Tail, e)
 		}
 	}
-	p.settle(slot)
+	p.txnStateChanged(slot)
 	return c
 }
 
 // Demote records that this node is no longer the slot's primary. If the slot has uncommitted changes, Demote returns
 // the result of Invalidate.
-func (p *Positions) End(slot uint16) (followed uint32) {
-	t := p.slots[slot].parts
-	if t == nil || !t.own || p.yield(slot) { // the slot may already follow its new primary
+func (p *Positions) Demote(slot uint16) (followed uint32) {
+	t := p.slots[slot].txnState
+	if t == nil || !t.primary || p.becomeReplica(slot) { // the slot may already follow its new primary
 		return 0
 	}
-	p.drop(slot)
-	return p.Stray(slot)
+	p.dropTxnState(slot)
+	return p.Invalidate(slot)
 }
 
 // Busy reports whether the slot is locked by a transaction or in doubt. It takes no lock.
@@ -142,50 +142,50 @@ func (p *Positions) Busy(slot uint16) bool {
 }
 
 // NoTxnState reports whether the slot has no transaction state, not even an outcome.
-func (p *Positions) Plain(slot uint16) bool { return p.slots[slot].parts == nil }
+func (p *Positions) NoTxnState(slot uint16) bool { return p.slots[slot].txnState == nil }
 
 // Uncounted returns a counter of the slot's changes that its position does not reflect.
 func (p *Positions) Uncounted(slot uint16) uint32 { return p.slots[slot].uncounted }
 
 // becomeReplica lets a slot follow another node's log. It returns false if the slot has uncommitted changes.
-func (p *Positions) yield(slot uint16) bool {
-	t := p.slots[slot].parts
+func (p *Positions) becomeReplica(slot uint16) bool {
+	t := p.slots[slot].txnState
 	switch {
 	case t == nil:
 		return true
-	case p.isAhead(slot):
+	case p.hasUncommitted(slot):
 		return false
 	}
-	t.own, t.held = false, false
-	p.settle(slot)
+	t.primary, t.withholding = false, false
+	p.txnStateChanged(slot)
 	return true
 }
 
 // isUnsettled reports whether the slot has withheld effects or is in doubt.
 func (p *Positions) isUnsettled(slot uint16) bool {
-	t := p.slots[slot].parts
+	t := p.slots[slot].txnState
 	return t != nil && (t.changed || len(t.Tail) > 0)
 }
 
 // hasUncommitted reports whether the slot's keys have changes that may be rolled back.
-func (p *Positions) isAhead(slot uint16) bool {
-	t := p.slots[slot].parts
-	return t != nil && t.own && (t.changed || len(t.Tail) > 0)
+func (p *Positions) hasUncommitted(slot uint16) bool {
+	t := p.slots[slot].txnState
+	return t != nil && t.primary && (t.changed || len(t.Tail) > 0)
 }
 
-func (p *Positions) made(slot uint16) *parts {
+func (p *Positions) ensureTxnState(slot uint16) *slotTxnState {
 	s := &p.slots[slot]
-	if s.parts == nil {
-		s.parts = unusedParts.Get().(*parts)
+	if s.txnState == nil {
+		s.txnState = txnStatePool.Get().(*slotTxnState)
 	}
-	return s.parts
+	return s.txnState
 }
 
 // txnStateChanged updates the busy bitmap, and frees an empty state. Call it after each change.
-func (p *Positions) settle(slot uint16) {
+func (p *Positions) txnStateChanged(slot uint16) {
 	s := &p.slots[slot]
-	t := s.parts
-	if busy := t.held || len(t.Tail) > 0; busy != t.busy {
+	t := s.txnState
+	if busy := t.withholding || len(t.Tail) > 0; busy != t.busy {
 		t.busy = busy
 		if bit := uint64(1) << (slot % 64); busy {
 			p.txn.busy[slot/64].Or(bit)
@@ -194,38 +194,38 @@ func (p *Positions) settle(slot uint16) {
 		}
 	}
 	if !t.busy && t.Outcomes.Len() == 0 {
-		s.parts = nil
-		*t = parts{}
-		t.Copy = t.room.Copy()
-		unusedParts.Put(t)
+		s.txnState = nil
+		*t = slotTxnState{}
+		t.SlotState = t.storage.State()
+		txnStatePool.Put(t)
 	}
 }
 
-func (p *Positions) drop(slot uint16) {
-	t := p.slots[slot].parts
+func (p *Positions) dropTxnState(slot uint16) {
+	t := p.slots[slot].txnState
 	if t == nil {
 		return
 	}
-	if !t.own {
+	if !t.primary {
 		p.txn.tails.Add(-int64(t.bytes))
 	}
-	*t = parts{busy: t.busy}
-	p.settle(slot)
+	*t = slotTxnState{busy: t.busy}
+	p.txnStateChanged(slot)
 }
 
 // inDoubt reports whether the slot has an undecided prepare record, behind which a replica must buffer effects.
-func (p *Positions) waits(slot uint16) bool {
-	t := p.slots[slot].parts
+func (p *Positions) inDoubt(slot uint16) bool {
+	t := p.slots[slot].txnState
 	return t != nil && len(t.Tail) > 0
 }
 
 // receive processes an entry on a replica, and appends the entries that can now be applied to due. It retains e.Data,
 // which must never change afterwards.
 func (p *Positions) receive(slot uint16, e txn.Entry, due []txn.Entry) ([]txn.Entry, error) {
-	t := p.made(slot)
-	defer p.settle(slot)
+	t := p.ensureTxnState(slot)
+	defer p.txnStateChanged(slot)
 	size := 0
-	if e.Kind == txn.Part || e.Kind == txn.Effects {
+	if e.Kind == txn.EntryPrepare || e.Kind == txn.EntryEffects {
 		size = len(e.Data) + tailEntry
 		if all := p.txn.tails.Load(); all > 0 && all+int64(size) > maxTails {
 			return nil, errTails

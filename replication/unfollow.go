@@ -10,18 +10,18 @@ import (
 // unfollowedSet holds the slots that stopped following a stream because this node changed them. Unless the node was
 // promoted, the sender must be notified, since it may have no effect to send that would reveal it. The set is
 // lock-free, because slots are added under their latches, which come after the stream's mutex in the lock order.
-type left struct {
+type unfollowedSet struct {
 	any   atomic.Bool
 	slots [ring.Slots / 64]atomic.Uint64
 }
 
-func (l *left) add(slot uint16) {
+func (l *unfollowedSet) add(slot uint16) {
 	l.slots[slot/64].Or(1 << (slot % 64))
 	l.any.Store(true)
 }
 
 // drain removes all slots, and calls fn for each.
-func (l *left) take(fn func(slot uint16)) {
+func (l *unfollowedSet) drain(fn func(slot uint16)) {
 	if !l.any.Swap(false) {
 		return
 	}
@@ -34,19 +34,19 @@ func (l *left) take(fn func(slot uint16)) {
 
 // Unfollow records that a slot no longer follows the stream number, as returned by [Positions.Next] or
 // [Positions.Invalidate]. It ignores 0. The caller must hold the slot's latch.
-func (r *Received) Left(number uint32, slot uint16) {
+func (r *Inbound) Unfollow(number uint32, slot uint16) {
 	if list := r.list.Load(); number != 0 && list != nil && int(number) <= len(*list) {
-		(*list)[number-1].left.add(slot)
+		(*list)[number-1].unfollowed.add(slot)
 	}
 }
 
 // HasUnfollowed reports whether ReportUnfollowed has work. It takes no lock.
-func (r *Receiver) HasLeft() bool { return r.in != nil && r.in.left.any.Load() }
+func (r *Receiver) HasUnfollowed() bool { return r.in != nil && r.in.unfollowed.any.Load() }
 
 // ReportUnfollowed appends a Diverged frame for each slot that stopped following its current primary. The goroutine
 // that calls Receive calls it periodically, holding no lock.
-func (r *Receiver) TellLeft(out []byte) []byte {
-	if !r.started || !r.HasLeft() {
+func (r *Receiver) ReportUnfollowed(out []byte) []byte {
+	if !r.started || !r.HasUnfollowed() {
 		return out
 	}
 	in := r.in
@@ -55,15 +55,15 @@ func (r *Receiver) TellLeft(out []byte) []byte {
 	if in.mu.generation != r.generation {
 		return out
 	}
-	in.left.take(func(slot uint16) {
+	in.unfollowed.drain(func(slot uint16) {
 		f := in.mu.slots.at(slot)
-		if f == nil || f.state != followLive && f.state != followSync || !in.leads(slot, f.term) {
+		if f == nil || f.state != followLive && f.state != followSync || !in.accepts(slot, f.term) {
 			return
 		}
 		r.opt.Target.Lock(slot)
 		defer r.opt.Target.Unlock(slot)
 		if !r.opt.Positions.follows(slot, in.number) {
-			out = r.lose(slot, f, in.mu.offset, out)
+			out = r.diverge(slot, f, in.mu.offset, out)
 		}
 	})
 	return out

@@ -8,7 +8,7 @@ import (
 )
 
 // A slot that a replica changes locally diverges, and the primary is notified even if it sends nothing.
-func TestStray(t *testing.T) {
+func TestLocalChangeDiverges(t *testing.T) {
 	for _, term := range []uint64{0, 1, 1 << 40} { // no term, an old one, and one that the streams do not know yet
 		c, p, r, l := pair(t, 7, 8)
 		p.run(7, 0, writeid.ID{}, "SET", "k", "v")
@@ -17,39 +17,39 @@ func TestStray(t *testing.T) {
 		for range 2 {
 			var followed uint32
 			if term == 0 {
-				followed = r.pos.Stray(7)
+				followed = r.pos.Invalidate(7)
 			} else {
 				followed = r.pos.Next(7, term)
 			}
-			r.recv.Left(followed, 7)
+			r.recv.Unfollow(followed, 7)
 		}
 		r.ks.Unlock(7)
 		if r.pos.Get(7).same(p.pos.Get(7)) {
 			t.Fatalf("term %d: both are at %v", term, p.pos.Get(7))
 		}
-		if !l.r.HasLeft() {
+		if !l.r.HasUnfollowed() {
 			t.Fatalf("term %d: there is nothing to tell", term)
 		}
-		l.up = l.r.TellLeft(l.up)
+		l.up = l.r.ReportUnfollowed(l.up)
 		c.settle()
 		if _, behind, _ := l.s.Report(); !behind.Has(7) || behind.Has(8) {
 			t.Errorf("term %d: reported behind: %v", term, ring.Ranges(behind))
 		}
-		if l.r.HasLeft() || len(l.r.TellLeft(nil)) > 0 {
+		if l.r.HasUnfollowed() || len(l.r.ReportUnfollowed(nil)) > 0 {
 			t.Errorf("term %d: it is told twice", term)
 		}
 	}
 }
 
 // A promoted replica reports no divergence to the deposed primary.
-func TestPromotedCopyHasLeft(t *testing.T) {
+func TestPromotedReplicaReportsNothing(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, Primary: r.id})
 	c.adopt(r)
 	r.ks.Lock(7)
-	r.recv.Left(r.pos.Next(7, r.m.Slots[7].Epoch), 7)
+	r.recv.Unfollow(r.pos.Next(7, r.m.Slots[7].Epoch), 7)
 	r.ks.Unlock(7)
-	if !l.r.HasLeft() || len(l.r.TellLeft(nil)) > 0 {
+	if !l.r.HasUnfollowed() || len(l.r.ReportUnfollowed(nil)) > 0 {
 		t.Error("a deposed primary is told of a replica")
 	}
 	if at := r.pos.Get(7); at.Term != r.m.Slots[7].Epoch || at.same(p.pos.Get(7)) {
@@ -79,7 +79,7 @@ func TestStrayEffectStopsNoStream(t *testing.T) {
 	c.commit(ring.SetSlots{Slots: one(7), From: p.id, OutOfSync: []ring.NodeID{r.id}})
 	c.adoptAll()
 	for range 20 {
-		c.pass(testTimeout / 10)
+		c.advance(testTimeout / 10)
 		c.settle()
 	}
 	c.equal(7, p, r)

@@ -54,7 +54,7 @@ const (
 // credentials yields the secrets that a dialer tries, in order. nil means no authentication, and is never tried while a
 // member key is in use, because the listener could be an impostor. The password comes last because it is slow to
 // derive, except on a joining node, which probably needs it.
-func (id *Identity) offers(k Kind) iter.Seq[[]byte] {
+func (id *Identity) credentials(k Kind) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		if len(id.Secret) > 0 || id.Keys == nil {
 			yield(id.Secret)
@@ -81,7 +81,7 @@ func (id *Identity) offers(k Kind) iter.Seq[[]byte] {
 }
 
 // checkAuthMode returns an error if the listener does not accept the dialer's choice of whether to authenticate.
-func (id *Identity) asks(h *hello) error {
+func (id *Identity) checkAuthMode(h *hello) error {
 	other := fmt.Errorf("%w: one side has a secret, the other none", ErrSecret)
 	if id.Keys == nil || len(id.Secret) > 0 {
 		if h.Auth != (len(id.Secret) > 0) {
@@ -104,8 +104,8 @@ func (id *Identity) asks(h *hello) error {
 }
 
 // verify finds the secret with which the dialer has signed the transcript.
-func (id *Identity) verify(h *hello, got, said []byte) (secret []byte, by Proof, err error) {
-	proves := func(secret []byte) bool { return hmac.Equal(got, proof(secret, labelDialler, said)) }
+func (id *Identity) verify(h *hello, got, transcript []byte) (secret []byte, by Proof, err error) {
+	proves := func(secret []byte) bool { return hmac.Equal(got, proof(secret, labelDialler, transcript)) }
 	if len(id.Secret) > 0 || id.Keys == nil {
 		if proves(id.Secret) {
 			return id.Secret, ProvedMember, nil

@@ -87,20 +87,20 @@ func TestWrongPasswordIsNamed(t *testing.T) {
 }
 
 // removedPassword simulates a password that is removed between the calls of HasPassword and Password.
-type takenAway struct{ keyring }
+type removedPassword struct{ keyring }
 
-func (takenAway) HasPassword() bool { return true }
-func (takenAway) Password() []byte  { return nil }
+func (removedPassword) HasPassword() bool { return true }
+func (removedPassword) Password() []byte  { return nil }
 
 // While the password is being removed, the empty secret must be neither accepted nor tried.
 func TestNoPasswordProvesNothing(t *testing.T) {
 	id := identity("a", "c", "")
-	id.Keys = takenAway{keyring{keys: []string{"k"}, inUse: true}}
-	h, said := hello{Kind: KindControl, Auth: true, Node: "b"}, []byte("said")
-	if _, by, err := id.verify(&h, proof(nil, labelDialler, said), said); !errors.Is(err, ErrSecret) || by != ProvedNothing {
+	id.Keys = removedPassword{keyring{keys: []string{"k"}, inUse: true}}
+	h, transcript := hello{Kind: KindControl, Auth: true, Node: "b"}, []byte("said")
+	if _, by, err := id.verify(&h, proof(nil, labelDialler, transcript), transcript); !errors.Is(err, ErrSecret) || by != ProvedNothing {
 		t.Errorf("an empty secret proves %d, with the error %v", by, err)
 	}
-	for secret := range id.offers(KindControl) {
+	for secret := range id.credentials(KindControl) {
 		if string(secret) != "k" {
 			t.Errorf("a member tries the secret %q", secret)
 		}

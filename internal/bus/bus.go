@@ -25,8 +25,8 @@ const (
 	KindGossip      Kind = 'G' // gossip push/pull and fallback pings
 	KindControl     Kind = 'C' // control RPCs; the only kind open to a node that has no cluster yet
 	KindReplication Kind = 'S' // replication streams
-	KindTogether    Kind = 'T' // distributed transactions
-	KindNews        Kind = 'N' // pub/sub messages and other events for clients
+	KindTxn         Kind = 'T' // distributed transactions
+	KindEvents      Kind = 'N' // pub/sub messages and other events for clients
 )
 
 // String names the kind for log lines.
@@ -42,9 +42,9 @@ func (k Kind) String() string {
 		return "control"
 	case KindReplication:
 		return "replication"
-	case KindTogether:
+	case KindTxn:
 		return "transactions"
-	case KindNews:
+	case KindEvents:
 		return "news"
 	}
 	return fmt.Sprintf("kind %#x", byte(k))
@@ -54,9 +54,9 @@ const (
 	// handshakeTimeout bounds a whole handshake: it costs two round trips, so only a hung or hostile peer takes longer.
 	handshakeTimeout = 3 * time.Second
 	// acceptBackoff is the delay after a failed accept, for example for lack of file descriptors.
-	acceptPause = 50 * time.Millisecond
+	acceptBackoff = 50 * time.Millisecond
 	// logInterval rate-limits warnings about refused connections, so that a port scanner cannot fill the disk.
-	logEvery = time.Second
+	logInterval = time.Second
 )
 
 // Identity holds a node's IDs and credentials for handshakes, and the network that it uses.
@@ -160,51 +160,51 @@ func (l *Listener) accept() {
 			select {
 			case <-l.done:
 				return
-			case <-time.After(acceptPause):
-				l.refused("", fmt.Errorf("accepting: %w", err))
+			case <-time.After(acceptBackoff):
+				l.logRefusal("", fmt.Errorf("accepting: %w", err))
 				continue
 			}
 		}
 		l.mu.Lock()
 		deadline := time.Now().Add(l.mu.handshake)
 		l.mu.Unlock()
-		g := l.pending.enter(nc, deadline)
-		if g == nil {
-			l.refused(nc.RemoteAddr().String(), ErrBusy)
+		c := l.pending.add(nc, deadline)
+		if c == nil {
+			l.logRefusal(nc.RemoteAddr().String(), ErrBusy)
 			_ = nc.Close()
 			continue
 		}
 		l.wg.Add(1)
-		go l.shake(g)
+		go l.handshake(c)
 	}
 }
 
 // handshake authenticates an accepted connection and passes it to its handler.
-func (l *Listener) shake(g *guest) {
+func (l *Listener) handshake(c *pendingConn) {
 	defer l.wg.Done()
-	nc := g.nc
+	nc := c.nc
 	var fn func(net.Conn, Peer)
-	h, by, err := receive(nc, l.id, func(h hello) error {
-		if !l.pending.prove(g) {
+	h, by, err := serverHandshake(nc, l.id, func(h hello) error {
+		if !l.pending.markAuthenticated(c) {
 			return ErrBusy
 		}
 		var err error
 		fn, err = l.admit(h)
 		return err
 	})
-	ousted, closed := l.pending.leave(g)
+	evicted, closed := l.pending.finish(c)
 	switch {
 	case closed:
 		_ = nc.Close()
 		return
-	case ousted:
+	case evicted:
 		err = ErrBusy
 	case err == nil:
 		err = nc.SetDeadline(time.Time{})
 	}
 	if err != nil {
 		_ = nc.Close()
-		l.refused(nc.RemoteAddr().String(), err)
+		l.logRefusal(nc.RemoteAddr().String(), err)
 		return
 	}
 	from := Peer{NodeID: h.Node, ClusterID: h.Cluster, Addr: nc.RemoteAddr().String(), Proof: by}
@@ -239,14 +239,14 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 
 // logRefusal logs a refused connection, with at most one warning per logInterval. Refusals that are normal while nodes
 // start and stop are logged at debug level.
-func (l *Listener) refused(from string, err error) {
+func (l *Listener) logRefusal(from string, err error) {
 	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) {
 		l.log.Debug("bus connection refused", "from", from, "err", err)
 		return
 	}
 	l.mu.Lock()
 	now := time.Now()
-	if now.Sub(l.mu.lastLog) < logEvery {
+	if now.Sub(l.mu.lastLog) < logInterval {
 		l.mu.unlogged++
 		l.mu.Unlock()
 		return
@@ -264,13 +264,13 @@ func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (n
 	defer cancel()
 	err = fmt.Errorf("%w: this node has none to prove", ErrSecret) // returned if there is no credential to try
 	tried := false
-	for secret := range id.offers(k) {
-		nc, p, now := attempt(ctx, addr, k, id, secret, want)
-		if !errors.Is(now, ErrSecret) {
-			return nc, p, now
+	for secret := range id.credentials(k) {
+		nc, p, dialErr := dialWithSecret(ctx, addr, k, id, secret, want)
+		if !errors.Is(dialErr, ErrSecret) {
+			return nc, p, dialErr
 		}
 		if !tried || secret != nil { // a wrong proof is a more useful error than a missing one
-			err = now
+			err = dialErr
 		}
 		tried = true
 	}
@@ -278,13 +278,13 @@ func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (n
 }
 
 // dialWithSecret makes one attempt. A nil secret means no authentication.
-func attempt(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
+func dialWithSecret(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
 	nc, err := id.Net().Dial(ctx, addr)
 	if err != nil {
 		return nil, Peer{}, fmt.Errorf("bus: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
-	p, err := greet(nc, k, id, secret)
+	p, err := clientHandshake(nc, k, id, secret)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 func identity(node, cluster, secret string) Identity {
 	return Identity{ClusterID: func() string { return cluster }, NodeID: node, Secret: []byte(secret)}
@@ -65,7 +65,7 @@ func echo(peers chan<- Peer) func(net.Conn, Peer) {
 
 func dial(t *testing.T, l *Listener, k Kind, id Identity, want string) (net.Conn, Peer, error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	nc, p, err := Dial(ctx, l.Addr().String(), k, id, want)
 	if nc != nil {
@@ -153,7 +153,7 @@ func TestPortCheck(t *testing.T) {
 
 func waitLog(t *testing.T, log *safeLog, what string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !strings.Contains(log.String(), what) {
@@ -165,7 +165,7 @@ func waitLog(t *testing.T, log *safeLog, what string) {
 	}
 }
 
-func TestStrangers(t *testing.T) {
+func TestForeignProtocolsAreRefused(t *testing.T) {
 	l, log := listen(t, identity("a", "c", "s"))
 	for _, say := range []string{"GET / HTTP/1.1\r\n\r\n", "*1\r\n$4\r\nPING\r\n", "RCBS\x02PPPPPPPP", "RCBS\x01P\x01\xff\xff" + strings.Repeat("n", 600)} {
 		nc, err := net.Dial("tcp", l.Addr().String())
@@ -175,7 +175,7 @@ func TestStrangers(t *testing.T) {
 		if _, err := io.WriteString(nc, say); err != nil {
 			t.Fatal(err)
 		}
-		_ = nc.SetDeadline(time.Now().Add(patience))
+		_ = nc.SetDeadline(time.Now().Add(testTimeout))
 		if _, err := io.ReadAll(nc); errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%.10q keeps its connection", say)
 		}
@@ -187,7 +187,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-func TestSilentStranger(t *testing.T) {
+func TestHandshakeTimeout(t *testing.T) {
 	l, _ := listen(t, identity("a", "c", "s"))
 	l.mu.Lock()
 	l.mu.handshake = 50 * time.Millisecond
@@ -197,14 +197,14 @@ func TestSilentStranger(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("Read returned %v", err)
 	}
 }
 
 // dialIdle opens connections from a local address and sends nothing on them.
-func silent(t *testing.T, l *Listener, from string, count int) []net.Conn {
+func dialIdle(t *testing.T, l *Listener, from string, count int) []net.Conn {
 	t.Helper()
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	held := make([]net.Conn, count)
@@ -219,16 +219,16 @@ func silent(t *testing.T, l *Listener, from string, count int) []net.Conn {
 	return held
 }
 
-func ended(t *testing.T, nc net.Conn) {
+func waitClosed(t *testing.T, nc net.Conn) {
 	t.Helper()
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("Read returned %v", err)
 	}
 }
 
 // listenWithoutTimeout returns a listener that closes idle connections only by eviction.
-func patientListener(t *testing.T) *Listener {
+func listenWithoutTimeout(t *testing.T) *Listener {
 	t.Helper()
 	l, _ := listen(t, identity("a", "c", "s"))
 	l.mu.Lock()
@@ -238,46 +238,46 @@ func patientListener(t *testing.T) *Listener {
 	return l
 }
 
-func TestSilenceKeepsNobodyOut(t *testing.T) {
-	l := patientListener(t)
-	held := silent(t, l, "127.0.0.1", maxPending)
-	more := silent(t, l, "127.0.0.3", 10)
+func TestIdleConnectionsAreEvicted(t *testing.T) {
+	l := listenWithoutTimeout(t)
+	held := dialIdle(t, l, "127.0.0.1", maxPending)
+	more := dialIdle(t, l, "127.0.0.3", 10)
 	for _, nc := range held[:len(more)] {
-		ended(t, nc)
+		waitClosed(t, nc)
 	}
 	if _, _, err := dial(t, l, KindProxy, identity("b", "c", "s"), ""); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestOneAddressHasItsShare(t *testing.T) {
-	l := patientListener(t)
-	silent(t, l, "127.0.0.1", 1)
-	many := silent(t, l, "127.0.0.2", maxPending+4)
+func TestEvictionPicksBusiestSource(t *testing.T) {
+	l := listenWithoutTimeout(t)
+	dialIdle(t, l, "127.0.0.1", 1)
+	many := dialIdle(t, l, "127.0.0.2", maxPending+4)
 	for _, nc := range many[:5] {
-		ended(t, nc)
+		waitClosed(t, nc)
 	}
 	l.pending.Lock()
 	defer l.pending.Unlock()
-	if n := len(l.pending.guests); n != maxPending || l.pending.guests[0].from != netip.MustParsePrefix("127.0.0.1/32") {
-		t.Errorf("%d connections are left, the oldest from %v", n, l.pending.guests[0].from)
+	if n := len(l.pending.conns); n != maxPending || l.pending.conns[0].from != netip.MustParsePrefix("127.0.0.1/32") {
+		t.Errorf("%d connections are left, the oldest from %v", n, l.pending.conns[0].from)
 	}
 }
 
 // All nodes of one machine may dial at once, so there must be no per-source limit.
-func TestNobodyGoesWhileThereIsRoom(t *testing.T) {
-	l := patientListener(t)
-	for i, nc := range silent(t, l, "127.0.0.1", maxPending) {
-		_ = nc.SetDeadline(time.Now().Add(patience))
-		if _, err := greet(nc, KindProxy, identity("b", "c", "s"), []byte("s")); err != nil {
+func TestNoEvictionBelowLimit(t *testing.T) {
+	l := listenWithoutTimeout(t)
+	for i, nc := range dialIdle(t, l, "127.0.0.1", maxPending) {
+		_ = nc.SetDeadline(time.Now().Add(testTimeout))
+		if _, err := clientHandshake(nc, KindProxy, identity("b", "c", "s"), []byte("s")); err != nil {
 			t.Fatalf("connection %d: %v", i, err)
 		}
 	}
 }
 
-func TestNetwork(t *testing.T) {
+func TestSourcePrefix(t *testing.T) {
 	for addr, want := range map[string]string{"10.0.0.4:1": "10.0.0.4/32", "[::ffff:10.0.0.4]:1": "10.0.0.4/32", "[2001:db8::5%eth0]:1": "2001:db8::/64"} {
-		if got := network(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr))); got.String() != want {
+		if got := sourcePrefix(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr))); got.String() != want {
 			t.Errorf("%s counts as %v, not %s", addr, got, want)
 		}
 	}
@@ -308,7 +308,7 @@ func TestReflection(t *testing.T) {
 		_, _ = nc.Write(append(w.append(nil), theirs[:]...))
 		_, _ = io.Copy(io.Discard, nc)
 	}()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if _, _, err := Dial(ctx, ln.Addr().String(), KindProxy, identity("b", "c", "s"), ""); !errors.Is(err, ErrSecret) {
 		t.Fatalf("the error is %v", err)
@@ -338,7 +338,7 @@ type loopConn struct {
 func (c *loopConn) Read(p []byte) (int, error)  { return c.Reader.Read(p) }
 func (c *loopConn) Write(p []byte) (int, error) { c.wrote += len(p); return len(p), nil }
 
-func FuzzReceive(f *testing.F) {
+func FuzzServerHandshake(f *testing.F) {
 	good := hello{Kind: KindRaft, Cluster: "c", Node: "b"}
 	f.Add(good.bytes(), false)
 	good.Auth = true
@@ -350,7 +350,7 @@ func FuzzReceive(f *testing.F) {
 			id.Secret = []byte("s")
 		}
 		c := &loopConn{Reader: bytes.NewReader(p)}
-		h, _, err := receive(c, id, func(hello) error { return nil })
+		h, _, err := serverHandshake(c, id, func(hello) error { return nil })
 		if err == nil {
 			if secret {
 				t.Fatal("a proof was guessed")
@@ -365,7 +365,7 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-func FuzzGreet(f *testing.F) {
+func FuzzClientHandshake(f *testing.F) {
 	c, w := challenge{}, welcome{Cluster: "c", Node: "a"}
 	f.Add(w.append(c.bytes()), false)
 	c.Auth = true
@@ -375,7 +375,7 @@ func FuzzGreet(f *testing.F) {
 		if secret {
 			id.Secret = []byte("s")
 		}
-		_, err := greet(&dialConn{loopConn{Reader: bytes.NewReader(p)}}, KindRaft, id, id.Secret)
+		_, err := clientHandshake(&dialConn{loopConn{Reader: bytes.NewReader(p)}}, KindRaft, id, id.Secret)
 		if err == nil && secret {
 			t.Fatal("a proof was guessed")
 		}

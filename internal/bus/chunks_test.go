@@ -14,7 +14,7 @@ import (
 // reader decodes a connection's bytes as a node does.
 type reader struct {
 	in     []byte
-	pieces Pieces
+	chunks Reassembler
 	got    []gotFrame
 	sinks  int // open sinks
 }
@@ -30,12 +30,12 @@ type sink struct {
 }
 
 // divert sends frames with odd IDs to a sink.
-func (r *reader) divert(h Header, begun []byte) Sink {
+func (r *reader) divert(h Header, prefix []byte) Sink {
 	if h.ID%2 == 0 {
 		return nil
 	}
 	r.sinks++
-	return &sink{r, gotFrame{h.ID, bytes.Clone(begun)}}
+	return &sink{r, gotFrame{h.ID, bytes.Clone(prefix)}}
 }
 
 func (s *sink) Add(p []byte, last bool) error {
@@ -49,10 +49,10 @@ func (s *sink) Add(p []byte, last bool) error {
 func (s *sink) Drop() { s.r.sinks-- }
 
 func (r *reader) take(p []byte) error {
-	r.pieces.Divert = r.divert
+	r.chunks.Divert = r.divert
 	for len(p) > 0 {
-		if r.pieces.Within() {
-			rest, long, err := r.pieces.Take(p)
+		if r.chunks.InChunk() {
+			rest, long, err := r.chunks.Consume(p)
 			if err != nil {
 				return err
 			}
@@ -68,8 +68,8 @@ func (r *reader) take(p []byte) error {
 		switch {
 		case err != nil:
 			return err
-		case ok && h.Type == FramePiece:
-			if err := r.pieces.Begin(&h); err != nil {
+		case ok && h.Type == FrameChunk:
+			if err := r.chunks.Begin(&h); err != nil {
 				return err
 			}
 			r.in = r.in[:0]
@@ -82,7 +82,7 @@ func (r *reader) take(p []byte) error {
 }
 
 // Random frames of several clients arrive intact and in per-client order, and long ones are split.
-func TestLanes(t *testing.T) {
+func TestSendQueue(t *testing.T) {
 	noise := make([]byte, 4*LongFrame)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range noise {
@@ -90,11 +90,11 @@ func TestLanes(t *testing.T) {
 	}
 	testenv.Property(t, 100, func(t *rapid.T) {
 		type sent struct {
-			by, bytes int
-			body      []byte
+			client, bytes int
+			body          []byte
 		}
 		var (
-			l       Lanes
+			l       SendQueue
 			r       reader
 			all     []sent
 			out     []byte
@@ -102,8 +102,8 @@ func TestLanes(t *testing.T) {
 		)
 		next := func() {
 			before := len(out)
-			var whole bool
-			if out, _, whole = l.Next(out); whole {
+			var complete bool
+			if out, _, complete = l.Next(out); complete {
 				waiting--
 			}
 			if n := len(out) - before; n > LongFrame {
@@ -113,17 +113,17 @@ func TestLanes(t *testing.T) {
 		for range rapid.IntRange(1, 30).Draw(t, "frames") {
 			size := rapid.SampledFrom([]int{0, 1, 100, LongFrame - HeaderSize, LongFrame, 3*LongFrame + 5}).Draw(t, "bytes")
 			body := noise[:size]
-			f := sent{by: rapid.IntRange(0, 12).Draw(t, "client"), bytes: size, body: body}
+			f := sent{client: rapid.IntRange(0, 12).Draw(t, "client"), bytes: size, body: body}
 			all = append(all, f)
 			id := uint32(len(all))
-			var by any
-			if f.by > 0 {
-				by = f.by
+			var client any
+			if f.client > 0 {
+				client = f.client
 			}
 			cut := rapid.IntRange(0, size).Draw(t, "cut")
-			l.Add(by, id, append(AppendHeader(nil, Header{Bytes: uint32(size), ID: id, Type: FrameRequest}), body[:cut]...), body[cut:])
+			l.Add(client, id, append(AppendHeader(nil, Header{Bytes: uint32(size), ID: id, Type: FrameRequest}), body[:cut]...), body[cut:])
 			waiting++
-			if by != nil && !l.Has(by) {
+			if client != nil && !l.Has(client) {
 				t.Fatal("a client whose frame waits is not known")
 			}
 			for range rapid.IntRange(0, 3).Draw(t, "chunks") {
@@ -135,7 +135,7 @@ func TestLanes(t *testing.T) {
 		for !l.Empty() {
 			next()
 		}
-		if waiting != 0 || l.Bytes() != 0 || l.Beside() != 0 {
+		if waiting != 0 || l.Bytes() != 0 || l.BytesExceptLongest() != 0 {
 			t.Fatalf("%d frames and %d bytes are left", waiting, l.Bytes())
 		}
 		for len(out) > 0 {
@@ -151,15 +151,15 @@ func TestLanes(t *testing.T) {
 			if !bytes.Equal(f.body, want.body) {
 				t.Fatalf("frame %d arrived with %d bytes, not the %d that were sent", f.id, len(f.body), want.bytes)
 			}
-			if want.by > 0 && f.id < last[want.by] {
-				t.Fatalf("frame %d came behind %d of the same client", f.id, last[want.by])
+			if want.client > 0 && f.id < last[want.client] {
+				t.Fatalf("frame %d came behind %d of the same client", f.id, last[want.client])
 			}
-			last[want.by] = f.id
+			last[want.client] = f.id
 		}
-		if len(r.got) != len(all) || len(r.pieces.frames) != 0 {
-			t.Fatalf("%d frames of %d arrived, %d are incomplete", len(r.got), len(all), len(r.pieces.frames))
+		if len(r.got) != len(all) || len(r.chunks.frames) != 0 {
+			t.Fatalf("%d frames of %d arrived, %d are incomplete", len(r.got), len(all), len(r.chunks.frames))
 		}
-		if r.pieces.Drop(); r.sinks != 0 {
+		if r.chunks.Drop(); r.sinks != 0 {
 			t.Errorf("%d sinks were not told of their end", r.sinks)
 		}
 	})
@@ -167,18 +167,18 @@ func TestLanes(t *testing.T) {
 
 // Another client's short frame waits for at most one chunk of a long frame.
 func TestShortPassesLong(t *testing.T) {
-	var l Lanes
+	var l SendQueue
 	l.Add("a", 1, AppendHeader(nil, Header{Bytes: 10 * LongFrame, ID: 1, Type: FrameRequest}), make([]byte, 10*LongFrame))
 	l.Add("a", 2, AppendHeader(nil, Header{ID: 2, Type: FrameRequest}), nil)
 	l.Add("b", 3, AppendHeader(nil, Header{ID: 3, Type: FrameRequest}), nil)
 	var order []uint32
-	for pieces := 1; !l.Empty(); pieces++ {
-		_, id, whole := l.Next(nil)
-		if whole {
+	for chunks := 1; !l.Empty(); chunks++ {
+		_, id, complete := l.Next(nil)
+		if complete {
 			order = append(order, id)
 		}
-		if id == 3 && pieces > 2 {
-			t.Errorf("it waited for %d chunks", pieces)
+		if id == 3 && chunks > 2 {
+			t.Errorf("it waited for %d chunks", chunks)
 		}
 	}
 	if len(order) != 3 || order[0] != 3 || order[1] != 1 {
@@ -186,42 +186,42 @@ func TestShortPassesLong(t *testing.T) {
 	}
 }
 
-func FuzzPieces(f *testing.F) {
-	var l Lanes
+func FuzzReassembler(f *testing.F) {
+	var l SendQueue
 	l.Add(nil, 1, AppendHeader(nil, Header{Bytes: LongFrame, ID: 1, Type: FrameReply}), make([]byte, LongFrame))
 	for !l.Empty() {
 		out, _, _ := l.Next(nil)
 		f.Add(out)
 	}
-	f.Add(AppendHeader(AppendHeader(nil, Header{Bytes: HeaderSize, ID: 1, Type: FramePiece}), Header{Bytes: 1, ID: 1, Type: FramePiece}))
+	f.Add(AppendHeader(AppendHeader(nil, Header{Bytes: HeaderSize, ID: 1, Type: FrameChunk}), Header{Bytes: 1, ID: 1, Type: FrameChunk}))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		var r reader
 		if err := r.take(p); err != nil && !errors.Is(err, ErrFrame) {
 			t.Errorf("the error is %v", err)
 		}
-		if len(r.pieces.frames) > maxPieced {
-			t.Errorf("%d frames are kept", len(r.pieces.frames))
+		if len(r.chunks.frames) > maxLongFrames {
+			t.Errorf("%d frames are kept", len(r.chunks.frames))
 		}
 	})
 }
 
 // Clients that always have another long frame must not starve other clients.
 func TestLongFramesTakeTurns(t *testing.T) {
-	var l Lanes
-	add := func(by int) {
-		l.Add(by, uint32(by), AppendHeader(nil, Header{Bytes: LongFrame, ID: uint32(by), Type: FrameRequest}), make([]byte, LongFrame))
+	var l SendQueue
+	add := func(client int) {
+		l.Add(client, uint32(client), AppendHeader(nil, Header{Bytes: LongFrame, ID: uint32(client), Type: FrameRequest}), make([]byte, LongFrame))
 	}
-	for by := 1; by <= maxPieced; by++ {
-		add(by)
-		add(by)
+	for client := 1; client <= maxLongFrames; client++ {
+		add(client)
+		add(client)
 	}
-	add(maxPieced + 1)
-	for range 10 * maxPieced {
-		_, id, whole := l.Next(nil)
-		if id == maxPieced+1 {
+	add(maxLongFrames + 1)
+	for range 10 * maxLongFrames {
+		_, id, complete := l.Next(nil)
+		if id == maxLongFrames+1 {
 			return
 		}
-		if whole {
+		if complete {
 			add(int(id))
 		}
 	}

@@ -21,12 +21,12 @@ type FrameType uint8
 
 // The frame types of a proxy link.
 const (
-	FrameRequest FrameType = 1 // one RESP request, as the client sent it
-	FrameReply   FrameType = 2 // the RESP reply to the request with the same id
-	FrameCancel  FrameType = 3 // unblocks the request with the same ID; has no payload and no reply of its own
-	FramePiece   FrameType = 4 // a chunk of the long frame with the same ID; see chunks.go
-	FrameWho     FrameType = 5 // asks which client sent the request with the same ID; Epoch holds a query number
-	FrameClient  FrameType = 6 // answers the FrameClientQuery with the same query number
+	FrameRequest     FrameType = 1 // one RESP request, as the client sent it
+	FrameReply       FrameType = 2 // the RESP reply to the request with the same id
+	FrameCancel      FrameType = 3 // unblocks the request with the same ID; has no payload and no reply of its own
+	FrameChunk       FrameType = 4 // a chunk of the long frame with the same ID; see chunks.go
+	FrameClientQuery FrameType = 5 // asks which client sent the request with the same ID; Epoch holds a query number
+	FrameClient      FrameType = 6 // answers the FrameClientQuery with the same query number
 )
 
 // Frame flags. The meaning of a bit depends on the frame type.
@@ -37,21 +37,21 @@ const (
 	// the request to send to the new primary, with its remaining timeout.
 	FlagMoved    uint8 = 1 << 2
 	FlagTimedOut uint8 = 1 << 3 // cancel: reply as on a timeout, instead of with an error
-	FlagNumbered uint8 = 1 << 4 // request: a write ID precedes the payload
-	FlagRepeat   uint8 = 1 << 5 // with FlagWriteID: the write may have run already, here or on a former primary
+	FlagWriteID  uint8 = 1 << 4 // request: a write ID precedes the payload
+	FlagRetry    uint8 = 1 << 5 // with FlagWriteID: the write may have run already, here or on a former primary
 	FlagSlots    uint8 = 1 << 6 // with FlagPart: a 2048-byte slot bitmap precedes the payload
 	FlagNoTouch  uint8 = 1 << 7 // request: the client has set CLIENT NO-TOUCH; older nodes ignore it
 
 	// FlagWakeup marks an interim reply to a passive waiter, which stays blocked. The one-byte payload says whether its
 	// key is ready.
-	FlagOffer uint8 = 1 << 3
+	FlagWakeup uint8 = 1 << 3
 	// FlagResolved marks an interim reply: an XREAD has blocked. The payload is the request with each "$" resolved to
 	// an ID, for use in retries. It requires feature.ResolvedStreamIDs.
 	FlagResolved uint8 = 1 << 4
 	// FlagTryOnce marks a cancel that lets the request read its key once, if it has not yet. Older nodes ignore it.
-	FlagLook uint8 = 1 << 2
+	FlagTryOnce uint8 = 1 << 2
 
-	FlagAgain uint8 = 1 << 0 // cancel: end only the wake-up; the passive waiter stays blocked
+	FlagRearm uint8 = 1 << 0 // cancel: end only the wake-up; the passive waiter stays blocked
 	FlagGone  uint8 = 1 << 1 // cancel: the client disconnected, so count no error; older nodes ignore it
 )
 
@@ -107,11 +107,11 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 		return Header{}, false, fmt.Errorf("%w: type %d", ErrFrame, h.Type)
 	case h.Bytes > MaxPayload:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload, at most %d", ErrFrame, h.Bytes, MaxPayload)
-	case h.Type == FramePiece && (h.Bytes == 0 || h.Bytes > PieceSize):
+	case h.Type == FrameChunk && (h.Bytes == 0 || h.Bytes > ChunkSize):
 		return Header{}, false, fmt.Errorf("%w: a chunk of %d bytes", ErrFrame, h.Bytes)
 	case h.Type == FrameCancel && h.Bytes > 0:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload of a cancel", ErrFrame, h.Bytes)
-	case h.Type == FrameWho && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
+	case h.Type == FrameClientQuery && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload about a client", ErrFrame, h.Bytes)
 	case h.Slot >= slots.Count || h.DB >= 16:
 		return Header{}, false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
@@ -128,10 +128,10 @@ const maxRead = 64 << 10
 // AppendPartial appends the newly read bytes p to in, which holds an incomplete frame. frame is the offset in the
 // buffer at which that frame ends, or 0 if unknown. A long frame is allocated at once, to avoid repeated copying. The
 // buffer grows by at least a quarter, because the caller may be collecting a series of frames.
-func Gather(in, p []byte, frame int) []byte {
+func AppendPartial(in, p []byte, frame int) []byte {
 	if frame > maxKeptFrame && frame > cap(in) {
-		room := max(frame+maxRead, cap(in)+cap(in)/4) // the last read may include the start of the next frame
-		in = longcopy.Append(longcopy.Room(room), in)
+		capacity := max(frame+maxRead, cap(in)+cap(in)/4) // the last read may include the start of the next frame
+		in = longcopy.Append(longcopy.Room(capacity), in)
 	}
 	return append(in, p...)
 }

@@ -3,14 +3,14 @@ package bus
 import "testing"
 
 // Collecting a series of frames in one buffer must reallocate rarely, although each size is only known from its header.
-func TestGatherRun(t *testing.T) {
+func TestAppendPartialGrowth(t *testing.T) {
 	const frames, size = 100, 300 << 10
 	p := make([]byte, maxRead)
 	in := make([]byte, maxRead)
 	moves := 0
 	for len(in) < frames*size {
 		had := cap(in)
-		if in = Gather(in, p, (len(in)/size+1)*size); cap(in) != had {
+		if in = AppendPartial(in, p, (len(in)/size+1)*size); cap(in) != had {
 			moves++
 		}
 	}

@@ -219,7 +219,7 @@ func readWelcome(r io.Reader) (welcome, []byte, error) {
 }
 
 // clientHandshake runs the dialer's side of the handshake. The caller must enforce a timeout.
-func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
+func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	h := hello{Kind: kind, Auth: len(secret) > 0, Cluster: id.ClusterID(), Node: id.NodeID}
 	if len(h.Cluster) > MaxID || len(h.Node) > MaxID || h.Node == "" {
 		return Peer{}, fmt.Errorf("%w: ids of %d and %d bytes", ErrHandshake, len(h.Cluster), len(h.Node))
@@ -227,8 +227,8 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	if _, err := rand.Read(h.Nonce[:]); err != nil {
 		return Peer{}, fmt.Errorf("bus: making a nonce: %w", err)
 	}
-	said := h.bytes()
-	if _, err := nc.Write(said); err != nil {
+	transcript := h.bytes()
+	if _, err := nc.Write(transcript); err != nil {
 		return Peer{}, fmt.Errorf("bus: sending the hello: %w", err)
 	}
 
@@ -242,9 +242,9 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	if c.Auth != h.Auth {
 		return Peer{}, fmt.Errorf("%w: one side has a secret, the other none", ErrSecret)
 	}
-	said = append(said, raw...)
+	transcript = append(transcript, raw...)
 	if h.Auth {
-		if _, err := nc.Write(proof(secret, labelDialler, said)); err != nil {
+		if _, err := nc.Write(proof(secret, labelDialler, transcript)); err != nil {
 			return Peer{}, fmt.Errorf("bus: proving the secret: %w", err)
 		}
 	}
@@ -256,13 +256,13 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 	if w.Status != statusOK {
 		return Peer{}, refusal(w.Status, w.Text)
 	}
-	said = append(said, raw...)
+	transcript = append(transcript, raw...)
 	if h.Auth {
 		var got [proofSize]byte
 		if _, err := io.ReadFull(nc, got[:]); err != nil {
 			return Peer{}, fmt.Errorf("bus: reading the listener's proof: %w", err)
 		}
-		if !hmac.Equal(got[:], proof(secret, labelListener, said)) {
+		if !hmac.Equal(got[:], proof(secret, labelListener, transcript)) {
 			return Peer{}, ErrSecret
 		}
 	}
@@ -271,8 +271,8 @@ func greet(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, error) {
 
 // serverHandshake runs the listener's side of the handshake. check accepts or refuses the authenticated dialer. The
 // caller must set the connection's deadline.
-func receive(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, error) {
-	h, said, err := readHello(nc)
+func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, error) {
+	h, transcript, err := readHello(nc)
 	if err != nil {
 		if errors.Is(err, ErrVersion) || errors.Is(err, ErrHandshake) {
 			refuse(nc, err)
@@ -283,12 +283,12 @@ func receive(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, e
 	if _, err := rand.Read(c.Nonce[:]); err != nil {
 		return h, ProvedNothing, fmt.Errorf("bus: making a nonce: %w", err)
 	}
-	if err := id.asks(&h); err != nil {
+	if err := id.checkAuthMode(&h); err != nil {
 		refuse(nc, err)
 		return h, ProvedNothing, err
 	}
 	out := c.bytes()
-	said = append(said, out...)
+	transcript = append(transcript, out...)
 	var secret []byte
 	by := ProvedNothing
 	if c.Auth {
@@ -300,7 +300,7 @@ func receive(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, e
 		if _, err := io.ReadFull(nc, got[:]); err != nil {
 			return h, ProvedNothing, fmt.Errorf("bus: reading the dialler's proof: %w", err)
 		}
-		if secret, by, err = id.verify(&h, got[:], said); err != nil {
+		if secret, by, err = id.verify(&h, got[:], transcript); err != nil {
 			w := welcome{Status: statusSecret, Text: err.Error()}
 			_, _ = nc.Write(w.append(nil))
 			return h, ProvedNothing, err
@@ -312,10 +312,10 @@ func receive(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, e
 		_, _ = nc.Write(w.append(out))
 		return h, ProvedNothing, err
 	}
-	said = w.append(said)
+	transcript = w.append(transcript)
 	out = w.append(out)
 	if c.Auth {
-		out = append(out, proof(secret, labelListener, said)...)
+		out = append(out, proof(secret, labelListener, transcript)...)
 	}
 	if _, err := nc.Write(out); err != nil {
 		return h, ProvedNothing, fmt.Errorf("bus: sending the welcome: %w", err)
@@ -350,10 +350,10 @@ type refusedError struct {
 func (e *refusedError) Error() string { return "refused: " + e.text }
 func (e *refusedError) Unwrap() error { return e.cause }
 
-func proof(secret []byte, label string, said []byte) []byte {
+func proof(secret []byte, label string, transcript []byte) []byte {
 	m := hmac.New(sha256.New, secret)
 	m.Write([]byte(label))
-	m.Write(said)
+	m.Write(transcript)
 	return m.Sum(nil)
 }
 

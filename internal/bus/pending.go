@@ -12,7 +12,7 @@ const (
 	// descriptor. A cluster of 1000 nodes that starts at once stays below it, as a handshake takes about a millisecond.
 	maxPending = 256
 	// ipv6PrefixBits is the IPv6 prefix length that counts as one source, because a host usually controls a whole /64.
-	wholeNetwork = 64
+	ipv6PrefixBits = 64
 )
 
 // pending tracks connections during their handshake. When it is full, it evicts the oldest unauthenticated connection
@@ -20,20 +20,20 @@ const (
 // because many nodes may share an address and connect at once.
 type pending struct {
 	sync.Mutex
-	guests []*guest // oldest first
-	of     map[netip.Prefix]int
-	closed bool
+	conns     []*pendingConn // oldest first
+	perSource map[netip.Prefix]int
+	closed    bool
 }
 
 // pendingConn is a connection during its handshake. The mutex of pending guards its fields.
-type guest struct {
-	nc     net.Conn
-	from   netip.Prefix
-	proved bool
-	ousted bool
+type pendingConn struct {
+	nc            net.Conn
+	from          netip.Prefix
+	authenticated bool
+	evicted       bool
 }
 
-func network(a net.Addr) netip.Prefix {
+func sourcePrefix(a net.Addr) netip.Prefix {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {
 		return netip.Prefix{}
@@ -41,52 +41,52 @@ func network(a net.Addr) netip.Prefix {
 	ip := tcp.AddrPort().Addr().Unmap().WithZone("")
 	bits := ip.BitLen()
 	if ip.Is6() {
-		bits = wholeNetwork
+		bits = ipv6PrefixBits
 	}
 	p, _ := ip.Prefix(bits)
 	return p
 }
 
 // add registers a connection and sets its deadline. It returns nil after close, or if p is full and cannot evict.
-func (p *pending) enter(nc net.Conn, deadline time.Time) *guest {
-	g := &guest{nc: nc, from: network(nc.RemoteAddr())}
+func (p *pending) add(nc net.Conn, deadline time.Time) *pendingConn {
+	c := &pendingConn{nc: nc, from: sourcePrefix(nc.RemoteAddr())}
 	p.Lock()
 	defer p.Unlock()
-	if p.closed || len(p.guests) >= maxPending && !p.oust() {
+	if p.closed || len(p.conns) >= maxPending && !p.evict() {
 		return nil
 	}
-	p.guests = append(p.guests, g)
-	if p.of == nil {
-		p.of = map[netip.Prefix]int{}
+	p.conns = append(p.conns, c)
+	if p.perSource == nil {
+		p.perSource = map[netip.Prefix]int{}
 	}
-	p.of[g.from]++
+	p.perSource[c.from]++
 	_ = nc.SetDeadline(deadline)
-	return g
+	return c
 }
 
 // evict closes one unauthenticated connection, and reports whether there was one. The caller must hold the lock.
-func (p *pending) oust() bool {
-	var out *guest
-	for _, g := range p.guests {
-		if !g.proved && (out == nil || p.of[g.from] > p.of[out.from]) {
-			out = g
+func (p *pending) evict() bool {
+	var out *pendingConn
+	for _, c := range p.conns {
+		if !c.authenticated && (out == nil || p.perSource[c.from] > p.perSource[out.from]) {
+			out = c
 		}
 	}
 	if out == nil {
 		return false
 	}
-	out.ousted = true
+	out.evicted = true
 	_ = out.nc.Close()
-	p.drop(out)
+	p.removeLocked(out)
 	return true
 }
 
-func (p *pending) drop(g *guest) {
-	for i, o := range p.guests {
-		if o == g {
-			p.guests = append(p.guests[:i], p.guests[i+1:]...)
-			if p.of[g.from]--; p.of[g.from] == 0 {
-				delete(p.of, g.from)
+func (p *pending) removeLocked(c *pendingConn) {
+	for i, o := range p.conns {
+		if o == c {
+			p.conns = append(p.conns[:i], p.conns[i+1:]...)
+			if p.perSource[c.from]--; p.perSource[c.from] == 0 {
+				delete(p.perSource, c.from)
 			}
 			return
 		}
@@ -94,19 +94,19 @@ func (p *pending) drop(g *guest) {
 }
 
 // markAuthenticated protects a connection from eviction. It returns false if the connection was already evicted.
-func (p *pending) prove(g *guest) bool {
+func (p *pending) markAuthenticated(c *pendingConn) bool {
 	p.Lock()
 	defer p.Unlock()
-	g.proved = true
-	return !g.ousted
+	c.authenticated = true
+	return !c.evicted
 }
 
 // finish unregisters a connection after its handshake, and reports whether it was evicted or p was closed meanwhile.
-func (p *pending) leave(g *guest) (ousted, closed bool) {
+func (p *pending) finish(c *pendingConn) (evicted, closed bool) {
 	p.Lock()
 	defer p.Unlock()
-	p.drop(g)
-	return g.ousted, p.closed
+	p.removeLocked(c)
+	return c.evicted, p.closed
 }
 
 // close aborts all handshakes and rejects new ones.
@@ -114,7 +114,7 @@ func (p *pending) close() {
 	p.Lock()
 	defer p.Unlock()
 	p.closed = true
-	for _, g := range p.guests {
-		_ = g.nc.Close()
+	for _, c := range p.conns {
+		_ = c.nc.Close()
 	}
 }

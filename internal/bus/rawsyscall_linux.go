@@ -13,26 +13,26 @@ import (
 )
 
 // rawSyscallConn reads and writes with non-blocking system calls that bypass the Go scheduler.
-type quietConn struct {
+type rawSyscallConn struct {
 	net.Conn
 	raw syscall.RawConn
 }
 
 // maxRawTransfer limits the bytes per system call, because a raw call cannot be preempted.
-const quietMost = 64 << 10
+const maxRawTransfer = 64 << 10
 
 // WithRawSyscalls wraps a connection that carries short messages while the process is idle. An ordinary system call
 // would wake the runtime's sysmon thread, which costs more than the message.
-func Quiet(nc net.Conn) net.Conn {
+func WithRawSyscalls(nc net.Conn) net.Conn {
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
-			return &quietConn{nc, raw}
+			return &rawSyscallConn{nc, raw}
 		}
 	}
 	return nc
 }
 
-func (c *quietConn) Read(p []byte) (n int, err error) {
+func (c *rawSyscallConn) Read(p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
@@ -44,10 +44,10 @@ func (c *quietConn) Read(p []byte) (n int, err error) {
 	if n == 0 && errno == 0 && err == nil {
 		return 0, io.EOF
 	}
-	return n, c.failure("read", errno, err)
+	return n, c.opError("read", errno, err)
 }
 
-func (c *quietConn) Write(p []byte) (n int, err error) {
+func (c *rawSyscallConn) Write(p []byte) (n int, err error) {
 	var errno syscall.Errno
 	err = c.raw.Write(func(fd uintptr) bool {
 		for errno = 0; errno == 0 && n < len(p); {
@@ -57,11 +57,11 @@ func (c *quietConn) Write(p []byte) (n int, err error) {
 		}
 		return errno != unix.EAGAIN
 	})
-	return n, c.failure("write", errno, err)
+	return n, c.opError("write", errno, err)
 }
 
 // opError converts the result of a call to the error that package net would return.
-func (c *quietConn) failure(op string, errno syscall.Errno, waiting error) error {
+func (c *rawSyscallConn) opError(op string, errno syscall.Errno, waiting error) error {
 	if waiting != nil || errno == 0 {
 		return waiting
 	}
@@ -71,7 +71,7 @@ func (c *quietConn) failure(op string, errno syscall.Errno, waiting error) error
 // transfer calls recv(2) or send(2). n is 0 on error.
 func transfer(call, fd uintptr, p []byte, flags uintptr) (n int, errno syscall.Errno) {
 	for {
-		r, _, errno := unix.RawSyscall6(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(min(len(p), quietMost)), flags|unix.MSG_DONTWAIT, 0, 0)
+		r, _, errno := unix.RawSyscall6(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(min(len(p), maxRawTransfer)), flags|unix.MSG_DONTWAIT, 0, 0)
 		if errno == 0 {
 			return int(r), 0
 		}

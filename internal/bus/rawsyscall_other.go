@@ -5,4 +5,4 @@ package bus
 import "net"
 
 // WithRawSyscalls returns nc unchanged. The optimization needs Linux, and would hide I/O from the race detector.
-func Quiet(nc net.Conn) net.Conn { return nc }
+func WithRawSyscalls(nc net.Conn) net.Conn { return nc }

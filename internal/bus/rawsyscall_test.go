@@ -13,7 +13,7 @@ import (
 )
 
 // rawSyscallPair returns both wrapped ends of a connection, and the second end unwrapped.
-func quietPair(t *testing.T) (a, b net.Conn, plain *net.TCPConn) {
+func rawSyscallPair(t *testing.T) (a, b net.Conn, plain *net.TCPConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -27,13 +27,13 @@ func quietPair(t *testing.T) (a, b net.Conn, plain *net.TCPConn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { a.Close(); b.Close() })
-	return Quiet(a), Quiet(b), b.(*net.TCPConn)
+	return WithRawSyscalls(a), WithRawSyscalls(b), b.(*net.TCPConn)
 }
 
 // Writes larger than the socket buffers arrive intact, followed by EOF.
-func TestQuietCarries(t *testing.T) {
+func TestRawSyscallTransfer(t *testing.T) {
 	for _, size := range []int{0, 1, 64 << 10, 20<<20 + 1} {
-		a, b, _ := quietPair(t)
+		a, b, _ := rawSyscallPair(t)
 		sent, wrote := make([]byte, size), make(chan error, 1)
 		_, _ = rand.NewChaCha8([32]byte{1}).Read(sent)
 		go func() {
@@ -51,8 +51,8 @@ func TestQuietCarries(t *testing.T) {
 }
 
 // The errors must match those of package net.
-func TestQuietFails(t *testing.T) {
-	a, _, plain := quietPair(t)
+func TestRawSyscallErrors(t *testing.T) {
+	a, _, plain := rawSyscallPair(t)
 	_ = a.SetDeadline(time.Now().Add(20 * time.Millisecond))
 	if _, err := a.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a read that nobody answers: %v", err)

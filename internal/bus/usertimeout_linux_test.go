@@ -6,7 +6,7 @@ import (
 )
 
 // Send must set TCP_USER_TIMEOUT to two node timeouts.
-func TestLimitSilence(t *testing.T) {
+func TestUserTimeout(t *testing.T) {
 	c, goroutines, _ := tcpChannel(t)
 	c.Send([]byte("message"))
 	(<-goroutines)()

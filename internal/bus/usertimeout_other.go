@@ -8,4 +8,4 @@ import (
 )
 
 // setUserTimeout does nothing, because TCP_USER_TIMEOUT is specific to Linux.
-func limitSilence(syscall.RawConn, time.Duration) {}
+func setUserTimeout(syscall.RawConn, time.Duration) {}

@@ -89,7 +89,7 @@ func (c *Channel) connect() net.Conn {
 	var raw syscall.RawConn
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, _ = sc.SyscallConn(); raw != nil { // without it, drain does all writes
-			limitSilence(raw, silentTimeouts*c.cfg.NodeTimeout)
+			setUserTimeout(raw, silentTimeouts*c.cfg.NodeTimeout)
 		}
 	}
 	c.mu.Lock()

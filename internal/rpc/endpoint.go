@@ -183,7 +183,7 @@ func (c *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) er
 // Serve answers the calls on an accepted connection of kind bus.KindControl until it ends, and closes it.
 func (c *Endpoint) Serve(nc net.Conn, from bus.Peer) {
 	defer nc.Close()
-	nc = bus.Quiet(nc)
+	nc = bus.WithRawSyscalls(nc)
 	c.mu.Lock()
 	if c.mu.closed || len(c.mu.served) >= maxCallConns {
 		c.mu.Unlock()
@@ -234,7 +234,7 @@ func (c *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name
 	if err != nil {
 		return err
 	}
-	err, _ = c.exchange(ctx, bus.Quiet(nc), key, name, body, resp)
+	err, _ = c.exchange(ctx, bus.WithRawSyscalls(nc), key, name, body, resp)
 	return err
 }
 

@@ -26,12 +26,12 @@ func BenchmarkTransaction(b *testing.B) {
 			}
 			store := &benchStore{}
 			for i := range nodes {
-				nodes[i] = NewNode(Options{Self: nodeID(i), Origin: uint64(i) + 1, NodeTimeout: time.Second, Store: store})
-				nodes[i].Follow(m)
-				nodes[i].Allow()
+				nodes[i] = New(Options{Self: nodeID(i), Origin: uint64(i) + 1, NodeTimeout: time.Second, Store: store})
+				nodes[i].SetMap(m)
+				nodes[i].Enable()
 			}
 			for slot, i := range test.at {
-				nodes[i].Gain(uint16(slot), Copy{}, false)
+				nodes[i].Gain(uint16(slot), SlotState{}, false)
 			}
 			for b.Loop() {
 				store.number++
@@ -57,19 +57,19 @@ type benchStore struct {
 	net             []Message
 }
 
-func (s *benchStore) Mark(uint16) uint64                         { return 0 }
-func (s *benchStore) Undo(uint16, uint64)                        {}
-func (s *benchStore) Done(uint16, uint64, *Txn)                  {}
-func (s *benchStore) Run([]uint16, []byte) []byte                { return nil }
-func (s *benchStore) Since(uint16, uint64) []byte                { return nil }
-func (s *benchStore) Apply(uint16, []byte)                       {}
-func (s *benchStore) Append(slot uint16, _ Entry)                { s.ends[slot]++ }
-func (s *benchStore) End(slot uint16) uint64                     { return s.ends[slot] }
-func (s *benchStore) Safe(slot uint16) uint64                    { return s.ends[slot] }
-func (s *benchStore) Answered(uint16, writeid.ID) ([]byte, bool) { return nil, false }
-func (s *benchStore) Reply(writeid.ID, []byte, bool)             { s.replies++ }
-func (s *benchStore) Open(uint16) bool                           { return true }
-func (s *benchStore) Send(m Message)                             { s.net = append(s.net, m) }
+func (s *benchStore) Savepoint(uint16) uint64                       { return 0 }
+func (s *benchStore) Rollback(uint16, uint64)                       {}
+func (s *benchStore) Commit(uint16, uint64, *Txn)                   {}
+func (s *benchStore) Run([]uint16, []byte) []byte                   { return nil }
+func (s *benchStore) EffectsSince(uint16, uint64) []byte            { return nil }
+func (s *benchStore) Apply(uint16, []byte)                          {}
+func (s *benchStore) Append(slot uint16, _ Entry)                   { s.ends[slot]++ }
+func (s *benchStore) LastIndex(slot uint16) uint64                  { return s.ends[slot] }
+func (s *benchStore) ReplicatedIndex(slot uint16) uint64            { return s.ends[slot] }
+func (s *benchStore) LookupReply(uint16, writeid.ID) ([]byte, bool) { return nil, false }
+func (s *benchStore) Reply(writeid.ID, []byte, bool)                { s.replies++ }
+func (s *benchStore) GiveTurn(uint16) bool                          { return true }
+func (s *benchStore) Send(m Message)                                { s.net = append(s.net, m) }
 
 type benchWork struct{ ran bool }
 
@@ -94,11 +94,11 @@ func BenchmarkAllSlots(b *testing.B) {
 	}
 	for i := range nodes {
 		opt := Options{Self: nodeID(i), Origin: uint64(i) + 1, NodeTimeout: time.Second, Store: store}
-		opt.HoldsList = func() bool { return true }
+		opt.BatchKeepalives = func() bool { return true }
 		opt.Idle = func(slot uint16) (uint64, bool) { return 0, int(m.Slots[slot].Primary) == i }
-		nodes[i] = NewNode(opt)
-		nodes[i].Follow(m)
-		nodes[i].Allow()
+		nodes[i] = New(opt)
+		nodes[i].SetMap(m)
+		nodes[i].Enable()
 	}
 	deliver := func() (messages int) {
 		for ; messages < len(store.net); messages++ {
@@ -120,7 +120,7 @@ func BenchmarkAllSlots(b *testing.B) {
 			messages += deliver()
 		}
 	}
-	if !nodes[1].Reserved(ID{1, 1}, ring.Slots-1) {
+	if !nodes[1].HoldsLock(ID{1, 1}, ring.Slots-1) {
 		b.Fatal("the first attempt has lost a slot")
 	}
 	b.ReportMetric(float64(messages)/float64(b.N), "messages/op")

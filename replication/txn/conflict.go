@@ -7,11 +7,11 @@ const largeSlots = 128
 
 // expectsConflict reports whether a new transaction should skip the optimistic first attempt, because it is large and
 // this node coordinates another large one. A burst of such futile attempts would overflow the queues between nodes.
-func (n *StateMachine) expectsConflict(r *run) bool {
+func (sm *StateMachine) expectsConflict(r *coordinator) bool {
 	if len(r.slots) < largeSlots {
 		return false
 	}
-	for _, other := range n.runs {
+	for _, other := range sm.coordinators {
 		if len(other.slots) >= largeSlots {
 			return true
 		}
@@ -28,10 +28,10 @@ const manyUndeclared = 16
 // Scripts with hundreds of undeclared slots would still abort each other at the next new slot, again and again. So from
 // its second conflict on, such a script also locks RetrySlot. That is the first slot that it waits for, so these
 // scripts queue there without any lock, and run one at a time.
-func (n *StateMachine) conflict(r *run) {
+func (sm *StateMachine) conflict(r *coordinator) {
 	running := r.batch != nil
-	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > n.opt.RetrySlot {
-		r.slots = slices.Insert(r.slots, 0, n.opt.RetrySlot)
+	if running && r.tries > 0 && len(r.slots) >= r.declared+manyUndeclared && r.slots[0] > sm.opt.RetrySlot {
+		r.slots = slices.Insert(r.slots, 0, sm.opt.RetrySlot)
 	}
-	n.retry(r, !running && r.tries > 1) // delay if the slot's queue was full
+	sm.retry(r, !running && r.tries > 1) // delay if the slot's queue was full
 }

@@ -6,9 +6,9 @@ import "testing"
 func TestLargeTransactionsQueue(t *testing.T) {
 	g, work := manySlots(t, largeSlots, writes)
 	g.hold = func(Message) bool { return true }
-	first := g.ask(0, false, work...)
+	first := g.submit(0, false, work...)
 	before := len(g.net)
-	second := g.ask(1, false, work...)
+	second := g.submit(1, false, work...)
 	if sent := len(g.net) - before; sent > 1 {
 		t.Errorf("the second transaction has sent %d messages", sent)
 	}
@@ -26,25 +26,25 @@ func TestUndeclaredSlotsQueue(t *testing.T) {
 	g, _ := manySlots(t, slots, writes)
 	other := ID{Origin: 1 << 40, Number: 1}
 	tell := func(kind MessageKind, slot uint16) {
-		g.nodes[slot%3].n.Receive(Message{Kind: kind, From: g.nodes[3].id, ID: other, Slot: slot, By: Place{Slot: slot, Term: g.m.Slots[slot].Epoch}})
+		g.nodes[slot%3].n.Receive(Message{Kind: kind, From: g.nodes[3].id, ID: other, Slot: slot, Source: SlotLock{Slot: slot, Term: g.m.Slots[slot].Epoch}})
 	}
 	locked := []uint16{5, 3, 1}
 	for _, slot := range locked {
-		tell(Reserve, slot)
+		tell(MsgLock, slot)
 	}
 	var work []any
 	for slot := slots - 1; slot > 0; slot-- { // descending, so it can wait for none of them
 		work = append(work, slot, writes)
 	}
-	script := g.ask(0, true, work...)
+	script := g.submit(0, true, work...)
 	for conflict, slot := range locked {
 		if g.ended(script) {
 			t.Fatalf("the script has ended while slot %d is locked", slot)
 		}
-		if has := !g.nodes[0].n.Quiet(0); has != (conflict > 0) {
+		if has := !g.nodes[0].n.Quiescent(0); has != (conflict > 0) {
 			t.Errorf("after conflict %d, the retry slot is locked: %v", conflict+1, has)
 		}
-		tell(Drop, slot)
+		tell(MsgUnlock, slot)
 		g.run()
 	}
 	if !g.ended(script) {

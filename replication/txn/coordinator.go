@@ -41,41 +41,41 @@ var Later = []Step{{}}
 func isLater(steps []Step) bool { return len(steps) == 1 && len(steps[0].Slots) == 0 }
 
 // coordinator is the coordinator's state of one transaction.
-type run struct {
-	id       ID
-	request  writeid.ID
-	work     Work
-	home     uint16
-	term     uint64   // term of coordSlot
-	slots    []uint16 // ascending
-	got      few[uint16, Place]
-	highest  int                   // highest locked slot, or -1
-	asked    few[uint16, struct{}] // slots whose lock was requested
-	at       int                   // slots before this index are locked or requested
-	tries    int
-	declared int              // number of slots known in advance
-	stopped  bool             // the transaction restarts at the next resend
-	unasked  bool             // see Cancel
-	last     few[uint16, int] // by slot: number of the last step that uses it
+type coordinator struct {
+	id         ID
+	request    writeid.ID
+	work       Work
+	coordSlot  uint16
+	term       uint64   // term of coordSlot
+	slots      []uint16 // ascending
+	locks      smallMap[uint16, SlotLock]
+	highest    int                        // highest locked slot, or -1
+	requested  smallMap[uint16, struct{}] // slots whose lock was requested
+	cursor     int                        // slots before this index are locked or requested
+	tries      int
+	declared   int                   // number of slots known in advance
+	backingOff bool                  // the transaction restarts at the next resend
+	cancelled  bool                  // see Cancel
+	lastStep   smallMap[uint16, int] // by slot: number of the last step that uses it
 	round
-	thinks bool // Work.Next has returned Later
-	writes bool // a command may have changed something
-	saved  bool
-	reply  []byte
-	checks *few[uint16, struct{}] // slots of a read-only transaction that are not validated yet
-	next   time.Duration
-	ahead  ahead
-	aside  aside
-	held   time.Duration
-	ran    time.Duration // when this attempt's work started
-	alive  time.Duration // last sign of life from its own script, or from one that it waits for; 0 if none
+	suspended     bool // Work.Next has returned Later
+	writes        bool // a command may have changed something
+	preparing     bool
+	reply         []byte
+	unvalidated   *smallMap[uint16, struct{}] // slots of a read-only transaction that are not validated yet
+	resendAt      time.Duration
+	window        lockWindow
+	yield         yieldState
+	lastKeepalive time.Duration
+	startedAt     time.Duration // when this attempt's work started
+	alive         time.Duration // last sign of life from its own script, or from one that it waits for; 0 if none
 
-	room struct { // avoids allocations for up to two slots
-		slots [4]uint16
-		got   [2]pair[uint16, Place]
-		asked [2]pair[uint16, struct{}]
-		last  [2]pair[uint16, int]
-		sent  [2]bool
+	inline struct { // avoids allocations for up to two slots
+		slots     [4]uint16
+		locks     [2]pair[uint16, SlotLock]
+		requested [2]pair[uint16, struct{}]
+		lastStep  [2]pair[uint16, int]
+		sent      [2]bool
 	}
 }
 
@@ -90,145 +90,145 @@ type round struct {
 
 // Begin starts a transaction with this node as coordinator. Retries of a request must have the same ID, and are ignored
 // while it runs. Begin returns false until Enable has been called.
-func (n *StateMachine) Begin(request writeid.ID, work Work) bool {
-	if n.underWay(request) || !n.allowed {
-		return n.allowed
+func (sm *StateMachine) Begin(request writeid.ID, work Work) bool {
+	if sm.inProgress(request) || !sm.enabled {
+		return sm.enabled
 	}
-	home := work.Slots()[0]
-	if n.slot(home) == nil {
-		n.opt.Store.Reply(request, nil, false)
+	coordSlot := work.Slots()[0]
+	if sm.slot(coordSlot) == nil {
+		sm.opt.Store.Reply(request, nil, false)
 		return true
 	}
-	r := &run{request: request, work: work, home: home, term: n.m.Slots[home].Epoch}
-	r.slots = append(r.room.slots[:0], work.Slots()...)
+	r := &coordinator{request: request, work: work, coordSlot: coordSlot, term: sm.m.Slots[coordSlot].Epoch}
+	r.slots = append(r.inline.slots[:0], work.Slots()...)
 	slices.Sort(r.slots)
 	r.slots = slices.Compact(r.slots)
-	if r.declared = len(r.slots); n.expectsConflict(r) {
+	if r.declared = len(r.slots); sm.expectsConflict(r) {
 		r.tries = 1
 	}
-	r.got.list, r.asked.list, r.last.list, r.sent = r.room.got[:0], r.room.asked[:0], r.room.last[:0], r.room.sent[:0]
-	n.begin(r)
-	n.work()
+	r.locks.list, r.requested.list, r.lastStep.list, r.sent = r.inline.locks[:0], r.inline.requested[:0], r.inline.lastStep[:0], r.inline.sent[:0]
+	sm.begin(r)
+	sm.drain()
 	return true
 }
 
 // requestKey identifies a request. It omits Low, which may differ in a retry.
-func name(request writeid.ID) ID { return ID{request.Origin, request.Number} }
+func requestKey(request writeid.ID) ID { return ID{request.Origin, request.Number} }
 
-func (n *StateMachine) underWay(request writeid.ID) bool {
-	return request.Origin != 0 && n.requests[name(request)] != nil
+func (sm *StateMachine) inProgress(request writeid.ID) bool {
+	return request.Origin != 0 && sm.requests[requestKey(request)] != nil
 }
 
 // GiveUp is like Withdraw, but spares a script that makes progress, and a transaction that waits for a script.
-func (n *StateMachine) GiveUp(request writeid.ID) bool {
-	r := n.requests[name(request)]
-	return r != nil && (r.alive == 0 || n.now-r.alive >= n.opt.NodeTimeout) && n.Withdraw(request)
+func (sm *StateMachine) GiveUp(request writeid.ID) bool {
+	r := sm.requests[requestKey(request)]
+	return r != nil && (r.alive == 0 || sm.now-r.alive >= sm.opt.NodeTimeout) && sm.Withdraw(request)
 }
 
 // Withdraw rolls back a transaction that waits for a participant, without replying. It reports whether it did.
-func (n *StateMachine) Withdraw(request writeid.ID) bool {
-	r := n.requests[name(request)]
-	if r == nil || r.saved || r.thinks {
+func (sm *StateMachine) Withdraw(request writeid.ID) bool {
+	r := sm.requests[requestKey(request)]
+	if r == nil || r.preparing || r.suspended {
 		return false
 	}
-	n.giveBack(r)
-	n.work()
+	sm.release(r)
+	sm.drain()
 	return true
 }
 
 // Cancel prevents a request from restarting, and rolls it back at the next tick unless it is already preparing. It
 // sends nothing, so it may be called without a lease.
-func (n *StateMachine) Forsake(request writeid.ID) {
-	if r := n.requests[name(request)]; r != nil {
-		r.unasked = true
+func (sm *StateMachine) Cancel(request writeid.ID) {
+	if r := sm.requests[requestKey(request)]; r != nil {
+		r.cancelled = true
 	}
 }
 
 // Resume continues a transaction whose work has returned Later.
-func (n *StateMachine) Resume(request writeid.ID) {
-	if r := n.requests[name(request)]; r != nil && r.thinks && !r.stopped && !r.saved {
-		r.thinks = false
-		n.goOn(r)
-		n.work()
+func (sm *StateMachine) Resume(request writeid.ID) {
+	if r := sm.requests[requestKey(request)]; r != nil && r.suspended && !r.backingOff && !r.preparing {
+		r.suspended = false
+		sm.advance(r)
+		sm.drain()
 	}
 }
 
 // add registers r under a new attempt ID.
-func (n *StateMachine) add(r *run) {
-	r.id = ID{n.opt.Origin, n.number()}
-	n.runs[r.id], n.requests[name(r.request)] = r, r
+func (sm *StateMachine) add(r *coordinator) {
+	r.id = ID{sm.opt.Origin, sm.nextNumber()}
+	sm.coordinators[r.id], sm.requests[requestKey(r.request)] = r, r
 }
 
-func (n *StateMachine) remove(r *run) {
-	delete(n.runs, r.id)
-	delete(n.requests, name(r.request))
+func (sm *StateMachine) remove(r *coordinator) {
+	delete(sm.coordinators, r.id)
+	delete(sm.requests, requestKey(r.request))
 }
 
-func (n *StateMachine) begin(r *run) {
-	if r.unasked {
-		n.opt.Store.Reply(r.request, nil, false) // a retry with its own Work may be waiting
+func (sm *StateMachine) begin(r *coordinator) {
+	if r.cancelled {
+		sm.opt.Store.Reply(r.request, nil, false) // a retry with its own Work may be waiting
 		return
 	}
-	r.got.clear()
-	r.asked.clear()
-	r.last.clear()
-	r.checks = nil
-	r.highest, r.at, r.ahead, r.aside.stalls, r.held = -1, 0, ahead{}, 0, n.now
-	r.first, r.batch, r.results, r.left, r.thinks, r.writes, r.saved, r.stopped = 1, nil, nil, 0, false, false, false, false
-	n.add(r)
+	r.locks.clear()
+	r.requested.clear()
+	r.lastStep.clear()
+	r.unvalidated = nil
+	r.highest, r.cursor, r.window, r.yield.stalls, r.lastKeepalive = -1, 0, lockWindow{}, 0, sm.now
+	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
+	sm.add(r)
 	r.work.Begin()
-	n.goOn(r)
+	sm.advance(r)
 }
 
 // release ends an attempt, and unlocks its slots unless it is already preparing.
-func (n *StateMachine) giveBack(r *run) {
-	n.remove(r)
-	if r.saved {
+func (sm *StateMachine) release(r *coordinator) {
+	sm.remove(r)
+	if r.preparing {
 		return
 	}
 	for _, slot := range r.slots {
-		n.send(Message{Kind: Drop, ID: r.id, Slot: slot})
+		sm.send(Message{Kind: MsgUnlock, ID: r.id, Slot: slot})
 	}
 }
 
 // retry starts a new attempt. If later is set, it first waits one resend interval, in which the map may change.
-func (n *StateMachine) retry(r *run, later bool) {
-	n.giveBack(r)
+func (sm *StateMachine) retry(r *coordinator, later bool) {
+	sm.release(r)
 	if r.tries++; !later {
-		n.begin(r)
+		sm.begin(r)
 		return
 	}
-	r.stopped, r.next = true, n.now+n.again()
-	n.add(r)
+	r.backingOff, r.resendAt = true, sm.now+sm.resendInterval()
+	sm.add(r)
 }
 
 // abandon drops a transaction that was cancelled or has a new coordinator. If it is preparing, its slots decide it.
-func (n *StateMachine) abandon(r *run) {
-	n.giveBack(r)
-	n.opt.Store.Reply(r.request, nil, false)
+func (sm *StateMachine) abandon(r *coordinator) {
+	sm.release(r)
+	sm.opt.Store.Reply(r.request, nil, false)
 }
 
 // advance requests missing locks and sends the next steps. Steps are pipelined behind their lock requests.
-func (n *StateMachine) goOn(r *run) {
-	r.next = n.now + n.again()
-	all := n.reserveAll(r)
+func (sm *StateMachine) advance(r *coordinator) {
+	r.resendAt = sm.now + sm.resendInterval()
+	all := sm.lockAll(r)
 	if r.left == 0 {
-		if r.thinks || !all && (r.batch != nil || r.tries > 0) {
+		if r.suspended || !all && (r.batch != nil || r.tries > 0) {
 			return
 		}
 		if r.batch == nil {
-			r.ran = n.now
-		} else if n.holder(r) != Brief {
-			r.alive = n.now
+			r.startedAt = sm.now
+		} else if sm.holder(r) != NoScript {
+			r.alive = sm.now
 		}
 		r.first += len(r.batch)
 		r.batch = r.work.Next(r.results)
-		if r.thinks = isLater(r.batch); r.thinks {
+		if r.suspended = isLater(r.batch); r.suspended {
 			r.batch, r.results = []Step{}, nil
 			return
 		}
 		if len(r.batch) == 0 {
-			n.end(r)
+			sm.finish(r)
 			return
 		}
 		r.left, r.sent, r.results = len(r.batch), append(r.sent[:0], make([]bool, len(r.batch))...), make([][]byte, len(r.batch))
@@ -236,72 +236,72 @@ func (n *StateMachine) goOn(r *run) {
 		for i, step := range r.batch {
 			r.writes = r.writes || !step.Reads
 			for _, slot := range step.Slots {
-				r.last.put(slot, r.first+i)
+				r.lastStep.put(slot, r.first+i)
 				if _, found := slices.BinarySearch(r.slots[:known], slot); !found {
 					r.slots = append(r.slots, slot)
 				}
 			}
 		}
-		n.reserveMore(r, known)
+		sm.lockNew(r, known)
 	}
 	for i, step := range r.batch {
-		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.asked.has(slot) }) {
+		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.requested.has(slot) }) {
 			continue
 		}
 		r.sent[i] = true
-		n.send(Message{
-			Kind: Run, ID: r.id, Slot: step.Slots[0], Slots: step.Slots, Step: r.first + i, Command: step.Command,
+		sm.send(Message{
+			Kind: MsgRun, ID: r.id, Slot: step.Slots[0], Slots: step.Slots, Step: r.first + i, Command: step.Command,
 			Wait: slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) }),
 		})
 	}
 }
 
-func (r *run) has(slot uint16) bool { return r.got.has(slot) }
+func (r *coordinator) has(slot uint16) bool { return r.locks.has(slot) }
 
 // lockAll requests missing locks, and reports whether all slots are locked.
-func (n *StateMachine) reserveAll(r *run) bool {
-	if r.aside.waits {
-		if !r.asked.has(r.aside.slot) {
-			n.askFor(r, r.aside.slot, true)
+func (sm *StateMachine) lockAll(r *coordinator) bool {
+	if r.yield.waits {
+		if !r.requested.has(r.yield.slot) {
+			sm.requestLock(r, r.yield.slot, true)
 		}
 		return false
 	}
-	if r.looksAhead() {
-		return n.reserveAhead(r)
+	if r.usesWindow() {
+		return sm.lockNextWindow(r)
 	}
-	for r.at < len(r.slots) {
-		slot := r.slots[r.at]
-		r.at++
-		if r.has(slot) || r.asked.has(slot) {
+	for r.cursor < len(r.slots) {
+		slot := r.slots[r.cursor]
+		r.cursor++
+		if r.has(slot) || r.requested.has(slot) {
 			continue
 		}
-		single := r.tries > 0 && len(r.slots)-r.got.len() <= fewSlots
-		if n.askFor(r, slot, single && int(slot) > r.highest); single {
+		single := r.tries > 0 && len(r.slots)-r.locks.len() <= fewSlots
+		if sm.requestLock(r, slot, single && int(slot) > r.highest); single {
 			break // lock one slot at a time
 		}
 	}
-	return r.got.len() == len(r.slots)
+	return r.locks.len() == len(r.slots)
 }
 
 // lockNew sorts in the slots that steps have appended after the first known ones, and requests their locks.
-func (n *StateMachine) reserveMore(r *run, known int) {
+func (sm *StateMachine) lockNew(r *coordinator, known int) {
 	switch {
 	case len(r.slots) == known:
-	case len(r.slots) == known+1 && r.got.len() == known: // a script may add thousands, one by one
+	case len(r.slots) == known+1 && r.locks.len() == known: // a script may add thousands, one by one
 		slot := r.slots[known]
 		at, _ := slices.BinarySearch(r.slots[:known], slot)
-		r.slots, r.at = slices.Insert(r.slots[:known], at, slot), known+1
-		n.askFor(r, slot, r.tries > 0 && int(slot) > r.highest)
+		r.slots, r.cursor = slices.Insert(r.slots[:known], at, slot), known+1
+		sm.requestLock(r, slot, r.tries > 0 && int(slot) > r.highest)
 	default:
 		slices.Sort(r.slots)
-		r.slots, r.at = slices.Compact(r.slots), 0
+		r.slots, r.cursor = slices.Compact(r.slots), 0
 	}
-	n.reserveAll(r)
+	sm.lockAll(r)
 }
 
-func (n *StateMachine) askFor(r *run, slot uint16, wait bool) {
-	r.asked.put(slot, struct{}{})
-	n.send(Message{Kind: Reserve, ID: r.id, Slot: slot, By: Place{Slot: r.home, Term: r.term}, Request: r.request, Wait: wait})
+func (sm *StateMachine) requestLock(r *coordinator, slot uint16, wait bool) {
+	r.requested.put(slot, struct{}{})
+	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: SlotLock{Slot: r.coordSlot, Term: r.term}, Request: r.request, Wait: wait})
 }
 
 // maxReplies limits a reply's size times the slot count, in bytes, since a node compares the reply once per slot. A
@@ -310,139 +310,139 @@ const maxReplies = 256 << 20
 
 // finish asks all slots to prepare. A read-only transaction only validates that it still holds its locks, and that the
 // data it read is replicated.
-func (n *StateMachine) end(r *run) {
+func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
 	switch {
 	case undo:
-		n.giveBack(r)
-		n.opt.Store.Reply(r.request, reply, true)
+		sm.release(r)
+		sm.opt.Store.Reply(r.request, reply, true)
 		return
-	case r.got.len() < len(r.slots): // the work had no steps; finish again once all locks are granted
+	case r.locks.len() < len(r.slots): // the work had no steps; finish again once all locks are granted
 		r.batch, r.results = []Step{}, nil
 		return
 	case !r.writes:
 		r.reply = reply
-		r.checks = new(few[uint16, struct{}])
-		for _, got := range r.got.list {
-			r.checks.put(got.key, struct{}{})
+		r.unvalidated = new(smallMap[uint16, struct{}])
+		for _, got := range r.locks.list {
+			r.unvalidated.put(got.key, struct{}{})
 		}
-		n.check(r)
+		sm.sendValidate(r)
 		return
 	}
-	t := newTxn(r.id, r.got.len())
+	t := newTxn(r.id, r.locks.len())
 	t.Request, t.Reply = r.request, reply
-	if r.reply = reply; len(reply)*r.got.len() > maxReplies && !isList(reply) {
+	if r.reply = reply; len(reply)*r.locks.len() > maxReplies && !isList(reply) {
 		t.Reply = nil
 	}
-	t.Places[0] = r.got.get(r.home)
-	others := t.Places[1:1]
-	for _, got := range r.got.list {
-		if got.key != r.home {
+	t.Locks[0] = r.locks.get(r.coordSlot)
+	others := t.Locks[1:1]
+	for _, got := range r.locks.list {
+		if got.key != r.coordSlot {
 			others = append(others, got.value)
 		}
 	}
-	slices.SortFunc(others, func(a, b Place) int { return int(a.Slot) - int(b.Slot) })
-	r.saved = true
-	for _, p := range t.Places {
-		n.send(Message{Kind: Save, ID: r.id, Slot: p.Slot, Txn: t, Step: r.last.get(p.Slot)})
+	slices.SortFunc(others, func(a, b SlotLock) int { return int(a.Slot) - int(b.Slot) })
+	r.preparing = true
+	for _, p := range t.Locks {
+		sm.send(Message{Kind: MsgPrepare, ID: r.id, Slot: p.Slot, Txn: t, Step: r.lastStep.get(p.Slot)})
 	}
 }
 
-func (n *StateMachine) check(r *run) {
-	for _, slot := range ascending(r.checks) {
-		n.send(Message{Kind: Check, ID: r.id, Slot: slot, Place: r.got.get(slot), Step: r.last.get(slot)})
+func (sm *StateMachine) sendValidate(r *coordinator) {
+	for _, slot := range sortedKeys(r.unvalidated) {
+		sm.send(Message{Kind: MsgValidate, ID: r.id, Slot: slot, Lock: r.locks.get(slot), Step: r.lastStep.get(slot)})
 	}
 }
 
 // handleResponse processes a participant's message.
-func (n *StateMachine) hear(r *run, m *Message) {
+func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 	switch {
-	case r.saved || r.stopped:
+	case r.preparing || r.backingOff:
 		return
-	case m.Kind == Gone && r.checks != nil && !r.checks.has(m.Slot):
+	case m.Kind == MsgNotLocked && r.unvalidated != nil && !r.unvalidated.has(m.Slot):
 		return // validation has unlocked the slot; this answers a duplicate or a late keepalive
-	case m.Kind == Taken && holderOf(m) != Brief:
-		n.behind(r, holderOf(m))
+	case m.Kind == MsgConflict && holderOf(m) != NoScript:
+		sm.blockedByScript(r, holderOf(m))
 		return
-	case m.Kind == Granted && r.aside.waits:
-		r.aside.waits = false
-		n.retry(r, false)
+	case m.Kind == MsgGranted && r.yield.waits:
+		r.yield.waits = false
+		sm.retry(r, false)
 		return
-	case r.looksAhead() && n.hearAhead(r, m):
+	case r.usesWindow() && sm.handleWindowResponse(r, m):
 		return
 	}
 	switch m.Kind {
-	case Granted:
+	case MsgGranted:
 		if r.has(m.Slot) {
 			return
 		}
-		r.got.put(m.Slot, m.Place)
-		r.highest, r.aside.stalls = max(r.highest, int(m.Slot)), 0
+		r.locks.put(m.Slot, m.Lock)
+		r.highest, r.yield.stalls = max(r.highest, int(m.Slot)), 0
 		for i, step := range r.batch {
 			// Steps that arrived while the lock request was queued have not run, so resend them.
 			r.sent[i] = r.sent[i] && (!m.Wait || !slices.Contains(step.Slots, m.Slot))
 		}
-		n.goOn(r)
-	case Taken:
-		n.conflict(r)
-	case Moved, Gone:
-		n.retry(r, true)
-	case Answered:
-		n.giveBack(r)
-		n.opt.Store.Reply(r.request, m.Reply, true)
-	case Result:
+		sm.advance(r)
+	case MsgConflict:
+		sm.conflict(r)
+	case MsgMoved, MsgNotLocked:
+		sm.retry(r, true)
+	case MsgDuplicate:
+		sm.release(r)
+		sm.opt.Store.Reply(r.request, m.Reply, true)
+	case MsgResult:
 		// Accept a result only under the lock that we know. The slot may have been unlocked, changed and locked again.
 		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && r.has(m.Slot) {
-			if r.got.get(m.Slot) != m.Place {
-				n.retry(r, true)
+			if r.locks.get(m.Slot) != m.Lock {
+				sm.retry(r, true)
 				return
 			}
 			r.results[i] = longcopy.Append([]byte{}, m.Result)
 			if r.left--; r.left == 0 {
-				n.goOn(r)
+				sm.advance(r)
 			}
 		}
-	case Fine:
-		if r.checks == nil {
+	case MsgValidated:
+		if r.unvalidated == nil {
 			return
 		}
-		if r.checks.delete(m.Slot); r.checks.len() == 0 {
-			n.remove(r)
-			n.opt.Store.Reply(r.request, r.reply, true)
+		if r.unvalidated.delete(m.Slot); r.unvalidated.len() == 0 {
+			sm.remove(r)
+			sm.opt.Store.Reply(r.request, r.reply, true)
 		}
 	default:
 	}
 }
 
 // resend repeats unanswered messages and sends keepalives.
-func (n *StateMachine) remind(r *run) {
-	r.next = n.now + n.again()
+func (sm *StateMachine) resend(r *coordinator) {
+	r.resendAt = sm.now + sm.resendInterval()
 	switch {
-	case r.saved: // the slots finish the protocol
-	case r.stopped:
-		n.remove(r)
-		n.begin(r)
-	case r.checks != nil:
-		n.check(r)
-	case r.stalled() && n.stepAside(r):
+	case r.preparing: // the slots finish the protocol
+	case r.backingOff:
+		sm.remove(r)
+		sm.begin(r)
+	case r.unvalidated != nil:
+		sm.sendValidate(r)
+	case r.stalled() && sm.tryYield(r):
 	default:
-		n.hold(r)
-		r.asked.clear()
-		r.at = 0
+		sm.sendKeepalives(r)
+		r.requested.clear()
+		r.cursor = 0
 		clear(r.sent)
-		n.goOn(r)
+		sm.advance(r)
 	}
 }
 
 // onDecided replies after a commit, and retries after an abort.
-func (n *StateMachine) ended(t *Txn, exists bool) {
-	r := n.runs[t.ID]
+func (sm *StateMachine) onDecided(t *Txn, committed bool) {
+	r := sm.coordinators[t.ID]
 	switch {
 	case r == nil:
-	case exists:
-		n.remove(r)
-		n.opt.Store.Reply(r.request, r.reply, true)
+	case committed:
+		sm.remove(r)
+		sm.opt.Store.Reply(r.request, r.reply, true)
 	default:
-		n.retry(r, false)
+		sm.retry(r, false)
 	}
 }

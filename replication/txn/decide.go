@@ -23,249 +23,249 @@ import (
 // the stale vote.
 
 // query is a request whose response waits for an outcome or for replication.
-type ask struct {
-	from ring.NodeID
-	id   ID
-	txn  *Txn // nil for MsgValidate
-	by   uint16
-	said answer // the status that the querying slot knows
+type query struct {
+	from     ring.NodeID
+	id       ID
+	txn      *Txn // nil for MsgValidate
+	fromSlot uint16
+	vote     vote // the status that the querying slot knows
 
-	back  MessageKind
-	stand Stand  // status to respond with; Unknown until it is determined
-	at    uint64 // log index that must be replicated before the response
+	responseKind MessageKind
+	status       Status // status to respond with; Unknown until it is determined
+	index        uint64 // log index that must be replicated before the response
 }
 
 // retained is an outcome that other slots may still query.
-type kept struct {
-	txn    *Txn
-	exists bool
-	at     uint64 // log index of the outcome
-	votes  *votes
-	next   time.Duration
+type retained struct {
+	txn       *Txn
+	committed bool
+	index     uint64 // log index of the outcome
+	votes     *votes
+	next      time.Duration
 }
 
-func (k *kept) stand() Stand {
-	if k.exists {
-		return DoesSo
+func (k *retained) status() Status {
+	if k.committed {
+		return Committed
 	}
-	return DoesNot
+	return Aborted
 }
 
-func (s *slot) hasWork() bool { return len(s.parts)+len(s.asks)+len(s.due)+len(s.queue) > 0 }
+func (s *slot) hasWork() bool { return len(s.inDoubt)+len(s.queries)+len(s.due)+len(s.queue) > 0 }
 
 // processSlot makes all possible progress in a slot: it votes, decides, answers queries and grants the lock.
-func (n *StateMachine) look(s *slot) {
-	for len(s.parts) > 0 {
-		p, left := s.parts[0], len(s.parts)
-		if !p.said && p.at <= n.opt.Store.Safe(s.number) {
-			p.said = true
-			n.tell(s, p.txn, 0, Answer, HasPart)
+func (sm *StateMachine) processSlot(s *slot) {
+	for len(s.inDoubt) > 0 {
+		p, left := s.inDoubt[0], len(s.inDoubt)
+		if !p.voted && p.index <= sm.opt.Store.ReplicatedIndex(s.number) {
+			p.voted = true
+			sm.sendStatus(s, p.txn, 0, MsgStatus, Prepared)
 		}
-		if n.resolve(s, p); len(s.parts) == left {
+		if sm.resolve(s, p); len(s.inDoubt) == left {
 			break
 		}
 	}
-	for _, p := range s.parts {
-		if p.asking = p.asking || n.now >= p.next; p.asking && n.now >= p.next {
-			p.next = n.now + n.again()
-			n.askAll(s, p.votes)
+	for _, p := range s.inDoubt {
+		if p.querying = p.querying || sm.now >= p.next; p.querying && sm.now >= p.next {
+			p.next = sm.now + sm.resendInterval()
+			sm.queryAll(s, p.votes)
 		}
 	}
-	n.answerAsks(s)
-	s.due = slices.DeleteFunc(s.due, func(k *kept) bool { return s.kept.get(k.txn.ID) != k || n.close(s, k) })
-	n.grantNext(s)
+	sm.answerQueries(s)
+	s.due = slices.DeleteFunc(s.due, func(k *retained) bool { return s.retained.get(k.txn.ID) != k || sm.propagate(s, k) })
+	sm.grantNext(s)
 }
 
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
-func (n *StateMachine) tell(s *slot, t *Txn, place int, kind MessageKind, stand Stand) {
-	m := Message{Kind: kind, Slot: t.Places[place].Slot, By: Place{Slot: s.number, Term: s.term}, ID: t.ID, Stand: stand}
-	if kind == Ask && stand != Everyone { // only these need the descriptor, which may be long
+func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
+	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
+	if kind == MsgQuery && status != AllSettled { // only these need the descriptor, which may be long
 		m.Txn = t
 	}
-	n.send(m)
+	sm.send(m)
 }
 
 // resolve commits or aborts p if the votes suffice.
-func (n *StateMachine) resolve(s *slot, p *part) {
+func (sm *StateMachine) resolve(s *slot, p *branch) {
 	if !p.votes.decisive() {
 		return
 	}
-	first := p == s.parts[0] // records must commit in log order
-	c := p.votes.count(n.m)
-	have, not := c.without(p.votes.answers[p.own])
+	first := p == s.inDoubt[0] // records must commit in log order
+	c := p.votes.count(sm.m)
+	prepared, aborted := c.without(p.votes.answers[p.lockIndex])
 	switch {
-	case c.exists:
+	case c.committed:
 		if first {
-			n.exists(s)
+			sm.commit(s)
 		}
-	case not > 0:
-		n.never(s, s.find(p.id))
-	case first && have == len(p.votes.answers)-1 && c.need <= n.m.Epoch && p.at <= n.opt.Store.Safe(s.number):
-		n.exists(s)
+	case aborted > 0:
+		sm.abort(s, s.find(p.id))
+	case first && prepared == len(p.votes.answers)-1 && c.minEpoch <= sm.m.Epoch && p.index <= sm.opt.Store.ReplicatedIndex(s.number):
+		sm.commit(s)
 	}
 }
 
 // commit commits the slot's oldest prepare record.
-func (n *StateMachine) exists(s *slot) {
-	p := s.parts[0]
-	s.parts = slices.Delete(s.parts, 0, 1)
-	if s.by == p {
-		s.by = nil
+func (sm *StateMachine) commit(s *slot) {
+	p := s.inDoubt[0]
+	s.inDoubt = slices.Delete(s.inDoubt, 0, 1)
+	if s.lockedBy == p {
+		s.lockedBy = nil
 	}
-	if !p.said && p.own > 0 { // the coordinator's slot may still wait for this vote
-		n.tell(s, p.txn, 0, Answer, DoesSo)
+	if !p.voted && p.lockIndex > 0 { // the coordinator's slot may still wait for this vote
+		sm.sendStatus(s, p.txn, 0, MsgStatus, Committed)
 	}
-	n.opt.Store.Done(s.number, p.mark, p.txn)
-	n.keep(s, p.txn, true, n.log(s, Entry{Kind: Exists, Txn: p.txn}))
+	sm.opt.Store.Commit(s.number, p.mark, p.txn)
+	sm.retain(s, p.txn, true, sm.log(s, Entry{Kind: EntryCommit, Txn: p.txn}))
 }
 
 // abort rolls back the prepare record at an index, and everything after it in the slot.
-func (n *StateMachine) never(s *slot, at int) {
-	dropped := slices.Clone(s.parts[at:])
-	s.parts = s.parts[:at]
-	n.opt.Store.Undo(s.number, dropped[0].mark)
-	end := n.log(s, Entry{Kind: Never, Txn: dropped[0].txn, Undo: true})
+func (sm *StateMachine) abort(s *slot, at int) {
+	dropped := slices.Clone(s.inDoubt[at:])
+	s.inDoubt = s.inDoubt[:at]
+	sm.opt.Store.Rollback(s.number, dropped[0].mark)
+	end := sm.log(s, Entry{Kind: EntryAbort, Txn: dropped[0].txn, Undo: true})
 	for _, p := range dropped {
-		if s.by == p {
-			s.by = nil
+		if s.lockedBy == p {
+			s.lockedBy = nil
 		}
-		n.keep(s, p.txn, false, end)
+		sm.retain(s, p.txn, false, end)
 	}
 }
 
 // retain stores an outcome. The coordinator's slot announces a commit at once, and every slot announces an abort.
-func (n *StateMachine) keep(s *slot, t *Txn, exists bool, at uint64) *kept {
-	v := n.votesOf(t, s.number)
-	k := &v.room.kept
+func (sm *StateMachine) retain(s *slot, t *Txn, committed bool, at uint64) *retained {
+	v := sm.votesOf(t, s.number)
+	k := &v.inline.retained
 	if k.txn != nil {
-		k = new(kept)
+		k = new(retained)
 	}
-	*k = kept{txn: t, exists: exists, at: at, votes: v, next: n.now}
-	home := t.home().Slot == s.number
-	if exists && !home {
-		k.next += n.linger()
+	*k = retained{txn: t, committed: committed, index: at, votes: v, next: sm.now}
+	isCoordinator := t.coordLock().Slot == s.number
+	if committed && !isCoordinator {
+		k.next += sm.linger()
 	}
-	s.kept.put(t.ID, k)
+	s.retained.put(t.ID, k)
 	s.due = append(s.due, k)
-	n.touch(s.number)
-	if home {
-		n.ended(t, exists)
+	sm.markDirty(s.number)
+	if isCoordinator {
+		sm.onDecided(t, committed)
 	}
 	return k
 }
 
 // propagate announces an outcome, and forgets it once all slots are settled. It returns false if it must be called
 // again after the next acknowledgement from the replicas.
-func (n *StateMachine) close(s *slot, k *kept) (done bool) {
-	if n.now >= k.next {
-		k.next = n.now + n.linger() // cleanup is not urgent
-		n.tellAll(s, k.votes, k.stand())
+func (sm *StateMachine) propagate(s *slot, k *retained) (done bool) {
+	if sm.now >= k.next {
+		k.next = sm.now + sm.linger() // cleanup is not urgent
+		sm.announce(s, k.votes, k.status())
 	}
-	if k.votes.open > 0 {
+	if k.votes.unsettled > 0 {
 		return true
 	}
-	if k.at > n.opt.Store.Safe(s.number) {
+	if k.index > sm.opt.Store.ReplicatedIndex(s.number) {
 		return false
 	}
-	if k.txn.home().Slot == s.number {
-		for i, p := range k.txn.Places {
+	if k.txn.coordLock().Slot == s.number {
+		for i, p := range k.txn.Locks {
 			if p.Slot != s.number {
-				n.tell(s, k.txn, i, Ask, Everyone)
+				sm.sendStatus(s, k.txn, i, MsgQuery, AllSettled)
 			}
 		}
 	}
-	n.forget(s, k)
+	sm.forget(s, k)
 	return true
 }
 
-func (n *StateMachine) forget(s *slot, k *kept) {
-	s.kept.delete(k.txn.ID)
-	n.letGo(k.votes, s.number)
-	n.opt.Store.Append(s.number, Entry{Kind: Forget, Txn: k.txn})
+func (sm *StateMachine) forget(s *slot, k *retained) {
+	s.retained.delete(k.txn.ID)
+	sm.releaseVotes(k.votes, s.number)
+	sm.opt.Store.Append(s.number, Entry{Kind: EntryForget, Txn: k.txn})
 }
 
-func (n *StateMachine) ask(s *slot, m *Message) {
-	if m.Stand == Everyone {
-		if k := s.kept.get(m.ID); k != nil {
-			n.forget(s, k)
-			n.touch(s.number)
+func (sm *StateMachine) handleQuery(s *slot, m *Message) {
+	if m.Status == AllSettled {
+		if k := s.retained.get(m.ID); k != nil {
+			sm.forget(s, k)
+			sm.markDirty(s.number)
 		}
 		return
 	}
-	s.asks = slices.DeleteFunc(s.asks, func(a ask) bool { return a.txn != nil && a.id == m.Txn.ID && a.by == m.By.Slot })
-	s.asks = append(s.asks, ask{from: m.From, id: m.Txn.ID, txn: m.Txn, by: m.By.Slot, said: answer{m.Stand, m.Epoch, m.By.Term}, back: Answer})
-	n.touch(s.number)
+	s.queries = slices.DeleteFunc(s.queries, func(a query) bool { return a.txn != nil && a.id == m.Txn.ID && a.fromSlot == m.Source.Slot })
+	s.queries = append(s.queries, query{from: m.From, id: m.Txn.ID, txn: m.Txn, fromSlot: m.Source.Slot, vote: vote{m.Status, m.Epoch, m.Source.Term}, responseKind: MsgStatus})
+	sm.markDirty(s.number)
 }
 
 // answerQueries responds to the queries whose status is known and replicated.
-func (n *StateMachine) answerAsks(s *slot) {
-	left := s.asks[:0]
-	for _, a := range s.asks {
-		if a.txn != nil && a.stand == Unknown {
-			a.stand, a.at = n.stand(s, &a)
+func (sm *StateMachine) answerQueries(s *slot) {
+	left := s.queries[:0]
+	for _, a := range s.queries {
+		if a.txn != nil && a.status == Unknown {
+			a.status, a.index = sm.status(s, &a)
 		}
 		switch {
-		case a.txn != nil && a.stand == Unknown, a.at > n.opt.Store.Safe(s.number):
+		case a.txn != nil && a.status == Unknown, a.index > sm.opt.Store.ReplicatedIndex(s.number):
 			left = append(left, a)
 		case a.txn == nil:
-			n.send(Message{Kind: a.back, To: a.from, ID: a.id, Slot: s.number})
+			sm.send(Message{Kind: a.responseKind, To: a.from, ID: a.id, Slot: s.number})
 		default:
-			n.send(Message{Kind: a.back, To: a.from, ID: a.id, Slot: a.by, By: Place{Slot: s.number, Term: s.term}, Stand: a.stand})
+			sm.send(Message{Kind: a.responseKind, To: a.from, ID: a.id, Slot: a.fromSlot, Source: SlotLock{Slot: s.number, Term: s.term}, Status: a.status})
 		}
 	}
-	clear(s.asks[len(left):])
-	s.asks = left
+	clear(s.queries[len(left):])
+	s.queries = left
 }
 
 // status returns the slot's response to a query, or Unknown if it must wait, and the log index that backs it.
-func (n *StateMachine) stand(s *slot, a *ask) (Stand, uint64) {
-	t, news := a.txn, a.said.stand != Unknown
-	if s.by != nil && s.by.id == t.ID && s.by.txn == nil {
-		n.drop(s, t.ID) // ensures that the slot can never prepare
+func (sm *StateMachine) status(s *slot, a *query) (Status, uint64) {
+	t, hasOutcome := a.txn, a.vote.status != Unknown
+	if s.lockedBy != nil && s.lockedBy.id == t.ID && s.lockedBy.txn == nil {
+		sm.unlock(s, t.ID) // ensures that the slot can never prepare
 	}
 	if i := s.find(t.ID); i >= 0 {
-		p := s.parts[i]
-		if news {
-			n.hearOf(p.votes, p.votes.txn.index(a.by), a.said)
+		p := s.inDoubt[i]
+		if hasOutcome {
+			sm.recordVote(p.votes, p.votes.txn.index(a.fromSlot), a.vote)
 			if s.find(t.ID) >= 0 {
-				n.resolve(s, p)
+				sm.resolve(s, p)
 			}
 		} else if i == 0 {
-			return HasPart, p.at
+			return Prepared, p.index
 		}
 		if s.find(t.ID) >= 0 {
 			return Unknown, 0
 		}
 	}
-	k := s.kept.get(t.ID)
+	k := s.retained.get(t.ID)
 	switch {
-	case news && k != nil:
-		return Settled, k.at
-	case news:
-		return Settled, n.opt.Store.End(s.number)
+	case hasOutcome && k != nil:
+		return Settled, k.index
+	case hasOutcome:
+		return Settled, sm.opt.Store.LastIndex(s.number)
 	case k != nil:
-		return k.stand(), k.at
-	case s.born > t.Places[t.index(s.number)].Term:
-		return HasPart, n.opt.Store.End(s.number) // the slot's data was lost, which counts as prepared
+		return k.status(), k.index
+	case s.resetTerm > t.Locks[t.index(s.number)].Term:
+		return Prepared, sm.opt.Store.LastIndex(s.number) // the slot's data was lost, which counts as prepared
 	}
-	k = n.keep(s, t, false, n.log(s, Entry{Kind: Never, Txn: t}))
-	return DoesNot, k.at
+	k = sm.retain(s, t, false, sm.log(s, Entry{Kind: EntryAbort, Txn: t}))
+	return Aborted, k.index
 }
 
-func (n *StateMachine) answered(s *slot, m *Message) {
-	v := n.votes[m.ID]
+func (sm *StateMachine) handleStatus(s *slot, m *Message) {
+	v := sm.votes[m.ID]
 	if v == nil {
 		return
 	}
-	place := v.txn.index(m.By.Slot)
-	if m.Stand == Settled {
-		n.settle(v, place)
+	index := v.txn.index(m.Source.Slot)
+	if m.Status == Settled {
+		sm.settle(v, index)
 		return
 	}
-	n.hearOf(v, place, answer{m.Stand, m.Epoch, m.By.Term})
+	sm.recordVote(v, index, vote{m.Status, m.Epoch, m.Source.Term})
 	// Send the outcome to the voter, unless a broadcast is due anyway.
-	if k := s.kept.get(m.ID); k != nil && place >= 0 && m.By.Slot != s.number && (n.now < k.next || n.now < k.votes.tellNext) {
-		n.tell(s, k.txn, place, Ask, k.stand())
+	if k := s.retained.get(m.ID); k != nil && index >= 0 && m.Source.Slot != s.number && (sm.now < k.next || sm.now < k.votes.nextAnnounce) {
+		sm.sendStatus(s, k.txn, index, MsgQuery, k.status())
 	}
-	n.touch(s.number)
+	sm.markDirty(s.number)
 }

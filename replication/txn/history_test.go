@@ -11,11 +11,11 @@ import (
 
 // seen is what a request has read of a slot.
 type seen struct {
-	slot   uint16
-	born   uint64
-	length int
-	last   string
-	sum    int
+	slot      uint16
+	resetTerm uint64
+	length    int
+	last      string
+	sum       int
 }
 
 func (r *request) seen(s *sim) (list []seen) {
@@ -25,7 +25,7 @@ func (r *request) seen(s *sim) (list []seen) {
 		}
 		var x seen
 		w = strings.ReplaceAll(w, ":", " ")
-		if _, err := fmt.Sscanf(w, "read %d %d %d %s %d", &x.slot, &x.born, &x.length, &x.last, &x.sum); err != nil {
+		if _, err := fmt.Sscanf(w, "read %d %d %d %s %d", &x.slot, &x.resetTerm, &x.length, &x.last, &x.sum); err != nil {
 			s.t.Fatalf("%q: %v", w, err)
 		}
 		list = append(list, x)
@@ -49,12 +49,12 @@ func (g *graph) edge(a, b string) {
 
 func (s *sim) checkHistory() {
 	g := &graph{map[string][]string{}, map[string]int{}}
-	logs, born := map[uint16][]string{}, map[uint16]uint64{}
+	logs, resetTerm := map[uint16][]string{}, map[uint16]uint64{}
 	sum, lists := 0, map[string]int{}
 	for _, slot := range s.slots {
 		n := s.node(s.m.Slots[slot].Primary)
-		logs[slot], born[slot] = n.copies[slot].log, n.n.slot(slot).born
-		sum += n.copies[slot].sum
+		logs[slot], resetTerm[slot] = n.slots[slot].log, n.n.slot(slot).resetTerm
+		sum += n.slots[slot].sum
 		for i, token := range logs[slot] {
 			if slices.Contains(logs[slot][:i], token) {
 				s.t.Fatalf("slot %d has %s twice", slot, token)
@@ -63,11 +63,11 @@ func (s *sim) checkHistory() {
 				g.edge(logs[slot][i-1], token)
 			}
 		}
-		for _, e := range n.copies[slot].list {
+		for _, e := range n.slots[slot].list {
 			lists[e]++
 		}
 		for _, other := range s.nodes {
-			if c := other.copies[slot]; other != n && s.m.Slots[slot].IsInSync(s.m.IndexOf(other.id)) && !slices.Equal(c.log, logs[slot]) {
+			if c := other.slots[slot]; other != n && s.m.Slots[slot].IsInSync(s.m.IndexOf(other.id)) && !slices.Equal(c.log, logs[slot]) {
 				s.t.Fatalf("slot %d is %v at one node, and %v at another", slot, logs[slot], c.log)
 			}
 		}
@@ -77,7 +77,7 @@ func (s *sim) checkHistory() {
 		all = append(all, c.history...)
 	}
 	for _, r := range all {
-		s.checkRequest(g, r, logs, born)
+		s.checkRequest(g, r, logs, resetTerm)
 	}
 	if len(s.lost) == 0 {
 		if sum != 0 {
@@ -102,7 +102,7 @@ func (s *sim) checkHistory() {
 }
 
 // checkRequest checks what one request has done and seen.
-func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, born map[uint16]uint64) {
+func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, resetTerm map[uint16]uint64) {
 	sum, whole := 0, len(r.slots) == len(s.slots)
 	for _, slot := range r.slots {
 		lost, ever := s.lost[slot]
@@ -118,7 +118,7 @@ func (s *sim) checkRequest(g *graph, r *request, logs map[uint16][]string, born 
 	for _, x := range r.seen(s) {
 		sum += x.sum
 		log := logs[x.slot]
-		if x.born != born[x.slot] {
+		if x.resetTerm != resetTerm[x.slot] {
 			continue // the slot's data was lost since
 		}
 		switch {

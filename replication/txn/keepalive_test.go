@@ -8,16 +8,16 @@ import (
 )
 
 // manySlots spreads slots over three nodes, and returns a request that runs the same commands in each.
-func manySlots(t *testing.T, slots int, words []string) (g *stage, work []any) {
+func manySlots(t *testing.T, slots int, words []string) (g *scenario, work []any) {
 	at := map[uint16][]int{}
 	for slot := range slots {
 		at[uint16(slot)], work = []int{slot % 3}, append(work, slot, words)
 	}
-	return newStage(t, at), work
+	return newScenario(t, at), work
 }
 
 // Keepalives preserve locks for several node timeouts, with one message per participant unless there are old nodes.
-func TestHoldForEachOwner(t *testing.T) {
+func TestKeepalivePerParticipant(t *testing.T) {
 	const slots, timeouts = 30, 2
 	for old, each := range map[bool]int{false: 1, true: slots / 3} {
 		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
@@ -25,22 +25,22 @@ func TestHoldForEachOwner(t *testing.T) {
 			g.oldNodes = old
 			holds := map[ring.NodeID]int{}
 			g.hold = func(m Message) bool {
-				if m.Kind == Hold {
+				if m.Kind == MsgKeepalive {
 					holds[m.To]++
 				}
-				return m.Kind == Result && m.Slot == 1
+				return m.Kind == MsgResult && m.Slot == 1
 			}
-			r := g.ask(0, false, work...)
+			r := g.submit(0, false, work...)
 			g.wait(timeouts * simTimeout)
 			if undone := g.count.undone; undone > 0 || g.ended(r) {
 				t.Fatalf("%d slots were released; the reply is %q", undone, r.reply)
 			}
 			for _, n := range g.nodes[1:3] {
-				if got := holds[n.id]; got < timeouts*each || got > timeouts*againPart*each {
+				if got := holds[n.id]; got < timeouts*each || got > timeouts*resendDivisor*each {
 					t.Errorf("%s has got %d messages for %d slots", n.id.Short(), got, slots/3)
 				}
 			}
-			if got := len(g.nodes[0].n.Holds()); got != 2*each {
+			if got := len(g.nodes[0].n.Keepalives()); got != 2*each {
 				t.Errorf("%d messages are for a coordinator that is at long work", got)
 			}
 			g.end()
@@ -49,23 +49,23 @@ func TestHoldForEachOwner(t *testing.T) {
 }
 
 // If some locks in a keepalive are gone, the participant renews the others and notifies the coordinator once.
-func TestHoldOfSlotsThatAreGone(t *testing.T) {
+func TestKeepaliveForLostLocks(t *testing.T) {
 	g, work := manySlots(t, 12, writes)
-	g.hold = func(m Message) bool { return m.Kind == Result }
-	g.ask(0, false, work...)
-	home, owner := g.nodes[0], g.nodes[1].n
-	id := home.n.sortedRuns()[0]
+	g.hold = func(m Message) bool { return m.Kind == MsgResult }
+	g.submit(0, false, work...)
+	coord, participant := g.nodes[0], g.nodes[1].n
+	id := coord.n.sortedIDs()[0]
 	for _, slot := range []uint16{4, 7} {
-		owner.Receive(Message{Kind: Drop, ID: id, Slot: slot})
+		participant.Receive(Message{Kind: MsgUnlock, ID: id, Slot: slot})
 	}
-	owner.Tick(g.now + simTimeout/2)
+	participant.Tick(g.now + simTimeout/2)
 	before := len(g.net)
-	owner.Receive(Message{Kind: Hold, From: home.id, ID: id, Slot: 2, Slots: []uint16{1, 4, 7, 10}})
-	if said := g.net[before:]; len(said) != 1 || said[0].Kind != Gone || said[0].Slot != 4 {
+	participant.Receive(Message{Kind: MsgKeepalive, From: coord.id, ID: id, Slot: 2, Slots: []uint16{1, 4, 7, 10}})
+	if said := g.net[before:]; len(said) != 1 || said[0].Kind != MsgNotLocked || said[0].Slot != 4 {
 		t.Errorf("the participant says %+v", said)
 	}
-	owner.Tick(g.now + simTimeout)
-	if !owner.Reserved(id, 1) || !owner.Reserved(id, 10) {
+	participant.Tick(g.now + simTimeout)
+	if !participant.HoldsLock(id, 1) || !participant.HoldsLock(id, 10) {
 		t.Error("slots of the list were released")
 	}
 	g.now += simTimeout
@@ -73,10 +73,10 @@ func TestHoldOfSlotsThatAreGone(t *testing.T) {
 }
 
 // A duplicate MsgValidate gets MsgNotLocked, which must not restart the read-only transaction.
-func TestCheckComesTwice(t *testing.T) {
+func TestDuplicateValidate(t *testing.T) {
 	g, work := manySlots(t, 3, reads)
-	g.hold = func(m Message) bool { return m.Kind == Fine || m.Kind == Gone }
-	r := g.ask(0, false, work...)
+	g.hold = func(m Message) bool { return m.Kind == MsgValidated || m.Kind == MsgNotLocked }
+	r := g.submit(0, false, work...)
 	g.wait(simTimeout / 4)
 	g.hold = func(m Message) bool { return m.From == g.nodes[2].id }
 	g.run()

@@ -5,51 +5,53 @@ package txn
 // and waits for that one.
 
 // lockWindow is the range of slots that a transaction has requested last.
-type ahead struct {
+type lockWindow struct {
 	from, to int             // indexes into coordinator.slots; all slots before from are locked
-	open     map[uint16]bool // slots of the window with no response yet
+	pending  map[uint16]bool // slots of the window with no response yet
 	waits    bool            // the window is a single slot, for which the transaction queues
 }
 
 const (
-	fewSlots  = 3 // up to this many slots are locked one by one
-	rowGrowth = 4 // size of a window per slot that the previous window locked
+	fewSlots     = 3 // up to this many slots are locked one by one
+	windowGrowth = 4 // size of a window per slot that the previous window locked
 )
 
 // usesWindow reports whether the transaction locks by windows, which it does only before its first command.
-func (r *run) looksAhead() bool { return r.tries > 0 && r.batch == nil && len(r.slots) > fewSlots }
+func (r *coordinator) usesWindow() bool {
+	return r.tries > 0 && r.batch == nil && len(r.slots) > fewSlots
+}
 
 // lockNextWindow requests a new window once the current one is answered. It reports whether all slots are locked.
-func (n *StateMachine) reserveAhead(r *run) bool {
-	a := &r.ahead
-	if len(a.open) == 0 {
+func (sm *StateMachine) lockNextWindow(r *coordinator) bool {
+	a := &r.window
+	if len(a.pending) == 0 {
 		next := a.from
 		for next < a.to && r.has(r.slots[next]) {
 			next++
 		}
 		for _, slot := range r.slots[next:a.to] {
 			if r.has(slot) {
-				r.got.delete(slot)
-				n.send(Message{Kind: Drop, ID: r.id, Slot: slot})
+				r.locks.delete(slot)
+				sm.send(Message{Kind: MsgUnlock, ID: r.id, Slot: slot})
 			}
 		}
 		if next == len(r.slots) {
 			return true
 		}
-		size := rowGrowth * (next - a.from)
+		size := windowGrowth * (next - a.from)
 		if a.waits = next < a.to || next == 0; a.waits {
 			size = 1
 		}
-		a.from, a.to, a.open = next, min(next+size, len(r.slots)), map[uint16]bool{}
+		a.from, a.to, a.pending = next, min(next+size, len(r.slots)), map[uint16]bool{}
 		for _, slot := range r.slots[a.from:a.to] {
-			a.open[slot] = true
+			a.pending[slot] = true
 		}
-		r.asked.clear()
+		r.requested.clear()
 	}
-	if r.asked.len() == 0 { // new window, or time to resend
+	if r.requested.len() == 0 { // new window, or time to resend
 		for _, slot := range r.slots[a.from:a.to] {
-			if a.open[slot] {
-				n.askFor(r, slot, a.waits)
+			if a.pending[slot] {
+				sm.requestLock(r, slot, a.waits)
 			}
 		}
 	}
@@ -57,19 +59,19 @@ func (n *StateMachine) reserveAhead(r *run) bool {
 }
 
 // handleWindowResponse processes a lock response, and reports whether the message needs no further handling.
-func (n *StateMachine) hearAhead(r *run, m *Message) bool {
-	a := &r.ahead
+func (sm *StateMachine) handleWindowResponse(r *coordinator, m *Message) bool {
+	a := &r.window
 	switch {
-	case m.Kind != Granted && m.Kind != Taken:
+	case m.Kind != MsgGranted && m.Kind != MsgConflict:
 		return false
-	case !a.open[m.Slot]: // stale message
+	case !a.pending[m.Slot]: // stale message
 		return true
-	case m.Kind == Taken && a.waits: // the slot's queue is full
+	case m.Kind == MsgConflict && a.waits: // the slot's queue is full
 		return false
 	}
-	delete(a.open, m.Slot)
-	if m.Kind == Taken {
-		n.goOn(r)
+	delete(a.pending, m.Slot)
+	if m.Kind == MsgConflict {
+		sm.advance(r)
 	}
-	return m.Kind == Taken
+	return m.Kind == MsgConflict
 }

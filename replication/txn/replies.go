@@ -52,7 +52,7 @@ func (t *Txn) Replies(slot uint16, fn func(id writeid.ID, slot uint16, reply []b
 }
 
 // cutCounted reads a varint count, and that many items of size bytes.
-func cutCounted(p []byte, size uint64) (things, rest []byte, ok bool) {
+func cutCounted(p []byte, size uint64) (items, rest []byte, ok bool) {
 	n, at := binary.Uvarint(p)
 	if at <= 0 || n > uint64(len(p[at:]))/size {
 		return nil, nil, false

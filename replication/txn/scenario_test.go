@@ -10,22 +10,22 @@ import (
 )
 
 // scenario is a simulation with only the faults that a test injects.
-type stage struct {
+type scenario struct {
 	*sim
 	hold    func(m Message) bool // selects the messages to delay
 	stopped map[*stream]bool
 }
 
 // newScenario places each slot on the given nodes, the primary first.
-func newStage(t *testing.T, at map[uint16][]int) *stage {
-	g := &stage{sim: newSimAt(t, 1, 4, 3, at), stopped: map[*stream]bool{}, hold: func(Message) bool { return false }}
+func newScenario(t *testing.T, at map[uint16][]int) *scenario {
+	g := &scenario{sim: newSimAt(t, 1, 4, 3, at), stopped: map[*stream]bool{}, hold: func(Message) bool { return false }}
 	g.quiet, g.moves = true, false
 	g.run()
 	return g
 }
 
 // run delivers everything possible without advancing the clock.
-func (g *stage) run() {
+func (g *scenario) run() {
 	for range 100 {
 		for _, n := range g.nodes {
 			if n.up && n.leased && n.m != g.m {
@@ -35,7 +35,7 @@ func (g *stage) run() {
 				if l := n.out[to]; l != nil && n.up && !g.stopped[l] {
 					l.pump()
 					l.deliver()
-					l.back()
+					l.deliverAck()
 				}
 			}
 		}
@@ -45,7 +45,7 @@ func (g *stage) run() {
 			if g.hold(m) {
 				g.net = append(g.net, m)
 			} else {
-				g.give(m)
+				g.deliver(m)
 			}
 		}
 		g.steps++
@@ -53,7 +53,7 @@ func (g *stage) run() {
 	}
 }
 
-func (g *stage) wait(d time.Duration) {
+func (g *scenario) wait(d time.Duration) {
 	for ; d > 0; d -= simTimeout / 20 {
 		g.pass(simTimeout / 20)
 		g.run()
@@ -61,10 +61,10 @@ func (g *stage) wait(d time.Duration) {
 }
 
 // submit sends a request, given as pairs of a slot and its commands.
-func (g *stage) ask(client int, surprise bool, work ...any) *request {
+func (g *scenario) submit(client int, undeclared bool, work ...any) *request {
 	c := g.clients[client]
 	r := c.next()
-	r.surprise = surprise
+	r.undeclared = undeclared
 	for i := 0; i < len(work); i += 2 {
 		slot := uint16(work[i].(int))
 		command := fmt.Sprintf("read %d", slot)
@@ -83,12 +83,12 @@ func (g *stage) ask(client int, surprise bool, work ...any) *request {
 		r.slots, r.commands = append(r.slots, slot), append(r.commands, command)
 	}
 	c.now = r
-	g.again(client)
+	g.resend(client)
 	return r
 }
 
 // resend sends a client's request to its current primary.
-func (g *stage) again(client int) {
+func (g *scenario) resend(client int) {
 	for range 50 { // send uses a random node's map
 		if g.clients[client].now != nil {
 			g.clients[client].send()
@@ -98,11 +98,11 @@ func (g *stage) again(client int) {
 }
 
 // kill crashes a node and fails over its slots.
-func (g *stage) kill(i int) {
+func (g *scenario) kill(i int) {
 	g.crash(g.nodes[i])
 	for _, slot := range g.slots {
 		for !g.node(g.m.Slots[slot].Primary).up {
-			g.succeed(slot, &ring.SetSlots{Slots: one(slot), From: g.m.ID(g.m.Slots[slot].Primary)})
+			g.failOver(slot, &ring.SetSlots{Slots: one(slot), From: g.m.ID(g.m.Slots[slot].Primary)})
 		}
 		if at := &g.m.Slots[slot]; at.IsInSync(g.m.IndexOf(g.nodes[i].id)) {
 			g.commit(ring.SetSlots{Slots: one(slot), From: g.m.ID(at.Primary), OutOfSync: []ring.NodeID{g.nodes[i].id}})
@@ -112,7 +112,7 @@ func (g *stage) kill(i int) {
 }
 
 // end heals all faults, and checks the history.
-func (g *stage) end() {
+func (g *scenario) end() {
 	g.t.Helper()
 	clear(g.stopped)
 	g.hold = func(Message) bool { return false }
@@ -120,13 +120,13 @@ func (g *stage) end() {
 	g.checkHistory()
 }
 
-func (g *stage) log(node int, slot uint16) []string { return g.nodes[node].copies[slot].log }
+func (g *scenario) log(node int, slot uint16) []string { return g.nodes[node].slots[slot].log }
 
-func (g *stage) stop(from, to int) { g.stopped[g.nodes[from].out[g.nodes[to]]] = true }
+func (g *scenario) stop(from, to int) { g.stopped[g.nodes[from].out[g.nodes[to]]] = true }
 
 // ended reports whether a request has its reply.
-func (g *stage) ended(r *request) bool { return r.ended > 0 }
+func (g *scenario) ended(r *request) bool { return r.ended > 0 }
 
-func (g *stage) has(node int, slot uint16, r *request) bool {
+func (g *scenario) has(node int, slot uint16, r *request) bool {
 	return slices.Contains(g.log(node, slot), r.token)
 }

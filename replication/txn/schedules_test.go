@@ -16,11 +16,11 @@ var (
 )
 
 // An element is pushed and then moved. Only the destination's replica has the move when the primary dies.
-func TestMoveOfWhatIsLost(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
+func TestMoveOfLostWrite(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 1)
-	g.ask(0, false, 3, []string{"log", "push"})
-	move := g.ask(1, false, 3, []string{"log", "pop"}, 4, []string{"log", "put"})
+	g.submit(0, false, 3, []string{"log", "push"})
+	move := g.submit(1, false, 3, []string{"log", "pop"}, 4, []string{"log", "put"})
 	g.kill(0)
 	if g.ended(move) || g.has(2, 4, move) {
 		t.Fatal("the element is in the new list, and never was in the old one")
@@ -30,10 +30,10 @@ func TestMoveOfWhatIsLost(t *testing.T) {
 
 // A reader must wait while only one of two prepare records is replicated.
 func TestReaderSeesHalf(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 1)
-	g.ask(0, false, 3, writes, 4, writes)
-	reader := g.ask(1, false, 4, reads)
+	g.submit(0, false, 3, writes, 4, writes)
+	reader := g.submit(1, false, 4, reads)
 	if g.ended(reader) {
 		t.Fatalf("a reader has the reply %s", reader.reply)
 	}
@@ -42,35 +42,35 @@ func TestReaderSeesHalf(t *testing.T) {
 }
 
 // A transaction stores a value that it read from an unreplicated write, which is then lost in a failover.
-func TestReadOfWhatIsLost(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
+func TestReadOfLostWrite(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.stop(0, 1)
-	g.ask(0, false, 3, writes)
-	store := g.ask(1, false, 4, reads, 3, reads, 4, writes)
+	g.submit(0, false, 3, writes)
+	store := g.submit(1, false, 4, reads, 3, reads, 4, writes)
 	if g.ended(store) {
 		t.Fatalf("it has the reply %s", store.reply)
 	}
 	g.kill(0)
-	g.ask(2, false, 3, writes) // precedes the retry of the lost write
+	g.submit(2, false, 3, writes) // precedes the retry of the lost write
 	g.end()
 }
 
 // The coordinator dies after only some slots have prepared, so all must roll back.
-func TestOnlyCleanCopyDies(t *testing.T) {
+func TestCoordinatorDiesDuringPrepare(t *testing.T) {
 	for name, at := range map[string]map[uint16][]int{
 		"replicas=1": {3: {0, 1}, 4: {2, 1}, 5: {1, 2}},
 		"replicas=0": {3: {0}, 4: {1}, 5: {2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newStage(t, at)
-			g.hold = func(m Message) bool { return m.Kind == Save && m.Slot == 5 }
-			r := g.ask(0, false, 3, writes, 4, writes, 5, writes)
+			g := newScenario(t, at)
+			g.hold = func(m Message) bool { return m.Kind == MsgPrepare && m.Slot == 5 }
+			r := g.submit(0, false, 3, writes, 4, writes, 5, writes)
 			g.net = nil
 			g.kill(0)
 			g.wait(5 * simTimeout)
 			for _, slot := range g.slots {
-				if p := g.serving(slot); slices.Contains(p.copies[slot].log, r.token) || !p.n.Free(slot) {
-					t.Fatalf("slot %d has %v", slot, p.copies[slot].log)
+				if p := g.serving(slot); slices.Contains(p.slots[slot].log, r.token) || !p.n.Free(slot) {
+					t.Fatalf("slot %d has %v", slot, p.slots[slot].log)
 				}
 			}
 			g.end()
@@ -80,9 +80,9 @@ func TestOnlyCleanCopyDies(t *testing.T) {
 
 // A new primary queries the outcome long after the client got its reply.
 func TestOutcomeIsAskedLate(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
-	g.hold = func(m Message) bool { return m.Kind == Ask && m.To == g.nodes[1].id }
-	r := g.ask(0, false, 3, writes, 4, writes)
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
+	g.hold = func(m Message) bool { return m.Kind == MsgQuery && m.To == g.nodes[1].id }
+	r := g.submit(0, false, 3, writes, 4, writes)
 	if !g.ended(r) {
 		t.Fatal("it has no reply")
 	}
@@ -98,12 +98,12 @@ func TestOutcomeIsAskedLate(t *testing.T) {
 }
 
 // A participant dies between a transaction's read and its write.
-func TestOwnerRestartsAmid(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
-	g.hold = func(m Message) bool { return m.Kind == Run && m.Step == 3 }
-	r := g.ask(0, false, 3, writes, 4, reads, 4, writes)
+func TestParticipantDiesMidway(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 2}})
+	g.hold = func(m Message) bool { return m.Kind == MsgRun && m.Step == 3 }
+	r := g.submit(0, false, 3, writes, 4, reads, 4, writes)
 	g.kill(1)
-	g.ask(1, false, 4, writes)
+	g.submit(1, false, 4, writes)
 	g.hold = func(Message) bool { return false }
 	g.wait(3 * simTimeout)
 	if !g.ended(r) {
@@ -114,10 +114,10 @@ func TestOwnerRestartsAmid(t *testing.T) {
 
 // Both slots of two conflicting transactions are handed off while the first one holds the locks.
 func TestSlotsMoveMeanwhile(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
-	g.hold = func(m Message) bool { return m.Kind == Run }
-	a := g.ask(0, false, 3, writes, 4, writes)
-	b := g.ask(1, true, 4, writes, 3, writes)
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
+	g.hold = func(m Message) bool { return m.Kind == MsgRun }
+	a := g.submit(0, false, 3, writes, 4, writes)
+	b := g.submit(1, true, 4, writes, 3, writes)
 	for _, slot := range g.slots {
 		at := &g.m.Slots[slot]
 		g.commit(ring.SetSlots{Slots: one(slot), From: g.m.ID(at.Primary), Term: at.Epoch, Next: g.m.ID(at.Replicas[0])})
@@ -128,11 +128,11 @@ func TestSlotsMoveMeanwhile(t *testing.T) {
 		g.wait(simTimeout / 20)
 		for _, slot := range g.slots {
 			if p := g.serving(slot); p != nil {
-				g.handOver(slot, p, ring.SetSlots{Slots: one(slot), From: p.id, Term: g.m.Slots[slot].Epoch})
+				g.advanceHandoff(slot, p, ring.SetSlots{Slots: one(slot), From: p.id, Term: g.m.Slots[slot].Epoch})
 			}
 		}
-		g.again(0)
-		g.again(1)
+		g.resend(0)
+		g.resend(1)
 	}
 	if !g.ended(a) || !g.ended(b) || g.m.Slots[3].Next != ring.None || g.m.Slots[4].Next != ring.None {
 		t.Fatalf("they wait for each other: %v %v", g.ended(a), g.ended(b))
@@ -141,16 +141,16 @@ func TestSlotsMoveMeanwhile(t *testing.T) {
 }
 
 // A partition separates a participant from the coordinator, and both keep their leases.
-func TestHomeIsNotHeard(t *testing.T) {
-	for name, last := range map[string]MessageKind{"running": Run, "saved": Answer} {
+func TestCoordinatorPartitioned(t *testing.T) {
+	for name, last := range map[string]MessageKind{"running": MsgRun, "saved": MsgStatus} {
 		t.Run(name, func(t *testing.T) {
-			g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
+			g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 			g.hold = func(m Message) bool { return m.Kind == last && m.From != m.To }
-			r := g.ask(0, false, 3, writes, 4, writes)
+			r := g.submit(0, false, 3, writes, 4, writes)
 			g.cuts[[2]*simNode{g.nodes[0], g.nodes[2]}] = true
 			g.net, g.hold = nil, func(Message) bool { return false }
 			g.wait(3 * simTimeout)
-			if !g.nodes[2].n.Free(4) || last == Answer && !g.ended(r) {
+			if !g.nodes[2].n.Free(4) || last == MsgStatus && !g.ended(r) {
 				t.Fatal("the participant waits for the coordinator")
 			}
 			g.end()
@@ -160,9 +160,9 @@ func TestHomeIsNotHeard(t *testing.T) {
 
 // The replication stream is reset between the prepare record and the outcome.
 func TestStreamIsReset(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
-	g.hold = func(m Message) bool { return m.Kind == Ask && m.Slot == 4 }
-	r := g.ask(0, false, 3, writes, 4, writes)
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
+	g.hold = func(m Message) bool { return m.Kind == MsgQuery && m.Slot == 4 }
+	r := g.submit(0, false, 3, writes, 4, writes)
 	l := g.nodes[2].out[g.nodes[1]]
 	g.stopped[l] = true
 	l.reset()
@@ -180,11 +180,11 @@ func TestStreamIsReset(t *testing.T) {
 }
 
 // A slot gets a new replica while it is in doubt, and the transaction later aborts.
-func TestSyncOfUndecided(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0}})
+func TestSyncWhileInDoubt(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0}})
 	old, replica := g.nodes[0], g.nodes[2]
 	g.stop(0, 1)
-	r := g.ask(0, false, 3, writes, 4, writes)
+	r := g.submit(0, false, 3, writes, 4, writes)
 	g.commit(ring.SetSlots{Slots: one(4), From: old.id, Add: []ring.NodeID{replica.id}})
 	g.run()
 	copied := old.out[replica].slots[4]
@@ -203,13 +203,13 @@ func TestSyncOfUndecided(t *testing.T) {
 }
 
 // The coordinator dies before the client gets its reply, and the client retries.
-func TestRepeatAtNewHome(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
-	g.deaf = true
-	r := g.ask(0, false, 3, writes, 4, writes)
-	g.deaf = false
+func TestRetryAtNewCoordinator(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
+	g.dropReplies = true
+	r := g.submit(0, false, 3, writes, 4, writes)
+	g.dropReplies = false
 	g.kill(0)
-	g.again(0)
+	g.resend(0)
 	if !g.ended(r) || len(g.log(2, 4)) != 1 {
 		t.Fatalf("the repeat is answered %q, and the log is %v", r.reply, g.log(2, 4))
 	}
@@ -217,12 +217,12 @@ func TestRepeatAtNewHome(t *testing.T) {
 }
 
 // A client tries to pop an element whose push is later rolled back.
-func TestPopOfWhatIsUndone(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
+func TestPopOfRolledBackPush(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 2)
-	g.ask(0, false, 3, []string{"log", "push"}, 4, writes)
-	pop := g.ask(1, false, 3, []string{"log", "pop"})
-	if len(g.nodes[0].copies[3].list) != 1 || g.ended(pop) {
+	g.submit(0, false, 3, []string{"log", "push"}, 4, writes)
+	pop := g.submit(1, false, 3, []string{"log", "pop"})
+	if len(g.nodes[0].slots[3].list) != 1 || g.ended(pop) {
 		t.Fatalf("it has the reply %q", pop.reply)
 	}
 	g.kill(0)
@@ -231,12 +231,12 @@ func TestPopOfWhatIsUndone(t *testing.T) {
 
 // All lists are cleared during a move between two of them.
 func TestClearMeanwhile(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}, 5: {1, 2}})
-	g.ask(0, false, 3, []string{"log", "push"})
-	g.hold = func(m Message) bool { return m.Kind == Run && m.Step == 2 && m.ID.Origin>>32 == 1 }
-	move := g.ask(0, false, 3, []string{"log", "pop"}, 4, []string{"log", "put"})
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}, 5: {1, 2}})
+	g.submit(0, false, 3, []string{"log", "push"})
+	g.hold = func(m Message) bool { return m.Kind == MsgRun && m.Step == 2 && m.ID.Origin>>32 == 1 }
+	move := g.submit(0, false, 3, []string{"log", "pop"}, 4, []string{"log", "put"})
 	all := []string{"log", "clear"}
-	empty := g.ask(1, false, 5, all, 4, all, 3, all)
+	empty := g.submit(1, false, 5, all, 4, all, 3, all)
 	if g.ended(empty) {
 		t.Fatal("it has seen half of the move")
 	}
@@ -250,16 +250,16 @@ func TestClearMeanwhile(t *testing.T) {
 
 // Back-to-back transactions must not starve a plain command.
 func TestCommandsHaveTheirTurn(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
-	g.hold = func(m Message) bool { return m.Kind == Run && m.Slot == 4 }
-	first := g.ask(0, false, 3, writes, 4, writes)
-	command := g.ask(1, false, 3, writes)
-	g.ask(2, false, 3, writes, 4, writes)
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
+	g.hold = func(m Message) bool { return m.Kind == MsgRun && m.Slot == 4 }
+	first := g.submit(0, false, 3, writes, 4, writes)
+	command := g.submit(1, false, 3, writes)
+	g.submit(2, false, 3, writes, 4, writes)
 	held := g.net
 	g.net = nil
 	for _, m := range held {
-		if m.ID == g.nodes[0].n.requests[name(first.id)].id {
-			g.give(m)
+		if m.ID == g.nodes[0].n.requests[requestKey(first.id)].id {
+			g.deliver(m)
 		}
 	}
 	g.run()
@@ -271,15 +271,15 @@ func TestCommandsHaveTheirTurn(t *testing.T) {
 
 // No transaction messages or entries are sent while any node is too old for them.
 func TestRollingUpgrade(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}, 5: {2}})
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}, 5: {2}})
 	for _, n := range g.nodes {
-		n.n.allowed = false
+		n.n.enabled = false
 	}
 	known := func() {
 		t.Helper()
 		for _, n := range g.nodes {
 			for _, l := range n.out {
-				if slices.ContainsFunc(l.frames, func(f frame) bool { return f.kind == frameEntry && f.entry.Kind != Effects }) || len(g.net) > 0 {
+				if slices.ContainsFunc(l.frames, func(f frame) bool { return f.kind == frameEntry && f.entry.Kind != EntryEffects }) || len(g.net) > 0 {
 					t.Fatal("an old node gets what it does not know")
 				}
 			}
@@ -288,24 +288,24 @@ func TestRollingUpgrade(t *testing.T) {
 	g.stop(0, 1)
 	g.stop(0, 2)
 	g.hold = func(Message) bool { return true }
-	g.ask(0, false, 3, writes)
-	if r := g.ask(1, false, 3, writes, 4, writes); r.ended > 0 || g.clients[1].now != nil {
+	g.submit(0, false, 3, writes)
+	if r := g.submit(1, false, 3, writes, 4, writes); r.ended > 0 || g.clients[1].now != nil {
 		t.Fatal("it is not refused")
 	}
-	g.ask(1, false, 3, writes, 5, writes)
+	g.submit(1, false, 3, writes, 5, writes)
 	known()
 	g.kill(2) // slot 5 restarts empty
 	known()
-	g.nodes[0].n.Allow() // the other nodes are not enabled yet
+	g.nodes[0].n.Enable() // the other nodes are not enabled yet
 	g.hold = func(Message) bool { return false }
 	clear(g.stopped)
-	r := g.ask(2, false, 3, writes, 5, writes)
+	r := g.submit(2, false, 3, writes, 5, writes)
 	g.wait(time.Second)
 	if !g.ended(r) {
 		t.Fatal("a node that has not heard of the upgrade does not understand the others")
 	}
 	for _, n := range g.nodes {
-		n.n.Allow()
+		n.n.Enable()
 	}
 	g.end()
 }

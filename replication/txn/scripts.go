@@ -10,7 +10,7 @@ type Holder uint8
 
 // The kinds of lock holders.
 const (
-	Brief        Holder = iota // not known to be a script
+	NoScript     Holder = iota // not known to be a script
 	Script                     // a script that has not reached the busy threshold
 	BusyScript                 // a script that has run for too long
 	BusyFunction               // like BusyScript, but called by FCALL
@@ -30,21 +30,21 @@ type Scripted interface {
 // Scripts connects a [StateMachine] to the handling of long-running scripts.
 type Scripts interface {
 	BusyAfter() (ms int64)                         // busy-reply-threshold; 0 or less disables it
-	Holds(slot uint16, h Holder)                   // records a local slot's lock holder
+	SetHolder(slot uint16, h Holder)               // records a local slot's lock holder
 	BusyReply(request writeid.ID, h Holder) []byte // nil means that the request must be retried
 }
 
 // holder classifies a transaction for its keepalives.
-func (n *StateMachine) holder(r *run) Holder {
+func (sm *StateMachine) holder(r *coordinator) Holder {
 	w, ok := r.work.(Scripted)
-	if !ok || n.opt.Scripts == nil || r.batch == nil {
-		return Brief
+	if !ok || sm.opt.Scripts == nil || r.batch == nil {
+		return NoScript
 	}
-	after := n.opt.Scripts.BusyAfter()
+	after := sm.opt.Scripts.BusyAfter()
 	switch function, ok := w.Script(); {
 	case !ok:
-		return Brief
-	case after <= 0 || (n.now-r.ran).Milliseconds() < after:
+		return NoScript
+	case after <= 0 || (sm.now-r.startedAt).Milliseconds() < after:
 		return Script
 	case function:
 		return BusyFunction
@@ -52,21 +52,21 @@ func (n *StateMachine) holder(r *run) Holder {
 	return BusyScript
 }
 
-func (n *StateMachine) held(s *slot, h Holder) {
-	if s.by.holder != h && n.opt.Scripts != nil && (s.by.txn == nil || h == Brief) {
-		s.by.holder = h
-		n.opt.Scripts.Holds(s.number, h)
+func (sm *StateMachine) setHolder(s *slot, h Holder) {
+	if s.lockedBy.holder != h && sm.opt.Scripts != nil && (s.lockedBy.txn == nil || h == NoScript) {
+		s.lockedBy.holder = h
+		sm.opt.Scripts.SetHolder(s.number, h)
 	}
 }
 
 // blockedByScript handles a conflict with a script: the transaction waits, yields, or replies BUSY.
-func (n *StateMachine) behind(r *run, h Holder) {
-	r.alive = n.now
-	if !h.IsBusy() || n.opt.Scripts == nil {
-		n.stepAside(r)
+func (sm *StateMachine) blockedByScript(r *coordinator, h Holder) {
+	r.alive = sm.now
+	if !h.IsBusy() || sm.opt.Scripts == nil {
+		sm.tryYield(r)
 		return
 	}
-	n.giveBack(r)
-	reply := n.opt.Scripts.BusyReply(r.request, h)
-	n.opt.Store.Reply(r.request, reply, reply != nil)
+	sm.release(r)
+	reply := sm.opt.Scripts.BusyReply(r.request, h)
+	sm.opt.Store.Reply(r.request, reply, reply != nil)
 }

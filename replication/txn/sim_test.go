@@ -19,24 +19,24 @@ import (
 const simTimeout = time.Second
 
 type sim struct {
-	t        testing.TB
-	r        *rand.Rand
-	now      time.Duration
-	steps    int
-	m        *ring.Map
-	nodes    []*simNode
-	slots    []uint16
-	replicas int
-	moves    bool // enables handoffs
-	quiet    bool // disables faults
-	deaf     bool // drops all replies to clients
-	oldNodes bool // nodes ignore the slot list of a keepalive
-	net      []Message
-	cuts     map[[2]*simNode]bool
-	clients  []*client
-	lost     map[uint16]int // step at which each slot last lost its data
-	pace     struct{ net, streams, leader, maps, clock int }
-	count    struct{ undone, syncs, handoffs, failovers, lost, crashes int }
+	t           testing.TB
+	r           *rand.Rand
+	now         time.Duration
+	steps       int
+	m           *ring.Map
+	nodes       []*simNode
+	slots       []uint16
+	replicas    int
+	moves       bool // enables handoffs
+	quiet       bool // disables faults
+	dropReplies bool // drops all replies to clients
+	oldNodes    bool // nodes ignore the slot list of a keepalive
+	net         []Message
+	cuts        map[[2]*simNode]bool
+	clients     []*client
+	lost        map[uint16]int // step at which each slot last lost its data
+	pace        struct{ net, streams, leader, maps, clock int }
+	count       struct{ undone, syncs, handoffs, failovers, lost, crashes int }
 }
 
 // newSim assigns primaries and replicas round-robin.
@@ -74,7 +74,7 @@ func newSimAt(t testing.TB, seed uint64, nodes, clients int, at map[uint16][]int
 	}
 	for _, n := range s.nodes {
 		n.leased = true
-		n.n.Allow()
+		n.n.Enable()
 		n.adopt()
 	}
 	draw := func(from ...int) int { return from[s.r.IntN(len(from))] }
@@ -115,10 +115,10 @@ func (s *sim) message() {
 	if !s.quiet && s.r.IntN(20) == 0 {
 		return // lost
 	}
-	s.give(m)
+	s.deliver(m)
 }
 
-func (s *sim) give(m Message) {
+func (s *sim) deliver(m Message) {
 	var from, to *simNode
 	for _, n := range s.nodes {
 		if n.id == m.From {
@@ -128,10 +128,10 @@ func (s *sim) give(m Message) {
 			to = n
 		}
 	}
-	if s.isCut(from, to) && m.Kind != Ask && m.Kind != Answer { // the simulation assumes that these are relayed
+	if s.isCut(from, to) && m.Kind != MsgQuery && m.Kind != MsgStatus { // the simulation assumes that these are relayed
 		return
 	}
-	if s.oldNodes && m.Kind == Hold {
+	if s.oldNodes && m.Kind == MsgKeepalive {
 		m.Slots = nil
 	}
 	if to.up && to.leased {
@@ -155,7 +155,7 @@ func (s *sim) step() {
 	for range s.r.IntN(s.pace.streams) {
 		l := s.link()
 		l.deliver()
-		l.back()
+		l.deliverAck()
 		if s.r.IntN(4) == 0 && l.from.up && l.from.leased {
 			l.pump()
 		}
@@ -173,7 +173,7 @@ func (s *sim) step() {
 		s.fault(s.any(), s.link())
 	}
 	if s.r.IntN(40) == 0 {
-		s.mend(s.any())
+		s.repair(s.any())
 	}
 	s.settle()
 }
@@ -193,7 +193,7 @@ func (s *sim) settle() {
 				}
 			}
 		}
-		n.answer()
+		n.sendReplies()
 	}
 }
 
@@ -232,7 +232,7 @@ func (s *sim) fault(n *simNode, l *stream) {
 }
 
 // repair undoes one fault.
-func (s *sim) mend(n *simNode) {
+func (s *sim) repair(n *simNode) {
 	switch {
 	case !n.up:
 		s.restart(n)
@@ -269,7 +269,7 @@ func (s *sim) heal() {
 			l := s.link()
 			for range 5 {
 				l.deliver()
-				l.back()
+				l.deliverAck()
 			}
 			s.steps++
 			s.settle()
@@ -282,15 +282,15 @@ func (s *sim) heal() {
 				waiting++
 			}
 		}
-		if waiting == 0 && s.isClean() == "" {
+		if waiting == 0 && s.leftovers() == "" {
 			return
 		}
 	}
-	s.t.Fatalf("it does not heal: %s", s.isClean())
+	s.t.Fatalf("it does not heal: %s", s.leftovers())
 }
 
 // leftovers describes any unfinished state, or returns "".
-func (s *sim) isClean() string {
+func (s *sim) leftovers() string {
 	for _, c := range s.clients {
 		if c.now != nil {
 			return fmt.Sprintf("%s waits at %v", c.now.token, c.now.slots)
@@ -300,17 +300,17 @@ func (s *sim) isClean() string {
 		if len(n.n.votes) > 0 {
 			return fmt.Sprintf("%s has answers about %d transactions", n.id.Short(), len(n.n.votes))
 		}
-		if len(n.n.runs)+len(n.n.requests)+len(n.held) > 0 {
-			return fmt.Sprintf("%s has %d transactions", n.id.Short(), len(n.n.runs))
+		if len(n.n.coordinators)+len(n.n.requests)+len(n.held) > 0 {
+			return fmt.Sprintf("%s has %d transactions", n.id.Short(), len(n.n.coordinators))
 		}
 		for _, slot := range s.slots {
-			c, p := n.copies[slot], n.n.slot(slot)
+			c, p := n.slots[slot], n.n.slot(slot)
 			at := &s.m.Slots[slot]
 			i := s.m.IndexOf(n.id)
 			switch {
 			case p != nil && (p.busy() || len(c.marks) > 0):
-				return fmt.Sprintf("%s has %d parts, %d outcomes, %d questions and %d marks in slot %d", n.id.Short(), len(p.parts), p.kept.len(), len(p.asks), len(c.marks), slot)
-			case p == nil && at.ReplicaAt(i) >= 0 && (!at.IsInSync(i) || !c.txn.Plain()):
+				return fmt.Sprintf("%s has %d parts, %d outcomes, %d questions and %d marks in slot %d", n.id.Short(), len(p.inDoubt), p.retained.len(), len(p.queries), len(c.marks), slot)
+			case p == nil && at.ReplicaAt(i) >= 0 && (!at.IsInSync(i) || !c.txn.Empty()):
 				return fmt.Sprintf("slot %d at %s is not equal yet", slot, n.id.Short())
 			case p == nil && at.Primary == i:
 				return fmt.Sprintf("%s does not serve slot %d yet", n.id.Short(), slot)

@@ -19,16 +19,16 @@ type client struct {
 
 // request is a client's transaction: commands[i] runs in slots[i].
 type request struct {
-	id       writeid.ID
-	token    string
-	slots    []uint16
-	commands []string
-	patient  bool // waits for an element to pop
-	undo     bool // rolls back at the end, as if a watched key had changed
-	surprise bool // reveals its slots one by one, like a script
-	began    int
-	ended    int
-	reply    string
+	id         writeid.ID
+	token      string
+	slots      []uint16
+	commands   []string
+	blocking   bool // waits for an element to pop
+	undo       bool // rolls back at the end, as if a watched key had changed
+	undeclared bool // reveals its slots one by one, like a script
+	began      int
+	ended      int
+	reply      string
 }
 
 // writes reports whether the request writes to a slot.
@@ -57,7 +57,7 @@ func (s *sim) draw(c *client) *request {
 	case k < 6: // a push
 		r.slots, r.commands = slots[:1], []string{log(a) + fmt.Sprintf("\npush %d e%s", a, r.token)}
 	case k < 7: // a blocking pop
-		r.slots, r.commands, r.patient = slots[:1], []string{log(a) + fmt.Sprintf("\npop %d", a)}, true
+		r.slots, r.commands, r.blocking = slots[:1], []string{log(a) + fmt.Sprintf("\npop %d", a)}, true
 	case k < 8: // all lists are emptied
 		for _, slot := range slots {
 			r.slots, r.commands = append(r.slots, slot), append(r.commands, log(slot)+fmt.Sprintf("\nclear %d", slot))
@@ -75,30 +75,30 @@ func (s *sim) draw(c *client) *request {
 			r.slots, r.commands = append(r.slots, slot), append(r.commands, fmt.Sprint("read ", slot))
 		}
 	}
-	r.surprise, r.undo = s.r.IntN(3) == 0, len(r.slots) > 1 && s.r.IntN(15) == 0
+	r.undeclared, r.undo = s.r.IntN(3) == 0, len(r.slots) > 1 && s.r.IntN(15) == 0
 	return r
 }
 
 // blockSteps is the timeout of a blocking command in simulation steps.
-const patience = 200
+const blockSteps = 200
 
 // send routes the request to its first slot's primary, using a random node's map.
 func (c *client) send() {
 	s, r := c.s, c.now
-	home := r.slots[0]
+	coordSlot := r.slots[0]
 	by := s.any()
-	i := by.m.Slots[home].Primary
+	i := by.m.Slots[coordSlot].Primary
 	if i < 0 || !by.up {
 		return
 	}
 	id := by.m.ID(i)
 	n := s.nodes[slices.IndexFunc(s.nodes, func(n *simNode) bool { return n.id == id })]
-	if !n.up || !n.leased || n.n.slot(home) == nil {
+	if !n.up || !n.leased || n.n.slot(coordSlot) == nil {
 		return
 	}
 	if len(r.slots) == 1 {
-		if _, done := n.Answered(home, r.id); done || !r.patient || s.steps > r.began+patience || len(n.copies[home].list) > 0 {
-			n.single(r.id, home, r.commands[0])
+		if _, done := n.LookupReply(coordSlot, r.id); done || !r.blocking || s.steps > r.began+blockSteps || len(n.slots[coordSlot].list) > 0 {
+			n.single(r.id, coordSlot, r.commands[0])
 		}
 		return
 	}
@@ -110,7 +110,7 @@ func (c *client) send() {
 // replied gives a client its reply, unless the connection breaks just now.
 func (s *sim) replied(id writeid.ID, reply string) {
 	c := s.clients[id.Origin-1]
-	if c.now == nil || c.now.id != id || !s.quiet && s.r.IntN(10) == 0 || s.deaf {
+	if c.now == nil || c.now.id != id || !s.quiet && s.r.IntN(10) == 0 || s.dropReplies {
 		return
 	}
 	c.now.reply, c.now.ended = reply, s.steps
@@ -126,7 +126,7 @@ type simWork struct {
 }
 
 func (w *simWork) Slots() []uint16 {
-	if w.r.surprise {
+	if w.r.undeclared {
 		return w.r.slots[:1]
 	}
 	return w.r.slots
@@ -145,7 +145,7 @@ func (w *simWork) Next(results [][]byte) (steps []Step) {
 	}
 	for first := w.next; w.next < len(w.r.slots); w.next++ {
 		command, slot := w.r.commands[w.next], w.r.slots[w.next]
-		if w.next > first && (w.r.surprise || strings.Contains(command, "$") || slices.Contains(w.r.slots[first:w.next], slot)) {
+		if w.next > first && (w.r.undeclared || strings.Contains(command, "$") || slices.Contains(w.r.slots[first:w.next], slot)) {
 			break
 		}
 		steps = append(steps, Step{[]uint16{slot}, []byte(strings.ReplaceAll(command, "$", popped)), !strings.Contains(command, "log")})

@@ -29,7 +29,7 @@ func (s *sim) node(i ring.Index) *simNode {
 func (s *sim) serving(slot uint16) *simNode {
 	at := &s.m.Slots[slot]
 	n := s.node(at.Primary)
-	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.copies[slot].released && n.n.slot(slot) != nil {
+	if n.up && n.leased && n.m.Slots[slot].Epoch == at.Epoch && n.m.Slots[slot].Primary == at.Primary && !n.slots[slot].released && n.n.slot(slot) != nil {
 		return n
 	}
 	return nil
@@ -42,14 +42,14 @@ func (s *sim) decide() {
 	set := ring.SetSlots{Slots: one(slot), From: s.m.ID(at.Primary), Term: at.Epoch}
 	p := s.serving(slot)
 	if p == nil {
-		s.succeed(slot, &set)
+		s.failOver(slot, &set)
 		return
 	}
 	other := s.any()
 	i := s.m.IndexOf(other.id)
 	switch k := s.r.IntN(20); {
 	case other == p || at.Next != ring.None && k < 9:
-		s.handOver(slot, p, set)
+		s.advanceHandoff(slot, p, set)
 		return
 	case int(at.ReplicaCount) < s.replicas && at.ReplicaAt(i) < 0 && other.up:
 		set.Add = []ring.NodeID{other.id}
@@ -71,17 +71,17 @@ func (s *sim) decide() {
 // lags reports whether the primary would report the replica as behind.
 func (s *sim) lags(p, r *simNode, slot uint16) bool {
 	c := p.out[r].slots[slot]
-	return c != nil && (c.state == unequal || (!r.leased || s.isCut(p, r)) && s.r.IntN(4) == 0)
+	return c != nil && (c.state == diverged || (!r.leased || s.isCut(p, r)) && s.r.IntN(4) == 0)
 }
 
 // isEqual reports whether a live replica has acknowledged the slot's whole log.
 func (s *sim) isEqual(p, r *simNode, slot uint16) bool {
 	c := p.out[r].slots[slot]
-	return c != nil && c.state == live && c.acked == p.copies[slot].pos.seq
+	return c != nil && c.state == live && c.acked == p.slots[slot].pos.seq
 }
 
 // advanceHandoff completes or cancels a pending handoff, if possible.
-func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
+func (s *sim) advanceHandoff(slot uint16, p *simNode, set ring.SetSlots) {
 	at := &s.m.Slots[slot]
 	if at.Next == ring.None {
 		return
@@ -93,11 +93,11 @@ func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
 		return
 	}
 	idle := !slices.ContainsFunc(p.held, func(h *heldReply) bool { return h.slot == slot })
-	if p.m.Slots[slot].Next != at.Next || !p.n.Quiet(slot) || !idle || p.Safe(slot) < p.copies[slot].pos.seq {
+	if p.m.Slots[slot].Next != at.Next || !p.n.Quiescent(slot) || !idle || p.ReplicatedIndex(slot) < p.slots[slot].pos.seq {
 		return
 	}
 	p.release(slot)
-	p.copies[slot].released = true
+	p.slots[slot].released = true
 	if !s.quiet && s.r.IntN(10) == 0 { // cancelled after the release
 		set.ClearNext = true
 	} else {
@@ -108,7 +108,7 @@ func (s *sim) handOver(slot uint16, p *simNode, set ring.SetSlots) {
 }
 
 // failOver finds a new primary for a slot whose primary is gone.
-func (s *sim) succeed(slot uint16, set *ring.SetSlots) {
+func (s *sim) failOver(slot uint16, set *ring.SetSlots) {
 	at := &s.m.Slots[slot]
 	p := s.node(at.Primary)
 	if p.up && p.leased {
@@ -170,35 +170,35 @@ func (s *sim) restart(n *simNode) {
 			})
 		}
 	}
-	s.commit(append(changes, ring.UpdateNode{ID: n.id, Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Incarnation: n.life + 1})...)
+	s.commit(append(changes, ring.UpdateNode{ID: n.id, Addr: "127.0.0.1:7000", Bus: "127.0.0.1:17000", Incarnation: n.incarnation + 1})...)
 	s.start(n)
-	n.n.Allow()
+	n.n.Enable()
 	n.leased = true
 	n.adopt()
 }
 
 // start begins a process.
 func (s *sim) start(n *simNode) {
-	n.life++
-	n.up, n.m, n.copies, n.held = true, ring.NewMap(), map[uint16]*simCopy{}, nil
+	n.incarnation++
+	n.up, n.m, n.slots, n.held = true, ring.NewMap(), map[uint16]*simSlot{}, nil
 	for _, slot := range s.slots {
-		n.copies[slot] = newCopy()
+		n.slots[slot] = newSimSlot()
 	}
-	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.life
+	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.incarnation
 	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, RetrySlot: s.slots[0]}
-	if n.born = map[uint16]uint64{}; (origin>>32+n.life)%4 != 0 { // most forget idle slots, as a server does
-		opt.Idle = func(slot uint16) (born uint64, ok bool) {
-			born, ok = n.born[slot]
-			return born, ok
+	if n.resetTerm = map[uint16]uint64{}; (origin>>32+n.incarnation)%4 != 0 { // most forget idle slots, as a server does
+		opt.Idle = func(slot uint16) (resetTerm uint64, ok bool) {
+			resetTerm, ok = n.resetTerm[slot]
+			return resetTerm, ok
 		}
 	}
-	opt.HoldsList = func() bool { return !s.oldNodes }
-	n.n = NewNode(opt)
+	opt.BatchKeepalives = func() bool { return !s.oldNodes }
+	n.n = New(opt)
 	n.n.Tick(s.now)
 	n.out = map[*simNode]*stream{}
 	for _, to := range s.nodes {
 		if to != n {
-			n.out[to] = &stream{s: s, from: n, to: to, slots: map[uint16]*carried{}}
+			n.out[to] = &stream{s: s, from: n, to: to, slots: map[uint16]*streamSlot{}}
 		}
 	}
 }

@@ -13,28 +13,28 @@ import (
 
 // simNode is a simulated server. It implements Store.
 type simNode struct {
-	s      *sim
-	id     ring.NodeID
-	life   uint64
-	up     bool
-	leased bool // without a lease, the node is paused
-	m      *ring.Map
-	n      *StateMachine
-	copies map[uint16]*simCopy
-	born   map[uint16]uint64 // SlotState.ResetTerm of each primary slot
-	out    map[*simNode]*stream
-	held   []*heldReply
-	order  uint64 // logical clock for savepoints and commands
+	s           *sim
+	id          ring.NodeID
+	incarnation uint64
+	up          bool
+	leased      bool // without a lease, the node is paused
+	m           *ring.Map
+	n           *StateMachine
+	slots       map[uint16]*simSlot
+	resetTerm   map[uint16]uint64 // SlotState.ResetTerm of each primary slot
+	out         map[*simNode]*stream
+	held        []*heldReply
+	order       uint64 // logical clock for savepoints and commands
 }
 
 type position struct{ term, seq uint64 }
 
 // simSlot is one node's data of a slot.
-type simCopy struct {
+type simSlot struct {
 	keys
 	pos      position
 	partial  bool
-	txn      Copy
+	txn      SlotState
 	from     *stream  // the stream that the slot follows
 	journal  []string // effects made as primary
 	marks    map[uint64]simMark
@@ -72,8 +72,8 @@ type heldReply struct {
 	reply     string
 }
 
-func newCopy() *simCopy {
-	return &simCopy{keys: keys{done: map[uint64]simDone{}}, marks: map[uint64]simMark{}}
+func newSimSlot() *simSlot {
+	return &simSlot{keys: keys{done: map[uint64]simDone{}}, marks: map[uint64]simMark{}}
 }
 
 // change applies one line of effects.
@@ -112,15 +112,15 @@ func (k *keys) answer(request writeid.ID, reply []byte) {
 	}
 }
 
-func (n *simNode) Mark(slot uint16) uint64 {
+func (n *simNode) Savepoint(slot uint16) uint64 {
 	n.order++
-	c := n.copies[slot]
+	c := n.slots[slot]
 	c.marks[n.order] = simMark{c.clone(), len(c.journal)}
 	return n.order
 }
 
-func (n *simNode) Undo(slot uint16, mark uint64) {
-	c := n.copies[slot]
+func (n *simNode) Rollback(slot uint16, mark uint64) {
+	c := n.slots[slot]
 	m, ok := c.marks[mark]
 	if !ok {
 		n.s.t.Fatalf("slot %d has no mark %d", slot, mark)
@@ -131,8 +131,8 @@ func (n *simNode) Undo(slot uint16, mark uint64) {
 	n.s.count.undone++
 }
 
-func (n *simNode) Done(slot uint16, mark uint64, t *Txn) {
-	c := n.copies[slot]
+func (n *simNode) Commit(slot uint16, mark uint64, t *Txn) {
+	c := n.slots[slot]
 	delete(c.marks, mark)
 	if len(c.marks) == 0 {
 		c.journal = nil
@@ -156,13 +156,13 @@ func (n *simNode) Run(slots []uint16, command []byte) []byte {
 		if !slices.Contains(slots, slot) {
 			n.s.t.Fatalf("slot %d is not in %v", slot, slots)
 		}
-		c := n.copies[slot]
+		c := n.slots[slot]
 		if w[0] == "read" {
 			last := "-"
 			if len(c.log) > 0 {
 				last = c.log[len(c.log)-1]
 			}
-			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slot(slot).born, len(c.log), last, c.sum))
+			out = append(out, fmt.Sprintf("read:%d:%d:%d:%s:%d", slot, n.n.slot(slot).resetTerm, len(c.log), last, c.sum))
 			continue
 		}
 		arg := ""
@@ -193,21 +193,21 @@ func (n *simNode) Run(slots []uint16, command []byte) []byte {
 	return []byte(strings.Join(out, " "))
 }
 
-func (n *simNode) Since(slot uint16, mark uint64) []byte {
-	c := n.copies[slot]
+func (n *simNode) EffectsSince(slot uint16, mark uint64) []byte {
+	c := n.slots[slot]
 	return []byte(strings.Join(c.journal[c.marks[mark].at:], "\n"))
 }
 
 func (n *simNode) Apply(slot uint16, data []byte) {
-	c := n.copies[slot]
+	c := n.slots[slot]
 	c.apply(data)
 	c.journal = append(c.journal, string(data))
 }
 
-func (n *simNode) End(slot uint16) uint64 { return n.copies[slot].pos.seq }
+func (n *simNode) LastIndex(slot uint16) uint64 { return n.slots[slot].pos.seq }
 
 func (n *simNode) Append(slot uint16, e Entry) {
-	c := n.copies[slot]
+	c := n.slots[slot]
 	if n.m.ID(n.m.Slots[slot].Primary) != n.id || c.released {
 		n.s.t.Fatalf("%s writes to slot %d, and is not its primary", n.id.Short(), slot)
 	}
@@ -219,16 +219,16 @@ func (n *simNode) Append(slot uint16, e Entry) {
 	}
 }
 
-func (n *simNode) Safe(slot uint16) uint64 {
-	safe := n.copies[slot].pos.seq
+func (n *simNode) ReplicatedIndex(slot uint16) uint64 {
+	safe := n.slots[slot].pos.seq
 	for _, l := range n.out {
 		safe = min(safe, l.safe(slot))
 	}
 	return safe
 }
 
-func (n *simNode) Answered(slot uint16, request writeid.ID) ([]byte, bool) {
-	d := n.copies[slot].done[request.Origin]
+func (n *simNode) LookupReply(slot uint16, request writeid.ID) ([]byte, bool) {
+	d := n.slots[slot].done[request.Origin]
 	return []byte(d.reply), d.number >= request.Number && request.Origin != 0
 }
 
@@ -238,9 +238,9 @@ func (n *simNode) Reply(request writeid.ID, reply []byte, ok bool) {
 	}
 }
 
-func (n *simNode) Open(slot uint16) bool {
+func (n *simNode) GiveTurn(slot uint16) bool {
 	for _, c := range n.s.clients {
-		if r := c.now; r != nil && len(r.slots) == 1 && r.slots[0] == slot && (!r.patient || len(n.copies[slot].list) > 0) {
+		if r := c.now; r != nil && len(r.slots) == 1 && r.slots[0] == slot && (!r.blocking || len(n.slots[slot].list) > 0) {
 			n.single(r.id, slot, r.commands[0])
 		}
 	}
@@ -252,11 +252,11 @@ func (n *simNode) Send(m Message) { n.s.net = append(n.s.net, m) }
 // single runs a command on one slot, outside of transactions.
 func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 	if !n.n.Free(slot) {
-		n.n.Knock(slot)
+		n.n.RequestTurn(slot)
 		return
 	}
-	c := n.copies[slot]
-	reply, done := n.Answered(slot, request)
+	c := n.slots[slot]
+	reply, done := n.LookupReply(slot, request)
 	n.order++
 	if !done {
 		at := len(c.journal)
@@ -268,19 +268,19 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 		if len(data) > 0 { // reads are not replicated
 			done := fmt.Sprint("done ", request.Origin, " ", request.Number, " ", string(reply))
 			c.change(done)
-			n.Append(slot, Entry{Kind: Effects, Data: append(data, "\n"+done...)})
+			n.Append(slot, Entry{Kind: EntryEffects, Data: append(data, "\n"+done...)})
 		}
 	}
 	n.held = append(n.held, &heldReply{request, slot, n.m.Slots[slot].Epoch, c.pos.seq, n.order, string(reply)})
 }
 
 // sendReplies sends the held replies that are replicated.
-func (n *simNode) answer() {
+func (n *simNode) sendReplies() {
 	n.held = slices.DeleteFunc(n.held, func(h *heldReply) bool {
-		if n.m.Slots[h.slot].Epoch != h.term || n.copies[h.slot].released {
+		if n.m.Slots[h.slot].Epoch != h.term || n.slots[h.slot].released {
 			return true
 		}
-		if n.Safe(h.slot) < h.end {
+		if n.ReplicatedIndex(h.slot) < h.end {
 			return false
 		}
 		n.s.replied(h.request, h.reply)
@@ -296,7 +296,7 @@ func (n *simNode) adopt() {
 	var gained []uint16
 	for _, slot := range n.s.slots {
 		before, now := &old.Slots[slot], &n.m.Slots[slot]
-		c := n.copies[slot]
+		c := n.slots[slot]
 		if was != ring.None && before.Primary == was && before.Epoch != now.Epoch && !c.released {
 			n.release(slot)
 		}
@@ -304,7 +304,7 @@ func (n *simNode) adopt() {
 			gained = append(gained, slot)
 		}
 		if c.released = c.released && now.Epoch == before.Epoch && now.Next != ring.None; now.Primary != self && now.ReplicaAt(self) < 0 {
-			n.copies[slot] = newCopy()
+			n.slots[slot] = newSimSlot()
 		}
 		if now.Primary == self && (before.Epoch != now.Epoch || was == ring.None || before.Primary != was) {
 			gained = append(gained, slot)
@@ -313,20 +313,20 @@ func (n *simNode) adopt() {
 	for _, l := range n.out {
 		l.follow(n.m)
 	}
-	n.n.Follow(n.m)
+	n.n.SetMap(n.m)
 	for _, slot := range gained {
 		fresh := n.m.Slots[slot].Fresh && n.m.Slots[slot].Epoch != old.Slots[slot].Epoch
 		if fresh {
-			n.copies[slot] = newCopy()
+			n.slots[slot] = newSimSlot()
 		}
-		c := n.copies[slot]
+		c := n.slots[slot]
 		if c.partial {
 			n.s.t.Fatalf("%s is primary of slot %d with half a replica", n.id.Short(), slot)
 		}
 		tail := c.txn
-		c.txn, c.from = Copy{}, nil
-		if n.born[slot] = tail.Born; fresh {
-			n.born[slot] = n.m.Slots[slot].Epoch
+		c.txn, c.from = SlotState{}, nil
+		if n.resetTerm[slot] = tail.ResetTerm; fresh {
+			n.resetTerm[slot] = n.m.Slots[slot].Epoch
 		}
 		n.n.Gain(slot, tail, fresh)
 	}
@@ -334,10 +334,10 @@ func (n *simNode) adopt() {
 
 // release gives up a primary slot.
 func (n *simNode) release(slot uint16) {
-	c := n.copies[slot]
+	c := n.slots[slot]
 	state, ok := n.n.Lose(slot)
-	state.Born = n.born[slot]
-	delete(n.born, slot)
+	state.ResetTerm = n.resetTerm[slot]
+	delete(n.resetTerm, slot)
 	c.txn, c.partial, c.journal = state, !ok, nil
 	clear(c.marks)
 }

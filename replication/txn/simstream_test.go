@@ -11,11 +11,11 @@ type stream struct {
 	frames   []frame
 	acks     []ack
 	number   uint64 // last frame number
-	slots    map[uint16]*carried
+	slots    map[uint16]*streamSlot
 }
 
-type carried struct {
-	state carriedState
+type streamSlot struct {
+	state streamSlotState
 	heard bool   // the replica has acknowledged the attach
 	acked uint64 // acknowledged log index
 	since uint64 // number of the frame that attached it
@@ -23,13 +23,13 @@ type carried struct {
 	term  uint64
 }
 
-type carriedState uint8
+type streamSlotState uint8
 
 const (
-	detached carriedState = iota
-	arriving              // attached or fully synced; live once acknowledged
+	detached streamSlotState = iota
+	arriving                 // attached or fully synced; live once acknowledged
 	live
-	unequal
+	diverged
 )
 
 type frameKind uint8
@@ -37,7 +37,7 @@ type frameKind uint8
 const (
 	frameAttach frameKind = iota
 	frameEntry
-	frameWhole
+	frameFullSync
 )
 
 type frame struct {
@@ -48,7 +48,7 @@ type frame struct {
 	epoch  uint64
 	pos    position
 	entry  Entry
-	whole  *simCopy
+	whole  *simSlot
 }
 
 type ack struct {
@@ -67,7 +67,7 @@ func (l *stream) follow(m *ring.Map) {
 		case at.Primary != self || at.ReplicaAt(peer) < 0:
 			delete(l.slots, slot)
 		case c == nil || c.term != at.Epoch:
-			l.slots[slot] = &carried{term: at.Epoch}
+			l.slots[slot] = &streamSlot{term: at.Epoch}
 		default:
 			if c.claim != 0 && m.Epoch >= c.claim {
 				c.claim = 0
@@ -109,16 +109,16 @@ func (l *stream) append(slot uint16, e Entry, pos position) {
 // pump attaches slots, and fully syncs the diverged ones.
 func (l *stream) pump() {
 	for _, slot := range l.s.slots {
-		c, own := l.slots[slot], l.from.copies[slot]
+		c, own := l.slots[slot], l.from.slots[slot]
 		if c == nil || own.released || l.from.n.slot(slot) == nil {
 			continue
 		}
 		switch {
 		case c.state == detached:
 			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameAttach, slot: slot, pos: own.pos})
-		case c.state == unequal && !l.waits(slot) && l.from.n.Quiet(slot):
-			whole := &simCopy{keys: own.clone(), pos: own.pos, txn: l.from.n.slot(slot).copy(), marks: map[uint64]simMark{}}
-			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameWhole, slot: slot, pos: own.pos, whole: whole})
+		case c.state == diverged && !l.waits(slot) && l.from.n.Quiescent(slot):
+			whole := &simSlot{keys: own.clone(), pos: own.pos, txn: l.from.n.slot(slot).state(), marks: map[uint64]simMark{}}
+			c.heard, c.state, c.since = false, arriving, l.put(frame{kind: frameFullSync, slot: slot, pos: own.pos, whole: whole})
 			l.s.count.syncs++
 		}
 	}
@@ -130,7 +130,7 @@ func (l *stream) deliver() {
 		return
 	}
 	f := l.frames[0]
-	m, c := l.to.m, l.to.copies[f.slot]
+	m, c := l.to.m, l.to.slots[f.slot]
 	at := &m.Slots[f.slot]
 	if at.Epoch < f.term || f.kind != frameEntry && m.Epoch < f.epoch {
 		return // it has to wait for the map
@@ -148,13 +148,13 @@ func (l *stream) deliver() {
 		} else {
 			c.from = nil
 		}
-	case frameWhole:
+	case frameFullSync:
 		if now := &l.s.m.Slots[f.slot]; now.Epoch == f.term && now.IsInSync(l.s.m.IndexOf(l.to.id)) {
 			l.s.t.Fatalf("slot %d of %s is replaced, and the map counts on it", f.slot, l.to.id.Short())
 		}
 		c = f.whole
 		c.from = l
-		l.to.copies[f.slot] = c
+		l.to.slots[f.slot] = c
 	case frameEntry:
 		if ok = c.from == l; !ok {
 			break
@@ -174,24 +174,24 @@ func (l *stream) deliver() {
 }
 
 // deliverAck passes the next acknowledgement to the primary.
-func (l *stream) back() {
+func (l *stream) deliverAck() {
 	if len(l.acks) == 0 || !l.from.leased || !l.from.up || l.s.isCut(l.from, l.to) {
 		return
 	}
 	a := l.acks[0]
 	l.acks = l.acks[1:]
 	c := l.slots[a.slot]
-	if c == nil || a.number < c.since || c.state == unequal || c.state == detached {
+	if c == nil || a.number < c.since || c.state == diverged || c.state == detached {
 		return
 	}
 	if c.heard, c.acked = true, a.seq; !a.ok {
-		c.state = unequal
+		c.state = diverged
 	}
 	l.arrive(a.slot, c)
 }
 
 // arrive makes a slot live when the replica has it.
-func (l *stream) arrive(slot uint16, c *carried) {
+func (l *stream) arrive(slot uint16, c *streamSlot) {
 	n := l.from.n
 	if n.slot(slot) == nil {
 		return

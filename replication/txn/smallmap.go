@@ -6,7 +6,7 @@ import (
 )
 
 // smallMap uses linear search, which beats a Go map for few keys, and adds an index for more. The zero value is empty.
-type few[K comparable, V any] struct {
+type smallMap[K comparable, V any] struct {
 	list  []pair[K, V] // unordered
 	index map[K]int    // positions in list; nil while list is short
 }
@@ -16,12 +16,12 @@ type pair[K comparable, V any] struct {
 	key   K
 }
 
-const fewKeys = 16
+const maxLinearKeys = 16
 
-func (f *few[K, V]) len() int { return len(f.list) }
+func (f *smallMap[K, V]) len() int { return len(f.list) }
 
 // find returns the index of key in list, or -1.
-func (f *few[K, V]) find(key K) int {
+func (f *smallMap[K, V]) find(key K) int {
 	if f.index != nil {
 		if at, ok := f.index[key]; ok {
 			return at
@@ -36,16 +36,16 @@ func (f *few[K, V]) find(key K) int {
 	return -1
 }
 
-func (f *few[K, V]) has(key K) bool { return f.find(key) >= 0 }
+func (f *smallMap[K, V]) has(key K) bool { return f.find(key) >= 0 }
 
-func (f *few[K, V]) get(key K) (value V) {
+func (f *smallMap[K, V]) get(key K) (value V) {
 	if at := f.find(key); at >= 0 {
 		return f.list[at].value
 	}
 	return value
 }
 
-func (f *few[K, V]) put(key K, value V) {
+func (f *smallMap[K, V]) put(key K, value V) {
 	if at := f.find(key); at >= 0 {
 		f.list[at].value = value
 		return
@@ -54,7 +54,7 @@ func (f *few[K, V]) put(key K, value V) {
 	switch {
 	case f.index != nil:
 		f.index[key] = len(f.list) - 1
-	case len(f.list) > fewKeys:
+	case len(f.list) > maxLinearKeys:
 		f.index = make(map[K]int, 2*len(f.list))
 		for i := range f.list {
 			f.index[f.list[i].key] = i
@@ -62,7 +62,7 @@ func (f *few[K, V]) put(key K, value V) {
 	}
 }
 
-func (f *few[K, V]) delete(key K) {
+func (f *smallMap[K, V]) delete(key K) {
 	at, last := f.find(key), len(f.list)-1
 	switch {
 	case at < 0:
@@ -79,20 +79,22 @@ func (f *few[K, V]) delete(key K) {
 	f.list = f.list[:last]
 }
 
-func (f *few[K, V]) clear() { f.list, f.index = emptied(f.list), nil }
+func (f *smallMap[K, V]) clear() { f.list, f.index = emptied(f.list), nil }
 
-func (f *few[K, V]) clone() few[K, V] { return few[K, V]{slices.Clone(f.list), maps.Clone(f.index)} }
+func (f *smallMap[K, V]) clone() smallMap[K, V] {
+	return smallMap[K, V]{slices.Clone(f.list), maps.Clone(f.index)}
+}
 
 // emptied clears a short list for reuse, and returns nil for a long one.
 func emptied[T any](list []T) []T {
-	if cap(list) > fewKeys {
+	if cap(list) > maxLinearKeys {
 		return nil
 	}
 	clear(list)
 	return list[:0]
 }
 
-func ascending[V any](f *few[uint16, V]) []uint16 {
+func sortedKeys[V any](f *smallMap[uint16, V]) []uint16 {
 	list := make([]uint16, len(f.list))
 	for i := range f.list {
 		list[i] = f.list[i].key

@@ -8,10 +8,10 @@ import (
 )
 
 // A smallMap must behave like a map, with and without its index.
-func TestFew(t *testing.T) {
-	for _, among := range []int{1, 3, 2 * fewKeys, 300} {
+func TestSmallMap(t *testing.T) {
+	for _, among := range []int{1, 3, 2 * maxLinearKeys, 300} {
 		rnd := rand.New(rand.NewPCG(1, uint64(among)))
-		var f few[uint16, int]
+		var f smallMap[uint16, int]
 		model := map[uint16]int{}
 		for step := range 20_000 {
 			key := uint16(rnd.IntN(among))
@@ -35,7 +35,7 @@ func TestFew(t *testing.T) {
 				delete(model, key)
 			}
 		}
-		if got, want := ascending(&f), slices.Sorted(maps.Keys(model)); !slices.Equal(got, want) {
+		if got, want := sortedKeys(&f), slices.Sorted(maps.Keys(model)); !slices.Equal(got, want) {
 			t.Errorf("it has the keys %v, want %v", got, want)
 		}
 	}

@@ -19,7 +19,7 @@ func (id ID) compare(other ID) int {
 }
 
 // SlotLock identifies one grant of a slot's lock.
-type Place struct {
+type SlotLock struct {
 	Slot  uint16
 	Term  uint64 // the slot's term at the time of the grant
 	Grant uint64 // fencing token: the primary's sequence number of the grant
@@ -28,35 +28,35 @@ type Place struct {
 // Txn is the transaction descriptor in every prepare record. It is immutable, so records and messages share it.
 type Txn struct {
 	ID      ID
-	Places  []Place    // all slots, even if only read: first the coordinator's, then the others in ascending order
+	Locks   []SlotLock // all slots, even if only read: first the coordinator's, then the others in ascending order
 	Request writeid.ID // may be zero
 	Reply   []byte     // the client's reply, or a reply list; see Replies
 }
 
 // newTxn returns a descriptor with zeroed locks. The common case of two slots takes one allocation.
-func newTxn(id ID, places int) *Txn {
-	if places != 2 {
-		return &Txn{ID: id, Places: make([]Place, places)}
+func newTxn(id ID, locks int) *Txn {
+	if locks != 2 {
+		return &Txn{ID: id, Locks: make([]SlotLock, locks)}
 	}
 	t := &struct {
 		Txn
-		room [2]Place
+		inline [2]SlotLock
 	}{}
-	t.ID, t.Places = id, t.room[:]
+	t.ID, t.Locks = id, t.inline[:]
 	return &t.Txn
 }
 
-func (t *Txn) home() Place { return t.Places[0] }
+func (t *Txn) coordLock() SlotLock { return t.Locks[0] }
 
 // index returns the index of a slot in t.Locks, or -1.
 func (t *Txn) index(slot uint16) int {
-	if t.Places[0].Slot == slot {
+	if t.Locks[0].Slot == slot {
 		return 0
 	}
-	if len(t.Places) > 1 && t.Places[1].Slot == slot {
+	if len(t.Locks) > 1 && t.Locks[1].Slot == slot {
 		return 1
 	}
-	i, found := slices.BinarySearchFunc(t.Places[1:], slot, func(p Place, slot uint16) int { return int(p.Slot) - int(slot) })
+	i, found := slices.BinarySearchFunc(t.Locks[1:], slot, func(p SlotLock, slot uint16) int { return int(p.Slot) - int(slot) })
 	if !found {
 		return -1
 	}
@@ -71,12 +71,12 @@ type EntryKind uint8
 
 // The kinds of entries.
 const (
-	Effects EntryKind = iota // effects of a command outside transactions
-	Part                     // prepare record: a transaction's effects in the slot
-	Exists                   // apply the prepare record
-	Never                    // discard the prepare record and all later effects
-	Forget                   // discard the outcome, which no slot will query again
-	Begun                    // the slot has restarted empty after data loss
+	EntryEffects EntryKind = iota // effects of a command outside transactions
+	EntryPrepare                  // prepare record: a transaction's effects in the slot
+	EntryCommit                   // apply the prepare record
+	EntryAbort                    // discard the prepare record and all later effects
+	EntryForget                   // discard the outcome, which no slot will query again
+	EntryReset                    // the slot has restarted empty after data loss
 )
 
 // Entry is an entry in a slot's replicated log. Each kind but EntryReset advances the slot's position.
@@ -93,21 +93,21 @@ type MessageKind uint8
 
 // The kinds of messages. Coordinator and participant are roles, so a node also sends messages to itself.
 const (
-	Reserve  MessageKind = iota // to participant: lock Slot for ID
-	Granted                     // to coordinator: Lock was granted
-	Taken                       // to coordinator: another transaction holds the lock
-	Moved                       // to coordinator: this node does not serve the slot
-	Answered                    // to coordinator: the request has already run, with Reply
-	Run                         // to participant: execute Command on Slots
-	Result                      // to coordinator: the result of MsgRun
-	Hold                        // to participant: renew the locks of Slot and Slots
-	Drop                        // to participant: roll back and unlock
-	Gone                        // to coordinator: ID does not hold the lock
-	Check                       // to participant: check and release a read-only transaction's Lock
-	Fine                        // to coordinator: the lock was held, and the data read is replicated
-	Save                        // to participant: replicate the prepare record
-	Ask                         // slot to slot: asks for the status of Txn, and carries the sender's
-	Answer                      // answers MsgQuery; also the vote after MsgPrepare
+	MsgLock      MessageKind = iota // to participant: lock Slot for ID
+	MsgGranted                      // to coordinator: Lock was granted
+	MsgConflict                     // to coordinator: another transaction holds the lock
+	MsgMoved                        // to coordinator: this node does not serve the slot
+	MsgDuplicate                    // to coordinator: the request has already run, with Reply
+	MsgRun                          // to participant: execute Command on Slots
+	MsgResult                       // to coordinator: the result of MsgRun
+	MsgKeepalive                    // to participant: renew the locks of Slot and Slots
+	MsgUnlock                       // to participant: roll back and unlock
+	MsgNotLocked                    // to coordinator: ID does not hold the lock
+	MsgValidate                     // to participant: check and release a read-only transaction's Lock
+	MsgValidated                    // to coordinator: the lock was held, and the data read is replicated
+	MsgPrepare                      // to participant: replicate the prepare record
+	MsgQuery                        // slot to slot: asks for the status of Txn, and carries the sender's
+	MsgStatus                       // answers MsgQuery; also the vote after MsgPrepare
 )
 
 // Message is a protocol message. It may be lost, delayed or duplicated.
@@ -116,12 +116,12 @@ type Message struct {
 	From, To ring.NodeID
 	Epoch    uint64 // epoch of the sender's cluster map
 	ID       ID
-	Slot     uint16 // the slot that the message is about
-	By       Place  // the sending slot; in MsgLock, the coordinator's
-	Place    Place  // MsgGranted, MsgValidate, MsgResult
-	Txn      *Txn   // MsgPrepare, and MsgQuery unless Status is AllSettled
-	Stand    Stand  // MsgQuery, MsgStatus
-	Wait     bool   // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
+	Slot     uint16   // the slot that the message is about
+	Source   SlotLock // the sending slot; in MsgLock, the coordinator's
+	Lock     SlotLock // MsgGranted, MsgValidate, MsgResult
+	Txn      *Txn     // MsgPrepare, and MsgQuery unless Status is AllSettled
+	Status   Status   // MsgQuery, MsgStatus
+	Wait     bool     // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
 	Request  writeid.ID
 	Reply    []byte // MsgDuplicate
 	Slots    []uint16
@@ -132,31 +132,31 @@ type Message struct {
 	Result  []byte
 }
 
-func (m *Message) makesSense() bool {
+func (m *Message) valid() bool {
 	switch m.Kind {
-	case Run:
+	case MsgRun:
 		return len(m.Slots) > 0
-	case Save:
+	case MsgPrepare:
 		return m.Txn != nil && m.Txn.index(m.Slot) >= 0
-	case Ask, Answer:
+	case MsgQuery, MsgStatus:
 		if m.Txn == nil {
-			return m.Kind == Answer || m.Stand == Everyone
+			return m.Kind == MsgStatus || m.Status == AllSettled
 		}
-		return m.Txn.index(m.Slot) >= 0 && m.Txn.index(m.By.Slot) >= 0
+		return m.Txn.index(m.Slot) >= 0 && m.Txn.index(m.Source.Slot) >= 0
 	default:
 		return true
 	}
 }
 
 // Status is the state of a transaction in one slot.
-type Stand uint8
+type Status uint8
 
 // The statuses.
 const (
-	Unknown  Stand = iota
-	HasPart        // the prepare record is replicated, so it survives a failover
-	DoesNot        // a participant has not prepared, and never will
-	DoesSo         // all participants have prepared
-	Settled        // the slot and its in-sync replicas know the outcome
-	Everyone       // in MsgQuery: all slots are settled, so the outcome can be forgotten
+	Unknown    Status = iota
+	Prepared          // the prepare record is replicated, so it survives a failover
+	Aborted           // a participant has not prepared, and never will
+	Committed         // all participants have prepared
+	Settled           // the slot and its in-sync replicas know the outcome
+	AllSettled        // in MsgQuery: all slots are settled, so the outcome can be forgotten
 )

@@ -10,196 +10,198 @@ import (
 // votes collects the statuses that a transaction's slots have reported. All local slots share it, so each node, not
 // each slot, queries the others. Otherwise thousands of slots would need millions of messages.
 type votes struct {
-	txn     *Txn
-	same    *Txn     // last descriptor found equal to txn; saves comparisons
-	own     []uint16 // local slots that are in doubt or retain the outcome, ascending
-	decided bool     // no local slot is in doubt
-	answers []answer // indexed like txn.Locks
-	heard   int      // number of slots that have voted
-	sure    bool     // some slot has reported Committed or Aborted
-	settled []bool   // indexed like txn.Locks
-	open    int
+	txn        *Txn
+	same       *Txn     // last descriptor found equal to txn; saves comparisons
+	local      []uint16 // local slots that are in doubt or retain the outcome, ascending
+	decided    bool     // no local slot is in doubt
+	answers    []vote   // indexed like txn.Locks
+	received   int      // number of slots that have voted
+	hasOutcome bool     // some slot has reported Committed or Aborted
+	settled    []bool   // indexed like txn.Locks
+	unsettled  int
 
-	askNext, tellNext time.Duration // earliest times of the next broadcasts
-	asked             uint64        // map epoch at the last queryAll
+	nextQuery, nextAnnounce time.Duration // earliest times of the next broadcasts
+	queryEpoch              uint64        // map epoch at the last queryAll
 
-	sum sum
+	tally tally
 
-	room struct { // avoids allocations for up to two slots
-		answers [2]answer
-		own     [2]uint16
-		settled [2]bool
-		kept    kept // for the first local slot that retains the outcome
+	inline struct { // avoids allocations for up to two slots
+		answers  [2]vote
+		local    [2]uint16
+		settled  [2]bool
+		retained retained // for the first local slot that retains the outcome
 	}
 }
 
 // tally is the vote count under one cluster map.
-type sum struct {
-	epoch     uint64 // map epoch plus 1; 0 forces a recount
-	need      uint64 // votes cast under older maps do not count
-	exists    bool
-	have, not int
-	moved     bool // some slot has changed its primary since it was locked
+type tally struct {
+	epoch             uint64 // map epoch plus 1; 0 forces a recount
+	minEpoch          uint64 // votes cast under older maps do not count
+	committed         bool
+	prepared, aborted int
+	moved             bool // some slot has changed its primary since it was locked
 }
 
 // vote is the status that one slot has reported.
-type answer struct {
-	stand Stand
-	epoch uint64 // the voter's map epoch
-	term  uint64 // the voting slot's term
+type vote struct {
+	status Status
+	epoch  uint64 // the voter's map epoch
+	term   uint64 // the voting slot's term
 }
 
 // votesOf returns the shared votes of a transaction, and registers a local slot as their user.
-func (n *StateMachine) votesOf(t *Txn, slot uint16) *votes {
-	v := n.votes[t.ID]
-	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Places, t.Places) {
-		v = &votes{txn: t, open: len(t.Places)}
-		v.answers, v.settled = append(v.room.answers[:0], make([]answer, v.open)...), append(v.room.settled[:0], make([]bool, v.open)...)
-		v.own = v.room.own[:0]
-		n.votes[t.ID] = v
+func (sm *StateMachine) votesOf(t *Txn, slot uint16) *votes {
+	v := sm.votes[t.ID]
+	if v == nil || v.txn != t && v.same != t && !slices.Equal(v.txn.Locks, t.Locks) {
+		v = &votes{txn: t, unsettled: len(t.Locks)}
+		v.answers, v.settled = append(v.inline.answers[:0], make([]vote, v.unsettled)...), append(v.inline.settled[:0], make([]bool, v.unsettled)...)
+		v.local = v.inline.local[:0]
+		sm.votes[t.ID] = v
 	}
 	v.same, v.decided = t, false
-	if at, found := slices.BinarySearch(v.own, slot); !found {
-		v.own = slices.Insert(v.own, at, slot)
+	if at, found := slices.BinarySearch(v.local, slot); !found {
+		v.local = slices.Insert(v.local, at, slot)
 	}
 	return v
 }
 
 // releaseVotes unregisters a slot from v, and discards v after the last one.
-func (n *StateMachine) letGo(v *votes, slot uint16) {
-	if i, found := slices.BinarySearch(v.own, slot); found && i == 0 { // fast path: slots leave in order
-		v.own = v.own[1:]
+func (sm *StateMachine) releaseVotes(v *votes, slot uint16) {
+	if i, found := slices.BinarySearch(v.local, slot); found && i == 0 { // fast path: slots leave in order
+		v.local = v.local[1:]
 	} else if found {
-		v.own = slices.Delete(v.own, i, i+1)
+		v.local = slices.Delete(v.local, i, i+1)
 	}
-	if len(v.own) == 0 && n.votes[v.txn.ID] == v {
-		delete(n.votes, v.txn.ID)
+	if len(v.local) == 0 && sm.votes[v.txn.ID] == v {
+		delete(sm.votes, v.txn.ID)
 	}
 }
 
 // recordVote stores a slot's vote, and resolves the local slots if possible. A Committed vote is final.
-func (n *StateMachine) hearOf(v *votes, place int, a answer) {
-	if place < 0 {
+func (sm *StateMachine) recordVote(v *votes, index int, a vote) {
+	if index < 0 {
 		return // the voter is not in this transaction
 	}
-	old := &v.answers[place]
-	if old.stand == DoesSo || a.epoch < old.epoch || *old == a {
+	old := &v.answers[index]
+	if old.status == Committed || a.epoch < old.epoch || *old == a {
 		return
 	}
-	if old.stand == Unknown {
-		v.heard++
+	if old.status == Unknown {
+		v.received++
 	}
-	if a.term > v.sum.need || old.term >= v.sum.need && a.term < old.term { // minEpoch may change
-		v.sum.epoch = 0
+	if a.term > v.tally.minEpoch || old.term >= v.tally.minEpoch && a.term < old.term { // minEpoch may change
+		v.tally.epoch = 0
 	}
-	v.sum.add(*old, -1)
-	v.sum.add(a, 1)
+	v.tally.add(*old, -1)
+	v.tally.add(a, 1)
 	*old = a
-	v.sure = v.sure || a.stand == DoesSo || a.stand == DoesNot
+	v.hasOutcome = v.hasOutcome || a.status == Committed || a.status == Aborted
 	if !v.decisive() || v.decided {
 		return
 	}
-	if c := v.count(n.m); !c.exists && c.not == 0 && c.have < len(v.answers)-1 {
+	if c := v.count(sm.m); !c.committed && c.aborted == 0 && c.prepared < len(v.answers)-1 {
 		return
 	}
-	var room [8]uint16
-	for _, number := range append(room[:0], v.own...) {
-		if s := n.slots.Get(number); s != nil {
+	var inline [8]uint16
+	for _, number := range append(inline[:0], v.local...) {
+		if s := sm.slots.Get(number); s != nil {
 			if i := s.find(v.txn.ID); i >= 0 {
-				n.resolve(s, s.parts[i])
-				n.touch(number)
+				sm.resolve(s, s.inDoubt[i])
+				sm.markDirty(number)
 			}
 		}
 	}
-	v.decided = !slices.ContainsFunc(v.own, func(number uint16) bool { return n.slots.Get(number) != nil && n.slots.Get(number).find(v.txn.ID) >= 0 })
+	v.decided = !slices.ContainsFunc(v.local, func(number uint16) bool {
+		return sm.slots.Get(number) != nil && sm.slots.Get(number).find(v.txn.ID) >= 0
+	})
 }
 
 // decisive reports whether there may be enough votes: an outcome, or a vote from all slots but one.
-func (v *votes) decisive() bool { return v.sure || v.heard >= len(v.answers)-1 }
+func (v *votes) decisive() bool { return v.hasOutcome || v.received >= len(v.answers)-1 }
 
 // count returns the tally under the map m.
-func (v *votes) count(m *ring.Map) *sum {
-	if v.sum.epoch == m.Epoch+1 {
-		return &v.sum
+func (v *votes) count(m *ring.Map) *tally {
+	if v.tally.epoch == m.Epoch+1 {
+		return &v.tally
 	}
-	c := sum{epoch: m.Epoch + 1}
-	for i, p := range v.txn.Places {
+	c := tally{epoch: m.Epoch + 1}
+	for i, p := range v.txn.Locks {
 		now := m.Slots[p.Slot].Epoch
-		c.need = max(c.need, now, v.answers[i].term)
+		c.minEpoch = max(c.minEpoch, now, v.answers[i].term)
 		c.moved = c.moved || now != p.Term
 	}
 	for _, a := range v.answers {
 		c.add(a, 1)
 	}
-	v.sum = c
-	return &v.sum
+	v.tally = c
+	return &v.tally
 }
 
 // add counts a vote, or removes it if by is -1. Committed is never removed.
-func (c *sum) add(a answer, by int) {
+func (c *tally) add(a vote, by int) {
 	switch {
-	case a.stand == DoesSo:
-		c.exists = true
-	case a.epoch < c.need:
-	case a.stand == DoesNot:
-		c.not += by
-	case a.stand == HasPart:
-		c.have += by
+	case a.status == Committed:
+		c.committed = true
+	case a.epoch < c.minEpoch:
+	case a.status == Aborted:
+		c.aborted += by
+	case a.status == Prepared:
+		c.prepared += by
 	}
 }
 
 // without returns the counts without one vote.
-func (c *sum) without(a answer) (have, not int) {
-	have, not = c.have, c.not
-	if a.epoch >= c.need {
-		switch a.stand {
-		case HasPart:
-			have--
-		case DoesNot:
-			not--
+func (c *tally) without(a vote) (prepared, aborted int) {
+	prepared, aborted = c.prepared, c.aborted
+	if a.epoch >= c.minEpoch {
+		switch a.status {
+		case Prepared:
+			prepared--
+		case Aborted:
+			aborted--
 		default:
 		}
 	}
-	return have, not
+	return prepared, aborted
 }
 
 // queryAll asks all slots for their status, on behalf of the local slot s.
-func (n *StateMachine) askAll(s *slot, v *votes) {
-	if n.now < v.askNext && v.asked == n.m.Epoch {
+func (sm *StateMachine) queryAll(s *slot, v *votes) {
+	if sm.now < v.nextQuery && v.queryEpoch == sm.m.Epoch {
 		return
 	}
-	v.askNext, v.asked = n.now+n.again(), n.m.Epoch
-	for i := range v.txn.Places {
-		n.tell(s, v.txn, i, Ask, Unknown)
+	v.nextQuery, v.queryEpoch = sm.now+sm.resendInterval(), sm.m.Epoch
+	for i := range v.txn.Locks {
+		sm.sendStatus(s, v.txn, i, MsgQuery, Unknown)
 	}
 }
 
 // announce sends the outcome to all unsettled slots.
-func (n *StateMachine) tellAll(s *slot, v *votes, outcome Stand) {
-	if n.now < v.tellNext {
+func (sm *StateMachine) announce(s *slot, v *votes, outcome Status) {
+	if sm.now < v.nextAnnounce {
 		return
 	}
-	v.tellNext = n.now + n.again()
+	v.nextAnnounce = sm.now + sm.resendInterval()
 	for i, known := range v.settled {
 		if !known {
-			n.tell(s, v.txn, i, Ask, outcome)
+			sm.sendStatus(s, v.txn, i, MsgQuery, outcome)
 		}
 	}
 }
 
 // settle records that a slot knows the outcome. Once all do, it schedules the outcome's removal.
-func (n *StateMachine) settle(v *votes, place int) {
-	if place < 0 || v.settled[place] {
+func (sm *StateMachine) settle(v *votes, index int) {
+	if index < 0 || v.settled[index] {
 		return
 	}
-	v.settled[place] = true
-	if v.open--; v.open > 0 {
+	v.settled[index] = true
+	if v.unsettled--; v.unsettled > 0 {
 		return
 	}
-	for _, number := range v.own {
-		if s := n.slots.Get(number); s != nil && s.kept.get(v.txn.ID) != nil {
-			s.due = append(s.due, s.kept.get(v.txn.ID))
-			n.touch(number)
+	for _, number := range v.local {
+		if s := sm.slots.Get(number); s != nil && s.retained.get(v.txn.ID) != nil {
+			s.due = append(s.due, s.retained.get(v.txn.ID))
+			sm.markDirty(number)
 		}
 	}
 }

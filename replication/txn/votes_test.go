@@ -9,18 +9,18 @@ import (
 
 // A slot votes Aborted and is then lost. Another slot counts it as prepared and commits, so the late vote must not
 // count.
-func TestOldWordOfLostSlot(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}, 6: {3}})
-	g.hold = func(m Message) bool { return m.Kind == Result && m.Slot == 6 }
-	r := g.ask(0, false, 3, writes, 4, writes, 5, writes, 6, writes)
-	g.nodes[3].n.drop(g.nodes[3].n.slot(6), g.nodes[0].n.requests[name(r.id)].id) // without the coordinator's knowledge
+func TestStaleVoteOfLostSlot(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}, 6: {3}})
+	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot == 6 }
+	r := g.submit(0, false, 3, writes, 4, writes, 5, writes, 6, writes)
+	g.nodes[3].n.unlock(g.nodes[3].n.slot(6), g.nodes[0].n.requests[requestKey(r.id)].id) // without the coordinator's knowledge
 	g.hold = func(m Message) bool {
-		return m.By.Slot == 6 && (m.Kind == Answer || m.Kind == Ask && m.Stand != Unknown)
+		return m.Source.Slot == 6 && (m.Kind == MsgStatus || m.Kind == MsgQuery && m.Status != Unknown)
 	}
 	g.wait(simTimeout * 3 / 2)
 	var old []Message
 	for _, m := range g.net {
-		if m.Slot == 4 && m.Stand == DoesNot {
+		if m.Slot == 4 && m.Status == Aborted {
 			old = append(old, m)
 		}
 	}
@@ -31,12 +31,14 @@ func TestOldWordOfLostSlot(t *testing.T) {
 	g.crash(g.nodes[3])
 	g.commit(ring.SetSlots{Slots: one(6), From: g.nodes[3].id, Primary: g.nodes[2].id, Force: true})
 	g.lost[6] = g.steps
-	g.hold = func(m Message) bool { return m.Slot == 4 && (m.Kind == Answer || m.Kind == Ask && m.Stand != Unknown) }
+	g.hold = func(m Message) bool {
+		return m.Slot == 4 && (m.Kind == MsgStatus || m.Kind == MsgQuery && m.Status != Unknown)
+	}
 	g.wait(simTimeout)
-	if !g.nodes[2].n.Quiet(5) || !g.has(2, 5, r) {
+	if !g.nodes[2].n.Quiescent(5) || !g.has(2, 5, r) {
 		t.Fatal("the other slot has not decided")
 	}
-	g.give(old[0])
+	g.deliver(old[0])
 	if !g.has(1, 4, r) {
 		t.Fatal("it believes a slot that is lost")
 	}
@@ -45,31 +47,31 @@ func TestOldWordOfLostSlot(t *testing.T) {
 
 // An empty slot that has voted Aborted must keep its state, even in a move, until all slots know the outcome.
 func TestEmptySlotStays(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}})
+	g := newScenario(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}})
 	g.hold = func(m Message) bool {
-		return m.Kind == Save && m.Slot == 5 || m.Kind == Answer && m.Slot == 4 || m.Kind == Ask && m.Slot == 4
+		return m.Kind == MsgPrepare && m.Slot == 5 || m.Kind == MsgStatus && m.Slot == 4 || m.Kind == MsgQuery && m.Slot == 4
 	}
-	r := g.ask(0, false, 3, writes, 4, writes, 5, writes)
+	r := g.submit(0, false, 3, writes, 4, writes, 5, writes)
 	g.net = nil
 	g.kill(0)
 	g.wait(simTimeout / 2)
 	n := g.nodes[2].n
-	if !n.Quiet(5) || n.Plain(5) || !g.has(1, 4, r) {
+	if !n.Quiescent(5) || n.NoTxnState(5) || !g.has(1, 4, r) {
 		t.Fatal("the slot may move, and another one still has to ask it")
 	}
 	g.hold = func(Message) bool { return false }
 	g.wait(3 * simTimeout)
-	if !n.Plain(5) || g.has(1, 4, r) {
+	if !n.NoTxnState(5) || g.has(1, 4, r) {
 		t.Fatal("the slot may not move for ever")
 	}
 	g.end()
 }
 
 // A slot is unlocked and locked again after a step, before the coordinator learns of either.
-func TestReservedAgain(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}})
-	g.hold = func(m Message) bool { return m.Kind == Granted && m.Slot == 4 }
-	r := g.ask(0, false, 3, writes, 4, writes)
+func TestLockedAgain(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0}, 4: {1}})
+	g.hold = func(m Message) bool { return m.Kind == MsgGranted && m.Slot == 4 }
+	r := g.submit(0, false, 3, writes, 4, writes)
 	g.net = nil
 	g.hold = func(m Message) bool { return m.From != m.To }
 	g.wait(simTimeout * 5 / 4)
@@ -84,20 +86,20 @@ func TestReservedAgain(t *testing.T) {
 
 // A grant is lost and a result is delayed. The slot is unlocked, changed and locked again, and the step reruns. The
 // coordinator must reject the first result.
-func TestResultOfEarlierReservation(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0}, 4: {1}})
-	g.hold = func(m Message) bool { return m.Slot == 4 && (m.Kind == Granted || m.Kind == Result) }
-	r := g.ask(0, false, 3, writes, 4, writes)
+func TestResultOfEarlierLock(t *testing.T) {
+	g := newScenario(t, map[uint16][]int{3: {0}, 4: {1}})
+	g.hold = func(m Message) bool { return m.Slot == 4 && (m.Kind == MsgGranted || m.Kind == MsgResult) }
+	r := g.submit(0, false, 3, writes, 4, writes)
 	late := g.net[len(g.net)-1]
-	if g.net = nil; late.Kind != Result {
+	if g.net = nil; late.Kind != MsgResult {
 		t.Fatalf("setup failed: %+v", late)
 	}
-	g.nodes[1].n.drop(g.nodes[1].n.slot(4), late.ID)
-	if other := g.ask(1, false, 4, writes); !g.ended(other) {
+	g.nodes[1].n.unlock(g.nodes[1].n.slot(4), late.ID)
+	if other := g.submit(1, false, 4, writes); !g.ended(other) {
 		t.Fatal("the slot is not free")
 	}
 	g.wait(simTimeout / 4) // the coordinator resends
-	g.give(late)
+	g.deliver(late)
 	g.hold = func(Message) bool { return false }
 	if g.wait(simTimeout); !g.ended(r) {
 		t.Fatal("it has no reply")
@@ -107,18 +109,18 @@ func TestResultOfEarlierReservation(t *testing.T) {
 
 // A transaction between two nodes takes nine messages, and leaves no state behind without any timer.
 func TestCostOfTransaction(t *testing.T) {
-	g := newStage(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
+	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
 	var kinds []MessageKind
 	g.hold = func(m Message) bool {
 		kinds = append(kinds, m.Kind)
 		return false
 	}
-	r := g.ask(0, false, 3, writes, 4, writes)
-	if want := []MessageKind{Reserve, Run, Granted, Result, Save, Answer, Ask, Answer, Ask}; !g.ended(r) || !slices.Equal(kinds, want) {
+	r := g.submit(0, false, 3, writes, 4, writes)
+	if want := []MessageKind{MsgLock, MsgRun, MsgGranted, MsgResult, MsgPrepare, MsgStatus, MsgQuery, MsgStatus, MsgQuery}; !g.ended(r) || !slices.Equal(kinds, want) {
 		t.Errorf("the messages are %v, want %v", kinds, want)
 	}
 	for _, n := range g.nodes[:2] {
-		if left := len(n.n.votes) + len(n.n.runs); left > 0 || !n.n.Plain(3) || !n.n.Plain(4) {
+		if left := len(n.n.votes) + len(n.n.coordinators); left > 0 || !n.n.NoTxnState(3) || !n.n.NoTxnState(4) {
 			t.Errorf("%s still knows of it", n.id.Short())
 		}
 		n.n.Tick(g.now) // drops the idle slots that the test has accessed

@@ -15,28 +15,28 @@ var ErrWire = errors.New("txn: malformed message")
 
 // Flags of a message.
 const (
-	wireWait  = 1 << iota
-	wireTxn   // a Txn follows
-	wireNamed // the Txn is the last one sent on this connection
+	wireWait    = 1 << iota
+	wireTxn     // a Txn follows
+	wireSameTxn // the Txn is the last one sent on this connection
 )
 
 // AppendMessage encodes m without From and To, which the connection implies. lastTxn, which may be nil, is the last
 // descriptor sent on the connection. It is not repeated, because it may list thousands of slots.
-func AppendMessage(dst []byte, m *Message, named *Txn) []byte {
+func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	flags := byte(0)
 	if m.Wait {
 		flags |= wireWait
 	}
-	known := m.Txn != nil && named != nil && m.Txn.ID == named.ID
+	known := m.Txn != nil && lastTxn != nil && m.Txn.ID == lastTxn.ID
 	switch {
 	case known:
-		flags |= wireNamed
+		flags |= wireSameTxn
 	case m.Txn != nil:
 		flags |= wireTxn
 	}
-	dst = append(dst, byte(m.Kind), flags, byte(m.Stand))
+	dst = append(dst, byte(m.Kind), flags, byte(m.Status))
 	dst = appendNumbers(dst, m.Epoch, m.ID.Origin, m.ID.Number, uint64(m.Slot), uint64(m.Step))
-	dst = appendPlace(appendPlace(dst, m.By), m.Place)
+	dst = appendLock(appendLock(dst, m.Source), m.Lock)
 	dst = m.Request.Append(dst)
 	dst = appendBytes(appendBytes(appendBytes(dst, m.Reply), m.Command), m.Result)
 	dst = appendNumbers(dst, uint64(len(m.Slots)))
@@ -51,9 +51,9 @@ func AppendMessage(dst []byte, m *Message, named *Txn) []byte {
 
 // AppendTxn appends a transaction to dst.
 func AppendTxn(dst []byte, t *Txn) []byte {
-	dst = appendNumbers(dst, t.ID.Origin, t.ID.Number, uint64(len(t.Places)))
-	for _, p := range t.Places {
-		dst = appendPlace(dst, p)
+	dst = appendNumbers(dst, t.ID.Origin, t.ID.Number, uint64(len(t.Locks)))
+	for _, p := range t.Locks {
+		dst = appendLock(dst, p)
 	}
 	return appendBytes(t.Request.Append(dst), t.Reply)
 }
@@ -65,130 +65,130 @@ func appendNumbers(dst []byte, numbers ...uint64) []byte {
 	return dst
 }
 
-func appendPlace(dst []byte, p Place) []byte {
+func appendLock(dst []byte, p SlotLock) []byte {
 	return appendNumbers(dst, uint64(p.Slot), p.Term, p.Grant)
 }
 
 func appendBytes(dst, b []byte) []byte { return longcopy.Append(appendNumbers(dst, uint64(len(b))), b) }
 
 // decoder reads consecutive values. After an error, it returns zero values.
-type wire struct {
+type decoder struct {
 	p   []byte
 	err error
 }
 
-func (w *wire) fail(format string, args ...any) {
-	if w.err == nil {
-		w.err = fmt.Errorf("%w: "+format, append([]any{ErrWire}, args...)...)
+func (d *decoder) fail(format string, args ...any) {
+	if d.err == nil {
+		d.err = fmt.Errorf("%w: "+format, append([]any{ErrWire}, args...)...)
 	}
-	w.p = nil
+	d.p = nil
 }
 
-func (w *wire) byte() byte {
-	if len(w.p) == 0 {
-		w.fail("truncated")
+func (d *decoder) byte() byte {
+	if len(d.p) == 0 {
+		d.fail("truncated")
 		return 0
 	}
-	b := w.p[0]
-	w.p = w.p[1:]
+	b := d.p[0]
+	d.p = d.p[1:]
 	return b
 }
 
-func (w *wire) number() uint64 {
-	if len(w.p) > 0 && w.p[0] < 0x80 { // most numbers of a message are 0
-		return uint64(w.byte())
+func (d *decoder) number() uint64 {
+	if len(d.p) > 0 && d.p[0] < 0x80 { // most numbers of a message are 0
+		return uint64(d.byte())
 	}
-	n, size := binary.Uvarint(w.p)
+	n, size := binary.Uvarint(d.p)
 	if size <= 0 {
-		w.fail("truncated number")
+		d.fail("truncated number")
 		return 0
 	}
-	w.p = w.p[size:]
+	d.p = d.p[size:]
 	return n
 }
 
-func (w *wire) slot() uint16 {
-	n := w.number()
+func (d *decoder) slot() uint16 {
+	n := d.number()
 	if n >= ring.Slots {
-		w.fail("slot %d", n)
+		d.fail("slot %d", n)
 		return 0
 	}
 	return uint16(n)
 }
 
 // count reads an item count, and checks that the input can hold that many items of at least size bytes.
-func (w *wire) count(size int) int {
-	n := w.number()
-	if n > uint64(len(w.p)/size) {
-		w.fail("%d items in %d bytes", n, len(w.p))
+func (d *decoder) count(size int) int {
+	n := d.number()
+	if n > uint64(len(d.p)/size) {
+		d.fail("%d items in %d bytes", n, len(d.p))
 		return 0
 	}
 	return int(n)
 }
 
 // bytes reads a length-prefixed slice, which aliases the input.
-func (w *wire) bytes() []byte {
-	n := w.count(1)
-	b := w.p[:n:n]
-	w.p = w.p[n:]
+func (d *decoder) bytes() []byte {
+	n := d.count(1)
+	b := d.p[:n:n]
+	d.p = d.p[n:]
 	return b
 }
 
-func (w *wire) place() Place { return Place{w.slot(), w.number(), w.number()} }
+func (d *decoder) lock() SlotLock { return SlotLock{d.slot(), d.number(), d.number()} }
 
 // request reads a write ID, which may be zero.
-func (w *wire) request() writeid.ID {
-	if len(w.p) < writeid.Size {
-		w.fail("truncated write ID")
+func (d *decoder) request() writeid.ID {
+	if len(d.p) < writeid.Size {
+		d.fail("truncated write ID")
 		return writeid.ID{}
 	}
-	id, rest, ok := writeid.Parse(w.p)
+	id, rest, ok := writeid.Parse(d.p)
 	if !ok && id != (writeid.ID{}) {
-		w.fail("invalid write ID")
+		d.fail("invalid write ID")
 		return writeid.ID{}
 	}
-	w.p = rest
+	d.p = rest
 	return id
 }
 
-func (w *wire) txn() *Txn {
-	id := ID{w.number(), w.number()}
+func (d *decoder) txn() *Txn {
+	id := ID{d.number(), d.number()}
 	const least = 3 // minimum bytes per lock
-	n := w.count(least)
+	n := d.count(least)
 	if n == 0 || n > ring.Slots {
-		w.fail("%d slots", n)
+		d.fail("%d slots", n)
 		n = 0
 	}
 	t := newTxn(id, n)
-	for i := range t.Places {
-		t.Places[i] = w.place()
+	for i := range t.Locks {
+		t.Locks[i] = d.lock()
 		// The slots after the coordinator's must ascend, which rules out duplicates.
-		if p := t.Places[i].Slot; i > 0 && p == t.Places[0].Slot || i > 1 && p <= t.Places[i-1].Slot {
-			w.fail("slot %d is out of order", p)
+		if p := t.Locks[i].Slot; i > 0 && p == t.Locks[0].Slot || i > 1 && p <= t.Locks[i-1].Slot {
+			d.fail("slot %d is out of order", p)
 		}
 	}
-	t.Request, t.Reply = w.request(), w.bytes()
+	t.Request, t.Reply = d.request(), d.bytes()
 	return t
 }
 
 // ParseTxn decodes the descriptor at the start of p. Its Reply aliases p.
 func ParseTxn(p []byte) (t *Txn, rest []byte, err error) {
-	w := wire{p: p}
+	w := decoder{p: p}
 	t = w.txn()
 	return t, w.p, w.err
 }
 
 // ParseMessage decodes a message, whose byte slices alias p. lastTxn is the last descriptor read on the connection.
-func ParseMessage(p []byte, named *Txn) (Message, error) {
-	w := wire{p: p}
+func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
+	w := decoder{p: p}
 	m := Message{Kind: MessageKind(w.byte())}
 	flags := w.byte()
-	m.Wait, m.Stand = flags&wireWait != 0, Stand(w.byte())
-	if m.Kind > Answer || m.Stand > Everyone || flags&^(wireWait|wireTxn|wireNamed) != 0 {
-		w.fail("kind %d, flags %#x, state %d", m.Kind, flags, m.Stand)
+	m.Wait, m.Status = flags&wireWait != 0, Status(w.byte())
+	if m.Kind > MsgStatus || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn) != 0 {
+		w.fail("kind %d, flags %#x, state %d", m.Kind, flags, m.Status)
 	}
 	m.Epoch, m.ID, m.Slot, m.Step = w.number(), ID{w.number(), w.number()}, w.slot(), int(w.number()&(1<<31-1))
-	m.By, m.Place, m.Request = w.place(), w.place(), w.request()
+	m.Source, m.Lock, m.Request = w.lock(), w.lock(), w.request()
 	m.Reply, m.Command, m.Result = w.bytes(), w.bytes(), w.bytes()
 	if n := w.count(1); n > 0 {
 		m.Slots = make([]uint16, n)
@@ -196,19 +196,19 @@ func ParseMessage(p []byte, named *Txn) (Message, error) {
 	for i := range m.Slots {
 		m.Slots[i] = w.slot()
 	}
-	switch known := flags&wireNamed != 0; {
+	switch known := flags&wireSameTxn != 0; {
 	case flags&wireTxn != 0 && !known:
 		m.Txn = w.txn()
-	case known && (named == nil || flags&wireTxn != 0):
+	case known && (lastTxn == nil || flags&wireTxn != 0):
 		w.fail("reference to an unknown transaction")
 	case known:
-		m.Txn = named
+		m.Txn = lastTxn
 	}
 	switch {
 	case w.err != nil:
 	case len(w.p) > 0:
 		w.fail("%d trailing bytes", len(w.p))
-	case !m.makesSense():
+	case !m.valid():
 		w.fail("missing field")
 	}
 	return m, w.err

@@ -11,20 +11,20 @@ import (
 )
 
 var someTxn = &Txn{
-	ID: ID{7, 8}, Places: []Place{{16383, 5, 6}, {3, 1, 1 << 60}, {4, 2, 9}}, Request: writeid.ID{Origin: 5, Number: 4, Low: 2}, Reply: []byte("+OK"),
+	ID: ID{7, 8}, Locks: []SlotLock{{16383, 5, 6}, {3, 1, 1 << 60}, {4, 2, 9}}, Request: writeid.ID{Origin: 5, Number: 4, Low: 2}, Reply: []byte("+OK"),
 }
 
 // someMessages returns a message of each kind.
 func someMessages() (list []Message) {
-	for kind := Reserve; kind <= Answer; kind++ {
-		m := Message{Kind: kind, Epoch: 300, ID: ID{1 << 63, 2}, Slot: 3, By: Place{4, 3, 2}, Place: Place{3, 2, 1}, Wait: kind%2 == 0, Step: 5}
-		m.Slots, m.Command, m.Result, m.Reply, m.Stand = []uint16{3, 9}, []byte("INCR k"), []byte(":1"), []byte("*0"), Stand(kind%4)
-		if kind >= Save {
+	for kind := MsgLock; kind <= MsgStatus; kind++ {
+		m := Message{Kind: kind, Epoch: 300, ID: ID{1 << 63, 2}, Slot: 3, Source: SlotLock{4, 3, 2}, Lock: SlotLock{3, 2, 1}, Wait: kind%2 == 0, Step: 5}
+		m.Slots, m.Command, m.Result, m.Reply, m.Status = []uint16{3, 9}, []byte("INCR k"), []byte(":1"), []byte("*0"), Status(kind%4)
+		if kind >= MsgPrepare {
 			m.Txn = someTxn
 		}
 		list = append(list, m)
 	}
-	return append(list, Message{Kind: Drop})
+	return append(list, Message{Kind: MsgUnlock})
 }
 
 func TestMessagesOnTheWire(t *testing.T) {
@@ -43,7 +43,7 @@ func TestMessagesOnTheWire(t *testing.T) {
 			t.Fatalf("a byte more: %v", err)
 		}
 	}
-	m := Message{Kind: Ask, ID: someTxn.ID, Slot: 3, By: Place{Slot: 4}, Txn: someTxn}
+	m := Message{Kind: MsgQuery, ID: someTxn.ID, Slot: 3, Source: SlotLock{Slot: 4}, Txn: someTxn}
 	p := AppendMessage(nil, &m, someTxn)
 	if got, err := ParseMessage(p, someTxn); err != nil || got.Txn != someTxn || len(p) > 60 {
 		t.Fatalf("a transaction that was named before takes %d bytes: %v", len(p), err)
@@ -52,7 +52,7 @@ func TestMessagesOnTheWire(t *testing.T) {
 		t.Fatalf("nobody has named it: %v", err)
 	}
 	twice := *someTxn
-	twice.Places = []Place{{3, 1, 1}, {4, 1, 1}, {4, 1, 1}}
+	twice.Locks = []SlotLock{{3, 1, 1}, {4, 1, 1}, {4, 1, 1}}
 	if _, _, err := ParseTxn(AppendTxn(nil, &twice)); !errors.Is(err, ErrWire) {
 		t.Fatalf("a slot is there twice: %v", err)
 	}
@@ -77,7 +77,7 @@ func FuzzMessage(f *testing.F) {
 		n := s.nodes[0]
 		n.n.Begin(writeid.ID{Origin: 1, Number: 1}, &simWork{r: &request{slots: []uint16{3, 4}, commands: []string{"log 3 a", "log 4 a"}}})
 		m.From, m.To = s.nodes[1].id, n.id
-		if m.Kind != Run { // the simulated store accepts only its own commands
+		if m.Kind != MsgRun { // the simulated store accepts only its own commands
 			n.n.Receive(m)
 			n.n.Tick(s.now + simTimeout)
 		}

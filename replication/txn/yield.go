@@ -4,7 +4,7 @@ import "slices"
 
 // yieldState keeps a transaction with many locks from stalling the cluster while it waits for a script or a silent
 // participant. The transaction yields: it releases all locks, queues for the one slot, and restarts once it gets it.
-type aside struct {
+type yieldState struct {
 	waits  bool // the transaction is queued for slot, and holds no lock
 	slot   uint16
 	times  int // yields so far
@@ -12,29 +12,31 @@ type aside struct {
 }
 
 const (
-	maxAsides = 3             // more could starve the transaction
-	maxStalls = againPart / 2 // half a node timeout
+	maxYields = 3                 // more could starve the transaction
+	maxStalls = resendDivisor / 2 // half a node timeout
 )
 
 // holdsMany reports whether the transaction holds many locks and still needs more.
-func (r *run) keepsMany() bool { return r.got.len() > fewSlots && r.got.len() < len(r.slots) }
+func (r *coordinator) holdsMany() bool {
+	return r.locks.len() > fewSlots && r.locks.len() < len(r.slots)
+}
 
 // stalled counts one resend interval, and reports whether the transaction has held many locks without progress.
-func (r *run) stalled() bool {
-	if r.keepsMany() {
-		r.aside.stalls++
+func (r *coordinator) stalled() bool {
+	if r.holdsMany() {
+		r.yield.stalls++
 	}
-	return r.aside.stalls >= maxStalls
+	return r.yield.stalls >= maxStalls
 }
 
 // tryYield makes the transaction yield if it may, and reports whether it did.
-func (n *StateMachine) stepAside(r *run) bool {
-	a := &r.aside
-	if !r.keepsMany() || a.times == maxAsides {
+func (sm *StateMachine) tryYield(r *coordinator) bool {
+	a := &r.yield
+	if !r.holdsMany() || a.times == maxYields {
 		return false
 	}
 	a.waits, a.slot = true, r.slots[slices.IndexFunc(r.slots, func(slot uint16) bool { return !r.has(slot) })]
 	a.times++
-	n.retry(r, false)
+	sm.retry(r, false)
 	return true
 }

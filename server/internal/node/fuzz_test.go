@@ -55,7 +55,7 @@ func FuzzInboundFrames(f *testing.F) {
 	}
 	numbered := func(number uint64, flags uint8, raw string) string {
 		id := writeid.ID{Origin: 7, Number: number, Low: 1}.Append(nil)
-		return request(uint32(number), flags|bus.FlagNumbered, string(id)+raw)
+		return request(uint32(number), flags|bus.FlagWriteID, string(id)+raw)
 	}
 	part := func(raw string) string {
 		return request(1, bus.FlagPart|bus.FlagSlots, string(ring.EverySlot().Append(nil))+raw)
@@ -69,9 +69,9 @@ func FuzzInboundFrames(f *testing.F) {
 		nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, DB: 15, Hops: 255, Slot: 16383, Epoch: 1 << 60}, nodetest.Cmd("GET "+near)),
 		string(bus.AppendHeader(nil, bus.Header{Bytes: 1 << 30, ID: 1, Type: bus.FrameRequest})) + "*1\r\n", strings.Repeat(request(1, 0, nodetest.Cmd("INCR "+near)), 50),
 		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel}, "") + request(2, 0, nodetest.Cmd("PEEK "+near+" 0.01")),
-		string(bus.AppendClient(nil, 1, "a:1", "n")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameWho}, ""),
-		numbered(1, 0, nodetest.Cmd("INCR "+near)) + numbered(1, bus.FlagRepeat, nodetest.Cmd("INCR "+near)) + numbered(2, bus.FlagRepeat, nodetest.Cmd("DEL "+near+" a b c")),
-		numbered(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + numbered(1, bus.FlagRepeat, nodetest.Cmd("TAKE "+near+" 0")) + request(1, bus.FlagNumbered, nodetest.Cmd("INCR "+near)),
+		string(bus.AppendClient(nil, 1, "a:1", "n")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameClientQuery}, ""),
+		numbered(1, 0, nodetest.Cmd("INCR "+near)) + numbered(1, bus.FlagRetry, nodetest.Cmd("INCR "+near)) + numbered(2, bus.FlagRetry, nodetest.Cmd("DEL "+near+" a b c")),
+		numbered(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + numbered(1, bus.FlagRetry, nodetest.Cmd("TAKE "+near+" 0")) + request(1, bus.FlagWriteID, nodetest.Cmd("INCR "+near)),
 		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel}, "x"),
 		request(1, 0, nodetest.Cmd("TAKE "+near+" 0")) + nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameCancel, Flags: bus.FlagTimedOut}, "") + request(3, 0, nodetest.Cmd("SET "+near+" v")),
 	} {
@@ -94,10 +94,10 @@ func FuzzInboundFrames(f *testing.F) {
 		}
 		for len(out) > 0 && err == nil {
 			h, ok, err := bus.ParseHeader(out)
-			if err != nil || !ok || h.Type != bus.FrameReply && h.Type != bus.FrameWho || len(out) < bus.HeaderSize+int(h.Bytes) {
+			if err != nil || !ok || h.Type != bus.FrameReply && h.Type != bus.FrameClientQuery || len(out) < bus.HeaderSize+int(h.Bytes) {
 				t.Fatalf("it answered %q", out)
 			}
-			if h.Type == bus.FrameWho { // the request was slow
+			if h.Type == bus.FrameClientQuery { // the request was slow
 				out = out[bus.HeaderSize:]
 				continue
 			}

@@ -149,11 +149,11 @@ func TestVirtualLeaveWhilePrimaryIsGone(t *testing.T) {
 		key := nodetest.KeyOn(0, 2, "k")
 		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 		primary.Client(t).Want("SET "+key+" v", "+OK|")
-		if replica.Replicator.Forsaken(replica.Map()) {
+		if replica.Replicator.HasOrphanedReplica(replica.Map()) {
 			t.Error("the primary's stream stands, and seems to have ended")
 		}
 		primary.Close()
-		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.Intakes()[0].Open })
+		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.InStreams()[0].Open })
 		asked := 0
 		replica.DepartFunc = func() control.Departure {
 			if asked++; asked == 3 {
@@ -176,7 +176,7 @@ func TestVirtualLeaveInDoubt(t *testing.T) {
 		primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 		primary.Client(t).Want("SET "+key+" v", "+OK|")
 		primary.Close()
-		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.Intakes()[0].Open })
+		nodetest.WaitFor(t, "the stream to end", func() bool { return !replica.Replicator.InStreams()[0].Open })
 		ctx, cancel := context.WithCancel(t.Context())
 		asked := 0
 		replica.DepartFunc = func() control.Departure {

@@ -40,7 +40,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 			d.Safe = s.empty()
 			return d
 		case d.Safe, v.Leaving && v.ToHandOver == 0 && quick():
-			if s.linger(ctx); quick() || !s.copies.Forsaken(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
+			if s.linger(ctx); quick() || !s.copies.HasOrphanedReplica(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
 				return d
 			}
 			last = control.Departure{Left: -1} // the leader's answer may predate the loss of a replication stream
@@ -58,7 +58,7 @@ func (s *Server) Stay() { s.opt.Cluster.Stay() }
 
 // empty reports whether the node holds no keys, even as a replica, and no functions.
 func (s *Server) empty() bool {
-	return s.copies.HasNothing() && s.owner.Scripts.Functions().Count() == 0
+	return s.copies.IsEmpty() && s.owner.Scripts.Functions().Count() == 0
 }
 
 // After its handoffs, a node keeps forwarding until it has been idle for lingerQuiet, but at most for lingerTimeout.

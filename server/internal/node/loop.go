@@ -49,7 +49,7 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.owner.AddLoop(&l.own, executor.Deps{
 		Loop: ev, Counters: &l.usage, Request: &l.req, Replication: &l.copies, View: &l.view, Proxy: &l.links, Router: &l.router, Broker: &l.news,
 	})
-	s.together.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Over: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.own.RecordTransaction})
+	s.together.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.own.RecordTransaction})
 	s.route.AddLoop(&l.router, router.Deps{
 		Loop: ev, Counters: &l.usage, Request: &l.req, View: &l.view, Proxy: &l.links, Executor: &l.own, Driver: &l.txns,
 	})
@@ -79,7 +79,7 @@ func (l *loop) batchEnd() {
 	l.own.OpenBarriers()
 	l.news.Work()
 	l.req.Wake = l.news.Retry() || l.req.Wake
-	l.req.Wake = l.txns.Take() || l.req.Wake
+	l.req.Wake = l.txns.Poll() || l.req.Wake
 	l.req.Waits.FireTimers(l.ev.Mono())
 	for range maxRounds {
 		l.own.ServeBlocked()
@@ -96,7 +96,7 @@ func (l *loop) batchEnd() {
 	}
 	l.own.ServeBlocked()
 	l.news.Work()
-	l.txns.Tried()
+	l.txns.EndTurns()
 	evicts := l.tracking.Work(l.ev.Mono(), l.view.Leased, l.view.Settings.TrackedKeys)
 	if evicts || l.req.Wake || l.sessions.HasReady() || l.own.HasMore() || l.news.Unfinished() {
 		l.ev.Post(nothing) // continue in the next batch, so that other connections are not starved

@@ -90,7 +90,7 @@ type Load struct {
 
 // Load returns the node's current load.
 func (s *Server) Load() Load {
-	own, keys := s.copies.Own(), int64(0)
+	own, keys := s.copies.PrimarySlots(), int64(0)
 	for db := range store.Databases {
 		keys += s.opt.Keyspace.CountIn(db, own)
 	}

@@ -210,7 +210,7 @@ func (n *node) Topology() *admin.Topology {
 	}
 	sent := int64(s.copies.Offset())
 	t.Nodes[t.Self].ReplOffset = sent
-	for id, state := range s.copies.Feeds() {
+	for id, state := range s.copies.OutStreams() {
 		if i := m.IndexOf(id); i != ring.None && self != ring.None {
 			t.Nodes[i].ReplOffset = max(0, sent-int64(state.LagBytes))
 		}

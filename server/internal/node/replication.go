@@ -18,13 +18,13 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
 	r := stats.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
 	r.Offset, r.MinInSync = int64(s.copies.Offset()), m.MinInSync()
-	for id, state := range s.copies.Feeds() {
+	for id, state := range s.copies.OutStreams() {
 		r.Kept += int64(state.LagBytes)
 		n := m.Node(m.IndexOf(id))
 		if !state.Connected || n == nil {
 			continue
 		}
-		rep := stats.ReplicaStats{State: stats.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.Heard)}
+		rep := stats.ReplicaStats{State: stats.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.LastContact)}
 		rep.Host, rep.Port = splitAddr(n.Addr)
 		switch {
 		case state.Syncing > 0:
@@ -40,10 +40,10 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 	for i := range r.Replicas {
 		r.Replicas[i].Offset = max(0, r.Offset-r.Replicas[i].Offset)
 	}
-	for _, in := range s.copies.Intakes() {
+	for _, in := range s.copies.InStreams() {
 		src := stats.SourceStats{ID: string(in.Sender), Connected: in.Open, Copies: in.Syncing > 0, LastSec: -1, Offset: int64(in.Offset)}
-		if in.Heard > 0 {
-			src.LastSec = seconds(now - in.Heard)
+		if in.LastContact > 0 {
+			src.LastSec = seconds(now - in.LastContact)
 		}
 		r.Sources = append(r.Sources, src)
 	}

@@ -70,6 +70,6 @@ func (s *Server) newScripts() *registry.Registry {
 	return registry.New(opt)
 }
 
-func (s *Server) newApart() *longscript.Maker {
-	return &longscript.Maker{Scripts: s.owner.Scripts, Node: (*node)(s), GoOn: s.together.GoOn, Owner: s.together.Owner, Go: s.wg.Go, Closed: s.ctx.Done()}
+func (s *Server) newApart() *longscript.Runner {
+	return &longscript.Runner{Scripts: s.owner.Scripts, Node: (*node)(s), Resume: s.together.Resume, Primary: s.together.Primary, Go: s.wg.Go, Closed: s.ctx.Done()}
 }

@@ -202,8 +202,8 @@ func New(opt Options) (*Server, error) {
 	s.tracking = s.newTracking()
 	s.serving.OnRelease = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
 	s.copies.Attach(replicator.Host{
-		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.SyncLoops, Came: s.memory.ReplicaDataAdded,
-		Leave: s.together.Leave, Follow: s.together.Follow, Transactions: feature.Transactions, Tracking: s.tracking,
+		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
+		BeforeMap: s.together.BeforeMap, AfterMap: s.together.AfterMap, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
 	s.owner = executor.Shared{
 		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
@@ -309,7 +309,7 @@ func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
 func (s *Server) Heard(r control.Report) {
 	s.news.Leased(s.opt.Cluster.LeaseUntil())
 	s.serving.WakeUnleased()
-	s.copies.Heard(r)
+	s.copies.ReportAcked(r)
 	s.heard()
 	s.owner.Scripts.Leased(s.opt.Cluster.LeaseUntil())
 }

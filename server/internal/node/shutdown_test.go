@@ -114,7 +114,7 @@ func TestVirtualShutdownRetriesWhatMayBeServed(t *testing.T) {
 				}
 				for range replies {
 					h, raw := peer.ReadRequest()
-					if h.Flags&bus.FlagRepeat == 0 || replies[raw] == "" {
+					if h.Flags&bus.FlagRetry == 0 || replies[raw] == "" {
 						t.Fatalf("got %q with %+v instead of a retry that does not block", raw, h)
 					}
 					peer.SendReply(h.ID, replies[raw])

@@ -30,7 +30,7 @@ func TestClientOverTwoHops(t *testing.T) {
 		t.Fatal(err)
 	}
 	h, _, _ := bus.ParseHeader(head)
-	if h.Type != bus.FrameWho || h.ID != 9 {
+	if h.Type != bus.FrameClientQuery || h.ID != 9 {
 		t.Fatalf("the first frame is %+v", h)
 	}
 	in.Conn.Write(bus.AppendClient(nil, h.Epoch, "10.0.0.1:5", "far"))

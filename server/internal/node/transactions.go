@@ -29,7 +29,7 @@ func (s *Server) newTogether() *driver.Driver {
 		Healthy:   s.primariesServe,
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },
-		Scripts:   func() *registry.Registry { return s.owner.Scripts }, Relief: s.memory.RemoteMayFree, CatchUp: s.catchUp,
+		Scripts:   func() *registry.Registry { return s.owner.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
 		Unreachable: func(id ring.NodeID, addr string, err error) {
 			w := control.Witness{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)

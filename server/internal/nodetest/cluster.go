@@ -110,11 +110,11 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: table, Keyspace: n.Keyspace, Copies: sink, Cluster: n,
 		Config: EmptyConfig{}, Settings: settings, Stop: func(bool) <-chan struct{} { return nil }, CallOff: func() bool { return false },
 		Dial: dial, DialTogether: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-			nc, _, err := bus.Dial(ctx, addr, bus.KindTogether, n.Bus.Identity(), string(id))
+			nc, _, err := bus.Dial(ctx, addr, bus.KindTxn, n.Bus.Identity(), string(id))
 			return nc, err
 		},
 		DialNews: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-			nc, _, err := bus.Dial(ctx, addr, bus.KindNews, n.Bus.Identity(), string(id))
+			nc, _, err := bus.Dial(ctx, addr, bus.KindEvents, n.Bus.Identity(), string(id))
 			return nc, err
 		},
 		AskRelief: n.RemoteEvict, AskScripts: n.QueryScripts, Logger: n.Logger,
@@ -126,8 +126,8 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	tb.Cleanup(srv.Close)
 	n.Ownership.ApplyMap(n.Map()) // the real Subscribe delivers the current map too
 	n.Bus.Handle(bus.KindProxy, srv.AcceptLink)
-	n.Bus.Handle(bus.KindTogether, srv.AcceptTogether)
-	n.Bus.Handle(bus.KindNews, srv.AcceptNews)
+	n.Bus.Handle(bus.KindTxn, srv.AcceptTogether)
+	n.Bus.Handle(bus.KindEvents, srv.AcceptNews)
 	if n.Replicate {
 		n.Bus.Handle(bus.KindReplication, srv.AcceptStream)
 	}

@@ -21,7 +21,7 @@ type PeerConn struct {
 	Conn      net.Conn
 	Reader    *bufio.Reader
 
-	pieces bus.Pieces // reassembles long frames
+	pieces bus.Reassembler // reassembles long frames
 }
 
 // StartWithFakePeer starts a cluster of one real node and one fake node. Requests for KeyOn(1, 2, ...) arrive on the
@@ -105,7 +105,7 @@ func (p *PeerConn) ReadRequest() (bus.Header, string) {
 func (p *PeerConn) TryReadRequest() (bus.Header, string, error) {
 	h, body, err := p.ReadFrame()
 	p.LastID = writeid.ID{}
-	if h.Flags&bus.FlagNumbered != 0 && err == nil {
+	if h.Flags&bus.FlagWriteID != 0 && err == nil {
 		var ok bool
 		if p.LastID, body, ok = writeid.Parse(body); !ok {
 			p.TB.Errorf("malformed write ID %v", p.LastID)
@@ -127,17 +127,17 @@ func (p *PeerConn) ReadFrame() (h bus.Header, body []byte, err error) {
 		if h, _, err = bus.ParseHeader(head); err != nil {
 			return h, nil, err
 		}
-		if h.Type == bus.FrameWho { // a probe for a slow request, which a busy machine can cause
+		if h.Type == bus.FrameClientQuery { // a probe for a slow request, which a busy machine can cause
 			continue
 		}
 		body = make([]byte, h.Bytes)
-		if _, err = ReadFull(p.Reader, body); err != nil || h.Type != bus.FramePiece {
+		if _, err = ReadFull(p.Reader, body); err != nil || h.Type != bus.FrameChunk {
 			return h, body, err
 		}
 		if err = p.pieces.Begin(&h); err != nil {
 			return h, nil, err
 		}
-		if _, body, err = p.pieces.Take(body); err != nil || body != nil {
+		if _, body, err = p.pieces.Consume(body); err != nil || body != nil {
 			h, _, _ = bus.ParseHeader(body)
 			return h, body[min(bus.HeaderSize, len(body)):], err
 		}
@@ -179,7 +179,7 @@ func (p *PeerConn) SendMoved(id uint32, raw string) {
 // SendWakeup tells a passive waiter whether its key has data.
 func (p *PeerConn) SendWakeup(id uint32, something byte) {
 	p.TB.Helper()
-	b := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: id, Type: bus.FrameReply, Flags: bus.FlagOffer})
+	b := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: id, Type: bus.FrameReply, Flags: bus.FlagWakeup})
 	if _, err := p.Conn.Write(append(b, something)); err != nil {
 		p.TB.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func (p *PeerConn) SendRequest(h bus.Header, raw string) {
 // SendWithID sends a request with a write ID.
 func (p *PeerConn) SendWithID(h bus.Header, id writeid.ID, raw string) {
 	p.TB.Helper()
-	h.Flags |= bus.FlagNumbered
+	h.Flags |= bus.FlagWriteID
 	p.SendRequest(h, string(id.Append(nil))+raw)
 }
 

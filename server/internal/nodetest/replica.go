@@ -79,8 +79,8 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn 
 	t.Cleanup(goOn)
 	OnLoop(t, nd.Loops[0], func() {
 		nd.Replicator.Attach(replicator.Host{
-			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.SyncLoops, Came: nd.MaxMemory.ReplicaDataAdded,
-			Leave: nd.Driver.Leave, Follow: nd.Driver.Follow, Transactions: feature.Transactions,
+			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.SyncLoops, OnFullSync: nd.MaxMemory.ReplicaDataAdded,
+			BeforeMap: nd.Driver.BeforeMap, AfterMap: nd.Driver.AfterMap, Transactions: feature.Transactions,
 			Go: func(fn func()) {
 				if holds.Swap(false) {
 					nd.Go(func() { <-free; fn() })
@@ -164,14 +164,14 @@ func (f *FakeReplica) Waits(uint16) bool { return f.InSync.Load() }
 // Live implements replicator.Follower.
 func (f *FakeReplica) Live(uint16) bool { return f.InSync.Load() && !f.IsDark.Load() }
 
-// Dark implements replicator.Follower.
-func (f *FakeReplica) Dark(uint16) bool { return f.IsDark.Load() }
+// Unverified implements replicator.Follower.
+func (f *FakeReplica) Unverified(uint16) bool { return f.IsDark.Load() }
 
-// AnyDark implements replicator.Follower.
-func (f *FakeReplica) AnyDark() bool { return f.IsDark.Load() }
+// AnyUnverified implements replicator.Follower.
+func (f *FakeReplica) AnyUnverified() bool { return f.IsDark.Load() }
 
-// Lit implements replicator.Follower.
-func (f *FakeReplica) Lit() uint64 { return 0 }
+// VerifiedCount implements replicator.Follower.
+func (f *FakeReplica) VerifiedCount() uint64 { return 0 }
 
 // NewFakeReplica returns an in-sync replica with the given stream positions.
 func NewFakeReplica(last, acked uint64) *FakeReplica {

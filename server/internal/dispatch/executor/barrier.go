@@ -119,7 +119,7 @@ func (e *Executor) NeedsAcks(slot uint16) bool {
 		if f == nil || !f.Waits(slot) {
 			continue
 		}
-		if end := f.Last(slot); end > f.Acked() || f.Dark(slot) {
+		if end := f.Last(slot); end > f.Acked() || f.Unverified(slot) {
 			e.Barrier.require(f, end)
 			wait = true
 		}
@@ -159,7 +159,7 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 		if f == nil {
 			continue
 		}
-		if end := f.End(); end > f.Acked() || f.AnyDark() {
+		if end := f.End(); end > f.Acked() || f.AnyUnverified() {
 			e.Barrier.require(f, end)
 			wait = true
 		}
@@ -336,7 +336,7 @@ func (e *Executor) mayOpen(b *Barrier) (ok, lost bool) {
 
 // anyUnverified reports whether replica f is not yet known to match this node in some slot of b.
 func anyUnverified(f replicator.Replica, b *Barrier) bool {
-	return f.AnyDark() && b.anySlot(f.Dark)
+	return f.AnyUnverified() && b.anySlot(f.Unverified)
 }
 
 // waitsFor reports whether replica f must still acknowledge some slot of b.

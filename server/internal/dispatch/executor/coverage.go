@@ -92,7 +92,7 @@ func (p *workerPart) refresh() {
 	if m := p.shared.Map(); m != p.m {
 		p.m, p.self = m, m.IndexOf(p.shared.Ownership.Self)
 	}
-	p.settled = p.shared.Ownership.Replicator.Settled()
+	p.settled = p.shared.Ownership.Replicator.AppliedEpoch()
 }
 
 // serves reports whether this node serves slot under the newest cluster map.

@@ -32,7 +32,7 @@ type Executor struct {
 	Ctx       command.Ctx  // of the current command
 	running   *command.Row // the current command, or nil
 	requester requester    // of the last command that did not run directly from a session
-	dedup     *replicator.Once
+	dedup     *replicator.Dedup
 	out       []byte // scratch: replies to sinks
 
 	part           coverage               // of the current cluster-wide command
@@ -112,9 +112,9 @@ func (e *Executor) executePart(row *command.Row) command.Outcome {
 
 // ExecuteZeroCopy is Execute for a request whose bytes no longer change, so that replication need not copy its value.
 func (e *Executor) ExecuteZeroCopy(row *command.Row, raw []byte) command.Outcome {
-	e.repl.Lend(raw)
+	e.repl.ShareRequest(raw)
 	outcome := e.Execute(row, len(raw))
-	e.repl.Lend(nil)
+	e.repl.ShareRequest(nil)
 	return outcome
 }
 
@@ -132,8 +132,8 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.OnlyPart = isOnlyPart(r.Sink)
 	}
 	if r.ID.Origin != 0 {
-		c.Request, e.dedup.By = r.ID, callerOf(r.Sink)
-		c.Request.AtOrigin = e.dedup.By == nil
+		c.Request, e.dedup.Conn = r.ID, callerOf(r.Sink)
+		c.Request.AtOrigin = e.dedup.Conn == nil
 	}
 	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.WastedOffloads, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}
 	outcome := e.Execute(r.Row, len(r.Raw))

@@ -83,7 +83,7 @@ func (e *Executor) startIncremental(sink request.ReplySink, tag uint32, rest *co
 func (e *Executor) noteRead(rd *incrementalRead) {
 	c := &rd.ctx
 	rd.slotEpoch = e.view.Map.Slots[c.Slot].Epoch
-	rd.unacked = c.Row.OneKey() && !e.view.NoReplicas && !e.view.Settings.AcksPrimary && !e.shared.Ownership.Replicator.Quiet(c.Slot)
+	rd.unacked = c.Row.OneKey() && !e.view.NoReplicas && !e.view.Settings.AcksPrimary && !e.shared.Ownership.Replicator.Quiescent(c.Slot)
 }
 
 // mayDeliver returns false if the reply may reflect an unacknowledged write and this node has lost the slot since.

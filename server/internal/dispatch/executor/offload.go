@@ -33,8 +33,8 @@ func newWorkBudget(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
 }
 
 // SetRequester must be called before Execute for a forwarded request. id is set only for a write.
-func (e *Executor) SetRequester(by request.ID, hops uint8, id command.RequestID, caller *replicator.Caller) {
-	e.Ctx.Request, e.dedup.By = id, caller
+func (e *Executor) SetRequester(by request.ID, hops uint8, id command.RequestID, caller *replicator.PeerConn) {
+	e.Ctx.Request, e.dedup.Conn = id, caller
 	e.requester = requester{ID: by, hops: hops}
 }
 
@@ -112,7 +112,7 @@ func (e *Executor) tryOffload(size int64) bool {
 		if row.OneKey() {
 			slots = []uint16{e.Ctx.Slot}
 		}
-		if slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Ownership.Replicator.Quiet(slot) }) {
+		if slices.ContainsFunc(slots, func(slot uint16) bool { return !n.Ownership.Replicator.Quiescent(slot) }) {
 			return false
 		}
 	}
@@ -206,8 +206,8 @@ func (e *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
 }
 
 // callerOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.
-func callerOf(sink request.ReplySink) *replicator.Caller {
-	if peer, ok := sink.Requester(0).Sink.(interface{ Caller() *replicator.Caller }); ok {
+func callerOf(sink request.ReplySink) *replicator.PeerConn {
+	if peer, ok := sink.Requester(0).Sink.(interface{ Caller() *replicator.PeerConn }); ok {
 		return peer.Caller()
 	}
 	return nil

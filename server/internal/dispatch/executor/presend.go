@@ -24,7 +24,7 @@ import (
 
 // MayPreSend reports whether the primary, on any node, may pre-send the argument of a write of that size.
 func (e *Executor) MayPreSend(row *command.Row, bytes int) bool {
-	return bytes >= replicator.LendFrom && row.Has(command.Write) && row.OneKey() && e.shared.Level() >= feature.PreSentValues
+	return bytes >= replicator.ZeroCopyMin && row.Has(command.Write) && row.OneKey() && e.shared.Level() >= feature.PreSentValues
 }
 
 // PreSend is a write whose large argument is being copied to the keyspace and the replicas.
@@ -33,7 +33,7 @@ type PreSend struct {
 	r        request.Request
 	slot     uint16
 	pending  atomic.Int32 // unfinished steps: the local copy, and the transfer to the replicas
-	transfer *replicator.Ahead
+	transfer *replicator.PreSend
 	draft    *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
 	received int                // bytes of draft filled so far
 	argIndex int                // position of the argument if r omits it; otherwise 0
@@ -52,7 +52,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 			arg = a
 		}
 	}
-	if len(arg) < replicator.LendFrom || !e.shared.Tasks.beginKind(SlowData) {
+	if len(arg) < replicator.ZeroCopyMin || !e.shared.Tasks.beginKind(SlowData) {
 		return false
 	}
 	ps := &PreSend{exec: e, r: *r, slot: slot, kind: SlowData}
@@ -65,7 +65,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 		}
 		ps.stepDone()
 	})
-	ps.transfer = e.shared.Ownership.Replicator.SendAhead(slot, arg, len(arg), ps.stepDone)
+	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, arg, len(arg), ps.stepDone)
 	return true
 }
 
@@ -78,7 +78,7 @@ func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
 	ps := &PreSend{exec: e, slot: slot, argIndex: row.ValueAt(), kind: slowUploads, draft: e.shared.Keyspace.NewStagedValue(size)}
 	ps.draft.SetWritten(0)
 	ps.pending.Store(2)
-	ps.transfer = e.shared.Ownership.Replicator.SendAhead(slot, ps.draft.Bytes(), 0, ps.stepDone)
+	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.draft.Bytes(), 0, ps.stepDone)
 	return ps
 }
 
@@ -87,7 +87,7 @@ func (ps *PreSend) Add(p []byte) (rest []byte) {
 	n := longcopy.Copy(ps.draft.Bytes()[ps.received:], p[:min(len(p), ps.Remaining())])
 	ps.received += n
 	ps.draft.SetWritten(ps.received)
-	ps.transfer.More(ps.received)
+	ps.transfer.Extend(ps.received)
 	return p[n:]
 }
 
@@ -168,9 +168,9 @@ func (ps *PreSend) run() {
 		return
 	}
 	r.Args, r.OwnsRaw = args, true
-	e.repl.Lend(r.Raw)
+	e.repl.ShareRequest(r.Raw)
 	v := e.router.Dispatch(r)
-	e.repl.Lend(nil)
+	e.repl.ShareRequest(nil)
 	if v != request.Finished {
 		e.router.Hold(r, e.view.HoldDeadline(e.loop.Mono(), 0))
 	}
@@ -188,8 +188,8 @@ func (ps *PreSend) runInPlace(args [][]byte) bool {
 	}
 	args = r.Args // FinishEarlierReads may have copied the arguments
 	args[ps.argIndex] = ps.draft.Bytes()
-	e.repl.LendPlace(args[ps.argIndex])
-	defer e.repl.LendPlace(nil)
+	e.repl.ShareValue(args[ps.argIndex])
+	defer e.repl.ShareValue(nil)
 	e.counters.Commands.Placed(r.Row, args)
 	defer e.counters.Commands.Unplace()
 	return e.RunNow(r, ps.slot) == request.Finished

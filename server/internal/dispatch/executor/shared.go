@@ -74,7 +74,7 @@ type Deps struct {
 func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 	e.shared, e.loop, e.counters, e.req, e.repl, e.view, e.proxy, e.router = sh, deps.Loop, deps.Counters, deps.Request, deps.Replication, deps.View, deps.Proxy, deps.Router
 	e.Barrier, e.broker = &Barrier{}, deps.Broker
-	e.dedup = sh.Ownership.Replicator.Once(nil)
+	e.dedup = sh.Ownership.Replicator.NewDedup(nil)
 	e.hasMinReplicas = func(slot uint16) bool { return hasInSync(e.view.Map, slot, e.view.Settings.MinReplicas) }
 	e.readable = e.isReadable
 
@@ -83,7 +83,7 @@ func (sh *Shared) AddLoop(e *Executor, deps Deps) {
 		Waiters: sh.Waiters, Loop: e, DeliverWaiter: e.postServed, Watcher: sh.Ownership.Replicator, Stats: deps.Counters.Commands,
 	}
 	// A blocked command that is woken never offloads its work. Its keys may be in a slot that has just been released.
-	env.Dedup, env.Owned = sh.Ownership.Replicator.Once(nil), e.view.Local
+	env.Dedup, env.Owned = sh.Ownership.Replicator.NewDedup(nil), e.view.Local
 	e.blocked.ctx = command.NewCtx(env)
 
 	env.Dedup, env.Owned = e.dedup, e.view.Owned

@@ -69,7 +69,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 	}
 	e.counters.Count[stats.Executed]++
 	e.counters.Commands.Publish() // the command may show or reset the statistics of earlier ones
-	m, self, settled := e.view.Map, e.view.Self, n.Ownership.Replicator.Settled()
+	m, self, settled := e.view.Map, e.view.Self, n.Ownership.Replicator.AppliedEpoch()
 	ctx := e.Ctx.Fork(n.WorkBudget)
 	ctx.Load(r.Caller, nil, nil, slot, nil) // the worker parses the arguments
 	ctx.Row, ctx.Now, ctx.Waiters, ctx.NoBlock = r.Row, e.loop.Now(), n.Waiters, true
@@ -87,7 +87,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		ctx.Conn = c.WorkerConn()
 	}
 	if r.ID.Origin != 0 {
-		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.Once(callerOf(r.Sink))
+		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.NewDedup(callerOf(r.Sink))
 	}
 	if len(e.blocked.toServe) > 0 {
 		e.serveReady()

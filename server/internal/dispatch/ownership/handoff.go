@@ -105,7 +105,7 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 	tick := time.NewTicker(quiescePollInterval)
 	defer tick.Stop()
 	began := clock.Mono()
-	mgr.Replicator.SettleDrops(slots)
+	mgr.Replicator.WaitForDrops(slots)
 	locked := mgr.lockedSlots(slices.Values(slots))
 	arrived := mgr.eventsDelivered()
 	var free, kept, unreported []uint16
@@ -118,7 +118,7 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 		for _, slot := range slots {
 			inSync := m.Slots[slot].IsInSync(m.Slots[slot].Next)
 			switch {
-			case sending || unacked.Has(slot) || !mgr.Replicator.Quiet(slot) || locked.Has(slot) || mgr.isLocked(slot):
+			case sending || unacked.Has(slot) || !mgr.Replicator.Quiescent(slot) || locked.Has(slot) || mgr.isLocked(slot):
 				rest = append(rest, slot)
 			case !inSync && mgr.Keyspace.SlotKeys(slot) > 0: // written by a transaction that had locked it
 				mgr.handoff.state[slot].Store(refused)
@@ -153,7 +153,7 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 func (mgr *Manager) reportHandoffs(m *ring.Map, free, kept []uint16) (later []uint16) {
 	var now []uint16
 	for _, slot := range free {
-		if mgr.Replicator.Quiet(slot) {
+		if mgr.Replicator.Quiescent(slot) {
 			now = append(now, slot)
 		} else {
 			later = append(later, slot)
@@ -173,7 +173,7 @@ func (mgr *Manager) reportHandoffs(m *ring.Map, free, kept []uint16) (later []ui
 func (mgr *Manager) hasTransactions(slot uint16) bool {
 	mgr.Keyspace.LockSlot(slot)
 	defer mgr.Keyspace.UnlockSlot(slot)
-	return mgr.Keyspace.IsTxnLocked(slot) || !mgr.Replicator.Plain(slot)
+	return mgr.Keyspace.IsTxnLocked(slot) || !mgr.Replicator.NoTxnState(slot)
 }
 
 // isLocked reports whether a distributed transaction has locked slot.
@@ -232,7 +232,7 @@ func (mgr *Manager) reroute() {
 			if !l.Settled() {
 				l.hooks.ApplyMap(l.Map)
 			}
-			l.repl.GoOn()
+			l.repl.Resume()
 		})
 	}
 }

@@ -63,7 +63,7 @@ func (mgr *Manager) DropStale(budget time.Duration) (more bool) {
 		}
 		ks.LockSlot(slot)
 		if now := mgr.Cluster.Map(); now == m || !storesSlot(now, now.IndexOf(mgr.Self), slot) {
-			mgr.Replicator.Empty(slot)
+			mgr.Replicator.ClearSlot(slot)
 		}
 		ks.UnlockSlot(slot)
 		visited = dropClockStride - 1 // read the clock in the next iteration

@@ -104,7 +104,7 @@ func (v *View) ApplyMap(m *ring.Map) (sameNodes bool) {
 		}
 		if v.route[slot] != routePending {
 			served := before != nil && before.Slots[slot].Epoch == m.Slots[slot].Epoch && v.servedHere(slot)
-			v.setRoute(slot, v.mgr.Replicator.Settled(), !served)
+			v.setRoute(slot, v.mgr.Replicator.AppliedEpoch(), !served)
 		}
 	}
 	v.settlePending()
@@ -125,7 +125,7 @@ func (v *View) ownsReplicated(m *ring.Map, slot uint16) bool {
 func (v *View) settlePending() bool {
 	pending := v.pending
 	v.pending, v.verified = v.pendingSpare[:0], v.countVerified()
-	settled := v.mgr.Replicator.Settled()
+	settled := v.mgr.Replicator.AppliedEpoch()
 	for _, slot := range pending {
 		v.setRoute(slot, settled, true)
 	}
@@ -156,7 +156,7 @@ func (v *View) IsPending(slot uint16) bool { return v.route[slot] == routePendin
 func (v *View) countVerified() (n uint64) {
 	for _, f := range v.repl.Replicas {
 		if f != nil {
-			n += f.Lit()
+			n += f.VerifiedCount()
 		}
 	}
 	return n
@@ -169,7 +169,7 @@ func (v *View) unverified(slot uint16) bool {
 		return false
 	}
 	for _, i := range v.Map.Slots[slot].Copies() {
-		if f := v.repl.Replicas[i]; f != nil && f.AnyDark() && f.Dark(slot) {
+		if f := v.repl.Replicas[i]; f != nil && f.AnyUnverified() && f.Unverified(slot) {
 			return true
 		}
 	}

@@ -40,7 +40,7 @@ func (w *Wait) Cancel(why request.CancelReason) bool {
 // Recheck implements request.PassiveWaiter. A waiter that has not reached the peer checks anyway when it does.
 func (w *Wait) Recheck() {
 	if !w.cancelled && !w.link.Down() && w.link.calls[w.callID-1].end < notSent {
-		w.sendCancelFrame(bus.FlagAgain)
+		w.sendCancelFrame(bus.FlagRearm)
 	}
 }
 
@@ -49,7 +49,7 @@ func (w *Wait) sendCancel() {
 	case request.TimedOut:
 		w.sendCancelFrame(bus.FlagTimedOut)
 	case request.Superseded:
-		w.sendCancelFrame(bus.FlagTimedOut | bus.FlagLook)
+		w.sendCancelFrame(bus.FlagTimedOut | bus.FlagTryOnce)
 	case request.ClientGone:
 		w.sendCancelFrame(bus.FlagGone)
 	case request.Unblocked:

@@ -56,14 +56,14 @@ type Link struct {
 	blocking      int    // unanswered blocking requests; not counted in inflight
 	blockingBytes int
 	cur           *chunk
-	appended      uint64        // total bytes appended to this connection's output
-	lanes         bus.Lanes     // large requests, and those that must not overtake them
-	queued        uint64        // total requests added to lanes
-	pieces        bus.Pieces    // reassembles large replies
-	in            []byte        // an incomplete frame
-	lastRecv      time.Duration // monotonic; 0 = nothing received on this connection
-	busySince     time.Duration // monotonic: when inflight last rose from zero
-	starved       [2]bool       // per SizeClass: a request waits for capacity
+	appended      uint64          // total bytes appended to this connection's output
+	lanes         bus.SendQueue   // large requests, and those that must not overtake them
+	queued        uint64          // total requests added to lanes
+	pieces        bus.Reassembler // reassembles large replies
+	in            []byte          // an incomplete frame
+	lastRecv      time.Duration   // monotonic; 0 = nothing received on this connection
+	busySince     time.Duration   // monotonic: when inflight last rose from zero
+	starved       [2]bool         // per SizeClass: a request waits for capacity
 }
 
 // call is a forwarded request that has no reply yet.
@@ -186,11 +186,11 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 		h.Bytes += slots.Bytes
 	}
 	if numbered {
-		h.Flags |= bus.FlagNumbered
+		h.Flags |= bus.FlagWriteID
 		h.Bytes += writeid.Size
 		h.Conn = l.connSeq
 		if r.ID.Retry || r.Hops > 0 {
-			h.Flags |= bus.FlagRepeat // a relayed request may also have reached the peer by another path
+			h.Flags |= bus.FlagRetry // a relayed request may also have reached the peer by another path
 		}
 	}
 	*f = call{
@@ -234,7 +234,7 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size i
 // appendHead appends the frame header, and the write ID and slot set if there are any.
 func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
 	dst = bus.AppendHeader(dst, h)
-	if h.Flags&bus.FlagNumbered != 0 {
+	if h.Flags&bus.FlagWriteID != 0 {
 		dst = r.ID.Append(dst)
 	}
 	if r.Cover != nil {

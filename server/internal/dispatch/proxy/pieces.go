@@ -46,7 +46,7 @@ func (l *Link) sendPieces() {
 	if l.Down() {
 		return
 	}
-	for !l.lanes.Empty() && l.c.Backlog() < bus.PiecesAhead {
+	for !l.lanes.Empty() && l.c.Backlog() < bus.ChunkWindow {
 		l.sendPiece()
 	}
 	if !l.lanes.Empty() {
@@ -55,7 +55,7 @@ func (l *Link) sendPieces() {
 }
 
 func (l *Link) sendPiece() {
-	l.c.Reserve(bus.HeaderSize + bus.PieceSize)
+	l.c.Reserve(bus.HeaderSize + bus.ChunkSize)
 	before := len(l.c.Out)
 	out, id, whole := l.lanes.Next(l.c.Out)
 	l.c.Out = out
@@ -72,7 +72,7 @@ func (l *Link) interleave(n int) {
 	if l.lanes.Empty() {
 		return
 	}
-	if l.lanes.Passed(n) {
+	if l.lanes.Bypassed(n) {
 		l.sendPiece()
 	}
 	l.sendPieces()

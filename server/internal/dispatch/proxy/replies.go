@@ -14,7 +14,7 @@ func (l *Link) Data(c *netloop.Conn, p []byte) {
 	l.proxy.counters.OtherWork()
 	l.lastRecv = l.proxy.loop.Mono()
 	if len(l.in) > 0 {
-		l.in = bus.Gather(l.in, p, bus.FrameSize(l.in))
+		l.in = bus.AppendPartial(l.in, p, bus.FrameSize(l.in))
 		p = l.in
 	}
 	rest, err := l.handleFrames(p)
@@ -24,14 +24,14 @@ func (l *Link) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	l.in = bus.KeepRest(l.in, rest)
-	c.ReadLong(l.pieces.Any())
+	c.ReadLong(l.pieces.HasPartial())
 }
 
 // handleFrames processes the complete frames at the start of p, and returns the rest.
 func (l *Link) handleFrames(p []byte) ([]byte, error) {
 	for {
-		if l.pieces.Within() {
-			rest, long, err := l.pieces.Take(p)
+		if l.pieces.InChunk() {
+			rest, long, err := l.pieces.Consume(p)
 			if err == nil && long != nil {
 				_, err = l.handleFrames(long)
 			}
@@ -44,7 +44,7 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if ok && h.Type == bus.FramePiece {
+		if ok && h.Type == bus.FrameChunk {
 			if err := l.pieces.Begin(&h); err != nil {
 				return nil, err
 			}
@@ -54,7 +54,7 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 		if !ok || len(p)-bus.HeaderSize < int(h.Bytes) {
 			return p, nil
 		}
-		if h.Type == bus.FrameWho {
+		if h.Type == bus.FrameClientQuery {
 			l.identify(&h)
 			p = p[bus.HeaderSize:]
 			continue
@@ -79,7 +79,7 @@ func (l *Link) handleFrames(p []byte) ([]byte, error) {
 			p = p[end:]
 			continue
 		}
-		if h.Flags&bus.FlagOffer != 0 {
+		if h.Flags&bus.FlagWakeup != 0 {
 			sink, ok := f.sink.(request.WakeupSink)
 			if !ok || !f.blocking || h.Bytes != 1 {
 				return nil, fmt.Errorf("%w: wake-up for a request that is not a passive waiter", bus.ErrFrame)

@@ -72,9 +72,9 @@ func (r *Reader) MayBlock(args [][]byte) bool {
 
 // CutID splits the write ID, if there is one, off the payload of a forwarded request.
 func CutID(h *bus.Header, payload []byte) (id command.RequestID, rest []byte, ok bool) {
-	if h.Flags&bus.FlagNumbered == 0 {
+	if h.Flags&bus.FlagWriteID == 0 {
 		return id, payload, true
 	}
 	r, rest, ok := writeid.Parse(payload)
-	return command.RequestID{ID: r, Retry: h.Flags&bus.FlagRepeat != 0}, rest, ok
+	return command.RequestID{ID: r, Retry: h.Flags&bus.FlagRetry != 0}, rest, ok
 }

@@ -16,7 +16,7 @@ import (
 func (rt *Router) lockHolder(raw []byte, cover *ring.SlotSet) (h txn.Holder) {
 	ks := rt.exec.Ctx.KS
 	if !ks.AnyHolder() {
-		return txn.Brief
+		return txn.NoScript
 	}
 	for slot := range rt.slotsOf(raw, cover) {
 		ks.LockSlot(slot)

@@ -34,10 +34,10 @@ func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline 
 	if h := rt.lockHolder(raw, cover); h.IsBusy() {
 		rt.busyAt = now
 		return true
-	} else if h != txn.Brief {
+	} else if h != txn.NoScript {
 		*deadline = max(*deadline, now+scriptGrace)
 	}
-	if until := rt.txns.AtWork() + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
+	if until := rt.txns.LastActivity() + rt.view.Settings.Hold; until > *deadline && rt.onlyQueued(raw, cover) {
 		*deadline = until
 	}
 	if now >= *deadline {

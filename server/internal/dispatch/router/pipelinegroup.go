@@ -12,10 +12,10 @@ import (
 
 // groupPipeline lets the session extend r to a pipelined group, if r qualifies for group commit. It uses rt.slots.
 func (rt *Router) groupPipeline(r *request.Request) {
-	if c, ok := r.Sink.(client); ok && r.MayGroup && rt.exec.Level() >= feature.PipelinedGroups && len(rt.slots) <= driver.BatchSlots &&
+	if c, ok := r.Sink.(client); ok && r.MayGroup && rt.exec.Level() >= feature.PipelinedGroups && len(rt.slots) <= driver.MaxGroupSlots &&
 		rt.hasOnePrimary() && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) {
 		led := *r // passing r itself to an interface would make every request escape to the heap
-		c.GroupPipeline(&led, rt.slots, driver.BatchRequest)
+		c.GroupPipeline(&led, rt.slots, driver.MaxGroupRequest)
 		*r = led
 	}
 }

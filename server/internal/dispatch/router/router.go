@@ -34,8 +34,8 @@ type Shared struct {
 	Memory *maxmemory.Manager // large writes may have to wait for eviction
 
 	get         *command.Row // GET, for the parts of commands that fetch keys
-	planner     *planner.Maker
-	LongScripts *longscript.Maker
+	planner     *planner.Planner
+	LongScripts *longscript.Runner
 }
 
 // Deps are the components of the same event loop that a Router uses.
@@ -53,10 +53,10 @@ type Deps struct {
 func (sh *Shared) AddLoop(rt *Router, deps Deps) {
 	if sh.get == nil {
 		sh.get = sh.Table.Lookup([][]byte{nameGet})
-		sh.planner = &planner.Maker{Table: sh.Table, Like: deps.Executor.Ctx.KS, Stats: deps.Driver.Stats()}
+		sh.planner = &planner.Planner{Table: sh.Table, Keyspace: deps.Executor.Ctx.KS, Stats: deps.Driver.Stats()}
 		if sh.LongScripts != nil {
-			sh.LongScripts.Works = sh.planner
-			sh.planner.Go, sh.planner.GoOn = sh.LongScripts.Go, sh.LongScripts.GoOn
+			sh.LongScripts.Planner = sh.planner
+			sh.planner.Go, sh.planner.Resume = sh.LongScripts.Go, sh.LongScripts.Resume
 		}
 	}
 	rt.shared, rt.loop, rt.counters, rt.req, rt.view, rt.proxy, rt.exec = sh, deps.Loop, deps.Counters, deps.Request, deps.View, deps.Proxy, deps.Executor

@@ -71,11 +71,11 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 			return request.LinkFull
 		}
 		script := rt.shared.LongScripts.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
-		script.Good = rt.exec.MinReplicasCheck() // also for a retry, which gets its recorded reply if it ran
+		script.HasReplicas = rt.exec.MinReplicasCheck() // also for a retry, which gets its recorded reply if it ran
 		work = script
 	default:
 		var err error
-		if work, err = rt.shared.planner.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), rt.txns.Owner); err != nil {
+		if work, err = rt.shared.planner.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), rt.txns.Primary); err != nil {
 			request.Fail(r.Sink, r.Tag, err.Error())
 			return request.Finished
 		}
@@ -123,7 +123,7 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 
 // mayGroupCommit reports whether r may share a transaction with others: it is a small multi-slot write, all local.
 func (rt *Router) mayGroupCommit(r *request.Request) bool {
-	return !r.ID.Retry && len(r.Raw) <= driver.BatchRequest && len(rt.slots) <= driver.BatchSlots &&
+	return !r.ID.Retry && len(r.Raw) <= driver.MaxGroupRequest && len(rt.slots) <= driver.MaxGroupSlots &&
 		!slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !rt.view.Local(slot) }) && rt.exec.NeedsTransaction(r.Row, r.Args, rt.slots) &&
 		!rt.shared.Table.NeedsUndeclaredKeys(r.Row, r.Args, ring.SlotOf) && (!r.Row.IsTransaction() || !rt.shared.Table.HasScripts(r.Args))
 }

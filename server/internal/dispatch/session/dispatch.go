@@ -141,7 +141,7 @@ func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkRea
 		if mgr.router.WaitsForMemory(row, len(raw)) {
 			return parkHold
 		}
-		zeroCopy := len(raw) >= replicator.LendFrom && row.Has(command.Write) && s.rd.Give(raw)
+		zeroCopy := len(raw) >= replicator.ZeroCopyMin && row.Has(command.Write) && s.rd.Give(raw)
 		if zeroCopy && s.preSend(row, args, raw, slot) {
 			return notParked
 		}

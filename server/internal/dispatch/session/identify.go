@@ -34,7 +34,7 @@ func (pr *Peer) Identify(id uint32, report func(addr, name string)) {
 	}
 	q.last++
 	q.open[q.last] = report
-	if q.unsent = bus.AppendHeader(q.unsent, bus.Header{ID: id, Type: bus.FrameWho, Epoch: q.last}); !q.deferSend {
+	if q.unsent = bus.AppendHeader(q.unsent, bus.Header{ID: id, Type: bus.FrameClientQuery, Epoch: q.last}); !q.deferSend {
 		pr.sendLookups()
 	}
 }

@@ -55,7 +55,7 @@ func (in *longInput) receive() {
 // longWrite returns the row and slot of the write in rd if much of a large value is still to come, or else a nil row.
 func (mgr *Manager) longWrite(rd *resp.Reader) (row *command.Row, slot uint16) {
 	args := rd.Begun()
-	if rd.Coming() < replicator.LendFrom || rd.Lacks() < replicator.LendFrom/2 || len(args) == 0 {
+	if rd.Coming() < replicator.ZeroCopyMin || rd.Lacks() < replicator.ZeroCopyMin/2 || len(args) == 0 {
 		return nil, 0
 	}
 	row = mgr.req.Lookup(args)

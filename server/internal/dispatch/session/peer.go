@@ -27,14 +27,14 @@ type Peer struct {
 	mgr         *Manager
 	c           *netloop.Conn
 	peer        string
-	in          []byte     // an incomplete frame
-	pieces      bus.Pieces // reassembles large requests
-	ownsPayload bool       // the current request was reassembled, so its buffer is private
-	lanes       bus.Lanes  // large replies being sent in pieces
+	in          []byte          // an incomplete frame
+	pieces      bus.Reassembler // reassembles large requests
+	ownsPayload bool            // the current request was reassembled, so its buffer is private
+	lanes       bus.SendQueue   // large replies being sent in pieces
 	paused      bool
 	closed      bool
 
-	caller  replicator.Caller
+	caller  replicator.PeerConn
 	lookups clientLookups
 }
 
@@ -52,7 +52,7 @@ func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
 func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	pr.mgr.view.RecheckLease()
 	if len(pr.in) > 0 {
-		pr.in = bus.Gather(pr.in, p, bus.FrameSize(pr.in))
+		pr.in = bus.AppendPartial(pr.in, p, bus.FrameSize(pr.in))
 		p = pr.in
 	}
 	rest, err := pr.handleFrames(p)
@@ -68,7 +68,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 		return
 	}
 	pr.in = bus.KeepRest(pr.in, rest)
-	pr.c.ReadLong(pr.pieces.Any())
+	pr.c.ReadLong(pr.pieces.HasPartial())
 	if !pr.paused && pr.backlog() > MaxPeerBacklog {
 		pr.paused = true
 		if !slices.Contains(pr.mgr.stalled, pr) {
@@ -80,7 +80,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 
 // backlog returns the size of the unsent and held replies. The largest does not count, because others overtake it.
 func (pr *Peer) backlog() int {
-	return pr.c.Backlog() + pr.lanes.Beside() + pr.mgr.exec.HeldReplyBytes()
+	return pr.c.Backlog() + pr.lanes.BytesExceptLongest() + pr.mgr.exec.HeldReplyBytes()
 }
 
 // handleFrames processes the complete frames of p until the backlog is too large, and returns the rest.
@@ -88,8 +88,8 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 	all := len(p)
 	var ended clock.Ticks // end of the previous request, if nothing else has run since
 	for prefetched := 0; !pr.closed; prefetched-- {
-		if pr.pieces.Within() {
-			rest, long, err := pr.pieces.Take(p)
+		if pr.pieces.InChunk() {
+			rest, long, err := pr.pieces.Consume(p)
 			if err == nil && long != nil {
 				pr.ownsPayload = true
 				_, err = pr.handleFrames(long)
@@ -110,7 +110,7 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if ok && h.Type == bus.FramePiece {
+		if ok && h.Type == bus.FrameChunk {
 			if err := pr.pieces.Begin(&h); err != nil {
 				return nil, err
 			}
@@ -152,7 +152,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	if !ok || !whole || h.Type != bus.FrameRequest {
 		return bus.ErrFrame
 	}
-	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.Joined(&pr.caller, id.Origin, h.Conn) {
+	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.RegisterConn(&pr.caller, id.Origin, h.Conn) {
 		return errReplaced
 	}
 	part := h.Flags&bus.FlagPart != 0
@@ -208,7 +208,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 	pr.mgr.exec.SetRequester(request.ID{Sink: pr, Tag: h.ID}, h.Hops, id, &pr.caller)
 	pr.lookups.deferSend = true
 	var outcome command.Outcome
-	if pr.ownsPayload && len(payload) >= replicator.LendFrom {
+	if pr.ownsPayload && len(payload) >= replicator.ZeroCopyMin {
 		outcome = pr.mgr.exec.ExecuteZeroCopy(row, payload)
 	} else {
 		outcome = pr.mgr.exec.Execute(row, len(payload))
@@ -290,7 +290,7 @@ func (pr *Peer) Requester(id uint32) request.ID { return request.ID{Sink: pr, Ta
 func (pr *Peer) Node() ring.NodeID { return ring.NodeID(pr.peer) }
 
 // Caller returns the handle by which deduplication distinguishes this connection from the peer's earlier ones.
-func (pr *Peer) Caller() *replicator.Caller { return &pr.caller }
+func (pr *Peer) Caller() *replicator.PeerConn { return &pr.caller }
 
 // Disconnect implements request.Peer.
 func (pr *Peer) Disconnect(err error) { pr.c.Close(err) }
@@ -322,7 +322,7 @@ func (pr *Peer) resume() {
 
 // cancel handles a bus.FrameCancel. It does nothing if the request has already ended.
 func (pr *Peer) cancel(h *bus.Header) {
-	if h.Flags&bus.FlagAgain != 0 {
+	if h.Flags&bus.FlagRearm != 0 {
 		if p, ok := pr.mgr.req.Waits.Get(request.ID{Sink: pr, Tag: h.ID}).(request.PassiveWaiter); ok {
 			p.Recheck()
 		}
@@ -330,7 +330,7 @@ func (pr *Peer) cancel(h *bus.Header) {
 	}
 	why := request.Unblocked
 	switch {
-	case h.Flags&bus.FlagLook != 0:
+	case h.Flags&bus.FlagTryOnce != 0:
 		why = request.Superseded
 	case h.Flags&bus.FlagTimedOut != 0:
 		why = request.TimedOut
@@ -358,7 +358,7 @@ func (pr *Peer) Wakeup(id uint32, hasData bool) {
 	if hasData {
 		payload = 1
 	}
-	pr.signal(id, bus.FlagOffer, []byte{payload})
+	pr.signal(id, bus.FlagWakeup, []byte{payload})
 }
 
 // signal sends a frame about a blocking request that is not a reply for the client.
@@ -378,7 +378,7 @@ func (pr *Peer) Close(*netloop.Conn, error) {
 	pr.lookups.drop()
 	pr.pieces.Drop()
 	pr.lanes.Drop()
-	pr.mgr.shared.Replicator.Left(&pr.caller)
+	pr.mgr.shared.Replicator.UnregisterConn(&pr.caller)
 	pr.mgr.req.Waits.CancelAll(pr)
 }
 

@@ -26,14 +26,14 @@ func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Loan) {
 	case size > request.MaxFrame(pr.mgr.view.Settings) || !pr.inPieces(size):
 		pr.CompleteOwned(id, reply.AppendTo(nil))
 	default:
-		pr.lanes.Lend(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
+		pr.lanes.AddZeroCopy(nil, id, bus.AppendHeader(nil, bus.Header{Bytes: uint32(size), ID: id, Type: bus.FrameReply}), reply)
 		pr.sendPieces()
 	}
 }
 
 // sendPieces sends queued pieces while the connection's backlog is small.
 func (pr *Peer) sendPieces() {
-	for !pr.lanes.Empty() && pr.c.Backlog() < bus.PiecesAhead {
+	for !pr.lanes.Empty() && pr.c.Backlog() < bus.ChunkWindow {
 		pr.sendPiece()
 	}
 	if !pr.lanes.Empty() {
@@ -42,7 +42,7 @@ func (pr *Peer) sendPieces() {
 }
 
 func (pr *Peer) sendPiece() {
-	pr.c.Reserve(bus.HeaderSize + bus.PieceSize)
+	pr.c.Reserve(bus.HeaderSize + bus.ChunkSize)
 	pr.c.Out, _, _ = pr.lanes.Next(pr.c.Out)
 	pr.c.Dirty()
 }
@@ -53,7 +53,7 @@ func (pr *Peer) interleave(n int) {
 	if pr.lanes.Empty() {
 		return
 	}
-	if pr.lanes.Passed(n) {
+	if pr.lanes.Bypassed(n) {
 		pr.sendPiece()
 	}
 	pr.sendPieces()

@@ -152,7 +152,7 @@ func (q *pushQueue) PushAhead(p []byte) {
 // needsPendingReply reports whether a short command must avoid the fast path, where a reply held for replicas would sit
 // in the connection's output and delay invalidations.
 func (t *tracker) needsPendingReply(key, raw []byte) bool {
-	return len(raw) < replicator.LendFrom && t.s.mgr.view.Replicated(ring.SlotOf(key))
+	return len(raw) < replicator.ZeroCopyMin && t.s.mgr.view.Replicated(ring.SlotOf(key))
 }
 
 func (q *pushQueue) Owed(waiting bool) uint32 {

@@ -487,7 +487,7 @@ func TestBlockedLinkLost(t *testing.T) {
 	for range 3 {
 		h, body := peer.ReadRequest()
 		if body == nodetest.Cmd("TAKE "+far+" 0") {
-			if h.Flags&bus.FlagRepeat == 0 {
+			if h.Flags&bus.FlagRetry == 0 {
 				t.Error("it is not sent as a retry")
 			}
 			peer.SendReply(h.ID, ":8\r\n")

@@ -150,7 +150,7 @@ func TestBegunWritesAreFinished(t *testing.T) {
 				other.Send(nodetest.Cmd("GET " + far))
 				if test.again {
 					h := peer.Expect(words.Replace(test.part))
-					if h.Flags&bus.FlagRepeat == 0 {
+					if h.Flags&bus.FlagRetry == 0 {
 						t.Error("it is not sent as a retry")
 					}
 					peer.SendReply(h.ID, "+OK\r\n")

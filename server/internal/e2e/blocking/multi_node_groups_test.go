@@ -119,7 +119,7 @@ func TestSpreadGroupAfterLoss(t *testing.T) {
 			}
 			line = strings.Replace(line, "BLOCK 0", "BLOCK 1", 1)
 			h := peer.Expect(line)
-			if again := peer.IDs[line]; h.Flags&bus.FlagRepeat == 0 || again.Origin != id.Origin || again.Number != id.Number {
+			if again := peer.IDs[line]; h.Flags&bus.FlagRetry == 0 || again.Origin != id.Origin || again.Number != id.Number {
 				t.Errorf("asked by the id %v, and not %v", again, id)
 			}
 			peer.SendReply(h.ID, strings.ReplaceAll("*1|"+entry(far), "|", "\r\n"))

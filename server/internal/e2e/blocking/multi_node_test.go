@@ -261,7 +261,7 @@ func TestSpreadOfferLapses(t *testing.T) {
 	p, c, w := nodes[1].DialPeer(t, nd), nd.Client(t), nd.Client(t)
 	wantOffer := func(something string) {
 		t.Helper()
-		if h, body := p.ReadRequest(); h.ID != 1 || h.Flags != bus.FlagOffer || body != something {
+		if h, body := p.ReadRequest(); h.ID != 1 || h.Flags != bus.FlagWakeup || body != something {
 			t.Errorf("got %+v, %q", h, body)
 		}
 	}
@@ -274,7 +274,7 @@ func TestSpreadOfferLapses(t *testing.T) {
 	c.WantReply(nodetest.TakeReply(key, "a"))
 	w.Do("RPUSH " + key + " b")
 	w.Want("BLPOP "+key+" 0", nodetest.TakeReply(key, "b"))
-	if _, err := p.Conn.Write(bus.AppendHeader(nil, bus.Header{ID: 1, Type: bus.FrameCancel, Flags: bus.FlagAgain})); err != nil {
+	if _, err := p.Conn.Write(bus.AppendHeader(nil, bus.Header{ID: 1, Type: bus.FrameCancel, Flags: bus.FlagRearm})); err != nil {
 		t.Fatal(err)
 	}
 	w.Do("EXISTS " + key)
@@ -336,7 +336,7 @@ func TestSpreadOverALink(t *testing.T) {
 	take := peer.Expect("LPOP " + far).ID
 	w.Want("LLEN "+near, ":1|")
 	peer.SendReply(take, "$-1\r\n") // another client was faster
-	again(lookout, bus.FlagAgain)
+	again(lookout, bus.FlagRearm)
 	c.WantReply(nodetest.TakeReply(near, "a"))
 	again(lookout, bus.FlagTimedOut)
 	peer.SendReply(lookout, "*-1\r\n")
@@ -373,7 +373,7 @@ func TestSpreadAfterLoss(t *testing.T) {
 		peer = nodetest.AwaitPeer(t, nd, links, nodes[1])
 		question := "LPOP " + a + " 0"
 		h := peer.Expect(question)
-		if h.Flags&bus.FlagRepeat == 0 || peer.IDs[question].Number != id.Number || peer.IDs[question].Origin != id.Origin {
+		if h.Flags&bus.FlagRetry == 0 || peer.IDs[question].Number != id.Number || peer.IDs[question].Origin != id.Origin {
 			t.Errorf("asked by the id %v, and not %v", peer.IDs[question], id)
 		}
 		if served {

@@ -22,7 +22,7 @@ func forgetSubscriptions(t *testing.T, nd *nodetest.Node) (learn func()) {
 	gate := make(chan struct{})
 	learn = sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(learn)
-	nd.Bus.Handle(bus.KindNews, func(nc net.Conn, from bus.Peer) {
+	nd.Bus.Handle(bus.KindEvents, func(nc net.Conn, from bus.Peer) {
 		<-gate
 		nd.AcceptNews(nc, from)
 	})

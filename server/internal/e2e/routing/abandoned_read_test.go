@@ -102,7 +102,7 @@ func TestLookoutBeforeItsOwnPop(t *testing.T) {
 	c, far, near := nd.Client(t), nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0"))
 	lookout, _ := peer.ReadRequest()
-	offer := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: lookout.ID, Type: bus.FrameReply, Flags: bus.FlagOffer})
+	offer := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: lookout.ID, Type: bus.FrameReply, Flags: bus.FlagWakeup})
 	if _, err := peer.Conn.Write(append(offer, 1)); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 		e := &m.Slots[nodetest.SlotOf(key)]
 		e.Replicas[0], e.ReplicaCount, e.InSync = 1, 1, 1
 	})
-	nodetest.WaitFor(t, "the replica to be missed", func() bool { return !nodes[0].Replicator.Quiet(nodetest.SlotOf(key)) })
+	nodetest.WaitFor(t, "the replica to be missed", func() bool { return !nodes[0].Replicator.Quiescent(nodetest.SlotOf(key)) })
 	var begun atomic.Bool
 	goOn := make(chan struct{})
 	nodes[0].OnLoops(func(l *node.LoopComponents) {

@@ -25,43 +25,43 @@ func TestAppliedOnce(t *testing.T) {
 		}
 	}
 	want(o.Call(1, 1, 0, "INCR "+a), ":1\r\n")
-	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
+	want(o.Call(1, 1, bus.FlagRetry, "INCR "+a), ":1\r\n")
 	want(o.Call(2, 1, 0, "INCR "+a), ":2\r\n")
-	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n") // the original never arrived
-	want(o.Call(3, 1, bus.FlagRepeat, "INCR "+a), ":3\r\n")
-	want(o.Call(1, 1, bus.FlagRepeat, "INCR "+a), ":1\r\n")
+	want(o.Call(3, 1, bus.FlagRetry, "INCR "+a), ":3\r\n") // the original never arrived
+	want(o.Call(3, 1, bus.FlagRetry, "INCR "+a), ":3\r\n")
+	want(o.Call(1, 1, bus.FlagRetry, "INCR "+a), ":1\r\n")
 
 	// A no-op write is not repeated either, since the same client may have written since.
 	want(o.Call(4, 1, 0, "DEL "+c), ":0\r\n")
 	want(o.Call(14, 1, 0, "SET "+c+" v"), "+OK\r\n")
-	want(o.Call(4, 1, bus.FlagRepeat, "DEL "+c), ":0\r\n")
-	want(o.Call(14, 1, bus.FlagRepeat, "SET "+c+" v"), "+OK\r\n")
+	want(o.Call(4, 1, bus.FlagRetry, "DEL "+c), ":0\r\n")
+	want(o.Call(14, 1, bus.FlagRetry, "SET "+c+" v"), "+OK\r\n")
 	want(o.Call(6, 1, 0, "GET "+c), "$1\r\nv\r\n")
 	want(o.Call(15, 1, 0, "DEL "+c), ":1\r\n")
 
 	// A multi-slot retry skips the slots already applied, as on a replica that was promoted halfway.
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 5, Low: 1}, nodetest.SlotOf(b), []byte("+OK\r\n"))
-	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 1 "+c+" 2"), "+OK\r\n")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 5, Low: 1}, nodetest.SlotOf(b), []byte("+OK\r\n"))
+	want(o.Call(5, 1, bus.FlagRetry, "MSET "+b+" 1 "+c+" 2"), "+OK\r\n")
 	want(o.Call(6, 1, 0, "GET "+b), "$-1\r\n")
 	want(o.Call(6, 1, 0, "GET "+c), "$1\r\n2\r\n")
-	want(o.Call(5, 1, bus.FlagRepeat, "MSET "+b+" 3 "+c+" 3"), "+OK\r\n")
+	want(o.Call(5, 1, bus.FlagRetry, "MSET "+b+" 3 "+c+" 3"), "+OK\r\n")
 	want(o.Call(6, 1, 0, "GET "+c), "$1\r\n2\r\n")
 
 	// Counts are remembered per slot.
 	want(o.Call(7, 1, 0, "DEL "+a+" "+b+" "+c), ":2\r\n")
-	want(o.Call(7, 1, bus.FlagRepeat, "DEL "+a+" "+b+" "+c), ":2\r\n")
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 8, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
+	want(o.Call(7, 1, bus.FlagRetry, "DEL "+a+" "+b+" "+c), ":2\r\n")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 8, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
 	want(o.Call(9, 1, 0, "MSET "+a+" 1 "+b+" 1"), "+OK\r\n")
-	want(o.Call(8, 1, bus.FlagRepeat, "DEL "+a+" "+b), ":2\r\n")
+	want(o.Call(8, 1, bus.FlagRetry, "DEL "+a+" "+b), ":2\r\n")
 	want(o.Call(10, 1, 0, "EXISTS "+a+" "+b), ":1\r\n")
 
 	// A reply that was too long to be kept.
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 11, Low: 1}, nodetest.SlotOf(a), nil)
-	want(o.Call(11, 1, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrLostReply+"\r\n")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 11, Low: 1}, nodetest.SlotOf(a), nil)
+	want(o.Call(11, 1, bus.FlagRetry, "INCR "+a), "-"+replicator.ErrLostReply+"\r\n")
 
 	// An ID below the low watermark can only be a stale duplicate.
 	want(o.Call(12, 12, 0, "INCR "+a), ":2\r\n")
-	want(o.Call(3, 3, bus.FlagRepeat, "INCR "+a), "-"+replicator.ErrOldCopy+"\r\n")
+	want(o.Call(3, 3, bus.FlagRetry, "INCR "+a), "-"+replicator.ErrStaleDuplicate+"\r\n")
 
 	// A blocking command is retried after it was served.
 	w := nd.Client(t)
@@ -71,7 +71,7 @@ func TestAppliedOnce(t *testing.T) {
 	w.Want("SET "+c+" served", "+OK|")
 	_, first := o.ReadReply()
 	o.NextID++
-	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRepeat}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+c+" 0"))
+	o.SendWithID(bus.Header{ID: o.NextID, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRetry}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd("TAKE "+c+" 0"))
 	_, second := o.ReadReply()
 	want(second, first)
 	w.Want("SET "+c+" kept", "+OK|")
@@ -113,7 +113,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	c.Send(nodetest.Cmd(line))
 	owner.Expect(line)
 	for _, key := range []string{a, b} { // the effects on these keys were replicated
-		nd.Replicator.Remember(owner.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
+		nd.Replicator.RecordReply(owner.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
 	}
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		for _, key := range here {
@@ -135,7 +135,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 		t.Errorf("the first time: %q", reply)
 	}
 	for _, key := range []string{a, b} {
-		if reply := o.Call(1, 1, bus.FlagRepeat, "DEL "+key); reply != ":1\r\n" {
+		if reply := o.Call(1, 1, bus.FlagRetry, "DEL "+key); reply != ":1\r\n" {
 			t.Errorf("%s again: %q", key, reply)
 		}
 	}
@@ -166,7 +166,7 @@ func TestPartAppliedOnce(t *testing.T) {
 	set(b, "1")
 	call(1, 0, "SWAPDB 0 1")
 	c.Want("DBSIZE", ":0|")
-	call(1, bus.FlagRepeat, "SWAPDB 0 1")
+	call(1, bus.FlagRetry, "SWAPDB 0 1")
 	c.Want("DBSIZE", ":0|")
 	call(2, 0, "SWAPDB 0 1")
 	c.Want("DBSIZE", ":2|")
@@ -174,26 +174,26 @@ func TestPartAppliedOnce(t *testing.T) {
 	// A retried flush spares later writes in the slots that it has already flushed.
 	call(3, 0, "FLUSHALL")
 	set(a, "2")
-	call(3, bus.FlagRepeat, "FLUSHALL")
+	call(3, bus.FlagRetry, "FLUSHALL")
 	c.Want("GET "+a, "$1|2|")
 	set(b, "2")
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
-	call(4, bus.FlagRepeat, "FLUSHDB")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
+	call(4, bus.FlagRetry, "FLUSHDB")
 	c.Want("GET "+a, "$1|2|")
 	c.Want("EXISTS "+b, ":0|")
 
 	// Stale duplicates, below the low watermark or from a replaced connection, flush nothing.
 	set(b, "3")
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 9, Low: 9}, nodetest.SlotOf(a), []byte("+OK\r\n"))
-	call(5, bus.FlagRepeat, "FLUSHALL")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 9, Low: 9}, nodetest.SlotOf(a), []byte("+OK\r\n"))
+	call(5, bus.FlagRetry, "FLUSHALL")
 	c.Want("GET "+b, "$1|3|")
-	call(10, bus.FlagRepeat, "FLUSHDB")
+	call(10, bus.FlagRetry, "FLUSHDB")
 	c.Want("EXISTS "+b, ":0|")
 	set(b, "4")
-	by := &replicator.Caller{Replaced: func() {}}
-	nd.Replicator.Joined(by, 8, 1)
-	nd.Replicator.Joined(&replicator.Caller{}, 8, 2)
-	stale := nd.Replicator.Once(by)
+	by := &replicator.PeerConn{Replaced: func() {}}
+	nd.Replicator.RegisterConn(by, 8, 1)
+	nd.Replicator.RegisterConn(&replicator.PeerConn{}, 8, 2)
+	stale := nd.Replicator.NewDedup(by)
 	ctx := command.Ctx{Env: command.Env{KS: nd.Options.Keyspace}, Call: command.Call{Request: command.RequestID{ID: writeid.ID{Origin: 7, Number: 11, Low: 9}, Retry: true}}}
 	stale.BeginPart(&ctx)
 	if !stale.BeforeSlot(&ctx, nodetest.SlotOf(b)) {
@@ -217,10 +217,10 @@ func TestPartTooOldToRemember(t *testing.T) {
 	}
 	swap(1, 1, 0, "+OK")
 	for slot := range uint32(1 << 18) {
-		nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 2, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
+		nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 2, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
 	}
-	swap(2, 1, bus.FlagRepeat, "-"+request.ErrLostWrite)
+	swap(2, 1, bus.FlagRetry, "-"+request.ErrLostWrite)
 	c.Want("DBSIZE", ":0|")
-	swap(3, 3, bus.FlagRepeat, "+OK") // the original never arrived
+	swap(3, 3, bus.FlagRetry, "+OK") // the original never arrived
 	c.Want("DBSIZE", ":1|")
 }

@@ -106,7 +106,7 @@ func TestLongValueOfAnotherNodeArrives(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	pieces := func(request string) (out []byte) {
-		var lanes bus.Lanes
+		var lanes bus.SendQueue
 		lanes.Add(nil, 1, bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(request)), ID: 1, Type: bus.FrameRequest, Epoch: 1, Hops: 1, Slot: nodetest.SlotOf(key)}), []byte(request))
 		for !lanes.Empty() {
 			out, _, _ = lanes.Next(out)

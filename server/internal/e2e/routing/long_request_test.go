@@ -80,7 +80,7 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 	peer = nodetest.AcceptPeer(t, links)
 	for range 2 {
 		h, body := peer.ReadRequest()
-		if long := body == set; long == (h.Flags&bus.FlagRepeat != 0) {
+		if long := body == set; long == (h.Flags&bus.FlagRetry != 0) {
 			t.Errorf("%d bytes came again with the flags %b", len(body), h.Flags)
 		}
 		peer.SendReply(h.ID, "+OK\r\n")
@@ -137,7 +137,7 @@ func TestFullWindowKeepsLink(t *testing.T) {
 	began := clock.Mono()
 	nodetest.WaitFor(t, "the link to be full for long", func() bool { return clock.Mono()-began > 10*nodeTimeout })
 	h, body := peer.ReadRequest()
-	if body != set || h.Flags&bus.FlagRepeat != 0 {
+	if body != set || h.Flags&bus.FlagRetry != 0 {
 		t.Errorf("%d bytes came, flags %b", len(body), h.Flags)
 	}
 	peer.SendReply(h.ID, "+OK\r\n")

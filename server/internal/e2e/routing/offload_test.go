@@ -106,7 +106,7 @@ func TestSortAskedAgain(t *testing.T) {
 		t.Fatalf("SORT: %.60q", first)
 	}
 	o.Call(3, 1, 0, "DEL "+key)
-	if again := o.Call(2, 1, bus.FlagRepeat, "SORT "+key); again != first {
+	if again := o.Call(2, 1, bus.FlagRetry, "SORT "+key); again != first {
 		t.Errorf("the same SORT again: %.60q", again)
 	}
 }
@@ -139,11 +139,11 @@ func TestNothingOvertakesLongWrites(t *testing.T) {
 	far := "{" + nodetest.KeyOn(1, 2, "far") + "}"
 	c.Send(nodetest.Cmd("GET "+far), nodetest.Cmd("SORT "+far), nodetest.Cmd("SORT "+far+" STORE "+far+"d"), nodetest.Cmd("GET "+far+"d"))
 	get, read := peer.Expect("GET "+far), peer.Expect("SORT "+far)
-	if read.Flags&bus.FlagNumbered != 0 {
+	if read.Flags&bus.FlagWriteID != 0 {
 		t.Error("a SORT that stores nothing is sent as a write")
 	}
 	write := peer.Expect("SORT " + far + " STORE " + far + "d")
-	if write.Flags&bus.FlagNumbered == 0 {
+	if write.Flags&bus.FlagWriteID == 0 {
 		t.Error("a SORT that stores is sent as a read")
 	}
 	d := nd.Client(t)

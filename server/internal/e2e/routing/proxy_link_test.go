@@ -41,7 +41,7 @@ func TestLostLink(t *testing.T) {
 	peer.Conn.Close()
 	peer = nodetest.AcceptPeer(t, links)
 	size := peer.Expect("STRLEN " + far)
-	if h := peer.Expect("INCR " + other); h.Flags&bus.FlagRepeat == 0 || peer.LastID.Origin != incr.Origin || peer.LastID.Number != incr.Number {
+	if h := peer.Expect("INCR " + other); h.Flags&bus.FlagRetry == 0 || peer.LastID.Origin != incr.Origin || peer.LastID.Number != incr.Number {
 		t.Errorf("%v came again as %v, flags %x", incr, peer.LastID, h.Flags)
 	} else {
 		peer.SendReply(h.ID, ":1\r\n")
@@ -101,7 +101,7 @@ func TestWritesAreTriedAgain(t *testing.T) {
 	sent := 0
 	for i := range n {
 		h, body := peer.ReadRequest()
-		if h.Flags&bus.FlagRepeat != 0 {
+		if h.Flags&bus.FlagRetry != 0 {
 			if sent++; sent != i+1 {
 				t.Errorf("request %d was on its way before, %d only of those in front of it", i, sent-1)
 			}
@@ -147,13 +147,13 @@ func TestLostPart(t *testing.T) {
 	c.Send(nodetest.Cmd("FLUSHALL"), nodetest.Cmd("PING"))
 	first := peer.Expect("FLUSHALL")
 	id := peer.LastID
-	if id.Origin == 0 || first.Flags&bus.FlagRepeat != 0 {
+	if id.Origin == 0 || first.Flags&bus.FlagRetry != 0 {
 		t.Errorf("FLUSHALL has the id %v, flags %b", id, first.Flags)
 	}
 	peer.Conn.Close()
 	peer = nodetest.AcceptPeer(t, links)
 	h = peer.Expect("FLUSHALL")
-	if peer.LastID.Origin != id.Origin || peer.LastID.Number != id.Number || h.Flags&bus.FlagPart == 0 || h.Flags&bus.FlagRepeat == 0 {
+	if peer.LastID.Origin != id.Origin || peer.LastID.Number != id.Number || h.Flags&bus.FlagPart == 0 || h.Flags&bus.FlagRetry == 0 {
 		t.Errorf("the second time FLUSHALL has the id %v, flags %b; before %v", peer.LastID, h.Flags, id)
 	}
 	peer.SendReply(h.ID, "+OK\r\n")

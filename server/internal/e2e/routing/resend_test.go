@@ -29,7 +29,7 @@ func TestWaitOnReplacedLink(t *testing.T) {
 	id := writeid.ID{Origin: 9, Number: 1, Low: 1}
 	older.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, id, nodetest.Cmd("TAKE "+key+" 0"))
 	nodetest.WaitForWaiters(t, nd, 1)
-	newer.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 2, Flags: bus.FlagRepeat}, id, nodetest.Cmd("TAKE "+key+" 0"))
+	newer.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 2, Flags: bus.FlagRetry}, id, nodetest.Cmd("TAKE "+key+" 0"))
 	newer.SendRequest(bus.Header{ID: 2, Hops: 1, Epoch: 1}, nodetest.Cmd("SET "+key+" v"))
 	for range 2 {
 		if id, reply := newer.ReadReply(); id == 1 && reply != strings.ReplaceAll(nodetest.TakeReply(key, "v"), "|", "\r\n") {
@@ -48,7 +48,7 @@ func TestReplacedLinkWaitsNowhere(t *testing.T) {
 	id := writeid.ID{Origin: 9, Number: 1, Low: 1}
 	older.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, id, nodetest.Cmd(line))
 	first := owner.Expect(line)
-	newer.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 2, Flags: bus.FlagRepeat}, id, nodetest.Cmd(line))
+	newer.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 2, Flags: bus.FlagRetry}, id, nodetest.Cmd(line))
 	cancelled := false
 	for range 2 {
 		h, _ := owner.ReadRequest()
@@ -65,10 +65,10 @@ func TestMovedRequestKeepsItsName(t *testing.T) {
 	owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
 	line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
 	id := writeid.ID{Origin: 7, Number: 1, Low: 1}
-	asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRepeat}, id, nodetest.Cmd(line))
+	asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRetry}, id, nodetest.Cmd(line))
 	owner.SendMoved(owner.Expect(line).ID, nodetest.Cmd(line))
 	h := owner.Expect(line)
-	if owner.LastID != id || h.Flags&bus.FlagRepeat == 0 {
+	if owner.LastID != id || h.Flags&bus.FlagRetry == 0 {
 		t.Errorf("it is sent on as %v, not %v; flags %b", owner.LastID, id, h.Flags)
 	}
 	owner.SendReply(h.ID, ":1\r\n")
@@ -113,7 +113,7 @@ func TestRepeatIsPrepared(t *testing.T) {
 			l.Events.Post(func() { // before the worker finishes, a later write from this node is replicated back to it
 				id := l.Proxy.NewID(false)
 				l.Proxy.Finish(nodetest.DiscardSink{}, 0, id, nil)
-				nd.Replicator.Remember(writeid.ID{Origin: id.Origin, Number: id.Number, Low: id.Low}, slot+1, []byte("+OK\r\n"))
+				nd.Replicator.RecordReply(writeid.ID{Origin: id.Origin, Number: id.Number, Low: id.Low}, slot+1, []byte("+OK\r\n"))
 			})
 			return take(room)
 		}
@@ -158,9 +158,9 @@ func TestRepeatDoneInPart(t *testing.T) {
 	nd := nodes[0]
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.SlotOf(a), []byte(":1\r\n"))
 	for range 2 {
-		if reply := o.Call(1, 1, bus.FlagRepeat, "MSETNX "+a+" 1 "+b+" 2"); reply != "-"+replicator.ErrDoneInPart+"\r\n" {
+		if reply := o.Call(1, 1, bus.FlagRetry, "MSETNX "+a+" 1 "+b+" 2"); reply != "-"+replicator.ErrPartiallyApplied+"\r\n" {
 			t.Errorf("got %q", reply)
 		}
 	}
@@ -224,24 +224,24 @@ func TestRefusedInPart(t *testing.T) {
 	const refusal = "-" + resp.ErrOOM + "\r\n"
 	repeat := func(number uint64, want string) {
 		t.Helper()
-		if reply := o.Call(number, 1, bus.FlagRepeat, "MSET "+a+" 1 "+b+" 2"); reply != want {
+		if reply := o.Call(number, 1, bus.FlagRetry, "MSET "+a+" 1 "+b+" 2"); reply != want {
 			t.Errorf("%d: got %q", number, reply)
 		}
 	}
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.SlotOf(a), []byte(refusal))
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.SlotOf(a), []byte(refusal))
 	repeat(1, refusal)
 	for i, slot := range []uint16{nodetest.SlotOf(a), nodetest.SlotOf(b)} {
 		id := writeid.ID{Origin: 7, Number: uint64(i) + 2, Low: 1}
-		nd.Replicator.Remember(id, slot, []byte("+OK\r\n"))
-		nd.Replicator.Remember(id, nodetest.SlotOf(a)+nodetest.SlotOf(b)-slot, []byte(refusal))
-		repeat(id.Number, "-"+replicator.ErrDoneInPart+"\r\n")
+		nd.Replicator.RecordReply(id, slot, []byte("+OK\r\n"))
+		nd.Replicator.RecordReply(id, nodetest.SlotOf(a)+nodetest.SlotOf(b)-slot, []byte(refusal))
+		repeat(id.Number, "-"+replicator.ErrPartiallyApplied+"\r\n")
 	}
 	set := nodetest.DefaultSettings()
 	set.MinReplicas = 1 // there are no replicas, so the remaining slots are rejected
 	nd.Apply(set)
-	nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
-	repeat(4, "-"+replicator.ErrDoneInPart+"\r\n")
-	repeat(4, "-"+replicator.ErrDoneInPart+"\r\n")
+	nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 4, Low: 1}, nodetest.SlotOf(a), []byte("+OK\r\n"))
+	repeat(4, "-"+replicator.ErrPartiallyApplied+"\r\n")
+	repeat(4, "-"+replicator.ErrPartiallyApplied+"\r\n")
 	nd.Client(t).Want("EXISTS "+a+" "+b, ":0|")
 }
 
@@ -255,16 +255,16 @@ func TestTooManyToRemember(t *testing.T) {
 	o.Call(1, 1, 0, "MSET "+key+" first")
 	o.Call(2, 1, 0, "MSET "+key+" second")
 	for slot := range uint32(1 << 18) { // like one MSET of 262,144 keys, or many smaller ones
-		nd.Replicator.Remember(writeid.ID{Origin: 7, Number: 3, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
+		nd.Replicator.RecordReply(writeid.ID{Origin: 7, Number: 3, Low: 1}, uint16(slot%ring.Slots), []byte("+OK\r\n"))
 	}
-	if reply := o.Call(1, 1, bus.FlagRepeat, "MSET "+key+" first"); reply != "-"+request.ErrLostWrite+"\r\n" {
+	if reply := o.Call(1, 1, bus.FlagRetry, "MSET "+key+" first"); reply != "-"+request.ErrLostWrite+"\r\n" {
 		t.Errorf("got %q", reply)
 	}
 	nd.Client(t).Want("GET "+key, "$6|second|")
-	if reply := o.Call(4, 1, bus.FlagRepeat, "MSET "+key+" fourth"); reply != "+OK\r\n" {
+	if reply := o.Call(4, 1, bus.FlagRetry, "MSET "+key+" fourth"); reply != "+OK\r\n" {
 		t.Errorf("one that had not come before: %q", reply)
 	}
-	if reply := o.Call(2, 1, bus.FlagRepeat, "TAKE "+key+" 0"); reply != strings.ReplaceAll(nodetest.TakeReply(key, "fourth"), "|", "\r\n") {
+	if reply := o.Call(2, 1, bus.FlagRetry, "TAKE "+key+" 0"); reply != strings.ReplaceAll(nodetest.TakeReply(key, "fourth"), "|", "\r\n") {
 		t.Errorf("one that has waited since then: %q", reply)
 	}
 }
@@ -278,7 +278,7 @@ func TestWaitsTwice(t *testing.T) {
 	third, again, direct := nodes[1].DialPeer(t, nd), nodes[1].DialPeer(t, nd), nodes[1].DialPeer(t, nd)
 	id := writeid.ID{Origin: 9, Number: 1, Low: 1}
 	for i, link := range []*nodetest.PeerConn{third, again, direct} {
-		h := bus.Header{ID: 1, Hops: 2, Epoch: 1, Flags: bus.FlagRepeat}
+		h := bus.Header{ID: 1, Hops: 2, Epoch: 1, Flags: bus.FlagRetry}
 		if link == direct {
 			h.Hops, h.Conn = 1, 1
 		}
@@ -354,7 +354,7 @@ func TestWaitsTwiceAtHome(t *testing.T) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 0, m.Epoch
 	})
 	back := nodes[1].DialPeer(t, nd)
-	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRepeat}, owner.LastID, nodetest.Cmd(line))
+	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
 	nodetest.WaitForWaiters(t, nd, 1)
 	owner.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 2)
@@ -396,7 +396,7 @@ func TestComesHomeLate(t *testing.T) {
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	other.Want("SET "+key+" w", "+OK|")
 	back := nodes[1].DialPeer(t, nd)
-	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRepeat}, owner.LastID, nodetest.Cmd(line))
+	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
 	if _, reply := back.ReadReply(); !strings.HasPrefix(reply, "-ERR ") {
 		t.Errorf("the late copy got %q", reply)
 	}
@@ -433,7 +433,7 @@ func TestComesLateToNextOwner(t *testing.T) {
 	other.Want("SET "+key+" w", "+OK|")
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0) })
 	late := nodes[2].DialPeer(t, nodes[1])
-	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRepeat}, owner.LastID, nodetest.Cmd(line))
+	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
 	if _, reply := late.ReadReply(); !strings.HasPrefix(reply, "-ERR ") {
 		t.Errorf("the late copy got %q", reply)
 	}
@@ -466,7 +466,7 @@ func TestComesHomeByNextOwner(t *testing.T) {
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	other.Want("SET "+key+" w", "+OK|")
 	late := nodes[1].DialPeer(t, nd)
-	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRepeat}, silent.LastID, nodetest.Cmd(line))
+	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRetry}, silent.LastID, nodetest.Cmd(line))
 	if _, reply := late.ReadReply(); !strings.HasPrefix(reply, "-ERR ") {
 		t.Errorf("the late copy got %q", reply)
 	}

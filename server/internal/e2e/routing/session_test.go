@@ -51,7 +51,7 @@ func TestInlineCommandsAreForwardedAsRESP(t *testing.T) {
 	if body != nodetest.Encode("SET", far, "a b") {
 		t.Errorf("forwarded %q", body)
 	}
-	if h.Slot != nodetest.SlotOf(far) || h.Epoch != 1 || h.Hops != 1 || h.DB != 0 || h.Flags != bus.FlagNumbered {
+	if h.Slot != nodetest.SlotOf(far) || h.Epoch != 1 || h.Hops != 1 || h.DB != 0 || h.Flags != bus.FlagWriteID {
 		t.Errorf("header %+v", h)
 	}
 	peer.SendReply(h.ID, "+OK\r\n")

@@ -127,7 +127,7 @@ func TestVirtualRepeatWaitsInVain(t *testing.T) {
 		killFirst(nodes, cutters, l, keys)
 		nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
 		nodetest.WaitFor(t, "the request to be at its new coordinator", func() (is bool) {
-			nodetest.OnLoop(t, nodes[1].Loops[0], func() { is = nodes[1].Loops[0].Driver.UnderWay() > 0 })
+			nodetest.OnLoop(t, nodes[1].Loops[0], func() { is = nodes[1].Loops[0].Driver.InFlight() > 0 })
 			return is
 		})
 		nodes[1].SetHold(50 * time.Millisecond)

@@ -368,7 +368,7 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool {
 		nd.Keyspace.LockSlot(slot)
 		defer nd.Keyspace.UnlockSlot(slot)
-		return nd.Replicator.Plain(slot)
+		return nd.Replicator.NoTxnState(slot)
 	})
 	close(forgotten)
 	c.Silent() // used as a short delay

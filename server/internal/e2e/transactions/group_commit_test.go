@@ -42,7 +42,7 @@ func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam 
 // queue sends a write, and waits until the primary has it. It reads all replies but the last.
 func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 	underWay := func() (n int) {
-		nodetest.OnLoop(j, j.nodes[0].Loops[0], func() { n = j.nodes[0].Loops[0].Driver.UnderWay() })
+		nodetest.OnLoop(j, j.nodes[0].Loops[0], func() { n = j.nodes[0].Loops[0].Driver.InFlight() })
 		return n
 	}
 	before := underWay()

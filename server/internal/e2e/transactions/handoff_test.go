@@ -127,7 +127,7 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	plain := func(n *nodetest.Node) bool {
 		n.Keyspace.LockSlot(slot)
 		defer n.Keyspace.UnlockSlot(slot)
-		return n.Replicator.Plain(slot)
+		return n.Replicator.NoTxnState(slot)
 	}
 	c.Want("MSET from 5 to 5", "+OK|")
 	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool { return plain(nd) && plain(nodes[1]) })

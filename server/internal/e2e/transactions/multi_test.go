@@ -87,7 +87,7 @@ func TestMultiOnce(t *testing.T) {
 		q.Add(table.LookupName(strings.ToLower(args[0])), []byte(nodetest.Cmd(line)), len(args), 0, 2)
 	}
 	p := nodes[1].DialPeer(t, nodes[0])
-	for i, flags := range []uint8{0, bus.FlagRepeat, bus.FlagRepeat} {
+	for i, flags := range []uint8{0, bus.FlagRetry, bus.FlagRetry} {
 		p.SendWithID(bus.Header{ID: uint32(i + 1), Hops: 1, Epoch: 1, Conn: 1, Flags: flags}, writeid.ID{Origin: 7, Number: 1, Low: 1}, string(q.Request()))
 		if _, reply := p.ReadReply(); reply != "*2\r\n:1\r\n:1\r\n" {
 			t.Errorf("call %d: %q", i, reply)

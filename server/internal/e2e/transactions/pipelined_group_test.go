@@ -40,7 +40,7 @@ func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
 	c, l := j.nodes[via].Client(j), j.nodes[0].Loops[0]
 	c.Send(raw)
 	nodetest.WaitFor(j, "the pipeline to arrive", func() (arrived bool) {
-		nodetest.OnLoop(j, l, func() { arrived = l.Driver.UnderWay() > 1 })
+		nodetest.OnLoop(j, l, func() { arrived = l.Driver.InFlight() > 1 })
 		return arrived
 	})
 	return c
@@ -300,7 +300,7 @@ func FuzzConvoy(f *testing.F) {
 		number++
 		id := writeid.ID{Origin: 7, Number: number, Low: number}.Append(nil)
 		in := nodes[1].DialPeer(t, nodes[0])
-		in.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, Flags: bus.FlagNumbered, Hops: 1, Epoch: 1}, string(id)+nodetest.Encode("exec-convoy", "from", "to", string(members)))))
+		in.Conn.Write([]byte(nodetest.EncodeFrame(bus.Header{ID: 1, Type: bus.FrameRequest, Flags: bus.FlagWriteID, Hops: 1, Epoch: 1}, string(id)+nodetest.Encode("exec-convoy", "from", "to", string(members)))))
 		_, reply := in.ReadReply()
 		if n, rest, err := nodetest.CountReplies([]byte(reply)); n != 1 || len(rest) > 0 || err != nil || reply[0] != '*' {
 			t.Errorf("%q is not one array", reply)

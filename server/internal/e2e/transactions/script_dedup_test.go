@@ -38,7 +38,7 @@ func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 		{string(q.Request()), "queued", "*1\r\n:1\r\n"},
 	} {
 		o.WantRaw(uint64(i+1), 0, test.request, test.reply)
-		o.WantRaw(uint64(i+1), bus.FlagRepeat, test.request, test.reply)
+		o.WantRaw(uint64(i+1), bus.FlagRetry, test.request, test.reply)
 		c.Want("GET "+test.key, "$1|1|")
 	}
 }
@@ -50,7 +50,7 @@ func TestRepeatedScriptAboutAllKeys(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	number := uint64(0)
 	for _, call := range []string{"'flushdb'", "'swapdb', 0, 1"} {
-		for _, first := range []uint8{0, bus.FlagRepeat} {
+		for _, first := range []uint8{0, bus.FlagRetry} {
 			number++
 			script := nodetest.Eval(fmt.Sprintf("redis.call(%s) return %d", call, number), "a")
 			reply := fmt.Sprintf(":%d\r\n", number)
@@ -58,7 +58,7 @@ func TestRepeatedScriptAboutAllKeys(t *testing.T) {
 			c.Want("SET a 1", "+OK|")
 			o.WantRaw(number, first, script, reply)
 			c.Want("SETNX a 2", ":1|")
-			o.WantRaw(number, bus.FlagRepeat, script, reply)
+			o.WantRaw(number, bus.FlagRetry, script, reply)
 			c.Want("GET a", "$1|2|")
 		}
 	}
@@ -69,7 +69,7 @@ func TestRepeatedScriptUsesOtherKeys(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	script := nodetest.Eval("redis.call('set', 'event:' .. table.concat(redis.call('time')), 1) return 1")
 	o.WantRaw(1, 0, script, ":1\r\n")
-	o.WantRaw(1, bus.FlagRepeat, script, ":1\r\n")
+	o.WantRaw(1, bus.FlagRetry, script, ":1\r\n")
 	c.Want("DBSIZE", ":1|")
 }
 
@@ -91,7 +91,7 @@ func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
 	c := nd.Client(t)
 	c.Send(nodetest.Eval("return redis.call('incr', 'k')"))
 	owner.ReadRequest()
-	nd.Replicator.Remember(owner.LastID, uint16((owner.LastID.Origin+owner.LastID.Number)*0x9e3779b97f4a7c15>>50), []byte(":7\r\n"))
+	nd.Replicator.RecordReply(owner.LastID, uint16((owner.LastID.Origin+owner.LastID.Number)*0x9e3779b97f4a7c15>>50), []byte(":7\r\n"))
 	giveAll(0)
 	owner.Conn.Close()
 	c.WantReply(":7|")
@@ -138,7 +138,7 @@ func TestRetriedScriptKeepsItsHome(t *testing.T) {
 				})
 				all, home := *ring.EverySlot(), uint16(0)
 				nd.Keyspace.EachTxnLocked(&all, func(slot uint16) { home = slot })
-				nodes[1].Replicator.Remember(id, home, []byte(":7\r\n")) // as a replica of the slot would
+				nodes[1].Replicator.RecordReply(id, home, []byte(":7\r\n")) // as a replica of the slot would
 				nodetest.ChangeMap(nodes, func(m *ring.Map) {
 					for i := range m.Slots {
 						if e := &m.Slots[i]; e.Primary == 0 && (losesAll || i == int(home)) {

@@ -45,7 +45,7 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 		a, b := nodetest.SlotOf("{a}"), nodetest.SlotOf("{b}")
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, a, 0, 1); nodetest.SetReplica(m, b, 0, 1) })
 		silent := func() bool {
-			for _, state := range nodes[0].Replicator.Feeds() {
+			for _, state := range nodes[0].Replicator.OutStreams() {
 				return state.Behind
 			}
 			return false

@@ -45,7 +45,7 @@ func (w *watching) swap(from, to ring.Index) {
 	slot := nodetest.SlotOf(w.key)
 	nodetest.WaitFor(w, "the replica to have everything", func() bool {
 		w.nodes[from].Ownership.WakeAll()
-		return w.nodes[from].Replicator.Quiet(slot)
+		return w.nodes[from].Replicator.Quiescent(slot)
 	})
 	nodetest.ChangeMap(w.nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, to, from) })
 	nodetest.WaitFor(w, "the replicas to sync", func() bool { return w.nodes[to].ReplicaIsLive(w.nodes[from], slot) })

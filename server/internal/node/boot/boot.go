@@ -181,7 +181,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	all := newSurvey(ctl, &self)
 	s, err := node.New(node.Options{
 		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
-		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTogether), DialNews: dialer(identity, bus.KindNews),
+		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTxn), DialNews: dialer(identity, bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
 		AskScripts: askScripts(ctl), Survey: all,
@@ -209,8 +209,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	})
 	listener.Handle(bus.KindProxy, s.AcceptLink)
 	listener.Handle(bus.KindReplication, s.AcceptStream)
-	listener.Handle(bus.KindTogether, s.AcceptTogether)
-	listener.Handle(bus.KindNews, s.AcceptNews)
+	listener.Handle(bus.KindTxn, s.AcceptTogether)
+	listener.Handle(bus.KindEvents, s.AcceptNews)
 
 	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx, o, handler)
 	defer stopShowing()
@@ -245,8 +245,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	// Refuse new data connections. The listener itself stays open until the control plane has stopped.
 	listener.Handle(bus.KindProxy, nil)
 	listener.Handle(bus.KindReplication, nil)
-	listener.Handle(bus.KindTogether, nil)
-	listener.Handle(bus.KindNews, nil)
+	listener.Handle(bus.KindTxn, nil)
+	listener.Handle(bus.KindEvents, nil)
 	return err
 }
 

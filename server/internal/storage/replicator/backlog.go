@@ -18,19 +18,19 @@ import (
 // node is promoted, the slot stays locked until the backlog is applied (see [Log.Unready]).
 
 type backlogs struct {
-	of    [store.Shards]map[uint16]*backlog // by shard, guarded by its latch; nil if empty
-	slots [ring.Slots / 64]atomic.Uint64    // bitmap of the slots with a backlog
-	bytes atomic.Int64                      // total size of the queued effects
-	short atomic.Int64                      // size of the effects that are not long; limited by Options.Buffer
+	byShard [store.Shards]map[uint16]*backlog // by shard, guarded by its latch; nil if empty
+	slots   [ring.Slots / 64]atomic.Uint64    // bitmap of the slots with a backlog
+	bytes   atomic.Int64                      // total size of the queued effects
+	short   atomic.Int64                      // size of the effects that are not long; limited by Options.Buffer
 }
 
 // backlog holds a slot's acknowledged but unapplied effects. The slot's latch guards it.
 type backlog struct {
-	effects []keptEffect
+	effects []queuedEffect
 	failed  bool // an effect could not be applied
 }
 
-type keptEffect struct {
+type queuedEffect struct {
 	db    int
 	args  [][]byte
 	bytes int
@@ -40,9 +40,9 @@ type keptEffect struct {
 const (
 	// maxBacklogs limits a node's backlogs in bytes. A slot that would exceed it gets a full sync. Prepare records are
 	// checked on arrival but queued on commit, so they may overshoot.
-	maxBacklogs = 2 * replication.MaxRun
+	maxBacklogs = 2 * replication.MaxGroup
 	// argOverhead is the approximate memory overhead of a queued argument in bytes.
-	keptArg = 48
+	argOverhead = 48
 	// backlogStep is how many effects are applied per hold of the latch.
 	backlogStep = 32
 )
@@ -51,27 +51,27 @@ var errBacklogs = errors.New("replicator: the backlog of unapplied effects is fu
 
 // at returns the backlog of a slot, or nil. The caller must hold the slot's latch.
 func (l *backlogs) at(slot uint16) *backlog {
-	if of := l.of[slot%store.Shards]; of != nil {
+	if of := l.byShard[slot%store.Shards]; of != nil {
 		return of[slot]
 	}
 	return nil
 }
 
-func keptBytes(args [][]byte) (n int) {
+func queuedSize(args [][]byte) (n int) {
 	for _, arg := range args {
-		n += len(arg) + keptArg
+		n += len(arg) + argOverhead
 	}
 	return n
 }
 
 // fits reports whether another effect may be queued. Effects that are not long must also stay within shortLimit bytes.
-func (l *backlogs) hasRoom(args [][]byte, long bool, others int) bool {
-	n := int64(keptBytes(args))
-	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(others))
+func (l *backlogs) fits(args [][]byte, long bool, shortLimit int) bool {
+	n := int64(queuedSize(args))
+	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(shortLimit))
 }
 
 // count adds an effect's size to the totals, or subtracts it if sign is -1.
-func (l *backlogs) count(e *keptEffect, sign int64) {
+func (l *backlogs) count(e *queuedEffect, sign int64) {
 	if l.bytes.Add(sign * int64(e.bytes)); !e.long {
 		l.short.Add(sign * int64(e.bytes))
 	}
@@ -91,7 +91,7 @@ func (l *backlogs) drop(slot uint16) {
 	}
 	b.effects = nil
 	l.slots[slot/64].And(^(uint64(1) << (slot % 64)))
-	of := &l.of[slot%store.Shards]
+	of := &l.byShard[slot%store.Shards]
 	if delete(*of, slot); len(*of) == 0 {
 		*of = nil
 	}
@@ -99,17 +99,17 @@ func (l *backlogs) drop(slot uint16) {
 
 // enqueue adds an effect to a slot's backlog, starting a worker if needed. retain must return its argument in immutable
 // memory. The caller must hold the slot's latch.
-func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) []byte) {
+func (t *target) enqueue(slot uint16, db int, args [][]byte, retain func([]byte) []byte) {
 	c, l := t.c, &t.c.backlogs
-	e := keptEffect{db: db, args: slices.Clone(args), bytes: keptBytes(args), long: command.IsSlowEffect(args)}
+	e := queuedEffect{db: db, args: slices.Clone(args), bytes: queuedSize(args), long: command.IsSlowEffect(args)}
 	l.count(&e, 1)
 	for i, arg := range args {
-		e.args[i] = lasting(arg)
+		e.args[i] = retain(arg)
 	}
 	b := l.at(slot)
 	if b == nil {
 		b = new(backlog)
-		of := &l.of[slot%store.Shards]
+		of := &l.byShard[slot%store.Shards]
 		if *of == nil {
 			*of = map[uint16]*backlog{}
 		}
@@ -117,17 +117,17 @@ func (t *target) keep(slot uint16, db int, args [][]byte, lasting func([]byte) [
 		l.slots[slot/64].Or(1 << (slot % 64))
 		worker := newTarget(c)
 		worker.ctx.SlotOf = t.ctx.SlotOf
-		c.node.Go(func() { c.workOff(worker, slot, b) })
+		c.host.Go(func() { c.drainBacklog(worker, slot, b) })
 	}
 	b.effects = append(b.effects, e)
 }
 
 // drainBacklog applies a backlog until it is empty or dropped.
-func (c *Replicator) workOff(t *target, slot uint16, b *backlog) {
+func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
 	for more := true; more; {
 		t.Lock(slot)
-		long, err := c.applySome(t, slot, b)
-		more = c.backlogs.at(slot) == b
+		long, err := rep.applySome(t, slot, b)
+		more = rep.backlogs.at(slot) == b
 		t.Unlock(slot)
 		if p := t.ctx.Prepared; p != nil {
 			t.ctx.Prepared = nil
@@ -137,15 +137,15 @@ func (c *Replicator) workOff(t *target, slot uint16, b *backlog) {
 			t.ctx.Prepared = t.ctx.PrepareEffect(slot, long)
 		}
 		if err != nil {
-			c.node.Logger.Error("replica could not apply an effect and needs a full sync", "slot", slot, "err", err)
+			rep.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", slot, "err", err)
 		}
 	}
 }
 
 // applySome applies the next queued effects. It stops at one that must first be built outside the latch, and returns
 // its arguments. The caller must hold the slot's latch.
-func (c *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byte, err error) {
-	if c.backlogs.at(slot) != b {
+func (rep *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byte, err error) {
+	if rep.backlogs.at(slot) != b {
 		return nil, nil
 	}
 	t.ctx.Now = time.Now().UnixMilli()
@@ -154,32 +154,32 @@ func (c *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]byt
 		if t.ctx.Prepared == nil && e.long {
 			return e.args, err
 		}
-		b.effects[0], b.effects = keptEffect{}, b.effects[1:]
+		b.effects[0], b.effects = queuedEffect{}, b.effects[1:]
 		refusal := t.applyNow(slot, e.db, e.args, false)
-		c.backlogs.count(&e, -1) // only after applying; see IsEmpty
+		rep.backlogs.count(&e, -1) // only after applying; see IsEmpty
 		// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
 		if refusal != nil && !b.failed {
 			b.failed, err = true, refusal
-			c.strays(slot)
+			rep.markDiverged(slot)
 		}
 		if t.ctx.Prepared != nil {
 			break // the prebuilt value was only for this effect
 		}
 	}
 	if len(b.effects) == 0 {
-		c.backlogs.drop(slot)
-		c.syncsGoOn(slot)
+		rep.backlogs.drop(slot)
+		rep.resumeSyncs(slot)
 	}
 	return nil, err
 }
 
 // markDiverged forces a full sync of a slot whose keys do not match its position: from its primary or, if this node has
 // been promoted, to its replicas.
-func (c *Replicator) strays(slot uint16) {
-	c.received.Left(c.positions.Stray(slot), slot)
-	if o, ok := c.leads(slot); ok {
-		for _, f := range o.sets[o.of[slot]] {
-			f.sender.Differs(slot)
+func (rep *Replicator) markDiverged(slot uint16) {
+	rep.inbound.Unfollow(rep.positions.Invalidate(slot), slot)
+	if o, ok := rep.isPrimary(slot); ok {
+		for _, f := range o.sets[o.setOf[slot]] {
+			f.sender.ForceFullSync(slot)
 		}
 	}
 }

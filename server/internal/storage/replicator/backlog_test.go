@@ -15,7 +15,7 @@ import (
 )
 
 // mustRun runs a command line on the primary, and fails the test on an error reply.
-func (w *walked) say(format string, args ...any) {
+func (w *syncPair) mustRun(format string, args ...any) {
 	w.t.Helper()
 	var words [][]byte
 	for word := range strings.FieldsSeq(fmt.Sprintf(format, args...)) {
@@ -27,10 +27,10 @@ func (w *walked) say(format string, args ...any) {
 }
 
 // withBacklog returns a pair whose replica has a backlog of large collections, and the unstarted worker.
-func behind(t *testing.T) (w *walked, work []func()) {
+func withBacklog(t *testing.T) (w *syncPair, work []func()) {
 	t.Helper()
-	w = newWalked(t)
-	w.to.node.Go = func(fn func()) { work = append(work, fn) }
+	w = newSyncPair(t)
+	w.to.host.Go = func(fn func()) { work = append(work, fn) }
 	w.finish()
 	var members, pairs strings.Builder
 	for i := range 20_000 {
@@ -39,21 +39,21 @@ func behind(t *testing.T) (w *walked, work []func()) {
 		fmt.Fprint(&members, " ", name)
 		fmt.Fprint(&pairs, " ", i%100, ".", i, " ", name)
 	}
-	w.say("SADD set%s", &members)
-	w.say("RPUSH list%s", &members)
-	w.say("ZADD zset%s", &pairs)
-	w.say("HSET hash%s", &pairs)
-	w.say("HPEXPIREAT hash 4000000000000 FIELDS 1 1.1")
-	w.say("PEXPIREAT zset 5000000000000")
+	w.mustRun("SADD set%s", &members)
+	w.mustRun("RPUSH list%s", &members)
+	w.mustRun("ZADD zset%s", &pairs)
+	w.mustRun("HSET hash%s", &pairs)
+	w.mustRun("HPEXPIREAT hash 4000000000000 FIELDS 1 1.1")
+	w.mustRun("PEXPIREAT zset 5000000000000")
 	for _, key := range []string{"set", "list", "zset", "hash"} {
-		w.say("COPY %s %s2", key, key)
+		w.mustRun("COPY %s %s2", key, key)
 	}
-	w.say("SADD set2 more")
-	w.say("LPOP list2")
-	w.say("RENAME hash2 hash3")
+	w.mustRun("SADD set2 more")
+	w.mustRun("LPOP list2")
+	w.mustRun("RENAME hash2 hash3")
 	w.exchange()
-	if sender := w.feed.sender; sender.Acked() < sender.End() || len(work) != 1 || w.to.node.Keyspace.SlotKeys(w.slot) != 4 {
-		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the replica has %d keys", sender.Acked(), sender.End(), len(work), w.to.node.Keyspace.SlotKeys(w.slot))
+	if sender := w.stream.sender; sender.Acked() < sender.End() || len(work) != 1 || w.to.host.Keyspace.SlotKeys(w.slot) != 4 {
+		t.Fatalf("%d of %d bytes are acknowledged, %d workers have begun, and the replica has %d keys", sender.Acked(), sender.End(), len(work), w.to.host.Keyspace.SlotKeys(w.slot))
 	}
 	return w, work
 }
@@ -61,7 +61,7 @@ func behind(t *testing.T) (w *walked, work []func()) {
 // A slot with a backlog serves no reads. After a promotion, commands and full syncs wait for the backlog.
 func TestBacklog(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
-	w, work := behind(t)
+	w, work := withBacklog(t)
 	if by, _ := w.to.Confirmed(w.slot); by != "" {
 		t.Error("a replica that is behind may be read")
 	}
@@ -70,15 +70,15 @@ func TestBacklog(t *testing.T) {
 	for range 10 {
 		next.exchange()
 	}
-	if !log.Unready(w.slot) || !log.Coming(w.slot) || log.Unready(w.slot+1) || next.feed.sender.Live(w.slot) {
+	if !log.Unready(w.slot) || !log.Promoting(w.slot) || log.Unready(w.slot+1) || next.stream.sender.Live(w.slot) {
 		t.Errorf("commands wait: %v, transactions wait: %v, those of another slot wait: %v, a new replica counts: %v",
-			log.Unready(w.slot), log.Coming(w.slot), log.Unready(w.slot+1), next.feed.sender.Live(w.slot))
+			log.Unready(w.slot), log.Promoting(w.slot), log.Unready(w.slot+1), next.stream.sender.Live(w.slot))
 	}
 	work[0]()
-	if log.Unready(w.slot) || log.Coming(w.slot) || w.to.backlogs.bytes.Load() != 0 {
+	if log.Unready(w.slot) || log.Promoting(w.slot) || w.to.backlogs.bytes.Load() != 0 {
 		t.Fatalf("the slot still waits, and %d bytes are left", w.to.backlogs.bytes.Load())
 	}
-	next.to.node.Go = func(func()) { t.Error("a full sync has a backlog") }
+	next.to.host.Go = func(func()) { t.Error("a full sync has a backlog") }
 	next.finish()
 	if want, got := w.contents(w.from), w.contents(next.to); !maps.Equal(want, got) {
 		t.Errorf("the replica of the replica differs; it has %d of %d keys", len(got), len(want))
@@ -91,16 +91,16 @@ func TestBacklog(t *testing.T) {
 // Clearing a slot drops its backlog, and a backlog beyond the limit makes the slot diverge.
 func TestBacklogEnds(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
-	w, work := behind(t)
+	w, work := withBacklog(t)
 	w.to.backlogs.bytes.Add(maxBacklogs)
-	w.say("SET k v")
-	if w.exchange(); w.feed.sender.Live(w.slot) {
+	w.mustRun("SET k v")
+	if w.exchange(); w.stream.sender.Live(w.slot) {
 		t.Error("the replica counts although it lacks a write")
 	}
 	w.to.backlogs.bytes.Add(-maxBacklogs)
 	w.target.Clear(w.slot)
 	work[0]()
-	if keys, bytes := w.to.node.Keyspace.SlotKeys(w.slot), w.to.backlogs.bytes.Load(); keys != 0 || bytes != 0 {
+	if keys, bytes := w.to.host.Keyspace.SlotKeys(w.slot), w.to.backlogs.bytes.Load(); keys != 0 || bytes != 0 {
 		t.Errorf("an emptied replica has %d keys, and %d bytes of effects are kept", keys, bytes)
 	}
 }
@@ -108,39 +108,39 @@ func TestBacklogEnds(t *testing.T) {
 // A replica must refuse an unknown effect before it queues and acknowledges it, or a promotion would lose writes.
 func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
-	w, _ := behind(t)
-	w.from.node.Keyspace.LockSlot(w.slot)
+	w, _ := withBacklog(t)
+	w.from.host.Keyspace.LockSlot(w.slot)
 	w.from.Effect(w.slot, 0, [][]byte{[]byte("OF-A-LATER-VERSION"), []byte("k")})
-	w.from.node.Keyspace.UnlockSlot(w.slot)
-	if w.exchange(); w.feed.sender.Live(w.slot) {
+	w.from.host.Keyspace.UnlockSlot(w.slot)
+	if w.exchange(); w.stream.sender.Live(w.slot) {
 		t.Error("the replica counts although it will never have a write")
 	}
 }
 
 // At shutdown, a slot with only a backlog counts as having data, since it may be the last replica.
 func TestBacklogIsData(t *testing.T) {
-	w, work := behind(t)
+	w, work := withBacklog(t)
 	w.target.Lock(w.slot)
-	w.to.node.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
+	w.to.host.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
 	w.target.Unlock(w.slot)
 	m, _ := w.from.Map()
 	m.Slots[w.slot].InSync = 1
 	w.receiver.Closed()
-	if !w.to.Forsaken(m) || w.to.HasNothing() {
-		t.Errorf("the replica is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	if !w.to.HasOrphanedReplica(m) || w.to.IsEmpty() {
+		t.Errorf("the replica is needed: %v; the node has nothing: %v", w.to.HasOrphanedReplica(m), w.to.IsEmpty())
 	}
 	w.target.Clear(w.slot)
 	work[0]()
-	if w.to.Forsaken(m) || !w.to.HasNothing() {
-		t.Errorf("an emptied replica is needed: %v; the node has nothing: %v", w.to.Forsaken(m), w.to.HasNothing())
+	if w.to.HasOrphanedReplica(m) || !w.to.IsEmpty() {
+		t.Errorf("an emptied replica is needed: %v; the node has nothing: %v", w.to.HasOrphanedReplica(m), w.to.IsEmpty())
 	}
 }
 
 // If a queued effect fails, the slot diverges but the other effects are still applied.
 func TestBacklogGoesOnAfterARefusal(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
-	w, work := behind(t)
-	w.say("SET later v")
+	w, work := withBacklog(t)
+	w.mustRun("SET later v")
 	w.exchange()
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
 	payload[len(payload)-1]++ // corrupt the checksum
@@ -152,11 +152,11 @@ func TestBacklogGoesOnAfterARefusal(t *testing.T) {
 }
 
 // A new primary releases the latch while it builds a large collection from an in-doubt record.
-func TestRedoGivesBackTheLock(t *testing.T) {
-	w, _ := behind(t)
+func TestRedoReleasesLatch(t *testing.T) {
+	w, _ := withBacklog(t)
 	effect := w.to.backlogs.at(w.slot).effects[0].args
-	fresh := newWalked(t)
-	ks, ctx := fresh.to.node.Keyspace, &fresh.target.ctx
+	fresh := newSyncPair(t)
+	ks, ctx := fresh.to.host.Keyspace, &fresh.target.ctx
 	ks.LockSlot(w.slot)
 	ks.TxnLock(w.slot)
 	prepared, slotOf := false, ctx.SlotOf
@@ -175,18 +175,18 @@ func TestRedoGivesBackTheLock(t *testing.T) {
 // If the backlog of a promoted replica fails, replicas that matched its position must get a full sync.
 func TestBacklogFailsAtNewPrimary(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
-	w, work := behind(t)
+	w, work := withBacklog(t)
 	payload := w.to.backlogs.at(w.slot).effects[0].args[3]
 	payload[len(payload)-1]++ // corrupt the checksum; lack of memory has the same result
-	other, otherWork := behind(t)
+	other, otherWork := withBacklog(t)
 	otherWork[0]()
 
 	next := w.promoted()
-	next.to.node.Keyspace, next.target.ctx.KS = other.to.node.Keyspace, other.to.node.Keyspace
+	next.to.host.Keyspace, next.target.ctx.KS = other.to.host.Keyspace, other.to.host.Keyspace
 	next.to.positions.Set(w.slot, other.to.positions.Get(w.slot))
 	next.finish() // no sync is possible yet, so the positions are equal
 	work[0]()
-	next.say("SADD set2 later")
+	next.mustRun("SADD set2 later")
 	next.finish()
 	want, got := w.contents(next.from), w.contents(next.to)
 	if !maps.Equal(want, got) {
@@ -197,15 +197,15 @@ func TestBacklogFailsAtNewPrimary(t *testing.T) {
 // The effects queued behind a large collection are limited by Options.Buffer.
 func TestBacklogIsBounded(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
-	w, _ := behind(t)
+	w, _ := withBacklog(t)
 	const size = 128 << 10
 	w.to.opt.Buffer = 20 * size
 	before, value := w.to.backlogs.bytes.Load(), strings.Repeat("v", size)
-	for i := 1; w.feed.sender.Live(w.slot); i++ {
-		w.say("SET k %s", value)
+	for i := 1; w.stream.sender.Live(w.slot); i++ {
+		w.mustRun("SET k %s", value)
 		w.exchange()
-		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.feed.sender.Live(w.slot) {
-			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the replica counts: %v", i, grown, w.feed.sender.Live(w.slot))
+		if grown := w.to.backlogs.bytes.Load() - before; grown > 20*size || i > 20 || i < 19 && !w.stream.sender.Live(w.slot) {
+			t.Fatalf("after %d writes the backlog has grown by %d bytes, and the replica counts: %v", i, grown, w.stream.sender.Live(w.slot))
 		}
 	}
 }
@@ -213,24 +213,24 @@ func TestBacklogIsBounded(t *testing.T) {
 // The limit may refuse a prepare record on arrival, but never after it was acknowledged.
 func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
-	w, work := behind(t)
-	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+	w, work := withBacklog(t)
+	w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
 	log := w.from.Log()
 	part := func(number uint64) *txn.Txn {
-		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
-		log.Hold(w.slot)
-		w.say("SET part%d v", number)
-		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
+		log.Withhold(w.slot)
+		w.mustRun("SET part%d v", number)
+		log.Append(w.slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: log.Withheld(w.slot)})
 		w.exchange()
 		return tx
 	}
 	tx := part(1)
 	w.to.opt.Buffer = 1
-	log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
-	if w.exchange(); !w.feed.sender.Live(w.slot) {
+	log.Append(w.slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
+	if w.exchange(); !w.stream.sender.Live(w.slot) {
 		t.Fatal("an acknowledged prepare record has cost the replica")
 	}
-	if part(2); w.feed.sender.Live(w.slot) {
+	if part(2); w.stream.sender.Live(w.slot) {
 		t.Error("a part beyond the bound was taken")
 	}
 	work[0]()
@@ -241,30 +241,30 @@ func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 
 // A long prepare record stays in its receive buffer, because copying would stall the loop. A reusable buffer is copied
 // once.
-func TestLongPartIsNotCopied(t *testing.T) {
+func TestLongPrepareRecordIsNotCopied(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, gathered := range []bool{true, false} {
-		w, work := behind(t)
-		w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
+		w, work := withBacklog(t)
+		w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
 		log := w.from.Log()
-		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
-		log.Hold(w.slot)
-		w.say("COPY zset zset3")
-		log.Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(w.slot)})
-		log.Append(w.slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
+		log.Withhold(w.slot)
+		w.mustRun("COPY zset zset3")
+		log.Append(w.slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: log.Withheld(w.slot)})
+		log.Append(w.slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
 		var came []byte
-		for w.feed.sender.Pending() > 0 {
-			came = append(came, w.feed.sender.Take(nil, 1<<20)...)
+		for w.stream.sender.Pending() > 0 {
+			came = append(came, w.stream.sender.Take(nil, 1<<20)...)
 		}
 		if gathered {
-			w.target.gathered = came
+			w.target.immutable = came
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		rest, _, err := w.receiver.Receive(came, nil, w.now)
 		runtime.ReadMemStats(&after)
-		if err != nil || len(rest) > 0 || len(came) < LendFrom {
+		if err != nil || len(rest) > 0 || len(came) < ZeroCopyMin {
 			t.Fatalf("%d of %d bytes are left: %v", len(rest), len(came), err)
 		}
 		if copies := int(after.TotalAlloc-before.TotalAlloc) / len(came); gathered && copies > 0 || copies > 1 {
@@ -281,12 +281,12 @@ func TestLongPartIsNotCopied(t *testing.T) {
 }
 
 // The empty prepare record of a slot that was only read must not pin the receive buffer.
-func TestEmptyPartKeepsNoBuffer(t *testing.T) {
-	w, _ := behind(t)
-	w.from.node.Cluster, w.from.node.Transactions = levelled{level: 6}, 6
-	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: w.slot, Term: 1}}}
-	w.from.Log().Append(w.slot, txn.Entry{Kind: txn.Part, Txn: tx})
-	came := w.feed.sender.Take(make([]byte, 0, LendFrom), LendFrom)
+func TestEmptyPrepareRecordPinsNoBuffer(t *testing.T) {
+	w, _ := withBacklog(t)
+	w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
+	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
+	w.from.Log().Append(w.slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx})
+	came := w.stream.sender.Take(make([]byte, 0, ZeroCopyMin), ZeroCopyMin)
 	buffer := weak.Make(&came[0])
 	if rest, _, err := w.receiver.Receive(came, nil, w.now); err != nil || len(rest) > 0 {
 		t.Fatalf("%d bytes are left: %v", len(rest), err)

@@ -12,11 +12,11 @@ func BenchmarkEffects(b *testing.B) {
 	for _, copies := range []string{"copied", "alone"} {
 		for _, line := range []string{"SET {a}k v", "SET {a}k v EX 100", "DEL {a}none", "LMOVE {a}l {a}l LEFT RIGHT", "MSET {a}1 1 {a}2 2"} {
 			b.Run(copies+"/"+strings.ReplaceAll(line, " ", "_"), func(b *testing.B) {
-				k := newCopiedKeyspace(b, 1<<30)
+				k := newReplicatedKeyspace(b, 1<<30)
 				k.do(command.RequestID{}, "RPUSH", "{a}l", "1", "2", "3")
-				if o := k.copies.out.Load(); copies == "alone" {
-					for i := range o.of {
-						o.of[i] = 1
+				if o := k.repl.out.Load(); copies == "alone" {
+					for i := range o.setOf {
+						o.setOf[i] = 1
 					}
 				}
 				k.do(command.RequestID{}, strings.Fields(line)...)

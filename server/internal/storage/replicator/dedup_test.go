@@ -3,20 +3,20 @@ package replicator
 import "testing"
 
 // After a script is rolled back, primary and replica must be at the same position, or a full sync would follow.
-func TestEffectsTakenBackDoNotCount(t *testing.T) {
+func TestRollbackRewindsPosition(t *testing.T) {
 	for _, kept := range []int{0, 1} { // with 0, the rolled-back effects are the first of their term
-		w := newWalked(t)
+		w := newSyncPair(t)
 		w.finish()
-		once := w.from.Once(nil)
-		once.BufferEffects(w.from.node.Keyspace.SetOf(w.slot))
+		dedup := w.from.NewDedup(nil)
+		dedup.BufferEffects(w.from.host.Keyspace.SetOf(w.slot))
 		for range kept {
-			w.say("SET kept v")
+			w.mustRun("SET kept v")
 		}
 		before := w.from.StampOf(w.slot)
-		w.say("SET undone v")
-		w.say("DEL undone") // simulates the undo log, which emits no effects
-		once.TruncateEffects(kept)
-		once.FlushEffects()
+		w.mustRun("SET undone v")
+		w.mustRun("DEL undone") // simulates the undo log, which emits no effects
+		dedup.TruncateEffects(kept)
+		dedup.FlushEffects()
 		if w.from.StampOf(w.slot) == before {
 			t.Error("who reads the slot in steps would not notice that its keys have been rewritten")
 		}
@@ -25,7 +25,7 @@ func TestEffectsTakenBackDoNotCount(t *testing.T) {
 			if primary, replica := w.from.positions.Get(w.slot), w.to.positions.Get(w.slot); primary != replica {
 				t.Errorf("with %d effects kept, the primary is at %v and the replica at %v", kept, primary, replica)
 			}
-			w.say("SET later v")
+			w.mustRun("SET later v")
 		}
 	}
 }

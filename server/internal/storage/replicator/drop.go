@@ -11,28 +11,28 @@ var _ store.DropGuard = (*Replicator)(nil)
 // MayDrop reports whether expiry and eviction may remove keys from a slot. This node must be its primary with a lease,
 // with no handoff, transaction lock or attach pending. The caller holds the slot's latch, so a later primary compares
 // positions only after the removal.
-func (c *Replicator) MayDrop(slot uint16) bool {
-	o := c.out.Load()
-	if o == nil || o.term[slot] == 0 || c.node.Keyspace.CleanupBlocked(slot) {
+func (rep *Replicator) MayDrop(slot uint16) bool {
+	o := rep.out.Load()
+	if o == nil || o.term[slot] == 0 || rep.host.Keyspace.CleanupBlocked(slot) {
 		return false
 	}
-	cluster := c.node.Cluster
+	cluster := rep.host.Cluster
 	e := &cluster.Map().Slots[slot]
-	return e.Epoch == o.term[slot] && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !c.comparing(o, slot)
+	return e.Epoch == o.term[slot] && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !rep.awaitsAttach(o, slot)
 }
 
 // awaitsAttach reports whether this node is a new primary that has not yet sent its position to all in-sync replicas. A
 // removal now would force needless full syncs. An unresponsive replica delays this until it leaves the in-sync set. The
 // caller must hold the slot's latch.
-func (c *Replicator) comparing(o *outgoing, slot uint16) bool {
-	if c.positions.Get(slot).Term == o.term[slot] {
+func (rep *Replicator) awaitsAttach(o *routes, slot uint16) bool {
+	if rep.positions.Get(slot).Term == o.term[slot] {
 		return false // the slot already has an effect in this term
 	}
-	if c.epoch.Load() < o.term[slot] {
+	if rep.epoch.Load() < o.term[slot] {
 		return true // the streams do not have the map yet
 	}
-	for _, f := range o.sets[o.of[slot]] {
-		if f.sender.Untold(slot) {
+	for _, f := range o.sets[o.setOf[slot]] {
+		if f.sender.AwaitsAttach(slot) {
 			return true
 		}
 	}
@@ -40,13 +40,13 @@ func (c *Replicator) comparing(o *outgoing, slot uint16) bool {
 }
 
 // WaitForDrops waits for removals in the given slots that MayDrop has already allowed.
-func (c *Replicator) SettleDrops(slots []uint16) {
+func (rep *Replicator) WaitForDrops(slots []uint16) {
 	var set store.LockSet
 	for _, slot := range slots {
-		set |= c.node.Keyspace.SetOf(slot)
+		set |= rep.host.Keyspace.SetOf(slot)
 	}
 	for one := store.LockSet(1); one != 0; one <<= 1 {
-		c.node.Keyspace.Lock(set & one)
-		c.node.Keyspace.Unlock(set & one)
+		rep.host.Keyspace.Lock(set & one)
+		rep.host.Keyspace.Unlock(set & one)
 	}
 }

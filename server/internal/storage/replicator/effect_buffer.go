@@ -10,9 +10,9 @@ import (
 )
 
 // effectBuffer collects one command's effects, so that those of each slot can be replicated as an atomic group.
-type run struct {
+type effectBuffer struct {
 	bytes  []byte // encoded effects, in execution order
-	list   []piece
+	list   []bufferedEffect
 	joined []byte // scratch for making one slot's effects contiguous
 
 	earlier []earlierChange // undo log of the WATCH table
@@ -22,36 +22,36 @@ type run struct {
 }
 
 // bufferedEffect locates an effect in effectBuffer.bytes. The range is empty if the slot has no replica.
-type piece struct {
+type bufferedEffect struct {
 	slot       uint16
 	begin, end int
 	before     replication.Position // the slot's position before the effect
-	lent       []byte               // uncopied last argument; only the last effect may have one
+	borrowed   []byte               // uncopied last argument; only the last effect may have one
 }
 
 // add buffers an effect. borrowed means that its last argument need not be copied.
-func (r *run) add(slot uint16, before replication.Position, db int, args [][]byte, copied, lent bool) {
-	if n := len(r.list); n > 0 && r.list[n-1].lent != nil {
-		p := &r.list[n-1]
-		r.bytes = longcopy.Append(r.bytes, p.lent)
-		p.end, p.lent = len(r.bytes), nil
+func (buf *effectBuffer) add(slot uint16, before replication.Position, db int, args [][]byte, replicated, borrowed bool) {
+	if n := len(buf.list); n > 0 && buf.list[n-1].borrowed != nil {
+		p := &buf.list[n-1]
+		buf.bytes = longcopy.Append(buf.bytes, p.borrowed)
+		p.end, p.borrowed = len(buf.bytes), nil
 	}
-	p := piece{slot: slot, before: before, begin: len(r.bytes)}
-	if copied && lent {
-		r.bytes, p.lent = replication.AppendLent(r.bytes, slot, db, args)
+	p := bufferedEffect{slot: slot, before: before, begin: len(buf.bytes)}
+	if replicated && borrowed {
+		buf.bytes, p.borrowed = replication.AppendEffectZeroCopy(buf.bytes, slot, db, args)
 	}
-	if copied && p.lent == nil {
-		r.bytes = replication.AppendEffect(r.bytes, slot, db, args, writeid.ID{}, nil)
+	if replicated && p.borrowed == nil {
+		buf.bytes = replication.AppendEffect(buf.bytes, slot, db, args, writeid.ID{}, nil)
 	}
-	p.end = len(r.bytes)
-	r.list = append(r.list, p)
+	p.end = len(buf.bytes)
+	buf.list = append(buf.list, p)
 }
 
 // sort orders the effects stably by slot. They usually are already.
-func (r *run) sort() {
-	for i := 1; i < len(r.list); i++ {
-		if r.list[i].slot < r.list[i-1].slot {
-			slices.SortStableFunc(r.list, func(a, b piece) int { return cmp.Compare(a.slot, b.slot) })
+func (buf *effectBuffer) sort() {
+	for i := 1; i < len(buf.list); i++ {
+		if buf.list[i].slot < buf.list[i-1].slot {
+			slices.SortStableFunc(buf.list, func(a, b bufferedEffect) int { return cmp.Compare(a.slot, b.slot) })
 			return
 		}
 	}
@@ -59,46 +59,46 @@ func (r *run) sort() {
 
 // next returns all effects of the slot at index i of the sorted list, and the next slot's index. The last effect is
 // tagged with id and reply, and continues in rest if it is long. Streams may retain long results.
-func (r *run) next(i int, id writeid.ID, reply []byte) (slot uint16, effects, rest []byte, after int) {
-	slot, after = r.list[i].slot, i+1
-	begin, end, whole := r.list[i].begin, r.list[i].end, id.Origin == 0
-	for ; after < len(r.list) && r.list[after].slot == slot; after++ {
-		whole = whole && r.list[after].begin == end
-		end = r.list[after].end
+func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, effects, rest []byte, after int) {
+	slot, after = buf.list[i].slot, i+1
+	begin, end, contiguous := buf.list[i].begin, buf.list[i].end, id.Origin == 0
+	for ; after < len(buf.list) && buf.list[after].slot == slot; after++ {
+		contiguous = contiguous && buf.list[after].begin == end
+		end = buf.list[after].end
 	}
-	if whole {
-		return slot, r.bytes[begin:end], r.list[after-1].lent, after
+	if contiguous {
+		return slot, buf.bytes[begin:end], buf.list[after-1].borrowed, after
 	}
-	if r.joined = r.joined[:0]; cap(r.joined) > maxKeptEffect {
-		r.joined = nil // a stream may have borrowed it
+	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptEffect {
+		buf.joined = nil // a stream may have borrowed it
 	}
-	for _, p := range r.list[i : after-1] {
-		r.joined = append(r.joined, r.bytes[p.begin:p.end]...)
+	for _, p := range buf.list[i : after-1] {
+		buf.joined = append(buf.joined, buf.bytes[p.begin:p.end]...)
 	}
-	if last := r.list[after-1]; last.lent != nil {
-		r.joined, rest = replication.NameLent(r.joined, r.bytes[last.begin:last.end], last.lent, id, reply), last.lent
+	if last := buf.list[after-1]; last.borrowed != nil {
+		buf.joined, rest = replication.TagZeroCopy(buf.joined, buf.bytes[last.begin:last.end], last.borrowed, id, reply), last.borrowed
 	} else if last.begin < last.end {
-		r.joined, rest = replication.NameEffect(r.joined, r.bytes[last.begin:last.end], id, reply)
+		buf.joined, rest = replication.TagEffect(buf.joined, buf.bytes[last.begin:last.end], id, reply)
 		if len(rest) <= maxKeptEffect {
-			r.joined, rest = append(r.joined, rest...), nil
+			buf.joined, rest = append(buf.joined, rest...), nil
 		}
 	}
-	return slot, r.joined, rest, after
+	return slot, buf.joined, rest, after
 }
 
 // maxKeptEffects is the capacity up to which the list is reused.
-const maxKeptPieces = 1024
+const maxKeptEffects = 1024
 
-func (r *run) reset() {
-	r.by, r.earlier = writer{}, nil
-	if r.bytes = r.bytes[:0]; cap(r.bytes) > maxKeptEffect {
-		r.bytes = nil
+func (buf *effectBuffer) reset() {
+	buf.by, buf.earlier = writer{}, nil
+	if buf.bytes = buf.bytes[:0]; cap(buf.bytes) > maxKeptEffect {
+		buf.bytes = nil
 	}
-	if r.joined = r.joined[:0]; cap(r.joined) > maxKeptEffect {
-		r.joined = nil
+	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptEffect {
+		buf.joined = nil
 	}
-	clear(r.list) // release borrowed memory
-	if r.list = r.list[:0]; cap(r.list) > maxKeptPieces {
-		r.list = nil
+	clear(buf.list) // release borrowed memory
+	if buf.list = buf.list[:0]; cap(buf.list) > maxKeptEffects {
+		buf.list = nil
 	}
 }

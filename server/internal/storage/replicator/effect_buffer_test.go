@@ -20,10 +20,10 @@ import (
 )
 
 // replicatedKeyspace is a primary and a replica whose stream the test delivers frame by frame.
-type copiedKeyspace struct {
+type replicatedKeyspace struct {
 	tb     testing.TB
 	ctx    command.Ctx
-	copies *Replicator
+	repl   *Replicator
 	sender *replication.Sender
 
 	receiver *replication.Receiver
@@ -35,7 +35,7 @@ type copiedKeyspace struct {
 }
 
 // newReplicatedKeyspace returns a pair with a replica buffer of the given size in bytes.
-func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
+func newReplicatedKeyspace(tb testing.TB, buffer int) *replicatedKeyspace {
 	tb.Helper()
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
@@ -46,12 +46,12 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 		m.Slots[i] = ring.Slot{Primary: 0, Epoch: 1, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
 	}
 	table, hash := command.NewTable(admin.Rows()), m.HashKey.Func()
-	k := &copiedKeyspace{tb: tb, copies: New(Options{Self: m.Nodes[0].ID, Incarnation: 1}), replica: store.New(store.Options{Hash: hash})}
-	ks := store.New(store.Options{Hash: hash, Sink: k.copies})
-	k.copies.Attach(Host{Keyspace: ks, Table: table})
+	k := &replicatedKeyspace{tb: tb, repl: New(Options{Self: m.Nodes[0].ID, Incarnation: 1}), replica: store.New(store.Options{Hash: hash})}
+	ks := store.New(store.Options{Hash: hash, Sink: k.repl})
+	k.repl.Attach(Host{Keyspace: ks, Table: table})
 	k.ctx = command.Ctx{
 		Env: command.Env{
-			KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Dedup: k.copies.Once(nil),
+			KS: ks, SlotOf: ring.SlotOf, Table: table, Owned: func(uint16) bool { return true }, Dedup: k.repl.NewDedup(nil),
 			Waiters: command.NewWaiters(ks, command.DefaultWaitLimits), DeliverWaiter: func(*command.Waiter) {},
 		},
 		Call: command.Call{Now: 1_750_000_000_000},
@@ -59,23 +59,23 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 	src := &source{ks: ks, touched: map[touched]keyChange{}}
 	k.sender = replication.NewSender(replication.SenderOptions{
 		Self: m.Nodes[0].ID, Peer: m.Nodes[1].ID, Incarnation: 1, Buffer: buffer, NodeTimeout: time.Hour,
-		Source: src, Positions: &k.copies.positions, Requests: &k.copies.requests, Transactions: k.copies.knowTransactions,
+		Source: src, Positions: &k.repl.positions, Dedup: &k.repl.dedup, Transactions: k.repl.supportsTransactions,
 	})
 	at := New(Options{})
-	at.Attach(Host{Keyspace: k.replica, Table: table, Came: func(int64) {}})
+	at.Attach(Host{Keyspace: k.replica, Table: table, OnFullSync: func(int64) {}})
 	target := newTarget(at)
 	target.ctx.Now = k.ctx.Now // stream consumers' seen times use the replica's clock
 	k.opt = replication.ReceiverOptions{
 		Self: m.Nodes[1].ID, Peer: m.Nodes[0].ID, Incarnation: 1, Target: target,
-		Positions: new(replication.Positions), Requests: new(replication.Requests), Received: new(replication.Received),
+		Positions: new(replication.Positions), Dedup: new(replication.DedupTable), Inbound: new(replication.Inbound),
 	}
-	k.opt.Received.SetMap(m, k.opt.Self)
-	f := &feed{c: k.copies, id: m.Nodes[1].ID, sender: k.sender, source: src}
-	o := &outgoing{m: m, sets: [][]*feed{{f}, nil}}
+	k.opt.Inbound.SetMap(m, k.opt.Self)
+	f := &outStream{c: k.repl, id: m.Nodes[1].ID, sender: k.sender, source: src}
+	o := &routes{m: m, sets: [][]*outStream{{f}, nil}}
 	for i := range o.term {
 		o.term[i] = 1
 	}
-	k.copies.out.Store(o)
+	k.repl.out.Store(o)
 	k.sender.SetPeer(1)
 	k.sender.SetMap(m)
 	k.connect()
@@ -83,7 +83,7 @@ func newCopiedKeyspace(tb testing.TB, buffer int) *copiedKeyspace {
 }
 
 // connect reconnects and attaches all slots.
-func (k *copiedKeyspace) connect() {
+func (k *replicatedKeyspace) connect() {
 	k.sender.Closed(0, false)
 	k.rest, k.taken, k.receiver = nil, nil, replication.NewReceiver(k.opt)
 	k.sender.Open(0)
@@ -93,7 +93,7 @@ func (k *copiedKeyspace) connect() {
 }
 
 // deliver passes all pending frames to the replica, and calls after for each.
-func (k *copiedKeyspace) deliver(after func(frame int)) {
+func (k *replicatedKeyspace) deliver(after func(frame int)) {
 	k.tb.Helper()
 	for frame := 0; k.pending() > 0; {
 		p := k.taken
@@ -104,7 +104,7 @@ func (k *copiedKeyspace) deliver(after func(frame int)) {
 				k.tb.Fatal(err)
 			}
 			k.rest, p = rest, p[n:]
-			if _, err := k.sender.Receive(k.receiver.TellMap(out), 0); err != nil {
+			if _, err := k.sender.Receive(k.receiver.ReportMap(out), 0); err != nil {
 				k.tb.Fatal(err)
 			}
 			if after != nil {
@@ -115,7 +115,7 @@ func (k *copiedKeyspace) deliver(after func(frame int)) {
 }
 
 // pending returns the number of undelivered frames.
-func (k *copiedKeyspace) pending() (frames int) {
+func (k *replicatedKeyspace) pending() (frames int) {
 	k.taken = k.sender.Take(k.taken, 1<<30)
 	for p := k.taken; len(p) > 0; frames++ {
 		p = p[replication.FrameSize(p):]
@@ -123,21 +123,21 @@ func (k *copiedKeyspace) pending() (frames int) {
 	return frames
 }
 
-type keyPlace struct {
+type keyLocation struct {
 	slot uint16
 	db   int
 	key  string
 }
 
-func contentsOf(ks *store.Keyspace) map[keyPlace]string {
-	all := map[keyPlace]string{}
+func contentsOf(ks *store.Keyspace) map[keyLocation]string {
+	all := map[keyLocation]string{}
 	var whole command.KeyEncoder
 	for slot := ks.NextNonEmpty(0); slot < store.Slots; slot = ks.NextNonEmpty(slot + 1) {
 		ks.LockSlot(uint16(slot))
 		for db := range store.Databases {
 			ks.Walk(uint16(slot), db, 0, 1<<30, 0, func(it store.Item) {
 				whole.Emit(it, func(args [][]byte) {
-					all[keyPlace{uint16(slot), db, string(it.Key())}] += fmt.Sprintf("%q", unordered(args))
+					all[keyLocation{uint16(slot), db, string(it.Key())}] += fmt.Sprintf("%q", unordered(args))
 				})
 			})
 		}
@@ -159,9 +159,9 @@ func unordered(args [][]byte) [][]byte {
 }
 
 // differing returns the slots in which two keyspaces differ.
-func differing(a, b map[keyPlace]string) map[uint16]bool {
+func differing(a, b map[keyLocation]string) map[uint16]bool {
 	slots := map[uint16]bool{}
-	for _, all := range []map[keyPlace]string{a, b} {
+	for _, all := range []map[keyLocation]string{a, b} {
 		for at := range all {
 			if a[at] != b[at] {
 				slots[at.slot] = true
@@ -172,7 +172,7 @@ func differing(a, b map[keyPlace]string) map[uint16]bool {
 }
 
 // do runs a command, and returns false if it is invalid.
-func (k *copiedKeyspace) do(id command.RequestID, args ...string) bool {
+func (k *replicatedKeyspace) do(id command.RequestID, args ...string) bool {
 	c := &k.ctx
 	c.Args = nil
 	for _, a := range args {
@@ -192,7 +192,7 @@ func (k *copiedKeyspace) do(id command.RequestID, args ...string) bool {
 }
 
 // run runs a local or forwarded command, checks that it replicates atomically, and returns its effect count.
-func (k *copiedKeyspace) run(proxied bool, args ...string) (effects int) {
+func (k *replicatedKeyspace) run(proxied bool, args ...string) (effects int) {
 	k.tb.Helper()
 	id := command.RequestID{}
 	if k.number++; proxied {
@@ -203,18 +203,18 @@ func (k *copiedKeyspace) run(proxied bool, args ...string) (effects int) {
 	}
 	c := &k.ctx
 	c.TakeWaiter()
-	effects = k.whole(args)
+	effects = k.checkAtomic(args)
 	for ready := c.Ready; len(ready) > 0; ready = append(ready[1:], c.Ready...) {
 		c.Ready = nil
 		c.Serve(ready[0])
-		effects += k.whole(append([]string{"served by"}, args...))
+		effects += k.checkAtomic(append([]string{"served by"}, args...))
 	}
 	c.Ready = nil
 	return effects
 }
 
 // checkAtomic delivers a command's effects, and checks the replica after each. It only samples single effects.
-func (k *copiedKeyspace) whole(args []string) (frames int) {
+func (k *replicatedKeyspace) checkAtomic(args []string) (frames int) {
 	k.tb.Helper()
 	if frames = k.pending(); frames <= 1 && k.number%16 > 0 {
 		k.deliver(nil)
@@ -238,9 +238,9 @@ func (k *copiedKeyspace) whole(args []string) (frames int) {
 }
 
 // Wherever the stream ends, a replica has all of a command's effects in a slot or none.
-func TestRunsAreWhole(t *testing.T) {
+func TestEffectGroupsAreAtomic(t *testing.T) {
 	for _, proxied := range []bool{false, true} {
-		k := newCopiedKeyspace(t, 1<<30)
+		k := newReplicatedKeyspace(t, 1<<30)
 		several := func(line string) {
 			t.Helper()
 			if n := k.run(proxied, strings.Fields(line)...); n < 2 {
@@ -273,14 +273,14 @@ func TestRunsAreWhole(t *testing.T) {
 }
 
 // Like TestEffectGroupsAreAtomic, with random commands on one or more slots.
-func TestRandomRunsAreWhole(t *testing.T) {
+func TestRandomEffectGroupsAreAtomic(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	seed := testenv.Seed(t)
 	gen := oracle.NewGen(seed, oracle.Options{Families: []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.HashTTL, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo,
 		oracle.Streams, oracle.Sort,
 	}})
-	k := newCopiedKeyspace(t, 1<<30)
+	k := newReplicatedKeyspace(t, 1<<30)
 	several := 0
 	for i := range 2000 {
 		var args []string
@@ -297,10 +297,10 @@ func TestRandomRunsAreWhole(t *testing.T) {
 }
 
 // Even after a stream reset, a live replica has the dedup record of a forwarded write that changed nothing.
-func TestUnchangedIsKnownAfterAReset(t *testing.T) {
+func TestNoOpWriteSurvivesReset(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, line := range []string{"DEL {a}none", "SETNX {a}there v", "PERSIST {a}there", "EXPIRE {a}dies 10 NX", "SMOVE {a}none {a}other x"} {
-		k := newCopiedKeyspace(t, 1<<20)
+		k := newReplicatedKeyspace(t, 1<<20)
 		k.run(false, "SET", "{a}there", "1")
 		k.run(false, "SET", "{a}dies", "1", "PX", "100000")
 		k.run(false, "SET", "{b}", "1")
@@ -315,7 +315,7 @@ func TestUnchangedIsKnownAfterAReset(t *testing.T) {
 		if !k.sender.Live(ring.SlotOf([]byte("{b}"))) {
 			t.Fatal("the replica is not equal in a slot in which nothing was done")
 		}
-		got, known := k.opt.Requests.Reply(writeid.ID{Origin: 7, Number: 1000, Low: 1}, slot)
+		got, known := k.opt.Dedup.Lookup(writeid.ID{Origin: 7, Number: 1000, Low: 1}, slot)
 		if k.sender.Live(slot) && (known != replication.Applied || string(got) != reply) {
 			t.Errorf("%s: the replica counts as equal, and knows nothing of it", line)
 		}
@@ -326,8 +326,8 @@ func TestUnchangedIsKnownAfterAReset(t *testing.T) {
 }
 
 // A forwarded write that changes nothing still replicates its dedup record at once.
-func TestUnchangedIsKnown(t *testing.T) {
-	k := newCopiedKeyspace(t, 1<<20)
+func TestNoOpWriteIsRecorded(t *testing.T) {
+	k := newReplicatedKeyspace(t, 1<<20)
 	k.run(false, "MSET", "{a}there", "1", "b", "2", "c", "3")
 	for _, line := range []string{"DEL {a}none", "SETNX {a}there v", "MSETNX x 1 b 2 {a}y 3 c 4", "LPUSH c 1"} {
 		if n := k.run(true, strings.Fields(line)...); n == 0 {
@@ -335,7 +335,7 @@ func TestUnchangedIsKnown(t *testing.T) {
 		}
 		for _, i := range map[bool][]int{true: {1, 3, 5, 7}, false: {1}}[strings.HasPrefix(line, "MSET")] {
 			slot := ring.SlotOf([]byte(strings.Fields(line)[i]))
-			if got, known := k.opt.Requests.Reply(writeid.ID{Origin: 7, Number: k.number, Low: k.number}, slot); known != replication.Applied ||
+			if got, known := k.opt.Dedup.Lookup(writeid.ID{Origin: 7, Number: k.number, Low: k.number}, slot); known != replication.Applied ||
 				string(got) != string(k.ctx.Out.B) {
 				t.Errorf("%s: the replica knows %q (%v)", line, got, known)
 			}

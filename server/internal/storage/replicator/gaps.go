@@ -15,7 +15,7 @@ type gaps struct {
 	n  atomic.Int32 // number of gaps, for a lock-free fast path
 	mu struct {
 		sync.Mutex // leaf lock
-		of         map[uint16]map[gap]string
+		bySlot     map[uint16]map[gap]string
 	}
 }
 
@@ -36,13 +36,13 @@ var errGaps = errors.New("replicator: too many effects failed during a full sync
 func (g *gaps) add(slot uint16, at gap, why string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.mu.of == nil {
-		g.mu.of = map[uint16]map[gap]string{}
+	if g.mu.bySlot == nil {
+		g.mu.bySlot = map[uint16]map[gap]string{}
 	}
-	keys := g.mu.of[slot]
+	keys := g.mu.bySlot[slot]
 	if keys == nil {
 		keys = map[gap]string{}
-		g.mu.of[slot] = keys
+		g.mu.bySlot[slot] = keys
 	}
 	if _, known := keys[at]; known {
 		return nil
@@ -59,8 +59,8 @@ func (g *gaps) add(slot uint16, at gap, why string) error {
 func (g *gaps) fill(slot uint16, at gap) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if _, known := g.mu.of[slot][at]; known {
-		delete(g.mu.of[slot], at)
+	if _, known := g.mu.bySlot[slot][at]; known {
+		delete(g.mu.bySlot[slot], at)
 		g.n.Add(-1)
 	}
 }
@@ -69,14 +69,14 @@ func (g *gaps) fill(slot uint16, at gap) {
 func (g *gaps) flush(slot uint16, db int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for at := range g.mu.of[slot] {
+	for at := range g.mu.bySlot[slot] {
 		if db < 0 || at.db == db {
-			delete(g.mu.of[slot], at)
+			delete(g.mu.bySlot[slot], at)
 			g.n.Add(-1)
 		}
 	}
-	if len(g.mu.of[slot]) == 0 {
-		delete(g.mu.of, slot)
+	if len(g.mu.bySlot[slot]) == 0 {
+		delete(g.mu.bySlot, slot)
 	}
 }
 
@@ -87,17 +87,17 @@ func (g *gaps) forget(slot uint16) {
 }
 
 // finish removes a slot's gaps, and returns an error if there were any.
-func (g *gaps) left(slot uint16) error {
+func (g *gaps) finish(slot uint16) error {
 	if g.n.Load() == 0 {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	n, why := len(g.mu.of[slot]), ""
-	for _, why = range g.mu.of[slot] {
+	n, why := len(g.mu.bySlot[slot]), ""
+	for _, why = range g.mu.bySlot[slot] {
 		break
 	}
-	delete(g.mu.of, slot)
+	delete(g.mu.bySlot, slot)
 	if g.n.Add(int32(-n)); n == 0 { //nolint:gosec // maxGaps at most
 		return nil
 	}
@@ -105,7 +105,7 @@ func (g *gaps) left(slot uint16) error {
 }
 
 // trackGaps updates the gaps after an effect during a full sync. refusal is the effect's error, if any.
-func (t *target) filled(slot uint16, db int, args [][]byte, refusal error) error {
+func (t *target) trackGaps(slot uint16, db int, args [][]byte, refusal error) error {
 	g := &t.c.gaps
 	if refusal == nil && g.n.Load() == 0 {
 		return nil
@@ -121,9 +121,9 @@ func (t *target) filled(slot uint16, db int, args [][]byte, refusal error) error
 		}
 		return refusal
 	}
-	whole := command.OverwritesKey(args)
+	overwrites := command.OverwritesKey(args)
 	pos, err := row.KeyPositions(args, nil)
-	if err != nil || refusal != nil && whole {
+	if err != nil || refusal != nil && overwrites {
 		return errors.Join(refusal, err)
 	}
 	for _, i := range pos {
@@ -133,7 +133,7 @@ func (t *target) filled(slot uint16, db int, args [][]byte, refusal error) error
 			if err := g.add(slot, at, refusal.Error()); err != nil {
 				return err
 			}
-		case whole:
+		case overwrites:
 			g.fill(slot, at)
 		}
 	}

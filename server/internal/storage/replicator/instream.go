@@ -17,7 +17,7 @@ import (
 )
 
 // inStream is the receiving end of a primary's stream.
-type intake struct {
+type inStream struct {
 	l      *Loop
 	c      *netloop.Conn
 	peer   ring.NodeID
@@ -26,112 +26,112 @@ type intake struct {
 	unread []byte // an incomplete frame, or frames that wait for a map
 }
 
-func (in *intake) Data(_ *netloop.Conn, p []byte) {
+func (in *inStream) Data(_ *netloop.Conn, p []byte) {
 	in.l.usage.OtherWork()
 	in.l.usage.Count[stats.ReplIn] += int64(len(p))
 	if len(in.unread) > 0 {
-		in.unread = bus.Gather(in.unread, p, in.r.Lacks(in.unread))
+		in.unread = bus.AppendPartial(in.unread, p, in.r.BytesNeeded(in.unread))
 		p = in.unread
 	}
-	in.take(p)
-	in.l.pingAlong()
+	in.receive(p)
+	in.l.pingEarly()
 }
 
-func (in *intake) take(p []byte) {
-	in.c.Reserve(answerRoom)
+func (in *inStream) receive(p []byte) {
+	in.c.Reserve(responseReserve)
 	in.to.ctx.Now = time.Now().UnixMilli()
-	if len(p) >= LendFrom && within(p, in.unread) {
-		in.to.gathered = p
+	if len(p) >= ZeroCopyMin && within(p, in.unread) {
+		in.to.immutable = p
 	}
 	rest, out, err := in.r.Receive(p, in.c.Out, clock.Mono())
-	if in.to.gathered != nil && len(rest) < len(p) {
+	if in.to.immutable != nil && len(rest) < len(p) {
 		in.unread = nil // do not reuse the buffer: a backlog may point into it
 	}
-	in.to.gathered = nil
+	in.to.immutable = nil
 	in.c.Out = out
 	in.c.Dirty()
-	if len(in.to.lost) > 0 {
-		in.logLost()
+	if len(in.to.diverged) > 0 {
+		in.logDivergences()
 	}
 	if err == nil {
-		in.c.Out = in.r.TellMap(in.c.Out)
+		in.c.Out = in.r.ReportMap(in.c.Out)
 	}
 	if err != nil {
-		in.l.c.node.Logger.Warn("closing the stream of a primary", "node", in.peer, "err", err)
+		in.l.c.host.Logger.Warn("closing the stream of a primary", "node", in.peer, "err", err)
 		in.c.Close(err)
 		return
 	}
 	in.unread = bus.KeepRest(in.unread, rest)
-	in.c.ReadLong(in.r.TakesLong(in.unread))
+	in.c.ReadLong(in.r.ReceivingLong(in.unread))
 	if in.r.Waiting() {
 		in.c.Pause()
 	}
 }
 
 // resume reports a new map to the primary, and processes the frames that waited for it.
-func (in *intake) goOn() {
+func (in *inStream) resume() {
 	switch {
 	case in.c.Closed():
 	case in.c.Paused():
-		in.take(in.unread)
+		in.receive(in.unread)
 		if !in.r.Waiting() {
 			in.c.Resume()
 		}
 	default:
-		in.c.Reserve(answerRoom)
-		in.c.Out = in.r.TellMap(in.c.Out)
+		in.c.Reserve(responseReserve)
+		in.c.Out = in.r.ReportMap(in.c.Out)
 		in.c.Dirty()
 	}
 }
 
-func (in *intake) tellLeft() {
-	if in.c.Closed() || !in.r.HasLeft() {
+func (in *inStream) reportUnfollowed() {
+	if in.c.Closed() || !in.r.HasUnfollowed() {
 		return
 	}
-	in.c.Reserve(answerRoom)
+	in.c.Reserve(responseReserve)
 	before := len(in.c.Out)
-	if in.c.Out = in.r.TellLeft(in.c.Out); len(in.c.Out) > before {
+	if in.c.Out = in.r.ReportUnfollowed(in.c.Out); len(in.c.Out) > before {
 		in.c.Dirty()
 	}
 }
 
-func (in *intake) ask(now time.Duration) {
-	if in.c.Closed() || !in.r.IsRead() {
+func (in *inStream) requestPings(now time.Duration) {
+	if in.c.Closed() || !in.r.WasRead() {
 		return
 	}
-	in.c.Reserve(answerRoom)
+	in.c.Reserve(responseReserve)
 	before := len(in.c.Out)
-	if in.c.Out = in.r.Asks(in.c.Out, now); len(in.c.Out) > before {
+	if in.c.Out = in.r.RequestPings(in.c.Out, now); len(in.c.Out) > before {
 		in.c.Dirty()
 	}
 }
 
-func (in *intake) Drained(*netloop.Conn) {}
+func (in *inStream) Drained(*netloop.Conn) {}
 
-func (in *intake) Close(*netloop.Conn, error) {
-	delete(in.l.intakes, in)
+func (in *inStream) Close(*netloop.Conn, error) {
+	delete(in.l.inStreams, in)
 	in.r.Closed()
 }
 
 // responseReserve is the output space in bytes that suffices for most responses to a primary.
-const answerRoom = 128
+const responseReserve = 128
 
 // target implements replication.Target on the keyspace.
 type target struct {
-	c        *Replicator
-	ctx      command.Ctx
-	ahead    store.Lookahead
-	gathered []byte     // the current input, if it is long and will never change
-	lost     []lostCopy // to be logged once no lock is held
+	c         *Replicator
+	ctx       command.Ctx
+	ahead     store.Lookahead
+	immutable []byte       // the current input, if it is long and will never change
+	diverged  []divergence // to be logged once no lock is held
 }
 
-type lostCopy struct {
+type divergence struct {
 	slot uint16
 	why  error
 }
 
 func newTarget(c *Replicator) *target {
-	return &target{c: c, ctx: command.NewCtx(command.Env{KS: c.node.Keyspace, SlotOf: ring.SlotOf, Table: c.node.Table})}
+	return &target{c: c, ctx: command.NewCtx(command.Env{KS: c.host.Keyspace, SlotOf: ring.SlotOf, Table: c.host.Table})}
 }
 
 func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
@@ -139,7 +139,7 @@ func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
 func (t *target) Check(slot uint16, args [][]byte) error {
-	if long := command.IsSlowEffect(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.hasRoom(args, long, t.c.opt.Buffer) {
+	if long := command.IsSlowEffect(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.fits(args, long, t.c.opt.Buffer) {
 		return errBacklogs
 	}
 	return t.ctx.CheckEffect(slot, args)
@@ -151,22 +151,22 @@ func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
 	}
 	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
 	if err == nil {
-		t.keep(slot, db, args, t.Keep)
+		t.enqueue(slot, db, args, t.Retain)
 	}
 	return err
 }
 
 // Retain avoids copying long input, which would stall the event loop.
-func (t *target) Keep(p []byte) []byte {
-	if len(p) >= LendFrom && within(p, t.gathered) {
+func (t *target) Retain(p []byte) []byte {
+	if len(p) >= ZeroCopyMin && within(p, t.immutable) {
 		return p
 	}
 	return longcopy.Append([]byte{}, p)
 }
 
 // retainLate retains an argument of ApplyLate. It copies short ones, so that they do not pin a large buffer.
-func keepLate(arg []byte) []byte {
-	if len(arg) >= LendFrom {
+func retainLate(arg []byte) []byte {
+	if len(arg) >= ZeroCopyMin {
 		return arg
 	}
 	return longcopy.Append([]byte{}, arg)
@@ -176,7 +176,7 @@ func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
 	if t.c.backlogs.at(slot) == nil && !command.IsSlowEffect(args) {
 		return t.applyNow(slot, db, args, false)
 	}
-	t.keep(slot, db, args, keepLate)
+	t.enqueue(slot, db, args, retainLate)
 	return nil
 }
 
@@ -192,31 +192,31 @@ func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) erro
 	case !done && refusal == nil:
 		return command.ErrUnknownEffect
 	case done && filling:
-		return t.filled(slot, db, args, refusal)
+		return t.trackGaps(slot, db, args, refusal)
 	}
 	return refusal
 }
 
-func (t *target) Filled(slot uint16) error {
-	t.c.node.Came(t.ctx.KS.SlotBytes(slot))
-	return t.c.gaps.left(slot)
+func (t *target) FinishSync(slot uint16) error {
+	t.c.host.OnFullSync(t.ctx.KS.SlotBytes(slot))
+	return t.c.gaps.finish(slot)
 }
 
 // maxLoggedDivergences limits the log lines per read.
-const maxLostKept = 16
+const maxLoggedDivergences = 16
 
-func (t *target) Lost(slot uint16, why error) {
-	if len(t.lost) < maxLostKept {
-		t.lost = append(t.lost, lostCopy{slot, why})
+func (t *target) Diverged(slot uint16, why error) {
+	if len(t.diverged) < maxLoggedDivergences {
+		t.diverged = append(t.diverged, divergence{slot, why})
 	}
 }
 
-func (in *intake) logLost() {
-	for _, c := range in.to.lost {
-		in.l.c.node.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
+func (in *inStream) logDivergences() {
+	for _, c := range in.to.diverged {
+		in.l.c.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
 	}
-	clear(in.to.lost)
-	in.to.lost = in.to.lost[:0]
+	clear(in.to.diverged)
+	in.to.diverged = in.to.diverged[:0]
 }
 
 func (t *target) Load(slot uint16, db int, counts bool, images []byte) error {
@@ -236,7 +236,7 @@ func (t *target) Clear(slot uint16) {
 	t.c.backlogs.drop(slot)
 }
 
-func (t *target) Expect(keys []replication.Key) {
+func (t *target) PrefetchKeys(keys []replication.Key) {
 	for _, k := range keys[:min(len(keys), store.MaxPrefetch)] {
 		t.ahead.Add(t.ctx.KS, k.Slot, k.DB, k.Name)
 	}

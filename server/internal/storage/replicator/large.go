@@ -21,62 +21,62 @@ const (
 	// largeTries is the number of attempts after which a collection is sent under a single hold of the latch.
 	largeTries = 3
 	// largeChunk is the approximate chunk size in bytes for that last attempt.
-	largePiece = 64 << 10
+	largeChunk = 64 << 10
 )
 
 // largeKey is a large collection that the scan has reached but not fully sent.
 type largeKey struct {
 	at     touched
-	pieces command.ChunkEncoder
+	chunks command.ChunkEncoder
 	tries  int
 }
 
 func (s *source) isLarge(it store.Item) bool {
-	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.IsChunkable(it, s.streams())
+	return it.Object() != nil && it.Size() > cmp.Or(s.largeFrom, largeFrom) && command.IsChunkable(it, s.canChunkStreams())
 }
 
 // streamChunksLevel is the protocol level from which Redis streams can be sent in chunks.
-const streamPieces = 2
+const streamChunksLevel = 2
 
-func (s *source) streams() bool { return speaks(s.cluster, streamPieces) }
+func (s *source) canChunkStreams() bool { return supportsLevel(s.cluster, streamChunksLevel) }
 
-func (s *source) later(db int, key []byte) {
+func (s *source) queueLarge(db int, key []byte) {
 	at := touched{db, string(key)}
-	if !s.again(at) {
+	if !s.restartLarge(at) {
 		s.large = append(s.large, &largeKey{at: at})
 	}
 }
 
 // restartLarge restarts the transfer of a key, and reports whether it is a queued large collection.
-func (s *source) again(at touched) bool {
+func (s *source) restartLarge(at touched) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at == at })
 	if i < 0 {
 		return false
 	}
-	s.large[i].pieces.Restart()
+	s.large[i].chunks.Restart()
 	return true
 }
 
 // survives reports whether key is a queued large collection whose transfer can continue after an effect.
-func (s *source) follows(db int, key []byte, row *command.Row, args [][]byte) bool {
+func (s *source) survives(db int, key []byte, row *command.Row, args [][]byte) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at.db == db && k.at.key == string(key) })
-	return i >= 0 && s.large[i].pieces.Follow(row, args)
+	return i >= 0 && s.large[i].chunks.Follow(row, args)
 }
 
 // rolledBack notifies a slot's full syncs that effects were rolled back, because list transfers have already accounted
 // for them. The caller must hold the slot's latch.
-func (c *Replicator) undone(slot uint16) {
-	o := c.out.Load()
+func (rep *Replicator) rolledBack(slot uint16) {
+	o := rep.out.Load()
 	if o == nil {
 		return
 	}
-	for _, f := range o.sets[o.of[slot]] {
+	for _, f := range o.sets[o.setOf[slot]] {
 		if !f.sender.Syncing(slot) {
 			continue
 		}
 		f.source.mu.Lock()
 		for _, k := range f.source.large {
-			k.pieces.RolledBack()
+			k.chunks.RolledBack()
 		}
 		f.source.mu.Unlock()
 	}
@@ -87,23 +87,23 @@ func (s *source) sendLarge(slot uint16, dst []byte, budget int) []byte {
 	for begin := len(dst); len(s.large) > 0 && len(dst)-begin < budget; {
 		k := s.large[0]
 		it := s.ks.Lookup(s.ks.Ref(slot, k.at.db, []byte(k.at.key)), 0, store.Expired)
-		if !it.Exists() || !command.IsChunkable(it, s.streams()) {
+		if !it.Exists() || !command.IsChunkable(it, s.canChunkStreams()) {
 			s.large = s.large[1:]
 			if it.Exists() {
 				dst = s.append(dst, slot, k.at.db, it)
 			}
 			continue
 		}
-		if !k.pieces.Continues(it) {
-			k.pieces.Restart()
+		if !k.chunks.Continues(it) {
+			k.chunks.Restart()
 			k.tries++
 		}
-		done, piece := false, budget
+		done, chunkSize := false, budget
 		if k.tries > largeTries {
-			piece = largePiece
+			chunkSize = largeChunk
 		}
 		for !done && (len(dst)-begin < budget || k.tries > largeTries) {
-			done = k.pieces.Next(it, piece, func(args [][]byte) {
+			done = k.chunks.Next(it, chunkSize, func(args [][]byte) {
 				dst = replication.AppendEffect(dst, slot, k.at.db, args, writeid.ID{}, nil)
 			})
 		}

@@ -16,7 +16,7 @@ import (
 func TestLargeCollectionsThatChange(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 64 << 10
-	w := walkedFrom(t, nil, largeFrom)
+	w := syncPairFrom(t, nil, largeFrom)
 	run := func(format string, args ...any) {
 		t.Helper()
 		var words [][]byte
@@ -36,7 +36,7 @@ func TestLargeCollectionsThatChange(t *testing.T) {
 	}
 	run("PEXPIRE hash 100000000")
 	steps, most, changes := 0, uint64(0), 0
-	for sender := w.feed.sender; !sender.Live(w.slot); steps++ {
+	for sender := w.stream.sender; !sender.Live(w.slot); steps++ {
 		if steps > 10*n {
 			t.Fatalf("the sync does not end: %+v", sender.State())
 		}
@@ -71,7 +71,7 @@ func TestLargeCollectionEmptied(t *testing.T) {
 	const largeFrom = 16 << 10
 	long := strings.Repeat("v", 100)
 	for _, again := range []int{0, 10, 1000} {
-		w := walkedFrom(t, nil, largeFrom)
+		w := syncPairFrom(t, nil, largeFrom)
 		add := func(name string, from, to int) {
 			for i := from; i < to; i++ {
 				w.do([]byte(name), []byte("set"), fmt.Append(nil, long, i))
@@ -82,7 +82,7 @@ func TestLargeCollectionEmptied(t *testing.T) {
 		for range 6 {
 			w.exchange()
 		}
-		if !w.feed.sender.Syncing(w.slot) || len(w.feed.source.large) != 1 {
+		if !w.stream.sender.Syncing(w.slot) || len(w.stream.source.large) != 1 {
 			t.Fatal("the set is not under way")
 		}
 		add("SREM", 0, 990)
@@ -103,12 +103,12 @@ func TestLargeListsThatChange(t *testing.T) {
 	ends := []string{"LPUSH list a b c", "RPUSH list d e f", "LPOP list", "RPOP list", "LPOP list 2", "RPOP list 2", "LMOVE list list RIGHT LEFT", "PEXPIREAT list 5000000000000"}
 	others := []string{"LTRIM list 1 -1", "LTRIM list 0 250", "LTRIM list 2 40", "LTRIM list 1 -3", "LSET list 30 x", "LPOP list 30", "RPOP list 30", "rolled back"}
 	for seed := range uint64(60) {
-		w, random := walkedFrom(t, nil, largeFrom), rand.New(rand.NewPCG(seed, 1))
+		w, random := syncPairFrom(t, nil, largeFrom), rand.New(rand.NewPCG(seed, 1))
 		for i := range 300 {
-			w.say("RPUSH list %d%s", i, strings.Repeat("v", 100))
+			w.mustRun("RPUSH list %d%s", i, strings.Repeat("v", 100))
 		}
 		most := uint64(0)
-		for steps, sender := 0, w.feed.sender; !sender.Live(w.slot); steps++ {
+		for steps, sender := 0, w.stream.sender; !sender.Live(w.slot); steps++ {
 			if steps > 5000 {
 				t.Fatalf("seed %d: the sync does not end", seed)
 			}
@@ -122,16 +122,16 @@ func TestLargeListsThatChange(t *testing.T) {
 			switch {
 			case steps < 30 || !sender.Syncing(w.slot):
 			case line == "rolled back":
-				once := w.from.Once(nil)
-				once.BufferEffects(w.from.node.Keyspace.SetOf(w.slot))
-				w.say("LPUSH list x")
-				w.say("RPUSH list y")
-				w.say("LREM list 1 x")
-				w.say("LREM list -1 y")
+				dedup := w.from.NewDedup(nil)
+				dedup.BufferEffects(w.from.host.Keyspace.SetOf(w.slot))
+				w.mustRun("LPUSH list x")
+				w.mustRun("RPUSH list y")
+				w.mustRun("LREM list 1 x")
+				w.mustRun("LREM list -1 y")
 				// the two LREMs simulate the undo log, which emits no effects
-				w.feed.source.touched[touched{0, "list"}] = changedAlike
-				once.TruncateEffects(0)
-				once.FlushEffects()
+				w.stream.source.touched[touched{0, "list"}] = changedResumable
+				dedup.TruncateEffects(0)
+				dedup.FlushEffects()
 			default:
 				w.do(bytes.Fields([]byte(line))...)
 			}

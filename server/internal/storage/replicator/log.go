@@ -18,7 +18,7 @@ import (
 type Log struct{ c *Replicator }
 
 // Log returns the transaction log.
-func (c *Replicator) Log() *Log { return &Log{c} }
+func (rep *Replicator) Log() *Log { return &Log{rep} }
 
 // slotLog is a primary's transaction log state for one slot.
 type slotLog struct {
@@ -32,13 +32,13 @@ type slotLog struct {
 
 // endMark says that log index at needs one replica to acknowledge the offset end. Each index has at least one mark.
 type endMark struct {
-	at  uint64
-	of  *replication.Sender // nil if no replica lagged
-	end uint64
+	at     uint64
+	sender *replication.Sender // nil if no replica lagged
+	end    uint64
 }
 
 type shardLogs struct {
-	of     *[store.Slots / store.Shards]*slotLog // allocated on first use
+	bySlot *[store.Slots / store.Shards]*slotLog // allocated on first use
 	end    uint64                                // last index issued in the shard
 	unused []*slotLog                            // free list
 }
@@ -47,20 +47,20 @@ type shardLogs struct {
 const unusedLogs, unusedMarks = 32, 8
 
 // logAt returns a slot's log state, or nil.
-func (c *Replicator) logAt(slot uint16) *slotLog {
-	if of := c.logs[slot%store.Shards].of; of != nil {
+func (rep *Replicator) logAt(slot uint16) *slotLog {
+	if of := rep.logs[slot%store.Shards].bySlot; of != nil {
 		return of[slot/store.Shards]
 	}
 	return nil
 }
 
-func (c *Replicator) logOf(slot uint16) *slotLog {
-	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
+func (rep *Replicator) ensureLog(slot uint16) *slotLog {
+	l, sh := rep.logAt(slot), &rep.logs[slot%store.Shards]
 	if l != nil {
 		return l
 	}
-	if sh.of == nil {
-		sh.of = new([store.Slots / store.Shards]*slotLog)
+	if sh.bySlot == nil {
+		sh.bySlot = new([store.Slots / store.Shards]*slotLog)
 	}
 	if last := len(sh.unused) - 1; last >= 0 {
 		l, sh.unused = sh.unused[last], sh.unused[:last]
@@ -68,24 +68,24 @@ func (c *Replicator) logOf(slot uint16) *slotLog {
 		l = new(slotLog)
 	}
 	l.last, l.safe = sh.end, sh.end // all earlier indexes of the slot are replicated
-	sh.of[slot/store.Shards] = l
+	sh.bySlot[slot/store.Shards] = l
 	return l
 }
 
-func (c *Replicator) tidyLog(slot uint16) {
-	l, sh := c.logAt(slot), &c.logs[slot%store.Shards]
+func (rep *Replicator) freeLogIfEmpty(slot uint16) {
+	l, sh := rep.logAt(slot), &rep.logs[slot%store.Shards]
 	if l == nil || l.effects != nil || l.watched != nil || len(l.marks) > 0 {
 		return
 	}
-	sh.of[slot/store.Shards] = nil
+	sh.bySlot[slot/store.Shards] = nil
 	if len(sh.unused) < unusedLogs && cap(l.marks) <= unusedMarks {
 		sh.unused = append(sh.unused, l)
 	}
 }
 
 // isPrimary returns the current routes, and whether they make this node the slot's primary.
-func (c *Replicator) leads(slot uint16) (o *outgoing, ok bool) {
-	o = c.out.Load()
+func (rep *Replicator) isPrimary(slot uint16) (o *routes, ok bool) {
+	o = rep.out.Load()
 	return o, o != nil && o.term[slot] != 0
 }
 
@@ -93,36 +93,36 @@ func (c *Replicator) leads(slot uint16) (o *outgoing, ok bool) {
 func (l *Log) Prefetch(slot uint16) { l.c.Prefetch(slot) }
 
 // Withhold starts collecting a slot's effects instead of replicating them.
-func (l *Log) Hold(slot uint16) {
-	if _, ok := l.c.leads(slot); ok {
-		l.c.positions.Hold(slot)
+func (l *Log) Withhold(slot uint16) {
+	if _, ok := l.c.isPrimary(slot); ok {
+		l.c.positions.Withhold(slot)
 	}
 }
 
 // prepareCapacity is the initial capacity of a prepare record in bytes.
-const partRoom = 96
+const prepareCapacity = 96
 
-func (c *Replicator) keepBack(o *outgoing, slot uint16, db int, args [][]byte) {
-	l := c.logOf(slot)
-	if w := c.watched[slot%store.Shards]; w != nil {
-		c.eachWatched(w, slot, db, args, func(last *lastChange) { l.watched = append(l.watched, last) })
+func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]byte) {
+	l := rep.ensureLog(slot)
+	if w := rep.watched[slot%store.Shards]; w != nil {
+		rep.eachWatched(w, slot, db, args, func(last *lastChange) { l.watched = append(l.watched, last) })
 	}
-	for _, f := range o.sets[o.of[slot]] {
+	for _, f := range o.sets[o.setOf[slot]] {
 		if f.sender.Syncing(slot) {
 			f.touch(slot, db, args)
 		}
 	}
-	if len(l.effects) > replication.MaxRun { // too long for a frame, so send a resync marker instead
+	if len(l.effects) > replication.MaxGroup { // too long for a frame, so send a resync marker instead
 		l.effects, args = nil, nil
 	}
 	if l.effects == nil {
-		l.effects = make([]byte, 0, partRoom)
+		l.effects = make([]byte, 0, prepareCapacity)
 	}
 	l.effects = replication.AppendEffect(l.effects, slot, db, args, writeid.ID{}, nil)
 }
 
 // Withheld returns the encoded effects since Withhold.
-func (l *Log) Held(slot uint16) []byte {
+func (l *Log) Withheld(slot uint16) []byte {
 	if s := l.c.logAt(slot); s != nil {
 		return s.effects
 	}
@@ -130,34 +130,34 @@ func (l *Log) Held(slot uint16) []byte {
 }
 
 // Discard ends Withhold after a rollback.
-func (l *Log) Drop(slot uint16) {
-	l.c.undone(slot)
+func (l *Log) Discard(slot uint16) {
+	l.c.rolledBack(slot)
 	l.c.positions.Release(slot)
-	l.c.endPart(slot, nil)
+	l.c.endTxn(slot, nil)
 }
 
 // endTxn clears a slot's withheld state, and calls changed, if set, for each watched key that was changed.
-func (c *Replicator) endPart(slot uint16, changed func(*lastChange)) {
-	if s := c.logAt(slot); s != nil {
+func (rep *Replicator) endTxn(slot uint16, changed func(*lastChange)) {
+	if s := rep.logAt(slot); s != nil {
 		for _, last := range s.watched {
 			if changed != nil {
 				changed(last)
 			}
 		}
 		s.effects, s.watched = nil, nil
-		c.tidyLog(slot)
+		rep.freeLogIfEmpty(slot)
 	}
-	c.syncsGoOn(slot)
+	rep.resumeSyncs(slot)
 }
 
 // resumeSyncs wakes a slot's deferred full syncs, unless it is still busy. The caller must hold the slot's latch.
-func (c *Replicator) syncsGoOn(slot uint16) {
-	o, ok := c.leads(slot)
-	if !ok || c.positions.Busy(slot) {
+func (rep *Replicator) resumeSyncs(slot uint16) {
+	o, ok := rep.isPrimary(slot)
+	if !ok || rep.positions.Busy(slot) {
 		return
 	}
-	for _, f := range o.sets[o.of[slot]] {
-		if f.sender.Free(slot) && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
+	for _, f := range o.sets[o.setOf[slot]] {
+		if f.sender.ResumeSync(slot) && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
 			f.posted.Store(false)
 		}
 	}
@@ -166,30 +166,30 @@ func (c *Replicator) syncsGoOn(slot uint16) {
 // Append adds an entry to the slot's log. A prepare record ends Withhold.
 func (l *Log) Append(slot uint16, e txn.Entry) {
 	c := l.c
-	o, ok := c.leads(slot)
-	if !ok || e.Kind == txn.Begun { // replicas learn of a reset from the map
+	o, ok := c.isPrimary(slot)
+	if !ok || e.Kind == txn.EntryReset { // replicas learn of a reset from the map
 		return
 	}
 	followed, applied := c.positions.Append(slot, o.term[slot], e)
 	if followed != 0 {
-		c.received.Left(followed, slot)
+		c.inbound.Unfollow(followed, slot)
 	}
-	for _, f := range o.sets[o.of[slot]] {
+	for _, f := range o.sets[o.setOf[slot]] {
 		f.sender.AppendEntry(slot, &e, applied)
 	}
 	switch e.Kind {
-	case txn.Part:
+	case txn.EntryPrepare:
 		if s := c.logAt(slot); s != nil {
 			s.effects = nil // the streams own the buffer now
 		}
-	case txn.Exists:
-		e.Txn.Replies(slot, c.Remember)
+	case txn.EntryCommit:
+		e.Txn.Replies(slot, c.RecordReply)
 		at := c.positions.Get(slot).Seq
-		c.endPart(slot, func(last *lastChange) { last.at = at })
-	case txn.Never:
-		c.undone(slot)
+		c.endTxn(slot, func(last *lastChange) { last.at = at })
+	case txn.EntryAbort:
+		c.rolledBack(slot)
 		if e.Undo {
-			c.endPart(slot, nil)
+			c.endTxn(slot, nil)
 		}
 	default:
 	}
@@ -197,7 +197,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 
 // Flush wakes the event loops to send appended entries, which no batch would send otherwise. It needs no latch.
 func (l *Log) Flush() {
-	l.c.each(func(f *feed) {
+	l.c.each(func(f *outStream) {
 		if f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
 			f.posted.Store(false)
 		}
@@ -207,8 +207,8 @@ func (l *Log) Flush() {
 // Redo applies an entry's effects as a replica does. If a transaction has locked the slot, Redo releases the latch
 // while it builds a large collection.
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
-	ks := l.c.node.Keyspace
-	return replication.Each(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
+	ks := l.c.host.Keyspace
+	return replication.EachEffect(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
 		if command.IsSlowEffect(args) && ks.IsTxnLocked(slot) {
 			var p *command.Prepared
 			ks.Unlocked(ks.SetOf(slot), func() { p = ctx.PrepareEffect(slot, args) })
@@ -219,7 +219,7 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 		if !ctx.ApplyLocked(slot, db, args) {
 			return command.ErrUnknownEffect
 		}
-		l.c.Remember(id, slot, reply)
+		l.c.RecordReply(id, slot, reply)
 		return nil
 	})
 }
@@ -230,20 +230,20 @@ func (l *Log) Unready(slot uint16) bool { return l.c.positions.Busy(slot) || l.c
 
 // Promoting reports whether transactions must wait for a gained slot, because it has a backlog or is not attached yet.
 // An entry before the attach would make identical replicas look diverged. It needs no latch.
-func (l *Log) Coming(slot uint16) bool {
-	o, ok := l.c.leads(slot)
-	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.of[slot]], func(f *feed) bool { return f.sender.Untold(slot) }))
+func (l *Log) Promoting(slot uint16) bool {
+	o, ok := l.c.isPrimary(slot)
+	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.setOf[slot]], func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
 }
 
 // HasBacklog reports whether a slot has unapplied effects. It needs no latch.
-func (l *Log) Behind(slot uint16) bool { return l.c.backlogs.has(slot) }
+func (l *Log) HasBacklog(slot uint16) bool { return l.c.backlogs.has(slot) }
 
 // LookupReply returns the reply for a write that must not run again in a slot.
-func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
-	reply, a := l.c.requests.Reply(id, slot)
+func (l *Log) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok bool) {
+	reply, a := l.c.dedup.Lookup(id, slot)
 	switch {
-	case a == replication.Settled:
-		return errorReply(ErrOldCopy), true
+	case a == replication.Stale:
+		return errorReply(ErrStaleDuplicate), true
 	case a == replication.Forgotten:
 		return errorReply(request.ErrLostWrite), true
 	case a == replication.Applied && len(reply) == 0:
@@ -255,22 +255,22 @@ func (l *Log) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
 
 // LastIndex returns an index for the current end of a slot's log. Indexes are issued on demand, not per entry.
-func (l *Log) End(slot uint16) uint64 {
-	o, ok := l.c.leads(slot)
+func (l *Log) LastIndex(slot uint16) uint64 {
+	o, ok := l.c.isPrimary(slot)
 	if !ok {
 		return 0
 	}
-	var room [4]endMark
-	needs := room[:0]
-	for _, f := range o.sets[o.of[slot]] {
-		if n := (endMark{of: f.sender, end: f.sender.Last(slot)}); !n.passed(slot) {
+	var scratch [4]endMark
+	needs := scratch[:0]
+	for _, f := range o.sets[o.setOf[slot]] {
+		if n := (endMark{sender: f.sender, end: f.sender.Last(slot)}); !n.passed(slot) {
 			needs = append(needs, n)
 		}
 	}
 	if len(needs) == 0 && l.c.logAt(slot) == nil {
 		return 0
 	}
-	s := l.c.logOf(slot)
+	s := l.c.ensureLog(slot)
 	if len(s.marks) > 0 && !slices.ContainsFunc(needs, s.lacks) {
 		return s.last
 	}
@@ -290,7 +290,7 @@ func (l *Log) End(slot uint16) uint64 {
 // lacks reports whether the marks of the last index fail to cover n.
 func (s *slotLog) lacks(n endMark) bool {
 	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
-		if s.marks[i].of == n.of && s.marks[i].end >= n.end {
+		if s.marks[i].sender == n.sender && s.marks[i].end >= n.end {
 			return false
 		}
 	}
@@ -299,16 +299,16 @@ func (s *slotLog) lacks(n endMark) bool {
 
 // passed reports whether the replica has acknowledged the mark, or is no longer required.
 func (n *endMark) passed(slot uint16) bool {
-	if n.of == nil {
+	if n.sender == nil {
 		return true
 	}
-	acked := n.of.Acked() // must be read before Unverified
-	return acked >= n.end && acked != math.MaxUint64 && !n.of.Dark(slot) || !n.of.Waits(slot)
+	acked := n.sender.Acked() // must be read before Unverified
+	return acked >= n.end && acked != math.MaxUint64 && !n.sender.Unverified(slot) || !n.sender.Waits(slot)
 }
 
 // ReplicatedIndex returns the highest index that all required replicas have.
-func (l *Log) Safe(slot uint16) uint64 {
-	if _, ok := l.c.leads(slot); !ok {
+func (l *Log) ReplicatedIndex(slot uint16) uint64 {
+	if _, ok := l.c.isPrimary(slot); !ok {
 		return 0
 	}
 	s := l.c.logAt(slot)
@@ -324,25 +324,25 @@ func (l *Log) Safe(slot uint16) uint64 {
 	if s.marks = slices.Delete(s.marks, 0, passed); len(s.marks) > 0 {
 		return s.safe
 	}
-	l.c.tidyLog(slot)
+	l.c.freeLogIfEmpty(slot)
 	return math.MaxUint64
 }
 
 // Promote returns a slot's transaction state when m makes this node its primary, and whether the slot restarts empty.
-func (l *Log) Gained(slot uint16, m *ring.Map) (c txn.Copy, fresh bool) {
-	born := uint64(0)
+func (l *Log) Promote(slot uint16, m *ring.Map) (c txn.SlotState, fresh bool) {
+	resetTerm := uint64(0)
 	if fresh = m.Slots[slot].Fresh; fresh {
-		born = m.Slots[slot].Epoch
+		resetTerm = m.Slots[slot].Epoch
 	}
-	return l.c.positions.Begin(slot, born), fresh
+	return l.c.positions.Promote(slot, resetTerm), fresh
 }
 
 // Demote records that this node is no longer the slot's primary.
-func (l *Log) Lost(slot uint16) {
-	if of := l.c.logs[slot%store.Shards].of; of != nil {
+func (l *Log) Demote(slot uint16) {
+	if of := l.c.logs[slot%store.Shards].bySlot; of != nil {
 		of[slot/store.Shards] = nil
 	}
-	if followed := l.c.positions.End(slot); followed != 0 {
-		l.c.received.Left(followed, slot)
+	if followed := l.c.positions.Demote(slot); followed != 0 {
+		l.c.inbound.Unfollow(followed, slot)
 	}
 }

@@ -18,14 +18,14 @@ import (
 )
 
 // newLogged returns a primary and a replica with transaction support.
-func newLogged(t testing.TB) (*copiedKeyspace, *Log) {
-	k := newCopiedKeyspace(t, 1<<30)
-	k.copies.node.Cluster, k.copies.node.Transactions = levelled{level: 6}, 6
+func newLogged(t testing.TB) (*replicatedKeyspace, *Log) {
+	k := newReplicatedKeyspace(t, 1<<30)
+	k.repl.host.Cluster, k.repl.host.Transactions = levelled{level: 6}, 6
 	k.ctx.UndoLog = new(command.UndoLog)
-	return k, k.copies.Log()
+	return k, k.repl.Log()
 }
 
-func (k *copiedKeyspace) slotsOf(args []string) (slots []uint16) {
+func (k *replicatedKeyspace) slotsOf(args []string) (slots []uint16) {
 	var list [][]byte
 	for _, a := range args {
 		list = append(list, []byte(a))
@@ -40,7 +40,7 @@ func (k *copiedKeyspace) slotsOf(args []string) (slots []uint16) {
 }
 
 // Random transactions commit or abort, and the replica applies nothing while they are in doubt.
-func TestRandomParts(t *testing.T) {
+func TestRandomTransactions(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
@@ -67,7 +67,7 @@ func TestRandomParts(t *testing.T) {
 			continue
 		}
 		for _, slot := range slots {
-			log.Hold(slot)
+			log.Withhold(slot)
 		}
 		before := contentsOf(k.replica)
 		for _, args := range commands {
@@ -76,33 +76,33 @@ func TestRandomParts(t *testing.T) {
 		if n := k.pending(); n > 0 {
 			t.Fatalf("%d frames leave while %q is under way", n, commands)
 		}
-		exists, saved := rng.IntN(3) > 0, rng.IntN(4) > 0
+		committed, prepared := rng.IntN(3) > 0, rng.IntN(4) > 0
 		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Request: writeid.ID{Origin: 7, Number: number, Low: 1}, Reply: fmt.Appendf(nil, "+%d", number)}
 		for _, slot := range slots {
-			tx.Places = append(tx.Places, txn.Place{Slot: slot, Term: 1})
+			tx.Locks = append(tx.Locks, txn.SlotLock{Slot: slot, Term: 1})
 		}
-		if saved {
+		if prepared {
 			for _, slot := range slots {
-				log.Append(slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(slot)})
+				log.Append(slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: log.Withheld(slot)})
 			}
 		}
 		k.deliver(nil)
 		if has := contentsOf(k.replica); !maps.Equal(has, before) {
 			t.Fatalf("the replica has something of %.500q, which is in doubt", commands)
 		}
-		exists = exists && saved
+		committed = committed && prepared
 		for _, slot := range slots {
 			switch {
-			case exists:
+			case committed:
 				k.ctx.UndoLog.Commit(slot)
-				log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+				log.Append(slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
 				continue
 			default:
 				k.ctx.UndoLog.Rollback(&k.ctx, slot)
-				log.Drop(slot)
+				log.Discard(slot)
 			}
-			if saved {
-				log.Append(slot, txn.Entry{Kind: txn.Never, Txn: tx, Undo: true})
+			if prepared {
+				log.Append(slot, txn.Entry{Kind: txn.EntryAbort, Txn: tx, Undo: true})
 			}
 		}
 		k.deliver(nil)
@@ -113,20 +113,20 @@ func TestRandomParts(t *testing.T) {
 					t.Errorf("slot %d: the replica has of %.30q\n%.300s\nnot\n%.300s", at.slot, at.key, has[at], now[at])
 				}
 			}
-			t.Fatalf("%.500q committed: %v. The replica has %d keys, and there are %d", commands, exists, len(has), len(now))
+			t.Fatalf("%.500q committed: %v. The replica has %d keys, and there are %d", commands, committed, len(has), len(now))
 		}
 		if !maps.Equal(has, before) {
 			changed++
-		} else if !exists {
+		} else if !committed {
 			undone++
 		}
-		for _, of := range []*replication.Requests{k.opt.Requests, &k.copies.requests} {
-			if reply, a := of.Reply(tx.Request, slots[0]); (a == replication.Applied) != exists || exists && string(reply) != string(tx.Reply) {
-				t.Fatalf("of a transaction that exists, %v, the reply is %q, %v", exists, reply, a)
+		for _, of := range []*replication.DedupTable{k.opt.Dedup, &k.repl.dedup} {
+			if reply, a := of.Lookup(tx.Request, slots[0]); (a == replication.Applied) != committed || committed && string(reply) != string(tx.Reply) {
+				t.Fatalf("of a transaction that exists, %v, the reply is %q, %v", committed, reply, a)
 			}
 		}
 		for _, slot := range slots {
-			log.Append(slot, txn.Entry{Kind: txn.Forget, Txn: tx})
+			log.Append(slot, txn.Entry{Kind: txn.EntryForget, Txn: tx})
 		}
 		k.deliver(nil)
 	}
@@ -134,7 +134,7 @@ func TestRandomParts(t *testing.T) {
 		t.Errorf("%d transactions have changed something, and %d were rolled back", changed, undone)
 	}
 	for slot := range uint16(store.Slots) {
-		if !k.copies.Plain(slot) || !k.opt.Positions.Plain(slot) || k.copies.logAt(slot) != nil {
+		if !k.repl.NoTxnState(slot) || !k.opt.Positions.NoTxnState(slot) || k.repl.logAt(slot) != nil {
 			t.Fatalf("something is left of transactions in slot %d", slot)
 		}
 	}
@@ -145,53 +145,53 @@ func TestWatchedAmidTransaction(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))
 	a, b := k.ctx.KS.Ref(slot, 0, []byte("{a}1")), k.ctx.KS.Ref(slot, 0, []byte("{a}2"))
-	for number, exists := range []bool{false, true} {
-		atA, atB, stamp := k.copies.Mark(a), k.copies.Mark(b), k.copies.StampOf(slot)
-		log.Hold(slot)
+	for number, committed := range []bool{false, true} {
+		atA, atB, stamp := k.repl.Mark(a), k.repl.Mark(b), k.repl.StampOf(slot)
+		log.Withhold(slot)
 		k.do(command.RequestID{}, "SET", "{a}1", "v")
-		if k.copies.StampOf(slot) == stamp {
+		if k.repl.StampOf(slot) == stamp {
 			t.Error("a reader would not notice the change")
 		}
-		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: uint64(number)}, Places: []txn.Place{{Slot: slot}}}
-		log.Append(slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(slot)})
-		if exists {
+		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: uint64(number)}, Locks: []txn.SlotLock{{Slot: slot}}}
+		log.Append(slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: log.Withheld(slot)})
+		if committed {
 			k.ctx.UndoLog.Commit(slot)
-			log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
+			log.Append(slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
 		} else {
 			k.ctx.UndoLog.Rollback(&k.ctx, slot)
-			log.Drop(slot)
-			log.Append(slot, txn.Entry{Kind: txn.Never, Txn: tx, Undo: true})
+			log.Discard(slot)
+			log.Append(slot, txn.Entry{Kind: txn.EntryAbort, Txn: tx, Undo: true})
 		}
-		if k.copies.StampOf(slot) == stamp {
+		if k.repl.StampOf(slot) == stamp {
 			t.Error("a reader would go on where the value was recreated")
 		}
-		if got := k.copies.Unchanged(a, atA); got == exists {
-			t.Errorf("committed: %v; its key counts as unchanged: %v", exists, got)
+		if got := k.repl.Unchanged(a, atA); got == committed {
+			t.Errorf("committed: %v; its key counts as unchanged: %v", committed, got)
 		}
-		if !k.copies.Unchanged(b, atB) {
-			t.Errorf("committed: %v; another key counts as changed", exists)
+		if !k.repl.Unchanged(b, atB) {
+			t.Errorf("committed: %v; another key counts as changed", committed)
 		}
 	}
 }
 
 // A log index counts as replicated once it is acknowledged, regardless of later entries.
-func TestSafe(t *testing.T) {
+func TestReplicatedIndex(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))
-	if end := log.End(slot); end > log.Safe(slot) {
+	if end := log.LastIndex(slot); end > log.ReplicatedIndex(slot) {
 		t.Fatal("an idle slot has something that is not safe")
 	}
-	log.Hold(slot)
+	log.Withhold(slot)
 	k.do(command.RequestID{}, "SET", "{a}1", "v")
-	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Places: []txn.Place{{Slot: slot}}}
-	log.Append(slot, txn.Entry{Kind: txn.Part, Txn: tx, Data: log.Held(slot)})
-	part := log.End(slot)
-	if log.Safe(slot) >= part || k.copies.Quiet(slot) {
+	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: slot}}}
+	log.Append(slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx, Data: log.Withheld(slot)})
+	part := log.LastIndex(slot)
+	if log.ReplicatedIndex(slot) >= part || k.repl.Quiescent(slot) {
 		t.Fatal("a part is safe that nobody has")
 	}
 	k.pending() // puts the prepare record in flight
-	log.Append(slot, txn.Entry{Kind: txn.Never, Txn: &txn.Txn{ID: txn.ID{Origin: 1, Number: 2}, Places: tx.Places}})
-	later := log.End(slot)
+	log.Append(slot, txn.Entry{Kind: txn.EntryAbort, Txn: &txn.Txn{ID: txn.ID{Origin: 1, Number: 2}, Locks: tx.Locks}})
+	later := log.LastIndex(slot)
 	p := k.taken
 	k.taken = nil
 	rest, out, err := k.receiver.Receive(p, nil, 0)
@@ -201,18 +201,18 @@ func TestSafe(t *testing.T) {
 	if _, err := k.sender.Receive(out, 0); err != nil {
 		t.Fatal(err)
 	}
-	if safe := log.Safe(slot); safe < part || safe >= later {
+	if safe := log.ReplicatedIndex(slot); safe < part || safe >= later {
 		t.Errorf("up to %d is safe; the part ends at %d, and the rest at %d", safe, part, later)
 	}
 	k.deliver(nil)
-	if log.Safe(slot) < later {
+	if log.ReplicatedIndex(slot) < later {
 		t.Error("what was acknowledged is not safe")
 	}
-	if k.copies.Quiet(slot) {
+	if k.repl.Quiescent(slot) {
 		t.Error("the slot may be handed over with an in-doubt record")
 	}
-	log.Append(slot, txn.Entry{Kind: txn.Exists, Txn: tx})
-	if safe, next := log.Safe(slot), log.End(slot); safe < later || log.Safe(slot) < later || log.Safe(slot) >= next {
-		t.Errorf("up to %d, and then %d, is safe; %d was, and %d is not", safe, log.Safe(slot), later, next)
+	log.Append(slot, txn.Entry{Kind: txn.EntryCommit, Txn: tx})
+	if safe, next := log.ReplicatedIndex(slot), log.LastIndex(slot); safe < later || log.ReplicatedIndex(slot) < later || log.ReplicatedIndex(slot) >= next {
+		t.Errorf("up to %d, and then %d, is safe; %d was, and %d is not", safe, log.ReplicatedIndex(slot), later, next)
 	}
 }

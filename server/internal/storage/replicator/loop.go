@@ -18,18 +18,18 @@ type Loop struct {
 	// Replicas holds the outgoing streams by node index. An element is nil if there is no stream to that node.
 	Replicas []Replica
 
-	c       *Replicator
-	ev      Events
-	usage   *stats.Counters
-	acked   func()
-	m       *ring.Map // the map that Replicas is indexed by
-	along   time.Duration
-	intakes map[*intake]struct{}
-	lent    atomic.Pointer[lent] // see ShareRequest
+	c             *Replicator
+	ev            EventLoop
+	usage         *stats.Counters
+	acked         func()
+	m             *ring.Map // the map that Replicas is indexed by
+	lastEarlyPing time.Duration
+	inStreams     map[*inStream]struct{}
+	borrowed      atomic.Pointer[borrowed] // see ShareRequest
 }
 
 // EventLoop is the part of *netloop.Loop that the replicator uses.
-type Events interface {
+type EventLoop interface {
 	Post(fn func()) bool
 	PostWait(ctx context.Context, fn func()) bool
 	Mono() time.Duration
@@ -43,17 +43,17 @@ type Replica interface {
 	End() uint64
 	Acked() uint64
 	Waits(slot uint16) bool
-	Dark(slot uint16) bool // call after Acked
-	AnyDark() bool
-	Lit() uint64
+	Unverified(slot uint16) bool // call after Acked
+	AnyUnverified() bool
+	VerifiedCount() uint64
 	Live(slot uint16) bool
 }
 
 // AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica has made
 // progress, which may release replies on any loop.
-func (c *Replicator) AddLoop(l *Loop, ev Events, u *stats.Counters, acked func()) {
-	l.c, l.ev, l.usage, l.acked, l.intakes = c, ev, u, acked, map[*intake]struct{}{}
-	c.loops = append(c.loops, l)
+func (rep *Replicator) AddLoop(l *Loop, ev EventLoop, u *stats.Counters, acked func()) {
+	l.c, l.ev, l.usage, l.acked, l.inStreams = rep, ev, u, acked, map[*inStream]struct{}{}
+	rep.loops = append(rep.loops, l)
 }
 
 // SetMap rebuilds Replicas for m.
@@ -63,19 +63,19 @@ func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas = m, l.c.Replicas(m) }
 func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 	l.ev.Adopt(nc, func(conn *netloop.Conn) netloop.Handler {
 		c := l.c
-		in := &intake{l: l, c: conn, peer: from, to: newTarget(c)}
+		in := &inStream{l: l, c: conn, peer: from, to: newTarget(c)}
 		in.r = replication.NewReceiver(replication.ReceiverOptions{
 			Self: c.opt.Self, Peer: from, Incarnation: c.opt.Incarnation,
-			Target: in.to, Positions: &c.positions, Requests: &c.requests, Received: &c.received,
+			Target: in.to, Positions: &c.positions, Dedup: &c.dedup, Inbound: &c.inbound,
 		})
-		l.intakes[in] = struct{}{}
+		l.inStreams[in] = struct{}{}
 		return in
 	})
 }
 
 // Send flushes this batch's effects: directly on this loop's streams, and by waking the loops of the others.
 func (l *Loop) Send() {
-	l.c.each(func(f *feed) {
+	l.c.each(func(f *outStream) {
 		switch {
 		case f.l == l:
 			f.pump()
@@ -90,75 +90,75 @@ func (l *Loop) Send() {
 
 // Tick runs the timers of this loop's streams. Call it about ten times a second.
 func (l *Loop) Tick() {
-	now, view := l.ev.Mono(), l.c.node.Cluster.View()
-	for in := range l.intakes {
-		if in.r.Behind() {
-			in.goOn()
+	now, view := l.ev.Mono(), l.c.host.Cluster.View()
+	for in := range l.inStreams {
+		if in.r.HelloPending() {
+			in.resume()
 		}
-		in.tellLeft()
-		in.ask(now)
+		in.reportUnfollowed()
+		in.requestPings(now)
 	}
-	l.c.each(func(f *feed) {
+	l.c.each(func(f *outStream) {
 		if f.l != l {
 			return
 		}
 		f.dial()
 		f.sender.SetDown(view.Nodes[f.id].State == control.StateDown)
 		f.sender.Tick(now)
-		if times, patience, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {
-			l.c.node.Logger.Warn("a replica is silent again and again although its node is up: writes wait longer for it from now on",
-				"node", f.id, "times", times, "for", patience)
+		if times, timeout, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {
+			l.c.host.Logger.Warn("a replica is silent again and again although its node is up: writes wait longer for it from now on",
+				"node", f.id, "times", times, "for", timeout)
 		}
 		l.ev.TickBy(f.sender.SilentAt())
 		if err := f.sender.Broken(); err != nil && f.conn != nil {
 			f.conn.Close(err)
 		}
 		f.pump()
-		f.tellNews()
+		f.reportIfNeeded()
 	})
 }
 
 // Idle reports whether all streams of this loop are connected and idle.
-func (l *Loop) Rest() bool {
-	for in := range l.intakes {
-		if in.r.Waiting() || in.r.HasLeft() {
+func (l *Loop) Idle() bool {
+	for in := range l.inStreams {
+		if in.r.Waiting() || in.r.HasUnfollowed() {
 			return false
 		}
 	}
-	rests := true
-	l.c.each(func(f *feed) {
-		rests = rests && (f.l != l || f.conn != nil && f.sender.Rests())
+	idle := true
+	l.c.each(func(f *outStream) {
+		idle = idle && (f.l != l || f.conn != nil && f.sender.Idle())
 	})
-	return rests
+	return idle
 }
 
 // earlyPingInterval rate-limits pingEarly.
-const alongEvery = 20 * time.Millisecond
+const earlyPingInterval = 20 * time.Millisecond
 
 // pingEarly sends the pings that are nearly due, since incoming data has woken this node anyway.
-func (l *Loop) pingAlong() {
+func (l *Loop) pingEarly() {
 	now := l.ev.Mono()
-	if now-l.along < alongEvery {
+	if now-l.lastEarlyPing < earlyPingInterval {
 		return
 	}
-	l.along = now
-	l.c.each(func(f *feed) {
+	l.lastEarlyPing = now
+	l.c.each(func(f *outStream) {
 		if f.l == l {
-			f.sender.PingAlong(now) // the end of the batch sends it
+			f.sender.PingEarly(now) // the end of the batch sends it
 		}
 	})
 }
 
 // Resume reports a new map to the primaries, and processes the frames that waited for it.
-func (l *Loop) GoOn() {
-	for in := range l.intakes {
-		in.goOn()
+func (l *Loop) Resume() {
+	for in := range l.inStreams {
+		in.resume()
 	}
 }
 
 // Applying returns the effect being applied and its primary, or empty strings. It is for reporting panics.
 func (l *Loop) Applying() (effect string, by ring.NodeID) {
-	for in := range l.intakes {
+	for in := range l.inStreams {
 		if c := &in.to.ctx; c.Applying() {
 			return c.Describe(), in.peer
 		}
@@ -166,4 +166,4 @@ func (l *Loop) Applying() (effect string, by ring.NodeID) {
 	return "", ""
 }
 
-func nothing() {}
+func noop() {}

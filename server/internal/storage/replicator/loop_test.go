@@ -62,16 +62,16 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 		if dial != nil && i == 0 {
 			next = dial(next)
 		}
-		n.Replicator = New(Options{Self: m.Nodes[i].ID, NodeTimeout: 2 * patience, Buffer: 64 << 20, Dial: next})
+		n.Replicator = New(Options{Self: m.Nodes[i].ID, NodeTimeout: 2 * testTimeout, Buffer: 64 << 20, Dial: next})
 		n.ks = store.New(store.Options{Hash: m.HashKey.Func(), Sink: n.Replicator})
 		n.ctx = t.Context()
 		var wg sync.WaitGroup
 		n.Attach(Host{
 			Keyspace: n.ks, Table: command.NewTable(admin.Rows()), Cluster: n, Logger: slog.New(slog.DiscardHandler),
-			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, Came: func(int64) {},
+			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, OnFullSync: func(int64) {},
 		})
 		n.m.Store(m)
-		counts := stats.NewNode(n.node.Table)
+		counts := stats.NewNode(n.host.Table)
 		group, err := netloop.New(netloop.Options{
 			Loops: loops, Origin: clock.Start(),
 			Init: func(ev *netloop.Loop) {
@@ -112,7 +112,7 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 		})
 		t.Cleanup(func() { ln.Close(); group.Close(); wg.Wait() })
 	}
-	follow(t, both[:], func(m *ring.Map) {
+	changeMap(t, both[:], func(m *ring.Map) {
 		m.Slots[0] = ring.Slot{Primary: 0, Next: ring.None, Epoch: m.Epoch, Replicas: [ring.MaxReplicas]ring.Index{1}, ReplicaCount: 1, InSync: 1}
 	})
 	primary, replica = both[0], both[1]
@@ -121,7 +121,7 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 }
 
 // changeMap edits the map, and makes each member adopt it.
-func follow(t *testing.T, members []*member, edit func(*ring.Map)) {
+func changeMap(t *testing.T, members []*member, edit func(*ring.Map)) {
 	t.Helper()
 	m := *members[0].Map()
 	m.Epoch++
@@ -131,7 +131,7 @@ func follow(t *testing.T, members []*member, edit func(*ring.Map)) {
 	}
 	for _, n := range members {
 		n.SetMap(&m)
-		n.onLoops(t, (*Loop).GoOn)
+		n.onLoops(t, (*Loop).Resume)
 	}
 }
 
@@ -144,13 +144,13 @@ func (n *member) onLoops(t *testing.T, fn func(*Loop)) {
 		select {
 		case <-done:
 		case <-n.ctx.Done():
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Error("the loop is stuck")
 		}
 	}
 }
 
-func (n *member) to(other *member) *feed { return n.feedTo(other.opt.Self) }
+func (n *member) to(other *member) *outStream { return n.streamTo(other.opt.Self) }
 
 // effect emits an effect in slot 0.
 func (n *member) effect(args ...string) {
@@ -193,12 +193,12 @@ func TestLostStreamDial(t *testing.T) {
 func TestFullLoopStopsNoOther(t *testing.T) {
 	primary, replica := startPair(t, 2, nil)
 	f := primary.to(replica)
-	entered, gate := make(chan struct{}), make(chan struct{})
-	open := sync.OnceFunc(func() { close(gate) })
+	entered, unblock := make(chan struct{}), make(chan struct{})
+	open := sync.OnceFunc(func() { close(unblock) })
 	t.Cleanup(open)
-	f.l.ev.Post(func() { close(entered); <-gate })
+	f.l.ev.Post(func() { close(entered); <-unblock })
 	<-entered
-	for f.l.ev.Post(nothing) {
+	for f.l.ev.Post(noop) {
 	}
 	primary.effect("SET", keyInSlot0, "v")
 	for _, l := range primary.loops {
@@ -210,7 +210,7 @@ func TestFullLoopStopsNoOther(t *testing.T) {
 			l.ev.Post(func() { l.Send(); close(sent) })
 			select {
 			case <-sent:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Fatal("the loop is stuck")
 			}
 		}
@@ -227,7 +227,7 @@ func TestLongEffectStopsOneLoop(t *testing.T) {
 	t.Cleanup(unlock)
 	primary.effect("SET", keyInSlot0, "v")
 	f := primary.to(replica)
-	f.l.ev.Post(nothing)
+	f.l.ev.Post(noop)
 	waitFor(t, "the effect to be sent", func() bool { return f.sender.Last(0) > 0 && f.sender.Pending() == 0 })
 	for range 4 { // the replica's loops take connections in turn
 		var was, now atomic.Pointer[netloop.Conn]
@@ -248,7 +248,7 @@ func TestLongEffectStopsOneLoop(t *testing.T) {
 		}
 		select {
 		case <-goesOn:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("no loop goes on")
 		}
 	}
@@ -275,8 +275,8 @@ func TestLongEffectWaitsForNoTick(t *testing.T) {
 func TestRateHoldsUpNoClients(t *testing.T) {
 	primary, replica := startPair(t, 1, nil)
 	both := []*member{primary, replica}
-	follow(t, both, func(m *ring.Map) { m.Rebalance = &ring.Rebalance{State: ring.RebalanceRunning, Rate: 1} })
+	changeMap(t, both, func(m *ring.Map) { m.Rebalance = &ring.Rebalance{State: ring.RebalanceRunning, Rate: 1} })
 	primary.throttle.spend(1 << 40)
-	follow(t, both, func(m *ring.Map) { m.Slots[2] = m.Slots[0]; m.Slots[2].Epoch = m.Epoch })
+	changeMap(t, both, func(m *ring.Map) { m.Slots[2] = m.Slots[0]; m.Slots[2].Epoch = m.Epoch })
 	waitFor(t, "the replica to be equal", func() bool { return primary.to(replica).sender.Live(2) })
 }

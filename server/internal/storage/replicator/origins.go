@@ -9,7 +9,7 @@ import (
 )
 
 // PeerConn is a connection that delivers forwarded requests. Except for stale, only its event loop uses it.
-type Caller struct {
+type PeerConn struct {
 	Since    time.Duration // monotonic time at which it was accepted
 	Replaced func()        // called, on any loop, when a newer connection supersedes this one
 
@@ -18,7 +18,7 @@ type Caller struct {
 }
 
 // RegisterConn records that b is an origin's connection number conn, and reports whether it is the newest.
-func (c *Replicator) Joined(b *Caller, origin uint64, conn uint16) bool {
+func (rep *Replicator) RegisterConn(b *PeerConn, origin uint64, conn uint16) bool {
 	if b.stale.Load() {
 		return false
 	}
@@ -28,7 +28,7 @@ func (c *Replicator) Joined(b *Caller, origin uint64, conn uint16) bool {
 			return true
 		case 0:
 			b.origins[i] = origin
-			old, ok := c.origins.join(b, origin, conn)
+			old, ok := rep.origins.join(b, origin, conn)
 			if old != nil {
 				old.Replaced()
 			}
@@ -39,7 +39,7 @@ func (c *Replicator) Joined(b *Caller, origin uint64, conn uint16) bool {
 }
 
 // UnregisterConn records that a connection has closed.
-func (c *Replicator) Left(b *Caller) { c.origins.leave(b) }
+func (rep *Replicator) UnregisterConn(b *PeerConn) { rep.origins.leave(b) }
 
 // origins tracks each origin's newest connection. Requests still arriving on an older one have been resent.
 type origins struct {
@@ -48,8 +48,8 @@ type origins struct {
 }
 
 type originConn struct {
-	b     *Caller // nil once closed
-	conn  uint16  // the origin's connection number, modulo 2^16
+	b     *PeerConn // nil once closed
+	conn  uint16    // the origin's connection number, modulo 2^16
 	since time.Duration
 }
 
@@ -61,7 +61,7 @@ const maxOvertaking = 2 * bus.DialLost
 const maxKnownOrigins = 4096
 
 // join makes b the origin's newest connection, and returns the one it replaces. ok is false if b is outdated.
-func (o *origins) join(b *Caller, origin uint64, conn uint16) (replaced *Caller, ok bool) {
+func (o *origins) join(b *PeerConn, origin uint64, conn uint16) (replaced *PeerConn, ok bool) {
 	o.Lock()
 	defer o.Unlock()
 	if old, known := o.newest[origin]; known {
@@ -87,7 +87,7 @@ func (o *origins) join(b *Caller, origin uint64, conn uint16) (replaced *Caller,
 	return replaced, true
 }
 
-func (o *origins) leave(b *Caller) {
+func (o *origins) leave(b *PeerConn) {
 	o.Lock()
 	defer o.Unlock()
 	for _, origin := range b.origins {

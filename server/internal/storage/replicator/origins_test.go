@@ -8,8 +8,8 @@ import (
 // Connection numbers may wrap around while one connection stays open.
 func TestOriginAfterManyConnections(t *testing.T) {
 	var o origins
-	join := func(conn uint16, since time.Duration) (b *Caller, ok bool) {
-		b = &Caller{origins: [2]uint64{7}, Since: since}
+	join := func(conn uint16, since time.Duration) (b *PeerConn, ok bool) {
+		b = &PeerConn{origins: [2]uint64{7}, Since: since}
 		_, ok = o.join(b, 7, conn)
 		return b, ok
 	}

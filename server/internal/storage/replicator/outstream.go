@@ -17,7 +17,7 @@ import (
 )
 
 // outStream is the connection to one replica. All event loops use its sender, and the rest belongs to the loop l.
-type feed struct {
+type outStream struct {
 	c      *Replicator
 	l      *Loop
 	id     ring.NodeID
@@ -46,169 +46,169 @@ const (
 
 var errStreamEnded = errors.New("replicator: the replica has left the cluster")
 
-func newFeed(c *Replicator, id ring.NodeID) *feed {
-	f := &feed{c: c, id: id}
+func newOutStream(c *Replicator, id ring.NodeID) *outStream {
+	f := &outStream{c: c, id: id}
 	n := 0
 	for _, b := range []byte(id) {
 		n += int(b)
 	}
 	f.l = c.loops[n%len(c.loops)]
-	f.ch = bus.NewChannel(c.node.Context, bus.ChannelConfig{
-		Peer: id, Dial: c.opt.Dial, Go: c.node.Go, MaxBackoff: streamRedialMax, DialFailed: f.dialFailed,
+	f.ch = bus.NewChannel(c.host.Context, bus.ChannelConfig{
+		Peer: id, Dial: c.opt.Dial, Go: c.host.Go, MaxBackoff: streamRedialMax, DialFailed: f.dialFailed,
 		Now:   func() time.Duration { return f.l.ev.Mono() },
 		Adopt: func(nc net.Conn) { f.l.ev.Adopt(nc, f.opened) },
 		Post:  func(fn func()) { c.post(f.l, fn) },
 	})
-	f.source = &source{ks: c.node.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.node.Cluster, touched: map[touched]keyChange{}}
+	f.source = &source{ks: c.host.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.host.Cluster, touched: map[touched]keyChange{}}
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
-		Source: f.source, Stride: store.Shards, Positions: &c.positions, Requests: &c.requests,
-		Transactions: c.knowTransactions, Behind: c.backlogs.has, Changes: c.changes,
+		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,
+		Transactions: c.supportsTransactions, HasBacklog: c.backlogs.has, Mutable: c.isMutable,
 	})
 	return f
 }
 
 // setAddr sets the replica's address, and makes the loop dial.
-func (f *feed) setAddr(addr string) {
-	f.ch.SetAddr(addr)
-	f.c.post(f.l, f.dial)
+func (s *outStream) setAddr(addr string) {
+	s.ch.SetAddr(addr)
+	s.c.post(s.l, s.dial)
 }
 
 // end closes the stream to a node that has left.
-func (f *feed) end() {
-	f.c.post(f.l, func() {
-		f.ch.Close()
-		f.sender.LoseParcels()
-		f.tellCarried()
-		if f.conn != nil {
-			f.conn.Close(errStreamEnded)
+func (s *outStream) end() {
+	s.c.post(s.l, func() {
+		s.ch.Close()
+		s.sender.AbortPreSends()
+		s.runPreSendCallbacks()
+		if s.conn != nil {
+			s.conn.Close(errStreamEnded)
 		}
 	})
 }
 
-func (f *feed) pumpPosted() {
-	f.posted.Store(false)
-	f.pump()
+func (s *outStream) pumpPosted() {
+	s.posted.Store(false)
+	s.pump()
 }
 
 // pump advances full syncs and flushes pending bytes.
-func (f *feed) pump() {
-	f.tellCarried()
-	if f.conn == nil || f.conn.Closed() {
+func (s *outStream) pump() {
+	s.runPreSendCallbacks()
+	if s.conn == nil || s.conn.Closed() {
 		return
 	}
-	if f.conn.Backlog() >= streamBacklog {
-		f.conn.NotifyDrained()
+	if s.conn.Backlog() >= streamBacklog {
+		s.conn.NotifyDrained()
 		return
 	}
-	if f.sender.NeedsSync() {
-		f.goOnSyncing()
+	if s.sender.NeedsSync() {
+		s.advanceSync()
 	}
-	f.hand()
-	f.tellCarried()
-	full, resumed := f.sender.Syncs()
-	f.l.usage.Count[stats.SyncFull] += int64(full - f.full)
-	f.l.usage.Count[stats.SyncPartial] += int64(resumed - f.resumed)
-	f.full, f.resumed = full, resumed
+	s.flush()
+	s.runPreSendCallbacks()
+	full, resumed := s.sender.Syncs()
+	s.l.usage.Count[stats.SyncFull] += int64(full - s.full)
+	s.l.usage.Count[stats.SyncPartial] += int64(resumed - s.resumed)
+	s.full, s.resumed = full, resumed
 }
 
 // flush moves pending bytes to the connection, up to streamBacklog.
-func (f *feed) hand() {
-	n := f.sender.Pending()
+func (s *outStream) flush() {
+	n := s.sender.Pending()
 	if n == 0 {
 		return
 	}
-	some := min(n, streamBacklog-f.conn.Backlog())
-	f.conn.Reserve(some)
-	before := len(f.conn.Out)
-	f.conn.Out = f.sender.Take(f.conn.Out, some)
-	f.l.usage.Count[stats.ReplOut] += int64(len(f.conn.Out) - before)
-	f.conn.Dirty()
-	if some < n || f.sender.Carries() {
-		f.conn.NotifyDrained()
+	some := min(n, streamBacklog-s.conn.Backlog())
+	s.conn.Reserve(some)
+	before := len(s.conn.Out)
+	s.conn.Out = s.sender.Take(s.conn.Out, some)
+	s.l.usage.Count[stats.ReplOut] += int64(len(s.conn.Out) - before)
+	s.conn.Dirty()
+	if some < n || s.sender.PreSending() {
+		s.conn.NotifyDrained()
 	}
 }
 
 // advanceSync does one slice of full sync work. Attaching is exempt from the rate limit, because clients wait for it.
-func (f *feed) goOnSyncing() {
-	now := f.l.ev.Mono()
+func (s *outStream) advanceSync() {
+	now := s.l.ev.Mono()
 	var more bool
-	if slice := f.c.throttle.allowed(syncSlice, now); slice > 0 {
+	if slice := s.c.throttle.allowed(syncSlice, now); slice > 0 {
 		var sent int
-		sent, more = f.sender.Sync(now, slice)
-		f.c.throttle.spend(sent)
+		sent, more = s.sender.Sync(now, slice)
+		s.c.throttle.spend(sent)
 	} else {
-		more = f.sender.Attach(now, attachSlice)
+		more = s.sender.Attach(now, attachSlice)
 	}
 	if more {
-		f.l.ev.Post(nothing)
+		s.l.ev.Post(noop)
 	}
 }
 
 // dial reconnects in the background if that is due.
-func (f *feed) dial() {
-	if f.c.opt.Dial != nil {
-		f.ch.Poll()
+func (s *outStream) dial() {
+	if s.c.opt.Dial != nil {
+		s.ch.Poll()
 	}
 }
 
-func (f *feed) dialFailed(_ string, err error, _ bool) {
-	f.loss.Dialled(err)
+func (s *outStream) dialFailed(_ string, err error, _ bool) {
+	s.loss.Dialled(err)
 	// A node that refuses streams is starting or stopping, so its data cannot be relied on.
-	f.sender.Closed(f.l.ev.Mono(), bus.Refused(err))
-	f.tellNews()
+	s.sender.Closed(s.l.ev.Mono(), bus.Refused(err))
+	s.reportIfNeeded()
 }
 
 // opened takes over the connection that a dial has made.
-func (f *feed) opened(c *netloop.Conn) netloop.Handler {
-	f.loss.Dialled(nil)
-	if !f.ch.Opened() {
+func (s *outStream) opened(c *netloop.Conn) netloop.Handler {
+	s.loss.Dialled(nil)
+	if !s.ch.Opened() {
 		return nil
 	}
-	f.conn = c
-	f.sender.Open(f.l.ev.Mono())
-	f.pump()
-	return f
+	s.conn = c
+	s.sender.Open(s.l.ev.Mono())
+	s.pump()
+	return s
 }
 
 // Data processes acknowledgements. Data that they unblock is sent at the end of the batch.
-func (f *feed) Data(c *netloop.Conn, p []byte) {
-	f.l.usage.OtherWork()
-	if len(f.in) > 0 {
-		f.in = append(f.in, p...)
-		p = f.in
+func (s *outStream) Data(c *netloop.Conn, p []byte) {
+	s.l.usage.OtherWork()
+	if len(s.in) > 0 {
+		s.in = append(s.in, p...)
+		p = s.in
 	}
-	before, lit := f.sender.Acked(), f.sender.Lit()
-	rest, err := f.sender.Receive(p, clock.Mono())
+	before, verified := s.sender.Acked(), s.sender.VerifiedCount()
+	rest, err := s.sender.Receive(p, clock.Mono())
 	if err != nil {
-		f.c.node.Logger.Error("malformed answer from a replica, closing the stream", "node", f.id, "err", err)
+		s.c.host.Logger.Error("malformed answer from a replica, closing the stream", "node", s.id, "err", err)
 		c.Close(err)
 		return
 	}
-	f.in = bus.KeepRest(f.in, rest)
-	if f.sender.Acked() != before || f.sender.Lit() != lit {
-		f.l.acked()
+	s.in = bus.KeepRest(s.in, rest)
+	if s.sender.Acked() != before || s.sender.VerifiedCount() != verified {
+		s.l.acked()
 	}
-	f.tellNews()
+	s.reportIfNeeded()
 }
 
-func (f *feed) tellNews() {
-	if f.sender.News() {
-		f.c.node.Cluster.Kick()
+func (s *outStream) reportIfNeeded() {
+	if s.sender.NeedsReport() {
+		s.c.host.Cluster.Kick()
 	}
 }
 
-func (f *feed) Drained(*netloop.Conn) { f.pump() }
+func (s *outStream) Drained(*netloop.Conn) { s.pump() }
 
-func (f *feed) Close(_ *netloop.Conn, err error) {
-	f.conn, f.in = nil, nil
-	f.ch.Lost(false)
-	if !f.ch.Closed() {
-		n := &f.c.node
-		f.loss = control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: f.c.opt.NodeTimeout}.Warn("stream to a replica lost", f.id, err)
+func (s *outStream) Close(_ *netloop.Conn, err error) {
+	s.conn, s.in = nil, nil
+	s.ch.Lost(false)
+	if !s.ch.Closed() {
+		n := &s.c.host
+		s.loss = control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.c.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
 	}
-	f.sender.Closed(f.l.ev.Mono(), false)
-	f.sender.LoseParcels()
-	f.tellCarried()
-	f.dial()
+	s.sender.Closed(s.l.ev.Mono(), false)
+	s.sender.AbortPreSends()
+	s.runPreSendCallbacks()
+	s.dial()
 }

@@ -7,63 +7,63 @@ import (
 )
 
 // PreSend is a long argument that is being sent to all replicas of a slot ahead of its effect.
-type Ahead struct {
-	parcels []parcelTo
-	left    atomic.Int32 // unfinished transfers, plus 1 while they are being started
-	then    func()
+type PreSend struct {
+	transfers []transfer
+	left      atomic.Int32 // unfinished transfers, plus 1 while they are being started
+	onDone    func()
 }
 
-type parcelTo struct {
-	f *feed
-	p *replication.Parcel
+type transfer struct {
+	f *outStream
+	p *replication.PreSent
 }
 
 // PreSend starts sending arg, of which have bytes are available. onDone is called when the effect may follow, possibly
 // at once or on an event loop, so it must not block. arg must not change until then. The caller must call [PreSend.End]
 // after the effect, or if there will be none.
-func (c *Replicator) SendAhead(slot uint16, arg []byte, have int, then func()) *Ahead {
-	a := &Ahead{then: then}
+func (rep *Replicator) PreSend(slot uint16, arg []byte, have int, onDone func()) *PreSend {
+	a := &PreSend{onDone: onDone}
 	a.left.Store(1)
-	o := c.out.Load()
-	for _, f := range o.sets[o.of[slot]] {
+	o := rep.out.Load()
+	for _, f := range o.sets[o.setOf[slot]] {
 		a.left.Add(1)
-		if p := f.sender.Carry(slot, arg, have, a.one); p != nil {
-			a.parcels = append(a.parcels, parcelTo{f, p})
+		if p := f.sender.PreSend(slot, arg, have, a.finishOne); p != nil {
+			a.transfers = append(a.transfers, transfer{f, p})
 		} else {
 			a.left.Add(-1)
 		}
 	}
-	a.one()
+	a.finishOne()
 	return a
 }
 
-func (a *Ahead) one() {
+func (a *PreSend) finishOne() {
 	if a.left.Add(-1) == 0 {
-		a.then()
+		a.onDone()
 	}
 }
 
 // Extend records that have bytes of the argument are available. They are sent at the end of the loop's batch.
-func (a *Ahead) More(have int) {
-	for _, p := range a.parcels {
-		p.f.sender.More(p.p, have)
+func (a *PreSend) Extend(have int) {
+	for _, p := range a.transfers {
+		p.f.sender.ExtendPreSent(p.p, have)
 	}
 }
 
 // End tells the replicas to discard the argument.
-func (a *Ahead) End() {
-	for _, p := range a.parcels {
-		p.f.sender.Arrived(p.p)
+func (a *PreSend) End() {
+	for _, p := range a.transfers {
+		p.f.sender.EndPreSent(p.p)
 	}
 }
 
-func (f *feed) tellCarried() {
-	for _, then := range f.sender.Carried() {
-		then()
+func (s *outStream) runPreSendCallbacks() {
+	for _, onDone := range s.sender.PreSendCallbacks() {
+		onDone()
 	}
 }
 
-func (t *target) Place(bytes int) replication.Place {
+func (t *target) NewValueBuffer(bytes int) replication.ValueBuffer {
 	d := t.ctx.KS.NewStagedValue(bytes)
 	d.SetWritten(0)
 	return d

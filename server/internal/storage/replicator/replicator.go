@@ -23,19 +23,19 @@ import (
 // dependencies through [Replicator.Attach].
 type Replicator struct {
 	opt       Options
-	node      Host // like loops, set before the first map
+	host      Host // like loops, set before the first map
 	loops     []*Loop
 	positions replication.Positions
-	requests  replication.Requests
-	received  replication.Received
+	dedup     replication.DedupTable
+	inbound   replication.Inbound
 
-	out   atomic.Pointer[outgoing]
-	own   atomic.Pointer[ownSlots] // cached result of PrimarySlots
-	epoch atomic.Uint64            // epoch of the last completed SetMap
+	out   atomic.Pointer[routes]
+	own   atomic.Pointer[primarySlotsCache] // cached result of PrimarySlots
+	epoch atomic.Uint64                     // epoch of the last completed SetMap
 
 	mu struct {
 		sync.Mutex // leaf lock
-		feeds      map[ring.NodeID]*feed
+		streams    map[ring.NodeID]*outStream
 		ended      uint64 // sum of the final offsets of streams to removed nodes
 	}
 	encoded sync.Pool // *[]byte for encoding effects
@@ -44,9 +44,9 @@ type Replicator struct {
 	gaps     gaps
 	backlogs backlogs
 
-	stages  [store.Shards]*run         // by shard, under its latch: where effects are buffered, or nil
-	watched [store.Shards]*watchedKeys // by shard, under its latch; nil if empty
-	logs    [store.Shards]shardLogs    // by shard, under its latch
+	buffers [store.Shards]*effectBuffer // by shard, under its latch: where effects are buffered, or nil
+	watched [store.Shards]*watchedKeys  // by shard, under its latch; nil if empty
+	logs    [store.Shards]shardLogs     // by shard, under its latch
 	origins origins
 }
 
@@ -77,13 +77,13 @@ type Host struct {
 	Logger   *slog.Logger
 	Tracking *tracking.Tracker // notified of changed keys; may be nil
 
-	Context context.Context   // ends when the node closes
-	Go      func(func())      // starts a goroutine that the node waits for when it closes
-	Barrier func()            // waits until every event loop uses the newest map, or the node closes
-	Came    func(bytes int64) // called under the slot's latch after each incoming full sync
+	Context    context.Context   // ends when the node closes
+	Go         func(func())      // starts a goroutine that the node waits for when it closes
+	Barrier    func()            // waits until every event loop uses the newest map, or the node closes
+	OnFullSync func(bytes int64) // called under the slot's latch after each incoming full sync
 	// BeforeMap and AfterMap, if set, pass each map to the transaction driver: before the streams adopt it, and after
 	// that but before the node serves gained slots.
-	Leave, Follow func(m *ring.Map)
+	BeforeMap, AfterMap func(m *ring.Map)
 	// Transactions is the protocol level from which replicas support transaction frames; 0 means never.
 	Transactions int
 }
@@ -91,83 +91,83 @@ type Host struct {
 // New returns a Replicator, which drops effects until it has a host and a map.
 func New(opt Options) *Replicator {
 	c := &Replicator{opt: opt}
-	c.mu.feeds = map[ring.NodeID]*feed{}
+	c.mu.streams = map[ring.NodeID]*outStream{}
 	c.encoded.New = func() any { return new([]byte) }
 	return c
 }
 
 // Attach sets the host. It must precede AddLoop and SetMap.
-func (c *Replicator) Attach(n Host) { c.node = n }
+func (rep *Replicator) Attach(n Host) { rep.host = n }
 
 // Options returns the options passed to New.
-func (c *Replicator) Options() Options { return c.opt }
+func (rep *Replicator) Options() Options { return rep.opt }
 
 // Effect implements store.Sink.
-func (c *Replicator) Effect(slot uint16, db int, args [][]byte) {
-	o := c.out.Load()
+func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
+	o := rep.out.Load()
 	if o == nil {
 		return
 	}
 	term := o.term[slot]
 	if term == 0 {
-		c.received.Left(c.positions.Stray(slot), slot)
+		rep.inbound.Unfollow(rep.positions.Invalidate(slot), slot)
 		return
 	}
-	if c.node.Tracking.Listens() {
-		c.tellTrackers(slot, args)
+	if rep.host.Tracking.Listens() {
+		rep.invalidateTracked(slot, args)
 	}
-	before := c.positions.Get(slot)
-	if followed := c.positions.Next(slot, term); followed == replication.Kept {
-		c.keepBack(o, slot, db, args)
+	before := rep.positions.Get(slot)
+	if followed := rep.positions.Next(slot, term); followed == replication.Withheld {
+		rep.withholdEffect(o, slot, db, args)
 		return
 	} else if followed != 0 {
-		c.received.Left(followed, slot)
+		rep.inbound.Unfollow(followed, slot)
 	}
-	by := c.stages[slot%store.Shards]
-	if w := c.watched[slot%store.Shards]; w != nil && (by == nil || !by.restates) {
-		c.noteChange(w, by, slot, db, args)
+	by := rep.buffers[slot%store.Shards]
+	if w := rep.watched[slot%store.Shards]; w != nil && (by == nil || !by.restates) {
+		rep.recordChange(w, by, slot, db, args)
 	}
-	set := o.sets[o.of[slot]]
+	set := o.sets[o.setOf[slot]]
 	for _, f := range set {
 		if f.sender.Syncing(slot) {
 			f.touch(slot, db, args)
 		}
 	}
 	if by != nil {
-		by.add(slot, before, db, args, len(set) > 0, c.isLent(args))
+		by.add(slot, before, db, args, len(set) > 0, rep.isBorrowed(args))
 		return
 	}
 	if len(set) == 0 {
 		return
 	}
-	if c.isLent(args) {
-		if effect, rest := replication.AppendLent(nil, slot, db, args); rest != nil {
-			c.send(slot, effect, rest)
+	if rep.isBorrowed(args) {
+		if effect, rest := replication.AppendEffectZeroCopy(nil, slot, db, args); rest != nil {
+			rep.send(slot, effect, rest)
 			return
 		}
 	}
-	b := c.encoded.Get().(*[]byte)
+	b := rep.encoded.Get().(*[]byte)
 	*b = replication.AppendEffect((*b)[:0], slot, db, args, writeid.ID{}, nil)
-	c.send(slot, *b, nil)
+	rep.send(slot, *b, nil)
 	if cap(*b) > maxKeptEffect {
 		*b = nil
 	}
-	c.encoded.Put(b)
+	rep.encoded.Put(b)
 }
 
 // send appends effects, followed by rest, to a slot's streams. The caller must hold the slot's latch.
-func (c *Replicator) send(slot uint16, effects, rest []byte) {
-	o := c.out.Load()
-	for _, f := range o.sets[o.of[slot]] {
+func (rep *Replicator) send(slot uint16, effects, rest []byte) {
+	o := rep.out.Load()
+	for _, f := range o.sets[o.setOf[slot]] {
 		f.sender.AppendWith(slot, effects, rest)
 	}
 }
 
 // sendGroup is like send, but makes the effects, if any, an atomic group.
-func (c *Replicator) sendRun(slot uint16, effects, rest []byte) {
+func (rep *Replicator) sendGroup(slot uint16, effects, rest []byte) {
 	if len(effects)+len(rest) > 0 {
 		replication.Chain(effects)
-		c.send(slot, effects, rest)
+		rep.send(slot, effects, rest)
 	}
 }
 
@@ -175,13 +175,13 @@ func (c *Replicator) sendRun(slot uint16, effects, rest []byte) {
 const maxKeptEffect = 64 << 10
 
 // Quiescent reports whether a slot is fully replicated, and neither locked nor in doubt.
-func (c *Replicator) Quiet(slot uint16) bool {
-	if c.positions.Busy(slot) {
+func (rep *Replicator) Quiescent(slot uint16) bool {
+	if rep.positions.Busy(slot) {
 		return false
 	}
-	o := c.out.Load()
-	for _, f := range o.sets[o.of[slot]] {
-		if f.sender.Waits(slot) && (f.sender.Last(slot) > f.sender.Acked() || f.sender.Dark(slot)) {
+	o := rep.out.Load()
+	for _, f := range o.sets[o.setOf[slot]] {
+		if f.sender.Waits(slot) && (f.sender.Last(slot) > f.sender.Acked() || f.sender.Unverified(slot)) {
 			return false
 		}
 	}
@@ -189,61 +189,61 @@ func (c *Replicator) Quiet(slot uint16) bool {
 }
 
 // NoTxnState reports whether a slot has no transaction state. The caller must hold the slot's latch.
-func (c *Replicator) Plain(slot uint16) bool { return c.positions.Plain(slot) }
+func (rep *Replicator) NoTxnState(slot uint16) bool { return rep.positions.NoTxnState(slot) }
 
 // Blank reports whether a slot has no keys and the zero position.
-func (c *Replicator) Blank(slot uint16) bool {
-	ks := c.node.Keyspace
+func (rep *Replicator) Blank(slot uint16) bool {
+	ks := rep.host.Keyspace
 	if ks.SlotKeys(slot) > 0 {
 		return false
 	}
 	ks.LockSlot(slot)
 	defer ks.UnlockSlot(slot)
-	return c.positions.Get(slot) == replication.Position{}
+	return rep.positions.Get(slot) == replication.Position{}
 }
 
 // ClearSlot removes a slot's keys and replication state. The caller must hold the slot's latch.
-func (c *Replicator) Empty(slot uint16) {
-	c.node.Keyspace.FlushSlot(slot)
-	c.positions.Clear(slot)
-	c.requests.Forget(slot)
-	c.gaps.forget(slot)
-	c.backlogs.drop(slot)
+func (rep *Replicator) ClearSlot(slot uint16) {
+	rep.host.Keyspace.FlushSlot(slot)
+	rep.positions.Clear(slot)
+	rep.dedup.Forget(slot)
+	rep.gaps.forget(slot)
+	rep.backlogs.drop(slot)
 }
 
 // StampOf returns a version that changes whenever the slot does. The caller must hold the slot's latch.
-func (c *Replicator) StampOf(slot uint16) command.Stamp {
-	at := c.positions.Get(slot)
-	return command.Stamp{Term: at.Term ^ uint64(c.positions.Uncounted(slot))<<32, Seq: at.Seq}
+func (rep *Replicator) StampOf(slot uint16) command.Stamp {
+	at := rep.positions.Get(slot)
+	return command.Stamp{Term: at.Term ^ uint64(rep.positions.Uncounted(slot))<<32, Seq: at.Seq}
 }
 
-type levels interface{ Level() int }
+type protocolLeveler interface{ Level() int }
 
 // supportsLevel reports whether all nodes support a protocol level.
-func speaks(cluster Cluster, level int) bool {
-	l, ok := cluster.(levels)
+func supportsLevel(cluster Cluster, level int) bool {
+	l, ok := cluster.(protocolLeveler)
 	return ok && l.Level() >= level
 }
 
-func (c *Replicator) knowTransactions() bool {
-	return c.node.Transactions > 0 && speaks(c.node.Cluster, c.node.Transactions)
+func (rep *Replicator) supportsTransactions() bool {
+	return rep.host.Transactions > 0 && supportsLevel(rep.host.Cluster, rep.host.Transactions)
 }
 
 // Confirmed returns the primary that a replica slot follows, and the clock.Mono time as of which the slot is known to
 // be current. It returns zero values if the slot must not be read. The caller must hold the slot's latch.
-func (c *Replicator) Confirmed(slot uint16) (by ring.NodeID, at time.Duration) {
-	if c.backlogs.at(slot) != nil {
+func (rep *Replicator) Confirmed(slot uint16) (by ring.NodeID, at time.Duration) {
+	if rep.backlogs.at(slot) != nil {
 		return "", 0
 	}
-	return c.received.Confirmed(c.positions.Following(slot))
+	return rep.inbound.Confirmed(rep.positions.Following(slot))
 }
 
 // Prefetch loads a slot's replication state into the CPU cache.
-func (c *Replicator) Prefetch(slot uint16) {
-	c.positions.Prefetch(slot)
-	if o := c.out.Load(); o != nil {
+func (rep *Replicator) Prefetch(slot uint16) {
+	rep.positions.Prefetch(slot)
+	if o := rep.out.Load(); o != nil {
 		prefetch.Line(unsafe.Pointer(&o.term[slot]))
-		for _, f := range o.sets[o.of[slot]] {
+		for _, f := range o.sets[o.setOf[slot]] {
 			f.sender.Prefetch(slot)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // each calls fn with every stream to a replica.
-func (c *Replicator) each(fn func(*feed)) {
-	if o := c.out.Load(); o != nil {
+func (rep *Replicator) each(fn func(*outStream)) {
+	if o := rep.out.Load(); o != nil {
 		for _, f := range o.sets[0] {
 			fn(f)
 		}
@@ -19,9 +19,9 @@ func (c *Replicator) each(fn func(*feed)) {
 }
 
 // Report adds the state of this node's replicas to a report for the leader.
-func (c *Replicator) Report(r *control.Report) {
-	r.CopiesEpoch = c.epoch.Load() // read first, so that the streams' map is at least as new
-	c.each(func(f *feed) {
+func (rep *Replicator) Report(r *control.Report) {
+	r.CopiesEpoch = rep.epoch.Load() // read first, so that the streams' map is at least as new
+	rep.each(func(f *outStream) {
 		synced, behind, n := f.sender.Report()
 		if r.Numbers == nil {
 			r.Numbers = map[ring.NodeID]uint64{}
@@ -47,14 +47,14 @@ func (c *Replicator) Report(r *control.Report) {
 }
 
 // ReportAcked records that the leader has processed a report.
-func (c *Replicator) Heard(r control.Report) {
-	m := c.node.Cluster.Map()
-	if c.epoch.Load() < m.Epoch {
+func (rep *Replicator) ReportAcked(r control.Report) {
+	m := rep.host.Cluster.Map()
+	if rep.epoch.Load() < m.Epoch {
 		return // the streams lack the newest map; a later report will do
 	}
-	c.each(func(f *feed) {
+	rep.each(func(f *outStream) {
 		if n := r.Numbers[f.id]; n > 0 {
-			f.sender.Heard(n)
+			f.sender.ReportAcked(n)
 		}
 	})
 }
@@ -69,9 +69,9 @@ func slotSet(set *ring.SlotSet) control.SlotSet {
 }
 
 // OutStreams yields the status of each stream to a replica.
-func (c *Replicator) Feeds() iter.Seq2[ring.NodeID, replication.SenderState] {
+func (rep *Replicator) OutStreams() iter.Seq2[ring.NodeID, replication.SenderState] {
 	return func(yield func(ring.NodeID, replication.SenderState) bool) {
-		o := c.out.Load()
+		o := rep.out.Load()
 		if o == nil {
 			return
 		}
@@ -84,14 +84,14 @@ func (c *Replicator) Feeds() iter.Seq2[ring.NodeID, replication.SenderState] {
 }
 
 // InStreams returns the status of each stream from a primary.
-func (c *Replicator) Intakes() []replication.SourceState { return c.received.States() }
+func (rep *Replicator) InStreams() []replication.InboundState { return rep.inbound.States() }
 
 // Offset returns the sum of the end offsets of all past and present outgoing streams. It never decreases.
-func (c *Replicator) Offset() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	sum := c.mu.ended
-	for _, f := range c.mu.feeds {
+func (rep *Replicator) Offset() uint64 {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	sum := rep.mu.ended
+	for _, f := range rep.mu.streams {
 		sum += f.sender.End()
 	}
 	return sum
@@ -99,14 +99,14 @@ func (c *Replicator) Offset() uint64 {
 
 // HasOrphanedReplica reports whether this node is an in-sync replica, with data, of a disconnected primary. That
 // primary may have died unnoticed, so this may be the last replica.
-func (c *Replicator) Forsaken(m *ring.Map) bool {
-	self, open := m.IndexOf(c.opt.Self), map[ring.NodeID]bool{}
-	for _, in := range c.received.States() {
+func (rep *Replicator) HasOrphanedReplica(m *ring.Map) bool {
+	self, open := m.IndexOf(rep.opt.Self), map[ring.NodeID]bool{}
+	for _, in := range rep.inbound.States() {
 		open[in.Sender] = in.Open
 	}
 	for slot := range m.Slots {
 		e := &m.Slots[slot]
-		if self != ring.None && e.Primary != ring.None && e.IsInSync(self) && !open[m.ID(e.Primary)] && c.hasKeys(uint16(slot)) {
+		if self != ring.None && e.Primary != ring.None && e.IsInSync(self) && !open[m.ID(e.Primary)] && rep.hasKeys(uint16(slot)) {
 			return true
 		}
 	}
@@ -114,15 +114,15 @@ func (c *Replicator) Forsaken(m *ring.Map) bool {
 }
 
 // hasKeys reports whether a slot has keys here, or a backlog that may make some.
-func (c *Replicator) hasKeys(slot uint16) bool {
-	ks := c.node.Keyspace
+func (rep *Replicator) hasKeys(slot uint16) bool {
+	ks := rep.host.Keyspace
 	ks.LockSlot(slot)
 	defer ks.UnlockSlot(slot)
-	return ks.SlotKeys(slot) > 0 || c.backlogs.at(slot) != nil
+	return ks.SlotKeys(slot) > 0 || rep.backlogs.at(slot) != nil
 }
 
 // IsEmpty reports whether the node has no keys, as primary or replica, and no backlog.
-func (c *Replicator) HasNothing() bool {
+func (rep *Replicator) IsEmpty() bool {
 	// Check the backlogs first, because an effect counts there until its key exists.
-	return c.backlogs.bytes.Load() == 0 && c.node.Keyspace.NextNonEmpty(0) == ring.Slots
+	return rep.backlogs.bytes.Load() == 0 && rep.host.Keyspace.NextNonEmpty(0) == ring.Slots
 }

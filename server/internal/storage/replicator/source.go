@@ -14,7 +14,7 @@ import (
 type source struct {
 	ks      *store.Keyspace
 	cluster Cluster
-	whole   command.KeyEncoder
+	encoder command.KeyEncoder
 
 	largeFrom int // see Options
 
@@ -39,7 +39,7 @@ type touched struct {
 type keyChange uint8
 
 const (
-	changedAlike keyChange = iota + 1 // the chunked transfer of the key can continue
+	changedResumable keyChange = iota + 1 // the chunked transfer of the key can continue
 	changed
 	changedByOthers // the value depends on other keys, so it must be resent
 )
@@ -56,18 +56,18 @@ var (
 )
 
 // touch records the keys of an effect on the slot being scanned. The caller must hold the slot's latch.
-func (f *feed) touch(slot uint16, db int, args [][]byte) {
-	row := f.c.node.Table.Lookup(args)
+func (s *outStream) touch(slot uint16, db int, args [][]byte) {
+	row := s.c.host.Table.Lookup(args)
 	if row == nil || bytes.EqualFold(args[0], swapdbName) { // the effect keeps the client's letter case
-		f.sender.Restart(slot)
-	} else if !f.source.note(slot, db, row, args) {
-		f.sender.Restart(slot)
-		f.source.note(slot, db, row, args) // the replica applies the effect after clearing the slot
+		s.sender.Restart(slot)
+	} else if !s.source.record(slot, db, row, args) {
+		s.sender.Restart(slot)
+		s.source.record(slot, db, row, args) // the replica applies the effect after clearing the slot
 	}
 }
 
 // record adds an effect's keys to touched. It returns false if the scan must restart.
-func (s *source) note(slot uint16, db int, row *command.Row, args [][]byte) bool {
+func (s *source) record(slot uint16, db int, row *command.Row, args [][]byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if row.ApplyFn != nil || s.slot != slot {
@@ -81,8 +81,8 @@ func (s *source) note(slot uint16, db int, row *command.Row, args [][]byte) bool
 	switch {
 	case len(pos) > 1:
 		how = changedByOthers
-	case len(pos) == 1 && s.follows(db, args[pos[0]], row, args):
-		how = changedAlike
+	case len(pos) == 1 && s.survives(db, args[pos[0]], row, args):
+		how = changedResumable
 	}
 	for _, i := range pos {
 		t := touched{db, string(args[i])}
@@ -102,7 +102,7 @@ func (s *source) Lock(slot uint16) { s.ks.LockSlot(slot) }
 func (s *source) Unlock(slot uint16) { s.ks.UnlockSlot(slot) }
 
 // BeginScan starts tracking touched keys, because the emptied replica receives effects from now on.
-func (s *source) Keys(slot uint16) int {
+func (s *source) BeginScan(slot uint16) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.slot, s.large = slot, nil
@@ -111,20 +111,20 @@ func (s *source) Keys(slot uint16) int {
 }
 
 // scanStep is how many items are visited between checks of the budget.
-const walkStep = 16
+const scanStep = 16
 
 // scannedAll is the cursor when only large collections remain. No other cursor has this bit set.
-const walkedAll = store.Databases
+const scannedAll = store.Databases
 
 // Scan uses as its cursor a hash whose low bits hold the database.
-func (s *source) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
+func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.images = -1
-	dst = s.settle(slot, dst)
+	dst = s.reconcile(slot, dst)
 	begin := len(dst)
 	db, from := int(cursor%store.Databases), cursor-cursor%store.Databases
-	if cursor == walkedAll {
+	if cursor == scannedAll {
 		db = store.Databases
 	}
 	for {
@@ -135,12 +135,12 @@ func (s *source) Walk(slot uint16, cursor uint64, dst []byte, budget int) (out [
 		case db == store.Databases && len(s.large) == 0:
 			return dst, 0, true
 		case db == store.Databases:
-			return dst, walkedAll, false
+			return dst, scannedAll, false
 		case len(dst)-begin >= budget || len(s.large) > 0:
 			return dst, from | uint64(db), false
 		}
 		var through bool
-		from, through = s.ks.Walk(slot, db, from, walkStep, 0, func(it store.Item) { dst = s.append(dst, slot, db, it) })
+		from, through = s.ks.Walk(slot, db, from, scanStep, 0, func(it store.Item) { dst = s.append(dst, slot, db, it) })
 		if through {
 			db, from = db+1, 0
 		}
@@ -154,26 +154,26 @@ func (s *source) append(dst []byte, slot uint16, db int, it store.Item) []byte {
 		return dst
 	}
 	if s.isLarge(it) {
-		s.later(db, it.Key())
+		s.queueLarge(db, it.Key())
 		return dst
 	}
-	s.whole.Emit(it, func(args [][]byte) {
+	s.encoder.Emit(it, func(args [][]byte) {
 		dst = replication.AppendEffect(dst, slot, db, args, writeid.ID{}, nil)
 	})
 	return dst
 }
 
 // reconcile appends the corrections that the replica needs for the keys touched since the last step.
-func (s *source) settle(slot uint16, dst []byte) []byte {
+func (s *source) reconcile(slot uint16, dst []byte) []byte {
 	for t, how := range s.touched {
 		key := []byte(t.key)
 		switch it := s.ks.Lookup(s.ks.Ref(slot, t.db, key), 0, store.Expired); {
 		case !it.Exists():
-			s.again(t)
+			s.restartLarge(t)
 			s.args = [2][]byte{delName, key}
 			dst = replication.AppendEffect(dst, slot, t.db, s.args[:], writeid.ID{}, nil)
-		case how == changedAlike:
-		case s.again(t): // will be resent anyway
+		case how == changedResumable:
+		case s.restartLarge(t): // will be resent anyway
 		case how == changedByOthers:
 			dst = s.append(dst, slot, t.db, it)
 		}

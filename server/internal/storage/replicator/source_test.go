@@ -24,13 +24,13 @@ import (
 )
 
 // syncPair is a primary and a replica of a single slot, without connections or loops. The test steps its full sync.
-type walked struct {
+type syncPair struct {
 	t        testing.TB
 	slot     uint16
 	now      time.Duration
 	ctx      command.Ctx
 	from, to *Replicator
-	feed     *feed
+	stream   *outStream
 	target   *target
 	receiver *replication.Receiver
 	rest     []byte
@@ -44,15 +44,15 @@ type levelled struct {
 
 func (l levelled) Level() int { return l.level }
 
-func newWalked(t testing.TB) *walked { return walkedFrom(t, nil, 0) }
+func newSyncPair(t testing.TB) *syncPair { return syncPairFrom(t, nil, 0) }
 
 // promoted promotes the replica, and pairs it with a new replica.
-func (w *walked) promoted() *walked { return walkedFrom(w.t, w, w.from.opt.largeFrom) }
+func (w *syncPair) promoted() *syncPair { return syncPairFrom(w.t, w, w.from.opt.largeFrom) }
 
 // syncPairFrom returns a pair whose primary is the replica of before, if that is not nil.
-func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
+func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	const slot = 7
-	w := &walked{t: t, slot: slot, now: time.Hour}
+	w := &syncPair{t: t, slot: slot, now: time.Hour}
 	m := ring.NewMap()
 	m.Epoch, m.HashKey = 1, ring.HashKey{1, 2}
 	if before != nil {
@@ -69,7 +69,7 @@ func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
 	serve := func(id ring.NodeID) *Replicator {
 		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20, largeFrom: largeFrom})
 		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
-		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), Came: func(int64) {}})
+		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), OnFullSync: func(int64) {}})
 		c.AddLoop(new(Loop), nil, nil, nil)
 		return c
 	}
@@ -79,28 +79,28 @@ func walkedFrom(t testing.TB, before *walked, largeFrom int) *walked {
 		m.Epoch, s.Epoch, m.Nodes[0].ID, m.Nodes[1].ID = 2, 2, w.from.opt.Self, w.from.opt.Self[:39]+"3"
 		w.to = serve(m.Nodes[1].ID)
 	}
-	w.feed = newFeed(w.from, m.Nodes[1].ID)
-	w.feed.posted.Store(true) // there is no loop to wake
-	o := &outgoing{m: m, sets: [][]*feed{{w.feed}, nil, {w.feed}}}
-	o.term[slot], o.of[slot] = s.Epoch, 2
+	w.stream = newOutStream(w.from, m.Nodes[1].ID)
+	w.stream.posted.Store(true) // there is no loop to wake
+	o := &routes{m: m, sets: [][]*outStream{{w.stream}, nil, {w.stream}}}
+	o.term[slot], o.setOf[slot] = s.Epoch, 2
 	w.from.out.Store(o)
-	w.ctx = command.Ctx{Env: command.Env{KS: w.from.node.Keyspace, SlotOf: one, Table: table, Owned: func(s uint16) bool { return s == slot }}, Call: command.Call{Slot: slot}}
+	w.ctx = command.Ctx{Env: command.Env{KS: w.from.host.Keyspace, SlotOf: one, Table: table, Owned: func(s uint16) bool { return s == slot }}, Call: command.Call{Slot: slot}}
 
 	w.target = newTarget(w.to)
 	w.target.ctx.SlotOf = one
 	to := w.to
-	to.received.SetMap(m, to.opt.Self)
+	to.inbound.SetMap(m, to.opt.Self)
 	w.receiver = replication.NewReceiver(replication.ReceiverOptions{
-		Self: to.opt.Self, Peer: w.from.opt.Self, Incarnation: 1, Target: w.target, Positions: &to.positions, Requests: &to.requests, Received: &to.received,
+		Self: to.opt.Self, Peer: w.from.opt.Self, Incarnation: 1, Target: w.target, Positions: &to.positions, Dedup: &to.dedup, Inbound: &to.inbound,
 	})
-	w.feed.sender.SetPeer(1)
-	w.feed.sender.SetMap(m)
-	w.feed.sender.Open(w.now)
+	w.stream.sender.SetPeer(1)
+	w.stream.sender.SetMap(m)
+	w.stream.sender.Open(w.now)
 	return w
 }
 
 // do runs a command on the primary, and returns its reply.
-func (w *walked) do(args ...[]byte) []byte {
+func (w *syncPair) do(args ...[]byte) []byte {
 	w.ctx.Out = resp.Writer{Proto: 2}
 	w.ctx.Args, w.ctx.Now = args, time.Now().UnixMilli()
 	if w.ctx.Table.CheckError(args) != "" {
@@ -116,10 +116,10 @@ func (w *walked) do(args ...[]byte) []byte {
 }
 
 // exchange runs one sync step, and delivers all frames in both directions.
-func (w *walked) exchange() {
+func (w *syncPair) exchange() {
 	w.t.Helper()
 	w.now += time.Millisecond
-	sender := w.feed.sender
+	sender := w.stream.sender
 	if sender.NeedsSync() {
 		sender.Sync(w.now, 1)
 	}
@@ -130,22 +130,22 @@ func (w *walked) exchange() {
 			w.t.Fatal(err)
 		}
 		w.rest = slices.Clone(rest)
-		if left, err := sender.Receive(w.receiver.TellMap(out), w.now); err != nil || len(left) > 0 {
+		if left, err := sender.Receive(w.receiver.ReportMap(out), w.now); err != nil || len(left) > 0 {
 			w.t.Fatalf("%d bytes are left of an answer: %v", len(left), err)
 		}
 	}
 }
 
 // finish runs until the slot is live.
-func (w *walked) finish() {
+func (w *syncPair) finish() {
 	w.t.Helper()
 	for range 100_000 {
-		if w.exchange(); w.feed.sender.Live(w.slot) {
+		if w.exchange(); w.stream.sender.Live(w.slot) {
 			return
 		}
-		w.feed.sender.Tick(w.now)
+		w.stream.sender.Tick(w.now)
 	}
-	w.t.Fatalf("the sync does not end: %+v; lost: %v", w.feed.sender.State(), w.target.lost)
+	w.t.Fatalf("the sync does not end: %+v; lost: %v", w.stream.sender.State(), w.target.diverged)
 }
 
 // bulks parses an array of bulk strings.
@@ -164,8 +164,8 @@ func bulks(reply string) (all []string) {
 }
 
 // contents dumps a keyspace by running read commands.
-func (w *walked) contents(at *Replicator) map[string]string {
-	c := command.Ctx{Env: command.Env{KS: at.node.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table}, Call: command.Call{Slot: w.slot}}
+func (w *syncPair) contents(at *Replicator) map[string]string {
+	c := command.Ctx{Env: command.Env{KS: at.host.Keyspace, SlotOf: w.ctx.SlotOf, Table: w.ctx.Table}, Call: command.Call{Slot: w.slot}}
 	run := func(words ...string) string {
 		c.Out = resp.Writer{Proto: 2}
 		c.Args = nil
@@ -178,9 +178,9 @@ func (w *walked) contents(at *Replicator) map[string]string {
 	all := map[string]string{}
 	for db := range store.Databases {
 		var names []string
-		at.node.Keyspace.LockSlot(w.slot)
-		at.node.Keyspace.Walk(w.slot, db, 0, 1<<30, 0, func(it store.Item) { names = append(names, string(it.Key())) })
-		at.node.Keyspace.UnlockSlot(w.slot)
+		at.host.Keyspace.LockSlot(w.slot)
+		at.host.Keyspace.Walk(w.slot, db, 0, 1<<30, 0, func(it store.Item) { names = append(names, string(it.Key())) })
+		at.host.Keyspace.UnlockSlot(w.slot)
 		for _, key := range names {
 			c.DB = db
 			text := run("TYPE", key) + run("PEXPIRETIME", key)
@@ -216,15 +216,15 @@ func (w *walked) contents(at *Replicator) map[string]string {
 }
 
 // A full sync finishes with identical data, whatever commands run meanwhile.
-func TestWritesDuringAWalk(t *testing.T) {
-	t.Run("whole", func(t *testing.T) { testWritesDuringAWalk(t, 0) })
-	t.Run("in chunks", func(t *testing.T) { testWritesDuringAWalk(t, 100) })
+func TestWritesDuringScan(t *testing.T) {
+	t.Run("whole", func(t *testing.T) { testWritesDuringScan(t, 0) })
+	t.Run("in chunks", func(t *testing.T) { testWritesDuringScan(t, 100) })
 }
 
-func testWritesDuringAWalk(t *testing.T, largeFrom int) {
+func testWritesDuringScan(t *testing.T, largeFrom int) {
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	w := walkedFrom(t, nil, largeFrom)
+	w := syncPairFrom(t, nil, largeFrom)
 	gen := oracle.NewGen(seed, oracle.Options{CrossSlot: true, Families: []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.HashTTL, oracle.Lists, oracle.Sets, oracle.Pops, oracle.Zsets, oracle.Geo, oracle.Bits, oracle.HLLs,
 		oracle.Streams, oracle.Sort,
@@ -238,45 +238,45 @@ func testWritesDuringAWalk(t *testing.T, largeFrom int) {
 			t.Fatalf("seed %d, round %d: the replica differs (-primary +replica):\n%s", seed, round, diff)
 		}
 		// Force a full sync, and run commands during it.
-		w.to.node.Keyspace.LockSlot(w.slot)
-		w.to.received.Left(w.to.positions.Stray(w.slot), w.slot)
-		w.to.node.Keyspace.UnlockSlot(w.slot)
-		if _, err := w.feed.sender.Receive(w.receiver.TellLeft(nil), w.now); err != nil {
+		w.to.host.Keyspace.LockSlot(w.slot)
+		w.to.inbound.Unfollow(w.to.positions.Invalidate(w.slot), w.slot)
+		w.to.host.Keyspace.UnlockSlot(w.slot)
+		if _, err := w.stream.sender.Receive(w.receiver.ReportUnfollowed(nil), w.now); err != nil {
 			t.Fatal(err)
 		}
 		w.now += time.Hour // resets the backoff
-		w.feed.sender.Tick(w.now)
-		synced, _ := w.feed.sender.Syncs()
+		w.stream.sender.Tick(w.now)
+		synced, _ := w.stream.sender.Syncs()
 		for range 100 {
 			for range rnd.IntN(10) {
 				w.do(gen.Next()...)
 			}
 			w.exchange()
 		}
-		if now, _ := w.feed.sender.Syncs(); now-synced > 2 {
-			t.Errorf("seed %d, round %d: %d syncs were begun; lost: %v", seed, round, now-synced, w.target.lost)
+		if now, _ := w.stream.sender.Syncs(); now-synced > 2 {
+			t.Errorf("seed %d, round %d: %d syncs were begun; lost: %v", seed, round, now-synced, w.target.diverged)
 		}
 	}
-	if len(w.target.lost) > 0 {
-		t.Errorf("seed %d: replicas were lost: %v", seed, w.target.lost)
+	if len(w.target.diverged) > 0 {
+		t.Errorf("seed %d: replicas were lost: %v", seed, w.target.diverged)
 	}
 }
 
 // For XGROUP CREATE, the key is recorded as touched, and not the subcommand.
-func TestGroupsDuringAWalk(t *testing.T) {
-	w := newWalked(t)
+func TestXGroupDuringScan(t *testing.T) {
+	w := newSyncPair(t)
 	for i := range 300 {
 		w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), 100))
 	}
 	for range 3 {
 		w.exchange()
 	}
-	if !w.feed.sender.Syncing(w.slot) {
+	if !w.stream.sender.Syncing(w.slot) {
 		t.Fatal("the slot is not scanned")
 	}
 	w.do([]byte("XGROUP"), []byte("CREATE"), []byte("s"), []byte("g"), []byte("$"), []byte("MKSTREAM"))
-	if _, noted := w.feed.source.touched[touched{0, "s"}]; !noted || len(w.feed.source.touched) != 1 {
-		t.Errorf("noted were %v", w.feed.source.touched)
+	if _, noted := w.stream.source.touched[touched{0, "s"}]; !noted || len(w.stream.source.touched) != 1 {
+		t.Errorf("noted were %v", w.stream.source.touched)
 	}
 	w.do([]byte("RENAME"), []byte("fill1"), []byte("fill2"))
 	w.do([]byte("APPEND"), []byte("fill2"), []byte("x"))
@@ -287,15 +287,15 @@ func TestGroupsDuringAWalk(t *testing.T) {
 }
 
 // A list that is emptied between SyncBegin and the first scan step also disappears on the replica.
-func TestWritesBeforeAWalk(t *testing.T) {
-	w := newWalked(t)
+func TestWritesBeforeScan(t *testing.T) {
+	w := newSyncPair(t)
 	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
 	for range 3 { // attach, diverge, begin the sync
-		if !w.feed.sender.Syncing(w.slot) {
+		if !w.stream.sender.Syncing(w.slot) {
 			w.exchange()
 		}
 	}
-	if !w.feed.sender.Syncing(w.slot) {
+	if !w.stream.sender.Syncing(w.slot) {
 		t.Fatal("the sync has not begun")
 	}
 	for _, line := range []string{"RPUSH l b", "LTRIM l 0 0", "LREM l 0 a"} {
@@ -310,19 +310,19 @@ func TestWritesBeforeAWalk(t *testing.T) {
 
 	// A late effect on an abandoned slot does not disturb the next slot's scan.
 	other := w.slot + 1
-	w.from.node.Keyspace.LockSlot(other)
-	w.feed.source.Keys(other)
-	w.from.node.Keyspace.UnlockSlot(other)
-	w.feed.touch(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")})
-	if n := len(w.feed.source.touched); n > 0 {
+	w.from.host.Keyspace.LockSlot(other)
+	w.stream.source.BeginScan(other)
+	w.from.host.Keyspace.UnlockSlot(other)
+	w.stream.touch(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")})
+	if n := len(w.stream.source.touched); n > 0 {
 		t.Errorf("%d keys of another slot are noted", n)
 	}
 }
 
 // SWAPDB, in any letter case, is replicated correctly during a scan.
-func TestSwapDuringAWalk(t *testing.T) {
+func TestSwapDuringScan(t *testing.T) {
 	for _, name := range []string{"SWAPDB", "swapdb"} {
-		w := newWalked(t)
+		w := newSyncPair(t)
 		for i := range 600 {
 			w.ctx.DB = i % 2
 			w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), 100))
@@ -330,7 +330,7 @@ func TestSwapDuringAWalk(t *testing.T) {
 		for range 4 {
 			w.exchange()
 		}
-		if !w.feed.sender.Syncing(w.slot) {
+		if !w.stream.sender.Syncing(w.slot) {
 			t.Fatal("the slot is not scanned")
 		}
 		w.do([]byte(name), []byte("0"), []byte("1"))
@@ -342,17 +342,17 @@ func TestSwapDuringAWalk(t *testing.T) {
 }
 
 // A replica reports an effect that fails, and gets a full sync.
-func TestCopyThatRefuses(t *testing.T) {
-	w := newWalked(t)
+func TestFailedEffectForcesSync(t *testing.T) {
+	w := newSyncPair(t)
 	w.do([]byte("RPUSH"), []byte("l"), []byte("a"))
 	w.finish()
-	w.from.node.Keyspace.LockSlot(w.slot)
+	w.from.host.Keyspace.LockSlot(w.slot)
 	// as if it had ten elements
-	w.from.node.Keyspace.Effect(w.slot, 0, [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")})
-	w.from.node.Keyspace.UnlockSlot(w.slot)
+	w.from.host.Keyspace.Effect(w.slot, 0, [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")})
+	w.from.host.Keyspace.UnlockSlot(w.slot)
 	w.exchange()
-	if len(w.target.lost) != 1 || w.feed.sender.Live(w.slot) {
-		t.Fatalf("lost: %v; the replica is live: %v", w.target.lost, w.feed.sender.Live(w.slot))
+	if len(w.target.diverged) != 1 || w.stream.sender.Live(w.slot) {
+		t.Fatalf("lost: %v; the replica is live: %v", w.target.diverged, w.stream.sender.Live(w.slot))
 	}
 	w.finish()
 	if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
@@ -360,30 +360,30 @@ func TestCopyThatRefuses(t *testing.T) {
 	}
 
 	// During a full sync, a failure on an already scanned key is reported at the end.
-	w.target.lost = nil
+	w.target.diverged = nil
 	g := &w.to.gaps
 	args := [][]byte{[]byte("LSET"), []byte("l"), []byte("9"), []byte("b")}
-	w.to.node.Keyspace.LockSlot(w.slot)
-	defer w.to.node.Keyspace.UnlockSlot(w.slot)
+	w.to.host.Keyspace.LockSlot(w.slot)
+	defer w.to.host.Keyspace.UnlockSlot(w.slot)
 	if err := w.target.Apply(w.slot, 0, args, true); err != nil || g.n.Load() != 1 {
 		t.Fatalf("%v; %d keys are noted", err, g.n.Load())
 	}
-	if err := w.target.Filled(w.slot); err == nil || g.n.Load() != 0 {
+	if err := w.target.FinishSync(w.slot); err == nil || g.n.Load() != 0 {
 		t.Errorf("%v; %d keys are noted", err, g.n.Load())
 	}
 	if err := w.target.Apply(w.slot, 0, args, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.target.Apply(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")}, true); err != nil || w.target.Filled(w.slot) != nil {
+	if err := w.target.Apply(w.slot, 0, [][]byte{[]byte("DEL"), []byte("l")}, true); err != nil || w.target.FinishSync(w.slot) != nil {
 		t.Error("a key that is gone passes for one that the replica lacks")
 	}
 }
 
 // Large collections are sent in chunks, and the sync ends with identical data even if they keep changing.
-func TestLargeCollectionsInPieces(t *testing.T) {
+func TestLargeCollectionsInChunks(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	const largeFrom = 64 << 10
-	w := walkedFrom(t, nil, largeFrom)
+	w := syncPairFrom(t, nil, largeFrom)
 	const n = 3000
 	fill := func(name, key string, words func(i int) []string) {
 		for i := range n {
@@ -410,7 +410,7 @@ func TestLargeCollectionsInPieces(t *testing.T) {
 	w.do([]byte("PEXPIRE"), []byte("set"), []byte("1000000"))
 	w.do([]byte("ZADD"), []byte("zset"), []byte("inf"), []byte("last"), []byte("-inf"), []byte("first"))
 	steps, most := 0, uint64(0)
-	for sender := w.feed.sender; !sender.Live(w.slot); steps++ {
+	for sender := w.stream.sender; !sender.Live(w.slot); steps++ {
 		if steps > 100_000 {
 			t.Fatalf("the sync does not end: %+v", sender.State())
 		}

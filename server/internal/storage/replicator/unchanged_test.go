@@ -11,17 +11,17 @@ import (
 
 // Only a write to its own keys invalidates an offloaded command's result. No key stays watched.
 func TestNeighboursDisturbNoWork(t *testing.T) {
-	w := newWalked(t)
+	w := newSyncPair(t)
 	var members strings.Builder
 	for i := range 20_000 {
 		fmt.Fprint(&members, " m", i)
 	}
-	w.say("SADD from%s", &members)
-	room := command.NewWorkBudget(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
+	w.mustRun("SADD from%s", &members)
+	scratch := command.NewWorkBudget(func() int64 { return 1 << 40 }, func() time.Duration { return time.Minute })
 	c := &w.ctx
-	c.ReserveOffload, c.StampOf, c.Watcher = room.TryAcquire, w.from.StampOf, w.from
+	c.ReserveOffload, c.StampOf, c.Watcher = scratch.TryAcquire, w.from.StampOf, w.from
 	work := func() *command.Prepared {
-		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, WorkBudget: room}}
+		worker := command.Ctx{Env: command.Env{KS: c.KS, SlotOf: c.SlotOf, StampOf: c.StampOf, WorkBudget: scratch}}
 		worker.RunJob(c.TakeJob())
 		return worker.Prepared
 	}
@@ -29,7 +29,7 @@ func TestNeighboursDisturbNoWork(t *testing.T) {
 		args := [][]byte{[]byte("SUNIONSTORE"), []byte("to"), []byte("from")}
 		w.do(args...)
 		p := work()
-		w.say("%s", change)
+		w.mustRun("%s", change)
 		c.Prepared = p
 		w.do(args...)
 		c.Prepared = nil

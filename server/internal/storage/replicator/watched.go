@@ -15,7 +15,7 @@ import (
 
 // watchedKeys is the WATCH table of one shard. The shard's latch guards it.
 type watchedKeys struct {
-	of    map[watchedKey]*lastChange
+	byKey map[watchedKey]*lastChange
 	idle  int    // changes in the shard since a client last watched a key
 	marks uint64 // number of marks issued
 }
@@ -55,23 +55,23 @@ const (
 func keyOf(r store.Ref) watchedKey { return watchedKey{r.Hash, r.Slot, uint8(r.DB)} } //nolint:gosec // there are 16
 
 // Mark implements command.Watcher.
-func (c *Replicator) Mark(r store.Ref) command.Mark {
+func (rep *Replicator) Mark(r store.Ref) command.Mark {
 	shard := r.Slot % store.Shards
-	now := c.stampAsPrimary(r.Slot)
-	w := c.watched[shard]
-	if w == nil || len(w.of) >= maxWatched {
-		w = &watchedKeys{of: map[watchedKey]*lastChange{}}
-		c.watched[shard] = w
+	now := rep.stampAsPrimary(r.Slot)
+	w := rep.watched[shard]
+	if w == nil || len(w.byKey) >= maxWatched {
+		w = &watchedKeys{byKey: map[watchedKey]*lastChange{}}
+		rep.watched[shard] = w
 	}
 	w.idle = 0
 	if w.marks++; w.marks%stayMarks == 0 {
-		maps.DeleteFunc(w.of, func(_ watchedKey, last *lastChange) bool { return last.clients == 0 && w.marks-last.marked > stayMarks })
+		maps.DeleteFunc(w.byKey, func(_ watchedKey, last *lastChange) bool { return last.clients == 0 && w.marks-last.marked > stayMarks })
 	}
 	key := keyOf(r)
-	last := w.of[key]
+	last := w.byKey[key]
 	if last == nil || last.term != now.Term {
 		last = &lastChange{term: now.Term, since: now.Seq}
-		w.of[key] = last
+		w.byKey[key] = last
 	}
 	last.clients++
 	last.marked = w.marks
@@ -79,23 +79,23 @@ func (c *Replicator) Mark(r store.Ref) command.Mark {
 }
 
 // stampAsPrimary returns a slot's effect count and term. The term is 0 unless this node is its primary.
-func (c *Replicator) stampAsPrimary(slot uint16) command.Mark {
-	m := command.Mark{Seq: c.positions.Get(slot).Seq}
-	if o := c.out.Load(); o != nil {
+func (rep *Replicator) stampAsPrimary(slot uint16) command.Mark {
+	m := command.Mark{Seq: rep.positions.Get(slot).Seq}
+	if o := rep.out.Load(); o != nil {
 		m.Term = o.term[slot]
 	}
 	return m
 }
 
 // Unchanged implements command.Watcher.
-func (c *Replicator) Unchanged(r store.Ref, m command.Mark) bool {
-	now := c.stampAsPrimary(r.Slot)
-	last := c.lastChange(r)
-	if last != nil && c.positions.Busy(r.Slot) {
+func (rep *Replicator) Unchanged(r store.Ref, m command.Mark) bool {
+	now := rep.stampAsPrimary(r.Slot)
+	last := rep.lastChange(r)
+	if last != nil && rep.positions.Busy(r.Slot) {
 		last.stays = true
 	}
-	c.Unwatch(r)
-	held := c.logAt(r.Slot) // withheld effects, such as an expiry, are not in the position yet
+	rep.Unwatch(r)
+	held := rep.logAt(r.Slot) // withheld effects, such as an expiry, are not in the position yet
 	switch {
 	case now.Term != m.Term || m.Term == 0:
 		return false
@@ -109,16 +109,16 @@ func (c *Replicator) Unchanged(r store.Ref, m command.Mark) bool {
 	return last != nil && last.term == m.Term && last.since <= m.Seq && last.at <= m.Seq
 }
 
-func (c *Replicator) lastChange(r store.Ref) *lastChange {
-	if w := c.watched[r.Slot%store.Shards]; w != nil {
-		return w.of[keyOf(r)]
+func (rep *Replicator) lastChange(r store.Ref) *lastChange {
+	if w := rep.watched[r.Slot%store.Shards]; w != nil {
+		return w.byKey[keyOf(r)]
 	}
 	return nil
 }
 
 // Unwatch implements command.Watcher.
-func (c *Replicator) Unwatch(r store.Ref) {
-	last := c.lastChange(r)
+func (rep *Replicator) Unwatch(r store.Ref) {
+	last := rep.lastChange(r)
 	if last == nil {
 		return
 	}
@@ -126,20 +126,20 @@ func (c *Replicator) Unwatch(r store.Ref) {
 		return
 	}
 	shard := r.Slot % store.Shards
-	w := c.watched[shard]
-	if delete(w.of, keyOf(r)); len(w.of) == 0 {
-		c.watched[shard] = nil
+	w := rep.watched[shard]
+	if delete(w.byKey, keyOf(r)); len(w.byKey) == 0 {
+		rep.watched[shard] = nil
 	}
 }
 
 // recordChange updates the table for an effect, which by buffers if it is not nil. The caller must hold the latch.
-func (c *Replicator) noteChange(w *watchedKeys, by *run, slot uint16, db int, args [][]byte) {
+func (rep *Replicator) recordChange(w *watchedKeys, by *effectBuffer, slot uint16, db int, args [][]byte) {
 	if w.idle++; w.idle > maxIdle {
-		c.watched[slot%store.Shards] = nil
+		rep.watched[slot%store.Shards] = nil
 		return
 	}
-	at := c.positions.Get(slot).Seq
-	c.eachWatched(w, slot, db, args, func(last *lastChange) {
+	at := rep.positions.Get(slot).Seq
+	rep.eachWatched(w, slot, db, args, func(last *lastChange) {
 		if by != nil {
 			by.earlier = append(by.earlier, earlierChange{len(by.list), last, last.at})
 		}
@@ -148,31 +148,31 @@ func (c *Replicator) noteChange(w *watchedKeys, by *run, slot uint16, db int, ar
 }
 
 // rollBackChanges restores the WATCH table to its state before the n-th buffered effect.
-func (r *run) forgetChanges(n int) {
-	for len(r.earlier) > 0 {
-		e := r.earlier[len(r.earlier)-1]
+func (buf *effectBuffer) rollBackChanges(n int) {
+	for len(buf.earlier) > 0 {
+		e := buf.earlier[len(buf.earlier)-1]
 		if e.effect < n {
 			return
 		}
-		e.last.at, r.earlier = e.at, r.earlier[:len(r.earlier)-1]
+		e.last.at, buf.earlier = e.at, buf.earlier[:len(buf.earlier)-1]
 	}
 }
 
 // eachWatched calls fn for each watched key that an effect changes. The caller must hold the slot's latch.
-func (c *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]byte, fn func(*lastChange)) {
-	row := c.node.Table.Lookup(args)
-	var room [4]int
+func (rep *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]byte, fn func(*lastChange)) {
+	row := rep.host.Table.Lookup(args)
+	var scratch [4]int
 	if row != nil && row.ApplyFn == nil {
-		if pos, err := row.KeyPositions(args, room[:0]); err == nil && len(pos) > 0 {
+		if pos, err := row.KeyPositions(args, scratch[:0]); err == nil && len(pos) > 0 {
 			for _, i := range pos {
-				if last := w.of[keyOf(c.node.Keyspace.Ref(slot, db, args[i]))]; last != nil {
+				if last := w.byKey[keyOf(rep.host.Keyspace.Ref(slot, db, args[i]))]; last != nil {
 					fn(last)
 				}
 			}
 			return
 		}
 	}
-	for key, last := range w.of { // the effect covers entire databases
+	for key, last := range w.byKey { // the effect covers entire databases
 		if key.slot == slot {
 			fn(last)
 		}
@@ -180,15 +180,15 @@ func (c *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][]b
 }
 
 // WatchedKeys returns the slot of each key that is under WATCH.
-func (c *Replicator) WatchedKeys() (slots []uint16) {
-	for shard := range c.watched {
-		c.node.Keyspace.LockSlot(uint16(shard))
-		if w := c.watched[shard]; w != nil {
-			for key := range w.of {
+func (rep *Replicator) WatchedKeys() (slots []uint16) {
+	for shard := range rep.watched {
+		rep.host.Keyspace.LockSlot(uint16(shard))
+		if w := rep.watched[shard]; w != nil {
+			for key := range w.byKey {
 				slots = append(slots, key.slot)
 			}
 		}
-		c.node.Keyspace.UnlockSlot(uint16(shard))
+		rep.host.Keyspace.UnlockSlot(uint16(shard))
 	}
 	return slots
 }

@@ -14,18 +14,18 @@ func TestWatchedForNextAttempt(t *testing.T) {
 	slot := ring.SlotOf([]byte("{a}"))
 	for n := range 10 * stayMarks {
 		key := k.ctx.KS.Ref(slot, 0, fmt.Append(nil, "{a}", n))
-		mark := k.copies.Mark(key)
+		mark := k.repl.Mark(key)
 		for attempt := range 3 {
 			k.do(command.RequestID{}, "INCR", "{a}other")
 			k.ctx.UndoLog.Commit(slot)
-			log.Hold(slot)
-			if !k.copies.Unchanged(key, mark) {
+			log.Withhold(slot)
+			if !k.repl.Unchanged(key, mark) {
 				t.Fatalf("key %d counts as changed in attempt %d", n, attempt)
 			}
-			log.Drop(slot)
+			log.Discard(slot)
 		}
 	}
-	if n := len(k.copies.WatchedKeys()); n > 2*stayMarks+1 {
+	if n := len(k.repl.WatchedKeys()); n > 2*stayMarks+1 {
 		t.Errorf("%d keys are still watched", n)
 	}
 }

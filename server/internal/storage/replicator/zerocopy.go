@@ -3,36 +3,36 @@ package replicator
 import "unsafe"
 
 // ZeroCopyMin is the size in bytes from which borrowing an argument beats copying it.
-const LendFrom = 1 << 20
+const ZeroCopyMin = 1 << 20
 
 // borrowed is memory of the request that an event loop is about to run.
-type lent struct {
-	bytes []byte
-	place bool // the bytes will become a key's value, and may then change
+type borrowed struct {
+	bytes      []byte
+	inKeyspace bool // the bytes will become a key's value, and may then change
 }
 
 // ShareRequest promises that the request about to run never changes, so streams may keep a long argument without
 // copying it. Call it with nil afterwards.
-func (l *Loop) Lend(request []byte) { l.lend(request, false) }
+func (l *Loop) ShareRequest(request []byte) { l.share(request, false) }
 
 // ShareValue is like ShareRequest for an argument in keyspace memory. Streams that did not pre-send it must copy it.
-func (l *Loop) LendPlace(value []byte) { l.lend(value, true) }
+func (l *Loop) ShareValue(value []byte) { l.share(value, true) }
 
-func (l *Loop) lend(p []byte, place bool) {
+func (l *Loop) share(p []byte, inKeyspace bool) {
 	if p == nil {
-		l.lent.Store(nil)
+		l.borrowed.Store(nil)
 		return
 	}
-	l.lent.Store(&lent{p, place})
+	l.borrowed.Store(&borrowed{p, inKeyspace})
 }
 
 // findBorrowed returns the shared memory that contains p, or nil.
-func (c *Replicator) lentBy(p []byte) *lent {
-	if len(p) < LendFrom {
+func (rep *Replicator) findBorrowed(p []byte) *borrowed {
+	if len(p) < ZeroCopyMin {
 		return nil
 	}
-	for _, l := range c.loops {
-		if of := l.lent.Load(); of != nil && within(p, of.bytes) {
+	for _, l := range rep.loops {
+		if of := l.borrowed.Load(); of != nil && within(p, of.bytes) {
 			return of
 		}
 	}
@@ -46,9 +46,11 @@ func within(p, all []byte) bool {
 }
 
 // isBorrowed reports whether an effect's last argument is long and shared.
-func (c *Replicator) isLent(args [][]byte) bool { return c.lentBy(args[len(args)-1]) != nil }
+func (rep *Replicator) isBorrowed(args [][]byte) bool {
+	return rep.findBorrowed(args[len(args)-1]) != nil
+}
 
-func (c *Replicator) changes(p []byte) bool {
-	of := c.lentBy(p)
-	return of != nil && of.place
+func (rep *Replicator) isMutable(p []byte) bool {
+	of := rep.findBorrowed(p)
+	return of != nil && of.inKeyspace
 }

@@ -13,9 +13,9 @@ import (
 )
 
 // Borrowed and copied arguments give the same bytes in the stream.
-func TestLentEffects(t *testing.T) {
+func TestZeroCopyEffects(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
-		var copied, lending run
+		var copied, zeroCopy effectBuffer
 		var id writeid.ID
 		if rapid.Bool().Draw(t, "of another node") {
 			id = writeid.ID{Origin: 7, Number: 2, Low: 1}
@@ -26,14 +26,14 @@ func TestLentEffects(t *testing.T) {
 			args := [][]byte{[]byte("SET"), fmt.Appendf(nil, "key%d", i), value}
 			has := slot != 3
 			copied.add(slot, replication.Position{}, 2, args, has, false)
-			lending.add(slot, replication.Position{}, 2, args, has, rapid.Bool().Draw(t, "borrowed"))
+			zeroCopy.add(slot, replication.Position{}, 2, args, has, rapid.Bool().Draw(t, "borrowed"))
 		}
 		copied.sort()
-		lending.sort()
+		zeroCopy.sort()
 		for i := 0; i < len(copied.list); {
 			slot, effects, rest, after := copied.next(i, id, []byte("+OK\r\n"))
 			want := append(bytes.Clone(effects), rest...)
-			slot2, effects, rest, after2 := lending.next(i, id, []byte("+OK\r\n"))
+			slot2, effects, rest, after2 := zeroCopy.next(i, id, []byte("+OK\r\n"))
 			if got := append(bytes.Clone(effects), rest...); slot2 != slot || after2 != after || !bytes.Equal(got, want) {
 				t.Fatalf("slot %d: %d bytes that begin with %.60q, not %d with %.60q", slot2, len(got), got, len(want), want)
 			}

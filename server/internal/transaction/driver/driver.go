@@ -24,30 +24,30 @@ import (
 
 // Options configure a [Driver]. All fields are required.
 type Options struct {
-	Self        ring.NodeID
-	NodeTimeout time.Duration
-	Context     context.Context // ends when the node closes
-	Go          func(func())    // starts a goroutine that the node waits for when it closes
-	Logger      *slog.Logger
-	Keyspace    *store.Keyspace
-	Table       *command.Table
-	Commands    command.Node
-	Watcher     command.Watcher
-	Stats       *stats.CommandStats // used only by the driver
-	Log         Log
-	Leased      func() bool          // whether the node holds a lease
-	Healthy     func() bool          // whether every slot has a reachable, serving primary
-	Newest      func() *ring.Map     // the map that the lease is for
-	Level       func() int           // the cluster's protocol level, or 0 if unknown
-	Hold        func() time.Duration // --hold
-	BusyAfter   func() (ms int64)    // busy-reply-threshold
-	Dial        bus.Dialer
-	Unreachable func(id ring.NodeID, addr string, err error) // logs persistent dial failures
-	WakeAll     func()                                       // makes the event loops retry held requests
-	Waiters     func() *command.Waiters                      // blocked commands; called once by Start
-	Scripts     func() *registry.Registry                    // called once by Start
-	Relief      func() bool                                  // the remote eviction hook of command.Env
-	CatchUp     func(slot uint16) (more bool)                // runs the expiry and eviction that a locked slot missed
+	Self           ring.NodeID
+	NodeTimeout    time.Duration
+	Context        context.Context // ends when the node closes
+	Go             func(func())    // starts a goroutine that the node waits for when it closes
+	Logger         *slog.Logger
+	Keyspace       *store.Keyspace
+	Table          *command.Table
+	Commands       command.Node
+	Watcher        command.Watcher
+	Stats          *stats.CommandStats // used only by the driver
+	Log            Log
+	Leased         func() bool          // whether the node holds a lease
+	Healthy        func() bool          // whether every slot has a reachable, serving primary
+	Newest         func() *ring.Map     // the map that the lease is for
+	Level          func() int           // the cluster's protocol level, or 0 if unknown
+	Hold           func() time.Duration // --hold
+	BusyAfter      func() (ms int64)    // busy-reply-threshold
+	Dial           bus.Dialer
+	Unreachable    func(id ring.NodeID, addr string, err error) // logs persistent dial failures
+	WakeAll        func()                                       // makes the event loops retry held requests
+	Waiters        func() *command.Waiters                      // blocked commands; called once by Start
+	Scripts        func() *registry.Registry                    // called once by Start
+	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
+	CatchUp        func(slot uint16) (more bool)                // runs the expiry and eviction that a locked slot missed
 
 	ErrPanicked string                              // the reply to a command that panics
 	Panicked    func(c *command.Ctx, by request.ID) // logs a panic, and replies to the local client by, if any
@@ -55,44 +55,44 @@ type Options struct {
 
 // Driver runs a node's distributed transactions. Its methods are safe for concurrent use unless noted.
 type Driver struct {
-	opt     Options
-	queue   queue
-	loops   []*Loop
-	long    longWork
-	passing passing
+	opt    Options
+	queue  queue
+	loops  []*Loop
+	long   longWork
+	bypass bypass
 
 	driver
 }
 
 // driver is the state that belongs to the driver's goroutine.
 type driver struct {
-	txn       *txn.StateMachine
-	keys      keys
-	lanes     lanes
-	progress  progress
-	m         *ring.Map
-	own       ring.SlotSet        // slots that this node is primary of
-	coming    ring.SlotSet        // gained slots that are not ready; see Log.Promoting
-	anyComing bool                // promoting may be non-empty
-	released  ring.SlotSet        // see Release
-	early     []*begun            // requests whose first slot is in promoting
-	born      map[uint16]uint64   // the nonzero txn.SlotState.ResetTerm of own slots
-	begun     map[uint64][]*begun // by ID number, which several may share
-	number    uint64              // last number issued by newLocalID
-	origin    uint64              // origin of local IDs
-	unsafe    slots.Table[waited] // slots that wait for replication
-	calm      slots.Table[waited] // the same, but no client is waiting
-	opening   map[uint16]*opening // slots in which plain commands have their turn
-	opened    []*opening          // turns started in this round
-	late      []*opening          // round.endedTurns, saved while there is no lease
-	unheard   []uint16            // likewise round.awaited
-	unresumed []writeid.ID        // likewise round.resumed
-	peers     map[ring.NodeID]*peer
-	adopted   *ring.Map    // the state machine's map; lags m without a lease
-	left      *ring.Map    // map of the last BeforeMap: m or its successor
-	checked   [2]*ring.Map // last m and newest map that mayServe accepted
-	ticked    time.Duration
-	tick      bool // this round includes a tick
+	txn             *txn.StateMachine
+	store           txnStore
+	groups          groupQueue
+	progress        progress
+	m               *ring.Map
+	own             ring.SlotSet                 // slots that this node is primary of
+	promoting       ring.SlotSet                 // gained slots that are not ready; see Log.Promoting
+	anyPromoting    bool                         // promoting may be non-empty
+	released        ring.SlotSet                 // see Release
+	early           []*pendingRequest            // requests whose first slot is in promoting
+	resetTerms      map[uint16]uint64            // the nonzero txn.SlotState.ResetTerm of own slots
+	requests        map[uint64][]*pendingRequest // by ID number, which several may share
+	number          uint64                       // last number issued by newLocalID
+	origin          uint64                       // origin of local IDs
+	urgentAcks      slots.Table[ackWait]         // slots that wait for replication
+	lazyAcks        slots.Table[ackWait]         // the same, but no client is waiting
+	turns           map[uint16]*turn             // slots in which plain commands have their turn
+	newTurns        []*turn                      // turns started in this round
+	deferredTurns   []*turn                      // round.endedTurns, saved while there is no lease
+	deferredAwaited []uint16                     // likewise round.awaited
+	deferredResumes []writeid.ID                 // likewise round.resumed
+	peers           map[ring.NodeID]*peer
+	adopted         *ring.Map    // the state machine's map; lags m without a lease
+	incoming        *ring.Map    // map of the last BeforeMap: m or its successor
+	checked         [2]*ring.Map // last m and newest map that mayServe accepted
+	ticked          time.Duration
+	tick            bool // this round includes a tick
 }
 
 // Bounds of the queue.
@@ -100,7 +100,7 @@ const (
 	maxMessages = 1 << 16  // queued peer messages
 	maxBytes    = 64 << 20 // their total size; one message may exceed it
 	// MaxInFlight limits the requests that a node coordinates at once. Others wait in their sessions.
-	MaxBegun = 1 << 14
+	MaxInFlight = 1 << 14
 )
 
 type queue struct {
@@ -115,97 +115,97 @@ type queue struct {
 
 // round is the input of one iteration of the driver.
 type round struct {
-	calls    []func()
-	messages []txn.Message
-	bytes    int // total size of messages
-	begun    []*begun
-	awaited  []uint16 // locked slots that commands wait for
-	tried    []*opening
-	resumed  []writeid.ID // see Driver.Resume
-	acked    bool
+	calls      []func()
+	messages   []txn.Message
+	bytes      int // total size of messages
+	requests   []*pendingRequest
+	awaited    []uint16 // locked slots that commands wait for
+	endedTurns []*turn
+	resumed    []writeid.ID // see Driver.Resume
+	acked      bool
 }
 
 // New returns a driver without slots.
 func New(opt Options) *Driver {
 	n := &Driver{opt: opt}
 	n.queue.wake = make(chan struct{}, 1)
-	n.begin()
+	n.init()
 	opt.Keyspace.OnContended(func(slot uint16) { n.put(func(w *round) { w.awaited = append(w.awaited, slot) }) })
 	return n
 }
 
 // Start starts the driver's goroutine. All loops must have been added.
-func (n *Driver) Start() {
-	n.keys.ctx.Waiters = n.opt.Waiters()
-	env := n.keys.ctx.Env
-	env.Scripts, env.Serves = n.opt.Scripts(), noSlot // in a group commit, scripts may use only declared slots
-	n.keys.inBatch = command.NewCtx(env)
-	n.opt.Go(n.drive)
+func (d *Driver) Start() {
+	d.store.ctx.Waiters = d.opt.Waiters()
+	env := d.store.ctx.Env
+	env.Scripts, env.Serves = d.opt.Scripts(), noSlot // in a group commit, scripts may use only declared slots
+	d.store.groupCtx = command.NewCtx(env)
+	d.opt.Go(d.drive)
 }
 
 // put calls add on the next round's input, and wakes the driver.
-func (n *Driver) put(add func(w *round)) {
-	n.queue.mu.Lock()
-	add(&n.queue.mu.round)
-	n.queue.mu.Unlock()
+func (d *Driver) put(add func(w *round)) {
+	d.queue.mu.Lock()
+	add(&d.queue.mu.round)
+	d.queue.mu.Unlock()
 	select {
-	case n.queue.wake <- struct{}{}:
+	case d.queue.wake <- struct{}{}:
 	default: // a wake-up is already pending
 	}
 }
 
 // call runs fn on the driver's goroutine, and waits until it has run or the node closes.
-func (n *Driver) call(fn func()) {
+func (d *Driver) call(fn func()) {
 	done := make(chan struct{})
-	n.put(func(w *round) { w.calls = append(w.calls, func() { fn(); close(done) }) })
+	d.put(func(w *round) { w.calls = append(w.calls, func() { fn(); close(done) }) })
 	select {
 	case <-done:
-	case <-n.opt.Context.Done():
+	case <-d.opt.Context.Done():
 	}
 }
 
 // Acked notifies the driver that replicas have acknowledged more data.
-func (n *Driver) Acked() {
-	if n.keys.waits.Load() {
-		n.put(func(w *round) { w.acked = true })
+func (d *Driver) Acked() {
+	if d.store.waits.Load() {
+		d.put(func(w *round) { w.acked = true })
 	}
 }
 
 // Resume continues a transaction whose work has returned txn.Later.
-func (n *Driver) GoOn(id writeid.ID) { n.put(func(w *round) { w.resumed = append(w.resumed, id) }) }
+func (d *Driver) Resume(id writeid.ID) { d.put(func(w *round) { w.resumed = append(w.resumed, id) }) }
 
 // IDSetter is a txn.Work that needs its ID for Resume. SetID is called before Begin.
-type Named interface{ Name(id writeid.ID) }
+type IDSetter interface{ SetID(id writeid.ID) }
 
 // Ender is a txn.Work that must be notified when its transaction finishes or is abandoned.
-type Ended interface{ End() }
+type Ender interface{ End() }
 
 // tickDivisor is the number of ticks per node timeout while the driver is busy.
-const tickPart = 16
+const tickDivisor = 16
 
 // drive is the driver's main loop.
-func (n *Driver) drive() {
-	tick := n.opt.NodeTimeout / tickPart
+func (d *Driver) drive() {
+	tick := d.opt.NodeTimeout / tickDivisor
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
 	var spare round
 	set := true // whether the timer is armed
 	for {
 		select {
-		case <-n.opt.Context.Done():
+		case <-d.opt.Context.Done():
 			return
-		case <-n.queue.wake:
+		case <-d.queue.wake:
 		case <-timer.C:
 			set = false
 		}
-		n.queue.mu.Lock()
-		w := n.queue.mu.round
-		n.queue.mu.round = spare
-		n.queue.mu.Unlock()
-		n.do(&w)
-		if !set && n.busy() {
+		d.queue.mu.Lock()
+		w := d.queue.mu.round
+		d.queue.mu.round = spare
+		d.queue.mu.Unlock()
+		d.runRound(&w)
+		if !set && d.busy() {
 			set = true
-			timer.Reset(n.untilTick())
+			timer.Reset(d.untilTick())
 		}
 		if spare = w.emptied(); !set {
 			spare = round{}
@@ -214,138 +214,138 @@ func (n *Driver) drive() {
 }
 
 // untilTick returns the time until the next tick. Without a lease there are none, and it returns a full interval.
-func (n *Driver) untilTick() time.Duration {
-	tick := n.opt.NodeTimeout / tickPart
-	if left := n.ticked + tick - clock.Mono(); left > 0 {
+func (d *Driver) untilTick() time.Duration {
+	tick := d.opt.NodeTimeout / tickDivisor
+	if left := d.ticked + tick - clock.Mono(); left > 0 {
 		return left
 	}
 	return tick
 }
 
 // busy reports whether a tick is needed. One follows each round without a tick, to flush non-urgent output.
-func (n *Driver) busy() bool {
-	return !n.tick || n.txn.Busy() || n.calm.Len() > 0 || n.anyComing || len(n.begun)+len(n.early)+len(n.opening)+len(n.lanes.waiting) > 0
+func (d *Driver) busy() bool {
+	return !d.tick || d.txn.Busy() || d.lazyAcks.Len() > 0 || d.anyPromoting || len(d.requests)+len(d.early)+len(d.turns)+len(d.groups.waiting) > 0
 }
 
 // maxKeptWork is the length up to which a round's slices are reused.
 const maxKeptWork = 1 << 12
 
 func (w *round) emptied() round {
-	if len(w.messages) > maxKeptWork || len(w.begun) > maxKeptWork {
+	if len(w.messages) > maxKeptWork || len(w.requests) > maxKeptWork {
 		return round{}
 	}
 	clear(w.calls)
 	clear(w.messages)
-	clear(w.begun)
-	clear(w.tried)
-	return round{calls: w.calls[:0], messages: w.messages[:0], begun: w.begun[:0], awaited: w.awaited[:0], tried: w.tried[:0], resumed: w.resumed[:0]}
+	clear(w.requests)
+	clear(w.endedTurns)
+	return round{calls: w.calls[:0], messages: w.messages[:0], requests: w.requests[:0], awaited: w.awaited[:0], endedTurns: w.endedTurns[:0], resumed: w.resumed[:0]}
 }
 
 // runRound processes one round. Its output is batched into one write per peer and one wake-up per event loop.
-func (n *Driver) do(w *round) {
+func (d *Driver) runRound(w *round) {
 	for _, fn := range w.calls {
 		fn()
 	}
 	now := clock.Mono()
-	n.keys.ctx.Now = time.Now().UnixMilli()
-	if !n.mayServe() {
-		n.sendBack(w.begun)
-		n.sendBackEarly()
-		n.handBack(now)
-		n.leaveLanes(now, false)
-		n.late, n.unresumed, n.unheard = append(n.late, w.tried...), append(n.unresumed, w.resumed...), append(n.unheard, w.awaited...)
-		n.finish()
+	d.store.ctx.Now = time.Now().UnixMilli()
+	if !d.mayServe() {
+		d.sendBack(w.requests)
+		d.sendBackEarly()
+		d.cancelTimedOut(now)
+		d.expireGroups(now, false)
+		d.deferredTurns, d.deferredResumes, d.deferredAwaited = append(d.deferredTurns, w.endedTurns...), append(d.deferredResumes, w.resumed...), append(d.deferredAwaited, w.awaited...)
+		d.finish()
 		return
 	}
-	if n.adopted != n.m {
-		n.adopt()
-	} else if n.anyComing {
-		n.gainComing()
+	if d.adopted != d.m {
+		d.adopt()
+	} else if d.anyPromoting {
+		d.finishPromotions()
 	}
-	if n.opt.Level() >= feature.Transactions {
-		n.txn.Allow()
+	if d.opt.Level() >= feature.Transactions {
+		d.txn.Enable()
 	}
-	if n.tick = now >= n.ticked+n.opt.NodeTimeout/tickPart; n.tick {
-		n.ticked = now
-		n.txn.Tick(n.protocolTime(now))
-		n.giveUp(now)
-		n.sendBackEarly()
-		n.leaveLanes(now, true)
-		n.keys.times.tidy(n.txn)
+	if d.tick = now >= d.ticked+d.opt.NodeTimeout/tickDivisor; d.tick {
+		d.ticked = now
+		d.txn.Tick(d.protocolTime(now))
+		d.failTimedOut(now)
+		d.sendBackEarly()
+		d.expireGroups(now, true)
+		d.store.times.prune(d.txn)
 	}
-	if w.acked || n.tick {
-		n.lookAtAcked()
+	if w.acked || d.tick {
+		d.pollAcks()
 	}
-	n.lookAhead(w)
+	d.lookAhead(w)
 	for i := range w.messages {
-		if !n.takeHeartbeat(&w.messages[i], now) {
-			n.txn.Receive(w.messages[i])
+		if !d.handleHeartbeat(&w.messages[i], now) {
+			d.txn.Receive(w.messages[i])
 		}
 	}
-	for _, b := range w.begun {
-		n.start(b, now)
+	for _, b := range w.requests {
+		d.start(b, now)
 	}
-	n.beginBatches(now)
+	d.startGroups(now)
 	for _, id := range w.resumed {
-		n.txn.Resume(id)
+		d.txn.Resume(id)
 	}
-	n.knock(w.awaited)
-	if len(n.unheard) > 0 {
-		n.knock(n.unheard)
-		n.unheard = nil
+	d.requestTurns(w.awaited)
+	if len(d.deferredAwaited) > 0 {
+		d.requestTurns(d.deferredAwaited)
+		d.deferredAwaited = nil
 	}
-	n.closeOpenings(w.tried)
-	if len(n.late)+len(n.unresumed) > 0 {
-		n.closeOpenings(n.late)
-		for _, id := range n.unresumed {
-			n.txn.Resume(id)
+	d.endTurns(w.endedTurns)
+	if len(d.deferredTurns)+len(d.deferredResumes) > 0 {
+		d.endTurns(d.deferredTurns)
+		for _, id := range d.deferredResumes {
+			d.txn.Resume(id)
 		}
-		n.late, n.unresumed = nil, nil
+		d.deferredTurns, d.deferredResumes = nil, nil
 	}
-	if n.lanes.due() { // a group has ended; start the next in a new round, for fairness
-		n.put(func(*round) {})
+	if d.groups.due() { // a group has ended; start the next in a new round, for fairness
+		d.put(func(*round) {})
 	}
-	n.publishProgress()
-	n.finish()
+	d.publishProgress()
+	d.finish()
 }
 
 // prefetchSlots limits the prefetched slots per request.
-const aheadSlots = 4
+const prefetchSlots = 4
 
 // lookAhead prefetches the slot state that a round needs, so that the cache misses overlap.
-func (n *Driver) lookAhead(w *round) {
+func (d *Driver) lookAhead(w *round) {
 	ask := func(slot uint16) {
-		prefetch.Line(unsafe.Pointer(&n.m.Slots[slot]))
-		n.opt.Log.Prefetch(slot)
+		prefetch.Line(unsafe.Pointer(&d.m.Slots[slot]))
+		d.opt.Log.Prefetch(slot)
 	}
 	for i := range w.messages {
-		if m := &w.messages[i]; m.Kind == txn.Reserve || m.Kind == txn.Save || m.Kind == txn.Ask || m.Kind == txn.Answer {
+		if m := &w.messages[i]; m.Kind == txn.MsgLock || m.Kind == txn.MsgPrepare || m.Kind == txn.MsgQuery || m.Kind == txn.MsgStatus {
 			ask(m.Slot)
 		}
 	}
-	for _, b := range w.begun {
+	for _, b := range w.requests {
 		list := b.slots
 		if b.work != nil {
 			list = b.work.Slots()
 		}
-		for _, slot := range list[:min(len(list), aheadSlots)] {
+		for _, slot := range list[:min(len(list), prefetchSlots)] {
 			ask(slot)
 		}
 	}
 }
 
 // finish flushes a round's output.
-func (n *Driver) finish() {
-	n.giveBack()
-	for _, p := range n.peers {
-		p.flush(n.tick)
+func (d *Driver) finish() {
+	d.unlockSlots()
+	for _, p := range d.peers {
+		p.flush(d.tick)
 	}
-	if n.keys.soon || n.tick {
-		n.keys.soon = false
-		n.opt.Log.Flush()
+	if d.store.urgent || d.tick {
+		d.store.urgent = false
+		d.opt.Log.Flush()
 	}
-	n.opt.Stats.Publish()
-	for _, l := range n.loops {
+	d.opt.Stats.Publish()
+	for _, l := range d.loops {
 		l.flush()
 	}
 }

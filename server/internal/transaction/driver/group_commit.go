@@ -14,75 +14,75 @@ import (
 )
 
 // groupCommit runs several requests on local slots in sequence, as one transaction. It is a txn.Work with one step.
-type batch struct {
+type groupCommit struct {
 	n       *Driver
 	id      writeid.ID
-	members []*begun
+	members []*pendingRequest
 	slots   []uint16      // ascending once started
 	since   time.Duration // start time; 0 while members are being collected
 
-	asked bool   // this attempt has returned its step
-	ran   int    // members processed in this attempt
-	undo  bool   // the attempt must be rolled back
-	list  []byte // reply list for the prepare records
+	issued bool   // this attempt has returned its step
+	ran    int    // members processed in this attempt
+	undo   bool   // the attempt must be rolled back
+	list   []byte // reply list for the prepare records
 }
 
 // Reply limits in bytes. Their sum stays below replication.MaxReply.
 const (
-	batchReplies = 128 << 10 // beyond this, the remaining members wait for the next group
-	keptReply    = 768 << 10 // a longer reply is not kept for retries
+	maxGroupReplies = 128 << 10 // beyond this, the remaining members wait for the next group
+	maxKeptReply    = 768 << 10 // a longer reply is not kept for retries
 )
 
 // groupMark, which starts no RESP request, starts the step of a group commit. The group's number follows.
-const batchMark = 0
+const groupMark = 0
 
-func (b *batch) Slots() []uint16 { return b.slots }
+func (g *groupCommit) Slots() []uint16 { return g.slots }
 
-func (b *batch) Begin() { b.asked, b.ran, b.undo, b.list = false, 0, true, nil }
+func (g *groupCommit) Begin() { g.issued, g.ran, g.undo, g.list = false, 0, true, nil }
 
-func (b *batch) Next([][]byte) []txn.Step {
-	if b.asked {
+func (g *groupCommit) Next([][]byte) []txn.Step {
+	if g.issued {
 		return nil
 	}
-	b.asked = true
-	if slices.ContainsFunc(b.slots, func(slot uint16) bool { return !b.n.own.Has(slot) }) {
-		for _, m := range b.members {
+	g.issued = true
+	if slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.n.own.Has(slot) }) {
+		for _, m := range g.members {
 			m.alone = true
 		}
 		return nil
 	}
-	return []txn.Step{{Slots: b.slots, Command: binary.AppendUvarint([]byte{batchMark}, b.id.Number)}}
+	return []txn.Step{{Slots: g.slots, Command: binary.AppendUvarint([]byte{groupMark}, g.id.Number)}}
 }
 
-func (b *batch) Reply() (reply []byte, undo bool) { return b.list, b.undo }
+func (g *groupCommit) Reply() (reply []byte, undo bool) { return g.list, g.undo }
 
 // runGroup runs raw if it is the step of a group commit, and reports whether it was.
-func (k *keys) runBatch(slots []uint16, raw []byte) bool {
-	if len(raw) == 0 || raw[0] != batchMark {
+func (s *txnStore) runGroup(slots []uint16, raw []byte) bool {
+	if len(raw) == 0 || raw[0] != groupMark {
 		return false
 	}
 	number, _ := binary.Uvarint(raw[1:])
-	b := k.n.lanes.running[number]
+	b := s.n.groups.running[number]
 	if b == nil || !slices.Equal(slots, b.slots) {
 		return false
 	}
-	k.n.running(func() { b.run(k) })
+	s.n.withHeartbeat(func() { b.run(s) })
 	return true
 }
 
 // run executes the members. If a script has written and then cannot finish here, the whole group is rolled back.
-func (b *batch) run(k *keys) {
-	c, spoiled := &k.inBatch, false
+func (g *groupCommit) run(k *txnStore) {
+	c, spoiled := &k.groupCtx, false
 	c.Now, c.Out.B = k.ctx.Now, nil
-	for _, m := range b.members {
-		if spoiled || len(b.list) > batchReplies {
+	for _, m := range g.members {
+		if spoiled || len(g.list) > maxGroupReplies {
 			break
 		}
-		if b.ran++; m.alone { // excluded by an earlier attempt
+		if g.ran++; m.alone { // excluded by an earlier attempt
 			continue
 		}
 		var done bool
-		if m.reply, done = k.Answered(m.slots[0], m.r.ID.ID); done { // a retry has already run
+		if m.reply, done = k.LookupReply(m.slots[0], m.r.ID.ID); done { // a retry has already run
 			continue
 		}
 		script, before := m.r.Row.RunsScript(), 0
@@ -96,45 +96,45 @@ func (b *batch) run(k *keys) {
 		}
 		m.reply = slices.Clip(c.Out.B[start:])
 		kept := m.reply
-		if len(kept) > keptReply {
+		if len(kept) > maxKeptReply {
 			if kept = nil; m.r.Row.IsPipelineGroup() {
 				kept = withoutLast(m.reply)
 			}
 		}
-		b.list = txn.AppendReply(b.list, m.r.ID.ID, m.slots, kept)
+		g.list = txn.AppendReply(g.list, m.r.ID.ID, m.slots, kept)
 	}
-	if b.undo = spoiled || len(b.list) == 0; spoiled {
-		b.ran = 0
+	if g.undo = spoiled || len(g.list) == 0; spoiled {
+		g.ran = 0
 	}
 	c.Out.B, c.Args = nil, nil
 }
 
 // changed returns a number that grows whenever the transaction changes these slots or publishes an event.
-func (k *keys) changed(slots []uint16) int {
-	n := k.notes.MessageCount()
+func (s *txnStore) changed(slots []uint16) int {
+	n := s.undoLog.MessageCount()
 	for _, slot := range slots {
-		n += len(k.Since(slot, 0))
+		n += len(s.EffectsSince(slot, 0))
 	}
 	return n
 }
 
 // runMember runs a request as an event loop would.
-func (k *keys) runMember(m *begun) command.Outcome {
-	k.rd.Feed(m.r.Raw)
-	switch cmd, ok, err := k.rd.Next(); {
+func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
+	s.rd.Feed(m.r.Raw)
+	switch cmd, ok, err := s.rd.Next(); {
 	case !ok || err != nil:
-		k.rd.Release()
-		k.inBatch.Out.Error(resp.ErrInternal)
+		s.rd.Release()
+		s.groupCtx.Out.Error(resp.ErrInternal)
 		return command.Done
 	case m.r.Row.IsPipelineGroup():
-		return k.runConvoy(m, cmd.Args[len(cmd.Args)-1])
+		return s.runPipelineGroup(m, cmd.Args[len(cmd.Args)-1])
 	default:
-		return k.runCall(m, m.r.Row, cmd.Args)
+		return s.runCall(m, m.r.Row, cmd.Args)
 	}
 }
 
-func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcome {
-	c, r, stats := &k.inBatch, &m.r, k.n.opt.Stats
+func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) command.Outcome {
+	c, r, stats := &s.groupCtx, &m.r, s.n.opt.Stats
 	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
 	if c.HasMinReplicas = nil; m.lacksReplicas {
 		c.HasMinReplicas = noSlot
@@ -142,7 +142,7 @@ func (k *keys) runCall(m *begun, row *command.Row, args [][]byte) command.Outcom
 	done := false
 	defer func() {
 		if !done {
-			k.n.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
+			s.n.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
 		}
 	}()
 	start := len(c.Out.B)

@@ -11,38 +11,38 @@ import (
 // groupQueue forms group commits. A transaction holds its locks for a round trip to the replicas, so requests for the
 // same local slots queue here meanwhile, and then run as one group. In any unusual case, a request returns to its event
 // loop and is retried as its own transaction.
-type lanes struct {
-	waiting []*begun  // in arrival order
-	seen    int       // waiting[:seen] are known to be blocked until a group ends
-	wanted  slots.Set // slots of waiting[:seen]
-	of      slots.Table[*batch]
-	running map[uint64]*batch // by ID number
+type groupQueue struct {
+	waiting []*pendingRequest // in arrival order
+	seen    int               // waiting[:seen] are known to be blocked until a group ends
+	wanted  slots.Set         // slots of waiting[:seen]
+	bySlot  slots.Table[*groupCommit]
+	running map[uint64]*groupCommit // by ID number
 }
 
 const (
-	batchMembers = 256
+	maxGroupMembers = 256
 	// MaxGroupSlots limits a group commit's slots, and MaxGroupRequest the bytes of each member.
-	BatchSlots, BatchRequest = 64, 64 << 10
+	MaxGroupSlots, MaxGroupRequest = 64, 64 << 10
 	// A request waits at most NodeTimeout/groupWaitDivisor, since its group may be stuck on a move or a script.
-	lanePart = 8
+	groupWaitDivisor = 8
 )
 
 // due reports whether a group may be able to start.
-func (l *lanes) due() bool { return l.seen < len(l.waiting) }
+func (q *groupQueue) due() bool { return q.seen < len(q.waiting) }
 
 // startGroups groups and starts the waiting requests whose slots are free.
-func (n *Driver) beginBatches(now time.Duration) {
-	l := &n.lanes
+func (d *Driver) startGroups(now time.Duration) {
+	l := &d.groups
 	if !l.due() {
 		return
 	}
 	if l.seen == 0 {
 		l.wanted = slots.Set{}
 	}
-	var made []*batch
+	var made []*groupCommit
 	rest := l.waiting[:l.seen]
 	for _, m := range l.waiting[l.seen:] {
-		b, ok := l.batchFor(m)
+		b, ok := l.groupFor(m)
 		if !ok {
 			for _, slot := range m.slots {
 				l.wanted.Add(slot)
@@ -51,7 +51,7 @@ func (n *Driver) beginBatches(now time.Duration) {
 			continue
 		}
 		if b == nil {
-			b = &batch{n: n}
+			b = &groupCommit{n: d}
 			made = append(made, b)
 		}
 		l.add(b, m.slots, m)
@@ -63,57 +63,57 @@ func (n *Driver) beginBatches(now time.Duration) {
 			continue
 		}
 		slices.Sort(b.slots)
-		b.id, b.since = n.ownID(), now
+		b.id, b.since = d.newLocalID(), now
 		l.running[b.id.Number] = b
-		if !n.txn.Begin(b.id, b) {
-			n.endBatch(b, false)
+		if !d.txn.Begin(b.id, b) {
+			d.endGroup(b, false)
 		}
 	}
 }
 
 // groupFor merges the unstarted groups that share slots with m, and returns the result or nil. ok is false if m must
 // wait.
-func (l *lanes) batchFor(m *begun) (b *batch, ok bool) {
+func (q *groupQueue) groupFor(m *pendingRequest) (b *groupCommit, ok bool) {
 	for _, slot := range m.slots {
-		if other := l.of.Get(slot); l.wanted.Has(slot) || other != nil && other.since != 0 {
+		if other := q.bySlot.Get(slot); q.wanted.Has(slot) || other != nil && other.since != 0 {
 			return nil, false
 		}
 	}
 	more := 0
 	for _, slot := range m.slots {
-		switch other := l.of.Get(slot); {
+		switch other := q.bySlot.Get(slot); {
 		case other == nil:
 			more++
 		case b == nil || other == b:
 			b = other
-		case len(b.members)+len(other.members) >= batchMembers || len(b.slots)+len(other.slots) > BatchSlots:
+		case len(b.members)+len(other.members) >= maxGroupMembers || len(b.slots)+len(other.slots) > MaxGroupSlots:
 			return nil, false
 		default:
-			l.add(b, other.slots, other.members...)
+			q.add(b, other.slots, other.members...)
 			other.members = nil
 		}
 	}
-	return b, b == nil || len(b.members) < batchMembers && len(b.slots)+more <= BatchSlots
+	return b, b == nil || len(b.members) < maxGroupMembers && len(b.slots)+more <= MaxGroupSlots
 }
 
-func (l *lanes) add(b *batch, slots []uint16, members ...*begun) {
+func (q *groupQueue) add(b *groupCommit, slots []uint16, members ...*pendingRequest) {
 	b.members = append(b.members, members...)
 	for _, slot := range slots {
-		if l.of.Get(slot) != b {
-			l.of.Put(slot, b)
+		if q.bySlot.Get(slot) != b {
+			q.bySlot.Put(slot, b)
 			b.slots = append(b.slots, slot)
 		}
 	}
 }
 
 // endGroup completes the members that ran, and requeues the others at the front. If ok is false, all are sent back.
-func (n *Driver) endBatch(b *batch, ok bool) {
-	l := &n.lanes
+func (d *Driver) endGroup(b *groupCommit, ok bool) {
+	l := &d.groups
 	delete(l.running, b.id.Number)
 	for _, slot := range b.slots {
-		l.of.Delete(slot)
+		l.bySlot.Delete(slot)
 	}
-	var again []*begun
+	var again []*pendingRequest
 	for i, m := range b.members {
 		if m.done = ok && !m.alone; m.done && i >= b.ran {
 			m.done, again = false, append(again, m)
@@ -124,27 +124,27 @@ func (n *Driver) endBatch(b *batch, ok bool) {
 	l.waiting, l.seen = slices.Insert(l.waiting, 0, again...), 0
 }
 
-func (n *Driver) batchOf(id writeid.ID) *batch {
-	if id.Origin != n.origin {
+func (d *Driver) groupByID(id writeid.ID) *groupCommit {
+	if id.Origin != d.origin {
 		return nil
 	}
-	return n.lanes.running[id.Number]
+	return d.groups.running[id.Number]
 }
 
 // expireGroups sends back requests that have waited too long. A preparing group continues, unless the lease is lost.
-func (n *Driver) leaveLanes(now time.Duration, leased bool) {
-	l, patience := &n.lanes, n.opt.NodeTimeout/lanePart
+func (d *Driver) expireGroups(now time.Duration, leased bool) {
+	l, timeout := &d.groups, d.opt.NodeTimeout/groupWaitDivisor
 	for _, b := range l.running {
 		switch {
-		case leased && now-b.since > patience && n.txn.Withdraw(b.id):
-			n.endBatch(b, false)
-		case !leased && now-b.since > n.opt.Hold():
-			n.sendBack(b.members)
+		case leased && now-b.since > timeout && d.txn.Withdraw(b.id):
+			d.endGroup(b, false)
+		case !leased && now-b.since > d.opt.Hold():
+			d.sendBack(b.members)
 			b.members = nil
 		}
 	}
-	l.waiting = slices.DeleteFunc(l.waiting, func(m *begun) bool {
-		late := now-m.since > patience
+	l.waiting = slices.DeleteFunc(l.waiting, func(m *pendingRequest) bool {
+		late := now-m.since > timeout
 		if late {
 			m.l.out, l.seen = append(m.l.out, m), 0
 		}

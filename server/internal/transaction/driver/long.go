@@ -19,11 +19,11 @@ import (
 
 const (
 	// heartbeatDivisor is the number of heartbeats per node timeout during long work.
-	atWorkPart = 8
+	heartbeatDivisor = 8
 	// The protocol's clock advances by at most NodeTimeout/maxStepDivisor per tick.
-	leapPart = 4
+	maxStepDivisor = 4
 	// slowdownFactor slows the protocol's clock while long messages arrive.
-	crowdedPart = 8
+	slowdownFactor = 8
 	// longMessage is the length in bytes from which a message is long.
 	longMessage = 1 << 20
 	// slowBytes is the assumed minimum rate, in bytes per second, of sending and processing a long message.
@@ -32,9 +32,9 @@ const (
 
 // longWork tracks slow commands and messages. Times are from clock.Mono, except now.
 type longWork struct {
-	crowded  atomic.Int64 // when bytes of a long message last arrived
-	arriving atomic.Int64 // the same for a message that has been arriving for a while
-	seen     atomic.Int64 // see [Driver.LastActivity]
+	lastLongRead atomic.Int64 // when bytes of a long message last arrived
+	lastSlowRead atomic.Int64 // the same for a message that has been arriving for a while
+	lastActivity atomic.Int64 // see [Driver.LastActivity]
 
 	// While runs is set, the holder of mu may use the driver's state.
 	mu struct {
@@ -43,11 +43,11 @@ type longWork struct {
 	}
 
 	// Only the driver uses the remaining fields.
-	timer *time.Timer
-	real  time.Duration // time of the last tick
-	now   time.Duration // the protocol's clock
-	told  time.Duration
-	sent  map[longSent]time.Duration
+	timer         *time.Timer
+	real          time.Duration // time of the last tick
+	now           time.Duration // the protocol's clock
+	lastKeepalive time.Duration
+	sent          map[longSent]time.Duration
 }
 
 // longSent identifies a long message. It maps to the earliest time for a resend.
@@ -58,21 +58,23 @@ type longSent struct {
 }
 
 // recordActivity advances LastActivity. The caller must have access to the driver's state.
-func (w *longWork) see(at time.Duration) { w.seen.Store(max(w.seen.Load(), int64(at))) }
+func (w *longWork) recordActivity(at time.Duration) {
+	w.lastActivity.Store(max(w.lastActivity.Load(), int64(at)))
+}
 
 // LastActivity returns the clock.Mono time of the last known long work or transaction progress on any node. A request
 // that waits for a slot lock counts --hold from then.
-func (n *Driver) AtWork() time.Duration { return time.Duration(n.long.seen.Load()) }
+func (d *Driver) LastActivity() time.Duration { return time.Duration(d.long.lastActivity.Load()) }
 
 // LastActivity calls [Driver.LastActivity].
-func (l *Loop) AtWork() time.Duration { return l.n.AtWork() }
+func (l *Loop) LastActivity() time.Duration { return l.n.LastActivity() }
 
 // withHeartbeat calls run, and sends heartbeats while it lasts.
-func (n *Driver) running(run func()) {
-	w := &n.long
+func (d *Driver) withHeartbeat(run func()) {
+	w := &d.long
 	w.mu.Lock()
-	if every := n.opt.NodeTimeout / atWorkPart; w.timer == nil {
-		w.timer = time.AfterFunc(every, n.stillRunning)
+	if every := d.opt.NodeTimeout / heartbeatDivisor; w.timer == nil {
+		w.timer = time.AfterFunc(every, d.stillRunning)
 	} else {
 		w.timer.Reset(every)
 	}
@@ -87,62 +89,62 @@ func (n *Driver) running(run func()) {
 	run()
 }
 
-func (n *Driver) stillRunning() {
-	w := &n.long
+func (d *Driver) stillRunning() {
+	w := &d.long
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.runs && n.opt.Context.Err() == nil {
-		n.tellAtWork(clock.Mono())
-		w.timer.Reset(n.opt.NodeTimeout / atWorkPart)
+	if w.mu.runs && d.opt.Context.Err() == nil {
+		d.sendHeartbeat(clock.Mono())
+		w.timer.Reset(d.opt.NodeTimeout / heartbeatDivisor)
 	}
 }
 
 // sendHeartbeat sends all keepalives, and tells peers of long work by a MsgKeepalive without a transaction ID.
-func (n *Driver) tellAtWork(now time.Duration) {
-	n.long.see(now)
-	if !n.tellHolds(now) {
+func (d *Driver) sendHeartbeat(now time.Duration) {
+	d.long.recordActivity(now)
+	if !d.sendKeepalives(now) {
 		return
 	}
-	for id, p := range n.peers {
-		n.send(&txn.Message{Kind: txn.Hold, To: id})
+	for id, p := range d.peers {
+		d.send(&txn.Message{Kind: txn.MsgKeepalive, To: id})
 		p.flush(true)
 	}
 }
 
 // sendKeepalives renews the locks of the coordinated transactions. It returns false if the node has no lease.
-func (n *Driver) tellHolds(now time.Duration) bool {
-	n.long.told = now
-	if !n.opt.Leased() {
+func (d *Driver) sendKeepalives(now time.Duration) bool {
+	d.long.lastKeepalive = now
+	if !d.opt.Leased() {
 		return false
 	}
-	holds := n.txn.Holds()
-	for i := range holds {
-		n.send(&holds[i])
+	keepalives := d.txn.Keepalives()
+	for i := range keepalives {
+		d.send(&keepalives[i])
 	}
 	return true
 }
 
 // recordLongRead records progress on a long message that began to arrive at began. Any goroutine may call it.
-func (n *Driver) noteLong(began, now time.Duration) {
-	n.long.crowded.Store(int64(now))
-	if now-began >= n.opt.NodeTimeout/atWorkPart {
-		n.long.arriving.Store(int64(now))
+func (d *Driver) recordLongRead(began, now time.Duration) {
+	d.long.lastLongRead.Store(int64(now))
+	if now-began >= d.opt.NodeTimeout/heartbeatDivisor {
+		d.long.lastSlowRead.Store(int64(now))
 	}
 }
 
 // protocolTime advances the protocol's clock for a tick at now, and returns it.
-func (n *Driver) protocolTime(now time.Duration) time.Duration {
-	w, every := &n.long, n.opt.NodeTimeout/atWorkPart
-	passed := min(now-w.real, n.opt.NodeTimeout/leapPart)
+func (d *Driver) protocolTime(now time.Duration) time.Duration {
+	w, every := &d.long, d.opt.NodeTimeout/heartbeatDivisor
+	passed := min(now-w.real, d.opt.NodeTimeout/maxStepDivisor)
 	lately := func(at int64) bool { return at != 0 && now-time.Duration(at) < 2*every }
 	switch {
-	case lately(w.arriving.Load()):
-		if passed = 0; now-w.told >= every {
-			n.tellAtWork(now)
+	case lately(w.lastSlowRead.Load()):
+		if passed = 0; now-w.lastKeepalive >= every {
+			d.sendHeartbeat(now)
 		}
-	case lately(w.crowded.Load()):
-		if passed /= crowdedPart; now-w.told >= every {
-			n.tellHolds(now)
+	case lately(w.lastLongRead.Load()):
+		if passed /= slowdownFactor; now-w.lastKeepalive >= every {
+			d.sendKeepalives(now)
 		}
 	}
 	w.real, w.now = now, w.now+passed
@@ -155,18 +157,18 @@ func (n *Driver) protocolTime(now time.Duration) time.Duration {
 }
 
 // isRepeated reports whether m is long and was sent recently. It exempts steps with Wait, which may have been ignored.
-func (n *Driver) isRepeated(m *txn.Message) bool {
+func (d *Driver) isRepeated(m *txn.Message) bool {
 	size := len(m.Command) + len(m.Result)
 	if size < longMessage || m.Wait {
 		return false
 	}
-	w, name, now := &n.long, longSent{m.ID, m.Kind, m.Step}, clock.Mono()
+	w, name, now := &d.long, longSent{m.ID, m.Kind, m.Step}, clock.Mono()
 	if now < w.sent[name] {
 		return true
 	}
 	if w.sent == nil {
 		w.sent = map[longSent]time.Duration{}
 	}
-	w.sent[name] = now + n.opt.NodeTimeout + time.Second*time.Duration(size/slowBytes)
+	w.sent[name] = now + d.opt.NodeTimeout + time.Second*time.Duration(size/slowBytes)
 	return false
 }

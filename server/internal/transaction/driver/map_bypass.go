@@ -12,24 +12,24 @@ import (
 // node must wait, because the driver could still lock a slot that was just found free and empty.
 
 // maxBypassed limits the pending calls of BeforeMap and AfterMap, each of which pins a map.
-const maxPassed = 64
+const maxBypassed = 64
 
-type passing struct {
+type bypass struct {
 	last    *ring.Map    // map of the last BeforeMap
 	pending atomic.Int32 // calls that the driver has not run yet
 }
 
 // BeforeMap gives up the slots that m takes away or gives a new term, and rolls back their unprepared changes. Call it
 // before the replication streams adopt m.
-func (n *Driver) Leave(m *ring.Map) {
-	before := n.passing.last
-	n.passing.last = m
-	n.callOrPass(func() { n.leave(m) }, func() bool { return before != nil && !n.loses(before, m) })
+func (d *Driver) BeforeMap(m *ring.Map) {
+	before := d.bypass.last
+	d.bypass.last = m
+	d.callOrBypass(func() { d.dropLostSlots(m) }, func() bool { return before != nil && !d.loses(before, m) })
 }
 
 // loses reports whether m ends this node's term as primary of any slot.
-func (n *Driver) loses(before, m *ring.Map) bool {
-	was, self := before.IndexOf(n.opt.Self), m.IndexOf(n.opt.Self)
+func (d *Driver) loses(before, m *ring.Map) bool {
+	was, self := before.IndexOf(d.opt.Self), m.IndexOf(d.opt.Self)
 	for slot := range before.Slots {
 		if e, now := &before.Slots[slot], &m.Slots[slot]; was != ring.None && e.Primary == was && (self == ring.None || now.Primary != self || now.Epoch != e.Epoch) {
 			return true
@@ -39,19 +39,19 @@ func (n *Driver) loses(before, m *ring.Map) bool {
 }
 
 // AfterMap adopts m after the replication streams have. When it returns, event loops may serve the gained slots.
-func (n *Driver) Follow(m *ring.Map) {
-	var taken []uint16 // must stay locked until the driver has the map
-	n.callOrPass(func() {
-		n.follow(m)
-		n.keys.ended = append(n.keys.ended, taken...)
+func (d *Driver) AfterMap(m *ring.Map) {
+	var locked []uint16 // must stay locked until the driver has the map
+	d.callOrBypass(func() {
+		d.setMap(m)
+		d.store.ended = append(d.store.ended, locked...)
 	}, func() bool {
-		if n.handsOver(m) {
+		if d.handsOff(m) {
 			return false
 		}
-		for slot := range n.unready(m) {
-			if !n.keys.taken.Has(slot) {
-				n.keys.keepOff(slot)
-				taken = append(taken, slot)
+		for slot := range d.unready(m) {
+			if !d.store.locked.Has(slot) {
+				d.store.lock(slot)
+				locked = append(locked, slot)
 			}
 		}
 		return true
@@ -59,8 +59,8 @@ func (n *Driver) Follow(m *ring.Map) {
 }
 
 // handsOff reports whether m names a successor for any slot of this node.
-func (n *Driver) handsOver(m *ring.Map) bool {
-	self := m.IndexOf(n.opt.Self)
+func (d *Driver) handsOff(m *ring.Map) bool {
+	self := m.IndexOf(d.opt.Self)
 	for slot := range m.Slots {
 		if e := &m.Slots[slot]; self != ring.None && e.Primary == self && e.Next != ring.None {
 			return true
@@ -71,29 +71,29 @@ func (n *Driver) handsOver(m *ring.Map) bool {
 
 // callOrBypass is like call, but returns early if a command blocks the driver and pass returns true. pass may use the
 // driver's state.
-func (n *Driver) callOrPass(fn func(), pass func() bool) {
+func (d *Driver) callOrBypass(fn func(), pass func() bool) {
 	done := make(chan struct{})
-	n.passing.pending.Add(1)
-	n.put(func(w *round) {
+	d.bypass.pending.Add(1)
+	d.put(func(w *round) {
 		w.calls = append(w.calls, func() {
 			fn()
-			n.passing.pending.Add(-1)
+			d.bypass.pending.Add(-1)
 			close(done)
 		})
 	})
-	look := time.NewTicker(n.opt.NodeTimeout / tickPart)
-	defer look.Stop()
+	ticker := time.NewTicker(d.opt.NodeTimeout / tickDivisor)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-done:
 			return
-		case <-n.opt.Context.Done():
+		case <-d.opt.Context.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
-		n.long.mu.Lock()
-		passes := n.long.mu.runs && n.passing.pending.Load() <= maxPassed && pass()
-		n.long.mu.Unlock()
+		d.long.mu.Lock()
+		passes := d.long.mu.runs && d.bypass.pending.Load() <= maxBypassed && pass()
+		d.long.mu.Unlock()
 		if passes {
 			return
 		}

@@ -24,9 +24,9 @@ const (
 	// maxMessage limits a message in bytes. It fits the largest forwarded request or reply.
 	maxMessage = bus.MaxPayload + 1<<20
 	// readBufferSize is the size of a read buffer, which decoded messages alias.
-	readRoom   = 64 << 10
-	leastRoom  = 4 << 10
-	redialMost = time.Second
+	readBufferSize   = 64 << 10
+	minReadSize      = 4 << 10
+	maxRedialBackoff = time.Second
 )
 
 // peer is the outgoing connection to another node.
@@ -35,15 +35,15 @@ type peer struct {
 	id ring.NodeID
 	ch *bus.Channel
 
-	round []byte   // encoded messages that are not flushed yet
-	named *txn.Txn // last descriptor in round; earlier flushes may be lost
-	soon  bool     // round has an urgent message
+	round   []byte   // encoded messages that are not flushed yet
+	lastTxn *txn.Txn // last descriptor in round; earlier flushes may be lost
+	urgent  bool     // round has an urgent message
 }
 
-func (n *Driver) newPeer(id ring.NodeID) *peer {
-	opt := &n.opt
-	return &peer{n: n, id: id, ch: bus.NewChannel(opt.Context, bus.ChannelConfig{
-		Peer: id, Dial: opt.Dial, Go: opt.Go, MaxBackoff: redialMost, NodeTimeout: opt.NodeTimeout,
+func (d *Driver) newPeer(id ring.NodeID) *peer {
+	opt := &d.opt
+	return &peer{n: d, id: id, ch: bus.NewChannel(opt.Context, bus.ChannelConfig{
+		Peer: id, Dial: opt.Dial, Go: opt.Go, MaxBackoff: maxRedialBackoff, NodeTimeout: opt.NodeTimeout,
 		DialFailed: func(addr string, err error, persistent bool) {
 			if persistent {
 				opt.Unreachable(id, addr, err)
@@ -53,37 +53,37 @@ func (n *Driver) newPeer(id ring.NodeID) *peer {
 }
 
 // send buffers a message for its peer.
-func (n *Driver) send(m *txn.Message) {
-	if n.isRepeated(m) {
+func (d *Driver) send(m *txn.Message) {
+	if d.isRepeated(m) {
 		return
 	}
-	p := n.peers[m.To]
+	p := d.peers[m.To]
 	if p == nil {
-		p = n.newPeer(m.To)
-		n.peers[m.To] = p
+		p = d.newPeer(m.To)
+		d.peers[m.To] = p
 	}
 	start := len(p.round)
-	p.round = txn.AppendMessage(append(p.round, 0, 0, 0, 0), m, p.named)
+	p.round = txn.AppendMessage(append(p.round, 0, 0, 0, 0), m, p.lastTxn)
 	binary.LittleEndian.PutUint32(p.round[start:], uint32(len(p.round)-start-lengthBytes)) //nolint:gosec // at most maxMessage
 	if len(p.round)-start > maxMessage {
 		p.round = p.round[:start]
 	} else if m.Txn != nil {
-		p.named = m.Txn
+		p.lastTxn = m.Txn
 	}
-	p.soon = p.soon || isUrgent(m)
+	p.urgent = p.urgent || isUrgent(m)
 }
 
 // isUrgent reports whether a client may be waiting for m. Cleanup messages wait for the next flush or tick.
 func isUrgent(m *txn.Message) bool {
-	return (m.Kind != txn.Answer || m.Stand != txn.Settled) && (m.Kind != txn.Ask || m.Stand != txn.Everyone)
+	return (m.Kind != txn.MsgStatus || m.Status != txn.Settled) && (m.Kind != txn.MsgQuery || m.Status != txn.AllSettled)
 }
 
 // flush sends the buffered messages if one is urgent or all is set.
 func (p *peer) flush(all bool) {
-	if len(p.round) == 0 || !p.soon && !all {
+	if len(p.round) == 0 || !p.urgent && !all {
 		return
 	}
-	p.soon, p.named = false, nil
+	p.urgent, p.lastTxn = false, nil
 	at := p.n.m.IndexOf(p.id)
 	if at == ring.None {
 		p.round = p.round[:0]
@@ -91,7 +91,7 @@ func (p *peer) flush(all bool) {
 	}
 	p.ch.SetAddr(p.n.m.Nodes[at].Bus)
 	p.ch.Send(p.round)
-	if p.round = p.round[:0]; cap(p.round) > readRoom {
+	if p.round = p.round[:0]; cap(p.round) > readBufferSize {
 		p.round = nil
 	}
 }
@@ -99,19 +99,19 @@ func (p *peer) flush(all bool) {
 var errMessage = errors.New("driver: message too long")
 
 // Accept reads from an authenticated bus.KindTxn connection until it ends.
-func (n *Driver) Accept(nc net.Conn, from ring.NodeID) {
-	defer bus.CloseWith(n.opt.Context, nc)()
-	err := n.read(nc, from)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && n.opt.Context.Err() == nil {
-		n.opt.Logger.Warn("closing the connection by which a node sends messages about transactions", "node", from, "err", err)
+func (d *Driver) Accept(nc net.Conn, from ring.NodeID) {
+	defer bus.CloseWith(d.opt.Context, nc)()
+	err := d.read(nc, from)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && d.opt.Context.Err() == nil {
+		d.opt.Logger.Warn("closing the connection by which a node sends messages about transactions", "node", from, "err", err)
 	}
 }
 
 // read decodes messages, and queues those of each read together.
-func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
+func (d *Driver) read(nc net.Conn, from ring.NodeID) error {
 	var buf []byte // incomplete message; consumed bytes are never overwritten
 	var list []txn.Message
-	var named *txn.Txn
+	var lastTxn *txn.Txn
 	var began time.Duration // when the long message in buf began to arrive; 0 = there is none
 	for {
 		need := lengthBytes
@@ -121,8 +121,8 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 		if need > maxMessage {
 			return errMessage
 		}
-		if cap(buf)-len(buf) < leastRoom { // grow only as the bytes arrive
-			buf = longcopy.Append(longcopy.Room(len(buf)+max(readRoom, min(need-len(buf), len(buf)))), buf)
+		if cap(buf)-len(buf) < minReadSize { // grow only as the bytes arrive
+			buf = longcopy.Append(longcopy.Room(len(buf)+max(readBufferSize, min(need-len(buf), len(buf)))), buf)
 		}
 		got, err := nc.Read(buf[len(buf):cap(buf)])
 		if err != nil {
@@ -132,7 +132,7 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 		if need >= longMessage {
 			now := clock.Mono()
 			began = cmp.Or(began, now)
-			n.noteLong(began, now)
+			d.recordLongRead(began, now)
 		}
 		bytes := 0
 		for len(buf) >= lengthBytes {
@@ -140,19 +140,19 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 			if len(buf)-lengthBytes < size {
 				break
 			}
-			m, err := txn.ParseMessage(buf[lengthBytes:lengthBytes+size:lengthBytes+size], named)
+			m, err := txn.ParseMessage(buf[lengthBytes:lengthBytes+size:lengthBytes+size], lastTxn)
 			if err != nil {
 				return fmt.Errorf("driver: %w", err)
 			}
 			if m.Txn != nil {
-				named = m.Txn
+				lastTxn = m.Txn
 			}
-			m.From, m.To = from, n.opt.Self
+			m.From, m.To = from, d.opt.Self
 			list, bytes, buf = append(list, m), bytes+size, buf[lengthBytes+size:]
 		}
 		if len(list) > 0 {
 			began = 0
-			n.receive(list, bytes)
+			d.receive(list, bytes)
 			clear(list)
 			list = list[:0]
 		}
@@ -160,8 +160,8 @@ func (n *Driver) read(nc net.Conn, from ring.NodeID) error {
 }
 
 // receive queues messages for the driver, or drops them if the queue is full.
-func (n *Driver) receive(list []txn.Message, bytes int) {
-	n.put(func(w *round) {
+func (d *Driver) receive(list []txn.Message, bytes int) {
+	d.put(func(w *round) {
 		if len(w.messages) < maxMessages && w.bytes < maxBytes {
 			w.messages = append(w.messages, list...)
 			w.bytes += bytes

@@ -12,13 +12,13 @@ import (
 )
 
 // splitConn delivers its bytes in reads of the given sizes plus one, followed by EOF.
-type pieces struct {
+type splitConn struct {
 	net.Conn
 	all   []byte
 	sizes []byte
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
+func (p *splitConn) Read(b []byte) (int, error) {
 	if len(p.all) == 0 {
 		return 0, io.EOF
 	}
@@ -44,15 +44,15 @@ func framed(list ...txn.Message) (b []byte) {
 func readAll(all, sizes []byte) ([]txn.Message, error) {
 	n := &Driver{}
 	n.queue.wake = make(chan struct{}, 1)
-	err := n.read(&pieces{all: all, sizes: sizes}, "other")
+	err := n.read(&splitConn{all: all, sizes: sizes}, "other")
 	return n.queue.mu.messages, err
 }
 
 // Messages are decoded correctly however the reads split them.
-func TestMessagesInPieces(t *testing.T) {
+func TestSplitMessages(t *testing.T) {
 	long := bytes.Repeat([]byte("long"), 100_000)
 	want := []txn.Message{
-		{Kind: txn.Drop, Slot: 1}, {Kind: txn.Run, Slots: []uint16{2}, Command: long}, {Kind: txn.Result, Slot: 3, Result: []byte("short")}, {Kind: txn.Hold, Slot: 4},
+		{Kind: txn.MsgUnlock, Slot: 1}, {Kind: txn.MsgRun, Slots: []uint16{2}, Command: long}, {Kind: txn.MsgResult, Slot: 3, Result: []byte("short")}, {Kind: txn.MsgKeepalive, Slot: 4},
 	}
 	for _, sizes := range [][]byte{nil, {0, 0, 0, 0, 0}, bytes.Repeat([]byte{200}, 3000)} {
 		got, err := readAll(framed(want...), sizes)
@@ -72,7 +72,7 @@ func TestMessagesInPieces(t *testing.T) {
 
 // Any input ends with an error rather than a panic.
 func FuzzRead(f *testing.F) {
-	f.Add(framed(txn.Message{Kind: txn.Drop, Slot: 1}, txn.Message{Kind: txn.Hold}), []byte{3, 4})
+	f.Add(framed(txn.Message{Kind: txn.MsgUnlock, Slot: 1}, txn.Message{Kind: txn.MsgKeepalive}), []byte{3, 4})
 	f.Add([]byte{1, 0, 0, 0, 0}, []byte{})
 	f.Fuzz(func(t *testing.T, all, sizes []byte) {
 		if _, err := readAll(all, sizes); err == nil {

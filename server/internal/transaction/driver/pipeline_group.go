@@ -10,19 +10,19 @@ import (
 
 // runPipelineGroup runs a pipelined group's commands until their replies get long. Blocked clients are served only
 // after the group commit, so it also stops before a command that could consume what an earlier one added for them.
-func (k *keys) runConvoy(m *begun, members []byte) (outcome command.Outcome) {
-	c := &k.inBatch
+func (s *txnStore) runPipelineGroup(m *pendingRequest, members []byte) (outcome command.Outcome) {
+	c := &s.groupCtx
 	var rd resp.Reader
 	defer rd.Release()
 	rd.Feed(members)
 	start, ran, fed := len(c.Out.B), 0, false
-	for ; len(c.Out.B)-start <= batchReplies && outcome == command.Done; ran++ {
+	for ; len(c.Out.B)-start <= maxGroupReplies && outcome == command.Done; ran++ {
 		cmd, ok, _ := rd.Next() // a parse error ends the group
 		if !ok {
 			break
 		}
 		row := c.Table.LookupInternal(cmd.Args)
-		if !c.Table.CanJoinPipelineGroup(row, cmd.Args) || !k.keysWithin(row, cmd.Args, m.slots) {
+		if !c.Table.CanJoinPipelineGroup(row, cmd.Args) || !s.keysWithin(row, cmd.Args, m.slots) {
 			break
 		}
 		feeds, uses := c.TouchesBlockedKeys(row, cmd.Args, m.r.DB)
@@ -30,7 +30,7 @@ func (k *keys) runConvoy(m *begun, members []byte) (outcome command.Outcome) {
 			break
 		}
 		fed = fed || feeds
-		outcome = k.runCall(m, row, cmd.Args)
+		outcome = s.runCall(m, row, cmd.Args)
 	}
 	c.Out.InsertArray(start, ran)
 	return outcome

@@ -12,7 +12,7 @@ import (
 // is down, an in-doubt transaction may hold locks indefinitely, and progress elsewhere does not count.
 
 // progressDivisor is how often per --hold a node publishes progress.
-const progressPart = 8
+const progressDivisor = 8
 
 // progress tracks the progress of transactions. Times are from clock.Mono.
 type progress struct {
@@ -23,8 +23,8 @@ type progress struct {
 }
 
 // publishProgress restarts --hold at this node and its peers, if there has been progress in a healthy cluster.
-func (n *Driver) publishProgress() {
-	p := &n.progress
+func (d *Driver) publishProgress() {
+	p := &d.progress
 	if !p.made && max(p.own, p.reported) <= p.published {
 		return
 	}
@@ -33,30 +33,30 @@ func (n *Driver) publishProgress() {
 		p.made, p.own = false, now
 	}
 	before := p.published
-	if now-before < n.opt.Hold()/progressPart {
+	if now-before < d.opt.Hold()/progressDivisor {
 		return
 	}
-	if p.published = now; !n.opt.Healthy() {
+	if p.published = now; !d.opt.Healthy() {
 		return
 	}
-	n.long.see(max(p.own, p.reported))
+	d.long.recordActivity(max(p.own, p.reported))
 	if p.own > before {
-		for id := range n.peers {
-			n.send(&txn.Message{Kind: txn.Hold, To: id, Wait: true})
+		for id := range d.peers {
+			d.send(&txn.Message{Kind: txn.MsgKeepalive, To: id, Wait: true})
 		}
 	}
 }
 
 // handleHeartbeat consumes m if it is a heartbeat, and reports whether it was. Wait signals progress instead of long
 // work. Older nodes treat both as long work.
-func (n *Driver) takeHeartbeat(m *txn.Message, now time.Duration) bool {
+func (d *Driver) handleHeartbeat(m *txn.Message, now time.Duration) bool {
 	switch {
-	case m.Kind != txn.Hold || m.ID != (txn.ID{}):
+	case m.Kind != txn.MsgKeepalive || m.ID != (txn.ID{}):
 		return false
 	case m.Wait:
-		n.progress.reported = now
+		d.progress.reported = now
 	default:
-		n.long.see(now)
+		d.long.recordActivity(now)
 	}
 	return true
 }

@@ -10,40 +10,40 @@ import (
 )
 
 // start begins a request's transaction, or queues it. Duplicates of a request share one transaction.
-func (n *Driver) start(b *begun, now time.Duration) {
+func (d *Driver) start(b *pendingRequest, now time.Duration) {
 	if b.since = now; b.work == nil {
-		n.lanes.waiting = append(n.lanes.waiting, b)
+		d.groups.waiting = append(d.groups.waiting, b)
 		return
 	}
-	if n.anyComing && n.coming.Has(b.work.Slots()[0]) {
-		n.early = append(n.early, b)
+	if d.anyPromoting && d.promoting.Has(b.work.Slots()[0]) {
+		d.early = append(d.early, b)
 		return
 	}
 	if b.id = b.r.ID.ID; b.id.Origin == 0 {
-		b.id = n.ownID()
+		b.id = d.newLocalID()
 	}
-	if w, ok := b.work.(Named); ok {
-		w.Name(b.id)
+	if w, ok := b.work.(IDSetter); ok {
+		w.SetID(b.id)
 	}
-	n.begun[b.id.Number] = append(n.begun[b.id.Number], b)
-	if !n.txn.Begin(b.id, b.work) {
-		n.answer(b.id, nil, false) // not all nodes support transactions
+	d.requests[b.id.Number] = append(d.requests[b.id.Number], b)
+	if !d.txn.Begin(b.id, b.work) {
+		d.complete(b.id, nil, false) // not all nodes support transactions
 	}
 }
 
 // newLocalID returns an ID for a transaction whose request has none.
-func (n *Driver) ownID() writeid.ID {
-	n.number++
-	return writeid.ID{Origin: n.origin, Number: n.number, Low: n.number}
+func (d *Driver) newLocalID() writeid.ID {
+	d.number++
+	return writeid.ID{Origin: d.origin, Number: d.number, Low: d.number}
 }
 
 // complete finishes all requests with an ID. If ok is false, their event loops retry them.
-func (n *Driver) answer(id writeid.ID, reply []byte, ok bool) {
-	if b := n.batchOf(id); b != nil {
-		n.endBatch(b, ok)
+func (d *Driver) complete(id writeid.ID, reply []byte, ok bool) {
+	if b := d.groupByID(id); b != nil {
+		d.endGroup(b, ok)
 		return
 	}
-	list := n.begun[id.Number]
+	list := d.requests[id.Number]
 	rest := list[:0:0]
 	for _, b := range list {
 		if b.id.Origin != id.Origin {
@@ -51,40 +51,40 @@ func (n *Driver) answer(id writeid.ID, reply []byte, ok bool) {
 			continue
 		}
 		b.reply, b.done = reply, ok
-		if w, ok := b.work.(Ended); ok {
+		if w, ok := b.work.(Ender); ok {
 			w.End()
 		}
 		b.l.out = append(b.l.out, b)
 	}
-	if n.begun[id.Number] = rest; len(rest) == 0 {
-		delete(n.begun, id.Number)
+	if d.requests[id.Number] = rest; len(rest) == 0 {
+		delete(d.requests, id.Number)
 	}
 }
 
 // sendBack returns requests to their event loops for a retry.
-func (n *Driver) sendBack(list []*begun) {
+func (d *Driver) sendBack(list []*pendingRequest) {
 	for _, b := range list {
-		if w, ok := b.work.(Ended); ok {
+		if w, ok := b.work.(Ender); ok {
 			w.End()
 		}
 		b.l.out = append(b.l.out, b)
 	}
 }
 
-func (n *Driver) sendBackEarly() {
-	n.sendBack(n.early)
-	n.early = nil
+func (d *Driver) sendBackEarly() {
+	d.sendBack(d.early)
+	d.early = nil
 }
 
 // failTimedOut fails the requests that have waited for slot locks longer than --hold.
-func (n *Driver) giveUp(now time.Duration) {
-	hold := n.opt.Hold()
-	for _, list := range n.begun {
+func (d *Driver) failTimedOut(now time.Duration) {
+	hold := d.opt.Hold()
+	for _, list := range d.requests {
 		for _, b := range list {
-			if now-max(b.since, n.AtWork()) > hold && n.txn.GiveUp(b.id) {
+			if now-max(b.since, d.LastActivity()) > hold && d.txn.GiveUp(b.id) {
 				w := resp.Writer{}
-				w.Error(n.inVain(b.id))
-				n.answer(b.id, w.B, true)
+				w.Error(d.timeoutError(b.id))
+				d.complete(b.id, w.B, true)
 				break
 			}
 		}
@@ -92,8 +92,8 @@ func (n *Driver) giveUp(now time.Duration) {
 }
 
 // timeoutError returns the error for a timed-out request. For a retry, an earlier attempt may still be in doubt.
-func (n *Driver) inVain(id writeid.ID) string {
-	for _, b := range n.begun[id.Number] {
+func (d *Driver) timeoutError(id writeid.ID) string {
+	for _, b := range d.requests[id.Number] {
 		if b.id.Origin == id.Origin && b.r.ID.Retry {
 			return request.ErrLostWrite
 		}
@@ -102,31 +102,31 @@ func (n *Driver) inVain(id writeid.ID) string {
 }
 
 // panicked replies to the command that is crashing this node, so that no retry crashes the next primary too.
-func (n *Driver) panicked() {
+func (d *Driver) panicked() {
 	out := resp.Writer{}
-	out.Error(n.opt.ErrPanicked)
+	out.Error(d.opt.ErrPanicked)
 	var by request.ID
-	if id, here := n.txn.Fail(out.B); here {
-		for _, b := range n.begun[id.Number] {
+	if id, here := d.txn.Fail(out.B); here {
+		for _, b := range d.requests[id.Number] {
 			if b.id.Origin == id.Origin {
 				by = request.ID{Sink: b.r.Sink, Tag: b.r.Tag}
 			}
 		}
 	}
-	for _, p := range n.peers {
+	for _, p := range d.peers {
 		p.flush(true)
 	}
-	n.opt.Panicked(&n.keys.ctx, by)
+	d.opt.Panicked(&d.store.ctx, by)
 }
 
 // cancelTimedOut returns timed-out requests to their event loops, which fail them, while the node has no lease.
-func (n *Driver) handBack(now time.Duration) {
-	hold := n.opt.Hold()
-	for _, list := range n.begun {
+func (d *Driver) cancelTimedOut(now time.Duration) {
+	hold := d.opt.Hold()
+	for _, list := range d.requests {
 		for _, b := range list {
 			if now-b.since > hold {
-				n.txn.Forsake(b.id)
-				n.answer(b.id, nil, false)
+				d.txn.Cancel(b.id)
+				d.complete(b.id, nil, false)
 				break
 			}
 		}
@@ -134,85 +134,85 @@ func (n *Driver) handBack(now time.Duration) {
 }
 
 // requestTurns queues plain commands for the slots that are locked.
-func (n *Driver) knock(slots []uint16) {
+func (d *Driver) requestTurns(slots []uint16) {
 	for _, slot := range slots {
-		if !n.txn.Free(slot) {
-			n.txn.Knock(slot)
+		if !d.txn.Free(slot) {
+			d.txn.RequestTurn(slot)
 		}
 	}
 }
 
 // startTurn leaves a slot to the event loops until each has retried its held commands.
-func (n *Driver) open(slot uint16) {
-	o := &opening{slot: slot}
-	o.left.Store(int32(len(n.loops))) //nolint:gosec // a few
-	n.opening[slot] = o
-	n.opened = append(n.opened, o)
+func (d *Driver) startTurn(slot uint16) {
+	o := &turn{slot: slot}
+	o.left.Store(int32(len(d.loops))) //nolint:gosec // a few
+	d.turns[slot] = o
+	d.newTurns = append(d.newTurns, o)
 }
 
-func (n *Driver) closeOpenings(tried []*opening) {
+func (d *Driver) endTurns(tried []*turn) {
 	for _, o := range tried {
-		if n.opening[o.slot] == o {
-			delete(n.opening, o.slot)
-			n.txn.Opened(o.slot)
+		if d.turns[o.slot] == o {
+			delete(d.turns, o.slot)
+			d.txn.EndTurn(o.slot)
 		}
 	}
 }
 
 // unlockSlots releases the keyspace locks of finished transactions, and wakes the commands held for them.
-func (n *Driver) giveBack() {
-	if n.adopted != n.m {
+func (d *Driver) unlockSlots() {
+	if d.adopted != d.m {
 		return // the state machine does not know yet which slots are in doubt
 	}
 	awaited := false
-	for _, slot := range n.keys.ended {
-		if !n.keys.taken.Has(slot) || !n.txn.Quiet(slot) || n.coming.Has(slot) {
+	for _, slot := range d.store.ended {
+		if !d.store.locked.Has(slot) || !d.txn.Quiescent(slot) || d.promoting.Has(slot) {
 			continue
 		}
-		n.keys.taken.Delete(slot)
-		n.keys.under(slot, func() { awaited = n.opt.Keyspace.TxnUnlock(slot) || awaited })
+		d.store.locked.Delete(slot)
+		d.store.withLatch(slot, func() { awaited = d.opt.Keyspace.TxnUnlock(slot) || awaited })
 	}
-	n.keys.ended = n.keys.ended[:0]
-	if len(n.opened) > 0 {
-		for _, l := range n.loops {
-			l.tell(func() { l.box.mu.opened = append(l.box.mu.opened, n.opened...) })
+	d.store.ended = d.store.ended[:0]
+	if len(d.newTurns) > 0 {
+		for _, l := range d.loops {
+			l.notify(func() { l.mailbox.mu.newTurns = append(l.mailbox.mu.newTurns, d.newTurns...) })
 		}
-		clear(n.opened)
-		n.opened = n.opened[:0]
+		clear(d.newTurns)
+		d.newTurns = d.newTurns[:0]
 	} else if awaited {
-		n.opt.WakeAll()
+		d.opt.WakeAll()
 	}
-	if n.keys.ctx.Waiters.HasReady() { // a transaction has changed keys of blocked commands
-		n.loops[0].post(func() {})
+	if d.store.ctx.Waiters.HasReady() { // a transaction has changed keys of blocked commands
+		d.loops[0].post(func() {})
 	}
 }
 
 // ackWait is a log index whose replication a transaction waits for.
-type waited struct {
+type ackWait struct {
 	end  uint64
 	safe uint64 // the replicated index at the last poll
 }
 
 // pollAcks passes replication progress to the state machine. Only urgentAcks makes acknowledgements wake the driver.
-func (n *Driver) lookAtAcked() {
-	n.lookAt(&n.unsafe)
-	n.lookAt(&n.calm)
-	n.keys.waits.Store(n.unsafe.Len() > 0 || n.anyComing)
+func (d *Driver) pollAcks() {
+	d.pollAckList(&d.urgentAcks)
+	d.pollAckList(&d.lazyAcks)
+	d.store.waits.Store(d.urgentAcks.Len() > 0 || d.anyPromoting)
 }
 
 // pollAckList polls one table. The state machine may add to it meanwhile, but never removes from it.
-func (n *Driver) lookAt(list *slots.Table[waited]) {
+func (d *Driver) pollAckList(list *slots.Table[ackWait]) {
 	for i := list.Len() - 1; i >= 0; i-- {
 		slot, w := list.At(i)
-		safe := n.keys.Safe(slot)
+		safe := d.store.ReplicatedIndex(slot)
 		switch {
 		case safe == w.safe:
 			continue
 		case safe >= w.end:
 			list.Delete(slot)
 		default:
-			list.Put(slot, waited{w.end, safe})
+			list.Put(slot, ackWait{w.end, safe})
 		}
-		n.txn.Acked(slot)
+		d.txn.Acked(slot)
 	}
 }

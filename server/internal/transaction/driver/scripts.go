@@ -8,19 +8,19 @@ import (
 )
 
 // scriptHooks implements txn.Scripts.
-type holders Driver
+type scriptHooks Driver
 
-func (n *holders) BusyAfter() (ms int64) { return n.opt.BusyAfter() }
+func (n *scriptHooks) BusyAfter() (ms int64) { return n.opt.BusyAfter() }
 
 // SetHolder records the holder in the keyspace, where event loops can see it.
-func (n *holders) Holds(slot uint16, h txn.Holder) {
-	n.keys.under(slot, func() { n.opt.Keyspace.SetHolder(slot, uint8(h)) })
+func (n *scriptHooks) SetHolder(slot uint16, h txn.Holder) {
+	n.store.withLatch(slot, func() { n.opt.Keyspace.SetHolder(slot, uint8(h)) })
 }
 
 // BusyReply returns nil for a group commit. Its members are retried singly, because some may not need the slot.
-func (n *holders) BusyReply(id writeid.ID, h txn.Holder) []byte {
+func (n *scriptHooks) BusyReply(id writeid.ID, h txn.Holder) []byte {
 	w := resp.Writer{}
-	for _, b := range n.begun[id.Number] {
+	for _, b := range n.requests[id.Number] {
 		if b.id.Origin == id.Origin {
 			w.Error(BusyError(b.r.Row, h))
 			break

@@ -14,158 +14,158 @@ import (
 )
 
 // txnStore implements txn.Store. Except for its atomic field, only the driver's goroutine uses it.
-type keys struct {
-	n       *Driver
-	ctx     command.Ctx
-	notes   command.UndoLog
-	inBatch command.Ctx // context for members of group commits
-	rd      resp.Reader
-	pos     []int  // scratch for key positions
-	marks   uint64 // last savepoint number
-	times   stopped
-	taken   slots.Table[bool]   // slots locked in the keyspace; true while effects are withheld
-	newsOf  slots.Table[txn.ID] // slots with unpublished events, and their transaction
-	ended   []uint16            // slots that may have become free in this round
-	soon    bool                // flush the logs after this round, instead of at the next tick
-	calm    bool                // no client waits for the last entry; applies to the next LastIndex
-	waits   atomic.Bool         // acknowledgements must wake the driver
+type txnStore struct {
+	n        *Driver
+	ctx      command.Ctx
+	undoLog  command.UndoLog
+	groupCtx command.Ctx // context for members of group commits
+	rd       resp.Reader
+	pos      []int  // scratch for key positions
+	marks    uint64 // last savepoint number
+	times    frozenTimes
+	locked   slots.Table[bool]   // slots locked in the keyspace; true while effects are withheld
+	eventsOf slots.Table[txn.ID] // slots with unpublished events, and their transaction
+	ended    []uint16            // slots that may have become free in this round
+	urgent   bool                // flush the logs after this round, instead of at the next tick
+	lazy     bool                // no client waits for the last entry; applies to the next LastIndex
+	waits    atomic.Bool         // acknowledgements must wake the driver
 }
 
-var _ txn.Store = (*keys)(nil)
+var _ txn.Store = (*txnStore)(nil)
 
-func (k *keys) init(n *Driver) {
+func (s *txnStore) init(n *Driver) {
 	o := &n.opt
-	k.n, k.times = n, stopped{}
-	k.rd.SetLimits(request.BusLimits)
-	k.ctx = command.NewCtx(command.Env{
+	s.n, s.times = n, frozenTimes{}
+	s.rd.SetLimits(request.BusLimits)
+	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
-		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.Relief,
-		UndoLog: &k.notes,
+		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
+		UndoLog: &s.undoLog,
 	})
 	o.Stats.Quiet(true)
 }
 
-func (k *keys) under(slot uint16, fn func()) {
-	k.ctx.KS.LockSlot(slot)
-	defer k.ctx.KS.UnlockSlot(slot)
+func (s *txnStore) withLatch(slot uint16, fn func()) {
+	s.ctx.KS.LockSlot(slot)
+	defer s.ctx.KS.UnlockSlot(slot)
 	fn()
 }
 
-func (k *keys) Mark(slot uint16) uint64 {
-	k.under(slot, func() {
-		k.ctx.KS.TxnLock(slot)
-		k.n.opt.Log.Hold(slot)
+func (s *txnStore) Savepoint(slot uint16) uint64 {
+	s.withLatch(slot, func() {
+		s.ctx.KS.TxnLock(slot)
+		s.n.opt.Log.Withhold(slot)
 	})
-	k.taken.Put(slot, true)
-	k.marks++
-	return k.marks
+	s.locked.Put(slot, true)
+	s.marks++
+	return s.marks
 }
 
 // catchUp runs the expiry and eviction that a slot missed while locked, before the next transaction gets it.
-func (k *keys) catchUp(slot uint16) {
-	ks, lent := k.ctx.KS, false
-	k.under(slot, func() { lent = ks.BeginCleanup(slot) })
-	if lent {
-		more := k.n.opt.CatchUp(slot)
-		k.under(slot, func() { ks.EndCleanup(slot, more) })
+func (s *txnStore) catchUp(slot uint16) {
+	ks, borrowed := s.ctx.KS, false
+	s.withLatch(slot, func() { borrowed = ks.BeginCleanup(slot) })
+	if borrowed {
+		more := s.n.opt.CatchUp(slot)
+		s.withLatch(slot, func() { ks.EndCleanup(slot, more) })
 	}
 }
 
 // lockUntilReady locks a gained slot against the event loops, and lets unlockSlots release it when possible.
-func (k *keys) take(slot uint16) {
-	k.keepOff(slot)
-	k.ended = append(k.ended, slot)
+func (s *txnStore) lockUntilReady(slot uint16) {
+	s.lock(slot)
+	s.ended = append(s.ended, slot)
 }
 
 // lock locks a slot against the event loops without scheduling its release.
-func (k *keys) keepOff(slot uint16) {
-	k.under(slot, func() { k.ctx.KS.TxnLock(slot) })
-	k.taken.Put(slot, false)
+func (s *txnStore) lock(slot uint16) {
+	s.withLatch(slot, func() { s.ctx.KS.TxnLock(slot) })
+	s.locked.Put(slot, false)
 }
 
-func (k *keys) Undo(slot uint16, _ uint64) {
-	k.ended = append(k.ended, slot)
-	k.newsOf.Delete(slot)
-	k.under(slot, func() {
-		k.notes.Rollback(&k.ctx, slot)
-		k.n.opt.Log.Drop(slot)
+func (s *txnStore) Rollback(slot uint16, _ uint64) {
+	s.ended = append(s.ended, slot)
+	s.eventsOf.Delete(slot)
+	s.withLatch(slot, func() {
+		s.undoLog.Rollback(&s.ctx, slot)
+		s.n.opt.Log.Discard(slot)
 	})
 }
 
-func (k *keys) Done(slot uint16, _ uint64, t *txn.Txn) {
-	k.ended = append(k.ended, slot)
-	k.n.progress.made = true
-	k.tell(slot, t)
-	k.under(slot, func() { k.notes.Commit(slot) })
+func (s *txnStore) Commit(slot uint16, _ uint64, t *txn.Txn) {
+	s.ended = append(s.ended, slot)
+	s.n.progress.made = true
+	s.publishEvents(slot, t)
+	s.withLatch(slot, func() { s.undoLog.Commit(slot) })
 }
 
 // trackEvents records the slots in which the running step has left events. before is the earlier event count.
-func (k *keys) noteNews(slots []uint16, before int) {
-	if k.notes.MessageCount() == before {
+func (s *txnStore) trackEvents(slots []uint16, before int) {
+	if s.undoLog.MessageCount() == before {
 		return
 	}
 	for _, slot := range slots {
-		if k.notes.HasMessages(slot) {
-			k.newsOf.Put(slot, k.n.txn.Running())
+		if s.undoLog.HasMessages(slot) {
+			s.eventsOf.Put(slot, s.n.txn.Running())
 		}
 	}
 }
 
 // publishEvents publishes all local events of a transaction when the first slot with events commits. This keeps their
 // order, whatever the order in which the slots commit.
-func (k *keys) tell(slot uint16, t *txn.Txn) {
-	if !k.newsOf.Has(slot) {
+func (s *txnStore) publishEvents(slot uint16, t *txn.Txn) {
+	if !s.eventsOf.Has(slot) {
 		return
 	}
-	k.newsOf.Delete(slot)
+	s.eventsOf.Delete(slot)
 	list := []uint16{slot}
-	for _, p := range t.Places {
-		if k.newsOf.Has(p.Slot) && k.newsOf.Get(p.Slot) == t.ID {
-			k.newsOf.Delete(p.Slot)
+	for _, p := range t.Locks {
+		if s.eventsOf.Has(p.Slot) && s.eventsOf.Get(p.Slot) == t.ID {
+			s.eventsOf.Delete(p.Slot)
 			list = append(list, p.Slot)
 		}
 	}
-	k.notes.PublishMessages(list)
+	s.undoLog.PublishMessages(list)
 }
 
 // errInvalidStep is the reply to a step that is malformed or uses slots outside its transaction.
-const errNoPart = "ERR a node has sent a command that no transaction has"
+const errInvalidStep = "ERR a node has sent a command that no transaction has"
 
-const resultRoom = 64
+const initialResultCap = 64
 
-func (k *keys) Run(slots []uint16, raw []byte) []byte {
-	defer k.noteNews(slots, k.notes.MessageCount())
-	k.n.progress.made = true
-	if k.runBatch(slots, raw) {
+func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
+	defer s.trackEvents(slots, s.undoLog.MessageCount())
+	s.n.progress.made = true
+	if s.runGroup(slots, raw) {
 		return nil
 	}
-	c := &k.ctx
-	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, resultRoom)}
-	k.rd.Feed(raw)
-	cmd, ok, err := k.rd.Next()
-	if err != nil || !ok || k.rd.Buffered() != 0 {
-		k.rd.Release()
-		c.Out.Error(errNoPart)
+	c := &s.ctx
+	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
+	s.rd.Feed(raw)
+	cmd, ok, err := s.rd.Next()
+	if err != nil || !ok || s.rd.Buffered() != 0 {
+		s.rd.Release()
+		c.Out.Error(errInvalidStep)
 		return c.Out.B
 	}
 	row := c.Table.LookupInternal(cmd.Args)
-	if row == nil || !k.within(row, cmd.Args, slots) {
-		c.Out.Error(errNoPart)
+	if row == nil || !s.within(row, cmd.Args, slots) {
+		c.Out.Error(errInvalidStep)
 		return c.Out.B
 	}
 	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil
 	if row.AllSlots() {
-		defer k.cover(row, slots)()
+		defer s.cover(row, slots)()
 	}
 	done := false
 	defer func() {
 		if !done {
-			k.n.panicked()
+			s.n.panicked()
 		}
 	}()
 	now := c.Now
-	c.Now = k.times.time(k.n.txn.Running(), slots[0], now)
-	k.n.running(func() { c.Execute(row) })
+	c.Now = s.times.time(s.n.txn.Running(), slots[0], now)
+	s.n.withHeartbeat(func() { c.Execute(row) })
 	c.Now = now
 	done = true
 	reply := c.Out.B
@@ -174,27 +174,27 @@ func (k *keys) Run(slots []uint16, raw []byte) []byte {
 }
 
 // cover restricts keyspace-wide commands to the given slots until end is called.
-func (k *keys) cover(row *command.Row, slots []uint16) (end func()) {
-	c, owned, set := &k.ctx, k.ctx.Owned, new(ring.SlotSet)
+func (s *txnStore) cover(row *command.Row, slots []uint16) (end func()) {
+	c, owned, set := &s.ctx, s.ctx.Owned, new(ring.SlotSet)
 	for _, slot := range slots {
 		set.Add(slot)
 	}
 	if row.ReadsOwnedSlots() {
-		set = &k.n.own
+		set = &s.n.own
 	}
 	c.CoveredSlots, c.Owned = set, set.Has
 	return func() { c.CoveredSlots, c.Owned = nil, owned }
 }
 
 // within reports whether a command is a valid step on these slots.
-func (k *keys) within(row *command.Row, args [][]byte, slots []uint16) bool {
-	return row.IsTransaction() && row.ArityOK(len(args)) && k.keysWithin(row, args, slots)
+func (s *txnStore) within(row *command.Row, args [][]byte, slots []uint16) bool {
+	return row.IsTransaction() && row.ArityOK(len(args)) && s.keysWithin(row, args, slots)
 }
 
 // keysWithin reports whether all keys of a call are in these slots.
-func (k *keys) keysWithin(row *command.Row, args [][]byte, slots []uint16) bool {
-	pos, err := row.KeyPositions(args, k.pos[:0])
-	k.pos = pos
+func (s *txnStore) keysWithin(row *command.Row, args [][]byte, slots []uint16) bool {
+	pos, err := row.KeyPositions(args, s.pos[:0])
+	s.pos = pos
 	if !slices.IsSorted(slots) {
 		slots = slices.Sorted(slices.Values(slots))
 	}
@@ -206,64 +206,64 @@ func (k *keys) keysWithin(row *command.Row, args [][]byte, slots []uint16) bool 
 	return err == nil
 }
 
-func (k *keys) Since(slot uint16, _ uint64) (data []byte) {
-	k.under(slot, func() { data = k.n.opt.Log.Held(slot) })
+func (s *txnStore) EffectsSince(slot uint16, _ uint64) (data []byte) {
+	s.withLatch(slot, func() { data = s.n.opt.Log.Withheld(slot) })
 	return data
 }
 
-func (k *keys) Apply(slot uint16, data []byte) {
+func (s *txnStore) Apply(slot uint16, data []byte) {
 	var err error
-	k.n.running(func() { k.under(slot, func() { err = k.n.opt.Log.Redo(&k.ctx, slot, data) }) })
+	s.n.withHeartbeat(func() { s.withLatch(slot, func() { err = s.n.opt.Log.Redo(&s.ctx, slot, data) }) })
 	if err != nil {
-		k.n.opt.Logger.Error("could not apply a prepare record", "slot", slot, "err", err)
+		s.n.opt.Logger.Error("could not apply a prepare record", "slot", slot, "err", err)
 	}
 }
 
-func (k *keys) Append(slot uint16, e txn.Entry) {
-	if e.Kind == txn.Part {
-		k.taken.Put(slot, false)
+func (s *txnStore) Append(slot uint16, e txn.Entry) {
+	if e.Kind == txn.EntryPrepare {
+		s.locked.Put(slot, false)
 	}
-	k.calm = e.Kind == txn.Exists || e.Kind == txn.Begun
-	k.soon = k.soon || !k.calm && e.Kind != txn.Forget
-	k.under(slot, func() { k.n.opt.Log.Append(slot, e) })
+	s.lazy = e.Kind == txn.EntryCommit || e.Kind == txn.EntryReset
+	s.urgent = s.urgent || !s.lazy && e.Kind != txn.EntryForget
+	s.withLatch(slot, func() { s.n.opt.Log.Append(slot, e) })
 }
 
-func (k *keys) End(slot uint16) (end uint64) {
-	if !k.calm { // set the flag before reading the index, or the last acknowledgement could be missed
-		k.waits.Store(true)
+func (s *txnStore) LastIndex(slot uint16) (end uint64) {
+	if !s.lazy { // set the flag before reading the index, or the last acknowledgement could be missed
+		s.waits.Store(true)
 	}
 	var safe uint64
-	k.under(slot, func() { end, safe = k.n.opt.Log.End(slot), k.n.opt.Log.Safe(slot) })
+	s.withLatch(slot, func() { end, safe = s.n.opt.Log.LastIndex(slot), s.n.opt.Log.ReplicatedIndex(slot) })
 	if safe < end {
-		if k.calm {
-			k.n.calm.Put(slot, waited{end, safe})
+		if s.lazy {
+			s.n.lazyAcks.Put(slot, ackWait{end, safe})
 		} else {
-			k.n.unsafe.Put(slot, waited{end, safe})
-			k.soon = true // the awaited entry may be a lazy one that was not flushed
+			s.n.urgentAcks.Put(slot, ackWait{end, safe})
+			s.urgent = true // the awaited entry may be a lazy one that was not flushed
 		}
 	}
-	k.calm = false
+	s.lazy = false
 	return end
 }
 
-func (k *keys) Safe(slot uint16) (safe uint64) {
-	k.under(slot, func() { safe = k.n.opt.Log.Safe(slot) })
+func (s *txnStore) ReplicatedIndex(slot uint16) (safe uint64) {
+	s.withLatch(slot, func() { safe = s.n.opt.Log.ReplicatedIndex(slot) })
 	return safe
 }
 
-func (k *keys) Answered(slot uint16, id writeid.ID) (reply []byte, ok bool) {
-	if id.Origin == 0 || id.Origin == k.n.origin {
+func (s *txnStore) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok bool) {
+	if id.Origin == 0 || id.Origin == s.n.origin {
 		return nil, false // such requests are never retried
 	}
-	k.under(slot, func() { reply, ok = k.n.opt.Log.Answered(slot, id) })
+	s.withLatch(slot, func() { reply, ok = s.n.opt.Log.LookupReply(slot, id) })
 	return reply, ok
 }
 
-func (k *keys) Reply(id writeid.ID, reply []byte, ok bool) { k.n.answer(id, reply, ok) }
+func (s *txnStore) Reply(id writeid.ID, reply []byte, ok bool) { s.n.complete(id, reply, ok) }
 
-func (k *keys) Open(slot uint16) (done bool) {
-	k.n.open(slot)
+func (s *txnStore) GiveTurn(slot uint16) (done bool) {
+	s.n.startTurn(slot)
 	return false
 }
 
-func (k *keys) Send(m txn.Message) { k.n.send(&m) }
+func (s *txnStore) Send(m txn.Message) { s.n.send(&m) }

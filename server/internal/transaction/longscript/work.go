@@ -18,12 +18,12 @@ import (
 )
 
 // Runner creates the [Work] of scripts. A node has one. All fields are required.
-type Maker struct {
-	Works   *planner.Maker
+type Runner struct {
+	Planner *planner.Planner
 	Scripts *registry.Registry
 	Node    command.Node
-	GoOn    func(id writeid.ID)   // tells the driver that the work has more steps
-	Owner   func(slot uint16) int // node index of a slot's primary in the newest map
+	Resume  func(id writeid.ID)   // tells the driver that the work has more steps
+	Primary func(slot uint16) int // node index of a slot's primary in the newest map
 	Go      func(func())
 	Closed  <-chan struct{} // closed at shutdown, after which scripts get no replies
 }
@@ -32,25 +32,25 @@ type Maker struct {
 type Work struct {
 	// HasReplicas, if set before Begin, reports whether a slot has enough replicas for writes. It must be safe for
 	// concurrent use.
-	Good func(slot uint16) bool
+	HasReplicas func(slot uint16) bool
 
-	m       *Maker
+	runner  *Runner
 	row     *command.Row
 	list    []command.Planned // the commands of a transaction, or the one that calls a script
 	exec    bool
 	caller  command.Caller
 	slots   []uint16
 	id      writeid.ID
-	run     *run // the current attempt
+	attempt *attempt // the current attempt
 	running *registry.Running
 }
 
 // New returns the work for a request, and retains args. The caller must hold a script permit from the registry, which
 // End releases. slots are those of the declared keys, or else any local slot.
-func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
-	w := &Work{m: m, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
+func (m *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
+	w := &Work{runner: m, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
 	if w.exec {
-		w.list, _ = m.Works.Table.Plan(nil, args)
+		w.list, _ = m.Planner.Table.Plan(nil, args)
 	} else {
 		w.list = []command.Planned{{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto}}
 	}
@@ -61,56 +61,56 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, slot
 func (w *Work) Slots() []uint16 { return w.slots }
 
 // SetID implements driver.IDSetter.
-func (w *Work) Name(id writeid.ID) { w.id = id }
+func (w *Work) SetID(id writeid.ID) { w.id = id }
 
 var (
-	errAgain = errors.New("the transaction begins again")
-	errOver  = errors.New("the script was interrupted, and all that it has done was taken back")
+	errRestarted   = errors.New("the transaction begins again")
+	errInterrupted = errors.New("the script was interrupted, and all that it has done was taken back")
 )
 
 // Begin implements txn.Work. It restarts the script.
 func (w *Work) Begin() {
-	if w.run != nil {
-		w.run.giveUp(errAgain)
+	if w.attempt != nil {
+		w.attempt.cancel(errRestarted)
 	}
-	r := &run{w: w, replies: make(chan []byte, 1), over: make(chan struct{})}
-	w.run = r
+	r := &attempt{w: w, replies: make(chan []byte, 1), cancelled: make(chan struct{})}
+	w.attempt = r
 	if w.running == nil {
-		w.running = w.m.Scripts.Begin(w.called())
+		w.running = w.runner.Scripts.Begin(w.firstScript())
 	}
 	w.running.Pause() // waiting for locks does not count as run time; Next resumes
 	w.running.Attempt(&r.stopper)
-	w.m.Go(r.do)
+	w.runner.Go(r.run)
 }
 
 // End implements driver.Ender.
 func (w *Work) End() {
-	if w.run != nil {
-		w.run.giveUp(errOver)
-		w.run.show()
+	if w.attempt != nil {
+		w.attempt.cancel(errInterrupted)
+		w.attempt.report()
 	}
 	if w.running != nil {
-		w.m.Scripts.End(w.running)
+		w.runner.Scripts.End(w.running)
 	}
-	w.m.Scripts.LeavePlace()
+	w.runner.Scripts.LeavePlace()
 }
 
 // Next implements txn.Work.
 func (w *Work) Next(results [][]byte) []txn.Step {
 	w.running.Resume()
-	return w.run.next(results)
+	return w.attempt.next(results)
 }
 
 // Reply implements txn.Work.
-func (w *Work) Reply() (reply []byte, undo bool) { return w.run.reply, w.run.undo }
+func (w *Work) Reply() (reply []byte, undo bool) { return w.attempt.reply, w.attempt.undo }
 
 // Script implements txn.Scripted.
 func (w *Work) Script() (function, ok bool) {
-	function, _ = w.called()
+	function, _ = w.firstScript()
 	return function, true
 }
 
-func (w *Work) called() (function bool, args [][]byte) {
+func (w *Work) firstScript() (function bool, args [][]byte) {
 	for _, p := range w.list {
 		if p.Row != nil && p.Row.RunsScript() {
 			return p.Row.CallsFunction(), p.Args
@@ -120,16 +120,16 @@ func (w *Work) called() (function bool, args [][]byte) {
 }
 
 // attempt is one execution of a Work, on its own goroutine.
-type run struct {
-	w       *Work
-	stopper engine.Stopper
-	kept    *registry.Kept // script goroutine only
-	replies chan []byte    // replies to the script's commands
-	over    chan struct{}  // closed by cancel
-	once    sync.Once
-	hasAll  bool                 // all slots are locked; script goroutine only
-	shown   command.MonitorLines // MONITOR output; script goroutine only until done
-	errors  [][]byte             // script errors that no primary has counted; likewise
+type attempt struct {
+	w            *Work
+	stopper      engine.Stopper
+	kept         *registry.Kept // script goroutine only
+	replies      chan []byte    // replies to the script's commands
+	cancelled    chan struct{}  // closed by cancel
+	once         sync.Once
+	allLocked    bool                 // all slots are locked; script goroutine only
+	monitorLines command.MonitorLines // MONITOR output; script goroutine only until done
+	errors       [][]byte             // script errors that no primary has counted; likewise
 
 	sync.Mutex          // guards the fields below
 	call       txn.Work // the command that the script waits for
@@ -143,94 +143,94 @@ type run struct {
 }
 
 // cancel stops the attempt because its transaction has ended or restarts.
-func (r *run) giveUp(why error) {
-	r.once.Do(func() {
-		close(r.over)
-		r.stopper.Stop(why)
+func (a *attempt) cancel(why error) {
+	a.once.Do(func() {
+		close(a.cancelled)
+		a.stopper.Stop(why)
 	})
 }
 
 // report sends the final attempt's commands to MONITOR clients, and counts its errors.
-func (r *run) show() {
-	r.Lock()
-	defer r.Unlock()
-	if !r.done {
+func (a *attempt) report() {
+	a.Lock()
+	defer a.Unlock()
+	if !a.done {
 		return
 	}
-	r.shown.Publish(r.w.m.Node.Broker())
-	if stats := r.w.m.Works.Stats; stats != nil && !r.undo {
-		for _, reply := range r.errors {
+	a.monitorLines.Publish(a.w.runner.Node.Broker())
+	if stats := a.w.runner.Planner.Stats; stats != nil && !a.undo {
+		for _, reply := range a.errors {
 			stats.Reject(nil, reply)
 		}
 	}
 }
 
-var noMemory = failed(resp.ErrOOM)
+var noMemory = errorReply(resp.ErrOOM)
 
 // next returns the next steps of the script's current command.
-func (r *run) next(results [][]byte) []txn.Step {
-	r.Lock()
-	defer r.Unlock()
+func (a *attempt) next(results [][]byte) []txn.Step {
+	a.Lock()
+	defer a.Unlock()
 	switch {
-	case r.ended:
+	case a.ended:
 		return nil
-	case r.call == nil:
+	case a.call == nil:
 		return txn.Later
-	case !r.begun:
-		r.begun, r.steps, results = true, 0, nil
-		r.call.Begin()
+	case !a.begun:
+		a.begun, a.steps, results = true, 0, nil
+		a.call.Begin()
 	}
-	steps := r.call.Next(results)
-	if r.steps += len(steps); len(steps) > 0 {
-		if r.writes.admit(steps, r.w.m.Owner) {
+	steps := a.call.Next(results)
+	if a.steps += len(steps); len(steps) > 0 {
+		if a.writes.admit(steps, a.w.runner.Primary) {
 			return steps
 		}
-		r.call = nil
-		return r.takeBack(failed(r.w.row.Refusal(errWritten)))
+		a.call = nil
+		return a.abort(errorReply(a.w.row.Refusal(errWritten)))
 	}
-	reply, undo := r.call.Reply()
-	r.call = nil
+	reply, undo := a.call.Reply()
+	a.call = nil
 	// Redis checks maxmemory only before a transaction or a script's first write. Here a primary may refuse a later
 	// write, so roll back rather than leave a partial result.
-	full := undo && bytes.Equal(reply, noMemory) && (r.writes.any() || r.w.exec)
+	full := undo && bytes.Equal(reply, noMemory) && (a.writes.any() || a.w.exec)
 	if full {
-		reply = failed(r.w.row.Refusal(resp.ErrOOM))
+		reply = errorReply(a.w.row.Refusal(resp.ErrOOM))
 	}
-	if full || undo && r.steps > 1 { // the command may be partly applied
-		return r.takeBack(reply)
+	if full || undo && a.steps > 1 { // the command may be partly applied
+		return a.abort(reply)
 	}
-	r.writes.endCall(!undo)
-	r.replies <- reply // never blocks: the script waits for this one reply
+	a.writes.endCall(!undo)
+	a.replies <- reply // never blocks: the script waits for this one reply
 	return txn.Later
 }
 
 // abort ends the attempt with a rollback.
-func (r *run) takeBack(reply []byte) []txn.Step {
-	r.ended, r.undo, r.reply = true, true, reply
-	r.stopper.Stop(errOver)
+func (a *attempt) abort(reply []byte) []txn.Step {
+	a.ended, a.undo, a.reply = true, true, reply
+	a.stopper.Stop(errInterrupted)
 	return nil
 }
 
 // run is the attempt's goroutine.
-func (r *run) do() {
-	w := r.w
-	reply, undo := r.all()
+func (a *attempt) run() {
+	w := a.w
+	reply, undo := a.runAll()
 	select {
-	case <-r.over: // the script may be incomplete, yet its transaction could continue once the lease returns
-		reply, undo = failed("ERR "+errOver.Error()), true
-	case <-w.m.Closed: // shutdown also stops scripts, and the driver may run a little longer
-		reply, undo = failed("ERR "+errOver.Error()), true
+	case <-a.cancelled: // the script may be incomplete, yet its transaction could continue once the lease returns
+		reply, undo = errorReply("ERR "+errInterrupted.Error()), true
+	case <-w.runner.Closed: // shutdown also stops scripts, and the driver may run a little longer
+		reply, undo = errorReply("ERR "+errInterrupted.Error()), true
 	default:
 	}
-	r.Lock()
-	if r.done = true; !r.ended {
-		r.ended, r.reply, r.undo = true, reply, undo
+	a.Lock()
+	if a.done = true; !a.ended {
+		a.ended, a.reply, a.undo = true, reply, undo
 		if why := w.running.Killed(); why != nil {
-			r.reply, r.undo = w.killed(reply, why), true
+			a.reply, a.undo = w.killed(reply, why), true
 		}
 	}
-	r.Unlock()
-	w.m.GoOn(w.id)
+	a.Unlock()
+	w.runner.Resume(w.id)
 }
 
 // killed returns the reply to a killed request. Its results are rolled back, so only the kill error may be shown.
@@ -238,17 +238,17 @@ func (w *Work) killed(reply []byte, why error) []byte {
 	if resp.IsError(reply) && bytes.Contains(reply, []byte(why.Error())) {
 		return reply
 	}
-	return failed(w.row.Refusal("ERR " + why.Error()))
+	return errorReply(w.row.Refusal("ERR " + why.Error()))
 }
 
-func (r *run) all() (reply []byte, undo bool) {
-	w := r.w
-	r.kept = command.PinScripts(w.m.Scripts, w.list)
+func (a *attempt) runAll() (reply []byte, undo bool) {
+	w := a.w
+	a.kept = command.PinScripts(w.runner.Scripts, w.list)
 	if !w.exec {
-		return r.one(&w.list[0]), false
+		return a.runCommand(&w.list[0]), false
 	}
 	if marks := command.WatchCheckRequest(w.list); marks != nil {
-		if reply := r.look(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' { // a watched key has changed
+		if reply := a.checkWatched(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' { // a watched key has changed
 			return reply, true
 		}
 	}
@@ -258,13 +258,13 @@ func (r *run) all() (reply []byte, undo bool) {
 		switch {
 		case p.Row == nil:
 			continue
-		case p.Row.Has(command.ReadOnly) && w.m.Works.Table.IsLongReply(len(out.B)):
+		case p.Row.Has(command.ReadOnly) && w.runner.Planner.Table.IsLongReply(len(out.B)):
 			out.Error(command.ErrLongTransaction)
-		case p.Row.RunsScript() && w.m.Works.Table.IsLongReply(len(out.B)):
+		case p.Row.RunsScript() && w.runner.Planner.Table.IsLongReply(len(out.B)):
 			// a script may write, so it cannot be skipped like a read
-			return failed(w.row.Refusal(command.ErrLongTransaction)), true
+			return errorReply(w.row.Refusal(command.ErrLongTransaction)), true
 		default:
-			out.Raw(r.one(p))
+			out.Raw(a.runCommand(p))
 		}
 		count++
 	}
@@ -272,86 +272,86 @@ func (r *run) all() (reply []byte, undo bool) {
 	return out.B, false
 }
 
-func (r *run) one(p *command.Planned) []byte {
+func (a *attempt) runCommand(p *command.Planned) []byte {
 	if !p.Row.RunsScript() {
-		return r.ask(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
+		return a.execute(p.Row, p.Args, int(p.DB), int(p.Proto), byTransaction)
 	}
-	m := r.w.m
+	m := a.w.runner
 	ctx := command.NewCtx(command.Env{
-		KS: m.Works.Like, SlotOf: ring.SlotOf, Table: m.Works.Table, Node: m.Node, Scripts: m.Scripts,
-		HasMinReplicas: r.w.Good, NoBlock: true,
+		KS: m.Planner.Keyspace, SlotOf: ring.SlotOf, Table: m.Planner.Table, Node: m.Node, Scripts: m.Scripts,
+		HasMinReplicas: a.w.HasReplicas, NoBlock: true,
 	})
-	ctx.Load(p.Caller(r.w.caller), nil, p.Args, 0, nil)
+	ctx.Load(p.Caller(a.w.caller), nil, p.Args, 0, nil)
 	ctx.Row, ctx.Now = p.Row, time.Now().UnixMilli()
 	if _, err := p.Row.KeyPositions(p.Args, nil); err != nil {
-		return failed(err.Error())
+		return errorReply(err.Error())
 	}
 	var last []byte // the last reply from a primary
-	ctx.RunLongScript(r.kept, &r.stopper, r.w.slots, &r.shown, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunLongScript(a.kept, &a.stopper, a.w.slots, &a.monitorLines, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
 			by = byScriptWithOOM
 		} else if ctx.HasFlags() {
 			by = byScriptWithFlags
 		}
-		last = r.ask(row, row.ArgsFromScript(args), db, proto, by)
+		last = a.execute(row, row.ArgsFromScript(args), db, proto, by)
 		return last
 	})
 	if resp.IsError(ctx.Out.B) && !command.PropagatesError(ctx.Out.B, last) {
-		r.errors = append(r.errors, ctx.Out.B)
+		a.errors = append(a.errors, ctx.Out.B)
 	}
-	r.Lock()
-	r.writes.endScript()
-	r.Unlock()
+	a.Lock()
+	a.writes.endScript()
+	a.Unlock()
 	return ctx.Out.B
 }
 
 // checkWatched asks the primaries whether watched keys have changed.
-func (r *run) look(marks []byte) []byte {
+func (a *attempt) checkWatched(marks []byte) []byte {
 	var rd resp.Reader
 	rd.Feed(marks)
 	cmd, ok, err := rd.Next()
 	if !ok || err != nil {
-		return failed(resp.ErrInternal)
+		return errorReply(resp.ErrInternal)
 	}
-	return r.ask(r.w.m.Works.Table.LookupInternal(cmd.Args), cmd.Args, 0, int(r.w.caller.Proto), byTransaction)
+	return a.execute(a.w.runner.Planner.Table.LookupInternal(cmd.Args), cmd.Args, 0, int(a.w.caller.Proto), byTransaction)
 }
 
 // execute passes one command to the driver, and waits for its reply.
-func (r *run) ask(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
+func (a *attempt) execute(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
 	select {
-	case <-r.over: // the driver would block on a reply that is never received
-		return failed(errOver.Error())
+	case <-a.cancelled: // the driver would block on a reply that is never received
+		return errorReply(errInterrupted.Error())
 	default:
 	}
-	m := r.w.m
-	client := r.w.caller
+	m := a.w.runner
+	client := a.w.caller
 	client.DB, client.Proto = db, uint8(proto) //nolint:gosec // 2 or 3
-	call, err := m.Works.New(row, clone(args), client, m.Owner)
+	call, err := m.Planner.New(row, clone(args), client, m.Primary)
 	if err != nil {
-		return failed(err.Error())
+		return errorReply(err.Error())
 	}
-	if r.hasAll {
-		planner.HasAll(call)
+	if a.allLocked {
+		planner.SetAllLocked(call)
 	}
-	r.Lock()
-	r.call, r.begun = call, false
-	r.writes.beginCall(row, by)
-	r.Unlock()
-	m.GoOn(r.w.id)
+	a.Lock()
+	a.call, a.begun = call, false
+	a.writes.beginCall(row, by)
+	a.Unlock()
+	m.Resume(a.w.id)
 	select {
-	case reply := <-r.replies:
-		r.hasAll = r.hasAll || row.Route == command.AllPrimaries && !resp.IsError(reply)
+	case reply := <-a.replies:
+		a.allLocked = a.allLocked || row.Route == command.AllPrimaries && !resp.IsError(reply)
 		return reply
-	case <-r.over:
-		return failed(errOver.Error()) // the script has been stopped
+	case <-a.cancelled:
+		return errorReply(errInterrupted.Error()) // the script has been stopped
 	case <-m.Closed:
-		r.giveUp(errOver)
-		return failed(errOver.Error())
+		a.cancel(errInterrupted)
+		return errorReply(errInterrupted.Error())
 	}
 }
 
-func failed(text string) []byte {
+func errorReply(text string) []byte {
 	w := resp.Writer{}
 	w.Error(text)
 	return w.B

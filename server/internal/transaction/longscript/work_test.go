@@ -18,21 +18,21 @@ import (
 )
 
 // A cancelled transaction must issue no more commands, or the driver would block on delivering their replies.
-func TestGivenUpTransactionAsksNoMore(t *testing.T) {
+func TestCancelledTransactionStops(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	incr := [][]byte{[]byte("INCR"), []byte("k")}
-	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Owner: func(uint16) int { return 0 }}
-	w := &Work{m: m, exec: true, slots: []uint16{ring.SlotOf(incr[1])}}
+	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Primary: func(uint16) int { return 0 }}
+	w := &Work{runner: m, exec: true, slots: []uint16{ring.SlotOf(incr[1])}}
 	for range 100 {
 		w.list = append(w.list, command.Planned{Row: table.Lookup(incr), Args: incr, Proto: 2})
 	}
 	m.Go = func(do func()) { do() }
-	m.GoOn = func(writeid.ID) { // the driver is faster than the transaction's goroutine
-		w.run.giveUp(errOver)
+	m.Resume = func(writeid.ID) { // the driver is faster than the transaction's goroutine
+		w.attempt.cancel(errInterrupted)
 		if steps := w.Next(nil); len(steps) == 0 || &steps[0] == &txn.Later[0] {
 			return
 		}
-		if len(w.run.replies) == cap(w.run.replies) {
+		if len(w.attempt.replies) == cap(w.attempt.replies) {
 			t.Fatal("the driver runs a command whose reply would block")
 		}
 		w.Next([][]byte{[]byte("*1\r\n:1\r\n")})
@@ -48,9 +48,9 @@ func TestGivenUpTransactionAsksNoMore(t *testing.T) {
 func TestScriptEndsWithItsNode(t *testing.T) {
 	ctx, closeNode := context.WithCancel(t.Context())
 	table := command.NewTable(admin.Rows())
-	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{Context: ctx}), Closed: ctx.Done()}
+	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{Context: ctx}), Closed: ctx.Done()}
 	m.Go = func(do func()) { do() }
-	m.GoOn = func(writeid.ID) {}
+	m.Resume = func(writeid.ID) {}
 	args := [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("0")}
 	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 	closeNode()
@@ -65,7 +65,7 @@ func TestScriptEndsWithItsNode(t *testing.T) {
 func TestLockWaitIsNotRunTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := command.NewTable(admin.Rows())
-		m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
+		m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Go: func(func()) {}}
 		args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 		w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 		for attempt, killed := range []bool{false, true} {
@@ -84,7 +84,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 // A script that is killed just as it finishes is rolled back, so the client must not get its result.
 func TestKilledAtItsEnd(t *testing.T) {
 	table := command.NewTable(admin.Rows())
-	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: registry.New(registry.Options{}), GoOn: func(writeid.ID) {}}
+	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {}}
 	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
 	w := m.New(table.Lookup(args), args, command.Caller{Proto: 2}, []uint16{0})
 	m.Go = func(do func()) {
@@ -111,14 +111,14 @@ func drive(t *testing.T, n *registry.Registry, step func(), lines ...[]string) (
 func driveWith(t *testing.T, table *command.Table, n *registry.Registry, step func(), lines ...[]string) (reply string, undo bool) {
 	t.Helper()
 	more := make(chan struct{}, 1)
-	m := &Maker{Works: &planner.Maker{Table: table}, Scripts: n, Owner: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
-	m.GoOn = func(writeid.ID) {
+	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: n, Primary: func(uint16) int { return 0 }, Go: func(do func()) { go do() }}
+	m.Resume = func(writeid.ID) {
 		select {
 		case more <- struct{}{}:
 		default:
 		}
 	}
-	w := &Work{m: m, exec: len(lines) > 1, slots: []uint16{0}}
+	w := &Work{runner: m, exec: len(lines) > 1, slots: []uint16{0}}
 	for _, line := range lines {
 		var args [][]byte
 		for _, arg := range line {
@@ -128,7 +128,7 @@ func driveWith(t *testing.T, table *command.Table, n *registry.Registry, step fu
 	}
 	w.Begin()
 	defer m.Scripts.End(w.running)
-	defer w.run.giveUp(errOver)
+	defer w.attempt.cancel(errInterrupted)
 	for results := [][]byte(nil); ; {
 		switch steps := w.Next(results); {
 		case len(steps) == 0:
@@ -164,7 +164,7 @@ func TestLongRepliesAddUp(t *testing.T) {
 // Flushing scripts and functions does not affect a running transaction.
 func TestTransactionKeepsItsScripts(t *testing.T) {
 	n := registry.New(registry.Options{})
-	sum, err := n.Load([]byte("return 1"))
+	digest, err := n.Load([]byte("return 1"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if reply, _ := drive(t, n, remove, []string{"SET", "k", "1"}, []string{"EVALSHA", sum, "0"}, []string{"FCALL", "f", "0"}); reply != "*3\r\n+OK\r\n:1\r\n:2\r\n" {
+	if reply, _ := drive(t, n, remove, []string{"SET", "k", "1"}, []string{"EVALSHA", digest, "0"}, []string{"FCALL", "f", "0"}); reply != "*3\r\n+OK\r\n:1\r\n:2\r\n" {
 		t.Errorf("got %q", reply)
 	}
 }

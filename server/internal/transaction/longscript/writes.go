@@ -16,9 +16,9 @@ const (
 	// maxWritten limits all writes. Primaries buffer each one until the end, outside maxmemory.
 	maxWritten = 256 << 20
 	// maxExempt ends the exemption from maxmemory. On an event loop, only a script with long values gets that far.
-	maxBeyond = 8 << 20
+	maxExempt = 8 << 20
 	// minCharge is the least that a write counts toward maxExempt, since a new key takes more than its arguments.
-	leastCharge = 1 << 10
+	minCharge = 1 << 10
 )
 
 const errWritten = "ERR the script has written more than 256 MB, and all that it has done was taken back"
@@ -35,55 +35,55 @@ const (
 
 // writes accounts for an attempt's writes.
 type writes struct {
-	bytes   int   // total size of the scripts' write steps
-	charged int   // see maxExempt
-	wrote   bool  // a completed command may have written
-	owners  []int // primaries that have passed a maxmemory check
-	dirty   []int // primaries where the current, flagless script wrote without such a check
+	bytes     int   // total size of the scripts' write steps
+	charged   int   // see maxExempt
+	wrote     bool  // a completed command may have written
+	primaries []int // primaries that have passed a maxmemory check
+	dirty     []int // primaries where the current, flagless script wrote without such a check
 
 	// The remaining fields describe the current command.
-	row    *command.Row
-	by     caller
-	beyond bool  // the earlier commands stayed within maxExempt
-	asked  []int // primaries that were sent a write
+	row     *command.Row
+	by      caller
+	exempt  bool  // the earlier commands stayed within maxExempt
+	targets []int // primaries that were sent a write
 }
 
 func (w *writes) beginCall(row *command.Row, by caller) {
-	w.row, w.by, w.beyond, w.asked = row, by, w.charged < maxBeyond, w.asked[:0]
+	w.row, w.by, w.exempt, w.targets = row, by, w.charged < maxExempt, w.targets[:0]
 }
 
 // admit accounts for write steps, and marks those exempt from maxmemory. It returns false beyond maxWritten.
-func (w *writes) admit(steps []txn.Step, ownerOf func(slot uint16) int) bool {
+func (w *writes) admit(steps []txn.Step, primaryOf func(slot uint16) int) bool {
 	for i := range steps {
 		s := &steps[i]
 		if len(s.Slots) == 0 || s.Reads {
 			continue
 		}
-		owner := ownerOf(s.Slots[0])
+		primary := primaryOf(s.Slots[0])
 		if w.by != byTransaction {
-			if len(w.asked) == 0 && w.bytes > maxWritten {
+			if len(w.targets) == 0 && w.bytes > maxWritten {
 				return false
 			}
 			w.charge(len(s.Command))
-			if w.beyond && len(s.Command) < maxBeyond && w.needNotLook(owner) {
+			if w.exempt && len(s.Command) < maxExempt && w.skipsOOMCheck(primary) {
 				s.Command = command.WithoutDenyOOM(s.Command)
 			}
 		}
-		w.asked = with(w.asked, owner)
+		w.targets = appendUnique(w.targets, primary)
 	}
 	return true
 }
 
 // skipsOOMCheck reports whether Redis, in this primary's position, would skip the maxmemory check.
-func (w *writes) needNotLook(owner int) bool {
-	return w.by == byScriptWithOOM || slices.Contains(w.owners, owner) || slices.Contains(w.dirty, owner)
+func (w *writes) skipsOOMCheck(primary int) bool {
+	return w.by == byScriptWithOOM || slices.Contains(w.primaries, primary) || slices.Contains(w.dirty, primary)
 }
 
 func (w *writes) charge(bytes int) {
 	w.bytes += bytes
-	w.charged += max(bytes, leastCharge)
+	w.charged += max(bytes, minCharge)
 	if w.row.AllocatesUnbounded() {
-		w.charged += maxBeyond
+		w.charged += maxExempt
 	}
 }
 
@@ -92,14 +92,14 @@ func (w *writes) endCall(done bool) {
 	if !done {
 		return
 	}
-	w.wrote = w.wrote || len(w.asked) > 0
-	for _, owner := range w.asked {
+	w.wrote = w.wrote || len(w.targets) > 0
+	for _, primary := range w.targets {
 		switch {
 		case w.by == byScriptWithOOM: // maxmemory was not checked
-		case w.row.Has(command.DenyOOM) && !slices.Contains(w.dirty, owner):
-			w.owners = with(w.owners, owner)
+		case w.row.Has(command.DenyOOM) && !slices.Contains(w.dirty, primary):
+			w.primaries = appendUnique(w.primaries, primary)
 		case w.by == byScript && w.row.Has(command.Write):
-			w.dirty = with(w.dirty, owner)
+			w.dirty = appendUnique(w.dirty, primary)
 		}
 	}
 }
@@ -109,9 +109,9 @@ func (w *writes) endScript() { w.dirty = w.dirty[:0] }
 
 func (w *writes) any() bool { return w.wrote }
 
-func with(owners []int, owner int) []int {
-	if slices.Contains(owners, owner) {
-		return owners
+func appendUnique(primaries []int, primary int) []int {
+	if slices.Contains(primaries, primary) {
+		return primaries
 	}
-	return append(owners, owner)
+	return append(primaries, primary)
 }

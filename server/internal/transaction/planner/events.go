@@ -9,17 +9,17 @@ import (
 )
 
 // event returns an op that emits a key's keyspace notifications. The ops that write its value emit none.
-func (c *call) event(key []byte, db uint8, fate command.KeyChange) piece {
-	return piece{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, made: true}
+func (c *call) event(key []byte, db uint8, fate command.KeyChange) op {
+	return op{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, composed: true}
 }
 
 // storeEvents returns the notification ops of a command that ran on images.
-func (w *work) stored(c *call, changes []change, reply []byte) []piece {
+func (w *work) storeEvents(c *call, changes []change, reply []byte) []op {
 	switch {
-	case !command.HasEventSubscribers(w.m.Like) || resp.IsError(reply):
+	case !command.HasEventSubscribers(w.planner.Keyspace) || resp.IsError(reply):
 		return nil
 	case c.Row.Has(command.AlwaysNotifies):
-		return []piece{c.event(c.Args[1], c.DB, command.KeyStored)}
+		return []op{c.event(c.Args[1], c.DB, command.KeyStored)}
 	case len(changes) == 0:
 		return nil
 	}
@@ -27,23 +27,23 @@ func (w *work) stored(c *call, changes []change, reply []byte) []piece {
 	if bytes.Equal(effect[0], []byte("DEL")) {
 		fate = command.KeyDeleted
 	}
-	return []piece{c.event(effect[1], c.DB, fate)}
+	return []op{c.event(effect[1], c.DB, fate)}
 }
 
 // moveEvents returns the notification ops of RENAME, RENAMENX or COPY. The new key is in database db.
-func (w *work) moved(c *call, db uint8) (pieces []piece) {
-	if !command.HasEventSubscribers(w.m.Like) {
+func (w *work) moveEvents(c *call, db uint8) (ops []op) {
+	if !command.HasEventSubscribers(w.planner.Keyspace) {
 		return nil
 	}
 	if c.Row.Edit != command.EditCopy {
-		pieces = append(pieces, c.event(c.Args[1], c.DB, command.KeyDeleted))
+		ops = append(ops, c.event(c.Args[1], c.DB, command.KeyDeleted))
 	}
-	return append(pieces, c.event(c.Args[2], db, command.KeyStored))
+	return append(ops, c.event(c.Args[2], db, command.KeyStored))
 }
 
 // imageToMove returns the request for the source's image. It counts as a read only for COPY.
 func (w *work) imageToMove(c *call) [][]byte {
-	if c.Row.Edit != command.EditCopy && command.HasEventSubscribers(w.m.Like) {
+	if c.Row.Edit != command.EditCopy && command.HasEventSubscribers(w.planner.Keyspace) {
 		return command.QuietImageRequest(c.Args[1])
 	}
 	return command.ImageRequest(c.Args[1], nil)

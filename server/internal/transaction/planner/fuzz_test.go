@@ -23,7 +23,7 @@ func FuzzResults(f *testing.F) {
 		s := newNodes(t, 3)
 		for n := range requests {
 			args := words(requests[(uint(which)+uint(n))%uint(len(requests))]) //nolint:gosec // any will do
-			w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.owner)
+			w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.primary)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +69,7 @@ func FuzzPlan(f *testing.F) {
 			return
 		}
 		s := newNodes(t, 3)
-		if w, err := s.m.New(row, cmd.Args, command.Caller{Proto: 2}, s.owner); err == nil {
+		if w, err := s.m.New(row, cmd.Args, command.Caller{Proto: 2}, s.primary); err == nil {
 			w.Begin()
 			w.Next(nil)
 		}

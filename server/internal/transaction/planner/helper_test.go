@@ -26,7 +26,7 @@ func hash(key []byte) uint64 { return xxhash.Sum64(key) }
 type nodes struct {
 	t     testing.TB
 	ctx   []*command.Ctx
-	m     *Maker
+	m     *Planner
 	db    uint8
 	proto uint8
 	now   int64
@@ -34,22 +34,22 @@ type nodes struct {
 	rounds, steps, sent, received int // since the last reset
 	undo                          bool
 
-	later  int      // how often Next returned txn.Later
-	beside []func() // pending background computations
+	later     int      // how often Next returned txn.Later
+	offloaded []func() // pending background computations
 }
 
 func newNodes(t testing.TB, n int) *nodes {
 	s := &nodes{t: t, proto: 2, now: 1_750_000_000_000}
 	for range n {
-		s.ctx = append(s.ctx, &command.Ctx{Env: command.Env{KS: store.New(store.Options{Hash: hash, Sink: nobody{}}), SlotOf: ring.SlotOf, Table: table, Watcher: new(watcher)}})
+		s.ctx = append(s.ctx, &command.Ctx{Env: command.Env{KS: store.New(store.Options{Hash: hash, Sink: discardSink{}}), SlotOf: ring.SlotOf, Table: table, Watcher: new(watcher)}})
 	}
-	s.m = &Maker{Table: table, Like: s.ctx[0].KS}
+	s.m = &Planner{Table: table, Keyspace: s.ctx[0].KS}
 	return s
 }
 
-type nobody struct{}
+type discardSink struct{}
 
-func (nobody) Effect(uint16, int, [][]byte) {}
+func (discardSink) Effect(uint16, int, [][]byte) {}
 
 // watcher is a fake with a fixed result.
 type watcher struct{ changed bool }
@@ -58,7 +58,7 @@ func (w *watcher) Mark(store.Ref) command.Mark            { return command.Mark{
 func (w *watcher) Unchanged(store.Ref, command.Mark) bool { return !w.changed }
 func (w *watcher) Unwatch(store.Ref)                      {}
 
-func (s *nodes) owner(slot uint16) int { return int(slot) % len(s.ctx) }
+func (s *nodes) primary(slot uint16) int { return int(slot) % len(s.ctx) }
 
 // do routes and runs a request as a node would.
 func (s *nodes) do(args ...[]byte) []byte {
@@ -73,7 +73,7 @@ func (s *nodes) do(args ...[]byte) []byte {
 	}
 	several := table.NeedsUndeclaredKeys(row, args, ring.SlotOf)
 	for _, i := range pos {
-		several = several || s.owner(ring.SlotOf(args[i])) != s.owner(ring.SlotOf(args[pos[0]]))
+		several = several || s.primary(ring.SlotOf(args[i])) != s.primary(ring.SlotOf(args[pos[0]]))
 	}
 	if several {
 		return s.work(row, args)
@@ -82,7 +82,7 @@ func (s *nodes) do(args ...[]byte) []byte {
 	if len(pos) > 0 {
 		slot = ring.SlotOf(args[pos[0]])
 	}
-	return s.at(s.owner(slot), row, args, slot)
+	return s.at(s.primary(slot), row, args, slot)
 }
 
 // at runs a request at one node.
@@ -96,12 +96,12 @@ func (s *nodes) at(node int, row *command.Row, args [][]byte, slot uint16) []byt
 // work runs a request whose keys have several primaries.
 func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 	s.t.Helper()
-	w, err := s.m.New(row, args, command.Caller{DB: int(s.db), Proto: s.proto}, s.owner)
+	w, err := s.m.New(row, args, command.Caller{DB: int(s.db), Proto: s.proto}, s.primary)
 	if err != nil {
 		return []byte("-" + err.Error() + "\r\n")
 	}
 	if s.m.Go != nil {
-		w.(*work).Name(writeid.ID{Origin: 1, Number: 1})
+		w.(*work).SetID(writeid.ID{Origin: 1, Number: 1})
 	}
 	w.Begin()
 	var results [][]byte
@@ -109,8 +109,8 @@ func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 		steps := w.Next(results)
 		if len(steps) == 1 && len(steps[0].Slots) == 0 {
 			s.later++
-			s.beside[0]()
-			s.beside, results = s.beside[1:], nil
+			s.offloaded[0]()
+			s.offloaded, results = s.offloaded[1:], nil
 			continue
 		}
 		if s.rounds == 0 && len(steps) == 0 {
@@ -128,7 +128,7 @@ func (s *nodes) work(row *command.Row, args [][]byte) []byte {
 }
 
 func (s *nodes) round(steps []txn.Step) (results [][]byte) {
-	var owners []int
+	var primaries []int
 	for _, step := range steps {
 		var rd resp.Reader
 		rd.Feed(step.Command)
@@ -141,24 +141,24 @@ func (s *nodes) round(steps []txn.Step) (results [][]byte) {
 			args[i] = bytes.Clone(arg)
 		}
 		row := table.LookupInternal(args)
-		owner := s.owner(step.Slots[0])
-		if slices.Contains(owners, owner) {
+		primary := s.primary(step.Slots[0])
+		if slices.Contains(primaries, primary) {
 			s.t.Fatal("two steps of a round have one primary")
 		}
-		owners = append(owners, owner)
+		primaries = append(primaries, primary)
 		pos, err := row.KeyPositions(args, nil)
 		if err != nil {
 			s.t.Fatalf("%s: %v", show(args), err)
 		}
 		for _, i := range pos {
-			if slot := ring.SlotOf(args[i]); s.owner(slot) != owner || !slices.Contains(step.Slots, slot) {
+			if slot := ring.SlotOf(args[i]); s.primary(slot) != primary || !slices.Contains(step.Slots, slot) {
 				s.t.Fatalf("%s: the slot of %q is not in the step, or has another primary", show(args), args[i])
 			}
 		}
 		if step.Reads != row.Has(command.ReadOnly) {
 			s.t.Fatalf("%s: Reads is %v", show(args), step.Reads)
 		}
-		result := s.at(owner, row, args, step.Slots[0])
+		result := s.at(primary, row, args, step.Slots[0])
 		s.steps, s.sent, s.received = s.steps+1, s.sent+len(step.Command), s.received+len(result)
 		results = append(results, bytes.Clone(result))
 	}
@@ -194,9 +194,9 @@ func (s *nodes) transact(watched []string, list [][][]byte) []byte {
 }
 
 // enableOffload makes the planner queue slow computations in offloaded.
-func (s *nodes) thinkBeside() {
-	s.m.Go = func(fn func()) { s.beside = append(s.beside, fn) }
-	s.m.GoOn = func(writeid.ID) {}
+func (s *nodes) enableOffload() {
+	s.m.Go = func(fn func()) { s.offloaded = append(s.offloaded, fn) }
+	s.m.Resume = func(writeid.ID) {}
 }
 
 func (s *nodes) reset() { s.rounds, s.steps, s.sent, s.received, s.undo = 0, 0, 0, 0, false }

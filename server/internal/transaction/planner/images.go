@@ -10,7 +10,7 @@ import (
 )
 
 // imageCall is a command that runs on images of its keys.
-type imaged struct {
+type imageCall struct {
 	w      *work
 	c      *call
 	want   []wanted // images fetched or requested
@@ -30,11 +30,11 @@ type wantedName struct {
 func (x wanted) name() wantedName { return wantedName{string(x.key), string(x.field), x.field == nil} }
 
 // planOnImages plans a command that computes its reply or result from entire values.
-func onImages(w *work, c *call) stage {
+func planOnImages(w *work, c *call) stage {
 	if slots, ok := w.sources(c); ok {
 		return w.resultFrom(c, slots)
 	}
-	x := &imaged{w: w, c: c, known: map[wantedName]struct{}{}}
+	x := &imageCall{w: w, c: c, known: map[wantedName]struct{}{}}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
 	x.target = c.Row.Destination(c.Args)
 	for _, i := range pos {
@@ -42,7 +42,7 @@ func onImages(w *work, c *call) stage {
 			x.add(wanted{key: c.Args[i]})
 		}
 	}
-	return x.ask(0)
+	return x.fetch(0)
 }
 
 // sources returns a storing command's source slots, and whether they all have one primary.
@@ -58,7 +58,7 @@ func (w *work) sources(c *call) (slots []uint16, ok bool) {
 		}
 	}
 	for _, slot := range slots {
-		if w.owner(slot) != w.owner(slots[0]) {
+		if w.primary(slot) != w.primary(slots[0]) {
 			return nil, false
 		}
 	}
@@ -67,14 +67,14 @@ func (w *work) sources(c *call) (slots []uint16, ok bool) {
 
 // resultFrom computes the result on the sources' primary, so that only the result is transferred.
 func (w *work) resultFrom(c *call, slots []uint16) stage {
-	p := piece{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto, made: true}
-	return stage{ask: []piece{p}, then: func(replies [][]byte) stage {
+	p := op{slots: slots, flags: command.ReadOnly, args: command.ResultRequest(c.Args), db: c.DB, proto: c.Proto, composed: true}
+	return stage{ops: []op{p}, then: func(replies [][]byte) stage {
 		if resp.IsError(replies[0]) {
-			return over(replies[0])
+			return finished(replies[0])
 		}
 		reply, effects, ok := command.ParseResult(replies[0])
 		if !ok {
-			return over(internal)
+			return finished(internal)
 		}
 		target := c.Args[c.Row.Destination(c.Args)]
 		if len(effects) == 0 {
@@ -89,7 +89,7 @@ func (w *work) resultFrom(c *call, slots []uint16) stage {
 }
 
 // add records that an image is needed, and reports whether it already was.
-func (x *imaged) add(key wanted) (known bool) {
+func (x *imageCall) add(key wanted) (known bool) {
 	name := key.name()
 	if _, known = x.known[name]; !known {
 		x.known[name] = struct{}{}
@@ -99,34 +99,34 @@ func (x *imaged) add(key wanted) (known bool) {
 }
 
 // fetch requests the images of want[from:].
-func (x *imaged) ask(from int) stage {
+func (x *imageCall) fetch(from int) stage {
 	s := stage{then: x.run}
 	for _, key := range x.want[from:] {
-		s.ask = append(s.ask, piece{
-			slots: []uint16{ring.SlotOf(key.key)}, flags: command.ReadOnly, args: command.ImageRequest(key.key, key.field), db: x.c.DB, proto: 2, made: true,
+		s.ops = append(s.ops, op{
+			slots: []uint16{ring.SlotOf(key.key)}, flags: command.ReadOnly, args: command.ImageRequest(key.key, key.field), db: x.c.DB, proto: 2, composed: true,
 		})
 	}
 	return s
 }
 
 // run executes the command on the fetched images. If it accesses other keys, run fetches those and is called again.
-func (x *imaged) run(replies [][]byte) stage {
+func (x *imageCall) run(replies [][]byte) stage {
 	for _, reply := range replies {
 		if resp.IsError(reply) {
-			return over(reply)
+			return finished(reply)
 		}
 		_, effects, ok := command.ParseImage(reply)
 		if !ok {
-			return over(internal)
+			return finished(internal)
 		}
 		x.images = append(x.images, effects)
 	}
-	d := x.w.m.desk()
-	defer x.w.m.leave(d)
+	d := x.w.planner.getScratch()
+	defer x.w.planner.putScratch(d)
 	for i, effects := range x.images {
 		for _, args := range effects {
 			if !d.put(ring.SlotOf(x.want[i].key), x.c.DB, args) {
-				return over(noRoom)
+				return finished(oomReply)
 			}
 		}
 	}
@@ -138,22 +138,22 @@ func (x *imaged) run(replies [][]byte) stage {
 	d.ctx.HasImage = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
 	reply := d.run(x.c)
 	if len(x.want) > from {
-		return x.ask(from)
+		return x.fetch(from)
 	}
 	return x.w.apply(x.c, d.changes, reply)
 }
 
 // hideExpired expires the hash fields that their primary did not find, since a full hash image may still contain them.
-func (x *imaged) hideExpired(d *desk) {
+func (x *imageCall) hideExpired(d *scratch) {
 	for i, w := range x.want {
 		if _, whole := x.known[wanted{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
-			d.put(ring.SlotOf(w.key), x.c.DB, [][]byte{[]byte("HPEXPIREAT"), w.key, []byte(beforeDesk), []byte("FIELDS"), []byte("1"), w.field})
+			d.put(ring.SlotOf(w.key), x.c.DB, [][]byte{[]byte("HPEXPIREAT"), w.key, []byte(beforeScratchTime), []byte("FIELDS"), []byte("1"), w.field})
 		}
 	}
 }
 
 // has reports whether the images show if a key exists: it was fetched entirely, or one of its fields was found.
-func (x *imaged) has(key []byte) bool {
+func (x *imageCall) has(key []byte) bool {
 	for i, w := range x.want {
 		if bytes.Equal(w.key, key) && (w.field == nil || len(x.images[i]) > 0) {
 			return true
@@ -164,13 +164,13 @@ func (x *imaged) has(key []byte) bool {
 
 // apply returns the stage that sends a command's effects to the primaries.
 func (w *work) apply(c *call, changes []change, reply []byte) stage {
-	events := w.stored(c, changes, reply)
+	events := w.storeEvents(c, changes, reply)
 	if len(changes)+len(events) == 0 || !c.Row.Has(command.Write) { // ignore PFCOUNT's cached cardinality
-		return over(reply)
+		return finished(reply)
 	}
-	s := stage{ask: events, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
+	s := stage{ops: events, atomic: true, last: true, then: func([][]byte) stage { return finished(reply) }}
 	for _, e := range changes {
-		s.ask = append(s.ask, piece{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, made: true})
+		s.ops = append(s.ops, op{slots: []uint16{e.slot}, flags: c.Row.Flags, args: e.args, db: e.db, proto: 2, composed: true})
 	}
 	return s
 }

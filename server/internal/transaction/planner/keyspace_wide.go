@@ -11,40 +11,40 @@ import (
 
 // A slow command such as KEYS runs in chunks of about chunkKeys keys, so that the primary can do other work in between.
 // A chunk has at least chunkSlots slots, because each costs a round trip.
-const pieceKeys, pieceSlots = 16 << 10, 256
+const chunkKeys, chunkSlots = 16 << 10, 256
 
-func (c *call) isEverywhere() bool { return c.Row.Route == command.AllPrimaries }
+func (c *call) isKeyspaceWide() bool { return c.Row.Route == command.AllPrimaries }
 
 // SetAllLocked tells a result of [Planner.New] that its transaction has already locked all slots.
-func HasAll(w txn.Work) { w.(*work).all = true }
+func SetAllLocked(w txn.Work) { w.(*work).allLocked = true }
 
 // planKeyspaceWide runs a command on each primary and merges the replies. Such an op covers the slots of its step, so
 // it shares the step only with other keyspace-wide ops.
-func everywhere(w *work, c *call) stage {
+func planKeyspaceWide(w *work, c *call) stage {
 	if reply := w.dryPart(c); resp.IsError(reply) { // an argument error does not abort the transaction
-		return over(reply)
+		return finished(reply)
 	}
 	if w.seen.shares == nil {
 		w.seen.shares = w.shares()
 	}
-	shares, reserved := w.seen.shares, w.all || w.named
-	join := func(replies [][]byte) stage { return over(w.join(c, replies, nil)) }
-	if !c.Row.IsSlow(c.Args) || w.weight(c) <= pieceKeys {
-		s := stage{whole: c.Row.Has(command.Write), then: join}
+	shares, locked := w.seen.shares, w.allLocked || w.listedAll
+	join := func(replies [][]byte) stage { return finished(w.join(c, replies, nil)) }
+	if !c.Row.IsSlow(c.Args) || w.weight(c) <= chunkKeys {
+		s := stage{atomic: c.Row.Has(command.Write), then: join}
 		for _, slots := range shares {
-			s.ask = append(s.ask, c.asPiece().forShare(slots, reserved))
+			s.ops = append(s.ops, c.asOp().forShare(slots, locked))
 		}
 		return s
 	}
 	var count stage
 	for _, slots := range shares {
-		count.ask = append(count.ask, piece{flags: command.ReadOnly, args: dbsize, db: c.DB, proto: 2}.forShare(slots, reserved))
+		count.ops = append(count.ops, op{flags: command.ReadOnly, args: dbsize, db: c.DB, proto: 2}.forShare(slots, locked))
 	}
 	count.then = func(replies [][]byte) stage {
-		s, most := stage{whole: c.Row.Has(command.Write), then: join}, int64(0)
+		s, most := stage{atomic: c.Row.Has(command.Write), then: join}, int64(0)
 		for i, slots := range shares {
 			keys, _ := resp.ParseInt(replies[i])
-			s.ask, most = c.asPiece().cut(s.ask, slots, keys), max(most, keys)
+			s.ops, most = c.asOp().appendChunks(s.ops, slots, keys), max(most, keys)
 		}
 		w.seen.counted, w.seen.db, w.seen.keys = true, c.DB, most // no race: short replies are never offloaded
 		return s
@@ -53,7 +53,7 @@ func everywhere(w *work, c *call) stage {
 }
 
 // keyspaceInfo caches what the keyspace-wide commands of an attempt have learned.
-type seen struct {
+type keyspaceInfo struct {
 	shares  [][]uint16
 	counted bool // no primary has more than keys keys in db; any write resets it
 	db      uint8
@@ -61,30 +61,30 @@ type seen struct {
 }
 
 // minWeight is the fixed cost of a keyspace-wide command, in keys scanned.
-const leastWeight = 1 << 10
+const minWeight = 1 << 10
 
 // weight estimates the keys that a call scans per primary. It exceeds chunkKeys unless one read-only step suffices.
 func (w *work) weight(c *call) int64 {
 	switch {
-	case !c.isEverywhere() || !c.Row.Has(command.ReadOnly) || !w.all && !w.named:
+	case !c.isKeyspaceWide() || !c.Row.Has(command.ReadOnly) || !w.allLocked && !w.listedAll:
 	case !c.Row.IsSlow(c.Args):
-		return leastWeight
+		return minWeight
 	case w.seen.counted && w.seen.db == c.DB:
-		return max(w.seen.keys, leastWeight)
+		return max(w.seen.keys, minWeight)
 	}
-	return pieceKeys + 1
+	return chunkKeys + 1
 }
 
 // sendLight packs consecutive cheap keyspace-wide calls into shared steps, and reports whether there are any steps.
 func (w *work) sendLight(from int) bool {
-	for i, left := from, int64(pieceKeys); i < len(w.calls) && !w.calls[i].begun; i++ {
+	for i, left := from, int64(chunkKeys); i < len(w.calls) && !w.calls[i].begun; i++ {
 		c := &w.calls[i]
 		if left -= w.weight(c); left < 0 {
 			break
 		}
-		w.goOn(c)
-		for c.sent < len(c.stage.ask) {
-			w.stepAt(w.owner(c.stage.ask[c.sent].slots[0])).add(i, c)
+		w.advance(c)
+		for c.sent < len(c.stage.ops) {
+			w.stepAt(w.primary(c.stage.ops[c.sent].slots[0])).add(i, c)
 		}
 	}
 	return len(w.steps) > 0
@@ -96,38 +96,38 @@ var dbsize = [][]byte{[]byte("DBSIZE")}
 func (w *work) shares() (shares [][]uint16) {
 	var at []int // by primary + 1: index of its share + 1
 	for slot := range uint16(ring.Slots) {
-		owner := w.owner(slot) + 1
-		for len(at) <= owner {
+		primary := w.primary(slot) + 1
+		for len(at) <= primary {
 			at = append(at, 0)
 		}
-		if at[owner] == 0 {
+		if at[primary] == 0 {
 			shares = append(shares, nil)
-			at[owner] = len(shares)
+			at[primary] = len(shares)
 		}
-		shares[at[owner]-1] = append(shares[at[owner]-1], slot)
+		shares[at[primary]-1] = append(shares[at[primary]-1], slot)
 	}
 	return shares
 }
 
 // asOp returns the call's command as an op without slots.
-func (c *call) asPiece() piece {
-	return piece{flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto}
+func (c *call) asOp() op {
+	return op{flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto}
 }
 
 // forShare extends an op to all slots of a primary. If they are already locked, a read lists only the first.
-func (p piece) forShare(slots []uint16, reserved bool) piece {
-	if p.slots, p.own = slots, reserved && p.flags&command.Write == 0; p.own {
+func (p op) forShare(slots []uint16, locked bool) op {
+	if p.slots, p.own = slots, locked && p.flags&command.Write == 0; p.own {
 		p.slots = slots[:1]
 	}
 	return p
 }
 
 // appendChunks splits an op over the locked slots of a primary with the given key count.
-func (p piece) cut(list []piece, slots []uint16, keys int64) []piece {
-	if keys <= pieceKeys {
+func (p op) appendChunks(list []op, slots []uint16, keys int64) []op {
+	if keys <= chunkKeys {
 		return append(list, p.forShare(slots, true))
 	}
-	for p.slots = range slices.Chunk(slots, max(pieceSlots, int(int64(len(slots))*pieceKeys/keys))) {
+	for p.slots = range slices.Chunk(slots, max(chunkSlots, int(int64(len(slots))*chunkKeys/keys))) {
 		list = append(list, p)
 	}
 	return list
@@ -135,8 +135,8 @@ func (p piece) cut(list []piece, slots []uint16, keys int64) []piece {
 
 // dryPart returns the partial reply of a node without keys.
 func (w *work) dryPart(c *call) []byte {
-	d := w.m.desk()
-	defer w.m.leave(d)
+	d := w.planner.getScratch()
+	defer w.planner.putScratch(d)
 	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
 	d.ctx.Execute(c.Row)
 	return d.ctx.Out.B

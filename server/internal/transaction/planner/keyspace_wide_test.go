@@ -50,7 +50,7 @@ func workOf(t *testing.T, lines ...string) txn.Work {
 	rd.Feed(q.Request())
 	cmd, _, _ := rd.Next()
 	s := newNodes(t, 3)
-	w, err := s.m.New(table.LookupInternal(cmd.Args), cmd.Args, command.Caller{Proto: 2}, s.owner)
+	w, err := s.m.New(table.LookupInternal(cmd.Args), cmd.Args, command.Caller{Proto: 2}, s.primary)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func workOf(t *testing.T, lines ...string) txn.Work {
 // play runs a transaction against fake primaries, which answer DBSIZE with keys and other commands with other.
 func play(t *testing.T, table *command.Table, keys int, other string, lines ...string) (reply []byte, all []txn.Step) {
 	w := workOf(t, lines...)
-	w.(*work).m.Table = table
+	w.(*work).planner.Table = table
 	w.Begin()
 	for steps := w.Next(nil); len(steps) > 0; {
 		var results [][]byte
@@ -85,9 +85,9 @@ func TestKeysCostWhatTheKeysCost(t *testing.T) {
 		steps, named int // totals for ten commands
 	}{
 		{"KEYS *", 0, 9, ring.Slots + 6},
-		{"KEYS *", pieceKeys, 33, ring.Slots + 30},
+		{"KEYS *", chunkKeys, 33, ring.Slots + 30},
 		{"SCAN 0 COUNT 5000", 10, 9, ring.Slots + 6},
-		{"KEYS *", 5 * pieceKeys / 2, 120, 11*ring.Slots + 27},
+		{"KEYS *", 5 * chunkKeys / 2, 120, 11*ring.Slots + 27},
 		{"KEYS *", 1 << 40, 690, 11*ring.Slots + 27},
 	} {
 		_, steps := play(t, table, c.keys, "*1\r\n:0\r\n", slices.Repeat([]string{c.line}, 10)...)
@@ -106,7 +106,7 @@ func TestNoReadsBehindLongReply(t *testing.T) {
 	limited := *table
 	limited.Limits.LongReply = 5000
 	part := fmt.Sprintf("*1\r\n$1000\r\n%s\r\n", make([]byte, 1000))
-	reply, steps := play(t, &limited, pieceKeys, part, slices.Repeat([]string{"KEYS *"}, 100)...)
+	reply, steps := play(t, &limited, chunkKeys, part, slices.Repeat([]string{"KEYS *"}, 100)...)
 	if refused := bytes.Count(reply, []byte(command.ErrLongTransaction)); refused != 98 || len(steps) != 9 {
 		t.Errorf("%d commands are refused, after %d steps", refused, len(steps))
 	}

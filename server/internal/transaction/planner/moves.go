@@ -9,21 +9,21 @@ import (
 )
 
 // keyOp returns an op on the source (key 1) or the destination (key 2) of a move.
-func (c *call) at(key int, flags command.Flag, name string, args ...[]byte) piece {
-	return piece{slots: c.slots[key-1 : key], flags: flags, args: append([][]byte{[]byte(name), c.Args[key]}, args...), db: c.DB, proto: c.Proto}
+func (c *call) keyOp(key int, flags command.Flag, name string, args ...[]byte) op {
+	return op{slots: c.slots[key-1 : key], flags: flags, args: append([][]byte{[]byte(name), c.Args[key]}, args...), db: c.DB, proto: c.Proto}
 }
 
-func (c *call) look(key int, name string, args ...[]byte) piece {
-	return c.at(key, command.ReadOnly, name, args...)
+func (c *call) readOp(key int, name string, args ...[]byte) op {
+	return c.keyOp(key, command.ReadOnly, name, args...)
 }
 
-func (c *call) change(key int, name string, args ...[]byte) piece {
-	return c.at(key, c.Row.Flags, name, args...)
+func (c *call) writeOp(key int, name string, args ...[]byte) op {
+	return c.keyOp(key, c.Row.Flags, name, args...)
 }
 
 // finalWrites returns a last, atomic stage with a known reply.
-func both(reply []byte, pieces ...piece) stage {
-	return stage{ask: pieces, whole: true, last: true, then: func([][]byte) stage { return over(reply) }}
+func finalWrites(reply []byte, ops ...op) stage {
+	return stage{ops: ops, atomic: true, last: true, then: func([][]byte) stage { return finished(reply) }}
 }
 
 // isOther reports whether a TYPE reply shows an existing key of another type than name.
@@ -36,9 +36,9 @@ func missing(reply []byte) bool { return bytes.Equal(reply, []byte("+none\r\n"))
 
 // moveElement plans LMOVE and its variants as a pop and a push.
 func moveElement(w *work, c *call) stage {
-	none := w.dry(c)
+	none := w.dryRun(c)
 	if resp.IsError(none) {
-		return over(none)
+		return finished(none)
 	}
 	from, to := "RIGHT", "LEFT"
 	if len(c.Args) > 4 { // LMOVE and BLMOVE name the ends
@@ -48,17 +48,17 @@ func moveElement(w *work, c *call) stage {
 	if from == "RIGHT" {
 		end = "-1"
 	}
-	return stage{ask: []piece{c.look(1, "LINDEX", []byte(end)), c.look(2, "TYPE")}, then: func(replies [][]byte) stage {
+	return stage{ops: []op{c.readOp(1, "LINDEX", []byte(end)), c.readOp(2, "TYPE")}, then: func(replies [][]byte) stage {
 		elem, ok := resp.ParseBulk(replies[0])
 		switch {
 		case !ok:
-			return over(replies[0])
+			return finished(replies[0])
 		case elem == nil:
-			return over(none)
+			return finished(none)
 		case isOther(replies[1], "list"):
-			return over(wrongType)
+			return finished(wrongType)
 		}
-		return both(replies[0], c.change(1, from[:1]+"POP"), c.change(2, to[:1]+"PUSH", elem))
+		return finalWrites(replies[0], c.writeOp(1, from[:1]+"POP"), c.writeOp(2, to[:1]+"PUSH", elem))
 	}}
 }
 
@@ -67,62 +67,62 @@ var wrongType = []byte("-" + resp.ErrWrongType + "\r\n")
 // moveMember plans SMOVE.
 func moveMember(_ *work, c *call) stage {
 	member := c.Args[3]
-	return stage{ask: []piece{c.look(1, "TYPE"), c.look(1, "SISMEMBER", member), c.look(2, "TYPE")}, then: func(replies [][]byte) stage {
+	return stage{ops: []op{c.readOp(1, "TYPE"), c.readOp(1, "SISMEMBER", member), c.readOp(2, "TYPE")}, then: func(replies [][]byte) stage {
 		switch {
 		case missing(replies[0]):
-			return over(number(0))
+			return finished(intReply(0))
 		case isOther(replies[0], "set"), isOther(replies[2], "set"):
-			return over(wrongType)
-		case bytes.Equal(replies[1], number(0)):
-			return over(number(0))
+			return finished(wrongType)
+		case bytes.Equal(replies[1], intReply(0)):
+			return finished(intReply(0))
 		}
-		return both(number(1), c.change(1, "SREM", member), c.change(2, "SADD", member))
+		return finalWrites(intReply(1), c.writeOp(1, "SREM", member), c.writeOp(2, "SADD", member))
 	}}
 }
 
 // moveKey plans RENAME, RENAMENX and COPY.
 func moveKey(w *work, c *call) stage {
-	none := w.dry(c)
+	none := w.dryRun(c)
 	copies, replaces, db := c.Row.Edit == command.EditCopy, c.Row.Edit == command.EditRename, c.DB
 	if copies {
 		if resp.IsError(none) {
-			return over(none)
+			return finished(none)
 		}
 		db, replaces = command.CopyOptions(c.Args, c.DB)
 	}
-	image, there := c.look(1, ""), c.look(2, "EXISTS")
-	image.args, image.made, there.db = w.imageToMove(c), true, db
-	return stage{ask: []piece{image, there}, then: func(replies [][]byte) stage {
+	image, there := c.readOp(1, ""), c.readOp(2, "EXISTS")
+	image.args, image.composed, there.db = w.imageToMove(c), true, db
+	return stage{ops: []op{image, there}, then: func(replies [][]byte) stage {
 		_, effects, ok := command.ParseImage(replies[0])
 		switch {
 		case resp.IsError(replies[0]):
-			return over(replies[0])
+			return finished(replies[0])
 		case !ok:
-			return over(internal)
+			return finished(internal)
 		case len(effects) == 0:
-			return over(none)
-		case !replaces && !bytes.Equal(replies[1], number(0)):
-			return over(number(0))
+			return finished(none)
+		case !replaces && !bytes.Equal(replies[1], intReply(0)):
+			return finished(intReply(0))
 		}
-		reply := number(1)
+		reply := intReply(1)
 		if c.Row.Edit == command.EditRename {
 			reply = []byte("+OK\r\n")
 		}
-		var arrive []piece
+		var arrive []op
 		for _, args := range effects {
 			args[1] = c.Args[2] // redirect the effect to the destination
-			p := c.change(2, "")
-			p.args, p.db, p.made = args, db, true
+			p := c.writeOp(2, "")
+			p.args, p.db, p.composed = args, db, true
 			arrive = append(arrive, p)
 		}
-		s := both(reply, append(w.moved(c, db), arrive[0])...)
+		s := finalWrites(reply, append(w.moveEvents(c, db), arrive[0])...)
 		if !copies {
-			s.ask = append(s.ask, c.change(1, "DEL"))
+			s.ops = append(s.ops, c.writeOp(1, "DEL"))
 		}
 		if len(effects) > 1 && len(effects[0]) > plainSet {
-			return ifAlive(s, there, both(reply, arrive[1:]...))
+			return ifAlive(s, there, finalWrites(reply, arrive[1:]...))
 		}
-		s.ask = append(s.ask, arrive[1:]...)
+		s.ops = append(s.ops, arrive[1:]...)
 		return s
 	}}
 }
@@ -132,11 +132,11 @@ const plainSet = 3
 
 // ifAlive runs next after first only if the key then exists. A string may have expired by its new primary's clock, and
 // the effect that sets its encoding would recreate it without an expiry.
-func ifAlive(first stage, exists piece, next stage) stage {
+func ifAlive(first stage, exists op, next stage) stage {
 	end := first.then
-	first.ask, first.last = append(first.ask, exists), false
+	first.ops, first.last = append(first.ops, exists), false
 	first.then = func(replies [][]byte) stage {
-		if bytes.Equal(replies[len(replies)-1], number(0)) {
+		if bytes.Equal(replies[len(replies)-1], intReply(0)) {
 			return end(replies)
 		}
 		return next

@@ -7,29 +7,29 @@ import (
 )
 
 // offloadMin is the total reply size in bytes from which the next stage is computed on another goroutine.
-const longWork = 256 << 10
+const offloadMin = 256 << 10
 
 // offloadedStage is the result of a background computation.
-type thought struct {
+type offloadedStage struct {
 	sync.Mutex
 	done bool
 	next stage
 }
 
 // SetID sets the ID for [Planner.Resume].
-func (w *work) Name(id writeid.ID) { w.id = id }
+func (w *work) SetID(id writeid.ID) { w.id = id }
 
 // offload computes a call's next stage in the background if that may be slow, and reports whether it does.
-func (w *work) leaves(c *call) bool {
+func (w *work) offload(c *call) bool {
 	n := 0
-	for _, reply := range c.got {
+	for _, reply := range c.replies {
 		n += len(reply)
 	}
-	if n < longWork || w.m.Go == nil || w.id == (writeid.ID{}) {
+	if n < offloadMin || w.planner.Go == nil || w.id == (writeid.ID{}) {
 		return false
 	}
-	t, then, got, m, id := new(thought), c.stage.then, c.got, w.m, w.id
-	c.thought = t
+	t, then, got, m, id := new(offloadedStage), c.stage.then, c.replies, w.planner, w.id
+	c.offloaded = t
 	m.Go(func() {
 		m.long.Lock() // one at a time, to limit CPU use
 		next := then(got)
@@ -37,14 +37,14 @@ func (w *work) leaves(c *call) bool {
 		t.Lock()
 		t.next, t.done = next, true
 		t.Unlock()
-		m.GoOn(id)
+		m.Resume(id)
 	})
 	return true
 }
 
 // pollOffloaded reports whether the next stage is still being computed, and enters it once it is ready.
-func (c *call) thinks() bool {
-	t := c.thought
+func (c *call) pollOffloaded() bool {
+	t := c.offloaded
 	if t == nil {
 		return false
 	}
@@ -53,7 +53,7 @@ func (c *call) thinks() bool {
 	if !t.done {
 		return true
 	}
-	c.thought = nil
+	c.offloaded = nil
 	c.enter(t.next)
 	return false
 }

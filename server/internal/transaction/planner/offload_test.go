@@ -7,9 +7,9 @@ import (
 )
 
 // Work on long values is offloaded, and later commands on the same keys wait for it.
-func TestLongWorkBeside(t *testing.T) {
+func TestOffload(t *testing.T) {
 	s := three(t)
-	s.thinkBeside()
+	s.enableOffload()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {
 		s.want(fmt.Sprintf("SADD %s %x%x%x%x%x%x%x", a, rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64(), rnd.Uint64()), ":1|")

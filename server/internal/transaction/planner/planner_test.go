@@ -16,13 +16,13 @@ func TestTable(t *testing.T) {
 		for _, row := range rows {
 			look(row.Sub)
 			// publishing uses only one channel
-			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && !Knows(row) {
+			if row.Route == command.ByKey && row.Keyed() && !row.OneKey() && !row.Publishes() && row.Group != "scripting" && !Supports(row) {
 				t.Errorf("%s: several primaries are not possible", row.FullName())
 			}
 		}
 	}
 	look(table.Rows())
-	for name := range ways {
+	for name := range strategies {
 		if table.LookupName(name) == nil {
 			t.Errorf("there is no command %q", name)
 		}
@@ -34,11 +34,11 @@ const a, b, c = "k0", "k5", "k1"
 
 func three(t *testing.T) *nodes {
 	s := newNodes(t, 3)
-	owners := map[int]bool{}
+	primaries := map[int]bool{}
 	for _, key := range []string{a, b, c} {
-		owners[s.owner(slotOf(key))] = true
+		primaries[s.primary(slotOf(key))] = true
 	}
-	if len(owners) != 3 {
+	if len(primaries) != 3 {
 		t.Fatal("the keys do not have three primaries")
 	}
 	return s
@@ -79,13 +79,13 @@ func TestOnlyResultsTravel(t *testing.T) {
 		}
 	}
 	s.want("EXISTS "+b, ":0|")
-	if n := s.ctx[s.owner(slotOf(a))].KS.Keys(); n != 1 {
+	if n := s.ctx[s.primary(slotOf(a))].KS.Keys(); n != 1 {
 		t.Errorf("the primary has %d keys", n)
 	}
 }
 
 // Independent commands take one round, with one step per primary.
-func TestTogether(t *testing.T) {
+func TestIndependentCommandsShareRound(t *testing.T) {
 	s := three(t)
 	reply := s.exec("SET "+a+" 1", "SET "+b+" 2", "INCR "+a, "GET "+b, "SET "+c+" 3", "MGET "+a+" "+b+" "+c)
 	if want := "*6|+OK|+OK|:2|$1|2|+OK|*3|$1|2|$1|2|$1|3|"; lines(reply) != want {
@@ -118,7 +118,7 @@ func TestWatched(t *testing.T) {
 		if reply := s.transact([]string{c}, list); lines(reply) != "*2|+OK|+OK|" || s.undo {
 			t.Errorf("unchanged: %q, %v", reply, s.undo)
 		}
-		s.ctx[s.owner(slotOf(c))].Watcher.(*watcher).changed = true
+		s.ctx[s.primary(slotOf(c))].Watcher.(*watcher).changed = true
 		if reply := s.transact([]string{c}, list); lines(reply) != null || !s.undo {
 			t.Errorf("changed: %q, %v", reply, s.undo)
 		}
@@ -129,7 +129,7 @@ func TestWatched(t *testing.T) {
 func TestRefused(t *testing.T) {
 	s := three(t)
 	s.want("SET "+a+" 1", "+OK|")
-	s.ctx[s.owner(slotOf(b))].HasMinReplicas = func(uint16) bool { return false }
+	s.ctx[s.primary(slotOf(b))].HasMinReplicas = func(uint16) bool { return false }
 	s.want("RENAME "+a+" "+b, "-NOREPLICAS Not enough good replicas to write.|")
 	if !s.undo {
 		t.Error("not rolled back")
@@ -211,7 +211,7 @@ func TestCounted(t *testing.T) {
 	for _, node := range s.ctx {
 		node.Stats = s.m.Stats
 	}
-	s.ctx[s.owner(slotOf(a))].Stats = nil
+	s.ctx[s.primary(slotOf(a))].Stats = nil
 	s.want("RPUSH "+a+" 1 2", ":2|")
 	s.want("LMOVE "+a+" "+b+" LEFT LEFT", "$1|1|")
 	s.want("RENAME "+a+" "+b, "+OK|")
@@ -247,7 +247,7 @@ func TestManyKeys(t *testing.T) {
 func TestNoKeys(t *testing.T) {
 	s := three(t)
 	args := words("ZMPOP 9223372036854775807 " + a + " MIN")
-	w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.owner)
+	w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.primary)
 	if err != nil {
 		return // an immediate error is fine too
 	}

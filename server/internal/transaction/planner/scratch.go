@@ -11,7 +11,7 @@ import (
 )
 
 // scratch is a temporary keyspace in which a command runs on images of its keys. It records the command's effects.
-type desk struct {
+type scratch struct {
 	ctx     command.Ctx
 	like    *store.Keyspace
 	changes []change
@@ -26,7 +26,7 @@ type change struct {
 	args [][]byte
 }
 
-func (d *desk) Effect(slot uint16, db int, args [][]byte) {
+func (d *scratch) Effect(slot uint16, db int, args [][]byte) {
 	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))} //nolint:gosec // there are 16
 	for i, arg := range args {
 		e.args[i] = longcopy.Append([]byte{}, arg)
@@ -36,25 +36,25 @@ func (d *desk) Effect(slot uint16, db int, args [][]byte) {
 	d.used = append(d.used, slot)
 }
 
-func (m *Maker) desk() *desk {
-	if d, ok := m.desks.Get().(*desk); ok {
+func (m *Planner) getScratch() *scratch {
+	if d, ok := m.scratchPool.Get().(*scratch); ok {
 		return d
 	}
-	d := &desk{like: m.Like}
-	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Like.Ref(0, 0, key).Hash }, Sink: d})
+	d := &scratch{like: m.Keyspace}
+	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Keyspace.Ref(0, 0, key).Hash }, Sink: d})
 	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, OwnsSlotLocks: true})
 	return d
 }
 
 const (
-	keptDesk = 1 << 20 // bytes above which a scratch keyspace is freed instead of pooled
-	tidying  = time.Millisecond
+	maxPooledScratch = 1 << 20 // bytes above which a scratch keyspace is freed instead of pooled
+	maintenanceSlice = time.Millisecond
 )
 
 // putScratch releases a scratch keyspace. Its replies and effects stay valid.
-func (m *Maker) leave(d *desk) {
+func (m *Planner) putScratch(d *scratch) {
 	ks := d.ctx.KS
-	if d.bytes > keptDesk {
+	if d.bytes > maxPooledScratch {
 		ks.Close()
 		return
 	}
@@ -63,15 +63,15 @@ func (m *Maker) leave(d *desk) {
 		ks.FlushSlot(slot)
 		ks.UnlockSlot(slot)
 	}
-	for ks.MaintainSlice(tidying) { //nolint:revive // it does the work
+	for ks.MaintainSlice(maintenanceSlice) { //nolint:revive // it does the work
 	}
 	d.ctx.Args, d.ctx.Out, d.ctx.HasImage = nil, resp.Writer{}, nil
 	d.changes, d.used, d.bytes = nil, d.used[:0], 0
-	m.desks.Put(d)
+	m.scratchPool.Put(d)
 }
 
 // put applies an effect of an image.
-func (d *desk) put(slot uint16, db uint8, args [][]byte) bool {
+func (d *scratch) put(slot uint16, db uint8, args [][]byte) bool {
 	for _, arg := range args {
 		d.bytes += len(arg)
 	}
@@ -81,14 +81,14 @@ func (d *desk) put(slot uint16, db uint8, args [][]byte) bool {
 
 // scratchTime is the clock of a scratch keyspace in Unix milliseconds. It is so early that no key expires there,
 // because only the key's primary may decide that.
-const deskTime = 2
+const scratchTime = 2
 
-const beforeDesk = "1"
+const beforeScratchTime = "1"
 
 // run executes a call and returns its reply.
-func (d *desk) run(c *call) []byte {
+func (d *scratch) run(c *call) []byte {
 	d.ctx.KS.SetThresholds(*d.like.Thresholds())
-	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), deskTime, resp.Writer{Proto: int(c.Proto)}
+	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), scratchTime, resp.Writer{Proto: int(c.Proto)}
 	if len(c.slots) > 0 {
 		d.ctx.Slot = c.slots[0]
 	}
@@ -97,8 +97,8 @@ func (d *desk) run(c *call) []byte {
 }
 
 // dryRun returns a command's reply on an empty keyspace.
-func (w *work) dry(c *call) []byte {
-	d := w.m.desk()
-	defer w.m.leave(d)
+func (w *work) dryRun(c *call) []byte {
+	d := w.planner.getScratch()
+	defer w.planner.putScratch(d)
 	return d.run(c)
 }

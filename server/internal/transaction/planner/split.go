@@ -8,32 +8,32 @@ import (
 )
 
 // planSingle plans a command whose keys have one primary.
-func plainly(_ *work, c *call) stage {
-	return last(piece{slots: c.slots, flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto})
+func planSingle(_ *work, c *call) stage {
+	return last(op{slots: c.slots, flags: c.Row.Flags, args: c.Args, db: c.DB, proto: c.Proto})
 }
 
 // last returns a final stage whose only op provides the command's reply.
-func last(p piece) stage {
-	return stage{ask: []piece{p}, last: true, then: func(replies [][]byte) stage { return over(replies[0]) }}
+func last(p op) stage {
+	return stage{ops: []op{p}, last: true, then: func(replies [][]byte) stage { return finished(replies[0]) }}
 }
 
 // group holds the keys of a call that share a primary.
 type group struct {
-	owner int
-	keys  []int // indexes among the call's keys
+	primary int
+	keys    []int // indexes among the call's keys
 }
 
 // byPrimary groups the keys of a call. order has each key's group index.
-func (w *work) byOwner(c *call) (groups []group, order []int) {
+func (w *work) byPrimary(c *call) (groups []group, order []int) {
 	order = make([]int, len(c.slots))
 	at := map[int]int{}
 	for n, slot := range c.slots {
-		owner := w.owner(slot)
-		i, known := at[owner]
+		primary := w.primary(slot)
+		i, known := at[primary]
 		if !known {
 			i = len(groups)
-			at[owner] = i
-			groups = append(groups, group{owner: owner})
+			at[primary] = i
+			groups = append(groups, group{primary: primary})
 		}
 		groups[i].keys = append(groups[i].keys, n)
 		order[n] = i
@@ -42,8 +42,8 @@ func (w *work) byOwner(c *call) (groups []group, order []int) {
 }
 
 // part returns an op for a group's keys. The call has width arguments per key, of which the op takes the first each.
-func (c *call) part(g group, name []byte, width, each int) piece {
-	p := piece{flags: c.Row.Flags, args: [][]byte{name}, db: c.DB, proto: c.Proto}
+func (c *call) part(g group, name []byte, width, each int) op {
+	p := op{flags: c.Row.Flags, args: [][]byte{name}, db: c.DB, proto: c.Proto}
 	for _, n := range g.keys {
 		p.slots = append(p.slots, c.slots[n])
 		p.args = append(p.args, c.Args[1+n*width:][:each]...)
@@ -52,24 +52,24 @@ func (c *call) part(g group, name []byte, width, each int) piece {
 }
 
 // planSplit plans a command with [command.SplitKeys] or [command.SplitPairs].
-func inParts(w *work, c *call) stage {
+func planSplit(w *work, c *call) stage {
 	width := 1
 	if c.Row.Split == command.SplitPairs {
 		width = 2
 	}
-	groups, order := w.byOwner(c)
-	s := stage{last: true, whole: c.Row.Has(command.Write)}
+	groups, order := w.byPrimary(c)
+	s := stage{last: true, atomic: c.Row.Has(command.Write)}
 	for _, g := range groups {
-		s.ask = append(s.ask, c.part(g, c.Args[0], width, width))
+		s.ops = append(s.ops, c.part(g, c.Args[0], width, width))
 	}
-	s.then = func(replies [][]byte) stage { return over(w.join(c, replies, order)) }
+	s.then = func(replies [][]byte) stage { return finished(w.join(c, replies, order)) }
 	return s
 }
 
 // join merges the replies to a call's parts.
 func (w *work) join(c *call, replies [][]byte, order []int) []byte {
-	d := w.m.desk()
-	defer w.m.leave(d)
+	d := w.planner.getScratch()
+	defer w.planner.putScratch(d)
 	d.ctx.Args, d.ctx.DB, d.ctx.Out = c.Args, int(c.DB), resp.Writer{Proto: int(c.Proto)}
 	d.ctx.Join(c.Row, replies, order)
 	return d.ctx.Out.B
@@ -77,64 +77,64 @@ func (w *work) join(c *call, replies [][]byte, order []int) []byte {
 
 // msetnx sets keys if none of them exists.
 func msetnx(w *work, c *call) stage {
-	groups, _ := w.byOwner(c)
+	groups, _ := w.byPrimary(c)
 	var s stage
 	for _, g := range groups {
 		p := c.part(g, []byte("EXISTS"), 2, 1)
 		p.flags = command.ReadOnly
-		s.ask = append(s.ask, p)
+		s.ops = append(s.ops, p)
 	}
 	s.then = func(replies [][]byte) stage {
 		for _, reply := range replies {
 			if n, ok := resp.ParseInt(reply); !ok {
-				return over(reply)
+				return finished(reply)
 			} else if n > 0 {
-				return over(number(0))
+				return finished(intReply(0))
 			}
 		}
-		s := stage{last: true, whole: true, then: func([][]byte) stage { return over(number(1)) }}
+		s := stage{last: true, atomic: true, then: func([][]byte) stage { return finished(intReply(1)) }}
 		for _, g := range groups {
-			s.ask = append(s.ask, c.part(g, []byte("MSET"), 2, 2))
+			s.ops = append(s.ops, c.part(g, []byte("MSET"), 2, 2))
 		}
 		return s
 	}
 	return s
 }
 
-func number(n int64) []byte {
+func intReply(n int64) []byte {
 	out := resp.Writer{}
 	out.Int(n)
 	return out.B
 }
 
 // popFromFirst plans a command that pops from its first existing key, such as LMPOP or BZPOPMIN.
-func fromFirst(w *work, c *call) stage {
-	none := w.dry(c)
+func popFromFirst(w *work, c *call) stage {
+	none := w.dryRun(c)
 	if resp.IsError(none) {
-		return over(none)
+		return finished(none)
 	}
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
 	var s stage
 	for n, i := range pos {
-		s.ask = append(s.ask, piece{slots: c.slots[n : n+1], flags: command.ReadOnly, args: [][]byte{[]byte("EXISTS"), c.Args[i]}, db: c.DB, proto: 2})
+		s.ops = append(s.ops, op{slots: c.slots[n : n+1], flags: command.ReadOnly, args: [][]byte{[]byte("EXISTS"), c.Args[i]}, db: c.DB, proto: 2})
 	}
 	s.then = func(replies [][]byte) stage {
 		for n, reply := range replies {
-			if bytes.Equal(reply, number(1)) {
-				return last(c.alone(pos, n))
+			if bytes.Equal(reply, intReply(1)) {
+				return last(c.withOnlyKey(pos, n))
 			}
 		}
-		return over(none)
+		return finished(none)
 	}
 	return s
 }
 
 // withOnlyKey returns the call's command reduced to its n-th key. The keys must be adjacent.
-func (c *call) alone(pos []int, n int) piece {
+func (c *call) withOnlyKey(pos []int, n int) op {
 	args := append([][]byte{}, c.Args[:pos[0]]...)
 	if c.Row.Keys != nil { // numkeys precedes the keys
 		args[len(args)-1] = []byte("1")
 	}
 	args = append(append(args, c.Args[pos[n]]), c.Args[pos[len(pos)-1]+1:]...)
-	return piece{slots: c.slots[n : n+1], flags: c.Row.Flags, args: args, db: c.DB, proto: c.Proto}
+	return op{slots: c.slots[n : n+1], flags: c.Row.Flags, args: args, db: c.DB, proto: c.Proto}
 }

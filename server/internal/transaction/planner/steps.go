@@ -10,36 +10,36 @@ import (
 
 const (
 	// maxSkipped limits the waiting calls that gather looks past, so that long dependency chains stay cheap per step.
-	maxPassed = 256
+	maxSkipped = 256
 	// maxStepArgs is the argument count beyond which a step takes no more ops.
 	maxStepArgs = 1 << 18
 )
 
 func (w *work) Next(results [][]byte) []txn.Step {
-	w.asked = true
-	under := w.steps
+	w.dirty = true
+	inFlight := w.steps
 	w.steps = nil
-	for i := range under {
-		if i >= len(results) || !w.takeResult(&under[i], results[i]) {
+	for i := range inFlight {
+		if i >= len(results) || !w.handleResult(&inFlight[i], results[i]) {
 			return nil
 		}
 	}
 	if !w.begun {
 		for _, m := range w.marks { // check all watched keys in the first round
-			s := w.stepAt(w.owner(m.slot))
+			s := w.stepAt(w.primary(m.slot))
 			s.queue.WatchEncoded(m.args[0], m.args[1], m.db)
 			s.slots = append(s.slots, m.slot)
 		}
 	}
-	thinks := w.gather()
+	computing := w.gather()
 	switch {
-	case w.ended:
+	case w.aborted:
 		return nil
-	case thinks && len(w.steps) == 0:
+	case computing && len(w.steps) == 0:
 		return txn.Later
 	}
 	if !w.begun && len(w.steps) == 0 && len(w.known) > 0 {
-		w.stepAt(w.owner(w.known[0])).slots = w.known[:1:1] // a transaction needs at least one step
+		w.stepAt(w.primary(w.known[0])).slots = w.known[:1:1] // a transaction needs at least one step
 	}
 	w.begun = true
 	list := make([]txn.Step, len(w.steps))
@@ -55,52 +55,52 @@ func (w *work) Next(results [][]byte) []txn.Step {
 var tooLong = []byte("-" + command.ErrLongTransaction + "\r\n")
 
 // gather builds steps from all ops that can run now. It reports whether a stage is being computed in the background.
-func (w *work) gather() (thinks bool) {
-	var taken slots.Set // slots of unfinished calls
-	passed, replied := 0, w.replied
-	for i := w.first; i < len(w.calls) && passed < maxPassed; i++ {
+func (w *work) gather() (computing bool) {
+	var busy slots.Set // slots of unfinished calls
+	skipped, replied := 0, w.replied
+	for i := w.first; i < len(w.calls) && skipped < maxSkipped; i++ {
 		c := &w.calls[i]
-		if c.over() {
+		if c.done() {
 			if replied += len(c.stage.reply); i == w.first {
 				w.first, w.replied = i+1, replied
 			}
 			continue
 		}
 		// Skip reads whose reply would be discarded.
-		if !c.begun && w.m.Table.IsLongReply(replied) && c.Row.Has(command.ReadOnly) {
+		if !c.begun && w.planner.Table.IsLongReply(replied) && c.Row.Has(command.ReadOnly) {
 			c.begun = true
-			c.enter(over(tooLong))
+			c.enter(finished(tooLong))
 			continue
 		}
 		w.seen.counted = w.seen.counted && !c.Row.Has(command.Write)
 		// A keyspace-wide call needs its own steps.
-		if c.isEverywhere() && (passed > 0 || len(w.steps) > 0 || w.sendLight(i)) {
-			return thinks
+		if c.isKeyspaceWide() && (skipped > 0 || len(w.steps) > 0 || w.sendLight(i)) {
+			return computing
 		}
-		if !c.begun && passed > 0 && (c.wide || slices.ContainsFunc(c.slots, taken.Has)) {
-			passed++
+		if !c.begun && skipped > 0 && (c.wide || slices.ContainsFunc(c.slots, busy.Has)) {
+			skipped++
 			if c.wide {
-				return thinks
+				return computing
 			}
-			addAll(&taken, c.slots)
+			addAll(&busy, c.slots)
 			continue
 		}
-		if w.goOn(c); c.over() {
+		if w.advance(c); c.done() {
 			replied += len(c.stage.reply)
 			continue
 		}
-		if c.thought != nil {
-			thinks = true
+		if c.offloaded != nil {
+			computing = true
 		} else if w.send(i, c) && c.stage.last {
 			continue
 		}
-		passed++
+		skipped++
 		if c.wide {
-			return thinks
+			return computing
 		}
-		addAll(&taken, c.slots)
+		addAll(&busy, c.slots)
 	}
-	return thinks
+	return computing
 }
 
 func addAll(set *slots.Set, list []uint16) {
@@ -111,9 +111,9 @@ func addAll(set *slots.Set, list []uint16) {
 
 // send adds a call's ops to the steps, and reports whether all of them fit.
 func (w *work) send(at int, c *call) bool {
-	for c.sent < len(c.stage.ask) {
-		s := w.stepAt(w.owner(c.stage.ask[c.sent].slots[0]))
-		if s.queue.Args() > maxStepArgs || c.isEverywhere() && len(s.pieces) > 0 {
+	for c.sent < len(c.stage.ops) {
+		s := w.stepAt(w.primary(c.stage.ops[c.sent].slots[0]))
+		if s.queue.Args() > maxStepArgs || c.isKeyspaceWide() && len(s.ops) > 0 {
 			return false
 		}
 		s.add(at, c)
@@ -123,26 +123,26 @@ func (w *work) send(at int, c *call) bool {
 
 // add appends the call's next op.
 func (s *step) add(at int, c *call) {
-	p := &c.stage.ask[c.sent]
-	if c.isEverywhere() {
+	p := &c.stage.ops[c.sent]
+	if c.isKeyspaceWide() {
 		s.queue.SetKeyspaceWide(p.own)
 	}
-	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.made)
+	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.composed)
 	s.slots = append(s.slots, p.slots...)
-	s.pieces = append(s.pieces, place{at, c.sent})
+	s.ops = append(s.ops, opRef{at, c.sent})
 	c.sent++
 }
 
 // stepAt returns a primary's step, creating it if needed.
-func (w *work) stepAt(owner int) *step {
+func (w *work) stepAt(primary int) *step {
 	for i := range w.steps {
-		if w.steps[i].owner == owner {
+		if w.steps[i].primary == primary {
 			return &w.steps[i]
 		}
 	}
 	if w.steps == nil {
 		w.steps = make([]step, 0, 2)
 	}
-	w.steps = append(w.steps, step{owner: owner})
+	w.steps = append(w.steps, step{primary: primary})
 	return &w.steps[len(w.steps)-1]
 }

@@ -6,45 +6,45 @@ import (
 )
 
 // streamRead is an XREAD or XREADGROUP that is split into one read per stream.
-type reading struct {
+type streamRead struct {
 	c   *call
 	pos []int // argument indexes of the keys
 }
 
 // readStreams plans XREAD. It changes nothing, so the first error can simply be the reply.
 func readStreams(_ *work, c *call) stage {
-	r := newReading(c)
+	r := newStreamRead(c)
 	return r.readAll()
 }
 
-func newReading(c *call) *reading {
+func newStreamRead(c *call) *streamRead {
 	pos, _ := c.Row.KeyPositions(c.Args, nil)
-	return &reading{c, pos}
+	return &streamRead{c, pos}
 }
 
 // one returns the op that reads the n-th stream.
-func (r *reading) one(n int) piece {
+func (r *streamRead) one(n int) op {
 	args := append([][]byte{}, r.c.Args[:r.pos[0]]...)
 	at := r.pos[n]
-	return piece{
+	return op{
 		slots: r.c.slots[n : n+1], flags: r.c.Row.Flags, args: append(args, r.c.Args[at], r.c.Args[at+len(r.pos)]), db: r.c.DB, proto: r.c.Proto,
 	}
 }
 
-func (r *reading) readAll() stage {
-	s := stage{last: true, whole: r.c.Row.Has(command.Write), then: r.join}
+func (r *streamRead) readAll() stage {
+	s := stage{last: true, atomic: r.c.Row.Has(command.Write), then: r.join}
 	for n := range r.pos {
-		s.ask = append(s.ask, r.one(n))
+		s.ops = append(s.ops, r.one(n))
 	}
 	return s
 }
 
 // join merges the non-empty replies.
-func (r *reading) join(replies [][]byte) stage {
+func (r *streamRead) join(replies [][]byte) stage {
 	out, n := resp.Writer{Proto: int(r.c.Proto)}, 0
 	for _, reply := range replies {
 		if resp.IsError(reply) {
-			return over(reply)
+			return finished(reply)
 		}
 		switch count, body, ok := resp.ParseArray(reply); {
 		case ok && count == 0:
@@ -52,12 +52,12 @@ func (r *reading) join(replies [][]byte) stage {
 			n++
 			out.Raw(body)
 		default:
-			return over(internal)
+			return finished(internal)
 		}
 	}
 	if n == 0 {
 		out.NullArray()
-		return over(out.B)
+		return finished(out.B)
 	}
 	body := out.B
 	out.B = make([]byte, 0, len(body)+16)
@@ -67,18 +67,18 @@ func (r *reading) join(replies [][]byte) stage {
 		out.Array(n)
 	}
 	out.Raw(body)
-	return over(out.B)
+	return finished(out.B)
 }
 
 // readGroups plans XREADGROUP. Reading changes the consumer groups, so it first validates all groups and IDs.
 func readGroups(w *work, c *call) stage {
 	if command.GroupOf(c.Args) == nil { // the call for one stream might have too few arguments
-		return over(w.dry(c))
+		return finished(w.dryRun(c))
 	}
-	r := newReading(c)
+	r := newStreamRead(c)
 	var s stage
 	for n, at := range r.pos {
-		s.ask = append(s.ask, piece{
+		s.ops = append(s.ops, op{
 			slots: c.slots[n : n+1], flags: command.ReadOnly, args: [][]byte{[]byte("XPENDING"), c.Args[at], command.GroupOf(c.Args)}, db: c.DB, proto: 2,
 		})
 	}
@@ -88,7 +88,7 @@ func readGroups(w *work, c *call) stage {
 				return last(r.one(n)) // fails with XREADGROUP's own error text
 			}
 			if reply := w.tryRead(r.one(n), c); resp.IsError(reply) {
-				return over(reply)
+				return finished(reply)
 			}
 		}
 		return r.readAll()
@@ -97,9 +97,9 @@ func readGroups(w *work, c *call) stage {
 }
 
 // tryRead validates an XREADGROUP by running it on an empty stream.
-func (w *work) tryRead(p piece, c *call) []byte {
-	d := w.m.desk()
-	defer w.m.leave(d)
+func (w *work) tryRead(p op, c *call) []byte {
+	d := w.planner.getScratch()
+	defer w.planner.putScratch(d)
 	key := p.args[len(p.args)-2]
 	d.put(p.slots[0], c.DB, [][]byte{[]byte("XGROUP"), []byte("CREATE"), key, command.GroupOf(c.Args), []byte("0"), []byte("MKSTREAM")})
 	one := call{Planned: command.Planned{Row: c.Row, Args: p.args, DB: c.DB, Proto: c.Proto}, slots: p.slots}

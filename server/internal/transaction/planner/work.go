@@ -17,45 +17,45 @@ import (
 )
 
 // Planner creates the txn.Work of requests. A node has one.
-type Maker struct {
-	Table *command.Table
-	Like  *store.Keyspace // supplies the hash function, encoding thresholds and notification settings
+type Planner struct {
+	Table    *command.Table
+	Keyspace *store.Keyspace // supplies the hash function, encoding thresholds and notification settings
 
 	Stats *stats.CommandStats // counts composed commands; may be nil
 
 	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, it runs inline.
-	Go   func(func())
-	GoOn func(id writeid.ID)
+	Go     func(func())
+	Resume func(id writeid.ID)
 
-	desks sync.Pool
-	long  sync.Mutex
+	scratchPool sync.Pool
+	long        sync.Mutex
 }
 
 // work implements txn.Work for one request.
 type work struct {
-	m      *Maker
-	owner  func(slot uint16) int
-	exec   bool // the request is an EXEC, so its reply is an array
-	all    bool // see SetAllLocked
-	caller command.Caller
-	known  []uint16 // the slots of all keys, in their order
-	marks  []mark
-	calls  []call
+	planner   *Planner
+	primary   func(slot uint16) int
+	exec      bool // the request is an EXEC, so its reply is an array
+	allLocked bool // see SetAllLocked
+	caller    command.Caller
+	known     []uint16 // the slots of all keys, in their order
+	marks     []mark
+	calls     []call
 
 	first   int // index of the first unfinished call
 	replied int // reply bytes of calls[:first]
-	seen    seen
+	seen    keyspaceInfo
 
-	begun bool
-	named bool   // a keyspace-wide call of this attempt has locked all slots
-	steps []step // in flight
-	ended bool
-	reply []byte // the reply if aborted
+	begun     bool
+	listedAll bool   // a keyspace-wide call of this attempt has locked all slots
+	steps     []step // in flight
+	aborted   bool
+	reply     []byte // the reply if aborted
 
 	id writeid.ID // see Planner.Resume
 
-	asked bool // Next has modified the calls, so Begin must reset them
-	room  struct {
+	dirty  bool // Next has modified the calls, so Begin must reset them
+	inline struct {
 		known [4]uint16
 		pos   [2]int
 	}
@@ -74,63 +74,63 @@ type call struct {
 	slots []uint16 // one per key
 	wide  bool     // the call may access any slot
 
-	begun   bool
-	began   clock.Ticks
-	made    bool     // composed of other commands, which do not count in statistics
-	thought *thought // set while the next stage is computed in the background
-	stage   stage
-	sent    int      // ops of the stage already sent
-	left    int      // ops of the stage without a reply
-	got     [][]byte // one per op
+	begun     bool
+	began     clock.Ticks
+	composed  bool            // composed of other commands, which do not count in statistics
+	offloaded *offloadedStage // set while the next stage is computed in the background
+	stage     stage
+	sent      int      // ops of the stage already sent
+	left      int      // ops of the stage without a reply
+	replies   [][]byte // one per op
 }
 
 // stage is a set of ops that a command issues together, and the continuation for their replies.
 type stage struct {
-	ask   []piece
-	whole bool                         // if any op fails, the whole transaction is rolled back
-	last  bool                         // no further ops follow
-	then  func(replies [][]byte) stage // nil if the command has finished
-	reply []byte                       // the command's reply if then is nil
+	ops    []op
+	atomic bool                         // if any op fails, the whole transaction is rolled back
+	last   bool                         // no further ops follow
+	then   func(replies [][]byte) stage // nil if the command has finished
+	reply  []byte                       // the command's reply if then is nil
 }
 
 // op is a command for one primary.
-type piece struct {
+type op struct {
 	slots     []uint16
 	flags     command.Flag
 	args      [][]byte
 	db, proto uint8
-	made      bool // see [command.Queue.AddArgs]
+	composed  bool // see [command.Queue.AddArgs]
 	own       bool // the op reads all slots of its primary; see forShare
 }
 
 // step is the sequence of ops that one primary gets in a round.
 type step struct {
-	owner  int
-	queue  command.Queue
-	slots  []uint16
-	pieces []place
+	primary int
+	queue   command.Queue
+	slots   []uint16
+	ops     []opRef
 }
 
-type place struct{ call, piece int }
+type opRef struct{ call, op int }
 
 // finished returns a stage that ends a command with a reply.
-func over(reply []byte) stage { return stage{reply: reply} }
+func finished(reply []byte) stage { return stage{reply: reply} }
 
 // New plans a single command, or a transaction as encoded by [command.Queue], and retains args. primary returns the
 // node index of a slot's primary in the newest map. The error is meant for the client.
 //
 // The request must not call a script: package longscript runs those, and calls New for each of their commands.
-func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owner func(slot uint16) int) (txn.Work, error) {
-	w := &work{m: m, owner: owner, exec: row.IsTransaction(), caller: caller}
-	var room [8]command.Planned
-	list := append(room[:0], command.Planned{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto})
+func (m *Planner) New(row *command.Row, args [][]byte, caller command.Caller, primary func(slot uint16) int) (txn.Work, error) {
+	w := &work{planner: m, primary: primary, exec: row.IsTransaction(), caller: caller}
+	var inline [8]command.Planned
+	list := append(inline[:0], command.Planned{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto})
 	if w.exec {
 		var ok bool
-		if list, ok = m.Table.Plan(room[:0], args); !ok {
+		if list, ok = m.Table.Plan(inline[:0], args); !ok {
 			return nil, errors.New(resp.ErrInternal)
 		}
 	}
-	w.known, w.calls = w.room.known[:0], make([]call, 0, len(list))
+	w.known, w.calls = w.inline.known[:0], make([]call, 0, len(list))
 	for _, next := range list {
 		if next.Row == nil {
 			slot := ring.SlotOf(next.Args[0])
@@ -138,7 +138,7 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owne
 			w.known = append(w.known, slot)
 			continue
 		}
-		pos, err := next.Row.KeyPositions(next.Args, w.room.pos[:0])
+		pos, err := next.Row.KeyPositions(next.Args, w.inline.pos[:0])
 		if err != nil {
 			if !w.exec {
 				return nil, err
@@ -164,9 +164,9 @@ func (m *Maker) New(row *command.Row, args [][]byte, caller command.Caller, owne
 func (w *work) Slots() []uint16 { return w.known }
 
 func (w *work) Begin() {
-	w.first, w.begun, w.named, w.steps, w.ended, w.reply = 0, false, false, nil, false, nil
-	w.replied, w.seen = 0, seen{}
-	if !w.asked {
+	w.first, w.begun, w.listedAll, w.steps, w.aborted, w.reply = 0, false, false, nil, false, nil
+	w.replied, w.seen = 0, keyspaceInfo{}
+	if !w.dirty {
 		return
 	}
 	old := w.calls // a background computation may still use these
@@ -177,27 +177,27 @@ func (w *work) Begin() {
 	}
 }
 
-const replyRoom = 64
+const initialReplyCap = 64
 
 func (w *work) Reply() (reply []byte, undo bool) {
-	if w.ended {
+	if w.aborted {
 		return w.reply, true
 	}
 	for i := range w.calls {
-		if c := &w.calls[i]; c.made && w.m.Stats != nil {
-			w.m.Stats.Begin(c.Row)
-			if w.m.Stats.End(c.Row, c.stage.reply) {
-				w.m.Stats.Time(c.Row, clock.Tick().Since(c.began))
+		if c := &w.calls[i]; c.composed && w.planner.Stats != nil {
+			w.planner.Stats.Begin(c.Row)
+			if w.planner.Stats.End(c.Row, c.stage.reply) {
+				w.planner.Stats.Time(c.Row, clock.Tick().Since(c.began))
 			}
 		}
 	}
 	if !w.exec {
 		return w.calls[0].stage.reply, false
 	}
-	out := resp.Writer{B: make([]byte, 0, replyRoom)}
+	out := resp.Writer{B: make([]byte, 0, initialReplyCap)}
 	out.Array(len(w.calls))
 	for i := range w.calls {
-		if reply := w.calls[i].stage.reply; w.m.Table.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {
+		if reply := w.calls[i].stage.reply; w.planner.Table.IsLongReply(len(out.B)) && w.calls[i].Row.Has(command.ReadOnly) {
 			out.Error(command.ErrLongTransaction)
 		} else {
 			out.Raw(reply)
@@ -207,7 +207,7 @@ func (w *work) Reply() (reply []byte, undo bool) {
 }
 
 // abort ends the work with a rollback.
-func (w *work) end(reply []byte) { w.ended, w.reply, w.steps = true, reply, nil }
+func (w *work) abort(reply []byte) { w.aborted, w.reply, w.steps = true, reply, nil }
 
 // refuse aborts the work with a primary's error.
 func (w *work) refuse(reply []byte) {
@@ -217,11 +217,11 @@ func (w *work) refuse(reply []byte) {
 	}
 	out := resp.Writer{}
 	out.Error(text)
-	w.end(out.B)
+	w.abort(out.B)
 }
 
 // handleResult distributes a step's replies to their calls. It returns false if the work was aborted.
-func (w *work) takeResult(s *step, result []byte) bool {
+func (w *work) handleResult(s *step, result []byte) bool {
 	if resp.IsError(result) {
 		w.refuse(result)
 		return false
@@ -229,15 +229,15 @@ func (w *work) takeResult(s *step, result []byte) bool {
 	if bytes.HasPrefix(result, nullArray) || bytes.HasPrefix(result, null) { // a watched key has changed
 		out := resp.Writer{Proto: int(w.caller.Proto)}
 		out.NullArray()
-		w.end(out.B)
+		w.abort(out.B)
 		return false
 	}
 	n, rest, ok := resp.ParseArray(result)
-	if !ok || n != len(s.pieces) {
+	if !ok || n != len(s.ops) {
 		w.refuse(internal)
 		return false
 	}
-	for _, at := range s.pieces {
+	for _, at := range s.ops {
 		size, ok, err := resp.ReplyLen(rest)
 		if !ok || err != nil {
 			w.refuse(internal)
@@ -246,13 +246,13 @@ func (w *work) takeResult(s *step, result []byte) bool {
 		c := &w.calls[at.call]
 		// A composed write cannot continue if its read hit the reply limit, and the other writes must not commit alone.
 		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(rest[:size], tooLong)
-		if blind || c.stage.whole && resp.IsError(rest[:size]) {
+		if blind || c.stage.atomic && resp.IsError(rest[:size]) {
 			w.refuse(rest[:size])
 			return false
 		}
-		c.got[at.piece] = rest[:size:size]
+		c.replies[at.op] = rest[:size:size]
 		c.left--
-		w.named = w.named || c.left == 0 && c.isEverywhere()
+		w.listedAll = w.listedAll || c.left == 0 && c.isKeyspaceWide()
 		rest = rest[size:]
 	}
 	return true
@@ -265,27 +265,27 @@ var (
 )
 
 // advance moves a call to its next stage with ops, or to its end.
-func (w *work) goOn(c *call) {
+func (w *work) advance(c *call) {
 	if !c.begun {
 		c.begun, c.began = true, clock.Tick()
 		c.enter(w.start(c))
 	}
-	for !c.thinks() && c.stage.then != nil && c.left == 0 {
-		if w.leaves(c) {
+	for !c.pollOffloaded() && c.stage.then != nil && c.left == 0 {
+		if w.offload(c) {
 			return
 		}
-		c.enter(c.stage.then(c.got))
+		c.enter(c.stage.then(c.replies))
 	}
 }
 
 func (c *call) enter(s stage) {
-	c.stage, c.sent, c.left, c.got = s, 0, len(s.ask), nil
-	if len(s.ask) > 0 {
-		c.got = make([][]byte, len(s.ask))
+	c.stage, c.sent, c.left, c.replies = s, 0, len(s.ops), nil
+	if len(s.ops) > 0 {
+		c.replies = make([][]byte, len(s.ops))
 	}
-	for i := range s.ask {
-		s.ask[i].made = s.ask[i].made || c.made
+	for i := range s.ops {
+		s.ops[i].composed = s.ops[i].composed || c.composed
 	}
 }
 
-func (c *call) over() bool { return c.begun && c.thought == nil && c.stage.then == nil }
+func (c *call) done() bool { return c.begun && c.offloaded == nil && c.stage.then == nil }

@@ -29,13 +29,13 @@ const besideBlocks = 4
 // lightest returns the node matching may with the fewest slots for its weight. Standbys and leaving nodes come last.
 // The previous slot's node wins if it is nearly as light, or each departure would fragment the map further.
 func (p *pass) lightest(i int, may func(ring.Index) bool) ring.Index {
-	t, beside := &p.blocks.taker, ring.None
+	t, neighbour := &p.blocks.taker, ring.None
 	anew := i == 0 || p.Map.Slots[i-1].Primary != p.Map.Slots[i].Primary
 	switch {
 	case !anew && t.block > 0:
-		beside = t.node // the node chosen for the previous slot
+		neighbour = t.node // the node chosen for the previous slot
 	case i > 0:
-		beside = p.Map.Slots[i-1].Primary
+		neighbour = p.Map.Slots[i-1].Primary
 	}
 	if now := p.block(i) + 1; anew || now != t.block || t.node == ring.None || !may(t.node) {
 		t.block, t.node = now, ring.None
@@ -44,8 +44,8 @@ func (p *pass) lightest(i int, may func(ring.Index) bool) ring.Index {
 				t.node = r
 			}
 		}
-		if beside != ring.None && may(beside) && p.nearly(beside, t.node) {
-			t.node = beside
+		if neighbour != ring.None && may(neighbour) && p.nearly(neighbour, t.node) {
+			t.node = neighbour
 		}
 	}
 	return t.node

@@ -88,7 +88,7 @@ type Dir struct {
 }
 
 // problem returns the error text of the last write, or "" if it succeeded.
-func (d *Dir) trouble() string {
+func (d *Dir) problem() string {
 	if s := d.fault.Load(); s != nil {
 		return *s
 	}

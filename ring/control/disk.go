@@ -67,7 +67,7 @@ func newDisk(s raftStore, nodeTimeout time.Duration, log *slog.Logger) *disk {
 }
 
 // problem describes a failing or hung write, or returns "" if there is none.
-func (d *disk) trouble() string {
+func (d *disk) problem() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, w := range d.mu.writes {

@@ -16,9 +16,9 @@ import (
 
 // healthLog logs node health transitions on the leader.
 type story struct {
-	nodes   map[ring.NodeID]chapter
-	looked  bool          // false until the first update, which picks up an outage from the previous term
-	trouble time.Duration // Mono time since which a failure has left slots degraded, or 0
+	nodes         map[ring.NodeID]chapter
+	looked        bool          // false until the first update, which picks up an outage from the previous term
+	degradedSince time.Duration // Mono time since which a failure has left slots degraded, or 0
 }
 
 type chapter struct {
@@ -58,15 +58,15 @@ func (t *story) tell(log *slog.Logger, s *State) {
 				log.Info("a node is back", "node", n.ID)
 			}
 		}
-		if gone && t.trouble == 0 && !s.allCopied() {
-			t.trouble = s.Now
+		if gone && t.degradedSince == 0 && !s.allCopied() {
+			t.degradedSince = s.Now
 		}
 		nodes[n.ID] = c
 	}
 	t.nodes, t.looked = nodes, true
-	if t.trouble != 0 && s.allCopied() {
-		log.Info("all slots are served and fully replicated again", "after", (s.Now - t.trouble).Round(time.Millisecond))
-		t.trouble = 0
+	if t.degradedSince != 0 && s.allCopied() {
+		log.Info("all slots are served and fully replicated again", "after", (s.Now - t.degradedSince).Round(time.Millisecond))
+		t.degradedSince = 0
 	}
 }
 

@@ -142,19 +142,19 @@ func (l *leadership) control() {
 	defer tick.Stop()
 	due := time.NewTimer(0) // lets a failover start at its deadline instead of at the next tick
 	defer due.Stop()
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	for {
 		d, s := l.step()
-		l.spread(beside.Go)
+		l.spread(background.Go)
 		if d.Voter != nil && l.voterBusy.CompareAndSwap(false, true) {
-			beside.Go(func() {
+			background.Go(func() {
 				defer l.voterBusy.Store(false)
 				l.changeVoter(*d.Voter)
 			})
 		}
 		if d.Yield && d.Voter == nil && l.voterBusy.CompareAndSwap(false, true) {
-			beside.Go(func() {
+			background.Go(func() {
 				defer l.voterBusy.Store(false)
 				if err := l.cons.yield(l.ctx); err != nil {
 					n.log.Debug("transferring leadership", "err", err)
@@ -163,14 +163,14 @@ func (l *leadership) control() {
 		}
 		q, asks := l.want.ask(&s, &d)
 		if asks {
-			beside.Go(func() {
+			background.Go(func() {
 				l.want.answer(q, n.log)
 				signal(l.events)
 			})
 		}
-		l.probe(&s, beside.Go)
-		l.autoRebalance(&s, beside.Go)
-		l.gather(&s, beside.Go)
+		l.probe(&s, background.Go)
+		l.autoRebalance(&s, background.Go)
+		l.gather(&s, background.Go)
 		if l.calmUntil = 0; !asks && l.isCalm(&s, &d) {
 			l.calmUntil = s.Now + timeout
 			due.Stop()
@@ -252,7 +252,7 @@ func (l *leadership) step() (Decision, State) {
 	l.mu.Lock()
 	l.mu.stirred = false
 	s.Now, s.Nodes = Mono(), l.liveness()
-	news := l.mu.lapses.look(&s)
+	probations := l.mu.lapses.look(&s)
 	l.mu.lapses.fill(s.Nodes)
 	gather := syncGather
 	if s.Map.Rebalance.Running() {
@@ -269,7 +269,7 @@ func (l *leadership) step() (Decision, State) {
 	}
 	l.mu.Unlock()
 	l.story.tell(l.n.log, &s)
-	tellProbations(l.n.log, news)
+	tellProbations(l.n.log, probations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {

@@ -32,7 +32,7 @@ func (n *Plane) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-looks:
-			trouble, silent := c.disk.trouble() != "", c.trans.silent.Load()
+			trouble, silent := c.disk.problem() != "", c.trans.silent.Load()
 			// Raft cannot notice a later term while it is blocked on the disk.
 			overtaken := l != nil && (n.View().Term > l.term || c.trans.overtaken(l.term))
 			switch {

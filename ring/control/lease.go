@@ -352,10 +352,10 @@ func (lc *leaseClient) report() Report {
 
 // diskProblem describes any problem with writing the data directory, or returns "".
 func (n *Plane) diskTrouble() string {
-	if s := n.cons.Load().disk.trouble(); s != "" {
+	if s := n.cons.Load().disk.problem(); s != "" {
 		return s
 	}
-	return n.dir.trouble()
+	return n.dir.problem()
 }
 
 // requestLease calls the presumed leader. If that is unreachable, it tries a random peer and follows its redirect.

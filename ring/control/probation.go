@@ -64,8 +64,8 @@ type probationNews struct {
 }
 
 // logProbations must be called without l.mu held, because logging may be slow.
-func tellProbations(log *slog.Logger, news []probationNews) {
-	for _, n := range news {
+func tellProbations(log *slog.Logger, events []probationNews) {
+	for _, n := range events {
 		if n.time == 0 {
 			log.Info("a flapping node has finished probation, and may get slots back", "node", n.addr)
 			continue
@@ -75,7 +75,7 @@ func tellProbations(log *slog.Logger, news []probationNews) {
 }
 
 // update records which nodes have failed or recovered.
-func (h *lapses) look(s *State) (news []probationNews) {
+func (h *lapses) look(s *State) (events []probationNews) {
 	if s.Now-h.looked > s.NodeTimeout/2 {
 		h.awake = s.Now // after a leader stall, all nodes look silent until they renew
 	}
@@ -95,16 +95,16 @@ func (h *lapses) look(s *State) (news []probationNews) {
 		case r.down:
 			r.down, r.back, r.waits = false, s.Now, r.count > 1
 			if r.waits {
-				news = append(news, probationNews{n.Addr, r.count, probation(r.count, s.NodeTimeout)})
+				events = append(events, probationNews{n.Addr, r.count, probation(r.count, s.NodeTimeout)})
 			}
 		case r.waits && s.Now-r.back >= probation(r.count, s.NodeTimeout):
 			r.waits = false
-			news = append(news, probationNews{addr: n.Addr})
+			events = append(events, probationNews{addr: n.Addr})
 		case s.Now-r.back >= probation(r.count, s.NodeTimeout)+lapsesKept*s.NodeTimeout:
 			delete(h.of, n.ID)
 		}
 	}
-	return news
+	return events
 }
 
 func (h *lapses) fell(n *ring.Node) {

@@ -107,11 +107,11 @@ func (s *sim) checkCopies(set *ring.SetSlots) error {
 }
 
 // eligibleNodes counts the nodes other than primary that are not draining, leaving or absent.
-func (s *sim) homes(beside ring.Index) (n int) {
+func (s *sim) homes(primary ring.Index) (n int) {
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
 		heard, leaves := max(l.LastAsked, s.LeaderSince), s.nodes[s.Map.Nodes[i].ID].leaving || l.Report != nil && l.Report.Leaving
-		if ring.Index(i) != beside && !s.Map.Nodes[i].Draining && !leaves && s.Now-heard <= repairAfter*s.NodeTimeout {
+		if ring.Index(i) != primary && !s.Map.Nodes[i].Draining && !leaves && s.Now-heard <= repairAfter*s.NodeTimeout {
 			n++
 		}
 	}

@@ -200,7 +200,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 }
 
 func (t *ackTransport) stands() error {
-	if t.isMute() || t.disk.trouble() != "" || t.failed() != nil {
+	if t.isMute() || t.disk.problem() != "" || t.failed() != nil {
 		return errMute
 	}
 	return nil

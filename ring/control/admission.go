@@ -25,7 +25,7 @@ var ErrRefused = errors.New("the cluster secret must be the same on all nodes, o
 
 // peerProbe is the result of the "answers" RPC to one bus address.
 type peerProbe struct {
-	answersReply
+	locateReply
 	addr string
 	err  error
 }
@@ -42,14 +42,14 @@ func (p *peerProbe) serves(cluster string) bool {
 
 // probePeers queries all addresses in parallel. Unless duplicateOf is "", the peers also look for a running process
 // with that node ID.
-func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, twin ring.NodeID) []peerProbe {
+func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, duplicateOf ring.NodeID) []peerProbe {
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 	probes := make([]peerProbe, len(addrs))
-	probe := func(ctx context.Context, addr string) (reply answersReply, err error) {
-		err = c.Call(ctx, addr, "", "answers", answersRequest{twin}, &reply)
+	probe := func(ctx context.Context, addr string) (reply locateReply, err error) {
+		err = c.Call(ctx, addr, "", "answers", locateRequest{duplicateOf}, &reply)
 		return reply, err
 	}
-	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: twinTimeout}, probe, func(i int, reply answersReply, err error) {
+	rpc.Broadcast(ctx, addrs, rpc.Limits{Timeout: peerProbeTimeout}, probe, func(i int, reply locateReply, err error) {
 		probes[i] = peerProbe{reply, addrs[i], err}
 	})
 	return probes
@@ -86,7 +86,7 @@ func (n *Plane) awaitClusterDown(ctx context.Context) bool {
 		if cluster := n.dir.ClusterID(); cluster != "" {
 			addrs := slices.Compact(slices.Sorted(slices.Values(n.peers.peerAddrs())))
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-			probes := probePeers(ctx, n.calls, addrs[:min(len(addrs), maxTwinAsked)], "")
+			probes := probePeers(ctx, n.calls, addrs[:min(len(addrs), maxProbedPeers)], "")
 			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })
 			if running < 0 {
 				return ctx.Err() == nil

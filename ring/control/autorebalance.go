@@ -14,28 +14,28 @@ import (
 
 const (
 	// autoRebalanceDelay is how long the imbalance must last, because nodes are often added in groups.
-	autoAfter = 10 * time.Second
+	autoRebalanceDelay = 10 * time.Second
 	// autoRebalanceInterval is the minimum time between two attempts: an immediate retry would do no better.
-	autoEvery = time.Minute
+	autoRebalanceInterval = time.Minute
 	// A node is imbalanced if it deviates from its share by both this fraction and this many slots.
-	autoUneven = 0.1
-	autoSlots  = 16
+	minImbalanceRatio = 0.1
+	minImbalanceSlots = 16
 )
 
 // autoRebalancer decides when a rebalance is due. Only the control loop uses its fields, except busy.
-type auto struct {
-	since time.Duration // Mono time since which the cluster is steady but uneven, or 0
-	began time.Duration // Mono time of the last attempt, or 0
-	among []balanced    // the nodes at the last attempt; nil if they have changed since
-	after uint64        // ID of the rebalance that preceded the last attempt
-	busy  atomic.Bool
+type autoRebalancer struct {
+	since         time.Duration  // Mono time since which the cluster is steady but uneven, or 0
+	began         time.Duration  // Mono time of the last attempt, or 0
+	nodes         []balanceInput // the nodes at the last attempt; nil if they have changed since
+	prevRebalance uint64         // ID of the rebalance that preceded the last attempt
+	busy          atomic.Bool
 }
 
-func (a *auto) due(s *State) bool {
+func (a *autoRebalancer) due(s *State) bool {
 	p := s.newFacts()
-	among := p.among()
-	if !slices.Equal(among, a.among) {
-		a.among = nil
+	among := p.balanceInputs()
+	if !slices.Equal(among, a.nodes) {
+		a.nodes = nil
 	}
 	if s.Map.Rebalance.Running() || a.done(s.Map) || !p.steady() || !p.uneven() {
 		a.since = 0
@@ -44,36 +44,36 @@ func (a *auto) due(s *State) bool {
 	if a.since == 0 {
 		a.since = s.Now
 	}
-	if s.Now-a.since < autoAfter || a.began != 0 && s.Now-a.began < autoEvery {
+	if s.Now-a.since < autoRebalanceDelay || a.began != 0 && s.Now-a.began < autoRebalanceInterval {
 		return false
 	}
-	a.since, a.began, a.among, a.after = 0, s.Now, among, lastMoves(s.Map)
+	a.since, a.began, a.nodes, a.prevRebalance = 0, s.Now, among, lastRebalanceID(s.Map)
 	return true
 }
 
 // done reports whether the last automatic rebalance completed and the nodes are unchanged. Memory limits may have left
 // the slot counts uneven. Empty slots then move to the nodes with few slots, and further rebalances would move them
 // back forever.
-func (a *auto) done(m *ring.Map) bool {
+func (a *autoRebalancer) done(m *ring.Map) bool {
 	r := m.Rebalance
-	return a.among != nil && lastMoves(m) != a.after && r.State == ring.RebalanceDone && r.SlotsDone == r.Slots
+	return a.nodes != nil && lastRebalanceID(m) != a.prevRebalance && r.State == ring.RebalanceDone && r.SlotsDone == r.Slots
 }
 
 // balanceInput holds the properties of a node that determine a rebalance.
-type balanced struct {
-	member ring.Member
-	starts uint64
-	there  bool
-	limit  int64 // 0 means no limit
+type balanceInput struct {
+	member      ring.Member
+	incarnation uint64
+	placeable   bool
+	memoryLimit int64 // 0 means no limit
 }
 
-func (p *pass) among() []balanced {
-	nodes := make([]balanced, len(p.nodes))
+func (p *pass) balanceInputs() []balanceInput {
+	nodes := make([]balanceInput, len(p.nodes))
 	for i := range nodes {
 		n := &p.Map.Nodes[i]
-		nodes[i] = balanced{member: ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, starts: n.Incarnation, there: p.placeable(ring.Index(i))}
+		nodes[i] = balanceInput{member: ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, incarnation: n.Incarnation, placeable: p.placeable(ring.Index(i))}
 		if r := p.nodes[i].report; r != nil {
-			nodes[i].limit = r.MemoryLimit
+			nodes[i].memoryLimit = r.MemoryLimit
 		}
 	}
 	return nodes
@@ -87,12 +87,12 @@ func (p *pass) steady() bool {
 		if f.absent || p.Map.Nodes[i].Draining {
 			continue
 		}
-		if f.relieved || !p.placeable(ring.Index(i)) {
+		if f.demoted || !p.placeable(ring.Index(i)) {
 			return false
 		}
 	}
 	for i := range p.Map.Slots {
-		if owner := p.Map.Slots[i].Primary; owner == ring.None || !p.placeable(owner) {
+		if primary := p.Map.Slots[i].Primary; primary == ring.None || !p.placeable(primary) {
 			return false
 		}
 	}
@@ -115,7 +115,7 @@ func (p *pass) uneven() bool {
 			continue
 		}
 		share := float64(ring.Slots) * float64(p.Map.Nodes[i].Weight) / float64(weights)
-		if d := float64(p.counts[i].Primaries) - share; max(d, -d) > max(autoSlots, autoUneven*share) {
+		if d := float64(p.counts[i].Primaries) - share; max(d, -d) > max(minImbalanceSlots, minImbalanceRatio*share) {
 			return true
 		}
 	}
@@ -123,18 +123,18 @@ func (p *pass) uneven() bool {
 }
 
 // autoRebalance starts a rebalance in the background if one is due.
-func (l *leadership) autoRebalance(s *State, beside func(func())) {
+func (l *leadership) autoRebalance(s *State, spawn func(func())) {
 	if !l.n.cfg.AutoRebalance || l.auto.busy.Load() || !l.auto.due(s) {
 		return
 	}
 	l.auto.busy.Store(true)
-	beside(func() {
+	spawn(func() {
 		defer l.auto.busy.Store(false)
-		ctx, cancel := context.WithTimeout(l.ctx, autoEvery)
+		ctx, cancel := context.WithTimeout(l.ctx, autoRebalanceInterval)
 		defer cancel()
-		reply, err := l.begin(ctx, planRequest{Wait: planPoll})
+		reply, err := l.beginRebalance(ctx, planRequest{Wait: planPoll})
 		for err == nil && reply.Begun != 0 {
-			reply, err = l.begin(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
+			reply, err = l.beginRebalance(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
 		}
 		if err != nil && ctx.Err() == nil {
 			l.n.log.Warn("could not start an automatic rebalance", "err", err)

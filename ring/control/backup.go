@@ -20,35 +20,35 @@ import (
 
 // ErrRestartRequired means that the data directory was restored from a backup, and had an outdated incarnation or a
 // diverged log. The directory has been repaired; after a restart the node is a normal member.
-var ErrStartAnew = errors.New("the data directory comes from a backup: the node must start anew")
+var ErrRestartRequired = errors.New("the data directory comes from a backup: the node must start anew")
 
 // divergedFile exists while the Raft log and snapshots are waiting to be discarded.
-const foreignFile = "foreign"
+const divergedFile = "foreign"
 
 // divergedMarker is the content of divergedFile.
-type foreignNote struct {
+type divergedMarker struct {
 	Cluster string `json:"cluster,omitempty"` // if set, discard only once the node is in this cluster
 }
 
 // markDiverged records that this node applied changes that the cluster never committed, and fails the node. It must run
 // before Raft truncates those entries, because no evidence remains afterwards.
-func (n *Plane) foreign() error {
-	if err := n.dir.write(foreignFile, foreignNote{}); err != nil {
+func (n *Plane) markDiverged() error {
+	if err := n.dir.write(divergedFile, divergedMarker{}); err != nil {
 		return err
 	}
 	n.log.Warn("this node's Raft log has diverged from the cluster's, as after a restore from backup: restarting")
-	n.fail(ErrStartAnew)
+	n.fail(ErrRestartRequired)
 	return nil
 }
 
 // dropDivergedLog deletes the log and snapshots if divergedFile says so. Raft's term and vote are kept.
-func (d *Dir) dropForeign(s raft.LogStore) error {
-	var note foreignNote
-	if found, err := d.read(foreignFile, &note); err != nil || !found {
+func (d *Dir) dropDivergedLog(s raft.LogStore) error {
+	var note divergedMarker
+	if found, err := d.read(divergedFile, &note); err != nil || !found {
 		return err
 	}
 	if note.Cluster != "" && note.Cluster != d.ClusterID() {
-		return d.drop(foreignFile) // the node never entered that cluster
+		return d.drop(divergedFile) // the node never entered that cluster
 	}
 	first, err := s.FirstIndex()
 	last, err2 := s.LastIndex()
@@ -59,7 +59,7 @@ func (d *Dir) dropForeign(s raft.LogStore) error {
 		err = os.RemoveAll(filepath.Join(d.path, snapDir))
 	}
 	if err == nil {
-		err = d.drop(foreignFile)
+		err = d.drop(divergedFile)
 	}
 	if err != nil {
 		return fmt.Errorf("control: dropping the log of a backup: %w", err)
@@ -68,14 +68,14 @@ func (d *Dir) dropForeign(s raft.LogStore) error {
 }
 
 // termStart identifies the first entry of a term that is still in the log.
-type beginning struct {
+type termStart struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 	At    int64  `json:"at"` // append time in Unix ns, which distinguishes leaders of the same term
 }
 
 // lastTermStart returns the start of the log's last term, or nil if the log is empty or unreadable.
-func lastBeginning(s raft.LogStore) *beginning {
+func lastTermStart(s raft.LogStore) *termStart {
 	first, err := s.FirstIndex()
 	last, err2 := s.LastIndex()
 	if err != nil || err2 != nil || last == 0 {
@@ -90,16 +90,16 @@ func lastBeginning(s raft.LogStore) *beginning {
 }
 
 // entryAt identifies the entry at index. The term is 0 if there is no such entry.
-func entryAt(s raft.LogStore, index uint64) beginning {
+func entryAt(s raft.LogStore, index uint64) termStart {
 	var l raft.Log
 	if s.GetLog(index, &l) != nil {
-		return beginning{}
+		return termStart{}
 	}
-	return beginning{Term: l.Term, Index: l.Index, At: l.AppendedAt.UnixNano()}
+	return termStart{Term: l.Term, Index: l.Index, At: l.AppendedAt.UnixNano()}
 }
 
 // divergesFrom reports whether log s has an entry with b's index and term that a different leader appended.
-func (b *beginning) isForeign(s raft.LogStore) bool {
+func (b *termStart) divergesFrom(s raft.LogStore) bool {
 	if b == nil {
 		return false
 	}

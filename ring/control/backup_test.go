@@ -137,13 +137,13 @@ func TestBeginnings(t *testing.T) {
 		return s
 	}
 	a := log(1, 1, 2, 2, 2, 3, 3, 3)
-	if got := lastBeginning(a); got == nil || got.Index != 5 || got.Term != 3 || got.isForeign(a) {
+	if got := lastTermStart(a); got == nil || got.Index != 5 || got.Term != 3 || got.divergesFrom(a) {
 		t.Fatalf("term 3 began with entry 5, it says %+v", got)
 	}
-	if got := lastBeginning(log(4, 3, 3)); got == nil || got.Index != 4 {
+	if got := lastTermStart(log(4, 3, 3)); got == nil || got.Index != 4 {
 		t.Errorf("the log goes back to entry 4, it says %+v", got)
 	}
-	if got := lastBeginning(log(1)); got != nil || got.isForeign(a) {
+	if got := lastTermStart(log(1)); got != nil || got.divergesFrom(a) {
 		t.Errorf("an empty log says %+v", got)
 	}
 	for name, c := range map[string]struct {
@@ -155,7 +155,7 @@ func TestBeginnings(t *testing.T) {
 		"a log that is shorter":      {log(1, 1, 2, 2), false},
 		"a log that begins later on": {log(6, 3, 3), false},
 	} {
-		if got := lastBeginning(a).isForeign(c.log); got != c.foreign {
+		if got := lastTermStart(a).divergesFrom(c.log); got != c.foreign {
 			t.Errorf("%s: foreign %v", name, got)
 		}
 	}
@@ -176,7 +176,7 @@ func settledAnew(t *testing.T, nodes ...*testNode) {
 func startAnew(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	for _, x := range nodes {
-		if errors.Is(x.node.Err(), ErrStartAnew) {
+		if errors.Is(x.node.Err(), ErrRestartRequired) {
 			t.Logf("a node that knows more than the others restarts")
 			x.stop()
 			x.mustStart()
@@ -195,11 +195,11 @@ func TestMapTakenBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wait(t, "the map to have the last entry", func() bool { return disk.inMap() >= last })
+		wait(t, "the map to have the last entry", func() bool { return disk.appliedIndex() >= last })
 		if err := disk.DeleteRange(last, last); err != nil {
 			t.Fatal(err)
 		}
-		if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
+		if err := x.node.Err(); !errors.Is(err, ErrRestartRequired) {
 			t.Fatalf("the node goes on by the map that it has: %v", err)
 		}
 	})

@@ -17,10 +17,10 @@ func BenchmarkDecide(b *testing.B) {
 		down, anew, claims := idle, idle, idle
 		down.Nodes, anew.Nodes, claims.Nodes = maps.Clone(idle.Nodes), maps.Clone(idle.Nodes), maps.Clone(idle.Nodes)
 		first := idle.Map.Nodes[0]
-		down.Nodes[first.ID] = Liveness{LastAsked: idle.Now - 1100*time.Millisecond, Describes: &first, Report: &Report{Epoch: idle.Map.Epoch}}
+		down.Nodes[first.ID] = Liveness{LastRequest: idle.Now - 1100*time.Millisecond, Advertised: &first, Report: &Report{Epoch: idle.Map.Epoch}}
 		again := first
 		again.Incarnation++
-		anew.Nodes[first.ID] = Liveness{LastAsked: idle.Now, Describes: &again, Report: &Report{Epoch: idle.Map.Epoch}}
+		anew.Nodes[first.ID] = Liveness{LastRequest: idle.Now, Advertised: &again, Report: &Report{Epoch: idle.Map.Epoch}}
 		for i := range idle.Map.Nodes {
 			node := idle.Map.Nodes[i]
 			r := &Report{Epoch: idle.Map.Epoch, Synced: map[ring.NodeID]SlotSet{}, Incarnations: map[ring.NodeID]uint64{}}
@@ -34,7 +34,7 @@ func BenchmarkDecide(b *testing.B) {
 					}
 				}
 			}
-			claims.Nodes[node.ID] = Liveness{LastAsked: idle.Now, Describes: &node, Report: r}
+			claims.Nodes[node.ID] = Liveness{LastRequest: idle.Now, Advertised: &node, Report: r}
 		}
 		claims.Map = outOfSync(b, idle.Map)
 		for name, s := range map[string]State{"idle": idle, "down": down, "anew": anew, "claims": claims} {
@@ -72,11 +72,11 @@ func BenchmarkDecideFailover(b *testing.B) {
 						r.NonEmpty.Add(uint16(k))
 					}
 				}
-				s.Nodes[node.ID] = Liveness{LastAsked: s.Now, GrantedUntil: s.Now, Describes: &node, Report: r}
+				s.Nodes[node.ID] = Liveness{LastRequest: s.Now, GrantedUntil: s.Now, Advertised: &node, Report: r}
 			}
 			dead := s.Map.Nodes[0]
 			l := s.Nodes[dead.ID]
-			l.LastAsked, l.GrantedUntil = s.Now-1100*time.Millisecond, s.Now-600*time.Millisecond
+			l.LastRequest, l.GrantedUntil = s.Now-1100*time.Millisecond, s.Now-600*time.Millisecond
 			s.Nodes[dead.ID] = l
 			b.ReportAllocs()
 			for b.Loop() {
@@ -109,10 +109,10 @@ func BenchmarkDecideMoving(b *testing.B) {
 	if m, err = m.Apply(ring.StartRebalance{Rebalance: ring.NewRebalance(want, plan.Moves, func(uint16) int64 { return 1000 }, 0, 1)}); err != nil {
 		b.Fatal(err)
 	}
-	s.Map, s.Want, s.WantCopies = m, nil, nil
+	s.Map, s.TargetPrimary, s.TargetReplicas = m, nil, nil
 	for i := range m.Nodes {
 		n := m.Nodes[i]
-		s.Nodes[n.ID] = Liveness{LastAsked: s.Now, GrantedUntil: s.Now, Describes: &n, Report: &Report{Epoch: m.Epoch}}
+		s.Nodes[n.ID] = Liveness{LastRequest: s.Now, GrantedUntil: s.Now, Advertised: &n, Report: &Report{Epoch: m.Epoch}}
 		s.Voters[n.ID] = true
 	}
 	for range 10 { // fill the sync windows
@@ -122,7 +122,7 @@ func BenchmarkDecideMoving(b *testing.B) {
 			}
 		}
 	}
-	s.Gather = true
+	s.BatchReplicaChanges = true
 	b.ReportAllocs()
 	for b.Loop() {
 		Decide(s)
@@ -181,12 +181,12 @@ func benchState(b testing.TB, n int) State {
 		Now: time.Minute, NodeTimeout: time.Second, Replicas: 2, LostSlotsAfter: DefaultLostSlotsAfter, Map: m, Self: m.Nodes[n-1].ID,
 		Nodes: map[ring.NodeID]Liveness{}, Voters: map[ring.NodeID]bool{}, HandoffSince: func(int) uint64 { return 0 },
 	}
-	w := newWanted()
-	w.to = want
+	w := newPlacement()
+	w.target = want
 	w.fill(&s)
 	for i := range m.Nodes {
 		node := m.Nodes[i]
-		s.Nodes[node.ID] = Liveness{LastAsked: s.Now, GrantedUntil: s.Now, Describes: &node, Report: &Report{Epoch: m.Epoch}}
+		s.Nodes[node.ID] = Liveness{LastRequest: s.Now, GrantedUntil: s.Now, Advertised: &node, Report: &Report{Epoch: m.Epoch}}
 		s.Voters[node.ID] = i < voterCount(n)
 	}
 	return s

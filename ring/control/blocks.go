@@ -10,11 +10,11 @@ const blocksPerNode = 32
 
 // blocks caches the choices made for the current block.
 type blocks struct {
-	taker struct {
+	chosen struct {
 		block int // block number plus 1
 		node  ring.Index
 	}
-	copies struct {
+	replicas struct {
 		block int   // block number plus 1
 		of    []int // each node's replica count at the start of the block
 	}
@@ -24,45 +24,45 @@ type blocks struct {
 func (p *pass) block(i int) int { return i * blocksPerNode * len(p.nodes) / ring.Slots }
 
 // neighbourSlackBlocks is how many blocks more than the lightest node the previous slot's node may have and still win.
-const besideBlocks = 4
+const neighbourSlackBlocks = 4
 
 // lightest returns the node matching may with the fewest slots for its weight. Standbys and leaving nodes come last.
 // The previous slot's node wins if it is nearly as light, or each departure would fragment the map further.
 func (p *pass) lightest(i int, may func(ring.Index) bool) ring.Index {
-	t, neighbour := &p.blocks.taker, ring.None
-	anew := i == 0 || p.Map.Slots[i-1].Primary != p.Map.Slots[i].Primary
+	t, neighbour := &p.blocks.chosen, ring.None
+	newRange := i == 0 || p.Map.Slots[i-1].Primary != p.Map.Slots[i].Primary
 	switch {
-	case !anew && t.block > 0:
+	case !newRange && t.block > 0:
 		neighbour = t.node // the node chosen for the previous slot
 	case i > 0:
 		neighbour = p.Map.Slots[i-1].Primary
 	}
-	if now := p.block(i) + 1; anew || now != t.block || t.node == ring.None || !may(t.node) {
+	if now := p.block(i) + 1; newRange || now != t.block || t.node == ring.None || !may(t.node) {
 		t.block, t.node = now, ring.None
 		for k := range p.nodes {
 			if r := ring.Index(k); may(r) && (t.node == ring.None || p.lighter(r, t.node)) {
 				t.node = r
 			}
 		}
-		if neighbour != ring.None && may(neighbour) && p.nearly(neighbour, t.node) {
+		if neighbour != ring.None && may(neighbour) && p.nearlyAsLight(neighbour, t.node) {
 			t.node = neighbour
 		}
 	}
 	return t.node
 }
 
-func (p *pass) nearly(a, lightest ring.Index) bool {
+func (p *pass) nearlyAsLight(a, lightest ring.Index) bool {
 	x, y := &p.Map.Nodes[a], &p.Map.Nodes[lightest]
 	if stays, other := x.Weight > 0 && p.placeable(a), y.Weight > 0 && p.placeable(lightest); stays != other {
 		return false
 	}
-	more := besideBlocks * ring.Slots / (blocksPerNode * len(p.nodes))
+	more := neighbourSlackBlocks * ring.Slots / (blocksPerNode * len(p.nodes))
 	return p.counts[a].Primaries*max(1, y.Weight) <= (p.counts[lightest].Primaries+more)*max(1, x.Weight)
 }
 
 // replicaCountsAt returns each node's replica count as of the start of slot i's block.
-func (p *pass) copiesAt(i int) []int {
-	c := &p.blocks.copies
+func (p *pass) replicaCountsAt(i int) []int {
+	c := &p.blocks.replicas
 	if now := p.block(i) + 1; now != c.block {
 		c.block, c.of = now, c.of[:0]
 		for k := range p.counts {

@@ -60,20 +60,20 @@ func CallLeader[Resp any](ctx context.Context, n *Plane, name string, req any) (
 }
 
 // leaderWaitTimeouts is how many NodeTimeouts an operator's call waits for a leader. An election takes about 1/3.
-const electionsFor = 2
+const leaderWaitTimeouts = 2
 
 // callLeaderWithRetry is like CallLeader, but waits briefly for an election. It serves operator commands.
-func callSoon[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
+func callLeaderWithRetry[Resp any](ctx context.Context, n *Plane, name string, req any) (Resp, error) {
 	for began := Mono(); ; {
 		resp, err := CallLeader[Resp](ctx, n, name, req)
 		nobody := errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.Is(err, syscall.ECONNREFUSED)
-		if !nobody || Mono()-began > electionsFor*n.cfg.NodeTimeout {
-			return resp, n.whyNot(err)
+		if !nobody || Mono()-began > leaderWaitTimeouts*n.cfg.NodeTimeout {
+			return resp, n.explainLeaderError(err)
 		}
 		select {
 		case <-ctx.Done():
-			return resp, n.whyNot(err)
-		case <-time.After(settleEvery):
+			return resp, n.explainLeaderError(err)
+		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestLostSlotsAreToldApart(t *testing.T) {
 	asked := func(ids ...ring.NodeID) *State {
 		s := &State{Map: m, Nodes: map[ring.NodeID]Liveness{}}
 		for _, id := range ids {
-			s.Nodes[id] = Liveness{Describes: &ring.Node{ID: id, Weight: 1, Incarnation: 5}}
+			s.Nodes[id] = Liveness{Advertised: &ring.Node{ID: id, Weight: 1, Incarnation: 5}}
 		}
 		return s
 	}
@@ -35,9 +35,9 @@ func TestLostSlotsAreToldApart(t *testing.T) {
 		{"while another node has kept its memory", asked(a, b, c), "level=ERROR msg=\"slots are given up"},
 	} {
 		var out bytes.Buffer
-		var seen starts
-		seen.tell(slog.New(slog.DiscardHandler), asked(a), anew(a))
-		seen.tell(slog.New(slog.NewTextHandler(&out, nil)), test.s, anew(b))
+		var seen changeLog
+		seen.record(slog.New(slog.DiscardHandler), asked(a), anew(a))
+		seen.record(slog.New(slog.NewTextHandler(&out, nil)), test.s, anew(b))
 		if !strings.Contains(out.String(), test.want) || strings.Count(out.String(), "slots") > 2 {
 			t.Errorf("%s: %s", test.name, out.String())
 		}

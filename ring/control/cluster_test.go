@@ -215,7 +215,7 @@ func TestStopAllAndStart(t *testing.T) {
 		for _, x := range nodes {
 			x.join = nil // the peers file is enough
 			x.tune = func(cfg *Config) {
-				cfg.Formed = func(m *ring.Map) {
+				cfg.OnFirstMap = func(m *ring.Map) {
 					mu.Lock()
 					defer mu.Unlock()
 					formed[x] = append(formed[x], m.HashKey)

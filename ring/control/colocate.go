@@ -16,23 +16,23 @@ import (
 
 const (
 	// colocateDelay is how long a group must span primaries, and colocateInterval the minimum time between moves.
-	gatherAfter = 2 * time.Second
-	gatherEvery = 3 * time.Second
+	colocateDelay    = 2 * time.Second
+	colocateInterval = 3 * time.Second
 	// maxColocateBytes is the size of the largest slot that automatic colocation copies.
-	gatherBytes = 16 << 20
+	maxColocateBytes = 16 << 20
 	// maxSlotPairs is the maximum length of Report.Meetings.
-	maxMeetings = 1024
+	maxSlotPairs = 1024
 )
 
 // colocator decides when to colocate slots. Only the control loop uses its fields, except busy.
-type gathering struct {
+type colocator struct {
 	since time.Duration // Mono time since which a group spans primaries, or 0
 	last  time.Duration // Mono time of the last attempt, or 0
 	busy  atomic.Bool
 }
 
 // slotPairs returns the pairs of slots that share transactions, from all nodes' reports.
-func (s *State) meetings() (all []ring.Meeting) {
+func (s *State) slotPairs() (all []ring.Meeting) {
 	for _, node := range s.Nodes {
 		if node.Report != nil {
 			all = append(all, node.Report.Meetings...)
@@ -41,50 +41,50 @@ func (s *State) meetings() (all []ring.Meeting) {
 	return all
 }
 
-func apart(m *ring.Map, group []uint16) bool {
+func spansPrimaries(m *ring.Map, group []uint16) bool {
 	return slices.ContainsFunc(group, func(slot uint16) bool { return m.Slots[slot].Primary != m.Slots[group[0]].Primary })
 }
 
-func (g *gathering) due(s *State) bool {
-	met := s.meetings()
-	if len(met) == 0 || s.Map.Rebalance.Running() || !slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return apart(s.Map, group) }) ||
+func (c *colocator) due(s *State) bool {
+	met := s.slotPairs()
+	if len(met) == 0 || s.Map.Rebalance.Running() || !slices.ContainsFunc(ring.Groups(met), func(group []uint16) bool { return spansPrimaries(s.Map, group) }) ||
 		!s.newFacts().steady() {
-		g.since = 0
+		c.since = 0
 		return false
 	}
-	if g.since == 0 {
-		g.since = s.Now
+	if c.since == 0 {
+		c.since = s.Now
 	}
-	return s.Now-g.since >= gatherAfter && (g.last == 0 || s.Now-g.last >= gatherEvery)
+	return s.Now-c.since >= colocateDelay && (c.last == 0 || s.Now-c.last >= colocateInterval)
 }
 
 // autoColocate starts a colocation in the background if one is due.
-func (l *leadership) gather(s *State, beside func(func())) {
-	if !l.n.cfg.AutoColocate || l.together.busy.Load() || !l.together.due(s) || l.plans.busy() {
+func (l *leadership) autoColocate(s *State, spawn func(func())) {
+	if !l.n.cfg.AutoColocate || l.colocator.busy.Load() || !l.colocator.due(s) || l.plans.busy() {
 		return
 	}
-	l.together.since, l.together.last = 0, s.Now
-	l.together.busy.Store(true)
-	beside(func() {
-		defer l.together.busy.Store(false)
+	l.colocator.since, l.colocator.last = 0, s.Now
+	l.colocator.busy.Store(true)
+	spawn(func() {
+		defer l.colocator.busy.Store(false)
 		ctx, cancel := context.WithTimeout(l.ctx, costsTimeout)
 		defer cancel()
-		if err := l.beginGathering(ctx); err != nil && ctx.Err() == nil {
+		if err := l.beginColocation(ctx); err != nil && ctx.Err() == nil {
 			l.n.log.Warn("could not colocate slots", "err", err)
 		}
 	})
 }
 
 // beginColocation proposes a rebalance that colocates slots, if any need to move.
-func (l *leadership) beginGathering(ctx context.Context) error {
-	s := l.survey()
+func (l *leadership) beginColocation(ctx context.Context) error {
+	s := l.currentState()
 	p := s.newPass()
 	defer p.free()
 	costs, known := l.costs(ctx, p)
 	if !known {
-		return errUnknown
+		return errCostsUnknown
 	}
-	want := ring.Gather(s.Map, p.gathering(&s, costs, gatherBytes))
+	want := ring.Gather(s.Map, p.colocationInput(&s, costs, maxColocateBytes))
 	if want == nil {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (l *leadership) beginGathering(ctx context.Context) error {
 	}
 	limits, _ := p.limits()
 	if i := moves.Overfull(limits); i != ring.None {
-		return fmt.Errorf("%w at node %s", errNoRoom, s.Map.Nodes[i].Addr)
+		return fmt.Errorf("%w at node %s", errNoCapacity, s.Map.Nodes[i].Addr)
 	}
 	begin := ring.NewRebalance(want, moves.Moves, func(slot uint16) int64 { return costs[slot].Bytes }, 0, time.Now().UnixMilli())
 	if _, err := l.n.Propose(ctx, ring.StartRebalance{Rebalance: begin}); err != nil {
@@ -105,10 +105,10 @@ func (l *leadership) beginGathering(ctx context.Context) error {
 }
 
 // colocationInput returns the input for ring.Gather. Slots larger than maxBytes are not copied.
-func (p *pass) gathering(s *State, costs *[ring.Slots]ring.Cost, most int64) ring.Gathering {
+func (p *pass) colocationInput(s *State, costs *[ring.Slots]ring.Cost, maxBytes int64) ring.Gathering {
 	return ring.Gathering{
-		Groups: ring.Groups(s.meetings()), Most: most,
-		May:   func(i ring.Index) bool { return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].relieved },
+		Groups: ring.Groups(s.slotPairs()), Most: maxBytes,
+		May:   func(i ring.Index) bool { return p.placeable(i) && p.Map.Nodes[i].Weight > 0 && !p.nodes[i].demoted },
 		Bytes: func(slot uint16) int64 { return costs[slot].Bytes },
 	}
 }

@@ -13,45 +13,45 @@ import (
 const (
 	// A follower that has not stored the entry yet is retried notifyTries times, with a backoff from notifyRetry. That
 	// allows over a second for a busy disk; after that, Raft delivers the commit index.
-	tellTries = 16
-	tellRetry = time.Millisecond
+	notifyTries = 16
+	notifyRetry = time.Millisecond
 )
 
 // broadcastCommit sends the commit index to all followers if it has advanced.
-func (l *leadership) spread(beside func(func())) {
+func (l *leadership) broadcastCommit(spawn func(func())) {
 	index := l.cons.CommitIndex()
-	if index == l.told {
+	if index == l.notifiedIndex {
 		return
 	}
-	l.told = index
+	l.notifiedIndex = index
 	for id := range l.servers() {
 		if id != l.n.Self() {
-			beside(func() { l.cons.tell(raft.ServerID(id)) })
+			spawn(func() { l.cons.notifyCommit(raft.ServerID(id)) })
 		}
 	}
 }
 
-func (c *consensus) tell(id raft.ServerID) {
-	if !c.trans.beginTelling(id) {
+func (c *consensus) notifyCommit(id raft.ServerID) {
+	if !c.trans.beginNotify(id) {
 		return // the notification in flight will pick up the new index
 	}
-	defer c.trans.endTelling(id)
-	told, pause := uint64(0), tellRetry
-	for range tellTries {
+	defer c.trans.endNotify(id)
+	notified, pause := uint64(0), notifyRetry
+	for range notifyTries {
 		index := c.CommitIndex()
-		if index == told {
+		if index == notified {
 			return
 		}
 		var last raft.Log
 		if c.disk.GetLog(index, &last) != nil {
 			return // the entry is old enough to have been compacted
 		}
-		done, ok := c.trans.tell(id, &last)
+		done, ok := c.trans.sendCommit(id, &last)
 		switch {
 		case !ok:
 			return
 		case done:
-			told, pause = index, tellRetry
+			notified, pause = index, notifyRetry
 		default:
 			time.Sleep(pause)
 			pause += pause / 2
@@ -62,7 +62,7 @@ func (c *consensus) tell(id raft.ServerID) {
 // sendCommit tells a follower that the log is committed up to last. done is false if the follower lacks that entry, and
 // ok is false if retrying is pointless. The message is safe however late it arrives: it carries this node's last term
 // as leader, and the follower applies Raft's usual log matching check.
-func (t *ackTransport) tell(id raft.ServerID, last *raft.Log) (done, ok bool) {
+func (t *ackTransport) sendCommit(id raft.ServerID, last *raft.Log) (done, ok bool) {
 	t.mu.Lock()
 	args := raft.AppendEntriesRequest{
 		RPCHeader: t.mu.header, Term: t.mu.term,
@@ -79,18 +79,18 @@ func (t *ackTransport) tell(id raft.ServerID, last *raft.Log) (done, ok bool) {
 }
 
 // beginNotify claims the right to notify a follower. It returns false if a notification is already in flight.
-func (t *ackTransport) beginTelling(id raft.ServerID) bool {
+func (t *ackTransport) beginNotify(id raft.ServerID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.telling[id] {
+	if t.mu.notifying[id] {
 		return false
 	}
-	t.mu.telling[id] = true
+	t.mu.notifying[id] = true
 	return true
 }
 
-func (t *ackTransport) endTelling(id raft.ServerID) {
+func (t *ackTransport) endNotify(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.mu.telling, id)
+	delete(t.mu.notifying, id)
 }

@@ -15,35 +15,35 @@ import (
 
 const (
 	// quorumLostAfter is how many NodeTimeouts without a lease count as quorum loss. An election takes about 1/3.
-	lostAfter = 2
+	quorumLostAfter = 2
 	// soleVoterWarnAfter is how many NodeTimeouts the two-node warning is delayed, because a cluster of three briefly
 	// has two nodes while it starts.
-	neededAfter = 10
+	soleVoterWarnAfter = 10
 )
 
 // errMinority is returned for operator commands that need a leader while there is no quorum.
 var errMinority = errors.New("control: no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
 
 // connectivity tracks whether this node can reach a leader. Only leaseClient.run uses it.
-type contact struct {
-	until time.Duration // Mono time at which the last lease ends; initially, that of the first request
-	told  bool          // the loss of quorum has been logged
+type connectivity struct {
+	leaseEnd   time.Duration // Mono time at which the last lease ends; initially, that of the first request
+	lossLogged bool          // the loss of quorum has been logged
 
-	needed  ring.NodeID   // the last View.SoleVoter that was logged
-	another time.Duration // Mono time since which View.SoleVoter differs from soleVoter, or 0
+	soleVoter        ring.NodeID   // the last View.SoleVoter that was logged
+	soleVoterChanged time.Duration // Mono time since which View.SoleVoter differs from soleVoter, or 0
 }
 
 // markDisconnected marks the View as stale after a failed renewal. It also records the state of the local disk, which
 // may be the cause.
-func (lc *leaseClient) outOfTouch(why error) {
-	disk, old, now := lc.n.diskTrouble(), lc.n.View(), Mono()
-	self, since := old.Nodes[lc.n.Self()], old.Since
-	if since == 0 && now > lc.contact.until {
-		since = time.Now().Add(lc.contact.until - now).UnixMilli()
+func (lc *leaseClient) markDisconnected(why error) {
+	disk, old, now := lc.n.diskProblem(), lc.n.View(), Mono()
+	self, since := old.Nodes[lc.n.Self()], old.NoQuorumSince
+	if since == 0 && now > lc.connectivity.leaseEnd {
+		since = time.Now().Add(lc.connectivity.leaseEnd - now).UnixMilli()
 	}
 	// logFailure reports refusals by the leader.
-	if without := now - lc.contact.until; !objection(why) && !lc.contact.told && without > lostAfter*lc.n.cfg.NodeTimeout {
-		lc.contact.told = true
+	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.n.cfg.NodeTimeout {
+		lc.connectivity.lossLogged = true
 		votes, silent := lc.silentVoters()
 		lc.n.log.Error("quorum lost: this node is not serving. If nodes are permanently lost, cachectl recover continues without them",
 			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
@@ -51,50 +51,50 @@ func (lc *leaseClient) outOfTouch(why error) {
 	if self.State == "" { // no leader has replied since the start
 		self.State = StateUp
 	}
-	if disk == self.Disk && since == old.Since {
+	if disk == self.Disk && since == old.NoQuorumSince {
 		return
 	}
 	v := *old
 	v.Nodes = maps.Clone(old.Nodes)
-	self.Disk, v.Since = disk, since
+	self.Disk, v.NoQuorumSince = disk, since
 	v.Nodes[lc.n.Self()] = self
 	lc.n.view.Store(&v)
 }
 
 // markConnected records a lease that ends at until.
-func (lc *leaseClient) inTouch(until time.Duration) {
-	if lc.contact.told {
-		lc.n.log.Info("quorum restored", "after", (Mono() - lc.contact.until).Round(time.Millisecond))
+func (lc *leaseClient) markConnected(until time.Duration) {
+	if lc.connectivity.lossLogged {
+		lc.n.log.Info("quorum restored", "after", (Mono() - lc.connectivity.leaseEnd).Round(time.Millisecond))
 	}
-	lc.n.heritage.served.add(lc.n.cfg.NodeTimeout, period{Mono(), until})
-	lc.contact.until, lc.contact.told = until, false
+	lc.n.recovery.served.add(lc.n.cfg.NodeTimeout, period{Mono(), until})
+	lc.connectivity.leaseEnd, lc.connectivity.lossLogged = until, false
 }
 
 // warnSoleVoter logs which node of a two-node cluster must not fail.
-func (lc *leaseClient) tellNeeded(v *View) {
+func (lc *leaseClient) warnSoleVoter(v *View) {
 	now := Mono()
 	switch {
-	case v.Needed == lc.contact.needed:
-		lc.contact.another = 0
+	case v.SoleVoter == lc.connectivity.soleVoter:
+		lc.connectivity.soleVoterChanged = 0
 		return
-	case lc.contact.another == 0:
-		lc.contact.another = now
+	case lc.connectivity.soleVoterChanged == 0:
+		lc.connectivity.soleVoterChanged = now
 		return
-	case now-lc.contact.another < neededAfter*lc.n.cfg.NodeTimeout:
+	case now-lc.connectivity.soleVoterChanged < soleVoterWarnAfter*lc.n.cfg.NodeTimeout:
 		return
 	}
 	m := lc.n.Map()
-	needed, other := m.Node(m.IndexOf(v.Needed)), (*ring.Node)(nil)
+	needed, other := m.Node(m.IndexOf(v.SoleVoter)), (*ring.Node)(nil)
 	for i := range m.Nodes {
 		// A replaced node may still be in the map.
-		if x := &m.Nodes[i]; x.ID != v.Needed && !x.Draining && v.Nodes[x.ID].State != StateDown {
+		if x := &m.Nodes[i]; x.ID != v.SoleVoter && !x.Draining && v.Nodes[x.ID].State != StateDown {
 			other = x
 		}
 	}
-	if v.Needed != "" && (needed == nil || other == nil) {
+	if v.SoleVoter != "" && (needed == nil || other == nil) {
 		return
 	}
-	if lc.contact.needed = v.Needed; needed == nil {
+	if lc.connectivity.soleVoter = v.SoleVoter; needed == nil {
 		return
 	}
 	lc.n.log.Warn("a two-node cluster survives only the loss of its non-voter: add a third node, or run cachectl recover if the needed node fails",
@@ -123,9 +123,9 @@ func (lc *leaseClient) silentVoters() (votes int, silent []string) {
 }
 
 // explainLeaderError replaces a connection error with the more helpful errMinority if quorum has been lost.
-func (n *Plane) whyNot(err error) error {
-	var unreached net.Error
-	if n.View().alone() > lostAfter*n.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreached)) {
+func (n *Plane) explainLeaderError(err error) error {
+	var unreachable net.Error
+	if n.View().noQuorumFor() > quorumLostAfter*n.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
 		return errMinority
 	}
 	return err

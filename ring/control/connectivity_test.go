@@ -18,9 +18,9 @@ func TestMinorityKnowsOfItselfAlone(t *testing.T) {
 		others := []ring.NodeID{nodes[1].node.Self(), nodes[2].node.Self()}
 		nodes[1].kill()
 		nodes[2].kill()
-		wait(t, "the survivor to know that it knows nothing", func() bool { return survivor.View().Since != 0 })
+		wait(t, "the survivor to know that it knows nothing", func() bool { return survivor.View().NoQuorumSince != 0 })
 		v := survivor.View()
-		if since := time.UnixMilli(v.Since); since.Before(began.Add(-time.Second)) || since.After(time.Now().Add(time.Second)) {
+		if since := time.UnixMilli(v.NoQuorumSince); since.Before(began.Add(-time.Second)) || since.After(time.Now().Add(time.Second)) {
 			t.Errorf("it knows nothing since %v; the others died after %v", since, began)
 		}
 		for _, id := range others {
@@ -37,11 +37,11 @@ func TestMinorityKnowsOfItselfAlone(t *testing.T) {
 		nodes[0].kill()
 		nodes[0].mustStart()
 		survivor = nodes[0].node
-		wait(t, "it to know nothing after a restart", func() bool { return survivor.View().Since != 0 })
+		wait(t, "it to know nothing after a restart", func() bool { return survivor.View().NoQuorumSince != 0 })
 		if s := survivor.View().StateOf(survivor.Self(), survivor.Self()); s != StateUp {
 			t.Errorf("after a restart it says of itself that it is %q", s)
 		}
 		nodes[1].mustStart()
-		wait(t, "it to know of a quorum again", func() bool { return survivor.View().Since == 0 && survivor.LeaseUntil() > Mono() })
+		wait(t, "it to know of a quorum again", func() bool { return survivor.View().NoQuorumSince == 0 && survivor.LeaseUntil() > Mono() })
 	})
 }

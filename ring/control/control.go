@@ -64,8 +64,8 @@ const (
 )
 
 // leaseDuration returns how long a lease lasts, counted from the request.
-func leaseFor(nodeTimeout time.Duration) time.Duration   { return nodeTimeout * 3 / 4 }
-func leaseEvery(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
+func leaseDuration(nodeTimeout time.Duration) time.Duration { return nodeTimeout * 3 / 4 }
+func renewInterval(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
 
 // ErrOtherCluster is returned if --join names a node of a different cluster.
 var ErrOtherCluster = errors.New("control: the node to join belongs to another cluster")
@@ -97,50 +97,50 @@ type Config struct {
 
 	// OnReportAcked, if set, is called with each report that the leader has accepted. By then this node holds a lease,
 	// and its map contains every decision based on its older reports. It must be fast.
-	Heard func(Report)
+	OnReportAcked func(Report)
 
 	// OnFirstMap, if set, is called once with the first cluster map, before Map or any subscriber sees it, so that the
 	// server can adopt ring.Map.HashKey before storing keys. It must be fast, take no locks and not call the Plane.
-	Formed func(*ring.Map)
+	OnFirstMap func(*ring.Map)
 
-	onDisk func(raftStore) raftStore // lets tests inject disk faults
+	wrapStore func(raftStore) raftStore // lets tests inject disk faults
 }
 
 // Plane is the running control plane of one node.
 type Plane struct {
-	cfg   Config
-	dir   *Dir
-	bus   *bus.Listener
-	log   *slog.Logger
-	calls *rpc.Endpoint
-	ctx   context.Context // canceled by Stop
-	end   context.CancelFunc
-	wg    sync.WaitGroup
+	cfg    Config
+	dir    *Dir
+	bus    *bus.Listener
+	log    *slog.Logger
+	calls  *rpc.Endpoint
+	ctx    context.Context // canceled by Stop
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
-	cur        atomic.Pointer[ring.Map]
-	view       atomic.Pointer[View]
-	leaseUntil atomic.Int64 // Mono time in nanoseconds; 0 means no lease
-	cons       atomic.Pointer[consensus]
-	gossip     atomic.Pointer[gossip.List]
-	lead       atomic.Pointer[leadership]     // nil while another node leads
-	hint       atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
-	levels     levels
-	shards     shardPorts
-	relieved   atomic.Bool // see Report.Demoted
-	keeper     keeper
-	fromRaft   atomic.Bool   // a map has come from Raft, so Raft has state
-	followed   atomic.Uint64 // epoch of the last map delivered to all subscribers
+	cur            atomic.Pointer[ring.Map]
+	view           atomic.Pointer[View]
+	leaseUntil     atomic.Int64 // Mono time in nanoseconds; 0 means no lease
+	cons           atomic.Pointer[consensus]
+	gossip         atomic.Pointer[gossip.List]
+	lead           atomic.Pointer[leadership]     // nil while another node leads
+	hint           atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
+	levels         levels
+	shards         shardPorts
+	demoted        atomic.Bool // see Report.Demoted
+	keyManager     keyManager
+	fromRaft       atomic.Bool   // a map has come from Raft, so Raft has state
+	deliveredEpoch atomic.Uint64 // epoch of the last map delivered to all subscribers
 
-	ready     chan struct{}
-	readyOnce sync.Once
-	removed   chan struct{} // closed when the cluster has removed this node
-	removeOne sync.Once
-	failed    chan struct{} // closed on a fatal error
-	failure   error         // set before failed is closed
-	failOnce  sync.Once
-	changed   chan struct{} // capacity 1: the map has changed
-	stopOnce  sync.Once
-	stopErr   error
+	ready       chan struct{}
+	readyOnce   sync.Once
+	removed     chan struct{} // closed when the cluster has removed this node
+	removedOnce sync.Once
+	failed      chan struct{} // closed on a fatal error
+	failure     error         // set before failed is closed
+	failOnce    sync.Once
+	changed     chan struct{} // capacity 1: the map has changed
+	stopOnce    sync.Once
+	stopErr     error
 
 	// pub serializes writes of cur, and guards the handoff state that must change with it.
 	pub struct {
@@ -154,11 +154,11 @@ type Plane struct {
 		list []*subscriber
 	}
 
-	farewells farewells
-	part      part
-	heritage  succession
-	lease     leaseClient
-	peers     addressBook
+	departures departures
+	session    clusterSession
+	recovery   recoveryManager
+	lease      leaseClient
+	peers      addressBook
 }
 
 // Start starts the control plane without waiting for a lease; see Ready. On error it closes the data directory.
@@ -169,7 +169,7 @@ type Plane struct {
 //     belongs to a different cluster.
 //   - A removed node with Join starts as a new node. Without Join, Start returns ErrRemoved rather than bootstrap.
 func Start(cfg Config) (*Plane, error) {
-	n, err := newNode(cfg)
+	n, err := newPlane(cfg)
 	if err != nil {
 		_ = cfg.Dir.Close()
 		return nil, err
@@ -180,7 +180,7 @@ func Start(cfg Config) (*Plane, error) {
 	return n, nil
 }
 
-func newNode(cfg Config) (*Plane, error) {
+func newPlane(cfg Config) (*Plane, error) {
 	if cfg.NodeTimeout == 0 {
 		cfg.NodeTimeout = DefaultNodeTimeout
 	}
@@ -209,7 +209,7 @@ func newNode(cfg Config) (*Plane, error) {
 		return nil, err
 	}
 	for _, addr := range cfg.Join {
-		if _, err := busOf(addr); err != nil {
+		if _, err := busAddrOf(addr); err != nil {
 			return nil, err
 		}
 	}
@@ -220,10 +220,10 @@ func newNode(cfg Config) (*Plane, error) {
 		failed:  make(chan struct{}),
 		changed: make(chan struct{}, 1),
 	}
-	n.ctx, n.end = context.WithCancel(context.Background())
+	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.init(n)
-	n.keeper = keeper{n: n, wake: make(chan struct{}, 1)}
-	n.heritage = succession{n: n, wake: make(chan struct{}, 1), begin: make(chan *recovery)}
+	n.keyManager = keyManager{n: n, wake: make(chan struct{}, 1)}
+	n.recovery = recoveryManager{n: n, wake: make(chan struct{}, 1), begin: make(chan *bootstrapRequest)}
 	n.peers = addressBook{n: n, stale: make(chan struct{}, 1), bus: map[ring.NodeID]string{}}
 	n.calls = rpc.NewEndpoint(n.ctx, cfg.Bus.Identity(), n.log)
 	n.cur.Store(ring.NewMap())
@@ -239,7 +239,7 @@ func (n *Plane) start() error {
 		if len(n.cfg.Join) == 0 {
 			return fmt.Errorf("%w %s: start it with --join to have it join again, or on another directory", ErrRemoved, n.dir.ClusterID())
 		}
-		if err := n.dir.forget(); err != nil {
+		if err := n.dir.clearClusterState(); err != nil {
 			return err
 		}
 	}
@@ -252,20 +252,20 @@ func (n *Plane) start() error {
 	if err := n.shards.load(n); err != nil {
 		return err
 	}
-	state, whole, err := hasRaftState(n.dir.path)
+	state, complete, err := hasRaftState(n.dir.path)
 	if err != nil {
 		return err
 	}
-	if err := n.dir.reachedAt(n.cfg.Self.Bus); err != nil {
+	if err := n.dir.saveBusAddr(n.cfg.Self.Bus); err != nil {
 		return err
 	}
-	rpc.HandleOpen(n.calls, "answers", n.handleAnswers)
+	rpc.HandleOpen(n.calls, "answers", n.handleLocate)
 	rpc.Handle(n.calls, "lease", n.handleLease)
 	rpc.HandleOpen(n.calls, "join", n.handleJoin)
-	rpc.Handle(n.calls, "keys", n.keeper.handleKeys)
+	rpc.Handle(n.calls, "keys", n.keyManager.handleKeys)
 	rpc.Handle(n.calls, "failover", n.handleFailover)
 	rpc.Handle(n.calls, "leaving", n.handleLeaving)
-	rpc.Handle(n.calls, "farewell", n.handleFarewell)
+	rpc.Handle(n.calls, "farewell", n.handleLeaveNotice)
 	rpc.Handle(n.calls, "drain", n.handleDrain)
 	rpc.Handle(n.calls, "remove", n.handleRemove)
 	rpc.Handle(n.calls, "rebalance", n.handleRebalance)
@@ -274,18 +274,18 @@ func (n *Plane) start() error {
 	rpc.Handle(n.calls, "replicas", n.handleReplicas)
 	rpc.Handle(n.calls, "setting", n.handleSetting)
 	rpc.Handle(n.calls, "overrides", n.handleOverrides)
-	rpc.Handle(n.calls, "followed", n.handleFollowed)
-	rpc.Handle(n.calls, "relieved", n.handleRelieved)
-	rpc.HandleOpen(n.calls, "successor", n.heritage.handleSuccessor)
-	rpc.Handle(n.calls, "witness", n.heritage.handleWitness)
-	rpc.Handle(n.calls, "promise", n.heritage.handlePromise)
+	rpc.Handle(n.calls, "followed", n.handleDelivered)
+	rpc.Handle(n.calls, "relieved", n.handleDemoted)
+	rpc.HandleOpen(n.calls, "successor", n.recovery.handleSuccessor)
+	rpc.Handle(n.calls, "witness", n.recovery.handleStatus)
+	rpc.Handle(n.calls, "promise", n.recovery.handlePromise)
 	n.bus.Handle(bus.KindControl, n.calls.Serve)
 	n.spawn(n.dispatch)
 
 	switch p := n.dir.phase(); {
 	case p == phaseNone && state:
 		return fmt.Errorf("%w: %s has the state of a cluster, but %s is missing", ErrDirState, n.dir.path, clusterFile)
-	case p == phaseMember && !whole, state && !whole:
+	case p == phaseMember && !complete, state && !complete:
 		return fmt.Errorf("%w: %s is of a member of cluster %s, but the state in %s is missing", ErrDirState, n.dir.path,
 			n.dir.ClusterID(), raftFile)
 	case p == phaseNone && len(n.cfg.Join) > 0:
@@ -294,13 +294,13 @@ func (n *Plane) start() error {
 	case p == phaseNone:
 		id := newClusterID()
 		n.log.Info("bootstrapping a new cluster", "cluster", id)
-		if err := errors.Join(n.keeper.found(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
+		if err := errors.Join(n.keyManager.bootstrap(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
 			return err
 		}
 	default:
 		checked := make(chan error, 1)
 		go func() { checked <- n.checkJoin() }()
-		moved := n.heritage.succeedAtStart()
+		moved := n.recovery.followAtStart()
 		if err := <-checked; err != nil && !moved && !n.isRemoved() {
 			return err
 		}
@@ -344,7 +344,7 @@ func (n *Plane) Resign(ctx context.Context) bool {
 	if c == nil || c.State() != raft.Leader || len(n.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
 	}
-	if err := c.yield(ctx); err != nil {
+	if err := c.transferLeadership(ctx); err != nil {
 		n.log.Debug("transferring leadership", "err", err)
 		return false
 	}
@@ -379,7 +379,7 @@ func (n *Plane) Stop(ctx context.Context) error {
 
 // shutdown stops everything that was started. Raft stops first, to unblock goroutines that wait for proposals.
 func (n *Plane) shutdown(leave bool) error {
-	n.end()
+	n.cancel()
 	n.bus.Handle(bus.KindControl, nil)
 	if c := n.cons.Load(); c != nil {
 		c.close(n.log)
@@ -389,7 +389,7 @@ func (n *Plane) shutdown(leave bool) error {
 	if c := n.cons.Load(); c != nil {
 		c.close(n.log) // the node may have entered a cluster in the meantime
 	}
-	n.part.wg.Wait()
+	n.session.wg.Wait()
 	n.leaseUntil.Store(0)
 	var errs []error
 	if g := n.gossip.Load(); g != nil {
@@ -407,7 +407,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-func busOf(client string) (string, error) {
+func busAddrOf(client string) (string, error) {
 	host, port, err := net.SplitHostPort(client)
 	if err != nil {
 		return "", fmt.Errorf("control: node address %q: %w", client, err)

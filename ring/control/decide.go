@@ -19,7 +19,7 @@ import (
 const (
 	// freshFor is how long after its last lease request a node is trusted to be alive when data depends on it, in
 	// eighths of NodeTimeout. Nodes renew every two eighths.
-	livesFor = 3
+	freshFor = 3
 	// suspectAfter is the silence, in eighths of NodeTimeout, that makes a node suspect: two missed renewals.
 	suspectAfter = 5
 	// downAfter is the silence, in eighths of NodeTimeout, after which a node is down. It exceeds a lease, yet lets a
@@ -32,41 +32,41 @@ const (
 
 // Liveness is what the leader knows of one node.
 type Liveness struct {
-	LastAsked    time.Duration // Mono time of the last lease request in this term
+	LastRequest  time.Duration // Mono time of the last lease request in this term
 	GrantedUntil time.Duration // Mono time at which the last lease from this leader expires, or 0
 	GossipDead   bool          // hint: gossip considers the node dead
-	Unreached    bool          // hint: a probe has failed to connect since the last request
-	Describes    *ring.Node    // the node's own description of itself; nil before its first request
+	Unreachable  bool          // hint: a probe has failed to connect since the last request
+	Advertised   *ring.Node    // the node's own description of itself; nil before its first request
 	Report       *Report       // the latest report; nil before the first request
-	Relieved     uint64        // the incarnation that Plane.Failover demoted, or 0
-	LetGo        time.Duration // how long the node had been leaving when it was allowed to exit, or 0
-	Lapses       int           // recent failures of this process; see probation.go
+	Demoted      uint64        // the incarnation that Plane.Failover demoted, or 0
+	ExitApproved time.Duration // how long the node had been leaving when it was allowed to exit, or 0
+	Failures     int           // recent failures of this process; see probation.go
 	Probation    bool          // the node gets no slots back yet
 
 	number uint64 // sequence number of the last request
 }
 
 // mayExit reports whether the node is leaving and has been allowed to exit.
-func (l *Liveness) letGo() bool {
-	return l.Report != nil && l.Report.Leaving && (l.LetGo > 0 || l.Report.MayEnd)
+func (l *Liveness) mayExit() bool {
+	return l.Report != nil && l.Report.Leaving && (l.ExitApproved > 0 || l.Report.MayExit)
 }
 
 // State is the controller's complete input.
 type State struct {
-	Now         time.Duration // Mono time
-	Wall        int64         // Unix ms, for display only
-	LeaderSince time.Duration // Mono time at which this leader's term began
-	NodeTimeout time.Duration
-	Replicas    int  // desired replicas per slot, not counting the primary
-	Spread      bool // primaries may be evened out; see primaries.go
-	FewestGiven int  // how many slots a node must lack before Spread gives it any
-	Setting     int  // the leader's own --replicas; see replicacount.go
-	Level       int  // the protocol level that all members support
+	Now            time.Duration // Mono time
+	Wall           int64         // Unix ms, for display only
+	LeaderSince    time.Duration // Mono time at which this leader's term began
+	NodeTimeout    time.Duration
+	Replicas       int  // desired replicas per slot, not counting the primary
+	Spread         bool // primaries may be evened out; see primaries.go
+	MinSpreadSlots int  // how many slots a node must lack before Spread gives it any
+	ReplicasFlag   int  // the leader's own --replicas; see replicacount.go
+	Level          int  // the protocol level that all members support
 	// BatchReplicaChanges defers in-sync additions and a rebalance's replica drops to a later batch, because each new
 	// map costs every node milliseconds.
-	Gather bool
+	BatchReplicaChanges bool
 	// BatchHandoffs defers the completion of released handoffs, so that more of them share one commit.
-	GatherAnswers bool
+	BatchHandoffs bool
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
 
@@ -78,18 +78,18 @@ type State struct {
 	Voters    map[ring.NodeID]bool // Raft's servers: true for voters
 
 	// TargetPrimary is each slot's desired primary, or ring.None for no preference. If nil, no empty slot moves.
-	Want []ring.Index
+	TargetPrimary []ring.Index
 	// TargetReplicas is each slot's desired replica set, or nil if unknown.
-	WantCopies []copySet
+	TargetReplicas []replicaSet
 	// TargetIsCurrent means that the target was computed from Map, so recomputing it would not help.
-	WantIsNew bool
+	TargetIsCurrent bool
 	// Movable is the set of slots that may move to their target while empty; nil means all. The others stay with their
 	// non-empty neighbours.
-	Free *ring.SlotSet
+	Movable *ring.SlotSet
 	// HandoffSince returns the epoch at which a slot's handoff began, or a later one.
 	HandoffSince func(slot int) uint64
 	// ReplicasSince, if set, returns the epoch at which a slot's replica set last changed, or a later one.
-	CopiesSince func(slot int) uint64
+	ReplicasSince func(slot int) uint64
 }
 
 // VoterOp is a kind of Raft membership change.
@@ -111,28 +111,28 @@ type VoterChange struct {
 
 // Decision is what the leader should do now. The zero value means nothing.
 type Decision struct {
-	Changes []ring.Change
-	Voter   *VoterChange
-	Yield   bool // transfer leadership to another node
+	Changes  []ring.Change
+	Voter    *VoterChange
+	StepDown bool // transfer leadership to another node
 
-	spreads   bool // Changes begins handoffs that even out primaries
-	spread    bool // primaries need no more evening out
-	unsettled bool // a change of primary is pending, so placement should be computed after it
-	lacking   bool // slots lack replicas that only nodes outside the target could take
+	spreadStarted   bool // Changes begins handoffs that even out primaries
+	spreadDone      bool // primaries need no more evening out
+	unsettled       bool // a change of primary is pending, so placement should be computed after it
+	underReplicated bool // slots lack replicas that only nodes outside the target could take
 }
 
 // Decide computes the leader's next actions. It is a pure function.
 func Decide(s State) Decision {
 	p := s.newPass()
 	defer p.free()
-	d := Decision{Changes: append(s.updates(), p.slots()...), Voter: s.voter(), Yield: s.stepsDown()}
-	d.Changes = append(append(d.Changes, p.endRebalance()...), s.agree()...)
-	d.Changes = append(d.Changes, s.agreeSettings()...)
+	d := Decision{Changes: append(s.nodeUpdates(), p.slots()...), Voter: s.nextVoterChange(), StepDown: s.stepsDown()}
+	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
+	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
-	d.unsettled, d.lacking = p.unsettled, p.lacking
+	d.unsettled, d.underReplicated = p.unsettled, p.underReplicated
 	if len(d.Changes) == 0 && !d.unsettled {
-		d.Changes, d.spread = p.spread()
-		d.spreads = len(d.Changes) > 0
+		d.Changes, d.spreadDone = p.spreadPrimaries()
+		d.spreadStarted = len(d.Changes) > 0
 	}
 	return d
 }
@@ -142,10 +142,10 @@ func (s *State) StateOf(n *ring.Node) NodeState {
 	l, ok := s.Nodes[n.ID]
 	silent := s.Now - s.LeaderSince
 	if ok {
-		silent = s.Now - max(l.LastAsked, s.LeaderSince)
+		silent = s.Now - max(l.LastRequest, s.LeaderSince)
 	}
 	switch {
-	case silent > s.NodeTimeout*downAfter/8, (l.Unreached || l.GossipDead) && silent > leaseFor(s.NodeTimeout) && s.Now > l.GrantedUntil:
+	case silent > s.NodeTimeout*downAfter/8, (l.Unreachable || l.GossipDead) && silent > leaseDuration(s.NodeTimeout) && s.Now > l.GrantedUntil:
 		return StateDown
 	case l.GossipDead && silent > s.NodeTimeout*3/8, silent > s.NodeTimeout*suspectAfter/8:
 		return StateSuspect
@@ -159,12 +159,12 @@ func (s *State) StateOf(n *ring.Node) NodeState {
 
 // MayPromote reports whether all of primary's leases have expired, including those from earlier leaders.
 func (s *State) MayPromote(primary ring.NodeID) bool {
-	return s.Now-s.LeaderSince > leaseFor(s.NodeTimeout) && s.Now > s.Nodes[primary].GrantedUntil
+	return s.Now-s.LeaderSince > leaseDuration(s.NodeTimeout) && s.Now > s.Nodes[primary].GrantedUntil
 }
 
 // nextDue returns the Mono time at which the next lease or failure timeout expires, and the controller must run.
 func (s *State) nextDue() time.Duration {
-	lease, next := leaseFor(s.NodeTimeout), time.Duration(math.MaxInt64)
+	lease, next := leaseDuration(s.NodeTimeout), time.Duration(math.MaxInt64)
 	consider := func(at time.Duration) {
 		if at > s.Now {
 			next = min(next, at)
@@ -173,7 +173,7 @@ func (s *State) nextDue() time.Duration {
 	consider(s.LeaderSince + lease)
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
-		heard := max(l.LastAsked, s.LeaderSince)
+		heard := max(l.LastRequest, s.LeaderSince)
 		consider(heard + lease)
 		consider(heard + s.NodeTimeout*downAfter/8)
 		consider(l.GrantedUntil)
@@ -182,17 +182,17 @@ func (s *State) nextDue() time.Duration {
 }
 
 // nodeUpdates returns a change for each node whose advertised description differs from the map.
-func (s *State) updates() []ring.Change {
+func (s *State) nodeUpdates() []ring.Change {
 	var out []ring.Change
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		says := s.Nodes[n.ID].Describes
-		if says == nil || says.Incarnation < n.Incarnation {
+		advertised := s.Nodes[n.ID].Advertised
+		if advertised == nil || advertised.Incarnation < n.Incarnation {
 			continue
 		}
-		if n.Addr != says.Addr || n.Bus != says.Bus || n.Weight != says.Weight || n.Zone != says.Zone || s.restarted(n) {
+		if n.Addr != advertised.Addr || n.Bus != advertised.Bus || n.Weight != advertised.Weight || n.Zone != advertised.Zone || s.restarted(n) {
 			out = append(out, ring.UpdateNode{
-				ID: n.ID, Addr: says.Addr, Bus: says.Bus, Weight: says.Weight, Zone: says.Zone, Incarnation: says.Incarnation,
+				ID: n.ID, Addr: advertised.Addr, Bus: advertised.Bus, Weight: advertised.Weight, Zone: advertised.Zone, Incarnation: advertised.Incarnation,
 			})
 		}
 	}
@@ -202,6 +202,6 @@ func (s *State) updates() []ring.Change {
 // restarted reports whether the node runs a newer incarnation than the map has. The old process has certainly exited,
 // because the data directory is locked.
 func (s *State) restarted(n *ring.Node) bool {
-	says := s.Nodes[n.ID].Describes
-	return says != nil && says.Incarnation > n.Incarnation
+	advertised := s.Nodes[n.ID].Advertised
+	return advertised != nil && advertised.Incarnation > n.Incarnation
 }

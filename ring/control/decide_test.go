@@ -106,7 +106,7 @@ func newScript() *script {
 	s := &script{since: map[int]uint64{}}
 	s.NodeTimeout = time.Second
 	s.LostSlotsAfter = DefaultLostSlotsAfter
-	s.FewestGiven = 1
+	s.MinSpreadSlots = 1
 	s.Nodes = map[ring.NodeID]Liveness{}
 	s.HandoffSince = func(slot int) uint64 { return s.since[slot] }
 	return s
@@ -141,7 +141,7 @@ func (s *script) run(args []string) ([]string, error) {
 		return nil, nil
 	case "refused":
 		l := s.Nodes[id(args[0])]
-		l.Unreached = true
+		l.Unreachable = true
 		s.Nodes[id(args[0])] = l
 		return nil, nil
 	case "want":
@@ -153,9 +153,9 @@ func (s *script) run(args []string) ([]string, error) {
 			case "replicas":
 				s.Replicas, _ = strconv.Atoi(v)
 			case "hold-syncs":
-				s.Gather = v == "true"
+				s.BatchReplicaChanges = v == "true"
 			case "hold-answers":
-				s.GatherAnswers = v == "true"
+				s.BatchHandoffs = v == "true"
 			default:
 				s.LostSlotsAfter, _ = time.ParseDuration(v)
 			}
@@ -247,7 +247,7 @@ func (s *script) apply(changes ...ring.Change) error {
 		}
 	}
 	if len(next.Nodes) != len(s.Map.Nodes) {
-		s.Want, s.WantCopies = nil, nil // node indexes have shifted
+		s.TargetPrimary, s.TargetReplicas = nil, nil // node indexes have shifted
 	}
 	s.Map = next
 	return nil
@@ -255,7 +255,7 @@ func (s *script) apply(changes ...ring.Change) error {
 
 func (s *script) asks(args []string) error {
 	n := *s.Map.Node(s.node(args[0]))
-	if d := s.Nodes[n.ID].Describes; d != nil {
+	if d := s.Nodes[n.ID].Advertised; d != nil {
 		n.Incarnation = max(n.Incarnation, d.Incarnation)
 	}
 	r := &Report{Epoch: s.Map.Epoch, Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: map[ring.NodeID]uint64{}}
@@ -293,7 +293,7 @@ func (s *script) asks(args []string) error {
 			return fmt.Errorf("unknown argument %q", a)
 		}
 	}
-	s.Nodes[n.ID] = Liveness{LastAsked: s.Now, GrantedUntil: s.Now + leaseFor(s.NodeTimeout), Describes: &n, Report: r}
+	s.Nodes[n.ID] = Liveness{LastRequest: s.Now, GrantedUntil: s.Now + leaseDuration(s.NodeTimeout), Advertised: &n, Report: r}
 	return nil
 }
 
@@ -337,10 +337,10 @@ func addRanges(set *SlotSet, text string) error {
 
 func (s *script) want(args []string) error {
 	if args[0] == "none" {
-		s.Want, s.WantCopies = nil, nil
+		s.TargetPrimary, s.TargetReplicas = nil, nil
 		return nil
 	}
-	s.Want, s.WantCopies = slices.Repeat([]ring.Index{ring.None}, ring.Slots), slices.Repeat([]copySet{noCopies}, ring.Slots)
+	s.TargetPrimary, s.TargetReplicas = slices.Repeat([]ring.Index{ring.None}, ring.Slots), slices.Repeat([]replicaSet{noReplicas}, ring.Slots)
 	for _, a := range args {
 		slots, where, _ := strings.Cut(a, "=")
 		n, copies, _ := strings.Cut(where, ":")
@@ -349,9 +349,9 @@ func (s *script) want(args []string) error {
 			return err
 		}
 		for slot := int(ranges[0].Start); slot <= int(ranges[0].End); slot++ {
-			s.Want[slot] = s.node(n)
+			s.TargetPrimary[slot] = s.node(n)
 			for _, c := range copies {
-				s.WantCopies[slot].add(s.node(string(c)))
+				s.TargetReplicas[slot].add(s.node(string(c)))
 			}
 		}
 	}
@@ -442,7 +442,7 @@ func show(d Decision) []string {
 	if d.Voter != nil {
 		out = append(out, fmt.Sprintf("%s %s", d.Voter.Op, name(d.Voter.Node)))
 	}
-	if d.Yield {
+	if d.StepDown {
 		out = append(out, "another node should lead")
 	}
 	if len(out) == 0 {

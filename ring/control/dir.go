@@ -22,17 +22,17 @@ import (
 
 // The files of a data directory. The JSON files are replaced atomically; see replaceFile.
 const (
-	lockFile    = "lock"         // held by the running process (flock)
-	nodeFile    = "node.json"    // nodeState
-	clusterFile = "cluster.json" // clusterState
-	peersFile   = "peers.json"   // last known bus addresses
-	levelsFile  = "levels.json"  // last known protocol levels
-	shardsFile  = "shards.json"  // last known shard ports
-	keysFile    = "keys.json"    // keyState
-	formerFile  = "former.json"  // clusters that this one has replaced; see successor.go
-	anewFile    = "anew.json"    // initial map of a recovered cluster
-	raftFile    = "raft.db"      // Raft's log and votes
-	snapDir     = "snapshots"    // Raft's snapshots
+	lockFile         = "lock"         // held by the running process (flock)
+	nodeFile         = "node.json"    // nodeState
+	clusterFile      = "cluster.json" // clusterState
+	peersFile        = "peers.json"   // last known bus addresses
+	levelsFile       = "levels.json"  // last known protocol levels
+	shardsFile       = "shards.json"  // last known shard ports
+	keysFile         = "keys.json"    // keyState
+	predecessorsFile = "former.json"  // clusters that this one has replaced; see successor.go
+	recoveryMapFile  = "anew.json"    // initial map of a recovered cluster
+	raftFile         = "raft.db"      // Raft's log and votes
+	snapDir          = "snapshots"    // Raft's snapshots
 
 	// maxStateFile is the size limit of a JSON file, in bytes. ring.MaxNodes peers need about 300 KB.
 	maxStateFile = 4 << 20
@@ -80,16 +80,16 @@ type Dir struct {
 	node nodeState
 	keys keyring
 
-	cluster  atomic.Pointer[clusterState] // read by every handshake
-	former   atomic.Pointer[[]forerunner]
-	entering sync.Mutex             // serializes changes of cluster; lock before mu
-	mu       sync.Mutex             // serializes file writes
-	fault    atomic.Pointer[string] // nil if the last write succeeded
+	cluster      atomic.Pointer[clusterState] // read by every handshake
+	predecessors atomic.Pointer[[]predecessor]
+	clusterMu    sync.Mutex             // serializes changes of cluster; lock before mu
+	mu           sync.Mutex             // serializes file writes
+	lastWriteErr atomic.Pointer[string] // nil if the last write succeeded
 }
 
 // problem returns the error text of the last write, or "" if it succeeded.
 func (d *Dir) problem() string {
-	if s := d.fault.Load(); s != nil {
+	if s := d.lastWriteErr.Load(); s != nil {
 		return *s
 	}
 	return ""
@@ -136,11 +136,11 @@ func (d *Dir) load() error {
 		return fmt.Errorf("%w: %s: cluster id %.50q in phase %q", ErrDirState, clusterFile, cs.ID, cs.Phase)
 	}
 	d.cluster.Store(&cs)
-	var former []forerunner
-	if _, err := d.read(formerFile, &former); err != nil {
+	var former []predecessor
+	if _, err := d.read(predecessorsFile, &former); err != nil {
 		return err
 	}
-	d.former.Store(&former)
+	d.predecessors.Store(&former)
 	var keys keyState
 	if _, err := d.read(keysFile, &keys); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (d *Dir) load() error {
 		d.node.ID = ring.NewNodeID()
 	}
 	if d.node.Level == 0 {
-		if err := d.keys.retract(); err != nil {
+		if err := d.keys.stopEnforcing(); err != nil {
 			return err
 		}
 	}
@@ -183,13 +183,13 @@ func nextIncarnation(last uint64, now time.Time) uint64 {
 }
 
 // raiseIncarnation ensures that the next start uses an incarnation above the given one.
-func (d *Dir) outgrow(incarnation uint64) error {
+func (d *Dir) raiseIncarnation(incarnation uint64) error {
 	now := d.node
 	now.Incarnation = incarnation
 	return d.write(nodeFile, now)
 }
 
-func (d *Dir) reachedAt(addr string) error {
+func (d *Dir) saveBusAddr(addr string) error {
 	if d.node.Bus == addr {
 		return nil
 	}
@@ -226,15 +226,15 @@ func (d *Dir) phase() phase { return d.cluster.Load().Phase }
 
 // enter persists the cluster ID and phase before it publishes them. It never turns a removed node into a member.
 func (d *Dir) enter(cluster string, p phase) error {
-	d.entering.Lock()
-	defer d.entering.Unlock()
+	d.clusterMu.Lock()
+	defer d.clusterMu.Unlock()
 	return d.enterLocked(cluster, p)
 }
 
 // markMember records that Raft has state for cluster, unless the node has since moved to another cluster.
-func (d *Dir) joined(cluster string) error {
-	d.entering.Lock()
-	defer d.entering.Unlock()
+func (d *Dir) markMember(cluster string) error {
+	d.clusterMu.Lock()
+	defer d.clusterMu.Unlock()
 	if d.ClusterID() != cluster {
 		return nil
 	}
@@ -260,8 +260,8 @@ func (d *Dir) setCluster(cs clusterState) error {
 }
 
 // clearClusterState deletes a removed node's cluster state. The phase changes last, so a crash repeats the cleanup.
-func (d *Dir) forget() error {
-	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, formerFile, anewFile} {
+func (d *Dir) clearClusterState() error {
+	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, predecessorsFile, recoveryMapFile} {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
 			return fmt.Errorf("control: data directory: %w", err)
 		}
@@ -269,7 +269,7 @@ func (d *Dir) forget() error {
 	if err := d.keys.change(func(s *keyState) { *s = keyState{} }); err != nil {
 		return err
 	}
-	d.former.Store(new([]forerunner))
+	d.predecessors.Store(new([]predecessor))
 	return d.enter("", phaseNone)
 }
 
@@ -316,11 +316,11 @@ func (d *Dir) write(name string, v any) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := replaceFile(d.path, name, append(b, '\n')); err != nil {
-		text := clipDisk(err)
-		d.fault.Store(&text)
+		text := diskErrorText(err)
+		d.lastWriteErr.Store(&text)
 		return fmt.Errorf("control: writing %s: %w", filepath.Join(d.path, name), err)
 	}
-	d.fault.Store(nil)
+	d.lastWriteErr.Store(nil)
 	return nil
 }
 

@@ -146,11 +146,11 @@ func TestSlotSet(t *testing.T) {
 }
 
 func TestBusOf(t *testing.T) {
-	if got, err := busOf("host:7000"); err != nil || got != "host:17000" {
+	if got, err := busAddrOf("host:7000"); err != nil || got != "host:17000" {
 		t.Errorf("%q, %v", got, err)
 	}
 	for _, bad := range []string{"host", "host:", "host:0", "host:60000", "host:x"} {
-		if _, err := busOf(bad); err == nil {
+		if _, err := busAddrOf(bad); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}

@@ -19,10 +19,10 @@ import (
 const (
 	// A write counts as hung after NodeTimeout/diskHangDivisor, but at least minDiskHang. A busy disk can take hundreds
 	// of milliseconds, and replacing a blocked leader costs an election.
-	diskHangs     = 2
-	minDiskHangs  = 250 * time.Millisecond
-	diskRetry     = 50 * time.Millisecond
-	diskComplains = 10 * time.Second
+	diskHangDivisor = 2
+	minDiskHang     = 250 * time.Millisecond
+	diskRetry       = 50 * time.Millisecond
+	diskLogInterval = 10 * time.Second
 	// diskReserve is the preallocated size of the Raft log in bytes, so that map changes continue on a full disk.
 	diskReserve = 1 << 20
 	// maxDiskText is the maximum length of Report.Disk in bytes.
@@ -42,18 +42,18 @@ type raftStore interface {
 // repeatedly. A node with a hung disk keeps serving, with leases and maps from a leader on another node.
 type disk struct {
 	raftStore
-	log   *slog.Logger
-	hangs time.Duration
-	over  chan struct{} // closed by stopRetrying
+	log         *slog.Logger
+	hangTimeout time.Duration
+	stopped     chan struct{} // closed by stopRetrying
 
-	snapshot uint64                    // last index in the snapshot that Raft started from, or 0
-	raft     atomic.Pointer[raft.Raft] // nil until Raft has started
-	foreign  func() error              // called before applied entries are truncated
+	snapshot   uint64                    // last index in the snapshot that Raft started from, or 0
+	raft       atomic.Pointer[raft.Raft] // nil until Raft has started
+	onDiverged func() error              // called before applied entries are truncated
 
 	mu struct {
 		sync.Mutex
 		writes     []*diskWrite  // in flight, oldest first
-		complained time.Duration // Mono time of the last logged problem; 0 after recovery
+		lastLogged time.Duration // Mono time of the last logged problem; 0 after recovery
 	}
 }
 
@@ -63,7 +63,7 @@ type diskWrite struct {
 }
 
 func newDisk(s raftStore, nodeTimeout time.Duration, log *slog.Logger) *disk {
-	return &disk{raftStore: s, log: log, hangs: max(nodeTimeout/diskHangs, minDiskHangs), over: make(chan struct{})}
+	return &disk{raftStore: s, log: log, hangTimeout: max(nodeTimeout/diskHangDivisor, minDiskHang), stopped: make(chan struct{})}
 }
 
 // problem describes a failing or hung write, or returns "" if there is none.
@@ -72,9 +72,9 @@ func (d *disk) problem() string {
 	defer d.mu.Unlock()
 	for _, w := range d.mu.writes {
 		if w.failed != nil {
-			return clipDisk(w.failed)
+			return diskErrorText(w.failed)
 		}
-		if took := Mono() - w.began; took > d.hangs {
+		if took := Mono() - w.began; took > d.hangTimeout {
 			return fmt.Sprintf("a write has taken %v so far", took.Round(time.Second/10))
 		}
 	}
@@ -87,14 +87,14 @@ func (d *disk) write(fn func() error) error {
 	d.mu.Lock()
 	d.mu.writes = append(d.mu.writes, w)
 	d.mu.Unlock()
-	defer d.written(w)
-	slow := time.AfterFunc(d.hangs, func() { d.complain(w, nil) })
+	defer d.finishWrite(w)
+	slow := time.AfterFunc(d.hangTimeout, func() { d.reportProblem(w, nil) })
 	defer slow.Stop()
 	err := fn()
 	for ; err != nil && !errors.Is(err, bolterrors.ErrDatabaseNotOpen); err = fn() {
-		d.complain(w, err)
+		d.reportProblem(w, err)
 		select {
-		case <-d.over:
+		case <-d.stopped:
 			return err
 		case <-time.After(diskRetry):
 		}
@@ -102,25 +102,25 @@ func (d *disk) write(fn func() error) error {
 	return err
 }
 
-func (d *disk) written(w *diskWrite) {
+func (d *disk) finishWrite(w *diskWrite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.writes = slices.DeleteFunc(d.mu.writes, func(x *diskWrite) bool { return x == w })
-	if d.mu.complained != 0 && len(d.mu.writes) == 0 {
-		d.mu.complained = 0
+	if d.mu.lastLogged != 0 && len(d.mu.writes) == 0 {
+		d.mu.lastLogged = 0
 		d.log.Info("the data directory can be written again")
 	}
 }
 
 // reportProblem records and logs a write error, with rate limiting. A nil err means that the write hangs.
-func (d *disk) complain(w *diskWrite, err error) {
+func (d *disk) reportProblem(w *diskWrite, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
 		w.failed = err
 	}
-	if now := Mono(); d.mu.complained == 0 || now-d.mu.complained > diskComplains {
-		d.mu.complained = now
+	if now := Mono(); d.mu.lastLogged == 0 || now-d.mu.lastLogged > diskLogInterval {
+		d.mu.lastLogged = now
 		if err == nil {
 			err = errors.New("the disk does not answer")
 		}
@@ -129,7 +129,7 @@ func (d *disk) complain(w *diskWrite, err error) {
 }
 
 // stopRetrying makes failed writes return their error. No Raft message may leave the node afterwards.
-func (d *disk) giveUp() { close(d.over) }
+func (d *disk) stopRetrying() { close(d.stopped) }
 
 func (d *disk) StoreLog(l *raft.Log) error {
 	return d.write(func() error { return d.raftStore.StoreLog(l) })
@@ -142,8 +142,8 @@ func (d *disk) StoreLogs(l []*raft.Log) error {
 // DeleteRange compacts the log, or truncates a conflicting suffix. Truncating applied entries means divergence.
 func (d *disk) DeleteRange(from, to uint64) error {
 	return d.write(func() error {
-		if last, err := d.LastIndex(); err == nil && to >= last && from <= d.inMap() {
-			if err := d.foreign(); err != nil {
+		if last, err := d.LastIndex(); err == nil && to >= last && from <= d.appliedIndex() {
+			if err := d.onDiverged(); err != nil {
 				return err
 			}
 		}
@@ -151,7 +151,7 @@ func (d *disk) DeleteRange(from, to uint64) error {
 	})
 }
 
-func (d *disk) inMap() uint64 {
+func (d *disk) appliedIndex() uint64 {
 	if r := d.raft.Load(); r != nil {
 		return max(d.snapshot, r.AppliedIndex())
 	}
@@ -164,21 +164,21 @@ func (d *disk) Set(k, v []byte) error { return d.write(func() error { return d.r
 func (d *disk) SetUint64(k []byte, v uint64) error {
 	err := d.write(func() error { return d.raftStore.SetUint64(k, v) })
 	select {
-	case <-d.over:
+	case <-d.stopped:
 		return nil
 	default:
 		return err
 	}
 }
 
-func clipDisk(err error) string {
+func diskErrorText(err error) string {
 	text := err.Error()
 	return text[:min(len(text), maxDiskText)]
 }
 
 // preallocate allocates the file's first diskReserve bytes, so that a full disk does not stop the log. The database
 // must be closed. It grows by truncation, which leaves holes, and ignores whatever follows its last page.
-func reserve(path string) error {
+func preallocate(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err

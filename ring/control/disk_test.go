@@ -73,7 +73,7 @@ func (b *badDisk) SetUint64(k []byte, v uint64) error {
 func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 	x, b := newTestNode(t, join...), &badDisk{}
 	x.tune = func(c *Config) {
-		c.onDisk = func(s raftStore) raftStore {
+		c.wrapStore = func(s raftStore) raftStore {
 			b.raftStore = s
 			return b
 		}
@@ -147,7 +147,7 @@ func tellState(t *testing.T, nodes []*testNode) {
 			continue
 		}
 		t.Logf("node %d %s: leads %v, leased %v, silent %v, disk %q; Raft: %v in term %d; it hears leader %s of term %d; map %d has %d nodes", i,
-			x.node.Self().Short(), leading(x) != nil, x.leased(), c.trans.silent.Load(), x.node.diskTrouble(), c.State(), c.CurrentTerm(),
+			x.node.Self().Short(), leading(x) != nil, x.leased(), c.trans.silent.Load(), x.node.diskProblem(), c.State(), c.CurrentTerm(),
 			v.Leader.Short(), v.Term, m.Epoch, len(m.Nodes))
 	}
 }
@@ -177,7 +177,7 @@ func TestDiskHangsAtElection(t *testing.T) {
 		disk := &firstEntry{badDisk: &badDisk{}, hung: make(chan func(), 1)}
 		disk.leads = func() bool { return armed.Load() && x.node.cons.Load().State() == raft.Leader }
 		x.tune = func(c *Config) {
-			c.onDisk = func(s raftStore) raftStore {
+			c.wrapStore = func(s raftStore) raftStore {
 				disk.raftStore = s
 				return disk
 			}
@@ -198,7 +198,7 @@ func TestDiskHangsAtElection(t *testing.T) {
 		wait(t, "the node with the disk to be elected", func() bool {
 			if l := leading(without(nodes, x)...); l != nil {
 				c, id := l.node.cons.Load(), raft.ServerID(x.node.Self())
-				_ = c.waits.ask(context.Background(), func() raft.Future { return c.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
+				_ = c.futures.do(context.Background(), func() raft.Future { return c.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 			}
 			select {
 			case mend = <-disk.hung:
@@ -232,7 +232,7 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 		id := x.node.cons.Load()
 		// a write that leaves the map alone, like a snapshot
 		go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }()
-		wait(t, "the disk to be in trouble", func() bool { return x.node.diskTrouble() != "" })
+		wait(t, "the disk to be in trouble", func() bool { return x.node.diskProblem() != "" })
 		began := Mono()
 		wait(t, "leases to go on", func() bool { return x.node.LeaseUntil() > began+3*testTimeout })
 
@@ -245,7 +245,7 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 		stopped := make(chan struct{})
 		go func() {
 			defer close(stopped)
-			x.node.end()
+			x.node.cancel()
 			x.node.cons.Load().close(x.node.log)
 		}()
 		select {
@@ -275,7 +275,7 @@ func TestLeaveWithBadDisk(t *testing.T) {
 		lead, proposed := x.node.lead.Load(), make(chan struct{})
 		mend := disk.fail(nil)
 		defer func() {
-			x.node.Stay()
+			x.node.CancelDeparture()
 			mend()
 			<-proposed
 		}()
@@ -283,7 +283,7 @@ func TestLeaveWithBadDisk(t *testing.T) {
 			defer close(proposed)
 			_, _ = lead.propose(ring.SetDraining{ID: x.node.Self()}) // a no-op that is still written to disk
 		}()
-		wait(t, "the change to wait for the disk", func() bool { return x.node.diskTrouble() != "" })
+		wait(t, "the change to wait for the disk", func() bool { return x.node.diskProblem() != "" })
 		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		left := make(chan Departure, 1)
@@ -306,29 +306,29 @@ func TestFutures(t *testing.T) {
 	request := func() raft.Future { return future(never) }
 	ctx, cancel := context.WithCancel(context.Background())
 	waits := make(chan error, 2)
-	go func() { waits <- f.ask(ctx, request) }()
+	go func() { waits <- f.do(ctx, request) }()
 	cancel()
 	if err := <-waits; !errors.Is(err, context.Canceled) {
 		t.Errorf("a wait whose context has ended returned %v", err)
 	}
-	go func() { waits <- f.ask(context.Background(), request) }()
+	go func() { waits <- f.do(context.Background(), request) }()
 	wait(t, "two requests", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.mu.open == 2
 	})
-	if f.finish(time.Millisecond) {
+	if f.drain(time.Millisecond) {
 		t.Error("all requests have answers, it says")
 	}
 	f.end()
 	if err := <-waits; !errors.Is(err, raft.ErrRaftShutdown) {
 		t.Errorf("a wait beyond the end of Raft returned %v", err)
 	}
-	if err := f.ask(context.Background(), request); !errors.Is(err, raft.ErrRaftShutdown) {
+	if err := f.do(context.Background(), request); !errors.Is(err, raft.ErrRaftShutdown) {
 		t.Errorf("a request after the end of Raft returned %v", err)
 	}
 	close(never)
-	if !f.finish(patience) {
+	if !f.drain(patience) {
 		t.Error("requests have no answers, it says")
 	}
 }
@@ -348,7 +348,7 @@ func TestDiskReserve(t *testing.T) {
 		if v, err := s.GetUint64([]byte("term")); err == nil && v != 7 {
 			t.Errorf("it has term %d", v)
 		}
-		if err := errors.Join(s.SetUint64([]byte("term"), 7), s.Close(), reserve(filepath.Join(dir, raftFile))); err != nil {
+		if err := errors.Join(s.SetUint64([]byte("term"), 7), s.Close(), preallocate(filepath.Join(dir, raftFile))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -359,7 +359,7 @@ func TestDiskReserve(t *testing.T) {
 	if st.Size < diskReserve || st.Blocks*512 < diskReserve {
 		t.Errorf("of %d bytes the disk has %d", st.Size, st.Blocks*512)
 	}
-	if text := clipDisk(errors.New(strings.Repeat("x", 3*maxDiskText))); len(text) > maxDiskText {
+	if text := diskErrorText(errors.New(strings.Repeat("x", 3*maxDiskText))); len(text) > maxDiskText {
 		t.Errorf("a text of %d bytes", len(text))
 	}
 }

@@ -22,23 +22,23 @@ import (
 // first lease request. In case the other was unreachable then, the leader checks too (leadership.findDuplicate).
 
 // ErrDuplicateNode means that another running process has this node's ID.
-var ErrTwin = errors.New("another process runs as this node already, from a copy of the data directory")
+var ErrDuplicateNode = errors.New("another process runs as this node already, from a copy of the data directory")
 
 const (
-	twinTimeout = time.Second
+	peerProbeTimeout = time.Second
 	// duplicateDialTimeout bounds a dial made on behalf of a probing peer.
-	twinDialTimeout = twinTimeout / 2
+	duplicateDialTimeout = peerProbeTimeout / 2
 	// maxProbedPeers can be small, because each peer knows the addresses of all members.
-	maxTwinAsked = 16
+	maxProbedPeers = 16
 )
 
 // locateRequest asks a peer whether Node is running at the address that the peer has for it.
-type answersRequest struct {
+type locateRequest struct {
 	Node ring.NodeID `json:"node"`
 }
 
 // locateReply has the bus address at which the node is running, or "".
-type answersReply struct {
+type locateReply struct {
 	Bus string `json:"bus,omitempty"`
 
 	// The responder's own cluster ID and NodeTimeout, set only while it holds a lease.
@@ -55,7 +55,7 @@ var ErrNodeTimeout = errors.New("the node timeout must be the same on all nodes"
 //
 // It returns ErrNodeTimeout if a serving member has a different nodeTimeout (0 matches any), and ErrRefused if no
 // serving member accepts this node and most members reject its secret.
-func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, nodeTimeout time.Duration) error {
+func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string, nodeTimeout time.Duration) error {
 	var addrs []string
 	peers := map[ring.NodeID]string{}
 	if _, err := d.read(peersFile, &peers); err != nil {
@@ -65,10 +65,10 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 		addrs = append(addrs, addr)
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	addrs = addrs[:min(len(addrs), maxTwinAsked)]
+	addrs = addrs[:min(len(addrs), maxProbedPeers)]
 	members := slices.Clone(addrs)
-	for _, client := range join[:min(len(join), maxTwinAsked)] {
-		if addr, err := busOf(client); err == nil {
+	for _, client := range join[:min(len(join), maxProbedPeers)] {
+		if addr, err := busAddrOf(client); err == nil {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -83,9 +83,9 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 	for _, p := range probePeers(ctx, c, addrs, d.NodeID()) {
 		switch {
 		case errors.Is(p.err, bus.ErrSelf):
-			return d.twinAt(p.addr)
+			return d.duplicateError(p.addr)
 		case p.Bus != "":
-			return d.twinAt(p.Bus)
+			return d.duplicateError(p.Bus)
 		case p.addr == d.node.Bus: // a node of any cluster may have the old address by now
 		case p.refused() && slices.Contains(members, p.addr):
 			refusals++
@@ -102,24 +102,24 @@ func (d *Dir) RefuseTwin(ctx context.Context, id bus.Identity, join []string, no
 	return other
 }
 
-func (d *Dir) twinAt(addr string) error {
+func (d *Dir) duplicateError(addr string) error {
 	return fmt.Errorf("%w: node %s lives with its bus at %s. Start this one on a new directory to have one more node; %s is of use again once the other has stopped",
-		ErrTwin, d.NodeID().Short(), addr, d.path)
+		ErrDuplicateNode, d.NodeID().Short(), addr, d.path)
 }
 
-func (n *Plane) handleAnswers(ctx context.Context, _ bus.Peer, req answersRequest) (reply answersReply, err error) {
+func (n *Plane) handleLocate(ctx context.Context, _ bus.Peer, req locateRequest) (reply locateReply, err error) {
 	if n.LeaseUntil() > Mono() {
 		reply.Cluster, reply.Timeout = n.dir.ClusterID(), n.cfg.NodeTimeout
 	}
-	if addr, err := n.peers.busAddr(req.Node); err == nil && n.answers(ctx, req.Node, addr) {
+	if addr, err := n.peers.busAddr(req.Node); err == nil && n.runsAt(ctx, req.Node, addr) {
 		reply.Bus = addr
 	}
 	return reply, nil
 }
 
 // runsAt reports whether node id completes a handshake at addr.
-func (n *Plane) answers(ctx context.Context, id ring.NodeID, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, twinDialTimeout)
+func (n *Plane) runsAt(ctx context.Context, id ring.NodeID, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, duplicateDialTimeout)
 	defer cancel()
 	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, n.bus.Identity(), string(id))
 	if err != nil {
@@ -131,7 +131,7 @@ func (n *Plane) answers(ctx context.Context, id ring.NodeID, addr string) bool {
 
 // findDuplicate returns the bus address of an earlier incarnation of the node that is still running, or "". One with
 // the same address must have exited, or the new one could not listen there.
-func (l *leadership) refuseTwin(ctx context.Context, now ring.Node) (at string) {
+func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at string) {
 	m := l.n.Map()
 	was := m.Node(m.IndexOf(now.ID))
 	if was == nil || now.Incarnation <= was.Incarnation || was.Bus == now.Bus {
@@ -140,49 +140,49 @@ func (l *leadership) refuseTwin(ctx context.Context, now ring.Node) (at string) 
 	l.mu.Lock()
 	v := l.mu.nodes[now.ID]
 	// The new incarnation may be accepted already, but not yet in the map.
-	known := v != nil && v.Describes != nil && v.Describes.Incarnation == now.Incarnation
+	known := v != nil && v.Advertised != nil && v.Advertised.Incarnation == now.Incarnation
 	silent := Mono() - l.since
 	if v != nil {
-		silent = Mono() - max(v.LastAsked, l.since)
+		silent = Mono() - max(v.LastRequest, l.since)
 	}
 	l.mu.Unlock()
-	if known || silent > l.n.cfg.NodeTimeout*downAfter/8 || !l.n.answers(ctx, now.ID, was.Bus) {
+	if known || silent > l.n.cfg.NodeTimeout*downAfter/8 || !l.n.runsAt(ctx, now.ID, was.Bus) {
 		return ""
 	}
 	return was.Bus
 }
 
 // staleIncarnationReply replies to a process whose incarnation is older than the map's.
-func (l *leadership) outlive(ctx context.Context, later *ring.Node, req leaseRequest) (leaseReply, error) {
-	if later.Bus != req.Node.Bus && l.n.answers(ctx, later.ID, later.Bus) {
-		return l.twinReply(later.Bus, req)
+func (l *leadership) staleIncarnationReply(ctx context.Context, later *ring.Node, req leaseRequest) (leaseReply, error) {
+	if later.Bus != req.Node.Bus && l.n.runsAt(ctx, later.ID, later.Bus) {
+		return l.duplicateReply(later.Bus, req)
 	}
 	if req.Level < feature.DuplicateNodeReply {
 		return leaseReply{}, fmt.Errorf("control: the cluster knows of a later start of node %s: the data directory is an old copy", later.ID.Short())
 	}
-	return leaseReply{Term: l.term, Later: later.Incarnation}, nil
+	return leaseReply{Term: l.term, LaterIncarnation: later.Incarnation}, nil
 }
 
-func (l *leadership) twinReply(at string, req leaseRequest) (leaseReply, error) {
+func (l *leadership) duplicateReply(at string, req leaseRequest) (leaseReply, error) {
 	if req.Level < feature.DuplicateNodeReply {
-		return leaseReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrTwin, req.Node.ID.Short(), at)
+		return leaseReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
-	return leaseReply{Term: l.term, Twin: at}, nil
+	return leaseReply{Term: l.term, DuplicateAddr: at}, nil
 }
 
 // handleFatalReply fails this node and returns true if the leader says that it is a duplicate, outdated or diverged.
-func (lc *leaseClient) outlived(reply leaseReply) bool {
+func (lc *leaseClient) handleFatalReply(reply leaseReply) bool {
 	switch {
-	case reply.Twin != "":
-		lc.n.fail(lc.n.dir.twinAt(reply.Twin))
-	case reply.Later != 0:
-		if err := lc.n.dir.outgrow(reply.Later); err != nil {
+	case reply.DuplicateAddr != "":
+		lc.n.fail(lc.n.dir.duplicateError(reply.DuplicateAddr))
+	case reply.LaterIncarnation != 0:
+		if err := lc.n.dir.raiseIncarnation(reply.LaterIncarnation); err != nil {
 			lc.n.log.Error("saving a later incarnation of this node", "err", err)
 		} else {
-			lc.n.fail(ErrStartAnew)
+			lc.n.fail(ErrRestartRequired)
 		}
-	case reply.Foreign:
-		if err := lc.n.foreign(); err != nil {
+	case reply.Diverged:
+		if err := lc.n.markDiverged(); err != nil {
 			lc.n.log.Error("marking the Raft log as diverged", "err", err)
 		}
 	default:
@@ -193,26 +193,26 @@ func (lc *leaseClient) outlived(reply leaseReply) bool {
 
 // selfRedirectTimeouts is how many NodeTimeouts peers may wrongly name this node as leader. That is normal between a
 // restart and the next election. If it lasts longer, a duplicate of this node may be leading.
-const mistakenFor = 5
+const selfRedirectTimeouts = 5
 
 // selfRedirects holds the Mono times of the first and latest in a series of redirects to this node.
-type mistaken struct{ since, last time.Duration }
+type selfRedirects struct{ since, last time.Duration }
 
 // onSelfRedirect handles a peer's claim that this node is the leader.
-func (lc *leaseClient) mistook(ctx context.Context, said rpc.LeaderHint) error {
-	now, was := Mono(), lc.mistaken
-	lc.mistaken.last = now
+func (lc *leaseClient) onSelfRedirect(ctx context.Context, said rpc.LeaderHint) error {
+	now, was := Mono(), lc.selfRedirects
+	lc.selfRedirects.last = now
 	switch {
 	case lc.n.cons.Load().State() == raft.Leader || now-was.last > lc.n.cfg.NodeTimeout:
-		lc.mistaken.since = now
-	case now-was.since > mistakenFor*lc.n.cfg.NodeTimeout && lc.twinAnswers(ctx, said.Bus):
-		lc.n.fail(lc.n.dir.twinAt(said.Bus))
+		lc.selfRedirects.since = now
+	case now-was.since > selfRedirectTimeouts*lc.n.cfg.NodeTimeout && lc.duplicateRunsAt(ctx, said.Bus):
+		lc.n.fail(lc.n.dir.duplicateError(said.Bus))
 	}
 	return ErrNoLeader
 }
 
-func (lc *leaseClient) twinAnswers(ctx context.Context, addr string) bool {
-	return addr != "" && addr != lc.n.cfg.Self.Bus && errors.Is(lc.n.calls.Call(ctx, addr, "", "answers", answersRequest{lc.n.Self()}, &answersReply{}), bus.ErrSelf)
+func (lc *leaseClient) duplicateRunsAt(ctx context.Context, addr string) bool {
+	return addr != "" && addr != lc.n.cfg.Self.Bus && errors.Is(lc.n.calls.Call(ctx, addr, "", "answers", locateRequest{lc.n.Self()}, &locateReply{}), bus.ErrSelf)
 }
 
 // fail records a fatal error and revokes the lease permanently.

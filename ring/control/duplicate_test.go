@@ -29,7 +29,7 @@ func TestTwinIsRefused(t *testing.T) {
 		lone.stop()
 		twin := copyOf(t, lone)
 		lone.mustStart()
-		if err := twin.start(); !errors.Is(err, ErrTwin) {
+		if err := twin.start(); !errors.Is(err, ErrDuplicateNode) {
 			t.Fatalf("the copy of a lone node returned %v", err)
 		}
 
@@ -46,7 +46,7 @@ func TestTwinIsRefused(t *testing.T) {
 			x.mustStart()
 			ready(t, x)
 			settled(t, nodes...)
-			if err := twin.start(); !errors.Is(err, ErrTwin) {
+			if err := twin.start(); !errors.Is(err, ErrDuplicateNode) {
 				t.Fatalf("a copy returned %v while the node lives", err)
 			}
 			settled(t, nodes...)
@@ -92,7 +92,7 @@ func TestTwinGetsNoLease(t *testing.T) {
 			twin.blind = true
 			twin.mustStart()
 			wait(t, "the copy to give up", func() bool { return twin.node.Err() != nil })
-			if err := twin.node.Err(); !errors.Is(err, ErrTwin) {
+			if err := twin.node.Err(); !errors.Is(err, ErrDuplicateNode) {
 				t.Fatalf("the copy gives up as %v", err)
 			}
 			twin.kill()
@@ -120,7 +120,7 @@ func TestReturnedBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		later := nextIncarnation(0, time.Now().Add(time.Hour))
-		if err := errors.Join(d.outgrow(later), d.Close()); err != nil {
+		if err := errors.Join(d.raiseIncarnation(later), d.Close()); err != nil {
 			t.Fatal(err)
 		}
 		x.mustStart()
@@ -131,7 +131,7 @@ func TestReturnedBackup(t *testing.T) {
 		x.dir = backup.dir
 		x.mustStart()
 		wait(t, "the node to learn of the later start", func() bool { return x.node.Err() != nil })
-		if err := x.node.Err(); !errors.Is(err, ErrStartAnew) {
+		if err := x.node.Err(); !errors.Is(err, ErrRestartRequired) {
 			t.Fatalf("it ends as %v", err)
 		}
 		x.stop()
@@ -186,7 +186,7 @@ func TestMistakenForLeader(t *testing.T) {
 		x.kill()
 		x.mustStart()
 		began := Mono()
-		wait(t, "a time without a leader", func() bool { return x.node.Err() != nil || Mono()-began > 2*mistakenFor*testTimeout })
+		wait(t, "a time without a leader", func() bool { return x.node.Err() != nil || Mono()-began > 2*selfRedirectTimeouts*testTimeout })
 		if err := x.node.Err(); err != nil {
 			t.Fatalf("the node gives up as %v", err)
 		}
@@ -214,7 +214,7 @@ func TestOtherNodeTimeout(t *testing.T) {
 			}
 			defer d.Close()
 			id := bus.Identity{ClusterID: d.ClusterID, NodeID: string(d.NodeID()), Network: testNet, Secret: testSecret}
-			return d.RefuseTwin(t.Context(), id, join, timeout)
+			return d.CheckDuplicate(t.Context(), id, join, timeout)
 		}
 		for name, c := range map[string]struct {
 			dir  string

@@ -23,17 +23,17 @@ import (
 
 const (
 	// A silent leader is rechecked every NodeTimeout/recheckDivisor.
-	quietAfter = 4
+	recheckDivisor = 4
 	// Turns are NodeTimeout/staggerDivisor apart, to cover an election and the skew between voters' last heartbeats.
-	turnEvery = 20
+	staggerDivisor = 20
 	// timeoutNudge is the amount by which checkLeader briefly shortens the heartbeat timeout.
-	lookStep = time.Millisecond
+	timeoutNudge = time.Millisecond
 )
 
 // staggerElections makes Raft check for a silent leader when it is this node's turn.
-func (n *Plane) takeTurns(ctx context.Context) {
-	c, again := n.cons.Load(), n.cfg.NodeTimeout/quietAfter
-	timer := c.quiet.Alarm
+func (n *Plane) staggerElections(ctx context.Context) {
+	c, again := n.cons.Load(), n.cfg.NodeTimeout/recheckDivisor
+	timer := c.silenceTimer.Alarm
 	var taken time.Time // the LastContact for which this node has already taken its turn
 	for {
 		select {
@@ -41,7 +41,7 @@ func (n *Plane) takeTurns(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
-		c.quiet.heard.Store(false)
+		c.silenceTimer.heard.Store(false)
 		if c.State() == raft.Leader {
 			timer.Reset(n.cfg.NodeTimeout) // setLeading resets the timer if leadership ends sooner
 			continue
@@ -49,13 +49,13 @@ func (n *Plane) takeTurns(ctx context.Context) {
 		last, timeout := c.LastContact(), c.longestSilence()
 		silent := time.Since(last)
 		if silent < timeout {
-			c.hears(true)
+			c.setLeaderReachable(true)
 			timer.Reset(timeout - silent)
-			c.quiet.heard.Store(true)
+			c.silenceTimer.heard.Store(true)
 			continue
 		}
 		clock.Along()
-		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/turnEvery
+		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/staggerDivisor
 		switch {
 		case c.State() != raft.Follower || last.Equal(taken): // both are zero before the first leader
 			timer.Reset(again)
@@ -63,8 +63,8 @@ func (n *Plane) takeTurns(ctx context.Context) {
 			timer.Reset(turn - silent)
 		default:
 			taken = last
-			c.hears(false)
-			c.look()
+			c.setLeaderReachable(false)
+			c.checkLeader()
 			timer.Reset(again)
 		}
 	}
@@ -73,23 +73,23 @@ func (n *Plane) takeTurns(ctx context.Context) {
 // longestSilence returns how long the leader may be silent before this node suspects it.
 func (c *consensus) longestSilence() time.Duration {
 	timeout := heartbeatTimeout(c.nodeTimeout)
-	if !c.votes() {
+	if !c.isVoter() {
 		timeout += timeout / 2 // non-voters get fewer heartbeats, and no election waits for them
 	}
 	return timeout
 }
 
 // resetSilenceTimer runs on each heartbeat, so that staggerElections does not wake while the leader is healthy.
-func (c *consensus) putOffTurn() {
-	if !c.quiet.heard.Load() {
+func (c *consensus) resetSilenceTimer() {
+	if !c.silenceTimer.heard.Load() {
 		return
 	}
 	if left := c.longestSilence() - time.Since(c.LastContact()); left > 0 {
-		c.quiet.Reset(left)
+		c.silenceTimer.Reset(left)
 	}
 }
 
-func (c *consensus) votes() bool {
+func (c *consensus) isVoter() bool {
 	return slices.ContainsFunc(c.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == c.self && s.Suffrage == raft.Voter })
 }
 
@@ -114,15 +114,15 @@ func turnOf(place, voters int) int { return max(0, place-voters/2+1) }
 
 // checkLeader makes a follower check its heartbeat timeout now, and campaign if it has expired. Raft does that whenever
 // the timeout is shortened.
-func (c *consensus) look() {
-	c.pace.Lock()
-	defer c.pace.Unlock()
-	if c.pace.leads {
+func (c *consensus) checkLeader() {
+	c.timing.Lock()
+	defer c.timing.Unlock()
+	if c.timing.leads {
 		return
 	}
 	usual := c.ReloadableConfig()
 	shorter := usual
-	shorter.HeartbeatTimeout -= lookStep
+	shorter.HeartbeatTimeout -= timeoutNudge
 	// Neither call can fail: both timeouts lie between LeaderLeaseTimeout and ElectionTimeout.
 	_ = c.ReloadConfig(shorter)
 	_ = c.ReloadConfig(usual)

@@ -76,7 +76,7 @@ func TestVotesOverLiveConnections(t *testing.T) {
 		{slices.Repeat([]error{io.EOF}, 10), raftPool + 1, io.EOF},
 	} {
 		calls := 0
-		got := onLiveConn(func() error { calls++; return c.errs[calls-1] })
+		got := retryOnStaleConn(func() error { calls++; return c.errs[calls-1] })
 		if calls != c.calls || got != c.want {
 			t.Errorf("%v: %d calls, %v", c.errs, calls, got)
 		}

@@ -25,17 +25,17 @@ import (
 // sync.
 
 // chooseSuccessors fills p.successors for all slots at once, so that the new primaries are spread over the nodes.
-func (p *pass) chooseHeirs() {
+func (p *pass) chooseSuccessors() {
 	failing := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.failing })
-	yielding := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.yields })
-	unfit := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return !f.fit })
-	if !failing && !yielding && !unfit {
+	vacating := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating })
+	unfit := slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return !f.healthy })
+	if !failing && !vacating && !unfit {
 		return
 	}
-	p.heirs = slices.Repeat([]ring.Index{ring.None}, ring.Slots)
+	p.successors = slices.Repeat([]ring.Index{ring.None}, ring.Slots)
 	silent := func(f *nodeFacts) bool { return f.failing && !f.restarted }
-	p.chooseFit(yielding, silent, func(f *nodeFacts) bool { return f.lives })
-	p.chooseFit(yielding, func(f *nodeFacts) bool { return !silent(f) }, func(f *nodeFacts) bool { return f.fit })
+	p.chooseHealthy(vacating, silent, func(f *nodeFacts) bool { return f.fresh })
+	p.chooseHealthy(vacating, func(f *nodeFacts) bool { return !silent(f) }, func(f *nodeFacts) bool { return f.healthy })
 	if failing {
 		// For restarted primaries, fall back to replicas whose health is uncertain.
 		restarted := func(f *nodeFacts) bool { return f.restarted }
@@ -45,64 +45,64 @@ func (p *pass) chooseHeirs() {
 }
 
 // chooseHealthy picks successors among serving nodes. It prefers nodes that stay, and then those not on probation.
-func (p *pass) chooseFit(yielding bool, from, may func(*nodeFacts) bool) {
-	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.yields || !f.fit) }) {
+func (p *pass) chooseHealthy(vacating bool, from, may func(*nodeFacts) bool) {
+	if !slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return from(&f) && (f.failing || f.vacating || !f.healthy) }) {
 		return // no slot needs a successor
 	}
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.probation && may(&f) }) {
-		p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.yields && !f.probation })
+		p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.vacating && !f.probation })
 	}
-	p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.yields })
-	if yielding {
+	p.choose(from, func(f *nodeFacts) bool { return may(f) && !f.vacating })
+	if vacating {
 		p.choose(func(f *nodeFacts) bool { return from(f) && (f.failing || f.leaving) }, func(f *nodeFacts) bool { return may(f) && !f.leaving })
-		p.choose(func(f *nodeFacts) bool { return from(f) && f.failing }, func(f *nodeFacts) bool { return may(f) && !f.letGo })
+		p.choose(func(f *nodeFacts) bool { return from(f) && f.failing }, func(f *nodeFacts) bool { return may(f) && !f.mayExit })
 	}
 }
 
 // choose assigns an in-sync replica that matches may to each unassigned slot whose primary matches from.
 func (p *pass) choose(from, may func(*nodeFacts) bool) {
 	for _, h := range ring.Heirs(p.Map, func(i ring.Index) bool { return !may(&p.nodes[i]) }) {
-		owner := &p.nodes[p.Map.Slots[h.Slot].Primary]
-		if p.heirs[h.Slot] != ring.None || !from(owner) {
+		primary := &p.nodes[p.Map.Slots[h.Slot].Primary]
+		if p.successors[h.Slot] != ring.None || !from(primary) {
 			continue
 		}
-		p.heirs[h.Slot] = h.Node
-		p.unsettled = p.unsettled || !owner.fit
+		p.successors[h.Slot] = h.Node
+		p.unsettled = p.unsettled || !primary.healthy
 	}
 }
 
 // promote replaces a slot's failed primary, or restarts the slot empty if its data is lost.
-func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
-	owner := &p.nodes[slot.Primary]
-	p.forget(slot, step)
-	if heir := p.heirs[i]; heir != ring.None {
-		step.primary = heir
+func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
+	primary := &p.nodes[slot.Primary]
+	p.excludeRestarted(slot, step)
+	if successor := p.successors[i]; successor != ring.None {
+		step.primary = successor
 		return
 	}
-	if !owner.restarted {
-		last := owner.heard
+	if !primary.restarted {
+		last := primary.lastSeen
 		for _, r := range slot.Copies() {
 			f := &p.nodes[r]
 			if !slot.IsInSync(r) || f.restarted {
 				continue
 			}
-			if f.state != StateDown && !f.letGo {
+			if f.state != StateDown && !f.mayExit {
 				p.unsettled = true
 				return // this replica may be promoted after its next lease request
 			}
-			last = max(last, f.heard)
+			last = max(last, f.lastSeen)
 		}
 		if p.LostSlotsAfter < 0 || p.Now-last <= p.LostSlotsAfter {
 			return
 		}
 	}
-	to := p.lightest(i, func(r ring.Index) bool { return p.nodes[r].fit })
-	if owner.restarted && owner.state.Serving() {
+	to := p.lightest(i, func(r ring.Index) bool { return p.nodes[r].healthy })
+	if primary.restarted && primary.state.Serving() {
 		to = slot.Primary // the primary is back, as empty as any other node
-		if i > 0 && p.Map.Slots[i-1].Primary == slot.Primary && p.heirs[i-1] != ring.None && p.nodes[p.heirs[i-1]].fit {
-			to = p.heirs[i-1] // keep adjacent slots on one node
+		if i > 0 && p.Map.Slots[i-1].Primary == slot.Primary && p.successors[i-1] != ring.None && p.nodes[p.successors[i-1]].healthy {
+			to = p.successors[i-1] // keep adjacent slots on one node
 		}
-		p.heirs[i] = to
+		p.successors[i] = to
 	}
 	if to == ring.None {
 		return // retry in the next pass
@@ -118,7 +118,7 @@ func (p *pass) succeed(i int, slot *ring.Slot, step *slotStep) {
 }
 
 // excludeRestarted removes restarted nodes from the in-sync set, and cancels a handoff to such a node.
-func (p *pass) forget(slot *ring.Slot, step *slotStep) {
+func (p *pass) excludeRestarted(slot *ring.Slot, step *slotStep) {
 	for _, r := range slot.Copies() {
 		if p.nodes[r].restarted && slot.IsInSync(r) {
 			step.out.add(r)

@@ -12,7 +12,7 @@ func TestFormedComesFirst(t *testing.T) {
 	n := &Plane{}
 	n.cur.Store(ring.NewMap())
 	n.pub.marks = map[uint16]bool{}
-	n.cfg.Formed = func(m *ring.Map) {
+	n.cfg.OnFirstMap = func(m *ring.Map) {
 		if seen := n.Map(); seen.ClusterID != "" {
 			t.Errorf("the map of epoch %d is seen already", seen.Epoch)
 		}

@@ -10,12 +10,12 @@ import "github.com/ringcache/ringcache/ring"
 // Nothing is pinned in a shutdown, drain or rebalance, where all slots move eventually: one sync may take minutes, and
 // a leaving node has little time. That fragmentation is temporary, and the CLUSTER SLOTS reply stays short.
 
-func (p *pass) keepTogether() {
-	p.scattered = p.together(func(i int) ring.Index { return p.wanders(i, &p.Map.Slots[i]) })
+func (p *pass) pinFragments() {
+	p.pinned = p.findFragments(func(i int) ring.Index { return p.emptySlotTarget(i, &p.Map.Slots[i]) })
 }
 
 // findFragments returns the slots whose moves would fragment the map, or nil. goes returns a slot's target or None.
-func (p *pass) together(goes func(i int) ring.Index) *ring.SlotSet {
+func (p *pass) findFragments(goes func(i int) ring.Index) *ring.SlotSet {
 	var now, to []ring.Index
 	for i := range p.Map.Slots {
 		next := goes(i)
@@ -23,7 +23,7 @@ func (p *pass) together(goes func(i int) ring.Index) *ring.SlotSet {
 			continue
 		}
 		if now == nil {
-			now = p.expected()
+			now = p.expectedPrimaries()
 			to = append(to, now...)
 		}
 		to[i] = next
@@ -31,29 +31,29 @@ func (p *pass) together(goes func(i int) ring.Index) *ring.SlotSet {
 	if now == nil {
 		return nil
 	}
-	return ring.Scattered(now, to, max(1, p.able), p.Replicas)
+	return ring.Scattered(now, to, max(1, p.placeableCount), p.Replicas)
 }
 
-func (p *pass) stays(i int) bool { return p.scattered.Has(uint16(i)) }
+func (p *pass) isPinned(i int) bool { return p.pinned.Has(uint16(i)) }
 
 // emptySlotTarget returns where a slot is moving only because it is empty, by a cancelable handoff or by the target
 // placement. It returns None for all other slots.
-func (p *pass) wanders(i int, slot *ring.Slot) ring.Index {
+func (p *pass) emptySlotTarget(i int, slot *ring.Slot) ring.Index {
 	to := slot.Next // takes precedence, because a new leader has no placement yet
-	if to == ring.None && p.Want != nil {
-		to = p.Want[i]
+	if to == ring.None && p.TargetPrimary != nil {
+		to = p.TargetPrimary[i]
 	}
 	if slot.Primary == ring.None || to == ring.None || to == slot.Primary || slot.Next != ring.None && slot.IsInSync(to) {
 		return ring.None
 	}
-	if owner := &p.nodes[slot.Primary]; !owner.fit || owner.yields || p.goalOf(i) != nil || !p.moves(i, owner.report) {
+	if primary := &p.nodes[slot.Primary]; !primary.healthy || primary.vacating || p.goalOf(i) != nil || !p.movable(i, primary.report) {
 		return ring.None
 	}
 	return to
 }
 
 // expectedPrimaries returns each slot's primary after the open handoffs to in-sync replicas complete.
-func (p *pass) expected() []ring.Index {
+func (p *pass) expectedPrimaries() []ring.Index {
 	primary := make([]ring.Index, len(p.Map.Slots))
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]

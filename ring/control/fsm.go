@@ -15,13 +15,13 @@ const maxSnapshot = 16 << 20
 
 // fsm is Raft's state machine: the Map, changed by batches of ring.Change. Raft calls it from one goroutine.
 type fsm struct {
-	cur     *ring.Map
-	publish func(*ring.Map)
-	foreign func() error // see Plane.markDiverged
-	log     *slog.Logger
+	cur        *ring.Map
+	publish    func(*ring.Map)
+	onDiverged func() error // see Plane.markDiverged
+	log        *slog.Logger
 }
 
-type applied struct {
+type applyResult struct {
 	m   *ring.Map
 	err error // the changes were rejected, identically on every node
 }
@@ -33,11 +33,11 @@ func (f *fsm) Apply(l *raft.Log) any {
 		if next, err = f.cur.Apply(changes...); err == nil {
 			f.cur = next
 			f.publish(next)
-			return applied{m: next}
+			return applyResult{m: next}
 		}
 	}
 	f.log.Debug("a change of the map was refused", "index", l.Index, "err", err)
-	return applied{m: f.cur, err: err}
+	return applyResult{m: f.cur, err: err}
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return mapSnapshot{f.cur}, nil }
@@ -56,7 +56,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("control: reading a snapshot: %w", err)
 	}
 	if m.Epoch < f.cur.Epoch {
-		return f.foreign()
+		return f.onDiverged()
 	}
 	f.cur = m
 	f.publish(m)

@@ -15,23 +15,23 @@ type futures struct {
 
 	mu struct {
 		sync.Mutex
-		open int           // requests in flight
-		over bool          // new requests are rejected
-		none chan struct{} // closed once closed is set and open is 0
+		open    int           // requests in flight
+		closed  bool          // new requests are rejected
+		drained chan struct{} // closed once closed is set and open is 0
 	}
 }
 
 func newFutures() *futures {
 	f := &futures{ended: make(chan struct{})}
-	f.mu.none = make(chan struct{})
+	f.mu.drained = make(chan struct{})
 	return f
 }
 
 // do submits a request, which may block, and waits for its future. If the wait is cut short, the request may or may not
 // take effect.
-func (f *futures) ask(ctx context.Context, request func() raft.Future) error {
+func (f *futures) do(ctx context.Context, request func() raft.Future) error {
 	f.mu.Lock()
-	if f.mu.over {
+	if f.mu.closed {
 		f.mu.Unlock()
 		return raft.ErrRaftShutdown
 	}
@@ -42,8 +42,8 @@ func (f *futures) ask(ctx context.Context, request func() raft.Future) error {
 		answer <- request().Error()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if f.mu.open--; f.mu.open == 0 && f.mu.over {
-			close(f.mu.none)
+		if f.mu.open--; f.mu.open == 0 && f.mu.closed {
+			close(f.mu.drained)
 		}
 	}()
 	select {
@@ -58,17 +58,17 @@ func (f *futures) ask(ctx context.Context, request func() raft.Future) error {
 
 // drain rejects new requests and waits for those in flight, so that Raft's shutdown drops none. A responsive Raft
 // completes them within its leader lease. drain reports whether they completed within limit.
-func (f *futures) finish(limit time.Duration) bool {
+func (f *futures) drain(limit time.Duration) bool {
 	f.mu.Lock()
-	if !f.mu.over {
-		f.mu.over = true
+	if !f.mu.closed {
+		f.mu.closed = true
 		if f.mu.open == 0 {
-			close(f.mu.none)
+			close(f.mu.drained)
 		}
 	}
 	f.mu.Unlock()
 	select {
-	case <-f.mu.none:
+	case <-f.mu.drained:
 		return true
 	case <-time.After(limit):
 		return false

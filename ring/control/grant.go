@@ -14,50 +14,50 @@ import (
 
 const (
 	// quorumCheckQueue allows two pending quorum checks per node.
-	askQueue = 2 * ring.MaxNodes
+	quorumCheckQueue = 2 * ring.MaxNodes
 	// verifyRounds is how many heartbeat rounds a batch of checks gets, because the first round may be satisfied by
 	// heartbeats that predate the requests.
 	verifyRounds = 3
 	// A round without a quorum ends after NodeTimeout/verifyTimeoutDivisor.
-	verifyAgain = 20
+	verifyTimeoutDivisor = 20
 	// maxLeaseAge bounds leaseReply.Age, in sixteenths of NodeTimeout. A lease lasts 12, and heartbeats are 2 apart.
-	agesFor = 3
+	maxLeaseAge = 3
 )
 
 var (
-	errNoQuorum  = errors.New("control: the leader has no quorum")
-	errNotMember = errors.New("control: the node is not in the map")
-	errOvertaken = errors.New("control: a later request of the node has come already")
+	errNoQuorum     = errors.New("control: the leader has no quorum")
+	errNotMember    = errors.New("control: the node is not in the map")
+	errStaleRequest = errors.New("control: a later request of the node has come already")
 )
 
 // quorumCheck is a lease or exit request that waits until a quorum acknowledges a heartbeat sent after it arrived.
-type leaseAsk struct {
-	came time.Duration
-	done chan error // capacity 1
+type quorumCheck struct {
+	received time.Duration
+	done     chan error // capacity 1
 }
 
 // lease handles a lease request.
 func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, error) {
-	came := Mono()
+	received := Mono()
 	m := l.n.Map()
-	if at := l.refuseTwin(ctx, req.Node); at != "" {
-		return l.twinReply(at, req)
+	if at := l.findDuplicate(ctx, req.Node); at != "" {
+		return l.duplicateReply(at, req)
 	}
 	switch n := m.Node(m.IndexOf(req.Node.ID)); {
 	case n == nil:
 		// The node was removed, or a newer leader admitted it. The quorum check below tells which.
 	case req.Node.Incarnation < n.Incarnation:
-		return l.outlive(ctx, n, req)
-	case !l.hears(req):
+		return l.staleIncarnationReply(ctx, n, req)
+	case !l.receivesReplies(req):
 		return leaseReply{Term: l.term, Epoch: m.Epoch}, nil
-	case !l.note(came, req):
-		return leaseReply{}, errOvertaken
+	case !l.recordRequest(received, req):
+		return leaseReply{}, errStaleRequest
 	}
-	l.n.levels.hear(req.Node.ID, req.Level, m)
+	l.n.levels.record(req.Node.ID, req.Level, m)
 	// Declaring a node removed or diverged needs a fresh quorum check. A plain lease can be shortened instead.
 	servers := l.servers()
-	l.cons.trans.beatsSeldom(raft.ServerID(req.Node.ID), req.Ages && !servers[req.Node.ID])
-	if age := came - l.followedAt(servers); req.Ages && req.Began == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.n.cfg.NodeTimeout*agesFor/16 {
+	l.cons.trans.setHalfRate(raft.ServerID(req.Node.ID), req.SupportsAge && !servers[req.Node.ID])
+	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.n.cfg.NodeTimeout*maxLeaseAge/16 {
 		reply, err := l.grant(req)
 		if reply.Removed {
 			return leaseReply{}, errNotMember
@@ -65,17 +65,17 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 		reply.Age = max(0, age)
 		return reply, err
 	}
-	if err := l.followed(ctx, came); err != nil {
+	if err := l.confirmLeadership(ctx, received); err != nil {
 		return leaseReply{}, err
 	}
-	if req.Began.isForeign(l.cons.disk) {
-		return leaseReply{Term: l.term, Foreign: true}, nil
+	if req.TermStart.divergesFrom(l.cons.disk) {
+		return leaseReply{Term: l.term, Diverged: true}, nil
 	}
 	return l.grant(req)
 }
 
 // lastQuorumTime returns the latest Mono time at which a quorum is known to have followed this leader.
-func (l *leadership) followedAt(servers map[ring.NodeID]bool) time.Duration {
+func (l *leadership) lastQuorumTime(servers map[ring.NodeID]bool) time.Duration {
 	var voters []raft.ServerID
 	for id, votes := range servers {
 		if votes {
@@ -86,10 +86,10 @@ func (l *leadership) followedAt(servers map[ring.NodeID]bool) time.Duration {
 }
 
 // confirmLeadership waits until a quorum acknowledges a heartbeat sent after received.
-func (l *leadership) followed(ctx context.Context, came time.Duration) error {
-	ask := &leaseAsk{came: came, done: make(chan error, 1)}
+func (l *leadership) confirmLeadership(ctx context.Context, received time.Duration) error {
+	ask := &quorumCheck{received: received, done: make(chan error, 1)}
 	select {
-	case l.asks <- ask:
+	case l.quorumChecks <- ask:
 	default:
 		return errNoQuorum
 	}
@@ -117,29 +117,29 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
-	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.n.levels.mayServe(req.Level, leaseFor(l.n.cfg.NodeTimeout))
+	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.n.levels.mayServe(req.Level, leaseDuration(l.n.cfg.NodeTimeout))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch), View: l.view.Load(),
-		Next: meeting(l.n.cfg.NodeTimeout).next(Mono()), OnBeat: req.Ages,
+		Next: renewalSchedule(l.n.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
 	}
-	if req.Viewed != 0 && req.Viewed == reply.View.Number && req.AnsweredBy == l.term {
+	if req.ViewNumber != 0 && req.ViewNumber == reply.View.Number && req.AnsweredBy == l.term {
 		reply.View, reply.SameView = nil, true
 	}
 	if same {
-		reply.Keys = l.n.keeper.hearKeys(req.Node.ID, req.Keys)
+		reply.Keys = l.n.keyManager.recordReport(req.Node.ID, req.Keys)
 	}
 	if req.NeedMap && req.Report.Epoch < m.Epoch {
-		if l.mu.of != m.Epoch {
+		if l.mu.wireEpoch != m.Epoch {
 			b, err := m.MarshalBinary()
 			if err != nil {
 				return leaseReply{}, err
 			}
-			l.mu.wire, l.mu.of = b, m.Epoch
+			l.mu.wire, l.mu.wireEpoch = b, m.Epoch
 		}
 		reply.Map = l.mu.wire
 	}
 	if same {
-		v.GrantedUntil = Mono() + leaseFor(l.n.cfg.NodeTimeout)
+		v.GrantedUntil = Mono() + leaseDuration(l.n.cfg.NodeTimeout)
 	}
 	return reply, nil
 }
@@ -148,17 +148,17 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 // but not receive would otherwise look alive, and would report all its replicas as behind, leaving its slots without a
 // successor. Its requests get replies but are not recorded. A duplicate request also passes, because opening the second
 // connection took two-way traffic.
-func (l *leadership) hears(req leaseRequest) bool {
+func (l *leadership) receivesReplies(req leaseRequest) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.mu.nodes[req.Node.ID]
-	again := v != nil && v.Describes != nil && v.Describes.Incarnation == req.Node.Incarnation
+	again := v != nil && v.Advertised != nil && v.Advertised.Incarnation == req.Node.Incarnation
 	return req.AnsweredBy == l.term && (!again || req.Answered >= v.number) || again && req.Number <= v.number
 }
 
 // recordRequest stores a request's report and wakes the controller if needed. It returns false if a later request from
 // the same node has already been recorded.
-func (l *leadership) note(came time.Duration, req leaseRequest) bool {
+func (l *leadership) recordRequest(received time.Duration, req leaseRequest) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.mu.nodes[req.Node.ID]
@@ -166,55 +166,55 @@ func (l *leadership) note(came time.Duration, req leaseRequest) bool {
 		v = &Liveness{}
 		l.mu.nodes[req.Node.ID] = v
 	}
-	if d := v.Describes; d != nil && (req.Node.Incarnation < d.Incarnation || req.Node.Incarnation == d.Incarnation && req.Number < v.number) {
+	if d := v.Advertised; d != nil && (req.Node.Incarnation < d.Incarnation || req.Node.Incarnation == d.Incarnation && req.Number < v.number) {
 		return false
 	}
 	r := &req.Report
 	if req.Term != l.term {
 		r.Synced = nil // the request may have been delayed; see leaseClient.reportAcked
 	}
-	news := v.Report == nil || *v.Describes != req.Node || came-v.LastAsked > l.n.cfg.NodeTimeout*livesFor/8 || r.Leaving != v.Report.Leaving ||
+	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.n.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
-	l.mu.stirred = l.mu.stirred || v.Report == nil || r.stirs(v.Report)
-	v.LastAsked, v.Describes, v.Report, v.number, v.Unreached = came, &req.Node, r, req.Number, false
+	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || r.changedFrom(v.Report)
+	v.LastRequest, v.Advertised, v.Report, v.number, v.Unreachable = received, &req.Node, r, req.Number, false
 	if !r.Leaving {
-		v.LetGo = 0
+		v.ExitApproved = 0
 	}
 	if len(r.Released)+len(r.Refused) > 0 {
-		signal(l.answers)
+		signal(l.handoffReplies)
 	}
 	switch {
-	case news:
+	case changed:
 		signal(l.events)
 	case len(r.Synced) > 0:
-		signal(l.claims)
+		signal(l.syncReports)
 	}
 	return true
 }
 
 // heartbeatLoop triggers Raft heartbeats periodically, and for each batch of quorum checks. A check succeeds once a
 // quorum acknowledges a heartbeat sent after the request arrived.
-func (l *leadership) verify() {
-	meet := meeting(l.n.cfg.NodeTimeout)
+func (l *leadership) heartbeatLoop() {
+	schedule := renewalSchedule(l.n.cfg.NodeTimeout)
 	beat := time.NewTimer(0)
 	defer beat.Stop()
 	for {
-		var batch []*leaseAsk
+		var batch []*quorumCheck
 		select {
 		case <-l.ctx.Done():
 			return
 		case <-beat.C:
-		case a := <-l.asks:
+		case a := <-l.quorumChecks:
 			batch = append(batch, a)
-			if wait := meet.wait(Mono()); wait > 0 {
+			if wait := schedule.wait(Mono()); wait > 0 {
 				select {
 				case <-l.ctx.Done():
 				case <-time.After(wait):
 				}
 			}
 		}
-		for len(l.asks) > 0 {
-			batch = append(batch, <-l.asks)
+		for len(l.quorumChecks) > 0 {
+			batch = append(batch, <-l.quorumChecks)
 		}
 		err := error(nil)
 		for round := 0; round == 0 || round < verifyRounds && len(batch) > 0 && err == nil; round++ {
@@ -225,24 +225,24 @@ func (l *leadership) verify() {
 		for _, a := range batch {
 			a.done <- errNoQuorum
 		}
-		next := meet.nextBeat(Mono())
+		next := schedule.nextHeartbeat(Mono())
 		if len(l.servers()) == 1 { // no followers: the timer only drives periodic work
-			next += leaseEvery(l.n.cfg.NodeTimeout) / beatsPerLease
+			next += renewInterval(l.n.cfg.NodeTimeout) / heartbeatsPerRenewal
 		}
 		beat.Reset(next)
-		l.n.lease.askAlong()
+		l.n.lease.renewIfDue()
 		clock.Along()
 	}
 }
 
 // awaitQuorum completes checks as voters acknowledge, and returns those still pending at the timeout. VerifyLeader also
 // counts non-voters, so it often returns before a quorum has acknowledged.
-func (l *leadership) awaitQuorum(batch []*leaseAsk) (rest []*leaseAsk) {
+func (l *leadership) awaitQuorum(batch []*quorumCheck) (rest []*quorumCheck) {
 	if len(batch) == 0 {
 		return nil
 	}
-	rest = l.settleAsks(batch)
-	late := time.NewTimer(l.n.cfg.NodeTimeout / verifyAgain)
+	rest = l.completeChecks(batch)
+	late := time.NewTimer(l.n.cfg.NodeTimeout / verifyTimeoutDivisor)
 	defer late.Stop()
 	for len(rest) > 0 {
 		select {
@@ -251,17 +251,17 @@ func (l *leadership) awaitQuorum(batch []*leaseAsk) (rest []*leaseAsk) {
 		case <-late.C:
 			return rest
 		case <-l.cons.trans.acked:
-			rest = l.settleAsks(rest)
+			rest = l.completeChecks(rest)
 		}
 	}
 	return nil
 }
 
 // completeChecks completes the checks that the latest quorum covers, and returns the rest.
-func (l *leadership) settleAsks(batch []*leaseAsk) (rest []*leaseAsk) {
-	at := l.followedAt(l.servers())
+func (l *leadership) completeChecks(batch []*quorumCheck) (rest []*quorumCheck) {
+	at := l.lastQuorumTime(l.servers())
 	for _, a := range batch {
-		if a.came <= at {
+		if a.received <= at {
 			a.done <- nil
 		} else {
 			rest = append(rest, a)

@@ -24,26 +24,26 @@ import (
 // the target loses its data.
 
 // advanceHandoff completes or cancels a slot's handoff, or leaves it pending.
-func (p *pass) handoff(i int, slot *ring.Slot, step *slotStep) {
+func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 	number := uint16(i)
-	owner, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
-	fresh := owner.report != nil && owner.report.Epoch >= p.HandoffSince(i)
+	primary, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
+	fresh := primary.report != nil && primary.report.Epoch >= p.HandoffSince(i)
 	switch {
-	case !owner.state.Serving(), !next.state.Serving(), next.restarted, step.out.has(slot.Next):
+	case !primary.state.Serving(), !next.state.Serving(), next.restarted, step.out.has(slot.Next):
 		step.clearNext = true
-	case fresh && owner.report.Refused.Has(number):
+	case fresh && primary.report.Refused.Has(number):
 		step.clearNext = true
-	case !fresh || !owner.report.Released.Has(number) || step.in.has(slot.Next):
+	case !fresh || !primary.report.Released.Has(number) || step.in.has(slot.Next):
 		// The slot is not released yet, or the target is in sync only as of the next map.
-	case p.GatherAnswers: // wait for more releases
+	case p.BatchHandoffs: // wait for more releases
 	case slot.IsInSync(slot.Next):
 		step.primary = slot.Next
 		// The old primary stays an in-sync replica, even if it is leaving: the target may have just died.
 		step.add.add(slot.Primary)
 		step.in.add(slot.Primary)
-	case owner.report.NonEmpty.Has(number), p.Replicas > 0:
+	case primary.report.NonEmpty.Has(number), p.Replicas > 0:
 		step.clearNext = true // the target has fallen out of sync since the release
-	case p.stays(i):
+	case p.isPinned(i):
 		step.clearNext = true // adjacent slots have received keys, and no longer move
 	default:
 		// The slot is empty, so its replicas are trivial to recreate.
@@ -59,28 +59,28 @@ func (p *pass) handoff(i int, slot *ring.Slot, step *slotStep) {
 
 // beginHandoff starts to move a slot off a leaving or draining node, or an empty slot to its target. It reports whether
 // it took a step.
-func (p *pass) begin(i int, slot *ring.Slot, step *slotStep) bool {
-	owner := &p.nodes[slot.Primary]
+func (p *pass) beginHandoff(i int, slot *ring.Slot, step *slotStep) bool {
+	primary := &p.nodes[slot.Primary]
 	// A report from before the node became primary says nothing about the slot.
-	if !owner.fit || owner.report.Epoch < slot.Epoch {
+	if !primary.healthy || primary.report.Epoch < slot.Epoch {
 		return false
 	}
 	to := ring.None
 	switch {
-	case owner.yields && p.heirs[i] != ring.None:
-		to = p.heirs[i]
-	case owner.leaving:
-	case p.goalOf(i) == nil && p.Want != nil && p.Want[i] != slot.Primary && p.moves(i, owner.report):
-		if to = p.Want[i]; to == ring.None || p.nodes[to].yields || p.nodes[to].relieved {
+	case primary.vacating && p.successors[i] != ring.None:
+		to = p.successors[i]
+	case primary.leaving:
+	case p.goalOf(i) == nil && p.TargetPrimary != nil && p.TargetPrimary[i] != slot.Primary && p.movable(i, primary.report):
+		if to = p.TargetPrimary[i]; to == ring.None || p.nodes[to].vacating || p.nodes[to].demoted {
 			return false // the placement predates that node's removal, drain or demotion
 		}
 		if p.Replicas > 0 && !slot.IsInSync(to) {
 			// Make the target a replica first. Otherwise new writes would briefly be unreplicated, and if the target
 			// had just died, no node could serve the slot.
-			return p.invite(i, slot, step)
+			return p.addTargetAsReplica(i, slot, step)
 		}
 	}
-	if to == ring.None || !p.nodes[to].fit || p.nodes[to].leaving || step.out.has(to) {
+	if to == ring.None || !p.nodes[to].healthy || p.nodes[to].leaving || step.out.has(to) {
 		return false
 	}
 	step.next = to
@@ -88,8 +88,8 @@ func (p *pass) begin(i int, slot *ring.Slot, step *slotStep) bool {
 }
 
 // addTargetAsReplica adds an empty slot's target primary as a replica, and reports whether it did.
-func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
-	to := p.Want[i]
+func (p *pass) addTargetAsReplica(i int, slot *ring.Slot, step *slotStep) bool {
+	to := p.TargetPrimary[i]
 	if slot.ReplicaAt(to) >= 0 || !p.placeable(to) {
 		return false
 	}
@@ -98,7 +98,7 @@ func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 		for _, r := range slot.Copies() {
 			w := 2
 			switch {
-			case !slot.IsInSync(r) && p.nodes[r].fit:
+			case !slot.IsInSync(r) && p.nodes[r].healthy:
 				return false // wait until this replica is in sync before dropping one
 			case !slot.IsInSync(r):
 				w = 0
@@ -109,23 +109,23 @@ func (p *pass) invite(i int, slot *ring.Slot, step *slotStep) bool {
 				least, worth = r, w
 			}
 		}
-		step.leave(least)
+		step.dropReplica(least)
 	}
 	step.add.add(to)
-	p.inviteApart(i, slot, step)
+	p.addCrossZoneReplicas(i, slot, step)
 	return true
 }
 
 // addCrossZoneReplicas also adds the target replicas in other zones if the target primary is in the current primary's
 // zone. The slot may receive keys and stay, and the same-zone replica would then satisfy the replica count.
-func (p *pass) inviteApart(i int, slot *ring.Slot, step *slotStep) {
+func (p *pass) addCrossZoneReplicas(i int, slot *ring.Slot, step *slotStep) {
 	zone := p.Map.Nodes[slot.Primary].Zone
-	if p.WantCopies == nil || p.Map.Nodes[p.Want[i]].Zone != zone {
+	if p.TargetReplicas == nil || p.Map.Nodes[p.TargetPrimary[i]].Zone != zone {
 		return
 	}
-	for _, r := range p.WantCopies[i][:min(p.Replicas, ring.MaxReplicas)] {
-		room := int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas
-		if room && r != ring.None && p.Map.Nodes[r].Zone != zone && slot.ReplicaAt(r) < 0 && p.placeable(r) {
+	for _, r := range p.TargetReplicas[i][:min(p.Replicas, ring.MaxReplicas)] {
+		fits := int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas
+		if fits && r != ring.None && p.Map.Nodes[r].Zone != zone && slot.ReplicaAt(r) < 0 && p.placeable(r) {
 			step.add.add(r)
 		}
 	}
@@ -136,7 +136,7 @@ func (p *pass) toHandOver() []int {
 	n := make([]int, len(p.nodes))
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
-		if slot.Primary != ring.None && p.nodes[slot.Primary].yields && (slot.Next != ring.None || p.heirs[i] != ring.None) {
+		if slot.Primary != ring.None && p.nodes[slot.Primary].vacating && (slot.Next != ring.None || p.successors[i] != ring.None) {
 			n[slot.Primary]++
 		}
 	}
@@ -155,14 +155,14 @@ type Handover struct {
 // Failover demotes a node: it starts a handoff of each primary slot that has a healthy in-sync replica. It does not
 // wait for the handoffs to complete. It works on any node.
 func (n *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
-	return callSoon[Handover](ctx, n, "failover", handoverRequest{Node: id})
+	return callLeaderWithRetry[Handover](ctx, n, "failover", handoverRequest{Node: id})
 }
 
 // Drain sets or clears a node's draining mark, which survives restarts. A draining node hands off its slots, gets no
 // new ones, and keeps its replicas until they are rebuilt elsewhere. Drain fails without effect if any of the node's
 // slots has no in-sync replica, or no other node could take over. It works on any node.
 func (n *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
-	return callSoon[Handover](ctx, n, "drain", handoverRequest{Node: id, On: on})
+	return callLeaderWithRetry[Handover](ctx, n, "drain", handoverRequest{Node: id, On: on})
 }
 
 type handoverRequest struct {
@@ -174,7 +174,7 @@ type handoverRequest struct {
 func (n *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
 	h, err := n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.failover(req.Node) })
 	if err == nil {
-		n.relieve(ctx, req.Node)
+		n.markDemoted(ctx, req.Node)
 	}
 	return h, err
 }
@@ -201,7 +201,7 @@ func (n *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change
 			return h, err
 		case <-l.ctx.Done():
 			return h, n.notLeader()
-		case <-time.After(settleEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -212,18 +212,18 @@ func (l *leadership) handOver(ctx context.Context, decide func(*State) ([]ring.C
 	if err := ctx.Err(); err != nil {
 		return Handover{}, err
 	}
-	s := l.survey()
+	s := l.currentState()
 	changes, h, err := decide(&s)
 	if err != nil || len(changes) == 0 {
 		return h, err
 	}
 	_, err = l.proposeLocked(changes)
-	return h, l.deposed(err)
+	return h, l.redirectIfNotLeader(err)
 }
 
 // redirectIfNotLeader turns Raft's leadership errors into a redirect, so that CallLeader retries on the new leader. The
 // proposal may already have been committed.
-func (l *leadership) deposed(err error) error {
+func (l *leadership) redirectIfNotLeader(err error) error {
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return l.n.notLeader()
 	}
@@ -237,23 +237,23 @@ func (s *State) failover(id ring.NodeID) ([]ring.Change, Handover, error) {
 		return nil, Handover{}, fmt.Errorf("%w: %.60q", errNotMember, string(id))
 	}
 	p := s.newFacts()
-	if !p.nodes[from].fit {
+	if !p.nodes[from].healthy {
 		return nil, Handover{}, fmt.Errorf("%w: %s", errNotServing, id.Short())
 	}
-	p.relieves(from)
-	steps, h := p.handovers(from, p.together(func(i int) ring.Index {
+	p.planVacate(from)
+	steps, h := p.handovers(from, p.findFragments(func(i int) ring.Index {
 		if slot := &p.Map.Slots[i]; slot.Primary != from || slot.Next != ring.None {
 			return ring.None
 		}
-		return p.heirs[i]
+		return p.successors[i]
 	}))
 	return p.setSlots(&steps), h, nil
 }
 
 // planVacate chooses successors for the slots of node from. p must come from newFacts.
-func (p *pass) relieves(from ring.Index) {
-	p.nodes[from].yields = true
-	p.findPlaces()
+func (p *pass) planVacate(from ring.Index) {
+	p.nodes[from].vacating = true
+	p.planMoves()
 }
 
 // handovers returns the steps that hand off the slots of node from, except those in stay.
@@ -264,9 +264,9 @@ func (p *pass) handovers(from ring.Index, stay *ring.SlotSet) (steps stepGroups,
 		case slot.Primary != from:
 		case slot.Next != ring.None:
 			h.Slots++
-		case p.heirs[i] != ring.None && !stay.Has(uint16(i)):
+		case p.successors[i] != ring.None && !stay.Has(uint16(i)):
 			step := newStep(slot)
-			step.next = p.heirs[i]
+			step.next = p.successors[i]
 			steps.add(step, uint16(i))
 			h.Slots++
 		default:
@@ -278,8 +278,8 @@ func (p *pass) handovers(from ring.Index, stay *ring.SlotSet) (steps stepGroups,
 
 // Reasons for refusing to drain a node.
 var (
-	errStuck   = errors.New("control: nobody else has slots of this node in sync")
-	errNowhere = errors.New("control: no other node could take over")
+	errStuck       = errors.New("control: nobody else has slots of this node in sync")
+	errNoSuccessor = errors.New("control: no other node could take over")
 )
 
 // drain returns the change for Plane.Drain. The controller starts the handoffs later.
@@ -302,12 +302,12 @@ func (s *State) drain(id ring.NodeID, on bool) ([]ring.Change, Handover, error) 
 			others++
 		}
 	}
-	p.relieves(at)
+	p.planVacate(at)
 	_, h := p.handovers(at, nil)
 	switch {
 	case change == nil:
 	case others == 0:
-		return nil, h, errNowhere
+		return nil, h, errNoSuccessor
 	case h.Stuck > 0:
 		return nil, h, fmt.Errorf("%w: %d of them", errStuck, h.Stuck)
 	}

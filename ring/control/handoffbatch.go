@@ -8,12 +8,12 @@ import (
 
 // handoffBatchDelay is how long the leader collects handoff replies, to commit them in one batch. Primaries see a new
 // map at about the same time, and each extra commit keeps the clients of unfinished handoffs waiting for milliseconds.
-const answersGather = 15 * time.Millisecond
+const handoffBatchDelay = 15 * time.Millisecond
 
 // handoffBatchWait returns how much longer to wait for handoff replies: 0 if all have arrived or the deadline has
 // passed. The caller must hold mu.
-func (l *leadership) answersDue(now time.Duration) time.Duration {
-	if now >= l.mu.answersBy {
+func (l *leadership) handoffBatchWait(now time.Duration) time.Duration {
+	if now >= l.mu.handoffDeadline {
 		return 0
 	}
 	m := l.mu.seen
@@ -26,7 +26,7 @@ func (l *leadership) answersDue(now time.Duration) time.Duration {
 	for slot := range l.mu.open.All() {
 		r := reports[m.Slots[slot].Primary]
 		if r == nil || r.Epoch < l.mu.since[slot] || !r.Released.Has(slot) && !r.Refused.Has(slot) {
-			return l.mu.answersBy - now
+			return l.mu.handoffDeadline - now
 		}
 	}
 	return 0
@@ -34,7 +34,7 @@ func (l *leadership) answersDue(now time.Duration) time.Duration {
 
 // trackSlotChanges records the epochs at which handoffs began and replica sets changed. If maps were skipped, a change
 // looks newer than it is, which only costs the primary one more report. The caller must hold mu.
-func (l *leadership) noteHandoffs(m *ring.Map) {
+func (l *leadership) trackSlotChanges(m *ring.Map) {
 	old := l.mu.seen
 	if old == m {
 		return
@@ -54,13 +54,13 @@ func (l *leadership) noteHandoffs(m *ring.Map) {
 			began = true
 		}
 		l.mu.open.Set(i, next != "")
-		if old == nil || old.Epoch+1 != m.Epoch || !sameCopies(old, m, i) {
-			l.mu.copies[i] = m.Epoch
+		if old == nil || old.Epoch+1 != m.Epoch || !sameReplicas(old, m, i) {
+			l.mu.replicasSince[i] = m.Epoch
 		}
 	}
 	l.mu.seen = m
 	if began && !before {
-		l.mu.answersBy = Mono() + answersGather
+		l.mu.handoffDeadline = Mono() + handoffBatchDelay
 	}
 	for id := range l.mu.nodes {
 		if m.IndexOf(id) == ring.None {
@@ -69,7 +69,7 @@ func (l *leadership) noteHandoffs(m *ring.Map) {
 	}
 }
 
-func sameCopies(old, m *ring.Map, slot uint16) bool {
+func sameReplicas(old, m *ring.Map, slot uint16) bool {
 	a, b := &old.Slots[slot], &m.Slots[slot]
 	if a.ReplicaCount != b.ReplicaCount {
 		return false

@@ -20,8 +20,8 @@ func TestAnswersDue(t *testing.T) {
 	}
 	l := new(leadership)
 	l.mu.nodes = map[ring.NodeID]*Liveness{id("a"): {}, id("b"): {}}
-	l.noteHandoffs(m)
-	if due := l.answersDue(Mono()); due != 0 {
+	l.trackSlotChanges(m)
+	if due := l.handoffBatchWait(Mono()); due != 0 {
 		t.Fatalf("it waits %v for nothing", due)
 	}
 	m, err = m.Apply(
@@ -32,7 +32,7 @@ func TestAnswersDue(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := Mono()
-	l.noteHandoffs(m)
+	l.trackSlotChanges(m)
 	answer := func(node string, epoch uint64, released, refused []uint16) {
 		r := &Report{Epoch: epoch}
 		for _, slot := range released {
@@ -56,12 +56,12 @@ func TestAnswersDue(t *testing.T) {
 		{"all", "b", m.Epoch, []uint16{10}, []uint16{11}, false},
 	} {
 		answer(step.node, step.epoch, step.released, step.refused)
-		if due := l.answersDue(began); due > 0 != step.waits {
+		if due := l.handoffBatchWait(began); due > 0 != step.waits {
 			t.Errorf("%s: it waits %v more", step.name, due)
 		}
 	}
 	answer("b", m.Epoch, nil, nil)
-	if due := l.answersDue(Mono() + answersGather + time.Millisecond); due != 0 {
+	if due := l.handoffBatchWait(Mono() + handoffBatchDelay + time.Millisecond); due != 0 {
 		t.Errorf("it waits %v longer than it may", due)
 	}
 }

@@ -98,7 +98,7 @@ func (x *testNode) start() error {
 	}
 	id.Network = testNet
 	if !x.blind {
-		if err := d.RefuseTwin(context.Background(), id, x.join, 0); err != nil {
+		if err := d.CheckDuplicate(context.Background(), id, x.join, 0); err != nil {
 			_ = d.Close()
 			return err
 		}
@@ -144,7 +144,7 @@ func (x *testNode) follow(m *ring.Map) {
 			released = append(released, uint16(i))
 		}
 	}
-	x.node.Answer(m.Epoch, released, refused)
+	x.node.ReplyToHandoffs(m.Epoch, released, refused)
 }
 
 func (x *testNode) report() Report {

@@ -15,63 +15,63 @@ import (
 // all slots are replicated again, the node is back. Other nodes suppress their connection errors; see [ConnLogger].
 
 // healthLog logs node health transitions on the leader.
-type story struct {
-	nodes         map[ring.NodeID]chapter
-	looked        bool          // false until the first update, which picks up an outage from the previous term
+type healthLog struct {
+	nodes         map[ring.NodeID]loggedHealth
+	initialized   bool          // false until the first update, which picks up an outage from the previous term
 	degradedSince time.Duration // Mono time since which a failure has left slots degraded, or 0
 }
 
-type chapter struct {
-	heard   bool // the node has reported to some leader, so it is not just slow to start
+type loggedHealth struct {
+	seen    bool // the node has reported to some leader, so it is not just slow to start
 	leaving bool
 	down    bool
 }
 
 // inherit starts from the previous leader's view, so that nothing is logged twice.
-func (t *story) inherit(v *View) {
-	t.nodes = map[ring.NodeID]chapter{}
+func (h *healthLog) inherit(v *View) {
+	h.nodes = map[ring.NodeID]loggedHealth{}
 	for id, said := range v.Nodes {
-		t.nodes[id] = chapter{heard: said.PID != 0, leaving: said.Leaving, down: said.State == StateDown}
+		h.nodes[id] = loggedHealth{seen: said.PID != 0, leaving: said.Leaving, down: said.State == StateDown}
 	}
 }
 
 // update logs nodes that went down or returned, and the moment when all slots are fully replicated again.
-func (t *story) tell(log *slog.Logger, s *State) {
-	nodes := make(map[ring.NodeID]chapter, len(s.Map.Nodes))
+func (h *healthLog) update(log *slog.Logger, s *State) {
+	nodes := make(map[ring.NodeID]loggedHealth, len(s.Map.Nodes))
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		c, known := t.nodes[n.ID], s.Nodes[n.ID]
-		down, gone := s.StateOf(n) == StateDown, s.restarted(n) || c.down && !t.looked
+		c, known := h.nodes[n.ID], s.Nodes[n.ID]
+		down, gone := s.StateOf(n) == StateDown, s.restarted(n) || c.down && !h.initialized
 		if known.Report != nil {
-			c.heard, c.leaving = true, known.Report.Leaving
+			c.seen, c.leaving = true, known.Report.Leaving
 		}
 		switch {
-		case down && !c.down && c.heard:
+		case down && !c.down && c.seen:
 			c.down, gone = true, true
 			if c.leaving {
 				log.Info("a node has stopped", "node", n.ID)
 			} else {
-				log.Warn("a node is down", "node", n.ID, "silent_for", (s.Now - max(known.LastAsked, s.LeaderSince)).Round(time.Millisecond))
+				log.Warn("a node is down", "node", n.ID, "silent_for", (s.Now - max(known.LastRequest, s.LeaderSince)).Round(time.Millisecond))
 			}
-		case !down && c.down && known.Describes != nil:
+		case !down && c.down && known.Advertised != nil:
 			if c.down = false; !s.restarted(n) { // changeLog reports restarts
 				log.Info("a node is back", "node", n.ID)
 			}
 		}
-		if gone && t.degradedSince == 0 && !s.allCopied() {
-			t.degradedSince = s.Now
+		if gone && h.degradedSince == 0 && !s.fullyReplicated() {
+			h.degradedSince = s.Now
 		}
 		nodes[n.ID] = c
 	}
-	t.nodes, t.looked = nodes, true
-	if t.degradedSince != 0 && s.allCopied() {
-		log.Info("all slots are served and fully replicated again", "after", (s.Now - t.degradedSince).Round(time.Millisecond))
-		t.degradedSince = 0
+	h.nodes, h.initialized = nodes, true
+	if h.degradedSince != 0 && s.fullyReplicated() {
+		log.Info("all slots are served and fully replicated again", "after", (s.Now - h.degradedSince).Round(time.Millisecond))
+		h.degradedSince = 0
 	}
 }
 
 // fullyReplicated reports whether every slot has a primary and enough in-sync replicas on nodes that have their data.
-func (s *State) allCopied() bool {
+func (s *State) fullyReplicated() bool {
 	there := make([]bool, len(s.Map.Nodes))
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -96,7 +96,7 @@ func (s *State) allCopied() bool {
 const goneWithin = 3
 
 // ConnLogger logs failed connections to peers, unless a node failure explains them.
-type Witness struct {
+type ConnLogger struct {
 	Context     context.Context // deferred warnings are dropped once it ends
 	Log         *slog.Logger
 	View        func() *View
@@ -106,48 +106,48 @@ type Witness struct {
 // Warn logs a failed connection to node id. If the node is down or leaving, it logs at debug level, because the leader
 // reports that. If err looks like a process exit, the warning is deferred until the next dial shows that the process is
 // alive, or until the leader has had time to declare it down.
-func (w Witness) Warn(message string, id ring.NodeID, err error, attrs ...any) HeldWarning {
+func (w ConnLogger) Warn(message string, id ring.NodeID, err error, attrs ...any) DeferredWarning {
 	attrs = append(append([]any{"node", id}, attrs...), "err", err)
 	gone := func(v NodeView) bool { return v.State == StateDown || v.Leaving }
 	before := w.View().Nodes[id]
 	switch {
 	case gone(before):
 		w.Log.Debug(message, attrs...)
-		return HeldWarning{}
-	case !looksLikeEnd(err):
+		return DeferredWarning{}
+	case !looksLikeExit(err):
 		w.Log.Warn(message, attrs...)
-		return HeldWarning{}
+		return DeferredWarning{}
 	}
 	w.Log.Debug(message, attrs...)
 	began := time.Now()
-	tell := func(lives bool) {
+	emit := func(lives bool) {
 		if now, member := w.View().Nodes[id]; w.Context.Err() == nil && member && !gone(now) && (lives || now.PID == before.PID) {
 			w.Log.Warn(message, append(attrs, "ago", time.Since(began).Round(time.Millisecond))...)
 		}
 	}
-	return HeldWarning{time.AfterFunc(goneWithin*w.NodeTimeout, func() { tell(false) }), tell}
+	return DeferredWarning{time.AfterFunc(goneWithin*w.NodeTimeout, func() { emit(false) }), emit}
 }
 
 // looksLikeExit reports whether the exit of the peer's process could have caused err.
-func looksLikeEnd(err error) bool {
+func looksLikeExit(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // DeferredWarning is a pending warning from a [ConnLogger]. The zero value is empty.
-type HeldWarning struct {
+type DeferredWarning struct {
 	timer *time.Timer
-	tell  func(lives bool)
+	emit  func(lives bool)
 }
 
 // Dialled resolves the warning with the result of the first redial. Success means that the peer stayed alive, so the
 // warning is logged. A refusal means that it exited, even if its replacement has the same PID, as in a container.
-func (h *HeldWarning) Dialled(err error) {
+func (h *DeferredWarning) Dialled(err error) {
 	switch {
 	case h.timer == nil:
 	case err == nil && h.timer.Stop():
-		h.tell(true)
+		h.emit(true)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		h.timer.Stop()
 	}
-	*h = HeldWarning{}
+	*h = DeferredWarning{}
 }

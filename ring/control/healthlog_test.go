@@ -34,7 +34,7 @@ func TestWitness(t *testing.T) {
 			var out bytes.Buffer
 			var view atomic.Pointer[View]
 			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": test.before}})
-			Witness{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", test.err)
+			ConnLogger{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", test.err)
 			atOnce := strings.Count(out.String(), "level=WARN")
 			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": test.after}})
 			<-time.After(time.Minute)
@@ -60,7 +60,7 @@ func TestWitnessHearsOfDials(t *testing.T) {
 			var out bytes.Buffer
 			var view atomic.Pointer[View]
 			view.Store(&View{Nodes: map[ring.NodeID]NodeView{"a": {State: StateUp, PID: 1}}})
-			held := Witness{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", io.EOF)
+			held := ConnLogger{t.Context(), slog.New(slog.NewTextHandler(&out, nil)), view.Load, time.Second}.Warn("lost", "a", io.EOF)
 			for _, err := range test.dials {
 				held.Dialled(err)
 			}

@@ -11,15 +11,15 @@ import (
 
 // TestHeartbeatSchedule checks that heartbeats are evenly spaced and aligned with the renewal windows.
 func TestBeats(t *testing.T) {
-	m := meeting(time.Second)
-	every, now := leaseEvery(time.Second)/beatsPerLease, m.slack()
+	m := renewalSchedule(time.Second)
+	every, now := renewInterval(time.Second)/heartbeatsPerRenewal, m.slack()
 	for range 100 {
-		in := m.nextBeat(now)
+		in := m.nextHeartbeat(now)
 		if in <= 0 || in > every {
 			t.Fatalf("at %v, the next heartbeat is due in %v", now, in)
 		}
 		now += in
-		if at := now % leaseEvery(time.Second); at%every != m.slack() {
+		if at := now % renewInterval(time.Second); at%every != m.slack() {
 			t.Fatalf("a heartbeat is due %v after a renewal window begins", at)
 		}
 		now += 3 * time.Millisecond // the timer fires late
@@ -66,11 +66,11 @@ func TestLeaseWithoutHeartbeats(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		x := without(nodes, leading(nodes...))[0]
-		beats := &x.node.cons.Load().trans.beats
+		beats := &x.node.cons.Load().trans.heartbeats
 		refuse := func(all bool) {
 			beats.Lock()
 			defer beats.Unlock()
-			beats.over = all // rejects heartbeats, as during shutdown
+			beats.closed = all // rejects heartbeats, as during shutdown
 		}
 		refuse(true)
 		defer refuse(false)

@@ -7,15 +7,15 @@ import "time"
 
 // awaitsAnswer reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
 // silent, because it must wake at the exact time that node counts as down.
-func (l *leadership) isCalm(s *State, d *Decision) bool {
-	if len(d.Changes) > 0 || d.Voter != nil || d.Yield || d.unsettled || d.lacking || s.Spread || s.Gather || s.GatherAnswers || l.want.busy ||
+func (l *leadership) isIdle(s *State, d *Decision) bool {
+	if len(d.Changes) > 0 || d.Voter != nil || d.StepDown || d.unsettled || d.underReplicated || s.Spread || s.BatchReplicaChanges || s.BatchHandoffs || l.placement.busy ||
 		l.voterBusy.Load() || l.plans.busy() || s.Map.Rebalance.Running() || s.Now-s.LeaderSince < s.NodeTimeout {
 		return false
 	}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
-		if s.Now-known.LastAsked >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Relieved != 0 || !s.StateOf(n).Serving() {
+		if s.Now-known.LastRequest >= s.NodeTimeout*probeAfter/8 || n.Draining || known.Report == nil || known.Report.Leaving || known.Demoted != 0 || !s.StateOf(n).Serving() {
 			return false
 		}
 	}
@@ -23,8 +23,8 @@ func (l *leadership) isCalm(s *State, d *Decision) bool {
 }
 
 // stillIdle reports whether the controller may skip this tick: no report has changed and no node needs a probe.
-func (l *leadership) staysCalm(now time.Duration) bool {
-	if now >= l.calmUntil {
+func (l *leadership) stillIdle(now time.Duration) bool {
+	if now >= l.idleUntil {
 		return false
 	}
 	m := l.n.Map()
@@ -32,16 +32,16 @@ func (l *leadership) staysCalm(now time.Duration) bool {
 	defer l.mu.Unlock()
 	for i := range m.Nodes {
 		v := l.mu.nodes[m.Nodes[i].ID]
-		if v == nil || now-v.LastAsked >= l.n.cfg.NodeTimeout*probeAfter/8 {
+		if v == nil || now-v.LastRequest >= l.n.cfg.NodeTimeout*probeAfter/8 {
 			return false
 		}
 	}
-	return !l.mu.stirred
+	return !l.mu.reportsChanged
 }
 
 // publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
-func (l *leadership) show(s *State) {
-	v, before := l.look(s), l.view.Load()
+func (l *leadership) publishView(s *State) {
+	v, before := l.buildView(s), l.view.Load()
 	switch {
 	case before == nil:
 		v.Number = 1

@@ -11,11 +11,11 @@ import (
 func TestCalm(t *testing.T) {
 	const timeout = time.Second
 	now := time.Hour
-	l := &leadership{n: &Plane{cfg: Config{NodeTimeout: timeout}}, want: newWanted()}
+	l := &leadership{n: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: newPlacement()}
 	m := ring.NewMap()
 	m.Nodes = []ring.Node{{ID: "a", Weight: 1}, {ID: "b", Weight: 1}}
 	l.n.cur.Store(m)
-	l.mu.nodes = map[ring.NodeID]*Liveness{"a": {LastAsked: now, Report: &Report{}}, "b": {LastAsked: now, Report: &Report{}}}
+	l.mu.nodes = map[ring.NodeID]*Liveness{"a": {LastRequest: now, Report: &Report{}}, "b": {LastRequest: now, Report: &Report{}}}
 	state := func() *State {
 		s := &State{Now: now, NodeTimeout: timeout, Map: m, Nodes: map[ring.NodeID]Liveness{}}
 		for id, v := range l.mu.nodes {
@@ -23,21 +23,21 @@ func TestCalm(t *testing.T) {
 		}
 		return s
 	}
-	if !l.isCalm(state(), &Decision{}) || l.isCalm(state(), &Decision{unsettled: true}) {
+	if !l.isIdle(state(), &Decision{}) || l.isIdle(state(), &Decision{unsettled: true}) {
 		t.Fatal("the controller must be idle only with nothing to do")
 	}
-	l.calmUntil = now + timeout
-	if !l.staysCalm(now) || l.staysCalm(now+timeout) {
+	l.idleUntil = now + timeout
+	if !l.stillIdle(now) || l.stillIdle(now+timeout) {
 		t.Error("the controller rests for a node timeout")
 	}
-	l.mu.stirred = true
-	if l.staysCalm(now) {
+	l.mu.reportsChanged = true
+	if l.stillIdle(now) {
 		t.Error("it overlooks a report")
 	}
-	l.mu.stirred = false
+	l.mu.reportsChanged = false
 	now += timeout * probeAfter / 8
-	l.mu.nodes["a"].LastAsked = now
-	if l.staysCalm(now) || l.isCalm(state(), &Decision{}) {
+	l.mu.nodes["a"].LastRequest = now
+	if l.stillIdle(now) || l.isIdle(state(), &Decision{}) {
 		t.Error("it rests while a node is silent")
 	}
 }

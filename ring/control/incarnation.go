@@ -8,8 +8,8 @@ import (
 
 // IsCurrentIncarnation asks a node whether it holds a lease and runs the incarnation in this node's map. It also works
 // with older versions, and with a node that has only just started.
-func (n *Plane) RunsAsMapped(ctx context.Context, id ring.NodeID) (bool, error) {
-	w, err := Call[witness](ctx, n, id, "witness", struct{}{})
+func (n *Plane) IsCurrentIncarnation(ctx context.Context, id ring.NodeID) (bool, error) {
+	w, err := Call[nodeStatus](ctx, n, id, "witness", struct{}{})
 	if err != nil {
 		return false, err
 	}

@@ -43,7 +43,7 @@ type joinReply struct {
 	Leader    rpc.LeaderHint         `json:"leader"`
 	Peers     map[ring.NodeID]string `json:"peers"`            // bus addresses
 	Keys      *keyState              `json:"keys,omitempty"`   // set by the contacted node; nil if no bus key is used
-	Former    []forerunner           `json:"former,omitempty"` // see predecessorsFile
+	Former    []predecessor          `json:"former,omitempty"` // see predecessorsFile
 	Served    []period               `json:"served,omitempty"` // relative to now; see servingHistory
 
 	ShardPorts bool `json:"shard_ports,omitempty"` // see shardport.go
@@ -56,7 +56,7 @@ func (n *Plane) join(ctx context.Context) {
 	for round := 1; ; round++ {
 		own := 0 // addresses that lead to this node
 		for _, client := range n.cfg.Join {
-			err := n.joinBy(ctx, client)
+			err := n.joinVia(ctx, client)
 			switch {
 			case ctx.Err() != nil:
 				return
@@ -85,8 +85,8 @@ func (n *Plane) join(ctx context.Context) {
 	}
 }
 
-func (n *Plane) joinBy(ctx context.Context, client string) error {
-	addr, err := busOf(client)
+func (n *Plane) joinVia(ctx context.Context, client string) error {
+	addr, err := busAddrOf(client)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 	if err := n.calls.Call(callCtx, addr, "", "join", req, &reply); err != nil {
 		return err
 	}
-	came := Mono()
+	received := Mono()
 	if !isID(reply.ClusterID) {
 		return fmt.Errorf("control: the cluster's id %.50q is none", reply.ClusterID)
 	}
@@ -121,13 +121,13 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 			return err
 		}
 	}
-	if err := errors.Join(n.dir.succeed(turnFormer(reply.Former)...), n.dir.setShardPorts(reply.ShardPorts)); err != nil {
+	if err := errors.Join(n.dir.addPredecessors(flipPredecessorTimes(reply.Former)...), n.dir.setShardPorts(reply.ShardPorts)); err != nil {
 		return err
 	}
 	if err := n.dir.enter(reply.ClusterID, phaseJoining); err != nil {
 		return err
 	}
-	n.heritage.served.add(n.cfg.NodeTimeout, turn(reply.Served, came)...)
+	n.recovery.served.add(n.cfg.NodeTimeout, flipPeriods(reply.Served, received)...)
 	n.log.Info("accepted into a cluster", "cluster", reply.ClusterID, "via", client)
 	n.calls.CloseIdle() // connections made without a cluster id may only ask to join
 	n.hint.Store(&reply.Leader)
@@ -142,7 +142,7 @@ func (n *Plane) joinBy(ctx context.Context, client string) error {
 func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	reply, err := n.accept(ctx, from, req)
 	if err == nil && !req.Forwarded {
-		reply.Keys, err = n.keeper.keyFor(from)
+		reply.Keys, err = n.keyManager.keyFor(from)
 	}
 	return reply, err
 }
@@ -169,20 +169,20 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 		req.Forwarded = true
 		return CallLeader[joinReply](ctx, n, "join", req)
 	}
-	if err := errors.Join(n.sameTimeout(req.Timeout), n.reads(req.Level)); err != nil {
+	if err := errors.Join(n.checkTimeout(req.Timeout), n.checkCanReadMap(req.Level)); err != nil {
 		return joinReply{}, err
 	}
-	if at := l.refuseTwin(ctx, req.Node); at != "" {
-		return joinReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrTwin, req.Node.ID.Short(), at)
+	if at := l.findDuplicate(ctx, req.Node); at != "" {
+		return joinReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
-	n.levels.hear(req.Node.ID, req.Level, n.Map())
+	n.levels.record(req.Node.ID, req.Level, n.Map())
 	m, err := l.admit(ctx, req.Node)
 	if err != nil {
 		return joinReply{}, err
 	}
 	reply := joinReply{ClusterID: n.dir.ClusterID(), Leader: rpc.LeaderHint{ID: n.Self(), Bus: n.cfg.Self.Bus}, Peers: map[ring.NodeID]string{}}
-	reply.Former, reply.ShardPorts = turnFormer(*n.dir.former.Load()), n.dir.NamesShardPorts()
-	reply.Served = n.heritage.served.ago(Mono())
+	reply.Former, reply.ShardPorts = flipPredecessorTimes(*n.dir.predecessors.Load()), n.dir.AdvertisesShardPorts()
+	reply.Served = n.recovery.served.ago(Mono())
 	for i := range m.Nodes {
 		if addr, err := n.peers.busAddr(m.Nodes[i].ID); err == nil {
 			reply.Peers[m.Nodes[i].ID] = addr
@@ -201,7 +201,7 @@ func (n *Plane) checkJoin() error {
 	answers := make(chan answer, len(n.cfg.Join))
 	for _, client := range n.cfg.Join {
 		go func() {
-			addr, err := busOf(client)
+			addr, err := busAddrOf(client)
 			if err == nil {
 				ctx, cancel := context.WithTimeout(n.ctx, joinCheckTimeout)
 				defer cancel()
@@ -213,7 +213,7 @@ func (n *Plane) checkJoin() error {
 					}
 				}
 			}
-			answers <- answer{client, err, errors.Is(err, bus.ErrCluster) && n.isOfFormer(addr)}
+			answers <- answer{client, err, errors.Is(err, bus.ErrCluster) && n.inPredecessorCluster(addr)}
 		}()
 	}
 	var bad error
@@ -231,16 +231,16 @@ func (n *Plane) checkJoin() error {
 
 // inPredecessorCluster reports whether the node at addr may belong to a cluster that this node's cluster has replaced.
 // An unreachable node may.
-func (n *Plane) isOfFormer(addr string) bool {
-	if len(*n.dir.former.Load()) == 0 {
+func (n *Plane) inPredecessorCluster(addr string) bool {
+	if len(*n.dir.predecessors.Load()) == 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, joinCheckTimeout)
 	defer cancel()
-	nc, p, err := bus.Dial(ctx, addr, bus.KindControl, n.anybody(), "")
+	nc, p, err := bus.Dial(ctx, addr, bus.KindControl, n.clusterlessIdentity(), "")
 	if err != nil {
 		return true
 	}
 	_ = nc.Close()
-	return n.dir.tookPlaceOf(p.ClusterID)
+	return n.dir.hasPredecessor(p.ClusterID)
 }

@@ -40,7 +40,7 @@ func TestJoinsAJoiner(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
 		defer cancel()
 		wait(t, "a node that waits itself to say so", func() bool {
-			err := a.node.joinBy(ctx, b.addr())
+			err := a.node.joinVia(ctx, b.addr())
 			return err != nil && strings.Contains(err.Error(), errNotFounded.Error())
 		})
 	})

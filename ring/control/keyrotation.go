@@ -17,75 +17,75 @@ type keyReport struct {
 	Exposed  string `json:"exposed,omitempty"`
 }
 
-func (k *keeper) keyReport() *keyReport {
-	if !k.guarded() {
+func (k *keyManager) keyReport() *keyReport {
+	if !k.enabled() {
 		return nil
 	}
-	s := k.n.dir.keys.now()
-	return &keyReport{Password: k.n.dir.keys.HasPassword(), Key: keyName(s.Key), Next: keyName(s.Next), Exposed: s.Exposed}
+	s := k.n.dir.keys.current()
+	return &keyReport{Password: k.n.dir.keys.HasPassword(), Key: keyFingerprint(s.Key), Next: keyFingerprint(s.Next), Exposed: s.Exposed}
 }
 
 // lacks reports whether the node is missing the key with that fingerprint. It returns false for "".
 func (r *keyReport) lacks(name string) bool { return name != "" && name != r.Key && name != r.Next }
 
 // leaderKeys carries the fingerprints of the leader's bus keys in each lease reply.
-type keyWord struct {
+type leaderKeys struct {
 	Key  string `json:"key,omitempty"`
 	Next string `json:"next,omitempty"`
 }
 
 // keyManager rotates the bus key on the leader, and follows the rotation on other nodes. It has its own goroutine, so
 // that leases never wait for its disk writes.
-type keeper struct {
+type keyManager struct {
 	n    *Plane
 	wake chan struct{} // capacity 1
 
 	sync.Mutex
-	said   map[ring.NodeID]keyReport // on the leader: each node's latest report in this term
-	word   keyWord                   // on a follower: the leader's latest keys
-	leader ring.NodeID
+	reports   map[ring.NodeID]keyReport // on the leader: each node's latest report in this term
+	announced leaderKeys                // on a follower: the leader's latest keys
+	leader    ring.NodeID
 }
 
-func (k *keeper) begin() {
+func (k *keyManager) becomeLeader() {
 	k.Lock()
 	defer k.Unlock()
-	k.said = map[ring.NodeID]keyReport{}
+	k.reports = map[ring.NodeID]keyReport{}
 }
 
 // recordReport stores a node's key report on the leader, and returns the leader's fingerprints.
-func (k *keeper) hearKeys(from ring.NodeID, r *keyReport) *keyWord {
-	if !k.guarded() {
+func (k *keyManager) recordReport(from ring.NodeID, r *keyReport) *leaderKeys {
+	if !k.enabled() {
 		return nil
 	}
 	if r == nil {
 		r = &keyReport{} // the node is at protocol level 1
 	}
 	k.Lock()
-	was, heard := k.said[from]
-	if k.said != nil {
-		k.said[from] = *r
+	was, heard := k.reports[from]
+	if k.reports != nil {
+		k.reports[from] = *r
 	}
 	k.Unlock()
 	if !heard || was != *r {
 		signal(k.wake)
 	}
-	s := k.n.dir.keys.now()
-	return &keyWord{Key: keyName(s.Key), Next: keyName(s.Next)}
+	s := k.n.dir.keys.current()
+	return &leaderKeys{Key: keyFingerprint(s.Key), Next: keyFingerprint(s.Next)}
 }
 
-func (k *keeper) learnKeys(w *keyWord, leader ring.NodeID) {
-	if w == nil || !k.guarded() || leader == k.n.Self() {
+func (k *keyManager) recordLeaderKeys(w *leaderKeys, leader ring.NodeID) {
+	if w == nil || !k.enabled() || leader == k.n.Self() {
 		return
 	}
 	k.Lock()
-	k.word, k.leader = *w, leader
+	k.announced, k.leader = *w, leader
 	k.Unlock()
 	if has := k.keyReport(); has.lacks(w.Next) || has.Key != w.Key {
 		signal(k.wake)
 	}
 }
 
-func (k *keeper) keepKeys(ctx context.Context) {
+func (k *keyManager) run(ctx context.Context) {
 	rounds, regular := clock.Rounds(k.n.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
@@ -97,9 +97,9 @@ func (k *keeper) keepKeys(ctx context.Context) {
 		}
 		var err error
 		if k.n.lead.Load() != nil {
-			err = k.stepKeys()
+			err = k.advanceRotation()
 		} else {
-			err = k.followKeys(ctx)
+			err = k.syncWithLeader(ctx)
 		}
 		if err == nil {
 			continue
@@ -113,18 +113,18 @@ func (k *keeper) keepKeys(ctx context.Context) {
 }
 
 // advanceRotation creates or activates the next key, once all members are ready. It runs on the leader.
-func (k *keeper) stepKeys() error {
-	now, m := k.n.dir.keys.now(), k.n.Map()
-	if !k.guarded() || m.Epoch == 0 {
+func (k *keyManager) advanceRotation() error {
+	now, m := k.n.dir.keys.current(), k.n.Map()
+	if !k.enabled() || m.Epoch == 0 {
 		return nil
 	}
 	ready, have, exposed := true, len(now.Next) > 0, now.Exposed
 	k.Lock()
 	for i := range m.Nodes {
-		s, heard := k.said[m.Nodes[i].ID]
+		s, heard := k.reports[m.Nodes[i].ID]
 		ready = ready && heard && s.Password
-		have = have && heard && !s.lacks(keyName(now.Next))
-		if heard && s.Exposed != "" && s.Exposed == keyName(now.Key) {
+		have = have && heard && !s.lacks(keyFingerprint(now.Next))
+		if heard && s.Exposed != "" && s.Exposed == keyFingerprint(now.Key) {
 			exposed = s.Exposed
 		}
 	}
@@ -137,23 +137,23 @@ func (k *keeper) stepKeys() error {
 		case !ready:
 		case have:
 			*s = keyState{Key: now.Next}
-		case len(s.Next) == 0 && (len(s.Key) == 0 || s.Exposed == keyName(s.Key)):
+		case len(s.Next) == 0 && (len(s.Key) == 0 || s.Exposed == keyFingerprint(s.Key)):
 			s.Next = newKey()
 		}
 	})
-	if err == nil && len(now.Key) == 0 && len(k.n.dir.keys.now().Key) > 0 {
+	if err == nil && len(now.Key) == 0 && len(k.n.dir.keys.current().Key) > 0 {
 		k.n.log.Info("the password protects the bus from now on: all members have a key")
 	}
 	return err
 }
 
 // syncWithLeader activates or fetches the keys that the leader last announced.
-func (k *keeper) followKeys(ctx context.Context) error {
+func (k *keyManager) syncWithLeader(ctx context.Context) error {
 	k.Lock()
-	w, leader := k.word, k.leader
+	w, leader := k.announced, k.leader
 	k.Unlock()
 	err := k.n.dir.keys.change(func(s *keyState) {
-		if w.Key != "" && w.Key == keyName(s.Next) {
+		if w.Key != "" && w.Key == keyFingerprint(s.Next) {
 			*s = keyState{Key: s.Next}
 		}
 	})

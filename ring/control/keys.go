@@ -34,7 +34,7 @@ type keyState struct {
 }
 
 // keyFingerprint identifies a key without revealing it. It returns "" for an empty key.
-func keyName(key []byte) string {
+func keyFingerprint(key []byte) string {
 	if len(key) == 0 {
 		return ""
 	}
@@ -56,9 +56,9 @@ type keyring struct {
 	state    atomic.Pointer[keyState] // atomic, so that a hung disk cannot block handshakes
 	changing sync.Mutex               // lock before Dir.mu
 
-	stretching sync.Mutex // guards the fields below
-	stretched  []byte
-	of         string // the password that stretched was derived from
+	stretching    sync.Mutex // guards the fields below
+	stretched     []byte
+	stretchedFrom string // the password that stretched was derived from
 }
 
 // Keys returns the credentials for bus.Identity. password must return the current client password, or "".
@@ -69,7 +69,7 @@ func (d *Dir) Keys(password func() string) bus.Keys {
 
 // Members returns the keys that this node accepts, and whether a key is required.
 func (k *keyring) Members() (keys [][]byte, inUse bool) {
-	s := k.now()
+	s := k.current()
 	for _, key := range [][]byte{s.Key, s.Next} {
 		if len(key) > 0 {
 			keys = append(keys, key)
@@ -88,19 +88,19 @@ func (k *keyring) Password() []byte {
 	}
 	k.stretching.Lock()
 	defer k.stretching.Unlock()
-	if k.of != now {
-		k.stretched, k.of = bus.Stretch(now), now
+	if k.stretchedFrom != now {
+		k.stretched, k.stretchedFrom = bus.Stretch(now), now
 	}
 	return k.stretched
 }
 
-func (k *keyring) now() keyState { return *k.state.Load() }
+func (k *keyring) current() keyState { return *k.state.Load() }
 
 // change applies fn to the state, and publishes the result once it is on disk.
 func (k *keyring) change(fn func(s *keyState)) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
-	was := k.now()
+	was := k.current()
 	next := was
 	fn(&next)
 	if slices.Equal(next.Key, was.Key) && slices.Equal(next.Next, was.Next) && next.Exposed == was.Exposed {
@@ -115,11 +115,11 @@ func (k *keyring) change(fn func(s *keyState)) error {
 
 // stopEnforcing makes the key optional after a version without keys has used this directory: the cluster was downgraded
 // and is being upgraded again. The leader reactivates the key once all members have it. An exposed key is dropped.
-func (k *keyring) retract() error {
+func (k *keyring) stopEnforcing() error {
 	return k.change(func(s *keyState) {
 		switch {
 		case len(s.Key) == 0:
-		case s.Exposed == keyName(s.Key):
+		case s.Exposed == keyFingerprint(s.Key):
 			*s = keyState{}
 		default:
 			*s = keyState{Next: s.Key}
@@ -128,32 +128,32 @@ func (k *keyring) retract() error {
 }
 
 // passwordOnly is a keyring that authenticates with the password alone.
-type byPassword struct{ *keyring }
+type passwordOnly struct{ *keyring }
 
-func (byPassword) Members() ([][]byte, bool) { return nil, true }
+func (passwordOnly) Members() ([][]byte, bool) { return nil, true }
 
 // enabled reports whether this node uses bus keys. A cluster secret replaces them.
-func (k *keeper) guarded() bool {
+func (k *keyManager) enabled() bool {
 	id := k.n.bus.Identity()
 	return len(id.Secret) == 0 && id.Keys != nil
 }
 
 // bootstrap creates the key of a new cluster that has a password, before any client is served.
-func (k *keeper) found() error {
-	if !k.guarded() || !k.n.dir.keys.HasPassword() {
+func (k *keyManager) bootstrap() error {
+	if !k.enabled() || !k.n.dir.keys.HasPassword() {
 		return nil
 	}
 	return k.n.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
 }
 
 // fetchKeys gets the keys from the leader, authenticating with the password.
-func (k *keeper) fetchKeys(ctx context.Context, leader ring.NodeID) error {
+func (k *keyManager) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	addr, err := k.n.peers.busAddr(leader)
 	if err != nil {
 		return err
 	}
 	id := k.n.bus.Identity()
-	id.Keys = byPassword{&k.n.dir.keys}
+	id.Keys = passwordOnly{&k.n.dir.keys}
 	c := rpc.NewEndpoint(ctx, id, k.n.log)
 	defer c.Close()
 	var got keyState
@@ -185,18 +185,18 @@ func (s *keyState) validate() error {
 }
 
 // handleKeys returns the keys to a peer that authenticated with the password.
-func (k *keeper) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
-	if from.Proof != bus.ProvedPassword || !k.guarded() {
+func (k *keyManager) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
+	if from.Proof != bus.ProvedPassword || !k.enabled() {
 		return keyState{}, errors.New("control: the keys are for who proves the password")
 	}
-	return k.n.dir.keys.now(), nil
+	return k.n.dir.keys.current(), nil
 }
 
 // keyFor returns the keys for a newly admitted node. Without a password anyone can join, so the key is then marked as
 // exposed.
-func (k *keeper) keyFor(from bus.Peer) (*keyState, error) {
-	s := k.n.dir.keys.now()
-	if !k.guarded() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
+func (k *keyManager) keyFor(from bus.Peer) (*keyState, error) {
+	s := k.n.dir.keys.current()
+	if !k.enabled() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
 		return nil, nil
 	}
 	if from.Proof == bus.ProvedPassword {
@@ -205,6 +205,6 @@ func (k *keeper) keyFor(from bus.Peer) (*keyState, error) {
 	if k.n.dir.keys.HasPassword() {
 		return nil, errors.New("control: the password was set just now: prove it")
 	}
-	err := k.n.dir.keys.change(func(s *keyState) { s.Exposed = keyName(s.Key) })
-	return &keyState{Key: s.Key, Exposed: keyName(s.Key)}, err
+	err := k.n.dir.keys.change(func(s *keyState) { s.Exposed = keyFingerprint(s.Key) })
+	return &keyState{Key: s.Key, Exposed: keyFingerprint(s.Key)}, err
 }

@@ -45,7 +45,7 @@ func (g *guardedNode) begin() *guardedNode {
 }
 
 // key returns the fingerprint of the node's active key, or "".
-func (g *guardedNode) key() string { return keyName(g.node.dir.keys.now().Key) }
+func (g *guardedNode) key() string { return keyFingerprint(g.node.dir.keys.current().Key) }
 
 // try dials the node with the given identity and returns the handshake error.
 func (g *guardedNode) try(kind bus.Kind, id bus.Identity) error {
@@ -151,13 +151,13 @@ func TestPasswordComesLater(t *testing.T) {
 		set("p")
 		wait(t, "the leader has heard all", func() bool {
 			for _, g := range all {
-				k := &g.node.keeper
+				k := &g.node.keyManager
 				k.Lock()
-				heard := len(k.said) == len(all) && k.said[a.node.Self()].Password && k.said[b.node.Self()].Password
+				heard := len(k.reports) == len(all) && k.reports[a.node.Self()].Password && k.reports[b.node.Self()].Password
 				k.Unlock()
 				if heard && g.node.lead.Load() != nil {
 					// A rotation takes two steps.
-					return errors.Join(g.node.keeper.stepKeys(), g.node.keeper.stepKeys()) == nil
+					return errors.Join(g.node.keyManager.advanceRotation(), g.node.keyManager.advanceRotation()) == nil
 				}
 			}
 			return false
@@ -172,7 +172,7 @@ func TestPasswordComesLater(t *testing.T) {
 			t.Helper()
 			wait(t, "all have one new key", func() bool {
 				for _, g := range all {
-					if s := g.node.dir.keys.now(); g.key() == "" || g.key() == but || g.key() != a.key() || len(s.Next) > 0 {
+					if s := g.node.dir.keys.current(); g.key() == "" || g.key() == but || g.key() != a.key() || len(s.Next) > 0 {
 						return false
 					}
 				}
@@ -193,7 +193,7 @@ func TestPasswordComesLater(t *testing.T) {
 		}
 
 		// Without a password anyone can join and learn the key, so setting a password again must rotate it.
-		known := a.node.dir.keys.now().Key
+		known := a.node.dir.keys.current().Key
 		set("")
 		d := newGuardedNode(t, "", b.addr()).begin()
 		all = append(all, d)

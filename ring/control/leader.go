@@ -19,25 +19,25 @@ const (
 	// ticksPerTimeout is the number of periodic controller ticks per NodeTimeout.
 	ticksPerTimeout = 10
 	// eventBatchDelay is how long the controller waits for further events, to handle them in one commit.
-	eventGather = 3 * time.Millisecond
+	eventBatchDelay = 3 * time.Millisecond
 	// syncBatchDelay is the minimum time between in-sync additions. A full sync completes hundreds of slots a second.
-	syncGather = 100 * time.Millisecond
+	syncBatchDelay = 100 * time.Millisecond
 	// rebalanceBatchDelay replaces syncBatchDelay during a rebalance, when more syncs are in flight.
-	moveGather = 200 * time.Millisecond
+	rebalanceBatchDelay = 200 * time.Millisecond
 )
 
 // leadership is this node's state for one term as leader.
 type leadership struct {
-	n       *Plane
-	cons    *consensus
-	term    uint64        // Raft term
-	since   time.Duration // Mono time at which the term began
-	ctx     context.Context
-	events  chan struct{} // capacity 1: wakes the controller
-	claims  chan struct{} // capacity 1: a primary has reported newly synced replicas
-	answers chan struct{} // capacity 1: a primary has released or refused handoffs
-	asks    chan *leaseAsk
-	view    atomic.Pointer[View]
+	n              *Plane
+	cons           *consensus
+	term           uint64        // Raft term
+	since          time.Duration // Mono time at which the term began
+	ctx            context.Context
+	events         chan struct{} // capacity 1: wakes the controller
+	syncReports    chan struct{} // capacity 1: a primary has reported newly synced replicas
+	handoffReplies chan struct{} // capacity 1: a primary has released or refused handoffs
+	quorumChecks   chan *quorumCheck
+	view           atomic.Pointer[View]
 
 	// proposing ensures that at most one proposal is in flight. Lock it before mu.
 	proposing slowLock
@@ -48,31 +48,31 @@ type leadership struct {
 		nodes map[ring.NodeID]*Liveness
 		// floor is the minimum epoch for new leases. While a proposal is in flight, it is the epoch that the proposal
 		// will create, so that a node about to lose slots gets no lease for the old map.
-		floor     uint64
-		seen      *ring.Map          // the last map passed to trackSlotChanges
-		since     [ring.Slots]uint64 // see State.HandoffSince; 0 without a handoff
-		open      ring.SlotSet       // slots with a handoff in progress
-		answersBy time.Duration      // Mono time until which handoff replies are batched
-		copies    [ring.Slots]uint64 // see State.ReplicasSince
-		wire      []byte             // cached encoding of the map at wireEpoch
-		of        uint64
-		lapses    lapses
-		stirred   bool // a report has changed since the last controller run
+		floor           uint64
+		seen            *ring.Map          // the last map passed to trackSlotChanges
+		since           [ring.Slots]uint64 // see State.HandoffSince; 0 without a handoff
+		open            ring.SlotSet       // slots with a handoff in progress
+		handoffDeadline time.Duration      // Mono time until which handoff replies are batched
+		replicasSince   [ring.Slots]uint64 // see State.ReplicasSince
+		wire            []byte             // cached encoding of the map at wireEpoch
+		wireEpoch       uint64
+		flaps           flapTracker
+		reportsChanged  bool // a report has changed since the last controller run
 	}
 
-	calmUntil   time.Duration    // Mono time until which slot scans are skipped; control loop only
-	want        wanted           // control loop only
-	gatherUntil time.Duration    // Mono time until which replica changes are batched; control loop only
-	gathered    <-chan time.Time // fires when batched sync reports are due; control loop only
-	answered    <-chan time.Time // fires when batched handoff replies are due; control loop only
-	voterBusy   atomic.Bool
-	replicas    replicaCount
-	told        uint64 // last commit index broadcast to followers; control loop only
-	auto        auto
-	together    gathering
-	plans       planner
-	starts      starts // control loop only
-	story       story  // control loop only
+	idleUntil     time.Duration    // Mono time until which slot scans are skipped; control loop only
+	placement     placement        // control loop only
+	batchUntil    time.Duration    // Mono time until which replica changes are batched; control loop only
+	syncTimer     <-chan time.Time // fires when batched sync reports are due; control loop only
+	handoffTimer  <-chan time.Time // fires when batched handoff replies are due; control loop only
+	voterBusy     atomic.Bool
+	replicas      replicaCount
+	notifiedIndex uint64 // last commit index broadcast to followers; control loop only
+	auto          autoRebalancer
+	colocator     colocator
+	plans         planner
+	changeLog     changeLog // control loop only
+	healthLog     healthLog // control loop only
 
 	probes map[ring.NodeID]nodeProbe // control loop only
 	probed chan probeResult
@@ -83,35 +83,35 @@ func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, 
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
 		n: n, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
-		proposing: make(slowLock, 1),
-		events:    make(chan struct{}, 1),
-		claims:    make(chan struct{}, 1),
-		answers:   make(chan struct{}, 1),
-		asks:      make(chan *leaseAsk, askQueue),
-		want:      newWanted(),
+		proposing:      make(slowLock, 1),
+		events:         make(chan struct{}, 1),
+		syncReports:    make(chan struct{}, 1),
+		handoffReplies: make(chan struct{}, 1),
+		quorumChecks:   make(chan *quorumCheck, quorumCheckQueue),
+		placement:      newPlacement(),
 
 		probes: map[ring.NodeID]nodeProbe{},
 		probed: make(chan probeResult),
 	}
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
-	n.levels.begin(n.Self())
-	n.keeper.begin()
-	c.trans.begin()
-	c.lead(true)
+	n.levels.becomeLeader(n.Self())
+	n.keyManager.becomeLeader()
+	c.trans.becomeLeader()
+	c.setLeading(true)
 	var wg sync.WaitGroup
 	wg.Add(2)
-	go func() { defer wg.Done(); l.control() }()
-	go func() { defer wg.Done(); l.verify() }()
+	go func() { defer wg.Done(); l.controlLoop() }()
+	go func() { defer wg.Done(); l.heartbeatLoop() }()
 	return l, func() {
 		cancel()
-		c.lead(false)
+		c.setLeading(false)
 		n.lead.CompareAndSwap(l, nil)
 		c.trans.wake("")
 		wg.Wait()
 	}
 }
 
-func (l *leadership) control() {
+func (l *leadership) controlLoop() {
 	n := l.n
 	timeout := n.cfg.NodeTimeout
 	// Everything that earlier leaders committed must be in the map before the first decision and the first lease.
@@ -123,16 +123,16 @@ func (l *leadership) control() {
 		}
 	}
 	if n.Map().Epoch == 0 {
-		if err := l.found(); err != nil {
+		if err := l.bootstrap(); err != nil {
 			n.log.Error("bootstrapping the cluster", "err", err)
 		}
 	}
 	l.mu.Lock()
-	l.mu.lapses.inherit(n.View(), n.Map(), Mono())
+	l.mu.flaps.inherit(n.View(), n.Map(), Mono())
 	l.mu.Unlock()
-	l.story.inherit(n.View())
-	s := l.survey()
-	l.show(&s)
+	l.healthLog.inherit(n.View())
+	s := l.currentState()
+	l.publishView(&s)
 	n.lead.Store(l)
 	defer n.lead.CompareAndSwap(l, nil)
 	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
@@ -146,33 +146,33 @@ func (l *leadership) control() {
 	defer background.Wait()
 	for {
 		d, s := l.step()
-		l.spread(background.Go)
+		l.broadcastCommit(background.Go)
 		if d.Voter != nil && l.voterBusy.CompareAndSwap(false, true) {
 			background.Go(func() {
 				defer l.voterBusy.Store(false)
 				l.changeVoter(*d.Voter)
 			})
 		}
-		if d.Yield && d.Voter == nil && l.voterBusy.CompareAndSwap(false, true) {
+		if d.StepDown && d.Voter == nil && l.voterBusy.CompareAndSwap(false, true) {
 			background.Go(func() {
 				defer l.voterBusy.Store(false)
-				if err := l.cons.yield(l.ctx); err != nil {
+				if err := l.cons.transferLeadership(l.ctx); err != nil {
 					n.log.Debug("transferring leadership", "err", err)
 				}
 			})
 		}
-		q, asks := l.want.ask(&s, &d)
+		q, asks := l.placement.nextQuery(&s, &d)
 		if asks {
 			background.Go(func() {
-				l.want.answer(q, n.log)
+				l.placement.compute(q, n.log)
 				signal(l.events)
 			})
 		}
 		l.probe(&s, background.Go)
 		l.autoRebalance(&s, background.Go)
-		l.gather(&s, background.Go)
-		if l.calmUntil = 0; !asks && l.isCalm(&s, &d) {
-			l.calmUntil = s.Now + timeout
+		l.autoColocate(&s, background.Go)
+		if l.idleUntil = 0; !asks && l.isIdle(&s, &d) {
+			l.idleUntil = s.Now + timeout
 			due.Stop()
 		} else {
 			due.Reset(s.nextDue() - Mono())
@@ -190,39 +190,39 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 		case <-l.ctx.Done():
 			return false
 		case <-tick:
-			if !l.staysCalm(Mono()) {
+			if !l.stillIdle(Mono()) {
 				return true
 			}
 		case <-due:
 			return true
 		case r := <-l.probed:
-			l.noteProbe(r)
+			l.recordProbe(r)
 			return true
-		case <-l.claims:
+		case <-l.syncReports:
 			// Sync reports are frequent and a slot scan takes most of a millisecond, so batch them.
-			if l.gathered == nil {
-				l.gathered = time.After(max(eventGather, l.gatherUntil-Mono()))
+			if l.syncTimer == nil {
+				l.syncTimer = time.After(max(eventBatchDelay, l.batchUntil-Mono()))
 			}
-		case <-l.gathered:
-			l.gathered = nil
+		case <-l.syncTimer:
+			l.syncTimer = nil
 			return true
-		case <-l.answers:
+		case <-l.handoffReplies:
 			l.mu.Lock()
-			l.noteHandoffs(l.n.Map())
-			due := l.answersDue(Mono())
+			l.trackSlotChanges(l.n.Map())
+			due := l.handoffBatchWait(Mono())
 			l.mu.Unlock()
 			if due == 0 {
 				return true
 			}
-			l.answered = time.After(due)
-		case <-l.answered:
-			l.answered = nil
+			l.handoffTimer = time.After(due)
+		case <-l.handoffTimer:
+			l.handoffTimer = nil
 			return true
 		case <-l.events:
 			select {
 			case <-l.ctx.Done():
 				return false
-			case <-time.After(eventGather):
+			case <-time.After(eventBatchDelay):
 			}
 			return true
 		}
@@ -230,7 +230,7 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 }
 
 // bootstrap commits the first map, in which this node is primary of every slot.
-func (l *leadership) found() error {
+func (l *leadership) bootstrap() error {
 	self := l.n.cfg.Self
 	_, err := l.propose(
 		ring.Form{ClusterID: l.n.dir.ClusterID(), HashKey: ring.NewHashKey()},
@@ -245,62 +245,62 @@ func (l *leadership) step() (Decision, State) {
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	l.clearFloor()
-	s := l.survey()
-	l.want.fill(&s)
+	s := l.currentState()
+	l.placement.fill(&s)
 	s.Spread = s.Spread && !l.plans.busy()
 
 	l.mu.Lock()
-	l.mu.stirred = false
+	l.mu.reportsChanged = false
 	s.Now, s.Nodes = Mono(), l.liveness()
-	probations := l.mu.lapses.look(&s)
-	l.mu.lapses.fill(s.Nodes)
-	gather := syncGather
+	probations := l.mu.flaps.update(&s)
+	l.mu.flaps.fill(s.Nodes)
+	batchDelay := syncBatchDelay
 	if s.Map.Rebalance.Running() {
-		gather = moveGather
+		batchDelay = rebalanceBatchDelay
 	}
-	s.Gather, s.GatherAnswers = s.Now < l.gatherUntil, l.answersDue(s.Now) > 0
+	s.BatchReplicaChanges, s.BatchHandoffs = s.Now < l.batchUntil, l.handoffBatchWait(s.Now) > 0
 	d := Decide(s)
-	if slices.ContainsFunc(d.Changes, isGathered) {
-		l.gatherUntil = s.Now + gather
+	if slices.ContainsFunc(d.Changes, isBatched) {
+		l.batchUntil = s.Now + batchDelay
 	}
-	l.show(&s)
+	l.publishView(&s)
 	if len(d.Changes) > 0 {
 		l.mu.floor = s.Map.Epoch + 1
 	}
 	l.mu.Unlock()
-	l.story.tell(l.n.log, &s)
-	tellProbations(l.n.log, probations)
+	l.healthLog.update(l.n.log, &s)
+	logProbations(l.n.log, probations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {
 			l.n.log.Debug("a proposal failed", "err", err)
 		} else {
-			l.starts.tell(l.n.log, &s, d.Changes)
+			l.changeLog.record(l.n.log, &s, d.Changes)
 		}
 	}
 	return d, s
 }
 
 // isBatched reports whether c is the kind of change that State.BatchReplicaChanges defers.
-func isGathered(c ring.Change) bool {
+func isBatched(c ring.Change) bool {
 	set, ok := c.(ring.SetSlots)
 	return ok && set.Primary == "" && (len(set.InSync) > 0 || len(set.Drop) > 0)
 }
 
 // currentState returns the controller's input, without the target placement.
-func (l *leadership) survey() State {
+func (l *leadership) currentState() State {
 	s := State{
 		Wall:        time.Now().UnixMilli(),
 		LeaderSince: l.since, NodeTimeout: l.n.cfg.NodeTimeout, Self: l.n.Self(),
-		Setting: l.n.cfg.Replicas, Flags: l.n.cfg.Settings, NodeFlags: l.n.cfg.NodeFlags,
-		Level: l.n.levels.lowest(l.n.Map()), FewestGiven: fewestGiven, LostSlotsAfter: l.n.cfg.LostSlotsAfter,
+		ReplicasFlag: l.n.cfg.Replicas, Flags: l.n.cfg.Settings, NodeFlags: l.n.cfg.NodeFlags,
+		Level: l.n.levels.lowest(l.n.Map()), MinSpreadSlots: minSpreadSlots, LostSlotsAfter: l.n.cfg.LostSlotsAfter,
 		Map: l.n.Map(), Voters: l.servers(),
-		HandoffSince: func(slot int) uint64 { return l.mu.since[slot] },
-		CopiesSince:  func(slot int) uint64 { return l.mu.copies[slot] },
+		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
+		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteHandoffs(s.Map)
+	l.trackSlotChanges(s.Map)
 	s.Now, s.Nodes = Mono(), l.liveness()
 	s.Replicas = l.replicas.choose(&s)
 	return s
@@ -339,11 +339,11 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	data, err := ring.EncodeChanges(changes)
 	if err != nil {
-		l.settle()
+		l.resetFloor()
 		return nil, err
 	}
 	var f raft.ApplyFuture
-	err = l.cons.waits.ask(context.Background(), func() raft.Future {
+	err = l.cons.futures.do(context.Background(), func() raft.Future {
 		f = l.cons.Apply(data, l.n.cfg.NodeTimeout)
 		return f
 	})
@@ -351,8 +351,8 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 		// The outcome is unknown, so the floor stays raised until clearFloor.
 		return nil, fmt.Errorf("control: proposing a change: %w", err)
 	}
-	a := f.Response().(applied)
-	l.settle()
+	a := f.Response().(applyResult)
+	l.resetFloor()
 	return a.m, a.err
 }
 
@@ -363,16 +363,16 @@ func (l *leadership) clearFloor() {
 	left := l.mu.floor > l.n.Map().Epoch
 	l.mu.Unlock()
 	if left && l.barrier() == nil {
-		l.settle()
+		l.resetFloor()
 	}
 }
 
 // barrier waits until all committed entries have been applied.
 func (l *leadership) barrier() error {
-	return l.cons.waits.ask(context.Background(), func() raft.Future { return l.cons.Barrier(l.n.cfg.NodeTimeout) })
+	return l.cons.futures.do(context.Background(), func() raft.Future { return l.cons.Barrier(l.n.cfg.NodeTimeout) })
 }
 
-func (l *leadership) settle() {
+func (l *leadership) resetFloor() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.floor = l.n.Map().Epoch
@@ -398,7 +398,7 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 		}
 		out[id] = c
 	}
-	l.mu.lapses.fill(out)
+	l.mu.flaps.fill(out)
 	return out
 }
 
@@ -426,10 +426,10 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 // changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.
 func (l *leadership) changeVoter(c VoterChange) {
 	id, at, timeout := raft.ServerID(c.Node), raft.ServerAddress(c.Node), l.n.cfg.NodeTimeout
-	if c.Op == AddVoter && !l.isThere(c.Node) {
+	if c.Op == AddVoter && !l.acceptsRaftConn(c.Node) {
 		return // the controller will retry
 	}
-	err := l.cons.waits.ask(context.Background(), func() raft.Future {
+	err := l.cons.futures.do(context.Background(), func() raft.Future {
 		switch c.Op {
 		case AddVoter:
 			return l.cons.AddVoter(id, at, 0, timeout)

@@ -12,7 +12,7 @@ const silentFor = 3
 
 // watchLeadership starts and stops the leader role as Raft dictates. A leader with a hung disk goes silent if others
 // can lead, so that they hold an election.
-func (n *Plane) watch(ctx context.Context) {
+func (n *Plane) watchLeadership(ctx context.Context) {
 	c := n.cons.Load()
 	var l *leadership
 	var stop func()
@@ -21,9 +21,9 @@ func (n *Plane) watch(ctx context.Context) {
 			stop()
 		}
 	}()
-	looks, look := clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
-	defer func() { look.Stop() }()
-	look.Stop()                     // until this node leads
+	ticks, ticker := clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+	defer func() { ticker.Stop() }()
+	ticker.Stop()                   // until this node leads
 	silentSince := time.Duration(0) // Mono time
 	// n.lead was set in this term; no leases are granted before the term's first entry is written
 	led := false
@@ -31,16 +31,16 @@ func (n *Plane) watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-looks:
-			trouble, silent := c.disk.problem() != "", c.trans.silent.Load()
+		case <-ticks:
+			diskProblem, silent := c.disk.problem() != "", c.trans.silent.Load()
 			// Raft cannot notice a later term while it is blocked on the disk.
-			overtaken := l != nil && (n.View().Term > l.term || c.trans.overtaken(l.term))
+			overtaken := l != nil && (n.View().Term > l.term || c.trans.sawLaterTerm(l.term))
 			switch {
-			case !silent && l != nil && trouble && (overtaken || c.replaceable()):
+			case !silent && l != nil && diskProblem && (overtaken || c.replaceable()):
 				c.trans.silent.Store(true)
 				silentSince, led = Mono(), n.lead.CompareAndSwap(l, nil)
 				n.log.Warn("stepping down as leader while the disk hangs", "term", l.term)
-			case silent && (!trouble || !overtaken && Mono()-silentSince > silentFor*n.cfg.NodeTimeout):
+			case silent && (!diskProblem || !overtaken && Mono()-silentSince > silentFor*n.cfg.NodeTimeout):
 				if led {
 					n.lead.CompareAndSwap(nil, l) // if there is a new leader, Raft will report it shortly
 				}
@@ -52,12 +52,12 @@ func (n *Plane) watch(ctx context.Context) {
 			if stop != nil {
 				stop()
 				l, stop = nil, nil
-				look.Stop()
+				ticker.Stop()
 			}
 			c.trans.silent.Store(false)
 			if leads {
 				l, stop = n.beginLeading(ctx, c)
-				looks, look = clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+				ticks, ticker = clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
 			}
 		}
 	}

@@ -17,14 +17,14 @@ import (
 
 const (
 	// renewBatchDelay lets an event-triggered renewal collect more events: slots finish syncing in bursts of hundreds.
-	askGather = 2 * time.Millisecond
+	renewBatchDelay = 2 * time.Millisecond
 	// renewRetry is the delay after a failed renewal, typically during an election or a map change.
-	askRetry = 20 * time.Millisecond
+	renewRetry = 20 * time.Millisecond
 	// A node waits NodeTimeout/mapWaitDivisor for Raft to deliver a map before it requests the map from the leader.
-	mapLateAfter = 20
+	mapWaitDivisor = 20
 	// A renewal waits up to renewInterval/heartbeatGraceDivisor for a late heartbeat.
-	beatLate      = 4
-	complainEvery = 5 * time.Second
+	heartbeatGraceDivisor = 4
+	refusalLogInterval    = 5 * time.Second
 )
 
 type leaseRequest struct {
@@ -41,15 +41,15 @@ type leaseRequest struct {
 	Answered   uint64 `json:"answered,omitempty"`
 	AnsweredBy uint64 `json:"answered_by,omitempty"`
 
-	Viewed uint64 `json:"viewed,omitempty"` // the last View.Number received in term AnsweredBy
+	ViewNumber uint64 `json:"viewed,omitempty"` // the last View.Number received in term AnsweredBy
 
-	NeedMap bool `json:"need_map,omitempty"` // asks for the leader's map, if that is newer
-	Level   int  `json:"level,omitempty"`    // protocol level; 0 if the sender predates levels
-	Ages    bool `json:"ages,omitempty"`     // the sender understands leaseReply.Age
+	NeedMap     bool `json:"need_map,omitempty"` // asks for the leader's map, if that is newer
+	Level       int  `json:"level,omitempty"`    // protocol level; 0 if the sender predates levels
+	SupportsAge bool `json:"ages,omitempty"`     // the sender understands leaseReply.Age
 
 	Keys *keyReport `json:"keys,omitempty"`
 
-	Began *beginning `json:"began,omitempty"` // sent after a gap in renewals; see backup.go
+	TermStart *termStart `json:"began,omitempty"` // sent after a gap in renewals; see backup.go
 }
 
 type leaseReply struct {
@@ -61,23 +61,23 @@ type leaseReply struct {
 	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
 
-	Keys    *keyWord `json:"keys,omitempty"`
-	Removed bool     `json:"removed,omitempty"` // the requester is not in the map at Epoch
+	Keys    *leaderKeys `json:"keys,omitempty"`
+	Removed bool        `json:"removed,omitempty"` // the requester is not in the map at Epoch
 
 	// Age is how long before the request the leader last confirmed its quorum, or 0. It shortens the lease.
 	Age time.Duration `json:"age,omitempty"`
 	// RenewOnHeartbeat asks the node to send its next request when a heartbeat arrives; see renewIfDue.
-	OnBeat bool `json:"on_beat,omitempty"`
+	RenewOnHeartbeat bool `json:"on_beat,omitempty"`
 
 	// Next is the suggested delay until the next renewal, or 0 for no preference; see renewalSchedule.
 	Next time.Duration `json:"next,omitempty"`
 
 	// DuplicateAddr is the bus address of another process with the requester's ID. LaterIncarnation is a newer
 	// incarnation of the requester that has exited. See handleFatalReply.
-	Twin  string `json:"twin,omitempty"`
-	Later uint64 `json:"later,omitempty"`
+	DuplicateAddr    string `json:"twin,omitempty"`
+	LaterIncarnation uint64 `json:"later,omitempty"`
 
-	Foreign bool `json:"foreign,omitempty"` // the requester's log has diverged; see backup.go
+	Diverged bool `json:"foreign,omitempty"` // the requester's log has diverged; see backup.go
 }
 
 // leaseClient renews this node's lease with the leader, and applies the map and the view that come with each reply.
@@ -85,48 +85,48 @@ type leaseClient struct {
 	n *Plane
 
 	// Each of these channels has capacity 1, and wakes run.
-	kick     chan struct{} // renew soon: there is something to report
-	answered chan struct{} // renew now: this node has released or refused handoffs
-	beat     chan struct{} // renew now: a renewal is due, and a heartbeat has woken the process
-	fresh    chan struct{}
+	kick           chan struct{} // renew soon: there is something to report
+	handoffReplied chan struct{} // renew now: this node has released or refused handoffs
+	heartbeat      chan struct{} // renew now: a renewal is due, and a heartbeat has woken the process
+	mapChanged     chan struct{}
 
-	askCancel atomic.Pointer[context.CancelFunc] // aborts the request in flight
-	askedAt   atomic.Int64                       // Mono time of the last request
-	onBeat    atomic.Bool                        // see leaseReply.RenewOnHeartbeat
-	jumps     atomic.Uint64                      // counts jumps of the clock; see watchClock
+	cancelRequest    atomic.Pointer[context.CancelFunc] // aborts the request in flight
+	requestedAt      atomic.Int64                       // Mono time of the last request
+	renewOnHeartbeat atomic.Bool                        // see leaseReply.RenewOnHeartbeat
+	jumps            atomic.Uint64                      // counts jumps of the clock; see watchClock
 
 	// Only the run goroutine uses the fields below.
-	asked      uint64
-	askNext    time.Duration // see leaseReply.Next
-	needMap    bool          // Raft has not delivered the map, so the next request asks for it
-	complained time.Duration // Mono time of the last warning about a refused lease
-	lastAnswer struct {
+	requestNumber uint64
+	nextRenewal   time.Duration // see leaseReply.Next
+	needMap       bool          // Raft has not delivered the map, so the next request asks for it
+	lastWarning   time.Duration // Mono time of the last warning about a refused lease
+	lastReply     struct {
 		number, by uint64 // the last request that was answered, and the term of the leader that answered it
 		newest     uint64 // the highest term in any reply
 	}
-	contact       contact
-	mistaken      mistaken
-	otherReplicas otherReplicas
+	connectivity     connectivity
+	selfRedirects    selfRedirects
+	replicasMismatch replicasMismatch
 }
 
 func (lc *leaseClient) init(n *Plane) {
 	lc.n, lc.needMap = n, true
-	for _, c := range []*chan struct{}{&lc.kick, &lc.answered, &lc.beat, &lc.fresh} {
+	for _, c := range []*chan struct{}{&lc.kick, &lc.handoffReplied, &lc.heartbeat, &lc.mapChanged} {
 		*c = make(chan struct{}, 1)
 	}
 }
 
 // reset clears the state of the node's previous cluster. The run goroutine must be stopped.
 func (lc *leaseClient) reset() {
-	lc.needMap, lc.mistaken = true, mistaken{}
-	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = 0, 0, 0
+	lc.needMap, lc.selfRedirects = true, selfRedirects{}
+	lc.lastReply.number, lc.lastReply.by, lc.lastReply.newest = 0, 0, 0
 }
 
 // run renews the lease every renewInterval, and immediately when there is something to report.
-func (lc *leaseClient) keepLease(ctx context.Context) {
-	every := leaseEvery(lc.n.cfg.NodeTimeout)
-	if lc.contact.until == 0 {
-		lc.contact.until = Mono()
+func (lc *leaseClient) run(ctx context.Context) {
+	every := renewInterval(lc.n.cfg.NodeTimeout)
+	if lc.connectivity.leaseEnd == 0 {
+		lc.connectivity.leaseEnd = Mono()
 	}
 	timer := clock.NewAlarm(0)
 	defer timer.Stop()
@@ -135,81 +135,81 @@ func (lc *leaseClient) keepLease(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-lc.beat:
-		case <-lc.answered:
+		case <-lc.heartbeat:
+		case <-lc.handoffReplied:
 		case <-lc.kick:
 			select {
 			case <-ctx.Done():
 				return
-			case <-lc.answered:
-			case <-time.After(askGather):
+			case <-lc.handoffReplied:
+			case <-time.After(renewBatchDelay):
 			}
 		}
-		ok := lc.ask(ctx)
+		ok := lc.renew(ctx)
 		if lc.n.isRemoved() || lc.n.Err() != nil {
 			return
 		}
 		switch {
 		case !ok:
-			timer.Reset(min(every, askRetry))
-		case lc.onBeat.Load():
-			timer.Reset(every + every/beatLate) // renew even if no heartbeat arrives
+			timer.Reset(min(every, renewRetry))
+		case lc.renewOnHeartbeat.Load():
+			timer.Reset(every + every/heartbeatGraceDivisor) // renew even if no heartbeat arrives
 		default:
-			timer.Reset(lc.askIn(every))
+			timer.Reset(lc.renewDelay(every))
 		}
 	}
 }
 
 // renewIfDue triggers a renewal that is nearly due. It runs on each heartbeat, when the process is awake anyway.
-func (lc *leaseClient) askAlong() {
-	if lc.onBeat.Load() && Mono()-time.Duration(lc.askedAt.Load()) >= leaseEvery(lc.n.cfg.NodeTimeout)*3/4 {
-		signal(lc.beat)
+func (lc *leaseClient) renewIfDue() {
+	if lc.renewOnHeartbeat.Load() && Mono()-time.Duration(lc.requestedAt.Load()) >= renewInterval(lc.n.cfg.NodeTimeout)*3/4 {
+		signal(lc.heartbeat)
 	}
 }
 
 // renewDelay returns the delay that the leader suggested, capped at every.
-func (lc *leaseClient) askIn(every time.Duration) time.Duration {
-	if lc.askNext > 0 && lc.askNext < every {
-		return lc.askNext
+func (lc *leaseClient) renewDelay(every time.Duration) time.Duration {
+	if lc.nextRenewal > 0 && lc.nextRenewal < every {
+		return lc.nextRenewal
 	}
 	return every
 }
 
 // renew sends one lease request and reports whether the node got a new lease.
-func (lc *leaseClient) ask(ctx context.Context) bool {
+func (lc *leaseClient) renew(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lc.n.cfg.NodeTimeout/2)
 	defer cancel()
-	lc.askCancel.Store(&cancel)
-	lc.asked++
+	lc.cancelRequest.Store(&cancel)
+	lc.requestNumber++
 	view := lc.n.View()
 	term := view.Term
 	req := leaseRequest{
-		Node: lc.n.cfg.Self, Timeout: lc.n.cfg.NodeTimeout, Report: lc.report(), Number: lc.asked, Term: term, NeedMap: lc.needMap,
-		Answered: lc.lastAnswer.number, AnsweredBy: lc.lastAnswer.by, Level: feature.Current, Ages: true, Keys: lc.n.keeper.keyReport(),
+		Node: lc.n.cfg.Self, Timeout: lc.n.cfg.NodeTimeout, Report: lc.report(), Number: lc.requestNumber, Term: term, NeedMap: lc.needMap,
+		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.n.keyManager.keyReport(),
 	}
-	if view.Since == 0 && term == lc.lastAnswer.by {
-		req.Viewed = view.Number
+	if view.NoQuorumSince == 0 && term == lc.lastReply.by {
+		req.ViewNumber = view.Number
 	}
 	asked, jumps := Mono(), lc.jumps.Load()
-	lc.askedAt.Store(int64(asked))
-	if lc.n.LeaseUntil() < asked+leaseFor(lc.n.cfg.NodeTimeout)/2 {
-		req.Began = lastBeginning(lc.n.cons.Load().disk)
+	lc.requestedAt.Store(int64(asked))
+	if lc.n.LeaseUntil() < asked+leaseDuration(lc.n.cfg.NodeTimeout)/2 {
+		req.TermStart = lastTermStart(lc.n.cons.Load().disk)
 	}
-	reply, err := lc.askLeader(ctx, req)
+	reply, err := lc.requestLease(ctx, req)
 	if err != nil {
-		lc.complain(err)
-		lc.outOfTouch(err)
+		lc.logFailure(err)
+		lc.markDisconnected(err)
 		return false
 	}
-	if lc.outlived(reply) {
+	if lc.handleFatalReply(reply) {
 		return false
 	}
-	if reply.Age < 0 || reply.Age > 0 && reply.Term < lc.lastAnswer.newest {
+	if reply.Age < 0 || reply.Age > 0 && reply.Term < lc.lastReply.newest {
 		return false // a newer leader has already replied, so this quorum is stale; see reportAcked
 	}
-	lc.lastAnswer.number, lc.lastAnswer.by, lc.lastAnswer.newest = lc.asked, reply.Term, max(reply.Term, lc.lastAnswer.newest)
-	lc.askNext = reply.Next
-	lc.onBeat.Store(reply.OnBeat)
+	lc.lastReply.number, lc.lastReply.by, lc.lastReply.newest = lc.requestNumber, reply.Term, max(reply.Term, lc.lastReply.newest)
+	lc.nextRenewal = reply.Next
+	lc.renewOnHeartbeat.Store(reply.RenewOnHeartbeat)
 	if reply.SameView {
 		reply.View = view
 	}
@@ -219,14 +219,14 @@ func (lc *leaseClient) ask(ctx context.Context) bool {
 	if lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch); lc.needMap {
 		return false
 	}
-	if !lc.take(asked-reply.Age, jumps, reply) {
+	if !lc.applyReply(asked-reply.Age, jumps, reply) {
 		return false
 	}
 	if reply.View != nil {
-		lc.n.keeper.learnKeys(reply.Keys, reply.View.Leader)
+		lc.n.keyManager.recordLeaderKeys(reply.Keys, reply.View.Leader)
 	}
-	lc.otherReplicas.look(lc.n)
-	lc.heardBy(req.Report)
+	lc.replicasMismatch.check(lc.n)
+	lc.reportAcked(req.Report)
 	return true
 }
 
@@ -241,23 +241,23 @@ func (lc *leaseClient) ask(ctx context.Context) bool {
 //     the request (leaseReply.Age), renew checks that no later leader has replied.
 //
 // Reports from an earlier process of this node are ignored, because the map has a different incarnation.
-func (lc *leaseClient) heardBy(r Report) {
-	if lc.n.cfg.Heard != nil {
-		lc.n.cfg.Heard(r)
+func (lc *leaseClient) reportAcked(r Report) {
+	if lc.n.cfg.OnReportAcked != nil {
+		lc.n.cfg.OnReportAcked(r)
 	}
 }
 
 // isRefusal reports whether the leader rejected this node, as opposed to being unreachable or lacking a quorum.
-func objection(err error) bool {
+func isRefusal(err error) bool {
 	var remote *rpc.RemoteError
 	return errors.As(err, &remote) && remote.Text != errNoQuorum.Error()
 }
 
 // logFailure logs a failed renewal. Refusals are rate-limited warnings. Other errors come from elections and node
 // failures, which are reported elsewhere.
-func (lc *leaseClient) complain(err error) {
-	if now := Mono(); objection(err) && now-lc.complained > complainEvery {
-		lc.complained = now
+func (lc *leaseClient) logFailure(err error) {
+	if now := Mono(); isRefusal(err) && now-lc.lastWarning > refusalLogInterval {
+		lc.lastWarning = now
 		lc.n.log.Warn("the leader refuses to grant a lease", "err", err)
 		return
 	}
@@ -270,7 +270,7 @@ func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 	if lc.n.Map().Epoch >= epoch {
 		return true
 	}
-	late := time.NewTimer(lc.n.cfg.NodeTimeout / mapLateAfter)
+	late := time.NewTimer(lc.n.cfg.NodeTimeout / mapWaitDivisor)
 	defer late.Stop()
 	for lc.n.Map().Epoch < epoch {
 		select {
@@ -278,14 +278,14 @@ func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 			return false
 		case <-late.C:
 			return false
-		case <-lc.fresh:
+		case <-lc.mapChanged:
 		}
 	}
 	return true
 }
 
 // applyReply installs a reply's map, view and lease, and reports whether the lease, counted from asked, is usable.
-func (lc *leaseClient) take(asked time.Duration, jumps uint64, reply leaseReply) bool {
+func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
 		if err != nil || m.ClusterID != lc.n.dir.ClusterID() {
@@ -295,27 +295,27 @@ func (lc *leaseClient) take(asked time.Duration, jumps uint64, reply leaseReply)
 		lc.n.publish(m)
 	}
 	if reply.View != nil {
-		lc.tellNeeded(reply.View)
+		lc.warnSoleVoter(reply.View)
 	}
 	if reply.View != nil && !reply.SameView {
 		lc.n.view.Store(reply.View)
-		if lc.n.levels.learn(reply.View, reply.View.Leader == lc.n.Self()) || lc.n.shards.news(lc.n, reply.View) {
+		if lc.n.levels.applyView(reply.View, reply.View.Leader == lc.n.Self()) || lc.n.shards.changed(lc.n, reply.View) {
 			signal(lc.n.peers.stale)
 		}
 	}
 	m := lc.n.Map()
-	if reply.Removed && lc.n.leave(reply.Epoch) {
+	if reply.Removed && lc.n.markRemoved(reply.Epoch) {
 		return false
 	}
 	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.n.Self()) == ring.None || lc.n.ctx.Err() != nil {
 		return false
 	}
-	lc.n.leaseUntil.Store(int64(asked + leaseFor(lc.n.cfg.NodeTimeout)))
+	lc.n.leaseUntil.Store(int64(asked + leaseDuration(lc.n.cfg.NodeTimeout)))
 	if lc.jumps.Load() != jumps || lc.n.Err() != nil || lc.n.isRemoved() {
 		lc.n.leaseUntil.Store(0)
 		return false
 	}
-	lc.inTouch(asked + leaseFor(lc.n.cfg.NodeTimeout))
+	lc.markConnected(asked + leaseDuration(lc.n.cfg.NodeTimeout))
 	lc.n.readyOnce.Do(func() { close(lc.n.ready) })
 	return true
 }
@@ -336,14 +336,14 @@ func (lc *leaseClient) report() Report {
 	lc.n.pub.Unlock()
 	r := lc.n.cfg.Report()
 	r.Epoch, r.Released, r.Refused = epoch, released, refused
-	if r.ShardPortAssumed && !lc.n.dir.NamesShardPorts() {
+	if r.ShardPortAssumed && !lc.n.dir.AdvertisesShardPorts() {
 		r.ShardPort = 0
 	}
-	r.Disk = lc.n.diskTrouble()
+	r.Disk = lc.n.diskProblem()
 	r.Replicas, r.Settings, r.NodeFlags = &lc.n.cfg.Replicas, lc.n.cfg.Settings, lc.n.cfg.NodeFlags
-	r.Leaving = r.Leaving || lc.n.farewells.leaving.Load()
-	r.MayEnd = lc.n.farewells.mayEnd.Load()
-	r.Relieved = lc.n.relieved.Load()
+	r.Leaving = r.Leaving || lc.n.departures.leaving.Load()
+	r.MayExit = lc.n.departures.mayExit.Load()
+	r.Demoted = lc.n.demoted.Load()
 	if r.CopiesEpoch == 0 {
 		r.CopiesEpoch = epoch
 	}
@@ -351,7 +351,7 @@ func (lc *leaseClient) report() Report {
 }
 
 // diskProblem describes any problem with writing the data directory, or returns "".
-func (n *Plane) diskTrouble() string {
+func (n *Plane) diskProblem() string {
 	if s := n.cons.Load().disk.problem(); s != "" {
 		return s
 	}
@@ -359,7 +359,7 @@ func (n *Plane) diskTrouble() string {
 }
 
 // requestLease calls the presumed leader. If that is unreachable, it tries a random peer and follows its redirect.
-func (lc *leaseClient) askLeader(ctx context.Context, req leaseRequest) (leaseReply, error) {
+func (lc *leaseClient) requestLease(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	reply, err := CallLeader[leaseReply](ctx, lc.n, "lease", req)
 	var remote *rpc.RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
@@ -376,7 +376,7 @@ func (lc *leaseClient) askLeader(ctx context.Context, req leaseRequest) (leaseRe
 	case err == nil:
 		return reply, nil
 	case errors.As(err, &not) && not.Leader.ID == lc.n.Self():
-		return reply, lc.mistook(ctx, not.Leader)
+		return reply, lc.onSelfRedirect(ctx, not.Leader)
 	case errors.As(err, &not) && not.Leader.ID != "":
 		lc.n.hint.Store(&not.Leader)
 		err = lc.n.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
@@ -392,14 +392,14 @@ func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest
 	if from.NodeID != string(req.Node.ID) {
 		return leaseReply{}, errors.New("control: a node asks for a lease for another")
 	}
-	if err := errors.Join(req.Node.Validate(), n.sameTimeout(req.Timeout), n.reads(req.Level), req.Report.validate()); err != nil {
+	if err := errors.Join(req.Node.Validate(), n.checkTimeout(req.Timeout), n.checkCanReadMap(req.Level), req.Report.validate()); err != nil {
 		return leaseReply{}, err
 	}
 	return l.lease(ctx, req)
 }
 
 // checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.
-func (n *Plane) sameTimeout(theirs time.Duration) error {
+func (n *Plane) checkTimeout(theirs time.Duration) error {
 	if theirs != n.cfg.NodeTimeout {
 		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, n.cfg.NodeTimeout)
 	}

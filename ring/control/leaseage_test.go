@@ -17,17 +17,17 @@ func TestLeasesNeedNoHeartbeat(t *testing.T) {
 		defer cancel()
 		leader := leading(nodes...)
 		x := newOldNode(ctx, t, leader)
-		x.req.Ages, x.req.Level = true, feature.Current
+		x.req.SupportsAge, x.req.Level = true, feature.Current
 		aged, views, same := 0, 0, 0
 		var known uint64
 		wait(t, "leases that count from the last heartbeat, and a view that is not repeated", func() bool {
-			x.req.Viewed = known
+			x.req.ViewNumber = known
 			if !x.ask(ctx, leader) {
 				return false
 			}
 			switch r := x.reply; {
-			case r.Age < 0 || r.Age > testTimeout*agesFor/16 || !r.OnBeat:
-				t.Fatalf("a lease counts from %v before it was asked for; with heartbeats: %v", r.Age, r.OnBeat)
+			case r.Age < 0 || r.Age > testTimeout*maxLeaseAge/16 || !r.RenewOnHeartbeat:
+				t.Fatalf("a lease counts from %v before it was asked for; with heartbeats: %v", r.Age, r.RenewOnHeartbeat)
 			case r.Age > 0:
 				aged++
 			}
@@ -47,7 +47,7 @@ func TestStirs(t *testing.T) {
 	again := said
 	again.Replicas, again.NonEmpty = new(int), SlotSet{1}
 	*again.Replicas = one
-	if again.stirs(&said) {
+	if again.changedFrom(&said) {
 		t.Error("the same report counts as changed")
 	}
 	for name, change := range map[string]func(r *Report){
@@ -56,7 +56,7 @@ func TestStirs(t *testing.T) {
 		"a handoff": func(r *Report) { r.Released = SlotSet{1} },
 	} {
 		r := said
-		if change(&r); !r.stirs(&said) {
+		if change(&r); !r.changedFrom(&said) {
 			t.Errorf("%s: not seen as changed", name)
 		}
 	}
@@ -67,19 +67,19 @@ func TestSeldomBeats(t *testing.T) {
 	a := newAckTransport(nil)
 	a.nodeTimeout = time.Minute
 	a.mu.acks["x"] = ack{term: 3, sent: Mono()}
-	if a.mayPass("x", 3) {
+	if a.canSkipHeartbeat("x", 3) {
 		t.Error("a voter lacks a heartbeat")
 	}
-	a.beatsSeldom("x", true)
-	if !a.mayPass("x", 3) || a.mayPass("x", 4) || a.mayPass("y", 3) {
+	a.setHalfRate("x", true)
+	if !a.canSkipHeartbeat("x", 3) || a.canSkipHeartbeat("x", 4) || a.canSkipHeartbeat("y", 3) {
 		t.Error("it is not the heartbeat after an answer that is left out")
 	}
-	a.mu.acks["x"] = ack{term: 3, sent: Mono() - leaseEvery(time.Minute)}
-	if a.mayPass("x", 3) {
+	a.mu.acks["x"] = ack{term: 3, sent: Mono() - renewInterval(time.Minute)}
+	if a.canSkipHeartbeat("x", 3) {
 		t.Error("two heartbeats in a row are left out")
 	}
-	a.beatsSeldom("x", false)
-	if a.mu.acks["x"] = (ack{term: 3, sent: Mono()}); a.mayPass("x", 3) {
+	a.setHalfRate("x", false)
+	if a.mu.acks["x"] = (ack{term: 3, sent: Mono()}); a.canSkipHeartbeat("x", 3) {
 		t.Error("a node that votes by now lacks a heartbeat")
 	}
 }

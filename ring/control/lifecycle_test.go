@@ -72,12 +72,12 @@ func newLife(seed uint64) (*life, error) {
 		return nil, err
 	}
 	l.sim = s
-	l.Setting, l.Level, l.FewestGiven = l.own, feature.ReplicaCount, fewestGiven
+	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.own, feature.ReplicaCount, minSpreadSlots
 	l.gossip = []time.Duration{0, time.Second, 3 * time.Second}[l.rng.IntN(3)]
 	l.slots = nil
 	l.fill()
 	l.nodes[l.Self].replicas = &l.own
-	l.CopiesSince = func(slot int) uint64 { return l.altered[slot] }
+	l.ReplicasSince = func(slot int) uint64 { return l.altered[slot] }
 	return l, nil
 }
 
@@ -141,7 +141,7 @@ func (l *life) look() {
 		return
 	}
 	for slot := range uint16(ring.Slots) {
-		if l.seen == nil || !sameCopies(l.seen, l.Map, slot) {
+		if l.seen == nil || !sameReplicas(l.seen, l.Map, slot) {
 			l.altered[slot] = l.Map.Epoch
 		}
 	}
@@ -155,7 +155,7 @@ func (l *life) look() {
 
 // raft applies the controller's next voter change or leadership transfer.
 func (l *life) raft() {
-	v := l.voter()
+	v := l.nextVoterChange()
 	if v != nil && v.Op == AddVoter && (!l.nodes[v.Node].runs || l.nodes[v.Node].cut) {
 		return // the leader cannot reach the node
 	}
@@ -171,7 +171,7 @@ func (l *life) raft() {
 func (l *life) yield() {
 	for _, n := range l.sorted() {
 		node := l.Map.Node(l.Map.IndexOf(n.id))
-		if n != l.leader && n.on() && l.Voters[n.id] && node != nil && !l.goes(node) {
+		if n != l.leader && n.on() && l.Voters[n.id] && node != nil && !l.shouldYieldVote(node) {
 			l.note("%s leads", name(n.id))
 			l.elect(n)
 			return

@@ -136,7 +136,7 @@ func (l *life) stop(n *simNode, politely bool, then func()) {
 		case l.Now-n.since > lifePatience && !l.gone[n.id]:
 			kill(": it has not stopped")
 		case l.leader != nil && n.on() && n.ends == 0:
-			if r := l.departure(n.id, n.since); r.mayEnd() {
+			if r := l.departure(n.id, n.since); r.mayExit() {
 				_, err := l.quit(n, l.between(0, l.NodeTimeout/2))
 				return false, err
 			}
@@ -173,7 +173,7 @@ func (l *life) remove(n *simNode) {
 			switch {
 			case errors.Is(err, errStuck) && l.Replicas == 0:
 				l.stop(n, true, func() {})
-			case errors.Is(err, errNowhere):
+			case errors.Is(err, errNoSuccessor):
 				l.drain(l.living()[0], false)
 			case err == nil && len(changes) > 0:
 				return false, l.apply(changes...)
@@ -182,7 +182,7 @@ func (l *life) remove(n *simNode) {
 		}
 		changes, err := l.State.remove(n.id)
 		switch {
-		case errors.Is(err, errCopies) && l.Now-asked > lifePatience/2:
+		case errors.Is(err, errTooFewReplicas) && l.Now-asked > lifePatience/2:
 			asked = l.Now
 			for _, o := range l.dead() { // the error asks to remove dead nodes first
 				l.remove(o)

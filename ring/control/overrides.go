@@ -48,11 +48,11 @@ func OverrideIn(m *ring.Map, name string) Override {
 
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
 func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
-	agreed, err := callSoon[mapOf](ctx, n, "overrides", values)
+	agreed, err := callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, rpc.ErrNotLeader)) {
 		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its
 		// cluster.
-		agreed, err = callSoon[mapOf](ctx, n, "overrides", values)
+		agreed, err = callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
 	}
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall), err == nil && agreed.Epoch == 0:
@@ -60,36 +60,36 @@ func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) erro
 	case err != nil:
 		return err
 	}
-	return n.awaitAllFollowed(ctx, agreed)
+	return n.awaitAllDelivered(ctx, agreed)
 }
 
 // handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below feature.SettingOverrides.
-func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapOf, error) {
+func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapEpoch, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
-		return mapOf{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
+		return mapEpoch{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
 	}
 	l := n.lead.Load()
 	if l == nil {
-		return mapOf{}, n.notLeader()
+		return mapEpoch{}, n.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	if err := ctx.Err(); err != nil {
-		return mapOf{}, err
+		return mapEpoch{}, err
 	}
-	s := l.survey()
+	s := l.currentState()
 	if s.Level < feature.SettingOverrides {
-		return mapOf{}, nil
+		return mapEpoch{}, nil
 	}
 	changes, err := s.overrideChanges(values)
 	if err != nil {
-		return mapOf{}, fmt.Errorf("control: %w", err)
+		return mapEpoch{}, fmt.Errorf("control: %w", err)
 	}
 	m, err := l.proposeLocked(changes)
 	if err != nil {
-		return mapOf{}, l.deposed(err)
+		return mapEpoch{}, l.redirectIfNotLeader(err)
 	}
-	return mapOf{m.Epoch}, nil
+	return mapEpoch{m.Epoch}, nil
 }
 
 // overrideChanges returns the changes that add values to the map as overrides.

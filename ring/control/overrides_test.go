@@ -89,7 +89,7 @@ func TestOverridesWaitForCluster(t *testing.T) {
 		early.mustStart()
 		result := make(chan error, 1)
 		go func() { result <- early.node.SetOverrides(t.Context(), map[string]string{"a": "x"}) }()
-		<-time.After((electionsFor + 1) * testTimeout)
+		<-time.After((leaderWaitTimeouts + 1) * testTimeout)
 		founder.mustStart()
 		if err := <-result; err != nil || OverrideIn(founder.node.Map(), "a").Value != "x" {
 			t.Errorf("SetOverrides: %v, and the map has %v", err, founder.node.Map().Settings)

@@ -71,14 +71,14 @@ func (b *addressBook) peerAddrs() []string {
 	}
 	b.Unlock()
 	for _, client := range b.n.cfg.Join {
-		if addr, err := busOf(client); err == nil && addr != b.n.cfg.Self.Bus {
+		if addr, err := busAddrOf(client); err == nil && addr != b.n.cfg.Self.Bus {
 			out = append(out, addr)
 		}
 	}
 	return out
 }
 
-func (n *Plane) heard(e gossip.Event) {
+func (n *Plane) onGossipEvent(e gossip.Event) {
 	signal(n.peers.stale)
 	if l := n.lead.Load(); l != nil {
 		signal(l.events)
@@ -95,10 +95,10 @@ func (n *Plane) ReportFailure(id ring.NodeID) {
 	}
 }
 
-const saveAgain = 2 * time.Second
+const saveRetry = 2 * time.Second
 
 // persistLoop saves changed peer addresses, levels and shard ports at most once per NodeTimeout, and at shutdown.
-func (b *addressBook) keepPeers(ctx context.Context) {
+func (b *addressBook) persistLoop(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
@@ -110,7 +110,7 @@ func (b *addressBook) keepPeers(ctx context.Context) {
 		}
 		again = nil
 		if !b.savePeers() {
-			again = time.After(saveAgain)
+			again = time.After(saveRetry)
 		}
 		select {
 		case <-ctx.Done():
@@ -196,7 +196,7 @@ func (n *Plane) observe(ctx context.Context) {
 			if ob.Data.(raft.LeaderObservation).LeaderID == "" {
 				continue
 			}
-			if cancel := n.lease.askCancel.Load(); cancel != nil {
+			if cancel := n.lease.cancelRequest.Load(); cancel != nil {
 				(*cancel)()
 			}
 			signal(n.lease.kick)

@@ -14,10 +14,10 @@ import (
 
 // restrictPermissions removes group and other access from the node's files. It leaves the directory itself alone, which
 // may be shared. Errors only cause a warning, because some file systems have no permissions.
-func (d *Dir) hide(log *slog.Logger) {
+func (d *Dir) restrictPermissions(log *slog.Logger) {
 	errs := []error{os.MkdirAll(filepath.Join(d.path, snapDir), 0o700)}
-	for _, name := range []string{lockFile, nodeFile, clusterFile, peersFile, levelsFile, shardsFile, keysFile, formerFile, anewFile, foreignFile, raftFile, snapDir} {
-		errs = append(errs, hideTree(filepath.Join(d.path, name)))
+	for _, name := range []string{lockFile, nodeFile, clusterFile, peersFile, levelsFile, shardsFile, keysFile, predecessorsFile, recoveryMapFile, divergedFile, raftFile, snapDir} {
+		errs = append(errs, restrictTree(filepath.Join(d.path, name)))
 	}
 	if err := errors.Join(errs...); err != nil {
 		log.Warn("others may be able to read the data directory", "err", err)
@@ -25,7 +25,7 @@ func (d *Dir) hide(log *slog.Logger) {
 }
 
 // restrictTree recursively removes group and other access from path, ignoring missing files.
-func hideTree(path string) error {
+func restrictTree(path string) error {
 	return filepath.WalkDir(path, func(path string, e fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {
@@ -42,16 +42,16 @@ func hideTree(path string) error {
 }
 
 // privateSnapshots creates snapshots that other users cannot read.
-type hiddenSnapshots struct {
+type privateSnapshots struct {
 	raft.SnapshotStore
 	dir *Dir
 }
 
 // Create restricts the new snapshot's files before any data is written to them.
-func (s hiddenSnapshots) Create(version raft.SnapshotVersion, index, term uint64, of raft.Configuration, at uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s privateSnapshots) Create(version raft.SnapshotVersion, index, term uint64, of raft.Configuration, at uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, of, at, trans)
 	if err == nil {
-		_ = hideTree(filepath.Join(s.dir.path, snapDir)) // restrictPermissions has already warned of failures
+		_ = restrictTree(filepath.Join(s.dir.path, snapDir)) // restrictPermissions has already warned of failures
 	}
 	return sink, err
 }

@@ -11,80 +11,80 @@ import (
 // 500 ms for a hundred, so it runs in the background, where it cannot delay a failover. Its result depends on which
 // slots are empty, so frequent runs would move slots back and forth. It therefore reruns only when the nodes change, or
 // when slots lack replicas that the cached target cannot place.
-type wanted struct {
-	nodes    []wantedNode // the nodes in the last query
-	moves    uint64       // the latest rebalance at the last query
-	replicas int
-	epoch    uint64 // the map epoch of the last query
+type placement struct {
+	nodes       []placementNode // the nodes in the last query
+	rebalanceID uint64          // the latest rebalance at the last query
+	replicas    int
+	epoch       uint64 // the map epoch of the last query
 
-	to     *ring.Map // the last result, or nil
-	after  uint64    // the rebalanceID that target was computed for
-	busy   bool      // a query is running
-	again  bool      // recompute even if the nodes are unchanged
-	mixed  bool      // the nodes changed while a rebalance was running
-	void   bool      // primaries were spread after target was computed
-	newer  bool      // the running query started after the last spread
-	stir   bool      // the nodes changed since the last spread or rebalance
-	starts uint64    // changes when any node restarts
-	reply  chan *ring.Map
+	target                 *ring.Map // the last result, or nil
+	targetRebalanceID      uint64    // the rebalanceID that target was computed for
+	busy                   bool      // a query is running
+	forceRefresh           bool      // recompute even if the nodes are unchanged
+	changedDuringRebalance bool      // the nodes changed while a rebalance was running
+	primariesStale         bool      // primaries were spread after target was computed
+	queryIsFresh           bool      // the running query started after the last spread
+	needsSpread            bool      // the nodes changed since the last spread or rebalance
+	incarnationSum         uint64    // changes when any node restarts
+	reply                  chan *ring.Map
 
 	// primary and replicas hold the target as indexes into ids, the current map's node list.
-	ids     []ring.NodeID
-	primary []ring.Index
-	copies  []copySet
-	free    *ring.SlotSet // slots that target may move
-	asked   *ring.SlotSet // slots that the running query may move
+	ids         []ring.NodeID
+	primary     []ring.Index
+	copies      []replicaSet
+	movable     *ring.SlotSet // slots that target may move
+	nextMovable *ring.SlotSet // slots that the running query may move
 }
 
-type wantedNode struct {
-	member  ring.Member
-	drains  bool
-	present bool // alive, reporting and not leaving
-	waits   bool
+type placementNode struct {
+	member      ring.Member
+	drains      bool
+	present     bool // alive, reporting and not leaving
+	onProbation bool
 }
 
-func newWanted() wanted { return wanted{reply: make(chan *ring.Map, 1)} }
+func newPlacement() placement { return placement{reply: make(chan *ring.Map, 1)} }
 
 // placementQuery holds the arguments for ring.Target.
-type question struct {
-	cur   *ring.Map
-	goal  ring.Goal
-	stays bool // cur is already the target
+type placementQuery struct {
+	cur       *ring.Map
+	goal      ring.Goal
+	unchanged bool // cur is already the target
 }
 
 // nextQuery returns a query if the placement should be recomputed now. The caller must pass it to compute.
-func (w *wanted) ask(s *State, d *Decision) (question, bool) {
-	if d.spreads {
-		w.void, w.newer, w.again = true, false, true
+func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
+	if d.spreadStarted {
+		pl.primariesStale, pl.queryIsFresh, pl.forceRefresh = true, false, true
 	}
-	w.notice(s.Map, d)
+	pl.trackRestarts(s.Map, d)
 	// Wait for the map with these changes, or the result would move slots back.
-	if w.busy || d.unsettled || len(d.Changes) > 0 {
-		return question{}, false
+	if pl.busy || d.unsettled || len(d.Changes) > 0 {
+		return placementQuery{}, false
 	}
-	now := make([]wantedNode, len(s.Map.Nodes))
+	now := make([]placementNode, len(s.Map.Nodes))
 	p := s.newFacts()
 	for i := range now {
 		n := &s.Map.Nodes[i]
-		now[i] = wantedNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, p.nodes[i].present && !p.nodes[i].leaving, p.nodes[i].probation}
+		now[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, p.nodes[i].present && !p.nodes[i].leaving, p.nodes[i].probation}
 	}
-	moves, running := lastMoves(s.Map), s.Map.Rebalance.Running()
+	moves, running := lastRebalanceID(s.Map), s.Map.Rebalance.Running()
 	if running {
-		moves = w.moves // recompute when the rebalance has ended
+		moves = pl.rebalanceID // recompute when the rebalance has ended
 	}
-	same := slices.Equal(now, w.nodes) && s.Replicas == w.replicas
-	news := w.again || !same || moves != w.moves || d.lacking && s.Map.Epoch != w.epoch
-	if !news || !p.allReported() {
-		return question{}, false
+	same := slices.Equal(now, pl.nodes) && s.Replicas == pl.replicas
+	changed := pl.forceRefresh || !same || moves != pl.rebalanceID || d.underReplicated && s.Map.Epoch != pl.epoch
+	if !changed || !p.allReported() {
+		return placementQuery{}, false
 	}
-	stays := !running && !w.mixed && (w.nodes == nil || same && moves != w.moves) && p.rests(now)
-	w.mixed = running && (w.mixed || w.nodes != nil && !same)
-	if r := s.Map.Rebalance; r != nil && moves != w.moves {
-		w.stir = startedAfter(s.Map, r.Began) // keep the rebalance's result unless a node has started since
+	stays := !running && !pl.changedDuringRebalance && (pl.nodes == nil || same && moves != pl.rebalanceID) && p.unchangedSinceRebalance(now)
+	pl.changedDuringRebalance = running && (pl.changedDuringRebalance || pl.nodes != nil && !same)
+	if r := s.Map.Rebalance; r != nil && moves != pl.rebalanceID {
+		pl.needsSpread = startedAfter(s.Map, r.Began) // keep the rebalance's result unless a node has started since
 	}
-	w.stir = w.stir || w.nodes != nil && !slices.Equal(now, w.nodes)
-	w.nodes, w.replicas, w.moves, w.epoch, w.busy, w.newer, w.again = now, s.Replicas, moves, s.Map.Epoch, true, true, false
-	w.asked = new(ring.SlotSet)
+	pl.needsSpread = pl.needsSpread || pl.nodes != nil && !slices.Equal(now, pl.nodes)
+	pl.nodes, pl.replicas, pl.rebalanceID, pl.epoch, pl.busy, pl.queryIsFresh, pl.forceRefresh = now, s.Replicas, moves, s.Map.Epoch, true, true, false
+	pl.nextMovable = new(ring.SlotSet)
 	if !running { // during a rebalance primaries stay fixed, and only missing replicas are placed
 		places := 0
 		for i := range now {
@@ -92,20 +92,20 @@ func (w *wanted) ask(s *State, d *Decision) (question, bool) {
 				places++
 			}
 		}
-		if w.asked = p.empty(); p.awaits() {
+		if pl.nextMovable = p.empty(); p.holderInFlux() {
 			// Non-empty slots stay for now, and so do their neighbours.
-			w.asked = ring.Movable(s.Map, w.asked, max(1, places), s.Replicas)
+			pl.nextMovable = ring.Movable(s.Map, pl.nextMovable, max(1, places), s.Replicas)
 		}
 	}
-	goal := ring.Goal{Free: w.asked, Pinned: true, Replicas: s.Replicas}
-	if slices.ContainsFunc(now, func(n wantedNode) bool { return !n.present }) {
+	goal := ring.Goal{Free: pl.nextMovable, Pinned: true, Replicas: s.Replicas}
+	if slices.ContainsFunc(now, func(n placementNode) bool { return !n.present }) {
 		goal.Exclude = func(i ring.Index) bool { return !now[i].present }
 	}
-	return question{s.Map, goal, stays}, true
+	return placementQuery{s.Map, goal, stays}, true
 }
 
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
-func (p *pass) awaits() bool {
+func (p *pass) holderInFlux() bool {
 	for i := range p.nodes {
 		if f := &p.nodes[i]; !f.absent && (!f.present || f.leaving) && p.counts[i] != (ring.Count{}) {
 			return true
@@ -117,7 +117,7 @@ func (p *pass) awaits() bool {
 // unchangedSinceRebalance reports whether the cluster is as a completed rebalance left it. The rebalance placed empty
 // slots using slot costs, which placement lacks. Recomputing would move some of them, and the next rebalance would move
 // non-empty slots to compensate.
-func (p *pass) rests(nodes []wantedNode) bool {
+func (p *pass) unchangedSinceRebalance(nodes []placementNode) bool {
 	r := p.Map.Rebalance
 	if r == nil || r.State != ring.RebalanceDone || r.SlotsDone != r.Slots || startedAfter(p.Map, r.Began) || p.uneven() {
 		return false
@@ -139,13 +139,13 @@ func (p *pass) rests(nodes []wantedNode) bool {
 }
 
 // trackRestarts sets needsSpread if a node has started since the last spread. A new leader uses the start times.
-func (w *wanted) notice(m *ring.Map, d *Decision) {
+func (pl *placement) trackRestarts(m *ring.Map, d *Decision) {
 	starts := uint64(0)
 	for i := range m.Nodes {
 		starts += m.Nodes[i].Incarnation
 	}
-	w.stir = w.stir && !d.spread || starts != w.starts && (w.starts != 0 || m.Rebalance == nil || startedAfter(m, m.Rebalance.Ended))
-	w.starts = starts
+	pl.needsSpread = pl.needsSpread && !d.spreadDone || starts != pl.incarnationSum && (pl.incarnationSum != 0 || m.Rebalance == nil || startedAfter(m, m.Rebalance.Ended))
+	pl.incarnationSum = starts
 }
 
 // startedAfter reports whether any node started after the Unix time ms, judging by its incarnation's timestamp.
@@ -154,41 +154,41 @@ func startedAfter(m *ring.Map, ms int64) bool {
 }
 
 // compute runs a query and sends the result to the control loop.
-func (w *wanted) answer(q question, log *slog.Logger) {
-	if q.stays {
-		w.reply <- q.cur
+func (pl *placement) compute(q placementQuery, log *slog.Logger) {
+	if q.unchanged {
+		pl.reply <- q.cur
 		return
 	}
 	to, err := ring.Target(q.cur, q.goal)
 	if err != nil {
 		log.Warn("could not compute the slot placement", "err", err)
 	}
-	w.reply <- to
+	pl.reply <- to
 }
 
 // fill copies the latest target placement into s.
-func (w *wanted) fill(s *State) {
+func (pl *placement) fill(s *State) {
 	select {
-	case w.to = <-w.reply:
-		w.busy, w.ids, w.after, w.free = false, nil, w.moves, w.asked
-		w.void = w.void && !w.newer
+	case pl.target = <-pl.reply:
+		pl.busy, pl.ids, pl.targetRebalanceID, pl.movable = false, nil, pl.rebalanceID, pl.nextMovable
+		pl.primariesStale = pl.primariesStale && !pl.queryIsFresh
 	default:
 	}
-	s.Spread = w.stir && !w.busy && !w.void && lastMoves(s.Map) == w.moves
-	s.Want, s.WantCopies, s.Free, s.WantIsNew = nil, nil, w.free, !w.busy && w.epoch == s.Map.Epoch
-	if w.to == nil {
+	s.Spread = pl.needsSpread && !pl.busy && !pl.primariesStale && lastRebalanceID(s.Map) == pl.rebalanceID
+	s.TargetPrimary, s.TargetReplicas, s.Movable, s.TargetIsCurrent = nil, nil, pl.movable, !pl.busy && pl.epoch == s.Map.Epoch
+	if pl.target == nil {
 		return
 	}
-	if !slices.EqualFunc(w.ids, s.Map.Nodes, func(id ring.NodeID, n ring.Node) bool { return id == n.ID }) {
-		w.translate(s.Map)
+	if !slices.EqualFunc(pl.ids, s.Map.Nodes, func(id ring.NodeID, n ring.Node) bool { return id == n.ID }) {
+		pl.translate(s.Map)
 	}
-	s.Want, s.WantCopies = w.primary, w.copies
-	if lastMoves(s.Map) != w.after || w.void {
-		s.Want = nil // do not undo a rebalance or spread, but still add missing replicas
+	s.TargetPrimary, s.TargetReplicas = pl.primary, pl.copies
+	if lastRebalanceID(s.Map) != pl.targetRebalanceID || pl.primariesStale {
+		s.TargetPrimary = nil // do not undo a rebalance or spread, but still add missing replicas
 	}
 }
 
-func lastMoves(m *ring.Map) uint64 {
+func lastRebalanceID(m *ring.Map) uint64 {
 	if m.Rebalance == nil {
 		return 0
 	}
@@ -196,25 +196,25 @@ func lastMoves(m *ring.Map) uint64 {
 }
 
 // translate converts the target to m's node indexes. Removed nodes become ring.None.
-func (w *wanted) translate(m *ring.Map) {
-	w.ids = make([]ring.NodeID, len(m.Nodes))
+func (pl *placement) translate(m *ring.Map) {
+	pl.ids = make([]ring.NodeID, len(m.Nodes))
 	for i := range m.Nodes {
-		w.ids[i] = m.Nodes[i].ID
+		pl.ids[i] = m.Nodes[i].ID
 	}
-	place := make([]ring.Index, len(w.to.Nodes))
-	for i := range w.to.Nodes {
-		place[i] = m.IndexOf(w.to.Nodes[i].ID)
+	place := make([]ring.Index, len(pl.target.Nodes))
+	for i := range pl.target.Nodes {
+		place[i] = m.IndexOf(pl.target.Nodes[i].ID)
 	}
 	// Allocate new slices, because earlier States may still be in use.
-	w.primary, w.copies = make([]ring.Index, ring.Slots), make([]copySet, ring.Slots)
-	for i := range w.to.Slots {
-		slot := &w.to.Slots[i]
-		w.primary[i], w.copies[i] = ring.None, noCopies
+	pl.primary, pl.copies = make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
+	for i := range pl.target.Slots {
+		slot := &pl.target.Slots[i]
+		pl.primary[i], pl.copies[i] = ring.None, noReplicas
 		if slot.Primary != ring.None {
-			w.primary[i] = place[slot.Primary]
+			pl.primary[i] = place[slot.Primary]
 		}
 		for _, r := range slot.Copies() {
-			w.copies[i].add(place[r])
+			pl.copies[i].add(place[r])
 		}
 	}
 }
@@ -228,8 +228,8 @@ func (p *pass) allReported() bool {
 		if slot.Primary == ring.None {
 			continue
 		}
-		owner := &p.nodes[slot.Primary]
-		if owner.present && !owner.fit || owner.state.Serving() && (owner.report == nil || owner.report.Epoch < slot.Epoch) {
+		primary := &p.nodes[slot.Primary]
+		if primary.present && !primary.healthy || primary.state.Serving() && (primary.report == nil || primary.report.Epoch < slot.Epoch) {
 			return false
 		}
 	}
@@ -244,8 +244,8 @@ func (p *pass) empty() *ring.SlotSet {
 		if slot.Primary == ring.None {
 			continue
 		}
-		owner := &p.nodes[slot.Primary]
-		if owner.fit && owner.report.Epoch >= slot.Epoch && !owner.report.NonEmpty.Has(uint16(i)) {
+		primary := &p.nodes[slot.Primary]
+		if primary.healthy && primary.report.Epoch >= slot.Epoch && !primary.report.NonEmpty.Has(uint16(i)) {
 			free.Add(uint16(i))
 		}
 	}

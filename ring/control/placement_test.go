@@ -25,16 +25,16 @@ func TestWantWaitsForReports(t *testing.T) {
 	do("asks", "b")
 	do("asks", "c")
 	do("apply", "finish", "0-8191", "a", "b")
-	w := newWanted()
+	w := newPlacement()
 	if askNow(&w, &s.State) {
 		t.Fatal("the placement was computed before b had reported")
 	}
 	do("asks", "b")
-	if !askNow(&w, &s.State) || s.Want == nil {
+	if !askNow(&w, &s.State) || s.TargetPrimary == nil {
 		t.Fatal("no answer")
 	}
 	count := map[ring.Index]int{}
-	for _, i := range s.Want {
+	for _, i := range s.TargetPrimary {
 		count[i]++
 	}
 	for i, n := range count {
@@ -74,7 +74,7 @@ func TestWantWaitsForSuspects(t *testing.T) {
 	if got := s.StateOf(s.Map.Node(s.Map.IndexOf(s.Map.ID(s.Map.Slots[0].Primary)))); got != StateSuspect {
 		t.Fatalf("the primary of all slots is %v", got)
 	}
-	w := newWanted()
+	w := newPlacement()
 	if askNow(&w, &s.State) {
 		t.Fatal("the placement was computed while the primary of all slots was suspect")
 	}
@@ -83,7 +83,7 @@ func TestWantWaitsForSuspects(t *testing.T) {
 		t.Fatal("the placement was not computed")
 	}
 	count := map[ring.Index]int{}
-	for _, i := range s.Want {
+	for _, i := range s.TargetPrimary {
 		count[i]++
 	}
 	if len(count) != 3 {
@@ -94,12 +94,12 @@ func TestWantWaitsForSuspects(t *testing.T) {
 var discard = slog.New(slog.DiscardHandler)
 
 // refreshPlacement recomputes the placement synchronously if it is due, and reports whether it did.
-func askNow(w *wanted, s *State) bool {
+func askNow(w *placement, s *State) bool {
 	d := Decide(*s)
 	d.Changes = nil // pending changes would defer the query
-	q, asked := w.ask(s, &d)
+	q, asked := w.nextQuery(s, &d)
 	if asked {
-		w.answer(q, discard)
+		w.compute(q, discard)
 	}
 	w.fill(s)
 	return asked
@@ -117,7 +117,7 @@ func TestOldWish(t *testing.T) {
 		}
 		return n
 	}
-	s.Want = make([]ring.Index, ring.Slots)
+	s.TargetPrimary = make([]ring.Index, ring.Slots)
 	if moves(s) == 0 {
 		t.Fatal("empty slots do not follow the target placement: this shows nothing")
 	}
@@ -130,7 +130,7 @@ func TestOldWish(t *testing.T) {
 	if n := moves(drained); n > 0 {
 		t.Errorf("%d steps move slots to a drained node", n)
 	}
-	s.Want = slices.Repeat([]ring.Index{ring.None}, ring.Slots)
+	s.TargetPrimary = slices.Repeat([]ring.Index{ring.None}, ring.Slots)
 	if d := Decide(s); len(d.Changes) > 0 {
 		t.Errorf("%d changes by a placement without targets", len(d.Changes))
 	}
@@ -139,11 +139,11 @@ func TestOldWish(t *testing.T) {
 // TestPlacementUsesNewMap checks that placement is deferred after a step that changed the map, which it would undo.
 func TestWantByTheNewMap(t *testing.T) {
 	s := benchState(t, 3)
-	w := newWanted()
-	if _, asked := w.ask(&s, &Decision{Changes: []ring.Change{ring.SetSlots{}}, spreads: true}); asked {
+	w := newPlacement()
+	if _, asked := w.nextQuery(&s, &Decision{Changes: []ring.Change{ring.SetSlots{}}, spreadStarted: true}); asked {
 		t.Error("the ring is asked by a map that is no more")
 	}
-	if _, asked := w.ask(&s, &Decision{}); !asked {
+	if _, asked := w.nextQuery(&s, &Decision{}); !asked {
 		t.Error("the ring is not asked after that")
 	}
 }
@@ -214,15 +214,15 @@ func TestCopyOfSlotThatStays(t *testing.T) {
 		}
 	}
 	at := func(name string) ring.Index { return s.Map.IndexOf(id(name)) }
-	s.WantIsNew = true
-	s.Replicas, s.Want, s.WantCopies = 1, make([]ring.Index, ring.Slots), make([]copySet, ring.Slots)
-	for slot := range s.Want { // more ranges than a map may have
+	s.TargetIsCurrent = true
+	s.Replicas, s.TargetPrimary, s.TargetReplicas = 1, make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
+	for slot := range s.TargetPrimary { // more ranges than a map may have
 		primary, other := at("a"), at("c")
 		if slot%2 == 0 {
 			primary, other = at("b"), at("a")
 		}
-		s.Want[slot], s.WantCopies[slot] = primary, noCopies
-		s.WantCopies[slot].add(other)
+		s.TargetPrimary[slot], s.TargetReplicas[slot] = primary, noReplicas
+		s.TargetReplicas[slot].add(other)
 	}
 	m, err := s.Map.Apply(Decide(s.State).Changes...)
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 	// planPoll is the longest time that one RPC waits for a plan.
 	planPoll = rpc.CallTimeout / 2
 	// planTTL is how long an unfetched plan is kept before its slot costs count as stale.
-	planKept = time.Minute
+	planTTL = time.Minute
 	// othersPlan is the planReply.Begun for a caller that is waiting behind another caller's plan.
 	othersPlan = time.Duration(1)
 )
@@ -30,26 +30,26 @@ const (
 var errPlanning = errors.New("control: the plan is still being made; try again in a moment")
 
 // planJob is one computation of a plan. The fields after done are set before it is closed.
-type draft struct {
-	began time.Duration // Mono time
-	done  chan struct{}
-	at    time.Duration // Mono time
-	from  *ring.Map     // the map that the plan is based on; nil on error
-	want  *ring.Map
-	moves *ring.MovePlan
-	costs *[ring.Slots]ring.Cost
-	err   error
+type planJob struct {
+	began      time.Duration // Mono time
+	done       chan struct{}
+	finishedAt time.Duration // Mono time
+	from       *ring.Map     // the map that the plan is based on; nil on error
+	want       *ring.Map
+	moves      *ring.MovePlan
+	costs      *[ring.Slots]ring.Cost
+	err        error
 }
 
 // planner runs at most one planJob at a time.
 type planner struct {
-	mu  sync.Mutex // leaf lock
-	now *draft     // the running or unfetched job, or nil
+	mu      sync.Mutex // leaf lock
+	current *planJob   // the running or unfetched job, or nil
 }
 
 // awaitPlan returns a finished job that the caller started or that still fits the current map, or errPlanning on
 // timeout. The caller must check the job's err and call planner.forget.
-func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error) {
+func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob, error) {
 	wait := planPoll
 	if req.Wait > 0 {
 		wait = min(wait, req.Wait)
@@ -57,7 +57,7 @@ func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error
 	late := time.NewTimer(wait)
 	defer late.Stop()
 	for {
-		d, mine := l.plans.join(l)
+		d, mine := l.plans.getOrStart(l)
 		mine = mine || d.began == req.Begun
 		select {
 		case <-d.done:
@@ -67,11 +67,11 @@ func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error
 			return nil, l.n.notLeader()
 		case <-late.C:
 			if !mine {
-				return &draft{began: othersPlan}, errPlanning
+				return &planJob{began: othersPlan}, errPlanning
 			}
 			return d, errPlanning
 		}
-		if mine || d.err == nil && alike(d.from, l.n.Map()) {
+		if mine || d.err == nil && planStillValid(d.from, l.n.Map()) {
 			return d, nil
 		}
 		l.plans.forget(d)
@@ -82,48 +82,48 @@ func (l *leadership) draft(ctx context.Context, req *planRequest) (*draft, error
 func (p *planner) busy() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.now != nil && !p.now.old() && (!p.now.made() || p.now.err == nil)
+	return p.current != nil && !p.current.expired() && (!p.current.finished() || p.current.err == nil)
 }
 
-func (d *draft) made() bool {
+func (j *planJob) finished() bool {
 	select {
-	case <-d.done:
+	case <-j.done:
 		return true
 	default:
 		return false
 	}
 }
 
-func (d *draft) old() bool { return d.made() && Mono()-d.at > planKept }
+func (j *planJob) expired() bool { return j.finished() && Mono()-j.finishedAt > planTTL }
 
 // getOrStart returns the current job, or starts one and sets mine.
-func (p *planner) join(l *leadership) (d *draft, mine bool) {
+func (p *planner) getOrStart(l *leadership) (d *planJob, mine bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.now != nil && !p.now.old() {
-		return p.now, false
+	if p.current != nil && !p.current.expired() {
+		return p.current, false
 	}
-	d = &draft{done: make(chan struct{}), began: Mono()}
-	p.now = d
+	d = &planJob{done: make(chan struct{}), began: Mono()}
+	p.current = d
 	l.n.spawn(func(context.Context) {
-		d.err = l.draw(d)
-		d.at = Mono()
+		d.err = l.computePlan(d)
+		d.finishedAt = Mono()
 		close(d.done)
 	})
 	return d, true
 }
 
 // forget discards a job, so that the next plan starts from a fresh map.
-func (p *planner) forget(d *draft) {
+func (p *planner) forget(d *planJob) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.now == d {
-		p.now = nil
+	if p.current == d {
+		p.current = nil
 	}
 }
 
 // planStillValid reports whether a plan made for map a also fits the later map b.
-func alike(a, b *ring.Map) bool {
+func planStillValid(a, b *ring.Map) bool {
 	if !slices.Equal(a.Nodes, b.Nodes) || a.Rebalance != b.Rebalance || a.Agreed != b.Agreed {
 		return false
 	}
@@ -135,11 +135,11 @@ func alike(a, b *ring.Map) bool {
 	return true
 }
 
-func (l *leadership) draw(d *draft) error {
+func (l *leadership) computePlan(d *planJob) error {
 	l.proposing.Lock()
 	l.clearFloor() // moves proposed before this job began are now in the map
 	l.proposing.Unlock()
-	s, p, err := l.settled(l.ctx)
+	s, p, err := l.awaitReports(l.ctx)
 	if err != nil {
 		return err
 	}
@@ -153,16 +153,16 @@ func (l *leadership) draw(d *draft) error {
 	case all:
 		goal.Costs, goal.Limits = costs, limits // partial costs would make a silent node look empty
 	case limited:
-		return errUnknown
+		return errCostsUnknown
 	}
 	want, err := ring.Target(s.Map, goal)
 	if err != nil {
 		return err
 	}
 	if all {
-		together := p.gathering(&s, costs, math.MaxInt64)
-		ring.Keep(s.Map, want, together)
-		if better := ring.Gather(want, together); better != nil {
+		colocation := p.colocationInput(&s, costs, math.MaxInt64)
+		ring.Keep(s.Map, want, colocation)
+		if better := ring.Gather(want, colocation); better != nil {
 			want = better
 		}
 	}
@@ -171,7 +171,7 @@ func (l *leadership) draw(d *draft) error {
 		return err
 	}
 	if i := moves.Overfull(limits); i != ring.None {
-		return fmt.Errorf("%w: by its share node %s would have %d MB and may have %d MB (maxmemory); add a node, or memory", errNoRoom,
+		return fmt.Errorf("%w: by its share node %s would have %d MB and may have %d MB (maxmemory); add a node, or memory", errNoCapacity,
 			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
 	}
 	d.from, d.want, d.moves, d.costs = s.Map, want, moves, costs

@@ -53,10 +53,10 @@ type RebalancePlan struct {
 
 // Planning errors.
 var (
-	errUnsettled = errors.New("control: some nodes have not said yet what they have; try again in a moment")
-	errUnknown   = errors.New("control: some nodes do not say what their slots carry, so nobody knows where that fits; try again in a moment")
-	errNoRoom    = errors.New("control: the data does not fit")
-	errRate      = fmt.Errorf("control: the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
+	errUnsettled    = errors.New("control: some nodes have not said yet what they have; try again in a moment")
+	errCostsUnknown = errors.New("control: some nodes do not say what their slots carry, so nobody knows where that fits; try again in a moment")
+	errNoCapacity   = errors.New("control: the data does not fit")
+	errRate         = fmt.Errorf("control: the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
 )
 
 type planRequest struct {
@@ -74,7 +74,7 @@ type planReply struct {
 // completion. It works on any node. Only one rebalance runs at a time.
 func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
 	for asked := (planRequest{RebalanceRequest: req, Wait: planPoll}); ; {
-		reply, err := callSoon[planReply](ctx, n, "rebalance", asked)
+		reply, err := callLeaderWithRetry[planReply](ctx, n, "rebalance", asked)
 		if err != nil || reply.Begun == 0 {
 			return reply.RebalancePlan, err
 		}
@@ -84,7 +84,7 @@ func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalanceP
 
 // CancelRebalance stops the running rebalance. Moves in progress are finished or rolled back. It works on any node.
 func (n *Plane) CancelRebalance(ctx context.Context) error {
-	_, err := callSoon[struct{}](ctx, n, "rebalance-cancel", struct{}{})
+	_, err := callLeaderWithRetry[struct{}](ctx, n, "rebalance-cancel", struct{}{})
 	return err
 }
 
@@ -110,16 +110,16 @@ func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest
 	if req.Rate < 0 || req.Rate > ring.MaxRate {
 		return planReply{}, errRate
 	}
-	return l.begin(ctx, req)
+	return l.beginRebalance(ctx, req)
 }
 
 // beginRebalance plans a rebalance and starts it, unless req is a dry run.
-func (l *leadership) begin(ctx context.Context, req planRequest) (planReply, error) {
+func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planReply, error) {
 	n := l.n
 	if n.Map().Rebalance.Running() && !req.DryRun {
 		return planReply{}, fmt.Errorf("%w: one is under way", ring.ErrRebalance)
 	}
-	d, err := l.draft(ctx, &req)
+	d, err := l.awaitPlan(ctx, &req)
 	switch {
 	case errors.Is(err, errPlanning) && req.Wait > 0:
 		return planReply{Begun: d.began}, nil
@@ -157,16 +157,16 @@ func (p *pass) limits() (limits []int64, limited bool) {
 }
 
 const (
-	settleFor   = 10 * time.Second
-	settleEvery = 20 * time.Millisecond
+	reportWaitTimeout = 10 * time.Second
+	pollInterval      = 20 * time.Millisecond
 )
 
 // awaitReports returns the cluster state once all live primaries have sent a current report.
-func (l *leadership) settled(ctx context.Context) (State, *pass, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleFor)
+func (l *leadership) awaitReports(ctx context.Context) (State, *pass, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportWaitTimeout)
 	defer cancel()
 	for {
-		s := l.survey()
+		s := l.currentState()
 		p := s.newPass()
 		if p.allReported() {
 			return s, p, nil
@@ -174,7 +174,7 @@ func (l *leadership) settled(ctx context.Context) (State, *pass, error) {
 		select {
 		case <-ctx.Done():
 			return s, p, errUnsettled
-		case <-time.After(settleEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -213,11 +213,11 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	all = new([ring.Slots]ring.Cost)
-	told := make([]bool, len(p.nodes))
+	reported := make([]bool, len(p.nodes))
 	var mu sync.Mutex // guards all and reported
 	var asked sync.WaitGroup
 	for i := range p.nodes {
-		if !p.nodes[i].fit {
+		if !p.nodes[i].healthy {
 			continue
 		}
 		at, id := ring.Index(i), p.Map.Nodes[i].ID
@@ -229,7 +229,7 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			told[at] = true
+			reported[at] = true
 			for k, slot := range c.Slots {
 				if slot < ring.Slots && p.Map.Slots[slot].Primary == at {
 					all[slot] = ring.Cost{Keys: c.Keys[k], Bytes: c.Bytes[k], Ops: c.Ops[k]}.Bounded()
@@ -239,7 +239,7 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 	}
 	asked.Wait()
 	for i := range p.Map.Slots {
-		if owner := p.Map.Slots[i].Primary; owner != ring.None && p.nodes[owner].present && !told[owner] {
+		if primary := p.Map.Slots[i].Primary; primary != ring.None && p.nodes[primary].present && !reported[primary] {
 			return all, false
 		}
 	}

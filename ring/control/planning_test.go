@@ -158,7 +158,7 @@ func TestRemoveRules(t *testing.T) {
 	s.Now = time.Minute
 	up(s, "a", "b", "c")
 	for _, n := range []string{"a", "b", "c"} {
-		if _, err := s.remove(id(n)); !errors.Is(err, errHolds) {
+		if _, err := s.remove(id(n)); !errors.Is(err, errHoldsSlots) {
 			t.Errorf("%s, which is up: %v", n, err)
 		}
 	}
@@ -201,7 +201,7 @@ func TestRemoveDrained(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := s.remove(id("b")); !errors.Is(err, errHolds) {
+		if _, err := s.remove(id("b")); !errors.Is(err, errHoldsSlots) {
 			t.Errorf("%s: b, which is not drained: %v", name, err)
 		}
 		if err := s.apply(ring.SetDraining{ID: id("b"), Draining: true}); err != nil {
@@ -209,7 +209,7 @@ func TestRemoveDrained(t *testing.T) {
 		}
 		changes, err := s.remove(id("b"))
 		if len(nodes) > 2 {
-			if !errors.Is(err, errCopies) {
+			if !errors.Is(err, errTooFewReplicas) {
 				t.Errorf("%s: b, which is drained: %v", name, err)
 			}
 			continue
@@ -225,7 +225,7 @@ func TestRemoveDrained(t *testing.T) {
 // TestAutoRebalance checks that a rebalance is due once a healthy cluster has been uneven for a while.
 func TestAutoRebalance(t *testing.T) {
 	s := removable()
-	var a auto
+	var a autoRebalancer
 	ask := func(names ...string) {
 		s.Now += time.Second / 2
 		for _, n := range names {
@@ -274,7 +274,7 @@ func TestAutoRebalanceOnce(t *testing.T) {
 	if err := s.hold([]string{"0-16383", "a", "b+"}); err != nil {
 		t.Fatal(err)
 	}
-	var a auto
+	var a autoRebalancer
 	// begun returns how many rebalances become due within d. Each completes immediately.
 	begun := func(d time.Duration) (n int) {
 		for end := s.Now + d; s.Now < end; {
@@ -340,7 +340,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		var a auto
+		var a autoRebalancer
 		due := time.Duration(0)
 		for due == 0 && s.Now < time.Minute {
 			s.Now += time.Second / 4
@@ -351,7 +351,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 			}
 			if test.gave != "" {
 				l := s.Nodes[id(test.gave)]
-				l.Relieved = s.Map.Node(s.node(test.gave)).Incarnation
+				l.Demoted = s.Map.Node(s.node(test.gave)).Incarnation
 				s.Nodes[id(test.gave)] = l
 			}
 			if a.due(&s.State) {

@@ -16,10 +16,10 @@ import (
 
 // spreadThreshold is the fraction of its share below which a node gets more primaries. A smaller imbalance may be the
 // deliberate result of a rebalance.
-const farTooLittle = 0.5
+const spreadThreshold = 0.5
 
 // primaryCounts counts non-empty slots per node.
-type primaries struct {
+type primaryCounts struct {
 	gives, takes []bool    // whether each node may give or receive slots; standbys do neither
 	has, share   []float64 // each node's actual and fair number of primary slots
 	ready        []float64 // at [from*nodes+to]: primary slots of from that are in sync on to
@@ -27,18 +27,18 @@ type primaries struct {
 }
 
 // minSpreadSlots is the smallest deficit worth fixing, so that slots do not move for every few new keys.
-const fewestGiven = 16
+const minSpreadSlots = 16
 
 // spreadPrimaries returns handoffs that even out the primaries, or done if none are needed.
-func (p *pass) spread() (changes []ring.Change, done bool) {
-	if !p.Spread || p.full == 0 || p.Map.Rebalance.Running() {
+func (p *pass) spreadPrimaries() (changes []ring.Change, done bool) {
+	if !p.Spread || p.fullReplicas == 0 || p.Map.Rebalance.Running() {
 		return nil, false
 	}
-	if !p.quiet() {
+	if !p.quiescent() {
 		return nil, false
 	}
 	e := p.countPrimaries()
-	give := e.gifts(p.FewestGiven)
+	give := e.transfers(p.MinSpreadSlots)
 	if give == nil {
 		return nil, true
 	}
@@ -73,21 +73,21 @@ func (p *pass) spread() (changes []ring.Change, done bool) {
 }
 
 // quiescent reports whether no node is joining or leaving, no handoff is open, and all replicas are in sync.
-func (p *pass) quiet() bool {
+func (p *pass) quiescent() bool {
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		drained := p.Map.Nodes[i].Draining && f.fit && !f.leaving
+		drained := p.Map.Nodes[i].Draining && f.healthy && !f.leaving
 		if f.warming || !p.placeable(ring.Index(i)) && !f.absent && !drained {
 			return false
 		}
 	}
-	copies := min(p.Replicas, p.able-1)
+	copies := min(p.Replicas, p.placeableCount-1)
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
 		if slot.Primary == ring.None || slot.Next != ring.None || int(slot.ReplicaCount) < copies {
 			return false
 		}
-		if owner := &p.nodes[slot.Primary]; !owner.fit || owner.report.Epoch < slot.Epoch {
+		if primary := &p.nodes[slot.Primary]; !primary.healthy || primary.report.Epoch < slot.Epoch {
 			return false
 		}
 		for k, r := range slot.Copies() {
@@ -100,15 +100,15 @@ func (p *pass) quiet() bool {
 }
 
 // countPrimaries requires a quiescent cluster.
-func (p *pass) countPrimaries() *primaries {
+func (p *pass) countPrimaries() *primaryCounts {
 	n := len(p.nodes)
-	e := &primaries{gives: make([]bool, n), takes: make([]bool, n), has: make([]float64, n), share: make([]float64, n), ready: make([]float64, n*n), nodes: n}
+	e := &primaryCounts{gives: make([]bool, n), takes: make([]bool, n), has: make([]float64, n), share: make([]float64, n), ready: make([]float64, n*n), nodes: n}
 	weight, all, held := 0.0, 0.0, make([]float64, n)
 	for i := range p.nodes {
 		if e.gives[i] = p.placeable(ring.Index(i)) && p.Map.Nodes[i].Weight > 0; e.gives[i] {
 			weight += float64(p.Map.Nodes[i].Weight)
 		}
-		e.takes[i] = e.gives[i] && !p.nodes[i].relieved
+		e.takes[i] = e.gives[i] && !p.nodes[i].demoted
 	}
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -130,7 +130,7 @@ func (p *pass) countPrimaries() *primaries {
 	for i := range e.share {
 		if e.gives[i] {
 			// A node that holds few slots in any role may be short of memory, so cap its share.
-			e.share[i] = min(all*float64(p.Map.Nodes[i].Weight)/weight, held[i]/float64(1+min(p.Replicas, p.able-1)))
+			e.share[i] = min(all*float64(p.Map.Nodes[i].Weight)/weight, held[i]/float64(1+min(p.Replicas, p.placeableCount-1)))
 		}
 	}
 	return e
@@ -138,47 +138,47 @@ func (p *pass) countPrimaries() *primaries {
 
 // transfers returns how many slots to hand off, indexed like ready, to nodes that lack at least fewest. It returns nil
 // if there are none.
-func (e *primaries) gifts(fewest int) []float64 {
+func (c *primaryCounts) transfers(fewest int) []float64 {
 	var give []float64
-	for to := range e.share {
-		need := e.share[to] - e.has[to]
-		if !e.takes[to] || need < float64(fewest) || e.has[to] > farTooLittle*e.share[to] {
+	for to := range c.share {
+		need := c.share[to] - c.has[to]
+		if !c.takes[to] || need < float64(fewest) || c.has[to] > spreadThreshold*c.share[to] {
 			continue
 		}
 		// Each node gives in proportion to its surplus, limited to the slots that the receiver has in sync.
 		surplus := 0.0
 		spare := func(from int) float64 {
-			if !e.gives[from] || from == to {
+			if !c.gives[from] || from == to {
 				return 0
 			}
-			return min(max(0, e.has[from]-e.share[from]), e.ready[from*e.nodes+to])
+			return min(max(0, c.has[from]-c.share[from]), c.ready[from*c.nodes+to])
 		}
-		for from := range e.share {
+		for from := range c.share {
 			surplus += spare(from)
 		}
 		if surplus < 1 {
 			continue
 		}
 		if give == nil {
-			give = make([]float64, len(e.ready))
+			give = make([]float64, len(c.ready))
 		}
 		part := min(1, need/surplus)
-		for from := range e.share {
+		for from := range c.share {
 			n := float64(int(spare(from)*part + 0.5))
-			give[from*e.nodes+to] = n
-			e.has[from] -= n
-			e.has[to] += n
+			give[from*c.nodes+to] = n
+			c.has[from] -= n
+			c.has[to] += n
 		}
 	}
 	return give
 }
 
 // markDemoted records a manual failover on the leader, and on the node, which reports it to future leaders.
-func (n *Plane) relieve(ctx context.Context, id ring.NodeID) {
+func (n *Plane) markDemoted(ctx context.Context, id ring.NodeID) {
 	if l, node := n.lead.Load(), n.Map().Node(n.Map().IndexOf(id)); l != nil && node != nil {
 		l.mu.Lock()
 		if v := l.mu.nodes[id]; v != nil {
-			v.Relieved = node.Incarnation
+			v.Demoted = node.Incarnation
 		}
 		l.mu.Unlock()
 	}
@@ -190,7 +190,7 @@ func (n *Plane) relieve(ctx context.Context, id ring.NodeID) {
 }
 
 // handleDemoted records that this process should get no primary slots, except from a rebalance.
-func (n *Plane) handleRelieved(context.Context, bus.Peer, struct{}) (struct{}, error) {
-	n.relieved.Store(true)
+func (n *Plane) handleDemoted(context.Context, bus.Peer, struct{}) (struct{}, error) {
+	n.demoted.Store(true)
 	return struct{}{}, nil
 }

@@ -17,23 +17,23 @@ const (
 	firstProbation   = 10
 	longestProbation = 320
 	// failureRetention is how long failures are remembered after probation ends.
-	lapsesKept = 60
+	failureRetention = 60
 )
 
 // flapTracker counts each node's recent failures on the leader.
-type lapses struct {
-	of     map[ring.NodeID]*lapse
-	looked time.Duration // Mono time
-	awake  time.Duration // Mono time since which the leader has run without a stall
+type flapTracker struct {
+	records      map[ring.NodeID]*flapRecord
+	lastUpdate   time.Duration // Mono time
+	runningSince time.Duration // Mono time since which the leader has run without a stall
 }
 
 // flapRecord is the failure history of one process.
-type lapse struct {
+type flapRecord struct {
 	incarnation uint64
 	count       int
 	down        bool
-	back        time.Duration // Mono time
-	waits       bool
+	recoveredAt time.Duration // Mono time
+	onProbation bool
 }
 
 // probation returns how long a node must stay healthy after count failures.
@@ -46,91 +46,91 @@ func probation(count int, nodeTimeout time.Duration) time.Duration {
 }
 
 // inherit copies the failure counts from the previous leader's view. Probations restart, because clocks differ.
-func (h *lapses) inherit(v *View, m *ring.Map, now time.Duration) {
-	h.of = map[ring.NodeID]*lapse{}
+func (t *flapTracker) inherit(v *View, m *ring.Map, now time.Duration) {
+	t.records = map[ring.NodeID]*flapRecord{}
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
-		if said := v.Nodes[n.ID]; said.Lapses > 0 {
-			h.of[n.ID] = &lapse{incarnation: n.Incarnation, count: said.Lapses, down: said.State == StateDown, back: now, waits: said.Probation}
+		if said := v.Nodes[n.ID]; said.Failures > 0 {
+			t.records[n.ID] = &flapRecord{incarnation: n.Incarnation, count: said.Failures, down: said.State == StateDown, recoveredAt: now, onProbation: said.Probation}
 		}
 	}
 }
 
 // probationEvent is the start of a probation, or its end if period is 0.
-type probationNews struct {
-	addr   string
-	lapses int
-	time   time.Duration
+type probationEvent struct {
+	addr     string
+	failures int
+	period   time.Duration
 }
 
 // logProbations must be called without l.mu held, because logging may be slow.
-func tellProbations(log *slog.Logger, events []probationNews) {
+func logProbations(log *slog.Logger, events []probationEvent) {
 	for _, n := range events {
-		if n.time == 0 {
+		if n.period == 0 {
 			log.Info("a flapping node has finished probation, and may get slots back", "node", n.addr)
 			continue
 		}
-		log.Warn("a node is flapping: it gets no slots back until its probation ends", "node", n.addr, "times", n.lapses, "for", n.time)
+		log.Warn("a node is flapping: it gets no slots back until its probation ends", "node", n.addr, "times", n.failures, "for", n.period)
 	}
 }
 
 // update records which nodes have failed or recovered.
-func (h *lapses) look(s *State) (events []probationNews) {
-	if s.Now-h.looked > s.NodeTimeout/2 {
-		h.awake = s.Now // after a leader stall, all nodes look silent until they renew
+func (t *flapTracker) update(s *State) (events []probationEvent) {
+	if s.Now-t.lastUpdate > s.NodeTimeout/2 {
+		t.runningSince = s.Now // after a leader stall, all nodes look silent until they renew
 	}
-	h.looked = s.Now
-	for id, r := range h.of {
+	t.lastUpdate = s.Now
+	for id, r := range t.records {
 		if n := s.Map.Node(s.Map.IndexOf(id)); n == nil || n.Incarnation != r.incarnation || s.restarted(n) {
-			delete(h.of, id)
+			delete(t.records, id)
 		}
 	}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		r := h.of[n.ID]
+		r := t.records[n.ID]
 		switch state := s.StateOf(n); {
-		case state == StateDown && s.Now-h.awake >= leaseEvery(s.NodeTimeout):
-			h.fell(n)
+		case state == StateDown && s.Now-t.runningSince >= renewInterval(s.NodeTimeout):
+			t.recordFailure(n)
 		case r == nil || !state.Serving() || s.Nodes[n.ID].Report == nil:
 		case r.down:
-			r.down, r.back, r.waits = false, s.Now, r.count > 1
-			if r.waits {
-				events = append(events, probationNews{n.Addr, r.count, probation(r.count, s.NodeTimeout)})
+			r.down, r.recoveredAt, r.onProbation = false, s.Now, r.count > 1
+			if r.onProbation {
+				events = append(events, probationEvent{n.Addr, r.count, probation(r.count, s.NodeTimeout)})
 			}
-		case r.waits && s.Now-r.back >= probation(r.count, s.NodeTimeout):
-			r.waits = false
-			events = append(events, probationNews{addr: n.Addr})
-		case s.Now-r.back >= probation(r.count, s.NodeTimeout)+lapsesKept*s.NodeTimeout:
-			delete(h.of, n.ID)
+		case r.onProbation && s.Now-r.recoveredAt >= probation(r.count, s.NodeTimeout):
+			r.onProbation = false
+			events = append(events, probationEvent{addr: n.Addr})
+		case s.Now-r.recoveredAt >= probation(r.count, s.NodeTimeout)+failureRetention*s.NodeTimeout:
+			delete(t.records, n.ID)
 		}
 	}
 	return events
 }
 
-func (h *lapses) fell(n *ring.Node) {
-	r := h.of[n.ID]
+func (t *flapTracker) recordFailure(n *ring.Node) {
+	r := t.records[n.ID]
 	if r == nil {
-		if h.of == nil {
-			h.of = map[ring.NodeID]*lapse{}
+		if t.records == nil {
+			t.records = map[ring.NodeID]*flapRecord{}
 		}
-		r = &lapse{incarnation: n.Incarnation}
-		h.of[n.ID] = r
+		r = &flapRecord{incarnation: n.Incarnation}
+		t.records[n.ID] = r
 	}
 	if !r.down {
 		r.count++
-		r.down, r.waits = true, r.count > 1
+		r.down, r.onProbation = true, r.count > 1
 	}
 }
 
 // fill copies the failure counts and probation flags into nodes.
-func (h *lapses) fill(nodes map[ring.NodeID]Liveness) {
+func (t *flapTracker) fill(nodes map[ring.NodeID]Liveness) {
 	for id, known := range nodes {
-		known.Lapses, known.Probation = 0, false
+		known.Failures, known.Probation = 0, false
 		nodes[id] = known
 	}
-	for id, r := range h.of {
+	for id, r := range t.records {
 		known := nodes[id]
-		known.Lapses, known.Probation = r.count, r.waits
+		known.Failures, known.Probation = r.count, r.onProbation
 		nodes[id] = known
 	}
 }

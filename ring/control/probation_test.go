@@ -10,23 +10,23 @@ import (
 
 // simFlaps holds the simulated leader's failure counts and probation events.
 type simLapses struct {
-	lapses     lapses
-	probations []probationNews
+	lapses     flapTracker
+	probations []probationEvent
 }
 
 // updateFlaps prepares the State as leadership.step does.
 func (s *sim) noteLapses() {
 	s.wanted.fill(&s.State)
-	s.probations = append(s.probations, s.lapses.look(&s.State)...)
+	s.probations = append(s.probations, s.lapses.update(&s.State)...)
 	s.lapses.fill(s.Nodes)
 }
 
 // inherited returns the failure counts that a new leader gets from the previous view.
-func (s *sim) inherited() (h lapses) {
+func (s *sim) inherited() (h flapTracker) {
 	v := &View{Nodes: map[ring.NodeID]NodeView{}}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		v.Nodes[n.ID] = NodeView{State: s.StateOf(n), Lapses: s.Nodes[n.ID].Lapses, Probation: s.Nodes[n.ID].Probation}
+		v.Nodes[n.ID] = NodeView{State: s.StateOf(n), Failures: s.Nodes[n.ID].Failures, Probation: s.Nodes[n.ID].Probation}
 	}
 	h.inherit(v, s.Map, s.Now)
 	return h
@@ -101,7 +101,7 @@ func TestLapsesBackOff(t *testing.T) {
 		if err := x.checkSettled(); err != nil {
 			t.Error(err)
 		}
-		if len(x.probations) != 1 || x.probations[0].lapses != i+2 || x.probations[0].time != wait {
+		if len(x.probations) != 1 || x.probations[0].failures != i+2 || x.probations[0].period != wait {
 			t.Errorf("after %d failures the log says %v", i+2, x.probations)
 		}
 		if x.pass(5 * time.Second); x.primaries() < ring.Slots/6 {
@@ -138,20 +138,20 @@ func TestLapsesAreForgotten(t *testing.T) {
 	x := newLapsing(t)
 	x.lapse()
 	x.pass(time.Second)
-	for range lapsesKept + 1 { // the leader stalls for a NodeTimeout, and resumes before any renewal
+	for range failureRetention + 1 { // the leader stalls for a NodeTimeout, and resumes before any renewal
 		x.Now += x.NodeTimeout
 		x.noteLapses()
 		x.Now += time.Millisecond
 		x.noteLapses()
 		for _, n := range x.sorted() {
 			l := x.Nodes[n.id]
-			l.LastAsked = x.Now
+			l.LastRequest = x.Now
 			x.Nodes[n.id] = l
 		}
 		x.noteLapses()
 	}
-	if len(x.lapses.of) > 0 || len(x.probations) > 0 {
-		t.Errorf("the leader knows of failures of %d nodes, and has logged %v", len(x.lapses.of), x.probations)
+	if len(x.lapses.records) > 0 || len(x.probations) > 0 {
+		t.Errorf("the leader knows of failures of %d nodes, and has logged %v", len(x.lapses.records), x.probations)
 	}
 	if got := probation(1000, time.Second); got != longestProbation*time.Second {
 		t.Errorf("the longest probation is %v", got)

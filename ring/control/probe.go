@@ -23,22 +23,22 @@ const (
 )
 
 // probe dials silent nodes in the background. The caller must not hold mu.
-func (l *leadership) probe(s *State, beside func(func())) {
+func (l *leadership) probe(s *State, spawn func(func())) {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		known := s.Nodes[n.ID]
-		heard := max(known.LastAsked, s.LeaderSince)
-		if n.ID == s.Self || known.Unreached || s.Now-heard < s.NodeTimeout*probeAfter/8 || s.StateOf(n) == StateDown {
+		heard := max(known.LastRequest, s.LeaderSince)
+		if n.ID == s.Self || known.Unreachable || s.Now-heard < s.NodeTimeout*probeAfter/8 || s.StateOf(n) == StateDown {
 			continue
 		}
 		p := l.probes[n.ID]
-		if p.under || s.Now-p.began < s.NodeTimeout*probeEvery/8 && p.began > 0 {
+		if p.inFlight || s.Now-p.began < s.NodeTimeout*probeEvery/8 && p.began > 0 {
 			continue
 		}
 		l.probes[n.ID] = nodeProbe{true, s.Now}
-		id, addr, asked, timeout := n.ID, n.Bus, known.LastAsked, s.NodeTimeout*probeTimeout/8
-		beside(func() {
-			r := probeResult{id, asked, unreached(l.ctx, l.n.bus.Identity().Net(), addr, timeout)}
+		id, addr, asked, timeout := n.ID, n.Bus, known.LastRequest, s.NodeTimeout*probeTimeout/8
+		spawn(func() {
+			r := probeResult{id, asked, unreachable(l.ctx, l.n.bus.Identity().Net(), addr, timeout)}
 			select {
 			case l.probed <- r:
 			case <-l.ctx.Done():
@@ -49,20 +49,20 @@ func (l *leadership) probe(s *State, beside func(func())) {
 
 // nodeProbe is the last probe of a node.
 type nodeProbe struct {
-	under bool
-	began time.Duration
+	inFlight bool
+	began    time.Duration
 }
 
 // probeResult is a probe's outcome. It is obsolete if the node has renewed since lastRequest.
 type probeResult struct {
-	id        ring.NodeID
-	asked     time.Duration
-	unreached bool
+	id          ring.NodeID
+	lastRequest time.Duration
+	unreachable bool
 }
 
-func (l *leadership) noteProbe(r probeResult) {
+func (l *leadership) recordProbe(r probeResult) {
 	l.probes[r.id] = nodeProbe{began: l.probes[r.id].began}
-	if !r.unreached {
+	if !r.unreachable {
 		return
 	}
 	l.mu.Lock()
@@ -72,13 +72,13 @@ func (l *leadership) noteProbe(r probeResult) {
 		v = &Liveness{}
 		l.mu.nodes[r.id] = v
 	}
-	v.Unreached = v.LastAsked == r.asked
+	v.Unreachable = v.LastRequest == r.lastRequest
 }
 
 // acceptsRaftConn reports whether a node completes Raft's bus handshake. The leader checks this before adding a voter,
 // because a sole voter that adds a dead node loses its quorum for good. A TCP probe is not enough: the listener may be
 // a different node or a stalled process.
-func (l *leadership) isThere(id ring.NodeID) bool {
+func (l *leadership) acceptsRaftConn(id ring.NodeID) bool {
 	addr, err := l.n.peers.busAddr(id)
 	if err != nil {
 		return false
@@ -94,7 +94,7 @@ func (l *leadership) isThere(id ring.NodeID) bool {
 }
 
 // unreachable reports whether a dial to addr is refused, unroutable or times out. It returns false if ctx ends.
-func unreached(ctx context.Context, network bus.Network, addr string, timeout time.Duration) bool {
+func unreachable(ctx context.Context, network bus.Network, addr string, timeout time.Duration) bool {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	nc, err := network.Dial(limited, addr)

@@ -17,13 +17,13 @@ func TestUnreached(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := ln.Addr().String()
-	if unreached(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
+	if unreachable(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
 		t.Error("a port that is listened at is not reached")
 	}
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if !unreached(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
+	if !unreachable(t.Context(), bus.Identity{}.Net(), addr, time.Minute) {
 		t.Error("a port that nobody listens at is reached")
 	}
 }
@@ -51,7 +51,7 @@ func TestUnreachedWithoutAnswer(t *testing.T) {
 		d := net.Dialer{Timeout: 100 * time.Millisecond}
 		nc, err := d.Dial("tcp", addr)
 		if err != nil {
-			if !unreached(t.Context(), bus.Identity{}.Net(), addr, 100*time.Millisecond) {
+			if !unreachable(t.Context(), bus.Identity{}.Net(), addr, 100*time.Millisecond) {
 				t.Error("a port that does not answer is reached")
 			}
 			return

@@ -30,12 +30,12 @@ func (n *Plane) Kick() { signal(n.lease.kick) }
 // based on a map older than the slot's current handoff is ignored, and the caller must decide again.
 //
 // Clients are waiting for released slots, so each call sends a report immediately. Batch as many slots as possible.
-func (n *Plane) Answer(epoch uint64, released, refused []uint16) {
+func (n *Plane) ReplyToHandoffs(epoch uint64, released, refused []uint16) {
 	n.pub.Lock()
 	n.markLocked(epoch, released, true)
 	n.markLocked(epoch, refused, false)
 	n.pub.Unlock()
-	signal(n.lease.answered)
+	signal(n.lease.handoffReplied)
 }
 
 func (n *Plane) markLocked(epoch uint64, slots []uint16, released bool) {
@@ -76,14 +76,14 @@ func (n *Plane) publish(m *ring.Map) {
 	if self == ring.None {
 		n.leaseUntil.Store(0)
 	}
-	if n.cfg.Formed != nil && old.ClusterID == "" && m.ClusterID != "" {
-		n.cfg.Formed(m)
+	if n.cfg.OnFirstMap != nil && old.ClusterID == "" && m.ClusterID != "" {
+		n.cfg.OnFirstMap(m)
 	}
 	n.cur.Store(m)
 	n.pub.Unlock()
 	signal(n.changed)
 	signal(n.peers.stale)
-	signal(n.lease.fresh)
+	signal(n.lease.mapChanged)
 	if gained {
 		signal(n.lease.kick) // the leader needs to know which of the new slots are empty
 	}
@@ -102,7 +102,7 @@ func (n *Plane) dispatch(ctx context.Context) {
 		}
 		m := n.Map() // read before fromRaft, which is reset when the node changes cluster
 		if n.fromRaft.Load() && m.IndexOf(n.Self()) != ring.None {
-			if err := n.dir.joined(m.ClusterID); err != nil {
+			if err := n.dir.markMember(m.ClusterID); err != nil {
 				n.log.Error("saving the membership", "err", err)
 			}
 		}
@@ -115,6 +115,6 @@ func (n *Plane) dispatch(ctx context.Context) {
 				s.fn(m)
 			}
 		}
-		n.followed.Store(m.Epoch)
+		n.deliveredEpoch.Store(m.Epoch)
 	}
 }

@@ -29,26 +29,26 @@ const (
 
 // goal is one slot's target placement, as indexes into State.Map.Nodes.
 type goal struct {
-	active  bool // the goal is not reached yet, and all its nodes are available
-	reached bool
-	primary ring.Index
-	copies  copySet
-	bytes   int64
+	active   bool // the goal is not reached yet, and all its nodes are available
+	reached  bool
+	primary  ring.Index
+	replicas replicaSet
+	bytes    int64
 }
 
 // goalPool recycles the 0.5 MB goal arrays, which are needed hundreds of times a second during a rebalance.
-var goalRoom = sync.Pool{New: func() any { return new([ring.Slots]goal) }}
+var goalPool = sync.Pool{New: func() any { return new([ring.Slots]goal) }}
 
 // free releases the pass's pooled memory. The pass must not be used afterwards.
 func (p *pass) free() {
 	if p.moving.goals != nil {
-		goalRoom.Put(p.moving.goals)
+		goalPool.Put(p.moving.goals)
 		p.moving.goals = nil
 	}
 }
 
 // rebalanceState is a pass's view of the running rebalance.
-type moving struct {
+type rebalanceState struct {
 	goals    *[ring.Slots]goal // indexed by slot; nil without a rebalance
 	slots    []int             // number of slots syncing to each node
 	bytes    []int64
@@ -63,27 +63,27 @@ func (p *pass) readGoals() {
 		return
 	}
 	mv := &p.moving
-	mv.goals, mv.slots, mv.bytes = goalRoom.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
+	mv.goals, mv.slots, mv.bytes = goalPool.Get().(*[ring.Slots]goal), make([]int, len(p.nodes)), make([]int64, len(p.nodes))
 	clear(mv.goals[:])
 	place := r.Places(p.Map)
 	for i := range r.Goals {
 		from := &r.Goals[i]
 		slot := &p.Map.Slots[from.Slot]
 		g := &mv.goals[from.Slot]
-		if g.reached = from.Met(slot, place, p.Replicas) && !p.leftOver(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
+		if g.reached = from.Met(slot, place, p.Replicas) && !p.hasDrainingExtra(slot, from, place); g.reached || slot.Primary == ring.None || !p.reachable(from, place) {
 			continue
 		}
-		*g = goal{active: true, primary: place[from.Primary], copies: noCopies, bytes: from.Bytes}
+		*g = goal{active: true, primary: place[from.Primary], replicas: noReplicas, bytes: from.Bytes}
 		for _, c := range from.Copies() {
-			g.copies.add(place[c])
+			g.replicas.add(place[c])
 		}
-		g.copies = p.fewest(slot, g.copies)
+		g.replicas = p.limitReplicas(slot, g.replicas)
 		mv.left++
 		if slot.Next != ring.None {
 			mv.handoffs++
 		}
 		for n := range g.holders {
-			if slot.ReplicaAt(n) >= 0 && !slot.IsInSync(n) && (p.Gather || !p.claimed(int(from.Slot), slot, n)) {
+			if slot.ReplicaAt(n) >= 0 && !slot.IsInSync(n) && (p.BatchReplicaChanges || !p.reportedSynced(int(from.Slot), slot, n)) {
 				mv.slots[n]++
 				mv.bytes[n] += g.bytes
 			}
@@ -92,7 +92,7 @@ func (p *pass) readGoals() {
 }
 
 // hasDrainingExtra reports whether a draining node holds a replica that is not part of the goal.
-func (p *pass) leftOver(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) bool {
+func (p *pass) hasDrainingExtra(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) bool {
 	if int(g.ReplicaCount) >= p.Replicas {
 		return false // the slot has only the goal's replicas
 	}
@@ -105,11 +105,11 @@ func (p *pass) leftOver(slot *ring.Slot, g *ring.SlotGoal, place []ring.Index) b
 }
 
 // limitReplicas trims a goal's replicas to the current replica count, preferring in-sync and then existing ones.
-func (p *pass) fewest(slot *ring.Slot, copies copySet) copySet {
+func (p *pass) limitReplicas(slot *ring.Slot, copies replicaSet) replicaSet {
 	if copies.len() <= p.Replicas {
 		return copies
 	}
-	some := noCopies
+	some := noReplicas
 	there := func(r ring.Index) bool { return slot.ReplicaAt(r) >= 0 }
 	for _, first := range [3]func(ring.Index) bool{slot.IsInSync, there, func(ring.Index) bool { return true }} {
 		for _, r := range copies[:copies.len()] {
@@ -124,7 +124,7 @@ func (p *pass) fewest(slot *ring.Slot, copies copySet) copySet {
 // reachable reports whether all of a goal's nodes can take slots. A briefly silent node still counts.
 func (p *pass) reachable(g *ring.SlotGoal, place []ring.Index) bool {
 	ok := func(i ring.Index) bool {
-		return i != ring.None && !p.nodes[i].absent && !p.nodes[i].yields
+		return i != ring.None && !p.nodes[i].absent && !p.nodes[i].vacating
 	}
 	for _, c := range g.Copies() {
 		if !ok(place[c]) {
@@ -139,14 +139,14 @@ func (g *goal) holders(yield func(ring.Index) bool) {
 	if !yield(g.primary) {
 		return
 	}
-	for _, c := range g.copies {
+	for _, c := range g.replicas {
 		if c != ring.None && !yield(c) {
 			return
 		}
 	}
 }
 
-func (g *goal) has(r ring.Index) bool { return r == g.primary || g.copies.has(r) }
+func (g *goal) has(r ring.Index) bool { return r == g.primary || g.replicas.has(r) }
 
 // goalOf returns slot i's active goal, or nil.
 func (p *pass) goalOf(i int) *goal {
@@ -165,18 +165,18 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 			continue
 		}
 		lacks = lacks || slot.ReplicaAt(n) < 0
-		ready = ready && slot.IsInSync(n) && !step.out.has(n) && p.nodes[n].fit
+		ready = ready && slot.IsInSync(n) && !step.out.has(n) && p.nodes[n].healthy
 	}
 	to := g.primary
-	if p.crowded(slot, g) {
+	if p.replicaSetFull(slot, g) {
 		for _, r := range slot.Copies() {
-			if slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].fit {
+			if slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].healthy {
 				to = r
 			}
 		}
 	}
 	switch {
-	case slot.Primary != to && (slot.IsInSync(to) || step.in.has(to)) && !step.out.has(to) && p.nodes[to].fit:
+	case slot.Primary != to && (slot.IsInSync(to) || step.in.has(to)) && !step.out.has(to) && p.nodes[to].healthy:
 		// Hand off before adding more replicas, so that the load moves as early as possible.
 		if p.moving.handoffs < maxHandingOver {
 			p.moving.handoffs++
@@ -184,35 +184,35 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 		}
 		return true
 	case lacks:
-		return p.recruit(slot, g, step) || p.standing(slot, step) >= p.Replicas
-	case ready && slot.Primary == to && p.Gather: // drop replicas in a later batch
+		return p.addGoalReplicas(slot, g, step) || p.usableReplicas(slot, step) >= p.Replicas
+	case ready && slot.Primary == to && p.BatchReplicaChanges: // drop replicas in a later batch
 		return true
 	case ready && slot.Primary == to:
-		return p.dismiss(slot, g, step)
+		return p.dropNonGoalReplicas(slot, g, step)
 	}
-	return p.standing(slot, step) >= p.Replicas
+	return p.usableReplicas(slot, step) >= p.Replicas
 }
 
 // replicaSetFull reports whether the new primary cannot be added, because the slot has ring.MaxReplicas replicas that
 // all stay. One of them then becomes an interim primary, so that the old primary can be dropped.
-func (p *pass) crowded(slot *ring.Slot, g *goal) bool {
+func (p *pass) replicaSetFull(slot *ring.Slot, g *goal) bool {
 	return int(slot.ReplicaCount) == ring.MaxReplicas && slot.ReplicaAt(g.primary) < 0 && !g.has(slot.Primary) &&
-		!slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return !g.copies.has(r) })
+		!slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return !g.replicas.has(r) })
 }
 
 // dropNonGoalReplicas drops the other replicas once the goal's are in sync. If the replica count exceeds the goal's,
 // some stay, in-sync ones first. Replicas on draining nodes go only when enough in-sync ones exist elsewhere. It
 // returns false if repair must add replicas.
-func (p *pass) dismiss(slot *ring.Slot, g *goal, step *slotStep) bool {
-	complete := g.copies.len()
+func (p *pass) dropNonGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
+	complete := g.replicas.len()
 	others := p.Replicas - complete // non-goal replicas that may stay
 	for _, first := range [2]bool{true, false} {
 		for _, r := range slot.Copies() {
-			is := slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].fit
+			is := slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].healthy
 			switch {
-			case g.copies.has(r), is != first, p.Map.Nodes[r].Draining:
+			case g.replicas.has(r), is != first, p.Map.Nodes[r].Draining:
 			case others == 0:
-				step.leave(r)
+				step.dropReplica(r)
 			default:
 				others--
 				if is {
@@ -221,17 +221,17 @@ func (p *pass) dismiss(slot *ring.Slot, g *goal, step *slotStep) bool {
 			}
 		}
 	}
-	enough := complete >= p.Replicas || complete >= p.homes(slot)
+	enough := complete >= p.Replicas || complete >= p.eligibleNodes(slot)
 	for _, r := range slot.Copies() {
-		if enough && p.Map.Nodes[r].Draining && !g.copies.has(r) {
-			step.leave(r)
+		if enough && p.Map.Nodes[r].Draining && !g.replicas.has(r) {
+			step.dropReplica(r)
 		}
 	}
-	return enough && (step.drop.len() > 0 || p.standing(slot, step) >= p.Replicas)
+	return enough && (step.drop.len() > 0 || p.usableReplicas(slot, step) >= p.Replicas)
 }
 
 // eligibleNodes returns how many nodes could hold a replica of the slot, including briefly silent ones.
-func (p *pass) homes(slot *ring.Slot) (n int) {
+func (p *pass) eligibleNodes(slot *ring.Slot) (n int) {
 	for i := range p.nodes {
 		if f := &p.nodes[i]; ring.Index(i) != slot.Primary && !f.absent && !f.leaving && !p.Map.Nodes[i].Draining {
 			n++
@@ -241,7 +241,7 @@ func (p *pass) homes(slot *ring.Slot) (n int) {
 }
 
 // usableReplicas returns how many replicas the slot has after step, excluding those on absent nodes.
-func (p *pass) standing(slot *ring.Slot, step *slotStep) (n int) {
+func (p *pass) usableReplicas(slot *ring.Slot, step *slotStep) (n int) {
 	for _, r := range slot.Copies() {
 		if !p.nodes[r].absent && !step.drop.has(r) {
 			n++
@@ -251,26 +251,26 @@ func (p *pass) standing(slot *ring.Slot, step *slotStep) (n int) {
 }
 
 // addGoalReplicas adds the goal's missing nodes as their windows allow. It reports whether it added or deferred any.
-func (p *pass) recruit(slot *ring.Slot, g *goal, step *slotStep) bool {
+func (p *pass) addGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 	mv := &p.moving
 	for n := range g.holders {
 		if n == slot.Primary || slot.ReplicaAt(n) >= 0 || !p.placeable(n) {
 			continue
 		}
-		if p.Gather && mv.slots[n] > 0 {
+		if p.BatchReplicaChanges && mv.slots[n] > 0 {
 			continue // wait for the next batch: each extra map delays the handoffs in progress
 		}
 		if mv.slots[n] >= maxReceiving || mv.slots[n] > 0 && mv.bytes[n]+g.bytes > p.window(n) {
 			continue
 		}
-		if int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas && !p.makeRoom(slot, g.has, step) {
+		if int(slot.ReplicaCount)-step.drop.len()+step.add.len() >= ring.MaxReplicas && !p.evictReplica(slot, g.has, step) {
 			continue
 		}
 		step.add.add(n)
 		mv.slots[n]++
 		mv.bytes[n] += g.bytes
 	}
-	return step.add.len() > 0 || p.Gather
+	return step.add.len() > 0 || p.BatchReplicaChanges
 }
 
 // window returns how many bytes may be syncing to node n, which must be placeable.
@@ -283,34 +283,34 @@ func (p *pass) window(n ring.Index) int64 {
 }
 
 // reportedSynced reports whether the primary has reported node n as caught up on slot i.
-func (p *pass) claimed(i int, slot *ring.Slot, n ring.Index) bool {
-	return says(p.nodes[slot.Primary].synced, n).Has(uint16(i))
+func (p *pass) reportedSynced(i int, slot *ring.Slot, n ring.Index) bool {
+	return slotsFor(p.nodes[slot.Primary].synced, n).Has(uint16(i))
 }
 
 // evictReplica drops the least useful replica that does not match stays, and reports whether it dropped one.
-func (p *pass) makeRoom(slot *ring.Slot, stays func(ring.Index) bool, step *slotStep) bool {
-	whole := func(r ring.Index) bool { return slot.IsInSync(r) && !step.out.has(r) }
+func (p *pass) evictReplica(slot *ring.Slot, stays func(ring.Index) bool, step *slotStep) bool {
+	inSync := func(r ring.Index) bool { return slot.IsInSync(r) && !step.out.has(r) }
 	worst, complete, coming := ring.None, 0, step.add.len()
 	for _, r := range slot.Copies() {
 		if step.drop.has(r) {
 			continue
 		}
-		if whole(r) {
+		if inSync(r) {
 			complete++
 		} else {
 			coming++
 		}
-		if !stays(r) && (worst == ring.None || !whole(r)) {
+		if !stays(r) && (worst == ring.None || !inSync(r)) {
 			worst = r
 		}
 	}
 	switch {
 	case worst == ring.None:
 		return false
-	case whole(worst) && complete <= p.Replicas && coming > 0:
+	case inSync(worst) && complete <= p.Replicas && coming > 0:
 		return false // wait until the syncing replicas are in sync
 	}
-	step.leave(worst)
+	step.dropReplica(worst)
 	return true
 }
 

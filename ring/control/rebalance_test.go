@@ -110,7 +110,7 @@ func (s *sim) checkCopies(set *ring.SetSlots) error {
 func (s *sim) homes(primary ring.Index) (n int) {
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
-		heard, leaves := max(l.LastAsked, s.LeaderSince), s.nodes[s.Map.Nodes[i].ID].leaving || l.Report != nil && l.Report.Leaving
+		heard, leaves := max(l.LastRequest, s.LeaderSince), s.nodes[s.Map.Nodes[i].ID].leaving || l.Report != nil && l.Report.Leaving
 		if ring.Index(i) != primary && !s.Map.Nodes[i].Draining && !leaves && s.Now-heard <= repairAfter*s.NodeTimeout {
 			n++
 		}

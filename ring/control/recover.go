@@ -27,23 +27,23 @@ import (
 
 const (
 	// promiseFor is how long a promise is binding. The new cluster must be bootstrapped within half that time.
-	promiseFor     = 10 * time.Second
-	witnessTimeout = 2 * time.Second
+	promiseFor    = 10 * time.Second
+	statusTimeout = 2 * time.Second
 	// maxAddr is the length in bytes of the longest host name plus a port.
-	maxAddr     = 253 + 6
-	servedEvery = 10 * time.Millisecond
+	maxAddr           = 253 + 6
+	leasePollInterval = 10 * time.Millisecond
 )
 
 // Reasons for refusing a recovery.
 var (
-	errLed       = errors.New("control: a leader with a majority answers: remove the nodes that are gone instead")
-	errElects    = errors.New("control: a majority of the voters answers, and will elect a leader by itself")
-	errSoon      = errors.New("control: a majority has answered just now: see whether it comes back")
-	errNoCluster = errors.New("control: the node is in no cluster yet")
-	errOtherPlan = errors.New("control: other nodes answer now than when the plan was made: look at it again")
-	errTooLate   = errors.New("control: the others have taken too long to agree: try again")
-	errGone      = errors.New("control: the cluster had removed this node: ask another one")
-	errSlow      = errors.New("control: this node was too slow to say what it has itself: try again")
+	errHasLeader      = errors.New("control: a leader with a majority answers: remove the nodes that are gone instead")
+	errHasQuorum      = errors.New("control: a majority of the voters answers, and will elect a leader by itself")
+	errQuorumJustLost = errors.New("control: a majority has answered just now: see whether it comes back")
+	errNoCluster      = errors.New("control: the node is in no cluster yet")
+	errPlanChanged    = errors.New("control: other nodes answer now than when the plan was made: look at it again")
+	errTooLate        = errors.New("control: the others have taken too long to agree: try again")
+	errSelfRemoved    = errors.New("control: the cluster had removed this node: ask another one")
+	errSelfTimeout    = errors.New("control: this node was too slow to say what it has itself: try again")
 )
 
 // Recovery describes how a cluster continues without its unreachable nodes.
@@ -66,32 +66,32 @@ type RecoveryNode struct {
 }
 
 // nodeStatus is the reply to the "witness" RPC.
-type witness struct {
+type nodeStatus struct {
 	Incarnation uint64 `json:"incarnation"`
 	Leased      bool   `json:"leased"`
 	Map         []byte `json:"map"` // may still be the predecessor cluster's map
 
-	Alone  time.Duration `json:"alone"`
-	Voters []ring.NodeID `json:"voters,omitempty"` // empty if Raft has no configuration yet
+	NoQuorumFor time.Duration `json:"alone"`
+	Voters      []ring.NodeID `json:"voters,omitempty"` // empty if Raft has no configuration yet
 }
 
 // newer returns the newer of m and the reported map, with the matching voters. A node that was away for long may list
 // former voters, which would never elect a leader.
-func (w *witness) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.NodeID) {
-	knows, err := ring.UnmarshalMap(w.Map)
+func (s *nodeStatus) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring.NodeID) {
+	knows, err := ring.UnmarshalMap(s.Map)
 	newer := err == nil && knows.Epoch > m.Epoch
 	if newer {
 		m = knows
 	}
-	if len(w.Voters) > 0 && (newer || len(voters) == 0) {
-		voters = w.Voters
+	if len(s.Voters) > 0 && (newer || len(voters) == 0) {
+		voters = s.Voters
 	}
 	return m, voters
 }
 
-func (h *succession) handleWitness(context.Context, bus.Peer, struct{}) (witness, error) {
-	b, err := h.n.Map().MarshalBinary()
-	return witness{Incarnation: h.n.dir.Incarnation(), Leased: h.n.LeaseUntil() > Mono(), Map: b, Alone: h.n.View().alone(), Voters: h.n.voters()}, err
+func (rm *recoveryManager) handleStatus(context.Context, bus.Peer, struct{}) (nodeStatus, error) {
+	b, err := rm.n.Map().MarshalBinary()
+	return nodeStatus{Incarnation: rm.n.dir.Incarnation(), Leased: rm.n.LeaseUntil() > Mono(), Map: b, NoQuorumFor: rm.n.View().noQuorumFor(), Voters: rm.n.voters()}, err
 }
 
 // voters returns the voters in this node's Raft configuration.
@@ -108,17 +108,17 @@ func (n *Plane) voters() (ids []ring.NodeID) {
 	return ids
 }
 
-type prospect struct {
+type recoveryPlan struct {
 	Recovery
-	was  string
-	stay map[ring.NodeID]uint64 // incarnation of each node that replied
-	left []string               // bus addresses of the other nodes
-	next *ring.Map              // the new map, still without a cluster ID
+	oldCluster string
+	survivors  map[ring.NodeID]uint64 // incarnation of each node that replied
+	abandoned  []string               // bus addresses of the other nodes
+	next       *ring.Map              // the new map, still without a cluster ID
 }
 
 // PlanRecovery returns what Recover would do now.
 func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
-	p, err := n.heritage.prospect(ctx)
+	p, err := n.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -126,41 +126,41 @@ func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 }
 
 // plan polls all nodes and plans a recovery with those that reply.
-func (h *succession) prospect(ctx context.Context) (*prospect, error) {
-	was, m, voters := h.n.dir.ClusterID(), h.n.Map(), h.n.voters()
-	if h.n.cons.Load() == nil || m.Epoch == 0 {
+func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
+	was, m, voters := rm.n.dir.ClusterID(), rm.n.Map(), rm.n.voters()
+	if rm.n.cons.Load() == nil || m.Epoch == 0 {
 		return nil, errNoCluster
 	}
-	if h.n.LeaseUntil() > Mono() {
-		return nil, errLed
+	if rm.n.LeaseUntil() > Mono() {
+		return nil, errHasLeader
 	}
 	// Wait until the leases of paused nodes have expired, so that their servingHistory has a gap at the recovery.
-	if h.n.View().alone() < lostAfter*h.n.cfg.NodeTimeout {
-		return nil, errSoon
+	if rm.n.View().noQuorumFor() < quorumLostAfter*rm.n.cfg.NodeTimeout {
+		return nil, errQuorumJustLost
 	}
-	if r := h.seek(ctx, h.n.peers.peerAddrs()); r.Cluster != "" {
+	if r := rm.seek(ctx, rm.n.peers.peerAddrs()); r.Cluster != "" {
 		return nil, fmt.Errorf("control: the cluster goes on already, as %s, and this node is about to know", r.Cluster)
 	}
 	stay, since := map[ring.NodeID]uint64{}, map[ring.NodeID]int64{}
 	for asked := map[ring.NodeID]bool{}; ; {
-		heard, err := h.askWitnesses(ctx, m, asked)
+		heard, err := rm.collectStatus(ctx, m, asked)
 		if err != nil {
 			return nil, err
 		}
 		for id, w := range heard {
-			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.Alone).UnixMilli()
+			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.NoQuorumFor).UnixMilli()
 			m, voters = w.newer(m, voters)
 		}
 		if len(heard) == 0 { // repeat until then, because a newer map may list more nodes
 			break
 		}
 	}
-	if m.IndexOf(h.n.Self()) == ring.None {
-		return nil, errGone
+	if m.IndexOf(rm.n.Self()) == ring.None {
+		return nil, errSelfRemoved
 	}
 	// This process may have been paused. The plan must include it.
-	if _, ok := stay[h.n.Self()]; !ok || ctx.Err() != nil {
-		return nil, errSlow
+	if _, ok := stay[rm.n.Self()]; !ok || ctx.Err() != nil {
+		return nil, errSelfTimeout
 	}
 	answer := 0
 	for _, id := range voters {
@@ -169,13 +169,13 @@ func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 		}
 	}
 	if answer > len(voters)/2 {
-		return nil, errElects
+		return nil, errHasQuorum
 	}
-	p, err := newProspect(m, stay)
+	p, err := newRecoveryPlan(m, stay)
 	if err != nil {
 		return nil, err
 	}
-	p.was = was
+	p.oldCluster = was
 	for i := range p.Nodes {
 		if node := &p.Nodes[i]; !node.Empty {
 			node.Since = since[node.ID]
@@ -185,7 +185,7 @@ func (h *succession) prospect(ctx context.Context) (*prospect, error) {
 }
 
 // collectStatus polls the nodes of m that are not yet in asked.
-func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]witness, error) {
+func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked map[ring.NodeID]bool) (map[ring.NodeID]nodeStatus, error) {
 	var ids []ring.NodeID
 	for i := range m.Nodes {
 		if id := m.Nodes[i].ID; !asked[id] {
@@ -193,21 +193,21 @@ func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ri
 			ids = append(ids, id)
 		}
 	}
-	ask := func(ctx context.Context, id ring.NodeID) (witness, error) {
-		return Call[witness](ctx, h.n, id, "witness", struct{}{})
+	ask := func(ctx context.Context, id ring.NodeID) (nodeStatus, error) {
+		return Call[nodeStatus](ctx, rm.n, id, "witness", struct{}{})
 	}
-	heard := map[ring.NodeID]witness{}
+	heard := map[ring.NodeID]nodeStatus{}
 	var bad error
-	rpc.Broadcast(ctx, ids, rpc.Limits{Timeout: witnessTimeout}, ask, func(i int, w witness, err error) {
+	rpc.Broadcast(ctx, ids, rpc.Limits{Timeout: statusTimeout}, ask, func(i int, w nodeStatus, err error) {
 		switch {
 		case errors.Is(err, rpc.ErrUnknownCall):
 			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
 		case err != nil:
-			h.n.log.Debug("a node does not answer", "node", ids[i], "err", err)
+			rm.n.log.Debug("a node does not answer", "node", ids[i], "err", err)
 		case w.Leased:
-			bad = errLed
-		case w.Alone < lostAfter*h.n.cfg.NodeTimeout:
-			bad = errSoon
+			bad = errHasLeader
+		case w.NoQuorumFor < quorumLostAfter*rm.n.cfg.NodeTimeout:
+			bad = errQuorumJustLost
 		default:
 			heard[ids[i]] = w
 		}
@@ -216,11 +216,11 @@ func (h *succession) askWitnesses(ctx context.Context, m *ring.Map, asked map[ri
 }
 
 // fingerprint returns a short hash of the plan's inputs.
-func (p *prospect) name(m *ring.Map) string {
+func (p *recoveryPlan) fingerprint(m *ring.Map) string {
 	h := sha256.New()
 	fmt.Fprintln(h, m.ClusterID, m.Epoch)
-	for _, id := range sortedIDs(p.stay) {
-		fmt.Fprintln(h, id, p.stay[id])
+	for _, id := range sortedIDs(p.survivors) {
+		fmt.Fprintln(h, id, p.survivors[id])
 	}
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
@@ -239,67 +239,67 @@ type promise struct {
 }
 
 // handlePromise accepts unless this node has a lease or an unexpired promise to another node.
-func (h *succession) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
-	if h.n.LeaseUntil() > Mono() {
-		return struct{}{}, errLed
+func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
+	if rm.n.LeaseUntil() > Mono() {
+		return struct{}{}, errHasLeader
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
 		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrCall)
 	}
-	h.Lock()
-	defer h.Unlock()
-	if h.promise.until > Mono() && h.promise.By != req.By {
-		return struct{}{}, fmt.Errorf("control: node %s recovers the cluster just now", h.promise.By.Short())
+	rm.Lock()
+	defer rm.Unlock()
+	if rm.promise.until > Mono() && rm.promise.By != req.By {
+		return struct{}{}, fmt.Errorf("control: node %s recovers the cluster just now", rm.promise.By.Short())
 	}
-	if was := h.promise.Cluster; was != "" && was != req.Cluster {
-		h.earlier = append(h.earlier[max(0, len(h.earlier)-maxFormer/2):], was)
+	if was := rm.promise.Cluster; was != "" && was != req.Cluster {
+		rm.earlier = append(rm.earlier[max(0, len(rm.earlier)-maxPredecessors/2):], was)
 	}
-	h.promise = promise{req, Mono() + promiseFor}
-	signal(h.wake)
+	rm.promise = promise{req, Mono() + promiseFor}
+	signal(rm.wake)
 	return struct{}{}, nil
 }
 
 // promised returns this node's unexpired promise to another node, or the zero value.
-func (h *succession) promised() promiseRequest {
-	h.Lock()
-	defer h.Unlock()
-	if h.promise.until <= Mono() || h.promise.By == h.n.Self() {
+func (rm *recoveryManager) promised() promiseRequest {
+	rm.Lock()
+	defer rm.Unlock()
+	if rm.promise.until <= Mono() || rm.promise.By == rm.n.Self() {
 		return promiseRequest{}
 	}
-	return h.promise.promiseRequest
+	return rm.promise.promiseRequest
 }
 
 // bootstrapRequest asks recoveryManager.run to bootstrap a successor cluster.
-type recovery struct {
-	was     string
-	cluster string
-	first   *ring.Map
-	left    []string      // bus addresses
-	by      time.Duration // Mono time
-	done    chan error    // capacity 1
+type bootstrapRequest struct {
+	oldCluster string
+	cluster    string
+	first      *ring.Map
+	abandoned  []string      // bus addresses
+	deadline   time.Duration // Mono time
+	done       chan error    // capacity 1
 }
 
 // Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster.
 func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
-	p, err := n.heritage.prospect(ctx)
+	p, err := n.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
 	if p.Plan != plan {
-		return Recovery{}, errOtherPlan
+		return Recovery{}, errPlanChanged
 	}
-	r := &recovery{was: p.was, cluster: newClusterID(), left: p.left, by: Mono() + promiseFor/2, done: make(chan error, 1)}
+	r := &bootstrapRequest{oldCluster: p.oldCluster, cluster: newClusterID(), abandoned: p.abandoned, deadline: Mono() + promiseFor/2, done: make(chan error, 1)}
 	if r.first, err = p.next.Apply(ring.Form{ClusterID: r.cluster, HashKey: p.next.HashKey}); err != nil {
 		return Recovery{}, err
 	}
 	req := promiseRequest{By: n.Self(), At: n.cfg.Self.Bus, Cluster: r.cluster}
-	for _, id := range sortedIDs(p.stay) { // a fixed order lets one of several concurrent recoveries win
+	for _, id := range sortedIDs(p.survivors) { // a fixed order lets one of several concurrent recoveries win
 		if _, err := Call[struct{}](ctx, n, id, "promise", req); err != nil {
 			return Recovery{}, err
 		}
 	}
 	select {
-	case n.heritage.begin <- r:
+	case n.recovery.begin <- r:
 	case <-ctx.Done():
 		return Recovery{}, ctx.Err()
 	case <-n.ctx.Done():
@@ -313,7 +313,7 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if err != nil {
 		return Recovery{}, err
 	}
-	tick := time.NewTicker(servedEvery)
+	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
 	for n.LeaseUntil() <= Mono() {
 		select {
@@ -327,52 +327,52 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 }
 
 // recoveryMap is the content of recoveryMapFile.
-type anew struct {
+type recoveryMap struct {
 	Cluster string `json:"cluster"`
 	Map     []byte `json:"map"`
 }
 
 // bootstrapSuccessor starts the new cluster. It is crash-safe, because recoveryMapFile is ignored until the data
 // directory has the new cluster ID.
-func (h *succession) refound(ctx context.Context, r *recovery) error {
+func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapRequest) error {
 	switch {
-	case h.n.LeaseUntil() > Mono():
-		return errLed
-	case Mono() > r.by, h.n.dir.ClusterID() != r.was:
+	case rm.n.LeaseUntil() > Mono():
+		return errHasLeader
+	case Mono() > r.deadline, rm.n.dir.ClusterID() != r.oldCluster:
 		return errTooLate
 	}
-	if trouble := h.n.diskTrouble(); trouble != "" {
-		return fmt.Errorf("control: the data directory cannot be written: %s", trouble)
+	if diskProblem := rm.n.diskProblem(); diskProblem != "" {
+		return fmt.Errorf("control: the data directory cannot be written: %s", diskProblem)
 	}
 	b, err := r.first.MarshalBinary()
 	if err != nil {
 		return err
 	}
 	now := time.Now().UnixMilli()
-	former := append(h.others(r.cluster, now), forerunner{ID: r.was, At: now, Left: r.left})
-	if err := h.n.dir.write(anewFile, anew{r.cluster, b}); err != nil {
+	former := append(rm.otherPromised(r.cluster, now), predecessor{ID: r.oldCluster, At: now, Abandoned: r.abandoned})
+	if err := rm.n.dir.write(recoveryMapFile, recoveryMap{r.cluster, b}); err != nil {
 		return err
 	}
-	if err := h.n.dir.succeed(former...); err != nil {
+	if err := rm.n.dir.addPredecessors(former...); err != nil {
 		return err
 	}
-	if err := h.n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
+	if err := rm.n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
 		return err
 	}
-	h.n.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.was, "is", r.cluster, "nodes", len(r.first.Nodes))
-	h.n.hint.Store(&rpc.LeaderHint{})
-	h.n.changePart(ctx)
+	rm.n.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.oldCluster, "is", r.cluster, "nodes", len(r.first.Nodes))
+	rm.n.hint.Store(&rpc.LeaderHint{})
+	rm.n.restartSession(ctx)
 	return nil
 }
 
 // fixedFSM is a state machine for raft.RecoverCluster that ignores the log and always snapshots m.
-type settledMap struct{ m *ring.Map }
+type fixedFSM struct{ m *ring.Map }
 
-func (settledMap) Apply(*raft.Log) any { return nil }
+func (fixedFSM) Apply(*raft.Log) any { return nil }
 
-func (s settledMap) Snapshot() (raft.FSMSnapshot, error) { return mapSnapshot(s), nil }
+func (s fixedFSM) Snapshot() (raft.FSMSnapshot, error) { return mapSnapshot(s), nil }
 
-func (settledMap) Restore(r io.ReadCloser) error {
+func (fixedFSM) Restore(r io.ReadCloser) error {
 	_, err := io.Copy(io.Discard, r)
 	return err
 }

@@ -63,7 +63,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
 		wait(t, "a recovery to be refused while all is well", func() bool {
 			_, err := second.node.PlanRecovery(context.Background())
-			return errors.Is(err, errLed)
+			return errors.Is(err, errHasLeader)
 		})
 		cluster, key, id := second.node.Map().ClusterID, second.node.Map().HashKey, first.node.Self()
 		first.kill()
@@ -80,12 +80,12 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		defer cancel()
 		late, end := context.WithCancel(ctx)
 		end()
-		if _, err := second.node.PlanRecovery(late); !errors.Is(err, errSlow) {
+		if _, err := second.node.PlanRecovery(late); !errors.Is(err, errSelfTimeout) {
 			t.Errorf("a plan for which there is no time returned %v", err)
 		}
 		wait(t, "another plan to be refused", func() bool {
 			_, err := second.node.Recover(ctx, "another")
-			return errors.Is(err, errOtherPlan)
+			return errors.Is(err, errPlanChanged)
 		})
 		goOn(t, second)
 		m := second.node.Map()
@@ -187,7 +187,7 @@ func TestProspect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := newProspect(m, map[ring.NodeID]uint64{id(0): 5, id(3): 6})
+	p, err := newRecoveryPlan(m, map[ring.NodeID]uint64{id(0): 5, id(3): 6})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +232,7 @@ func TestVotersOfTheNewestMap(t *testing.T) {
 		"nobody has told any yet":  {now, nil, after, after},
 		"Raft has told it nothing": {old, before, nil, before},
 	} {
-		w := witness{Map: b, Voters: test.says}
+		w := nodeStatus{Map: b, Voters: test.says}
 		m, voters := w.newer(test.m, test.voters)
 		if m.Epoch != now.Epoch || !slices.Equal(voters, test.want) {
 			t.Errorf("%s: epoch %d, voters %v", name, m.Epoch, voters)
@@ -247,7 +247,7 @@ func TestRecoverAcrossACrash(t *testing.T) {
 		first, second := two(t)
 		first.kill()
 		wait(t, "the quorum to be missed", func() bool { return !second.leased() })
-		p, err := newProspect(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
+		p, err := newRecoveryPlan(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -262,9 +262,11 @@ func TestRecoverAcrossACrash(t *testing.T) {
 		}
 		second.kill()
 		steps := []func(d *Dir) error{
-			func(d *Dir) error { return d.write(anewFile, anew{cluster, b}) },
+			func(d *Dir) error { return d.write(recoveryMapFile, recoveryMap{cluster, b}) },
 			func(d *Dir) error { return d.enter(cluster, phaseBootstrapping) },
-			func(d *Dir) error { return errors.Join(beginRaftAnew(d), d.write(anewFile, anew{cluster, b})) },
+			func(d *Dir) error {
+				return errors.Join(beginRaftAnew(d), d.write(recoveryMapFile, recoveryMap{cluster, b}))
+			},
 		}
 		for done := range steps {
 			x := copyOf(t, second)
@@ -310,7 +312,7 @@ func beginRaftAnew(d *Dir) error {
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger = raft.ServerID(d.NodeID()), log
 	_, trans := raft.NewInmemTransport("")
-	return d.beginAnew(c, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: c.LocalID, Address: raft.ServerAddress(c.LocalID)}}})
+	return d.installRecoveryMap(c, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: c.LocalID, Address: raft.ServerAddress(c.LocalID)}}})
 }
 
 // TestRecoveredOnTheWrongSide checks that a cluster that was serving during a recovery never yields, even after
@@ -324,14 +326,14 @@ func TestRecoveredOnTheWrongSide(t *testing.T) {
 		nodes[1].stop()
 		nodes[1].mustStart()
 		ready(t, nodes[1])
-		keepsPlace(t, nodes[1], other, nodes[1].node.heritage.successor) // the peers supply the serving history
+		keepsPlace(t, nodes[1], other, nodes[1].node.recovery.successor) // the peers supply the serving history
 		settled(t, nodes...)
 
 		nodes[1].kill()
 		nodes[2].kill()
-		wait(t, "the quorum to be missed", func() bool { return x.node.View().Since != 0 })
-		keepsPlace(t, x, other, x.node.heritage.seek)
-		x.node.heritage.follow(context.Background(), losesPlace(t, x, other))
+		wait(t, "the quorum to be missed", func() bool { return x.node.View().NoQuorumSince != 0 })
+		keepsPlace(t, x, other, x.node.recovery.seek)
+		x.node.recovery.follow(context.Background(), losesPlace(t, x, other))
 		forgotten(t, x)
 	})
 }
@@ -339,35 +341,35 @@ func TestRecoveredOnTheWrongSide(t *testing.T) {
 // claimSuccession makes other's cluster claim to have just replaced x's cluster, which is serving.
 func claimPlace(t *testing.T, other, x *testNode) {
 	t.Helper()
-	wait(t, "it to have served for a while", func() bool { return x.node.heritage.served.at(Mono()-testTimeout, nil) })
+	wait(t, "it to have served for a while", func() bool { return x.node.recovery.served.at(Mono()-testTimeout, nil) })
 	wait(t, "a moment in which it serves", func() bool {
-		if err := other.node.dir.succeed(forerunner{ID: x.node.dir.ClusterID(), At: time.Now().UnixMilli()}); err != nil {
+		if err := other.node.dir.addPredecessors(predecessor{ID: x.node.dir.ClusterID(), At: time.Now().UnixMilli()}); err != nil {
 			t.Fatal(err)
 		}
-		return x.node.heritage.seek(context.Background(), []string{addrOf(other.port + BusOffset)}).Cluster == "" && x.node.heritage.warned.Load() != 0
+		return x.node.recovery.seek(context.Background(), []string{addrOf(other.port + BusOffset)}).Cluster == "" && x.node.recovery.warned.Load() != 0
 	})
 }
 
 // expectNoYield waits until x reports a split brain with other, and fails if x would yield.
 func keepsPlace(t *testing.T, x, other *testNode, ask func(context.Context, []string) successorReply) {
 	t.Helper()
-	x.node.heritage.warned.Store(0)
+	x.node.recovery.warned.Store(0)
 	wait(t, "it to hear of the other cluster", func() bool {
 		if r := ask(context.Background(), []string{addrOf(other.port + BusOffset)}); r.Cluster != "" {
 			t.Fatalf("who is to keep what it has is told %+v", r)
 		}
-		return x.node.heritage.warned.Load() != 0
+		return x.node.recovery.warned.Load() != 0
 	})
 }
 
 // expectAbandoned makes other claim to have replaced x's cluster an hour ago, and waits until x accepts that.
 func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 	t.Helper()
-	if err := other.node.dir.succeed(forerunner{ID: x.node.dir.ClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
+	if err := other.node.dir.addPredecessors(predecessor{ID: x.node.dir.ClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, "it to hear that it was given up", func() bool {
-		r = x.node.heritage.seek(context.Background(), []string{addrOf(other.port + BusOffset)})
+		r = x.node.recovery.seek(context.Background(), []string{addrOf(other.port + BusOffset)})
 		return r.Cluster == other.node.dir.ClusterID() && !r.Stays
 	})
 	return r
@@ -380,12 +382,12 @@ func TestRecoveredTwice(t *testing.T) {
 		ready(t, nodes...)
 		was := newClusterID()
 		for i, x := range nodes {
-			if err := x.node.dir.succeed(forerunner{ID: was, At: time.Now().UnixMilli(), Left: []string{addrOf(nodes[1-i].port + BusOffset)}}); err != nil {
+			if err := x.node.dir.addPredecessors(predecessor{ID: was, At: time.Now().UnixMilli(), Abandoned: []string{addrOf(nodes[1-i].port + BusOffset)}}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		wait(t, "both to know of each other", func() bool {
-			return nodes[0].node.heritage.warned.Load() != 0 && nodes[1].node.heritage.warned.Load() != 0
+			return nodes[0].node.recovery.warned.Load() != 0 && nodes[1].node.recovery.warned.Load() != 0
 		})
 		if !nodes[0].leased() || !nodes[1].leased() {
 			t.Error("one of them has ended")
@@ -443,13 +445,13 @@ func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 		first, second := two(t)
 		id := first.node.Self()
 		first.kill()
-		wait(t, "the quorum to be missed", func() bool { return second.node.View().Since != 0 })
+		wait(t, "the quorum to be missed", func() bool { return second.node.View().NoQuorumSince != 0 })
 		promised := newClusterID() // proposed by a node that died immediately
-		if _, err := second.node.heritage.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
+		if _, err := second.node.recovery.handlePromise(context.Background(), bus.Peer{NodeID: string(id)}, promiseRequest{By: id, Cluster: promised}); err != nil {
 			t.Fatal(err)
 		}
-		second.node.heritage.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
-		if !second.node.dir.tookPlaceOf(promised) {
+		second.node.recovery.follow(context.Background(), successorReply{Cluster: newClusterID(), Stays: true})
+		if !second.node.dir.hasPredecessor(promised) {
 			t.Error("it does not know the cluster that it had promised to follow into")
 		}
 		goOn(t, second)
@@ -472,7 +474,7 @@ func TestJoinTellsTheAgeOfClusters(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		ready(t, x)
-		if err := x.node.dir.succeed(forerunner{ID: newClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
+		if err := x.node.dir.addPredecessors(predecessor{ID: newClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
 			t.Fatal(err)
 		}
 		id := ring.NewNodeID()
@@ -496,7 +498,7 @@ func TestJoinAfterTheWrongSide(t *testing.T) {
 		claimPlace(t, other, x)
 		late := newTestNode(t, x.addr()).mustStart()
 		ready(t, late)
-		keepsPlace(t, late, other, late.node.heritage.seek)
+		keepsPlace(t, late, other, late.node.recovery.seek)
 	})
 }
 
@@ -506,7 +508,7 @@ func TestServedLongSince(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, other, x)
 		losesPlace(t, x, other) // x has served only briefly so far
-		x.node.heritage.served.add(testTimeout, period{Mono() - 2*keepsAfter, Mono()})
-		keepsPlace(t, x, other, x.node.heritage.seek)
+		x.node.recovery.served.add(testTimeout, period{Mono() - 2*yieldLimit, Mono()})
+		keepsPlace(t, x, other, x.node.recovery.seek)
 	})
 }

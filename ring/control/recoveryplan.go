@@ -7,46 +7,46 @@ import (
 )
 
 // recoveryEpochGap is added to the newest known epoch, because a survivor may have seen a few more changes.
-const epochLeap = 1000
+const recoveryEpochGap = 1000
 
 // newRecoveryPlan computes the map of a cluster reduced to survivors. It is a pure function.
 //
 // A slot keeps a surviving primary, or else promotes an in-sync replica, or else restarts empty. A survivor whose
 // incarnation differs from the map's has no data.
-func newProspect(m *ring.Map, stay map[ring.NodeID]uint64) (*prospect, error) {
-	p := &prospect{stay: stay}
-	p.Plan = p.name(m)
+func newRecoveryPlan(m *ring.Map, survivors map[ring.NodeID]uint64) (*recoveryPlan, error) {
+	p := &recoveryPlan{survivors: survivors}
+	p.Plan = p.fingerprint(m)
 	base := *m
-	base.Epoch, base.ClusterID = m.Epoch+epochLeap, ""
+	base.Epoch, base.ClusterID = m.Epoch+recoveryEpochGap, ""
 	pass := &pass{State: &State{Map: &base}}
 
 	gone := make([]bool, len(base.Nodes))
 	var changes, removed []ring.Change
 	for i := range base.Nodes {
 		n := &base.Nodes[i]
-		now, answers := stay[n.ID]
+		now, answers := survivors[n.ID]
 		gone[i] = !answers || now != n.Incarnation
 		p.Nodes = append(p.Nodes, RecoveryNode{ID: n.ID, Addr: n.Addr, Answers: answers, Empty: answers && gone[i]})
 		switch {
 		case !answers:
-			p.left = append(p.left, n.Bus)
+			p.abandoned = append(p.abandoned, n.Bus)
 			removed = append(removed, ring.RemoveNode{ID: n.ID})
 		case gone[i] && now > n.Incarnation:
 			changes = append(changes, ring.UpdateNode{ID: n.ID, Addr: n.Addr, Bus: n.Bus, Weight: n.Weight, Zone: n.Zone, Incarnation: now})
 		}
 	}
-	heirs := make([]ring.Index, ring.Slots)
-	for i := range heirs {
-		heirs[i] = ring.None
+	successors := make([]ring.Index, ring.Slots)
+	for i := range successors {
+		successors[i] = ring.None
 	}
 	for _, h := range ring.Heirs(&base, func(i ring.Index) bool { return gone[i] }) {
-		heirs[h.Slot] = h.Node
+		successors[h.Slot] = h.Node
 	}
 
 	var steps stepGroups
 	var lost []ring.SlotRange
-	begun := make([]int, len(base.Nodes)) // lost slots assigned to each node
-	block, to := -1, ring.None            // lost slots are assigned in blocks of adjacent slots
+	assigned := make([]int, len(base.Nodes)) // lost slots assigned to each node
+	block, to := -1, ring.None               // lost slots are assigned in blocks of adjacent slots
 	for i := range base.Slots {
 		slot := &base.Slots[i]
 		step := newStep(slot)
@@ -60,17 +60,17 @@ func newProspect(m *ring.Map, stay map[ring.NodeID]uint64) (*prospect, error) {
 		case slot.Primary == ring.None:
 			continue
 		case !gone[slot.Primary]:
-		case heirs[i] != ring.None:
-			step.primary = heirs[i]
+		case successors[i] != ring.None:
+			step.primary = successors[i]
 		default:
 			p.Lost++
 			lost = appendSlot(lost, uint16(i))
 			if now := i * blocksPerNode * len(base.Nodes) / ring.Slots; now != block {
-				block, to = now, p.taker(begun)
+				block, to = now, p.leastAssigned(assigned)
 			}
-			begun[to]++
+			assigned[to]++
 			step.primary, step.force = to, true
-			step.drop = noCopies
+			step.drop = noReplicas
 			for _, r := range slot.Copies() {
 				if r != to {
 					step.drop.add(r)
@@ -113,7 +113,7 @@ func slotsText(ranges []ring.SlotRange) string {
 }
 
 // leastAssigned returns the survivor with the fewest lost slots assigned. The planning node is always a survivor.
-func (p *prospect) taker(begun []int) ring.Index {
+func (p *recoveryPlan) leastAssigned(begun []int) ring.Index {
 	best := ring.None
 	for i := range p.Nodes {
 		if p.Nodes[i].Answers && (best == ring.None || begun[i] < begun[best]) {

@@ -13,12 +13,12 @@ import (
 
 // Reasons for refusing to remove a node.
 var (
-	errHolds   = errors.New("control: the node still holds slots: drain it first")
-	errCopies  = errors.New("control: other nodes have too few copies of its slots: wait until they are made, and remove nodes first that are gone for good")
-	errPrimary = errors.New("control: nobody else can take over slots of this node")
-	errLeads   = errors.New("control: the node leads, and no other can yet")
-	errLast    = errors.New("control: the cluster has no other node")
-	errVotes   = errors.New("control: a node that was removed before still has its vote: try again in a moment")
+	errHoldsSlots     = errors.New("control: the node still holds slots: drain it first")
+	errTooFewReplicas = errors.New("control: other nodes have too few copies of its slots: wait until they are made, and remove nodes first that are gone for good")
+	errPrimary        = errors.New("control: nobody else can take over slots of this node")
+	errIsLeader       = errors.New("control: the node leads, and no other can yet")
+	errLastNode       = errors.New("control: the cluster has no other node")
+	errRemovedVoter   = errors.New("control: a node that was removed before still has its vote: try again in a moment")
 )
 
 // ErrRemoved means that this node was removed from its cluster.
@@ -38,11 +38,11 @@ func (n *Plane) Remove(ctx context.Context, id ring.NodeID) error {
 	for {
 		_, err := CallLeader[struct{}](ctx, n, "remove", removeRequest{Node: id})
 		if !errors.Is(err, rpc.ErrNotLeader) && !errors.Is(err, ErrNoLeader) {
-			return n.whyNot(err)
+			return n.explainLeaderError(err)
 		}
 		select {
 		case <-ctx.Done():
-			return n.whyNot(err)
+			return n.explainLeaderError(err)
 		case <-time.After(removeRetry):
 		}
 	}
@@ -62,10 +62,10 @@ func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest)
 	for began := Mono(); ; {
 		err := l.remove(ctx, req.Node)
 		if err == nil {
-			l.awaitLeft(ctx, req.Node)
+			l.awaitRaftRemoval(ctx, req.Node)
 		}
-		passes := errors.Is(err, errPrimary) || errors.Is(err, errCopies) || errors.Is(err, errLeads) || errors.Is(err, errVotes)
-		if !passes || Mono()-began > removeFor {
+		transient := errors.Is(err, errPrimary) || errors.Is(err, errTooFewReplicas) || errors.Is(err, errIsLeader) || errors.Is(err, errRemovedVoter)
+		if !transient || Mono()-began > removeFor {
 			return struct{}{}, err
 		}
 		select {
@@ -81,7 +81,7 @@ func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest)
 // awaitRaftRemoval waits up to removeFor until a node has left Raft's configuration, because the operator will stop it
 // next. If another voter is down, the quorum depends on the removed node until then (State.voterToDemoteFirst), and
 // stopping it early could lose the quorum for good.
-func (l *leadership) awaitLeft(ctx context.Context, id ring.NodeID) {
+func (l *leadership) awaitRaftRemoval(ctx context.Context, id ring.NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, removeFor)
 	defer cancel()
 	for {
@@ -104,15 +104,15 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	s := l.survey()
+	s := l.currentState()
 	changes, err := s.remove(id)
 	if err != nil {
 		return err
 	}
 	if id == l.n.Self() {
 		// The leader cannot remove itself. It steps down, and the caller retries on the next leader.
-		if err := l.cons.yield(ctx); err != nil {
-			return fmt.Errorf("%w: %w", errLeads, err)
+		if err := l.cons.transferLeadership(ctx); err != nil {
+			return fmt.Errorf("%w: %w", errIsLeader, err)
 		}
 		return &rpc.NotLeaderError{}
 	}
@@ -130,13 +130,13 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		return nil, fmt.Errorf("%w: %.60q", errNotMember, string(id))
 	}
 	if len(s.Map.Nodes) == 1 {
-		return nil, errLast
+		return nil, errLastNode
 	}
 	for voter, votes := range s.Voters {
 		// Remove one voter at a time. The health of removed nodes is not tracked, and dropping a live one before a dead
 		// one could lose the quorum.
 		if votes && voter != s.Self && s.Map.IndexOf(voter) == ring.None {
-			return nil, errVotes
+			return nil, errRemovedVoter
 		}
 	}
 	p := s.newPass()
@@ -148,12 +148,12 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		case slot.Primary == at && p.nodes[at].state == StateDown:
 			return nil, fmt.Errorf("%w (slot %d)", errPrimary, i)
 		case slot.Primary == at:
-			return nil, errHolds
+			return nil, errHoldsSlots
 		case slot.Next != at && slot.ReplicaAt(at) < 0:
 			continue
 		}
 		held++
-		spared = spared && p.spares(slot, at)
+		spared = spared && p.canSpare(slot, at)
 		step := newStep(slot)
 		step.drop.add(at)
 		step.clearNext = slot.Next == at
@@ -165,16 +165,16 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 	}
 	if held > 0 && p.nodes[at].state != StateDown && !spared {
 		if s.Map.Nodes[at].Draining {
-			return nil, errCopies
+			return nil, errTooFewReplicas
 		}
-		return nil, fmt.Errorf("%w: copies of %d", errHolds, held)
+		return nil, fmt.Errorf("%w: copies of %d", errHoldsSlots, held)
 	}
 	return append(p.setSlots(&steps), ring.RemoveNode{ID: id}), nil
 }
 
 // canSpare reports whether a slot has as many in-sync replicas as it can have without the draining node at. Down and
 // restarting nodes count as possible holders, because they may return.
-func (p *pass) spares(slot *ring.Slot, at ring.Index) bool {
+func (p *pass) canSpare(slot *ring.Slot, at ring.Index) bool {
 	complete, places := 0, 0
 	for i := range p.Map.Nodes {
 		if !p.Map.Nodes[i].Draining {
@@ -186,7 +186,7 @@ func (p *pass) spares(slot *ring.Slot, at ring.Index) bool {
 			complete++
 		}
 	}
-	return p.nodes[slot.Primary].lives && p.placeable(slot.Primary) && complete >= min(p.Replicas, places-1)
+	return p.nodes[slot.Primary].fresh && p.placeable(slot.Primary) && complete >= min(p.Replicas, places-1)
 }
 
 // Removed is closed when this node learns of its removal. It then gets no more leases or maps.
@@ -203,7 +203,7 @@ func (n *Plane) isRemoved() bool {
 
 // markRemoved handles a leader's reply that this node is not in the map at epoch. The leader has confirmed its quorum,
 // so even a node without a map can trust it. markRemoved returns false if the local map is newer or disagrees.
-func (n *Plane) leave(epoch uint64) bool {
+func (n *Plane) markRemoved(epoch uint64) bool {
 	own := n.Map()
 	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(n.Self()) != ring.None {
 		return false
@@ -212,6 +212,6 @@ func (n *Plane) leave(epoch uint64) bool {
 	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
 		n.log.Error("removed from the cluster", "err", err) // the next start will be told again
 	}
-	n.removeOne.Do(func() { close(n.removed) })
+	n.removedOnce.Do(func() { close(n.removed) })
 	return true
 }

@@ -134,5 +134,5 @@ func TestDrainAndRemove(t *testing.T) {
 
 // isTransient reports whether a refused removal is worth retrying.
 func later(err error) bool {
-	return slices.ContainsFunc([]error{errLeads, errPrimary, errCopies}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
+	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
 }

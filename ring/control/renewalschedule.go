@@ -5,26 +5,28 @@ import "time"
 // renewalSchedule aligns the lease renewals of older nodes, which lack leaseReply.Age, to four instants per
 // NodeTimeout. Each such renewal needs a fresh heartbeat round to all nodes, and aligned renewals share one round. The
 // leader sends the delay in leaseReply.Next; urgent reports ignore it. The value is the NodeTimeout.
-type meeting time.Duration
+type renewalSchedule time.Duration
 
 const (
-	meetFor = 250
+	renewalSlackDivisor = 250
 	// maxRenewalSlack is small because urgent reports that arrive in the window wait too, which can delay clients.
-	meetMost = 4 * time.Millisecond
+	maxRenewalSlack = 4 * time.Millisecond
 )
 
 // slack returns how early or late a request may be and still join a scheduled batch.
-func (m meeting) slack() time.Duration { return min(time.Duration(m)/meetFor, meetMost) }
+func (s renewalSchedule) slack() time.Duration {
+	return min(time.Duration(s)/renewalSlackDivisor, maxRenewalSlack)
+}
 
 // next returns the time until the next scheduled renewal.
-func (m meeting) next(now time.Duration) time.Duration {
-	every := leaseEvery(time.Duration(m))
+func (s renewalSchedule) next(now time.Duration) time.Duration {
+	every := renewInterval(time.Duration(s))
 	return every - now%every
 }
 
 // wait returns the time until the current batching window closes, or 0 outside a window.
-func (m meeting) wait(now time.Duration) time.Duration {
-	every, slack := leaseEvery(time.Duration(m)), m.slack()
+func (s renewalSchedule) wait(now time.Duration) time.Duration {
+	every, slack := renewInterval(time.Duration(s)), s.slack()
 	switch at := now % every; {
 	case at < slack:
 		return slack - at

@@ -11,7 +11,7 @@ import (
 func TestLeasesMeet(t *testing.T) {
 	rng := testenv.Rand(t)
 	const nodes, way = 20, 500 * time.Microsecond // way is the maximum message latency
-	m, every := meeting(time.Second), leaseEvery(time.Second)
+	m, every := renewalSchedule(time.Second), renewInterval(time.Second)
 	var due [nodes]time.Duration
 	for i := range due {
 		due[i] = time.Duration(rng.Int64N(int64(every)))
@@ -19,9 +19,9 @@ func TestLeasesMeet(t *testing.T) {
 	rounds := map[time.Duration]bool{} // send times of the heartbeats in the last second
 	for i := range due {
 		for at := due[i]; at < 5*time.Second; {
-			came := at + time.Duration(rng.Int64N(int64(way)))
-			sent := came + m.wait(came)
-			if came > 4*time.Second {
+			received := at + time.Duration(rng.Int64N(int64(way)))
+			sent := received + m.wait(received)
+			if received > 4*time.Second {
 				rounds[sent] = true
 			}
 			in := m.next(sent + way)
@@ -39,7 +39,7 @@ func TestLeasesMeet(t *testing.T) {
 // TestRenewalWindowIsShort checks that batching delays an urgent request by at most 10 ms for any NodeTimeout.
 func TestMeetingsAreShort(t *testing.T) {
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, time.Minute} {
-		m, most := meeting(timeout), time.Duration(0)
+		m, most := renewalSchedule(timeout), time.Duration(0)
 		for now := time.Duration(0); now < timeout; now += timeout / 10000 {
 			most = max(most, m.wait(now))
 		}

@@ -12,22 +12,22 @@ import (
 // The report must be from the primary's current term and about the current replica set: a replica that was dropped and
 // re-added has lost its data. It must also name the replica's current incarnation, because the primary may not have
 // noticed yet that the replica restarted.
-func (p *pass) sync(i int, slot *ring.Slot, step *slotStep) {
-	p.forget(slot, step)
-	owner := &p.nodes[slot.Primary]
-	if !owner.fit || owner.report.Epoch < slot.Epoch || owner.behind == nil && owner.synced == nil {
+func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
+	p.excludeRestarted(slot, step)
+	primary := &p.nodes[slot.Primary]
+	if !primary.healthy || primary.report.Epoch < slot.Epoch || primary.behind == nil && primary.synced == nil {
 		return
 	}
-	present := p.CopiesSince == nil || owner.report.CopiesEpoch >= p.CopiesSince(i)
+	present := p.ReplicasSince == nil || primary.report.CopiesEpoch >= p.ReplicasSince(i)
 	for _, r := range slot.Copies() {
 		switch {
 		case slot.IsInSync(r):
-			if says(owner.behind, r).Has(uint16(i)) {
+			if slotsFor(primary.behind, r).Has(uint16(i)) {
 				step.out.add(r)
 			}
-		case p.Gather && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent:
+		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent:
 			// The change is deferred, the data is lost, or the replica is about to be dropped.
-		case says(owner.synced, r).Has(uint16(i)):
+		case slotsFor(primary.synced, r).Has(uint16(i)):
 			step.in.add(r)
 		}
 	}
@@ -39,7 +39,7 @@ func (p *pass) sync(i int, slot *ring.Slot, step *slotStep) {
 // A replica counts unless its node is draining or absent. An in-sync replica is dropped only if enough others remain.
 func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 	have, complete, drained, coming := 0, 0, 0, false
-	owner, places := &p.nodes[slot.Primary], p.places(i, slot)
+	primary, places := &p.nodes[slot.Primary], p.replicaTargets(i, slot)
 	for _, r := range slot.Copies() {
 		f := &p.nodes[r]
 		inSync := slot.IsInSync(r) && !step.out.has(r)
@@ -54,34 +54,36 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 			continue
 		}
 		have++
-		if inSync && f.fit {
+		if inSync && f.healthy {
 			complete++
 		}
-		coming = coming || !inSync && f.fit && (places.has(r) || p.Want != nil && p.Want[i] == r && p.moves(i, owner.report))
+		coming = coming || !inSync && f.healthy && (places.has(r) || p.TargetPrimary != nil && p.TargetPrimary[i] == r && p.movable(i, primary.report))
 	}
 	switch {
-	case p.WantCopies == nil:
-	case p.complete(i, slot, step, have, places):
+	case p.TargetReplicas == nil:
+	case p.addReplicas(i, slot, step, have, places):
 	case have+drained > p.Replicas && complete >= p.Replicas && !coming:
-		p.trim(i, slot, step, places)
+		p.trimReplicas(i, slot, step, places)
 	}
 }
 
 // wants reports whether the target placement has a replica of slot i on node r.
-func (p *pass) wants(i int, r ring.Index) bool { return p.WantCopies != nil && p.WantCopies[i].has(r) }
+func (p *pass) wants(i int, r ring.Index) bool {
+	return p.TargetReplicas != nil && p.TargetReplicas[i].has(r)
+}
 
 // replicaTargets returns the nodes that should hold a slot's replicas. They were chosen for the target primary, so if
 // the slot does not move, one of them may share a zone with the actual primary. The target primary replaces that one.
-func (p *pass) places(i int, slot *ring.Slot) copySet {
-	if p.WantCopies == nil {
-		return noCopies
+func (p *pass) replicaTargets(i int, slot *ring.Slot) replicaSet {
+	if p.TargetReplicas == nil {
+		return noReplicas
 	}
-	places := p.WantCopies[i]
-	if p.Want == nil || p.Want[i] == ring.None || places.has(slot.Primary) {
+	places := p.TargetReplicas[i]
+	if p.TargetPrimary == nil || p.TargetPrimary[i] == ring.None || places.has(slot.Primary) {
 		return places
 	}
-	to, zone := p.Want[i], p.Map.Nodes[slot.Primary].Zone
-	if p.Map.Nodes[to].Zone == zone || !p.nodes[to].relieved && p.moves(i, p.nodes[slot.Primary].report) {
+	to, zone := p.TargetPrimary[i], p.Map.Nodes[slot.Primary].Zone
+	if p.Map.Nodes[to].Zone == zone || !p.nodes[to].demoted && p.movable(i, p.nodes[slot.Primary].report) {
 		return places
 	}
 	if k := slices.IndexFunc(places[:], func(r ring.Index) bool { return r != ring.None && p.Map.Nodes[r].Zone == zone }); k >= 0 {
@@ -91,22 +93,22 @@ func (p *pass) places(i int, slot *ring.Slot) copySet {
 }
 
 // addReplicas adds replicas on the target nodes and reports whether it added any. have counts the usable ones.
-func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int, places copySet) bool {
-	owner := &p.nodes[slot.Primary]
-	empty := p.Want != nil && owner.report.Epoch >= slot.Epoch && p.moves(i, owner.report)
+func (p *pass) addReplicas(i int, slot *ring.Slot, step *slotStep, have int, places replicaSet) bool {
+	primary := &p.nodes[slot.Primary]
+	empty := p.TargetPrimary != nil && primary.report.Epoch >= slot.Epoch && p.movable(i, primary.report)
 	stays := func(r ring.Index) bool { return !p.Map.Nodes[r].Draining }
 	// If the replica set is full and another replica is needed, evict one on a draining node.
 	fits := func() bool {
-		return int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas || have < p.Replicas && p.makeRoom(slot, stays, step)
+		return int(slot.ReplicaCount)-step.drop.len()+step.add.len() < ring.MaxReplicas || have < p.Replicas && p.evictReplica(slot, stays, step)
 	}
-	hopes := 0 // target nodes that may be available soon
+	pending := 0 // target nodes that may be available soon
 	for k, r := range places {
 		if r == ring.None || r == slot.Primary || slot.ReplicaAt(r) >= 0 || have >= p.Replicas && (!empty || k >= p.Replicas) {
 			continue
 		}
 		if !p.placeable(r) {
 			if p.nodes[r].present && !p.nodes[r].leaving {
-				hopes++
+				pending++
 			}
 			continue
 		}
@@ -116,23 +118,23 @@ func (p *pass) complete(i int, slot *ring.Slot, step *slotStep, have int, places
 		step.add.add(r)
 		have++
 	}
-	if have < p.Replicas && p.Want != nil && p.Want[i] != ring.None && (p.nodes[p.Want[i]].relieved || p.WantIsNew && hopes == 0) {
+	if have < p.Replicas && p.TargetPrimary != nil && p.TargetPrimary[i] != ring.None && (p.nodes[p.TargetPrimary[i]].demoted || p.TargetIsCurrent && pending == 0) {
 		// The target primary will not get the slot: it is demoted, or the slot has keys by now or is pinned. The
 		// placement names no other node for the missing replica, so use that node.
-		if r := p.Want[i]; r != slot.Primary && slot.ReplicaAt(r) < 0 && p.placeable(r) && fits() {
+		if r := p.TargetPrimary[i]; r != slot.Primary && slot.ReplicaAt(r) < 0 && p.placeable(r) && fits() {
 			step.add.add(r)
 			have++
 		}
 	}
-	if have+hopes < p.Replicas && p.others(slot, step) {
-		p.lacking = true
+	if have+pending < p.Replicas && p.hasSpareNode(slot, step) {
+		p.underReplicated = true
 	}
 	return step.add.len() > 0
 }
 
 // hasSpareNode reports whether any node could take one more replica of the slot.
-func (p *pass) others(slot *ring.Slot, step *slotStep) bool {
-	n := p.able - step.add.len()
+func (p *pass) hasSpareNode(slot *ring.Slot, step *slotStep) bool {
+	n := p.placeableCount - step.add.len()
 	for _, r := range append(slices.Clone(slot.Copies()), slot.Primary) {
 		if p.placeable(r) {
 			n--
@@ -143,8 +145,8 @@ func (p *pass) others(slot *ring.Slot, step *slotStep) bool {
 
 // trimReplicas drops surplus replicas: first those out of sync, then those outside the target placement, then those on
 // the nodes with the most replicas.
-func (p *pass) trim(i int, slot *ring.Slot, step *slotStep, places copySet) {
-	copies := p.copiesAt(i)
+func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places replicaSet) {
+	copies := p.replicaCountsAt(i)
 	// The placement may date from a higher replica count. Use only its first entries, as addReplicas does, or a replica
 	// could be added and dropped forever.
 	first := places[:min(p.Replicas, ring.MaxReplicas)]
@@ -156,7 +158,7 @@ func (p *pass) trim(i int, slot *ring.Slot, step *slotStep, places copySet) {
 	}
 	var keep []ring.Index
 	for _, r := range slot.Copies() {
-		if !slot.IsInSync(r) || step.out.has(r) || !p.nodes[r].fit || p.Map.Nodes[r].Draining {
+		if !slot.IsInSync(r) || step.out.has(r) || !p.nodes[r].healthy || p.Map.Nodes[r].Draining {
 			continue
 		}
 		at := slices.IndexFunc(keep, func(k ring.Index) bool { return better(r, k) })
@@ -172,5 +174,5 @@ func (p *pass) trim(i int, slot *ring.Slot, step *slotStep, places copySet) {
 			p.counts[r].Replicas--
 		}
 	}
-	step.in = noCopies // all replicas that were not yet in sync have just been dropped
+	step.in = noReplicas // all replicas that were not yet in sync have just been dropped
 }

@@ -41,11 +41,11 @@ func TestClaimsOfEarlierCopies(t *testing.T) {
 		s := State{
 			Now: now, NodeTimeout: time.Second, Self: a, Map: m, Replicas: 1, Voters: map[ring.NodeID]bool{a: true, b: false},
 			Nodes: map[ring.NodeID]Liveness{
-				a: {LastAsked: now, Report: report, Describes: m.Node(m.IndexOf(a))},
-				b: {LastAsked: now, Report: &Report{Epoch: m.Epoch}, Describes: m.Node(m.IndexOf(b))},
+				a: {LastRequest: now, Report: report, Advertised: m.Node(m.IndexOf(a))},
+				b: {LastRequest: now, Report: &Report{Epoch: m.Epoch}, Advertised: m.Node(m.IndexOf(b))},
 			},
-			HandoffSince: func(int) uint64 { return 0 },
-			CopiesSince:  func(int) uint64 { return tc.since },
+			HandoffSince:  func(int) uint64 { return 0 },
+			ReplicasSince: func(int) uint64 { return tc.since },
 		}
 		next := m
 		if changes := Decide(s).Changes; len(changes) > 0 {
@@ -224,9 +224,9 @@ func TestInvitesWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	state := s.State
-	state.Want, state.WantCopies, state.Free = slices.Clone(s.Want), slices.Clone(s.WantCopies), nil
-	state.Want[0], state.WantCopies[0] = others[1], noCopies
-	state.WantCopies[0].add(others[0])
+	state.TargetPrimary, state.TargetReplicas, state.Movable = slices.Clone(s.TargetPrimary), slices.Clone(s.TargetReplicas), nil
+	state.TargetPrimary[0], state.TargetReplicas[0] = others[1], noReplicas
+	state.TargetReplicas[0].add(others[0])
 	dropped := func() (out []ring.NodeID) {
 		for _, c := range Decide(state).Changes {
 			if set, ok := c.(ring.SetSlots); ok && set.Slots[0].Start == 0 {
@@ -240,7 +240,7 @@ func TestInvitesWait(t *testing.T) {
 	}
 	dead := s.Map.ID(others[0])
 	l := state.Nodes[dead]
-	l.LastAsked, l.GrantedUntil = s.Now-3*s.NodeTimeout, s.Now-2*s.NodeTimeout
+	l.LastRequest, l.GrantedUntil = s.Now-3*s.NodeTimeout, s.Now-2*s.NodeTimeout
 	state.Nodes = maps.Clone(state.Nodes)
 	state.Nodes[dead] = l
 	if gone := dropped(); !slices.Equal(gone, []ring.NodeID{dead}) {
@@ -254,12 +254,12 @@ func TestRoomBesideTheBehind(t *testing.T) {
 	p := &pass{State: &State{Replicas: 2}}
 	stays := func(r ring.Index) bool { return r != 2 }
 	step := newStep(&slot)
-	if !p.makeRoom(&slot, stays, &step) || !step.drop.has(2) {
+	if !p.evictReplica(&slot, stays, &step) || !step.drop.has(2) {
 		t.Errorf("of three in-sync replicas one can go: %v", step.drop)
 	}
 	step = newStep(&slot)
 	step.out.add(1)
-	if p.makeRoom(&slot, stays, &step) {
+	if p.evictReplica(&slot, stays, &step) {
 		t.Errorf("one of two in-sync replicas is dropped: %v", step.drop)
 	}
 }

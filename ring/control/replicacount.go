@@ -29,12 +29,12 @@ type replicaCount struct{ atomic.Int32 }
 func (c *replicaCount) choose(s *State) int {
 	votes, heard := [ring.MaxReplicas + 1]int{}, 0
 	for i := range s.Map.Nodes {
-		if says, known := s.setting(i); known {
-			votes[says]++
+		if flag, known := s.replicasFlag(i); known {
+			votes[flag]++
 			heard++
 		}
 	}
-	n := s.Setting
+	n := s.ReplicasFlag
 	for k := range votes {
 		if votes[k] > 0 && votes[k] >= votes[n] {
 			n = k
@@ -48,7 +48,7 @@ func (c *replicaCount) choose(s *State) int {
 	case kept > 0:
 		return kept - 1
 	case s.Level < feature.ReplicaCount:
-		return max(n, usualCopies(s.Map))
+		return max(n, commonReplicaCount(s.Map))
 	default:
 		return n
 	}
@@ -57,7 +57,7 @@ func (c *replicaCount) choose(s *State) int {
 }
 
 // commonReplicaCount returns the replica count that most slots have, or will have after the running rebalance.
-func usualCopies(m *ring.Map) (n int) {
+func commonReplicaCount(m *ring.Map) (n int) {
 	slots := [ring.MaxReplicas + 1]int{}
 	if m.Rebalance.Running() { // some slots temporarily have extra replicas
 		for i := range m.Rebalance.Goals {
@@ -77,10 +77,10 @@ func usualCopies(m *ring.Map) (n int) {
 }
 
 // replicasFlag returns the --replicas flag of node i, if the node has reported it.
-func (s *State) setting(i int) (n int, known bool) {
+func (s *State) replicasFlag(i int) (n int, known bool) {
 	r := s.Nodes[s.Map.Nodes[i].ID].Report
 	if s.Map.Nodes[i].ID == s.Self {
-		return s.Setting, true
+		return s.ReplicasFlag, true
 	}
 	if r == nil || r.Replicas == nil {
 		return 0, false
@@ -89,14 +89,14 @@ func (s *State) setting(i int) (n int, known bool) {
 }
 
 // reconcileReplicaCount stores the count in the map when the flags start to differ, or all change to a new value.
-func (s *State) agree() []ring.Change {
+func (s *State) reconcileReplicaCount() []ring.Change {
 	if len(s.Map.Nodes) == 0 {
 		return nil // the cluster is not bootstrapped yet
 	}
 	all, differs := true, false // all flags are equal; some flag differs from the effective count
-	first, _ := s.setting(0)
+	first, _ := s.replicasFlag(0)
 	for i := range s.Map.Nodes {
-		n, known := s.setting(i)
+		n, known := s.replicasFlag(i)
 		all = all && known && n == first
 		differs = differs || known && n != s.Replicas
 	}
@@ -111,7 +111,7 @@ func (s *State) agree() []ring.Change {
 }
 
 // checkCanReadMap returns an error if a node at that protocol level could not decode the current map.
-func (n *Plane) reads(level int) error {
+func (n *Plane) checkCanReadMap(level int) error {
 	if m := n.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
@@ -145,12 +145,12 @@ type replicasReply struct {
 
 // SetReplicas changes the cluster's replica count and waits until this node's map has it. It works on any node.
 func (n *Plane) SetReplicas(ctx context.Context, replicas int) error {
-	reply, err := callSoon[replicasReply](ctx, n, "replicas", replicasRequest{replicas})
+	reply, err := callLeaderWithRetry[replicasReply](ctx, n, "replicas", replicasRequest{replicas})
 	for err == nil && n.Map().Epoch < reply.Epoch {
 		select {
 		case <-ctx.Done():
 			err = ctx.Err()
-		case <-time.After(settleEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 	return err
@@ -170,7 +170,7 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 	if err := ctx.Err(); err != nil {
 		return replicasReply{}, err
 	}
-	s := l.survey()
+	s := l.currentState()
 	if s.Replicas == req.Replicas {
 		return replicasReply{s.Map.Epoch}, nil
 	}
@@ -183,22 +183,22 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 	}
 	m, err := l.proposeLocked([]ring.Change{ring.SetAgreed{Agreed: now}})
 	if err != nil {
-		return replicasReply{}, l.deposed(err)
+		return replicasReply{}, l.redirectIfNotLeader(err)
 	}
 	n.log.Info("the replica count has changed", "copies", req.Replicas, "before", s.Replicas)
 	return replicasReply{m.Epoch}, nil
 }
 
 // replicasMismatch remembers the last replica count warned about. Only leaseClient.run uses it.
-type otherReplicas struct{ told *int }
+type replicasMismatch struct{ logged *int }
 
 // check warns, once per value, if the cluster's replica count differs from this node's --replicas.
-func (o *otherReplicas) look(n *Plane) {
+func (o *replicasMismatch) check(n *Plane) {
 	switch now := n.Replicas(); {
 	case now == n.cfg.Replicas:
-		o.told = nil
-	case o.told == nil || *o.told != now:
-		o.told = &now
+		o.logged = nil
+	case o.logged == nil || *o.logged != now:
+		o.logged = &now
 		n.log.Warn("the cluster's replica count differs from this node's --replicas; the flag applies once all nodes have it, and "+
 			"CONFIG SET replicas changes it for all", "copies", now, "replicas", n.cfg.Replicas)
 	}

@@ -104,13 +104,13 @@ func TestReplicasAreOneSetting(t *testing.T) {
 		if s.Self != id(leader) {
 			s.Self, count = id(leader), replicaCount{}
 		}
-		s.Nodes, s.Setting = map[ring.NodeID]Liveness{}, says[leader]
+		s.Nodes, s.ReplicasFlag = map[ring.NodeID]Liveness{}, says[leader]
 		for n, replicas := range says {
 			s.Nodes[id(n)] = Liveness{Report: &Report{Replicas: &replicas}}
 		}
 		for range 3 {
 			s.Replicas = count.choose(&s.State)
-			if changes := s.agree(); len(changes) > 0 {
+			if changes := s.reconcileReplicaCount(); len(changes) > 0 {
 				if err := s.apply(changes...); err != nil {
 					t.Fatal(err)
 				}

@@ -26,7 +26,7 @@ type syncing struct {
 func (y *syncing) with(x *testNode) *testNode {
 	x.tune = func(cfg *Config) {
 		cfg.Replicas = 1
-		cfg.Heard = func(r Report) {
+		cfg.OnReportAcked = func(r Report) {
 			y.mu.Lock()
 			defer y.mu.Unlock()
 			y.reports = append(y.reports, r)
@@ -273,7 +273,7 @@ func TestDrainWithoutCopies(t *testing.T) {
 	for i := range 2 {
 		n := ring.Node{ID: ring.NodeID(fmt.Sprintf("%040x", i+1)), Addr: "a:1", Bus: "a:2", Weight: 1}
 		s.Map.Nodes = append(s.Map.Nodes, n)
-		s.Nodes[n.ID] = Liveness{LastAsked: s.Now, Describes: &n, Report: &Report{Epoch: 3}}
+		s.Nodes[n.ID] = Liveness{LastRequest: s.Now, Advertised: &n, Report: &Report{Epoch: 3}}
 	}
 	for i := range s.Map.Slots {
 		e := &s.Map.Slots[i]
@@ -292,7 +292,7 @@ func TestDrainWithoutCopies(t *testing.T) {
 		t.Errorf("a failover: %d changes, %+v, %v", len(changes), h, err)
 	}
 	s.Map.Nodes[1].Draining = true
-	if changes, _, err := s.drain(id, true); changes != nil || !errors.Is(err, errNowhere) {
+	if changes, _, err := s.drain(id, true); changes != nil || !errors.Is(err, errNoSuccessor) {
 		t.Errorf("with nobody to take over: %v, %v", changes, err)
 	}
 	if changes, _, err := s.drain(id, false); changes != nil || err != nil {
@@ -322,7 +322,7 @@ func TestOvertakenReports(t *testing.T) {
 	l.n.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
 	claim := func(inc, number, term uint64) bool {
-		return l.note(0, leaseRequest{
+		return l.recordRequest(0, leaseRequest{
 			Node: ring.Node{ID: id("a"), Incarnation: inc}, Number: number, Term: term,
 			Report: Report{PID: int(number), Synced: map[ring.NodeID]SlotSet{id("b"): {1}}},
 		})
@@ -377,11 +377,11 @@ func TestDeafNode(t *testing.T) {
 		req := leaseRequest{
 			Node: ring.Node{ID: id("a"), Incarnation: step.inc}, Number: step.number, Answered: step.answered, AnsweredBy: step.by,
 		}
-		if l.hears(req) != step.counts {
+		if l.receivesReplies(req) != step.counts {
 			t.Errorf("request %d of process %d, which has an answer to %d: counts %v", step.number, step.inc, step.answered, !step.counts)
 		}
 		if step.counts {
-			l.note(0, req)
+			l.recordRequest(0, req)
 		}
 	}
 }

@@ -15,7 +15,7 @@ const maxPeriods = 64
 // It decides whether the cluster yields to a successor. If the cluster was down when the successor started, it yields,
 // unless it has served for yieldLimit since. If it was serving, the recovery ran on the wrong side of a partition, and
 // the cluster never yields.
-type served struct {
+type servingHistory struct {
 	sync.Mutex
 	times []period // sorted, disjoint Mono intervals
 }
@@ -27,7 +27,7 @@ type period struct {
 }
 
 // add records periods, merging those separated by less than gap.
-func (s *served) add(gap time.Duration, more ...period) {
+func (s *servingHistory) add(gap time.Duration, more ...period) {
 	s.Lock()
 	defer s.Unlock()
 	all := append(s.times, more...)
@@ -48,7 +48,7 @@ func (s *served) add(gap time.Duration, more ...period) {
 }
 
 // at reports whether the Mono time moment lies in the history or in others.
-func (s *served) at(moment time.Duration, others []period) bool {
+func (s *servingHistory) at(moment time.Duration, others []period) bool {
 	s.Lock()
 	defer s.Unlock()
 	in := func(p period) bool { return p.From <= moment && moment <= p.Until }
@@ -56,14 +56,14 @@ func (s *served) at(moment time.Duration, others []period) bool {
 }
 
 // ago returns the periods in wire form.
-func (s *served) ago(now time.Duration) []period {
+func (s *servingHistory) ago(now time.Duration) []period {
 	s.Lock()
 	defer s.Unlock()
-	return turn(s.times, now)
+	return flipPeriods(s.times, now)
 }
 
 // flipPeriods converts periods from Mono time to time before now, or back.
-func turn(times []period, now time.Duration) []period {
+func flipPeriods(times []period, now time.Duration) []period {
 	out := make([]period, len(times))
 	for i, p := range times {
 		out[i] = period{now - p.From, now - p.Until}
@@ -73,10 +73,10 @@ func turn(times []period, now time.Duration) []period {
 
 // yieldLimit is how long a cluster may serve after a successor started and still yield to it. A reachable successor is
 // found within seconds. After a longer time, yielding would discard writes that only this cluster has.
-const keepsAfter = 5 * time.Minute
+const yieldLimit = 5 * time.Minute
 
 // since returns the total time served after the Mono time moment.
-func (s *served) since(moment time.Duration) (sum time.Duration) {
+func (s *servingHistory) since(moment time.Duration) (sum time.Duration) {
 	s.Lock()
 	defer s.Unlock()
 	for _, p := range s.times {

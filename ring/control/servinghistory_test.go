@@ -13,14 +13,14 @@ import (
 func TestServed(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
-	var x served
+	var x servingHistory
 	x.add(s, period{0, 1 * s})
 	x.add(s, period{1900 * time.Millisecond, 3 * s}) // an election
 	x.add(s, period{10 * s, 11 * s}, period{20 * s, 21 * s})
 	if want := []period{{0, 3 * s}, {10 * s, 11 * s}, {20 * s, 21 * s}}; !slices.Equal(x.times, want) {
 		t.Errorf("the periods are %v", x.times)
 	}
-	if got := turn(x.ago(30*s), 30*s); !slices.Equal(got, x.times) {
+	if got := flipPeriods(x.ago(30*s), 30*s); !slices.Equal(got, x.times) {
 		t.Errorf("others understand %v", got)
 	}
 	for moment, want := range map[time.Duration]bool{0: true, 2 * s: true, 5 * s: false, 10 * s: true, 15 * s: false, 25 * s: false, 41 * s: true} {
@@ -75,7 +75,7 @@ func TestBeginLog(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := beginLog(store, c.snaps); err != nil {
+		if err := appendNoop(store, c.snaps); err != nil {
 			t.Fatal(err)
 		}
 		if last, err := store.LastIndex(); err != nil || last != c.want || entryAt(store, last).Term != c.wantTerm {

@@ -59,7 +59,7 @@ func (s *State) flags() (heard []map[string]string) {
 }
 
 // reconcileSettings returns the changes to stored settings that the nodes' flags require.
-func (s *State) agreeSettings() (changes []ring.Change) {
+func (s *State) reconcileSettings() (changes []ring.Change) {
 	if s.Level < feature.ClusterSettings {
 		return nil
 	}
@@ -74,13 +74,13 @@ func (s *State) agreeSettings() (changes []ring.Change) {
 		}
 	}
 	slices.Sort(names)
-	room := ring.MaxSettings - len(s.Map.Settings)
+	capacity := ring.MaxSettings - len(s.Map.Settings)
 	for _, name := range slices.Compact(names) {
 		was, found := s.Map.Setting(name)
 		differ := slices.ContainsFunc(heard, func(flags map[string]string) bool { return flags[name] != heard[0][name] })
 		now := ring.Setting{Name: name}
 		switch {
-		case !found && room == 0:
+		case !found && capacity == 0:
 			continue
 		case differ && !found:
 		case !differ && len(heard) > 0 && len(heard) == len(s.Map.Nodes) && heard[0][name] != was.Own:
@@ -89,7 +89,7 @@ func (s *State) agreeSettings() (changes []ring.Change) {
 			continue
 		}
 		if changes = append(changes, ring.SetSetting{Setting: now}); !found {
-			room--
+			capacity--
 		}
 	}
 	return changes
@@ -100,7 +100,7 @@ type settingRequest struct {
 	Value string `json:"value"`
 }
 
-type mapOf struct {
+type mapEpoch struct {
 	Epoch uint64 `json:"epoch"`
 }
 
@@ -113,20 +113,20 @@ func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
 		}
 		return errNoSettings // an older leader may not have this RPC
 	}
-	agreed, err := callSoon[mapOf](ctx, n, "setting", settingRequest{name, value})
+	agreed, err := callLeaderWithRetry[mapEpoch](ctx, n, "setting", settingRequest{name, value})
 	if err != nil {
 		return err
 	}
-	return n.awaitAllFollowed(ctx, agreed)
+	return n.awaitAllDelivered(ctx, agreed)
 }
 
 // awaitAllDelivered waits until all nodes have delivered a map to their subscribers, with SetSetting's limits.
-func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
-	if _, err := n.handleFollowed(ctx, bus.Peer{}, agreed); err != nil {
+func (n *Plane) awaitAllDelivered(ctx context.Context, agreed mapEpoch) error {
+	if _, err := n.handleDelivered(ctx, bus.Peer{}, agreed); err != nil {
 		return err
 	}
 	follow := func(ctx context.Context, node ring.Node) (struct{}, error) {
-		n.awaitFollowed(ctx, node.ID, agreed)
+		n.awaitDelivered(ctx, node.ID, agreed)
 		return struct{}{}, nil
 	}
 	rpc.Broadcast(ctx, n.Map().Nodes, rpc.Limits{Timeout: n.cfg.NodeTimeout}, follow, nil)
@@ -134,10 +134,10 @@ func (n *Plane) awaitAllFollowed(ctx context.Context, agreed mapOf) error {
 }
 
 // awaitDelivered waits until a node has delivered map m to its subscribers, the node is down, or ctx ends.
-func (n *Plane) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
+func (n *Plane) awaitDelivered(ctx context.Context, id ring.NodeID, m mapEpoch) {
 	const again = 50 * time.Millisecond
 	for id != n.Self() && n.View().StateOf(id, n.Self()) != StateDown {
-		if _, err := Call[mapOf](ctx, n, id, "followed", m); err == nil {
+		if _, err := Call[mapEpoch](ctx, n, id, "followed", m); err == nil {
 			return
 		}
 		select {
@@ -149,41 +149,41 @@ func (n *Plane) awaitFollowed(ctx context.Context, id ring.NodeID, m mapOf) {
 }
 
 // handleDelivered replies once this node has delivered map m to its subscribers.
-func (n *Plane) handleFollowed(ctx context.Context, _ bus.Peer, m mapOf) (mapOf, error) {
-	ctx, cancel := context.WithTimeout(ctx, followTimeouts*n.cfg.NodeTimeout)
+func (n *Plane) handleDelivered(ctx context.Context, _ bus.Peer, m mapEpoch) (mapEpoch, error) {
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeouts*n.cfg.NodeTimeout)
 	defer cancel()
-	return m, await(ctx, func() bool { return n.followed.Load() >= m.Epoch })
+	return m, await(ctx, func() bool { return n.deliveredEpoch.Load() >= m.Epoch })
 }
 
 // deliveryTimeouts is how many NodeTimeouts a node waits for a committed map.
-const followTimeouts = 5
+const deliveryTimeouts = 5
 
 // await polls until cond is true or ctx ends.
-func await(ctx context.Context, so func() bool) error {
-	for !so() {
+func await(ctx context.Context, cond func() bool) error {
+	for !cond() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(settleEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 	return nil
 }
 
 // handleSetting serves SetSetting on the leader.
-func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapOf, error) {
+func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapEpoch, error) {
 	now := ring.Setting{Name: req.Name, Value: req.Value, Own: n.cfg.Settings[req.Name]}
 	if err := now.Validate(); err != nil {
-		return mapOf{}, fmt.Errorf("control: %w", err)
+		return mapEpoch{}, fmt.Errorf("control: %w", err)
 	}
 	l := n.lead.Load()
 	if l == nil {
-		return mapOf{}, n.notLeader()
+		return mapEpoch{}, n.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	if err := ctx.Err(); err != nil {
-		return mapOf{}, err
+		return mapEpoch{}, err
 	}
 	m := n.Map()
 	was, found := m.Setting(req.Name)
@@ -192,13 +192,13 @@ func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReques
 	}
 	switch {
 	case now.Value == was.Value && now.Own == was.Own:
-		return mapOf{m.Epoch}, nil
+		return mapEpoch{m.Epoch}, nil
 	case n.levels.lowest(m) < feature.ClusterSettings:
-		return mapOf{}, errNoSettings
+		return mapEpoch{}, errNoSettings
 	}
 	m, err := l.proposeLocked([]ring.Change{ring.SetSetting{Setting: now}})
 	if err != nil {
-		return mapOf{}, l.deposed(err)
+		return mapEpoch{}, l.redirectIfNotLeader(err)
 	}
-	return mapOf{m.Epoch}, nil
+	return mapEpoch{m.Epoch}, nil
 }

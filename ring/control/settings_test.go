@@ -46,7 +46,7 @@ func TestAgreeSettings(t *testing.T) {
 			}
 		}
 		var got []ring.Setting
-		for _, c := range s.agreeSettings() {
+		for _, c := range s.reconcileSettings() {
 			got = append(got, c.(ring.SetSetting).Setting)
 		}
 		if !slices.Equal(got, tc.want) {
@@ -60,11 +60,11 @@ func TestSettingsKeepOldNodesOut(t *testing.T) {
 	t.Parallel()
 	n, m := &Plane{}, ring.NewMap()
 	n.cur.Store(m)
-	if err := n.reads(feature.ClusterSettings - 1); err != nil {
+	if err := n.checkCanReadMap(feature.ClusterSettings - 1); err != nil {
 		t.Errorf("without settings: %v", err)
 	}
 	m.Settings = []ring.Setting{{Name: "s"}}
-	if old, now := n.reads(feature.ClusterSettings-1), n.reads(feature.ClusterSettings); !errors.Is(old, errTooOld) || now != nil {
+	if old, now := n.checkCanReadMap(feature.ClusterSettings-1), n.checkCanReadMap(feature.ClusterSettings); !errors.Is(old, errTooOld) || now != nil {
 		t.Errorf("with settings: an old node %v, a new one %v", old, now)
 	}
 }

@@ -13,11 +13,11 @@ import (
 // because a firewall may block the new ports. Each member stores which kind of cluster it is in.
 
 // AdvertisesShardPorts reports whether the cluster advertises default shard ports to clients.
-func (d *Dir) NamesShardPorts() bool { return d.cluster.Load().ShardPorts }
+func (d *Dir) AdvertisesShardPorts() bool { return d.cluster.Load().ShardPorts }
 
 func (d *Dir) setShardPorts(named bool) error {
-	d.entering.Lock()
-	defer d.entering.Unlock()
+	d.clusterMu.Lock()
+	defer d.clusterMu.Unlock()
 	cs := *d.cluster.Load()
 	if cs.ShardPorts == named {
 		return nil
@@ -27,7 +27,7 @@ func (d *Dir) setShardPorts(named bool) error {
 }
 
 // PeerUsesPort reports whether host and port are the last known client or bus address of another member.
-func (d *Dir) PeerNeeds(host string, port int) bool {
+func (d *Dir) PeerUsesPort(host string, port int) bool {
 	var peers map[ring.NodeID]string
 	if _, err := d.read(peersFile, &peers); err != nil {
 		return false // Start reports the error
@@ -65,8 +65,8 @@ func (p *shardPorts) load(n *Plane) error {
 }
 
 // changed reports whether v differs from the saved state.
-func (p *shardPorts) news(n *Plane, v *View) bool {
-	return v.ShardPorts && !n.dir.NamesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load())
+func (p *shardPorts) changed(n *Plane, v *View) bool {
+	return v.ShardPorts && !n.dir.AdvertisesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load())
 }
 
 // save persists the ports in the current View. A node that joined with an older version learns here that the cluster

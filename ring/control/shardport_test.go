@@ -58,7 +58,7 @@ func TestShardPortsOfOldClusters(t *testing.T) {
 				asBefore(t, b)
 				b.mustStart()
 				wait(t, "the node to learn of the others' shard ports", func() bool {
-					return b.node.dir.NamesShardPorts() && a.node.View().Nodes[b.node.Self()].ShardPort == b.port+1
+					return b.node.dir.AdvertisesShardPorts() && a.node.View().Nodes[b.node.Self()].ShardPort == b.port+1
 				})
 			})
 		})
@@ -99,10 +99,10 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 	}
 	n := &Plane{dir: new(Dir)}
 	n.dir.cluster.Store(new(clusterState))
-	n.levels.of = map[ring.NodeID]int{}
+	n.levels.byNode = map[ring.NodeID]int{}
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{a: {ShardPort: 1}, b: {ShardPort: 2}, c: {ShardPort: 3}}})
 	l := &leadership{n: n, term: 2}
-	v := l.look(&State{Map: m, Self: a, Nodes: map[ring.NodeID]Liveness{a: {Report: &Report{ShardPort: 7}}, b: {Report: &Report{}}}})
+	v := l.buildView(&State{Map: m, Self: a, Nodes: map[ring.NodeID]Liveness{a: {Report: &Report{ShardPort: 7}}, b: {Report: &Report{}}}})
 	for who, want := range map[ring.NodeID]int{a: 7, b: 0, c: 3} {
 		if got := v.Nodes[who].ShardPort; got != want {
 			t.Errorf("the shard port of %s is %d, want %d", who.Short(), got, want)

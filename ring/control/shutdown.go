@@ -24,17 +24,17 @@ const (
 	// goneAfter is how many NodeTimeouts a peer must refuse connections to count as gone rather than restarting.
 	goneAfter = 3
 	// Bounds on goneAfter: a restart's duration does not depend on NodeTimeout, and shutdown has its own timeout.
-	goneLeast    = 3 * time.Second
-	goneMost     = 8 * time.Second
-	maxFarewells = 64
+	minGoneAfter         = 3 * time.Second
+	maxGoneAfter         = 8 * time.Second
+	maxConcurrentNotices = 64
 )
 
 // Departure is the progress of a graceful shutdown.
 type Departure struct {
-	Safe  bool // exiting now loses no data
-	Alone bool // no other node could take the data
-	Left  int  // slots that would be lost or briefly unavailable; -1 if unknown
-	Taken bool // other nodes can take those slots now
+	Safe          bool // exiting now loses no data
+	Alone         bool // no other node could take the data
+	Left          int  // slots that would be lost or briefly unavailable; -1 if unknown
+	HasSuccessors bool // other nodes can take those slots now
 }
 
 // leavingRequest asks the leader whether a node may exit.
@@ -44,65 +44,65 @@ type leavingRequest struct {
 }
 
 type leavingReply struct {
-	Left   int `json:"left"`   // see Departure
-	Takers int `json:"takers"` // healthy nodes that are not leaving
+	Left       int `json:"left"`   // see Departure
+	Successors int `json:"takers"` // healthy nodes that are not leaving
 
-	Votes bool `json:"votes,omitempty"` // the remaining voters would have no quorum
+	VoteNeeded bool `json:"votes,omitempty"` // the remaining voters would have no quorum
 }
 
 // leaveNotice tells a peer whether the sender is leaving. It is both request and reply.
-type farewell struct {
+type leaveNotice struct {
 	Leaving bool `json:"leaving"`
 }
 
 // departures tracks the shutdown of this node and of its peers.
-type farewells struct {
+type departures struct {
 	leaving atomic.Bool
-	mayEnd  atomic.Bool // the leader's latest verdict
+	mayExit atomic.Bool // the leader's latest verdict
 
-	mu   sync.Mutex                    // guards the fields below
-	told map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
-	gone map[ring.NodeID]time.Duration // Mono time since which each peer refuses connections
+	mu        sync.Mutex                    // guards the fields below
+	announced map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
+	gone      map[ring.NodeID]time.Duration // Mono time since which each peer refuses connections
 }
 
 // Depart starts or continues a graceful shutdown that began at Mono time since. The caller polls it for progress.
 func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
-	if !n.farewells.leaving.Swap(true) {
+	if !n.departures.leaving.Swap(true) {
 		signal(n.lease.kick)
 		// Notify the peers, so that those about to leave do not wait for this node.
-		n.spawn(func(ctx context.Context) { n.alone(ctx, since) })
+		n.spawn(func(ctx context.Context) { n.announceLeaving(ctx, since) })
 	}
 	asking, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
 	defer cancel()
 	r, err := CallLeader[leavingReply](asking, n, "leaving", leavingRequest{Node: n.Self(), For: Mono() - since})
-	n.farewells.mayEnd.Store(err == nil && r.mayEnd())
+	n.departures.mayExit.Store(err == nil && r.mayExit())
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall):
 		// An older leader hands off slots that have replicas, but creates no new replicas.
 		v := n.View().Nodes[n.Self()]
-		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, Taken: true}
+		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, HasSuccessors: true}
 	case err == nil && r.Left == 0:
-		return Departure{Safe: r.mayEnd(), Taken: true}
+		return Departure{Safe: r.mayExit(), HasSuccessors: true}
 	case err != nil:
 		n.log.Debug("asking whether this node may exit", "err", err)
 		r.Left = -1
 	}
-	return Departure{Alone: r.Takers == 0 && n.alone(ctx, since), Left: r.Left, Taken: r.Takers > 0}
+	return Departure{Alone: r.Successors == 0 && n.announceLeaving(ctx, since), Left: r.Left, HasSuccessors: r.Successors > 0}
 }
 
 // CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
-func (n *Plane) Stay() {
-	n.farewells.leaving.Store(false)
-	n.farewells.mayEnd.Store(false)
+func (n *Plane) CancelDeparture() {
+	n.departures.leaving.Store(false)
+	n.departures.mayExit.Store(false)
 	signal(n.lease.kick)
 }
 
 // announceLeaving notifies all peers that this node is leaving, and reports whether all are leaving or gone too.
-func (n *Plane) alone(ctx context.Context, since time.Duration) bool {
+func (n *Plane) announceLeaving(ctx context.Context, since time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
 	defer cancel()
 	m := n.Map()
-	answers, room := make(chan bool, len(m.Nodes)), make(chan struct{}, maxFarewells)
+	answers, permits := make(chan bool, len(m.Nodes)), make(chan struct{}, maxConcurrentNotices)
 	asked := 0
 	for i := range m.Nodes {
 		id := m.Nodes[i].ID
@@ -110,15 +110,15 @@ func (n *Plane) alone(ctx context.Context, since time.Duration) bool {
 			continue
 		}
 		asked++
-		room <- struct{}{}
+		permits <- struct{}{}
 		go func() {
-			reply, err := Call[farewell](ctx, n, id, "farewell", farewell{Leaving: true})
+			reply, err := Call[leaveNotice](ctx, n, id, "farewell", leaveNotice{Leaving: true})
 			if err == nil && reply.Leaving {
 				// If the peer exits before the next call, this node need not wait for it.
-				n.farewells.hears(id, Mono(), n.cfg.NodeTimeout)
+				n.departures.recordLeaving(id, Mono(), n.cfg.NodeTimeout)
 			}
-			<-room
-			answers <- err == nil && reply.Leaving || n.farewells.isGone(id, err, Mono(), since, n.cfg.NodeTimeout)
+			<-permits
+			answers <- err == nil && reply.Leaving || n.departures.isGone(id, err, Mono(), since, n.cfg.NodeTimeout)
 		}()
 	}
 	none := true
@@ -130,43 +130,43 @@ func (n *Plane) alone(ctx context.Context, since time.Duration) bool {
 
 // isGone records the result of a call to a peer, and reports whether the peer has exited and is not worth waiting for.
 // A peer that left before since may be restarting: rolling restart scripts do not always wait for it.
-func (f *farewells) isGone(id ring.NodeID, answer error, now, since, nodeTimeout time.Duration) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (d *departures) isGone(id ring.NodeID, answer error, now, since, nodeTimeout time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	taken := errors.Is(answer, bus.ErrNode) || errors.Is(answer, bus.ErrSelf) // another node has the address
 	if !taken && !errors.Is(answer, syscall.ECONNREFUSED) {
-		delete(f.gone, id)
+		delete(d.gone, id)
 		return false
 	}
-	if f.gone == nil {
-		f.gone = map[ring.NodeID]time.Duration{}
+	if d.gone == nil {
+		d.gone = map[ring.NodeID]time.Duration{}
 	}
-	first, known := f.gone[id]
+	first, known := d.gone[id]
 	if !known || first < since { // ignore results from an earlier, canceled shutdown
 		first = now
-		f.gone[id] = now
+		d.gone[id] = now
 	}
-	told, left := f.told[id]
-	return left && told >= since || now-first >= max(goneLeast, min(goneAfter*nodeTimeout, goneMost))
+	told, left := d.announced[id]
+	return left && told >= since || now-first >= max(minGoneAfter, min(goneAfter*nodeTimeout, maxGoneAfter))
 }
 
 // recordLeaving records a peer's leave notice, and reports whether it is the first within nodeTimeout.
-func (f *farewells) hears(id ring.NodeID, now, nodeTimeout time.Duration) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.told == nil {
-		f.told = map[ring.NodeID]time.Duration{}
+func (d *departures) recordLeaving(id ring.NodeID, now, nodeTimeout time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.announced == nil {
+		d.announced = map[ring.NodeID]time.Duration{}
 	}
-	last, known := f.told[id]
-	f.told[id] = now
+	last, known := d.announced[id]
+	d.announced[id] = now
 	return !known || now-last > nodeTimeout
 }
 
-func (n *Plane) handleFarewell(_ context.Context, from bus.Peer, req farewell) (farewell, error) {
-	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.farewells.hears(id, Mono(), n.cfg.NodeTimeout) {
+func (n *Plane) handleLeaveNotice(_ context.Context, from bus.Peer, req leaveNotice) (leaveNotice, error) {
+	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.departures.recordLeaving(id, Mono(), n.cfg.NodeTimeout) {
 		signal(n.lease.kick) // the leader needs a fresh report from every remaining node
 	}
-	return farewell{Leaving: n.farewells.leaving.Load()}, nil
+	return leaveNotice{Leaving: n.departures.leaving.Load()}, nil
 }
 
 // handleLeaving serves Depart on the leader.
@@ -184,31 +184,31 @@ func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingReq
 		return leavingReply{}, err
 	}
 	l.clearFloor()
-	s := l.survey()
+	s := l.currentState()
 	r := s.departure(req.Node, s.Now-max(0, req.For))
-	l.letGo(&req, r.mayEnd()) // under proposing, before the node can be given more slots
+	l.recordExitApproval(&req, r.mayExit()) // under proposing, before the node can be given more slots
 	l.proposing.Unlock()
 	// Another leader may have a newer map by now. Raft would not notice that while its disk hangs.
-	if err := l.followed(ctx, Mono()); err != nil {
+	if err := l.confirmLeadership(ctx, Mono()); err != nil {
 		return leavingReply{}, n.notLeader()
 	}
 	return r, nil
 }
 
-func (r *leavingReply) mayEnd() bool { return r.Left == 0 && !r.Votes }
+func (r *leavingReply) mayExit() bool { return r.Left == 0 && !r.VoteNeeded }
 
 // recordExitApproval records whether a node was allowed to exit. It ignores delayed requests, because the node may act
 // on the reply to a newer one.
-func (l *leadership) letGo(req *leavingRequest, may bool) {
+func (l *leadership) recordExitApproval(req *leavingRequest, may bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.mu.nodes[req.Node]
 	switch {
-	case v == nil || req.For < v.LetGo:
+	case v == nil || req.For < v.ExitApproved:
 	case may:
-		v.LetGo = max(1, req.For)
-	case v.LetGo > 0:
-		v.LetGo = 0
+		v.ExitApproved = max(1, req.For)
+	case v.ExitApproved > 0:
+		v.ExitApproved = 0
 		signal(l.events) // the node can again be promoted for slots that no other node has
 	}
 }
@@ -219,17 +219,17 @@ func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) 
 	stays := make([]bool, len(p.nodes))
 	for i := range p.nodes {
 		f := &p.nodes[i]
-		if ring.Index(i) != at && f.fit && !f.leaving {
-			r.Takers++
-			stays[i] = f.lives && s.Nodes[s.Map.Nodes[i].ID].LastAsked >= since
+		if ring.Index(i) != at && f.healthy && !f.leaving {
+			r.Successors++
+			stays[i] = f.fresh && s.Nodes[s.Map.Nodes[i].ID].LastRequest >= since
 		}
 	}
 	if at == ring.None {
 		return r
 	}
-	r.Votes = r.Takers > 0 && s.Voters[id] && s.isMissed(id, false)
+	r.VoteNeeded = r.Successors > 0 && s.Voters[id] && s.neededForQuorum(id, false)
 	for i := range s.Map.Slots {
-		if !p.nodes[at].leaving || lastAt(&s.Map.Slots[i], at, stays) {
+		if !p.nodes[at].leaving || slotNeedsNode(&s.Map.Slots[i], at, stays) {
 			r.Left++
 		}
 	}
@@ -238,7 +238,7 @@ func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) 
 
 // slotNeedsNode reports whether node at is the slot's primary or handoff target, or an in-sync replica of a slot that
 // no remaining node has.
-func lastAt(slot *ring.Slot, at ring.Index, stays []bool) bool {
+func slotNeedsNode(slot *ring.Slot, at ring.Index, stays []bool) bool {
 	switch {
 	case slot.Primary == ring.None:
 		return false
@@ -256,8 +256,8 @@ func lastAt(slot *ring.Slot, at ring.Index, stays []bool) bool {
 }
 
 // evacuate ensures that a slot whose primary is leaving has a replica on a remaining node, and reports success.
-func (p *pass) rescue(i int, slot *ring.Slot, step *slotStep) bool {
-	stays := func(r ring.Index) bool { return p.nodes[r].fit && !p.nodes[r].leaving }
+func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
+	stays := func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving }
 	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
 	for _, r := range slot.Copies() {
 		switch {
@@ -273,7 +273,7 @@ func (p *pass) rescue(i int, slot *ring.Slot, step *slotStep) bool {
 		return false
 	}
 	if int(slot.ReplicaCount)-step.drop.len() >= ring.MaxReplicas {
-		step.leave(worst)
+		step.dropReplica(worst)
 	}
 	step.add.add(to)
 	p.counts[to].Primaries++ // count the future primary, so that later slots are spread evenly

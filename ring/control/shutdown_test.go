@@ -41,9 +41,9 @@ func TestIsGone(t *testing.T) {
 		"it was told a little later":         {began + time.Second, []ask{{began + time.Second, nil, false}, {began + 2*time.Second, refused, true}}},
 		"it stopped earlier, to start anew":  {began - 2*time.Second, []ask{{began, refused, false}, {began + 3*time.Second, refused, true}}},
 	} {
-		var f farewells
+		var f departures
 		if c.told > 0 {
-			f.hears(id("b"), c.told, time.Second)
+			f.recordLeaving(id("b"), c.told, time.Second)
 		}
 		for _, a := range c.asks {
 			if got := f.isGone(id("b"), a.answer, a.at, began, time.Second); got != a.gone {
@@ -58,8 +58,8 @@ func TestIsGone(t *testing.T) {
 func TestGoneBeforeTheStopEnds(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const began = 100 * time.Second // start of this node's shutdown
-	var f farewells
-	f.hears(id("b"), began-time.Second, time.Minute)
+	var f departures
+	f.recordLeaving(id("b"), began-time.Second, time.Minute)
 	if f.isGone(id("b"), refused, began, began, time.Minute) {
 		t.Error("a node that may be restarting is not waited for")
 	}
@@ -72,7 +72,7 @@ func TestGoneBeforeTheStopEnds(t *testing.T) {
 func TestGoneTooSoon(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const first, began, timeout = 10 * time.Second, 100 * time.Second, 100 * time.Millisecond
-	var f farewells
+	var f departures
 	f.isGone(id("b"), refused, first, first, timeout)
 	for _, after := range []time.Duration{0, 2 * time.Second} {
 		if f.isGone(id("b"), refused, began+after, began, timeout) {
@@ -111,7 +111,7 @@ func TestLastAt(t *testing.T) {
 		for _, i := range x.stays {
 			stays[i] = true
 		}
-		if got := lastAt(&x.slot, a, stays); got != x.needs {
+		if got := slotNeedsNode(&x.slot, a, stays); got != x.needs {
 			t.Errorf("%s: the slot needs the node: %v", x.what, got)
 		}
 	}
@@ -130,7 +130,7 @@ func TestDepart(t *testing.T) {
 		if n := first.slots(); n != 0 {
 			t.Errorf("it is primary of %d slots", n)
 		}
-		first.node.Stay()
+		first.node.CancelDeparture()
 		wait(t, "it to stay", func() bool { return !nodes[0].node.View().Nodes[first.node.Self()].Leaving })
 
 		since = Mono()
@@ -165,10 +165,10 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 			}
 			return now != nil
 		})
-		l := &leadership{n: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), asks: make(chan *leaseAsk, 1)}
+		l := &leadership{n: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), quorumChecks: make(chan *quorumCheck, 1)}
 		l.mu.nodes = map[ring.NodeID]*Liveness{}
-		go l.verify()
-		if err := l.followed(ctx, Mono()); !errors.Is(err, errNoQuorum) {
+		go l.heartbeatLoop()
+		if err := l.confirmLeadership(ctx, Mono()); !errors.Is(err, errNoQuorum) {
 			t.Errorf("a leader of a term that nobody knows: %v", err)
 		}
 		was := x.lead.Swap(l)

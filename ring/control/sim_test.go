@@ -54,7 +54,7 @@ type sim struct {
 	*script
 	simLapses
 	nodes  map[ring.NodeID]*simNode
-	wanted wanted
+	wanted placement
 	leader *simNode
 	slow   int            // steps for which the controller is stalled
 	gossip time.Duration  // gossip's failure detection time
@@ -67,7 +67,7 @@ type sim struct {
 }
 
 func newSim(replicas int, specs ...string) (*sim, error) {
-	s := &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, wanted: newWanted(), slots: simSlots, acked: map[uint16]int{}}
+	s := &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, wanted: newPlacement(), slots: simSlots, acked: map[uint16]int{}}
 	s.Replicas = replicas
 	if err := s.newMap(specs); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (x *simNode) start(m *ring.Map) {
 
 func (s *sim) elect(n *simNode) {
 	s.leader, s.Self, s.LeaderSince, s.lapses = n, n.id, s.Now, s.inherited()
-	s.Nodes, s.wanted, s.Want, s.WantCopies = map[ring.NodeID]Liveness{}, newWanted(), nil, nil
+	s.Nodes, s.wanted, s.TargetPrimary, s.TargetReplicas = map[ring.NodeID]Liveness{}, newPlacement(), nil, nil
 	for slot := range s.since {
 		s.since[slot] = s.Map.Epoch // a new leader does not know when handoffs began
 	}
@@ -179,8 +179,8 @@ func (s *sim) step() error {
 			return err
 		}
 	}
-	if q, ok := s.wanted.ask(&s.State, &d); ok {
-		s.wanted.answer(q, discard)
+	if q, ok := s.wanted.nextQuery(&s.State, &d); ok {
+		s.wanted.compute(q, discard)
 	}
 	return nil
 }
@@ -244,12 +244,12 @@ func (s *sim) asksFor(n *simNode) {
 	granted := says.Incarnation == n.inc
 	says.Incarnation, says.Addr = n.inc, cmp.Or(n.addr, says.Addr)
 	l := s.Nodes[n.id]
-	l.LastAsked, l.Describes, l.Report = s.Now, &says, r
+	l.LastRequest, l.Advertised, l.Report = s.Now, &says, r
 	if !r.Leaving {
-		l.LetGo = 0
+		l.ExitApproved = 0
 	}
 	if granted {
-		l.GrantedUntil = s.Now + leaseFor(s.NodeTimeout)
+		l.GrantedUntil = s.Now + leaseDuration(s.NodeTimeout)
 		n.lease = l.GrantedUntil
 		n.claims = r.Synced // the report is acknowledged, so earlier ones no longer apply
 	}
@@ -260,7 +260,7 @@ func (s *sim) asksFor(n *simNode) {
 // reportOf builds n's report, and completes the full syncs that are possible now.
 func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
-		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Relieved: n.relieved, Warming: n.warming, MayEnd: n.ends > 0,
+		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.relieved, Warming: n.warming, MayExit: n.ends > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
 	}
 	for slot := range n.data {
@@ -389,11 +389,11 @@ func (s *sim) checkPrimary(slot uint16, set *ring.SetSlots) error {
 			continue
 		}
 		n := s.nodes[s.Map.ID(i)]
-		said := s.Nodes[n.id].Describes
+		said := s.Nodes[n.id].Advertised
 		if said != nil && said.Incarnation > s.Map.Nodes[i].Incarnation {
 			continue // restarted, so its data is lost
 		}
-		if last := max(s.Nodes[n.id].LastAsked, s.LeaderSince); s.LostSlotsAfter < 0 || s.Now-last <= s.LostSlotsAfter {
+		if last := max(s.Nodes[n.id].LastRequest, s.LeaderSince); s.LostSlotsAfter < 0 || s.Now-last <= s.LostSlotsAfter {
 			return fmt.Errorf("given up, and %s may come back: it was heard %v ago", name(n.id), s.Now-last)
 		}
 	}
@@ -526,7 +526,7 @@ func (s *sim) quit(n *simNode, after time.Duration) (left int, err error) {
 		return left, nil
 	}
 	l := s.Nodes[n.id]
-	l.LetGo = 1
+	l.ExitApproved = 1
 	s.Nodes[n.id] = l
 	if n.told, n.ends = s.Now, s.Now+after; after == 0 {
 		err = s.end(n)
@@ -549,7 +549,7 @@ func (s *sim) end(n *simNode) error {
 // elsewhere reports whether another node has the write, or crashed too shortly before n's approval to be noticed.
 func (s *sim) elsewhere(n *simNode, slot uint16, write int) bool {
 	for _, o := range s.nodes {
-		if o != n && (o.runs && o.data[slot] >= write || n.told-o.crashed <= s.NodeTimeout*livesFor/8) {
+		if o != n && (o.runs && o.data[slot] >= write || n.told-o.crashed <= s.NodeTimeout*freshFor/8) {
 			return true
 		}
 	}

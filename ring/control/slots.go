@@ -8,9 +8,9 @@ import (
 )
 
 // replicaSet is a comparable set of node indexes, padded with ring.None.
-type copySet [ring.MaxReplicas]ring.Index
+type replicaSet [ring.MaxReplicas]ring.Index
 
-var noCopies = func() (c copySet) {
+var noReplicas = func() (c replicaSet) {
 	for k := range c {
 		c[k] = ring.None
 	}
@@ -18,16 +18,16 @@ var noCopies = func() (c copySet) {
 }()
 
 // add inserts a node. The set has capacity for all replicas of a slot.
-func (c *copySet) add(i ring.Index) {
+func (c *replicaSet) add(i ring.Index) {
 	if k := slices.Index(c[:], ring.None); k >= 0 && !c.has(i) {
 		c[k] = i
 	}
 }
 
-func (c *copySet) has(i ring.Index) bool { return slices.Contains(c[:], i) }
+func (c *replicaSet) has(i ring.Index) bool { return slices.Contains(c[:], i) }
 
-func (c *copySet) without(i ring.Index) copySet {
-	rest := noCopies
+func (c *replicaSet) without(i ring.Index) replicaSet {
+	rest := noReplicas
 	for _, k := range c {
 		if k != ring.None && k != i {
 			rest.add(k)
@@ -36,7 +36,7 @@ func (c *copySet) without(i ring.Index) copySet {
 	return rest
 }
 
-func (c *copySet) len() int {
+func (c *replicaSet) len() int {
 	n := slices.Index(c[:], ring.None)
 	if n < 0 {
 		return len(c)
@@ -50,18 +50,18 @@ type slotStep struct {
 	term               uint64
 	primary, next      ring.Index
 	force, clearNext   bool
-	drop, add, out, in copySet
+	drop, add, out, in replicaSet
 }
 
 func newStep(s *ring.Slot) slotStep {
 	return slotStep{
 		from: s.Primary, term: s.Epoch, primary: ring.None, next: ring.None,
-		drop: noCopies, add: noCopies, out: noCopies, in: noCopies,
+		drop: noReplicas, add: noReplicas, out: noReplicas, in: noReplicas,
 	}
 }
 
 // dropReplica drops r, even if this step was about to mark it in sync.
-func (s *slotStep) leave(r ring.Index) {
+func (s *slotStep) dropReplica(r ring.Index) {
 	s.drop.add(r)
 	s.in = s.in.without(r)
 }
@@ -70,16 +70,16 @@ func (s *slotStep) leave(r ring.Index) {
 type nodeFacts struct {
 	state     NodeState
 	report    *Report       // the latest report, or nil
-	heard     time.Duration // Mono time of the last lease request, or of the term's start
+	lastSeen  time.Duration // Mono time of the last lease request, or of the term's start
 	restarted bool          // runs a newer incarnation than the map has, so its data is lost
 	present   bool          // not down, and has reported in this term
-	fit       bool          // serving, with the incarnation in the map
-	lives     bool          // healthy, and has not missed a lease renewal
+	healthy   bool          // serving, with the incarnation in the map
+	fresh     bool          // healthy, and has not missed a lease renewal
 	leaving   bool          // shutting down
-	letGo     bool          // allowed to exit, so it may disappear at any moment
-	yields    bool          // leaving or draining, so its slots should be handed off
+	mayExit   bool          // allowed to exit, so it may disappear at any moment
+	vacating  bool          // leaving or draining, so its slots should be handed off
 	failing   bool          // restarted, or down with all leases expired, so its slots must fail over
-	relieved  bool          // after Plane.Failover, only a rebalance gives it primary slots
+	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
 	warming   bool          // see Report.Warming
 	probation bool          // flapping; implies demoted
 	absent    bool          // silent for repairAfter, so its replicas are rebuilt elsewhere
@@ -88,7 +88,7 @@ type nodeFacts struct {
 	synced, behind []SlotSet
 }
 
-func says(sets []SlotSet, r ring.Index) SlotSet {
+func slotsFor(sets []SlotSet, r ring.Index) SlotSet {
 	if sets == nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func says(sets []SlotSet, r ring.Index) SlotSet {
 }
 
 // readSyncState fills f.synced and f.behind from the report.
-func (f *nodeFacts) readClaims(m *ring.Map) {
+func (f *nodeFacts) readSyncState(m *ring.Map) {
 	read := func(said map[ring.NodeID]SlotSet, counts func(*ring.Node) bool) []SlotSet {
 		if len(said) == 0 {
 			return nil
@@ -116,59 +116,59 @@ func (f *nodeFacts) readClaims(m *ring.Map) {
 // pass is one scan of all slots by the controller.
 type pass struct {
 	*State
-	nodes     []nodeFacts
-	counts    []ring.Count // slots per node, including this pass's assignments
-	able      int
-	heirs     []ring.Index  // next primary of each slot; nil if no node needs a successor
-	calm      bool          // every node is placeable
-	full      int           // replicas per slot when all nodes are healthy
-	scattered *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
-	moving    moving
-	blocks    blocks
-	unsettled bool
-	lacking   bool
+	nodes           []nodeFacts
+	counts          []ring.Count // slots per node, including this pass's assignments
+	placeableCount  int
+	successors      []ring.Index  // next primary of each slot; nil if no node needs a successor
+	allHealthy      bool          // every node is placeable
+	fullReplicas    int           // replicas per slot when all nodes are healthy
+	pinned          *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
+	moving          rebalanceState
+	blocks          blocks
+	unsettled       bool
+	underReplicated bool
 }
 
 func (s *State) newPass() *pass {
 	p := s.newFacts()
-	p.findPlaces()
+	p.planMoves()
 	return p
 }
 
-func (p *pass) findPlaces() {
-	p.chooseHeirs()
+func (p *pass) planMoves() {
+	p.chooseSuccessors()
 	p.readGoals()
-	p.keepTogether()
+	p.pinFragments()
 }
 
 // newFacts returns a pass with only the per-node facts filled in.
 func (s *State) newFacts() *pass {
-	p := &pass{State: s, nodes: make([]nodeFacts, len(s.Map.Nodes)), counts: s.Map.Counts(), calm: true}
-	p.full = min(s.Replicas, len(p.nodes)-1)
+	p := &pass{State: s, nodes: make([]nodeFacts, len(s.Map.Nodes)), counts: s.Map.Counts(), allHealthy: true}
+	p.fullReplicas = min(s.Replicas, len(p.nodes)-1)
 	for i := range p.nodes {
 		n, f := &s.Map.Nodes[i], &p.nodes[i]
 		l := s.Nodes[n.ID]
 		f.state, f.report = s.StateOf(n), l.Report
-		f.heard = max(l.LastAsked, s.LeaderSince)
+		f.lastSeen = max(l.LastRequest, s.LeaderSince)
 		if l.Report != nil {
-			f.readClaims(s.Map)
+			f.readSyncState(s.Map)
 		}
 		f.restarted = s.restarted(n)
-		f.present = f.state != StateDown && l.Report != nil && l.Describes != nil
-		f.fit = f.present && f.state.Serving() && l.Describes.Incarnation == n.Incarnation
-		f.lives = f.fit && !l.Unreached && s.Now-l.LastAsked <= s.NodeTimeout*livesFor/8
+		f.present = f.state != StateDown && l.Report != nil && l.Advertised != nil
+		f.healthy = f.present && f.state.Serving() && l.Advertised.Incarnation == n.Incarnation
+		f.fresh = f.healthy && !l.Unreachable && s.Now-l.LastRequest <= s.NodeTimeout*freshFor/8
 		f.leaving = f.present && l.Report.Leaving
 		f.warming = f.present && l.Report.Warming
-		f.letGo = f.present && l.letGo()
-		f.yields = f.present && (l.Report.Leaving || n.Draining)
+		f.mayExit = f.present && l.mayExit()
+		f.vacating = f.present && (l.Report.Leaving || n.Draining)
 		f.failing = f.restarted || f.state == StateDown && s.MayPromote(n.ID)
 		f.probation = l.Probation
-		f.relieved = f.probation || l.Relieved != 0 && l.Relieved == n.Incarnation || f.present && l.Report.Relieved
-		f.absent = s.Now-f.heard > repairAfter*s.NodeTimeout
+		f.demoted = f.probation || l.Demoted != 0 && l.Demoted == n.Incarnation || f.present && l.Report.Demoted
+		f.absent = s.Now-f.lastSeen > repairAfter*s.NodeTimeout
 		if p.placeable(ring.Index(i)) {
-			p.able++
+			p.placeableCount++
 		} else {
-			p.calm = false
+			p.allHealthy = false
 		}
 	}
 	return p
@@ -176,7 +176,7 @@ func (s *State) newFacts() *pass {
 
 // placeable reports whether node i may receive slots.
 func (p *pass) placeable(i ring.Index) bool {
-	return p.nodes[i].fit && !p.nodes[i].yields
+	return p.nodes[i].healthy && !p.nodes[i].vacating
 }
 
 // slots returns the changes for all slots.
@@ -184,7 +184,7 @@ func (p *pass) slots() []ring.Change {
 	var steps stepGroups
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
-		if slot.Primary == ring.None || p.calm && p.settled(i, slot) {
+		if slot.Primary == ring.None || p.allHealthy && p.settled(i, slot) {
 			continue
 		}
 		if step := p.step(i, slot); step != newStep(slot) {
@@ -199,44 +199,44 @@ func (p *pass) slots() []ring.Change {
 
 // settled is the fast check that a slot needs no change. It requires p.allHealthy.
 func (p *pass) settled(i int, slot *ring.Slot) bool {
-	if p.goalOf(i) != nil || slot.Next != ring.None || int(slot.ReplicaCount) != p.full || slot.InSync != 1<<p.full-1 {
+	if p.goalOf(i) != nil || slot.Next != ring.None || int(slot.ReplicaCount) != p.fullReplicas || slot.InSync != 1<<p.fullReplicas-1 {
 		return false
 	}
-	owner := p.nodes[slot.Primary].report
-	if len(owner.Behind) > 0 {
+	primary := p.nodes[slot.Primary].report
+	if len(primary.Behind) > 0 {
 		return false
 	}
-	if p.Want == nil || owner.Epoch < slot.Epoch || !p.moves(i, owner) {
+	if p.TargetPrimary == nil || primary.Epoch < slot.Epoch || !p.movable(i, primary) {
 		return true
 	}
 	for _, r := range slot.Copies() {
-		if !p.WantCopies[i].has(r) {
+		if !p.TargetReplicas[i].has(r) {
 			return false
 		}
 	}
-	return p.Want[i] == slot.Primary || p.Want[i] == ring.None
+	return p.TargetPrimary[i] == slot.Primary || p.TargetPrimary[i] == ring.None
 }
 
 // movable reports whether slot i may move to its target outside a rebalance: it is empty and not pinned.
-func (p *pass) moves(i int, owner *Report) bool {
-	return !owner.NonEmpty.Has(uint16(i)) && (p.Free == nil || p.Free.Has(uint16(i))) && !p.stays(i)
+func (p *pass) movable(i int, primary *Report) bool {
+	return !primary.NonEmpty.Has(uint16(i)) && (p.Movable == nil || p.Movable.Has(uint16(i))) && !p.isPinned(i)
 }
 
 // step returns the next change for a slot, or newStep(slot) if it needs none.
 func (p *pass) step(i int, slot *ring.Slot) slotStep {
 	step := newStep(slot)
-	owner := &p.nodes[slot.Primary]
-	if owner.failing {
-		p.succeed(i, slot, &step)
+	primary := &p.nodes[slot.Primary]
+	if primary.failing {
+		p.promote(i, slot, &step)
 		return step
 	}
-	p.sync(i, slot, &step)
+	p.updateInSync(i, slot, &step)
 	switch {
 	case slot.Next != ring.None:
-		p.handoff(i, slot, &step)
-	case p.begin(i, slot, &step):
-	case !owner.fit:
-	case owner.leaving && p.rescue(i, slot, &step):
+		p.advanceHandoff(i, slot, &step)
+	case p.beginHandoff(i, slot, &step):
+	case !primary.healthy:
+	case primary.leaving && p.evacuate(i, slot, &step):
 	case p.goalOf(i) == nil || !p.advance(slot, p.goalOf(i), &step):
 		p.repair(i, slot, &step)
 	}
@@ -281,7 +281,7 @@ func (p *pass) setSlots(g *stepGroups) []ring.Change {
 	return out
 }
 
-func (p *pass) ids(c copySet) []ring.NodeID {
+func (p *pass) ids(c replicaSet) []ring.NodeID {
 	if c.len() == 0 {
 		return nil
 	}

@@ -32,31 +32,31 @@ type ackTransport struct {
 
 	nodeTimeout time.Duration
 
-	disk   *disk
-	failed func() error // Plane.Err
-	beaten func()
-	silent atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
+	disk        *disk
+	failed      func() error // Plane.Err
+	onHeartbeat func()
+	silent      atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
 
 	acked chan struct{} // capacity 1: wakes leadership.awaitQuorum
 
 	// heartbeats is read-locked while a heartbeat is handled, which happens outside Raft's goroutines.
-	beats struct {
+	heartbeats struct {
 		sync.RWMutex
-		over bool // the store is about to be closed
+		closed bool // the store is about to be closed
 	}
 
 	mu struct {
 		sync.Mutex
-		acks    map[raft.ServerID]ack
-		latest  uint64                          // the highest term in any reply
-		silent  map[raft.ServerID]chan struct{} // closed when the peer answers a heartbeat, or by wake
-		header  raft.RPCHeader                  // header of this node's AppendEntries in term
-		term    uint64                          // the last term in which this node led, or 0
-		telling map[raft.ServerID]bool          // see consensus.notifyCommit
-		seldom  map[raft.ServerID]bool          // see setHalfRate
-		leads   bool                            // only a leader waits for silent peers
-		closed  bool                            // set by stopWaiting
-		muted   bool                            // set by mute
+		acks      map[raft.ServerID]ack
+		latest    uint64                          // the highest term in any reply
+		silent    map[raft.ServerID]chan struct{} // closed when the peer answers a heartbeat, or by wake
+		header    raft.RPCHeader                  // header of this node's AppendEntries in term
+		term      uint64                          // the last term in which this node led, or 0
+		notifying map[raft.ServerID]bool          // see consensus.notifyCommit
+		halfRate  map[raft.ServerID]bool          // see setHalfRate
+		leads     bool                            // only a leader waits for silent peers
+		closed    bool                            // set by stopWaiting
+		muted     bool                            // set by mute
 	}
 }
 
@@ -78,7 +78,7 @@ func (t *ackTransport) isMute() bool {
 }
 
 // ackedWithin reports whether a peer has acknowledged a request sent less than within ago.
-func (t *ackTransport) answered(id raft.ServerID, within time.Duration) bool {
+func (t *ackTransport) ackedWithin(id raft.ServerID, within time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.mu.acks[id]
@@ -86,7 +86,7 @@ func (t *ackTransport) answered(id raft.ServerID, within time.Duration) bool {
 }
 
 // sawLaterTerm reports whether a peer has replied with a term above term, whose leader is then obsolete.
-func (t *ackTransport) overtaken(term uint64) bool {
+func (t *ackTransport) sawLaterTerm(term uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.latest > term
@@ -96,8 +96,8 @@ func newAckTransport(t *raft.NetworkTransport) *ackTransport {
 	a := &ackTransport{NetworkTransport: t, acked: make(chan struct{}, 1)}
 	a.mu.acks = map[raft.ServerID]ack{}
 	a.mu.silent = map[raft.ServerID]chan struct{}{}
-	a.mu.telling = map[raft.ServerID]bool{}
-	a.mu.seldom = map[raft.ServerID]bool{}
+	a.mu.notifying = map[raft.ServerID]bool{}
+	a.mu.halfRate = map[raft.ServerID]bool{}
 	return a
 }
 
@@ -106,8 +106,8 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, ar
 	resp *raft.AppendEntriesResponse,
 ) error {
 	if !isHeartbeat(args) {
-		t.awaitHeard(id)
-	} else if t.mayPass(id, args.Term) {
+		t.awaitReachable(id)
+	} else if t.canSkipHeartbeat(id, args.Term) {
 		resp.Term, resp.Success = args.Term, true
 		return nil
 	}
@@ -141,22 +141,22 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, ar
 
 // setHalfRate sets whether a follower gets only every second heartbeat. That suffices for non-voters, because the
 // voters detect a silent leader.
-func (t *ackTransport) beatsSeldom(id raft.ServerID, enough bool) {
+func (t *ackTransport) setHalfRate(id raft.ServerID, enough bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if enough {
-		t.mu.seldom[id] = true
+		t.mu.halfRate[id] = true
 	} else {
-		delete(t.mu.seldom, id)
+		delete(t.mu.halfRate, id)
 	}
 }
 
 // canSkipHeartbeat reports whether a half-rate follower has acknowledged the previous heartbeat.
-func (t *ackTransport) mayPass(id raft.ServerID, term uint64) bool {
+func (t *ackTransport) canSkipHeartbeat(id raft.ServerID, term uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.mu.acks[id]
-	return t.mu.seldom[id] && last.term == term && Mono()-last.sent < leaseEvery(t.nodeTimeout)*3/4
+	return t.mu.halfRate[id] && last.term == term && Mono()-last.sent < renewInterval(t.nodeTimeout)*3/4
 }
 
 // AppendEntriesPipeline opens a pipeline that fails once this node is muted or silent.
@@ -182,10 +182,10 @@ type pipeline struct {
 	commit uint64        // the LeaderCommitIndex of that message
 }
 
-const repeatMost = 250 * time.Millisecond
+const maxRepeatInterval = 250 * time.Millisecond
 
 // repeatEvery returns the minimum time between two identical pipeline messages.
-func (t *ackTransport) repeatEvery() time.Duration { return min(repeatMost, t.nodeTimeout/4) }
+func (t *ackTransport) repeatEvery() time.Duration { return min(maxRepeatInterval, t.nodeTimeout/4) }
 
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.t.isMute() || p.t.silent.Load() {
@@ -199,7 +199,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-func (t *ackTransport) stands() error {
+func (t *ackTransport) checkCanCampaign() error {
 	if t.isMute() || t.disk.problem() != "" || t.failed() != nil {
 		return errMute
 	}
@@ -207,27 +207,27 @@ func (t *ackTransport) stands() error {
 }
 
 func (t *ackTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := t.stands(); err != nil {
+	if err := t.checkCanCampaign(); err != nil {
 		return err
 	}
-	return onLiveConn(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	return retryOnStaleConn(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
 }
 
 func (t *ackTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if err := t.stands(); err != nil {
+	if err := t.checkCanCampaign(); err != nil {
 		return err
 	}
-	return onLiveConn(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
+	return retryOnStaleConn(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
 }
 
 // TimeoutNow makes the peer start an election immediately.
 func (t *ackTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return onLiveConn(func() error { return t.NetworkTransport.TimeoutNow(id, at, args, resp) })
+	return retryOnStaleConn(func() error { return t.NetworkTransport.TimeoutNow(id, at, args, resp) })
 }
 
 // retryOnStaleConn retries an idempotent call if the peer had closed the pooled connection. Otherwise a restarted peer
 // would seem to refuse its vote, and the election would take twice as long.
-func onLiveConn(call func() error) error {
+func retryOnStaleConn(call func() error) error {
 	err := call()
 	for range raftPool {
 		if !endedByPeer(err) {
@@ -257,19 +257,19 @@ func endedByPeer(err error) bool {
 // already being handled.
 func (t *ackTransport) SetHeartbeatHandler(fn func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		t.beats.RLock()
-		defer t.beats.RUnlock()
-		if t.beats.over {
+		t.heartbeats.RLock()
+		defer t.heartbeats.RUnlock()
+		if t.heartbeats.closed {
 			rpc.Respond(nil, raft.ErrRaftShutdown)
 			return
 		}
 		fn(rpc)
-		t.beaten()
+		t.onHeartbeat()
 		clock.Along()
 	})
 }
 
-func (t *ackTransport) awaitHeard(id raft.ServerID) {
+func (t *ackTransport) awaitReachable(id raft.ServerID) {
 	t.mu.Lock()
 	heard, leads := t.mu.silent[id], t.mu.leads
 	t.mu.Unlock()
@@ -293,7 +293,7 @@ func (t *ackTransport) wake(id raft.ServerID) {
 	}
 }
 
-func (t *ackTransport) begin() {
+func (t *ackTransport) becomeLeader() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.leads = !t.mu.closed

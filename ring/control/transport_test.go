@@ -38,7 +38,7 @@ func TestNothingIsToldTwice(t *testing.T) {
 	for range 100 {
 		send(7, 6)
 	}
-	if to.sent != 2 && Mono()-began < repeatMost {
+	if to.sent != 2 && Mono()-began < maxRepeatInterval {
 		t.Errorf("an entry took %d messages", to.sent)
 	}
 	before := to.sent
@@ -49,7 +49,7 @@ func TestNothingIsToldTwice(t *testing.T) {
 	}
 	send(8, 7)
 	before++
-	p.at -= repeatMost
+	p.at -= maxRepeatInterval
 	if send(8, 7); to.sent != before+3 {
 		t.Error("a connection that says nothing is never tried")
 	}

@@ -12,17 +12,17 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-func (l *leadership) look(s *State) *View {
+func (l *leadership) buildView(s *State) *View {
 	replicas := s.Replicas
 	v := &View{
-		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.n.dir.NamesShardPorts(),
+		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.n.dir.AdvertisesShardPorts(),
 		Nodes: make(map[ring.NodeID]NodeView, len(s.Map.Nodes)),
 	}
 	p := s.newFacts()
 	counts, before := p.counts, l.n.View()
 	var toHandOver []int
-	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.yields }) {
-		p.chooseHeirs()
+	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
+		p.chooseSuccessors()
 		toHandOver = p.toHandOver()
 	}
 	for i := range s.Map.Nodes {
@@ -34,29 +34,29 @@ func (l *leadership) look(s *State) *View {
 		} else {
 			nv.ShardPort = before.Nodes[n.ID].ShardPort
 		}
-		nv.Lapses, nv.Probation = s.Nodes[n.ID].Lapses, s.Nodes[n.ID].Probation
+		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
 		if toHandOver != nil {
 			nv.ToHandOver = toHandOver[i]
 		}
 		v.Nodes[n.ID] = nv
 	}
 	if s.isPair() {
-		v.Needed = s.onlyVoter()
+		v.SoleVoter = s.onlyVoter()
 	}
-	l.n.levels.tell(v)
+	l.n.levels.fillView(v)
 	return v
 }
 
 // changeLog logs committed map changes that matter to operators.
-type starts struct {
-	anew map[ring.NodeID]bool // nodes that restarted during this term
+type changeLog struct {
+	restarted map[ring.NodeID]bool // nodes that restarted during this term
 }
 
 // allRestarted reports whether every node that has requested a lease has restarted.
-func (t *starts) whole(s *State) bool {
+func (cl *changeLog) allRestarted(s *State) bool {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID
-		if s.Nodes[id].Describes != nil && !t.anew[id] {
+		if s.Nodes[id].Advertised != nil && !cl.restarted[id] {
 			return false
 		}
 	}
@@ -65,17 +65,17 @@ func (t *starts) whole(s *State) bool {
 
 // record logs restarts, failovers, lost slots and finished rebalances. Data loss after a full cluster restart is not a
 // warning, because keys are kept in memory only.
-func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
+func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 	for _, c := range changes {
 		if c, ok := c.(ring.UpdateNode); ok && c.Incarnation > s.Map.Node(s.Map.IndexOf(c.ID)).Incarnation {
 			log.Info("a node has restarted", "node", c.ID, "incarnation", c.Incarnation)
-			if t.anew == nil {
-				t.anew = map[ring.NodeID]bool{}
+			if cl.restarted == nil {
+				cl.restarted = map[ring.NodeID]bool{}
 			}
-			t.anew[c.ID] = true
+			cl.restarted[c.ID] = true
 		}
 	}
-	whole, empty := t.whole(s), 0
+	allRestarted, empty := cl.allRestarted(s), 0
 	taken := map[ring.NodeID]map[string]int{} // slot counts by old primary and successor address
 	for _, c := range changes {
 		switch c := c.(type) {
@@ -87,7 +87,7 @@ func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
 			from := s.Map.Node(s.Map.IndexOf(c.From))
 			slots, n := rangesText(c.Slots)
 			switch {
-			case c.Force && whole && t.anew[c.From]:
+			case c.Force && allRestarted && cl.restarted[c.From]:
 				empty += n
 			case c.Force:
 				log.Error("slots are given up and restart empty: no node with their data is left", "slots", slots, "count", n,
@@ -104,15 +104,15 @@ func (t *starts) tell(log *slog.Logger, s *State, changes []ring.Change) {
 		log.Info("slots begin empty, as all nodes have been started again and keys live in memory only", "count", empty)
 	}
 	level := slog.LevelWarn
-	if whole {
+	if allRestarted {
 		level = slog.LevelInfo
 	}
-	for from, heirs := range taken {
+	for from, successors := range taken {
 		count := 0
-		for _, n := range heirs {
+		for _, n := range successors {
 			count += n
 		}
-		to := strings.Join(slices.Sorted(maps.Keys(heirs)), ",")
+		to := strings.Join(slices.Sorted(maps.Keys(successors)), ",")
 		log.Log(context.Background(), level, "a replica takes over slots", "count", count, "from", from, "to", to)
 	}
 }

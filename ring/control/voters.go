@@ -29,29 +29,29 @@ func voterCount(n int) int {
 //   - It is draining, and another node stays.
 //   - It is leaving, and the other voters have no quorum without it. Otherwise a restart should not change the voters.
 //   - It is leaving, and is not a voter now.
-func (s *State) goes(n *ring.Node) bool {
-	if s.leaves(n) && (!s.Voters[n.ID] || s.isMissed(n.ID, true)) {
+func (s *State) shouldYieldVote(n *ring.Node) bool {
+	if s.isLeaving(n) && (!s.Voters[n.ID] || s.neededForQuorum(n.ID, true)) {
 		return true
 	}
 	if !n.Draining {
 		return false
 	}
 	for i := range s.Map.Nodes {
-		if o := &s.Map.Nodes[i]; !o.Draining && !s.leaves(o) && s.StateOf(o) != StateDown {
+		if o := &s.Map.Nodes[i]; !o.Draining && !s.isLeaving(o) && s.StateOf(o) != StateDown {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *State) leaves(n *ring.Node) bool {
+func (s *State) isLeaving(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
 	return r != nil && r.Leaving
 }
 
 // neededForQuorum reports whether the other voters would lack a quorum if id exited now. If unheard is set, voters that
 // have not yet reported to this leader count as alive.
-func (s *State) isMissed(id ring.NodeID, unheard bool) bool {
+func (s *State) neededForQuorum(id ring.NodeID, unheard bool) bool {
 	votes, others := 0, 0
 	for _, v := range s.Voters {
 		if v {
@@ -70,13 +70,13 @@ func (s *State) isMissed(id ring.NodeID, unheard bool) bool {
 // mayBeGone reports whether a node is down or has been allowed to exit.
 func (s *State) mayBeGone(n *ring.Node) bool {
 	l := s.Nodes[n.ID]
-	return s.StateOf(n) == StateDown || l.letGo()
+	return s.StateOf(n) == StateDown || l.mayExit()
 }
 
 // exitBlockedByVote reports whether a leaving node cannot exit until the voters change.
-func (s *State) waits() bool {
+func (s *State) exitBlockedByVote() bool {
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.leaves(n) && !s.mayBeGone(n) && s.isMissed(n.ID, true) {
+		if n := &s.Map.Nodes[i]; s.Voters[n.ID] && s.isLeaving(n) && !s.mayBeGone(n) && s.neededForQuorum(n.ID, true) {
 			return true
 		}
 	}
@@ -100,8 +100,8 @@ func (s *State) isPair() bool {
 
 // nextVoterChange returns the next Raft membership change, or nil. Promotions come before demotions. A voter that is
 // silent for voterGrace is demoted if a healthy node can replace it, or if the rest then tolerate more failures.
-func (s *State) voter() *VoterChange {
-	if l := s.Nodes[s.Self]; l.letGo() {
+func (s *State) nextVoterChange() *VoterChange {
+	if l := s.Nodes[s.Self]; l.mayExit() {
 		return nil // the leader may exit mid-change, leaving too few voters to commit it
 	}
 	for i := range s.Map.Nodes {
@@ -111,7 +111,7 @@ func (s *State) voter() *VoterChange {
 	}
 	for _, id := range sortedIDs(s.Voters) {
 		if s.Map.IndexOf(id) == ring.None && id != s.Self {
-			if down := s.outvotes(id); down != nil {
+			if down := s.voterToDemoteFirst(id); down != nil {
 				return &VoterChange{DemoteVoter, down.ID}
 			}
 			return &VoterChange{RemoveServer, id}
@@ -121,10 +121,10 @@ func (s *State) voter() *VoterChange {
 	// Long-silent non-voters do not count, or replaced nodes that were never removed would inflate the quorum. A node
 	// that has not reported yet prevents demotions, but causes no promotions. While an exit is blocked on a vote, only
 	// live nodes count, because the leaving node cannot wait for others to return.
-	stay, heard, waits := 0, 0, s.waits()
+	stay, heard, waits := 0, 0, s.exitBlockedByVote()
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
-		if s.goes(n) || waits && s.mayBeGone(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
+		if s.shouldYieldVote(n) || waits && s.mayBeGone(n) || !s.Voters[n.ID] && s.longSilent(n.ID) {
 			continue
 		}
 		stay++
@@ -142,12 +142,12 @@ func (s *State) voter() *VoterChange {
 			lost = append(lost, n)
 		case s.Voters[n.ID]:
 			voters = append(voters, n)
-			if !s.goes(n) {
+			if !s.shouldYieldVote(n) {
 				stays++
 			} else {
-				helps = helps || s.helps(n)
+				helps = helps || s.drainingVoteUseful(n)
 			}
-		case s.StateOf(n).Serving() && s.Nodes[n.ID].Report != nil && !s.goes(n):
+		case s.StateOf(n).Serving() && s.Nodes[n.ID].Report != nil && !s.shouldYieldVote(n):
 			spare = append(spare, n)
 		}
 	}
@@ -167,7 +167,7 @@ func (s *State) voter() *VoterChange {
 	case len(voters) >= keep && len(lost) > 0:
 		return &VoterChange{DemoteVoter, lost[0].ID}
 	case len(voters) > keep && !s.stepsDown():
-		if n := s.leastVoter(voters); n != nil {
+		if n := s.voterToDemote(voters); n != nil {
 			return &VoterChange{DemoteVoter, n.ID}
 		}
 	}
@@ -175,14 +175,14 @@ func (s *State) voter() *VoterChange {
 }
 
 // drainingVoteUseful reports whether n is draining, but neither down nor leaving.
-func (s *State) helps(n *ring.Node) bool {
+func (s *State) drainingVoteUseful(n *ring.Node) bool {
 	r := s.Nodes[n.ID].Report
 	return n.Draining && (r == nil || !r.Leaving) && s.StateOf(n) != StateDown
 }
 
 // voterToDemoteFirst returns a down voter that must be demoted before leaver is removed from Raft, because there would
 // be no quorum to do so afterwards. It returns nil if there is none.
-func (s *State) outvotes(leaver ring.NodeID) (down *ring.Node) {
+func (s *State) voterToDemoteFirst(leaver ring.NodeID) (down *ring.Node) {
 	there, left := 0, 0
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -205,11 +205,11 @@ func (s *State) outvotes(leaver ring.NodeID) (down *ring.Node) {
 // stepsDown reports whether the leader should give up its vote and a healthy voter can take over.
 func (s *State) stepsDown() bool {
 	self := s.Map.Node(s.Map.IndexOf(s.Self))
-	if self == nil || !s.goes(self) {
+	if self == nil || !s.shouldYieldVote(self) {
 		return false
 	}
 	for i := range s.Map.Nodes {
-		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.goes(n) && !s.mayBeGone(n) && s.StateOf(n) != StateSuspect {
+		if n := &s.Map.Nodes[i]; n != self && s.Voters[n.ID] && !s.shouldYieldVote(n) && !s.mayBeGone(n) && s.StateOf(n) != StateSuspect {
 			return true
 		}
 	}
@@ -230,7 +230,7 @@ func (s *State) onlyVoter() (only ring.NodeID) {
 }
 
 func (s *State) longSilent(id ring.NodeID) bool {
-	return id != s.Self && s.Now-max(s.Nodes[id].LastAsked, s.LeaderSince) > voterGrace*s.NodeTimeout
+	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > voterGrace*s.NodeTimeout
 }
 
 // bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.
@@ -249,7 +249,7 @@ func bestSpare(spare, voters []*ring.Node) *ring.Node {
 
 // voterToDemote picks a surplus voter other than the leader. It prefers one that is unhealthy, then one that may exit,
 // then one that should yield its vote, then one in the zone with the most voters.
-func (s *State) leastVoter(voters []*ring.Node) *ring.Node {
+func (s *State) voterToDemote(voters []*ring.Node) *ring.Node {
 	inZone := map[string]int{}
 	for _, v := range voters {
 		inZone[v.Zone]++
@@ -262,7 +262,7 @@ func (s *State) leastVoter(voters []*ring.Node) *ring.Node {
 			return 0
 		case s.mayBeGone(n):
 			return 1
-		case s.goes(n):
+		case s.shouldYieldVote(n):
 			return 2
 		}
 		return 3

@@ -58,7 +58,7 @@ func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
 		silent := []time.Duration{0, 0, 0, 0, 2 * time.Second, 40 * time.Second}[rng.IntN(6)]
 		report := &Report{Epoch: s.Map.Epoch, Leaving: rng.IntN(3) == 0}
 		s.Voters[n.ID], v.up[n.ID] = rng.IntN(3) > 0, silent == 0
-		s.Nodes[n.ID] = Liveness{LastAsked: s.Now - silent, Describes: n, Report: report}
+		s.Nodes[n.ID] = Liveness{LastRequest: s.Now - silent, Advertised: n, Report: report}
 		v.tell("%s votes: %v, is drained: %v, leaves: %v, is silent for %v", name(n.ID), s.Voters[n.ID], n.Draining, report.Leaving, silent)
 	}
 	s.Self = ""
@@ -74,19 +74,21 @@ func (v *votes) tell(format string, args ...any) {
 
 // settle applies the leader's decisions until all leaving nodes have exited.
 func (v *votes) settle() error {
-	if !v.majority() || v.next(func(n *ring.Node) bool { return v.up[n.ID] && !v.leaves(n) }) == nil {
+	if !v.majority() || v.next(func(n *ring.Node) bool { return v.up[n.ID] && !v.isLeaving(n) }) == nil {
 		return nil // there is no quorum, or no node stays
 	}
 	for range 100 {
 		if !v.up[v.Self] || v.stepsDown() {
-			n := v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self && !v.goes(n) })
+			n := v.next(func(n *ring.Node) bool {
+				return v.up[n.ID] && v.Voters[n.ID] && n.ID != v.Self && !v.shouldYieldVote(n)
+			})
 			if n == nil {
 				n = v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] })
 			}
 			v.Self = n.ID
 			v.tell("%s leads", name(v.Self))
 		}
-		if c := v.voter(); c != nil {
+		if c := v.nextVoterChange(); c != nil {
 			v.tell("%s %s", c.Op, name(c.Node))
 			if v.vote(c); !v.majority() {
 				return errors.New("too few are left to agree to that")
@@ -96,16 +98,16 @@ func (v *votes) settle() error {
 		if v.stepsDown() {
 			continue
 		}
-		leaver := func(n *ring.Node) bool { return v.up[n.ID] && v.leaves(n) }
+		leaver := func(n *ring.Node) bool { return v.up[n.ID] && v.isLeaving(n) }
 		if v.next(leaver) == nil {
 			return nil
 		}
-		n := v.next(func(n *ring.Node) bool { return leaver(n) && !v.departure(n.ID, 0).Votes })
+		n := v.next(func(n *ring.Node) bool { return leaver(n) && !v.departure(n.ID, 0).VoteNeeded })
 		if n == nil {
 			return errors.New("nobody of those who leave may end")
 		}
 		l := v.Nodes[n.ID]
-		l.LetGo = 1
+		l.ExitApproved = 1
 		v.up[n.ID], v.Nodes[n.ID] = false, l
 		v.tell("%s ends", name(n.ID))
 		if !v.majority() {
@@ -148,13 +150,13 @@ func TestRemovedVotersGoInTurn(t *testing.T) {
 	if err := s.apply(ring.SetSlots{Slots: []ring.SlotRange{{End: ring.Slots - 1}}, From: id("a"), Primary: id("a")}, ring.RemoveNode{ID: id("c")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.remove(id("b")); !errors.Is(err, errVotes) {
+	if _, err := s.remove(id("b")); !errors.Is(err, errRemovedVoter) {
 		t.Errorf("while c votes, the removal of b got %v", err)
 	}
-	for v := s.voter(); v != nil && v.Op == RemoveServer; v = s.voter() {
+	for v := s.nextVoterChange(); v != nil && v.Op == RemoveServer; v = s.nextVoterChange() {
 		s.vote(v)
 	}
-	if _, err := s.remove(id("b")); errors.Is(err, errVotes) {
+	if _, err := s.remove(id("b")); errors.Is(err, errRemovedVoter) {
 		t.Errorf("when c has no vote, the removal of b got %v", err)
 	}
 }

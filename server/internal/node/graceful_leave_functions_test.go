@@ -37,7 +37,7 @@ func TestVirtualLeaveWaitsForFunctions(t *testing.T) {
 				return control.Departure{Left: 7} // the other node cannot take slots yet
 			}
 			reachable.Store(asked > 2)
-			return control.Departure{Safe: true, Taken: true}
+			return control.Departure{Safe: true, HasSuccessors: true}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)

@@ -23,7 +23,7 @@ func TestVirtualLeave(t *testing.T) {
 		asked := 0
 		nd.DepartFunc = func() control.Departure {
 			if asked++; asked < 3 {
-				return control.Departure{Left: 7, Taken: true}
+				return control.Departure{Left: 7, HasSuccessors: true}
 			}
 			return control.Departure{Safe: true}
 		}
@@ -57,9 +57,9 @@ func TestVirtualLeave(t *testing.T) {
 				cancel()
 				return control.Departure{Left: -1}
 			}
-			return control.Departure{Left: 9 - asked, Taken: true}
+			return control.Departure{Left: 9 - asked, HasSuccessors: true}
 		}
-		if d := nd.Leave(ctx, clock.Mono(), patient); d != (control.Departure{Left: 7, Taken: true}) {
+		if d := nd.Leave(ctx, clock.Mono(), patient); d != (control.Departure{Left: 7, HasSuccessors: true}) {
 			t.Errorf("at the end: %+v", d)
 		}
 	})
@@ -77,10 +77,10 @@ func TestVirtualLeaveQuickly(t *testing.T) {
 			if asked++; asked == 2 {
 				view(0)
 			}
-			return control.Departure{Left: 5, Taken: true}
+			return control.Departure{Left: 5, HasSuccessors: true}
 		}
 		view(3)
-		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }); d != (control.Departure{Left: 5, Taken: true}) || asked != 2 {
+		if d := nd.Leave(t.Context(), clock.Mono(), func() bool { return true }); d != (control.Departure{Left: 5, HasSuccessors: true}) || asked != 2 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 	})
@@ -96,7 +96,7 @@ func TestVirtualLeaveDuringAnElection(t *testing.T) {
 			if asked++; asked < 3 {
 				return control.Departure{Left: -1}
 			}
-			return control.Departure{Safe: true, Taken: true}
+			return control.Departure{Safe: true, HasSuccessors: true}
 		}
 		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)

@@ -35,7 +35,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 		}
 		v := s.opt.Cluster.View().Nodes[s.opt.Self.ID]
 		switch {
-		case d.Alone, !d.Safe && !d.Taken && d.Left >= 0 && s.empty():
+		case d.Alone, !d.Safe && !d.HasSuccessors && d.Left >= 0 && s.empty():
 			// If no leader has answered (Left < 0), keep running: an election may need this node's vote.
 			d.Safe = s.empty()
 			return d
@@ -54,7 +54,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 }
 
 // Stay cancels a graceful shutdown.
-func (s *Server) Stay() { s.opt.Cluster.Stay() }
+func (s *Server) Stay() { s.opt.Cluster.CancelDeparture() }
 
 // empty reports whether the node holds no keys, even as a replica, and no functions.
 func (s *Server) empty() bool {

@@ -188,7 +188,7 @@ func (n *node) Topology() *admin.Topology {
 	s := n.srv()
 	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
 	self := m.IndexOf(s.opt.Self.ID)
-	t := &admin.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.Since}
+	t := &admin.Topology{Epoch: m.Epoch, ClusterID: m.ClusterID, Self: int(self), OK: s.leased(), UnknownSince: view.NoQuorumSince}
 	nodes := m.Nodes
 	if self == ring.None { // not a member (yet): report only this node
 		nodes, t.Self, t.OK = []ring.Node{s.opt.Self}, 0, false

@@ -54,12 +54,12 @@ type Cluster interface {
 	View() *control.View       // the leader's latest view of all nodes; never nil
 	Subscribe(func(*ring.Map)) // calls back with the current and later maps, in order, never on a loop
 	Kick()                     // triggers a report to the leader
-	// Answer reports the node's decisions on the handoffs in the map of the given epoch. The node has stopped serving
+	// ReplyToHandoffs reports the node's decisions on the handoffs in the map of the given epoch. The node has stopped serving
 	// the released slots. It keeps serving the refused ones, because it holds keys in them.
-	Answer(epoch uint64, released, refused []uint16)
+	ReplyToHandoffs(epoch uint64, released, refused []uint16)
 
 	Depart(ctx context.Context, since time.Duration) control.Departure
-	Stay()
+	CancelDeparture()
 
 	Failover(ctx context.Context, id ring.NodeID) (control.Handover, error)
 	Drain(ctx context.Context, id ring.NodeID, on bool) (control.Handover, error)

@@ -66,8 +66,8 @@ func (st *status) able() (n int) {
 func (s *Server) statusJSON() []byte {
 	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
 	leased := s.leased()
-	st := status{Epoch: m.Epoch, UnknownSince: view.Since, Needed: string(view.Needed), Replicas: s.opt.Cluster.Replicas(), Nodes: []statusNode{}}
-	if view.Since == 0 {
+	st := status{Epoch: m.Epoch, UnknownSince: view.NoQuorumSince, Needed: string(view.SoleVoter), Replicas: s.opt.Cluster.Replicas(), Nodes: []statusNode{}}
+	if view.NoQuorumSince == 0 {
 		st.Leader = string(view.Leader)
 	}
 	counts := m.Counts()

@@ -17,7 +17,7 @@ func TestStatusOfAMinority(t *testing.T) {
 	n := nodes[0]
 	n.Mu.Lock()
 	n.Lease = 0
-	n.CurrentView = &control.View{Leader: n.ID, Since: 1_700_000_000_123, Nodes: map[ring.NodeID]control.NodeView{}}
+	n.CurrentView = &control.View{Leader: n.ID, NoQuorumSince: 1_700_000_000_123, Nodes: map[ring.NodeID]control.NodeView{}}
 	for _, x := range nodes {
 		n.CurrentView.Nodes[x.ID] = control.NodeView{State: control.StateUp}
 	}

@@ -31,7 +31,7 @@ func (s *Server) newTogether() *driver.Driver {
 		Waiters:   func() *command.Waiters { return s.owner.Waiters },
 		Scripts:   func() *registry.Registry { return s.owner.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
 		Unreachable: func(id ring.NodeID, addr string, err error) {
-			w := control.Witness{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
+			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)
 		},
 		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },

@@ -136,8 +136,8 @@ func (n *Node) Depart(context.Context, time.Duration) control.Departure {
 	return n.DepartFunc()
 }
 
-// Stay implements node.Cluster.
-func (n *Node) Stay() {}
+// CancelDeparture implements node.Cluster.
+func (n *Node) CancelDeparture() {}
 
 // CancelRebalance implements node.Cluster.
 func (n *Node) CancelRebalance(context.Context) error { return errors.New("not implemented") }
@@ -166,9 +166,9 @@ func (n *Node) SetLevel(level int) {
 	n.ProtocolLevel = level
 }
 
-// Answer implements node.Cluster. Like the real control plane, it ignores a release under an older map, because the
+// ReplyToHandoffs implements node.Cluster. Like the real control plane, it ignores a release under an older map, because the
 // slot may have received keys since.
-func (n *Node) Answer(epoch uint64, released, refused []uint16) {
+func (n *Node) ReplyToHandoffs(epoch uint64, released, refused []uint16) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
 	for _, slot := range released {

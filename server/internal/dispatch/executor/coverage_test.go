@@ -20,9 +20,9 @@ type testCluster struct {
 	lease time.Duration
 }
 
-func (c *testCluster) Map() *ring.Map                    { return c.m }
-func (c *testCluster) LeaseUntil() time.Duration         { return c.lease }
-func (c *testCluster) Answer(uint64, []uint16, []uint16) {}
+func (c *testCluster) Map() *ring.Map                             { return c.m }
+func (c *testCluster) LeaseUntil() time.Duration                  { return c.lease }
+func (c *testCluster) ReplyToHandoffs(uint64, []uint16, []uint16) {}
 
 // TestSlotsMoveDuringWorkerPart checks that a slot counts as done only if this node served it throughout the visit.
 func TestSlotsMoveDuringWorkerPart(t *testing.T) {

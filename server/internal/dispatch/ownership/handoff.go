@@ -77,7 +77,7 @@ func (mgr *Manager) ApplyMap(m *ring.Map) {
 	}
 	if len(free)+len(kept) > 0 {
 		mgr.release(free)
-		mgr.Cluster.Answer(m.Epoch, free, kept)
+		mgr.Cluster.ReplyToHandoffs(m.Epoch, free, kept)
 	}
 	if len(open) > 0 {
 		mgr.WakeAll()
@@ -160,7 +160,7 @@ func (mgr *Manager) reportHandoffs(m *ring.Map, free, kept []uint16) (later []ui
 		}
 	}
 	if len(now)+len(kept) > 0 {
-		mgr.Cluster.Answer(m.Epoch, now, kept)
+		mgr.Cluster.ReplyToHandoffs(m.Epoch, now, kept)
 	}
 	if len(kept) > 0 {
 		mgr.WakeAll()

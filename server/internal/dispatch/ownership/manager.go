@@ -29,9 +29,9 @@ import (
 type Cluster interface {
 	Map() *ring.Map            // never nil
 	LeaseUntil() time.Duration // on the clock of clock.Mono; 0 = no lease
-	// Answer reports the handoff decisions for the map of that epoch. This node no longer serves the released slots. It
+	// ReplyToHandoffs reports the handoff decisions for the map of that epoch. This node no longer serves the released slots. It
 	// has keys in the refused ones, and keeps serving them.
-	Answer(epoch uint64, released, refused []uint16)
+	ReplyToHandoffs(epoch uint64, released, refused []uint16)
 }
 
 // Manager coordinates the Views of a node. Set the exported fields, then add all event loops, then call ApplyMap.

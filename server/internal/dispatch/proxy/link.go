@@ -44,10 +44,10 @@ type Link struct {
 	ch    *bus.Channel
 	c     *netloop.Conn // nil while the link is down
 
-	loss    control.HeldWarning // log warning about the loss of the last connection
-	wasDown bool                // the peer was marked down at the last Check
-	downAt  time.Duration       // monotonic: since when the peer is unreachable; 0 = no failure
-	connSeq uint16              // sequence number of this connection on its loop, modulo 2^16
+	loss    control.DeferredWarning // log warning about the loss of the last connection
+	wasDown bool                    // the peer was marked down at the last Check
+	downAt  time.Duration           // monotonic: since when the peer is unreachable; 0 = no failure
+	connSeq uint16                  // sequence number of this connection on its loop, modulo 2^16
 
 	calls         []call
 	free          uint32 // head of the free list in calls, as index + 1; 0 = empty

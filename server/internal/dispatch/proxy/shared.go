@@ -30,8 +30,8 @@ type Shared struct {
 	peers sync.Map // ring.NodeID to *Peer; small, and never shrinks
 }
 
-func (sh *Shared) failureLog() control.Witness {
-	return control.Witness{Context: sh.Context, Log: sh.Logger, View: sh.View, NodeTimeout: sh.Timeout}
+func (sh *Shared) failureLog() control.ConnLogger {
+	return control.ConnLogger{Context: sh.Context, Log: sh.Logger, View: sh.View, NodeTimeout: sh.Timeout}
 }
 
 // Peer has the statistics of all links to one node, for CLUSTER LINKS and CLUSTER NODES.

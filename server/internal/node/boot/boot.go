@@ -70,7 +70,9 @@ var errRemovedWhileRunning = fmt.Errorf("%w", control.ErrRemoved)
 // it joins like a new one.
 var errRejoin = errors.New("the cluster has removed this node")
 
-func again(err error) bool { return errors.Is(err, errRejoin) || errors.Is(err, control.ErrStartAnew) }
+func again(err error) bool {
+	return errors.Is(err, errRejoin) || errors.Is(err, control.ErrRestartRequired)
+}
 
 // runNode runs one node until ctx is done. It starts these parts in order, and stops them in reverse:
 //   - the data directory, which holds the node's identity and locks out a second process
@@ -153,12 +155,12 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			}
 			return new([ring.Slots]ring.Cost)
 		},
-		Heard: func(r control.Report) {
+		OnReportAcked: func(r control.Report) {
 			if s := srv.Load(); s != nil {
 				s.Heard(r)
 			}
 		},
-		Formed: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
+		OnFirstMap: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
 	})
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) er
 // serveHTTP opens the HTTP port, if configured, until stop is called. ctx is canceled when shutdown is signalled.
 func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 	// Other nodes query the checker, so it is needed even without an HTTP port.
-	checker := health.New(func() health.State { return readyState(ctx, w) }, w.survey, w.control.RunsAsMapped)
+	checker := health.New(func() health.State { return readyState(ctx, w) }, w.survey, w.control.IsCurrentIncarnation)
 	cfg := w.settings.Load()
 	addrs, err := cfg.HTTPAddrs()
 	if err != nil || len(addrs) == 0 {

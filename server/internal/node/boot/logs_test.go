@@ -27,7 +27,7 @@ func TestLogHidesSecrets(t *testing.T) {
 	log.Warn("a script logs: " + strings.Repeat("x", 2025) + "hunter2" + strings.Repeat("x", 100))
 	log.Warn("a node is down", "err", errors.New("AUTH hunter2"))
 	keepEnd(log, nil)
-	keepEnd(log, control.ErrStartAnew) // a restart, not an exit
+	keepEnd(log, control.ErrRestartRequired) // a restart, not an exit
 	keepEnd(log, control.ErrRemoved)
 	keepEnd(log, errors.New("the disk is gone"))
 

@@ -28,9 +28,9 @@ type outStream struct {
 
 	full, resumed uint64 // results of sender.Syncs already added to the stats
 
-	conn *netloop.Conn       // nil while disconnected
-	in   []byte              // incomplete frame
-	loss control.HeldWarning // delayed warning about the last lost connection
+	conn *netloop.Conn           // nil while disconnected
+	in   []byte                  // incomplete frame
+	loss control.DeferredWarning // delayed warning about the last lost connection
 }
 
 const (
@@ -205,7 +205,7 @@ func (s *outStream) Close(_ *netloop.Conn, err error) {
 	s.ch.Lost(false)
 	if !s.ch.Closed() {
 		n := &s.c.host
-		s.loss = control.Witness{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.c.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
+		s.loss = control.ConnLogger{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.c.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
 	}
 	s.sender.Closed(s.l.ev.Mono(), false)
 	s.sender.AbortPreSends()

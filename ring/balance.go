@@ -19,42 +19,42 @@ import (
 // better, and a smaller quota for hot nodes would not say which slots to move.
 
 // balancer is the state of the local search over primaries.
-type balance struct {
+type balancer struct {
 	primary []Index               // per slot; modified in place
 	home    func(slot int) Index  // the slot's primary before the search
-	ready   func(int, Index) bool // the node already has the slot's data
+	inSync  func(int, Index) bool // the node already has the slot's data
 	loads   []load                // per slot
 	fixed   *SlotSet              // empty slots, which the search ignores
-	stays   func(slot int) bool   // the slot must not move
+	pinned  func(slot int) bool   // the slot must not move
 
-	nodes  []Index               // nodes that may be primaries
-	weight []float64             // per node: fraction of the total weight
-	shares [dimensions][]float64 // per node: fair load
-	slack  [dimensions][]float64 // per node: relative deviation that is tolerated
-	far    [dimensions][]float64 // per node: relative deviation that no step may newly exceed
-	bad    [dimensions][]float64 // per node: contribution to the objective
-	total  load
-	has    []load // per node: current load
-	free   []int  // per node: empty slots assigned, which move for free
-	stuck  []bool // per node: no improving step was found in this sweep
+	nodes        []Index               // nodes that may be primaries
+	weight       []float64             // per node: fraction of the total weight
+	shares       [dimensions][]float64 // per node: fair load
+	slack        [dimensions][]float64 // per node: relative deviation that is tolerated
+	maxDeviation [dimensions][]float64 // per node: relative deviation that no step may newly exceed
+	penalty      [dimensions][]float64 // per node: contribution to the objective
+	total        load
+	has          []load // per node: current load
+	free         []int  // per node: empty slots assigned, which move for free
+	stuck        []bool // per node: no improving step was found in this sweep
 
 	// Each slot's nearest non-fixed neighbours, or -1. The empty slots in between move with them.
-	before, behind []int
-	upTo           []sum // per slot: totals of the non-fixed slots before it
+	before, after []int
+	prefix        []prefixSum // per slot: totals of the non-fixed slots before it
 
 	order  [dimensions][]uint16   // non-fixed slots, sorted by load
 	sorted [dimensions][][]uint16 // per node: its movable slots, sorted by load
 	borders
 }
 
-type sum struct {
-	slots   int
-	carried load
+type prefixSum struct {
+	slots int
+	total load
 }
 
-func newBalance(costs *[Slots]Cost, fixed *SlotSet, f *fleet, primary []Index) *balance {
+func newBalancer(costs *[Slots]Cost, fixed *SlotSet, f *nodeWeights, primary []Index) *balancer {
 	n := len(f.primary)
-	b := &balance{
+	b := &balancer{
 		primary: primary, loads: make([]load, Slots), fixed: fixed,
 		weight: make([]float64, n), has: make([]load, n), stuck: make([]bool, n),
 	}
@@ -65,15 +65,15 @@ func newBalance(costs *[Slots]Cost, fixed *SlotSet, f *fleet, primary []Index) *
 		}
 		b.total.add(b.loads[slot], 1)
 	}
-	b.before, b.behind = besides(fixed)
-	b.upTo = make([]sum, Slots+1)
+	b.before, b.after = adjacentSlots(fixed)
+	b.prefix = make([]prefixSum, Slots+1)
 	for slot := range b.loads {
-		next := b.upTo[slot]
+		next := b.prefix[slot]
 		if !fixed.Has(uint16(slot)) {
 			next.slots++
-			next.carried.add(b.loads[slot], 1)
+			next.total.add(b.loads[slot], 1)
 		}
-		b.upTo[slot+1] = next
+		b.prefix[slot+1] = next
 	}
 	all := 0
 	for i, w := range f.primary {
@@ -86,7 +86,7 @@ func newBalance(costs *[Slots]Cost, fixed *SlotSet, f *fleet, primary []Index) *
 		b.weight[i] = float64(w) / float64(all)
 	}
 	for d := range b.shares {
-		b.divide(d)
+		b.computeShares(d)
 		b.order[d] = make([]uint16, 0, Slots)
 		for slot := range uint16(Slots) {
 			if !fixed.Has(slot) {
@@ -99,26 +99,26 @@ func newBalance(costs *[Slots]Cost, fixed *SlotSet, f *fleet, primary []Index) *
 }
 
 // slots returns the number of non-fixed slots in r.
-func (b *balance) slots(r run) int { return b.upTo[r.end].slots - b.upTo[r.start].slots }
+func (b *balancer) slots(r run) int { return b.prefix[r.end].slots - b.prefix[r.start].slots }
 
 // adjacentSlots returns each slot's nearest neighbours outside set, or -1 where there is none.
-func besides(set *SlotSet) (before, behind []int) {
-	before, behind = make([]int, Slots), make([]int, Slots)
+func adjacentSlots(set *SlotSet) (before, after []int) {
+	before, after = make([]int, Slots), make([]int, Slots)
 	last, next := -1, -1
 	for slot := range Slots {
 		if before[slot] = last; !set.Has(uint16(slot)) {
 			last = slot
 		}
 		at := Slots - 1 - slot
-		if behind[at] = next; !set.Has(uint16(at)) {
+		if after[at] = next; !set.Has(uint16(at)) {
 			next = at
 		}
 	}
-	return before, behind
+	return before, after
 }
 
 // computeShares sets the fair shares and tolerances for dimension d. Slots larger than a share are left out.
-func (b *balance) divide(d int) {
+func (b *balancer) computeShares(d int) {
 	sizes := make([]int64, 0, Slots)
 	for slot := range b.loads {
 		sizes = append(sizes, b.loads[slot][d])
@@ -141,20 +141,20 @@ func (b *balance) divide(d int) {
 			level = float64(left) / weight
 		}
 	}
-	for _, list := range []*[]float64{&b.shares[d], &b.slack[d], &b.far[d], &b.bad[d]} {
+	for _, list := range []*[]float64{&b.shares[d], &b.slack[d], &b.maxDeviation[d], &b.penalty[d]} {
 		*list = make([]float64, len(b.weight))
 	}
 	for i, w := range b.weight {
 		b.shares[d][i] = level * w
-		b.slack[d][i] = b.least(Index(i), d, aim[d])
-		b.far[d][i] = b.least(Index(i), d, reach[d])
+		b.slack[d][i] = b.toleranceFor(Index(i), d, targetTolerance[d])
+		b.maxDeviation[d][i] = b.toleranceFor(Index(i), d, hardTolerance[d])
 	}
 }
 
-func (b *balance) share(i Index, d int) float64 { return b.shares[d][i] }
+func (b *balancer) share(i Index, d int) float64 { return b.shares[d][i] }
 
 // over returns the relative deviation of the load has from node i's share.
-func (b *balance) over(i Index, d int, has int64) float64 {
+func (b *balancer) over(i Index, d int, has int64) float64 {
 	if b.total[d] == 0 {
 		return 0
 	}
@@ -162,24 +162,24 @@ func (b *balance) over(i Index, d int, has int64) float64 {
 }
 
 // toleranceFor widens the tolerance for slot counts to at least one slot.
-func (b *balance) least(i Index, d int, tolerance float64) float64 {
+func (b *balancer) toleranceFor(i Index, d int, tolerance float64) float64 {
 	if d == inSlots {
 		return max(tolerance, 1/b.share(i, d))
 	}
 	return tolerance
 }
 
-func (b *balance) rate(i Index) {
-	for d := range b.bad {
-		b.bad[d][i] = matters[d] * b.weight[i] * distress(b.over(i, d, b.has[i][d]), b.slack[d][i])
+func (b *balancer) updatePenalty(i Index) {
+	for d := range b.penalty {
+		b.penalty[d][i] = dimensionWeight[d] * b.weight[i] * deviationPenalty(b.over(i, d, b.has[i][d]), b.slack[d][i])
 	}
 }
 
 // fits reports whether moving a slot keeps both nodes within tolerance for bytes and operations. from may be None.
-func (b *balance) fits(slot int, from, to Index) bool {
+func (b *balancer) fits(slot int, from, to Index) bool {
 	for d := inBytes; d < dimensions; d++ {
 		x := b.loads[slot][d]
-		if x > 0 && (b.over(to, d, b.has[to][d]+x) > aim[d] || from != None && b.over(from, d, b.has[from][d]-x) < -aim[d]) {
+		if x > 0 && (b.over(to, d, b.has[to][d]+x) > targetTolerance[d] || from != None && b.over(from, d, b.has[from][d]-x) < -targetTolerance[d]) {
 			return false
 		}
 	}
@@ -187,7 +187,7 @@ func (b *balance) fits(slot int, from, to Index) bool {
 }
 
 // give transfers a slot's load between nodes. from may be None.
-func (b *balance) give(slot int, from, to Index) {
+func (b *balancer) give(slot int, from, to Index) {
 	if from != None {
 		b.has[from].add(b.loads[slot], -1)
 	}
@@ -195,9 +195,9 @@ func (b *balance) give(slot int, from, to Index) {
 }
 
 // within reports whether the per-node slot counts are within hardTolerance.
-func (b *balance) within(slots []int) bool {
+func (b *balancer) within(slots []int) bool {
 	for _, i := range b.nodes {
-		if math.Abs(b.over(i, inSlots, int64(slots[i]))) > b.far[inSlots][i] {
+		if math.Abs(b.over(i, inSlots, int64(slots[i]))) > b.maxDeviation[inSlots][i] {
 			return false
 		}
 	}
@@ -206,13 +206,13 @@ func (b *balance) within(slots []int) bool {
 
 // search applies improving steps until none is left, and reports whether it applied any. free is the number of empty
 // slots that each node also gets.
-func (b *balance) search(free []int) bool {
+func (b *balancer) search(free []int) bool {
 	b.free = free
 	clear(b.has)
 	b.sort()
 	for _, i := range b.nodes {
 		b.has[i][inSlots] += int64(free[i])
-		b.rate(i)
+		b.updatePenalty(i)
 	}
 	steps, sweep := 0, 0
 	for steps < balanceSteps {
@@ -225,12 +225,12 @@ func (b *balance) search(free []int) bool {
 			sweep = 0
 			continue
 		}
-		s, found := b.help(i)
+		s, found := b.bestStep(i)
 		if !found {
 			b.stuck[i] = true
 			continue
 		}
-		b.take(s)
+		b.apply(s)
 		steps++
 		sweep++
 	}
@@ -239,7 +239,7 @@ func (b *balance) search(free []int) bool {
 }
 
 // sort fills sorted and has.
-func (b *balance) sort() {
+func (b *balancer) sort() {
 	b.now = 0
 	for slot, p := range b.primary {
 		if p == None || b.fixed.Has(uint16(slot)) {
@@ -258,14 +258,14 @@ func (b *balance) sort() {
 			b.sorted[d][i] = b.sorted[d][i][:0]
 		}
 		for _, slot := range b.order[d] {
-			if p := b.primary[slot]; p != None && !b.stays(int(slot)) {
+			if p := b.primary[slot]; p != None && !b.pinned(int(slot)) {
 				b.sorted[d][p] = append(b.sorted[d][p], slot)
 			}
 		}
 	}
 }
 
-func (b *balance) compare(d int, x, y uint16) int {
+func (b *balancer) compare(d int, x, y uint16) int {
 	if by := cmp.Compare(b.loads[x][d], b.loads[y][d]); by != 0 {
 		return by
 	}
@@ -273,13 +273,13 @@ func (b *balance) compare(d int, x, y uint16) int {
 }
 
 // worst returns the node with the highest penalty that is not stuck, or None.
-func (b *balance) worst() Index {
+func (b *balancer) worst() Index {
 	best, most := None, 0.0
 	for _, i := range b.nodes {
 		if b.stuck[i] {
 			continue
 		}
-		if bad := b.bad[inSlots][i] + b.bad[inBytes][i] + b.bad[inOps][i]; bad > most {
+		if bad := b.penalty[inSlots][i] + b.penalty[inBytes][i] + b.penalty[inOps][i]; bad > most {
 			best, most = i, bad
 		}
 	}

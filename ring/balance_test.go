@@ -209,7 +209,7 @@ func TestBalance(t *testing.T) {
 		}
 		m := c.make(t)
 		plain := must(Target(m, Goal{Replicas: c.replicas}))(t)
-		need := least(m, plain)
+		need := minMoves(m, plain)
 		for _, s := range shapes {
 			if max(c.before, c.now) > s.nodes {
 				continue
@@ -241,17 +241,17 @@ func TestBalanceHot(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			costs := oneHot(7000, 10_000)
 			want, plan := balanced(t, c.make(t), c.replicas, costs)
-			home := want.Slots[7000].Primary
+			hotNode := want.Slots[7000].Primary
 			bytes := spreadOf(want, costs).bytes
 			low, high := math.Inf(1), 0.0
 			for i, n := range plan.Nodes {
-				if node := &want.Nodes[i]; Index(i) != home && !node.Draining && node.Weight > 0 {
+				if node := &want.Nodes[i]; Index(i) != hotNode && !node.Draining && node.Weight > 0 {
 					low, high = min(low, n.After.Ops), max(high, n.After.Ops)
 				}
 			}
-			beside := plan.Nodes[home].After.Ops - costs[7000].Ops
-			t.Logf("its node has %.0f in other slots, the others from %.0f to %.0f; bytes are off by %.1f%%", beside, low, high, 100*bytes)
-			if bytes > 0.05 || high > 1.05*low || beside > low {
+			otherOps := plan.Nodes[hotNode].After.Ops - costs[7000].Ops
+			t.Logf("its node has %.0f in other slots, the others from %.0f to %.0f; bytes are off by %.1f%%", otherOps, low, high, 100*bytes)
+			if bytes > 0.05 || high > 1.05*low || otherOps > low {
 				t.Error("uneven")
 			}
 		})
@@ -309,7 +309,7 @@ func TestBalanceFree(t *testing.T) {
 }
 
 // TestBalanceInvalidCosts checks that invalid costs are harmless, and that costs never move pinned slots.
-func TestBalanceStrange(t *testing.T) {
+func TestBalanceInvalidCosts(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	m := clusters[1].make(t)
 	costs := costsBy(func(slot int) (float64, float64) { return float64(slot), math.Inf(1) })

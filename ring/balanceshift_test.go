@@ -23,10 +23,10 @@ func TestBalanceMovesBorders(t *testing.T) {
 
 	now := slices.Clone(primary)
 	target := must(newTarget(withNodes(t, NewMap(), testMembers(1, 3)...), Goal{}))(t)
-	b := newBalance(costsBy(func(int) (float64, float64) { return 1, 1 }), new(SlotSet), target.fleet, primary)
+	b := newBalancer(costsBy(func(int) (float64, float64) { return 1, 1 }), new(SlotSet), target.weights, primary)
 	b.home = func(slot int) Index { return now[slot] }
-	b.stays = func(slot int) bool { return now[slot] == stays }
-	b.ready = func(int, Index) bool { return true }
+	b.pinned = func(slot int) bool { return now[slot] == stays }
+	b.inSync = func(int, Index) bool { return true }
 	b.search(make([]int, 3))
 	for _, i := range []Index{gives, takes} {
 		if over := b.over(i, inBytes, b.has[i][inBytes]); math.Abs(over) > 0.1 {

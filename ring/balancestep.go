@@ -19,29 +19,29 @@ type run struct{ start, end int }
 
 func (r run) slots() int { return r.end - r.start }
 
-func one(slot uint16) run { return run{int(slot), int(slot) + 1} }
+func singleSlot(slot uint16) run { return run{int(slot), int(slot) + 1} }
 
 // slotsIn iterates over the non-fixed slots of r.
-func (b *balance) of(r run) iter.Seq[int] {
+func (b *balancer) slotsIn(r run) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		for slot := r.start; slot >= 0 && slot < r.end && yield(slot); slot = b.behind[slot] {
+		for slot := r.start; slot >= 0 && slot < r.end && yield(slot); slot = b.after[slot] {
 			continue
 		}
 	}
 }
 
 // bestStep finds the best step for node i, trying its most imbalanced dimension first.
-func (b *balance) help(i Index) (step, bool) {
+func (b *balancer) bestStep(i Index) (step, bool) {
 	order := []int{inSlots, inBytes, inOps}
 	slices.SortStableFunc(order, func(x, y int) int {
-		return cmp.Compare(b.bad[y][i], b.bad[x][i])
+		return cmp.Compare(b.penalty[y][i], b.penalty[x][i])
 	})
 	for _, number := range []int{stepPartners, lastPartners} {
 		for _, d := range order {
-			if b.bad[d][i] == 0 {
+			if b.penalty[d][i] == 0 {
 				break
 			}
-			if s, found := b.stepOf(i, d, number, b.between); found {
+			if s, found := b.bestStepInDimension(i, d, number, b.tryMoves); found {
 				return s, true
 			}
 		}
@@ -50,10 +50,10 @@ func (b *balance) help(i Index) (step, bool) {
 		}
 	}
 	for _, d := range order {
-		if b.bad[d][i] == 0 {
+		if b.penalty[d][i] == 0 {
 			break
 		}
-		if s, found := b.stepOf(i, d, lastPartners, b.shift); found {
+		if s, found := b.bestStepInDimension(i, d, lastPartners, b.tryBorderShifts); found {
 			return s, true
 		}
 	}
@@ -62,7 +62,7 @@ func (b *balance) help(i Index) (step, bool) {
 
 // bestStepInDimension finds the best step that brings node i closer to its share in dimension d. It calls look for up
 // to number partner nodes, starting with those that deviate most in the opposite direction.
-func (b *balance) stepOf(i Index, d, number int, look func(from, to Index, d int, best *step)) (step, bool) {
+func (b *balancer) bestStepInDimension(i Index, d, number int, look func(from, to Index, d int, best *step)) (step, bool) {
 	gives := b.over(i, d, b.has[i][d]) > 0
 	others := make([]Index, 0, len(b.nodes))
 	for _, k := range b.nodes {
@@ -89,7 +89,7 @@ func (b *balance) stepOf(i Index, d, number int, look func(from, to Index, d int
 }
 
 // tryMoves samples moves and swaps that transfer load in dimension d, and keeps the best one.
-func (b *balance) between(from, to Index, d int, best *step) {
+func (b *balancer) tryMoves(from, to Index, d int, best *step) {
 	even := b.excess(from, to, d)
 	if even <= 0 {
 		return
@@ -97,7 +97,7 @@ func (b *balance) between(from, to Index, d int, best *step) {
 	mine, theirs := b.sorted[d][from], b.sorted[d][to]
 	sizeOf := func(slot uint16) int64 { return b.loads[slot][d] }
 	try := func(s uint16) {
-		b.try(step{from: from, to: to, gives: one(s)}, best)
+		b.try(step{from: from, to: to, gives: singleSlot(s)}, best)
 		if r := b.runOf(int(s), d, even, Slots); b.slots(r) > 1 {
 			b.try(step{from: from, to: to, gives: r}, best)
 			if d != inSlots {
@@ -108,7 +108,7 @@ func (b *balance) between(from, to Index, d int, best *step) {
 		}
 		if size := b.loads[s][d]; size >= even || d != inSlots {
 			for _, t := range nearest(theirs, size-even, sizeOf) {
-				b.try(step{from: from, to: to, gives: one(s), back: one(t)}, best)
+				b.try(step{from: from, to: to, gives: singleSlot(s), back: singleSlot(t)}, best)
 			}
 		}
 	}
@@ -122,13 +122,13 @@ func (b *balance) between(from, to Index, d int, best *step) {
 }
 
 // excess returns how much load in dimension d must move to balance the two nodes.
-func (b *balance) excess(from, to Index, d int) int64 {
+func (b *balancer) excess(from, to Index, d int) int64 {
 	wf, wt := b.weight[from], b.weight[to]
 	return int64((float64(b.has[from][d])*wt - float64(b.has[to][d])*wf) / (wf + wt))
 }
 
 // tryBorderShifts tries steps that shift an existing border between the nodes, which works even at the border limit.
-func (b *balance) shift(from, to Index, d int, best *step) {
+func (b *balancer) tryBorderShifts(from, to Index, d int, best *step) {
 	even := b.excess(from, to, d)
 	if even <= 0 {
 		return
@@ -139,7 +139,7 @@ func (b *balance) shift(from, to Index, d int, best *step) {
 				b.try(step{from: from, to: to, gives: r}, best)
 			}
 		}
-		if next := b.behind[slot]; next >= 0 && b.primary[next] == to {
+		if next := b.after[slot]; next >= 0 && b.primary[next] == to {
 			if r := b.runUpTo(int(slot), d, even); b.slots(r) > 0 {
 				b.try(step{from: from, to: to, gives: r}, best)
 			}
@@ -170,10 +170,10 @@ func nearest(list []uint16, size int64, sizeOf func(slot uint16) int64) []uint16
 }
 
 // try replaces the best step by s if s is better.
-func (b *balance) try(s step, best *step) {
+func (b *balancer) try(s step, best *step) {
 	from, to := b.has[s.from], b.has[s.to]
-	moved, touched := b.carried(s.gives), float64(b.slots(s.gives)+b.slots(s.back))
-	moved.add(b.carried(s.back), -1)
+	moved, touched := b.runLoad(s.gives), float64(b.slots(s.gives)+b.slots(s.back))
+	moved.add(b.runLoad(s.back), -1)
 	if b.slots(s.back) == 0 {
 		moved[inSlots] -= min(moved[inSlots], int64(b.free[s.to])) // empty slots move the other way to compensate
 	}
@@ -184,31 +184,31 @@ func (b *balance) try(s step, best *step) {
 		if moved[d] == 0 {
 			continue
 		}
-		was := b.bad[d][s.from] + b.bad[d][s.to]
+		was := b.penalty[d][s.from] + b.penalty[d][s.to]
 		is, far := 0.0, false
 		for _, n := range [2]struct {
 			i   Index
 			has int64
 		}{{s.from, from[d]}, {s.to, to[d]}} {
 			over := b.over(n.i, d, n.has)
-			is += matters[d] * b.weight[n.i] * distress(over, b.slack[d][n.i])
-			far = far || math.Abs(over) > b.far[d][n.i]
+			is += dimensionWeight[d] * b.weight[n.i] * deviationPenalty(over, b.slack[d][n.i])
+			far = far || math.Abs(over) > b.maxDeviation[d][n.i]
 		}
 		if far && is >= was {
 			return
 		}
 		gain += was - is
 	}
-	parted := b.parted(s.gives, s.from, s.to) + b.parted(s.back, s.to, s.from)
-	touched += b.worth(parted)
-	if gain < worthMoving*touched || gain < hopelessly*worthMoving*touched && b.hopeless(s.from, &moved) {
+	borderDelta := b.borderDelta(s.gives, s.from, s.to) + b.borderDelta(s.back, s.to, s.from)
+	touched += b.surcharge(borderDelta)
+	if gain < minGainPerSlot*touched || gain < oversizedGainFactor*minGainPerSlot*touched && b.hasOversizedSlot(s.from, &moved) {
 		return
 	}
-	price := borderPrice * float64(parted)
-	for slot := range b.of(s.gives) {
+	price := borderPrice * float64(borderDelta)
+	for slot := range b.slotsIn(s.gives) {
 		price += b.price(slot, s.from, s.to)
 	}
-	for slot := range b.of(s.back) {
+	for slot := range b.slotsIn(s.back) {
 		price += b.price(slot, s.to, s.from)
 	}
 	if s.score = gain / max(price, minPrice); s.score > best.score {
@@ -218,9 +218,9 @@ func (b *balance) try(s step, best *step) {
 
 // runOf returns the longest movable run that starts at slot and has one primary, up to most slots, and a load of up to
 // amount in dimension d.
-func (b *balance) runOf(slot, d int, amount int64, most int) run {
+func (b *balancer) runOf(slot, d int, amount int64, most int) run {
 	r, sum, n := run{slot, slot}, int64(0), 0
-	for next := slot; next >= 0 && n < most && b.primary[next] == b.primary[slot] && !b.stays(next) && sum+b.loads[next][d] <= amount; next = b.behind[next] {
+	for next := slot; next >= 0 && n < most && b.primary[next] == b.primary[slot] && !b.pinned(next) && sum+b.loads[next][d] <= amount; next = b.after[next] {
 		sum += b.loads[next][d]
 		r.end, n = next+1, n+1
 	}
@@ -228,32 +228,32 @@ func (b *balance) runOf(slot, d int, amount int64, most int) run {
 }
 
 // runUpTo is like runOf, but the run ends at slot and may have any length.
-func (b *balance) runUpTo(slot, d int, amount int64) run {
+func (b *balancer) runUpTo(slot, d int, amount int64) run {
 	r, sum := run{slot + 1, slot + 1}, int64(0)
-	for last := slot; last >= 0 && b.primary[last] == b.primary[slot] && !b.stays(last) && sum+b.loads[last][d] <= amount; last = b.before[last] {
+	for last := slot; last >= 0 && b.primary[last] == b.primary[slot] && !b.pinned(last) && sum+b.loads[last][d] <= amount; last = b.before[last] {
 		sum += b.loads[last][d]
 		r.start = last
 	}
 	return r
 }
 
-func (b *balance) carried(r run) load {
-	all := b.upTo[r.end].carried
-	all.add(b.upTo[r.start].carried, -1)
+func (b *balancer) runLoad(r run) load {
+	all := b.prefix[r.end].total
+	all.add(b.prefix[r.start].total, -1)
 	return all
 }
 
 // borderDelta returns the change in the number of borders if r moves between the nodes.
-func (b *balance) parted(r run, from, to Index) (n int) {
+func (b *balancer) borderDelta(r run, from, to Index) (n int) {
 	if b.slots(r) == 0 {
 		return 0
 	}
-	for _, beside := range [2]int{b.before[r.start], b.behind[r.end-1]} {
+	for _, neighbour := range [2]int{b.before[r.start], b.after[r.end-1]} {
 		switch {
-		case beside < 0:
-		case b.primary[beside] == from:
+		case neighbour < 0:
+		case b.primary[neighbour] == from:
 			n++
-		case b.primary[beside] == to:
+		case b.primary[neighbour] == to:
 			n--
 		}
 	}
@@ -262,10 +262,10 @@ func (b *balance) parted(r run, from, to Index) (n int) {
 
 // hasOversizedSlot reports whether node i sheds load in a dimension in which a single slot exceeds its share, so that
 // it can never be balanced.
-func (b *balance) hopeless(i Index, gives *load) bool {
+func (b *balancer) hasOversizedSlot(i Index, gives *load) bool {
 	for d := range dimensions {
 		list := b.sorted[d][i]
-		if gives[d] > 0 && len(list) > 0 && b.over(i, d, b.loads[list[len(list)-1]][d]) > aim[d] {
+		if gives[d] > 0 && len(list) > 0 && b.over(i, d, b.loads[list[len(list)-1]][d]) > targetTolerance[d] {
 			return true
 		}
 	}
@@ -278,20 +278,20 @@ const (
 	readyPrice = 0.5 // for a slot that the receiver has in sync
 )
 
-func (b *balance) price(slot int, from, to Index) float64 {
-	home := b.home(slot)
+func (b *balancer) price(slot int, from, to Index) float64 {
+	current := b.home(slot)
 	switch {
-	case home == None || from != home && to != home:
+	case current == None || from != current && to != current:
 		return 0
-	case to == home:
+	case to == current:
 		return -1
-	case b.ready(slot, to):
+	case b.inSync(slot, to):
 		return readyPrice
 	}
 	return 1
 }
 
-func (b *balance) take(s step) {
+func (b *balancer) apply(s step) {
 	b.moveRun(s.gives, s.from, s.to)
 	b.moveRun(s.back, s.to, s.from)
 	if b.slots(s.back) == 0 {
@@ -301,18 +301,18 @@ func (b *balance) take(s step) {
 		b.has[s.to][inSlots] -= int64(n)
 		b.has[s.from][inSlots] += int64(n)
 	}
-	b.rate(s.from)
-	b.rate(s.to)
+	b.updatePenalty(s.from)
+	b.updatePenalty(s.to)
 }
 
-func (b *balance) moveRun(r run, from, to Index) {
-	b.now += b.parted(r, from, to)
-	for slot := range b.of(r) {
+func (b *balancer) moveRun(r run, from, to Index) {
+	b.now += b.borderDelta(r, from, to)
+	for slot := range b.slotsIn(r) {
 		b.move(slot, from, to)
 	}
 }
 
-func (b *balance) move(slot int, from, to Index) {
+func (b *balancer) move(slot int, from, to Index) {
 	b.give(slot, from, to)
 	b.primary[slot] = to
 	for d := range b.sorted {

@@ -108,14 +108,14 @@ func (m *Map) Apply(changes ...Change) (*Map, error) {
 	}
 	next := m.clone()
 	next.Epoch++
-	next.made = m.making()
+	next.history = m.nextHistory()
 	for _, c := range changes {
 		if err := c.apply(next); err != nil {
 			return nil, err
 		}
 	}
-	if next.made.counts == nil {
-		next.made.counts = next.Counts()
+	if next.history.counts == nil {
+		next.history.counts = next.Counts()
 	}
 	return next, nil
 }
@@ -128,7 +128,7 @@ func (c Form) apply(m *Map) error {
 		return fmt.Errorf("%w: cluster id %.100q", ErrChange, c.ClusterID)
 	}
 	m.ClusterID, m.HashKey = c.ClusterID, c.HashKey
-	m.made.anew()
+	m.history.invalidate()
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (c UpdateNode) apply(m *Map) error {
 	if n == nil {
 		return unknown(c.ID)
 	}
-	m.made.anew()
+	m.history.invalidate()
 	if c.Incarnation != 0 {
 		if c.Incarnation < n.Incarnation {
 			return fmt.Errorf("%w: node %s is of incarnation %d, not %d", ErrStale, c.ID.Short(), n.Incarnation, c.Incarnation)
@@ -195,14 +195,14 @@ func (c SetDraining) apply(m *Map) error {
 		return unknown(c.ID)
 	}
 	n.Draining = c.Draining
-	m.made.anew()
+	m.history.invalidate()
 	return nil
 }
 
 // renumber rewrites every Index after m.Nodes has shifted. to must map None to None.
 func (m *Map) renumber(to func(Index) Index) {
-	m.made.counts = nil
-	m.made.anew()
+	m.history.counts = nil
+	m.history.invalidate()
 	for i := range m.Slots {
 		s := &m.Slots[i]
 		s.Primary, s.Next = to(s.Primary), to(s.Next)

@@ -12,7 +12,7 @@ import (
 )
 
 // threeNodeMap returns a map in which the first node is primary of all slots, and the second an in-sync replica.
-func three(t testing.TB) (*Map, [3]NodeID) {
+func threeNodeMap(t testing.TB) (*Map, [3]NodeID) {
 	t.Helper()
 	members := testMembers(1, 3)
 	slices.SortFunc(members, func(a, b Member) int {
@@ -30,7 +30,7 @@ func three(t testing.TB) (*Map, [3]NodeID) {
 }
 
 func TestSetSlots(t *testing.T) {
-	m, id := three(t)
+	m, id := threeNodeMap(t)
 	one := []SlotRange{{7, 7}}
 	empty := [MaxReplicas]Index{None, None, None, None}
 	with := func(list ...Index) [MaxReplicas]Index {
@@ -168,7 +168,7 @@ func TestReplicaLimit(t *testing.T) {
 }
 
 func TestNodeChanges(t *testing.T) {
-	m, id := three(t)
+	m, id := threeNodeMap(t)
 	if _, err := m.Apply(RemoveNode{id[0]}); !errors.Is(err, ErrInUse) {
 		t.Errorf("removing a primary: %v", err)
 	}

@@ -17,12 +17,12 @@ type Meeting struct {
 
 const (
 	// minPairRate is the lowest rate per second that is worth moving a slot for.
-	fewestMeetings = 10
+	minPairRate = 10
 	// minPairFraction is the part of a slot's cross-slot traffic that a pair must account for. Random transfers between
 	// a thousand accounts gain nothing from colocating a few.
-	ownPart = 0.1
+	minPairFraction = 0.1
 	// maxGroupSize keeps one node from attracting all the load.
-	mostTogether = 64
+	maxGroupSize = 64
 )
 
 // Groups returns the groups of slots to colocate, merging the most frequent pairs first. Each group is sorted, and the
@@ -40,7 +40,7 @@ func Groups(meetings []Meeting) [][]uint16 {
 	}
 	var pairs []Meeting
 	for pair, often := range sums {
-		if often >= fewestMeetings && often >= ownPart*min(all[pair[0]], all[pair[1]]) {
+		if often >= minPairRate && often >= minPairFraction*min(all[pair[0]], all[pair[1]]) {
 			pairs = append(pairs, Meeting{pair[0], pair[1], often})
 		}
 	}
@@ -55,7 +55,7 @@ func Groups(meetings []Meeting) [][]uint16 {
 			}
 		}
 		a, b := of[p.A], of[p.B]
-		if slices.Contains(a, p.B) || len(a)+len(b) > mostTogether {
+		if slices.Contains(a, p.B) || len(a)+len(b) > maxGroupSize {
 			continue
 		}
 		joined := slices.Concat(a, b)
@@ -88,7 +88,7 @@ type Gathering struct {
 func Gather(cur *Map, g Gathering) *Map {
 	var want *Map
 	for _, group := range g.Groups {
-		to := g.home(cur, group)
+		to := g.bestPrimary(cur, group)
 		if to == None {
 			continue
 		}
@@ -99,7 +99,7 @@ func Gather(cur *Map, g Gathering) *Map {
 			if want == nil {
 				want = cur.clone()
 			}
-			want.lead(slot, to)
+			want.setPrimary(slot, to)
 		}
 	}
 	return want
@@ -112,18 +112,18 @@ func (g *Gathering) fits(s *Slot, slot uint16, to Index) bool {
 
 // bestPrimary returns the node that can take the most slots of a group, or None. Ties go to the fewest bytes copied,
 // and then to the most slots already served.
-func (g *Gathering) home(m *Map, group []uint16) Index {
-	type worth struct {
+func (g *Gathering) bestPrimary(m *Map, group []uint16) Index {
+	type score struct {
 		fits, has int
 		sent      int64
 	}
-	home, best := None, worth{}
+	primary, best := None, score{}
 	for i := range m.Nodes {
 		to := Index(i)
 		if !g.May(to) {
 			continue
 		}
-		w := worth{}
+		w := score{}
 		for _, slot := range group {
 			s := &m.Slots[slot]
 			if !g.fits(s, slot, to) {
@@ -138,14 +138,14 @@ func (g *Gathering) home(m *Map, group []uint16) Index {
 			}
 		}
 		if cmp.Or(cmp.Compare(w.fits, best.fits), cmp.Compare(best.sent, w.sent), cmp.Compare(w.has, best.has)) > 0 {
-			home, best = to, w
+			primary, best = to, w
 		}
 	}
-	return home
+	return primary
 }
 
 // setPrimary makes to the slot's primary. If it was no replica, it displaces a holder, preferably in its own zone.
-func (m *Map) lead(slot uint16, to Index) {
+func (m *Map) setPrimary(slot uint16, to Index) {
 	s := &m.Slots[slot]
 	holders := append([]Index{s.Primary}, s.Copies()...)
 	at := slices.Index(holders, to)

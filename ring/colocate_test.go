@@ -16,7 +16,7 @@ func TestGroups(t *testing.T) {
 			random = append(random, Meeting{a, b, 50})
 		}
 	}
-	long := make([]Meeting, 2*mostTogether)
+	long := make([]Meeting, 2*maxGroupSize)
 	for i := range long {
 		long[i] = Meeting{uint16(i), uint16(i + 1), 100}
 	}
@@ -38,7 +38,7 @@ func TestGroups(t *testing.T) {
 		}
 	}
 	for _, group := range Groups(long) {
-		if len(group) > mostTogether {
+		if len(group) > maxGroupSize {
 			t.Errorf("%d slots in one group", len(group))
 		}
 	}

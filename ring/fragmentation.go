@@ -20,20 +20,20 @@ func maxRanges(nodes, replicas int) int {
 }
 
 // borders counts the places where adjacent slots have different nodes.
-type borders struct{ now, most int }
+type borders struct{ now, limit int }
 
 // borderPrice is the cost of a new border, in moved slots.
 const borderPrice = 4
 
 // surcharge returns the extra gain, in moved slots, required to add borders. It grows as the limit approaches.
-func (b *borders) worth(parted int) float64 {
-	switch left := b.most - b.now - parted; {
-	case parted <= 0:
+func (b *borders) surcharge(borderDelta int) float64 {
+	switch left := b.limit - b.now - borderDelta; {
+	case borderDelta <= 0:
 		return 0
 	case left < 0:
 		return math.Inf(1)
 	default:
-		return borderPrice * float64(parted) * float64(b.most) / float64(left+1)
+		return borderPrice * float64(borderDelta) * float64(b.limit) / float64(left+1)
 	}
 }
 
@@ -50,7 +50,7 @@ func Movable(m *Map, free *SlotSet, nodes, replicas int) *SlotSet {
 			borders, last = borders+1, p
 		}
 	}
-	return stretches(free, max(nodes, (most-borders)/4))
+	return longestRanges(free, max(nodes, (most-borders)/4))
 }
 
 // Scattered returns the slots that should not move because the map would have too many ranges, or nil if all may move.
@@ -110,7 +110,7 @@ func bordersIn(primary []Index) (n int) {
 }
 
 // longestRanges returns up to most of the longest ranges in set. Moving the short ones would fragment the map.
-func stretches(set *SlotSet, most int) *SlotSet {
+func longestRanges(set *SlotSet, most int) *SlotSet {
 	ranges := Ranges(set)
 	if len(ranges) <= most {
 		return set
@@ -126,9 +126,9 @@ func stretches(set *SlotSet, most int) *SlotSet {
 }
 
 // replicaSet is a sorted, comparable set of nodes, padded with None.
-type copySet [MaxReplicas + 1]Index
+type replicaSet [MaxReplicas + 1]Index
 
-func copySetOf(list []Index) (s copySet) {
+func replicaSetOf(list []Index) (s replicaSet) {
 	n := copy(s[:], list)
 	slices.Sort(s[:n])
 	for i := n; i < len(s); i++ {
@@ -137,7 +137,7 @@ func copySetOf(list []Index) (s copySet) {
 	return s
 }
 
-func (s *copySet) appendTo(list []Index) []Index {
+func (s *replicaSet) appendTo(list []Index) []Index {
 	for _, i := range s {
 		if i != None {
 			list = append(list, i)
@@ -148,7 +148,7 @@ func (s *copySet) appendTo(list []Index) []Index {
 
 // groupAdjacent permutes the values among slots of the same kind, so that equal values are adjacent. before returns the
 // preferred value for slot i, given the previous slot's value.
-func gather[K, V comparable](slots int, kind func(int) K, value func(int) V, set func(int, V), before func(i int, last V) V) {
+func groupAdjacent[K, V comparable](slots int, kind func(int) K, value func(int) V, set func(int, V), before func(i int, last V) V) {
 	type supply struct {
 		values []V // in order of first occurrence
 		left   []int
@@ -189,21 +189,21 @@ func gather[K, V comparable](slots int, kind func(int) K, value func(int) V, set
 
 // arrange permutes the new replicas among slots with the same primary and initial replicas, to form long ranges. This
 // changes neither the pair counts nor the number of full syncs.
-func (c *copies) arrange() {
+func (c *replicaPlacer) arrange() {
 	type alike struct {
 		primary Index
-		had     copySet
+		had     replicaSet
 		fixed   bool
 	}
-	gather(Slots,
-		func(slot int) alike { return alike{c.primary[slot], c.had[slot], c.fixed(slot)} },
-		func(slot int) copySet { return copySetOf(c.holders[slot]) },
-		func(slot int, set copySet) { c.holders[slot] = set.appendTo(c.holders[slot][:0]) },
-		func(_ int, last copySet) copySet { return last })
+	groupAdjacent(Slots,
+		func(slot int) alike { return alike{c.primary[slot], c.initial[slot], c.fixed(slot)} },
+		func(slot int) replicaSet { return replicaSetOf(c.holders[slot]) },
+		func(slot int, set replicaSet) { c.holders[slot] = set.appendTo(c.holders[slot][:0]) },
+		func(_ int, last replicaSet) replicaSet { return last })
 }
 
 // neighbourReplicas returns the replicas of the adjacent slots that have the same primary.
-func (c *copies) beside(slot int) []Index {
+func (c *replicaPlacer) neighbourReplicas(slot int) []Index {
 	list := make([]Index, 0, 2*MaxReplicas)
 	for _, next := range [2]int{slot - 1, slot + 1} {
 		if next >= 0 && next < Slots && c.primary[next] == c.primary[slot] {
@@ -214,24 +214,24 @@ func (c *copies) beside(slot int) []Index {
 }
 
 // same reports whether two slots have the same nodes.
-func (c *copies) same(a, b int) bool {
+func (c *replicaPlacer) same(a, b int) bool {
 	return c.primary[a] == c.primary[b] &&
-		(slices.Equal(c.holders[a], c.holders[b]) || copySetOf(c.holders[a]) == copySetOf(c.holders[b]))
+		(slices.Equal(c.holders[a], c.holders[b]) || replicaSetOf(c.holders[a]) == replicaSetOf(c.holders[b]))
 }
 
 // absorbShortRanges returns m with short empty ranges merged into a neighbour, where that removes borders. They are
 // left over when parts of a longer range receive keys, and nothing else would merge them.
-func (m *Map) gathered(short *SlotSet, usable []bool) *Map {
-	whole := m
+func (m *Map) absorbShortRanges(short *SlotSet, usable []bool) *Map {
+	result := m
 	for _, r := range Ranges(short) {
 		to, behind, borders := int(r.Start)-1, int(r.End)+1, 0
 		for slot := max(1, to+1); slot <= min(behind, Slots-1); slot++ {
-			if !alike(&m.Slots[slot-1], &m.Slots[slot]) {
+			if !sameNodes(&m.Slots[slot-1], &m.Slots[slot]) {
 				borders++
 			}
 		}
 		least := 0
-		if to >= 0 && behind < Slots && !alike(&m.Slots[to], &m.Slots[behind]) {
+		if to >= 0 && behind < Slots && !sameNodes(&m.Slots[to], &m.Slots[behind]) {
 			least = 1
 		}
 		if to < 0 {
@@ -240,14 +240,14 @@ func (m *Map) gathered(short *SlotSet, usable []bool) *Map {
 		if p := m.Slots[to].Primary; borders == least || p == None || !usable[p] {
 			continue
 		}
-		if whole == m {
-			whole = m.clone()
+		if result == m {
+			result = m.clone()
 		}
 		for slot := r.Start; slot <= r.End; slot++ {
-			whole.Slots[slot] = m.Slots[to]
+			result.Slots[slot] = m.Slots[to]
 		}
 	}
-	return whole
+	return result
 }
 
 // span is a range of slots with the same nodes.
@@ -260,7 +260,7 @@ type span struct {
 func spans(m *Map, weights []float64) []span {
 	var list []span
 	for slot := range m.Slots {
-		if slot == 0 || !alike(&m.Slots[slot], &m.Slots[slot-1]) {
+		if slot == 0 || !sameNodes(&m.Slots[slot], &m.Slots[slot-1]) {
 			list = append(list, span{start: slot})
 		}
 		last := &list[len(list)-1]
@@ -270,14 +270,14 @@ func spans(m *Map, weights []float64) []span {
 	return list
 }
 
-func alike(a, b *Slot) bool {
+func sameNodes(a, b *Slot) bool {
 	return a.Primary == b.Primary && a.Next == b.Next && a.ReplicaCount == b.ReplicaCount &&
-		(a.Replicas == b.Replicas || copySetOf(a.Copies()) == copySetOf(b.Copies()))
+		(a.Replicas == b.Replicas || replicaSetOf(a.Copies()) == replicaSetOf(b.Copies()))
 }
 
 // defragment merges the lightest ranges into their neighbours if m has over 5/4 of most ranges, until 2/3 of most
 // remain. Target then balances the result as usual.
-func merged(m *Map, most int, weights []float64) *Map {
+func defragment(m *Map, most int, weights []float64) *Map {
 	list := spans(m, weights)
 	if len(list) <= most*5/4 {
 		return m

@@ -79,7 +79,7 @@ func same(a, b *Map) bool {
 func allSynced(m *Map) *Map { return synced(m.clone()) }
 
 // reverseReplicas returns a copy of m with each slot's replicas reversed. All must be in sync.
-func turned(m *Map) *Map {
+func reverseReplicas(m *Map) *Map {
 	m = m.clone()
 	for i := range m.Slots {
 		slices.Reverse(m.Slots[i].Copies())

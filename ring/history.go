@@ -9,33 +9,33 @@ const recentMaps = 16
 
 // changeHistory is metadata that Apply caches in a map. It is invalid if epoch differs from the map's, which happens
 // when a map is copied and modified directly.
-type making struct {
+type changeHistory struct {
 	epoch   uint64
 	changed [recentMaps]*SlotSet // newest first; nil if anything may have changed
 	counts  []Count              // cached Map.Counts, or nil
 }
 
-func (m *Map) making() making {
-	next := making{epoch: m.Epoch + 1, counts: m.Counts()}
-	if m.made.epoch == m.Epoch {
-		copy(next.changed[1:], m.made.changed[:])
+func (m *Map) nextHistory() changeHistory {
+	next := changeHistory{epoch: m.Epoch + 1, counts: m.Counts()}
+	if m.history.epoch == m.Epoch {
+		copy(next.changed[1:], m.history.changed[:])
 	}
 	next.changed[0] = new(SlotSet)
 	return next
 }
 
 // invalidate records a change that is not limited to specific slots.
-func (m *making) anew() { m.changed = [recentMaps]*SlotSet{} }
+func (h *changeHistory) invalidate() { h.changed = [recentMaps]*SlotSet{} }
 
-func (m *making) note(slot uint16) {
-	if m.changed[0] != nil {
-		m.changed[0].Add(slot)
+func (h *changeHistory) markChanged(slot uint16) {
+	if h.changed[0] != nil {
+		h.changed[0].Add(slot)
 	}
 }
 
-func (m *making) count(s *Slot, by int) {
-	if m.counts != nil {
-		s.count(m.counts, by)
+func (h *changeHistory) count(s *Slot, by int) {
+	if h.counts != nil {
+		s.count(h.counts, by)
 	}
 }
 
@@ -60,10 +60,10 @@ func (m *Map) Since(epoch uint64) (slots *SlotSet, known bool) {
 	switch {
 	case epoch == m.Epoch:
 		return noSlot, true
-	case epoch > m.Epoch || m.Epoch-epoch > recentMaps || m.made.epoch != m.Epoch:
+	case epoch > m.Epoch || m.Epoch-epoch > recentMaps || m.history.epoch != m.Epoch:
 		return everySlot, false
 	}
-	changes := m.made.changed[:m.Epoch-epoch]
+	changes := m.history.changed[:m.Epoch-epoch]
 	for _, set := range changes {
 		if set == nil {
 			return everySlot, false

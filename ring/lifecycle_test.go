@@ -11,20 +11,20 @@ import (
 )
 
 // lifecycle is a simulated cluster that is fully rebalanced after each random event.
-type life struct {
+type lifecycle struct {
 	*rand.Rand
-	seed     uint64
-	made     int
-	replicas int
-	zones    int
-	costs    *[Slots]Cost
-	free     *SlotSet // empty slots
-	m        *Map
-	told     string
+	seed      uint64
+	made      int
+	replicas  int
+	zones     int
+	costs     *[Slots]Cost
+	free      *SlotSet // empty slots
+	m         *Map
+	lastEvent string
 }
 
-func newLife(t testing.TB, seed uint64) *life {
-	l := &life{Rand: rand.New(rand.NewPCG(seed, 5)), seed: seed, replicas: int(seed % 3)}
+func newLifecycle(t testing.TB, seed uint64) *lifecycle {
+	l := &lifecycle{Rand: rand.New(rand.NewPCG(seed, 5)), seed: seed, replicas: int(seed % 3)}
 	l.zones = 1 + l.IntN(3)
 	l.costs = []*[Slots]Cost{nil, noisy(seed), zipf(seed, 0.5), heavy(seed, true), heavy(seed, false), few(seed, 500), few(seed, 3000)}[seed/3%7]
 	l.free = unused(l.costs)
@@ -32,32 +32,32 @@ func newLife(t testing.TB, seed uint64) *life {
 	return l
 }
 
-func (l *life) node() Member {
+func (l *lifecycle) node() Member {
 	l.made++
 	return Member{testID(l.seed, l.made), 1 + l.IntN(3), l.zone()}
 }
 
-func (l *life) zone() string { return string(rune('a' + l.IntN(l.zones))) }
+func (l *lifecycle) zone() string { return string(rune('a' + l.IntN(l.zones))) }
 
 // event applies a random event, and returns the node to remove once it is drained, if any.
-func (l *life) event(t testing.TB) (leaves NodeID) {
+func (l *lifecycle) event(t testing.TB) (leaves NodeID) {
 	some := l.m.Nodes[l.IntN(len(l.m.Nodes))]
 	switch what := l.IntN(10); {
 	case len(l.m.Nodes) < 2 || what < 4 && len(l.m.Nodes) < 10:
-		l.told = "a node joins"
+		l.lastEvent = "a node joins"
 		l.m = withNodes(t, l.m, l.node())
 	case what < 7 && slices.ContainsFunc(l.m.Nodes, func(n Node) bool { return n.ID != some.ID && !n.Draining }):
-		l.told = "a node leaves"
+		l.lastEvent = "a node leaves"
 		l.m = must(l.m.Apply(SetDraining{some.ID, true}))(t)
 		return some.ID
 	case what < 8:
-		l.told = "a node is drained, or no more"
+		l.lastEvent = "a node is drained, or no more"
 		l.m = must(l.m.Apply(SetDraining{some.ID, !some.Draining}))(t)
 	case what < 9:
-		l.told = "a node has another weight"
+		l.lastEvent = "a node has another weight"
 		l.m = must(l.m.Apply(UpdateNode{some.ID, some.Addr, some.Bus, 1 + l.IntN(3), some.Zone, 0}))(t)
 	default:
-		l.told = "a node is in another zone"
+		l.lastEvent = "a node is in another zone"
 		l.m = must(l.m.Apply(UpdateNode{some.ID, some.Addr, some.Bus, some.Weight, l.zone(), 0}))(t)
 	}
 	return ""
@@ -88,10 +88,10 @@ func shares(m *Map) []float64 {
 
 // TestClusterLifecycle checks after each rebalance that replicas are in distinct zones, loads are even, ranges are few,
 // little has moved, and a second rebalance does nothing.
-func TestLives(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	for seed := range uint64(testenv.Often(100, 3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			l := newLife(t, seed)
+			l := newLifecycle(t, seed)
 			goal := Goal{Replicas: l.replicas, Costs: l.costs, Free: l.free}
 			moved, need := 0.0, 0.0
 			for step := range 10 {
@@ -106,8 +106,8 @@ func TestLives(t *testing.T) {
 				}
 				l.m = allSynced(want)
 				l.check(t, step)
-				if again := must(testPlan(l.m, must(Target(turned(l.m), goal))(t)))(t); len(again.Moves) > 0 {
-					t.Fatalf("step %d, %s: a second rebalance moves %d slots", step, l.told, len(again.Moves))
+				if again := must(testPlan(l.m, must(Target(reverseReplicas(l.m), goal))(t)))(t); len(again.Moves) > 0 {
+					t.Fatalf("step %d, %s: a second rebalance moves %d slots", step, l.lastEvent, len(again.Moves))
 				}
 				if leaves != "" && len(l.m.Nodes) > 1 {
 					l.m = must(l.m.Apply(RemoveNode{leaves}))(t)
@@ -121,7 +121,7 @@ func TestLives(t *testing.T) {
 	}
 }
 
-func (l *life) check(t *testing.T, step int) {
+func (l *lifecycle) check(t *testing.T, step int) {
 	t.Helper()
 	members := len(l.m.Members())
 	slots := 0.0
@@ -131,7 +131,7 @@ func (l *life) check(t *testing.T, step int) {
 	checkSlots(t, l.m, l.replicas, slots)
 	if l.costs != nil {
 		if s := spreadOf(l.m, l.costs); s.bytes > 0.05 || s.ops > 0.1 {
-			t.Errorf("step %d, %s: %d nodes are uneven: %v", step, l.told, members, s)
+			t.Errorf("step %d, %s: %d nodes are uneven: %v", step, l.lastEvent, members, s)
 		}
 	}
 	ranges, bytes, most := len(spans(l.m, make([]float64, Slots))), clusterSlots(l.m), 100
@@ -139,12 +139,12 @@ func (l *life) check(t *testing.T, step int) {
 		most = 120 // scattered keys need more ranges
 	}
 	if ranges > most*members || bytes > 20_000*members {
-		t.Errorf("step %d, %s: %d nodes have %d ranges, %d bytes of CLUSTER SLOTS", step, l.told, members, ranges, bytes)
+		t.Errorf("step %d, %s: %d nodes have %d ranges, %d bytes of CLUSTER SLOTS", step, l.lastEvent, members, ranges, bytes)
 	}
 }
 
 // TestEmptyClusterHasFewRanges adds nodes one by one to a cluster without keys.
-func TestFreshIsWhole(t *testing.T) {
+func TestEmptyClusterHasFewRanges(t *testing.T) {
 	for replicas := range 3 {
 		m := NewMap()
 		for i, member := range testMembers(uint64(replicas), 10) {
@@ -192,21 +192,21 @@ func TestScattered(t *testing.T) {
 }
 
 // TestShortRangesMerge checks that isolated empty slots return to their neighbours' nodes.
-func TestShortStretchesJoin(t *testing.T) {
-	const apart = 20
-	whole, free := settledMap(t, testMembers(19, 3), 1), allSlots()
-	for slot := uint16(0); slot < Slots; slot += apart {
+func TestShortRangesMerge(t *testing.T) {
+	const stride = 20
+	contiguous, free := settledMap(t, testMembers(19, 3), 1), allSlots()
+	for slot := uint16(0); slot < Slots; slot += stride {
 		free.Remove(slot)
 	}
-	m := whole.clone()
-	for slot := apart / 2; slot < Slots; slot += apart {
+	m := contiguous.clone()
+	for slot := stride / 2; slot < Slots; slot += stride {
 		s := &m.Slots[slot]
 		s.Primary, s.Replicas[0] = s.Replicas[0], s.Primary
 	}
 	goal := Goal{Replicas: 1, Free: free, Pinned: true}
 	want := must(Target(m, goal))(t)
 	for slot := range m.Slots {
-		if !free.Has(uint16(slot)) && !alike(&want.Slots[slot], &m.Slots[slot]) {
+		if !free.Has(uint16(slot)) && !sameNodes(&want.Slots[slot], &m.Slots[slot]) {
 			t.Fatalf("slot %d moves, and has keys", slot)
 		}
 	}
@@ -219,7 +219,7 @@ func TestShortStretchesJoin(t *testing.T) {
 }
 
 // TestFragmentationIsBounded repeatedly adds scattered keys and moves empty slots, without a rebalance.
-func TestPiecesStayFew(t *testing.T) {
+func TestFragmentationIsBounded(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for replicas := range 3 {
 		r, members := rand.New(rand.NewPCG(20, uint64(replicas))), testMembers(20, 4)
@@ -239,7 +239,7 @@ func TestPiecesStayFew(t *testing.T) {
 }
 
 // TestFragmentationIsBoundedWhileGrowing adds scattered keys while nodes join one by one.
-func TestPiecesStayFewAmongMany(t *testing.T) {
+func TestFragmentationIsBoundedWhileGrowing(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for replicas := range 3 {
 		r, members := rand.New(rand.NewPCG(21, uint64(replicas))), testMembers(21, 10)
@@ -258,7 +258,7 @@ func TestPiecesStayFewAmongMany(t *testing.T) {
 }
 
 // TestRebalanceDefragments checks that a rebalance leaves at most 100 ranges per node, even without replicas.
-func TestRebalanceJoins(t *testing.T) {
+func TestRebalanceDefragments(t *testing.T) {
 	const nodes, pieces = 3, 320
 	members := testMembers(22, nodes)
 	m, changes := withNodes(t, NewMap(), members...), make([]Change, Slots)
@@ -272,20 +272,20 @@ func TestRebalanceJoins(t *testing.T) {
 }
 
 // TestSuccessorsAreContiguous checks that a failed node's slots fail over in few ranges.
-func TestHeirsAreTogether(t *testing.T) {
+func TestSuccessorsAreContiguous(t *testing.T) {
 	m := settledMap(t, testMembers(18, 5), 2)
 	before := len(spans(m, make([]float64, Slots)))
-	heirs := Heirs(m, func(i Index) bool { return i == 2 })
-	if !slices.IsSortedFunc(heirs, func(a, b Heir) int { return int(a.Slot) - int(b.Slot) }) {
+	successors := Heirs(m, func(i Index) bool { return i == 2 })
+	if !slices.IsSortedFunc(successors, func(a, b Heir) int { return int(a.Slot) - int(b.Slot) }) {
 		t.Error("not in the order of slots")
 	}
 	pieces := 0
-	for i, h := range heirs {
-		if i == 0 || heirs[i-1] != (Heir{h.Slot - 1, h.Node}) {
+	for i, h := range successors {
+		if i == 0 || successors[i-1] != (Heir{h.Slot - 1, h.Node}) {
 			pieces++
 		}
 	}
 	if pieces > before {
-		t.Errorf("%d slots go in %d ranges, of %d ranges", len(heirs), pieces, before)
+		t.Errorf("%d slots go in %d ranges, of %d ranges", len(successors), pieces, before)
 	}
 }

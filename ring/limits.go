@@ -10,7 +10,7 @@ import (
 
 const (
 	// maxFill is the planned fraction of a node's memory limit, which leaves headroom for imbalance.
-	fullTo = 0.95
+	maxFill = 0.95
 	// weightUnit scales integer weights so that they can be reduced by a fraction.
 	weightUnit = 1 << 10
 	// limitRounds bounds the iteration: lowering one node's weight may overload another.
@@ -18,10 +18,10 @@ const (
 )
 
 // applyMemoryLimits reduces weights until each node's share fits in its memory.
-func (t *target) limit() {
-	f, room := t.fleet, 0.0
-	limits := make([]float64, len(f.copies))
-	if t.goal.Limits == nil || !t.weighs() {
+func (t *target) applyMemoryLimits() {
+	f, capacity := t.weights, 0.0
+	limits := make([]float64, len(f.replica))
+	if t.goal.Limits == nil || !t.usesCosts() {
 		return
 	}
 	primaries := 0.0
@@ -34,11 +34,11 @@ func (t *target) limit() {
 		if l := t.goal.Limits[i]; l > 0 {
 			limits[i] = float64(l)
 		}
-		if f.copies[i] > 0 {
-			room += limits[i]
+		if f.replica[i] > 0 {
+			capacity += limits[i]
 		}
 	}
-	full := max(fullTo, min(1, (primaries+copies)/room))
+	full := max(maxFill, min(1, (primaries+copies)/capacity))
 	part := make([]float64, len(limits)) // fraction of each node's weight that fits
 	for i := range part {
 		part[i] = 1
@@ -47,11 +47,11 @@ func (t *target) limit() {
 		weight, copyWeight := 0.0, 0.0
 		for i := range part {
 			weight += float64(f.primary[i]) * part[i]
-			copyWeight += f.copies[i] * part[i]
+			copyWeight += f.replica[i] * part[i]
 		}
 		fits := true
 		for i := range part {
-			gets := (primaries*float64(f.primary[i])/weight + copies*f.copies[i]/copyWeight) * part[i]
+			gets := (primaries*float64(f.primary[i])/weight + copies*f.replica[i]/copyWeight) * part[i]
 			if most := full * limits[i]; gets > most*(1+1e-3) {
 				part[i] *= most / gets
 				fits = false
@@ -69,7 +69,7 @@ func (t *target) limit() {
 		if f.primary[i] > 0 {
 			f.primary[i] = max(1, int(math.Round(float64(f.primary[i])*part[i]/largest*weightUnit)))
 		}
-		f.copies[i] *= part[i] / largest
+		f.replica[i] *= part[i] / largest
 	}
 }
 

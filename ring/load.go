@@ -18,21 +18,21 @@ const opsUnit = 1024
 
 var (
 	// targetTolerance is the relative deviation from a node's share that triggers no moves.
-	aim = [dimensions]float64{0.02, 0.02, 0.04}
+	targetTolerance = [dimensions]float64{0.02, 0.02, 0.04}
 	// hardTolerance is the relative deviation that a step may cause in one dimension to improve another.
-	reach   = [dimensions]float64{0.045, 0.045, math.Inf(1)}
-	matters = [dimensions]float64{1, 1, 0.5}
+	hardTolerance   = [dimensions]float64{0.045, 0.045, math.Inf(1)}
+	dimensionWeight = [dimensions]float64{1, 1, 0.5}
 )
 
 const (
 	// minGainPerSlot is the gain from moving an average slot off a node that is 0.5% beyond its tolerance.
-	worthMoving = 0.01 / Slots
+	minGainPerSlot = 0.01 / Slots
 
 	// oversizedGainFactor multiplies minGainPerSlot for a node that can never reach its share.
-	hopelessly = 8
+	oversizedGainFactor = 8
 
 	// linearAbove is the deviation above which deviationPenalty grows linearly.
-	farOver = 0.1
+	linearAbove = 0.1
 
 	// balanceSteps bounds the search, which usually takes tens to hundreds of steps.
 	balanceSteps = Slots
@@ -57,13 +57,13 @@ func (l *load) add(x load, by int64) {
 }
 
 // deviationPenalty returns the square of the relative deviation beyond tolerance, growing linearly for large overloads.
-func distress(over, tolerance float64) float64 {
+func deviationPenalty(over, tolerance float64) float64 {
 	switch e := math.Abs(over) - tolerance; {
 	case e <= 0:
 		return 0
-	case over > farOver:
-		far := farOver - tolerance
-		return far * (far + 2*(over-farOver))
+	case over > linearAbove:
+		far := linearAbove - tolerance
+		return far * (far + 2*(over-linearAbove))
 	default:
 		return e * e
 	}

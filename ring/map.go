@@ -18,7 +18,7 @@ type Map struct {
 	Rebalance *Rebalance // the running or most recent rebalance, or nil
 	Agreed    *Agreed    // the replica count; if nil, the nodes' flags apply
 	Settings  []Setting  // cluster-wide settings, sorted by name
-	made      making
+	history   changeHistory
 	Slots     [Slots]Slot // last, so that the garbage collector does not scan it
 }
 
@@ -107,8 +107,8 @@ type Count struct{ Primaries, Replicas, InSync int }
 
 // Counts returns the slot counts by node index. The caller may modify the result.
 func (m *Map) Counts() []Count {
-	if m.made.epoch == m.Epoch && m.made.counts != nil {
-		return slices.Clone(m.made.counts)
+	if m.history.epoch == m.Epoch && m.history.counts != nil {
+		return slices.Clone(m.history.counts)
 	}
 	counts := make([]Count, len(m.Nodes))
 	for i := range m.Slots {
@@ -160,7 +160,7 @@ func (m *Map) clone() *Map {
 	c := new(Map)
 	*c = *m
 	c.Nodes = slices.Clone(m.Nodes)
-	c.made = making{}
+	c.history = changeHistory{}
 	return c
 }
 

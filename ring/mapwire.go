@@ -32,12 +32,12 @@ const (
 // Many slots have the same state, so each distinct state is listed once, in order of first use.
 func (m *Map) MarshalBinary() ([]byte, error) {
 	e := encoder{buf: make([]byte, 0, 2*Slots)}
-	counted, keyed := m.counted(), !m.HashKey.IsZero()
+	v3, keyed := m.needsV3(), !m.HashKey.IsZero()
 	version := byte(mapVersion)
 	if keyed {
 		version = mapVersionKeyed
 	}
-	if counted {
+	if v3 {
 		version += mapVersionInc - mapVersion
 	}
 	if m.Rebalance != nil {
@@ -59,7 +59,7 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	for i := range m.Nodes {
 		e.buf = appendID(e.buf, m.Nodes[i].ID)
 		e.node(&m.Nodes[i])
-		if counted {
+		if v3 {
 			e.uint(m.Nodes[i].Incarnation)
 		}
 	}
@@ -105,7 +105,7 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 }
 
 // needsV3 reports whether m has incarnations or fresh slots, which versions 1 and 2 cannot encode.
-func (m *Map) counted() bool {
+func (m *Map) needsV3() bool {
 	for i := range m.Nodes {
 		if m.Nodes[i].Incarnation != 0 {
 			return true
@@ -142,7 +142,7 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	if moving {
 		version -= mapVersionMoving
 	}
-	counted := version >= mapVersionInc
+	v3 := version >= mapVersionInc
 	m := NewMap()
 	m.Epoch = d.uint(1<<64-1, "epoch")
 	m.ClusterID = d.string(MaxClusterID, "cluster id")
@@ -153,14 +153,14 @@ func UnmarshalMap(p []byte) (*Map, error) {
 		m.Nodes = make([]Node, n)
 		for i := range m.Nodes {
 			m.Nodes[i] = d.node(d.rawID("node id"))
-			if counted {
+			if v3 {
 				m.Nodes[i].Incarnation = d.uint(1<<64-1, "incarnation")
 			}
 		}
 	}
 	states := make([]Slot, d.count(Slots, 5, "number of slot states"))
 	for i := range states {
-		states[i] = d.slot(counted)
+		states[i] = d.slot(v3)
 	}
 	for i := 0; i < Slots && d.err == nil; {
 		ref := d.uint(2*Slots, "slot state")
@@ -177,7 +177,7 @@ func UnmarshalMap(p []byte) (*Map, error) {
 			i++
 		}
 	}
-	if counted && d.err == nil && !m.counted() {
+	if v3 && d.err == nil && !m.needsV3() {
 		d.fail("version %d of a map that needs it not", version) // the encoding must be canonical
 	}
 	if moving && d.err == nil {

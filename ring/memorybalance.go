@@ -8,8 +8,8 @@ import (
 
 // memoryBalancer moves and swaps replicas to balance each node's total bytes, with the local search of balance.go. It
 // respects zones, and never undoes the balance of replica counts that replicaPlacer.even has reached.
-type copyLoad struct {
-	*copies
+type memoryBalancer struct {
+	*replicaPlacer
 	bytes  []int64               // size of each slot
 	has    []int64               // current bytes per node
 	share  []float64             // fair bytes per node
@@ -22,12 +22,12 @@ type copyLoad struct {
 }
 
 // replicaStep is a step that moves replicas. All slots of a run have the same nodes.
-type copyStep step
+type replicaStep step
 
-func newCopyLoad(c *copies, b *balance, had func(int, Index) bool) *copyLoad {
+func newMemoryBalancer(c *replicaPlacer, b *balancer, had func(int, Index) bool) *memoryBalancer {
 	n := len(c.total)
-	l := &copyLoad{
-		copies: c, bytes: make([]int64, Slots), has: make([]int64, n), share: make([]float64, n), had: had,
+	l := &memoryBalancer{
+		replicaPlacer: c, bytes: make([]int64, Slots), has: make([]int64, n), share: make([]float64, n), had: had,
 		list: make([][]uint16, n), ofPair: make([][]uint16, n*n), stuck: make([]bool, n),
 	}
 	slotsOf := make([]int, n)
@@ -62,7 +62,7 @@ func newCopyLoad(c *copies, b *balance, had func(int, Index) bool) *copyLoad {
 }
 
 // search applies improving steps until none is left, and reports whether it applied any.
-func (l *copyLoad) search() bool {
+func (l *memoryBalancer) search() bool {
 	l.fill()
 	steps, sweep := 0, 0
 	for steps < balanceSteps {
@@ -75,12 +75,12 @@ func (l *copyLoad) search() bool {
 			sweep = 0
 			continue
 		}
-		s, found := l.help(i)
+		s, found := l.bestStep(i)
 		if !found {
 			l.stuck[i] = true
 			continue
 		}
-		l.take(s)
+		l.apply(s)
 		steps++
 		sweep++
 	}
@@ -89,7 +89,7 @@ func (l *copyLoad) search() bool {
 }
 
 // fill recomputes the per-node totals and sorted lists.
-func (l *copyLoad) fill() {
+func (l *memoryBalancer) fill() {
 	clear(l.has)
 	l.now = 0
 	for slot := 1; slot < Slots; slot++ {
@@ -118,24 +118,24 @@ func (l *copyLoad) fill() {
 	}
 }
 
-func (l *copyLoad) compare(x, y uint16) int {
+func (l *memoryBalancer) compare(x, y uint16) int {
 	return cmp.Or(cmp.Compare(l.bytes[x], l.bytes[y]), cmp.Compare(x, y))
 }
 
 // penalty returns node i's contribution to the objective if it holds has bytes.
-func (l *copyLoad) badness(i Index, has int64) float64 {
+func (l *memoryBalancer) penalty(i Index, has int64) float64 {
 	share := l.share[i]
 	if share <= 0 {
 		return 0
 	}
-	return share / l.sum * distress(float64(has)/share-1, aim[inBytes])
+	return share / l.sum * deviationPenalty(float64(has)/share-1, targetTolerance[inBytes])
 }
 
-func (l *copyLoad) worst() Index {
+func (l *memoryBalancer) worst() Index {
 	best, most := None, 0.0
 	for k := range l.has {
-		if i := Index(k); !l.stuck[i] && l.fleet.copies[i] > 0 {
-			if bad := l.badness(i, l.has[i]); bad > most {
+		if i := Index(k); !l.stuck[i] && l.weights.replica[i] > 0 {
+			if bad := l.penalty(i, l.has[i]); bad > most {
 				best, most = i, bad
 			}
 		}
@@ -144,13 +144,13 @@ func (l *copyLoad) worst() Index {
 }
 
 // overBytes returns node i's relative deviation from its share.
-func (l *copyLoad) overBytes(i Index) float64 { return float64(l.has[i])/max(1, l.share[i]) - 1 }
+func (l *memoryBalancer) overBytes(i Index) float64 { return float64(l.has[i])/max(1, l.share[i]) - 1 }
 
-func (l *copyLoad) help(i Index) (step copyStep, found bool) {
+func (l *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
 	gives := l.overBytes(i) > 0
 	var others []Index
 	for k := range l.has {
-		if r := Index(k); r != i && l.fleet.copies[r] > 0 {
+		if r := Index(k); r != i && l.weights.replica[r] > 0 {
 			others = append(others, r)
 		}
 	}
@@ -166,16 +166,16 @@ func (l *copyLoad) help(i Index) (step copyStep, found bool) {
 			break
 		}
 		if gives {
-			l.between(i, k, &step)
+			l.tryMoves(i, k, &step)
 		} else {
-			l.between(k, i, &step)
+			l.tryMoves(k, i, &step)
 		}
 	}
 	return step, step.score > 0
 }
 
 // tryMoves samples moves and swaps that transfer bytes between the nodes, and keeps the best one.
-func (l *copyLoad) between(from, to Index, best *copyStep) {
+func (l *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 	wf, wt := l.share[from], l.share[to]
 	even := int64((float64(l.has[from])*wt - float64(l.has[to])*wf) / (wf + wt))
 	if even <= 0 {
@@ -183,16 +183,16 @@ func (l *copyLoad) between(from, to Index, best *copyStep) {
 	}
 	sizeOf := func(slot uint16) int64 { return l.bytes[slot] }
 	try := func(s uint16) {
-		if !l.mayGo(int(s), from, to) {
+		if !l.canMove(int(s), from, to) {
 			return
 		}
-		l.try(copyStep{from: from, to: to, gives: one(s)}, best)
+		l.try(replicaStep{from: from, to: to, gives: singleSlot(s)}, best)
 		if r := l.runOf(int(s), even, Slots); r.slots() > 1 {
-			l.try(copyStep{from: from, to: to, gives: r}, best)
+			l.try(replicaStep{from: from, to: to, gives: r}, best)
 			for _, list := range [][]uint16{l.ofPair[l.at(int(s), to)], l.list[to]} {
 				for _, t := range nearest(list, 0, sizeOf) {
-					if l.mayGo(int(t), to, from) {
-						l.try(copyStep{from: from, to: to, gives: r, back: l.runOf(int(t), even, r.slots())}, best)
+					if l.canMove(int(t), to, from) {
+						l.try(replicaStep{from: from, to: to, gives: r, back: l.runOf(int(t), even, r.slots())}, best)
 					}
 				}
 			}
@@ -200,8 +200,8 @@ func (l *copyLoad) between(from, to Index, best *copyStep) {
 		// Try swaps within the same primary, which preserve the pair counts, and then with any slot.
 		for _, list := range [][]uint16{l.ofPair[l.at(int(s), to)], l.list[to]} {
 			for _, t := range nearest(list, l.bytes[s]-even, sizeOf) {
-				if l.mayGo(int(t), to, from) {
-					l.try(copyStep{from: from, to: to, gives: one(s), back: one(t)}, best)
+				if l.canMove(int(t), to, from) {
+					l.try(replicaStep{from: from, to: to, gives: singleSlot(s), back: singleSlot(t)}, best)
 				}
 			}
 		}
@@ -216,23 +216,23 @@ func (l *copyLoad) between(from, to Index, best *copyStep) {
 	}
 }
 
-func (l *copyLoad) mayGo(slot int, from, to Index) bool {
-	return l.may(to, l.others(slot, slices.Index(l.holders[slot], from)))
+func (l *memoryBalancer) canMove(slot int, from, to Index) bool {
+	return l.canHold(to, l.others(slot, slices.Index(l.holders[slot], from)))
 }
 
 // try replaces best with s if s scores higher and keeps the replica counts balanced.
-func (l *copyLoad) try(s copyStep, best *copyStep) {
-	moved, touched := l.carried(s.gives)-l.carried(s.back), float64(s.gives.slots()+s.back.slots())
-	gain := l.badness(s.from, l.has[s.from]) + l.badness(s.to, l.has[s.to]) -
-		l.badness(s.from, l.has[s.from]-moved) - l.badness(s.to, l.has[s.to]+moved)
-	if gain < worthMoving*touched || gain < hopelessly*worthMoving*touched && l.overBytes(s.from) > 1 {
+func (l *memoryBalancer) try(s replicaStep, best *replicaStep) {
+	moved, touched := l.runBytes(s.gives)-l.runBytes(s.back), float64(s.gives.slots()+s.back.slots())
+	gain := l.penalty(s.from, l.has[s.from]) + l.penalty(s.to, l.has[s.to]) -
+		l.penalty(s.from, l.has[s.from]-moved) - l.penalty(s.to, l.has[s.to]+moved)
+	if gain < minGainPerSlot*touched || gain < oversizedGainFactor*minGainPerSlot*touched && l.overBytes(s.from) > 1 {
 		return
 	}
-	parted := l.parted(s.gives, s.from, s.to) + l.parted(s.back, s.to, s.from)
-	if gain < worthMoving*(touched+l.worth(parted)) {
+	borderDelta := l.borderDelta(s.gives, s.from, s.to) + l.borderDelta(s.back, s.to, s.from)
+	if gain < minGainPerSlot*(touched+l.surcharge(borderDelta)) {
 		return
 	}
-	price := borderPrice * float64(parted)
+	price := borderPrice * float64(borderDelta)
 	for slot := s.gives.start; slot < s.gives.end; slot++ {
 		price += l.price(slot, s.from, s.to)
 	}
@@ -245,7 +245,7 @@ func (l *copyLoad) try(s copyStep, best *copyStep) {
 }
 
 // price returns the change in the number of full syncs.
-func (l *copyLoad) price(slot int, from, to Index) float64 {
+func (l *memoryBalancer) price(slot int, from, to Index) float64 {
 	price := 0.0
 	if !l.had(slot, to) {
 		price++
@@ -257,7 +257,7 @@ func (l *copyLoad) price(slot int, from, to Index) float64 {
 }
 
 // keepsEven reports whether s leaves the replica counts at least as balanced as before.
-func (l *copyLoad) keepsEven(s copyStep) bool {
+func (l *memoryBalancer) keepsEven(s replicaStep) bool {
 	if n := float64(s.gives.slots() - s.back.slots()); n > 0 && (l.over(s.from)-n < -l.slack[s.from] || l.over(s.to)+n > l.slack[s.to]) {
 		return false
 	}
@@ -273,7 +273,7 @@ func (l *copyLoad) keepsEven(s copyStep) bool {
 }
 
 // shift moves gives counts from pair at[0] to at[1], and back counts from at[2] to at[3].
-func (l *copyLoad) shift(at [4]int, gives, back int) {
+func (l *memoryBalancer) shift(at [4]int, gives, back int) {
 	for k, by := range [4]int{-gives, gives, -back, back} {
 		if at[k] >= 0 {
 			l.pair[at[k]] += by
@@ -282,7 +282,7 @@ func (l *copyLoad) shift(at [4]int, gives, back int) {
 }
 
 // pairsAt returns the total deviation of the given pairs beyond their slack.
-func (l *copyLoad) pairsAt(at [4]int) float64 {
+func (l *memoryBalancer) pairsAt(at [4]int) float64 {
 	sum := 0.0
 	for k, a := range at {
 		if a >= 0 && !slices.Contains(at[:k], a) {
@@ -292,20 +292,20 @@ func (l *copyLoad) pairsAt(at [4]int) float64 {
 	return sum
 }
 
-func (l *copyLoad) take(s copyStep) {
+func (l *memoryBalancer) apply(s replicaStep) {
 	l.moveRun(s.gives, s.from, s.to)
 	l.moveRun(s.back, s.to, s.from)
 }
 
-func (l *copyLoad) moveRun(r run, from, to Index) {
-	l.now += l.parted(r, from, to)
+func (l *memoryBalancer) moveRun(r run, from, to Index) {
+	l.now += l.borderDelta(r, from, to)
 	for slot := r.start; slot < r.end; slot++ {
 		l.move(slot, from, to)
 	}
 }
 
 // runOf returns the longest run from slot with identical nodes, limited to most slots and the given total size.
-func (l *copyLoad) runOf(slot int, bytes int64, most int) run {
+func (l *memoryBalancer) runOf(slot int, bytes int64, most int) run {
 	end, sum := slot, int64(0)
 	for end < Slots && end-slot < most && sum+l.bytes[end] <= bytes && l.same(slot, end) {
 		sum += l.bytes[end]
@@ -314,7 +314,7 @@ func (l *copyLoad) runOf(slot int, bytes int64, most int) run {
 	return run{slot, end}
 }
 
-func (l *copyLoad) carried(r run) (sum int64) {
+func (l *memoryBalancer) runBytes(r run) (sum int64) {
 	for slot := r.start; slot < r.end; slot++ {
 		sum += l.bytes[slot]
 	}
@@ -322,19 +322,19 @@ func (l *copyLoad) carried(r run) (sum int64) {
 }
 
 // borderDelta returns the change in the number of borders if r's replicas move between the nodes.
-func (l *copyLoad) parted(r run, from, to Index) (n int) {
+func (l *memoryBalancer) borderDelta(r run, from, to Index) (n int) {
 	if r.slots() == 0 {
 		return 0
 	}
 	set := append(make([]Index, 0, MaxReplicas), l.holders[r.start]...)
 	set[slices.Index(set, from)] = to
-	then := copySetOf(set)
+	then := replicaSetOf(set)
 	for _, at := range [2][2]int{{r.start, r.start - 1}, {r.end - 1, r.end}} {
-		if beside := at[1]; beside >= 0 && beside < Slots && l.primary[beside] == l.primary[r.start] {
-			if l.same(at[0], beside) {
+		if neighbour := at[1]; neighbour >= 0 && neighbour < Slots && l.primary[neighbour] == l.primary[r.start] {
+			if l.same(at[0], neighbour) {
 				n++
 			}
-			if copySetOf(l.holders[beside]) == then {
+			if replicaSetOf(l.holders[neighbour]) == then {
 				n--
 			}
 		}
@@ -342,7 +342,7 @@ func (l *copyLoad) parted(r run, from, to Index) (n int) {
 	return n
 }
 
-func (l *copyLoad) move(slot int, from, to Index) {
+func (l *memoryBalancer) move(slot int, from, to Index) {
 	l.holders[slot][slices.Index(l.holders[slot], from)] = to
 	l.count(slot, from, -1)
 	l.count(slot, to, 1)

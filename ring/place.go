@@ -41,7 +41,7 @@ func pointsOf(members int) int {
 const runsPerMember = 8
 
 // runLength returns how many adjacent slots the ring assigns as one unit.
-func runOf(members int) int {
+func runLength(members int) int {
 	run := Slots / 2
 	for run > 1 && Slots/run < members*runsPerMember {
 		run /= 2
@@ -77,7 +77,7 @@ func Place(members []Member) (*Placement, error) {
 			return nil, fmt.Errorf("%w: member %s is there twice", ErrPlace, m.ID.Short())
 		}
 	}
-	f := newFleet(len(p.Members), p.Members, func(i int) int { return i })
+	f := newNodeWeights(len(p.Members), p.Members, func(i int) int { return i })
 	p.placePrimaries(ringParts(f.primary))
 	return p, nil
 }
@@ -126,7 +126,7 @@ func (p *Placement) placePrimaries(parts []int) {
 			members = append(members, newRingMember(i, p.Members[i].ID, part))
 		}
 	}
-	run := runOf(len(members))
+	run := runLength(len(members))
 	ring := consistent.New(members, consistent.Config{
 		Hasher: ringHasher{}, PartitionCount: Slots / run, ReplicationFactor: pointsOf(len(members)), Load: ringLoad,
 	})

@@ -39,7 +39,7 @@ func TestFreshIsFair(t *testing.T) {
 	for _, n := range sizes() {
 		m := settledMap(t, testMembers(uint64(n), n), 2)
 		checkTarget(t, m, 2)
-		checkCopies(t, m, 2)
+		checkReplicas(t, m, 2)
 		copies := make([][]int, n)
 		for i := range copies {
 			copies[i] = make([]int, n)
@@ -115,9 +115,9 @@ func TestFreshZones(t *testing.T) {
 		return members
 	}
 	for name, test := range map[string]struct {
-		members  []Member
-		replicas int
-		apart    int // distinct zones per slot
+		members   []Member
+		replicas  int
+		wantZones int // distinct zones per slot
 	}{
 		"one zone":               {zoned("a", "a", "a"), 1, 1},
 		"two":                    {zoned("a", "a", "b", "b"), 1, 2},
@@ -134,8 +134,8 @@ func TestFreshZones(t *testing.T) {
 			for _, h := range holders {
 				zones[m.Nodes[h].Zone] = true
 			}
-			if want := min(test.replicas+1, len(test.members)); len(zones) != test.apart || len(holders) != want {
-				t.Fatalf("%s: slot %d: %d holders in %d zones, want %d in %d", name, slot, len(holders), len(zones), want, test.apart)
+			if want := min(test.replicas+1, len(test.members)); len(zones) != test.wantZones || len(holders) != want {
+				t.Fatalf("%s: slot %d: %d holders in %d zones, want %d in %d", name, slot, len(holders), len(zones), want, test.wantZones)
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestPlanMoves(t *testing.T) {
-	m, id := three(t)
+	m, id := threeNodeMap(t)
 	want := must(m.Apply(
 		SetSlots{Slots: []SlotRange{{1, 1}}, From: id[0], Primary: id[2], Force: true, Drop: id[1:2], Add: id[:1]},
 		SetSlots{Slots: []SlotRange{{2, 2}}, From: id[0], Primary: id[1], Add: id[2:]},
@@ -37,7 +37,7 @@ func TestPlanMoves(t *testing.T) {
 }
 
 // TestPlanInterleavesReceivers checks that a plan's first moves are spread evenly over the receivers.
-func TestPlanTakesTurns(t *testing.T) {
+func TestPlanInterleavesReceivers(t *testing.T) {
 	members := testMembers(15, 5)
 	m := withNodes(t, settledMap(t, members[:2], 0), members[2:]...)
 	plan := must(testPlan(m, must(Target(m, Goal{}))(t)))(t)
@@ -78,7 +78,7 @@ func planChanges(m *Map, plan *MovePlan) []Change {
 }
 
 // TestPlanReachesTarget checks that encoding, decoding and applying a plan yields the target map.
-func TestPlanLeadsThere(t *testing.T) {
+func TestPlanReachesTarget(t *testing.T) {
 	members := testMembers(16, 6)
 	for replicas := range 3 {
 		m := settledMap(t, members[:4], replicas)
@@ -99,7 +99,7 @@ func TestPlanLeadsThere(t *testing.T) {
 
 // TestPlanFigures checks a plan's key, byte and operation totals.
 func TestPlanFigures(t *testing.T) {
-	m, id := three(t)
+	m, id := threeNodeMap(t)
 	want := must(m.Apply(
 		SetSlots{Slots: []SlotRange{{1, 1}}, From: id[0], Primary: id[2], Force: true, Drop: id[1:2], Add: id[:1]},
 		SetSlots{Slots: []SlotRange{{2, 2}}, From: id[0], Primary: id[1], Add: id[2:]},
@@ -155,8 +155,8 @@ func BenchmarkApply(b *testing.B) {
 }
 
 // TestPlanCancelsHandoff checks that a plan includes slots that are being handed off to the wrong node.
-func TestPlanCallsBack(t *testing.T) {
-	m, id := three(t)
+func TestPlanCancelsHandoff(t *testing.T) {
+	m, id := threeNodeMap(t)
 	m = must(m.Apply(SetSlots{Slots: []SlotRange{{7, 9}}, From: id[0], Next: id[1]}))(t)
 	want := must(m.Apply(SetSlots{Slots: []SlotRange{{9, 9}}, From: id[0], Primary: id[1], Add: id[:1]}, SetSlots{Slots: []SlotRange{{7, 8}}, From: id[0], ClearNext: true}))(t)
 	plan := must(testPlan(m, want))(t)

@@ -6,19 +6,19 @@ import "slices"
 func (t *target) choosePrimaries() {
 	held := make([]int, len(t.cur.Nodes))
 	t.balance = nil
-	if t.weighs() {
-		t.balance = newBalance(t.goal.Costs, t.goal.Free, t.fleet, t.primary)
-		home := make([]Index, Slots) // cached, because the search reads it millions of times
-		for slot := range home {
-			home[slot] = t.now(slot)
+	if t.usesCosts() {
+		t.balance = newBalancer(t.goal.Costs, t.goal.Free, t.weights, t.primary)
+		current := make([]Index, Slots) // cached, because the search reads it millions of times
+		for slot := range current {
+			current[slot] = t.currentPrimary(slot)
 		}
-		t.balance.home, t.balance.most = func(slot int) Index { return home[slot] }, maxRanges(len(t.node), t.goal.Replicas)*3/4
-		t.balance.stays = func(slot int) bool { return t.heir[slot] != None }
-		t.balance.ready = func(slot int, to Index) bool { return t.cur.Slots[slot].IsInSync(to) }
+		t.balance.home, t.balance.limit = func(slot int) Index { return current[slot] }, maxRanges(len(t.node), t.goal.Replicas)*3/4
+		t.balance.pinned = func(slot int) bool { return t.successor[slot] != None }
+		t.balance.inSync = func(slot int, to Index) bool { return t.cur.Slots[slot].IsInSync(to) }
 	}
 	for slot := range t.primary {
 		t.primary[slot] = None
-		if now := t.now(slot); now != None && !t.goal.Free.Has(uint16(slot)) && (t.goal.Pinned || t.fleet.primary[now] > 0) {
+		if now := t.currentPrimary(slot); now != None && !t.goal.Free.Has(uint16(slot)) && (t.goal.Pinned || t.weights.primary[now] > 0) {
 			t.primary[slot] = now
 			held[now]++
 			if t.balance != nil {
@@ -26,58 +26,58 @@ func (t *target) choosePrimaries() {
 			}
 		}
 	}
-	room := t.room(held)
-	t.moveKeyed(room)
+	capacity := t.capacity(held)
+	t.moveKeyed(capacity)
 	if t.balance != nil {
-		room = t.even(room)
+		capacity = t.even(capacity)
 	}
-	t.placeFree(room)
+	t.placeFree(capacity)
 }
 
 // usesCosts reports whether placement considers slot sizes and loads.
-func (t *target) weighs() bool {
+func (t *target) usesCosts() bool {
 	return t.goal.Costs != nil && !t.goal.Pinned &&
 		slices.ContainsFunc(t.goal.Costs[:], func(c Cost) bool { return c.Bytes > 0 || c.Ops > 0 })
 }
 
 // capacity returns how many slots each node must gain or, if negative, lose. With known costs, no node must lose any
 // while all counts are roughly fair, because the balancer then chooses the moves.
-func (t *target) room(held []int) []int {
-	room := t.fleet.quotas(held, t.goal.Pinned)
+func (t *target) capacity(held []int) []int {
+	capacity := t.weights.quotas(held, t.goal.Pinned)
 	if t.balance != nil {
-		if keeping := t.fleet.quotas(held, true); t.balance.within(keeping) {
-			room = keeping
+		if keeping := t.weights.quotas(held, true); t.balance.within(keeping) {
+			capacity = keeping
 		}
 	}
-	for i := range room {
-		room[i] -= held[i]
+	for i := range capacity {
+		capacity[i] -= held[i]
 	}
-	return room
+	return capacity
 }
 
 // even runs the balancer on the non-empty slots, which must all be assigned, and returns the capacity left for empty
 // slots.
-func (t *target) even(room []int) []int {
+func (t *target) even(capacity []int) []int {
 	const rounds = 8 // two usually suffice: the second confirms that nothing changes
 	for range rounds {
-		stepped := t.balance.search(room)
-		held := make([]int, len(room))
+		stepped := t.balance.search(capacity)
+		held := make([]int, len(capacity))
 		for slot, p := range t.primary {
 			if p != None && !t.goal.Free.Has(uint16(slot)) {
 				held[p]++
 			}
 		}
-		room = t.room(held)
+		capacity = t.capacity(held)
 		if !stepped {
 			break
 		}
 	}
-	return room
+	return capacity
 }
 
 // moveKeyed assigns non-empty slots that have no primary, or whose primary is over its quota. Moves that would skew
 // bytes or operations come last.
-func (t *target) moveKeyed(room []int) {
+func (t *target) moveKeyed(capacity []int) {
 	rounds := []func(slot int) Index{
 		func(slot int) Index {
 			if to := t.prefers(slot); t.cur.Slots[slot].IsInSync(to) {
@@ -88,7 +88,7 @@ func (t *target) moveKeyed(room []int) {
 		func(slot int) Index {
 			s := &t.cur.Slots[slot]
 			for _, to := range s.Copies() {
-				if s.IsInSync(to) && room[to] > 0 {
+				if s.IsInSync(to) && capacity[to] > 0 {
 					return to
 				}
 			}
@@ -99,25 +99,25 @@ func (t *target) moveKeyed(room []int) {
 			if t.primary[slot] == t.prefers(slot) {
 				return None
 			}
-			return t.roomiest(slot, room)
+			return t.mostCapacity(slot, capacity)
 		},
-		func(slot int) Index { return t.roomiest(slot, room) },
+		func(slot int) Index { return t.mostCapacity(slot, capacity) },
 	}
 	fits := func(int, Index, Index) bool { return true }
 	if t.balance != nil {
 		fits = t.balance.fits
 	}
-	shed := t.newShedding(room)
+	shed := t.newShedding(capacity)
 	for _, receiver := range rounds {
-		t.moveRound(room, receiver, func(slot int, from, to Index) bool { return fits(slot, from, to) && shed.may(slot, from) })
+		t.moveRound(capacity, receiver, func(slot int, from, to Index) bool { return fits(slot, from, to) && shed.may(slot, from) })
 	}
 	if t.balance != nil {
 		for _, receiver := range rounds {
-			t.moveRound(room, receiver, fits)
+			t.moveRound(capacity, receiver, fits)
 		}
 	}
 	for _, receiver := range rounds {
-		t.moveRound(room, receiver, func(int, Index, Index) bool { return true })
+		t.moveRound(capacity, receiver, func(int, Index, Index) bool { return true })
 	}
 }
 
@@ -128,11 +128,11 @@ type shedding struct {
 	left []int // at [from*nodes+holder]: slots of from, replicated on holder, that may still move
 }
 
-func (t *target) newShedding(room []int) *shedding {
-	n := len(room)
+func (t *target) newShedding(capacity []int) *shedding {
+	n := len(capacity)
 	s, held := &shedding{t, make([]int, n*n)}, make([]int, n)
 	for slot, from := range t.primary {
-		if from == None || room[from] >= 0 {
+		if from == None || capacity[from] >= 0 {
 			continue
 		}
 		held[from]++
@@ -142,7 +142,7 @@ func (t *target) newShedding(room []int) *shedding {
 	}
 	for at := range s.left {
 		if from := at / n; s.left[at] > 0 {
-			s.left[at] = (s.left[at]*-room[from] + held[from] - 1) / held[from]
+			s.left[at] = (s.left[at]*-capacity[from] + held[from] - 1) / held[from]
 		}
 	}
 	return s
@@ -166,21 +166,21 @@ func (s *shedding) may(slot int, from Index) bool {
 }
 
 // moveRound moves the slots that have to move, have a receiver and fit there.
-func (t *target) moveRound(room []int, receiver func(slot int) Index, fits func(slot int, from, to Index) bool) {
+func (t *target) moveRound(capacity []int, receiver func(slot int) Index, fits func(slot int, from, to Index) bool) {
 	for slot := range t.primary {
 		from := t.primary[slot]
-		if t.goal.Free.Has(uint16(slot)) || from != None && (t.goal.Pinned || room[from] >= 0 || t.heir[slot] != None) {
+		if t.goal.Free.Has(uint16(slot)) || from != None && (t.goal.Pinned || capacity[from] >= 0 || t.successor[slot] != None) {
 			continue
 		}
 		to := receiver(slot)
-		if to == None || room[to] <= 0 || !fits(slot, from, to) {
+		if to == None || capacity[to] <= 0 || !fits(slot, from, to) {
 			continue
 		}
 		if from != None {
-			room[from]++
+			capacity[from]++
 		}
 		t.primary[slot] = to
-		room[to]--
+		capacity[to]--
 		if t.balance != nil {
 			t.balance.give(slot, from, to)
 		}
@@ -188,31 +188,31 @@ func (t *target) moveRound(room []int, receiver func(slot int) Index, fits func(
 }
 
 // placeFree assigns each empty slot to its preferred primary, else its current one, else any node with capacity.
-func (t *target) placeFree(room []int) {
-	rounds := []func(slot int) Index{t.prefers, t.now, func(slot int) Index { return t.roomiest(slot, room) }}
+func (t *target) placeFree(capacity []int) {
+	rounds := []func(slot int) Index{t.prefers, t.currentPrimary, func(slot int) Index { return t.mostCapacity(slot, capacity) }}
 	for _, receiver := range rounds {
 		for slot := range t.primary {
 			if t.primary[slot] != None {
 				continue
 			}
-			if to := receiver(slot); to != None && room[to] > 0 {
+			if to := receiver(slot); to != None && capacity[to] > 0 {
 				t.primary[slot] = to
-				room[to]--
+				capacity[to]--
 			}
 		}
 	}
 }
 
 // mostCapacity returns the previous slot's primary if it has capacity, or else the node with the most.
-func (t *target) roomiest(slot int, room []int) Index {
+func (t *target) mostCapacity(slot int, capacity []int) Index {
 	if slot > 0 {
-		if to := t.primary[slot-1]; to != None && room[to] > 0 {
+		if to := t.primary[slot-1]; to != None && capacity[to] > 0 {
 			return to
 		}
 	}
 	best := Index(0)
-	for i := range room {
-		if room[i] > room[best] {
+	for i := range capacity {
+		if capacity[i] > capacity[best] {
 			best = Index(i)
 		}
 	}

@@ -90,7 +90,7 @@ func TestGoalOfNodeThatLeft(t *testing.T) {
 
 func TestRefusedRebalances(t *testing.T) {
 	cur, want, plan := joined(t)
-	whole := func() Rebalance { return NewRebalance(want, plan.Moves, func(uint16) int64 { return 1 }, 0, 0) }
+	valid := func() Rebalance { return NewRebalance(want, plan.Moves, func(uint16) int64 { return 1 }, 0, 0) }
 	for name, alter := range map[string]func(*Rebalance){
 		"nothing to do":      func(r *Rebalance) { r.Goals = nil },
 		"a node not there":   func(r *Rebalance) { r.Nodes[3] = "ffffffffffffffffffffffffffffffffffffffff" },
@@ -102,13 +102,13 @@ func TestRefusedRebalances(t *testing.T) {
 		"negative bytes":     func(r *Rebalance) { r.Goals[0].Bytes = -1 },
 		"rate":               func(r *Rebalance) { r.Rate = MaxRate + 1 },
 	} {
-		r := whole()
+		r := valid()
 		alter(&r)
 		if _, err := cur.Apply(StartRebalance{r}); !errors.Is(err, ErrChange) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	must(cur.Apply(StartRebalance{whole()}))(t)
+	must(cur.Apply(StartRebalance{valid()}))(t)
 }
 
 // TestMetWithOtherReplicas checks SlotGoal.Met after the replica count has changed.

@@ -7,57 +7,57 @@ import (
 
 // replicaPlacer assigns replicas once the primaries are chosen. It changes the current replicas as little as possible,
 // because each new one costs a full sync. A "pair" is a primary and a node that replicates its slots.
-type copies struct {
-	fleet   *fleet
-	primary []Index             // per slot
-	holders [][]Index           // per slot: its replicas; modified in place
-	number  int                 // desired replicas per slot
-	fixed   func(slot int) bool // the slot's replicas must not move
-	load    func() *copyLoad    // nil if slot sizes are unknown
+type replicaPlacer struct {
+	weights *nodeWeights
+	primary []Index                // per slot
+	holders [][]Index              // per slot: its replicas; modified in place
+	number  int                    // desired replicas per slot
+	fixed   func(slot int) bool    // the slot's replicas must not move
+	load    func() *memoryBalancer // nil if slot sizes are unknown
 
-	pair    []int     // replica count at [primary*nodes+holder]
-	total   []int     // replica count per node
-	want    []float64 // fair value of pair
-	wantAll []float64 // fair value of total
-	slack   []float64 // tolerated deviation of total
-	piece   float64   // in slots; a tighter tolerance would fragment the map
+	pair         []int     // replica count at [primary*nodes+holder]
+	total        []int     // replica count per node
+	want         []float64 // fair value of pair
+	wantAll      []float64 // fair value of total
+	slack        []float64 // tolerated deviation of total
+	minPairSlack float64   // in slots; a tighter tolerance would fragment the map
 
-	had       []copySet
-	all, none []Index   // the nodes that may hold replicas; a non-nil empty list
-	low       []Index   // cache of nodes with too few replicas; nil if stale
-	empty     [][]Index // like low, for each primary's slots
+	initial      []replicaSet
+	all, none    []Index   // the nodes that may hold replicas; a non-nil empty list
+	low          []Index   // cache of nodes with too few replicas; nil if stale
+	lowByPrimary [][]Index // like low, for each primary's slots
 }
 
 const (
 	// totalTolerance is the relative deviation of a node's replica count that is not worth copying data for.
-	evenTotal = 0.02
+	totalTolerance = 0.02
 
 	// pairTolerance is the same for pairs, which determine how evenly a failed node's load is spread. It is wider,
 	// because pairs are many and small.
-	evenPair = 0.18
+	pairTolerance = 0.18
 )
 
 // newReplicaPlacer computes the fair shares. With byWeight, each node's total is proportional to its weight. Otherwise
 // each primary's replicas are divided by weight.
-func newCopies(f *fleet, primary []Index, holders [][]Index, number int, byWeight bool) *copies {
-	n := len(f.copies)
-	c := &copies{
-		fleet: f, primary: primary, holders: holders, number: number,
+func newReplicaPlacer(f *nodeWeights, primary []Index, holders [][]Index, number int, byWeight bool) *replicaPlacer {
+	n := len(f.replica)
+	c := &replicaPlacer{
+		weights: f, primary: primary, holders: holders, number: number,
 		pair: make([]int, n*n), total: make([]int, n), want: make([]float64, n*n), wantAll: make([]float64, n),
-		piece: Slots / float64(maxRanges(len(f.copies), number)),
+		minPairSlack: Slots / float64(maxRanges(len(f.replica), number)),
 	}
 	slotsOf := make([]int, n)
 	for _, p := range primary {
 		slotsOf[p]++
 	}
-	c.share(f, slotsOf)
+	c.computeShares(f, slotsOf)
 	if byWeight {
-		c.pull(slotsOf)
+		c.fitTotalsToWeights(slotsOf)
 	}
-	c.slack, c.empty, c.none = make([]float64, n), make([][]Index, n), make([]Index, 0)
+	c.slack, c.lowByPrimary, c.none = make([]float64, n), make([][]Index, n), make([]Index, 0)
 	for r, want := range c.wantAll {
-		c.slack[r] = max(1, evenTotal*want)
-		if f.copies[r] > 0 {
+		c.slack[r] = max(1, totalTolerance*want)
+		if f.replica[r] > 0 {
 			c.all = append(c.all, Index(r))
 		}
 	}
@@ -65,7 +65,7 @@ func newCopies(f *fleet, primary []Index, holders [][]Index, number int, byWeigh
 }
 
 // computeShares fills want and wantAll.
-func (c *copies) share(f *fleet, slotsOf []int) {
+func (c *replicaPlacer) computeShares(f *nodeWeights, slotsOf []int) {
 	clear(c.want)
 	clear(c.wantAll)
 	for p, slots := range slotsOf {
@@ -73,7 +73,7 @@ func (c *copies) share(f *fleet, slotsOf []int) {
 			continue
 		}
 		row := c.want[p*len(slotsOf) : (p+1)*len(slotsOf)]
-		copy(row, f.spread(p, float64(slots), c.number))
+		copy(row, f.replicaShares(p, float64(slots), c.number))
 		for r, share := range row {
 			c.wantAll[r] += share
 		}
@@ -82,52 +82,52 @@ func (c *copies) share(f *fleet, slotsOf []int) {
 
 // fitTotalsToWeights iteratively adjusts the shares until the totals match the weights, as far as zones allow. Heavy
 // nodes would otherwise get too few replicas: they have the most primary slots, and cannot replicate those.
-func (c *copies) pull(slotsOf []int) {
+func (c *replicaPlacer) fitTotalsToWeights(slotsOf []int) {
 	const (
-		rounds  = 24
-		enough  = 0.005 // relative error at which to stop
-		hardest = 16.0  // beyond this, zones are the constraint
+		rounds    = 24
+		enough    = 0.005 // relative error at which to stop
+		maxFactor = 16.0  // beyond this, zones are the constraint
 	)
 	all, weight := 0.0, 0.0
 	for r, want := range c.wantAll {
 		all += want
-		weight += c.fleet.copies[r]
+		weight += c.weights.replica[r]
 	}
-	f := *c.fleet
-	f.copies = slices.Clone(c.fleet.copies)
+	f := *c.weights
+	f.replica = slices.Clone(c.weights.replica)
 	for range rounds {
 		off := 0.0
-		for r, w := range c.fleet.copies {
+		for r, w := range c.weights.replica {
 			if w == 0 || c.wantAll[r] == 0 {
 				continue
 			}
 			by := all * w / weight / c.wantAll[r]
 			off = max(off, math.Abs(by-1))
-			f.copies[r] = min(max(f.copies[r]*by, w/hardest), w*hardest)
+			f.replica[r] = min(max(f.replica[r]*by, w/maxFactor), w*maxFactor)
 		}
 		if off < enough {
 			return
 		}
-		c.share(&f, slotsOf)
+		c.computeShares(&f, slotsOf)
 	}
 }
 
 // place gives every slot its replicas and balances them across the nodes.
-func (c *copies) settle() {
+func (c *replicaPlacer) place() {
 	for slot, list := range c.holders {
 		for _, r := range list {
 			c.count(slot, r, 1)
 		}
 	}
-	c.had = make([]copySet, Slots)
+	c.initial = make([]replicaSet, Slots)
 	for slot, list := range c.holders {
-		c.had[slot] = copySetOf(list)
+		c.initial[slot] = replicaSetOf(list)
 	}
 	for slot := range c.holders {
 		c.trim(slot)
 	}
 	for slot := range c.holders {
-		c.complete(slot)
+		c.addMissing(slot)
 	}
 	if c.load == nil {
 		c.even()
@@ -150,15 +150,15 @@ func (c *copies) settle() {
 
 // even balances the replica counts. Weights, zones and pairs can conflict, so passes may cycle forever. It therefore
 // keeps the best state seen, and stops when several passes fail to beat it. A rerun from that state changes nothing.
-func (c *copies) even() {
+func (c *replicaPlacer) even() {
 	const (
-		patience = 2
-		passes   = 32 // two usually suffice
+		maxStalePasses = 2
+		passes         = 32 // two usually suffice
 	)
 	best := c.unevenness()
 	var kept []Index
 	kept = c.save(kept)
-	for stale, n := 0, 0; stale < patience && n < passes; n++ {
+	for stale, n := 0, 0; stale < maxStalePasses && n < passes; n++ {
 		if c.pass(c.betterBoth, c.lackingAny)+c.pass(c.betterPair, c.lackingAny)+c.pass(c.betterTotal, c.lackingAny)+c.pass(c.betterSpread, c.lackingPair) == 0 {
 			break
 		}
@@ -173,13 +173,13 @@ func (c *copies) even() {
 }
 
 // unevenness returns the total deviation beyond the slack, over all nodes and pairs.
-func (c *copies) unevenness() float64 {
+func (c *replicaPlacer) unevenness() float64 {
 	sum, n := 0.0, len(c.total)
 	for r := range c.total {
 		sum += max(0, math.Abs(c.over(Index(r)))-c.slack[r])
 	}
 	for at, got := range c.pair {
-		if c.fleet.copies[at%n] > 0 {
+		if c.weights.replica[at%n] > 0 {
 			sum += max(0, math.Abs(float64(got)-c.want[at])-c.pairSlack(c.want[at]))
 		}
 	}
@@ -187,7 +187,7 @@ func (c *copies) unevenness() float64 {
 }
 
 // save flattens all slots' replicas into list, for restore.
-func (c *copies) save(list []Index) []Index {
+func (c *replicaPlacer) save(list []Index) []Index {
 	list = list[:0]
 	for _, holders := range c.holders {
 		list = append(list, holders...)
@@ -195,7 +195,7 @@ func (c *copies) save(list []Index) []Index {
 	return list
 }
 
-func (c *copies) restore(list []Index) {
+func (c *replicaPlacer) restore(list []Index) {
 	for slot, holders := range c.holders {
 		for k, r := range holders {
 			c.count(slot, r, -1)
@@ -207,18 +207,18 @@ func (c *copies) restore(list []Index) {
 }
 
 // at returns the index into c.pair for slot's primary and node r.
-func (c *copies) at(slot int, r Index) int { return int(c.primary[slot])*len(c.total) + int(r) }
+func (c *replicaPlacer) at(slot int, r Index) int { return int(c.primary[slot])*len(c.total) + int(r) }
 
 // count adjusts the counters when node r gains or loses a replica of slot.
-func (c *copies) count(slot int, r Index, by int) {
+func (c *replicaPlacer) count(slot int, r Index, by int) {
 	c.pair[c.at(slot, r)] += by
 	c.total[r] += by
-	c.low, c.empty[c.primary[slot]] = nil, nil
+	c.low, c.lowByPrimary[c.primary[slot]] = nil, nil
 }
 
 // lackingAny returns the receivers that betterTotal could accept. In a large cluster, trying every node would dominate
 // the running time.
-func (c *copies) lackingAny(_ int, from Index) []Index {
+func (c *replicaPlacer) lackingAny(_ int, from Index) []Index {
 	if c.over(from) > c.slack[from] {
 		return c.all
 	}
@@ -234,39 +234,39 @@ func (c *copies) lackingAny(_ int, from Index) []Index {
 }
 
 // lackingPair is lackingAny for betterSpread.
-func (c *copies) lackingPair(slot int, from Index) []Index {
+func (c *replicaPlacer) lackingPair(slot int, from Index) []Index {
 	if c.overPair(slot, from) > c.pairSlack(c.want[c.at(slot, from)]) {
 		return c.all
 	}
 	p := c.primary[slot]
-	if c.empty[p] == nil {
-		c.empty[p] = c.none
+	if c.lowByPrimary[p] == nil {
+		c.lowByPrimary[p] = c.none
 		for _, r := range c.all {
 			if c.overPair(slot, r) < -c.pairSlack(c.want[c.at(slot, r)]) {
-				c.empty[p] = append(c.empty[p], r)
+				c.lowByPrimary[p] = append(c.lowByPrimary[p], r)
 			}
 		}
 	}
-	return c.empty[p]
+	return c.lowByPrimary[p]
 }
 
 // over returns how many replicas r holds beyond its share.
-func (c *copies) over(r Index) float64 { return float64(c.total[r]) - c.wantAll[r] }
+func (c *replicaPlacer) over(r Index) float64 { return float64(c.total[r]) - c.wantAll[r] }
 
 // overPair is like over, but counts only slots with the same primary as slot.
-func (c *copies) overPair(slot int, r Index) float64 {
+func (c *replicaPlacer) overPair(slot int, r Index) float64 {
 	at := c.at(slot, r)
 	return float64(c.pair[at]) - c.want[at]
 }
 
 // trim drops surplus replicas, fullest node first. It also drops movable ones that share a zone needlessly.
-func (c *copies) trim(slot int) {
+func (c *replicaPlacer) trim(slot int) {
 	fixed := c.fixed(slot)
 	for {
 		list := c.holders[slot]
 		worst, worstOver := -1, 0.0
 		for k, r := range list {
-			crowded := !c.apart(slot, k)
+			crowded := !c.zoneDiverse(slot, k)
 			if len(list) <= c.number && (fixed || !crowded) {
 				continue
 			}
@@ -287,13 +287,13 @@ func (c *copies) trim(slot int) {
 }
 
 // zoneDiverse reports whether the slot's k-th replica is alone in its zone, or no unused zone is left.
-func (c *copies) apart(slot, k int) bool {
+func (c *replicaPlacer) zoneDiverse(slot, k int) bool {
 	others := c.others(slot, k)
-	return c.fleet.fresh(int(c.holders[slot][k]), others) || !c.fleet.zoneLeft(others)
+	return c.weights.inUnusedZone(int(c.holders[slot][k]), others) || !c.weights.zoneLeft(others)
 }
 
 // others returns the slot's primary and replicas, except the k-th replica (none if k is -1).
-func (c *copies) others(slot, k int) []Index {
+func (c *replicaPlacer) others(slot, k int) []Index {
 	others := append(make([]Index, 0, MaxReplicas+2), c.primary[slot])
 	for i, r := range c.holders[slot] {
 		if i != k {
@@ -305,19 +305,19 @@ func (c *copies) others(slot, k int) []Index {
 
 // addMissing adds a slot's missing replicas. It prefers the adjacent slots' nodes, then the node furthest below its
 // share.
-func (c *copies) complete(slot int) {
+func (c *replicaPlacer) addMissing(slot int) {
 	for len(c.holders[slot]) < c.number {
 		others := c.others(slot, -1)
 		best, bestScore := None, 0.0
-		for _, r := range c.beside(slot) {
-			if c.may(r, others) && c.over(r) <= -1 && c.overPair(slot, r) <= c.piece/2-1 {
+		for _, r := range c.neighbourReplicas(slot) {
+			if c.canHold(r, others) && c.over(r) <= -1 && c.overPair(slot, r) <= c.minPairSlack/2-1 {
 				best = r
 				break
 			}
 		}
 		if best == None {
 			for i := range c.total {
-				if r := Index(i); c.may(r, others) {
+				if r := Index(i); c.canHold(r, others) {
 					score := c.overPair(slot, r)/max(1, c.want[c.at(slot, r)]) + c.over(r)/max(1, c.wantAll[r])
 					if best == None || score < bestScore {
 						best, bestScore = r, score
@@ -334,13 +334,13 @@ func (c *copies) complete(slot int) {
 }
 
 // canHold reports whether r may replicate a slot that others hold, given weights and zones.
-func (c *copies) may(r Index, others []Index) bool {
-	return c.fleet.copies[r] > 0 && !slices.Contains(others, r) &&
-		(c.fleet.fresh(int(r), others) || !c.fleet.zoneLeft(others))
+func (c *replicaPlacer) canHold(r Index, others []Index) bool {
+	return c.weights.replica[r] > 0 && !slices.Contains(others, r) &&
+		(c.weights.inUnusedZone(int(r), others) || !c.weights.zoneLeft(others))
 }
 
 // pass moves each replica that better accepts to its best receiver, and returns the number of moves.
-func (c *copies) pass(better func(slot int, from, to Index) (float64, bool), receivers func(slot int, from Index) []Index) int {
+func (c *replicaPlacer) pass(better func(slot int, from, to Index) (float64, bool), receivers func(slot int, from Index) []Index) int {
 	moves := 0
 	for slot, list := range c.holders {
 		if c.fixed(slot) {
@@ -352,7 +352,7 @@ func (c *copies) pass(better func(slot int, from, to Index) (float64, bool), rec
 			}
 			best, bestGain := None, 0.0
 			for _, to := range receivers(slot, from) {
-				if gain, ok := better(slot, from, to); ok && gain > bestGain && to != from && c.may(to, c.others(slot, k)) {
+				if gain, ok := better(slot, from, to); ok && gain > bestGain && to != from && c.canHold(to, c.others(slot, k)) {
 					best, bestGain = to, gain
 				}
 			}
@@ -368,26 +368,26 @@ func (c *copies) pass(better func(slot int, from, to Index) (float64, bool), rec
 }
 
 // uneven is a fast filter that reports whether moving the replica off r could help.
-func (c *copies) uneven(slot int, r Index) bool {
+func (c *replicaPlacer) uneven(slot int, r Index) bool {
 	return c.over(r) > -2*c.slack[r] || c.overPair(slot, r) > 0
 }
 
 // betterTotal accepts a move from a node with too many replicas, or to one with too few.
-func (c *copies) betterTotal(slot int, from, to Index) (float64, bool) {
+func (c *replicaPlacer) betterTotal(slot int, from, to Index) (float64, bool) {
 	a, b := c.over(from), c.over(to)
 	return a - b, (a > c.slack[from] || b < -c.slack[to]) && a-b > 1
 }
 
 // betterBoth accepts only moves from above to below the share, both in total and for the pair. It runs first, because
 // adjacent slots share replicas, and the lowest slots would otherwise use up those nodes' entire surplus.
-func (c *copies) betterBoth(slot int, from, to Index) (float64, bool) {
+func (c *replicaPlacer) betterBoth(slot int, from, to Index) (float64, bool) {
 	gain, ok := c.betterTotal(slot, from, to)
 	a, b := c.overPair(slot, from), c.overPair(slot, to)
 	return gain + a - b, ok && a > 0 && b < 0 && c.over(from) > 0 && c.over(to) < 0
 }
 
 // betterPair is like betterTotal, but the move must also improve the pairs.
-func (c *copies) betterPair(slot int, from, to Index) (float64, bool) {
+func (c *replicaPlacer) betterPair(slot int, from, to Index) (float64, bool) {
 	gain, ok := c.betterTotal(slot, from, to)
 	pairs := c.overPair(slot, from) - c.overPair(slot, to)
 	return gain + pairs, ok && pairs > 1
@@ -395,7 +395,7 @@ func (c *copies) betterPair(slot int, from, to Index) (float64, bool) {
 
 // betterSpread accepts a move from a pair with too many replicas, or to one with too few. Totals may exceed their slack
 // by half, so that two nodes at their limits do not block each other. The next pass corrects the totals.
-func (c *copies) betterSpread(slot int, from, to Index) (float64, bool) {
+func (c *replicaPlacer) betterSpread(slot int, from, to Index) (float64, bool) {
 	const overdraw = 1.5
 	if c.over(from)-1 < -overdraw*c.slack[from] || c.over(to)+1 > overdraw*c.slack[to] {
 		return 0, false
@@ -406,4 +406,6 @@ func (c *copies) betterSpread(slot int, from, to Index) (float64, bool) {
 }
 
 // pairSlack returns the tolerated deviation for a pair whose fair count is want.
-func (c *copies) pairSlack(want float64) float64 { return max(1, evenPair*want, c.piece) }
+func (c *replicaPlacer) pairSlack(want float64) float64 {
+	return max(1, pairTolerance*want, c.minPairSlack)
+}

@@ -23,12 +23,12 @@ func (c SetSlots) apply(m *Map) error {
 	for _, r := range c.Slots {
 		for slot := int(r.Start); slot <= int(r.End); slot++ {
 			s := &m.Slots[slot]
-			m.made.count(s, -1)
+			m.history.count(s, -1)
 			if err := step.run(s, m.Epoch); err != nil {
 				return fmt.Errorf("%w (slot %d)", err, slot)
 			}
-			m.made.count(s, 1)
-			m.made.note(uint16(slot))
+			m.history.count(s, 1)
+			m.history.markChanged(uint16(slot))
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ func (c *slotStep) run(s *Slot, epoch uint64) error {
 		}
 		s.Next = c.next
 	}
-	return c.copies(s)
+	return c.updateReplicas(s)
 }
 
 func (c *slotStep) promote(s *Slot, epoch uint64) error {
@@ -128,7 +128,7 @@ func (c *slotStep) promote(s *Slot, epoch uint64) error {
 	return nil
 }
 
-func (c *slotStep) copies(s *Slot) error {
+func (c *slotStep) updateReplicas(s *Slot) error {
 	for _, i := range c.add {
 		switch {
 		case i == s.Primary:

@@ -91,7 +91,7 @@ func inverse(n uint64) uint64 {
 }
 
 // xxhCollision returns a different input with the same XXH64 under every seed. text must have 16 to 31 bytes.
-func xxhTwin(text []byte) []byte {
+func xxhCollision(text []byte) []byte {
 	twin := make([]byte, len(text))
 	copy(twin, text)
 	for i, bit := range []int{36, 63} {
@@ -106,7 +106,7 @@ func TestSeedsDoNotProtectXXH64(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 1000 {
 		text := fmt.Appendf(nil, "any text of length %d", 10+i%10)[:16+i%6]
-		twin := xxhTwin(text)
+		twin := xxhCollision(text)
 		if string(twin) == string(text) {
 			t.Fatalf("%q is its own twin", text)
 		}

@@ -14,14 +14,14 @@ func Heirs(m *Map, gone func(Index) bool) []Heir {
 	for i, c := range m.Counts() {
 		held[i] = c.Primaries
 	}
-	var heirs []Heir
+	var successors []Heir
 	for slot := range m.Slots {
 		if p := m.Slots[slot].Primary; p == None || !gone(p) {
 			continue
 		}
-		if heir := m.heir(uint16(slot), gone, held); heir != None {
-			held[heir]++
-			heirs = append(heirs, Heir{uint16(slot), heir})
+		if successor := m.bestSuccessor(uint16(slot), gone, held); successor != None {
+			held[successor]++
+			successors = append(successors, Heir{uint16(slot), successor})
 		}
 	}
 	// The greedy first pass is biased by slot order, so each slot chooses again, knowing all other choices. This
@@ -29,11 +29,11 @@ func Heirs(m *Map, gone func(Index) bool) []Heir {
 	const rounds = 8
 	for range rounds {
 		changed := false
-		for i := range heirs {
-			h := &heirs[i]
+		for i := range successors {
+			h := &successors[i]
 			held[h.Node]--
-			if heir := m.heir(h.Slot, gone, held); heir != h.Node && m.lighter(heir, h.Node, held) {
-				h.Node, changed = heir, true
+			if successor := m.bestSuccessor(h.Slot, gone, held); successor != h.Node && m.lighter(successor, h.Node, held) {
+				h.Node, changed = successor, true
 			}
 			held[h.Node]++
 		}
@@ -41,31 +41,31 @@ func Heirs(m *Map, gone func(Index) bool) []Heir {
 			break
 		}
 	}
-	m.gatherHeirs(heirs, gone)
-	return heirs
+	m.groupSuccessors(successors, gone)
+	return successors
 }
 
 // groupSuccessors swaps successors between slots with the same candidates, so that adjacent slots share a primary.
-func (m *Map) gatherHeirs(heirs []Heir, gone func(Index) bool) {
+func (m *Map) groupSuccessors(successors []Heir, gone func(Index) bool) {
 	type choice struct {
 		primary Index
-		among   copySet
+		among   replicaSet
 	}
-	gather(len(heirs),
+	groupAdjacent(len(successors),
 		func(i int) choice {
-			s := &m.Slots[heirs[i].Slot]
+			s := &m.Slots[successors[i].Slot]
 			among := make([]Index, 0, MaxReplicas)
 			for k, r := range s.Copies() {
 				if s.InSync>>k&1 == 1 && !gone(r) {
 					among = append(among, r)
 				}
 			}
-			return choice{s.Primary, copySetOf(among)}
+			return choice{s.Primary, replicaSetOf(among)}
 		},
-		func(i int) Index { return heirs[i].Node },
-		func(i int, heir Index) { heirs[i].Node = heir },
+		func(i int) Index { return successors[i].Node },
+		func(i int, successor Index) { successors[i].Node = successor },
 		func(i int, last Index) Index {
-			if slot := heirs[i].Slot; slot > 0 && (i == 0 || heirs[i-1].Slot != slot-1) {
+			if slot := successors[i].Slot; slot > 0 && (i == 0 || successors[i-1].Slot != slot-1) {
 				return m.Slots[slot-1].Primary
 			}
 			return last
@@ -73,7 +73,7 @@ func (m *Map) gatherHeirs(heirs []Heir, gone func(Index) bool) {
 }
 
 // bestSuccessor returns the slot's least loaded surviving in-sync replica, or None.
-func (m *Map) heir(slot uint16, gone func(Index) bool, held []int) Index {
+func (m *Map) bestSuccessor(slot uint16, gone func(Index) bool, held []int) Index {
 	s := &m.Slots[slot]
 	best := None
 	for k, r := range s.Copies() {

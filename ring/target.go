@@ -42,7 +42,7 @@ func Target(cur *Map, g Goal) (*Map, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.reach(), nil
+	return t.solve(), nil
 }
 
 // newTarget builds the hash ring, which takes most of Target's time.
@@ -59,7 +59,7 @@ func newTarget(cur *Map, g Goal) (*target, error) {
 		return nil, fmt.Errorf("%w: no node may hold slots", ErrPlace)
 	}
 	if g.Free != nil {
-		if t.goal.Free = stretches(g.Free, maxRanges(len(members), g.Replicas)/4); g.Pinned {
+		if t.goal.Free = longestRanges(g.Free, maxRanges(len(members), g.Replicas)/4); g.Pinned {
 			t.goal.Free = Movable(cur, g.Free, len(members), g.Replicas)
 		}
 		t.short = *g.Free
@@ -71,22 +71,22 @@ func newTarget(cur *Map, g Goal) (*target, error) {
 	if t.ring, err = Place(members); err != nil {
 		return nil, err
 	}
-	t.fleet = newFleet(len(cur.Nodes), members, func(i int) int { return int(t.node[i]) })
-	t.placeOutsiders()
-	t.limit()
+	t.weights = newNodeWeights(len(cur.Nodes), members, func(i int) int { return int(t.node[i]) })
+	t.assignExcludedZones()
+	t.applyMemoryLimits()
 	return t, nil
 }
 
 // solve iterates to a fixed point, which makes Target idempotent.
-func (t *target) reach() *Map {
-	t.from(t.cur)
+func (t *target) solve() *Map {
+	t.solveFrom(t.cur)
 	for range targetRounds {
-		if t.inherits {
+		if t.hasSuccessors {
 			break // successors keep their slots until the data has been copied
 		}
 		next := *t
-		next.from(synced(t.result()))
-		if t.agrees(&next) {
+		next.solveFrom(synced(t.result()))
+		if t.sameResult(&next) {
 			break
 		}
 		t.primary, t.holders = next.primary, next.holders
@@ -95,18 +95,18 @@ func (t *target) reach() *Map {
 }
 
 // solveFrom computes t.primary and t.holders, starting from m.
-func (t *target) from(m *Map) {
+func (t *target) solveFrom(m *Map) {
 	cur := t.cur
 	t.cur, t.primary, t.holders = ordered(m), make([]Index, Slots), make([][]Index, Slots)
-	t.chooseHeirs()
+	t.chooseSuccessors()
 	switch {
 	case t.goal.Pinned:
-		t.cur = t.cur.gathered(&t.short, t.usable)
-	case !t.inherits:
-		t.cur = merged(t.cur, maxRanges(len(t.node), t.goal.Replicas), t.weigh())
+		t.cur = t.cur.absorbShortRanges(&t.short, t.usable)
+	case !t.hasSuccessors:
+		t.cur = defragment(t.cur, maxRanges(len(t.node), t.goal.Replicas), t.slotWeights())
 	}
 	t.choosePrimaries()
-	t.chooseCopies()
+	t.chooseReplicas()
 	t.cur = cur
 }
 
@@ -130,9 +130,9 @@ func ordered(m *Map) *Map {
 }
 
 // slotWeights returns each slot's weight for defragment, including its size and load if known.
-func (t *target) weigh() []float64 {
+func (t *target) slotWeights() []float64 {
 	weights := slices.Repeat([]float64{1}, Slots)
-	if !t.weighs() {
+	if !t.usesCosts() {
 		return weights
 	}
 	var total load
@@ -152,7 +152,7 @@ func (t *target) weigh() []float64 {
 const targetRounds = 16
 
 // sameResult compares two placements, ignoring the order of replicas.
-func (t *target) agrees(o *target) bool {
+func (t *target) sameResult(o *target) bool {
 	if !slices.Equal(t.primary, o.primary) {
 		return false
 	}
@@ -179,18 +179,18 @@ func synced(m *Map) *Map {
 
 // target is the state of one call to Target. Indexes refer to cur.Nodes.
 type target struct {
-	cur      *Map
-	goal     Goal
-	ring     *Placement
-	node     []Index // node index of each ring member
-	short    SlotSet // empty slots excluded from goal.Free to limit fragmentation
-	usable   []bool  // per node: it may hold slots
-	heir     []Index // per slot: the successor of an excluded primary, or None
-	inherits bool
-	fleet    *fleet
-	balance  *balance  // nil unless usesCosts
-	primary  []Index   // result: each slot's primary
-	holders  [][]Index // result: each slot's replicas
+	cur           *Map
+	goal          Goal
+	ring          *Placement
+	node          []Index // node index of each ring member
+	short         SlotSet // empty slots excluded from goal.Free to limit fragmentation
+	usable        []bool  // per node: it may hold slots
+	successor     []Index // per slot: the successor of an excluded primary, or None
+	hasSuccessors bool
+	weights       *nodeWeights
+	balance       *balancer // nil unless usesCosts
+	primary       []Index   // result: each slot's primary
+	holders       [][]Index // result: each slot's replicas
 }
 
 // chooseMembers returns the nodes that may hold slots, and fills t.usable and t.node.
@@ -215,14 +215,14 @@ func (t *target) chooseMembers() []Member {
 }
 
 // assignExcludedZones sets the zones of unusable nodes, because a zone failure still affects the slots they hold.
-func (t *target) placeOutsiders() {
+func (t *target) assignExcludedZones() {
 	for i, usable := range t.usable {
 		if usable {
 			continue
 		}
 		for k, m := range t.ring.Members {
 			if m.Zone == t.cur.Nodes[i].Zone {
-				t.fleet.zone[i] = t.fleet.zone[t.node[k]]
+				t.weights.zone[i] = t.weights.zone[t.node[k]]
 				break
 			}
 		}
@@ -230,20 +230,20 @@ func (t *target) placeOutsiders() {
 }
 
 // chooseSuccessors assigns an excluded node's slots to in-sync replicas, because data cannot be copied from it.
-func (t *target) chooseHeirs() {
-	t.heir = slices.Repeat([]Index{None}, Slots)
+func (t *target) chooseSuccessors() {
+	t.successor = slices.Repeat([]Index{None}, Slots)
 	if t.goal.Exclude == nil || t.goal.Pinned {
 		return
 	}
 	for _, h := range Heirs(t.cur, func(i Index) bool { return !t.usable[i] && t.goal.Exclude(i) }) {
-		t.heir[h.Slot], t.inherits = h.Node, true
+		t.successor[h.Slot], t.hasSuccessors = h.Node, true
 	}
 }
 
 // currentPrimary returns the slot's primary after any pending failover or handoff.
-func (t *target) now(slot int) Index {
+func (t *target) currentPrimary(slot int) Index {
 	s := &t.cur.Slots[slot]
-	if h := t.heir[slot]; h != None {
+	if h := t.successor[slot]; h != None {
 		return h
 	}
 	if s.Next != None {
@@ -277,28 +277,28 @@ func (t *target) result() *Map {
 }
 
 // chooseReplicas fills t.holders.
-func (t *target) chooseCopies() {
+func (t *target) chooseReplicas() {
 	copies := min(t.goal.Replicas, len(t.node)-1)
 	if t.goal.Pinned && len(t.node) == 1 {
 		copies = min(t.goal.Replicas, 1) // a draining node's data can leave only through a replica on the last node
 	}
 	weighs := t.balance != nil && t.balance.total[inBytes] > 0
-	c := newCopies(t.fleet, t.primary, t.holders, copies, weighs)
+	c := newReplicaPlacer(t.weights, t.primary, t.holders, copies, weighs)
 	c.fixed = func(slot int) bool { return t.goal.Pinned && !t.goal.Free.Has(uint16(slot)) }
 	for slot := range t.holders {
 		t.holders[slot] = t.keep(slot)
 	}
 	if weighs {
-		c.load = func() *copyLoad {
-			l := newCopyLoad(c, t.balance, func(slot int, i Index) bool {
+		c.load = func() *memoryBalancer {
+			l := newMemoryBalancer(c, t.balance, func(slot int, i Index) bool {
 				s := &t.cur.Slots[slot]
 				return s.Primary == i || s.ReplicaAt(i) >= 0
 			})
-			l.most = maxRanges(len(t.node), t.goal.Replicas)
+			l.limit = maxRanges(len(t.node), t.goal.Replicas)
 			return l
 		}
 	}
-	c.settle()
+	c.place()
 }
 
 // keep returns the slot's current holders, including its old primary, that may remain as replicas.

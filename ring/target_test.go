@@ -48,18 +48,18 @@ func checkSlots(t interface{ Fatalf(string, ...any) }, m *Map, replicas int, tol
 		if int(s.ReplicaCount) != min(replicas, members-1) {
 			t.Fatalf("slot %d has %d replicas, want %d of %d nodes", slot, s.ReplicaCount, replicas, members)
 		}
-		apart := map[string]bool{m.Nodes[s.Primary].Zone: true}
+		holderZones := map[string]bool{m.Nodes[s.Primary].Zone: true}
 		for _, r := range s.Copies() {
-			apart[m.Nodes[r].Zone] = true
+			holderZones[m.Nodes[r].Zone] = true
 		}
-		if len(apart) < min(len(zones), int(s.ReplicaCount)+1) {
-			t.Fatalf("slot %d: %d holders in %d of %d zones", slot, s.ReplicaCount+1, len(apart), len(zones))
+		if len(holderZones) < min(len(zones), int(s.ReplicaCount)+1) {
+			t.Fatalf("slot %d: %d holders in %d of %d zones", slot, s.ReplicaCount+1, len(holderZones), len(zones))
 		}
 	}
 }
 
 // minMoves returns the fewest primary changes that yield want's slot counts.
-func least(cur, want *Map) int {
+func minMoves(cur, want *Map) int {
 	before, after := cur.Counts(), want.Counts()
 	n := 0
 	for i := range before {
@@ -76,13 +76,13 @@ func TestJoinAndLeave(t *testing.T) {
 		goal := Goal{Replicas: 1}
 		m := settledMap(t, members[:n], 1)
 		checkTarget(t, m, 1)
-		checkCopies(t, m, 1)
+		checkReplicas(t, m, 1)
 		checkSpread(t, m)
 
 		joined := withNodes(t, m, members[n])
 		want := must(Target(joined, goal))(t)
 		checkTarget(t, want, 1)
-		checkCopies(t, want, 1)
+		checkReplicas(t, want, 1)
 		checkSpread(t, want)
 		plan := must(testPlan(joined, want))(t)
 		if fair := Slots / float64(n+1); float64(plan.Primaries) > 1.05*fair {
@@ -98,7 +98,7 @@ func TestJoinAndLeave(t *testing.T) {
 		drained := must(m.Apply(SetDraining{members[0].ID, true}))(t)
 		want = must(Target(drained, goal))(t)
 		checkTarget(t, want, 1)
-		checkCopies(t, want, 1)
+		checkReplicas(t, want, 1)
 		checkSpread(t, want)
 		plan = must(testPlan(drained, want))(t)
 		held := m.Counts()[m.IndexOf(members[0].ID)]
@@ -111,7 +111,7 @@ func TestJoinAndLeave(t *testing.T) {
 }
 
 // checkReplicas checks that equal nodes have equal replica counts, within 5%.
-func checkCopies(t *testing.T, m *Map, replicas int) {
+func checkReplicas(t *testing.T, m *Map, replicas int) {
 	t.Helper()
 	members := len(m.Members())
 	fair := float64(replicas*Slots) / float64(members)
@@ -141,38 +141,38 @@ func checkSpread(t *testing.T, m *Map) {
 }
 
 // TestSuccessorsSpread checks that failover is even with two replicas, where each slot has a choice of successor.
-func TestHeirsSpread(t *testing.T) {
+func TestSuccessorsSpread(t *testing.T) {
 	for _, n := range []int{4, 7, 12, 20} {
 		members := testMembers(uint64(n), n+1)
 		m := settledMap(t, members[:n], 2)
 		m = allSynced(must(Target(withNodes(t, m, members[n]), Goal{Replicas: 2}))(t))
 		for dead := range m.Nodes {
 			got := make([]int, len(m.Nodes))
-			heirs := Heirs(m, func(i Index) bool { return int(i) == dead })
-			for _, h := range heirs {
+			successors := Heirs(m, func(i Index) bool { return int(i) == dead })
+			for _, h := range successors {
 				if !m.Slots[h.Slot].IsInSync(h.Node) {
 					t.Fatalf("slot %d: the successor is not in sync", h.Slot)
 				}
 				got[h.Node]++
 			}
-			fair := float64(len(heirs)) / float64(n)
+			fair := float64(len(successors)) / float64(n)
 			for i, k := range got {
 				if i != dead && math.Abs(float64(k)/fair-1) > 0.25 {
-					t.Errorf("%d nodes: node %d inherits %d of %d slots", n+1, i, k, len(heirs))
+					t.Errorf("%d nodes: node %d inherits %d of %d slots", n+1, i, k, len(successors))
 				}
 			}
 		}
 	}
 }
 
-func TestHeirs(t *testing.T) {
-	m, id := three(t)
-	if heirs := Heirs(m, func(i Index) bool { return i < 2 }); len(heirs) != 0 {
-		t.Errorf("%d slots have successors that are gone", len(heirs))
+func TestSuccessors(t *testing.T) {
+	m, id := threeNodeMap(t)
+	if successors := Heirs(m, func(i Index) bool { return i < 2 }); len(successors) != 0 {
+		t.Errorf("%d slots have successors that are gone", len(successors))
 	}
 	m = must(m.Apply(SetSlots{Slots: []SlotRange{{0, 99}}, From: id[0], OutOfSync: id[1:2]}))(t)
-	if heirs := Heirs(m, func(i Index) bool { return i == 0 }); len(heirs) != Slots-100 || heirs[0] != (Heir{100, 1}) {
-		t.Errorf("%d successors", len(heirs))
+	if successors := Heirs(m, func(i Index) bool { return i == 0 }); len(successors) != Slots-100 || successors[0] != (Heir{100, 1}) {
+		t.Errorf("%d successors", len(successors))
 	}
 	m = must(m.Apply(UpdateNode{ID: id[1], Addr: "h:1", Weight: 0},
 		SetSlots{Slots: []SlotRange{{200, 200}}, From: id[0], Add: id[2:], InSync: id[2:]}))(t)
@@ -184,7 +184,7 @@ func TestHeirs(t *testing.T) {
 }
 
 // TestTargetInvariants checks Target while random nodes join, drain and change weight.
-func TestTargetHoldsAlways(t *testing.T) {
+func TestTargetInvariants(t *testing.T) {
 	testenv.Property(t, 4, func(r *rapid.T) {
 		seed := rapid.Uint64().Draw(r, "seed")
 		replicas := rapid.IntRange(0, 3).Draw(r, "replicas")
@@ -215,7 +215,7 @@ func TestTargetHoldsAlways(t *testing.T) {
 			}
 			want := must(Target(m, goal))(t)
 			plan := must(testPlan(m, want))(t)
-			need := float64(least(m, must(Target(m, Goal{Replicas: replicas}))(t)))
+			need := float64(minMoves(m, must(Target(m, Goal{Replicas: replicas}))(t)))
 			switch {
 			case costs != nil:
 				checkSlots(r, want, replicas, 0.05)
@@ -248,7 +248,7 @@ func TestTargetFree(t *testing.T) {
 			differ++
 		}
 	}
-	if differ > len(members)*runOf(len(members))/2 { // the ring assigns runs, while Target evens out exact counts
+	if differ > len(members)*runLength(len(members))/2 { // the ring assigns runs, while Target evens out exact counts
 		t.Errorf("%d slots are not where the ring prefers them", differ)
 	}
 	if again := must(testPlan(want, must(Target(want, goal))(t)))(t); len(again.Moves) > 0 {
@@ -266,9 +266,9 @@ func TestTargetPinned(t *testing.T) {
 		free.Add(slot)
 	}
 	want := must(Target(m, Goal{Replicas: 1, Free: free, Pinned: true}))(t)
-	home := m.IndexOf(members[0].ID)
+	first := m.IndexOf(members[0].ID)
 	for slot := range Slots {
-		if moved := want.Slots[slot].Primary != home; moved != (slot < Slots/2) {
+		if moved := want.Slots[slot].Primary != first; moved != (slot < Slots/2) {
 			t.Fatalf("slot %d: moved is %v", slot, moved)
 		}
 		if want.Slots[slot].ReplicaCount != 1 {
@@ -284,15 +284,15 @@ func TestTargetPinned(t *testing.T) {
 
 // TestTargetLastRemainingNode checks that a draining node's non-empty slots get a replica on the only other node.
 // Otherwise they could never move.
-func TestTargetLastHome(t *testing.T) {
+func TestTargetLastRemainingNode(t *testing.T) {
 	members := testMembers(15, 2)
 	m := withNodes(t, settledMap(t, members[:1], 0), members[1])
-	home, other := m.IndexOf(members[0].ID), m.IndexOf(members[1].ID)
-	m.Nodes[home].Draining = true
+	first, other := m.IndexOf(members[0].ID), m.IndexOf(members[1].ID)
+	m.Nodes[first].Draining = true
 	for replicas := range MaxReplicas + 1 {
 		want := must(Target(m, Goal{Replicas: replicas, Free: new(SlotSet), Pinned: true}))(t)
 		for slot := range want.Slots {
-			if s := &want.Slots[slot]; s.Primary != home || (s.ReplicaAt(other) >= 0) != (replicas > 0) || int(s.ReplicaCount) > 1 {
+			if s := &want.Slots[slot]; s.Primary != first || (s.ReplicaAt(other) >= 0) != (replicas > 0) || int(s.ReplicaCount) > 1 {
 				t.Fatalf("with %d replicas, slot %d has its primary at %d, and replicas at %d", replicas, slot, s.Primary, s.Copies())
 			}
 		}
@@ -357,7 +357,7 @@ func BenchmarkTarget(b *testing.B) {
 				for b.Loop() {
 					again := *t
 					again.primary, again.holders = make([]Index, Slots), make([][]Index, Slots)
-					again.reach()
+					again.solve()
 				}
 			})
 		}

@@ -7,9 +7,9 @@ import (
 )
 
 // nodeWeights holds each node's effective weights and zone.
-type fleet struct {
+type nodeWeights struct {
 	primary []int     // 0 means no primary slots
-	copies  []float64 // 0 means no replicas
+	replica []float64 // 0 means no replicas
 	zone    []int     // zone number; >= zones if no node in that zone may hold slots
 	zones   int       // number of zones with a node that may hold slots
 }
@@ -19,8 +19,8 @@ type fleet struct {
 //
 // A standby (weight 0) gets no primaries unless all members are standbys. For replicas it counts as the smallest
 // member, because its size is unknown and it may have to serve what it holds.
-func newFleet(n int, members []Member, node func(int) int) *fleet {
-	f := &fleet{primary: make([]int, n), copies: make([]float64, n), zone: make([]int, n)}
+func newNodeWeights(n int, members []Member, node func(int) int) *nodeWeights {
+	f := &nodeWeights{primary: make([]int, n), replica: make([]float64, n), zone: make([]int, n)}
 	smallest := 0
 	for _, m := range members {
 		if m.Weight > 0 && (smallest == 0 || m.Weight < smallest) {
@@ -39,7 +39,7 @@ func newFleet(n int, members []Member, node func(int) int) *fleet {
 		if !standbys {
 			f.primary[at] = 1
 		}
-		f.copies[at] = float64(max(m.Weight, smallest))
+		f.replica[at] = float64(max(m.Weight, smallest))
 		z, known := number[m.Zone]
 		if !known {
 			z = len(number)
@@ -52,7 +52,7 @@ func newFleet(n int, members []Member, node func(int) int) *fleet {
 }
 
 // otherZones returns the number of usable zones other than node p's.
-func (f *fleet) elsewhere(p int) int {
+func (f *nodeWeights) otherZones(p int) int {
 	if f.zone[p] < f.zones {
 		return f.zones - 1
 	}
@@ -61,7 +61,7 @@ func (f *fleet) elsewhere(p int) int {
 
 // quotas apportions the slots by weight. Rounding favours nodes that already hold the extra slot, to avoid moves. If
 // pinned is set, a node above its share keeps all its slots, and the others share the rest.
-func (f *fleet) quotas(held []int, pinned bool) []int {
+func (f *nodeWeights) quotas(held []int, pinned bool) []int {
 	weight := slices.Clone(f.primary)
 	quota := make([]int, len(weight))
 	slots := Slots
@@ -96,8 +96,8 @@ func divide(quota []int, slots int, weight, held []int) {
 	if total == 0 {
 		return
 	}
-	type odd struct{ node, keeps, rest int }
-	var odds []odd
+	type remainder struct{ node, keeps, rest int }
+	var remainders []remainder
 	left := slots
 	for i, w := range weight {
 		if w == 0 {
@@ -110,26 +110,26 @@ func divide(quota []int, slots int, weight, held []int) {
 			if held[i] > quota[i] {
 				keeps = 1
 			}
-			odds = append(odds, odd{i, keeps, rest})
+			remainders = append(remainders, remainder{i, keeps, rest})
 		}
 	}
-	slices.SortStableFunc(odds, func(a, b odd) int {
+	slices.SortStableFunc(remainders, func(a, b remainder) int {
 		return cmp.Or(cmp.Compare(b.keeps, a.keeps), cmp.Compare(b.rest, a.rest))
 	})
-	for _, o := range odds[:left] {
+	for _, o := range remainders[:left] {
 		quota[o.node]++
 	}
 }
 
 // replicaShares returns each node's fair number of replicas of primary p's slots, given their number and the replicas
 // per slot. Shares follow the weights, with each replica in its own zone where possible.
-func (f *fleet) spread(p int, slots float64, copies int) []float64 {
-	n := len(f.copies)
+func (f *nodeWeights) replicaShares(p int, slots float64, copies int) []float64 {
+	n := len(f.replica)
 	share, limit := make([]float64, n), make([]float64, n)
-	outside := min(copies, f.elsewhere(p)) // replicas that can have their own zone
+	outside := min(copies, f.otherZones(p)) // replicas that can have their own zone
 	if outside > 0 {
 		weight, zoneLimit := make([]float64, f.zones), make([]float64, f.zones)
-		for i, w := range f.copies {
+		for i, w := range f.replica {
 			if z := f.zone[i]; w > 0 && z != f.zone[p] {
 				weight[z] += w
 				zoneLimit[z] = slots
@@ -137,19 +137,19 @@ func (f *fleet) spread(p int, slots float64, copies int) []float64 {
 		}
 		ofZone := make([]float64, f.zones)
 		fill(ofZone, slots*float64(outside), weight, zoneLimit)
-		for i, w := range f.copies {
+		for i, w := range f.replica {
 			if z := f.zone[i]; w > 0 && z != f.zone[p] {
 				share[i] = ofZone[z] * w / weight[z] // at most slots, like the zone's share
 			}
 		}
 	}
 	if copies > outside {
-		for i, w := range f.copies {
+		for i, w := range f.replica {
 			if w > 0 && i != p {
 				limit[i] = slots
 			}
 		}
-		fill(share, slots*float64(copies-outside), f.copies, limit)
+		fill(share, slots*float64(copies-outside), f.replica, limit)
 	}
 	return share
 }
@@ -170,8 +170,8 @@ func fill(share []float64, amount float64, weight, limit []float64) {
 		}
 		poured := 0.0
 		for i, w := range weight {
-			if room := limit[i] - share[i]; room > 0 {
-				part := min(amount*w/open, room)
+			if capacity := limit[i] - share[i]; capacity > 0 {
+				part := min(amount*w/open, capacity)
 				share[i] += part
 				poured += part
 			}
@@ -183,7 +183,7 @@ func fill(share []float64, amount float64, weight, limit []float64) {
 	}
 }
 
-func (f *fleet) fresh(i int, holders []Index) bool {
+func (f *nodeWeights) inUnusedZone(i int, holders []Index) bool {
 	for _, h := range holders {
 		if f.zone[h] == f.zone[i] {
 			return false
@@ -193,10 +193,10 @@ func (f *fleet) fresh(i int, holders []Index) bool {
 }
 
 // zoneLeft reports whether there is a zone that none of the holders is in.
-func (f *fleet) zoneLeft(holders []Index) bool {
+func (f *nodeWeights) zoneLeft(holders []Index) bool {
 	n := 0
 	for k, h := range holders {
-		if f.zone[h] < f.zones && f.fresh(int(h), holders[:k]) {
+		if f.zone[h] < f.zones && f.inUnusedZone(int(h), holders[:k]) {
 			n++
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // smallMaps returns maps with short encodings, which make effective fuzz seeds.
 func smallMaps(t testing.TB) map[string]*Map {
-	formed, ids := three(t)
+	formed, ids := threeNodeMap(t)
 	moving := must(formed.Apply(SetSlots{Slots: []SlotRange{{5, 9}, {16383, 16383}}, From: ids[0], Next: ids[2]}))(t)
 	old := *formed // a cluster that predates hash keys
 	old.HashKey = HashKey{}
@@ -265,7 +265,7 @@ func FuzzDecodeChanges(f *testing.F) {
 		p, _ := EncodeChanges([]Change{c})
 		f.Add(p)
 	}
-	start, _ := three(f)
+	start, _ := threeNodeMap(f)
 	f.Fuzz(func(t *testing.T, p []byte) {
 		changes, err := DecodeChanges(p)
 		if err != nil {

@@ -35,7 +35,7 @@ func formWithPeers(t *testing.T, n int) []*testNode {
 
 // TestAdmissionToRunningCluster checks that a node that cannot join is not admitted, whatever the reason.
 func TestAdmissionToRunningCluster(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := formWithPeers(t, 3)[2]
 		x.stop()
 		x.identify = withOtherSecret
@@ -43,7 +43,7 @@ func TestAdmissionToRunningCluster(t *testing.T) {
 			t.Errorf("a member with another secret starts: %v", err)
 			x.stop()
 		}
-		x.blind = true
+		x.skipDuplicateCheck = true
 		if x.mustStart().admitted() {
 			t.Error("a member with another secret is admitted")
 		}
@@ -65,7 +65,7 @@ func TestAdmissionToRunningCluster(t *testing.T) {
 
 // TestAdmissionAfterFullRestart checks that each node is admitted before the next starts, even with a new secret.
 func TestAdmissionAfterFullRestart(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := formWithPeers(t, 5)
 		for _, x := range nodes {
 			x.kill()

@@ -33,9 +33,9 @@ func change(t *testing.T, nodes []*testNode, times int) {
 
 // TestRestoreStaggeredBackups checks that backups taken at different times converge on one map. The newest starts last,
 // with changes that the restored cluster never committed.
-func TestBackupsInTurn(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+func TestRestoreStaggeredBackups(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		var backups []string
 		for _, x := range nodes {
@@ -57,7 +57,7 @@ func TestBackupsInTurn(t *testing.T) {
 		ready(t, nodes[:2]...)
 		change(t, nodes[:2], 3)
 		nodes[2].mustStart()
-		settledAnew(t, nodes...)
+		settledAfterRestore(t, nodes...)
 		change(t, nodes, 3)
 		oneMap(t, nodes...)
 	})
@@ -66,7 +66,7 @@ func TestBackupsInTurn(t *testing.T) {
 // TestBackupOfTheVoter restores the sole voter of two nodes, which then reuses a term. The other node must not mistake
 // its own entries of that term for the leader's.
 func TestBackupOfTheVoter(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 2)
 		x := nodes[0]
 		x.kill()
@@ -81,7 +81,7 @@ func TestBackupOfTheVoter(t *testing.T) {
 		x.dir = backup
 		x.mustStart()
 		change(t, nodes[:1], 3)
-		settledAnew(t, nodes...)
+		settledAfterRestore(t, nodes...)
 		change(t, nodes, 3)
 		oneMap(t, nodes...)
 	})
@@ -90,9 +90,9 @@ func TestBackupOfTheVoter(t *testing.T) {
 // oneMap waits until all nodes have the same map, and the same entries in Raft's log.
 func oneMap(t *testing.T, nodes ...*testNode) {
 	t.Helper()
-	defer tell(t, nodes...)
+	defer logState(t, nodes...)
 	wait(t, "one map and one log everywhere", func() bool {
-		startAnew(t, nodes...)
+		restartDiverged(t, nodes...)
 		first, log := nodes[0].node.Map(), nodes[0].node.cons.Load().disk
 		b, err := first.MarshalBinary()
 		for _, x := range nodes[1:] {
@@ -123,7 +123,7 @@ func sameLog(t *testing.T, a, b raft.LogStore) bool {
 }
 
 // TestTermStart checks lastTermStart and termStart.divergesFrom.
-func TestBeginnings(t *testing.T) {
+func TestTermStart(t *testing.T) {
 	began := time.Unix(1, 0)
 	log := func(from uint64, terms ...uint64) raft.LogStore {
 		s := raft.NewInmemStore()
@@ -163,17 +163,17 @@ func TestBeginnings(t *testing.T) {
 
 // settledAfterRestore is like settled, but restarts diverged nodes. Divergence may surface late, because a node can get
 // a map and a lease before Raft sends it any entries.
-func settledAnew(t *testing.T, nodes ...*testNode) {
+func settledAfterRestore(t *testing.T, nodes ...*testNode) {
 	t.Helper()
-	defer tell(t, nodes...)
+	defer logState(t, nodes...)
 	wait(t, "one map, leases and voters everywhere, with copies", func() bool {
-		startAnew(t, nodes...)
+		restartDiverged(t, nodes...)
 		return areSettled(nodes...)
 	})
 }
 
 // restartDiverged restarts the nodes that failed with ErrRestartRequired, as cached does.
-func startAnew(t *testing.T, nodes ...*testNode) {
+func restartDiverged(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	for _, x := range nodes {
 		if errors.Is(x.node.Err(), ErrRestartRequired) {
@@ -185,8 +185,8 @@ func startAnew(t *testing.T, nodes ...*testNode) {
 }
 
 // TestTruncatingAppliedEntries checks that a running node requires a restart when applied entries are truncated.
-func TestMapTakenBack(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestTruncatingAppliedEntries(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		ready(t, x)
 		change(t, []*testNode{x}, 3)

@@ -18,7 +18,7 @@ import (
 type echoRequest struct{ Text string }
 
 func TestCalls(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		for _, x := range nodes {
 			HandleCall(x.node, "echo", func(_ context.Context, from bus.Peer, req echoRequest) (string, error) {
@@ -33,7 +33,7 @@ func TestCalls(t *testing.T) {
 				return from.NodeID[:8] + " " + req.Text, nil
 			})
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		self := string(nodes[0].node.Self())[:8]
 		for _, x := range nodes { // including the caller
@@ -65,8 +65,8 @@ func TestCalls(t *testing.T) {
 			t.Errorf("a call after the connection died returned %v", err)
 		}
 		// A non-member cannot call member-only RPCs.
-		stranger := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet, Secret: testSecret}
-		c := rpc.NewEndpoint(ctx, stranger, nodes[0].node.log)
+		outsider := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet, Secret: testSecret}
+		c := rpc.NewEndpoint(ctx, outsider, nodes[0].node.log)
 		defer c.Close()
 		var reply string
 		if err := c.Call(ctx, nodes[0].node.cfg.Self.Bus, "", "echo", echoRequest{"x"}, &reply); !errors.As(err, &remote) {

@@ -10,7 +10,7 @@ import (
 )
 
 // TestLostSlotsLogLevel checks that lost slots are logged as an error, except after a full cluster restart.
-func TestLostSlotsAreToldApart(t *testing.T) {
+func TestLostSlotsLogLevel(t *testing.T) {
 	const a, b, c ring.NodeID = "a", "b", "c"
 	m := &ring.Map{Nodes: []ring.Node{{ID: a, Weight: 1}, {ID: b, Weight: 1}, {ID: c, Weight: 1}}}
 	asked := func(ids ...ring.NodeID) *State {

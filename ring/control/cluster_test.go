@@ -12,8 +12,8 @@ import (
 )
 
 func TestFormSpreadsEmptySlots(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		first := newTestNode(t).mustStart()
 		ready(t, first)
 		if got := first.slots(); got != ring.Slots {
@@ -40,7 +40,7 @@ func TestFormSpreadsEmptySlots(t *testing.T) {
 }
 
 func TestSlotsWithKeysStay(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		first := newTestNode(t).mustStart()
 		ready(t, first)
 		var full []uint16
@@ -70,7 +70,7 @@ func TestSlotsWithKeysStay(t *testing.T) {
 }
 
 func TestLeaderKilled(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		old := leading(nodes...)
 		rest := without(nodes, old)
@@ -133,7 +133,7 @@ func watchLeases(nodes []*testNode) (longest func() time.Duration) {
 }
 
 func TestMinorityHasNoLease(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		survivor := nodes[0]
 		began := time.Now()
@@ -167,7 +167,7 @@ func TestMinorityHasNoLease(t *testing.T) {
 }
 
 func TestRestartKeepsIdentity(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		id := nodes[1].node.Self()
 		nodes[1].stop()
@@ -186,7 +186,7 @@ func TestRestartKeepsIdentity(t *testing.T) {
 }
 
 func TestRestartAtAnotherAddress(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		moved := nodes[2]
 		id := moved.node.Self()
@@ -204,7 +204,7 @@ func TestRestartAtAnotherAddress(t *testing.T) {
 }
 
 func TestStopAllAndStart(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		cluster, key := nodes[0].node.Map().ClusterID, nodes[0].node.Map().HashKey
 		for _, x := range nodes {
@@ -241,7 +241,7 @@ func TestStopAllAndStart(t *testing.T) {
 }
 
 func TestClustersNeverMerge(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		a, b := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, a, b)
 		if a.node.Map().HashKey == b.node.Map().HashKey {
@@ -284,7 +284,7 @@ func TestClustersNeverMerge(t *testing.T) {
 }
 
 func TestDirIsLocked(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		a := newTestNode(t).mustStart()
 		if _, err := OpenDir(a.dir); err == nil || !bytes.Contains([]byte(err.Error()), []byte(a.dir)) {
 			t.Fatalf("a second opening returned %v", err)
@@ -293,7 +293,7 @@ func TestDirIsLocked(t *testing.T) {
 }
 
 func TestJoinWaitsForTheCluster(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		first := newTestNode(t)
 		second := newTestNode(t, first.addr()).mustStart()
 		select {
@@ -308,8 +308,8 @@ func TestJoinWaitsForTheCluster(t *testing.T) {
 }
 
 func TestFiveNodes(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		old := leading(nodes...)
 		old.kill()

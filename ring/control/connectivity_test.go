@@ -10,9 +10,9 @@ import (
 )
 
 // TestViewWithoutQuorum checks that other nodes' states are unknown from lease expiry until the quorum returns.
-func TestMinorityKnowsOfItselfAlone(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+func TestViewWithoutQuorum(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		survivor, began := nodes[0].node, time.Now()
 		others := []ring.NodeID{nodes[1].node.Self(), nodes[2].node.Self()}

@@ -75,7 +75,7 @@ func TestDirRefusesDamage(t *testing.T) {
 
 // TestLostStateIsRefused checks that a member without its Raft state refuses to start.
 func TestLostStateIsRefused(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		ready(t, x)
 		wait(t, "the membership is noted", func() bool { return x.node.dir.phase() == phaseMember })
@@ -94,10 +94,10 @@ func TestLostStateIsRefused(t *testing.T) {
 
 // TestInterruptedBootstrap checks recovery from a crash between choosing the cluster ID and Raft's first entry, with
 // and without a saved term.
-func TestInterruptedFounding(t *testing.T) {
+func TestInterruptedBootstrap(t *testing.T) {
 	for name, term := range map[string]uint64{"before the term": 0, "after the term": 1} {
 		t.Run(name, func(t *testing.T) {
-			virtually(t, func(t *testing.T) {
+			runVirtual(t, func(t *testing.T) {
 				x := newTestNode(t)
 				d, err := OpenDir(x.dir)
 				if err != nil {
@@ -145,7 +145,7 @@ func TestSlotSet(t *testing.T) {
 	}
 }
 
-func TestBusOf(t *testing.T) {
+func TestBusAddrOf(t *testing.T) {
 	if got, err := busAddrOf("host:7000"); err != nil || got != "host:17000" {
 		t.Errorf("%q, %v", got, err)
 	}

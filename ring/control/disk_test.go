@@ -20,28 +20,28 @@ import (
 type badDisk struct {
 	raftStore
 
-	mu sync.Mutex
-	on chan struct{} // closed when the fault ends; nil while healthy
-	is error         // returned by writes; if nil, they hang
+	mu     sync.Mutex
+	healed chan struct{} // closed when the fault ends; nil while healthy
+	err    error         // returned by writes; if nil, they hang
 }
 
 // fail makes writes return an error, or hang if it is nil, until heal is called.
-func (b *badDisk) fail(with error) (mend func()) {
+func (b *badDisk) fail(with error) (heal func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	on := make(chan struct{})
-	b.on, b.is = on, with
+	b.healed, b.err = on, with
 	return sync.OnceFunc(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.on = nil
+		b.healed = nil
 		close(on)
 	})
 }
 
 func (b *badDisk) write(fn func() error) error {
 	b.mu.Lock()
-	on, is := b.on, b.is
+	on, is := b.healed, b.err
 	b.mu.Unlock()
 	switch {
 	case on == nil:
@@ -83,10 +83,10 @@ func onBadDisk(t *testing.T, join ...string) (*testNode, *badDisk) {
 
 // TestLeaderWithBadDisk checks that a leader with a hung or full disk is replaced, and that all nodes keep leases.
 func TestLeaderWithBadDisk(t *testing.T) {
-	plainly(t)
+	skipClusterUnderRace(t)
 	for name, err := range map[string]error{"hangs": nil, "full": syscall.ENOSPC} {
 		t.Run(name, func(t *testing.T) {
-			virtually(t, func(t *testing.T) {
+			runVirtual(t, func(t *testing.T) {
 				x, disk := onBadDisk(t)
 				nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
 				ready(t, nodes...)
@@ -98,9 +98,9 @@ func TestLeaderWithBadDisk(t *testing.T) {
 					return leading(nodes...) == x
 				})
 				others := without(nodes, x)
-				mend := disk.fail(err)
-				defer mend()
-				defer func() { tellState(t, nodes) }()
+				heal := disk.fail(err)
+				defer heal()
+				defer func() { logDiskState(t, nodes) }()
 
 				// A map change exposes the fault.
 				joining := newTestNode(t, others[0].addr()).mustStart()
@@ -127,7 +127,7 @@ func TestLeaderWithBadDisk(t *testing.T) {
 					silent.Store(false)
 					wait(t, "the old leader to give up its term again", func() bool { return silent.Load() && x.leased() })
 				}
-				mend()
+				heal()
 				settled(t, nodes...)
 				wait(t, "all to hear that it is well", func() bool { return others[0].node.View().Nodes[x.node.Self()].Disk == "" })
 			})
@@ -136,7 +136,7 @@ func TestLeaderWithBadDisk(t *testing.T) {
 }
 
 // logDiskState logs each node's Raft and disk state if the test has failed.
-func tellState(t *testing.T, nodes []*testNode) {
+func logDiskState(t *testing.T, nodes []*testNode) {
 	if !t.Failed() {
 		return
 	}
@@ -171,7 +171,7 @@ func (f *firstEntry) StoreLogs(l []*raft.Log) error {
 
 // TestDiskHangsAtElection checks that a leader that cannot write its first entry is replaced.
 func TestDiskHangsAtElection(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t)
 		var armed atomic.Bool
 		disk := &firstEntry{badDisk: &badDisk{}, hung: make(chan func(), 1)}
@@ -185,7 +185,7 @@ func TestDiskHangsAtElection(t *testing.T) {
 		nodes := []*testNode{x.mustStart(), newTestNode(t, x.addr()).mustStart(), newTestNode(t, x.addr()).mustStart()}
 		ready(t, nodes...)
 		settled(t, nodes...)
-		defer func() { tellState(t, nodes) }()
+		defer func() { logDiskState(t, nodes) }()
 		wait(t, "another node to lead", func() bool {
 			if leading(x) != nil {
 				x.node.Resign(context.Background())
@@ -194,20 +194,20 @@ func TestDiskHangsAtElection(t *testing.T) {
 		})
 		armed.Store(true)
 		defer armed.Store(false)
-		var mend func()
+		var heal func()
 		wait(t, "the node with the disk to be elected", func() bool {
 			if l := leading(without(nodes, x)...); l != nil {
 				c, id := l.node.cons.Load(), raft.ServerID(x.node.Self())
 				_ = c.futures.do(context.Background(), func() raft.Future { return c.LeadershipTransferToServer(id, raft.ServerAddress(id)) })
 			}
 			select {
-			case mend = <-disk.hung:
+			case heal = <-disk.hung:
 				return true
 			default:
 				return false
 			}
 		})
-		defer mend()
+		defer heal()
 		wait(t, "another leader, and leases for all", func() bool {
 			l := leading(without(nodes, x)...)
 			ok := l != nil && leading(x) == nil
@@ -217,18 +217,18 @@ func TestDiskHangsAtElection(t *testing.T) {
 			return ok
 		})
 		armed.Store(false)
-		mend()
+		heal()
 		settled(t, nodes...)
 	})
 }
 
 // TestLoneNodeWithBadDisk checks that a single node with a hung disk keeps its lease and can still stop.
 func TestLoneNodeWithBadDisk(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x, disk := onBadDisk(t)
 		ready(t, x)
-		mend := disk.fail(nil)
-		defer mend()
+		heal := disk.fail(nil)
+		defer heal()
 		id := x.node.cons.Load()
 		// a write that leaves the map alone, like a snapshot
 		go func() { _ = id.disk.StoreLog(&raft.Log{Index: 1 << 40}) }()
@@ -250,7 +250,7 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 		}()
 		select {
 		case <-stopped:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("the node does not stop while its disk hangs")
 		}
 		select {
@@ -258,7 +258,7 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 			if err == nil {
 				t.Error("a change was made that no disk has")
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("a change is waited for after the end of Raft")
 		}
 	})
@@ -266,17 +266,17 @@ func TestLoneNodeWithBadDisk(t *testing.T) {
 
 // TestLeaveWithBadDisk checks that Depart honours its deadline on a sole voter whose disk blocks a map change.
 func TestLeaveWithBadDisk(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x, disk := onBadDisk(t)
 		nodes := []*testNode{x, newTestNode(t, x.addr()).mustStart()}
 		ready(t, nodes...)
 		settled(t, nodes...)
 		wait(t, "the node with the disk to lead", func() bool { return leading(x) != nil })
 		lead, proposed := x.node.lead.Load(), make(chan struct{})
-		mend := disk.fail(nil)
+		heal := disk.fail(nil)
 		defer func() {
 			x.node.CancelDeparture()
-			mend()
+			heal()
 			<-proposed
 		}()
 		go func() {
@@ -293,7 +293,7 @@ func TestLeaveWithBadDisk(t *testing.T) {
 			if d.Safe || d.Alone {
 				t.Errorf("%+v, though another node stays, and nothing was handed over", d)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Error("the node waits for its disk")
 		}
 	})
@@ -328,7 +328,7 @@ func TestFutures(t *testing.T) {
 		t.Errorf("a request after the end of Raft returned %v", err)
 	}
 	close(never)
-	if !f.drain(patience) {
+	if !f.drain(waitTimeout) {
 		t.Error("requests have no answers, it says")
 	}
 }

@@ -22,14 +22,14 @@ func copyOf(t *testing.T, x *testNode, join ...string) *testNode {
 }
 
 // TestDuplicateIsRefused checks that a clone cannot start while the original runs, as leader, follower or alone.
-func TestTwinIsRefused(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestDuplicateIsRefused(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		lone := newTestNode(t).mustStart()
 		ready(t, lone)
 		lone.stop()
-		twin := copyOf(t, lone)
+		clone := copyOf(t, lone)
 		lone.mustStart()
-		if err := twin.start(); !errors.Is(err, ErrDuplicateNode) {
+		if err := clone.start(); !errors.Is(err, ErrDuplicateNode) {
 			t.Fatalf("the copy of a lone node returned %v", err)
 		}
 
@@ -41,29 +41,29 @@ func TestTwinIsRefused(t *testing.T) {
 			}
 			others := without(nodes, x)
 			x.stop()
-			twin := copyOf(t, x, others[0].addr())
+			clone := copyOf(t, x, others[0].addr())
 			x.port = testNet.FreePort() // the clone does not know the new address
 			x.mustStart()
 			ready(t, x)
 			settled(t, nodes...)
-			if err := twin.start(); !errors.Is(err, ErrDuplicateNode) {
+			if err := clone.start(); !errors.Is(err, ErrDuplicateNode) {
 				t.Fatalf("a copy returned %v while the node lives", err)
 			}
 			settled(t, nodes...)
 
 			// Once the original is gone, the clone may start immediately.
 			x.kill()
-			twin.mustStart()
-			nodes = append(others, twin)
-			settledAnew(t, nodes...)
+			clone.mustStart()
+			nodes = append(others, clone)
+			settledAfterRestore(t, nodes...)
 		}
 	})
 }
 
 // TestDuplicateGetsNoLease checks that a clone that missed the startup check fails without disturbing the original.
-func TestTwinGetsNoLease(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+func TestDuplicateGetsNoLease(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		for _, leads := range []bool{false, true} {
 			x := leading(nodes...)
@@ -72,7 +72,7 @@ func TestTwinGetsNoLease(t *testing.T) {
 			}
 			others := without(nodes, x)
 			x.stop()
-			twin := copyOf(t, x, others[0].addr())
+			clone := copyOf(t, x, others[0].addr())
 			x.mustStart()
 			ready(t, x)
 			settled(t, nodes...)
@@ -89,13 +89,13 @@ func TestTwinGetsNoLease(t *testing.T) {
 				return !slices.ContainsFunc(others, func(o *testNode) bool { return o.node.cons.Load().LastIndex() != last })
 			})
 			incarnation, self := x.node.dir.Incarnation(), x.node.Self()
-			twin.blind = true
-			twin.mustStart()
-			wait(t, "the copy to give up", func() bool { return twin.node.Err() != nil })
-			if err := twin.node.Err(); !errors.Is(err, ErrDuplicateNode) {
+			clone.skipDuplicateCheck = true
+			clone.mustStart()
+			wait(t, "the copy to give up", func() bool { return clone.node.Err() != nil })
+			if err := clone.node.Err(); !errors.Is(err, ErrDuplicateNode) {
 				t.Fatalf("the copy gives up as %v", err)
 			}
-			twin.kill()
+			clone.kill()
 			if !x.leased() || x.node.Err() != nil {
 				t.Errorf("the node has a lease: %v; it fails as %v", x.leased(), x.node.Err())
 			}
@@ -109,8 +109,8 @@ func TestTwinGetsNoLease(t *testing.T) {
 }
 
 // TestRestoredBackup checks that a restored node can rejoin even if its clock is behind its last incarnation.
-func TestReturnedBackup(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestRestoredBackup(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		x := without(nodes, leading(nodes...))[0]
 		x.stop()
@@ -166,8 +166,8 @@ func TestIncarnations(t *testing.T) {
 // TestMistakenForLeader checks that a restarted leader does not consider itself a duplicate while peers still redirect
 // to it.
 func TestMistakenForLeader(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		y, disk := onBadDisk(t, x.addr())
 		z := newTestNode(t, x.addr()).mustStart()
@@ -181,8 +181,8 @@ func TestMistakenForLeader(t *testing.T) {
 			return leading(nodes...) == x
 		})
 		z.kill()
-		mend := disk.fail(nil)
-		defer mend()
+		heal := disk.fail(nil)
+		defer heal()
 		x.kill()
 		x.mustStart()
 		began := Mono()
@@ -190,7 +190,7 @@ func TestMistakenForLeader(t *testing.T) {
 		if err := x.node.Err(); err != nil {
 			t.Fatalf("the node gives up as %v", err)
 		}
-		mend()
+		heal()
 		ready(t, x)
 	})
 }
@@ -198,7 +198,7 @@ func TestMistakenForLeader(t *testing.T) {
 // TestOtherNodeTimeout checks that a member or new node with a different timeout is refused before it opens a port,
 // unless no node is serving.
 func TestOtherNodeTimeout(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		member, rest := nodes[2], nodes[:2]
 		wait(t, "the node to know where the others are", func() bool {

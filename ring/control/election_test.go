@@ -31,8 +31,8 @@ func TestTurns(t *testing.T) {
 
 // TestElectionsAreFast checks that a dead leader is replaced soon after the heartbeat timeout. Raft's random timers
 // would take twice as long.
-func TestElectionsAreSoon(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestElectionsAreFast(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		testenv.SkipUnderRace(t, "it is about times")
 		nodes := form(t, 3)
 		var took []time.Duration

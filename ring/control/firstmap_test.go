@@ -7,7 +7,7 @@ import (
 )
 
 // TestOnFirstMapComesFirst checks that OnFirstMap runs exactly once, before the map becomes visible.
-func TestFormedComesFirst(t *testing.T) {
+func TestOnFirstMapComesFirst(t *testing.T) {
 	var told []uint64
 	n := &Plane{}
 	n.cur.Store(ring.NewMap())

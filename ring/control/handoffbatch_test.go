@@ -8,7 +8,7 @@ import (
 )
 
 // TestHandoffBatchWait checks that the controller waits for all replies to a batch of handoffs, up to the deadline.
-func TestAnswersDue(t *testing.T) {
+func TestHandoffBatchWait(t *testing.T) {
 	m, err := ring.NewMap().Apply(
 		ring.AddNode{Node: ring.Node{ID: id("a"), Addr: "h:1", Bus: "h:2", Weight: 1}},
 		ring.AddNode{Node: ring.Node{ID: id("b"), Addr: "h:3", Bus: "h:4", Weight: 1}},

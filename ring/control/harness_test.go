@@ -26,7 +26,7 @@ import (
 const testTimeout = DefaultNodeTimeout
 
 // waitTimeout bounds every wait for a condition. It is far above what a healthy cluster needs.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // State of the test that runs in [runVirtual].
 var (
@@ -35,7 +35,7 @@ var (
 )
 
 // runVirtual runs fn in virtual time on an in-memory network. Such tests cannot be parallel.
-func virtually(t *testing.T, fn func(*testing.T)) {
+func runVirtual(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
 	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
 		testNet, testIDs = n, testenv.Rand(t)
@@ -52,7 +52,7 @@ type testNode struct {
 	join     []string
 	tune     func(*Config)
 
-	blind bool
+	skipDuplicateCheck bool
 
 	node *Plane
 	bus  *bus.Listener
@@ -97,7 +97,7 @@ func (x *testNode) start() error {
 		id = x.identify(d)
 	}
 	id.Network = testNet
-	if !x.blind {
+	if !x.skipDuplicateCheck {
 		if err := d.CheckDuplicate(context.Background(), id, x.join, 0); err != nil {
 			_ = d.Close()
 			return err
@@ -179,7 +179,7 @@ func (x *testNode) stop() {
 	if x.node == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 	defer cancel()
 	if err := x.node.Stop(ctx); err != nil {
 		x.t.Errorf("stopping: %v", err)
@@ -213,7 +213,7 @@ func (x *testNode) slots() int {
 // wait polls until the condition holds.
 func wait(t *testing.T, what string, cond func() bool) time.Duration {
 	t.Helper()
-	return waitFor(t, patience, what, cond)
+	return waitFor(t, waitTimeout, what, cond)
 }
 
 func waitFor(t *testing.T, limit time.Duration, what string, cond func() bool) time.Duration {
@@ -233,8 +233,8 @@ func ready(t *testing.T, nodes ...*testNode) {
 	for i, x := range nodes {
 		select {
 		case <-x.node.Ready():
-		case <-time.After(patience):
-			t.Fatalf("node %d is not ready after %v", i, patience)
+		case <-time.After(waitTimeout):
+			t.Fatalf("node %d is not ready after %v", i, waitTimeout)
 		}
 	}
 }
@@ -254,7 +254,7 @@ func form(t *testing.T, n int) []*testNode {
 // settled waits until every node has the same map with all of them, a lease, and the voters the cluster should have.
 func settled(t *testing.T, nodes ...*testNode) {
 	t.Helper()
-	defer tell(t, nodes...)
+	defer logState(t, nodes...)
 	wait(t, "one map, leases and voters everywhere", func() bool { return areSettled(nodes...) })
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // TestConnLogger checks that a lost connection causes a warning only if no node failure explains it.
-func TestWitness(t *testing.T) {
+func TestConnLogger(t *testing.T) {
 	up, down := NodeView{State: StateUp, PID: 1}, NodeView{State: StateDown, PID: 1}
 	for name, test := range map[string]struct {
 		before, after NodeView
@@ -47,7 +47,7 @@ func TestWitness(t *testing.T) {
 }
 
 // TestDeferredWarningDialled checks that the first redial decides, even if the PID is reused as in a container.
-func TestWitnessHearsOfDials(t *testing.T) {
+func TestDeferredWarningDialled(t *testing.T) {
 	for name, test := range map[string]struct {
 		dials         []error
 		atOnce, later int // warnings

@@ -10,7 +10,7 @@ import (
 )
 
 // TestHeartbeatSchedule checks that heartbeats are evenly spaced and aligned with the renewal windows.
-func TestBeats(t *testing.T) {
+func TestHeartbeatSchedule(t *testing.T) {
 	m := renewalSchedule(time.Second)
 	every, now := renewInterval(time.Second)/heartbeatsPerRenewal, m.slack()
 	for range 100 {
@@ -28,7 +28,7 @@ func TestBeats(t *testing.T) {
 
 // TestHeartbeatsOfIdleNodes checks the heartbeat rate of an idle cluster.
 func TestHeartbeatsOfIdleNodes(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		testenv.SkipUnderRace(t, "it counts messages in a time")
 		nodes := form(t, 3)
 		const seconds, most = 2, 12 // Raft alone sends some thirty a second
@@ -63,7 +63,7 @@ func TestHeartbeatsOfIdleNodes(t *testing.T) {
 
 // TestLeaseWithoutHeartbeats checks that a node that can reach the leader keeps its lease without heartbeats.
 func TestLeaseWithoutHeartbeats(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		x := without(nodes, leading(nodes...))[0]
 		beats := &x.node.cons.Load().trans.heartbeats

@@ -8,7 +8,7 @@ import (
 )
 
 // TestIdle checks that the controller idles only while all nodes renew their leases and report no change.
-func TestCalm(t *testing.T) {
+func TestIdle(t *testing.T) {
 	const timeout = time.Second
 	now := time.Hour
 	l := &leadership{n: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: newPlacement()}

@@ -10,14 +10,14 @@ import (
 
 // TestJoinsItself checks that a node whose --join lists only itself fails without bootstrapping a cluster.
 func TestJoinsItself(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t)
 		x.join = []string{x.addr(), addrOf(x.port)}
 		x.mustStart()
 		select {
 		case <-x.node.Failed():
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("it waits for itself")
 		}
 		if err := x.node.Err(); !errors.Is(err, ErrJoinsItself) || x.node.dir.phase() != phaseNone {
@@ -32,12 +32,12 @@ func TestJoinsItself(t *testing.T) {
 
 // TestJoinsAJoiner checks the error for nodes that try to join each other before any has bootstrapped.
 func TestJoinsAJoiner(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		a, b := newTestNode(t), newTestNode(t)
 		a.join, b.join = []string{b.addr(), a.addr()}, []string{a.addr(), b.addr()}
 		a.mustStart()
 		b.mustStart()
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		wait(t, "a node that waits itself to say so", func() bool {
 			err := a.node.joinVia(ctx, b.addr())

@@ -13,14 +13,14 @@ import (
 )
 
 // passwordNode is a node with an optional password and no cluster secret.
-type guardedNode struct {
+type passwordNode struct {
 	*testNode
 	password atomic.Value
 	old      bool // has no bus keys, like protocol level 1
 }
 
-func newGuardedNode(t *testing.T, password string, join ...string) *guardedNode {
-	g := &guardedNode{testNode: newTestNode(t, join...)}
+func newPasswordNode(t *testing.T, password string, join ...string) *passwordNode {
+	g := &passwordNode{testNode: newTestNode(t, join...)}
 	g.password.Store(password)
 	g.identify = func(d *Dir) bus.Identity {
 		id := bus.Identity{ClusterID: d.ClusterID, NodeID: string(d.NodeID()), Network: testNet}
@@ -32,7 +32,7 @@ func newGuardedNode(t *testing.T, password string, join ...string) *guardedNode 
 	return g
 }
 
-func (g *guardedNode) begin() *guardedNode {
+func (g *passwordNode) begin() *passwordNode {
 	g.mustStart()
 	// A stub proxy handler lets tests see whether a connection works.
 	g.bus.Handle(bus.KindProxy, func(nc net.Conn, _ bus.Peer) {
@@ -45,11 +45,11 @@ func (g *guardedNode) begin() *guardedNode {
 }
 
 // key returns the fingerprint of the node's active key, or "".
-func (g *guardedNode) key() string { return keyFingerprint(g.node.dir.keys.current().Key) }
+func (g *passwordNode) key() string { return keyFingerprint(g.node.dir.keys.current().Key) }
 
 // try dials the node with the given identity and returns the handshake error.
-func (g *guardedNode) try(kind bus.Kind, id bus.Identity) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+func (g *passwordNode) try(kind bus.Kind, id bus.Identity) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 	defer cancel()
 	nc, _, err := bus.Dial(ctx, addrOf(g.port+BusOffset), kind, id, "")
 	if err == nil {
@@ -59,7 +59,7 @@ func (g *guardedNode) try(kind bus.Kind, id bus.Identity) error {
 }
 
 // outsider returns a non-member identity that knows the public cluster ID and has the given credentials.
-func (g *guardedNode) stranger(keys bus.Keys) bus.Identity {
+func (g *passwordNode) outsider(keys bus.Keys) bus.Identity {
 	return bus.Identity{ClusterID: g.node.dir.ClusterID, NodeID: string(ring.NewNodeID()), Network: testNet, Keys: keys}
 }
 
@@ -73,11 +73,11 @@ func (o oldKeys) Members() ([][]byte, bool) { return [][]byte{o.key}, true }
 func (o oldKeys) HasPassword() bool         { return o.password != "" }
 func (o oldKeys) Password() []byte          { return bus.Stretch(o.password) }
 
-func refusesStrangers(t *testing.T, nodes ...*guardedNode) {
+func refusesUnauthenticated(t *testing.T, nodes ...*passwordNode) {
 	t.Helper()
 	for _, g := range nodes {
 		for _, kind := range []bus.Kind{bus.KindProxy, bus.KindReplication, bus.KindRaft, bus.KindGossip, bus.KindControl} {
-			if err := g.try(kind, g.stranger(nil)); !errors.Is(err, bus.ErrSecret) {
+			if err := g.try(kind, g.outsider(nil)); !errors.Is(err, bus.ErrSecret) {
 				t.Errorf("an unauthenticated connection for %v ends with %v", kind, err)
 			}
 		}
@@ -87,14 +87,14 @@ func refusesStrangers(t *testing.T, nodes ...*guardedNode) {
 // TestPasswordGuardsTheBus checks that joining requires the password, while members stay connected through a rolling
 // password change, even if one is down.
 func TestPasswordGuardsTheBus(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		a := newGuardedNode(t, "p").begin()
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		a := newPasswordNode(t, "p").begin()
 		if a.key() == "" {
 			t.Error("a cluster begins without a key")
 		}
 		ready(t, a.testNode)
-		refusesStrangers(t, a)
+		refusesUnauthenticated(t, a)
 		joiner := bus.Identity{ClusterID: func() string { return "" }, NodeID: string(ring.NewNodeID()), Network: testNet}
 		for _, keys := range []bus.Keys{nil, oldKeys{make([]byte, keySize), "wrong"}} {
 			joiner.Keys = keys
@@ -103,13 +103,13 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 			}
 		}
 
-		b := newGuardedNode(t, "p", a.addr()).begin()
-		c := newGuardedNode(t, "", a.addr()).begin() // gets the password while it retries
+		b := newPasswordNode(t, "p", a.addr()).begin()
+		c := newPasswordNode(t, "", a.addr()).begin() // gets the password while it retries
 		ready(t, b.testNode)
 		c.password.Store("p")
 		ready(t, c.testNode)
 		settled(t, a.testNode, b.testNode, c.testNode)
-		refusesStrangers(t, a, b, c)
+		refusesUnauthenticated(t, a, b, c)
 
 		c.stop()
 		a.password.Store("q")
@@ -128,14 +128,14 @@ func TestPasswordGuardsTheBus(t *testing.T) {
 // TestPasswordComesLater checks that an open bus is locked once all members support keys and have a password. Existing
 // connections survive, and an exposed key is replaced.
 func TestPasswordComesLater(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		a := newGuardedNode(t, "").begin()
-		b := newGuardedNode(t, "", a.addr()).begin()
-		c := newGuardedNode(t, "", a.addr())
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		a := newPasswordNode(t, "").begin()
+		b := newPasswordNode(t, "", a.addr()).begin()
+		c := newPasswordNode(t, "", a.addr())
 		c.old = true
 		c.begin()
-		all := []*guardedNode{a, b, c}
+		all := []*passwordNode{a, b, c}
 		ready(t, a.testNode, b.testNode, c.testNode)
 		link, _, err := bus.Dial(t.Context(), addrOf(a.port+BusOffset), bus.KindProxy, b.bus.Identity(), "")
 		if err != nil {
@@ -181,7 +181,7 @@ func TestPasswordComesLater(t *testing.T) {
 			return a.key()
 		}
 		first := agree("")
-		refusesStrangers(t, all...)
+		refusesUnauthenticated(t, all...)
 		answer := make([]byte, 2)
 		if _, err := link.Write([]byte("x")); err != nil {
 			t.Fatal(err)
@@ -195,13 +195,13 @@ func TestPasswordComesLater(t *testing.T) {
 		// Without a password anyone can join and learn the key, so setting a password again must rotate it.
 		known := a.node.dir.keys.current().Key
 		set("")
-		d := newGuardedNode(t, "", b.addr()).begin()
+		d := newPasswordNode(t, "", b.addr()).begin()
 		all = append(all, d)
 		ready(t, d.testNode)
 		set("q")
 		agree(first)
 		for _, g := range all {
-			if err := g.try(bus.KindProxy, g.stranger(oldKeys{key: known})); !errors.Is(err, bus.ErrSecret) {
+			if err := g.try(bus.KindProxy, g.outsider(oldKeys{key: known})); !errors.Is(err, bus.ErrSecret) {
 				t.Errorf("who has the former key got %v", err)
 			}
 		}
@@ -211,8 +211,8 @@ func TestPasswordComesLater(t *testing.T) {
 // TestForwardedJoin checks that a member can forward a join over a connection that predates the key, and that the
 // leader sends no key on it.
 func TestForwardedJoin(t *testing.T) {
-	virtually(t, func(t *testing.T) {
-		a := newGuardedNode(t, "p").begin()
+	runVirtual(t, func(t *testing.T) {
+		a := newPasswordNode(t, "p").begin()
 		ready(t, a.testNode)
 		member := bus.Peer{NodeID: string(ring.NewNodeID()), ClusterID: a.node.dir.ClusterID(), Proof: bus.ProvedNothing}
 		joins := a.node.cfg.Self
@@ -225,7 +225,7 @@ func TestForwardedJoin(t *testing.T) {
 }
 
 // TestUpgradeAfterDowngrade checks that the key is not enforced after a version without keys has used the directory.
-func TestUpgradeAfterReturn(t *testing.T) {
+func TestUpgradeAfterDowngrade(t *testing.T) {
 	path := t.TempDir()
 	start := func(inUse bool) *Dir {
 		t.Helper()

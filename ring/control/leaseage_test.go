@@ -11,9 +11,9 @@ import (
 // TestLeasesNeedNoHeartbeat checks that the leader grants shortened leases from its last quorum, and resends its view
 // only after a change.
 func TestLeasesNeedNoHeartbeat(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		leader := leading(nodes...)
 		x := newOldNode(ctx, t, leader)
@@ -41,7 +41,7 @@ func TestLeasesNeedNoHeartbeat(t *testing.T) {
 	})
 }
 
-func TestStirs(t *testing.T) {
+func TestReportChangedFrom(t *testing.T) {
 	one, two := 1, 2
 	said := Report{PID: 1, Keys: 5, Replicas: &one, NonEmpty: SlotSet{1}}
 	again := said
@@ -63,7 +63,7 @@ func TestStirs(t *testing.T) {
 }
 
 // TestHalfRateHeartbeats checks that a responsive non-voter gets every second heartbeat.
-func TestSeldomBeats(t *testing.T) {
+func TestHalfRateHeartbeats(t *testing.T) {
 	a := newAckTransport(nil)
 	a.nodeTimeout = time.Minute
 	a.mu.acks["x"] = ack{term: 3, sent: Mono()}

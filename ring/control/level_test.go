@@ -49,9 +49,9 @@ func (o *oldNode) ask(ctx context.Context, leader *testNode) bool {
 
 // TestLevel checks that an older node lowers the cluster's level, and gets no lease until all lease holders know.
 func TestLevel(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		level := func(nodes []*testNode, want int) func() bool {
 			return func() bool {

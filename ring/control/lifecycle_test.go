@@ -19,70 +19,70 @@ import (
 // The lifecycle simulation randomly adds, removes, moves, drains and crashes nodes, rebalances, and changes the replica
 // count. In the quiet periods between events, the cluster must converge.
 const (
-	lifeMost     = 10 // live nodes
-	lifeGone     = 4  // additional dead nodes that were not removed
-	lifeEvents   = 12 // maximum events between two quiet periods
-	lifePause    = 10 * time.Second
-	lifeSettles  = 2 * time.Minute // time to converge, including the wait for lost slots
-	lifeRests    = 4 * time.Second // how long the map must then stay unchanged
-	lifePatience = time.Minute     // time until a leaving node is killed
-	lifeParts    = 4               // quiet periods per run
-	lifeRanges   = 100             // maximum CLUSTER SLOTS ranges per node
-	lifeSlotsKB  = 20              // maximum CLUSTER SLOTS size per node after a rebalance
-	lifeCopies   = 2               // highest replica count for which lifeRanges applies
-	lifeUneven   = 0.06            // allowed relative imbalance after a rebalance
-	lifeLog      = 5000            // log lines shown on failure
+	lifeMaxNodes        = 10 // live nodes
+	lifeGone            = 4  // additional dead nodes that were not removed
+	lifeEvents          = 12 // maximum events between two quiet periods
+	lifePause           = 10 * time.Second
+	lifeSettles         = 2 * time.Minute // time to converge, including the wait for lost slots
+	lifeRests           = 4 * time.Second // how long the map must then stay unchanged
+	lifeShutdownTimeout = time.Minute     // time until a leaving node is killed
+	lifeParts           = 4               // quiet periods per run
+	lifeRanges          = 100             // maximum CLUSTER SLOTS ranges per node
+	lifeSlotsKB         = 20              // maximum CLUSTER SLOTS size per node after a rebalance
+	lifeReplicas        = 2               // highest replica count for which lifeRanges applies
+	lifeUneven          = 0.06            // allowed relative imbalance after a rebalance
+	lifeLog             = 5000            // log lines shown on failure
 )
 
 // lifecycle is a simulated cluster with an operator, who retries each task until it succeeds.
-type life struct {
+type lifecycle struct {
 	*sim
-	rng     *rand.Rand
-	zones   []string
-	own     int
-	copies  int          // the replica count that the operator last set
-	count   replicaCount // the leader's state
-	planned *ring.Map    // the target of the last rebalance
-	term    time.Duration
-	gone    map[ring.NodeID]bool // nodes that are gone or leaving for good
-	errands []errand
+	rng          *rand.Rand
+	zones        []string
+	replicasFlag int
+	wantReplicas int          // the replica count that the operator last set
+	count        replicaCount // the leader's state
+	planned      *ring.Map    // the target of the last rebalance
+	term         time.Duration
+	gone         map[ring.NodeID]bool // nodes that are gone or leaving for good
+	tasks        []operatorTask
 
 	seen    *ring.Map // the map that altered is based on
 	altered [ring.Slots]uint64
 
-	events  int
-	longest time.Duration // longest time to converge
-	ranges  float64       // peak CLUSTER SLOTS size in KB per node at rest; moving is the peak at any time
-	moving  float64
-	astray  int // peak number of misroutedSlots
+	events    int
+	longest   time.Duration // longest time to converge
+	ranges    float64       // peak CLUSTER SLOTS size in KB per node at rest; moving is the peak at any time
+	moving    float64
+	misrouted int // peak number of misroutedSlots
 }
 
-type errand struct {
+type operatorTask struct {
 	what string
 	try  func() (done bool, err error) // an error fails the test
 }
 
-func newLife(seed uint64) (*life, error) {
-	l := &life{rng: rand.New(rand.NewPCG(seed, 19)), gone: map[ring.NodeID]bool{}}
+func newLifecycle(seed uint64) (*lifecycle, error) {
+	l := &lifecycle{rng: rand.New(rand.NewPCG(seed, 19)), gone: map[ring.NodeID]bool{}}
 	l.zones = [][]string{{""}, {""}, {"x", "y"}, {"x", "y", "z"}}[l.rng.IntN(4)]
-	l.own = l.rng.IntN(1 + ring.MaxReplicas)
-	l.copies = l.own
-	s, err := newSim(l.own, "a:zone="+l.zones[0])
+	l.replicasFlag = l.rng.IntN(1 + ring.MaxReplicas)
+	l.wantReplicas = l.replicasFlag
+	s, err := newSim(l.replicasFlag, "a:zone="+l.zones[0])
 	if err != nil {
 		return nil, err
 	}
 	l.sim = s
-	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.own, feature.ReplicaCount, minSpreadSlots
+	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.replicasFlag, feature.ReplicaCount, minSpreadSlots
 	l.gossip = []time.Duration{0, time.Second, 3 * time.Second}[l.rng.IntN(3)]
 	l.slots = nil
 	l.fill()
-	l.nodes[l.Self].replicas = &l.own
+	l.nodes[l.Self].replicas = &l.replicasFlag
 	l.ReplicasSince = func(slot int) uint64 { return l.altered[slot] }
 	return l, nil
 }
 
 // fill makes clients write to more slots.
-func (l *life) fill() {
+func (l *lifecycle) fill() {
 	for range []int{10, 100, 500}[l.rng.IntN(3)] {
 		if slot := uint16(l.rng.IntN(ring.Slots)); !slices.Contains(l.slots, slot) {
 			l.slots = append(l.slots, slot)
@@ -90,13 +90,13 @@ func (l *life) fill() {
 	}
 }
 
-func (l *life) note(format string, args ...any) {
+func (l *lifecycle) note(format string, args ...any) {
 	l.log = append(l.log, fmt.Sprintf("%v: EVENT %s", l.Now, fmt.Sprintf(format, args...)))
 }
 
-func (l *life) run(d time.Duration) error {
+func (l *lifecycle) run(d time.Duration) error {
 	for end := l.Now + d; l.Now < end; {
-		if err := l.live(); err != nil {
+		if err := l.tick(); err != nil {
 			return err
 		}
 	}
@@ -104,7 +104,7 @@ func (l *life) run(d time.Duration) error {
 }
 
 // tick advances the cluster, Raft's membership and the operator's tasks by one step.
-func (l *life) live() error {
+func (l *lifecycle) tick() error {
 	l.Wall += simStep.Milliseconds()
 	if l.leader != nil {
 		if l.term != l.LeaderSince {
@@ -116,27 +116,27 @@ func (l *life) live() error {
 	if err := errors.Join(l.step(), l.checkLeases()); err != nil {
 		return err
 	}
-	l.look()
+	l.observeMap()
 	if l.leader != nil {
 		l.raft()
 	}
-	errands := l.errands
-	l.errands = nil // tasks may queue new tasks
-	for _, e := range errands {
+	tasks := l.tasks
+	l.tasks = nil // tasks may queue new tasks
+	for _, e := range tasks {
 		done, err := e.try()
 		if err != nil {
 			return fmt.Errorf("%v: %s: %w", l.Now, e.what, err)
 		}
 		if !done {
-			l.errands = append(l.errands, e)
+			l.tasks = append(l.tasks, e)
 		}
-		l.look()
+		l.observeMap()
 	}
 	return nil
 }
 
 // observeMap tracks replica set changes as a leader does, and records the size of CLUSTER SLOTS.
-func (l *life) look() {
+func (l *lifecycle) observeMap() {
 	if l.seen == l.Map {
 		return
 	}
@@ -146,7 +146,7 @@ func (l *life) look() {
 		}
 	}
 	l.seen = l.Map
-	l.astray = max(l.astray, len(astray(l.Map, len(l.living()))))
+	l.misrouted = max(l.misrouted, len(misroutedSlots(l.Map, len(l.living()))))
 	if _, kb := clusterSlots(l.Map); kb/float64(len(l.living())) > l.moving {
 		l.moving = kb / float64(len(l.living()))
 		l.log = append(l.log, fmt.Sprintf("%v: CLUSTER SLOTS has %.1f KB for each node", l.Now, l.moving))
@@ -154,9 +154,9 @@ func (l *life) look() {
 }
 
 // raft applies the controller's next voter change or leadership transfer.
-func (l *life) raft() {
+func (l *lifecycle) raft() {
 	v := l.nextVoterChange()
-	if v != nil && v.Op == AddVoter && (!l.nodes[v.Node].runs || l.nodes[v.Node].cut) {
+	if v != nil && v.Op == AddVoter && (!l.nodes[v.Node].runs || l.nodes[v.Node].partitioned) {
 		return // the leader cannot reach the node
 	}
 	if v != nil {
@@ -168,7 +168,7 @@ func (l *life) raft() {
 }
 
 // yield transfers leadership, if another node can lead.
-func (l *life) yield() {
+func (l *lifecycle) yield() {
 	for _, n := range l.sorted() {
 		node := l.Map.Node(l.Map.IndexOf(n.id))
 		if n != l.leader && n.on() && l.Voters[n.id] && node != nil && !l.shouldYieldVote(node) {
@@ -180,9 +180,9 @@ func (l *life) yield() {
 }
 
 // onLeader queues a task that runs only while there is a leader.
-func (l *life) ask(what string, try func() (bool, error)) {
+func (l *lifecycle) onLeader(what string, try func() (bool, error)) {
 	l.note("%s", what)
-	l.errands = append(l.errands, errand{what, func() (bool, error) {
+	l.tasks = append(l.tasks, operatorTask{what, func() (bool, error) {
 		if l.leader == nil {
 			return false, nil
 		}
@@ -191,9 +191,9 @@ func (l *life) ask(what string, try func() (bool, error)) {
 }
 
 // later queues a task that runs after a delay.
-func (l *life) later(after time.Duration, what string, do func()) {
+func (l *lifecycle) later(after time.Duration, what string, do func()) {
 	at := l.Now + after
-	l.errands = append(l.errands, errand{what, func() (bool, error) {
+	l.tasks = append(l.tasks, operatorTask{what, func() (bool, error) {
 		if l.Now < at {
 			return false, nil
 		}
@@ -203,24 +203,24 @@ func (l *life) later(after time.Duration, what string, do func()) {
 	}})
 }
 
-func (l *life) between(a, b time.Duration) time.Duration {
+func (l *lifecycle) between(a, b time.Duration) time.Duration {
 	return a + time.Duration(l.rng.Int64N(int64(b-a)))
 }
 
 // living returns the members that are not gone for good, including restarting ones.
-func (l *life) living() []*simNode {
+func (l *lifecycle) living() []*simNode {
 	return slices.DeleteFunc(l.sorted(), func(n *simNode) bool { return l.gone[n.id] || l.Map.IndexOf(n.id) == ring.None })
 }
 
 // settle runs without events, and checks that the cluster converges.
-func (l *life) settle() error {
+func (l *lifecycle) settle() error {
 	l.note("quiet")
 	began := l.Now
 	for epoch, since := uint64(0), l.Now; l.Now-since < lifeRests; {
 		if err := l.run(lifeRests / 4); err != nil {
 			return err
 		}
-		why := l.whole()
+		why := l.checkHealthy()
 		if why != nil || l.Map.Epoch != epoch {
 			epoch, since = l.Map.Epoch, l.Now
 			l.longest = max(l.longest, l.Now-began)
@@ -232,34 +232,34 @@ func (l *life) settle() error {
 			return fmt.Errorf("%v: %v after the last event %w", l.Now, l.Now-began, why)
 		}
 	}
-	return l.short(false)
+	return l.checkClusterSlots(false)
 }
 
 // checkClusterSlots checks that CLUSTER SLOTS has few ranges and correct primaries. After a completed rebalance, it
 // must also fit its size limit without omitting replicas.
-func (l *life) short(rebalanced bool) error {
+func (l *lifecycle) checkClusterSlots(rebalanced bool) error {
 	_, kb := clusterSlots(l.Map)
 	nodes := len(l.living())
-	if list := astray(l.Map, nodes); len(list) > 0 {
+	if list := misroutedSlots(l.Map, nodes); len(list) > 0 {
 		return fmt.Errorf("%v: CLUSTER SLOTS names %d slots under another primary than theirs, the first is %s", l.Now, len(list), showSlot(l.Map, list[0]))
 	}
 	l.ranges = max(l.ranges, kb/float64(nodes))
-	if rows := len(answer(l.Map, nodes)); l.copies <= lifeCopies && rows > lifeRanges*nodes || rebalanced && kb > float64(lifeSlotsKB*nodes) {
-		return fmt.Errorf("%v: CLUSTER SLOTS has %d ranges, and %.1f KB if it tells all, for %d nodes with %d replicas of each slot and %d slots with keys", l.Now, rows, kb, nodes, l.copies, len(l.slots))
+	if rows := len(replyRanges(l.Map, nodes)); l.wantReplicas <= lifeReplicas && rows > lifeRanges*nodes || rebalanced && kb > float64(lifeSlotsKB*nodes) {
+		return fmt.Errorf("%v: CLUSTER SLOTS has %d ranges, and %.1f KB if it tells all, for %d nodes with %d replicas of each slot and %d slots with keys", l.Now, rows, kb, nodes, l.wantReplicas, len(l.slots))
 	}
 	return nil
 }
 
 // checkHealthy returns an error unless all tasks are done and all slots are served and replicated.
-func (l *life) whole() error {
-	if len(l.errands) > 0 {
-		return fmt.Errorf("%d tasks are left, the first is: %s", len(l.errands), l.errands[0].what)
+func (l *lifecycle) checkHealthy() error {
+	if len(l.tasks) > 0 {
+		return fmt.Errorf("%d tasks are left, the first is: %s", len(l.tasks), l.tasks[0].what)
 	}
 	if l.leader == nil {
 		return errors.New("nobody leads")
 	}
-	if l.Replicas != l.copies {
-		return fmt.Errorf("slots have %d replicas, and were to have %d", l.Replicas, l.copies)
+	if l.Replicas != l.wantReplicas {
+		return fmt.Errorf("slots have %d replicas, and were to have %d", l.Replicas, l.wantReplicas)
 	}
 	if l.Map.Rebalance.Running() {
 		return fmt.Errorf("the rebalance goes on: %+v", l.Map.Progress())
@@ -272,14 +272,14 @@ func (l *life) whole() error {
 		}
 		alike = alike && n.on() && !l.Map.Nodes[i].Draining
 	}
-	want := max(0, min(l.copies, places-1))
+	want := max(0, min(l.wantReplicas, places-1))
 	for i := range l.Map.Slots {
 		slot := &l.Map.Slots[i]
 		n := l.nodes[l.Map.ID(slot.Primary)]
 		if !n.on() || n.lease <= l.Now || n.m != l.Map || slot.Next != ring.None {
 			return fmt.Errorf("slot %d is not served: %s", i, showSlot(l.Map, i))
 		}
-		if places > 0 && l.copies > 0 && l.Map.Nodes[slot.Primary].Draining {
+		if places > 0 && l.wantReplicas > 0 && l.Map.Nodes[slot.Primary].Draining {
 			return fmt.Errorf("slot %d is still at a drained node: %s", i, showSlot(l.Map, i))
 		}
 		complete := 0
@@ -301,10 +301,10 @@ func (l *life) whole() error {
 }
 
 // checkRebalance runs a rebalance, and checks that the result is balanced and stable.
-func (l *life) even() error {
+func (l *lifecycle) checkRebalance() error {
 	l.planned = nil
 	l.rebalance()
-	if err := errors.Join(l.settle(), l.short(true)); err != nil {
+	if err := errors.Join(l.settle(), l.checkClusterSlots(true)); err != nil {
 		return err
 	}
 	weights, keyed := 0, make([]int, len(l.Map.Nodes))
@@ -346,7 +346,7 @@ func (l *life) even() error {
 }
 
 // exactRanges returns the ranges of CLUSTER SLOTS before shortening.
-func told(m *ring.Map) []slots.Range {
+func exactRanges(m *ring.Map) []slots.Range {
 	var list []slots.Range
 	for i := range m.Slots {
 		slot := &m.Slots[i]
@@ -374,7 +374,7 @@ func rangeSize(r *slots.Range) int {
 
 // clusterSlots returns the range count and estimated size of CLUSTER SLOTS before shortening.
 func clusterSlots(m *ring.Map) (rows int, kb float64) {
-	list := told(m)
+	list := exactRanges(m)
 	for i := range list {
 		kb += float64(rangeSize(&list[i])) / 1000
 	}
@@ -382,13 +382,13 @@ func clusterSlots(m *ring.Map) (rows int, kb float64) {
 }
 
 // replyRanges returns the ranges of CLUSTER SLOTS, shortened to the size limit for that many nodes.
-func answer(m *ring.Map, nodes int) []slots.Range {
-	return slots.Shorten(told(m), lifeSlotsKB*1000*nodes, rangeSize)
+func replyRanges(m *ring.Map, nodes int) []slots.Range {
+	return slots.Shorten(exactRanges(m), lifeSlotsKB*1000*nodes, rangeSize)
 }
 
 // misroutedSlots returns the slots that the shortened CLUSTER SLOTS lists under the wrong primary.
-func astray(m *ring.Map, nodes int) (list []int) {
-	for _, r := range answer(m, nodes) {
+func misroutedSlots(m *ring.Map, nodes int) (list []int) {
+	for _, r := range replyRanges(m, nodes) {
 		for i := int(r.Start); i <= int(r.End); i++ {
 			if int(m.Slots[i].Primary) != r.Primary {
 				list = append(list, i)
@@ -399,16 +399,16 @@ func astray(m *ring.Map, nodes int) (list []int) {
 }
 
 // TestClusterLifecycle subjects clusters of 1 to 10 nodes to random faults and operator commands.
-func TestLives(t *testing.T) {
+func TestClusterLifecycle(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	for seed := range testenv.Seeds(t, testenv.Often(12, 1)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { live(t, seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runLifecycle(t, seed) })
 	}
 }
 
-func live(t *testing.T, seed uint64) {
-	l, err := newLife(seed)
+func runLifecycle(t *testing.T, seed uint64) {
+	l, err := newLifecycle(seed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,36 +422,36 @@ func live(t *testing.T, seed uint64) {
 			err = l.settle()
 		}
 		if err == nil && l.rng.IntN(2) == 0 {
-			err = l.even()
+			err = l.checkRebalance()
 		}
 		if err != nil {
 			t.Fatalf("%v\n%s", err, strings.Join(l.log[max(0, len(l.log)-lifeLog):], "\n"))
 		}
 	}
 	t.Logf("%d events in %v; %d nodes, %d replicas; it took %v to settle, and the ranges of slots had %.1f KB a node then, %.1f meanwhile, when CLUSTER SLOTS named %d slots under others", l.events, l.Now,
-		len(l.living()), l.copies, l.longest, l.ranges, l.moving, l.astray)
+		len(l.living()), l.wantReplicas, l.longest, l.ranges, l.moving, l.misrouted)
 }
 
 // TestNeighboursStay checks that restarts do not fragment a map with scattered keys.
 func TestNeighboursStay(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 2, "a", "b", "c", "d", "e")
-	s.live(t, 10*time.Second)
+	s := mustSim(t, 2, "a", "b", "c", "d", "e")
+	s.runFor(t, 10*time.Second)
 	s.slots = nil
 	for slot := 0; slot < ring.Slots; slot += 27 {
 		s.slots = append(s.slots, uint16(slot))
 	}
-	s.live(t, time.Second)
+	s.runFor(t, time.Second)
 	for _, n := range []string{"b", "c", "d"} {
 		if err := s.event("leave", s.nodes[id(n)]); err != nil {
 			t.Fatal(err)
 		}
-		s.live(t, 2*time.Second)
+		s.runFor(t, 2*time.Second)
 		if err := s.event("restart", s.nodes[id(n)]); err != nil {
 			t.Fatal(err)
 		}
-		s.live(t, 10*time.Second)
+		s.runFor(t, 10*time.Second)
 	}
 	if _, kb := clusterSlots(s.Map); kb > 5*lifeSlotsKB {
 		t.Errorf("CLUSTER SLOTS has %.1f KB for five nodes", kb)

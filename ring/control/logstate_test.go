@@ -6,7 +6,7 @@ import (
 )
 
 // logState logs each node's map and Raft state if the test has failed. Defer it before a wait.
-func tell(t *testing.T, nodes ...*testNode) {
+func logState(t *testing.T, nodes ...*testNode) {
 	t.Helper()
 	if !t.Failed() {
 		return

@@ -10,12 +10,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func sequential(t *testing.T) {
+func skipSimUnderRace(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 }
 
-func plainly(t *testing.T) {
+func skipClusterUnderRace(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "tests of failovers, drains, backups and leaders have the same goroutines meet")
 }

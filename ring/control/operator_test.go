@@ -12,22 +12,22 @@ import (
 // This file has the operator actions and faults of the simulation in lifecycle_test.go.
 
 // event triggers one random event.
-func (l *life) event() {
+func (l *lifecycle) event() {
 	l.events++
 	living := l.living()
 	if len(living) == 0 {
 		return
 	}
 	n := living[l.rng.IntN(len(living))]
-	politely := l.rng.IntN(2) == 0
+	graceful := l.rng.IntN(2) == 0
 	switch what := l.rng.IntN(25); {
 	case what < 5 || len(living) == 1 && what < 12:
 		l.join()
 	case what < 7: // replace the node without removing it
 		// A node that is stopped or leaving is due to restart, and is skipped.
-		if n.runs && !n.leaving && len(l.Map.Nodes) < lifeMost+lifeGone && l.expendable(n, politely) {
+		if n.runs && !n.leaving && len(l.Map.Nodes) < lifeMaxNodes+lifeGone && l.expendable(n, graceful) {
 			l.gone[n.id] = true
-			l.stop(n, politely, func() {})
+			l.stop(n, graceful, func() {})
 			l.join()
 		}
 	case what < 9:
@@ -36,23 +36,23 @@ func (l *life) event() {
 			l.remove(n)
 		}
 	case what < 13:
-		l.restart(n, politely)
+		l.restart(n, graceful)
 	case what == 13:
 		l.drain(n, !l.Map.Nodes[l.Map.IndexOf(n.id)].Draining)
 	case what == 14:
-		l.relieve(n)
+		l.demote(n)
 	case what < 18:
 		l.rebalance()
 	case what == 18:
-		l.ask("the rebalance is cancelled", func() (bool, error) { return true, l.cancel() })
+		l.onLeader("the rebalance is cancelled", func() (bool, error) { return true, l.cancel() })
 	case what == 19:
 		l.setReplicas(l.rng.IntN(1 + ring.MaxReplicas))
 	case what == 20 && n.on():
 		n.stopped = true
 		l.later(l.between(0, 5*time.Second), name(n.id)+" goes on", func() { n.stopped = false })
 	case what == 21 && n.on():
-		n.cut = true
-		l.later(l.between(0, 5*time.Second), name(n.id)+" is reached again", func() { n.cut = false })
+		n.partitioned = true
+		l.later(l.between(0, 5*time.Second), name(n.id)+" is reached again", func() { n.partitioned = false })
 	case what == 22 && n.on() && l.Voters[n.id] && l.majority():
 		l.note("%s leads", name(n.id))
 		l.elect(n)
@@ -66,14 +66,14 @@ func (l *life) event() {
 }
 
 // join adds a node, up to lifeMaxNodes.
-func (l *life) join() {
-	if len(l.living()) >= lifeMost {
+func (l *lifecycle) join() {
+	if len(l.living()) >= lifeMaxNodes {
 		return
 	}
 	id := ring.NodeID(fmt.Sprintf("%016x%016x%08x", l.rng.Uint64(), l.rng.Uint64(), l.rng.Uint32()))
-	n := &simNode{id: id, every: 2, replicas: &l.own, addr: l.address()}
+	n := &simNode{id: id, every: 2, replicas: &l.replicasFlag, addr: l.address()}
 	node := ring.Node{ID: id, Addr: n.addr, Bus: n.addr, Weight: []int{1, 1, 1, 2}[l.rng.IntN(4)], Zone: l.zones[l.rng.IntN(len(l.zones))]}
-	l.ask(name(id)+" joins", func() (bool, error) {
+	l.onLeader(name(id)+" joins", func() (bool, error) {
 		l.start(n)
 		node.Incarnation = n.inc
 		if err := l.apply(ring.AddNode{Node: node}); err != nil {
@@ -84,20 +84,20 @@ func (l *life) join() {
 	})
 }
 
-func (l *life) address() string {
+func (l *lifecycle) address() string {
 	return fmt.Sprintf("10.0.%d.%d:7000", l.rng.IntN(4), 1+l.rng.IntN(250))
 }
 
 // start starts a node with a time-based incarnation.
-func (l *life) start(n *simNode) {
+func (l *lifecycle) start(n *simNode) {
 	last := n.inc
 	n.start(l.Map)
 	n.inc = max(last+1, uint64(l.Wall)<<randomBits)
 }
 
 // restart stops a node and starts it after a delay, sometimes at a new address.
-func (l *life) restart(n *simNode, politely bool) {
-	l.stop(n, politely, func() {
+func (l *lifecycle) restart(n *simNode, graceful bool) {
+	l.stop(n, graceful, func() {
 		pause := l.between(0, lifePause)
 		if l.rng.IntN(2) == 0 {
 			pause /= 10
@@ -112,7 +112,7 @@ func (l *life) restart(n *simNode, politely bool) {
 }
 
 // stop shuts down or kills a node, and calls then once it has exited.
-func (l *life) stop(n *simNode, politely bool, then func()) {
+func (l *lifecycle) stop(n *simNode, graceful bool, then func()) {
 	if !n.runs || n.leaving {
 		return // already stopping
 	}
@@ -120,22 +120,22 @@ func (l *life) stop(n *simNode, politely bool, then func()) {
 		l.note("%s is killed%s", name(n.id), why)
 		n.runs, n.crashed = false, l.Now
 	}
-	if !politely {
+	if !graceful {
 		kill("")
 		then()
 		return
 	}
 	n.leaving, n.since = true, l.Now
 	l.note("%s is told to stop", name(n.id))
-	l.errands = append(l.errands, errand{name(n.id) + " stops", func() (bool, error) {
+	l.tasks = append(l.tasks, operatorTask{name(n.id) + " stops", func() (bool, error) {
 		switch {
 		case !n.runs:
 			l.note("%s has stopped", name(n.id))
 			then()
 			return true, nil
-		case l.Now-n.since > lifePatience && !l.gone[n.id]:
+		case l.Now-n.since > lifeShutdownTimeout && !l.gone[n.id]:
 			kill(": it has not stopped")
-		case l.leader != nil && n.on() && n.ends == 0:
+		case l.leader != nil && n.on() && n.exitAt == 0:
 			if r := l.departure(n.id, n.since); r.mayExit() {
 				_, err := l.quit(n, l.between(0, l.NodeTimeout/2))
 				return false, err
@@ -147,23 +147,23 @@ func (l *life) stop(n *simNode, politely bool, then func()) {
 
 // expendable reports whether a quorum survives the permanent loss of n. In a graceful shutdown n counts, because it
 // transfers its vote first.
-func (l *life) expendable(n *simNode, politely bool) bool {
+func (l *lifecycle) expendable(n *simNode, graceful bool) bool {
 	stay, all := 0, 0
 	for id, votes := range l.Voters {
 		if votes {
 			all++
-			if (politely || id != n.id) && !l.gone[id] {
+			if (graceful || id != n.id) && !l.gone[id] {
 				stay++
 			}
 		}
 	}
-	return 2*stay > all && (!politely || len(l.living()) > 1)
+	return 2*stay > all && (!graceful || len(l.living()) > 1)
 }
 
 // remove removes a node. A live node is drained first, or shut down if there are no replicas.
-func (l *life) remove(n *simNode) {
+func (l *lifecycle) remove(n *simNode) {
 	asked := l.Now
-	l.ask(name(n.id)+" is removed", func() (bool, error) {
+	l.onLeader(name(n.id)+" is removed", func() (bool, error) {
 		at := l.Map.IndexOf(n.id)
 		if at == ring.None {
 			return true, nil
@@ -182,7 +182,7 @@ func (l *life) remove(n *simNode) {
 		}
 		changes, err := l.State.remove(n.id)
 		switch {
-		case errors.Is(err, errTooFewReplicas) && l.Now-asked > lifePatience/2:
+		case errors.Is(err, errTooFewReplicas) && l.Now-asked > lifeShutdownTimeout/2:
 			asked = l.Now
 			for _, o := range l.dead() { // the error asks to remove dead nodes first
 				l.remove(o)
@@ -190,14 +190,14 @@ func (l *life) remove(n *simNode) {
 		case err == nil && n.id == l.Self:
 			l.yield()
 		case err == nil:
-			return l.forgotten(n, changes)
+			return l.applyRemoval(n, changes)
 		}
 		return false, nil
 	})
 }
 
 // applyRemoval commits a node's removal. Its process exits one NodeTimeout later.
-func (l *life) forgotten(n *simNode, changes []ring.Change) (bool, error) {
+func (l *lifecycle) applyRemoval(n *simNode, changes []ring.Change) (bool, error) {
 	if err := l.apply(changes...); err != nil {
 		return false, err
 	}
@@ -207,13 +207,13 @@ func (l *life) forgotten(n *simNode, changes []ring.Change) (bool, error) {
 }
 
 // dead returns the members that are gone for good but not removed.
-func (l *life) dead() []*simNode {
+func (l *lifecycle) dead() []*simNode {
 	return slices.DeleteFunc(l.sorted(), func(n *simNode) bool { return !l.gone[n.id] || n.runs || l.Map.IndexOf(n.id) == ring.None })
 }
 
 // drain sets or clears a node's draining mark, ignoring a refusal.
-func (l *life) drain(n *simNode, on bool) {
-	l.ask(fmt.Sprintf("%s is drained: %v", name(n.id), on), func() (bool, error) {
+func (l *lifecycle) drain(n *simNode, on bool) {
+	l.onLeader(fmt.Sprintf("%s is drained: %v", name(n.id), on), func() (bool, error) {
 		if changes, _, err := l.State.drain(n.id, on); err == nil && len(changes) > 0 {
 			return true, l.apply(changes...)
 		}
@@ -222,30 +222,30 @@ func (l *life) drain(n *simNode, on bool) {
 }
 
 // demote runs a manual failover of n.
-func (l *life) relieve(n *simNode) {
-	l.ask(name(n.id)+" is relieved", func() (bool, error) {
+func (l *lifecycle) demote(n *simNode) {
+	l.onLeader(name(n.id)+" is relieved", func() (bool, error) {
 		changes, _, err := l.failover(n.id)
 		if err != nil || len(changes) == 0 {
 			return true, nil //nolint:nilerr // refused
 		}
-		n.relieved = true
+		n.demoted = true
 		return true, l.apply(changes...)
 	})
 }
 
-func (l *life) setReplicas(copies int) {
-	l.ask(fmt.Sprintf("%d copies of each slot", copies), func() (bool, error) {
-		l.copies = copies
+func (l *lifecycle) setReplicas(copies int) {
+	l.onLeader(fmt.Sprintf("%d copies of each slot", copies), func() (bool, error) {
+		l.wantReplicas = copies
 		if l.Replicas == copies {
 			return true, nil
 		}
-		return true, l.apply(ring.SetAgreed{Agreed: ring.Agreed{Replicas: copies, Setting: l.own}})
+		return true, l.apply(ring.SetAgreed{Agreed: ring.Agreed{Replicas: copies, Setting: l.replicasFlag}})
 	})
 }
 
 // rebalance begins a rebalance, unless one runs.
-func (l *life) rebalance() {
-	l.ask("a rebalance", func() (bool, error) {
+func (l *lifecycle) rebalance() {
+	l.onLeader("a rebalance", func() (bool, error) {
 		if l.Map.Rebalance.Running() {
 			return true, nil
 		}
@@ -266,7 +266,7 @@ func (l *life) rebalance() {
 }
 
 // plan returns what a rebalance would move now.
-func (l *life) plan(p *pass) (*ring.Map, []ring.Move, error) {
+func (l *lifecycle) plan(p *pass) (*ring.Map, []ring.Move, error) {
 	goal := ring.Goal{
 		Replicas: l.Replicas, Free: p.empty(), Costs: new([ring.Slots]ring.Cost),
 		Exclude: func(i ring.Index) bool { return !p.nodes[i].present || p.nodes[i].leaving },

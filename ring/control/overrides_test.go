@@ -13,7 +13,7 @@ import (
 
 // TestOverrides follows an override from its start, through restarts, until all nodes have a new flag.
 func TestOverrides(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 3)
 		restart := func(x *testNode, flag string) {
 			x.stop()
@@ -71,7 +71,7 @@ func TestOverrides(t *testing.T) {
 
 // TestOverridesAmongOldNodes checks that the map stays readable for a member that ignores overrides.
 func TestOverridesAmongOldNodes(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		leader := leading(form(t, 3)...)
 		newOldNode(t.Context(), t, leader)
 		err := leader.node.SetOverrides(t.Context(), map[string]string{"a": "x"})
@@ -83,7 +83,7 @@ func TestOverridesAmongOldNodes(t *testing.T) {
 
 // TestOverridesWaitForCluster sets an override on a node that starts long before the node that it joins.
 func TestOverridesWaitForCluster(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		founder := newTestNode(t)
 		early := newTestNode(t, founder.addr())
 		early.mustStart()

@@ -25,7 +25,7 @@ func modes(t *testing.T, x *testNode, see func(path string, info fs.FileInfo)) {
 // TestDirIsPrivate checks that other users cannot read the node's files, even those left by an older version in a
 // world-readable directory.
 func TestDirIsPrivate(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t)
 		x.mustStart()
 		ready(t, x)

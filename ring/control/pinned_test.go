@@ -9,11 +9,11 @@ import (
 
 // TestReplicasAfterBriefPartition checks that replicas are restored after a failover in a map so fragmented that all
 // empty slots are pinned. Only then can the partitioned node get slots back.
-func TestCopiesAfterShortCut(t *testing.T) {
-	sequential(t)
+func TestReplicasAfterBriefPartition(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b", "c")
-	s.live(t, 5*time.Second)
+	s := mustSim(t, 1, "a", "b", "c")
+	s.runFor(t, 5*time.Second)
 	c := s.Map.IndexOf(id("c"))
 	s.slots = nil
 	for slot := uint16(0); slot < ring.Slots; slot += 8 {
@@ -21,7 +21,7 @@ func TestCopiesAfterShortCut(t *testing.T) {
 			s.slots = append(s.slots, slot)
 		}
 	}
-	s.live(t, time.Second)
+	s.runFor(t, time.Second)
 	var singles []ring.Change // hand off single slots, as colocation does
 	for k := 0; k < len(s.slots); k += 3 {
 		i := s.slots[k]
@@ -32,11 +32,11 @@ func TestCopiesAfterShortCut(t *testing.T) {
 	if err := s.apply(singles...); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, time.Second)
-	s.nodes[id("c")].cut = true
-	s.live(t, 1250*time.Millisecond)
-	s.nodes[id("c")].cut = false
-	s.live(t, 6*time.Second)
+	s.runFor(t, time.Second)
+	s.nodes[id("c")].partitioned = true
+	s.runFor(t, 1250*time.Millisecond)
+	s.nodes[id("c")].partitioned = false
+	s.runFor(t, 6*time.Second)
 	inSync := 0
 	for _, n := range s.Map.Counts() {
 		inSync += n.InSync

@@ -11,7 +11,7 @@ import (
 )
 
 // TestPlacementWaitsForReports checks that placement waits until primaries have reported which new slots are empty.
-func TestWantWaitsForReports(t *testing.T) {
+func TestPlacementWaitsForReports(t *testing.T) {
 	s := newScript()
 	do := func(args ...string) {
 		t.Helper()
@@ -26,11 +26,11 @@ func TestWantWaitsForReports(t *testing.T) {
 	do("asks", "c")
 	do("apply", "finish", "0-8191", "a", "b")
 	w := newPlacement()
-	if askNow(&w, &s.State) {
+	if refreshPlacement(&w, &s.State) {
 		t.Fatal("the placement was computed before b had reported")
 	}
 	do("asks", "b")
-	if !askNow(&w, &s.State) || s.TargetPrimary == nil {
+	if !refreshPlacement(&w, &s.State) || s.TargetPrimary == nil {
 		t.Fatal("no answer")
 	}
 	count := map[ring.Index]int{}
@@ -46,16 +46,16 @@ func TestWantWaitsForReports(t *testing.T) {
 	s.Now = 10 * time.Second
 	do("asks", "b")
 	do("asks", "c")
-	if !askNow(&w, &s.State) {
+	if !refreshPlacement(&w, &s.State) {
 		t.Error("no question while a is down")
 	}
-	if askNow(&w, &s.State) {
+	if refreshPlacement(&w, &s.State) {
 		t.Error("asked again, and nothing has changed")
 	}
 }
 
 // TestPlacementWaitsForSuspects checks that placement waits for a briefly silent primary, whose slots may be empty.
-func TestWantWaitsForSuspects(t *testing.T) {
+func TestPlacementWaitsForSuspects(t *testing.T) {
 	s := newScript()
 	do := func(args ...string) {
 		t.Helper()
@@ -75,11 +75,11 @@ func TestWantWaitsForSuspects(t *testing.T) {
 		t.Fatalf("the primary of all slots is %v", got)
 	}
 	w := newPlacement()
-	if askNow(&w, &s.State) {
+	if refreshPlacement(&w, &s.State) {
 		t.Fatal("the placement was computed while the primary of all slots was suspect")
 	}
 	do("asks", "b")
-	if !askNow(&w, &s.State) {
+	if !refreshPlacement(&w, &s.State) {
 		t.Fatal("the placement was not computed")
 	}
 	count := map[ring.Index]int{}
@@ -94,7 +94,7 @@ func TestWantWaitsForSuspects(t *testing.T) {
 var discard = slog.New(slog.DiscardHandler)
 
 // refreshPlacement recomputes the placement synchronously if it is due, and reports whether it did.
-func askNow(w *placement, s *State) bool {
+func refreshPlacement(w *placement, s *State) bool {
 	d := Decide(*s)
 	d.Changes = nil // pending changes would defer the query
 	q, asked := w.nextQuery(s, &d)
@@ -106,7 +106,7 @@ func askNow(w *placement, s *State) bool {
 }
 
 // TestStalePlacement checks that an old placement moves nothing to a node that was since drained or removed.
-func TestOldWish(t *testing.T) {
+func TestStalePlacement(t *testing.T) {
 	s := benchState(t, 3)
 	to := s.Map.Nodes[0].ID
 	moves := func(s State) (n int) {
@@ -137,7 +137,7 @@ func TestOldWish(t *testing.T) {
 }
 
 // TestPlacementUsesNewMap checks that placement is deferred after a step that changed the map, which it would undo.
-func TestWantByTheNewMap(t *testing.T) {
+func TestPlacementUsesNewMap(t *testing.T) {
 	s := benchState(t, 3)
 	w := newPlacement()
 	if _, asked := w.nextQuery(&s, &Decision{Changes: []ring.Change{ring.SetSlots{}}, spreadStarted: true}); asked {
@@ -150,11 +150,11 @@ func TestWantByTheNewMap(t *testing.T) {
 
 // TestRebalanceIsStable checks that placement, which ignores slot costs, does not disturb a rebalance's result, even
 // after a leader change.
-func TestRebalanceRests(t *testing.T) {
-	sequential(t)
+func TestRebalanceIsStable(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b:weight=2", "c", "d")
-	l := &life{sim: s}
+	s := mustSim(t, 1, "a", "b:weight=2", "c", "d")
+	l := &lifecycle{sim: s}
 	run := func(d time.Duration) {
 		t.Helper()
 		for end := s.Now + d; s.Now < end; {
@@ -203,7 +203,7 @@ func TestRebalanceRests(t *testing.T) {
 
 // TestReplicaOfPinnedSlot checks that a slot that cannot move still gets a replica when its only target replica is its
 // current primary.
-func TestCopyOfSlotThatStays(t *testing.T) {
+func TestReplicaOfPinnedSlot(t *testing.T) {
 	s := &sim{script: newScript()}
 	if err := errors.Join(s.newMap([]string{"a", "b", "c"}), s.hold([]string{"0-16383", "a"})); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 
 // TestPlanTakesLong checks that polling for a slow plan does not start another one.
 func TestPlanTakesLong(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		var begun atomic.Int32
 		told := make(chan struct{})
 		x := newTestNode(t)
@@ -24,7 +24,7 @@ func TestPlanTakesLong(t *testing.T) {
 		}
 		x.mustStart()
 		ready(t, x)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		ask := planRequest{RebalanceRequest: RebalanceRequest{DryRun: true}, Wait: time.Millisecond}
 		for range 3 {

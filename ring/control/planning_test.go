@@ -17,8 +17,8 @@ import (
 
 // TestRebalance drains a node, refills it with a rebalance (the only way, since all slots have keys), and removes it.
 func TestRebalance(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		for _, x := range nodes {
 			x.mu.Lock()
@@ -28,7 +28,7 @@ func TestRebalance(t *testing.T) {
 			x.mu.Unlock()
 			x.node.Kick()
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		id := nodes[1].node.Self()
 		if _, err := nodes[2].node.Drain(ctx, id, true); err != nil {
@@ -100,12 +100,12 @@ const RebalanceDone = ring.RebalanceDone
 
 // TestRemoveLeader checks that the leader can be removed, by way of a new leader.
 func TestRemoveLeader(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
 		lead := leading(nodes...)
 		other := without(nodes, lead)[0]
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		id := lead.node.Self()
 		if _, err := other.node.Drain(ctx, id, true); err != nil {
@@ -311,7 +311,7 @@ func TestAutoRebalanceOnce(t *testing.T) {
 
 // TestAutoRebalanceAroundNodes checks that absent and draining nodes neither block a rebalance nor count for shares.
 func TestAutoRebalanceAroundNodes(t *testing.T) {
-	plainly(t)
+	skipClusterUnderRace(t)
 	for name, test := range map[string]struct {
 		others []string // nodes in addition to a and b
 		asks   []string
@@ -367,7 +367,7 @@ func TestAutoRebalanceAroundNodes(t *testing.T) {
 
 // TestRebalanceByCosts checks that a rebalance evens out slot sizes as its dry run predicted, and is then stable.
 func TestRebalanceByCosts(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		testenv.SkipUnderRace(t, "the plan by costs is pure; with the detector it takes longer than a call may")
 		testIDs = rand.New(rand.NewPCG(1, 0)) // with other ids, the search for a plan takes up to 15 times as long
 		var costs atomic.Pointer[[ring.Slots]ring.Cost]
@@ -396,7 +396,7 @@ func TestRebalanceByCosts(t *testing.T) {
 		ready(t, nodes...)
 		settled(t, nodes...)
 		wait(t, "an in-sync replica of every slot", func() bool { return complete(nodes[0].node.Map()) })
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		plain := new([ring.Slots]ring.Cost)
 		costs.Store(plain)

@@ -18,9 +18,9 @@ func (s *sim) keyed() []int {
 
 // TestPrimariesSpread checks that a restarted node regains its primaries, and a demoted one only after a restart.
 func TestPrimariesSpread(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b", "c")
+	s := mustSim(t, 1, "a", "b", "c")
 	run := func(d time.Duration) {
 		t.Helper()
 		for end := s.Now + d; s.Now < end; {
@@ -65,7 +65,7 @@ func TestPrimariesSpread(t *testing.T) {
 	if err := s.apply(changes...); err != nil {
 		t.Fatal(err)
 	}
-	b.relieved = true
+	b.demoted = true
 	run(20 * time.Second)
 	if n := s.Map.Counts()[s.node("b")].Primaries; n != 0 {
 		t.Errorf("a node that was demoted is primary of %d slots", n)
@@ -76,7 +76,7 @@ func TestPrimariesSpread(t *testing.T) {
 	even("after the restart of the node that was relieved")
 }
 
-func (s *sim) live(t *testing.T, d time.Duration) {
+func (s *sim) runFor(t *testing.T, d time.Duration) {
 	t.Helper()
 	for end := s.Now + d; s.Now < end; {
 		if err := s.step(); err != nil {
@@ -86,16 +86,16 @@ func (s *sim) live(t *testing.T, d time.Duration) {
 }
 
 // TestDemotedNodeGivesSlots checks that a demoted node that got all slots by failover hands a share back.
-func TestRelievedGives(t *testing.T) {
-	sequential(t)
+func TestDemotedNodeGivesSlots(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b")
-	s.live(t, 20*time.Second)
-	s.nodes[id("b")].relieved = true
+	s := mustSim(t, 1, "a", "b")
+	s.runFor(t, 20*time.Second)
+	s.nodes[id("b")].demoted = true
 	if err := s.event("restart", s.nodes[id("a")]); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, 20*time.Second)
+	s.runFor(t, 20*time.Second)
 	if n := s.keyed(); n[0] < 2 {
 		t.Errorf("slots with keys are at %v", n)
 	}
@@ -103,10 +103,10 @@ func TestRelievedGives(t *testing.T) {
 
 // TestRebalancedStays checks that even an uneven rebalance result is kept while the nodes are unchanged.
 func TestRebalancedStays(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b", "c")
-	s.live(t, 20*time.Second)
+	s := mustSim(t, 1, "a", "b", "c")
+	s.runFor(t, 20*time.Second)
 	to := map[int][]ring.Index{}
 	for _, slot := range simSlots {
 		to[int(slot)] = []ring.Index{s.node("a"), s.node("b")}
@@ -114,23 +114,23 @@ func TestRebalancedStays(t *testing.T) {
 	if err := s.startRebalance(to); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, 30*time.Second)
+	s.runFor(t, 30*time.Second)
 	if n := s.keyed(); s.Map.Rebalance.Running() || n[0] != len(simSlots) {
 		t.Errorf("%v, and slots with keys are at %v", s.Map.Rebalance.State, n)
 	}
 }
 
 // TestPrimariesSpreadWithDeadNode checks that a dead node in the map does not reduce the others' shares.
-func TestPrimariesSpreadBesideDead(t *testing.T) {
-	sequential(t)
+func TestPrimariesSpreadWithDeadNode(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 2, "a", "b", "c")
-	s.live(t, 20*time.Second)
+	s := mustSim(t, 2, "a", "b", "c")
+	s.runFor(t, 20*time.Second)
 	for _, e := range [2][2]string{{"crash", "c"}, {"restart", "b"}} {
 		if err := s.event(e[0], s.nodes[id(e[1])]); err != nil {
 			t.Fatal(err)
 		}
-		s.live(t, 20*time.Second)
+		s.runFor(t, 20*time.Second)
 	}
 	if n := s.keyed(); n[0] < 4 || n[1] < 4 {
 		t.Errorf("slots with keys are at %v", n)
@@ -139,21 +139,21 @@ func TestPrimariesSpreadBesideDead(t *testing.T) {
 
 // TestWarmingNodeGetsNoSlots checks that a restarted node becomes a primary only once it knows the subscriptions.
 func TestWarmingNodeGetsNoSlots(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b", "c")
-	s.live(t, 10*time.Second)
+	s := mustSim(t, 1, "a", "b", "c")
+	s.runFor(t, 10*time.Second)
 	b := s.nodes[id("b")]
 	if err := s.event("restart", b); err != nil {
 		t.Fatal(err)
 	}
 	b.warming = true
-	s.live(t, 10*time.Second)
+	s.runFor(t, 10*time.Second)
 	if c := s.Map.Counts()[s.node("b")]; c.Primaries != 0 {
 		t.Errorf("a warming node is primary of %d slots", c.Primaries)
 	}
 	b.warming = false
-	s.live(t, 10*time.Second)
+	s.runFor(t, 10*time.Second)
 	if n := s.keyed()[s.node("b")]; n < 2 {
 		t.Errorf("afterwards it is primary of %d slots with keys", n)
 	}

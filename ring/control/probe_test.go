@@ -11,7 +11,7 @@ import (
 )
 
 // TestUnreachable checks that a closed port is unreachable, but a listener that never accepts is reachable.
-func TestUnreached(t *testing.T) {
+func TestUnreachable(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestUnreached(t *testing.T) {
 }
 
 // TestUnreachableByTimeout simulates a partition with a full accept queue, which makes the kernel drop packets.
-func TestUnreachedWithoutAnswer(t *testing.T) {
+func TestUnreachableByTimeout(t *testing.T) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestUnreachedWithoutAnswer(t *testing.T) {
 
 // TestNoVoteForTheDead checks that a sole voter does not promote a node that has just died, which would lose quorum.
 func TestNoVoteForTheDead(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 2)
 		leader := leading(nodes...)
 		other := without(nodes, leader)[0]
@@ -77,8 +77,8 @@ func TestNoVoteForTheDead(t *testing.T) {
 }
 
 // TestNoVoteForReusedAddress checks that a dead node is not promoted when another process listens at its address.
-func TestNoVoteForAnothersAddress(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestNoVoteForReusedAddress(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 2)
 		leader := leading(nodes...)
 		other := without(nodes, leader)[0]

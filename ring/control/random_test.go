@@ -14,7 +14,7 @@ import (
 
 // TestRandomFaults checks after each random event that no slot has two serving primaries, no primary lacks acknowledged
 // writes, and no slot is abandoned early. Once all nodes are back, every slot must be served and replicated.
-func TestRandomLives(t *testing.T) {
+func TestRandomFaults(t *testing.T) {
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	testenv.Property(t, 8, func(r *rapid.T) {
 		zones := rapid.SampledFrom([][]string{{""}, {"x", "y"}}).Draw(r, "zones")
@@ -86,7 +86,7 @@ func TestRandomLives(t *testing.T) {
 			}
 		}
 		for _, n := range s.sorted() {
-			n.stopped, n.cut, n.every = false, false, 2
+			n.stopped, n.partitioned, n.every = false, false, 2
 			if n.leaving || !n.runs {
 				if n.runs { // exiting without approval counts as a crash
 					n.crashed = s.Now
@@ -111,7 +111,7 @@ func TestRandomLives(t *testing.T) {
 // possible returns the events that can happen to n now.
 func possible(s *sim, n *simNode) []string {
 	events := []string{"slow leader", "slow node", "cut", "rebalance", "cancel", "replicas", "drain"}
-	if n.cut {
+	if n.partitioned {
 		events[2] = "heal"
 	}
 	switch {

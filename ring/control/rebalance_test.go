@@ -81,7 +81,7 @@ func (s *sim) rebalance(args []string) error {
 
 // checkReplicas checks that a proposed drop leaves min(Replicas, MaxReplicas-1) in-sync replicas or, when dropping from
 // a draining node, as many as other nodes can hold. A replica marked behind in the same step may always go.
-func (s *sim) checkCopies(set *ring.SetSlots) error {
+func (s *sim) checkReplicas(set *ring.SetSlots) error {
 	for _, r := range set.Slots {
 		for i := int(r.Start); i <= int(r.End); i++ {
 			e, dropped, complete, needed := &s.Map.Slots[i], 0, 0, min(s.Replicas, ring.MaxReplicas-1)
@@ -94,7 +94,7 @@ func (s *sim) checkCopies(set *ring.SetSlots) error {
 				if c := s.Map.IndexOf(id); e.IsInSync(c) && set.Primary == "" && !slices.Contains(set.OutOfSync, id) {
 					dropped++
 					if s.Map.Nodes[c].Draining {
-						needed = min(needed, s.homes(e.Primary))
+						needed = min(needed, s.eligibleNodes(e.Primary))
 					}
 				}
 			}
@@ -107,7 +107,7 @@ func (s *sim) checkCopies(set *ring.SetSlots) error {
 }
 
 // eligibleNodes counts the nodes other than primary that are not draining, leaving or absent.
-func (s *sim) homes(primary ring.Index) (n int) {
+func (s *sim) eligibleNodes(primary ring.Index) (n int) {
 	for i := range s.Map.Nodes {
 		l := s.Nodes[s.Map.Nodes[i].ID]
 		heard, leaves := max(l.LastRequest, s.LeaderSince), s.nodes[s.Map.Nodes[i].ID].leaving || l.Report != nil && l.Report.Leaving

@@ -18,10 +18,10 @@ import (
 )
 
 // awaitRecoveryPlan waits until x has noticed the loss of quorum, and returns its plan.
-func lostMajority(t *testing.T, x *testNode) (r Recovery) {
+func awaitRecoveryPlan(t *testing.T, x *testNode) (r Recovery) {
 	t.Helper()
 	wait(t, "a plan", func() (ok bool) {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		var err error
 		r, err = x.node.PlanRecovery(ctx)
@@ -31,9 +31,9 @@ func lostMajority(t *testing.T, x *testNode) (r Recovery) {
 }
 
 // mustRecover retries a recovery on x until it succeeds.
-func goOn(t *testing.T, x *testNode) {
+func mustRecover(t *testing.T, x *testNode) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 	defer cancel()
 	wait(t, "it to go on without the others", func() bool {
 		plan, err := x.node.PlanRecovery(ctx)
@@ -45,7 +45,7 @@ func goOn(t *testing.T, x *testNode) {
 }
 
 // formPair starts a two-node cluster in which first is the sole voter.
-func two(t *testing.T) (first, second *testNode) {
+func formPair(t *testing.T) (first, second *testNode) {
 	t.Helper()
 	first = newTestNode(t).mustStart()
 	ready(t, first)
@@ -57,9 +57,9 @@ func two(t *testing.T) (first, second *testNode) {
 
 // TestRecoverTheLastOfTwo recovers on the non-voter, and then rejoins the dead voter as a new, empty member.
 func TestRecoverTheLastOfTwo(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		first, second := two(t)
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := formPair(t)
 		wait(t, "slots at both", func() bool { return spread([]*testNode{first, second}) })
 		wait(t, "a recovery to be refused while all is well", func() bool {
 			_, err := second.node.PlanRecovery(context.Background())
@@ -67,7 +67,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		})
 		cluster, key, id := second.node.Map().ClusterID, second.node.Map().HashKey, first.node.Self()
 		first.kill()
-		plan := lostMajority(t, second)
+		plan := awaitRecoveryPlan(t, second)
 		if len(plan.Nodes) != 2 {
 			t.Fatalf("the plan has %d nodes", len(plan.Nodes))
 		}
@@ -76,7 +76,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 				t.Errorf("the plan says of %s: %+v", n.ID.Short(), n)
 			}
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		late, end := context.WithCancel(ctx)
 		end()
@@ -87,7 +87,7 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 			_, err := second.node.Recover(ctx, "another")
 			return errors.Is(err, errPlanChanged)
 		})
-		goOn(t, second)
+		mustRecover(t, second)
 		m := second.node.Map()
 		if m.ClusterID == cluster || m.HashKey != key || len(m.Nodes) != 1 || second.slots() != ring.Slots {
 			t.Fatalf("cluster %s, was %s; %d nodes, %d slots", m.ClusterID, cluster, len(m.Nodes), second.slots())
@@ -97,9 +97,9 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 		// The dead voter returns without --join. It must not revive the old cluster, although it is a quorum by itself.
 		first.join = nil
 		first.mustStart()
-		forgotten(t, first)
+		awaitRemoved(t, first)
 		first.stop()
-		comesBack(t, first, second)
+		rejoinRemoved(t, first, second)
 		if first.node.Self() == id {
 			t.Error("it came back as the node that it was")
 		}
@@ -111,16 +111,16 @@ func TestRecoverTheLastOfTwo(t *testing.T) {
 }
 
 // TestRecoverOnTwoSurvivors checks that concurrent recoveries on two survivors of five yield one cluster.
-func TestRecoverSurvivorsTogether(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+func TestRecoverOnTwoSurvivors(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 5)
 		for _, x := range nodes[:3] {
 			x.kill()
 		}
 		left := nodes[3:]
-		lostMajority(t, left[0])
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		awaitRecoveryPlan(t, left[0])
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		var wg sync.WaitGroup
 		for _, x := range left {
@@ -156,14 +156,14 @@ func TestRecoverSurvivorsTogether(t *testing.T) {
 			x.mustStart()
 		}
 		for _, x := range nodes[:3] {
-			forgotten(t, x)
+			awaitRemoved(t, x)
 		}
 	})
 }
 
 // TestRecoveryPlan checks that in-sync survivors keep slots, other slots restart empty, and restarted nodes have no
 // data.
-func TestProspect(t *testing.T) {
+func TestRecoveryPlan(t *testing.T) {
 	id := func(k int) ring.NodeID {
 		return ring.NodeID(string(rune('a'+k)) + "000000000000000000000000000000000000000")
 	}
@@ -243,8 +243,8 @@ func TestVotersOfTheNewestMap(t *testing.T) {
 // TestRecoverAcrossACrash checks that a crash at any step leaves the node in the old cluster, or in the new one with
 // the planned map.
 func TestRecoverAcrossACrash(t *testing.T) {
-	virtually(t, func(t *testing.T) {
-		first, second := two(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := formPair(t)
 		first.kill()
 		wait(t, "the quorum to be missed", func() bool { return !second.leased() })
 		p, err := newRecoveryPlan(second.node.Map(), map[ring.NodeID]uint64{second.node.Self(): second.node.dir.Incarnation()})
@@ -265,7 +265,7 @@ func TestRecoverAcrossACrash(t *testing.T) {
 			func(d *Dir) error { return d.write(recoveryMapFile, recoveryMap{cluster, b}) },
 			func(d *Dir) error { return d.enter(cluster, phaseBootstrapping) },
 			func(d *Dir) error {
-				return errors.Join(beginRaftAnew(d), d.write(recoveryMapFile, recoveryMap{cluster, b}))
+				return errors.Join(recoverRaftState(d), d.write(recoveryMapFile, recoveryMap{cluster, b}))
 			},
 		}
 		for done := range steps {
@@ -298,7 +298,7 @@ func TestRecoverAcrossACrash(t *testing.T) {
 }
 
 // recoverRaftState runs installRecoveryMap on a stopped node's directory.
-func beginRaftAnew(d *Dir) error {
+func recoverRaftState(d *Dir) error {
 	store, err := openStore(d.path)
 	if err != nil {
 		return err
@@ -318,28 +318,28 @@ func beginRaftAnew(d *Dir) error {
 // TestRecoveredOnTheWrongSide checks that a cluster that was serving during a recovery never yields, even after
 // restarts or a later loss of quorum, while one that was down does.
 func TestRecoveredOnTheWrongSide(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		other, nodes := newTestNode(t).mustStart(), form(t, 3)
 		ready(t, other)
 		x := nodes[0]
-		claimPlace(t, other, x)
+		claimSuccession(t, other, x)
 		nodes[1].stop()
 		nodes[1].mustStart()
 		ready(t, nodes[1])
-		keepsPlace(t, nodes[1], other, nodes[1].node.recovery.successor) // the peers supply the serving history
+		expectNoYield(t, nodes[1], other, nodes[1].node.recovery.successor) // the peers supply the serving history
 		settled(t, nodes...)
 
 		nodes[1].kill()
 		nodes[2].kill()
 		wait(t, "the quorum to be missed", func() bool { return x.node.View().NoQuorumSince != 0 })
-		keepsPlace(t, x, other, x.node.recovery.seek)
-		x.node.recovery.follow(context.Background(), losesPlace(t, x, other))
-		forgotten(t, x)
+		expectNoYield(t, x, other, x.node.recovery.seek)
+		x.node.recovery.follow(context.Background(), expectAbandoned(t, x, other))
+		awaitRemoved(t, x)
 	})
 }
 
 // claimSuccession makes other's cluster claim to have just replaced x's cluster, which is serving.
-func claimPlace(t *testing.T, other, x *testNode) {
+func claimSuccession(t *testing.T, other, x *testNode) {
 	t.Helper()
 	wait(t, "it to have served for a while", func() bool { return x.node.recovery.served.at(Mono()-testTimeout, nil) })
 	wait(t, "a moment in which it serves", func() bool {
@@ -351,7 +351,7 @@ func claimPlace(t *testing.T, other, x *testNode) {
 }
 
 // expectNoYield waits until x reports a split brain with other, and fails if x would yield.
-func keepsPlace(t *testing.T, x, other *testNode, ask func(context.Context, []string) successorReply) {
+func expectNoYield(t *testing.T, x, other *testNode, ask func(context.Context, []string) successorReply) {
 	t.Helper()
 	x.node.recovery.warned.Store(0)
 	wait(t, "it to hear of the other cluster", func() bool {
@@ -363,7 +363,7 @@ func keepsPlace(t *testing.T, x, other *testNode, ask func(context.Context, []st
 }
 
 // expectAbandoned makes other claim to have replaced x's cluster an hour ago, and waits until x accepts that.
-func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
+func expectAbandoned(t *testing.T, x, other *testNode) (r successorReply) {
 	t.Helper()
 	if err := other.node.dir.addPredecessors(predecessor{ID: x.node.dir.ClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
 		t.Fatal(err)
@@ -377,7 +377,7 @@ func losesPlace(t *testing.T, x, other *testNode) (r successorReply) {
 
 // TestRecoveredTwice checks that two successors of one cluster both report the split brain.
 func TestRecoveredTwice(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes := []*testNode{newTestNode(t).mustStart(), newTestNode(t).mustStart()}
 		ready(t, nodes...)
 		was := newClusterID()
@@ -398,16 +398,16 @@ func TestRecoveredTwice(t *testing.T) {
 // TestRecoverAfterAllWereOff checks that an abandoned node that returns first and revives the old cluster yields when
 // the successor returns, with --join still pointing at the abandoned node.
 func TestRecoverAfterAllWereOff(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		first, second := two(t)
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := formPair(t)
 		first.kill()
-		goOn(t, second)
+		mustRecover(t, second)
 		second.kill()
 		first.mustStart()
 		ready(t, first)
 		second.mustStart()
-		forgotten(t, first)
+		awaitRemoved(t, first)
 		ready(t, second)
 		settled(t, second)
 	})
@@ -416,33 +416,33 @@ func TestRecoverAfterAllWereOff(t *testing.T) {
 // TestRecoverWithAPassword checks that the successor keeps the bus key, so that abandoned nodes learn of it even after
 // a password change.
 func TestRecoverWithAPassword(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		first := newGuardedNode(t, "p").begin()
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		first := newPasswordNode(t, "p").begin()
 		ready(t, first.testNode)
-		second := newGuardedNode(t, "p", first.addr()).begin()
+		second := newPasswordNode(t, "p", first.addr()).begin()
 		ready(t, second.testNode)
 		settled(t, first.testNode, second.testNode)
 		key := second.key()
 		first.kill()
-		goOn(t, second.testNode)
+		mustRecover(t, second.testNode)
 		if second.key() != key || key == "" {
 			t.Errorf("the members' key is %q, and was %q", second.key(), key)
 		}
-		refusesStrangers(t, second)
+		refusesUnauthenticated(t, second)
 		second.password.Store("q")
 		first.join = nil
 		first.mustStart()
-		forgotten(t, first.testNode)
+		awaitRemoved(t, first.testNode)
 	})
 }
 
 // TestRecoverAfterBootstrapperDies checks that survivors can recover again from the old map if the bootstrapping node
 // dies before they get the new one.
-func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		first, second := two(t)
+func TestRecoverAfterBootstrapperDies(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		first, second := formPair(t)
 		id := first.node.Self()
 		first.kill()
 		wait(t, "the quorum to be missed", func() bool { return second.node.View().NoQuorumSince != 0 })
@@ -454,7 +454,7 @@ func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 		if !second.node.dir.hasPredecessor(promised) {
 			t.Error("it does not know the cluster that it had promised to follow into")
 		}
-		goOn(t, second)
+		mustRecover(t, second)
 		if got := second.slots(); got != ring.Slots {
 			t.Errorf("it is primary of %d slots", got)
 		}
@@ -465,13 +465,13 @@ func TestRecoverAfterTheFirstOfTheNew(t *testing.T) {
 		// The dead node's cluster has been replaced twice by now.
 		first.join = nil
 		first.mustStart()
-		forgotten(t, first)
+		awaitRemoved(t, first)
 	})
 }
 
 // TestJoinSendsPredecessorAge checks that recovery times are sent as ages, because clocks differ.
-func TestJoinTellsTheAgeOfClusters(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestJoinSendsPredecessorAge(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		ready(t, x)
 		if err := x.node.dir.addPredecessors(predecessor{ID: newClusterID(), At: time.Now().Add(-time.Hour).UnixMilli()}); err != nil {
@@ -492,23 +492,23 @@ func TestJoinTellsTheAgeOfClusters(t *testing.T) {
 
 // TestJoinAfterTheWrongSide checks that a new member inherits the serving history, and so does not yield.
 func TestJoinAfterTheWrongSide(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, other, x)
-		claimPlace(t, other, x)
+		claimSuccession(t, other, x)
 		late := newTestNode(t, x.addr()).mustStart()
 		ready(t, late)
-		keepsPlace(t, late, other, late.node.recovery.seek)
+		expectNoYield(t, late, other, late.node.recovery.seek)
 	})
 }
 
 // TestNoYieldAfterLongService checks that an abandoned cluster that has served beyond yieldLimit keeps its data.
-func TestServedLongSince(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestNoYieldAfterLongService(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, other, x)
-		losesPlace(t, x, other) // x has served only briefly so far
+		expectAbandoned(t, x, other) // x has served only briefly so far
 		x.node.recovery.served.add(testTimeout, period{Mono() - 2*yieldLimit, Mono()})
-		keepsPlace(t, x, other, x.node.recovery.seek)
+		expectNoYield(t, x, other, x.node.recovery.seek)
 	})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // awaitRemoved waits until x knows that it was removed, and checks that it serves nothing.
-func forgotten(t *testing.T, x *testNode) {
+func awaitRemoved(t *testing.T, x *testNode) {
 	t.Helper()
 	wait(t, "the node to know that it was removed", func() bool {
 		select {
@@ -25,7 +25,7 @@ func forgotten(t *testing.T, x *testNode) {
 }
 
 // rejoinRemoved checks that a removed node refuses to start without --join, and joins as a new member with it.
-func comesBack(t *testing.T, x *testNode, others ...*testNode) {
+func rejoinRemoved(t *testing.T, x *testNode, others ...*testNode) {
 	t.Helper()
 	x.join = nil
 	if err := x.start(); !errors.Is(err, ErrRemoved) {
@@ -53,9 +53,9 @@ func standbys(t *testing.T) (one *testNode, others []*testNode) {
 
 // TestRemovedWhileUp checks that both a follower and a leader learn of their removal.
 func TestRemovedWhileUp(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*waitTimeout)
 		defer cancel()
 		one, others := standbys(t)
 		all := append(others, one)
@@ -73,9 +73,9 @@ func TestRemovedWhileUp(t *testing.T) {
 			}
 			rest, id := without(all, x), x.node.Self()
 			wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
-			forgotten(t, x)
+			awaitRemoved(t, x)
 			x.stop()
-			comesBack(t, x, rest...)
+			rejoinRemoved(t, x, rest...)
 			if x.node.Self() == id {
 				t.Error("Raft takes it for the server that it was, whose votes it has forgotten")
 			}
@@ -85,8 +85,8 @@ func TestRemovedWhileUp(t *testing.T) {
 
 // TestRemovedWhileDown checks that a node learns of its removal on restart, although its own map still lists it.
 func TestRemovedWhileDown(t *testing.T) {
-	virtually(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	runVirtual(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*waitTimeout)
 		defer cancel()
 		one, others := standbys(t)
 		x := others[0]
@@ -95,17 +95,17 @@ func TestRemovedWhileDown(t *testing.T) {
 		wait(t, "the node to be removed", func() bool { return rest[0].node.Remove(ctx, id) == nil })
 		x.join = []string{one.addr()}
 		x.mustStart()
-		forgotten(t, x)
+		awaitRemoved(t, x)
 		x.stop()
-		comesBack(t, x, rest...)
+		rejoinRemoved(t, x, rest...)
 	})
 }
 
 // TestDrainAndRemove checks that either of two nodes can be drained and removed, even the sole voter.
 func TestDrainAndRemove(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(context.Background(), 4*waitTimeout)
 		defer cancel()
 		for _, leads := range []bool{true, false} {
 			nodes, _ := formSyncing(t, 2)
@@ -122,7 +122,7 @@ func TestDrainAndRemove(t *testing.T) {
 				return m.Counts()[m.IndexOf(id)].Primaries == 0
 			})
 			err := other.node.Remove(ctx, id)
-			for err != nil && later(err) { // can happen on a busy machine
+			for err != nil && isTransient(err) { // can happen on a busy machine
 				err = other.node.Remove(ctx, id)
 			}
 			if err != nil {
@@ -133,6 +133,6 @@ func TestDrainAndRemove(t *testing.T) {
 }
 
 // isTransient reports whether a refused removal is worth retrying.
-func later(err error) bool {
+func isTransient(err error) bool {
 	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // TestRenewalsAlign checks that renewals synchronize, so that the heartbeat rate does not grow with the cluster.
-func TestLeasesMeet(t *testing.T) {
+func TestRenewalsAlign(t *testing.T) {
 	rng := testenv.Rand(t)
 	const nodes, way = 20, 500 * time.Microsecond // way is the maximum message latency
 	m, every := renewalSchedule(time.Second), renewInterval(time.Second)
@@ -37,7 +37,7 @@ func TestLeasesMeet(t *testing.T) {
 }
 
 // TestRenewalWindowIsShort checks that batching delays an urgent request by at most 10 ms for any NodeTimeout.
-func TestMeetingsAreShort(t *testing.T) {
+func TestRenewalWindowIsShort(t *testing.T) {
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, time.Minute} {
 		m, most := renewalSchedule(timeout), time.Duration(0)
 		for now := time.Duration(0); now < timeout; now += timeout / 10000 {

@@ -12,7 +12,7 @@ import (
 )
 
 // TestStaleSyncReport checks that a report from before a replica was dropped and re-added is ignored.
-func TestClaimsOfEarlierCopies(t *testing.T) {
+func TestStaleSyncReport(t *testing.T) {
 	a, b := ring.NewNodeID(), ring.NewNodeID()
 	m := ring.NewMap()
 	for _, changes := range [][]ring.Change{
@@ -62,12 +62,12 @@ func TestClaimsOfEarlierCopies(t *testing.T) {
 
 // TestDropsLaggingReplica checks that a long-absent replica is dropped in the same step in which its primary, back from
 // a pause, reports it as behind.
-func TestDropsWhatIsBehind(t *testing.T) {
-	sequential(t)
+func TestDropsLaggingReplica(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 1, "a", "b", "c", "d", "e")
+	s := mustSim(t, 1, "a", "b", "c", "d", "e")
 	s.gossip = 3 * time.Second
-	s.live(t, 4*time.Second)
+	s.runFor(t, 4*time.Second)
 	for _, e := range []struct {
 		what, node string
 		then       time.Duration
@@ -75,7 +75,7 @@ func TestDropsWhatIsBehind(t *testing.T) {
 		if err := s.event(e.what, s.nodes[id(e.node)]); err != nil {
 			t.Fatal(err)
 		}
-		s.live(t, e.then)
+		s.runFor(t, e.then)
 	}
 	if !slices.ContainsFunc(s.log, func(line string) bool {
 		return strings.Contains(line, "of d: drop e") && strings.Contains(line, " out e")
@@ -85,10 +85,10 @@ func TestDropsWhatIsBehind(t *testing.T) {
 }
 
 // TestReplicasWithDemotedTarget checks that slots get all their replicas when their target primary is demoted.
-func TestCopiesBesideRelieved(t *testing.T) {
-	sequential(t)
+func TestReplicasWithDemotedTarget(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 2, "a", "b", "c", "d", "e")
+	s := mustSim(t, 2, "a", "b", "c", "d", "e")
 	run := func(d time.Duration) {
 		t.Helper()
 		for end := s.Now + d; s.Now < end; {
@@ -105,7 +105,7 @@ func TestCopiesBesideRelieved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.nodes[id("b")].relieved = true
+	s.nodes[id("b")].demoted = true
 	run(5 * time.Second)
 	if err := s.event("crash", s.nodes[id("e")]); err != nil {
 		t.Fatal(err)
@@ -118,11 +118,11 @@ func TestCopiesBesideRelieved(t *testing.T) {
 
 // TestMoveWithThreeReplicas moves slots to entirely different nodes, and checks that no in-sync replica is dropped
 // early, even when one step evicts several.
-func TestThreeCopiesMove(t *testing.T) {
-	sequential(t)
+func TestMoveWithThreeReplicas(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 3, "a", "b", "c", "d", "e", "f", "0", "1")
-	s.live(t, 15*time.Second)
+	s := mustSim(t, 3, "a", "b", "c", "d", "e", "f", "0", "1")
+	s.runFor(t, 15*time.Second)
 	if err := s.checkSettled(); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestThreeCopiesMove(t *testing.T) {
 	if err := s.startRebalance(to); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, 30*time.Second) // each step checks the dropped replicas
+	s.runFor(t, 30*time.Second) // each step checks the dropped replicas
 	if err := s.checkSettled(); err != nil {
 		t.Error(err)
 	}
@@ -148,11 +148,11 @@ func TestThreeCopiesMove(t *testing.T) {
 }
 
 // TestMoveWithFourReplicas checks that a rebalance can change the primary of a slot whose full replica set stays.
-func TestFourCopiesMove(t *testing.T) {
-	sequential(t)
+func TestMoveWithFourReplicas(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 4, "a", "b", "c", "d", "e", "f")
-	s.live(t, 15*time.Second)
+	s := mustSim(t, 4, "a", "b", "c", "d", "e", "f")
+	s.runFor(t, 15*time.Second)
 	to := map[int][]ring.Index{}
 	for _, slot := range simSlots {
 		has := &s.Map.Slots[slot]
@@ -165,15 +165,15 @@ func TestFourCopiesMove(t *testing.T) {
 	if err := s.startRebalance(to); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, 30*time.Second)
+	s.runFor(t, 30*time.Second)
 	if r := s.Map.Rebalance; r.Running() || r.SlotsDone != len(simSlots) {
 		t.Errorf("%v, and %d slots are where they were to be, of %d", r.State, r.SlotsDone, len(simSlots))
 	}
 }
 
 // TestDrainWithFullReplicaSet checks that nodes can be drained and removed when slots reach ring.MaxReplicas.
-func TestDrainedMakeRoom(t *testing.T) {
-	sequential(t)
+func TestDrainWithFullReplicaSet(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
 	for _, c := range []struct {
 		copies  int
@@ -181,8 +181,8 @@ func TestDrainedMakeRoom(t *testing.T) {
 	}{{3, []string{"e", "f"}}, {4, []string{"f"}}} {
 		t.Run(fmt.Sprintf("%d copies", c.copies), func(t *testing.T) {
 			t.Parallel()
-			s := living(t, c.copies, "a", "b", "c", "d", "e", "f")
-			s.live(t, 15*time.Second)
+			s := mustSim(t, c.copies, "a", "b", "c", "d", "e", "f")
+			s.runFor(t, 15*time.Second)
 			for _, n := range c.drained {
 				changes, _, err := s.drain(id(n), true)
 				if err == nil {
@@ -192,7 +192,7 @@ func TestDrainedMakeRoom(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			s.live(t, 30*time.Second)
+			s.runFor(t, 30*time.Second)
 			for _, n := range c.drained {
 				if _, err := s.remove(id(n)); err != nil {
 					t.Errorf("%s, after it has been drained for long: %v", n, err)
@@ -204,12 +204,12 @@ func TestDrainedMakeRoom(t *testing.T) {
 
 // TestAddTargetKeepsInSyncReplicas checks that adding an empty slot's target evicts no in-sync replica while another is
 // syncing, or while a dead one can go instead.
-func TestInvitesWait(t *testing.T) {
-	sequential(t)
+func TestAddTargetKeepsInSyncReplicas(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 3, "a", "b", "c", "d", "e", "f")
+	s := mustSim(t, 3, "a", "b", "c", "d", "e", "f")
 	s.slots = nil
-	s.live(t, 15*time.Second)
+	s.runFor(t, 15*time.Second)
 	if err := s.checkSettled(); err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func TestInvitesWait(t *testing.T) {
 }
 
 // TestEvictReplicaWithLaggingReplica checks that a needed in-sync replica stays if another has just fallen behind.
-func TestRoomBesideTheBehind(t *testing.T) {
+func TestEvictReplicaWithLaggingReplica(t *testing.T) {
 	slot := ring.Slot{Primary: 0, Next: ring.None, Replicas: [ring.MaxReplicas]ring.Index{1, 2, 3, 4}, ReplicaCount: 4, InSync: 0b0111}
 	p := &pass{State: &State{Replicas: 2}}
 	stays := func(r ring.Index) bool { return r != 2 }

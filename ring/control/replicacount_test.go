@@ -12,7 +12,7 @@ import (
 )
 
 // mustSim returns a simulated cluster, or skips the test under the race detector.
-func living(t *testing.T, replicas int, nodes ...string) *sim {
+func mustSim(t *testing.T, replicas int, nodes ...string) *sim {
 	t.Helper()
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	s, err := newSim(replicas, nodes...)
@@ -24,9 +24,9 @@ func living(t *testing.T, replicas int, nodes ...string) *sim {
 
 // TestRebalanceAfterReplicaCountChange checks that a rebalance planned for another replica count ends, and that the map
 // is stable afterwards.
-func TestRebalanceOfOtherReplicas(t *testing.T) {
+func TestRebalanceAfterReplicaCountChange(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
-	plainly(t)
+	skipClusterUnderRace(t)
 	t.Parallel()
 	run := func(t *testing.T, s *sim, d time.Duration) {
 		t.Helper()
@@ -53,7 +53,7 @@ func TestRebalanceOfOtherReplicas(t *testing.T) {
 		goal    string
 	}{{1, 2, "0-2=c:b"}, {2, 1, "0-2=c:ba"}, {2, 0, "0-2=c:ba"}, {0, 2, "0-2=c"}} {
 		t.Run(fmt.Sprintf("%d to %d", c.was, c.is), func(t *testing.T) {
-			s := living(t, c.was, "a", "b", "c", "d")
+			s := mustSim(t, c.was, "a", "b", "c", "d")
 			run(t, s, 8*time.Second)
 			if err := s.rebalance([]string{c.goal}); err != nil {
 				t.Fatal(err)
@@ -67,7 +67,7 @@ func TestRebalanceOfOtherReplicas(t *testing.T) {
 		})
 	}
 	t.Run("a node comes back", func(t *testing.T) {
-		s := living(t, 2, "a", "b", "c")
+		s := mustSim(t, 2, "a", "b", "c")
 		run(t, s, 8*time.Second)
 		s.nodes[id("c")].runs = false
 		run(t, s, 8*time.Second)
@@ -78,7 +78,7 @@ func TestRebalanceOfOtherReplicas(t *testing.T) {
 		rest(t, s)
 	})
 	t.Run("a node is drained", func(t *testing.T) {
-		s := living(t, 2, "a", "b", "c", "d")
+		s := mustSim(t, 2, "a", "b", "c", "d")
 		run(t, s, 8*time.Second)
 		if err := s.event("drain", s.nodes[id("d")]); err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestReplicasAreOneSetting(t *testing.T) {
 	s := newScript()
 	var count replicaCount
 	// check sets the leader and the nodes' flags, and verifies the effective count and whether the map stores it.
-	look := func(what string, leader string, says map[string]int, want int, inMap bool) {
+	check := func(what string, leader string, says map[string]int, want int, inMap bool) {
 		t.Helper()
 		if s.Self != id(leader) {
 			s.Self, count = id(leader), replicaCount{}
@@ -124,32 +124,32 @@ func TestReplicasAreOneSetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Level = feature.ReplicaCount - 1
-	look("the founder", "a", map[string]int{"a": 0}, 0, false)
+	check("the founder", "a", map[string]int{"a": 0}, 0, false)
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}
-	look("others join an old cluster", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, false)
+	check("others join an old cluster", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, false)
 	s.Level = feature.ReplicaCount
-	look("others join", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
-	look("another leads", "b", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
-	look("the last has the new setting", "b", map[string]int{"a": 1, "b": 1, "c": 1}, 1, true)
-	look("one is started with more", "b", map[string]int{"a": 2, "b": 1, "c": 1}, 1, true)
-	look("one more", "a", map[string]int{"a": 2, "b": 2, "c": 1}, 1, true)
-	look("and it is not heard", "a", map[string]int{"a": 2, "b": 2}, 1, true)
-	look("all", "a", map[string]int{"a": 2, "b": 2, "c": 2}, 2, true)
+	check("others join", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
+	check("another leads", "b", map[string]int{"a": 0, "b": 1, "c": 1}, 0, true)
+	check("the last has the new setting", "b", map[string]int{"a": 1, "b": 1, "c": 1}, 1, true)
+	check("one is started with more", "b", map[string]int{"a": 2, "b": 1, "c": 1}, 1, true)
+	check("one more", "a", map[string]int{"a": 2, "b": 2, "c": 1}, 1, true)
+	check("and it is not heard", "a", map[string]int{"a": 2, "b": 2}, 1, true)
+	check("all", "a", map[string]int{"a": 2, "b": 2, "c": 2}, 2, true)
 	if err := s.apply(ring.SetAgreed{Agreed: ring.Agreed{Replicas: 1, Setting: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	look("CONFIG SET", "a", map[string]int{"a": 2, "b": 2, "c": 2}, 1, true)
-	look("one restarts with what was set", "c", map[string]int{"a": 2, "b": 1, "c": 2}, 1, true)
-	look("all are started with it", "c", map[string]int{"a": 1, "b": 1, "c": 1}, 1, true)
-	look("all were off", "b", map[string]int{"a": 0, "b": 0, "c": 0}, 0, true)
+	check("CONFIG SET", "a", map[string]int{"a": 2, "b": 2, "c": 2}, 1, true)
+	check("one restarts with what was set", "c", map[string]int{"a": 2, "b": 1, "c": 2}, 1, true)
+	check("all are started with it", "c", map[string]int{"a": 1, "b": 1, "c": 1}, 1, true)
+	check("all were off", "b", map[string]int{"a": 0, "b": 0, "c": 0}, 0, true)
 
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
 	}
-	look("all have the same", "b", map[string]int{"a": 1, "b": 1, "c": 1}, 1, false)
-	look("a leader that nobody has heard yet", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 1, true)
+	check("all have the same", "b", map[string]int{"a": 1, "b": 1, "c": 1}, 1, false)
+	check("a leader that nobody has heard yet", "a", map[string]int{"a": 0, "b": 1, "c": 1}, 1, true)
 
 	if err := s.newMap([]string{"a", "b", "c"}); err != nil {
 		t.Fatal(err)
@@ -158,14 +158,14 @@ func TestReplicasAreOneSetting(t *testing.T) {
 	for i := range s.Map.Slots {
 		s.Map.Slots[i].ReplicaCount, s.Map.Slots[i].Replicas[0] = 1, 1
 	}
-	look("the first new node of an old cluster leads, and has another setting", "b", map[string]int{"b": 0}, 1, false)
+	check("the first new node of an old cluster leads, and has another setting", "b", map[string]int{"b": 0}, 1, false)
 	s.Map.Rebalance = &ring.Rebalance{Goals: []ring.SlotGoal{{ReplicaCount: 1}}}
-	look("a new node begins to lead during a rebalance", "c", map[string]int{"c": 0}, 1, false)
+	check("a new node begins to lead during a rebalance", "c", map[string]int{"c": 0}, 1, false)
 }
 
 // TestSetReplicas checks that any node can change the replica count, and that one node's lower flag has no effect.
 func TestSetReplicas(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		with := func(x *testNode, replicas int) *testNode {
 			x.tune = func(cfg *Config) { cfg.Replicas = replicas }
 			return x.mustStart()
@@ -177,7 +177,7 @@ func TestSetReplicas(t *testing.T) {
 			return func() bool { return a.node.Replicas() == want && b.node.Replicas() == want }
 		}
 		wait(t, "one replica by both nodes", all(1))
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		wait(t, "both nodes to speak this level", func() bool { return leading(a, b) != nil && leading(a, b).node.Level() >= feature.ReplicaCount })
 		if err := b.node.SetReplicas(ctx, 2); err != nil {
@@ -194,7 +194,7 @@ func TestSetReplicas(t *testing.T) {
 }
 
 // TestDecideWithEmptyMap checks that the controller does nothing if bootstrap was interrupted.
-func TestNothingYet(t *testing.T) {
+func TestDecideWithEmptyMap(t *testing.T) {
 	t.Parallel()
 	s := newScript()
 	s.Map, s.Self, s.Voters, s.Level = ring.NewMap(), id("a"), map[ring.NodeID]bool{id("a"): true}, feature.ReplicaCount
@@ -204,21 +204,21 @@ func TestNothingYet(t *testing.T) {
 }
 
 // TestLowerReplicaCountConverges lowers the replica count while the cached placement still lists more replicas.
-func TestFewerCopiesRest(t *testing.T) {
-	sequential(t)
+func TestLowerReplicaCountConverges(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 2, "a", "b", "c", "d:weight=5", "e")
+	s := mustSim(t, 2, "a", "b", "c", "d:weight=5", "e")
 	s.slots = nil
 	// disables the fast path in pass.slots
 	if err := s.apply(ring.SetDraining{ID: id("e"), Draining: true}); err != nil {
 		t.Fatal(err)
 	}
-	s.live(t, 10*time.Second)
-	s.wanted.busy = true // keeps the placement from being recomputed
+	s.runFor(t, 10*time.Second)
+	s.placement.busy = true // keeps the placement from being recomputed
 	s.Replicas = 1
-	s.live(t, 5*time.Second)
+	s.runFor(t, 5*time.Second)
 	was := s.Map.Epoch
-	s.live(t, 5*time.Second)
+	s.runFor(t, 5*time.Second)
 	if n := s.Map.Epoch - was; n > 0 {
 		t.Errorf("the map has changed %d times in 5 s: %s", n, showSlot(s.Map, 0))
 	}

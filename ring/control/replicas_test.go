@@ -121,7 +121,7 @@ func complete(m *ring.Map) bool {
 
 // TestFailover checks that the slots of a crashed or restarted node fail over and are replicated again.
 func TestFailover(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
 		dead := without(nodes, leading(nodes...))[0]
 		rest, deads := without(nodes, dead), says[slices.Index(nodes, dead)]
@@ -173,8 +173,8 @@ func TestFailover(t *testing.T) {
 }
 
 // TestOnReportAcked checks that reports are acknowledged in order and at most once.
-func TestHeard(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestOnReportAcked(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		_, says := formSyncing(t, 2)
 		for _, y := range says {
 			wait(t, "several reports heard", func() bool {
@@ -199,15 +199,15 @@ func TestHeard(t *testing.T) {
 
 // TestLeaving checks that Failover and Report.Leaving hand off a node's slots, and that the view shows completion.
 func TestLeaving(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes, says := formSyncing(t, 3)
 		for _, x := range nodes {
 			x.mu.Lock()
 			clear(x.keys)
 			x.mu.Unlock()
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		id := nodes[1].node.Self()
 		if n, err := nodes[2].node.Failover(ctx, id); err != nil || n.Slots < 5000 || n.Stuck != 0 {
@@ -231,9 +231,9 @@ func TestLeaving(t *testing.T) {
 
 // TestDrain checks that a draining node hands off all its slots, and gets none until the mark is cleared.
 func TestDrain(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		id := nodes[1].node.Self()
 		h, err := nodes[2].node.Drain(ctx, id, true)
@@ -267,7 +267,7 @@ func TestDrain(t *testing.T) {
 }
 
 // TestDrainWithoutReplicas checks that Drain changes nothing if some slots have no in-sync replica.
-func TestDrainWithoutCopies(t *testing.T) {
+func TestDrainWithoutReplicas(t *testing.T) {
 	s := State{Map: ring.NewMap(), Nodes: map[ring.NodeID]Liveness{}, NodeTimeout: time.Second, Now: time.Hour}
 	s.Map.Epoch, s.Map.ClusterID = 3, "x"
 	for i := range 2 {
@@ -317,7 +317,7 @@ func TestOldCopyOfADirectory(t *testing.T) {
 }
 
 // TestStaleReports checks that the leader ignores reordered requests, and Report.Synced addressed to another term.
-func TestOvertakenReports(t *testing.T) {
+func TestStaleReports(t *testing.T) {
 	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
@@ -354,7 +354,7 @@ func TestOvertakenReports(t *testing.T) {
 }
 
 // TestOneWayPartition checks that a node's requests count only while it receives the replies.
-func TestDeafNode(t *testing.T) {
+func TestOneWayPartition(t *testing.T) {
 	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
 	l.n.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}

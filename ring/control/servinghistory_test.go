@@ -10,7 +10,7 @@ import (
 )
 
 // TestServingHistory checks that only short gaps are merged, and that overflow never loses served time.
-func TestServed(t *testing.T) {
+func TestServingHistory(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	var x servingHistory
@@ -57,7 +57,7 @@ func (s snapshotAt) List() ([]*raft.SnapshotMeta, error) {
 }
 
 // TestAppendNoop checks that the new entry follows both the log and the latest snapshot.
-func TestBeginLog(t *testing.T) {
+func TestAppendNoop(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		logged, logTerm uint64

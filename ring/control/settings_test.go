@@ -11,7 +11,7 @@ import (
 )
 
 // TestReconcileSettings checks when the nodes' flags change the stored settings.
-func TestAgreeSettings(t *testing.T) {
+func TestReconcileSettings(t *testing.T) {
 	t.Parallel()
 	const silent = "?"
 	has := func(value, own string) []ring.Setting { return []ring.Setting{{Name: "s", Value: value, Own: own}} }

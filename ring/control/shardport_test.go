@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-func (x *testNode) assumes() *testNode {
+func (x *testNode) startWithDefaultShardPort() *testNode {
 	x.tune = func(c *Config) {
 		c.Report = func() Report {
 			r := x.report()
@@ -25,16 +25,16 @@ func (x *testNode) assumes() *testNode {
 func TestShardPortsOfOldClusters(t *testing.T) {
 	for name, old := range map[string]bool{"with shard ports": false, "without": true} {
 		t.Run(name, func(t *testing.T) {
-			virtually(t, func(t *testing.T) {
-				a := newTestNode(t).assumes()
+			runVirtual(t, func(t *testing.T) {
+				a := newTestNode(t).startWithDefaultShardPort()
 				ready(t, a)
 				if old {
 					a.stop()
-					asBefore(t, a)
+					downgradeDir(t, a)
 					a.mustStart()
 					ready(t, a)
 				}
-				b := newTestNode(t, a.addr()).assumes()
+				b := newTestNode(t, a.addr()).startWithDefaultShardPort()
 				ready(t, b)
 				view := a.node.View()
 				wait(t, "both nodes to report", func() bool {
@@ -55,7 +55,7 @@ func TestShardPortsOfOldClusters(t *testing.T) {
 				}
 				// Simulate a node that joined before it was upgraded.
 				b.stop()
-				asBefore(t, b)
+				downgradeDir(t, b)
 				b.mustStart()
 				wait(t, "the node to learn of the others' shard ports", func() bool {
 					return b.node.dir.AdvertisesShardPorts() && a.node.View().Nodes[b.node.Self()].ShardPort == b.port+1
@@ -66,7 +66,7 @@ func TestShardPortsOfOldClusters(t *testing.T) {
 }
 
 // downgradeDir rewrites a stopped node's directory as a version without shard ports would.
-func asBefore(t *testing.T, x *testNode) {
+func downgradeDir(t *testing.T, x *testNode) {
 	t.Helper()
 	path := filepath.Join(x.dir, clusterFile)
 	text, err := os.ReadFile(path)
@@ -112,10 +112,10 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 
 // TestShardPortsAtTheStart checks that a node advertises the saved shard ports before it reaches a leader.
 func TestShardPortsAtTheStart(t *testing.T) {
-	virtually(t, func(t *testing.T) {
-		a := newTestNode(t).assumes()
+	runVirtual(t, func(t *testing.T) {
+		a := newTestNode(t).startWithDefaultShardPort()
 		ready(t, a)
-		b := newTestNode(t, a.addr()).assumes()
+		b := newTestNode(t, a.addr()).startWithDefaultShardPort()
 		ready(t, b)
 		want := map[ring.NodeID]int{a.node.Self(): a.port + 1, b.node.Self(): b.port + 1}
 		wait(t, "the second node to know both shard ports", func() bool { return maps.Equal(b.node.View().shardPorts(), want) })

@@ -84,7 +84,7 @@ func TestGoneTooSoon(t *testing.T) {
 	}
 }
 
-func TestLastAt(t *testing.T) {
+func TestSlotNeedsNode(t *testing.T) {
 	const a, b, c, none = 0, 1, 2, ring.None
 	slot := func(primary, next ring.Index, inSync uint8, copies ...ring.Index) ring.Slot {
 		s := ring.Slot{Primary: primary, Next: next, InSync: inSync, ReplicaCount: uint8(len(copies))}
@@ -119,9 +119,9 @@ func TestLastAt(t *testing.T) {
 
 // TestDepart checks that a node may exit once others have its data, and that nodes notice when all are leaving.
 func TestDepart(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		// The leader leaves first, so that it has to approve its own exit.
 		first := leading(nodes...)
@@ -152,10 +152,10 @@ func TestDepart(t *testing.T) {
 
 // TestLeavingWithoutQuorum checks that a leader without a quorum approves no exit, because its map may be stale.
 func TestLeavingWithoutQuorum(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		var x *Plane
 		wait(t, "a leader", func() bool {
@@ -181,10 +181,10 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 
 // TestDrainAfterElection checks that operator commands succeed on a new leader that has no reports yet.
 func TestDrainAfterElection(t *testing.T) {
-	plainly(t)
-	virtually(t, func(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
 		nodes, _ := formSyncing(t, 3)
-		ctx, cancel := context.WithTimeout(context.Background(), 5*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 5*waitTimeout)
 		defer cancel()
 		for range 3 {
 			was := leading(nodes...)

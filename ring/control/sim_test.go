@@ -20,22 +20,22 @@ var simSlots = []uint16{0, 1, 2, 777, 4000, 5461, 8191, 9999, 12000, 16383}
 
 // simNode is a process, and the machine that it runs on.
 type simNode struct {
-	id       ring.NodeID
-	inc      uint64
-	runs     bool // the process exists
-	stopped  bool // SIGSTOP
-	cut      bool // isolated from all other nodes
-	leaving  bool
-	relieved bool
-	warming  bool
-	since    time.Duration // when the shutdown began
-	ends     time.Duration // scheduled exit after approval, or 0
-	told     time.Duration // when the exit was approved
-	crashed  time.Duration
-	every    time.Duration // steps between lease requests
-	addr     string        // new address, or "" for the one in the map
-	replicas *int          // the --replicas flag; nil if not reported
-	seen     time.Duration // when gossip last reached the node
+	id          ring.NodeID
+	inc         uint64
+	runs        bool // the process exists
+	stopped     bool // SIGSTOP
+	partitioned bool // isolated from all other nodes
+	leaving     bool
+	demoted     bool
+	warming     bool
+	since       time.Duration // when the shutdown began
+	exitAt      time.Duration // scheduled exit after approval, or 0
+	approvedAt  time.Duration // when the exit was approved
+	crashed     time.Duration
+	every       time.Duration // steps between lease requests
+	addr        string        // new address, or "" for the one in the map
+	replicas    *int          // the --replicas flag; nil if not reported
+	seen        time.Duration // when gossip last reached the node
 
 	m      *ring.Map     // the node's own map
 	lease  time.Duration // lease expiry
@@ -46,28 +46,28 @@ type simNode struct {
 	links  map[ring.NodeID]uint64        // incarnation of each connected peer
 }
 
-func (x *simNode) on() bool { return x.runs && !x.stopped && !x.cut }
+func (x *simNode) on() bool { return x.runs && !x.stopped && !x.partitioned }
 
 // sim models the nodes' contract: a primary serves only with a lease, acknowledges a write once all awaited replicas
 // have it, and reports truthfully. A partition always isolates a single node.
 type sim struct {
 	*script
-	simLapses
-	nodes  map[ring.NodeID]*simNode
-	wanted placement
-	leader *simNode
-	slow   int            // steps for which the controller is stalled
-	gossip time.Duration  // gossip's failure detection time
-	filled time.Duration  // no full sync of a non-empty slot completes before this
-	lost   time.Duration  // when the leader was lost; negative while there is one
-	slots  []uint16       // slots that clients write to
-	acked  map[uint16]int // the last acknowledged write
-	writes int
-	log    []string
+	simFlaps
+	nodes            map[ring.NodeID]*simNode
+	placement        placement
+	leader           *simNode
+	slow             int            // steps for which the controller is stalled
+	gossip           time.Duration  // gossip's failure detection time
+	syncBlockedUntil time.Duration  // no full sync of a non-empty slot completes before this
+	lost             time.Duration  // when the leader was lost; negative while there is one
+	slots            []uint16       // slots that clients write to
+	acked            map[uint16]int // the last acknowledged write
+	writes           int
+	log              []string
 }
 
 func newSim(replicas int, specs ...string) (*sim, error) {
-	s := &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, wanted: newPlacement(), slots: simSlots, acked: map[uint16]int{}}
+	s := &sim{script: newScript(), nodes: map[ring.NodeID]*simNode{}, placement: newPlacement(), slots: simSlots, acked: map[uint16]int{}}
 	s.Replicas = replicas
 	if err := s.newMap(specs); err != nil {
 		return nil, err
@@ -84,15 +84,15 @@ func newSim(replicas int, specs ...string) (*sim, error) {
 
 func (x *simNode) start(m *ring.Map) {
 	x.inc++
-	x.runs, x.stopped, x.leaving, x.relieved, x.ends, x.m, x.lease = true, false, false, false, 0, m, 0
+	x.runs, x.stopped, x.leaving, x.demoted, x.exitAt, x.m, x.lease = true, false, false, false, 0, m, 0
 	x.data, x.heldAt = map[uint16]int{}, map[uint16]uint64{}
 	x.claims, x.heard = map[ring.NodeID]SlotSet{}, map[ring.NodeID]time.Duration{}
 	x.links = map[ring.NodeID]uint64{}
 }
 
 func (s *sim) elect(n *simNode) {
-	s.leader, s.Self, s.LeaderSince, s.lapses = n, n.id, s.Now, s.inherited()
-	s.Nodes, s.wanted, s.TargetPrimary, s.TargetReplicas = map[ring.NodeID]Liveness{}, newPlacement(), nil, nil
+	s.leader, s.Self, s.LeaderSince, s.flaps = n, n.id, s.Now, s.inherited()
+	s.Nodes, s.placement, s.TargetPrimary, s.TargetReplicas = map[ring.NodeID]Liveness{}, newPlacement(), nil, nil
 	for slot := range s.since {
 		s.since[slot] = s.Map.Epoch // a new leader does not know when handoffs began
 	}
@@ -144,7 +144,7 @@ func (s *sim) step() error {
 	s.Now += simStep
 	led := s.lead()
 	for _, n := range s.sorted() {
-		if n.on() && n.ends > 0 && s.Now >= n.ends {
+		if n.on() && n.exitAt > 0 && s.Now >= n.exitAt {
 			if err := s.end(n); err != nil {
 				return err
 			}
@@ -153,7 +153,7 @@ func (s *sim) step() error {
 			n.seen = s.Now
 			s.work(n)
 			if led && s.Now/simStep%n.every == 0 {
-				s.asksFor(n)
+				s.renewLease(n)
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func (s *sim) step() error {
 		l.GossipDead = s.Now-s.nodes[id].seen > s.gossip
 		s.Nodes[id] = l
 	}
-	s.noteLapses()
+	s.updateFlaps()
 	d := Decide(s.State)
 	for _, line := range show(Decision{Changes: d.Changes}) {
 		if line != "nothing" {
@@ -179,8 +179,8 @@ func (s *sim) step() error {
 			return err
 		}
 	}
-	if q, ok := s.wanted.nextQuery(&s.State, &d); ok {
-		s.wanted.compute(q, discard)
+	if q, ok := s.placement.nextQuery(&s.State, &d); ok {
+		s.placement.compute(q, discard)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (s *sim) work(n *simNode) {
 			if !e.IsInSync(r) && !n.claims[o.id].Has(slot) {
 				continue
 			}
-			if o.on() && s.copyOf(o, n, slot) {
+			if o.on() && s.replicates(o, n, slot) {
 				copies = append(copies, o)
 			} else {
 				all = false
@@ -228,13 +228,13 @@ func (s *sim) work(n *simNode) {
 }
 
 // replicates reports whether o is an up-to-date replica of n's slot.
-func (s *sim) copyOf(o, n *simNode, slot uint16) bool {
+func (s *sim) replicates(o, n *simNode, slot uint16) bool {
 	at := o.m.IndexOf(o.id)
 	e := &o.m.Slots[slot]
 	return o.m.ID(e.Primary) == n.id && e.Epoch == n.m.Slots[slot].Epoch && at != ring.None && e.ReplicaAt(at) >= 0 && o.data[slot] == n.data[slot]
 }
 
-func (s *sim) asksFor(n *simNode) {
+func (s *sim) renewLease(n *simNode) {
 	at := s.Map.IndexOf(n.id)
 	if at == ring.None {
 		return
@@ -260,7 +260,7 @@ func (s *sim) asksFor(n *simNode) {
 // reportOf builds n's report, and completes the full syncs that are possible now.
 func (s *sim) reportOf(n *simNode) *Report {
 	r := &Report{
-		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.relieved, Warming: n.warming, MayExit: n.ends > 0,
+		Epoch: n.m.Epoch, CopiesEpoch: n.m.Epoch, Leaving: n.leaving, Demoted: n.demoted, Warming: n.warming, MayExit: n.exitAt > 0,
 		Synced: map[ring.NodeID]SlotSet{}, Behind: map[ring.NodeID]SlotSet{}, Incarnations: maps.Clone(n.links), Replicas: n.replicas,
 	}
 	for slot := range n.data {
@@ -282,7 +282,7 @@ func (s *sim) reportOf(n *simNode) *Report {
 		}
 		written := r.NonEmpty.Has(slot)
 		if e.Next != ring.None {
-			if !written || e.IsInSync(e.Next) && s.copyOf(peers[e.Next], n, slot) {
+			if !written || e.IsInSync(e.Next) && s.replicates(peers[e.Next], n, slot) {
 				r.Released.Add(slot)
 			} else {
 				r.Refused.Add(slot)
@@ -292,10 +292,10 @@ func (s *sim) reportOf(n *simNode) *Report {
 			o := peers[c]
 			switch {
 			case e.IsInSync(c):
-				if live := o.on() && (!written || s.copyOf(o, n, slot)); !live && (s.Now-n.heard[o.id] > s.NodeTimeout || o.on()) {
+				if live := o.on() && (!written || s.replicates(o, n, slot)); !live && (s.Now-n.heard[o.id] > s.NodeTimeout || o.on()) {
 					behind[c].Add(slot)
 				}
-			case o.on() && o.m.Slots[slot].Epoch == e.Epoch && o.m.ID(o.m.Slots[slot].Primary) == n.id && (!written || s.Now >= s.filled):
+			case o.on() && o.m.Slots[slot].Epoch == e.Epoch && o.m.ID(o.m.Slots[slot].Primary) == n.id && (!written || s.Now >= s.syncBlockedUntil):
 				delete(o.data, slot)
 				if written {
 					o.data[slot] = n.data[slot]
@@ -326,7 +326,7 @@ func (s *sim) check(changes []ring.Change) error {
 		if !ok {
 			continue
 		}
-		if err := s.checkCopies(&set); err != nil {
+		if err := s.checkReplicas(&set); err != nil {
 			return err
 		}
 		if set.Primary == "" {
@@ -370,7 +370,7 @@ func (s *sim) checkPrimary(slot uint16, set *ring.SetSlots) error {
 		to := s.nodes[set.Primary]
 		empty := s.Map.ID(e.Next) == set.Primary && s.nodes[set.From].data[slot] == 0
 		from := s.nodes[set.From]
-		if to.ends > 0 && s.processOf(from) {
+		if to.exitAt > 0 && s.processOf(from) {
 			return fmt.Errorf("%s has been told that it may end, and becomes primary; what %s has is lost then", name(to.id), name(from.id))
 		}
 		if ended := s.Now - to.crashed; !empty && s.processOf(from) && !s.processOf(to) && !slices.Contains(set.InSync, from.id) && ended > s.NodeTimeout*3/8 {
@@ -519,7 +519,7 @@ func (x *simScript) run(args []string) (out []string, err error) {
 
 // quit schedules a leaving node's exit if the leader approves it.
 func (s *sim) quit(n *simNode, after time.Duration) (left int, err error) {
-	if s.leader == nil || !n.on() || n.ends > 0 {
+	if s.leader == nil || !n.on() || n.exitAt > 0 {
 		return -1, nil
 	}
 	if left = s.departure(n.id, n.since).Left; left > 0 {
@@ -528,7 +528,7 @@ func (s *sim) quit(n *simNode, after time.Duration) (left int, err error) {
 	l := s.Nodes[n.id]
 	l.ExitApproved = 1
 	s.Nodes[n.id] = l
-	if n.told, n.ends = s.Now, s.Now+after; after == 0 {
+	if n.approvedAt, n.exitAt = s.Now, s.Now+after; after == 0 {
 		err = s.end(n)
 	}
 	return 0, err
@@ -549,7 +549,7 @@ func (s *sim) end(n *simNode) error {
 // elsewhere reports whether another node has the write, or crashed too shortly before n's approval to be noticed.
 func (s *sim) elsewhere(n *simNode, slot uint16, write int) bool {
 	for _, o := range s.nodes {
-		if o != n && (o.runs && o.data[slot] >= write || n.told-o.crashed <= s.NodeTimeout*freshFor/8) {
+		if o != n && (o.runs && o.data[slot] >= write || n.approvedAt-o.crashed <= s.NodeTimeout*freshFor/8) {
 			return true
 		}
 	}
@@ -570,9 +570,9 @@ func (s *sim) event(what string, n *simNode) error {
 	case "cont":
 		n.stopped = false
 	case "cut":
-		n.cut = true
+		n.partitioned = true
 	case "heal":
-		n.cut = false
+		n.partitioned = false
 	case "leave":
 		n.leaving, n.since = true, s.Now
 	case "quit":

@@ -11,8 +11,8 @@ import (
 )
 
 // TestStopDuringVerify checks that a leader can stop during concurrent verify calls, and that all of them return.
-func TestStopWhileAsked(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestStopDuringVerify(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		for range 10 {
 			x := newTestNode(t).mustStart()
 			<-x.node.Ready()
@@ -33,7 +33,7 @@ func TestStopWhileAsked(t *testing.T) {
 			}()
 			select {
 			case <-stopped:
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				t.Fatal("the node does not stop, or a question has no answer")
 			}
 		}
@@ -42,7 +42,7 @@ func TestStopWhileAsked(t *testing.T) {
 
 // TestVerifyEnds checks that verify returns immediately if its context has expired.
 func TestVerifyEnds(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		x := newTestNode(t).mustStart()
 		<-x.node.Ready()
 		late, cancel := context.WithDeadline(context.Background(), time.Now())
@@ -54,7 +54,7 @@ func TestVerifyEnds(t *testing.T) {
 			if !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("verify returned %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("verify goes on for ever")
 		}
 	})

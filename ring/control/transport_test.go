@@ -19,7 +19,7 @@ func (p *sentPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEnt
 }
 
 // TestPipelineSuppressesRepeats checks that the pipeline sends only new information and periodic keepalives.
-func TestNothingIsToldTwice(t *testing.T) {
+func TestPipelineSuppressesRepeats(t *testing.T) {
 	to := &sentPipeline{}
 	p := &pipeline{AppendPipeline: to, t: newAckTransport(nil)}
 	p.t.nodeTimeout = time.Second

@@ -19,29 +19,29 @@ func TestVotesOfLeavers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(23, 1))
 	for nodes := 1; nodes <= 6; nodes++ {
 		for range 5000 {
-			v, err := newVotes(rng, nodes)
+			v, err := newVoterSim(rng, nodes)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := v.settle(); err != nil {
-				t.Fatalf("%v\n%s", err, strings.Join(v.told, "\n"))
+				t.Fatalf("%v\n%s", err, strings.Join(v.log, "\n"))
 			}
 		}
 	}
 }
 
 // voterSim simulates only a cluster's Raft membership.
-type votes struct {
+type voterSim struct {
 	*script
-	up   map[ring.NodeID]bool
-	told []string
+	up  map[ring.NodeID]bool
+	log []string
 }
 
 // votesMaps caches one map per cluster size, because creating maps would dominate the test's time.
 var votesMaps = map[int]*script{}
 
 // newVoterSim returns a cluster in a random state, with no exit approved yet.
-func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
+func newVoterSim(rng *rand.Rand, nodes int) (*voterSim, error) {
 	s := votesMaps[nodes]
 	if s == nil {
 		s = newScript()
@@ -50,7 +50,7 @@ func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
 		}
 		votesMaps[nodes] = s
 	}
-	v := &votes{script: s, up: map[ring.NodeID]bool{}}
+	v := &voterSim{script: s, up: map[ring.NodeID]bool{}}
 	s.Now, s.Voters, s.Nodes = 100*time.Second, map[ring.NodeID]bool{}, map[ring.NodeID]Liveness{}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
@@ -59,7 +59,7 @@ func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
 		report := &Report{Epoch: s.Map.Epoch, Leaving: rng.IntN(3) == 0}
 		s.Voters[n.ID], v.up[n.ID] = rng.IntN(3) > 0, silent == 0
 		s.Nodes[n.ID] = Liveness{LastRequest: s.Now - silent, Advertised: n, Report: report}
-		v.tell("%s votes: %v, is drained: %v, leaves: %v, is silent for %v", name(n.ID), s.Voters[n.ID], n.Draining, report.Leaving, silent)
+		v.logf("%s votes: %v, is drained: %v, leaves: %v, is silent for %v", name(n.ID), s.Voters[n.ID], n.Draining, report.Leaving, silent)
 	}
 	s.Self = ""
 	if leader := s.Map.Nodes[rng.IntN(nodes)].ID; v.up[leader] && s.Voters[leader] {
@@ -68,12 +68,12 @@ func newVotes(rng *rand.Rand, nodes int) (*votes, error) {
 	return v, nil
 }
 
-func (v *votes) tell(format string, args ...any) {
-	v.told = append(v.told, fmt.Sprintf(format, args...))
+func (v *voterSim) logf(format string, args ...any) {
+	v.log = append(v.log, fmt.Sprintf(format, args...))
 }
 
 // settle applies the leader's decisions until all leaving nodes have exited.
-func (v *votes) settle() error {
+func (v *voterSim) settle() error {
 	if !v.majority() || v.next(func(n *ring.Node) bool { return v.up[n.ID] && !v.isLeaving(n) }) == nil {
 		return nil // there is no quorum, or no node stays
 	}
@@ -86,10 +86,10 @@ func (v *votes) settle() error {
 				n = v.next(func(n *ring.Node) bool { return v.up[n.ID] && v.Voters[n.ID] })
 			}
 			v.Self = n.ID
-			v.tell("%s leads", name(v.Self))
+			v.logf("%s leads", name(v.Self))
 		}
 		if c := v.nextVoterChange(); c != nil {
-			v.tell("%s %s", c.Op, name(c.Node))
+			v.logf("%s %s", c.Op, name(c.Node))
 			if v.vote(c); !v.majority() {
 				return errors.New("too few are left to agree to that")
 			}
@@ -109,7 +109,7 @@ func (v *votes) settle() error {
 		l := v.Nodes[n.ID]
 		l.ExitApproved = 1
 		v.up[n.ID], v.Nodes[n.ID] = false, l
-		v.tell("%s ends", name(n.ID))
+		v.logf("%s ends", name(n.ID))
 		if !v.majority() {
 			return errors.New("the others can decide nothing")
 		}
@@ -118,7 +118,7 @@ func (v *votes) settle() error {
 }
 
 // next returns the first matching node, or nil.
-func (v *votes) next(is func(*ring.Node) bool) *ring.Node {
+func (v *voterSim) next(is func(*ring.Node) bool) *ring.Node {
 	for i := range v.Map.Nodes {
 		if n := &v.Map.Nodes[i]; is(n) {
 			return n
@@ -128,7 +128,7 @@ func (v *votes) next(is func(*ring.Node) bool) *ring.Node {
 }
 
 // majority reports whether a quorum of voters is up.
-func (v *votes) majority() bool {
+func (v *voterSim) majority() bool {
 	all, there := 0, 0
 	for id, votes := range v.Voters {
 		if votes {
@@ -143,9 +143,9 @@ func (v *votes) majority() bool {
 
 // TestRemovedVotersGoInTurn checks that no node is removed while a previously removed one is still a voter.
 func TestRemovedVotersGoInTurn(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
-	s := living(t, 0, "a", "b", "c")
+	s := mustSim(t, 0, "a", "b", "c")
 	s.slots = nil
 	if err := s.apply(ring.SetSlots{Slots: []ring.SlotRange{{End: ring.Slots - 1}}, From: id("a"), Primary: id("a")}, ring.RemoveNode{ID: id("c")}); err != nil {
 		t.Fatal(err)

@@ -11,16 +11,16 @@ import (
 // in the other zone. The controller stalls for slow steps after the query.
 func zonesWithLateKeys(t *testing.T, slow int) {
 	t.Helper()
-	s := living(t, 1, "a:zone=x", "b:zone=x", "c:zone=y", "d:zone=y")
+	s := mustSim(t, 1, "a:zone=x", "b:zone=x", "c:zone=y", "d:zone=y")
 	s.slots = nil
-	for !s.wanted.busy {
-		s.live(t, simStep)
+	for !s.placement.busy {
+		s.runFor(t, simStep)
 	}
 	for slot := uint16(0); slot < ring.Slots; slot += 400 {
 		s.slots = append(s.slots, slot)
 	}
 	s.slow = slow
-	s.live(t, 8*time.Second)
+	s.runFor(t, 8*time.Second)
 	if err := s.checkSettled(); err != nil {
 		t.Fatal(err)
 	}
@@ -37,14 +37,14 @@ func zonesWithLateKeys(t *testing.T, slow int) {
 
 // TestZoneOfSlotThatStays covers a slot that targets the other zone, but gets keys before the placement is applied.
 func TestZoneOfSlotThatStays(t *testing.T) {
-	sequential(t)
+	skipSimUnderRace(t)
 	t.Parallel()
 	zonesWithLateKeys(t, 4)
 }
 
 // TestZoneOfTargetReplica covers a slot that targets its own zone, and gets keys after its target became a replica.
-func TestZoneOfInvitedCopy(t *testing.T) {
-	sequential(t)
+func TestZoneOfTargetReplica(t *testing.T) {
+	skipSimUnderRace(t)
 	t.Parallel()
 	zonesWithLateKeys(t, 0)
 }

@@ -20,20 +20,20 @@ import (
 type delegate List
 
 // logLimits rate-limits warnings caused by incoming messages, which anyone can send if there is no cluster secret.
-type told struct{ badly, twice seldom.Line }
+type logLimits struct{ badMeta, conflict seldom.Line }
 
-func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.note(n, Alive) }
-func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.note(n, Alive) }
-func (d *delegate) NotifyLeave(n *memberlist.Node)  { d.note(n, Dead) }
+func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.update(n, Alive) }
+func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.update(n, Alive) }
+func (d *delegate) NotifyLeave(n *memberlist.Node)  { d.update(n, Dead) }
 
 const (
 	// maxUnknownNodes limits the new non-member names per unknownNodesWindow, because memberlist keeps each for minutes
 	// and they may be forged. Some must be allowed: a new member's gossip can arrive before the map does.
-	maxMet = tableMax
-	metFor = 10 * time.Minute
+	maxUnknownNodes    = tableMax
+	unknownNodesWindow = 10 * time.Minute
 )
 
-var errMet = errors.New("too many new nodes")
+var errTooManyUnknown = errors.New("too many new nodes")
 
 // NotifyAlive decides whether memberlist may add a node.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
@@ -45,20 +45,20 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if _, known := d.mu.table[ring.NodeID(n.Name)]; known {
 		return nil
 	}
-	if now := time.Now(); now.Sub(d.mu.since) > metFor {
-		d.mu.met, d.mu.since = 0, now
+	if now := time.Now(); now.Sub(d.mu.windowStart) > unknownNodesWindow {
+		d.mu.unknown, d.mu.windowStart = 0, now
 	}
-	if d.mu.met == maxMet {
-		return errMet
+	if d.mu.unknown == maxUnknownNodes {
+		return errTooManyUnknown
 	}
-	d.mu.met++
+	d.mu.unknown++
 	return nil
 }
 
-func (d *delegate) note(n *memberlist.Node, s State) {
+func (d *delegate) update(n *memberlist.Node, s State) {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
-		if leftOut, due := d.told.badly.Due(); due {
+		if leftOut, due := d.logLimits.badMeta.Due(); due {
 			d.log.Warn("a gossip member has malformed metadata", "node", n.Name, "addr", n.Address(), "err", err, "unlogged_before", leftOut)
 		}
 		return
@@ -101,7 +101,7 @@ func (d *delegate) evict() {
 // NotifyConflict is called when two addresses claim one node ID: a data directory was cloned, or a node moved before
 // its old address was declared dead.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	if leftOut, due := d.told.twice.Due(); due {
+	if leftOut, due := d.logLimits.conflict.Due(); due {
 		d.log.Warn("two addresses claim one node id", "node", existing.Name, "known", existing.Address(), "other", other.Address(),
 			"unlogged_before", leftOut)
 	}

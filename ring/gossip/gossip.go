@@ -32,7 +32,7 @@ const (
 	// rejoinFanout is how many missing peers one rejoin round dials.
 	rejoinFanout = 3
 	// A leaving node sends a ping every NodeTimeout/leavePingDivisor.
-	goodbyes = 200
+	leavePingDivisor = 200
 	// keyInfo binds the derived key to its use.
 	keyInfo = "ringcache gossip key 1"
 	// keySize in bytes selects AES-256.
@@ -81,22 +81,22 @@ type Config struct {
 
 // List is the running gossip of one node.
 type List struct {
-	cfg    Config
-	log    *slog.Logger
-	tr     *transport
-	ml     *memberlist.Memberlist
-	events chan Event
-	cancel context.CancelFunc
-	told   told
-	wg     sync.WaitGroup
+	cfg       Config
+	log       *slog.Logger
+	tr        *transport
+	ml        *memberlist.Memberlist
+	events    chan Event
+	cancel    context.CancelFunc
+	logLimits logLimits
+	wg        sync.WaitGroup
 
 	// mu must not be held while calling memberlist, whose callbacks take it under memberlist's lock.
 	mu struct {
 		sync.Mutex
-		table map[ring.NodeID]Member
-		meta  []byte
-		met   int // non-member names admitted since windowStart
-		since time.Time
+		table       map[ring.NodeID]Member
+		meta        []byte
+		unknown     int // non-member names admitted since windowStart
+		windowStart time.Time
 	}
 }
 
@@ -124,7 +124,7 @@ func Start(cfg Config) (*List, error) {
 	l.mu.table = map[ring.NodeID]Member{}
 	l.mu.meta = meta
 
-	mc, err := l.tuning()
+	mc, err := l.memberlistConfig()
 	if err == nil {
 		l.ml, err = memberlist.Create(mc)
 	}
@@ -142,7 +142,7 @@ func Start(cfg Config) (*List, error) {
 
 // memberlistConfig tunes failure detection to about four probe intervals on three nodes: up to two until the node is
 // probed, one for the probe to fail, and one of suspicion.
-func (l *List) tuning() (*memberlist.Config, error) {
+func (l *List) memberlistConfig() (*memberlist.Config, error) {
 	t := l.cfg.NodeTimeout
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = string(l.cfg.Self.ID)
@@ -213,14 +213,14 @@ func (l *List) Stop(leave bool) error {
 	if leave {
 		// Without live peers, Leave would block until its timeout.
 		if l.othersAlive() {
-			told := make(chan struct{})
-			var goodbye sync.WaitGroup
-			goodbye.Go(func() { l.sayGoodbye(told) })
+			done := make(chan struct{})
+			var flush sync.WaitGroup
+			flush.Go(func() { l.flushLeave(done) })
 			if err := l.ml.Leave(l.cfg.NodeTimeout / 4); err != nil {
 				l.log.Debug("leaving the gossip", "err", err)
 			}
-			close(told)
-			goodbye.Wait() // after Shutdown, each pending ping would wait for its timeout
+			close(done)
+			flush.Wait() // after Shutdown, each pending ping would wait for its timeout
 		}
 	}
 	errs = append(errs, l.ml.Shutdown())
@@ -229,7 +229,7 @@ func (l *List) Stop(leave bool) error {
 }
 
 // flushLeave pings peers until done is closed, so that the leave message piggybacks on them without delay.
-func (l *List) sayGoodbye(told <-chan struct{}) {
+func (l *List) flushLeave(done <-chan struct{}) {
 	var others []Member
 	for _, m := range l.Members() { // memberlist's own node list is mutated concurrently
 		if m.ID != l.cfg.Self.ID && m.State == Alive {
@@ -242,7 +242,7 @@ func (l *List) sayGoodbye(told <-chan struct{}) {
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	var pings sync.WaitGroup
 	defer pings.Wait()
-	tick := time.NewTicker(l.cfg.NodeTimeout / goodbyes)
+	tick := time.NewTicker(l.cfg.NodeTimeout / leavePingDivisor)
 	defer tick.Stop()
 	for i := 0; ; i++ {
 		to := others[i%len(others)]
@@ -252,7 +252,7 @@ func (l *List) sayGoodbye(told <-chan struct{}) {
 			}
 		})
 		select {
-		case <-told:
+		case <-done:
 			return
 		case <-tick.C:
 		}
@@ -295,7 +295,7 @@ func (l *List) deliver(ctx context.Context) {
 func (l *List) rejoin(ctx context.Context) {
 	defer l.wg.Done()
 	for wait := l.cfg.NodeTimeout / 10; wait < 2*l.cfg.NodeTimeout; wait *= 2 {
-		l.seek(ctx)
+		l.joinMissing(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -305,7 +305,7 @@ func (l *List) rejoin(ctx context.Context) {
 	rounds, regular := clock.Rounds(2 * l.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
-		l.seek(ctx)
+		l.joinMissing(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -314,7 +314,7 @@ func (l *List) rejoin(ctx context.Context) {
 	}
 }
 
-func (l *List) seek(ctx context.Context) {
+func (l *List) joinMissing(ctx context.Context) {
 	if l.cfg.Peers == nil {
 		return
 	}

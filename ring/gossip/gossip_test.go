@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	testTimeout = time.Second
-	patience    = 60 * time.Second
+	waitTimeout = 60 * time.Second
 )
 
 type peer struct {
@@ -36,7 +36,7 @@ type peer struct {
 var testNet *memnet.Network
 
 // runVirtual runs fn in virtual time on an in-memory network. Such tests cannot be parallel.
-func virtually(t *testing.T, fn func(*testing.T)) {
+func runVirtual(t *testing.T, fn func(*testing.T)) {
 	t.Helper()
 	memnet.Test(t, func(t *testing.T, n *memnet.Network) {
 		testNet = n
@@ -102,8 +102,8 @@ func wait(t *testing.T, what string, cond func() bool) time.Duration {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for !cond() {
-		if time.Since(began) > patience {
-			t.Fatalf("after %v still not: %s", patience, what)
+		if time.Since(began) > waitTimeout {
+			t.Fatalf("after %v still not: %s", waitTimeout, what)
 		}
 		<-tick.C
 	}
@@ -130,7 +130,7 @@ func trio(t *testing.T, secret string) [3]*peer {
 }
 
 func TestDeathIsNoticed(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := trio(t, "s")
 		m, _ := p[0].list.Lookup(p[2].id)
 		if m.Addr != "client:7000" || m.Bus != p[2].addr || m.Weight != 2 || m.Zone != "z" || m.Incarnation != 3 {
@@ -145,8 +145,8 @@ func TestDeathIsNoticed(t *testing.T) {
 	})
 }
 
-func TestLeavingIsToldAtOnce(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestLeaveIsAnnounced(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := trio(t, "")
 		p[2].stop(true)
 		took := wait(t, "the leaving is known", func() bool { return p[0].sees(p[2].id, Dead) && p[1].sees(p[2].id, Dead) })
@@ -155,8 +155,8 @@ func TestLeavingIsToldAtOnce(t *testing.T) {
 }
 
 // TestLeaveDoesNotBlock checks that a leaving node does not wait for ping replies that can no longer arrive.
-func TestLeavingAwaitsNobody(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestLeaveDoesNotBlock(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := trio(t, "")
 		began := time.Now()
 		p[2].stop(true)
@@ -168,7 +168,7 @@ func TestLeavingAwaitsNobody(t *testing.T) {
 
 // TestRejoin checks that peers rediscover a node that was declared dead and returns at the same address.
 func TestRejoin(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := [2]*peer{}
 		a1, a2 := freeAddr(), freeAddr()
 		p[0] = start(t, ring.NewNodeID(), a1, "c1", "", a2)
@@ -184,7 +184,7 @@ func TestRejoin(t *testing.T) {
 }
 
 func TestComesBackAtAnotherAddress(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := trio(t, "")
 		id := p[2].id
 		p[2].stop(false)
@@ -198,8 +198,8 @@ func TestComesBackAtAnotherAddress(t *testing.T) {
 	})
 }
 
-func TestClustersStayApart(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+func TestClustersNeverMerge(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		a := start(t, ring.NewNodeID(), freeAddr(), "c1", "s")
 		b := start(t, ring.NewNodeID(), freeAddr(), "c2", "s", a.addr)
 		over := time.After(testTimeout)

@@ -90,24 +90,24 @@ var nodeState = map[string]field{
 }
 
 // validator parses a message and keeps its raw bytes.
-type sieve struct {
-	from io.Reader
-	got  []byte
-	room func(bytes int) bool // optional: reports whether more bytes may be buffered
+type validator struct {
+	from    io.Reader
+	got     []byte
+	reserve func(bytes int) bool // optional: reports whether more bytes may be buffered
 }
 
-func (s *sieve) next(n int) ([]byte, error) {
-	if len(s.got)+n > maxMessage || s.room != nil && !s.room(n) {
+func (v *validator) next(n int) ([]byte, error) {
+	if len(v.got)+n > maxMessage || v.reserve != nil && !v.reserve(n) {
 		return nil, fmt.Errorf("%w: it is too long", errMessage)
 	}
-	at := len(s.got)
-	s.got = append(s.got, make([]byte, n)...)
-	_, err := io.ReadFull(s.from, s.got[at:])
-	return s.got[at:], err
+	at := len(v.got)
+	v.got = append(v.got, make([]byte, n)...)
+	_, err := io.ReadFull(v.from, v.got[at:])
+	return v.got[at:], err
 }
 
-func (s *sieve) byte() (byte, error) {
-	b, err := s.next(1)
+func (v *validator) byte() (byte, error) {
+	b, err := v.next(1)
 	if err != nil {
 		return 0, err
 	}
@@ -115,8 +115,8 @@ func (s *sieve) byte() (byte, error) {
 }
 
 // number reads a big-endian number of 1, 2, 4 or 8 bytes.
-func (s *sieve) number(size int) (uint64, error) {
-	b, err := s.next(size)
+func (v *validator) number(size int) (uint64, error) {
+	b, err := v.next(size)
 	if err != nil {
 		return 0, err
 	}
@@ -126,15 +126,15 @@ func (s *sieve) number(size int) (uint64, error) {
 }
 
 // label checks the cluster label that starts each packet and the dialing side of each stream.
-func (s *sieve) label(want string) error {
-	head, err := s.next(2)
+func (v *validator) label(want string) error {
+	head, err := v.next(2)
 	if err != nil {
 		return err
 	}
 	if head[0] != typeLabel || int(head[1]) != len(want) {
 		return fmt.Errorf("%w: it names no cluster, or another one", errMessage)
 	}
-	b, err := s.next(len(want))
+	b, err := v.next(len(want))
 	if err == nil && string(b) != want {
 		err = fmt.Errorf("%w: it is for another cluster", errMessage)
 	}
@@ -143,8 +143,8 @@ func (s *sieve) label(want string) error {
 
 // fields reads a map with known, unique keys and returns its numeric values. Fields with min > 0 are required, because
 // memberlist would fail without them.
-func (s *sieve) fields(known map[string]field) (numbers map[string]int64, err error) {
-	head, err := s.byte()
+func (v *validator) fields(known map[string]field) (numbers map[string]int64, err error) {
+	head, err := v.byte()
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (s *sieve) fields(known map[string]field) (numbers map[string]int64, err er
 	}
 	numbers = make(map[string]int64, count)
 	for range count {
-		name, _, err := s.value(field{text: true, max: 16})
+		name, _, err := v.value(field{text: true, max: 16})
 		if err != nil {
 			return nil, err
 		}
@@ -163,7 +163,7 @@ func (s *sieve) fields(known map[string]field) (numbers map[string]int64, err er
 		if _, again := numbers[key]; !ok || again {
 			return nil, fmt.Errorf("%w: field %.20q", errMessage, key)
 		}
-		_, n, err := s.value(f)
+		_, n, err := v.value(f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
@@ -178,8 +178,8 @@ func (s *sieve) fields(known map[string]field) (numbers map[string]int64, err er
 }
 
 // value reads a string or number within f's bounds. It treats nil as "", and booleans as 0 and 1.
-func (s *sieve) value(f field) (text []byte, n int64, err error) {
-	head, err := s.byte()
+func (v *validator) value(f field) (text []byte, n int64, err error) {
+	head, err := v.byte()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -204,7 +204,7 @@ func (s *sieve) value(f field) (text []byte, n int64, err error) {
 		return nil, 0, fmt.Errorf("%w: a value of type %#x", errMessage, head)
 	}
 	if size > 0 {
-		u, err := s.number(size)
+		u, err := v.number(size)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -217,28 +217,28 @@ func (s *sieve) value(f field) (text []byte, n int64, err error) {
 		return nil, 0, fmt.Errorf("%w: a value of %d", errMessage, n)
 	}
 	if isText {
-		text, err = s.next(int(n))
+		text, err = v.next(int(n))
 	}
 	return text, n, err
 }
 
 // message validates one message of a type that packets may carry.
-func (s *sieve) message() error {
-	kind, err := s.byte()
+func (v *validator) message() error {
+	kind, err := v.byte()
 	if err != nil {
 		return err
 	}
 	if kind == typePushPull || kind == typeError || messages[kind] == nil {
 		return fmt.Errorf("%w: type %d", errMessage, kind)
 	}
-	_, err = s.fields(messages[kind])
+	_, err = v.fields(messages[kind])
 	return err
 }
 
 // checkPacket returns an error unless a member of cluster could have sent the packet.
 func checkPacket(b []byte, cluster string) error {
 	r := bytes.NewReader(b)
-	s := &sieve{from: r}
+	s := &validator{from: r}
 	if err := s.label(cluster); err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func checkPacket(b []byte, cluster string) error {
 }
 
 func checkMessage(b []byte) error {
-	s := &sieve{from: bytes.NewReader(b)}
+	s := &validator{from: bytes.NewReader(b)}
 	err := s.message()
 	if err == nil && len(s.got) != len(b) {
 		err = fmt.Errorf("%w: %d bytes too many", errMessage, len(b)-len(s.got))
@@ -278,20 +278,20 @@ func checkMessage(b []byte) error {
 }
 
 // stream reads the one message that each side of a stream sends.
-func (s *sieve) stream() error {
-	kind, err := s.byte()
+func (v *validator) stream() error {
+	kind, err := v.byte()
 	if err != nil {
 		return err
 	}
 	if kind != typePushPull && kind != typePing && kind != typeAck && kind != typeError {
 		return fmt.Errorf("%w: type %d in a stream", errMessage, kind)
 	}
-	numbers, err := s.fields(messages[kind])
+	numbers, err := v.fields(messages[kind])
 	if err != nil {
 		return err
 	}
 	for range numbers["Nodes"] {
-		if _, err := s.fields(nodeState); err != nil {
+		if _, err := v.fields(nodeState); err != nil {
 			return err
 		}
 	}
@@ -310,7 +310,7 @@ type checkedConn struct {
 
 func (c *checkedConn) Read(p []byte) (int, error) {
 	if c.rest == nil {
-		s := &sieve{from: bufio.NewReader(c.Conn), room: c.hold}
+		s := &validator{from: bufio.NewReader(c.Conn), reserve: c.hold}
 		if c.label != "" {
 			c.err = s.label(c.label)
 		}

@@ -49,12 +49,12 @@ func labelled(parts ...[]byte) []byte {
 }
 
 var (
-	home     = string([]byte{127, 0, 0, 1})
+	loopback = string([]byte{127, 0, 0, 1})
 	allVsn   = string([]byte{1, 5, 2, 0, 0, 0})
 	ping     = pack(typePing, "SeqNo", 7, "Node", "")
-	newcomer = pack(typeAlive, "Incarnation", 1, "Node", "outsider", "Addr", home, "Port", 9, "Meta", "", "Vsn", allVsn)
+	newcomer = pack(typeAlive, "Incarnation", 1, "Node", "outsider", "Addr", loopback, "Port", 9, "Meta", "", "Vsn", allVsn)
 	states   = slices.Concat(pack(typePushPull, "Nodes", 1, "UserStateLen", 0, "Join", true),
-		packMap("Name", "another", "Addr", home, "Port", 9, "Meta", "", "Incarnation", 1, "State", 0, "Vsn", allVsn))
+		packMap("Name", "another", "Addr", loopback, "Port", 9, "Meta", "", "Incarnation", 1, "State", 0, "Vsn", allVsn))
 )
 
 func compound(messages ...[]byte) []byte {
@@ -67,9 +67,9 @@ func compound(messages ...[]byte) []byte {
 
 // badPackets would make memberlist crash or allocate too much.
 var badPackets = map[string][]byte{
-	"a short list of versions": pack(typeAlive, "Incarnation", 1, "Node", "n", "Addr", home, "Port", 9, "Meta", "", "Vsn", "\x01\x05\x02"),
-	"no versions":              pack(typeAlive, "Incarnation", 1, "Node", "n", "Addr", home, "Port", 9, "Meta", ""),
-	"a long name":              pack(typeAlive, "Incarnation", 1, "Node", string(make([]byte, 65)), "Addr", home, "Port", 9, "Meta", "", "Vsn", allVsn),
+	"a short list of versions": pack(typeAlive, "Incarnation", 1, "Node", "n", "Addr", loopback, "Port", 9, "Meta", "", "Vsn", "\x01\x05\x02"),
+	"no versions":              pack(typeAlive, "Incarnation", 1, "Node", "n", "Addr", loopback, "Port", 9, "Meta", ""),
+	"a long name":              pack(typeAlive, "Incarnation", 1, "Node", string(make([]byte, 65)), "Addr", loopback, "Port", 9, "Meta", "", "Vsn", allVsn),
 	"compressed":               pack(9, "Algo", 0, "Buf", "x"),
 	"nested":                   compound(compound(ping)),
 	"a field twice":            pack(typePing, "SeqNo", 7, "SeqNo", 8),
@@ -89,10 +89,10 @@ var badStreams = map[string][]byte{
 }
 
 func readStream(b []byte) error {
-	return (&sieve{from: bytes.NewReader(b)}).stream()
+	return (&validator{from: bytes.NewReader(b)}).stream()
 }
 
-func TestSieve(t *testing.T) {
+func TestValidator(t *testing.T) {
 	for _, good := range [][]byte{ping, newcomer, compound(ping, newcomer), append([]byte{typeChecksum, 0, 0, 0, 0}, ping...)} {
 		if err := checkPacket(labelled(good), "c1"); err != nil {
 			t.Errorf("% x: %v", good, err)
@@ -120,20 +120,20 @@ func TestSieve(t *testing.T) {
 
 // TestMalformedMessagesDoNotCrash checks that a node without a secret survives invalid packets and streams.
 func TestMalformedMessagesDoNotCrash(t *testing.T) {
-	virtually(t, func(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
 		p := start(t, ring.NewNodeID(), freeAddr(), "c1", "")
 		udp, err := testNet.ListenPacket(freeAddr())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer udp.Close()
-		stranger := bus.Identity{ClusterID: func() string { return "c1" }, NodeID: "outsider", Network: testNet}
+		outsider := bus.Identity{ClusterID: func() string { return "c1" }, NodeID: "outsider", Network: testNet}
 		for name, bad := range badStreams {
-			nc, _, err := bus.Dial(t.Context(), p.addr, bus.KindGossip, stranger, "")
+			nc, _, err := bus.Dial(t.Context(), p.addr, bus.KindGossip, outsider, "")
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = nc.SetDeadline(time.Now().Add(patience))
+			_ = nc.SetDeadline(time.Now().Add(waitTimeout))
 			if _, err := nc.Write(labelled(bad)); err != nil {
 				t.Fatal(err)
 			}
@@ -168,7 +168,7 @@ func TestNamesAreBounded(t *testing.T) {
 		d.NotifyJoin(n)
 		return true
 	}
-	for i := range maxMet {
+	for i := range maxUnknownNodes {
 		if !come(fmt.Sprint("outsider", i)) {
 			t.Fatalf("outsider %d is refused", i)
 		}
@@ -220,7 +220,7 @@ func (*fakeConn) SetWriteDeadline(time.Time) error { return nil }
 func (c *fakeConn) Close() error                   { c.once.Do(func() { close(c.closed) }); return nil }
 
 // FuzzValidator checks that no message that passes validation crashes memberlist.
-func FuzzSieve(f *testing.F) {
+func FuzzValidator(f *testing.F) {
 	for _, b := range [][]byte{ping, newcomer, compound(ping, newcomer), pack(typeSuspect, "Incarnation", 1, "Node", "self", "From", "x")} {
 		f.Add(b, false)
 	}
@@ -240,7 +240,7 @@ func FuzzSieve(f *testing.F) {
 	}
 	defer b.Close()
 	l.cfg.Bus, l.mu.table = b, map[ring.NodeID]Member{}
-	mc, err := l.tuning()
+	mc, err := l.memberlistConfig()
 	if err != nil {
 		f.Fatal(err)
 	}

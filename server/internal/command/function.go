@@ -39,7 +39,7 @@ func callFunction(c *Ctx) {
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Call(outer.out.B, fn, &r.request)
 	if endScript(c, r, &outer, reply) {
-		fn.WasLong()
+		fn.MarkLong()
 	}
 }
 

@@ -98,12 +98,12 @@ func (l *MonitorLines) Publish(to *broker.Broker) {
 	}
 }
 
-func (l *MonitorLines) take() broker.Item {
+func (l *MonitorLines) take() broker.Event {
 	if l.omitted > 0 {
 		l.begin(l.db, l.from)
 		l.b = fmt.Appendf(l.b, " \"... (%d more commands)\"\r\n", l.omitted)
 	}
-	it := broker.Item{Kind: broker.Monitor, Body: l.b}
+	it := broker.Event{Kind: broker.Monitor, Body: l.b}
 	*l = MonitorLines{}
 	return it
 }
@@ -112,7 +112,7 @@ func (l *MonitorLines) take() broker.Item {
 const fromScript = "lua"
 
 func (r *scriptRun) recordForMonitor(row *Row) {
-	if n := r.c.Node; n != nil && n.Broker().Wanted(broker.Monitor) {
+	if n := r.c.Node; n != nil && n.Broker().HasSubscribers(broker.Monitor) {
 		r.monitor.Add(row, r.c.Args, r.db, fromScript)
 	}
 }

@@ -58,13 +58,13 @@ const maxPendingEventBytes = 2 * maxPendingMessageBytes
 
 // hasSubscribers reports whether any client in the cluster has a subscription.
 func (n *notifier) hasSubscribers() bool {
-	return n.broker.Wanted(broker.Channel) || n.broker.Wanted(broker.Pattern)
+	return n.broker.HasSubscribers(broker.Channel) || n.broker.HasSubscribers(broker.Pattern)
 }
 
 // Event implements store.EventSink.
 func (n *notifier) Event(name string, r store.Ref, undo *store.UndoLog) {
 	const overhead = 64 // upper bound on a message's bytes, excluding the key
-	if !n.hasSubscribers() || len(r.Key) > broker.MaxItem-overhead {
+	if !n.hasSubscribers() || len(r.Key) > broker.MaxEventBytes-overhead {
 		return
 	}
 	text := n.buffers[r.Slot%store.Shards]
@@ -88,13 +88,13 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 
 // publish sends a message now, or on commit if there is an undo log.
 func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.UndoLog) {
-	it := broker.Item{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
+	it := broker.Event{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
 	if undo == nil {
 		n.broker.Publish(&it)
 		return
 	}
 	switch of, ok := undo.Owner.(*UndoLog); {
-	case !ok || n.broker.Audience(it.Kind, it.Name) == 0:
+	case !ok || n.broker.CountReceivers(it.Kind, it.Name) == 0:
 	case of.messages.bytes < maxPendingEventBytes:
 		of.messages.add(n.broker, slot, &it)
 	default:

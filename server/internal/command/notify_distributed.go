@@ -24,7 +24,7 @@ func HasEventSubscribers(ks *store.Keyspace) bool {
 		return false
 	}
 	n, ok := e.To.(*notifier)
-	return ok && n.hasSubscribers() && n.broker.Possible()
+	return ok && n.hasSubscribers() && n.broker.Supported()
 }
 
 // KeyChange says what a command is about to do to a key.

@@ -73,7 +73,7 @@ func TestPendingEventsAreBounded(t *testing.T) {
 	log := slog.New(slog.NewTextHandler(&logged, nil))
 	to := broker.New(broker.Options{Self: "a", Logger: log})
 	to.AddLoop(&loop, func(func()) bool { return true })
-	loop.Want(broker.Channel, "__keyevent@0__:set", 1)
+	loop.AddSubscribers(broker.Channel, "__keyevent@0__:set", 1)
 
 	c := eventCtx()
 	SetNotifications(c.KS, to, log, "E$")

@@ -27,7 +27,7 @@ func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Du
 	if !r.Has(scripted) || !r.Has(bySHA) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
 	}
-	if !r.ScriptReady(n, args, registry.Always, lost) {
+	if !r.ScriptReady(n, args, registry.AnyRecent, lost) {
 		return false, false
 	}
 	if r.CallsFunction() {

@@ -15,10 +15,10 @@ import (
 // one order, including messages from transactions and scripts. Package session manages the subscriptions.
 
 // ErrLongMessage is the reply to an oversized message.
-var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxItem)
+var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxEventBytes)
 
 // maxPendingMessageBytes limits uncommitted messages, because a script may publish in a loop.
-const maxPendingMessageBytes = 2 * broker.MaxItem
+const maxPendingMessageBytes = 2 * broker.MaxEventBytes
 
 const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
 
@@ -100,7 +100,7 @@ func (c *Ctx) MustWaitToPublish(row *Row, args [][]byte) bool {
 		return false
 	}
 	to := c.Node.Broker()
-	return to.Possible() && !to.Ready() && mayPublish(c, row, args)
+	return to.Supported() && !to.Ready() && mayPublish(c, row, args)
 }
 
 // mayPublish reports whether a call may publish. For scripts it searches the source, so that others are not delayed.
@@ -130,8 +130,8 @@ func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
 func publishMessage(c *Ctx, kind broker.Kind) {
-	it := broker.Item{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
-	if len(it.Name)+len(it.Body) > broker.MaxItem {
+	it := broker.Event{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
+	if len(it.Name)+len(it.Body) > broker.MaxEventBytes {
 		c.Out.Error(ErrLongMessage)
 		return
 	}
@@ -146,12 +146,12 @@ func publishMessage(c *Ctx, kind broker.Kind) {
 }
 
 // publishOnCommit publishes a message, or buffers it if there is an undo log. It returns the number of subscribers.
-func publishOnCommit(c *Ctx, slot uint16, it *broker.Item) (clients int) {
+func publishOnCommit(c *Ctx, slot uint16, it *broker.Event) (clients int) {
 	to := c.Node.Broker()
 	if c.UndoLog == nil {
 		return to.Publish(it)
 	}
-	if clients = to.Audience(it.Kind, it.Name); clients > 0 {
+	if clients = to.CountReceivers(it.Kind, it.Name); clients > 0 {
 		c.UndoLog.messages.add(to, slot, it)
 	}
 	return clients
@@ -166,20 +166,20 @@ type pendingMessages struct {
 }
 
 type pendingMessage struct {
-	broker.Item
+	broker.Event
 	seq int
 }
 
 // pendingMessageOverhead is a message's approximate size in bytes, excluding its channel and body.
 const pendingMessageOverhead = 128
 
-func (p *pendingMessages) add(to *broker.Broker, slot uint16, it *broker.Item) {
+func (p *pendingMessages) add(to *broker.Broker, slot uint16, it *broker.Event) {
 	if p.broker = to; p.bySlot == nil {
 		p.bySlot = map[uint16][]pendingMessage{}
 	}
 	p.count++
 	p.bytes += len(it.Name) + len(it.Body) + pendingMessageOverhead
-	kept := broker.Item{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
+	kept := broker.Event{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
 	p.bySlot[slot] = append(p.bySlot[slot], pendingMessage{kept, p.count})
 }
 
@@ -229,7 +229,7 @@ func (u *UndoLog) PublishMessages(slots []uint16) {
 func (p *pendingMessages) flush(list []pendingMessage, undo bool) {
 	for i := range list {
 		if p.bytes -= len(list[i].Name) + len(list[i].Body) + pendingMessageOverhead; !undo {
-			p.broker.Publish(&list[i].Item)
+			p.broker.Publish(&list[i].Event)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func eval(c *Ctx) {
 		c.Out.Error(errTooLong)
 		return
 	}
-	if c.Row.Has(bySHA) && c.Scripts.SlowSum(c.Args[1]) || !c.Row.Has(bySHA) && c.Scripts.SlowSource(c.Args[1]) {
+	if c.Row.Has(bySHA) && c.Scripts.SlowDigest(c.Args[1]) || !c.Row.Has(bySHA) && c.Scripts.SlowSource(c.Args[1]) {
 		restartAsLongScript(c)
 		return
 	}
@@ -89,7 +89,7 @@ func eval(c *Ctx) {
 	outer := enterScriptMode(c)
 	reply := c.Scripts.Run(outer.out.B, s, &r.request)
 	if endScript(c, r, &outer, reply) {
-		s.WasLong()
+		s.MarkLong()
 	}
 }
 
@@ -188,7 +188,7 @@ func endScript(c *Ctx, r *scriptRun, outer *savedCall, reply []byte) (long bool)
 	start := len(outer.out.B)
 	exitScriptMode(c, outer)
 	c.Out.B = reply
-	if long = r.request.Over; !long && r.remoteCall == nil {
+	if long = r.request.OverBudget; !long && r.remoteCall == nil {
 		r.publishToMonitor()
 	}
 	if r.ownsUndoLog {
@@ -268,7 +268,7 @@ func (r *Row) HasSHA() bool { return r.Has(bySHA) }
 func (r *Row) ScriptReady(n *registry.Registry, args [][]byte, since, lost time.Duration) bool {
 	switch {
 	case r.Has(bySHA):
-		return n.ReadySum(args[1], since)
+		return n.ReadyDigest(args[1], since)
 	case r.CallsFunction():
 		return n.ReadyFunctions(lost)
 	}

@@ -57,7 +57,7 @@ func (r *scriptRun) checkCall(row *Row) string {
 		return errScriptDenied
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
-	case row.Has(publishes) && !c.Node.Broker().Possible():
+	case row.Has(publishes) && !c.Node.Broker().Supported():
 		return ErrOldNodes
 	case r.wrote || row.Flags&Write == 0:
 		return ""
@@ -106,7 +106,7 @@ func (r *scriptRun) run(row *Row) {
 	case r.remoteCall != nil: // the handler reports the invalid keys
 		c.runQueued(row)
 	case !r.tryLatchKeys(row):
-		r.request.Over = true // restart as a long-running script
+		r.request.OverBudget = true // restart as a long-running script
 	default:
 		c.runQueued(row)
 	}
@@ -126,7 +126,7 @@ func (r *scriptRun) runLocal(row *Row) {
 	case row.SlotArg != nil:
 		c.Out.Error(errScriptDenied)
 	case row.IsSlow(c.Args) && r.remoteCall == nil:
-		r.request.Over = true
+		r.request.OverBudget = true
 	default:
 		c.runQueued(row)
 	}

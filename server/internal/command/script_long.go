@@ -19,19 +19,19 @@ import (
 type CallFunc func(row *Row, args [][]byte, db, proto int) []byte
 
 // PinScripts retains the scripts that the commands call, so that they cannot disappear mid-transaction.
-func PinScripts(n *registry.Registry, list []Planned) *registry.Kept {
+func PinScripts(n *registry.Registry, list []Planned) *registry.Snapshot {
 	var digests [][]byte
 	for _, p := range list {
 		if p.Row != nil && p.Row.Has(bySHA) {
 			digests = append(digests, p.Args[1])
 		}
 	}
-	return n.Keep(digests)
+	return n.Snapshot(digests)
 }
 
 // RunLongScript runs the script call in c.Row and c.Args on this goroutine. slots, those of its keys, are checked
 // against min-replicas-to-write. While MONITOR is active, the script's calls are added to monitor.
-func (c *Ctx) RunLongScript(pinned *registry.Kept, stopper *engine.Stopper, slots []uint16, monitor *MonitorLines, call CallFunc) {
+func (c *Ctx) RunLongScript(pinned *registry.Snapshot, stopper *engine.Stopper, slots []uint16, monitor *MonitorLines, call CallFunc) {
 	c.latchedSlots = slots
 	var flags engine.Flags
 	var run func(dst []byte, r *engine.Request) []byte
@@ -43,7 +43,7 @@ func (c *Ctx) RunLongScript(pinned *registry.Kept, stopper *engine.Stopper, slot
 			return
 		}
 		flags = fn.Flags
-		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallApart(dst, fn, r) }
+		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.CallLong(dst, fn, r) }
 	default:
 		s, err := findScript(c.Scripts, c.Row, c.Args, pinned.Script)
 		if err != nil {
@@ -51,7 +51,7 @@ func (c *Ctx) RunLongScript(pinned *registry.Kept, stopper *engine.Stopper, slot
 			return
 		}
 		flags = s.Flags
-		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.RunApart(dst, s, r) }
+		run = func(dst []byte, r *engine.Request) []byte { return c.Scripts.RunLong(dst, s, r) }
 	}
 	r := beginScript(c, flags)
 	if r == nil {

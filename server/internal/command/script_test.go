@@ -197,12 +197,12 @@ func TestLongFunctionKeepsItsStateInTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 	fn := n.Function([]byte("f"))
-	fn.WasLong()
+	fn.MarkLong()
 	for _, want := range []string{":1\r\n", ":2\r\n", ":3\r\n"} {
 		if got := cl.execOf(t, []string{"INCR", "a"}, []string{"FCALL", "f", "1", "a", "spin"}); got != "" || !c.needsTxn {
 			t.Fatalf("the transaction replies %q", got)
 		}
-		if got := string(n.CallApart(nil, fn, &engine.Request{Proto: 2})); got != want {
+		if got := string(n.CallLong(nil, fn, &engine.Request{Proto: 2})); got != want {
 			t.Errorf("the offloaded call replies %q, want %q", got, want)
 		}
 	}

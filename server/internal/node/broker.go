@@ -11,21 +11,23 @@ import (
 )
 
 // newBroker creates the event broker, and makes handoffs wait for the delivery of its events.
-func (s *Server) newNews() *broker.Broker {
-	dial := s.opt.DialNews
+func (s *Server) newBroker() *broker.Broker {
+	dial := s.opt.DialEvents
 	if dial == nil {
 		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, bus.ErrKind }
 	}
 	n := broker.New(broker.Options{
-		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
+		Self: s.opt.Self.ID, NodeTimeout: s.replicator.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
 		Warmed: s.opt.Cluster.Kick,
 		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
-	s.serving.EventsDelivered = n.Sent
+	s.ownership.EventsDelivered = n.DeliveryCheck
 	return n
 }
 
 // AcceptEvents serves a peer's connection for an event stream (bus kind 'N', after the handshake).
-func (s *Server) AcceptNews(nc net.Conn, from bus.Peer) { s.news.Accept(nc, ring.NodeID(from.NodeID)) }
+func (s *Server) AcceptEvents(nc net.Conn, from bus.Peer) {
+	s.broker.Accept(nc, ring.NodeID(from.NodeID))
+}
 
-func (n *node) Broker() *broker.Broker { return n.news }
+func (n *node) Broker() *broker.Broker { return n.broker }

@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-func TestCutOffClientRunsNoMore(t *testing.T) {
+func TestOutputLimitStopsPipeline(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.OutputHard = 1 << 20
 	nd := nodetest.StartPartial(t, 1, 1, 1, settings)[0]

@@ -22,7 +22,7 @@ func TestCloseEndsAcceptedConnections(t *testing.T) {
 	var peers []net.Conn
 	var handlers sync.WaitGroup
 	connectAllKinds := func() {
-		for _, accept := range []func(net.Conn, bus.Peer){nd.AcceptLink, nd.AcceptStream, nd.AcceptTogether, nd.AcceptNews} {
+		for _, accept := range []func(net.Conn, bus.Peer){nd.AcceptLink, nd.AcceptStream, nd.AcceptTransactions, nd.AcceptEvents} {
 			peer, err := net.Dial("tcp", ln.Addr().String())
 			if err != nil {
 				t.Fatal(err)

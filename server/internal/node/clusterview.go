@@ -13,11 +13,11 @@ import (
 
 // startClusterView creates the collector behind cluster-wide CLIENT, SLOWLOG and LATENCY. A node that is down misses
 // CLIENT PAUSE and UNPAUSE, so it fetches the pause state whenever it regains its lease.
-func (s *Server) startOverview() {
-	s.overview = clusterview.New(clusterview.Options{Context: s.ctx, Survey: s.opt.Survey, Local: (*node)(s), Slow: s.slow, Logger: s.log})
+func (s *Server) startClusterView() {
+	s.clusterView = clusterview.New(clusterview.Options{Context: s.ctx, Survey: s.opt.RPC, Local: (*node)(s), Slow: s.slow, Logger: s.log})
 	var leasedUntil atomic.Int64
 	back := make(chan struct{}, 1)
-	s.heard = func() {
+	s.onReportAcked = func() {
 		if leasedUntil.Swap(int64(s.opt.Cluster.LeaseUntil())) <= int64(clock.Mono()) {
 			select {
 			case back <- struct{}{}:
@@ -30,25 +30,25 @@ func (s *Server) startOverview() {
 		for {
 			select {
 			case <-back:
-				again = time.After(knownAfter)
+				again = time.After(rejoinDelay)
 			case <-again:
 			case <-s.ctx.Done():
 				return
 			}
-			s.overview.CatchUp()
+			s.clusterView.CatchUp()
 		}
 	})
 }
 
 // After rejoinDelay the pause state is fetched again, since peers may have considered the node down until then.
-const knownAfter = 2 * time.Second
+const rejoinDelay = 2 * time.Second
 
 // Scope implements admin.Node.
-func (n *node) Scope(alone bool) admin.Scope { return n.overview.Scope(alone) }
+func (n *node) Scope(alone bool) admin.Scope { return n.clusterView.Scope(alone) }
 
 // Usage implements clusterview.Local.
 func (n *node) Usage() *stats.Usage {
-	g := n.usage.Commands
+	g := n.stats.Commands
 	return stats.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
 }
 
@@ -61,26 +61,26 @@ func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
 }
 
 func (n *node) FollowPause() {
-	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.overview.Paused()) })
+	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.clusterView.Paused()) })
 }
 
-const awaitStep = time.Millisecond
+const awaitPollInterval = time.Millisecond
 
 // AwaitRequests waits until the requests now in flight have finished, or the timeout expires.
-func (n *node) AwaitRequests(most time.Duration) {
-	s, deadline := n.srv(), time.Now().Add(most)
-	underWay := make(map[*loop]*func() bool, len(s.loops)) // each loop uses only its own entry
+func (n *node) AwaitRequests(timeout time.Duration) {
+	s, deadline := n.srv(), time.Now().Add(timeout)
+	inFlight := make(map[*loop]*func() bool, len(s.loops)) // each loop uses only its own entry
 	for _, l := range s.loops {
-		underWay[l] = new(func() bool)
+		inFlight[l] = new(func() bool)
 	}
-	look := func(l *loop) bool {
-		still := underWay[l]
+	busy := func(l *loop) bool {
+		still := inFlight[l]
 		if *still == nil {
 			*still = l.sessions.InFlight()
 		}
 		return (*still)()
 	}
-	for time.Now().Before(deadline) && slices.Contains(slices.Collect(perLoop(s, look)), true) {
-		time.Sleep(awaitStep)
+	for time.Now().Before(deadline) && slices.Contains(slices.Collect(perLoop(s, busy)), true) {
+		time.Sleep(awaitPollInterval)
 	}
 }

@@ -66,15 +66,15 @@ type LoopComponents struct {
 func (s *Server) Components() Components {
 	c := Components{
 		Options: &s.opt, Settings: &s.settings, Group: s.group, Sessions: &s.sessions,
-		Ownership: &s.serving, Proxy: &s.links, Executor: &s.owner, Replicator: s.copies,
-		MaxMemory: s.memory, Driver: s.together, Broker: s.news, Tracking: s.tracking,
-		Stats: s.usage, SlowLog: s.slow, Context: s.ctx, Go: s.wg.Go,
+		Ownership: &s.ownership, Proxy: &s.proxy, Executor: &s.executor, Replicator: s.replicator,
+		MaxMemory: s.memory, Driver: s.driver, Broker: s.broker, Tracking: s.tracking,
+		Stats: s.stats, SlowLog: s.slow, Context: s.ctx, Go: s.wg.Go,
 	}
 	for _, l := range s.loops {
 		c.Loops = append(c.Loops, &LoopComponents{
 			Events: l.ev, Requests: &l.req, Sessions: &l.sessions, Ownership: &l.view,
-			Router: &l.router, Proxy: &l.links, Executor: &l.own, Replicator: &l.copies,
-			Driver: &l.txns, Broker: &l.news, Tracking: &l.tracking, Stats: &l.usage,
+			Router: &l.router, Proxy: &l.proxy, Executor: &l.executor, Replicator: &l.replicator,
+			Driver: &l.txns, Broker: &l.broker, Tracking: &l.tracking, Stats: &l.stats,
 			Follow: l.ApplyMap,
 		})
 	}

@@ -5,9 +5,9 @@ import "context"
 // Private names for the tests of package node_test. Those tests cannot be in this package, because nodetest imports it.
 
 const (
-	ErrPanicked    = errPanicked
-	MaxLinger      = lingerMost
-	UpkeepInterval = roundEvery
+	ErrPanicked         = errPanicked
+	MaxLinger           = lingerTimeout
+	MaintenanceInterval = maintenanceInterval
 )
 
 type StatusReport = status

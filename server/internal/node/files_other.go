@@ -3,4 +3,4 @@
 package node
 
 // openFileLimit returns 0 (unlimited), because the limit is unknown on this platform.
-func openFiles() int64 { return 0 }
+func openFileLimit() int64 { return 0 }

@@ -8,7 +8,7 @@ import (
 )
 
 // openFileLimit returns RLIMIT_NOFILE, which the Go runtime has raised to the hard limit, or 0 if unlimited.
-func openFiles() int64 {
+func openFileLimit() int64 {
 	var lim syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim) != nil || lim.Cur > math.MaxInt32 {
 		return 0

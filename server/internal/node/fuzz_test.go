@@ -43,7 +43,7 @@ func (n *fuzzNode) alive(t *testing.T) {
 }
 
 // sleepsOrExits reports whether p may contain a command that sleeps or stops the process by design.
-func dozing(p []byte) bool {
+func sleepsOrExits(p []byte) bool {
 	s := strings.ToLower(string(p))
 	return strings.Contains(s, "debug") || strings.Contains(s, "shutdown") || strings.Contains(s, "pause")
 }
@@ -79,7 +79,7 @@ func FuzzInboundFrames(f *testing.F) {
 	}
 	n := startFuzzNode(f, 50*time.Millisecond)
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if dozing(p) {
+		if sleepsOrExits(p) {
 			t.Skip()
 		}
 		in := n.nodes[1].DialPeer(t, n.nodes[0])
@@ -197,7 +197,7 @@ func FuzzSessionBytes(f *testing.F) {
 	settings.MaxBulk, settings.QueryBuffer, settings.OutputHard = 1<<20, 4<<20, 64<<20
 	nd := nodetest.StartPartial(f, 1, 1, 1, settings)[0]
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if dozing(p) {
+		if sleepsOrExits(p) {
 			t.Skip()
 		}
 		var rd resp.Reader

@@ -18,17 +18,17 @@ func TestVirtualLeaveWaitsForFunctions(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		var reachable atomic.Bool
 		nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
-			nodes[0].QueryScripts = func(ctx context.Context, _ ring.NodeID, q *registry.Question) (*registry.Answer, error) {
+			nodes[0].QueryScripts = func(ctx context.Context, _ ring.NodeID, q *registry.Request) (*registry.Response, error) {
 				if !reachable.Load() {
 					return nil, errors.New("the node is starting")
 				}
-				return nodes[1].AnswerScripts(ctx, q)
+				return nodes[1].HandleScriptRequest(ctx, q)
 			}
 		})
 		nd := nodes[0]
 		library := []byte("#!lua name=lib\nredis.register_function('f', function() return 1 end)")
 		state := &registry.State{Version: registry.Version{Term: 1, Change: 1}, Sources: [][]byte{library}}
-		if _, err := nd.AnswerScripts(t.Context(), &registry.Question{Functions: state}); err != nil {
+		if _, err := nd.HandleScriptRequest(t.Context(), &registry.Request{Functions: state}); err != nil {
 			t.Fatal(err)
 		}
 		asked := 0
@@ -39,7 +39,7 @@ func TestVirtualLeaveWaitsForFunctions(t *testing.T) {
 			reachable.Store(asked > 2)
 			return control.Departure{Safe: true, HasSuccessors: true}
 		}
-		if d := nd.Leave(t.Context(), clock.Mono(), patient); !d.Safe || asked != 3 {
+		if d := nd.Leave(t.Context(), clock.Mono(), notQuick); !d.Safe || asked != 3 {
 			t.Errorf("%+v after %d Depart calls", d, asked)
 		}
 		if nodes[1].Executor.Scripts.Function([]byte("f")) == nil {

@@ -11,9 +11,9 @@ import (
 
 const (
 	// drainPollInterval is how often a leaving node checks for unfinished requests and open connections.
-	leaveEvery = 5 * time.Millisecond
+	drainPollInterval = 5 * time.Millisecond
 	// departPollInterval is how often it asks the leader for permission to stop, which costs the leader about 1 ms.
-	departEvery = 20 * time.Millisecond
+	departPollInterval = 20 * time.Millisecond
 )
 
 // Leave hands over the data that only this node has. It returns when that is done and other nodes have stopped
@@ -22,7 +22,7 @@ const (
 //
 // While quick returns true, only slots that already have an in-sync replica are handed off.
 func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bool) control.Departure {
-	tick := time.NewTicker(departEvery)
+	tick := time.NewTicker(departPollInterval)
 	defer tick.Stop()
 	last := control.Departure{Left: -1}
 	for {
@@ -40,7 +40,7 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 			d.Safe = s.empty()
 			return d
 		case d.Safe, v.Leaving && v.ToHandOver == 0 && quick():
-			if s.linger(ctx); quick() || !s.copies.HasOrphanedReplica(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
+			if s.linger(ctx); quick() || !s.replicator.HasOrphanedReplica(s.opt.Cluster.Map()) && s.handOverFunctions(ctx) {
 				return d
 			}
 			last = control.Departure{Left: -1} // the leader's answer may predate the loss of a replication stream
@@ -58,35 +58,35 @@ func (s *Server) Stay() { s.opt.Cluster.CancelDeparture() }
 
 // empty reports whether the node holds no keys, even as a replica, and no functions.
 func (s *Server) empty() bool {
-	return s.copies.IsEmpty() && s.owner.Scripts.Functions().Count() == 0
+	return s.replicator.IsEmpty() && s.executor.Scripts.Functions().Count() == 0
 }
 
 // After its handoffs, a node keeps forwarding until it has been idle for lingerQuiet, but at most for lingerTimeout.
 const (
-	lingerQuiet = 50 * time.Millisecond
-	lingerMost  = time.Second
+	lingerQuiet   = 50 * time.Millisecond
+	lingerTimeout = time.Second
 )
 
 // linger waits for the requests that other nodes sent before they learned of the handoffs.
 func (s *Server) linger(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lingerMost)
+	ctx, cancel := context.WithTimeout(ctx, lingerTimeout)
 	defer cancel()
-	tick := time.NewTicker(leaveEvery)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
-	served, since := s.usage.Totals()[stats.Served], time.Now()
+	served, since := s.stats.Totals()[stats.Served], time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		n := s.usage.Totals()
-		owed := n[stats.Parked] + n[stats.Holding] + n[stats.InFlight] - n[stats.Blocked] + s.owner.Tasks[executor.SlowData].Load()
+		n := s.stats.Totals()
+		pending := n[stats.Parked] + n[stats.Holding] + n[stats.InFlight] - n[stats.Blocked] + s.executor.Tasks[executor.SlowData].Load()
 		for _, l := range s.loops {
-			owed += int64(l.own.Barriers())
+			pending += int64(l.executor.Barriers())
 		}
 		switch now := n[stats.Served]; {
-		case now != served || owed > 0:
+		case now != served || pending > 0:
 			served, since = now, time.Now()
 		case time.Since(since) >= lingerQuiet:
 			return
@@ -107,7 +107,7 @@ func (s *Server) CloseClients() {
 		l.ev.PostWait(ctx, l.ev.Linger)
 		l.ev.PostWait(ctx, l.sessions.EndSessions)
 	}
-	tick := time.NewTicker(leaveEvery)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 	for s.sessions.Clients() > 0 {
 		select {

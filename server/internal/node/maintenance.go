@@ -15,8 +15,8 @@ import (
 // Keyspace maintenance (expiry, eviction, releasing memory) runs in time slices of [maxmemory.SliceBudget], one per
 // maintenanceInterval. While work remains, the next follows after slicePause, using at most a third of a core.
 const (
-	roundEvery = stats.SampleEvery
-	slicePause = 4 * time.Millisecond
+	maintenanceInterval = stats.SampleEvery
+	slicePause          = 4 * time.Millisecond
 	// emptyRounds multiplies the interval while the keyspace is empty.
 	emptyRounds = 10
 )
@@ -24,10 +24,10 @@ const (
 // maintain runs keyspace maintenance, and samples rates and peak memory, until the server closes.
 func (s *Server) maintain() {
 	rounds, skipped := make(chan struct{}, 1), 0
-	defer clock.Regularly(roundEvery, func() {
+	defer clock.Regularly(maintenanceInterval, func() {
 		used := s.opt.Keyspace.MemoryUsed()
-		s.usage.Sample(time.Now(), used)
-		if skipped++; used == 0 && skipped < emptyRounds && !s.owner.Waiters.HasReady() {
+		s.stats.Sample(time.Now(), used)
+		if skipped++; used == 0 && skipped < emptyRounds && !s.executor.Waiters.HasReady() {
 			return
 		}
 		skipped = 0
@@ -39,7 +39,7 @@ func (s *Server) maintain() {
 	more := time.NewTimer(0)
 	defer more.Stop()
 	slice := func() {
-		if s.slice(time.Now().UnixMilli()) {
+		if s.maintenanceStep(time.Now().UnixMilli()) {
 			more.Reset(slicePause)
 		}
 	}
@@ -60,26 +60,26 @@ func (s *Server) maintain() {
 }
 
 // maintenanceStep runs one time slice of maintenance, and reports whether work remains.
-func (s *Server) slice(now int64) (more bool) {
-	if s.overview.Paused() == command.NoPause { // keys must not change during CLIENT PAUSE
+func (s *Server) maintenanceStep(now int64) (more bool) {
+	if s.clusterView.Paused() == command.NoPause { // keys must not change during CLIENT PAUSE
 		began := clock.Tick()
 		more = s.memory.Slice(now)
 		s.slow.Event(slowlog.EventExpireCycle, clock.Tick().Since(began))
 	}
-	if s.owner.Waiters.HasReady() { // a command is blocked on a key that was just removed
-		s.loops[0].ev.Post(nothing)
+	if s.executor.Waiters.HasReady() { // a command is blocked on a key that was just removed
+		s.loops[0].ev.Post(noop)
 	}
-	more = s.serving.DropStale(maxmemory.SliceBudget) || more
+	more = s.ownership.DropStale(maxmemory.SliceBudget) || more
 	return s.memory.Reclaim(s.opt.Cluster.Map().Rebalance.Running()) || more
 }
 
 // catchUp runs maintenance on a slot between two of its transactions, and reports whether work remains.
 func (s *Server) catchUp(slot uint16) (more bool) {
-	return s.overview.Paused() != command.NoPause || s.memory.CleanUpSlot(slot)
+	return s.clusterView.Paused() != command.NoPause || s.memory.CleanUpSlot(slot)
 }
 
 // HandleRemoteEviction evicts keys at the request of a node that replicates them.
-func (s *Server) Relieve(from ring.NodeID, req *maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
+func (s *Server) HandleRemoteEviction(from ring.NodeID, req *maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error) {
 	return s.memory.HandleRemoteEviction(from, req)
 }
 
@@ -90,11 +90,11 @@ type Load struct {
 
 // Load returns the node's current load.
 func (s *Server) Load() Load {
-	own, keys := s.copies.PrimarySlots(), int64(0)
+	own, keys := s.replicator.PrimarySlots(), int64(0)
 	for db := range store.Databases {
 		keys += s.opt.Keyspace.CountIn(db, own)
 	}
-	ops, _, _ := s.usage.Rates()
+	ops, _, _ := s.stats.Rates()
 	return Load{Keys: keys, MemoryBytes: s.opt.Keyspace.MemoryUsed(), OpsPerSec: ops}
 }
 

@@ -65,7 +65,7 @@ func TestLargeAfterSmall(t *testing.T) {
 
 // TestValueLargerThanMaxMemory checks that such a value is accepted while keys are evictable. Otherwise writes must
 // fail rather than wait forever.
-func TestLargerThanAllRoom(t *testing.T) {
+func TestValueLargerThanMaxMemory(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const limit = 8 << 20
 	nd, c := startFull(t, limit, store.AllKeysLRU)
@@ -86,7 +86,7 @@ func TestLargerThanAllRoom(t *testing.T) {
 
 // TestLargeWriteOnNodeFullOfReplicas checks that remote eviction frees memory, and that the write proceeds if it
 // cannot.
-func TestLargeBesideCopies(t *testing.T) {
+func TestLargeWriteOnNodeFullOfReplicas(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const limit, size = 16 << 20, 4 << 20
 	var helps atomic.Bool
@@ -145,10 +145,10 @@ func TestLargeFromAnotherNode(t *testing.T) {
 // most keys are in a slot in handoff, and cannot be evicted.
 func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 	const limit = 2 << 20
-	for _, copies := range []bool{false, true} {
+	for _, replicated := range []bool{false, true} {
 		settings := nodetest.DefaultSettings()
 		settings.Policy = store.AllKeysLRU.String()
-		if copies {
+		if replicated {
 			settings.MaxMemory = limit
 		}
 		nd := nodetest.StartWith(t, 2, 1, 1, settings, func(nodes []*nodetest.Node) { nodes[0].CurrentMap.Slots[0].Next = 1 })[0]
@@ -163,7 +163,7 @@ func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 				nd.MaxMemory.ReplicaDataAdded(nd.Keyspace.SlotBytes(slot))
 			}
 		}
-		if fill(0, 205); copies {
+		if fill(0, 205); replicated {
 			fill(1, 200)
 		} else {
 			fill(0, 400)
@@ -183,7 +183,7 @@ func TestWritesGoOnBeyondTheLimit(t *testing.T) {
 
 // TestHeldWriteWaitsWhileEvicting checks that a write fails only after --hold without any eviction. The test fakes the
 // time.
-func TestHeldWriteWaitsWhileKeysGiveWay(t *testing.T) {
+func TestHeldWriteWaitsWhileEvicting(t *testing.T) {
 	const limit = 2 << 20
 	settings := nodetest.DefaultSettings()
 	settings.MaxMemory, settings.Policy, settings.Hold = limit, store.AllKeysLRU.String(), time.Hour

@@ -128,17 +128,17 @@ func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pair
 func (n *node) PasswordSet() bool                 { return n.settings.Load().RequirePass != "" }
 func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
 func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
-func (n *node) ShutdownAbort() bool               { return n.opt.CallOff() }
+func (n *node) ShutdownAbort() bool               { return n.opt.AbortShutdown() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
 
 // errShutdownAborted is the result of an aborted SHUTDOWN. Clients get Redis's error text instead.
-var errStays = errors.New("shutdown aborted")
+var errShutdownAborted = errors.New("shutdown aborted")
 
 // Shutdown requests a shutdown, and blocks until the node closes or the shutdown is aborted.
 func (n *node) Shutdown(now bool) error {
 	select {
 	case <-n.opt.Stop(now):
-		return errStays
+		return errShutdownAborted
 	case <-n.ctx.Done():
 		return nil
 	}
@@ -148,15 +148,15 @@ func (n *node) Shutdown(now bool) error {
 // spelling, because clients look it up in the reply.
 func (n *node) ConfigGet(patterns []string) [][2]string {
 	var out [][2]string
-	asked, told := make(map[string]bool), make(map[string]bool)
+	seenPatterns, seenNames := make(map[string]bool), make(map[string]bool)
 	for _, p := range patterns {
-		if asked[p] {
+		if seenPatterns[p] {
 			continue
 		}
-		asked[p] = true
+		seenPatterns[p] = true
 		for _, pair := range n.opt.Config.Get(p) {
-			if !told[pair[0]] {
-				told[pair[0]] = true
+			if !seenNames[pair[0]] {
+				seenNames[pair[0]] = true
 				if strings.EqualFold(pair[0], p) {
 					pair[0] = p
 				}
@@ -173,7 +173,7 @@ func (n *node) ConfigRewrite() error {
 }
 
 func (n *node) ConfigResetStat() {
-	n.usage.Reset()
+	n.stats.Reset()
 	n.opt.Keyspace.ResetStats()
 }
 
@@ -201,16 +201,16 @@ func (n *node) Topology() *admin.Topology {
 			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
 			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
 		}
-		if p := s.links.Peer(nd.ID); p != nil && ring.Index(i) != self {
+		if p := s.proxy.Peer(nd.ID); p != nil && ring.Index(i) != self {
 			tn.Linked = p.Links.Load() > 0
 			tn.LinkSinceMilli = p.Since.Load()
 			tn.SendBuffered = int(p.Buffered.Load())
 		}
 		t.Nodes = append(t.Nodes, tn)
 	}
-	sent := int64(s.copies.Offset())
+	sent := int64(s.replicator.Offset())
 	t.Nodes[t.Self].ReplOffset = sent
-	for id, state := range s.copies.OutStreams() {
+	for id, state := range s.replicator.OutStreams() {
 		if i := m.IndexOf(id); i != ring.None && self != ring.None {
 			t.Nodes[i].ReplOffset = max(0, sent-int64(state.LagBytes))
 		}
@@ -274,18 +274,18 @@ func splitAddr(addr string) (string, int) {
 // takes about 1 ms, and must not be called on one.
 func (s *Server) SlotStats() []stats.SlotStat {
 	sizes := s.opt.Keyspace.SlotSizes()
-	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.usage.SlotPart(l.view.Map, l.view.Self) })
+	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.stats.SlotPart(l.view.Map, l.view.Self) })
 	m := s.opt.Cluster.Map()
-	return s.usage.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
+	return s.stats.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
 }
 
 // HotKeys returns up to limit of this node's hottest keys, hottest first. It must not be called on a loop.
-func (s *Server) HotKeys(most int) []stats.HotKey {
-	return s.usage.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.usage.KeyPart() }), most)
+func (s *Server) HotKeys(limit int) []stats.HotKey {
+	return s.stats.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.stats.KeyPart() }), limit)
 }
 
-func (n *node) SlotStats() []stats.SlotStat     { return n.srv().SlotStats() }
-func (n *node) HotKeys(most int) []stats.HotKey { return n.srv().HotKeys(most) }
+func (n *node) SlotStats() []stats.SlotStat      { return n.srv().SlotStats() }
+func (n *node) HotKeys(limit int) []stats.HotKey { return n.srv().HotKeys(limit) }
 
 // Stats returns the statistics for INFO.
 func (n *node) Stats() stats.Snapshot {
@@ -295,13 +295,13 @@ func (n *node) Stats() stats.Snapshot {
 	keys := ks.Stats()
 	memory := ks.Memory()
 	process := stats.ReadProcess()
-	ops, in, out := s.usage.Rates()
-	commands := s.usage.Commands.Totals()
+	ops, in, out := s.stats.Rates()
+	commands := s.stats.Commands.Totals()
 	total := uint64(0)
 	for i := range commands {
 		total += commands[i].Calls
 	}
-	counts := s.usage.Totals()
+	counts := s.stats.Totals()
 	sum := func(f stats.Figure) uint64 { return uint64(counts[f]) }
 	left := s.opt.Cluster.LeaseUntil() - clock.Mono()
 	st := stats.Snapshot{
@@ -310,7 +310,7 @@ func (n *node) Stats() stats.Snapshot {
 		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(stats.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
 		MaxInput: int(sum(stats.MaxInput)), MaxOutput: int(sum(stats.MaxOutput)),
 		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) + sum(stats.Holding)),
-		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.usage.Peak(), MemoryRSS: process.Resident, MemorySystem: process.Machine,
+		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: process.Machine,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
 		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
 		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), DeniedLogins: sum(stats.Denied), Commands: total, OpsPerSec: ops,
@@ -322,11 +322,11 @@ func (n *node) Stats() stats.Snapshot {
 		OverLimitNowMilli: keys.OverLimitNow.Milliseconds(), Hits: keys.Hits, Misses: keys.Misses,
 		DirtyKeys: keys.Changes, Batches: sum(stats.Batches),
 		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
-		PerCommand: commands, Latency: s.usage.Commands.Latencies(), PerError: s.usage.Commands.Errors.Counts(), Replication: s.replicationStats(),
+		PerCommand: commands, Latency: s.stats.Commands.Latencies(), PerError: s.stats.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
 	st.Tracking = s.tracking.Counts()
-	st.BlockingKeys, st.BlockingKeysOnGone = s.owner.Waiters.Keys()
-	own := s.ownSlots() // replicated keys are counted on their primary only
+	st.BlockingKeys, st.BlockingKeysOnGone = s.executor.Waiters.Keys()
+	own := s.primarySlots() // replicated keys are counted on their primary only
 	st.PrimarySlots = *own
 	for db := range st.Databases {
 		expires := ks.VolatileIn(db, own)

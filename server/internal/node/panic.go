@@ -24,20 +24,20 @@ func (l *loop) panicked() {
 			l.srv.log.ErrorContext(logs.LastWords(), "cannot report the request that caused the panic", "err", r)
 		}
 	}()
-	c, by := l.own.Running()
+	c, by := l.executor.Running()
 	if c == nil {
-		l.panickedAlone()
+		l.logPanicWithoutRequest()
 		return
 	}
 	if c.Conn != nil {
 		by = c.Conn.(*session.Session).Current()
 	}
-	l.srv.panickedOver(l.ev, c, by)
+	l.srv.reportPanic(l.ev, c, by)
 }
 
 // logPanicWithoutRequest logs a panic that no request caused, naming the replicated effect being applied, if any.
-func (l *loop) panickedAlone() {
-	if effect, primary := l.copies.Applying(); effect != "" {
+func (l *loop) logPanicWithoutRequest() {
+	if effect, primary := l.replicator.Applying(); effect != "" {
 		l.srv.log.ErrorContext(logs.LastWords(), "this node has panicked over an effect, and stops", "effect", effect, "primary", primary)
 		return
 	}
@@ -45,7 +45,7 @@ func (l *loop) panickedAlone() {
 }
 
 // reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
-func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
+func (s *Server) reportPanic(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	s.log.ErrorContext(logs.LastWords(), "this node has panicked over a request, and stops", "request", c.Describe())
 	if by.Sink == nil {
 		return // a transaction step, whose coordinator has been notified
@@ -60,18 +60,18 @@ func (s *Server) panickedOver(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	if !ok {
 		return
 	}
-	home, say := to.On(), func() { to.LastWords(by.Tag, out.B) }
-	if home == on {
-		say()
+	connLoop, send := to.On(), func() { to.LastWords(by.Tag, out.B) }
+	if connLoop == on {
+		send()
 		return
 	}
-	said := make(chan struct{})
-	home.Post(func() { say(); close(said) })
+	sent := make(chan struct{})
+	connLoop.Post(func() { send(); close(sent) })
 	select {
-	case <-said:
-	case <-time.After(lastWait): // that loop may be blocked on a latch that the command holds
+	case <-sent:
+	case <-time.After(panicReplyTimeout): // that loop may be blocked on a latch that the command holds
 	}
 }
 
 // panicReplyTimeout is how long a panicking node waits for another loop to send the error reply.
-const lastWait = 200 * time.Millisecond
+const panicReplyTimeout = 200 * time.Millisecond

@@ -31,7 +31,7 @@ func TestPanicChild(t *testing.T) {
 	io.Copy(io.Discard, os.Stdin)
 }
 
-func panicking(t *testing.T) (client, peer, id string, log *bytes.Buffer, wait func() error) {
+func startPanicChild(t *testing.T) (client, peer, id string, log *bytes.Buffer, wait func() error) {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -73,8 +73,8 @@ func checkPanicLog(t *testing.T, err error, log string) {
 }
 
 // TestPanicInForwardedRequest checks that the client's node gets an error reply, so that it does not retry the request.
-func TestPanicOverAPeersRequest(t *testing.T) {
-	_, addr, id, log, wait := panicking(t)
+func TestPanicInForwardedRequest(t *testing.T) {
+	_, addr, id, log, wait := startPanicChild(t)
 	who := bus.Identity{ClusterID: func() string { return "test" }, NodeID: fmt.Sprintf("%040x", 2)}
 	nc, _, err := bus.Dial(t.Context(), addr, bus.KindProxy, who, id)
 	if err != nil {
@@ -107,8 +107,8 @@ func keyToPanic() string {
 }
 
 // TestPanicInLocalRequest checks that a local client gets an error reply before the node exits.
-func TestPanicOverAClientsRequest(t *testing.T) {
-	addr, _, _, log, wait := panicking(t)
+func TestPanicInLocalRequest(t *testing.T) {
+	addr, _, _, log, wait := startPanicChild(t)
 	c := nodetest.Dial(t, addr)
 	c.Send(nodetest.Encode("SET", nodetest.KeyOn(0, 2, "a"), "v"), nodetest.Encode("PANIC", keyToPanic(), "secret"), nodetest.Encode("PING"))
 	c.WantReply("+OK|")
@@ -119,7 +119,7 @@ func TestPanicOverAClientsRequest(t *testing.T) {
 
 // TestPanicWithinATransaction checks that the client of a distributed transaction gets that error reply too.
 func TestPanicWithinATransaction(t *testing.T) {
-	addr, _, _, log, wait := panicking(t)
+	addr, _, _, log, wait := startPanicChild(t)
 	c := nodetest.Dial(t, addr)
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Encode("PANIC", keyToPanic(), "secret"), nodetest.Encode("SET", nodetest.KeyOn(1, 2, "b"), "v"), nodetest.Cmd("EXEC"))
 	c.WantReply("+OK|")

@@ -16,9 +16,9 @@ import (
 // replicationStats describes the outbound and inbound replication streams, for INFO and ROLE.
 func (s *Server) replicationStats() stats.ReplicationStats {
 	m, now := s.opt.Cluster.Map(), clock.Mono()
-	r := stats.ReplicationStats{KeptAtMost: int64(s.copies.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.leastInSync(m)}
-	r.Offset, r.MinInSync = int64(s.copies.Offset()), m.MinInSync()
-	for id, state := range s.copies.OutStreams() {
+	r := stats.ReplicationStats{KeptAtMost: int64(s.replicator.Options().Buffer), MinReplicas: s.settings.Load().MinReplicas, Good: s.minInSync(m)}
+	r.Offset, r.MinInSync = int64(s.replicator.Offset()), m.MinInSync()
+	for id, state := range s.replicator.OutStreams() {
 		r.Kept += int64(state.LagBytes)
 		n := m.Node(m.IndexOf(id))
 		if !state.Connected || n == nil {
@@ -40,7 +40,7 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 	for i := range r.Replicas {
 		r.Replicas[i].Offset = max(0, r.Offset-r.Replicas[i].Offset)
 	}
-	for _, in := range s.copies.InStreams() {
+	for _, in := range s.replicator.InStreams() {
 		src := stats.SourceStats{ID: string(in.Sender), Connected: in.Open, Copies: in.Syncing > 0, LastSec: -1, Offset: int64(in.Offset)}
 		if in.LastContact > 0 {
 			src.LastSec = seconds(now - in.LastContact)
@@ -53,7 +53,7 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 func seconds(d time.Duration) int64 { return int64(max(0, d) / time.Second) }
 
 // minInSync returns the lowest in-sync replica count among this node's primary slots, or 0 if it has none.
-func (s *Server) leastInSync(m *ring.Map) int {
+func (s *Server) minInSync(m *ring.Map) int {
 	self, least := m.IndexOf(s.opt.Self.ID), ring.MaxReplicas+1
 	for slot := range m.Slots {
 		if e := &m.Slots[slot]; e.Primary == self && self != ring.None {
@@ -71,19 +71,19 @@ const adminTimeout = 5 * time.Second
 
 // Failover hands off a node's primary slots. See [control.Plane.Failover].
 func (n *node) Failover(id string) (handed, stuck int, err error) {
-	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
+	return n.srv().requestHandover(func(ctx context.Context) (control.Handover, error) {
 		return n.opt.Cluster.Failover(ctx, ring.NodeID(id))
 	})
 }
 
 // Drain starts or stops draining a node. See [control.Plane.Drain].
 func (n *node) Drain(id string, on bool) (handed, stuck int, err error) {
-	return n.srv().ask(func(ctx context.Context) (control.Handover, error) {
+	return n.srv().requestHandover(func(ctx context.Context) (control.Handover, error) {
 		return n.opt.Cluster.Drain(ctx, ring.NodeID(id), on)
 	})
 }
 
-func (s *Server) ask(fn func(context.Context) (control.Handover, error)) (handed, stuck int, err error) {
+func (s *Server) requestHandover(fn func(context.Context) (control.Handover, error)) (handed, stuck int, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, adminTimeout)
 	defer cancel()
 	h, err := fn(ctx)

@@ -12,7 +12,7 @@ import (
 
 // Reading implements resources.Source. It neither waits for an event loop nor takes a shard latch.
 func (s *Server) Reading() resources.Reading {
-	counts, resets := s.usage.Lifetime()
+	counts, resets := s.stats.Lifetime()
 	process, load := stats.ReadProcess(), s.Load()
 	r := resources.Reading{
 		Wall: time.Now(), Mono: clock.Mono(), CPU: process.CPUUser + process.CPUSystem, Ops: uint64(counts[stats.Executed]),
@@ -31,7 +31,7 @@ func (s *Server) Reading() resources.Reading {
 // Resettable implements resources.Source. Latency covers only data commands, so that monitoring does not skew it.
 func (s *Server) Resettable() (r resources.Resettable) {
 	// Read the reset count first: the next call then detects a reset between these lines, and nothing counts twice.
-	_, r.Resets = s.usage.Lifetime()
+	_, r.Resets = s.stats.Lifetime()
 	st := s.Node().Stats()
 	r.Evicted = st.Evicted
 	for _, e := range st.PerError {
@@ -64,9 +64,9 @@ func (s *Server) OpenFiles() int64 { return s.sessions.Files }
 func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
 
 // KeyRateShare calls [stats.Totals.KeyRateShare].
-func (s *Server) KeyRateShare(slot int) float64 { return s.usage.KeyRateShare(slot) }
+func (s *Server) KeyRateShare(slot int) float64 { return s.stats.KeyRateShare(slot) }
 
 // KeySamples calls [stats.Totals.KeySamples].
 func (s *Server) KeySamples(slot int, opsPerSec float64) float64 {
-	return s.usage.KeySamples(slot, opsPerSec)
+	return s.stats.KeySamples(slot, opsPerSec)
 }

@@ -28,7 +28,7 @@ func (p *scriptPeers) Others() (ids []ring.NodeID) {
 const functionsSlot = 0
 
 // Coordinator returns the primary of functionsSlot, or "" if there is none or it is this node without a lease.
-func (p *scriptPeers) Home() (id ring.NodeID, term uint64) {
+func (p *scriptPeers) Coordinator() (id ring.NodeID, term uint64) {
 	m := p.opt.Cluster.Map()
 	slot := &m.Slots[functionsSlot]
 	if slot.Primary == ring.None {
@@ -40,36 +40,36 @@ func (p *scriptPeers) Home() (id ring.NodeID, term uint64) {
 	return id, slot.Epoch
 }
 
-func (p *scriptPeers) Ask(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error) {
-	return p.opt.AskScripts(ctx, to, q)
+func (p *scriptPeers) Call(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error) {
+	return p.opt.CallScripts(ctx, to, q)
 }
 
 // HandleScriptRequest serves another node's request to the script registry.
-func (s *Server) AnswerScripts(ctx context.Context, q *registry.Question) (*registry.Answer, error) {
-	return s.owner.Scripts.Answer(ctx, q)
+func (s *Server) HandleScriptRequest(ctx context.Context, q *registry.Request) (*registry.Response, error) {
+	return s.executor.Scripts.Handle(ctx, q)
 }
 
 // HasScripts reports whether the node has the scripts and functions of the cluster.
-func (s *Server) HasScripts() bool { return s.owner.Scripts.CaughtUp() }
+func (s *Server) HasScripts() bool { return s.executor.Scripts.CaughtUp() }
 
 // handOverFunctions reports whether a node that stays has this node's functions, or no node stays. A node that has just
 // restarted can take slots before it has copied the functions, so the leader's permission to stop does not cover them.
 func (s *Server) handOverFunctions(ctx context.Context) bool {
 	view := s.opt.Cluster.View()
 	staying := slices.DeleteFunc((*scriptPeers)(s).Others(), func(id ring.NodeID) bool { return view.Nodes[id].Leaving })
-	return len(staying) == 0 || s.owner.Scripts.HandOver(ctx, staying)
+	return len(staying) == 0 || s.executor.Scripts.HandOver(ctx, staying)
 }
 
-func (s *Server) newScripts() *registry.Registry {
+func (s *Server) newScriptRegistry() *registry.Registry {
 	opt := registry.Options{ // One extra loop for the transaction driver, which also runs short scripts.
-		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.serving.WakeAll, Patience: s.copies.Options().NodeTimeout, Logger: s.log,
+		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.ownership.WakeAll, Timeout: s.replicator.Options().NodeTimeout, Logger: s.log,
 	}
-	if s.opt.AskScripts != nil {
+	if s.opt.CallScripts != nil {
 		opt.Cluster = (*scriptPeers)(s)
 	}
 	return registry.New(opt)
 }
 
-func (s *Server) newApart() *longscript.Runner {
-	return &longscript.Runner{Scripts: s.owner.Scripts, Node: (*node)(s), Resume: s.together.Resume, Primary: s.together.Primary, Go: s.wg.Go, Closed: s.ctx.Done()}
+func (s *Server) newLongScripts() *longscript.Runner {
+	return &longscript.Runner{Scripts: s.executor.Scripts, Node: (*node)(s), Resume: s.driver.Resume, Primary: s.driver.Primary, Go: s.wg.Go, Closed: s.ctx.Done()}
 }

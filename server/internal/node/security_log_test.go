@@ -21,7 +21,7 @@ func startLogged(t *testing.T, settings node.Settings) (*nodetest.Node, *nodetes
 }
 
 // TestHTTPRequestsAreRejected checks that no line of a browser's HTTP request runs as a command.
-func TestBrowsersAreNoClients(t *testing.T) {
+func TestHTTPRequestsAreRejected(t *testing.T) {
 	nd, log := startLogged(t, nodetest.DefaultSettings())
 	c := nd.Client(t)
 	for name, request := range map[string]string{
@@ -50,7 +50,7 @@ func TestBrowsersAreNoClients(t *testing.T) {
 }
 
 // TestClientErrorLogIsRateLimited checks that many failures produce few log lines, which count the suppressed ones.
-func TestLogOfMany(t *testing.T) {
+func TestClientErrorLogIsRateLimited(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.RequirePass = "secret"
 	nd, log := startLogged(t, settings)

@@ -88,32 +88,32 @@ type Config interface {
 
 // Options configures a [Server]. Logger and the fields that document a nil value are optional.
 type Options struct {
-	Self     ring.Node
-	Loops    int // event loops; at least 1
-	Table    *command.Table
-	Keyspace *store.Keyspace
-	Copies   *replicator.Replicator // the keyspace's effect sink; nil if slots never have replicas
-	Cluster  Cluster
-	Dial     bus.Dialer
+	Self       ring.Node
+	Loops      int // event loops; at least 1
+	Table      *command.Table
+	Keyspace   *store.Keyspace
+	Replicator *replicator.Replicator // the keyspace's effect sink; nil if slots never have replicas
+	Cluster    Cluster
+	Dial       bus.Dialer
 	// DialTransactions opens connections for distributed transactions. If nil, there are none.
-	DialTogether bus.Dialer
+	DialTransactions bus.Dialer
 	// DialEvents opens connections for event streams. If nil, subscribers get only this node's events.
-	DialNews bus.Dialer
-	Settings Settings
-	Config   Config
+	DialEvents bus.Dialer
+	Settings   Settings
+	Config     Config
 	// SetCluster replaces Config.Set on the client port, to change settings cluster-wide. It is nil for a lone node.
 	SetCluster func(pairs [][2]string) (localOnly bool, err error)
 	// RemoteEvict calls [Server.HandleRemoteEviction] on another node. Nil disables remote eviction.
-	AskRelief func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
+	RemoteEvict func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 	// CallScripts calls [Server.HandleScriptRequest] on another node. It is nil for a lone node.
-	AskScripts func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error)
+	CallScripts func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error)
 	// Stop requests a graceful shutdown (SHUTDOWN), which with now does not wait for replicas to sync. The channel is
 	// closed if the shutdown is aborted.
-	Stop    func(now bool) (off <-chan struct{})
-	CallOff func() bool   // for SHUTDOWN ABORT; false if none is under way or it is too late
-	Survey  *rpc.Registry // queries all nodes; nil for a lone node
-	Logger  *slog.Logger
-	Info    Info
+	Stop          func(now bool) (aborted <-chan struct{})
+	AbortShutdown func() bool   // for SHUTDOWN ABORT; false if none is under way or it is too late
+	RPC           *rpc.Registry // queries all nodes; nil for a lone node
+	Logger        *slog.Logger
+	Info          Info
 }
 
 // Info holds the constant process details that INFO reports.
@@ -133,24 +133,24 @@ type Server struct {
 	loops    []*loop
 	settings atomic.Pointer[Settings]
 
-	nextLoop atomic.Uint32 // round robin for inbound links
-	copies   *replicator.Replicator
-	memory   *maxmemory.Manager
-	sessions session.Shared
-	serving  ownership.Manager
-	links    proxy.Shared
-	owner    executor.Shared
-	route    router.Shared
-	together *driver.Driver
-	news     *broker.Broker
-	tracking *tracking.Tracker
-	newLimit chan struct{} // the settings changed: memory may be over its limit now
-	usage    *stats.Totals
-	slow     *slowlog.Log
-	overview *clusterview.Collector
-	heard    func() // called when the leader acknowledges a report
-	runID    string // 40 hex digits, new at each start
-	started  time.Time
+	nextLoop      atomic.Uint32 // round robin for inbound links
+	replicator    *replicator.Replicator
+	memory        *maxmemory.Manager
+	sessions      session.Shared
+	ownership     ownership.Manager
+	proxy         proxy.Shared
+	executor      executor.Shared
+	router        router.Shared
+	driver        *driver.Driver
+	broker        *broker.Broker
+	tracking      *tracking.Tracker
+	newLimit      chan struct{} // the settings changed: memory may be over its limit now
+	stats         *stats.Totals
+	slow          *slowlog.Log
+	clusterView   *clusterview.Collector
+	onReportAcked func() // called when the leader acknowledges a report
+	runID         string // 40 hex digits, new at each start
+	started       time.Time
 
 	ctx    context.Context // canceled when the server closes
 	cancel context.CancelFunc
@@ -165,53 +165,53 @@ func New(opt Options) (*Server, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	if opt.Survey == nil {
-		opt.Survey = rpc.NewRegistry(rpc.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
+	if opt.RPC == nil {
+		opt.RPC = rpc.NewRegistry(rpc.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
 	}
 	s := &Server{
-		opt: opt, log: opt.Logger, started: time.Now(), usage: stats.NewNode(opt.Table),
+		opt: opt, log: opt.Logger, started: time.Now(), stats: stats.NewNode(opt.Table),
 		newLimit: make(chan struct{}, 1), runID: string(ring.NewNodeID()),
 	}
-	s.slow = slowlog.New(s.place)
+	s.slow = slowlog.New(s.nodeIndex)
 	s.slow.Apply(slowlog.ReadSettings(opt.Config.Get))
-	s.usage.Commands.Slow, s.sessions.SlowLog, s.sessions.NodeIndex = s.slow, s.slow, s.place
+	s.stats.Commands.Slow, s.sessions.SlowLog, s.sessions.NodeIndex = s.slow, s.slow, s.nodeIndex
 	for _, name := range []string{"GET", "WAIT"} { // nodes send these to each other internally
 		if opt.Table.Lookup([][]byte{[]byte(name)}) == nil {
 			return nil, fmt.Errorf("node: the command table has no %s", name)
 		}
 	}
-	if s.copies = opt.Copies; s.copies == nil {
-		s.copies = replicator.New(replicator.Options{Self: opt.Self.ID, NodeTimeout: control.DefaultNodeTimeout})
+	if s.replicator = opt.Replicator; s.replicator == nil {
+		s.replicator = replicator.New(replicator.Options{Self: opt.Self.ID, NodeTimeout: control.DefaultNodeTimeout})
 	}
 	s.memory = maxmemory.New(maxmemory.Options{
-		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.copies.Map, PrimarySlots: s.copies.Primary, Retry: s.serving.WakeAll, RequestEviction: opt.AskRelief,
+		Keyspace: opt.Keyspace, Limit: (*node)(s).MaxMemory, Leased: s.leased, Map: s.replicator.Map, PrimarySlots: s.replicator.Primary, Retry: s.ownership.WakeAll, RequestEviction: opt.RemoteEvict,
 	})
 	s.settings.Store(&opt.Settings)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.copies, &s.settings
-	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFiles(), opt.Cluster.LeaseUntil
+	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
+	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil
 	s.sessions.HasShardPort = func() bool { return opt.Cluster.View().Nodes[opt.Self.ID].ShardPort != 0 }
-	s.sessions.WakeAll = s.serving.WakeAll
+	s.sessions.WakeAll = s.ownership.WakeAll
 	s.sessions.LogMaxClients()
-	s.links.Context, s.links.Go, s.links.Dial, s.links.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
-	s.links.Timeout, s.links.Logger, s.links.Level, s.sessions.Level = s.copies.Options().NodeTimeout, s.log, s.level, s.level
-	s.serving = ownership.Manager{
-		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Replicator: s.copies, Stats: s.usage, Context: s.ctx, Go: s.wg.Go,
+	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
+	s.proxy.Timeout, s.proxy.Logger, s.proxy.Level, s.sessions.Level = s.replicator.Options().NodeTimeout, s.log, s.level, s.level
+	s.ownership = ownership.Manager{
+		Self: opt.Self.ID, Cluster: opt.Cluster, Keyspace: opt.Keyspace, Settings: &s.settings, Replicator: s.replicator, Stats: s.stats, Context: s.ctx, Go: s.wg.Go,
 	}
-	s.together, s.news = s.newTogether(), s.newNews()
+	s.driver, s.broker = s.newTransactionDriver(), s.newBroker()
 	s.tracking = s.newTracking()
-	s.serving.OnRelease = func(slots []uint16) { s.together.Release(slots); s.news.Flush() }
-	s.copies.Attach(replicator.Host{
-		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.serving.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
-		BeforeMap: s.together.BeforeMap, AfterMap: s.together.AfterMap, Transactions: feature.Transactions, Tracking: s.tracking,
+	s.ownership.OnRelease = func(slots []uint16) { s.driver.Release(slots); s.broker.Flush() }
+	s.replicator.Attach(replicator.Host{
+		Keyspace: opt.Keyspace, Table: opt.Table, Cluster: opt.Cluster, Logger: opt.Logger, Context: s.ctx, Go: s.wg.Go, Barrier: s.ownership.SyncLoops, OnFullSync: s.memory.ReplicaDataAdded,
+		BeforeMap: s.driver.BeforeMap, AfterMap: s.driver.AfterMap, Transactions: feature.Transactions, Tracking: s.tracking,
 	})
-	s.owner = executor.Shared{
-		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.serving, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
-		SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+	s.executor = executor.Shared{
+		Context: s.ctx, Go: s.wg.Go, Logger: s.log, Ownership: &s.ownership, Map: opt.Cluster.Map, Level: s.level, Keyspace: opt.Keyspace, Table: opt.Table,
+		SlowLog: s.slow, Commands: (*node)(s), RemoteEviction: s.memory.RemoteMayFree, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
 	}
-	s.owner.Scripts = s.newScripts()
-	s.owner.Init()
-	s.route = router.Shared{Table: opt.Table, Memory: s.memory, LongScripts: s.newApart()}
+	s.executor.Scripts = s.newScriptRegistry()
+	s.executor.Init()
+	s.router = router.Shared{Table: opt.Table, Memory: s.memory, LongScripts: s.newLongScripts()}
 	group, err := netloop.New(netloop.Options{
 		Loops:      opt.Loops,
 		NewConn:    func(c *netloop.Conn) netloop.Handler { return c.Loop().User.(*loop).sessions.NewConn(c) },
@@ -229,10 +229,10 @@ func New(opt Options) (*Server, error) {
 		return nil, fmt.Errorf("node: %w", err)
 	}
 	s.group = group
-	s.startOverview()
-	s.together.Start()
-	s.news.Start()
-	opt.Cluster.Subscribe(func(m *ring.Map) { s.news.Look(); s.serving.ApplyMap(m) })
+	s.startClusterView()
+	s.driver.Start()
+	s.broker.Start()
+	opt.Cluster.Subscribe(func(m *ring.Map) { s.broker.Refresh(); s.ownership.ApplyMap(m) })
 	s.wg.Go(s.maintain)
 	s.wg.Go(func() { s.memory.RunRemoteEviction(s.ctx) })
 	return s, nil
@@ -262,7 +262,7 @@ func (s *Server) AcceptLink(nc net.Conn, from bus.Peer) {
 // AcceptStream takes over a replication stream that a primary opened (bus kind 'S', handshake done).
 func (s *Server) AcceptStream(nc net.Conn, from bus.Peer) {
 	l := s.loops[int(s.nextLoop.Add(1))%len(s.loops)]
-	l.copies.Accept(nc, ring.NodeID(from.NodeID))
+	l.replicator.Accept(nc, ring.NodeID(from.NodeID))
 }
 
 // Apply replaces the run-time settings.
@@ -291,27 +291,27 @@ func (s *Server) Close() {
 	s.cancel()
 	s.group.Close()
 	s.wg.Wait()
-	s.owner.Scripts.Close()
-	s.overview.Close()
+	s.executor.Scripts.Close()
+	s.clusterView.Close()
 }
 
 // Report adds the state of this node's replicas to r, and whether the node is ready to take over slots.
 func (s *Server) Report(r *control.Report) {
-	s.copies.Report(r)
-	r.Warming = s.news.Warming()
+	s.replicator.Report(r)
+	r.Warming = s.broker.Warming()
 }
 
 // Meetings returns the slots that requests have used together.
-func (s *Server) Meetings() []ring.Meeting { return s.usage.Meetings() }
+func (s *Server) Meetings() []ring.Meeting { return s.stats.Meetings() }
 
 // ReportAcked is called when the leader has acknowledged a report, which renews the lease. It wakes the loops that had
 // lost the lease: if all their clients are waiting, nothing else would.
-func (s *Server) Heard(r control.Report) {
-	s.news.Leased(s.opt.Cluster.LeaseUntil())
-	s.serving.WakeUnleased()
-	s.copies.ReportAcked(r)
-	s.heard()
-	s.owner.Scripts.Leased(s.opt.Cluster.LeaseUntil())
+func (s *Server) ReportAcked(r control.Report) {
+	s.broker.LeaseRenewed(s.opt.Cluster.LeaseUntil())
+	s.ownership.WakeUnleased()
+	s.replicator.ReportAcked(r)
+	s.onReportAcked()
+	s.executor.Scripts.LeaseRenewed(s.opt.Cluster.LeaseUntil())
 }
 
 // post schedules fn on an event loop, blocking while its queue is full. It returns false once the server closes.
@@ -320,10 +320,10 @@ func (s *Server) post(ev *netloop.Loop, fn func()) bool {
 }
 
 // leased reports whether the node holds a lease now. Event loops use their per-batch snapshot instead.
-func (s *Server) leased() bool { return s.serving.IsLeased() }
+func (s *Server) leased() bool { return s.ownership.IsLeased() }
 
 // nodeIndex returns the node's index in the map, for cluster-unique IDs. A non-member gets one above all members'.
-func (s *Server) place() int {
+func (s *Server) nodeIndex() int {
 	if i := s.opt.Cluster.Map().IndexOf(s.opt.Self.ID); i != ring.None {
 		return int(i)
 	}

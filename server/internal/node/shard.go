@@ -20,7 +20,7 @@ import (
 // ListenShard is ListenTCP for the shard port.
 func (s *Server) ListenShard(addr string) (net.Addr, error) { return s.group.ListenSecondary(addr) }
 
-func (s *Server) ownSlots() *ring.SlotSet {
+func (s *Server) primarySlots() *ring.SlotSet {
 	m, own := s.opt.Cluster.Map(), new(ring.SlotSet)
 	self := m.IndexOf(s.opt.Self.ID)
 	for slot := range m.Slots {

@@ -10,7 +10,7 @@ import (
 
 // TestVirtualShutdownDeliversPoppedElements stops a node while one worker is being served, another is blocked, and a
 // pop is in flight. Each popped element must reach its client, and no further command may run.
-func TestVirtualShutdownDeliversWhatWasTaken(t *testing.T) {
+func TestVirtualShutdownDeliversPoppedElements(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -102,11 +102,11 @@ func TestSlotStatsTime(t *testing.T) {
 		}
 		took := time.Since(began)
 		st := n.SlotStats()
-		dear, cheap := st[nodetest.SlotOf("costly")].CPUMicros, st[nodetest.SlotOf("cheap")].CPUMicros
-		if cheap == 0 || dear+cheap > uint64(took.Microseconds()) {
-			t.Errorf("costly %d us, cheap %d us in %v", dear, cheap, took)
+		expensive, cheap := st[nodetest.SlotOf("costly")].CPUMicros, st[nodetest.SlotOf("cheap")].CPUMicros
+		if cheap == 0 || expensive+cheap > uint64(took.Microseconds()) {
+			t.Errorf("costly %d us, cheap %d us in %v", expensive, cheap, took)
 		}
-		ratios[i] = float64(dear) / float64(max(1, cheap))
+		ratios[i] = float64(expensive) / float64(max(1, cheap))
 	}
 	if slices.Sort(ratios); ratios[nodes/2] < least {
 		t.Errorf("costly commands took so many times what cheap ones did: %.1f, want %d or more", ratios, least)

@@ -63,7 +63,7 @@ func TestVirtualPauseKeepsKeysThatExpire(t *testing.T) {
 		c.Send(nodetest.Cmd("SET k v PX 2000"), nodetest.Cmd("CLIENT PAUSE 3600000 WRITE"))
 		c.WantReply("+OK|")
 		c.WantReply("+OK|")
-		later := time.Now().Add(2*time.Second + 5*node.UpkeepInterval)
+		later := time.Now().Add(2*time.Second + 5*node.MaintenanceInterval)
 		nodetest.WaitFor(t, "some rounds of expiry after the key's time", func() bool { return time.Now().After(later) })
 		if n := nd.Keyspace.Stats().Expired; n != 0 {
 			t.Errorf("%d keys have expired during the pause", n)
@@ -77,8 +77,8 @@ func TestVirtualPauseKeepsKeysThatExpire(t *testing.T) {
 func TestPauseHoldsLongValues(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	c, w := nodes[0].Client(t), nodes[0].Client(t)
-	for owner := range nodes {
-		key := nodetest.KeyOn(owner, 2, "k")
+	for primary := range nodes {
+		key := nodetest.KeyOn(primary, 2, "k")
 		c.Want("CLIENT PAUSE 3600000 WRITE", "+OK|")
 		w.Send(nodetest.Encode("SET", key, strings.Repeat("x", 8<<20)))
 		nodetest.WaitFor(t, "the write to wait", func() bool { return strings.Contains(c.Do("INFO clients"), "|blocked_clients:1|") })
@@ -89,7 +89,7 @@ func TestPauseHoldsLongValues(t *testing.T) {
 	}
 }
 
-func TestPauseGoesByScriptsInTransactions(t *testing.T) {
+func TestPauseHonorsScriptFlagsInTransactions(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, w := nd.Client(t), nd.Client(t)
 	queue := func(source string) {
@@ -129,16 +129,16 @@ func TestPauseAwaitsTransactions(t *testing.T) {
 }
 
 // TestSlowLogOfFreedValue logs a large argument that lives in keyspace memory, which the command itself frees.
-func TestSlowLogOfValueThatIsGone(t *testing.T) {
+func TestSlowLogOfFreedValue(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 2, 1)
 	logAll(nodes)
 	c := nodes[0].Client(t)
-	for owner, nd := range nodes {
-		c.Send(nodetest.Encode("SET", nodetest.KeyOn(owner, 2, "k"), strings.Repeat("x", 64<<20), "PXAT", "1"))
+	for primary, nd := range nodes {
+		c.Send(nodetest.Encode("SET", nodetest.KeyOn(primary, 2, "k"), strings.Repeat("x", 64<<20), "PXAT", "1"))
 		c.WantReply("+OK|")
 		if list := nd.SlowLog.Before(slowlog.Newest, 1); len(list) != 1 || !strings.HasPrefix(string(list[0].Args[2]), strings.Repeat("x", slowlog.MaxArgBytes)) {
-			t.Errorf("node %d has %+v", owner, list)
+			t.Errorf("node %d has %+v", primary, list)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestPauseInTransaction(t *testing.T) {
 }
 
 // TestSlowLogOfReusedValue overwrites an argument's memory before it is logged, as another loop could.
-func TestSlowLogOfValueThatIsAnothers(t *testing.T) {
+func TestSlowLogOfReusedValue(t *testing.T) {
 	nodes := nodetest.Start(t, 1, 1)
 	logAll(nodes)
 	stats, args := nodes[0].Stats.Commands.NewLoop(), [][]byte{[]byte("SET"), []byte("k"), []byte("mine")}

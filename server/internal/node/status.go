@@ -52,7 +52,7 @@ type statusNode struct {
 }
 
 // eligibleNodes counts the nodes that may hold slots, which caps the achievable number of replicas.
-func (st *status) able() (n int) {
+func (st *status) eligibleNodes() (n int) {
 	for i := range st.Nodes {
 		if st.Nodes[i].State != string(control.StateDraining) {
 			n++
@@ -83,10 +83,10 @@ func (s *Server) statusJSON() []byte {
 			ShardAddr: shardAddr(n, load.ShardPort),
 		})
 	}
-	copies := max(0, min(st.Replicas, st.able()-1))
+	wantReplicas := max(0, min(st.Replicas, st.eligibleNodes()-1))
 	for i := range m.Slots {
 		e := &m.Slots[i]
-		if e.Primary != ring.None && bits.OnesCount8(e.InSync) < copies {
+		if e.Primary != ring.None && bits.OnesCount8(e.InSync) < wantReplicas {
 			st.Slots.UnderReplicated++
 		}
 		if e.Primary == ring.None {

@@ -43,7 +43,7 @@ func TestStatusOfAMinority(t *testing.T) {
 }
 
 // TestViewsOfNonMember checks that a node that is not in its own map reports only itself, without slots.
-func TestViewsOfWhoIsNoMember(t *testing.T) {
+func TestViewsOfNonMember(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	n := nodes[2]
 	c := n.Client(t)

@@ -50,7 +50,7 @@ func BenchmarkTrackedReads(b *testing.B) {
 			for _, nd := range nodes {
 				nodetest.WaitFor(b, "the marks to be dropped", func() bool {
 					now += time.Hour
-					nd.Tracking.Tidy(now, nd.Map())
+					nd.Tracking.DropIdleMarks(now, nd.Map())
 					return nd.Tracking.Marked() == 0
 				})
 			}

@@ -17,33 +17,33 @@ import (
 
 var errNoDial = errors.New("node: this node has no connections for transactions")
 
-func (s *Server) newTogether() *driver.Driver {
-	dial := s.opt.DialTogether
+func (s *Server) newTransactionDriver() *driver.Driver {
+	dial := s.opt.DialTransactions
 	if dial == nil {
 		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, errNoDial }
 	}
 	return driver.New(driver.Options{
-		Self: s.opt.Self.ID, NodeTimeout: s.copies.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
-		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.copies, Stats: s.usage.Commands.NewLoop(), Log: s.copies.Log(),
-		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: dial, WakeAll: s.serving.WakeAll,
-		Healthy:   s.primariesServe,
+		Self: s.opt.Self.ID, NodeTimeout: s.replicator.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log,
+		Keyspace: s.opt.Keyspace, Table: s.opt.Table, Commands: (*node)(s), Watcher: s.replicator, Stats: s.stats.Commands.NewLoop(), Log: s.replicator.Log(),
+		Leased: s.leased, Newest: s.opt.Cluster.Map, Level: s.level, Hold: func() time.Duration { return s.settings.Load().Hold }, Dial: dial, WakeAll: s.ownership.WakeAll,
+		Healthy:   s.primariesReachable,
 		BusyAfter: func() int64 { return s.settings.Load().BusyAfter },
-		Waiters:   func() *command.Waiters { return s.owner.Waiters },
-		Scripts:   func() *registry.Registry { return s.owner.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
+		Waiters:   func() *command.Waiters { return s.executor.Waiters },
+		Scripts:   func() *registry.Registry { return s.executor.Scripts }, RemoteEviction: s.memory.RemoteMayFree, CatchUp: s.catchUp,
 		Unreachable: func(id ring.NodeID, addr string, err error) {
-			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.copies.Options().NodeTimeout}
+			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.replicator.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)
 		},
-		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.panickedOver(nil, c, by) },
+		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
 	})
 }
 
 // primariesReachable reports whether every slot's primary is serving and connected to this node.
-func (s *Server) primariesServe() bool {
+func (s *Server) primariesReachable() bool {
 	m, view, served := s.opt.Cluster.Map(), s.opt.Cluster.View(), 0
 	for i, count := range m.Counts() {
 		id := m.Nodes[i].ID
-		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.links.Peer(id).Links.Load() > 0) {
+		if view.Nodes[id].State.Serving() && (id == s.opt.Self.ID || s.proxy.Peer(id).Links.Load() > 0) {
 			served += count.Primaries
 		}
 	}
@@ -51,6 +51,6 @@ func (s *Server) primariesServe() bool {
 }
 
 // AcceptTransactions serves a peer's connection for transaction messages (bus kind 'T', after the handshake).
-func (s *Server) AcceptTogether(nc net.Conn, from bus.Peer) {
-	s.together.Accept(nc, ring.NodeID(from.NodeID))
+func (s *Server) AcceptTransactions(nc net.Conn, from bus.Peer) {
+	s.driver.Accept(nc, ring.NodeID(from.NodeID))
 }

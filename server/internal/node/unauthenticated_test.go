@@ -13,33 +13,33 @@ import (
 )
 
 // passwordSettings returns settings with a password and no output limit.
-func guarded() node.Settings {
+func passwordSettings() node.Settings {
 	set := nodetest.DefaultSettings()
 	set.RequirePass, set.OutputHard = "secret", 0
 	return set
 }
 
-func strangersOf(n *nodetest.Node) (count int) {
+func countUnauthenticated(n *nodetest.Node) (count int) {
 	return n.Sessions.Unauthenticated()
 }
 
 // TestUnauthenticatedClientsAreEvicted checks that at maxclients a new client displaces only an unauthenticated one.
-func TestStrangersMakeRoom(t *testing.T) {
-	const places = 8
-	set := guarded()
-	set.MaxClients = places
+func TestUnauthenticatedClientsAreEvicted(t *testing.T) {
+	const maxClients = 8
+	set := passwordSettings()
+	set.MaxClients = maxClients
 	nd := nodetest.StartPartial(t, 1, 1, 2, set)[0]
 	var silent, known []*nodetest.Client
-	for i := range places {
+	for i := range maxClients {
 		silent = append(silent, nd.Client(t))
-		nodetest.WaitFor(t, "the client to be listed", func() bool { return strangersOf(nd) == i+1 })
+		nodetest.WaitFor(t, "the client to be listed", func() bool { return countUnauthenticated(nd) == i+1 })
 	}
-	for i := range places {
+	for i := range maxClients {
 		c := nd.Client(t)
 		c.Want("AUTH secret", "+OK|")
 		silent[i].WantClosed() // the oldest is evicted
 		known = append(known, c)
-		nodetest.WaitFor(t, "the evicted session to end", func() bool { return nd.Sessions.Clients() == places })
+		nodetest.WaitFor(t, "the evicted session to end", func() bool { return nd.Sessions.Clients() == maxClients })
 	}
 	c := nd.Client(t)
 	c.WantReply("-ERR max number of clients reached|")
@@ -52,25 +52,25 @@ func TestStrangersMakeRoom(t *testing.T) {
 	known[0].WantClosed()
 }
 
-func TestStrangersGoInTime(t *testing.T) {
-	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+func TestLoginTimeout(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, passwordSettings())[0]
 	known, silent, busy := nd.Client(t), nd.Client(t), nd.Client(t)
 	known.Want("AUTH secret", "+OK|")
 	busy.Want("PING", "-NOAUTH Authentication required.|")
-	nodetest.WaitFor(t, "the others to be listed", func() bool { return strangersOf(nd) == 2 })
+	nodetest.WaitFor(t, "the others to be listed", func() bool { return countUnauthenticated(nd) == 2 })
 	nodetest.OnSessions(t, nd, func(s *session.Session) { s.Backdate(2 * session.AuthTimeout) })
 	silent.WantClosed()
 	busy.WantClosed()
 	known.Want("PING", "+PONG|")
-	if n := strangersOf(nd); n != 0 {
+	if n := countUnauthenticated(nd); n != 0 {
 		t.Errorf("%d are listed still", n)
 	}
 }
 
 // TestUnauthenticatedOutputLimit checks that an unauthenticated client that never reads is disconnected, even without a
 // limit set.
-func TestUnreadStrangers(t *testing.T) {
-	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+func TestUnauthenticatedOutputLimit(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, passwordSettings())[0]
 	c := nd.Client(t)
 	if err := c.Conn.(*net.TCPConn).SetReadBuffer(4096); err != nil {
 		t.Fatal(err)
@@ -100,8 +100,8 @@ func TestUnreadStrangers(t *testing.T) {
 
 // TestUnauthenticatedMemoryBudget checks that once their shared budget is used up, such clients may buffer only a small
 // request.
-func TestStrangersShareMemory(t *testing.T) {
-	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+func TestUnauthenticatedMemoryBudget(t *testing.T) {
+	nd := nodetest.StartPartial(t, 1, 1, 1, passwordSettings())[0]
 	half := func(n int) *nodetest.Client {
 		c := nd.Client(t)
 		c.Send("*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$16000\r\n", strings.Repeat("p", n))
@@ -117,7 +117,7 @@ func TestStrangersShareMemory(t *testing.T) {
 	first.Send("p")
 	first.WantClosed()
 	nd.ChangeSettings(func(s *node.Settings) { s.MaxUnauthenticated = 0 })
-	nodetest.WaitFor(t, "the small one alone to be left", func() bool { return strangersOf(nd) == 1 })
+	nodetest.WaitFor(t, "the small one alone to be left", func() bool { return countUnauthenticated(nd) == 1 })
 	small.Send(strings.Repeat("p", 15_900), "\r\n")
 	small.WantReply("-WRONGPASS invalid username-password pair or user is disabled.|")
 	small.Want("AUTH secret", "+OK|")
@@ -127,7 +127,7 @@ func TestStrangersShareMemory(t *testing.T) {
 }
 
 // TestFileDescriptorHeadroom checks that clients leave some file descriptors for the bus and the disk.
-func TestFilesAreKept(t *testing.T) {
+func TestFileDescriptorHeadroom(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	const files = 10
 	nodetest.OnLoop(t, nd.Loops[0], func() { nd.Sessions.Files = files })
@@ -166,8 +166,8 @@ func TestMoreClientsThanFiles(t *testing.T) {
 }
 
 // TestPasswordRemoved checks that an unauthenticated connection is served once the password is removed.
-func TestPasswordIsTakenAway(t *testing.T) {
-	set := guarded()
+func TestPasswordRemoved(t *testing.T) {
+	set := passwordSettings()
 	nd := nodetest.StartPartial(t, 1, 1, 1, set)[0]
 	c := nd.Client(t)
 	c.Want("GET k", "-NOAUTH Authentication required.|")
@@ -176,7 +176,7 @@ func TestPasswordIsTakenAway(t *testing.T) {
 	c.Want("GET k", "$-1|")
 	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 100_000))) // above the limit for unauthenticated clients
 	c.WantReply("+OK|")
-	if strangersOf(nd) != 0 {
+	if countUnauthenticated(nd) != 0 {
 		t.Error("the client is listed still")
 	}
 }
@@ -184,7 +184,7 @@ func TestPasswordIsTakenAway(t *testing.T) {
 // TestManyRequestsBeforeLogin checks that many requests before AUTH are all answered in order, and that AUTH then
 // works.
 func TestManyRequestsBeforeLogin(t *testing.T) {
-	nd := nodetest.StartPartial(t, 1, 1, 1, guarded())[0]
+	nd := nodetest.StartPartial(t, 1, 1, 1, passwordSettings())[0]
 	const clients, requests = 20, 200
 	for range clients {
 		c := nd.Client(t)

@@ -7,7 +7,7 @@ import (
 
 // View implements admin.Node.
 func (n *node) View(name string, query []byte) ([]byte, error) {
-	return n.opt.Survey.View(n.ctx, name, query)
+	return n.opt.RPC.View(n.ctx, name, query)
 }
 
 // Node returns the interface that administrative commands use. Its methods must not be called on an event loop.

@@ -180,10 +180,10 @@ func (c *Client) WantMonitorLines(want ...string) {
 }
 
 // Block sends a blocking command, and returns once n commands are blocked on primary.
-func (c *Client) Block(t *testing.T, owner *Node, n int, line string) {
+func (c *Client) Block(t *testing.T, primary *Node, n int, line string) {
 	t.Helper()
 	c.Send(Cmd(line))
-	WaitForWaiters(t, owner, n)
+	WaitForWaiters(t, primary, n)
 }
 
 // SendAndWaitForRead sends raw bytes, and returns once nd has read them.

@@ -107,17 +107,17 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	table := command.NewTable(admin.Rows(), testRows(&n.LongCommands)...)
 	table.Limits.LongReply = cmp.Or(n.LongReply, table.Limits.LongReply)
 	srv, err := node.New(node.Options{
-		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: table, Keyspace: n.Keyspace, Copies: sink, Cluster: n,
-		Config: EmptyConfig{}, Settings: settings, Stop: func(bool) <-chan struct{} { return nil }, CallOff: func() bool { return false },
-		Dial: dial, DialTogether: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+		Self: ring.Node{ID: n.ID, Addr: "127.0.0.1:1"}, Loops: loops, Table: table, Keyspace: n.Keyspace, Replicator: sink, Cluster: n,
+		Config: EmptyConfig{}, Settings: settings, Stop: func(bool) <-chan struct{} { return nil }, AbortShutdown: func() bool { return false },
+		Dial: dial, DialTransactions: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindTxn, n.Bus.Identity(), string(id))
 			return nc, err
 		},
-		DialNews: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
+		DialEvents: func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
 			nc, _, err := bus.Dial(ctx, addr, bus.KindEvents, n.Bus.Identity(), string(id))
 			return nc, err
 		},
-		AskRelief: n.RemoteEvict, AskScripts: n.QueryScripts, Logger: n.Logger,
+		RemoteEvict: n.RemoteEvict, CallScripts: n.QueryScripts, Logger: n.Logger,
 	})
 	if err != nil {
 		tb.Fatal(err)
@@ -126,8 +126,8 @@ func (n *Node) Serve(tb testing.TB, loops int, settings node.Settings) {
 	tb.Cleanup(srv.Close)
 	n.Ownership.ApplyMap(n.Map()) // the real Subscribe delivers the current map too
 	n.Bus.Handle(bus.KindProxy, srv.AcceptLink)
-	n.Bus.Handle(bus.KindTxn, srv.AcceptTogether)
-	n.Bus.Handle(bus.KindEvents, srv.AcceptNews)
+	n.Bus.Handle(bus.KindTxn, srv.AcceptTransactions)
+	n.Bus.Handle(bus.KindEvents, srv.AcceptEvents)
 	if n.Replicate {
 		n.Bus.Handle(bus.KindReplication, srv.AcceptStream)
 	}

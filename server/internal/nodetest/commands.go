@@ -15,7 +15,7 @@ import (
 //	TAKE key [key ...] timeout   blocks for a string, deletes it and returns [key, value]
 //	TAKEMOVE from to timeout     blocks for a string at from, and renames it
 //	PEEK key [key ...] timeout   like TAKE, but read-only
-func testRows(lingering *atomic.Int32) []*command.Row {
+func testRows(running *atomic.Int32) []*command.Row {
 	const flags = command.NoScript | command.Blocking
 	keys := []command.KeySpec{{
 		Flags: command.KeyRW | command.KeyAccess | command.KeyDelete, Search: command.SearchIndex, Index: 1, Find: command.FindRange,
@@ -33,8 +33,8 @@ func testRows(lingering *atomic.Int32) []*command.Row {
 		row("peek", -3, command.ReadOnly, func(c *command.Ctx) { testTake(c, false) }),
 		row("takemove", 4, command.Write, testTakeMove),
 		panicRow(),
-		toilRow(),
-		lingerRow(lingering),
+		slowReadRow(),
+		longWriteRow(running),
 	}
 }
 
@@ -88,14 +88,14 @@ func testTakeMove(c *command.Ctx) {
 }
 
 // longWriteRow defines LINGER key key signal, a long write that runs without latches until the key signal exists.
-func lingerRow(lingering *atomic.Int32) *command.Row {
+func longWriteRow(running *atomic.Int32) *command.Row {
 	return &command.Row{
 		Name: "linger", Arity: 4, Flags: command.Write | command.SelfLock, FirstKey: 1, LastKey: 2, KeyStep: 1,
 		Group: "string", Since: "1.0.0", Summary: "A test",
 		Specs: []command.KeySpec{{Flags: command.KeyRW | command.KeyUpdate, Search: command.SearchIndex, Index: 1, Find: command.FindRange, LastKey: 1, KeyStep: 1}},
 		Fn: func(c *command.Ctx) {
-			lingering.Add(1)
-			defer lingering.Add(-1)
+			running.Add(1)
+			defer running.Add(-1)
 			for began := time.Now(); c.KS.SlotKeys(c.SlotOf(c.Args[3])) == 0 && time.Since(began) < time.Minute; {
 				time.Sleep(time.Millisecond)
 			}
@@ -114,7 +114,7 @@ func panicRow() *command.Row {
 }
 
 // slowReadRow defines TOIL key, an offloaded read that runs until the key exists.
-func toilRow() *command.Row {
+func slowReadRow() *command.Row {
 	return &command.Row{
 		Name: "toil", Arity: -2, Flags: command.ReadOnly | command.SelfLock | command.Slow, FirstKey: 1, LastKey: -1, KeyStep: 1,
 		Group: "string", Since: "1.0.0", Summary: "A test",

@@ -69,8 +69,8 @@ func CountOffloads(nd *Node) *atomic.Int64 {
 	n := new(atomic.Int64)
 	nd.OnLoops(func(l *node.LoopComponents) {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
-			ok := take(room)
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
+			ok := take(bytes)
 			if ok {
 				n.Add(1)
 			}
@@ -143,11 +143,11 @@ func FillLongList(t *testing.T, nd *Node, key string) string {
 }
 
 // SetSlotLocked locks or unlocks the slot of a key, as a transaction does.
-func SetSlotLocked(nd *Node, key string, taken bool) {
+func SetSlotLocked(nd *Node, key string, locked bool) {
 	slot := SlotOf(key)
 	nd.Keyspace.LockSlot(slot)
 	defer nd.Keyspace.UnlockSlot(slot)
-	if taken {
+	if locked {
 		nd.Keyspace.TxnLock(slot)
 	} else {
 		nd.Keyspace.TxnUnlock(slot)

@@ -37,7 +37,7 @@ type Node struct {
 	RemoteEvict func(context.Context, ring.NodeID, maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 
 	// nil keeps scripts local
-	QueryScripts func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error)
+	QueryScripts func(context.Context, ring.NodeID, *registry.Request) (*registry.Response, error)
 
 	OldProtocol bool                     // report protocol level 1 for the cluster
 	Replicate   bool                     // open real replication streams
@@ -224,7 +224,7 @@ func (n *Node) SetLease(until time.Duration) {
 	n.Lease = until
 	n.Mu.Unlock()
 	if until > 0 {
-		n.Heard(control.Report{})
+		n.ReportAcked(control.Report{})
 	}
 }
 

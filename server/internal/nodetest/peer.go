@@ -177,10 +177,10 @@ func (p *PeerConn) SendMoved(id uint32, raw string) {
 }
 
 // SendWakeup tells a passive waiter whether its key has data.
-func (p *PeerConn) SendWakeup(id uint32, something byte) {
+func (p *PeerConn) SendWakeup(id uint32, hasData byte) {
 	p.TB.Helper()
 	b := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: id, Type: bus.FrameReply, Flags: bus.FlagWakeup})
-	if _, err := p.Conn.Write(append(b, something)); err != nil {
+	if _, err := p.Conn.Write(append(b, hasData)); err != nil {
 		p.TB.Fatal(err)
 	}
 }

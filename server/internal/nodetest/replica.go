@@ -63,7 +63,7 @@ const BacklogSetSize = 30_000
 // StartWithBacklog returns a promoted replica, now primary of all slots, that has acknowledged two writes without
 // applying them: COPY {a}big {a}copy and DEL {a}gone. It applies them when resume is called. before runs just before
 // the old primary stops.
-func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn func()) {
+func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, resume func()) {
 	t.Helper()
 	rng := testenv.Rand(t)
 	nodes := StartWith(t, 2, 2, 1, DefaultSettings(), func(nodes []*Node) {
@@ -75,8 +75,8 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn 
 	nd = nodes[1]
 	var holds atomic.Bool
 	free := make(chan struct{})
-	goOn = sync.OnceFunc(func() { close(free) })
-	t.Cleanup(goOn)
+	resume = sync.OnceFunc(func() { close(free) })
+	t.Cleanup(resume)
 	OnLoop(t, nd.Loops[0], func() {
 		nd.Replicator.Attach(replicator.Host{
 			Keyspace: nd.Keyspace, Table: nd.Options.Table, Cluster: nd, Logger: nd.Options.Logger, Context: nd.Context, Barrier: nd.Ownership.SyncLoops, OnFullSync: nd.MaxMemory.ReplicaDataAdded,
@@ -119,7 +119,7 @@ func StartWithBacklog(t *testing.T, before func(nodes []*Node)) (nd *Node, goOn 
 		}
 	})
 	nd.Client(t).Want("SET {b}k v", "+OK|")
-	return nd, goOn
+	return nd, resume
 }
 
 // SetReplica gives a slot a primary and one in-sync replica in m.

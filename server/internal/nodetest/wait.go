@@ -56,7 +56,7 @@ func WaitForBrokers(tb testing.TB, nodes []*Node) []*Node {
 	tb.Helper()
 	WaitFor(tb, "the event streams to connect", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
-			return slices.ContainsFunc(nodes, func(other *Node) bool { return !n.Broker.Hears(other.ID) })
+			return slices.ContainsFunc(nodes, func(other *Node) bool { return !n.Broker.StreamsFrom(other.ID) })
 		})
 	})
 	return nodes

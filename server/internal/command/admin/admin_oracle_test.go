@@ -252,7 +252,7 @@ func sortedLines(s string) string {
 }
 
 // differsFromRedis reports whether a command's COMMAND INFO (or DOCS) entry is expected to differ from the oracle's.
-func shownOtherwise(name string, docs bool) bool {
+func differsFromRedis(name string, docs bool) bool {
 	name, _, _ = strings.Cut(name, "|")
 	// DEBUG has subcommands here, so that DEBUG OBJECT can be routed by its key. In Redis it is a single command.
 	return name == "debug" || oracle.Older() && (oracle.OlderRows[name] != "" || docs && slices.Contains(oracle.OlderSyntax, name))
@@ -275,7 +275,7 @@ func TestCommandInfoAsRedis(t *testing.T) {
 				continue // this Redis version lacks the command
 			}
 			known++
-			if shownOtherwise(name, ask == "COMMAND DOCS ") {
+			if differsFromRedis(name, ask == "COMMAND DOCS ") {
 				continue
 			}
 			wantV, _ := parseReply(t, []byte(want))
@@ -386,7 +386,7 @@ func TestCommandGetKeysAsRedis(t *testing.T) {
 	ours.do("HELLO 3")
 	for i := range ours.ctx.Table.Len() {
 		r := ours.ctx.Table.At(i)
-		if strings.Contains(redis.do("COMMAND INFO "+r.FullName()), "_\r\n") || shownOtherwise(r.FullName(), false) {
+		if strings.Contains(redis.do("COMMAND INFO "+r.FullName()), "_\r\n") || differsFromRedis(r.FullName(), false) {
 			continue
 		}
 		call := strings.Split(r.FullName(), "|")
@@ -447,7 +447,7 @@ func freePort(tb testing.TB) string {
 }
 
 // TestSortAndGeoKeysAsRedis compares the keys found in SORT and GEO commands with Redis.
-func TestSortedKeys(t *testing.T) {
+func TestSortAndGeoKeysAsRedis(t *testing.T) {
 	redis, ours := startRedis(t), newAdmin(t)
 	redis.do("HELLO 3")
 	ours.do("HELLO 3")

@@ -137,7 +137,7 @@ func TestAdminScripts(t *testing.T) {
 		{name: "shutdown by force", steps: []step{{"SHUTDOWN SAVE FORCE", ""}}, check: stopped("later")},
 		{name: "no shutdown to abort", steps: []step{{"SHUTDOWN ABORT", "-" + errShutdownAbort + "|"}, {"SHUTDOWN ABORT NOW", "-ERR syntax error|"}}, check: stopped("")},
 		{
-			name: "a shutdown that is aborted", setup: func(a *admin) { a.node.calledOff = errors.New("ERR no") },
+			name: "a shutdown that is aborted", setup: func(a *admin) { a.node.shutdownErr = errors.New("ERR no") },
 			steps: []step{{"SHUTDOWN", "-" + errShutdownSave + "|"}, {"SHUTDOWN abort", "+OK|"}}, check: closes(false),
 		},
 		{name: "memory and debug", setup: func(a *admin) {

@@ -223,13 +223,13 @@ func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 		ids = append(ids, id)
 	}
 	all := scopeOf(c).Clients() // fetched only once, because it scans every client on every loop
-	again, clients := newShown(len(all)), make([]command.ClientInfo, 0, min(len(ids), len(all)))
+	repeats, clients := newRepeatLimiter(len(all)), make([]command.ClientInfo, 0, min(len(ids), len(all)))
 	for _, id := range ids {
 		i, ok := slices.BinarySearchFunc(all, uint64(max(id, 0)), func(i command.ClientInfo, id uint64) int { return cmp.Compare(i.ID, id) })
 		if !ok {
 			continue
 		}
-		if again.tooOften(i, clientLine+len(all[i].Name)+len(all[i].LibName)+len(all[i].LibVer)) {
+		if repeats.exceeded(i, clientLine+len(all[i].Name)+len(all[i].LibName)+len(all[i].LibVer)) {
 			c.Out.Error(command.ErrTooManyRepeats)
 			return nil
 		}

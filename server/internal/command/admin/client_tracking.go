@@ -31,25 +31,25 @@ func trackingRows(flags command.Flag) []*command.Row {
 				command.TokenParam("bcast", "BCAST").Opt(), command.TokenParam("optin", "OPTIN").Opt(),
 				command.TokenParam("optout", "OPTOUT").Opt(), command.TokenParam("noloop", "NOLOOP").Opt(),
 			},
-			SlowIf: redirects, Fn: tracked(clientTracking),
+			SlowIf: redirects, Fn: needsTrackingConn(clientTracking),
 			QueriesPeersIf: func(args [][]byte, _ bool) bool { return redirects(args) },
 		},
 		{
 			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
-			Params: []command.Param{command.OneOf("mode", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO"))}, Fn: tracked(clientCaching),
+			Params: []command.Param{command.OneOf("mode", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO"))}, Fn: needsTrackingConn(clientCaching),
 		},
 		{
 			Name: "getredir", Arity: 2, Flags: flags, Since: "6.0.0", Complexity: "O(1)", Summary: "Tells which client is told of changed keys in place of this one.",
-			Fn: tracked(func(c *command.Ctx, conn command.TrackingConn) { c.Out.Int(command.Redirect(conn.Tracker())) }),
+			Fn: needsTrackingConn(func(c *command.Ctx, conn command.TrackingConn) { c.Out.Int(command.Redirect(conn.Tracker())) }),
 		},
 		{
 			Name: "trackinginfo", Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(1)", Summary: "Describes what the connection tracks.",
-			Fn: tracked(clientTrackingInfo),
+			Fn: needsTrackingConn(clientTrackingInfo),
 		},
 	}
 }
 
-func tracked(fn func(*command.Ctx, command.TrackingConn)) command.Func {
+func needsTrackingConn(fn func(*command.Ctx, command.TrackingConn)) command.Func {
 	return func(c *command.Ctx) {
 		if conn, ok := c.Conn.(command.TrackingConn); ok {
 			fn(c, conn)

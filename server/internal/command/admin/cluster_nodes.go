@@ -81,17 +81,17 @@ func clusterReplicas(c *command.Ctx) {
 		c.Out.Error(errNotMaster)
 		return
 	}
-	copies := t.copiesOf(of)
+	counts := t.replicaCounts(of)
 	found := 0
-	for i := range copies {
-		if copies[i] > 0 {
+	for i := range counts {
+		if counts[i] > 0 {
 			found++
 		}
 	}
 	c.Out.Array(found)
 	var b []byte
-	for i := range copies {
-		if copies[i] > 0 {
+	for i := range counts {
+		if counts[i] > 0 {
 			b = t.appendNode(b[:0], i, of)
 			c.Out.Bulk(b)
 		}
@@ -99,8 +99,8 @@ func clusterReplicas(c *command.Ctx) {
 }
 
 // replicaCounts returns, for each node, how many of the primary's slots it replicates.
-func (t *Topology) copiesOf(primary int) []int {
-	copies := make([]int, len(t.Nodes))
+func (t *Topology) replicaCounts(primary int) []int {
+	counts := make([]int, len(t.Nodes))
 	for i := range t.Slots {
 		r := &t.Slots[i]
 		if r.Primary != primary {
@@ -108,11 +108,11 @@ func (t *Topology) copiesOf(primary int) []int {
 		}
 		for _, list := range [2][]int{r.Replicas, r.Lagging} {
 			for _, rep := range list {
-				copies[rep] += int(r.End) - int(r.Start) + 1
+				counts[rep] += int(r.End) - int(r.Start) + 1
 			}
 		}
 	}
-	return copies
+	return counts
 }
 
 // samePrimary returns the index after the run of adjacent ranges with the primary of ranges[i], and its last slot.
@@ -140,9 +140,9 @@ func mastersOf(t *Topology) []int {
 		if slots == 0 {
 			continue
 		}
-		for i, copies := range t.copiesOf(p) {
-			if n.primary[i] == 0 && copies > most[i] {
-				masters[i], most[i] = p, copies
+		for i, replicated := range t.replicaCounts(p) {
+			if n.primary[i] == 0 && replicated > most[i] {
+				masters[i], most[i] = p, replicated
 			}
 		}
 	}
@@ -152,9 +152,9 @@ func mastersOf(t *Topology) []int {
 // shard is an entry of CLUSTER SHARDS: a primary, its slots, and all nodes that replicate any of them. There is only
 // one entry per primary, because clients key shards by primary and a second entry would replace the first.
 type shard struct {
-	primary int
-	slots   [][2]uint16
-	copies  map[int]bool // by node index; true if all its replicas of these slots are in sync
+	primary  int
+	slots    [][2]uint16
+	replicas map[int]bool // by node index; true if all its replicas of these slots are in sync
 }
 
 // shardsOf groups the ranges of t by primary, ordered by first slot.
@@ -168,7 +168,7 @@ func shardsOf(t *Topology) []*shard {
 		}
 		s := of[r.Primary]
 		if s == nil {
-			s = &shard{primary: r.Primary, copies: map[int]bool{}}
+			s = &shard{primary: r.Primary, replicas: map[int]bool{}}
 			of[r.Primary] = s
 			shards = append(shards, s)
 		}
@@ -178,12 +178,12 @@ func shardsOf(t *Topology) []*shard {
 			s.slots = append(s.slots, [2]uint16{r.Start, r.End})
 		}
 		for _, rep := range r.Replicas {
-			if _, known := s.copies[rep]; !known {
-				s.copies[rep] = true
+			if _, known := s.replicas[rep]; !known {
+				s.replicas[rep] = true
 			}
 		}
 		for _, rep := range r.Lagging {
-			s.copies[rep] = false
+			s.replicas[rep] = false
 		}
 	}
 	return shards
@@ -210,11 +210,11 @@ func clusterShards(c *command.Ctx) {
 			w.Int(int64(r[1]))
 		}
 		w.BulkString("nodes")
-		w.Array(1 + len(s.copies))
+		w.Array(1 + len(s.replicas))
 		writeShardNode(c, &t.Nodes[s.primary], "master", "online")
-		for _, rep := range slices.Sorted(maps.Keys(s.copies)) {
+		for _, rep := range slices.Sorted(maps.Keys(s.replicas)) {
 			health := "loading"
-			if s.copies[rep] {
+			if s.replicas[rep] {
 				health = "online"
 			}
 			writeShardNode(c, &t.Nodes[rep], "replica", health)

@@ -10,7 +10,7 @@ import (
 )
 
 // slotsBytesPerNode is the size budget of CLUSTER SLOTS. A larger reply is made less precise: see slots.Shorten.
-const slotsRoom = 20_000
+const slotsBytesPerNode = 20_000
 
 // clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], each node as [host, port, id, metadata].
 // Out-of-sync replicas are omitted, because clients would read from them.
@@ -27,7 +27,7 @@ func clusterSlots(c *command.Ctx) {
 		}
 		return n
 	}
-	rows := t.primariesFirst(slots.Shorten(t.inSyncRanges(), slotsRoom*len(nodes), sizeOf))
+	rows := t.primariesFirst(slots.Shorten(t.inSyncRanges(), slotsBytesPerNode*len(nodes), sizeOf))
 	size := 0
 	for i := range rows {
 		size += sizeOf(&rows[i].Range)
@@ -37,7 +37,7 @@ func clusterSlots(c *command.Ctx) {
 	w.Array(len(rows))
 	for i := range rows {
 		r := &rows[i]
-		if r.alone {
+		if r.primaryOnly {
 			w.Array(3)
 			w.Int(int64(r.Start))
 			w.Int(int64(r.End))
@@ -80,18 +80,18 @@ func sameNodes(a, b []int) bool {
 }
 
 // encodeNode encodes node i for CLUSTER SLOTS. The given replicas, which the row omits, go into its metadata.
-func (t *Topology) encodeNode(i int, copies []int, proto int) []byte {
+func (t *Topology) encodeNode(i int, replicas []int, proto int) []byte {
 	n, w := &t.Nodes[i], resp.Writer{Proto: proto}
 	w.Array(4)
 	w.BulkString(n.Host)
 	w.Int(n.clusterPort())
 	w.BulkString(n.ID)
-	if len(copies) == 0 {
+	if len(replicas) == 0 {
 		w.Map(0)
 		return w.B
 	}
-	ids := make([]string, len(copies))
-	for k, of := range copies {
+	ids := make([]string, len(replicas))
+	for k, of := range replicas {
 		ids[k] = t.Nodes[of].ID
 	}
 	w.Map(1)
@@ -103,7 +103,7 @@ func (t *Topology) encodeNode(i int, copies []int, proto int) []byte {
 // slotRow is a row of CLUSTER SLOTS. With primaryOnly, its replicas appear only in the primary's metadata.
 type slotRow struct {
 	slots.Range
-	alone bool
+	primaryOnly bool
 }
 
 // primariesFirst orders the assigned ranges for CLUSTER SLOTS.

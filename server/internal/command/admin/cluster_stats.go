@@ -88,7 +88,7 @@ func clusterSlotStats(c *command.Ctx) {
 }
 
 // primarySlots returns the slots in [first, last] whose primary is this node.
-func (t *Topology) ownSlots(first, last int) (own []int) {
+func (t *Topology) primarySlots(first, last int) (own []int) {
 	for i := range t.Slots {
 		r := &t.Slots[i]
 		if r.Primary != t.Self {
@@ -115,7 +115,7 @@ func slotStatsRange(c *command.Ctx) {
 		c.Out.Error("ERR Start slot number " + strconv.Itoa(bounds[0]) + " is greater than end slot number " + strconv.Itoa(bounds[1]))
 		return
 	}
-	replySlotStats(c, nodeOf(c).SlotStats(), nodeOf(c).Topology().ownSlots(bounds[0], bounds[1]))
+	replySlotStats(c, nodeOf(c).SlotStats(), nodeOf(c).Topology().primarySlots(bounds[0], bounds[1]))
 }
 
 func slotStatsBy(c *command.Ctx) {
@@ -128,7 +128,7 @@ func slotStatsBy(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	stats, slots, of := nodeOf(c).SlotStats(), nodeOf(c).Topology().ownSlots(0, store.Slots-1), slotMetrics[metric].of
+	stats, slots, of := nodeOf(c).SlotStats(), nodeOf(c).Topology().primarySlots(0, store.Slots-1), slotMetrics[metric].of
 	slices.SortFunc(slots, func(a, b int) int {
 		order := cmp.Compare(of(&stats[b]), of(&stats[a]))
 		if ascending {
@@ -179,7 +179,7 @@ func replySlotStats(c *command.Ctx, stats []stats.SlotStat, slots []int) {
 			m := &slotMetrics[i]
 			c.Out.BulkString(m.name)
 			if v := m.of(&stats[slot]); m.rate {
-				rateArg(c, v)
+				writeRate(c, v)
 			} else {
 				c.Out.Int(int64(v))
 			}
@@ -187,7 +187,7 @@ func replySlotStats(c *command.Ctx, stats []stats.SlotStat, slots []int) {
 	}
 }
 
-func rateArg(c *command.Ctx, v float64) { c.Out.Double(math.Round(v*rateSteps) / rateSteps) }
+func writeRate(c *command.Ctx, v float64) { c.Out.Double(math.Round(v*rateSteps) / rateSteps) }
 
 func clusterHotKeys(c *command.Ctx) {
 	count := int64(defaultHotKeys)
@@ -216,8 +216,8 @@ func clusterHotKeys(c *command.Ctx) {
 		c.Out.BulkString("db")
 		c.Out.Int(int64(k.DB))
 		c.Out.BulkString("ops-per-sec")
-		rateArg(c, k.OpsPerSec)
+		writeRate(c, k.OpsPerSec)
 		c.Out.BulkString("error")
-		rateArg(c, k.Error)
+		writeRate(c, k.Error)
 	}
 }

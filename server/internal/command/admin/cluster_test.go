@@ -86,11 +86,11 @@ func TestPrimariesComeFirst(t *testing.T) {
 		for _, r := range top.primariesFirst(ranges) {
 			role[r.Primary] = true
 			for _, rep := range r.Replicas {
-				if primary[rep] && !role[rep] && !r.alone {
+				if primary[rep] && !role[rep] && !r.primaryOnly {
 					t.Errorf("%s: node %d is named as a replica first", name, rep)
 				}
 			}
-			if r.alone && r.Start != r.End {
+			if r.primaryOnly && r.Start != r.End {
 				t.Errorf("%s: slots %d to %d have no replicas by their row", name, r.Start, r.End)
 			}
 			for slot := r.Start; slot <= r.End; slot++ {
@@ -283,24 +283,24 @@ func TestClusterRecover(t *testing.T) {
 // replica.
 func TestClusterSlotsIsShort(t *testing.T) {
 	for name, test := range map[string]struct {
-		together int // slots in a row that have the same primary
-		copies   int // minimum number of replica entries, counted per slot
+		runLength int // slots in a row that have the same primary
+		copies    int // minimum number of replica entries, counted per slot
 	}{
 		"some slots lack a replica, so ranges are joined":                                              {6000, 16384 / 4},
 		"primaries take turns, so the shortest ranges name no replicas":                                {30, 0},
 		"each slot has another primary than the next, so some are named under that of their neighbour": {1, 0},
 	} {
-		t.Run(name, func(t *testing.T) { clusterSlotsIsShort(t, test.together, test.copies) })
+		t.Run(name, func(t *testing.T) { clusterSlotsIsShort(t, test.runLength, test.copies) })
 	}
 }
 
 // clusterSlotsIsShort tests a map in which every 10th slot lacks one replica, and every 100th the other.
-func clusterSlotsIsShort(t *testing.T, together, least int) {
+func clusterSlotsIsShort(t *testing.T, runLength, least int) {
 	a := newAdmin(t)
 	top := scattered(3)
 	top.Slots = nil
 	for s := range 16384 {
-		p := s / together % 3
+		p := s / runLength % 3
 		r := SlotRange{Start: uint16(s), End: uint16(s), Primary: p, Replicas: []int{(p + 1) % 3, (p + 2) % 3}}
 		if s%10 == 0 {
 			r.Replicas = r.Replicas[:1]
@@ -312,7 +312,7 @@ func clusterSlotsIsShort(t *testing.T, together, least int) {
 	}
 	a.node.topology = *top
 	reply := a.do("CLUSTER SLOTS")
-	if len(reply) > 3*slotsRoom+1000 {
+	if len(reply) > 3*slotsBytesPerNode+1000 {
 		t.Errorf("it has %d bytes for 3 nodes", len(reply))
 	}
 	rows, _ := parseReply(t, []byte(reply))
@@ -322,7 +322,7 @@ func clusterSlotsIsShort(t *testing.T, together, least int) {
 		for s := row[0].(int64); s <= row[1].(int64); s++ {
 			seen++
 			slot := &top.Slots[s]
-			if id := row[2].([]any)[2]; together > 1 && id != top.Nodes[slot.Primary].ID {
+			if id := row[2].([]any)[2]; runLength > 1 && id != top.Nodes[slot.Primary].ID {
 				t.Fatalf("slot %d has the primary %v", s, id)
 			}
 			for _, n := range row[3:] {

@@ -57,22 +57,22 @@ func (f *fakeConn) Reset() {
 
 // fakeNode implements Node with a few sessions, settings and a fixed topology.
 type fakeNode struct {
-	conn       *fakeConn
-	others     []command.ClientInfo
-	password   string
-	standalone bool
-	config     map[string]string
-	stats      stats.Snapshot
-	topology   Topology
-	shutdown   string // "", "now" or "later"
-	calledOff  error  // returned by Shutdown
-	mayWait    func() // fails the test if a command that is not Slow calls a blocking method
-	resets     int
-	listed     int // number of Clients calls
-	unblocked  []string
-	drained    string
-	slotStats  []stats.SlotStat
-	hotKeys    []stats.HotKey
+	conn        *fakeConn
+	others      []command.ClientInfo
+	password    string
+	standalone  bool
+	config      map[string]string
+	stats       stats.Snapshot
+	topology    Topology
+	shutdown    string // "", "now" or "later"
+	shutdownErr error  // returned by Shutdown
+	mayWait     func() // fails the test if a command that is not Slow calls a blocking method
+	resets      int
+	listed      int // number of Clients calls
+	unblocked   []string
+	drained     string
+	slotStats   []stats.SlotStat
+	hotKeys     []stats.HotKey
 }
 
 func (n *fakeNode) Clients() []command.ClientInfo {
@@ -138,7 +138,7 @@ func (n *fakeNode) View(name string, query []byte) ([]byte, error) {
 	return append([]byte(name), query...), nil
 }
 
-func (n *fakeNode) Broker() *broker.Broker { return noNews }
+func (n *fakeNode) Broker() *broker.Broker { return emptyBroker }
 func (n *fakeNode) StatusJSON() []byte     { n.mayWait(); return []byte(`{"epoch":7}`) }
 func (n *fakeNode) MaxMemory() int64       { return 0 }
 
@@ -202,10 +202,10 @@ func (n *fakeNode) Shutdown(now bool) error {
 	if now {
 		n.shutdown = "now"
 	}
-	return n.calledOff
+	return n.shutdownErr
 }
 
-func (n *fakeNode) ShutdownAbort() bool { return n.calledOff != nil }
+func (n *fakeNode) ShutdownAbort() bool { return n.shutdownErr != nil }
 
 // admin is a node with one session, for running commands by their text.
 type admin struct {
@@ -377,4 +377,4 @@ var (
 	testScripts = registry.New(registry.Options{})
 )
 
-var noNews = broker.New(broker.Options{})
+var emptyBroker = broker.New(broker.Options{})

@@ -52,7 +52,9 @@ func infoRow() *command.Row {
 			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
 			"With `--client-mode standalone`, the client port gives [the totals of all nodes](differences.md#client-modes).",
 		Route: command.Local, Fn: info,
-		QueriesPeersIf: func(args [][]byte, standalone bool) bool { return infoSurveys(args) || standalone && infoTotals(args) },
+		QueriesPeersIf: func(args [][]byte, standalone bool) bool {
+			return infoQueriesPeers(args) || standalone && infoTotals(args)
+		},
 	}
 }
 

@@ -12,18 +12,18 @@ import (
 
 // clusterWideSections are the INFO arguments that cause a query to all nodes. A plain INFO does not, because health
 // checks need it to work whatever state other nodes are in. Standalone mode is the exception: see statsOf.
-var usageWords = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
+var clusterWideSections = []string{"commandstats", "latencystats", "errorstats", "all", "everything"}
 
 // infoQueriesPeers reports whether an INFO call names a section that is collected from all nodes.
-func infoSurveys(args [][]byte) bool {
+func infoQueriesPeers(args [][]byte) bool {
 	return slices.ContainsFunc(args[1:], func(arg []byte) bool {
-		return slices.ContainsFunc(usageWords, func(word string) bool { return is(arg, word) })
+		return slices.ContainsFunc(clusterWideSections, func(word string) bool { return is(arg, word) })
 	})
 }
 
 // infoUsage returns the data for the commandstats, latencystats and errorstats sections.
 func infoUsage(c *command.Ctx, s *stats.Snapshot) *stats.Usage {
-	if infoSurveys(c.Args) {
+	if infoQueriesPeers(c.Args) {
 		return scopeOf(c).Usage()
 	}
 	return stats.UsageOf(c.Table, nil, nil, s.PerError)

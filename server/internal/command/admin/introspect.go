@@ -167,13 +167,13 @@ func commandInfo(c *command.Ctx) {
 	}
 	start := len(c.Out.B)
 	c.Out.Array(len(names))
-	describeRow(c, rows, start, writeInfo)
+	describeRows(c, rows, start, writeInfo)
 }
 
 // describeRows calls write for each row, and writes null for a nil row. If rows repeat too often, it replaces the
 // reply, which begins at offset start, with an error.
-func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*command.Ctx, *command.Row)) {
-	again := newShown(c.Table.Len())
+func describeRows(c *command.Ctx, rows []*command.Row, start int, write func(*command.Ctx, *command.Row)) {
+	repeats := newRepeatLimiter(c.Table.Len())
 	for _, r := range rows {
 		if r == nil {
 			c.Out.Null()
@@ -181,7 +181,7 @@ func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*com
 		}
 		before := len(c.Out.B)
 		write(c, r)
-		if again.tooOften(r.Index(), len(c.Out.B)-before) {
+		if repeats.exceeded(r.Index(), len(c.Out.B)-before) {
 			c.Out.B = c.Out.B[:start]
 			c.Out.Error(command.ErrTooManyRepeats)
 			return
@@ -190,10 +190,10 @@ func describeRow(c *command.Ctx, rows []*command.Row, start int, write func(*com
 }
 
 // maxInlineNames is how many arguments COMMAND handles on the event loop.
-const fewNames = 64
+const maxInlineNames = 64
 
 // manyNames reports whether a COMMAND call covers many or all commands, which takes milliseconds.
-func manyNames(args [][]byte) bool { return len(args) > 2+fewNames || len(args) < 3 }
+func manyNames(args [][]byte) bool { return len(args) > 2+maxInlineNames || len(args) < 3 }
 
 // writeInfo writes one entry of COMMAND INFO.
 func writeInfo(c *command.Ctx, r *command.Row) {
@@ -329,21 +329,23 @@ var commandHelp = []string{
 }
 
 // maxRepeatedBytes limits the duplicate entries in a reply that describes clients or commands.
-const maxShownAgain = 16 << 20
+const maxRepeatedBytes = 16 << 20
 
 // repeatLimiter keeps a short request from producing a huge reply by naming the same entry many times.
-type shown struct {
-	before []bool // by entry index
-	left   int    // remaining bytes for duplicates
+type repeatLimiter struct {
+	seen []bool // by entry index
+	left int    // remaining bytes for duplicates
 }
 
-func newShown(things int) shown { return shown{make([]bool, things), maxShownAgain} }
+func newRepeatLimiter(entries int) repeatLimiter {
+	return repeatLimiter{make([]bool, entries), maxRepeatedBytes}
+}
 
 // exceeded records that an entry of the given size was written, and reports whether duplicates are over the limit.
-func (s *shown) tooOften(thing, size int) bool {
-	if s.before[thing] {
-		s.left -= size
+func (l *repeatLimiter) exceeded(entry, size int) bool {
+	if l.seen[entry] {
+		l.left -= size
 	}
-	s.before[thing] = true
-	return s.left < 0
+	l.seen[entry] = true
+	return l.left < 0
 }

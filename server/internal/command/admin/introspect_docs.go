@@ -19,7 +19,7 @@ func commandDocs(c *command.Ctx) {
 	}
 	start := len(c.Out.B)
 	c.Out.Map(len(rows))
-	describeRow(c, rows, start, writeDocs)
+	describeRows(c, rows, start, writeDocs)
 }
 
 // writeDocs writes r's name and documentation map. As in Redis, empty fields are omitted.

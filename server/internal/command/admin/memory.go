@@ -148,7 +148,7 @@ func fragmentationOf(s *stats.Snapshot) fragmentation {
 
 // Thresholds of MEMORY DOCTOR, as in Redis.
 const (
-	doctorLeast     = 5 << 20 // bytes in use below which no diagnosis is made
+	doctorMinUsed   = 5 << 20 // bytes in use below which no diagnosis is made
 	doctorPeak      = 1.5     // ratio of peak to used memory
 	doctorFragments = 1.4     // ratio of resident to used memory
 	doctorWaste     = 10 << 20
@@ -169,7 +169,7 @@ func memoryDoctor(c *command.Ctx) {
 		report += " * Big client buffers: Clients have more than 200 KB of buffers each, on average. CLIENT LIST shows which.\n\n"
 	}
 	switch {
-	case s.MemoryUsed < doctorLeast:
+	case s.MemoryUsed < doctorMinUsed:
 		report = "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these conditions. " +
 			"Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I " +
 			"finished rebooting.\n"

@@ -12,7 +12,7 @@ type Node interface {
 	command.Node
 
 	Clients() []command.ClientInfo // this node's clients, sorted by ID
-	Scope(alone bool) Scope        // all nodes, or this one alone
+	Scope(localOnly bool) Scope    // all nodes, or this one alone
 	ConfigGet(patterns []string) [][2]string
 	ConfigRewrite() error
 	CheckPassword(user, password string) bool

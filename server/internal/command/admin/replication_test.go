@@ -150,7 +150,7 @@ func TestClusterReplicas(t *testing.T) {
 }
 
 // TestLaggingReplicas checks that CLUSTER SLOTS omits an out-of-sync replica, and SHARDS shows it as loading.
-func TestLaggingCopies(t *testing.T) {
+func TestLaggingReplicas(t *testing.T) {
 	a := newAdmin(t)
 	a.node.topology.Slots = []SlotRange{{Start: 0, End: 16383, Primary: 0, Replicas: []int{1}, Lagging: []int{2}}}
 	if got := a.do("CLUSTER SLOTS"); strings.Contains(got, idC) || !strings.Contains(got, idB) {

@@ -132,12 +132,12 @@ func configRow() *command.Row {
 
 // CONFIG GET is offloaded beyond these limits, because each pattern is matched against every setting.
 const (
-	fewPatterns      = 16
-	shortPatternSize = 256 // bytes; longer than any setting's name
+	maxInlinePatterns = 16
+	shortPatternSize  = 256 // bytes; longer than any setting's name
 )
 
 func manyPatterns(args [][]byte) bool {
-	return len(args) > 2+fewPatterns || slices.ContainsFunc(args, func(a []byte) bool { return len(a) > shortPatternSize })
+	return len(args) > 2+maxInlinePatterns || slices.ContainsFunc(args, func(a []byte) bool { return len(a) > shortPatternSize })
 }
 
 func configGet(c *command.Ctx) {

@@ -55,7 +55,7 @@ func TestStatsAdd(t *testing.T) {
 }
 
 // TestStandalonePeerQueries checks that health checks do not queue behind commands that wait for a hung node.
-func TestStandaloneSurveys(t *testing.T) {
+func TestStandalonePeerQueries(t *testing.T) {
 	for line, want := range map[string]bool{
 		"INFO": true, "INFO server keyspace": true, "MEMORY STATS": true, "MEMORY DOCTOR": true,
 		"INFO server": false, "INFO replication cluster": false, "ROLE": false,

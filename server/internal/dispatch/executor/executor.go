@@ -121,10 +121,10 @@ func (e *Executor) ExecuteZeroCopy(row *command.Row, raw []byte) command.Outcome
 // RunNow runs r on this node. It returns MustHold if a slot is locked, or the broker is not ready for a publish.
 func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	if r.Row.Publishes() {
-		if !e.broker.Node().Ready() {
+		if !e.broker.Broker().Ready() {
 			return request.MustHold
 		}
-		e.broker.Gather()
+		e.broker.CoalesceWrites()
 	}
 	c := &e.Ctx
 	c.Load(r.Caller, nil, r.Args, slot, e.out[:0])
@@ -157,8 +157,8 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 	if r.Part {
 		c.Out.B = AppendSkipped(c.Out.B, e.part.skipped, e.view.Map)
 	}
-	if r.Row.Publishes() && e.broker.Delays() && string(c.Out.B) != noSubscribersReply {
-		e.broker.Owe(r.Sink, r.Tag, c.Out.B)
+	if r.Row.Publishes() && e.broker.MustDeferReply() && string(c.Out.B) != noSubscribersReply {
+		e.broker.DeferReply(r.Sink, r.Tag, c.Out.B)
 		e.out = c.Out.B
 		return request.Finished
 	}

@@ -23,7 +23,7 @@ func (rt *Router) acquireScriptPermit(r *request.Request) bool {
 		return false
 	}
 	ofSession := !t.active && request.PeerOf(r.Sink) == nil
-	if !rt.shared.LongScripts.Scripts.TakePlace() {
+	if !rt.shared.LongScripts.Scripts.AcquirePermit() {
 		t.wanted = t.wanted || ofSession
 		return false
 	}

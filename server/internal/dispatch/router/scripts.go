@@ -30,7 +30,7 @@ func (rt *Router) hasScripts(r *request.Request) bool {
 		}
 		return row.ScriptReady(rt.exec.Ctx.Scripts, args, r.HeldAt, rt.view.LeaseLostAt)
 	})
-	return (digests == nil || rt.exec.Ctx.Scripts.ReadySums(digests, r.HeldAt)) && ready
+	return (digests == nil || rt.exec.Ctx.Scripts.ReadyDigests(digests, r.HeldAt)) && ready
 }
 
 // cacheScripts caches the script sources in a forwarded request, so that EVALSHA still works if the primary fails.

@@ -33,7 +33,7 @@ type monitorState struct {
 func (mon *monitorState) active() bool { return mon.list != nil }
 
 // monitored reports whether any node has a monitor.
-func (mgr *Manager) monitored() bool { return mgr.broker.Node().Wanted(broker.Monitor) }
+func (mgr *Manager) monitored() bool { return mgr.broker.Broker().HasSubscribers(broker.Monitor) }
 
 // start implements the MONITOR command.
 func (mon *monitorState) start(row *command.Row) parkReason {
@@ -45,20 +45,20 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 		return notParked
 	case mon.active(): // Redis does not answer either
 		return notParked
-	case !s.mgr.broker.Node().Possible():
+	case !s.mgr.broker.Broker().Supported():
 		return s.subs.rejectUnsupported(row, errMonitorOld)
 	case !s.out.empty():
 		return parkDrain
 	}
 	s.subs.ensureState() // so that subscriptions.intercept sees its commands
 	all := &s.mgr.monitors
-	all.node = s.mgr.broker.Node()
-	s.mgr.broker.SetAudience(all, broker.Monitor)
+	all.node = s.mgr.broker.Broker()
+	s.mgr.broker.SetConsumer(all, broker.Monitor)
 	mon.list, s.serial = all, true
 	s.countCall(row)
 	tag := s.ReserveReply()
-	s.mgr.broker.Want(broker.Monitor, "", 1)
-	s.mgr.broker.WhenKnown(func() {
+	s.mgr.broker.AddSubscribers(broker.Monitor, "", 1)
+	s.mgr.broker.AfterSync(func() {
 		if s.Complete(tag, okReply); mon.active() {
 			all.sessions = append(all.sessions, s)
 		}
@@ -71,7 +71,7 @@ func (mon *monitorState) endMonitor() {
 		mon.list = nil
 		// cloned because Flush may be iterating over the list
 		all.sessions = slices.DeleteFunc(slices.Clone(all.sessions), func(other *Session) bool { return other == mon.s })
-		mon.s.mgr.broker.Want(broker.Monitor, "", -1)
+		mon.s.mgr.broker.AddSubscribers(broker.Monitor, "", -1)
 	}
 }
 
@@ -91,7 +91,7 @@ const (
 	monitorCost = 2000
 )
 
-func (m *monitorList) Hear(it *broker.Item, budget *int) bool {
+func (m *monitorList) Consume(it *broker.Event, budget *int) bool {
 	switch {
 	case it.Kind != broker.Monitor:
 	case m.remaining != nil || len(m.lines) >= monitorFlushBytes:
@@ -148,7 +148,7 @@ func (mon *monitorState) show(args [][]byte) {
 func (mon *monitorState) showCall(row *command.Row, args [][]byte) {
 	var lines command.MonitorLines
 	lines.Add(row, args, mon.s.caller.DB, mon.clientAddr())
-	lines.Publish(mon.s.mgr.broker.Node())
+	lines.Publish(mon.s.mgr.broker.Broker())
 	mon.shown = true
 }
 
@@ -190,14 +190,14 @@ func (mon *monitorState) showQueued(m *multi) {
 			lines.Add(keyed[i].Row, keyed[i].Args, int(keyed[i].DB), from)
 		}
 	}
-	lines.Publish(mon.s.mgr.broker.Node())
+	lines.Publish(mon.s.mgr.broker.Broker())
 }
 
 func (mon *monitorState) showExec(m *multi) {
 	args := [][]byte{m.exec[:]}
 	var lines command.MonitorLines
 	lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, mon.s.caller.DB, mon.clientAddr())
-	lines.Publish(mon.s.mgr.broker.Node())
+	lines.Publish(mon.s.mgr.broker.Broker())
 }
 
 // parse returns the arguments of a stored request, or nil. It avoids the event loop's parser, which may be in use.

@@ -40,8 +40,8 @@ func (q *pushQueue) Push(p []byte) {
 	}
 }
 
-// PushSoon is Push for fan-out. The write may be delayed briefly, to coalesce it with later ones.
-func (q *pushQueue) PushSoon(p []byte) {
+// PushCoalesced is Push for fan-out. The write may be delayed briefly, to coalesce it with later ones.
+func (q *pushQueue) PushCoalesced(p []byte) {
 	if q.push(p, nil) {
 		q.s.c.DirtySoon()
 	}

@@ -86,7 +86,7 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 		return notParked, true
 	case kind == 0 && !row.Publishes():
 		return notParked, false
-	case !ends && !sb.s.mgr.broker.Node().Possible():
+	case !ends && !sb.s.mgr.broker.Broker().Supported():
 		return sb.rejectUnsupported(row, command.ErrOldNodes), true
 	case sb.s.txn.inMulti():
 		return notParked, false
@@ -154,18 +154,18 @@ func (sb *subscriptions) leave() {
 	sub, tag := sb.state.subscriber, s.ReserveReply()
 	s.serial = true
 	sb.unsubscribeAll()
-	s.mgr.broker.InSteps(func() bool {
+	s.mgr.broker.RunInSteps(func() bool {
 		if sub.Any() { // large subscription sets are removed incrementally
 			return true
 		}
-		s.mgr.broker.WhenKnown(func() { s.Complete(tag, nil) })
+		s.mgr.broker.AfterSync(func() { s.Complete(tag, nil) })
 		return false
 	})
 }
 
 func (sb *subscriptions) publish(row *command.Row, args [][]byte, raw []byte) parkReason {
 	s := sb.s
-	if len(args[1])+len(args[2]) > broker.MaxItem {
+	if len(args[1])+len(args[2]) > broker.MaxEventBytes {
 		s.fail(row, command.ErrLongMessage)
 		return notParked
 	}
@@ -190,7 +190,7 @@ func (sb *subscriptions) subscribe(row *command.Row, names [][]byte) parkReason 
 	}
 	tag := sb.s.out.reserveConfirmation()
 	sb.ensureState().series = series{pathSubscribe, sb.s.out.tail}
-	if len(names) >= broker.StepsAtOnce {
+	if len(names) >= broker.StepsPerBatch {
 		sb.s.serial = true
 	}
 	sb.runChange(row, names, tag)
@@ -247,7 +247,7 @@ func (sb *subscriptions) beginChange(row *command.Row, names [][]byte, proto uin
 	}
 	c := &subscriptionChange{s: sb.s, row: row, sub: ls.subscriber, names: names, w: resp.Writer{Proto: int(proto)}}
 	switch kind, _ := row.Subscription(); {
-	case len(names) >= broker.StepsAtOnce:
+	case len(names) >= broker.StepsPerBatch:
 		c.names = cloneNames(names)
 	case len(names) == 0:
 		if c.own = c.sub.Names(kind); len(c.own) == 0 {
@@ -272,14 +272,14 @@ func cloneNames(names [][]byte) [][]byte {
 
 // finish runs all steps, and calls done with the confirmations once all nodes know. It stops if the session closes.
 func (c *subscriptionChange) finish(done func(reply []byte)) {
-	c.s.mgr.broker.InSteps(func() bool {
+	c.s.mgr.broker.RunInSteps(func() bool {
 		if c.s.closed {
 			return false
 		}
 		if c.step() {
 			return true
 		}
-		c.s.mgr.broker.WhenKnown(func() { done(c.w.B) })
+		c.s.mgr.broker.AfterSync(func() { done(c.w.B) })
 		return false
 	})
 }

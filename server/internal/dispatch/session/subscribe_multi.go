@@ -21,7 +21,7 @@ type earlySubscription struct {
 func (x *mixedExec) subscribeFirst() {
 	s, left := x.s, x.local
 	var c *subscriptionChange // of left[0]
-	s.mgr.broker.InSteps(func() bool {
+	s.mgr.broker.RunInSteps(func() bool {
 		switch {
 		case s.closed:
 			return false
@@ -33,7 +33,7 @@ func (x *mixedExec) subscribeFirst() {
 				left[0].reply, left, c = c.w.B, left[1:], nil
 			}
 		case len(left) == 0 || left[0].unsubscribes:
-			s.mgr.broker.WhenKnown(func() {
+			s.mgr.broker.AfterSync(func() {
 				if !s.closed {
 					x.dispatch(x.request())
 				}
@@ -61,7 +61,7 @@ func (x *mixedExec) abort() {
 		s.subs.unsubscribeAll()
 		x.early = nil
 	}
-	s.mgr.broker.InSteps(func() bool {
+	s.mgr.broker.RunInSteps(func() bool {
 		if len(x.early) == 0 || s.closed {
 			x.end()
 			return false

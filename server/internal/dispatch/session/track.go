@@ -69,13 +69,13 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 	case m == nil || s.closed:
 		s.subs.stopTracking()
 		return nil
-	case !s.mgr.broker.Node().Possible():
+	case !s.mgr.broker.Broker().Supported():
 		return errOldTracking
 	}
 	t := &s.subs.ensureState().tracker
 	if t.client, err = s.mgr.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
 		c := t.client // reads in or just after this transaction may go untracked, so invalidate everything
-		s.mgr.tracking.WhenKnown(func() { s.mgr.tracking.Forget(c) })
+		s.mgr.tracking.AfterSync(func() { s.mgr.tracking.InvalidateAll(c) })
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func (w *workerConn) Track(m *tracking.Mode) error {
 	done := make(chan error, 1)
 	w.post(func() {
 		err := w.s.Track(m)
-		w.s.mgr.tracking.WhenKnown(func() { done <- err })
+		w.s.mgr.tracking.AfterSync(func() { done <- err })
 	})
 	select {
 	case err := <-done:
@@ -101,14 +101,14 @@ func (w *workerConn) Tracker() *tracking.Client { return nil }
 // runTracking runs CLIENT TRACKING. Its reply and the next command wait until all nodes know of the change.
 func (sb *subscriptions) runTracking(row *command.Row, args [][]byte) parkReason {
 	s := sb.s
-	if !s.mgr.broker.Node().Possible() && !s.mgr.view.Leased { // the cluster's protocol level may still be unknown
+	if !s.mgr.broker.Broker().Supported() && !s.mgr.view.Leased { // the cluster's protocol level may still be unknown
 		s.mgr.router.ResetDownSince()
 		return parkHold
 	}
 	tag := s.ReserveReply()
 	s.runHere(row, args)
-	s.mgr.tracking.WhenKnown(func() { s.Complete(tag, nil) })
-	s.serial = !s.pushes.Given(tag+1) && !s.out.at(tag).done
+	s.mgr.tracking.AfterSync(func() { s.Complete(tag, nil) })
+	s.serial = !s.pushes.RepliedUpTo(tag+1) && !s.out.at(tag).done
 	return notParked
 }
 
@@ -130,7 +130,7 @@ func (mgr *Manager) SetRedirectTarget(id uint64, from ring.NodeID) (found bool) 
 	mgr.eachSession(func(s *Session) {
 		if s.id == id {
 			found = true
-			mgr.tracking.Aim(&s.pushes, from)
+			mgr.tracking.AddTarget(&s.pushes, from)
 		}
 	})
 	return found
@@ -155,7 +155,7 @@ func (t *tracker) needsPendingReply(key, raw []byte) bool {
 	return len(raw) < replicator.ZeroCopyMin && t.s.mgr.view.Replicated(ring.SlotOf(key))
 }
 
-func (q *pushQueue) Owed(waiting bool) uint32 {
+func (q *pushQueue) PendingEnd(waiting bool) uint32 {
 	s := q.s
 	if !waiting && !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && s.row.Flags&(command.Blocking|command.WaitsForReplicas) != 0 {
 		return s.out.tail - 1
@@ -163,10 +163,10 @@ func (q *pushQueue) Owed(waiting bool) uint32 {
 	return s.out.tail
 }
 
-func (q *pushQueue) Next() uint32 { return q.s.out.head }
+func (q *pushQueue) PendingStart() uint32 { return q.s.out.head }
 
-// Given reports whether all replies before end have been sent. The comparison is safe against wraparound.
-func (q *pushQueue) Given(end uint32) bool {
+// RepliedUpTo reports whether all replies before end have been sent. The comparison is safe against wraparound.
+func (q *pushQueue) RepliedUpTo(end uint32) bool {
 	return end-1-q.s.out.head >= uint32(q.s.out.len()) //nolint:gosec // a count
 }
 
@@ -203,7 +203,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 		return why
 	}
 	if tagWrites {
-		t.client.Wrote(from, s.mgr.proxy.NextNumber())
+		t.client.RecordWrites(from, s.mgr.proxy.NextNumber())
 	}
 	t.sentKeys(row)
 	return why
@@ -212,7 +212,7 @@ func (t *tracker) tryTracked(args [][]byte, raw []byte) parkReason {
 // noteKeys records the keys of a command on its first attempt. row is nil for an invalid command.
 func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	s := t.s
-	if t.client.Awaits(nil); !s.txn.inMulti() {
+	if t.client.SetBlockingKeys(nil); !s.txn.inMulti() {
 		t.forgetKeys()
 		// s.row is still the previous command
 		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient {
@@ -230,7 +230,7 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 		return
 	}
 	s.mgr.pos, _ = row.KeyPositions(args, s.mgr.pos[:0]) // running the command reports any error
-	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.Keeps()
+	reads := (row.Has(command.ReadOnly) || row.RunsScript()) && t.client.MayCache()
 	writes := row.Has(command.Write) && !row.IsReadOnly(args) && !row.RunsScript() && !row.Has(command.Blocking) && !t.client.NoLoop && !t.client.Bcast && t.client.Redirect == 0
 	for n, i := range s.mgr.pos {
 		slot := ring.SlotOf(args[i])
@@ -267,7 +267,7 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 			r.Row, r.Raw, r.Args = mgr.req.Lookup(mgr.markArgs), mgr.markRaw, mgr.markArgs
 			switch mgr.router.Dispatch(&r) {
 			case request.Finished:
-				k.Marking(t.client)
+				k.MarkSent(t.client)
 			case request.LinkFull:
 				return parkWait
 			default:
@@ -303,13 +303,13 @@ func (t *tracker) sentKeys(row *command.Row) {
 		for i, key := range t.reads {
 			names[i] = key.name
 		}
-		t.client.Awaits(names)
+		t.client.SetBlockingKeys(names)
 	}
 	for _, key := range t.reads {
-		mgr.tracking.Sent(t.client, key.name, key.slot, mgr.view.Leased)
+		mgr.tracking.AfterRead(t.client, key.name, key.slot, mgr.view.Leased)
 	}
 	for _, key := range t.writes {
-		mgr.tracking.Writes(t.client, key.name, key.slot)
+		mgr.tracking.AfterRemoteWrite(t.client, key.name, key.slot)
 	}
 	t.forgetKeys()
 }
@@ -321,7 +321,7 @@ type markSink struct {
 }
 
 func (m *markSink) Complete(_ uint32, reply []byte) {
-	m.mgr.tracking.Answered(m.key, !resp.IsError(reply))
+	m.mgr.tracking.MarkDone(m.key, !resp.IsError(reply))
 	if m.mgr.awaitsMarks {
 		m.mgr.awaitsMarks, m.mgr.req.Wake = false, true
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // forEachCluster runs a test on one node and on three. at returns the node to which client i should connect.
-func clusters(t *testing.T, test func(t *testing.T, nodes []*nodetest.Node, at func(i int) *nodetest.Node)) {
+func forEachCluster(t *testing.T, test func(t *testing.T, nodes []*nodetest.Node, at func(i int) *nodetest.Node)) {
 	t.Run("one node", func(t *testing.T) {
 		nodes := nodetest.Start(t, 1, 2)
 		test(t, nodes, func(int) *nodetest.Node { return nodes[0] })
@@ -34,12 +34,12 @@ func lastKey(nodes []*nodetest.Node, name string) string {
 }
 
 func TestBlockedFIFO(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		var waiters []*nodetest.Client
 		for i := range 6 {
 			c := at(i).Client(t)
-			c.Block(t, owner, i+1, "TAKE "+key+" 0")
+			c.Block(t, primary, i+1, "TAKE "+key+" 0")
 			waiters = append(waiters, c)
 		}
 		w := at(1).Client(t)
@@ -49,7 +49,7 @@ func TestBlockedFIFO(t *testing.T) {
 			w.WantReply("+OK|")
 			w.WantReply(":0|") // the blocked client takes the key before the next command runs
 			c.WantReply(nodetest.TakeReply(key, val))
-			nodetest.WaitForWaiters(t, owner, len(waiters)-i-1)
+			nodetest.WaitForWaiters(t, primary, len(waiters)-i-1)
 		}
 		w.Want("SET "+key+" x", "+OK|")
 		w.Want("TAKE "+key+" 0", nodetest.TakeReply(key, "x"))
@@ -59,9 +59,9 @@ func TestBlockedFIFO(t *testing.T) {
 // TestBlockedForLong checks that a forwarded blocking command is still served after millions of later write IDs.
 func TestBlockedForLong(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
-	owner, quiet, busy := nodes[1], lastKey(nodes, "quiet"), lastKey(nodes, "busy")
+	primary, quiet, busy := nodes[1], lastKey(nodes, "quiet"), lastKey(nodes, "busy")
 	c, w := nodes[0].Client(t), nodes[0].Client(t)
-	c.Block(t, owner, 1, "TAKE "+quiet+" 0")
+	c.Block(t, primary, 1, "TAKE "+quiet+" 0")
 	nodetest.OnLoop(t, nodes[0].Loops[0], nodes[0].Loops[0].Proxy.ExhaustIDs)
 	w.Want("SET "+busy+" x", "+OK|")
 	w.Want("TAKE "+busy+" 0", nodetest.TakeReply(busy, "x"))
@@ -70,33 +70,33 @@ func TestBlockedForLong(t *testing.T) {
 }
 
 func TestBlockedOnSeveralKeys(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner := nodes[len(nodes)-1]
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary := nodes[len(nodes)-1]
 		a, b, d := lastKey(nodes, "a"), lastKey(nodes, "b"), lastKey(nodes, "d")
 		c1, c2, w := at(0).Client(t), at(1).Client(t), at(2).Client(t)
-		c1.Block(t, owner, 1, "TAKE "+strings.Join([]string{a, b, d, a}, " ")+" 0")
-		c2.Block(t, owner, 2, "TAKE "+strings.Join([]string{d, a}, " ")+" 0")
+		c1.Block(t, primary, 1, "TAKE "+strings.Join([]string{a, b, d, a}, " ")+" 0")
+		c2.Block(t, primary, 2, "TAKE "+strings.Join([]string{d, a}, " ")+" 0")
 		w.Want("SET "+d+" 1", "+OK|")
 		c1.WantReply(nodetest.TakeReply(d, "1"))
 		w.Want("SET "+b+" 2", "+OK|")
 		w.Want("SET "+a+" 3", "+OK|")
 		c2.WantReply(nodetest.TakeReply(a, "3"))
-		nodetest.WaitForWaiters(t, owner, 0)
+		nodetest.WaitForWaiters(t, primary, 0)
 		c1.Want("TAKE "+a+" "+b+" "+a+" 0", nodetest.TakeReply(b, "2"))
-		if owner.Executor.Waiters.HasReady() {
+		if primary.Executor.Waiters.HasReady() {
 			t.Error("a queue stays marked")
 		}
 	})
 }
 
 func TestBlockedChain(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner := nodes[len(nodes)-1]
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary := nodes[len(nodes)-1]
 		a, b, d := lastKey(nodes, "a"), lastKey(nodes, "b"), lastKey(nodes, "d")
 		c1, c2, c3, w := at(0).Client(t), at(1).Client(t), at(2).Client(t), at(0).Client(t)
-		c1.Block(t, owner, 1, "TAKEMOVE "+b+" "+d+" 0")
-		c2.Block(t, owner, 2, "TAKE "+d+" 0")
-		c3.Block(t, owner, 3, "TAKEMOVE "+a+" "+b+" 0")
+		c1.Block(t, primary, 1, "TAKEMOVE "+b+" "+d+" 0")
+		c2.Block(t, primary, 2, "TAKE "+d+" 0")
+		c3.Block(t, primary, 3, "TAKEMOVE "+a+" "+b+" 0")
 		w.Send(nodetest.Cmd("SET "+a+" v"), nodetest.Cmd("EXISTS "+a+" "+b+" "+d))
 		w.WantReply("+OK|")
 		w.WantReply(":0|")
@@ -104,16 +104,16 @@ func TestBlockedChain(t *testing.T) {
 			c.WantReply("$1|v|")
 		}
 		c2.WantReply(nodetest.TakeReply(d, "v"))
-		c1.Block(t, owner, 1, "TAKEMOVE "+a+" "+a+" 0") // source and destination are the same
+		c1.Block(t, primary, 1, "TAKEMOVE "+a+" "+a+" 0") // source and destination are the same
 		w.Want("SET "+a+" v", "+OK|")
 		c1.WantReply("$1|v|")
 		w.Want("GET "+a, "$1|v|")
 	})
 }
 
-func TestBlockedByWhateverMakesTheKey(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner := nodes[len(nodes)-1]
+func TestWokenByAnyCommandThatCreatesKey(t *testing.T) {
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary := nodes[len(nodes)-1]
 		tag := lastKey(nodes, "t")
 		from, key := "{"+tag+"}from", "{"+tag+"}key"
 		w := at(0).Client(t)
@@ -125,7 +125,7 @@ func TestBlockedByWhateverMakesTheKey(t *testing.T) {
 			w.Do("SELECT 0")
 			w.Do("DEL " + from)
 			w.Do("SET " + from + " v")
-			c.Block(t, owner, 1, "TAKE "+key+" 0")
+			c.Block(t, primary, 1, "TAKE "+key+" 0")
 			switch makes {
 			case "MOVE":
 				w.Do("SELECT 1")
@@ -155,7 +155,7 @@ func TestVirtualBlockedTimeouts(t *testing.T) {
 
 func checkBlockedTimeouts(t *testing.T, nodes []*nodetest.Node) {
 	at := func(i int) *nodetest.Node { return nodes[i%len(nodes)] }
-	owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 	const want = 50 * time.Millisecond
 	best := time.Hour
 	for i := range 12 { // the machine may be busy, so one punctual timeout suffices
@@ -190,27 +190,27 @@ func checkBlockedTimeouts(t *testing.T, nodes []*nodetest.Node) {
 	for _, c := range all {
 		c.WantReply("*-1|")
 	}
-	c.Block(t, owner, 1, "TAKE "+key+" 0.2")
+	c.Block(t, primary, 1, "TAKE "+key+" 0.2")
 	w.Want("SET "+key+" v", "+OK|")
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	c.Want("TAKE "+key+" 0.25", "*-1|")
 }
 
 func TestBlockedClientsPipelineWaits(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key, other := nodes[len(nodes)-1], lastKey(nodes, "k"), lastKey(nodes, "other")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key, other := nodes[len(nodes)-1], lastKey(nodes, "k"), lastKey(nodes, "other")
 		for i := range 3 {
 			c, w := at(i).Client(t), at(i+1).Client(t)
 			c.Send(nodetest.Cmd("SET "+other+" 1"), nodetest.Cmd("TAKE "+key+" 0"), nodetest.Cmd("SET "+other+" 2"), nodetest.Cmd("PING"), nodetest.Cmd("TAKE "+key+" 0"), nodetest.Cmd("PING"))
 			c.WantReply("+OK|")
-			nodetest.WaitForWaiters(t, owner, 1)
+			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("GET "+other, "$1|1|")
 			c.WantNoReply(t)
 			w.Want("SET "+key+" a", "+OK|")
 			c.WantReply(nodetest.TakeReply(key, "a"))
 			c.WantReply("+OK|")
 			c.WantReply("+PONG|")
-			nodetest.WaitForWaiters(t, owner, 1)
+			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("GET "+other, "$1|2|")
 			c.WantNoReply(t)
 			w.Want("SET "+key+" b", "+OK|")
@@ -221,12 +221,12 @@ func TestBlockedClientsPipelineWaits(t *testing.T) {
 }
 
 func TestBlockedRepliesOff(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		for i := range 3 {
 			c, w := at(i).Client(t), at(i+1).Client(t)
 			c.Send(nodetest.Cmd("CLIENT REPLY SKIP"), nodetest.Cmd("TAKE "+key+" 0"), nodetest.Cmd("PING"))
-			nodetest.WaitForWaiters(t, owner, 1)
+			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("SET "+key+" v", "+OK|")
 			c.WantReply("+PONG|")
 		}
@@ -234,8 +234,8 @@ func TestBlockedRepliesOff(t *testing.T) {
 }
 
 func TestUnblock(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		for i := range 3 {
 			c, w := at(i).Client(t), at(i).Client(t)
 			id := strings.Trim(c.Do("CLIENT ID"), ":|")
@@ -243,7 +243,7 @@ func TestUnblock(t *testing.T) {
 				"": "*-1|", " TIMEOUT": "*-1|", " ERROR": "-UNBLOCKED client unblocked via CLIENT UNBLOCK|",
 			} {
 				w.Want("CLIENT UNBLOCK "+id+reason, ":0|")
-				c.Block(t, owner, 1, "TAKE "+key+" 0")
+				c.Block(t, primary, 1, "TAKE "+key+" 0")
 				if list := w.Do("CLIENT LIST ID " + id); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=take ") {
 					t.Errorf("CLIENT LIST of a blocked client: %q", list)
 				}
@@ -253,43 +253,43 @@ func TestUnblock(t *testing.T) {
 				})
 				w.Want("CLIENT UNBLOCK "+id+reason, ":1|")
 				c.WantReply(want)
-				nodetest.WaitForWaiters(t, owner, 0)
+				nodetest.WaitForWaiters(t, primary, 0)
 			}
 			w.Want("CLIENT UNBLOCK "+id, ":0|")
-			c.Block(t, owner, 1, "TAKE "+key+" 1000")
+			c.Block(t, primary, 1, "TAKE "+key+" 1000")
 			nodetest.WaitFor(t, "INFO to show it", func() bool { return strings.Contains(w.Do("INFO clients"), "clients_in_timeout_table:1|") })
 			w.Want("CLIENT KILL ID "+id, ":1|")
 			c.WantClosed()
-			nodetest.WaitForWaiters(t, owner, 0)
+			nodetest.WaitForWaiters(t, primary, 0)
 			nodetest.WaitFor(t, "INFO to forget it", func() bool { return strings.Contains(w.Do("INFO clients"), "blocked_clients:0|") })
 		}
 	})
 }
 
-func TestBlockedClientGone(t *testing.T) {
+func TestBlockedClientDisconnects(t *testing.T) {
 	behind := map[string]string{
 		"nothing": "", "commands": strings.Repeat(nodetest.Cmd("PING"), 10), "many": strings.Repeat(nodetest.Cmd("PING"), 8000),
 	}
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		w := at(0).Client(t)
 		for i := range 3 {
 			for what, more := range behind {
 				c := at(i).Client(t)
-				c.Block(t, owner, 1, "TAKE "+key+" 0")
+				c.Block(t, primary, 1, "TAKE "+key+" 0")
 				c.Send(more)
 				if i == 0 {
 					c.Conn.Close()
 				} else { // as in Redis, a half-close counts as a disconnect
 					c.Conn.(interface{ CloseWrite() error }).CloseWrite()
 				}
-				nodetest.WaitFor(t, "the waiter to go with "+what+" behind it", func() bool { return owner.Executor.Waiters.Len() == 0 })
+				nodetest.WaitFor(t, "the waiter to go with "+what+" behind it", func() bool { return primary.Executor.Waiters.Len() == 0 })
 			}
 			c := at(i).Client(t)
 			c.Send(nodetest.Cmd("TAKE " + key + " 0"))
 			c.Conn.(interface{ CloseWrite() error }).CloseWrite() // right after the command
 			c.WantClosed()
-			nodetest.WaitForWaiters(t, owner, 0)
+			nodetest.WaitForWaiters(t, primary, 0)
 		}
 		w.Want("SET "+key+" v", "+OK|")
 		w.Want("GET "+key, "$1|v|")
@@ -322,7 +322,7 @@ func TestBlockedStatistics(t *testing.T) {
 
 // TestVirtualBlockedFollowsSlot checks that blocked commands move to a slot's new primary with their remaining
 // timeouts.
-func TestVirtualBlockedMoves(t *testing.T) {
+func TestVirtualBlockedFollowsSlot(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, 1)
 		key := nodetest.KeyOn(2, 3, "k")
@@ -335,10 +335,10 @@ func TestVirtualBlockedMoves(t *testing.T) {
 		short := nodes[0].Client(t)
 		start := time.Now()
 		short.Block(t, nodes[2], 4, "TAKE "+key+" 2")
-		for _, owner := range []int{1, 0, 2, 1} { // more moves than the hop limit
-			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].Primary = ring.Index(owner) })
+		for _, primary := range []int{1, 0, 2, 1} { // more moves than the hop limit
+			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].Primary = ring.Index(primary) })
 			nodetest.WaitFor(t, "the waiters to move", func() bool {
-				n := nodes[owner].Executor.Waiters.Len()
+				n := nodes[primary].Executor.Waiters.Len()
 				return n == 4 || n == 3 && time.Since(start) > 2*time.Second
 			})
 		}
@@ -415,7 +415,7 @@ func TestVirtualBlockedWithoutLease(t *testing.T) {
 }
 
 // TestBlockedWithFakePrimary checks the frames that the client's node sends, and how it handles the replies.
-func TestBlockedOverALink(t *testing.T) {
+func TestBlockedWithFakePrimary(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, w := nd.Client(t), nd.Client(t)
@@ -504,7 +504,7 @@ func TestBlockedLinkLost(t *testing.T) {
 }
 
 // TestBlockedFromFakePeer checks how a primary handles forwarded blocking commands and their cancellation.
-func TestBlockedForAPeer(t *testing.T) {
+func TestBlockedFromFakePeer(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	key := nodetest.KeyOn(0, 2, "k")

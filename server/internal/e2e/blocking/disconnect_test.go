@@ -27,7 +27,7 @@ func failover(nodes []*nodetest.Node, to ring.Index) {
 }
 
 // countEOFSessions counts the sessions whose clients have closed or half-closed the connection.
-func departed(t *testing.T, nd *nodetest.Node) (n int) {
+func countEOFSessions(t *testing.T, nd *nodetest.Node) (n int) {
 	for _, l := range nd.Loops {
 		nodetest.OnLoop(t, l, func() {
 			l.Events.Each(func(fc *netloop.Conn) {
@@ -53,7 +53,7 @@ func waitSettled(t *testing.T, nd *nodetest.Node) {
 }
 
 // disconnects are the ways to end a connection: an orderly close, and a TCP reset.
-var goes = map[string]func(c *nodetest.Client){
+var disconnects = map[string]func(c *nodetest.Client){
 	"closes": func(c *nodetest.Client) { c.Conn.Close() },
 	"is reset": func(c *nodetest.Client) {
 		c.Conn.(*net.TCPConn).SetLinger(0)
@@ -63,9 +63,9 @@ var goes = map[string]func(c *nodetest.Client){
 
 // TestDisconnectedWorkerTakesNoJob disconnects a worker during a failover, and then pushes a job. The job must remain,
 // wherever the worker's command was waiting.
-func TestJobsOfDepartedWorkers(t *testing.T) {
+func TestDisconnectedWorkerTakesNoJob(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	for how, leave := range goes {
+	for how, leave := range disconnects {
 		for _, sent := range []bool{true, false} { // whether the command reached the primary before it died
 			for _, take := range []string{"TAKE far 0", "TAKE far 100", "TAKEMOVE far far2 0", "GETDEL far", "DBSIZE; GETDEL far", "DBSIZE; TAKE far 0"} {
 				t.Run(strings.Join([]string{take, how, map[bool]string{true: "sent", false: "late"}[sent]}, ", "), func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestJobsOfDepartedWorkers(t *testing.T) {
 						nodetest.WaitForHeld(t, nd, 0, 1)
 					}
 					leave(worker)
-					nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
+					nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || countEOFSessions(t, nd) == 1 })
 					pusher.Send(nodetest.Cmd("SET " + far + " job"))
 					nodetest.WaitFor(t, "the push to be held", func() bool { return nd.Count(stats.Parked) >= 1 })
 					failover(nodes, 0)
@@ -132,7 +132,7 @@ func TestBegunWritesAreFinished(t *testing.T) {
 		{"DBSIZE", "DBSIZE", false},
 		{"TAKE far 0", "TAKE far 0", false},
 	} {
-		for how, leave := range goes {
+		for how, leave := range disconnects {
 			if how == "closes" && !test.again {
 				continue // after a FIN the client may still be reading
 			}
@@ -144,7 +144,7 @@ func TestBegunWritesAreFinished(t *testing.T) {
 				c.Send(nodetest.Cmd(words.Replace(test.send)))
 				peer.Expect(words.Replace(test.part))
 				leave(c)
-				nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || departed(t, nd) == 1 })
+				nodetest.WaitFor(t, "the node to read EOF", func() bool { return nd.Sessions.Clients() == 1 || countEOFSessions(t, nd) == 1 })
 				peer.Conn.Close()
 				peer = nodetest.AwaitPeer(t, nd, links, nodes[1])
 				other.Send(nodetest.Cmd("GET " + far))
@@ -165,7 +165,7 @@ func TestBegunWritesAreFinished(t *testing.T) {
 
 // TestHalfCloseCancelsBlockedCommand checks that a half-close sends a cancel to the primary. If the key existed, the
 // client still gets that reply and later ones. Otherwise the session ends.
-func TestServedThoughItSendsNoMore(t *testing.T) {
+func TestHalfCloseCancelsBlockedCommand(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
@@ -203,7 +203,7 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 		h := peer.Expect("GET " + far)
 		c.WantReply("+OK|")
 		c.Conn.(*net.TCPConn).CloseWrite()
-		nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
+		nodetest.WaitFor(t, "the node to read EOF", func() bool { return countEOFSessions(t, nd) == 1 })
 		nodetest.ChangeMap(nodes, func(*ring.Map) {})
 		peer.SendReply(h.ID, ":1\r\n")
 		peer.SendReply(peer.Expect("DBSIZE").ID, ":0\r\n")
@@ -219,7 +219,7 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 		c.Send(nodetest.Cmd("GETDEL "+far), nodetest.Cmd("SET "+near+" v"), nodetest.Cmd("PING"))
 		peer.Expect("GETDEL " + far)
 		c.Conn.(*net.TCPConn).CloseWrite()
-		nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
+		nodetest.WaitFor(t, "the node to read EOF", func() bool { return countEOFSessions(t, nd) == 1 })
 		nodes[1].Bus.Close()
 		peer.Conn.Close()
 		nodetest.WaitForHeld(t, nd, 1, 0)
@@ -233,10 +233,10 @@ func TestLateCommandsOfHalfClosedClients(t *testing.T) {
 
 // TestDisconnectIsNoError checks that clients that disconnect while blocked, like job workers, are not counted as
 // errors.
-func TestDepartedIsNoError(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestDisconnectIsNoError(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	for _, nd := range nodes {
-		for line, waiters := range map[string]int{"BLPOP " + keys[0] + " 0": 1, with("BLPOP KEYS 0", keys): 3} {
+		for line, waiters := range map[string]int{"BLPOP " + keys[0] + " 0": 1, withKeys("BLPOP KEYS 0", keys): 3} {
 			for _, reset := range []bool{false, true} {
 				c := nd.Client(t)
 				c.Send(nodetest.Cmd(line))
@@ -264,7 +264,7 @@ var someFailed = regexp.MustCompile(`failed_calls=[1-9]`)
 
 // TestInterruptedWriteOutlivesClient kills a client whose MSET is held because the primary has died, possibly halfway.
 // Only blocking commands are cancelled, so the MSET must complete.
-func TestCutWriteOutlivesItsClient(t *testing.T) {
+func TestInterruptedWriteOutlivesClient(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, admin := nd.Client(t), nd.Client(t)

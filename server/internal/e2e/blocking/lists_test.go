@@ -12,8 +12,8 @@ import (
 )
 
 func TestBlockedLists(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner := nodes[len(nodes)-1]
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary := nodes[len(nodes)-1]
 		a, b, d := lastKey(nodes, "a"), lastKey(nodes, "b"), lastKey(nodes, "d")
 		w := at(0).Client(t)
 		for _, null := range []string{"*-1|", "_|"} {
@@ -28,7 +28,7 @@ func TestBlockedLists(t *testing.T) {
 			for i, line := range []string{
 				"BLPOP " + a + " 0", "BRPOP " + b + " " + a + " 0", "BLMPOP 0 2 " + b + " " + a + " LEFT COUNT 2", "BLMOVE " + a + " " + d + " RIGHT LEFT 0",
 			} {
-				clients[i].Block(t, owner, i+1, line)
+				clients[i].Block(t, primary, i+1, line)
 			}
 			w.Send(nodetest.Cmd("RPUSH "+a+" 1 2 3 4 5 6"), nodetest.Cmd("LRANGE "+a+" 0 -1"), nodetest.Cmd("LRANGE "+d+" 0 -1"))
 			for _, want := range []string{":6|", "*1|$1|4|", "*1|$1|5|"} {
@@ -39,9 +39,9 @@ func TestBlockedLists(t *testing.T) {
 			}
 			w.Do("DEL " + a + " " + d)
 			// One push triggers a chain of moves.
-			clients[0].Block(t, owner, 1, "BRPOPLPUSH "+a+" "+b+" 0")
-			clients[1].Block(t, owner, 2, "BLMOVE "+b+" "+d+" LEFT RIGHT 0")
-			clients[2].Block(t, owner, 3, "BLPOP "+d+" 0")
+			clients[0].Block(t, primary, 1, "BRPOPLPUSH "+a+" "+b+" 0")
+			clients[1].Block(t, primary, 2, "BLMOVE "+b+" "+d+" LEFT RIGHT 0")
+			clients[2].Block(t, primary, 3, "BLPOP "+d+" 0")
 			w.Send(nodetest.Cmd("LPUSH "+a+" x"), nodetest.Cmd("EXISTS "+a+" "+b+" "+d))
 			w.WantReply(":1|")
 			w.WantReply(":0|")
@@ -50,8 +50,8 @@ func TestBlockedLists(t *testing.T) {
 			clients[2].WantReply(nodetest.TakeReply(d, "x"))
 			// A source of the wrong type keeps the command blocked. A destination of the wrong type fails without
 			// popping.
-			clients[0].Block(t, owner, 1, "BLPOP "+a+" 0")
-			clients[1].Block(t, owner, 2, "BLMOVE "+a+" "+b+" LEFT LEFT 0")
+			clients[0].Block(t, primary, 1, "BLPOP "+a+" 0")
+			clients[1].Block(t, primary, 2, "BLMOVE "+a+" "+b+" LEFT LEFT 0")
 			w.Want("SET "+a+" s", "+OK|")
 			w.Want("SET "+b+" s", "+OK|")
 			w.Want("DEL "+a, ":1|")
@@ -81,19 +81,19 @@ func TestBlockedLists(t *testing.T) {
 // TestBlockedListsGone checks that clients that disconnect, are unblocked or time out pop nothing, and the next is
 // served.
 func TestBlockedListsGone(t *testing.T) {
-	clusters(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
-		owner, key := nodes[len(nodes)-1], lastKey(nodes, "k")
+	forEachCluster(t, func(t *testing.T, nodes []*nodetest.Node, at func(int) *nodetest.Node) {
+		primary, key := nodes[len(nodes)-1], lastKey(nodes, "k")
 		for i := range 3 {
 			goes, ends, out, stays, w := at(i).Client(t), at(i).Client(t), at(i).Client(t), at(i+1).Client(t), at(i).Client(t)
 			id := strings.Trim(ends.Do("CLIENT ID"), ":|")
-			goes.Block(t, owner, 1, "BLPOP "+key+" 0")
-			ends.Block(t, owner, 2, "BLPOP "+key+" 0")
-			stays.Block(t, owner, 3, "BLPOP "+key+" 0")
+			goes.Block(t, primary, 1, "BLPOP "+key+" 0")
+			ends.Block(t, primary, 2, "BLPOP "+key+" 0")
+			stays.Block(t, primary, 3, "BLPOP "+key+" 0")
 			out.Want("BLPOP "+key+" 0.01", "*-1|")
 			goes.Conn.Close()
 			w.Want("CLIENT UNBLOCK "+id+" ERROR", ":1|")
 			ends.WantReply("-" + request.ErrUnblocked + "|")
-			nodetest.WaitForWaiters(t, owner, 1)
+			nodetest.WaitForWaiters(t, primary, 1)
 			w.Want("RPUSH "+key+" 1 2", ":2|")
 			stays.WantReply(nodetest.TakeReply(key, "1"))
 			w.Want("LPOP "+key, "$1|2|")
@@ -123,7 +123,7 @@ func TestVirtualBlockedListMoves(t *testing.T) {
 
 // TestVirtualBlockedMoveToReleasedSlot checks that a blocked BLMOVE does not write to a slot that the node has
 // released, where the element would be lost.
-func TestVirtualBlockedMoveToASlotThatLeaves(t *testing.T) {
+func TestVirtualBlockedMoveToReleasedSlot(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
 		keys := nodetest.KeysOnFirstNode(2)

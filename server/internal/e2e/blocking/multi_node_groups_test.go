@@ -15,10 +15,10 @@ import (
 
 // TestMultiNodeConsumerGroup has one group read streams on three nodes while entries are added. Each entry must be
 // delivered exactly once, and no consumer may stay blocked while an entry is undelivered.
-func TestSpreadGroups(t *testing.T) {
+func TestMultiNodeConsumerGroup(t *testing.T) {
 	entries := testenv.Often(6000, 1000)
 	seed := testenv.Seed(t)
-	nodes, keys := spreadKeys(t)
+	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)
 	for _, key := range keys {
 		w.Want("XGROUP CREATE "+key+" g 0 MKSTREAM", "+OK|")
@@ -76,9 +76,9 @@ func TestSpreadGroups(t *testing.T) {
 // TestMultiNodeGroupAfterLinkLoss breaks the link to a primary that may have delivered an entry, while a second stream
 // gets one too. The client must get both, whether the first request is cancelled before the break, while held, or after
 // being resent.
-func TestSpreadGroupAfterLoss(t *testing.T) {
+func TestMultiNodeGroupAfterLinkLoss(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
-	entry := func(key string) string { return spreadReply("*2|K|*1|*2|1-1|*2|f|v|", key, "") }
+	entry := func(key string) string { return bulkReply("*2|K|*1|*2|1-1|*2|f|v|", key, "") }
 	for _, when := range []string{"before", "held", "repeated", "moved"} {
 		t.Run(when, func(t *testing.T) {
 			nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())

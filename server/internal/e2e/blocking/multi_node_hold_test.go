@@ -14,7 +14,7 @@ import (
 
 // TestVirtualMultiNodeHoldExpires kills the primary of two keys without a failover. When one sub-request exceeds
 // --hold, the command must cancel the other held ones.
-func TestVirtualSpreadIsHeldInVain(t *testing.T) {
+func TestVirtualMultiNodeHoldExpires(t *testing.T) {
 	keys := [3]string{nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(0, 2, "near")}
 	for _, line := range []string{"BLPOP KEYS 0", "XREAD BLOCK 0 STREAMS KEYS 0 0 0"} {
 		t.Run(line, func(t *testing.T) {
@@ -25,7 +25,7 @@ func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 				peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 				clients := []*nodetest.Client{nd.Client(t), nd.Client(t)}
 				for _, c := range clients {
-					c.Send(nodetest.Cmd(with(line, keys)))
+					c.Send(nodetest.Cmd(withKeys(line, keys)))
 					peer.ReadRequest()
 					peer.ReadRequest()
 				}
@@ -49,14 +49,14 @@ func TestVirtualSpreadIsHeldInVain(t *testing.T) {
 
 // TestMultiNodeServedAfterHold holds the requests for two streams until a failover. The first finds an entry before the
 // second is retried, and the client must get it without blocking on the second.
-func TestSpreadIsServedAfterHolding(t *testing.T) {
+func TestMultiNodeServedAfterHold(t *testing.T) {
 	keys := [3]string{nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(0, 2, "near")}
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, w := nd.Client(t), nd.Client(t)
 	w.Send(nodetest.Cmd("XADD " + keys[0] + " 1-1 f v"))
 	peer.ReadRequest()
-	c.Send(nodetest.Cmd(with("XREAD BLOCK 0 STREAMS KEYS 0 0 0", keys)))
+	c.Send(nodetest.Cmd(withKeys("XREAD BLOCK 0 STREAMS KEYS 0 0 0", keys)))
 	peer.ReadRequest()
 	peer.ReadRequest()
 	nodes[1].Bus.Close()
@@ -64,12 +64,12 @@ func TestSpreadIsServedAfterHolding(t *testing.T) {
 	nodetest.WaitForHeld(t, nd, 3, 0)
 	failover(nodes, 0)
 	w.WantReply("$3|1-1|")
-	c.WantReply(spreadReply("*1|*2|K|*1|*2|1-1|*2|f|v|", keys[0], ""))
+	c.WantReply(bulkReply("*1|*2|K|*1|*2|1-1|*2|f|v|", keys[0], ""))
 	nodetest.WaitForWaiters(t, nd, 0)
 }
 
 // TestMultiNodeEndsWithClient checks that no state leaks if a client is killed while a primary never responds.
-func TestSpreadEndsWithItsClient(t *testing.T) {
+func TestMultiNodeEndsWithClient(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, line := range []string{"BLPOP " + far + " " + near + " 0", "XREAD BLOCK 0 STREAMS " + far + " " + near + " 0 0"} {
 		for _, shuts := range []bool{false, true} {
@@ -85,7 +85,7 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 				}
 				if shuts {
 					c.Conn.(*net.TCPConn).CloseWrite()
-					nodetest.WaitFor(t, "the node to read EOF", func() bool { return departed(t, nd) == 1 })
+					nodetest.WaitFor(t, "the node to read EOF", func() bool { return countEOFSessions(t, nd) == 1 })
 				}
 				admin.Want("CLIENT KILL ID "+id, ":1|")
 				nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 1 })
@@ -109,7 +109,7 @@ func TestSpreadEndsWithItsClient(t *testing.T) {
 
 // TestVirtualMultiNodeChecksKeysBeforeTimeout lets the timeout expire before the primaries respond. As with a single
 // primary, an element that was there all along must be returned.
-func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
+func TestVirtualMultiNodeChecksKeysBeforeTimeout(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, test := range []struct{ name, popped, near, want string }{
 		{"the far key has something", "$1\r\nx\r\n", "", nodetest.TakeReply(far, "x")},
@@ -126,15 +126,15 @@ func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 					c.Do("RPUSH " + near + " " + test.near)
 				}
 				c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0.001"))
-				lookout := peer.Expect("look-out " + far + " 1 0").ID
+				passive := peer.Expect("look-out " + far + " 1 0").ID
 				nodetest.WaitFor(t, "the time to be up", func() (up bool) {
 					nodetest.OnLoop(t, l, func() { up = l.Requests.Waits.NextTimer() == 0 })
 					return up
 				})
 				if test.popped == "" {
-					peer.SendWakeup(lookout, 0)
+					peer.SendWakeup(passive, 0)
 				} else {
-					peer.SendWakeup(lookout, 1)
+					peer.SendWakeup(passive, 1)
 					peer.SendReply(peer.Expect("LPOP "+far).ID, test.popped)
 				}
 				c.WantReply(test.want)
@@ -146,7 +146,7 @@ func TestVirtualSpreadLooksBeforeItTimesOut(t *testing.T) {
 
 // TestMultiNodeClosesWriteID kills a client while its deduplication check waits for a replica. The write ID must be
 // closed, or primaries would keep the replies to all later writes.
-func TestSpreadSettlesWithItsClient(t *testing.T) {
+func TestMultiNodeClosesWriteID(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, admin := nd.Client(t), nd.Client(t)

@@ -11,10 +11,10 @@ import (
 
 // TestMultiNodeMoveKeepsOrder checks that BLMOVE, which runs as a transaction, does not overtake earlier pipelined
 // commands.
-func TestSpreadMoveKeepsItsPlace(t *testing.T) {
+func TestMultiNodeMoveKeepsOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const pushes = 2000
-	nodes, keys := spreadKeys(t)
+	nodes, keys := startWithKeyPerNode(t)
 	c, src, dst := nodes[0].Client(t), keys[0], keys[1]
 	for _, move := range []string{"BLMOVE %s %s LEFT LEFT 0", "BRPOPLPUSH %s %s 0"} {
 		for range 5 {
@@ -32,21 +32,21 @@ func TestSpreadMoveKeepsItsPlace(t *testing.T) {
 
 // TestHeldPartsKeepOrder retries a forwarded DEL whose slot is locked. Its sub-requests must stay ahead of the later
 // commands of the pipeline.
-func TestHeldPartsKeepTheirPlace(t *testing.T) {
+func TestHeldPartsKeepOrder(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0
 	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
-	owner, key := nodes[1], nodetest.KeyOn(1, 2, "k")
-	script, c, l := owner.Client(t), nodes[0].Client(t), owner.Loops[0]
+	primary, key := nodes[1], nodetest.KeyOn(1, 2, "k")
+	script, c, l := primary.Client(t), nodes[0].Client(t), primary.Loops[0]
 	script.Send(nodetest.Encode("EVAL", "while true do end", "1", key))
-	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTxnLocked)
+	nodetest.WaitFor(t, "the script to have the slot", primary.Keyspace.AnyTxnLocked)
 	c.Send(nodetest.Cmd("DEL "+key+" "+key) + nodetest.Cmd("SET "+key+" new"))
 	nodetest.WaitFor(t, "both commands to be held", func() (both bool) {
 		nodetest.OnLoop(t, l, func() { both = l.Router.HoldStats().Requests == 2 })
 		return both
 	})
 	nodetest.OnLoop(t, l, l.Router.RetryHeld)
-	owner.Client(t).Want("SCRIPT KILL", "+OK|")
+	primary.Client(t).Want("SCRIPT KILL", "+OK|")
 	c.WantReply(":0|")
 	c.WantReply("+OK|")
 	c.Want("GET "+key, "$3|new|")
@@ -84,18 +84,18 @@ func TestHeldPartsKeepTheirID(t *testing.T) {
 }
 
 // TestHeldPartDoesNotCorruptOthers checks that holding the first sub-request leaves the others' arguments intact.
-func TestHeldPartLeavesOthersTheirKeys(t *testing.T) {
+func TestHeldPartDoesNotCorruptOthers(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0
 	nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
-	owner, a, b, c := nodes[1], nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(1, 2, "c")
-	script, client := owner.Client(t), nodes[0].Client(t)
+	primary, a, b, c := nodes[1], nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(1, 2, "c")
+	script, client := primary.Client(t), nodes[0].Client(t)
 	client.Want("MSET "+a+" 1 "+b+" 2 "+c+" 3", "+OK|")
 	script.Send(nodetest.Encode("EVAL", "while true do end", "1", a))
-	nodetest.WaitFor(t, "the script to have the slot", owner.Keyspace.AnyTxnLocked)
+	nodetest.WaitFor(t, "the script to have the slot", primary.Keyspace.AnyTxnLocked)
 	client.Send(nodetest.Cmd("DEL " + a + " " + b + " " + a + " " + c))
-	nodetest.WaitFor(t, "a part to be held", func() bool { return owner.Count(stats.Holding) > 0 })
-	owner.Client(t).Want("SCRIPT KILL", "+OK|")
+	nodetest.WaitFor(t, "a part to be held", func() bool { return primary.Count(stats.Holding) > 0 })
+	primary.Client(t).Want("SCRIPT KILL", "+OK|")
 	client.WantReply(":3|")
 	client.Want("MGET "+a+" "+b+" "+c, "*3|$-1|$-1|$-1|")
 }

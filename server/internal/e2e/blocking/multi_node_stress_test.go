@@ -17,16 +17,16 @@ import (
 
 // TestMultiNodeStress pops from lists on three nodes amid pushes, timeouts, disconnects, unblocks and slot moves. Each
 // element must be popped once, in push order, unless it was lost with a disconnected worker.
-func TestSpreadStress(t *testing.T) {
+func TestMultiNodeStress(t *testing.T) {
 	for _, moving := range []bool{false, true} {
-		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressSpread(t, moving) })
+		t.Run(fmt.Sprint("moving slots ", moving), func(t *testing.T) { stressMultiNode(t, moving) })
 	}
 }
 
-func stressSpread(t *testing.T, moving bool) {
+func stressMultiNode(t *testing.T, moving bool) {
 	rounds := testenv.Often(1500, 200)
 	seed := testenv.Seed(t)
-	nodes, keys := spreadKeys(t)
+	nodes, keys := startWithKeyPerNode(t)
 	var mu sync.Mutex
 	times := map[string]int{} // pops per element
 	var gone atomic.Int64

@@ -13,7 +13,7 @@ import (
 )
 
 // startWithKeyPerNode starts three nodes, and returns one key on each.
-func spreadKeys(t *testing.T) (nodes []*nodetest.Node, keys [3]string) {
+func startWithKeyPerNode(t *testing.T) (nodes []*nodetest.Node, keys [3]string) {
 	nodes = nodetest.Start(t, 3, 2)
 	for i := range keys {
 		keys[i] = nodetest.KeyOn(i, 3, "k")
@@ -35,7 +35,7 @@ func waitAllWaiters(t *testing.T, nodes []*nodetest.Node, n int) {
 }
 
 // blockingPops lists each pop with a command that adds element X to key K, and the expected reply.
-var spreadPops = []struct{ pop, put, reply string }{
+var blockingPops = []struct{ pop, put, reply string }{
 	{"BLPOP KEYS 0", "RPUSH K X y", "*2|K|X|"},
 	{"BRPOP KEYS 100", "RPUSH K y X", "*2|K|X|"},
 	{"BLMPOP 0 3 KEYS LEFT COUNT 2", "RPUSH K X y", "*2|K|*2|X|y|"},
@@ -45,12 +45,12 @@ var spreadPops = []struct{ pop, put, reply string }{
 }
 
 // withKeys replaces KEYS in line.
-func with(line string, keys [3]string) string {
+func withKeys(line string, keys [3]string) string {
 	return strings.ReplaceAll(line, "KEYS", strings.Join(keys[:], " "))
 }
 
 // bulkReply expands a reply template: it substitutes K and X, and encodes the words as bulk strings.
-func spreadReply(words, key, x string) string {
+func bulkReply(words, key, x string) string {
 	var b strings.Builder
 	for w := range strings.SplitSeq(strings.TrimSuffix(words, "|"), "|") {
 		switch w {
@@ -69,18 +69,18 @@ func spreadReply(words, key, x string) string {
 }
 
 // TestMultiNodePops checks that a pop takes from the first non-empty key on any node, or blocks until one has data.
-func TestSpreadPops(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodePops(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)
-	for n, p := range spreadPops {
-		pop := with(p.pop, keys)
+	for n, p := range blockingPops {
+		pop := withKeys(p.pop, keys)
 		put := func(key, x string) { w.Do(strings.NewReplacer("K", key, "X", x).Replace(p.put)) }
 		for i := range 3 {
 			c := nodes[(n+i)%3].Client(t)
 			for k := 2; k >= i; k-- {
 				put(keys[k], fmt.Sprint("x", k))
 			}
-			c.Want(pop, spreadReply(p.reply, keys[i], fmt.Sprint("x", i)))
+			c.Want(pop, bulkReply(p.reply, keys[i], fmt.Sprint("x", i)))
 			for _, key := range keys {
 				w.Do("DEL " + key)
 			}
@@ -88,7 +88,7 @@ func TestSpreadPops(t *testing.T) {
 			c.Send(nodetest.Cmd(pop))
 			waitAllWaiters(t, nodes, 3)
 			put(keys[i], "later")
-			c.WantReply(spreadReply(p.reply, keys[i], "later"))
+			c.WantReply(bulkReply(p.reply, keys[i], "later"))
 			waitAllWaiters(t, nodes, 0)
 			w.Do("DEL " + keys[i])
 		}
@@ -96,8 +96,8 @@ func TestSpreadPops(t *testing.T) {
 }
 
 // TestMultiNodeErrors checks that bad arguments fail at once, and a wrong type only if all earlier keys are empty.
-func TestSpreadErrors(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodeErrors(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	c := nodes[1].Client(t)
 	for line, want := range map[string]string{
 		"BLPOP KEYS x":          "-ERR timeout is not a float or out of range|",
@@ -105,21 +105,21 @@ func TestSpreadErrors(t *testing.T) {
 		"BLMPOP 0 3 KEYS UP":    "-ERR syntax error|",
 		"BZMPOP 0 3 KEYS MIN 3": "-ERR syntax error|",
 	} {
-		c.Want(with(line, keys), want)
+		c.Want(withKeys(line, keys), want)
 	}
 	c.Do("SET " + keys[1] + " text")
 	const wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value|"
-	c.Want(with("BLPOP KEYS 0", keys), wrongType)
+	c.Want(withKeys("BLPOP KEYS 0", keys), wrongType)
 	c.Do("RPUSH " + keys[0] + " v")
-	c.Want(with("BLPOP KEYS 0", keys), nodetest.TakeReply(keys[0], "v"))
+	c.Want(withKeys("BLPOP KEYS 0", keys), nodetest.TakeReply(keys[0], "v"))
 	c.Do("RPUSH " + keys[2] + " v")
-	c.Want(with("BLPOP KEYS 0", keys), wrongType)
+	c.Want(withKeys("BLPOP KEYS 0", keys), wrongType)
 	waitAllWaiters(t, nodes, 0)
 }
 
 // TestMultiNodeFIFO checks that single-key and multi-node commands blocked on a key are served in arrival order.
-func TestSpreadOrder(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodeFIFO(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)
 	var all []*nodetest.Client
 	for i := range 8 {
@@ -128,7 +128,7 @@ func TestSpreadOrder(t *testing.T) {
 			line, n = "BLPOP "+keys[1]+" 0", 1
 		}
 		before := sumWaiters(nodes)
-		c.Send(nodetest.Cmd(with(line, keys)))
+		c.Send(nodetest.Cmd(withKeys(line, keys)))
 		waitAllWaiters(t, nodes, before+n)
 		all = append(all, c)
 	}
@@ -151,16 +151,16 @@ func TestSpreadOrder(t *testing.T) {
 }
 
 // TestVirtualMultiNodeCancel checks that a client that times out, is unblocked or disconnects pops nothing.
-func TestVirtualSpreadEnds(t *testing.T) {
+func TestVirtualMultiNodeCancel(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
-		nodes, keys := spreadKeys(t)
+		nodes, keys := startWithKeyPerNode(t)
 		w := nodes[0].Client(t)
 		for i := range 3 {
 			c := nodes[i].Client(t)
 			u := nodes[i].Client(t)
-			pop := with("BLPOP KEYS 0", keys)
+			pop := withKeys("BLPOP KEYS 0", keys)
 			start := time.Now()
-			c.Want(with("BLPOP KEYS 0.05", keys), "*-1|")
+			c.Want(withKeys("BLPOP KEYS 0.05", keys), "*-1|")
 			if took := time.Since(start); took < 50*time.Millisecond {
 				t.Errorf("timed out after %v", took)
 			}
@@ -192,13 +192,13 @@ func TestVirtualSpreadEnds(t *testing.T) {
 }
 
 // TestMultiNodeSlotMoves moves slots under a blocked command, so that its keys have one primary, then several.
-func TestSpreadMoves(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodeSlotMoves(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	c, w := nodes[0].Client(t), nodes[2].Client(t)
 	move := func(key string, to int) {
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(key)].Primary = ring.Index(to) })
 	}
-	c.Send(nodetest.Cmd(with("BLPOP KEYS 0", keys)))
+	c.Send(nodetest.Cmd(withKeys("BLPOP KEYS 0", keys)))
 	waitAllWaiters(t, nodes, 3)
 	for _, key := range keys {
 		move(key, 1)
@@ -206,7 +206,7 @@ func TestSpreadMoves(t *testing.T) {
 	nodetest.WaitForWaiters(t, nodes[1], 3)
 	w.Do("RPUSH " + keys[2] + " v")
 	c.WantReply(nodetest.TakeReply(keys[2], "v"))
-	c.Send(nodetest.Cmd(with("BLPOP KEYS 0", keys))) // now all on one primary
+	c.Send(nodetest.Cmd(withKeys("BLPOP KEYS 0", keys))) // now all on one primary
 	nodetest.WaitForWaiters(t, nodes[1], 1)
 	move(keys[0], 2)
 	nodetest.WaitFor(t, "it to wait for several primaries", func() bool { return nodes[1].Executor.Waiters.Len() == 2 && nodes[2].Executor.Waiters.Len() == 1 })
@@ -216,25 +216,25 @@ func TestSpreadMoves(t *testing.T) {
 }
 
 // TestMultiNodeStreams checks that the reply covers all non-empty streams, and every entry that a group delivers.
-func TestSpreadStreams(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodeStreams(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)
 	stream := func(key, id string) string {
 		return fmt.Sprintf("*2|$%d|%s|*1|*2|$%d|%s|*2|$1|f|$1|v|", len(key), key, len(id), id)
 	}
 	for i := range 3 {
 		c := nodes[i].Client(t)
-		c.Want(with("XREAD BLOCK 10 STREAMS KEYS $ $ $", keys), "*-1|")
+		c.Want(withKeys("XREAD BLOCK 10 STREAMS KEYS $ $ $", keys), "*-1|")
 		w.Do("XADD " + keys[0] + " 1-1 f v")
 		w.Do("XADD " + keys[2] + " 1-1 f v")
-		c.Want(with("XREAD BLOCK 0 STREAMS KEYS 0 0 0", keys), "*2|"+stream(keys[0], "1-1")+stream(keys[2], "1-1"))
-		c.Send(nodetest.Cmd(with("XREAD BLOCK 0 STREAMS KEYS $ $ $", keys)))
+		c.Want(withKeys("XREAD BLOCK 0 STREAMS KEYS 0 0 0", keys), "*2|"+stream(keys[0], "1-1")+stream(keys[2], "1-1"))
+		c.Send(nodetest.Cmd(withKeys("XREAD BLOCK 0 STREAMS KEYS $ $ $", keys)))
 		waitAllWaiters(t, nodes, 3)
 		w.Do("XADD " + keys[1] + " 2-1 f v")
 		c.WantReply("*1|" + stream(keys[1], "2-1"))
 		waitAllWaiters(t, nodes, 0)
 
-		read := with("XREADGROUP GROUP g me BLOCK 0 STREAMS KEYS > > >", keys)
+		read := withKeys("XREADGROUP GROUP g me BLOCK 0 STREAMS KEYS > > >", keys)
 		if got := c.Do(read); !strings.HasPrefix(got, "-NOGROUP") {
 			t.Errorf("without a group: %q", got)
 		}
@@ -255,21 +255,21 @@ func TestSpreadStreams(t *testing.T) {
 
 // TestWakeupExpires has a fake peer ignore a wake-up. Other clients must be served, and the peer's passive waiter must
 // stay queued for later elements.
-func TestSpreadOfferLapses(t *testing.T) {
+func TestWakeupExpires(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd, key := nodes[0], nodetest.KeyOn(0, 2, "k")
 	p, c, w := nodes[1].DialPeer(t, nd), nd.Client(t), nd.Client(t)
-	wantOffer := func(something string) {
+	wantWakeup := func(hasData string) {
 		t.Helper()
-		if h, body := p.ReadRequest(); h.ID != 1 || h.Flags != bus.FlagWakeup || body != something {
+		if h, body := p.ReadRequest(); h.ID != 1 || h.Flags != bus.FlagWakeup || body != hasData {
 			t.Errorf("got %+v, %q", h, body)
 		}
 	}
 	p.SendRequest(bus.Header{ID: 1, Hops: 1, Epoch: 1}, nodetest.Cmd("LOOK-OUT "+key+" 1 0"))
-	wantOffer("\x00")
+	wantWakeup("\x00")
 	c.Block(t, nd, 2, "BLPOP "+key+" 0")
 	w.Do("RPUSH " + key + " a")
-	wantOffer("\x01")
+	wantWakeup("\x01")
 	w.Want("LLEN "+key, ":1|") // the element is kept for the woken peer
 	c.WantReply(nodetest.TakeReply(key, "a"))
 	w.Do("RPUSH " + key + " b")
@@ -279,12 +279,12 @@ func TestSpreadOfferLapses(t *testing.T) {
 	}
 	w.Do("EXISTS " + key)
 	w.Do("RPUSH " + key + " c")
-	wantOffer("\x01")
+	wantWakeup("\x01")
 }
 
 // TestMultiNodeBlmove moves elements between lists on different nodes. After an error the element must stay.
-func TestSpreadBlmove(t *testing.T) {
-	nodes, keys := spreadKeys(t)
+func TestMultiNodeBlmove(t *testing.T) {
+	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)
 	for i := range 3 {
 		c, from, to := nodes[i].Client(t), keys[i], keys[(i+1)%3]
@@ -317,7 +317,7 @@ func TestSpreadBlmove(t *testing.T) {
 
 // TestMultiNodeWithFakePrimary checks that the second key is not popped until the first is known to be empty, nor while
 // a pop of the first is in flight.
-func TestSpreadOverALink(t *testing.T) {
+func TestMultiNodeWithFakePrimary(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, w := nd.Client(t), nd.Client(t)
@@ -330,35 +330,35 @@ func TestSpreadOverALink(t *testing.T) {
 	}
 	w.Do("RPUSH " + near + " a")
 	c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0"))
-	lookout := peer.Expect("look-out " + far + " 1 0").ID
+	passive := peer.Expect("look-out " + far + " 1 0").ID
 	w.Want("LLEN "+near, ":1|")
-	peer.SendWakeup(lookout, 1)
+	peer.SendWakeup(passive, 1)
 	take := peer.Expect("LPOP " + far).ID
 	w.Want("LLEN "+near, ":1|")
 	peer.SendReply(take, "$-1\r\n") // another client was faster
-	again(lookout, bus.FlagRearm)
+	again(passive, bus.FlagRearm)
 	c.WantReply(nodetest.TakeReply(near, "a"))
-	again(lookout, bus.FlagTimedOut)
-	peer.SendReply(lookout, "*-1\r\n")
+	again(passive, bus.FlagTimedOut)
+	peer.SendReply(passive, "*-1\r\n")
 
 	c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0"))
-	lookout = peer.Expect("look-out " + far + " 1 0").ID
-	peer.SendWakeup(lookout, 0)
+	passive = peer.Expect("look-out " + far + " 1 0").ID
+	peer.SendWakeup(passive, 0)
 	nodetest.WaitForWaiters(t, nd, 1)
-	peer.SendWakeup(lookout, 1)
+	peer.SendWakeup(passive, 1)
 	take = peer.Expect("LPOP " + far).ID
 	w.Do("RPUSH " + near + " b")
 	peer.SendReply(take, "$1\r\nx\r\n")
 	c.WantReply(nodetest.TakeReply(far, "x"))
-	again(lookout, bus.FlagTimedOut)
-	peer.SendReply(lookout, "*-1\r\n")
+	again(passive, bus.FlagTimedOut)
+	peer.SendReply(passive, "*-1\r\n")
 	nodetest.WaitForWaiters(t, nd, 0)
 	w.Want("LPOP "+near, "$1|b|")
 }
 
 // TestMultiNodeAfterLinkLoss splits a command's keys over two nodes after its primary is lost. If the command had
 // already been served, the client must get that reply.
-func TestSpreadAfterLoss(t *testing.T) {
+func TestMultiNodeAfterLinkLoss(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -389,7 +389,7 @@ func TestSpreadAfterLoss(t *testing.T) {
 }
 
 // TestMultiNodeWithOldNodes checks that all keys need one primary until every node supports passive waiters.
-func TestSpreadAmongOldNodes(t *testing.T) {
+func TestMultiNodeWithOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
 			nd.OldProtocol = true
@@ -407,7 +407,7 @@ func TestSpreadAmongOldNodes(t *testing.T) {
 }
 
 // TestMultiNodeOnNewNode checks that a new node holds the command until it knows the cluster's protocol level.
-func TestSpreadAtANewNode(t *testing.T) {
+func TestMultiNodeOnNewNode(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]
 	is := func(new bool, lease time.Duration) {

@@ -29,7 +29,7 @@ func TestDollarSurvivesFailover(t *testing.T) {
 	nodetest.WaitForHeld(t, nd, 2, 0)
 	failover(nodes, 0)
 	w.WantReply("$3|6-1|")
-	c.WantReply(spreadReply("*1|*2|K|*1|*2|6-1|*2|f|v|", key, ""))
+	c.WantReply(bulkReply("*1|*2|K|*1|*2|6-1|*2|f|v|", key, ""))
 }
 
 // TestDollarIsResolvedForPeers checks that a primary reports the ID for "$" to the client's node, if all nodes support
@@ -73,13 +73,13 @@ func TestBlockingReadIncludesLockedStream(t *testing.T) {
 		executed := nodes[0].Count(stats.Executed)
 		c.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS " + calm + " " + busy + " 0 0"))
 		nodetest.WaitFor(t, "the first stream to be read", func() bool { return nodes[0].Count(stats.Executed) > executed })
-		for _, owner := range []int{0, 1} { // these follow the reply and the cancel on their links
-			nodes[client].Client(t).Want("GET "+nodetest.KeyOn(owner, 3, "other"), "$-1|")
+		for _, primary := range []int{0, 1} { // these follow the reply and the cancel on their links
+			nodes[client].Client(t).Want("GET "+nodetest.KeyOn(primary, 3, "other"), "$-1|")
 		}
 		ks.LockSlot(slot)
 		ks.TxnUnlock(slot)
 		ks.UnlockSlot(slot)
 		entry := "*2|K|*1|*2|1-1|*2|f|v|"
-		c.WantReply("*2|" + spreadReply(entry, calm, "") + spreadReply(entry, busy, ""))
+		c.WantReply("*2|" + bulkReply(entry, calm, "") + bulkReply(entry, busy, ""))
 	}
 }

@@ -30,12 +30,12 @@ func stressBlocked(t *testing.T, moving bool) {
 	nodes := nodetest.Start(t, 3, 2)
 	keys := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")}
 	var mu sync.Mutex
-	takenOf := map[string]int{}
+	popCounts := map[string]int{}
 	var made, gone atomic.Int64
-	var makers, takers sync.WaitGroup
+	var producers, consumers sync.WaitGroup
 	var over atomic.Bool
 	for i := range 9 {
-		takers.Go(func() {
+		consumers.Go(func() {
 			rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 			var c *nodetest.Client
 			for !over.Load() {
@@ -65,7 +65,7 @@ func stressBlocked(t *testing.T, moving bool) {
 					return
 				case strings.HasPrefix(reply, "*2|"):
 					mu.Lock()
-					takenOf[reply]++
+					popCounts[reply]++
 					mu.Unlock()
 				case reply != "*-1|" && !strings.HasPrefix(reply, "-UNBLOCKED"):
 					t.Errorf("got %q", reply)
@@ -76,7 +76,7 @@ func stressBlocked(t *testing.T, moving bool) {
 			}
 		})
 	}
-	makers.Go(func() { // unblocks all clients, repeatedly
+	producers.Go(func() { // unblocks all clients, repeatedly
 		c := nodes[1].Client(t)
 		for n := 0; !over.Load(); {
 			for _, client := range nodes[1].Node().Clients() {
@@ -86,7 +86,7 @@ func stressBlocked(t *testing.T, moving bool) {
 		}
 	})
 	for i := range 3 {
-		takers.Go(func() {
+		consumers.Go(func() {
 			rnd := rand.New(rand.NewPCG(seed, uint64(100+i)))
 			c := nodes[i].Client(t)
 			for n := range rounds {
@@ -104,7 +104,7 @@ func stressBlocked(t *testing.T, moving bool) {
 		})
 	}
 	if moving {
-		makers.Go(func() {
+		producers.Go(func() {
 			rnd, c := rand.New(rand.NewPCG(seed, 200)), nodes[2].Client(t)
 			for !over.Load() {
 				key := keys[rnd.IntN(3)]
@@ -113,9 +113,9 @@ func stressBlocked(t *testing.T, moving bool) {
 			}
 		})
 	}
-	takers.Wait()
+	consumers.Wait()
 	over.Store(true)
-	makers.Wait()
+	producers.Wait()
 	for _, nd := range nodes {
 		nodetest.WaitForWaiters(t, nd, 0)
 	}
@@ -127,7 +127,7 @@ func stressBlocked(t *testing.T, moving bool) {
 		}
 	}
 	n := int64(0)
-	for what, times := range takenOf {
+	for what, times := range popCounts {
 		if times != 1 {
 			t.Errorf("%q was taken %d times", what, times)
 		}
@@ -146,10 +146,10 @@ func TestBlockedWakesUp(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	keys := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")}
 	var over atomic.Bool
-	var takers, makers sync.WaitGroup
+	var consumers, producers sync.WaitGroup
 	for i := range 9 {
 		c := nodes[i%3].Client(t)
-		takers.Go(func() {
+		consumers.Go(func() {
 			for !over.Load() {
 				if reply := c.Do("TAKE " + keys[i/3] + " 0"); !strings.HasPrefix(reply, "*2|") {
 					t.Errorf("got %q", reply)
@@ -159,7 +159,7 @@ func TestBlockedWakesUp(t *testing.T) {
 	}
 	for i := range 3 {
 		c := nodes[i].Client(t)
-		makers.Go(func() {
+		producers.Go(func() {
 			for n := range rounds {
 				key := keys[n%3]
 				c.Do(fmt.Sprintf("SET %s v NX", key))
@@ -169,14 +169,14 @@ func TestBlockedWakesUp(t *testing.T) {
 			}
 		})
 	}
-	makers.Wait()
+	producers.Wait()
 	c := nodes[0].Client(t)
 	for _, key := range keys {
 		nodetest.WaitFor(t, "the key to be taken", func() bool { return c.Do("EXISTS "+key) == ":0|" })
 	}
 	over.Store(true)
 	done := make(chan struct{})
-	go func() { takers.Wait(); close(done) }()
+	go func() { consumers.Wait(); close(done) }()
 	nodetest.WaitFor(t, "the consumers to end", func() bool {
 		for _, key := range keys {
 			c.Do("SET " + key + " v NX")

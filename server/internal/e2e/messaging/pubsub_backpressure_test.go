@@ -67,7 +67,7 @@ func TestVirtualTransactionsWaitForSubscribers(t *testing.T) {
 func TestResetEndsManySubscriptions(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	var names []string
-	for i := range 100 * broker.StepsAtOnce {
+	for i := range 100 * broker.StepsPerBatch {
 		names = append(names, strconv.Itoa(i))
 	}
 	c := nodes[0].Subscriber(t, names...)
@@ -90,7 +90,7 @@ func TestNoMessageInPlaceOfReply(t *testing.T) {
 
 // TestNoReplyOvertakesPush switches to RESP2 while a push is queued behind slow replies. The push must come before the
 // reply to the switch, or the client would mistake it for its next reply.
-func TestNoReplyPassesPush(t *testing.T) {
+func TestNoReplyOvertakesPush(t *testing.T) {
 	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
 		t.Run(line, func(t *testing.T) {
 			nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
@@ -99,7 +99,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 			id := strings.Trim(c.Do("CLIENT ID"), ":|")
 			w := nodes[0].TrackingClient(t, "REDIRECT "+id)
 			w.Want("GET "+key, "_|")
-			goOn := stall(nodes[1])
+			resume := stall(nodes[1])
 			c.Send(nodetest.Cmd("SET "+nodetest.KeyOn(1, 2, "stuck")+" 1"), nodetest.Cmd("PING"))
 			waitStalled(t, nodes[1])
 			shows := func(field string) func() bool {
@@ -110,7 +110,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 			nodetest.WaitFor(t, "the push to wait", shows(fmt.Sprintf("omem=%d ", len(strings.ReplaceAll("+PONG|"+invalidation(key), "|", "\r\n")))))
 			c.Send(nodetest.Cmd(line))
 			nodetest.WaitFor(t, "the command to run", shows("resp=2"))
-			goOn()
+			resume()
 			c.WantReply("+OK|")
 			c.WantReply("+PONG|")
 			c.WantReply(invalidation(key))
@@ -122,7 +122,7 @@ func TestNoReplyPassesPush(t *testing.T) {
 }
 
 // TestMonitorsDoNotLeak checks that a monitor's buffer for a long line is freed when monitoring ends.
-func TestMonitorsLeaveNothing(t *testing.T) {
+func TestMonitorsDoNotLeak(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	m, c, line := nd.Client(t), nd.Client(t), "EXISTS "+strings.Repeat("k", 50_000)

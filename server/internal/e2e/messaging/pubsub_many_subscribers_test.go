@@ -11,7 +11,7 @@ import (
 
 // TestCoalescedWritesKeepOrder has enough subscribers on a loop that writes are coalesced, and two thirds also send
 // commands. Messages and replies must stay in order, and the last message must be flushed without further traffic.
-func TestCrowdOfSubscribers(t *testing.T) {
+func TestCoalescedWritesKeepOrder(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	const subscribers, messages, long = 24, 300, 100
 	nodes := nodetest.StartReplicated(t)
@@ -28,18 +28,18 @@ func TestCrowdOfSubscribers(t *testing.T) {
 		c.Do("HELLO 3")
 		c.Do("SUBSCRIBE " + channel)
 		wg.Go(func() {
-			for heard, sent, answered := 0, 0, 0; heard < messages || answered < sent; {
+			for received, sent, answered := 0, 0, 0; received < messages || answered < sent; {
 				switch got, err := c.TryReply(); {
 				case err != nil:
-					t.Errorf("subscriber %d, after %d messages and %d of %d replies: %v", i, heard, answered, sent, err)
+					t.Errorf("subscriber %d, after %d messages and %d of %d replies: %v", i, received, answered, sent, err)
 					return
 				case got == ":"+strconv.Itoa(answered+1)+"|":
 					answered++
-				case got != nodetest.Push(">", "message", channel, body(heard)):
-					t.Errorf("subscriber %d, after %d messages and %d replies: %.100q", i, heard, answered, got)
+				case got != nodetest.Push(">", "message", channel, body(received)):
+					t.Errorf("subscriber %d, after %d messages and %d replies: %.100q", i, received, answered, got)
 					return
 				default:
-					if heard++; i%3 != 0 && heard%7 == i%7 {
+					if received++; i%3 != 0 && received%7 == i%7 {
 						c.Send(nodetest.Cmd("INCR " + counter))
 						sent++
 					}

@@ -12,10 +12,10 @@ import (
 // A dialog is a script for several clients. In the step "a COMMAND ...", client a sends a command and reads one reply;
 // "a" only reads. "a+3" reads three replies, and "a+0" none. In a command, "~" is a space within an argument, and a
 // lone "_" is an empty argument.
-type talk []string
+type dialog []string
 
 // run plays the dialog with clients spread over addrs, and returns all that they read. Each ends with RESET.
-func (steps talk) run(t *testing.T, addrs ...string) (heard []string) {
+func (steps dialog) run(t *testing.T, addrs ...string) (received []string) {
 	t.Helper()
 	clients := map[byte]*nodetest.Client{}
 	for _, step := range steps {
@@ -26,25 +26,25 @@ func (steps talk) run(t *testing.T, addrs ...string) (heard []string) {
 			clients[who[0]] = c
 		}
 		if line != "" {
-			c.Send(spaced(line))
+			c.Send(encodeStep(line))
 		}
 		replies := 1
 		if len(who) > 1 {
 			replies = int(who[2] - '0')
 		}
 		for range replies {
-			heard = append(heard, step+": "+c.Reply())
+			received = append(received, step+": "+c.Reply())
 		}
 	}
 	for _, c := range clients {
 		c.Want("RESET", "+RESET|") // also proves that nothing was left unread
 		c.Conn.Close()
 	}
-	return heard
+	return received
 }
 
 // encodeStep encodes a command in dialog notation as RESP.
-func spaced(line string) string {
+func encodeStep(line string) string {
 	args := strings.Fields(line)
 	for i, arg := range args {
 		if args[i] = strings.ReplaceAll(arg, "~", " "); arg == "_" {
@@ -55,9 +55,9 @@ func spaced(line string) string {
 }
 
 // $a, $b and $c have three different primaries.
-var channelsOfTalks = strings.NewReplacer("$a", nodetest.KeyOn(0, 3, "a"), "$b", nodetest.KeyOn(1, 3, "b"), "$c", nodetest.KeyOn(2, 3, "c"))
+var dialogChannels = strings.NewReplacer("$a", nodetest.KeyOn(0, 3, "a"), "$b", nodetest.KeyOn(1, 3, "b"), "$c", nodetest.KeyOn(2, 3, "c"))
 
-var channelTalks = map[string]talk{
+var channelDialogs = map[string]dialog{
 	"channels": {
 		"a+3 SUBSCRIBE $a $b $a", "b SUBSCRIBE $b", "c PUBLISH $a 1", "c PUBLISH $b _", "c PUBLISH $c 3", "a+2", "b",
 		"a UNSUBSCRIBE $a", "c PUBLISH $a 4", "a UNSUBSCRIBE $c", "a UNSUBSCRIBE", "a UNSUBSCRIBE", "a PING", "c PUBLISH $b 5", "b",
@@ -114,11 +114,11 @@ var channelTalks = map[string]talk{
 }
 
 // sameAsRedis compares a dialog on redis-server with the same dialog started on each of three nodes.
-func sameAsRedis(t *testing.T, redis string, nodes []*nodetest.Node, steps talk, same func(string) string) {
+func sameAsRedis(t *testing.T, redis string, nodes []*nodetest.Node, steps dialog, same func(string) string) {
 	t.Helper()
 	steps = slices.Clone(steps)
 	for i := range steps {
-		steps[i] = channelsOfTalks.Replace(steps[i])
+		steps[i] = dialogChannels.Replace(steps[i])
 	}
 	want := steps.run(t, redis)
 	for i := range nodes {
@@ -135,13 +135,13 @@ func TestChannelsAsRedis(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	redis := oracle.StartRedis(t)
 	for kind, nodes := range map[string][]*nodetest.Node{"without replicas": nodetest.Start(t, 3, 2), "with replicas": nodetest.StartReplicated(t)} {
-		for name, steps := range channelTalks {
+		for name, steps := range channelDialogs {
 			t.Run(kind+"/"+name, func(t *testing.T) { sameAsRedis(t, redis, nodes, steps, func(s string) string { return s }) })
 		}
 	}
 }
 
-var monitorTalks = map[string]talk{
+var monitorDialogs = map[string]dialog{
 	"commands": {
 		"a MONITOR", "b SET $a a~\"\\\x00\x01\a\b\x1b\x7f\xff", "a", "c mget $a $b _", "a", "b SELECT 3", "a", "b GET $b", "a", "b DEL $a $b", "a", "c DEL $a", "a",
 		"b NOSUCH", "b GET", "b SLOWLOG RESET", "b AUTH default secret", "a", "b HELLO 2 AUTH nobody secret", "a", "b BLPOP $c 0.01", "a", "b PUBLISH $a 1", "a",
@@ -158,7 +158,7 @@ var monitorTalks = map[string]talk{
 func TestMonitorAsRedis(t *testing.T) {
 	redis := oracle.StartRedis(t)
 	nodes := nodetest.Start(t, 3, 2)
-	for name, steps := range monitorTalks {
+	for name, steps := range monitorDialogs {
 		t.Run(name, func(t *testing.T) { sameAsRedis(t, redis, nodes, steps, nodetest.NormalizeMonitorLine) })
 	}
 }

@@ -46,11 +46,11 @@ func TestTransactionKeepsOrderOfMessages(t *testing.T) {
 }
 
 // TestRetriedTransactionsPublishOnce has transactions and scripts conflict, so that they restart repeatedly.
-func TestMessagesOfConflictsComeOnce(t *testing.T) {
+func TestRetriedTransactionsPublishOnce(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	const each = 30
 	nodes := nodetest.StartReplicated(t)
-	counter, beside, far, channel := nodetest.KeyOn(0, 3, "n"), nodetest.KeyOn(0, 3, "m"), nodetest.KeyOn(1, 3, "far"), nodetest.KeyOn(2, 3, "ch")
+	counter, sibling, far, channel := nodetest.KeyOn(0, 3, "n"), nodetest.KeyOn(0, 3, "m"), nodetest.KeyOn(1, 3, "far"), nodetest.KeyOn(2, 3, "ch")
 	sub := nodes[1].Subscriber(t, channel, counter)
 	var wg sync.WaitGroup
 	for _, nd := range nodes {
@@ -63,7 +63,7 @@ func TestMessagesOfConflictsComeOnce(t *testing.T) {
 		})
 		wg.Go(func() { // starts in a group commit, publishes, and only then needs another primary
 			for range each {
-				batched.Send(nodetest.Encode("EVAL", "redis.call('publish', KEYS[1], 'batch') redis.call('get', ARGV[1]) return 1", "2", counter, beside, far))
+				batched.Send(nodetest.Encode("EVAL", "redis.call('publish', KEYS[1], 'batch') redis.call('get', ARGV[1]) return 1", "2", counter, sibling, far))
 				batched.WantReply(":1|")
 			}
 		})
@@ -188,7 +188,7 @@ func TestSubscriberLeaves(t *testing.T) {
 func TestCommandWithManyChannels(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 2)
 	var names []string
-	for i := range 20 * broker.StepsAtOnce {
+	for i := range 20 * broker.StepsPerBatch {
 		names = append(names, strconv.Itoa(i))
 	}
 	subscribe, last := "SUBSCRIBE "+strings.Join(names, " "), names[len(names)-1]
@@ -236,7 +236,7 @@ func TestChannelsAmongOldNodes(t *testing.T) {
 	nd.SetLevel(feature.Broker - 1)
 	c := nd.Client(t)
 	for _, line := range []string{"SUBSCRIBE a", "PSUBSCRIBE a", "SSUBSCRIBE a", "PUBLISH a x", "SPUBLISH a x", "EVAL return~redis.call('publish','a','x') 0", "MONITOR"} {
-		c.Send(spaced(line))
+		c.Send(encodeStep(line))
 		if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, "when all nodes have this version") {
 			t.Errorf("%s: %q", line, got)
 		}
@@ -317,7 +317,7 @@ func TestMonitorShowsScriptsOnce(t *testing.T) {
 			other.WantMonitorLines(`[0] "RESET"`)
 		}
 	}
-	nodetest.WaitFor(t, "commands to be shown no more", func() bool { return !nodes[1].Broker.Wanted(broker.Monitor) })
+	nodetest.WaitFor(t, "commands to be shown no more", func() bool { return !nodes[1].Broker.HasSubscribers(broker.Monitor) })
 }
 
 // TestMonitorShowsHeldCommandOnce has a command wait for the end of a pause, and then for the lease.
@@ -339,7 +339,7 @@ func TestMonitorShowsHeldCommandOnce(t *testing.T) {
 	m.WantMonitorLines(`[0] "PING"`)
 }
 
-func TestMonitorCutsWhatIsLong(t *testing.T) {
+func TestMonitorTruncates(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	m, c := nd.Monitor(t), nd.Client(t)
@@ -377,6 +377,6 @@ func TestMonitorThatDoesNotRead(t *testing.T) {
 	c, line := nd.Client(t), "EXISTS "+strings.Repeat("k", 30_000)
 	nodetest.WaitFor(t, "the monitor to be disconnected", func() bool {
 		c.Want(line, ":0|")
-		return !nd.Broker.Wanted(broker.Monitor)
+		return !nd.Broker.HasSubscribers(broker.Monitor)
 	})
 }

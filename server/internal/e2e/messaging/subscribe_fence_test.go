@@ -19,16 +19,16 @@ import (
 // forgetSubscriptions has a node learn no subscriptions of other nodes until the result is called.
 func forgetSubscriptions(t *testing.T, nd *nodetest.Node) (learn func()) {
 	t.Helper()
-	gate := make(chan struct{})
-	learn = sync.OnceFunc(func() { close(gate) })
+	release := make(chan struct{})
+	learn = sync.OnceFunc(func() { close(release) })
 	t.Cleanup(learn)
 	nd.Bus.Handle(bus.KindEvents, func(nc net.Conn, from bus.Peer) {
-		<-gate
-		nd.AcceptNews(nc, from)
+		<-release
+		nd.AcceptEvents(nc, from)
 	})
-	nd.Broker.Leased(clock.Mono()) // simulate an expired lease, followed by a new one
-	nd.Broker.Leased(0)
-	nd.Broker.Leased(clock.Mono() + nodetest.Timeout)
+	nd.Broker.LeaseRenewed(clock.Mono()) // simulate an expired lease, followed by a new one
+	nd.Broker.LeaseRenewed(0)
+	nd.Broker.LeaseRenewed(clock.Mono() + nodetest.Timeout)
 	return learn
 }
 
@@ -55,7 +55,7 @@ func TestVirtualSubscribeIsNotAwaited(t *testing.T) {
 				reader.SendAndWaitForRead(t, nodes[0], nodetest.Cmd("GET "+nodetest.KeyOn(0, 2, "result")))
 				learn()
 				reader.WantReply("$-1|")
-				if n := nodes[1].Broker.Audience(broker.Channel, []byte("new")); n != 1 {
+				if n := nodes[1].Broker.CountReceivers(broker.Channel, []byte("new")); n != 1 {
 					t.Errorf("when GET is answered, the other node knows of %d subscribers", n)
 				}
 			})
@@ -100,7 +100,7 @@ func TestVirtualFenceExpires(t *testing.T) {
 		forgetSubscriptions(t, nodes[1])
 		nodes[0].Client(t).SendAndWaitForRead(t, nodes[0], nodetest.Cmd("SUBSCRIBE ch"))
 		nodes[0].Client(t).Want("PING", "+PONG|")
-		if n := nodes[1].Broker.Audience(broker.Channel, []byte("ch")); n != 0 {
+		if n := nodes[1].Broker.CountReceivers(broker.Channel, []byte("ch")); n != 0 {
 			t.Errorf("PING has waited for the subscription")
 		}
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // stall has a node hold all requests until the result is called.
-func stall(nd *nodetest.Node) (goOn func()) {
+func stall(nd *nodetest.Node) (resume func()) {
 	nd.SetLease(0)
 	return func() { nd.SetLease(1 << 62) }
 }
@@ -34,10 +34,10 @@ func wantEntries(t *testing.T, c *nodetest.Client, key string) {
 
 // TestParkedBlockingReadIsInvalidated clears the mark of an XREAD BLOCK before it is forwarded. Its reply is then
 // untracked, so an invalidation must follow it.
-func TestParkedWaitingReadIsInvalidated(t *testing.T) {
+func TestParkedBlockingReadIsInvalidated(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, c := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, "")
-	goOn := stall(nodes[2])
+	resume := stall(nodes[2])
 	c.Send(nodetest.Cmd("SET " + nodetest.KeyOn(2, 3, "stuck") + " 1"))
 	waitStalled(t, nodes[2])
 	nodetest.ChangeMap(nodes, func(*ring.Map) {}) // later commands wait for those routed by the old map
@@ -46,7 +46,7 @@ func TestParkedWaitingReadIsInvalidated(t *testing.T) {
 	nodetest.WaitFor(t, "the mark", func() bool { return nodes[1].Tracking.Marked() == 1 })
 	nodes[1].Client(t).Do("XADD " + key + " 1-1 f v")
 	c.WantReply(invalidation(key))
-	goOn()
+	resume()
 	c.WantReply("+OK|")
 	wantEntries(t, c, key)
 	c.WantReply(invalidation(key))
@@ -54,7 +54,7 @@ func TestParkedWaitingReadIsInvalidated(t *testing.T) {
 
 // TestBlockingReadIsInvalidatedAtOnce checks that the invalidation after XREAD BLOCK does not wait for a later, slow
 // reply.
-func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
+func TestBlockingReadIsInvalidatedAtOnce(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, c, w := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
 	w.Do("XADD " + key + " 1-1 f v")
@@ -73,23 +73,23 @@ func TestWaitingReadIsInvalidatedAtOnce(t *testing.T) {
 func TestOldValueBetweenLateReplies(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 4, 1))
 	key, c := nodetest.KeyOn(0, 4, "k"), nodes[0].TrackingClient(t, "")
-	goOn := stall(nodes[1])
+	resume := stall(nodes[1])
 	stall(nodes[2])
 	c.Send(nodetest.Cmd("SET "+nodetest.KeyOn(1, 4, "first")+" 1"), nodetest.Cmd("GET "+key), nodetest.Cmd("SET "+nodetest.KeyOn(2, 4, "last")+" 1"))
 	waitStalled(t, nodes[2])
 	nodes[3].Client(t).Want("SET "+key+" 1", "+OK|")
 	c.WantReply(invalidation(key))
-	goOn()
+	resume()
 	c.WantReply("+OK|")
 	c.WantReply("_|")
 	c.WantReply(invalidation(key))
 }
 
 // TestNoLoopReportsWokenClientsWrite checks that a blocked client's write is not attributed to the client that woke it.
-func TestNoLoopTellsOfWhomItWakes(t *testing.T) {
+func TestNoLoopReportsWokenClientsWrite(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
-	for owner, nd := range nodes {
-		from := nodetest.KeyOn(owner, 2, "l")
+	for primary, nd := range nodes {
+		from := nodetest.KeyOn(primary, 2, "l")
 		to, c := "{"+from+"}to", nodes[0].TrackingClient(t, "NOLOOP")
 		c.Want("LLEN "+to, ":0|")
 		nodes[0].Client(t).Block(t, nd, 1, "BLMOVE "+from+" "+to+" LEFT LEFT 0")
@@ -127,7 +127,7 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 		nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())[:1]
 		c := nodes[0].TrackingClient(t, "BCAST")
 		handOverAll(t, nodes, c)
-		c.WantReply(forgetAll)
+		c.WantReply(invalidateAll)
 	})
 	t.Run("it is lost afterwards", func(t *testing.T) {
 		nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
@@ -135,7 +135,7 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 		handOverAll(t, nodes, c)
 		c.Want("PING", "+PONG|")
 		nodes[1].Close()
-		c.WantReply(forgetAll)
+		c.WantReply(invalidateAll)
 	})
 }
 
@@ -144,5 +144,5 @@ func TestPrefixesBeginInMulti(t *testing.T) {
 	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
 	c.Do("HELLO 3")
 	c.WantMulti("*1|+OK|", "CLIENT TRACKING ON BCAST")
-	c.WantReply(forgetAll)
+	c.WantReply(invalidateAll)
 }

@@ -16,14 +16,14 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/tracking"
 )
 
-const forgetAll = ">2|$10|invalidate|_|"
+const invalidateAll = ">2|$10|invalidate|_|"
 
 func invalidation(key string) string {
 	return fmt.Sprintf(">2|$10|invalidate|*1|$%d|%s|", len(key), key)
 }
 
 // Each dialog ends with an expected invalidation, which would expose an earlier spurious one from the same primary.
-var trackingTalks = map[string]talk{
+var trackingDialogs = map[string]dialog{
 	"default": {
 		"a HELLO 3", "a CLIENT TRACKING on", "a GET $a", "a MGET $b $c", "b SET $a 1", "a", "b SET $a 2", "c SET $b 1", "a", "b INCR $c", "a",
 		"a GET $a", "a+2 DEL $a", "a EXISTS $b", "b SETNX $b 2", "b RENAME $b $a", "a", "a STRLEN $c", "c EXPIRE $c 1000", "a", "b DEL $a $c",
@@ -72,7 +72,7 @@ func TestTrackingAsRedis(t *testing.T) {
 		return s
 	}
 	for kind, nodes := range map[string][]*nodetest.Node{"without replicas": nodetest.Start(t, 3, 2), "with replicas": nodetest.StartReplicated(t)} {
-		for name, steps := range trackingTalks {
+		for name, steps := range trackingDialogs {
 			t.Run(kind+"/"+name, func(t *testing.T) { sameAsRedis(t, redis, nodetest.WaitForBrokers(t, nodes), steps, withoutHello) })
 		}
 	}
@@ -129,7 +129,7 @@ func TestInvalidationFollowsOldValue(t *testing.T) {
 }
 
 // TestNoLoopReportsOthersWrites checks that a NOLOOP client's own writes, even no-ops, do not hide another client's.
-func TestNoLoopTellsOfOthers(t *testing.T) {
+func TestNoLoopReportsOthersWrites(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key := nodetest.KeyOn(0, 3, "k")
 	for _, nd := range nodes[:2] {
@@ -155,11 +155,11 @@ func TestNoLoopPublishes(t *testing.T) {
 
 // TestOwnWriteInvalidatesWithReply checks that the invalidation directly follows the write's reply, for
 // read-your-writes.
-func TestOwnWriteIsToldWithItsReply(t *testing.T) {
+func TestOwnWriteInvalidatesWithReply(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	c := nodes[0].TrackingClient(t, "")
-	for owner := range nodes {
-		key := nodetest.KeyOn(owner, 2, "k")
+	for primary := range nodes {
+		key := nodetest.KeyOn(primary, 2, "k")
 		c.Want("GET "+key, "_|")
 		c.Want("SET "+key+" 1", "+OK|")
 		c.Want("PING", invalidation(key))
@@ -168,7 +168,7 @@ func TestOwnWriteIsToldWithItsReply(t *testing.T) {
 }
 
 // TestBlockingReadIsInvalidated expects an invalidation after the reply, since the waking write also clears the mark.
-func TestWaitingReadIsInvalidated(t *testing.T) {
+func TestBlockingReadIsInvalidated(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	key := nodetest.KeyOn(1, 2, "s")
 	c, w := nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
@@ -182,7 +182,7 @@ func TestWaitingReadIsInvalidated(t *testing.T) {
 }
 
 // TestLateReplyDelaysNoInvalidation checks that an invalidation is sent both ahead of and after a stalled reply.
-func TestLateReplyHoldsUpNoInvalidation(t *testing.T) {
+func TestLateReplyDelaysNoInvalidation(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
 	key, stuck := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "stuck")
 	c := nodes[0].TrackingClient(t, "")
@@ -199,7 +199,7 @@ func TestLateReplyHoldsUpNoInvalidation(t *testing.T) {
 	c.WantReply(invalidation(key))
 }
 
-func TestFlushIsToldOnce(t *testing.T) {
+func TestFlushInvalidatesOnce(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 2))
 	c, w := nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
 	for _, flush := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1"} {
@@ -209,7 +209,7 @@ func TestFlushIsToldOnce(t *testing.T) {
 			c.Want("GET "+key, "$1|1|")
 		}
 		w.Want(flush, "+OK|")
-		c.WantReply(forgetAll)
+		c.WantReply(invalidateAll)
 		sub := nodes[0].Subscriber(t, "x") // the confirmation follows all earlier events from other nodes
 		sub.Conn.Close()
 		c.Want("PING", "+PONG|")
@@ -234,15 +234,15 @@ func TestTrackingFollowsTheMap(t *testing.T) {
 	all.Want("PING", "+PONG|")
 
 	moveTo(1) // as after a failover
-	c.WantReply(forgetAll)
-	all.WantReply(forgetAll)
+	c.WantReply(invalidateAll)
+	all.WantReply(invalidateAll)
 }
 
 func TestTrackingWithoutLease(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	key, c := nodetest.KeyOn(1, 2, "k"), nodes[0].TrackingClient(t, "")
 	nodes[0].SetLease(0)
-	c.WantReply(forgetAll)
+	c.WantReply(invalidateAll)
 	c.Want("GET "+key, "_|")
 	c.WantReply(invalidation(key))
 }
@@ -251,8 +251,8 @@ func TestTrackingLosesANode(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	c, all := nodes[0].TrackingClient(t, ""), nodes[0].TrackingClient(t, "BCAST")
 	nodes[1].Close()
-	c.WantReply(forgetAll)
-	all.WantReply(forgetAll)
+	c.WantReply(invalidateAll)
+	all.WantReply(invalidateAll)
 }
 
 // TestTrackedKeysAreBounded limits the table on the client's node, then on the primary. Evicted keys must be
@@ -264,15 +264,15 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 		set := *nodes[bounded].Settings.Load()
 		set.TrackedKeys = most
 		nodes[bounded].Apply(set)
-		c, told := nodes[0].TrackingClient(t, ""), map[string]bool{}
+		c, invalidated := nodes[0].TrackingClient(t, ""), map[string]bool{}
 		for i := range keys {
 			c.Send(nodetest.Cmd("GET {" + nodetest.KeyOn(1, 2, "k") + "}" + strconv.Itoa(i)))
 		}
-		for replies := 0; replies < keys || len(told) < keys-most; {
+		for replies := 0; replies < keys || len(invalidated) < keys-most; {
 			if reply := c.Reply(); reply == "_|" {
 				replies++
 			} else {
-				told[reply] = true
+				invalidated[reply] = true
 			}
 		}
 		nodetest.WaitFor(t, "the table to be as large as it may", func() bool { return nodes[0].Tracking.Counts().Keys == most })
@@ -281,10 +281,10 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 		}
 		c.Conn.Close()
 		nodetest.WaitFor(t, "all to be forgotten", func() bool {
-			return nodes[0].Tracking.Counts() == tracking.Counts{} && !nodes[1].Broker.Wanted(broker.Tracked)
+			return nodes[0].Tracking.Counts() == tracking.Counts{} && !nodes[1].Broker.HasSubscribers(broker.Tracked)
 		})
 		for now := time.Hour; nodes[1].Tracking.Marked() > 0; now += time.Hour {
-			if nodes[1].Tracking.Tidy(now, nodes[1].Map()); now > 10*time.Hour {
+			if nodes[1].Tracking.DropIdleMarks(now, nodes[1].Map()); now > 10*time.Hour {
 				t.Fatal("the primary keeps its marks")
 			}
 		}
@@ -314,14 +314,14 @@ func TestTrackingBeginsInMulti(t *testing.T) {
 	if got := c.Multi("CLIENT TRACKING ON", "GET "+nodetest.KeyOn(1, 2, "k")); got != "*2|+OK|_|" {
 		t.Fatalf("EXEC: %q", got)
 	}
-	c.WantReply(forgetAll)
+	c.WantReply(invalidateAll)
 }
 
 func TestRedirectAndClientList(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 2))
-	key, told, w := nodetest.KeyOn(1, 2, "k"), nodes[0].Client(t), nodes[0].Client(t)
-	id := strings.Trim(told.Do("CLIENT ID"), ":|")
-	told.Do("SUBSCRIBE __redis__:invalidate")
+	key, target, w := nodetest.KeyOn(1, 2, "k"), nodes[0].Client(t), nodes[0].Client(t)
+	id := strings.Trim(target.Do("CLIENT ID"), ":|")
+	target.Do("SUBSCRIBE __redis__:invalidate")
 	c := nodes[0].TrackingClient(t, "REDIRECT "+id)
 	c.Want("GET "+key, "_|")
 	for line, parts := range map[string][]string{
@@ -334,7 +334,7 @@ func TestRedirectAndClientList(t *testing.T) {
 		}
 	}
 	w.Want("SET "+key+" 1", "+OK|")
-	told.WantReply("*3|$7|message|$20|__redis__:invalidate|*1|$" + strconv.Itoa(len(key)) + "|" + key + "|")
+	target.WantReply("*3|$7|message|$20|__redis__:invalidate|*1|$" + strconv.Itoa(len(key)) + "|" + key + "|")
 
 	c.Want("GET "+key, "$1|1|")
 	w.Want("CLIENT KILL TYPE pubsub", ":1|")
@@ -366,6 +366,8 @@ func FuzzTracking(f *testing.F) {
 		if c.Conn.Close(); last != "+PONG|" {
 			t.Fatalf("the last reply is %q", last)
 		}
-		nodetest.WaitFor(t, "all to be forgotten", func() bool { return nd.Tracking.Counts() == tracking.Counts{} && !nd.Broker.Wanted(broker.Change) })
+		nodetest.WaitFor(t, "all to be forgotten", func() bool {
+			return nd.Tracking.Counts() == tracking.Counts{} && !nd.Broker.HasSubscribers(broker.Change)
+		})
 	})
 }

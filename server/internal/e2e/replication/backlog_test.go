@@ -13,14 +13,14 @@ import (
 )
 
 // startWithBacklog calls [nodetest.StartWithBacklog] without a hook.
-func startBehind(t *testing.T) (nd *nodetest.Node, goOn func()) {
+func startWithBacklog(t *testing.T) (nd *nodetest.Node, resume func()) {
 	t.Helper()
 	return nodetest.StartWithBacklog(t, func([]*nodetest.Node) {})
 }
 
 // TestBacklogHoldsCommandsOnItsSlot: commands that name a slot instead of keys see all acknowledged writes, too.
 func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
-	nd, goOn := startBehind(t)
+	nd, resume := startWithBacklog(t)
 	count, few, many := nd.Client(t), nd.Client(t), nd.Client(t)
 	count.Send(nodetest.Cmd(fmt.Sprint("CLUSTER COUNTKEYSINSLOT ", nodetest.SlotOf("{a}"))))
 	few.Send(nodetest.Cmd(fmt.Sprint("CLUSTER GETKEYSINSLOT ", nodetest.SlotOf("{a}"), " 10")))
@@ -28,7 +28,7 @@ func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
 	for _, c := range []*nodetest.Client{count, few, many} {
 		c.Silent() // allow time for a premature reply
 	}
-	goOn()
+	resume()
 	count.WantReply(":3|")
 	for _, c := range []*nodetest.Client{few, many} {
 		if got := c.Reply(); strings.Contains(got, "gone") || !strings.Contains(got, "copy") {
@@ -41,22 +41,22 @@ func TestBacklogHoldsCommandsOnItsSlot(t *testing.T) {
 // finish.
 func TestVirtualBacklogOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
-		nd, goOn := startBehind(t)
+		nd, resume := startWithBacklog(t)
 		nd.SetHold(400 * time.Millisecond)
 		c := nd.Client(t)
 		c.Send(nodetest.Cmd("GET {a}k"))
 		for i := 0; i < 20 && c.Silent(); i++ {
 		}
-		goOn()
+		resume()
 		c.WantReply("$1|v|")
 	})
 }
 
 // TestBacklogCausesNoBusyRetry checks that a transaction on a slot with a backlog waits, rather than bouncing between
 // its loop and the driver.
-func TestBacklogLetsTransactionsRest(t *testing.T) {
+func TestBacklogCausesNoBusyRetry(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	nd, goOn := startBehind(t)
+	nd, resume := startWithBacklog(t)
 	nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { // a cluster with replicas
 		e := &m.Slots[nodetest.SlotOf("{c}")]
 		e.Replicas[0], e.ReplicaCount = 0, 1
@@ -72,25 +72,25 @@ func TestBacklogLetsTransactionsRest(t *testing.T) {
 	if tries := nd.Count(stats.Held) - before; tries > 100 {
 		t.Errorf("one request was tried %d times in a fifth of a second", tries)
 	}
-	goOn()
+	resume()
 	c.WantReply("+OK|")
 }
 
 // emptyScanPage matches an empty SCAN reply with a nonzero cursor. SCAN may pause at a slot in handoff.
-var scanGoesOn = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
+var emptyScanPage = regexp.MustCompile(`^\*2\|\$\d+\|([1-9]\d*)\|\*0\|$`)
 
 // TestBacklogIsWaitedFor checks that every command on a promoted replica with a backlog sees all acknowledged writes,
 // even after the lease or the term has changed.
 func TestBacklogIsWaitedFor(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	slot := nodetest.SlotOf("{a}")
-	anew := func(nd *nodetest.Node) {
+	newTerm := func(nd *nodetest.Node) {
 		nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { m.Slots[slot].Epoch = m.Epoch })
 	}
 	for name, meanwhile := range map[string]func(nd *nodetest.Node){
 		"nothing":       func(*nodetest.Node) {},
-		"another term":  anew,
-		"with no lease": func(nd *nodetest.Node) { nd.SetLease(0); anew(nd); anew(nd); nd.SetLease(1 << 62) },
+		"another term":  newTerm,
+		"with no lease": func(nd *nodetest.Node) { nd.SetLease(0); newTerm(nd); newTerm(nd); nd.SetLease(1 << 62) },
 		"lost and back": func(nd *nodetest.Node) {
 			for _, to := range []ring.Index{ring.None, 1} {
 				nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { m.Slots[slot].Primary, m.Slots[slot].Epoch = to, m.Epoch })
@@ -101,7 +101,7 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			nd, goOn := startBehind(t)
+			nd, resume := startWithBacklog(t)
 			meanwhile(nd)
 			replies := map[*nodetest.Client]string{}
 			for raw, reply := range map[string]string{
@@ -114,14 +114,14 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 				c.Silent() // allow time for a premature reply
 				replies[c] = reply
 			}
-			goOn()
+			resume()
 			if nd.Map().Slots[slot].Next != ring.None { // the target has no replica, so the leader cancels the handoff
 				nodetest.WaitFor(t, "the handoff to be refused", func() bool { _, refused := nd.HandoffDecision(slot); return refused })
 				nodetest.ChangeMap([]*nodetest.Node{nd}, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
 			}
 			for c, want := range replies {
 				got := c.Reply()
-				for m := scanGoesOn.FindStringSubmatch(got); m != nil; m = scanGoesOn.FindStringSubmatch(got) {
+				for m := emptyScanPage.FindStringSubmatch(got); m != nil; m = emptyScanPage.FindStringSubmatch(got) {
 					got = c.Do("SCAN " + m[1] + " COUNT 100 MATCH *gone")
 				}
 				if got != want {
@@ -132,11 +132,11 @@ func TestBacklogIsWaitedFor(t *testing.T) {
 		})
 	}
 	t.Run("FLUSHALL", func(t *testing.T) {
-		nd, goOn := startBehind(t)
+		nd, resume := startWithBacklog(t)
 		c := nd.Client(t)
 		c.Send(nodetest.Cmd("FLUSHALL"))
 		c.Silent()
-		goOn()
+		resume()
 		c.WantReply("+OK|")
 		c.Want("DBSIZE", ":0|")
 	})

@@ -10,7 +10,7 @@ import (
 
 // TestBarrierLostDuringLongRead moves the slot while a large GET waits for a replica. The read must be retried or its
 // client disconnected: it must not fail like a write.
-func TestLostGateOfLongRead(t *testing.T) {
+func TestBarrierLostDuringLongRead(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))

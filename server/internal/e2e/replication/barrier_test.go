@@ -12,7 +12,7 @@ import (
 
 // TestBarrier checks that replies on a slot, and the same client's later replies, wait for the replica, while others do
 // not.
-func TestGate(t *testing.T) {
+func TestBarrier(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	keys := nodetest.KeysOnFirstNode(2)
 	key, other := keys[0], keys[1]
@@ -63,7 +63,7 @@ func TestGate(t *testing.T) {
 }
 
 // TestBarrierOnlyDelaysDataCommands checks that only commands that can reveal keys wait for a replica.
-func TestGateIsForKeys(t *testing.T) {
+func TestBarrierOnlyDelaysDataCommands(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 2)
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(nodetest.KeysOnFirstNode(1)[0]))
 	f.LastSeq.Store(10)
@@ -83,7 +83,7 @@ func TestGateIsForKeys(t *testing.T) {
 }
 
 // TestBarrierOnDeposedPrimary checks that replies still waiting when the slot moves away are never sent.
-func TestGateOfWhoIsDeposed(t *testing.T) {
+func TestBarrierOnDeposedPrimary(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
@@ -109,7 +109,7 @@ func TestGateOfWhoIsDeposed(t *testing.T) {
 }
 
 // TestBarrierOnUnverifiedSlot checks that replies wait while a replica's state is unverified, whatever it acknowledges.
-func TestGateOfDarkSlot(t *testing.T) {
+func TestBarrierOnUnverifiedSlot(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
@@ -128,7 +128,7 @@ func TestGateOfDarkSlot(t *testing.T) {
 
 // TestBarrierIgnoresSuccessorsAcks has a promoted replica keep acknowledging the stream without applying it. The old
 // primary must not release replies on those acknowledgements.
-func TestGateAcknowledgedByItsHeir(t *testing.T) {
+func TestBarrierIgnoresSuccessorsAcks(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	f := nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
@@ -150,8 +150,8 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 		t.Fatal("a reply did not wait for the replica")
 	}
 	// Stall the loop, so that it sees the new map and the acknowledgement in one batch.
-	entered, gate, changed := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	nodes[0].Loops[0].Events.PostWait(t.Context(), func() { close(entered); <-gate })
+	entered, release, changed := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	nodes[0].Loops[0].Events.PostWait(t.Context(), func() { close(entered); <-release })
 	<-entered
 	before := nodes[0].Options.Cluster.Map()
 	go func() {
@@ -167,7 +167,7 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 	}
 	f.AckedSeq.Store(20)
 	f.InSync.Store(false)
-	close(gate)
+	close(release)
 	<-changed
 	if got, err := lost.TryReply(); err == nil {
 		t.Errorf("a client got %q from the deposed primary", got)
@@ -175,7 +175,7 @@ func TestGateAcknowledgedByItsHeir(t *testing.T) {
 }
 
 // TestBarrierLossRetriesFlush moves a slot while FLUSHALL waits for its replica. The new primary must get the flush.
-func TestGateOfAFlushIsRedone(t *testing.T) {
+func TestBarrierLossRetriesFlush(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeysOnFirstNode(1)[0]
 	give := func(to ring.Index) {
@@ -203,7 +203,7 @@ func TestGateOfAFlushIsRedone(t *testing.T) {
 
 // TestBarrierForServedWaiter moves the slot after another loop has served a blocked command, but before the reply is
 // sent. The new primary may lack the pop, so the client must get an error.
-func TestGateOfWhoWasServed(t *testing.T) {
+func TestBarrierForServedWaiter(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd, l, key := nodes[0], nodes[0].Loops[0], nodetest.KeysOnFirstNode(1)[0]
 	nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))

@@ -15,7 +15,7 @@ import (
 
 // TestConnectionLossToLiveNodeWarnsSoon checks that losing a connection to a node that accepts the next one is logged
 // without waiting for the leader's verdict. Tests that expect no warnings rely on this.
-func TestLossAtLivingNodeWarnsSoon(t *testing.T) {
+func TestConnectionLossToLiveNodeWarnsSoon(t *testing.T) {
 	text := new(nodetest.LogBuffer)
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		nodes[0].Logger = slog.New(slog.NewTextHandler(text, nil))

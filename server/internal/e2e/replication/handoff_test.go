@@ -41,7 +41,7 @@ func TestHandoffOfAnEmptySlot(t *testing.T) {
 	}
 }
 
-func TestHandoffIsRefusedWhereKeysHaveCome(t *testing.T) {
+func TestHandoffOfNonEmptySlotIsRefused(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 2)
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
@@ -63,7 +63,7 @@ func TestHandoffIsRefusedWhereKeysHaveCome(t *testing.T) {
 
 // TestReleaseIsReevaluated cancels a handoff in a map that only the event loops see, writes a key, and reopens the
 // handoff. The earlier release must no longer count.
-func TestReleasedOnceIsNotReleasedForEver(t *testing.T) {
+func TestReleaseIsReevaluated(t *testing.T) {
 	nd := nodetest.Start(t, 2, 1)[0]
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
@@ -92,7 +92,7 @@ func TestReleasedOnceIsNotReleasedForEver(t *testing.T) {
 }
 
 // TestStaleMapDropsNoKeys checks that cleanup under an old map spares a slot that a newer map has given back.
-func TestLateEmptying(t *testing.T) {
+func TestStaleMapDropsNoKeys(t *testing.T) {
 	nd := nodetest.Start(t, 2, 1)[0]
 	key := nodetest.KeyOn(1, 2, "k")
 	theirs := nd.Map()
@@ -231,11 +231,11 @@ func TestMapsChangeUnderLoad(t *testing.T) {
 				if e.Next == ring.None {
 					continue
 				}
-				owner := nodes[e.Primary]
-				owner.Mu.Lock()
-				released := owner.Released[uint16(s)]
-				delete(owner.Released, uint16(s))
-				owner.Mu.Unlock()
+				primary := nodes[e.Primary]
+				primary.Mu.Lock()
+				released := primary.Released[uint16(s)]
+				delete(primary.Released, uint16(s))
+				primary.Mu.Unlock()
 				if released {
 					// as ring.SetSlots: the new primary was not in sync
 					e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true

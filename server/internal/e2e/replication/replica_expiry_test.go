@@ -8,7 +8,7 @@ import (
 
 // TestNoExpiryDuringDistributedScript has a set's TTL run out before a script reaches a second primary. Cross-node
 // commands in that script must still see the set.
-func TestNoExpiryOnImages(t *testing.T) {
+func TestNoExpiryDuringDistributedScript(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b, to := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b"), nodetest.KeyOn(1, 2, "to")
 	c := nodes[0].Client(t)

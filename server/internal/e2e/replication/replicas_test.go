@@ -14,7 +14,7 @@ import (
 
 // TestNoEvictionFromLostSlots checks that expiry and eviction recheck slot ownership. An unreplicated deletion would
 // leave a replica that differs but counts as in sync.
-func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
+func TestNoEvictionFromLostSlots(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.Policy = "allkeys-random"
 	for name, leave := range map[string]func(nodes []*nodetest.Node, slot uint16){
@@ -64,47 +64,49 @@ func TestNothingIsDroppedFromSlotsThatLeave(t *testing.T) {
 
 // TestNoExpiryBeforeReplicasAreVerified checks that a new primary deletes nothing until it has compared positions with
 // its in-sync replicas. Otherwise they would appear to differ, and need a full sync.
-func TestNothingIsDroppedBeforeCopiesAreCompared(t *testing.T) {
+func TestNoExpiryBeforeReplicasAreVerified(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
-	old, heir := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	old, successor := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	old.Client(t).Want("SET "+key+" 10 EX 1000", "+OK|")
 	// the old primary lacks this map, so its replica cannot be verified yet
-	m := nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	m := nodetest.ChangeMap([]*nodetest.Node{successor}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	late := time.Now().Add(time.Hour).UnixMilli()
 	for range 10 {
-		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
+		successor.Keyspace.ExpireSlice(late, time.Second, successor.Replicator.Primary())
 	}
 	old.SetMap(m)
-	nodetest.WaitFor(t, "the replica to sync", func() bool { return heir.ReplicaIsLive(old, slot) })
+	nodetest.WaitFor(t, "the replica to sync", func() bool { return successor.ReplicaIsLive(old, slot) })
 
 	// Now the key expires on both nodes.
 	nodetest.WaitFor(t, "the key to be removed", func() bool {
-		heir.Keyspace.ExpireSlice(late, time.Second, heir.Replicator.Primary())
-		return heir.Keyspace.SlotKeys(slot) == 0
+		successor.Keyspace.ExpireSlice(late, time.Second, successor.Replicator.Primary())
+		return successor.Keyspace.SlotKeys(slot) == 0
 	})
 	nodetest.WaitFor(t, "the replica to follow", func() bool { return old.Keyspace.SlotKeys(slot) == 0 })
 }
 
 // TestEvictionResumesWithoutReplica checks that a new primary evicts once the map marks its silent replica out of sync.
-func TestDropsWaitForNoLostReplica(t *testing.T) {
+func TestEvictionResumesWithoutReplica(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "k")
 	slot := nodetest.SlotOf(key)
-	old, heir := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
+	old, successor := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
 	old.Client(t).Want("SET "+key+" 10", "+OK|")
-	nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
-	heir.Keyspace.SetEviction(store.AllKeysRandom, 5)
-	evict := func() { heir.Keyspace.Evict(time.Now().UnixMilli(), 1, 10*time.Millisecond, heir.Replicator.Primary()) }
-	if evict(); heir.Keyspace.SlotKeys(slot) != 1 {
+	nodetest.ChangeMap([]*nodetest.Node{successor}, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
+	successor.Keyspace.SetEviction(store.AllKeysRandom, 5)
+	evict := func() {
+		successor.Keyspace.Evict(time.Now().UnixMilli(), 1, 10*time.Millisecond, successor.Replicator.Primary())
+	}
+	if evict(); successor.Keyspace.SlotKeys(slot) != 1 {
 		t.Fatal("the key is gone before the replicas were verified")
 	}
-	nodetest.ChangeMap([]*nodetest.Node{heir}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
-	nodetest.WaitFor(t, "the key to be evicted", func() bool { evict(); return heir.Keyspace.SlotKeys(slot) == 0 })
+	nodetest.ChangeMap([]*nodetest.Node{successor}, func(m *ring.Map) { m.Slots[slot].InSync = 0 })
+	nodetest.WaitFor(t, "the key to be evicted", func() bool { evict(); return successor.Keyspace.SlotKeys(slot) == 0 })
 }
 
 // TestLocalChangeOnReplicaIsReported checks that a replica that modifies a slot itself stops counting as in sync, even
 // if the primary sends nothing.
-func TestChangeOfNoTermIsTold(t *testing.T) {
+func TestLocalChangeOnReplicaIsReported(t *testing.T) {
 	key := nodetest.KeyOn(0, 2, "counter")
 	slot := nodetest.SlotOf(key)
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)

@@ -136,7 +136,7 @@ func TestWaitWithAPeerThatIsSilent(t *testing.T) {
 }
 
 // TestWaitForZeroReplicas checks that WAIT 0 replies even to a half-closed client while a primary is silent.
-func TestWaitForNobody(t *testing.T) {
+func TestWaitForZeroReplicas(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.AsyncSettings())
 	p := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	key := nodetest.KeyOn(1, 2, "k")
@@ -202,7 +202,7 @@ func waitBlocked(t *testing.T, c *nodetest.Client, nd *nodetest.Node, n int64) {
 }
 
 // TestWaitQueryFromPeer checks the replies to a peer's WAIT query by epoch and lease. A malformed one closes the link.
-func TestAskedAboutReplicas(t *testing.T) {
+func TestWaitQueryFromPeer(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.AsyncSettings())
 	key := nodetest.KeyOn(0, 2, "k")
 	f := nodetest.NewFakeReplica(9, 5)

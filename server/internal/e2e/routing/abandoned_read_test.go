@@ -20,7 +20,7 @@ import (
 
 // startForwardingChain starts two nodes and a fake third. Node 0 forwards key to node 1, whose newer map forwards it to
 // the third. die kills the third node, and gives the key to node 1.
-func passingOn(t *testing.T, key string) (nodes []*nodetest.Node, third *nodetest.PeerConn, die func()) {
+func startForwardingChain(t *testing.T, key string) (nodes []*nodetest.Node, third *nodetest.PeerConn, die func()) {
 	t.Helper()
 	var links <-chan *nodetest.PeerConn
 	nodes = nodetest.StartWith(t, 3, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
@@ -34,17 +34,17 @@ func passingOn(t *testing.T, key string) (nodes []*nodetest.Node, third *nodetes
 		}
 	})
 	third = nodetest.AwaitPeer(t, nodes[1], links, nodes[2])
-	giveTo(nodes[1:2], map[string]int{key: 2})
+	setPrimaries(nodes[1:2], map[string]int{key: 2})
 	return nodes, third, func() {
 		nodes[2].Bus.Close()
 		third.Conn.Close()
-		giveTo(nodes[1:2], map[string]int{key: 1})
+		setPrimaries(nodes[1:2], map[string]int{key: 1})
 	}
 }
 
 // TestReadRetriedDespiteOthersWrite kills the primary after an intermediate node has forwarded a read and another
 // client's write. The reader does not pipeline, so it must get no error.
-func TestReadBeforeWriteOfAnother(t *testing.T) {
+func TestReadRetriedDespiteOthersWrite(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key, other, near := nodetest.KeyOn(1, 3, "key"), nodetest.KeyOn(1, 3, "other"), nodetest.KeyOn(0, 3, "near")
 	for _, tc := range []struct {
@@ -62,7 +62,7 @@ func TestReadBeforeWriteOfAnother(t *testing.T) {
 		{"mixed transaction", []string{nodetest.Cmd("MULTI"), nodetest.Cmd("PING"), nodetest.Cmd("GET " + key), nodetest.Cmd("EXEC")}, "*2|+PONG|$1|w|"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			nodes, third, die := passingOn(t, key)
+			nodes, third, die := startForwardingChain(t, key)
 			reader, writer := nodes[0].Client(t), nodes[0].Client(t)
 			for i, raw := range tc.read {
 				if reader.Send(raw); i < len(tc.read)-1 {
@@ -80,9 +80,9 @@ func TestReadBeforeWriteOfAnother(t *testing.T) {
 }
 
 // TestBlockingReadRetriedDespiteOthersWrite is like TestReadRetriedDespiteOthersWrite, for a blocking read.
-func TestWaitingReadBeforeWriteOfAnother(t *testing.T) {
+func TestBlockingReadRetriedDespiteOthersWrite(t *testing.T) {
 	key := nodetest.KeyOn(1, 3, "key")
-	nodes, third, die := passingOn(t, key)
+	nodes, third, die := startForwardingChain(t, key)
 	reader, writer := nodes[0].Client(t), nodes[0].Client(t)
 	reader.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS "+key+" 0"), nodetest.Cmd("DEL "+key))
 	third.ReadRequest()
@@ -96,20 +96,20 @@ func TestWaitingReadBeforeWriteOfAnother(t *testing.T) {
 
 // TestPassiveWaiterSurvivesLinkLoss breaks the link while a multi-node BLPOP has a passive waiter and a pop in flight.
 // The retried pop finds nothing, and the client must stay blocked.
-func TestLookoutBeforeItsOwnPop(t *testing.T) {
+func TestPassiveWaiterSurvivesLinkLoss(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c, far, near := nd.Client(t), nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	c.Send(nodetest.Cmd("BLPOP " + far + " " + near + " 0"))
-	lookout, _ := peer.ReadRequest()
-	offer := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: lookout.ID, Type: bus.FrameReply, Flags: bus.FlagWakeup})
-	if _, err := peer.Conn.Write(append(offer, 1)); err != nil {
+	passive, _ := peer.ReadRequest()
+	wakeup := bus.AppendHeader(nil, bus.Header{Bytes: 1, ID: passive.ID, Type: bus.FrameReply, Flags: bus.FlagWakeup})
+	if _, err := peer.Conn.Write(append(wakeup, 1)); err != nil {
 		t.Fatal(err)
 	}
 	peer.ReadRequest()
 	nodes[1].Bus.Close()
 	peer.Conn.Close()
-	giveTo(nodes, map[string]int{far: 0})
+	setPrimaries(nodes, map[string]int{far: 0})
 	nodetest.WaitFor(t, "the pop to be done here", func() bool { return nd.Count(stats.InFlight)+nd.Count(stats.Holding) == 0 })
 	nd.Client(t).Want("RPUSH "+far+" v", ":1|")
 	c.WantReply(fmt.Sprintf("*2|$%d|%s|$1|v|", len(far), far))
@@ -117,7 +117,7 @@ func TestLookoutBeforeItsOwnPop(t *testing.T) {
 
 // TestIncrementalReadRetriedDespiteOthersWrite moves the slot during an incremental reply with unreplicated data, while
 // another client writes. The reader must get the new primary's reply.
-func TestStepsBeforeWriteOfAnother(t *testing.T) {
+func TestIncrementalReadRetriedDespiteOthersWrite(t *testing.T) {
 	// node 1 accepts no replication stream
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].Replicate = true })
 	key, reader, writer := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t), nodes[0].Client(t)
@@ -128,30 +128,30 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 	})
 	nodetest.WaitFor(t, "the replica to be missed", func() bool { return !nodes[0].Replicator.Quiescent(nodetest.SlotOf(key)) })
 	var begun atomic.Bool
-	goOn := make(chan struct{})
+	resume := make(chan struct{})
 	nodes[0].OnLoops(func(l *node.LoopComponents) {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
 			l.Executor.Ctx.ReserveOffload = take
 			l.Events.Post(func() { // between two steps
 				begun.Store(true)
 				select {
-				case <-goOn:
+				case <-resume:
 				case <-t.Context().Done():
 				}
 				l.Executor.Backdate(-nodetest.Timeout) // keep the executor from running extra steps to catch up
 			})
-			return take(room)
+			return take(bytes)
 		}
 	})
 	reader.Send(nodetest.Cmd("HGETALL " + key))
 	nodetest.WaitFor(t, "the reply to begin", begun.Load)
 	var changing sync.WaitGroup // the map change blocks on the stalled loop
 	t.Cleanup(changing.Wait)
-	changing.Go(func() { giveTo(nodes, map[string]int{key: 1}) })
+	changing.Go(func() { setPrimaries(nodes, map[string]int{key: 1}) })
 	nodetest.WaitFor(t, "the new map", func() bool { return nodes[0].Map().Slots[nodetest.SlotOf(key)].Primary == 1 })
 	writer.Send(nodetest.Cmd("DEL " + key))
-	close(goOn)
+	close(resume)
 	writer.WantReply(":0|")
 	if got := reader.Reply(); got != "*0|" {
 		t.Errorf("HGETALL: %.120s", got)
@@ -159,7 +159,7 @@ func TestStepsBeforeWriteOfAnother(t *testing.T) {
 }
 
 // TestWriteDoesNotOvertakeRetriedRead sends a write while a read that a peer has abandoned is held for a retry.
-func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
+func TestWriteDoesNotOvertakeRetriedRead(t *testing.T) {
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	for _, write := range []string{"SET " + far + " w", "MSET " + near + " w " + far + " w"} {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
@@ -167,12 +167,12 @@ func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
 		c := nd.Client(t)
 		c.Send(nodetest.Cmd("MGET " + far + " " + near))
 		read := peer.Expect("MGET " + far)
-		giveTo(nodes, map[string]int{far: int(ring.None)})
+		setPrimaries(nodes, map[string]int{far: int(ring.None)})
 		peer.SendReply(read.ID, "-"+request.ErrLostRead+"\r\n")
 		nodetest.WaitForHeld(t, nd, 1, 0)
 		c.Send(nodetest.Cmd(write))
 		nodetest.WaitForHeld(t, nd, 1, 1)
-		giveTo(nodes, map[string]int{far: 0})
+		setPrimaries(nodes, map[string]int{far: 0})
 		c.WantReply("*2|$-1|$-1|")
 		c.WantReply("+OK|")
 		nodetest.WaitForHeld(t, nd, 0, 0)
@@ -181,7 +181,7 @@ func TestNothingPassesReadThatIsAskedAgain(t *testing.T) {
 }
 
 // TestVirtualReadRetriesAreBounded checks that a read that is abandoned on every attempt fails after --hold.
-func TestVirtualReadIsNotAskedForEver(t *testing.T) {
+func TestVirtualReadRetriesAreBounded(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 2, 1)
 		nodes[0].SetHold(50 * time.Millisecond)

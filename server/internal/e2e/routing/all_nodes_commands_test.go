@@ -14,7 +14,7 @@ import (
 )
 
 // TestUncoveredSlotsAreRetried checks that exactly the slots that a peer skips are retried on their current primaries.
-func TestSlotsThatAPartLeaves(t *testing.T) {
+func TestUncoveredSlotsAreRetried(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
@@ -66,7 +66,7 @@ func TestSlotsThatAPartLeaves(t *testing.T) {
 }
 
 // TestVirtualUncoveredSlotsTimeOut checks that retries end if a peer keeps skipping the same slots.
-func TestVirtualPartThatIsNeverDone(t *testing.T) {
+func TestVirtualUncoveredSlotsTimeOut(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
 		settings.Hold = 100 * time.Millisecond
@@ -94,7 +94,7 @@ func TestVirtualPartThatIsNeverDone(t *testing.T) {
 
 // TestPartReportsUncoveredSlots checks that a node runs a sub-request on the requested slots that it serves, and
 // reports the rest with the epoch needed to retry them.
-func TestPartNamesItsSlots(t *testing.T) {
+func TestPartReportsUncoveredSlots(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	c := nodes[0].Client(t)
 	mine, gives, other := nodetest.KeyOn(0, 2, "mine"), nodetest.KeyOn(0, 2, "gives"), nodetest.KeyOn(1, 2, "other")

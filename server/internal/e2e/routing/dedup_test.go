@@ -95,11 +95,11 @@ func TestAppliedOnce(t *testing.T) {
 
 // TestRetryIsSplitAgain fails a DEL's slots over to two nodes, one of them the client's. Slots that were already
 // applied must count with their remembered results, and the rest must run.
-func TestRepeatIsCutAnew(t *testing.T) {
+func TestRetryIsSplitAgain(t *testing.T) {
 	var links [3]<-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links[1], links[2] = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
 	nd := nodes[0]
-	owner, heir := nodetest.AwaitPeer(t, nd, links[1], nodes[1]), nodetest.AwaitPeer(t, nd, links[2], nodes[2])
+	primary, successor := nodetest.AwaitPeer(t, nd, links[1], nodes[1]), nodetest.AwaitPeer(t, nd, links[2], nodes[2])
 	a, b, left, far := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b"), nodetest.KeyOn(0, 3, "left"), nodetest.KeyOn(1, 3, "far")
 	here := []string{a, b, left}
 	c := nd.Client(t)
@@ -111,9 +111,9 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	})
 	line := "DEL " + a + " " + b + " " + left + " " + far
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	for _, key := range []string{a, b} { // the effects on these keys were replicated
-		nd.Replicator.RecordReply(owner.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
+		nd.Replicator.RecordReply(primary.LastID, nodetest.SlotOf(key), []byte(":1\r\n"))
 	}
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		for _, key := range here {
@@ -121,8 +121,8 @@ func TestRepeatIsCutAnew(t *testing.T) {
 		}
 		m.Slots[nodetest.SlotOf(far)].Primary, m.Slots[nodetest.SlotOf(far)].Epoch = 2, m.Epoch
 	})
-	owner.Conn.Close()
-	heir.SendReply(heir.Expect("DEL "+far).ID, ":1\r\n")
+	primary.Conn.Close()
+	successor.SendReply(successor.Expect("DEL "+far).ID, ":1\r\n")
 	c.WantReply(":4|")
 	c.Want("EXISTS "+left, ":0|")
 
@@ -130,7 +130,7 @@ func TestRepeatIsCutAnew(t *testing.T) {
 	c.Want("MSET "+a+" v "+b+" v", "+OK|")
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1, NextID: 1}
 	o.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd("DEL "+a+" "+b+" "+far))
-	heir.SendReply(heir.Expect("DEL "+far).ID, ":0\r\n")
+	successor.SendReply(successor.Expect("DEL "+far).ID, ":0\r\n")
 	if _, reply := o.ReadReply(); reply != ":2\r\n" {
 		t.Errorf("the first time: %q", reply)
 	}

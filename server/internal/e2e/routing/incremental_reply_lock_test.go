@@ -10,9 +10,9 @@ import (
 
 // TestIncrementalReplySurvivesSlotLock has a write try to finish an incremental reply while a transaction briefly locks
 // the slot. The reply must not lose the part already written.
-func TestReplyInStepsOutlivesTransaction(t *testing.T) {
+func TestIncrementalReplySurvivesSlotLock(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
-	l, reader, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+	l, reader, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
 	nodetest.OnLoop(t, l, func() {
 		l.Router.Dispatch(reader.NewRequest(l, "LRANGE list 0 -1"))
 		if !l.Executor.HasMore() {
@@ -26,14 +26,14 @@ func TestReplyInStepsOutlivesTransaction(t *testing.T) {
 		}
 		nodetest.SetSlotLocked(nd, "list", false)
 	})
-	reader.Want(t, whole)
+	reader.Want(t, full)
 }
 
 // TestIncrementalReplyKeepsOrder retries a client's held long read and write. A transaction locks the slot after the
 // read starts, so both are held again. The read must not see the write.
-func TestReplyInStepsKeepsItsPlace(t *testing.T) {
+func TestIncrementalReplyKeepsOrder(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
-	l, c, between, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+	l, c, between, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
 	between.OnGone = func() { nodetest.SetSlotLocked(nd, "list", true) }
 	nodetest.OnLoop(t, l, func() {
 		until := l.Events.Mono() + time.Hour
@@ -46,5 +46,5 @@ func TestReplyInStepsKeepsItsPlace(t *testing.T) {
 		l.Router.RetryHeld()
 	})
 	c.Want(t, ":40001\r\n") // the read has finished, but its reply is delivered at the end of the batch
-	c.Want(t, whole)
+	c.Want(t, full)
 }

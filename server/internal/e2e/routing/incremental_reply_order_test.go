@@ -14,10 +14,10 @@ import (
 )
 
 // lockForAttempts locks a key's slot until that many commands have found it locked. Call it on the loop.
-func takeForLooks(nd *nodetest.Node, key string, looks int) {
+func lockForAttempts(nd *nodetest.Node, key string, attempts int) {
 	nd.Keyspace.OnContended(func(slot uint16) {
 		nd.Keyspace.TxnUnlock(slot)
-		if looks--; looks > 0 {
+		if attempts--; attempts > 0 {
 			nd.Keyspace.TxnLock(slot)
 		}
 	})
@@ -41,10 +41,10 @@ func peerOf(t *testing.T, nd *nodetest.Node, p *nodetest.PeerConn) (peer *sessio
 
 // TestForwardedWriteWaitsForIncrementalRead has a peer send a long read and a write. The slot is locked when the read
 // should finish, but free when the write runs.
-func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
+func TestForwardedWriteWaitsForIncrementalRead(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	for looks := 1; looks <= 3; looks++ {
-		t.Run(fmt.Sprint(looks), func(t *testing.T) {
+	for attempts := 1; attempts <= 3; attempts++ {
+		t.Run(fmt.Sprint(attempts), func(t *testing.T) {
 			nodes, key := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings()), nodetest.KeyOn(0, 2, "list")
 			nd, p := nodes[0], nodes[1].DialPeer(t, nodes[0])
 			nodetest.FillLongList(t, nd, key)
@@ -55,7 +55,7 @@ func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
 			}
 			nodetest.OnLoop(t, nd.Loops[0], func() {
 				ask(1, "LRANGE "+key+" 0 -1")
-				takeForLooks(nd, key, looks)
+				lockForAttempts(nd, key, attempts)
 				ask(2, "RPUSH "+key+" more")
 			})
 			for range 2 {
@@ -68,23 +68,23 @@ func TestWriteOfPeerStaysBehindSteps(t *testing.T) {
 }
 
 // TestLargeWriteWaitsForIncrementalRead is like the previous test, for a write with a pre-sent value.
-func TestLongValueStaysBehindSteps(t *testing.T) {
+func TestLargeWriteWaitsForIncrementalRead(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
-	for looks := 1; looks <= 3; looks++ {
-		t.Run(fmt.Sprint(looks), func(t *testing.T) {
+	for attempts := 1; attempts <= 3; attempts++ {
+		t.Run(fmt.Sprint(attempts), func(t *testing.T) {
 			nd := nodetest.Start(t, 1, 1)[0]
-			l, reader, writer, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
+			l, reader, writer, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, "list")
 			nodetest.OnLoop(t, l, func() {
 				l.Events.Post(func() { // right before the write
 					l.Router.Dispatch(reader.NewRequest(l, "LRANGE list 0 -1"))
-					takeForLooks(nd, "list", looks)
+					lockForAttempts(nd, "list", attempts)
 				})
 				r, value := writer.NewRequest(l, "SET list -"), longValue("v")
 				b := l.Executor.Receive(r.Row, nodetest.SlotOf("list"), len(value))
 				b.Add([]byte(value))
 				b.Run(r)
 			})
-			reader.Want(t, whole)
+			reader.Want(t, full)
 			writer.Want(t, "+OK\r\n")
 		})
 	}
@@ -92,13 +92,13 @@ func TestLongValueStaysBehindSteps(t *testing.T) {
 
 // TestIncrementalReadSurvivesHandoff starts a handoff around a write that follows a long read of unreplicated data. No
 // request may fail.
-func TestStepsOutliveHandoff(t *testing.T) {
+func TestIncrementalReadSurvivesHandoff(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, early := range []bool{true, false} {
 		t.Run(fmt.Sprint("early=", early), func(t *testing.T) {
 			key := nodetest.KeyOn(0, 2, "list")
 			nd, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
-			l, reader, writer, whole := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, key)
+			l, reader, writer, full := nd.Loops[0], nodetest.NewReplyCollector(), nodetest.NewReplyCollector(), nodetest.FillLongList(t, nd, key)
 			m := *nd.Map()
 			m.Epoch++
 			m.Slots[nodetest.SlotOf(key)].Next = 1
@@ -118,7 +118,7 @@ func TestStepsOutliveHandoff(t *testing.T) {
 			nd.SetMap(&m)
 			nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(nodetest.SlotOf(key)); return released })
 			nodetest.ChangeMap([]*nodetest.Node{nd, replica}, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0) })
-			reader.Want(t, whole)
+			reader.Want(t, full)
 			writer.Want(t, "+OK\r\n")
 			writer.Want(t, ":40001\r\n")
 		})

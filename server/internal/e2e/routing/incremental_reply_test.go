@@ -49,17 +49,17 @@ func TestOthersAreServedBetweenSteps(t *testing.T) {
 		})
 	}
 	nodetest.WaitFor(t, "the work budget to be released", func() bool {
-		room, _ := nodes[0].Executor.WorkBudget.Usage()
-		return room == 0 && nodes[0].Executor.Tasks.Running() == 0
+		bytes, _ := nodes[0].Executor.WorkBudget.Usage()
+		return bytes == 0 && nodes[0].Executor.Tasks.Running() == 0
 	})
 }
 
 // TestIncrementalReplyIsIsolated modifies a large hash during a read, from the same pipeline and from another client.
-func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
+func TestIncrementalReplyIsIsolated(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	testenv.SkipUnderRace(t, "each loop does its steps by itself")
 	nodes := nodetest.Start(t, 2, 2)
-	key, stranger := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
+	key, other := nodetest.KeyOn(0, 2, "h"), nodes[0].Client(t)
 	const size = 20000
 	for _, nd := range nodes {
 		for _, change := range []string{"DEL " + key, "HDEL " + key + " f1 f2", "RENAME " + key + " {" + key + "}2", "FLUSHALL"} {
@@ -67,8 +67,8 @@ func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 			c.Do("DEL " + key)
 			fillHash(c, key, size)
 			c.Send(nodetest.Cmd("HGETALL "+key), nodetest.Cmd("HKEYS "+key), nodetest.Cmd(change), nodetest.Cmd("HLEN "+key))
-			stranger.Want("HSET "+key+"x f v", ":1|")
-			stranger.Do("DEL " + key + "x")
+			other.Want("HSET "+key+"x f v", ":1|")
+			other.Do("DEL " + key + "x")
 			for n, want := range []int{2 * size, size} {
 				if reply := c.Reply(); !strings.HasPrefix(reply, fmt.Sprint("*", want, "|")) {
 					t.Errorf("%s, reply %d: %.60s", change, n, reply)
@@ -88,7 +88,7 @@ func TestNothingLaterIsSeenBetweenSteps(t *testing.T) {
 	fillHash(c, key, size)
 	for i := range 20 {
 		c.Send(nodetest.Cmd("HGETALL " + key))
-		stranger.Want(fmt.Sprint("HSET ", key, " new", i, " v"), ":1|")
+		other.Want(fmt.Sprint("HSET ", key, " new", i, " v"), ":1|")
 		reply := c.Reply()
 		lines := strings.Count(reply, "|") - 1
 		if !strings.HasPrefix(reply, fmt.Sprint("*", lines/2, "|")) || lines/4 != size+i && lines/4 != size+i+1 {
@@ -126,7 +126,7 @@ func TestSlotMovesBetweenSteps(t *testing.T) {
 
 // TestVirtualStepsGetFairShare checks that after a long time on other work, a loop runs several steps of a reply at
 // once.
-func TestVirtualStepsHaveTheirShare(t *testing.T) {
+func TestVirtualStepsGetFairShare(t *testing.T) {
 	if !netloop.Portable {
 		t.Skip("only with -tags front_portable: it needs steps that take no time")
 	}
@@ -137,7 +137,7 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 		const step = 512 * len("$6||f12345||$1||v||")
 		nd.OnLoops(func(l *node.LoopComponents) {
 			take := l.Executor.Ctx.ReserveOffload
-			l.Executor.Ctx.ReserveOffload = func(room int64) bool { // the reply begins
+			l.Executor.Ctx.ReserveOffload = func(bytes int64) bool { // the reply begins
 				l.Executor.Backdate(-time.Hour)
 				l.Events.Post(func() {
 					before := l.Executor.IncrementalBytes()
@@ -149,7 +149,7 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 						t.Errorf("its share of the time is not used up, and the reply has only %d bytes", l.Executor.IncrementalBytes())
 					}
 				})
-				return take(room)
+				return take(bytes)
 			}
 		})
 		if reply := c.Do("HGETALL h"); !strings.HasPrefix(reply, "*100000|") {
@@ -159,7 +159,7 @@ func TestVirtualStepsHaveTheirShare(t *testing.T) {
 }
 
 // TestReadsAreMonotonic pipelines HGETALL and HLEN while fields are added. HLEN must not see an older state.
-func TestReadsDoNotGoBack(t *testing.T) {
+func TestReadsAreMonotonic(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 2)
 	key := nodetest.KeyOn(0, 2, "h")

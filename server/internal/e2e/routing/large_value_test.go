@@ -101,7 +101,7 @@ func TestLongValueArrives(t *testing.T) {
 
 // TestForwardedLongValueArrives checks that a forwarded value is stored and replicated while it is still arriving, and
 // discarded if the link breaks.
-func TestLongValueOfAnotherNodeArrives(t *testing.T) {
+func TestForwardedLongValueArrives(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)

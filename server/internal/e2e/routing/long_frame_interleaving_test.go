@@ -37,16 +37,16 @@ func connTo(l *node.LoopComponents, end net.Conn) (found *netloop.Conn) {
 }
 
 // maxBatches is how many batches sending a 4 MB value may take.
-const mostBatches = 1000
+const maxBatches = 1000
 
 // otherSink is a reply sink that counts as a different client from nodetest.DiscardSink.
-type passer struct{ nodetest.DiscardSink }
+type otherSink struct{ nodetest.DiscardSink }
 
-func (p passer) Requester(tag uint32) request.ID { return request.ID{Sink: p, Tag: tag} }
+func (p otherSink) Requester(tag uint32) request.ID { return request.ID{Sink: p, Tag: tag} }
 
 // TestLongRequestIsNotStarved checks that a long request is sent although another client sends a short one in every
 // batch.
-func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
+func TestLongRequestIsNotStarved(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	l, key := nd.Loops[0], nodetest.KeyOn(1, 2, "key")
@@ -60,10 +60,10 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 	nodetest.OnLoop(t, l, func() { send(nodetest.DiscardSink{}, "SET", key, strings.Repeat("v", 4<<20)) })
 	eachBatch(t, l, func() {
 		if c := connTo(l, peer.Conn); c != nil && c.Backlog() == 0 { // only once the test has read the earlier output
-			send(passer{}, "GET", key)
+			send(otherSink{}, "GET", key)
 		}
 	})
-	for range mostBatches {
+	for range maxBatches {
 		h, body := peer.ReadRequest()
 		if len(body) > 4<<20 {
 			return
@@ -74,7 +74,7 @@ func TestLongRequestLeavesBesideShortOnes(t *testing.T) {
 }
 
 // TestLongReplyIsNotStarved is like TestLongRequestIsNotStarved, for replies.
-func TestLongReplyLeavesBesideShortOnes(t *testing.T) {
+func TestLongReplyIsNotStarved(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	in := nodes[1].DialPeer(t, nodes[0])
 	l := nodes[0].Loops[0]
@@ -89,7 +89,7 @@ func TestLongReplyLeavesBesideShortOnes(t *testing.T) {
 	}
 	nodetest.OnLoop(t, l, func() { answer(1, strings.Repeat("v", 4<<20)) })
 	eachBatch(t, l, func() { answer(2, "+OK\r\n") })
-	for range mostBatches {
+	for range maxBatches {
 		if id, _ := in.ReadReply(); id == 1 {
 			return
 		}

@@ -16,21 +16,21 @@ const longerThanBuffers = 80 << 20
 
 // TestRequestsOvertakeLongOnes checks that another client's request overtakes one that fills the link. The same
 // client's next request waits for its reply.
-func TestRequestsPassLongOnes(t *testing.T) {
+func TestRequestsOvertakeLongOnes(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	key, other := nodetest.KeyOn(1, 2, "large"), nodetest.KeyOn(1, 2, "other")
-	sender, passer := nd.Client(t), nd.Client(t)
+	sender, bystander := nd.Client(t), nd.Client(t)
 	set := nodetest.Encode("SET", key, strings.Repeat("v", longerThanBuffers))
 	go sender.Send(set, nodetest.Cmd("GET "+key))
 	nodetest.WaitFor(t, "the first to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
-	passer.Send(nodetest.Cmd("GET " + other))
+	bystander.Send(nodetest.Cmd("GET " + other))
 	nodetest.WaitFor(t, "another one to be, too", func() bool { return nd.Count(stats.InFlight) == 2 })
 
 	get := peer.Expect("GET " + other)
 	peer.SendReply(get.ID, "$1\r\no\r\n")
-	passer.WantReply("$1|o|")
+	bystander.WantReply("$1|o|")
 	h, body := peer.ReadRequest()
 	if body != set {
 		t.Errorf("the second request has %d bytes and begins with %.40q", len(body), body)
@@ -42,7 +42,7 @@ func TestRequestsPassLongOnes(t *testing.T) {
 }
 
 // TestRepliesOvertakeLongOnes checks that a short reply overtakes a long one.
-func TestRepliesPassLongOnes(t *testing.T) {
+func TestRepliesOvertakeLongOnes(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	key, other := nodetest.KeyOn(0, 2, "large"), nodetest.KeyOn(0, 2, "other")
@@ -70,11 +70,11 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
-	sender, passer := nd.Client(t), nd.Client(t)
+	sender, bystander := nd.Client(t), nd.Client(t)
 	set, other := nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", longerThanBuffers)), nodetest.KeyOn(1, 2, "other")
 	sender.Send(set)
 	nodetest.WaitFor(t, "it to be in flight", func() bool { return nd.Count(stats.InFlight) == 1 })
-	passer.Send(nodetest.Cmd("INCR " + other))
+	bystander.Send(nodetest.Cmd("INCR " + other))
 	peer.Expect("INCR " + other)
 	peer.Conn.Close()
 	peer = nodetest.AcceptPeer(t, links)
@@ -86,19 +86,19 @@ func TestLongRequestOutlivesItsLink(t *testing.T) {
 		peer.SendReply(h.ID, "+OK\r\n")
 	}
 	sender.WantReply("+OK|")
-	passer.WantReply("+OK|")
+	bystander.WantReply("+OK|")
 }
 
 // TestLongWritesUseSeparateIDs checks that a long write does not hold back the deduplication watermark of short ones.
-func TestLongWritesAreCountedApart(t *testing.T) {
+func TestLongWritesUseSeparateIDs(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
-	sender, passer := nd.Client(t), nd.Client(t)
+	sender, bystander := nd.Client(t), nd.Client(t)
 	sender.Send(nodetest.Encode("SET", nodetest.KeyOn(1, 2, "large"), strings.Repeat("v", bus.LongFrame)))
 	peer.ReadRequest()
 	key := nodetest.KeyOn(1, 2, "other")
-	passer.Send(nodetest.Cmd("INCR " + key))
+	bystander.Send(nodetest.Cmd("INCR " + key))
 	if peer.Expect("INCR " + key); peer.LastID.Low != peer.LastID.Number {
 		t.Errorf("what is to be remembered begins at %d, not at %d", peer.LastID.Low, peer.LastID.Number)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // TestLongWritesDoNotBlockLoop checks that many PINGs are answered during another client's large SORT STORE or BITOP.
-func TestLongWritesHoldNobodyUp(t *testing.T) {
+func TestLongWritesDoNotBlockLoop(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)

@@ -11,10 +11,10 @@ import (
 )
 
 // setPrimaries gives the listed nodes a map in which each key's slot has the specified primary.
-func giveTo(nodes []*nodetest.Node, owners map[string]int) {
+func setPrimaries(nodes []*nodetest.Node, primaries map[string]int) {
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
-		for key, owner := range owners {
-			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: ring.Index(owner), Next: ring.None, Epoch: m.Epoch}
+		for key, primary := range primaries {
+			m.Slots[nodetest.SlotOf(key)] = ring.Slot{Primary: ring.Index(primary), Next: ring.None, Epoch: m.Epoch}
 		}
 	})
 }
@@ -36,7 +36,7 @@ func TestOldMapKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 4, 1)
 	for at := range 9 {
 		a, b := nodetest.KeyOn(0, 4, fmt.Sprint("a", at)), nodetest.KeyOn(0, 4, fmt.Sprint("b", at))
-		giveTo(nodes[:3], map[string]int{a: at / 3, b: at % 3})
+		setPrimaries(nodes[:3], map[string]int{a: at / 3, b: at % 3})
 		var p nodetest.Pipeline
 		addCountUp(&p, a, b, 5)
 		p.Check(t, nodes[3].Client(t), fmt.Sprintf("keys on nodes %d and %d", at/3, at%3))
@@ -45,10 +45,10 @@ func TestOldMapKeepsOrder(t *testing.T) {
 
 // TestTransactionWaitsForForwardedCommand checks that a transaction waits while an earlier command is at a slow third
 // node.
-func TestOldMapWaitsForWhatWasPassedOn(t *testing.T) {
+func TestTransactionWaitsForForwardedCommand(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
-	giveTo(nodes[:2], map[string]int{b: 1})
+	setPrimaries(nodes[:2], map[string]int{b: 1})
 	nodes[1].SetLease(0)
 	var p nodetest.Pipeline
 	p.Add(":1|", "INCR", b)
@@ -79,7 +79,7 @@ func TestFailoverKeepsOrder(t *testing.T) {
 		clients[i].Send(lists[i].Commands...)
 	}
 	nodetest.WaitFor(t, "the requests to be held", func() bool { return nodes[2].Count(stats.Holding) == 2*13 })
-	giveTo(nodes[:2], map[string]int{tags[0]: 0, tags[1]: 1})
+	setPrimaries(nodes[:2], map[string]int{tags[0]: 0, tags[1]: 1})
 	nodes[2].Bus.Close()
 	nodes[2].Close()
 	for i, c := range clients {
@@ -91,10 +91,10 @@ func TestFailoverKeepsOrder(t *testing.T) {
 
 // TestForwardedCommandIsRetriedFirst checks that a command stays ahead of a waiting transaction when its target node
 // fails.
-func TestPassedOnCommandComesBackFirst(t *testing.T) {
+func TestForwardedCommandIsRetriedFirst(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
-	giveTo(nodes[:2], map[string]int{b: 1})
+	setPrimaries(nodes[:2], map[string]int{b: 1})
 	nodes[1].SetLease(0)
 	var p nodetest.Pipeline
 	p.Add(":1|", "INCR", b)
@@ -105,7 +105,7 @@ func TestPassedOnCommandComesBackFirst(t *testing.T) {
 	nodes[1].Bus.Close()
 	nodes[1].Close()
 	nodetest.WaitForHeld(t, nodes[0], 2, 0)
-	giveTo(nodes[:1], map[string]int{b: 0})
+	setPrimaries(nodes[:1], map[string]int{b: 0})
 	for _, reply := range p.Replies {
 		c.WantReply(reply)
 	}
@@ -113,7 +113,7 @@ func TestPassedOnCommandComesBackFirst(t *testing.T) {
 
 // TestVirtualLongPipelineResumesAfterFailover resends a pipeline whose transactions now span two primaries. Each must
 // start as soon as earlier commands finish: waiting for a tick each time would exceed --hold.
-func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
+func TestVirtualLongPipelineResumesAfterFailover(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const rounds = 80
 		settings := nodetest.DefaultSettings()
@@ -129,7 +129,7 @@ func TestVirtualLongPipelineGoesOnAfterFailover(t *testing.T) {
 		addCountUp(&p, a, b, rounds)
 		c.Send(p.Commands...)
 		nodetest.WaitFor(t, "the requests to be held", func() bool { return nodes[2].Count(stats.Holding) >= 4*rounds })
-		giveTo(nodes[:2], map[string]int{a: 0, b: 1})
+		setPrimaries(nodes[:2], map[string]int{a: 0, b: 1})
 		nodes[2].Bus.Close()
 		nodes[2].Close()
 		for i, want := range p.Replies {
@@ -146,15 +146,15 @@ func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 4, 1)
 	for _, last := range []int{2, 0} {
 		key, c := nodetest.KeyOn(0, 4, fmt.Sprint("n", last)), nodes[3].Client(t)
-		giveTo(nodes[:3], map[string]int{key: 1})
+		setPrimaries(nodes[:3], map[string]int{key: 1})
 		nodes[1].SetLease(0)
 		c.Send(nodetest.Cmd("INCR " + key))
 		nodetest.WaitForHeld(t, nodes[1], 1, 0)
-		giveTo([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: last})
+		setPrimaries([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: last})
 		served := nodes[0].Count(stats.Served)
 		c.Send(nodetest.Cmd("INCR " + key))
 		nodetest.WaitFor(t, "the second command to come", func() bool { return nodes[0].Count(stats.Served) > served })
-		giveTo(nodes[1:2], map[string]int{key: last})
+		setPrimaries(nodes[1:2], map[string]int{key: last})
 		nodes[1].SetLease(1 << 62)
 		c.WantReply(":1|")
 		c.WantReply(":2|")
@@ -163,10 +163,10 @@ func TestNewMapOnTheWayKeepsOrder(t *testing.T) {
 
 // TestForwardedPartTracksOwnSlots checks that a sub-request marks only its own slots as forwarded. Otherwise PFCOUNT,
 // with one sub-request per key, would take quadratic time.
-func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
+func TestForwardedPartTracksOwnSlots(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b, c := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b"), nodes[2].Client(t)
-	giveTo(nodes[:2], map[string]int{b: 1})
+	setPrimaries(nodes[:2], map[string]int{b: 1})
 	nodes[1].SetLease(0)
 	c.Send(nodetest.Cmd("PFCOUNT " + a + " " + b))
 	nodetest.WaitForHeld(t, nodes[1], 1, 0)
@@ -181,16 +181,16 @@ func TestPassedOnPartNamesItsOwnSlots(t *testing.T) {
 }
 
 // TestVirtualOrderingWaitOutlastsHold checks that a command held behind an in-flight one does not fail after --hold.
-func TestVirtualTurnOutlastsHold(t *testing.T) {
+func TestVirtualOrderingWaitOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 4, 1)
 		nodes[0].SetHold(20 * time.Millisecond)
 		key, c := nodetest.KeyOn(0, 4, "n"), nodes[3].Client(t)
-		giveTo(nodes[:3], map[string]int{key: 1})
+		setPrimaries(nodes[:3], map[string]int{key: 1})
 		nodes[1].SetLease(0)
 		c.Send(nodetest.Cmd("INCR " + key))
 		nodetest.WaitForHeld(t, nodes[1], 1, 0)
-		giveTo([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: 2})
+		setPrimaries([]*nodetest.Node{nodes[0], nodes[2]}, map[string]int{key: 2})
 		served := nodes[0].Count(stats.Served)
 		c.Send(nodetest.Cmd("INCR " + key))
 		nodetest.WaitFor(t, "the second command to come", func() bool { return nodes[0].Count(stats.Served) > served })
@@ -199,7 +199,7 @@ func TestVirtualTurnOutlastsHold(t *testing.T) {
 				t.Fatalf("it did not wait: %q", c.Reply())
 			}
 		}
-		giveTo(nodes[1:2], map[string]int{key: 2})
+		setPrimaries(nodes[1:2], map[string]int{key: 2})
 		nodes[1].SetLease(1 << 62)
 		c.WantReply(":1|")
 		c.WantReply(":2|")
@@ -207,30 +207,30 @@ func TestVirtualTurnOutlastsHold(t *testing.T) {
 }
 
 // TestVirtualMaxTransactionsSurviveFailover kills the coordinator of a client's maximum of in-flight transactions.
-func TestVirtualMostTransactionsGoOnAfterFailover(t *testing.T) {
+func TestVirtualMaxTransactionsSurviveFailover(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const most = 64
 		settings := nodetest.DefaultSettings()
 		settings.Hold = 5 * time.Second
 		nodes := nodetest.StartPartial(t, 3, 3, 1, settings)
-		c, heirs := nodes[0].Client(t), map[string]int{}
+		c, successors := nodes[0].Client(t), map[string]int{}
 		var warm, p nodetest.Pipeline
 		for range 4000 { // grow the session's window, so that the whole pipeline can be in flight
 			warm.Add(":0|", "EXISTS", nodetest.KeyOn(2, 3, "a"))
 		}
 		warm.Check(t, c, "before")
-		for i, used := 0, map[uint16]bool{}; len(heirs) < most; i++ {
+		for i, used := 0, map[uint16]bool{}; len(successors) < most; i++ {
 			a, b := nodetest.KeyOn(2, 3, fmt.Sprint("a", i)), nodetest.KeyOn(1, 3, fmt.Sprint("b", i))
 			if used[nodetest.SlotOf(a)] || used[nodetest.SlotOf(b)] {
 				continue
 			}
-			heirs[a], used[nodetest.SlotOf(a)], used[nodetest.SlotOf(b)] = 0, true, true
+			successors[a], used[nodetest.SlotOf(a)], used[nodetest.SlotOf(b)] = 0, true, true
 			p.AddMulti("*2|:1|:1|", []string{"INCR", a}, []string{"INCR", b})
 		}
 		nodes[2].SetLease(0)
 		c.Send(p.Commands...)
 		nodetest.WaitForHeld(t, nodes[2], most, 0)
-		giveTo(nodes[:2], heirs)
+		setPrimaries(nodes[:2], successors)
 		nodes[2].Bus.Close()
 		nodes[2].Close()
 		for i, want := range p.Replies {

@@ -13,7 +13,7 @@ import (
 )
 
 // TestLargeWorkIsOffloaded sorts and searches large keys through both nodes, and modifies them in the same pipeline.
-func TestLargeWorkIsDoneBeside(t *testing.T) {
+func TestLargeWorkIsOffloaded(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := "", "" // keys on the first and the second node
@@ -26,18 +26,18 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 		}
 	}
 	const size = 20000
-	var list, places strings.Builder
+	var list, points strings.Builder
 	for i := range size {
 		fmt.Fprint(&list, " ", size-1-i)
-		fmt.Fprint(&places, " ", float64(i%100)/10, " ", float64(i/100)/10, " m", i)
+		fmt.Fprint(&points, " ", float64(i%100)/10, " ", float64(i/100)/10, " m", i)
 	}
-	left := nodetest.CountOffloads(nodes[0])
+	offloads := nodetest.CountOffloads(nodes[0])
 	for i, nd := range nodes {
 		c := nd.Client(t)
-		was := left.Load()
+		was := offloads.Load()
 		c.Want("SET "+other+" v", "+OK|")
 		c.Want("RPUSH "+key+"l"+list.String(), fmt.Sprint(":", size, "|"))
-		c.Want("GEOADD "+key+"g"+places.String(), fmt.Sprint(":", size, "|"))
+		c.Want("GEOADD "+key+"g"+points.String(), fmt.Sprint(":", size, "|"))
 		c.Send(nodetest.Cmd("GET "+other), nodetest.Cmd("SORT_RO "+key+"l"), nodetest.Cmd("DEL "+key+"l"), nodetest.Cmd("EXISTS "+key+"l"), nodetest.Cmd("GET "+other),
 			nodetest.Cmd("GEORADIUS_RO "+key+"g 5 5 20000 km COUNT 1"), nodetest.Cmd("DEL "+key+"g"), nodetest.Cmd("CLIENT REPLY SKIP"), nodetest.Cmd("SORT "+key+"l"), nodetest.Cmd("PING"))
 		c.WantReply("$1|v|")
@@ -54,26 +54,26 @@ func TestLargeWorkIsDoneBeside(t *testing.T) {
 		for _, want := range []string{fmt.Sprint(":", size, "|"), "$1|1|", "$1|v|", ":1|"} {
 			c.WantReply(want)
 		}
-		if n := left.Load() - was; n != 3 {
+		if n := offloads.Load() - was; n != 3 {
 			t.Errorf("node %d: %d commands were offloaded, not 3", i, n)
 		}
 	}
 	for _, nd := range nodes {
 		nodetest.WaitFor(t, "the work to end", func() bool {
-			room, waiting := nd.Executor.WorkBudget.Usage()
-			return nd.Executor.Tasks.Running() == 0 && room == 0 && waiting == 0
+			bytes, waiting := nd.Executor.WorkBudget.Usage()
+			return nd.Executor.Tasks.Running() == 0 && bytes == 0 && waiting == 0
 		})
 	}
 }
 
 // TestLargeCopyIsOffloaded copies a large hash, and modifies it in the same pipeline. A worker makes the copy, except
 // for older nodes, which forward the next command without waiting.
-func TestLargeCopyIsPrepared(t *testing.T) {
+func TestLargeCopyIsOffloaded(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "h")
 	to := "{" + key + "}copy"
 	const size = 20000
-	left := nodetest.CountOffloads(nodes[0])
+	offloads := nodetest.CountOffloads(nodes[0])
 	for i, nd := range []*nodetest.Node{nodes[0], nodes[1], nodes[1]} {
 		prepared := int64(1)
 		if i == 2 {
@@ -82,12 +82,12 @@ func TestLargeCopyIsPrepared(t *testing.T) {
 		}
 		c := nd.Client(t)
 		fillHash(c, key, size)
-		was := left.Load()
+		was := offloads.Load()
 		c.Send(nodetest.Cmd("COPY "+key+" "+to), nodetest.Cmd("HDEL "+key+" f1"), nodetest.Cmd("HLEN "+to), nodetest.Cmd("HLEN "+key), nodetest.Cmd("COPY "+key+" "+to), nodetest.Cmd("DEL "+key+" "+to))
 		for _, want := range []string{":1|", ":1|", fmt.Sprint(":", size, "|"), fmt.Sprint(":", size-1, "|"), ":0|", ":2|"} {
 			c.WantReply(want)
 		}
-		if n := left.Load() - was; n != prepared {
+		if n := offloads.Load() - was; n != prepared {
 			t.Errorf("client %d: %d commands were offloaded, not %d", i, n, prepared)
 		}
 	}
@@ -95,7 +95,7 @@ func TestLargeCopyIsPrepared(t *testing.T) {
 
 // TestRetriedSortReturnsSameReply retries a SORT after its key was deleted. SORT counts as a write, so it is
 // deduplicated.
-func TestSortAskedAgain(t *testing.T) {
+func TestRetriedSortReturnsSameReply(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nodes[0]), ConnID: 1}
 	key := nodetest.KeyOn(0, 2, "l")
@@ -113,9 +113,9 @@ func TestSortAskedAgain(t *testing.T) {
 
 // TestNoOffloadForOldNodes checks that requests from older nodes run inline, since the next command could overtake
 // them.
-func TestLargeWorkBesideOldNodes(t *testing.T) {
+func TestNoOffloadForOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol = true })
-	left := nodetest.CountOffloads(nodes[0])
+	offloads := nodetest.CountOffloads(nodes[0])
 	key := nodetest.KeyOn(0, 2, "l")
 	for i, nd := range nodes {
 		c := nd.Client(t)
@@ -124,7 +124,7 @@ func TestLargeWorkBesideOldNodes(t *testing.T) {
 		if reply := c.Do("SORT_RO " + key); !strings.HasPrefix(reply, "*20000|$1|3|") {
 			t.Errorf("node %d: SORT_RO: %.60s", i, reply)
 		}
-		if n := left.Load(); n != 1 {
+		if n := offloads.Load(); n != 1 {
 			t.Errorf("after node %d: %d commands were offloaded, not 1", i, n)
 		}
 	}
@@ -161,7 +161,7 @@ func TestNothingOvertakesLongWrites(t *testing.T) {
 
 // TestOffloadedWriteOutlivesClient checks that an offloaded write runs on the new primary if its client has
 // disconnected and its keys have moved.
-func TestPreparedForWhoHasGone(t *testing.T) {
+func TestOffloadedWriteOutlivesClient(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
@@ -181,7 +181,7 @@ func TestPreparedForWhoHasGone(t *testing.T) {
 }
 
 // TestNothingOvertakesRetriedCopy retries a failed node's requests locally. COPY must finish before the next DEL.
-func TestNothingOvertakesCopiesAskedAgain(t *testing.T) {
+func TestNothingOvertakesRetriedCopy(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
 	const size = 20000

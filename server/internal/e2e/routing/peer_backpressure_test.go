@@ -11,7 +11,7 @@ import (
 
 // TestPeerBackpressure sends many requests in one write. They must run only while the reply buffer has capacity, and
 // all be answered eventually.
-func TestPeerAsksForMoreThanFits(t *testing.T) {
+func TestPeerBackpressure(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd, _, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	key, c, in := nodetest.KeyOn(0, 2, "big"), nd.Client(t), nodes[1].DialPeer(t, nd)

@@ -80,7 +80,7 @@ func TestLostLink(t *testing.T) {
 
 // TestWritesAreResent checks that unanswered writes are resent in order on a new link, flagged as retries if the peer
 // may have read them.
-func TestWritesAreTriedAgain(t *testing.T) {
+func TestWritesAreResent(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -182,7 +182,7 @@ func TestLostPart(t *testing.T) {
 
 // TestBlockedCommandReturnsToOrigin checks that a command blocked on a lost node blocks again on the client's own node,
 // if that is the new primary.
-func TestLostWaitAtHome(t *testing.T) {
+func TestBlockedCommandReturnsToOrigin(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	writer := nd.Client(t)
@@ -244,8 +244,8 @@ func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 	nodetest.WaitFor(t, "it to be held", func() bool { return nd.Count(stats.Holding) == 1 })
 
 	l := nd.Loops[0]
-	begun, goOn := make(chan struct{}), make(chan struct{})
-	l.Events.Post(func() { close(begun); <-goOn })
+	begun, resume := make(chan struct{}), make(chan struct{})
+	l.Events.Post(func() { close(begun); <-resume })
 	<-begun
 	nd.Mu.Lock()
 	nd.Lease = 1 << 62
@@ -254,8 +254,8 @@ func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 	in.SendRequest(bus.Header{ID: 3, Epoch: 1, Hops: 1}, nodetest.Cmd("SET "+nodetest.KeyOn(0, 2, "other")+" v"))
 	in.SendRequest(bus.Header{ID: 4, Epoch: 1, Hops: 1}, nodetest.Cmd("DEL "+nodetest.KeyOn(0, 2, "x")+" "+key))
 	in.SendRequest(bus.Header{ID: 5, Epoch: 1, Hops: 1}, nodetest.Cmd("GET "+key))
-	nodetest.WaitFor(t, "the bytes to arrive", func() bool { return unread(t, nd, l) })
-	close(goOn)
+	nodetest.WaitFor(t, "the bytes to arrive", func() bool { return pauseForLoopback(t, nd, l) })
+	close(resume)
 	replies := map[uint32]string{}
 	for range 5 {
 		id, reply := in.ReadReply()
@@ -274,12 +274,12 @@ func TestHeldRequestsAreNotOvertaken(t *testing.T) {
 }
 
 // pauseForLoopback gives written bytes time to become readable. The stalled loop cannot be queried.
-func unread(*testing.T, *nodetest.Node, *node.LoopComponents) bool {
+func pauseForLoopback(*testing.T, *nodetest.Node, *node.LoopComponents) bool {
 	time.Sleep(time.Millisecond)
 	return true
 }
 
-func TestLargeFramesCostTheirSenderAlone(t *testing.T) {
+func TestOversizedFrameFailsOnlyItsRequest(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	settings := nodetest.DefaultSettings()
 	settings.MaxFrame = 64 << 10
@@ -379,7 +379,7 @@ func TestFullLinkByBytes(t *testing.T) {
 }
 
 // TestVirtualLinkToDownNodeIsClosed checks that a hung link is closed once the leader declares its node down.
-func TestVirtualNodeHeldForDown(t *testing.T) {
+func TestVirtualLinkToDownNodeIsClosed(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeerTimeout(t, control.DefaultNodeTimeout, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -128,14 +128,14 @@ func moveEmptySlots(nodes []*nodetest.Node, rnd *rand.Rand, used bool) {
 			if e.Next == ring.None {
 				continue
 			}
-			owner := nodes[e.Primary]
-			owner.Mu.Lock()
-			if owner.Released[uint16(s)] && (used || owner.Replicator.Blank(uint16(s))) {
+			primary := nodes[e.Primary]
+			primary.Mu.Lock()
+			if primary.Released[uint16(s)] && (used || primary.Replicator.Blank(uint16(s))) {
 				// as ring.SetSlots: the new primary was not in sync
 				e.Primary, e.Epoch, e.Fresh = e.Next, m.Epoch+1, true
 			}
-			delete(owner.Released, uint16(s))
-			owner.Mu.Unlock()
+			delete(primary.Released, uint16(s))
+			primary.Mu.Unlock()
 			e.Next = ring.None
 		}
 	})
@@ -183,11 +183,11 @@ func (m *randomClient) pipeline() {
 			raw.WriteString(nodetest.Cmd(line))
 		}
 	}
-	whole := raw.String()
-	for len(whole) > 0 { // in pieces, so that requests are cut in two
-		n := min(len(whole), 1+m.rnd.IntN(2000))
-		m.c.Send(whole[:n])
-		whole = whole[n:]
+	full := raw.String()
+	for len(full) > 0 { // in pieces, so that requests are cut in two
+		n := min(len(full), 1+m.rnd.IntN(2000))
+		m.c.Send(full[:n])
+		full = full[n:]
 	}
 	for i, want := range wants {
 		got, err := m.c.TryReply()

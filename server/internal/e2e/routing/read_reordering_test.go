@@ -39,7 +39,7 @@ func TestOvertakenByPart(t *testing.T) {
 
 // TestReadAbandonedByIntermediateNode simulates a forwarding node that abandons a read because it cannot tell clients
 // apart. The client's node must retry the read, unless it is pipelined.
-func TestReadGivenUpOnTheWay(t *testing.T) {
+func TestReadAbandonedByIntermediateNode(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)

@@ -16,7 +16,7 @@ func TestResentCommandComesBackFirst(t *testing.T) {
 	c.Send(nodetest.Cmd(set) + nodetest.Cmd(rename))
 	peer.Expect(set)
 	peer.Expect(rename)
-	giveTo(nodes, map[string]int{b: 0})
+	setPrimaries(nodes, map[string]int{b: 0})
 	peer.Conn.Close()
 	peer = nodetest.AcceptPeer(t, links)
 	peer.Expect(set)
@@ -43,11 +43,11 @@ func TestResentCommandIsNotOvertaken(t *testing.T) {
 		step.by.Send(nodetest.Cmd(step.line))
 		peer.Expect(step.line)
 	}
-	giveTo(nodes, map[string]int{b: 0})
+	setPrimaries(nodes, map[string]int{b: 0})
 	peer.Conn.Close()
 	peer = nodetest.AcceptPeer(t, links)
 	firstID, getID := peer.Expect(first).ID, peer.Expect(get).ID
-	giveTo(nodes, map[string]int{a: 0})
+	setPrimaries(nodes, map[string]int{a: 0})
 	peer.SendReply(getID, "$-1\r\n")
 	other.WantReply("$-1|")
 	nodetest.OnLoop(t, l, func() {

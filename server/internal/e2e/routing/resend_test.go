@@ -40,18 +40,18 @@ func TestWaitOnReplacedLink(t *testing.T) {
 }
 
 // TestReplacedLinkCancelsForwardedWait checks that a retry cancels the original if that is blocked on a third node.
-func TestReplacedLinkWaitsNowhere(t *testing.T) {
+func TestReplacedLinkCancelsForwardedWait(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	older, newer := nodes[1].DialPeer(t, nd), nodes[1].DialPeer(t, nd)
 	line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
 	id := writeid.ID{Origin: 9, Number: 1, Low: 1}
 	older.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, id, nodetest.Cmd(line))
-	first := owner.Expect(line)
+	first := primary.Expect(line)
 	newer.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 2, Flags: bus.FlagRetry}, id, nodetest.Cmd(line))
 	cancelled := false
 	for range 2 {
-		h, _ := owner.ReadRequest()
+		h, _ := primary.ReadRequest()
 		cancelled = cancelled || h.Type == bus.FrameCancel && h.ID == first.ID
 	}
 	if !cancelled {
@@ -60,34 +60,34 @@ func TestReplacedLinkWaitsNowhere(t *testing.T) {
 }
 
 // TestMovedRequestKeepsID checks that an intermediate node resends a bounced request under the same write ID.
-func TestMovedRequestKeepsItsName(t *testing.T) {
+func TestMovedRequestKeepsID(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
+	primary, origin := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
 	line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
 	id := writeid.ID{Origin: 7, Number: 1, Low: 1}
-	asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRetry}, id, nodetest.Cmd(line))
-	owner.SendMoved(owner.Expect(line).ID, nodetest.Cmd(line))
-	h := owner.Expect(line)
-	if owner.LastID != id || h.Flags&bus.FlagRetry == 0 {
-		t.Errorf("it is sent on as %v, not %v; flags %b", owner.LastID, id, h.Flags)
+	origin.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1, Flags: bus.FlagRetry}, id, nodetest.Cmd(line))
+	primary.SendMoved(primary.Expect(line).ID, nodetest.Cmd(line))
+	h := primary.Expect(line)
+	if primary.LastID != id || h.Flags&bus.FlagRetry == 0 {
+		t.Errorf("it is sent on as %v, not %v; flags %b", primary.LastID, id, h.Flags)
 	}
-	owner.SendReply(h.ID, ":1\r\n")
-	if _, reply := asker.ReadReply(); reply != ":1\r\n" {
+	primary.SendReply(h.ID, ":1\r\n")
+	if _, reply := origin.ReadReply(); reply != ":1\r\n" {
 		t.Errorf("got %q", reply)
 	}
 }
 
 // TestVirtualMovedRequestBacksOff checks that retries back off if a primary that cannot serve yet keeps bouncing a
 // request.
-func TestVirtualMovedAtOnce(t *testing.T) {
+func TestVirtualMovedRequestBacksOff(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-		owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
+		primary, origin := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
 		line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
-		asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd(line))
+		origin.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd(line))
 		began := time.Now()
 		for range 10 {
-			owner.SendMoved(owner.Expect(line).ID, nodetest.Cmd(line))
+			primary.SendMoved(primary.Expect(line).ID, nodetest.Cmd(line))
 		}
 		if took := time.Since(began); took < 200*time.Millisecond {
 			t.Errorf("it was sent ten times in %v", took)
@@ -96,9 +96,9 @@ func TestVirtualMovedAtOnce(t *testing.T) {
 }
 
 // TestOffloadedRetryKeepsIDOpen retries a write on the client's own node. Its ID must stay open while a worker runs it.
-func TestRepeatIsPrepared(t *testing.T) {
+func TestOffloadedRetryKeepsIDOpen(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	const size = 20000
 	tag := "{" + nodetest.KeyOn(1, 2, "far") + "}"
 	slot := nodetest.SlotOf(tag)
@@ -109,20 +109,20 @@ func TestRepeatIsPrepared(t *testing.T) {
 	l := nd.Loops[0]
 	nodetest.OnLoop(t, l, func() {
 		take := l.Executor.Ctx.ReserveOffload
-		l.Executor.Ctx.ReserveOffload = func(room int64) bool {
+		l.Executor.Ctx.ReserveOffload = func(bytes int64) bool {
 			l.Events.Post(func() { // before the worker finishes, a later write from this node is replicated back to it
 				id := l.Proxy.NewID(false)
 				l.Proxy.Finish(nodetest.DiscardSink{}, 0, id, nil)
 				nd.Replicator.RecordReply(writeid.ID{Origin: id.Origin, Number: id.Number, Low: id.Low}, slot+1, []byte("+OK\r\n"))
 			})
-			return take(room)
+			return take(bytes)
 		}
 	})
 	line := "SORT " + tag + " STORE " + tag + "d"
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot] = ring.Slot{Epoch: m.Epoch, Next: ring.None} })
-	owner.Conn.Close()
+	primary.Conn.Close()
 	c.WantReply(fmt.Sprint(":", size, "|"))
 	nodetest.OnLoop(t, l, func() {
 		if !nodetest.AllSettled(l) {
@@ -132,18 +132,18 @@ func TestRepeatIsPrepared(t *testing.T) {
 }
 
 // TestRetrySpansTwoPrimaries retries an unsplittable write whose keys now have two primaries. Its outcome is unknown.
-func TestRepeatHasTwoOwners(t *testing.T) {
+func TestRetrySpansTwoPrimaries(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol, links = true, nodes[1].FakePeer(t) })
 	nd := nodes[0]
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	a, b := nodetest.KeyOn(1, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c := nd.Client(t)
 	line := "MSETNX " + a + " 1 " + b + " 2"
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[nodetest.SlotOf(a)].Primary, m.Slots[nodetest.SlotOf(a)].Epoch = 0, m.Epoch })
-	owner.Conn.Close()
+	primary.Conn.Close()
 	c.WantReply("-" + request.ErrLostWrite + "|")
 	c.Send(nodetest.Cmd(line))
 	if reply := c.Reply(); !strings.HasPrefix(reply, "-CROSSSLOT ") {
@@ -153,7 +153,7 @@ func TestRepeatHasTwoOwners(t *testing.T) {
 
 // TestRetryPartiallyApplied checks that retrying an unsplittable write that reached only some slots does not report
 // success.
-func TestRepeatDoneInPart(t *testing.T) {
+func TestRetryPartiallyApplied(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}
@@ -168,7 +168,7 @@ func TestRepeatDoneInPart(t *testing.T) {
 
 // TestBarrierLossRetriesPart checks that a forwarded DEL is retried if one of its slots moves while it waits for a
 // replica.
-func TestGateOfWhoIsDeposedInPart(t *testing.T) {
+func TestBarrierLossRetriesPart(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key, other := nodetest.KeysOnFirstNode(2)[0], nodetest.KeysOnFirstNode(2)[1]
 	c := nodes[0].Client(t)
@@ -191,13 +191,13 @@ func TestGateOfWhoIsDeposedInPart(t *testing.T) {
 func TestWaitsThroughTwoFailures(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
-	owner.Conn.Close()
-	owner = nodetest.AcceptPeer(t, links)
-	owner.Expect(line)
+	primary.Expect(line)
+	primary.Conn.Close()
+	primary = nodetest.AcceptPeer(t, links)
+	primary.Expect(line)
 	l := nd.Loops[0]
 	nodetest.OnLoop(t, l, func() {
 		for p := range l.Requests.Waits.All() {
@@ -205,7 +205,7 @@ func TestWaitsThroughTwoFailures(t *testing.T) {
 		}
 	})
 	nodes[1].Bus.Handle(bus.KindProxy, nil)
-	owner.Conn.Close()
+	primary.Conn.Close()
 	nodetest.WaitFor(t, "the link to be lost", func() bool { return nd.Proxy.Peer(nodes[1].ID).Links.Load() == 0 })
 	nodetest.OnLoop(t, l, func() {
 		if h := l.Router.HoldStats(); h.Requests != 1 || h.Until <= l.Events.Mono() || h.Until > l.Events.Mono()+nodetest.DefaultSettings().Hold {
@@ -271,7 +271,7 @@ func TestTooManyToRemember(t *testing.T) {
 
 // TestDuplicateWaitersGetReply blocks the same request through a silent intermediate node and directly. Whichever
 // duplicate is served, the client's node must get the reply.
-func TestWaitsTwice(t *testing.T) {
+func TestDuplicateWaitersGetReply(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	key := nodetest.KeyOn(0, 2, "k")
@@ -311,92 +311,92 @@ func TestWaiterOfDownNode(t *testing.T) {
 }
 
 // TestVirtualMovedRequestTimesOut checks that a blocking request that its primary keeps bouncing fails after --hold.
-func TestVirtualMovedInVain(t *testing.T) {
+func TestVirtualMovedRequestTimesOut(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 		nd.SetHold(300 * time.Millisecond)
-		owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
+		primary, origin := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[1].DialPeer(t, nd)
 		line := "TAKE " + nodetest.KeyOn(1, 2, "far") + " 0"
-		asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd(line))
+		origin.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 7, Number: 1, Low: 1}, nodetest.Cmd(line))
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
 			for {
-				h, raw, err := owner.TryReadRequest()
+				h, raw, err := primary.TryReadRequest()
 				if err != nil {
 					return
 				}
 				b := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(raw)), ID: h.ID, Type: bus.FrameReply, Flags: bus.FlagMoved})
-				if _, err := owner.Conn.Write(append(b, raw...)); err != nil {
+				if _, err := primary.Conn.Write(append(b, raw...)); err != nil {
 					return
 				}
 			}
 		}()
-		if _, reply := asker.ReadReply(); !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
+		if _, reply := origin.ReadReply(); !strings.HasPrefix(reply, "-CLUSTERDOWN ") {
 			t.Errorf("got %q", reply)
 		}
-		owner.Conn.Close()
+		primary.Conn.Close()
 		<-ended
 	})
 }
 
 // TestDuplicateWaiterOnOrigin blocks a request on the client's node both directly and through a silent peer. The direct
 // one must get the value, since the other's reply would never be read.
-func TestWaitsTwiceAtHome(t *testing.T) {
+func TestDuplicateWaiterOnOrigin(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	key := nodetest.KeyOn(1, 2, "k")
 	line := "TAKE " + key + " 0"
 	c := nd.Client(t)
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 0, m.Epoch
 	})
 	back := nodes[1].DialPeer(t, nd)
-	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
+	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, primary.LastID, nodetest.Cmd(line))
 	nodetest.WaitForWaiters(t, nd, 1)
-	owner.Conn.Close()
+	primary.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 2)
 	nd.Client(t).Want("SET "+key+" v", "+OK|")
 	c.WantReply(nodetest.TakeReply(key, "v"))
 }
 
 // TestForwardedWaiterOfDownNode checks that a command blocked on a third node is cancelled when its origin is down.
-func TestPassedOnForDownNode(t *testing.T) {
+func TestForwardedWaiterOfDownNode(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links = nodes[1].FakePeer(t) })
 	nd := nodes[0]
-	owner, asker := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[2].DialPeer(t, nd)
+	primary, origin := nodetest.AwaitPeer(t, nd, links, nodes[1]), nodes[2].DialPeer(t, nd)
 	line := "TAKE " + nodetest.KeyOn(1, 3, "far") + " 0"
-	asker.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd(line))
-	first := owner.Expect(line)
+	origin.SendWithID(bus.Header{ID: 1, Hops: 1, Epoch: 1, Conn: 1}, writeid.ID{Origin: 9, Number: 1, Low: 1}, nodetest.Cmd(line))
+	first := primary.Expect(line)
 	nd.SetView(func(v *control.View) { v.Nodes[nodes[2].ID] = control.NodeView{State: control.StateDown} })
-	if h, _ := owner.ReadRequest(); h.Type != bus.FrameCancel || h.ID != first.ID {
+	if h, _ := primary.ReadRequest(); h.Type != bus.FrameCancel || h.ID != first.ID {
 		t.Errorf("the primary got %+v", h)
 	}
 }
 
 // TestLateDuplicateOnOrigin has the old primary forward a request that the client's node has already served itself. The
 // duplicate must take nothing, since its reply would never be read.
-func TestComesHomeLate(t *testing.T) {
+func TestLateDuplicateOnOrigin(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	key := nodetest.KeyOn(1, 2, "k")
 	line := "TAKE " + key + " 0"
 	c, other := nd.Client(t), nd.Client(t)
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf(key)].Primary, m.Slots[nodetest.SlotOf(key)].Epoch = 0, m.Epoch
 	})
-	owner.Conn.Close()
+	primary.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 1)
 	other.Want("SET "+key+" v", "+OK|")
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	other.Want("SET "+key+" w", "+OK|")
 	back := nodes[1].DialPeer(t, nd)
-	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
+	back.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 2, Flags: bus.FlagRetry}, primary.LastID, nodetest.Cmd(line))
 	if _, reply := back.ReadReply(); !strings.HasPrefix(reply, "-ERR ") {
 		t.Errorf("the late copy got %q", reply)
 	}
@@ -404,7 +404,7 @@ func TestComesHomeLate(t *testing.T) {
 }
 
 // TestLateDuplicateOnSuccessor is like TestLateDuplicateOnOrigin, after the key has moved on to a replica.
-func TestComesLateToNextOwner(t *testing.T) {
+func TestLateDuplicateOnSuccessor(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		links = nodes[2].FakePeer(t)
@@ -418,22 +418,22 @@ func TestComesLateToNextOwner(t *testing.T) {
 		}
 	})
 	nd := nodes[0]
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[2])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[2])
 	key := nodetest.KeyOn(2, 3, "k")
 	line := "TAKE " + key + " 0"
 	c, other := nd.Client(t), nd.Client(t)
 	c.Send(nodetest.Cmd(line))
-	owner.Expect(line)
+	primary.Expect(line)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 0, 1) })
 	nodetest.WaitFor(t, "the replica to sync", func() bool { return nd.ReplicaIsLive(nodes[1], nodetest.SlotOf(key)) })
-	owner.Conn.Close()
+	primary.Conn.Close()
 	nodetest.WaitForWaiters(t, nd, 1)
 	other.Want("SET "+key+" v", "+OK|")
 	c.WantReply(nodetest.TakeReply(key, "v"))
 	other.Want("SET "+key+" w", "+OK|")
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(key), 1, 0) })
 	late := nodes[2].DialPeer(t, nodes[1])
-	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRetry}, owner.LastID, nodetest.Cmd(line))
+	late.SendWithID(bus.Header{ID: 1, Hops: 2, Epoch: 3, Flags: bus.FlagRetry}, primary.LastID, nodetest.Cmd(line))
 	if _, reply := late.ReadReply(); !strings.HasPrefix(reply, "-ERR ") {
 		t.Errorf("the late copy got %q", reply)
 	}
@@ -441,11 +441,11 @@ func TestComesLateToNextOwner(t *testing.T) {
 }
 
 // TestLateDuplicateAfterBounce is like TestLateDuplicateOnOrigin, after a second primary has bounced the request.
-func TestComesHomeByNextOwner(t *testing.T) {
+func TestLateDuplicateAfterBounce(t *testing.T) {
 	var first, second <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 3, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { first, second = nodes[1].FakePeer(t), nodes[2].FakePeer(t) })
 	nd := nodes[0]
-	silent, owner := nodetest.AwaitPeer(t, nd, first, nodes[1]), nodetest.AwaitPeer(t, nd, second, nodes[2])
+	silent, primary := nodetest.AwaitPeer(t, nd, first, nodes[1]), nodetest.AwaitPeer(t, nd, second, nodes[2])
 	key := nodetest.KeyOn(1, 3, "k")
 	line := "TAKE " + key + " 0"
 	c, other := nd.Client(t), nd.Client(t)
@@ -458,9 +458,9 @@ func TestComesHomeByNextOwner(t *testing.T) {
 	}
 	give(2)
 	silent.Conn.Close()
-	h := owner.Expect(line)
+	h := primary.Expect(line)
 	give(0)
-	owner.SendMoved(h.ID, nodetest.Cmd(line))
+	primary.SendMoved(h.ID, nodetest.Cmd(line))
 	nodetest.WaitForWaiters(t, nd, 1)
 	other.Want("SET "+key+" v", "+OK|")
 	c.WantReply(nodetest.TakeReply(key, "v"))

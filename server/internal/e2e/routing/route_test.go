@@ -223,7 +223,7 @@ func TestScan(t *testing.T) {
 }
 
 // TestClusterWideCommandsKeepPipelineOrder interleaves DBSIZE, KEYS and FLUSHALL with writes.
-func TestClusterWideCommandsSeeAllOfOnePipeline(t *testing.T) {
+func TestClusterWideCommandsKeepPipelineOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 3, 2)
 	for i, nd := range nodes {
@@ -312,7 +312,7 @@ func TestVirtualHops(t *testing.T) {
 
 // TestInvalidForwardedRequests checks that a link is closed if it carries a malformed request or a session-only
 // command.
-func TestNotForAnotherNode(t *testing.T) {
+func TestInvalidForwardedRequests(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	for _, test := range []struct {
 		flags uint8
@@ -346,7 +346,7 @@ func TestNotForAnotherNode(t *testing.T) {
 }
 
 // TestVirtualPipelineFailsFastWhenDown checks that after a long outage a whole pipeline is rejected without delay.
-func TestVirtualPipelineWhenNobodyServes(t *testing.T) {
+func TestVirtualPipelineFailsFastWhenDown(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
 		nd.SetHold(time.Millisecond)
@@ -368,7 +368,7 @@ func TestVirtualPipelineWhenNobodyServes(t *testing.T) {
 }
 
 // TestVirtualUnservedSlotBeatsOOM checks that a write to an unserved slot gets that error, even on a full node.
-func TestVirtualNobodyServesAndNoRoom(t *testing.T) {
+func TestVirtualUnservedSlotBeatsOOM(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 		peer := nodetest.AwaitPeer(t, nd, links, nodes[1])

@@ -85,7 +85,7 @@ func TestHelloAndSelectAmidOutstandingReplies(t *testing.T) {
 	}
 }
 
-func TestQuitWaitsForWhatIsOwed(t *testing.T) {
+func TestQuitWaitsForPendingReplies(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	for _, last := range []string{"QUIT", "protocol error"} {
@@ -163,7 +163,7 @@ func TestReplyModes(t *testing.T) {
 }
 
 // TestVirtualSkipCoversOnlyHeldCommand checks that CLIENT REPLY SKIP silences just one command, even if that is held.
-func TestVirtualSkipOutlivesNoWait(t *testing.T) {
+func TestVirtualSkipCoversOnlyHeldCommand(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nd := nodetest.Start(t, 1, 1)[0]
 		c := nd.Client(t)
@@ -186,7 +186,7 @@ func TestVirtualSkipOutlivesNoWait(t *testing.T) {
 }
 
 // TestFullReplyWindowResumes repeatedly fills a session's window of pending replies, and answers them in reverse.
-func TestFullPlacesAreResumed(t *testing.T) {
+func TestFullReplyWindowResumes(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far := nodetest.KeyOn(1, 2, "far")
@@ -261,7 +261,7 @@ func TestRepliesBehindALateOneAreBounded(t *testing.T) {
 
 // TestSerializingCommandsBoundInput checks that a pipeline of commands that run one at a time is read no faster than it
 // runs.
-func TestBarriersDoNotGatherTheirPipeline(t *testing.T) {
+func TestSerializingCommandsBoundInput(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
@@ -336,7 +336,7 @@ func TestHalfClosedClient(t *testing.T) {
 		for range strings.Count(test.send, "far") + strings.Count(test.send, "DBSIZE") {
 			h, _ := peer.ReadRequest()
 			// Reply only after the loop has seen the EOF.
-			nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
+			nodetest.WaitFor(t, "the node to read EOF", func() bool { return allSawEOF(t, nd) })
 			peer.SendReply(h.ID, ":1\r\n")
 		}
 		for want := range strings.FieldsSeq(test.want) {
@@ -351,7 +351,7 @@ func TestHalfClosedClient(t *testing.T) {
 	c := nd.Client(t)
 	c.Send(nodetest.Cmd("GET " + near))
 	c.Conn.(*net.TCPConn).CloseWrite()
-	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) && nd.Count(stats.Parked) == 1 })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return allSawEOF(t, nd) && nd.Count(stats.Parked) == 1 })
 	nd.SetLease(1 << 62)
 	c.WantReply("$-1|")
 	c.WantClosed()
@@ -362,7 +362,7 @@ func TestHalfClosedClient(t *testing.T) {
 	c.WantReply("+OK|")
 	c.Send(nodetest.Cmd("GET " + near))
 	c.Conn.(*net.TCPConn).CloseWrite()
-	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return allSawEOF(t, nd) })
 	if n := len(c.Reply()); n < 32<<20 {
 		t.Errorf("%d bytes", n)
 	}
@@ -371,13 +371,13 @@ func TestHalfClosedClient(t *testing.T) {
 	c.Send(nodetest.Cmd("GET " + far))
 	h := peer.Expect("GET " + far)
 	c.Conn.Close()
-	nodetest.WaitFor(t, "the node to read EOF", func() bool { return ended(t, nd) })
+	nodetest.WaitFor(t, "the node to read EOF", func() bool { return allSawEOF(t, nd) })
 	peer.SendReply(h.ID, ":1\r\n")
 	nodetest.WaitFor(t, "the session to end", func() bool { return nd.Sessions.Clients() == 0 })
 }
 
 // allSawEOF reports whether all sessions of the node have read EOF.
-func ended(t *testing.T, nd *nodetest.Node) bool {
+func allSawEOF(t *testing.T, nd *nodetest.Node) bool {
 	all := true
 	for _, l := range nd.Loops {
 		nodetest.OnLoop(t, l, func() {

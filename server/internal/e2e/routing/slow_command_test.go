@@ -33,7 +33,7 @@ func TestSlowCommandsLeaveTheLoopFree(t *testing.T) {
 }
 
 // TestSlowKindsHaveSeparatePermits checks that INFO and the like still run when slow reads have used up their permits.
-func TestSlowKindsHaveTheirOwnPlaces(t *testing.T) {
+func TestSlowKindsHaveSeparatePermits(t *testing.T) {
 	nd := nodetest.Start(t, 1, 2)[0]
 	var all []*nodetest.Client
 	for range 2 * executor.MaxSlowTasks {
@@ -58,7 +58,7 @@ func TestSlowKindsHaveTheirOwnPlaces(t *testing.T) {
 	nodetest.WaitFor(t, "the tasks to end", func() bool { return nd.Executor.Tasks.Running() == 0 })
 }
 
-func TestSleepersTakeNoPlace(t *testing.T) {
+func TestDebugSleepTakesNoPermit(t *testing.T) {
 	nd := nodetest.Start(t, 1, 2)[0]
 	for range 2 * executor.MaxSlowTasks {
 		nd.Client(t).Send(nodetest.Cmd("DEBUG SLEEP 600"))
@@ -85,7 +85,7 @@ func TestVirtualSleepHoldsItsClientBack(t *testing.T) {
 	})
 }
 
-func TestWhoMayDebug(t *testing.T) {
+func TestEnableDebugCommand(t *testing.T) {
 	for _, tc := range []struct {
 		setting string
 		may     bool
@@ -108,7 +108,7 @@ func TestWhoMayDebug(t *testing.T) {
 
 // TestKeysRetriesMovedSlot moves and empties a slot while KEYS waits for its work budget. The new primary must be
 // asked.
-func TestKeysBeginsAnew(t *testing.T) {
+func TestKeysRetriesMovedSlot(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(0, 2, "moves")
 	c, ks := nodes[0].Client(t), nodes[0].Options.Keyspace

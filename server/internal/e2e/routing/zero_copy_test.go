@@ -16,7 +16,7 @@ import (
 
 // TestZeroCopyReplyIsStable modifies a key while its value is being sent zero-copy. The reader must get the old value,
 // writers must not wait, and the memory must be freed afterwards.
-func TestLongReplyStaysAsItWas(t *testing.T) {
+func TestZeroCopyReplyIsStable(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)
@@ -106,8 +106,8 @@ func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 				settings.OutputHard = 4 * size
 			}
 			nodes := nodetest.StartPartial(t, 2, 2, 1, settings)
-			owner, f := nodes[0], nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
-			owner.Client(t).Want(fmt.Sprintf("SETRANGE %s %d x", key, size-1), fmt.Sprintf(":%d|", size))
+			primary, f := nodes[0], nodetest.WithFakeReplica(t, nodes, nodetest.SlotOf(key))
+			primary.Client(t).Want(fmt.Sprintf("SETRANGE %s %d x", key, size-1), fmt.Sprintf(":%d|", size))
 			f.LastSeq.Store(10)
 			var requests []string
 			for i := range pairs {
@@ -115,19 +115,19 @@ func TestLongRepliesThatWaitForReplicas(t *testing.T) {
 			}
 			client := nodes[c.through].Client(t)
 			client.Send(strings.Join(requests, ""))
-			nodetest.WaitFor(t, "replies to wait", func() bool { return owner.Loops[0].Executor.Barriers() > 0 })
-			if pinned := owner.Keyspace.Pinned() * size; pinned > c.most+size {
+			nodetest.WaitFor(t, "replies to wait", func() bool { return primary.Loops[0].Executor.Barriers() > 0 })
+			if pinned := primary.Keyspace.Pinned() * size; pinned > c.most+size {
 				t.Errorf("%d MB are pinned for replies that wait", pinned>>20)
 			}
 			f.AckedSeq.Store(10)
-			owner.Ownership.WakeAll()
+			primary.Ownership.WakeAll()
 			for i := range pairs {
 				client.WantReply(fmt.Sprintf(":%d|", size))
 				if got, want := client.Reply(), fmt.Sprintf("$%d|%02d", size, i); !strings.HasPrefix(got, want) {
 					t.Fatalf("got %.20q, want %q", got, want)
 				}
 			}
-			nodetest.WaitFor(t, "all values to be unpinned", func() bool { return owner.Keyspace.Pinned() == 0 })
+			nodetest.WaitFor(t, "all values to be unpinned", func() bool { return primary.Keyspace.Pinned() == 0 })
 		})
 	}
 }

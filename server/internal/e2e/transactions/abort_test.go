@@ -18,7 +18,7 @@ import (
 const execAborted = "-EXECABORT Transaction discarded because of: "
 
 // waitUnlocked waits until no slot is locked.
-func waitFree(t *testing.T, nodes []*nodetest.Node) {
+func waitUnlocked(t *testing.T, nodes []*nodetest.Node) {
 	t.Helper()
 	for _, nd := range nodes {
 		nodetest.WaitFor(t, "the slots to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })
@@ -57,7 +57,7 @@ func TestKillWhileScriptWaits(t *testing.T) {
 
 // TestParticipantOutOfMemory has a full participant reject a later write, which Redis would allow. All writes must roll
 // back.
-func TestOwnerWithoutMemory(t *testing.T) {
+func TestParticipantOutOfMemory(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c := nodes[0].Client(t)
@@ -84,7 +84,7 @@ func TestOwnerWithoutMemory(t *testing.T) {
 
 // TestNoRestartAfterLostLease fails a request because its coordinator has no lease for --hold. It must not restart when
 // the lease returns: no client would wait for it, and a script could not be killed.
-func TestNothingGoesOnAfterLostLease(t *testing.T) {
+func TestNoRestartAfterLostLease(t *testing.T) {
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	for name, send := range map[string]func(*nodetest.Client){
 		"transaction": func(c *nodetest.Client) { c.SendRawMulti(nodetest.Cmd("INCR "+a), nodetest.Cmd("INCR "+b)) },
@@ -103,28 +103,28 @@ func TestNothingGoesOnAfterLostLease(t *testing.T) {
 			}
 			nodes[0].SetHold(nodetest.DefaultSettings().Hold)
 			nodes[0].SetLease(1 << 62)
-			waitFree(t, nodes[:1])
+			waitUnlocked(t, nodes[:1])
 			nodes[1].SetLease(1 << 62)
 			c.Want("MGET "+a+" "+b, "*2|$-1|$-1|")
-			waitFree(t, nodes)
+			waitUnlocked(t, nodes)
 		})
 	}
 }
 
 // TestVirtualInDoubtRetryTimesOut kills the coordinator after all prepares, and silences the participant beyond --hold.
 // The error must say that the outcome is unknown, since clients retry after CLUSTERDOWN.
-func TestVirtualRepeatWaitsInVain(t *testing.T) {
+func TestVirtualInDoubtRetryTimesOut(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
-		nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+		nodes, proxies := startProxied(t, l, keys, nodetest.ShortNodeTimeout)
 		c := nodes[1].Client(t)
 		c.Want("MSET from 5 to 5", "+OK|")
-		cutters[0].allow(-1)
-		cutters[1].allow(0)
+		proxies[0].allow(-1)
+		proxies[1].allow(0)
 		c.SendRawMulti(nodetest.Cmd("DECR from"), nodetest.Cmd("INCR to"))
-		nodetest.WaitFor(t, "the prepare records", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodetest.WaitFor(t, "the prepare records", func() bool { return proxies[0].passed() >= 2 && proxies[1].isCut() })
 		nodes[2].SetLease(0)
-		killFirst(nodes, cutters, l, keys)
+		killFirst(nodes, proxies, l, keys)
 		nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
 		nodetest.WaitFor(t, "the request to be at its new coordinator", func() (is bool) {
 			nodetest.OnLoop(t, nodes[1].Loops[0], func() { is = nodes[1].Loops[0].Driver.InFlight() > 0 })
@@ -142,10 +142,10 @@ func TestVirtualRepeatWaitsInVain(t *testing.T) {
 
 // killCoordinator has a client of node 1 send a request on "from" and "to", which hold 5. The coordinator dies after
 // all prepares, or before any. Both slots end up without replicas, and node 2, the primary of "to", has no lease.
-func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Client, home *nodetest.Node)) ([]*nodetest.Node, *nodetest.Client) {
+func killCoordinator(t *testing.T, minReplicas int, prepared bool, send func(c *nodetest.Client, coordinator *nodetest.Node)) ([]*nodetest.Node, *nodetest.Client) {
 	t.Helper()
 	l, keys := layout{primary: [2]ring.Index{0, 2}, replica: [2]ring.Index{1, 0}}, [2]string{"from", "to"}
-	nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+	nodes, proxies := startProxied(t, l, keys, nodetest.ShortNodeTimeout)
 	c := nodes[1].Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
 	set := nodetest.DefaultSettings()
@@ -153,28 +153,28 @@ func homeDies(t *testing.T, minReplicas int, made bool, send func(c *nodetest.Cl
 	for _, nd := range nodes {
 		nd.Apply(set)
 	}
-	if made {
-		cutters[0].allow(-1)
-		cutters[1].allow(0)
+	if prepared {
+		proxies[0].allow(-1)
+		proxies[1].allow(0)
 		send(c, nodes[0])
-		nodetest.WaitFor(t, "the prepare records", func() bool { return cutters[0].passed() >= 2 && cutters[1].isCut() })
+		nodetest.WaitFor(t, "the prepare records", func() bool { return proxies[0].passed() >= 2 && proxies[1].isCut() })
 		nodes[2].SetLease(0)
 	} else {
 		nodes[2].SetLease(0)
 		send(c, nodes[0])
 		nodetest.WaitFor(t, "the transaction to begin", nodes[0].Keyspace.AnyTxnLocked)
 	}
-	killFirst(nodes, cutters, l, keys)
+	killFirst(nodes, proxies, l, keys)
 	nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { e := &m.Slots[nodetest.SlotOf("to")]; e.ReplicaCount, e.InSync = 0, 0 })
 	return nodes, c
 }
 
 // TestKillOfRetry kills the retry of a script whose coordinator died after preparing. The client must not be told that
 // the script was rolled back.
-func TestKillOfRepeat(t *testing.T) {
+func TestKillOfRetry(t *testing.T) {
 	const source = "if redis.call('cluster', 'myid') ~= '%s' then while true do end end redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])"
-	nodes, c := homeDies(t, 0, true, func(c *nodetest.Client, home *nodetest.Node) {
-		id := strings.Split(home.Client(t).Do("CLUSTER MYID"), "|")[1]
+	nodes, c := killCoordinator(t, 0, true, func(c *nodetest.Client, coordinator *nodetest.Node) {
+		id := strings.Split(coordinator.Client(t).Do("CLUSTER MYID"), "|")[1]
 		c.Send(nodetest.Eval(fmt.Sprintf(source, id), "from", "to"))
 	})
 	admin := nodes[1].Client(t)
@@ -190,16 +190,16 @@ func TestKillOfRepeat(t *testing.T) {
 
 // TestRetryLacksReplicas has the coordinator's death violate min-replicas-to-write. A committed transaction must get
 // its reply, and any other must have no effect.
-func TestRepeatLacksReplicas(t *testing.T) {
+func TestRetryLacksReplicas(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for name, second := range map[string]string{"commands": nodetest.Cmd("INCR to"), "script": nodetest.Eval("return redis.call('incr', KEYS[1])", "to")} {
-		for _, made := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, " ", made), func(t *testing.T) {
-				nodes, c := homeDies(t, 1, made, func(c *nodetest.Client, _ *nodetest.Node) { c.SendRawMulti(nodetest.Cmd("DECR from"), second) })
+		for _, prepared := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", prepared), func(t *testing.T) {
+				nodes, c := killCoordinator(t, 1, prepared, func(c *nodetest.Client, _ *nodetest.Node) { c.SendRawMulti(nodetest.Cmd("DECR from"), second) })
 				nodes[2].SetLease(1 << 62)
 				reply, keys := c.Reply(), c.Multi("GET from", "GET to")
 				done, refused := reply == "*2|:4|:6|" && keys == "*2|$1|4|$1|6|", reply == "-"+resp.ErrNoReplicas+"|" && keys == "*2|$1|5|$1|5|"
-				if !refused && (!made || !done) {
+				if !refused && (!prepared || !done) {
 					t.Errorf("the reply is %q, and the keys are %q", reply, keys)
 				}
 			})

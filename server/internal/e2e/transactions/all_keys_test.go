@@ -37,7 +37,7 @@ func TestManyKeysCommandsInOneTransaction(t *testing.T) {
 
 // TestLongReplyWithScript checks that a transaction with a script refuses reads once its reply is too long, but still
 // writes.
-func TestLongReplyBesideScript(t *testing.T) {
+func TestLongReplyWithScript(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	c := startWithLongReply(t, 1500)[0].Client(t)
 	c.Want("SET "+strings.Repeat("k", 1000)+" 1", "+OK|")

@@ -17,12 +17,12 @@ import (
 // pair is a cluster in which node 0 is primary of all slots, and replicates to node 1 through a streamProxy.
 type pair struct {
 	nodes []*nodetest.Node
-	*cutter
+	*streamProxy
 }
 
 func startPair(t *testing.T) pair {
-	p := pair{cutter: &cutter{allowed: -1}}
-	p.healed = sync.NewCond(p.cutter)
+	p := pair{streamProxy: &streamProxy{allowed: -1}}
+	p.healed = sync.NewCond(p.streamProxy)
 	p.nodes = nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
 			nd.Replicate, nd.NodeTimeout = true, nodetest.ShortNodeTimeout
@@ -49,7 +49,7 @@ func startPair(t *testing.T) pair {
 // cutAfter lets the given number of frames reach the replica, and drops its acknowledgements.
 func (p pair) cutAfter(frames int) {
 	p.allow(frames)
-	p.deafAfter(1)
+	p.dropAcksAfter(1)
 }
 
 // failOver has node 0 die, and node 1 take over.
@@ -66,7 +66,7 @@ func (p pair) failOver() {
 }
 
 // TestFlushAllIsAtomicInFailover kills the only primary while it replicates the prepare records of a FLUSHALL.
-func TestAllKeysOfOneOwner(t *testing.T) {
+func TestFlushAllIsAtomicInFailover(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	between := 1 + int(nodetest.SlotOf("from")+nodetest.SlotOf("to"))/2 // the transaction's ID frame comes first
 	for frames, want := range map[int]string{between: "*2|$1|1|$1|1|", 1 + ring.Slots: "*2|$-1|$-1|"} {
@@ -113,7 +113,7 @@ func keyIn(from, to uint16, n int) string {
 }
 
 // startEndlessScript runs a script that locks a key's slot until kill is called.
-func endless(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
+func startEndlessScript(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
 	c := nd.Client(t)
 	c.Send(nodetest.Eval("while true do redis.call('get', KEYS[1]) end", key))
 	nodetest.WaitFor(t, "the script to have its slot", nd.Keyspace.AnyHolder)
@@ -127,7 +127,7 @@ func endless(t *testing.T, nd *nodetest.Node, key string) (kill func()) {
 func TestAllSlotsBehindScript(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartWithNodeTimeout(t, 2, 2, 1, nodetest.DefaultSettings())
-	kill := endless(t, nodes[0], keyIn(1000, 2000, 2))
+	kill := startEndlessScript(t, nodes[0], keyIn(1000, 2000, 2))
 	wide, other := nodes[1].Client(t), nodes[1].Client(t)
 	wide.SendMulti("DBSIZE")
 	for range 3 {
@@ -142,7 +142,7 @@ func TestAllSlotsBehindScript(t *testing.T) {
 
 // TestVirtualAllSlotsWithSilentPrimary checks that other slots are served while a transaction on all slots waits for a
 // node.
-func TestVirtualAllSlotsWithoutOwner(t *testing.T) {
+func TestVirtualAllSlotsWithSilentPrimary(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.StartWithNodeTimeout(t, 3, 2, 1, nodetest.DefaultSettings())
 		wide, other := nodes[0].Client(t), nodes[0].Client(t)
@@ -205,7 +205,7 @@ func TestNeverBusy(t *testing.T) {
 	settings := nodetest.DefaultSettings()
 	settings.BusyAfter = 0
 	nd := nodetest.StartWithNodeTimeout(t, 1, 1, 1, settings)[0]
-	defer endless(t, nd, "k")()
+	defer startEndlessScript(t, nd, "k")()
 	nd.Keyspace.LockSlot(nodetest.SlotOf("k"))
 	defer nd.Keyspace.UnlockSlot(nodetest.SlotOf("k"))
 	const notBusy = 1 // txn.Script

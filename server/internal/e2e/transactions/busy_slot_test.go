@@ -12,7 +12,7 @@ import (
 )
 
 // TestKeysExpireBetweenTransactions checks that expiry and eviction run in a slot that is locked back to back.
-func TestKeysGoBetweenTransactions(t *testing.T) {
+func TestKeysExpireBetweenTransactions(t *testing.T) {
 	const keys, untilThere = 100, "while redis.call('exists', KEYS[1]) == 0 do end return 1"
 	for _, why := range []string{"expiry", "eviction"} {
 		t.Run(why, func(t *testing.T) {

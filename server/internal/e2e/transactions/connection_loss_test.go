@@ -19,16 +19,16 @@ import (
 )
 
 // streamProxy sits in a replication stream, and can cut it after a given number of frames.
-type cutter struct {
+type streamProxy struct {
 	sync.Mutex
-	healed  *sync.Cond
-	allowed int // frames that may still pass; negative means unlimited
-	seen    int // frames received since the last allow
-	gone    int // how many of those were forwarded
-	heard   int // if nonzero, acknowledgements are dropped after this many frames
-	cut     bool
-	lost    bool    // the primary is dead: held frames are discarded
-	open    running // connections from which the replica may still apply frames
+	healed    *sync.Cond
+	allowed   int // frames that may still pass; negative means unlimited
+	seen      int // frames received since the last allow
+	forwarded int // how many of those were forwarded
+	ackLimit  int // if nonzero, acknowledgements are dropped after this many frames
+	cut       bool
+	lost      bool    // the primary is dead: held frames are discarded
+	open      running // connections from which the replica may still apply frames
 }
 
 // running counts goroutines. Unlike sync.WaitGroup it allows Go during Wait, since a primary can connect at any time.
@@ -67,7 +67,7 @@ func (r *running) Wait() {
 const framePing = 11
 
 // serve proxies a connection frame by frame, and returns the replica's end.
-func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
+func (c *streamProxy) serve(t testing.TB, from net.Conn) net.Conn {
 	network := nodetest.NewNetwork()
 	ln, err := network.Listen(nodetest.AnyPort)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 				return
 			}
 			frame := make([]byte, len(head)+int(binary.LittleEndian.Uint32(head)))
-			if _, err := io.ReadFull(rd, frame); err != nil || frame[4] != framePing && !c.passes() {
+			if _, err := io.ReadFull(rd, frame); err != nil || frame[4] != framePing && !c.admit() {
 				return
 			}
 			to.Write(frame)
@@ -107,7 +107,7 @@ func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 			if err != nil { // the replica closes when it has read everything
 				return
 			}
-			if c.hears() {
+			if c.passesAcks() {
 				from.Write(answer[:n])
 			}
 		}
@@ -116,7 +116,7 @@ func (c *cutter) serve(t testing.TB, from net.Conn) net.Conn {
 }
 
 // admit blocks until a frame may pass, or returns false if it never will.
-func (c *cutter) passes() bool {
+func (c *streamProxy) admit() bool {
 	c.Lock()
 	defer c.Unlock()
 	for c.seen++; c.allowed == 0; c.healed.Wait() {
@@ -125,45 +125,45 @@ func (c *cutter) passes() bool {
 		}
 	}
 	c.allowed--
-	c.gone++
+	c.forwarded++
 	return true
 }
 
 // allow lets the given number of further frames pass, or all if it is negative.
-func (c *cutter) allow(frames int) {
+func (c *streamProxy) allow(frames int) {
 	c.Lock()
 	defer c.Unlock()
-	c.allowed, c.seen, c.gone, c.cut = frames, 0, 0, false
+	c.allowed, c.seen, c.forwarded, c.cut = frames, 0, 0, false
 	c.healed.Broadcast()
 }
 
 // dropAcksAfter discards the replica's acknowledgements once more than the given number of frames have passed.
-func (c *cutter) deafAfter(frames int) {
+func (c *streamProxy) dropAcksAfter(frames int) {
 	c.Lock()
 	defer c.Unlock()
-	c.heard = frames
+	c.ackLimit = frames
 }
 
-func (c *cutter) hears() bool {
+func (c *streamProxy) passesAcks() bool {
 	c.Lock()
 	defer c.Unlock()
-	return c.heard == 0 || c.gone <= c.heard
+	return c.ackLimit == 0 || c.forwarded <= c.ackLimit
 }
 
-func (c *cutter) passed() int {
+func (c *streamProxy) passed() int {
 	c.Lock()
 	defer c.Unlock()
-	return c.gone
+	return c.forwarded
 }
 
-func (c *cutter) isCut() bool {
+func (c *streamProxy) isCut() bool {
 	c.Lock()
 	defer c.Unlock()
 	return c.cut
 }
 
 // lose ends the stream of a primary that has died, and returns when the replica has applied what has passed.
-func (c *cutter) lose() {
+func (c *streamProxy) lose() {
 	c.Lock()
 	c.allowed, c.lost = 0, true
 	c.healed.Broadcast()
@@ -189,11 +189,11 @@ var layouts = []layout{
 
 // twoSlots is a write that changes the keys "from" and "to", or reads one and changes the other.
 type twoSlots struct {
-	name          string
-	before, write []string // the last command of write gets the reply
-	push          string   // wakes the write, if it blocks
-	reply, look   string   // probe is run on both keys afterwards
-	absent, whole string   // the replies to probe without and with the write
+	name            string
+	before, write   []string // the last command of write gets the reply
+	push            string   // wakes the write, if it blocks
+	reply, probe    string   // probe is run on both keys afterwards
+	absent, applied string   // the replies to probe without and with the write
 }
 
 const (
@@ -243,23 +243,23 @@ func TestCutBetweenFrames(t *testing.T) {
 }
 
 // startProxied starts three nodes with a streamProxy for each key's slot. timeout is node 0's node timeout.
-func startCut(t testing.TB, l layout, keys [2]string, timeout time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
-	return startCutWith(t, l, keys, timeout, nodetest.ShortNodeTimeout)
+func startProxied(t testing.TB, l layout, keys [2]string, timeout time.Duration) (nodes []*nodetest.Node, proxies [2]*streamProxy) {
+	return startProxiedWith(t, l, keys, timeout, nodetest.ShortNodeTimeout)
 }
 
 // startProxiedWith is like startProxied, with a node timeout for the other nodes.
-func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.Duration) (nodes []*nodetest.Node, cutters [2]*cutter) {
+func startProxiedWith(t testing.TB, l layout, keys [2]string, timeout, others time.Duration) (nodes []*nodetest.Node, proxies [2]*streamProxy) {
 	nodes = nodetest.StartWith(t, 3, 3, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) {
 		for _, nd := range nodes {
 			nd.Replicate, nd.NodeTimeout = true, others
 		}
 		nodes[0].NodeTimeout = timeout
 	})
-	for i := range cutters {
-		c := &cutter{allowed: -1}
+	for i := range proxies {
+		c := &streamProxy{allowed: -1}
 		c.healed = sync.NewCond(c)
-		if cutters[i] = c; l.oneStream() {
-			cutters[0] = c
+		if proxies[i] = c; l.oneStream() {
+			proxies[0] = c
 		}
 		replica := nodes[l.replica[i]]
 		replica.Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { replica.AcceptStream(c.serve(t, nc), from) })
@@ -277,15 +277,15 @@ func startCutWith(t testing.TB, l layout, keys [2]string, timeout, others time.D
 	for i, key := range keys {
 		nodetest.WaitFor(t, "the replica to sync", func() bool { return nodes[l.primary[i]].ReplicaIsLive(nodes[l.replica[i]], nodetest.SlotOf(key)) })
 	}
-	return nodes, cutters
+	return nodes, proxies
 }
 
 // killFirst has node 0 die, and its replicas take over.
-func killFirst(nodes []*nodetest.Node, cutters [2]*cutter, l layout, keys [2]string) {
+func killFirst(nodes []*nodetest.Node, proxies [2]*streamProxy, l layout, keys [2]string) {
 	nodes[0].SetLease(0)
 	nodes[0].Bus.Close()
 	nodes[0].Close()
-	for i, c := range cutters {
+	for i, c := range proxies {
 		if l.primary[i] == 0 {
 			c.lose()
 		} else {
@@ -303,7 +303,7 @@ func killFirst(nodes []*nodetest.Node, cutters [2]*cutter, l layout, keys [2]str
 
 func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	keys := [2]string{"from", "to"}
-	nodes, cutters := startCut(t, l, keys, nodetest.ShortNodeTimeout)
+	nodes, proxies := startProxied(t, l, keys, nodetest.ShortNodeTimeout)
 	c, other := nodes[via].Client(t), nodes[2].Client(t)
 	for _, line := range w.before {
 		other.Do(line)
@@ -311,8 +311,8 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	if w.push != "" {
 		cut[0]++
 	}
-	cutters[1].allow(cut[1])
-	cutters[0].allow(cut[0])
+	proxies[1].allow(cut[1])
+	proxies[0].allow(cut[0])
 	for _, line := range w.write {
 		c.Send(nodetest.Cmd(line))
 	}
@@ -322,7 +322,7 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 	}
 	nodetest.WaitFor(t, "the streams to come to their cuts", func() bool {
 		begun, isCut, used := true, false, true
-		for i, c := range cutters {
+		for i, c := range proxies {
 			nodes[l.primary[i]].Ownership.WakeAll() // outcomes are replicated with the next batch
 			c.Lock()
 			begun, isCut, used = begun && c.seen > 0, isCut || c.cut, used && c.allowed == 0
@@ -331,8 +331,8 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 		return begun && (isCut || used)
 	})
 
-	killFirst(nodes, cutters, l, keys)
-	allowed := []string{w.whole, w.absent}
+	killFirst(nodes, proxies, l, keys)
+	allowed := []string{w.applied, w.absent}
 	if via != 0 {
 		for range w.write[1:] {
 			c.Reply()
@@ -340,19 +340,19 @@ func cutWrite(t *testing.T, l layout, w *twoSlots, cut [2]int, via int) {
 		c.WantReply(w.reply)
 		allowed = allowed[:1]
 	}
-	got := strings.TrimPrefix(other.Multi(w.look+" from", w.look+" to"), "*2|")
+	got := strings.TrimPrefix(other.Multi(w.probe+" from", w.probe+" to"), "*2|")
 	if got != allowed[0] && got != allowed[len(allowed)-1] {
-		t.Errorf("%s of both keys is %q, want one of %q", w.look, got, allowed)
+		t.Errorf("%s of both keys is %q, want one of %q", w.probe, got, allowed)
 	}
 }
 
 // TestHandoffWaitsForLastEntry has a slot discard a transaction's outcome just before its release. The successor must
 // get that log entry too, or the two would diverge and need a full sync.
 func TestHandoffWaitsForLastEntry(t *testing.T) {
-	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes, proxies := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
-	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
+	proxies[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
 	release, due, forgotten := nd.Ownership.OnRelease, make(chan struct{}), make(chan struct{})
@@ -363,8 +363,8 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 	}
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 	<-due
-	cutters[0].allow(0)
-	cutters[1].allow(-1)
+	proxies[0].allow(0)
+	proxies[1].allow(-1)
 	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool {
 		nd.Keyspace.LockSlot(slot)
 		defer nd.Keyspace.UnlockSlot(slot)
@@ -375,7 +375,7 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 	if released, _ := nd.HandoffDecision(slot); released {
 		t.Fatal("the slot is released while the next primary lacks an entry")
 	}
-	cutters[0].allow(-1)
+	proxies[0].allow(-1)
 	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(slot); return released })
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
 	nodetest.WaitFor(t, "the replicas to sync", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
@@ -383,15 +383,15 @@ func TestHandoffWaitsForLastEntry(t *testing.T) {
 
 // TestNoPrepareBeforeReplicasAreVerified checks that a new primary admits transactions only after comparing positions
 // with its in-sync replicas. An earlier prepare record would make them appear to differ.
-func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
-	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
-	old, heir, slot := nodes[0], nodes[1], nodetest.SlotOf("from")
-	c := heir.Client(t)
+func TestNoPrepareBeforeReplicasAreVerified(t *testing.T) {
+	nodes, _ := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	old, successor, slot := nodes[0], nodes[1], nodetest.SlotOf("from")
+	c := successor.Client(t)
 	c.Want("MSET from 5 to 5", "+OK|")
 	// the old primary lacks this map, so its replica cannot be verified yet
 	m := nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
-	home := nodetest.KeyOn(2, 3, "home")
-	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+home), nodetest.Cmd("INCR from"), nodetest.Cmd("EXEC"))
+	coordinatorKey := nodetest.KeyOn(2, 3, "home")
+	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR "+coordinatorKey), nodetest.Cmd("INCR from"), nodetest.Cmd("EXEC"))
 	for range 3 {
 		c.Reply()
 	}
@@ -400,7 +400,7 @@ func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
 	}
 	old.SetMap(m)
 	c.WantReply("*2|:1|:6|")
-	if !heir.ReplicaIsLive(old, slot) {
+	if !successor.ReplicaIsLive(old, slot) {
 		t.Error("the replica has diverged")
 	}
 }
@@ -408,7 +408,7 @@ func TestNoPartBeforeCopiesAreCompared(t *testing.T) {
 // TestDeposedDriverServesNothing gives a deposed node a lease for a map that its transaction driver has not seen yet. A
 // coordinator with an old map must not read stale values from it.
 func TestDeposedDriverServesNothing(t *testing.T) {
-	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes, _ := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, c := nodes[0], nodes[2].Client(t)
 	c.Want("SET from 5", "+OK|")
 	m := nodetest.ChangeMap(nodes[1:2], func(m *ring.Map) {
@@ -430,15 +430,15 @@ func TestDeposedDriverServesNothing(t *testing.T) {
 
 // TestDeposedPrimaryPublishesNothingInDoubt deposes a primary whose prepare record has reached no replica. The
 // transaction aborts, and WATCH prevents a retry, so subscribers must get neither its message nor its keyspace events.
-func TestDeposedPrimaryTellsNothingUndecided(t *testing.T) {
-	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+func TestDeposedPrimaryPublishesNothingInDoubt(t *testing.T) {
+	nodes, proxies := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	old, last := nodes[0], nodetest.KeyOn(0, 3, "last")
 	old.SetNotifications("K$")
 	sub, c := old.Subscriber(t, "from", "__keyspace@0__:from", last), nodes[2].Client(t)
 	c.Want("WATCH from", "+OK|")
-	cutters[0].allow(0)
+	proxies[0].allow(0)
 	c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR from"), nodetest.Cmd("PUBLISH from counted"), nodetest.Cmd("INCR to"), nodetest.Cmd("EXEC"))
-	nodetest.WaitFor(t, "the prepare record to be sent", cutters[0].isCut)
+	nodetest.WaitFor(t, "the prepare record to be sent", proxies[0].isCut)
 	nodetest.ChangeMap(nodes, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf("from")] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch}
 	})

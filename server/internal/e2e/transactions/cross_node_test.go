@@ -43,7 +43,7 @@ func TestPipelineOverNodes(t *testing.T) {
 }
 
 // TestTransactionsNeedNoTimers checks that conflicting transactions on three nodes finish without any tick or timeout.
-func TestTransactionsNeedNoTime(t *testing.T) {
+func TestTransactionsNeedNoTimers(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	var wg sync.WaitGroup

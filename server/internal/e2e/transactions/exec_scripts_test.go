@@ -12,7 +12,7 @@ import (
 
 // TestVirtualExecWaitsForOneLookup checks that EXEC runs after one script lookup, even if the script is still not
 // cached.
-func TestVirtualExecWaitsForOneSearch(t *testing.T) {
+func TestVirtualExecWaitsForOneLookup(t *testing.T) {
 	long := "--" + strings.Repeat("x", 3000) + "\n"
 	settings := nodetest.DefaultSettings()
 	settings.Hold = 2 * time.Second
@@ -37,7 +37,7 @@ func TestVirtualExecWaitsForOneSearch(t *testing.T) {
 	}
 }
 
-func sumOf(source string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(source))) }
+func digestOf(source string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(source))) }
 
 // TestExecCallsWhatItLoads: a transaction loads a script and calls it, although the session runs SCRIPT LOAD after the
 // commands with keys.
@@ -47,12 +47,12 @@ func TestExecCallsWhatItLoads(t *testing.T) {
 	for _, name := range []string{"EVALSHA", "EVALSHA_RO"} {
 		for _, keys := range []string{"0", "1 " + here, "1 " + there, "2 " + here + " " + there} {
 			source := "return 7 --" + name + keys
-			call := nodetest.Cmd(name + " " + sumOf(source) + " " + keys)
+			call := nodetest.Cmd(name + " " + digestOf(source) + " " + keys)
 			c.Send(nodetest.Cmd("MULTI"), nodetest.Encode("SCRIPT", "LOAD", source), call, call)
 			for range 4 {
 				c.Reply()
 			}
-			c.Want("EXEC", "*3|$40|"+sumOf(source)+"|:7|:7|")
+			c.Want("EXEC", "*3|$40|"+digestOf(source)+"|:7|:7|")
 		}
 	}
 }

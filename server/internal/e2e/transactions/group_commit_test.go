@@ -15,34 +15,34 @@ import (
 
 // stalledCluster has "from" and "to" on node 0, locked by a transaction that waits for a replica. Later requests queue
 // up, and form one group commit.
-type jam struct {
+type stalledCluster struct {
 	*testing.T
 	nodes   []*nodetest.Node
-	cutters [2]*cutter
+	proxies [2]*streamProxy
 	first   *nodetest.Client
 }
 
-func startJam(t *testing.T, before func(j *jam)) *jam {
-	return startJamFor(t, 100*nodetest.Timeout, before)
+func startStalled(t *testing.T, before func(j *stalledCluster)) *stalledCluster {
+	return startStalledWithTimeout(t, 100*nodetest.Timeout, before)
 }
 
-func startJamFor(t *testing.T, timeout time.Duration, before func(j *jam)) *jam {
-	j := &jam{T: t}
-	j.nodes, j.cutters = startCut(t, layouts[0], [2]string{"from", "to"}, timeout)
+func startStalledWithTimeout(t *testing.T, timeout time.Duration, before func(j *stalledCluster)) *stalledCluster {
+	j := &stalledCluster{T: t}
+	j.nodes, j.proxies = startProxied(t, layouts[0], [2]string{"from", "to"}, timeout)
 	j.first = j.nodes[0].Client(t)
 	j.first.Want("MSET from 100 to 100", "+OK|")
 	before(j)
-	j.cutters[0].allow(0)
-	j.cutters[1].allow(-1)
+	j.proxies[0].allow(0)
+	j.proxies[1].allow(-1)
 	j.first.Send(nodetest.Cmd("MSETNX from 1 to 1"))
-	nodetest.WaitFor(t, "the first transaction to wait", j.cutters[0].isCut)
+	nodetest.WaitFor(t, "the first transaction to wait", j.proxies[0].isCut)
 	return j
 }
 
 // queue sends a write, and waits until the primary has it. It reads all replies but the last.
-func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
+func (s *stalledCluster) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 	underWay := func() (n int) {
-		nodetest.OnLoop(j, j.nodes[0].Loops[0], func() { n = j.nodes[0].Loops[0].Driver.InFlight() })
+		nodetest.OnLoop(s, s.nodes[0].Loops[0], func() { n = s.nodes[0].Loops[0].Driver.InFlight() })
 		return n
 	}
 	before := underWay()
@@ -52,44 +52,44 @@ func (j *jam) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 	for range lines[1:] {
 		c.Reply()
 	}
-	nodetest.WaitFor(j, "the request to arrive", func() bool { return underWay() > before })
+	nodetest.WaitFor(s, "the request to arrive", func() bool { return underWay() > before })
 	return c
 }
 
 var transferLines = []string{"MULTI", "DECR from", "INCR to", "EXEC"}
 
 // sendBatch queues six transfers as one group commit. One replica gets that many frames, and acknowledges none of it.
-func sendBatch(t *testing.T, frames int) (j *jam, clients []*nodetest.Client) {
-	j = startJam(t, func(*jam) {})
+func sendBatch(t *testing.T, frames int) (j *stalledCluster, clients []*nodetest.Client) {
+	j = startStalled(t, func(*stalledCluster) {})
 	for i := range 6 {
 		lines := [][]string{transferLines, {"EVAL " + moveScript + " 2 from to"}}[i%2]
 		clients = append(clients, j.queue(j.nodes[1+i%2].Client(t), lines...))
 	}
-	j.cutters[0].deafAfter(3)
-	j.cutters[0].allow(frames)
+	j.proxies[0].dropAcksAfter(3)
+	j.proxies[0].allow(frames)
 	j.first.WantReply(":0|")
 	nodetest.WaitFor(t, "the group commit to be sent", func() bool {
-		return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5
+		return j.proxies[0].passed() == frames && j.proxies[1].passed() >= 5
 	})
 	return j, clients
 }
 
 // wasLong reports whether a script has exceeded its time budget on the primary.
-func (j *jam) wasLong(source string) bool {
+func (j *stalledCluster) wasLong(source string) bool {
 	s, err := j.nodes[0].Executor.Scripts.Compile([]byte(source))
 	return err == nil && s.IsLong()
 }
 
 // TestGroupCommitIsOneTransaction checks that requests queued for the same slots share one round trip to the replicas.
 // If the primary dies before it replies, each must apply once.
-func TestBatchIsOneTransaction(t *testing.T) {
+func TestGroupCommitIsOneTransaction(t *testing.T) {
 	for _, frames := range []int{4, 5} { // three for the first transaction, then the group's ID and its prepare record
 		j, clients := sendBatch(t, frames)
 		// on a busy machine a script can be too slow for the group
 		for try := 0; try < 20 && j.wasLong(moveScript); try++ {
 			j, clients = sendBatch(t, frames)
 		}
-		killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+		killFirst(j.nodes, j.proxies, layouts[0], [2]string{"from", "to"})
 		seen := map[string]bool{}
 		for i, c := range clients {
 			reply := c.Reply()
@@ -106,9 +106,9 @@ func TestBatchIsOneTransaction(t *testing.T) {
 }
 
 // TestWatchInGroupCommit has an earlier request of the same group change a watched key.
-func TestWatchInBatch(t *testing.T) {
+func TestWatchInGroupCommit(t *testing.T) {
 	var watchers [3]*nodetest.Client
-	j := startJam(t, func(j *jam) {
+	j := startStalled(t, func(j *stalledCluster) {
 		for i, key := range []string{"to", "to", "{to}other"} {
 			watchers[i] = j.nodes[i].Client(t)
 			watchers[i].Want("WATCH "+key, "+OK|")
@@ -117,15 +117,15 @@ func TestWatchInBatch(t *testing.T) {
 	for _, c := range watchers {
 		j.queue(c, transferLines...)
 	}
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	for i, reply := range []string{"*2|:99|:101|", "*-1|", "*2|:98|:102|"} {
 		watchers[i].WantReply(reply)
 	}
 }
 
 // TestScriptLeavesGroupCommit has scripts use an undeclared key, before and after writing. The others must succeed.
-func TestScriptLeavesBatch(t *testing.T) {
-	j := startJam(t, func(*jam) {})
+func TestScriptLeavesGroupCommit(t *testing.T) {
+	j := startStalled(t, func(*stalledCluster) {})
 	var clients []*nodetest.Client
 	for i, lines := range [][]string{
 		transferLines,
@@ -136,7 +136,7 @@ func TestScriptLeavesBatch(t *testing.T) {
 	} {
 		clients = append(clients, j.queue(j.nodes[i%3].Client(t), lines...))
 	}
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	for i, c := range clients {
 		if reply := c.Reply(); reply[0] == '-' {
 			t.Errorf("client %d: %s", i, reply)
@@ -146,14 +146,14 @@ func TestScriptLeavesBatch(t *testing.T) {
 }
 
 // TestLongRepliesInGroupCommit checks that a group ends once its replies are long, and the rest runs in the next.
-func TestLongRepliesInBatch(t *testing.T) {
+func TestLongRepliesInGroupCommit(t *testing.T) {
 	long := strings.Repeat("x", 300<<10)
-	j := startJam(t, func(j *jam) { j.first.Want("SET {from}long "+long, "+OK|") })
+	j := startStalled(t, func(j *stalledCluster) { j.first.Want("SET {from}long "+long, "+OK|") })
 	var clients []*nodetest.Client
 	for i := range 5 {
 		clients = append(clients, j.queue(j.nodes[i%3].Client(t), "MULTI", "GET {from}long", "INCR to", "EXEC"))
 	}
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	for i, c := range clients {
 		if reply, want := c.Reply(), fmt.Sprintf("*2|$%d|%s|:%d|", len(long), long, 101+i); reply != want {
 			t.Errorf("client %d has got %d bytes that end with %q", i, len(reply), reply[max(0, len(reply)-20):])
@@ -162,18 +162,18 @@ func TestLongRepliesInBatch(t *testing.T) {
 }
 
 // TestGroupCommitLosesSlot moves a slot while requests are queued for it.
-func TestBatchLosesSlot(t *testing.T) {
-	j := startJam(t, func(*jam) {})
+func TestGroupCommitLosesSlot(t *testing.T) {
+	j := startStalled(t, func(*stalledCluster) {})
 	var clients []*nodetest.Client
 	for i := range 3 {
 		clients = append(clients, j.queue(j.nodes[i].Client(t), transferLines...))
 	}
-	nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.cutters[1].passed() == 2 })
-	heirFirst := []*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]} // node 0 asks the successor only once
-	nodetest.ChangeMap(heirFirst, func(m *ring.Map) {
+	nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.proxies[1].passed() == 2 })
+	successorFirst := []*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]} // node 0 asks the successor only once
+	nodetest.ChangeMap(successorFirst, func(m *ring.Map) {
 		m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
 	})
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	for _, c := range clients {
 		c.Reply()
 	}
@@ -181,7 +181,7 @@ func TestBatchLosesSlot(t *testing.T) {
 }
 
 // TestGroupCommitsDoNotStarveOthers pushes and pops on slots that group commits keep busy, without ticks or timeouts.
-func TestBatchesLeaveTurns(t *testing.T) {
+func TestGroupCommitsDoNotStarveOthers(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	from, to := nodetest.KeyOn(0, 3, "from"), nodetest.KeyOn(0, 3, "to")
@@ -226,15 +226,15 @@ func TestWaiterGetsReplicas(t *testing.T) {
 
 // TestGroupCommitBehindScript has one request need a slot that a script holds. It must get BUSY, and not delay the
 // other.
-func TestBatchBehindScript(t *testing.T) {
+func TestGroupCommitBehindScript(t *testing.T) {
 	// slots are locked in order, so waiting for the lowest holds no other
 	held := keyIn(0, min(nodetest.SlotOf("from"), nodetest.SlotOf("to")), 3)
-	j := startJamFor(t, 2*time.Second, func(j *jam) { t.Cleanup(endless(t, j.nodes[0], held)) })
+	j := startStalledWithTimeout(t, 2*time.Second, func(j *stalledCluster) { t.Cleanup(startEndlessScript(t, j.nodes[0], held)) })
 	free, behind := j.nodes[1].Client(t), j.nodes[2].Client(t)
 	free.SendMulti("DECR from", "INCR to")
 	behind.SendMulti("INCR to", "INCR "+held)
 	behind.Silent() // used as a short delay
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	free.WantReply("*2|:99|:101|")
 
 	settings := nodetest.DefaultSettings()
@@ -249,7 +249,7 @@ func TestBatchBehindScript(t *testing.T) {
 // TestScriptOutOfBatchNeedsReplicas checks that min-replicas-to-write applies to a script, in a group commit or after
 // leaving it.
 func TestScriptOutOfBatchNeedsReplicas(t *testing.T) {
-	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	settings := nodetest.DefaultSettings()
 	settings.MinReplicas = 2
 	nodes[0].Apply(settings)

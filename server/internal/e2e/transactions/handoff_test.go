@@ -48,7 +48,7 @@ func multiByOldMap(t *testing.T, nodes []*nodetest.Node, m *ring.Map, lines ...s
 }
 
 func TestNoWriteAfterHandoffWithoutLease(t *testing.T) {
-	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes, _ := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nodes[2].Client(t).Want("SET from 5", "+OK|")
 	c := multiByOldMap(t, nodes, handOverWithoutLease(t, nodes), "INCR from")
 	c.WantReply("*2|:0|:6|")
@@ -58,8 +58,8 @@ func TestNoWriteAfterHandoffWithoutLease(t *testing.T) {
 // TestNoReadAfterHandoffWithoutLease reads while the old primary, now a replica, has not applied an SMOVE. A read there
 // would find the member in both sets.
 func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
-	nodes, _ := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
-	back := &cutter{allowed: -1}
+	nodes, _ := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	back := &streamProxy{allowed: -1}
 	back.healed = sync.NewCond(back)
 	nodes[0].Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { nodes[0].AcceptStream(back.serve(t, nc), from) })
 	defer func() {
@@ -81,7 +81,7 @@ func TestNoReadAfterHandoffWithoutLease(t *testing.T) {
 // including one that has prepared there since.
 func TestReleaseComesLate(t *testing.T) {
 	for _, again := range []bool{false, true} { // whether a second handoff has started
-		nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+		nodes, proxies := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 		nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 		c.Want("MSET from 5 to 5", "+OK|")
 		var late []uint16
@@ -97,12 +97,12 @@ func TestReleaseComesLate(t *testing.T) {
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 		<-due
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
-		cutters[1].allow(0)
+		proxies[1].allow(0)
 		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("DECR from"), nodetest.Cmd("INCR to"), nodetest.Cmd("EXEC"))
 		for range 3 {
 			c.Reply()
 		}
-		nodetest.WaitFor(t, "the prepare records to be sent", cutters[1].isCut)
+		nodetest.WaitFor(t, "the prepare records to be sent", proxies[1].isCut)
 		if again {
 			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 		}
@@ -110,7 +110,7 @@ func TestReleaseComesLate(t *testing.T) {
 		if again {
 			nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = ring.None })
 		}
-		cutters[1].allow(-1)
+		proxies[1].allow(-1)
 		c.WantReply("*2|:4|:6|")
 		if !again {
 			release(late) // no transaction has the slot locked now
@@ -122,7 +122,7 @@ func TestReleaseComesLate(t *testing.T) {
 // TestReleasedSlotGetsNoEntry publishes an unrelated map after a slot's release. The slot must not log the removal of a
 // transaction's outcome then: it may move at any moment, and the successor would lack that entry.
 func TestReleasedSlotGetsNoEntry(t *testing.T) {
-	nodes, cutters := startCut(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
+	nodes, proxies := startProxied(t, layouts[2], [2]string{"from", "to"}, nodetest.ShortNodeTimeout)
 	nd, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[0].Client(t)
 	plain := func(n *nodetest.Node) bool {
 		n.Keyspace.LockSlot(slot)
@@ -131,7 +131,7 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	}
 	c.Want("MSET from 5 to 5", "+OK|")
 	nodetest.WaitFor(t, "the outcome to be forgotten", func() bool { return plain(nd) && plain(nodes[1]) })
-	cutters[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
+	proxies[1].allow(2) // the other slot's replica misses the outcome, so this slot must keep it
 	c.WantMulti("*2|:4|:6|", "DECR from", "INCR to")
 
 	release, given := nd.Ownership.OnRelease, make(chan struct{})
@@ -146,19 +146,19 @@ func TestReleasedSlotGetsNoEntry(t *testing.T) {
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 	nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(slot); return released })
 	told.Store(true)
-	cutters[0].allow(0)
-	cutters[1].allow(-1)
+	proxies[0].allow(0)
+	proxies[1].allow(-1)
 	nodetest.ChangeMap(nodes, func(*ring.Map) {})
 	c.Silent() // used as a short delay
 	nodetest.ChangeMap(nodes, func(m *ring.Map) { nodetest.SetReplica(m, slot, 1, 0) })
-	cutters[0].allow(-1)
+	proxies[0].allow(-1)
 	nodetest.WaitFor(t, "the replicas to sync", func() bool { return nodes[1].ReplicaIsLive(nd, slot) })
 	c.WantMulti("*2|:3|:7|", "DECR from", "INCR to")
 }
 
 // TestTransactionIsForwardedToCoordinator routes a transaction through a third node because of a stale map. The
 // coordinator must run it without waiting for a new map.
-func TestTransactionIsPassedOnToItsHome(t *testing.T) {
+func TestTransactionIsForwardedToCoordinator(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
 	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {
@@ -172,33 +172,33 @@ func TestTransactionIsPassedOnToItsHome(t *testing.T) {
 func TestVirtualHandoffWaitsForLateMessages(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const timeout, messages = 8 * time.Second, 8
-		nodes, cutters := startCutWith(t, layouts[1], [2]string{"from", "to"}, timeout, nodetest.Timeout)
+		nodes, proxies := startProxiedWith(t, layouts[1], [2]string{"from", "to"}, timeout, nodetest.Timeout)
 		old, slot, c := nodes[0], nodetest.SlotOf("from"), nodes[1].Client(t)
 		sub := nodes[2].Subscriber(t, "from")
 		nodetest.WaitFor(t, "the subscriptions to be known", old.Broker.Ready)
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat("x", 256<<10) }
 
-		cutters[0].allow(0)
+		proxies[0].allow(0)
 		c.Send(nodetest.Cmd("MULTI"), nodetest.Cmd("INCR from"), nodetest.Cmd("INCR to"))
 		for i := range messages {
 			c.Send(nodetest.Encode("PUBLISH", "from", body(i)))
 		}
 		c.Send(nodetest.Cmd("EXEC"))
-		nodetest.WaitFor(t, "the prepare records to be sent", cutters[0].isCut)
+		nodetest.WaitFor(t, "the prepare records to be sent", proxies[0].isCut)
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[slot].Next = 1 })
 
 		behind := make(chan struct{})
-		goOn := sync.OnceFunc(func() { close(behind) })
-		defer goOn()
+		resume := sync.OnceFunc(func() { close(behind) })
+		defer resume()
 		nodes[2].Loops[0].Events.Post(func() { <-behind })
-		cutters[0].allow(-1)
+		proxies[0].allow(-1)
 		// Stall for twice the timeout of Broker.Flush.
-		defer time.AfterFunc(timeout/4, goOn).Stop()
+		defer time.AfterFunc(timeout/4, resume).Stop()
 		nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := old.HandoffDecision(slot); return released })
 		nodetest.ChangeMap(nodes[:2], func(m *ring.Map) { m.Slots[slot] = ring.Slot{Primary: 1, Next: ring.None, Epoch: m.Epoch} })
 		old.Close()
 		nodes[1].Client(t).Send(nodetest.Cmd("PUBLISH from last"))
-		goOn()
+		resume()
 		for i := range messages {
 			if got := sub.Reply(); got != nodetest.Push("*", "message", "from", body(i)) {
 				t.Fatalf("message %d is %.50q", i, got)

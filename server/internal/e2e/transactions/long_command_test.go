@@ -12,11 +12,11 @@ import (
 
 // TestVirtualFailoverDuringLongCommand promotes a node while a long command occupies its transaction driver. A slot
 // with a backlog must stay locked until that is applied.
-func TestVirtualFailoverPassesLongCommand(t *testing.T) {
+func TestVirtualFailoverDuringLongCommand(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		var long *nodetest.Client
 		var own []string // keys of three slots
-		nd, goOn := nodetest.StartWithBacklog(t, func(nodes []*nodetest.Node) {
+		nd, resume := nodetest.StartWithBacklog(t, func(nodes []*nodetest.Node) {
 			for i := 0; len(own) < 3; i++ {
 				if key := fmt.Sprint("own", i); nodes[1].Map().Slots[nodetest.SlotOf(key)].Primary == 1 {
 					own = append(own, key)
@@ -39,7 +39,7 @@ func TestVirtualFailoverPassesLongCommand(t *testing.T) {
 		if !behind.Silent() {
 			t.Fatal("the slot with the backlog was given back too early")
 		}
-		goOn()
+		resume()
 		behind.WantReply(":0|")
 		c.Want("RENAME {a}k "+own[0], "+OK|")
 		nodetest.WaitFor(t, "all slots to be free", func() bool { return !nd.Keyspace.AnyTxnLocked() })

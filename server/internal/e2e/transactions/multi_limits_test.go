@@ -60,7 +60,7 @@ func TestMultiOfFailing(t *testing.T) {
 }
 
 // TestLongMultiYields runs a transaction with so many keyless commands that it yields to other clients.
-func TestMultiInTurns(t *testing.T) {
+func TestLongMultiYields(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)
 	const n = 2000

@@ -77,7 +77,7 @@ func TestMultiState(t *testing.T) {
 }
 
 // TestMultiIsDeduplicated has a fake node resend a transaction.
-func TestMultiOnce(t *testing.T) {
+func TestMultiIsDeduplicated(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(0, 2, "b")
 	var q command.Queue

@@ -15,12 +15,12 @@ func farScript(key, far string) string {
 
 // TestEscalatedScriptKeepsOrder has the primary discover that a script needs a transaction, after the client's node has
 // forwarded later commands.
-func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
+func TestEscalatedScriptKeepsOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	for via := range nodes {
-		for owner := range 2 {
-			key, far := nodetest.KeyOn(0, 3, fmt.Sprintf("key%d%d", via, owner)), nodetest.KeyOn(owner, 3, "far")
+		for primary := range 2 {
+			key, far := nodetest.KeyOn(0, 3, fmt.Sprintf("key%d%d", via, primary)), nodetest.KeyOn(primary, 3, "far")
 			c := nodes[via].Client(t)
 			for range 10 {
 				c.Send(nodetest.Cmd(farScript(key, far)), nodetest.Cmd("INCR "+key))
@@ -34,7 +34,7 @@ func TestScriptThatGoesApartKeepsItsTurn(t *testing.T) {
 
 // TestReroutedScriptKeepsOrder moves a slot while a script, routed by a stale map, waits in the driver. The script must
 // reach the new primary before the commands held behind it.
-func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
+func TestReroutedScriptKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	key, far, c := nodetest.KeyOn(0, 3, "key"), nodetest.KeyOn(0, 3, "far"), nodes[2].Client(t)
 	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {
@@ -56,7 +56,7 @@ func TestScriptThatComesBackKeepsItsTurn(t *testing.T) {
 
 // TestStaleMapKeepsOrder has the client's node mistake a distributed transaction for a single-node one, and so forward
 // the next commands immediately.
-func TestOldMapKeepsTurns(t *testing.T) {
+func TestStaleMapKeepsOrder(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	a, b := nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(0, 3, "b")
 	nodetest.ChangeMap(nodes[:2], func(m *ring.Map) {

@@ -17,7 +17,7 @@ import (
 )
 
 // repeatPipeline encodes the commands, repeated the given number of times.
-func atOnce(times int, lines ...string) string {
+func repeatPipeline(times int, lines ...string) string {
 	var b strings.Builder
 	for _, line := range lines {
 		b.WriteString(nodetest.Cmd(line))
@@ -36,11 +36,11 @@ func wantTransfers(c *nodetest.Client, n int) {
 }
 
 // sendPipeline sends raw through node via, and waits until its first request reaches the primary.
-func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
-	c, l := j.nodes[via].Client(j), j.nodes[0].Loops[0]
+func (s *stalledCluster) sendPipeline(via int, raw string) *nodetest.Client {
+	c, l := s.nodes[via].Client(s), s.nodes[0].Loops[0]
 	c.Send(raw)
-	nodetest.WaitFor(j, "the pipeline to arrive", func() (arrived bool) {
-		nodetest.OnLoop(j, l, func() { arrived = l.Driver.InFlight() > 1 })
+	nodetest.WaitFor(s, "the pipeline to arrive", func() (arrived bool) {
+		nodetest.OnLoop(s, l, func() { arrived = l.Driver.InFlight() > 1 })
 		return arrived
 	})
 	return c
@@ -48,16 +48,16 @@ func (j *jam) sendInJam(via int, raw string) *nodetest.Client {
 
 // TestPipelineGroupIsOneRequest checks that pipelined transactions on the same slots are forwarded as one request, if
 // the protocol level allows it.
-func TestConvoyIsOneRequest(t *testing.T) {
+func TestPipelineGroupIsOneRequest(t *testing.T) {
 	for level, requests := range map[int]int64{8: 20, 9: 1} {
-		nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+		nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 		for _, nd := range nodes {
 			nd.SetLevel(level)
 		}
 		nodetest.ChangeMap(nodes, func(*ring.Map) {})
 		nodes[0].Client(t).Want("MSET from 100 to 100", "+OK|")
 		c := nodes[1].Client(t)
-		c.Send(atOnce(20, transferLines...))
+		c.Send(repeatPipeline(20, transferLines...))
 		wantTransfers(c, 20)
 		var n int64
 		nodetest.OnLoop(t, nodes[1].Loops[0], func() { n = nodes[1].Loops[0].Stats.Count[stats.Forwarded] })
@@ -69,16 +69,16 @@ func TestConvoyIsOneRequest(t *testing.T) {
 
 // TestPipelineGroupAppliesOnce kills the primary before it replies. Replicated or not, each member must apply once, in
 // order.
-func TestConvoyIsDoneOnce(t *testing.T) {
+func TestPipelineGroupAppliesOnce(t *testing.T) {
 	for _, frames := range []int{4, 5} { // as in TestGroupCommitIsOneTransaction
 		for via := 1; via < 3; via++ {
-			j := startJam(t, func(*jam) {})
-			c := j.sendInJam(via, atOnce(10, transferLines...)+nodetest.Cmd("GET to"))
-			j.cutters[0].deafAfter(3)
-			j.cutters[0].allow(frames)
+			j := startStalled(t, func(*stalledCluster) {})
+			c := j.sendPipeline(via, repeatPipeline(10, transferLines...)+nodetest.Cmd("GET to"))
+			j.proxies[0].dropAcksAfter(3)
+			j.proxies[0].allow(frames)
 			j.first.WantReply(":0|")
-			nodetest.WaitFor(t, "the group commit to be sent", func() bool { return j.cutters[0].passed() == frames && j.cutters[1].passed() >= 5 })
-			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+			nodetest.WaitFor(t, "the group commit to be sent", func() bool { return j.proxies[0].passed() == frames && j.proxies[1].passed() >= 5 })
+			killFirst(j.nodes, j.proxies, layouts[0], [2]string{"from", "to"})
 			wantTransfers(c, 10)
 			c.WantReply("$3|110|")
 		}
@@ -86,22 +86,22 @@ func TestConvoyIsDoneOnce(t *testing.T) {
 }
 
 // TestLongRepliesInPipelineGroup checks that a group ends at a long reply, and that a failover loses only that reply.
-func TestLongRepliesInConvoy(t *testing.T) {
+func TestLongRepliesInPipelineGroup(t *testing.T) {
 	long := strings.Repeat("x", 2<<20)
 	for _, dies := range []bool{false, true} {
-		j := startJam(t, func(*jam) {})
-		j.cutters[0].allow(-1)
+		j := startStalled(t, func(*stalledCluster) {})
+		j.proxies[0].allow(-1)
 		j.first.WantReply(":0|")
 		j.first.Want("SET {from}long "+long, "+OK|")
 		c := j.nodes[1].Client(t)
-		before := [2]int{j.cutters[0].passed(), j.cutters[1].passed()}
+		before := [2]int{j.proxies[0].passed(), j.proxies[1].passed()}
 		if dies {
-			j.cutters[0].deafAfter(before[0])
+			j.proxies[0].dropAcksAfter(before[0])
 		}
-		c.Send(atOnce(2, transferLines...) + atOnce(2, "MULTI", "GET {from}long", "INCR to", "EXEC"))
+		c.Send(repeatPipeline(2, transferLines...) + repeatPipeline(2, "MULTI", "GET {from}long", "INCR to", "EXEC"))
 		if dies {
-			nodetest.WaitFor(t, "the prepare records to be sent", func() bool { return j.cutters[0].passed() >= before[0]+2 && j.cutters[1].passed() >= before[1]+2 })
-			killFirst(j.nodes, j.cutters, layouts[0], [2]string{"from", "to"})
+			nodetest.WaitFor(t, "the prepare records to be sent", func() bool { return j.proxies[0].passed() >= before[0]+2 && j.proxies[1].passed() >= before[1]+2 })
+			killFirst(j.nodes, j.proxies, layouts[0], [2]string{"from", "to"})
 		}
 		wantTransfers(c, 2)
 		for i := 103; i <= 104; i++ {
@@ -117,28 +117,28 @@ func TestLongRepliesInConvoy(t *testing.T) {
 }
 
 // TestPipelineGroupLosesSlot moves a slot while a pipelined group is queued for it.
-func TestConvoyLosesSlot(t *testing.T) {
+func TestPipelineGroupLosesSlot(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for via := range 3 {
-		j := startJam(t, func(*jam) {})
-		c := j.sendInJam(via, atOnce(10, transferLines...))
-		nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.cutters[1].passed() == 2 })
+		j := startStalled(t, func(*stalledCluster) {})
+		c := j.sendPipeline(via, repeatPipeline(10, transferLines...))
+		nodetest.WaitFor(t, "the other replica to have its prepare record", func() bool { return j.proxies[1].passed() == 2 })
 		nodetest.ChangeMap([]*nodetest.Node{j.nodes[2], j.nodes[1], j.nodes[0]}, func(m *ring.Map) {
 			m.Slots[nodetest.SlotOf("to")] = ring.Slot{Primary: 2, Next: ring.None, Epoch: m.Epoch}
 		})
-		j.cutters[0].allow(-1)
+		j.proxies[0].allow(-1)
 		wantTransfers(c, 10)
 	}
 }
 
 // TestWatchWithPipelineGroup checks that a watched transaction is not grouped unchecked with the write before it.
-func TestWatchOutlastsConvoy(t *testing.T) {
-	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+func TestWatchWithPipelineGroup(t *testing.T) {
+	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	for _, nd := range nodes {
 		c := nd.Client(t)
 		c.Want("MSET from 100 to 100", "+OK|")
 		c.Want("WATCH to", "+OK|")
-		c.Send(nodetest.Cmd("COPY from to REPLACE") + atOnce(1, transferLines...))
+		c.Send(nodetest.Cmd("COPY from to REPLACE") + repeatPipeline(1, transferLines...))
 		c.WantReply(":1|")
 		if got := c.ExecReply(2); got != "*-1|" {
 			t.Errorf("EXEC has got %q", got)
@@ -147,19 +147,19 @@ func TestWatchOutlastsConvoy(t *testing.T) {
 }
 
 // TestPipelineGroupOfHalfClosedClient checks that a group still runs if the primary holds it and returns it unexecuted.
-func TestConvoyOfShutClient(t *testing.T) {
-	j := startJam(t, func(j *jam) { j.first.Want("RPUSH {from}l a b c", ":3|") })
+func TestPipelineGroupOfHalfClosedClient(t *testing.T) {
+	j := startStalled(t, func(j *stalledCluster) { j.first.Want("RPUSH {from}l a b c", ":3|") })
 	held := func(n int64) {
 		nodetest.WaitFor(t, "the primary to hold a request", func() bool { return j.nodes[0].Count(stats.Held) >= n })
 	}
 	before, c := j.nodes[0].Count(stats.Held), j.nodes[1].Client(t)
 	j.nodes[1].Client(t).Send(nodetest.Cmd("GET from"))
 	held(before + 1)
-	c.Send(atOnce(3, "LMPOP 2 {from}l {to}l LEFT"))
+	c.Send(repeatPipeline(3, "LMPOP 2 {from}l {to}l LEFT"))
 	held(before + 2)
 	c.Conn.(*net.TCPConn).CloseWrite()
 	c.Silent() // let the node see the EOF
-	j.cutters[0].allow(-1)
+	j.proxies[0].allow(-1)
 	for _, element := range []string{"a", "b", "c"} {
 		c.WantReply("*2|$7|{from}l|*1|$1|" + element + "|")
 	}
@@ -168,8 +168,8 @@ func TestConvoyOfShutClient(t *testing.T) {
 
 // TestPipelineGroupServesWaiters checks that a blocked client gets a pushed element before a later member can remove
 // it.
-func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
-	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+func TestPipelineGroupServesWaiters(t *testing.T) {
+	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	push := []string{"MULTI", "INCR from", "RPUSH {to}l x", "EXEC"}
 	for _, lines := range [][]string{
 		{"LMOVE {from}l {to}l LEFT RIGHT", "LMOVE {to}l {from}l LEFT RIGHT"},
@@ -180,7 +180,7 @@ func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
 			c, waiter := nd.Client(t), nodes[2].Client(t)
 			c.Do("RPUSH {from}l x")
 			waiter.Block(t, nodes[0], 1, "BLPOP {to}l 0")
-			c.Send(atOnce(1, lines...))
+			c.Send(repeatPipeline(1, lines...))
 			for range lines {
 				c.Reply()
 			}
@@ -190,11 +190,11 @@ func TestConvoyLeavesWaitersTheirTurn(t *testing.T) {
 }
 
 // TestPushesStayInPipelineGroup checks that a pipeline that only pushes is one request, even if a worker is blocked.
-func TestPushesStayInConvoy(t *testing.T) {
-	nodes, _ := startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+func TestPushesStayInPipelineGroup(t *testing.T) {
+	nodes, _ := startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	c := nodes[1].Client(t)
 	nodes[0].Client(t).Block(t, nodes[0], 1, "BRPOP to 0")
-	c.Send(atOnce(20, "MULTI", "INCR from", "LPUSH to job", "EXEC"))
+	c.Send(repeatPipeline(20, "MULTI", "INCR from", "LPUSH to job", "EXEC"))
 	for range 20 {
 		c.ExecReply(2)
 	}
@@ -204,22 +204,22 @@ func TestPushesStayInConvoy(t *testing.T) {
 }
 
 // TestPipelineGroupWithLostReply checks that all members report an unknown outcome, since some may not have run.
-func TestConvoyWithoutItsReply(t *testing.T) {
+func TestPipelineGroupWithLostReply(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	from, to := nodetest.KeyOn(1, 2, "from"), nodetest.KeyOn(1, 2, "to")
 	nodetest.ChangeMap(nodes[:1], func(m *ring.Map) { nodetest.SetReplica(m, nodetest.SlotOf(to), 1, 0) })
 	c := nd.Client(t)
-	c.Send(atOnce(2, "SMOVE "+from+" "+to+" a"))
-	h, _ := owner.ReadRequest()
-	owner.SendReply(h.ID, "-"+request.ErrLostReply+"\r\n")
+	c.Send(repeatPipeline(2, "SMOVE "+from+" "+to+" a"))
+	h, _ := primary.ReadRequest()
+	primary.SendReply(h.ID, "-"+request.ErrLostReply+"\r\n")
 	for range 2 {
 		c.WantReply("-" + request.ErrLostWrite + "|")
 	}
 }
 
 // randomPipeline returns random commands, mostly writes to two slots.
-func convoyLines(rng *rand.Rand) (lines []string) {
+func randomPipeline(rng *rand.Rand) (lines []string) {
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }
 	key := func(tag string) string { return "{" + tag + "}" + pick("a", "b") }
 	write := func() string {
@@ -232,16 +232,16 @@ func convoyLines(rng *rand.Rand) (lines []string) {
 	one := func(tag string) string {
 		return strings.ReplaceAll(pick("INCR K!", "RPUSH K! x", "SADD K! 1", "DEL K!", "GET K!", "LRANGE K! 0 -1", "TYPE K!", "HGETALL K!"), "K!", key(tag))
 	}
-	odd := func() string {
+	unusual := func() string {
 		return pick("SELECT 1", "SELECT 0", "PING", "NOSUCH", "INCR", "WATCH "+key("to"), "UNWATCH", "MULTI", "DISCARD", "EXEC", "INCR far", "MGET {from}a {to}a",
 			"DEL {from}a {to}a", "MSET {from}b 1 {to}b 2", "EVAL return(redis.call('TYPE',KEYS[2])) 2 {from}a {to}a", "PUBLISH c m", "RENAME {from}a", one("from"))
 	}
 	for range 1 + rng.IntN(30) {
 		switch rng.IntN(8) {
 		case 0:
-			lines = append(lines, odd())
+			lines = append(lines, unusual())
 		case 1:
-			lines = append(lines, "MULTI", one("from"), odd(), one("to"), "EXEC")
+			lines = append(lines, "MULTI", one("from"), unusual(), one("to"), "EXEC")
 		case 2, 3, 4:
 			lines = append(lines, write())
 		default:
@@ -253,14 +253,14 @@ func convoyLines(rng *rand.Rand) (lines []string) {
 
 // TestPipelineGroupsChangeNoReply compares random pipelines with the same commands sent singly, including rejected
 // writes.
-func TestConvoysChangeNoReply(t *testing.T) {
+func TestPipelineGroupsChangeNoReply(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	full, lacking := nodetest.DefaultSettings(), nodetest.DefaultSettings()
 	full.MaxMemory, full.Policy = 1, "noeviction"
 	lacking.MinReplicas = 2
 	var clusters [2][]*nodetest.Node
 	for i := range clusters {
-		clusters[i], _ = startCut(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+		clusters[i], _ = startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	}
 	sixth := testenv.Often(25, 8)
 	for seed := range 6 * sixth {
@@ -279,8 +279,8 @@ func TestConvoysChangeNoReply(t *testing.T) {
 				clients[i].Do("HELLO 3")
 			}
 		}
-		lines := convoyLines(rng)
-		clients[0].Send(atOnce(1, lines...))
+		lines := randomPipeline(rng)
+		clients[0].Send(repeatPipeline(1, lines...))
 		for i, line := range lines {
 			if got, want := clients[0].Reply(), clients[1].Do(line); got != want {
 				t.Fatalf("seed %d: got %q, not %q, after\n%s", seed, got, want, strings.Join(lines[:i+1], "\n"))
@@ -290,11 +290,11 @@ func TestConvoysChangeNoReply(t *testing.T) {
 }
 
 // FuzzPipelineGroup checks that a pipelined group with arbitrary contents gets exactly one reply.
-func FuzzConvoy(f *testing.F) {
-	for _, seed := range []string{"", "x", "*1\r\n", nodetest.Cmd("RENAME from to"), atOnce(3, "COPY from to", "INCR far"), nodetest.Cmd("EXEC"), nodetest.Cmd("exec-convoy from to x"), nodetest.Cmd("BLPOP from to 0")} {
+func FuzzPipelineGroup(f *testing.F) {
+	for _, seed := range []string{"", "x", "*1\r\n", nodetest.Cmd("RENAME from to"), repeatPipeline(3, "COPY from to", "INCR far"), nodetest.Cmd("EXEC"), nodetest.Cmd("exec-convoy from to x"), nodetest.Cmd("BLPOP from to 0")} {
 		f.Add([]byte(seed))
 	}
-	nodes, _ := startCut(f, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
+	nodes, _ := startProxied(f, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	var number uint64
 	f.Fuzz(func(t *testing.T, members []byte) {
 		number++

@@ -88,15 +88,15 @@ func TestVirtualWaitForPermitOutlastsHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		nodes := startWithShortHold(t, 2)
 		a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
-		for range registry.Places {
-			nodes[0].Executor.Scripts.TakePlace()
+		for range registry.MaxLongScripts {
+			nodes[0].Executor.Scripts.AcquirePermit()
 		}
 		script, behind := nodes[1].Client(t), nodes[1].Client(t)
 		script.Send(nodetest.Eval("return redis.call('incr', KEYS[1])", a, b))
 		nodetest.WaitForHeld(t, nodes[0], 1, 0)
 		behind.Send(nodetest.Cmd("INCR " + a))
 		waitOut(t, func() {}, script, behind)
-		nodes[0].Executor.Scripts.LeavePlace()
+		nodes[0].Executor.Scripts.ReleasePermit()
 		if got := script.Reply() + behind.Reply(); got != ":1|:2|" && got != ":2|:1|" {
 			t.Errorf("got %q", got)
 		}

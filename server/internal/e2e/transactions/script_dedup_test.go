@@ -75,11 +75,11 @@ func TestRepeatedScriptUsesOtherKeys(t *testing.T) {
 
 // TestSuccessorRetriesScriptWithoutKeys has a node forward a keyless script, and take over all slots before the reply.
 // It must use the replicated deduplication record.
-func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
+func TestSuccessorRetriesScriptWithoutKeys(t *testing.T) {
 	var links <-chan *nodetest.PeerConn
 	nodes := nodetest.StartWith(t, 2, 1, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { links = nodes[1].FakePeer(t) })
 	nd := nodes[0]
-	owner := nodetest.AwaitPeer(t, nd, links, nodes[1])
+	primary := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	giveAll := func(to ring.Index) {
 		nodetest.ChangeMap(nodes, func(m *ring.Map) {
 			for i := range m.Slots {
@@ -90,10 +90,10 @@ func TestHeirRepeatsScriptWithoutKeys(t *testing.T) {
 	giveAll(1)
 	c := nd.Client(t)
 	c.Send(nodetest.Eval("return redis.call('incr', 'k')"))
-	owner.ReadRequest()
-	nd.Replicator.RecordReply(owner.LastID, uint16((owner.LastID.Origin+owner.LastID.Number)*0x9e3779b97f4a7c15>>50), []byte(":7\r\n"))
+	primary.ReadRequest()
+	nd.Replicator.RecordReply(primary.LastID, uint16((primary.LastID.Origin+primary.LastID.Number)*0x9e3779b97f4a7c15>>50), []byte(":7\r\n"))
 	giveAll(0)
-	owner.Conn.Close()
+	primary.Conn.Close()
 	c.WantReply(":7|")
 	c.Want("EXISTS k", ":0|")
 }
@@ -119,7 +119,7 @@ func TestScriptsWithoutKeysThroughNodeWithoutSlots(t *testing.T) {
 
 // TestRetriedScriptKeepsCoordinatorSlot has a node lose a keyless script's coordinator slot before it knows the
 // outcome. The retry must find the record on that slot's new primary, whichever slots the node still has.
-func TestRetriedScriptKeepsItsHome(t *testing.T) {
+func TestRetriedScriptKeepsCoordinatorSlot(t *testing.T) {
 	script := nodetest.Eval("return redis.call('incr', '" + nodetest.KeyOn(1, 2, "k") + "')")
 	for name, send := range map[string]func(*nodetest.Client){
 		"EVAL":  func(c *nodetest.Client) { c.Send(script) },
@@ -136,12 +136,12 @@ func TestRetriedScriptKeepsItsHome(t *testing.T) {
 				nodetest.OnLoop(t, nd.Loops[0], func() {
 					id = writeid.ID{Origin: nd.Loops[0].Proxy.Origin(), Number: nd.Loops[0].Proxy.NextNumber() - 1}
 				})
-				all, home := *ring.EverySlot(), uint16(0)
-				nd.Keyspace.EachTxnLocked(&all, func(slot uint16) { home = slot })
-				nodes[1].Replicator.RecordReply(id, home, []byte(":7\r\n")) // as a replica of the slot would
+				all, coordinatorSlot := *ring.EverySlot(), uint16(0)
+				nd.Keyspace.EachTxnLocked(&all, func(slot uint16) { coordinatorSlot = slot })
+				nodes[1].Replicator.RecordReply(id, coordinatorSlot, []byte(":7\r\n")) // as a replica of the slot would
 				nodetest.ChangeMap(nodes, func(m *ring.Map) {
 					for i := range m.Slots {
-						if e := &m.Slots[i]; e.Primary == 0 && (losesAll || i == int(home)) {
+						if e := &m.Slots[i]; e.Primary == 0 && (losesAll || i == int(coordinatorSlot)) {
 							e.Primary, e.Epoch = 1, m.Epoch
 						}
 					}

@@ -45,7 +45,7 @@ func TestOnlyOwnWriteLetsScriptBeyondMaxMemory(t *testing.T) {
 
 // TestMemoryIsCheckedOncePerTransaction checks that a primary that admitted a transaction's first write admits its
 // script too.
-func TestOwnerLooksOnceInTransaction(t *testing.T) {
+func TestMemoryIsCheckedOncePerTransaction(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	for _, pause := range []string{"", tooLongForLoop} {
 		settings := nodetest.DefaultSettings()
@@ -65,7 +65,7 @@ func TestOwnerLooksOnceInTransaction(t *testing.T) {
 
 // TestScriptWithFlagsOnFullParticipant checks that a DEL does not let a script with a shebang write to a full
 // participant. Redis rejects such a script at its start.
-func TestScriptWithFlagsAtFullOwner(t *testing.T) {
+func TestScriptWithFlagsOnFullParticipant(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a, b := nodetest.KeyOn(0, 2, "a"), nodetest.KeyOn(1, 2, "b")
 	c := nodes[0].Client(t)

@@ -9,12 +9,12 @@ import (
 )
 
 // TestLocalClientsGetPermits checks that forwarded scripts do not starve a local client of script permits.
-func TestOwnClientsGetPlaces(t *testing.T) {
+func TestLocalClientsGetPermits(t *testing.T) {
 	const others, count = 8, "return redis.call('incr', KEYS[1])"
 	nodes := nodetest.Start(t, 2, 1)
-	home, call := nodes[0], nodetest.Eval(count, nodetest.KeyOn(0, 2, "turn"), nodetest.KeyOn(1, 2, "far"))
-	for range registry.Places {
-		home.Executor.Scripts.TakePlace()
+	coordinator, call := nodes[0], nodetest.Eval(count, nodetest.KeyOn(0, 2, "turn"), nodetest.KeyOn(1, 2, "far"))
+	for range registry.MaxLongScripts {
+		coordinator.Executor.Scripts.AcquirePermit()
 	}
 	var far []*nodetest.Client
 	for range others {
@@ -22,10 +22,10 @@ func TestOwnClientsGetPlaces(t *testing.T) {
 		c.Send(call)
 		far = append(far, c)
 	}
-	own := home.Client(t)
+	own := coordinator.Client(t)
 	own.Send(call)
-	nodetest.WaitForHeld(t, home, others, 1)
-	home.Executor.Scripts.LeavePlace()
+	nodetest.WaitForHeld(t, coordinator, others, 1)
+	coordinator.Executor.Scripts.ReleasePermit()
 	if got := own.Reply(); got == ":"+strconv.Itoa(others+1)+"|" {
 		t.Errorf("the node's own client was served last: %q", got)
 	}

@@ -11,12 +11,12 @@ import (
 )
 
 // stallConn is a connection whose reads block while its channel, of capacity 1, is full.
-type deaf struct {
+type stallConn struct {
 	net.Conn
 	stall chan struct{}
 }
 
-func (d deaf) Read(p []byte) (int, error) {
+func (d stallConn) Read(p []byte) (int, error) {
 	n, err := d.Conn.Read(p)
 	d.stall <- struct{}{}
 	<-d.stall
@@ -25,7 +25,7 @@ func (d deaf) Read(p []byte) (int, error) {
 
 // TestVirtualReplicaTimeoutStaysBelowHold stalls a replica repeatedly. It must still time out before --hold, five node
 // timeouts by default, so that clients get no error.
-func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
+func TestVirtualReplicaTimeoutStaysBelowHold(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		const timeout = control.DefaultNodeTimeout
 		settings := nodetest.DefaultSettings()
@@ -36,8 +36,8 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 			}
 		})
 		stall := make(chan struct{}, 1)
-		cut := &cutter{allowed: -1}
-		nodes[1].Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { nodes[1].AcceptStream(cut.serve(t, deaf{nc, stall}), from) })
+		cut := &streamProxy{allowed: -1}
+		nodes[1].Bus.Handle(bus.KindReplication, func(nc net.Conn, from bus.Peer) { nodes[1].AcceptStream(cut.serve(t, stallConn{nc, stall}), from) })
 		t.Cleanup(func() {
 			nodes[0].Close()
 			cut.open.Wait()
@@ -73,7 +73,7 @@ func TestVirtualPatienceEndsBeforeHold(t *testing.T) {
 		nodetest.ChangeMap(nodes, func(m *ring.Map) { m.Slots[a].InSync, m.Slots[b].InSync = 0, 0 })
 		var report control.Report
 		nodes[0].Replicator.Report(&report)
-		nodes[0].Heard(report)
+		nodes[0].ReportAcked(report)
 		writer.WantReply("+OK|")
 		reader.WantReply("$1|v|")
 	})

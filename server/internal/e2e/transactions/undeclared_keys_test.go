@@ -78,7 +78,7 @@ func TestSortPatternsKeepOrder(t *testing.T) {
 }
 
 // TestConfinedScriptsArePipelined checks that scripts that use only declared keys are forwarded without waiting.
-func TestConfinedScriptsShareTheWay(t *testing.T) {
+func TestConfinedScriptsArePipelined(t *testing.T) {
 	nodes := nodetest.Start(t, 3, 1)
 	c, call := nodes[0].Client(t), []string{"EVAL", "return redis.call('INCR', KEYS[1])", "1", nodetest.KeyOn(1, 3, "n")}
 	var p nodetest.Pipeline
@@ -95,7 +95,7 @@ func TestConfinedScriptsShareTheWay(t *testing.T) {
 }
 
 // TestLongScriptKeepsOrder has the primary discover that a script is long after later commands were forwarded.
-func TestLongScriptKeepsItsTurn(t *testing.T) {
+func TestLongScriptKeepsOrder(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(1, 2, "n")

@@ -9,7 +9,7 @@ import (
 
 // TestWatchIgnoresRollback has a transaction change its watched key inline, roll back, and restart off the loop. That
 // must not count as a change, for this transaction or a later one.
-func TestWatchIgnoresWhatWasTakenBack(t *testing.T) {
+func TestWatchIgnoresRollback(t *testing.T) {
 	for name, call := range map[string]string{
 		"long script":    nodetest.Encode("EVAL", "for i = 1, 1000000 do end", "1", "k"),
 		"unknown digest": nodetest.Encode("EVALSHA", strings.Repeat("f", 40), "1", "k"),

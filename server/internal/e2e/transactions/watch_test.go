@@ -10,11 +10,11 @@ import (
 
 // TestWatchIgnoresForwardedNoOps checks that a forwarded write that changes nothing does not trigger WATCH. Otherwise
 // clients watching one key could abort each other forever.
-func TestWatchUnchangedFromAfar(t *testing.T) {
+func TestWatchIgnoresForwardedNoOps(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	a := nodetest.KeyOn(0, 2, "a")
-	watcher, far, owner := nodes[1].Client(t), nodes[1].Client(t), nodes[0].Client(t)
-	owner.Want("SET "+a+" 1", "+OK|")
+	watcher, far, primary := nodes[1].Client(t), nodes[1].Client(t), nodes[0].Client(t)
+	primary.Want("SET "+a+" 1", "+OK|")
 	for _, by := range []struct{ line, reply string }{{"SETNX " + a + " 2", ":0|"}, {"PERSIST " + a, ":0|"}} {
 		watcher.Want("WATCH "+a, "+OK|")
 		far.Want(by.line, by.reply)
@@ -22,7 +22,7 @@ func TestWatchUnchangedFromAfar(t *testing.T) {
 	}
 
 	far.Want("WATCH "+a, "+OK|")
-	owner.Want("SET "+a+" 2", "+OK|")
+	primary.Want("SET "+a+" 2", "+OK|")
 	watcher.Want("WATCH "+a, "+OK|")
 	far.WantMulti("*-1|", "SET "+a+" 3")
 	watcher.WantMulti("*1|+OK|", "SET "+a+" 4")
@@ -30,7 +30,7 @@ func TestWatchUnchangedFromAfar(t *testing.T) {
 
 // TestWatchUnderContention has transactions restart over a shared counter. Their watched keys share a slot, but each is
 // written only by its own client, so none may abort.
-func TestWatchAmongRivals(t *testing.T) {
+func TestWatchUnderContention(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	nodes := nodetest.StartReplicated(t)
 	tag, counter := "{"+nodetest.KeyOn(0, 3, "own")+"}", nodetest.KeyOn(1, 3, "counter")

@@ -25,12 +25,12 @@ const othersRetry = time.Second
 // awaitOthers returns when this node may open its bus port. A node whose --node-timeout or secret differs from that of
 // the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
 func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
-	for told := false; ; told = true {
+	for logged := false; ; logged = true {
 		err := dir.CheckDuplicate(ctx, id, cfg.Join, cfg.NodeTimeout.Of())
 		switch {
 		case !errors.Is(err, control.ErrNodeTimeout) && !errors.Is(err, control.ErrRefused):
 			return err
-		case told:
+		case logged:
 		case errors.Is(err, control.ErrNodeTimeout):
 			log.Error("waiting until the nodes with another --node-timeout have ended", "err", err)
 		default:

@@ -27,7 +27,7 @@ func openBus(id *bus.Identity) bool {
 }
 
 // openBusGrace delays the warning about an unauthenticated bus: after a password is set, nodes must agree on a key.
-const busPatience = 15 * time.Second
+const openBusGrace = 15 * time.Second
 
 // busWarning logs one warning for each period in which the bus is unauthenticated.
 type busWarning struct {
@@ -37,14 +37,14 @@ type busWarning struct {
 }
 
 // check must be called periodically with the result of openBus.
-func (w *busWarning) look(log *slog.Logger, open bool, now time.Time) {
+func (w *busWarning) check(log *slog.Logger, open bool, now time.Time) {
 	w.mu.Lock()
 	if !open {
 		w.since, w.warned = time.Time{}, false
 	} else if w.since.IsZero() {
 		w.since = now
 	}
-	due := open && !w.warned && now.Sub(w.since) >= busPatience
+	due := open && !w.warned && now.Sub(w.since) >= openBusGrace
 	w.warned = w.warned || due
 	w.mu.Unlock()
 	if due {

@@ -20,17 +20,17 @@ func TestBusWarning(t *testing.T) {
 		lines int
 	}{
 		{true, 0, 0},
-		{true, busPatience / 2, 0},
-		{false, busPatience, 0},
+		{true, openBusGrace / 2, 0},
+		{false, openBusGrace, 0},
 		{true, 0, 0},
-		{true, busPatience, 1},
-		{true, busPatience, 1},
+		{true, openBusGrace, 1},
+		{true, openBusGrace, 1},
 		{false, 0, 1},
-		{true, busPatience, 1},
-		{true, busPatience, 2},
+		{true, openBusGrace, 1},
+		{true, openBusGrace, 2},
 	} {
 		now = now.Add(step.after)
-		w.look(log, step.open, now)
+		w.check(log, step.open, now)
 		if n := strings.Count(text.String(), "requirepass"); n != step.lines {
 			t.Errorf("step %d: %d lines, not %d", i, n, step.lines)
 		}

@@ -53,7 +53,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	log := slog.New(handler)
 	o.Config.Log(log)
 	for range maxStarts {
-		if err = runNode(ctx, aborted, &o, handler); !again(err) {
+		if err = runNode(ctx, aborted, &o, handler); !shouldRestart(err) {
 			break
 		}
 	}
@@ -70,7 +70,7 @@ var errRemovedWhileRunning = fmt.Errorf("%w", control.ErrRemoved)
 // it joins like a new one.
 var errRejoin = errors.New("the cluster has removed this node")
 
-func again(err error) bool {
+func shouldRestart(err error) bool {
 	return errors.Is(err, errRejoin) || errors.Is(err, control.ErrRestartRequired)
 }
 
@@ -83,7 +83,7 @@ func again(err error) bool {
 //   - monitoring: logs, resource history and the HTTP port
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
-	cfg, log, stops := o.Config, slog.New(handler), newStops(ctx, aborted)
+	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
 	settings := config.NewStore(cfg)
 	dir, err := control.OpenDir(cfg.DataDir())
 	if err != nil {
@@ -101,7 +101,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return errors.Join(err, dir.Close())
 	}
 	if err := ports.Await(ctx, log, cfg.ListenAddrs()); err != nil {
-		return errors.Join(orShardPort(err, cfg.ListenAddrs()[0]), dir.Close())
+		return errors.Join(withShardPortHint(err, cfg.ListenAddrs()[0]), dir.Close())
 	}
 	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
 		return errors.Join(err, dir.Close())
@@ -113,7 +113,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		listener, err = bus.Listen(busAddr, identity, log)
 		return err
 	}); err != nil {
-		return errors.Join(orShardPort(err, busAddr), dir.Close())
+		return errors.Join(withShardPortHint(err, busAddr), dir.Close())
 	}
 	defer listener.Wait()
 	defer listener.Close()
@@ -145,8 +145,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		AutoColocate: cfg.AutoColocate == config.Yes,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
-			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.told(), cfg.ShardPortAssumed()
-			warn.look(log, r.OpenBus, time.Now())
+			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.advertised(), cfg.ShardPortAssumed()
+			warn.check(log, r.OpenBus, time.Now())
 			return r
 		},
 		Costs: func() *[ring.Slots]ring.Cost {
@@ -157,7 +157,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		},
 		OnReportAcked: func(r control.Report) {
 			if s := srv.Load(); s != nil {
-				s.Heard(r)
+				s.ReportAcked(r)
 			}
 		},
 		OnFirstMap: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
@@ -166,7 +166,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return err
 	}
 	handler.names.follow(ctl.Map)
-	conf := shared{settings, ctl, log}
+	conf := clusterConfig{settings, ctl, log}
 	conf.follow()
 	defer func() {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
@@ -180,13 +180,13 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return err
 	}
 	exe, _ := os.Executable()
-	all := newSurvey(ctl, &self)
+	all := newTopicRegistry(ctl, &self)
 	s, err := node.New(node.Options{
-		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Copies: sink, Cluster: ctl,
-		Dial: dialer(identity, bus.KindProxy), DialTogether: dialer(identity, bus.KindTxn), DialNews: dialer(identity, bus.KindEvents),
+		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
+		Dial: dialer(identity, bus.KindProxy), DialTransactions: dialer(identity, bus.KindTxn), DialEvents: dialer(identity, bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
-		Stop: stops.ask, CallOff: stops.callOff, Logger: log, AskRelief: askRelief(ctl),
-		AskScripts: askScripts(ctl), Survey: all,
+		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
+		CallScripts: scriptsCaller(ctl), RPC: all,
 		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
@@ -201,8 +201,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		s.Apply(clientSettings(now))
 		s.SetNotifications(string(now.Notify))
 	})
-	giveRelief(ctl, s)
-	answerScripts(ctl, s)
+	serveRemoteEviction(ctl, s)
+	serveScripts(ctl, s)
 	warnOpen(log, new(config.Config), &cfg)
 	settings.OnSet(func(old, now *config.Config) {
 		now.Log(log)
@@ -211,28 +211,28 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	})
 	listener.Handle(bus.KindProxy, s.AcceptLink)
 	listener.Handle(bus.KindReplication, s.AcceptStream)
-	listener.Handle(bus.KindTxn, s.AcceptTogether)
-	listener.Handle(bus.KindEvents, s.AcceptNews)
+	listener.Handle(bus.KindTxn, s.AcceptTransactions)
+	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
-	stopShowing, err := watched{server: s, control: ctl, survey: all, settings: settings, log: log}.show(ctx, o, handler)
-	defer stopShowing()
+	stopMonitoring, err := runningNode{server: s, control: ctl, topics: all, settings: settings, log: log}.startMonitoring(ctx, o, handler)
+	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
 		err = listenForClients(ctx, s, &cfg, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if err == nil {
-		looking, end := context.WithCancel(ctx)
+		listenCtx, end := context.WithCancel(ctx)
 		var opening sync.WaitGroup
 		if admitted {
 			defer o.OnServing(log)()
-			opening.Go(func() { shard.listen(looking, s.ListenShard) })
+			opening.Go(func() { shard.listen(listenCtx, s.ListenShard) })
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}
-		err = stops.await(ctx, o, s, ctl, settings, log)
+		err = stopper.await(ctx, o, s, ctl, settings, log)
 		end()
 		opening.Wait()
 	} else {
-		err = errors.Join(err, stops.giveUp(s, ctl, cfg.ShutdownTimeout.Of(), log))
+		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Of(), log))
 	}
 	if aborted.Err() == nil {
 		s.CloseClients()

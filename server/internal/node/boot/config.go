@@ -17,7 +17,7 @@ import (
 
 // clusterConfig implements CONFIG GET and SET. The replica count, and the settings that package config calls shared or
 // cluster-wide, go through the control plane.
-type shared struct {
+type clusterConfig struct {
 	*config.Store
 	ctl *control.Plane
 	log *slog.Logger
@@ -27,29 +27,31 @@ type shared struct {
 const shareTimeout = 5 * time.Second
 
 // Get is CONFIG GET, one pattern.
-func (s shared) Get(pattern string) [][2]string {
-	pairs := s.Store.Get(pattern)
+func (c clusterConfig) Get(pattern string) [][2]string {
+	pairs := c.Store.Get(pattern)
 	for i := range pairs {
 		if pairs[i][0] == config.ReplicasSetting {
-			pairs[i][1] = strconv.Itoa(s.ctl.Replicas())
+			pairs[i][1] = strconv.Itoa(c.ctl.Replicas())
 		}
 	}
 	return pairs
 }
 
 // Set is CONFIG SET at the shard port. If a value is invalid, it changes nothing.
-func (s shared) Set(pairs [][2]string) error {
-	_, err := s.set(pairs, false)
+func (c clusterConfig) Set(pairs [][2]string) error {
+	_, err := c.set(pairs, false)
 	return err
 }
 
 // SetCluster is CONFIG SET at the client port: Set, with the cluster-wide settings changed on all nodes.
-func (s shared) SetCluster(pairs [][2]string) (localOnly bool, err error) { return s.set(pairs, true) }
+func (c clusterConfig) SetCluster(pairs [][2]string) (localOnly bool, err error) {
+	return c.set(pairs, true)
+}
 
 // set changes the cluster first, because only that step can fail after the check. The store gets the cluster's values
 // from the map, in the order in which all other nodes get them: see follow and followOverrides.
-func (s shared) set(pairs [][2]string, allNodes bool) (localOnly bool, err error) {
-	now, err := s.Check(pairs)
+func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, err error) {
+	now, err := c.Check(pairs)
 	if err != nil {
 		return false, err
 	}
@@ -63,9 +65,9 @@ func (s shared) set(pairs [][2]string, allNodes bool) (localOnly bool, err error
 		case clusterWide && allNodes:
 			overrides[current], wide = now.ClusterWide()[current], append(wide, pair)
 		case config.IsShared(name):
-			err = s.ctl.SetSetting(ctx, name, now.Shared()[name])
+			err = c.ctl.SetSetting(ctx, name, now.Shared()[name])
 		case name == config.ReplicasSetting:
-			err = s.ctl.SetReplicas(ctx, now.Replicas)
+			err = c.ctl.SetReplicas(ctx, now.Replicas)
 			fallthrough
 		default:
 			own = append(own, pair)
@@ -75,15 +77,15 @@ func (s shared) set(pairs [][2]string, allNodes bool) (localOnly bool, err error
 		}
 	}
 	if len(wide) > 0 {
-		err = s.ctl.SetOverrides(ctx, overrides)
+		err = c.ctl.SetOverrides(ctx, overrides)
 		if localOnly = errors.Is(err, control.ErrNoOverrides); localOnly {
-			s.log.Warn("CONFIG SET is not cluster-wide while some nodes run an older version; repeat it after the upgrade", "settings", overrides)
+			c.log.Warn("CONFIG SET is not cluster-wide while some nodes run an older version; repeat it after the upgrade", "settings", overrides)
 			own = append(own, wide...)
 		} else if err != nil {
 			return false, setFailed(wide[0][0], err)
 		}
 	}
-	return localOnly, s.Store.Set(own)
+	return localOnly, c.Store.Set(own)
 }
 
 // setFailed is the reply to a CONFIG SET that the cluster has not committed.
@@ -113,19 +115,19 @@ func sharedFlags(c *config.Config) map[string]string {
 
 // follow applies the cluster's agreed settings to the store. Call it before creating the server, so that a map's
 // settings take effect before the server sees that map.
-func (s shared) follow() {
-	log := s.log
-	s.ctl.Subscribe(followOverrides(s.Store, log))
-	flags := s.Load().Shared()
-	taken := maps.Clone(flags)
-	s.ctl.Subscribe(func(*ring.Map) {
+func (c clusterConfig) follow() {
+	log := c.log
+	c.ctl.Subscribe(followOverrides(c.Store, log))
+	flags := c.Load().Shared()
+	applied := maps.Clone(flags)
+	c.ctl.Subscribe(func(*ring.Map) {
 		for name, flag := range flags {
-			value := s.ctl.Setting(name)
-			if value == taken[name] {
+			value := c.ctl.Setting(name)
+			if value == applied[name] {
 				continue
 			}
-			taken[name] = value
-			switch err := s.Store.Set([][2]string{{name, value}}); {
+			applied[name] = value
+			switch err := c.Store.Set([][2]string{{name, value}}); {
 			case err != nil:
 				log.Error("this node can't use a setting of the cluster", "setting", name, "value", value, "err", err)
 			case flag != "" && flag != value:

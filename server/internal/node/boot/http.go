@@ -30,9 +30,9 @@ func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) er
 }
 
 // serveHTTP opens the HTTP port, if configured, until stop is called. ctx is canceled when shutdown is signalled.
-func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
+func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 	// Other nodes query the checker, so it is needed even without an HTTP port.
-	checker := health.New(func() health.State { return readyState(ctx, w) }, w.survey, w.control.IsCurrentIncarnation)
+	checker := health.New(func() health.State { return healthState(ctx, w) }, w.topics, w.control.IsCurrentIncarnation)
 	cfg := w.settings.Load()
 	addrs, err := cfg.HTTPAddrs()
 	if err != nil || len(addrs) == 0 {
@@ -41,7 +41,7 @@ func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.Guesses)
 	s := httpd.New(&httpd.Routes{
 		Metrics: metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
-		Page:    newPage(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Guesses: guesses,
+		Page:    newDashboard(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Guesses: guesses,
 	}, w.log)
 	for _, addr := range addrs {
 		var l net.Listener
@@ -62,7 +62,7 @@ func serveHTTP(ctx context.Context, w watched) (stop func(), err error) {
 }
 
 // healthState collects the inputs of the health checks.
-func readyState(ctx context.Context, w watched) health.State {
+func healthState(ctx context.Context, w runningNode) health.State {
 	self, view := w.control.Self(), w.control.View()
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
@@ -83,11 +83,11 @@ func readyState(ctx context.Context, w watched) health.State {
 	return s
 }
 
-func metricsSnapshot(ctx context.Context, w watched) *metrics.Snapshot {
-	state := readyState(ctx, w)
+func metricsSnapshot(ctx context.Context, w runningNode) *metrics.Snapshot {
+	state := healthState(ctx, w)
 	s := &metrics.Snapshot{
 		Snapshot: w.server.Node().Stats(), Cluster: state.Status, Serving: state.NotServing() == "",
-		Self: client.NodeStatus{ID: state.Self, Addr: w.survey.Self().Addr, Zone: w.settings.Load().Zone},
+		Self: client.NodeStatus{ID: state.Self, Addr: w.topics.Self().Addr, Zone: w.settings.Load().Zone},
 	}
 	for _, n := range state.Status.Nodes {
 		if n.ID == state.Self {

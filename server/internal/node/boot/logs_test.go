@@ -26,13 +26,13 @@ func TestLogHidesSecrets(t *testing.T) {
 	log.Warn("a script logs: hunter2 and hunter2-and-more")
 	log.Warn("a script logs: " + strings.Repeat("x", 2025) + "hunter2" + strings.Repeat("x", 100))
 	log.Warn("a node is down", "err", errors.New("AUTH hunter2"))
-	keepEnd(log, nil)
-	keepEnd(log, control.ErrRestartRequired) // a restart, not an exit
-	keepEnd(log, control.ErrRemoved)
-	keepEnd(log, errors.New("the disk is gone"))
+	recordExitError(log, nil)
+	recordExitError(log, control.ErrRestartRequired) // a restart, not an exit
+	recordExitError(log, control.ErrRemoved)
+	recordExitError(log, errors.New("the disk is gone"))
 
 	n := rpc.NewRegistry(rpc.Member{Addr: "host:7000"}, nil)
-	defer logs.Share(p.book, n, nil).Close()
+	defer logs.Share(p.buffer, n, nil).Close()
 	view, err := n.View(t.Context(), "logs", nil)
 	if err != nil {
 		t.Fatal(err)

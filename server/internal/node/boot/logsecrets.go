@@ -11,12 +11,12 @@ import (
 
 const (
 	// minSecretLen is the shortest secret that is masked, in bytes. Shorter ones would match much harmless text.
-	shortestSecret = 4
+	minSecretLen = 4
 	// maxSecrets is how many secrets are masked. That includes old passwords, which other nodes may still use.
-	keptSecrets = 8
-	secretMask  = "(hidden)"
+	maxSecrets = 8
+	secretMask = "(hidden)"
 	// scriptLogPrefix starts the only log message that contains user-supplied text.
-	scriptSays = "a script logs: "
+	scriptLogPrefix = "a script logs: "
 )
 
 // secrets masks passwords in log lines. The node itself logs none, but a script or an error text might.
@@ -31,20 +31,20 @@ func (s *secrets) learn(cfg *config.Config) {
 		known = slices.Clone(*old)
 	}
 	for _, secret := range []string{cfg.ClusterSecret, cfg.RequirePass} {
-		if len(secret) >= shortestSecret {
+		if len(secret) >= minSecretLen {
 			known = append(slices.DeleteFunc(known, func(k string) bool { return k == secret }), secret)
 		}
 	}
-	known = known[max(len(known)-keptSecrets, 0):]
+	known = known[max(len(known)-maxSecrets, 0):]
 	s.known.Store(&known)
 }
 
 // inMessage masks secrets in a script's log message. The node's own messages are left alone, because a gap in a known
 // sentence would reveal the secret.
 func (s *secrets) inMessage(message string) string {
-	if text, byScript := strings.CutPrefix(message, scriptSays); byScript {
+	if text, byScript := strings.CutPrefix(message, scriptLogPrefix); byScript {
 		if masked, found := s.mask(text); found {
-			return scriptSays + masked
+			return scriptLogPrefix + masked
 		}
 	}
 	return message

@@ -11,20 +11,20 @@ import (
 )
 
 // runningNode holds the parts of a node that monitoring needs.
-type watched struct {
+type runningNode struct {
 	server   *node.Server
 	control  *control.Plane
-	survey   *rpc.Registry
+	topics   *rpc.Registry
 	settings *config.Store
 	log      *slog.Logger
 }
 
 // startMonitoring starts log sharing, resource recording and the HTTP port. stop must be called even after an error.
-func (w watched) show(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
+func (w runningNode) startMonitoring(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
 	o.OnStarted(w.log)
 	stopLogs, stopResources := shareLogs(w, handler), recordResources(w)
-	offerPageViews(w)
-	answerSurvey(w.control, w.survey)
+	registerDashboardViews(w)
+	serveTopics(w.control, w.topics)
 	stopHTTP, err := serveHTTP(ctx, w)
 	return func() {
 		if err == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // recordResources starts recording resource usage, and registers the resources, advice and doctor views.
-func recordResources(w watched) (stop func()) {
+func recordResources(w runningNode) (stop func()) {
 	root := os.DirFS("/")
 	disk := resources.NewDisk(w.settings.Load().DataDir())
 	recorder := resources.Record(w.server, disk)
@@ -22,12 +22,12 @@ func recordResources(w watched) (stop func()) {
 		_, c.DiskTotal = disk.Space()
 		return c
 	}
-	resources.Offer(w.survey, recorder, capacity)
-	advice.Offer(w.survey, advice.Self{
+	resources.Offer(w.topics, recorder, capacity)
+	advice.Offer(w.topics, advice.Self{
 		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
 		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples,
 	})
-	doctor.Offer(w.survey, doctor.Self{
+	doctor.Offer(w.topics, doctor.Self{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
 		WantedClients: func() int { return w.settings.Load().MaxClients },
 	})

@@ -11,24 +11,24 @@ import (
 )
 
 // topicCall needs no protocol level: an older node rejects the unknown call, and is skipped.
-const surveyCall = "survey"
+const topicCall = "survey"
 
 // rpcCluster adapts the control plane to rpc.Cluster.
-type surveyed struct{ ctl *control.Plane }
+type rpcCluster struct{ ctl *control.Plane }
 
 // newTopicRegistry returns the registry for querying other nodes. They can query this one after serveTopics.
-func newSurvey(ctl *control.Plane, self *ring.Node) *rpc.Registry {
-	return rpc.NewRegistry(rpc.Member{ID: self.ID, Addr: self.Addr}, surveyed{ctl})
+func newTopicRegistry(ctl *control.Plane, self *ring.Node) *rpc.Registry {
+	return rpc.NewRegistry(rpc.Member{ID: self.ID, Addr: self.Addr}, rpcCluster{ctl})
 }
 
-func answerSurvey(ctl *control.Plane, n *rpc.Registry) {
-	control.HandleCall(ctl, surveyCall, func(ctx context.Context, from bus.Peer, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
+func serveTopics(ctl *control.Plane, n *rpc.Registry) {
+	control.HandleCall(ctl, topicCall, func(ctx context.Context, from bus.Peer, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
 		return n.Answer(ctx, ring.NodeID(from.NodeID), q)
 	})
 }
 
 // Members implements rpc.Cluster.
-func (s surveyed) Members() []rpc.Member {
+func (s rpcCluster) Members() []rpc.Member {
 	m, view := s.ctl.Map(), s.ctl.View()
 	members := make([]rpc.Member, len(m.Nodes))
 	for i := range m.Nodes {
@@ -39,8 +39,8 @@ func (s surveyed) Members() []rpc.Member {
 }
 
 // Ask implements rpc.Cluster.
-func (s surveyed) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
-	reply, err := control.Call[*rpc.TopicReply](ctx, s.ctl, to, surveyCall, q)
+func (s rpcCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
+	reply, err := control.Call[*rpc.TopicReply](ctx, s.ctl, to, topicCall, q)
 	if errors.Is(err, rpc.ErrUnknownCall) {
 		err = rpc.ErrOlder
 	}

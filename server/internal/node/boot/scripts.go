@@ -14,17 +14,17 @@ import (
 const scriptsCall = "scripts"
 
 // scriptsCaller returns a function that sends a request to another node's script registry.
-func askScripts(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Question) (*registry.Answer, error) {
-	return func(ctx context.Context, to ring.NodeID, q *registry.Question) (*registry.Answer, error) {
+func scriptsCaller(ctl *control.Plane) func(context.Context, ring.NodeID, *registry.Request) (*registry.Response, error) {
+	return func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error) {
 		if ctl.Level() < feature.Scripts {
 			return nil, registry.ErrOldNodes
 		}
-		return control.Call[*registry.Answer](ctx, ctl, to, scriptsCall, q)
+		return control.Call[*registry.Response](ctx, ctl, to, scriptsCall, q)
 	}
 }
 
-func answerScripts(ctl *control.Plane, s *node.Server) {
-	control.HandleCall(ctl, scriptsCall, func(ctx context.Context, _ bus.Peer, q *registry.Question) (*registry.Answer, error) {
-		return s.AnswerScripts(ctx, q)
+func serveScripts(ctl *control.Plane, s *node.Server) {
+	control.HandleCall(ctl, scriptsCall, func(ctx context.Context, _ bus.Peer, q *registry.Request) (*registry.Response, error) {
+		return s.HandleScriptRequest(ctx, q)
 	})
 }

@@ -56,7 +56,7 @@ func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *
 }
 
 // advertised returns the port to report to the cluster, or 0 if it is not open.
-func (p *shardPort) told() int {
+func (p *shardPort) advertised() int {
 	if p.open.Load() {
 		return p.port
 	}
@@ -88,7 +88,7 @@ func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Ad
 }
 
 // withShardPortHint adds a hint to an EADDRINUSE error if the port may be another local node's shard port.
-func orShardPort(err error, addr string) error {
+func withShardPortHint(err error, addr string) error {
 	host, _, _ := net.SplitHostPort(addr)
 	other := int(ports.Of(addr)) - config.ShardPortOffset
 	if !errors.Is(err, syscall.EADDRINUSE) || other < 1 || ports.Available(net.JoinHostPort(host, strconv.Itoa(other))) {

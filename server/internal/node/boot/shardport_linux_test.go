@@ -45,7 +45,7 @@ func accepts(t *testing.T) func(string) (net.Addr, error) {
 
 // TestShardPortInUse checks that a node runs without its shard port if another server has it. If an outgoing connection
 // has it, the node opens and advertises it once it is free.
-func TestShardPortTaken(t *testing.T) {
+func TestShardPortInUse(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestShardPortTaken(t *testing.T) {
 	defer server.Close()
 	p := shardOf(t, server.Addr().(*net.TCPAddr).Port, t.TempDir())
 	p.listen(t.Context(), accepts(t))
-	if got := p.told(); got != 0 {
+	if got := p.advertised(); got != 0 {
 		t.Errorf("another server has the port, and the node advertises port %d", got)
 	}
 
@@ -68,7 +68,7 @@ func TestShardPortTaken(t *testing.T) {
 		p.listen(t.Context(), accepts(t))
 		close(done)
 	}()
-	if got := p.told(); got != 0 {
+	if got := p.advertised(); got != 0 {
 		t.Errorf("a connection has the port, and the node advertises port %d", got)
 	}
 	if err := out.(*net.TCPConn).SetLinger(0); err != nil { // the port is free as soon as it is closed
@@ -80,13 +80,13 @@ func TestShardPortTaken(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("the port is free, and nobody listens")
 	}
-	if got := p.told(); got != port {
+	if got := p.advertised(); got != port {
 		t.Errorf("the port was free, and the node advertises port %d, not %d", got, port)
 	}
 }
 
 // TestShardPortSkipped checks that the port stays closed if a peer needs it, or if the cluster predates shard ports.
-func TestShardPortLeft(t *testing.T) {
+func TestShardPortSkipped(t *testing.T) {
 	port := testenv.FreePort(t) + config.ShardPortOffset
 	id := strings.Repeat("a", 40)
 	for name, c := range map[string]struct {
@@ -107,14 +107,14 @@ func TestShardPortLeft(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := shardOf(t, port, dir, c.bind).told(); got != c.want {
+		if got := shardOf(t, port, dir, c.bind).advertised(); got != c.want {
 			t.Errorf("%s: the node advertises port %d, want %d", name, got, c.want)
 		}
 	}
 }
 
 // TestShardPortHint checks that the error for a busy port hints at another node's shard port.
-func TestWhoseShardPort(t *testing.T) {
+func TestShardPortHint(t *testing.T) {
 	var node, shard net.Listener
 	for node == nil {
 		var err error
@@ -124,12 +124,12 @@ func TestWhoseShardPort(t *testing.T) {
 		t.Cleanup(func() { shard.Close() })
 		node, _ = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", shard.Addr().(*net.TCPAddr).Port-config.ShardPortOffset))
 	}
-	_, taken := net.Listen("tcp", shard.Addr().String())
-	if got := orShardPort(taken, shard.Addr().String()); !strings.Contains(got.Error(), "--shard-port") {
+	_, inUse := net.Listen("tcp", shard.Addr().String())
+	if got := withShardPortHint(inUse, shard.Addr().String()); !strings.Contains(got.Error(), "--shard-port") {
 		t.Errorf("the error says %q", got)
 	}
 	node.Close()
-	if got := orShardPort(taken, shard.Addr().String()); strings.Contains(got.Error(), "--shard-port") {
+	if got := withShardPortHint(inUse, shard.Addr().String()); strings.Contains(got.Error(), "--shard-port") {
 		t.Errorf("no node is there, and the error says %q", got)
 	}
 }

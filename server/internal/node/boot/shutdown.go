@@ -16,21 +16,21 @@ import (
 const leaveTimeout = 5 * time.Second
 
 // shutdown tracks shutdown requests. A signal is final, whereas a client's SHUTDOWN can be aborted.
-type stops struct {
-	aborted context.Context // canceled to stop without a handover
-	asked   chan struct{}   // signalled by SHUTDOWN; capacity 1
+type shutdown struct {
+	forced    context.Context // canceled to stop without a handover
+	requested chan struct{}   // signalled by SHUTDOWN; capacity 1
 
-	mu    sync.Mutex         // guards what follows
-	off   chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
-	quick bool               // do not wait for replicas to sync
-	final bool               // the shutdown can no longer be aborted
-	end   context.CancelFunc // cancels the running handover; nil if there is none
-	cut   bool               // SHUTDOWN ABORT has interrupted the handover
+	mu          sync.Mutex         // guards what follows
+	abortCh     chan struct{}      // closed by SHUTDOWN ABORT; nil unless a SHUTDOWN is pending
+	quick       bool               // do not wait for replicas to sync
+	final       bool               // the shutdown can no longer be aborted
+	cancel      context.CancelFunc // cancels the running handover; nil if there is none
+	interrupted bool               // SHUTDOWN ABORT has interrupted the handover
 }
 
 // newShutdown returns a shutdown that becomes final when signalled is done.
-func newStops(signalled, aborted context.Context) *stops {
-	s := &stops{aborted: aborted, asked: make(chan struct{}, 1)}
+func newShutdown(signalled, aborted context.Context) *shutdown {
+	s := &shutdown{forced: aborted, requested: make(chan struct{}, 1)}
 	context.AfterFunc(signalled, func() {
 		s.mu.Lock()
 		s.final = true
@@ -40,66 +40,66 @@ func newStops(signalled, aborted context.Context) *stops {
 }
 
 // request starts a shutdown. The returned channel is closed if it is aborted.
-func (s *stops) ask(quick bool) (off <-chan struct{}) {
+func (s *shutdown) request(quick bool) (aborted <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.off == nil {
-		s.off = make(chan struct{})
+	if s.abortCh == nil {
+		s.abortCh = make(chan struct{})
 	}
 	if quick {
-		s.hurry()
+		s.makeQuick()
 	}
 	select {
-	case s.asked <- struct{}{}:
+	case s.requested <- struct{}{}:
 	default:
 	}
-	return s.off
+	return s.abortCh
 }
 
 // makeQuick stops waiting for replicas to sync. The caller must hold s.mu.
-func (s *stops) hurry() {
-	if s.quick = true; s.end != nil {
-		time.AfterFunc(leaveTimeout, s.end)
+func (s *shutdown) makeQuick() {
+	if s.quick = true; s.cancel != nil {
+		time.AfterFunc(leaveTimeout, s.cancel)
 	}
 }
 
-func (s *stops) isQuick() bool {
+func (s *shutdown) isQuick() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.quick
 }
 
 // abort implements SHUTDOWN ABORT. It returns false if no SHUTDOWN is pending, or if it is too late.
-func (s *stops) callOff() bool {
+func (s *shutdown) abort() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.off == nil || s.final {
+	if s.abortCh == nil || s.final {
 		return false
 	}
-	close(s.off)
-	s.off, s.quick, s.cut = nil, false, true
-	if s.end != nil {
-		s.end()
+	close(s.abortCh)
+	s.abortCh, s.quick, s.interrupted = nil, false, true
+	if s.cancel != nil {
+		s.cancel()
 	}
 	return true
 }
 
 // pending reports whether the node should still stop. With commit, a true result makes the shutdown final. If it was
 // aborted and requested again, the first commit fails: the interrupted handover has to start over.
-func (s *stops) stands(forGood bool) bool {
+func (s *shutdown) pending(commit bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if forGood && s.cut {
+	if commit && s.interrupted {
 		return false
 	}
-	s.final = s.final || forGood && s.off != nil
-	return s.final || s.off != nil
+	s.final = s.final || commit && s.abortCh != nil
+	return s.final || s.abortCh != nil
 }
 
 // await blocks until the node should exit, normally after a shutdown request and the handover. It returns ErrRemoved if
 // the cluster had removed the node before this start.
-func (s *stops) await(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, settings *config.Store, log *slog.Logger) (err error) {
-	defer func() { keepEnd(log, err) }()
+func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, settings *config.Store, log *slog.Logger) (err error) {
+	defer func() { recordExitError(log, err) }()
 	for ready := ctl.Ready(); ; {
 		select {
 		case <-ready:
@@ -123,36 +123,36 @@ func (s *stops) await(ctx context.Context, o *Options, srv *node.Server, ctl *co
 			<-ctx.Done()
 			return nil
 		case <-ctx.Done():
-		case <-s.asked:
+		case <-s.requested:
 		}
-		if goes, err := s.leave(srv, ctl, settings.Load().ShutdownTimeout.Of(), log); goes {
+		if exit, err := s.leave(srv, ctl, settings.Load().ShutdownTimeout.Of(), log); exit {
 			return err
 		}
 	}
 }
 
 // begin returns the context for one handover attempt. A zero timeout means a quick shutdown.
-func (s *stops) begin(timeout time.Duration) (context.Context, context.CancelFunc) {
+func (s *shutdown) begin(timeout time.Duration) (context.Context, context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if timeout == 0 {
 		timeout, s.quick = leaveTimeout, true
 	}
-	ctx, end := context.WithTimeout(s.aborted, timeout)
-	s.cut = false
-	if s.end = end; s.quick {
-		s.hurry()
+	ctx, end := context.WithTimeout(s.forced, timeout)
+	s.interrupted = false
+	if s.cancel = end; s.quick {
+		s.makeQuick()
 	}
 	return ctx, func() {
 		end()
 		s.mu.Lock()
-		s.end = nil
+		s.cancel = nil
 		s.mu.Unlock()
 	}
 }
 
 // leaveAfterError leaves the cluster after a failed start, since the node may already have been given slots.
-func (s *stops) giveUp(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) error {
+func (s *shutdown) leaveAfterError(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) error {
 	s.mu.Lock()
 	s.final = true
 	s.mu.Unlock()
@@ -162,11 +162,11 @@ func (s *stops) giveUp(srv *node.Server, ctl *control.Plane, timeout time.Durati
 
 // leave waits up to timeout for other nodes to take over this node's data. It returns false if the shutdown was
 // aborted. The error describes what was not handed over.
-func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) (goes bool, err error) {
-	if s.aborted.Err() != nil {
+func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Duration, log *slog.Logger) (exit bool, err error) {
+	if s.forced.Err() != nil {
 		return true, nil
 	}
-	if !s.stands(false) {
+	if !s.pending(false) {
 		return false, nil
 	}
 	ctx, done := s.begin(timeout)
@@ -178,8 +178,8 @@ func (s *stops) leave(srv *node.Server, ctl *control.Plane, timeout time.Duratio
 		d = srv.Leave(ctx, began, s.isQuick) // confirm with the new leader, which has newer state
 	}
 	switch quick := s.isQuick(); {
-	case s.aborted.Err() != nil:
-	case !s.stands(true):
+	case s.forced.Err() != nil:
+	case !s.pending(true):
 		log.Info("shutdown aborted")
 		srv.Stay()
 		return false, nil

@@ -7,8 +7,8 @@ import (
 )
 
 // TestShutdownAbort checks that SHUTDOWN can be aborted until the node has left or a signal arrives.
-func TestStops(t *testing.T) {
-	isOff := func(off <-chan struct{}) bool {
+func TestShutdownAbort(t *testing.T) {
+	isAborted := func(off <-chan struct{}) bool {
 		select {
 		case <-off:
 			return true
@@ -17,82 +17,82 @@ func TestStops(t *testing.T) {
 		}
 	}
 	signalled, signal := context.WithCancel(t.Context())
-	s := newStops(signalled, t.Context())
-	if s.callOff() || s.stands(false) {
+	s := newShutdown(signalled, t.Context())
+	if s.abort() || s.pending(false) {
 		t.Error("there is a stop that nobody has asked for")
 	}
-	first, second := s.ask(false), s.ask(false)
+	first, second := s.request(false), s.request(false)
 	ctx, done := s.begin(time.Hour)
-	if !s.stands(false) || !s.callOff() || !isOff(first) || !isOff(second) || ctx.Err() == nil || s.stands(true) || s.callOff() {
+	if !s.pending(false) || !s.abort() || !isAborted(first) || !isAborted(second) || ctx.Err() == nil || s.pending(true) || s.abort() {
 		t.Error("a stop was not aborted as a whole")
 	}
 	done()
 
 	// SHUTDOWN NOW turns a running shutdown into a quick one.
-	third := s.ask(false)
+	third := s.request(false)
 	ctx, done = s.begin(time.Hour)
 	if s.isQuick() {
 		t.Error("a stop is quick before it is told to be")
 	}
-	s.ask(true)
-	if !s.isQuick() || ctx.Err() != nil || isOff(third) {
+	s.request(true)
+	if !s.isQuick() || ctx.Err() != nil || isAborted(third) {
 		t.Error("a quick shutdown ends at once, or not at all")
 	}
 	done()
-	if !s.stands(true) || s.callOff() || isOff(third) {
+	if !s.pending(true) || s.abort() || isAborted(third) {
 		t.Error("a node that has left is called back")
 	}
 
-	s = newStops(signalled, t.Context())
+	s = newShutdown(signalled, t.Context())
 	signal()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	// the signal is handled on another goroutine
-	for end := time.Now().Add(30 * time.Second); !s.stands(false); <-tick.C {
+	for end := time.Now().Add(30 * time.Second); !s.pending(false); <-tick.C {
 		if time.Now().After(end) {
 			t.Fatal("a signal does not stop the node")
 		}
 	}
-	if fourth := s.ask(false); s.callOff() || isOff(fourth) {
+	if fourth := s.request(false); s.abort() || isAborted(fourth) {
 		t.Error("a stop by a signal can be aborted")
 	}
 }
 
 // TestShutdownAfterAbort checks that a shutdown after an aborted one restarts the handover, even if the first is still
 // ending.
-func TestStopAgain(t *testing.T) {
+func TestShutdownAfterAbort(t *testing.T) {
 	signalled, signal := context.WithCancel(t.Context())
-	s := newStops(signalled, t.Context())
-	s.ask(false)
-	<-s.asked
+	s := newShutdown(signalled, t.Context())
+	s.request(false)
+	<-s.requested
 	_, done := s.begin(time.Hour)
-	if !s.callOff() {
+	if !s.abort() {
 		t.Fatal("the stop cannot be aborted")
 	}
-	s.ask(false)
-	if s.stands(true) {
+	s.request(false)
+	if s.pending(true) {
 		t.Error("the node ends by a stop that was aborted")
 	}
 	done()
 	select {
-	case <-s.asked:
+	case <-s.requested:
 	default:
 		t.Error("the second stop is forgotten")
 	}
 	_, done = s.begin(time.Hour)
 	defer done()
-	if !s.callOff() {
+	if !s.abort() {
 		t.Error("the second stop cannot be aborted")
 	}
 	signal()
-	if s.stands(true) {
+	if s.pending(true) {
 		t.Error("the node ends by a signal that came when its stop had been aborted")
 	}
 }
 
-func TestStopWithoutTime(t *testing.T) {
-	s := newStops(t.Context(), t.Context())
-	s.ask(false)
+func TestZeroTimeoutIsQuick(t *testing.T) {
+	s := newShutdown(t.Context(), t.Context())
+	s.request(false)
 	_, done := s.begin(0)
 	defer done()
 	if !s.isQuick() {

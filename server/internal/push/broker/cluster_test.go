@@ -17,17 +17,17 @@ import (
 )
 
 // testTimeout bounds every wait in a test.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // neverTimeout is a node timeout that does not expire during a test.
-const calm = time.Hour
+const neverTimeout = time.Hour
 
 // testCluster is nodes in one process, with connections over loopback.
 type testCluster struct {
 	t       testing.TB
 	timeout time.Duration
 	m       atomic.Pointer[ring.Map]
-	gate    net.Listener
+	ln      net.Listener
 
 	sync.Mutex
 	nodes map[ring.NodeID]*testNode
@@ -61,17 +61,17 @@ type testNode struct {
 // testLoop is a fake event loop that records the events it consumes.
 type testLoop struct {
 	Loop
-	posted chan func()
-	heard  []string // event bodies, or "lost ID" and "back ID"
+	posted   chan func()
+	received []string // event bodies, or "lost ID" and "back ID"
 }
 
 func newTestCluster(t testing.TB, timeout time.Duration, ids ...ring.NodeID) *testCluster {
-	gate, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { gate.Close() })
-	c := &testCluster{t: t, timeout: timeout, gate: gate, nodes: map[ring.NodeID]*testNode{}, cut: map[ring.NodeID]bool{}}
+	t.Cleanup(func() { ln.Close() })
+	c := &testCluster{t: t, timeout: timeout, ln: ln, nodes: map[ring.NodeID]*testNode{}, cut: map[ring.NodeID]bool{}}
 	c.setMembers(ids...)
 	return c
 }
@@ -90,7 +90,7 @@ func (c *testCluster) setMembers(ids ...ring.NodeID) {
 	c.Lock()
 	defer c.Unlock()
 	for _, n := range c.nodes {
-		n.Look()
+		n.Refresh()
 	}
 }
 
@@ -119,7 +119,7 @@ func (c *testCluster) start(id ring.NodeID) *testNode {
 	for i := range n.loops {
 		l := &testLoop{posted: make(chan func(), 64)}
 		n.AddLoop(&l.Loop, func(fn func()) bool { l.posted <- fn; return true })
-		l.SetAudience(l, Channel, Change, Monitor)
+		l.SetConsumer(l, Channel, Change, Monitor)
 		n.loops[i] = l
 		opt.Go(func() { l.run(opt.Context) })
 	}
@@ -138,7 +138,7 @@ func (c *testCluster) startAll() (nodes []*testNode) {
 	}
 	for _, n := range nodes {
 		for _, other := range nodes {
-			eventually(c.t, "nodes to connect", func() bool { return n.Hears(other.opt.Self) && n.Ready() })
+			eventually(c.t, "nodes to connect", func() bool { return n.StreamsFrom(other.opt.Self) && n.Ready() })
 		}
 	}
 	return nodes
@@ -154,11 +154,11 @@ func (c *testCluster) dial(from, to ring.NodeID) (net.Conn, error) {
 	case n == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	near, err := net.Dial("tcp", c.gate.Addr().String())
+	near, err := net.Dial("tcp", c.ln.Addr().String())
 	if err != nil {
 		return nil, err
 	}
-	far, err := c.gate.Accept()
+	far, err := c.ln.Accept()
 	if err != nil {
 		return nil, err
 	}
@@ -204,44 +204,44 @@ func (l *testLoop) do(t testing.TB, fn func(done func())) {
 	l.posted <- func() { fn(func() { close(ended) }) }
 	select {
 	case <-ended:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for the loop")
 	}
 }
 
 // subscribe changes a subscriber count, and waits until all nodes know it.
-func (l *testLoop) want(t testing.TB, kind Kind, name string, more int) {
+func (l *testLoop) subscribe(t testing.TB, kind Kind, name string, more int) {
 	t.Helper()
-	l.do(t, func(done func()) { l.Want(kind, name, more); l.WhenKnown(done) })
+	l.do(t, func(done func()) { l.AddSubscribers(kind, name, more); l.AfterSync(done) })
 }
 
 // subscribeMany subscribes to count channels, and waits until all nodes know them.
-func (l *testLoop) wantMany(t testing.TB, count int) {
+func (l *testLoop) subscribeMany(t testing.TB, count int) {
 	t.Helper()
 	l.do(t, func(done func()) {
 		for i := range count {
-			l.Want(Channel, strconv.Itoa(i), 1)
+			l.AddSubscribers(Channel, strconv.Itoa(i), 1)
 		}
-		l.WhenKnown(done)
+		l.AfterSync(done)
 	})
 }
 
 // funcSink is a ReplySink that calls a function.
-type answer func()
+type funcSink func()
 
-func (a answer) Complete(uint32, []byte) { a() }
-func (a answer) Gone() bool              { return false }
+func (a funcSink) Complete(uint32, []byte) { a() }
+func (a funcSink) Gone() bool              { return false }
 
 // publish does what PUBLISH does, with several messages.
 func (l *testLoop) publish(t testing.TB, channel string, bodies ...string) (clients int) {
 	t.Helper()
 	l.do(t, func(done func()) {
-		l.Gather()
+		l.CoalesceWrites()
 		for _, body := range bodies {
-			clients = l.n.Publish(&Item{Kind: Channel, Name: []byte(channel), Body: []byte(body)})
+			clients = l.broker.Publish(&Event{Kind: Channel, Name: []byte(channel), Body: []byte(body)})
 		}
-		if l.Delays() {
-			l.Owe(answer(done), 0, nil)
+		if l.MustDeferReply() {
+			l.DeferReply(funcSink(done), 0, nil)
 		} else {
 			done()
 		}
@@ -250,20 +250,20 @@ func (l *testLoop) publish(t testing.TB, channel string, bodies ...string) (clie
 }
 
 // drain waits until the inbox is delivered, and returns the events received since the last call.
-func (l *testLoop) take(t testing.TB) (heard []string) {
+func (l *testLoop) drain(t testing.TB) (received []string) {
 	t.Helper()
-	l.do(t, func(done func()) { l.InTurn(func() { heard, l.heard = l.heard, nil; done() }) })
-	return heard
+	l.do(t, func(done func()) { l.AfterDelivery(func() { received, l.received = l.received, nil; done() }) })
+	return received
 }
 
-func (l *testLoop) Hear(it *Item, _ *int) bool {
-	switch it.Kind {
-	case Lost:
-		l.heard = append(l.heard, "lost "+string(it.Name))
-	case Back:
-		l.heard = append(l.heard, "back "+string(it.Name))
+func (l *testLoop) Consume(ev *Event, _ *int) bool {
+	switch ev.Kind {
+	case StreamLost:
+		l.received = append(l.received, "lost "+string(ev.Name))
+	case StreamRestored:
+		l.received = append(l.received, "back "+string(ev.Name))
 	default:
-		l.heard = append(l.heard, string(it.Body))
+		l.received = append(l.received, string(ev.Body))
 	}
 	return true
 }
@@ -272,7 +272,7 @@ func (l *testLoop) Flush(*int) bool { return true }
 
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for until := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for until := time.Now().Add(testTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(until) {
 			t.Fatal("timed out waiting for", what)
 		}

@@ -11,69 +11,71 @@ import (
 
 // maxLag is how many bytes of the inbox the slowest loop may have unread when a publisher gets its reply. It is small
 // because each byte may have to be copied to ten thousand subscribers.
-const lead = 64 << 10
+const maxLag = 64 << 10
 
 // inbox buffers the events for this node's clients until every loop with subscribers has read them.
 type inbox struct {
-	n    *Broker
-	lags atomic.Bool // more than maxLag bytes are buffered
+	broker  *Broker
+	lagging atomic.Bool // more than maxLag bytes are buffered
 
 	mu struct {
 		sync.Mutex
 		queue
-		readers []*Loop
-		moved   chan struct{} // closed when the slowest loop advances; nil if no goroutine waits
-		crowded bool          // counted in Broker.congested
-		misses  bool          // local events are discarded until the congestion ends
+		readers   []*Loop
+		moved     chan struct{} // closed when the slowest loop advances; nil if no goroutine waits
+		congested bool          // counted in Broker.congested
+		dropping  bool          // local events are discarded until the congestion ends
 	}
 }
 
 // add appends an event that this node has produced. frame is the result of sharedFrame.
-func (b *inbox) add(it *Item, frame []byte) {
+func (b *inbox) add(ev *Event, frame []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.mu.misses || len(b.mu.readers) == 0:
+	case b.mu.dropping || len(b.mu.readers) == 0:
 		return
-	case it.tooLong():
-		b.mu.add(b.aboutSelf(Lost))
-		b.mu.add(b.aboutSelf(Back))
-	case b.mu.len() > maxWaiting:
-		b.n.miss(b.n.opt.Self, "event buffer overflow")
-		b.mu.misses = true
-		b.mu.add(b.aboutSelf(Lost))
+	case ev.tooLong():
+		b.mu.add(b.selfEvent(StreamLost))
+		b.mu.add(b.selfEvent(StreamRestored))
+	case b.mu.len() > maxBuffered:
+		b.broker.logEventLoss(b.broker.opt.Self, "event buffer overflow")
+		b.mu.dropping = true
+		b.mu.add(b.selfEvent(StreamLost))
 	default:
-		b.mu.addShared(it, frame)
+		b.mu.addShared(ev, frame)
 	}
-	b.added()
+	b.afterAdd()
 }
 
-func (b *inbox) aboutSelf(kind Kind) *Item { return &Item{Kind: kind, Name: []byte(b.n.opt.Self)} }
+func (b *inbox) selfEvent(kind Kind) *Event {
+	return &Event{Kind: kind, Name: []byte(b.broker.opt.Self)}
+}
 
 // force appends an event regardless of the size limit.
-func (b *inbox) force(it *Item) { b.addFrames(it.appendTo(nil)) }
+func (b *inbox) force(ev *Event) { b.addFrames(ev.appendTo(nil)) }
 
 // addFrames appends a copy of encoded events.
 func (b *inbox) addFrames(p []byte) {
-	if len(p) > mostChunk {
+	if len(p) > maxChunk {
 		p = longcopy.Append(nil, p) // copy outside the lock, so as not to stall the event loops
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(p) > 0 && len(b.mu.readers) > 0 {
 		b.mu.addFrames(p)
-		b.added()
+		b.afterAdd()
 	}
 }
 
 // afterAdd updates the backpressure flags and wakes the readers. The caller must hold b.mu.
-func (b *inbox) added() {
-	if b.mu.len() > lead {
-		b.lags.Store(true)
+func (b *inbox) afterAdd() {
+	if b.mu.len() > maxLag {
+		b.lagging.Store(true)
 	}
-	if !b.mu.crowded && b.mu.len() > highWater {
-		b.mu.crowded = true
-		b.n.crowded.Add(1)
+	if !b.mu.congested && b.mu.len() > highWater {
+		b.mu.congested = true
+		b.broker.congested.Add(1)
 	}
 	for _, l := range b.mu.readers {
 		l.wake()
@@ -81,10 +83,10 @@ func (b *inbox) added() {
 }
 
 // watermark returns a position that is reached once all loops are within maxLag bytes of the current end.
-func (b *inbox) mark() mark { return mark{b.n.self, max(b.end(), lead) - lead} }
+func (b *inbox) watermark() watermark { return watermark{b.broker.self, max(b.end(), maxLag) - maxLag} }
 
 // await blocks until all loops have read up to m, or ctx is done.
-func (b *inbox) await(ctx context.Context, m mark) {
+func (b *inbox) await(ctx context.Context, m watermark) {
 	for ctx.Err() == nil {
 		b.mu.Lock()
 		if b.mu.start >= m.end {
@@ -115,7 +117,7 @@ func (b *inbox) leave(l *Loop) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.readers = slices.DeleteFunc(b.mu.readers, func(r *Loop) bool { return r == l })
-	b.tidy()
+	b.trim()
 }
 
 // next records that l has read up to offset at, and returns the frames that follow.
@@ -124,7 +126,7 @@ func (b *inbox) next(l *Loop, at uint64) []byte {
 	defer b.mu.Unlock()
 	if at != l.read {
 		l.read = at
-		b.tidy()
+		b.trim()
 	}
 	return b.mu.from(at)
 }
@@ -136,7 +138,7 @@ func (b *inbox) end() uint64 {
 }
 
 // trim discards the frames that all loops have read, and lifts backpressure. The caller must hold b.mu.
-func (b *inbox) tidy() {
+func (b *inbox) trim() {
 	least := b.mu.end
 	for _, l := range b.mu.readers {
 		least = min(least, l.read)
@@ -145,24 +147,24 @@ func (b *inbox) tidy() {
 		return
 	}
 	b.mu.drop(least)
-	if b.n.self.acked.Store(least); !b.lags.Load() {
+	if b.broker.self.acked.Store(least); !b.lagging.Load() {
 		return
 	}
-	b.lags.Store(b.mu.len() > lead)
-	b.n.wakeLoops()
+	b.lagging.Store(b.mu.len() > maxLag)
+	b.broker.wakeLoops()
 	if b.mu.moved != nil {
 		close(b.mu.moved)
 		b.mu.moved = nil
 	}
-	if !b.mu.crowded || b.mu.len() > highWater/2 {
+	if !b.mu.congested || b.mu.len() > highWater/2 {
 		return
 	}
-	b.mu.crowded = false
-	b.n.crowded.Add(-1)
-	if b.mu.misses && len(b.mu.readers) > 0 {
-		b.mu.add(b.aboutSelf(Back))
-		b.added()
+	b.mu.congested = false
+	b.broker.congested.Add(-1)
+	if b.mu.dropping && len(b.mu.readers) > 0 {
+		b.mu.add(b.selfEvent(StreamRestored))
+		b.afterAdd()
 	}
-	b.mu.misses = false
-	b.n.wakeAll()
+	b.mu.dropping = false
+	b.broker.wakeAll()
 }

@@ -19,62 +19,62 @@ const (
 	// Above highWater, PUBLISH commands are paused.
 	highWater = 8 << 20
 	// Above maxBuffered, events are lost. Only events that cannot be paused, such as notifications, get this far.
-	maxWaiting = 256 << 20
+	maxBuffered = 256 << 20
 )
 
 // maxSubscriptions limits the subscriptions accepted from one node: twice what Admit allows there.
-const maxWishes = 4 * (MaxChannels + MaxPatterns)
+const maxSubscriptions = 4 * (MaxChannels + MaxPatterns)
 
 // listener is the sending end of an event stream to another node. It can outlive a connection.
 type listener struct {
-	n      *Broker
+	broker *Broker
 	id     ring.NodeID
 	stream uint64 // random ID with which the peer resumes the stream
 	dial   uint64 // dial number of the newest connection; guarded by Broker.mu
 
-	wishes atomic.Int64
-	gone   atomic.Bool   // the peer's subscriptions no longer count
-	acked  atomic.Uint64 // acknowledged stream offset
-	silent atomic.Int32  // ticks since the peer last sent anything
+	subs        atomic.Int64
+	dropped     atomic.Bool   // the peer's subscriptions no longer count
+	acked       atomic.Uint64 // acknowledged stream offset
+	silentTicks atomic.Int32  // ticks since the peer last sent anything
 
-	out     outlet   // its mutex guards the fields below
-	conn    net.Conn // nil while disconnected
-	round   uint32   // counts connections; each resends all subscriptions, replacing the older ones
-	told    bool     // all subscriptions have arrived on this connection
-	wished  bool     // a subscription has arrived since the last frameSynced was sent
-	crowded bool     // counted in Broker.congested
+	out         outbox   // its mutex guards the fields below
+	conn        net.Conn // nil while disconnected
+	generation  uint32   // counts connections; each resends all subscriptions, replacing the older ones
+	synced      bool     // all subscriptions have arrived on this connection
+	subsChanged bool     // a subscription has arrived since the last frameSynced was sent
+	congested   bool     // counted in Broker.congested
 }
 
 // send appends an event to the stream, or drops the peer on overflow. frame is the result of sharedFrame.
-func (l *listener) send(it *Item, frame []byte) {
-	if l == l.n.self {
-		l.n.inbox.add(it, frame)
+func (l *listener) send(ev *Event, frame []byte) {
+	if l == l.broker.self {
+		l.broker.inbox.add(ev, frame)
 		return
 	}
 	l.out.Lock()
 	defer l.out.Unlock()
 	switch {
-	case l.gone.Load():
-	case l.out.len() > maxWaiting || it.tooLong():
-		l.n.miss(l.id, "event buffer overflow")
-		l.end()
+	case l.dropped.Load():
+	case l.out.len() > maxBuffered || ev.tooLong():
+		l.broker.logEventLoss(l.id, "event buffer overflow")
+		l.drop()
 	default:
-		if l.put(it, frame); l.n.gathering.Load() == 0 {
+		if l.put(ev, frame); l.broker.coalescing.Load() == 0 {
 			l.out.wake()
 		}
 	}
 }
 
 // put queues an event without checking limits or waking the writer. The caller must hold l.out.
-func (l *listener) put(it *Item, frame []byte) {
+func (l *listener) put(ev *Event, frame []byte) {
 	if l.out.len() == 0 {
-		if l.n.unacked.Add(1); l.wishes.Load() == 0 {
-			l.n.Look() // start the timeout, which does not run for an idle peer
+		if l.broker.unacked.Add(1); l.subs.Load() == 0 {
+			l.broker.Refresh() // start the timeout, which does not run for an idle peer
 		}
 	}
-	if l.out.addShared(it, frame); !l.crowded && l.out.len() > highWater {
-		l.crowded = true
-		l.n.crowded.Add(1)
+	if l.out.addShared(ev, frame); !l.congested && l.out.len() > highWater {
+		l.congested = true
+		l.broker.congested.Add(1)
 	}
 }
 
@@ -84,50 +84,50 @@ func (l *listener) ack(upTo uint64) {
 	l.out.drop(upTo)
 	l.acked.Store(l.out.start)
 	if had > 0 && l.out.len() == 0 {
-		l.n.unacked.Add(-1)
+		l.broker.unacked.Add(-1)
 	}
-	if l.crowded && l.out.len() <= highWater/2 {
-		l.crowded = false
-		l.n.crowded.Add(-1)
-		l.n.wakeAll()
+	if l.congested && l.out.len() <= highWater/2 {
+		l.congested = false
+		l.broker.congested.Add(-1)
+		l.broker.wakeAll()
 	}
-	l.n.wakeLoops()
+	l.broker.wakeLoops()
 }
 
 // disconnect ends the connection but keeps the stream. The caller must hold l.out.
-func (l *listener) hangUp() {
+func (l *listener) disconnect() {
 	if l.conn != nil {
 		_ = l.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
-		l.conn, l.told = nil, false
+		l.conn, l.synced = nil, false
 		l.out.stop()
 	}
 }
 
 // drop ends the stream, and releases everything that waits for the peer. The caller must hold l.out.
-func (l *listener) end() {
-	l.gone.Store(true)
+func (l *listener) drop() {
+	l.dropped.Store(true)
 	if tcp, ok := l.conn.(*net.TCPConn); ok {
 		// Discard unsent data. Otherwise the kernel would deliver it when the network heals, after newer events from
 		// the next primary.
 		_ = tcp.SetLinger(0)
 	}
-	l.hangUp()
+	l.disconnect()
 	l.ack(l.out.end)
-	l.n.Look() // the monitor removes the peer's subscriptions
+	l.broker.Refresh() // the monitor removes the peer's subscriptions
 }
 
 // watermark is an offset in a listener's stream whose acknowledgement is awaited.
-type mark struct {
-	of  *listener
-	end uint64
+type watermark struct {
+	listener *listener
+	end      uint64
 }
 
 // watermarks appends the current end of each stream that has unacknowledged events.
-func (n *Broker) marks(dst []mark) []mark {
-	for _, l := range *n.listeners.Load() {
+func (b *Broker) watermarks(dst []watermark) []watermark {
+	for _, l := range *b.listeners.Load() {
 		l.out.Lock()
 		if l.out.len() > 0 {
-			dst = append(dst, mark{l, l.out.end})
+			dst = append(dst, watermark{l, l.out.end})
 		}
 		l.out.Unlock()
 	}
@@ -135,9 +135,9 @@ func (n *Broker) marks(dst []mark) []mark {
 }
 
 // allAcked reports whether every watermark is acknowledged or belongs to a dropped peer.
-func passed(marks []mark) bool {
+func allAcked(marks []watermark) bool {
 	for _, m := range marks {
-		if m.of.acked.Load() < m.end {
+		if m.listener.acked.Load() < m.end {
 			return false
 		}
 	}
@@ -145,16 +145,16 @@ func passed(marks []mark) bool {
 }
 
 // Accept serves an inbound connection (bus kind 'N', after the handshake) until it ends.
-func (n *Broker) Accept(nc net.Conn, from ring.NodeID) {
-	defer bus.CloseWith(n.opt.Context, nc)()
-	if err := n.serve(nc, from); errors.Is(err, errFrame) {
-		n.opt.Logger.Warn("closing an outbound event stream after a protocol error", "node", from, "err", err)
+func (b *Broker) Accept(nc net.Conn, from ring.NodeID) {
+	defer bus.CloseWith(b.opt.Context, nc)()
+	if err := b.serve(nc, from); errors.Is(err, errFrame) {
+		b.opt.Logger.Warn("closing an outbound event stream after a protocol error", "node", from, "err", err)
 	}
 }
 
-func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
+func (b *Broker) serve(nc net.Conn, from ring.NodeID) error {
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // on a broken connection the read fails too
-	r := reader{r: nc, heard: func() {}}
+	r := reader{r: nc, onRead: func() {}}
 	first, err := r.first(frameHello)
 	if err != nil {
 		return err
@@ -163,14 +163,14 @@ func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
 		return fmt.Errorf("%w: hello without a dial number", errFrame)
 	}
 	_ = nc.SetDeadline(time.Time{})
-	l, at, round, w := n.welcome(nc, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
+	l, at, generation, w := b.welcome(nc, from, first.Stamp, binary.LittleEndian.Uint64(first.Name))
 	if l == nil {
 		return nil
 	}
-	r.heard = func() { l.silent.Store(0) }
-	n.opt.Go(func() {
-		if _, err := nc.Write(signal(frameWelcome, l.stream, at).appendTo(nil)); err == nil {
-			l.out.pump(w, true)
+	r.onRead = func() { l.silentTicks.Store(0) }
+	b.opt.Go(func() {
+		if _, err := nc.Write(controlFrame(frameWelcome, l.stream, at).appendTo(nil)); err == nil {
+			l.out.writeLoop(w, true)
 		}
 		_ = nc.Close()
 	})
@@ -178,15 +178,15 @@ func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
 		l.out.Lock()
 		defer l.out.Unlock()
 		if l.conn == nc {
-			l.hangUp()
+			l.disconnect()
 		}
-		n.Look()
+		b.Refresh()
 	}()
 	for {
 		p, err := r.next()
-		for it := new(Item); len(p) > 0 && err == nil; {
-			size, _ := it.parse(p)
-			p, err = p[size:], l.take(it, round)
+		for ev := new(Event); len(p) > 0 && err == nil; {
+			size, _ := ev.parse(p)
+			p, err = p[size:], l.handleFrame(ev, generation)
 		}
 		if err != nil {
 			return err
@@ -196,103 +196,103 @@ func (n *Broker) serve(nc net.Conn, from ring.NodeID) error {
 
 // welcome resumes the stream that hello names, or starts a new one. It returns nil if the peer is not a cluster member
 // or has dialed again since.
-func (n *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, round uint32, w *writer) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if from == n.opt.Self || n.opt.Map().IndexOf(from) == ring.None {
+func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64) (l *listener, at uint64, generation uint32, w *writer) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if from == b.opt.Self || b.opt.Map().IndexOf(from) == ring.None {
 		return nil, 0, 0, nil
 	}
-	defer n.Look()
-	if s := n.mu.sources[from]; s != nil {
+	defer b.Refresh()
+	if s := b.mu.sources[from]; s != nil {
 		s.dialSoon()
 	}
-	if l = n.mu.listeners[from]; l != nil {
+	if l = b.mu.listeners[from]; l != nil {
 		if l.dial-dial < math.MaxUint32 {
 			return nil, 0, 0, nil
 		}
 		l.out.Lock()
-		if l.gone.Load() || l.stream != hello.Origin || hello.Number < l.out.start || hello.Number > l.out.end {
+		if l.dropped.Load() || l.stream != hello.Origin || hello.Number < l.out.start || hello.Number > l.out.end {
 			l.out.Unlock()
-			n.forget(l)
+			b.removeListener(l)
 			l = nil
 		}
 	}
 	if l == nil {
-		l, hello.Number = &listener{n: n, id: from, stream: rand.Uint64() | 1}, 0
-		n.mu.listeners[from] = l
-		n.showListeners()
+		l, hello.Number = &listener{broker: b, id: from, stream: rand.Uint64() | 1}, 0
+		b.mu.listeners[from] = l
+		b.publishListeners()
 		l.out.Lock()
 	}
 	defer l.out.Unlock()
-	l.hangUp()
+	l.disconnect()
 	l.ack(hello.Number)
-	l.silent.Store(0)
+	l.silentTicks.Store(0)
 	l.conn, l.dial = nc, dial
-	l.round++
-	return l, hello.Number, l.round, l.out.begin(nc, hello.Number)
+	l.generation++
+	return l, hello.Number, l.generation, l.out.attach(nc, hello.Number)
 }
 
 var errReplaced = errors.New("broker: the connection has been replaced")
 
 // handleFrame processes a control frame received on the connection with the given generation.
-func (l *listener) take(it *Item, round uint32) error {
-	if it.Kind == frameWish {
-		return l.wish(it, round)
+func (l *listener) handleFrame(ev *Event, generation uint32) error {
+	if ev.Kind == frameSubscription {
+		return l.handleSubscription(ev, generation)
 	}
-	if it.Kind == frameSync && !l.hasTold(round) {
-		if round > 1 {
-			l.n.wishes.sweep(l, round)
+	if ev.Kind == frameSync && !l.syncedOrReplaced(generation) {
+		if generation > 1 {
+			l.broker.subs.sweep(l, generation)
 		}
-		defer l.n.Look()
+		defer l.broker.Refresh()
 	}
 	l.out.Lock()
 	defer l.out.Unlock()
 	switch {
-	case l.round != round || l.conn == nil:
+	case l.generation != generation || l.conn == nil:
 		return errReplaced
-	case it.Kind == frameSync && l.out.len() <= 2*maxWaiting:
-		l.told = true
-		l.answer(it.Stamp)
-	case it.Kind == frameAck && it.Stamp.Origin <= l.out.end:
-		l.ack(it.Stamp.Origin)
+	case ev.Kind == frameSync && l.out.len() <= 2*maxBuffered:
+		l.synced = true
+		l.sendSynced(ev.Stamp)
+	case ev.Kind == frameAck && ev.Stamp.Origin <= l.out.end:
+		l.ack(ev.Stamp.Origin)
 	default:
-		return fmt.Errorf("%w: kind %d, number %d", errFrame, it.Kind, it.Stamp.Origin)
+		return fmt.Errorf("%w: kind %d, number %d", errFrame, ev.Kind, ev.Stamp.Origin)
 	}
 	return nil
 }
 
 // sendSynced echoes a sync request, or sends a heartbeat if numbers is zero. The caller must hold l.out.
-func (l *listener) answer(numbers Stamp) {
-	l.wished = false
-	l.put(&Item{Kind: frameSynced, Stamp: numbers}, nil)
+func (l *listener) sendSynced(numbers Stamp) {
+	l.subsChanged = false
+	l.put(&Event{Kind: frameSynced, Stamp: numbers}, nil)
 	l.out.wake()
 }
 
-func (l *listener) hasTold(round uint32) bool {
+func (l *listener) syncedOrReplaced(generation uint32) bool {
 	l.out.Lock()
 	defer l.out.Unlock()
-	return l.told || l.round != round
+	return l.synced || l.generation != generation
 }
 
-func (l *listener) wish(it *Item, round uint32) error {
-	t, clients := &l.n.wishes, it.Stamp.Number
-	if it.Stamp.Origin >= kinds || t.parts[it.Stamp.Origin] == nil || clients > math.MaxUint32 || len(it.Name) > MaxName ||
-		l.wishes.Load() > maxWishes || t.bytes.Load() > 4*MaxNameBytes {
-		return fmt.Errorf("%w: a subscription of kind %d for %d bytes, or too many", errFrame, it.Stamp.Origin, len(it.Name))
+func (l *listener) handleSubscription(ev *Event, generation uint32) error {
+	t, clients := &l.broker.subs, ev.Stamp.Number
+	if ev.Stamp.Origin >= kinds || t.stripes[ev.Stamp.Origin] == nil || clients > math.MaxUint32 || len(ev.Name) > MaxName ||
+		l.subs.Load() > maxSubscriptions || t.bytes.Load() > 4*MaxNameBytes {
+		return fmt.Errorf("%w: a subscription of kind %d for %d bytes, or too many", errFrame, ev.Stamp.Origin, len(ev.Name))
 	}
-	kind := Kind(it.Stamp.Origin)
-	p := t.partOf(kind, it.Name)
+	kind := Kind(ev.Stamp.Origin)
+	p := t.stripeOf(kind, ev.Name)
 	p.Lock()
 	defer p.Unlock()
 	l.out.Lock() // held until the subscription is recorded, or a sweep could miss it
 	defer l.out.Unlock()
-	if l.round != round || l.conn == nil {
+	if l.generation != generation || l.conn == nil {
 		return errReplaced
 	}
-	if l.wishes.Load() == 0 {
-		defer l.n.Look() // the monitor expects heartbeats from now on
+	if l.subs.Load() == 0 {
+		defer l.broker.Refresh() // the monitor expects heartbeats from now on
 	}
-	l.wished = true
-	t.set(kind, p, string(it.Name), wish{of: l, clients: uint32(clients), round: round})
+	l.subsChanged = true
+	t.set(kind, p, string(ev.Name), subscription{node: l, clients: uint32(clients), generation: generation})
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 // TestDroppedStreamIsReset expects a TCP reset. After an orderly close, the kernel could deliver stale events much
 // later.
-func TestGivenUpStreamIsReset(t *testing.T) {
+func TestDroppedStreamIsReset(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -26,9 +26,9 @@ func TestGivenUpStreamIsReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &listener{n: new(Broker), conn: near}
+	l := &listener{broker: new(Broker), conn: near}
 	l.out.Lock()
-	l.end()
+	l.drop()
 	l.out.Unlock()
 	near.Close() // as the reading goroutine does
 

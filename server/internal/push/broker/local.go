@@ -14,11 +14,11 @@ const localBit = 1 << 63
 func newLocalStamp() Stamp { return Stamp{Number: localBit | rand.Uint64()} }
 
 // LocalStamp returns the stamp for keyspace events and MONITOR lines produced on this node.
-func (n *Broker) LocalStamp() Stamp { return n.local }
+func (b *Broker) LocalStamp() Stamp { return b.local }
 
 // IsRemote reports whether an event has another node's [Broker.LocalStamp]. Shard port clients do not get those.
-func (n *Broker) IsRemote(it *Item) bool {
-	return it.Stamp.Origin == 0 && it.Stamp.Number&localBit != 0 && it.Stamp != n.local
+func (b *Broker) IsRemote(ev *Event) bool {
+	return ev.Stamp.Origin == 0 && ev.Stamp.Number&localBit != 0 && ev.Stamp != b.local
 }
 
 // Subscriptions is a read-only view of subscriptions. [Broker] implements it for the whole cluster.
@@ -29,22 +29,22 @@ type Subscriptions interface {
 }
 
 // Local returns a view of the subscriptions of this node's clients, on any port.
-func (n *Broker) Local() Subscriptions { return localView{n} }
+func (b *Broker) Local() Subscriptions { return localView{b} }
 
-type localView struct{ n *Broker }
+type localView struct{ broker *Broker }
 
-func (v localView) Names(kind Kind) int { return int(v.n.wishes.local[kind].Load()) }
+func (v localView) Names(kind Kind) int { return int(v.broker.subs.local[kind].Load()) }
 
 func (v localView) Clients(kind Kind, name []byte) int {
-	p := v.n.wishes.partOf(kind, name)
+	p := v.broker.subs.stripeOf(kind, name)
 	p.RLock()
 	defer p.RUnlock()
-	return int(p.by[string(name)].clients(v.n.self))
+	return int(p.topics[string(name)].clients(v.broker.self))
 }
 
 func (v localView) EachName(kind Kind, fn func(name string)) {
 	var raw []byte
-	v.n.EachName(kind, func(name string) {
+	v.broker.EachName(kind, func(name string) {
 		if raw = append(raw[:0], name...); v.Clients(kind, raw) > 0 {
 			fn(name)
 		}

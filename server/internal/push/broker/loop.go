@@ -7,93 +7,93 @@ import (
 
 // Consumer delivers events to the clients of one event loop, and is only called on that loop. Both methods subtract
 // their estimated cost in nanoseconds from budget, so that delivery does not starve other clients.
-type Audience interface {
+type Consumer interface {
 	// Consume accepts an event, whose bytes are immutable, and may buffer it. If Consume returns false, it is called
 	// with the same event again after Flush.
-	Hear(it *Item, budget *int) (taken bool)
+	Consume(ev *Event, budget *int) (accepted bool)
 	// Flush delivers the buffered events. It returns false if the budget ran out, and is then called again in the next
 	// batch.
 	Flush(budget *int) (done bool)
 }
 
 // ReplySink receives a deferred reply.
-type Taker interface {
+type ReplySink interface {
 	Complete(tag uint32, reply []byte)
 	Gone() bool
 }
 
 // Delivery budget and costs, in estimated nanoseconds.
 const (
-	batchBudget = 300_000
-	itemCost    = 30
-	turnCost    = 1000
+	batchBudget  = 300_000
+	eventCost    = 30
+	callbackCost = 1000
 )
 
 // StepsPerBatch is how many steps [Loop.RunInSteps] runs before it yields.
-const StepsAtOnce = 128
+const StepsPerBatch = 128
 
 // Loop is the broker state of one event loop. Only that loop's goroutine may use it.
 type Loop struct {
-	n     *Broker
-	post  func(func()) bool
-	awake func()
-	woken atomic.Bool // awake has been posted, so Work will run
-	waits atomic.Bool // waiting for other nodes
-	retry atomic.Bool // Broker.Ready may have changed
-	read  uint64      // the offset last reported to the inbox; guarded by inbox.mu
+	broker  *Broker
+	post    func(func()) bool
+	awake   func()
+	woken   atomic.Bool // awake has been posted, so Work will run
+	waiting atomic.Bool // waiting for other nodes
+	retry   atomic.Bool // Broker.Ready may have changed
+	read    uint64      // the offset last reported to the inbox; guarded by inbox.mu
 
-	audiences [kinds]Audience
-	all       []Audience // the distinct consumers
-	told      int        // how many of them have accepted the current StreamLost or StreamRestored
-	collects  Audience   // the consumer with unflushed events, or nil
-	item      Item
-	budget    int
-	wishes    int    // number of subscriptions on this loop
-	reads     bool   // registered as a reader of the inbox
-	at        uint64 // offset in the inbox
-	turns     []step // waiting for an inbox offset
-	known     []step // waiting for all sources to echo a sync number
-	unasked   int    // how many of the last afterSync have no sync number yet
-	owed      []*owed
-	owing     *owed // replies deferred in the current batch
-	spare     *owed
-	chores    []func() bool // see RunInSteps
-	gathers   bool          // counted in Broker.coalescing
-	late      bool          // Work will not run again in this batch
+	consumers     [kinds]Consumer
+	all           []Consumer // the distinct consumers
+	notified      int        // how many of them have accepted the current StreamLost or StreamRestored
+	buffering     Consumer   // the consumer with unflushed events, or nil
+	event         Event
+	budget        int
+	subs          int        // number of subscriptions on this loop
+	reading       bool       // registered as a reader of the inbox
+	at            uint64     // offset in the inbox
+	afterDelivery []callback // waiting for an inbox offset
+	afterSync     []callback // waiting for all sources to echo a sync number
+	unrequested   int        // how many of the last afterSync have no sync number yet
+	deferred      []*deferredBatch
+	current       *deferredBatch // replies deferred in the current batch
+	spare         *deferredBatch
+	tasks         []func() bool // see RunInSteps
+	coalescing    bool          // counted in Broker.coalescing
+	batchEnded    bool          // Work will not run again in this batch
 }
 
-type step struct {
+type callback struct {
 	at uint64
 	do func()
 }
 
 // deferredBatch holds replies until other nodes acknowledge the events published before them.
-type owed struct {
-	marks   []mark
-	replies []owedReply
+type deferredBatch struct {
+	marks   []watermark
+	replies []deferredReply
 	bytes   []byte
 }
 
-type owedReply struct {
-	to  Taker
+type deferredReply struct {
+	to  ReplySink
 	tag uint32
 	end int // offset in deferredBatch.bytes
 }
 
 // AddLoop initializes and registers l. post schedules a function on that loop, and must be safe for concurrent use.
-func (n *Broker) AddLoop(l *Loop, post func(func()) bool) {
-	l.n, l.post, l.owing = n, post, new(owed)
+func (b *Broker) AddLoop(l *Loop, post func(func()) bool) {
+	l.broker, l.post, l.current = b, post, new(deferredBatch)
 	l.awake = func() { l.woken.Store(false) }
-	n.loops = append(n.loops, l)
+	b.loops = append(b.loops, l)
 }
 
 // Broker returns the broker that all loops share.
-func (l *Loop) Node() *Broker { return l.n }
+func (l *Loop) Broker() *Broker { return l.broker }
 
 // SetConsumer registers the consumer for the given kinds. It also receives [StreamLost] and [StreamRestored].
-func (l *Loop) SetAudience(a Audience, of ...Kind) {
+func (l *Loop) SetConsumer(a Consumer, of ...Kind) {
 	for _, kind := range of {
-		l.audiences[kind] = a
+		l.consumers[kind] = a
 	}
 	if !slices.Contains(l.all, a) {
 		l.all = append(l.all, a)
@@ -108,22 +108,22 @@ func (l *Loop) wake() {
 }
 
 // AddSubscribers adds delta, which may be negative, to a name's subscriber count. Check [Broker.Admit] first.
-func (l *Loop) Want(kind Kind, name string, more int) {
-	if l.wishes += more; !l.reads {
-		l.reads, l.at = true, l.n.inbox.join(l)
+func (l *Loop) AddSubscribers(kind Kind, name string, delta int) {
+	if l.subs += delta; !l.reading {
+		l.reading, l.at = true, l.broker.inbox.join(l)
 	}
-	l.n.want(kind, name, more)
+	l.broker.addSubscribers(kind, name, delta)
 }
 
 // AfterDelivery calls do after the events now in the inbox are delivered, and before any later event. It may call do
 // synchronously.
-func (l *Loop) InTurn(do func()) {
-	if !l.reads {
+func (l *Loop) AfterDelivery(do func()) {
+	if !l.reading {
 		do()
 		return
 	}
-	if end := l.n.inbox.end(); end > l.at || len(l.turns) > 0 || l.collects != nil {
-		l.turns = append(l.turns, step{end, do})
+	if end := l.broker.inbox.end(); end > l.at || len(l.afterDelivery) > 0 || l.buffering != nil {
+		l.afterDelivery = append(l.afterDelivery, callback{end, do})
 		l.wake()
 		return
 	}
@@ -132,33 +132,33 @@ func (l *Loop) InTurn(do func()) {
 
 // AfterSync calls do once all nodes know this node's current subscriptions, and the events sent for earlier
 // subscriptions are delivered. It may call do synchronously.
-func (l *Loop) WhenKnown(do func()) {
-	if len(l.known) == 0 && len(l.n.opt.Map().Nodes) == 1 {
-		l.InTurn(do)
+func (l *Loop) AfterSync(do func()) {
+	if len(l.afterSync) == 0 && len(l.broker.opt.Map().Nodes) == 1 {
+		l.AfterDelivery(do)
 		return
 	}
-	l.known = append(l.known, step{do: do})
-	l.unasked++
-	l.leaveToWork()
+	l.afterSync = append(l.afterSync, callback{do: do})
+	l.unrequested++
+	l.scheduleWork()
 }
 
-func (l *Loop) leaveToWork() {
-	if l.late {
+func (l *Loop) scheduleWork() {
+	if l.batchEnded {
 		l.wake()
 	}
 }
 
 // RunInSteps calls step until it returns false: [StepsPerBatch] times now, and the rest in later batches, so as not to
 // starve other clients. A step should take at most a few microseconds.
-func (l *Loop) InSteps(step func() (more bool)) {
-	if steps(step) {
-		l.chores = append(l.chores, step)
+func (l *Loop) RunInSteps(step func() (more bool)) {
+	if runSteps(step) {
+		l.tasks = append(l.tasks, step)
 		l.wake()
 	}
 }
 
-func steps(step func() bool) (more bool) {
-	for range StepsAtOnce {
+func runSteps(step func() bool) (more bool) {
+	for range StepsPerBatch {
 		if !step() {
 			return false
 		}
@@ -167,17 +167,17 @@ func steps(step func() bool) (more bool) {
 }
 
 // CoalesceWrites buffers published events until the next Work, which sends them in one write per node.
-func (l *Loop) Gather() {
-	if !l.gathers && !l.late {
-		l.gathers = true
-		l.n.gathering.Add(1)
+func (l *Loop) CoalesceWrites() {
+	if !l.coalescing && !l.batchEnded {
+		l.coalescing = true
+		l.broker.coalescing.Add(1)
 	}
 }
 
-func (l *Loop) write() {
-	l.gathers = false
-	l.n.gathering.Add(-1)
-	for _, to := range *l.n.listeners.Load() {
+func (l *Loop) flushStreams() {
+	l.coalescing = false
+	l.broker.coalescing.Add(-1)
+	for _, to := range *l.broker.listeners.Load() {
 		to.out.Lock()
 		to.out.writeNow()
 		to.out.Unlock()
@@ -185,23 +185,25 @@ func (l *Loop) write() {
 }
 
 // MustDeferReply reports whether the reply to a command that has just published must use [Loop.DeferReply].
-func (l *Loop) Delays() bool { return l.n.unacked.Load() > 0 || l.n.inbox.lags.Load() }
+func (l *Loop) MustDeferReply() bool {
+	return l.broker.unacked.Load() > 0 || l.broker.inbox.lagging.Load()
+}
 
 // DeferReply delivers a reply once other nodes have all events published so far, so that a message published in
 // response to the reply cannot overtake them. As backpressure, it also waits while local loops lag.
-func (l *Loop) Owe(to Taker, tag uint32, reply []byte) {
-	o := l.owing
+func (l *Loop) DeferReply(to ReplySink, tag uint32, reply []byte) {
+	o := l.current
 	o.bytes = append(o.bytes, reply...)
-	o.replies = append(o.replies, owedReply{to, tag, len(o.bytes)})
-	l.leaveToWork()
+	o.replies = append(o.replies, deferredReply{to, tag, len(o.bytes)})
+	l.scheduleWork()
 }
 
 // Begin starts a batch. It delivers pending events first, so that they precede the reply to a client's next command.
 func (l *Loop) Begin() {
-	if l.late = false; len(l.chores) > 0 {
-		step := l.chores[0]
-		l.chores[0], l.chores = nil, l.chores[1:]
-		l.InSteps(step)
+	if l.batchEnded = false; len(l.tasks) > 0 {
+		step := l.tasks[0]
+		l.tasks[0], l.tasks = nil, l.tasks[1:]
+		l.RunInSteps(step)
 	}
 	if l.budget = batchBudget; l.woken.Load() {
 		l.Work()
@@ -213,45 +215,45 @@ func (l *Loop) Retry() bool { return l.retry.Load() && l.retry.Swap(false) }
 
 // Work flushes streams, releases deferred replies and delivers events. A batch calls it after running commands.
 func (l *Loop) Work() {
-	if l.gathers {
-		l.write()
+	if l.coalescing {
+		l.flushStreams()
 	}
-	if len(l.known) > 0 || len(l.owed) > 0 || len(l.owing.replies) > 0 {
-		l.waits.Store(true) // set before the checks, so that no wake-up is lost
-		l.pay()
-		l.confirm()
-		l.waits.Store(len(l.known) > 0 || len(l.owed) > 0)
+	if len(l.afterSync) > 0 || len(l.deferred) > 0 || len(l.current.replies) > 0 {
+		l.waiting.Store(true) // set before the checks, so that no wake-up is lost
+		l.releaseReplies()
+		l.advanceSyncs()
+		l.waiting.Store(len(l.afterSync) > 0 || len(l.deferred) > 0)
 	}
-	if !l.reads {
+	if !l.reading {
 		return
 	}
 	if !l.deliver() {
 		l.wake()
-	} else if l.wishes == 0 && len(l.known) == 0 {
-		l.reads = false
-		l.n.inbox.leave(l)
+	} else if l.subs == 0 && len(l.afterSync) == 0 {
+		l.reading = false
+		l.broker.inbox.leave(l)
 	}
 }
 
 // Unfinished reports whether more was queued since the last call of Work. A batch calls it at its end.
 func (l *Loop) Unfinished() bool {
-	l.late = true
-	return l.unasked > 0 || len(l.owing.replies) > 0 || len(l.chores) > 0 || l.gathers
+	l.batchEnded = true
+	return l.unrequested > 0 || len(l.current.replies) > 0 || len(l.tasks) > 0 || l.coalescing
 }
 
 // releaseReplies delivers the deferred replies whose events have been acknowledged.
-func (l *Loop) pay() {
-	if o := l.owing; len(o.replies) > 0 {
-		if o.marks = l.n.marks(o.marks); l.n.inbox.lags.Load() {
-			o.marks = append(o.marks, l.n.inbox.mark())
+func (l *Loop) releaseReplies() {
+	if o := l.current; len(o.replies) > 0 {
+		if o.marks = l.broker.watermarks(o.marks); l.broker.inbox.lagging.Load() {
+			o.marks = append(o.marks, l.broker.inbox.watermark())
 		}
-		if l.owed, l.owing, l.spare = append(l.owed, o), l.spare, nil; l.owing == nil {
-			l.owing = new(owed)
+		if l.deferred, l.current, l.spare = append(l.deferred, o), l.spare, nil; l.current == nil {
+			l.current = new(deferredBatch)
 		}
 	}
-	for len(l.owed) > 0 && passed(l.owed[0].marks) {
-		o, from := l.owed[0], 0
-		l.owed[0], l.owed = nil, l.owed[1:]
+	for len(l.deferred) > 0 && allAcked(l.deferred[0].marks) {
+		o, from := l.deferred[0], 0
+		l.deferred[0], l.deferred = nil, l.deferred[1:]
 		for _, r := range o.replies {
 			if !r.to.Gone() {
 				r.to.Complete(r.tag, o.bytes[from:r.end:r.end])
@@ -265,38 +267,38 @@ func (l *Loop) pay() {
 }
 
 // advanceSyncs requests a sync for new AfterSync callbacks, and schedules those whose sync has completed.
-func (l *Loop) confirm() {
-	if l.unasked > 0 {
-		number := l.n.askSources()
-		for i := len(l.known) - l.unasked; i < len(l.known); i++ {
-			l.known[i].at = number
+func (l *Loop) advanceSyncs() {
+	if l.unrequested > 0 {
+		number := l.broker.requestSync()
+		for i := len(l.afterSync) - l.unrequested; i < len(l.afterSync); i++ {
+			l.afterSync[i].at = number
 		}
-		l.unasked = 0
+		l.unrequested = 0
 	}
-	for upTo, n := l.n.syncedUpTo(), 0; len(l.known) > l.unasked && l.known[0].at <= upTo; n++ {
-		if n == StepsAtOnce {
+	for upTo, n := l.broker.syncedUpTo(), 0; len(l.afterSync) > l.unrequested && l.afterSync[0].at <= upTo; n++ {
+		if n == StepsPerBatch {
 			l.wake()
 			return
 		}
-		do := l.known[0].do
-		l.known[0], l.known = step{}, l.known[1:]
-		l.InTurn(do)
+		do := l.afterSync[0].do
+		l.afterSync[0], l.afterSync = callback{}, l.afterSync[1:]
+		l.AfterDelivery(do)
 	}
-	if len(l.known) == 0 {
-		l.known = nil // free the array, which may have had a million entries
+	if len(l.afterSync) == 0 {
+		l.afterSync = nil // free the array, which may have had a million entries
 	}
 }
 
 // requestSync asks all sources to echo a new sync number, and returns that number.
-func (n *Broker) askSources() uint64 {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.follow() // a node may have joined a moment ago
-	number := n.syncs.Add(1)
-	for _, s := range n.mu.sources {
+func (b *Broker) requestSync() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.applyMap() // a node may have joined a moment ago
+	number := b.syncs.Add(1)
+	for _, s := range b.mu.sources {
 		s.sync()
 	}
-	n.Look()
+	b.Refresh()
 	return number
 }
 
@@ -304,26 +306,26 @@ func (n *Broker) askSources() uint64 {
 func (l *Loop) deliver() bool {
 	var p []byte
 	for l.budget > 0 {
-		if len(l.turns) > 0 && l.turns[0].at <= l.at {
+		if len(l.afterDelivery) > 0 && l.afterDelivery[0].at <= l.at {
 			if !l.flush() {
 				return false
 			}
-			do := l.turns[0].do
-			if l.turns[0], l.turns = (step{}), l.turns[1:]; len(l.turns) == 0 {
-				l.turns = nil
+			do := l.afterDelivery[0].do
+			if l.afterDelivery[0], l.afterDelivery = (callback{}), l.afterDelivery[1:]; len(l.afterDelivery) == 0 {
+				l.afterDelivery = nil
 			}
-			l.budget -= turnCost
+			l.budget -= callbackCost
 			do()
 			continue
 		}
 		if len(p) == 0 {
-			if p = l.n.inbox.next(l, l.at); len(p) == 0 {
-				l.item = Item{}
+			if p = l.broker.inbox.next(l, l.at); len(p) == 0 {
+				l.event = Event{}
 				return l.flush()
 			}
 		}
-		size, _ := l.item.parse(p)
-		if l.budget -= itemCost; l.hear(&l.item) {
+		size, _ := l.event.parse(p)
+		if l.budget -= eventCost; l.dispatch(&l.event) {
 			p, l.at = p[size:], l.at+uint64(size) //nolint:gosec // a length
 		} else if !l.flush() {
 			return false
@@ -333,34 +335,34 @@ func (l *Loop) deliver() bool {
 }
 
 // dispatch passes an event to its consumers. It returns false if buffered events must be flushed first.
-func (l *Loop) hear(it *Item) bool {
-	if it.Kind != Lost && it.Kind != Back {
-		return l.give(l.audiences[it.Kind], it)
+func (l *Loop) dispatch(ev *Event) bool {
+	if ev.Kind != StreamLost && ev.Kind != StreamRestored {
+		return l.dispatchTo(l.consumers[ev.Kind], ev)
 	}
-	for ; l.told < len(l.all); l.told++ {
-		if !l.give(l.all[l.told], it) {
+	for ; l.notified < len(l.all); l.notified++ {
+		if !l.dispatchTo(l.all[l.notified], ev) {
 			return false
 		}
 	}
-	l.told = 0
+	l.notified = 0
 	return true
 }
 
-func (l *Loop) give(a Audience, it *Item) bool {
+func (l *Loop) dispatchTo(a Consumer, ev *Event) bool {
 	switch {
 	case a == nil:
 		return true
-	case l.collects != nil && l.collects != a:
+	case l.buffering != nil && l.buffering != a:
 		return false
 	}
-	l.collects = a
-	return a.Hear(it, &l.budget)
+	l.buffering = a
+	return a.Consume(ev, &l.budget)
 }
 
 func (l *Loop) flush() bool {
-	if l.collects != nil && !l.collects.Flush(&l.budget) {
+	if l.buffering != nil && !l.buffering.Flush(&l.budget) {
 		return false
 	}
-	l.collects = nil
+	l.buffering = nil
 	return true
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // outbox is a queue of frames that is written to a connection.
-type outlet struct {
+type outbox struct {
 	sync.Mutex
 	queue
 	to *writer // nil while disconnected
@@ -25,7 +25,7 @@ type writer struct {
 }
 
 // attach replaces the connection. Its writeLoop will start at offset at. The caller must hold the mutex.
-func (o *outlet) begin(nc net.Conn, at uint64) *writer {
+func (o *outbox) attach(nc net.Conn, at uint64) *writer {
 	o.stop()
 	w := &writer{nc: nc, at: at, more: make(chan struct{}, 1)}
 	if sc, ok := nc.(syscall.Conn); ok {
@@ -44,7 +44,7 @@ func (o *outlet) begin(nc net.Conn, at uint64) *writer {
 }
 
 // stop makes writeLoop return. The caller must hold the mutex.
-func (o *outlet) stop() {
+func (o *outbox) stop() {
 	if o.to != nil {
 		close(o.to.more)
 		o.to = nil
@@ -52,19 +52,19 @@ func (o *outlet) stop() {
 }
 
 // next returns the next bytes to write. The caller must hold the mutex.
-func (o *outlet) next(w *writer) []byte {
+func (o *outbox) next(w *writer) []byte {
 	w.at = max(w.at, o.start) // guards against a peer that acknowledges unsent bytes
 	return o.from(w.at)
 }
 
 // put queues a frame and wakes writeLoop. The caller must hold the mutex.
-func (o *outlet) put(it *Item) {
-	o.add(it)
+func (o *outbox) put(ev *Event) {
+	o.add(ev)
 	o.wake()
 }
 
 // wake wakes writeLoop if it is idle and there is output. The caller must hold the mutex.
-func (o *outlet) wake() {
+func (o *outbox) wake() {
 	if w := o.to; w != nil && w.idle && w.at < o.end {
 		w.idle = false
 		w.more <- struct{}{} // cannot block: writeLoop has consumed the previous signal
@@ -73,15 +73,15 @@ func (o *outlet) wake() {
 
 // writeNow writes small output on the caller's goroutine, which is cheaper than waking writeLoop. It never blocks:
 // writeLoop sends whatever is left. The caller must hold the mutex.
-func (o *outlet) writeNow() {
-	if w := o.to; w != nil && w.idle && w.raw != nil && w.at < o.end && o.end-w.at <= mostChunk {
+func (o *outbox) writeNow() {
+	if w := o.to; w != nil && w.idle && w.raw != nil && w.at < o.end && o.end-w.at <= maxChunk {
 		_ = w.raw.Write(w.write) // writeLoop will get the same error
 	}
 	o.wake()
 }
 
 // writeLoop writes until the connection fails or stop is called. If keep is set, written frames stay queued.
-func (o *outlet) pump(w *writer, keep bool) {
+func (o *outbox) writeLoop(w *writer, keep bool) {
 	for written := 0; ; {
 		o.Lock()
 		if o.to != w {

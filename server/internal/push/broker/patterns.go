@@ -11,29 +11,29 @@ import (
 // Patterns indexes glob patterns by their literal prefix or suffix. A name is matched only against patterns that share
 // its prefix or suffix, and those that have neither. The zero value is an empty index.
 type Patterns[V any] struct {
-	heads, tails shelves[V]
-	bytes        int // total length of all patterns
+	prefixes, suffixes literalIndex[V]
+	bytes              int // total length of all patterns
 }
 
 // literalIndex buckets patterns by the literal text at one end.
-type shelves[V any] struct {
-	by      map[string][]filed[V]
-	count   [maxPlain + 1]int32 // number of buckets for each literal length
-	lengths uint64              // bit i is set if count[i] > 0
+type literalIndex[V any] struct {
+	buckets map[string][]patternEntry[V]
+	count   [maxLiteral + 1]int32 // number of buckets for each literal length
+	lengths uint64                // bit i is set if count[i] > 0
 }
 
-type filed[V any] struct {
+type patternEntry[V any] struct {
 	pattern []byte
 	value   V
 }
 
 // maxLiteral is how many bytes of a literal prefix or suffix are indexed.
-const maxPlain = 63
+const maxLiteral = 63
 
 const special = `*?[]\`
 
 // literalEnds returns the prefix and suffix that every name matching the pattern must have.
-func plainEnds(pattern string) (head, tail string) {
+func literalEnds(pattern string) (head, tail string) {
 	head, tail = pattern, pattern[strings.LastIndexAny(pattern, special)+1:]
 	if i := strings.IndexAny(pattern, special); i >= 0 {
 		head = pattern[:i]
@@ -41,62 +41,62 @@ func plainEnds(pattern string) (head, tail string) {
 	if strings.Contains(pattern, "[") { // an unclosed character class may extend to the end
 		tail = ""
 	}
-	return head[:min(len(head), maxPlain)], tail[max(0, len(tail)-maxPlain):]
+	return head[:min(len(head), maxLiteral)], tail[max(0, len(tail)-maxLiteral):]
 }
 
 // bucketFor picks the smaller of a new pattern's prefix and suffix buckets.
-func (p *Patterns[V]) place(pattern string) (*shelves[V], string) {
-	head, tail := plainEnds(pattern)
-	if tail != "" && (head == "" || len(p.tails.by[tail]) < len(p.heads.by[head])) {
-		return &p.tails, tail
+func (p *Patterns[V]) bucketFor(pattern string) (*literalIndex[V], string) {
+	head, tail := literalEnds(pattern)
+	if tail != "" && (head == "" || len(p.suffixes.buckets[tail]) < len(p.prefixes.buckets[head])) {
+		return &p.suffixes, tail
 	}
-	return &p.heads, head
+	return &p.prefixes, head
 }
 
 // BucketSize returns the number of patterns in the bucket that pattern would be added to.
-func (p *Patterns[V]) Alike(pattern string) int {
-	s, text := p.place(pattern)
-	return len(s.by[text])
+func (p *Patterns[V]) BucketSize(pattern string) int {
+	s, text := p.bucketFor(pattern)
+	return len(s.buckets[text])
 }
 
 // Add indexes a pattern, which must not be present yet.
 func (p *Patterns[V]) Add(pattern string, v V) {
-	s, text := p.place(pattern)
-	if s.by == nil {
-		s.by = map[string][]filed[V]{}
+	s, text := p.bucketFor(pattern)
+	if s.buckets == nil {
+		s.buckets = map[string][]patternEntry[V]{}
 	}
 	p.bytes += len(pattern)
-	list := s.by[text]
+	list := s.buckets[text]
 	if len(list) == 0 {
 		s.count[len(text)]++
 		s.lengths |= 1 << len(text)
 	}
-	s.by[text] = append(list, filed[V]{[]byte(pattern), v})
+	s.buckets[text] = append(list, patternEntry[V]{[]byte(pattern), v})
 }
 
 // Remove deletes a pattern from the index.
 func (p *Patterns[V]) Remove(pattern string) {
-	if head, tail := plainEnds(pattern); p.heads.remove(head, pattern) || p.tails.remove(tail, pattern) {
+	if head, tail := literalEnds(pattern); p.prefixes.remove(head, pattern) || p.suffixes.remove(tail, pattern) {
 		p.bytes -= len(pattern)
 	}
 }
 
-func (s *shelves[V]) remove(text, pattern string) bool {
-	list := s.by[text]
-	i := slices.IndexFunc(list, func(f filed[V]) bool { return string(f.pattern) == pattern })
+func (s *literalIndex[V]) remove(text, pattern string) bool {
+	list := s.buckets[text]
+	i := slices.IndexFunc(list, func(f patternEntry[V]) bool { return string(f.pattern) == pattern })
 	switch {
 	case i < 0:
 		return false
 	case len(list) > 1:
-		s.by[text] = slices.Delete(list, i, i+1)
+		s.buckets[text] = slices.Delete(list, i, i+1)
 		return true
 	}
-	delete(s.by, text)
+	delete(s.buckets, text)
 	if s.count[len(text)]--; s.count[len(text)] == 0 {
 		s.lengths &^= 1 << len(text)
 	}
 	if s.lengths == 0 {
-		s.by = nil // Go maps never shrink
+		s.buckets = nil // Go maps never shrink
 	}
 	return true
 }
@@ -113,26 +113,26 @@ func (p *Patterns[V]) Match(dst []V, name []byte) []V {
 }
 
 // SearchCost describes the work done by a search.
-type Effort struct {
-	Steps   int // a step takes 2 to 3 ns
-	GivenUp int // patterns that exceeded their step budget
+type SearchCost struct {
+	Steps      int // a step takes 2 to 3 ns
+	OverBudget int // patterns that exceeded their step budget
 }
 
 // Search is like Match, and also returns the cost.
-func (p *Patterns[V]) Search(dst []V, name []byte) (_ []V, e Effort) {
-	var room [8][]filed[V]
-	lists, count := room[:0], 0
-	meet := func(list []filed[V]) {
+func (p *Patterns[V]) Search(dst []V, name []byte) (_ []V, e SearchCost) {
+	var buf [8][]patternEntry[V]
+	lists, count := buf[:0], 0
+	addBucket := func(list []patternEntry[V]) {
 		if len(list) > 0 {
 			lists, count = append(lists, list), count+len(list)
 		}
 	}
-	fit := ^uint64(0) >> (maxPlain - min(len(name), maxPlain))
-	for m := p.heads.lengths & fit; m != 0; m &= m - 1 {
-		meet(p.heads.by[string(name[:bits.TrailingZeros64(m)])])
+	fit := ^uint64(0) >> (maxLiteral - min(len(name), maxLiteral))
+	for m := p.prefixes.lengths & fit; m != 0; m &= m - 1 {
+		addBucket(p.prefixes.buckets[string(name[:bits.TrailingZeros64(m)])])
 	}
-	for m := p.tails.lengths & fit; m != 0; m &= m - 1 {
-		meet(p.tails.by[string(name[len(name)-bits.TrailingZeros64(m):])])
+	for m := p.suffixes.lengths & fit; m != 0; m &= m - 1 {
+		addBucket(p.suffixes.buckets[string(name[len(name)-bits.TrailingZeros64(m):])])
 	}
 	share := searchSteps / max(count, 1)
 	for _, list := range lists {
@@ -142,7 +142,7 @@ func (p *Patterns[V]) Search(dst []V, name []byte) (_ []V, e Effort) {
 			if e.Steps += steps + 1; matches {
 				dst = append(dst, list[i].value)
 			} else if steps > bound {
-				e.GivenUp++
+				e.OverBudget++
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // TestPatternsAgainstAll compares the index with matching every pattern.
 func TestPatternsAgainstAll(t *testing.T) {
-	long := strings.Repeat("a", maxPlain-1)
+	long := strings.Repeat("a", maxLiteral-1)
 	text := func(parts ...string) *rapid.Generator[string] {
 		return rapid.Map(rapid.SliceOfN(rapid.SampledFrom(parts), 0, 5), func(p []string) string { return strings.Join(p, "") })
 	}
@@ -41,7 +41,7 @@ func TestPatternsAgainstAll(t *testing.T) {
 		for pattern := range all {
 			p.Remove(pattern)
 		}
-		if p.bytes != 0 || p.heads.by != nil || p.tails.by != nil {
+		if p.bytes != 0 || p.prefixes.buckets != nil || p.suffixes.buckets != nil {
 			t.Fatalf("something is left: %+v", p)
 		}
 	})
@@ -50,12 +50,12 @@ func TestPatternsAgainstAll(t *testing.T) {
 // TestCostlyPatterns checks that worst-case patterns stay within the step budget, and that cheap ones still match.
 func TestCostlyPatterns(t *testing.T) {
 	var p Patterns[string]
-	for i := range MaxAlike {
+	for i := range MaxBucketSize {
 		p.Add(fmt.Sprint("*", strings.Repeat("a", 500), "[", strings.Repeat("b", 400), i, "]*"), "costly")
 	}
 	p.Add("aa*", "cheap")
 	found, effort := p.Search(nil, []byte(strings.Repeat("a", 1<<20)))
-	if !slices.Equal(found, []string{"cheap"}) || effort.GivenUp != MaxAlike || effort.Steps > searchSteps+2*p.bytes {
+	if !slices.Equal(found, []string{"cheap"}) || effort.OverBudget != MaxBucketSize || effort.Steps > searchSteps+2*p.bytes {
 		t.Errorf("found %q with %+v", found, effort)
 	}
 }

@@ -14,76 +14,76 @@ import (
 // only while a node has subscriptions or is being waited for: idle connections cost nothing.
 const (
 	ticksInTimeout = 8
-	beatTicks      = 2                  // heartbeat interval of a node with subscriptions
+	heartbeatTicks = 2                  // heartbeat interval of a node with subscriptions
 	downTicks      = 4                  // silence after which a node is dropped if the leader considers it down
-	patienceTicks  = 2 * ticksInTimeout // silence after which any node is dropped
+	timeoutTicks   = 2 * ticksInTimeout // silence after which any node is dropped
 )
 
 // peerState is the broker's view of the other nodes.
-type watched struct {
-	listeners map[ring.NodeID]*listener
-	sources   map[ring.NodeID]*source
-	m         *ring.Map           // the map that sources reflects; nil until the broker is active
-	awaited   map[ring.NodeID]int // ticks spent waiting for each node whose subscriptions are unknown
-	lease     time.Duration       // latest known expiry of this node's lease
-	awoke     time.Duration       // when this node last started or regained its lease
-	ticks     int
+type peerState struct {
+	listeners   map[ring.NodeID]*listener
+	sources     map[ring.NodeID]*source
+	m           *ring.Map           // the map that sources reflects; nil until the broker is active
+	awaited     map[ring.NodeID]int // ticks spent waiting for each node whose subscriptions are unknown
+	lease       time.Duration       // latest known expiry of this node's lease
+	activeSince time.Duration       // when this node last started or regained its lease
+	ticks       int
 }
 
 // Start starts the monitor goroutine, which connects to the other nodes once all support the protocol.
-func (n *Broker) Start() { n.opt.Go(n.watch) }
+func (b *Broker) Start() { b.opt.Go(b.monitor) }
 
 // Refresh makes the monitor goroutine recheck the cluster map and the peers. It never blocks.
-func (n *Broker) Look() {
+func (b *Broker) Refresh() {
 	select {
-	case n.kick <- struct{}{}:
+	case b.kick <- struct{}{}:
 	default:
 	}
 }
 
 // LeaseRenewed must be called with the expiry of each new lease. After a gap between leases the broker relearns all
 // subscriptions, because peers may have dropped this node and stopped sending updates.
-func (n *Broker) Leased(until time.Duration) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	lapsed := n.mu.lease != 0 && n.mu.lease <= clock.Mono() && until > clock.Mono()
-	n.mu.lease = max(n.mu.lease, until)
+func (b *Broker) LeaseRenewed(until time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	expired := b.mu.lease != 0 && b.mu.lease <= clock.Mono() && until > clock.Mono()
+	b.mu.lease = max(b.mu.lease, until)
 	switch {
-	case n.mu.m == nil:
-		n.Look()
-	case lapsed:
-		for _, l := range n.mu.listeners {
+	case b.mu.m == nil:
+		b.Refresh()
+	case expired:
+		for _, l := range b.mu.listeners {
 			l.out.Lock()
-			l.hangUp()
-			l.silent.Store(0)
+			l.disconnect()
+			l.silentTicks.Store(0)
 			l.out.Unlock()
 		}
-		for _, s := range n.mu.sources {
+		for _, s := range b.mu.sources {
 			s.dialSoon()
 		}
-		n.awaitAll()
-		n.Look()
+		b.awaitAll()
+		b.Refresh()
 	}
 }
 
 // Warming reports whether this node has yet to learn the subscriptions of other nodes. Before its first lease it does
 // not know the protocol level, and so not whether there can be any.
-func (n *Broker) Warming() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return !n.informed.Load() && (n.mu.lease == 0 || n.Possible())
+func (b *Broker) Warming() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.warm.Load() && (b.mu.lease == 0 || b.Supported())
 }
 
-func (n *Broker) watch() {
+func (b *Broker) monitor() {
 	var next <-chan time.Time
 	for tick := false; ; {
-		if n.look(tick) && next == nil {
-			next = time.After(n.opt.NodeTimeout / ticksInTimeout)
+		if b.checkPeers(tick) && next == nil {
+			next = time.After(b.opt.NodeTimeout / ticksInTimeout)
 		}
 		select {
-		case <-n.opt.Context.Done():
+		case <-b.opt.Context.Done():
 			return
-		case <-n.kick:
+		case <-b.kick:
 			tick = false
 		case <-next:
 			tick, next = true, nil
@@ -92,183 +92,183 @@ func (n *Broker) watch() {
 }
 
 // checkPeers applies map changes and timeouts, and reports whether further ticks are needed.
-func (n *Broker) look(tick bool) (busy bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.follow() {
+func (b *Broker) checkPeers(tick bool) (busy bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.applyMap() {
 		return false
 	}
 	if tick {
-		n.mu.ticks++
+		b.mu.ticks++
 	}
-	for _, s := range n.mu.sources {
-		busy = n.lookAtSource(s, tick) || busy
+	for _, s := range b.mu.sources {
+		busy = b.checkSource(s, tick) || busy
 	}
-	for _, l := range n.mu.listeners {
-		busy = n.lookAtListener(l, tick) || busy
+	for _, l := range b.mu.listeners {
+		busy = b.checkListener(l, tick) || busy
 	}
-	for id, ticks := range n.mu.awaited {
+	for id, ticks := range b.mu.awaited {
 		if tick {
-			n.mu.awaited[id]++
+			b.mu.awaited[id]++
 		}
-		if !n.awaits(id, ticks) {
-			delete(n.mu.awaited, id)
+		if !b.shouldAwait(id, ticks) {
+			delete(b.mu.awaited, id)
 		}
 	}
-	if len(n.mu.awaited) == 0 && !n.informed.Swap(true) {
-		n.opt.Warmed()
-		n.wakeAll()
+	if len(b.mu.awaited) == 0 && !b.warm.Swap(true) {
+		b.opt.Warmed()
+		b.wakeAll()
 	}
-	return busy || len(n.mu.awaited) > 0
+	return busy || len(b.mu.awaited) > 0
 }
 
 // applyMap adds and removes sources to match the cluster map. It returns false until this node is a member and all
 // nodes support the protocol. The caller must hold b.mu.
-func (n *Broker) follow() bool {
-	m, first := n.opt.Map(), n.mu.m == nil
-	if first && (!n.Possible() || m.IndexOf(n.opt.Self) == ring.None) {
+func (b *Broker) applyMap() bool {
+	m, first := b.opt.Map(), b.mu.m == nil
+	if first && (!b.Supported() || m.IndexOf(b.opt.Self) == ring.None) {
 		return false
 	}
-	if m == n.mu.m {
+	if m == b.mu.m {
 		return true
 	}
-	n.mu.m = m
-	for id, s := range n.mu.sources {
+	b.mu.m = m
+	for id, s := range b.mu.sources {
 		if m.IndexOf(id) == ring.None {
 			s.ch.Close()
-			delete(n.mu.sources, id)
+			delete(b.mu.sources, id)
 		}
 	}
 	var added []*source
 	for i := range m.Nodes {
 		id := m.Nodes[i].ID
-		if id == n.opt.Self {
+		if id == b.opt.Self {
 			continue
 		}
-		if n.mu.sources[id] == nil {
-			n.mu.sources[id] = newSource(n, id)
-			added = append(added, n.mu.sources[id])
+		if b.mu.sources[id] == nil {
+			b.mu.sources[id] = newSource(b, id)
+			added = append(added, b.mu.sources[id])
 		}
-		n.mu.sources[id].ch.SetAddr(m.Nodes[i].Bus)
+		b.mu.sources[id].ch.SetAddr(m.Nodes[i].Bus)
 	}
-	sources := slices.Collect(maps.Values(n.mu.sources))
-	n.sources.Store(&sources) // publish before they connect, so that they miss no subscription update
+	sources := slices.Collect(maps.Values(b.mu.sources))
+	b.sources.Store(&sources) // publish before they connect, so that they miss no subscription update
 	for _, s := range added {
-		n.opt.Go(func() { s.ch.Run(s.serve) })
+		b.opt.Go(func() { s.ch.Run(s.serve) })
 	}
 	if first {
-		n.awaitAll()
-	} else if clock.Mono()-n.mu.awoke < n.opt.NodeTimeout*patienceTicks/ticksInTimeout {
+		b.awaitAll()
+	} else if clock.Mono()-b.mu.activeSince < b.opt.NodeTimeout*timeoutTicks/ticksInTimeout {
 		for _, s := range added { // this node's first map may have been stale
-			n.mu.awaited[s.id] = 0
-			n.informed.Store(false)
+			b.mu.awaited[s.id] = 0
+			b.warm.Store(false)
 		}
 	}
-	n.wakeLoops()
+	b.wakeLoops()
 	return true
 }
 
 // awaitAll pauses publishers until every other node has sent its subscriptions. The caller must hold b.mu.
-func (n *Broker) awaitAll() {
-	n.mu.awaited, n.mu.awoke = map[ring.NodeID]int{}, clock.Mono()
-	for id := range n.mu.sources {
-		n.mu.awaited[id] = 0
+func (b *Broker) awaitAll() {
+	b.mu.awaited, b.mu.activeSince = map[ring.NodeID]int{}, clock.Mono()
+	for id := range b.mu.sources {
+		b.mu.awaited[id] = 0
 	}
-	n.informed.Store(false)
+	b.warm.Store(false)
 }
 
 // shouldAwait reports whether to keep waiting for a node's subscriptions. The caller must hold b.mu.
-func (n *Broker) awaits(id ring.NodeID, ticks int) bool {
-	if l := n.mu.listeners[id]; l != nil {
+func (b *Broker) shouldAwait(id ring.NodeID, ticks int) bool {
+	if l := b.mu.listeners[id]; l != nil {
 		l.out.Lock()
 		defer l.out.Unlock()
 		if l.conn != nil { // no timeout here: sending many subscriptions takes long
-			return !l.told
+			return !l.synced
 		}
 	}
-	return ticks < patienceTicks && !n.isGone(id)
+	return ticks < timeoutTicks && !b.isGone(id)
 }
 
 // isGone reports whether a node has been removed, refuses connections or is down. The caller must hold b.mu.
-func (n *Broker) isGone(id ring.NodeID) bool {
-	s := n.mu.sources[id]
-	return s == nil || s.refused.Load() || n.opt.Down(id)
+func (b *Broker) isGone(id ring.NodeID) bool {
+	s := b.mu.sources[id]
+	return s == nil || s.refused.Load() || b.opt.Down(id)
 }
 
 // shouldDrop reports whether to drop a peer after the given ticks of silence. The caller must hold b.mu.
-func (n *Broker) isOver(id ring.NodeID, connected bool, silent int32) bool {
-	return silent >= patienceTicks || (!connected || silent >= downTicks) && n.isGone(id)
+func (b *Broker) shouldDrop(id ring.NodeID, connected bool, silentTicks int32) bool {
+	return silentTicks >= timeoutTicks || (!connected || silentTicks >= downTicks) && b.isGone(id)
 }
 
-func (n *Broker) lookAtSource(s *source, tick bool) (busy bool) {
-	if s.givenUp.Load() {
+func (b *Broker) checkSource(s *source, tick bool) (busy bool) {
+	if s.dropped.Load() {
 		return false
 	}
-	if s.heard.Load() && n.self.wishes.Load() == 0 && s.synced.Load() >= n.syncs.Load() {
-		s.silent.Store(0)
+	if s.streaming.Load() && b.self.subs.Load() == 0 && s.synced.Load() >= b.syncs.Load() {
+		s.silentTicks.Store(0)
 		return false
 	}
 	if tick && !s.blocked.Load() {
-		s.silent.Add(1)
+		s.silentTicks.Add(1)
 	}
-	if tick && n.mu.ticks%beatTicks == 0 {
+	if tick && b.mu.ticks%heartbeatTicks == 0 {
 		s.sync()
 	}
 	s.out.Lock()
 	defer s.out.Unlock()
-	if !n.isOver(s.id, s.conn != nil, s.silent.Load()) {
+	if !b.shouldDrop(s.id, s.conn != nil, s.silentTicks.Load()) {
 		return true
 	}
-	s.hangUp()
-	s.givenUp.Store(true)
-	n.wakeLoops()
+	s.disconnect()
+	s.dropped.Store(true)
+	b.wakeLoops()
 	return false
 }
 
-func (n *Broker) lookAtListener(l *listener, tick bool) (busy bool) {
+func (b *Broker) checkListener(l *listener, tick bool) (busy bool) {
 	l.out.Lock()
 	connected := l.conn != nil
-	quiet := connected && l.told && l.wishes.Load() == 0 && l.out.len() == 0
-	if tick && connected && !quiet && (l.wished || !l.told) {
+	quiet := connected && l.synced && l.subs.Load() == 0 && l.out.len() == 0
+	if tick && connected && !quiet && (l.subsChanged || !l.synced) {
 		// Send a heartbeat: the peer's sync may be queued behind millions of subscriptions, and would time out.
-		l.answer(Stamp{})
+		l.sendSynced(Stamp{})
 	}
 	l.out.Unlock()
 	switch {
 	case quiet:
-		l.silent.Store(0)
+		l.silentTicks.Store(0)
 		return false
 	case tick:
-		l.silent.Add(1)
+		l.silentTicks.Add(1)
 	}
-	if !l.gone.Load() && !n.isOver(l.id, connected, l.silent.Load()) {
+	if !l.dropped.Load() && !b.shouldDrop(l.id, connected, l.silentTicks.Load()) {
 		return true
 	}
-	if !l.gone.Load() && l.wishes.Load() > 0 && !n.isGone(l.id) {
-		n.miss(l.id, "the node is unresponsive")
+	if !l.dropped.Load() && l.subs.Load() > 0 && !b.isGone(l.id) {
+		b.logEventLoss(l.id, "the node is unresponsive")
 	}
-	n.forget(l)
+	b.removeListener(l)
 	return false
 }
 
 // removeListener drops l and sweeps its subscriptions in the background. The caller must hold b.mu.
-func (n *Broker) forget(l *listener) {
+func (b *Broker) removeListener(l *listener) {
 	l.out.Lock()
-	l.end()
+	l.drop()
 	l.out.Unlock()
-	delete(n.mu.listeners, l.id)
-	n.showListeners()
-	n.opt.Go(func() { n.wishes.sweep(l, math.MaxUint32) })
+	delete(b.mu.listeners, l.id)
+	b.publishListeners()
+	b.opt.Go(func() { b.subs.sweep(l, math.MaxUint32) })
 }
 
-func (n *Broker) showListeners() {
-	listeners := slices.Collect(maps.Values(n.mu.listeners))
-	n.listeners.Store(&listeners)
+func (b *Broker) publishListeners() {
+	listeners := slices.Collect(maps.Values(b.mu.listeners))
+	b.listeners.Store(&listeners)
 }
 
 // wakeAll makes all loops retry the requests that wait for Ready.
-func (n *Broker) wakeAll() {
-	for _, l := range n.loops {
+func (b *Broker) wakeAll() {
+	for _, l := range b.loops {
 		l.retry.Store(true)
 		l.wake()
 	}

@@ -21,15 +21,15 @@ type chunk struct {
 }
 
 // Chunk sizes in bytes, unless one frame is longer. A queue starts small, and uses maxChunk only under a backlog.
-const leastChunk, usualChunk, mostChunk = 1 << 10, 16 << 10, 64 << 10
+const minChunk, defaultChunk, maxChunk = 1 << 10, 16 << 10, 64 << 10
 
 func (q *queue) len() int { return int(q.end - q.start) } //nolint:gosec // it is in memory
 
 // grow advances the end by n bytes, and returns the chunk to which the caller must append them.
-func (q *queue) room(n int) *chunk {
+func (q *queue) grow(n int) *chunk {
 	last := len(q.chunks) - 1
 	if last < 0 || cap(q.chunks[last].b)-len(q.chunks[last].b) < n {
-		size := max(leastChunk, int(min(q.end, usualChunk)), min(2*q.len(), mostChunk))
+		size := max(minChunk, int(min(q.end, defaultChunk)), min(2*q.len(), maxChunk))
 		q.chunks = append(q.chunks, chunk{q.end, longcopy.Room(max(n, size))})
 		last++
 	}
@@ -37,36 +37,36 @@ func (q *queue) room(n int) *chunk {
 	return &q.chunks[last]
 }
 
-func (q *queue) add(it *Item) {
-	c := q.room(it.size())
-	c.b = it.appendTo(c.b)
+func (q *queue) add(ev *Event) {
+	c := q.grow(ev.size())
+	c.b = ev.appendTo(c.b)
 }
 
 // addFrames appends complete frames. If p is longer than maxChunk it is retained, and must not be modified.
 func (q *queue) addFrames(p []byte) {
-	if len(p) > mostChunk {
+	if len(p) > maxChunk {
 		q.chunks = append(q.chunks, chunk{q.end, slices.Clip(p)})
 		q.end += uint64(len(p))
 		return
 	}
-	c := q.room(len(p))
+	c := q.grow(len(p))
 	c.b = append(c.b, p...)
 }
 
 // sharedFrame encodes a large event once for all queues. It returns nil for a small or an oversized event.
-func share(it *Item) []byte {
-	if it.size() <= mostChunk || it.tooLong() {
+func sharedFrame(ev *Event) []byte {
+	if ev.size() <= maxChunk || ev.tooLong() {
 		return nil
 	}
-	return it.appendTo(longcopy.Room(it.size()))
+	return ev.appendTo(longcopy.Room(ev.size()))
 }
 
 // addShared appends an event. frame is the result of sharedFrame.
-func (q *queue) addShared(it *Item, frame []byte) {
+func (q *queue) addShared(ev *Event, frame []byte) {
 	if frame != nil {
 		q.addFrames(frame)
 	} else {
-		q.add(it)
+		q.add(ev)
 	}
 }
 
@@ -85,7 +85,7 @@ func (q *queue) drop(upTo uint64) {
 	q.start = max(q.start, upTo)
 	for len(q.chunks) > 0 {
 		c := &q.chunks[0]
-		if c.at+uint64(len(c.b)) > q.start || len(q.chunks) == 1 && cap(c.b) <= mostChunk {
+		if c.at+uint64(len(c.b)) > q.start || len(q.chunks) == 1 && cap(c.b) <= maxChunk {
 			return
 		}
 		*c = chunk{}

@@ -12,9 +12,9 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func someItem(t *rapid.T) *Item {
-	size := rapid.SampledFrom([]int{0, 1, 100, leastChunk, usualChunk, mostChunk - headBytes, mostChunk, 3 * mostChunk}).Draw(t, "size")
-	return &Item{
+func drawEvent(t *rapid.T) *Event {
+	size := rapid.SampledFrom([]int{0, 1, 100, minChunk, defaultChunk, maxChunk - headBytes, maxChunk, 3 * maxChunk}).Draw(t, "size")
+	return &Event{
 		Kind: Channel, Stamp: Stamp{rapid.Uint64Range(0, 1).Draw(t, "origin"), rapid.Uint64Range(0, 1).Draw(t, "number")},
 		Name: rapid.SliceOfN(rapid.Byte(), 0, 3).Draw(t, "name"), Body: bytes.Repeat([]byte{rapid.Byte().Draw(t, "body")}, size),
 	}
@@ -28,9 +28,9 @@ func TestQueue(t *testing.T) {
 		var shownAt uint64
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
-				it := someItem(t)
-				q.addShared(it, share(it))
-				all = it.appendTo(all)
+				ev := drawEvent(t)
+				q.addShared(ev, sharedFrame(ev))
+				all = ev.appendTo(all)
 			},
 			"drop": func(t *rapid.T) { q.drop(rapid.Uint64Range(0, q.end).Draw(t, "up to")) },
 			"read": func(t *rapid.T) {
@@ -45,7 +45,7 @@ func TestQueue(t *testing.T) {
 				}
 			},
 		})
-		if q.drop(q.end); q.len() != 0 || len(q.chunks) > 1 || len(q.chunks) == 1 && cap(q.chunks[0].b) > mostChunk {
+		if q.drop(q.end); q.len() != 0 || len(q.chunks) > 1 || len(q.chunks) == 1 && cap(q.chunks[0].b) > maxChunk {
 			t.Fatalf("%d chunks are kept", len(q.chunks))
 		}
 	})
@@ -55,16 +55,16 @@ func TestQueue(t *testing.T) {
 func TestReader(t *testing.T) {
 	testenv.Property(t, 100, func(t *rapid.T) {
 		var all, got []byte
-		for _, it := range rapid.SliceOfN(rapid.Custom(someItem), 0, 8).Draw(t, "items") {
-			all = it.appendTo(all)
+		for _, ev := range rapid.SliceOfN(rapid.Custom(drawEvent), 0, 8).Draw(t, "items") {
+			all = ev.appendTo(all)
 		}
 		cut := rapid.IntRange(0, len(all)).Draw(t, "cut")
-		r := reader{r: io.MultiReader(iotest.HalfReader(bytes.NewReader(all[:cut])), bytes.NewReader(all[cut:])), heard: func() {}}
+		r := reader{r: io.MultiReader(iotest.HalfReader(bytes.NewReader(all[:cut])), bytes.NewReader(all[cut:])), onRead: func() {}}
 		p, err := r.next()
 		for ; err == nil; p, err = r.next() {
-			for it := new(Item); len(p) > 0; {
-				size, _ := it.parse(p)
-				got, p = it.appendTo(got), p[size:]
+			for ev := new(Event); len(p) > 0; {
+				size, _ := ev.parse(p)
+				got, p = ev.appendTo(got), p[size:]
 			}
 		}
 		if !errors.Is(err, io.EOF) || !bytes.Equal(got, all) {

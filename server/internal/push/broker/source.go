@@ -16,42 +16,42 @@ import (
 )
 
 // Backoff for redialing a source. A node that starts dials its peers, which cuts their backoff short.
-const redialLeast, redialMost = 10 * time.Millisecond, time.Second
+const minRedial, maxRedial = 10 * time.Millisecond, time.Second
 
 // maxUnsentBytes limits the subscription updates queued for a source. On overflow the connection is closed, and the
 // next one sends only the subscriptions that still exist.
-const maxUntold = 128 << 20
+const maxUnsentBytes = 128 << 20
 
 // source is the receiving end of the event stream from another node.
 type source struct {
-	n  *Broker
-	id ring.NodeID
-	ch *bus.Channel
+	broker *Broker
+	id     ring.NodeID
+	ch     *bus.Channel
 
-	synced    atomic.Uint64 // highest sync number that the peer has echoed
-	connected atomic.Bool
-	heard     atomic.Bool  // the peer has confirmed all subscriptions on this connection
-	refused   atomic.Bool  // the last dial found no process, or one that is shutting down
-	givenUp   atomic.Bool  // syncs do not wait for the peer until it reconnects
-	blocked   atomic.Bool  // reading is paused because the loops lag behind the inbox
-	silent    atomic.Int32 // ticks since the peer last sent anything
+	synced      atomic.Uint64 // highest sync number that the peer has echoed
+	connected   atomic.Bool
+	streaming   atomic.Bool  // the peer has confirmed all subscriptions on this connection
+	refused     atomic.Bool  // the last dial found no process, or one that is shutting down
+	dropped     atomic.Bool  // syncs do not wait for the peer until it reconnects
+	blocked     atomic.Bool  // reading is paused because the loops lag behind the inbox
+	silentTicks atomic.Int32 // ticks since the peer last sent anything
 
 	stream, at uint64 // stream ID and read offset; reading goroutine only
 	dials      uint64 // see hello; reading goroutine only
 
-	out   outlet   // subscription updates; its mutex guards the fields below
-	conn  net.Conn // nil while disconnected
-	told  bool     // all subscriptions have been queued on conn
-	round uint64   // counts connections; only the reading goroutine changes it
+	out        outbox   // subscription updates; its mutex guards the fields below
+	conn       net.Conn // nil while disconnected
+	sentAll    bool     // all subscriptions have been queued on conn
+	generation uint64   // counts connections; only the reading goroutine changes it
 }
 
 func newSource(n *Broker, id ring.NodeID) *source {
-	s := &source{n: n, id: id, dials: rand.Uint64()}
+	s := &source{broker: n, id: id, dials: rand.Uint64()}
 	s.ch = bus.NewChannel(n.opt.Context, bus.ChannelConfig{
-		Peer: id, Dial: n.opt.Dial, MinBackoff: redialLeast, MaxBackoff: redialMost,
+		Peer: id, Dial: n.opt.Dial, MinBackoff: minRedial, MaxBackoff: maxRedial,
 		DialFailed: func(_ string, err error, _ bool) {
 			s.refused.Store(bus.Refused(err))
-			n.Look()
+			n.Refresh()
 		},
 	})
 	return s
@@ -71,15 +71,15 @@ func (c *sharedConn) Write(p []byte) (int, error) {
 }
 
 // sendSubscription queues a subscription update. It does nothing while disconnected.
-func (s *source) tell(it *Item) {
+func (s *source) sendSubscription(ev *Event) {
 	s.out.Lock()
 	defer s.out.Unlock()
 	switch {
 	case s.conn == nil:
-	case s.out.len() > maxUntold:
-		s.hangUp()
+	case s.out.len() > maxUnsentBytes:
+		s.disconnect()
 	default:
-		s.out.put(it)
+		s.out.put(ev)
 	}
 }
 
@@ -87,16 +87,16 @@ func (s *source) tell(it *Item) {
 func (s *source) sync() {
 	s.out.Lock()
 	defer s.out.Unlock()
-	if s.told && s.out.len() <= maxUntold {
-		s.out.put(signal(frameSync, s.n.syncs.Load(), s.round))
+	if s.sentAll && s.out.len() <= maxUnsentBytes {
+		s.out.put(controlFrame(frameSync, s.broker.syncs.Load(), s.generation))
 	}
 }
 
 // disconnect ends the connection and discards unsent updates. The caller must hold s.out.
-func (s *source) hangUp() {
+func (s *source) disconnect() {
 	if s.conn != nil {
 		_ = s.conn.SetDeadline(time.Unix(1, 0)) // Close may block, so leave it to the reading goroutine
-		s.conn, s.told = nil, false
+		s.conn, s.sentAll = nil, false
 		s.out.stop()
 		s.out.queue = queue{}
 	}
@@ -114,26 +114,26 @@ func (s *source) dialSoon() {
 // serve reads a new connection until it ends. It reports whether the peer kept to the protocol.
 func (s *source) serve(ctx context.Context, nc net.Conn) (useful bool) {
 	s.refused.Store(false)
-	defer s.n.Look()
+	defer s.broker.Refresh()
 	nc = &sharedConn{Conn: nc}
-	r := &reader{r: nc, heard: func() { s.silent.Store(0) }}
-	err := s.greet(nc, r)
+	r := &reader{r: nc, onRead: func() { s.silentTicks.Store(0) }}
+	err := s.handshake(nc, r)
 	if err == nil {
-		defer s.begin(nc)()
+		defer s.attach(nc)()
 		if err = s.read(ctx, nc, r); !errors.Is(err, errFrame) {
 			return true
 		}
 		s.stream = 0 // resuming would replay the malformed frame
 	}
 	if errors.Is(err, errFrame) {
-		s.n.opt.Logger.Warn("closing an inbound event stream after a protocol error", "node", s.id, "err", err)
+		s.broker.opt.Logger.Warn("closing an inbound event stream after a protocol error", "node", s.id, "err", err)
 	}
 	return false
 }
 
 // handshake asks the peer to resume the stream, or to start a new one.
-func (s *source) greet(nc net.Conn, r *reader) error {
-	if s.dials++; s.givenUp.Load() {
+func (s *source) handshake(nc net.Conn, r *reader) error {
+	if s.dials++; s.dropped.Load() {
 		s.stream = 0 // do not resume: a dropped peer's old events would arrive after newer ones
 	}
 	_ = nc.SetDeadline(time.Now().Add(bus.DialTimeout)) // on a broken connection the write fails too
@@ -149,62 +149,62 @@ func (s *source) greet(nc net.Conn, r *reader) error {
 }
 
 // attach starts sending all subscriptions on a new connection, and returns a function that detaches it.
-func (s *source) begin(nc net.Conn) (end func()) {
+func (s *source) attach(nc net.Conn) (end func()) {
 	s.out.Lock()
 	s.conn = nc
-	s.round++
-	w := s.out.begin(nc, 0)
-	s.givenUp.Store(false)
-	s.silent.Store(0)
+	s.generation++
+	w := s.out.attach(nc, 0)
+	s.dropped.Store(false)
+	s.silentTicks.Store(0)
 	s.out.Unlock()
-	s.n.opt.Go(func() {
-		s.out.pump(w, false)
+	s.broker.opt.Go(func() {
+		s.out.writeLoop(w, false)
 		_ = nc.Close()
 	})
-	s.n.opt.Go(func() { s.tellAll(nc) })
+	s.broker.opt.Go(func() { s.sendAllSubscriptions(nc) })
 	s.connected.Store(true)
-	s.n.Look() // restart the timeout, which does not run for a dropped peer
+	s.broker.Refresh() // restart the timeout, which does not run for a dropped peer
 	return func() {
 		s.out.Lock()
-		s.hangUp()
+		s.disconnect()
 		s.out.Unlock()
 		s.connected.Store(false)
-		if s.heard.Swap(false) {
-			s.n.inbox.force(&Item{Kind: Lost, Name: []byte(s.id)})
+		if s.streaming.Swap(false) {
+			s.broker.inbox.force(&Event{Kind: StreamLost, Name: []byte(s.id)})
 		}
 	}
 }
 
 // sendAllSubscriptions sends this node's subscriptions, followed by the first sync. Concurrent changes are sent under
 // the same locks, so the last update for each name is the current one.
-func (s *source) tellAll(nc net.Conn) {
-	stands := func() (ok, crowded bool) {
+func (s *source) sendAllSubscriptions(nc net.Conn) {
+	state := func() (ok, congested bool) {
 		s.out.Lock()
 		defer s.out.Unlock()
 		return s.conn == nc, s.out.len() > highWater
 	}
-	s.n.wishes.each(func(kind Kind, p *part) bool {
-		ok, crowded := stands()
-		for ; ok && crowded; ok, crowded = stands() {
+	s.broker.subs.each(func(kind Kind, p *stripe) bool {
+		ok, congested := state()
+		for ; ok && congested; ok, congested = state() {
 			time.Sleep(time.Millisecond)
 		}
 		p.RLock()
 		defer p.RUnlock()
 		n := 0
-		for name := range p.by {
-			if clients := p.by[name].clients(s.n.self); ok && clients > 0 {
-				s.tell(wishFrame(kind, longcopy.View(name), clients))
+		for name := range p.topics {
+			if clients := p.topics[name].clients(s.broker.self); ok && clients > 0 {
+				s.sendSubscription(subscriptionFrame(kind, longcopy.View(name), clients))
 			}
 			if n++; n%sweepStep == 0 {
 				p.RUnlock()
 				p.RLock() // let waiting goroutines take the lock
 			}
 		}
-		return ok && s.n.self.wishes.Load() > 0
+		return ok && s.broker.self.subs.Load() > 0
 	})
 	s.out.Lock()
 	if s.conn == nc {
-		s.told = true
+		s.sentAll = true
 	}
 	s.out.Unlock()
 	s.sync()
@@ -219,53 +219,53 @@ func (s *source) read(ctx context.Context, nc net.Conn, r *reader) error {
 		if err != nil {
 			return err
 		}
-		if err := s.take(p); err != nil {
+		if err := s.handleFrames(p); err != nil {
 			return err
 		}
-		if s.n.inbox.lags.Load() {
+		if s.broker.inbox.lagging.Load() {
 			s.blocked.Store(true)
-			s.n.inbox.await(ctx, s.n.inbox.mark())
+			s.broker.inbox.await(ctx, s.broker.inbox.watermark())
 			s.blocked.Store(false)
 		}
 		s.at += uint64(len(p))
-		ack = signal(frameAck, s.at, 0).appendTo(ack[:0])
+		ack = controlFrame(frameAck, s.at, 0).appendTo(ack[:0])
 		if _, err := nc.Write(ack); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *source) take(p []byte) error {
-	var it Item
+func (s *source) handleFrames(p []byte) error {
+	var ev Event
 	from := 0
 	for at := 0; at < len(p); {
-		size, _ := it.parse(p[at:])
-		switch it.Kind {
+		size, _ := ev.parse(p[at:])
+		switch ev.Kind {
 		case Channel, Shard, Change, Tracked, Monitor:
 		case frameSynced:
-			s.n.inbox.addFrames(p[from:at])
+			s.broker.inbox.addFrames(p[from:at])
 			from = at + size
-			if it.Stamp.Number == s.round && !s.heard.Swap(true) {
-				s.n.inbox.force(&Item{Kind: Back, Name: []byte(s.id)})
+			if ev.Stamp.Number == s.generation && !s.streaming.Swap(true) {
+				s.broker.inbox.force(&Event{Kind: StreamRestored, Name: []byte(s.id)})
 			}
-			if it.Stamp.Origin > s.synced.Load() {
-				s.synced.Store(it.Stamp.Origin)
-				s.n.wakeLoops()
+			if ev.Stamp.Origin > s.synced.Load() {
+				s.synced.Store(ev.Stamp.Origin)
+				s.broker.wakeLoops()
 			}
 		default:
-			return fmt.Errorf("%w: kind %d in a stream", errFrame, it.Kind)
+			return fmt.Errorf("%w: kind %d in a stream", errFrame, ev.Kind)
 		}
 		at += size
 	}
-	s.n.inbox.addFrames(p[from:])
+	s.broker.inbox.addFrames(p[from:])
 	return nil
 }
 
 // syncedUpTo returns the highest sync number that all sources have echoed, ignoring dropped ones.
-func (n *Broker) syncedUpTo() uint64 {
-	least := n.syncs.Load()
-	for _, s := range *n.sources.Load() {
-		if !s.givenUp.Load() {
+func (b *Broker) syncedUpTo() uint64 {
+	least := b.syncs.Load()
+	for _, s := range *b.sources.Load() {
+		if !s.dropped.Load() {
 			least = min(least, s.synced.Load())
 		}
 	}

@@ -4,17 +4,17 @@ import "github.com/ringcache/ringcache/server/internal/push/broker"
 
 // dedupSet remembers the request IDs of recent messages. If a channel's primary dies before it replies, PUBLISH is
 // retried on the next primary, and subscribers must not get the message twice.
-type seen struct {
-	now, before map[broker.Stamp]*uint64 // two generations of bitmaps, each word for 64 consecutive IDs
-	last        broker.Stamp
-	word        *uint64 // cached word for last
+type dedupSet struct {
+	current, previous map[broker.Stamp]*uint64 // two generations of bitmaps, each word for 64 consecutive IDs
+	last              broker.Stamp
+	word              *uint64 // cached word for last
 }
 
 // dedupWords is the number of words in one generation of a dedupSet.
-const seenWords = 16 << 10
+const dedupWords = 16 << 10
 
 // add records a stamp and reports whether it is new. A stamp without an Origin always counts as new.
-func (s *seen) first(st broker.Stamp) bool {
+func (s *dedupSet) add(st broker.Stamp) bool {
 	if st.Origin == 0 {
 		return true
 	}
@@ -27,17 +27,17 @@ func (s *seen) first(st broker.Stamp) bool {
 	return isNew
 }
 
-func (s *seen) wordOf(key broker.Stamp) *uint64 {
-	w := s.now[key]
+func (s *dedupSet) wordOf(key broker.Stamp) *uint64 {
+	w := s.current[key]
 	if w != nil {
 		return w
 	}
-	if w = s.before[key]; w == nil {
+	if w = s.previous[key]; w == nil {
 		w = new(uint64)
 	}
-	if s.now == nil || len(s.now) >= seenWords {
-		s.before, s.now = s.now, map[broker.Stamp]*uint64{}
+	if s.current == nil || len(s.current) >= dedupWords {
+		s.previous, s.current = s.current, map[broker.Stamp]*uint64{}
 	}
-	s.now[key] = w
+	s.current[key] = w
 	return w
 }

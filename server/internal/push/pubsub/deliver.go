@@ -19,8 +19,8 @@ type run struct {
 	// must get all forms of a message before the next message.
 	groups []*group
 
-	group, seat int       // indexes of the next receiver
-	written     [2][]byte // for the current group, in RESP2 and RESP3; filled lazily
+	group, member int       // indexes of the next receiver
+	encoded       [2][]byte // for the current group, in RESP2 and RESP3; filled lazily
 }
 
 const (
@@ -33,7 +33,7 @@ const (
 	longBytes = 64 << 10
 	// coalesceThreshold is the group size from which socket writes are delayed and merged. Writing to fewer subscribers
 	// finishes before the next message arrives.
-	crowd = 16
+	coalesceThreshold = 16
 	// keptBytes is the largest encoding buffer that is reused.
 	keptBytes = 256 << 10
 )
@@ -44,61 +44,61 @@ const (
 	bytesPerNano  = 2
 	lookupCost    = 50
 	stepCost      = 3         // per step of pattern matching
-	writeTurn     = 256 << 10 // bytes of a long body that are written in one batch
+	bytesPerBatch = 256 << 10 // bytes of a long body that are written in one batch
 	maxKeptGroups = 1024
 )
 
 // Consume implements [broker.Consumer].
-func (l *Subscriptions) Hear(it *broker.Item, budget *int) bool {
-	r, remote := &l.run, l.news.Node().IsRemote(it)
+func (subs *Subscriptions) Consume(ev *broker.Event, budget *int) bool {
+	r, remote := &subs.run, subs.events.Broker().IsRemote(ev)
 	switch {
-	case it.Kind != broker.Channel && it.Kind != broker.Shard:
+	case ev.Kind != broker.Channel && ev.Kind != broker.Shard:
 		return true
 	case len(r.bodies) == 0:
-		if r.groups = l.groupsOf(r.groups[:0], it, budget); len(r.groups) == 0 {
+		if r.groups = subs.groupsOf(r.groups[:0], ev, budget); len(r.groups) == 0 {
 			return true
 		}
-		r.kind, r.remote, r.channel = it.Kind, remote, it.Name
-	case len(r.groups) > 1 || r.seat > 0 || r.bytes+len(it.Body) >= runBytes,
-		r.kind != it.Kind || r.remote != remote || !bytes.Equal(r.channel, it.Name):
+		r.kind, r.remote, r.channel = ev.Kind, remote, ev.Name
+	case len(r.groups) > 1 || r.member > 0 || r.bytes+len(ev.Body) >= runBytes,
+		r.kind != ev.Kind || r.remote != remote || !bytes.Equal(r.channel, ev.Name):
 		return false
 	}
-	if l.seen.first(it.Stamp) {
-		r.bodies = append(r.bodies, it.Body)
-		r.bytes += len(it.Name) + len(it.Body) + messageBytes
+	if subs.seen.add(ev.Stamp) {
+		r.bodies = append(r.bodies, ev.Body)
+		r.bytes += len(ev.Name) + len(ev.Body) + messageBytes
 	}
 	return true
 }
 
-func (l *Subscriptions) groupsOf(dst []*group, it *broker.Item, budget *int) []*group {
-	if *budget -= lookupCost; len(it.Name) <= broker.MaxName {
-		if g := l.groups[it.Kind][string(it.Name)]; g != nil {
+func (subs *Subscriptions) groupsOf(dst []*group, ev *broker.Event, budget *int) []*group {
+	if *budget -= lookupCost; len(ev.Name) <= broker.MaxName {
+		if g := subs.groups[ev.Kind][string(ev.Name)]; g != nil {
 			dst = append(dst, g)
 		}
 	}
-	if it.Kind == broker.Channel && len(l.groups[broker.Pattern]) > 0 {
-		var effort broker.Effort
-		dst, effort = l.patterns.Search(dst, it.Name)
+	if ev.Kind == broker.Channel && len(subs.groups[broker.Pattern]) > 0 {
+		var effort broker.SearchCost
+		dst, effort = subs.patterns.Search(dst, ev.Name)
 		*budget -= effort.Steps * stepCost
 	}
 	return dst
 }
 
 // Flush implements [broker.Consumer].
-func (l *Subscriptions) Flush(budget *int) bool {
-	r := &l.run
+func (subs *Subscriptions) Flush(budget *int) bool {
+	r := &subs.run
 	for ; len(r.bodies) > 0 && r.group < len(r.groups); r.nextGroup() {
 		g := r.groups[r.group]
-		for ; r.seat < len(g.seats); r.seat++ {
+		for ; r.member < len(g.members); r.member++ {
 			if *budget <= 0 {
 				return false
 			}
-			switch c := g.seats[r.seat].of.client; {
+			switch c := g.members[r.member].subscriber.client; {
 			case c == nil:
 			case r.remote && c.AtShardPort():
 				*budget -= lookupCost
 			default:
-				*budget -= clientCost + r.give(c, g)/bytesPerNano
+				*budget -= clientCost + r.deliver(c, g)/bytesPerNano
 			}
 		}
 	}
@@ -113,14 +113,14 @@ func (l *Subscriptions) Flush(budget *int) bool {
 func (r *run) isLong() bool { return len(r.bodies[0]) >= longBytes }
 
 // deliver pushes the run to one subscriber of g, and returns the bytes to charge to this batch.
-func (r *run) give(c Client, g *group) int {
-	p := r.messages(g, c.Proto())
+func (r *run) deliver(c Client, g *group) int {
+	p := r.encode(g, c.Proto())
 	if r.isLong() {
 		c.PushLong(p, r.bodies[0])
-		return len(p) + min(len(r.bodies[0]), writeTurn)
+		return len(p) + min(len(r.bodies[0]), bytesPerBatch)
 	}
-	if len(g.seats) >= crowd {
-		c.PushSoon(p)
+	if len(g.members) >= coalesceThreshold {
+		c.PushCoalesced(p)
 	} else {
 		c.Push(p)
 	}
@@ -128,17 +128,17 @@ func (r *run) give(c Client, g *group) int {
 }
 
 func (r *run) nextGroup() {
-	r.group, r.seat = r.group+1, 0
-	for i, b := range r.written {
-		if r.written[i] = b[:0]; cap(b) > keptBytes {
-			r.written[i] = nil
+	r.group, r.member = r.group+1, 0
+	for i, b := range r.encoded {
+		if r.encoded[i] = b[:0]; cap(b) > keptBytes {
+			r.encoded[i] = nil
 		}
 	}
 }
 
 // encode returns the run in RESP for the subscribers of g. For a long message it returns only the header.
-func (r *run) messages(g *group, proto int) []byte {
-	w := resp.Writer{B: r.written[proto-2], Proto: proto}
+func (r *run) encode(g *group, proto int) []byte {
+	w := resp.Writer{B: r.encoded[proto-2], Proto: proto}
 	if len(w.B) > 0 {
 		return w.B
 	}
@@ -156,8 +156,8 @@ func (r *run) messages(g *group, proto int) []byte {
 	}
 	w.Bulk(r.channel)
 	if r.isLong() {
-		r.written[proto-2] = append(strconv.AppendInt(append(w.B, '$'), int64(len(r.bodies[0])), 10), "\r\n"...)
-		return r.written[proto-2]
+		r.encoded[proto-2] = append(strconv.AppendInt(append(w.B, '$'), int64(len(r.bodies[0])), 10), "\r\n"...)
+		return r.encoded[proto-2]
 	}
 	head := len(w.B)
 	for i, body := range r.bodies {
@@ -166,6 +166,6 @@ func (r *run) messages(g *group, proto int) []byte {
 		}
 		w.Bulk(body)
 	}
-	r.written[proto-2] = w.B
+	r.encoded[proto-2] = w.B
 	return w.B
 }

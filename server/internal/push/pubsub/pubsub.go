@@ -22,7 +22,7 @@ type Client interface {
 	// Push sends complete messages. p is valid only during the call.
 	Push(p []byte)
 	// PushCoalesced is like Push, but may delay the socket write briefly to merge it with later messages.
-	PushSoon(p []byte)
+	PushCoalesced(p []byte)
 	// PushLong sends a message that ends with a long string. head precedes the string's bytes, and is valid only during
 	// the call. body is immutable and may be retained.
 	PushLong(head, body []byte)
@@ -30,37 +30,37 @@ type Client interface {
 
 // Subscriptions has the subscriptions of one event loop. Only that loop's goroutine may use it.
 type Subscriptions struct {
-	news     *broker.Loop
+	events   *broker.Loop
 	groups   [broker.Pattern + 1]map[string]*group // by kind and name
 	patterns broker.Patterns[*group]
 	run      run
-	seen     seen
+	seen     dedupSet
 }
 
 // group holds the subscribers of one channel or pattern.
 type group struct {
-	kind  broker.Kind
-	name  string
-	seats []*seat
+	kind    broker.Kind
+	name    string
+	members []*member
 }
 
 // member is one client's subscription to one channel or pattern.
-type seat struct {
-	of *Subscriber
-	at int // index in group.members
+type member struct {
+	subscriber *Subscriber
+	index      int // index in group.members
 }
 
 // Subscriber holds the subscriptions of one client.
 type Subscriber struct {
-	client Client // nil after Leave
-	seats  [broker.Pattern + 1]map[string]*seat
-	bytes  int
+	client      Client // nil after Leave
+	memberships [broker.Pattern + 1]map[string]*member
+	bytes       int
 }
 
 // Init registers the receiver as the event loop's consumer of channel messages.
-func (l *Subscriptions) Init(n *broker.Loop) {
-	l.news = n
-	n.SetAudience(l, broker.Channel, broker.Shard)
+func (subs *Subscriptions) Init(n *broker.Loop) {
+	subs.events = n
+	n.SetConsumer(subs, broker.Channel, broker.Shard)
 }
 
 // NewSubscriber returns a subscriber without subscriptions.
@@ -71,7 +71,7 @@ func (s *Subscriber) Count(kind broker.Kind) int {
 	if s == nil {
 		return 0
 	}
-	return len(s.seats[kind])
+	return len(s.memberships[kind])
 }
 
 // Any reports whether s has any subscription. s may be nil.
@@ -81,16 +81,16 @@ func (s *Subscriber) Any() bool {
 
 // Has reports whether s subscribes to name. s may be nil.
 func (s *Subscriber) Has(kind broker.Kind, name string) bool {
-	return s != nil && s.seats[kind][name] != nil
+	return s != nil && s.memberships[kind][name] != nil
 }
 
 // Names returns the subscribed names of a kind, in no particular order.
 func (s *Subscriber) Names(kind broker.Kind) []string {
-	return slices.Collect(maps.Keys(s.seats[kind]))
+	return slices.Collect(maps.Keys(s.memberships[kind]))
 }
 
 // memberBytes is the approximate memory overhead of a subscription, excluding its name.
-const seatBytes = 300
+const memberBytes = 300
 
 // Bytes estimates the memory used by the subscriptions. s may be nil.
 func (s *Subscriber) Bytes() int {
@@ -102,98 +102,98 @@ func (s *Subscriber) Bytes() int {
 
 // Subscribe adds a subscription unless it exists. An error is meant as the client's reply. Use [broker.Loop.AfterSync]
 // to wait until other nodes know the subscription.
-func (l *Subscriptions) Subscribe(s *Subscriber, kind broker.Kind, raw []byte) error {
-	if s.seats[kind][string(raw)] != nil {
+func (subs *Subscriptions) Subscribe(s *Subscriber, kind broker.Kind, raw []byte) error {
+	if s.memberships[kind][string(raw)] != nil {
 		return nil
 	}
-	if err := l.news.Node().Admit(kind, raw); err != nil {
+	if err := subs.events.Broker().Admit(kind, raw); err != nil {
 		return err
 	}
-	if s.seats[kind] == nil {
-		s.seats[kind] = map[string]*seat{}
+	if s.memberships[kind] == nil {
+		s.memberships[kind] = map[string]*member{}
 	}
-	name, st := string(raw), &seat{of: s}
-	s.seats[kind][name] = st
-	s.bytes += len(name) + seatBytes
-	l.news.InTurn(func() { l.sit(kind, name, st) })
-	l.news.Want(kind, name, 1)
+	name, m := string(raw), &member{subscriber: s}
+	s.memberships[kind][name] = m
+	s.bytes += len(name) + memberBytes
+	subs.events.AfterDelivery(func() { subs.addMember(kind, name, m) })
+	subs.events.AddSubscribers(kind, name, 1)
 	return nil
 }
 
 // Unsubscribe removes a subscription if it exists. In-flight messages are delivered until [broker.Loop.AfterSync].
-func (l *Subscriptions) Unsubscribe(s *Subscriber, kind broker.Kind, name string) {
-	st := s.seats[kind][name]
-	if st == nil {
+func (subs *Subscriptions) Unsubscribe(s *Subscriber, kind broker.Kind, name string) {
+	m := s.memberships[kind][name]
+	if m == nil {
 		return
 	}
-	if delete(s.seats[kind], name); len(s.seats[kind]) == 0 {
-		s.seats[kind] = nil // Go maps never shrink
+	if delete(s.memberships[kind], name); len(s.memberships[kind]) == 0 {
+		s.memberships[kind] = nil // Go maps never shrink
 	}
-	s.bytes -= len(name) + seatBytes
-	l.news.Want(kind, name, -1)
-	l.news.WhenKnown(func() { l.rise(kind, name, st) })
+	s.bytes -= len(name) + memberBytes
+	subs.events.AddSubscribers(kind, name, -1)
+	subs.events.AfterSync(func() { subs.removeMember(kind, name, m) })
 }
 
 // Leave stops delivery to s, which must not be used again. Its subscriptions are removed incrementally, so they may
 // still be counted for a while.
-func (l *Subscriptions) Leave(s *Subscriber) {
+func (subs *Subscriptions) Leave(s *Subscriber) {
 	s.client = nil
 	var names []string
 	kind := broker.Channel
-	l.news.InSteps(func() bool {
-		for len(names) == 0 && len(s.seats[kind]) == 0 {
+	subs.events.RunInSteps(func() bool {
+		for len(names) == 0 && len(s.memberships[kind]) == 0 {
 			if kind++; kind > broker.Pattern {
 				return false
 			}
 		}
 		if len(names) == 0 {
-			names = someNames(s.seats[kind])
+			names = someNames(s.memberships[kind])
 		}
-		l.Unsubscribe(s, kind, names[0])
+		subs.Unsubscribe(s, kind, names[0])
 		names = names[1:]
 		return true
 	})
 }
 
 // leaveBatch is how many names Leave collects per map iteration. Starting to iterate a mostly emptied map is slow.
-const namesAtOnce = 4096
+const leaveBatch = 4096
 
-func someNames(seats map[string]*seat) []string {
-	names := make([]string, 0, min(len(seats), namesAtOnce))
-	for name := range seats {
-		if names = append(names, name); len(names) == namesAtOnce {
+func someNames(memberships map[string]*member) []string {
+	names := make([]string, 0, min(len(memberships), leaveBatch))
+	for name := range memberships {
+		if names = append(names, name); len(names) == leaveBatch {
 			break
 		}
 	}
 	return names
 }
 
-func (l *Subscriptions) sit(kind broker.Kind, name string, st *seat) {
-	g := l.groups[kind][name]
+func (subs *Subscriptions) addMember(kind broker.Kind, name string, m *member) {
+	g := subs.groups[kind][name]
 	if g == nil {
-		if l.groups[kind] == nil {
-			l.groups[kind] = map[string]*group{}
+		if subs.groups[kind] == nil {
+			subs.groups[kind] = map[string]*group{}
 		}
 		g = &group{kind: kind, name: name}
-		if l.groups[kind][name] = g; kind == broker.Pattern {
-			l.patterns.Add(name, g)
+		if subs.groups[kind][name] = g; kind == broker.Pattern {
+			subs.patterns.Add(name, g)
 		}
 	}
-	st.at, g.seats = len(g.seats), append(g.seats, st)
+	m.index, g.members = len(g.members), append(g.members, m)
 }
 
-func (l *Subscriptions) rise(kind broker.Kind, name string, st *seat) {
-	g := l.groups[kind][name]
-	last := len(g.seats) - 1
-	g.seats[st.at] = g.seats[last]
-	g.seats[st.at].at = st.at
-	if g.seats[last], g.seats = nil, g.seats[:last]; last > 0 {
+func (subs *Subscriptions) removeMember(kind broker.Kind, name string, m *member) {
+	g := subs.groups[kind][name]
+	last := len(g.members) - 1
+	g.members[m.index] = g.members[last]
+	g.members[m.index].index = m.index
+	if g.members[last], g.members = nil, g.members[:last]; last > 0 {
 		return
 	}
-	if delete(l.groups[kind], name); len(l.groups[kind]) == 0 {
-		l.groups[kind] = nil
+	if delete(subs.groups[kind], name); len(subs.groups[kind]) == 0 {
+		subs.groups[kind] = nil
 	}
 	if kind == broker.Pattern {
-		l.patterns.Remove(name)
+		subs.patterns.Remove(name)
 	}
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // testLoop is the only event loop of a single node.
-type alone struct {
+type testLoop struct {
 	Subscriptions
 	events broker.Loop
 	node   *broker.Broker
@@ -28,27 +28,27 @@ type alone struct {
 
 var oneNode = &ring.Map{Nodes: []ring.Node{{ID: "a"}}}
 
-func newAlone() *alone {
-	a := &alone{node: broker.New(broker.Options{Self: "a", Logger: slog.New(slog.DiscardHandler), Map: func() *ring.Map { return oneNode }})}
+func newTestLoop() *testLoop {
+	a := &testLoop{node: broker.New(broker.Options{Self: "a", Logger: slog.New(slog.DiscardHandler), Map: func() *ring.Map { return oneNode }})}
 	a.node.AddLoop(&a.events, func(fn func()) bool { a.posted = append(a.posted, fn); return true })
 	a.Init(&a.events)
 	return a
 }
 
 // batch runs one batch, and reports whether another is due.
-func (a *alone) batch() bool {
-	a.events.Begin()
-	for _, fn := range a.posted {
+func (l *testLoop) batch() bool {
+	l.events.Begin()
+	for _, fn := range l.posted {
 		fn()
 	}
-	a.posted = nil
-	a.events.Work()
-	return a.events.Unfinished() || len(a.posted) > 0
+	l.posted = nil
+	l.events.Work()
+	return l.events.Unfinished() || len(l.posted) > 0
 }
 
 // settle runs batches while any are due, and returns how many.
-func (a *alone) settle() (batches int) {
-	for batches = 1; a.batch(); batches++ {
+func (l *testLoop) settle() (batches int) {
+	for batches = 1; l.batch(); batches++ {
 	}
 	return batches
 }
@@ -60,10 +60,10 @@ type client struct {
 	long  []byte // the last body passed to PushLong
 }
 
-func (c *client) Proto() int        { return c.proto }
-func (c *client) AtShardPort() bool { return false }
-func (c *client) Push(p []byte)     { c.got = append(c.got, p...) }
-func (c *client) PushSoon(p []byte) { c.Push(p) }
+func (c *client) Proto() int             { return c.proto }
+func (c *client) AtShardPort() bool      { return false }
+func (c *client) Push(p []byte)          { c.got = append(c.got, p...) }
+func (c *client) PushCoalesced(p []byte) { c.Push(p) }
 
 func (c *client) PushLong(head, body []byte) {
 	c.got, c.long = append(append(append(c.got, head...), body...), "\r\n"...), body
@@ -85,7 +85,7 @@ type subscription struct {
 // TestAgainstModel checks that each client gets exactly the messages published while it was subscribed, in order,
 // however late the loop delivers them.
 func TestAgainstModel(t *testing.T) {
-	type member struct {
+	type modelClient struct {
 		client
 		sub  *Subscriber
 		has  map[subscription]bool
@@ -94,9 +94,9 @@ func TestAgainstModel(t *testing.T) {
 	// No channel matches two of these patterns, because the order of their messages would be unspecified.
 	subscriptions := rapid.SampledFrom([]subscription{{broker.Channel, "a"}, {broker.Channel, "b"}, {broker.Channel, ""}, {broker.Shard, "a"}, {broker.Pattern, "a*"}, {broker.Pattern, "[b]"}})
 	testenv.Property(t, 100, func(t *rapid.T) {
-		a, members, number := newAlone(), make([]*member, 4), 0
+		a, members, number := newTestLoop(), make([]*modelClient, 4), 0
 		join := func(i int) {
-			members[i] = &member{client: client{proto: 2 + i%2}, has: map[subscription]bool{}}
+			members[i] = &modelClient{client: client{proto: 2 + i%2}, has: map[subscription]bool{}}
 			members[i].sub = NewSubscriber(&members[i].client)
 		}
 		for i := range members {
@@ -136,7 +136,7 @@ func TestAgainstModel(t *testing.T) {
 							}
 						}
 					}
-					if n := a.node.Publish(&broker.Item{Kind: kind, Name: []byte(channel), Body: []byte(body)}); n != clients {
+					if n := a.node.Publish(&broker.Event{Kind: kind, Name: []byte(channel), Body: []byte(body)}); n != clients {
 						t.Fatalf("%d clients, want %d", n, clients)
 					}
 				}
@@ -151,7 +151,7 @@ func TestAgainstModel(t *testing.T) {
 		}
 		a.settle()
 		for kind := broker.Channel; kind <= broker.Pattern; kind++ {
-			if a.groups[kind] != nil || a.node.Wanted(kind) {
+			if a.groups[kind] != nil || a.node.HasSubscribers(kind) {
 				t.Fatalf("%q are left", slices.Collect(maps.Keys(a.groups[kind])))
 			}
 		}
@@ -161,14 +161,14 @@ func TestAgainstModel(t *testing.T) {
 // TestManySubscribers checks that a large fan-out is spread over batches, and that a long body is shared rather than
 // copied.
 func TestManySubscribers(t *testing.T) {
-	a, clients := newAlone(), make([]client, 500)
+	a, clients := newTestLoop(), make([]client, 500)
 	for i := range clients {
 		clients[i].proto = 2
 		a.Subscribe(NewSubscriber(&clients[i]), broker.Channel, []byte("c"))
 	}
 	long := strings.Repeat("x", longBytes)
 	for _, body := range []string{"short", long} {
-		a.node.Publish(&broker.Item{Kind: broker.Channel, Name: []byte("c"), Body: []byte(body)})
+		a.node.Publish(&broker.Event{Kind: broker.Channel, Name: []byte("c"), Body: []byte(body)})
 		if batches := a.settle(); batches < 3 {
 			t.Errorf("%d bytes took %d batches", len(body), batches)
 		}
@@ -182,37 +182,37 @@ func TestManySubscribers(t *testing.T) {
 
 // TestLeaveInSteps checks that delivery stops at Leave, although removing the subscriptions takes many batches.
 func TestLeaveInSteps(t *testing.T) {
-	a, c := newAlone(), &client{proto: 2}
+	a, c := newTestLoop(), &client{proto: 2}
 	s := NewSubscriber(c)
-	const many = 3 * namesAtOnce
+	const many = 3 * leaveBatch
 	for i := range many {
 		a.Subscribe(s, broker.Channel+broker.Kind(i%2*2), []byte(strconv.Itoa(i)))
 	}
 	a.Leave(s)
-	a.node.Publish(&broker.Item{Kind: broker.Channel, Name: []byte("1")})
-	if batches := a.settle(); batches < many/broker.StepsAtOnce-1 || len(c.got) > 0 || a.node.Wanted(broker.Channel) || a.node.Wanted(broker.Pattern) {
+	a.node.Publish(&broker.Event{Kind: broker.Channel, Name: []byte("1")})
+	if batches := a.settle(); batches < many/broker.StepsPerBatch-1 || len(c.got) > 0 || a.node.HasSubscribers(broker.Channel) || a.node.HasSubscribers(broker.Pattern) {
 		t.Errorf("after %d batches it has got %q, and %d patterns are left", batches, c.got, a.node.Names(broker.Pattern))
 	}
 }
 
 // TestDeduplication checks that a message with a known ID is dropped, and that the set of IDs is bounded.
-func TestSentAgain(t *testing.T) {
-	a, c := newAlone(), &client{proto: 2}
+func TestDeduplication(t *testing.T) {
+	a, c := newTestLoop(), &client{proto: 2}
 	a.Subscribe(NewSubscriber(c), broker.Channel, []byte("c"))
 	for i, stamp := range []broker.Stamp{{Origin: 1, Number: 5}, {Origin: 2, Number: 5}, {Origin: 1, Number: 5}, {}, {}} {
-		a.node.Publish(&broker.Item{Kind: broker.Channel, Stamp: stamp, Name: []byte("c"), Body: []byte(strconv.Itoa(i))})
+		a.node.Publish(&broker.Event{Kind: broker.Channel, Stamp: stamp, Name: []byte("c"), Body: []byte(strconv.Itoa(i))})
 	}
 	if a.settle(); string(c.got) != message(2, "message", "c", "0")+message(2, "message", "c", "1")+message(2, "message", "c", "3")+message(2, "message", "c", "4") {
 		t.Errorf("got %q", c.got)
 	}
-	var s seen
-	for i := range uint64(3 * seenWords) {
-		if !s.first(broker.Stamp{Origin: 1, Number: 64 * i}) || i >= seenWords && i%1000 == 0 && s.first(broker.Stamp{Origin: 1, Number: 64 * (i - seenWords/2)}) {
+	var s dedupSet
+	for i := range uint64(3 * dedupWords) {
+		if !s.add(broker.Stamp{Origin: 1, Number: 64 * i}) || i >= dedupWords && i%1000 == 0 && s.add(broker.Stamp{Origin: 1, Number: 64 * (i - dedupWords/2)}) {
 			t.Fatalf("wrong at %d", i)
 		}
 	}
-	if len(s.now)+len(s.before) > 2*seenWords {
-		t.Errorf("%d words are kept", len(s.now)+len(s.before))
+	if len(s.current)+len(s.previous) > 2*dedupWords {
+		t.Errorf("%d words are kept", len(s.current)+len(s.previous))
 	}
 }
 
@@ -220,7 +220,7 @@ func TestSentAgain(t *testing.T) {
 func TestMemory(t *testing.T) {
 	const count = 100_000
 	for kind, most := range map[broker.Kind]uint64{broker.Channel: 350, broker.Pattern: 650} {
-		a, s := newAlone(), NewSubscriber(&client{})
+		a, s := newTestLoop(), NewSubscriber(&client{})
 		before := heap()
 		for i := range count {
 			a.Subscribe(s, kind, fmt.Appendf(nil, "user:%07d:news*", i))
@@ -240,20 +240,20 @@ func heap() uint64 {
 }
 
 // stalledClient never reads, and so retains everything pushed to it.
-type deaf struct{ kept [][]byte }
+type stalledClient struct{ kept [][]byte }
 
-func (d *deaf) Proto() int              { return 2 }
-func (*deaf) AtShardPort() bool         { return false }
-func (d *deaf) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p)) }
-func (d *deaf) PushSoon(p []byte)       { d.Push(p) }
-func (d *deaf) PushLong(_, body []byte) { d.kept = append(d.kept, body) }
+func (d *stalledClient) Proto() int              { return 2 }
+func (*stalledClient) AtShardPort() bool         { return false }
+func (d *stalledClient) Push(p []byte)           { d.kept = append(d.kept, slices.Clone(p)) }
+func (d *stalledClient) PushCoalesced(p []byte)  { d.Push(p) }
+func (d *stalledClient) PushLong(_, body []byte) { d.kept = append(d.kept, body) }
 
 // TestUnreadMessagesKeepNoOthers checks that an unread message pins about its own size, and not its neighbours in the
 // inbox.
 func TestUnreadMessagesKeepNoOthers(t *testing.T) {
 	const count = 200
 	for _, size := range []int{32 << 10, 64 << 10} {
-		a, d := newAlone(), new(deaf)
+		a, d := newTestLoop(), new(stalledClient)
 		if err := a.Subscribe(NewSubscriber(d), broker.Channel, []byte("c")); err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +261,7 @@ func TestUnreadMessagesKeepNoOthers(t *testing.T) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		for range count {
-			a.node.Publish(&broker.Item{Kind: broker.Channel, Name: []byte("c"), Body: make([]byte, size)})
+			a.node.Publish(&broker.Event{Kind: broker.Channel, Name: []byte("c"), Body: make([]byte, size)})
 		}
 		a.settle()
 		runtime.GC()

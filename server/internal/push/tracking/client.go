@@ -21,11 +21,11 @@ type Conn interface {
 	// Subscribes reports whether the client subscribes to a channel or pattern.
 	Subscribes() bool
 	// PendingEnd returns the sequence number after the last pending reply, optionally counting a blocked command's.
-	Owed(waiting bool) (end uint32)
+	PendingEnd(includeBlocked bool) (end uint32)
 	// PendingStart returns the sequence number of the first pending reply. It advances as replies are sent.
-	Next() uint32
+	PendingStart() uint32
 	// RepliedUpTo reports whether all replies before end have been sent.
-	Given(end uint32) bool
+	RepliedUpTo(end uint32) bool
 }
 
 // Mode holds the options of CLIENT TRACKING ON.
@@ -42,21 +42,21 @@ type Client struct {
 	Caching bool // CLIENT CACHING applies to the next command
 	Broken  bool // an invalidation found the REDIRECT target gone
 
-	conn    Conn                // nil once tracking is off
-	keys    int                 // number of keys tracked; valid only while generation is current
-	table   uint64              // see keyTable.generation
-	flushes []uint64            // flush IDs of the nodes that have reported the last FLUSHALL; reset by a read
-	writes  []uint64            // IDs of recent forwarded writes, ascending; only with NoLoop
-	awaited map[string]struct{} // keys of the current blocking read, such as XREAD
-	held    []held
-	bytes   int    // total size of held
-	passed  []held // invalidations sent ahead of replies that are still pending
-	next    uint32 // Conn.PendingStart when sentAhead was last checked
+	conn         Conn                // nil once tracking is off
+	keys         int                 // number of keys tracked; valid only while generation is current
+	generation   uint64              // see keyTable.generation
+	flushes      []uint64            // flush IDs of the nodes that have reported the last FLUSHALL; reset by a read
+	writes       []uint64            // IDs of recent forwarded writes, ascending; only with NoLoop
+	blockingKeys map[string]struct{} // keys of the current blocking read, such as XREAD
+	held         []held
+	bytes        int    // total size of held
+	sentAhead    []held // invalidations sent ahead of replies that are still pending
+	next         uint32 // Conn.PendingStart when sentAhead was last checked
 }
 
 const (
 	// maxNamedKey is the longest key, in bytes, that an invalidation names. A longer key invalidates everything.
-	maxTold = 1 << 20
+	maxNamedKey = 1 << 20
 	// maxWrites is how many writes of a NOLOOP client are remembered. Older writes do invalidate its keys.
 	maxWrites = 2048
 )
@@ -92,10 +92,10 @@ func (m *Mode) check(c *Client) error {
 }
 
 // MayCache reports whether the client may cache the reply to the current command.
-func (c *Client) Keeps() bool { return (!c.OptIn || c.Caching) && (!c.OptOut || !c.Caching) }
+func (c *Client) MayCache() bool { return (!c.OptIn || c.Caching) && (!c.OptOut || !c.Caching) }
 
 // RecordWrites records the write IDs [from, to) of a NOLOOP client's forwarded command.
-func (c *Client) Wrote(from, to uint64) {
+func (c *Client) RecordWrites(from, to uint64) {
 	for number := from; number < to; number++ {
 		if len(c.writes) == maxWrites {
 			c.writes = slices.Delete(c.writes, 0, maxWrites/2)
@@ -105,47 +105,47 @@ func (c *Client) Wrote(from, to uint64) {
 }
 
 // isOwnWrite reports whether c made the write and uses NOLOOP, so that its invalidation is suppressed.
-func (l *Clients) spares(c *Client, by broker.Stamp) bool {
+func (cs *Clients) isOwnWrite(c *Client, by broker.Stamp) bool {
 	if !c.NoLoop || by.Origin == 0 {
 		return c.NoLoop && by.Number == c.conn.ID()
 	}
 	_, found := slices.BinarySearch(c.writes, by.Number)
-	return found && by.Origin == l.origin
+	return found && by.Origin == cs.origin
 }
 
 // isNewFlush reports whether a node's flush must be reported to c. Every node reports its part of a FLUSHALL, and only
 // the first report matters unless c reads in between. A BCAST client may read on other connections, so it gets all.
-func (c *Client) isNewFlush(sign uint64) bool {
-	isNew := c.Bcast || len(c.flushes) == 0 || len(c.flushes) >= ring.MaxNodes || slices.Contains(c.flushes, sign)
+func (c *Client) isNewFlush(flushID uint64) bool {
+	isNew := c.Bcast || len(c.flushes) == 0 || len(c.flushes) >= ring.MaxNodes || slices.Contains(c.flushes, flushID)
 	if isNew {
 		c.flushes = c.flushes[:0]
 	}
-	c.flushes = append(c.flushes, sign)
+	c.flushes = append(c.flushes, flushID)
 	return isNew
 }
 
 // SetBlockingKeys records the keys of a blocking read, or none for other commands. Pushes overtake a blocked read, so
 // invalidations of these keys are repeated after its reply.
-func (c *Client) Awaits(keys []string) {
-	if c.awaited = nil; len(keys) > 0 {
-		c.awaited = make(map[string]struct{}, len(keys))
+func (c *Client) SetBlockingKeys(keys []string) {
+	if c.blockingKeys = nil; len(keys) > 0 {
+		c.blockingKeys = make(map[string]struct{}, len(keys))
 	}
 	for _, key := range keys {
-		c.awaited[key] = struct{}{}
+		c.blockingKeys[key] = struct{}{}
 	}
 }
 
-func (l *Clients) tellKey(c *Client, key string) {
-	if len(key) > maxTold {
-		l.tellAll(c)
+func (cs *Clients) invalidateKey(c *Client, key string) {
+	if len(key) > maxNamedKey {
+		cs.invalidateAll(c)
 		return
 	}
-	l.named = appendKeys(l.named[:0], key)
-	_, again := c.awaited[key]
-	l.tell(c, l.named, again)
+	cs.named = appendKeys(cs.named[:0], key)
+	_, again := c.blockingKeys[key]
+	cs.invalidate(c, cs.named, again)
 }
 
-func (l *Clients) tellAll(c *Client) { l.tell(c, nil, c.awaited != nil) }
+func (cs *Clients) invalidateAll(c *Client) { cs.invalidate(c, nil, c.blockingKeys != nil) }
 
 func appendKeys(dst []byte, keys ...string) []byte {
 	w := resp.Writer{B: dst}
@@ -157,11 +157,11 @@ func appendKeys(dst []byte, keys ...string) []byte {
 }
 
 // send pushes an invalidation to c or to its REDIRECT target.
-func (l *Clients) send(c *Client, keys []byte) {
+func (cs *Clients) send(c *Client, keys []byte) {
 	if c.Redirect != 0 {
-		l.redirect(c, keys)
+		cs.redirect(c, keys)
 	} else if c.conn.Proto() == 3 {
-		c.conn.Push(l.message(3, keys))
+		c.conn.Push(cs.message(3, keys))
 	}
 }
 
@@ -169,8 +169,8 @@ func (l *Clients) send(c *Client, keys []byte) {
 const channel = "__redis__:invalidate"
 
 // message encodes an invalidation in the given RESP version. The result is valid until the next call.
-func (l *Clients) message(proto int, keys []byte) []byte {
-	w := resp.Writer{B: l.out[:0], Proto: proto}
+func (cs *Clients) message(proto int, keys []byte) []byte {
+	w := resp.Writer{B: cs.out[:0], Proto: proto}
 	if w.Proto == 3 {
 		w.Push(2)
 		w.BulkString("invalidate")
@@ -182,7 +182,7 @@ func (l *Clients) message(proto int, keys []byte) []byte {
 	if w.Raw(keys); len(keys) == 0 {
 		w.Null()
 	}
-	l.out = w.B
-	l.work += pushCost + len(w.B)/bytesPerNano
+	cs.out = w.B
+	cs.work += pushCost + len(w.B)/bytesPerNano
 	return w.B
 }

@@ -8,11 +8,11 @@ import (
 )
 
 // keyTable records which clients of a loop have read which keys. Clients that turn tracking off are removed lazily.
-type keys struct {
+type keyTable struct {
 	slots        []map[string]*Key // nil while there is no key
 	count, bytes int
 	items        int    // pairs of a key and a client
-	round        uint64 // incremented whenever the table is cleared
+	generation   uint64 // incremented whenever the table is cleared
 	next         uint16 // the slot from which keys are evicted next
 }
 
@@ -21,11 +21,11 @@ type Key struct {
 	name   string
 	slot   uint16
 	state  markState
-	sticks bool // marked for a NOLOOP client, whose own writes do not clear the mark
+	sticky bool // marked for a NOLOOP client, whose own writes do not clear the mark
 
-	first  *Client
-	others map[*Client]struct{} // nil for most keys
-	tidyAt int                  // size of others at which clients that no longer track are removed
+	first   *Client
+	others  map[*Client]struct{} // nil for most keys
+	pruneAt int                  // size of others at which clients that no longer track are removed
 }
 
 type markState uint8
@@ -70,7 +70,7 @@ func (k *Key) unread() bool { return k.first == nil && len(k.others) == 0 }
 // Marked reports whether the key's primary has acknowledged the mark.
 func (k *Key) Marked() bool { return k.state == marked }
 
-func (t *keys) find(slot uint16, name string) *Key {
+func (t *keyTable) find(slot uint16, name string) *Key {
 	if t.slots == nil {
 		return nil
 	}
@@ -78,8 +78,8 @@ func (t *keys) find(slot uint16, name string) *Key {
 }
 
 // Read records that c is about to read a key. It returns nil for a BCAST client, or if the key is too long to track.
-func (l *Clients) Read(c *Client, name string, slot uint16) *Key {
-	t := &l.keys
+func (cs *Clients) Read(c *Client, name string, slot uint16) *Key {
+	t := &cs.keys
 	if c.Bcast || len(name) > MaxKey {
 		return nil
 	}
@@ -101,19 +101,19 @@ func (l *Clients) Read(c *Client, name string, slot uint16) *Key {
 	return k
 }
 
-func (t *keys) add(k *Key, c *Client) {
-	if c.table != t.round {
-		c.table, c.keys = t.round, 0
+func (t *keyTable) add(k *Key, c *Client) {
+	if c.generation != t.generation {
+		c.generation, c.keys = t.generation, 0
 	}
 	c.keys++
 	t.items++
-	if len(k.others) >= k.tidyAt {
+	if len(k.others) >= k.pruneAt {
 		for r := range k.readers() {
 			if r.conn == nil {
 				t.remove(k, r)
 			}
 		}
-		k.tidyAt = 2 * len(k.others)
+		k.pruneAt = 2 * len(k.others)
 	}
 	switch {
 	case k.first == nil:
@@ -125,7 +125,7 @@ func (t *keys) add(k *Key, c *Client) {
 	}
 }
 
-func (t *keys) remove(k *Key, c *Client) {
+func (t *keyTable) remove(k *Key, c *Client) {
 	if delete(k.others, c); k.first == c {
 		k.first = nil
 	}
@@ -134,65 +134,65 @@ func (t *keys) remove(k *Key, c *Client) {
 }
 
 // NeedsMark returns the reader name for the mark to send before c reads k, or nil if one has been sent already.
-func (l *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
+func (cs *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
 	switch {
-	case c.NoLoop && !k.sticks:
-		return l.stickyReader
+	case c.NoLoop && !k.sticky:
+		return cs.stickyReader
 	case k.state == unmarked:
-		return l.reader
+		return cs.reader
 	}
 	return nil
 }
 
 // MarkSent records that a mark was sent for c. Its reply may already have arrived.
-func (k *Key) Marking(c *Client) { k.state, k.sticks = max(k.state, marking), k.sticks || c.NoLoop }
+func (k *Key) MarkSent(c *Client) { k.state, k.sticky = max(k.state, marking), k.sticky || c.NoLoop }
 
 // MarkDone handles the reply to a mark. If the mark failed, the key is invalidated.
-func (l *Clients) Answered(k *Key, ok bool) {
-	if k.state = marked; !ok && l.keys.find(k.slot, k.name) == k {
-		l.changed(k, broker.Stamp{})
+func (cs *Clients) MarkDone(k *Key, ok bool) {
+	if k.state = marked; !ok && cs.keys.find(k.slot, k.name) == k {
+		cs.changed(k, broker.Stamp{})
 	}
 }
 
 // AfterRead is called once a read has been forwarded or answered. If a change of the key could go unnoticed, it
 // invalidates the key right after the reply.
-func (l *Clients) Sent(c *Client, name string, slot uint16, leased bool) {
+func (cs *Clients) AfterRead(c *Client, name string, slot uint16, leased bool) {
 	c.flushes = c.flushes[:0]
-	owner := l.m.Slots[slot].Primary
-	heard := leased && owner != ring.None && l.n.news.Hears(l.m.ID(owner))
-	switch k := l.keys.find(slot, name); {
-	case c.Bcast && heard:
+	primary := cs.m.Slots[slot].Primary
+	streaming := leased && primary != ring.None && cs.tracker.broker.StreamsFrom(cs.m.ID(primary))
+	switch k := cs.keys.find(slot, name); {
+	case c.Bcast && streaming:
 	case k == nil || !k.has(c):
-		l.tellKey(c, name)
-	case !heard:
-		l.changed(k, broker.Stamp{})
+		cs.invalidateKey(c, name)
+	case !streaming:
+		cs.changed(k, broker.Stamp{})
 	}
 }
 
 // AfterRemoteWrite is called when c writes a key on another node. If c has read the key, it gets the invalidation right
 // after the reply, since the primary's event could arrive later.
-func (l *Clients) Writes(c *Client, name string, slot uint16) {
-	if k := l.keys.find(slot, name); k != nil && k.has(c) {
-		l.keys.remove(k, c)
-		l.keys.dropUnread(k)
-		l.tellKey(c, name)
+func (cs *Clients) AfterRemoteWrite(c *Client, name string, slot uint16) {
+	if k := cs.keys.find(slot, name); k != nil && k.has(c) {
+		cs.keys.remove(k, c)
+		cs.keys.dropUnread(k)
+		cs.invalidateKey(c, name)
 	}
 }
 
 // changed invalidates k for its readers and untracks them. by is the writer if the mark was kept, otherwise zero.
-func (l *Clients) changed(k *Key, by broker.Stamp) {
+func (cs *Clients) changed(k *Key, by broker.Stamp) {
 	for c := range k.readers() {
-		if c.conn != nil && l.spares(c, by) {
+		if c.conn != nil && cs.isOwnWrite(c, by) {
 			continue
 		}
-		if l.keys.remove(k, c); c.conn != nil {
-			l.tellKey(c, k.name)
+		if cs.keys.remove(k, c); c.conn != nil {
+			cs.invalidateKey(c, k.name)
 		}
 	}
-	l.keys.dropUnread(k)
+	cs.keys.dropUnread(k)
 }
 
-func (t *keys) dropUnread(k *Key) {
+func (t *keyTable) dropUnread(k *Key) {
 	if !k.unread() || t.find(k.slot, k.name) != k {
 		return
 	}
@@ -203,31 +203,31 @@ func (t *keys) dropUnread(k *Key) {
 }
 
 // dropAll clears the table without sending invalidations.
-func (t *keys) dropAll() { *t = keys{round: t.round + 1} }
+func (t *keyTable) dropAll() { *t = keyTable{generation: t.generation + 1} }
 
 // holds reports whether a client has keys in the table.
-func (t *keys) holds(c *Client) bool { return c.table == t.round && c.keys > 0 }
+func (t *keyTable) holds(c *Client) bool { return c.generation == t.generation && c.keys > 0 }
 
 // tooMany reports whether this loop has to evict keys: the node has too many, and the loop has more than its share.
-func (l *Clients) tooMany(limit int) bool {
-	t, n := &l.keys, l.n
+func (cs *Clients) tooMany(limit int) bool {
+	t, n := &cs.keys, cs.tracker
 	share := limit / n.loops
-	return limit > 0 && (t.count > share && int(n.keys.Load()-l.shown.Keys)+t.count > limit || t.bytes > maxNameBytes/n.loops ||
+	return limit > 0 && (t.count > share && int(n.keys.Load()-cs.published.Keys)+t.count > limit || t.bytes > maxNameBytes/n.loops ||
 		t.items/itemsPerKey > max(share, evictStep))
 }
 
 // evict invalidates up to evictStep keys while the table is over its limit, and reports whether it is done.
-func (l *Clients) evict(limit int) bool {
-	t := &l.keys
+func (cs *Clients) evict(limit int) bool {
+	t := &cs.keys
 	for range evictStep {
-		if !l.tooMany(limit) {
+		if !cs.tooMany(limit) {
 			return true
 		}
 		for t.next = (t.next + 1) % ring.Slots; len(t.slots[t.next]) == 0; {
 			t.next = (t.next + 1) % ring.Slots
 		}
 		for _, k := range t.slots[t.next] {
-			l.changed(k, broker.Stamp{})
+			cs.changed(k, broker.Stamp{})
 			break
 		}
 	}

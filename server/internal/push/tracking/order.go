@@ -23,39 +23,39 @@ type held struct {
 
 const (
 	// maxDelay is how long pending replies may delay an invalidation.
-	late = 100 * time.Millisecond
+	maxDelay = 100 * time.Millisecond
 	// Beyond these limits, a client's held invalidations collapse into one for all keys.
 	maxHeld, maxHeldBytes = 4096, 4 << 20
 	// Limits on the number of repeated invalidations and the size of each. Beyond them, one for all keys is used.
-	maxPassed, maxPassedBytes = 64, 4 << 10
+	maxSentAhead, maxSentAheadBytes = 64, 4 << 10
 )
 
 // invalidate sends c an invalidation for keys, a RESP array, or for all keys if it is empty. If again is set, the
 // invalidation is repeated after the reply to c's blocked command.
-func (l *Clients) tell(c *Client, keys []byte, again bool) {
-	end := c.conn.Owed(false)
-	owed := !c.conn.Given(end)
-	if !owed || c.Redirect == 0 {
-		l.send(c, keys)
+func (cs *Clients) invalidate(c *Client, keys []byte, again bool) {
+	end := c.conn.PendingEnd(false)
+	pending := !c.conn.RepliedUpTo(end)
+	if !pending || c.Redirect == 0 {
+		cs.send(c, keys)
 	}
-	if owed {
-		l.hold(c, held{keys: keys, behind: end, unsent: c.Redirect != 0, urgent: true})
+	if pending {
+		cs.hold(c, held{keys: keys, behind: end, unsent: c.Redirect != 0, urgent: true})
 	}
-	if last := c.conn.Owed(true); again && last != end {
-		l.hold(c, held{keys: keys, behind: last, unsent: true})
+	if last := c.conn.PendingEnd(true); again && last != end {
+		cs.hold(c, held{keys: keys, behind: last, unsent: true})
 	}
 }
 
-func (l *Clients) hold(c *Client, h held) {
-	if len(c.held)+len(c.passed) == 0 {
-		l.holding = append(l.holding, c)
+func (cs *Clients) hold(c *Client, h held) {
+	if len(c.held)+len(c.sentAhead) == 0 {
+		cs.holding = append(cs.holding, c)
 	}
 	if len(c.held) < maxHeld && c.bytes+len(h.keys) <= maxHeldBytes {
 		h.keys = slices.Clone(h.keys)
 		c.held, c.bytes = append(c.held, h), c.bytes+len(h.keys)
 		return
 	}
-	all := held{behind: c.conn.Owed(true), unsent: h.unsent, urgent: true}
+	all := held{behind: c.conn.PendingEnd(true), unsent: h.unsent, urgent: true}
 	for _, old := range c.held {
 		if all.unsent = all.unsent || old.unsent; all.since == 0 {
 			all.since = old.since
@@ -65,16 +65,16 @@ func (l *Clients) hold(c *Client, h held) {
 }
 
 // release sends the held invalidations whose preceding replies have been sent or are late.
-func (l *Clients) release(now time.Duration) {
-	l.holding = slices.DeleteFunc(l.holding, func(c *Client) bool {
+func (cs *Clients) release(now time.Duration) {
+	cs.holding = slices.DeleteFunc(cs.holding, func(c *Client) bool {
 		if c.conn == nil {
-			c.held, c.passed = nil, nil
+			c.held, c.sentAhead = nil, nil
 			return true
 		}
-		l.repeat(c)
+		cs.repeat(c)
 		kept := c.held[:0]
 		for _, h := range c.held {
-			if l.stays(c, &h, now) {
+			if cs.sendIfDue(c, &h, now) {
 				kept = append(kept, h)
 			} else {
 				c.bytes -= len(h.keys)
@@ -82,57 +82,57 @@ func (l *Clients) release(now time.Duration) {
 		}
 		clear(c.held[len(kept):])
 		c.held = kept
-		return len(kept)+len(c.passed) == 0
+		return len(kept)+len(c.sentAhead) == 0
 	})
 }
 
 // sendIfDue sends h if it is due, and reports whether it must still be held.
-func (l *Clients) stays(c *Client, h *held, now time.Duration) bool {
+func (cs *Clients) sendIfDue(c *Client, h *held, now time.Duration) bool {
 	switch {
-	case c.conn.Given(h.behind):
+	case c.conn.RepliedUpTo(h.behind):
 		if h.unsent {
-			l.sendAhead(c, h.keys) // no need to wait for later replies
+			cs.sendAhead(c, h.keys) // no need to wait for later replies
 		}
 		return false
 	case h.since == 0:
 		h.since = now
-	case h.urgent && now-h.since >= late:
+	case h.urgent && now-h.since >= maxDelay:
 		h.urgent = false
-		l.pass(c, *h)
+		cs.overtake(c, *h)
 	}
 	return h.unsent || h.urgent
 }
 
 // overtake sends an invalidation ahead of late replies, and remembers it for repeat.
-func (l *Clients) pass(c *Client, h held) {
-	if l.sendAhead(c, h.keys); len(c.passed) == maxPassed || len(h.keys) > maxPassedBytes {
-		c.passed, h.keys = nil, nil
+func (cs *Clients) overtake(c *Client, h held) {
+	if cs.sendAhead(c, h.keys); len(c.sentAhead) == maxSentAhead || len(h.keys) > maxSentAheadBytes {
+		c.sentAhead, h.keys = nil, nil
 	}
-	c.passed = append(c.passed, h)
+	c.sentAhead = append(c.sentAhead, h)
 }
 
 // repeat resends the invalidations that overtook replies, if some but not all of those have since been sent.
-func (l *Clients) repeat(c *Client) {
-	if c.next == c.conn.Next() {
+func (cs *Clients) repeat(c *Client) {
+	if c.next == c.conn.PendingStart() {
 		return
 	}
-	c.next = c.conn.Next()
-	c.passed = slices.DeleteFunc(c.passed, func(h held) bool { return c.conn.Given(h.behind) })
-	for _, h := range c.passed {
-		l.sendAhead(c, h.keys)
+	c.next = c.conn.PendingStart()
+	c.sentAhead = slices.DeleteFunc(c.sentAhead, func(h held) bool { return c.conn.RepliedUpTo(h.behind) })
+	for _, h := range c.sentAhead {
+		cs.sendAhead(c, h.keys)
 	}
 }
 
 // sendAhead is like send, but overtakes all pending replies.
-func (l *Clients) sendAhead(c *Client, keys []byte) {
+func (cs *Clients) sendAhead(c *Client, keys []byte) {
 	if c.Redirect != 0 {
-		l.redirect(c, keys)
+		cs.redirect(c, keys)
 	} else if c.conn.Proto() == 3 {
-		c.conn.PushAhead(l.message(3, keys))
+		c.conn.PushAhead(cs.message(3, keys))
 	}
 }
 
 // HasUrgent reports whether a held invalidation is waiting for maxDelay, in which case the loop must keep ticking.
-func (l *Clients) Hurries() bool {
-	return slices.ContainsFunc(l.holding, func(c *Client) bool { return slices.ContainsFunc(c.held, func(h held) bool { return h.urgent }) })
+func (cs *Clients) HasUrgent() bool {
+	return slices.ContainsFunc(cs.holding, func(c *Client) bool { return slices.ContainsFunc(c.held, func(h held) bool { return h.urgent }) })
 }

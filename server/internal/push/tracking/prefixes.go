@@ -79,8 +79,8 @@ func patternsOf(prefix string) []string {
 	return []string{escapes.Replace(prefix) + "*"}
 }
 
-func (l *Clients) want(c *Client, prefix string) {
-	p := &l.prefixes
+func (cs *Clients) addPrefix(c *Client, prefix string) {
+	p := &cs.prefixes
 	g := p.groups[prefix]
 	if g == nil {
 		if p.groups == nil {
@@ -90,7 +90,7 @@ func (l *Clients) want(c *Client, prefix string) {
 		p.groups[prefix] = g
 		for _, pattern := range patternsOf(prefix) {
 			p.patterns.Add(pattern, g)
-			l.wish(broker.Change, pattern)
+			cs.subscribe(broker.Change, pattern)
 		}
 	}
 	g.clients[c] = struct{}{}
@@ -99,8 +99,8 @@ func (l *Clients) want(c *Client, prefix string) {
 	}
 }
 
-func (l *Clients) unwant(c *Client) {
-	p := &l.prefixes
+func (cs *Clients) removePrefixes(c *Client) {
+	p := &cs.prefixes
 	for _, prefix := range c.Prefixes {
 		g := p.groups[prefix]
 		if delete(g.clients, c); len(g.clients) > 0 {
@@ -109,55 +109,55 @@ func (l *Clients) unwant(c *Client) {
 		delete(p.groups, prefix)
 		for _, pattern := range patternsOf(prefix) {
 			p.patterns.Remove(pattern)
-			l.news.Want(broker.Change, pattern, -1)
+			cs.events.AddSubscribers(broker.Change, pattern, -1)
 		}
 	}
 }
 
 // collect buffers a key change. It returns false if the buffer must be flushed first.
-func (p *prefixes) collect(it *broker.Item) bool {
+func (p *prefixes) collect(ev *broker.Event) bool {
 	if p.bytes >= dueBytes {
 		return false
 	}
-	p.found = p.patterns.Match(p.found[:0], it.Name)
+	p.found = p.patterns.Match(p.found[:0], ev.Name)
 	for _, g := range p.found {
 		if len(g.changes) == 0 {
 			p.due = append(p.due, g)
 		}
-		g.changes = append(g.changes, change{string(it.Name), it.Stamp})
-		p.bytes += len(it.Name) + changeBytes
+		g.changes = append(g.changes, change{string(ev.Name), ev.Stamp})
+		p.bytes += len(ev.Name) + changeBytes
 	}
 	clear(p.found)
 	return true
 }
 
 // broadcast sends each client of g one invalidation for all buffered changes.
-func (l *Clients) broadcast(g *group) {
+func (cs *Clients) broadcast(g *group) {
 	changes := g.changes
 	g.changes = nil
 	slices.SortFunc(changes, func(a, b change) int { return strings.Compare(a.key, b.key) })
-	all := l.keysFor(nil, changes)
+	all := cs.keysFor(nil, changes)
 	message := appendKeys(nil, all...)
 	for c := range g.clients {
-		keys, told := all, message
+		keys, encoded := all, message
 		if c.NoLoop {
-			keys = l.keysFor(c, changes)
-			told = appendKeys(nil, keys...)
+			keys = cs.keysFor(c, changes)
+			encoded = appendKeys(nil, keys...)
 		}
 		if len(keys) > 0 {
-			l.tell(c, told, c.awaited != nil && slices.ContainsFunc(keys, func(key string) bool { _, ok := c.awaited[key]; return ok }))
+			cs.invalidate(c, encoded, c.blockingKeys != nil && slices.ContainsFunc(keys, func(key string) bool { _, ok := c.blockingKeys[key]; return ok }))
 		}
 	}
 }
 
 // keysFor returns the distinct keys of sorted changes, except c's own NOLOOP writes. c may be nil.
-func (l *Clients) keysFor(c *Client, changes []change) []string {
+func (cs *Clients) keysFor(c *Client, changes []change) []string {
 	keys := make([]string, 0, len(changes))
 	for _, ch := range changes {
-		if c == nil || !l.spares(c, ch.by) {
+		if c == nil || !cs.isOwnWrite(c, ch.by) {
 			keys = append(keys, ch.key)
 		}
 	}
-	l.work += len(changes) * lookupCost
+	cs.work += len(changes) * lookupCost
 	return slices.Compact(keys)
 }

@@ -18,40 +18,42 @@ type target struct {
 func targetName(id uint64) []byte { return strconv.AppendUint(nil, id, 10) }
 
 // AddTarget makes conn the REDIRECT target of a client on node from, until [Clients.Closed] is called.
-func (l *Clients) Aim(conn Conn, from ring.NodeID) {
+func (cs *Clients) AddTarget(conn Conn, from ring.NodeID) {
 	name := string(targetName(conn.ID()))
-	t := l.targets[name]
+	t := cs.targets[name]
 	if t == nil {
 		t = &target{conn, map[ring.NodeID]struct{}{}}
-		l.targets[name] = t
-		l.news.Want(broker.Tracked, name, 1)
+		cs.targets[name] = t
+		cs.events.AddSubscribers(broker.Tracked, name, 1)
 	}
 	t.from[from] = struct{}{}
 }
 
 // Closed must be called when a client disconnects.
-func (l *Clients) Closed(id uint64) {
-	if len(l.targets) == 0 {
+func (cs *Clients) Closed(id uint64) {
+	if len(cs.targets) == 0 {
 		return
 	}
-	if name := string(targetName(id)); l.targets[name] != nil {
-		delete(l.targets, name)
-		l.news.Want(broker.Tracked, name, -1)
+	if name := string(targetName(id)); cs.targets[name] != nil {
+		delete(cs.targets, name)
+		cs.events.AddSubscribers(broker.Tracked, name, -1)
 	}
 }
 
 // KnowsTarget reports whether this node can route invalidations to the given REDIRECT target.
-func (n *Tracker) Reaches(id uint64) bool { return n.news.Clients(broker.Tracked, targetName(id)) > 0 }
+func (t *Tracker) KnowsTarget(id uint64) bool {
+	return t.broker.Clients(broker.Tracked, targetName(id)) > 0
+}
 
 // redirect sends an invalidation to c's target. If the target is gone, c gets tracking-redir-broken.
-func (l *Clients) redirect(c *Client, keys []byte) {
-	l.out = append(append(l.out[:0], tagRedirected), keys...)
-	l.work += lookupCost + len(keys)/bytesPerNano
-	if l.n.news.Publish(&broker.Item{Kind: broker.Tracked, Name: targetName(c.Redirect), Body: l.out}) > 0 {
+func (cs *Clients) redirect(c *Client, keys []byte) {
+	cs.out = append(append(cs.out[:0], tagRedirected), keys...)
+	cs.work += lookupCost + len(keys)/bytesPerNano
+	if cs.tracker.broker.Publish(&broker.Event{Kind: broker.Tracked, Name: targetName(c.Redirect), Body: cs.out}) > 0 {
 		return
 	}
 	if c.Broken = true; c.conn.Proto() == 3 {
-		w := resp.Writer{B: l.out[:0], Proto: 3}
+		w := resp.Writer{B: cs.out[:0], Proto: 3}
 		w.Push(2)
 		w.BulkString("tracking-redir-broken")
 		w.Int(int64(c.Redirect)) //nolint:gosec // ids are below 2^53
@@ -60,17 +62,17 @@ func (l *Clients) redirect(c *Client, keys []byte) {
 }
 
 // invalidateTarget invalidates keys, or all keys if empty. A RESP2 target must be a subscriber. t may be nil.
-func (l *Clients) tellTarget(t *target, keys []byte) {
+func (cs *Clients) invalidateTarget(t *target, keys []byte) {
 	if t != nil && (t.conn.Proto() == 3 || t.conn.Subscribes()) {
-		t.conn.Push(l.message(t.conn.Proto(), keys))
+		t.conn.Push(cs.message(t.conn.Proto(), keys))
 	}
 }
 
 // invalidateTargetsOf invalidates everything for the targets that may have missed events from a node.
-func (l *Clients) forgetFrom(node ring.NodeID) {
-	for _, t := range l.targets {
-		if _, ok := t.from[node]; ok || node == l.n.self {
-			l.tellTarget(t, nil)
+func (cs *Clients) invalidateTargetsOf(node ring.NodeID) {
+	for _, t := range cs.targets {
+		if _, ok := t.from[node]; ok || node == cs.tracker.self {
+			cs.invalidateTarget(t, nil)
 		}
 	}
 }

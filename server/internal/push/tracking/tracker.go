@@ -15,15 +15,15 @@ import (
 // Tracker records which nodes have read the keys of this primary. All event loops share it. It is safe for concurrent
 // use, also under a shard latch.
 type Tracker struct {
-	self  ring.NodeID
-	news  *broker.Broker
-	limit func() int // tracking-table-max-keys
-	loops int
-	sign  uint64 // random; distinguishes this node's flush events from other nodes'
+	self    ring.NodeID
+	broker  *broker.Broker
+	limit   func() int // tracking-table-max-keys
+	loops   int
+	flushID uint64 // random; distinguishes this node's flush events from other nodes'
 
 	marked      atomic.Int64 // number of marked keys
 	markedBytes atomic.Int64 // total length of their names
-	unwanted    atomic.Int64 // monotonic time since which no client in the cluster tracks, or 0
+	idleSince   atomic.Int64 // monotonic time since which no client in the cluster tracks, or 0
 	stripes     [stripes]stripe
 
 	clients, keys, items, prefixes atomic.Int64 // summed over all loops
@@ -68,19 +68,19 @@ var endedBody, keptBody, allBody = []byte{tagEnded}, []byte{tagKept}, []byte{tag
 
 // New returns a tracker. limit returns the maximum number of tracked keys, or 0 for no limit.
 func New(self ring.NodeID, n *broker.Broker, limit func() int) *Tracker {
-	return &Tracker{self: self, news: n, limit: limit, sign: rand.Uint64() | 1}
+	return &Tracker{self: self, broker: n, limit: limit, flushID: rand.Uint64() | 1}
 }
 
 // Counts holds one node's tracking statistics for INFO.
 type Counts struct{ Clients, Keys, Items, Prefixes int64 }
 
 // Counts returns the statistics of this node's clients.
-func (n *Tracker) Counts() Counts {
-	return Counts{n.clients.Load(), n.keys.Load(), n.items.Load(), n.prefixes.Load()}
+func (t *Tracker) Counts() Counts {
+	return Counts{t.clients.Load(), t.keys.Load(), t.items.Load(), t.prefixes.Load()}
 }
 
 // Marked returns how many keys of this primary are marked as read.
-func (n *Tracker) Marked() int64 { return n.marked.Load() }
+func (t *Tracker) Marked() int64 { return t.marked.Load() }
 
 // A reader name is the origin followed by the node ID.
 const originBytes, maxNodeID = 8, 64
@@ -91,11 +91,11 @@ func readerName(node ring.NodeID, origin uint64) []byte {
 
 // Mark registers the reader named by for the next change of key. It returns false for malformed arguments. The caller
 // must hold the latch of the key's shard.
-func (n *Tracker) Mark(slot uint16, key, by []byte) bool {
+func (t *Tracker) Mark(slot uint16, key, by []byte) bool {
 	if len(by) <= originBytes || len(by) > originBytes+maxNodeID || len(key) > MaxKey {
 		return false
 	}
-	s := &n.stripes[slot%stripes]
+	s := &t.stripes[slot%stripes]
 	s.Lock()
 	defer s.Unlock()
 	r, list := s.reader(by), s.marks[string(key)]
@@ -103,13 +103,13 @@ func (n *Tracker) Mark(slot uint16, key, by []byte) bool {
 	case slices.ContainsFunc(list, func(have *reader) bool { return *have == *r }):
 		return true
 	case len(list) >= maxReaders:
-		n.end(s, key, broker.Stamp{})
+		t.invalidate(s, key, broker.Stamp{})
 		list = nil
 	}
 	if list == nil {
-		n.makeRoom(s)
-		n.marked.Add(1)
-		n.markedBytes.Add(int64(len(key)))
+		t.evictMarks(s)
+		t.marked.Add(1)
+		t.markedBytes.Add(int64(len(key)))
 	}
 	if s.marks == nil {
 		s.marks = map[string][]*reader{}
@@ -131,54 +131,54 @@ func (s *stripe) reader(name []byte) *reader {
 }
 
 // evictMarks clears marks in s if the table is full. It clears two per call, so a lowered limit takes effect.
-func (n *Tracker) makeRoom(s *stripe) {
-	limit, left := int64(n.limit()), 2
-	if !n.isFull(limit) {
+func (t *Tracker) evictMarks(s *stripe) {
+	limit, left := int64(t.limit()), 2
+	if !t.isFull(limit) {
 		return
 	}
 	for key := range s.marks {
-		n.end(s, []byte(key), broker.Stamp{})
-		if left--; left == 0 || !n.isFull(limit) {
+		t.invalidate(s, []byte(key), broker.Stamp{})
+		if left--; left == 0 || !t.isFull(limit) {
 			return
 		}
 	}
 }
 
-func (n *Tracker) isFull(limit int64) bool {
-	return limit > 0 && (n.marked.Load() >= limit || n.markedBytes.Load() >= maxNameBytes)
+func (t *Tracker) isFull(limit int64) bool {
+	return limit > 0 && (t.marked.Load() >= limit || t.markedBytes.Load() >= maxNameBytes)
 }
 
 // Active reports whether key changes must be passed to Changed. It costs two atomic loads. t may be nil.
-func (n *Tracker) Listens() bool {
-	return n != nil && (n.marked.Load() > 0 || n.news.Wanted(broker.Change))
+func (t *Tracker) Active() bool {
+	return t != nil && (t.marked.Load() > 0 || t.broker.HasSubscribers(broker.Change))
 }
 
 // Changed sends the invalidations for a key. by is the ID of a forwarded write, {0, client ID} for a local client, or
 // zero if the writer is unknown. The caller must hold the latch of the key's shard.
-func (n *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
+func (t *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
 	switch {
-	case !n.news.Wanted(broker.Change):
-	case len(key) <= maxTold:
-		n.news.Publish(&broker.Item{Kind: broker.Change, Stamp: by, Name: key})
-	case n.news.Audience(broker.Change, key) > 0:
-		n.Flushed()
+	case !t.broker.HasSubscribers(broker.Change):
+	case len(key) <= maxNamedKey:
+		t.broker.Publish(&broker.Event{Kind: broker.Change, Stamp: by, Name: key})
+	case t.broker.CountReceivers(broker.Change, key) > 0:
+		t.Flushed()
 	}
-	if n.marked.Load() > 0 && len(key) <= MaxKey {
-		s := &n.stripes[slot%stripes]
+	if t.marked.Load() > 0 && len(key) <= MaxKey {
+		s := &t.stripes[slot%stripes]
 		s.Lock()
-		n.end(s, key, by)
+		t.invalidate(s, key, by)
 		s.Unlock()
 	}
 }
 
 // invalidate sends one event to each node that has read key, and clears all marks except a NOLOOP writer's.
-func (n *Tracker) end(s *stripe, key []byte, by broker.Stamp) {
+func (t *Tracker) invalidate(s *stripe, key []byte, by broker.Stamp) {
 	list := s.marks[string(key)]
 	if list == nil {
 		return
 	}
 	wrote := func(r *reader) bool {
-		return r.origin != 0 && (r.origin == by.Origin || by.Origin == 0 && by.Number != 0 && r.node == n.self)
+		return r.origin != 0 && (r.origin == by.Origin || by.Origin == 0 && by.Number != 0 && r.node == t.self)
 	}
 	var kept []*reader
 	for _, r := range list {
@@ -191,9 +191,9 @@ func (n *Tracker) end(s *stripe, key []byte, by broker.Stamp) {
 		switch {
 		case slices.ContainsFunc(list[:i], sameNode):
 		case slices.ContainsFunc(kept, sameNode):
-			n.news.Send(r.node, &broker.Item{Kind: broker.Tracked, Stamp: by, Name: key, Body: keptBody})
+			t.broker.Send(r.node, &broker.Event{Kind: broker.Tracked, Stamp: by, Name: key, Body: keptBody})
 		default:
-			n.news.Send(r.node, &broker.Item{Kind: broker.Tracked, Name: key, Body: endedBody})
+			t.broker.Send(r.node, &broker.Event{Kind: broker.Tracked, Name: key, Body: endedBody})
 		}
 	}
 	if kept != nil {
@@ -201,48 +201,48 @@ func (n *Tracker) end(s *stripe, key []byte, by broker.Stamp) {
 		return
 	}
 	delete(s.marks, string(key))
-	n.marked.Add(-1)
-	n.markedBytes.Add(-int64(len(key)))
+	t.marked.Add(-1)
+	t.markedBytes.Add(-int64(len(key)))
 }
 
 // Flushed invalidates the whole cache of every tracking client in the cluster.
-func (n *Tracker) Flushed() {
-	n.news.Publish(&broker.Item{Kind: broker.Tracked, Stamp: broker.Stamp{Origin: n.sign}, Body: allBody})
+func (t *Tracker) Flushed() {
+	t.broker.Publish(&broker.Event{Kind: broker.Tracked, Stamp: broker.Stamp{Origin: t.flushID}, Body: allBody})
 }
 
 // idleRetention is how long marks are kept after the last client stops tracking.
-const keptUnwanted = 10 * time.Second
+const idleRetention = 10 * time.Second
 
 // DropIdleMarks drops all marks once no client in the cluster has tracked for idleRetention. Otherwise they would use
 // memory and slow down writes forever. now is monotonic time.
-func (n *Tracker) Tidy(now time.Duration, m *ring.Map) {
-	since := time.Duration(n.unwanted.Load())
+func (t *Tracker) DropIdleMarks(now time.Duration, m *ring.Map) {
+	since := time.Duration(t.idleSince.Load())
 	switch {
-	case n.marked.Load() == 0 || n.news.Wanted(broker.Tracked):
+	case t.marked.Load() == 0 || t.broker.HasSubscribers(broker.Tracked):
 		if since != 0 {
-			n.unwanted.Store(0)
+			t.idleSince.Store(0)
 		}
 	case since == 0:
-		n.unwanted.Store(int64(now))
-	case now-since >= keptUnwanted && n.unwanted.CompareAndSwap(int64(since), 0):
-		n.dropMarks(m)
+		t.idleSince.Store(int64(now))
+	case now-since >= idleRetention && t.idleSince.CompareAndSwap(int64(since), 0):
+		t.dropMarks(m)
 	}
 }
 
 // dropMarks clears all marks. A client may just have started tracking, so every node gets a full invalidation.
-func (n *Tracker) dropMarks(m *ring.Map) {
-	for i := range n.stripes {
-		n.stripes[i].Lock()
+func (t *Tracker) dropMarks(m *ring.Map) {
+	for i := range t.stripes {
+		t.stripes[i].Lock()
 	}
-	for i := range n.stripes {
-		n.stripes[i].marks, n.stripes[i].readers = nil, nil
+	for i := range t.stripes {
+		t.stripes[i].marks, t.stripes[i].readers = nil, nil
 	}
-	n.marked.Store(0)
-	n.markedBytes.Store(0)
-	for i := range n.stripes {
-		n.stripes[i].Unlock()
+	t.marked.Store(0)
+	t.markedBytes.Store(0)
+	for i := range t.stripes {
+		t.stripes[i].Unlock()
 	}
 	for i := range m.Nodes {
-		n.news.Send(m.Nodes[i].ID, &broker.Item{Kind: broker.Tracked, Body: allBody})
+		t.broker.Send(m.Nodes[i].ID, &broker.Event{Kind: broker.Tracked, Body: allBody})
 	}
 }

@@ -23,28 +23,28 @@ const (
 )
 
 // newEnvironments builds the global environments for scripts, for functions, and for loading libraries.
-func newWorlds() (eval, call, load *lua.World) {
+func newEnvironments() (eval, call, load *lua.World) {
 	api := map[string]func(*lua.Call) lua.Value{
 		"call": redisCall, "pcall": redisPcall, "setresp": redisSetresp, "sha1hex": redisSha1hex, "log": redisLog,
 		"error_reply": redisErrorReply, "status_reply": redisStatusReply, "set_repl": redisSetRepl, "acl_check_cmd": redisACL,
 	}
-	call = newWorld(api)
+	call = newEnvironment(api)
 	call.Add("_G", call.Globals.Value())
 	api["breakpoint"] = func(*lua.Call) lua.Value { return lua.False }
 	api["debug"] = func(c *lua.Call) lua.Value { return c.Return() }
 	api["replicate_commands"] = func(*lua.Call) lua.Value { return lua.True }
-	eval = newWorld(api)
+	eval = newEnvironment(api)
 
 	load = lua.NewEmptyWorld()
 	redis := lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"register_function": redisRegister, "log": redisLog})
 	putConstants(redis)
-	redis.SetMeta(missing())
+	redis.SetMeta(strictMetatable())
 	load.Add("redis", redis.Value())
-	load.Globals.SetMeta(missing())
+	load.Globals.SetMeta(strictMetatable())
 	return eval, call, load
 }
 
-func newWorld(api map[string]func(*lua.Call) lua.Value) *lua.World {
+func newEnvironment(api map[string]func(*lua.Call) lua.Value) *lua.World {
 	w := lua.NewWorld()
 	redis := lua.NewLibrary(api)
 	putConstants(redis)
@@ -58,7 +58,7 @@ func newWorld(api map[string]func(*lua.Call) lua.Value) *lua.World {
 	w.Add("struct", lua.NewLibrary(structFunctions).Value())
 	w.Add("bit", lua.NewLibrary(bitFunctions).Value())
 	w.Add("os", lua.NewLibrary(osFunctions).Value())
-	w.Globals.SetMeta(missing())
+	w.Globals.SetMeta(strictMetatable())
 	return w
 }
 
@@ -71,7 +71,7 @@ func putConstants(redis *lua.Table) {
 }
 
 // strictMetatable returns a metatable that raises an error when a missing field is read.
-func missing() *lua.Table {
+func strictMetatable() *lua.Table {
 	return lua.NewLibrary(map[string]func(*lua.Call) lua.Value{"__index": func(c *lua.Call) lua.Value {
 		if v := c.Arg(2); v.Kind() != lua.KindString && !v.IsNumber() {
 			c.Errorf("Second argument to luaProtectedTableError must be a string or number")
@@ -81,10 +81,10 @@ func missing() *lua.Table {
 	}})
 }
 
-func of(c *lua.Call) *state { return c.State().Host.(*state) }
+func stateOf(c *lua.Call) *state { return c.State().Host.(*state) }
 
 // fail raises a Redis error table, whose message has no line number.
-func fail(c *lua.Call, text string) { c.Throw(of(c).errorValue(c, text)) }
+func fail(c *lua.Call, text string) { c.Throw(stateOf(c).errorValue(c, text)) }
 
 // pcall is Lua's pcall, except that it unwraps a Redis error table to its message.
 func pcall(c *lua.Call) lua.Value {
@@ -103,7 +103,7 @@ func pcall(c *lua.Call) lua.Value {
 }
 
 // buildCommand converts the Lua arguments into st.argv. It returns an error message if they are invalid.
-func (st *state) command(c *lua.Call) (fault string) {
+func (st *state) buildCommand(c *lua.Call) (errMsg string) {
 	if len(c.Args) == 0 {
 		return "Please specify at least one argument for this redis lib call"
 	}
@@ -148,13 +148,13 @@ func (st *state) trim() {
 
 // do calls a command, and returns its reply as a value.
 func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
-	if fault := st.command(c); fault != "" {
-		return st.errorValue(c, fault), true
+	if errMsg := st.buildCommand(c); errMsg != "" {
+		return st.errorValue(c, errMsg), true
 	}
 	c.Check()
 	reply := st.request.Caller.Call(st.argv, st.proto)
 	st.trim()
-	if st.request.Over {
+	if st.request.OverBudget {
 		st.Over()
 	}
 	c.Look() // the command may have taken long
@@ -168,7 +168,7 @@ func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
 }
 
 func redisCall(c *lua.Call) lua.Value {
-	v, failed := of(c).do(c)
+	v, failed := stateOf(c).do(c)
 	if failed {
 		c.Throw(v)
 	}
@@ -176,7 +176,7 @@ func redisCall(c *lua.Call) lua.Value {
 }
 
 func redisPcall(c *lua.Call) lua.Value {
-	v, _ := of(c).do(c)
+	v, _ := stateOf(c).do(c)
 	return v
 }
 
@@ -193,7 +193,7 @@ func redisSha1hex(c *lua.Call) lua.Value {
 }
 
 func redisErrorReply(c *lua.Call) lua.Value {
-	st := of(c)
+	st := stateOf(c)
 	s, ok := c.Arg(1).Str()
 	if !ok || len(c.Args) != 1 {
 		return st.errorValue(c, "wrong number or type of arguments")
@@ -205,11 +205,11 @@ func redisErrorReply(c *lua.Call) lua.Value {
 }
 
 func redisStatusReply(c *lua.Call) lua.Value {
-	st := of(c)
+	st := stateOf(c)
 	if _, ok := c.Arg(1).Str(); !ok || len(c.Args) != 1 {
 		return st.errorValue(c, "wrong number or type of arguments")
 	}
-	return st.one(c, textOK, c.Arg(1))
+	return st.wrap(c, textOK, c.Arg(1))
 }
 
 func redisSetRepl(c *lua.Call) lua.Value {
@@ -224,9 +224,9 @@ func redisSetRepl(c *lua.Call) lua.Value {
 }
 
 func redisACL(c *lua.Call) lua.Value {
-	st := of(c)
-	if fault := st.command(c); fault != "" {
-		fail(c, fault)
+	st := stateOf(c)
+	if errMsg := st.buildCommand(c); errMsg != "" {
+		fail(c, errMsg)
 	}
 	allowed, known := st.request.Caller.Allowed(st.argv)
 	st.trim()
@@ -245,6 +245,6 @@ func redisSetresp(c *lua.Call) lua.Value {
 	if proto != 2 && proto != 3 {
 		fail(c, "RESP version must be 2 or 3.")
 	}
-	of(c).proto = proto
+	stateOf(c).proto = proto
 	return c.Return()
 }

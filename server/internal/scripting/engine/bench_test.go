@@ -8,13 +8,13 @@ import (
 )
 
 // mapCaller is a Caller with a small map for GET, SET and INCR.
-type table struct {
-	few
+type mapCaller struct {
+	basicCaller
 	m   map[string]string
 	out []byte
 }
 
-func (s *table) Call(args [][]byte, proto int) []byte {
+func (s *mapCaller) Call(args [][]byte, proto int) []byte {
 	switch string(args[0]) {
 	case "get":
 		v, ok := s.m[string(args[1])]
@@ -31,11 +31,11 @@ func (s *table) Call(args [][]byte, proto int) []byte {
 	case "incr":
 		return []byte(":12\r\n")
 	}
-	return s.few.Call(args, proto)
+	return s.basicCaller.Call(args, proto)
 }
 
 // cpuTime returns the process's CPU time in nanoseconds, which other processes do not distort.
-func processorTime() int64 {
+func cpuTime() int64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
 		return 0
@@ -46,7 +46,7 @@ func processorTime() int64 {
 // BenchmarkScripts measures complete runs. The "calls" script can also be sent by redis-benchmark, for comparison.
 func BenchmarkScripts(b *testing.B) {
 	e := New(Options{})
-	caller := &table{m: map[string]string{"x": "a"}}
+	caller := &mapCaller{m: map[string]string{"x": "a"}}
 	for name, source := range map[string]string{
 		"calls":   `local a = redis.call('get','x') redis.call('set','x','a') return redis.call('incr','y')`,
 		"keys":    `local a = redis.call('get',KEYS[1]) redis.call('set',KEYS[1],ARGV[1]) return redis.call('incr',KEYS[2])`,
@@ -64,7 +64,7 @@ func BenchmarkScripts(b *testing.B) {
 			r := &Request{Keys: [][]byte{[]byte("x"), []byte("y")}, Args: [][]byte{[]byte("a")}, Proto: 2, Caller: caller}
 			var out []byte
 			b.ReportAllocs()
-			began := processorTime()
+			began := cpuTime()
 			for b.Loop() {
 				s, err := e.Compile([]byte(source))
 				if err != nil {
@@ -74,7 +74,7 @@ func BenchmarkScripts(b *testing.B) {
 					b.Fatalf("%s", out)
 				}
 			}
-			b.ReportMetric(float64(processorTime()-began)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric(float64(cpuTime()-began)/float64(b.N), "cpu-ns/op")
 		})
 	}
 }

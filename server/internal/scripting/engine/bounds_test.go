@@ -9,7 +9,7 @@ import (
 
 // TestSubstringsDoNotPinMemory checks that a short value does not retain the long one it came from, unseen by the
 // limit.
-func TestPartsHideNothing(t *testing.T) {
+func TestSubstringsDoNotPinMemory(t *testing.T) {
 	e := New(Options{Memory: 16 << 20})
 	for _, part := range []string{
 		`s:sub(1, 2)`, `s:match("^..")`, `s:match("^(..)")`, `struct.unpack("c2", s)`, `struct.unpack("s", "ab\0" .. s)`,
@@ -24,7 +24,7 @@ func TestPartsHideNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: weighing{}}); string(reply) != ":1\r\n" {
+		if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: heapCaller{}}); string(reply) != ":1\r\n" {
 			t.Errorf("%s: got %q", part, reply)
 		}
 	}
@@ -70,8 +70,8 @@ func TestBudgetCoversAll(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		r := &Request{Proto: 2, Caller: few{}, Budget: budget, Args: [][]byte{long, long}}
-		if e.Run(ctx, nil, s, r); !r.Over || ctx.Err() != nil {
+		r := &Request{Proto: 2, Caller: basicCaller{}, Budget: budget, Args: [][]byte{long, long}}
+		if e.Run(ctx, nil, s, r); !r.OverBudget || ctx.Err() != nil {
 			t.Errorf("%s: it went on", source)
 		}
 		cancel()
@@ -88,14 +88,14 @@ func TestLongValuesMakeLongSteps(t *testing.T) {
 	}
 	steps := 0
 	r := &Request{Proto: 2, Caller: slowStep{steps: &steps, takes: budget}, Budget: budget, Args: [][]byte{make([]byte, 1<<20)}}
-	if e.Run(context.Background(), nil, s, r); !r.Over || steps > 1 {
-		t.Errorf("over: %v, after %d steps", r.Over, steps)
+	if e.Run(context.Background(), nil, s, r); !r.OverBudget || steps > 1 {
+		t.Errorf("over: %v, after %d steps", r.OverBudget, steps)
 	}
 }
 
 // slowStep makes redis.acl_check_cmd stand for a library function that works on a long value.
 type slowStep struct {
-	few
+	basicCaller
 	steps *int
 	takes time.Duration
 }

@@ -37,9 +37,9 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 	switch p[0] {
 	case '+':
 		if string(head) == "OK" {
-			return st.one(c, textOK, textStatusOK), body
+			return st.wrap(c, textOK, textStatusOK), body
 		}
-		return st.one(c, textOK, c.Text(string(head))), body
+		return st.wrap(c, textOK, c.Text(string(head))), body
 	case '-':
 		return st.errorValue(c, string(p[:end-1])), body
 	case ':':
@@ -51,9 +51,9 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 		return lua.Bool(string(head) == "t"), body
 	case ',':
 		f, _ := lua.ScanNumber(string(head))
-		return st.one(c, textDouble, lua.Number(f)), body
+		return st.wrap(c, textDouble, lua.Number(f)), body
 	case '(':
-		return st.one(c, textBig, c.Text(string(head))), body
+		return st.wrap(c, textBig, c.Text(string(head))), body
 	}
 	n, err := strconv.Atoi(string(head))
 	if err != nil {
@@ -74,7 +74,7 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 		t := st.NewTable(0, 2)
 		c.RawSet(t, textString, c.Text(string(text[4:])))
 		c.RawSet(t, textFormat, c.Text(string(text[:3])))
-		return st.one(c, textVerbatim, t.Value()), body[n+2:]
+		return st.wrap(c, textVerbatim, t.Value()), body[n+2:]
 	case '|': // RESP3 attributes are skipped
 		for range 2 * n {
 			_, body = st.fromReply(c, body)
@@ -100,7 +100,7 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 			v, body = st.fromReply(c, body)
 			c.RawSet(t, key, v)
 		}
-		return st.one(c, textMap, t.Value()), body
+		return st.wrap(c, textMap, t.Value()), body
 	case '~':
 		t := st.NewTable(0, 0) // not presized, so that iteration order matches Redis
 		c.Keep(t.Value())
@@ -109,7 +109,7 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 			v, body = st.fromReply(c, body)
 			c.RawSet(t, v, lua.True)
 		}
-		return st.one(c, textSet, t.Value()), body
+		return st.wrap(c, textSet, t.Value()), body
 	}
 	t := st.NewTable(n, 0)
 	c.Keep(t.Value())
@@ -123,7 +123,7 @@ func (st *state) fromAggregate(c *lua.Call, kind byte, n int, body []byte) (lua.
 }
 
 // wrap returns the table {key = v}.
-func (st *state) one(c *lua.Call, key, v lua.Value) lua.Value {
+func (st *state) wrap(c *lua.Call, key, v lua.Value) lua.Value {
 	t := st.NewTable(0, 1)
 	c.RawSet(t, key, v)
 	return t.Value()
@@ -131,7 +131,7 @@ func (st *state) one(c *lua.Call, key, v lua.Value) lua.Value {
 
 // errorValue returns a Redis error table. text is either "-CODE message" or a bare message.
 func (st *state) errorValue(c *lua.Call, text string) lua.Value {
-	return st.one(c, textErr, c.Text(errorMessage(text)))
+	return st.wrap(c, textErr, c.Text(errorMessage(text)))
 }
 
 // errorMessage normalizes an error to "CODE message", as Redis does for scripts.

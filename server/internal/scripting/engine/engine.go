@@ -58,14 +58,14 @@ func New(options Options) *Engine {
 		options.Log = func(int, string) {}
 	}
 	e := &Engine{options: options, idle: make(chan *state, options.States)}
-	e.eval, e.call, e.load = newWorlds()
+	e.eval, e.call, e.load = newEnvironments()
 	e.pool.idle = map[*Library][]*list.Element{}
 	e.mu.bySource, e.mu.bySHA = map[string]*Script{}, map[string]*Script{}
 	return e
 }
 
 // acquire returns an idle state, creates one if under the limit, or waits for one.
-func (e *Engine) take(ctx context.Context) (*state, error) {
+func (e *Engine) acquire(ctx context.Context) (*state, error) {
 	select {
 	case st := <-e.idle:
 		return st, nil
@@ -89,7 +89,7 @@ func (e *Engine) take(ctx context.Context) (*state, error) {
 }
 
 // discardState accounts for a broken state, so that acquire can replace it.
-func (e *Engine) lose() {
+func (e *Engine) discardState() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.mu.made--
@@ -119,7 +119,7 @@ func (e *Engine) Compile(source []byte) (*Script, error) {
 		if e.mu.bytes+len(source) <= e.options.Scripts {
 			break
 		}
-		e.forget(sha, old)
+		e.evict(sha, old)
 	}
 	e.mu.bySource[s.Source], e.mu.bySHA[s.SHA] = s, s
 	e.mu.bytes += len(source)
@@ -134,7 +134,7 @@ func (e *Engine) Known(source []byte) *Script {
 }
 
 // evict removes a script from the cache. The caller must hold e.mu.
-func (e *Engine) forget(sha string, s *Script) {
+func (e *Engine) evict(sha string, s *Script) {
 	delete(e.mu.bySHA, sha)
 	delete(e.mu.bySource, s.Source)
 	e.mu.bytes -= len(s.Source)

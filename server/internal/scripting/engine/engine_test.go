@@ -10,7 +10,7 @@ import (
 )
 
 // TestRunsAreIsolated checks that a script cannot leave state behind for the next one.
-func TestNothingRemains(t *testing.T) {
+func TestRunsAreIsolated(t *testing.T) {
 	e := New(Options{States: 1})
 	for _, c := range []struct{ leave, look, want string }{
 		{`KEYS[5] = 1 ARGV.x = 2`, `return {tostring(KEYS[5]), tostring(ARGV.x)}`, "*2\r\n$3\r\nnil\r\n$3\r\nnil\r\n"},
@@ -58,7 +58,7 @@ func TestConcurrentManyAtOnce(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if got := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: few{}}); string(got) != want[n] {
+				if got := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: basicCaller{}}); string(got) != want[n] {
 					t.Errorf("%s replied %q, not %q", sources[n], got, want[n])
 				}
 				if i%50 == 0 {
@@ -123,19 +123,19 @@ func TestFlags(t *testing.T) {
 }
 
 // signalCaller is a Caller that signals each call on its channel.
-type signals chan struct{}
+type signalCaller chan struct{}
 
-func (s signals) Call([][]byte, int) []byte {
+func (s signalCaller) Call([][]byte, int) []byte {
 	s <- struct{}{}
 	return []byte("+OK\r\n")
 }
 
-func (signals) Allowed([][]byte) (allowed, known bool) { return false, false }
+func (signalCaller) Allowed([][]byte) (allowed, known bool) { return false, false }
 
 // TestConcurrentWaitingForAState has a run wait for another one, until its own context ends.
 func TestConcurrentWaitingForAState(t *testing.T) {
 	e := New(Options{States: 1})
-	running := make(signals)
+	running := make(signalCaller)
 	busy, err := e.Compile([]byte("redis.call('x') while true do end"))
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestConcurrentWaitingForAState(t *testing.T) {
 	<-running
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(errors.New("no more time"))
-	if got := e.Run(ctx, nil, busy, &Request{Proto: 2, Caller: few{}}); string(got) != "-ERR no more time\r\n" {
+	if got := e.Run(ctx, nil, busy, &Request{Proto: 2, Caller: basicCaller{}}); string(got) != "-ERR no more time\r\n" {
 		t.Errorf("%q", got)
 	}
 	stopper.Stop(ErrKilled)

@@ -29,7 +29,7 @@ func call(t testing.TB, e *Engine, source string, args ...[]byte) []byte {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	reply := e.Run(ctx, nil, s, &Request{Args: args, Proto: 3, Caller: few{}})
+	reply := e.Run(ctx, nil, s, &Request{Args: args, Proto: 3, Caller: basicCaller{}})
 	// resp.ReplyLen rejects deeper nesting
 	nested := len(regexp.MustCompile(`[*%~]\d`).FindAll(reply, resp.MaxReplyDepth))
 	if n, ok, err := resp.ReplyLen(reply); (n != len(reply) || !ok || err != nil) && nested < resp.MaxReplyDepth {
@@ -108,12 +108,12 @@ func FuzzBit(f *testing.F) {
 }
 
 // fixedReplyCaller returns the same bytes for every command.
-type answers struct {
-	few
+type fixedReplyCaller struct {
+	basicCaller
 	reply []byte
 }
 
-func (a answers) Call([][]byte, int) []byte { return a.reply }
+func (a fixedReplyCaller) Call([][]byte, int) []byte { return a.reply }
 
 // FuzzReply checks that a malformed command reply, which would be a server bug, causes no panic.
 func FuzzReply(f *testing.F) {
@@ -126,6 +126,6 @@ func FuzzReply(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e.Run(context.Background(), nil, s, &Request{Proto: 3, Caller: answers{reply: reply}})
+		e.Run(context.Background(), nil, s, &Request{Proto: 3, Caller: fixedReplyCaller{reply: reply}})
 	})
 }

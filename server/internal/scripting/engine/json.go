@@ -56,13 +56,13 @@ var jsonFunctions = []struct {
 // newJSON makes the global cjson, whose settings are those of the Lua state.
 func newJSON() *lua.Table {
 	t := lua.NewLibrary(nil)
-	fillJSON(t.Put, lua.Library, func(c *lua.Call) *jsonConfig { return &of(c).json })
+	fillJSON(t.Put, lua.Library, func(c *lua.Call) *jsonConfig { return &stateOf(c).json })
 	return t
 }
 
 // jsonNew is cjson.new: it makes an instance with settings of its own.
 func jsonNew(c *lua.Call) lua.Value {
-	st, cfg := of(c), defaultJSON
+	st, cfg := stateOf(c), defaultJSON
 	t := st.NewTable(0, 0)
 	c.Keep(t.Value())
 	fillJSON(

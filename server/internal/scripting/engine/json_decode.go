@@ -25,7 +25,7 @@ const (
 	jsonEnd       jsonToken = "T_END"
 )
 
-var jsonSigns = map[byte]jsonToken{
+var jsonPunctuation = map[byte]jsonToken{
 	'{': jsonObject, '}': jsonObjectEnd, '[': jsonArray, ']': jsonArrayEnd, ',': jsonComma, ':': jsonColon, 0: jsonEnd,
 }
 
@@ -46,7 +46,7 @@ func jsonDecode(c *lua.Call, cfg *jsonConfig) lua.Value {
 	if len(c.Args) != 1 {
 		c.ArgError(1, "expected 1 argument")
 	}
-	r := &jsonReader{c: c, st: of(c), cfg: cfg, src: c.CheckString(1)}
+	r := &jsonReader{c: c, st: stateOf(c), cfg: cfg, src: c.CheckString(1)}
 	if len(r.src) >= 2 && (r.src[0] == 0 || r.src[1] == 0) {
 		c.Errorf("JSON parser does not support UTF-16 or UTF-32")
 	}
@@ -78,7 +78,7 @@ func (r *jsonReader) next() {
 	}
 	ch := r.byteAt(r.at)
 	r.from = r.at
-	if sign, ok := jsonSigns[ch]; ok {
+	if sign, ok := jsonPunctuation[ch]; ok {
 		if r.token = sign; sign != jsonEnd {
 			r.at++
 		}
@@ -89,7 +89,7 @@ func (r *jsonReader) next() {
 	case ch == '"':
 		r.text()
 	case ch == '-' || ch-'0' <= 9:
-		if r.cfg.decodeInvalid == 0 && strangeNumber(rest) {
+		if r.cfg.decodeInvalid == 0 && nonJSONNumber(rest) {
 			r.token = "invalid number"
 			return
 		}
@@ -103,7 +103,7 @@ func (r *jsonReader) next() {
 	case strings.HasPrefix(rest, "null"):
 		r.token, r.value = jsonNull, lua.Null
 		r.at += 4
-	case strings.IndexByte("+iInN", ch) >= 0 && r.cfg.decodeInvalid != 0 && strangeNumber(rest):
+	case strings.IndexByte("+iInN", ch) >= 0 && r.cfg.decodeInvalid != 0 && nonJSONNumber(rest):
 		r.number(rest)
 	default:
 		r.token = "invalid token"
@@ -111,7 +111,7 @@ func (r *jsonReader) next() {
 }
 
 // nonJSONNumber reports whether s starts with a number that strtod accepts but JSON does not.
-func strangeNumber(s string) bool {
+func nonJSONNumber(s string) bool {
 	if s[0] == '+' {
 		return true
 	}

@@ -35,7 +35,7 @@ type Function struct {
 	Described   bool // whether there is a description, which may be empty
 	Flags       Flags
 	Library     *Library
-	Pace
+	SlowHint
 }
 
 // Load compiles a library and runs its body, until ctx is done, to register its functions. The error is a client reply
@@ -116,12 +116,12 @@ func registerText(e *lua.Error) string {
 }
 
 // metadataFactor limits names and descriptions to a multiple of the source size: they outlive the run's memory limit.
-const keptFactor = 100
+const metadataFactor = 100
 
 // register runs the body of the state's library, and returns the functions that it registers.
 func (st *state) register(c *lua.Call) ([]*Function, *lua.Error) {
 	l := st.library
-	r := &registration{callbacks: map[string]lua.Value{}, budget: keptFactor * len(l.Source)}
+	r := &registration{callbacks: map[string]lua.Value{}, budget: metadataFactor * len(l.Source)}
 	st.loading = r
 	st.Enter(l.loader.load)
 	_, err := c.Try(st.NewMain(l.code).Value())
@@ -145,12 +145,12 @@ func (e *Engine) Call(ctx context.Context, dst []byte, fn *Function, r *Request)
 		if !ok {
 			fail(c, "Function not found")
 		}
-		return c.Invoke(callback, st.copies(c, r.Keys), st.copies(c, r.Args))
+		return c.Invoke(callback, st.copyStrings(c, r.Keys), st.copyStrings(c, r.Args))
 	})
 }
 
 // copyStrings returns a table of separately allocated strings, since a library may retain any one of them.
-func (st *state) copies(c *lua.Call, list [][]byte) lua.Value {
+func (st *state) copyStrings(c *lua.Call, list [][]byte) lua.Value {
 	t := st.NewTable(len(list), 0)
 	c.Keep(t.Value())
 	for i, b := range list {
@@ -201,7 +201,7 @@ func validName(s string) bool {
 
 // redisRegister is redis.register_function, with a name and a function, or with a table of named arguments.
 func redisRegister(c *lua.Call) lua.Value {
-	st := of(c)
+	st := stateOf(c)
 	if st.loading == nil {
 		fail(c, "redis.register_function can only be called on FUNCTION LOAD command")
 	}

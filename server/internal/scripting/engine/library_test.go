@@ -19,7 +19,7 @@ func loadAndCall(e *Engine, source string) string {
 	out := "name " + l.Name + ", "
 	for _, fn := range l.Functions {
 		if fn.Name == "f" || fn.Name == "5" {
-			r := &Request{Keys: [][]byte{[]byte("k1"), []byte("k2")}, Args: [][]byte{[]byte("a1")}, Proto: 2, Caller: few{}}
+			r := &Request{Keys: [][]byte{[]byte("k1"), []byte("k2")}, Args: [][]byte{[]byte("a1")}, Proto: 2, Caller: basicCaller{}}
 			out += string(e.Call(context.Background(), nil, fn, r))
 		}
 	}
@@ -65,7 +65,7 @@ func TestLibrariesLikeRedis(t *testing.T) {
 }
 
 // TestLibraryMetadata checks the flags and descriptions of registered functions.
-func TestLibraryFacts(t *testing.T) {
+func TestLibraryMetadata(t *testing.T) {
 	l, err := New(Options{}).Load(context.Background(), []byte(`#!lua name=lib
 redis.register_function{function_name='f', callback=function() end, flags={'no-writes', 'allow-stale'}, description='what it does'}
 redis.register_function('g', function() end)`))

@@ -66,7 +66,7 @@ func TestGreedyScripts(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: few{}})
+			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: basicCaller{}})
 			if ctx.Err() != nil {
 				t.Errorf("it went on until it was stopped")
 			}
@@ -77,8 +77,8 @@ func TestGreedyScripts(t *testing.T) {
 				t.Errorf("%d goroutines are left", n-goroutines)
 			}
 			runtime.ReadMemStats(&after)
-			if taken := int(after.Sys - before.Sys); taken > 16*limit {
-				t.Errorf("the process has taken %d MB", taken>>20)
+			if allocated := int(after.Sys - before.Sys); allocated > 16*limit {
+				t.Errorf("the process has taken %d MB", allocated>>20)
 			}
 			t.Logf("%d MB; %.100q", int(after.Sys-before.Sys)>>20, reply)
 		})
@@ -136,7 +136,7 @@ func TestConcurrentEndlessScripts(t *testing.T) {
 				})
 			}()
 			close(began)
-			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: few{}, Stopper: stopper})
+			reply := e.Run(ctx, nil, s, &Request{Proto: 2, Caller: basicCaller{}, Stopper: stopper})
 			t.Logf("ended after %v with %.100q", time.Since(<-stopped), reply)
 			if reply[0] != '-' {
 				t.Errorf("%.300q", reply)
@@ -149,12 +149,12 @@ func TestConcurrentEndlessScripts(t *testing.T) {
 }
 
 // stoppingCaller is a Caller that stops the run.
-type stops struct {
-	few
+type stoppingCaller struct {
+	basicCaller
 	stopper *Stopper
 }
 
-func (s stops) Call([][]byte, int) []byte {
+func (s stoppingCaller) Call([][]byte, int) []byte {
 	s.stopper.Stop(errors.New("begin again"))
 	return []byte("+OK\r\n")
 }
@@ -167,19 +167,19 @@ func TestCallerStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	stopper := &Stopper{}
-	reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: stops{stopper: stopper}, Stopper: stopper})
+	reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: stoppingCaller{stopper: stopper}, Stopper: stopper})
 	if !strings.HasPrefix(string(reply), "-ERR begin again") {
 		t.Errorf("%q", reply)
 	}
 }
 
 // slowCaller is a Caller whose commands exceed the time budget.
-type slow struct {
-	few
+type slowCaller struct {
+	basicCaller
 	calls *int
 }
 
-func (s slow) Call([][]byte, int) []byte {
+func (s slowCaller) Call([][]byte, int) []byte {
 	*s.calls++
 	<-time.After(2 * time.Millisecond)
 	return []byte("+OK\r\n")
@@ -193,14 +193,14 @@ func TestSlowCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	calls := 0
-	r := &Request{Proto: 2, Caller: slow{calls: &calls}, Budget: time.Millisecond}
-	if e.Run(context.Background(), nil, s, r); !r.Over || calls != 1 {
-		t.Errorf("over: %v, after %d calls", r.Over, calls)
+	r := &Request{Proto: 2, Caller: slowCaller{calls: &calls}, Budget: time.Millisecond}
+	if e.Run(context.Background(), nil, s, r); !r.OverBudget || calls != 1 {
+		t.Errorf("over: %v, after %d calls", r.OverBudget, calls)
 	}
 }
 
 // TestConcurrentScriptYields checks that other goroutines run during a long script with GOMAXPROCS=1.
-func TestConcurrentOthersTurn(t *testing.T) {
+func TestConcurrentScriptYields(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	e := New(Options{})
 	s, err := e.Compile([]byte(`for i = 1, 1e6 do end`))
@@ -220,7 +220,7 @@ func TestConcurrentOthersTurn(t *testing.T) {
 			}
 		}
 	}()
-	e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: few{}})
+	e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: basicCaller{}})
 	close(over)
 	<-ended
 	if turns < 100 {
@@ -239,18 +239,18 @@ func TestLongReplies(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		want := fmt.Sprintf("*%d\r\n", pieces) + strings.Repeat("*2\r\n$1048576\r\n"+strings.Repeat("x", 1<<20)+"\r\n:7\r\n", pieces)
 		if len(want) > limit {
-			want = "-" + faultLong + "\r\n"
+			want = "-" + errReplyTooLong + "\r\n"
 		}
-		if taken := int(after.TotalAlloc - before.TotalAlloc); string(reply) != want || taken > len(want)+limit/2 {
-			t.Errorf("%d pieces: %.40q of %d bytes has taken %d MB", pieces, reply, len(reply), taken>>20)
+		if allocated := int(after.TotalAlloc - before.TotalAlloc); string(reply) != want || allocated > len(want)+limit/2 {
+			t.Errorf("%d pieces: %.40q of %d bytes has taken %d MB", pieces, reply, len(reply), allocated>>20)
 		}
 	}
 }
 
 // heapCaller replies to every command with the live heap in megabytes.
-type weighing struct{ few }
+type heapCaller struct{ basicCaller }
 
-func (weighing) Call([][]byte, int) []byte {
+func (heapCaller) Call([][]byte, int) []byte {
 	var stats runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
@@ -258,7 +258,7 @@ func (weighing) Call([][]byte, int) []byte {
 }
 
 // TestGrownTablesDoNotPinMemory checks that a resized table does not retain a removed value, unseen by the limit.
-func TestGrownTablesHideNothing(t *testing.T) {
+func TestGrownTablesDoNotPinMemory(t *testing.T) {
 	e := New(Options{Memory: 16 << 20})
 	s, err := e.Compile([]byte(`local list, long, before = {}, ("x"):rep(2^20), redis.call("weigh")
 		for i = 1, 64 do local t = {a = long .. i} t.b = 1 t.a = nil list[i] = t end
@@ -267,7 +267,7 @@ func TestGrownTablesHideNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: weighing{}}); string(reply) != ":64\r\n" {
+	if reply := e.Run(context.Background(), nil, s, &Request{Proto: 2, Caller: heapCaller{}}); string(reply) != ":64\r\n" {
 		t.Errorf("got %q", reply)
 	}
 }

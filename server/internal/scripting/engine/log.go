@@ -22,15 +22,15 @@ func redisLog(c *lua.Call) lua.Value {
 		fail(c, "Invalid debug level.")
 	}
 	var parts []string
-	room := maxLogLine
+	remaining := maxLogLine
 	for i := 2; i <= len(c.Args); i++ {
 		if v := c.Arg(i); v.Kind() == lua.KindString || v.IsNumber() {
 			s := c.CheckString(i)
-			s = s[:min(len(s), room)]
-			parts, room = append(parts, s), room-len(s)
+			s = s[:min(len(s), remaining)]
+			parts, remaining = append(parts, s), remaining-len(s)
 		}
 	}
-	of(c).log(logLine{int(level), strings.Join(parts, " ")})
+	stateOf(c).log(logLine{int(level), strings.Join(parts, " ")})
 	return c.Return()
 }
 
@@ -60,7 +60,7 @@ func (st *state) log(line logLine) {
 
 // logHeld emits the buffered lines, or discards them if the run exceeded its budget.
 func (st *state) logHeld() {
-	if !st.request.Over {
+	if !st.request.OverBudget {
 		for _, line := range st.held {
 			st.engine.options.Log(line.level, line.text)
 		}

@@ -27,8 +27,8 @@ func TestRunOverBudgetLogsNothing(t *testing.T) {
 		}
 		lines = nil
 		r := &Request{Proto: 2, Budget: c.budget}
-		if e.Run(t.Context(), nil, s, r); !slices.Equal(lines, c.want) || r.Over != (c.want == nil) {
-			t.Errorf("%s: the log has %q, and Over is %v", c.source, lines, r.Over)
+		if e.Run(t.Context(), nil, s, r); !slices.Equal(lines, c.want) || r.OverBudget != (c.want == nil) {
+			t.Errorf("%s: the log has %q, and Over is %v", c.source, lines, r.OverBudget)
 		}
 	}
 }

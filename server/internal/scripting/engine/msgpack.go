@@ -173,7 +173,7 @@ func msgpackUnpack(c *lua.Call, limit, offset int) lua.Value {
 		c.Errorf("Start offset %d greater than input length %d.", int32(offset), int32(len(s)))
 	}
 	all := limit == 0 && offset == 0
-	u := &unpacker{c, of(c), s[offset:]}
+	u := &unpacker{c, stateOf(c), s[offset:]}
 	var vs []lua.Value
 	if !all {
 		vs = append(vs, lua.Nil)
@@ -201,9 +201,9 @@ func (u *unpacker) take(n int) string {
 	if n > len(u.s) {
 		u.c.Errorf("Missing bytes in input.")
 	}
-	var taken string
-	taken, u.s = u.s[:n], u.s[n:]
-	return taken
+	var head string
+	head, u.s = u.s[:n], u.s[n:]
+	return head
 }
 
 // uint reads a number of n bytes.

@@ -12,9 +12,9 @@ import (
 )
 
 // basicCaller is a Caller that supports only PING and ECHO.
-type few struct{}
+type basicCaller struct{}
 
-func (few) Call(args [][]byte, _ int) []byte {
+func (basicCaller) Call(args [][]byte, _ int) []byte {
 	switch strings.ToLower(string(args[0])) {
 	case "ping":
 		return []byte("+PONG\r\n")
@@ -24,7 +24,7 @@ func (few) Call(args [][]byte, _ int) []byte {
 	return []byte("-ERR Unknown Redis command called from script\r\n")
 }
 
-func (few) Allowed([][]byte) (allowed, known bool) { return true, true }
+func (basicCaller) Allowed([][]byte) (allowed, known bool) { return true, true }
 
 func eval(t testing.TB, e *Engine, proto int, source string) []byte {
 	t.Helper()
@@ -32,7 +32,7 @@ func eval(t testing.TB, e *Engine, proto int, source string) []byte {
 	if err != nil {
 		return []byte("-" + strings.NewReplacer("\r", " ", "\n", " ").Replace(err.Error()) + "\r\n")
 	}
-	return e.Run(context.Background(), nil, s, &Request{Proto: proto, Caller: few{}})
+	return e.Run(context.Background(), nil, s, &Request{Proto: proto, Caller: basicCaller{}})
 }
 
 // address matches object addresses, as in the output of tostring.

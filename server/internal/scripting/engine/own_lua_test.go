@@ -48,8 +48,8 @@ func TestUnpackCopiesOnlyItsField(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		reply := eval(t, e, 2, `local s = ("\0"):rep(2^18) for i = 1, 100 do struct.unpack("`+option+`", s, i) end return 1`)
 		runtime.ReadMemStats(&after)
-		if taken := after.TotalAlloc - before.TotalAlloc; taken > 2<<20 || string(reply) != ":1\r\n" {
-			t.Errorf("%s: %q has allocated %d bytes", option, reply, taken)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2<<20 || string(reply) != ":1\r\n" {
+			t.Errorf("%s: %q has allocated %d bytes", option, reply, allocated)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func counting(t testing.TB, e *Engine, code string) *Function {
 func fcall(t testing.TB, e *Engine, fn *Function, r Request, args ...string) string {
 	r.Proto = 2
 	if r.Caller == nil {
-		r.Caller = few{}
+		r.Caller = basicCaller{}
 	}
 	for _, arg := range args {
 		r.Args = append(r.Args, []byte(arg))
@@ -79,7 +79,7 @@ func TestWhichCallsDiscardTheState(t *testing.T) {
 		{"abandoned coroutine", `coroutine.wrap(function() coroutine.yield() end)()`, Request{}, true},
 		{"dead coroutine", `kept.c = coroutine.create(function() end) coroutine.resume(kept.c)`, Request{}, true},
 		{"suspended coroutine", `kept.c = coroutine.wrap(function() coroutine.yield() end) kept.c()`, Request{}, false},
-		{"killed", `redis.call("x")`, Request{Stopper: stopper, Caller: stops{stopper: stopper}}, false},
+		{"killed", `redis.call("x")`, Request{Stopper: stopper, Caller: stoppingCaller{stopper: stopper}}, false},
 		{"time budget", `while true do end`, Request{Budget: time.Nanosecond}, false},
 		{"memory budget", `local s = ("x"):rep(2^20)`, Request{Memory: 1 << 10}, false},
 		{"out of memory", `pcall(string.rep, "x", 2^30)`, Request{}, false},
@@ -173,7 +173,7 @@ func TestConcurrentCallsShareNoState(t *testing.T) {
 func BenchmarkFunction(b *testing.B) {
 	e := New(Options{})
 	fn := counting(b, e, `redis.call("get", keys[1])`)
-	r := &Request{Keys: [][]byte{[]byte("x")}, Proto: 2, Caller: &table{m: map[string]string{"x": "a"}}}
+	r := &Request{Keys: [][]byte{[]byte("x")}, Proto: 2, Caller: &mapCaller{m: map[string]string{"x": "a"}}}
 	var out []byte
 	b.ReportAllocs()
 	for b.Loop() {

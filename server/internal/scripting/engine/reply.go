@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/script/lua"
 )
 
-const faultLong = "ERR the reply of the script is too long"
+const errReplyTooLong = "ERR the reply of the script is too long"
 
 // maxReplyDepth is how deeply tables may be nested in a reply, as in Redis.
 const maxReplyDepth = 7994
@@ -24,20 +24,20 @@ func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
 		limit = min(limit, most)
 	}
 	r := &replier{Writer: w, st: st, c: c, limit: start + min(limit, shortReply)}
-	if r.add(v, 0); r.fault == faultLong && limit > shortReply {
-		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, c: c, limit: limit, measures: true}
-		if size.add(v, 0); size.fault == "" {
-			r.B, r.limit = append(longcopy.Room(start+size.passed+len(size.B)), r.B[:start]...), start+limit
-			r.fault = ""
+	if r.add(v, 0); r.errMsg == errReplyTooLong && limit > shortReply {
+		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, c: c, limit: limit, measuring: true}
+		if size.add(v, 0); size.errMsg == "" {
+			r.B, r.limit = append(longcopy.Room(start+size.discarded+len(size.B)), r.B[:start]...), start+limit
+			r.errMsg = ""
 			r.add(v, 0)
 		} else {
-			r.fault = size.fault
+			r.errMsg = size.errMsg
 		}
 	}
-	if r.fault != "" {
-		st.request.Over = r.fault == faultLong && limit < st.engine.options.Memory
+	if r.errMsg != "" {
+		st.request.OverBudget = r.errMsg == errReplyTooLong && limit < st.engine.options.Memory
 		r.B = r.B[:start]
-		r.Error(r.fault)
+		r.Error(r.errMsg)
 	}
 	return r.B
 }
@@ -45,25 +45,25 @@ func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
 // replier encodes Lua values as RESP.
 type replier struct {
 	resp.Writer
-	st    *state
-	c     *lua.Call
-	limit int    // maximum length of B
-	fault string // the error that stopped encoding
+	st     *state
+	c      *lua.Call
+	limit  int    // maximum length of B
+	errMsg string // the error that stopped encoding
 
-	measures bool // only count bytes; B keeps just the last value
-	passed   int  // bytes counted but not kept in B
+	measuring bool // only count bytes; B keeps just the last value
+	discarded int  // bytes counted but not kept in B
 }
 
 func (r *replier) add(v lua.Value, depth int) {
-	if r.fault != "" {
+	if r.errMsg != "" {
 		return
 	}
 	s, _ := v.Str()
-	if r.measures {
-		r.passed, r.B = r.passed+len(r.B), r.B[:0]
+	if r.measuring {
+		r.discarded, r.B = r.discarded+len(r.B), r.B[:0]
 	}
-	if r.passed+len(r.B)+len(s) > r.limit {
-		r.fault = faultLong
+	if r.discarded+len(r.B)+len(s) > r.limit {
+		r.errMsg = errReplyTooLong
 		return
 	}
 	r.c.Check()
@@ -73,9 +73,9 @@ func (r *replier) add(v lua.Value, depth int) {
 	}
 	switch v.Kind() {
 	case lua.KindString:
-		if r.measures {
+		if r.measuring {
 			r.Int(int64(len(s))) // same length as the bulk string's header
-			r.passed += len(s) + len("\r\n")
+			r.discarded += len(s) + len("\r\n")
 			return
 		}
 		r.Bulk(longcopy.View(s))

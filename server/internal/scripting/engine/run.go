@@ -32,9 +32,9 @@ type Request struct {
 
 	// A run is aborted if it takes longer than Budget (0 = unlimited), or if its values or reply exceed Memory bytes (0
 	// = the engine's limit). OverBudget is then set, and the reply is meaningless. Caller may set it to abort the run.
-	Budget time.Duration
-	Memory int
-	Over   bool
+	Budget     time.Duration
+	Memory     int
+	OverBudget bool
 }
 
 // ErrKilled is the error of a script that SCRIPT KILL has stopped.
@@ -108,7 +108,7 @@ func (e *Engine) Run(ctx context.Context, dst []byte, s *Script, r *Request) []b
 // run calls f with a Lua state, one of library l if that is not nil, and encodes its result. name appears in errors.
 func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l *Library, f func(*state, *lua.Call) lua.Value) (reply []byte) {
 	w := resp.Writer{B: dst, Proto: r.Proto}
-	own, err := e.take(ctx) // needed for a library too, to limit concurrent runs
+	own, err := e.acquire(ctx) // needed for a library too, to limit concurrent runs
 	if err != nil {
 		w.Error("ERR " + err.Error())
 		return w.B
@@ -120,7 +120,7 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 	defer func() {
 		if p := recover(); p != nil { // an engine bug: fail the script and discard the state
 			e.options.Log(levelWarning, fmt.Sprintf("script %s: %v\n%s", name, p, debug.Stack()))
-			e.lose()
+			e.discardState()
 			w.B = dst
 			w.Error("ERR internal error")
 			reply = w.B
@@ -154,7 +154,7 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 	if err != nil {
 		var e *lua.Error
 		interrupted = errors.As(err, &e) && e.Stopped
-		r.Over = interrupted && e.Over
+		r.OverBudget = interrupted && e.Over
 		w.Error(errorText(name, err))
 		reply = w.B
 	}

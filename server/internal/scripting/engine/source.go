@@ -44,20 +44,20 @@ type Script struct {
 	// LastUse is a logical time that the caller keeps for its eviction order.
 	LastUse atomic.Uint64
 	code    *lua.Code
-	Pace
+	SlowHint
 }
 
 // SlowHint remembers that a script or function has recently been too slow for an event loop.
-type Pace struct{ left atomic.Int32 }
+type SlowHint struct{ left atomic.Int32 }
 
 // longRuns is how many runs avoid the event loop before it is tried again.
 const longRuns = 32
 
 // MarkLong records that a run was too slow for an event loop.
-func (p *Pace) WasLong() { p.left.Store(longRuns) }
+func (h *SlowHint) MarkLong() { h.left.Store(longRuns) }
 
 // IsLong reports whether the next run should avoid the event loop. Each call counts as one of the longRuns.
-func (p *Pace) IsLong() bool { return p.left.Load() > 0 && p.left.Add(-1) >= 0 }
+func (h *SlowHint) IsLong() bool { return h.left.Load() > 0 && h.left.Add(-1) >= 0 }
 
 // Compile compiles at most [MaxSource] bytes of source without caching. The error is a client reply without the '-'.
 func Compile(source string) (*Script, error) {

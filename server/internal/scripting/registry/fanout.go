@@ -20,13 +20,13 @@ const maxFanOuts = 1024
 
 // fanOuts has, for each recent change, the nodes at whose shard ports it has succeeded.
 type fanOuts struct {
-	recent, older map[changeSum][]ring.NodeID
+	recent, older map[changeDigest][]ring.NodeID
 }
 
-type changeSum [sha256.Size]byte
+type changeDigest [sha256.Size]byte
 
 // digest identifies a change by its content, regardless of the node it comes from.
-func (c *Change) sum() changeSum {
+func (c *Change) digest() changeDigest {
 	text := fmt.Appendf(nil, "%q %t %t %t", c.Remove, c.Flush, c.Replace, c.Load)
 	for _, source := range c.Add {
 		text = fmt.Appendf(text, " %x", sha256.Sum256(source))
@@ -34,46 +34,46 @@ func (c *Change) sum() changeSum {
 	return sha256.Sum256(text)
 }
 
-func (f *fanOuts) get(sum changeSum) []ring.NodeID {
-	if nodes, ok := f.recent[sum]; ok {
+func (f *fanOuts) get(digest changeDigest) []ring.NodeID {
+	if nodes, ok := f.recent[digest]; ok {
 		return nodes
 	}
-	return f.older[sum]
+	return f.older[digest]
 }
 
-func (f *fanOuts) put(sum changeSum, nodes []ring.NodeID) {
+func (f *fanOuts) put(digest changeDigest, nodes []ring.NodeID) {
 	if f.recent == nil || len(f.recent) >= maxFanOuts {
-		f.older, f.recent = f.recent, map[changeSum][]ring.NodeID{}
+		f.older, f.recent = f.recent, map[changeDigest][]ring.NodeID{}
 	}
-	f.recent[sum] = nodes
+	f.recent[digest] = nodes
 }
 
 // ChangeAtShard is [Registry.Change] for a client of this node's shard port.
-func (n *Registry) ChangeAtShard(c *Change) error {
-	c.Shard = n.opt.Self
-	return n.Change(c)
+func (reg *Registry) ChangeAtShard(c *Change) error {
+	c.Shard = reg.opt.Self
+	return reg.Change(c)
 }
 
 // commitFanOut is like commit, but also accepts a change already made through another node's shard port. The caller
 // must hold reg.changes.
-func (n *Registry) commitFanOut(ctx context.Context, term uint64, c *Change) (*Functions, error) {
-	next, err := n.commit(ctx, term, c)
+func (reg *Registry) commitFanOut(ctx context.Context, term uint64, c *Change) (*Functions, error) {
+	next, err := reg.commit(ctx, term, c)
 	if c.Shard == "" {
 		return next, err
 	}
-	sum := c.sum()
+	digest := c.digest()
 	var done []ring.NodeID
 	if err != nil {
-		done = n.order.fanOuts.get(sum)
+		done = reg.changes.fanOuts.get(digest)
 		if len(done) == 0 || len(done) >= ring.MaxNodes || slices.Contains(done, c.Shard) {
 			return nil, err
 		}
 		repeat := *c
-		repeat.Again = true
-		next, err = n.commit(ctx, term, &repeat)
+		repeat.Retry = true
+		next, err = reg.commit(ctx, term, &repeat)
 	}
 	if next != nil {
-		n.order.fanOuts.put(sum, append(done, c.Shard))
+		reg.changes.fanOuts.put(digest, append(done, c.Shard))
 	}
 	return next, err
 }

@@ -61,11 +61,11 @@ func TestChangeSucceedsOnceAtEachShard(t *testing.T) {
 
 func TestFanOutsAreBounded(t *testing.T) {
 	var f fanOuts
-	sum := func(i int) changeSum { return (&Change{Remove: strconv.Itoa(i)}).sum() }
+	digest := func(i int) changeDigest { return (&Change{Remove: strconv.Itoa(i)}).digest() }
 	for i := range 3 * maxFanOuts {
-		f.put(sum(i), []ring.NodeID{"a"})
+		f.put(digest(i), []ring.NodeID{"a"})
 	}
-	if n := len(f.recent) + len(f.older); n > 2*maxFanOuts || f.get(sum(2*maxFanOuts-1)) == nil {
+	if n := len(f.recent) + len(f.older); n > 2*maxFanOuts || f.get(digest(2*maxFanOuts-1)) == nil {
 		t.Errorf("%d changes are remembered, or a recent one is not", n)
 	}
 }

@@ -36,29 +36,29 @@ func (v Version) newer(than Version) bool {
 func (f *Functions) Count() int { return len(f.byName) }
 
 // maxLibraryBytes limits the total size of all library sources, which must fit in one message between nodes.
-const maxLibraries = 2 << 20
+const maxLibraryBytes = 2 << 20
 
 // Error replies for rejected changes. Only the first exists in Redis.
 var (
-	errNoLibrary = errors.New("ERR Library not found")
-	errLibraries = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraries)
-	errNoHome    = errors.New("CLUSTERDOWN no node can change functions now")
-	errNoAnswer  = errors.New("ERR the node that changes functions has failed: the write may or may not have been done")
+	errNoLibrary      = errors.New("ERR Library not found")
+	errLibraries      = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraryBytes)
+	errNoCoordinator  = errors.New("CLUSTERDOWN no node can change functions now")
+	errOutcomeUnknown = errors.New("ERR the node that changes functions has failed: the write may or may not have been done")
 )
 
 // Newest is like Functions, but first syncs with other nodes if this node may have missed a change.
-func (n *Registry) Newest() *Functions {
-	if n.opt.Cluster != nil && (n.behind.Load() || n.synced.Load() == 0) {
-		n.Sync(n.opt.Context)
+func (reg *Registry) Newest() *Functions {
+	if reg.opt.Cluster != nil && (reg.behind.Load() || reg.synced.Load() == 0) {
+		reg.Sync(reg.opt.Context)
 	}
-	return n.functions.Load()
+	return reg.functions.Load()
 }
 
 // Functions returns this node's current libraries.
-func (n *Registry) Functions() *Functions { return n.functions.Load() }
+func (reg *Registry) Functions() *Functions { return reg.functions.Load() }
 
 // Function calls [Functions.Find] on the current libraries.
-func (n *Registry) Function(name []byte) *engine.Function { return n.Functions().Find(name) }
+func (reg *Registry) Function(name []byte) *engine.Function { return reg.Functions().Find(name) }
 
 // Find returns the function with the given name, ignoring case, or nil.
 func (f *Functions) Find(name []byte) *engine.Function {
@@ -95,7 +95,7 @@ func (f *Functions) with(added []*engine.Library, replace bool) (*Functions, err
 			next.byName[name] = fn
 		}
 	}
-	if next.bytes > maxLibraries {
+	if next.bytes > maxLibraryBytes {
 		return nil, errLibraries
 	}
 	return next, nil
@@ -112,7 +112,7 @@ type Change struct {
 	Add     [][]byte `json:"add,omitempty"`
 	Replace bool     `json:"replace,omitempty"` // Add may replace existing libraries
 	Load    bool     `json:"load,omitempty"`    // from FUNCTION LOAD, which words its error differently
-	Again   bool     `json:"again,omitempty"`   // the change may already have been applied
+	Retry   bool     `json:"again,omitempty"`   // the change may already have been applied
 
 	// Shard is the node whose shard port received the request, if any. See fanout.go.
 	Shard ring.NodeID `json:"shard,omitempty"`
@@ -124,21 +124,21 @@ const loadTime = 500 * time.Millisecond
 var errLoadTime = errors.New("FUNCTION LOAD timeout")
 
 // parse compiles a library and runs its body. The error is a client reply without the '-'.
-func (n *Registry) parse(ctx context.Context, source []byte) (*engine.Library, error) {
+func (reg *Registry) parse(ctx context.Context, source []byte) (*engine.Library, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, loadTime, errLoadTime)
 	defer cancel()
-	return n.patient.Load(ctx, source)
+	return reg.background.Load(ctx, source)
 }
 
 // check returns the error of the first library that fails to load. It runs before a change goes to the coordinator,
 // which serializes changes, so that an endless body does not delay other clients.
-func (n *Registry) check(sources [][]byte) error {
+func (reg *Registry) check(sources [][]byte) error {
 	for _, source := range sources {
-		n.checks <- struct{}{} // the wait does not count against loadTime
-		ctx, cancel := context.WithTimeoutCause(n.opt.Context, loadTime, errLoadTime)
-		err := n.patient.Check(ctx, source)
+		reg.checks <- struct{}{} // the wait does not count against loadTime
+		ctx, cancel := context.WithTimeoutCause(reg.opt.Context, loadTime, errLoadTime)
+		err := reg.background.Check(ctx, source)
 		cancel()
-		<-n.checks
+		<-reg.checks
 		if err != nil {
 			return err
 		}
@@ -147,25 +147,25 @@ func (n *Registry) check(sources [][]byte) error {
 }
 
 // apply returns the libraries after a change.
-func (n *Registry) apply(ctx context.Context, f *Functions, c *Change) (*Functions, error) {
+func (reg *Registry) apply(ctx context.Context, f *Functions, c *Change) (*Functions, error) {
 	next := f
 	if c.Flush {
 		next = &Functions{Version: f.Version}
 	}
 	if c.Remove != "" {
 		kept := slices.DeleteFunc(slices.Clone(f.Libraries), func(l *engine.Library) bool { return l.Name == c.Remove })
-		if len(kept) == len(f.Libraries) && !c.Again {
+		if len(kept) == len(f.Libraries) && !c.Retry {
 			return nil, errNoLibrary
 		}
 		next = &Functions{Version: f.Version, Libraries: kept}
 	}
 	var added []*engine.Library
 	for _, source := range c.Add {
-		l, err := n.parse(ctx, source)
+		l, err := reg.parse(ctx, source)
 		if err != nil {
 			return nil, err
 		}
-		if c.Again && slices.ContainsFunc(next.Libraries, func(old *engine.Library) bool { return old.Source == l.Source }) {
+		if c.Retry && slices.ContainsFunc(next.Libraries, func(old *engine.Library) bool { return old.Source == l.Source }) {
 			continue
 		}
 		l.LoadID = rand.Uint64()
@@ -179,40 +179,40 @@ func (n *Registry) apply(ctx context.Context, f *Functions, c *Change) (*Functio
 }
 
 // changeLock serializes changes on the coordinator.
-type order struct {
+type changeLock struct {
 	sync.Mutex
 	term    uint64 // the term in which the coordinator last fetched the newest libraries
 	fanOuts fanOuts
 }
 
 // changeTimeout is how long a change is retried while no coordinator is available.
-const changeWithin = 10 * time.Second
+const changeTimeout = 10 * time.Second
 
 // retryAfter is the delay before a failed request to another node is retried.
 const retryAfter = 50 * time.Millisecond
 
 // Change modifies the cluster's libraries, and waits until all nodes have them. The error is a reply without the '-'.
-func (n *Registry) Change(c *Change) error {
+func (reg *Registry) Change(c *Change) error {
 	size := 0
 	for _, source := range c.Add {
 		size += len(source)
 	}
-	if size > maxLibraries {
+	if size > maxLibraryBytes {
 		return errLibraries
 	}
-	if err := n.check(c.Add); err != nil {
+	if err := reg.check(c.Add); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(n.opt.Context, changeWithin)
+	ctx, cancel := context.WithTimeout(reg.opt.Context, changeTimeout)
 	defer cancel()
 	for {
-		home, term, self := n.home()
+		coordinator, term, self := reg.coordinator()
 		if self {
-			if err, done := n.changeHere(ctx, term, c); done {
+			if err, done := reg.coordinateChange(ctx, term, c); done {
 				return err
 			}
-		} else if home != "" {
-			if a, err := n.opt.Cluster.Ask(ctx, home, &Question{Change: c}); err == nil && a.Changed {
+		} else if coordinator != "" {
+			if a, err := reg.opt.Cluster.Call(ctx, coordinator, &Request{Change: c}); err == nil && a.Changed {
 				if a.Refused != "" {
 					return errors.New(a.Refused)
 				}
@@ -220,59 +220,59 @@ func (n *Registry) Change(c *Change) error {
 			} else if errors.Is(err, ErrOldNodes) {
 				return err
 			} else if err != nil {
-				c.Again = true
+				c.Retry = true
 			}
 		}
 		select {
 		case <-ctx.Done():
-			if c.Again {
-				return errNoAnswer
+			if c.Retry {
+				return errOutcomeUnknown
 			}
-			return errNoHome
+			return errNoCoordinator
 		case <-time.After(retryAfter):
 		}
 	}
 }
 
 // coordinateChange applies and broadcasts a change. done is false if this node cannot act as coordinator now.
-func (n *Registry) changeHere(ctx context.Context, term uint64, c *Change) (err error, done bool) { //nolint:revive // the error is the answer
-	n.order.Lock()
-	defer n.order.Unlock()
-	if n.order.term != term {
-		if !n.gather(ctx) {
+func (reg *Registry) coordinateChange(ctx context.Context, term uint64, c *Change) (err error, done bool) { //nolint:revive // the error is the answer
+	reg.changes.Lock()
+	defer reg.changes.Unlock()
+	if reg.changes.term != term {
+		if !reg.syncFunctions(ctx) {
 			return nil, false
 		}
-		n.order.term = term
+		reg.changes.term = term
 	}
-	next, err := n.commitFanOut(ctx, term, c)
+	next, err := reg.commitFanOut(ctx, term, c)
 	if next == nil {
 		return err, err != nil
 	}
 	// Broadcast even if the requester has timed out.
-	answered, of := n.others(n.opt.Context, &Question{Functions: next.state()}, func(*Answer) {})
-	if _, _, self := n.home(); answered == 0 && of > 0 && !self {
-		return errNoAnswer, true // partitioned: the next coordinator may never see the change
+	answered, total := reg.broadcast(reg.opt.Context, &Request{Functions: next.state()}, func(*Response) {})
+	if _, _, self := reg.coordinator(); answered == 0 && total > 0 && !self {
+		return errOutcomeUnknown, true // partitioned: the next coordinator may never see the change
 	}
 	return nil, true
 }
 
 // commit applies a change locally. It returns nil, nil if this node is no longer the coordinator.
-func (n *Registry) commit(ctx context.Context, term uint64, c *Change) (*Functions, error) {
-	n.installing.Lock()
-	defer n.installing.Unlock()
-	defer n.freeUnloaded()
-	old := n.functions.Load()
-	next, err := n.apply(ctx, old, c)
+func (reg *Registry) commit(ctx context.Context, term uint64, c *Change) (*Functions, error) {
+	reg.installing.Lock()
+	defer reg.installing.Unlock()
+	defer reg.freeUnloaded()
+	old := reg.functions.Load()
+	next, err := reg.apply(ctx, old, c)
 	if err != nil {
 		return nil, err
 	}
 	next.Version = Version{Term: max(term, old.Version.Term), Change: old.Version.Change + 1}
-	if _, now, self := n.home(); !self || now != term {
+	if _, now, self := reg.coordinator(); !self || now != term {
 		return nil, nil
 	}
-	n.functions.Store(next)
+	reg.functions.Store(next)
 	return next, nil
 }
 
 // freeUnloaded frees the Lua states of removed, replaced or rejected libraries. The caller must hold reg.installing.
-func (n *Registry) freeUnloaded() { n.patient.Retain(n.functions.Load().Libraries) }
+func (reg *Registry) freeUnloaded() { reg.background.Retain(reg.functions.Load().Libraries) }

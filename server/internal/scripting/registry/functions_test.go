@@ -30,7 +30,7 @@ func TestLoadResetsVariables(t *testing.T) {
 		}
 		for id, n := range s.list {
 			fn, r := n.Function([]byte("f")), &engine.Request{Proto: 2}
-			if got := string(n.CallApart(n.Call(nil, fn, r), fn, r)); got != step.want {
+			if got := string(n.CallLong(n.Call(nil, fn, r), fn, r)); got != step.want {
 				t.Errorf("after %+v, two calls at %s reply %q", step.change, id, got)
 			}
 		}
@@ -58,9 +58,9 @@ func TestBadLibraryStaysOnItsNode(t *testing.T) {
 		s.list[id].opt.Logger = slog.New(slog.NewTextHandler(&logs[i], nil))
 	}
 	for _, c := range []struct {
-		body, text   string
-		refused      bool
-		home, client int // how often each logs the text
+		body, text          string
+		refused             bool
+		coordinator, client int // how often each logs the text
 	}{
 		{"return redis['\xff']", "bad", true, 0, 1},
 		{"redis.register_function('f', function() end)", "good", false, 1, 1},
@@ -70,9 +70,9 @@ func TestBadLibraryStaysOnItsNode(t *testing.T) {
 		if (err != nil) != c.refused || c.refused && !strings.HasSuffix(err.Error(), "'\xff'") {
 			t.Errorf("%s library: %v", c.text, err)
 		}
-		home, client := strings.Count(logs[0].String(), c.text), strings.Count(logs[1].String(), c.text)
-		if home != c.home || client != c.client {
-			t.Errorf("%s library: %d lines at the coordinator, and %d at the client's node", c.text, home, client)
+		coordinator, client := strings.Count(logs[0].String(), c.text), strings.Count(logs[1].String(), c.text)
+		if coordinator != c.coordinator || client != c.client {
+			t.Errorf("%s library: %d lines at the coordinator, and %d at the client's node", c.text, coordinator, client)
 		}
 	}
 }

@@ -26,53 +26,53 @@ import (
 
 // Cluster connects a [Registry] to the other nodes. It must be safe for concurrent use.
 type Cluster interface {
-	Others() []ring.NodeID               // the other nodes that are not down
-	Home() (id ring.NodeID, term uint64) // "" if there is none; term grows with each new coordinator
+	Others() []ring.NodeID                      // the other nodes that are not down
+	Coordinator() (id ring.NodeID, term uint64) // "" if there is none; term grows with each new coordinator
 	// Call invokes [Registry.Handle] on another node.
-	Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error)
+	Call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error)
 }
 
 // Options configures a [Registry].
 type Options struct {
-	Self     ring.NodeID
-	Cluster  Cluster // nil: the node is alone
-	Loops    int     // event loops that run scripts
-	Context  context.Context
-	Go       func(func())  // starts a background goroutine
-	Wake     func()        // makes event loops retry commands for which a Ready method returned false
-	Patience time.Duration // for requests to peers; after it, an unresponsive node has lost its lease
-	Logger   *slog.Logger  // receives redis.log output; may be nil
+	Self    ring.NodeID
+	Cluster Cluster // nil: the node is alone
+	Loops   int     // event loops that run scripts
+	Context context.Context
+	Go      func(func())  // starts a background goroutine
+	Wake    func()        // makes event loops retry commands for which a Ready method returned false
+	Timeout time.Duration // for requests to peers; after it, an unresponsive node has lost its lease
+	Logger  *slog.Logger  // receives redis.log output; may be nil
 }
 
 // Registry has the scripts and functions of one node.
 type Registry struct {
-	opt        Options
-	quick      *engine.Engine // for event loops
-	patient    *engine.Engine // for background goroutines
-	places     atomic.Int32   // held by long-running scripts
-	running    running
-	sources    sources
-	asked      asked
-	functions  atomic.Pointer[Functions]
-	order      order
-	checks     chan struct{} // semaphore for concurrent library checks
-	installing sync.Mutex    // serializes updates of functions
-	synced     atomic.Int64  // clock.Mono start time of the last successful sync, or 0
-	gathered   atomic.Int64  // like synced, for only the functions phase of a sync
-	syncing    atomic.Bool
-	behind     atomic.Bool  // a change may have been missed
-	leased     atomic.Int64 // clock.Mono expiry of the last lease
-	compared   atomic.Int64 // clock.Mono start time of the last anti-entropy round
+	opt             Options
+	inline          *engine.Engine // for event loops
+	background      *engine.Engine // for background goroutines
+	permits         atomic.Int32   // held by long-running scripts
+	running         running
+	sources         sources
+	lookups         lookups
+	functions       atomic.Pointer[Functions]
+	changes         changeLock
+	checks          chan struct{} // semaphore for concurrent library checks
+	installing      sync.Mutex    // serializes updates of functions
+	synced          atomic.Int64  // clock.Mono start time of the last successful sync, or 0
+	functionsSynced atomic.Int64  // like synced, for only the functions phase of a sync
+	syncing         atomic.Bool
+	behind          atomic.Bool  // a change may have been missed
+	leased          atomic.Int64 // clock.Mono expiry of the last lease
+	compared        atomic.Int64 // clock.Mono start time of the last anti-entropy round
 }
 
 // MaxLongScripts limits concurrent long-running scripts. Each may use 256 MB.
-const Places = 12
+const MaxLongScripts = 12
 
 // loadStates is the number of Lua states for loading libraries: one for installing, the rest for checks.
 const loadStates = 4
 
 // inlineMemory is the most memory, in bytes, that a script may use on an event loop.
-const quickMemory = 64 << 20
+const inlineMemory = 64 << 20
 
 // New returns an empty registry.
 func New(opt Options) *Registry {
@@ -86,11 +86,11 @@ func New(opt Options) *Registry {
 		opt.Wake = func() {}
 	}
 	n := &Registry{opt: opt, checks: make(chan struct{}, loadStates-1)}
-	n.quick = engine.New(engine.Options{States: max(1, opt.Loops), Memory: quickMemory, Log: n.log})
-	n.patient = engine.New(engine.Options{States: Places + loadStates, Log: n.log})
+	n.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: n.log})
+	n.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Log: n.log})
 	n.running.list = map[*Running]bool{}
 	n.sources.list = map[string]source{}
-	n.asked.list = map[string]*search{}
+	n.lookups.list = map[string]*lookup{}
 	n.functions.Store(&Functions{byName: map[string]*engine.Function{}})
 	return n
 }
@@ -102,55 +102,55 @@ type Counts struct {
 }
 
 // Counts returns the current counts.
-func (n *Registry) Counts() Counts {
-	f := n.functions.Load()
-	n.sources.RLock()
-	defer n.sources.RUnlock()
-	return Counts{Scripts: len(n.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries), Bytes: n.sources.bytes + f.bytes}
+func (reg *Registry) Counts() Counts {
+	f := reg.functions.Load()
+	reg.sources.RLock()
+	defer reg.sources.RUnlock()
+	return Counts{Scripts: len(reg.sources.list), Functions: len(f.byName), Libraries: len(f.Libraries), Bytes: reg.sources.bytes + f.bytes}
 }
 
 // levels maps the levels of redis.log to slog.
 var levels = []slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInfo, slog.LevelWarn}
 
-func (n *Registry) log(level int, text string) {
-	if log := n.opt.Logger; log != nil && log.Enabled(n.opt.Context, levels[level]) {
+func (reg *Registry) log(level int, text string) {
+	if log := reg.opt.Logger; log != nil && log.Enabled(reg.opt.Context, levels[level]) {
 		// Bypass Logger.Log, whose caller lookup is expensive. A logging error must not fail the script.
-		_ = log.Handler().Handle(n.opt.Context, slog.NewRecord(time.Now(), levels[level], "a script logs: "+text, 0))
+		_ = log.Handler().Handle(reg.opt.Context, slog.NewRecord(time.Now(), levels[level], "a script logs: "+text, 0))
 	}
 }
 
 // Run runs a script on an event loop, and appends its reply to dst.
-func (n *Registry) Run(dst []byte, s *engine.Script, r *engine.Request) []byte {
-	return n.quick.Run(context.Background(), dst, s, r)
+func (reg *Registry) Run(dst []byte, s *engine.Script, r *engine.Request) []byte {
+	return reg.inline.Run(context.Background(), dst, s, r)
 }
 
 // RunLong is like Run, for a background goroutine. At most [MaxLongScripts] may run at a time.
-func (n *Registry) RunApart(dst []byte, s *engine.Script, r *engine.Request) []byte {
-	return n.patient.Run(n.opt.Context, dst, s, r)
+func (reg *Registry) RunLong(dst []byte, s *engine.Script, r *engine.Request) []byte {
+	return reg.background.Run(reg.opt.Context, dst, s, r)
 }
 
 // CallLong is like RunLong, for a function.
-func (n *Registry) CallApart(dst []byte, fn *engine.Function, r *engine.Request) []byte {
-	return n.patient.Call(n.opt.Context, dst, fn, r)
+func (reg *Registry) CallLong(dst []byte, fn *engine.Function, r *engine.Request) []byte {
+	return reg.background.Call(reg.opt.Context, dst, fn, r)
 }
 
 // Call is Run for a function.
-func (n *Registry) Call(dst []byte, fn *engine.Function, r *engine.Request) []byte {
-	return n.quick.Call(context.Background(), dst, fn, r)
+func (reg *Registry) Call(dst []byte, fn *engine.Function, r *engine.Request) []byte {
+	return reg.inline.Call(context.Background(), dst, fn, r)
 }
 
 // broadcast sends q to all other nodes concurrently, and calls handle for each response, one at a time. It returns the
 // numbers of responses and of nodes once each node has responded or timed out.
-func (n *Registry) others(ctx context.Context, q *Question, take func(*Answer)) (answered, of int) {
-	if n.opt.Cluster == nil {
+func (reg *Registry) broadcast(ctx context.Context, q *Request, handle func(*Response)) (answered, total int) {
+	if reg.opt.Cluster == nil {
 		return 0, 0
 	}
-	nodes := n.opt.Cluster.Others()
-	ask := func(ctx context.Context, id ring.NodeID) (*Answer, error) { return n.ask(ctx, id, q) }
-	rpc.Broadcast(ctx, nodes, rpc.Limits{Timeout: n.opt.Patience}, ask, func(_ int, a *Answer, err error) {
+	nodes := reg.opt.Cluster.Others()
+	ask := func(ctx context.Context, id ring.NodeID) (*Response, error) { return reg.call(ctx, id, q) }
+	rpc.Broadcast(ctx, nodes, rpc.Limits{Timeout: reg.opt.Timeout}, ask, func(_ int, a *Response, err error) {
 		if err == nil && a != nil {
 			answered++
-			take(a)
+			handle(a)
 		}
 	})
 	return answered, len(nodes)
@@ -158,10 +158,10 @@ func (n *Registry) others(ctx context.Context, q *Question, take func(*Answer)) 
 
 // call sends q to one node. Library updates and flushes, which the node would not fetch by itself, are retried until it
 // responds, is down, or ctx is done.
-func (n *Registry) ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+func (reg *Registry) call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 	for {
-		a, err := n.opt.Cluster.Ask(ctx, to, q)
-		if err == nil || q.Functions == nil && q.Flushes == 0 || errors.Is(err, ErrOldNodes) || !slices.Contains(n.opt.Cluster.Others(), to) {
+		a, err := reg.opt.Cluster.Call(ctx, to, q)
+		if err == nil || q.Functions == nil && q.Flushes == 0 || errors.Is(err, ErrOldNodes) || !slices.Contains(reg.opt.Cluster.Others(), to) {
 			return a, err
 		}
 		select {

@@ -16,22 +16,22 @@ import (
 )
 
 // testCluster is a set of registries that exchange JSON-encoded requests.
-type nodes struct {
+type testCluster struct {
 	sync.Mutex
-	list map[ring.NodeID]*Registry
-	down map[ring.NodeID]bool
-	home ring.NodeID
-	term uint64
-	news chan struct{}
+	list        map[ring.NodeID]*Registry
+	down        map[ring.NodeID]bool
+	coordinator ring.NodeID
+	term        uint64
+	woken       chan struct{}
 }
 
 // clusterView implements Cluster for one node of a testCluster.
-type seen struct {
-	*nodes
+type clusterView struct {
+	*testCluster
 	self ring.NodeID
 }
 
-func (s seen) Others() (ids []ring.NodeID) {
+func (s clusterView) Others() (ids []ring.NodeID) {
 	s.Lock()
 	defer s.Unlock()
 	for id := range s.list {
@@ -42,13 +42,13 @@ func (s seen) Others() (ids []ring.NodeID) {
 	return ids
 }
 
-func (s seen) Home() (ring.NodeID, uint64) {
+func (s clusterView) Coordinator() (ring.NodeID, uint64) {
 	s.Lock()
 	defer s.Unlock()
-	return s.home, s.term
+	return s.coordinator, s.term
 }
 
-func (s seen) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+func (s clusterView) Call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 	s.Lock()
 	n := s.list[to]
 	if s.down[to] || s.down[s.self] {
@@ -58,30 +58,30 @@ func (s seen) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, er
 	if n == nil {
 		return nil, errors.New("no answer")
 	}
-	var sent Question
+	var sent Request
 	body, _ := json.Marshal(q)
 	if err := json.Unmarshal(body, &sent); err != nil {
 		return nil, err
 	}
-	return n.Answer(ctx, &sent)
+	return n.Handle(ctx, &sent)
 }
 
-func newNodes(t *testing.T, ids ...ring.NodeID) *nodes {
+func newNodes(t *testing.T, ids ...ring.NodeID) *testCluster {
 	t.Helper()
-	s := &nodes{list: map[ring.NodeID]*Registry{}, down: map[ring.NodeID]bool{}, home: ids[0], term: 1, news: make(chan struct{}, 1)}
+	s := &testCluster{list: map[ring.NodeID]*Registry{}, down: map[ring.NodeID]bool{}, coordinator: ids[0], term: 1, woken: make(chan struct{}, 1)}
 	for _, id := range ids {
 		s.start(t, id)
 	}
 	return s
 }
 
-func (s *nodes) start(t *testing.T, id ring.NodeID) *Registry {
+func (s *testCluster) start(t *testing.T, id ring.NodeID) *Registry {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	n := New(Options{Self: id, Cluster: seen{s, id}, Context: ctx, Go: work.Go, Patience: time.Minute, Wake: func() {
+	n := New(Options{Self: id, Cluster: clusterView{s, id}, Context: ctx, Go: work.Go, Timeout: time.Minute, Wake: func() {
 		select {
-		case s.news <- struct{}{}:
+		case s.woken <- struct{}{}:
 		default:
 		}
 	}})
@@ -93,11 +93,11 @@ func (s *nodes) start(t *testing.T, id ring.NodeID) *Registry {
 }
 
 // await waits for a condition, rechecking it whenever a node calls Wake.
-func (s *nodes) await(t *testing.T, what string, is func() bool) {
+func (s *testCluster) await(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for late := time.After(time.Minute); !is(); {
 		select {
-		case <-s.news:
+		case <-s.woken:
 		case <-late:
 			t.Fatalf("%s: it did not happen", what)
 		}
@@ -129,30 +129,30 @@ func names(n *Registry) string {
 // TestScriptsAreEverywhere checks that a loaded script reaches all nodes, including a restarted one.
 func TestScriptsAreEverywhere(t *testing.T) {
 	s := newNodes(t, "a", "b", "c")
-	sum, err := s.list["a"].Load([]byte("return 1"))
+	digest, err := s.list["a"].Load([]byte("return 1"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	upper := []byte(strings.ToUpper(sum))
+	upper := []byte(strings.ToUpper(digest))
 	for id, n := range s.list {
-		if n.Script([]byte(sum)) == nil || n.Script(upper) == nil {
+		if n.Script([]byte(digest)) == nil || n.Script(upper) == nil {
 			t.Errorf("%s does not know it", id)
 		}
 	}
 	n := s.start(t, "b")
-	if n.Script([]byte(sum)) != nil {
+	if n.Script([]byte(digest)) != nil {
 		t.Fatal("a new node knows it already")
 	}
-	if n.ReadySum([]byte(sum), 0) {
+	if n.ReadyDigest([]byte(digest), 0) {
 		t.Error("the new node has not asked the others")
 	}
-	s.await(t, "finding the script", func() bool { return n.ReadySum([]byte(sum), Always) })
-	if n.Script([]byte(sum)) == nil {
+	s.await(t, "finding the script", func() bool { return n.ReadyDigest([]byte(digest), AnyRecent) })
+	if n.Script([]byte(digest)) == nil {
 		t.Error("the new node has not found it")
 	}
 	// EVAL stores the script on one node only.
 	only, _ := s.list["c"].Compile([]byte("return 2"))
-	if got := s.list["a"].Exist([][]byte{[]byte(only.SHA), []byte(sum), []byte("x"), []byte(strings.Repeat("0", 40))}); fmt.Sprint(got) != "[true true false false]" {
+	if got := s.list["a"].Exist([][]byte{[]byte(only.SHA), []byte(digest), []byte("x"), []byte(strings.Repeat("0", 40))}); fmt.Sprint(got) != "[true true false false]" {
 		t.Errorf("EXISTS says %v", got)
 	}
 	if s.start(t, "c"); !s.list["c"].Sync(context.Background()) || s.list["c"].Script([]byte(only.SHA)) == nil {
@@ -161,10 +161,10 @@ func TestScriptsAreEverywhere(t *testing.T) {
 	s.down["b"] = true
 	s.list["a"].Flush()
 	s.down["b"] = false
-	if s.list["c"].Script([]byte(sum)) != nil {
+	if s.list["c"].Script([]byte(digest)) != nil {
 		t.Error("it is there after FLUSH")
 	}
-	if !s.list["b"].Sync(context.Background()) || s.list["b"].Script([]byte(sum)) != nil {
+	if !s.list["b"].Sync(context.Background()) || s.list["b"].Script([]byte(digest)) != nil {
 		t.Error("a node that has missed FLUSH still has it")
 	}
 }
@@ -213,7 +213,7 @@ func TestFunctionsAreEverywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Lock()
-	s.down["c"], s.down["a"], s.home, s.term = false, true, "c", 2
+	s.down["c"], s.down["a"], s.coordinator, s.term = false, true, "c", 2
 	s.Unlock()
 	if err := s.list["b"].Change(&Change{Add: [][]byte{library("four", "i")}}); err != nil {
 		t.Fatal(err)
@@ -257,15 +257,15 @@ func TestLostLease(t *testing.T) {
 }
 
 // FuzzHandle sends arbitrary requests from a peer.
-func FuzzAnswer(f *testing.F) {
-	for _, q := range []Question{
+func FuzzHandle(f *testing.F) {
+	for _, q := range []Request{
 		{Put: []byte("return 1")},
 		{Want: []string{"e0e1f9fabfc9d4800c877a703b823ac0578ff8db", ""}},
 		{Pages: true, After: "e"},
 		{Flushes: 7},
 		{Functions: &State{Version: Version{1, 2}, Sources: [][]byte{library("a", "b")}}},
 		{Newer: &Version{}},
-		{Change: &Change{Add: [][]byte{library("a", "b")}, Again: true}},
+		{Change: &Change{Add: [][]byte{library("a", "b")}, Retry: true}},
 		{Change: &Change{Remove: "a"}},
 	} {
 		body, _ := json.Marshal(q)
@@ -273,11 +273,11 @@ func FuzzAnswer(f *testing.F) {
 	}
 	n := New(Options{Self: "a"})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var q Question
+		var q Request
 		if json.Unmarshal(body, &q) != nil {
 			return
 		}
-		a, err := n.Answer(context.Background(), &q)
+		a, err := n.Handle(context.Background(), &q)
 		if err == nil && a == nil {
 			t.Error("neither an answer nor an error")
 		}
@@ -294,7 +294,7 @@ func TestCaughtUp(t *testing.T) {
 	if b.CaughtUp() {
 		t.Error("it has caught up before it has asked")
 	}
-	b.Leased(math.MaxInt64)
+	b.LeaseRenewed(math.MaxInt64)
 	if s.await(t, "catching up", b.CaughtUp); names(b) != "one" {
 		t.Errorf("it has %q", names(b))
 	}

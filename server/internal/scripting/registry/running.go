@@ -32,49 +32,49 @@ type running struct {
 }
 
 // maxRunTime limits a script's run time. Redis has no such limit, but relies on an operator to send SCRIPT KILL.
-const longest = time.Minute
+const maxRunTime = time.Minute
 
-var errLongest = errors.New("the script was ended after a minute, and all that it has done was taken back")
+var errTimeLimit = errors.New("the script was ended after a minute, and all that it has done was taken back")
 
 // AcquirePermit reserves one of the [MaxLongScripts] permits, and reports whether one was free.
-func (n *Registry) TakePlace() bool {
-	if n.places.Add(1) > Places {
-		n.places.Add(-1)
+func (reg *Registry) AcquirePermit() bool {
+	if reg.permits.Add(1) > MaxLongScripts {
+		reg.permits.Add(-1)
 		return false
 	}
 	return true
 }
 
 // ReleasePermit returns a permit, and wakes the requests that wait for one.
-func (n *Registry) LeavePlace() {
-	n.places.Add(-1)
-	n.opt.Wake()
+func (reg *Registry) ReleasePermit() {
+	reg.permits.Add(-1)
+	reg.opt.Wake()
 }
 
 // Begin registers a long-running script and starts its time limit. args is the invoking command.
-func (n *Registry) Begin(function bool, args [][]byte) *Running {
-	r := &Running{function: function, args: args, since: time.Now(), left: longest, resumed: time.Now()}
-	r.end = time.AfterFunc(longest, func() { r.kill(errLongest) })
-	n.running.Lock()
-	defer n.running.Unlock()
-	n.running.list[r] = true
+func (reg *Registry) Begin(function bool, args [][]byte) *Running {
+	r := &Running{function: function, args: args, since: time.Now(), left: maxRunTime, resumed: time.Now()}
+	r.end = time.AfterFunc(maxRunTime, func() { r.kill(errTimeLimit) })
+	reg.running.Lock()
+	defer reg.running.Unlock()
+	reg.running.list[r] = true
 	return r
 }
 
 // End unregisters a script.
-func (n *Registry) End(r *Running) {
-	n.running.Lock()
-	defer n.running.Unlock()
+func (reg *Registry) End(r *Running) {
+	reg.running.Lock()
+	defer reg.running.Unlock()
 	r.end.Stop()
-	delete(n.running.list, r)
+	delete(reg.running.list, r)
 }
 
 // Close stops the timers of the scripts that the node's shutdown has interrupted. Each would keep the node's memory
 // reachable until it fires. Call it after the transaction driver has ended.
-func (n *Registry) Close() {
-	n.running.Lock()
-	defer n.running.Unlock()
-	for r := range n.running.list {
+func (reg *Registry) Close() {
+	reg.running.Lock()
+	defer reg.running.Unlock()
+	for r := range reg.running.list {
 		r.end.Stop()
 	}
 }
@@ -145,11 +145,11 @@ type Run struct {
 }
 
 // killOldest kills this node's oldest live script of a kind. Failing that, other says whether the other kind runs.
-func (n *Registry) killHere(kind Kind) (killed bool, other bool) {
-	n.running.Lock()
-	defer n.running.Unlock()
+func (reg *Registry) killOldest(kind Kind) (killed bool, other bool) {
+	reg.running.Lock()
+	defer reg.running.Unlock()
 	var oldest *Running
-	for r := range n.running.list {
+	for r := range reg.running.list {
 		if r.kind() != kind {
 			other = true
 		} else if r.Killed() == nil && (oldest == nil || r.since.Before(oldest.since)) {
@@ -171,17 +171,17 @@ var (
 )
 
 // Kill kills the longest-running script of a kind on each node.
-func (n *Registry) Kill(kind Kind) error {
-	killed, other := n.killHere(kind)
-	n.others(n.opt.Context, &Question{Kill: kind}, func(a *Answer) {
+func (reg *Registry) Kill(kind Kind) error {
+	killed, other := reg.killOldest(kind)
+	reg.broadcast(reg.opt.Context, &Request{Kill: kind}, func(a *Response) {
 		killed, other = killed || a.Killed, other || a.Others
 	})
 	return killResult(kind, killed, other)
 }
 
 // KillLocal is Kill for this node alone.
-func (n *Registry) KillLocal(kind Kind) error {
-	killed, other := n.killHere(kind)
+func (reg *Registry) KillLocal(kind Kind) error {
+	killed, other := reg.killOldest(kind)
 	return killResult(kind, killed, other)
 }
 
@@ -198,22 +198,22 @@ func killResult(kind Kind, killed, other bool) error {
 }
 
 // Longest returns the longest-running function in the cluster, or nil.
-func (n *Registry) Longest() (longest *Run) {
+func (reg *Registry) Longest() (longest *Run) {
 	take := func(r *Run) {
 		if r != nil && (longest == nil || r.Millis > longest.Millis) {
 			longest = r
 		}
 	}
-	take(n.LongestLocal())
-	n.others(n.opt.Context, &Question{Running: true}, func(a *Answer) { take(a.Running) })
+	take(reg.LongestLocal())
+	reg.broadcast(reg.opt.Context, &Request{Running: true}, func(a *Response) { take(a.Running) })
 	return longest
 }
 
 // LongestLocal is Longest for this node alone.
-func (n *Registry) LongestLocal() (longest *Run) {
-	n.running.Lock()
-	defer n.running.Unlock()
-	for r := range n.running.list {
+func (reg *Registry) LongestLocal() (longest *Run) {
+	reg.running.Lock()
+	defer reg.running.Unlock()
+	for r := range reg.running.list {
 		if ms := time.Since(r.since).Milliseconds(); r.function && (longest == nil || ms > longest.Millis) {
 			longest = &Run{Kind: r.kind(), Args: r.args, Millis: ms}
 		}

@@ -39,106 +39,106 @@ const (
 	// sourceBytes is the memory overhead of a script, excluding its text.
 	sourceBytes = 200
 	// digestLen is the length of a SHA1 digest in hex.
-	sumLen = 2 * sha1.Size
+	digestLen = 2 * sha1.Size
 )
 
 var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes them all")
 
 // Compile returns the script with that source. The error is a reply, without its '-'.
-func (n *Registry) Compile(text []byte) (*engine.Script, error) {
-	s, err := n.quick.Compile(text)
-	if err == nil && n.isStale(s) {
-		n.sources.put(s.SHA, source{text: s.Source}) // if the registry is full, EVALSHA will not find it
+func (reg *Registry) Compile(text []byte) (*engine.Script, error) {
+	s, err := reg.inline.Compile(text)
+	if err == nil && reg.isStale(s) {
+		reg.sources.put(s.SHA, source{text: s.Source}) // if the registry is full, EVALSHA will not find it
 	}
 	return s, err
 }
 
 // isStale reports whether a use of a compiled script has to update the LRU order. That takes a lock, so it happens only
 // if other scripts were added since the script's last use.
-func (n *Registry) isStale(s *engine.Script) bool {
-	now := n.sources.added.Load() + 1 // a new Script has 0
+func (reg *Registry) isStale(s *engine.Script) bool {
+	now := reg.sources.added.Load() + 1 // a new Script has 0
 	return s.LastUse.Load() != now && s.LastUse.Swap(now) != now
 }
 
 // Learn records a script that another node will run. It does not compile, so it is cheap enough for an event loop. The
 // stored source may thus be invalid, in which case [Registry.Script] returns nil for it.
-func (n *Registry) Learn(text []byte) {
+func (reg *Registry) Learn(text []byte) {
 	if len(text) > engine.MaxSource {
 		return
 	}
-	if s := n.quick.Known(text); s != nil {
-		if n.isStale(s) {
-			n.sources.put(s.SHA, source{text: s.Source})
+	if s := reg.inline.Known(text); s != nil {
+		if reg.isStale(s) {
+			reg.sources.put(s.SHA, source{text: s.Source})
 		}
 		return
 	}
-	var sum [sumLen]byte
-	digest := sha1.Sum(text)
-	hex.Encode(sum[:], digest[:])
-	if !n.sources.touch(sum[:]) {
-		n.sources.put(string(sum[:]), source{text: string(text)})
+	var digest [digestLen]byte
+	raw := sha1.Sum(text)
+	hex.Encode(digest[:], raw[:])
+	if !reg.sources.touch(digest[:]) {
+		reg.sources.put(string(digest[:]), source{text: string(text)})
 	}
 }
 
 // Script returns the script with the given SHA1 digest, or nil if this node does not know it.
-func (n *Registry) Script(sum []byte) *engine.Script {
-	s := n.quick.Script(sum)
+func (reg *Registry) Script(digest []byte) *engine.Script {
+	s := reg.inline.Script(digest)
 	if s == nil {
-		if src, ok := n.sources.get(sum); ok {
-			s, _ = n.quick.Compile([]byte(src.text))
+		if src, ok := reg.sources.get(digest); ok {
+			s, _ = reg.inline.Compile([]byte(src.text))
 		}
 	}
-	if s != nil && n.isStale(s) {
-		n.sources.touch([]byte(s.SHA)) // put would undo a concurrent SCRIPT FLUSH
+	if s != nil && reg.isStale(s) {
+		reg.sources.touch([]byte(s.SHA)) // put would undo a concurrent SCRIPT FLUSH
 	}
 	return s
 }
 
 // Source returns the text of the script with the given SHA1 digest, if this node knows it.
-func (n *Registry) Source(sum []byte) (text string, ok bool) {
-	src, ok := n.sources.get(sum)
+func (reg *Registry) Source(digest []byte) (text string, ok bool) {
+	src, ok := reg.sources.get(digest)
 	return src.text, ok
 }
 
 // Snapshot holds scripts and functions as of one moment, unaffected by later changes.
-type Kept struct {
+type Snapshot struct {
 	*Functions
-	n     *Registry
-	texts map[string]string // by digest, in the caller's spelling
+	registry *Registry
+	texts    map[string]string // by digest, in the caller's spelling
 }
 
 // Snapshot captures all functions, and the scripts with the given digests.
-func (n *Registry) Keep(sums [][]byte) *Kept {
-	k := &Kept{Functions: n.Functions(), n: n, texts: map[string]string{}}
-	n.sources.RLock()
-	defer n.sources.RUnlock()
-	for _, sum := range sums {
-		if src, ok := n.sources.list[strings.ToLower(string(sum))]; ok {
-			k.texts[string(sum)] = src.text
+func (reg *Registry) Snapshot(digests [][]byte) *Snapshot {
+	k := &Snapshot{Functions: reg.Functions(), registry: reg, texts: map[string]string{}}
+	reg.sources.RLock()
+	defer reg.sources.RUnlock()
+	for _, digest := range digests {
+		if src, ok := reg.sources.list[strings.ToLower(string(digest))]; ok {
+			k.texts[string(digest)] = src.text
 		}
 	}
 	return k
 }
 
 // Script is like [Registry.Script], but falls back to compiling the captured source, which may be slow.
-func (k *Kept) Script(sum []byte) *engine.Script {
-	s := k.n.Script(sum)
-	if text, ok := k.texts[string(sum)]; s == nil && ok {
+func (snap *Snapshot) Script(digest []byte) *engine.Script {
+	s := snap.registry.Script(digest)
+	if text, ok := snap.texts[string(digest)]; s == nil && ok {
 		s, _ = engine.Compile(text) // bypass the cache, so that a flushed script stays flushed
 	}
 	return s
 }
 
 // put adds a script, or marks it as the most recently used one. It reports whether the script is there now.
-func (s *sources) put(sum string, src source) bool {
+func (s *sources) put(digest string, src source) bool {
 	s.Lock()
 	defer s.Unlock()
-	if old, known := s.list[sum]; known {
+	if old, known := s.list[digest]; known {
 		switch {
 		case old.loaded:
 		case src.loaded:
 			s.lru.Remove(old.entry)
-			s.list[sum] = src
+			s.list[digest] = src
 		default:
 			s.lru.MoveToBack(old.entry)
 		}
@@ -154,19 +154,19 @@ func (s *sources) put(sum string, src source) bool {
 		return false
 	}
 	if !src.loaded {
-		src.entry = s.lru.PushBack(sum)
+		src.entry = s.lru.PushBack(digest)
 	}
-	s.list[sum] = src
+	s.list[digest] = src
 	s.bytes += size
 	s.added.Add(1)
 	return true
 }
 
 // touch marks a script as the most recently used one, and reports whether it is there.
-func (s *sources) touch(sum []byte) bool {
+func (s *sources) touch(digest []byte) bool {
 	s.Lock()
 	defer s.Unlock()
-	src, known := s.list[string(sum)]
+	src, known := s.list[string(digest)]
 	if src.entry != nil {
 		s.lru.MoveToBack(src.entry)
 	}
@@ -174,12 +174,12 @@ func (s *sources) touch(sum []byte) bool {
 }
 
 // get looks up a script by its digest, ignoring case.
-func (s *sources) get(sum []byte) (src source, ok bool) {
-	if len(sum) != sumLen {
+func (s *sources) get(digest []byte) (src source, ok bool) {
+	if len(digest) != digestLen {
 		return source{}, false
 	}
-	var low [sumLen]byte
-	for i, c := range sum {
+	var low [digestLen]byte
+	for i, c := range digest {
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}
@@ -192,8 +192,8 @@ func (s *sources) get(sum []byte) (src source, ok bool) {
 }
 
 // flush removes all scripts, unless a flush with this or a higher number has been applied.
-func (n *Registry) flush(count uint64) {
-	s := &n.sources
+func (reg *Registry) flush(count uint64) {
+	s := &reg.sources
 	s.Lock()
 	defer s.Unlock()
 	if count <= s.flushes {
@@ -203,69 +203,69 @@ func (n *Registry) flush(count uint64) {
 	clear(s.list)
 	s.lru.Init()
 	s.bytes = 0
-	n.quick.Flush()
-	n.patient.Flush()
+	reg.inline.Flush()
+	reg.background.Flush()
 }
 
 // page adds the scripts whose digests sort after the given one, in order, up to maxBytes but at least one.
-func (s *sources) page(a *Answer, after string, most int) {
+func (s *sources) page(a *Response, after string, maxBytes int) {
 	s.RLock()
 	defer s.RUnlock()
-	var sums []string
-	for sum := range s.list {
-		if sum > after {
-			sums = append(sums, sum)
+	var digests []string
+	for digest := range s.list {
+		if digest > after {
+			digests = append(digests, digest)
 		}
 	}
-	slices.Sort(sums)
-	for _, sum := range sums {
-		src := s.list[sum]
-		if most -= len(src.text); most < 0 && len(a.Sources) > 0 {
+	slices.Sort(digests)
+	for _, digest := range digests {
+		src := s.list[digest]
+		if maxBytes -= len(src.text); maxBytes < 0 && len(a.Sources) > 0 {
 			break
 		}
 		a.add(src)
 	}
 }
 
-func sumOf(source []byte) string {
-	sum := sha1.Sum(source)
-	return hex.EncodeToString(sum[:])
+func digestOf(source []byte) string {
+	digest := sha1.Sum(source)
+	return hex.EncodeToString(digest[:])
 }
 
 // Load sends a script to all nodes, waits for them, and returns its digest. The error is a reply without the '-'.
-func (n *Registry) Load(text []byte) (sum string, err error) {
-	s, err := n.patient.Compile(text)
+func (reg *Registry) Load(text []byte) (digest string, err error) {
+	s, err := reg.background.Compile(text)
 	if err != nil {
 		return "", err
 	}
-	if !n.sources.put(s.SHA, source{text: s.Source, loaded: true}) {
+	if !reg.sources.put(s.SHA, source{text: s.Source, loaded: true}) {
 		return "", errFull
 	}
-	n.others(n.opt.Context, &Question{Put: text}, func(*Answer) {})
+	reg.broadcast(reg.opt.Context, &Request{Put: text}, func(*Response) {})
 	return s.SHA, nil
 }
 
 // Exist reports which scripts the cluster knows. It may ask the other nodes.
-func (n *Registry) Exist(sums [][]byte) []bool {
-	n.find(n.opt.Context, sums)
-	exist := make([]bool, len(sums))
-	for i, sum := range sums {
-		src, known := n.sources.get(sum)
-		exist[i] = known && (src.loaded || n.scriptInTurn(n.opt.Context, sum) != nil) // see Learn
+func (reg *Registry) Exist(digests [][]byte) []bool {
+	reg.fetch(reg.opt.Context, digests)
+	exist := make([]bool, len(digests))
+	for i, digest := range digests {
+		src, known := reg.sources.get(digest)
+		exist[i] = known && (src.loaded || reg.scriptThrottled(reg.opt.Context, digest) != nil) // see Learn
 	}
 	return exist
 }
 
 // Flush removes all scripts from all nodes.
-func (n *Registry) Flush() {
+func (reg *Registry) Flush() {
 	for newest := uint64(0); ; {
-		n.sources.RLock()
+		reg.sources.RLock()
 		// The increment is random, so that two nodes flushing concurrently do not ignore each other's flush.
-		count := max(newest, n.sources.flushes) + 1 + rand.Uint64N(1<<20)
-		n.sources.RUnlock()
-		n.flush(count)
+		count := max(newest, reg.sources.flushes) + 1 + rand.Uint64N(1<<20)
+		reg.sources.RUnlock()
+		reg.flush(count)
 		newest = count
-		n.others(n.opt.Context, &Question{Flushes: count}, func(a *Answer) { newest = max(newest, a.Flushes) })
+		reg.broadcast(reg.opt.Context, &Request{Flushes: count}, func(a *Response) { newest = max(newest, a.Flushes) })
 		if newest == count {
 			return
 		}
@@ -277,37 +277,37 @@ func (n *Registry) Flush() {
 const maxWanted = 1000
 
 // fetch requests the scripts that this node lacks from the other nodes, and stores them.
-func (n *Registry) find(ctx context.Context, sums [][]byte) {
-	for batch := range slices.Chunk(sums, maxWanted) {
+func (reg *Registry) fetch(ctx context.Context, digests [][]byte) {
+	for batch := range slices.Chunk(digests, maxWanted) {
 		// A response is limited to pageBytes, so repeat the request while it makes progress.
 		for before := len(batch) + 1; ; {
 			var want []string
-			for _, sum := range batch {
-				if _, known := n.sources.get(sum); !known && len(sum) == sumLen {
-					want = append(want, string(sum))
+			for _, digest := range batch {
+				if _, known := reg.sources.get(digest); !known && len(digest) == digestLen {
+					want = append(want, string(digest))
 				}
 			}
 			if len(want) == 0 || len(want) >= before {
 				break
 			}
 			before = len(want)
-			n.others(ctx, &Question{Want: want}, n.takeSources)
+			reg.broadcast(ctx, &Request{Want: want}, reg.storeSources)
 		}
 	}
 }
 
 // storeSources stores the scripts in a response, unless it predates the last flush.
-func (n *Registry) takeSources(a *Answer) {
-	n.flush(a.Flushes)
-	n.sources.RLock()
-	old := a.Flushes < n.sources.flushes
-	n.sources.RUnlock()
+func (reg *Registry) storeSources(a *Response) {
+	reg.flush(a.Flushes)
+	reg.sources.RLock()
+	old := a.Flushes < reg.sources.flushes
+	reg.sources.RUnlock()
 	if old {
 		return
 	}
 	for i, text := range a.Sources {
 		if len(text) <= engine.MaxSource {
-			n.sources.put(sumOf(text), source{text: string(text), loaded: i < len(a.Loaded) && a.Loaded[i]})
+			reg.sources.put(digestOf(text), source{text: string(text), loaded: i < len(a.Loaded) && a.Loaded[i]})
 		}
 	}
 }

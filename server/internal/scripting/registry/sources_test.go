@@ -8,7 +8,7 @@ import (
 
 // TestEvalDoesNotCrowdOutLoad checks that many distinct EVAL scripts neither evict loaded scripts nor block SCRIPT
 // LOAD.
-func TestRoomForLoaded(t *testing.T) {
+func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
 	n := New(Options{})
 	first, err := n.Load([]byte("return 'first'"))
 	if err != nil {
@@ -17,7 +17,7 @@ func TestRoomForLoaded(t *testing.T) {
 	padding := strings.Repeat(" ", 1<<20)
 	for i := range 2 * maxSources / len(padding) {
 		text := fmt.Sprintf("return %d%s", i, padding)
-		n.sources.put(sumOf([]byte(text)), source{text: text})
+		n.sources.put(digestOf([]byte(text)), source{text: text})
 	}
 	second, err := n.Load([]byte("return 'second'"))
 	if err != nil {
@@ -37,13 +37,13 @@ func TestFlushAfterStart(t *testing.T) {
 	for range 3 {
 		s.list["a"].Flush()
 	}
-	sum, err := s.list["a"].Load([]byte("return 1"))
+	digest, err := s.list["a"].Load([]byte("return 1"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.start(t, "b").Flush()
 	for id, n := range s.list {
-		if n.Exist([][]byte{[]byte(sum)})[0] {
+		if n.Exist([][]byte{[]byte(digest)})[0] {
 			t.Errorf("%s still has the script", id)
 		}
 	}
@@ -68,8 +68,8 @@ func TestKillEach(t *testing.T) {
 // TestHotScriptStays: scripts of EVAL are evicted by their last use, however they are called.
 func TestHotScriptStays(t *testing.T) {
 	n := New(Options{})
-	bySum, byText, forwarded, cold := []byte("return 1"), []byte("return 2"), []byte("return 3"), []byte("return 4")
-	for _, text := range [][]byte{bySum, byText, cold} {
+	byDigest, byText, forwarded, cold := []byte("return 1"), []byte("return 2"), []byte("return 3"), []byte("return 4")
+	for _, text := range [][]byte{byDigest, byText, cold} {
 		if _, err := n.Compile(text); err != nil {
 			t.Fatal(err)
 		}
@@ -78,16 +78,16 @@ func TestHotScriptStays(t *testing.T) {
 	padding := strings.Repeat(" ", 1<<20)
 	for i := range maxSources/len(padding) + 1 {
 		n.sources.put(fmt.Sprint(i), source{text: padding})
-		for _, text := range [][]byte{bySum, byText, forwarded} {
-			if _, known := n.Source([]byte(sumOf(text))); !known {
+		for _, text := range [][]byte{byDigest, byText, forwarded} {
+			if _, known := n.Source([]byte(digestOf(text))); !known {
 				t.Fatalf("%q is evicted after %d other scripts", text, i+1)
 			}
 		}
-		n.Script([]byte(sumOf(bySum)))
+		n.Script([]byte(digestOf(byDigest)))
 		n.Compile(byText)
 		n.Learn(forwarded)
 	}
-	if _, known := n.Source([]byte(sumOf(cold))); known {
+	if _, known := n.Source([]byte(digestOf(cold))); known {
 		t.Error("the unused script is still there")
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Request is a message from one node's registry to another's.
-type Question struct {
+type Request struct {
 	Put     []byte   `json:"put,omitempty"`     // a script to store
 	Want    []string `json:"want,omitempty"`    // digests of scripts to return
 	Pages   bool     `json:"pages,omitempty"`   // return a page of all scripts, ordered by digest
@@ -28,7 +28,7 @@ type Question struct {
 }
 
 // Response is the reply to a [Request].
-type Answer struct {
+type Response struct {
 	Sources   [][]byte `json:"sources,omitempty"`
 	Loaded    []bool   `json:"loaded,omitempty"` // which of Sources are from SCRIPT LOAD
 	Flushes   uint64   `json:"flushes,omitempty"`
@@ -41,8 +41,8 @@ type Answer struct {
 	Synced    bool     `json:"synced,omitempty"`  // the responding node has completed a sync
 }
 
-func (a *Answer) add(src source) {
-	a.Sources, a.Loaded = append(a.Sources, []byte(src.text)), append(a.Loaded, src.loaded)
+func (r *Response) add(src source) {
+	r.Sources, r.Loaded = append(r.Sources, []byte(src.text)), append(r.Loaded, src.loaded)
 }
 
 // ErrOldNodes means that some nodes are too old to share scripts and functions.
@@ -67,70 +67,70 @@ func (f *Functions) state() *State {
 }
 
 // Handle serves a request from another node.
-func (n *Registry) Answer(ctx context.Context, q *Question) (*Answer, error) {
-	a := &Answer{Synced: n.synced.Load() > 0}
+func (reg *Registry) Handle(ctx context.Context, q *Request) (*Response, error) {
+	a := &Response{Synced: reg.synced.Load() > 0}
 	if q.Flushes > 0 {
-		n.flush(q.Flushes)
+		reg.flush(q.Flushes)
 	}
 	if len(q.Put) > 0 && len(q.Put) <= engine.MaxSource {
-		n.sources.put(sumOf(q.Put), source{text: string(q.Put), loaded: true})
+		reg.sources.put(digestOf(q.Put), source{text: string(q.Put), loaded: true})
 	}
 	if q.Functions != nil {
-		if err := n.install(ctx, q.Functions); err != nil {
+		if err := reg.install(ctx, q.Functions); err != nil {
 			return nil, err
 		}
 	}
 	if q.Change != nil {
-		if _, term, self := n.home(); self {
-			err, done := n.changeHere(ctx, term, q.Change)
+		if _, term, self := reg.coordinator(); self {
+			err, done := reg.coordinateChange(ctx, term, q.Change)
 			if a.Changed = done; err != nil {
 				a.Refused = err.Error()
 			}
 		}
 	}
 	if q.Kill != "" {
-		a.Killed, a.Others = n.killHere(q.Kill)
+		a.Killed, a.Others = reg.killOldest(q.Kill)
 	}
 	if q.Running {
-		a.Running = n.LongestLocal()
+		a.Running = reg.LongestLocal()
 	}
-	n.sources.RLock()
-	a.Flushes = n.sources.flushes
-	n.sources.RUnlock()
+	reg.sources.RLock()
+	a.Flushes = reg.sources.flushes
+	reg.sources.RUnlock()
 	if q.Pages {
-		n.sources.page(a, q.After, pageBytes)
+		reg.sources.page(a, q.After, pageBytes)
 	}
 	size := 0
-	for _, sum := range q.Want[:min(len(q.Want), maxWanted)] {
-		if src, ok := n.sources.get([]byte(sum)); ok && (size == 0 || size+len(src.text) <= pageBytes) {
+	for _, digest := range q.Want[:min(len(q.Want), maxWanted)] {
+		if src, ok := reg.sources.get([]byte(digest)); ok && (size == 0 || size+len(src.text) <= pageBytes) {
 			a.add(src)
 			size += len(src.text)
 		}
 	}
-	if f := n.functions.Load(); q.Newer != nil && f.Version.newer(*q.Newer) {
+	if f := reg.functions.Load(); q.Newer != nil && f.Version.newer(*q.Newer) {
 		a.Functions = f.state()
 	}
 	return a, nil
 }
 
 // coordinator returns the node that applies changes to functions.
-func (n *Registry) home() (id ring.NodeID, term uint64, self bool) {
-	if n.opt.Cluster == nil {
-		return n.opt.Self, 1, true
+func (reg *Registry) coordinator() (id ring.NodeID, term uint64, self bool) {
+	if reg.opt.Cluster == nil {
+		return reg.opt.Self, 1, true
 	}
-	id, term = n.opt.Cluster.Home()
-	return id, term, id == n.opt.Self
+	id, term = reg.opt.Cluster.Coordinator()
+	return id, term, id == reg.opt.Self
 }
 
 // install replaces the libraries with s if s is newer.
-func (n *Registry) install(ctx context.Context, s *State) error {
-	n.installing.Lock()
-	defer n.installing.Unlock()
-	old := n.functions.Load()
+func (reg *Registry) install(ctx context.Context, s *State) error {
+	reg.installing.Lock()
+	defer reg.installing.Unlock()
+	old := reg.functions.Load()
 	if !s.Version.newer(old.Version) {
 		return nil
 	}
-	defer n.freeUnloaded()
+	defer reg.freeUnloaded()
 	known := map[string]*engine.Library{}
 	for _, l := range old.Libraries {
 		known[l.Source] = l
@@ -144,7 +144,7 @@ func (n *Registry) install(ctx context.Context, s *State) error {
 		l := known[string(source)]
 		if l == nil || id != 0 && id != l.LoadID { // loading the same source again resets its variables
 			var err error
-			if l, err = n.patient.Load(ctx, source); err != nil {
+			if l, err = reg.background.Load(ctx, source); err != nil {
 				return err
 			}
 			l.LoadID = id
@@ -156,114 +156,114 @@ func (n *Registry) install(ctx context.Context, s *State) error {
 		return err
 	}
 	next.Version = s.Version
-	n.functions.Store(next)
+	reg.functions.Store(next)
 	return nil
 }
 
 // syncFunctions installs the newest libraries of any node. It returns false if that fails or no peer responds.
-func (n *Registry) gather(ctx context.Context) bool {
+func (reg *Registry) syncFunctions(ctx context.Context) bool {
 	failed := false
-	version := n.functions.Load().Version
-	answered, of := n.others(ctx, &Question{Newer: &version}, func(a *Answer) {
-		if a.Functions != nil && n.install(ctx, a.Functions) != nil {
+	version := reg.functions.Load().Version
+	answered, total := reg.broadcast(ctx, &Request{Newer: &version}, func(a *Response) {
+		if a.Functions != nil && reg.install(ctx, a.Functions) != nil {
 			failed = true
 		}
 	})
-	return !failed && (answered > 0 || of == 0)
+	return !failed && (answered > 0 || total == 0)
 }
 
 // Sync fetches the functions and scripts from the other nodes. It returns false if the functions could not be synced.
-func (n *Registry) Sync(ctx context.Context) bool {
-	if n.opt.Cluster == nil {
+func (reg *Registry) Sync(ctx context.Context) bool {
+	if reg.opt.Cluster == nil {
 		return true
 	}
 	began := clock.Mono()
-	if !n.gather(ctx) {
+	if !reg.syncFunctions(ctx) {
 		return false
 	}
-	n.gathered.Store(int64(began))
-	n.opt.Wake() // calls of functions need not wait for the scripts
-	for _, id := range n.opt.Cluster.Others() {
-		if n.copyFrom(ctx, id) {
+	reg.functionsSynced.Store(int64(began))
+	reg.opt.Wake() // calls of functions need not wait for the scripts
+	for _, id := range reg.opt.Cluster.Others() {
+		if reg.copyFrom(ctx, id) {
 			break
 		}
 	}
-	n.synced.Store(int64(began))
+	reg.synced.Store(int64(began))
 	return true
 }
 
 // copyFrom copies all scripts from a node. It reports whether that succeeded and the node was itself synced.
-func (n *Registry) copyFrom(ctx context.Context, id ring.NodeID) bool {
+func (reg *Registry) copyFrom(ctx context.Context, id ring.NodeID) bool {
 	for after := ""; ; {
-		asking, cancel := context.WithTimeout(ctx, n.opt.Patience)
-		a, err := n.opt.Cluster.Ask(asking, id, &Question{Pages: true, After: after})
+		callCtx, cancel := context.WithTimeout(ctx, reg.opt.Timeout)
+		a, err := reg.opt.Cluster.Call(callCtx, id, &Request{Pages: true, After: after})
 		cancel()
 		if err != nil {
 			return false
 		}
-		if n.takeSources(a); len(a.Sources) == 0 {
+		if reg.storeSources(a); len(a.Sources) == 0 {
 			return a.Synced
 		}
-		after = sumOf(a.Sources[len(a.Sources)-1])
+		after = digestOf(a.Sources[len(a.Sources)-1])
 	}
 }
 
 // LeaseRenewed must be called with the clock.Mono expiry of each new lease. A gap between leases triggers a sync.
-func (n *Registry) Leased(until time.Duration) {
-	if before := time.Duration(n.leased.Swap(int64(until))); before < clock.Mono() {
-		n.behind.Store(true)
+func (reg *Registry) LeaseRenewed(until time.Duration) {
+	if before := time.Duration(reg.leased.Swap(int64(until))); before < clock.Mono() {
+		reg.behind.Store(true)
 	}
 	switch {
-	case n.opt.Cluster == nil:
-	case n.behind.Load():
-		n.catchUp()
+	case reg.opt.Cluster == nil:
+	case reg.behind.Load():
+		reg.catchUp()
 	default:
-		n.compare()
+		reg.antiEntropy()
 	}
 }
 
 // CaughtUp reports whether this node has synced since it started or last lost its lease.
-func (n *Registry) CaughtUp() bool {
-	return n.opt.Cluster == nil || n.synced.Load() > 0 && !n.behind.Load() && !n.syncing.Load()
+func (reg *Registry) CaughtUp() bool {
+	return reg.opt.Cluster == nil || reg.synced.Load() > 0 && !reg.behind.Load() && !reg.syncing.Load()
 }
 
 // catchUp starts a background sync, unless one is running.
-func (n *Registry) catchUp() {
-	if !n.syncing.CompareAndSwap(false, true) {
+func (reg *Registry) catchUp() {
+	if !reg.syncing.CompareAndSwap(false, true) {
 		return
 	}
-	n.opt.Go(func() {
-		n.behind.Store(false)
-		if !n.Sync(n.opt.Context) {
-			n.behind.Store(true)
+	reg.opt.Go(func() {
+		reg.behind.Store(false)
+		if !reg.Sync(reg.opt.Context) {
+			reg.behind.Store(true)
 		}
-		n.syncing.Store(false)
-		n.opt.Wake()
+		reg.syncing.Store(false)
+		reg.opt.Wake()
 	})
 }
 
-const compareEvery = 5 * time.Second
+const antiEntropyInterval = 5 * time.Second
 
 // antiEntropy asks a random peer for newer libraries, once per antiEntropyInterval. A node can miss a change without
 // losing its lease, if only the coordinator cannot reach it or does not know it yet.
-func (n *Registry) compare() {
-	last, now := n.compared.Load(), clock.Mono()
-	if now-time.Duration(last) < compareEvery || !n.compared.CompareAndSwap(last, int64(now)) {
+func (reg *Registry) antiEntropy() {
+	last, now := reg.compared.Load(), clock.Mono()
+	if now-time.Duration(last) < antiEntropyInterval || !reg.compared.CompareAndSwap(last, int64(now)) {
 		return
 	}
-	n.opt.Go(func() {
-		nodes := n.opt.Cluster.Others()
+	reg.opt.Go(func() {
+		nodes := reg.opt.Cluster.Others()
 		if len(nodes) == 0 {
 			return
 		}
-		ctx, cancel := context.WithTimeout(n.opt.Context, compareEvery)
+		ctx, cancel := context.WithTimeout(reg.opt.Context, antiEntropyInterval)
 		defer cancel()
-		version := n.functions.Load().Version
-		a, err := n.opt.Cluster.Ask(ctx, nodes[rand.IntN(len(nodes))], &Question{Newer: &version})
+		version := reg.functions.Load().Version
+		a, err := reg.opt.Cluster.Call(ctx, nodes[rand.IntN(len(nodes))], &Request{Newer: &version})
 		// a.Flushes is ignored: a missed SCRIPT FLUSH is harmless, but a late one is not.
 		if err == nil && a.Functions != nil {
-			_ = n.install(n.opt.Context, a.Functions) // the next round retries
-			n.opt.Wake()
+			_ = reg.install(reg.opt.Context, a.Functions) // the next round retries
+			reg.opt.Wake()
 		}
 	})
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // flakyCluster wraps a Cluster to intercept its calls.
-type shaky struct {
+type flakyCluster struct {
 	Cluster
-	ask func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error)
+	ask func(ctx context.Context, to ring.NodeID, q *Request) (*Response, error)
 }
 
-func (s shaky) Ask(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+func (s flakyCluster) Call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 	return s.ask(ctx, to, q)
 }
 
@@ -30,19 +30,19 @@ func TestBrokenCall(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]
 	var calls atomic.Int32
-	sound := a.opt.Cluster
-	a.opt.Cluster = shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	healthy := a.opt.Cluster
+	a.opt.Cluster = flakyCluster{healthy, func(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 		if (q.Functions != nil || q.Flushes > 0) && calls.Add(1)%2 == 1 {
 			return nil, errBroken
 		}
-		return sound.Ask(ctx, to, q)
+		return healthy.Call(ctx, to, q)
 	}}
 	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil || names(b) != "one" {
 		t.Errorf("b has %q after %v", names(b), err)
 	}
 	calls.Store(0)
-	sum, _ := b.Load([]byte("return 1"))
-	if a.Flush(); b.Script([]byte(sum)) != nil {
+	digest, _ := b.Load([]byte("return 1"))
+	if a.Flush(); b.Script([]byte(digest)) != nil {
 		t.Error("b has missed a flush")
 	}
 }
@@ -51,20 +51,20 @@ func TestBrokenCall(t *testing.T) {
 func TestMissedWithALease(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]
-	b.Leased(math.MaxInt64)
+	b.LeaseRenewed(math.MaxInt64)
 	s.await(t, "catching up", b.CaughtUp)
 	s.down["b"] = true
 	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); err != nil {
 		t.Fatal(err)
 	}
 	s.down["b"] = false
-	b.compared.Add(-int64(compareEvery + time.Second)) // time passes
-	b.Leased(math.MaxInt64)
+	b.compared.Add(-int64(antiEntropyInterval + time.Second)) // time passes
+	b.LeaseRenewed(math.MaxInt64)
 	s.await(t, "finding it out", func() bool { return names(b) == "one" })
 }
 
 // TestLateStateOfOldCoordinator checks that a slow install of an old state does not overwrite a newer change.
-func TestLateStateOfOldHome(t *testing.T) {
+func TestLateStateOfOldCoordinator(t *testing.T) {
 	s := newNodes(t, "a")
 	s.term = 2
 	n := s.list["a"]
@@ -87,9 +87,9 @@ func TestLostAnswer(t *testing.T) {
 	b := s.list["b"]
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
-	sound := b.opt.Cluster
-	b.opt.Context, b.opt.Cluster = ctx, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) { //nolint:fatcontext // it is set once
-		_, _ = sound.Ask(ctx, to, q)
+	healthy := b.opt.Cluster
+	b.opt.Context, b.opt.Cluster = ctx, flakyCluster{healthy, func(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) { //nolint:fatcontext // it is set once
+		_, _ = healthy.Call(ctx, to, q)
 		giveUp()
 		return nil, errBroken
 	}}
@@ -100,11 +100,11 @@ func TestLostAnswer(t *testing.T) {
 }
 
 // TestOversizedChange checks that such a change is rejected before it is compiled or sent.
-func TestTooMuchAtOnce(t *testing.T) {
+func TestOversizedChange(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	b := s.list["b"]
-	b.opt.Cluster = shaky{b.opt.Cluster, func(context.Context, ring.NodeID, *Question) (*Answer, error) {
-		return &Answer{Changed: true, Refused: "it was sent"}, nil
+	b.opt.Cluster = flakyCluster{b.opt.Cluster, func(context.Context, ring.NodeID, *Request) (*Response, error) {
+		return &Response{Changed: true, Refused: "it was sent"}, nil
 	}}
 	if err := b.Change(&Change{Add: [][]byte{long("x"), long("y"), long("z")}}); !errors.Is(err, errLibraries) {
 		t.Errorf("got %v", err)
@@ -112,20 +112,20 @@ func TestTooMuchAtOnce(t *testing.T) {
 }
 
 // TestPartitionedCoordinator checks that a change that reaches no other node is not acknowledged.
-func TestHomeIsCutOff(t *testing.T) {
+func TestPartitionedCoordinator(t *testing.T) {
 	s := newNodes(t, "a", "b", "c")
 	a := s.list["a"]
-	sound := a.opt.Cluster
-	a.opt.Patience, a.opt.Cluster = time.Millisecond, shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	healthy := a.opt.Cluster
+	a.opt.Timeout, a.opt.Cluster = time.Millisecond, flakyCluster{healthy, func(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 		if q.Functions == nil {
-			return sound.Ask(ctx, to, q)
+			return healthy.Call(ctx, to, q)
 		}
 		s.Lock()
 		defer s.Unlock()
-		s.home = "" // the coordinator has lost its lease
+		s.coordinator = "" // the coordinator has lost its lease
 		return nil, errBroken
 	}}
-	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); !errors.Is(err, errNoAnswer) {
+	if err := a.Change(&Change{Add: [][]byte{library("one", "f")}}); !errors.Is(err, errOutcomeUnknown) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -137,11 +137,11 @@ func TestLateFlush(t *testing.T) {
 	a, b := s.list["a"], s.list["b"]
 	b.flush(1)
 	s.down["b"] = true
-	sum, _ := a.Load([]byte("return 1"))
+	digest, _ := a.Load([]byte("return 1"))
 	s.down["b"] = false
 	a.opt.Go = func(f func()) { f() }
-	a.compared.Store(-int64(compareEvery))
-	if a.compare(); a.Script([]byte(sum)) == nil {
+	a.compared.Store(-int64(antiEntropyInterval))
+	if a.antiEntropy(); a.Script([]byte(digest)) == nil {
 		t.Error("the script is gone")
 	}
 }
@@ -154,14 +154,14 @@ func TestFunctionsBeforeScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := s.start(t, "b")
-	sound, copying := b.opt.Cluster, make(chan struct{})
-	b.opt.Cluster = shaky{sound, func(ctx context.Context, to ring.NodeID, q *Question) (*Answer, error) {
+	healthy, copying := b.opt.Cluster, make(chan struct{})
+	b.opt.Cluster = flakyCluster{healthy, func(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
 		if q.Pages {
 			close(copying)
 			<-ctx.Done()
 			return nil, errBroken
 		}
-		return sound.Ask(ctx, to, q)
+		return healthy.Call(ctx, to, q)
 	}}
 	b.ReadyFunctions(0)
 	if <-copying; !b.ReadyFunctions(0) || names(b) != "one" {

@@ -113,7 +113,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 		rep.inbound.Unfollow(rep.positions.Invalidate(slot), slot)
 		return
 	}
-	if rep.host.Tracking.Listens() {
+	if rep.host.Tracking.Active() {
 		rep.invalidateTracked(slot, args)
 	}
 	before := rep.positions.Get(slot)

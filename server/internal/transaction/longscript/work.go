@@ -92,7 +92,7 @@ func (w *Work) End() {
 	if w.running != nil {
 		w.runner.Scripts.End(w.running)
 	}
-	w.runner.Scripts.LeavePlace()
+	w.runner.Scripts.ReleasePermit()
 }
 
 // Next implements txn.Work.
@@ -123,9 +123,9 @@ func (w *Work) firstScript() (function bool, args [][]byte) {
 type attempt struct {
 	w            *Work
 	stopper      engine.Stopper
-	kept         *registry.Kept // script goroutine only
-	replies      chan []byte    // replies to the script's commands
-	cancelled    chan struct{}  // closed by cancel
+	kept         *registry.Snapshot // script goroutine only
+	replies      chan []byte        // replies to the script's commands
+	cancelled    chan struct{}      // closed by cancel
 	once         sync.Once
 	allLocked    bool                 // all slots are locked; script goroutine only
 	monitorLines command.MonitorLines // MONITOR output; script goroutine only until done

@@ -13,7 +13,7 @@ func (r *Row) SlowlogArgs(args [][]byte) [][]byte {
 	if r.IsTransaction() {
 		return transactionSlowlogArgs(args)
 	}
-	return slowlog.Cut(len(args), func(i int) []byte {
+	return slowlog.TruncateArgs(len(args), func(i int) []byte {
 		switch {
 		case i == 0 && r.IsInternal():
 			return []byte(upper(r.fullName))
@@ -39,5 +39,5 @@ func transactionSlowlogArgs(args [][]byte) [][]byte {
 			first = append(first, line)
 		}
 	}
-	return slowlog.Cut(n, func(i int) []byte { return first[i] })
+	return slowlog.TruncateArgs(n, func(i int) []byte { return first[i] })
 }

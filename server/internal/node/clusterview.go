@@ -14,7 +14,7 @@ import (
 // startClusterView creates the collector behind cluster-wide CLIENT, SLOWLOG and LATENCY. A node that is down misses
 // CLIENT PAUSE and UNPAUSE, so it fetches the pause state whenever it regains its lease.
 func (s *Server) startClusterView() {
-	s.clusterView = clusterview.New(clusterview.Options{Context: s.ctx, Survey: s.opt.RPC, Local: (*node)(s), Slow: s.slow, Logger: s.log})
+	s.clusterView = clusterview.New(clusterview.Options{Context: s.ctx, RPC: s.opt.RPC, Local: (*node)(s), Slow: s.slow, Logger: s.log})
 	var leasedUntil atomic.Int64
 	back := make(chan struct{}, 1)
 	s.onReportAcked = func() {
@@ -35,7 +35,7 @@ func (s *Server) startClusterView() {
 			case <-s.ctx.Done():
 				return
 			}
-			s.clusterView.CatchUp()
+			s.clusterView.SyncPause()
 		}
 	})
 }
@@ -49,7 +49,7 @@ func (n *node) Scope(alone bool) admin.Scope { return n.clusterView.Scope(alone)
 // Usage implements clusterview.Local.
 func (n *node) Usage() *stats.Usage {
 	g := n.stats.Commands
-	return stats.UsageOf(n.opt.Table, g.Totals(), g.Times(), g.Errors.Counts())
+	return stats.UsageOf(n.opt.Table, g.Totals(), g.Histograms(), g.Errors.Counts())
 }
 
 // ConfigSetCluster implements clusterview.Local.
@@ -60,7 +60,7 @@ func (n *node) ConfigSetCluster(pairs [][2]string) (localOnly bool, err error) {
 	return n.opt.SetCluster(pairs)
 }
 
-func (n *node) FollowPause() {
+func (n *node) ApplyPause() {
 	n.srv().onLoops(func(l *loop) { l.sessions.SetPause(n.clusterView.Paused()) })
 }
 

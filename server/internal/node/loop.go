@@ -39,7 +39,7 @@ type loop struct {
 func newLoop(s *Server, ev *netloop.Loop) *loop {
 	l := &loop{srv: s, ev: ev}
 	l.req.Reader = request.NewReader(s.opt.Table)
-	s.stats.Add(&l.stats)
+	s.stats.Register(&l.stats)
 	s.replicator.AddLoop(&l.replicator, ev, &l.stats, l.onReplicaAck)
 	s.ownership.AddLoop(&l.view, ev, &l.stats, &l.replicator, l)
 	s.proxy.AddLoop(&l.proxy, proxy.Deps{Loop: ev, Counters: &l.stats, Request: &l.req, View: &l.view, Holder: &l.router})

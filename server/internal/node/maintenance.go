@@ -64,7 +64,7 @@ func (s *Server) maintenanceStep(now int64) (more bool) {
 	if s.clusterView.Paused() == command.NoPause { // keys must not change during CLIENT PAUSE
 		began := clock.Tick()
 		more = s.memory.Slice(now)
-		s.slow.Event(slowlog.EventExpireCycle, clock.Tick().Since(began))
+		s.slow.RecordEvent(slowlog.EventExpireCycle, clock.Tick().Since(began))
 	}
 	if s.executor.Waiters.HasReady() { // a command is blocked on a key that was just removed
 		s.loops[0].ev.Post(noop)

@@ -274,14 +274,14 @@ func splitAddr(addr string) (string, int) {
 // takes about 1 ms, and must not be called on one.
 func (s *Server) SlotStats() []stats.SlotStat {
 	sizes := s.opt.Keyspace.SlotSizes()
-	parts := perLoop(s, func(l *loop) stats.SlotPart { return l.stats.SlotPart(l.view.Map, l.view.Self) })
+	parts := perLoop(s, func(l *loop) stats.LoopSlotTotals { return l.stats.SlotTotals(l.view.Map, l.view.Self) })
 	m := s.opt.Cluster.Map()
 	return s.stats.Slots(parts, sizes, m, m.IndexOf(s.opt.Self.ID))
 }
 
 // HotKeys returns up to limit of this node's hottest keys, hottest first. It must not be called on a loop.
 func (s *Server) HotKeys(limit int) []stats.HotKey {
-	return s.stats.Keys(perLoop(s, func(l *loop) stats.KeyPart { return l.stats.KeyPart() }), limit)
+	return s.stats.HotKeys(perLoop(s, func(l *loop) stats.LoopHotKeys { return l.stats.HotKeys() }), limit)
 }
 
 func (n *node) SlotStats() []stats.SlotStat      { return n.srv().SlotStats() }
@@ -302,7 +302,7 @@ func (n *node) Stats() stats.Snapshot {
 		total += commands[i].Calls
 	}
 	counts := s.stats.Totals()
-	sum := func(f stats.Figure) uint64 { return uint64(counts[f]) }
+	sum := func(f stats.Metric) uint64 { return uint64(counts[f]) }
 	left := s.opt.Cluster.LeaseUntil() - clock.Mono()
 	st := stats.Snapshot{
 		Version: s.opt.Info.Version, RunID: s.runID, Executable: s.opt.Info.Executable, ConfigFile: s.opt.Info.ConfigFile,

@@ -28,9 +28,9 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 		rep.Host, rep.Port = splitAddr(n.Addr)
 		switch {
 		case state.Syncing > 0:
-			rep.State = stats.ReplicaCopies
+			rep.State = stats.ReplicaSyncing
 		case state.Waiting > 0:
-			rep.State = stats.ReplicaWaits
+			rep.State = stats.ReplicaWaitingForSync
 		}
 		r.Replicas = append(r.Replicas, rep)
 	}

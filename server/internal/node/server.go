@@ -169,7 +169,7 @@ func New(opt Options) (*Server, error) {
 		opt.RPC = rpc.NewRegistry(rpc.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
 	}
 	s := &Server{
-		opt: opt, log: opt.Logger, started: time.Now(), stats: stats.NewNode(opt.Table),
+		opt: opt, log: opt.Logger, started: time.Now(), stats: stats.NewTotals(opt.Table),
 		newLimit: make(chan struct{}, 1), runID: string(ring.NewNodeID()),
 	}
 	s.slow = slowlog.New(s.nodeIndex)
@@ -302,7 +302,7 @@ func (s *Server) Report(r *control.Report) {
 }
 
 // Meetings returns the slots that requests have used together.
-func (s *Server) Meetings() []ring.Meeting { return s.stats.Meetings() }
+func (s *Server) Meetings() []ring.Meeting { return s.stats.CoAccesses() }
 
 // ReportAcked is called when the leader has acknowledged a report, which renews the lease. It wakes the loops that had
 // lost the lease: if all their clients are waiting, nothing else would.
@@ -327,7 +327,7 @@ func (s *Server) nodeIndex() int {
 	if i := s.opt.Cluster.Map().IndexOf(s.opt.Self.ID); i != ring.None {
 		return int(i)
 	}
-	return ring.MaxNodes + int(ring.SlotOf([]byte(s.runID)))%(serial.Places-ring.MaxNodes)
+	return ring.MaxNodes + int(ring.SlotOf([]byte(s.runID)))%(serial.MaxNodes-ring.MaxNodes)
 }
 
 // level returns the protocol level that all nodes support, or 0 if unknown.

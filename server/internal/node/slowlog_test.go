@@ -14,7 +14,7 @@ import (
 
 func logAll(nodes []*nodetest.Node) {
 	for _, nd := range nodes {
-		nd.SlowLog.Apply(slowlog.Settings{MaxLen: 10, EventsFrom: slowlog.Never})
+		nd.SlowLog.Apply(slowlog.Settings{MaxLen: 10, EventThreshold: slowlog.Never})
 	}
 }
 
@@ -164,11 +164,11 @@ func TestSlowLogOfReusedValue(t *testing.T) {
 	logAll(nodes)
 	stats, args := nodes[0].Stats.Commands.NewLoop(), [][]byte{[]byte("SET"), []byte("k"), []byte("mine")}
 	row := nodes[0].Options.Table.Lookup(args)
-	stats.Placed(row, args)
+	stats.BeginInPlace(row, args)
 	copy(args[2], "ours")
-	stats.Slow(row, args, 0)
-	stats.Slow(row, [][]byte{args[0], args[1], []byte("next")}, 0)
-	stats.TakeSlow().Name("", "")
+	stats.LogIfSlow(row, args, 0)
+	stats.LogIfSlow(row, [][]byte{args[0], args[1], []byte("next")}, 0)
+	stats.TakeSlowClient().Identify("", "")
 	if list := nodes[0].SlowLog.Before(slowlog.Newest, 2); len(list) != 2 || string(list[1].Args[2]) != "mine" || string(list[0].Args[2]) != "next" {
 		t.Errorf("%+v", list)
 	}

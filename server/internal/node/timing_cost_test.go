@@ -46,13 +46,13 @@ func TestTimingIsCheap(t *testing.T) {
 			began := clock.Tick()
 			for range depth {
 				ended := clock.Tick()
-				if stats.Begin(row); !stats.Quick(row, ended.Since(began)) {
-					stats.Took(row, nil, ended.Since(began))
+				if stats.Begin(row); !stats.TryRecordFast(row, ended.Since(began)) {
+					stats.RecordDuration(row, nil, ended.Since(began))
 				}
 				began = ended
 			}
 			stats.Publish()
-			stats.TakeSlow()
+			stats.TakeSlowClient()
 		}
 		timing = min(timing, float64(time.Since(start))/(pipelines*depth))
 	}

@@ -42,7 +42,7 @@ func (n *node) ResolveRedirect(id uint64) bool {
 func (s *Server) findTarget(id uint64) bool {
 	likely, m := s.opt.RPC.Self(), s.opt.Cluster.Map()
 	for _, member := range s.opt.RPC.Members() {
-		if index := id % serial.Places; index < uint64(len(m.Nodes)) && m.Nodes[index].ID == member.ID {
+		if index := id % serial.MaxNodes; index < uint64(len(m.Nodes)) && m.Nodes[index].ID == member.ID {
 			likely = member
 		}
 	}

@@ -157,7 +157,7 @@ func (n *Node) handover(id ring.NodeID) (h control.Handover, err error) {
 }
 
 // Count returns a statistic, as the loops published it at the end of their last batches.
-func (n *Node) Count(f stats.Figure) int64 { return n.Stats.Totals()[f] }
+func (n *Node) Count(f stats.Metric) int64 { return n.Stats.Totals()[f] }
 
 // SetLevel sets the cluster's protocol level, as this node sees it.
 func (n *Node) SetLevel(level int) {

@@ -80,7 +80,7 @@ func TestInfoValues(t *testing.T) {
 	for _, name := range []string{"ping", "client|list"} {
 		row := a.ctx.Table.LookupName(name)
 		loop.Begin(row)
-		loop.Time(row, 2500)
+		loop.AddLatency(row, 2500)
 	}
 	loop.Reject(a.ctx.Table.LookupName("echo"), []byte("-ERR no\r\n"))
 	loop.Publish()

@@ -21,7 +21,7 @@ func TestRole(t *testing.T) {
 	a.expect("ROLE", "*3|$6|master|:0|*0|")
 	a.node.stats.Replication = stats.ReplicationStats{Offset: 500, Replicas: []stats.ReplicaStats{
 		{Host: "10.0.0.2", Port: 7001, State: stats.ReplicaOnline, Offset: 480},
-		{Host: "10.0.0.3", Port: 7002, State: stats.ReplicaCopies, Offset: 20},
+		{Host: "10.0.0.3", Port: 7002, State: stats.ReplicaSyncing, Offset: 20},
 	}}
 	a.expect("ROLE", "*3|$6|master|:500|*1|*3|$8|10.0.0.2|$4|7001|$3|480|")
 	asReplica(a)
@@ -37,7 +37,7 @@ func TestInfoReplication(t *testing.T) {
 	a.node.stats.RunID = strings.Repeat("1", 40)
 	a.node.stats.Replication = stats.ReplicationStats{Offset: 500, Kept: 20, KeptAtMost: 1 << 20, MinReplicas: 1, Good: 2, MinInSync: 2, Replicas: []stats.ReplicaStats{
 		{Host: "10.0.0.2", Port: 7001, State: stats.ReplicaOnline, Offset: 480, LagSec: 1},
-		{Host: "10.0.0.3", Port: 7002, State: stats.ReplicaWaits, Offset: 500},
+		{Host: "10.0.0.3", Port: 7002, State: stats.ReplicaWaitingForSync, Offset: 500},
 	}}
 	tail := "|master_failover_state:no-failover|master_replid:" + a.node.stats.RunID + "|master_replid2:" + noReplID
 	want := "# Replication|role:master|connected_slaves:2|min_slaves_good_slaves:2|" +

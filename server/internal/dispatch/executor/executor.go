@@ -89,11 +89,11 @@ func (e *Executor) Execute(row *command.Row, bytes int) (outcome command.Outcome
 	e.running = nil
 	e.timing.ended = clock.Tick()
 	took := e.timing.ended.Since(began)
-	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.Quick(row, took+e.timing.before) {
+	if b := c.Out.B; outcome != command.Done || len(b) <= start || b[start] == '-' || !st.TryRecordFast(row, took+e.timing.before) {
 		e.count(row, outcome, b[start:], took)
 	}
 	if row.Keyed() {
-		e.counters.Ran(c, row, bytes, len(c.Out.B)-start+c.ZeroCopyBytes(), int(took))
+		e.counters.RecordCommand(c, row, bytes, len(c.Out.B)-start+c.ZeroCopyBytes(), int(took))
 	}
 	if len(c.Ready) > 0 {
 		e.takeReady(c)

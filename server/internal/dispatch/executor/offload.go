@@ -152,7 +152,7 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 	}
 	ctx := e.Ctx.Fork(n.WorkBudget)
 	ctx.Args = [][]byte{[]byte(row.FullName())}
-	shown, before := e.counters.Commands.Shown(row, e.Ctx.Args), e.timing.unfinished
+	shown, before := e.counters.Commands.SlowLogArgs(row, e.Ctx.Args), e.timing.unfinished
 	n.Go(func() {
 		began, done := time.Now(), false
 		defer func() {
@@ -168,7 +168,7 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 			if rest.Writes() {
 				e.runAgain(&retry, ctx.Prepared, took)
 			} else {
-				e.counters.Commands.TookShown(row, shown, took)
+				e.counters.Commands.RecordWithLogArgs(row, shown, took)
 				e.identifySlowClient(request.ID{Sink: sink, Tag: tag})
 				e.deliver(sink, tag, ctx.Out.B)
 			}
@@ -179,7 +179,7 @@ func (e *Executor) FinishOffloaded(sink request.ReplySink, tag uint32, r *reques
 
 // runAgain calls RunPrepared, and counts both runs of the write as one call. took is the time spent so far.
 func (e *Executor) runAgain(r *request.Request, p *command.Prepared, took time.Duration) {
-	e.counters.Commands.Again(r.Row)
+	e.counters.Commands.UndoBegin(r.Row)
 	e.timing.before = took
 	e.RunPrepared(r, p)
 	e.timing.before = 0

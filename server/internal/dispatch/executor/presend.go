@@ -190,7 +190,7 @@ func (ps *PreSend) runInPlace(args [][]byte) bool {
 	args[ps.argIndex] = ps.draft.Bytes()
 	e.repl.ShareValue(args[ps.argIndex])
 	defer e.repl.ShareValue(nil)
-	e.counters.Commands.Placed(r.Row, args)
-	defer e.counters.Commands.Unplace()
+	e.counters.Commands.BeginInPlace(r.Row, args)
+	defer e.counters.Commands.EndInPlace()
 	return e.RunNow(r, ps.slot) == request.Finished
 }

@@ -131,7 +131,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		n.postAfter(e.loop, asleep, sink, func() {
 			reply := ctx.Out.B
 			e.record(row, cmd.Args, reply, took, request.ID{Sink: sink, Tag: tag})
-			e.counters.RanBeside(&ctx, row, len(raw), len(reply), took)
+			e.counters.RecordOffloaded(&ctx, row, len(raw), len(reply), took)
 			if part || request.SeesKeys(row) {
 				e.deliver(sink, tag, reply)
 			} else {

@@ -45,11 +45,11 @@ func (e *Executor) count(row *command.Row, outcome command.Outcome, reply []byte
 	if ran := st.End(row, reply); outcome != command.Done {
 		t.unfinished = took
 	} else if ran {
-		st.Took(row, e.Ctx.Args, took)
+		st.RecordDuration(row, e.Ctx.Args, took)
 	}
 	if outcome == command.Locked || outcome == command.NeedsTransaction { // the retry is counted instead
 		e.counters.Count[stats.Executed]--
-		st.Again(row)
+		st.UndoBegin(row)
 	}
 	if st.HasSlow() {
 		e.identifySlowClient(e.lastRequester())
@@ -59,7 +59,7 @@ func (e *Executor) count(row *command.Row, outcome command.Outcome, reply []byte
 
 // RecordDuration records the time of a call that ended outside [Executor.Execute]. It must precede the reply.
 func (e *Executor) RecordDuration(row *command.Row, args [][]byte, took time.Duration, id request.ID) {
-	e.counters.Commands.Took(row, args, took)
+	e.counters.Commands.RecordDuration(row, args, took)
 	e.identifySlowClient(id)
 }
 
@@ -72,14 +72,14 @@ func (e *Executor) record(row *command.Row, args [][]byte, reply []byte, took ti
 
 // LogSlow is like RecordDuration, but only updates the slow log.
 func (e *Executor) LogSlow(row *command.Row, args [][]byte, took time.Duration, id request.ID) {
-	e.counters.Commands.Slow(row, args, took)
+	e.counters.Commands.LogIfSlow(row, args, took)
 	e.identifySlowClient(id)
 }
 
 // identifySlowClient fills in the client of any slow log entries that the request has just caused.
 func (e *Executor) identifySlowClient(id request.ID) {
-	if by := e.counters.Commands.TakeSlow(); by != nil {
-		request.Identify(id, by.Name)
+	if by := e.counters.Commands.TakeSlowClient(); by != nil {
+		request.Identify(id, by.Identify)
 	}
 }
 
@@ -94,9 +94,9 @@ func (e *Executor) lastRequester() request.ID {
 // were counted where they ran.
 func (e *Executor) RecordTransaction(r *request.Request, took time.Duration, reply []byte) {
 	if r.Row.RunsScript() || r.Row.IsTransaction() {
-		e.counters.Commands.Whole(r.Row, took, reply)
+		e.counters.Commands.RecordCompound(r.Row, took, reply)
 	}
-	if !e.shared.SlowLog.Wants(took) {
+	if !e.shared.SlowLog.ReachesThreshold(took) {
 		return
 	}
 	if args, ok := e.req.Parse(r.Raw); ok {

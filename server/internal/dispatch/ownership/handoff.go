@@ -36,7 +36,7 @@ func (h *handoffs) refused(slot uint16) bool { return h.state[slot].Load() == re
 func (mgr *Manager) ApplyMap(m *ring.Map) {
 	self := m.IndexOf(mgr.Self)
 	changed, _ := m.Since(mgr.handoff.epoch)
-	mgr.Stats.Follow(m, self, changed)
+	mgr.Stats.ApplyMap(m, self, changed)
 	check := *changed
 	for _, slot := range mgr.handoff.open {
 		check.Add(slot)

@@ -44,11 +44,11 @@ type View struct {
 // batch began, and another node may have become primary. It also starts charging CPU time to slots.
 func (v *View) RecheckLease() {
 	if v.NoReplicas || !v.Leased {
-		v.counters.ChargeOn()
+		v.counters.ResumeTiming()
 		return
 	}
 	now := clock.Mono()
-	v.counters.ChargeFrom()
+	v.counters.StartTiming()
 	if now >= v.mgr.Cluster.LeaseUntil() {
 		v.Leased = false
 		v.loseLease(now)

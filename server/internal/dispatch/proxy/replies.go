@@ -11,7 +11,7 @@ import (
 
 // Data implements netloop.Handler.
 func (l *Link) Data(c *netloop.Conn, p []byte) {
-	l.proxy.counters.OtherWork()
+	l.proxy.counters.SuspendTiming()
 	l.lastRecv = l.proxy.loop.Mono()
 	if len(l.in) > 0 {
 		l.in = bus.AppendPartial(l.in, p, bus.FrameSize(l.in))

@@ -115,7 +115,7 @@ func (rt *Router) prepareForDriver(r *request.Request) {
 		r.ID = rt.proxy.NewID(false)
 	}
 	r.Serial = true
-	rt.counters.Met(rt.slots)
+	rt.counters.SampleCoAccess(rt.slots)
 	if rt.mayBeOvertaken(r) {
 		rt.beginExclusive(r)
 	}

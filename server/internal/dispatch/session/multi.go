@@ -215,7 +215,7 @@ func (s *Session) replyCounted(row *command.Row, reply []byte) {
 // countCall counts a command that is too cheap to be worth timing.
 func (s *Session) countCall(row *command.Row) {
 	s.mgr.counters.Commands.Begin(row)
-	if s.mgr.counters.Commands.Time(row, 0); s.mgr.shared.SlowLog.Wants(0) {
+	if s.mgr.counters.Commands.AddLatency(row, 0); s.mgr.shared.SlowLog.ReachesThreshold(0) {
 		s.mgr.exec.LogSlow(row, [][]byte{[]byte(row.Name)}, 0, s.Current())
 	}
 }

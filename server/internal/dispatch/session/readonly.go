@@ -58,7 +58,7 @@ func (s *Session) tryReplicaRead(row *command.Row, args [][]byte) bool {
 		s.out.end(b, start)
 		return false
 	}
-	mgr.counters.ReadCopies(row, args, s.caller.DB, len(pos))
+	mgr.counters.RecordReplicaRead(row, args, s.caller.DB, len(pos))
 	held := false
 	for _, slot := range mgr.slots {
 		held = mgr.view.Replicated(slot) && mgr.exec.NeedsAcks(slot) || held

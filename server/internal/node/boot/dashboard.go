@@ -9,11 +9,11 @@ import (
 )
 
 // registerDashboardViews serves this node's slots and hot keys to all dashboards, even if it has no HTTP port.
-func registerDashboardViews(w runningNode) { dashboard.OfferViews(w.topics, w.server.Node()) }
+func registerDashboardViews(w runningNode) { dashboard.RegisterViews(w.topics, w.server.Node()) }
 
 // newDashboard returns the handler for all HTTP paths except /metrics, /healthz and /readyz.
-func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.Guesses) http.Handler {
-	p := dashboard.New(dashboard.Options{Node: w.server.Node(), Views: w.topics, Hosts: hosts, Guesses: guesses, Log: w.log})
+func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.LoginLimiter) http.Handler {
+	p := dashboard.New(dashboard.Options{Node: w.server.Node(), Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log})
 	w.settings.OnSet(func(old, now *config.Config) {
 		if old.RequirePass != now.RequirePass {
 			p.EndSessions()

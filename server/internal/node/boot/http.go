@@ -38,10 +38,10 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 	if err != nil || len(addrs) == 0 {
 		return func() {}, err
 	}
-	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.Guesses)
+	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.LoginLimiter)
 	s := httpd.New(&httpd.Routes{
-		Metrics: metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
-		Page:    newDashboard(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Guesses: guesses,
+		Metrics:   metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
+		Dashboard: newDashboard(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Limiter: guesses,
 	}, w.log)
 	for _, addr := range addrs {
 		var l net.Listener
@@ -67,7 +67,7 @@ func healthState(ctx context.Context, w runningNode) health.State {
 	s := health.State{
 		Self: string(self), Listening: w.server.HasListened(), Stopping: ctx.Err() != nil || view.Nodes[self].Leaving,
 		Leased: control.Mono() < w.control.LeaseUntil(), Status: new(client.Status),
-		Copying: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have no scripts to sync
+		SyncingScripts: w.control.Level() >= feature.Scripts && !w.server.HasScripts(), // older nodes have no scripts to sync
 	}
 	select {
 	case <-w.control.Removed():

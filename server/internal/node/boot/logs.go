@@ -21,13 +21,13 @@ type nodeLog struct {
 // logParts is shared by a nodeLog and the handlers derived from it.
 type logParts struct {
 	flush   func()
-	buffer  *logs.Book
+	buffer  *logs.Buffer
 	secrets secrets
 	names   names
 }
 
 func newNodeLog(o *Options) *nodeLog {
-	p := &logParts{flush: o.FlushLog, buffer: logs.NewBook()}
+	p := &logParts{flush: o.FlushLog, buffer: logs.NewBuffer()}
 	p.secrets.learn(&o.Config)
 	return &nodeLog{o.Log, p.buffer.Handler(o.LogLevel), p}
 }
@@ -65,7 +65,7 @@ func (h *nodeLog) Handle(ctx context.Context, r slog.Record) error {
 	if h.output.Enabled(ctx, r.Level) {
 		err = h.output.Handle(ctx, shown)
 	}
-	if logs.AreLastWords(ctx) {
+	if logs.IsFatal(ctx) {
 		h.flush()
 	}
 	return errors.Join(err, h.buffered.Handle(ctx, shown))
@@ -87,7 +87,7 @@ func (h *nodeLog) WithGroup(name string) slog.Handler {
 func shareLogs(w runningNode, p *nodeLog) (stop func()) {
 	p.secrets.learn(w.settings.Load())
 	w.settings.OnSet(func(_, now *config.Config) { p.secrets.learn(now) })
-	return logs.Share(p.buffer, w.topics, w.control.Ready()).Close
+	return logs.NewService(p.buffer, w.topics, w.control.Ready()).Close
 }
 
 // recordExitError logs a fatal error to the shared buffer only; Run writes it to the program's log as the last line. It

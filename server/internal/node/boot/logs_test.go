@@ -32,7 +32,7 @@ func TestLogHidesSecrets(t *testing.T) {
 	recordExitError(log, errors.New("the disk is gone"))
 
 	n := rpc.NewRegistry(rpc.Member{Addr: "host:7000"}, nil)
-	defer logs.Share(p.buffer, n, nil).Close()
+	defer logs.NewService(p.buffer, n, nil).Close()
 	view, err := n.View(t.Context(), "logs", nil)
 	if err != nil {
 		t.Fatal(err)

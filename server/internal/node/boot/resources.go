@@ -22,12 +22,12 @@ func recordResources(w runningNode) (stop func()) {
 		_, c.DiskTotal = disk.Space()
 		return c
 	}
-	resources.Offer(w.topics, recorder, capacity)
-	advice.Offer(w.topics, advice.Self{
+	resources.Register(w.topics, recorder, capacity)
+	advice.Register(w.topics, advice.Source{
 		Node: w.server.Node(), Recorder: recorder, Capacity: capacity, AwaitLoops: w.server.AwaitLoops,
 		KeyRateShare: w.server.KeyRateShare, KeySamples: w.server.KeySamples,
 	})
-	doctor.Offer(w.topics, doctor.Self{
+	doctor.Register(w.topics, doctor.Source{
 		Node: w.server.Node(), Root: root, OpenFiles: w.server.OpenFiles(), Capacity: capacity,
 		WantedClients: func() int { return w.settings.Load().MaxClients },
 	})

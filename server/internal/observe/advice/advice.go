@@ -47,23 +47,23 @@ type Cluster struct {
 	// Moving is set during a rebalance or full sync, when memory growth and uneven load are expected.
 	Moving bool
 	// NoQuorum is set if the queried node cannot reach a quorum, and so cannot tell which nodes are down.
-	NoMajority bool
+	NoQuorum bool
 }
 
 // Node is one node of a [Cluster].
 type Node struct {
-	Figures
-	Addr    string
-	Zone    string
-	Weight  int
-	Resting bool // drained or of weight 0, so not expected to carry load
+	NodeStats
+	Addr     string
+	Zone     string
+	Weight   int
+	Inactive bool // drained or of weight 0, so not expected to carry load
 
 	Stalled   float64       // fraction of the probe time that its event loops were unresponsive
 	RoundTrip time.Duration // shortest from the queried node; 0 for that node itself
 }
 
 // NodeStats is what a node reports about itself. It is sent as JSON, so its field names must not change.
-type Figures struct {
+type NodeStats struct {
 	resources.Capacity
 	Evicts bool // at maxmemory the node evicts keys instead of rejecting writes
 
@@ -91,9 +91,9 @@ type Slot struct {
 }
 
 // Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
-func Judge(c *Cluster) []Advice {
+func Evaluate(c *Cluster) []Advice {
 	all := []Advice{}
-	for _, rule := range []func(*Cluster) []Advice{absent, memory, hotSpots, slowNodes, processor, clients, unevenLoad, unevenMemory, unevenClients, disk} {
+	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hotSpots, slowNodes, processor, clients, unevenLoad, unevenMemory, unevenClients, disk} {
 		all = append(all, rule(c)...)
 	}
 	slices.SortStableFunc(all, func(a, b Advice) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
@@ -102,7 +102,7 @@ func Judge(c *Cluster) []Advice {
 
 // worstPerKind applies rule to every node. For each kind of advice it keeps the worst node's, by severity and then
 // urgency, and only lists the other nodes. So a hundred nodes that fill up evenly produce a single item.
-func worst(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (list []Advice) {
+func worstPerKind(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (list []Advice) {
 	type found struct {
 		Advice
 		urgency float64
@@ -135,46 +135,46 @@ func worst(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (list []Ad
 
 // medianOfOthers returns the upper median of metric over the active nodes other than n. It skips negative values, which
 // mean "not applicable". ok is false if no value remains.
-func (c *Cluster) others(n *Node, figure func(*Node) float64) (typical float64, ok bool) {
+func (c *Cluster) medianOfOthers(n *Node, metric func(*Node) float64) (typical float64, ok bool) {
 	var list []float64
 	for i := range c.Nodes {
-		if o := &c.Nodes[i]; o != n && !o.Resting && figure(o) >= 0 {
-			list = append(list, figure(o))
+		if o := &c.Nodes[i]; o != n && !o.Inactive && metric(o) >= 0 {
+			list = append(list, metric(o))
 		}
 	}
 	return median(list), len(list) > 0
 }
 
 // shareRatio returns n's metric divided by its fair share, given the weights of the active nodes.
-func (c *Cluster) overShare(n *Node, figure func(*Node) float64) float64 {
+func (c *Cluster) shareRatio(n *Node, metric func(*Node) float64) float64 {
 	total, weights := 0.0, 0
 	for i := range c.Nodes {
-		if o := &c.Nodes[i]; o == n || !o.Resting {
-			total, weights = total+figure(o), weights+max(1, o.Weight)
+		if o := &c.Nodes[i]; o == n || !o.Inactive {
+			total, weights = total+metric(o), weights+max(1, o.Weight)
 		}
 	}
 	if total <= 0 {
 		return 1
 	}
-	return figure(n) / total * float64(weights) / float64(max(1, n.Weight))
+	return metric(n) / total * float64(weights) / float64(max(1, n.Weight))
 }
 
 // rebalanceHelps reports whether a rebalance would lower metric on n: either n has far more than its share, or another
 // node, such as a new one, has very little.
-func (c *Cluster) rebalanceHelps(n *Node, figure func(*Node) float64) bool {
-	if c.Partial || c.sparesSlowNode() {
+func (c *Cluster) rebalanceHelps(n *Node, metric func(*Node) float64) bool {
+	if c.Partial || c.hasEvacuatedSlowNode() {
 		return false
 	}
-	over := c.overShare(n, figure)
-	return over >= unevenBy || over > 1 && slices.ContainsFunc(c.Nodes, func(o Node) bool {
-		return !o.Resting && figure(&o)/float64(max(1, o.Weight)) <= muchLess*figure(n)/float64(max(1, n.Weight))/over
+	over := c.shareRatio(n, metric)
+	return over >= overloadRatio || over > 1 && slices.ContainsFunc(c.Nodes, func(o Node) bool {
+		return !o.Inactive && metric(&o)/float64(max(1, o.Weight)) <= underloadRatio*metric(n)/float64(max(1, n.Weight))/over
 	})
 }
 
 // hasEvacuatedSlowNode reports whether a slow node has handed off its slots. A rebalance would give them back.
-func (c *Cluster) sparesSlowNode() bool {
+func (c *Cluster) hasEvacuatedSlowNode() bool {
 	for i := range c.Nodes {
-		if n := &c.Nodes[i]; !n.Resting && n.SlotBytes == 0 && c.slow(n) != nil {
+		if n := &c.Nodes[i]; !n.Inactive && n.SlotBytes == 0 && c.slow(n) != nil {
 			return true
 		}
 	}
@@ -182,7 +182,7 @@ func (c *Cluster) sparesSlowNode() bool {
 }
 
 // nodesOnMachine returns the number of nodes on n's machine, including n.
-func (c *Cluster) sharers(n *Node) (count int) {
+func (c *Cluster) nodesOnMachine(n *Node) (count int) {
 	machine := n.MachineAt(n.Addr)
 	for i := range c.Nodes {
 		if o := &c.Nodes[i]; o.MachineAt(o.Addr) == machine {
@@ -192,7 +192,7 @@ func (c *Cluster) sharers(n *Node) (count int) {
 	return count
 }
 
-func absent(c *Cluster) (list []Advice) {
+func unreachableNodes(c *Cluster) (list []Advice) {
 	if len(c.Down) > 0 {
 		list = append(list, Advice{
 			Severity: Critical, Kind: "node-down", Node: c.Down[0], Title: "Down: " + words.Few(c.Down),
@@ -206,7 +206,7 @@ func absent(c *Cluster) (list []Advice) {
 			Figures: []string{fmt.Sprintf("Nodes that did not answer in time: %d. Nodes that answer: %d.", len(c.Silent), len(c.Nodes))},
 			Action:  "Look at `cachectl status`, and at the machine and the network of each node that is silent.",
 		}
-		if c.NoMajority {
+		if c.NoQuorum {
 			a.Severity, a.Figures = Critical, append(a.Figures, "Without a majority of the nodes, nothing is served here.")
 			a.Action = "Start the missing nodes, or repair the network. If they are gone for good, see `cachectl recover`."
 		}

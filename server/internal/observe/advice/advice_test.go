@@ -20,7 +20,7 @@ const mb, gb = 1 << 20, 1 << 30
 func healthy() *Cluster {
 	c := &Cluster{}
 	for i, addr := range []string{"a", "b", "c"} {
-		c.Nodes = append(c.Nodes, Node{Addr: addr, Weight: 1, RoundTrip: time.Duration(i) * 200 * time.Microsecond, Figures: Figures{
+		c.Nodes = append(c.Nodes, Node{Addr: addr, Weight: 1, RoundTrip: time.Duration(i) * 200 * time.Microsecond, NodeStats: NodeStats{
 			Capacity: resources.Capacity{Processors: 2, Loops: 2, MemoryLimit: gb, MemoryMachine: 8 * gb, DiskTotal: 20 * gb, MaxClients: 10000},
 			Now:      resources.Sample{TimeMilli: 1, MemoryUsed: 400 * mb, MemoryResident: 450 * mb, DiskFree: gb, Clients: 100, Ops: 10000},
 			Recent:   Recent{Over: 25 * time.Second, CPU: 0.3, Ops: 10000, P50: 1, P99: 8},
@@ -56,14 +56,14 @@ func TestNoFalseAlarm(t *testing.T) {
 		"idle":         idle,
 		"no nodes":     func(c *Cluster, _, _ *Node) { c.Nodes = nil },
 		"one node":     func(c *Cluster, _, _ *Node) { c.Nodes = c.Nodes[:1] },
-		"no figures":   everywhere(func(n *Node) { n.Figures = Figures{} }),
+		"no figures":   everywhere(func(n *Node) { n.NodeStats = NodeStats{} }),
 		"few samples":  func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, FewSamples: true}) },
 		"no maxmemory": everywhere(func(n *Node) { n.MemoryLimit = 0 }),
 		"a full cache": everywhere(func(n *Node) {
 			n.Evicts, n.Now.MemoryUsed, n.Now.MemoryResident, n.Now.Evicted, n.Growth.Memory = true, gb-100, gb+50*mb, 5000, Trend{10, time.Minute}
 		}),
 		"a node has just started": func(c *Cluster, _, b *Node) {
-			c.Moving, b.Figures = true, Figures{Capacity: b.Capacity, Growth: b.Growth}
+			c.Moving, b.NodeStats = true, NodeStats{Capacity: b.Capacity, Growth: b.Growth}
 			b.Growth.Memory = Trend{50 * mb, 20 * time.Second}
 		},
 		"slow growth":                  everywhere(func(n *Node) { n.Growth.Memory = Trend{100, 24 * time.Hour} }),
@@ -72,7 +72,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		"a key was hot":                both(idle, func(_ *Cluster, _, b *Node) { hot(b, Slot{Ops: 5000, Key: `"k"`, KeyOps: 5000}); b.Now.Ops = 1 }),
 		"shares are not known":         func(c *Cluster, _, b *Node) { c.Partial = true; hot(b, Slot{Ops: 9000}) },
 		"load by weight":               func(_ *Cluster, _, b *Node) { b.Weight, b.SlotOps, b.SlotBytes = 3, 30000, 600*mb },
-		"a drained node":               func(_ *Cluster, _, b *Node) { b.Resting, b.Figures = true, Figures{Capacity: b.Capacity} },
+		"a drained node":               func(_ *Cluster, _, b *Node) { b.Inactive, b.NodeStats = true, NodeStats{Capacity: b.Capacity} },
 		"all are equally slow":         everywhere(func(n *Node) { n.Recent.P99, n.Stalled, n.RoundTrip = 9000, 0.5, 200*n.RoundTrip }),
 		"slower, but fast":             func(_ *Cluster, _, b *Node) { b.Recent.P50, b.Recent.P99, b.RoundTrip = 30, 500, 5*time.Millisecond },
 		"one small pool":               both(everywhere(func(n *Node) { n.Now.Clients = 0 }), func(_ *Cluster, a, _ *Node) { a.Now.Clients = 51 }),
@@ -82,7 +82,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	} {
 		c := healthy()
 		change(c, &c.Nodes[0], &c.Nodes[1])
-		if got := Judge(c); got == nil || len(got) > 0 || Limits(c) == nil {
+		if got := Evaluate(c); got == nil || len(got) > 0 || Limits(c) == nil {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -145,7 +145,7 @@ func TestSituations(t *testing.T) {
 			both(func(_ *Cluster, _, b *Node) { b.Recent.CPU = 1.9 }, everywhere(func(n *Node) { n.Addr, n.Processors = "h:"+n.Addr, 6 })),
 			"warning processor h:b", "more processors",
 		},
-		"no quorum":   {func(c *Cluster, _, _ *Node) { c.NoMajority, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
+		"no quorum":   {func(c *Cluster, _, _ *Node) { c.NoQuorum, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
 		"uneven load": {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
 		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
 		"a large slot": {
@@ -163,7 +163,7 @@ func TestSituations(t *testing.T) {
 	} {
 		c := healthy()
 		test.change(c, &c.Nodes[0], &c.Nodes[1])
-		got := Judge(c)
+		got := Evaluate(c)
 		if len(got) != 1 || fmt.Sprintf("%s %s %s", got[0].Severity, got[0].Kind, got[0].Node) != test.want || len(got[0].Figures) == 0 {
 			t.Errorf("%s: %+v, want %s", name, got, test.want)
 			continue
@@ -182,7 +182,7 @@ func TestEmptyNodeComesFirst(t *testing.T) {
 	c.Nodes = append(c.Nodes, c.Nodes...)
 	everywhere(func(n *Node) { n.Now.MemoryUsed, n.MemoryMachine, n.Recent.CPU = 950*mb, 3*gb/2, 1.9 })(c, nil, nil)
 	c.Nodes = append(c.Nodes, Node{Addr: "new", Weight: 1})
-	got := Judge(c)
+	got := Evaluate(c)
 	for _, a := range got {
 		if !strings.HasPrefix(a.Action, "Run `cachectl rebalance`") {
 			t.Errorf("%+v", a)
@@ -203,7 +203,7 @@ func TestSawTooth(t *testing.T) {
 			h, wrong := resources.NewHistory(read(0)), 0
 			for s := 5; s <= 4*3600; s += 5 {
 				if h.Add(read(s)); s > 3*3600 && s%35 == 0 {
-					var f Figures
+					var f NodeStats
 					if f.Summarize(h.Samples(resources.FineSpan), h.Samples(resources.CoarseSpan)); math.Abs(f.Growth.Memory.PerSecond-float64(beneath)) > float64(beneath)/5 {
 						wrong++
 					}
@@ -221,7 +221,7 @@ func TestOrder(t *testing.T) {
 	c := healthy()
 	c.Nodes[0].Recent.CPU, c.Nodes[1].SlotOps, c.Nodes[2].Growth.Memory = 1.8, 30000, Trend{2 * mb, time.Minute}
 	var got []string
-	for _, a := range Judge(c) {
+	for _, a := range Evaluate(c) {
 		got = append(got, a.Kind)
 	}
 	for _, l := range Limits(c) {
@@ -265,7 +265,7 @@ func TestGrowth(t *testing.T) {
 		for s := 5; s <= test.age; s += 5 {
 			h.Add(read(s))
 		}
-		var f Figures
+		var f NodeStats
 		f.Summarize(h.Samples(resources.FineSpan), h.Samples(resources.CoarseSpan))
 		if got := f.Growth.Memory.PerSecond; got < 0.8*test.want || got > 1.2*test.want {
 			t.Errorf("%s: %+v, want %v", name, f.Growth.Memory, test.want)
@@ -273,8 +273,8 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-func TestOneOddStep(t *testing.T) {
-	var f Figures
+func TestRecentIgnoresOutlier(t *testing.T) {
+	var f NodeStats
 	if f.Summarize([]resources.Sample{{CPU: 2}, {CPU: 2}}, nil); f.Recent != (Recent{}) {
 		t.Errorf("at the start: %+v", f.Recent)
 	}

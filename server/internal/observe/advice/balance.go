@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	unevenBy = 1.3 // multiple of a node's fair share
-	muchLess = 0.5 // multiple of a node's fair share
+	overloadRatio  = 1.3 // multiple of a node's fair share
+	underloadRatio = 0.5 // multiple of a node's fair share
 
-	leastHot  = 200  // ops/s below which no slot is hot
-	leastLoad = 1000 // ops/s below which a node's load is negligible
-	hotShare  = 0.5  // a slot with this fraction of a node's fair load cannot be balanced out
-	cooledBy  = 4    // a slot has cooled if its average is this many times its node's current rate
-	keyShare  = 0.6  // a key with this fraction of a hot slot's requests is the cause
+	minHotOps    = 200  // ops/s below which no slot is hot
+	minLoadOps   = 1000 // ops/s below which a node's load is negligible
+	hotShare     = 0.5  // a slot with this fraction of a node's fair load cannot be balanced out
+	cooledFactor = 4    // a slot has cooled if its average is this many times its node's current rate
+	keyShare     = 0.6  // a key with this fraction of a hot slot's requests is the cause
 
-	leastMemory  = 64 << 20 // bytes, below which uneven memory does not matter
-	leastClients = 60       // connections above the other nodes' median; exceeds one client's pool
-	busyShare    = 0.5      // CPU utilization below which extra connections are harmless
-	clientsBy    = 3        // multiple of the other nodes' median connections
+	minMemory       = 64 << 20 // bytes, below which uneven memory does not matter
+	minExtraClients = 60       // connections above the other nodes' median; exceeds one client's pool
+	busyShare       = 0.5      // CPU utilization below which extra connections are harmless
+	clientsFactor   = 3        // multiple of the other nodes' median connections
 
-	leastStalled   = 0.25 // fraction of the time
-	leastRoundTrip = 20 * time.Millisecond
-	leastP99       = 2000 // microseconds
-	leastP50       = 200  // microseconds
-	slowBy         = 8    // multiple of the other nodes' median latency
+	minStalled   = 0.25 // fraction of the time
+	minRoundTrip = 20 * time.Millisecond
+	minP99       = 2000 // microseconds
+	minP50       = 200  // microseconds
+	slowFactor   = 8    // multiple of the other nodes' median latency
 )
 
 func slotOps(n *Node) float64   { return n.SlotOps }
@@ -35,7 +35,7 @@ func slotBytes(n *Node) float64 { return float64(n.SlotBytes) }
 // load returns the cluster's ops/s and the number of active nodes.
 func (c *Cluster) load() (ops float64, nodes int) {
 	for i := range c.Nodes {
-		if ops += c.Nodes[i].SlotOps; !c.Nodes[i].Resting {
+		if ops += c.Nodes[i].SlotOps; !c.Nodes[i].Inactive {
 			nodes++
 		}
 	}
@@ -46,7 +46,7 @@ func (c *Cluster) load() (ops float64, nodes int) {
 func (c *Cluster) hot(n *Node) (list []Slot) {
 	total, nodes := c.load()
 	for _, s := range n.HotSlots {
-		if !c.Partial && s.Ops >= max(leastHot, hotShare*total/float64(nodes)) && float64(n.Now.Ops) >= s.Ops/cooledBy {
+		if !c.Partial && s.Ops >= max(minHotOps, hotShare*total/float64(nodes)) && float64(n.Now.Ops) >= s.Ops/cooledFactor {
 			list = append(list, s)
 		}
 	}
@@ -63,7 +63,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 				continue
 			}
 			a := Advice{Severity: Warning, Node: n.Addr}
-			if s.Ops < leastLoad || nodes == 1 {
+			if s.Ops < minLoadOps || nodes == 1 {
 				a.Severity = Info
 			}
 			gets := func(ops float64) string {
@@ -93,13 +93,13 @@ func hotSpots(c *Cluster) (list []Advice) {
 
 // unevenLoad reports nodes with more than their share of requests, spread over many slots.
 func unevenLoad(c *Cluster) []Advice {
-	if c.Moving || c.Partial || c.sparesSlowNode() {
+	if c.Moving || c.Partial || c.hasEvacuatedSlowNode() {
 		return nil
 	}
 	total, _ := c.load()
-	return worst(c, func(n *Node) (*Advice, float64) {
-		over := c.overShare(n, slotOps)
-		if min(n.Recent.Ops, float64(n.Now.Ops), n.SlotOps) < leastLoad || over < unevenBy || len(c.hot(n)) > 0 {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
+		over := c.shareRatio(n, slotOps)
+		if min(n.Recent.Ops, float64(n.Now.Ops), n.SlotOps) < minLoadOps || over < overloadRatio || len(c.hot(n)) > 0 {
 			return nil, 0
 		}
 		return &Advice{
@@ -120,33 +120,33 @@ func splitSlot(n *Node) string {
 
 // unevenMemory reports nodes that hold more than their share of data, or much less, as a new node does.
 func unevenMemory(c *Cluster) []Advice {
-	if c.Moving || c.Partial || c.sparesSlowNode() {
+	if c.Moving || c.Partial || c.hasEvacuatedSlowNode() {
 		return nil
 	}
 	large := false
 	for i := range c.Nodes {
-		large = large || c.Nodes[i].hasLargeSlot() && c.Nodes[i].SlotBytes >= leastMemory
+		large = large || c.Nodes[i].hasLargeSlot() && c.Nodes[i].SlotBytes >= minMemory
 	}
-	return worst(c, func(n *Node) (*Advice, float64) {
-		typical, ok := c.others(n, slotBytes)
-		over := c.overShare(n, slotBytes)
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
+		typical, ok := c.medianOfOthers(n, slotBytes)
+		over := c.shareRatio(n, slotBytes)
 		a := &Advice{
 			Severity: Info, Kind: "uneven-memory", Action: "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
 			Figures: []string{fmt.Sprintf("It is primary of %s, which is %.1f times its share. A typical other node: %s.",
 				words.Bytes(n.SlotBytes), over, words.Bytes(int64(typical)))},
 		}
 		switch {
-		case !ok || n.Resting || max(typical, slotBytes(n)) < leastMemory:
+		case !ok || n.Inactive || max(typical, slotBytes(n)) < minMemory:
 			return nil, 0
-		case over >= unevenBy && n.hasLargeSlot():
+		case over >= overloadRatio && n.hasLargeSlot():
 			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d fills %s", n.Largest.Slot, n.Addr), splitSlot(n)
 			return a, over
 		case large: // a large slot elsewhere skews the shares, and no rebalance fixes that
 			return nil, 0
-		case over >= unevenBy:
+		case over >= overloadRatio:
 			a.Title = n.Addr + " holds more than its share"
 			return a, over
-		case over <= muchLess:
+		case over <= underloadRatio:
 			a.Title = n.Addr + " holds much less than its share"
 			return a, 1 / max(over, 0.01)
 		}
@@ -156,12 +156,12 @@ func unevenMemory(c *Cluster) []Advice {
 
 // unevenClients reports a node that most clients connect to, and that must forward their requests.
 func unevenClients(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		has := float64(n.Now.Clients)
-		typical, ok := c.others(n, func(o *Node) float64 { return float64(o.Now.Clients) })
+		typical, ok := c.medianOfOthers(n, func(o *Node) float64 { return float64(o.Now.Clients) })
 		perWeight := func(o *Node) float64 { return float64(o.Now.Clients) / float64(max(1, o.Weight)) }
-		usual, _ := c.others(n, perWeight)
-		if !ok || has < typical+leastClients || has < clientsBy*typical || perWeight(n) < clientsBy*usual {
+		usual, _ := c.medianOfOthers(n, perWeight)
+		if !ok || has < typical+minExtraClients || has < clientsFactor*typical || perWeight(n) < clientsFactor*usual {
 			return nil, 0
 		}
 		a := &Advice{
@@ -179,13 +179,13 @@ func unevenClients(c *Cluster) []Advice {
 
 // slowNodes reports nodes that are much slower than the rest because of stalls, network latency or slow commands.
 func slowNodes(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) { return c.slow(n), n.Stalled })
+	return worstPerKind(c, func(n *Node) (*Advice, float64) { return c.slow(n), n.Stalled })
 }
 
 // slow returns the advice for n if it is slow, and nil otherwise.
 func (c *Cluster) slow(n *Node) *Advice {
 	a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
-	if typical, ok := c.others(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(leastStalled, 3*typical) {
+	if typical, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(minStalled, 3*typical) {
 		a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
 			words.Percent(n.Stalled), words.Percent(typical)))
 		a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
@@ -196,13 +196,13 @@ func (c *Cluster) slow(n *Node) *Advice {
 		}
 		return float64(o.RoundTrip.Microseconds())
 	}
-	if typical, ok := c.others(n, trip); ok && n.RoundTrip >= leastRoundTrip && trip(n) >= slowBy*typical {
+	if typical, ok := c.medianOfOthers(n, trip); ok && n.RoundTrip >= minRoundTrip && trip(n) >= slowFactor*typical {
 		a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", words.Micros(trip(n)), words.Micros(typical)))
 		a.Action = "Look at its network and at its machine."
 	}
-	p50, ok := c.others(n, func(o *Node) float64 { return o.Recent.P50 })
-	p99, _ := c.others(n, func(o *Node) float64 { return o.Recent.P99 })
-	if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(leastP99, slowBy*p99) || r.P50 >= max(leastP50, slowBy*p50)) {
+	p50, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P50 })
+	p99, _ := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P99 })
+	if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(minP99, slowFactor*p99) || r.P50 >= max(minP50, slowFactor*p50)) {
 		elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", words.Micros(p50), words.Micros(p99))
 		if p99 == 0 {
 			elsewhere = "Most other nodes ran none."

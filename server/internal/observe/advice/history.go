@@ -11,7 +11,7 @@ const (
 	// recentSteps is the number of fine samples behind Recent. A single outlier cannot dominate their median.
 	recentSteps = 5
 	// minSteps is the fewest samples from which Recent is computed.
-	leastSteps = 3
+	minSteps = 3
 )
 
 // Recent holds the medians of the latest samples. It is zero for a node that has just started.
@@ -28,12 +28,12 @@ type Trend struct {
 }
 
 // Summarize fills in Recent and Growth from the fine-grained and the day-long history.
-func (f *Figures) Summarize(fine, day []resources.Sample) {
-	if recent := fine[max(0, len(fine)-recentSteps):]; len(recent) >= leastSteps {
-		of := func(figure func(*resources.Sample) float32) float64 {
+func (f *NodeStats) Summarize(fine, day []resources.Sample) {
+	if recent := fine[max(0, len(fine)-recentSteps):]; len(recent) >= minSteps {
+		of := func(metric func(*resources.Sample) float32) float64 {
 			list := make([]float64, len(recent))
 			for i := range recent {
-				list[i] = float64(figure(&recent[i]))
+				list[i] = float64(metric(&recent[i]))
 			}
 			return median(list)
 		}
@@ -46,17 +46,17 @@ func (f *Figures) Summarize(fine, day []resources.Sample) {
 			Refused: of(func(s *resources.Sample) float32 { return s.Refused }),
 		}
 	}
-	fine, day = settled(fine), settled(day)
+	fine, day = sinceLastSlotMove(fine), sinceLastSlotMove(day)
 	last := func(samples []resources.Sample, n int) []resources.Sample { return samples[max(0, len(samples)-n):] }
 	// Memory changes smoothly, so short windows suffice. CPU and connections are bursty and have a daily cycle.
-	f.Growth.Memory = fastest(func(s *resources.Sample) float64 { return float64(s.MemoryUsed) }, 3*resources.FineStep,
+	f.Growth.Memory = bestTrend(func(s *resources.Sample) float64 { return float64(s.MemoryUsed) }, 3*resources.FineStep,
 		day, last(day, 37), fine, last(fine, 25), last(fine, 4))
-	f.Growth.Clients = fastest(func(s *resources.Sample) float64 { return float64(s.Clients) }, 10*time.Minute, day, last(day, 37), fine)
-	f.Growth.Processor = fastest(func(s *resources.Sample) float64 { return float64(s.CPU) }, time.Hour, day, last(day, 37))
+	f.Growth.Clients = bestTrend(func(s *resources.Sample) float64 { return float64(s.Clients) }, 10*time.Minute, day, last(day, 37), fine)
+	f.Growth.Processor = bestTrend(func(s *resources.Sample) float64 { return float64(s.CPU) }, time.Hour, day, last(day, 37))
 }
 
 // sinceLastSlotMove drops the samples before the node last gained or lost many slots, which is not real growth.
-func settled(samples []resources.Sample) []resources.Sample {
+func sinceLastSlotMove(samples []resources.Sample) []resources.Sample {
 	const many = 50 // a change of more than 1/50 of the slots
 	for i := len(samples) - 1; i >= 0; i-- {
 		if now := samples[len(samples)-1].Slots; many*max(now-samples[i].Slots, samples[i].Slots-now) > now {
@@ -68,12 +68,12 @@ func settled(samples []resources.Sample) []resources.Sample {
 
 // bestTrend returns the growth of metric in the longest window that shows any, unless a shorter window shows much
 // faster growth. windows must be ordered longest first.
-func fastest(figure func(*resources.Sample) float64, least time.Duration, windows ...[]resources.Sample) (best Trend) {
+func bestTrend(metric func(*resources.Sample) float64, least time.Duration, windows ...[]resources.Sample) (best Trend) {
 	const much = 2 // factor
 	for _, w := range windows {
-		t := trend(w, figure)
+		t := trend(w, metric)
 		usual := func(samples []resources.Sample) bool {
-			return falls(samples, figure, t.PerSecond*t.Over.Seconds()/2) >= usualFalls
+			return countDrops(samples, metric, t.PerSecond*t.Over.Seconds()/2) >= sawtoothDrops
 		}
 		if t.Over >= least && t.PerSecond > much*best.PerSecond && !slices.ContainsFunc(windows, usual) {
 			best = t
@@ -84,13 +84,13 @@ func fastest(figure func(*resources.Sample) float64, least time.Duration, window
 
 // A rise is a sawtooth rather than growth if the metric has dropped by half of it sawtoothDrops times. Keys that expire
 // together cause this pattern.
-const usualFalls = 2
+const sawtoothDrops = 2
 
 // countDrops counts how often metric fell by at least by. A drop ends when metric has risen by as much again.
-func falls(samples []resources.Sample, figure func(*resources.Sample) float64, by float64) (count int) {
+func countDrops(samples []resources.Sample, metric func(*resources.Sample) float64, by float64) (count int) {
 	falling, turn := false, 0.0 // turn is the peak while rising, and the trough while falling
 	for i := range samples {
-		switch v := figure(&samples[i]); {
+		switch v := metric(&samples[i]); {
 		case falling && v < turn, !falling && v > turn:
 			turn = v
 		case falling && v-turn >= by:
@@ -105,10 +105,10 @@ func falls(samples []resources.Sample, figure func(*resources.Sample) float64, b
 // trend returns the growth of metric if it is steady: each third of the samples grows at half the mean rate or more,
 // and the growth continues. This excludes a finished bulk load and a single jump. Long windows are smoothed with
 // medians.
-func trend(samples []resources.Sample, figure func(*resources.Sample) float64) Trend {
+func trend(samples []resources.Sample, metric func(*resources.Sample) float64) Trend {
 	const parts = 3
 	end := len(samples) - 1
-	if end < parts || figure(&samples[end]) <= figure(&samples[end-1-end/12]) {
+	if end < parts || metric(&samples[end]) <= metric(&samples[end-1-end/12]) {
 		return Trend{}
 	}
 	width := 1 + len(samples)/24*2
@@ -117,7 +117,7 @@ func trend(samples []resources.Sample, figure func(*resources.Sample) float64) T
 		near := samples[i*(len(samples)-width)/parts:][:width]
 		list := make([]float64, width)
 		for j := range near {
-			list[j] = figure(&near[j])
+			list[j] = metric(&near[j])
 		}
 		at[i], value[i] = float64(near[width/2].TimeMilli)/1000, median(list)
 	}
@@ -132,14 +132,14 @@ func trend(samples []resources.Sample, figure func(*resources.Sample) float64) T
 }
 
 // maxExtrapolation limits a forecast to this multiple of the observation time.
-const foresight = 200
+const maxExtrapolation = 200
 
 // timeToExhaust returns when the trend will use up remaining. ok is false if no forecast is possible.
-func (t Trend) reaches(room float64) (in time.Duration, ok bool) {
-	if t.PerSecond <= 0 || room <= 0 || room/t.PerSecond > foresight*t.Over.Seconds() {
+func (t Trend) timeToExhaust(remaining float64) (in time.Duration, ok bool) {
+	if t.PerSecond <= 0 || remaining <= 0 || remaining/t.PerSecond > maxExtrapolation*t.Over.Seconds() {
 		return 0, false
 	}
-	return time.Duration(room / t.PerSecond * float64(time.Second)), true
+	return time.Duration(remaining / t.PerSecond * float64(time.Second)), true
 }
 
 // median sorts list and returns its upper median, or 0 if it is empty.

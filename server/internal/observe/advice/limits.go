@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	nearlyFull = 0.9            // fraction of a limit
-	saturated  = 0.85           // CPU utilization above which requests queue up
-	soon       = 24 * time.Hour // growth that reaches a limit within this time is a warning
-	verySoon   = 10 * time.Minute
-	keysShare  = 0.75     // fraction of the machine's memory that keys may use
-	leastDisk  = 64 << 20 // bytes that should be free: the data directory takes a few megabytes
+	nearlyFull  = 0.9            // fraction of a limit
+	saturated   = 0.85           // CPU utilization above which requests queue up
+	soon        = 24 * time.Hour // growth that reaches a limit within this time is a warning
+	verySoon    = 10 * time.Minute
+	keysShare   = 0.75     // fraction of the machine's memory that keys may use
+	minDiskFree = 64 << 20 // bytes that should be free: the data directory takes a few megabytes
 )
 
 // Limit describes how close a node is to exhausting one resource. Its JSON names are a public interface.
@@ -30,21 +30,21 @@ type Limit struct {
 	Text     string  `json:"text"`                   // Used and Limit in human-readable form
 }
 
-func (n *Node) limit(resource string, used, most float64, growth Trend, text string) Limit {
-	l := Limit{Resource: resource, Node: n.Addr, Used: used, Limit: most, Text: text}
-	if most > 0 {
-		l.Share = used / most
+func (n *Node) limit(resource string, used, limit float64, growth Trend, text string) Limit {
+	l := Limit{Resource: resource, Node: n.Addr, Used: used, Limit: limit, Text: text}
+	if limit > 0 {
+		l.Share = used / limit
 	}
-	if in, ok := growth.reaches(most - used); ok {
+	if in, ok := growth.timeToExhaust(limit - used); ok {
 		l.Reached = int64(math.Ceil(in.Seconds()))
 	}
 	return l
 }
 
-func (l *Limit) in() time.Duration { return time.Duration(l.Reached) * time.Second }
+func (l *Limit) timeLeft() time.Duration { return time.Duration(l.Reached) * time.Second }
 
 // within reports whether the limit is forecast to be reached within d.
-func (l *Limit) within(d time.Duration) bool { return l.Reached > 0 && l.in() <= d }
+func (l *Limit) within(d time.Duration) bool { return l.Reached > 0 && l.timeLeft() <= d }
 
 // urgency is higher the sooner the limit is reached. Without growth it equals Share.
 func (l *Limit) urgency() float64 {
@@ -75,8 +75,8 @@ func Limits(c *Cluster) []Limit {
 
 // capped reports whether maxmemory is reached before the machine is full.
 func (n *Node) capped() bool {
-	beside := max(0, n.Now.MemoryResident-n.Now.MemoryUsed)
-	return n.MemoryLimit > 0 && (n.MemoryMachine == 0 || n.MemoryLimit+beside < n.MemoryMachine)
+	overhead := max(0, n.Now.MemoryResident-n.Now.MemoryUsed)
+	return n.MemoryLimit > 0 && (n.MemoryMachine == 0 || n.MemoryLimit+overhead < n.MemoryMachine)
 }
 
 func (c *Cluster) memoryLimit(n *Node) Limit {
@@ -84,18 +84,18 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 	if c.Moving {
 		growth = Trend{}
 	}
-	used, most, name := n.Now.MemoryUsed, n.MemoryLimit, "maxmemory"
+	used, limit, name := n.Now.MemoryUsed, n.MemoryLimit, "maxmemory"
 	if !n.capped() {
-		used, most, name = n.Now.MemoryResident, n.MemoryMachine, "machine"
+		used, limit, name = n.Now.MemoryResident, n.MemoryMachine, "machine"
 	}
-	return n.limit("memory", float64(used), float64(most), growth, fmt.Sprintf("%s of %s (%s)", words.Bytes(used), words.Bytes(most), name))
+	return n.limit("memory", float64(used), float64(limit), growth, fmt.Sprintf("%s of %s (%s)", words.Bytes(used), words.Bytes(limit), name))
 }
 
 // processorLimit caps the usable CPUs at the number of event loops, since each loop uses at most one.
 func processorLimit(n *Node) Limit {
-	most := min(n.Processors, float64(n.Loops))
-	used := min(n.Recent.CPU, most)
-	return n.limit("processor", used, most, n.Growth.Processor, fmt.Sprintf("%.2f of %.3g processors", used, most))
+	limit := min(n.Processors, float64(n.Loops))
+	used := min(n.Recent.CPU, limit)
+	return n.limit("processor", used, limit, n.Growth.Processor, fmt.Sprintf("%.2f of %.3g processors", used, limit))
 }
 
 func clientLimit(n *Node) Limit {
@@ -105,7 +105,7 @@ func clientLimit(n *Node) Limit {
 
 // memory reports nodes that are full or soon will be. A node that evicts is expected to be full.
 func memory(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := c.memoryLimit(n)
 		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("It uses %s, which is %s.", l.Text, words.Percent(l.Share))}}
 		then := "Then it refuses writes."
@@ -126,7 +126,7 @@ func memory(c *Cluster) []Advice {
 				a.Severity, then = Info, "Then it evicts keys, as its policy says."
 			}
 			g := n.Growth.Memory
-			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Span(l.in()))
+			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Span(l.timeLeft()))
 			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", words.Bytes(int64(60*g.PerSecond)), words.Span(g.Over)), then)
 		case l.Share >= nearlyFull:
 			a.Title = "The memory of " + n.Addr + " is nearly full"
@@ -134,7 +134,7 @@ func memory(c *Cluster) []Advice {
 		default:
 			return nil, 0
 		}
-		a.Action = c.moreMemory(n)
+		a.Action = c.memoryAction(n)
 		if a.Severity == Info {
 			a.Action = "A cache needs nothing. To keep all keys: " + a.Action
 		}
@@ -145,25 +145,25 @@ func memory(c *Cluster) []Advice {
 const addNode = "add a node and run `cachectl rebalance`"
 
 // memoryAction recommends the cheapest way to relieve n's memory.
-func (c *Cluster) moreMemory(n *Node) string {
+func (c *Cluster) memoryAction(n *Node) string {
 	const worthRaising = 1.2 // multiple of the current limit
-	sharers, shared := c.sharers(n), ""
+	sharers, shared := c.nodesOnMachine(n), ""
 	if sharers > 1 {
 		shared = fmt.Sprintf(", which %d nodes share", sharers)
 	}
 	machine := "The machine has " + words.Bytes(n.MemoryMachine) + shared + "."
-	room := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
+	budget := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
 	switch {
-	case !c.Partial && c.overShare(n, slotBytes) >= unevenBy && n.hasLargeSlot():
+	case !c.Partial && c.shareRatio(n, slotBytes) >= overloadRatio && n.hasLargeSlot():
 		return splitSlot(n)
 	case c.rebalanceHelps(n, slotBytes):
 		return "Run `cachectl rebalance`: other nodes hold less."
 	case !n.capped():
 		return fmt.Sprintf("%s Set `maxmemory` to %s at most: beyond it, the node refuses writes or evicts keys, but stays alive. For more capacity, %s.",
-			machine, megabytes(room), addNode)
-	case float64(room) >= worthRaising*float64(n.MemoryLimit):
+			machine, megabytes(budget), addNode)
+	case float64(budget) >= worthRaising*float64(n.MemoryLimit):
 		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s` at this node. %s Or %s.",
-			megabytes(min(room, 2*n.MemoryLimit)), machine, addNode)
+			megabytes(min(budget, 2*n.MemoryLimit)), machine, addNode)
 	}
 	return machine + " That leaves no memory for a higher `maxmemory`, so " + addNode + "."
 }
@@ -173,7 +173,7 @@ func megabytes(n int64) string { return fmt.Sprintf("%dmb", max(1, n>>20)) }
 
 // processor reports nodes that are CPU-bound or soon will be.
 func processor(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
 		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
 			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, words.Span(n.Recent.Over), n.Recent.Ops),
@@ -182,7 +182,7 @@ func processor(c *Cluster) []Advice {
 		case l.Share >= saturated:
 			a.Title = n.Addr + " is at the limit of its processors"
 		case l.Share >= saturated/2 && l.within(soon):
-			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Span(l.in()))
+			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Span(l.timeLeft()))
 			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
 		default:
 			return nil, 0
@@ -190,9 +190,9 @@ func processor(c *Cluster) []Advice {
 		switch {
 		case len(c.hot(n)) > 0:
 			a.Action = "Begin with its hot key or slot: more nodes do not help with that."
-		case n.SlotOps >= leastLoad && c.rebalanceHelps(n, slotOps):
+		case n.SlotOps >= minLoadOps && c.rebalanceHelps(n, slotOps):
 			a.Action = "Run `cachectl rebalance`: other nodes have less to do."
-		case n.Processors/float64(c.sharers(n)) >= float64(n.Loops+1):
+		case n.Processors/float64(c.nodesOnMachine(n)) >= float64(n.Loops+1):
 			a.Action = fmt.Sprintf("Restart it with more `--threads`: it has %d, and %.3g processors. Or %s.", n.Loops, n.Processors, addNode)
 		default:
 			a.Action = "Give it more processors, or " + addNode + "."
@@ -203,7 +203,7 @@ func processor(c *Cluster) []Advice {
 
 // clients reports nodes that are close to their connection limit.
 func clients(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := clientLimit(n)
 		a := &Advice{
 			Severity: Warning, Kind: "clients", Figures: []string{"It has " + l.Text + "."},
@@ -213,7 +213,7 @@ func clients(c *Cluster) []Advice {
 		case l.Share >= nearlyFull:
 			a.Title = n.Addr + " can take few more connections"
 		case l.Share >= nearlyFull/4 && l.within(soon):
-			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Span(l.in()))
+			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Span(l.timeLeft()))
 			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
 		default:
 			return nil, 0
@@ -224,8 +224,8 @@ func clients(c *Cluster) []Advice {
 
 // disk reports nodes that may soon be unable to persist the cluster map.
 func disk(c *Cluster) []Advice {
-	return worst(c, func(n *Node) (*Advice, float64) {
-		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= min(leastDisk, n.DiskTotal/10) {
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
+		if n.DiskTotal == 0 || n.Now.TimeMilli == 0 || n.Now.DiskFree >= min(minDiskFree, n.DiskTotal/10) {
 			return nil, 0
 		}
 		return &Advice{

@@ -27,7 +27,7 @@ const (
 	hotKeys  = 256 // keys searched for the hottest key of those slots
 
 	// minKeySamples suffice to tell whether one key dominates a slot. A slot at minHotOps converges to 31 samples.
-	leastSamples = 25
+	minKeySamples = 25
 
 	probeFor   = 600 * time.Millisecond // duration of the event loop stall probe
 	probeEvery = 10 * time.Millisecond
@@ -42,7 +42,7 @@ type View struct {
 }
 
 // Source gives access to the local node.
-type Self struct {
+type Source struct {
 	Node       admin.Node
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
@@ -54,31 +54,31 @@ type Self struct {
 }
 
 // Register installs the "advice" view and its RPC handlers. Stall probes make the view take about a second.
-func Offer(all *rpc.Registry, self Self) {
-	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Figures, error) { return self.figures(), nil })
-	rpc.HandleTopic(all, stallsTopic, func(ctx context.Context, _ ring.NodeID, _ struct{}) (float64, error) {
+func Register(reg *rpc.Registry, self Source) {
+	rpc.HandleTopic(reg, name, func(context.Context, ring.NodeID, struct{}) (NodeStats, error) { return self.nodeStats(), nil })
+	rpc.HandleTopic(reg, stallsTopic, func(ctx context.Context, _ ring.NodeID, _ struct{}) (float64, error) {
 		return stalled(ctx, self.AwaitLoops), nil
 	})
-	rpc.HandleView(all, name, func(ctx context.Context, _ struct{}) (View, error) {
-		c, missing := self.collect(ctx, all)
-		return View{Advice: Judge(c), Limits: Limits(c), Missing: missing}, nil
+	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {
+		c, missing := self.collect(ctx, reg)
+		return View{Advice: Evaluate(c), Limits: Limits(c), Missing: missing}, nil
 	})
 }
 
 // collect queries all nodes for the input of the rules.
-func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.MissingNode) {
-	said := rpc.AskAll[Figures](ctx, all, name, struct{}{})
-	missing, topology := rpc.Missing(said), s.Node.Topology()
-	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoMajority: topology.UnknownSince != 0}
+func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc.MissingNode) {
+	results := rpc.AskAll[NodeStats](ctx, reg, name, struct{}{})
+	missing, topology := rpc.Missing(results), s.Node.Topology()
+	c := &Cluster{Moving: s.Node.Stats().Rebalance.State == "running", NoQuorum: topology.UnknownSince != 0}
 	c.Moving = c.Moving || slices.ContainsFunc(topology.Slots, func(r admin.SlotRange) bool { return len(r.Lagging) > 0 })
 	var answering []rpc.Member
-	for i := range said {
-		switch a := &said[i]; {
+	for i := range results {
+		switch a := &results[i]; {
 		case a.Err == nil:
-			n := Node{Figures: a.Value, Addr: a.Addr}
+			n := Node{NodeStats: a.Value, Addr: a.Addr}
 			if i := slices.IndexFunc(topology.Nodes, func(t admin.TopologyNode) bool { return t.ID == string(a.ID) }); i >= 0 {
 				t := &topology.Nodes[i]
-				n.Zone, n.Weight, n.Resting = t.Zone, t.Weight, t.State == admin.NodeDraining || t.State == admin.NodeStandby
+				n.Zone, n.Weight, n.Inactive = t.Zone, t.Weight, t.State == admin.NodeDraining || t.State == admin.NodeStandby
 			}
 			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
 		case errors.Is(a.Err, rpc.ErrDown):
@@ -89,25 +89,25 @@ func (s Self) collect(ctx context.Context, all *rpc.Registry) (*Cluster, []rpc.M
 			c.Silent, c.Partial = append(c.Silent, a.Addr), true
 		}
 	}
-	for i, clock := range resources.Clocks(ctx, all, answering) {
+	for i, clock := range resources.Clocks(ctx, reg, answering) {
 		c.Nodes[i].RoundTrip = clock.RoundTrip
 	}
-	resources.Each(answering, func(i int, m rpc.Member) { c.Nodes[i].Stalled = askStalled(ctx, all, m) })
+	resources.Each(answering, func(i int, m rpc.Member) { c.Nodes[i].Stalled = askStalled(ctx, reg, m) })
 	return c, missing
 }
 
 // askStalled returns the fraction of time that m is stalled. Any process can pause briefly, so a stall must be
 // confirmed by one of two further probes.
-func askStalled(ctx context.Context, all *rpc.Registry, m rpc.Member) float64 {
+func askStalled(ctx context.Context, reg *rpc.Registry, m rpc.Member) float64 {
 	ask := func() float64 {
-		share, _ := rpc.Ask[float64](ctx, all, m, stallsTopic, struct{}{}) // a failed probe counts as no stall
+		share, _ := rpc.Ask[float64](ctx, reg, m, stallsTopic, struct{}{}) // a failed probe counts as no stall
 		return share
 	}
 	first := ask()
-	if first < leastStalled {
+	if first < minStalled {
 		return first
 	}
-	if second := ask(); second >= leastStalled {
+	if second := ask(); second >= minStalled {
 		return (first + second) / 2
 	}
 	return min(first, ask())
@@ -128,15 +128,15 @@ func stalled(ctx context.Context, awaitLoops func()) float64 {
 	return float64(lost) / float64(max(probeFor, time.Since(began)))
 }
 
-func (s Self) figures() Figures {
-	f := Figures{Capacity: s.Capacity(), Evicts: evicts(s.Node.Stats())}
+func (s Source) nodeStats() NodeStats {
+	f := NodeStats{Capacity: s.Capacity(), Evicts: evicts(s.Node.Stats())}
 	if newest := s.Recorder.Samples(0); len(newest) > 0 {
 		f.Now = newest[0]
 	}
 	f.Summarize(s.Recorder.Samples(resources.FineSpan), s.Recorder.Samples(resources.CoarseSpan))
 	for i, st := range s.Node.SlotStats() {
 		slot := Slot{Slot: i, Keys: st.Keys, Bytes: st.Bytes, Ops: st.OpsPerSec}
-		if f.SlotOps += slot.Ops; slot.Ops >= leastHot {
+		if f.SlotOps += slot.Ops; slot.Ops >= minHotOps {
 			f.HotSlots = append(f.HotSlots, slot)
 		}
 		if f.SlotBytes += slot.Bytes; slot.Bytes > f.Largest.Bytes {
@@ -150,7 +150,7 @@ func (s Self) figures() Figures {
 	keys := s.Node.HotKeys(hotKeys)
 	for i := range f.HotSlots {
 		slot := &f.HotSlots[i]
-		slot.FewSamples = s.KeySamples(slot.Slot, slot.Ops) < leastSamples
+		slot.FewSamples = s.KeySamples(slot.Slot, slot.Ops) < minKeySamples
 		if at := slices.IndexFunc(keys, func(k stats.HotKey) bool { return int(k.Slot) == slot.Slot }); at >= 0 {
 			k, share := &keys[at], s.KeyRateShare(slot.Slot)
 			slot.Key, slot.KeyOps, slot.KeyError = keyText(k), min(slot.Ops, k.OpsPerSec/share), k.Error/share

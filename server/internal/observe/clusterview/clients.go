@@ -28,31 +28,31 @@ type clientPage struct {
 	More    bool
 }
 
-type unblocking struct {
+type unblockRequest struct {
 	ID      uint64
 	AsError bool
 }
 
 func (n *Collector) handleClients() {
-	answer(n, topicClients, n.clientsAfter)
-	answer(n, topicActive, n.activeClients)
-	obey(n, topicKill, n.kill)
-	obey(n, topicUnblock, func(u unblocking) bool { return n.opt.Local.UnblockClient(u.ID, u.AsError) })
+	handleQuery(n, topicClients, n.clientsAfter)
+	handleQuery(n, topicActive, n.activeClients)
+	handleMutation(n, topicKill, n.kill)
+	handleMutation(n, topicUnblock, func(u unblockRequest) bool { return n.opt.Local.UnblockClient(u.ID, u.AsError) })
 }
 
 // clientsAfter returns as many clients with IDs above id as fit into one RPC reply.
 func (n *Collector) clientsAfter(id uint64) (page clientPage) {
-	room := rpc.MaxAnswer
+	budget := rpc.MaxAnswer
 	for _, c := range n.opt.Local.Clients() {
 		if c.ID <= id {
 			continue
 		}
-		room -= clientBytes
+		budget -= clientBytes
 		for _, text := range []*string{&c.Name, &c.LibName, &c.LibVer} {
-			*text = cut(*text, maxClientText)
-			room -= escapedBytes * len(*text)
+			*text = truncate(*text, maxClientText)
+			budget -= escapedBytes * len(*text)
 		}
-		if page.More = room < 0; page.More {
+		if page.More = budget < 0; page.More {
 			break
 		}
 		page.Clients = append(page.Clients, c)
@@ -60,23 +60,23 @@ func (n *Collector) clientsAfter(id uint64) (page clientPage) {
 	return page
 }
 
-func cut(text string, most int) string { return text[:min(len(text), most)] }
+func truncate(text string, limit int) string { return text[:min(len(text), limit)] }
 
 // Clients implements admin.Scope.
 func (s scope) Clients() (all []command.ClientInfo) {
-	for _, said := range each(s, s.clientsOf) {
-		all = append(all, said.Value...)
+	for _, res := range fanOut(s, s.clientsOf) {
+		all = append(all, res.Value...)
 	}
 	slices.SortFunc(all, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
 func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
-	if m.ID == s.opt.Survey.Self().ID {
+	if m.ID == s.opt.RPC.Self().ID {
 		return s.opt.Local.Clients(), nil
 	}
 	for after := uint64(0); ; after = all[len(all)-1].ID {
-		page, err := rpc.Ask[clientPage](s.opt.Context, s.opt.Survey, m, topicClients, after)
+		page, err := rpc.Ask[clientPage](s.opt.Context, s.opt.RPC, m, topicClients, after)
 		if all = append(all, page.Clients...); err != nil || !page.More || len(page.Clients) == 0 {
 			return all, err
 		}
@@ -90,8 +90,8 @@ func (s scope) KillClients(f *admin.KillFilter) (killed int) {
 	if f.ID != 0 && s.kill(*f) > 0 {
 		return 1 // no other node has that id
 	}
-	for _, said := range tell[int](s, topicKill, f) {
-		killed += said.Value
+	for _, res := range mutateAll[int](s, topicKill, f) {
+		killed += res.Value
 	}
 	return killed
 }
@@ -101,5 +101,5 @@ func (s scope) UnblockClient(id uint64, asError bool) bool {
 	if here := s.opt.Local.UnblockClient(id, asError); here || len(s.members()) == 1 {
 		return here
 	}
-	return slices.ContainsFunc(tell[bool](s, topicUnblock, unblocking{id, asError}), func(said rpc.Result[bool]) bool { return said.Value })
+	return slices.ContainsFunc(mutateAll[bool](s, topicUnblock, unblockRequest{id, asError}), func(res rpc.Result[bool]) bool { return res.Value })
 }

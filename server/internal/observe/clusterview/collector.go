@@ -32,15 +32,15 @@ type Local interface {
 	Stats() stats.Snapshot
 	Usage() *stats.Usage
 	// ApplyPause makes all event loops adopt [Collector.Paused], and waits until they have.
-	FollowPause()
+	ApplyPause()
 	// AwaitRequests waits up to limit for in-flight client requests to finish.
-	AwaitRequests(most time.Duration)
+	AwaitRequests(limit time.Duration)
 }
 
 // Options configures a [Collector]. All fields are required.
 type Options struct {
 	Context context.Context // ends when the server closes
-	Survey  *rpc.Registry
+	RPC     *rpc.Registry
 	Local   Local
 	Slow    *slowlog.Log
 	Logger  *slog.Logger
@@ -49,7 +49,7 @@ type Options struct {
 // Collector serves this node's data and gathers that of the others. It is safe for concurrent use.
 type Collector struct {
 	opt    Options
-	orders orders
+	dedup  dedupCache
 	pause  pause
 	totals totals
 }
@@ -63,38 +63,38 @@ func New(opt Options) *Collector {
 	n.handleSlow()
 	n.handleTotals()
 	n.handleUsage()
-	rpc.HandleView(opt.Survey, "slowlog", n.slowView)
-	rpc.HandleView(opt.Survey, "clients", n.clientsView)
+	rpc.HandleView(opt.RPC, "slowlog", n.slowView)
+	rpc.HandleView(opt.RPC, "clients", n.clientsView)
 	return n
 }
 
 // Scope returns an admin.Scope for all nodes, or only for this node if local is set.
-func (n *Collector) Scope(alone bool) admin.Scope { return scope{n, alone} }
+func (n *Collector) Scope(local bool) admin.Scope { return scope{n, local} }
 
 // scope implements admin.Scope.
 type scope struct {
 	*Collector
-	alone bool
+	local bool
 }
 
 func (s scope) members() []rpc.Member {
-	if s.alone {
-		return []rpc.Member{s.opt.Survey.Self()}
+	if s.local {
+		return []rpc.Member{s.opt.RPC.Self()}
 	}
-	return s.opt.Survey.Members()
+	return s.opt.RPC.Members()
 }
 
-const maxAsked = 64
+const maxConcurrent = 64
 
 // fanOut calls fn concurrently for every node in s and returns the results.
-func each[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
+func fanOut[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
 	members := s.members()
-	all, places := make([]rpc.Result[A], len(members)), make(chan struct{}, maxAsked)
+	all, sem := make([]rpc.Result[A], len(members)), make(chan struct{}, maxConcurrent)
 	var wg sync.WaitGroup
 	for i, m := range members {
-		places <- struct{}{}
+		sem <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-places }()
+			defer func() { <-sem }()
 			all[i].Member = m
 			all[i].Value, all[i].Err = fn(m)
 		})
@@ -104,13 +104,13 @@ func each[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
 }
 
 // queryAll sends q to every node in s. The Value of a node that did not reply is zero.
-func ask[A any](s scope, topic string, q any) []rpc.Result[A] {
-	return each(s, func(m rpc.Member) (A, error) { return rpc.Ask[A](s.opt.Context, s.opt.Survey, m, topic, q) })
+func queryAll[A any](s scope, topic string, q any) []rpc.Result[A] {
+	return fanOut(s, func(m rpc.Member) (A, error) { return rpc.Ask[A](s.opt.Context, s.opt.RPC, m, topic, q) })
 }
 
 // handleQuery registers fn as the handler of a read-only topic.
-func answer[Q, A any](n *Collector, topic string, fn func(Q) A) {
-	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, q Q) (A, error) { return fn(q), nil })
+func handleQuery[Q, A any](n *Collector, topic string, fn func(Q) A) {
+	rpc.HandleTopic(n.opt.RPC, topic, func(_ context.Context, _ ring.NodeID, q Q) (A, error) { return fn(q), nil })
 }
 
 // none is an empty request or reply.

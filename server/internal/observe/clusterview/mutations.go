@@ -11,16 +11,16 @@ import (
 
 // A mutation is an RPC with side effects. It may be delivered twice and must be deduplicated: a repeated CLIENT KILL
 // would close the clients that have just reconnected.
-type order[Q any] struct {
+type mutation[Q any] struct {
 	ID   uint64
 	What Q
 }
 
 // dedupCapacity is ample: duplicates follow within moments, and a node sends only dozens of mutations at a time.
-const keptOrders = 4096
+const dedupCapacity = 4096
 
 // dedupCache holds the results of the most recent mutations.
-type orders struct {
+type dedupCache struct {
 	mu struct {
 		sync.Mutex // leaf lock
 		done       map[uint64]func() any
@@ -29,7 +29,7 @@ type orders struct {
 }
 
 // do runs the function on the first call for id, and returns that result on every call.
-func (o *orders) once(id uint64, do func() any) any {
+func (o *dedupCache) do(id uint64, do func() any) any {
 	o.mu.Lock()
 	result := o.mu.done[id]
 	if result == nil {
@@ -38,7 +38,7 @@ func (o *orders) once(id uint64, do func() any) any {
 		}
 		result = sync.OnceValue(do)
 		o.mu.done[id], o.mu.ids = result, append(o.mu.ids, id)
-		if len(o.mu.ids) > keptOrders {
+		if len(o.mu.ids) > dedupCapacity {
 			delete(o.mu.done, o.mu.ids[0])
 			o.mu.ids = o.mu.ids[1:]
 		}
@@ -48,13 +48,13 @@ func (o *orders) once(id uint64, do func() any) any {
 }
 
 // handleMutation registers fn as the deduplicated handler of topic.
-func obey[Q, A any](n *Collector, topic string, fn func(Q) A) {
-	rpc.HandleTopic(n.opt.Survey, topic, func(_ context.Context, _ ring.NodeID, o order[Q]) (any, error) {
-		return n.orders.once(o.ID, func() any { return fn(o.What) }), nil
+func handleMutation[Q, A any](n *Collector, topic string, fn func(Q) A) {
+	rpc.HandleTopic(n.opt.RPC, topic, func(_ context.Context, _ ring.NodeID, o mutation[Q]) (any, error) {
+		return n.dedup.do(o.ID, func() any { return fn(o.What) }), nil
 	})
 }
 
 // mutateAll sends a mutation to every node in s.
-func tell[A, Q any](s scope, topic string, what Q) []rpc.Result[A] {
-	return ask[A](s, topic, order[Q]{rand.Uint64(), what})
+func mutateAll[A, Q any](s scope, topic string, what Q) []rpc.Result[A] {
+	return queryAll[A](s, topic, mutation[Q]{rand.Uint64(), what})
 }

@@ -17,10 +17,10 @@ const (
 )
 
 // drainTimeout is how long a pause waits for in-flight requests. It must be shorter than the RPC timeout.
-const settlePatience = time.Second
+const drainTimeout = time.Second
 
 // pauseRequest starts a pause or, with NoPause, ends it. Each node times the pause with its own clock.
-type pausing struct {
+type pauseRequest struct {
 	What   command.Pause
 	For    time.Duration
 	Shared bool // cluster-wide
@@ -28,59 +28,59 @@ type pausing struct {
 	At int64
 }
 
-type span struct {
+type pauseWindow struct {
 	what  command.Pause
 	until time.Time
 }
 
-func (s span) left() pausing {
+func (s pauseWindow) remaining() pauseRequest {
 	if left := time.Until(s.until); left > 0 {
-		return pausing{What: s.what, For: left}
+		return pauseRequest{What: s.what, For: left}
 	}
-	return pausing{}
+	return pauseRequest{}
 }
 
 // merge returns the window after applying o. As in Redis, a second pause neither shortens nor weakens the first.
-func (s span) after(o pausing) span {
+func (s pauseWindow) merge(o pauseRequest) pauseWindow {
 	if o.What == command.NoPause {
-		return span{}
+		return pauseWindow{}
 	}
-	rest := s.left()
-	return span{max(rest.What, o.What), time.Now().Add(max(rest.For, o.For))}
+	rest := s.remaining()
+	return pauseWindow{max(rest.What, o.What), time.Now().Add(max(rest.For, o.For))}
 }
 
 // pause is this node's CLIENT PAUSE state.
 type pause struct {
 	mu struct {
-		sync.Mutex       // leaf lock
-		here       span  // the pause that this node enforces
-		shared     span  // cluster-wide requests only, without those from the shard port
-		last       int64 // At of the latest cluster-wide request
-		ended      int64 // At of the latest cluster-wide unpause
+		sync.Mutex             // leaf lock
+		effective  pauseWindow // the pause that this node enforces
+		shared     pauseWindow // cluster-wide requests only, without those from the shard port
+		last       int64       // At of the latest cluster-wide request
+		ended      int64       // At of the latest cluster-wide unpause
 		timer      *time.Timer
 	}
 }
 
 // Paused returns which commands are currently paused. It may be called on an event loop.
-func (n *Collector) Paused() command.Pause { return n.pause.left().What }
+func (n *Collector) Paused() command.Pause { return n.pause.remaining().What }
 
-func (p *pause) left() pausing {
+func (p *pause) remaining() pauseRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.here.left()
+	return p.mu.effective.remaining()
 }
 
 // clusterState returns the combined effect of all cluster-wide requests as a single request.
-func (p *pause) known() pausing {
+func (p *pause) clusterState() pauseRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := p.mu.shared.left()
+	o := p.mu.shared.remaining()
 	o.Shared, o.At = true, p.mu.last
 	return o
 }
 
 // apply applies o unless a later request has superseded it. onExpiry runs when the pause times out.
-func (p *pause) take(o pausing, over func()) {
+func (p *pause) apply(o pauseRequest, onExpiry func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if o.Shared {
@@ -88,32 +88,32 @@ func (p *pause) take(o pausing, over func()) {
 		if o.At < p.mu.ended || ends && o.At < p.mu.last {
 			return
 		}
-		if p.mu.shared, p.mu.last = p.mu.shared.after(o), max(p.mu.last, o.At); ends {
+		if p.mu.shared, p.mu.last = p.mu.shared.merge(o), max(p.mu.last, o.At); ends {
 			p.mu.ended = o.At
 		}
 	}
-	p.setLocked(p.mu.here.after(o), over)
+	p.setLocked(p.mu.effective.merge(o), onExpiry)
 }
 
 // adopt replaces the state with another node's clusterState, if that is newer.
-func (p *pause) adopt(o pausing, over func()) {
+func (p *pause) adopt(o pauseRequest, onExpiry func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if o.At <= p.mu.last {
 		return
 	}
-	if p.mu.shared, p.mu.last = (span{}).after(o), o.At; o.What == command.NoPause {
+	if p.mu.shared, p.mu.last = (pauseWindow{}).merge(o), o.At; o.What == command.NoPause {
 		p.mu.ended = o.At
 	}
-	p.setLocked(p.mu.shared, over)
+	p.setLocked(p.mu.shared, onExpiry)
 }
 
-func (p *pause) setLocked(s span, over func()) {
-	if p.mu.here = s; p.mu.timer != nil {
+func (p *pause) setLocked(s pauseWindow, onExpiry func()) {
+	if p.mu.effective = s; p.mu.timer != nil {
 		p.mu.timer.Stop()
 	}
-	if left := s.left().For; left > 0 {
-		p.mu.timer = time.AfterFunc(left, over)
+	if left := s.remaining().For; left > 0 {
+		p.mu.timer = time.AfterFunc(left, onExpiry)
 	}
 }
 
@@ -121,28 +121,28 @@ func (p *pause) setLocked(s span, over func()) {
 func (n *Collector) Close() {
 	n.pause.mu.Lock()
 	defer n.pause.mu.Unlock()
-	n.pause.setLocked(span{}, nil)
+	n.pause.setLocked(pauseWindow{}, nil)
 }
 
 func (n *Collector) handlePause() {
-	answer(n, topicPaused, func(none) pausing { return n.pause.known() })
-	obey(n, topicPause, func(o pausing) none {
-		n.pause.take(o, n.opt.Local.FollowPause)
-		if n.opt.Local.FollowPause(); o.What != command.NoPause && o.For > 0 {
-			n.opt.Local.AwaitRequests(min(o.For, settlePatience))
+	handleQuery(n, topicPaused, func(none) pauseRequest { return n.pause.clusterState() })
+	handleMutation(n, topicPause, func(o pauseRequest) none {
+		n.pause.apply(o, n.opt.Local.ApplyPause)
+		if n.opt.Local.ApplyPause(); o.What != command.NoPause && o.For > 0 {
+			n.opt.Local.AwaitRequests(min(o.For, drainTimeout))
 		}
 		return none{}
 	})
 }
 
 // SyncPause fetches the pause state from the other nodes, after this node has started or been down.
-func (n *Collector) CatchUp() {
+func (n *Collector) SyncPause() {
 	s := scope{Collector: n}
-	each(s, func(m rpc.Member) (none, error) {
-		o, err := rpc.Ask[pausing](n.opt.Context, n.opt.Survey, m, topicPaused, none{})
-		if o.At > n.pause.known().At { // apply immediately, since another node may hang
-			n.pause.adopt(o, n.opt.Local.FollowPause)
-			n.opt.Local.FollowPause()
+	fanOut(s, func(m rpc.Member) (none, error) {
+		o, err := rpc.Ask[pauseRequest](n.opt.Context, n.opt.RPC, m, topicPaused, none{})
+		if o.At > n.pause.clusterState().At { // apply immediately, since another node may hang
+			n.pause.adopt(o, n.opt.Local.ApplyPause)
+			n.opt.Local.ApplyPause()
 		}
 		return none{}, err
 	})
@@ -151,10 +151,10 @@ func (n *Collector) CatchUp() {
 // Pause implements admin.Scope. Callers rely on the pause, so it fails unless every live node confirms.
 func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
-	o := pausing{What: what, For: d, Shared: !s.alone, At: max(time.Now().UnixNano(), s.pause.known().At+1)}
-	for _, said := range tell[none](s, topicPause, o) {
-		if err := said.Err; err != nil && !errors.Is(err, rpc.ErrDown) && (what != command.NoPause || !errors.Is(err, rpc.ErrOlder)) {
-			failed = append(failed, fmt.Sprintf("%s (%v)", said.Addr, err))
+	o := pauseRequest{What: what, For: d, Shared: !s.local, At: max(time.Now().UnixNano(), s.pause.clusterState().At+1)}
+	for _, res := range mutateAll[none](s, topicPause, o) {
+		if err := res.Err; err != nil && !errors.Is(err, rpc.ErrDown) && (what != command.NoPause || !errors.Is(err, rpc.ErrOlder)) {
+			failed = append(failed, fmt.Sprintf("%s (%v)", res.Addr, err))
 		}
 	}
 	if len(failed) > 0 {

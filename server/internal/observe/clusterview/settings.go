@@ -12,7 +12,7 @@ import (
 const topicSettings = "slowlog-settings"
 
 func (n *Collector) handleSettings() {
-	obey(n, topicSettings, func(pairs [][2]string) (refusal string) {
+	handleMutation(n, topicSettings, func(pairs [][2]string) (refusal string) {
 		if err := n.opt.Local.ConfigSet(slowLogSettings(pairs)); err != nil {
 			return err.Error()
 		}
@@ -22,7 +22,7 @@ func (n *Collector) handleSettings() {
 
 // ConfigSet implements admin.Scope.
 func (s scope) ConfigSet(pairs [][2]string) error {
-	if s.alone {
+	if s.local {
 		return s.opt.Local.ConfigSet(pairs)
 	}
 	localOnly, err := s.opt.Local.ConfigSetCluster(pairs)
@@ -41,12 +41,12 @@ func (s scope) broadcastSlowLogSettings(pairs [][2]string) {
 	if pairs = slowLogSettings(pairs); len(pairs) == 0 {
 		return
 	}
-	for _, said := range tell[string](s, topicSettings, pairs) {
-		if said.Value != "" {
-			said.Err = errors.New(said.Value)
+	for _, res := range mutateAll[string](s, topicSettings, pairs) {
+		if res.Value != "" {
+			res.Err = errors.New(res.Value)
 		}
-		if said.Err != nil && !errors.Is(said.Err, rpc.ErrDown) {
-			s.opt.Logger.Warn("a node has not confirmed new settings of the slow log", "addr", said.Addr, "err", said.Err)
+		if res.Err != nil && !errors.Is(res.Err, rpc.ErrDown) {
+			s.opt.Logger.Warn("a node has not confirmed new settings of the slow log", "addr", res.Addr, "err", res.Err)
 		}
 	}
 }

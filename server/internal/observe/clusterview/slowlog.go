@@ -28,11 +28,11 @@ type slowPage struct {
 
 func (n *Collector) handleSlow() {
 	log := n.opt.Slow
-	answer(n, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
-	answer(n, topicSlowLen, func(none) int { return log.Len() })
-	obey(n, topicSlowReset, func(none) none { log.Reset(); return none{} })
-	answer(n, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
-	obey(n, topicEventsReset, log.Events.Reset)
+	handleQuery(n, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
+	handleQuery(n, topicSlowLen, func(none) int { return log.Len() })
+	handleMutation(n, topicSlowReset, func(none) none { log.Reset(); return none{} })
+	handleQuery(n, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
+	handleMutation(n, topicEventsReset, log.Events.Reset)
 }
 
 // SlowSettings implements admin.Scope.
@@ -47,9 +47,9 @@ func (s scope) SlowLog(count int) []slowlog.Entry {
 // slowLog returns the newest entries of all nodes. slowlog-max-len limits the merged list as well as each node's.
 func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry, missing []rpc.MissingNode) {
 	count = min(count, s.SlowSettings().MaxLen)
-	all := each(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
-	for _, said := range all {
-		entries = append(entries, said.Value...)
+	all := fanOut(s, func(m rpc.Member) ([]slowlog.Entry, error) { return s.slowOf(ctx, m, count) })
+	for _, res := range all {
+		entries = append(entries, res.Value...)
 	}
 	slices.SortStableFunc(entries, func(a, b slowlog.Entry) int { return cmp.Compare(b.UnixMicros, a.UnixMicros) })
 	return entries[:min(len(entries), count)], rpc.Missing(all)
@@ -57,7 +57,7 @@ func (s scope) slowLog(ctx context.Context, count int) (entries []slowlog.Entry,
 
 func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowlog.Entry, err error) {
 	for before := uint64(slowlog.Newest); ; before = all[len(all)-1].ID {
-		page, err := rpc.Ask[[]slowlog.Entry](ctx, s.opt.Survey, m, topicSlow, slowPage{before, count - len(all)})
+		page, err := rpc.Ask[[]slowlog.Entry](ctx, s.opt.RPC, m, topicSlow, slowPage{before, count - len(all)})
 		for i := range page {
 			page[i].Node = m.Addr
 		}
@@ -69,23 +69,23 @@ func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowl
 
 // SlowLen implements admin.Scope.
 func (s scope) SlowLen() (n int) {
-	for _, said := range ask[int](s, topicSlowLen, none{}) {
-		n += said.Value
+	for _, res := range queryAll[int](s, topicSlowLen, none{}) {
+		n += res.Value
 	}
 	return min(n, s.SlowSettings().MaxLen)
 }
 
 // ResetSlowLog implements admin.Scope.
-func (s scope) ResetSlowLog() { tell[none](s, topicSlowReset, none{}) }
+func (s scope) ResetSlowLog() { mutateAll[none](s, topicSlowReset, none{}) }
 
 // Events implements admin.Scope.
 func (s scope) Events() (events []slowlog.Event, missing []string) {
 	var all slowlog.Events
-	for _, said := range ask[[]slowlog.Event](s, topicEvents, none{}) {
-		if said.Err != nil {
-			missing = append(missing, said.Addr)
+	for _, res := range queryAll[[]slowlog.Event](s, topicEvents, none{}) {
+		if res.Err != nil {
+			missing = append(missing, res.Addr)
 		}
-		for _, e := range said.Value {
+		for _, e := range res.Value {
 			all.Merge(e)
 		}
 	}
@@ -94,11 +94,11 @@ func (s scope) Events() (events []slowlog.Event, missing []string) {
 
 // ResetEvents implements admin.Scope.
 func (s scope) ResetEvents(names []string) int {
-	were := map[string]bool{}
-	for _, said := range tell[[]string](s, topicEventsReset, names) {
-		for _, name := range said.Value {
-			were[name] = true
+	removed := map[string]bool{}
+	for _, res := range mutateAll[[]string](s, topicEventsReset, names) {
+		for _, name := range res.Value {
+			removed[name] = true
 		}
 	}
-	return len(were)
+	return len(removed)
 }

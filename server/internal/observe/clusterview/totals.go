@@ -32,12 +32,12 @@ type totals struct {
 }
 
 func (n *Collector) handleTotals() {
-	answer(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
+	handleQuery(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
 }
 
 // Stats implements admin.Scope. The result comes from a poll that started after the call.
 func (s scope) Stats() stats.Snapshot {
-	if s.alone {
+	if s.local {
 		return s.opt.Local.Stats()
 	}
 	t := &s.totals
@@ -63,21 +63,21 @@ func (s scope) Stats() stats.Snapshot {
 
 // sumStats polls all nodes. retry is set if a slot was missed or double-counted, and that may resolve soon.
 func (s scope) sumStats() (sum stats.Snapshot, retry bool) {
-	self := s.opt.Survey.Self().ID
-	others := each(s, func(m rpc.Member) (own stats.Snapshot, err error) {
+	self := s.opt.RPC.Self().ID
+	others := fanOut(s, func(m rpc.Member) (own stats.Snapshot, err error) {
 		if m.ID == self {
 			return own, nil
 		}
-		return rpc.Ask[stats.Snapshot](s.opt.Context, s.opt.Survey, m, topicStats, none{})
+		return rpc.Ask[stats.Snapshot](s.opt.Context, s.opt.RPC, m, topicStats, none{})
 	})
 	sum = s.opt.Local.Stats()
 	covered, counted, older := sum.PrimarySlots, sum.PrimarySlots.Len(), false
 	for i := range others {
-		switch said, stats := &others[i], &others[i].Value; {
-		case said.ID == self:
-		case said.Err != nil:
+		switch res, stats := &others[i], &others[i].Value; {
+		case res.ID == self:
+		case res.Err != nil:
 			sum.MissingNodes++
-			older = older || errors.Is(said.Err, rpc.ErrOlder)
+			older = older || errors.Is(res.Err, rpc.ErrOlder)
 		case stats.LeaseMilli == 0: // its slots may have other primaries by now
 			clear(stats.Databases[:])
 			sum.Add(stats)

@@ -66,7 +66,7 @@ func TestTotalsCountEachSlotOnce(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &twoNodes{own: tc.own, answers: tc.answers}
-			n := &Collector{opt: Options{Context: t.Context(), Survey: rpc.NewRegistry(rpc.Member{ID: "self"}, c), Local: c}}
+			n := &Collector{opt: Options{Context: t.Context(), RPC: rpc.NewRegistry(rpc.Member{ID: "self"}, c), Local: c}}
 			began := time.Now()
 			for range 2 {
 				if got := n.Scope(false).Stats(); got.Databases[0].Keys != tc.keys || got.MissingNodes != tc.missing {

@@ -10,18 +10,18 @@ const (
 )
 
 func (n *Collector) handleUsage() {
-	answer(n, topicUsage, func(none) *stats.Usage { return n.opt.Local.Usage() })
-	obey(n, topicUsageReset, func(none) none { n.opt.Local.ConfigResetStat(); return none{} })
+	handleQuery(n, topicUsage, func(none) *stats.Usage { return n.opt.Local.Usage() })
+	handleMutation(n, topicUsageReset, func(none) none { n.opt.Local.ConfigResetStat(); return none{} })
 }
 
 // Usage implements admin.Scope.
 func (s scope) Usage() *stats.Usage {
 	sum := stats.NewUsage()
-	for _, said := range ask[stats.Usage](s, topicUsage, none{}) {
-		sum.Add(&said.Value)
+	for _, res := range queryAll[stats.Usage](s, topicUsage, none{}) {
+		sum.Add(&res.Value)
 	}
 	return sum
 }
 
 // ResetStats implements admin.Scope.
-func (s scope) ResetStats() { tell[none](s, topicUsageReset, none{}) }
+func (s scope) ResetStats() { mutateAll[none](s, topicUsageReset, none{}) }

@@ -19,11 +19,11 @@ const (
 )
 
 // rowsQuery holds the parameters of the "slowlog" and "clients" views.
-type rows struct {
+type rowsQuery struct {
 	Count *int `json:"count"`
 }
 
-func (q rows) count() (int, error) {
+func (q rowsQuery) count() (int, error) {
 	switch {
 	case q.Count == nil:
 		return defaultRows, nil
@@ -50,7 +50,7 @@ type SlowRow struct {
 	Node       string   `json:"node"` // the node that ran the command
 }
 
-func (n *Collector) slowView(ctx context.Context, q rows) (SlowView, error) {
+func (n *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, error) {
 	count, err := q.count()
 	if err != nil {
 		return SlowView{}, err
@@ -98,24 +98,24 @@ func (n *Collector) activeClients(count int) ClientsView {
 	v := ClientsView{Total: len(all), Clients: make([]ClientRow, len(all))}
 	for i := range all {
 		c := &all[i]
-		lib := strings.TrimSpace(cut(c.LibName, maxRowText/2) + " " + cut(c.LibVer, maxRowText/2))
+		lib := strings.TrimSpace(truncate(c.LibName, maxRowText/2) + " " + truncate(c.LibVer, maxRowText/2))
 		// names are printable ASCII
-		v.Clients[i] = ClientRow{c.ID, n.opt.Survey.Self().Addr, rpc.Readable(c.Addr), cut(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
+		v.Clients[i] = ClientRow{c.ID, n.opt.RPC.Self().Addr, rpc.Readable(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
 	}
 	v.keepActive(count)
 	return v
 }
 
-func (n *Collector) clientsView(ctx context.Context, q rows) (ClientsView, error) {
+func (n *Collector) clientsView(ctx context.Context, q rowsQuery) (ClientsView, error) {
 	count, err := q.count()
 	if err != nil {
 		return ClientsView{}, err
 	}
-	all := rpc.AskAll[ClientsView](ctx, n.opt.Survey, topicActive, count)
+	all := rpc.AskAll[ClientsView](ctx, n.opt.RPC, topicActive, count)
 	v := ClientsView{Clients: []ClientRow{}, Missing: rpc.Missing(all)}
-	for _, said := range all {
-		v.Total += said.Value.Total
-		v.Clients = append(v.Clients, said.Value.Clients...)
+	for _, res := range all {
+		v.Total += res.Value.Total
+		v.Clients = append(v.Clients, res.Value.Clients...)
 	}
 	v.keepActive(count)
 	return v, nil

@@ -16,69 +16,69 @@ const (
 	actionTimeout = 70 * time.Second // write deadline; slightly longer than the node waits for a plan
 )
 
-type order struct {
+type actionRequest struct {
 	Node ring.NodeID `json:"node"` // target of failover, drain and undrain
 	Rate int64       `json:"rate"` // rebalance limit in bytes per second per node; 0 = unlimited
 }
 
 // handleAction starts an administrative action and returns. The dashboard polls the status for its progress.
-func (p *Page) act(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	var o order
+func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	var o actionRequest
 	if err := readBody(r, &o); err != nil {
 		return nil, err
 	}
 	name := r.PathValue("name")
-	run, attrs, err := p.action(name, o)
+	run, attrs, err := h.prepareAction(name, o)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case p.acting <- struct{}{}:
-		defer func() { <-p.acting }()
+	case h.actionSem <- struct{}{}:
+		defer func() { <-h.actionSem }()
 	default:
-		return nil, refuse(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
+		return nil, httpErrorf(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
 	}
 	// fails only if w does not support deadlines
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout))
 	body, err := run()
 	if err != nil {
-		return nil, refuse(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
+		return nil, httpErrorf(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
 	}
 	if name != "plan" {
-		p.opt.Log.Info("dashboard action started", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
+		h.opt.Log.Info("dashboard action started", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
 	}
 	return body, nil
 }
 
 // prepareAction validates o, and returns the function that runs the action and the attributes to log.
-func (p *Page) action(name string, o order) (run func() ([]byte, error), attrs []any, err error) {
-	node := p.opt.Node
+func (h *Handler) prepareAction(name string, o actionRequest) (run func() ([]byte, error), attrs []any, err error) {
+	node := h.opt.Node
 	switch name {
 	case "plan":
 		return func() ([]byte, error) { return node.Rebalance(true, 0) }, nil, nil
 	case "rebalance":
 		if o.Rate < 0 || o.Rate > ring.MaxRate {
-			return nil, nil, refuse(http.StatusBadRequest, "the rate must be from 0 to %d bytes a second", int64(ring.MaxRate))
+			return nil, nil, httpErrorf(http.StatusBadRequest, "the rate must be from 0 to %d bytes a second", int64(ring.MaxRate))
 		}
 		return func() ([]byte, error) { return node.Rebalance(false, o.Rate) }, []any{"rate", o.Rate}, nil
 	case "cancel":
 		return func() ([]byte, error) { return []byte("{}"), node.CancelRebalance() }, nil, nil
 	case "failover":
-		run = func() ([]byte, error) { return handover(node.Failover(string(o.Node))) }
+		run = func() ([]byte, error) { return handoffJSON(node.Failover(string(o.Node))) }
 	case "drain", "undrain":
-		run = func() ([]byte, error) { return handover(node.Drain(string(o.Node), name == "drain")) }
+		run = func() ([]byte, error) { return handoffJSON(node.Drain(string(o.Node), name == "drain")) }
 	default:
-		return nil, nil, refuse(http.StatusNotFound, "there is no such action")
+		return nil, nil, httpErrorf(http.StatusNotFound, "there is no such action")
 	}
-	members := p.opt.Views.Members()
+	members := h.opt.Views.Members()
 	i := slices.IndexFunc(members, func(m rpc.Member) bool { return m.ID == o.Node })
 	if i < 0 {
-		return nil, nil, refuse(http.StatusBadRequest, "there is no such node")
+		return nil, nil, httpErrorf(http.StatusBadRequest, "there is no such node")
 	}
 	return run, []any{"target", members[i].Addr}, nil
 }
 
-func handover(handed, stuck int, err error) ([]byte, error) {
+func handoffJSON(handed, stuck int, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -9,34 +9,34 @@ import (
 )
 
 // maxCacheEntries includes entries still being filled. One browser needs fewer than ten.
-const maxShared = 64
+const maxCacheEntries = 64
 
 // responseCache coalesces identical requests and briefly caches the result. The zero value is ready.
-type shared struct {
+type responseCache struct {
 	mu struct {
 		sync.Mutex
-		answers map[string]*answer
+		entries map[string]*cacheEntry
 	}
 }
 
-type answer struct {
-	made chan struct{} // closed once body and err are set
+type cacheEntry struct {
+	done chan struct{} // closed once body and err are set
 	body []byte
 	err  error
 }
 
 // get returns the response for key, calling produce unless a call is in flight or finished within ttl. Errors are
 // cached too, to spare a struggling cluster. Canceling ctx affects only this caller.
-func (s *shared) get(ctx context.Context, question string, keep time.Duration, produce func() ([]byte, error)) ([]byte, error) {
-	a, first := s.find(question)
+func (s *responseCache) get(ctx context.Context, key string, ttl time.Duration, produce func() ([]byte, error)) ([]byte, error) {
+	a, first := s.find(key)
 	if a == nil {
-		return nil, refuse(http.StatusTooManyRequests, "the node is answering too many different questions")
+		return nil, httpErrorf(http.StatusTooManyRequests, "the node is answering too many different questions")
 	}
 	if first {
-		s.fill(a, question, keep, produce)
+		s.fill(a, key, ttl, produce)
 	}
 	select {
-	case <-a.made:
+	case <-a.done:
 		return a.body, a.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -44,28 +44,28 @@ func (s *shared) get(ctx context.Context, question string, keep time.Duration, p
 }
 
 // find returns the entry for key, or nil if the cache is full. If first is set, the caller must fill the entry.
-func (s *shared) find(question string) (a *answer, first bool) {
+func (s *responseCache) find(key string) (a *cacheEntry, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a = s.mu.answers[question]; a != nil || len(s.mu.answers) >= maxShared {
+	if a = s.mu.entries[key]; a != nil || len(s.mu.entries) >= maxCacheEntries {
 		return a, false
 	}
-	if s.mu.answers == nil {
-		s.mu.answers = map[string]*answer{}
+	if s.mu.entries == nil {
+		s.mu.entries = map[string]*cacheEntry{}
 	}
 	// err remains if produce panics
-	a = &answer{made: make(chan struct{}), err: errors.New("the node has failed to answer")}
-	s.mu.answers[question] = a
+	a = &cacheEntry{done: make(chan struct{}), err: errors.New("the node has failed to answer")}
+	s.mu.entries[key] = a
 	return a, true
 }
 
-func (s *shared) fill(a *answer, question string, keep time.Duration, produce func() ([]byte, error)) {
+func (s *responseCache) fill(a *cacheEntry, key string, ttl time.Duration, produce func() ([]byte, error)) {
 	defer func() {
-		close(a.made)
-		time.AfterFunc(keep, func() {
+		close(a.done)
+		time.AfterFunc(ttl, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			delete(s.mu.answers, question)
+			delete(s.mu.entries, key)
 		})
 	}()
 	a.body, a.err = produce()

@@ -46,56 +46,56 @@ type Options struct {
 	Node    Node
 	Views   Views
 	Hosts   httpd.Hosts
-	Guesses *httpd.Guesses // shared with /metrics
+	Limiter *httpd.LoginLimiter // shared with /metrics
 	Log     *slog.Logger
 }
 
 // Handler serves the dashboard. It is safe for concurrent use.
-type Page struct {
-	opt     Options
-	mux     *http.ServeMux
-	logins  logins
-	answers shared
-	acting  chan struct{} // limits concurrent actions
-	denied  seldom.Line
+type Handler struct {
+	opt       Options
+	mux       *http.ServeMux
+	sessions  sessionStore
+	cache     responseCache
+	actionSem chan struct{} // limits concurrent actions
+	denied    seldom.Line
 }
 
 // New returns a Handler. Call [Handler.EndSessions] whenever the password changes.
-func New(opt Options) *Page {
-	p := &Page{opt: opt, mux: http.NewServeMux(), acting: make(chan struct{}, maxActions)}
+func New(opt Options) *Handler {
+	p := &Handler{opt: opt, mux: http.NewServeMux(), actionSem: make(chan struct{}, maxActions)}
 	for name, file := range staticFiles() {
 		p.mux.Handle("GET /"+name, file)
 	}
-	p.mux.Handle("POST /api/login", fromPage(p.login))
-	p.mux.Handle("POST /api/logout", fromPage(p.logout))
-	p.mux.Handle("GET /api/{name}", fromPage(p.loggedIn(p.show)))
-	p.mux.Handle("POST /api/{name}", fromPage(p.loggedIn(p.act)))
+	p.mux.Handle("POST /api/login", requireSameOrigin(p.login))
+	p.mux.Handle("POST /api/logout", requireSameOrigin(p.logout))
+	p.mux.Handle("GET /api/{name}", requireSameOrigin(p.requireLogin(p.handleView)))
+	p.mux.Handle("POST /api/{name}", requireSameOrigin(p.requireLogin(p.handleAction)))
 	return p
 }
 
 // ServeHTTP implements http.Handler.
-func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	protect(w.Header())
-	if !p.opt.Hosts.Allow(r.Host) {
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	setSecurityHeaders(w.Header())
+	if !h.opt.Hosts.Allow(r.Host) {
 		http.Error(w, "The page is not served under this host name. Open it by the node's IP address, or add the name to --http-hosts.", http.StatusMisdirectedRequest)
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-	p.mux.ServeHTTP(w, r)
+	h.mux.ServeHTTP(w, r)
 }
 
 // endpoint handles an API request and returns the JSON response.
 type endpoint func(w http.ResponseWriter, r *http.Request) ([]byte, error)
 
-type refusal struct {
+type statusError struct {
 	status int
 	text   string
 }
 
-func (r *refusal) Error() string { return r.text }
+func (r *statusError) Error() string { return r.text }
 
-func refuse(status int, format string, args ...any) error {
-	return &refusal{status, fmt.Sprintf(format, args...)}
+func httpErrorf(status int, format string, args ...any) error {
+	return &statusError{status, fmt.Sprintf(format, args...)}
 }
 
 // reply writes an endpoint's result or error as JSON.
@@ -104,7 +104,7 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {
 		status := http.StatusServiceUnavailable
-		if r, ok := errors.AsType[*refusal](err); ok {
+		if r, ok := errors.AsType[*statusError](err); ok {
 			status = r.status
 		}
 		w.WriteHeader(status)
@@ -119,7 +119,7 @@ func readBody(r *http.Request, into any) error {
 		err = json.Unmarshal(body, into)
 	}
 	if err != nil {
-		return refuse(http.StatusBadRequest, "the request is not understood: %v", err)
+		return httpErrorf(http.StatusBadRequest, "the request is not understood: %v", err)
 	}
 	return nil
 }

@@ -24,21 +24,21 @@ import (
 // fake implements Node and Views, and records the calls it gets.
 type fake struct {
 	password string
-	refuses  error         // returned by every action and view
+	err      error         // returned by every action and view
 	hangs    chan struct{} // actions and views wait for it to be closed, unless it is nil
 
 	mu    sync.Mutex
 	calls []string
 }
 
-func (f *fake) note(format string, args ...any) error {
+func (f *fake) record(format string, args ...any) error {
 	f.mu.Lock()
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
 	f.mu.Unlock()
 	if f.hangs != nil {
 		<-f.hangs
 	}
-	return f.refuses
+	return f.err
 }
 
 func (f *fake) asked() []string {
@@ -51,26 +51,26 @@ func (f *fake) PasswordSet() bool                     { return f.password != "" 
 func (f *fake) CheckPassword(_, password string) bool { return password == f.password }
 func (f *fake) StatusJSON() []byte                    { return []byte(`{"epoch":7}`) }
 func (f *fake) RebalanceStatus() []byte               { return []byte(`{}`) }
-func (f *fake) CancelRebalance() error                { return f.note("cancel") }
-func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.note("failover %s", id) }
+func (f *fake) CancelRebalance() error                { return f.record("cancel") }
+func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.record("failover %s", id) }
 func (f *fake) Self() rpc.Member                      { return rpc.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
 func (f *fake) Members() []rpc.Member                 { return []rpc.Member{f.Self()} }
 
 func (f *fake) Drain(id string, on bool) (int, int, error) {
-	return 5, 0, f.note("drain %s %v", id, on)
+	return 5, 0, f.record("drain %s %v", id, on)
 }
 
 func (f *fake) Rebalance(dryRun bool, rate int64) ([]byte, error) {
-	return []byte(`{}`), f.note("rebalance %v %d", dryRun, rate)
+	return []byte(`{}`), f.record("rebalance %v %d", dryRun, rate)
 }
 
 func (f *fake) View(ctx context.Context, name string, query []byte) ([]byte, error) {
-	err := f.note("%s %s", name, query)
+	err := f.record("%s %s", name, query)
 	return []byte(`{}`), errors.Join(err, ctx.Err())
 }
 
-func pageOf(f *fake) *Page {
-	return New(Options{Node: f, Views: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Guesses: new(httpd.Guesses), Log: slog.New(slog.DiscardHandler)})
+func newTestHandler(f *fake) *Handler {
+	return New(Options{Node: f, Views: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Limiter: new(httpd.LoginLimiter), Log: slog.New(slog.DiscardHandler)})
 }
 
 // request builds a request like those of the dashboard's scripts: a POST if it has a body, else a GET.
@@ -80,18 +80,18 @@ func request(path, body string) *http.Request {
 		method = http.MethodPost
 	}
 	r := httptest.NewRequest(method, "http://127.0.0.1:8000"+path, strings.NewReader(body))
-	r.Header.Set(pageHeader, "none")
+	r.Header.Set(csrfHeader, "none")
 	return r
 }
 
-func serve(p *Page, r *http.Request) *httptest.ResponseRecorder {
+func serve(p *Handler, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	p.ServeHTTP(w, r)
 	return w
 }
 
 func TestHosts(t *testing.T) {
-	p := pageOf(&fake{})
+	p := newTestHandler(&fake{})
 	for want, hosts := range map[int][]string{
 		http.StatusOK: {"127.0.0.1:8000", "10.1.2.3", "[::1]:8000", "[::1]", "localhost:1", "LOCALHOST.", "cache.example:443", "cache.example."},
 		http.StatusMisdirectedRequest: {
@@ -102,7 +102,7 @@ func TestHosts(t *testing.T) {
 			for _, path := range []string{"/", "/main.js", "/api/status"} {
 				r := request(path, "")
 				r.Host = host
-				if got := serve(p, r); got.Code != want || got.Header().Get("Content-Security-Policy") != policy {
+				if got := serve(p, r); got.Code != want || got.Header().Get("Content-Security-Policy") != contentSecurityPolicy {
 					t.Errorf("%s at %q: status %d, want %d; headers %v", path, host, got.Code, want, got.Header())
 				}
 			}
@@ -124,12 +124,12 @@ func TestOtherOrigins(t *testing.T) {
 		{"Origin", "null", http.StatusForbidden},
 		{"Sec-Fetch-Site", "same-site", http.StatusForbidden},
 		{"Sec-Fetch-Site", "cross-site", http.StatusForbidden},
-		{pageHeader, "", http.StatusForbidden},
+		{csrfHeader, "", http.StatusForbidden},
 	} {
 		f := &fake{}
 		for _, r := range []*http.Request{request("/api/slots", ""), request("/api/cancel", "{}"), request("/api/login", "{}"), request("/api/logout", "{}")} {
 			r.Header.Set(c.header, c.value)
-			if got := serve(pageOf(f), r).Code; got != c.want {
+			if got := serve(newTestHandler(f), r).Code; got != c.want {
 				t.Errorf("%s with %s: %s: status %d, want %d", r.URL.Path, c.header, c.value, got, c.want)
 			}
 		}
@@ -141,7 +141,7 @@ func TestOtherOrigins(t *testing.T) {
 
 // Every referenced file is served and cacheable, and every embedded file is referenced.
 func TestFiles(t *testing.T) {
-	p, reference := pageOf(&fake{password: "secret"}), regexp.MustCompile(`(?:from "\./|src="|href=")([^"]+)"`)
+	p, reference := newTestHandler(&fake{password: "secret"}), regexp.MustCompile(`(?:from "\./|src="|href=")([^"]+)"`)
 	names := []string{""}
 	for i := 0; i < len(names); i++ {
 		r := request("/"+names[i], "")
@@ -191,18 +191,18 @@ func TestRequests(t *testing.T) {
 		{"/api/shutdown", `{}`, http.StatusNotFound, ""},
 	} {
 		f := &fake{}
-		got := serve(pageOf(f), request(c.path, c.body))
+		got := serve(newTestHandler(f), request(c.path, c.body))
 		if call := strings.Join(f.asked(), "; "); got.Code != c.status || call != c.call || !json.Valid(got.Body.Bytes()) {
 			t.Errorf("%s %.30s: status %d, %s, and the node was asked %q; want %d and %q", c.path, c.body, got.Code, got.Body, call, c.status, c.call)
 		}
-		if f = (&fake{password: "secret"}); serve(pageOf(f), request(c.path, c.body)).Code != http.StatusUnauthorized || len(f.asked()) > 0 {
+		if f = (&fake{password: "secret"}); serve(newTestHandler(f), request(c.path, c.body)).Code != http.StatusUnauthorized || len(f.asked()) > 0 {
 			t.Errorf("%s is served without a login", c.path)
 		}
 	}
 }
 
 func TestRefusedAction(t *testing.T) {
-	got := serve(pageOf(&fake{refuses: errors.New("ERR none is under way")}), request("/api/cancel", "{}"))
+	got := serve(newTestHandler(&fake{err: errors.New("ERR none is under way")}), request("/api/cancel", "{}"))
 	if got.Code != http.StatusConflict || got.Body.String() != `{"error":"none is under way"}` {
 		t.Errorf("status %d, %s", got.Code, got.Body)
 	}
@@ -211,7 +211,7 @@ func TestRefusedAction(t *testing.T) {
 func TestActionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{hangs: make(chan struct{})}
-		p := pageOf(f)
+		p := newTestHandler(f)
 		for range maxActions {
 			go serve(p, request("/api/plan", "{}"))
 		}
@@ -231,8 +231,8 @@ func TestActionsAreBounded(t *testing.T) {
 func TestPagesShareAnswers(t *testing.T) {
 	for _, refuses := range []error{nil, errors.New("trouble")} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fake{refuses: refuses}
-			p := pageOf(f)
+			f := &fake{err: refuses}
+			p := newTestHandler(f)
 			for range 120 {
 				for range 100 {
 					go serve(p, request("/api/hotkeys", ""))
@@ -244,17 +244,17 @@ func TestPagesShareAnswers(t *testing.T) {
 				t.Errorf("the cluster was asked %d times", n)
 			}
 			<-time.After(time.Minute)
-			if _, first := p.answers.find("hotkeys" + `{"count":50}`); !first {
+			if _, first := p.cache.find("hotkeys" + `{"count":50}`); !first {
 				t.Error("the answer is still kept")
 			}
 		})
 	}
 }
 
-func TestAnswerOutlivesWhoAskedFirst(t *testing.T) {
+func TestResponseOutlivesFirstRequester(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{hangs: make(chan struct{})}
-		p := pageOf(f)
+		p := newTestHandler(f)
 		ctx, leave := context.WithCancel(t.Context())
 		go serve(p, request("/api/advice", "").WithContext(ctx))
 		synctest.Wait()
@@ -271,11 +271,11 @@ func TestAnswerOutlivesWhoAskedFirst(t *testing.T) {
 	})
 }
 
-func TestAnswersAreBounded(t *testing.T) {
+func TestCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s shared
-		for i := range maxShared + 1 {
-			if _, err := s.get(t.Context(), fmt.Sprint(i), time.Second, func() ([]byte, error) { return nil, nil }); (err != nil) != (i == maxShared) {
+		var s responseCache
+		for i := range maxCacheEntries + 1 {
+			if _, err := s.get(t.Context(), fmt.Sprint(i), time.Second, func() ([]byte, error) { return nil, nil }); (err != nil) != (i == maxCacheEntries) {
 				t.Errorf("question %d: %v", i, err)
 			}
 		}
@@ -291,8 +291,8 @@ func FuzzRequest(f *testing.F) {
 		for _, node := range []*fake{{}, {password: "secret"}} {
 			r := request("/", body)
 			r.Host, r.URL = host, &url.URL{Path: path, RawQuery: query}
-			r.Header = http.Header{"Origin": {origin}, "Cookie": {cookie}, pageHeader: {token}}
-			got := serve(pageOf(node), r)
+			r.Header = http.Header{"Origin": {origin}, "Cookie": {cookie}, csrfHeader: {token}}
+			got := serve(newTestHandler(node), r)
 			if node.PasswordSet() && (len(node.asked()) > 0 || strings.Contains(got.Body.String(), `"epoch":7`)) {
 				t.Errorf("without a session: status %d, and the node was asked %q", got.Code, node.asked())
 			}

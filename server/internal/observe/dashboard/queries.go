@@ -29,55 +29,55 @@ var spans = map[string]time.Duration{"300": 2 * time.Second, "3600": 10 * time.S
 var levels = []string{"debug", "info", "warn", "error"}
 
 // viewRequest is a view and its query. Browsers choose from a few fixed queries, so that they share cache entries.
-type question struct {
+type viewRequest struct {
 	view  string
 	query map[string]any
-	keep  time.Duration
+	ttl   time.Duration
 }
 
 // viewRequestFor translates an API endpoint name and its URL parameters into a viewRequest.
-func (p *Page) questionFor(name string, params url.Values) (question, error) {
+func (h *Handler) viewRequestFor(name string, params url.Values) (viewRequest, error) {
 	switch name {
 	case "now":
-		return question{"resources", map[string]any{"span_s": 0}, time.Second}, nil
+		return viewRequest{"resources", map[string]any{"span_s": 0}, time.Second}, nil
 	case "history":
 		span := params.Get("span")
 		if spans[span] == 0 {
-			return question{}, refuse(http.StatusBadRequest, "charts cannot show this span of time")
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "charts cannot show this span of time")
 		}
-		return question{"resources", map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
+		return viewRequest{"resources", map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
 	case "slots":
-		return question{"slots", map[string]any{}, time.Second / 2}, nil
+		return viewRequest{"slots", map[string]any{}, time.Second / 2}, nil
 	case "slotload":
-		return question{"slotload", map[string]any{}, 4 * time.Second}, nil
+		return viewRequest{"slotload", map[string]any{}, 4 * time.Second}, nil
 	case "hotkeys":
-		return question{"hotkeys", map[string]any{"count": shownKeys}, 2 * time.Second}, nil
+		return viewRequest{"hotkeys", map[string]any{"count": shownKeys}, 2 * time.Second}, nil
 	case "advice":
-		return question{"advice", map[string]any{}, 10 * time.Second}, nil
+		return viewRequest{"advice", map[string]any{}, 10 * time.Second}, nil
 	case "slowlog":
-		return question{"slowlog", map[string]any{"count": shownSlow}, 2 * time.Second}, nil
+		return viewRequest{"slowlog", map[string]any{"count": shownSlow}, 2 * time.Second}, nil
 	case "clients":
-		return question{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
+		return viewRequest{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
 	case "logs":
 		level, node := params.Get("level"), params.Get("node")
 		if !slices.Contains(levels, level) {
-			return question{}, refuse(http.StatusBadRequest, "there is no such level")
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "there is no such level")
 		}
-		if node != "" && !slices.ContainsFunc(p.opt.Views.Members(), func(m rpc.Member) bool { return m.Addr == node }) {
-			return question{}, refuse(http.StatusBadRequest, "there is no such node")
+		if node != "" && !slices.ContainsFunc(h.opt.Views.Members(), func(m rpc.Member) bool { return m.Addr == node }) {
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "there is no such node")
 		}
-		return question{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
+		return viewRequest{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
 	}
-	return question{}, refuse(http.StatusNotFound, "there is no such view")
+	return viewRequest{}, httpErrorf(http.StatusNotFound, "there is no such view")
 }
 
 // handleView serves the read-only endpoints that the dashboard polls.
-func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
+func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 	name := r.PathValue("name")
 	if name == "status" {
-		return p.answers.get(r.Context(), name, time.Second/2, p.status)
+		return h.cache.get(r.Context(), name, time.Second/2, h.status)
 	}
-	q, err := p.questionFor(name, r.URL.Query())
+	q, err := h.viewRequestFor(name, r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -85,26 +85,26 @@ func (p *Page) show(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.answers.get(r.Context(), q.view+string(query), q.keep, func() ([]byte, error) {
+	return h.cache.get(r.Context(), q.view+string(query), q.ttl, func() ([]byte, error) {
 		// other browsers may need the result after this one disconnects
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout)
 		defer cancel()
-		view, err := p.opt.Views.View(ctx, q.view, query)
+		view, err := h.opt.Views.View(ctx, q.view, query)
 		if errors.Is(err, rpc.ErrNoView) {
-			err = refuse(http.StatusNotFound, "this node has no view %q", q.view)
+			err = httpErrorf(http.StatusNotFound, "this node has no view %q", q.view)
 		}
 		return view, err
 	})
 }
 
 // status returns this node's view of the cluster, without contacting other nodes.
-func (p *Page) status() ([]byte, error) {
-	node := p.opt.Node
+func (h *Handler) status() ([]byte, error) {
+	node := h.opt.Node
 	return json.Marshal(struct {
 		Self      string          `json:"self"` // this node's address
 		NowMs     int64           `json:"now_ms"`
 		Password  bool            `json:"password"`
 		Cluster   json.RawMessage `json:"cluster"`
 		Rebalance json.RawMessage `json:"rebalance"`
-	}{p.opt.Views.Self().Addr, time.Now().UnixMilli(), node.PasswordSet(), node.StatusJSON(), node.RebalanceStatus()})
+	}{h.opt.Views.Self().Addr, time.Now().UnixMilli(), node.PasswordSet(), node.StatusJSON(), node.RebalanceStatus()})
 }

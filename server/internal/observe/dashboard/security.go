@@ -7,16 +7,16 @@ import (
 
 // contentSecurityPolicy restricts the dashboard to its own origin. Requiring Trusted Types without allowing a policy
 // stops the browser from parsing any string as HTML, so a script bug cannot turn a key into markup.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; " +
 	"frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // csrfHeader is sent with every API request. Another site could set it only after a CORS preflight, which this server
 // never approves. After login, its value is the session token.
-const pageHeader = "X-Ringcache-Page"
+const csrfHeader = "X-Ringcache-Page"
 
 // setSecurityHeaders forbids other sites to frame or embed the response, or to keep a handle to its window.
-func protect(h http.Header) {
-	h.Set("Content-Security-Policy", policy)
+func setSecurityHeaders(h http.Header) {
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Frame-Options", "DENY")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
@@ -28,15 +28,15 @@ func protect(h http.Header) {
 // same-origin GETs, and Sec-Fetch-Site from remote plain HTTP, so only csrfHeader is always present.
 func sameOrigin(r *http.Request) bool {
 	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
-	return r.Header.Get(pageHeader) != "" &&
+	return r.Header.Get(csrfHeader) != "" &&
 		(site == "" || site == "same-origin") &&
 		(origin == "" || strings.EqualFold(origin, "http://"+r.Host) || strings.EqualFold(origin, "https://"+r.Host))
 }
 
-func fromPage(next endpoint) http.Handler {
+func requireSameOrigin(next endpoint) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !sameOrigin(r) {
-			reply(w, nil, refuse(http.StatusForbidden, "only the node's own page may ask this; a proxy must forward the Host header unchanged"))
+			reply(w, nil, httpErrorf(http.StatusForbidden, "only the node's own page may ask this; a proxy must forward the Host header unchanged"))
 			return
 		}
 		body, err := next(w, r)

@@ -26,7 +26,7 @@ func (s secrets) digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.cook
 type session struct{ began, used time.Time }
 
 // sessionStore holds this node's login sessions. The zero value is ready.
-type logins struct {
+type sessionStore struct {
 	mu struct {
 		sync.Mutex
 		sessions map[[sha256.Size]byte]session
@@ -35,7 +35,7 @@ type logins struct {
 
 // begin creates a session if correct accepts the password. correct runs under the lock, so that a login with an old
 // password cannot race with endAll.
-func (l *logins) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
+func (l *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !correct() {
@@ -53,7 +53,7 @@ func (l *logins) begin(now time.Time, correct func() bool) (s secrets, ok bool) 
 }
 
 // endIdlest evicts the least recently used session. The caller must hold l.mu.
-func (l *logins) endIdlest(now time.Time) {
+func (l *sessionStore) endIdlest(now time.Time) {
 	var idlest [sha256.Size]byte
 	since := now
 	for digest, s := range l.mu.sessions {
@@ -65,7 +65,7 @@ func (l *logins) endIdlest(now time.Time) {
 }
 
 // use reports whether s belongs to an unexpired session, and if so resets its idle time.
-func (l *logins) use(s secrets, now time.Time) bool {
+func (l *sessionStore) use(s secrets, now time.Time) bool {
 	digest := s.digest()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,51 +78,51 @@ func (l *logins) use(s secrets, now time.Time) bool {
 	return true
 }
 
-func (l *logins) end(s secrets) {
+func (l *sessionStore) end(s secrets) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.sessions, s.digest())
 }
 
-func (l *logins) endAll() {
+func (l *sessionStore) endAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.mu.sessions)
 }
 
 // EndSessions logs everybody out.
-func (p *Page) EndSessions() { p.logins.endAll() }
+func (h *Handler) EndSessions() { h.sessions.endAll() }
 
 // cookie builds the session cookie. Its name contains the node ID, because nodes on one host share cookies. It has no
 // Path, so the browser scopes it to api/, even under a proxy's prefix.
-func (p *Page) cookie(r *http.Request, value string, maxAge int) *http.Cookie {
+func (h *Handler) cookie(r *http.Request, value string, maxAge int) *http.Cookie {
 	return &http.Cookie{
-		Name: p.cookieName(), Value: value, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Name: h.cookieName(), Value: value, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		Secure: strings.HasPrefix(r.Header.Get("Origin"), "https://"),
 	}
 }
 
-func (p *Page) cookieName() string { return "ringcache-" + string(p.opt.Views.Self().ID) }
+func (h *Handler) cookieName() string { return "ringcache-" + string(h.opt.Views.Self().ID) }
 
-func (p *Page) secretsOf(r *http.Request) secrets {
-	s := secrets{token: r.Header.Get(pageHeader)}
-	if c, err := r.Cookie(p.cookieName()); err == nil {
+func (h *Handler) secretsOf(r *http.Request) secrets {
+	s := secrets{token: r.Header.Get(csrfHeader)}
+	if c, err := r.Cookie(h.cookieName()); err == nil {
 		s.cookie = c.Value
 	}
 	return s
 }
 
 // requireLogin rejects requests without a session, if the node has a password.
-func (p *Page) loggedIn(next endpoint) endpoint {
+func (h *Handler) requireLogin(next endpoint) endpoint {
 	return func(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-		if p.opt.Node.PasswordSet() && !p.logins.use(p.secretsOf(r), time.Now()) {
-			return nil, refuse(http.StatusUnauthorized, "log in first")
+		if h.opt.Node.PasswordSet() && !h.sessions.use(h.secretsOf(r), time.Now()) {
+			return nil, httpErrorf(http.StatusUnauthorized, "log in first")
 		}
 		return next(w, r)
 	}
 }
 
-func (p *Page) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+func (h *Handler) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	var given struct {
 		Password string `json:"password"`
 	}
@@ -130,25 +130,25 @@ func (p *Page) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	var s secrets
-	ok, wait := p.opt.Guesses.Try(w, r, func() (begun bool) {
-		s, begun = p.logins.begin(time.Now(), func() bool { return p.opt.Node.CheckPassword("default", given.Password) })
+	ok, wait := h.opt.Limiter.Try(w, r, func() (begun bool) {
+		s, begun = h.sessions.begin(time.Now(), func() bool { return h.opt.Node.CheckPassword("default", given.Password) })
 		return begun
 	})
 	switch {
 	case wait > 0:
-		return nil, refuse(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
+		return nil, httpErrorf(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
 	case !ok:
-		if leftOut, due := p.denied.Due(); due {
-			p.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)
+		if leftOut, due := h.denied.Due(); due {
+			h.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)
 		}
-		return nil, refuse(http.StatusUnauthorized, "the password is wrong")
+		return nil, httpErrorf(http.StatusUnauthorized, "the password is wrong")
 	}
-	http.SetCookie(w, p.cookie(r, s.cookie, int(sessionLife/time.Second)))
+	http.SetCookie(w, h.cookie(r, s.cookie, int(sessionLife/time.Second)))
 	return json.Marshal(map[string]string{"token": s.token})
 }
 
-func (p *Page) logout(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	p.logins.end(p.secretsOf(r))
-	http.SetCookie(w, p.cookie(r, "", -1))
+func (h *Handler) logout(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	h.sessions.end(h.secretsOf(r))
+	http.SetCookie(w, h.cookie(r, "", -1))
 	return []byte("{}"), nil
 }

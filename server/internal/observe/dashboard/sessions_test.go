@@ -17,7 +17,7 @@ type visitor struct {
 	token  string
 }
 
-func logIn(t *testing.T, p *Page) visitor {
+func logIn(t *testing.T, p *Handler) visitor {
 	t.Helper()
 	got := serve(p, request("/api/login", `{"password":"secret"}`))
 	var reply struct{ Token string }
@@ -31,17 +31,17 @@ func logIn(t *testing.T, p *Page) visitor {
 	return visitor{cookie, reply.Token}
 }
 
-func (v visitor) send(p *Page, path, body string) int {
+func (v visitor) send(p *Handler, path, body string) int {
 	r := request(path, body)
 	r.AddCookie(v.cookie)
-	r.Header.Set(pageHeader, v.token)
+	r.Header.Set(csrfHeader, v.token)
 	return serve(p, r).Code
 }
 
-func (v visitor) admitted(p *Page) bool { return v.send(p, "/api/status", "") == http.StatusOK }
+func (v visitor) admitted(p *Handler) bool { return v.send(p, "/api/status", "") == http.StatusOK }
 
 func TestSessionNeedsBothSecrets(t *testing.T) {
-	p := pageOf(&fake{password: "secret"})
+	p := newTestHandler(&fake{password: "secret"})
 	a, b := logIn(t, p), logIn(t, p)
 	if c := a.cookie; c.Name != "ringcache-a1" || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Secure {
 		t.Errorf("the cookie is %v", c)
@@ -72,7 +72,7 @@ func TestSessionNeedsBothSecrets(t *testing.T) {
 
 func TestSessionsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pageOf(&fake{password: "secret"})
+		p := newTestHandler(&fake{password: "secret"})
 		idle, busy, began := logIn(t, p), logIn(t, p), time.Now()
 		for busy.admitted(p) && time.Since(began) < 2*sessionLife {
 			<-time.After(time.Hour)
@@ -92,8 +92,8 @@ func TestSessionsEnd(t *testing.T) {
 				t.Fatal("a busy session was evicted")
 			}
 		}
-		if idle.admitted(p) || len(p.logins.mu.sessions) != maxSessions {
-			t.Errorf("there are %d sessions, or the idlest is among them", len(p.logins.mu.sessions))
+		if idle.admitted(p) || len(p.sessions.mu.sessions) != maxSessions {
+			t.Errorf("there are %d sessions, or the idlest is among them", len(p.sessions.mu.sessions))
 		}
 	})
 }
@@ -101,7 +101,7 @@ func TestSessionsEnd(t *testing.T) {
 func TestAttemptsAreLimited(t *testing.T) {
 	const freeAttempts, attemptEvery = 5, 10 * time.Second // as the manual says
 	synctest.Test(t, func(t *testing.T) {
-		p := pageOf(&fake{password: "secret"})
+		p := newTestHandler(&fake{password: "secret"})
 		try := func(from, password string) int {
 			r := request("/api/login", fmt.Sprintf(`{"password":%q}`, password))
 			r.RemoteAddr = from

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	usualKeys = 20   // hot keys returned if the query has no count
-	maxKeys   = 1024 // as for CLUSTER HOTKEYS
+	defaultKeys = 20   // hot keys returned if the query has no count
+	maxKeys     = 1024 // as for CLUSTER HOTKEYS
 )
 
 // SlotSource is the subset of admin.Node that the slot and hot key views use.
-type Keeper interface {
+type SlotSource interface {
 	Topology() *admin.Topology
 	SlotStats() []stats.SlotStat
 	HotKeys(n int) []stats.HotKey
@@ -27,26 +27,26 @@ type Keeper interface {
 
 // RegisterViews installs the "slots", "slotload" and "hotkeys" views and their RPC handlers. Every node must call it,
 // even one that serves no dashboard.
-func OfferViews(s *rpc.Registry, node Keeper) {
+func RegisterViews(s *rpc.Registry, node SlotSource) {
 	rpc.HandleView(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
 
 	rpc.HandleTopic(s, "slotload", func(context.Context, ring.NodeID, struct{}) ([]slotLoad, error) { return loadOf(node.SlotStats()), nil })
 	rpc.HandleView(s, "slotload", func(ctx context.Context, q struct{}) (loadView, error) {
-		return joinLoad(rpc.AskAll[[]slotLoad](ctx, s, "slotload", q)), nil
+		return mergeLoad(rpc.AskAll[[]slotLoad](ctx, s, "slotload", q)), nil
 	})
 
-	rpc.HandleTopic(s, "hotkeys", func(_ context.Context, _ ring.NodeID, q keysQuery) ([]usedKey, error) {
-		var keys []usedKey
+	rpc.HandleTopic(s, "hotkeys", func(_ context.Context, _ ring.NodeID, q keysQuery) ([]wireHotKey, error) {
+		var keys []wireHotKey
 		for _, k := range node.HotKeys(min(max(q.Count, 1), maxKeys)) {
-			keys = append(keys, usedKey{k.Key, k.Length, k.Slot, k.DB, k.OpsPerSec, k.Error})
+			keys = append(keys, wireHotKey{k.Key, k.Length, k.Slot, k.DB, k.OpsPerSec, k.Error})
 		}
 		return keys, nil
 	})
 	rpc.HandleView(s, "hotkeys", func(ctx context.Context, q keysQuery) (keysView, error) {
-		if q.Count = cmp.Or(q.Count, usualKeys); q.Count < 1 || q.Count > maxKeys {
+		if q.Count = cmp.Or(q.Count, defaultKeys); q.Count < 1 || q.Count > maxKeys {
 			return keysView{}, fmt.Errorf("%w: count must be from 1 to %d", rpc.ErrQuery, maxKeys)
 		}
-		return joinKeys(rpc.AskAll[[]usedKey](ctx, s, "hotkeys", q), q.Count), nil
+		return mergeKeys(rpc.AskAll[[]wireHotKey](ctx, s, "hotkeys", q), q.Count), nil
 	})
 }
 
@@ -97,8 +97,8 @@ func loadOf(stats []stats.SlotStat) []slotLoad {
 	return load
 }
 
-// joinLoad counts a slot once, although two nodes may report it while it moves.
-func joinLoad(all []rpc.Result[[]slotLoad]) loadView {
+// mergeLoad counts a slot once, although two nodes may report it while it moves.
+func mergeLoad(all []rpc.Result[[]slotLoad]) loadView {
 	slots := []slotLoad{}
 	for i := range all {
 		slots = append(slots, all[i].Value...)
@@ -112,7 +112,7 @@ type keysQuery struct {
 }
 
 // wireHotKey is the RPC encoding of a [stats.HotKey].
-type usedKey struct {
+type wireHotKey struct {
 	Key    []byte  `json:"key"`
 	Length int     `json:"length"`
 	Slot   uint16  `json:"slot"`
@@ -136,29 +136,29 @@ type hotKey struct {
 	Ops    float64 `json:"ops_per_sec"`
 	Error  float64 `json:"error"`
 
-	most float64 // ops/s on Node alone
+	nodeOps float64 // ops/s on Node alone
 }
 
 // mergeKeys sums each key's rate over all nodes, since replicas and former primaries may report it too.
-func joinKeys(all []rpc.Result[[]usedKey], count int) keysView {
+func mergeKeys(all []rpc.Result[[]wireHotKey], count int) keysView {
 	type identity struct {
 		key        string
 		length, db int
 		slot       uint16
 	}
-	keys, places := []hotKey{}, map[identity]int{}
+	keys, index := []hotKey{}, map[identity]int{}
 	for i := range all {
 		for _, k := range all[i].Value {
 			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
-			if _, seen := places[id]; !seen {
-				places[id] = len(keys)
+			if _, seen := index[id]; !seen {
+				index[id] = len(keys)
 				keys = append(keys, hotKey{Key: rpc.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
 			}
-			sum := &keys[places[id]]
+			sum := &keys[index[id]]
 			sum.Ops += k.Ops
 			sum.Error += k.Error
-			if k.Ops >= sum.most {
-				sum.most, sum.Node = k.Ops, all[i].Addr
+			if k.Ops >= sum.nodeOps {
+				sum.nodeOps, sum.Node = k.Ops, all[i].Addr
 			}
 		}
 	}

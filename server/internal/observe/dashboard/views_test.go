@@ -12,29 +12,29 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-type keeper struct {
+type fakeSlotSource struct {
 	topology admin.Topology
 	stats    []stats.SlotStat
 	keys     []stats.HotKey
 }
 
-func (k *keeper) Topology() *admin.Topology    { return &k.topology }
-func (k *keeper) SlotStats() []stats.SlotStat  { return k.stats }
-func (k *keeper) HotKeys(n int) []stats.HotKey { return k.keys[:min(n, len(k.keys))] }
+func (k *fakeSlotSource) Topology() *admin.Topology    { return &k.topology }
+func (k *fakeSlotSource) SlotStats() []stats.SlotStat  { return k.stats }
+func (k *fakeSlotSource) HotKeys(n int) []stats.HotKey { return k.keys[:min(n, len(k.keys))] }
 
 func TestViews(t *testing.T) {
-	full := &keeper{
+	full := &fakeSlotSource{
 		admin.Topology{Epoch: 3, Nodes: []admin.TopologyNode{{ID: "a"}, {ID: "b"}}, Slots: []admin.SlotRange{{End: 9, Lagging: []int{1}}}},
 		[]stats.SlotStat{{}, {Keys: 2, Bytes: 90}, {OpsPerSec: 6.7}},
 		[]stats.HotKey{{Key: []byte("é\xff\n\u202e"), Length: 200, Slot: 2, OpsPerSec: 5}, {Key: []byte("b"), Length: 1, OpsPerSec: 1}},
 	}
 	for _, c := range []struct {
-		node              *keeper
+		node              *fakeSlotSource
 		view, query, want string
 	}{
-		{&keeper{}, "slots", "", `{"epoch":0,"nodes":[],"ranges":[],"missing":[]}`},
-		{&keeper{}, "slotload", "", `{"slots":[],"missing":[]}`},
-		{&keeper{}, "hotkeys", "", `{"keys":[],"missing":[]}`},
+		{&fakeSlotSource{}, "slots", "", `{"epoch":0,"nodes":[],"ranges":[],"missing":[]}`},
+		{&fakeSlotSource{}, "slotload", "", `{"slots":[],"missing":[]}`},
+		{&fakeSlotSource{}, "hotkeys", "", `{"keys":[],"missing":[]}`},
 		{full, "slots", "", `{"epoch":3,"nodes":["a","b"],"ranges":[{"first":0,"last":9,"primary":0,"replicas":[],"lagging":[1]}],"missing":[]}`},
 		{full, "slotload", "", `{"slots":[[1,2,90,0],[2,0,0,7]],"missing":[]}`},
 		{
@@ -45,7 +45,7 @@ func TestViews(t *testing.T) {
 		{full, "hotkeys", `{"count":1025}`, ""},
 	} {
 		s := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
-		OfferViews(s, c.node)
+		RegisterViews(s, c.node)
 		got, err := s.View(t.Context(), c.view, []byte(c.query))
 		if string(got) != c.want || errors.Is(err, rpc.ErrQuery) != (c.want == "") {
 			t.Errorf("%s %s:\n got %s, %v\nwant %s", c.view, c.query, got, err, c.want)
@@ -53,13 +53,13 @@ func TestViews(t *testing.T) {
 	}
 }
 
-func TestJoinKeys(t *testing.T) {
-	key := func(name string, db int, ops float64) usedKey {
-		return usedKey{Key: []byte(name), Length: 1, DB: db, Ops: ops}
+func TestMergeKeys(t *testing.T) {
+	key := func(name string, db int, ops float64) wireHotKey {
+		return wireHotKey{Key: []byte(name), Length: 1, DB: db, Ops: ops}
 	}
-	got := joinKeys([]rpc.Result[[]usedKey]{
-		{Member: rpc.Member{Addr: "a"}, Value: []usedKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
-		{Member: rpc.Member{Addr: "b"}, Value: []usedKey{key("y", 0, 8), key("x", 1, 3)}},
+	got := mergeKeys([]rpc.Result[[]wireHotKey]{
+		{Member: rpc.Member{Addr: "a"}, Value: []wireHotKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
+		{Member: rpc.Member{Addr: "b"}, Value: []wireHotKey{key("y", 0, 8), key("x", 1, 3)}},
 		{Member: rpc.Member{Addr: "c"}, Err: rpc.ErrOlder},
 	}, 3)
 	want := keysView{
@@ -72,7 +72,7 @@ func TestJoinKeys(t *testing.T) {
 }
 
 func TestMovingSlotCountsOnce(t *testing.T) {
-	got := joinLoad([]rpc.Result[[]slotLoad]{{Value: []slotLoad{{7, 1, 50, 0}, {9, 1, 50, 0}}}, {Value: []slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}}}})
+	got := mergeLoad([]rpc.Result[[]slotLoad]{{Value: []slotLoad{{7, 1, 50, 0}, {9, 1, 50, 0}}}, {Value: []slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}}}})
 	if diff := cmp.Diff([]slotLoad{{1, 1, 50, 0}, {7, 1, 50, 3}, {9, 1, 50, 0}}, got.Slots); diff != "" {
 		t.Error(diff)
 	}

@@ -61,9 +61,9 @@ type Node struct {
 // Examine runs all checks. Each has at least one finding.
 func Examine(f *Facts) (all []Finding) {
 	for _, check := range []struct {
-		name string
-		run  func(*Facts) []Finding
-		well string
+		name   string
+		run    func(*Facts) []Finding
+		okText string
 	}{
 		{"nodes", nodes, fmt.Sprintf("All %d nodes answer.", len(f.Nodes))},
 		{"slots", slots, "All slots are served, and have their copies."},
@@ -78,7 +78,7 @@ func Examine(f *Facts) (all []Finding) {
 	} {
 		found := check.run(f)
 		if len(found) == 0 {
-			found = []Finding{{Result: OK, Text: check.well}}
+			found = []Finding{{Result: OK, Text: check.okText}}
 		}
 		for _, one := range found {
 			one.Check, one.Nodes = check.name, append([]string{}, one.Nodes...)
@@ -89,14 +89,14 @@ func Examine(f *Facts) (all []Finding) {
 }
 
 // checkNodes returns findings for the nodes where problem returns a text. Equal texts share one finding.
-func (f *Facts) about(result, action string, fault func(*Node) string) (list []Finding) {
+func (f *Facts) checkNodes(result, action string, problem func(*Node) string) (list []Finding) {
 	for i := range f.Nodes {
-		list = note(list, result, f.Nodes[i].Addr, fault(&f.Nodes[i]), action)
+		list = addFinding(list, result, f.Nodes[i].Addr, problem(&f.Nodes[i]), action)
 	}
 	return list
 }
 
-func note(list []Finding, result, node, text, action string) []Finding {
+func addFinding(list []Finding, result, node, text, action string) []Finding {
 	switch i := slices.IndexFunc(list, func(f Finding) bool { return f.Text == text }); {
 	case text == "":
 	case i >= 0:
@@ -107,7 +107,7 @@ func note(list []Finding, result, node, text, action string) []Finding {
 	return list
 }
 
-func when(holds bool, format string, args ...any) string {
+func textIf(holds bool, format string, args ...any) string {
 	if !holds {
 		return ""
 	}
@@ -119,10 +119,10 @@ func nodes(f *Facts) (list []Finding) {
 		list = append(list, Finding{Result: Problem, Text: "No majority of the nodes answers.", Action: "Start the missing nodes, or see `cachectl recover`."})
 	}
 	for _, addr := range f.Silent {
-		list = note(list, Problem, addr, "Down or silent, and so not checked.", "Start the node. If it will not come back, use `cachectl remove`.")
+		list = addFinding(list, Problem, addr, "Down or silent, and so not checked.", "Start the node. If it will not come back, use `cachectl remove`.")
 	}
 	for _, addr := range f.Older {
-		list = note(list, Note, addr, "Too old to be checked.", "")
+		list = addFinding(list, Note, addr, "Too old to be checked.", "")
 	}
 	if n := len(f.Status.Nodes); n < 3 {
 		list = append(list, Finding{Result: Note, Text: "With fewer than three nodes, the loss of one can stop the cluster.", Action: "Run three nodes or more."})
@@ -240,46 +240,46 @@ func clocks(f *Facts) []Finding {
 
 func openFiles(f *Facts) []Finding {
 	return slices.Concat(
-		f.about(Problem, "Raise the limit with `ulimit -n` or `LimitNOFILE`, or lower `maxclients`.", func(n *Node) string {
-			return when(n.MaxClients < n.WantedClients, "The limit of %d open files allows %d clients, and maxclients is %d.", n.OpenFiles, n.MaxClients, n.WantedClients)
+		f.checkNodes(Problem, "Raise the limit with `ulimit -n` or `LimitNOFILE`, or lower `maxclients`.", func(n *Node) string {
+			return textIf(n.MaxClients < n.WantedClients, "The limit of %d open files allows %d clients, and maxclients is %d.", n.OpenFiles, n.MaxClients, n.WantedClients)
 		}),
-		f.about(Note, "If that goes on, raise `maxclients`.", func(n *Node) string {
-			return when(n.Rejected > 0, "Connections have been refused, as there were too many.")
+		f.checkNodes(Note, "If that goes on, raise `maxclients`.", func(n *Node) string {
+			return textIf(n.Rejected > 0, "Connections have been refused, as there were too many.")
 		}),
 	)
 }
 
 // overcommit checks vm.overcommit_memory. Unlike Redis it accepts 0, because a node never forks.
 func overcommit(f *Facts) []Finding {
-	return f.about(Problem, "Run `sysctl vm.overcommit_memory=1`, and keep that in /etc/sysctl.conf.", func(n *Node) string {
-		return when(n.Overcommit == "2", "vm.overcommit_memory is 2, so the system can refuse memory while much of it is free.")
+	return f.checkNodes(Problem, "Run `sysctl vm.overcommit_memory=1`, and keep that in /etc/sysctl.conf.", func(n *Node) string {
+		return textIf(n.Overcommit == "2", "vm.overcommit_memory is 2, so the system can refuse memory while much of it is free.")
 	})
 }
 
 func memory(f *Facts) []Finding {
 	type machine struct{ nodes, limits int64 }
-	machines, gains := map[string]machine{}, f.gains()
+	machines, gains := map[string]machine{}, f.growthAfterNodeLoss()
 	for i := range f.Nodes {
 		n := &f.Nodes[i]
 		m := machines[n.MachineAt(n.Addr)]
 		machines[n.MachineAt(n.Addr)] = machine{m.nodes + 1, m.limits + min(n.MemoryLimit, n.MemoryMachine)}
 	}
 	return slices.Concat(
-		f.about(Note, "Set `maxmemory`.", func(n *Node) string {
-			return when(n.MemoryLimit == 0, "There is no maxmemory, so keys can fill the machine.")
+		f.checkNodes(Note, "Set `maxmemory`.", func(n *Node) string {
+			return textIf(n.MemoryLimit == 0, "There is no maxmemory, so keys can fill the machine.")
 		}),
-		f.about(Problem, "Lower `maxmemory` to three quarters of the machine's memory.", func(n *Node) string {
-			return when(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
+		f.checkNodes(Problem, "Lower `maxmemory` to three quarters of the machine's memory.", func(n *Node) string {
+			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
 				"maxmemory is %s of %s, which leaves too little for buffers.", words.Bytes(n.MemoryLimit), words.Bytes(n.MemoryMachine))
 		}),
-		f.about(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
+		f.checkNodes(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
 			m := machines[n.MachineAt(n.Addr)]
-			return when(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
+			return textIf(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
 				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, words.Bytes(m.limits), words.Bytes(n.MemoryMachine))
 		}),
-		f.about(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
+		f.checkNodes(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
 			after := n.MemoryUsed + gains[n.Addr]
-			return when(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
+			return textIf(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
 				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", words.Bytes(after), words.Bytes(n.MemoryLimit))
 		}),
 	)
@@ -287,7 +287,7 @@ func memory(f *Facts) []Finding {
 
 // growthAfterNodeLoss returns, by address, the most bytes a node would take over if one other node were lost. The
 // survivors split the data by weight. If each zone holds one copy of each slot, the data stays in its zone.
-func (f *Facts) gains() map[string]int64 {
+func (f *Facts) growthAfterNodeLoss() map[string]int64 {
 	staying := slices.DeleteFunc(slices.Clone(f.Status.Nodes), func(n client.NodeStatus) bool { return n.State == client.StateDraining })
 	// Replicas are rebuilt only if enough nodes remain to hold them.
 	if len(f.Nodes) != len(f.Status.Nodes) || f.Status.Replicas == 0 || len(staying) <= f.Status.Replicas+1 {
@@ -320,15 +320,15 @@ func (f *Facts) gains() map[string]int64 {
 
 func disk(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = note(list, Problem, n.Addr, when(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Free up space on the disk, or repair it.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Free up space on the disk, or repair it.")
 	}
 	return list
 }
 
 func passwords(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = note(list, Problem, n.Addr, when(n.Open, "Other machines can read and write all keys without a password."), "Set `requirepass`.")
-		list = note(list, Problem, n.Addr, when(n.OpenBus, "The password does not protect the bus."), "Set the same `requirepass` on all nodes, of this version.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Other machines can read and write all keys without a password."), "Set `requirepass`.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the bus."), "Set the same `requirepass` on all nodes, of this version.")
 	}
 	return list
 }

@@ -24,7 +24,7 @@ type View struct {
 }
 
 // Source gives access to the local node.
-type Self struct {
+type Source struct {
 	Node          admin.Node
 	Root          fs.FS // the system's root directory
 	OpenFiles     int64
@@ -33,8 +33,8 @@ type Self struct {
 }
 
 // Register installs the "doctor" view and its RPC handler.
-func Offer(all *rpc.Registry, self Self) {
-	rpc.HandleTopic(all, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
+func Register(reg *rpc.Registry, self Source) {
+	rpc.HandleTopic(reg, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
 		st := self.Node.Stats()
 		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // only Linux has it
 		return Node{
@@ -42,8 +42,8 @@ func Offer(all *rpc.Registry, self Self) {
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 		}, nil
 	})
-	rpc.HandleView(all, name, func(ctx context.Context, _ struct{}) (View, error) {
-		said, topology := rpc.AskAll[Node](ctx, all, name, struct{}{}), self.Node.Topology()
+	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {
+		results, topology := rpc.AskAll[Node](ctx, reg, name, struct{}{}), self.Node.Topology()
 		f := &Facts{Slots: topology.Slots}
 		if err := json.Unmarshal(self.Node.StatusJSON(), &f.Status); err != nil {
 			return View{}, fmt.Errorf("reading the status: %w", err)
@@ -52,8 +52,8 @@ func Offer(all *rpc.Registry, self Self) {
 			f.Zones = append(f.Zones, topology.Nodes[i].Zone)
 		}
 		var answering []rpc.Member
-		for i := range said {
-			switch a := &said[i]; {
+		for i := range results {
+			switch a := &results[i]; {
 			case a.Err == nil:
 				a.Value.Addr = a.Addr
 				f.Nodes, answering = append(f.Nodes, a.Value), append(answering, a.Member)
@@ -63,9 +63,9 @@ func Offer(all *rpc.Registry, self Self) {
 				f.Silent = append(f.Silent, a.Addr)
 			}
 		}
-		for i, clock := range resources.Clocks(ctx, all, answering) {
+		for i, clock := range resources.Clocks(ctx, reg, answering) {
 			f.Nodes[i].Clock = clock
 		}
-		return View{Findings: Examine(f), Missing: rpc.Missing(said)}, nil
+		return View{Findings: Examine(f), Missing: rpc.Missing(results)}, nil
 	})
 }

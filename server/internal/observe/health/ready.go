@@ -23,14 +23,14 @@ const (
 
 // State is a snapshot of the inputs to a readiness check.
 type State struct {
-	Self      string // node ID
-	Listening bool   // the node accepts clients
-	Stopping  bool
-	Removed   bool
-	Leased    bool
-	Copying   bool           // the node has yet to fetch the cluster's scripts and functions
-	Leaving   int            // number of nodes that the leader reports as stopping
-	Status    *client.Status // must be read after Leased: a lease comes with a newer map
+	Self           string // node ID
+	Listening      bool   // the node accepts clients
+	Stopping       bool
+	Removed        bool
+	Leased         bool
+	SyncingScripts bool           // the node has yet to fetch the cluster's scripts and functions
+	Leaving        int            // number of nodes that the leader reports as stopping
+	Status         *client.Status // must be read after Leased: a lease comes with a newer map
 }
 
 // NotServing says why clients should not be sent to this node, or returns "".
@@ -55,7 +55,7 @@ func (s *State) reasons() (list []string) {
 	if why := s.NotServing(); why != "" {
 		return []string{why}
 	}
-	if s.Copying {
+	if s.SyncingScripts {
 		list = append(list, "this node is copying the scripts and functions")
 	}
 	add := func(n int, what string) {
@@ -72,32 +72,32 @@ func (s *State) reasons() (list []string) {
 
 // FallbackCheck reports whether a node has a lease and is the process listed in the local cluster map. It is used for
 // nodes without the "ready" RPC: older versions, and nodes that have just started.
-type Mapped func(ctx context.Context, id ring.NodeID) (bool, error)
+type FallbackCheck func(ctx context.Context, id ring.NodeID) (bool, error)
 
 // Checker runs a node's readiness checks. It is safe for concurrent use.
 type Checker struct {
-	look   func() State
-	others *rpc.Registry
-	mapped Mapped
-	turn   chan struct{} // serializes polls; concurrent ones would each need a connection to every node
+	state    func() State
+	others   *rpc.Registry
+	fallback FallbackCheck
+	sem      chan struct{} // serializes polls; concurrent ones would each need a connection to every node
 }
 
-type answer struct {
+type readyReply struct {
 	Ready bool `json:"ready"`
 }
 
 // New returns a Checker and registers the "ready" RPC handler. state must not block.
-func New(look func() State, others *rpc.Registry, mapped Mapped) *Checker {
-	rpc.HandleTopic(others, topic, func(context.Context, ring.NodeID, struct{}) (answer, error) {
-		s := look()
-		return answer{Ready: len(s.reasons()) == 0}, nil
+func New(state func() State, others *rpc.Registry, fallback FallbackCheck) *Checker {
+	rpc.HandleTopic(others, topic, func(context.Context, ring.NodeID, struct{}) (readyReply, error) {
+		s := state()
+		return readyReply{Ready: len(s.reasons()) == 0}, nil
 	})
-	return &Checker{look: look, others: others, mapped: mapped, turn: make(chan struct{}, 1)}
+	return &Checker{state: state, others: others, fallback: fallback, sem: make(chan struct{}, 1)}
 }
 
 // Node returns the reasons, if any, not to send clients to this node. It contacts no other node.
 func (c *Checker) Node() (reasons []string) {
-	s := c.look()
+	s := c.state()
 	if why := s.NotServing(); why != "" {
 		return []string{why}
 	}
@@ -106,34 +106,34 @@ func (c *Checker) Node() (reasons []string) {
 
 // Cluster returns the reasons, if any, not to restart the next node yet.
 func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
-	if s := c.look(); len(s.reasons()) > 0 {
+	if s := c.state(); len(s.reasons()) > 0 {
 		return s.reasons()
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	if reasons = c.ask(ctx); len(reasons) > 0 {
+	if reasons = c.pollNodes(ctx); len(reasons) > 0 {
 		return reasons
 	}
-	s := c.look() // check again: the fallback may have used a newer cluster map
+	s := c.state() // check again: the fallback may have used a newer cluster map
 	return s.reasons()
 }
 
-func (c *Checker) ask(ctx context.Context) (reasons []string) {
+func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.sem <- struct{}{}:
+		defer func() { <-c.sem }()
 	case <-ctx.Done():
 		return []string{"earlier checks are still waiting for other nodes"}
 	}
 	silent, unready := 0, 0
-	for _, said := range rpc.AskAll[answer](ctx, c.others, topic, struct{}{}) {
-		if errors.Is(said.Err, rpc.ErrOlder) {
-			said.Value.Ready, said.Err = c.mapped(ctx, said.ID)
+	for _, res := range rpc.AskAll[readyReply](ctx, c.others, topic, struct{}{}) {
+		if errors.Is(res.Err, rpc.ErrOlder) {
+			res.Value.Ready, res.Err = c.fallback(ctx, res.ID)
 		}
 		switch {
-		case said.Err != nil:
+		case res.Err != nil:
 			silent++
-		case !said.Value.Ready:
+		case !res.Value.Ready:
 			unready++
 		}
 	}

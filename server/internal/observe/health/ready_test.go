@@ -35,7 +35,7 @@ func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *rpc.TopicRequest) (*rp
 }
 
 // fallback consumes b's next reply.
-func (p *pair) mapped(ctx context.Context, id ring.NodeID) (bool, error) {
+func (p *pair) fallback(ctx context.Context, id ring.NodeID) (bool, error) {
 	reply, err := p.Ask(ctx, id, nil)
 	return err == nil && strings.Contains(string(reply.Body), "true"), err
 }
@@ -60,7 +60,7 @@ func TestChecker(t *testing.T) {
 		"a stopping node":         {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are stopping: 1"},
 		"unserved":                {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "slots that are not served: 2"},
 		"short of copies":         {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "slots that lack copies in sync: 3"},
-		"without functions":       {change: func(s *State) { s.Copying = true }, want: "copying the scripts"},
+		"without functions":       {change: func(s *State) { s.SyncingScripts = true }, want: "copying the scripts"},
 		"starting":                {change: func(s *State) { s.Listening = false }, want: "is starting", forNode: true},
 		"stopping":                {change: func(s *State) { s.Stopping = true }, want: "is stopping", forNode: true},
 		"removed":                 {change: func(s *State) { s.Removed = true }, want: "removed", forNode: true},
@@ -76,7 +76,7 @@ func TestChecker(t *testing.T) {
 					c.change(&s)
 				}
 				b := &pair{strings.Fields(c.other)}
-				checker := New(func() State { return s }, rpc.NewRegistry(rpc.Member{ID: "a"}, b), b.mapped)
+				checker := New(func() State { return s }, rpc.NewRegistry(rpc.Member{ID: "a"}, b), b.fallback)
 				if got := strings.Join(checker.Cluster(t.Context()), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 					t.Errorf("got %q, want %q", got, c.want)
 				}

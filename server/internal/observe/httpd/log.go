@@ -9,14 +9,14 @@ import (
 )
 
 // errorLog sends net/http's errors to the node's log, at most one per second, because clients can trigger them.
-func errorLog(to *slog.Logger) *log.Logger { return log.New(&complaints{log: to}, "", 0) }
+func errorLog(to *slog.Logger) *log.Logger { return log.New(&errorLogWriter{log: to}, "", 0) }
 
-type complaints struct {
+type errorLogWriter struct {
 	log  *slog.Logger
 	line seldom.Line
 }
 
-func (c *complaints) Write(p []byte) (int, error) {
+func (c *errorLogWriter) Write(p []byte) (int, error) {
 	if leftOut, due := c.line.Due(); due {
 		c.log.Warn("HTTP server error", "err", strings.TrimSpace(string(p)), "unlogged_before", leftOut)
 	}

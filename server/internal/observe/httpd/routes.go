@@ -15,12 +15,12 @@ type Readiness interface {
 
 // Routes is the root handler of the HTTP port.
 type Routes struct {
-	Metrics http.Handler
-	Page    http.Handler // gets all other paths and does its own access control
-	Ready   Readiness
-	Login   Login
-	Hosts   Hosts
-	Guesses *Guesses // shared with the dashboard
+	Metrics   http.Handler
+	Dashboard http.Handler // gets all other paths and does its own access control
+	Ready     Readiness
+	Login     Login
+	Hosts     Hosts
+	Limiter   *LoginLimiter // shared with the dashboard
 }
 
 // ServeHTTP routes a request by its path.
@@ -34,7 +34,7 @@ func (rt *Routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/readyz":
 		serve = rt.readyz
 	default:
-		rt.Page.ServeHTTP(w, r)
+		rt.Dashboard.ServeHTTP(w, r)
 		return
 	}
 	h := w.Header()
@@ -78,7 +78,7 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 	}
 	ok, wait := !rt.Login.PasswordSet(), 0
 	if user, password, given := credentials(r); given && !ok {
-		ok, wait = rt.Guesses.Try(w, r, func() bool { return rt.Login.CheckPassword(user, password) })
+		ok, wait = rt.Limiter.Try(w, r, func() bool { return rt.Login.CheckPassword(user, password) })
 	}
 	switch {
 	case wait > 0:

@@ -73,13 +73,13 @@ func (s *Server) Close() {
 
 // track enforces maxConns. For a new connection it runs on the accept goroutine, which thus waits for the eviction.
 func (s *Server) track(c net.Conn, state http.ConnState) {
-	if quiet := s.note(c, state); quiet != nil {
-		quiet.Close()
+	if idlest := s.updateConn(c, state); idlest != nil {
+		idlest.Close()
 	}
 }
 
 // updateConn records c's state, and returns the connection to evict, if any.
-func (s *Server) note(c net.Conn, state http.ConnState) (quiet net.Conn) {
+func (s *Server) updateConn(c net.Conn, state http.ConnState) (idlest net.Conn) {
 	s.conns.Lock()
 	defer s.conns.Unlock()
 	since := s.conns.since
@@ -92,13 +92,13 @@ func (s *Server) note(c net.Conn, state http.ConnState) (quiet net.Conn) {
 	case state == http.StateNew:
 		if len(since) >= maxConns {
 			for other, t := range since {
-				if quiet == nil || t.Before(since[quiet]) {
-					quiet = other
+				if idlest == nil || t.Before(since[idlest]) {
+					idlest = other
 				}
 			}
-			delete(since, quiet)
+			delete(since, idlest)
 		}
 		since[c] = time.Now()
 	}
-	return quiet
+	return idlest
 }

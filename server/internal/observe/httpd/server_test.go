@@ -27,17 +27,17 @@ func (p password) CheckPassword(user, given string) bool {
 	return user == "default" && given == string(p)
 }
 
-// shortOfCopies is a node that serves, in a cluster that is not ready.
-type shortOfCopies struct{}
+// underReplicated is a node that serves, in a cluster that is not ready.
+type underReplicated struct{}
 
-func (shortOfCopies) Node() []string                   { return nil }
-func (shortOfCopies) Cluster(context.Context) []string { return []string{"one", "two"} }
+func (underReplicated) Node() []string                   { return nil }
+func (underReplicated) Cluster(context.Context) []string { return []string{"one", "two"} }
 
 func routes(p password) *Routes {
 	says := func(text string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }
 	}
-	return &Routes{Metrics: says("figures"), Page: says("page"), Ready: shortOfCopies{}, Login: p, Guesses: new(Guesses), Hosts: ParseHosts("Cache.example, b.example:8000")}
+	return &Routes{Metrics: says("figures"), Dashboard: says("page"), Ready: underReplicated{}, Login: p, Limiter: new(LoginLimiter), Hosts: ParseHosts("Cache.example, b.example:8000")}
 }
 
 func TestRoutes(t *testing.T) {
@@ -146,7 +146,7 @@ func ask(t *testing.T, c net.Conn, header string) int {
 	return resp.StatusCode
 }
 
-func TestQuietConnectionsMakeRoom(t *testing.T) {
+func TestIdlestConnectionIsEvicted(t *testing.T) {
 	s, dial := serve(t, routes(""))
 	busy, first := dial(), dial()
 	for range 3 * maxConns {

@@ -21,12 +21,12 @@ type source struct {
 	Addr string      `json:"addr"`
 }
 
-func (s *source) clean() {
-	s.ID, s.Addr = ring.NodeID(readable(string(s.ID), maxName)), readable(s.Addr, maxName)
+func (s *source) sanitize() {
+	s.ID, s.Addr = ring.NodeID(escape(string(s.ID), maxName)), escape(s.Addr, maxName)
 }
 
 // matches reports whether name is the node's address, its port, or a prefix of its ID. "" matches every node.
-func (s *source) isNamed(name string) bool {
+func (s *source) matches(name string) bool {
 	const longestPort = 5 // a number of up to 5 digits is a port, even if an ID starts with it
 	if name != "" && len(name) <= longestPort && strings.Trim(name, "0123456789") == "" {
 		return strings.HasSuffix(s.Addr, ":"+name)
@@ -35,44 +35,44 @@ func (s *source) isNamed(name string) bool {
 }
 
 // backupStore holds the warnings of other nodes, and of earlier runs of this node.
-type copies struct {
+type backupStore struct {
 	mu   sync.Mutex // guards runs and what they point to
-	runs map[uint64]*copied
+	runs map[uint64]*backupRun
 }
 
-type copied struct {
+type backupRun struct {
 	source
-	shelf *shelf
-	end   place // position of the newest line
-	order int64 // sort key of the newest line
+	lines *lineStore
+	end   position // position of the newest line
+	order int64    // sort key of the newest line
 }
 
 // add stores the warnings and errors among lines.
-func (c *copies) add(from source, lines []*line) {
-	from.clean()
+func (c *backupStore) add(from source, lines []*line) {
+	from.sanitize()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range lines {
 		if l == nil || l.Level < levelWarn {
 			continue
 		}
-		l.clean()
+		l.sanitize()
 		r := c.runs[from.Run]
 		if r == nil {
-			c.makeRoom()
-			r = &copied{source: from, shelf: newShelf(warningBytes)}
+			c.evictIfFull()
+			r = &backupRun{source: from, lines: newLineStore(warningBytes)}
 			c.runs[from.Run] = r
 		}
-		r.shelf.add(l)
-		if l.Place.number() > r.end.number() {
-			r.end, r.order = l.Place, l.order()
+		r.lines.add(l)
+		if l.Pos.number() > r.end.number() {
+			r.end, r.order = l.Pos, l.sortKey()
 		}
 	}
 }
 
 // evictIfFull drops the oldest run of the node with the most runs, so that a node in a crash loop cannot displace the
 // others. The caller must hold c.mu.
-func (c *copies) makeRoom() {
+func (c *backupStore) evictIfFull() {
 	if len(c.runs) < maxRuns {
 		return
 	}
@@ -80,7 +80,7 @@ func (c *copies) makeRoom() {
 	for _, r := range c.runs {
 		runsOf[r.Addr]++
 	}
-	var victim *copied
+	var victim *backupRun
 	for _, r := range c.runs {
 		if victim == nil || runsOf[r.Addr] > runsOf[victim.Addr] || runsOf[r.Addr] == runsOf[victim.Addr] && r.order < victim.order {
 			victim = r
@@ -90,12 +90,12 @@ func (c *copies) makeRoom() {
 }
 
 // each calls fn for every run that matches q, with the unsorted lines after q's cursor.
-func (c *copies) each(q *question, fn func(from source, end place, lines []*line)) {
+func (c *backupStore) each(q *readRequest, fn func(from source, end position, lines []*line)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.runs {
-		if r.isNamed(q.Node) {
-			fn(r.source, r.end, r.shelf.after(q.After[r.Run].number(), q.Level))
+		if r.matches(q.Node) {
+			fn(r.source, r.end, r.lines.after(q.After[r.Run].number(), q.Level))
 		}
 	}
 }

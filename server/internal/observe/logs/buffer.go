@@ -11,41 +11,41 @@ import (
 )
 
 const (
-	bookBytes    = 1 << 20  // capacity for a node's own lines: about 5,000
+	bufferBytes  = 1 << 20  // capacity for a node's own lines: about 5,000
 	warningBytes = 64 << 10 // capacity for one run's warnings on a backup: about 300
 )
 
 // Buffer holds the recent log lines of this process. It is safe for concurrent use.
-type Book struct {
-	run    uint64        // random ID of this process, unique in the cluster
-	warned chan struct{} // signals a new warning; capacity 1
-	shared atomic.Pointer[Shared]
+type Buffer struct {
+	run     uint64        // random ID of this process, unique in the cluster
+	warned  chan struct{} // signals a new warning; capacity 1
+	service atomic.Pointer[Service]
 
 	mu struct {
 		sync.Mutex
-		all      *shelf
-		warnings *shelf // the lines to replicate to the backups
-		end      place
+		all      *lineStore
+		warnings *lineStore // the lines to replicate to the backups
+		end      position
 		order    int64 // sort key of the last line
 	}
 }
 
 // NewBuffer returns an empty Buffer.
-func NewBook() *Book {
-	b := &Book{run: rand.Uint64(), warned: make(chan struct{}, 1)}
-	b.mu.all, b.mu.warnings = newShelf(bookBytes), newShelf(warningBytes)
+func NewBuffer() *Buffer {
+	b := &Buffer{run: rand.Uint64(), warned: make(chan struct{}, 1)}
+	b.mu.all, b.mu.warnings = newLineStore(bufferBytes), newLineStore(warningBytes)
 	return b
 }
 
 // add assigns l its position and stores it.
-func (b *Book) add(l *line) {
-	l.clean()
+func (b *Buffer) add(l *line) {
+	l.sanitize()
 	b.mu.Lock()
 	for i := range l.Level + 1 {
 		b.mu.end[i]++
 	}
 	b.mu.order = max(l.Time, b.mu.order+1)
-	l.Place, l.Late = b.mu.end, b.mu.order-l.Time
+	l.Pos, l.Skew = b.mu.end, b.mu.order-l.Time
 	b.mu.all.add(l)
 	if l.Level >= levelWarn {
 		b.mu.warnings.add(l)
@@ -57,14 +57,14 @@ func (b *Book) add(l *line) {
 }
 
 // after calls [lineStore.after] under the lock, and also returns the position of the last line.
-func (b *Book) after(number uint64, least level) ([]*line, place) {
+func (b *Buffer) after(number uint64, minLevel level) ([]*line, position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.all.after(number, least), b.mu.end
+	return b.mu.all.after(number, minLevel), b.mu.end
 }
 
 // warningsAfter returns the warnings after line number, in order.
-func (b *Book) warningsAfter(number uint64) []*line {
+func (b *Buffer) warningsAfter(number uint64) []*line {
 	b.mu.Lock()
 	lines := b.mu.warnings.after(number, levelWarn)
 	b.mu.Unlock()
@@ -79,29 +79,29 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-type lastWordsKey struct{}
+type fatalKey struct{}
 
 // FatalContext marks the last line before the process exits. Logging with it waits briefly for the backups.
-func LastWords() context.Context {
-	return context.WithValue(context.Background(), lastWordsKey{}, true)
+func FatalContext() context.Context {
+	return context.WithValue(context.Background(), fatalKey{}, true)
 }
 
 // IsFatal reports whether ctx comes from [FatalContext].
-func AreLastWords(ctx context.Context) bool { return ctx.Value(lastWordsKey{}) != nil }
+func IsFatal(ctx context.Context) bool { return ctx.Value(fatalKey{}) != nil }
 
 // Handler is a slog.Handler that writes to a Buffer.
 type Handler struct {
-	book   *Book
-	least  slog.Leveler
-	attrs  [][2]string
-	prefix string // key prefix: the open groups, each followed by a dot
+	buf      *Buffer
+	minLevel slog.Leveler
+	attrs    [][2]string
+	prefix   string // key prefix: the open groups, each followed by a dot
 }
 
 // Handler returns a handler that writes lines of minLevel or higher to b.
-func (b *Book) Handler(least slog.Leveler) *Handler { return &Handler{book: b, least: least} }
+func (b *Buffer) Handler(minLevel slog.Leveler) *Handler { return &Handler{buf: b, minLevel: minLevel} }
 
 // Enabled implements slog.Handler.
-func (h *Handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.least.Level() }
+func (h *Handler) Enabled(_ context.Context, l slog.Level) bool { return l >= h.minLevel.Level() }
 
 // Handle implements slog.Handler.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
@@ -114,8 +114,8 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 		l.Attrs = h.appendAttr(l.Attrs, a)
 		return true
 	})
-	h.book.add(l)
-	if s := h.book.shared.Load(); s != nil && AreLastWords(ctx) {
+	h.buf.add(l)
+	if s := h.buf.service.Load(); s != nil && IsFatal(ctx) {
 		s.flush()
 	}
 	return nil

@@ -14,24 +14,24 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func newLog() (*Book, *slog.Logger) {
-	b := NewBook()
+func newLog() (*Buffer, *slog.Logger) {
+	b := NewBuffer()
 	return b, slog.New(b.Handler(slog.LevelInfo))
 }
 
-func linesOf(b *Book) []*line {
+func linesOf(b *Buffer) []*line {
 	lines, _ := b.after(0, levelDebug)
 	sortByNumber(lines)
 	return lines
 }
 
-func TestReadable(t *testing.T) {
+func TestEscape(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "", "plain <b>": "plain <b>", "größe 日本": "größe 日本", "\x1b[2J\r\n": `\x1b[2J\x0d\x0a`, "\xff\x7f": `\xff\x7f`,
 		"\u009b": `\xc2\x9b`, "\u202e": `\xe2\x80\xae`, "0123456789abcdef": "0123456789abcdef", "0123456789abcdefg": "0123456789abc...",
 		"0123456789ab日本": "0123456789ab...", "0123456789ab\n\n": "0123456789ab...",
 	} {
-		if got := readable(text, 16); got != want || readable(got, 16) != got {
+		if got := escape(text, 16); got != want || escape(got, 16) != got {
 			t.Errorf("%q is shown as %q, want %q", text, got, want)
 		}
 	}
@@ -96,11 +96,11 @@ func TestFloods(t *testing.T) {
 		flood.Wait()
 		last := text(0)
 		log.Warn(last)
-		if grown := heap() - before; grown > 2*bookBytes {
+		if grown := heap() - before; grown > 2*bufferBytes {
 			t.Errorf("%s: the buffer takes %d bytes", name, grown)
 		}
 		for _, lines := range [][]*line{linesOf(b), b.warningsAfter(0)} {
-			for _, want := range []string{"a script logs: something else", "a node is down", readable(last, maxValue)} {
+			for _, want := range []string{"a script logs: something else", "a node is down", escape(last, maxValue)} {
 				if !slices.ContainsFunc(lines, func(l *line) bool { return l.Message == want }) {
 					t.Errorf("%s: %.40q is gone", name, want)
 				}
@@ -119,9 +119,9 @@ func TestEndlessKinds(t *testing.T) {
 	for range 10_000 {
 		log.Warn(randomText(rng))
 	}
-	for _, s := range []*shelf{b.mu.all, b.mu.warnings} {
-		if s.size > s.most || len(s.kinds) > maxKinds+int(levels) || len(s.families) > len(s.kinds) {
-			t.Errorf("%d bytes of %d, %d kinds, %d families", s.size, s.most, len(s.kinds), len(s.families))
+	for _, s := range []*lineStore{b.mu.all, b.mu.warnings} {
+		if s.size > s.maxBytes || len(s.kinds) > maxKinds+int(levels) || len(s.families) > len(s.kinds) {
+			t.Errorf("%d bytes of %d, %d kinds, %d families", s.size, s.maxBytes, len(s.kinds), len(s.families))
 		}
 	}
 }

@@ -37,10 +37,10 @@ type cluster struct {
 
 type testNode struct {
 	rpc.Member
-	state  state
-	survey *rpc.Registry
-	shared *Shared
-	log    *slog.Logger
+	state    state
+	registry *rpc.Registry
+	service  *Service
+	log      *slog.Logger
 }
 
 func newCluster(t testing.TB, nodes int) *cluster {
@@ -57,21 +57,21 @@ func newCluster(t testing.TB, nodes int) *cluster {
 
 // start begins a new run of a node.
 func (c *cluster) start(i int) {
-	n, book, joined := c.nodes[i], NewBook(), make(chan struct{})
+	n, buf, joined := c.nodes[i], NewBuffer(), make(chan struct{})
 	s := rpc.NewRegistry(n.Member, c)
-	shared := Share(book, s, joined)
+	service := NewService(buf, s, joined)
 	c.mu.Lock()
-	n.state, n.survey, n.shared, n.log = up, s, shared, slog.New(book.Handler(slog.LevelDebug))
+	n.state, n.registry, n.service, n.log = up, s, service, slog.New(buf.Handler(slog.LevelDebug))
 	c.mu.Unlock()
 	close(joined)
-	c.t.Cleanup(shared.Close)
+	c.t.Cleanup(service.Close)
 }
 
 // set changes node i's state. A dead or down node stops without flushing.
 func (c *cluster) set(i int, s state) {
 	if s == dead || s == down {
-		c.nodes[i].shared.end()
-		c.nodes[i].shared.work.Wait()
+		c.nodes[i].service.cancel()
+		c.nodes[i].service.wg.Wait()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,7 +101,7 @@ func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) 
 	c.mu.Unlock()
 	switch n.state {
 	case up:
-		return n.survey.Answer(ctx, "", q)
+		return n.registry.Answer(ctx, "", q)
 	case hung:
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -115,7 +115,7 @@ func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) 
 func (c *cluster) view(at int, q Query) *View {
 	c.t.Helper()
 	query, _ := json.Marshal(q)
-	text, err := c.nodes[at].survey.View(context.Background(), viewName, query)
+	text, err := c.nodes[at].registry.View(context.Background(), viewName, query)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func (c *cluster) all(q Query) (lines []Line, cursor string) {
 }
 
 // render joins the messages, marking each gap with the number of lost lines in parentheses.
-func told(lines []Line) string {
+func render(lines []Line) string {
 	var words []string
 	for _, l := range lines {
 		if l.Lost > 0 {
@@ -161,7 +161,7 @@ func told(lines []Line) string {
 
 func (c *cluster) want(lines []Line, want string) {
 	c.t.Helper()
-	if got := told(lines); got != want {
+	if got := render(lines); got != want {
 		c.t.Errorf("the log has %q, want %q", got, want)
 	}
 }

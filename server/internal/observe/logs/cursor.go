@@ -19,7 +19,7 @@ var errCursor = errors.New(`"after" must be the cursor of an earlier answer, or 
 
 // cursor is a reader's position in each run. It holds no timestamps, because clocks differ and lines arrive late. It is
 // valid on every node, so a reader can switch nodes.
-type cursor map[uint64]place
+type cursor map[uint64]position
 
 // String encodes each run as an 8-byte ID followed by its position as varints, in base64.
 func (c cursor) String() string {
@@ -51,7 +51,7 @@ func parseCursor(text string) (cursor, error) {
 		if len(b) < runBytes || len(c) == maxCursorRuns {
 			return nil, errCursor
 		}
-		run, at := binary.LittleEndian.Uint64(b), place{}
+		run, at := binary.LittleEndian.Uint64(b), position{}
 		b = b[runBytes:]
 		for i := range at {
 			n, size := binary.Uvarint(b)
@@ -67,7 +67,7 @@ func parseCursor(text string) (cursor, error) {
 
 // trim enforces maxCursorRuns, first dropping the runs that no node reported. Below the limit such runs are kept,
 // because a hung node comes back with the same run.
-func (c cursor) trim(named map[uint64]*gathered) {
-	maps.DeleteFunc(c, func(run uint64, _ place) bool { return len(c) > maxCursorRuns && named[run] == nil })
-	maps.DeleteFunc(c, func(uint64, place) bool { return len(c) > maxCursorRuns })
+func (c cursor) trim(named map[uint64]*mergedRun) {
+	maps.DeleteFunc(c, func(run uint64, _ position) bool { return len(c) > maxCursorRuns && named[run] == nil })
+	maps.DeleteFunc(c, func(uint64, position) bool { return len(c) > maxCursorRuns })
 }

@@ -52,23 +52,23 @@ func levelOf(l slog.Level) level {
 
 // position locates a line in a run. For each level it counts the lines so far of that level or higher, so a reader that
 // filters by level can still count the lines it lost.
-type place [levels]uint64
+type position [levels]uint64
 
 // number returns the line number, counting all levels.
-func (p place) number() uint64 { return p[levelDebug] }
+func (p position) number() uint64 { return p[levelDebug] }
 
 // line is a log line. A stored line is sanitized and immutable.
 type line struct {
-	Place   place       `json:"n"`              // includes this line
+	Pos     position    `json:"n"`              // includes this line
 	Time    int64       `json:"t"`              // Unix time in microseconds
-	Late    int64       `json:"late,omitempty"` // added to Time to keep sortKey increasing
+	Skew    int64       `json:"late,omitempty"` // added to Time to keep sortKey increasing
 	Level   level       `json:"l"`
 	Message string      `json:"m"`
 	Attrs   [][2]string `json:"a,omitempty"`
 }
 
 // sortKey returns a timestamp that strictly increases within a run, even if the clock is set back.
-func (l *line) order() int64 { return l.Time + l.Late }
+func (l *line) sortKey() int64 { return l.Time + l.Skew }
 
 // size estimates the line's memory use in bytes.
 func (l *line) size() int {
@@ -80,34 +80,34 @@ func (l *line) size() int {
 }
 
 // sanitize escapes and truncates the line's text. It applies to both local and received lines.
-func (l *line) clean() {
+func (l *line) sanitize() {
 	l.Level = min(l.Level, levelError)
-	l.Message = readable(l.Message, maxValue)
-	room := maxText - len(l.Message)
+	l.Message = escape(l.Message, maxValue)
+	budget := maxText - len(l.Message)
 	for i := range l.Attrs {
 		a := &l.Attrs[i]
-		a[0] = readable(a[0], maxKey)
-		if room -= len(a[0]); i == maxAttrs || room < len(cutMark) {
+		a[0] = escape(a[0], maxKey)
+		if budget -= len(a[0]); i == maxAttrs || budget < len(cutMark) {
 			l.Attrs = append([][2]string(nil), l.Attrs[:i]...) // copy, so that the dropped attributes can be freed
 			return
 		}
-		a[1] = readable(a[1], min(room, maxValue))
-		room -= len(a[1])
+		a[1] = escape(a[1], min(budget, maxValue))
+		budget -= len(a[1])
 	}
 }
 
 // escape returns a copy of text that is safe for a terminal, truncated to maxBytes. Bytes that are not printable UTF-8
 // become \xNN. It is idempotent.
-func readable(text string, most int) string {
+func escape(text string, maxBytes int) string {
 	const hex = "0123456789abcdef"
 	plain := 0
-	for plain < len(text) && plain <= most && text[plain] >= ' ' && text[plain] <= '~' {
+	for plain < len(text) && plain <= maxBytes && text[plain] >= ' ' && text[plain] <= '~' {
 		plain++
 	}
-	if plain == len(text) && plain <= most {
+	if plain == len(text) && plain <= maxBytes {
 		return strings.Clone(text)
 	}
-	out := make([]byte, 0, min(len(text), most))
+	out := make([]byte, 0, min(len(text), maxBytes))
 	fits := 0 // longest prefix of out after which cutMark still fits
 	for text != "" {
 		r, n := utf8.DecodeRuneInString(text)
@@ -120,9 +120,9 @@ func readable(text string, most int) string {
 		}
 		text = text[n:]
 		switch {
-		case len(out) > most:
+		case len(out) > maxBytes:
 			return string(out[:fits]) + cutMark
-		case len(out) <= most-len(cutMark):
+		case len(out) <= maxBytes-len(cutMark):
 			fits = len(out)
 		}
 	}

@@ -16,10 +16,10 @@ const (
 )
 
 // lineStore holds one run's lines within a memory budget. It is not safe for concurrent use.
-type shelf struct {
-	most, size int // bytes
-	kinds      map[uint64]*kind
-	families   map[uint64]int // number of kinds per family
+type lineStore struct {
+	maxBytes, size int // bytes
+	kinds          map[uint64]*kind
+	families       map[uint64]int // number of kinds per family
 }
 
 // kind holds similar lines, sorted by line number.
@@ -30,8 +30,8 @@ type kind struct {
 	size        int // bytes
 }
 
-func newShelf(most int) *shelf {
-	return &shelf{most: most, kinds: map[uint64]*kind{}, families: map[uint64]int{}}
+func newLineStore(maxBytes int) *lineStore {
+	return &lineStore{maxBytes: maxBytes, kinds: map[uint64]*kind{}, families: map[uint64]int{}}
 }
 
 // keysOf hashes the family and the kind of a line, with FNV-1a.
@@ -51,7 +51,7 @@ func keysOf(l *line) (family, key uint64) {
 }
 
 // kindOf returns l's kind, creating it if needed.
-func (s *shelf) kindOf(l *line) *kind {
+func (s *lineStore) kindOf(l *line) *kind {
 	family, key := keysOf(l)
 	if k := s.kinds[key]; k != nil {
 		return k
@@ -73,29 +73,29 @@ func (s *shelf) kindOf(l *line) *kind {
 
 // find returns the index of line number in k.lines, or its insertion point.
 func (k *kind) find(number uint64) (at int, found bool) {
-	if n := len(k.lines); n == 0 || k.lines[n-1].Place.number() < number {
+	if n := len(k.lines); n == 0 || k.lines[n-1].Pos.number() < number {
 		return n, false
 	}
-	return slices.BinarySearchFunc(k.lines, number, func(l *line, number uint64) int { return cmp.Compare(l.Place.number(), number) })
+	return slices.BinarySearchFunc(k.lines, number, func(l *line, number uint64) int { return cmp.Compare(l.Pos.number(), number) })
 }
 
 // add stores l. It accepts lines out of order and ignores duplicates.
-func (s *shelf) add(l *line) {
+func (s *lineStore) add(l *line) {
 	k := s.kindOf(l)
-	at, found := k.find(l.Place.number())
+	at, found := k.find(l.Pos.number())
 	if found {
 		return
 	}
 	k.lines = slices.Insert(k.lines, at, l)
 	k.size += l.size()
 	s.size += l.size()
-	for s.size > s.most {
+	for s.size > s.maxBytes {
 		s.dropOldest(s.largest(k))
 	}
 }
 
 // largest returns the kind to evict from after a line was put in added. A new kind keeps its only line.
-func (s *shelf) largest(added *kind) *kind {
+func (s *lineStore) largest(added *kind) *kind {
 	if added.size > s.size/2 && len(added.lines) > 1 {
 		return added // fast path for floods
 	}
@@ -108,7 +108,7 @@ func (s *shelf) largest(added *kind) *kind {
 	return cmp.Or(largest, added)
 }
 
-func (s *shelf) dropOldest(k *kind) {
+func (s *lineStore) dropOldest(k *kind) {
 	size := k.lines[0].size()
 	k.size -= size
 	s.size -= size
@@ -123,9 +123,9 @@ func (s *shelf) dropOldest(k *kind) {
 }
 
 // after returns the lines of minLevel or higher after line number. The caller sorts them, outside its lock.
-func (s *shelf) after(number uint64, least level) (lines []*line) {
+func (s *lineStore) after(number uint64, minLevel level) (lines []*line) {
 	for _, k := range s.kinds {
-		if k.level >= least {
+		if k.level >= minLevel {
 			at, found := k.find(number)
 			if found {
 				at++
@@ -137,5 +137,5 @@ func (s *shelf) after(number uint64, least level) (lines []*line) {
 }
 
 func sortByNumber(lines []*line) {
-	slices.SortFunc(lines, func(a, b *line) int { return cmp.Compare(a.Place.number(), b.Place.number()) })
+	slices.SortFunc(lines, func(a, b *line) int { return cmp.Compare(a.Pos.number(), b.Pos.number()) })
 }

@@ -8,10 +8,10 @@ import (
 )
 
 // maxReplyBytes bounds the in-memory size of the lines in one reply. JSON can expand text sixfold.
-const maxAnswerBytes = rpc.MaxAnswer / 7
+const maxReplyBytes = rpc.MaxAnswer / 7
 
 // readRequest asks a node for its own lines and for the warnings it backs up for others.
-type question struct {
+type readRequest struct {
 	After  cursor `json:"after,omitempty"`
 	Since  int64  `json:"since,omitempty"` // Unix time in microseconds
 	Level  level  `json:"level"`
@@ -21,7 +21,7 @@ type question struct {
 	Newest bool   `json:"newest,omitempty"` // if not all lines fit, prefer the newest to the oldest
 }
 
-type answer struct {
+type readReply struct {
 	Runs []runLines `json:"runs"`
 	More bool       `json:"more,omitempty"` // some lines did not fit
 	// Edge is the sort key of the last line that fit. The caller must drop other nodes' lines beyond it, or this node's
@@ -32,26 +32,26 @@ type answer struct {
 // runLines holds one run's lines in a readReply.
 type runLines struct {
 	source
-	Own   bool    `json:"own,omitempty"` // the run is the replying process
-	End   place   `json:"end"`           // position of the newest known line, regardless of filters
-	Lines []found `json:"lines,omitempty"`
+	Own   bool        `json:"own,omitempty"` // the run is the replying process
+	End   position    `json:"end"`           // position of the newest known line, regardless of filters
+	Lines []replyLine `json:"lines,omitempty"`
 }
 
-type found struct {
+type replyLine struct {
 	line
 	Lost uint64 `json:"lost,omitempty"` // lines of the requested levels missing just before this one
 }
 
 // read serves a readRequest from any node, including this one.
-func (s *Shared) answer(q *question) *answer {
+func (s *Service) read(q *readRequest) *readReply {
 	q.Level = min(q.Level, levelError)
-	a := &answer{}
+	a := &readReply{}
 	var held [][]*line // parallel to a.Runs
-	if s.self.isNamed(q.Node) {
-		lines, end := s.book.after(q.After[s.self.Run].number(), q.Level)
+	if s.self.matches(q.Node) {
+		lines, end := s.buf.after(q.After[s.self.Run].number(), q.Level)
 		a.Runs, held = append(a.Runs, runLines{source: s.self, Own: true, End: end}), append(held, lines)
 	}
-	s.copies.each(q, func(from source, end place, lines []*line) {
+	s.backups.each(q, func(from source, end position, lines []*line) {
 		a.Runs, held = append(a.Runs, runLines{source: from, End: end}), append(held, lines)
 	})
 
@@ -66,32 +66,32 @@ func (s *Shared) answer(q *question) *answer {
 		before := q.After[a.Runs[run].Run]
 		for _, l := range lines {
 			if l.Time >= q.Since {
-				all = append(all, candidate{l, run, lostBetween(before, l.Place, q.Level)})
+				all = append(all, candidate{l, run, lostBetween(before, l.Pos, q.Level)})
 			}
-			before = l.Place
+			before = l.Pos
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.order(), b.order()) })
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.sortKey(), b.sortKey()) })
 	if q.Newest {
 		slices.Reverse(all)
 	}
-	room := min(q.Bytes, maxAnswerBytes)
+	budget := min(q.Bytes, maxReplyBytes)
 	for i, c := range all {
-		if room -= c.size(); i > 0 && (i >= q.Limit || room < 0) {
+		if budget -= c.size(); i > 0 && (i >= q.Limit || budget < 0) {
 			if a.More = true; !q.Newest || i < q.Limit {
-				a.Edge = all[i-1].order()
+				a.Edge = all[i-1].sortKey()
 			}
 			break
 		}
-		a.Runs[c.run].Lines = append(a.Runs[c.run].Lines, found{*c.line, c.lost})
+		a.Runs[c.run].Lines = append(a.Runs[c.run].Lines, replyLine{*c.line, c.lost})
 	}
 	return a
 }
 
 // lostBetween returns the number of lines of minLevel or higher strictly between two positions.
-func lostBetween(before, at place, least level) uint64 {
-	if at[least] <= before[least] {
+func lostBetween(before, at position, minLevel level) uint64 {
+	if at[minLevel] <= before[minLevel] {
 		return 0
 	}
-	return at[least] - before[least] - 1
+	return at[minLevel] - before[minLevel] - 1
 }

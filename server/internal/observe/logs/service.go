@@ -21,49 +21,49 @@ const (
 
 const (
 	// backupCount nodes store a node's warnings: the next reachable ones in ID order.
-	keepers = 3
+	backupCount = 3
 	// After each send, a backup gets nothing for sendPause plus pausePerByte per byte sent. A single warning thus
 	// leaves immediately, while a flood is limited to 128 kB/s per backup.
-	parcelPause  = 5 * time.Millisecond
+	sendPause    = 5 * time.Millisecond
 	pausePerByte = 8 * time.Microsecond
 	// Bounds of the exponential backoff while too few backups are reachable.
 	firstRetry   = time.Second
 	longestRetry = time.Minute
 	// flushTimeout is how long an exiting node waits for its backups.
-	lastWordsPatience = 250 * time.Millisecond
+	flushTimeout = 250 * time.Millisecond
 )
 
 // Service connects a Buffer to the cluster.
-type Shared struct {
-	book   *Book
-	node   *rpc.Registry
-	self   source
-	copies copies
+type Service struct {
+	buf     *Buffer
+	node    *rpc.Registry
+	self    source
+	backups backupStore
 
-	end  context.CancelFunc
-	work sync.WaitGroup
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 }
 
-type parcel struct {
+type backupRequest struct {
 	From  source  `json:"from"`
 	Lines []*line `json:"lines"`
 }
 
 // NewService registers the "logs" view and its RPC handlers, and starts replicating b's warnings. The caller closes
 // joined when the cluster's members are known.
-func Share(b *Book, n *rpc.Registry, joined <-chan struct{}) *Shared {
+func NewService(b *Buffer, n *rpc.Registry, joined <-chan struct{}) *Service {
 	ctx, end := context.WithCancel(context.Background())
-	s := &Shared{book: b, node: n, self: source{b.run, n.Self().ID, n.Self().Addr}, end: end}
-	s.copies.runs = map[uint64]*copied{}
-	rpc.HandleTopic(n, topicRead, func(_ context.Context, _ ring.NodeID, q question) (*answer, error) { return s.answer(&q), nil })
-	rpc.HandleTopic(n, topicKeep, func(_ context.Context, _ ring.NodeID, p parcel) (struct{}, error) {
-		s.keep(p.From, p.Lines)
+	s := &Service{buf: b, node: n, self: source{b.run, n.Self().ID, n.Self().Addr}, cancel: end}
+	s.backups.runs = map[uint64]*backupRun{}
+	rpc.HandleTopic(n, topicRead, func(_ context.Context, _ ring.NodeID, q readRequest) (*readReply, error) { return s.read(&q), nil })
+	rpc.HandleTopic(n, topicKeep, func(_ context.Context, _ ring.NodeID, p backupRequest) (struct{}, error) {
+		s.storeBackup(p.From, p.Lines)
 		return struct{}{}, nil
 	})
 	rpc.HandleView(n, viewName, s.view)
-	b.shared.Store(s)
-	s.work.Go(func() { s.passOn(ctx) })
-	s.work.Go(func() {
+	b.service.Store(s)
+	s.wg.Go(func() { s.replicate(ctx) })
+	s.wg.Go(func() {
 		select {
 		case <-joined:
 			signal(b.warned)
@@ -75,21 +75,21 @@ func Share(b *Book, n *rpc.Registry, joined <-chan struct{}) *Shared {
 }
 
 // Close stops the service and flushes the remaining warnings to the backups.
-func (s *Shared) Close() {
-	s.book.shared.CompareAndSwap(s, nil)
-	s.end()
-	s.work.Wait()
+func (s *Service) Close() {
+	s.buf.service.CompareAndSwap(s, nil)
+	s.cancel()
+	s.wg.Wait()
 	s.flush()
 }
 
-func (s *Shared) keep(from source, lines []*line) {
+func (s *Service) storeBackup(from source, lines []*line) {
 	if from.Run != s.self.Run {
-		s.copies.add(from, lines)
+		s.backups.add(from, lines)
 	}
 }
 
 // others returns the other members in circular ID order, starting after this node.
-func (s *Shared) others() []rpc.Member {
+func (s *Service) others() []rpc.Member {
 	all := s.node.Members()
 	slices.SortFunc(all, func(a, b rpc.Member) int { return cmp.Compare(a.ID, b.ID) })
 	self := slices.IndexFunc(all, func(m rpc.Member) bool { return m.ID == s.self.ID })
@@ -99,16 +99,16 @@ func (s *Shared) others() []rpc.Member {
 // firstUp returns the first backupCount members that are not down.
 func firstUp(members []rpc.Member) []rpc.Member {
 	members = slices.DeleteFunc(members, func(m rpc.Member) bool { return m.Down })
-	return members[:min(len(members), keepers)]
+	return members[:min(len(members), backupCount)]
 }
 
 // fetch refills the backup store at startup with all warnings held by the preceding nodes. Otherwise a rolling restart
 // would lose every warning.
-func (s *Shared) fetch(ctx context.Context) {
+func (s *Service) fetch(ctx context.Context) {
 	before := s.others()
 	slices.Reverse(before)
 	for _, m := range firstUp(before) {
-		a, err := rpc.Ask[answer](ctx, s.node, m, topicRead, &question{Level: levelWarn, Limit: maxLimit, Bytes: maxAnswerBytes, Newest: true})
+		a, err := rpc.Ask[readReply](ctx, s.node, m, topicRead, &readRequest{Level: levelWarn, Limit: maxLimit, Bytes: maxReplyBytes, Newest: true})
 		if err != nil {
 			continue // the other nodes hold mostly the same lines
 		}
@@ -117,23 +117,23 @@ func (s *Shared) fetch(ctx context.Context) {
 			for i := range r.Lines {
 				lines[i] = new(r.Lines[i].line) // copy, so that one line does not pin the whole reply
 			}
-			s.keep(r.source, lines)
+			s.storeBackup(r.source, lines)
 		}
 	}
 }
 
 // flush sends all warnings to the backups, waiting at most flushTimeout.
-func (s *Shared) flush() {
-	lines := s.book.warningsAfter(0)
+func (s *Service) flush() {
+	lines := s.buf.warningsAfter(0)
 	if len(lines) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lastWordsPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	others := s.others()
 	var sent sync.WaitGroup
 	var tried atomic.Int64
-	for range keepers {
+	for range backupCount {
 		sent.Go(func() { // on failure, try the next node
 			for i := tried.Add(1) - 1; i < int64(len(others)) && ctx.Err() == nil; i = tried.Add(1) - 1 {
 				if s.send(ctx, others[i], lines) == nil {
@@ -145,40 +145,40 @@ func (s *Shared) flush() {
 	sent.Wait()
 }
 
-func (s *Shared) send(ctx context.Context, to rpc.Member, lines []*line) error {
-	_, err := rpc.Ask[struct{}](ctx, s.node, to, topicKeep, parcel{s.self, lines})
+func (s *Service) send(ctx context.Context, to rpc.Member, lines []*line) error {
+	_, err := rpc.Ask[struct{}](ctx, s.node, to, topicKeep, backupRequest{s.self, lines})
 	return err
 }
 
 // backupState is the replication progress of one backup node.
-type keeper struct {
-	has    uint64 // number of the last acknowledged warning
+type backupState struct {
+	acked  uint64 // number of the last acknowledged warning
 	busy   bool   // a send, or the pause after it, is in progress
 	failed bool   // the next node substitutes for it until the retry
 }
 
 // delivery is the result of a send to a backup.
 type delivery struct {
-	to   *keeper
+	to   *backupState
 	last uint64 // number of the last line sent
 	err  error
 }
 
 // replicate sends new warnings to the backups until ctx ends. Each backup proceeds independently, so a hung one delays
 // no other. Failures are not logged, because that warning would need replicating too.
-func (s *Shared) passOn(ctx context.Context) {
-	known := map[ring.NodeID]*keeper{}
+func (s *Service) replicate(ctx context.Context) {
+	known := map[ring.NodeID]*backupState{}
 	delivered := make(chan delivery)
 	var retry <-chan time.Time
 	wait := firstRetry
-	for warned := s.book.warned; ; {
+	for warned := s.buf.warned; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-warned:
 		case d := <-delivered:
 			if d.to.busy, d.to.failed = false, d.err != nil; d.err == nil {
-				d.to.has = d.last
+				d.to.acked = d.last
 			}
 		case <-retry:
 			retry, wait = nil, min(2*wait, longestRetry)
@@ -187,7 +187,7 @@ func (s *Shared) passOn(ctx context.Context) {
 			}
 		}
 		idle, busy, enough := s.dispatch(ctx, known, delivered)
-		if warned = s.book.warned; idle == 0 && busy > 0 {
+		if warned = s.buf.warned; idle == 0 && busy > 0 {
 			warned = nil // a flood must not wake this goroutine for each line
 		}
 		switch {
@@ -196,7 +196,7 @@ func (s *Shared) passOn(ctx context.Context) {
 		case enough && busy == 0:
 			wait = firstRetry
 		}
-		if idle+busy == 0 && !pause(ctx, 10*parcelPause) { // throttle wake-ups when there are no backups
+		if idle+busy == 0 && !pause(ctx, 10*sendPause) { // throttle wake-ups when there are no backups
 			return
 		}
 	}
@@ -204,22 +204,22 @@ func (s *Shared) passOn(ctx context.Context) {
 
 // dispatch starts a send to each idle backup that is behind. It returns the number of idle and busy backups afterwards,
 // and whether there are enough backups.
-func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, delivered chan<- delivery) (idle, busy int, enough bool) {
+func (s *Service) dispatch(ctx context.Context, known map[ring.NodeID]*backupState, delivered chan<- delivery) (idle, busy int, enough bool) {
 	others := s.others()
-	maps.DeleteFunc(known, func(id ring.NodeID, _ *keeper) bool {
+	maps.DeleteFunc(known, func(id ring.NodeID, _ *backupState) bool {
 		return !slices.ContainsFunc(others, func(m rpc.Member) bool { return m.ID == id })
 	})
-	needed := min(keepers, len(others))
+	needed := min(backupCount, len(others))
 	for _, m := range firstUp(slices.DeleteFunc(others, func(m rpc.Member) bool { return known[m.ID] != nil && known[m.ID].failed })) {
 		k := known[m.ID]
 		if k == nil {
-			k = &keeper{}
+			k = &backupState{}
 			known[m.ID] = k
 		}
 		if !k.busy {
-			if lines := s.book.warningsAfter(k.has); len(lines) > 0 {
+			if lines := s.buf.warningsAfter(k.acked); len(lines) > 0 {
 				k.busy = true
-				s.work.Go(func() { s.deliver(ctx, m, k, lines, delivered) })
+				s.wg.Go(func() { s.deliver(ctx, m, k, lines, delivered) })
 			}
 		}
 		if k.busy {
@@ -232,10 +232,10 @@ func (s *Shared) dispatch(ctx context.Context, known map[ring.NodeID]*keeper, de
 }
 
 // deliver sends lines, waits out the rate limit, and reports the result on delivered.
-func (s *Shared) deliver(ctx context.Context, to rpc.Member, k *keeper, lines []*line, delivered chan<- delivery) {
-	d := delivery{k, lines[len(lines)-1].Place.number(), s.send(ctx, to, lines)}
+func (s *Service) deliver(ctx context.Context, to rpc.Member, k *backupState, lines []*line, delivered chan<- delivery) {
+	d := delivery{k, lines[len(lines)-1].Pos.number(), s.send(ctx, to, lines)}
 	if d.err == nil {
-		rest := parcelPause
+		rest := sendPause
 		for _, l := range lines {
 			rest += time.Duration(l.size()) * pausePerByte
 		}

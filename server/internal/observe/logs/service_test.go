@@ -9,7 +9,7 @@ import (
 )
 
 // advance moves the synctest clock forward by d and waits until all goroutines are idle.
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
@@ -18,7 +18,7 @@ func pass(d time.Duration) {
 func inCluster(t *testing.T, nodes int, test func(t *testing.T, c *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nodes)
-		pass(time.Second)
+		advance(time.Second)
 		test(t, c)
 	})
 }
@@ -31,7 +31,7 @@ func TestWarningsOutliveTheirNode(t *testing.T) {
 			log.Warn("first")
 			log.Info("chat")
 			log.Error("last")
-			pass(time.Second)
+			advance(time.Second)
 			c.want(c.view(1, Query{}).Lines, "first chat last")
 			c.set(0, down)
 			for at := 1; at < nodes; at++ {
@@ -45,7 +45,7 @@ func TestWarningsOutliveTheirNode(t *testing.T) {
 			for i := range nodes {
 				c.set(i, dead)
 				c.start(i)
-				pass(time.Second)
+				advance(time.Second)
 			}
 			c.nodes[0].log.Info("anew")
 			c.want(c.view(0, Query{Node: "7000"}).Lines, "first (1) last anew")
@@ -53,29 +53,29 @@ func TestWarningsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-func TestQuietNodesSayNothing(t *testing.T) {
+func TestOnlyWarningsAreReplicated(t *testing.T) {
 	inCluster(t, 6, func(t *testing.T, c *cluster) {
 		before, _ := c.traffic()
 		c.nodes[0].log.Info("chat")
-		pass(time.Hour)
+		advance(time.Hour)
 		c.nodes[0].log.Warn("one")
-		pass(time.Hour)
-		if calls, _ := c.traffic(); calls-before != keepers {
+		advance(time.Hour)
+		if calls, _ := c.traffic(); calls-before != backupCount {
 			t.Errorf("%d calls for one warning", calls-before)
 		}
 	})
 }
 
 // The next node substitutes for an unreachable backup, and a hung backup delays no other.
-func TestKeepersThatFail(t *testing.T) {
+func TestBackupsThatFail(t *testing.T) {
 	inCluster(t, 5, func(_ *testing.T, c *cluster) {
 		c.set(1, hung)
 		c.set(2, older)
 		c.set(3, dead)
 		c.nodes[0].log.Warn("one")
-		pass(100 * time.Millisecond)
+		advance(100 * time.Millisecond)
 		c.nodes[0].log.Warn("two")
-		pass(100 * time.Millisecond)
+		advance(100 * time.Millisecond)
 		c.set(0, dead)
 		v := c.view(4, Query{})
 		c.want(v.Lines, "one two")
@@ -86,24 +86,24 @@ func TestKeepersThatFail(t *testing.T) {
 }
 
 // An unreachable backup is retried with backoff, and catches up without needing a new warning.
-func TestKeeperComesBack(t *testing.T) {
+func TestBackupCatchesUp(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.set(1, hung)
 		before, _ := c.traffic()
 		c.nodes[0].log.Warn("one")
-		pass(time.Hour)
+		advance(time.Hour)
 		if calls, _ := c.traffic(); calls-before > 70 {
 			t.Errorf("%d calls in an hour", calls-before)
 		}
 		c.set(1, up)
-		pass(2 * longestRetry)
+		advance(2 * longestRetry)
 		c.set(0, down)
 		c.want(c.view(1, Query{}).Lines, "one")
 	})
 }
 
 // A fatal line is on a backup when the log call returns, despite rate limiting and failing backups.
-func TestLastWords(t *testing.T) {
+func TestFatalLineIsFlushed(t *testing.T) {
 	inCluster(t, 5, func(t *testing.T, c *cluster) {
 		c.set(1, hung)
 		c.set(2, dead)
@@ -113,8 +113,8 @@ func TestLastWords(t *testing.T) {
 		}
 		synctest.Wait()
 		began := time.Now()
-		c.nodes[0].log.ErrorContext(LastWords(), "farewell")
-		if took := time.Since(began); took > lastWordsPatience {
+		c.nodes[0].log.ErrorContext(FatalContext(), "farewell")
+		if took := time.Since(began); took > flushTimeout {
 			t.Errorf("it took %v", took)
 		}
 		c.set(0, dead)
@@ -133,10 +133,10 @@ func TestFloodOfWarnings(t *testing.T) {
 				c.nodes[0].log.Warn("rare")
 			}
 			if i%perMilli == 0 {
-				pass(time.Millisecond)
+				advance(time.Millisecond)
 			}
 		}
-		pass(time.Second)
+		advance(time.Second)
 		if _, bytes := c.traffic(); bytes-before > (seconds+1)*128<<10 {
 			t.Errorf("%d bytes were sent", bytes-before)
 		}
@@ -146,7 +146,7 @@ func TestFloodOfWarnings(t *testing.T) {
 		for _, l := range lines {
 			total += l.Lost
 		}
-		if text := told(lines); total != seconds*1000*perMilli+1 || !strings.Contains(text, " rare (") || !strings.HasSuffix(text, " 50999") {
+		if text := render(lines); total != seconds*1000*perMilli+1 || !strings.Contains(text, " rare (") || !strings.HasSuffix(text, " 50999") {
 			t.Errorf("%d lines are shown or lost: %s", total, text)
 		}
 	})
@@ -156,17 +156,17 @@ func TestFloodOfWarnings(t *testing.T) {
 func TestCrashLoop(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].log.Warn("precious")
-		pass(time.Second)
+		advance(time.Second)
 		c.set(0, down)
 		for i := range 3 * maxRuns {
 			c.nodes[1].log.Warn(fmt.Sprint("start ", i))
-			pass(time.Second)
+			advance(time.Second)
 			c.set(1, dead)
 			c.start(1)
 		}
 		c.set(1, down)
 		lines := c.view(2, Query{}).Lines
-		if text := told(lines); len(lines) != maxRuns || !strings.HasPrefix(text, "precious ") || !strings.HasSuffix(text, fmt.Sprint(" ", 3*maxRuns-1)) {
+		if text := render(lines); len(lines) != maxRuns || !strings.HasPrefix(text, "precious ") || !strings.HasSuffix(text, fmt.Sprint(" ", 3*maxRuns-1)) {
 			t.Errorf("%d lines: %s", len(lines), text)
 		}
 	})

@@ -50,10 +50,10 @@ type Line struct {
 }
 
 // request validates q and builds the request to send to each node. nodes is the cluster size.
-func (q *Query) question(nodes int) (*question, error) {
-	least := slices.Index(levelNames[:], cmp.Or(q.Level, levelNames[levelDebug]))
+func (q *Query) request(nodes int) (*readRequest, error) {
+	minLevel := slices.Index(levelNames[:], cmp.Or(q.Level, levelNames[levelDebug]))
 	switch {
-	case least < 0:
+	case minLevel < 0:
 		return nil, fmt.Errorf(`%w: "level" must be debug, info, warn or error`, rpc.ErrQuery)
 	case q.Limit < 0:
 		return nil, fmt.Errorf(`%w: "limit" must not be negative`, rpc.ErrQuery)
@@ -66,30 +66,30 @@ func (q *Query) question(nodes int) (*question, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrQuery, err)
 	}
-	return &question{
-		After: after, Since: q.SinceMS * 1000, Level: level(least), Node: q.Node, Newest: q.After == "",
+	return &readRequest{
+		After: after, Since: q.SinceMS * 1000, Level: level(minLevel), Node: q.Node, Newest: q.After == "",
 		Limit: min(cmp.Or(q.Limit, defaultLimit), maxLimit), Bytes: viewBytes / nodes,
 	}, nil
 }
 
 // view asks all nodes, and merges their lines.
-func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
-	q, err := query.question(len(s.node.Members()))
+func (s *Service) view(ctx context.Context, query Query) (*View, error) {
+	q, err := query.request(len(s.node.Members()))
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now()
-	all := rpc.AskAll[answer](ctx, s.node, topicRead, q)
+	all := rpc.AskAll[readReply](ctx, s.node, topicRead, q)
 	v := merge(q, all)
 	v.TimeUS = now.UnixMicro()
 	known := q.Node == "" || len(q.After) > 0 // following a node must not fail after its removal
-	var meant []rpc.Result[answer]
-	for _, said := range all {
-		v.Nodes = append(v.Nodes, said.Addr)
-		if (&source{ID: said.ID, Addr: said.Addr}).isNamed(q.Node) {
-			meant = append(meant, said)
+	var meant []rpc.Result[readReply]
+	for _, res := range all {
+		v.Nodes = append(v.Nodes, res.Addr)
+		if (&source{ID: res.ID, Addr: res.Addr}).matches(q.Node) {
+			meant = append(meant, res)
 		}
-		known = known || len(meant) > 0 || len(said.Value.Runs) > 0
+		known = known || len(meant) > 0 || len(res.Value.Runs) > 0
 	}
 	if !known {
 		return nil, fmt.Errorf("%w: there is no node %q", rpc.ErrQuery, q.Node)
@@ -99,16 +99,16 @@ func (s *Shared) view(ctx context.Context, query Query) (*View, error) {
 }
 
 // mergedRun holds one run's lines from all nodes.
-type gathered struct {
+type mergedRun struct {
 	source
 	own   bool // the process that logged the lines has replied
-	end   place
-	lines []*found
+	end   position
+	lines []*replyLine
 }
 
 // gather groups the lines of all replies by run.
-func gather(all []rpc.Result[answer]) map[uint64]*gathered {
-	runs := map[uint64]*gathered{}
+func gather(all []rpc.Result[readReply]) map[uint64]*mergedRun {
+	runs := map[uint64]*mergedRun{}
 	for i := range all {
 		if all[i].Err != nil {
 			continue
@@ -116,12 +116,12 @@ func gather(all []rpc.Result[answer]) map[uint64]*gathered {
 		for _, r := range all[i].Value.Runs {
 			g := runs[r.Run]
 			if g == nil {
-				g = &gathered{}
+				g = &mergedRun{}
 				runs[r.Run] = g
 			}
 			if r.Own || !g.own && r.End.number() >= g.end.number() {
 				g.source, g.own, g.end = r.source, r.Own, r.End
-				g.clean()
+				g.sanitize()
 			}
 			for k := range r.Lines {
 				g.lines = append(g.lines, &r.Lines[k])
@@ -133,27 +133,27 @@ func gather(all []rpc.Result[answer]) map[uint64]*gathered {
 
 // dedup sorts and deduplicates the lines, counting as lost only those that no node has. A backup that replied later
 // than the source may have a newer warning. That is left for the next view, or the lines before it would seem lost.
-func (g *gathered) settle(least level) {
-	g.lines = slices.DeleteFunc(g.lines, func(f *found) bool { return f.Place.number() > g.end.number() })
-	slices.SortFunc(g.lines, func(a, b *found) int {
-		return cmp.Or(cmp.Compare(a.Place.number(), b.Place.number()), cmp.Compare(a.Lost, b.Lost))
+func (g *mergedRun) dedup(minLevel level) {
+	g.lines = slices.DeleteFunc(g.lines, func(f *replyLine) bool { return f.Pos.number() > g.end.number() })
+	slices.SortFunc(g.lines, func(a, b *replyLine) int {
+		return cmp.Or(cmp.Compare(a.Pos.number(), b.Pos.number()), cmp.Compare(a.Lost, b.Lost))
 	})
-	g.lines = slices.CompactFunc(g.lines, func(a, b *found) bool { return a.Place.number() == b.Place.number() })
+	g.lines = slices.CompactFunc(g.lines, func(a, b *replyLine) bool { return a.Pos.number() == b.Pos.number() })
 	for i := 1; i < len(g.lines); i++ {
-		g.lines[i].Lost = min(g.lines[i].Lost, lostBetween(g.lines[i-1].Place, g.lines[i].Place, least))
+		g.lines[i].Lost = min(g.lines[i].Lost, lostBetween(g.lines[i-1].Pos, g.lines[i].Pos, minLevel))
 	}
 }
 
 // merge builds a view's lines and cursor from the replies to q.
-func merge(q *question, all []rpc.Result[answer]) *View {
+func merge(q *readRequest, all []rpc.Result[readReply]) *View {
 	type entry struct {
-		*found
-		of *gathered
+		*replyLine
+		of *mergedRun
 	}
 	var entries []entry
 	runs := gather(all)
 	for _, g := range runs {
-		g.settle(q.Level)
+		g.dedup(q.Level)
 		for _, f := range g.lines {
 			entries = append(entries, entry{f, g})
 		}
@@ -163,11 +163,11 @@ func merge(q *question, all []rpc.Result[answer]) *View {
 		a := &all[i].Value
 		v.More = v.More || a.More
 		if a.Edge != 0 {
-			entries = slices.DeleteFunc(entries, func(e entry) bool { return q.Newest && e.order() < a.Edge || !q.Newest && e.order() > a.Edge })
+			entries = slices.DeleteFunc(entries, func(e entry) bool { return q.Newest && e.sortKey() < a.Edge || !q.Newest && e.sortKey() > a.Edge })
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.order(), b.order()), cmp.Compare(a.of.Run, b.of.Run))
+		return cmp.Or(cmp.Compare(a.sortKey(), b.sortKey()), cmp.Compare(a.of.Run, b.of.Run))
 	})
 	if over := max(len(entries)-q.Limit, 0); q.Newest {
 		entries = entries[over:]
@@ -179,8 +179,8 @@ func merge(q *question, all []rpc.Result[answer]) *View {
 	next := cursor{}
 	maps.Copy(next, q.After)
 	for _, e := range entries {
-		e.clean()
-		next[e.of.Run] = e.Place
+		e.sanitize()
+		next[e.of.Run] = e.Pos
 		v.Lines = append(v.Lines, Line{e.Time, e.of.Addr, levelNames[e.Level], e.Message, append([][2]string{}, e.Attrs...), e.Lost})
 	}
 	if q.Newest || !v.More { // nothing is left to show, so advance to the end of every run

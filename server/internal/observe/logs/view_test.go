@@ -22,7 +22,7 @@ func TestQueries(t *testing.T) {
 		for i, level := range []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelDebug, slog.LevelError, slog.LevelInfo, slog.LevelWarn} {
 			times = append(times, time.Now().UnixMilli())
 			c.nodes[i%3].log.Log(t.Context(), level, fmt.Sprint(i))
-			pass(time.Second)
+			advance(time.Second)
 		}
 		for q, want := range map[Query]string{
 			{}: "0 1 2 3 4 5", {Level: "info"}: "0 1 3 4 5", {Level: "warn"}: "1 3 5", {Level: "error"}: "3",
@@ -30,14 +30,14 @@ func TestQueries(t *testing.T) {
 			{Node: "host:7001"}: "1 4", {Node: "7002"}: "2 5", {Node: "aaa"}: "0 3", {Node: "7000", Level: "warn", Limit: 1}: "3",
 		} {
 			for at := range 3 {
-				if got := told(c.view(at, q).Lines); got != want {
+				if got := render(c.view(at, q).Lines); got != want {
 					t.Errorf("%+v at node %d: %q, want %q", q, at, got, want)
 				}
 			}
 		}
 		c.want(c.view(1, Query{After: c.view(0, Query{Limit: 1}).Cursor}).Lines, "")
 		for _, query := range []string{`{"level":"loud"}`, `{"limit":-1}`, `{"since_ms":-1}`, `{"after":"?"}`, `{"after":"AAAA"}`, `{"node":"700"}`, `[]`} {
-			if _, err := c.nodes[0].survey.View(t.Context(), viewName, []byte(query)); !errors.Is(err, rpc.ErrQuery) {
+			if _, err := c.nodes[0].registry.View(t.Context(), viewName, []byte(query)); !errors.Is(err, rpc.ErrQuery) {
 				t.Errorf("%s: %v", query, err)
 			}
 		}
@@ -48,10 +48,10 @@ func TestQueries(t *testing.T) {
 // gets the exact number of lost lines.
 func TestFollow(t *testing.T) {
 	seed := testenv.Seed(t)
-	for _, least := range []level{levelDebug, levelWarn} {
+	for _, minLevel := range []level{levelDebug, levelWarn} {
 		inCluster(t, 4, func(t *testing.T, c *cluster) {
-			random := rand.New(rand.NewPCG(seed, uint64(least)))
-			q := Query{After: Start, Level: levelNames[least]}
+			random := rand.New(rand.NewPCG(seed, uint64(minLevel)))
+			q := Query{After: Start, Level: levelNames[minLevel]}
 			runs, logged, seen := make([]int, 4), map[string]int{}, map[string]int{}
 			for range testenv.Raced(150, 40) {
 				i, count := 1+random.IntN(3), random.IntN(4)
@@ -70,12 +70,12 @@ func TestFollow(t *testing.T) {
 				run := fmt.Sprint(i, "/", runs[i])
 				for range count {
 					at := []slog.Level{slog.LevelInfo, slog.LevelWarn}[random.IntN(2)]
-					if levelOf(at) >= least {
+					if levelOf(at) >= minLevel {
 						logged[run]++
 					}
 					c.nodes[i].log.Log(t.Context(), at, run, "n", logged[run])
 				}
-				pass(time.Duration(random.IntN(20)) * time.Millisecond)
+				advance(time.Duration(random.IntN(20)) * time.Millisecond)
 				q.Limit = 1 + random.IntN(400)
 				var lines []Line
 				lines, q.After = c.all(q)
@@ -99,7 +99,7 @@ func TestLongLinesInParts(t *testing.T) {
 		for i := range count {
 			text := strings.Repeat("<", i%2*maxText)
 			c.nodes[i%2].log.Info(text, "n", i, "more", text)
-			pass(time.Millisecond)
+			advance(time.Millisecond)
 		}
 		lines, _ := c.all(Query{After: Start, Limit: maxLimit})
 		newest := c.view(0, Query{Limit: maxLimit})
@@ -122,21 +122,21 @@ func TestClockGoesBack(t *testing.T) {
 		for i, ago := range []time.Duration{0, time.Hour, time.Minute} {
 			c.nodes[0].log.Handler().Handle(t.Context(), slog.NewRecord(time.Now().Add(-ago), slog.LevelWarn, fmt.Sprint(i), 0))
 		}
-		pass(time.Second)
+		advance(time.Second)
 		lines, _ := c.all(Query{After: Start, Limit: 1})
 		c.want(lines, "0 1 2")
 	})
 }
 
 // If a backup has a warning logged after the source replied, the lines before it do not count as lost.
-func TestKeeperAnswersLater(t *testing.T) {
+func TestBackupRepliesLater(t *testing.T) {
 	from := source{Run: 1, Addr: "host:7000"}
-	early := runLines{source: from, Own: true, End: place{1, 1}, Lines: []found{{line: line{Place: place{1, 1}, Time: 1, Message: "early"}}}}
-	late := runLines{source: from, End: place{3, 3, 1}, Lines: []found{{line{Place: place{3, 3, 1}, Time: 3, Level: levelWarn, Message: "late"}, 2}}}
-	all := []rpc.Result[answer]{{Value: answer{Runs: []runLines{early}}}, {Value: answer{Runs: []runLines{late}}}}
+	early := runLines{source: from, Own: true, End: position{1, 1}, Lines: []replyLine{{line: line{Pos: position{1, 1}, Time: 1, Message: "early"}}}}
+	late := runLines{source: from, End: position{3, 3, 1}, Lines: []replyLine{{line{Pos: position{3, 3, 1}, Time: 3, Level: levelWarn, Message: "late"}, 2}}}
+	all := []rpc.Result[readReply]{{Value: readReply{Runs: []runLines{early}}}, {Value: readReply{Runs: []runLines{late}}}}
 	for range 2 {
-		v := merge(&question{Limit: 10}, all)
-		if want := (cursor{1: early.End}).String(); told(v.Lines) != "early" || v.Cursor != want {
+		v := merge(&readRequest{Limit: 10}, all)
+		if want := (cursor{1: early.End}).String(); render(v.Lines) != "early" || v.Cursor != want {
 			t.Errorf("%+v", v)
 		}
 		slices.Reverse(all)
@@ -147,9 +147,9 @@ func TestKeeperAnswersLater(t *testing.T) {
 func TestLongestCursor(t *testing.T) {
 	c := cursor{}
 	for run := range uint64(2 * maxCursorRuns) {
-		c[run] = place{1 << 40, 1 << 40, 1 << 40, 1 << 40}
+		c[run] = position{1 << 40, 1 << 40, 1 << 40, 1 << 40}
 	}
-	c.trim(map[uint64]*gathered{7: {}})
+	c.trim(map[uint64]*mergedRun{7: {}})
 	back, err := parseCursor(c.String())
 	if err != nil || len(back) != maxCursorRuns || back[7] != c[7] || c[7].number() == 0 || len(c.String()) > rpc.MaxQuery-1000 {
 		t.Errorf("%d runs in %d bytes: %v", len(back), len(c.String()), err)
@@ -165,17 +165,17 @@ func FuzzInputs(f *testing.F) {
 		c, ctx := newCluster(t, 1), context.Background()
 		n := c.nodes[0]
 		n.log.Warn(string(input), string(input), input)
-		n.survey.Answer(ctx, "", &rpc.TopicRequest{Topic: topicKeep, Body: input})
-		n.survey.Answer(ctx, "", &rpc.TopicRequest{Topic: topicRead, Body: input})
-		if _, err := n.survey.View(ctx, viewName, input); err != nil && !errors.Is(err, rpc.ErrQuery) {
+		n.registry.Answer(ctx, "", &rpc.TopicRequest{Topic: topicKeep, Body: input})
+		n.registry.Answer(ctx, "", &rpc.TopicRequest{Topic: topicRead, Body: input})
+		if _, err := n.registry.View(ctx, viewName, input); err != nil && !errors.Is(err, rpc.ErrQuery) {
 			t.Error(err)
 		}
-		v, err := n.shared.view(ctx, Query{})
+		v, err := n.service.view(ctx, Query{})
 		if err != nil || len(v.Lines) == 0 {
 			t.Fatal(v, err)
 		}
 		for _, l := range v.Lines {
-			if text := fmt.Sprint(l.Node, l.Message, l.Attrs); readable(text, 2*maxText) != text {
+			if text := fmt.Sprint(l.Node, l.Message, l.Attrs); escape(text, 2*maxText) != text {
 				t.Errorf("%q", text)
 			}
 		}

@@ -23,7 +23,7 @@ func replicationFamilies() []family {
 			return float64(s.Replication.Offset - r.Offset)
 		}),
 		eachReplica("replication_copying", "1 while whole slots are being copied to a replica, or wait for that.", func(_ *Snapshot, r *stats.ReplicaStats) float64 {
-			return is(r.State != stats.ReplicaOnline)
+			return boolValue(r.State != stats.ReplicaOnline)
 		}),
 		gauge("replication_lag_limit_bytes", "The setting replica-buffer: a replica that lags more gets its slots anew.", func(s *Snapshot) int64 { return s.Replication.KeptAtMost }),
 		counter("replication_slots_copied_total", "Slots that this node has sent whole to replicas.", func(s *Snapshot) uint64 { return s.SyncFull }),
@@ -50,7 +50,7 @@ func clusterFamilies() []family {
 		gauge("cluster_slots_unserved", "Slots without a primary that serves. A node without a lease counts all slots.", func(s *Snapshot) int { return s.Cluster.Slots.Unserved }),
 		gauge("cluster_slots_under_replicated", "Slots with fewer copies in sync than the cluster can have.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
 		gauge("cluster_slots_migrating", "Slots that are being handed to another primary.", func(s *Snapshot) int { return s.Cluster.Slots.Migrating }),
-		gauge("rebalance_running", "1 while a rebalance runs.", func(s *Snapshot) float64 { return is(s.Rebalance.State == "running") }),
+		gauge("rebalance_running", "1 while a rebalance runs.", func(s *Snapshot) float64 { return boolValue(s.Rebalance.State == "running") }),
 		gauge("rebalance_planned_slots", "Slots that the newest rebalance set out to move.", func(s *Snapshot) int { return s.Rebalance.Slots }),
 		gauge("rebalance_moved_slots", "Slots that the newest rebalance has moved.", func(s *Snapshot) int { return s.Rebalance.SlotsDone }),
 		gauge("rebalance_planned_bytes", "Bytes that the newest rebalance set out to move.", func(s *Snapshot) int64 { return s.Rebalance.Bytes }),

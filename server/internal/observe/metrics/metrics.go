@@ -42,13 +42,13 @@ type handler struct {
 	families []family
 	descs    []*prometheus.Desc // parallel to families
 	commands commandWriter
-	places   chan struct{} // limits concurrent scrapes
+	sem      chan struct{} // limits concurrent scrapes
 }
 
 // Handler serves the Prometheus text format, calling read for each scrape. It does not compress, which would take more
 // CPU time than the rest of the scrape.
 func Handler(table *command.Table, read func() *Snapshot) http.Handler {
-	h := &handler{read: read, process: prometheus.NewRegistry(), commands: newCommandWriter(table), places: make(chan struct{}, maxScrapes)}
+	h := &handler{read: read, process: prometheus.NewRegistry(), commands: newCommandWriter(table), sem: make(chan struct{}, maxScrapes)}
 	h.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	h.families = slices.Concat(nodeFamilies(), clientFamilies(), memoryFamilies(), errorFamilies(), replicationFamilies(), clusterFamilies())
 	for _, f := range h.families {
@@ -60,8 +60,8 @@ func Handler(table *command.Table, read func() *Snapshot) http.Handler {
 // ServeHTTP serves one scrape, skipping invalid series.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
-	case h.places <- struct{}{}:
-		defer func() { <-h.places }()
+	case h.sem <- struct{}{}:
+		defer func() { <-h.sem }()
 	case <-time.After(maxWait):
 		http.Error(w, "too many scrapes at a time", http.StatusServiceUnavailable)
 		return
@@ -113,7 +113,7 @@ func counters(name, help string, labels []string, series func(*Snapshot, adder))
 	return family{name, help, prometheus.CounterValue, labels, series}
 }
 
-func is(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -37,7 +37,7 @@ func TestValues(t *testing.T) {
 	s, get := idle(table), table.LookupName("get").Index()
 	s.PerCommand[get] = stats.CommandCount{Calls: 15, Nanos: 3e9}
 	s.Latency[get] = stats.Latencies{0: 1, 7: 2, 8: 4, stats.LatencyBuckets - 1: 8}
-	s.Replication = stats.ReplicationStats{Offset: 100, Replicas: []stats.ReplicaStats{{Host: "::1", Port: 7001, Offset: 60, State: stats.ReplicaCopies}}}
+	s.Replication = stats.ReplicationStats{Offset: 100, Replicas: []stats.ReplicaStats{{Host: "::1", Port: 7001, Offset: 60, State: stats.ReplicaSyncing}}}
 	s.Rebalance = stats.RebalanceStatus{State: "running", Slots: 9, SlotsDone: 4}
 	s.Databases[3].Keys, s.Evicted, s.OverLimitMilli = 5, 6, 1500
 	s.Cluster.Nodes = []client.NodeStatus{{State: client.StateDown}, {}}

@@ -11,9 +11,9 @@ func nodeFamilies() []family {
 		gauges("node_info", "Who this node is. The value is always 1.", []string{"id", "address", "zone", "version"}, func(s *Snapshot, add adder) {
 			add(1, s.Self.ID, s.Self.Addr, s.Self.Zone, s.Version)
 		}),
-		gauge("node_serving", "1 if this node is a member, has its lease, and is not stopping.", func(s *Snapshot) float64 { return is(s.Serving) }),
-		gauge("node_leader", "1 if this node leads the cluster.", func(s *Snapshot) float64 { return is(s.Self.Leader) }),
-		gauge("node_disk_failing", "1 if the disk of the data directory fails or hangs.", func(s *Snapshot) float64 { return is(s.Self.Disk != "") }),
+		gauge("node_serving", "1 if this node is a member, has its lease, and is not stopping.", func(s *Snapshot) float64 { return boolValue(s.Serving) }),
+		gauge("node_leader", "1 if this node leads the cluster.", func(s *Snapshot) float64 { return boolValue(s.Self.Leader) }),
+		gauge("node_disk_failing", "1 if the disk of the data directory fails or hangs.", func(s *Snapshot) float64 { return boolValue(s.Self.Disk != "") }),
 		gauges("node_slots", "Slots that this node has, by its role.", []string{"role"}, func(s *Snapshot, add adder) {
 			add(float64(s.Self.PrimarySlots), "primary")
 			add(float64(s.Self.ReplicaSlots), "replica")

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	clockTopic = "clock"
-	clockTrips = 4   // round trips per node; the shortest is used
-	maxAtOnce  = 256 // concurrency limit of Each
+	clockTopic    = "clock"
+	clockTrips    = 4   // round trips per node; the shortest is used
+	maxConcurrent = 256 // concurrency limit of Each
 )
 
 // Clock is the measured offset of another node's clock. It is zero for this node and for unreachable nodes.
@@ -21,22 +21,22 @@ type Clock struct {
 	Ahead     time.Duration // offset from the local wall clock, ± RoundTrip/2
 }
 
-func tellTime(all *rpc.Registry) {
-	rpc.HandleTopic(all, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
+func registerClock(reg *rpc.Registry) {
+	rpc.HandleTopic(reg, clockTopic, func(context.Context, ring.NodeID, struct{}) (int64, error) { return time.Now().UnixMicro(), nil })
 }
 
 // Clocks measures the members' clock offsets (Cristian's algorithm), allowing one RPC timeout for each.
-func Clocks(ctx context.Context, all *rpc.Registry, members []rpc.Member) []Clock {
+func Clocks(ctx context.Context, reg *rpc.Registry, members []rpc.Member) []Clock {
 	clocks := make([]Clock, len(members))
 	Each(members, func(i int, m rpc.Member) {
-		if m.ID == all.Self().ID {
+		if m.ID == reg.Self().ID {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.AskTimeout)
 		defer cancel()
 		for range clockTrips {
 			sent := time.Now()
-			micros, err := rpc.Ask[int64](ctx, all, m, clockTopic, struct{}{})
+			micros, err := rpc.Ask[int64](ctx, reg, m, clockTopic, struct{}{})
 			if err != nil {
 				break
 			}
@@ -50,12 +50,12 @@ func Clocks(ctx context.Context, all *rpc.Registry, members []rpc.Member) []Cloc
 
 // Each calls fn concurrently for all members and waits. It is for work that needs several RPCs per node.
 func Each(members []rpc.Member, fn func(i int, m rpc.Member)) {
-	places := make(chan struct{}, maxAtOnce)
+	sem := make(chan struct{}, maxConcurrent)
 	var wg sync.WaitGroup
 	for i, m := range members {
-		places <- struct{}{}
+		sem <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-places }()
+			defer func() { <-sem }()
 			fn(i, m)
 		})
 	}

@@ -16,8 +16,8 @@ type Disk struct {
 	mu  struct {
 		sync.Mutex  // leaf lock
 		free, total int64
-		asked       time.Time
-		asking      bool
+		refreshedAt time.Time
+		refreshing  bool
 	}
 }
 
@@ -32,19 +32,19 @@ func NewDisk(dir string) *Disk {
 func (d *Disk) Space() (free, total int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.mu.asking && time.Since(d.mu.asked) >= diskEvery {
-		d.mu.asking, d.mu.asked = true, time.Now()
-		go d.ask()
+	if !d.mu.refreshing && time.Since(d.mu.refreshedAt) >= diskEvery {
+		d.mu.refreshing, d.mu.refreshedAt = true, time.Now()
+		go d.refresh()
 	}
 	return d.mu.free, d.mu.total
 }
 
-func (d *Disk) ask() {
+func (d *Disk) refresh() {
 	var st syscall.Statfs_t
 	if syscall.Statfs(d.dir, &st) != nil {
 		st = syscall.Statfs_t{}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.free, d.mu.total, d.mu.asking = int64(st.Bavail*uint64(st.Bsize)), int64(st.Blocks*uint64(st.Bsize)), false
+	d.mu.free, d.mu.total, d.mu.refreshing = int64(st.Bavail*uint64(st.Bsize)), int64(st.Blocks*uint64(st.Bsize)), false
 }

@@ -13,10 +13,10 @@ const (
 )
 
 // minSampleSpan is the shortest time that a sample covers. Rates over less time are too noisy.
-const shortest = time.Second
+const minSampleSpan = time.Second
 
 // If the wall clock moves by more than maxClockJump against the monotonic clock, it is considered stepped.
-const jump = time.Second
+const maxClockJump = time.Second
 
 // tier holds the samples of one resolution. They come from readings, not finer samples, so percentiles are exact.
 type tier struct {
@@ -57,22 +57,22 @@ func Step(span time.Duration) time.Duration {
 
 // Add records r, whose counters must not be lower than those of the previous reading.
 func (h *History) Add(r *Reading) {
-	if set := r.Wall.Round(0).Sub(h.last.Wall.Round(0)) - (r.Mono - h.last.Mono); set.Abs() > jump {
+	if set := r.Wall.Round(0).Sub(h.last.Wall.Round(0)) - (r.Mono - h.last.Mono); set.Abs() > maxClockJump {
 		h.shift(set)
 	}
 	h.last = *r
-	if r.Mono-h.newestFrom.Mono >= shortest {
-		h.newest, h.newestFrom = append(h.newest[:0], between(&h.newestFrom, r)), *r
+	if r.Mono-h.newestFrom.Mono >= minSampleSpan {
+		h.newest, h.newestFrom = append(h.newest[:0], sampleBetween(&h.newestFrom, r)), *r
 	}
 	for i := range h.tiers {
 		t := &h.tiers[i]
-		if r.Mono-t.from.Mono < shortest || r.Wall.Truncate(t.step).Equal(t.from.Wall.Truncate(t.step)) {
+		if r.Mono-t.from.Mono < minSampleSpan || r.Wall.Truncate(t.step).Equal(t.from.Wall.Truncate(t.step)) {
 			continue
 		}
 		if len(t.samples) == cap(t.samples) {
 			t.samples = slices.Delete(t.samples, 0, 1)
 		}
-		t.samples, t.from = append(t.samples, between(&t.from, r)), *r
+		t.samples, t.from = append(t.samples, sampleBetween(&t.from, r)), *r
 	}
 }
 
@@ -103,8 +103,8 @@ func (h *History) Samples(span time.Duration) []Sample {
 			list = append(list, s)
 		}
 	}
-	if t.step != FineStep && h.last.Mono-t.from.Mono >= shortest {
-		list = append(list, between(&t.from, &h.last))
+	if t.step != FineStep && h.last.Mono-t.from.Mono >= minSampleSpan {
+		list = append(list, sampleBetween(&t.from, &h.last))
 	}
 	return list
 }

@@ -24,14 +24,14 @@ type Recorder struct {
 		sync.Mutex // held while reading the source, which takes shard latches
 		history    *History
 		last       Reading    // its resettable counters only grow
-		told       Resettable // the source's last values, not corrected for resets
+		raw        Resettable // the source's last values, not corrected for resets
 	}
 }
 
 // Record starts a Recorder. The caller must call Stop.
 func Record(source Source, disk *Disk) *Recorder {
 	r := &Recorder{source: source, disk: disk, stop: make(chan struct{}), done: make(chan struct{})}
-	r.mu.told = source.Resettable()
+	r.mu.raw = source.Resettable()
 	r.mu.last = source.Reading()
 	r.mu.last.Resettable = Resettable{}
 	r.mu.history = NewHistory(&r.mu.last)
@@ -63,12 +63,12 @@ func (r *Recorder) run() {
 // read adds a reading to the history. The caller must hold r.mu.
 func (r *Recorder) read() {
 	now, last := r.source.Reading(), &r.mu.last
-	idle := now.Ops == last.Ops && now.NetIn == last.NetIn && now.MemoryUsed == last.MemoryUsed && now.Resets == r.mu.told.Resets
+	idle := now.Ops == last.Ops && now.NetIn == last.NetIn && now.MemoryUsed == last.MemoryUsed && now.Resets == r.mu.raw.Resets
 	now.Resettable = last.Resettable
 	if !idle {
-		told := r.source.Resettable()
-		now.add(&r.mu.told, &told)
-		r.mu.told = told
+		raw := r.source.Resettable()
+		now.add(&r.mu.raw, &raw)
+		r.mu.raw = raw
 	}
 	now.DiskFree, _ = r.disk.Space()
 	*last = now
@@ -87,4 +87,4 @@ func (r *Recorder) Samples(span time.Duration) []Sample {
 }
 
 // readEvery is the minimum interval between on-demand readings.
-const readEvery = shortest / 10
+const readEvery = minSampleSpan / 10

@@ -52,7 +52,7 @@ func TestHistoryOfTwoDays(t *testing.T) {
 	}
 }
 
-func TestYoungHistory(t *testing.T) {
+func TestNewHistory(t *testing.T) {
 	h := NewHistory(steady(0))
 	h.Add(steady(0)) // no time has passed
 	for _, span := range []time.Duration{0, time.Minute, CoarseSpan} {
@@ -167,7 +167,7 @@ func FuzzView(f *testing.F) {
 	all := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
 	r := Record(&fake{began: time.Now()}, NewDisk(f.TempDir()))
 	f.Cleanup(r.Stop)
-	Offer(all, r, func() Capacity { return Capacity{Processors: 2} })
+	Register(all, r, func() Capacity { return Capacity{Processors: 2} })
 	f.Fuzz(func(t *testing.T, query string) {
 		text, err := all.View(t.Context(), name, []byte(query))
 		if errors.Is(err, rpc.ErrQuery) {

@@ -68,7 +68,7 @@ type Sample struct {
 	P99            float32 `json:"p99_us"`
 }
 
-func between(from, to *Reading) Sample {
+func sampleBetween(from, to *Reading) Sample {
 	seconds := (to.Mono - from.Mono).Seconds()
 	rate := func(before, now uint64) float32 { return rounded(float64(now-min(before, now))/seconds, 100) }
 	var step Resettable

@@ -57,19 +57,19 @@ func (q Query) span() time.Duration {
 }
 
 // Register installs the "resources" view and the RPC handlers of this package.
-func Offer(all *rpc.Registry, r *Recorder, capacity func() Capacity) {
-	tellTime(all)
-	rpc.HandleTopic(all, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
+func Register(reg *rpc.Registry, r *Recorder, capacity func() Capacity) {
+	registerClock(reg)
+	rpc.HandleTopic(reg, name, func(_ context.Context, _ ring.NodeID, q Query) (Node, error) {
 		return Node{Capacity: capacity(), Samples: r.Samples(q.span())}, nil
 	})
-	rpc.HandleView(all, name, func(ctx context.Context, q Query) (View, error) {
+	rpc.HandleView(reg, name, func(ctx context.Context, q Query) (View, error) {
 		if q.Span < 0 {
 			return View{}, fmt.Errorf("%w: span_s must not be negative", rpc.ErrQuery)
 		}
-		said := rpc.AskAll[Node](ctx, all, name, q)
-		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: rpc.Missing(said)}
-		for i := range said {
-			if s := &said[i]; s.Err == nil {
+		results := rpc.AskAll[Node](ctx, reg, name, q)
+		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: rpc.Missing(results)}
+		for i := range results {
+			if s := &results[i]; s.Err == nil {
 				s.Value.ID, s.Value.Node = string(s.ID), s.Addr
 				v.Nodes = append(v.Nodes, s.Value)
 			}

@@ -18,7 +18,7 @@ import (
 )
 
 // MaxNodes is the number of node indexes that fit in an ID.
-const Places = 1 << 10
+const MaxNodes = 1 << 10
 
 const (
 	originMicros = 1_735_689_600_000_000 // 2025-01-01, in unix microseconds
@@ -30,12 +30,12 @@ const (
 type Source struct{ step atomic.Int64 }
 
 // Next returns a new ID for the node at nodeIndex in the cluster map.
-func (s *Source) Next(now time.Time, place int) uint64 {
+func (s *Source) Next(now time.Time, nodeIndex int) uint64 {
 	step := max((now.UnixMicro()-originMicros)/stepMicros, firstStep)
 	for {
 		last := s.step.Load()
 		if next := max(step, last+1); s.step.CompareAndSwap(last, next) {
-			return uint64(next)*Places + uint64(place)%Places
+			return uint64(next)*MaxNodes + uint64(nodeIndex)%MaxNodes
 		}
 	}
 }

@@ -17,14 +17,14 @@ const (
 	// MaxName bounds a client's address and its name in an entry, in bytes.
 	MaxName = 256
 	// nameTimeout is how long after a command readers wait for another node to identify its client.
-	namePatience = time.Second
+	nameTimeout = time.Second
 )
 
 // NewClient returns a client that is not yet identified.
 func NewClient() *Client { return &Client{named: make(chan struct{})} }
 
 // Identify sets the client's address (empty if unknown) and name. It must not be called twice.
-func (c *Client) Name(addr, name string) {
+func (c *Client) Identify(addr, name string) {
 	c.addr, c.name = strings.Clone(addr[:min(len(addr), MaxName)]), strings.Clone(name[:min(len(name), MaxName)])
 	close(c.named)
 }

@@ -86,14 +86,14 @@ func (v *Events) List() []Event {
 }
 
 // Reset deletes the named events, or all if names is empty, and returns the names it deleted.
-func (v *Events) Reset(names []string) (were []string) {
+func (v *Events) Reset(names []string) (removed []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for name := range v.mu.byName {
 		if len(names) == 0 || slices.Contains(names, name) {
 			delete(v.mu.byName, name)
-			were = append(were, name)
+			removed = append(removed, name)
 		}
 	}
-	return were
+	return removed
 }

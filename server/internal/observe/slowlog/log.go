@@ -20,26 +20,26 @@ import (
 type Log struct {
 	Events Events
 
-	place    func() int
-	ids      serial.Source
-	settings atomic.Pointer[Settings]
-	from     atomic.Int64 // nanoseconds; see ReachesThreshold
-	tracks   atomic.Bool
-	plain    atomic.Int64 // nanoseconds; see IsFast
+	nodeIndex func() int
+	ids       serial.Source
+	settings  atomic.Pointer[Settings]
+	threshold atomic.Int64 // nanoseconds; see ReachesThreshold
+	tracking  atomic.Bool
+	fastLimit atomic.Int64 // nanoseconds; see IsFast
 
 	mu struct {
-		sync.Mutex         // leaf lock
-		entries    []*Kept // oldest first
+		sync.Mutex                // leaf lock
+		entries    []*storedEntry // oldest first
 	}
 }
 
 // storedEntry is the immutable in-memory form of an Entry.
-type Kept struct {
-	ID   uint64
-	At   time.Time // when the command ended
-	Took time.Duration
-	Args [][]byte // see TruncateArgs
-	By   *Client
+type storedEntry struct {
+	ID     uint64
+	At     time.Time // when the command ended
+	Took   time.Duration
+	Args   [][]byte // see TruncateArgs
+	Client *Client
 }
 
 // Entry is a slow log entry as sent to clients and other nodes.
@@ -53,8 +53,8 @@ type Entry struct {
 }
 
 // New returns an empty log with default settings. nodeIndex returns the node's index in the cluster map.
-func New(place func() int) *Log {
-	l := &Log{place: place}
+func New(nodeIndex func() int) *Log {
+	l := &Log{nodeIndex: nodeIndex}
 	l.Apply(Defaults())
 	return l
 }
@@ -64,41 +64,41 @@ func (l *Log) Apply(set Settings) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.settings.Store(&set)
-	l.from.Store(int64(min(set.SlowFrom, set.EventsFrom)))
-	l.tracks.Store(set.Tracking)
+	l.threshold.Store(int64(min(set.SlowThreshold, set.EventThreshold)))
+	l.tracking.Store(set.Tracking)
 	if set.Tracking {
-		l.plain.Store(min(l.from.Load(), int64(time.Microsecond)+1))
+		l.fastLimit.Store(min(l.threshold.Load(), int64(time.Microsecond)+1))
 	} else {
-		l.plain.Store(0)
+		l.fastLimit.Store(0)
 	}
 	l.trimLocked()
 }
 
 // IsFast reports whether took needs only to be counted in the first histogram bucket. It is on the hot path.
-func (l *Log) IsPlain(took time.Duration) bool { return int64(took) < l.plain.Load() }
+func (l *Log) IsFast(took time.Duration) bool { return int64(took) < l.fastLimit.Load() }
 
 // Settings returns the current settings, which the caller must not modify.
 func (l *Log) Settings() *Settings { return l.settings.Load() }
 
 // ReachesThreshold reports whether took is long enough for the slow log or the latency monitor.
-func (l *Log) Wants(took time.Duration) bool { return int64(took) >= l.from.Load() }
+func (l *Log) ReachesThreshold(took time.Duration) bool { return int64(took) >= l.threshold.Load() }
 
 // TrackingEnabled reports whether latency-tracking is on.
-func (l *Log) Tracks() bool { return l.tracks.Load() }
+func (l *Log) TrackingEnabled() bool { return l.tracking.Load() }
 
 // RecordEvent records a sample of the named event if took reaches latency-monitor-threshold.
-func (l *Log) Event(name string, took time.Duration) {
-	if took >= l.Settings().EventsFrom {
+func (l *Log) RecordEvent(name string, took time.Duration) {
+	if took >= l.Settings().EventThreshold {
 		l.Events.Add(name, Sample{time.Now().Unix(), took.Milliseconds()})
 	}
 }
 
 // Add logs a command that has just finished. It retains args, which must come from TruncateArgs.
-func (l *Log) Add(args [][]byte, took time.Duration, by *Client) {
-	e, place := &Kept{At: time.Now(), Took: took, Args: args, By: by}, l.place()
+func (l *Log) Add(args [][]byte, took time.Duration, client *Client) {
+	e, nodeIndex := &storedEntry{At: time.Now(), Took: took, Args: args, Client: client}, l.nodeIndex()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.ID = l.ids.Next(e.At, place)
+	e.ID = l.ids.Next(e.At, nodeIndex)
 	l.mu.entries = append(l.mu.entries, e)
 	l.trimLocked()
 }
@@ -131,12 +131,12 @@ const Newest = math.MaxUint64
 // not be called on an event loop.
 func (l *Log) Before(id uint64, n int) []Entry {
 	l.mu.Lock()
-	end, _ := slices.BinarySearchFunc(l.mu.entries, id, func(e *Kept, id uint64) int { return cmp.Compare(e.ID, id) })
+	end, _ := slices.BinarySearchFunc(l.mu.entries, id, func(e *storedEntry, id uint64) int { return cmp.Compare(e.ID, id) })
 	kept := slices.Clone(l.mu.entries[end-min(max(n, 0), end) : end])
 	l.mu.Unlock()
 	list := make([]Entry, 0, len(kept))
 	for _, e := range slices.Backward(kept) {
-		addr, name := e.By.await(e.At.Add(namePatience))
+		addr, name := e.Client.await(e.At.Add(nameTimeout))
 		list = append(list, Entry{ID: e.ID, UnixMicros: e.At.UnixMicro(), Micros: e.Took.Microseconds(), Args: e.Args, Addr: addr, Name: name})
 	}
 	return list
@@ -149,7 +149,7 @@ const (
 )
 
 // TruncateArgs copies n arguments, abbreviated as in Redis's slow log. It calls arg only for those it keeps.
-func Cut(n int, arg func(i int) []byte) [][]byte {
+func TruncateArgs(n int, arg func(i int) []byte) [][]byte {
 	args := make([][]byte, min(n, MaxArgs))
 	for i := range args {
 		if i == MaxArgs-1 && n > MaxArgs {

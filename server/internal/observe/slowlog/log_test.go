@@ -32,7 +32,7 @@ func TestThresholds(t *testing.T) {
 		{"9223372036854775807", "0", time.Hour, false},
 		{"-1", "1", time.Millisecond, true},
 	} {
-		if got := logWith(map[string]string{"slowlog-log-slower-than": tc.slow, "latency-monitor-threshold": tc.monitor}).Wants(tc.took); got != tc.want {
+		if got := logWith(map[string]string{"slowlog-log-slower-than": tc.slow, "latency-monitor-threshold": tc.monitor}).ReachesThreshold(tc.took); got != tc.want {
 			t.Errorf("%+v: got %v", tc, got)
 		}
 	}
@@ -40,7 +40,7 @@ func TestThresholds(t *testing.T) {
 
 func TestNewestAreKept(t *testing.T) {
 	l, by := logWith(map[string]string{"slowlog-max-len": "3"}), NewClient()
-	by.Name("a:1", "n")
+	by.Identify("a:1", "n")
 	for i := range 10 {
 		l.Add(nil, time.Duration(i)*time.Microsecond, by)
 	}
@@ -60,23 +60,23 @@ func TestEntryWaitsForItsClient(t *testing.T) {
 		late, never := NewClient(), NewClient()
 		l.Add(nil, 0, never)
 		l.Add(nil, 0, late)
-		time.AfterFunc(namePatience/2, func() { late.Name("a:1", "n") })
+		time.AfterFunc(nameTimeout/2, func() { late.Identify("a:1", "n") })
 		began := time.Now()
-		if list := l.Before(Newest, 2); list[0].Name != "n" || list[1].Addr != Unknown || time.Since(began) != namePatience {
+		if list := l.Before(Newest, 2); list[0].Name != "n" || list[1].Addr != Unknown || time.Since(began) != nameTimeout {
 			t.Errorf("%+v after %v", list, time.Since(began))
 		}
 	})
 }
 
-func TestCut(t *testing.T) {
+func TestTruncateArgs(t *testing.T) {
 	for n, last := range map[int]string{1: "0", 32: "31", 33: "... (2 more arguments)"} {
-		args := Cut(n, func(i int) []byte { return fmt.Append(nil, i) })
+		args := TruncateArgs(n, func(i int) []byte { return fmt.Append(nil, i) })
 		if len(args) != min(n, 32) || string(args[len(args)-1]) != last {
 			t.Errorf("%d arguments: %q", n, args)
 		}
 	}
 	for n, rest := range map[int]string{128: "", 129: "... (1 more bytes)"} {
-		if got := Cut(1, func(int) []byte { return []byte(strings.Repeat("a", n)) }); string(got[0]) != strings.Repeat("a", 128)+rest {
+		if got := TruncateArgs(1, func(int) []byte { return []byte(strings.Repeat("a", n)) }); string(got[0]) != strings.Repeat("a", 128)+rest {
 			t.Errorf("%d bytes: %q", n, got)
 		}
 	}
@@ -104,7 +104,7 @@ func TestReports(t *testing.T) {
 	if got := e.Graph(180); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	got := Doctor([]Event{e}, &Settings{SlowFrom: Never, EventsFrom: 100 * time.Millisecond}, []string{"a:1"}, 180)
+	got := Doctor([]Event{e}, &Settings{SlowThreshold: Never, EventThreshold: 100 * time.Millisecond}, []string{"a:1"}, 180)
 	for _, want := range []string{"1. command: 3 latency spikes", "233 ms on average", "slowlog-log-slower-than 100000", "not answered: a:1"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in %s", want, got)

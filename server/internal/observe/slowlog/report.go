@@ -14,7 +14,7 @@ const (
 )
 
 // summary returns the minimum, maximum and mean of the samples, in milliseconds.
-func (e *Event) span() (low, high, mean int64) {
+func (e *Event) summary() (low, high, mean int64) {
 	low = e.Samples[0].Millis
 	for _, s := range e.Samples {
 		low, high, mean = min(low, s.Millis), max(high, s.Millis), mean+s.Millis
@@ -26,7 +26,7 @@ func (e *Event) span() (low, high, mean int64) {
 // vertically below. The event must have samples.
 func (e *Event) Graph(now int64) string {
 	var b strings.Builder
-	low, high, _ := e.span()
+	low, high, _ := e.summary()
 	fmt.Fprintf(&b, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", e.Name, high, low, e.Worst, strings.Repeat("-", graphColumns))
 	for samples := range slices.Chunk(e.Samples, graphColumns) {
 		var columns []string // from the top down
@@ -77,20 +77,20 @@ var advice = map[string]string{
 func Doctor(events []Event, set *Settings, missing []string, now int64) string {
 	var b strings.Builder
 	switch {
-	case set.EventsFrom == Never:
+	case set.EventThreshold == Never:
 		b.WriteString("The latency monitor is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n")
 	case len(events) == 0:
-		fmt.Fprintf(&b, "Nothing has taken %d ms or longer.\n", set.EventsFrom.Milliseconds())
+		fmt.Fprintf(&b, "Nothing has taken %d ms or longer.\n", set.EventThreshold.Milliseconds())
 	}
 	for i := range events {
 		e := &events[i]
-		_, _, mean := e.span()
+		_, _, mean := e.summary()
 		fmt.Fprintf(&b, "%d. %s: %d latency spikes in the last %s, of %d ms on average. The last was %s ago, and the worst took %d ms.\n   %s\n",
 			i+1, e.Name, len(e.Samples), age(now-e.Samples[0].Unix+1), mean, age(now-e.Samples[len(e.Samples)-1].Unix), e.Worst, advice[e.Name])
 	}
-	if len(events) > 0 && set.EventsFrom != Never && (set.SlowFrom > set.EventsFrom || set.MaxLen == 0) {
+	if len(events) > 0 && set.EventThreshold != Never && (set.SlowThreshold > set.EventThreshold || set.MaxLen == 0) {
 		fmt.Fprintf(&b, "The slow log misses some of these commands. It has them with slowlog-log-slower-than %d, and a slowlog-max-len above 0.\n",
-			set.EventsFrom/time.Microsecond)
+			set.EventThreshold/time.Microsecond)
 	}
 	if len(missing) > 0 {
 		fmt.Fprintf(&b, "These nodes have not answered: %s.\n", strings.Join(missing, ", "))

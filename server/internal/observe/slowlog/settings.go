@@ -9,11 +9,11 @@ import (
 
 // Settings configures the slow log and the latency monitor.
 type Settings struct {
-	SlowFrom    time.Duration // slowlog-log-slower-than; Never = off
-	MaxLen      int           // slowlog-max-len
-	EventsFrom  time.Duration // latency-monitor-threshold; Never = off
-	Tracking    bool          // latency-tracking
-	Percentiles []float64     // shown by INFO latencystats
+	SlowThreshold  time.Duration // slowlog-log-slower-than; Never = off
+	MaxLen         int           // slowlog-max-len
+	EventThreshold time.Duration // latency-monitor-threshold; Never = off
+	Tracking       bool          // latency-tracking
+	Percentiles    []float64     // shown by INFO latencystats
 }
 
 // Never is a threshold that is never reached.
@@ -23,13 +23,13 @@ const maxPercentiles = 100
 
 // Defaults returns Redis's default settings.
 func Defaults() Settings {
-	return Settings{SlowFrom: 10 * time.Millisecond, MaxLen: 128, EventsFrom: Never, Tracking: true, Percentiles: []float64{50, 99, 99.9}}
+	return Settings{SlowThreshold: 10 * time.Millisecond, MaxLen: 128, EventThreshold: Never, Tracking: true, Percentiles: []float64{50, 99, 99.9}}
 }
 
 // setters parse each setting from its CONFIG GET form, which package config has already validated.
 var setters = map[string]func(s *Settings, value string){
-	"slowlog-log-slower-than":   func(s *Settings, v string) { s.SlowFrom = threshold(v, time.Microsecond, 0) },
-	"latency-monitor-threshold": func(s *Settings, v string) { s.EventsFrom = threshold(v, time.Millisecond, 1) },
+	"slowlog-log-slower-than":   func(s *Settings, v string) { s.SlowThreshold = threshold(v, time.Microsecond, 0) },
+	"latency-monitor-threshold": func(s *Settings, v string) { s.EventThreshold = threshold(v, time.Millisecond, 1) },
 	"latency-tracking":          func(s *Settings, v string) { s.Tracking = v == "yes" },
 	"slowlog-max-len": func(s *Settings, v string) {
 		n, _ := strconv.Atoi(v)

@@ -16,24 +16,24 @@ import (
 // number of rare ones. Counts also decay over time.
 
 const (
-	meetEvery = 16 // one multi-slot request in this many is sampled
-	meetSlots = 64 // requests with more slots are ignored: they cannot be colocated
-	meetPairs = 1024
-	meetTau   = 5 * time.Second // time constant of the exponential decay
+	coAccessEvery    = 16 // one multi-slot request in this many is sampled
+	coAccessMaxSlots = 64 // requests with more slots are ignored: they cannot be colocated
+	coAccessMaxPairs = 1024
+	coAccessTau      = 5 * time.Second // time constant of the exponential decay
 )
 
-type meetings struct {
+type coAccessTable struct {
 	sync.Mutex // leaf lock
 	pairs      map[[2]uint16]float64
-	faded      time.Duration // monotonic time of the last decay
+	decayed    time.Duration // monotonic time of the last decay
 }
 
 // RecordCoAccess records one sample of slots used together. It stands for coAccessEvery requests.
-func (n *Totals) Met(slots []uint16) {
-	m := &n.meetings
+func (n *Totals) RecordCoAccess(slots []uint16) {
+	m := &n.coAccess
 	m.Lock()
 	defer m.Unlock()
-	m.fade(clock.Mono())
+	m.decay(clock.Mono())
 	if m.pairs == nil {
 		m.pairs = map[[2]uint16]float64{}
 	}
@@ -42,28 +42,28 @@ func (n *Totals) Met(slots []uint16) {
 			continue
 		}
 		pair := [2]uint16{min(slots[0], slot), max(slots[0], slot)}
-		if _, known := m.pairs[pair]; !known && len(m.pairs) >= meetPairs {
-			m.shrink(func(count float64) float64 { return count - meetEvery })
+		if _, known := m.pairs[pair]; !known && len(m.pairs) >= coAccessMaxPairs {
+			m.shrink(func(count float64) float64 { return count - coAccessEvery })
 		}
-		if len(m.pairs) < meetPairs {
-			m.pairs[pair] += meetEvery
+		if len(m.pairs) < coAccessMaxPairs {
+			m.pairs[pair] += coAccessEvery
 		}
 	}
 }
 
-func (m *meetings) fade(now time.Duration) {
-	if now-m.faded < meetTau/16 {
+func (m *coAccessTable) decay(now time.Duration) {
+	if now-m.decayed < coAccessTau/16 {
 		return
 	}
-	part := math.Exp(-(now - m.faded).Seconds() / meetTau.Seconds())
-	m.faded = now
+	part := math.Exp(-(now - m.decayed).Seconds() / coAccessTau.Seconds())
+	m.decayed = now
 	m.shrink(func(count float64) float64 { return count * part })
 }
 
 // shrink applies by to every count, and drops pairs left with less than half a sample.
-func (m *meetings) shrink(by func(float64) float64) {
+func (m *coAccessTable) shrink(by func(float64) float64) {
 	for pair, count := range m.pairs {
-		if count = by(count); count < meetEvery/2 {
+		if count = by(count); count < coAccessEvery/2 {
 			delete(m.pairs, pair)
 		} else {
 			m.pairs[pair] = count
@@ -72,24 +72,24 @@ func (m *meetings) shrink(by func(float64) float64) {
 }
 
 // CoAccesses returns the slot pairs recently used together on this node or in transactions it coordinated.
-func (n *Totals) Meetings() []ring.Meeting {
-	m := &n.meetings
+func (n *Totals) CoAccesses() []ring.Meeting {
+	m := &n.coAccess
 	m.Lock()
 	defer m.Unlock()
-	m.fade(clock.Mono())
+	m.decay(clock.Mono())
 	if len(m.pairs) == 0 {
 		return nil
 	}
 	list := make([]ring.Meeting, 0, len(m.pairs))
 	for pair, count := range m.pairs {
-		list = append(list, ring.Meeting{A: pair[0], B: pair[1], PerSec: count / meetTau.Seconds()})
+		list = append(list, ring.Meeting{A: pair[0], B: pair[1], PerSec: count / coAccessTau.Seconds()})
 	}
 	return list
 }
 
 // SampleCoAccess counts a multi-slot request, and records the slots of one in coAccessEvery.
-func (u *Counters) Met(slots []uint16) {
-	if u.meets++; u.meets%meetEvery == 0 && len(slots) <= meetSlots {
-		u.node.Met(slots)
+func (u *Counters) SampleCoAccess(slots []uint16) {
+	if u.multiSlotRuns++; u.multiSlotRuns%coAccessEvery == 0 && len(slots) <= coAccessMaxSlots {
+		u.node.RecordCoAccess(slots)
 	}
 }

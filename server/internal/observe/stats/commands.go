@@ -49,67 +49,67 @@ type ErrorCount struct {
 // Atomic counters would cost 5 ns each, of a request's 600. Publishing on a timer would let INFO miss the command sent
 // just before it.
 type CommandStats struct {
-	live  []liveCount
-	dirty []uint16 // indexes of the commands that changed since Publish
-	shown []shownCount
-	group *StatsGroup
-	slow  slowCalls
+	live      []liveCount
+	dirty     []uint16 // indexes of the commands that changed since Publish
+	published []publishedCount
+	group     *StatsGroup
+	slow      slowCalls
 
-	passedOn bool // the next script to finish re-raises a command's error, which is already counted
+	errorCounted bool // the next script to finish re-raises a command's error, which is already counted
 }
 
 type liveCount struct {
 	CommandCount
-	quick   uint64     // calls of at most 1 µs: the commonest bucket, kept inline for locality
-	longer  *liveTimes // nil until a call takes longer than 1 µs
-	changed bool       // histogram changed since Publish
-	dirty   bool
+	subMicro  uint64         // calls of at most 1 µs: the commonest bucket, kept inline for locality
+	histogram *liveHistogram // nil until a call takes longer than 1 µs
+	changed   bool           // histogram changed since Publish
+	dirty     bool
 }
 
 // liveHistogram is a command's latency histogram. Its first bucket is kept in liveCount.subMicro instead.
-type liveTimes struct {
-	changed [(timeBuckets + 63) / 64]uint64 // a bit for each bucket
-	counts  Times
-	shown   [timeBuckets]atomic.Uint64
+type liveHistogram struct {
+	changed   [(timeBuckets + 63) / 64]uint64 // a bit for each bucket
+	counts    Histogram
+	published [timeBuckets]atomic.Uint64
 }
 
 // publishedCount is written by the event loop and may be read by any goroutine.
-type shownCount struct {
-	calls, failed, rejected, nanos, quick atomic.Uint64
+type publishedCount struct {
+	calls, failed, rejected, nanos, subMicro atomic.Uint64
 	// other goroutines may read only its published field
-	longer atomic.Pointer[liveTimes]
+	histogram atomic.Pointer[liveHistogram]
 }
 
 // Begin counts a call of row.
 func (s *CommandStats) Begin(row *command.Row) { s.touch(row).Calls++ }
 
 // UndoBegin reverts Begin for a call that will be retried, so that it is not counted twice.
-func (s *CommandStats) Again(row *command.Row) { s.touch(row).Calls-- }
+func (s *CommandStats) UndoBegin(row *command.Row) { s.touch(row).Calls-- }
 
 // AddLatency records the run time of a finished call, without checking it for the slow log.
-func (s *CommandStats) Time(row *command.Row, took time.Duration) {
+func (s *CommandStats) AddLatency(row *command.Row, took time.Duration) {
 	c := s.touch(row)
 	c.Nanos += uint64(took)
 	switch {
-	case !s.slow.log.Tracks():
+	case !s.slow.log.TrackingEnabled():
 	case took <= time.Microsecond:
-		c.quick++
+		c.subMicro++
 	default:
-		if c.longer == nil {
-			c.longer = new(liveTimes)
-			s.shown[row.Index()].longer.Store(c.longer)
+		if c.histogram == nil {
+			c.histogram = new(liveHistogram)
+			s.published[row.Index()].histogram.Store(c.histogram)
 		}
 		i := timeBucket(took)
-		c.longer.counts[i]++
-		c.longer.changed[i/64] |= 1 << (i % 64)
+		c.histogram.counts[i]++
+		c.histogram.changed[i/64] |= 1 << (i % 64)
 		c.changed = true
 	}
 }
 
 // RecordCompound counts a script or transaction whose inner commands and errors are already counted.
-func (s *CommandStats) Whole(row *command.Row, took time.Duration, reply []byte) {
+func (s *CommandStats) RecordCompound(row *command.Row, took time.Duration, reply []byte) {
 	s.Begin(row)
-	if s.Time(row, took); resp.IsError(reply) {
+	if s.AddLatency(row, took); resp.IsError(reply) {
 		s.touch(row).Failed++
 	}
 }
@@ -117,17 +117,17 @@ func (s *CommandStats) Whole(row *command.Row, took time.Duration, reply []byte)
 // End counts reply if it is an error, and reports whether the command ran. OOM and NOREPLICAS errors count as
 // rejections, for which the caller must not record a duration.
 func (s *CommandStats) End(row *command.Row, reply []byte) (ran bool) {
-	return len(reply) == 0 || reply[0] != '-' || s.failed(row, reply)
+	return len(reply) == 0 || reply[0] != '-' || s.countError(row, reply)
 }
 
-func (s *CommandStats) failed(row *command.Row, reply []byte) (ran bool) {
+func (s *CommandStats) countError(row *command.Row, reply []byte) (ran bool) {
 	c := s.touch(row)
-	if s.passedOn {
-		s.passedOn = false
+	if s.errorCounted {
+		s.errorCounted = false
 		c.Failed++
 		return true
 	}
-	s.group.Errors.Note(reply)
+	s.group.Errors.Record(reply)
 	if isReply(reply, resp.ErrOOM) || isReply(reply, resp.ErrNoReplicas) {
 		c.Calls--
 		c.Rejected++
@@ -147,19 +147,19 @@ func (s *CommandStats) Reject(row *command.Row, reply []byte) {
 	if row != nil {
 		s.touch(row).Rejected++
 	}
-	s.group.Errors.Note(reply)
+	s.group.Errors.Record(reply)
 }
 
 func (s *CommandStats) touch(row *command.Row) *liveCount {
 	c := &s.live[row.Index()]
 	if !c.dirty {
-		s.mark(c, row)
+		s.markDirty(c, row)
 	}
 	return c
 }
 
 // markDirty is a separate function so that touch can be inlined.
-func (s *CommandStats) mark(c *liveCount, row *command.Row) {
+func (s *CommandStats) markDirty(c *liveCount, row *command.Row) {
 	c.dirty = true
 	s.dirty = append(s.dirty, uint16(row.Index()))
 }
@@ -167,33 +167,33 @@ func (s *CommandStats) mark(c *liveCount, row *command.Row) {
 // Publish makes the new counts visible to the StatsGroup. The event loop calls it after each batch.
 func (s *CommandStats) Publish() {
 	for _, i := range s.dirty {
-		c, out := &s.live[i], &s.shown[i]
+		c, out := &s.live[i], &s.published[i]
 		c.dirty = false
-		show(&out.calls, c.Calls)
-		show(&out.failed, c.Failed)
-		show(&out.rejected, c.Rejected)
-		show(&out.nanos, c.Nanos)
-		show(&out.quick, c.quick)
+		storeIfChanged(&out.calls, c.Calls)
+		storeIfChanged(&out.failed, c.Failed)
+		storeIfChanged(&out.rejected, c.Rejected)
+		storeIfChanged(&out.nanos, c.Nanos)
+		storeIfChanged(&out.subMicro, c.subMicro)
 		if c.changed {
 			c.changed = false
-			c.longer.publish()
+			c.histogram.publish()
 		}
 	}
 	s.dirty = s.dirty[:0]
 }
 
 // storeIfChanged skips needless stores: an atomic store is a locked instruction, while a load is almost free.
-func show(to *atomic.Uint64, n uint64) {
+func storeIfChanged(to *atomic.Uint64, n uint64) {
 	if to.Load() != n {
 		to.Store(n)
 	}
 }
 
-func (t *liveTimes) publish() {
+func (t *liveHistogram) publish() {
 	for w, word := range t.changed {
 		for ; word != 0; word &= word - 1 {
 			i := w*64 + bits.TrailingZeros64(word)
-			t.shown[i].Store(t.counts[i])
+			t.published[i].Store(t.counts[i])
 		}
 		t.changed[w] = 0
 	}
@@ -209,7 +209,7 @@ type StatsGroup struct {
 		sync.Mutex                 // leaf lock, held for microseconds
 		loops      []*CommandStats // only grows
 		base       []CommandCount  // totals at the last Reset
-		baseTimes  []*Times
+		baseTimes  []*Histogram
 	}
 }
 
@@ -221,11 +221,11 @@ func NewStatsGroup(t *command.Table) *StatsGroup {
 // NewLoop registers and returns the counters for a new event loop.
 func (g *StatsGroup) NewLoop() *CommandStats {
 	s := &CommandStats{
-		live:  make([]liveCount, g.rows),
-		shown: make([]shownCount, g.rows),
-		dirty: make([]uint16, 0, g.rows),
-		group: g,
-		slow:  slowCalls{log: g.Slow},
+		live:      make([]liveCount, g.rows),
+		published: make([]publishedCount, g.rows),
+		dirty:     make([]uint16, 0, g.rows),
+		group:     g,
+		slow:      slowCalls{log: g.Slow},
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -245,10 +245,10 @@ func (g *StatsGroup) Totals() []CommandCount {
 }
 
 // Histograms returns the latencies since the last Reset, by command index. Unused commands may have a nil entry.
-func (g *StatsGroup) Times() []*Times {
+func (g *StatsGroup) Histograms() []*Histogram {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	sum := g.timesLocked()
+	sum := g.histogramsLocked()
 	for row, base := range g.mu.baseTimes {
 		if base != nil {
 			for i, calls := range base {
@@ -262,7 +262,7 @@ func (g *StatsGroup) Times() []*Times {
 // Latencies is like Histograms, with coarser buckets.
 func (g *StatsGroup) Latencies() []Latencies {
 	all := make([]Latencies, g.rows-1)
-	for row, t := range g.Times() {
+	for row, t := range g.Histograms() {
 		if t != nil {
 			all[row] = t.Latencies()
 		}
@@ -270,20 +270,20 @@ func (g *StatsGroup) Latencies() []Latencies {
 	return all
 }
 
-func (g *StatsGroup) timesLocked() []*Times {
-	sum := make([]*Times, g.rows)
+func (g *StatsGroup) histogramsLocked() []*Histogram {
+	sum := make([]*Histogram, g.rows)
 	for _, s := range g.mu.loops {
-		for row := range s.shown {
-			quick, longer := s.shown[row].quick.Load(), s.shown[row].longer.Load()
+		for row := range s.published {
+			quick, longer := s.published[row].subMicro.Load(), s.published[row].histogram.Load()
 			if quick == 0 && longer == nil {
 				continue
 			}
 			if sum[row] == nil {
-				sum[row] = new(Times)
+				sum[row] = new(Histogram)
 			}
 			sum[row][0] += quick
 			for i := 1; longer != nil && i < timeBuckets; i++ {
-				sum[row][i] += longer.shown[i].Load()
+				sum[row][i] += longer.published[i].Load()
 			}
 		}
 	}
@@ -293,7 +293,7 @@ func (g *StatsGroup) timesLocked() []*Times {
 // Reset restarts the counts without involving the event loops: it saves the current totals as a baseline.
 func (g *StatsGroup) Reset() {
 	g.mu.Lock()
-	g.mu.base, g.mu.baseTimes = g.sumLocked(), g.timesLocked()
+	g.mu.base, g.mu.baseTimes = g.sumLocked(), g.histogramsLocked()
 	g.mu.Unlock()
 	g.Errors.Reset()
 }
@@ -301,8 +301,8 @@ func (g *StatsGroup) Reset() {
 func (g *StatsGroup) sumLocked() []CommandCount {
 	sum := make([]CommandCount, g.rows)
 	for _, s := range g.mu.loops {
-		for i := range s.shown {
-			in, out := &s.shown[i], &sum[i]
+		for i := range s.published {
+			in, out := &s.published[i], &sum[i]
 			out.Calls += in.calls.Load()
 			out.Failed += in.failed.Load()
 			out.Rejected += in.rejected.Load()

@@ -18,7 +18,7 @@ func TestCommandStats(t *testing.T) {
 	for range 200 {
 		one.Begin(get)
 		one.End(get, []byte("+PONG\r\n"))
-		one.Time(get, 3000)
+		one.AddLatency(get, 3000)
 	}
 	if n := g.Totals()[get.Index()]; n.Calls != 0 {
 		t.Errorf("before Publish: %+v", n)
@@ -54,7 +54,7 @@ func TestRefusedWritesAreRejected(t *testing.T) {
 	set, loop := testTable.LookupName("set"), g.NewLoop()
 	for _, text := range []string{resp.ErrOOM, resp.ErrNoReplicas, "ERR syntax error"} {
 		if loop.Begin(set); loop.End(set, []byte("-"+text+"\r\n")) {
-			loop.Time(set, 1000)
+			loop.AddLatency(set, 1000)
 		}
 	}
 	loop.Publish()
@@ -75,14 +75,14 @@ func TestCommandStatsFirstCall(t *testing.T) {
 			took = first
 		}
 		s.Begin(row)
-		s.Time(row, took)
+		s.AddLatency(row, took)
 	}
 	s.Publish()
 	sum := g.Totals()[row.Index()]
 	if got, want := sum.Micros(), float64(first+(calls-1)*later)/1e3; got < want*0.95 || got > want*1.05 {
 		t.Errorf("%d calls took %.0f us, counted %.0f", calls, want, got)
 	}
-	if got := g.Times()[row.Index()].Percentile(99); got != later {
+	if got := g.Histograms()[row.Index()].Percentile(99); got != later {
 		t.Errorf("nearly all calls take %d ns, counted %d", later, got)
 	}
 }
@@ -100,7 +100,7 @@ func TestConcurrentCommandStats(t *testing.T) {
 				return
 			default:
 				g.Totals()
-				g.Times()
+				g.Histograms()
 				g.Reset()
 				g.Errors.Counts()
 			}
@@ -113,7 +113,7 @@ func TestConcurrentCommandStats(t *testing.T) {
 			for i := range each {
 				s.Begin(ping)
 				s.End(ping, []byte("-ERR no\r\n"))
-				s.Time(ping, time.Duration(i))
+				s.AddLatency(ping, time.Duration(i))
 				if i%16 == 0 {
 					s.Publish()
 				}
@@ -133,12 +133,12 @@ func TestConcurrentCommandStats(t *testing.T) {
 func TestErrorStatsAreBounded(t *testing.T) {
 	var e ErrorStats
 	for i := range 1000 {
-		e.Note(fmt.Appendf(nil, "-E%d text\r\n", i))
+		e.Record(fmt.Appendf(nil, "-E%d text\r\n", i))
 	}
-	e.Note([]byte("-" + strings.Repeat("X", 100) + "\r\n"))
-	e.Note([]byte("- space\r\n"))
-	e.Note([]byte("+OK\r\n"))
-	e.Note(nil)
+	e.Record([]byte("-" + strings.Repeat("X", 100) + "\r\n"))
+	e.Record([]byte("- space\r\n"))
+	e.Record([]byte("+OK\r\n"))
+	e.Record(nil)
 	var over uint64
 	for _, c := range e.Counts() {
 		if c.Prefix == errorOverflow {
@@ -156,7 +156,7 @@ func TestCommandStatsAllocateNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		s.Begin(get)
 		s.End(get, []byte("-ERR no\r\n"))
-		s.Took(get, nil, time.Millisecond)
+		s.RecordDuration(get, nil, time.Millisecond)
 		s.Publish()
 	}); n > 0 {
 		t.Errorf("%v allocations", n)

@@ -10,12 +10,12 @@ import (
 )
 
 // Metric is an index into [Counts].
-type Figure int
+type Metric int
 
 // Counters. A node reports the sum over its event loops since the last CONFIG RESETSTAT. Those that change with every
 // request come first, to share a cache line.
 const (
-	Executed       Figure = iota // commands executed on this node
+	Executed       Metric = iota // commands executed on this node
 	BytesIn                      // from clients
 	BytesOut                     // to clients
 	Reads                        // read calls on client connections
@@ -37,7 +37,7 @@ const (
 
 // Gauges. A node reports the sum over its event loops.
 const (
-	Parked       Figure = firstGauge + iota // sessions whose next command cannot run yet
+	Parked       Metric = firstGauge + iota // sessions whose next command cannot run yet
 	Holding                                 // requests waiting for a slot
 	InFlight                                // requests sent to other nodes that have no reply yet
 	Blocked                                 // sessions that wait in a blocking command
@@ -45,19 +45,19 @@ const (
 	Links                                   // connections to other nodes
 	LinkBytes                               // bytes buffered on connections to other nodes
 	ClientBytes                             // bytes in the buffers of sessions
-	firstHighest
+	firstMax
 )
 
 // Metrics for which a node reports the maximum over its event loops.
 const (
-	MaxInput   Figure = firstHighest + iota // bytes in the largest input buffer of a session
-	MaxOutput                               // bytes in the largest output buffer of a session
-	LeasesLost                              // times the event loop saw the node lose its lease
-	numFigures
+	MaxInput   Metric = firstMax + iota // bytes in the largest input buffer of a session
+	MaxOutput                           // bytes in the largest output buffer of a session
+	LeasesLost                          // times the event loop saw the node lose its lease
+	numMetrics
 )
 
 // Counts holds a value for each [Metric].
-type Counts [numFigures]int64
+type Counts [numMetrics]int64
 
 // Counters holds the statistics of one event loop, which alone may use it. [Totals.Register] initializes it.
 type Counters struct {
@@ -67,16 +67,16 @@ type Counters struct {
 	slots *slotStats
 	hot   *hotKeys
 
-	node   *Totals
-	resets uint32 // last value of node.resets that was applied
-	meets  uint32 // drives the sampling in SampleCoAccess
+	node          *Totals
+	resets        uint32 // last value of node.resets that was applied
+	multiSlotRuns uint32 // drives the sampling in SampleCoAccess
 
-	shown [numFigures]atomic.Int64 // Count as of the end of the last batch
+	published [numMetrics]atomic.Int64 // Count as of the end of the last batch
 }
 
 // BatchStart starts timing an event loop batch and applies a pending reset.
 func (u *Counters) BatchStart() {
-	u.ChargeFrom()
+	u.StartTiming()
 	if resets := u.node.resets.Load(); resets != u.resets {
 		u.slots.reset()
 		u.resets = resets
@@ -85,12 +85,12 @@ func (u *Counters) BatchStart() {
 
 // Publish ends a batch and makes its counts visible to other goroutines. This avoids atomic adds per request.
 func (u *Counters) Publish() {
-	u.slots.spread(oneScale) // resumed held or parked requests, for which the clock was not read
+	u.slots.flush(oneScale) // resumed held or parked requests, for which the clock was not read
 	u.Commands.Publish()
 	u.Count[Batches]++
 	for i, v := range u.Count {
-		if u.shown[i].Load() != v { // a load is free, a store is a locked instruction
-			u.shown[i].Store(v)
+		if u.published[i].Load() != v { // a load is free, a store is a locked instruction
+			u.published[i].Store(v)
 		}
 	}
 }
@@ -104,38 +104,38 @@ func (u *Counters) Tick(now time.Duration, m *ring.Map, self ring.Index) {
 }
 
 // StartTiming starts the interval that the next ChargeTime attributes to slots.
-func (u *Counters) ChargeFrom() { u.slots.begin(clock.Tick(), u.Count[Forwarded]) }
+func (u *Counters) StartTiming() { u.slots.begin(clock.Tick(), u.Count[Forwarded]) }
 
 // ResumeTiming calls StartTiming if timing was suspended, and otherwise avoids reading the clock.
-func (u *Counters) ChargeOn() {
+func (u *Counters) ResumeTiming() {
 	if u.slots.stale {
-		u.ChargeFrom()
+		u.StartTiming()
 	}
 }
 
 // SuspendTiming records that the event loop did work that must not be charged to any slot.
-func (u *Counters) OtherWork() { u.slots.stale = true }
+func (u *Counters) SuspendTiming() { u.slots.stale = true }
 
 // ChargeTime divides the time since the last clock reading among the journaled commands.
 func (u *Counters) ChargeTime() {
 	t := u.slots
-	if t.noted == 0 {
+	if t.journalLen == 0 {
 		t.stale = true // none of the work was for this node's slots
 		return
 	}
 	now, forwarded := clock.Tick(), u.Count[Forwarded]
 	weight := max(1, t.weight+forwardNanos*uint64(forwarded-t.forwarded))
-	t.spread(min(uint64(now.Since(t.last))<<scaleBits/weight, maxScale))
+	t.flush(min(uint64(now.Since(t.last))<<scaleBits/weight, maxScale))
 	t.begin(now, forwarded)
 }
 
 // RecordCommand records a command that ran on the event loop, with its request and reply bytes and run time.
-func (u *Counters) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
+func (u *Counters) RecordCommand(c *command.Ctx, row *command.Row, in, out, nanos int) {
 	if row.OneKey() {
-		if u.slots.noted == maxJournal {
+		if u.slots.journalLen == maxJournal {
 			u.ChargeTime()
 		}
-		u.slots.note(slotCharge{c.Slot, clip(in), clip(out), clip(nanos)})
+		u.slots.record(slotCharge{c.Slot, clip(in), clip(out), clip(nanos)})
 		u.hot.access(row, c.Args, c.DB, 1)
 		return
 	}
@@ -144,19 +144,19 @@ func (u *Counters) Ran(c *command.Ctx, row *command.Row, in, out, nanos int) {
 		return
 	}
 	u.slots.divide(touched, in, out, clip(nanos), func(e slotCharge) {
-		if u.slots.noted == maxJournal {
+		if u.slots.journalLen == maxJournal {
 			u.ChargeTime()
 		}
-		u.slots.note(e)
+		u.slots.record(e)
 	})
 	u.hot.access(row, c.Args, c.DB, len(touched))
 	if row.Split == command.NoSplit && len(touched) > 1 {
-		u.Met(touched)
+		u.SampleCoAccess(touched)
 	}
 }
 
 // RecordOffloaded records a command that ran on a worker, and charges its time to the slots immediately.
-func (u *Counters) RanBeside(c *command.Ctx, row *command.Row, in, out int, took time.Duration) {
+func (u *Counters) RecordOffloaded(c *command.Ctx, row *command.Row, in, out int, took time.Duration) {
 	if !row.Keyed() {
 		return
 	}
@@ -169,6 +169,6 @@ func (u *Counters) RanBeside(c *command.Ctx, row *command.Row, in, out int, took
 }
 
 // RecordReplicaRead records a read of n keys on a replica. It counts for hot keys, but not for slot statistics.
-func (u *Counters) ReadCopies(row *command.Row, args [][]byte, db, n int) {
+func (u *Counters) RecordReplicaRead(row *command.Row, args [][]byte, db, n int) {
 	u.hot.access(row, args, db, n)
 }

@@ -25,7 +25,7 @@ type ErrorStats struct {
 }
 
 // Record counts reply if it is a RESP error ("-ERR text\r\n").
-func (e *ErrorStats) Note(reply []byte) {
+func (e *ErrorStats) Record(reply []byte) {
 	if len(reply) == 0 || reply[0] != '-' {
 		return
 	}

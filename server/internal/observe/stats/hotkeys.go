@@ -33,16 +33,16 @@ const (
 )
 
 type hotEntry struct {
-	hash   uint64  // hash of the full key and its database
-	count  float64 // samples, decayed
-	over   float64 // part of count inherited from evicted keys
-	next   int16   // next entry in the hash chain; 0 = none
-	at     int16
-	slot   uint16
-	db     uint8
-	kept   uint8 // bytes used in key
-	length int   // length of the full key
-	key    [hotKeyBytes]byte
+	hash      uint64  // hash of the full key and its database
+	count     float64 // samples, decayed
+	overcount float64 // part of count inherited from evicted keys
+	next      int16   // next entry in the hash chain; 0 = none
+	heapIndex int16
+	slot      uint16
+	db        uint8
+	prefixLen uint8 // bytes used in key
+	length    int   // length of the full key
+	key       [hotKeyBytes]byte
 }
 
 // hotKeys is a loop's sketch. Entries are numbered from 1.
@@ -88,12 +88,12 @@ func (h *hotKeys) count(key []byte, db int) {
 	for i := *head; i != 0; i = h.entries[i].next {
 		if e := &h.entries[i]; e.hash == hash {
 			e.count++
-			h.down(int(e.at))
+			h.down(int(e.heapIndex))
 			return
 		}
 	}
 	e := hotEntry{hash: hash, count: 1, next: *head, slot: ring.SlotOf(key), db: uint8(db), length: len(key)}
-	e.kept = uint8(copy(e.key[:], key))
+	e.prefixLen = uint8(copy(e.key[:], key))
 	if h.used < hotEntries {
 		h.used++
 		h.entries[h.used], *head = e, h.used
@@ -102,8 +102,8 @@ func (h *hotKeys) count(key []byte, db int) {
 	}
 	i := h.heap[0]
 	h.unchain(i)
-	e.over, e.next = h.entries[i].count, *head // unchain may have changed *head
-	e.count += e.over
+	e.overcount, e.next = h.entries[i].count, *head // unchain may have changed *head
+	e.count += e.overcount
 	h.entries[i], *head = e, i
 	h.down(0)
 }
@@ -121,10 +121,10 @@ func (h *hotKeys) unchain(i int16) {
 func (h *hotKeys) up(i int16) {
 	at := int(h.used) - 1
 	for at > 0 && h.entries[h.heap[(at-1)/2]].count > h.entries[i].count {
-		h.place(h.heap[(at-1)/2], at)
+		h.setHeap(h.heap[(at-1)/2], at)
 		at = (at - 1) / 2
 	}
-	h.place(i, at)
+	h.setHeap(i, at)
 }
 
 // down sifts down the entry at heap index at, after its count has grown.
@@ -141,13 +141,13 @@ func (h *hotKeys) down(at int) {
 		if h.entries[h.heap[least]].count >= h.entries[i].count {
 			break
 		}
-		h.place(h.heap[least], at)
+		h.setHeap(h.heap[least], at)
 		at = least
 	}
-	h.place(i, at)
+	h.setHeap(i, at)
 }
 
-func (h *hotKeys) place(i int16, at int) { h.heap[at], h.entries[i].at = i, int16(at) }
+func (h *hotKeys) setHeap(i int16, at int) { h.heap[at], h.entries[i].heapIndex = i, int16(at) }
 
 // decay applies exponential decay to all counts.
 func (h *hotKeys) decay(now time.Duration) {
@@ -159,12 +159,12 @@ func (h *hotKeys) decay(now time.Duration) {
 	for i := range h.used {
 		e := &h.entries[i+1]
 		e.count *= by
-		e.over *= by
+		e.overcount *= by
 	}
 }
 
 // minCount returns an upper bound on the count of any key that is not in the sketch.
-func (h *hotKeys) least() float64 {
+func (h *hotKeys) minCount() float64 {
 	if h.used < hotEntries {
 		return 0
 	}
@@ -172,53 +172,53 @@ func (h *hotKeys) least() float64 {
 }
 
 // LoopHotKeys is a copy of one event loop's sketch.
-type KeyPart struct {
-	entries []hotEntry
-	least   float64
+type LoopHotKeys struct {
+	entries  []hotEntry
+	minCount float64
 }
 
 // HotKeys returns a copy of this event loop's sketch.
-func (u *Counters) KeyPart() KeyPart {
+func (u *Counters) HotKeys() LoopHotKeys {
 	u.hot.decay(clock.Mono())
-	return KeyPart{slices.Clone(u.hot.entries[1 : u.hot.used+1]), u.hot.least()}
+	return LoopHotKeys{slices.Clone(u.hot.entries[1 : u.hot.used+1]), u.hot.minCount()}
 }
 
 // HotKeys merges the event loops' sketches and returns up to limit keys, hottest first.
-func (n *Totals) Keys(parts iter.Seq[KeyPart], most int) []HotKey {
+func (n *Totals) HotKeys(parts iter.Seq[LoopHotKeys], limit int) []HotKey {
 	type sum struct {
 		hotEntry
 		loops float64 // sum of minCount over the sketches that contain the key
 	}
 	all, least := map[uint64]*sum{}, 0.0
 	for part := range parts {
-		least += part.least
+		least += part.minCount
 		for _, e := range part.entries {
 			k := all[e.hash]
 			if k == nil {
-				all[e.hash] = &sum{e, part.least}
+				all[e.hash] = &sum{e, part.minCount}
 				continue
 			}
 			k.count += e.count
-			k.over += e.over
-			k.loops += part.least
+			k.overcount += e.overcount
+			k.loops += part.minCount
 		}
 	}
-	age := (clock.Mono() - n.began).Seconds()
+	age := (clock.Mono() - n.started).Seconds()
 	perSample := hotEvery / (rateTau.Seconds() * -math.Expm1(-age/rateTau.Seconds()))
 	keys := make([]HotKey, 0, len(all))
 	for _, k := range all {
-		if sure := k.count - k.over; sure >= minHotSamples {
+		if lowerBound := k.count - k.overcount; lowerBound >= minHotSamples {
 			keys = append(keys, HotKey{
-				Key: append([]byte(nil), k.key[:k.kept]...), Length: k.length, Slot: k.slot, DB: int(k.db), OpsPerSec: sure * perSample,
+				Key: append([]byte(nil), k.key[:k.prefixLen]...), Length: k.length, Slot: k.slot, DB: int(k.db), OpsPerSec: lowerBound * perSample,
 				// The standard deviation of a sample count is its square root; decay only lowers it.
-				Error: (k.over + least - k.loops + 2*math.Sqrt(k.count)) * perSample,
+				Error: (k.overcount + least - k.loops + 2*math.Sqrt(k.count)) * perSample,
 			})
 		}
 	}
 	slices.SortFunc(keys, func(a, b HotKey) int {
 		return cmp.Or(cmp.Compare(b.OpsPerSec, a.OpsPerSec), slices.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB))
 	})
-	return keys[:min(most, len(keys))]
+	return keys[:min(limit, len(keys))]
 }
 
 // minHotSamples is how many samples, excluding inherited ones, a key needs to be reported.

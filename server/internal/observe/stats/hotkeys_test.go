@@ -35,8 +35,8 @@ func (h *hotKeys) check(tb testing.TB) {
 	}
 	for at := range int(h.used) {
 		e := &h.entries[h.heap[at]]
-		if int(e.at) != at || e.count < h.entries[h.heap[(at-1)/2]].count && at > 0 || e.over > e.count {
-			tb.Fatalf("at %d of the heap: count %v, over %v, at %d", at, e.count, e.over, e.at)
+		if int(e.heapIndex) != at || e.count < h.entries[h.heap[(at-1)/2]].count && at > 0 || e.overcount > e.count {
+			tb.Fatalf("at %d of the heap: count %v, over %v, at %d", at, e.count, e.overcount, e.heapIndex)
 		}
 	}
 }
@@ -67,14 +67,14 @@ func TestHotSketch(t *testing.T) {
 		const rounding = 1e-6
 		for i := range h.entries[1 : h.used+1] {
 			e := &h.entries[1+i]
-			if n := truth[string(e.key[:e.kept])]; e.count < n-rounding || e.count-e.over > n+rounding {
-				t.Fatalf("seed %d, skew %v: %q counted %v, of these %v others'; truly %v", seed, skew, e.key[:e.kept], e.count, e.over, n)
+			if n := truth[string(e.key[:e.prefixLen])]; e.count < n-rounding || e.count-e.overcount > n+rounding {
+				t.Fatalf("seed %d, skew %v: %q counted %v, of these %v others'; truly %v", seed, skew, e.key[:e.prefixLen], e.count, e.overcount, n)
 			}
 		}
 		for key, n := range truth {
-			known := slices.ContainsFunc(h.entries[1:h.used+1], func(e hotEntry) bool { return string(e.key[:e.kept]) == key })
-			if !known && n > h.least()+rounding {
-				t.Fatalf("seed %d, skew %v: %q is lost with %v, above the least of %v", seed, skew, key, n, h.least())
+			known := slices.ContainsFunc(h.entries[1:h.used+1], func(e hotEntry) bool { return string(e.key[:e.prefixLen]) == key })
+			if !known && n > h.minCount()+rounding {
+				t.Fatalf("seed %d, skew %v: %q is lost with %v, above the least of %v", seed, skew, key, n, h.minCount())
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func TestHotKeysLong(t *testing.T) {
 		h.count([]byte(key), 3)
 	}
 	a, b := h.entries[1], h.entries[2]
-	if h.used != 2 || a.count != 2 || b.count != 1 || a.length != hotKeyBytes+1 || b.length != hotKeyBytes+2 || a.kept != hotKeyBytes ||
+	if h.used != 2 || a.count != 2 || b.count != 1 || a.length != hotKeyBytes+1 || b.length != hotKeyBytes+2 || a.prefixLen != hotKeyBytes ||
 		a.slot != ring.SlotOf([]byte(long+"1")) || a.db != 3 {
 		t.Errorf("%+v, %+v", a, b)
 	}
@@ -126,9 +126,9 @@ func TestHotKeysLong(t *testing.T) {
 
 // A new slot has few samples, and an old one has rateTau's worth.
 func TestKeySamples(t *testing.T) {
-	n := &Totals{began: clock.Mono() - time.Hour}
-	n.tenure.since[1] = n.began
-	n.tenure.since[2] = clock.Mono() + time.Hour // in the future, so the slot stays new in a slow test
+	n := &Totals{started: clock.Mono() - time.Hour}
+	n.ownership.since[1] = n.started
+	n.ownership.since[2] = clock.Mono() + time.Hour // in the future, so the slot stays new in a slow test
 	if old, fresh := n.KeySamples(1, 200), n.KeySamples(2, 200); math.Round(old) != 31 || fresh <= 0 || fresh >= 1 {
 		t.Errorf("%.2f samples of an old slot and %.2f of a new one, want 31 and less than 1", old, fresh)
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 // Histogram is a finer [Latencies], whose percentiles are accurate to 25%. The first bucket ends at 1 µs.
-type Times [timeBuckets]uint64
+type Histogram [timeBuckets]uint64
 
 // timeBucket returns the bucket for took, which must exceed 1 µs.
 func timeBucket(took time.Duration) int {
@@ -38,7 +38,7 @@ func timeBound(bucket int) time.Duration {
 }
 
 // Calls returns the total of all buckets.
-func (t *Times) Calls() (n uint64) {
+func (t *Histogram) Calls() (n uint64) {
 	for _, calls := range t {
 		n += calls
 	}
@@ -46,14 +46,14 @@ func (t *Times) Calls() (n uint64) {
 }
 
 // Add adds other to t.
-func (t *Times) Add(other *Times) {
+func (t *Histogram) Add(other *Histogram) {
 	for i, calls := range other {
 		t[i] += calls
 	}
 }
 
 // Latencies merges the buckets into one per power of two.
-func (t *Times) Latencies() (l Latencies) {
+func (t *Histogram) Latencies() (l Latencies) {
 	for i, calls := range t {
 		l[(i+timeSteps-1)/timeSteps] += calls
 	}
@@ -61,7 +61,7 @@ func (t *Times) Latencies() (l Latencies) {
 }
 
 // Percentile returns an upper bound on the given percentile, or 0 if the histogram is empty.
-func (t *Times) Percentile(percent float64) time.Duration {
+func (t *Histogram) Percentile(percent float64) time.Duration {
 	rank := max(1, uint64(math.Round(float64(t.Calls())*percent/100)))
 	for i, calls := range t {
 		if calls >= rank {

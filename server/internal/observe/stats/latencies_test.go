@@ -17,8 +17,8 @@ func TestTimeBuckets(t *testing.T) {
 		s := g.NewLoop()
 		for range 2 {
 			g.Reset()
-			if s.Begin(row); !s.Quick(row, took) {
-				s.Time(row, took)
+			if s.Begin(row); !s.TryRecordFast(row, took) {
+				s.AddLatency(row, took)
 			}
 			s.Publish()
 		}
@@ -35,11 +35,11 @@ func TestOneSlowCallAmongMany(t *testing.T) {
 	g := NewStatsGroup(testTable)
 	s, row := g.NewLoop(), testTable.LookupName("get")
 	for i := range 1000 {
-		took := g.Slow.Settings().SlowFrom - 1
+		took := g.Slow.Settings().SlowThreshold - 1
 		if i == 777 {
 			took++
 		}
-		if s.Took(row, nil, took); (s.TakeSlow() != nil) != (i == 777) {
+		if s.RecordDuration(row, nil, took); (s.TakeSlowClient() != nil) != (i == 777) {
 			t.Errorf("call %d took %v, and the log has %d entries", i, took, g.Slow.Len())
 		}
 	}

@@ -10,16 +10,16 @@ func (n *Totals) Lifetime() (counts Counts, resets uint32) { return n.sums(), n.
 // since the slot arrived.
 func (n *Totals) KeyRateShare(slot int) float64 {
 	now := clock.Mono()
-	n.tenure.Lock()
-	defer n.tenure.Unlock()
-	return fullness(now-max(n.began, n.tenure.since[slot])) / fullness(now-n.began)
+	n.ownership.Lock()
+	defer n.ownership.Unlock()
+	return warmupFactor(now-max(n.started, n.ownership.since[slot])) / warmupFactor(now-n.started)
 }
 
 // KeySamples estimates how many samples [Totals.HotKeys] has for a slot with the given request rate. A slot that has
 // just arrived has few.
 func (n *Totals) KeySamples(slot int, opsPerSec float64) float64 {
 	now := clock.Mono()
-	n.tenure.Lock()
-	defer n.tenure.Unlock()
-	return opsPerSec * rateTau.Seconds() * fullness(now-max(n.began, n.tenure.since[slot])) / hotEvery
+	n.ownership.Lock()
+	defer n.ownership.Unlock()
+	return opsPerSec * rateTau.Seconds() * warmupFactor(now-max(n.started, n.ownership.since[slot])) / hotEvery
 }

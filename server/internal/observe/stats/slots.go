@@ -54,12 +54,12 @@ type slotCharge struct {
 
 // slotStats holds one event loop's per-slot counters. Only that loop may use it.
 type slotStats struct {
-	journal   [maxJournal]slotCharge
-	noted     int
-	weight    uint64      // sum of the weights in the journal
-	last      clock.Ticks // start of the interval not yet charged
-	stale     bool        // unrelated work was done since last
-	forwarded int64       // Counts[Forwarded] at the start of the interval
+	journal    [maxJournal]slotCharge
+	journalLen int
+	weight     uint64      // sum of the weights in the journal
+	last       clock.Ticks // start of the interval not yet charged
+	stale      bool        // unrelated work was done since last
+	forwarded  int64       // Counts[Forwarded] at the start of the interval
 
 	seen   [ring.Slots / 64]uint64 // scratch: all 0 between uses
 	recent [ring.Slots]slotCounts
@@ -104,9 +104,9 @@ func (t *slotStats) divide(slots []uint16, in, out int, nanos uint32, to func(sl
 func clip(n int) uint32 { return uint32(min(n, maxCharge)) }
 
 // record appends e to the journal, which must not be full.
-func (t *slotStats) note(e slotCharge) {
-	t.journal[t.noted] = e
-	t.noted++
+func (t *slotStats) record(e slotCharge) {
+	t.journal[t.journalLen] = e
+	t.journalLen++
 	t.weight += uint64(e.weight)
 }
 
@@ -118,12 +118,12 @@ const (
 )
 
 // flush moves the journal into the counters, charging each command weight*scale nanoseconds.
-func (t *slotStats) spread(scale uint64) {
-	for _, e := range t.journal[:t.noted] {
+func (t *slotStats) flush(scale uint64) {
+	for _, e := range t.journal[:t.journalLen] {
 		e.weight = uint32(min(uint64(e.weight)*scale>>scaleBits, maxCharge))
 		t.charge(e)
 	}
-	t.noted, t.weight = 0, 0
+	t.journalLen, t.weight = 0, 0
 }
 
 func (t *slotStats) charge(e slotCharge) {
@@ -184,12 +184,12 @@ func (t *slotStats) reset() {
 }
 
 // LoopSlotTotals is a copy of one event loop's per-slot counters.
-type SlotPart struct{ totals []slotTotal }
+type LoopSlotTotals struct{ totals []slotTotal }
 
 // SlotTotals returns this event loop's counters for the slots whose primary in m is self.
-func (u *Counters) SlotPart(m *ring.Map, self ring.Index) SlotPart {
+func (u *Counters) SlotTotals(m *ring.Map, self ring.Index) LoopSlotTotals {
 	u.foldSlots(clock.Mono(), m, self)
-	return SlotPart{slices.Clone(u.slots.totals[:])}
+	return LoopSlotTotals{slices.Clone(u.slots.totals[:])}
 }
 
 func (u *Counters) foldSlots(now time.Duration, m *ring.Map, self ring.Index) {
@@ -198,7 +198,7 @@ func (u *Counters) foldSlots(now time.Duration, m *ring.Map, self ring.Index) {
 
 // Slots merges the event loops' counters with the slot sizes. Slots whose primary in m is not self are zero. Counts
 // start when the node becomes the slot's primary, or at the last CONFIG RESETSTAT.
-func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotSize, m *ring.Map, self ring.Index) []SlotStat {
+func (n *Totals) Slots(parts iter.Seq[LoopSlotTotals], sizes *[store.Slots]store.SlotSize, m *ring.Map, self ring.Index) []SlotStat {
 	list, nanos := make([]SlotStat, ring.Slots), make([]uint64, ring.Slots)
 	for part := range parts {
 		for slot := range part.totals {
@@ -211,8 +211,8 @@ func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotS
 		}
 	}
 	now := clock.Mono()
-	n.tenure.Lock()
-	defer n.tenure.Unlock()
+	n.ownership.Lock()
+	defer n.ownership.Unlock()
 	for slot := range list {
 		if self == ring.None || m.Slots[slot].Primary != self {
 			list[slot] = SlotStat{}
@@ -220,33 +220,33 @@ func (n *Totals) Slots(parts iter.Seq[SlotPart], sizes *[store.Slots]store.SlotS
 		}
 		list[slot].Keys, list[slot].Bytes = sizes[slot].Keys, sizes[slot].Bytes
 		list[slot].CPUMicros = nanos[slot] / 1000
-		list[slot].OpsPerSec /= fullness(now - max(n.began, n.tenure.since[slot]))
+		list[slot].OpsPerSec /= warmupFactor(now - max(n.started, n.ownership.since[slot]))
 	}
 	return list
 }
 
 // warmupFactor returns the fraction of a constant rate that a moving average starting at 0 reaches after age.
-func fullness(age time.Duration) float64 {
+func warmupFactor(age time.Duration) float64 {
 	return -math.Expm1(-max(age, minAge).Seconds() / rateTau.Seconds())
 }
 
 // slotOwnership records when this node became primary of each slot. Its mutex is a leaf lock.
-type tenure struct {
+type slotOwnership struct {
 	sync.Mutex
-	mine  [ring.Slots]bool
-	since [ring.Slots]time.Duration // monotonic time; valid where primary is set
+	primary [ring.Slots]bool
+	since   [ring.Slots]time.Duration // monotonic time; valid where primary is set
 }
 
 // ApplyMap records which of the changed slots this node (self) is now primary of. Maps must come in epoch order.
-func (n *Totals) Follow(m *ring.Map, self ring.Index, changed *ring.SlotSet) {
-	now, t := clock.Mono(), &n.tenure
+func (n *Totals) ApplyMap(m *ring.Map, self ring.Index, changed *ring.SlotSet) {
+	now, t := clock.Mono(), &n.ownership
 	t.Lock()
 	defer t.Unlock()
 	for slot := range changed.All() {
 		mine := self != ring.None && m.Slots[slot].Primary == self
-		if mine && !t.mine[slot] {
+		if mine && !t.primary[slot] {
 			t.since[slot] = now
 		}
-		t.mine[slot] = mine
+		t.primary[slot] = mine
 	}
 }

@@ -82,10 +82,10 @@ func TestDivide(t *testing.T) {
 // BenchmarkRan measures the accounting cost per request, clock reads included, in pipelines of 16 random slots.
 func BenchmarkRan(b *testing.B) {
 	rng := testenv.Rand(b)
-	const together = 16
+	const pipeline = 16
 	table := command.NewTable(nil)
 	row, u := table.LookupName("get"), new(Counters)
-	NewNode(table).Add(u)
+	NewTotals(table).Register(u)
 	slots := make([]uint16, 1<<14)
 	for i := range slots {
 		slots[i] = uint16(rng.IntN(ring.Slots))
@@ -95,8 +95,8 @@ func BenchmarkRan(b *testing.B) {
 	b.ResetTimer()
 	for i := range b.N {
 		c.Slot = slots[i%len(slots)]
-		u.Ran(&c, row, 30, 40, 120)
-		if i%together == together-1 {
+		u.RecordCommand(&c, row, 30, 40, 120)
+		if i%pipeline == pipeline-1 {
 			u.ChargeTime()
 		}
 	}

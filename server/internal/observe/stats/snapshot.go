@@ -159,7 +159,7 @@ type HotKey struct {
 
 // Values of ReplicaStats.State, named as in Redis.
 const (
-	ReplicaWaits  = "wait_bgsave" // slots are queued for full sync
-	ReplicaCopies = "send_bulk"   // a full sync is in progress
-	ReplicaOnline = "online"
+	ReplicaWaitingForSync = "wait_bgsave" // slots are queued for full sync
+	ReplicaSyncing        = "send_bulk"   // a full sync is in progress
+	ReplicaOnline         = "online"
 )

@@ -19,15 +19,15 @@ import (
 type Totals struct {
 	Commands *StatsGroup
 
-	loops   []*Counters
-	began   time.Duration // monotonic time
-	hotSeed maphash.Seed  // hash seed shared by all hot key sketches
-	resets  atomic.Uint32 // number of Reset calls; polled by the event loops
-	peak    atomic.Int64  // peak keyspace memory, in bytes
-	tenure  tenure
-	rates   rates
+	loops     []*Counters
+	started   time.Duration // monotonic time
+	hotSeed   maphash.Seed  // hash seed shared by all hot key sketches
+	resets    atomic.Uint32 // number of Reset calls; polled by the event loops
+	peak      atomic.Int64  // peak keyspace memory, in bytes
+	ownership slotOwnership
+	rates     rates
 
-	meetings meetings
+	coAccess coAccessTable
 
 	base struct {
 		sync.Mutex // leaf lock
@@ -36,12 +36,12 @@ type Totals struct {
 }
 
 // NewTotals returns a Totals for the commands in t, with no event loops registered.
-func NewNode(t *command.Table) *Totals {
-	return &Totals{Commands: NewStatsGroup(t), began: clock.Mono(), hotSeed: maphash.MakeSeed()}
+func NewTotals(t *command.Table) *Totals {
+	return &Totals{Commands: NewStatsGroup(t), started: clock.Mono(), hotSeed: maphash.MakeSeed()}
 }
 
 // Register initializes u and adds it to the totals. All event loops must be registered before any runs.
-func (n *Totals) Add(u *Counters) {
+func (n *Totals) Register(u *Counters) {
 	now := clock.Mono()
 	u.node, u.Commands, u.slots, u.hot = n, n.Commands.NewLoop(), newSlotStats(now), newHotKeys(n.hotSeed, now)
 	n.loops = append(n.loops, u)
@@ -59,7 +59,7 @@ func (n *Totals) Reset() {
 func (n *Totals) sums() (sum Counts) {
 	for _, u := range n.loops {
 		for i := range sum {
-			sum[i] += u.shown[i].Load()
+			sum[i] += u.published[i].Load()
 		}
 	}
 	return sum
@@ -73,10 +73,10 @@ func (n *Totals) Totals() Counts {
 	for i := range firstGauge {
 		total[i] -= n.base.counts[i]
 	}
-	for i := firstHighest; i < numFigures; i++ {
+	for i := firstMax; i < numMetrics; i++ {
 		total[i] = 0
 		for _, u := range n.loops {
-			total[i] = max(total[i], u.shown[i].Load())
+			total[i] = max(total[i], u.published[i].Load())
 		}
 	}
 	return total

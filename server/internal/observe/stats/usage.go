@@ -13,7 +13,7 @@ type Usage struct {
 // CommandUsage holds the counters and latency histogram of one command.
 type CommandUsage struct {
 	CommandCount
-	Times Times
+	Times Histogram
 }
 
 // NewUsage returns an empty Usage.
@@ -22,7 +22,7 @@ func NewUsage() *Usage {
 }
 
 // UsageOf builds a Usage from the counts of a [StatsGroup]. times may be nil.
-func UsageOf(t *command.Table, counts []CommandCount, times []*Times, errors []ErrorCount) *Usage {
+func UsageOf(t *command.Table, counts []CommandCount, times []*Histogram, errors []ErrorCount) *Usage {
 	u := NewUsage()
 	for i, n := range counts {
 		if n.Calls == 0 && n.Rejected == 0 {

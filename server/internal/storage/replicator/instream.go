@@ -27,7 +27,7 @@ type inStream struct {
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
-	in.l.usage.OtherWork()
+	in.l.usage.SuspendTiming()
 	in.l.usage.Count[stats.ReplIn] += int64(len(p))
 	if len(in.unread) > 0 {
 		in.unread = bus.AppendPartial(in.unread, p, in.r.BytesNeeded(in.unread))

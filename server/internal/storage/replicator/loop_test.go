@@ -71,13 +71,13 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, OnFullSync: func(int64) {},
 		})
 		n.m.Store(m)
-		counts := stats.NewNode(n.host.Table)
+		counts := stats.NewTotals(n.host.Table)
 		group, err := netloop.New(netloop.Options{
 			Loops: loops, Origin: clock.Start(),
 			Init: func(ev *netloop.Loop) {
 				l := new(Loop)
 				u := new(stats.Counters)
-				counts.Add(u)
+				counts.Register(u)
 				n.AddLoop(l, ev, u, func() {})
 				l.SetMap(m)
 				ev.User = l

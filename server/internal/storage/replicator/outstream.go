@@ -173,7 +173,7 @@ func (s *outStream) opened(c *netloop.Conn) netloop.Handler {
 
 // Data processes acknowledgements. Data that they unblock is sent at the end of the batch.
 func (s *outStream) Data(c *netloop.Conn, p []byte) {
-	s.l.usage.OtherWork()
+	s.l.usage.SuspendTiming()
 	if len(s.in) > 0 {
 		s.in = append(s.in, p...)
 		p = s.in

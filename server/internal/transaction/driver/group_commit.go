@@ -146,18 +146,18 @@ func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) c
 		}
 	}()
 	start := len(c.Out.B)
-	stats.Quiet(false)
+	stats.SuppressSlowLog(false)
 	stats.Begin(row)
 	began := clock.Tick()
 	outcome := c.Execute(row)
 	done = true
 	if took := clock.Tick().Since(began); outcome != command.Done {
-		stats.Again(row)
+		stats.UndoBegin(row)
 	} else {
 		stats.Ran(row, args, c.Out.B[start:], took)
 	}
-	stats.Quiet(true)
-	if by := stats.TakeSlow(); by != nil {
+	stats.SuppressSlowLog(true)
+	if by := stats.TakeSlowClient(); by != nil {
 		m.slow = append(m.slow, by)
 	}
 	return outcome

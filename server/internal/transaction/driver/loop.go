@@ -126,7 +126,7 @@ func (l *Loop) Poll() (wake bool) {
 	for _, b := range replies {
 		l.inFlight--
 		for _, by := range b.slow {
-			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Name)
+			request.Identify(request.ID{Sink: b.r.Sink, Tag: b.r.Tag}, by.Identify)
 		}
 		if b.done {
 			if b.work != nil {

@@ -42,7 +42,7 @@ func (s *txnStore) init(n *Driver) {
 		Owned: func(slot uint16) bool { return n.own.Has(slot) }, OwnsSlotLocks: true, NoBlock: true, RemoteEviction: o.RemoteEviction,
 		UndoLog: &s.undoLog,
 	})
-	o.Stats.Quiet(true)
+	o.Stats.SuppressSlowLog(true)
 }
 
 func (s *txnStore) withLatch(slot uint16, fn func()) {

@@ -187,7 +187,7 @@ func (w *work) Reply() (reply []byte, undo bool) {
 		if c := &w.calls[i]; c.composed && w.planner.Stats != nil {
 			w.planner.Stats.Begin(c.Row)
 			if w.planner.Stats.End(c.Row, c.stage.reply) {
-				w.planner.Stats.Time(c.Row, clock.Tick().Since(c.began))
+				w.planner.Stats.AddLatency(c.Row, clock.Tick().Since(c.began))
 			}
 		}
 	}

@@ -24,8 +24,8 @@ const (
 // Bounds of [CacheOptions].
 const (
 	maxConnections = 64
-	shortestTime   = 10 * time.Millisecond
-	longestTime    = 24 * time.Hour
+	minDuration    = 10 * time.Millisecond
+	maxDuration    = 24 * time.Hour
 )
 
 var (
@@ -76,7 +76,7 @@ type CacheOptions struct {
 }
 
 // applyDefaults fills in the defaults and validates the options.
-func (o *CacheOptions) complete() error {
+func (o *CacheOptions) applyDefaults() error {
 	o.LocalBytes = cmp.Or(o.LocalBytes, DefaultLocalBytes)
 	o.Connections = cmp.Or(o.Connections, DefaultConnections)
 	switch {
@@ -95,8 +95,8 @@ func (o *CacheOptions) complete() error {
 		{"LockTime", &o.LockTime, DefaultLockTime},
 		{"LoadTimeout", &o.LoadTimeout, DefaultLoadTimeout},
 	} {
-		if *t.is = cmp.Or(*t.is, t.usual); *t.is < shortestTime || *t.is > longestTime {
-			return fmt.Errorf("client: %s is %v, and must be from %v to %v", t.name, *t.is, shortestTime, longestTime)
+		if *t.is = cmp.Or(*t.is, t.usual); *t.is < minDuration || *t.is > maxDuration {
+			return fmt.Errorf("client: %s is %v, and must be from %v to %v", t.name, *t.is, minDuration, maxDuration)
 		}
 	}
 	return nil
@@ -110,38 +110,38 @@ type Cache struct {
 	opt     CacheOptions
 	nodes   *addressBook
 	local   *localStore
-	seats   *seats
+	dedup   *dedupPool
 	flights *flights
 
-	seed  maphash.Seed
-	lanes []*lane // each key always uses the same connection
-	other *lane
+	seed   maphash.Seed
+	conns  []*retryConn // each key always uses the same connection
+	doConn *retryConn
 
-	open   context.Context // canceled by Close
-	cancel context.CancelFunc
-	crew   crew
-	closed atomic.Bool
-	once   sync.Once
+	lifetime   context.Context // canceled by Close
+	cancel     context.CancelFunc
+	goroutines goGroup
+	closed     atomic.Bool
+	once       sync.Once
 }
 
 // Open connects to a cluster through any of addresses, each HOST:PORT or unix:PATH, without retrying. ctx bounds only
 // Open itself. The caller must close the cache.
 func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, error) {
-	if err := o.complete(); err != nil {
+	if err := o.applyDefaults(); err != nil {
 		return nil, err
 	}
 	nodes, err := newAddressBook(addresses)
 	if err != nil {
 		return nil, err
 	}
-	c := &Cache{opt: o, nodes: nodes, local: newLocalStore(o.LocalBytes), seats: newSeats(), flights: newFlights(), seed: maphash.MakeSeed()}
-	c.open, c.cancel = context.WithCancel(context.Background())
+	c := &Cache{opt: o, nodes: nodes, local: newLocalStore(o.LocalBytes), dedup: newDedupPool(), flights: newFlights(), seed: maphash.MakeSeed()}
+	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	for range o.Connections {
-		c.lanes = append(c.lanes, &lane{cache: c, tracks: true})
+		c.conns = append(c.conns, &retryConn{cache: c, tracks: true})
 	}
-	c.other = &lane{cache: c}
+	c.doConn = &retryConn{cache: c}
 
-	first, err := c.lanes[0].connected(ctx)
+	first, err := c.conns[0].connected(ctx)
 	if err != nil {
 		_ = c.Close() // it never fails
 		if ctx.Err() != nil {
@@ -150,8 +150,8 @@ func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, erro
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	if !o.OnlyGiven {
-		learned := c.learn(ctx, first.node)
-		c.crew.start(func() { c.keepLearning(learned) })
+		learned := c.discover(ctx, first.node)
+		c.goroutines.start(func() { c.discoverLoop(learned) })
 	}
 	return c, nil
 }
@@ -163,7 +163,7 @@ func (c *Cache) Close() error {
 		c.closed.Store(true)
 		c.flights.close()
 		c.cancel()
-		c.crew.wait()
+		c.goroutines.wait()
 	})
 	return nil
 }
@@ -176,8 +176,8 @@ func (c *Cache) usable(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (c *Cache) laneOf(key string) *lane {
-	return c.lanes[maphash.String(c.seed, key)%uint64(len(c.lanes))]
+func (c *Cache) connFor(key string) *retryConn {
+	return c.conns[maphash.String(c.seed, key)%uint64(len(c.conns))]
 }
 
 // Get returns the value of key, or [ErrNotFound]. It sees all completed writes of this Cache, and other clients' writes
@@ -208,11 +208,11 @@ func (c *Cache) read(ctx context.Context, key string) (item, Source, error) {
 func (c *Cache) readRemote(ctx context.Context, key string) (item, Source, error) {
 	w := c.local.watch(key)
 	defer c.local.unwatch(w)
-	answered, err := c.laneOf(key).send(ctx, &request{
+	answered, err := c.connFor(key).send(ctx, &request{
 		name:     "get",
 		commands: [][]string{{"GET", key}, {"PTTL", key}},
 		track:    c.opt.LocalBytes > 0,
-		onReply: func(l *line, k *call) {
+		onReply: func(l *muxConn, k *call) {
 			it, found := itemOf(k)
 			c.local.put(w, it, l, found && k.tracked)
 		},
@@ -229,13 +229,13 @@ func (c *Cache) readRemote(ctx context.Context, key string) (item, Source, error
 // itemOf parses the replies to GET and PTTL. The TTL counts from the send time, so the item never outlives the key.
 func itemOf(k *call) (it item, found bool) {
 	value, ttl := k.replies[0], k.replies[1]
-	it = item{value: value.Str, until: k.sent}
+	it = item{value: value.Str, expiresAt: k.sent}
 	switch {
 	case ttl.Kind != KindInt:
 	case ttl.Int == -1 || ttl.Int > (never-k.sent).Milliseconds():
-		it.until = never
+		it.expiresAt = never
 	case ttl.Int > 0:
-		it.until += time.Duration(ttl.Int) * time.Millisecond
+		it.expiresAt += time.Duration(ttl.Int) * time.Millisecond
 	}
 	return it, value.Kind == KindBulk
 }
@@ -271,14 +271,14 @@ func checkTTL(ttl time.Duration) error {
 }
 
 // goGroup is a WaitGroup that refuses new goroutines after wait.
-type crew struct {
+type goGroup struct {
 	mu      sync.Mutex // guards ended, and orders each start before the wait
 	ended   bool
 	running sync.WaitGroup
 }
 
 // start runs fn in a goroutine, or returns false if wait has been called.
-func (w *crew) start(fn func()) bool {
+func (w *goGroup) start(fn func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.ended {
@@ -287,7 +287,7 @@ func (w *crew) start(fn func()) bool {
 	return !w.ended
 }
 
-func (w *crew) wait() {
+func (w *goGroup) wait() {
 	w.mu.Lock()
 	w.ended = true
 	w.mu.Unlock()

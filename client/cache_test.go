@@ -24,7 +24,7 @@ func TestCacheValues(t *testing.T) {
 		wantValue(t, c, key, absent)
 		must(t, c.Set(ctx, key, value, 0))
 		wantValue(t, c, key, value)
-		if tell(t, addr, "GET", key).Str != value || tell(t, addr, "PTTL", key).Int != -1 {
+		if doDirect(t, addr, "GET", key).Str != value || doDirect(t, addr, "PTTL", key).Int != -1 {
 			t.Errorf("another client does not find %q as it was set", key)
 		}
 		must(t, c.Delete(ctx, key))
@@ -37,7 +37,7 @@ func TestCacheValues(t *testing.T) {
 	if err := c.Set(ctx, "k", "v", -1); err == nil {
 		t.Error("a negative time to live is taken")
 	}
-	tell(t, addr, "LPUSH", "list", "x")
+	doDirect(t, addr, "LPUSH", "list", "x")
 	var refused *ServerError
 	if _, err := c.Get(ctx, "list"); !errors.As(err, &refused) || refused.Code() != "WRONGTYPE" {
 		t.Errorf("Get of a list: %v", err)
@@ -63,9 +63,9 @@ func TestOpen(t *testing.T) {
 		{[]string{addr}, CacheOptions{Connections: 65}, "Connections"},
 		{[]string{addr}, CacheOptions{Timeout: 5}, "Timeout is 5ns"},
 		{[]string{nobody}, CacheOptions{}, "refused"},
-		{[]string{addr}, CacheOptions{Timeout: patientTest}, "NOAUTH"},
-		{[]string{addr}, CacheOptions{Timeout: patientTest, Password: "hidden"}, "WRONGPASS"},
-		{[]string{addr}, CacheOptions{Timeout: patientTest, Password: "secret", DB: 99}, "database 99"},
+		{[]string{addr}, CacheOptions{Timeout: testTimeout}, "NOAUTH"},
+		{[]string{addr}, CacheOptions{Timeout: testTimeout, Password: "hidden"}, "WRONGPASS"},
+		{[]string{addr}, CacheOptions{Timeout: testTimeout, Password: "secret", DB: 99}, "database 99"},
 	} {
 		if _, err := Open(t.Context(), bad.addresses, bad.o); err == nil || !strings.Contains(err.Error(), bad.want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("want an error with %q, got %v", bad.want, err)
@@ -77,15 +77,15 @@ func TestOpen(t *testing.T) {
 	wantValue(t, openCache(t, CacheOptions{Password: "secret"}, addr), "k", absent)
 }
 
-func TestKeptUntilChanged(t *testing.T) {
+func TestCachedUntilInvalidated(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
-	r := startRelay(t, addr)
+	r := startProxy(t, addr)
 	c := openCache(t, CacheOptions{}, r.addr)
 	for name, change := range map[string]func(){
-		"set":   func() { tell(t, addr, "SET", "k", "new") },
-		"flush": func() { tell(t, addr, "FLUSHALL") },
-		"cut":   func() { r.cutAll(); tell(t, addr, "SET", "k", "new") },
+		"set":   func() { doDirect(t, addr, "SET", "k", "new") },
+		"flush": func() { doDirect(t, addr, "FLUSHALL") },
+		"cut":   func() { r.cutAll(); doDirect(t, addr, "SET", "k", "new") },
 	} {
 		must(t, c.Set(t.Context(), "k", "old", 0))
 		warm(t, c, "k")
@@ -98,7 +98,7 @@ func TestKeptUntilChanged(t *testing.T) {
 	var once sync.Once
 	r.on(func(args []string) string {
 		if args[0] == "PTTL" {
-			once.Do(func() { tell(t, addr, "SET", "between", "new") })
+			once.Do(func() { doDirect(t, addr, "SET", "between", "new") })
 		}
 		return ""
 	})
@@ -107,7 +107,7 @@ func TestKeptUntilChanged(t *testing.T) {
 }
 
 // The cluster spends memory on each tracked key, so writes and their helper keys must not be tracked.
-func TestOnlyKeptKeysAreTracked(t *testing.T) {
+func TestOnlyCachedKeysAreTracked(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
 	c := openCache(t, CacheOptions{}, addr)
@@ -115,15 +115,15 @@ func TestOnlyKeptKeysAreTracked(t *testing.T) {
 	warm(t, c, "read")
 	must(t, c.Delete(t.Context(), "written"))
 	wantValue(t, openCache(t, CacheOptions{LocalBytes: -1}, addr), "not kept", absent)
-	if info := tell(t, addr, "INFO", "stats").Str; !strings.Contains(info, "tracking_total_keys:1\r\n") {
+	if info := doDirect(t, addr, "INFO", "stats").Str; !strings.Contains(info, "tracking_total_keys:1\r\n") {
 		t.Error(info)
 	}
 }
 
 // The server accepts CLIENT TRACKING but never sends an invalidation.
-func TestWithoutWordOfChanges(t *testing.T) {
+func TestWithoutInvalidations(t *testing.T) {
 	t.Parallel()
-	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r, ctx := startProxy(t, startServer(t)), t.Context()
 	r.on(func(args []string) string {
 		if args[0] == "CLIENT" {
 			return "+OK\r\n"
@@ -149,25 +149,25 @@ func TestWithoutWordOfChanges(t *testing.T) {
 
 	must(t, c.Set(ctx, "k", "old", 50*time.Millisecond))
 	valueOf(t, c, "k")
-	eventually(t, "the key expires", func() bool { return tell(t, r.server, "EXISTS", "k").Int == 0 })
+	eventually(t, "the key expires", func() bool { return doDirect(t, r.server, "EXISTS", "k").Int == 0 })
 	wantValue(t, c, "k", absent)
 }
 
 func TestSilentNode(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
-	relays := []*relay{startRelay(t, addr), startRelay(t, addr)}
+	relays := []*faultProxy{startProxy(t, addr), startProxy(t, addr)}
 	const timeout = 400 * time.Millisecond
 	c := openCache(t, CacheOptions{Timeout: timeout, Connections: 1}, relays[0].addr, relays[1].addr)
 	must(t, c.Set(t.Context(), "k", "old", 0))
 	warm(t, c, "k")
-	var l *line
-	eventually(t, "there is a connection", func() bool { l, _ = c.lanes[0].connected(t.Context()); return l != nil })
-	read := l.current.Load()
-	eventually(t, "an idle connection is pinged", func() bool { return l.current.Load() > read || l.ended.Load() })
+	var l *muxConn
+	eventually(t, "there is a connection", func() bool { l, _ = c.conns[0].connected(t.Context()); return l != nil })
+	read := l.confirmedAt.Load()
+	eventually(t, "an idle connection is pinged", func() bool { return l.confirmedAt.Load() > read || l.ended.Load() })
 
-	relays[slices.IndexFunc(relays, func(r *relay) bool { return r.addr == l.node.addr })].mute.Store(true)
-	tell(t, addr, "SET", "k", "new")
+	relays[slices.IndexFunc(relays, func(r *faultProxy) bool { return r.addr == l.node.addr })].mute.Store(true)
+	doDirect(t, addr, "SET", "k", "new")
 	changed := time.Now()
 	eventually(t, "the new value is read", func() bool {
 		late := time.Since(changed) > timeout
@@ -181,7 +181,7 @@ func TestSilentNode(t *testing.T) {
 
 func TestSlowCommandIsNotGivenUp(t *testing.T) {
 	t.Parallel()
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	probes := make(chan struct{}, 100)
 	r.on(func(args []string) string {
 		switch args[0] {
@@ -199,37 +199,37 @@ func TestSlowCommandIsNotGivenUp(t *testing.T) {
 	}
 }
 
-func TestWritesAreDoneOnce(t *testing.T) {
+func TestWritesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(*Cache) error{
 		"set":    func(c *Cache) error { return c.Set(t.Context(), "k", "mine", 0) },
 		"delete": func(c *Cache) error { return c.Delete(t.Context(), "k") },
 	} {
 		addr := startServer(t)
-		r := startRelay(t, addr)
-		other := func(string, error) { tell(t, addr, "SET", "k", "theirs") }
+		r := startProxy(t, addr)
+		other := func(string, error) { doDirect(t, addr, "SET", "k", "theirs") }
 		c := openCache(t, CacheOptions{Hooks: Hooks{Retry: other}}, r.addr)
 
 		// The first attempt is applied, and another client writes before the retry.
-		r.next("k", fateLoseReply)
+		r.next("k", faultLoseReply)
 		must(t, write(c))
 		wantValue(t, c, "k", "theirs")
 
 		// The first try arrives after the second, and after a later write.
-		first := r.next("k", fateCut)
+		first := r.next("k", faultCut)
 		must(t, write(c))
 		if valueOf(t, c, "k") == "theirs" {
 			t.Errorf("%s: the second try is not done", name)
 		}
 		must(t, c.Set(t.Context(), "k", "later", 0))
 		late := <-first
-		tell(t, addr, late...)
-		if got := tell(t, addr, "GET", "k").Str; got != "later" {
+		doDirect(t, addr, late...)
+		if got := doDirect(t, addr, "GET", "k").Str; got != "later" {
 			t.Errorf("%s: a late try has left %q", name, got)
 		}
 
 		// The first attempt arrives after its deadline, when the dedup key has expired.
-		tell(t, addr, "DEL", late[6])
+		doDirect(t, addr, "DEL", late[6])
 		late[8] = "1000"
 		if _, err := c.Do(t.Context(), late...); err == nil || !strings.Contains(err.Error(), "deadline") {
 			t.Errorf("%s after its deadline: %v", name, err)
@@ -240,13 +240,13 @@ func TestWritesAreDoneOnce(t *testing.T) {
 
 func TestDo(t *testing.T) {
 	t.Parallel()
-	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r, ctx := startProxy(t, startServer(t)), t.Context()
 	c := openCache(t, CacheOptions{}, r.addr)
-	r.next("INCR", fateLoseReply)
+	r.next("INCR", faultLoseReply)
 	if _, err := c.Do(ctx, "INCR", "n"); !errors.Is(err, ErrUnsure) {
 		t.Errorf("a write whose reply is lost: %v", err)
 	}
-	r.next("n", fateLoseReply)
+	r.next("n", faultLoseReply)
 	if v, err := c.Do(ctx, "get", "n"); err != nil || v.Str != "1" {
 		t.Errorf("a read whose reply is lost: %v, %v", v, err)
 	}
@@ -260,9 +260,9 @@ func TestDo(t *testing.T) {
 	}
 }
 
-func TestTroubles(t *testing.T) {
+func TestTransientErrors(t *testing.T) {
 	t.Parallel()
-	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r, ctx := startProxy(t, startServer(t)), t.Context()
 	c := openCache(t, CacheOptions{MaxReply: 4096}, r.addr)
 	for _, text := range []string{
 		"CLUSTERDOWN The cluster is down", "CLUSTERDOWN Hash slot not served", "LOADING Redis is loading the dataset in memory",
@@ -280,7 +280,7 @@ func TestTroubles(t *testing.T) {
 	}
 	must(t, c.Delete(ctx, "large"))
 
-	sent := r.next("k", fateSwallow)
+	sent := r.next("k", faultSwallow)
 	short, cancel := context.WithCancel(ctx)
 	go func() { <-sent; cancel() }()
 	if err := c.Set(short, "k", "v", 0); !errors.Is(err, context.Canceled) || !errors.Is(err, ErrUnsure) {
@@ -288,7 +288,7 @@ func TestTroubles(t *testing.T) {
 	}
 
 	hasty := openCache(t, CacheOptions{Patience: 50 * time.Millisecond}, r.addr)
-	r.on(func([]string) string { return fateCut })
+	r.on(func([]string) string { return faultCut })
 	if _, err := hasty.Get(ctx, "k"); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("without a node: %v", err)
 	}
@@ -299,7 +299,7 @@ func TestFullServer(t *testing.T) {
 	addr, ctx := startServer(t), t.Context()
 	c := openCache(t, CacheOptions{}, addr)
 	must(t, c.Set(ctx, "k", "v", 0))
-	tell(t, addr, "CONFIG", "SET", "maxmemory", "1")
+	doDirect(t, addr, "CONFIG", "SET", "maxmemory", "1")
 	if err := c.Set(ctx, "k", "w", 0); err == nil || !strings.Contains(err.Error(), "OOM") {
 		t.Errorf("Set: %v", err)
 	}
@@ -307,7 +307,7 @@ func TestFullServer(t *testing.T) {
 	if v, err := c.Fetch(ctx, "k", 0, constant("loaded")); v != "loaded" || err != nil {
 		t.Errorf("Fetch: %q, %v", v, err)
 	}
-	if tell(t, addr, "EXISTS", "k", namesOf("k").lock).Int != 0 {
+	if doDirect(t, addr, "EXISTS", "k", namesOf("k").lock).Int != 0 {
 		t.Error("the key or its lock is there")
 	}
 }
@@ -315,17 +315,17 @@ func TestFullServer(t *testing.T) {
 // More callers than the queues can hold share one connection, which is repeatedly closed.
 func TestManyCallers(t *testing.T) {
 	t.Parallel()
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	var requests atomic.Int64
 	r.on(func([]string) string {
 		if n := requests.Add(1); n%1500 == 0 && n < 8000 {
-			return fateLoseReply
+			return faultLoseReply
 		}
 		return ""
 	})
 	c := openCache(t, CacheOptions{Connections: 1, Patience: 5 * time.Minute}, r.addr)
 	var callers sync.WaitGroup
-	for i := range maxUnsent + maxOwed + 200 {
+	for i := range maxUnsent + maxPending + 200 {
 		callers.Go(func() {
 			key := fmt.Sprintf("{%d}%d", i%3, i)
 			if err := c.Set(t.Context(), key, key, 0); err != nil {
@@ -337,8 +337,8 @@ func TestManyCallers(t *testing.T) {
 	callers.Wait()
 	c.local.mu.Lock()
 	defer c.local.mu.Unlock()
-	if len(c.seats.slots) != 0 || len(c.local.watches) != 0 {
-		t.Errorf("%d dedup free lists and %d watches are left", len(c.seats.slots), len(c.local.watches))
+	if len(c.dedup.slots) != 0 || len(c.local.watches) != 0 {
+		t.Errorf("%d dedup free lists and %d watches are left", len(c.dedup.slots), len(c.local.watches))
 	}
 }
 
@@ -358,7 +358,7 @@ func TestHotReadAllocatesNothing(t *testing.T) {
 func TestEviction(t *testing.T) {
 	t.Parallel()
 	const limit = 100 * (entryBytes + 20)
-	s, l := newLocalStore(limit), &line{cache: &Cache{opt: CacheOptions{Timeout: never}}}
+	s, l := newLocalStore(limit), &muxConn{cache: &Cache{opt: CacheOptions{Timeout: never}}}
 	put := func(key, value string) {
 		w := s.watch(key)
 		s.put(w, item{value, never}, l, true)
@@ -386,15 +386,15 @@ func TestLearnedAddresses(t *testing.T) {
 	t.Parallel()
 	b, err := newAddressBook([]string{"given.test:1"})
 	must(t, err)
-	b.note(&Status{Nodes: []NodeStatus{{ID: "a", Addr: "given.test:1"}, {ID: "b", Addr: "127.0.0.1:2"}, {ID: "c", Addr: "c.test:3"}, {ID: "d", Addr: "unix:/s"}}}, false)
+	b.update(&Status{Nodes: []NodeStatus{{ID: "a", Addr: "given.test:1"}, {ID: "b", Addr: "127.0.0.1:2"}, {ID: "c", Addr: "c.test:3"}, {ID: "d", Addr: "unix:/s"}}}, false)
 	if got := b.inOrder(); !slices.Equal(got, []node{{"given.test:1", ""}, {"c.test:3", "c"}}) {
 		t.Errorf("%v", got)
 	}
-	if b.failed("given.test:1"); b.inOrder()[0].id != "c" {
+	if b.markFailed("given.test:1"); b.inOrder()[0].id != "c" {
 		t.Error("a node that has failed is tried first")
 	}
 
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	r.next("MYID", "+other\r\n")
 	if _, err := openCache(t, CacheOptions{}, r.addr).dial(t.Context(), node{r.addr, "c"}); err == nil || !strings.Contains(err.Error(), "not the node") {
 		t.Errorf("another node at a learned address: %v", err)
@@ -427,19 +427,19 @@ func FuzzCacheReplies(f *testing.F) {
 		}
 		s := newLocalStore(1 << 20)
 		s.put(s.watch("k"), item{"v", never}, nil, true)
-		if s.hear(v); (s.stats().Keys == 0) != (s.stats().Bytes == 0) {
+		if s.handlePush(v); (s.stats().Keys == 0) != (s.stats().Bytes == 0) {
 			t.Errorf("%+v", s.stats())
 		}
-		if ms, err := clockOf(v); err == nil && ms < 0 {
+		if ms, err := parseTime(v); err == nil && ms < 0 {
 			t.Errorf("a time of %d", ms)
 		}
-		if it, _ := itemOf(&call{sent: time.Hour, replies: []Value{v, v}}); it.until < time.Hour {
-			t.Errorf("an item until %v", it.until)
+		if it, _ := itemOf(&call{sent: time.Hour, replies: []Value{v, v}}); it.expiresAt < time.Hour {
+			t.Errorf("an item until %v", it.expiresAt)
 		}
 		if value, extra, ok := parseStale(v.Str); ok && (extra <= 0 || !strings.HasSuffix(v.Str, ":"+value)) {
 			t.Errorf("a stale copy %q for %v", value, extra)
 		}
-		if tr := troubleOf(v.Str); !tr.passes && tr != (trouble{}) {
+		if tr := classifyError(v.Str); !tr.retryable && tr != (errorClass{}) {
 			t.Errorf("%+v", tr)
 		}
 	})
@@ -449,7 +449,7 @@ func TestReadCommandsOnlyRead(t *testing.T) {
 	t.Parallel()
 	addr := testenv.RedisServer(t)
 	for name := range readCommands {
-		info := tell(t, addr, "COMMAND", "INFO", name).Elems[0]
+		info := doDirect(t, addr, "COMMAND", "INFO", name).Elems[0]
 		if info.IsNull() && name[0] == 'H' {
 			continue // the expiry of hash fields is newer than this server
 		}

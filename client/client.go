@@ -151,14 +151,14 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 			return nil, errors.New("client: a request without a command")
 		}
 	}
-	if err := whyEnded(ctx); err != nil {
+	if err := contextErr(ctx); err != nil {
 		return nil, fmt.Errorf("client: nothing was sent: %w", err)
 	}
 	c.out = c.out[:0]
 	for _, args := range requests {
 		c.out = appendRequest(c.out, args)
 	}
-	replies, err := c.exchange(ctx, len(requests))
+	replies, err := c.roundTrip(ctx, len(requests))
 	if cap(c.out) > writeInline {
 		c.out = nil // an idle connection keeps no large buffer
 	}
@@ -174,7 +174,7 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 }
 
 // contextErr is like ctx.Err, but also detects a passed deadline whose timer has not fired yet.
-func whyEnded(ctx context.Context) error {
+func contextErr(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && !time.Now().Before(end) {
 		return context.DeadlineExceeded
 	}
@@ -182,7 +182,7 @@ func whyEnded(ctx context.Context) error {
 }
 
 // roundTrip writes c.out and reads n replies, unless ctx ends first.
-func (c *Conn) exchange(ctx context.Context, n int) ([]Value, error) {
+func (c *Conn) roundTrip(ctx context.Context, n int) ([]Value, error) {
 	if err := c.nc.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func (c *Cache) Do(ctx context.Context, args ...string) (Value, error) {
 	}
 	writes := !readCommands[name]
 	// Clone args: the writer goroutine may still read them after ctx ends and Do returns.
-	k, err := c.other.send(ctx, &request{name: "do", commands: [][]string{slices.Clone(args)}, writes: writes, onlyOnce: writes})
+	k, err := c.doConn.send(ctx, &request{name: "do", commands: [][]string{slices.Clone(args)}, writes: writes, atMostOnce: writes})
 	switch {
 	case name == "FLUSHALL" || name == "FLUSHDB" || name == "SWAPDB":
 		c.local.dropAll()

@@ -49,7 +49,7 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load f
 	}
 	it, from, err := c.read(ctx, key)
 	if err == nil && from == Missing {
-		it.value, from, err = c.await(ctx, order{namesOf(key), ttl, stale, load})
+		it.value, from, err = c.await(ctx, fetchRequest{namesOf(key), ttl, stale, load})
 	}
 	if err != nil {
 		return "", err
@@ -58,21 +58,21 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load f
 	return it.value, nil
 }
 
-type order struct {
-	names
+type fetchRequest struct {
+	keyNames
 	ttl, keepStale time.Duration
 	load           func(context.Context) (string, error)
 }
 
 // await joins flights for a missing key until one yields a value that was current after this call began.
-func (c *Cache) await(ctx context.Context, o order) (string, Source, error) {
-	began := c.flights.turn.Add(1)
+func (c *Cache) await(ctx context.Context, o fetchRequest) (string, Source, error) {
+	began := c.flights.seq.Add(1)
 	for {
-		f, starts, err := c.flights.join(o, func(f *flight) { f.outcome = c.fly(ctx, f) })
+		f, starts, err := c.flights.join(o, func(f *flight) { f.outcome = c.runFlight(ctx, f) })
 		if err != nil {
 			return "", Missing, err
 		}
-		out, err := c.follow(ctx, f, starts, o)
+		out, err := c.awaitFlight(ctx, f, starts, o)
 		c.flights.leave(f)
 		switch {
 		case err != nil && c.closed.Load():
@@ -84,14 +84,14 @@ func (c *Cache) await(ctx context.Context, o order) (string, Source, error) {
 }
 
 // awaitFlight waits for f. If stale values are allowed, it returns one as soon as another caller is known to load.
-func (c *Cache) follow(ctx context.Context, f *flight, starts bool, o order) (outcome, error) {
-	var elsewhere <-chan struct{}
+func (c *Cache) awaitFlight(ctx context.Context, f *flight, starts bool, o fetchRequest) (outcome, error) {
+	var lockBusy <-chan struct{}
 	switch {
 	case o.keepStale <= 0:
 	case starts:
-		elsewhere = f.elsewhere
+		lockBusy = f.lockBusy
 	default:
-		if value, ok := c.expired(ctx, o); ok {
+		if value, ok := c.readStale(ctx, o); ok {
 			return outcome{value: value, from: FromStale}, nil
 		}
 	}
@@ -101,24 +101,24 @@ func (c *Cache) follow(ctx context.Context, f *flight, starts bool, o order) (ou
 			return f.outcome, f.outcome.err
 		case <-ctx.Done():
 			return outcome{}, ctx.Err()
-		case <-elsewhere:
-			if value, ok := c.expired(ctx, o); ok {
+		case <-lockBusy:
+			if value, ok := c.readStale(ctx, o); ok {
 				return outcome{value: value, from: FromStale}, nil
 			}
-			elsewhere = nil
+			lockBusy = nil
 		}
 	}
 }
 
 // readStale returns the key's stale copy if it is recent enough. Errors count as a miss.
-func (c *Cache) expired(ctx context.Context, o order) (string, bool) {
+func (c *Cache) readStale(ctx context.Context, o fetchRequest) (string, bool) {
 	it, from, err := c.read(ctx, o.stale)
 	if err != nil || from == Missing {
 		return "", false
 	}
 	value, extra, ok := parseStale(it.value)
 	// A negative age means that the key vanished early. Another client may have deleted it because it was wrong.
-	age := extra - (it.until - uptime())
+	age := extra - (it.expiresAt - uptime())
 	return value, ok && age >= -time.Millisecond && age <= o.keepStale
 }
 
@@ -126,14 +126,14 @@ func (c *Cache) expired(ctx context.Context, o order) (string, bool) {
 func parseStale(text string) (value string, extra time.Duration, ok bool) {
 	head, value, found := strings.Cut(text, ":")
 	ms, err := strconv.ParseInt(head, 10, 64)
-	if !found || err != nil || ms <= 0 || ms > longestStale.Milliseconds() {
+	if !found || err != nil || ms <= 0 || ms > maxStaleTime.Milliseconds() {
 		return "", 0, false
 	}
 	return value, time.Duration(ms) * time.Millisecond, true
 }
 
 // maxStaleTime caps how long a stale copy outlives its key, so that sums of durations cannot overflow.
-const longestStale = 100 * 365 * 24 * time.Hour
+const maxStaleTime = 100 * 365 * 24 * time.Hour
 
 // PanicError is the error of a load function that has panicked.
 type PanicError struct {
@@ -148,14 +148,14 @@ func (e *PanicError) Error() string {
 
 // flight fetches a missing key for all callers in this process (singleflight). It loads, or waits for the lock.
 type flight struct {
-	order                   // from the first caller
-	elsewhere chan struct{} // closed when the lock turns out to be held by someone else
-	done      chan struct{} // closed when outcome is set
-	outcome   outcome
+	fetchRequest               // from the first caller
+	lockBusy     chan struct{} // closed when the lock turns out to be held by someone else
+	done         chan struct{} // closed when outcome is set
+	outcome      outcome
 
 	// Guarded by flights.mu.
-	callers int
-	longest time.Duration // largest AllowStale of any caller
+	callers  int
+	maxStale time.Duration // largest AllowStale of any caller
 }
 
 // outcome is the result of a flight.
@@ -168,10 +168,10 @@ type outcome struct {
 
 // flights tracks the running flights of a Cache.
 type flights struct {
-	turn   atomic.Uint64   // logical clock that orders Fetch calls and the flights' requests
-	open   context.Context // canceled by Close
-	cancel context.CancelFunc
-	crew   crew
+	seq        atomic.Uint64   // logical clock that orders Fetch calls and the flights' requests
+	lifetime   context.Context // canceled by Close
+	cancel     context.CancelFunc
+	goroutines goGroup
 
 	mu      sync.Mutex // guards what follows; acquired before goroutines.mu
 	byKey   map[string]*flight
@@ -180,20 +180,20 @@ type flights struct {
 
 func newFlights() *flights {
 	s := &flights{byKey: map[string]*flight{}}
-	s.open, s.cancel = context.WithCancel(context.Background())
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
 // join returns the key's flight, starting one with run if needed. The caller must call leave.
-func (s *flights) join(o order, fly func(*flight)) (f *flight, starts bool, err error) {
+func (s *flights) join(o fetchRequest, run func(*flight)) (f *flight, starts bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f = s.byKey[o.key]; f == nil {
 		if s.running >= maxFlights {
 			return nil, false, ErrTooManyLoads
 		}
-		fresh := &flight{order: o, elsewhere: make(chan struct{}), done: make(chan struct{})}
-		if !s.crew.start(func() { fly(fresh); s.land(fresh) }) {
+		fresh := &flight{fetchRequest: o, lockBusy: make(chan struct{}), done: make(chan struct{})}
+		if !s.goroutines.start(func() { run(fresh); s.finish(fresh) }) {
 			return nil, false, ErrClosed
 		}
 		f, starts = fresh, true
@@ -201,7 +201,7 @@ func (s *flights) join(o order, fly func(*flight)) (f *flight, starts bool, err 
 		s.running++
 	}
 	f.callers++
-	f.longest = max(f.longest, o.keepStale)
+	f.maxStale = max(f.maxStale, o.keepStale)
 	return f, starts, nil
 }
 
@@ -211,7 +211,7 @@ func (s *flights) leave(f *flight) {
 	f.callers--
 }
 
-func (s *flights) land(f *flight) {
+func (s *flights) finish(f *flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unlist(f)
@@ -233,14 +233,14 @@ func (s *flights) detach(key string) {
 }
 
 // detachFlight is like detach, but only if f is still its key's current flight.
-func (s *flights) outdated(f *flight) {
+func (s *flights) detachFlight(f *flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unlist(f)
 }
 
 // detachIfUnused detaches f and returns true if all its callers have left.
-func (s *flights) deserted(f *flight) bool {
+func (s *flights) detachIfUnused(f *flight) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f.callers == 0 {
@@ -253,10 +253,10 @@ func (s *flights) deserted(f *flight) bool {
 func (s *flights) staleTime(f *flight) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return min(f.longest, longestStale)
+	return min(f.maxStale, maxStaleTime)
 }
 
 func (s *flights) close() {
 	s.cancel()
-	s.crew.wait()
+	s.goroutines.wait()
 }

@@ -97,7 +97,7 @@ func TestFetchWaitsWithoutPolling(t *testing.T) {
 		for _, result := range []<-chan string{first, near, far} {
 			wantFetched(t, result, "v")
 		}
-		if ttl := tell(t, addr, "TTL", "k").Int; watches.Load() > 1 || ttl < 3000 || ttl > 3600 || tell(t, addr, "EXISTS", namesOf("k").lock, namesOf("k").stale).Int != 0 {
+		if ttl := doDirect(t, addr, "TTL", "k").Int; watches.Load() > 1 || ttl < 3000 || ttl > 3600 || doDirect(t, addr, "EXISTS", namesOf("k").lock, namesOf("k").stale).Int != 0 {
 			t.Errorf("%d looks at the lock, a time to live of %d, or helper keys are left", watches.Load(), ttl)
 		}
 	}
@@ -105,7 +105,7 @@ func TestFetchWaitsWithoutPolling(t *testing.T) {
 
 func TestNodeWithoutTracking(t *testing.T) {
 	t.Parallel()
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	r.on(func(args []string) string {
 		if args[0] == "CLIENT" {
 			return "-ERR unknown subcommand\r\n"
@@ -118,7 +118,7 @@ func TestNodeWithoutTracking(t *testing.T) {
 	finish <- "v"
 	wantFetched(t, far, "v")
 	wantValue(t, b, "k", "v")
-	tell(t, r.server, "SET", "k", "new")
+	doDirect(t, r.server, "SET", "k", "new")
 	wantValue(t, b, "k", "new")
 }
 
@@ -184,7 +184,7 @@ func TestCloseGivesUpLock(t *testing.T) {
 func TestLockIsRenewed(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
-	r := startRelay(t, addr)
+	r := startProxy(t, addr)
 	var renewals atomic.Int64
 	a := openCache(t, CacheOptions{LockTime: 3 * time.Second, Hooks: Hooks{Request: func(name string, _ time.Duration, _ error) {
 		if name == "renew" {
@@ -197,7 +197,7 @@ func TestLockIsRenewed(t *testing.T) {
 	if len(far) > 0 {
 		t.Fatal("a second load has run")
 	}
-	r.on(func([]string) string { return fateCut })
+	r.on(func([]string) string { return faultCut })
 	wantFetched(t, far, "far")
 	r.before.Store(nil)
 	finish <- "late"
@@ -209,7 +209,7 @@ func TestWriteDuringLoad(t *testing.T) {
 	t.Parallel()
 	addr, ctx := startServer(t), t.Context()
 	a, b := openCache(t, slowLocks, addr), openCache(t, slowLocks, addr)
-	for _, set := range []func(){func() { b.Set(ctx, "k", "set", 0) }, func() { tell(t, addr, "SET", "k", "set") }} {
+	for _, set := range []func(){func() { b.Set(ctx, "k", "set", 0) }, func() { doDirect(t, addr, "SET", "k", "set") }} {
 		finish, first := loading(ctx, a)
 		set()
 		finish <- "outdated"
@@ -237,12 +237,12 @@ func TestWriteDuringLoad(t *testing.T) {
 
 func TestFetchLosesRequests(t *testing.T) {
 	t.Parallel()
-	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r, ctx := startProxy(t, startServer(t)), t.Context()
 	c := openCache(t, slowLocks, r.addr)
 	for _, s := range []*script{lockScript, storeScript} {
-		for _, fate := range []string{fateCut, fateLoseReply} {
+		for _, fault := range []string{faultCut, faultLoseReply} {
 			var loads atomic.Int64
-			hit := r.next(s.sum, fate)
+			hit := r.next(s.sha, fault)
 			wantFetched(t, fetched(ctx, c, func(context.Context) (string, error) { return fmt.Sprint(loads.Add(1)), nil }), "1")
 			<-hit
 			wantValue(t, c, "k", "1")
@@ -251,10 +251,10 @@ func TestFetchLosesRequests(t *testing.T) {
 	}
 
 	// A late try does not bring back a lock that Delete has removed.
-	late := r.next(lockScript.sum, fateCut)
+	late := r.next(lockScript.sha, faultCut)
 	finish, first := loading(ctx, c)
 	must(t, openCache(t, slowLocks, r.server).Delete(ctx, "k"))
-	tell(t, r.server, <-late...)
+	doDirect(t, r.server, <-late...)
 	finish <- "outdated"
 	<-first
 	wantValue(t, c, "k", absent)
@@ -270,11 +270,11 @@ func TestAllowStale(t *testing.T) {
 		must(t, err)
 	}
 	store(time.Millisecond)
-	eventually(t, "the key has expired 5 ms ago", func() bool { return tell(t, addr, "PTTL", namesOf("k").stale).Int < time.Hour.Milliseconds()-5 })
+	eventually(t, "the key has expired 5 ms ago", func() bool { return doDirect(t, addr, "PTTL", namesOf("k").stale).Int < time.Hour.Milliseconds()-5 })
 	finish, first := loading(ctx, a, hour)
 	wantFetched(t, fetched(ctx, a, constant("near"), hour), "old:1")
 	wantFetched(t, fetched(ctx, b, constant("far"), hour), "old:1")
-	if _, ok := b.expired(ctx, order{names: namesOf("k"), keepStale: time.Millisecond}); ok {
+	if _, ok := b.readStale(ctx, fetchRequest{keyNames: namesOf("k"), keepStale: time.Millisecond}); ok {
 		t.Error("a value is taken that is older than the caller allows")
 	}
 	strict := waiting(t, b, "strict")
@@ -282,10 +282,10 @@ func TestAllowStale(t *testing.T) {
 	wantFetched(t, first, "new")
 	wantFetched(t, strict, "new")
 
-	for name, remove := range map[string]func(){"Delete": func() { a.Delete(ctx, "k") }, "DEL": func() { tell(t, addr, "DEL", "k") }} {
+	for name, remove := range map[string]func(){"Delete": func() { a.Delete(ctx, "k") }, "DEL": func() { doDirect(t, addr, "DEL", "k") }} {
 		store(time.Hour)
 		remove()
-		if v, ok := a.expired(ctx, order{names: namesOf("k"), keepStale: never}); ok {
+		if v, ok := a.readStale(ctx, fetchRequest{keyNames: namesOf("k"), keepStale: never}); ok {
 			t.Errorf("%q is taken after %s", v, name)
 		}
 	}

@@ -24,7 +24,7 @@ const (
 // a lock that Delete removed. The others do nothing without the lock.
 var (
 	// ARGV[4] is the lock's TTL. It returns the key's value if there is one, 1 if it got the lock, and otherwise 0.
-	lockScript = newScript("lock", evenIfFull+receiptSource+`
+	lockScript = newScript("lock", allowOOM+dedupSource+`
 local value = redis.call('GET', KEYS[1])
 local holder = redis.call('GET', KEYS[2])
 if value then
@@ -37,11 +37,11 @@ if holder == ARGV[3] or (first and not holder) then
 end
 return 0`)
 
-	renewScript = newScript("renew", evenIfFull+`
+	renewScript = newScript("renew", allowOOM+`
 if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end
 return redis.call('PEXPIRE', KEYS[2], ARGV[4])`)
 
-	unlockScript = newScript("unlock", evenIfFull+`
+	unlockScript = newScript("unlock", allowOOM+`
 if redis.call('GET', KEYS[2]) ~= ARGV[3] then return 0 end
 return redis.call('DEL', KEYS[2])`)
 
@@ -61,14 +61,14 @@ return value or 1`)
 )
 
 // runFlight loads f's value, or waits for the lock holder to. It ignores the cancellation of caller.
-func (c *Cache) fly(caller context.Context, f *flight) outcome {
+func (c *Cache) runFlight(caller context.Context, f *flight) outcome {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
 	defer cancel()
-	defer context.AfterFunc(c.flights.open, cancel)()
+	defer context.AfterFunc(c.flights.lifetime, cancel)()
 
-	for from, pause := FromCluster, firstPause; ; from, pause = FromLoad, min(2*pause, untrackedPoll) {
-		token, asOf := rand.Text(), c.flights.turn.Add(1)
-		v, err := c.run(ctx, lockScript, f.names, token, millis(c.opt.LockTime))
+	for from, pause := FromCluster, minBackoff; ; from, pause = FromLoad, min(2*pause, untrackedPoll) {
+		token, asOf := rand.Text(), c.flights.seq.Add(1)
+		v, err := c.run(ctx, lockScript, f.keyNames, token, millis(c.opt.LockTime))
 		switch {
 		case err != nil && ctx.Err() != nil:
 			c.unlock(ctx, f, token)
@@ -80,9 +80,9 @@ func (c *Cache) fly(caller context.Context, f *flight) outcome {
 		case v.Int == 1:
 			return c.loadAndStore(ctx, f, token, asOf)
 		case from == FromCluster:
-			close(f.elsewhere)
+			close(f.lockBusy)
 		}
-		if err := c.awaitLock(ctx, f, pause); err != nil || c.flights.deserted(f) {
+		if err := c.awaitLock(ctx, f, pause); err != nil || c.flights.detachIfUnused(f) {
 			return outcome{err: err}
 		}
 	}
@@ -94,7 +94,7 @@ func (c *Cache) awaitLock(ctx context.Context, f *flight, pause time.Duration) e
 	soonest := time.After(pause)
 	w := c.local.watch(f.lock)
 	defer c.local.unwatch(w)
-	k, err := c.laneOf(f.key).send(ctx, &request{name: "watch", commands: [][]string{{"PTTL", f.lock}}, track: true})
+	k, err := c.connFor(f.key).send(ctx, &request{name: "watch", commands: [][]string{{"PTTL", f.lock}}, track: true})
 	if err != nil {
 		return err
 	}
@@ -137,8 +137,8 @@ func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locke
 	}
 
 	extra := c.flights.staleTime(f).Truncate(time.Millisecond)
-	asOf := c.flights.turn.Add(1)
-	v, err := c.run(ctx, storeScript, f.names, token, value, millis(f.ttl), millis(extra), millis(min(f.ttl, longestStale)+extra))
+	asOf := c.flights.seq.Add(1)
+	v, err := c.run(ctx, storeScript, f.keyNames, token, value, millis(f.ttl), millis(extra), millis(min(f.ttl, maxStaleTime)+extra))
 	stop()
 	switch {
 	case err != nil: // already reported to the Request hook
@@ -189,8 +189,8 @@ func (c *Cache) renew(ctx context.Context, f *flight, token string) {
 		case <-ctx.Done():
 			return
 		}
-		if v, err := c.run(ctx, renewScript, f.names, token, millis(c.opt.LockTime)); err == nil && v.Int == 0 {
-			c.flights.outdated(f)
+		if v, err := c.run(ctx, renewScript, f.keyNames, token, millis(c.opt.LockTime)); err == nil && v.Int == 0 {
+			c.flights.detachFlight(f)
 			return
 		}
 	}
@@ -204,5 +204,5 @@ func (c *Cache) unlock(ctx context.Context, f *flight, token string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	_, _ = c.run(ctx, unlockScript, f.names, token) // errors go to the Request hook
+	_, _ = c.run(ctx, unlockScript, f.keyNames, token) // errors go to the Request hook
 }

@@ -23,17 +23,17 @@ func uptime() time.Duration { return time.Since(processStart) }
 
 // item is a value with its expiry, on the uptime clock.
 type item struct {
-	value string
-	until time.Duration
+	value     string
+	expiresAt time.Duration
 }
 
 // entry is an item in the localStore.
 type entry struct {
 	item
-	key   string
-	line  *line // the connection that read it and will receive its invalidation
-	used  atomic.Bool
-	place *list.Element
+	key  string
+	conn *muxConn // the connection that read it and will receive its invalidation
+	used atomic.Bool
+	elem *list.Element
 }
 
 func (e *entry) bytes() int { return entryBytes + len(e.key) + len(e.value) }
@@ -51,10 +51,10 @@ type localStore struct {
 	limit   int      // bytes
 	entries sync.Map // string to *entry; written under mu
 
-	mu      sync.Mutex // guards what follows, and the users of each watch
-	queue   list.List
-	watches map[string]*watch
-	figures LocalStats
+	mu       sync.Mutex // guards what follows, and the users of each watch
+	queue    list.List
+	watches  map[string]*watch
+	counters LocalStats
 }
 
 func newLocalStore(limit int) *localStore {
@@ -72,7 +72,7 @@ func (s *localStore) get(key string) (item, bool) {
 	if e == nil {
 		return item{}, false
 	}
-	if now := uptime(); now >= e.until || !e.line.trusted(now) {
+	if now := uptime(); now >= e.expiresAt || !e.conn.trusted(now) {
 		return item{}, false
 	}
 	if !e.used.Load() { // avoid contending for the cache line
@@ -104,43 +104,43 @@ func (s *localStore) unwatch(w *watch) {
 
 // put caches the reply to a read sent after w began, unless w was invalidated. The reader goroutine calls it in reply
 // order. It always removes the old entry, because the caller may now have seen a newer value.
-func (s *localStore) put(w *watch, it item, l *line, keep bool) {
+func (s *localStore) put(w *watch, it item, l *muxConn, keep bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.find(w.key)
 	if old != nil {
 		s.remove(old)
 	}
-	e := &entry{item: it, key: w.key, line: l}
+	e := &entry{item: it, key: w.key, conn: l}
 	if !keep || s.watches[w.key] != w || e.bytes() > s.limit/largestShare {
 		return
 	}
 	e.key = strings.Clone(e.key) // the caller's key may be a part of a long string
 	e.used.Store(old != nil)
-	s.makeRoom(e.bytes())
-	e.place = s.queue.PushBack(e)
-	s.figures.Bytes += e.bytes()
+	s.evict(e.bytes())
+	e.elem = s.queue.PushBack(e)
+	s.counters.Bytes += e.bytes()
 	s.entries.Store(e.key, e)
 }
 
-func (s *localStore) makeRoom(bytes int) {
+func (s *localStore) evict(bytes int) {
 	now := uptime()
-	for spared := 0; s.figures.Bytes > s.limit-bytes; {
+	for spared := 0; s.counters.Bytes > s.limit-bytes; {
 		e := s.queue.Front().Value.(*entry)
-		if e.used.Swap(false) && now < e.until && spared < s.queue.Len() {
-			s.queue.MoveToBack(e.place)
+		if e.used.Swap(false) && now < e.expiresAt && spared < s.queue.Len() {
+			s.queue.MoveToBack(e.elem)
 			spared++
 			continue
 		}
 		s.remove(e)
-		s.figures.Evicted++
+		s.counters.Evicted++
 	}
 }
 
 func (s *localStore) remove(e *entry) {
 	s.entries.Delete(e.key)
-	s.queue.Remove(e.place)
-	s.figures.Bytes -= e.bytes()
+	s.queue.Remove(e.elem)
+	s.counters.Bytes -= e.bytes()
 }
 
 // drop invalidates keys, including the replies to reads that are still in flight.
@@ -150,7 +150,7 @@ func (s *localStore) drop(keys ...string) {
 	for _, key := range keys {
 		if e := s.find(key); e != nil {
 			s.remove(e)
-			s.figures.Dropped++
+			s.counters.Dropped++
 		}
 		if w := s.watches[key]; w != nil {
 			close(w.changed)
@@ -164,8 +164,8 @@ func (s *localStore) dropAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries.Clear()
-	s.figures.Dropped += int64(s.queue.Len())
-	s.figures.Bytes = 0
+	s.counters.Dropped += int64(s.queue.Len())
+	s.counters.Bytes = 0
 	s.queue.Init()
 	for _, w := range s.watches {
 		close(w.changed)
@@ -174,7 +174,7 @@ func (s *localStore) dropAll() {
 }
 
 // handlePush applies an invalidation message. One without a key list invalidates everything.
-func (s *localStore) hear(push Value) {
+func (s *localStore) handlePush(push Value) {
 	if len(push.Elems) == 0 || push.Elems[0].Str != "invalidate" {
 		return
 	}
@@ -197,7 +197,7 @@ func (s *localStore) inUse() bool {
 func (s *localStore) stats() LocalStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	figures := s.figures
-	figures.Keys = s.queue.Len()
-	return figures
+	stats := s.counters
+	stats.Keys = s.queue.Len()
+	return stats
 }

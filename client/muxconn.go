@@ -15,7 +15,7 @@ import (
 
 const (
 	maxUnsent   = 1024     // calls queued for writing; further callers block
-	maxOwed     = 1024     // calls awaiting replies
+	maxPending  = 1024     // calls awaiting replies
 	writeBuffer = 32 << 10 // bytes written at a time
 
 	idlePing = 15 * time.Second // maximum interval between pings, which also read the server's clock
@@ -27,10 +27,10 @@ var trackNext = []string{"CLIENT", "CACHING", "YES"}
 // call is one attempt of a request on one connection.
 type call struct {
 	commands [][]string
-	track    bool               // send trackNext first; its reply is not added to replies
-	onReply  func(*line, *call) // optional; runs on the reader goroutine, before the next message is read
-	taken    atomic.Bool        // set by the writer, or by a caller that cancels first
-	done     chan struct{}      // closed when the following fields are set
+	track    bool                  // send trackNext first; its reply is not added to replies
+	onReply  func(*muxConn, *call) // optional; runs on the reader goroutine, before the next message is read
+	claimed  atomic.Bool           // set by the writer, or by a caller that cancels first
+	done     chan struct{}         // closed when the following fields are set
 
 	sent    time.Duration // uptime just before the write
 	tracked bool          // the server accepted trackNext
@@ -40,20 +40,20 @@ type call struct {
 
 // muxConn pipelines the calls of many goroutines over one connection, using a writer, a reader and a watchdog
 // goroutine. It is not reused after a failure.
-type line struct {
+type muxConn struct {
 	cache  *Cache
 	node   node
 	nc     net.Conn
 	tracks bool // whether to enable CLIENT TRACKING
 
-	unsent chan *call
-	owed   chan *call
+	unsent  chan *call
+	pending chan *call
 
-	owing    atomic.Int32 // calls claimed by the writer that have no reply yet
-	progress atomic.Int64 // uptime of the last I/O progress, for the watchdog
-	current  atomic.Int64 // send time (uptime) of the latest call that got a reply
-	tracking atomic.Bool  // the server accepted CLIENT TRACKING; older versions do not
-	offset   atomic.Int64 // the node's clock minus uptime, in ms
+	inFlight    atomic.Int32 // calls claimed by the writer that have no reply yet
+	progress    atomic.Int64 // uptime of the last I/O progress, for the watchdog
+	confirmedAt atomic.Int64 // send time (uptime) of the latest call that got a reply
+	tracking    atomic.Bool  // the server accepted CLIENT TRACKING; older versions do not
+	clockOffset atomic.Int64 // the node's clock minus uptime, in ms
 
 	alive context.Context // canceled with the reason when the connection ends
 	end   context.CancelCauseFunc
@@ -78,20 +78,20 @@ func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
 }
 
 // openMuxConn connects to n and starts the connection's goroutines.
-func (c *Cache) openLine(n node, tracks bool) (*line, error) {
-	ctx, cancel := context.WithTimeout(c.open, c.opt.Timeout)
+func (c *Cache) openMuxConn(n node, tracks bool) (*muxConn, error) {
+	ctx, cancel := context.WithTimeout(c.lifetime, c.opt.Timeout)
 	defer cancel()
 	conn, err := c.dial(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{cache: c, node: n, nc: conn.nc, tracks: tracks, unsent: make(chan *call, maxUnsent), owed: make(chan *call, maxOwed)}
+	l := &muxConn{cache: c, node: n, nc: conn.nc, tracks: tracks, unsent: make(chan *call, maxUnsent), pending: make(chan *call, maxPending)}
 	if err := l.prepare(ctx, conn); err != nil {
 		_ = conn.Close() // report the original error instead
 		return nil, err
 	}
-	l.alive, l.end = context.WithCancelCause(c.open)
-	if !c.crew.start(func() { l.run(conn) }) {
+	l.alive, l.end = context.WithCancelCause(c.lifetime)
+	if !c.goroutines.start(func() { l.run(conn) }) {
 		_ = conn.Close() // nothing was sent
 		return nil, ErrClosed
 	}
@@ -99,36 +99,36 @@ func (c *Cache) openLine(n node, tracks bool) (*line, error) {
 }
 
 // prepare selects the database, reads the clock and turns tracking on.
-func (l *line) prepare(ctx context.Context, conn *Conn) error {
-	if db := l.cache.opt.DB; db != 0 {
+func (m *muxConn) prepare(ctx context.Context, conn *Conn) error {
+	if db := m.cache.opt.DB; db != 0 {
 		if _, err := conn.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {
 			return fmt.Errorf("select database %d: %w", db, err)
 		}
 	}
-	k := l.ping()
+	k := m.ping()
 	k.sent = uptime()
 	var err error
 	if k.replies, err = conn.Pipeline(ctx, k.commands...); err != nil {
 		return err
 	}
-	if _, err := clockOf(k.replies[0]); err != nil {
+	if _, err := parseTime(k.replies[0]); err != nil {
 		return err
 	}
-	k.onReply(l, k)
-	l.current.Store(int64(k.sent))
-	return l.nc.SetDeadline(time.Time{}) // clear a deadline that a late cancellation may have set
+	k.onReply(m, k)
+	m.confirmedAt.Store(int64(k.sent))
+	return m.nc.SetDeadline(time.Time{}) // clear a deadline that a late cancellation may have set
 }
 
 // ping returns a call that reads the server's clock, and enables tracking if that has not succeeded yet.
-func (l *line) ping() *call {
+func (m *muxConn) ping() *call {
 	k := &call{commands: [][]string{{"TIME"}}, done: make(chan struct{})}
-	if l.tracks && !l.tracking.Load() {
+	if m.tracks && !m.tracking.Load() {
 		// Without OPTIN, the cluster would also track all keys of each script.
 		k.commands = append(k.commands, []string{"CLIENT", "TRACKING", "ON", "OPTIN"})
 	}
-	k.onReply = func(l *line, k *call) {
-		if ms, err := clockOf(k.replies[0]); err == nil {
-			l.offset.Store(ms - k.sent.Milliseconds())
+	k.onReply = func(l *muxConn, k *call) {
+		if ms, err := parseTime(k.replies[0]); err == nil {
+			l.clockOffset.Store(ms - k.sent.Milliseconds())
 		}
 		if len(k.replies) > 1 && k.replies[1].Err() == nil {
 			l.tracking.Store(true)
@@ -138,14 +138,14 @@ func (l *line) ping() *call {
 }
 
 // readClock refreshes clockOffset.
-func (l *line) readClock(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.cache.opt.Timeout)
+func (m *muxConn) readClock(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, m.cache.opt.Timeout)
 	defer cancel()
-	_, _ = l.exchange(ctx, l.ping()) // on failure, the next connection reads the clock anyway
+	_, _ = m.roundTrip(ctx, m.ping()) // on failure, the next connection reads the clock anyway
 }
 
 // parseTime converts a TIME reply to Unix milliseconds.
-func clockOf(v Value) (int64, error) {
+func parseTime(v Value) (int64, error) {
 	const latest = 1 << 40 // seconds; no sum overflows below this
 	if len(v.Elems) != 2 {
 		return 0, v.unexpected("a time")
@@ -160,31 +160,31 @@ func clockOf(v Value) (int64, error) {
 
 // trusted reports whether values read on this connection may still be served. A reply proves that all invalidations
 // from before its request have arrived, so the timeout counts from when the request was sent.
-func (l *line) trusted(now time.Duration) bool {
-	return now-time.Duration(l.current.Load()) < l.cache.opt.Timeout && !l.ended.Load()
+func (m *muxConn) trusted(now time.Duration) bool {
+	return now-time.Duration(m.confirmedAt.Load()) < m.cache.opt.Timeout && !m.ended.Load()
 }
 
 // fail ends the connection. Only the first reason is kept.
-func (l *line) fail(why error) {
-	if !l.ended.Swap(true) {
-		l.cache.nodes.failed(l.node.addr)
-		l.end(fmt.Errorf("connection to %s: %w", l.node.addr, why))
+func (m *muxConn) fail(why error) {
+	if !m.ended.Swap(true) {
+		m.cache.nodes.markFailed(m.node.addr)
+		m.end(fmt.Errorf("connection to %s: %w", m.node.addr, why))
 	}
 }
 
 // roundTrip sends k and waits for its replies. On error, sent reports whether the server may have received it.
-func (l *line) exchange(ctx context.Context, k *call) (sent bool, err error) {
+func (m *muxConn) roundTrip(ctx context.Context, k *call) (sent bool, err error) {
 	select {
-	case l.unsent <- k:
-	case <-l.alive.Done():
-		return false, context.Cause(l.alive)
+	case m.unsent <- k:
+	case <-m.alive.Done():
+		return false, context.Cause(m.alive)
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
 	select {
 	case <-k.done:
-	case <-l.alive.Done():
-		err = context.Cause(l.alive)
+	case <-m.alive.Done():
+		err = context.Cause(m.alive)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -192,59 +192,59 @@ func (l *line) exchange(ctx context.Context, k *call) (sent bool, err error) {
 	case <-k.done: // prefer a reply to a concurrent error
 		return true, k.err
 	default:
-		return k.taken.Swap(true), err
+		return k.claimed.Swap(true), err
 	}
 }
 
-func (l *line) run(conn *Conn) {
+func (m *muxConn) run(conn *Conn) {
 	var parts sync.WaitGroup
-	parts.Go(func() { l.fail(l.write()) })
-	parts.Go(func() { l.fail(l.read(conn)) })
-	parts.Go(func() { l.fail(l.guard()) })
-	<-l.alive.Done()
-	if tcp, ok := l.nc.(*net.TCPConn); ok && l.owing.Load() > 0 {
+	parts.Go(func() { m.fail(m.write()) })
+	parts.Go(func() { m.fail(m.read(conn)) })
+	parts.Go(func() { m.fail(m.watchdog()) })
+	<-m.alive.Done()
+	if tcp, ok := m.nc.(*net.TCPConn); ok && m.inFlight.Load() > 0 {
 		_ = tcp.SetLinger(0) // stop the kernel from delivering abandoned requests
 	}
-	_ = l.nc.Close() // the cause is already recorded
+	_ = m.nc.Close() // the cause is already recorded
 	parts.Wait()
-	if l.tracks {
-		l.cache.local.dropAll()
+	if m.tracks {
+		m.cache.local.dropAll()
 	}
-	if hook := l.cache.opt.Hooks.Disconnect; hook != nil {
-		why := context.Cause(l.alive)
-		if l.cache.open.Err() != nil {
+	if hook := m.cache.opt.Hooks.Disconnect; hook != nil {
+		why := context.Cause(m.alive)
+		if m.cache.lifetime.Err() != nil {
 			why = ErrClosed
 		}
-		hook(l.node.addr, why)
+		hook(m.node.addr, why)
 	}
 }
 
 // write sends calls until the connection ends, batching those that are queued.
-func (l *line) write() error {
-	w := bufio.NewWriterSize(progressWriter{l}, writeBuffer)
+func (m *muxConn) write() error {
+	w := bufio.NewWriterSize(progressWriter{m}, writeBuffer)
 	for {
-		if len(l.unsent) == 0 || len(l.owed) == cap(l.owed) {
+		if len(m.unsent) == 0 || len(m.pending) == cap(m.pending) {
 			if err := w.Flush(); err != nil {
 				return err
 			}
 		}
 		var k *call
 		select {
-		case k = <-l.unsent:
-		case <-l.alive.Done():
+		case k = <-m.unsent:
+		case <-m.alive.Done():
 			return ErrClosed
 		}
-		if k.taken.Swap(true) {
+		if k.claimed.Swap(true) {
 			continue
 		}
 		k.sent = uptime()
-		if l.owing.Load() == 0 {
-			l.progress.Store(int64(k.sent))
+		if m.inFlight.Load() == 0 {
+			m.progress.Store(int64(k.sent))
 		}
-		l.owing.Add(1)
+		m.inFlight.Add(1)
 		select {
-		case l.owed <- k:
-		case <-l.alive.Done():
+		case m.pending <- k:
+		case <-m.alive.Done():
 			return ErrClosed
 		}
 		if k.track {
@@ -270,8 +270,8 @@ func writeRequest(w *bufio.Writer, args []string) {
 }
 
 // read dispatches replies and push messages until the connection ends.
-func (l *line) read(conn *Conn) error {
-	r := replyReader{r: bufio.NewReaderSize(progressReader{l, conn.r.r}, readBuffer), max: conn.r.max}
+func (m *muxConn) read(conn *Conn) error {
+	r := replyReader{r: bufio.NewReaderSize(progressReader{m, conn.r.r}, readBuffer), max: conn.r.max}
 	var k *call   // the call whose replies are being read
 	var skip bool // the next reply belongs to trackNext
 	for {
@@ -280,15 +280,15 @@ func (l *line) read(conn *Conn) error {
 			return err
 		}
 		if v.Kind == KindPush {
-			l.cache.local.hear(v)
+			m.cache.local.handlePush(v)
 			continue
 		}
 		if k == nil {
 			select {
-			case k = <-l.owed:
+			case k = <-m.pending:
 				skip = k.track
 			default:
-				return errors.Join(err, bad("nobody has asked for it"))
+				return errors.Join(err, protocolErrorf("nobody has asked for it"))
 			}
 		}
 		if err != nil { // a protocol error fails only this call; the others are retried
@@ -303,10 +303,10 @@ func (l *line) read(conn *Conn) error {
 		if k.replies = append(k.replies, v); len(k.replies) < len(k.commands) {
 			continue
 		}
-		l.current.Store(int64(k.sent))
-		l.owing.Add(-1)
+		m.confirmedAt.Store(int64(k.sent))
+		m.inFlight.Add(-1)
 		if k.onReply != nil {
-			k.onReply(l, k)
+			k.onReply(m, k)
 		}
 		close(k.done)
 		k = nil
@@ -315,31 +315,31 @@ func (l *line) read(conn *Conn) error {
 
 // watchdog pings the node while cached values depend on it, and returns an error when it stops responding. A healthy
 // node also stalls while it holds a request during a failover, so a second connection probes it first.
-func (l *line) guard() error {
-	timeout := l.cache.opt.Timeout
+func (m *muxConn) watchdog() error {
+	timeout := m.cache.opt.Timeout
 	longest := 4 * timeout // limit even if probes succeed, since this connection alone may be dead
-	if !l.tracks {
-		longest = max(longest, l.cache.opt.Patience) // Do commands may be slow, and cannot be retried
+	if !m.tracks {
+		longest = max(longest, m.cache.opt.Patience) // Do commands may be slow, and cannot be retried
 	}
 	tick := time.NewTicker(timeout / 4)
 	defer tick.Stop()
 	for pinged := uptime(); ; {
 		select {
 		case <-tick.C:
-		case <-l.alive.Done():
+		case <-m.alive.Done():
 			return ErrClosed
 		}
-		now, owes := uptime(), l.owing.Load() > 0
-		since := l.progress.Load()
-		if silence := now - time.Duration(since); owes && silence >= timeout/2 {
-			if (silence >= longest || !l.nodeAnswers(timeout/2)) && l.progress.Load() == since {
+		now, waiting := uptime(), m.inFlight.Load() > 0
+		since := m.progress.Load()
+		if silence := now - time.Duration(since); waiting && silence >= timeout/2 {
+			if (silence >= longest || !m.probe(timeout/2)) && m.progress.Load() == since {
 				return fmt.Errorf("no answer for %v", (uptime() - time.Duration(since)).Round(time.Millisecond))
 			}
 			continue
 		}
-		if now-pinged >= idlePing || !owes && l.tracks && now-time.Duration(l.current.Load()) >= timeout/4 && l.cache.local.inUse() {
+		if now-pinged >= idlePing || !waiting && m.tracks && now-time.Duration(m.confirmedAt.Load()) >= timeout/4 && m.cache.local.inUse() {
 			select {
-			case l.unsent <- l.ping():
+			case m.unsent <- m.ping():
 				pinged = now
 			default: // the queue is full
 			}
@@ -348,10 +348,10 @@ func (l *line) guard() error {
 }
 
 // probe reports whether the node replies on a new connection, even with an error.
-func (l *line) nodeAnswers(within time.Duration) bool {
-	ctx, cancel := context.WithTimeout(l.alive, within)
+func (m *muxConn) probe(within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(m.alive, within)
 	defer cancel()
-	conn, err := Dial(ctx, l.node.addr, Options{MaxReply: maxLine})
+	conn, err := Dial(ctx, m.node.addr, Options{MaxReply: maxLine})
 	if err != nil {
 		return false
 	}
@@ -362,24 +362,24 @@ func (l *line) nodeAnswers(within time.Duration) bool {
 
 // progressReader notes when bytes arrive, so that a long reply does not count as silence.
 type progressReader struct {
-	line *line
+	conn *muxConn
 	from io.Reader
 }
 
 func (p progressReader) Read(b []byte) (int, error) {
 	n, err := p.from.Read(b)
-	p.line.progress.Store(int64(uptime()))
+	p.conn.progress.Store(int64(uptime()))
 	return n, err
 }
 
 // progressWriter counts a long write as progress if no earlier call is pending. Short writes prove nothing, because the
 // kernel buffers them even for a hung node.
-type progressWriter struct{ line *line }
+type progressWriter struct{ conn *muxConn }
 
 func (p progressWriter) Write(b []byte) (int, error) {
-	n, err := p.line.nc.Write(b)
-	if n >= writeBuffer && p.line.owing.Load() == 1 {
-		p.line.progress.Store(int64(uptime()))
+	n, err := p.conn.nc.Write(b)
+	if n >= writeBuffer && p.conn.inFlight.Load() == 1 {
+		p.conn.progress.Store(int64(uptime()))
 	}
 	return n, err
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // keyNames holds a key and its helper keys. They share a slot, so that scripts on them run on one node.
-type names struct {
+type keyNames struct {
 	key    string
 	slot   uint16
 	prefix string // common prefix of the helper keys
@@ -16,10 +16,10 @@ type names struct {
 }
 
 // namesOf derives the helper keys. Their hash tag comes from slotTags, because key itself may contain braces.
-func namesOf(key string) names {
+func namesOf(key string) keyNames {
 	slot := slotOf(key)
 	prefix := "ringcache:{" + strconv.FormatUint(uint64(slotTags()[slot]), 36) + "}:"
-	return names{key: key, slot: slot, prefix: prefix, lock: prefix + "lock:" + key, stale: prefix + "stale:" + key}
+	return keyNames{key: key, slot: slot, prefix: prefix, lock: prefix + "lock:" + key, stale: prefix + "stale:" + key}
 }
 
 // slotTags holds, for each slot, the lowest positive number whose base-36 form hashes to it. All versions of this

@@ -16,7 +16,7 @@ import (
 )
 
 // faultProxy sits between a Cache and a server and injects failures.
-type relay struct {
+type faultProxy struct {
 	addr   string
 	server string
 	// before intercepts each request. It returns a raw reply, a fault constant, or "" to forward the request.
@@ -29,18 +29,18 @@ type relay struct {
 
 // Faults that the proxy can inject.
 const (
-	fateCut       = "cut"        // the connection ends, and the server does not get the request
-	fateLoseReply = "lose reply" // the server runs it, and then the connection ends
-	fateSwallow   = "swallow"    // the request is dropped silently
+	faultCut       = "cut"        // the connection ends, and the server does not get the request
+	faultLoseReply = "lose reply" // the server runs it, and then the connection ends
+	faultSwallow   = "swallow"    // the request is dropped silently
 )
 
-func startRelay(t *testing.T, server string) *relay {
+func startProxy(t *testing.T, server string) *faultProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &relay{addr: l.Addr().String(), server: server}
+	r := &faultProxy{addr: l.Addr().String(), server: server}
 	var accepting, running sync.WaitGroup
 	accepting.Go(func() {
 		for {
@@ -68,7 +68,7 @@ func startRelay(t *testing.T, server string) *relay {
 	return r
 }
 
-func (r *relay) cutAll() {
+func (r *faultProxy) cutAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
@@ -77,7 +77,7 @@ func (r *relay) cutAll() {
 }
 
 // pass forwards one request at a time, so that injected replies stay in order.
-func (r *relay) pass(down, up net.Conn) {
+func (r *faultProxy) pass(down, up net.Conn) {
 	defer down.Close()
 	var lose atomic.Bool
 	answered, gone := make(chan struct{}, 1), make(chan struct{})
@@ -113,16 +113,16 @@ func (r *relay) pass(down, up net.Conn) {
 		for _, e := range v.Elems {
 			args = append(args, e.Str)
 		}
-		fate := ""
+		fault := ""
 		if before := r.before.Load(); before != nil {
-			fate = (*before)(args)
+			fault = (*before)(args)
 		}
-		switch fate {
-		case fateCut:
+		switch fault {
+		case faultCut:
 			return
-		case fateSwallow:
-		case "", fateLoseReply:
-			lose.Store(fate != "")
+		case faultSwallow:
+		case "", faultLoseReply:
+			lose.Store(fault != "")
 			up.Write(appendRequest(nil, args))
 			select {
 			case <-answered:
@@ -130,22 +130,22 @@ func (r *relay) pass(down, up net.Conn) {
 				return
 			}
 		default:
-			io.WriteString(down, fate)
+			io.WriteString(down, fault)
 		}
 	}
 }
 
-func (r *relay) on(before func(args []string) string) { r.before.Store(&before) }
+func (r *faultProxy) on(before func(args []string) string) { r.before.Store(&before) }
 
 // next injects fault into the next request that has word as an argument, and sends that request on the channel.
-func (r *relay) next(word, fate string) <-chan []string {
+func (r *faultProxy) next(word, fault string) <-chan []string {
 	seen := make(chan []string, 1)
 	var done atomic.Bool
 	r.on(func(args []string) string {
 		for _, a := range args {
 			if a == word && !done.Swap(true) {
 				seen <- args
-				return fate
+				return fault
 			}
 		}
 		return ""
@@ -154,15 +154,15 @@ func (r *relay) next(word, fate string) <-chan []string {
 }
 
 // testTimeout is long enough not to fire on a busy machine.
-const patientTest = time.Minute
+const testTimeout = time.Minute
 
 func openCache(t testing.TB, o CacheOptions, addresses ...string) *Cache {
 	t.Helper()
 	if o.Timeout == 0 {
-		o.Timeout = patientTest
+		o.Timeout = testTimeout
 	}
 	c, err := Open(t.Context(), addresses, o)
-	for end := time.Now().Add(time.Minute); o.Timeout != patientTest && err != nil && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); o.Timeout != testTimeout && err != nil && time.Now().Before(end); {
 		c, err = Open(t.Context(), addresses, o) // a busy machine may miss a short time-out
 	}
 	if err != nil {
@@ -177,13 +177,13 @@ func startServer(t testing.TB, args ...string) string {
 	t.Helper()
 	addr := testenv.RedisServer(t, args...)
 	for _, s := range []*script{setScript, deleteScript, lockScript, renewScript, unlockScript, storeScript} {
-		tell(t, addr, "SCRIPT", "LOAD", s.source)
+		doDirect(t, addr, "SCRIPT", "LOAD", s.source)
 	}
 	return addr
 }
 
 // doDirect sends a command on a new connection, as another client would.
-func tell(t testing.TB, addr string, args ...string) Value {
+func doDirect(t testing.TB, addr string, args ...string) Value {
 	t.Helper()
 	conn, err := Dial(context.Background(), addr, Options{})
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 // ErrProtocol is wrapped by every error about a reply that is not RESP or exceeds a limit.
 var ErrProtocol = errors.New("client: bad reply")
 
-func bad(format string, args ...any) error {
+func protocolErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrProtocol}, args...)...)
 }
 
@@ -43,7 +43,7 @@ func (r *replyReader) read() (Value, error) {
 // take charges n bytes to the reply's budget.
 func (r *replyReader) take(n int) error {
 	if n > r.left {
-		return bad("more than %d bytes", r.max)
+		return protocolErrorf("more than %d bytes", r.max)
 	}
 	r.left -= n
 	return nil
@@ -51,7 +51,7 @@ func (r *replyReader) take(n int) error {
 
 func (r *replyReader) value(depth int) (Value, error) {
 	if depth > maxDepth {
-		return Value{}, bad("more than %d levels", maxDepth)
+		return Value{}, protocolErrorf("more than %d levels", maxDepth)
 	}
 	for {
 		line, err := r.line()
@@ -80,7 +80,7 @@ func (r *replyReader) rest(kind byte, text string, depth int) (Value, error) {
 	case ':':
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
-			return Value{}, bad("integer %.40q", text)
+			return Value{}, protocolErrorf("integer %.40q", text)
 		}
 		return Value{Kind: KindInt, Int: n}, nil
 	case '$', '=', '!':
@@ -122,7 +122,7 @@ func scalar(kind byte, text string) (Value, error) {
 			return Value{Kind: KindBigInt, Str: text}, nil
 		}
 	}
-	return Value{}, bad("%.40q", string(kind)+text)
+	return Value{}, protocolErrorf("%.40q", string(kind)+text)
 }
 
 // line reads a non-empty line and strips its CRLF.
@@ -131,10 +131,10 @@ func (r *replyReader) line() (string, error) {
 	for {
 		part, err := r.r.ReadSlice('\n')
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return "", cut(err)
+			return "", unexpectedEOF(err)
 		}
 		if len(long)+len(part) > maxLine {
-			return "", bad("a line of more than %d bytes", maxLine)
+			return "", protocolErrorf("a line of more than %d bytes", maxLine)
 		}
 		if err != nil {
 			long = append(long, part...)
@@ -144,7 +144,7 @@ func (r *replyReader) line() (string, error) {
 			part = append(long, part...)
 		}
 		if len(part) < 3 || part[len(part)-2] != '\r' {
-			return "", bad("line %.40q", part)
+			return "", protocolErrorf("line %.40q", part)
 		}
 		return string(part[:len(part)-2]), nil
 	}
@@ -154,7 +154,7 @@ func (r *replyReader) line() (string, error) {
 func size(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < -1 {
-		return 0, bad("length %.40q", text)
+		return 0, protocolErrorf("length %.40q", text)
 	}
 	return n, nil
 }
@@ -175,19 +175,19 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 		}
 		next := body[len(body):min(cap(body), n+2)]
 		if _, err := io.ReadFull(r.r, next); err != nil {
-			return Value{}, cut(err)
+			return Value{}, unexpectedEOF(err)
 		}
 		body = body[:len(body)+len(next)]
 	}
 	if body[n] != '\r' || body[n+1] != '\n' {
-		return Value{}, bad("a string that is not of its length %d", n)
+		return Value{}, protocolErrorf("a string that is not of its length %d", n)
 	}
 	v := Value{Kind: KindBulk, Str: string(body[:n])}
 	switch {
 	case kind == '!':
 		v.Kind = KindError
 	case kind == '=' && (n < 4 || body[3] != ':'):
-		return Value{}, bad("a verbatim string without a format")
+		return Value{}, protocolErrorf("a verbatim string without a format")
 	case kind == '=':
 		v.Str = v.Str[4:]
 	}
@@ -202,12 +202,12 @@ func (r *replyReader) aggregate(kind Kind, text string, depth int) (Value, error
 	}
 	if kind == KindMap {
 		if n > math.MaxInt/2 {
-			return Value{}, bad("length %d", n)
+			return Value{}, protocolErrorf("length %d", n)
 		}
 		n *= 2
 	}
 	if n > r.left/valueBytes {
-		return Value{}, bad("more than %d bytes", r.max)
+		return Value{}, protocolErrorf("more than %d bytes", r.max)
 	}
 	v := Value{Kind: kind, Elems: make([]Value, 0, min(n, maxFirstElements))}
 	for range n {
@@ -220,7 +220,7 @@ func (r *replyReader) aggregate(kind Kind, text string, depth int) (Value, error
 	return v, nil
 }
 
-func cut(err error) error {
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}

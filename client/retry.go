@@ -12,47 +12,47 @@ import (
 
 // Bounds of the exponential retry backoff.
 const (
-	firstPause   = 5 * time.Millisecond
-	longestPause = 500 * time.Millisecond
+	minBackoff = 5 * time.Millisecond
+	maxBackoff = 500 * time.Millisecond
 )
 
 // retryConn sends requests with retries over a muxConn, which it dials on demand and replaces after a failure.
-type lane struct {
+type retryConn struct {
 	cache  *Cache
 	tracks bool
 
 	mu     sync.Mutex // guards latest
-	latest *attempt
+	latest *connectAttempt
 }
 
 // connectAttempt is one pass over the known nodes, shared by all callers that need a connection meanwhile.
-type attempt struct {
+type connectAttempt struct {
 	done chan struct{} // closed when the other fields are set
-	line *line
+	conn *muxConn
 	err  error
 	at   time.Duration // uptime when the attempt failed
 }
 
 // expired reports whether a new attempt is due. Failures are cached briefly, to prevent a tight dial loop.
-func (a *attempt) spent() bool {
+func (a *connectAttempt) expired() bool {
 	select {
 	case <-a.done:
 		if a.err != nil {
-			return uptime()-a.at > longestPause/10
+			return uptime()-a.at > maxBackoff/10
 		}
-		return a.line.ended.Load()
+		return a.conn.ended.Load()
 	default:
 		return false
 	}
 }
 
 // connected returns the current connection, dialing if needed.
-func (n *lane) connected(ctx context.Context) (*line, error) {
+func (n *retryConn) connected(ctx context.Context) (*muxConn, error) {
 	n.mu.Lock()
 	a := n.latest
-	if a == nil || a.spent() {
-		a = &attempt{done: make(chan struct{})}
-		if !n.cache.crew.start(func() { n.connect(a) }) {
+	if a == nil || a.expired() {
+		a = &connectAttempt{done: make(chan struct{})}
+		if !n.cache.goroutines.start(func() { n.connect(a) }) {
 			n.mu.Unlock()
 			return nil, ErrClosed
 		}
@@ -61,19 +61,19 @@ func (n *lane) connected(ctx context.Context) (*line, error) {
 	n.mu.Unlock()
 	select {
 	case <-a.done:
-		return a.line, a.err
+		return a.conn, a.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (n *lane) connect(a *attempt) {
+func (n *retryConn) connect(a *connectAttempt) {
 	defer close(a.done)
 	c := n.cache
 	var errs []error
 	for _, to := range c.nodes.inOrder() {
-		l, err := c.openLine(to, n.tracks)
-		if err != nil && c.open.Err() != nil {
+		l, err := c.openMuxConn(to, n.tracks)
+		if err != nil && c.lifetime.Err() != nil {
 			errs = []error{ErrClosed}
 			break
 		}
@@ -81,10 +81,10 @@ func (n *lane) connect(a *attempt) {
 			hook(to.addr, err)
 		}
 		if err == nil {
-			a.line = l
+			a.conn = l
 			return
 		}
-		c.nodes.failed(to.addr)
+		c.nodes.markFailed(to.addr)
 		errs = append(errs, &connectError{to.addr, err})
 	}
 	a.err, a.at = errors.Join(errs...), uptime()
@@ -104,22 +104,22 @@ func (e *connectError) As(target any) bool { return errors.As(e.err, target) }
 
 // request is one logical operation. Each attempt to send it is a call.
 type request struct {
-	name     string // for the hooks
-	commands [][]string
-	build    func(*line) [][]string // if set, builds the commands for each attempt
-	mend     func(error) bool       // optional; returns true if the next build will avoid the error
-	onReply  func(*line, *call)
-	track    bool // request an invalidation for the first command's key
-	writes   bool // wrap errors in ErrUnsure when inDoubt
-	onlyOnce bool // do not retry when inDoubt
-	unsure   bool // an attempt may have been applied
+	name       string // for the hooks
+	commands   [][]string
+	build      func(*muxConn) [][]string // if set, builds the commands for each attempt
+	adjust     func(error) bool          // optional; returns true if the next build will avoid the error
+	onReply    func(*muxConn, *call)
+	track      bool // request an invalidation for the first command's key
+	writes     bool // wrap errors in ErrUnsure when inDoubt
+	atMostOnce bool // do not retry when inDoubt
+	inDoubt    bool // an attempt may have been applied
 }
 
 // send retries r until a node replies. An error reply becomes a *ServerError.
-func (n *lane) send(ctx context.Context, r *request) (*call, error) {
+func (n *retryConn) send(ctx context.Context, r *request) (*call, error) {
 	began := uptime()
-	k, err := n.persist(ctx, r)
-	if err != nil && r.writes && r.unsure {
+	k, err := n.sendWithRetry(ctx, r)
+	if err != nil && r.writes && r.inDoubt {
 		err = fmt.Errorf("%w: %w", ErrUnsure, err)
 	}
 	if hook := n.cache.opt.Hooks.Request; hook != nil {
@@ -128,23 +128,23 @@ func (n *lane) send(ctx context.Context, r *request) (*call, error) {
 	return k, err
 }
 
-func (n *lane) persist(ctx context.Context, r *request) (*call, error) {
+func (n *retryConn) sendWithRetry(ctx context.Context, r *request) (*call, error) {
 	c := n.cache
-	patient, cancel := context.WithTimeout(ctx, c.opt.Patience)
+	retryCtx, cancel := context.WithTimeout(ctx, c.opt.Patience)
 	defer cancel()
 	last := errors.New("no node has answered")
-	for pause := firstPause; patient.Err() == nil && c.open.Err() == nil; pause = min(2*pause, longestPause) {
-		k, again, err := n.try(patient, r)
-		if err != nil && r.mend != nil && r.mend(err) {
+	for pause := minBackoff; retryCtx.Err() == nil && c.lifetime.Err() == nil; pause = min(2*pause, maxBackoff) {
+		k, again, err := n.try(retryCtx, r)
+		if err != nil && r.adjust != nil && r.adjust(err) {
 			continue
 		}
 		if !again {
 			return k, err
 		}
-		if patient.Err() != nil || c.open.Err() != nil {
+		if retryCtx.Err() != nil || c.lifetime.Err() != nil {
 			break
 		}
-		if r.onlyOnce && r.unsure {
+		if r.atMostOnce && r.inDoubt {
 			return nil, err
 		}
 		last = err
@@ -153,21 +153,21 @@ func (n *lane) persist(ctx context.Context, r *request) (*call, error) {
 		}
 		select {
 		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-patient.Done():
-		case <-c.open.Done():
+		case <-retryCtx.Done():
+		case <-c.lifetime.Done():
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case c.open.Err() != nil:
+	case c.lifetime.Err() != nil:
 		return nil, ErrClosed
 	}
 	return nil, fmt.Errorf("%w after %v: %w", ErrUnavailable, c.opt.Patience, last)
 }
 
 // try makes one attempt. On error, again reports whether a retry may succeed.
-func (n *lane) try(ctx context.Context, r *request) (k *call, again bool, err error) {
+func (n *retryConn) try(ctx context.Context, r *request) (k *call, again bool, err error) {
 	l, err := n.connected(ctx)
 	if err != nil {
 		return nil, true, err
@@ -176,59 +176,59 @@ func (n *lane) try(ctx context.Context, r *request) (k *call, again bool, err er
 	if r.build != nil {
 		k.commands = r.build(l)
 	}
-	if sent, err := l.exchange(ctx, k); err != nil {
-		r.unsure = r.unsure || sent
+	if sent, err := l.roundTrip(ctx, k); err != nil {
+		r.inDoubt = r.inDoubt || sent
 		return nil, !errors.Is(err, ErrProtocol), err
 	}
 	for _, v := range k.replies {
 		if v.Kind != KindError {
 			continue
 		}
-		t := troubleOf(v.Str)
-		r.unsure = r.unsure || t.maybeDone
-		if t.ofNode {
+		t := classifyError(v.Str)
+		r.inDoubt = r.inDoubt || t.inDoubt
+		if t.switchNode {
 			l.fail(errors.New(v.Str))
 		}
-		return nil, t.passes, v.Err()
+		return nil, t.retryable, v.Err()
 	}
 	return k, false, nil
 }
 
 // errorClass says how to handle an error reply.
-type trouble struct {
-	passes    bool
-	maybeDone bool // a write may have been applied anyway
-	ofNode    bool // another node may succeed
+type errorClass struct {
+	retryable  bool
+	inDoubt    bool // a write may have been applied anyway
+	switchNode bool // another node may succeed
 }
 
 // transientErrors maps the codes of retryable errors to a part of their text. The code alone is not enough: a script
 // may write and then return its own error with that code.
-var refusals = map[string]string{
+var transientErrors = map[string]string{
 	"BUSY":       "is busy running a script",
 	"LOADING":    "is loading the dataset",
 	"NOREPLICAS": "Not enough good replicas",
 	"TRYAGAIN":   "Multiple keys request",
 }
 
-func troubleOf(text string) trouble {
+func classifyError(text string) errorClass {
 	switch code, rest, _ := strings.Cut(text, " "); {
 	case code == "CLUSTERDOWN":
-		return trouble{passes: true, maybeDone: true, ofNode: rest == "The cluster is down"}
+		return errorClass{retryable: true, inDoubt: true, switchNode: rest == "The cluster is down"}
 	case code == "TRYAGAIN" && strings.HasPrefix(rest, "Too many requests are queued"):
 		// other nodes may have applied their parts
-		return trouble{passes: true, maybeDone: true}
-	case refusals[code] != "" && strings.Contains(rest, refusals[code]):
+		return errorClass{retryable: true, inDoubt: true}
+	case transientErrors[code] != "" && strings.Contains(rest, transientErrors[code]):
 		// a script may already have written
-		return trouble{passes: true, maybeDone: strings.Contains(rest, "script: "), ofNode: code == "LOADING"}
+		return errorClass{retryable: true, inDoubt: strings.Contains(rest, "script: "), switchNode: code == "LOADING"}
 	case text == "ERR internal error":
-		return trouble{passes: true, maybeDone: true}
+		return errorClass{retryable: true, inDoubt: true}
 	case code == "ERR":
 		for _, words := range []string{"may or may not have been done", "may have been done", "too long to be kept", "script was interrupted"} {
 			// "unknown command" errors echo the arguments
 			if strings.Contains(rest, words) && !strings.HasPrefix(rest, "unknown ") {
-				return trouble{passes: true, maybeDone: true}
+				return errorClass{retryable: true, inDoubt: true}
 			}
 		}
 	}
-	return trouble{}
+	return errorClass{}
 }

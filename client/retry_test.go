@@ -17,7 +17,7 @@ func TestScriptWithOwnErrorRunsOnce(t *testing.T) {
 	for _, text := range []string{"BUSY the job is taken", "TRYAGAIN later", "LOADING the truck", "NOREPLICAS of this painting"} {
 		_, err := c.Do(t.Context(), "EVAL", "if redis.call('INCR', KEYS[1]) < 3 then return redis.error_reply(KEYS[1]) end", "1", text)
 		var refused *ServerError
-		if runs := tell(t, addr, "GET", text).Str; runs != "1" || !errors.As(err, &refused) || refused.Text != text {
+		if runs := doDirect(t, addr, "GET", text).Str; runs != "1" || !errors.As(err, &refused) || refused.Text != text {
 			t.Errorf("%q: the script has run %s times, and the error is %v", text, runs, err)
 		}
 	}
@@ -25,7 +25,7 @@ func TestScriptWithOwnErrorRunsOnce(t *testing.T) {
 
 func TestInternalErrorIsUnsure(t *testing.T) {
 	t.Parallel()
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	c := openCache(t, CacheOptions{}, r.addr)
 	r.next("n", "-ERR internal error\r\n")
 	if _, err := c.Do(t.Context(), "INCR", "n"); !errors.Is(err, ErrUnsure) {
@@ -37,7 +37,7 @@ func TestInternalErrorIsUnsure(t *testing.T) {
 func TestWaiterDoesNotSpin(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
-	r, lock := startRelay(t, addr), namesOf("k").lock
+	r, lock := startProxy(t, addr), namesOf("k").lock
 	var looks atomic.Int64
 	r.on(func(args []string) string {
 		if args[0] != "PTTL" || args[1] != lock {
@@ -60,12 +60,12 @@ func TestWaiterDoesNotSpin(t *testing.T) {
 // The monotonic clock pauses while a machine is suspended, so the client's clock offset goes stale.
 func TestWriteAfterSleep(t *testing.T) {
 	t.Parallel()
-	r, ctx := startRelay(t, startServer(t)), t.Context()
+	r, ctx := startProxy(t, startServer(t)), t.Context()
 	c := openCache(t, CacheOptions{Connections: 1}, r.addr)
 	sleep := func() {
-		l, err := c.lanes[0].connected(ctx)
+		l, err := c.conns[0].connected(ctx)
 		must(t, err)
-		l.offset.Add(-time.Hour.Milliseconds())
+		l.clockOffset.Add(-time.Hour.Milliseconds())
 	}
 	sleep()
 	if err := c.Set(ctx, "k", "v", 0); err != nil {
@@ -78,7 +78,7 @@ func TestWriteAfterSleep(t *testing.T) {
 
 	// An attempt that may have been applied gets no new deadline, because its dedup key has expired.
 	sleep()
-	r.next("k", fateLoseReply)
+	r.next("k", faultLoseReply)
 	if err := c.Delete(ctx, "k"); !errors.Is(err, ErrUnsure) {
 		t.Errorf("after a lost reply: %v", err)
 	}
@@ -95,9 +95,9 @@ func TestWriteAfterSleep(t *testing.T) {
 	}
 }
 
-func TestLearnsInSpiteOfMaxReply(t *testing.T) {
+func TestDiscoveryIgnoresMaxReply(t *testing.T) {
 	t.Parallel()
-	r := startRelay(t, startServer(t))
+	r := startProxy(t, startServer(t))
 	status := `{"nodes":[{"id":"b","addr":"` + r.server + `"}]}` + strings.Repeat(" ", 5000)
 	r.next("STATUS", fmt.Sprintf("$%d\r\n%s\r\n", len(status), status))
 	if nodes := openCache(t, CacheOptions{MaxReply: 4096}, r.addr).nodes.inOrder(); len(nodes) != 2 {

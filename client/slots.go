@@ -57,7 +57,7 @@ func placement(rows []Value) ([]SlotRange, error) {
 		}
 	}
 	slices.SortFunc(ranges, func(a, b SlotRange) int { return cmp.Compare(a.Start, b.Start) })
-	return joined(ranges), nil
+	return mergeAdjacent(ranges), nil
 }
 
 // clientAddrs replaces the addresses of shard ports by the client addresses of the same nodes.
@@ -78,7 +78,7 @@ func (s *Status) clientAddrs(ranges []SlotRange) {
 }
 
 // mergeAdjacent merges neighboring ranges that have the same nodes.
-func joined(ranges []SlotRange) []SlotRange {
+func mergeAdjacent(ranges []SlotRange) []SlotRange {
 	out := ranges[:0]
 	for _, r := range ranges {
 		if n := len(out); n > 0 && out[n-1].End+1 == r.Start && out[n-1].Primary == r.Primary && slices.Equal(out[n-1].Replicas, r.Replicas) {

@@ -25,7 +25,7 @@ const tooLate = "ERR the write has come after its deadline; the clocks of the no
 
 // Every script's KEYS are the key, its lock, its stale copy and the dedup key. ARGV starts with the sequence number and
 // the deadline in Unix ms. If the dedup key expires immediately, the deadline has passed.
-const receiptSource = `
+const dedupSource = `
 local first = tonumber(redis.call('GET', KEYS[4]) or 0) < tonumber(ARGV[1])
 if first then
   redis.call('SET', KEYS[4], ARGV[1], 'PXAT', ARGV[2])
@@ -36,24 +36,24 @@ end
 `
 
 // allowOOM is the header of scripts that free memory or need almost none.
-const evenIfFull = "#!lua flags=allow-oom\n"
+const allowOOM = "#!lua flags=allow-oom\n"
 
 var (
 	// ARGV[3] is the value and ARGV[4] its TTL.
-	setScript = newScript("set", receiptSource+`
+	setScript = newScript("set", dedupSource+`
 if first then
   if ARGV[4] == '0' then redis.call('SET', KEYS[1], ARGV[3]) else redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[4]) end
   redis.call('DEL', KEYS[2], KEYS[3])
 end
 return 1`)
 
-	deleteScript = newScript("delete", evenIfFull+receiptSource+`
+	deleteScript = newScript("delete", allowOOM+dedupSource+`
 if first then redis.call('DEL', KEYS[1], KEYS[2], KEYS[3]) end
 return 1`)
 )
 
 type script struct {
-	name, source, sum string
+	name, source, sha string
 }
 
 func newScript(name, source string) *script {
@@ -62,34 +62,34 @@ func newScript(name, source string) *script {
 }
 
 // run runs s and drops the key from the local cache, because the server's invalidation may arrive after the reply.
-func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Value, error) {
-	seat, number := c.seats.take(n.slot)
-	defer c.seats.leave(n.slot, seat)
+func (c *Cache) run(ctx context.Context, s *script, n keyNames, args ...string) (Value, error) {
+	index, seq := c.dedup.acquire(n.slot)
+	defer c.dedup.release(n.slot, index)
 	defer c.local.drop(n.key, n.stale)
 
-	receipt := n.prefix + "done:" + c.seats.owner + ":" + strconv.Itoa(seat)
+	dedupKey := n.prefix + "done:" + c.dedup.clientID + ":" + strconv.Itoa(index)
 	until := uptime() + c.opt.Patience + clockSlack
 	deadline, withSource, askedTime := "", false, false
-	var latest *line
+	var latest *muxConn
 	r := &request{name: s.name, writes: s == setScript || s == deleteScript}
-	r.build = func(l *line) [][]string {
+	r.build = func(l *muxConn) [][]string {
 		if latest = l; deadline == "" {
-			deadline = strconv.FormatInt(l.offset.Load()+until.Milliseconds(), 10)
+			deadline = strconv.FormatInt(l.clockOffset.Load()+until.Milliseconds(), 10)
 		}
-		command := append([]string{"EVALSHA", s.sum, "4", n.key, n.lock, n.stale, receipt, strconv.FormatUint(number, 10), deadline}, args...)
+		command := append([]string{"EVALSHA", s.sha, "4", n.key, n.lock, n.stale, dedupKey, strconv.FormatUint(seq, 10), deadline}, args...)
 		if withSource {
 			command[0], command[1] = "EVAL", s.source
 		}
 		return [][]string{command}
 	}
-	r.mend = func(err error) bool {
+	r.adjust = func(err error) bool {
 		refused := (*ServerError)(nil)
 		switch {
 		case !errors.As(err, &refused):
 			return false
 		case refused.Code() == "NOSCRIPT" && !withSource:
 			withSource = true
-		case refused.Text == tooLate && !r.unsure && !askedTime:
+		case refused.Text == tooLate && !r.inDoubt && !askedTime:
 			// clockOffset may be stale: uptime pauses while the machine is suspended
 			latest.readClock(ctx)
 			deadline, askedTime = "", true
@@ -98,7 +98,7 @@ func (c *Cache) run(ctx context.Context, s *script, n names, args ...string) (Va
 		}
 		return true
 	}
-	k, err := c.laneOf(n.key).send(ctx, r)
+	k, err := c.connFor(n.key).send(ctx, r)
 	if err != nil {
 		return Value{}, err
 	}
@@ -116,43 +116,43 @@ func millis(d time.Duration) string {
 
 // dedupPool reuses dedup keys, so that their number does not grow with the write rate. Each is identified by a slot and
 // an index, and serves one write at a time, with increasing sequence numbers.
-type seats struct {
-	owner string // random; distinguishes this Cache's dedup keys
+type dedupPool struct {
+	clientID string // random; distinguishes this Cache's dedup keys
 
-	mu     sync.Mutex // guards what follows
-	number uint64
-	slots  map[uint16]seatRow // only slots with writes in flight
+	mu    sync.Mutex // guards what follows
+	seq   uint64
+	slots map[uint16]dedupFreeList // only slots with writes in flight
 }
 
-type seatRow struct {
+type dedupFreeList struct {
 	made int
 	free []int
 }
 
-func newSeats() *seats {
-	return &seats{owner: rand.Text()[:16], slots: map[uint16]seatRow{}}
+func newDedupPool() *dedupPool {
+	return &dedupPool{clientID: rand.Text()[:16], slots: map[uint16]dedupFreeList{}}
 }
 
-func (s *seats) take(slot uint16) (seat int, number uint64) {
+func (s *dedupPool) acquire(slot uint16) (index int, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row := s.slots[slot]
 	if last := len(row.free) - 1; last >= 0 {
-		seat, row.free = row.free[last], row.free[:last]
+		index, row.free = row.free[last], row.free[:last]
 	} else {
-		seat = row.made
+		index = row.made
 		row.made++
 	}
 	s.slots[slot] = row
-	s.number++
-	return seat, s.number
+	s.seq++
+	return index, s.seq
 }
 
-func (s *seats) leave(slot uint16, seat int) {
+func (s *dedupPool) release(slot uint16, index int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row := s.slots[slot]
-	if row.free = append(row.free, seat); len(row.free) == row.made {
+	if row.free = append(row.free, index); len(row.free) == row.made {
 		delete(s.slots, slot)
 	} else {
 		s.slots[slot] = row

@@ -22,7 +22,7 @@ exit code is 0 whatever the advice is.
 }
 
 func (*adviseCmd) Run(e *env) error {
-	a, err := askView(e, (*client.Conn).Advise)
+	a, err := fetchView(e, (*client.Conn).Advise)
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (*adviseCmd) Run(e *env) error {
 const viewTimeout = 15 * time.Second
 
 // fetchView fetches a cluster-wide view, and explains the error if the server does not support it.
-func askView[V any](e *env, ask func(*client.Conn, context.Context) (V, error)) (view V, err error) {
-	err = e.askFor(e.ctx, viewTimeout, func(ctx context.Context, c *client.Conn) error {
+func fetchView[V any](e *env, ask func(*client.Conn, context.Context) (V, error)) (view V, err error) {
+	err = e.withConnTimeout(e.ctx, viewTimeout, func(ctx context.Context, c *client.Conn) error {
 		view, err = ask(c, ctx)
 		return err
 	})

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	barPatience = time.Second // a terminal paused with Ctrl-S blocks writes
-	barMost     = 30
-	paceOver    = 20 * time.Second // the ETA uses the rate over this window
-	paceAfter   = time.Second      // no ETA is shown before this
+	barCloseTimeout = time.Second // a terminal paused with Ctrl-S blocks writes
+	barMaxWidth     = 30
+	etaWindow       = 20 * time.Second // the ETA uses the rate over this window
+	etaMinWindow    = time.Second      // no ETA is shown before this
 )
 
 // bar is a progress bar with an ETA. It writes from its own goroutine, so that a blocked terminal cannot keep the
@@ -22,10 +22,10 @@ type bar struct {
 	screen terminal
 	lines  chan string // capacity 1: only the newest line matters
 	ended  chan struct{}
-	seen   []mark // samples within etaWindow, oldest first
+	seen   []progressSample // samples within etaWindow, oldest first
 }
 
-type mark struct {
+type progressSample struct {
 	at   time.Time
 	done int
 }
@@ -56,17 +56,17 @@ func (b *bar) put(line string) {
 func (b *bar) show(done, all int, detail string) {
 	done = min(max(done, 0), all)
 	width, _ := b.screen.size()
-	b.put("\r" + barLine(float64(done)/float64(max(1, all)), b.left(time.Now(), done, all), detail, width) + eraseLine)
+	b.put("\r" + barLine(float64(done)/float64(max(1, all)), b.eta(time.Now(), done, all), detail, width) + eraseLine)
 }
 
 // eta records a sample and returns the estimated time left, or 0 if unknown.
-func (b *bar) left(now time.Time, done, all int) time.Duration {
-	b.seen = append(b.seen, mark{now, done})
-	for now.Sub(b.seen[0].at) > paceOver {
+func (b *bar) eta(now time.Time, done, all int) time.Duration {
+	b.seen = append(b.seen, progressSample{now, done})
+	for now.Sub(b.seen[0].at) > etaWindow {
 		b.seen = b.seen[1:]
 	}
 	took, gained := now.Sub(b.seen[0].at), done-b.seen[0].done
-	if took < paceAfter || gained <= 0 {
+	if took < etaMinWindow || gained <= 0 {
 		return 0
 	}
 	return time.Duration(float64(took) * float64(all-done) / float64(gained))
@@ -78,7 +78,7 @@ func (b *bar) end(text string) {
 	close(b.lines)
 	select {
 	case <-b.ended:
-	case <-time.After(barPatience):
+	case <-time.After(barCloseTimeout):
 	}
 }
 
@@ -92,7 +92,7 @@ func barLine(share float64, left time.Duration, detail string, width int) string
 		eta = words.Span(max(left, time.Second)) + " left"
 	}
 	const rest = 57 // columns for the percentage, ETA and detail
-	if size := min(barMost, width-rest); size > 0 {
+	if size := min(barMaxWidth, width-rest); size > 0 {
 		full := int(share * float64(size))
 		text = strings.Repeat("█", full) + strings.Repeat("░", size-full) + " " + text
 	}

@@ -89,7 +89,7 @@ func completeLine(ctx context.Context, parser *kong.Kong) (code int) {
 }
 
 // completeTimeout is how long a key press waits for the cluster.
-const completePatience = time.Second
+const completeTimeout = time.Second
 
 // shellWord matches addresses that are safe to insert into a shell command.
 var shellWord = regexp.MustCompile(`^[\w.:\[\]-]+$`)
@@ -103,7 +103,7 @@ func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []str
 	if err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, completePatience)
+	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
 	e := &env{addr: address(g.Addr, io.Discard), login: client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply}}
 	if s, err := e.status(ctx); err == nil {

@@ -19,7 +19,7 @@ memory, disk and passwords. A problem needs action, and makes the exit code 1. A
 
 // Run prints the findings, and fails if any is a problem.
 func (*doctorCmd) Run(e *env) error {
-	d, err := askView(e, (*client.Conn).Doctor)
+	d, err := fetchView(e, (*client.Conn).Doctor)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // A handoff counts as finished after idlePolls polls in a row without change, since a node can lag behind the leader.
-const quietLooks = 10
+const idlePolls = 10
 
 type failoverCmd struct {
 	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
@@ -26,7 +26,7 @@ cachectl rebalance gives it slots at once. See drain for a node that is to have 
 }
 
 func (f *failoverCmd) Run(e *env) error {
-	return e.handOver(f.Node, f.Timeout, (*client.Conn).Handover, false)
+	return e.runHandoff(f.Node, f.Timeout, (*client.Conn).Handover, false)
 }
 
 type drainCmd struct {
@@ -45,7 +45,7 @@ nothing until the drain is undone, also after it was started anew. Where nobody 
 
 func (d *drainCmd) Run(e *env) error {
 	if !d.Undo {
-		return e.handOver(d.Node, d.Timeout, (*client.Conn).Drain, true)
+		return e.runHandoff(d.Node, d.Timeout, (*client.Conn).Drain, true)
 	}
 	s, err := e.status(e.ctx)
 	if err != nil {
@@ -55,15 +55,15 @@ func (d *drainCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.tellChosen(n)
-	if err := e.ask(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Undrain(ctx, n.ID) }); err != nil {
+	e.printResolved(n)
+	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Undrain(ctx, n.ID) }); err != nil {
 		return err
 	}
-	return e.result(handedOver{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, fmt.Sprintf("%s may get slots again", n.Addr))
+	return e.result(handoffResult{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, fmt.Sprintf("%s may get slots again", n.Addr))
 }
 
 // handoffResult is the JSON output of failover and drain.
-type handedOver struct {
+type handoffResult struct {
 	Node         string `json:"node"` // node ID
 	Addr         string `json:"addr"`
 	Handed       int    `json:"handed"`        // slots scheduled for handoff
@@ -72,7 +72,7 @@ type handedOver struct {
 }
 
 // result prints r with -o json, and text otherwise.
-func (e *env) result(r handedOver, text string) error {
+func (e *env) result(r handoffResult, text string) error {
 	if e.json {
 		return e.writeJSON(r)
 	}
@@ -81,7 +81,7 @@ func (e *env) result(r handedOver, text string) error {
 }
 
 // runHandoff starts a handoff and waits for it. With all, it waits until the node is drained.
-func (e *env) handOver(name string, timeout time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
+func (e *env) runHandoff(name string, timeout time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
 	if timeout < 0 {
 		return errors.New("--timeout must not be negative")
 	}
@@ -93,23 +93,23 @@ func (e *env) handOver(name string, timeout time.Duration, ask func(*client.Conn
 	if err != nil {
 		return err
 	}
-	e.tellChosen(node)
+	e.printResolved(node)
 	var h client.Handover
-	err = e.ask(e.ctx, func(ctx context.Context, c *client.Conn) error {
+	err = e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error {
 		h, err = ask(c, ctx, node.ID)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	after, left, err := e.watch(node.NodeStatus, before, h, timeout, all)
+	after, left, err := e.watchHandoff(node.NodeStatus, before, h, timeout, all)
 	if err != nil {
 		return err
 	}
-	r := handedOver{Node: node.ID, Addr: node.Addr, Handed: h.Handed, Stuck: h.Stuck, PrimarySlots: left}
+	r := handoffResult{Node: node.ID, Addr: node.Addr, Handed: h.Handed, Stuck: h.Stuck, PrimarySlots: left}
 	text := fmt.Sprintf("%s has handed over %d slots, and is primary of %d", node.Addr, h.Handed, left)
-	if heirs := gained(before, after); h.Handed > 0 && heirs != "" {
-		text += "\nnodes that had copies in sync took over: " + heirs
+	if successors := gained(before, after); h.Handed > 0 && successors != "" {
+		text += "\nnodes that had copies in sync took over: " + successors
 	}
 	if err := e.result(r, text); err != nil {
 		return err
@@ -136,14 +136,14 @@ func gained(before, after *client.Status) string {
 }
 
 // watchHandoff polls until only stuck slots remain or nothing moves. left is the node's remaining primary slots.
-func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, left int, err error) {
+func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, left int, err error) {
 	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	left = node.PrimarySlots
-	copies := node.ReplicaSlots
-	show, end := e.handoverMeter(node, h.Stuck, all, all && roomFor(before, node.ID))
+	replicas := node.ReplicaSlots
+	show, end := e.handoffProgress(node, h.Stuck, all, all && canMoveReplicas(before, node.ID))
 	defer end()
 	for quiet := 0; ; {
 		s, err := e.status(ctx)
@@ -154,14 +154,14 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 			}
 			show(n.NodeStatus)
 			quiet++
-			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != copies || n.PrimarySlots != left {
+			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != replicas || n.PrimarySlots != left {
 				quiet = 0
 			}
-			left, copies = n.PrimarySlots, n.ReplicaSlots
+			left, replicas = n.PrimarySlots, n.ReplicaSlots
 			switch {
-			case all && left <= h.Stuck && (copies == 0 || !roomFor(s, n.ID)):
+			case all && left <= h.Stuck && (replicas == 0 || !canMoveReplicas(s, n.ID)):
 				return s, left, nil
-			case !all && (left <= h.Stuck || quiet >= quietLooks):
+			case !all && (left <= h.Stuck || quiet >= idlePolls):
 				return s, left, nil
 			}
 		}
@@ -173,7 +173,7 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 			}
 			has := fmt.Sprintf("is still primary of %d slots", left)
 			if all {
-				has += fmt.Sprintf(", and has copies of %d", copies)
+				has += fmt.Sprintf(", and has copies of %d", replicas)
 			}
 			return nil, 0, fmt.Errorf("not done after %s: %s %s", timeout, node.Addr, has)
 		}
@@ -181,7 +181,7 @@ func (e *env) watch(node client.NodeStatus, before *client.Status, h client.Hand
 }
 
 // canMoveReplicas reports whether enough other nodes are available to take over the replicas of node id.
-func roomFor(s *client.Status, id string) bool {
+func canMoveReplicas(s *client.Status, id string) bool {
 	able := 0
 	for _, n := range s.Nodes {
 		if n.ID != id && n.Alive() && n.State != "draining" {
@@ -193,7 +193,7 @@ func roomFor(s *client.Status, id string) bool {
 
 // handoffProgress shows progress as a bar, or as lines on a dumb terminal. stuck slots will not move. all means a
 // drain, and replicasMove that the node's replicas will move too.
-func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bool) (show func(client.NodeStatus), end func()) {
+func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasMove bool) (show func(client.NodeStatus), end func()) {
 	if !e.redraws() {
 		last := first
 		return func(n client.NodeStatus) {
@@ -204,7 +204,7 @@ func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bo
 		}, func() {}
 	}
 	steps := func(n client.NodeStatus) int {
-		if copiesGo { // a primary slot takes two steps, since it first becomes a replica
+		if replicasMove { // a primary slot takes two steps, since it first becomes a replica
 			return 2*max(0, n.PrimarySlots-stuck) + n.ReplicaSlots
 		}
 		return max(0, n.PrimarySlots-stuck)
@@ -212,7 +212,7 @@ func (e *env) handoverMeter(first client.NodeStatus, stuck int, all, copiesGo bo
 	bar := e.newBar()
 	return func(n client.NodeStatus) {
 		has := fmt.Sprintf("primary of %d slots", n.PrimarySlots)
-		if copiesGo {
+		if replicasMove {
 			has += fmt.Sprintf(", %d copies", n.ReplicaSlots)
 		}
 		bar.show(steps(first)-steps(n), steps(first), has)

@@ -47,7 +47,7 @@ type hotKey struct {
 	OpsPerSec float64         `json:"ops_per_sec"`
 	Error     float64         `json:"error"`
 
-	most float64 // operations per second at Node alone
+	nodeOps float64 // operations per second at Node alone
 }
 
 func (h *hotkeysCmd) Run(e *env) error {
@@ -57,7 +57,7 @@ func (h *hotkeysCmd) Run(e *env) error {
 		db     int
 	}
 	byKey := map[identity]*hotKey{}
-	err := e.askPrimaries(func(ctx context.Context, n client.NodeStatus, c *client.Conn) error {
+	err := e.forEachPrimary(func(ctx context.Context, n client.NodeStatus, c *client.Conn) error {
 		keys, err := c.HotKeys(ctx, h.Limit)
 		for _, k := range keys {
 			id := identity{string(k.Key), k.Length, k.DB}
@@ -68,8 +68,8 @@ func (h *hotkeysCmd) Run(e *env) error {
 			}
 			sum.OpsPerSec += k.OpsPerSec
 			sum.Error += k.Error
-			if k.OpsPerSec >= sum.most { // replicas and former primaries may report the key too
-				sum.most, sum.Node = k.OpsPerSec, client.SlotNode{ID: n.ID, Addr: n.Addr}
+			if k.OpsPerSec >= sum.nodeOps { // replicas and former primaries may report the key too
+				sum.nodeOps, sum.Node = k.OpsPerSec, client.SlotNode{ID: n.ID, Addr: n.Addr}
 			}
 		}
 		return err
@@ -101,8 +101,8 @@ func (h *hotkeysCmd) Run(e *env) error {
 
 // keyText shows a key as one word that is safe for a terminal. Keys with other characters are quoted as in Go.
 func keyText(key string) string {
-	odd := func(r rune) bool { return r == utf8.RuneError || r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }
-	if key == "" || strings.ContainsFunc(key, odd) {
+	needsQuote := func(r rune) bool { return r == utf8.RuneError || r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }
+	if key == "" || strings.ContainsFunc(key, needsQuote) {
 		return strings.ReplaceAll(strconv.Quote(key), " ", `\x20`)
 	}
 	return key

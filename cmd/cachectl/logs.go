@@ -81,8 +81,8 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 	}
 	p := &logPrinter{e: e, notes: k.Stderr, colours: e.tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 	r := &logReader{e: e, addr: e.addr, known: []string{e.addr}}
-	defer r.hangUp()
-	logs, err := r.ask(q)
+	defer r.close()
+	logs, err := r.fetch(q)
 	if refused := (*client.ServerError)(nil); errors.As(err, &refused) && strings.HasPrefix(refused.Text, "ERR unknown ") {
 		return fmt.Errorf("%s keeps no log: it runs an older version, or is no node of ringcache", e.addr)
 	}
@@ -111,7 +111,7 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 		if n := len(logs.Lines); !logs.More || n > 0 && logs.Lines[n-1].TimeUS > began {
 			return nil
 		}
-		if logs, err = r.askAny(q); err != nil {
+		if logs, err = r.fetchAny(q); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ type logReader struct {
 	known []string     // the address that the user has given, and those of all nodes
 }
 
-func (r *logReader) hangUp() {
+func (r *logReader) close() {
 	if r.conn != nil {
 		_ = r.conn.Close() // no request is in flight
 		r.conn = nil
@@ -133,7 +133,7 @@ func (r *logReader) hangUp() {
 }
 
 // fetch queries the current node.
-func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
+func (r *logReader) fetch(q client.LogQuery) (logs *client.Logs, err error) {
 	ctx, cancel := context.WithTimeout(r.e.ctx, requestTimeout)
 	defer cancel()
 	if r.conn == nil {
@@ -143,9 +143,9 @@ func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
 		logs, err = r.conn.Logs(ctx, q)
 	}
 	if err != nil {
-		r.hangUp()
+		r.close()
 		if timedOut(err) {
-			err = &noAnswerError{r.addr, err}
+			err = &timeoutError{r.addr, err}
 		}
 		return nil, err
 	}
@@ -157,8 +157,8 @@ func (r *logReader) ask(q client.LogQuery) (logs *client.Logs, err error) {
 }
 
 // fetchAny tries each node until one replies. If all fail, it returns the first error.
-func (r *logReader) askAny(q client.LogQuery) (*client.Logs, error) {
-	logs, first := r.ask(q)
+func (r *logReader) fetchAny(q client.LogQuery) (*client.Logs, error) {
+	logs, first := r.fetch(q)
 	if first == nil {
 		return logs, nil
 	}
@@ -166,7 +166,7 @@ func (r *logReader) askAny(q client.LogQuery) (*client.Logs, error) {
 	// retry the current node last: it may only have closed the connection
 	for _, addr := range slices.Concat(r.known[next:], r.known[:next]) {
 		r.addr = addr
-		if logs, err := r.ask(q); err == nil {
+		if logs, err := r.fetch(q); err == nil {
 			return logs, nil
 		}
 	}
@@ -182,7 +182,7 @@ func (r *logReader) await(q client.LogQuery, atOnce bool, p *logPrinter) *client
 			case <-time.After(logsEvery):
 			}
 		}
-		logs, err := r.askAny(q)
+		logs, err := r.fetchAny(q)
 		switch {
 		case r.e.ctx.Err() != nil:
 			return nil

@@ -30,7 +30,7 @@ type logPrinter struct {
 }
 
 func (p *logPrinter) note(format string, args ...any) {
-	fmt.Fprintf(p.notes, "cachectl: %s\n", harmless(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(p.notes, "cachectl: %s\n", escapeHex(fmt.Sprintf(format, args...)))
 }
 
 // print writes one page, and reports newly missing nodes.
@@ -41,9 +41,9 @@ func (p *logPrinter) print(logs *client.Logs) error {
 	var out bytes.Buffer
 	for i := range logs.Lines {
 		l := &logs.Lines[i]
-		l.Node, l.Level, l.Message = harmless(l.Node), harmless(l.Level), harmless(l.Message)
+		l.Node, l.Level, l.Message = escapeHex(l.Node), escapeHex(l.Level), escapeHex(l.Message)
 		for k, a := range l.Attrs {
-			l.Attrs[k] = [2]string{harmless(a[0]), harmless(a[1])}
+			l.Attrs[k] = [2]string{escapeHex(a[0]), escapeHex(a[1])}
 		}
 		if !p.e.json {
 			p.text(&out, l)
@@ -93,7 +93,7 @@ func (p *logPrinter) paint(colour, text string) string {
 }
 
 // escapeHex escapes bytes that are not printable UTF-8. Nodes do so too, but the server is not trusted.
-func harmless(text string) string {
+func escapeHex(text string) string {
 	var b strings.Builder
 	for text != "" {
 		r, n := utf8.DecodeRuneInString(text)

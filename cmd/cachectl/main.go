@@ -98,11 +98,11 @@ func (e *env) dial(ctx context.Context) (*client.Conn, error) {
 }
 
 // withConn calls fn on a new connection, within requestTimeout.
-func (e *env) ask(ctx context.Context, fn func(context.Context, *client.Conn) error) error {
-	return e.askFor(ctx, requestTimeout, fn)
+func (e *env) withConn(ctx context.Context, fn func(context.Context, *client.Conn) error) error {
+	return e.withConnTimeout(ctx, requestTimeout, fn)
 }
 
-func (e *env) askFor(ctx context.Context, timeout time.Duration, fn func(context.Context, *client.Conn) error) error {
+func (e *env) withConnTimeout(ctx context.Context, timeout time.Duration, fn func(context.Context, *client.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := e.dial(ctx)
@@ -111,24 +111,24 @@ func (e *env) askFor(ctx context.Context, timeout time.Duration, fn func(context
 		err = fn(ctx, c)
 	}
 	if timedOut(err) {
-		return &noAnswerError{e.addr, err}
+		return &timeoutError{e.addr, err}
 	}
 	return err
 }
 
 // timeoutError replaces a verbose network timeout error with one that names the node.
-type noAnswerError struct {
+type timeoutError struct {
 	addr  string
 	cause error
 }
 
-func (n *noAnswerError) Error() string { return "no answer from " + n.addr }
+func (n *timeoutError) Error() string { return "no answer from " + n.addr }
 
-func (n *noAnswerError) Unwrap() error { return n.cause }
+func (n *timeoutError) Unwrap() error { return n.cause }
 
 // status fetches CLUSTER STATUS.
 func (e *env) status(ctx context.Context) (s *client.Status, err error) {
-	err = e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
+	err = e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		s, err = c.Status(ctx)
 		return err
 	})
@@ -244,7 +244,7 @@ func address(given string, stderr io.Writer) string {
 	}
 	const variable, usual = "RINGCACHE_PORT", "127.0.0.1:7000"
 	switch port := config.CutLineEnd(os.Getenv(variable)); {
-	case config.OfService(variable, port):
+	case config.IsKubernetesServiceVar(variable, port):
 		fmt.Fprintf(stderr, "cachectl: %s is ignored, as Kubernetes sets it to the address of a service; asking %s\n", variable, usual)
 		return usual
 	case port != "":

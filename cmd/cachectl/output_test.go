@@ -35,7 +35,7 @@ func TestBarEndsAtOnce(t *testing.T) {
 	go func() {
 		defer close(ended)
 		for range 50 {
-			_, end := (&env{stdout: io.Discard, tty: true}).meter()
+			_, end := (&env{stdout: io.Discard, tty: true}).rebalanceProgress()
 			end()
 		}
 	}()
@@ -62,7 +62,7 @@ func (s *stopped) Write(p []byte) (int, error) {
 func TestBarEndsOnStoppedTerminal(t *testing.T) {
 	s := &stopped{on: make(chan struct{}), written: make(chan struct{}, 1)}
 	defer close(s.on)
-	_, end := (&env{stdout: s, tty: true}).meter()
+	_, end := (&env{stdout: s, tty: true}).rebalanceProgress()
 	<-s.written
 	ended := make(chan struct{})
 	go func() {

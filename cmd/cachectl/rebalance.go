@@ -66,7 +66,7 @@ func (r *rebalanceStartCmd) Run(e *env) error {
 		return errors.New("--timeout must not be negative")
 	}
 	var plan *client.RebalancePlan
-	err := e.askFor(e.ctx, planTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err := e.withConnTimeout(e.ctx, planTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		if r.DryRun {
 			plan, err = c.PlanRebalance(ctx)
 		} else {
@@ -139,7 +139,7 @@ func (r *rebalanceStatusCmd) Run(e *env) error {
 type rebalanceCancelCmd struct{}
 
 func (*rebalanceCancelCmd) Run(e *env) error {
-	if err := e.ask(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.CancelRebalance(ctx) }); err != nil {
+	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.CancelRebalance(ctx) }); err != nil {
 		return err
 	}
 	s, err := e.rebalance(e.ctx)
@@ -151,7 +151,7 @@ func (*rebalanceCancelCmd) Run(e *env) error {
 
 // rebalance fetches the rebalance status.
 func (e *env) rebalance(ctx context.Context) (s *client.RebalanceStatus, err error) {
-	err = e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
+	err = e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		s, err = c.RebalanceStatus(ctx)
 		return err
 	})
@@ -176,9 +176,9 @@ func progressText(s *client.RebalanceStatus) string {
 }
 
 const (
-	watchEvery = 200 * time.Millisecond
-	lineEvery  = time.Second      // interval between progress lines without a terminal
-	watchBlind = 30 * time.Second // how long polls may keep failing; a failover takes a second
+	watchEvery        = 200 * time.Millisecond
+	lineEvery         = time.Second      // interval between progress lines without a terminal
+	watchErrorTimeout = 30 * time.Second // how long polls may keep failing; a failover takes a second
 )
 
 // watchRebalance shows the progress until the rebalance ends: as a bar on a terminal, else as lines. It returns an
@@ -190,24 +190,24 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	show, end := e.meter()
+	show, end := e.rebalanceProgress()
 	defer end()
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
-	heard := time.Now()
+	lastReply := time.Now()
 	for {
 		s, err := e.rebalance(ctx)
 		switch {
 		case err == nil && s.ID < id:
-			heard = time.Now() // the node does not know of this rebalance yet
+			lastReply = time.Now() // the node does not know of this rebalance yet
 		case err == nil && s.ID > id:
 			return fmt.Errorf("rebalance %d has ended, and another has begun", id)
 		case err == nil:
-			heard = time.Now()
+			lastReply = time.Now()
 			if show(s); !s.Running() {
-				return ended(s)
+				return rebalanceError(s)
 			}
-		case ctx.Err() == nil && time.Since(heard) > watchBlind:
+		case ctx.Err() == nil && time.Since(lastReply) > watchErrorTimeout:
 			return err
 		}
 		select {
@@ -222,7 +222,7 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 }
 
 // rebalanceError returns an error if a finished rebalance was canceled or incomplete.
-func ended(s *client.RebalanceStatus) error {
+func rebalanceError(s *client.RebalanceStatus) error {
 	switch {
 	case s.State == "cancelled":
 		return fmt.Errorf("rebalance %d was cancelled after %d of %d slots", s.ID, s.SlotsDone, s.Slots)
@@ -233,7 +233,7 @@ func ended(s *client.RebalanceStatus) error {
 }
 
 // rebalanceProgress shows progress as a bar, lines or JSON.
-func (e *env) meter() (show func(*client.RebalanceStatus), end func()) {
+func (e *env) rebalanceProgress() (show func(*client.RebalanceStatus), end func()) {
 	if !e.redraws() {
 		var last time.Time
 		return func(s *client.RebalanceStatus) {

@@ -40,7 +40,7 @@ loss of one by itself, and of the other with this.
 // Run shows the plan, asks for confirmation, and executes it.
 func (r *recoverCmd) Run(e *env) error {
 	var plan *client.Recovery
-	err := e.askFor(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err := e.withConnTimeout(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		plan, err = c.PlanRecovery(ctx)
 		return err
 	})
@@ -61,7 +61,7 @@ func (r *recoverCmd) Run(e *env) error {
 			return err
 		}
 	}
-	err = e.askFor(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err = e.withConnTimeout(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		plan, err = c.Recover(ctx, plan.Plan)
 		return err
 	})

@@ -33,7 +33,7 @@ func TestRecover(t *testing.T) {
 }
 
 // Without a quorum, remove points the user to recover.
-func TestRemoveByAMinority(t *testing.T) {
+func TestRemoveWithoutQuorum(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"unknown"},{"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up"}]}`)}})
 	if got := call(t, false, "-a", n.addr, "remove", "127.0.0.1:7000"); !strings.Contains(got, "cachectl recover goes on without them\n--- exit 1") {

@@ -12,7 +12,7 @@ type removeCmd struct {
 	Node string `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
 }
 
-var errMinority = errors.New("no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
+var errNoQuorum = errors.New("no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
 
 func (*removeCmd) Help() string {
 	return `The cluster forgets the node. One that is up must hold nothing: drain it first. The copies of one that is down are made elsewhere;
@@ -26,15 +26,15 @@ func (r *removeCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	n, err := findLeaver(s, r.Node)
+	n, err := findNodeToRemove(s, r.Node)
 	switch {
 	case s.UnknownSince != 0:
-		return errMinority
+		return errNoQuorum
 	case err != nil:
 		return err
 	}
-	e.tellChosen(n)
-	if err := e.ask(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Remove(ctx, n.ID) }); err != nil {
+	e.printResolved(n)
+	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Remove(ctx, n.ID) }); err != nil {
 		return err
 	}
 	if e.json {

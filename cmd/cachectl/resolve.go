@@ -9,13 +9,13 @@ import (
 )
 
 // resolvedNode is the node that a command line argument refers to.
-type chosen struct {
+type resolvedNode struct {
 	client.NodeStatus
 	why string // how the argument matched
 }
 
 // printResolved shows which node a command will act on. JSON output names the node in the result instead.
-func (e *env) tellChosen(n chosen) {
+func (e *env) printResolved(n resolvedNode) {
 	if !e.json {
 		fmt.Fprintf(e.stdout, "node %s (%s), chosen %s\n", n.Addr, shortID(n.ID), n.why)
 	}
@@ -23,12 +23,12 @@ func (e *env) tellChosen(n chosen) {
 
 // findNode resolves an ID, ID prefix or address. An address can be ambiguous: a node that lost its data directory
 // rejoins with a new ID, and the old one stays in the cluster map until removed.
-func findNode(s *client.Status, name string) (chosen, error) {
+func findNode(s *client.Status, name string) (resolvedNode, error) {
 	var found []client.NodeStatus
 	addr := addrOf(s, name)
 	for _, n := range s.Nodes {
 		if n.ID == name {
-			return chosen{n, "by its id"}, nil
+			return resolvedNode{n, "by its id"}, nil
 		}
 		if name != "" && (n.Addr == addr || strings.HasPrefix(n.ID, name)) {
 			found = append(found, n)
@@ -36,28 +36,28 @@ func findNode(s *client.Status, name string) (chosen, error) {
 	}
 	switch {
 	case len(found) == 1 && found[0].Addr == name:
-		return chosen{found[0], "by its address"}, nil
+		return resolvedNode{found[0], "by its address"}, nil
 	case len(found) == 1 && found[0].Addr == addr:
-		return chosen{found[0], "by its shard port"}, nil
+		return resolvedNode{found[0], "by its shard port"}, nil
 	case len(found) == 1:
-		return chosen{found[0], "by the beginning of its id"}, nil
+		return resolvedNode{found[0], "by the beginning of its id"}, nil
 	case s.Epoch == 0:
-		return chosen{}, errors.New("the node that was asked has not joined its cluster yet: ask another one")
+		return resolvedNode{}, errors.New("the node that was asked has not joined its cluster yet: ask another one")
 	case len(found) == 0:
-		return chosen{}, fmt.Errorf("no node %q: cachectl nodes shows them", name)
+		return resolvedNode{}, fmt.Errorf("no node %q: cachectl nodes shows them", name)
 	case found[0].Addr != addr:
-		return chosen{}, fmt.Errorf("%d nodes have ids that begin with %q", len(found), name)
+		return resolvedNode{}, fmt.Errorf("%d nodes have ids that begin with %q", len(found), name)
 	}
 	ids := make([]string, len(found))
 	for i, n := range found {
 		ids[i] = fmt.Sprintf("%s (%s)", shortID(n.ID), n.State)
 	}
-	return chosen{}, fmt.Errorf("%d nodes have had the address %s: name one by its id: %s", len(found), addr, strings.Join(ids, ", "))
+	return resolvedNode{}, fmt.Errorf("%d nodes have had the address %s: name one by its id: %s", len(found), addr, strings.Join(ids, ", "))
 }
 
 // findNodeToRemove is like findNode, but resolves a shared address to the node that is down. If a drained node has the
 // address too, either could be meant, so the user must give an ID.
-func findLeaver(s *client.Status, name string) (chosen, error) {
+func findNodeToRemove(s *client.Status, name string) (resolvedNode, error) {
 	addr := addrOf(s, name)
 	var down []client.NodeStatus
 	had := 0
@@ -74,7 +74,7 @@ func findLeaver(s *client.Status, name string) (chosen, error) {
 		}
 	}
 	if len(down) == 1 && had > 1 {
-		return chosen{down[0], fmt.Sprintf("as the one that is down, of %d nodes that have had this address", had)}, nil
+		return resolvedNode{down[0], fmt.Sprintf("as the one that is down, of %d nodes that have had this address", had)}, nil
 	}
 	return findNode(s, name)
 }

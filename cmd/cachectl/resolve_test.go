@@ -35,7 +35,7 @@ func TestSharedAddress(t *testing.T) {
 }
 
 // A node that has not joined yet must not make the named node appear to be gone.
-func TestAskedTooEarly(t *testing.T) {
+func TestFindNodeBeforeJoin(t *testing.T) {
 	if _, err := findNode(&client.Status{}, "127.0.0.1:7001"); err == nil || !strings.Contains(err.Error(), "has not joined its cluster yet") {
 		t.Errorf("it says %v", err)
 	}
@@ -44,13 +44,13 @@ func TestAskedTooEarly(t *testing.T) {
 	}
 }
 
-func TestChosen(t *testing.T) {
+func TestFindNodeReason(t *testing.T) {
 	s := &client.Status{Epoch: 1, Nodes: []client.NodeStatus{{ID: idA, Addr: "h:7000", ShardAddr: "h:12500"}, {ID: idB, Addr: "h:7001"}}}
 	for name, want := range map[string]string{"h:7000": "by its address", "h:12500": "by its shard port", idA: "by its id", "a": "by the beginning of its id"} {
 		if n, err := findNode(s, name); err != nil || n.ID != idA || n.why != want {
 			t.Errorf("%s: %s, chosen %s, %v", name, n.Addr, n.why, err)
 		}
-		if n, err := findLeaver(s, name); err != nil || n.ID != idA || n.why != want {
+		if n, err := findNodeToRemove(s, name); err != nil || n.ID != idA || n.why != want {
 			t.Errorf("%s is to leave: %s, chosen %s, %v", name, n.Addr, n.why, err)
 		}
 	}

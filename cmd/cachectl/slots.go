@@ -48,7 +48,7 @@ func (s *slotsCmd) Run(e *env) error {
 		return s.runBy(e)
 	}
 	var ranges []client.SlotRange
-	err := e.ask(e.ctx, func(ctx context.Context, c *client.Conn) (err error) {
+	err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) (err error) {
 		ranges, err = c.Slots(ctx)
 		return err
 	})
@@ -82,14 +82,14 @@ func (e *env) showRanges(ranges []client.SlotRange) {
 const shownLines = 3
 
 // nodeSlots holds one node's primary slots.
-type share struct {
-	slots  int
-	ranges [][2]int // first and last slot
-	copies []string // addresses of the nodes that replicate any of the slots
+type nodeSlots struct {
+	slots    int
+	ranges   [][2]int // first and last slot
+	replicas []string // addresses of the nodes that replicate any of the slots
 }
 
 // add adds slots, which come in ascending order.
-func (s *share) add(first, last int) {
+func (s *nodeSlots) add(first, last int) {
 	s.slots += last - first + 1
 	if n := len(s.ranges); n > 0 && s.ranges[n-1][1]+1 == first {
 		s.ranges[n-1][1] = last
@@ -99,7 +99,7 @@ func (s *share) add(first, last int) {
 }
 
 // text lists the ranges.
-func (s *share) text() string {
+func (s *nodeSlots) text() string {
 	list := make([]string, len(s.ranges))
 	for i, r := range s.ranges {
 		if list[i] = fmt.Sprintf("%d-%d", r[0], r[1]); r[0] == r[1] {
@@ -111,7 +111,7 @@ func (s *share) text() string {
 
 // placement formats a paragraph for each primary, sorted by address, and then the unassigned slots.
 func placement(ranges []client.SlotRange) string {
-	byNode, lost, next := map[string]*share{}, share{}, 0
+	byNode, lost, next := map[string]*nodeSlots{}, nodeSlots{}, 0
 	for _, r := range ranges {
 		if r.Start > next {
 			lost.add(next, r.Start-1)
@@ -119,13 +119,13 @@ func placement(ranges []client.SlotRange) string {
 		next = r.End + 1
 		s := byNode[r.Primary.Addr]
 		if s == nil {
-			s = &share{}
+			s = &nodeSlots{}
 			byNode[r.Primary.Addr] = s
 		}
 		s.add(r.Start, r.End)
 		for _, n := range r.Replicas {
-			if !slices.Contains(s.copies, n.Addr) {
-				s.copies = append(s.copies, n.Addr)
+			if !slices.Contains(s.replicas, n.Addr) {
+				s.replicas = append(s.replicas, n.Addr)
 			}
 		}
 	}
@@ -135,12 +135,12 @@ func placement(ranges []client.SlotRange) string {
 	var text []string
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		s := byNode[node]
-		copies := "  no copies"
-		if slices.Sort(s.copies); len(s.copies) > 0 {
-			s.copies[0] = "copies at " + s.copies[0]
-			copies = wrap(s.copies, 1, "")
+		replicas := "  no copies"
+		if slices.Sort(s.replicas); len(s.replicas) > 0 {
+			s.replicas[0] = "copies at " + s.replicas[0]
+			replicas = wrap(s.replicas, 1, "")
 		}
-		text = append(text, fmt.Sprintf("%s is primary of %d slots:\n%s\n%s\n", node, s.slots, s.text(), copies))
+		text = append(text, fmt.Sprintf("%s is primary of %d slots:\n%s\n%s\n", node, s.slots, s.text(), replicas))
 	}
 	if lost.slots > 0 {
 		text = append(text, fmt.Sprintf("%d slots have no primary:\n%s\n", lost.slots, lost.text()))

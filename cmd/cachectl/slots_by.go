@@ -37,7 +37,7 @@ func (s *slotsCmd) runBy(e *env) error {
 		limit = defaultTop
 	}
 	top := []slotUse{}
-	err := e.askPrimaries(func(ctx context.Context, n client.NodeStatus, c *client.Conn) error {
+	err := e.forEachPrimary(func(ctx context.Context, n client.NodeStatus, c *client.Conn) error {
 		stats, err := c.SlotStats(ctx, metric.name, limit)
 		for _, st := range stats {
 			top = append(top, slotUse{st, client.SlotNode{ID: n.ID, Addr: n.Addr}})
@@ -65,7 +65,7 @@ func (s *slotsCmd) runBy(e *env) error {
 }
 
 // forEachPrimary calls fn for each node with primary slots. It fails on any error, as a partial result would mislead.
-func (e *env) askPrimaries(fn func(context.Context, client.NodeStatus, *client.Conn) error) error {
+func (e *env) forEachPrimary(fn func(context.Context, client.NodeStatus, *client.Conn) error) error {
 	s, err := e.status(e.ctx)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (e *env) askPrimaries(fn func(context.Context, client.NodeStatus, *client.C
 		}
 		at := *e
 		at.addr = n.Addr
-		if err := at.ask(e.ctx, func(ctx context.Context, c *client.Conn) error { return fn(ctx, n, c) }); err != nil {
+		if err := at.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return fn(ctx, n, c) }); err != nil {
 			return fmt.Errorf("node %s (%s): %w", n.Addr, n.ID, err)
 		}
 	}

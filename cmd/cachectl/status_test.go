@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestStatusTellsOfOpenDoors(t *testing.T) {
+func TestStatusWarnsOfMissingPassword(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},
 {"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up","open":true}]}`)}})
@@ -15,7 +15,7 @@ func TestStatusTellsOfOpenDoors(t *testing.T) {
 	}
 }
 
-func TestStatusTellsOfOpenBuses(t *testing.T) {
+func TestStatusWarnsOfUnprotectedBus(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up","open_bus":true},
 {"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up","open_bus":true}]}`)}})
@@ -25,7 +25,7 @@ func TestStatusTellsOfOpenBuses(t *testing.T) {
 	}
 }
 
-func TestStatusTellsOfDisks(t *testing.T) {
+func TestStatusWarnsOfDiskErrors(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},
 {"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up","disk":"no space left on device"}]}`)}})
@@ -36,7 +36,7 @@ func TestStatusTellsOfDisks(t *testing.T) {
 }
 
 // Without a quorum, other nodes are shown as unknown rather than in their last known state.
-func TestStatusTellsOfTheUnknown(t *testing.T) {
+func TestStatusWithoutQuorum(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1700000000123,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"up"},
 {"id":"` + idB + `","addr":"127.0.0.1:7001","state":"unknown"},{"id":"` + idC + `","addr":"127.0.0.1:7002","state":"unknown"}]}`)}})

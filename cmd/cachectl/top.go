@@ -75,7 +75,7 @@ func (t *topCmd) Run(e *env) error {
 	if t.Span != 0 && !e.json {
 		return errors.New("--span goes with -o json")
 	}
-	r, err := askView(e, func(c *client.Conn, ctx context.Context) (*client.Resources, error) { return c.Resources(ctx, t.Span) })
+	r, err := fetchView(e, func(c *client.Conn, ctx context.Context) (*client.Resources, error) { return c.Resources(ctx, t.Span) })
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ func countText(n float64) string {
 
 // The sparkline column of recent throughput.
 const (
-	trendHead  = "trend"
-	trendLooks = 16
+	trendHead    = "trend"
+	trendSamples = 16
 )
 
 // draw prints the totals, and as many columns as fit. The table has no borders, as they would take a third of the
@@ -183,13 +183,13 @@ func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Sil
 		n := &nodes[i]
 		sum.Ops, sum.Keys, sum.MemoryUsed, sum.Clients = sum.Ops+n.Ops, sum.Keys+n.Keys, sum.MemoryUsed+n.MemoryUsed, sum.Clients+n.Clients
 		before := t.past[n.ID]
-		past[n.ID] = append(before[max(0, len(before)-trendLooks+1):], n.Ops)
+		past[n.ID] = append(before[max(0, len(before)-trendSamples+1):], n.Ops)
 		highest = max(highest, slices.Max(past[n.ID]))
 	}
 	if t.past = past; t.repeats(e) > 0 {
 		head = append(slices.Clone(head), trendHead)
 		for i := range rows {
-			rows[i] = append(rows[i], painted{sparks(past[nodes[i].ID], highest), cyan})
+			rows[i] = append(rows[i], painted{sparkline(past[nodes[i].ID], highest), cyan})
 		}
 	}
 	fmt.Fprintf(e.stdout, "%d of %d nodes, %s ops/s, %s keys, %s, %s clients\n", len(nodes), len(nodes)+len(missing),
@@ -200,9 +200,9 @@ func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Sil
 }
 
 // sparkline draws values on a scale from 0 to highest, newest on the right.
-func sparks(values []float64, highest float64) string {
+func sparkline(values []float64, highest float64) string {
 	levels := []rune("▁▂▃▄▅▆▇█")
-	line := []rune(strings.Repeat(" ", trendLooks-len(values)))
+	line := []rune(strings.Repeat(" ", trendSamples-len(values)))
 	for _, v := range values {
 		line = append(line, levels[int(max(0, v)/max(1, highest)*float64(len(levels)-1))])
 	}

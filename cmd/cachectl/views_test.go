@@ -147,7 +147,7 @@ func TestWatch(t *testing.T) {
 func TestBar(t *testing.T) {
 	b, began := &bar{}, time.Now()
 	for _, step := range []struct{ second, done, left int }{{0, 500, 0}, {1, 500, 0}, {10, 600, 40}, {40, 600, 0}, {50, 800, 10}} {
-		if got := b.left(began.Add(time.Duration(step.second)*time.Second), step.done, 1000); got != time.Duration(step.left)*time.Second {
+		if got := b.eta(began.Add(time.Duration(step.second)*time.Second), step.done, 1000); got != time.Duration(step.left)*time.Second {
 			t.Errorf("%+v: %v", step, got)
 		}
 	}

@@ -48,7 +48,7 @@ func (w *waitCmd) Run(e *env) error {
 	for {
 		s, err := e.status(ctx)
 		if err == nil && !reached && s.Settled(w.Nodes) {
-			if err = e.reach(ctx); err == nil {
+			if err = e.probePrimaries(ctx); err == nil {
 				reached = true
 				s, err = e.status(ctx)
 			}
@@ -66,12 +66,12 @@ func (w *waitCmd) Run(e *env) error {
 		case refusesLogin(err), errors.As(err, new(*otherServerError)):
 			return err // waiting will not help
 		case once:
-			return w.gaveUp(e, last, lastErr)
+			return w.notReadyError(e, last, lastErr)
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return w.gaveUp(e, last, lastErr)
+			return w.notReadyError(e, last, lastErr)
 		}
 	}
 }
@@ -79,8 +79,8 @@ func (w *waitCmd) Run(e *env) error {
 // probePrimaries reads from every primary. A node that just died or restarted empty looks healthy until its lease
 // expires, but reads of its slots wait until the queried node has the new cluster map. RANDOMKEY is used because,
 // unlike DBSIZE, it covers all slots even on the shard ports that CLUSTER NODES lists.
-func (e *env) reach(ctx context.Context) error {
-	return e.ask(ctx, func(ctx context.Context, c *client.Conn) error {
+func (e *env) probePrimaries(ctx context.Context) error {
+	return e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		began := time.Now()
 		_, err := c.Do(ctx, "RANDOMKEY")
 		switch {
@@ -120,7 +120,7 @@ func timedOut(err error) bool {
 }
 
 // notReadyError explains why the cluster was not ready at the last poll.
-func (w *waitCmd) gaveUp(e *env, last *client.Status, lastErr error) error {
+func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) error {
 	when := "not ready after " + w.Timeout.String()
 	if w.Timeout == 0 {
 		when = "not ready"

@@ -81,7 +81,7 @@ func TestWaitWithoutTime(t *testing.T) {
 func TestNoAnswer(t *testing.T) {
 	n := startNode(t, map[string][]string{"PING": {""}})
 	e := &env{addr: n.addr}
-	err := e.askFor(t.Context(), 50*time.Millisecond, func(ctx context.Context, c *client.Conn) error {
+	err := e.withConnTimeout(t.Context(), 50*time.Millisecond, func(ctx context.Context, c *client.Conn) error {
 		_, err := c.Do(ctx, "PING")
 		return err
 	})

@@ -30,7 +30,7 @@ func (w *watchFlags) repeats(*env) time.Duration {
 type interval time.Duration
 
 // minInterval keeps a typo from overloading the cluster.
-const leastInterval = 100 * time.Millisecond
+const minInterval = 100 * time.Millisecond
 
 // UnmarshalText reads a time with its unit, or a number of seconds.
 func (i *interval) UnmarshalText(text []byte) error {
@@ -38,8 +38,8 @@ func (i *interval) UnmarshalText(text []byte) error {
 	if err != nil {
 		d, err = time.ParseDuration(string(text) + "s")
 	}
-	if err != nil || d < leastInterval {
-		return fmt.Errorf("%q is no time of %s or more", text, leastInterval)
+	if err != nil || d < minInterval {
+		return fmt.Errorf("%q is no time of %s or more", text, minInterval)
 	}
 	*i = interval(d)
 	return nil
@@ -78,7 +78,7 @@ func (e *env) repeat(title string, every time.Duration, run func(*env) error) er
 		case first && failure != nil && shown.Len() == 0:
 			return failure
 		case first && e.redraws():
-			defer e.takeScreen(cancel)()
+			defer e.enterAltScreen(cancel)()
 		}
 		if err := e.showAgain(fmt.Sprintf("%s, every %s", title, every), &shown, failure, first); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first 
 }
 
 // enterAltScreen switches to the alternate screen and calls quit on q or Ctrl-C. Its result restores the terminal.
-func (e *env) takeScreen(quit func()) (giveBack func()) {
+func (e *env) enterAltScreen(quit func()) (giveBack func()) {
 	fmt.Fprint(e.stdout, enterScreen)
 	leave := func() { fmt.Fprint(e.stdout, leaveScreen) }
 	keyboard := int(os.Stdin.Fd())

@@ -12,9 +12,9 @@ import (
 )
 
 // While the reader is blocked, Write still returns. The reader later gets the number of dropped lines.
-func TestPatientLog(t *testing.T) {
+func TestAsyncLog(t *testing.T) {
 	r, w := io.Pipe()
-	l := newPatientLog(w, func(lost int) []byte { return fmt.Appendf(nil, "%d lost\n", lost) })
+	l := newAsyncLog(w, func(lost int) []byte { return fmt.Appendf(nil, "%d lost\n", lost) })
 	const lost, lineBytes = 5, 16
 	write := func(i int) {
 		line := fmt.Sprintf("line %010d\n", i)
@@ -22,7 +22,7 @@ func TestPatientLog(t *testing.T) {
 			t.Errorf("%q: %d, %v", line, n, err)
 		}
 	}
-	kept := logBehind / lineBytes
+	kept := logMaxBacklog / lineBytes
 	for i := range kept + lost {
 		write(i)
 	}
@@ -38,7 +38,7 @@ func TestPatientLog(t *testing.T) {
 	}
 	for behind := 1; behind > 0; runtime.Gosched() { // wait until the writer goroutine has cleared the backlog
 		l.mu.Lock()
-		behind = l.behind
+		behind = l.backlog
 		l.mu.Unlock()
 	}
 	done := make(chan struct{})
@@ -64,10 +64,10 @@ func (c *countedWrites) Write(p []byte) (int, error) {
 }
 
 // A single line is written before Write returns. A flood is batched, without blocking or losing lines.
-func TestPatientLogInFlood(t *testing.T) {
+func TestAsyncLogInFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w countedWrites
-		l := newPatientLog(&w, nil)
+		l := newAsyncLog(&w, nil)
 		single := func(want int) {
 			if l.Write([]byte("single\n")); w.lines != want {
 				t.Errorf("%d lines are written, want %d", w.lines, want)
@@ -85,10 +85,10 @@ func TestPatientLogInFlood(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 		l.flush(time.Second)
-		if waited > logCalm*time.Millisecond || w.writes > logCalm+millis/10 {
+		if waited > logFloodLines*time.Millisecond || w.writes > logFloodLines+millis/10 {
 			t.Errorf("%d writes, and a wait of %v", w.writes, waited)
 		}
-		<-time.After(3 * logCounted)
+		<-time.After(3 * logFloodWindow)
 		single(millis*each + 2)
 		l.close()
 		<-time.After(time.Second)

@@ -54,7 +54,7 @@ func dialable(addr string) string {
 
 // start runs exe as a node that joins others, and sends n on exits when it ends. Linux's parent-death signal fires when
 // the starting thread exits, so the goroutine stays locked to its thread while the node runs.
-func (n *child) start(exe string, others []*child, deaths chan<- *child) error {
+func (n *child) start(exe string, others []*child, exits chan<- *child) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (n *child) start(exe string, others []*child, deaths chan<- *child) error {
 		}
 		n.err = n.cmd.Wait()
 		n.output.flush()
-		deaths <- n // buffered for all children
+		exits <- n // buffered for all children
 	}()
 	return <-started
 }
@@ -111,12 +111,12 @@ func (n *child) status(ctx context.Context) (*client.Status, error) {
 }
 
 // exitError describes how the node exited, with its last log lines.
-func (n *child) obituary() error {
+func (n *child) exitError() error {
 	how := "ended"
 	if n.err != nil {
 		how += ": " + n.err.Error()
 	}
-	if last := n.output.lastWords(); last != "" {
+	if last := n.output.tail(); last != "" {
 		how += "; its last lines: " + last
 	}
 	return fmt.Errorf("node %s %s", n.port, how)
@@ -183,7 +183,7 @@ func (w *lineWriter) flush() {
 }
 
 // tail returns the last lines, joined into one.
-func (w *lineWriter) lastWords() string {
+func (w *lineWriter) tail() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return strings.Join(w.last, " / ")

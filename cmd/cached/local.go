@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	maxLocalNodes = 100                    // with more nodes, the client port of one would be the bus port of another
-	localPoll     = 100 * time.Millisecond // interval between readiness checks
-	localPatience = 20 * time.Second       // interval between "still starting" messages
-	localStop     = 10 * time.Second       // grace period between SIGTERM and SIGKILL
+	maxLocalNodes      = 100                    // with more nodes, the client port of one would be the bus port of another
+	localPoll          = 100 * time.Millisecond // interval between readiness checks
+	localProgressEvery = 20 * time.Second       // interval between "still starting" messages
+	localStop          = 10 * time.Second       // grace period between SIGTERM and SIGKILL
 )
 
 // localConfig is the command line of `cached local`.
@@ -79,17 +79,17 @@ func parseLocal(args []string, stdout io.Writer) (cfg localConfig, done bool, er
 
 // local is a cluster of child nodes.
 type local struct {
-	cfg    localConfig
-	log    *prefixLog
-	dir    string
-	nodes  []*child
-	deaths chan *child // receives each child when it exits
+	cfg   localConfig
+	log   *prefixLog
+	dir   string
+	nodes []*child
+	exits chan *child // receives each child when it exits
 }
 
 // runLocal runs a cluster until ctx ends or the cluster fails, and returns the exit code. After startup, a node that
 // exits is reported and the others keep running.
 func runLocal(ctx context.Context, cfg localConfig, stdout, stderr io.Writer) int {
-	l := &local{cfg: cfg, log: &prefixLog{w: stderr}, dir: cfg.Dir, deaths: make(chan *child, cfg.Nodes)}
+	l := &local{cfg: cfg, log: &prefixLog{w: stderr}, dir: cfg.Dir, exits: make(chan *child, cfg.Nodes)}
 	if l.dir == "" {
 		dir, err := os.MkdirTemp("", "cached-local-")
 		if err != nil {
@@ -139,7 +139,7 @@ func (l *local) prepare() error {
 			return fmt.Errorf("node %s: %w", port, err)
 		case done:
 			return errors.New("flags after -- are for nodes: for their help, cached -h")
-		case settings.OwnShardPort():
+		case settings.HasExplicitShardPort():
 			return errors.New("--shard-port PORT is not for nodes of a local cluster: each needs another one")
 		case len(settings.Join) > 0:
 			return errors.New("--join is not for nodes of a local cluster: they join each other")
@@ -222,7 +222,7 @@ func (l *local) start(ctx context.Context) error {
 		l.nodes[0].fresh = false
 	}
 	for _, n := range l.members() {
-		if err := n.start(l.cfg.exe, nil, l.deaths); err != nil {
+		if err := n.start(l.cfg.exe, nil, l.exits); err != nil {
 			return err
 		}
 	}
@@ -234,7 +234,7 @@ func (l *local) start(ctx context.Context) error {
 		if n.done != nil {
 			continue
 		}
-		if err := n.start(l.cfg.exe, join, l.deaths); err != nil {
+		if err := n.start(l.cfg.exe, join, l.exits); err != nil {
 			return err
 		}
 	}
@@ -245,7 +245,7 @@ func (l *local) start(ctx context.Context) error {
 func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) error {
 	tick := time.NewTicker(localPoll)
 	defer tick.Stop()
-	slow := time.NewTicker(localPatience)
+	slow := time.NewTicker(localProgressEvery)
 	defer slow.Stop()
 	for {
 		s, err := l.members()[0].status(ctx)
@@ -256,7 +256,7 @@ func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) err
 		case <-tick.C:
 		case <-slow.C:
 			l.log.line("local", "still starting: "+progress(s, err)+l.hint())
-		case dead := <-l.deaths:
+		case dead := <-l.exits:
 			if err := l.rejoin(dead); err != nil {
 				return err
 			}
@@ -282,10 +282,10 @@ func (l *local) watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case dead := <-l.deaths:
+		case dead := <-l.exits:
 			left--
 			if ctx.Err() == nil { // exits are expected during shutdown
-				l.log.line("local", dead.obituary().Error())
+				l.log.line("local", dead.exitError().Error())
 			}
 		}
 	}

@@ -17,11 +17,11 @@ func (l *local) members() []*child {
 // other exit is an error.
 func (l *local) rejoin(dead *child) error {
 	if cluster, err := control.ClusterOf(dead.dir); dead.fresh || cluster != "" || err != nil || len(l.members()) == 1 {
-		return dead.obituary()
+		return dead.exitError()
 	}
 	dead.fresh = true
 	l.log.line("local", "node "+dead.port+" joins anew")
-	return dead.start(l.cfg.exe, l.members(), l.deaths)
+	return dead.start(l.cfg.exe, l.members(), l.exits)
 }
 
 // hint suggests why startup is slow: the directories belong to different clusters, or some members were not started.

@@ -268,7 +268,7 @@ func TestLocalEndedAtStart(t *testing.T) {
 }
 
 // A node that was removed while stopped finds out at the next start and rejoins, even if it is the first node.
-func TestLocalRemovedUnheard(t *testing.T) {
+func TestLocalRemovedWhileStopped(t *testing.T) {
 	dir, port := t.TempDir(), testenv.FreePorts(t, 3)
 	for i, cluster := range []string{"removed", "x", "x"} {
 		node := filepath.Join(dir, fmt.Sprintf("node-%d", port+i))
@@ -362,7 +362,7 @@ func stopFake(t *testing.T, port int) {
 	t.Fatalf("no node with port %d runs", port)
 }
 
-func TestLocalKillsTheDeaf(t *testing.T) {
+func TestLocalKillsNodesIgnoringSIGTERM(t *testing.T) {
 	c := startLocal(t, "deaf", testenv.FreePorts(t, 2), "--nodes", "2")
 	c.stdout.wait(t, "ringcache is ready")
 	c.interrupt()

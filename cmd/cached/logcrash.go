@@ -22,7 +22,7 @@ const (
 
 // setUpCrashReports logs the previous process's crash, which that process could not report to other nodes, and directs
 // this process's crash output to crashFile. The caller must have locked dir.
-func noteCrashes(log *slog.Logger, dir string) {
+func setUpCrashReports(log *slog.Logger, dir string) {
 	path := filepath.Join(dir, crashFile)
 	if report, at := readCrash(path); report != "" {
 		last := filepath.Join(dir, lastCrashFile)

@@ -28,7 +28,7 @@ main.other()
 `
 
 // The first start after a crash logs and keeps the report. The second logs nothing.
-func TestCrashIsToldOnce(t *testing.T) {
+func TestCrashIsLoggedOnce(t *testing.T) {
 	defer debug.SetCrashOutput(nil, debug.CrashOptions{})
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, crashFile), []byte(crashReport), crashPerm); err != nil {
@@ -36,7 +36,7 @@ func TestCrashIsToldOnce(t *testing.T) {
 	}
 	var out bytes.Buffer
 	for range 2 {
-		noteCrashes(slog.New(slog.NewTextHandler(&out, nil)), dir)
+		setUpCrashReports(slog.New(slog.NewTextHandler(&out, nil)), dir)
 	}
 	const want = `reason="panic: runtime error: index out of range [5] with length 3" in="store.(*Shard).Get < main.run"`
 	if kept, _ := os.ReadFile(filepath.Join(dir, lastCrashFile)); string(kept) != crashReport || strings.Count(out.String(), "\n") != 1 || !strings.Contains(out.String(), want) {

@@ -78,7 +78,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		return fail(stderr, exitFailed, err)
 	}
-	log := newPatientLog(out, func(lost int) []byte {
+	log := newAsyncLog(out, func(lost int) []byte {
 		var line bytes.Buffer
 		newLogger(cfg, &line).Warn("lines of the log are left out: nobody took them", "lines", lost)
 		return line.Bytes()
@@ -90,21 +90,21 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	defer profiled()
 	if err := runNode(ctx, &cfg, log, out == stderr); err != nil {
-		log.flush(logPatience) // so that the error is the last line
+		log.flush(logTimeout) // so that the error is the last line
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone
 }
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.
-func runNode(ctx context.Context, cfg *config.Config, out *patientLog, logsToStderr bool) error {
+func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
 	threads := loops(cfg, processors(os.DirFS("/")))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
 		Config: *cfg, Version: version, Loops: threads, IdleWhenRemoved: true,
-		LogLevel: &logLevel, FlushLog: func() { out.flush(logPatience) }, QuietFailure: logsToStderr,
+		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
-		OnStarted: func(log *slog.Logger) { noteCrashes(log, cfg.DataDir()) },
+		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },
 		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop

@@ -24,21 +24,21 @@ const (
 
 // logFile reopens --logfile for every write, so that logrotate can move it. Failed writes go to fallback.
 type logFile struct {
-	path  string
-	other io.Writer
+	path     string
+	fallback io.Writer
 }
 
 func (f *logFile) Write(line []byte) (int, error) {
 	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, logPerm)
 	if err != nil {
-		return f.other.Write(line)
+		return f.fallback.Write(line)
 	}
 	n, err := file.Write(line)
 	if cerr := file.Close(); err == nil {
 		err = cerr
 	}
 	if err != nil {
-		return f.other.Write(line)
+		return f.fallback.Write(line)
 	}
 	return n, nil
 }
@@ -88,18 +88,18 @@ func writePID(cfg *config.Config, log *slog.Logger) (remove func()) {
 
 // supervise sends systemd READY now and STOPPING when ctx ends. done ensures that a quick exit still sends STOPPING.
 func supervise(ctx context.Context, cfg *config.Config, log *slog.Logger) (done func()) {
-	tellSupervisor(cfg, log, daemon.SdNotifyReady)
-	tellStop := sync.OnceFunc(func() { tellSupervisor(cfg, log, daemon.SdNotifyStopping) })
-	forget := context.AfterFunc(ctx, tellStop)
+	notifySupervisor(cfg, log, daemon.SdNotifyReady)
+	notifyStop := sync.OnceFunc(func() { notifySupervisor(cfg, log, daemon.SdNotifyStopping) })
+	forget := context.AfterFunc(ctx, notifyStop)
 	return func() {
 		if forget(); ctx.Err() != nil {
-			tellStop()
+			notifyStop()
 		}
 	}
 }
 
 // notifySupervisor sends state to systemd, if --supervised asks for it.
-func tellSupervisor(cfg *config.Config, log *slog.Logger, state string) {
+func notifySupervisor(cfg *config.Config, log *slog.Logger, state string) {
 	switch cfg.Supervised {
 	case "systemd", "auto":
 		if told, err := daemon.SdNotify(false, state); err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // A node survives a closed log pipe, SIGHUP, and an attempt to start it a second time.
-func TestNodeOutlives(t *testing.T) {
+func TestNodeSurvivesDisruptions(t *testing.T) {
 	dir := t.TempDir()
 	port := strconv.Itoa(testenv.FreePort(t))
 	pidFile := filepath.Join(dir, "node.pid")

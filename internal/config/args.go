@@ -15,12 +15,12 @@ func joinArgs(args []string) (out []string) {
 	at := make(map[string]int)
 	values := make(map[string]string)
 	for len(args) > 0 && args[0] != "--" {
-		s, value, taken := option(args)
+		s, value, consumed := parseOption(args)
 		if s == nil {
 			out, args = append(out, args[0]), args[1:]
 			continue
 		}
-		args = args[taken:]
+		args = args[consumed:]
 		if _, again := at[s.name]; again {
 			value = s.combine(values[s.name], value, true)
 		} else {
@@ -34,7 +34,7 @@ func joinArgs(args []string) (out []string) {
 }
 
 // parseOption parses the setting at the start of args. s is nil if args[0] is not a setting or lacks a value.
-func option(args []string) (s *setting, value string, taken int) {
+func parseOption(args []string) (s *setting, value string, consumed int) {
 	name, value, joined := strings.Cut(args[0], "=")
 	s = flagSetting(name)
 	switch {
@@ -43,11 +43,11 @@ func option(args []string) (s *setting, value string, taken int) {
 	case !hasValue(args):
 		return nil, "", 1
 	}
-	taken = 2
-	for s.words && taken < len(args) && !strings.HasPrefix(args[taken], "--") {
-		taken++
+	consumed = 2
+	for s.words && consumed < len(args) && !strings.HasPrefix(args[consumed], "--") {
+		consumed++
 	}
-	return s, strings.Join(args[1:taken], " "), taken
+	return s, strings.Join(args[1:consumed], " "), consumed
 }
 
 // flagSetting returns the setting for a flag such as --port, or nil.

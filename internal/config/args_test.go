@@ -56,7 +56,7 @@ func TestSameEverywhere(t *testing.T) {
 			write(t, dir+"/node.conf", test.name+" "+test.value)
 			file := parse(t, "--config", dir+"/node.conf")
 			file.Notes, file.File = nil, ""
-			t.Setenv(variable(test.name), test.value)
+			t.Setenv(envName(test.name), test.value)
 			env := parse(t)
 			env.Notes = nil
 			if diff := cmp.Diff(flags, file); diff != "" {
@@ -102,12 +102,12 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-func TestNearest(t *testing.T) {
+func TestSuggestNames(t *testing.T) {
 	for name, want := range map[string]string{
 		"maxmemroy": "maxmemory", "max-memory": "maxmemory", "maxmemorypolicy": "maxmemory-policy", "time-out": "timeout", "prot": "port",
 		"require_pass": "requirepass", "MaxClient": "maxclients", "qqqq": "", "x": "", strings.Repeat("port", 100): "",
 	} {
-		if got := strings.Join(nearest(name), " "); got != want {
+		if got := strings.Join(suggestNames(name), " "); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}
@@ -130,7 +130,7 @@ func TestBind(t *testing.T) {
 		}
 	}
 	for _, args := range []string{"--bind 127.0.0.1:7000", "--bind [::1]", "--cluster-announce-ip 10.0.0.1:7000", "--cluster-announce-ip [2001:db8::1]"} {
-		if _, _, err := Parse(strings.Fields(args), "", "", &bytes.Buffer{}); !errors.Is(err, errHostAlone) {
+		if _, _, err := Parse(strings.Fields(args), "", "", &bytes.Buffer{}); !errors.Is(err, errNotBareHost) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}

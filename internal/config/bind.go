@@ -7,24 +7,24 @@ import (
 )
 
 // optionalPrefix marks a bind address that the machine need not have, as in -::1.
-const optional = "-"
+const optionalPrefix = "-"
 
 // allIPv6 is how Redis writes all IPv6 addresses.
 const allIPv6 = "::*"
 
 // resolveBind drops unavailable optional addresses, and all wildcards but the first, which covers IPv4 and IPv6.
-func (c *Config) settleBind() {
+func (c *Config) resolveBind() {
 	var hosts Addrs
 	all := false
 	for _, given := range c.Bind {
-		host, may := strings.CutPrefix(given, optional)
+		host, may := strings.CutPrefix(given, optionalPrefix)
 		if host == allIPv6 {
 			host = "::"
 		}
 		if all && isWildcard(host) {
 			continue
 		}
-		if may && !available(host) {
+		if may && !canListen(host) {
 			c.Notes = append(c.Notes, Note{slog.LevelInfo, "bind: this machine does not have the address " + host})
 			continue
 		}
@@ -34,7 +34,7 @@ func (c *Config) settleBind() {
 	c.Bind = hosts
 }
 
-func available(host string) bool {
+func canListen(host string) bool {
 	if isWildcard(host) {
 		return true
 	}

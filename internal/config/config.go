@@ -131,13 +131,13 @@ type Config struct {
 	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof; %p in its name is the port."`
 	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly" placeholder:"FILE" help:"Read settings from FILE: lines of NAME VALUE, as in redis.conf."`
 
-	RedisDisk     `why:"Keys live in memory only, and no file of them is written or read."`
-	RedisCopies   `why:"The cluster places copies by itself, and keeps them equal."`
-	RedisCluster  `why:"Nodes find each other, and agree, in their own way."`
-	RedisTLS      `why:"Connections are not encrypted."`
-	RedisCommands `why:"The commands that these are for are not there."`
-	RedisMemory   `why:"A node packs and cleans up its memory in its own way."`
-	RedisProcess  `why:"The operating system, or what starts the node, decides this."`
+	RedisPersistence `why:"Keys live in memory only, and no file of them is written or read."`
+	RedisReplication `why:"The cluster places copies by itself, and keeps them equal."`
+	RedisCluster     `why:"Nodes find each other, and agree, in their own way."`
+	RedisTLS         `why:"Connections are not encrypted."`
+	RedisCommands    `why:"The commands that these are for are not there."`
+	RedisMemory      `why:"A node packs and cleans up its memory in its own way."`
+	RedisProcess     `why:"The operating system, or what starts the node, decides this."`
 
 	SlotStats      YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"what slots are used for is always counted" help:"Always yes."`
 	AppendOnly     YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"a cache keeps its data in memory" help:"Always no."`
@@ -152,11 +152,11 @@ type Config struct {
 var defaults = sync.OnceValue(func() *Config {
 	c := new(Config)
 	for _, s := range settings() {
-		v, err := s.parse(s.of(c), s.deflt)
+		v, err := s.parse(s.fieldOf(c), s.defaultValue)
 		if err != nil {
 			panic(fmt.Sprintf("config: default of %s: %v", s.name, err))
 		}
-		s.of(c).Set(v)
+		s.fieldOf(c).Set(v)
 	}
 	return c
 })
@@ -275,8 +275,8 @@ func (c *Config) Check() error {
 		return fmt.Errorf("--bind needs at least one address")
 	}
 	for _, host := range c.Bind {
-		if !isHostAlone(host) {
-			return fmt.Errorf("--bind %s: %w", host, errHostAlone)
+		if !isBareHost(host) {
+			return fmt.Errorf("--bind %s: %w", host, errNotBareHost)
 		}
 	}
 	if c.ProtectedMode == Yes && c.ClusterSecret == "" && c.ClusterSecretFile == "" {
@@ -289,8 +289,8 @@ func (c *Config) Check() error {
 	if c.AnnounceIP != "" && !validHost(c.AnnounceIP) {
 		return fmt.Errorf("--cluster-announce-ip %s: not an address", c.AnnounceIP)
 	}
-	if !isHostAlone(c.AnnounceIP) {
-		return fmt.Errorf("--cluster-announce-ip %s: %w", c.AnnounceIP, errHostAlone)
+	if !isBareHost(c.AnnounceIP) {
+		return fmt.Errorf("--cluster-announce-ip %s: %w", c.AnnounceIP, errNotBareHost)
 	}
 	if err := c.checkShardPort(); err != nil {
 		return err
@@ -323,10 +323,10 @@ func (c *Config) SlogLevel() slog.Level {
 func (c Config) LogValue() slog.Value {
 	var attrs []slog.Attr
 	for _, s := range settings() {
-		if reflect.DeepEqual(s.of(&c).Interface(), s.of(defaults()).Interface()) {
+		if reflect.DeepEqual(s.fieldOf(&c).Interface(), s.fieldOf(defaults()).Interface()) {
 			continue
 		}
-		attrs = append(attrs, slog.String(s.name, s.show(s.of(&c))))
+		attrs = append(attrs, slog.String(s.name, s.format(s.fieldOf(&c))))
 	}
 	return slog.GroupValue(attrs...)
 }

@@ -30,7 +30,7 @@ func TestDefaults(t *testing.T) {
 	if err := c.Check(); err != nil {
 		t.Errorf("the default does not validate: %v", err)
 	}
-	if c.Port != 7000 || c.NodeTimeout.Of() != time.Second || c.TCPKeepAlive.Of() != 300*time.Second || c.QueryBufferLimit != 1<<30 {
+	if c.Port != 7000 || c.NodeTimeout.Std() != time.Second || c.TCPKeepAlive.Std() != 300*time.Second || c.QueryBufferLimit != 1<<30 {
 		t.Errorf("defaults: %+v", c)
 	}
 	if got := c.DataDir(); got != "ringcache-7000" {
@@ -46,7 +46,7 @@ func TestPrecedence(t *testing.T) {
 	t.Setenv("RINGCACHE_MAXCLIENTS", "12")
 	t.Setenv("RINGCACHE_CONFIG", file)
 	c := parse(t, "--port", "7103")
-	if c.Port != 7103 || c.MaxClients != 12 || c.Hold.Of() != 2*time.Second || c.Timeout.Of() != 7*time.Second {
+	if c.Port != 7103 || c.MaxClients != 12 || c.Hold.Std() != 2*time.Second || c.Timeout.Std() != 7*time.Second {
 		t.Errorf("flag, environment, file: %d, %d, %s, %s", c.Port, c.MaxClients, c.Hold, c.Timeout)
 	}
 	want := "normal 1048576 0 0 slave 2097152 0 0 pubsub 33554432 8388608 60"
@@ -141,10 +141,10 @@ func TestHelp(t *testing.T) {
 func TestEverySetting(t *testing.T) {
 	c := parse(t, "--maxmemory", "64mb", "--bind", "127.0.0.1,::1", "--timeout", "1m", "--hold", "90s", "--unixsocketperm", "700")
 	for _, s := range settings() {
-		shown := s.show(s.of(&c))
-		v, err := s.parse(s.of(&c), shown)
-		if err != nil || s.show(v) != shown {
-			t.Errorf("%s: %q becomes %q, %v", s.name, shown, s.show(v), err)
+		shown := s.format(s.fieldOf(&c))
+		v, err := s.parse(s.fieldOf(&c), shown)
+		if err != nil || s.format(v) != shown {
+			t.Errorf("%s: %q becomes %q, %v", s.name, shown, s.format(v), err)
 		}
 	}
 }

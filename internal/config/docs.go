@@ -56,7 +56,7 @@ const (
 	docsColumns = "\n| setting | default | values | CONFIG SET | meaning |\n|---|---|---|---|---|\n"
 	docsFixed   = "\n## Settings with one value\n\nTools that know Redis ask for these, or set them. A node takes the one value that is true of it, and refuses any other.\n\n" +
 		"| setting | value | why |\n|---|---|---|\n"
-	docsIdle = `
+	docsNoEffect = `
 ## Settings without an effect
 
 Files and tools that are made for Redis have these. A node takes every value that Redis 7.2 takes, and its older names, and shows the value in ` + "`CONFIG GET`" + `. It does nothing
@@ -88,10 +88,10 @@ func GenerateDocs(w io.Writer) error {
 			fmt.Fprintf(b, "| `%s` | %s | %s |\n", s.name, code(*s.only), sentence(s.onlyWhy))
 		}
 	}
-	_, _ = b.WriteString(docsIdle)
+	_, _ = b.WriteString(docsNoEffect)
 	var row []string
 	for i, s := range settings() {
-		if s.idle == "" {
+		if s.noEffectReason == "" {
 			continue
 		}
 		name := code(s.name)
@@ -99,8 +99,8 @@ func GenerateDocs(w io.Writer) error {
 			name += " (see " + code(s.instead) + ")"
 		}
 		row = append(row, name)
-		if settings()[i+1].idle != s.idle { // i+1 is in range, because the last settings have an effect
-			fmt.Fprintf(b, "| %s | %s |\n", s.idle, strings.Join(row, ", "))
+		if settings()[i+1].noEffectReason != s.noEffectReason { // i+1 is in range, because the last settings have an effect
+			fmt.Fprintf(b, "| %s | %s |\n", s.noEffectReason, strings.Join(row, ", "))
 			row = nil
 		}
 	}
@@ -109,7 +109,7 @@ func GenerateDocs(w io.Writer) error {
 }
 
 func writeDocsRow(b *bufio.Writer, s *setting, f *reflect.StructField) {
-	deflt := s.deflt
+	deflt := s.defaultValue
 	if s.seconds && deflt != "0" {
 		deflt += "s"
 	}
@@ -123,8 +123,8 @@ func writeDocsRow(b *bufio.Writer, s *setting, f *reflect.StructField) {
 		changes = "shared"
 	}
 	meaning := sentence(f.Tag.Get("help"))
-	if s.older != "" {
-		meaning += " Also called " + code(s.older) + "."
+	if s.alias != "" {
+		meaning += " Also called " + code(s.alias) + "."
 	}
 	cell := func(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 	fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s |\n", s.name, code(deflt), cell(s.values(f)), changes, cell(meaning))

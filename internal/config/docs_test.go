@@ -30,7 +30,7 @@ func TestDocsAreCurrent(t *testing.T) {
 		t.Error("docs/settings.md is not what internal/config says: run go generate ./internal/config")
 	}
 	for _, s := range settings() {
-		if s.idle != "" {
+		if s.noEffectReason != "" {
 			if !strings.Contains(b.String(), code(s.name)) {
 				t.Errorf("%s is not in docs/settings.md", s.name)
 			}

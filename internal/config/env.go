@@ -23,31 +23,31 @@ var (
 
 var errEmptyLine = errors.New("is an empty line")
 
-func variable(name string) string {
+func envName(name string) string {
 	return EnvPrefix + "_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // IsKubernetesServiceVar reports whether a variable is a service address rather than a setting. For a service named
 // ringcache, Kubernetes sets RINGCACHE_PORT to something like tcp://10.96.0.7:7000.
-func OfService(name, value string) bool {
+func IsKubernetesServiceVar(name, value string) bool {
 	return strings.HasSuffix(name, "_PORT") && serviceAddress.MatchString(value)
 }
 
 // readEnv returns the settings in the environment, by name. It strips trailing newlines, which often come from files.
-func environment() (values map[string]string, notes []Note, err error) {
+func readEnv() (values map[string]string, notes []Note, err error) {
 	values = make(map[string]string)
 	ours := make(map[string]bool)
-	var passedOver []string
+	var skipped []string
 	for _, s := range settings() {
-		for _, name := range []string{s.older, s.name} {
-			v := variable(name)
+		for _, name := range []string{s.alias, s.name} {
+			v := envName(name)
 			ours[v] = name != ""
 			text, ok := os.LookupEnv(v)
 			if !ok || name == "" {
 				continue
 			}
-			if OfService(v, text) {
-				passedOver = append(passedOver, v)
+			if IsKubernetesServiceVar(v, text) {
+				skipped = append(skipped, v)
 				continue
 			}
 			value := CutLineEnd(text)
@@ -61,17 +61,17 @@ func environment() (values map[string]string, notes []Note, err error) {
 	}
 	for _, pair := range os.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
-		if !strings.HasPrefix(name, EnvPrefix+"_") || ours[name] || otherVariables.MatchString(name) || serviceVariables.MatchString(name) || OfService(name, value) {
+		if !strings.HasPrefix(name, EnvPrefix+"_") || ours[name] || otherVariables.MatchString(name) || serviceVariables.MatchString(name) || IsKubernetesServiceVar(name, value) {
 			continue
 		}
 		hint := ""
-		if near := nearest(strings.ReplaceAll(strings.ToLower(name[len(EnvPrefix)+1:]), "_", "-")); len(near) > 0 {
-			hint = "; did you mean " + variable(near[0]) + "?"
+		if near := suggestNames(strings.ReplaceAll(strings.ToLower(name[len(EnvPrefix)+1:]), "_", "-")); len(near) > 0 {
+			hint = "; did you mean " + envName(near[0]) + "?"
 		}
 		notes = append(notes, Note{slog.LevelWarn, "the variable " + printable(name) + " is no setting, and has no effect" + hint})
 	}
-	if passedOver != nil {
-		notes = append(notes, Note{slog.LevelInfo, "ignored, as Kubernetes sets them to the addresses of services: " + strings.Join(passedOver, ", ")})
+	if skipped != nil {
+		notes = append(notes, Note{slog.LevelInfo, "ignored, as Kubernetes sets them to the addresses of services: " + strings.Join(skipped, ", ")})
 	}
 	slices.SortFunc(notes, func(a, b Note) int { return strings.Compare(a.Text, b.Text) })
 	return values, notes, nil

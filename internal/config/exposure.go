@@ -4,7 +4,7 @@ import "slices"
 
 // Unprotected reports whether other machines can read and write keys without a password. A cluster secret makes no
 // difference, because clients do not present it.
-func (c *Config) Open() bool { return c.RequirePass == "" && c.reachable() }
+func (c *Config) Unprotected() bool { return c.RequirePass == "" && c.reachable() }
 
 // reachable reports whether other machines may reach the node.
 func (c *Config) reachable() bool {

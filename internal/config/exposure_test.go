@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOpen(t *testing.T) {
+func TestUnprotected(t *testing.T) {
 	for args, want := range map[string]bool{
 		"--bind 0.0.0.0 --cluster-secret s":                 true,
 		"--bind 127.0.0.1,10.0.0.4 --cluster-secret s":      true,
@@ -20,8 +20,8 @@ func TestOpen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Open() != want {
-			t.Errorf("%q: open is %v", args, c.Open())
+		if c.Unprotected() != want {
+			t.Errorf("%q: open is %v", args, c.Unprotected())
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 const (
 	maxFileBytes  = 1 << 20
 	maxFileLines  = 10000
-	maxFileFaults = 20 // errors listed in one message
+	maxFileErrors = 20 // errors listed in one message
 )
 
 // Line is one setting of a config file.
@@ -29,13 +29,13 @@ type Line struct {
 const include = "include"
 
 // refusedDirectives are unsupported redis.conf lines that would be unsafe to ignore, so they prevent startup.
-var refused = map[string]string{
+var refusedDirectives = map[string]string{
 	"rename-command": "commands can't be renamed or removed",
 	"sentinel":       "this is no sentinel: nodes watch each other",
 }
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
-var ignored = map[string]string{
+var ignoredDirectives = map[string]string{
 	"loadmodule":               "there are no modules, and their commands are unknown",
 	"list-max-ziplist-entries": "",
 	"list-max-ziplist-value":   "",
@@ -46,8 +46,8 @@ var ignored = map[string]string{
 type fileError []string
 
 func (f fileError) Error() string {
-	if more := len(f) - maxFileFaults; more > 0 {
-		return strings.Join(f[:maxFileFaults], "; ") + fmt.Sprintf("; and %d more errors", more)
+	if more := len(f) - maxFileErrors; more > 0 {
+		return strings.Join(f[:maxFileErrors], "; ") + fmt.Sprintf("; and %d more errors", more)
 	}
 	return strings.Join(f, "; ")
 }
@@ -56,21 +56,21 @@ func (f fileError) Error() string {
 // the escapes \n \r \t \a \b \xHH \\ \", and single quotes allow \'. notes warns of likely mistakes. err lists all
 // invalid lines by number.
 func ParseFile(text string) (lines []Line, notes []Note, err error) {
-	var wrong fileError
+	var errs fileError
 	number, rewritten := 0, strings.Contains(text, rewriteMarker)
 	for row := range strings.Lines(text) {
 		number++
 		if number > maxFileLines {
-			wrong = append(wrong, fmt.Sprintf("line %d: a config file has at most %d lines", number, maxFileLines))
+			errs = append(errs, fmt.Sprintf("line %d: a config file has at most %d lines", number, maxFileLines))
 			break
 		}
 		row = strings.TrimSpace(row)
 		if row == "" || row[0] == '#' {
 			continue
 		}
-		l, warning, err := parseLine(row, len(wrong) < maxFileFaults, rewritten)
+		l, warning, err := parseLine(row, len(errs) < maxFileErrors, rewritten)
 		if err != nil {
-			wrong = append(wrong, fmt.Sprintf("line %d: %s", number, err))
+			errs = append(errs, fmt.Sprintf("line %d: %s", number, err))
 			continue
 		}
 		if warning != "" {
@@ -81,8 +81,8 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 			lines = append(lines, l)
 		}
 	}
-	if wrong != nil {
-		return lines, notes, wrong
+	if errs != nil {
+		return lines, notes, errs
 	}
 	return lines, notes, nil
 }
@@ -107,12 +107,12 @@ func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err
 		return Line{Name: name, Value: strings.Join(hashes, " ")}, "", err
 	case s == nil && len(words) > 1 && slices.Contains(newerIgnored, name):
 		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
-	case refused[name] != "" && len(words) > 1:
-		return l, "", fmt.Errorf("%s: %s", name, refused[name])
+	case refusedDirectives[name] != "" && len(words) > 1:
+		return l, "", fmt.Errorf("%s: %s", name, refusedDirectives[name])
 	case s == nil && len(words) > 1 && name == include:
 		return Line{Name: name, Value: value}, "", nil
 	case s == nil:
-		if why, ok := ignored[name]; ok && len(words) > 1 {
+		if why, ok := ignoredDirectives[name]; ok && len(words) > 1 {
 			if why != "" {
 				why = name + ": " + why
 			}
@@ -124,18 +124,18 @@ func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err
 	case len(words) == 1:
 		return l, "", fmt.Errorf("%s has no value", s.name)
 	}
-	doubt := s.doubt(words[1:], value)
+	hint := s.lintValue(words[1:], value)
 	value, differs := nearestValue(s, value)
 	if err := s.check(value); err != nil {
-		if doubt != "" {
-			return l, "", fmt.Errorf("%s: %w (%s)", s.name, err, doubt)
+		if hint != "" {
+			return l, "", fmt.Errorf("%s: %w (%s)", s.name, err, hint)
 		}
 		return l, "", fmt.Errorf("%s: %w", s.name, err)
 	}
-	if doubt = cmp.Or(doubt, differs); doubt != "" {
-		doubt = s.name + ": " + doubt
+	if hint = cmp.Or(hint, differs); hint != "" {
+		hint = s.name + ": " + hint
 	}
-	return Line{Name: s.name, Value: value}, doubt, nil
+	return Line{Name: s.name, Value: value}, hint, nil
 }
 
 func joinWords(words []word) string {
@@ -147,7 +147,7 @@ func joinWords(words []word) string {
 }
 
 // lintValue describes a likely mistake in a value and how to fix it, or returns "". It never reveals a secret.
-func (s *setting) doubt(words []word, value string) string {
+func (s *setting) lintValue(words []word, value string) string {
 	shown := `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(value) + `"`
 	if s.secret {
 		shown = `"..."`
@@ -189,7 +189,7 @@ func unknownLine(words []word, suggest bool) error {
 	if !suggest {
 		return errors.New("unknown setting")
 	}
-	if near := nearest(name); len(near) > 0 {
+	if near := suggestNames(name); len(near) > 0 {
 		return fmt.Errorf("unknown setting '%s', did you mean %s?", printable(name), strings.Join(near, " or "))
 	}
 	return fmt.Errorf("unknown setting '%s'", printable(name))

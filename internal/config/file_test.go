@@ -51,7 +51,7 @@ func TestParseFileErrors(t *testing.T) {
 		}
 	}
 	var many strings.Builder
-	for range maxFileFaults + 5 {
+	for range maxFileErrors + 5 {
 		many.WriteString("nosuch 1\n")
 	}
 	if _, _, err := ParseFile(many.String()); err == nil || !strings.HasSuffix(err.Error(), "line 20: unknown setting 'nosuch'; and 5 more errors") {
@@ -97,7 +97,7 @@ func FuzzParseFile(f *testing.F) {
 			if s == nil || l.Number < 1 {
 				t.Fatalf("line %+v", l)
 			}
-			if _, err := s.parse(s.of(defaults()), l.Value); err != nil {
+			if _, err := s.parse(s.fieldOf(defaults()), l.Value); err != nil {
 				t.Errorf("line %+v: %v", l, err)
 			}
 		}

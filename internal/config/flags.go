@@ -30,7 +30,7 @@ const helpColumns = 110
 // Parse reads and validates the settings from args (without the program name), the environment and the config file. For
 // --help and --version it prints to stdout and sets done. An error is a one-line usage error.
 func Parse(args []string, description, version string, stdout io.Writer) (c Config, done bool, err error) {
-	return parseWith(args, environment, description, version, stdout)
+	return parseWith(args, readEnv, description, version, stdout)
 }
 
 // FromValues is Parse for an embedded node: it takes the flags by name, and ignores the environment.
@@ -57,7 +57,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		Version kong.VersionFlag `name:"version" help:"Show the version."`
 	}
 	args = joinArgs(args)
-	given, wrong := readSources(args, env)
+	given, sourceErr := readSources(args, env)
 	parser, err := kong.New(&cli,
 		kong.Name("cached"),
 		kong.Description(description),
@@ -70,7 +70,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		kong.Resolvers(given),
 		kong.KindMapper(reflect.Int, mapper), kong.KindMapper(reflect.String, mapper), kong.KindMapper(reflect.Slice, mapper),
 		kong.TypeMapper(reflect.TypeFor[Size](), mapper), kong.TypeMapper(reflect.TypeFor[Duration](), mapper),
-		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[Share](), mapper),
+		kong.TypeMapper(reflect.TypeFor[Grace](), mapper), kong.TypeMapper(reflect.TypeFor[SizeOrPercent](), mapper),
 		kong.TypeMapper(reflect.TypeFor[YesNo](), mapper), kong.TypeMapper(reflect.TypeFor[Perm](), mapper),
 		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper), kong.TypeMapper(reflect.TypeFor[Events](), mapper),
 	)
@@ -78,7 +78,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		return Config{}, false, fmt.Errorf("config: %w", err)
 	}
 	for _, f := range parser.Model.Flags {
-		if s := lookup(f.Name); s != nil && s.idle != "" && f.Help == "" {
+		if s := lookup(f.Name); s != nil && s.noEffectReason != "" && f.Help == "" {
 			f.Hidden = true
 		}
 	}
@@ -86,9 +86,9 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	if done {
 		return Config{}, true, nil
 	}
-	cli.settleBind()
+	cli.resolveBind()
 	if err == nil {
-		err = wrong
+		err = sourceErr
 	}
 	if err == nil {
 		err = cli.readSecrets()
@@ -100,7 +100,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		err = cli.checkSocketGroup(given.values["unixsocketgroup"])
 	}
 	if err == nil {
-		err = cli.settleSocketOnly()
+		err = cli.resolveSocketOnly()
 	}
 	if err == nil {
 		err = cli.Check()
@@ -108,7 +108,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 	if err != nil {
 		return Config{}, false, HideValues(err, args)
 	}
-	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.idleNotes(given.names(args)))
+	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
 	return cli.Config, false, nil
 }
 
@@ -130,7 +130,7 @@ var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value)
 	if s == nil {
 		return fmt.Errorf("unknown setting %s", ctx.Value.Name)
 	}
-	v, err := s.parse(s.of(defaults()), text) // the default completes a partial value
+	v, err := s.parse(s.fieldOf(defaults()), text) // the default completes a partial value
 	if err != nil {
 		return err
 	}

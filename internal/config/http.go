@@ -10,7 +10,7 @@ func (c *Config) forHTTP() *Config {
 	h := &Config{Bind: c.Bind, RequirePass: c.RequirePass}
 	if len(c.HTTPBind) > 0 {
 		h.Bind = c.HTTPBind
-		h.settleBind()
+		h.resolveBind()
 	}
 	return h
 }
@@ -30,12 +30,12 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 		return nil, errors.New("--http-bind: this machine has none of the addresses")
 	}
 	for _, host := range h.Bind {
-		if !isHostAlone(host) {
-			return nil, fmt.Errorf("--http-bind %s: %w", host, errHostAlone)
+		if !isBareHost(host) {
+			return nil, fmt.Errorf("--http-bind %s: %w", host, errNotBareHost)
 		}
 	}
 	return h.addrs(c.HTTPPort), nil
 }
 
 // HTTPUnprotected reports whether other machines can use the HTTP port without a password.
-func (c *Config) HTTPOpen() bool { return c.HTTPPort != 0 && c.forHTTP().Open() }
+func (c *Config) HTTPUnprotected() bool { return c.HTTPPort != 0 && c.forHTTP().Unprotected() }

@@ -13,7 +13,7 @@ func TestHTTPAddrs(t *testing.T) {
 		"--http-port 8000 --bind 127.0.0.2,127.0.0.3":    "127.0.0.2:8000 127.0.0.3:8000",
 		"--http-port 8000 --http-bind *,::*":             ":8000 open",
 		"--http-port 8000 --http-bind * --requirepass x": ":8000",
-		"--http-port 8000 --http-bind 127.0.0.1:8000":    "--http-bind 127.0.0.1:8000: " + errHostAlone.Error(),
+		"--http-port 8000 --http-bind 127.0.0.1:8000":    "--http-bind 127.0.0.1:8000: " + errNotBareHost.Error(),
 		"--http-port 7000":                               "--http-port 7000 is the client port: choose another",
 		"--http-port 17000":                              "--http-port 17000 is the port of the bus: choose another",
 	} {
@@ -25,7 +25,7 @@ func TestHTTPAddrs(t *testing.T) {
 		got := strings.Join(addrs, " ")
 		if err != nil {
 			got = err.Error()
-		} else if c.HTTPOpen() {
+		} else if c.HTTPUnprotected() {
 			got += " open"
 		}
 		if got != want {

@@ -22,7 +22,7 @@ var errTooManyFiles = errors.New("too many files are included, or a file include
 type fileReader struct {
 	values map[string]string
 	notes  []Note
-	wrong  fileError
+	errs   fileError
 	files  int
 }
 
@@ -32,8 +32,8 @@ func readFile(path string) (map[string]string, []Note, error) {
 	if err := r.read(path, 0); err != nil {
 		return nil, nil, err
 	}
-	if r.wrong != nil {
-		return nil, nil, r.wrong
+	if r.errs != nil {
+		return nil, nil, r.errs
 	}
 	return r.values, r.notes, nil
 }
@@ -60,10 +60,10 @@ func (r *fileReader) read(path string, depth int) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	lines, notes, err := ParseFile(text)
-	var wrong fileError
-	if errors.As(err, &wrong) {
-		wrong[0] = path + ": " + wrong[0]
-		r.wrong = append(r.wrong, wrong...)
+	var errs fileError
+	if errors.As(err, &errs) {
+		errs[0] = path + ": " + errs[0]
+		r.errs = append(r.errs, errs...)
 	}
 	for _, n := range notes {
 		r.notes = append(r.notes, Note{n.Level, path + ": " + n.Text})
@@ -71,7 +71,7 @@ func (r *fileReader) read(path string, depth int) error {
 	for _, l := range lines {
 		if l.Name == include {
 			if err := r.include(l.Value, path, depth); err != nil {
-				r.wrong = append(r.wrong, fmt.Sprintf("%s: line %d: include: %s", path, l.Number, err))
+				r.errs = append(r.errs, fmt.Sprintf("%s: line %d: include: %s", path, l.Number, err))
 			}
 			continue
 		}
@@ -91,13 +91,13 @@ func (r *fileReader) read(path string, depth int) error {
 // include reads the files that match name. As in Redis, a pattern may match nothing, and name is relative to an earlier
 // "dir" line or the working directory. The fallback is the directory of the including file, path.
 func (r *fileReader) include(name, path string, depth int) error {
-	places := []string{name}
+	candidates := []string{name}
 	if !filepath.IsAbs(name) {
-		places = []string{filepath.Join(r.values["dir"], name), filepath.Join(filepath.Dir(path), name)}
+		candidates = []string{filepath.Join(r.values["dir"], name), filepath.Join(filepath.Dir(path), name)}
 	}
 	if strings.ContainsAny(name, "*?[") {
-		for _, place := range places {
-			found, err := filepath.Glob(place)
+		for _, pattern := range candidates {
+			found, err := filepath.Glob(pattern)
 			if err != nil {
 				return err
 			}
@@ -112,10 +112,10 @@ func (r *fileReader) include(name, path string, depth int) error {
 		}
 		return nil
 	}
-	if _, err := os.Stat(places[0]); err != nil && len(places) > 1 {
-		if _, err := os.Stat(places[1]); err == nil {
-			places[0] = places[1]
+	if _, err := os.Stat(candidates[0]); err != nil && len(candidates) > 1 {
+		if _, err := os.Stat(candidates[1]); err == nil {
+			candidates[0] = candidates[1]
 		}
 	}
-	return r.read(places[0], depth+1)
+	return r.read(candidates[0], depth+1)
 }

@@ -79,11 +79,11 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 	switch s.name {
 	case "databases":
 		if n, err := parseInt(value); err == nil && n > s.max {
-			return s.deflt, "a node has " + s.deflt + " databases, and SELECT refuses the others"
+			return s.defaultValue, "a node has " + s.defaultValue + " databases, and SELECT refuses the others"
 		}
 	case "io-threads":
 		if n, err := parseInt(value); err == nil && n > s.max {
-			return s.deflt, ""
+			return s.defaultValue, ""
 		}
 	case "maxmemory-policy":
 		if len(words) == 1 && has("allkeys-lrm", "volatile-lrm") {
@@ -97,7 +97,7 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 		}
 	}
 	if has(newerWords[s.name]...) {
-		return s.deflt, ""
+		return s.defaultValue, ""
 	}
 	return value, ""
 }

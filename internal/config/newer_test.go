@@ -90,7 +90,7 @@ func TestNewerSettings(t *testing.T) {
 			continue
 		}
 		s, warned := lookup(tc.name), warnings(&c)
-		if got := s.show(s.of(&c)); got != tc.value || !strings.Contains(warned, tc.warning) || tc.warning == "" && warned != "" {
+		if got := s.format(s.fieldOf(&c)); got != tc.value || !strings.Contains(warned, tc.warning) || tc.warning == "" && warned != "" {
 			t.Errorf("%s: %s is %q, warnings %q", tc.line, tc.name, got, warned)
 		}
 	}
@@ -127,8 +127,8 @@ func TestSocketOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.ListenAddrs()) > 0 || c.ShardPortFor(nil) != 0 || c.ClusterSecret == "" || c.Open() {
-		t.Errorf("clients at %v, shard port %s, open %v", c.ListenAddrs(), c.ShardPort, c.Open())
+	if len(c.ListenAddrs()) > 0 || c.ShardPortFor(nil) != 0 || c.ClusterSecret == "" || c.Unprotected() {
+		t.Errorf("clients at %v, shard port %s, open %v", c.ListenAddrs(), c.ShardPort, c.Unprotected())
 	}
 	if want := fmt.Sprint("127.0.0.1:", c.AnnouncePort+BusPortOffset); !slices.Equal(c.BusAddrs(), []string{want}) {
 		t.Errorf("the bus is at %v, and is advertised at %s", c.BusAddrs(), want)
@@ -141,7 +141,7 @@ func TestSecretWithWhiteSpace(t *testing.T) {
 	if err := os.WriteFile(file, []byte("s3cret \r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(variable("cluster-secret"), "\ts3cret")
+	t.Setenv(envName("cluster-secret"), "\ts3cret")
 	c := parse(t, "--requirepass-file", file)
 	warned := warnings(&c)
 	if c.RequirePass != "s3cret " || strings.Count(warned, "white space") != 2 || strings.Contains(warned, "s3cret") {

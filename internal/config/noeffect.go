@@ -4,7 +4,7 @@ package config
 // accept whatever Redis accepts and appear in CONFIG GET. Config embeds each type with a "why" tag.
 
 // RedisPersistence holds Redis's RDB and AOF settings.
-type RedisDisk struct {
+type RedisPersistence struct {
 	RDBChecksum                       YesNo  `name:"rdbchecksum" default:"yes" conf:"immutable"`
 	RDBCompression                    YesNo  `name:"rdbcompression" default:"yes"`
 	RDBDelSyncFiles                   YesNo  `name:"rdb-del-sync-files" default:"no"`
@@ -33,7 +33,7 @@ type RedisDisk struct {
 }
 
 // RedisReplication holds Redis's replication settings.
-type RedisCopies struct {
+type RedisReplication struct {
 	ReplDisableTCPNodelay        YesNo  `name:"repl-disable-tcp-nodelay" default:"no"`
 	ReplDisklessSync             YesNo  `name:"repl-diskless-sync" default:"yes"`
 	ClusterReplicaNoFailover     YesNo  `name:"cluster-replica-no-failover" older:"cluster-slave-no-failover" default:"no"`
@@ -110,26 +110,26 @@ type RedisCommands struct {
 
 // RedisMemory holds Redis's memory management settings.
 type RedisMemory struct {
-	ActiveRehashing            YesNo `name:"activerehashing" default:"yes"`
-	DynamicHZ                  YesNo `name:"dynamic-hz" default:"yes"`
-	LazyfreeLazyEviction       YesNo `name:"lazyfree-lazy-eviction" default:"no"`
-	LazyfreeLazyExpire         YesNo `name:"lazyfree-lazy-expire" default:"no"`
-	LazyfreeLazyServerDel      YesNo `name:"lazyfree-lazy-server-del" default:"no"`
-	LazyfreeLazyUserDel        YesNo `name:"lazyfree-lazy-user-del" default:"no"`
-	LazyfreeLazyUserFlush      YesNo `name:"lazyfree-lazy-user-flush" default:"no"`
-	JemallocBGThread           YesNo `name:"jemalloc-bg-thread" default:"yes"`
-	ActiveDefrag               YesNo `name:"activedefrag" default:"no"`
-	ActiveDefragCycleMin       int   `name:"active-defrag-cycle-min" default:"1" range:"1 99"`
-	ActiveDefragCycleMax       int   `name:"active-defrag-cycle-max" default:"25" range:"1 99"`
-	ActiveDefragThresholdLower int   `name:"active-defrag-threshold-lower" default:"10" range:"0 1000"`
-	ActiveDefragThresholdUpper int   `name:"active-defrag-threshold-upper" default:"100" range:"0 1000"`
-	MaxMemoryTenacity          int   `name:"maxmemory-eviction-tenacity" default:"10" range:"0 100"`
-	ListDepth                  int   `name:"list-compress-depth" default:"0" range:"0 2147483647"`
-	ActiveExpireEffort         int   `name:"active-expire-effort" default:"1" range:"1 10"`
-	Hz                         int   `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Accepted, and without effect."`
-	ActiveDefragMaxScanFields  int   `name:"active-defrag-max-scan-fields" default:"1000" range:"1 9223372036854775807"`
-	ActiveDefragIgnoreBytes    Size  `name:"active-defrag-ignore-bytes" default:"100mb" range:"1 9223372036854775807"`
-	MaxMemoryClients           Share `name:"maxmemory-clients" default:"0" instead:"client-output-buffer-limit"`
+	ActiveRehashing            YesNo         `name:"activerehashing" default:"yes"`
+	DynamicHZ                  YesNo         `name:"dynamic-hz" default:"yes"`
+	LazyfreeLazyEviction       YesNo         `name:"lazyfree-lazy-eviction" default:"no"`
+	LazyfreeLazyExpire         YesNo         `name:"lazyfree-lazy-expire" default:"no"`
+	LazyfreeLazyServerDel      YesNo         `name:"lazyfree-lazy-server-del" default:"no"`
+	LazyfreeLazyUserDel        YesNo         `name:"lazyfree-lazy-user-del" default:"no"`
+	LazyfreeLazyUserFlush      YesNo         `name:"lazyfree-lazy-user-flush" default:"no"`
+	JemallocBGThread           YesNo         `name:"jemalloc-bg-thread" default:"yes"`
+	ActiveDefrag               YesNo         `name:"activedefrag" default:"no"`
+	ActiveDefragCycleMin       int           `name:"active-defrag-cycle-min" default:"1" range:"1 99"`
+	ActiveDefragCycleMax       int           `name:"active-defrag-cycle-max" default:"25" range:"1 99"`
+	ActiveDefragThresholdLower int           `name:"active-defrag-threshold-lower" default:"10" range:"0 1000"`
+	ActiveDefragThresholdUpper int           `name:"active-defrag-threshold-upper" default:"100" range:"0 1000"`
+	MaxMemoryTenacity          int           `name:"maxmemory-eviction-tenacity" default:"10" range:"0 100"`
+	ListDepth                  int           `name:"list-compress-depth" default:"0" range:"0 2147483647"`
+	ActiveExpireEffort         int           `name:"active-expire-effort" default:"1" range:"1 10"`
+	Hz                         int           `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Accepted, and without effect."`
+	ActiveDefragMaxScanFields  int           `name:"active-defrag-max-scan-fields" default:"1000" range:"1 9223372036854775807"`
+	ActiveDefragIgnoreBytes    Size          `name:"active-defrag-ignore-bytes" default:"100mb" range:"1 9223372036854775807"`
+	MaxMemoryClients           SizeOrPercent `name:"maxmemory-clients" default:"0" instead:"client-output-buffer-limit"`
 }
 
 // RedisProcess holds Redis's process and operating system settings.

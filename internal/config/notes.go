@@ -21,13 +21,13 @@ func (c *Config) Log(log *slog.Logger) {
 }
 
 // noEffectNotes returns notes about those of the named settings that have no effect.
-func (c *Config) idleNotes(names []string) (notes []Note) {
+func (c *Config) noEffectNotes(names []string) (notes []Note) {
 	var list []string
 	for _, s := range settings() {
 		switch {
-		case s.idle == "" || !slices.Contains(names, s.name):
-		case s.tell != "" && s.show(s.of(c)) != s.deflt:
-			notes = append(notes, Note{slog.LevelWarn, s.name + " " + s.show(s.of(c)) + ": " + s.tell})
+		case s.noEffectReason == "" || !slices.Contains(names, s.name):
+		case s.warning != "" && s.format(s.fieldOf(c)) != s.defaultValue:
+			notes = append(notes, Note{slog.LevelWarn, s.name + " " + s.format(s.fieldOf(c)) + ": " + s.warning})
 		case s.instead != "":
 			list = append(list, s.name+" (see "+s.instead+")")
 		default:

@@ -12,7 +12,7 @@ import (
 
 // differentFromRedis lists where CONFIG SET differs on purpose: the first three are fixed at startup, and dbfilename
 // accepts any name because the file is never written.
-var otherHere = []string{"bind", "dir", "port", "dbfilename"}
+var differentFromRedis = []string{"bind", "dir", "port", "dbfilename"}
 
 // For every setting of redis-server, CONFIG SET with its current value succeeds or fails exactly as in Redis.
 func TestRedisNames(t *testing.T) {
@@ -31,7 +31,7 @@ func TestRedisNames(t *testing.T) {
 		if err := st.Set([][2]string{{name, all[name]}}); err != nil {
 			ours = err.Error()
 		}
-		if ours != theirs && !slices.Contains(otherHere, name) {
+		if ours != theirs && !slices.Contains(differentFromRedis, name) {
 			t.Errorf("CONFIG SET %s %q\n here  %s\n Redis %s", name, all[name], ours, theirs)
 		}
 		if got := st.Get(name); ours == "" && (len(got) != 1 || got[0][1] != all[name]) {

@@ -129,7 +129,7 @@ func SecretsToEnv(args []string) (rest, env []string) {
 	next := 0
 	secretArgs(args, names, func(name, value string, from, to int) {
 		rest = append(rest, args[next:from]...)
-		env = append(env, variable(name)+"="+value)
+		env = append(env, envName(name)+"="+value)
 		next = to
 	})
 	return append(rest, args[next:]...), env

@@ -57,7 +57,7 @@ func TestErrorsHideSecrets(t *testing.T) {
 }
 
 // A byte-order mark stays in the secret, for compatibility with released versions, but causes a warning.
-func TestSecretWithMark(t *testing.T) {
+func TestSecretWithBOM(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	write(t, file, byteOrderMark+"s3cret\r\n")
 	c := parse(t, "--requirepass-file", file)

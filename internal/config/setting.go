@@ -20,29 +20,29 @@ const notInText = "\x00\r\n"
 
 // setting describes one field of Config. The package comment explains the tags behind its fields.
 type setting struct {
-	name        string
-	older       string // the "older" tag
-	field       []int  // index in Config
-	deflt       string
-	enum        []string
-	shape       *regexp.Regexp // the "shape" tag, or nil
-	only        *string        // the one accepted value, or nil
-	onlyWhy     string
-	idle        string // "" if the setting has an effect
-	instead     string // the setting to use instead, if any
-	tell        string // the "tell" tag
-	seconds     bool
-	clamp       bool
-	fixed       bool
-	immutable   bool
-	atStart     bool
-	secret      bool
-	flagOnly    bool
-	shared      bool
-	clusterWide bool
-	unlisted    bool // CONFIG GET patterns do not match it
-	words       bool
-	min, max    int64 // in bytes or seconds as in CONFIG GET; other durations in nanoseconds
+	name           string
+	alias          string // the "older" tag
+	field          []int  // index in Config
+	defaultValue   string
+	enum           []string
+	pattern        *regexp.Regexp // the "shape" tag, or nil
+	only           *string        // the one accepted value, or nil
+	onlyWhy        string
+	noEffectReason string // "" if the setting has an effect
+	instead        string // the setting to use instead, if any
+	warning        string // the "tell" tag
+	seconds        bool
+	clamp          bool
+	fixed          bool
+	immutable      bool
+	atStart        bool
+	secret         bool
+	flagOnly       bool
+	shared         bool
+	clusterWide    bool
+	unlisted       bool // CONFIG GET patterns do not match it
+	words          bool
+	min, max       int64 // in bytes or seconds as in CONFIG GET; other durations in nanoseconds
 }
 
 // settings returns all settings, in the order of Config's fields.
@@ -54,7 +54,7 @@ var settings = sync.OnceValue(func() (list []*setting) {
 		}
 		s := newSetting(f)
 		if len(f.Index) > 1 {
-			s.idle = t.Field(f.Index[0]).Tag.Get("why")
+			s.noEffectReason = t.Field(f.Index[0]).Tag.Get("why")
 		}
 		list = append(list, s)
 	}
@@ -66,8 +66,8 @@ var byName = sync.OnceValue(func() map[string]*setting {
 	m := make(map[string]*setting)
 	for _, s := range settings() {
 		m[s.name] = s
-		if s.older != "" {
-			m[s.older] = s
+		if s.alias != "" {
+			m[s.alias] = s
 		}
 	}
 	return m
@@ -78,8 +78,8 @@ func lookup(name string) *setting { return byName()[strings.ToLower(name)] }
 // newSetting reads a field's tags. It panics on a malformed one: the tags are source, not input.
 func newSetting(f reflect.StructField) *setting {
 	s := &setting{
-		name: f.Tag.Get("name"), older: f.Tag.Get("older"), field: f.Index, deflt: f.Tag.Get("default"), max: math.MaxInt64,
-		instead: f.Tag.Get("instead"), tell: f.Tag.Get("tell"),
+		name: f.Tag.Get("name"), alias: f.Tag.Get("older"), field: f.Index, defaultValue: f.Tag.Get("default"), max: math.MaxInt64,
+		instead: f.Tag.Get("instead"), warning: f.Tag.Get("tell"),
 	}
 	if s.name == "" {
 		panic("config: " + f.Name + " has no name")
@@ -88,7 +88,7 @@ func newSetting(f reflect.StructField) *setting {
 		s.enum = strings.Split(e, ",")
 	}
 	if shape := f.Tag.Get("shape"); shape != "" {
-		s.shape = regexp.MustCompile(shape)
+		s.pattern = regexp.MustCompile(shape)
 	}
 	if only, ok := f.Tag.Lookup("only"); ok {
 		s.only, s.onlyWhy = &only, f.Tag.Get("only-why")
@@ -122,13 +122,13 @@ func newSetting(f reflect.StructField) *setting {
 	}
 	if r := f.Tag.Get("range"); r != "" {
 		lo, hi, _ := strings.Cut(r, " ")
-		s.min, s.max = bound(s, f.Type, lo), bound(s, f.Type, hi)
+		s.min, s.max = parseBound(s, f.Type, lo), parseBound(s, f.Type, hi)
 	}
 	return s
 }
 
 // parseBound parses one end of a range tag, in the units of setting.min.
-func bound(s *setting, t reflect.Type, text string) int64 {
+func parseBound(s *setting, t reflect.Type, text string) int64 {
 	if t == reflect.TypeFor[Duration]() && !s.seconds {
 		d, err := ParseDuration(text)
 		if err != nil {
@@ -146,7 +146,9 @@ func bound(s *setting, t reflect.Type, text string) int64 {
 	return int64(n)
 }
 
-func (s *setting) of(c *Config) reflect.Value { return reflect.ValueOf(c).Elem().FieldByIndex(s.field) }
+func (s *setting) fieldOf(c *Config) reflect.Value {
+	return reflect.ValueOf(c).Elem().FieldByIndex(s.field)
+}
 
 // parse parses text, completing a partial value from cur. Errors use Redis's wording where it has one.
 func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
@@ -164,12 +166,12 @@ func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
 		return cur, err
 	}
 	if s.fixed {
-		if v, err = s.parseType(cur, s.deflt); err != nil {
+		if v, err = s.parseType(cur, s.defaultValue); err != nil {
 			return cur, err
 		}
 	}
 	out := reflect.ValueOf(v).Convert(cur.Type())
-	if s.only != nil && s.show(out) != *s.only {
+	if s.only != nil && s.format(out) != *s.only {
 		return cur, fmt.Errorf("argument must be '%s': %s", *s.only, s.onlyWhy)
 	}
 	return out, nil
@@ -177,7 +179,7 @@ func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
 
 // check returns an error if text is not a valid value.
 func (s *setting) check(text string) error {
-	_, err := s.parse(s.of(defaults()), text)
+	_, err := s.parse(s.fieldOf(defaults()), text)
 	return err
 }
 
@@ -188,31 +190,31 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return s.within(n, strconv.FormatInt)
+		return s.checkRange(n, strconv.FormatInt)
 	case Size:
 		n, err := ParseSize(text)
 		if err != nil {
 			return nil, err
 		}
-		return s.within(int64(n), strconv.FormatInt)
+		return s.checkRange(int64(n), strconv.FormatInt)
 	case Duration:
 		if s.seconds {
 			n, err := parseSeconds(text)
 			if err != nil {
 				return nil, err
 			}
-			n, err = s.within(n, strconv.FormatInt)
+			n, err = s.checkRange(n, strconv.FormatInt)
 			return Duration(n) * Duration(time.Second), err
 		}
 		d, err := ParseDuration(text)
 		if err != nil {
 			return nil, err
 		}
-		return s.within(int64(d), func(n int64, _ int) string { return Duration(n).String() })
+		return s.checkRange(int64(d), func(n int64, _ int) string { return Duration(n).String() })
 	case Grace:
 		return ParseGrace(text)
-	case Share:
-		return parseShare(text)
+	case SizeOrPercent:
+		return parseSizeOrPercent(text)
 	case YesNo:
 		return parseYesNo(text)
 	case Events:
@@ -230,7 +232,7 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 }
 
 // checkRange rejects an out-of-range n, or clamps it if the setting is tagged "clamp".
-func (s *setting) within(n int64, format func(int64, int) string) (int64, error) {
+func (s *setting) checkRange(n int64, format func(int64, int) string) (int64, error) {
 	if n >= s.min && n <= s.max {
 		return n, nil
 	}
@@ -245,7 +247,7 @@ func (s *setting) parseText(text string) (string, error) {
 		if strings.ContainsAny(text, notInText) {
 			return "", errors.New("argument must be one line of text")
 		}
-		if s.shape != nil && !s.shape.MatchString(text) {
+		if s.pattern != nil && !s.pattern.MatchString(text) {
 			return "", errShape
 		}
 		return text, nil
@@ -259,7 +261,7 @@ func (s *setting) parseText(text string) (string, error) {
 }
 
 // format returns v as CONFIG GET shows it.
-func (s *setting) show(v reflect.Value) string {
+func (s *setting) format(v reflect.Value) string {
 	switch v := v.Interface().(type) {
 	case int:
 		return strconv.Itoa(v)

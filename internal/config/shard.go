@@ -35,7 +35,7 @@ func (c *Config) checkShardPort() error {
 }
 
 // HasExplicitShardPort reports whether shard-port is a number.
-func (c *Config) OwnShardPort() bool {
+func (c *Config) HasExplicitShardPort() bool {
 	return c.ShardPort != shardPortAuto && c.ShardPort != shardPortNone
 }
 
@@ -46,7 +46,7 @@ func (c *Config) ShardPortFor(interfaces func() ([]net.Addr, error)) int {
 		n, _ := strconv.Atoi(c.ShardPort) // "no" is 0
 		return n
 	}
-	if c.AnnouncePort != 0 && c.AnnouncePort != c.Port || c.AnnounceIP != "" && !c.isOwn(c.AnnounceIP, interfaces) {
+	if c.AnnouncePort != 0 && c.AnnouncePort != c.Port || c.AnnounceIP != "" && !c.isLocalAddr(c.AnnounceIP, interfaces) {
 		return 0
 	}
 	return c.Port + ShardPortOffset
@@ -57,7 +57,7 @@ func (c *Config) ShardPortAssumed() bool { return c.ShardPort == shardPortAuto &
 
 // isLocalAddr reports whether host is known to be an address of this machine; a host name is not. An exposed node that
 // announces loopback is taken to be in a container with mapped ports.
-func (c *Config) isOwn(host string, interfaces func() ([]net.Addr, error)) bool {
+func (c *Config) isLocalAddr(host string, interfaces func() ([]net.Addr, error)) bool {
 	if isLoopback(host) {
 		return !c.reachable()
 	}

@@ -38,7 +38,7 @@ func (c *Config) values(match func(*setting) bool) map[string]string {
 	values := map[string]string{}
 	for _, s := range settings() {
 		if match(s) {
-			values[s.name] = s.show(s.of(c))
+			values[s.name] = s.format(s.fieldOf(c))
 		}
 	}
 	return values

@@ -12,7 +12,7 @@ const freePortTries = 20
 
 // resolveSocketOnly handles port 0, where, as in Redis, only the Unix socket's permissions grant access. The node still
 // needs a bus, which must not bypass them, so it gets a free loopback port and a random secret.
-func (c *Config) settleSocketOnly() error {
+func (c *Config) resolveSocketOnly() error {
 	switch {
 	case c.Port != 0:
 		return nil

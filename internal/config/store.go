@@ -19,7 +19,7 @@ type Store struct {
 
 	mu    sync.Mutex // serializes Set; held while hooks run, so they must not call Set or OnSet
 	hooks []func(old, now *Config)
-	told  map[string]bool // settings that need no further "no effect" note
+	noted map[string]bool // settings that need no further "no effect" note
 }
 
 // NewStore returns a Store that holds c. It fills in an empty Dir, so that CONFIG GET dir shows a real path.
@@ -41,7 +41,7 @@ func (st *Store) OnSet(fn func(old, now *Config)) {
 }
 
 // Watch calls fn with the current snapshot and, without missing any, with every later one.
-func (st *Store) Follow(fn func(now *Config)) {
+func (st *Store) Watch(fn func(now *Config)) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.hooks = append(st.hooks, func(_, now *Config) { fn(now) })
@@ -55,7 +55,7 @@ func (st *Store) Get(pattern string) [][2]string {
 	lower := strings.ToLower(pattern) // done up front, since the pattern may be megabytes long
 	if !strings.ContainsAny(pattern, "*?[") {
 		if s := byName()[lower]; s != nil {
-			return [][2]string{{lower, s.show(s.of(c))}}
+			return [][2]string{{lower, s.format(s.fieldOf(c))}}
 		}
 		return nil
 	}
@@ -67,10 +67,10 @@ func (st *Store) Get(pattern string) [][2]string {
 			continue
 		}
 		if matches(s.name) {
-			out = append(out, [2]string{s.name, s.show(s.of(c))})
+			out = append(out, [2]string{s.name, s.format(s.fieldOf(c))})
 		}
-		if s.older != "" && matches(s.older) {
-			out = append(out, [2]string{s.older, s.show(s.of(c))})
+		if s.alias != "" && matches(s.alias) {
+			out = append(out, [2]string{s.alias, s.format(s.fieldOf(c))})
 		}
 	}
 	slices.SortFunc(out, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
@@ -80,7 +80,7 @@ func (st *Store) Get(pattern string) [][2]string {
 // Set implements CONFIG SET: it applies the (name, value) pairs atomically. An error is a complete Redis error reply,
 // without the leading '-'.
 func (st *Store) Set(pairs [][2]string) error {
-	chosen, err := choose(pairs)
+	chosen, err := lookupMutable(pairs)
 	if err != nil || len(chosen) == 0 {
 		return err
 	}
@@ -91,7 +91,7 @@ func (st *Store) Set(pairs [][2]string) error {
 	if err != nil {
 		return err
 	}
-	now.Notes = now.idleNotes(st.untold(chosen))
+	now.Notes = now.noEffectNotes(st.markNoted(chosen))
 	st.cur.Store(now)
 	for _, hook := range st.hooks {
 		hook(old, now)
@@ -100,13 +100,13 @@ func (st *Store) Set(pairs [][2]string) error {
 }
 
 // markNoted returns the names of the settings that it has not seen before. The caller must hold st.mu.
-func (st *Store) untold(chosen []*setting) (names []string) {
-	if st.told == nil {
-		st.told = make(map[string]bool)
+func (st *Store) markNoted(chosen []*setting) (names []string) {
+	if st.noted == nil {
+		st.noted = make(map[string]bool)
 	}
 	for _, s := range chosen {
-		if !st.told[s.name] {
-			st.told[s.name] = true
+		if !st.noted[s.name] {
+			st.noted[s.name] = true
 			names = append(names, s.name)
 		}
 	}
@@ -115,7 +115,7 @@ func (st *Store) untold(chosen []*setting) (names []string) {
 
 // Check is a dry run of Set. It returns the configuration that would result.
 func (st *Store) Check(pairs [][2]string) (*Config, error) {
-	chosen, err := choose(pairs)
+	chosen, err := lookupMutable(pairs)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (st *Store) Check(pairs [][2]string) (*Config, error) {
 }
 
 // lookupMutable returns the setting for each pair. It rejects unknown, immutable and duplicate names.
-func choose(pairs [][2]string) ([]*setting, error) {
+func lookupMutable(pairs [][2]string) ([]*setting, error) {
 	chosen := make([]*setting, len(pairs))
 	for i, p := range pairs {
 		s := lookup(p[0])
@@ -144,14 +144,14 @@ func choose(pairs [][2]string) ([]*setting, error) {
 func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 	now := *c
 	for i, s := range chosen {
-		v, err := s.parse(s.of(&now), pairs[i][1])
+		v, err := s.parse(s.fieldOf(&now), pairs[i][1])
 		if err != nil {
 			return nil, setError(pairs[i][0], err.Error())
 		}
-		if s.atStart && s.show(v) != s.show(s.of(c)) {
+		if s.atStart && s.format(v) != s.format(s.fieldOf(c)) {
 			return nil, setError(pairs[i][0], "can't set immutable config")
 		}
-		s.of(&now).Set(v)
+		s.fieldOf(&now).Set(v)
 	}
 	if err := now.Check(); err != nil && len(chosen) > 0 {
 		return nil, setError(pairs[0][0], err.Error())

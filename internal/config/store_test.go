@@ -71,7 +71,7 @@ func TestSetErrors(t *testing.T) {
 	}
 }
 
-func TestSetAllOrNone(t *testing.T) {
+func TestSetIsAtomic(t *testing.T) {
 	st := NewStore(Default())
 	calls := 0
 	st.OnSet(func(old, now *Config) {
@@ -98,7 +98,7 @@ func TestSetAllOrNone(t *testing.T) {
 	if shown := st.Get("client-output*")[0][1]; shown != "normal 0 0 0 slave 1048576 0 0 pubsub 33554432 8388608 60" {
 		t.Error(shown)
 	}
-	if d := st.Load().Timeout.Of(); d != 2*time.Minute {
+	if d := st.Load().Timeout.Std(); d != 2*time.Minute {
 		t.Error(d)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-const maxNear = 3
+const maxSuggestions = 3
 
 // suggestNames returns the settings closest to a misspelled name, if any are close enough.
-func nearest(name string) []string {
+func suggestNames(name string) []string {
 	name = strings.ToLower(name)
 	if len(name) > maxErrorName {
 		return nil
@@ -17,7 +17,7 @@ func nearest(name string) []string {
 	best := most
 	var near []string
 	for known := range byName() {
-		d := distance(name, known)
+		d := editDistance(name, known)
 		if len(name) >= 4 && strings.HasPrefix(known, name) {
 			d = min(d, most) // an abbreviation always qualifies
 		}
@@ -29,7 +29,7 @@ func nearest(name string) []string {
 		}
 	}
 	slices.Sort(near)
-	if len(near) > maxNear {
+	if len(near) > maxSuggestions {
 		return nil // too ambiguous to help
 	}
 	return near
@@ -37,7 +37,7 @@ func nearest(name string) []string {
 
 // editDistance returns the optimal string alignment distance (Levenshtein with transpositions). It treats spaces,
 // dashes and underscores as equal.
-func distance(a, b string) int {
+func editDistance(a, b string) int {
 	dash := strings.NewReplacer("_", "-", " ", "-")
 	a, b = dash.Replace(a), dash.Replace(b)
 	before, last, next := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)

@@ -44,7 +44,7 @@ func (g Grace) String() string {
 }
 
 // Std returns g as a time.Duration, which is negative for Never.
-func (g Grace) Of() time.Duration { return time.Duration(g) }
+func (g Grace) Std() time.Duration { return time.Duration(g) }
 
 // YesNo is a boolean written as yes or no. It is not a bool so that its flag takes a value: --name no.
 type YesNo uint8
@@ -56,7 +56,7 @@ const (
 )
 
 // SizeOrPercent is a Size or, if negative, a percentage of maxmemory, written as 5%.
-type Share int64
+type SizeOrPercent int64
 
 // Perm is a file mode, written and shown in octal.
 type Perm uint32
@@ -147,7 +147,7 @@ func (d Duration) String() string {
 }
 
 // Std returns d as a time.Duration.
-func (d Duration) Of() time.Duration { return time.Duration(d) }
+func (d Duration) Std() time.Duration { return time.Duration(d) }
 
 // parseSeconds parses a bare number of seconds, or a duration that is a whole number of seconds.
 func parseSeconds(text string) (int64, error) {
@@ -191,7 +191,7 @@ func (y YesNo) String() string {
 	return "no"
 }
 
-func parseShare(text string) (Share, error) {
+func parseSizeOrPercent(text string) (SizeOrPercent, error) {
 	if digits, ok := strings.CutSuffix(text, "%"); ok {
 		n, err := parseInt(digits)
 		switch {
@@ -200,17 +200,17 @@ func parseShare(text string) (Share, error) {
 		case n > 100:
 			return 0, errPercent
 		}
-		return Share(-n), nil
+		return SizeOrPercent(-n), nil
 	}
 	n, err := ParseSize(text)
 	if err != nil {
 		return 0, errShare
 	}
-	return Share(n), nil
+	return SizeOrPercent(n), nil
 }
 
 // String returns the number of bytes, or the percentage.
-func (s Share) String() string {
+func (s SizeOrPercent) String() string {
 	if s < 0 {
 		return strconv.FormatInt(int64(-s), 10) + "%"
 	}
@@ -252,16 +252,16 @@ func validHost(s string) bool {
 	if s == "" || len(s) > maxHostBytes {
 		return false
 	}
-	if _, err := netip.ParseAddr(s); err == nil || s == "*" || strings.TrimPrefix(s, optional) == allIPv6 {
+	if _, err := netip.ParseAddr(s); err == nil || s == "*" || strings.TrimPrefix(s, optionalPrefix) == allIPv6 {
 		return true
 	}
 	return strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789.-_:[]%") == ""
 }
 
-var errHostAlone = errors.New("want an address without its port, which has a setting of its own, and without brackets")
+var errNotBareHost = errors.New("want an address without its port, which has a setting of its own, and without brackets")
 
 // isBareHost reports whether host has neither a port nor brackets.
-func isHostAlone(host string) bool {
+func isBareHost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || !strings.ContainsAny(host, ":[]")
 }

@@ -154,7 +154,7 @@ func TestIncludes(t *testing.T) {
 	write(t, filepath.Join(dir, "conf.d", "2.conf"), "timeout 7\n")
 	write(t, main, "maxclients 4\ninclude common.conf\ninclude "+dir+"/conf.d/*.conf\ninclude "+dir+"/none/*.conf\nport 7005\n")
 	c := parse(t, "--config", main)
-	if c.MaxClients != 5 || c.Timeout.Of().Seconds() != 7 || c.Hz != 20 || c.Port != 7005 {
+	if c.MaxClients != 5 || c.Timeout.Std().Seconds() != 7 || c.Hz != 20 || c.Port != 7005 {
 		t.Errorf("%d clients, time-out %s, hz %d, port %d", c.MaxClients, c.Timeout, c.Hz, c.Port)
 	}
 	for text, want := range map[string]string{

@@ -26,7 +26,7 @@ const othersRetry = time.Second
 // the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
 func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {
 	for logged := false; ; logged = true {
-		err := dir.CheckDuplicate(ctx, id, cfg.Join, cfg.NodeTimeout.Of())
+		err := dir.CheckDuplicate(ctx, id, cfg.Join, cfg.NodeTimeout.Std())
 		switch {
 		case !errors.Is(err, control.ErrNodeTimeout) && !errors.Is(err, control.ErrRefused):
 			return err

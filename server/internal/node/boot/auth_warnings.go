@@ -12,7 +12,7 @@ import (
 
 // warnOpen warns when a settings change leaves the node reachable without a password.
 func warnOpen(log *slog.Logger, old, now *config.Config) {
-	if now.Open() && !old.Open() {
+	if now.Unprotected() && !old.Unprotected() {
 		log.Warn("whoever can reach this node may read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
 	}
 }

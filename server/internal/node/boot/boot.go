@@ -120,7 +120,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	defer o.OnBusOpen(log)()
 
 	sink := replicator.New(replicator.Options{
-		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Of(), Buffer: int(cfg.ReplicaBuffer),
+		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), Buffer: int(cfg.ReplicaBuffer),
 		Dial: dialer(identity, bus.KindReplication),
 	})
 	// the cluster's own hash replaces this one before the first key is stored
@@ -140,8 +140,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
-		NodeTimeout: cfg.NodeTimeout.Of(), Bus: listener, Logger: log,
-		LostSlotsAfter: cfg.LostAfter.Of(), AutoRebalance: cfg.AutoRebalance == config.Yes,
+		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
+		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.Yes,
 		AutoColocate: cfg.AutoColocate == config.Yes,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
@@ -194,7 +194,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	defer s.Close()
 	srv.Store(s)
-	settings.Follow(func(now *config.Config) { // the cluster map may already have changed settings
+	settings.Watch(func(now *config.Config) { // the cluster map may already have changed settings
 		if err := tune(keyspace, now); err != nil {
 			log.Error("CONFIG SET", "err", err)
 		}
@@ -232,7 +232,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		end()
 		opening.Wait()
 	} else {
-		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Of(), log))
+		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Std(), log))
 	}
 	if aborted.Err() == nil {
 		s.CloseClients()
@@ -282,11 +282,11 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 // report builds the node's report to the leader. s is nil until the server is ready.
 func report(s *node.Server, c *config.Config) control.Report {
 	if s == nil {
-		return control.Report{PID: os.Getpid(), Open: c.Open(), MemoryLimit: int64(c.MaxMemory), Warming: true}
+		return control.Report{PID: os.Getpid(), Open: c.Unprotected(), MemoryLimit: int64(c.MaxMemory), Warming: true}
 	}
 	load := s.Load()
 	r := control.Report{
-		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Open(),
+		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Unprotected(),
 		MemoryLimit: int64(c.MaxMemory), Meetings: s.Meetings(),
 	}
 	s.Report(&r)
@@ -297,7 +297,7 @@ func report(s *node.Server, c *config.Config) control.Report {
 func clientSettings(c *config.Config) node.Settings {
 	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return node.Settings{
-		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Of(), KeepAlive: c.TCPKeepAlive.Of(), Hold: c.Hold.Of(),
+		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),

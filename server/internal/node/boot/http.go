@@ -55,7 +55,7 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 		s.Serve(l)
 		w.log.Info("serving HTTP", "addr", l.Addr().String())
 	}
-	if cfg.HTTPOpen() {
+	if cfg.HTTPUnprotected() {
 		w.log.Warn("anyone who can reach the HTTP port can monitor and control the cluster: set a password with requirepass", "port", cfg.HTTPPort)
 	}
 	return s.Close, nil

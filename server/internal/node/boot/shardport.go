@@ -39,7 +39,7 @@ func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *
 		log.Info(instead+". The cluster is older than shard ports, and a firewall may be closed there: --shard-port with a number, at each node, opens one", "port", p.port)
 		p.port = 0
 		return p
-	case !cfg.OwnShardPort() && dir.PeerUsesPort(host, p.port):
+	case !cfg.HasExplicitShardPort() && dir.PeerUsesPort(host, p.port):
 		log.Warn(instead+". Another node of the cluster needs it: --shard-port chooses another", "port", p.port)
 		p.port = 0
 		return p

@@ -125,7 +125,7 @@ func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl 
 		case <-ctx.Done():
 		case <-s.requested:
 		}
-		if exit, err := s.leave(srv, ctl, settings.Load().ShutdownTimeout.Of(), log); exit {
+		if exit, err := s.leave(srv, ctl, settings.Load().ShutdownTimeout.Std(), log); exit {
 			return err
 		}
 	}

@@ -18,29 +18,29 @@ func Calls(source string) (calls [][]Argument, ok bool) {
 	if err != nil {
 		return nil, false
 	}
-	f := callFinder{locals: map[*variable]meaning{}}
+	f := callFinder{locals: map[*variable]valueClass{}}
 	f.block(fn.body)
 	return f.calls, !f.unsure
 }
 
 // safeGlobals give a script no access to redis or KEYS.
-var harmless = []string{
+var safeGlobals = []string{
 	"ARGV", "assert", "bit", "cjson", "cmsgpack", "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "struct", "table", "tonumber", "tostring", "type",
 	"unpack", "xpcall",
 }
 
 // valueClass is what the analysis knows about a value.
-type meaning uint8
+type valueClass uint8
 
 const (
-	anyValue  meaning = iota
-	keyValue          // an element of KEYS
-	callValue         // redis.call or redis.pcall
+	anyValue  valueClass = iota
+	keyValue             // an element of KEYS
+	callValue            // redis.call or redis.pcall
 )
 
 // callFinder walks the syntax tree for Calls.
 type callFinder struct {
-	locals map[*variable]meaning // class of each local's initializer
+	locals map[*variable]valueClass // class of each local's initializer
 	calls  [][]Argument
 	unsure bool
 }
@@ -55,9 +55,9 @@ func (e *expr) constText() string {
 	return ""
 }
 
-func (f *callFinder) meaning(e *expr) meaning {
+func (f *callFinder) classify(e *expr) valueClass {
 	switch {
-	case e.kind == exprLocal, e.kind == exprUp:
+	case e.kind == exprLocal, e.kind == exprUpvalue:
 		return f.locals[e.local]
 	case e.kind != exprIndex:
 		return anyValue
@@ -72,12 +72,12 @@ func (f *callFinder) meaning(e *expr) meaning {
 func (f *callFinder) block(list []*stat) {
 	for _, s := range list {
 		for _, e := range s.targets {
-			f.unsure = f.unsure || e.kind == exprGlobal || f.meaning(e) != anyValue
+			f.unsure = f.unsure || e.kind == exprGlobal || f.classify(e) != anyValue
 			f.expr(e)
 		}
 		for i, e := range s.exprs {
 			if s.kind == statLocal && i < len(s.vars) {
-				if f.locals[s.vars[i]] = f.meaning(e); f.meaning(e) == callValue {
+				if f.locals[s.vars[i]] = f.classify(e); f.classify(e) == callValue {
 					continue
 				}
 			}
@@ -100,17 +100,17 @@ func (f *callFinder) exprs(list []*expr) {
 func (f *callFinder) expr(e *expr) {
 	switch {
 	case e == nil:
-	case f.meaning(e) == callValue:
+	case f.classify(e) == callValue:
 		f.unsure = true
 	case e.kind == exprGlobal:
-		f.unsure = f.unsure || !slices.Contains(harmless, e.v.text().s)
+		f.unsure = f.unsure || !slices.Contains(safeGlobals, e.v.text().s)
 	case e.kind == exprLen && e.a.isGlobal("KEYS"):
 	case e.kind == exprIndex && (e.a.isGlobal("KEYS") || e.a.isGlobal("redis") && e.b.constText() != ""):
 		f.expr(e.b)
-	case e.kind == exprCall && f.meaning(e.a) == callValue:
+	case e.kind == exprCall && f.classify(e.a) == callValue:
 		args := make([]Argument, len(e.list))
 		for i, arg := range e.list {
-			args[i] = Argument{Text: arg.constText(), IsKey: f.meaning(arg) == keyValue, Many: i == len(args)-1 && arg.many()}
+			args[i] = Argument{Text: arg.constText(), IsKey: f.classify(arg) == keyValue, Many: i == len(args)-1 && arg.multiValued()}
 		}
 		f.calls = append(f.calls, args)
 		f.exprs(e.list)

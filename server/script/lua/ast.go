@@ -21,12 +21,12 @@ type exprKind uint8
 const (
 	exprConst exprKind = iota
 	exprLocal
-	exprUp
+	exprUpvalue
 	exprGlobal
 	exprIndex
 	exprCall
 	exprMethod
-	exprDots
+	exprVararg
 	exprFunction
 	exprTable
 	exprArith
@@ -45,7 +45,9 @@ const (
 )
 
 // multiValued reports whether e may yield any number of values.
-func (e *expr) many() bool { return e.kind == exprCall || e.kind == exprMethod || e.kind == exprDots }
+func (e *expr) multiValued() bool {
+	return e.kind == exprCall || e.kind == exprMethod || e.kind == exprVararg
+}
 
 // late reports whether e is a captured local. Like a Lua register, it must be read after the other operand is
 // evaluated, since that may call a function that changes it.
@@ -57,7 +59,7 @@ func (e *expr) site() site {
 	switch e.kind {
 	case exprLocal:
 		at.what, at.name = "local", e.local.name
-	case exprUp:
+	case exprUpvalue:
 		at.what, at.name = "upvalue", e.local.name
 	case exprGlobal:
 		at.what, at.name = "global", e.v.text().s
@@ -114,7 +116,7 @@ type variable struct {
 }
 
 // nextReg returns the register for the next variable. Unnamed variables use none.
-func (v *variable) after() int {
+func (v *variable) nextReg() int {
 	if v.name == "" {
 		return v.reg
 	}
@@ -123,22 +125,22 @@ func (v *variable) after() int {
 
 // function is a function node of the syntax tree.
 type function struct {
-	outer    *function
-	line     int // first line; 0 for the main chunk
-	params   []*variable
-	dots     bool
-	argTable *variable // the implicit "arg" table of a vararg function that does not use "..."
-	active   []*variable
-	regs     int // registers needed
-	ups      []up
-	blocks   int
-	body     []*stat
-	level    int // nesting level of the definition
-	depth    int // deepest nesting within the body
+	outer     *function
+	line      int // first line; 0 for the main chunk
+	params    []*variable
+	vararg    bool
+	argTable  *variable // the implicit "arg" table of a vararg function that does not use "..."
+	active    []*variable
+	regs      int // registers needed
+	upvalues  []upvalue
+	loopDepth int
+	body      []*stat
+	level     int // nesting level of the definition
+	depth     int // deepest nesting within the body
 }
 
 // upvalue is a captured variable of an enclosing function.
-type up struct {
+type upvalue struct {
 	v     *variable
 	outer int // index in the enclosing function's upvalues, or -1 if it is a local there
 }

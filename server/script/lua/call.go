@@ -3,19 +3,19 @@ package lua
 import "math"
 
 // control is the control flow outcome of a statement.
-type signal uint8
+type control uint8
 
 const (
-	goOn signal = iota
-	doBreak
-	doReturn // the results are in c.out, st.n and st.more
-	doTail   // c.tail holds the Lua function call that replaces this one
+	ctlNext control = iota
+	ctlBreak
+	ctlReturn   // the results are in c.out, st.n and st.more
+	ctlTailCall // c.tail holds the Lua function call that replaces this one
 )
 
 // enter calls v in frame c, with up as the calling frame. args must be in c.r if they fit. It returns the first result,
 // and leaves the count in st.n and the rest in st.more.
 func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
-	c.up, c.site, c.tails = up, at, 0
+	c.parent, c.site, c.tails = up, at, 0
 	if v.ref == nil || v.ref.kind != KindFunction {
 		v, args = c.callable(v, args)
 	}
@@ -27,7 +27,7 @@ func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
 	weight := fn.proto.weight
 	st.weight += weight
 	st.depth++
-	if st.weight > st.room || st.depth > maxDepth {
+	if st.weight > st.weightLimit || st.depth > maxDepth {
 		st.weight -= weight
 		st.depth--
 		up.failAt(at, "stack overflow")
@@ -37,11 +37,11 @@ func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
 		c.fn = fn
 		c.begin(fn.proto, args)
 		switch fn.proto.body(c) {
-		case doReturn:
+		case ctlReturn:
 			st.weight -= weight
 			st.depth--
 			return c.out
-		case doTail:
+		case ctlTailCall:
 			t := c.tail
 			c.tail = nil
 			fn, args = t.fn, t.Args
@@ -81,7 +81,7 @@ func (c *Call) enterNative(fn *Function, args []Value) Value {
 func (c *Call) callable(v Value, args []Value) (Value, []Value) {
 	handler := c.st.metamethod(v, eventCall)
 	if handler.Kind() != KindFunction {
-		c.up.failName(c.site, "call", v)
+		c.parent.failName(c.site, "call", v)
 	}
 	if len(args) < registers {
 		copy(c.r[1:], args)
@@ -99,7 +99,7 @@ func (c *Call) begin(p *proto, args []Value) {
 		copy(c.r[:], args)
 	}
 	c.Args = nil
-	if p.dots && len(args) > p.params {
+	if p.vararg && len(args) > p.params {
 		c.st.mem.charge((len(args) - p.params) * valueBytes)
 		c.Args = append([]Value(nil), args[p.params:]...)
 	}
@@ -142,7 +142,7 @@ func (c *Call) Invoke(v Value, args ...Value) Value {
 		st.native--
 		c.failAt(nil, "C stack overflow")
 	}
-	callee := st.reserve()
+	callee := st.pushFrame()
 	if len(args) <= registers {
 		args = callee.r[:copy(callee.r[:], args)]
 	}

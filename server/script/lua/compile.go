@@ -7,22 +7,22 @@ package lua
 // memory accounting misses it.
 
 // evalFunc evaluates an expression and returns its first value.
-type eval func(*Call) Value
+type evalFunc func(*Call) Value
 
 // execFunc executes a statement.
-type run func(*Call) signal
+type execFunc func(*Call) control
 
 // proto is a compiled Lua function, shared by any number of runs.
 type proto struct {
 	chunk      *chunk
-	body       run
+	body       execFunc
 	params     int
-	dots       bool
+	vararg     bool
 	regs       int // how many registers its variables need
 	cells      int
 	paramCells []paramCell
 	argTable   func(*Call, []Value)
-	ups        []up
+	upvalues   []upvalue
 	weight     int
 }
 
@@ -68,7 +68,7 @@ func (st *State) NewMain(code *Code) *Function {
 }
 
 // allocCell assigns v a cell if it is captured or does not fit in the registers.
-func (k *compiler) place(v *variable) {
+func (k *compiler) allocCell(v *variable) {
 	if v.shared || v.reg >= registers {
 		v.shared = true
 		v.cell = k.cells
@@ -79,15 +79,15 @@ func (k *compiler) place(v *variable) {
 func (k *compiler) function(fn *function) *proto {
 	outer := k.cells
 	k.cells = 0
-	p := &proto{chunk: k.chunk, params: len(fn.params), dots: fn.dots, ups: fn.ups, regs: min(fn.regs, registers)}
+	p := &proto{chunk: k.chunk, params: len(fn.params), vararg: fn.vararg, upvalues: fn.upvalues, regs: min(fn.regs, registers)}
 	p.weight = fn.depth + 6
 	for i, v := range fn.params {
-		if k.place(v); v.shared {
+		if k.allocCell(v); v.shared {
 			p.paramCells = append(p.paramCells, paramCell{i, v.cell})
 		}
 	}
 	if fn.argTable != nil {
-		k.place(fn.argTable)
+		k.allocCell(fn.argTable)
 		set := k.declare(fn.argTable)
 		p.argTable = func(c *Call, args []Value) {
 			t := c.st.NewTable(len(args), 1)
@@ -114,10 +114,10 @@ func (k *compiler) declare(v *variable) func(*Call, Value) {
 }
 
 // closure compiles a function expression.
-func (k *compiler) closure(fn *function) eval {
+func (k *compiler) closure(fn *function) evalFunc {
 	p := k.function(fn)
-	from := make([]int, len(fn.ups)) // per upvalue: a cell of the enclosing frame, or -1-n for its upvalue n
-	for i, u := range fn.ups {
+	from := make([]int, len(fn.upvalues)) // per upvalue: a cell of the enclosing frame, or -1-n for its upvalue n
+	for i, u := range fn.upvalues {
 		from[i] = -1 - u.outer
 		if u.outer < 0 {
 			from[i] = u.v.cell
@@ -140,8 +140,8 @@ func (k *compiler) closure(fn *function) eval {
 	}
 }
 
-func (k *compiler) exprs(list []*expr) []eval {
-	out := make([]eval, len(list))
+func (k *compiler) exprs(list []*expr) []evalFunc {
+	out := make([]evalFunc, len(list))
 	for i, e := range list {
 		out[i] = k.expr(e)
 	}
@@ -153,7 +153,7 @@ func (k *compiler) push(list []*expr) func(*Call) {
 	if len(list) == 0 {
 		return func(*Call) {}
 	}
-	evals, many := k.exprs(list), list[len(list)-1].many()
+	evals, many := k.exprs(list), list[len(list)-1].multiValued()
 	last := len(evals) - 1
 	return func(c *Call) {
 		st := c.st
@@ -185,7 +185,7 @@ func (k *compiler) pushN(list []*expr, n int) func(*Call) {
 }
 
 // evalRooted evaluates e while keeping x visible to memory accounting.
-func (c *Call) second(x Value, e eval) Value {
+func (c *Call) evalRooted(x Value, e evalFunc) Value {
 	if x.ref == nil || x.ref.shared {
 		return e(c)
 	}

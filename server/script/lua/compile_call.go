@@ -3,14 +3,14 @@ package lua
 // prepare compiles code that evaluates a call's function and arguments into the callee's frame.
 func (k *compiler) prepare(e *expr) func(c, callee *Call) (fn Value, args []Value) {
 	list := e.list
-	var function eval
+	var function evalFunc
 	self := 0
 	if e.kind == exprMethod {
 		self = 1
 	} else {
 		function = k.expr(e.a)
 	}
-	var object eval
+	var object evalFunc
 	method, at := e.v, e.a.siteIn(e.line)
 	if self == 1 {
 		object = k.expr(e.a)
@@ -25,7 +25,7 @@ func (k *compiler) prepare(e *expr) func(c, callee *Call) (fn Value, args []Valu
 		return callee.out
 	}
 	fixed := self + len(list)
-	if fixed > 0 && len(list) > 0 && list[len(list)-1].many() || fixed > registers {
+	if fixed > 0 && len(list) > 0 && list[len(list)-1].multiValued() || fixed > registers {
 		push := k.push(list)
 		return func(c, callee *Call) (Value, []Value) {
 			fn := start(c, callee)
@@ -75,11 +75,11 @@ func callSite(e *expr) *site {
 	return &at
 }
 
-func (k *compiler) call(e *expr) eval {
+func (k *compiler) call(e *expr) evalFunc {
 	prepare, at := k.prepare(e), callSite(e)
 	return func(c *Call) Value {
 		st := c.st
-		callee := st.reserve()
+		callee := st.pushFrame()
 		fn, args := prepare(c, callee)
 		v := callee.enter(c, at, fn, args)
 		st.free = callee
@@ -88,19 +88,19 @@ func (k *compiler) call(e *expr) eval {
 }
 
 // tailCall compiles "return f(...)". A Lua callee reuses the frame, so tail calls need no stack.
-func (k *compiler) tailCall(e *expr) run {
+func (k *compiler) tailCall(e *expr) execFunc {
 	prepare, at := k.prepare(e), callSite(e)
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		st := c.st
-		callee := st.reserve()
+		callee := st.pushFrame()
 		fn, args := prepare(c, callee)
 		if f := fn.Function(); f != nil && f.proto != nil {
 			callee.fn, callee.Args = f, args
 			c.tail = callee
-			return doTail
+			return ctlTailCall
 		}
 		c.out = callee.enter(c, at, fn, args)
 		st.free = callee
-		return doReturn
+		return ctlReturn
 	}
 }

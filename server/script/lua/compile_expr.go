@@ -1,6 +1,6 @@
 package lua
 
-func (k *compiler) expr(e *expr) eval {
+func (k *compiler) expr(e *expr) evalFunc {
 	switch e.kind {
 	case exprConst:
 		v := e.v
@@ -12,7 +12,7 @@ func (k *compiler) expr(e *expr) eval {
 		}
 		reg := e.local.reg
 		return func(c *Call) Value { return c.r[reg&(registers-1)] }
-	case exprUp:
+	case exprUpvalue:
 		up := e.up
 		return func(c *Call) Value { return c.fn.cells[up].v }
 	case exprGlobal:
@@ -29,7 +29,7 @@ func (k *compiler) expr(e *expr) eval {
 		return k.index(e)
 	case exprCall, exprMethod:
 		return k.call(e)
-	case exprDots:
+	case exprVararg:
 		return func(c *Call) Value {
 			n := len(c.Args)
 			if c.st.n = n; n == 0 {
@@ -110,7 +110,7 @@ func (k *compiler) equal(e *expr) func(*Call) bool {
 	}
 	return func(c *Call) bool {
 		x := a(c)
-		return c.equal(x, c.second(x, b), line)
+		return c.equal(x, c.evalRooted(x, b), line)
 	}
 }
 
@@ -136,26 +136,26 @@ func (k *compiler) compare(e *expr) func(*Call) bool {
 	case exprLess:
 		return func(c *Call) bool {
 			x := a(c)
-			return c.less(x, c.second(x, b), line)
+			return c.less(x, c.evalRooted(x, b), line)
 		}
 	case exprLessEqual:
 		return func(c *Call) bool {
 			x := a(c)
-			return c.lessEqual(x, c.second(x, b), line)
+			return c.lessEqual(x, c.evalRooted(x, b), line)
 		}
 	case exprGreater:
 		return func(c *Call) bool {
 			x := a(c)
-			return c.less(c.second(x, b), x, line)
+			return c.less(c.evalRooted(x, b), x, line)
 		}
 	}
 	return func(c *Call) bool {
 		x := a(c)
-		return c.lessEqual(c.second(x, b), x, line)
+		return c.lessEqual(c.evalRooted(x, b), x, line)
 	}
 }
 
-func (k *compiler) index(e *expr) eval {
+func (k *compiler) index(e *expr) evalFunc {
 	a, at := k.expr(e.a), e.a.siteIn(e.line)
 	if key := e.b.v; e.b.kind == exprConst && key.Kind() == KindString {
 		text := key.text()
@@ -178,7 +178,7 @@ func (k *compiler) index(e *expr) eval {
 	}
 	return func(c *Call) Value {
 		v := a(c)
-		key := c.second(v, b)
+		key := c.evalRooted(v, b)
 		if t := v.Table(); t != nil && key.ref == &numberTag {
 			if i := int(key.num); uint(i-1) < uint(len(t.array)) && float64(i) == key.num && t.array[i-1].ref != nil {
 				return t.array[i-1]
@@ -189,7 +189,7 @@ func (k *compiler) index(e *expr) eval {
 }
 
 // arith compiles arithmetic, with fast paths for the additions that are common in loops.
-func (k *compiler) arith(e *expr) eval {
+func (k *compiler) arith(e *expr) evalFunc {
 	a, op, at := k.expr(e.a), e.op, &operands{a: e.a.siteIn(e.line)}
 	if op == opMinus {
 		return func(c *Call) Value {
@@ -229,7 +229,7 @@ func (k *compiler) arith(e *expr) eval {
 	if op == opAdd {
 		return func(c *Call) Value {
 			x := a(c)
-			y := c.second(x, b)
+			y := c.evalRooted(x, b)
 			if x.ref == &numberTag && y.ref == &numberTag {
 				return Value{&numberTag, x.num + y.num}
 			}
@@ -238,7 +238,7 @@ func (k *compiler) arith(e *expr) eval {
 	}
 	return func(c *Call) Value {
 		x := a(c)
-		y := c.second(x, b)
+		y := c.evalRooted(x, b)
 		if x.ref == &numberTag && y.ref == &numberTag {
 			return Value{&numberTag, compute(op, x.num, y.num)}
 		}
@@ -246,7 +246,7 @@ func (k *compiler) arith(e *expr) eval {
 	}
 }
 
-func (k *compiler) concat(e *expr) eval {
+func (k *compiler) concat(e *expr) evalFunc {
 	push := k.pushN(e.list, len(e.list))
 	at := make([]site, len(e.list))
 	for i, part := range e.list {
@@ -264,13 +264,13 @@ func (k *compiler) concat(e *expr) eval {
 // flushAt is Lua's LFIELDS_PER_FLUSH. It determines which value wins if a table constructor sets a key twice.
 const flushAt = 50
 
-func (k *compiler) table(e *expr) eval {
+func (k *compiler) table(e *expr) evalFunc {
 	if len(e.list) == 0 {
 		return func(c *Call) Value { return Value{ref: &c.st.NewTable(0, 0).object} }
 	}
 	type entry struct {
-		key eval // nil for positional values
-		val eval
+		key evalFunc // nil for positional values
+		val evalFunc
 		at  *site
 	}
 	entries := make([]entry, len(e.list))
@@ -285,7 +285,7 @@ func (k *compiler) table(e *expr) eval {
 		}
 	}
 	last := len(e.list) - 1
-	many := e.keys[last] == nil && e.list[last].many()
+	many := e.keys[last] == nil && e.list[last].multiValued()
 	if many {
 		array--
 	}
@@ -300,7 +300,7 @@ func (k *compiler) table(e *expr) eval {
 			en := &entries[i]
 			if en.key != nil {
 				key := en.key(c)
-				*t.slotFor(c, key, en.at) = c.second(key, en.val)
+				*t.slotFor(c, key, en.at) = c.evalRooted(key, en.val)
 				continue
 			}
 			if len(st.temps)-base-1 == flushAt {

@@ -1,11 +1,11 @@
 package lua
 
-func (k *compiler) numericFor(s *stat) run {
+func (k *compiler) numericFor(s *stat) execFunc {
 	push := k.pushN(s.exprs, len(s.exprs))
-	k.place(s.vars[0])
+	k.allocCell(s.vars[0])
 	declare := k.declare(s.vars[0])
 	body, line, hasStep := k.block(s.blocks[0]), s.line, len(s.exprs) == 3
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		st := c.st
 		base := len(st.temps)
 		push(c)
@@ -21,12 +21,12 @@ func (k *compiler) numericFor(s *stat) run {
 			if step > 0 && i <= to || !(step > 0) && to <= i {
 				declare(c, Value{&numberTag, i})
 				st.check()
-				if s := body(c); s != goOn {
+				if s := body(c); s != ctlNext {
 					return afterLoop(s)
 				}
 				continue
 			}
-			return goOn
+			return ctlNext
 		}
 	}
 }
@@ -45,22 +45,22 @@ var (
 	ipairsStep   = Library("ipairs_step", baseIpairsStep)
 )
 
-func (k *compiler) forIn(s *stat) run {
+func (k *compiler) forIn(s *stat) execFunc {
 	push := k.pushN(s.exprs, 3)
 	declares := make([]func(*Call, Value), len(s.vars))
 	for i, v := range s.vars {
-		k.place(v)
+		k.allocCell(v)
 		declares[i] = k.declare(v)
 	}
 	body, at := k.block(s.blocks[0]), &site{line: s.line}
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		st := c.st
 		base := len(st.temps)
 		push(c) // the loop state stays in st.temps for memory accounting
 		fn, state := st.temps[base], st.temps[base+1]
-		var s signal
+		var s control
 		if t := state.Table(); t != nil && len(declares) <= 2 && (fn == nextFunction || fn == ipairsStep) {
-			s = c.walk(t, fn == nextFunction, st.temps[base+2], declares, body, at)
+			s = c.iterateTable(t, fn == nextFunction, st.temps[base+2], declares, body, at)
 		} else {
 			s = c.iterate(base, declares, body, at)
 		}
@@ -70,16 +70,16 @@ func (k *compiler) forIn(s *stat) run {
 }
 
 // iterate runs a generic for loop whose iterator, state and control variable are at State.temps[base:].
-func (c *Call) iterate(base int, declares []func(*Call, Value), body run, at *site) signal {
+func (c *Call) iterate(base int, declares []func(*Call, Value), body execFunc, at *site) control {
 	st := c.st
 	for {
 		st.check()
-		callee := st.reserve()
+		callee := st.pushFrame()
 		copy(callee.r[:2], st.temps[base+1:base+3])
 		first := callee.enter(c, at, st.temps[base], callee.r[:2])
 		st.free = callee
 		if st.n == 0 || first.ref == nil {
-			return goOn
+			return ctlNext
 		}
 		st.temps[base+2] = first
 		declares[0](c, first)
@@ -90,14 +90,14 @@ func (c *Call) iterate(base int, declares []func(*Call, Value), body run, at *si
 			}
 			declare(c, v)
 		}
-		if s := body(c); s != goOn {
+		if s := body(c); s != ctlNext {
 			return s
 		}
 	}
 }
 
 // iterateTable is the fast path of iterate for pairs (if all is set) and ipairs.
-func (c *Call) walk(t *Table, all bool, key Value, declares []func(*Call, Value), body run, at *site) signal {
+func (c *Call) iterateTable(t *Table, all bool, key Value, declares []func(*Call, Value), body execFunc, at *site) control {
 	position := 0
 	for {
 		c.st.check()
@@ -110,22 +110,22 @@ func (c *Call) walk(t *Table, all bool, key Value, declares []func(*Call, Value)
 				k = Nil
 			}
 		case key.ref == nil || t.isAt(position, key):
-			k, v, position = t.from(position)
+			k, v, position = t.entryAfter(position)
 		default:
 			if position = t.index(key); position < 0 {
 				c.failAt(at, "invalid key to 'next'")
 			}
-			k, v, position = t.from(position)
+			k, v, position = t.entryAfter(position)
 		}
 		if k.ref == nil {
-			return goOn
+			return ctlNext
 		}
 		key = k
 		declares[0](c, k)
 		if len(declares) == 2 {
 			declares[1](c, v)
 		}
-		if s := body(c); s != goOn {
+		if s := body(c); s != ctlNext {
 			return s
 		}
 	}

@@ -1,79 +1,79 @@
 package lua
 
-func (k *compiler) block(list []*stat) run {
-	runs := make([]run, 0, len(list))
+func (k *compiler) block(list []*stat) execFunc {
+	runs := make([]execFunc, 0, len(list))
 	for _, s := range list {
 		runs = append(runs, k.stat(s))
 	}
 	switch len(runs) {
 	case 0:
-		return func(*Call) signal { return goOn }
+		return func(*Call) control { return ctlNext }
 	case 1:
 		return runs[0]
 	case 2:
 		a, b := runs[0], runs[1]
-		return func(c *Call) signal {
-			if s := a(c); s != goOn {
+		return func(c *Call) control {
+			if s := a(c); s != ctlNext {
 				return s
 			}
 			return b(c)
 		}
 	}
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		for _, r := range runs {
-			if s := r(c); s != goOn {
+			if s := r(c); s != ctlNext {
 				return s
 			}
 		}
-		return goOn
+		return ctlNext
 	}
 }
 
-func (k *compiler) stat(s *stat) run {
+func (k *compiler) stat(s *stat) execFunc {
 	k.check()
 	switch s.kind {
 	case statCall:
 		call := k.call(s.exprs[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			call(c)
-			return goOn
+			return ctlNext
 		}
 	case statAssign:
 		return k.assign(s)
 	case statLocal:
 		return k.local(s)
 	case statLocalFunction:
-		k.place(s.vars[0])
+		k.allocCell(s.vars[0])
 		declare, set := k.declare(s.vars[0]), k.assignTo(&expr{kind: exprLocal, local: s.vars[0]}, s.line)
 		value := k.expr(s.exprs[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			declare(c, Nil) // the function may call itself
 			set(c, value(c))
-			return goOn
+			return ctlNext
 		}
 	case statIf:
 		return k.ifElse(s)
 	case statWhile:
 		cond, body := k.cond(s.conds[0]), k.block(s.blocks[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			for cond(c) {
 				c.st.check()
-				if s := body(c); s != goOn {
+				if s := body(c); s != ctlNext {
 					return afterLoop(s)
 				}
 			}
-			return goOn
+			return ctlNext
 		}
 	case statRepeat:
 		body, cond := k.block(s.blocks[0]), k.cond(s.conds[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			for {
 				c.st.check()
-				if s := body(c); s != goOn {
+				if s := body(c); s != ctlNext {
 					return afterLoop(s)
 				}
 				if cond(c) {
-					return goOn
+					return ctlNext
 				}
 			}
 		}
@@ -86,19 +86,19 @@ func (k *compiler) stat(s *stat) run {
 	case statReturn:
 		return k.returns(s)
 	}
-	return func(*Call) signal { return doBreak }
+	return func(*Call) control { return ctlBreak }
 }
 
 // afterLoop converts the outcome of a loop's body to that of the loop, consuming a break.
-func afterLoop(s signal) signal {
-	if s == doBreak {
-		return goOn
+func afterLoop(s control) control {
+	if s == ctlBreak {
+		return ctlNext
 	}
 	return s
 }
 
-func (k *compiler) ifElse(s *stat) run {
-	conds, blocks := make([]func(*Call) bool, len(s.conds)), make([]run, len(s.blocks))
+func (k *compiler) ifElse(s *stat) execFunc {
+	conds, blocks := make([]func(*Call) bool, len(s.conds)), make([]execFunc, len(s.blocks))
 	for i, b := range s.blocks {
 		if i < len(conds) {
 			conds[i] = k.cond(s.conds[i])
@@ -107,18 +107,18 @@ func (k *compiler) ifElse(s *stat) run {
 	}
 	if len(conds) == 1 {
 		cond, then := conds[0], blocks[0]
-		otherwise := func(*Call) signal { return goOn }
+		otherwise := func(*Call) control { return ctlNext }
 		if len(blocks) == 2 {
 			otherwise = blocks[1]
 		}
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			if cond(c) {
 				return then(c)
 			}
 			return otherwise(c)
 		}
 	}
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		for i, cond := range conds {
 			if cond(c) {
 				return blocks[i](c)
@@ -127,30 +127,30 @@ func (k *compiler) ifElse(s *stat) run {
 		if len(blocks) > len(conds) {
 			return blocks[len(conds)](c)
 		}
-		return goOn
+		return ctlNext
 	}
 }
 
-func (k *compiler) returns(s *stat) run {
+func (k *compiler) returns(s *stat) execFunc {
 	switch {
 	case len(s.exprs) == 0:
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			c.out, c.st.n = Nil, 0
-			return doReturn
+			return ctlReturn
 		}
-	case len(s.exprs) == 1 && s.exprs[0].kind != exprDots:
-		if e := s.exprs[0]; e.many() {
+	case len(s.exprs) == 1 && s.exprs[0].kind != exprVararg:
+		if e := s.exprs[0]; e.multiValued() {
 			return k.tailCall(e)
 		}
 		value := k.expr(s.exprs[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			c.out = value(c)
 			c.st.n = 1
-			return doReturn
+			return ctlReturn
 		}
 	}
 	push := k.push(s.exprs)
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		st := c.st
 		base := len(st.temps)
 		push(c)
@@ -160,48 +160,48 @@ func (k *compiler) returns(s *stat) run {
 			st.more = append(st.more[:0], st.temps[base+1:]...)
 		}
 		st.temps = st.temps[:base]
-		return doReturn
+		return ctlReturn
 	}
 }
 
-func (k *compiler) local(s *stat) run {
+func (k *compiler) local(s *stat) execFunc {
 	if len(s.vars) == 1 && len(s.exprs) == 1 {
 		value := k.expr(s.exprs[0])
-		k.place(s.vars[0])
+		k.allocCell(s.vars[0])
 		if v := s.vars[0]; !v.shared {
 			reg := v.reg
-			return func(c *Call) signal {
+			return func(c *Call) control {
 				c.r[reg&(registers-1)] = value(c)
-				return goOn
+				return ctlNext
 			}
 		}
 		declare := k.declare(s.vars[0])
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			declare(c, value(c))
-			return goOn
+			return ctlNext
 		}
 	}
 	push := k.pushN(s.exprs, len(s.vars))
 	declares := make([]func(*Call, Value), len(s.vars))
 	for i, v := range s.vars {
-		k.place(v)
+		k.allocCell(v)
 		declares[i] = k.declare(v)
 	}
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		base := len(c.st.temps)
 		push(c)
 		for i, declare := range declares {
 			declare(c, c.st.temps[base+i])
 		}
 		c.st.temps = c.st.temps[:base]
-		return goOn
+		return ctlNext
 	}
 }
 
 // assignTo compiles an assignment to a local, upvalue or global.
 func (k *compiler) assignTo(e *expr, line int) func(*Call, Value) {
 	switch e.kind {
-	case exprUp:
+	case exprUpvalue:
 		up := e.up
 		return func(c *Call, to Value) { c.fn.cells[up].v = to }
 	case exprGlobal:
@@ -216,30 +216,30 @@ func (k *compiler) assignTo(e *expr, line int) func(*Call, Value) {
 	return func(c *Call, to Value) { c.r[reg&(registers-1)] = to }
 }
 
-func (k *compiler) assign(s *stat) run {
+func (k *compiler) assign(s *stat) execFunc {
 	if len(s.targets) > 1 || len(s.exprs) > 1 {
 		return k.assignMany(s)
 	}
 	target, value := s.targets[0], k.expr(s.exprs[0])
 	if target.kind == exprLocal && !target.local.shared {
 		reg := target.local.reg
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			c.r[reg&(registers-1)] = value(c)
-			return goOn
+			return ctlNext
 		}
 	}
 	if target.kind != exprIndex {
 		set := k.assignTo(target, s.line)
-		return func(c *Call) signal {
+		return func(c *Call) control {
 			set(c, value(c))
-			return goOn
+			return ctlNext
 		}
 	}
 	object, key, at := k.expr(target.a), k.expr(target.b), target.a.siteIn(s.line)
 	lateObject, lateKey := target.a.late(), target.b.late()
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		o := object(c)
-		i := c.second(o, key)
+		i := c.evalRooted(o, key)
 		st := c.st
 		base := len(st.temps)
 		st.temps = append(st.temps, o, i)
@@ -254,16 +254,16 @@ func (k *compiler) assign(s *stat) run {
 		if t := o.Table(); t != nil && i.ref == &numberTag && t.meta == nil && !t.readonly {
 			if n := int(i.num); uint(n-1) < uint(len(t.array)) && float64(n) == i.num {
 				t.array[n-1] = v
-				return goOn
+				return ctlNext
 			}
 		}
 		c.setIndex(o, i, v, &at)
-		return goOn
+		return ctlNext
 	}
 }
 
 // assignMany evaluates the targets' tables and keys, then the values, and assigns from right to left.
-func (k *compiler) assignMany(s *stat) run {
+func (k *compiler) assignMany(s *stat) execFunc {
 	var parts []*expr
 	sets := make([]func(*Call, Value), len(s.targets))
 	sites := make([]site, len(s.targets))
@@ -276,7 +276,7 @@ func (k *compiler) assignMany(s *stat) run {
 		}
 	}
 	pushParts, pushValues := k.push(parts), k.pushN(s.exprs, len(s.targets))
-	return func(c *Call) signal {
+	return func(c *Call) control {
 		st := c.st
 		base := len(st.temps)
 		pushParts(c)
@@ -293,13 +293,13 @@ func (k *compiler) assignMany(s *stat) run {
 			c.setIndex(st.temps[part], st.temps[part+1], v, &sites[i])
 		}
 		st.temps = st.temps[:base]
-		return goOn
+		return ctlNext
 	}
 }
 
 // one truncates a multi-valued expression to a single value.
 func one(e *expr) *expr {
-	if e.many() {
+	if e.multiValued() {
 		return &expr{kind: exprOne, line: e.line, a: e}
 	}
 	return e

@@ -17,11 +17,11 @@ type thread struct {
 	yield func(struct{}) bool
 
 	first *Call
-	turn  turn
+	saved threadContext
 }
 
 // threadContext is the per-thread part of State. While a coroutine runs, thread.saved holds its resumer's context.
-type turn struct {
+type threadContext struct {
 	free                  *Call
 	temps                 []Value
 	weight, depth, native int
@@ -39,7 +39,7 @@ const (
 func (st *State) newThread(fn Value) *thread {
 	st.mem.charge(threadBytes)
 	t := &thread{object: object{kind: KindThread}, st: st, fn: fn, status: suspended, first: &Call{st: st}}
-	t.turn.free = t.first
+	t.saved.free = t.first
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		t.yield = yield
 		root := &Call{st: st}
@@ -53,9 +53,9 @@ func (st *State) newThread(fn Value) *thread {
 }
 
 // swap exchanges the current thread context with t. Inactive threads' frames still count against the stack limit.
-func (st *State) swap(t *turn) {
-	st.room -= st.weight - t.weight
-	now := turn{st.free, st.temps, st.weight, st.depth, st.native}
+func (st *State) swap(t *threadContext) {
+	st.weightLimit -= st.weight - t.weight
+	now := threadContext{st.free, st.temps, st.weight, st.depth, st.native}
 	st.free, st.temps, st.weight, st.depth, st.native = t.free, t.temps, t.weight, t.depth, t.native
 	*t = now
 }
@@ -71,9 +71,9 @@ func (st *State) resume(t *thread, args []Value) ([]Value, error) {
 	}
 	t.values, t.from, t.status, st.current = append([]Value(nil), args...), from, running, t
 	st.resumes++
-	st.swap(&t.turn)
+	st.swap(&t.saved)
 	_, alive := t.next()
-	st.swap(&t.turn)
+	st.swap(&t.saved)
 	st.resumes--
 	st.current, t.from, t.status = from, nil, suspended
 	if from != nil {
@@ -93,7 +93,7 @@ func (t *thread) end() {
 }
 
 // yield suspends the running coroutine and returns the arguments of the next resume.
-func (c *Call) pause() []Value {
+func (c *Call) yield() []Value {
 	t := c.st.current
 	if t == nil || c.st.native > 1 {
 		c.Throw(c.st.String("attempt to yield across metamethod/C-call boundary"))
@@ -111,9 +111,9 @@ func (st *State) endThreads(pick func(*thread) bool) {
 		if t.status != suspended || !pick(t) {
 			continue
 		}
-		st.swap(&t.turn)
+		st.swap(&t.saved)
 		t.stop()
-		st.swap(&t.turn)
+		st.swap(&t.saved)
 		t.end()
 	}
 }
@@ -123,6 +123,6 @@ func (t *thread) walk(m *memory) {
 	m.sum += threadBytes
 	m.value(t.fn)
 	m.values(t.values)
-	m.call(t.first, t.turn.free)
-	m.values(t.turn.temps)
+	m.call(t.first, t.saved.free)
+	m.values(t.saved.temps)
 }

@@ -49,11 +49,11 @@ func (c *Call) failName(at *site, verb string, v Value) {
 func (c *Call) Throw(v Value) {
 	e := &Error{Value: v}
 	switch {
-	case c.up == nil:
-	case c.up.fn == nil || c.up.fn.proto == nil || c.site == nil:
+	case c.parent == nil:
+	case c.parent.fn == nil || c.parent.fn.proto == nil || c.site == nil:
 		e.Source, e.Line = "=[C]", -1
 	default:
-		e.Source, e.Line = c.up.fn.proto.chunk.source, c.site.line
+		e.Source, e.Line = c.parent.fn.proto.chunk.source, c.site.line
 	}
 	panic(e)
 }
@@ -71,7 +71,7 @@ func (c *Call) caller(level int) (call *Call, at *site, replaced bool) {
 			return nil, nil, true
 		}
 		level -= int(c.tails)
-		c, at = c.up, c.site
+		c, at = c.parent, c.site
 	}
 	return c, at, false
 }

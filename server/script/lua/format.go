@@ -63,7 +63,7 @@ func (c *Call) formatLen(s string) int {
 func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 	switch verb {
 	case 'c':
-		width, _, left := sizes(spec)
+		width, _, left := parseSpec(spec)
 		s := cString(string([]byte{byte(ToInt64(c.CheckNumber(arg)))}))
 		if s != "" || !left { // a zero byte ends C's result
 			b.pad(s, width-1, left)
@@ -83,7 +83,7 @@ func (c *Call) format(b *Buffer, spec string, verb byte, arg int) {
 		b.quote(c.CheckString(arg))
 	case 's':
 		s := c.CheckString(arg)
-		width, precision, left := sizes(spec)
+		width, precision, left := parseSpec(spec)
 		if precision < 0 && len(s) >= 100 {
 			b.Add(s)
 			return
@@ -111,7 +111,7 @@ func signOf(spec string) string {
 
 // integer adds n as %d, %u, %o, %x or %X of C does. Package fmt combines the flags differently.
 func (b *Buffer) integer(spec string, verb byte, prefix string, n uint64) {
-	width, precision, left := sizes(spec)
+	width, precision, left := parseSpec(spec)
 	alternate, base := strings.Contains(spec, "#"), 10
 	switch verb {
 	case 'o':
@@ -148,7 +148,7 @@ func formatFloat(spec string, verb byte, f float64) string {
 		if s[0] != '-' {
 			s = signOf(spec) + s
 		}
-		width, _, left := sizes(spec)
+		width, _, left := parseSpec(spec)
 		if left {
 			width = -width
 		}
@@ -164,7 +164,7 @@ func formatFloat(spec string, verb byte, f float64) string {
 }
 
 // parseSpec returns a format's width, its precision (-1 if absent), and whether it is left-aligned.
-func sizes(spec string) (width, precision int, left bool) {
+func parseSpec(spec string) (width, precision int, left bool) {
 	flags := span(spec, func(b byte) bool { return strings.IndexByte(formatFlags, b) >= 0 })
 	left = strings.Contains(spec[:flags], "-")
 	w, p, found := strings.Cut(spec[flags:], ".")

@@ -39,7 +39,7 @@ const (
 	tokenNumber
 	tokenName
 	tokenString
-	tokenEnded
+	tokenEOF
 )
 
 var tokenTexts = [...]string{
@@ -76,10 +76,10 @@ type lexeme struct {
 
 type lexer struct {
 	src   string
-	at    int
+	pos   int
 	line  int
 	last  int // the line of the last lexeme that was consumed
-	now   lexeme
+	cur   lexeme
 	ahead lexeme // lookahead; tokenEOF if there is none
 	chunk *chunk
 }
@@ -97,20 +97,20 @@ func (l *lexer) failHere(format string, args ...any) {
 
 // fail raises a syntax error near the current token.
 func (l *lexer) fail(format string, args ...any) {
-	near := l.now.token.String()
-	if l.now.raw != "" {
-		near = l.now.raw
+	near := l.cur.token.String()
+	if l.cur.raw != "" {
+		near = l.cur.raw
 	}
 	l.failNear(near, format, args...)
 }
 
 func (l *lexer) advance() {
 	l.last = l.line
-	if l.ahead.token != tokenEnded {
-		l.now, l.ahead = l.ahead, lexeme{token: tokenEnded}
+	if l.ahead.token != tokenEOF {
+		l.cur, l.ahead = l.ahead, lexeme{token: tokenEOF}
 		return
 	}
-	l.now = l.read()
+	l.cur = l.read()
 }
 
 // peek returns the token after the current one.
@@ -121,86 +121,86 @@ func (l *lexer) peek() token {
 
 // byteAt returns the byte at offset n from the current position, or 0 past the end.
 func (l *lexer) byteAt(n int) byte {
-	if l.at+n < len(l.src) {
-		return l.src[l.at+n]
+	if l.pos+n < len(l.src) {
+		return l.src[l.pos+n]
 	}
 	return 0
 }
 
 // lineEnd skips a newline sequence of one or two bytes.
 func (l *lexer) lineEnd() {
-	first := l.src[l.at]
-	l.at++
-	if next := l.byteAt(0); l.at < len(l.src) && (next == '\n' || next == '\r') && next != first {
-		l.at++
+	first := l.src[l.pos]
+	l.pos++
+	if next := l.byteAt(0); l.pos < len(l.src) && (next == '\n' || next == '\r') && next != first {
+		l.pos++
 	}
 	l.line++
 }
 
-var signs = map[string]token{"==": tokenEqual, "<=": tokenLessEqual, ">=": tokenGreaterEqual, "~=": tokenNotEqual, "..": tokenConcat}
+var twoByteTokens = map[string]token{"==": tokenEqual, "<=": tokenLessEqual, ">=": tokenGreaterEqual, "~=": tokenNotEqual, "..": tokenConcat}
 
 func (l *lexer) read() lexeme {
-	for l.at < len(l.src) {
-		c := l.src[l.at]
+	for l.pos < len(l.src) {
+		c := l.src[l.pos]
 		switch {
 		case c == '\n' || c == '\r':
 			l.lineEnd()
 		case isSpace(c):
-			l.at++
+			l.pos++
 		case c == '-' && l.byteAt(1) == '-':
 			l.comment()
 		case c == '[':
-			if level, from := l.bracket(), l.at; level >= 0 {
+			if level, from := l.bracket(), l.pos; level >= 0 {
 				text := l.longText(level, "string")
-				return lexeme{token: tokenString, text: text, raw: l.src[from:l.at]}
+				return lexeme{token: tokenString, text: text, raw: l.src[from:l.pos]}
 			} else if level < -1 {
-				l.failNear(l.src[l.at:l.at-level], "invalid long string delimiter")
+				l.failNear(l.src[l.pos:l.pos-level], "invalid long string delimiter")
 			}
-			l.at++
+			l.pos++
 			return lexeme{token: '['}
 		case c == '"' || c == '\'':
 			return l.quoted(c)
 		case isDigit(c) || c == '.' && isDigit(l.byteAt(1)):
 			return l.number()
 		case isAlpha(c) || c == '_':
-			n := span(l.src[l.at:], isWord)
-			word := l.src[l.at : l.at+n]
-			l.at += n
+			n := span(l.src[l.pos:], isWord)
+			word := l.src[l.pos : l.pos+n]
+			l.pos += n
 			if t, ok := reserved[word]; ok {
 				return lexeme{token: t}
 			}
 			return lexeme{token: tokenName, text: word, raw: word}
-		case strings.HasPrefix(l.src[l.at:], "..."):
-			l.at += 3
+		case strings.HasPrefix(l.src[l.pos:], "..."):
+			l.pos += 3
 			return lexeme{token: tokenDots}
 		default:
-			if l.at+2 <= len(l.src) {
-				if t, ok := signs[l.src[l.at:l.at+2]]; ok {
-					l.at += 2
+			if l.pos+2 <= len(l.src) {
+				if t, ok := twoByteTokens[l.src[l.pos:l.pos+2]]; ok {
+					l.pos += 2
 					return lexeme{token: t}
 				}
 			}
-			l.at++
+			l.pos++
 			return lexeme{token: token(c)}
 		}
 	}
-	return lexeme{token: tokenEnded}
+	return lexeme{token: tokenEOF}
 }
 
 func isWord(c byte) bool { return isAlnum(c) || c == '_' }
 
 func (l *lexer) comment() {
-	l.at += 2
+	l.pos += 2
 	if l.byteAt(0) == '[' {
 		if level := l.bracket(); level >= 0 {
 			l.longText(level, "comment")
 			return
 		}
 	}
-	if n := strings.IndexAny(l.src[l.at:], "\n\r"); n >= 0 {
-		l.at += n
+	if n := strings.IndexAny(l.src[l.pos:], "\n\r"); n >= 0 {
+		l.pos += n
 	} else {
-		l.at = len(l.src)
+		l.pos = len(l.src)
 	}
 }
 
@@ -211,7 +211,7 @@ func (l *lexer) bracket() int {
 	for l.byteAt(1+n) == '=' {
 		n++
 	}
-	if l.byteAt(1+n) == l.src[l.at] {
+	if l.byteAt(1+n) == l.src[l.pos] {
 		return n
 	}
 	return -1 - n
@@ -219,28 +219,28 @@ func (l *lexer) bracket() int {
 
 // longText reads a long string or long comment.
 func (l *lexer) longText(level int, what string) string {
-	l.at += level + 2
-	if c := l.byteAt(0); l.at < len(l.src) && (c == '\n' || c == '\r') {
+	l.pos += level + 2
+	if c := l.byteAt(0); l.pos < len(l.src) && (c == '\n' || c == '\r') {
 		l.lineEnd()
 	}
 	var b strings.Builder
-	from := l.at
-	for l.at < len(l.src) {
-		switch l.src[l.at] {
+	from := l.pos
+	for l.pos < len(l.src) {
+		switch l.src[l.pos] {
 		case '\n', '\r':
-			b.WriteString(l.src[from:l.at])
+			b.WriteString(l.src[from:l.pos])
 			b.WriteByte('\n')
 			l.lineEnd()
-			from = l.at
+			from = l.pos
 		case ']':
 			if l.bracket() == level {
-				b.WriteString(l.src[from:l.at])
-				l.at += level + 2
+				b.WriteString(l.src[from:l.pos])
+				l.pos += level + 2
 				return b.String()
 			}
-			l.at++
+			l.pos++
 		default:
-			l.at++
+			l.pos++
 		}
 	}
 	l.failNear("<eof>", "unfinished long %s", what)
@@ -251,23 +251,23 @@ var escapes = map[byte]byte{'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r
 
 // quoted reads a string in quotes.
 func (l *lexer) quoted(quote byte) lexeme {
-	l.at++
+	l.pos++
 	var b []byte
-	for l.at < len(l.src) {
-		c := l.src[l.at]
+	for l.pos < len(l.src) {
+		c := l.src[l.pos]
 		switch {
 		case c == quote:
-			l.at++
+			l.pos++
 			return lexeme{token: tokenString, text: string(b), raw: string(quote) + string(b) + string(quote)}
 		case c == '\n' || c == '\r':
 			l.failNear(string(quote)+string(b), "unfinished string")
 		case c != '\\':
 			b = append(b, c)
-			l.at++
-		case l.at+1 == len(l.src):
-			l.at++
+			l.pos++
+		case l.pos+1 == len(l.src):
+			l.pos++
 		default:
-			l.at++
+			l.pos++
 			b = l.escape(quote, b)
 		}
 	}
@@ -277,13 +277,13 @@ func (l *lexer) quoted(quote byte) lexeme {
 
 // escape reads what follows a backslash.
 func (l *lexer) escape(quote byte, b []byte) []byte {
-	c := l.src[l.at]
+	c := l.src[l.pos]
 	if c == '\n' || c == '\r' {
 		l.lineEnd()
 		return append(b, '\n')
 	}
 	if !isDigit(c) {
-		l.at++
+		l.pos++
 		if to, ok := escapes[c]; ok {
 			c = to
 		}
@@ -291,8 +291,8 @@ func (l *lexer) escape(quote byte, b []byte) []byte {
 	}
 	code := 0
 	for i := 0; i < 3 && isDigit(l.byteAt(0)); i++ {
-		code = code*10 + int(l.src[l.at]-'0')
-		l.at++
+		code = code*10 + int(l.src[l.pos]-'0')
+		l.pos++
 	}
 	if code > 255 {
 		l.failNear(string(quote)+string(b), "escape sequence too large")
@@ -301,17 +301,17 @@ func (l *lexer) escape(quote byte, b []byte) []byte {
 }
 
 func (l *lexer) number() lexeme {
-	n := span(l.src[l.at:], func(c byte) bool { return isDigit(c) || c == '.' })
+	n := span(l.src[l.pos:], func(c byte) bool { return isDigit(c) || c == '.' })
 	if l.byteAt(n)|0x20 == 'e' {
 		n++
 		if c := l.byteAt(n); c == '+' || c == '-' {
 			n++
 		}
 	}
-	n += span(l.src[min(l.at+n, len(l.src)):], isWord)
-	raw := l.src[l.at : l.at+n]
+	n += span(l.src[min(l.pos+n, len(l.src)):], isWord)
+	raw := l.src[l.pos : l.pos+n]
 	f, ok := parseNumber(raw)
-	l.at += n
+	l.pos += n
 	if !ok {
 		l.failNear(raw, "malformed number")
 	}

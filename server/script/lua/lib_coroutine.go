@@ -20,7 +20,7 @@ func (c *Call) checkThread() *thread {
 }
 
 // tryResume resumes t, or returns an error if t is not suspended.
-func (c *Call) turnOf(t *thread, args []Value) ([]Value, *Error) {
+func (c *Call) tryResume(t *thread, args []Value) ([]Value, *Error) {
 	if t.status != suspended {
 		return nil, &Error{Value: c.Text("cannot resume " + t.status + " coroutine")}
 	}
@@ -36,7 +36,7 @@ func (c *Call) turnOf(t *thread, args []Value) ([]Value, *Error) {
 }
 
 func coResume(c *Call) Value {
-	vs, err := c.turnOf(c.checkThread(), c.Args[1:])
+	vs, err := c.tryResume(c.checkThread(), c.Args[1:])
 	if err != nil {
 		return c.Return(False, err.Value)
 	}
@@ -45,7 +45,7 @@ func coResume(c *Call) Value {
 
 func coWrap(c *Call) Value {
 	return c.st.NewFunction("wrap", func(c *Call) Value {
-		vs, err := c.turnOf(c.Bound(0).thread(), c.Args)
+		vs, err := c.tryResume(c.Bound(0).thread(), c.Args)
 		if err != nil {
 			v := err.Value
 			if isText(v) {
@@ -59,7 +59,7 @@ func coWrap(c *Call) Value {
 
 func coStatus(c *Call) Value { return c.Text(c.checkThread().status) }
 
-func coYield(c *Call) Value { return c.Return(c.pause()...) }
+func coYield(c *Call) Value { return c.Return(c.yield()...) }
 
 func coRunning(c *Call) Value {
 	if t := c.st.current; t != nil {

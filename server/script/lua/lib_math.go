@@ -10,11 +10,11 @@ import (
 // math.deg and math.rad use the same constant as PUC-Rio Lua, so that they round alike.
 const radiansPerDegree = math.Pi / 180
 
-func of(f func(float64) float64) func(*Call) Value {
+func wrapUnary(f func(float64) float64) func(*Call) Value {
 	return func(c *Call) Value { return Number(f(c.CheckNumber(1))) }
 }
 
-func of2(f func(a, b float64) float64) func(*Call) Value {
+func wrapBinary(f func(a, b float64) float64) func(*Call) Value {
 	return func(c *Call) Value {
 		b := c.CheckNumber(2) // the C implementation checks the last argument first
 		return Number(f(c.CheckNumber(1), b))
@@ -22,12 +22,12 @@ func of2(f func(a, b float64) float64) func(*Call) Value {
 }
 
 var mathFunctions = map[string]func(*Call) Value{
-	"abs": of(math.Abs), "acos": of(libm.Acos), "asin": of(libm.Asin), "atan": of(libm.Atan), "atan2": of2(libm.Atan2),
-	"ceil": of(math.Ceil), "cos": of(libm.Cos), "cosh": of(libm.Cosh), "exp": of(libm.Exp), "floor": of(math.Floor),
-	"fmod": of2(libm.Mod), "mod": of2(libm.Mod), "log": of(libm.Log), "log10": of(libm.Log10), "pow": of2(libm.Pow),
-	"sin": of(libm.Sin), "sinh": of(libm.Sinh), "sqrt": of(math.Sqrt), "tan": of(libm.Tan), "tanh": of(libm.Tanh),
-	"deg": of(func(f float64) float64 { return f / radiansPerDegree }),
-	"rad": of(func(f float64) float64 { return f * radiansPerDegree }),
+	"abs": wrapUnary(math.Abs), "acos": wrapUnary(libm.Acos), "asin": wrapUnary(libm.Asin), "atan": wrapUnary(libm.Atan), "atan2": wrapBinary(libm.Atan2),
+	"ceil": wrapUnary(math.Ceil), "cos": wrapUnary(libm.Cos), "cosh": wrapUnary(libm.Cosh), "exp": wrapUnary(libm.Exp), "floor": wrapUnary(math.Floor),
+	"fmod": wrapBinary(libm.Mod), "mod": wrapBinary(libm.Mod), "log": wrapUnary(libm.Log), "log10": wrapUnary(libm.Log10), "pow": wrapBinary(libm.Pow),
+	"sin": wrapUnary(libm.Sin), "sinh": wrapUnary(libm.Sinh), "sqrt": wrapUnary(math.Sqrt), "tan": wrapUnary(libm.Tan), "tanh": wrapUnary(libm.Tanh),
+	"deg": wrapUnary(func(f float64) float64 { return f / radiansPerDegree }),
+	"rad": wrapUnary(func(f float64) float64 { return f * radiansPerDegree }),
 	"max": func(c *Call) Value { return c.extreme(func(a, b float64) bool { return a > b }) },
 	"min": func(c *Call) Value { return c.extreme(func(a, b float64) bool { return a < b }) },
 	"frexp": func(c *Call) Value {

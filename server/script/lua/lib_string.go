@@ -46,7 +46,7 @@ func stringReverse(c *Call) Value {
 }
 
 // mapBytes returns the first argument with each applied to every byte.
-func (c *Call) change(each func(byte) byte) Value {
+func (c *Call) mapBytes(each func(byte) byte) Value {
 	s := c.CheckString(1)
 	b := c.NewBuffer()
 	b.Grow(len(s))
@@ -57,7 +57,7 @@ func (c *Call) change(each func(byte) byte) Value {
 }
 
 func stringLower(c *Call) Value {
-	return c.change(func(b byte) byte {
+	return c.mapBytes(func(b byte) byte {
 		if isUpper(b) {
 			return b + 0x20
 		}
@@ -66,7 +66,7 @@ func stringLower(c *Call) Value {
 }
 
 func stringUpper(c *Call) Value {
-	return c.change(func(b byte) byte {
+	return c.mapBytes(func(b byte) byte {
 		if isLower(b) {
 			return b - 0x20
 		}
@@ -81,7 +81,7 @@ func stringRep(c *Call) Value {
 	}
 	size := uint64(len(s)) * uint64(n)
 	c.st.mem.charge(int(min(size, uint64(c.st.mem.limit))))
-	return made(longcopy.Repeat(s, n))
+	return unchargedString(longcopy.Repeat(s, n))
 }
 
 func stringByte(c *Call) Value {
@@ -144,9 +144,9 @@ func stringFind(c *Call, find bool) Value {
 		m.level = 0
 		if to := m.match(from, start); to >= 0 {
 			if find {
-				return c.Return(m.all([]Value{Int(from + 1), Int(to)}, false, from, to)...)
+				return c.Return(m.appendCaptures([]Value{Int(from + 1), Int(to)}, false, from, to)...)
 			}
-			return c.Return(m.all(nil, true, from, to)...)
+			return c.Return(m.appendCaptures(nil, true, from, to)...)
 		}
 		if start == 1 {
 			break
@@ -169,7 +169,7 @@ func stringGmatch(c *Call) Value {
 					next++
 				}
 				c.SetBound(2, Int(next))
-				return c.Return(m.all(nil, true, from, to)...)
+				return c.Return(m.appendCaptures(nil, true, from, to)...)
 			}
 		}
 		c.SetBound(2, Int(len(s)+1))
@@ -222,7 +222,7 @@ func (m *matcher) replace(b *Buffer, by Value, from, to int) {
 	switch by.Kind() {
 	case KindFunction:
 		kept := len(c.st.temps)
-		v = c.Invoke(by, m.all(nil, true, from, to)...)
+		v = c.Invoke(by, m.appendCaptures(nil, true, from, to)...)
 		c.st.temps = c.st.temps[:kept]
 	case KindTable:
 		v = c.Index(by, m.capture(0, from, to))

@@ -167,7 +167,7 @@ func (s *sorter) sort(from, to int) {
 		}
 		pivot := s.t.GetInt(middle)
 		s.swap(middle, to-1)
-		i := s.part(from, to, pivot)
+		i := s.partition(from, to, pivot)
 		s.swap(to-1, i)
 		if i-from < to-i {
 			s.sort(from, i-1)
@@ -180,7 +180,7 @@ func (s *sorter) sort(from, to int) {
 }
 
 // partition moves smaller elements to the front, and returns the index where the rest begin.
-func (s *sorter) part(from, to int, pivot Value) int {
+func (s *sorter) partition(from, to int, pivot Value) int {
 	i, j := from, to-1
 	for {
 		for i++; s.before(s.t.GetInt(i), pivot); i++ {

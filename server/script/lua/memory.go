@@ -17,36 +17,36 @@ const (
 //
 // The pass must find everything in use: temporaries are rooted in State.temps, and library buffers counted in held.
 type memory struct {
-	st    *State
-	limit int
-	most  int // limit for the current run; at most limit
-	used  int // upper bound on the reachable bytes
-	piece int // largest single allocation
-	held  int // bytes in library functions' buffers
-	epoch uint32
-	work  []*object
-	sum   int
+	st       *State
+	limit    int
+	runLimit int // limit for the current run; at most limit
+	used     int // upper bound on the reachable bytes
+	maxAlloc int // largest single allocation
+	held     int // bytes in library functions' buffers
+	epoch    uint32
+	work     []*object
+	sum      int
 
 	exhausted bool // a run has run out of memory
 	measured  int  // bytes reachable from pinned values at the last pass of [State.Retained]
 	grown     int  // bytes allocated since that pass
 	largest   int  // size of the largest string or table in the last pass
 
-	retainedPiece int // initial maxAlloc, since a run may use large values pinned by earlier runs
+	retainedMaxAlloc int // initial maxAlloc, since a run may use large values pinned by earlier runs
 }
 
 // charge counts n more bytes, before they are allocated.
 func (m *memory) charge(n int) {
 	m.st.steps -= n / stepBytes
-	m.piece = max(m.piece, n)
-	if m.used += n; m.used > m.most {
+	m.maxAlloc = max(m.maxAlloc, n)
+	if m.used += n; m.used > m.runLimit {
 		m.recount(n)
 	}
 }
 
 // recount measures the reachable memory, and raises an error if n more bytes would exceed 80% of the limit.
 func (m *memory) recount(n int) {
-	if m.most < m.limit {
+	if m.runLimit < m.limit {
 		m.st.Over()
 	}
 	m.used -= n
@@ -63,7 +63,7 @@ func (m *memory) recount(n int) {
 }
 
 func (m *memory) reset() {
-	m.used, m.held, m.piece = 0, 0, m.retainedPiece
+	m.used, m.held, m.maxAlloc = 0, 0, m.retainedMaxAlloc
 	m.work = nil
 }
 
@@ -81,11 +81,11 @@ func (st *State) Retained(limit int) (bytes int, ok bool) {
 		return 0, false
 	}
 	m.grown += m.used
-	m.retainedPiece = m.piece
+	m.retainedMaxAlloc = m.maxAlloc
 	if m.grown > max(m.measured, minGrowth) || len(st.threads) > 0 {
-		st.more, st.temps = forget(st.more), forget(st.temps)
+		st.more, st.temps = resetValues(st.more), resetValues(st.temps)
 		m.measured, m.grown = m.live(), 0
-		m.retainedPiece = m.largest
+		m.retainedMaxAlloc = m.largest
 	}
 	return m.measured + m.grown, m.measured <= limit && len(st.threads) == 0
 }
@@ -95,7 +95,7 @@ func (m *memory) live() int {
 	st := m.st
 	m.epoch = max(m.epoch+1, 1) // new objects have the mark 0
 	m.sum, m.largest = m.held, 0
-	m.reach(&st.globals.object)
+	m.mark(&st.globals.object)
 	m.values(st.more)
 	m.values(st.pins)
 	free, temps := st.free, st.temps
@@ -105,7 +105,7 @@ func (m *memory) live() int {
 		m.values(t.values)
 		m.call(t.first, free)
 		m.values(temps)
-		free, temps = t.turn.free, t.turn.temps
+		free, temps = t.saved.free, t.saved.temps
 	}
 	m.call(st.first, free)
 	m.values(temps)
@@ -130,7 +130,7 @@ func (m *memory) call(c, free *Call) {
 			m.cell(cell)
 		}
 		if c.fn != nil {
-			m.reach(&c.fn.object)
+			m.mark(&c.fn.object)
 		}
 		m.sum += 700
 	}
@@ -145,7 +145,7 @@ func (m *memory) values(vs []Value) {
 
 func (m *memory) value(v Value) {
 	if v.ref != nil && !v.ref.shared {
-		m.reach(v.ref)
+		m.mark(v.ref)
 	}
 }
 
@@ -158,7 +158,7 @@ func (m *memory) cell(c *cell) {
 }
 
 // mark marks o and queues it to be visited.
-func (m *memory) reach(o *object) {
+func (m *memory) mark(o *object) {
 	if o.shared || o.mark == m.epoch {
 		return
 	}
@@ -183,7 +183,7 @@ func (m *memory) visit(o *object) {
 			m.value(t.nodes[i].val)
 		}
 		if t.meta != nil {
-			m.reach(&t.meta.object)
+			m.mark(&t.meta.object)
 		}
 	case KindFunction:
 		fn := v.function()
@@ -193,7 +193,7 @@ func (m *memory) visit(o *object) {
 			m.cell(c)
 		}
 		if fn.env != nil {
-			m.reach(&fn.env.object)
+			m.mark(&fn.env.object)
 		}
 		if fn.proto != nil {
 			m.chunk(fn.proto.chunk)
@@ -201,7 +201,7 @@ func (m *memory) visit(o *object) {
 	case KindUserdata:
 		m.sum += tableBytes
 		if meta := v.userdata().meta; meta != nil {
-			m.reach(&meta.object)
+			m.mark(&meta.object)
 		}
 	case KindThread:
 		v.thread().walk(m)
@@ -219,11 +219,11 @@ func (m *memory) chunk(ch *chunk) {
 // String returns s as a Lua string, charged to this run.
 func (st *State) String(s string) Value {
 	st.mem.charge(textBytes + len(s))
-	return made(s)
+	return unchargedString(s)
 }
 
 // unchargedString returns s as a Lua string. The caller accounts for its memory.
-func made(s string) Value {
+func unchargedString(s string) Value {
 	t := &text{object: object{kind: KindString}, s: s}
 	return Value{ref: &t.object}
 }
@@ -259,5 +259,5 @@ func (st *State) NewTable(array, others int) *Table {
 // Part returns a copy of the substring s, which would otherwise keep its parent alive uncounted.
 func (c *Call) Part(s string) Value {
 	c.st.mem.charge(textBytes + len(s))
-	return made(longcopy.Text(longcopy.View(s)))
+	return unchargedString(longcopy.Text(longcopy.View(s)))
 }

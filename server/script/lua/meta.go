@@ -48,7 +48,7 @@ func (st *State) metatable(v Value) *Table {
 	case KindUserdata:
 		return v.userdata().meta
 	case KindString:
-		return st.textMeta
+		return st.stringMeta
 	}
 	return nil
 }
@@ -62,13 +62,13 @@ func (st *State) metamethod(v Value, event Value) Value {
 }
 
 // callMetamethod calls handler. The call site it passes has a line but no name.
-func (c *Call) react(at *site, handler Value, args ...Value) Value {
+func (c *Call) callMetamethod(at *site, handler Value, args ...Value) Value {
 	st := c.st
 	if st.native++; st.native > maxNative {
 		st.native--
 		c.failAt(at, "C stack overflow")
 	}
-	callee := st.reserve()
+	callee := st.pushFrame()
 	args = callee.r[:copy(callee.r[:], args)]
 	v := callee.enter(c, at.bare(), handler, args)
 	st.free = callee
@@ -94,7 +94,7 @@ func (c *Call) index(v, key Value, at *site) Value {
 			c.failName(at, "index", v)
 		}
 		if handler.ref.kind == KindFunction {
-			return c.react(at, handler, v, key)
+			return c.callMetamethod(at, handler, v, key)
 		}
 		v, at = handler, at.bare()
 	}
@@ -120,7 +120,7 @@ func (c *Call) setIndex(v, key, to Value, at *site) {
 			c.failName(at, "index", v)
 		}
 		if handler.ref.kind == KindFunction {
-			c.react(at, handler, v, key, to)
+			c.callMetamethod(at, handler, v, key, to)
 			return
 		}
 		v, at = handler, at.bare()
@@ -196,7 +196,7 @@ func (c *Call) arith(op operator, a, b Value, at *operands) Value {
 		handler = c.st.metamethod(b, event)
 	}
 	if handler.ref != nil {
-		return c.react(&at.a, handler, a, b)
+		return c.callMetamethod(&at.a, handler, a, b)
 	}
 	if okA {
 		c.failName(&at.b, "perform arithmetic on", b)
@@ -217,7 +217,7 @@ func (c *Call) equal(a, b Value, line int) bool {
 	if handler.ref == nil || !Equal(handler, c.st.metamethod(b, eventEqual)) {
 		return false
 	}
-	return c.react(&site{line: line}, handler, a, b).Truth()
+	return c.callMetamethod(&site{line: line}, handler, a, b).Truth()
 }
 
 func (c *Call) less(a, b Value, line int) bool {
@@ -258,7 +258,7 @@ func (c *Call) compareBy(event, a, b Value, line int) (v, ok bool) {
 	if handler.ref == nil || !Equal(handler, c.st.metamethod(b, event)) {
 		return false, false
 	}
-	return c.react(&site{line: line}, handler, a, b).Truth(), true
+	return c.callMetamethod(&site{line: line}, handler, a, b).Truth(), true
 }
 
 func (c *Call) failCompare(a, b Value, line int) bool {
@@ -300,7 +300,7 @@ func (c *Call) concat(vs []Value, at []site) Value {
 			}
 			c.failName(&at[n-2], "concatenate", a)
 		}
-		vs[n-2] = c.react(&at[n-2], handler, a, b)
+		vs[n-2] = c.callMetamethod(&at[n-2], handler, a, b)
 		vs = vs[:n-1]
 	}
 	return vs[0]
@@ -326,7 +326,7 @@ func (c *Call) join(vs []Value) Value {
 	for _, v := range vs {
 		b = longcopy.Append(b, longcopy.View(v.text().s))
 	}
-	return made(longcopy.Given(b))
+	return unchargedString(longcopy.Given(b))
 }
 
 // numberText formats f as Lua does.
@@ -347,7 +347,7 @@ func (c *Call) length(v Value, at *site) Value {
 	if handler.ref == nil {
 		c.failName(at, "get length of", v)
 	}
-	return c.react(at, handler, v, Nil)
+	return c.callMetamethod(at, handler, v, Nil)
 }
 
 var eventLen = Constant("__len")
@@ -355,7 +355,7 @@ var eventLen = Constant("__len")
 // ToText converts v as tostring() does.
 func (c *Call) ToText(v Value) Value {
 	if handler := c.st.metamethod(v, eventToString); handler.ref != nil {
-		return c.react(nil, handler, v)
+		return c.callMetamethod(nil, handler, v)
 	}
 	if v.Kind() == KindString {
 		return v

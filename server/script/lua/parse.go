@@ -4,11 +4,11 @@ import "fmt"
 
 // Parser limits. Except for maxNesting, they match PUC-Rio Lua.
 const (
-	maxLevels  = 200 // nested blocks and expressions
-	maxLocals  = 200
-	maxUps     = 60
-	maxNesting = 3000 // fields and operators in a chain, such as a.b.c
-	callDepth  = 3    // weight of a call toward maxNesting
+	maxLevels   = 200 // nested blocks and expressions
+	maxLocals   = 200
+	maxUpvalues = 60
+	maxNesting  = 3000 // fields and operators in a chain, such as a.b.c
+	callDepth   = 3    // weight of a call toward maxNesting
 )
 
 // parser is a recursive descent parser that also resolves variable names.
@@ -21,7 +21,7 @@ type parser struct {
 }
 
 func parse(src string, ch *chunk, check func()) (fn *function, err error) {
-	p := &parser{lexer: lexer{src: src, line: 1, chunk: ch, ahead: lexeme{token: tokenEnded}}, constants: map[string]Value{}, check: check}
+	p := &parser{lexer: lexer{src: src, line: 1, chunk: ch, ahead: lexeme{token: tokenEOF}}, constants: map[string]Value{}, check: check}
 	defer func() {
 		if r := recover(); r != nil {
 			text, ok := r.(syntaxError)
@@ -31,10 +31,10 @@ func parse(src string, ch *chunk, check func()) (fn *function, err error) {
 			err = &Error{Value: Constant(string(text))}
 		}
 	}()
-	p.fn = &function{dots: true}
+	p.fn = &function{vararg: true}
 	p.advance()
 	p.fn.body = p.block()
-	p.expect(tokenEnded)
+	p.expect(tokenEOF)
 	return p.fn, nil
 }
 
@@ -56,8 +56,8 @@ func (p *parser) limit(n, most int, what string) {
 }
 
 // accept consumes the current token if it is t.
-func (p *parser) skip(t token) bool {
-	if p.now.token != t {
+func (p *parser) accept(t token) bool {
+	if p.cur.token != t {
 		return false
 	}
 	p.advance()
@@ -65,7 +65,7 @@ func (p *parser) skip(t token) bool {
 }
 
 func (p *parser) expect(t token) {
-	if p.now.token != t {
+	if p.cur.token != t {
 		p.fail("'%s' expected", t)
 	}
 }
@@ -77,7 +77,7 @@ func (p *parser) take(t token) {
 
 // close consumes t, which must close the token opening from the given line.
 func (p *parser) close(t, opening token, line int) {
-	if p.skip(t) {
+	if p.accept(t) {
 		return
 	}
 	if line == p.line {
@@ -88,7 +88,7 @@ func (p *parser) close(t, opening token, line int) {
 
 func (p *parser) name() string {
 	p.expect(tokenName)
-	name := p.now.text
+	name := p.cur.text
 	p.advance()
 	return name
 }
@@ -97,20 +97,20 @@ func (p *parser) name() string {
 func (p *parser) declare(names ...string) (vars []*variable) {
 	reg := 0
 	if n := len(p.fn.active); n > 0 {
-		reg = p.fn.active[n-1].after()
+		reg = p.fn.active[n-1].nextReg()
 	}
 	for _, name := range names {
 		v := &variable{name: name, reg: reg}
 		vars = append(vars, v)
 		p.fn.active = append(p.fn.active, v)
-		reg = v.after()
+		reg = v.nextReg()
 	}
 	p.fn.regs = max(p.fn.regs, reg)
 	return vars
 }
 
 // checkLocals fails if n more variables would exceed maxLocals.
-func (p *parser) room(n int) { p.limit(len(p.fn.active)+n, maxLocals, "local variables") }
+func (p *parser) checkLocals(n int) { p.limit(len(p.fn.active)+n, maxLocals, "local variables") }
 
 // block parses statements in a new scope.
 func (p *parser) block() []*stat {
@@ -123,15 +123,15 @@ func (p *parser) block() []*stat {
 func (p *parser) statements() (body []*stat) {
 	p.enter()
 	for last := false; !last; {
-		switch p.now.token {
-		case tokenElse, tokenElseif, tokenEnd, tokenUntil, tokenEnded:
+		switch p.cur.token {
+		case tokenElse, tokenElseif, tokenEnd, tokenUntil, tokenEOF:
 			p.levels--
 			return body
 		}
 		var s *stat
 		s, last = p.statement()
 		body = append(body, s)
-		p.skip(';')
+		p.accept(';')
 	}
 	p.levels--
 	return body
@@ -141,7 +141,7 @@ func (p *parser) statements() (body []*stat) {
 func (p *parser) statement() (s *stat, last bool) {
 	p.check()
 	line := p.line
-	switch p.now.token {
+	switch p.cur.token {
 	case tokenIf:
 		return p.ifStatement(line), false
 	case tokenWhile:
@@ -170,9 +170,9 @@ func (p *parser) statement() (s *stat, last bool) {
 		return p.functionStatement(line), false
 	case tokenLocal:
 		p.advance()
-		if p.skip(tokenFunction) {
+		if p.accept(tokenFunction) {
 			name := p.name()
-			p.room(1)
+			p.checkLocals(1)
 			s = &stat{kind: statLocalFunction, line: line, vars: p.declare(name)}
 			s.exprs = []*expr{p.function(false, p.line)}
 			return s, false
@@ -181,15 +181,15 @@ func (p *parser) statement() (s *stat, last bool) {
 	case tokenReturn:
 		p.advance()
 		s = &stat{kind: statReturn, line: line}
-		switch p.now.token {
-		case tokenElse, tokenElseif, tokenEnd, tokenUntil, tokenEnded, ';':
+		switch p.cur.token {
+		case tokenElse, tokenElseif, tokenEnd, tokenUntil, tokenEOF, ';':
 		default:
 			s.exprs = p.exprs()
 		}
 		return s, true
 	case tokenBreak:
 		p.advance()
-		if p.fn.blocks == 0 {
+		if p.fn.loopDepth == 0 {
 			p.fail("no loop to break")
 		}
 		return &stat{kind: statBreak, line: line}, true
@@ -199,21 +199,21 @@ func (p *parser) statement() (s *stat, last bool) {
 
 // loop reads the body of a loop, in which break is allowed.
 func (p *parser) loop(body func() []*stat) []*stat {
-	p.fn.blocks++
+	p.fn.loopDepth++
 	b := body()
-	p.fn.blocks--
+	p.fn.loopDepth--
 	return b
 }
 
 func (p *parser) ifStatement(line int) *stat {
 	s := &stat{kind: statIf, line: line}
-	for first := true; first || p.now.token == tokenElseif; first = false {
+	for first := true; first || p.cur.token == tokenElseif; first = false {
 		p.advance()
 		s.conds = append(s.conds, p.expr())
 		p.take(tokenThen)
 		s.blocks = append(s.blocks, p.block())
 	}
-	if p.skip(tokenElse) {
+	if p.accept(tokenElse) {
 		s.blocks = append(s.blocks, p.block())
 	}
 	p.close(tokenEnd, tokenIf, line)
@@ -225,22 +225,22 @@ func (p *parser) forStatement(line int) *stat {
 	names := []string{p.name()}
 	outer := len(p.fn.active)
 	s := &stat{kind: statForIn, line: line}
-	switch p.now.token {
+	switch p.cur.token {
 	case '=':
 		s.kind = statFor
-		p.room(4)
+		p.checkLocals(4)
 		p.advance()
 		s.exprs = []*expr{p.expr()}
 		p.take(',')
 		s.exprs = append(s.exprs, p.expr())
-		if p.skip(',') {
+		if p.accept(',') {
 			s.exprs = append(s.exprs, p.expr())
 		}
 	case ',', tokenIn:
-		for p.skip(',') {
+		for p.accept(',') {
 			names = append(names, p.name())
 		}
-		p.room(3 + len(names))
+		p.checkLocals(3 + len(names))
 		p.take(tokenIn)
 		s.line = p.line
 		s.exprs = p.exprs()
@@ -263,8 +263,8 @@ func (p *parser) functionStatement(line int) *stat {
 	p.advance()
 	target := p.variable()
 	method := false
-	for p.now.token == '.' || p.now.token == ':' {
-		method = p.now.token == ':'
+	for p.cur.token == '.' || p.cur.token == ':' {
+		method = p.cur.token == ':'
 		p.advance()
 		target = p.field(target)
 		if method {
@@ -276,13 +276,13 @@ func (p *parser) functionStatement(line int) *stat {
 
 func (p *parser) localStatement(line int) *stat {
 	names := []string{p.name()}
-	for p.skip(',') {
-		p.room(len(names) + 1)
+	for p.accept(',') {
+		p.checkLocals(len(names) + 1)
 		names = append(names, p.name())
 	}
-	p.room(len(names))
+	p.checkLocals(len(names))
 	s := &stat{kind: statLocal, line: line}
-	if p.skip('=') {
+	if p.accept('=') {
 		s.exprs = p.exprs()
 	}
 	s.vars = p.declare(names...)
@@ -297,11 +297,11 @@ func (p *parser) expressionStatement(line int) *stat {
 	}
 	s := &stat{kind: statAssign, line: line}
 	for {
-		if e.paren || e.kind != exprLocal && e.kind != exprUp && e.kind != exprGlobal && e.kind != exprIndex {
+		if e.paren || e.kind != exprLocal && e.kind != exprUpvalue && e.kind != exprGlobal && e.kind != exprIndex {
 			p.fail("syntax error")
 		}
 		s.targets = append(s.targets, e)
-		if !p.skip(',') {
+		if !p.accept(',') {
 			break
 		}
 		e = p.suffixed()

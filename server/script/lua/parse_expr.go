@@ -20,7 +20,7 @@ func (p *parser) constant(s string) Value {
 		return v
 	}
 	if p.chunk.size > 0 { // in code from load, the string may outlive the chunk, so it must be counted
-		v = made(strings.Clone(s))
+		v = unchargedString(strings.Clone(s))
 	} else {
 		v = Constant(s)
 	}
@@ -29,7 +29,7 @@ func (p *parser) constant(s string) Value {
 }
 
 // finishExpr sets e's line and nesting depth, and enforces maxNesting.
-func (p *parser) made(e *expr, inner ...*expr) *expr {
+func (p *parser) finishExpr(e *expr, inner ...*expr) *expr {
 	if e.line == 0 {
 		e.line = p.last
 	}
@@ -53,7 +53,7 @@ func (p *parser) expr() *expr { return p.binary(0) }
 
 func (p *parser) exprs() []*expr {
 	list := []*expr{p.expr()}
-	for p.skip(',') {
+	for p.accept(',') {
 		list = append(list, p.expr())
 	}
 	return list
@@ -63,16 +63,16 @@ func (p *parser) exprs() []*expr {
 func (p *parser) binary(limit int) *expr {
 	p.enter()
 	var e *expr
-	switch p.now.token {
+	switch p.cur.token {
 	case tokenNot, '-', '#':
-		t := p.now.token
+		t := p.cur.token
 		p.advance()
 		e = p.unary(t, p.binary(unaryPriority))
 	default:
 		e = p.simple()
 	}
 	for {
-		t := p.now.token
+		t := p.cur.token
 		priority, ok := priorities[t]
 		if !ok || priority[0] <= limit {
 			break
@@ -87,13 +87,13 @@ func (p *parser) binary(limit int) *expr {
 func (p *parser) unary(t token, a *expr) *expr {
 	switch {
 	case t == tokenNot:
-		return p.made(&expr{kind: exprNot, a: a}, a)
+		return p.finishExpr(&expr{kind: exprNot, a: a}, a)
 	case t == '#':
-		return p.made(&expr{kind: exprLen, a: a}, a)
+		return p.finishExpr(&expr{kind: exprLen, a: a}, a)
 	case a.kind == exprConst && a.v.IsNumber():
-		return p.made(&expr{kind: exprConst, v: Number(-a.v.num)})
+		return p.finishExpr(&expr{kind: exprConst, v: Number(-a.v.num)})
 	}
-	return p.made(&expr{kind: exprArith, op: opMinus, a: a}, a)
+	return p.finishExpr(&expr{kind: exprArith, op: opMinus, a: a}, a)
 }
 
 // join builds a binary expression, folding constants.
@@ -129,20 +129,20 @@ func (p *parser) join(t token, a, b *expr) *expr {
 		e.kind, e.op = exprArith, operators[t]
 		if a.kind == exprConst && b.kind == exprConst && a.v.IsNumber() && b.v.IsNumber() {
 			if f := compute(e.op, a.v.num, b.v.num); f == f && (b.v.num != 0 || e.op != opDiv && e.op != opMod) {
-				return p.made(&expr{kind: exprConst, v: Number(f)})
+				return p.finishExpr(&expr{kind: exprConst, v: Number(f)})
 			}
 		}
 	}
-	return p.made(e, a, b)
+	return p.finishExpr(e, a, b)
 }
 
 func (p *parser) simple() *expr {
 	var e *expr
-	switch p.now.token {
+	switch p.cur.token {
 	case tokenNumber:
-		e = &expr{kind: exprConst, v: Number(p.now.num)}
+		e = &expr{kind: exprConst, v: Number(p.cur.num)}
 	case tokenString:
-		e = &expr{kind: exprConst, v: p.constant(p.now.text)}
+		e = &expr{kind: exprConst, v: p.constant(p.cur.text)}
 	case tokenNil:
 		e = &expr{kind: exprConst}
 	case tokenTrue:
@@ -150,11 +150,11 @@ func (p *parser) simple() *expr {
 	case tokenFalse:
 		e = &expr{kind: exprConst, v: False}
 	case tokenDots:
-		if !p.fn.dots {
+		if !p.fn.vararg {
 			p.fail("cannot use '...' outside a vararg function")
 		}
 		p.fn.argTable = nil
-		e = &expr{kind: exprDots}
+		e = &expr{kind: exprVararg}
 	case '{':
 		return p.table()
 	case tokenFunction:
@@ -165,13 +165,13 @@ func (p *parser) simple() *expr {
 		return p.suffixed()
 	}
 	p.advance()
-	return p.made(e)
+	return p.finishExpr(e)
 }
 
 // suffixed reads a name or an expression in parentheses, with the fields and calls that follow.
 func (p *parser) suffixed() *expr {
 	var e *expr
-	switch line := p.line; p.now.token {
+	switch line := p.line; p.cur.token {
 	case '(':
 		p.advance()
 		e = p.expr()
@@ -186,7 +186,7 @@ func (p *parser) suffixed() *expr {
 		p.fail("unexpected symbol")
 	}
 	for {
-		switch p.now.token {
+		switch p.cur.token {
 		case '.':
 			p.advance()
 			e = p.field(e)
@@ -194,7 +194,7 @@ func (p *parser) suffixed() *expr {
 			p.advance()
 			key := p.expr()
 			p.take(']')
-			e = p.made(&expr{kind: exprIndex, a: e, b: key}, e, key)
+			e = p.finishExpr(&expr{kind: exprIndex, a: e, b: key}, e, key)
 		case ':':
 			p.advance()
 			method := &expr{kind: exprMethod, a: e, v: p.constant(p.name())}
@@ -209,27 +209,27 @@ func (p *parser) suffixed() *expr {
 
 // single truncates a multi-valued expression to one value.
 func (p *parser) single(e *expr) *expr {
-	if e.many() {
-		return p.made(&expr{kind: exprOne, a: e}, e)
+	if e.multiValued() {
+		return p.finishExpr(&expr{kind: exprOne, a: e}, e)
 	}
 	return e
 }
 
 func (p *parser) field(e *expr) *expr {
 	key := &expr{kind: exprConst, v: p.constant(p.name())}
-	return p.made(&expr{kind: exprIndex, a: e, b: key}, e)
+	return p.finishExpr(&expr{kind: exprIndex, a: e, b: key}, e)
 }
 
 // call reads the arguments of a call.
 func (p *parser) call(e *expr) *expr {
 	e.line = p.line
-	switch p.now.token {
+	switch p.cur.token {
 	case '(':
 		if p.line != p.last {
 			p.fail("ambiguous syntax (function call x new statement)")
 		}
 		p.advance()
-		if p.now.token != ')' {
+		if p.cur.token != ')' {
 			e.list = p.exprs()
 		}
 		p.close(')', '(', e.line)
@@ -240,31 +240,31 @@ func (p *parser) call(e *expr) *expr {
 	default:
 		p.fail("function arguments expected")
 	}
-	return p.made(e, append([]*expr{e.a}, e.list...)...)
+	return p.finishExpr(e, append([]*expr{e.a}, e.list...)...)
 }
 
 func (p *parser) table() *expr {
 	e, line := &expr{kind: exprTable}, p.line
 	p.take('{')
-	for p.now.token != '}' {
+	for p.cur.token != '}' {
 		var key *expr
 		switch {
-		case p.now.token == tokenName && p.peek() == '=':
+		case p.cur.token == tokenName && p.peek() == '=':
 			key = &expr{kind: exprConst, v: p.constant(p.name())}
 			p.advance()
-		case p.now.token == '[':
+		case p.cur.token == '[':
 			p.advance()
 			key = p.expr()
 			p.take(']')
 			p.take('=')
 		}
 		e.keys, e.list = append(e.keys, key), append(e.list, p.expr())
-		if !p.skip(',') && !p.skip(';') {
+		if !p.accept(',') && !p.accept(';') {
 			break
 		}
 	}
 	p.close('}', '{', line)
-	return p.made(e, append(e.keys, e.list...)...)
+	return p.finishExpr(e, append(e.keys, e.list...)...)
 }
 
 // function reads the parameters and the body of a function.
@@ -275,45 +275,45 @@ func (p *parser) function(method bool, line int) *expr {
 	if method {
 		fn.params = p.declare("self")
 	}
-	for p.now.token != ')' {
-		if p.now.token == tokenDots {
+	for p.cur.token != ')' {
+		if p.cur.token == tokenDots {
 			p.advance()
-			fn.dots = true
+			fn.vararg = true
 			break
 		}
-		if p.now.token != tokenName {
+		if p.cur.token != tokenName {
 			p.fail("<name> or '...' expected")
 		}
-		p.room(1)
+		p.checkLocals(1)
 		fn.params = append(fn.params, p.declare(p.name())...)
-		if !p.skip(',') {
+		if !p.accept(',') {
 			break
 		}
-		if p.now.token == ')' {
+		if p.cur.token == ')' {
 			p.fail("<name> or '...' expected")
 		}
 	}
-	if fn.dots {
-		p.room(1)
+	if fn.vararg {
+		p.checkLocals(1)
 		fn.argTable = p.declare("arg")[0]
 	}
 	p.take(')')
 	fn.body = p.block()
 	p.close(tokenEnd, tokenFunction, line)
 	p.fn = fn.outer
-	return p.made(&expr{kind: exprFunction, fn: fn})
+	return p.finishExpr(&expr{kind: exprFunction, fn: fn})
 }
 
 // variable parses a name and resolves it to a local, upvalue or global.
 func (p *parser) variable() *expr {
 	name := p.name()
 	if v := p.fn.find(name); v != nil {
-		return p.made(&expr{kind: exprLocal, local: v})
+		return p.finishExpr(&expr{kind: exprLocal, local: v})
 	}
-	if i, v := p.outer(p.fn, name); v != nil {
-		return p.made(&expr{kind: exprUp, up: i, local: v})
+	if i, v := p.findUpvalue(p.fn, name); v != nil {
+		return p.finishExpr(&expr{kind: exprUpvalue, up: i, local: v})
 	}
-	return p.made(&expr{kind: exprGlobal, v: p.constant(name)})
+	return p.finishExpr(&expr{kind: exprGlobal, v: p.constant(name)})
 }
 
 // find returns the local variable of that name that was declared last.
@@ -327,23 +327,23 @@ func (fn *function) find(name string) *variable {
 }
 
 // findUpvalue resolves name in the enclosing functions, and returns its index in fn.upvalues, adding it if needed.
-func (p *parser) outer(fn *function, name string) (int, *variable) {
+func (p *parser) findUpvalue(fn *function, name string) (int, *variable) {
 	if fn.outer == nil {
 		return 0, nil
 	}
 	from, v := -1, fn.outer.find(name)
 	if v == nil {
-		if from, v = p.outer(fn.outer, name); v == nil {
+		if from, v = p.findUpvalue(fn.outer, name); v == nil {
 			return 0, nil
 		}
 	}
 	v.shared = true
-	for i, u := range fn.ups {
+	for i, u := range fn.upvalues {
 		if u.v == v {
 			return i, v
 		}
 	}
-	fn.ups = append(fn.ups, up{v: v, outer: from})
-	p.limit(len(fn.ups), maxUps, "upvalues")
-	return len(fn.ups) - 1, v
+	fn.upvalues = append(fn.upvalues, upvalue{v: v, outer: from})
+	p.limit(len(fn.upvalues), maxUpvalues, "upvalues")
+	return len(fn.upvalues) - 1, v
 }

@@ -36,10 +36,10 @@ func (m *matcher) patByte(p int) byte {
 	return 0
 }
 
-func (m *matcher) step() { m.look(1) }
+func (m *matcher) step() { m.addSteps(1) }
 
 // addSteps counts n examined bytes, and periodically checks for a stop or timeout.
-func (m *matcher) look(n int) {
+func (m *matcher) addSteps(n int) {
 	if m.steps += n; m.steps >= stepsBetweenChecks {
 		m.steps = 0
 		m.c.Look()
@@ -47,7 +47,7 @@ func (m *matcher) look(n int) {
 }
 
 // classEnd returns the end of the character class at p: a literal, a %-escape or a [set].
-func (m *matcher) item(p int) int {
+func (m *matcher) classEnd(p int) int {
 	switch m.pat[p] {
 	case '%':
 		if p+1 == len(m.pat) {
@@ -133,7 +133,7 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 }
 
 // singleMatch reports whether src[s] matches the class pat[p:end].
-func (m *matcher) one(s, p, end int) bool {
+func (m *matcher) singleMatch(s, p, end int) bool {
 	m.step()
 	if s >= len(m.src) {
 		return false
@@ -180,47 +180,47 @@ func (m *matcher) match(s, p int) int {
 			if p += 2; m.patByte(p) != '[' {
 				m.c.Errorf("missing '[' after '%%f' in pattern")
 			}
-			end := m.item(p)
+			end := m.classEnd(p)
 			if m.inSet(m.srcByte(s-1), p, end) || !m.inSet(m.srcByte(s), p, end) {
 				return -1
 			}
 			p = end
 			continue
 		case m.pat[p] == '%' && isDigit(next):
-			if s = m.again(s, next); s < 0 {
+			if s = m.matchBackref(s, next); s < 0 {
 				return -1
 			}
 			p += 2
 			continue
 		}
-		end := m.item(p)
+		end := m.classEnd(p)
 		switch m.patByte(end) {
 		case '?':
-			if m.one(s, p, end) {
+			if m.singleMatch(s, p, end) {
 				if to := m.match(s+1, end+1); to >= 0 {
 					return to
 				}
 			}
 			p = end + 1
 		case '*':
-			return m.most(s, p, end)
+			return m.maxExpand(s, p, end)
 		case '+':
-			if !m.one(s, p, end) {
+			if !m.singleMatch(s, p, end) {
 				return -1
 			}
-			return m.most(s+1, p, end)
+			return m.maxExpand(s+1, p, end)
 		case '-':
 			for {
 				if to := m.match(s, end+1); to >= 0 {
 					return to
 				}
-				if !m.one(s, p, end) {
+				if !m.singleMatch(s, p, end) {
 					return -1
 				}
 				s++
 			}
 		default:
-			if !m.one(s, p, end) {
+			if !m.singleMatch(s, p, end) {
 				return -1
 			}
 			s, p = s+1, end
@@ -238,9 +238,9 @@ func (m *matcher) srcByte(s int) byte {
 }
 
 // maxExpand repeats the class pat[p:end] greedily, backtracking until the rest of the pattern matches.
-func (m *matcher) most(s, p, end int) int {
+func (m *matcher) maxExpand(s, p, end int) int {
 	n := 0
-	for m.one(s+n, p, end) {
+	for m.singleMatch(s+n, p, end) {
 		n++
 	}
 	for ; n >= 0; n-- {
@@ -303,7 +303,7 @@ func (m *matcher) balance(s, p int) int {
 }
 
 // matchBackref matches a back-reference such as %1.
-func (m *matcher) again(s int, digit byte) int {
+func (m *matcher) matchBackref(s int, digit byte) int {
 	i := int(digit) - '1'
 	if i < 0 || i >= m.level || m.captures[i].len == unfinished {
 		m.c.Errorf("invalid capture index")
@@ -315,7 +315,7 @@ func (m *matcher) again(s int, digit byte) int {
 	if n > len(m.src)-s {
 		return -1
 	}
-	m.look(n)
+	m.addSteps(n)
 	if from := m.captures[i].from; m.src[s:s+n] == m.src[from:from+n] {
 		return s + n
 	}
@@ -342,7 +342,7 @@ func (m *matcher) capture(i, s, end int) Value {
 }
 
 // appendCaptures appends the captures to vs. If there are none and whole is set, it appends the whole match.
-func (m *matcher) all(vs []Value, whole bool, s, end int) []Value {
+func (m *matcher) appendCaptures(vs []Value, whole bool, s, end int) []Value {
 	n := m.level
 	if n == 0 && whole {
 		n = 1

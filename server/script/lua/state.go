@@ -26,27 +26,27 @@ type State struct {
 	// Host is for the embedder's use. Library functions reach it through [Call.State].
 	Host any
 
-	mem      memory
-	globals  *Table
-	textMeta *Table
-	root     Call    // the host's frame
-	first    *Call   // head of the main thread's list of reusable frames
-	free     *Call   // first unused frame
-	current  *thread // nil outside coroutines
-	threads  map[*thread]struct{}
+	mem        memory
+	globals    *Table
+	stringMeta *Table
+	root       Call    // the host's frame
+	first      *Call   // head of the main thread's list of reusable frames
+	free       *Call   // first unused frame
+	current    *thread // nil outside coroutines
+	threads    map[*thread]struct{}
 
 	n     int     // how many values the last call returned
 	more  []Value // those values except the first; valid until the next call
 	temps []Value // stack of temporaries, which memory accounting must see
 
-	main    Function // reused by NewMain
-	pins    []Value  // values that outlive runs
-	own     Table    // restored by Clean
-	weight  int      // total weight of the active frames
-	room    int
-	depth   int // nesting of Lua calls
-	native  int // nesting of calls from Go into Lua
-	resumes int // nesting of coroutine resumes
+	main           Function // reused by NewMain
+	pins           []Value  // values that outlive runs
+	initialGlobals Table    // restored by Clean
+	weight         int      // total weight of the active frames
+	weightLimit    int
+	depth          int // nesting of Lua calls
+	native         int // nesting of calls from Go into Lua
+	resumes        int // nesting of coroutine resumes
 
 	random  random
 	stopped atomic.Pointer[string] // the reason passed to Stop
@@ -60,18 +60,18 @@ type State struct {
 type Call struct {
 	Args []Value // a library function's arguments, or a Lua function's varargs
 
-	r     [registers]Value
-	cells []*cell // locals that are captured or do not fit in r
-	fn    *Function
-	st    *State
-	up    *Call // the calling frame
-	next  *Call
-	site  *site // call site in parent; nil if that is a library function
-	out   Value // first return value
-	tail  *Call // pending tail call
-	tails int32 // number of frames replaced by tail calls
-	many  bool  // the library function has set State.n itself
-	used  bool
+	r      [registers]Value
+	cells  []*cell // locals that are captured or do not fit in r
+	fn     *Function
+	st     *State
+	parent *Call // the calling frame
+	next   *Call
+	site   *site // call site in parent; nil if that is a library function
+	out    Value // first return value
+	tail   *Call // pending tail call
+	tails  int32 // number of frames replaced by tail calls
+	many   bool  // the library function has set State.n itself
+	used   bool
 }
 
 // cell is a boxed local variable, which closures can share and which can outlive its frame.
@@ -111,11 +111,11 @@ func (at *site) bare() *site {
 
 // NewState makes a State. A run may use limit bytes of memory.
 func (w *World) NewState(limit int) *State {
-	st := &State{textMeta: w.textMeta, threads: map[*thread]struct{}{}, room: maxWeight}
+	st := &State{stringMeta: w.stringMeta, threads: map[*thread]struct{}{}, weightLimit: maxWeight}
 	st.globals = &Table{object: object{kind: KindTable}, readonly: true, meta: w.Globals.meta}
 	st.globals.nodes, st.globals.free = slices.Clone(w.Globals.nodes), w.Globals.free
 	st.SetGlobal(textG, st.globals.Value())
-	st.mem.st, st.mem.limit, st.mem.most = st, limit, limit
+	st.mem.st, st.mem.limit, st.mem.runLimit = st, limit, limit
 	st.first = &Call{st: st}
 	st.free, st.root.st = st.first, st
 	return st
@@ -129,7 +129,7 @@ var textG = Constant("_G")
 // SetGlobal sets a global variable. Scripts themselves cannot.
 func (st *State) SetGlobal(name, v Value) {
 	*st.globals.slot(nil, name) = v
-	st.own = *st.globals
+	st.initialGlobals = *st.globals
 }
 
 // Enter switches to the globals of w for the current run.
@@ -149,23 +149,23 @@ func (st *State) Ready(budget time.Duration, memory int) {
 	if st.stopped.Load() != nil {
 		st.stopped.Store(nil)
 	}
-	st.mem.most = st.mem.limit
-	if st.budget, st.steps = budget, stepsBetweenTurns; budget > 0 {
-		st.began, st.steps = time.Now(), stepsBetweenLooks
+	st.mem.runLimit = st.mem.limit
+	if st.budget, st.steps = budget, stepsPerYield; budget > 0 {
+		st.began, st.steps = time.Now(), stepsPerClockCheck
 	}
 	if memory > 0 {
-		st.mem.most = min(memory, st.mem.limit)
+		st.mem.runLimit = min(memory, st.mem.limit)
 	}
 }
 
 const (
 	// A step is a loop iteration, a call, or stepBytes of allocation.
-	stepsBetweenLooks = 256
+	stepsPerClockCheck = 256
 	// bytesPerClockCheck makes checks more frequent when values are large, since any step may scan the largest.
-	bytesBetweenLooks = 256 << 10
+	bytesPerClockCheck = 256 << 10
 	// stepsPerYield paces Gosched in runs without a budget. Go's own preemption would stall event loops for 10 ms.
-	stepsBetweenTurns = 4096
-	stepBytes         = 256
+	stepsPerYield = 4096
+	stepBytes     = 256
 )
 
 // Globals returns the table of global variables.
@@ -183,21 +183,21 @@ func (st *State) Clean() {
 	for c := st.first; c != nil && c.used; c = c.next {
 		clear(c.r[:])
 		clear(c.cells[:cap(c.cells)])
-		c.Args, c.fn, c.up, c.site, c.out, c.tail, c.used = nil, nil, nil, nil, Nil, nil, false
+		c.Args, c.fn, c.parent, c.site, c.out, c.tail, c.used = nil, nil, nil, nil, Nil, nil, false
 		if kept++; kept == idleCalls {
 			c.next = nil
 		}
 	}
 	st.free = st.first
-	st.more, st.temps = forget(st.more), forget(st.temps)
+	st.more, st.temps = resetValues(st.more), resetValues(st.temps)
 	st.main, st.random.seeded = Function{}, false
-	*st.globals = st.own
-	st.n, st.weight, st.room, st.depth, st.native, st.resumes = 0, 0, maxWeight, 0, 0, 0
+	*st.globals = st.initialGlobals
+	st.n, st.weight, st.weightLimit, st.depth, st.native, st.resumes = 0, 0, maxWeight, 0, 0, 0
 	st.mem.reset()
 }
 
 // resetValues empties s, keeping its capacity if that is small.
-func forget(s []Value) []Value {
+func resetValues(s []Value) []Value {
 	if cap(s) > 1024 {
 		return nil
 	}
@@ -207,7 +207,7 @@ func forget(s []Value) []Value {
 }
 
 // pushFrame returns the next free frame. The caller pops it by setting st.free back to it.
-func (st *State) reserve() *Call {
+func (st *State) pushFrame() *Call {
 	c := st.free
 	if c.next == nil {
 		c.next = &Call{st: st}
@@ -223,24 +223,24 @@ func (o *object) id() uintptr { return uintptr(unsafe.Pointer(o)) >> 4 }
 // check ends the run if it was stopped, or has used up its budget. All loops and calls call it.
 func (st *State) check() {
 	if st.steps--; st.steps < 0 || st.stopped.Load() != nil {
-		st.look()
+		st.checkSlow()
 	}
 }
 
 // checkSlow is the slow path of check. Scripts cannot catch the errors it raises.
-func (st *State) look() {
+func (st *State) checkSlow() {
 	if why := st.stopped.Load(); why != nil {
 		panic(&Error{Value: Constant(*why), Stopped: true})
 	}
 	if st.budget == 0 {
 		runtime.Gosched()
-		st.steps = stepsBetweenTurns
+		st.steps = stepsPerYield
 		return
 	}
 	if time.Since(st.began) > st.budget {
 		st.Over()
 	}
-	st.steps = min(stepsBetweenLooks, bytesBetweenLooks/(st.mem.piece+1))
+	st.steps = min(stepsPerClockCheck, bytesPerClockCheck/(st.mem.maxAlloc+1))
 }
 
 // Over aborts the current run as if it had exceeded its budget.
@@ -252,7 +252,7 @@ func (st *State) Over() {
 func (c *Call) Check() { c.st.check() }
 
 // Look is like Check, but reads the clock immediately instead of counting a step.
-func (c *Call) Look() { c.st.look() }
+func (c *Call) Look() { c.st.checkSlow() }
 
 // State returns the State that runs the call.
 func (c *Call) State() *State { return c.st }

@@ -49,7 +49,7 @@ func (t *Table) find(key Value) *Value {
 	if len(t.nodes) == 0 {
 		return nil
 	}
-	for i := t.place(key); ; i += int(t.nodes[i].next) {
+	for i := t.mainPosition(key); ; i += int(t.nodes[i].next) {
 		n := &t.nodes[i]
 		if Equal(n.key, key) {
 			return &n.val
@@ -68,7 +68,7 @@ func (t *Table) findInt(i int) *Value {
 		return nil
 	}
 	f := float64(i)
-	for i := t.placeNumber(f); ; i += int(t.nodes[i].next) {
+	for i := t.numberPosition(f); ; i += int(t.nodes[i].next) {
 		n := &t.nodes[i]
 		if n.key.ref == &numberTag && n.key.num == f {
 			return &n.val
@@ -83,7 +83,7 @@ func (t *Table) findText(key *text) *Value {
 	if len(t.nodes) == 0 {
 		return nil
 	}
-	hash := key.sum()
+	hash := key.hashCode()
 	for i := int(hash) & (len(t.nodes) - 1); ; i += int(t.nodes[i].next) {
 		n := &t.nodes[i]
 		if n.key.ref == &key.object {
@@ -125,30 +125,30 @@ func (t *Table) GetStr(key Value) Value {
 }
 
 // mainPosition returns the index at which key's chain starts.
-func (t *Table) place(key Value) int {
+func (t *Table) mainPosition(key Value) int {
 	switch key.ref.kind {
 	case KindNumber:
-		return t.placeNumber(key.num)
+		return t.numberPosition(key.num)
 	case KindString:
-		return int(key.text().sum()) & (len(t.nodes) - 1)
+		return int(key.text().hashCode()) & (len(t.nodes) - 1)
 	case KindBool:
 		if key.ref == &trueTag {
 			return 1 & (len(t.nodes) - 1)
 		}
 		return 0
 	}
-	return int(uint32(key.ref.id()) % t.odd())
+	return int(uint32(key.ref.id()) % t.modulus())
 }
 
 // modulus returns the largest odd number up to len(t.nodes), so that a remainder depends on all bits of a hash.
-func (t *Table) odd() uint32 { return uint32(len(t.nodes)-1) | 1 }
+func (t *Table) modulus() uint32 { return uint32(len(t.nodes)-1) | 1 }
 
-func (t *Table) placeNumber(f float64) int {
+func (t *Table) numberPosition(f float64) int {
 	if f == 0 {
 		return 0
 	}
 	b := math.Float64bits(f)
-	return int((uint32(b) + uint32(b>>32)) % t.odd())
+	return int((uint32(b) + uint32(b>>32)) % t.modulus())
 }
 
 // slot returns a pointer to key's value, inserting key (not nil or NaN) if needed. m may be nil for shared tables.
@@ -165,19 +165,19 @@ func (t *Table) insert(m *memory, key Value) *Value {
 		t.rehash(m, key)
 		return t.slot(m, key)
 	}
-	at := t.place(key)
+	at := t.mainPosition(key)
 	if n := &t.nodes[at]; n.val.ref != nil {
 		free := t.takeFree()
 		if free < 0 {
 			t.rehash(m, key)
 			return t.slot(m, key)
 		}
-		if home := t.place(n.key); home != at {
+		if prev := t.mainPosition(n.key); prev != at {
 			// The colliding node is not in its main position, so move it and give its position to the new key.
-			for home+int(t.nodes[home].next) != at {
-				home += int(t.nodes[home].next)
+			for prev+int(t.nodes[prev].next) != at {
+				prev += int(t.nodes[prev].next)
 			}
-			t.nodes[home].next = int32(free - home)
+			t.nodes[prev].next = int32(free - prev)
 			t.nodes[free] = *n
 			if n.next != 0 {
 				t.nodes[free].next += int32(at - free)
@@ -329,7 +329,7 @@ func (t *Table) Next(key Value) (k, v Value, ok bool) {
 			return Nil, Nil, false
 		}
 	}
-	k, v, _ = t.from(i)
+	k, v, _ = t.entryAfter(i)
 	return k, v, true
 }
 
@@ -343,7 +343,7 @@ func (t *Table) index(key Value) int {
 	if len(t.nodes) == 0 {
 		return -1
 	}
-	for i := t.place(key); ; i += int(t.nodes[i].next) {
+	for i := t.mainPosition(key); ; i += int(t.nodes[i].next) {
 		n := &t.nodes[i]
 		if Equal(n.key, key) {
 			return i + 1 + len(t.array)
@@ -355,7 +355,7 @@ func (t *Table) index(key Value) int {
 }
 
 // entryAfter returns the first entry after iteration position i, and its position, which is 0 at the end.
-func (t *Table) from(i int) (k, v Value, at int) {
+func (t *Table) entryAfter(i int) (k, v Value, at int) {
 	for ; i < len(t.array); i++ {
 		if t.array[i].ref != nil {
 			return Int(i + 1), t.array[i], i + 1
@@ -372,7 +372,7 @@ func (t *Table) from(i int) (k, v Value, at int) {
 // All iterates over the entries in the order of [Table.Next]. The table must not change meanwhile.
 func (t *Table) All(yield func(k, v Value) bool) {
 	for i := 0; ; {
-		k, v, at := t.from(i)
+		k, v, at := t.entryAfter(i)
 		if at == 0 || !yield(k, v) {
 			return
 		}

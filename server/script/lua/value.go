@@ -81,7 +81,7 @@ func Bool(b bool) Value {
 // Constant returns a string that all runs may share. Its memory is not charged to any run.
 func Constant(s string) Value {
 	t := &text{object: object{kind: KindString, shared: true}, s: s}
-	t.sum()
+	t.hashCode()
 	return Value{ref: &t.object}
 }
 
@@ -157,7 +157,7 @@ func Equal(a, b Value) bool {
 
 // hashCode hashes all bytes, like Redis's Lua and unlike stock 5.1. The hash determines table order, so JSON encodings
 // match Redis's.
-func (t *text) sum() uint32 {
+func (t *text) hashCode() uint32 {
 	if t.hashed {
 		return t.hash
 	}

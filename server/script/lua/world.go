@@ -9,8 +9,8 @@ import (
 
 // World holds the libraries that all runs share. It must not change after the first NewState.
 type World struct {
-	Globals  *Table
-	textMeta *Table
+	Globals    *Table
+	stringMeta *Table
 }
 
 // NewWorld returns a World with Lua's standard libraries.
@@ -23,9 +23,9 @@ func NewWorld() *World {
 	w.Add("next", nextFunction)
 	text := NewLibrary(stringFunctions)
 	text.Put("gfind", text.GetStr(Constant("gmatch")))
-	w.textMeta = NewLibrary(nil)
-	w.textMeta.Put("__index", Value{ref: &text.object})
-	w.textMeta.readonly = true
+	w.stringMeta = NewLibrary(nil)
+	w.stringMeta.Put("__index", Value{ref: &text.object})
+	w.stringMeta.readonly = true
 	numbers := NewLibrary(mathFunctions)
 	numbers.Put("pi", Number(math.Pi))
 	numbers.Put("huge", Number(math.Inf(1)))

@@ -266,7 +266,7 @@ func (in *incoming) inlinePreSent(group []byte) []byte {
 	}
 	group, name := group[:len(group)-preSentIDSize], group[len(group)-preSentIDSize:]
 	arg := in.mu.preSent[number(name, 0)].bytes
-	out := longcopy.Append(append(longcopy.Room(len(group)+len(arg)), group...), arg)
+	out := longcopy.Append(append(longcopy.Alloc(len(group)+len(arg)), group...), arg)
 	out[last+5] &^= infoPreSent
 	binary.LittleEndian.PutUint32(out[last:], uint32(len(out)-last-headerSize))
 	return out

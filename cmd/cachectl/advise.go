@@ -44,7 +44,7 @@ func (*adviseCmd) Run(e *env) error {
 		for _, l := range a.Limits {
 			text := l.Text + " at " + l.Node
 			if l.ReachedSeconds > 0 {
-				text += ", reached in about " + words.Span(time.Duration(l.ReachedSeconds)*time.Second)
+				text += ", reached in about " + words.Duration(time.Duration(l.ReachedSeconds)*time.Second)
 			}
 			head := fmt.Sprintf("  %-9s %4s  ", plain(l.Resource), words.Percent(l.Share))
 			fmt.Fprintln(e.stdout, head+e.paragraph(len(head), text))

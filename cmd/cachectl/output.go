@@ -132,7 +132,7 @@ func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 }
 
 // few lists the first items, and says how many more there are.
-func few(items []string) string { return words.Few(items) }
+func few(items []string) string { return words.ShortList(items) }
 
 // columns is the default line width.
 const columns = 80

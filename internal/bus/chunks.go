@@ -66,7 +66,7 @@ func (q *SendQueue) Has(client any) bool {
 
 // Add queues a frame in a client's lane. head starts with the header. The bytes must not change until they are sent.
 func (q *SendQueue) Add(client any, id uint32, head []byte, body ...[]byte) {
-	q.AddZeroCopy(client, id, head, &longcopy.Loan{Parts: body})
+	q.AddZeroCopy(client, id, head, &longcopy.Borrowed{Parts: body})
 }
 
 // Drop discards all queued frames.
@@ -82,8 +82,8 @@ func (q *SendQueue) Drop() {
 }
 
 // AddZeroCopy is like Add, and releases the borrowed body once it is sent or dropped.
-func (q *SendQueue) AddZeroCopy(client any, id uint32, head []byte, body *longcopy.Loan) {
-	f := queuedFrame{id: id, parts: append([][]byte{head}, body.Parts...), release: body.End}
+func (q *SendQueue) AddZeroCopy(client any, id uint32, head []byte, body *longcopy.Borrowed) {
+	f := queuedFrame{id: id, parts: append([][]byte{head}, body.Parts...), release: body.Release}
 	for _, p := range f.parts {
 		f.size += len(p)
 	}

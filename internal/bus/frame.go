@@ -131,7 +131,7 @@ const maxRead = 64 << 10
 func AppendPartial(in, p []byte, frame int) []byte {
 	if frame > maxKeptFrame && frame > cap(in) {
 		capacity := max(frame+maxRead, cap(in)+cap(in)/4) // the last read may include the start of the next frame
-		in = longcopy.Append(longcopy.Room(capacity), in)
+		in = longcopy.Append(longcopy.Alloc(capacity), in)
 	}
 	return append(in, p...)
 }

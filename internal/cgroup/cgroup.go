@@ -19,18 +19,18 @@ type Machine struct {
 
 // Within caps m at the limits of the process's control groups. root is the root file system.
 func (m Machine) Within(root fs.FS) Machine {
-	for _, dir := range groups(root, "cpu") {
-		quota, period := number(root, dir+"/cpu.max", 0), number(root, dir+"/cpu.max", 1)
+	for _, dir := range groupDirs(root, "cpu") {
+		quota, period := readInt(root, dir+"/cpu.max", 0), readInt(root, dir+"/cpu.max", 1)
 		if quota == 0 { // version 1
-			quota, period = number(root, dir+"/cpu.cfs_quota_us", 0), number(root, dir+"/cpu.cfs_period_us", 0)
+			quota, period = readInt(root, dir+"/cpu.cfs_quota_us", 0), readInt(root, dir+"/cpu.cfs_period_us", 0)
 		}
 		if quota > 0 && period > 0 {
 			m.Processors = min(m.Processors, float64(quota)/float64(period))
 		}
 	}
-	for _, dir := range groups(root, "memory") {
+	for _, dir := range groupDirs(root, "memory") {
 		for _, file := range []string{"/memory.max", "/memory.limit_in_bytes"} {
-			if limit := number(root, dir+file, 0); limit > 0 {
+			if limit := readInt(root, dir+file, 0); limit > 0 {
 				m.Memory = min(m.Memory, limit)
 			}
 		}
@@ -39,7 +39,7 @@ func (m Machine) Within(root fs.FS) Machine {
 }
 
 // groupDirs returns the directories of a controller for the process's group and all its ancestors.
-func groups(root fs.FS, controller string) (dirs []string) {
+func groupDirs(root fs.FS, controller string) (dirs []string) {
 	text, _ := fs.ReadFile(root, "proc/self/cgroup") // exists only on Linux
 	for line := range strings.Lines(string(text)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers, path
@@ -65,10 +65,10 @@ func groups(root fs.FS, controller string) (dirs []string) {
 }
 
 // readInt returns the given zero-based field of a file as a positive integer, or 0 if it is not one.
-func number(root fs.FS, file string, word int) int64 {
+func readInt(root fs.FS, file string, field int) int64 {
 	text, _ := fs.ReadFile(root, file)
-	if words := strings.Fields(string(text)); word < len(words) {
-		if n, err := strconv.ParseInt(words[word], 10, 64); err == nil {
+	if words := strings.Fields(string(text)); field < len(words) {
+		if n, err := strconv.ParseInt(words[field], 10, 64); err == nil {
 			return max(0, n)
 		}
 	}

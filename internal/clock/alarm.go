@@ -11,30 +11,30 @@ type Alarm struct {
 	// C receives a value on expiry. A Reset that races with the expiry may not prevent that.
 	C <-chan struct{}
 
-	ring  chan struct{}
-	mu    sync.Mutex
-	own   *systemTimer // nil if unavailable
-	usual *time.Timer  // used if system is nil; nil after Stop
+	fired    chan struct{}
+	mu       sync.Mutex
+	system   *systemTimer // nil if unavailable
+	fallback *time.Timer  // used if system is nil; nil after Stop
 }
 
 // NewAlarm returns an alarm that fires after the given delay. The caller must call Stop.
 func NewAlarm(after time.Duration) *Alarm {
-	a := &Alarm{ring: make(chan struct{}, 1)}
-	a.C = a.ring
+	a := &Alarm{fired: make(chan struct{}, 1)}
+	a.C = a.fired
 	if !Simulated() { // a system timer does not follow virtual time
-		a.own = newSystemTimer(a.fire)
+		a.system = newSystemTimer(a.fire)
 	}
-	if a.own == nil {
-		a.usual = time.AfterFunc(after, a.fire)
+	if a.system == nil {
+		a.fallback = time.AfterFunc(after, a.fire)
 	} else {
-		a.own.set(after)
+		a.system.set(after)
 	}
 	return a
 }
 
 func (a *Alarm) fire() {
 	select {
-	case a.ring <- struct{}{}:
+	case a.fired <- struct{}{}:
 	default:
 	}
 }
@@ -44,13 +44,13 @@ func (a *Alarm) Reset(after time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	select {
-	case <-a.ring:
+	case <-a.fired:
 	default:
 	}
-	if a.own != nil {
-		a.own.set(after)
-	} else if a.usual != nil {
-		a.usual.Reset(after)
+	if a.system != nil {
+		a.system.set(after)
+	} else if a.fallback != nil {
+		a.fallback.Reset(after)
 	}
 }
 
@@ -58,10 +58,10 @@ func (a *Alarm) Reset(after time.Duration) {
 func (a *Alarm) Stop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.own != nil {
-		a.own.close()
-	} else if a.usual != nil {
-		a.usual.Stop()
+	if a.system != nil {
+		a.system.close()
+	} else if a.fallback != nil {
+		a.fallback.Stop()
 	}
-	a.own, a.usual = nil, nil
+	a.system, a.fallback = nil, nil
 }

@@ -19,11 +19,11 @@ import (
 
 // maxDrift is how far the wall clock and the monotonic clock may diverge before the kernel is queried. Healthy clocks
 // take at least 20 seconds to drift this far, and no suspension is shorter.
-const apart = 10 * time.Millisecond
+const maxDrift = 10 * time.Millisecond
 
 var (
-	start   = time.Now()
-	machine = newWatch(start, suspended)
+	start    = time.Now()
+	detector = newSuspendDetector(start, suspended)
 )
 
 // Start returns the time at which Mono was zero.
@@ -51,78 +51,78 @@ func Mono() time.Duration {
 	if since < 0 { // a monotonic clock cannot go back, so this is a bubble
 		return now.Sub(simulatedStart)
 	}
-	return since + machine.slept(now)
+	return since + detector.slept(now)
 }
 
 // Slept returns how long the machine has been suspended since the process started. now must be a fresh time.Now.
-func Slept(now time.Time) time.Duration { return machine.slept(now) }
+func Slept(now time.Time) time.Duration { return detector.slept(now) }
 
 // OnJump registers fn to run when the machine may have been suspended for a time that Mono does not count. fn runs
 // before the clock reading that detected the jump returns. It must be quick and must not read the clock.
-func Jumped(fn func()) (end func()) { return machine.jumped(fn) }
+func OnJump(fn func()) (unregister func()) { return detector.onJump(fn) }
 
-type watch struct {
-	start time.Time
-	ahead atomic.Int64 // wall clock minus monotonic clock at the last query, in nanoseconds
-	total atomic.Int64 // total time suspended, in nanoseconds
+type suspendDetector struct {
+	start      time.Time
+	wallOffset atomic.Int64 // wall clock minus monotonic clock at the last query, in nanoseconds
+	total      atomic.Int64 // total time suspended, in nanoseconds
 
-	ask func() (time.Duration, bool) // returns the time suspended since boot, or false if unknown
+	query func() (time.Duration, bool) // returns the time suspended since boot, or false if unknown
 
-	exact bool // query works on this system
+	supported bool // query works on this system
 
 	mu struct {
 		sync.Mutex
-		before time.Duration // result of the first query
-		told   map[*func()]struct{}
+		baseline  time.Duration // result of the first query
+		callbacks map[*func()]struct{}
 	}
 }
 
-func newWatch(start time.Time, ask func() (time.Duration, bool)) *watch {
-	w := &watch{start: start, ask: ask}
-	w.ahead.Store(start.UnixNano())
-	if w.mu.before, w.exact = ask(); !w.exact {
-		w.ask = func() (time.Duration, bool) { return 0, false }
+func newSuspendDetector(start time.Time, query func() (time.Duration, bool)) *suspendDetector {
+	w := &suspendDetector{start: start, query: query}
+	w.wallOffset.Store(start.UnixNano())
+	if w.mu.baseline, w.supported = query(); !w.supported {
+		w.query = func() (time.Duration, bool) { return 0, false }
 	}
-	w.mu.told = map[*func()]struct{}{}
+	w.mu.callbacks = map[*func()]struct{}{}
 	return w
 }
 
-func (w *watch) jumped(fn func()) (end func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.mu.told[&fn] = struct{}{}
+func (d *suspendDetector) onJump(fn func()) (unregister func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.callbacks[&fn] = struct{}{}
 	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.mu.told, &fn)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.mu.callbacks, &fn)
 	}
 }
 
-func (w *watch) slept(now time.Time) time.Duration {
-	if jump := now.UnixNano() - int64(now.Sub(w.start)) - w.ahead.Load(); jump > int64(apart) || jump < -int64(apart) {
-		w.look(now)
+func (d *suspendDetector) slept(now time.Time) time.Duration {
+	if jump := now.UnixNano() - int64(now.Sub(d.start)) - d.wallOffset.Load(); jump > int64(maxDrift) || jump < -int64(maxDrift) {
+		d.handleJump(now)
 	}
-	return time.Duration(w.total.Load())
+	return time.Duration(d.total.Load())
 }
 
 // handleJump determines whether the clocks diverged because of a suspension.
-func (w *watch) look(now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	ahead := now.UnixNano() - int64(now.Sub(w.start))
-	jump := time.Duration(ahead - w.ahead.Load())
-	if all, known := w.ask(); known {
+func (d *suspendDetector) handleJump(now time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	wallOffset := now.UnixNano() - int64(now.Sub(d.start))
+	jump := time.Duration(wallOffset - d.wallOffset.Load())
+	if all, known := d.query(); known {
 		// Smaller differences are measurement error.
-		if total := all - w.mu.before; total-time.Duration(w.total.Load()) > apart/2 {
-			w.total.Store(int64(total))
+		if total := all - d.mu.baseline; total-time.Duration(d.total.Load()) > maxDrift/2 {
+			d.total.Store(int64(total))
 		}
-	} else if jump > apart {
-		for fn := range w.mu.told {
+	} else if jump > maxDrift {
+		for fn := range d.mu.callbacks {
 			(*fn)()
 		}
-		if w.exact {
+		if d.supported {
 			return // transient failure: the next clock reading queries again
 		}
 	}
-	w.ahead.Store(ahead) // stored last, so that concurrent readers of the clock block on mu until now
+	d.wallOffset.Store(wallOffset) // stored last, so that concurrent readers of the clock block on mu until now
 }

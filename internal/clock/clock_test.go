@@ -7,12 +7,12 @@ import (
 )
 
 // suspend simulates a wall clock jump. Go cannot construct such a Time, so it shifts the detector's offset instead.
-func suspend(w *watch, slept time.Duration) { w.ahead.Add(-int64(slept)) }
+func suspend(w *suspendDetector, slept time.Duration) { w.wallOffset.Add(-int64(slept)) }
 
 // A suspension counts as elapsed time, but a wall clock step does not.
 func TestSuspensionCounts(t *testing.T) {
 	var off time.Duration
-	w := newWatch(time.Now(), func() (time.Duration, bool) { return time.Hour + off, true })
+	w := newSuspendDetector(time.Now(), func() (time.Duration, bool) { return time.Hour + off, true })
 	if got := w.slept(time.Now()); got != 0 {
 		t.Fatalf("at the start it has slept %v", got)
 	}
@@ -34,20 +34,20 @@ func TestSuspensionCounts(t *testing.T) {
 
 // Without CLOCK_BOOTTIME, a forward jump runs the callbacks before the clock reading returns.
 func TestJumps(t *testing.T) {
-	w := newWatch(time.Now(), func() (time.Duration, bool) { return 0, false })
-	var heard atomic.Int32
-	end := w.jumped(func() { heard.Add(1) })
+	w := newSuspendDetector(time.Now(), func() (time.Duration, bool) { return 0, false })
+	var calls atomic.Int32
+	unregister := w.onJump(func() { calls.Add(1) })
 	suspend(w, -time.Hour)
-	if w.slept(time.Now()); heard.Load() != 0 {
+	if w.slept(time.Now()); calls.Load() != 0 {
 		t.Error("a clock that was put back is a suspension")
 	}
 	suspend(w, time.Second)
-	if slept := w.slept(time.Now()); heard.Load() != 1 || slept != 0 {
-		t.Errorf("the callback ran %d times, and %v were counted", heard.Load(), slept)
+	if slept := w.slept(time.Now()); calls.Load() != 1 || slept != 0 {
+		t.Errorf("the callback ran %d times, and %v were counted", calls.Load(), slept)
 	}
-	end()
+	unregister()
 	suspend(w, time.Second)
-	if w.slept(time.Now()); heard.Load() != 1 {
+	if w.slept(time.Now()); calls.Load() != 1 {
 		t.Error("a removed callback ran")
 	}
 }

@@ -10,7 +10,7 @@ import (
 type Ticks int64
 
 // tickNanos is the length of a tick in nanoseconds, times 2^tickShift. useTSC is set if ticks come from the CPU.
-var tickNanos, useTSC = measureTick()
+var tickNanos, useTSC = calibrate()
 
 const tickShift = 32
 
@@ -26,9 +26,9 @@ func (t Ticks) since(earlier Ticks, tickNanos uint64) time.Duration {
 
 // calibrationTime is how long the CPU counter is compared with the runtime's clock at startup. Readings are accurate to
 // tens of nanoseconds, so the error is below 0.1%.
-const measureFor = 250 * time.Microsecond
+const calibrationTime = 250 * time.Microsecond
 
-func measureTick() (nanos uint64, ok bool) {
+func calibrate() (nanos uint64, ok bool) {
 	if !counterIsSteady() {
 		return 1 << tickShift, false
 	}
@@ -38,7 +38,7 @@ func measureTick() (nanos uint64, ok bool) {
 		switch {
 		case count <= firstCount:
 			return 1 << tickShift, false
-		case now-firstTime >= Ticks(measureFor):
+		case now-firstTime >= Ticks(calibrationTime):
 			return uint64(float64(now-firstTime) / float64(count-firstCount) * (1 << tickShift)), true
 		}
 	}

@@ -9,14 +9,14 @@ import (
 )
 
 // MaxLen is the maximum length of a formatted number: sign, digit, point, 16 digits, e-308.
-const Longest = 24
+const MaxLen = 24
 
 // maxInt is the largest magnitude that is formatted as an integer.
-const ints = 1 << 62
+const maxInt = 1 << 62
 
 // Int converts f to an integer, and reports whether Append formats it as one.
 func Int(f float64) (int64, bool) {
-	if f < -ints || f > ints || f == 0 && math.Signbit(f) {
+	if f < -maxInt || f > maxInt || f == 0 && math.Signbit(f) {
 		return 0, false
 	}
 	n := int64(f)
@@ -41,12 +41,12 @@ func Append(dst []byte, f float64) []byte {
 		dst = append(dst, '-')
 		f = -f
 	}
-	var room [Longest]byte
-	return layOut(dst, strconv.AppendFloat(room[:0], f, 'e', -1, 64))
+	var buf [MaxLen]byte
+	return reformat(dst, strconv.AppendFloat(buf[:0], f, 'e', -1, 64))
 }
 
 // reformat appends text, which is in %e format. It drops the exponent unless that makes the result much longer.
-func layOut(dst, text []byte) []byte {
+func reformat(dst, text []byte) []byte {
 	var digits [17]byte
 	n, at := 0, 0
 	for ; text[at] != 'e'; at++ {
@@ -61,8 +61,8 @@ func layOut(dst, text []byte) []byte {
 	case zeros >= 0 && size < n+7:
 		return appendZeros(append(dst, digits[:n]...), zeros)
 	case zeros < 0 && (zeros > -7 || size < 4):
-		if whole := n + zeros; whole > 0 {
-			return append(append(append(dst, digits[:whole]...), '.'), digits[whole:n]...)
+		if intDigits := n + zeros; intDigits > 0 {
+			return append(append(append(dst, digits[:intDigits]...), '.'), digits[intDigits:n]...)
 		}
 		return append(appendZeros(append(dst, "0."...), -zeros-n), digits[:n]...)
 	}

@@ -20,8 +20,8 @@ func TestAppend(t *testing.T) {
 			t.Errorf("%v: %q, want %q", f, got, want)
 		}
 	}
-	var room [Longest]byte
-	if allocs := testing.AllocsPerRun(100, func() { _ = Append(room[:0], -1.2345678901234567e-300) }); allocs > 0 {
+	var buf [MaxLen]byte
+	if allocs := testing.AllocsPerRun(100, func() { _ = Append(buf[:0], -1.2345678901234567e-300) }); allocs > 0 {
 		t.Errorf("%v allocations", allocs)
 	}
 }
@@ -33,7 +33,7 @@ func FuzzAppend(f *testing.F) {
 	f.Fuzz(func(t *testing.T, x float64) {
 		text := string(Append(nil, x))
 		got, err := strconv.ParseFloat(text, 64)
-		if err != nil || len(text) > Longest || math.Float64bits(got) != math.Float64bits(x) && !math.IsNaN(x) {
+		if err != nil || len(text) > MaxLen || math.Float64bits(got) != math.Float64bits(x) && !math.IsNaN(x) {
 			t.Errorf("%v: %q reads as %v, %v", x, text, got, err)
 		}
 	})

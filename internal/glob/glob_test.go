@@ -9,7 +9,7 @@ import (
 )
 
 // naiveMatch is the reference implementation, with full backtracking.
-func defined(p, s string) bool {
+func naiveMatch(p, s string) bool {
 	if s == "" {
 		return strings.Trim(p, "*") == ""
 	}
@@ -18,14 +18,14 @@ func defined(p, s string) bool {
 	}
 	if p[0] == '*' {
 		for i := 0; i <= len(s); i++ {
-			if defined(p[1:], s[i:]) {
+			if naiveMatch(p[1:], s[i:]) {
 				return true
 			}
 		}
 		return false
 	}
 	n, ok := matchOne([]byte(p), s[0])
-	return ok && defined(p[n:], s[1:])
+	return ok && naiveMatch(p[n:], s[1:])
 }
 
 func TestMatch(t *testing.T) {
@@ -76,7 +76,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-func TestWork(t *testing.T) {
+func TestWorstCaseIsBounded(t *testing.T) {
 	testenv.SkipUnderRace(t, "arithmetic of one goroutine")
 	start := time.Now()
 	pattern := []byte(strings.Repeat("*a", 20) + strings.Repeat("a", 100_000) + "b")
@@ -96,7 +96,7 @@ func FuzzMatch(f *testing.F) {
 		if len(p) > 20 || len(s) > 30 || strings.Count(p, "*") > 5 {
 			return
 		}
-		want := defined(p, s)
+		want := naiveMatch(p, s)
 		if s == "" {
 			want = p == ""
 		}

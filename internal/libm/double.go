@@ -86,7 +86,7 @@ func special(result, x, y float64) float64 {
 	return invalid
 }
 
-func regular(x float64) bool { return x != 0 && math.Abs(x) <= math.MaxFloat64 }
+func isFiniteNonzero(x float64) bool { return x != 0 && math.Abs(x) <= math.MaxFloat64 }
 
 // Mod is fmod of C.
 func Mod(x, y float64) float64 { return special(math.Mod(x, y), x, y) }

@@ -66,7 +66,7 @@ func Exp(x float64) float64 {
 
 // Log returns the natural logarithm of x.
 func Log(x float64) float64 {
-	if x > 0 && regular(x) {
+	if x > 0 && isFiniteNonzero(x) {
 		return log(x).hi
 	}
 	return math.Log(x)
@@ -74,7 +74,7 @@ func Log(x float64) float64 {
 
 // Log10 returns the decimal logarithm of x.
 func Log10(x float64) float64 {
-	if x > 0 && regular(x) {
+	if x > 0 && isFiniteNonzero(x) {
 		return log(x).mul(log10E).hi
 	}
 	return math.Log(x)
@@ -82,13 +82,13 @@ func Log10(x float64) float64 {
 
 // Pow returns x^y.
 func Pow(x, y float64) float64 {
-	size, whole := math.Abs(x), y == math.Trunc(y)
+	size, isInt := math.Abs(x), y == math.Trunc(y)
 	switch {
 	case y == 2:
 		return x * x
-	case !regular(x) || !regular(y) || size == 1 || x < 0 && !whole:
+	case !isFiniteNonzero(x) || !isFiniteNonzero(y) || size == 1 || x < 0 && !isInt:
 		return special(math.Pow(x, y), x, y)
-	case whole && y > 0 && y <= 64 && size > 0x1p-14 && size < 0x1p14: // the common case, which cannot overflow
+	case isInt && y > 0 && y <= 64 && size > 0x1p-14 && size < 0x1p14: // the common case, which cannot overflow
 		result, square := one, double{hi: x}
 		for n := int(y); n > 1; n /= 2 {
 			if n%2 == 1 {

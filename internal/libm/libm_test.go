@@ -68,7 +68,7 @@ func TestCloseToPackageMath(t *testing.T) {
 		values = append(values, -x)
 	}
 	check := func(name string, x, y, got, want float64) {
-		near := regular(want) && math.Abs(got-want) <= 1e-9*math.Abs(want)+1e-320
+		near := isFiniteNonzero(want) && math.Abs(got-want) <= 1e-9*math.Abs(want)+1e-320
 		if !near && math.Float64bits(got) != math.Float64bits(want) && (!math.IsNaN(got) || !math.IsNaN(want)) {
 			t.Errorf("%s(%v, %v) is %v, not %v", name, x, y, got, want)
 		}

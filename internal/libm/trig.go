@@ -78,7 +78,7 @@ func angle(y, x double) float64 {
 
 // Atan2 returns the angle of the point (x, y).
 func Atan2(y, x float64) float64 {
-	if !regular(x) || !regular(y) {
+	if !isFiniteNonzero(x) || !isFiniteNonzero(y) {
 		return special(math.Atan2(y, x), x, y)
 	}
 	if x > 0 && math.Abs(y/x) < tiny*tiny {

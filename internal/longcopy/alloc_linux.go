@@ -11,7 +11,7 @@ const hugePage = 2 << 20
 // hugePages requests transparent huge pages for the aligned part of b. An error only means that they are unavailable.
 func hugePages(b []byte) {
 	at := int(-uintptr(unsafe.Pointer(&b[0])) & (hugePage - 1))
-	if whole := (len(b) - at) &^ (hugePage - 1); whole > 0 {
-		_ = syscall.Madvise(b[at:at+whole], syscall.MADV_HUGEPAGE)
+	if aligned := (len(b) - at) &^ (hugePage - 1); aligned > 0 {
+		_ = syscall.Madvise(b[at:at+aligned], syscall.MADV_HUGEPAGE)
 	}
 }

@@ -7,87 +7,87 @@ import (
 
 // Borrowed is a zero-copy view of bytes that span several slices. The holder may read Parts until it calls Release,
 // which it must do exactly once.
-type Loan struct {
-	Parts [][]byte
-	End   func()
+type Borrowed struct {
+	Parts   [][]byte
+	Release func()
 }
 
 // Len returns the total length of the parts.
-func (l *Loan) Len() (n int) {
-	for _, p := range l.Parts {
+func (b *Borrowed) Len() (n int) {
+	for _, p := range b.Parts {
 		n += len(p)
 	}
 	return n
 }
 
 // AppendTo appends all parts to dst and releases them.
-func (l *Loan) AppendTo(dst []byte) []byte {
-	if need := len(dst) + l.Len(); need > cap(dst) {
-		dst = Append(Room(need), dst)
+func (b *Borrowed) AppendTo(dst []byte) []byte {
+	if need := len(dst) + b.Len(); need > cap(dst) {
+		dst = Append(Alloc(need), dst)
 	}
-	for _, p := range l.Parts {
+	for _, p := range b.Parts {
 		dst = Append(dst, p)
 	}
-	l.End()
+	b.Release()
 	return dst
 }
 
 // ChunkBuffer collects a large value that arrives in pieces. It grows without copying. Its blocks are pooled, because
 // page faults on fresh memory take longer than copying the value.
-type Heap struct {
-	size, came int
-	parts      [][]byte
-	blocks     []*[]byte // backing memory of parts
+type ChunkBuffer struct {
+	size, received int
+	parts          [][]byte
+	blocks         []*[]byte // backing memory of parts
 }
 
 // Block sizes are powers of two, from 256 KB to 8 MB.
 const (
-	leastBlock = 18
-	mostBlock  = 23
+	minBlockShift = 18
+	maxBlockShift = 23
 )
 
 // blockPools holds the free blocks of each size class.
-var blocks [mostBlock + 1 - leastBlock]sync.Pool
+var blockPools [maxBlockShift + 1 - minBlockShift]sync.Pool
 
 // NewChunkBuffer returns a buffer for a value of size bytes.
-func NewHeap(size int) *Heap { return &Heap{size: size} }
+func NewChunkBuffer(size int) *ChunkBuffer { return &ChunkBuffer{size: size} }
 
 // Len returns the number of bytes received so far.
-func (h *Heap) Received() int { return h.came }
+func (b *ChunkBuffer) Received() int { return b.received }
 
 // Add copies bytes from p until the value is complete, and returns the rest of p.
-func (h *Heap) Add(p []byte) (rest []byte) {
-	for len(p) > 0 && h.came < h.size {
-		if n := len(h.parts); n == 0 || len(h.parts[n-1]) == cap(h.parts[n-1]) {
-			h.grow()
+func (b *ChunkBuffer) Add(p []byte) (rest []byte) {
+	for len(p) > 0 && b.received < b.size {
+		if n := len(b.parts); n == 0 || len(b.parts[n-1]) == cap(b.parts[n-1]) {
+			b.grow()
 		}
-		last := &h.parts[len(h.parts)-1]
-		n := min(len(p), cap(*last)-len(*last), h.size-h.came)
+		last := &b.parts[len(b.parts)-1]
+		n := min(len(p), cap(*last)-len(*last), b.size-b.received)
 		*last = Append(*last, p[:n])
-		p, h.came = p[n:], h.came+n
+		p, b.received = p[n:], b.received+n
 	}
 	return p
 }
 
 // grow adds a block. Its size depends on the bytes received, so a peer cannot claim memory just by announcing a size.
-func (h *Heap) grow() {
-	class := min(max(bits.Len(uint(min(h.came, h.size-h.came)))-1, leastBlock), mostBlock)
-	block, ok := blocks[class-leastBlock].Get().(*[]byte)
+func (b *ChunkBuffer) grow() {
+	class := min(max(bits.Len(uint(min(b.received, b.size-b.received)))-1, minBlockShift), maxBlockShift)
+	block, ok := blockPools[class-minBlockShift].Get().(*[]byte)
 	if !ok {
-		block = new(Room(1 << class))
+		block = new(Alloc(1 << class))
 	}
-	h.blocks, h.parts = append(h.blocks, block), append(h.parts, *block)
+	b.blocks, b.parts = append(b.blocks, block), append(b.parts, *block)
 }
 
 // Borrow returns the contents between prefix and suffix, without copying. The result takes ownership of the buffer.
-func (h *Heap) Lend(before, behind []byte) *Loan {
-	return &Loan{Parts: append(append([][]byte{before}, h.parts...), behind), End: h.Discard}
+func (b *ChunkBuffer) Borrow(prefix, suffix []byte) *Borrowed {
+	return &Borrowed{Parts: append(append([][]byte{prefix}, b.parts...), suffix), Release: b.Discard}
 }
 
 // Discard returns the blocks to their pools.
-func (h *Heap) Discard() {
-	for _, block := range h.blocks {
-		blocks[bits.Len(uint(cap(*block)))-1-leastBlock].Put(block)
+func (b *ChunkBuffer) Discard() {
+	for _, block := range b.blocks {
+		blockPools[bits.Len(uint(cap(*block)))-1-minBlockShift].Put(block)
 	}
-	h.blocks, h.parts = nil, nil
+	b.blocks, b.parts = nil, nil
 }

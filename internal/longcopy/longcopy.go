@@ -5,11 +5,11 @@
 package longcopy
 
 // chunkSize is the number of bytes copied between preemption points, which takes tens of microseconds.
-const pieceSize = 256 << 10
+const chunkSize = 256 << 10
 
 // Copy is a preemptible version of the built-in copy. The slices may overlap only if dst starts before src.
 func Copy(dst, src []byte) int {
-	if len(src) <= pieceSize {
+	if len(src) <= chunkSize {
 		return copy(dst, src)
 	}
 	return copyLong(dst, src)
@@ -17,8 +17,8 @@ func Copy(dst, src []byte) int {
 
 func copyLong(dst, src []byte) int {
 	src = src[:min(len(src), len(dst))]
-	for at := 0; at < len(src); at += pieceSize {
-		piece(dst[at:], src[at:min(at+pieceSize, len(src))])
+	for at := 0; at < len(src); at += chunkSize {
+		copyChunk(dst[at:], src[at:min(at+chunkSize, len(src))])
 	}
 	return len(src)
 }
@@ -26,12 +26,12 @@ func copyLong(dst, src []byte) int {
 // copyChunk is a separate function because a function prologue is a preemption point.
 //
 //go:noinline
-func piece(dst, src []byte) { copy(dst, src) }
+func copyChunk(dst, src []byte) { copy(dst, src) }
 
 // Append is a preemptible version of the built-in append. For a large p, dst grows by little more than it needs, but by
 // at least a quarter, so that repeated appends take amortized linear time.
 func Append(dst, p []byte) []byte {
-	if len(p) <= pieceSize {
+	if len(p) <= chunkSize {
 		return append(dst, p...)
 	}
 	return appendLong(dst, p)
@@ -40,7 +40,7 @@ func Append(dst, p []byte) []byte {
 func appendLong(dst, p []byte) []byte {
 	at := len(dst)
 	if need := at + len(p); need > cap(dst) {
-		grown := Room(max(need+pieceSize/64, cap(dst)+cap(dst)/4))[:at]
+		grown := Alloc(max(need+chunkSize/64, cap(dst)+cap(dst)/4))[:at]
 		Copy(grown, dst)
 		dst = grown
 	}
@@ -50,11 +50,11 @@ func appendLong(dst, p []byte) []byte {
 }
 
 // pushChunk is the number of elements that Push copies between preemption points.
-const pushPiece = 1 << 12
+const pushChunk = 1 << 12
 
 // Push appends one element to a slice that may have millions. Growing the slice is preemptible.
 func Push[T any](s []T, v T) []T {
-	if len(s) == cap(s) && len(s) > pushPiece {
+	if len(s) == cap(s) && len(s) > pushChunk {
 		s = doubled(s)
 	}
 	return append(s, v)
@@ -62,11 +62,11 @@ func Push[T any](s []T, v T) []T {
 
 func doubled[T any](s []T) []T {
 	grown := make([]T, len(s), 2*len(s))
-	for at := 0; at < len(s); at += pushPiece {
-		pieceOf(grown[at:], s[at:min(at+pushPiece, len(s))])
+	for at := 0; at < len(s); at += pushChunk {
+		copyElements(grown[at:], s[at:min(at+pushChunk, len(s))])
 	}
 	return grown
 }
 
 //go:noinline
-func pieceOf[T any](dst, src []T) { copy(dst, src) }
+func copyElements[T any](dst, src []T) { copy(dst, src) }

@@ -11,9 +11,9 @@ import (
 
 func TestLikeBuiltIn(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
-	all := make([]byte, 5*pieceSize)
+	all := make([]byte, 5*chunkSize)
 	_, _ = random.Read(all)
-	sizes := []int{0, 1, pieceSize - 1, pieceSize, pieceSize + 1, 2 * pieceSize, 2*pieceSize + 7}
+	sizes := []int{0, 1, chunkSize - 1, chunkSize, chunkSize + 1, 2 * chunkSize, 2*chunkSize + 7}
 	for _, n := range sizes {
 		for _, m := range sizes {
 			if got := Append(bytes.Clone(all[:n]), all[n:n+m]); !bytes.Equal(got, all[:n+m]) {
@@ -31,7 +31,7 @@ func TestLikeBuiltIn(t *testing.T) {
 	}
 }
 
-func TestCollectsMeanwhile(t *testing.T) {
+func TestGCRunsDuringCopy(t *testing.T) {
 	src, dst := make([]byte, 256<<20), make([]byte, 256<<20)
 	var collected atomic.Int64
 	var stop atomic.Bool
@@ -54,9 +54,9 @@ func TestCollectsMeanwhile(t *testing.T) {
 	t.Error("no garbage collection ends before the copy does")
 }
 
-func TestAppendMany(t *testing.T) {
+func TestAppendGrowthIsAmortized(t *testing.T) {
 	const values = 100
-	value := make([]byte, pieceSize+1)
+	value := make([]byte, chunkSize+1)
 	var dst []byte
 	moves := 0
 	for range values {
@@ -72,7 +72,7 @@ func TestAppendMany(t *testing.T) {
 
 func TestPush(t *testing.T) {
 	var s []int
-	for i := range 5 * pushPiece {
+	for i := range 5 * pushChunk {
 		s = Push(s, i)
 	}
 	for i, v := range s {
@@ -80,7 +80,7 @@ func TestPush(t *testing.T) {
 			t.Fatalf("element %d is %d", i, v)
 		}
 	}
-	if len(s) != 5*pushPiece {
+	if len(s) != 5*pushChunk {
 		t.Errorf("%d elements", len(s))
 	}
 }

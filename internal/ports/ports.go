@@ -23,19 +23,19 @@ import (
 // Linux assigns ephemeral ports from 32768 up. The bus port is in that range if the client port is above 22768, so a
 // short-lived outgoing connection can occupy it.
 const (
-	portPatience = 90 * time.Second // TIME_WAIT lasts a minute
-	portRetry    = 250 * time.Millisecond
-	portUnknown  = 8 // attempts that find no holder, because it has just closed or is not visible
+	bindTimeout    = 90 * time.Second // TIME_WAIT lasts a minute
+	retryInterval  = 250 * time.Millisecond
+	maxUnexplained = 8 // attempts that find no holder, because it has just closed or is not visible
 )
 
 // Listen calls listen to bind addr. It retries while an outgoing connection holds the port, up to bindTimeout. It fails
 // immediately if another server listens there.
 func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, portPatience)
+	ctx, cancel := context.WithTimeout(ctx, bindTimeout)
 	defer cancel()
-	tick := time.NewTicker(portRetry)
+	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
-	told := ""
+	logged := ""
 	for unknown := 0; ; {
 		err := listen()
 		if err == nil || !errors.Is(err, syscall.EADDRINUSE) {
@@ -45,20 +45,20 @@ func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() er
 		case !known:
 			return err
 		case holder == "":
-			if unknown++; unknown == portUnknown {
+			if unknown++; unknown == maxUnexplained {
 				return err
 			}
-		case holder != told:
-			log.Warn("an outgoing connection has the port: trying again", "addr", addr, "connection", holder, "for", portPatience)
-			told = holder
+		case holder != logged:
+			log.Warn("an outgoing connection has the port: trying again", "addr", addr, "connection", holder, "for", bindTimeout)
+			logged = holder
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			if told == "" {
+			if logged == "" {
 				return err
 			}
-			return fmt.Errorf("%w: taken by the connection %s", err, told)
+			return fmt.Errorf("%w: taken by the connection %s", err, logged)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 			if len(fields) < 4 {
 				continue
 			}
-			local, ok := tableAddr(fields[1])
+			local, ok := parseProcAddr(fields[1])
 			if !ok || local.Port() != port {
 				continue
 			}
@@ -108,7 +108,7 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 			if string(fields[3]) == listening {
 				return "", false
 			}
-			if remote, ok := tableAddr(fields[2]); ok {
+			if remote, ok := parseProcAddr(fields[2]); ok {
 				holder = local.String() + " to " + remote.String()
 			}
 		}
@@ -117,7 +117,7 @@ func portHolder(root fs.FS, port uint16) (holder string, known bool) {
 }
 
 // parseProcAddr parses an address in /proc/net/tcp: native-endian hexadecimal words, a colon and the port.
-func tableAddr(text []byte) (netip.AddrPort, bool) {
+func parseProcAddr(text []byte) (netip.AddrPort, bool) {
 	words, port, _ := bytes.Cut(text, []byte(":"))
 	ip := make([]byte, hex.DecodedLen(len(words)))
 	if _, err := hex.Decode(ip, words); err != nil || len(ip)%4 != 0 {

@@ -34,7 +34,7 @@ const (
 	// CallTimeout bounds a call whose context has no nearer deadline, and the work of a handler.
 	CallTimeout = 10 * time.Second
 	// idleTimeout is how long the server keeps an idle connection open.
-	callIdle = time.Minute
+	idleTimeout = time.Minute
 	// maxCallConns limits incoming connections.
 	maxCallConns = 2 * ring.MaxNodes
 	// maxIdleConns limits the pooled connections per address.
@@ -52,9 +52,9 @@ const (
 
 // Errors returned by calls. Other errors of a remote handler arrive as a [RemoteError].
 var (
-	ErrNotLeader   = errors.New("control: the node is not the leader")
-	ErrUnknownCall = errors.New("control: unknown call")
-	ErrCall        = errors.New("control: malformed call")
+	ErrNotLeader     = errors.New("control: the node is not the leader")
+	ErrUnknownCall   = errors.New("control: unknown call")
+	ErrMalformedCall = errors.New("control: malformed call")
 )
 
 // RemoteError is an error returned by a handler on another node.
@@ -128,16 +128,16 @@ func register[Req, Resp any](c *Endpoint, name string, open bool, fn func(contex
 	c.mu.handlers[name] = func(ctx context.Context, from bus.Peer, body []byte) (any, error) {
 		var req Req
 		if err := json.Unmarshal(body, &req); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrCall, err)
+			return nil, fmt.Errorf("%w: %w", ErrMalformedCall, err)
 		}
 		return fn(ctx, from, req)
 	}
 }
 
-func (c *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []byte) (any, error) {
-	c.mu.Lock()
-	fn, open := c.mu.handlers[name], c.mu.open[name]
-	c.mu.Unlock()
+func (e *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []byte) (any, error) {
+	e.mu.Lock()
+	fn, open := e.mu.handlers[name], e.mu.open[name]
+	e.mu.Unlock()
 	if fn == nil {
 		return nil, fmt.Errorf("%w: %.32q", ErrUnknownCall, name)
 	}
@@ -151,10 +151,10 @@ func (c *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []b
 
 // CallLocal calls a handler of this endpoint. It encodes the request and the reply, so that it behaves like a remote
 // call. It returns when ctx ends even if the handler is stuck, for example on a hanging disk.
-func (c *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) error {
+func (e *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCall, err)
+		return fmt.Errorf("%w: %w", ErrMalformedCall, err)
 	}
 	type answer struct {
 		v   any
@@ -162,7 +162,7 @@ func (c *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) er
 	}
 	answers := make(chan answer, 1)
 	go func() {
-		v, err := c.run(ctx, bus.Peer{NodeID: c.id.NodeID, ClusterID: c.id.ClusterID()}, name, body)
+		v, err := e.run(ctx, bus.Peer{NodeID: e.id.NodeID, ClusterID: e.id.ClusterID()}, name, body)
 		answers <- answer{v, err}
 	}()
 	var a answer
@@ -175,40 +175,40 @@ func (c *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) er
 		return a.err
 	}
 	if body, err = json.Marshal(a.v); err != nil {
-		return fmt.Errorf("%w: %w", ErrCall, err)
+		return fmt.Errorf("%w: %w", ErrMalformedCall, err)
 	}
 	return json.Unmarshal(body, resp)
 }
 
 // Serve answers the calls on an accepted connection of kind bus.KindControl until it ends, and closes it.
-func (c *Endpoint) Serve(nc net.Conn, from bus.Peer) {
+func (e *Endpoint) Serve(nc net.Conn, from bus.Peer) {
 	defer nc.Close()
 	nc = bus.WithRawSyscalls(nc)
-	c.mu.Lock()
-	if c.mu.closed || len(c.mu.served) >= maxCallConns {
-		c.mu.Unlock()
+	e.mu.Lock()
+	if e.mu.closed || len(e.mu.served) >= maxCallConns {
+		e.mu.Unlock()
 		return
 	}
-	c.mu.served[nc] = struct{}{}
-	c.wg.Add(1)
-	c.mu.Unlock()
+	e.mu.served[nc] = struct{}{}
+	e.wg.Add(1)
+	e.mu.Unlock()
 	defer func() {
-		c.mu.Lock()
-		delete(c.mu.served, nc)
-		c.mu.Unlock()
-		c.wg.Done()
+		e.mu.Lock()
+		delete(e.mu.served, nc)
+		e.mu.Unlock()
+		e.wg.Done()
 	}()
 	for {
-		_ = nc.SetDeadline(time.Now().Add(callIdle))
+		_ = nc.SetDeadline(time.Now().Add(idleTimeout))
 		name, body, err := readCall(nc)
 		if err != nil {
-			if errors.Is(err, ErrCall) {
-				c.log.Warn("a malformed control call", "from", from.NodeID, "addr", from.Addr, "err", err)
+			if errors.Is(err, ErrMalformedCall) {
+				e.log.Warn("a malformed control call", "from", from.NodeID, "addr", from.Addr, "err", err)
 			}
 			return
 		}
 		_ = nc.SetDeadline(time.Now().Add(CallTimeout))
-		v, err := c.run(c.ctx, from, name, body)
+		v, err := e.run(e.ctx, from, name, body)
 		if err := writeReply(nc, v, err); err != nil {
 			return
 		}
@@ -216,30 +216,30 @@ func (c *Endpoint) Serve(nc net.Conn, from bus.Peer) {
 }
 
 // Call calls the node at a bus address and decodes its reply into resp. want is the expected node, or "" for any.
-func (c *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name string, req, resp any) error {
+func (e *Endpoint) Call(ctx context.Context, addr string, want ring.NodeID, name string, req, resp any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCall, err)
+		return fmt.Errorf("%w: %w", ErrMalformedCall, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	key := addr + "/" + string(want)
-	if nc := c.takeIdle(key); nc != nil {
-		err, answered := c.exchange(ctx, nc, key, name, body, resp)
+	if nc := e.takeIdle(key); nc != nil {
+		err, answered := e.roundTrip(ctx, nc, key, name, body, resp)
 		if answered || ctx.Err() != nil {
 			return err
 		}
 	}
-	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, c.id, string(want))
+	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, e.id, string(want))
 	if err != nil {
 		return err
 	}
-	err, _ = c.exchange(ctx, bus.WithRawSyscalls(nc), key, name, body, resp)
+	err, _ = e.roundTrip(ctx, bus.WithRawSyscalls(nc), key, name, body, resp)
 	return err
 }
 
 // roundTrip makes one call on nc, then pools or closes nc. answered reports whether a complete reply arrived.
-func (c *Endpoint) exchange(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (err error, answered bool) { //nolint:revive // the error is the result; answered says about what
+func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string, body []byte, resp any) (err error, answered bool) { //nolint:revive // the error is the result; answered says about what
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	var code callCode
 	var reply []byte
@@ -255,81 +255,81 @@ func (c *Endpoint) exchange(ctx context.Context, nc net.Conn, key, name string, 
 		return fmt.Errorf("control: call %s: %w", name, err), false
 	}
 	if clean {
-		c.keepIdle(key, nc)
+		e.putIdle(key, nc)
 	} else {
 		_ = nc.Close()
 	}
 	switch code {
 	case callOK:
 		if err := json.Unmarshal(reply, resp); err != nil {
-			return fmt.Errorf("%w: reply to %s: %w", ErrCall, name, err), true
+			return fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err), true
 		}
 		return nil, true
 	case callNotLeader:
-		not := &NotLeaderError{}
-		if err := json.Unmarshal(reply, &not.Leader); err != nil {
-			return fmt.Errorf("%w: reply to %s: %w", ErrCall, name, err), true
+		notLeader := &NotLeaderError{}
+		if err := json.Unmarshal(reply, &notLeader.Leader); err != nil {
+			return fmt.Errorf("%w: reply to %s: %w", ErrMalformedCall, name, err), true
 		}
-		return not, true
+		return notLeader, true
 	case callUnknown:
 		return fmt.Errorf("%w: %s", ErrUnknownCall, name), true
 	}
 	return &RemoteError{Text: string(reply)}, true
 }
 
-func (c *Endpoint) takeIdle(key string) net.Conn {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	list := c.mu.idle[key]
+func (e *Endpoint) takeIdle(key string) net.Conn {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	list := e.mu.idle[key]
 	if len(list) == 0 {
 		return nil
 	}
 	nc := list[len(list)-1]
 	if list = list[:len(list)-1]; len(list) == 0 {
-		delete(c.mu.idle, key)
+		delete(e.mu.idle, key)
 	} else {
-		c.mu.idle[key] = list
+		e.mu.idle[key] = list
 	}
 	return nc
 }
 
-func (c *Endpoint) keepIdle(key string, nc net.Conn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.closed || len(c.mu.idle[key]) >= maxIdleConns {
+func (e *Endpoint) putIdle(key string, nc net.Conn) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.mu.closed || len(e.mu.idle[key]) >= maxIdleConns {
 		_ = nc.Close()
 		return
 	}
-	c.mu.idle[key] = append(c.mu.idle[key], nc)
+	e.mu.idle[key] = append(e.mu.idle[key], nc)
 }
 
 // CloseIdle closes the pooled outgoing connections.
-func (c *Endpoint) CloseIdle() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, list := range c.mu.idle {
+func (e *Endpoint) CloseIdle() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, list := range e.mu.idle {
 		for _, nc := range list {
 			_ = nc.Close()
 		}
 	}
-	clear(c.mu.idle)
+	clear(e.mu.idle)
 }
 
 // CloseConns closes the incoming and the pooled connections, for example when the node moves to another cluster.
-func (c *Endpoint) CloseConns() {
-	c.mu.Lock()
-	for nc := range c.mu.served {
+func (e *Endpoint) CloseConns() {
+	e.mu.Lock()
+	for nc := range e.mu.served {
 		_ = nc.Close()
 	}
-	c.mu.Unlock()
-	c.CloseIdle()
+	e.mu.Unlock()
+	e.CloseIdle()
 }
 
 // Close closes all connections and waits for running handlers. Cancel the endpoint's context first.
-func (c *Endpoint) Close() {
-	c.mu.Lock()
-	c.mu.closed = true
-	c.mu.Unlock()
-	c.CloseConns()
-	c.wg.Wait()
+func (e *Endpoint) Close() {
+	e.mu.Lock()
+	e.mu.closed = true
+	e.mu.Unlock()
+	e.CloseConns()
+	e.wg.Wait()
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Escape makes user-supplied text safe to display, by writing bytes that are not printable UTF-8 as \xNN.
-func Readable(text string) string {
+func Escape(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
 		r, size := utf8.DecodeRuneInString(text)

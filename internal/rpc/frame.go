@@ -11,7 +11,7 @@ import (
 func writeCall(w io.Writer, name string, body []byte) error {
 	size := 1 + len(name) + len(body)
 	if size > maxCallBody {
-		return fmt.Errorf("%w: %d bytes, at most %d", ErrCall, size, maxCallBody)
+		return fmt.Errorf("%w: %d bytes, at most %d", ErrMalformedCall, size, maxCallBody)
 	}
 	b := make([]byte, 0, 4+size)
 	b = binary.LittleEndian.AppendUint32(b, uint32(size))
@@ -28,18 +28,18 @@ func readCall(r io.Reader) (name string, body []byte, err error) {
 	}
 	n := int(b[0])
 	if n == 0 || n > maxCallName || len(b) < 1+n {
-		return "", nil, fmt.Errorf("%w: a name of %d bytes in %d", ErrCall, n, len(b))
+		return "", nil, fmt.Errorf("%w: a name of %d bytes in %d", ErrMalformedCall, n, len(b))
 	}
 	return string(b[1 : 1+n]), b[1+n:], nil
 }
 
 func writeReply(w io.Writer, v any, err error) error {
 	code, body := callOK, []byte(nil)
-	var not *NotLeaderError
+	var notLeader *NotLeaderError
 	switch {
-	case errors.As(err, &not):
+	case errors.As(err, &notLeader):
 		code = callNotLeader
-		body, err = json.Marshal(not.Leader)
+		body, err = json.Marshal(notLeader.Leader)
 	case errors.Is(err, ErrUnknownCall):
 		code, err = callUnknown, nil
 	case err != nil:
@@ -63,7 +63,7 @@ func readReply(r io.Reader) (callCode, []byte, error) {
 		return 0, nil, err
 	}
 	if callCode(b[0]) > callUnknown {
-		return 0, nil, fmt.Errorf("%w: reply code %d", ErrCall, b[0])
+		return 0, nil, fmt.Errorf("%w: reply code %d", ErrMalformedCall, b[0])
 	}
 	return callCode(b[0]), b[1:], nil
 }
@@ -76,7 +76,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	}
 	size := binary.LittleEndian.Uint32(head[:])
 	if size == 0 || size > maxCallBody {
-		return nil, fmt.Errorf("%w: a frame of %d bytes, at most %d", ErrCall, size, maxCallBody)
+		return nil, fmt.Errorf("%w: a frame of %d bytes, at most %d", ErrMalformedCall, size, maxCallBody)
 	}
 	const step = 64 << 10 // bytes allocated ahead of what has arrived
 	b := make([]byte, 0, min(size, step))
@@ -84,7 +84,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 		n := min(int(size)-len(b), step)
 		b = append(b, make([]byte, n)...)
 		if _, err := io.ReadFull(r, b[len(b)-n:]); err != nil {
-			return nil, fmt.Errorf("%w: a frame of %d bytes is truncated: %w", ErrCall, size, err)
+			return nil, fmt.Errorf("%w: a frame of %d bytes is truncated: %w", ErrMalformedCall, size, err)
 		}
 	}
 	return b, nil

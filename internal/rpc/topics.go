@@ -15,16 +15,16 @@ const (
 	// AskTimeout is how long [Ask] waits for a node, unless its context ends sooner.
 	AskTimeout = 2 * time.Second
 	// MaxReplySize limits one node's reply, in bytes of JSON. A topic with more data must paginate.
-	MaxAnswer = 3 << 20
+	MaxReplySize = 3 << 20
 	// maxParallelAsks limits the requests that one AskAll has in flight.
-	maxAsked = 64
+	maxParallelAsks = 64
 )
 
 // Errors returned by [Ask].
 var (
-	ErrDown    = errors.New("the node is down")
-	ErrOlder   = errors.New("the node runs an older version")
-	ErrTooLong = errors.New("the answer is too long")
+	ErrDown         = errors.New("the node is down")
+	ErrOlderVersion = errors.New("the node runs an older version")
+	ErrTooLong      = errors.New("the answer is too long")
 )
 
 // Member is a node of the cluster.
@@ -78,21 +78,21 @@ func NewRegistry(self Member, cluster Cluster) *Registry {
 }
 
 // Self returns this node.
-func (n *Registry) Self() Member { return n.self }
+func (r *Registry) Self() Member { return r.self }
 
 // Members returns all nodes. This node is always included, and never marked down.
-func (n *Registry) Members() []Member {
-	if n.cluster == nil {
-		return []Member{n.self}
+func (r *Registry) Members() []Member {
+	if r.cluster == nil {
+		return []Member{r.self}
 	}
-	members := n.cluster.Members()
+	members := r.cluster.Members()
 	for i := range members {
-		if members[i].ID == n.self.ID {
+		if members[i].ID == r.self.ID {
 			members[i].Down = false
 			return members
 		}
 	}
-	return append(members, n.self)
+	return append(members, r.self)
 }
 
 // HandleTopic registers fn to answer a topic on this node. Questions and answers are encoded as JSON, so they must
@@ -110,13 +110,13 @@ func HandleTopic[Q, A any](n *Registry, topic string, fn func(ctx context.Contex
 }
 
 // Answer runs the local handler of the requested topic.
-func (n *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest) (*TopicReply, error) {
+func (r *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest) (*TopicReply, error) {
 	if q == nil {
 		return nil, errors.New("the question is empty")
 	}
-	n.mu.RLock()
-	fn := n.mu.topics[q.Topic]
-	n.mu.RUnlock()
+	r.mu.RLock()
+	fn := r.mu.topics[q.Topic]
+	r.mu.RUnlock()
 	if fn == nil {
 		return &TopicReply{Unknown: true}, nil
 	}
@@ -125,7 +125,7 @@ func (n *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest
 		return nil, err
 	}
 	body, err := json.Marshal(answer)
-	if len(body) > MaxAnswer {
+	if len(body) > MaxReplySize {
 		return nil, fmt.Errorf("%w: %d bytes about %s", ErrTooLong, len(body), q.Topic)
 	}
 	return &TopicReply{Body: body}, err
@@ -152,7 +152,7 @@ func Ask[A any](ctx context.Context, n *Registry, to Member, topic string, q any
 	case err != nil:
 		return answer, err
 	case reply == nil || reply.Unknown:
-		return answer, ErrOlder
+		return answer, ErrOlderVersion
 	}
 	err = json.Unmarshal(reply.Body, &answer)
 	return answer, err
@@ -170,7 +170,7 @@ func AskAll[A any](ctx context.Context, n *Registry, topic string, q any) []Resu
 	members := n.Members()
 	all := make([]Result[A], len(members))
 	ask := func(ctx context.Context, m Member) (A, error) { return Ask[A](ctx, n, m, topic, q) }
-	Broadcast(ctx, members, Limits{Timeout: AskTimeout, Parallel: maxAsked}, ask, func(i int, answer A, err error) {
+	Broadcast(ctx, members, Limits{Timeout: AskTimeout, Parallel: maxParallelAsks}, ask, func(i int, answer A, err error) {
 		all[i] = Result[A]{members[i], answer, err}
 	})
 	return all

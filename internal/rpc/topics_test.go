@@ -13,28 +13,28 @@ import (
 )
 
 // fakeCluster is an in-process Cluster. Requests to a member without a Registry hang.
-type wired struct {
+type fakeCluster struct {
 	members []Member
 	nodes   map[ring.NodeID]*Registry
 }
 
-func (w *wired) Members() []Member { return slices.Clone(w.members) }
+func (c *fakeCluster) Members() []Member { return slices.Clone(c.members) }
 
-func (w *wired) Ask(ctx context.Context, to ring.NodeID, q *TopicRequest) (*TopicReply, error) {
-	if n := w.nodes[to]; n != nil {
+func (c *fakeCluster) Ask(ctx context.Context, to ring.NodeID, q *TopicRequest) (*TopicReply, error) {
+	if n := c.nodes[to]; n != nil {
 		return n.Answer(ctx, "asker", q)
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func TestAllSaysWhyANodeIsMissing(t *testing.T) {
+func TestAskAllReportsMissingNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &wired{
+		w := &fakeCluster{
 			members: []Member{{ID: "self", Down: true}, {ID: "well"}, {ID: "old"}, {ID: "hangs"}, {ID: "hangs too"}, {ID: "down", Down: true}, {ID: "talks"}},
 			nodes:   map[ring.NodeID]*Registry{},
 		}
-		for id, text := range map[ring.NodeID]string{"self": "a", "well": "b", "old": "", "down": "c", "talks": strings.Repeat("d", MaxAnswer)} {
+		for id, text := range map[ring.NodeID]string{"self": "a", "well": "b", "old": "", "down": "c", "talks": strings.Repeat("d", MaxReplySize)} {
 			w.nodes[id] = NewRegistry(Member{ID: id}, w)
 			if text != "" {
 				HandleTopic(w.nodes[id], "say", func(_ context.Context, _ ring.NodeID, q string) (string, error) { return q + text, nil })
@@ -45,7 +45,7 @@ func TestAllSaysWhyANodeIsMissing(t *testing.T) {
 		if took := time.Since(began); took != AskTimeout {
 			t.Errorf("two nodes that hang took %v", took)
 		}
-		for i, want := range []error{nil, nil, ErrOlder, context.DeadlineExceeded, context.DeadlineExceeded, ErrDown, ErrTooLong} {
+		for i, want := range []error{nil, nil, ErrOlderVersion, context.DeadlineExceeded, context.DeadlineExceeded, ErrDown, ErrTooLong} {
 			if !errors.Is(all[i].Err, want) {
 				t.Errorf("%s: %v, want %v", all[i].ID, all[i].Err, want)
 			}
@@ -56,15 +56,15 @@ func TestAllSaysWhyANodeIsMissing(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsNoMemberYetAnswersItself(t *testing.T) {
-	for _, cluster := range []Cluster{nil, &wired{}} {
+func TestMembersIncludesSelfBeforeJoin(t *testing.T) {
+	for _, cluster := range []Cluster{nil, &fakeCluster{}} {
 		if got := NewRegistry(Member{ID: "self"}, cluster).Members(); len(got) != 1 || got[0].ID != "self" {
 			t.Errorf("members: %v", got)
 		}
 	}
 }
 
-func counting() *Registry {
+func newCountRegistry() *Registry {
 	type query struct {
 		Count int `json:"count"`
 	}
@@ -75,7 +75,7 @@ func counting() *Registry {
 }
 
 func TestView(t *testing.T) {
-	n := counting()
+	n := newCountRegistry()
 	for _, c := range []struct {
 		name, query, want string
 		err               error
@@ -95,7 +95,7 @@ func TestView(t *testing.T) {
 func FuzzQuestions(f *testing.F) {
 	f.Add("count", []byte(`{"count":3}`))
 	f.Add("count", []byte(`null`))
-	n := counting()
+	n := newCountRegistry()
 	f.Fuzz(func(t *testing.T, name string, body []byte) {
 		view, viewErr := n.View(t.Context(), name, body)
 		reply, err := n.Answer(t.Context(), "other", &TopicRequest{Topic: name, Body: body})

@@ -39,17 +39,17 @@ func HandleView[Q, V any](n *Registry, name string, fn func(ctx context.Context,
 }
 
 // View returns a view as JSON. The query may be empty.
-func (n *Registry) View(ctx context.Context, name string, query []byte) ([]byte, error) {
+func (r *Registry) View(ctx context.Context, name string, query []byte) ([]byte, error) {
 	if len(query) > MaxQuery {
 		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrQuery, MaxQuery)
 	}
-	n.mu.RLock()
-	fn := n.mu.views[name]
-	n.mu.RUnlock()
+	r.mu.RLock()
+	fn := r.mu.views[name]
+	r.mu.RUnlock()
 	if fn == nil {
-		return nil, fmt.Errorf("%w; there are: %s", ErrNoView, strings.Join(n.Views(), ", "))
+		return nil, fmt.Errorf("%w; there are: %s", ErrNoView, strings.Join(r.Views(), ", "))
 	}
-	view, err := fn(ctx, n.self.ID, query)
+	view, err := fn(ctx, r.self.ID, query)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +57,8 @@ func (n *Registry) View(ctx context.Context, name string, query []byte) ([]byte,
 }
 
 // Views returns the sorted names of all views.
-func (n *Registry) Views() []string {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	return slices.Sorted(maps.Keys(n.mu.views))
+func (r *Registry) Views() []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Sorted(maps.Keys(r.mu.views))
 }

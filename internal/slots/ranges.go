@@ -21,34 +21,34 @@ func (r *Range) len() int { return int(r.End) - int(r.Start) + 1 }
 //   - Omit the replicas of short ranges.
 //   - Attribute the shortest ranges to a neighbor's primary, which will forward the requests. Each primary keeps its
 //     longest range, because clients must know all primaries to scan their keys.
-func Shorten(ranges []Range, most int, size func(*Range) int) []Range {
-	long := func() (n int) {
+func Shorten(ranges []Range, limit int, size func(*Range) int) []Range {
+	total := func() (n int) {
 		for i := range ranges {
 			n += size(&ranges[i])
 		}
 		return n
 	}
-	for longest := 2; longest <= Count && long() > most; longest *= 2 {
-		ranges = join(ranges, longest)
+	for longest := 2; longest <= Count && total() > limit; longest *= 2 {
+		ranges = merge(ranges, longest)
 	}
-	for longest := 1; longest <= Count && long() > most; longest *= 2 {
+	for longest := 1; longest <= Count && total() > limit; longest *= 2 {
 		for i := range ranges {
 			if r := &ranges[i]; r.len() <= longest {
 				r.Replicas = nil
 			}
 		}
 	}
-	for excess := long() - most; excess > 0; excess = long() - most {
-		if !lend(ranges, excess, size) {
+	for excess := total() - limit; excess > 0; excess = total() - limit {
+		if !absorbShortest(ranges, excess, size) {
 			break
 		}
-		ranges = join(ranges, Count)
+		ranges = merge(ranges, Count)
 	}
 	return ranges
 }
 
 // merge merges adjacent ranges of the same primary in place, into ranges of at most longest slots.
-func join(ranges []Range, longest int) []Range {
+func merge(ranges []Range, longest int) []Range {
 	out := ranges[:0]
 	for _, r := range ranges {
 		if n := len(out); n > 0 && out[n-1].End+1 == r.Start && out[n-1].Primary == r.Primary && int(r.End)-int(out[n-1].Start) < longest {
@@ -66,7 +66,7 @@ func join(ranges []Range, longest int) []Range {
 
 // absorbShortest gives the shortest ranges the primary of their longer neighbor, until merging would save excess. The
 // ranges must list no replicas. It reports whether it changed any range.
-func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
+func absorbShortest(ranges []Range, excess int, size func(*Range) int) (changed bool) {
 	longest := map[int]int{} // index of each primary's longest range
 	order := make([]int, len(ranges))
 	for i := range ranges {
@@ -76,11 +76,11 @@ func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(ranges[a].len(), ranges[b].len()) })
-	stays := make([]bool, len(ranges)) // ranges whose primary must not change again
+	pinned := make([]bool, len(ranges)) // ranges whose primary must not change again
 	// An absorbed range must not absorb others, or one node would get all slots of a fully fragmented map.
-	given := make([]bool, len(ranges))
+	absorbed := make([]bool, len(ranges))
 	for _, i := range longest {
-		stays[i] = true
+		pinned[i] = true
 	}
 	for _, i := range order {
 		if excess <= 0 {
@@ -88,22 +88,22 @@ func lend(ranges []Range, excess int, size func(*Range) int) (lent bool) {
 		}
 		to := -1
 		for _, k := range [2]int{i - 1, i + 1} {
-			if k >= 0 && k < len(ranges) && !given[k] && beside(&ranges[min(i, k)], &ranges[max(i, k)]) && (to < 0 || ranges[k].len() > ranges[to].len()) {
+			if k >= 0 && k < len(ranges) && !absorbed[k] && adjacent(&ranges[min(i, k)], &ranges[max(i, k)]) && (to < 0 || ranges[k].len() > ranges[to].len()) {
 				to = k
 			}
 		}
-		if stays[i] || to < 0 {
+		if pinned[i] || to < 0 {
 			continue
 		}
 		excess -= size(&ranges[i])
 		if other := 2*i - to; other >= 0 && other < len(ranges) && ranges[other].Primary == ranges[to].Primary {
 			excess -= size(&ranges[other]) // all three ranges will merge
-			stays[other] = true
+			pinned[other] = true
 		}
 		ranges[i].Primary = ranges[to].Primary
-		given[i], stays[i], stays[to], lent = true, true, true, true
+		absorbed[i], pinned[i], pinned[to], changed = true, true, true, true
 	}
-	return lent
+	return changed
 }
 
-func beside(a, b *Range) bool { return a.End+1 == b.Start }
+func adjacent(a, b *Range) bool { return a.End+1 == b.Start }

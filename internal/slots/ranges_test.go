@@ -7,10 +7,10 @@ import (
 )
 
 // singleSlotRanges returns one range per slot. nodesOf returns a slot's nodes, primary first.
-func lone(of func(slot int) []int) []Range {
+func singleSlotRanges(nodesOf func(slot int) []int) []Range {
 	ranges := make([]Range, Count)
 	for i := range ranges {
-		nodes := of(i)
+		nodes := nodesOf(i)
 		ranges[i] = Range{Start: uint16(i), End: uint16(i), Primary: nodes[0], Replicas: nodes[1:]}
 	}
 	return ranges
@@ -18,12 +18,12 @@ func lone(of func(slot int) []int) []Range {
 
 // Shorten meets the size limit, covers every slot, lists every primary, and loses no more accuracy than necessary.
 func TestShorten(t *testing.T) {
-	const node, most = 100, 60_000
+	const node, limit = 100, 60_000
 	size := func(r *Range) int { return 20 + node*(1+len(r.Replicas)) }
 	for name, test := range map[string]struct {
-		of     func(slot int) []int
-		copies int // minimum number of slots that list a replica
-		lent   int // maximum number of slots attributed to the wrong primary
+		nodesOf       func(slot int) []int
+		replicated    int // minimum number of slots that list a replica
+		misattributed int // maximum number of slots attributed to the wrong primary
 	}{
 		"one placement":                       {func(int) []int { return []int{0, 1, 2} }, Count, 0},
 		"some slots lack a replica":           {func(i int) []int { return []int{i / 6000, 3, 4}[:3-min(1, i%10/9)] }, Count, 0},
@@ -33,23 +33,23 @@ func TestShorten(t *testing.T) {
 		"primaries take turns":                {func(i int) []int { return []int{i % 3} }, 0, Count},
 		"a node has one slot":                 {func(i int) []int { return []int{map[bool]int{true: 4, false: i % 3}[i == 777]} }, 0, Count},
 	} {
-		was, primaries := lone(test.of), map[int]bool{}
+		was, primaries := singleSlotRanges(test.nodesOf), map[int]bool{}
 		for i := range was {
 			primaries[was[i].Primary] = true
 		}
-		next, long, copies, lent := 0, 0, 0, 0
-		for _, r := range Shorten(slices.Clone(was), most, size) {
-			long += size(&r)
+		next, total, replicated, misattributed := 0, 0, 0, 0
+		for _, r := range Shorten(slices.Clone(was), limit, size) {
+			total += size(&r)
 			delete(primaries, r.Primary)
 			if int(r.Start) != next || r.End < r.Start {
 				t.Fatalf("%s: a range begins at %d behind %d", name, r.Start, next)
 			}
 			for ; next <= int(r.End); next++ {
 				if was[next].Primary != r.Primary {
-					lent++
+					misattributed++
 				}
 				if len(r.Replicas) > 0 {
-					copies++
+					replicated++
 				}
 				for _, rep := range r.Replicas {
 					if !slices.Contains(was[next].Replicas, rep) {
@@ -58,8 +58,8 @@ func TestShorten(t *testing.T) {
 				}
 			}
 		}
-		if next != Count || long > most || len(primaries) > 0 || copies < test.copies || lent > test.lent {
-			t.Errorf("%s: %d slots take %d bytes; %v are not named, %d slots name replicas, and %d another primary", name, next, long, primaries, copies, lent)
+		if next != Count || total > limit || len(primaries) > 0 || replicated < test.replicated || misattributed > test.misattributed {
+			t.Errorf("%s: %d slots take %d bytes; %v are not named, %d slots name replicas, and %d another primary", name, next, total, primaries, replicated, misattributed)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestShorten(t *testing.T) {
 func TestShortenEvenly(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	named := make([]int, 3)
-	for _, got := range Shorten(lone(func(int) []int { return []int{r.IntN(3)} }), 500, func(*Range) int { return 1 }) {
+	for _, got := range Shorten(singleSlotRanges(func(int) []int { return []int{r.IntN(3)} }), 500, func(*Range) int { return 1 }) {
 		named[got.Primary] += got.len()
 	}
 	if slices.Min(named) < Count/4 {

@@ -5,7 +5,7 @@ package slots
 //
 // Entries have the indexes 0 to Len()-1. Delete moves the last entry into the gap, so iterate backwards to delete.
 type Table[V any] struct {
-	place [Count]uint16 // index in list plus 1; 0 if absent
+	index [Count]uint16 // index in list plus 1; 0 if absent
 	list  []tableEntry[V]
 }
 
@@ -18,14 +18,14 @@ type tableEntry[V any] struct {
 func (t *Table[V]) Len() int { return len(t.list) }
 
 // At returns the slot and value at index i.
-func (t *Table[V]) At(place int) (uint16, V) { return t.list[place].slot, t.list[place].value }
+func (t *Table[V]) At(i int) (uint16, V) { return t.list[i].slot, t.list[i].value }
 
 // Has reports whether a slot has a value.
-func (t *Table[V]) Has(slot uint16) bool { return t.place[slot] != 0 }
+func (t *Table[V]) Has(slot uint16) bool { return t.index[slot] != 0 }
 
 // Get returns the value of a slot, or the zero value.
 func (t *Table[V]) Get(slot uint16) (value V) {
-	if at := t.place[slot]; at != 0 {
+	if at := t.index[slot]; at != 0 {
 		return t.list[at-1].value
 	}
 	return value
@@ -33,29 +33,29 @@ func (t *Table[V]) Get(slot uint16) (value V) {
 
 // Put sets the value of a slot.
 func (t *Table[V]) Put(slot uint16, value V) {
-	if at := t.place[slot]; at != 0 {
+	if at := t.index[slot]; at != 0 {
 		t.list[at-1].value = value
 		return
 	}
 	t.list = append(t.list, tableEntry[V]{value, slot})
-	t.place[slot] = uint16(len(t.list)) //nolint:gosec // at most Count
+	t.index[slot] = uint16(len(t.list)) //nolint:gosec // at most Count
 }
 
 // Delete removes the entry of a slot, if any.
 func (t *Table[V]) Delete(slot uint16) {
-	at, last := t.place[slot], len(t.list)-1
+	at, last := t.index[slot], len(t.list)-1
 	if at == 0 {
 		return
 	}
-	t.list[at-1], t.place[t.list[last].slot] = t.list[last], at
-	t.list[last], t.place[slot] = tableEntry[V]{}, 0
+	t.list[at-1], t.index[t.list[last].slot] = t.list[last], at
+	t.list[last], t.index[slot] = tableEntry[V]{}, 0
 	t.list = t.list[:last]
 }
 
 // Clear removes all entries.
 func (t *Table[V]) Clear() {
 	for i := range t.list {
-		t.place[t.list[i].slot] = 0
+		t.index[t.list[i].slot] = 0
 	}
 	clear(t.list)
 	t.list = t.list[:0]

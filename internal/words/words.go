@@ -25,7 +25,7 @@ func Bytes(n int64) string {
 func Percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
 // Duration formats d in a single unit, such as "40 s", "12 min" or "3 days".
-func Span(d time.Duration) string {
+func Duration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < 100*time.Second:
@@ -53,12 +53,12 @@ func Micros(us float64) string {
 	return fmt.Sprintf("%.0f%s", us, unit)
 }
 
-const maxFew = 5
+const maxListed = 5
 
 // ShortList joins the first maxListed items, and appends the number of the others.
-func Few(items []string) string {
-	if more := len(items) - maxFew; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxFew], ", "), more)
+func ShortList(items []string) string {
+	if more := len(items) - maxListed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListed], ", "), more)
 	}
 	return strings.Join(items, ", ")
 }

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-func TestWords(t *testing.T) {
+func TestFormats(t *testing.T) {
 	for _, test := range [][2]string{
 		{Bytes(1536), "1.5kb"},
 		{Percent(0.336), "34%"},
-		{Few(nil), ""},
-		{Few(strings.Fields("a b c d e f g")), "a, b, c, d, e and 2 more"},
-		{Span(0), "0 s"},
-		{Span(100 * time.Second), "2 min"},
-		{Span(30 * time.Hour), "30 h"},
-		{Span(80 * time.Hour), "3 days"},
+		{ShortList(nil), ""},
+		{ShortList(strings.Fields("a b c d e f g")), "a, b, c, d, e and 2 more"},
+		{Duration(0), "0 s"},
+		{Duration(100 * time.Second), "2 min"},
+		{Duration(30 * time.Hour), "30 h"},
+		{Duration(80 * time.Hour), "3 days"},
 		{Micros(0.5), "0.5us"},
 		{Micros(768), "768us"},
 		{Micros(999.7), "1ms"},

@@ -15,7 +15,7 @@ func Mono() time.Duration { return clock.Mono() }
 
 // watchClock revokes the lease, and any renewal in flight, when Mono may have missed a suspension of the machine.
 func (lc *leaseClient) watchClock() (end func()) {
-	return clock.Jumped(func() {
+	return clock.OnJump(func() {
 		lc.jumps.Add(1)
 		lc.n.leaseUntil.Store(0)
 		signal(lc.kick)

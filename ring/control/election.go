@@ -54,7 +54,7 @@ func (n *Plane) staggerElections(ctx context.Context) {
 			c.silenceTimer.heard.Store(true)
 			continue
 		}
-		clock.Along()
+		clock.RunDue()
 		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/staggerDivisor
 		switch {
 		case c.State() != raft.Follower || last.Equal(taken): // both are zero before the first leader

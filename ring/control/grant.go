@@ -231,7 +231,7 @@ func (l *leadership) heartbeatLoop() {
 		}
 		beat.Reset(next)
 		l.n.lease.renewIfDue()
-		clock.Along()
+		clock.RunDue()
 	}
 }
 

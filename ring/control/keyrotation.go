@@ -86,7 +86,7 @@ func (k *keyManager) recordLeaderKeys(w *leaderKeys, leader ring.NodeID) {
 }
 
 func (k *keyManager) run(ctx context.Context) {
-	rounds, regular := clock.Rounds(k.n.cfg.NodeTimeout)
+	rounds, regular := clock.NewTicker(k.n.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
 		select {

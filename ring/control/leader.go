@@ -138,7 +138,7 @@ func (l *leadership) controlLoop() {
 	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
 	signal(n.lease.kick)
 
-	ticks, tick := clock.Rounds(timeout / ticksPerTimeout)
+	ticks, tick := clock.NewTicker(timeout / ticksPerTimeout)
 	defer tick.Stop()
 	due := time.NewTimer(0) // lets a failover start at its deadline instead of at the next tick
 	defer due.Stop()

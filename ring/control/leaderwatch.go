@@ -21,7 +21,7 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 			stop()
 		}
 	}()
-	ticks, ticker := clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+	ticks, ticker := clock.NewTicker(n.cfg.NodeTimeout / ticksPerTimeout)
 	defer func() { ticker.Stop() }()
 	ticker.Stop()                   // until this node leads
 	silentSince := time.Duration(0) // Mono time
@@ -57,7 +57,7 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 			c.trans.silent.Store(false)
 			if leads {
 				l, stop = n.beginLeading(ctx, c)
-				ticks, ticker = clock.Rounds(n.cfg.NodeTimeout / ticksPerTimeout)
+				ticks, ticker = clock.NewTicker(n.cfg.NodeTimeout / ticksPerTimeout)
 			}
 		}
 	}

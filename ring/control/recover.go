@@ -244,7 +244,7 @@ func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req p
 		return struct{}{}, errHasLeader
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
-		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrCall)
+		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrMalformedCall)
 	}
 	rm.Lock()
 	defer rm.Unlock()

@@ -265,7 +265,7 @@ func (t *ackTransport) SetHeartbeatHandler(fn func(raft.RPC)) {
 		}
 		fn(rpc)
 		t.onHeartbeat()
-		clock.Along()
+		clock.RunDue()
 	})
 }
 

@@ -20,7 +20,7 @@ import (
 type delegate List
 
 // logLimits rate-limits warnings caused by incoming messages, which anyone can send if there is no cluster secret.
-type logLimits struct{ badMeta, conflict seldom.Line }
+type logLimits struct{ badMeta, conflict seldom.Limiter }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.update(n, Alive) }
 func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.update(n, Alive) }
@@ -58,7 +58,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 func (d *delegate) update(n *memberlist.Node, s State) {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
-		if leftOut, due := d.logLimits.badMeta.Due(); due {
+		if leftOut, due := d.logLimits.badMeta.Allow(); due {
 			d.log.Warn("a gossip member has malformed metadata", "node", n.Name, "addr", n.Address(), "err", err, "unlogged_before", leftOut)
 		}
 		return
@@ -101,7 +101,7 @@ func (d *delegate) evict() {
 // NotifyConflict is called when two addresses claim one node ID: a data directory was cloned, or a node moved before
 // its old address was declared dead.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
-	if leftOut, due := d.logLimits.conflict.Due(); due {
+	if leftOut, due := d.logLimits.conflict.Allow(); due {
 		d.log.Warn("two addresses claim one node id", "node", existing.Name, "known", existing.Address(), "other", other.Address(),
 			"unlogged_before", leftOut)
 	}

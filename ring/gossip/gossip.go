@@ -302,7 +302,7 @@ func (l *List) rejoin(ctx context.Context) {
 		case <-time.After(wait):
 		}
 	}
-	rounds, regular := clock.Rounds(2 * l.cfg.NodeTimeout)
+	rounds, regular := clock.NewTicker(2 * l.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
 		l.joinMissing(ctx)

@@ -59,7 +59,7 @@ func (p *pool[T]) put(s []T, most int) {
 func getBuffer(n int) []byte {
 	c := class(n, minBufferBits)
 	if c >= len(bufferPools) {
-		return longcopy.Room(n)
+		return longcopy.Alloc(n)
 	}
 	return bufferPools[c].get(1 << (c + minBufferBits))
 }

@@ -145,7 +145,7 @@ func (w *Writer) insert(at, end int) {
 
 // Double writes a floating-point number: see [decimal.Append]. In RESP2, a string.
 func (w *Writer) Double(f float64) {
-	var buf [decimal.Longest]byte
+	var buf [decimal.MaxLen]byte
 	s := decimal.Append(buf[:0], f)
 	if w.Proto != 3 {
 		w.Bulk(s)

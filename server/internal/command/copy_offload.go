@@ -50,7 +50,7 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 	var to *store.ObjectCopy
 	b := &builtValue{slot: slot, members: n}
 	if c.KS.HasSink() {
-		b.payload = longcopy.Room(size)
+		b.payload = longcopy.Alloc(size)
 	}
 	var payload incrementalDump
 	for done := false; !done; {

@@ -191,7 +191,7 @@ func emitImage(c *Ctx, r store.Ref, it store.Item, emit func(args ...[]byte)) {
 // caller must hold the slot lock, but no latch.
 func dumpInLockedSlot(c *Ctx, r store.Ref, size int) []byte {
 	var d incrementalDump
-	payload := longcopy.Room(size)
+	payload := longcopy.Alloc(size)
 	for done := false; !done; {
 		c.KS.LockSlot(r.Slot)
 		if it := c.KS.Lookup(r, 0, store.Expired); it.Exists() {

@@ -43,7 +43,7 @@ func replyIncrementally(c *Ctx, n, total int, write func(c *Ctx, it store.Item) 
 			return false, false
 		}
 		if c.Out.B == nil { // allocate once, to avoid long copies
-			c.Out.B = longcopy.Room(size)
+			c.Out.B = longcopy.Alloc(size)
 		}
 		return write(c, it), true
 	}

@@ -46,7 +46,7 @@ type notifier struct {
 	buffers        [store.Shards][]byte // scratch, guarded by each shard's latch
 
 	log     *slog.Logger
-	dropped seldom.Line
+	dropped seldom.Limiter
 }
 
 // maxKeptEvent is the largest buffer that a notifier keeps per shard, in bytes.
@@ -98,7 +98,7 @@ func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.Und
 	case of.messages.bytes < maxPendingEventBytes:
 		of.messages.add(n.broker, slot, &it)
 	default:
-		if leftOut, due := n.dropped.Due(); due {
+		if leftOut, due := n.dropped.Allow(); due {
 			n.log.Warn("subscribers miss keyspace events, because too many wait for the end of a transaction or script", "unlogged_before", leftOut)
 		}
 	}

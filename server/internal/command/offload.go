@@ -25,7 +25,7 @@ const elementOverhead = 128
 type Job struct {
 	do       func(c *Ctx)
 	step     func(c *Ctx) (done, ok bool) // replaces do for an incremental reply
-	zeroCopy *longcopy.Loan               // replaces do for a zero-copy reply
+	zeroCopy *longcopy.Borrowed           // replaces do for a zero-copy reply
 	versions keyVersions                  // version of the key that step reads
 	budget   int64                        // bytes acquired from the WorkBudget
 	write    bool                         // the result must be stored: see offload_write.go
@@ -35,7 +35,7 @@ type Job struct {
 func (j *Job) Writes() bool { return j.write }
 
 // ZeroCopyReply returns the reply if the job only has to send it from keyspace memory, or nil.
-func (j *Job) ZeroCopyReply() *longcopy.Loan { return j.zeroCopy }
+func (j *Job) ZeroCopyReply() *longcopy.Borrowed { return j.zeroCopy }
 
 // ZeroCopyBytes returns the length of the last command's zero-copy reply, or 0 if there is none.
 func (c *Ctx) ZeroCopyBytes() int {
@@ -53,7 +53,7 @@ func replyZeroCopy(c *Ctx, it store.Item) bool {
 	val, unpin := c.KS.Pin(it)
 	var head resp.Writer
 	head.BulkHead(len(val))
-	c.job = &Job{zeroCopy: &longcopy.Loan{Parts: [][]byte{head.B, val, []byte("\r\n")}, End: unpin}}
+	c.job = &Job{zeroCopy: &longcopy.Borrowed{Parts: [][]byte{head.B, val, []byte("\r\n")}, Release: unpin}}
 	return true
 }
 

@@ -101,7 +101,7 @@ func (q *Queue) grow(n int) {
 	if need <= cap(q.buf) || need < longQueue {
 		return
 	}
-	grown := longcopy.Room(need + max(need/4, min(need, 64<<20)))[:len(q.buf)]
+	grown := longcopy.Alloc(need + max(need/4, min(need, 64<<20)))[:len(q.buf)]
 	longcopy.Copy(grown, q.buf)
 	q.buf = grown
 }

@@ -36,7 +36,7 @@ const (
 func (p *bufferPool) get(n int) []byte {
 	i := classAbove(n)
 	if i >= poolClasses {
-		return longcopy.Room(n)
+		return longcopy.Alloc(n)
 	}
 	class := &p.classes[i]
 	k := len(class.free) - 1

@@ -52,7 +52,7 @@ type Conn struct {
 
 // zeroCopyQueue is output in borrowed memory. See [Conn.WriteZeroCopy].
 type zeroCopyQueue struct {
-	bufs  []*longcopy.Loan // the unwritten remainder
+	bufs  []*longcopy.Borrowed // the unwritten remainder
 	bytes int
 }
 
@@ -67,7 +67,7 @@ func (q *zeroCopyQueue) len() int {
 func (c *Conn) releaseZeroCopy() {
 	if c.zeroCopy != nil {
 		for _, buf := range c.zeroCopy.bufs {
-			buf.End()
+			buf.Release()
 		}
 		c.base -= int64(c.zeroCopy.bytes)
 		c.zeroCopy = nil

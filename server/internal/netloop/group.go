@@ -21,7 +21,7 @@ type Group struct {
 	keepAlive atomic.Int64 // time.Duration
 	watched   watchSet
 
-	ticks *clock.Regular // aligns the ticks of idle loops with the process's other periodic work
+	ticks *clock.Periodic // aligns the ticks of idle loops with the process's other periodic work
 
 	// wg counts the goroutines that Close waits for.
 	wg sync.WaitGroup
@@ -30,7 +30,7 @@ type Group struct {
 	listeners atomic.Pointer[[]*listener]
 
 	// Rate limits for logging connections that cannot be accepted or served.
-	unaccepted, unserved seldom.Line
+	unaccepted, unserved seldom.Limiter
 
 	// Lock order: mu comes before a listener's mutex and a loop's queue mutex.
 	mu struct {
@@ -74,7 +74,7 @@ func New(opts Options) (*Group, error) {
 	for _, l := range g.loops {
 		g.wg.Go(l.run)
 	}
-	g.ticks = clock.Regularly(TickInterval, func() {
+	g.ticks = clock.Every(TickInterval, func() {
 		now := g.opts.mono(time.Now())
 		for _, l := range g.loops {
 			l.tickIfDue(now)
@@ -127,14 +127,14 @@ func (g *Group) pick() *Loop {
 
 // acceptFailed logs that accepting failed, at most once a second.
 func (g *Group) acceptFailed(ln *listener, err error) {
-	if n, due := g.unaccepted.Due(); due {
+	if n, due := g.unaccepted.Allow(); due {
 		g.log.Warn("cannot accept connections for now", "listener", ln.addr.String(), "err", err, "unlogged_before", n)
 	}
 }
 
 // notServed logs that a connection is lost, at most once a second.
 func (g *Group) notServed(remote string, err error) {
-	if n, due := g.unserved.Due(); due {
+	if n, due := g.unserved.Allow(); due {
 		g.log.Warn("cannot serve a connection", "remote", remote, "err", err, "unlogged_before", n)
 	}
 }

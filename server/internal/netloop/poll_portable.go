@@ -76,7 +76,7 @@ func (c *Conn) Overtakes(func(*Loop)) {}
 func limitMode(syscall.RawConn, os.FileMode) error { return nil }
 
 // WriteZeroCopy appends buf to the output. This transport copies it.
-func (c *Conn) WriteZeroCopy(buf *longcopy.Loan) {
+func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 	c.Reserve(buf.Len())
 	c.Out = buf.AppendTo(c.Out)
 	c.Dirty()

@@ -116,9 +116,9 @@ func (c *Conn) flushed(grown bool) {
 }
 
 // WriteZeroCopy appends buf to the output, and releases it once it is written or c is closed. It replaces Out.
-func (c *Conn) WriteZeroCopy(buf *longcopy.Loan) {
+func (c *Conn) WriteZeroCopy(buf *longcopy.Borrowed) {
 	if c.closed {
-		buf.End()
+		buf.Release()
 		return
 	}
 	if c.zeroCopy == nil {
@@ -126,7 +126,7 @@ func (c *Conn) WriteZeroCopy(buf *longcopy.Loan) {
 	}
 	out := c.Out
 	c.base += int64(c.sent)
-	for _, l := range []*longcopy.Loan{{Parts: [][]byte{out[c.sent:]}, End: func() { c.loop.pool.put(out) }}, buf} {
+	for _, l := range []*longcopy.Borrowed{{Parts: [][]byte{out[c.sent:]}, Release: func() { c.loop.pool.put(out) }}, buf} {
 		c.zeroCopy.bufs = append(c.zeroCopy.bufs, l)
 		c.zeroCopy.bytes += l.Len()
 		c.base += int64(l.Len())
@@ -141,7 +141,7 @@ func (c *Conn) flushZeroCopy() (all bool) {
 	for quota := c.writeQuota(); len(q.bufs) > 0; {
 		buf := q.bufs[0]
 		if len(buf.Parts) == 0 {
-			buf.End()
+			buf.Release()
 			q.bufs[0], q.bufs = nil, q.bufs[1:]
 			continue
 		}

@@ -24,7 +24,7 @@ func TestWriteZeroCopy(t *testing.T) {
 		NewConn: always(&funcs{data: func(c *Conn, p []byte) {
 			conn = c
 			echo(c, p)
-			c.WriteZeroCopy(&longcopy.Loan{Parts: [][]byte{[]byte(long[:7]), nil, []byte(long[7:])}, End: func() { ended.Add(1) }})
+			c.WriteZeroCopy(&longcopy.Borrowed{Parts: [][]byte{[]byte(long[:7]), nil, []byte(long[7:])}, Release: func() { ended.Add(1) }})
 			echo(c, p)
 		}}),
 		BatchStart: func(*Loop) {

@@ -24,7 +24,7 @@ const (
 // maintain runs keyspace maintenance, and samples rates and peak memory, until the server closes.
 func (s *Server) maintain() {
 	rounds, skipped := make(chan struct{}, 1), 0
-	defer clock.Regularly(maintenanceInterval, func() {
+	defer clock.Every(maintenanceInterval, func() {
 		used := s.opt.Keyspace.MemoryUsed()
 		s.stats.Sample(time.Now(), used)
 		if skipped++; used == 0 && skipped < emptyRounds && !s.executor.Waiters.HasReady() {

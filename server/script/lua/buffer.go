@@ -18,13 +18,13 @@ func (b *Buffer) Grow(n int) {
 	}
 	size := max(2*cap(b.B), len(b.B)+n, 64)
 	b.c.Hold(size - cap(b.B))
-	b.B = longcopy.Append(longcopy.Room(size), b.B)
+	b.B = longcopy.Append(longcopy.Alloc(size), b.B)
 }
 
 // Add appends s.
 func (b *Buffer) Add(s string) {
 	b.Grow(len(s))
-	b.B = longcopy.Append(b.B, longcopy.View(s))
+	b.B = longcopy.Append(b.B, longcopy.UnsafeBytes(s))
 }
 
 // AddByte appends one byte.
@@ -35,7 +35,7 @@ func (b *Buffer) AddByte(v byte) {
 
 // Value returns the contents as a Lua string and empties the Buffer.
 func (b *Buffer) Value() Value {
-	v := b.c.st.String(longcopy.Text(b.B))
+	v := b.c.st.String(longcopy.String(b.B))
 	b.c.Hold(-cap(b.B))
 	b.B = nil
 	return v

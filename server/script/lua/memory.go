@@ -259,5 +259,5 @@ func (st *State) NewTable(array, others int) *Table {
 // Part returns a copy of the substring s, which would otherwise keep its parent alive uncounted.
 func (c *Call) Part(s string) Value {
 	c.st.mem.charge(textBytes + len(s))
-	return unchargedString(longcopy.Text(longcopy.View(s)))
+	return unchargedString(longcopy.String(longcopy.UnsafeBytes(s)))
 }

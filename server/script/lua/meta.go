@@ -322,11 +322,11 @@ func (c *Call) join(vs []Value) Value {
 		return vs[len(vs)-1]
 	}
 	c.st.mem.charge(n + textBytes)
-	b := longcopy.Room(n)
+	b := longcopy.Alloc(n)
 	for _, v := range vs {
-		b = longcopy.Append(b, longcopy.View(v.text().s))
+		b = longcopy.Append(b, longcopy.UnsafeBytes(v.text().s))
 	}
-	return unchargedString(longcopy.Given(b))
+	return unchargedString(longcopy.UnsafeString(b))
 }
 
 // numberText formats f as Lua does.

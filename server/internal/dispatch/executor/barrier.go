@@ -77,7 +77,7 @@ type heldReply struct {
 	sink       request.ReplySink
 	tag        uint32
 	begin, end int
-	zeroCopy   *longcopy.Loan // if not nil, used instead of Barrier.bytes
+	zeroCopy   *longcopy.Borrowed // if not nil, used instead of Barrier.bytes
 }
 
 // errDeposed closes the connections of clients whose replies wait for replicas that now follow another primary.
@@ -220,7 +220,7 @@ func (b *Barrier) holdReply(sink request.ReplySink, tag uint32, reply []byte) {
 //
 // A held reply can cost as much as a copy, because the next write to its key makes one. So it counts towards
 // HeldReplyBytes, which throttles peers, and a local client's next command waits for it.
-func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *longcopy.Loan) {
+func (e *Executor) deliverZeroCopy(sink request.ReplySink, tag uint32, reply *longcopy.Borrowed) {
 	if slot := e.Ctx.Slot; e.view.Replicated(slot) && e.NeedsAcks(slot) {
 		e.Barrier.replies = append(e.Barrier.replies, heldReply{sink: sink, tag: tag, zeroCopy: reply})
 		e.Barrier.zeroCopyBytes += reply.Len()
@@ -383,7 +383,7 @@ func (e *Executor) openBarrier(b *Barrier) {
 	for _, o := range b.replies {
 		switch gone := o.sink.Gone(); {
 		case o.zeroCopy != nil && gone:
-			o.zeroCopy.End()
+			o.zeroCopy.Release()
 		case o.zeroCopy != nil:
 			request.CompleteZeroCopy(o.sink, o.tag, o.zeroCopy)
 		case !gone:
@@ -404,7 +404,7 @@ func (e *Executor) failBarrier(b *Barrier) {
 	}
 	for _, o := range b.replies {
 		if o.zeroCopy != nil {
-			o.zeroCopy.End()
+			o.zeroCopy.Release()
 		}
 		client, isClient := o.sink.(interface{ Disconnect(err error) })
 		switch peer := request.PeerOf(o.sink); {

@@ -119,7 +119,7 @@ func (ps *PreSend) assemble(args [][]byte) []byte {
 	for _, arg := range args {
 		size += len(arg) + bulkOverhead
 	}
-	w := resp.Writer{B: longcopy.Room(size)}
+	w := resp.Writer{B: longcopy.Alloc(size)}
 	w.Array(len(args))
 	for _, arg := range args {
 		w.Bulk(arg)

@@ -11,7 +11,7 @@ const (
 // chunk stores the bytes of requests in flight. It is reused once all of them are answered.
 type chunk struct {
 	buf  []byte
-	long *longcopy.Loan // one zero-copy request, instead of buf
+	long *longcopy.Borrowed // one zero-copy request, instead of buf
 	refs int
 }
 

@@ -141,10 +141,10 @@ func (l *Link) BlockingFull() bool {
 func (l *Link) Send(r *request.Request, slot uint16) { l.send(r, slot, nil, len(r.Raw)) }
 
 // send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
-func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Loan, size int) {
+func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, size int) {
 	if size > request.MaxFrame(l.proxy.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
-			long.End()
+			long.Release()
 		}
 		l.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(request.ErrTooLarge))
 		return
@@ -268,7 +268,7 @@ func (l *Link) drop(id uint32) {
 	if f.chunk.refs == 0 {
 		switch {
 		case f.chunk.long != nil:
-			f.chunk.long.End()
+			f.chunk.long.Release()
 		case f.chunk != l.cur:
 			l.proxy.chunks.put(f.chunk)
 		case cap(f.chunk.buf) > ChunkBytes:

@@ -15,7 +15,7 @@ import (
 const notSent = 1 << 63
 
 // SendLong is Send for a non-blocking write whose bytes are borrowed until the reply. It needs feature.FramePieces.
-func (l *Link) SendLong(r *request.Request, slot uint16, raw *longcopy.Loan) {
+func (l *Link) SendLong(r *request.Request, slot uint16, raw *longcopy.Borrowed) {
 	l.send(r, slot, raw, raw.Len())
 }
 

@@ -116,7 +116,7 @@ func (l *Link) callOf(h *bus.Header) (*call, error) {
 type longReply struct {
 	link *Link
 	h    bus.Header
-	heap *longcopy.Heap
+	heap *longcopy.ChunkBuffer
 }
 
 // collect begins a longReply, if the frame is a plain reply.
@@ -124,7 +124,7 @@ func (l *Link) collect(h bus.Header, begun []byte) bus.Sink {
 	if h.Flags != 0 {
 		return nil
 	}
-	r := &longReply{l, h, longcopy.NewHeap(int(h.Bytes))}
+	r := &longReply{l, h, longcopy.NewChunkBuffer(int(h.Bytes))}
 	r.heap.Add(begun)
 	return r
 }
@@ -141,7 +141,7 @@ func (r *longReply) Add(p []byte, last bool) error {
 	sink, tag := f.sink, f.tag
 	r.link.proxy.Finish(sink, tag, f.id, nil)
 	r.link.drop(r.h.ID)
-	request.CompleteZeroCopy(sink, tag, r.heap.Lend(nil, nil))
+	request.CompleteZeroCopy(sink, tag, r.heap.Borrow(nil, nil))
 	return nil
 }
 

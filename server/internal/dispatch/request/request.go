@@ -50,11 +50,11 @@ type OwningSink interface {
 type ZeroCopySink interface {
 	ReplySink
 	// CompleteZeroCopy is like Complete, and the sink releases reply when it is done with it.
-	CompleteZeroCopy(tag uint32, reply *longcopy.Loan)
+	CompleteZeroCopy(tag uint32, reply *longcopy.Borrowed)
 }
 
 // CompleteZeroCopy delivers a reply in borrowed memory, and copies it only if sink is not a ZeroCopySink.
-func CompleteZeroCopy(sink ReplySink, tag uint32, reply *longcopy.Loan) {
+func CompleteZeroCopy(sink ReplySink, tag uint32, reply *longcopy.Borrowed) {
 	if b, ok := sink.(ZeroCopySink); ok {
 		b.CompleteZeroCopy(tag, reply)
 		return

@@ -168,7 +168,7 @@ func cloneArgs(args [][]byte) [][]byte {
 	for _, a := range args {
 		n += len(a)
 	}
-	buf := longcopy.Room(n)
+	buf := longcopy.Alloc(n)
 	list := make([][]byte, len(args))
 	for i, a := range args {
 		from := len(buf)

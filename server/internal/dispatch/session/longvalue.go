@@ -43,7 +43,7 @@ func (in *longInput) receive() {
 	switch {
 	case row == nil:
 	case s.mgr.view.RemotePrimary(slot) >= 0:
-		in.value = &forwardedValue{longcopy.NewHeap(s.rd.Coming()), len(s.rd.Begun())}
+		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
 	default:
 		if b := s.mgr.receiveInPlace(&s.rd, row, slot, 0); b != nil {
@@ -132,14 +132,14 @@ func (s *Session) inputBytes() int {
 
 // forwardedValue is a large value for a key on another node.
 type forwardedValue struct {
-	*longcopy.Heap
+	*longcopy.ChunkBuffer
 	at int // its position among the arguments
 }
 
 func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }
 
 // request returns the encoded request without copying the value.
-func (v *forwardedValue) request(args [][]byte) *longcopy.Loan {
+func (v *forwardedValue) request(args [][]byte) *longcopy.Borrowed {
 	before, behind := resp.Writer{}, resp.Writer{B: []byte("\r\n")}
 	before.Array(len(args))
 	for _, arg := range args[:v.at] {
@@ -149,13 +149,13 @@ func (v *forwardedValue) request(args [][]byte) *longcopy.Loan {
 	for _, arg := range args[v.at+1:] {
 		behind.Bulk(arg)
 	}
-	return v.Lend(before.B, behind.B)
+	return v.Borrow(before.B, behind.B)
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink.
-func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Loan) {
+func (s *Session) CompleteZeroCopy(pos uint32, reply *longcopy.Borrowed) {
 	if s.closed || s.out.at(pos).mute {
-		reply.End()
+		reply.Release()
 		s.Complete(pos, nil)
 		return
 	}

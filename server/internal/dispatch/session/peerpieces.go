@@ -19,10 +19,10 @@ func (pr *Peer) queue(id uint32, reply []byte) {
 }
 
 // CompleteZeroCopy implements request.ZeroCopySink.
-func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Loan) {
+func (pr *Peer) CompleteZeroCopy(id uint32, reply *longcopy.Borrowed) {
 	switch size := reply.Len(); {
 	case pr.closed:
-		reply.End()
+		reply.Release()
 	case size > request.MaxFrame(pr.mgr.view.Settings) || !pr.inPieces(size):
 		pr.CompleteOwned(id, reply.AppendTo(nil))
 	default:

@@ -107,13 +107,13 @@ func (q *pushQueue) write(p, long []byte) {
 	if cap(c.Out)-len(c.Out) < len(p) && len(c.Out) >= pushChunkSize {
 		fits := cap(c.Out) - len(c.Out)
 		c.Out, p = append(c.Out, p[:fits]...), p[fits:]
-		c.WriteZeroCopy(&longcopy.Loan{End: func() {}}) // an empty zero-copy write seals the current chunk
+		c.WriteZeroCopy(&longcopy.Borrowed{Release: func() {}}) // an empty zero-copy write seals the current chunk
 		c.Reserve(pushChunkSize)
 	}
 	c.Reserve(len(p))
 	c.Out = longcopy.Append(c.Out, p)
 	if long != nil {
-		c.WriteZeroCopy(&longcopy.Loan{Parts: [][]byte{long}, End: func() {}})
+		c.WriteZeroCopy(&longcopy.Borrowed{Parts: [][]byte{long}, Release: func() {}})
 		c.Reserve(len(endOfString))
 		c.Out = append(c.Out, endOfString...)
 	}

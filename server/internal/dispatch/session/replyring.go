@@ -21,7 +21,7 @@ const MaxPendingBytes = 4 << 20
 
 // pendingReply is a position in a session's reply order. Consecutive local replies share one.
 type pendingReply struct {
-	zeroCopy *longcopy.Loan // a large reply that precedes buf; usually nil
+	zeroCopy *longcopy.Borrowed // a large reply that precedes buf; usually nil
 	buf      []byte
 	barrier  *executor.Barrier // set while buf is complete but waits for replicas; only compared
 	done     bool              // buf is complete and may be sent

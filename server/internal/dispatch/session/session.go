@@ -299,7 +299,7 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 	for pos := s.out.head; pos != s.out.tail; pos++ {
 		p := s.out.at(pos)
 		if s.mgr.req.Buffers.Put(p.buf); p.zeroCopy != nil {
-			p.zeroCopy.End()
+			p.zeroCopy.Release()
 		}
 	}
 	s.out.replyRing, s.out.txns = replyRing{}, nil

@@ -50,7 +50,7 @@ type Shared struct {
 	fences  fences
 
 	// Log lines that clients can cause, each at its own limited rate.
-	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients seldom.Line
+	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients seldom.Limiter
 }
 
 // Deps are the components of the same event loop that a Manager uses.
@@ -114,7 +114,7 @@ func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 	if most := d.MaxClients(len(mgr.view.Map.Nodes)); d.clients.Add(1) > most && !d.unauth.evictOldest() {
 		d.clients.Add(-1)
 		mgr.counters.Count[stats.Rejected]++
-		if suppressed, due := d.logMaxClients.Due(); due {
+		if suppressed, due := d.logMaxClients.Allow(); due {
 			d.Logger.Warn("refusing clients: maxclients or the open file limit is reached", "most", most, "unlogged_before", suppressed)
 		}
 		c.Out = append(c.Out, "-"+resp.ErrMaxClients+"\r\n"...)
@@ -129,8 +129,8 @@ func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 }
 
 // logLimited logs an event that this client caused, subject to the rate limit of line.
-func (s *Session) logLimited(line *seldom.Line, level slog.Level, text string, attrs ...slog.Attr) {
-	suppressed, due := line.Due()
+func (s *Session) logLimited(line *seldom.Limiter, level slog.Level, text string, attrs ...slog.Attr) {
+	suppressed, due := line.Allow()
 	if !due {
 		return
 	}

@@ -262,7 +262,7 @@ func cloneNames(names [][]byte) [][]byte {
 	for _, name := range names {
 		size += len(name)
 	}
-	all, list := longcopy.Room(size), make([][]byte, len(names))
+	all, list := longcopy.Alloc(size), make([][]byte, len(names))
 	for i, name := range names {
 		all = longcopy.Append(all, name)
 		list[i] = all[len(all)-len(name):]

@@ -42,7 +42,7 @@ func (s rpcCluster) Members() []rpc.Member {
 func (s rpcCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
 	reply, err := control.Call[*rpc.TopicReply](ctx, s.ctl, to, topicCall, q)
 	if errors.Is(err, rpc.ErrUnknownCall) {
-		err = rpc.ErrOlder
+		err = rpc.ErrOlderVersion
 	}
 	return reply, err
 }

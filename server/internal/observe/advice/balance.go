@@ -208,7 +208,7 @@ func (c *Cluster) slow(n *Node) *Advice {
 			elsewhere = "Most other nodes ran none."
 		}
 		a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
-			words.Span(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
+			words.Duration(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
 		a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
 	}
 	if a.Action == "" {

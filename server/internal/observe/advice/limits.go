@@ -126,8 +126,8 @@ func memory(c *Cluster) []Advice {
 				a.Severity, then = Info, "Then it evicts keys, as its policy says."
 			}
 			g := n.Growth.Memory
-			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Span(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", words.Bytes(int64(60*g.PerSecond)), words.Span(g.Over)), then)
+			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", words.Bytes(int64(60*g.PerSecond)), words.Duration(g.Over)), then)
 		case l.Share >= nearlyFull:
 			a.Title = "The memory of " + n.Addr + " is nearly full"
 			a.Figures = append(a.Figures, fmt.Sprintf("It is full after %s more. %s", words.Bytes(int64(max(0, l.Limit-l.Used))), then))
@@ -176,14 +176,14 @@ func processor(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
 		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
-			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, words.Span(n.Recent.Over), n.Recent.Ops),
+			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, words.Duration(n.Recent.Over), n.Recent.Ops),
 		}}
 		switch g := n.Growth.Processor; {
 		case l.Share >= saturated:
 			a.Title = n.Addr + " is at the limit of its processors"
 		case l.Share >= saturated/2 && l.within(soon):
-			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Span(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
+			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, words.Duration(g.Over)))
 		default:
 			return nil, 0
 		}
@@ -213,8 +213,8 @@ func clients(c *Cluster) []Advice {
 		case l.Share >= nearlyFull:
 			a.Title = n.Addr + " can take few more connections"
 		case l.Share >= nearlyFull/4 && l.within(soon):
-			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Span(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, words.Span(g.Over)))
+			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, words.Duration(g.Over)))
 		default:
 			return nil, 0
 		}

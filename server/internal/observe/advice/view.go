@@ -83,7 +83,7 @@ func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc
 			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
 		case errors.Is(a.Err, rpc.ErrDown):
 			c.Down = append(c.Down, a.Addr)
-		case errors.Is(a.Err, rpc.ErrOlder):
+		case errors.Is(a.Err, rpc.ErrOlderVersion):
 			c.Partial = true
 		default:
 			c.Silent, c.Partial = append(c.Silent, a.Addr), true

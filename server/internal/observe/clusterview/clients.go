@@ -42,7 +42,7 @@ func (n *Collector) handleClients() {
 
 // clientsAfter returns as many clients with IDs above id as fit into one RPC reply.
 func (n *Collector) clientsAfter(id uint64) (page clientPage) {
-	budget := rpc.MaxAnswer
+	budget := rpc.MaxReplySize
 	for _, c := range n.opt.Local.Clients() {
 		if c.ID <= id {
 			continue

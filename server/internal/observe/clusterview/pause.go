@@ -153,7 +153,7 @@ func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
 	o := pauseRequest{What: what, For: d, Shared: !s.local, At: max(time.Now().UnixNano(), s.pause.clusterState().At+1)}
 	for _, res := range mutateAll[none](s, topicPause, o) {
-		if err := res.Err; err != nil && !errors.Is(err, rpc.ErrDown) && (what != command.NoPause || !errors.Is(err, rpc.ErrOlder)) {
+		if err := res.Err; err != nil && !errors.Is(err, rpc.ErrDown) && (what != command.NoPause || !errors.Is(err, rpc.ErrOlderVersion)) {
 			failed = append(failed, fmt.Sprintf("%s (%v)", res.Addr, err))
 		}
 	}

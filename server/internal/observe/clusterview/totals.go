@@ -77,7 +77,7 @@ func (s scope) sumStats() (sum stats.Snapshot, retry bool) {
 		case res.ID == self:
 		case res.Err != nil:
 			sum.MissingNodes++
-			older = older || errors.Is(res.Err, rpc.ErrOlder)
+			older = older || errors.Is(res.Err, rpc.ErrOlderVersion)
 		case stats.LeaseMilli == 0: // its slots may have other primaries by now
 			clear(stats.Databases[:])
 			sum.Add(stats)

@@ -60,9 +60,9 @@ func (n *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, error)
 	for i, e := range entries {
 		args := make([]string, len(e.Args))
 		for j, arg := range e.Args {
-			args[j] = rpc.Readable(string(arg))
+			args[j] = rpc.Escape(string(arg))
 		}
-		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, rpc.Readable(e.Addr), rpc.Readable(e.Name), e.Node}
+		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, rpc.Escape(e.Addr), rpc.Escape(e.Name), e.Node}
 	}
 	return v, nil
 }
@@ -100,7 +100,7 @@ func (n *Collector) activeClients(count int) ClientsView {
 		c := &all[i]
 		lib := strings.TrimSpace(truncate(c.LibName, maxRowText/2) + " " + truncate(c.LibVer, maxRowText/2))
 		// names are printable ASCII
-		v.Clients[i] = ClientRow{c.ID, n.opt.RPC.Self().Addr, rpc.Readable(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
+		v.Clients[i] = ClientRow{c.ID, n.opt.RPC.Self().Addr, rpc.Escape(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
 	}
 	v.keepActive(count)
 	return v

@@ -57,7 +57,7 @@ type Handler struct {
 	sessions  sessionStore
 	cache     responseCache
 	actionSem chan struct{} // limits concurrent actions
-	denied    seldom.Line
+	denied    seldom.Limiter
 }
 
 // New returns a Handler. Call [Handler.EndSessions] whenever the password changes.

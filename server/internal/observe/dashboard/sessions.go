@@ -138,7 +138,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) ([]byte, error) 
 	case wait > 0:
 		return nil, httpErrorf(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
 	case !ok:
-		if leftOut, due := h.denied.Due(); due {
+		if leftOut, due := h.denied.Allow(); due {
 			h.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)
 		}
 		return nil, httpErrorf(http.StatusUnauthorized, "the password is wrong")

@@ -152,7 +152,7 @@ func mergeKeys(all []rpc.Result[[]wireHotKey], count int) keysView {
 			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
 			if _, seen := index[id]; !seen {
 				index[id] = len(keys)
-				keys = append(keys, hotKey{Key: rpc.Readable(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
+				keys = append(keys, hotKey{Key: rpc.Escape(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
 			}
 			sum := &keys[index[id]]
 			sum.Ops += k.Ops

@@ -60,11 +60,11 @@ func TestMergeKeys(t *testing.T) {
 	got := mergeKeys([]rpc.Result[[]wireHotKey]{
 		{Member: rpc.Member{Addr: "a"}, Value: []wireHotKey{key("x", 0, 10), key("y", 0, 4), key("z", 0, 1)}},
 		{Member: rpc.Member{Addr: "b"}, Value: []wireHotKey{key("y", 0, 8), key("x", 1, 3)}},
-		{Member: rpc.Member{Addr: "c"}, Err: rpc.ErrOlder},
+		{Member: rpc.Member{Addr: "c"}, Err: rpc.ErrOlderVersion},
 	}, 3)
 	want := keysView{
 		[]hotKey{{Key: "y", Length: 1, Node: "b", Ops: 12}, {Key: "x", Length: 1, Node: "a", Ops: 10}, {Key: "x", Length: 1, DB: 1, Node: "b", Ops: 3}},
-		[]rpc.MissingNode{{Node: "c", Error: rpc.ErrOlder.Error()}},
+		[]rpc.MissingNode{{Node: "c", Error: rpc.ErrOlderVersion.Error()}},
 	}
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(hotKey{})); diff != "" {
 		t.Error(diff)

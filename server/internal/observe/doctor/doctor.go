@@ -194,7 +194,7 @@ func versions(f *Facts) []Finding {
 	}
 	var each []string
 	for _, v := range slices.Sorted(maps.Keys(by)) {
-		each = append(each, v+" at "+words.Few(by[v]))
+		each = append(each, v+" at "+words.ShortList(by[v]))
 	}
 	return []Finding{{
 		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",

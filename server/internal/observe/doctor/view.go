@@ -57,7 +57,7 @@ func Register(reg *rpc.Registry, self Source) {
 			case a.Err == nil:
 				a.Value.Addr = a.Addr
 				f.Nodes, answering = append(f.Nodes, a.Value), append(answering, a.Member)
-			case errors.Is(a.Err, rpc.ErrOlder):
+			case errors.Is(a.Err, rpc.ErrOlderVersion):
 				f.Older = append(f.Older, a.Addr)
 			default:
 				f.Silent = append(f.Silent, a.Addr)

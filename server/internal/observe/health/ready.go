@@ -127,7 +127,7 @@ func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
 	}
 	silent, unready := 0, 0
 	for _, res := range rpc.AskAll[readyReply](ctx, c.others, topic, struct{}{}) {
-		if errors.Is(res.Err, rpc.ErrOlder) {
+		if errors.Is(res.Err, rpc.ErrOlderVersion) {
 			res.Value.Ready, res.Err = c.fallback(ctx, res.ID)
 		}
 		switch {

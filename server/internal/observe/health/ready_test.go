@@ -24,7 +24,7 @@ func (p *pair) Ask(ctx context.Context, _ ring.NodeID, _ *rpc.TopicRequest) (*rp
 	}
 	switch reply {
 	case "older":
-		return nil, rpc.ErrOlder
+		return nil, rpc.ErrOlderVersion
 	case "dead":
 		return nil, errors.New("connection refused")
 	case "hangs":

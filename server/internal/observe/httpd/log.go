@@ -13,11 +13,11 @@ func errorLog(to *slog.Logger) *log.Logger { return log.New(&errorLogWriter{log:
 
 type errorLogWriter struct {
 	log  *slog.Logger
-	line seldom.Line
+	line seldom.Limiter
 }
 
 func (c *errorLogWriter) Write(p []byte) (int, error) {
-	if leftOut, due := c.line.Due(); due {
+	if leftOut, due := c.line.Allow(); due {
 		c.log.Warn("HTTP server error", "err", strings.TrimSpace(string(p)), "unlogged_before", leftOut)
 	}
 	return len(p), nil

@@ -106,7 +106,7 @@ func (c *cluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) 
 		<-ctx.Done()
 		return nil, ctx.Err()
 	case older:
-		return nil, rpc.ErrOlder
+		return nil, rpc.ErrOlderVersion
 	}
 	return nil, errors.New("connection refused")
 }

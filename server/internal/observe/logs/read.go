@@ -8,7 +8,7 @@ import (
 )
 
 // maxReplyBytes bounds the in-memory size of the lines in one reply. JSON can expand text sixfold.
-const maxReplyBytes = rpc.MaxAnswer / 7
+const maxReplyBytes = rpc.MaxReplySize / 7
 
 // readRequest asks a node for its own lines and for the warnings it backs up for others.
 type readRequest struct {

@@ -48,7 +48,7 @@ type Broker struct {
 	coalescing atomic.Int32                // number of loops that will flush the streams in Work
 	kick       chan struct{}               // wakes the monitor goroutine
 
-	lossLog, slowPatternLog seldom.Line
+	lossLog, slowPatternLog seldom.Limiter
 
 	mu struct {
 		sync.Mutex
@@ -214,7 +214,7 @@ func (b *Broker) Admit(kind Kind, name []byte) error {
 
 // addSubscribers changes this node's subscriber count for a name, and sends the new count to the other nodes.
 func (b *Broker) addSubscribers(kind Kind, name string, delta int) {
-	raw := longcopy.View(name)
+	raw := longcopy.UnsafeBytes(name)
 	p := b.subs.stripeOf(kind, raw)
 	p.Lock()
 	defer p.Unlock()
@@ -260,13 +260,13 @@ func (b *Broker) wakeLoops() {
 }
 
 func (b *Broker) logSlowPatterns(patterns, nameBytes int) {
-	if suppressed, due := b.slowPatternLog.Due(); due {
+	if suppressed, due := b.slowPatternLog.Allow(); due {
 		b.opt.Logger.Warn("patterns exceed their matching budget, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", suppressed)
 	}
 }
 
 func (b *Broker) logEventLoss(id ring.NodeID, why string) {
-	if suppressed, due := b.lossLog.Due(); due {
+	if suppressed, due := b.lossLog.Allow(); due {
 		b.opt.Logger.Warn("the clients of a node miss messages", "node", id, "why", why, "unlogged_before", suppressed)
 	}
 }

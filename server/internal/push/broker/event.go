@@ -155,7 +155,7 @@ func (r *reader) read(size int) error {
 	rest := r.buf[r.consumed:]
 	switch bufSize := max(size, r.bufSize, minRead); {
 	case cap(r.buf) < bufSize || cap(r.buf) > maxRead && bufSize <= maxRead:
-		r.buf = append(longcopy.Room(bufSize), rest...)
+		r.buf = append(longcopy.Alloc(bufSize), rest...)
 	case r.consumed > 0:
 		r.buf = append(r.buf[:0], rest...)
 	}

@@ -30,7 +30,7 @@ func (q *queue) grow(n int) *chunk {
 	last := len(q.chunks) - 1
 	if last < 0 || cap(q.chunks[last].b)-len(q.chunks[last].b) < n {
 		size := max(minChunk, int(min(q.end, defaultChunk)), min(2*q.len(), maxChunk))
-		q.chunks = append(q.chunks, chunk{q.end, longcopy.Room(max(n, size))})
+		q.chunks = append(q.chunks, chunk{q.end, longcopy.Alloc(max(n, size))})
 		last++
 	}
 	q.end += uint64(n) //nolint:gosec // a length
@@ -58,7 +58,7 @@ func sharedFrame(ev *Event) []byte {
 	if ev.size() <= maxChunk || ev.tooLong() {
 		return nil
 	}
-	return ev.appendTo(longcopy.Room(ev.size()))
+	return ev.appendTo(longcopy.Alloc(ev.size()))
 }
 
 // addShared appends an event. frame is the result of sharedFrame.

@@ -193,7 +193,7 @@ func (s *source) sendAllSubscriptions(nc net.Conn) {
 		n := 0
 		for name := range p.topics {
 			if clients := p.topics[name].clients(s.broker.self); ok && clients > 0 {
-				s.sendSubscription(subscriptionFrame(kind, longcopy.View(name), clients))
+				s.sendSubscription(subscriptionFrame(kind, longcopy.UnsafeBytes(name), clients))
 			}
 			if n++; n%sweepStep == 0 {
 				p.RUnlock()

@@ -113,7 +113,7 @@ func (st *state) buildCommand(c *lua.Call) (errMsg string) {
 		if s, ok := v.Str(); ok {
 			size += len(s)
 		} else if v.IsNumber() {
-			size += decimal.Longest
+			size += decimal.MaxLen
 		} else {
 			return "Lua redis lib command arguments must be strings or integers"
 		}
@@ -122,12 +122,12 @@ func (st *state) buildCommand(c *lua.Call) (errMsg string) {
 		c.Hold(size)
 		c.Hold(-size)
 		clear(st.argv[:cap(st.argv)]) // stale entries would pin the old buffer
-		st.bytes = longcopy.Room(size)
+		st.bytes = longcopy.Alloc(size)
 	}
 	for _, v := range c.Args {
 		from := len(st.bytes)
 		if s, ok := v.Str(); ok {
-			st.bytes = longcopy.Append(st.bytes, longcopy.View(s))
+			st.bytes = longcopy.Append(st.bytes, longcopy.UnsafeBytes(s))
 		} else {
 			st.bytes = decimal.Append(st.bytes, v.Float())
 		}

@@ -69,7 +69,7 @@ func (st *state) fromReply(c *lua.Call, p []byte) (v lua.Value, rest []byte) {
 		}
 		text := body[:n]
 		if p[0] == '$' || n < 4 {
-			return c.Text(longcopy.Text(text)), body[n+2:]
+			return c.Text(longcopy.String(text)), body[n+2:]
 		}
 		t := st.NewTable(0, 2)
 		c.RawSet(t, textString, c.Text(string(text[4:])))

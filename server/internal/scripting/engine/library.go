@@ -154,7 +154,7 @@ func (st *state) copyStrings(c *lua.Call, list [][]byte) lua.Value {
 	t := st.NewTable(len(list), 0)
 	c.Keep(t.Value())
 	for i, b := range list {
-		t.Fill(i+1, c.Text(longcopy.Text(b)))
+		t.Fill(i+1, c.Text(longcopy.String(b)))
 	}
 	return t.Value()
 }

@@ -27,7 +27,7 @@ func (st *state) reply(c *lua.Call, w resp.Writer, v lua.Value) []byte {
 	if r.add(v, 0); r.errMsg == errReplyTooLong && limit > shortReply {
 		size := replier{Writer: resp.Writer{Proto: w.Proto}, st: st, c: c, limit: limit, measuring: true}
 		if size.add(v, 0); size.errMsg == "" {
-			r.B, r.limit = append(longcopy.Room(start+size.discarded+len(size.B)), r.B[:start]...), start+limit
+			r.B, r.limit = append(longcopy.Alloc(start+size.discarded+len(size.B)), r.B[:start]...), start+limit
 			r.errMsg = ""
 			r.add(v, 0)
 		} else {
@@ -78,7 +78,7 @@ func (r *replier) add(v lua.Value, depth int) {
 			r.discarded += len(s) + len("\r\n")
 			return
 		}
-		r.Bulk(longcopy.View(s))
+		r.Bulk(longcopy.UnsafeBytes(s))
 	case lua.KindNumber:
 		r.Int(lua.ToInt64(v.Float()))
 	case lua.KindBool:

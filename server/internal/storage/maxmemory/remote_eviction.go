@@ -117,7 +117,7 @@ func (mgr *Manager) RunRemoteEviction(ctx context.Context) {
 		return
 	}
 	rounds := make(chan struct{}, 1)
-	defer clock.Regularly(remoteIdleInterval, func() {
+	defer clock.Every(remoteIdleInterval, func() {
 		if p, _ := mgr.opt.Keyspace.Eviction(); (mgr.opt.Limit() <= 0 || p == store.NoEviction) && mgr.remote.state.Load() == remoteUnknown {
 			return
 		}

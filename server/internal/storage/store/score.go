@@ -90,7 +90,7 @@ func smallDecimal(text []byte) (float64, bool) {
 }
 
 // maxScoreText is the longest score in bytes.
-const maxScoreText = decimal.Longest
+const maxScoreText = decimal.MaxLen
 
 func appendScore(dst []byte, f float64) []byte { return decimal.Append(dst, f) }
 

@@ -122,7 +122,7 @@ func (d *Driver) read(nc net.Conn, from ring.NodeID) error {
 			return errMessage
 		}
 		if cap(buf)-len(buf) < minReadSize { // grow only as the bytes arrive
-			buf = longcopy.Append(longcopy.Room(len(buf)+max(readBufferSize, min(need-len(buf), len(buf)))), buf)
+			buf = longcopy.Append(longcopy.Alloc(len(buf)+max(readBufferSize, min(need-len(buf), len(buf)))), buf)
 		}
 		got, err := nc.Read(buf[len(buf):cap(buf)])
 		if err != nil {

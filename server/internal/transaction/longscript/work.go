@@ -362,7 +362,7 @@ func clone(args [][]byte) [][]byte {
 	for _, arg := range args {
 		size += len(arg)
 	}
-	all, own := longcopy.Room(size), make([][]byte, len(args))
+	all, own := longcopy.Alloc(size), make([][]byte, len(args))
 	for i, arg := range args {
 		at := len(all)
 		all = longcopy.Append(all, arg)

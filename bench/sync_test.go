@@ -14,7 +14,7 @@ import (
 
 // TestSync runs `bench sync` with a small data set for each default subject.
 func TestSync(t *testing.T) {
-	testenv.ModelRedis(t) // pins the version, because later ones count replication bytes differently
+	testenv.ReferenceRedis(t) // pins the version, because later ones count replication bytes differently
 	// Enough keys to leave almost no slot empty: a new node takes empty slots first, and nothing is sent for those.
 	o, err := parseSync([]string{"-keys", "60000", "-rounds", "1", "-rate", "500", "-clients", "5", "-span", "200ms"}, io.Discard)
 	if err != nil {

@@ -436,7 +436,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 }
 
 func TestSimulation(t *testing.T) {
-	for seed := range testenv.Seeds(t, testenv.Often(20, 6)) {
+	for seed := range testenv.Seeds(t, testenv.Iterations(20, 6)) {
 		simulate(t, seed, 4000)
 	}
 }

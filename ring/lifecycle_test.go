@@ -89,7 +89,7 @@ func shares(m *Map) []float64 {
 // TestClusterLifecycle checks after each rebalance that replicas are in distinct zones, loads are even, ranges are few,
 // little has moved, and a second rebalance does nothing.
 func TestClusterLifecycle(t *testing.T) {
-	for seed := range uint64(testenv.Often(100, 3)) {
+	for seed := range uint64(testenv.Iterations(100, 3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			l := newLifecycle(t, seed)
 			goal := Goal{Replicas: l.replicas, Costs: l.costs, Free: l.free}

@@ -61,7 +61,7 @@ func awaitAdvice(t *testing.T, through *Node, kind string, about *Node) (a clien
 }
 
 // runEvery calls do periodically until the test ends or stop is called.
-func regularly(t *testing.T, every time.Duration, do func()) (stop func()) {
+func runEvery(t *testing.T, every time.Duration, do func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -77,7 +77,7 @@ func regularly(t *testing.T, every time.Duration, do func()) (stop func()) {
 // sendEvenly sends perSecond commands each second, in ten pipelines. command builds the i-th one.
 func sendEvenly(t *testing.T, through *Node, perSecond int, command func(i int) []any) {
 	c, i := through.Client(), 0
-	regularly(t, time.Second/10, func() {
+	runEvery(t, time.Second/10, func() {
 		p := c.Pipeline()
 		for range perSecond / 10 {
 			i++
@@ -110,7 +110,7 @@ func adviceCluster(t *testing.T, args ...string) *Cluster {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: args})
-	c.WaitEven()
+	c.WaitBalanced()
 	return c
 }
 
@@ -138,7 +138,7 @@ func TestAdviceNothingWrong(t *testing.T) {
 	for _, n := range c.Nodes {
 		sendEvenly(t, n, 1000, func(i int) []any { return []any{"SET", fmt.Sprint(n.Port, ":", i), value} })
 		admin := n.Client()
-		regularly(t, time.Second, func() { admin.ConfigResetStat(context.Background()) })
+		runEvery(t, time.Second, func() { admin.ConfigResetStat(context.Background()) })
 	}
 	var r client.Resources
 	round := 0
@@ -220,7 +220,7 @@ func TestAdviceAboutOneNode(t *testing.T) {
 		return len(a.Advice) == 0
 	})
 
-	stop := regularly(t, 150*time.Millisecond, func() {
+	stop := runEvery(t, 150*time.Millisecond, func() {
 		n.Signal(syscall.SIGSTOP)
 		<-time.After(100 * time.Millisecond)
 		n.Signal(syscall.SIGCONT)
@@ -268,7 +268,7 @@ func TestDoctor(t *testing.T) {
 	n.launch = []string{"sh", "-c", `ulimit -n 1024 && exec "$@"`, "sh"}
 	n.Start()
 	c.Nodes = append(c.Nodes, n)
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, through := range c.Nodes {
 		awaitProblems(through, fmt.Sprintf("open-files[%s]", n.Addr()))
 	}

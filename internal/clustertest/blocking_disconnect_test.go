@@ -18,8 +18,8 @@ func TestJobsOutliveTheirWorkers(t *testing.T) {
 	c := Start(t, Options{})
 	victim := c.Nodes[2]
 	tag := ownedBy(t, c, victim)
-	dial := func(n *Node) *wire {
-		w, err := dialWire(n.Addr(), patience)
+	dial := func(n *Node) *loadConn {
+		w, err := dialLoadConn(n.Addr(), patience)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +27,7 @@ func TestJobsOutliveTheirWorkers(t *testing.T) {
 		return w
 	}
 	key := func(i int) string { return fmt.Sprintf("{%s}%d", tag, i) }
-	workers := make([]*wire, jobs)
+	workers := make([]*loadConn, jobs)
 	work := func(i int) {
 		workers[i] = dial(c.Nodes[0])
 		line := []string{"BLPOP KEY 0", "BRPOP KEY 100", "BLMPOP 0 1 KEY LEFT", "BLMOVE KEY KEYdone LEFT RIGHT 0"}[i%4]

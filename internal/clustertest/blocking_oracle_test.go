@@ -20,7 +20,7 @@ func TestWaitsOracle(t *testing.T) {
 	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {
-		return oracle.NewWaits(seed, "{a}", "{b}", "{c}", "{d}"), nil
+		return oracle.NewBlockingGen(seed, "{a}", "{b}", "{c}", "{d}"), nil
 	})
 }
 
@@ -30,7 +30,7 @@ func TestWaitsApartOracle(t *testing.T) {
 	inCheck(t)
 	beside(t)
 	compareWaits(t, func(seed uint64) (waitCommands, []string) {
-		gen := oracle.NewApart(seed, "{a}", "{b}", "{c}", "{d}")
+		gen := oracle.NewCrossSlotGen(seed, "{a}", "{b}", "{c}", "{d}")
 		return gen, gen.Prepare()
 	})
 }
@@ -47,7 +47,7 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) {
 			seed := testenv.Seed(t)
-			crowd, err := oracle.NewCrowd(redis, waitClients, proto)
+			crowd, err := oracle.NewClientGroup(redis, waitClients, proto)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,7 +72,7 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 				must(t, w.watches[0], strings.Fields(line)...)
 				must(t, model, strings.Fields(line)...)
 			}
-			steps := testenv.Often(10_000, 1000)
+			steps := testenv.Iterations(10_000, 1000)
 			for range steps {
 				w.step()
 			}
@@ -89,7 +89,7 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 type waits struct {
 	t       *testing.T
 	gen     waitCommands
-	redis   *oracle.Crowd
+	redis   *oracle.ClientGroup
 	clients []*oracle.Conn // client i uses node i%3
 	ids     []string       // from CLIENT ID
 	watches []*oracle.Conn // an admin connection per node
@@ -100,7 +100,7 @@ type waits struct {
 // step sends a command from an idle client, and occasionally unblocks another.
 func (w *waits) step() {
 	w.t.Helper()
-	if i, unlike := w.redis.Unlike(); unlike {
+	if i, unlike := w.redis.Divergent(); unlike {
 		w.unblock(i)
 	} else if w.redis.Waiting() > 0 && w.gen.Pick(60) == 0 {
 		w.unblock(w.redis.Any(true, w.gen.Pick(waitClients)))
@@ -143,7 +143,7 @@ func (w *waits) unblock(i int) {
 func (w *waits) compare(i int, want []byte) {
 	w.t.Helper()
 	got, err := w.clients[i].Receive()
-	if err != nil || !oracle.SameButCounts(want, got) {
+	if err != nil || !oracle.EqualIgnoringLag(want, got) {
 		w.t.Fatalf("client %d got %q, %v, want %q\nthe commands before:\n  %s", i, got, err, want, strings.Join(w.before, "\n  "))
 	}
 }

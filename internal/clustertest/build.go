@@ -30,7 +30,7 @@ func Binary(t testing.TB) string {
 	if built.dir != "" {
 		return filepath.Join(built.dir, "cached")
 	}
-	noteSource(t)
+	statSources(t)
 	dir, err := os.MkdirTemp("", "ringcache-test-")
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func Binary(t testing.TB) string {
 
 // statSources stats every source file, so that a change to the server invalidates cached test results. go test tracks
 // only the packages that a test imports and the files that it accesses.
-func noteSource(t testing.TB) {
+func statSources(t testing.TB) {
 	t.Helper()
 	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {

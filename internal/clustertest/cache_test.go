@@ -168,15 +168,15 @@ func TestCacheOutlivesNodes(t *testing.T) {
 		{"hang", func(n *Node) { n.Signal(syscall.SIGSTOP) }, func(n *Node) { n.Signal(syscall.SIGCONT) }},
 		{"stop", (*Node).Stop, func(n *Node) { n.Start() }},
 	}
-	c.WaitWhole()
-	for round := range testenv.Often(9, 3) {
+	c.WaitHealthy()
+	for round := range testenv.Iterations(9, 3) {
 		fault, victim := faults[round%3], c.Nodes[(round+round/3)%3]
 		u := startCacheUsers(t, victim, fmt.Sprint(round))
 		u.awaitFlowing()
 		fault.begin(victim)
 		u.awaitFlowing()
 		fault.end(victim)
-		c.WaitWhole()
+		c.WaitHealthy()
 		u.awaitFlowing()
 		u.end()
 		t.Logf("%s of %s: the longest pause was %v", fault.name, victim.Addr(), time.Duration(u.longest.Load()).Round(time.Millisecond))
@@ -360,7 +360,7 @@ func BenchmarkCacheRead(b *testing.B) {
 // BenchmarkCacheCluster measures concurrent writes and misses. Plain SET is the baseline for the overhead of Set.
 func BenchmarkCacheCluster(b *testing.B) {
 	c, ctx, value := Start(b, Options{}), b.Context(), strings.Repeat("v", 100)
-	c.WaitEven()
+	c.WaitBalanced()
 	cache := openCache(b, client.CacheOptions{}, c.Nodes[0].Addr())
 	for _, op := range []struct {
 		name string

@@ -59,7 +59,7 @@ func (l *lives) part() {
 	if nodes := len(l.c.Nodes); nodes == 1 || nodes < l.most && l.rng.IntN(3) == 0 {
 		l.note("another node joins %d", nodes)
 		l.c.Add()
-		l.c.WaitWhole()
+		l.c.WaitHealthy()
 	}
 	victim := l.c.Nodes[l.rng.IntN(len(l.c.Nodes))]
 	l.safe = l.copies
@@ -165,7 +165,7 @@ func (l *lives) look() {
 		l.settle(via)
 		l.even()
 	}
-	w, err := dialWire(via.Addr(), loadDialTimeout)
+	w, err := dialLoadConn(via.Addr(), loadDialTimeout)
 	if err != nil {
 		l.t.Fatal(err)
 	}

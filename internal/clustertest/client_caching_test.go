@@ -78,7 +78,7 @@ func TestLibrariesCache(t *testing.T) {
 // cachingProgram starts a program from testdata/clients, and returns a function that makes it read a key.
 func cachingProgram(t *testing.T, program, mode string, n *Node) func(key string) (string, bool) {
 	t.Helper()
-	var log tail
+	var log tailBuffer
 	cmd := testenv.CommandContext(t.Context(), program, mode, n.host, strconv.Itoa(n.Port))
 	cmd.Stderr = &log
 	in, err := cmd.StdinPipe()

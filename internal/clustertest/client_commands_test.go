@@ -104,7 +104,7 @@ func TestClientsOfCluster(t *testing.T) {
 		exec := make(chan error, 1)
 		go func() { exec <- tx.Do(ctx, "exec").Err() }()
 		Eventually(t, readyTimeout, "EXEC to wait", func() bool { return infoOf(t, c.via[1], "clients")["blocked_clients"] == "2" })
-		gone, err := dialWire(c.Nodes[0].Addr(), replyTimeout)
+		gone, err := dialLoadConn(c.Nodes[0].Addr(), replyTimeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func TestClientsOfCluster(t *testing.T) {
 		before := done(t, c.via[2], "client", "id").(int64)
 		c.Nodes[2].Kill()
 		c.Nodes[2].Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 		back := c.Nodes[2].Client(oneConn("back"), func(o *redis.Options) { o.ReadTimeout = time.Second })
 		Eventually(t, readyTimeout, "the node to pause", func() bool { return back.Del(ctx, "nothing").Err() != nil })
 		id, result := meanwhile(t, c.Nodes[2], c.via[0], "incr", key)
@@ -189,10 +189,10 @@ func TestPauseReachesNodeThatWasDown(t *testing.T) {
 	done(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
 	without("client", "unpause")
 	Eventually(t, readyTimeout, "the pause to end", func() bool { return back.Del(t.Context(), "nothing").Err() == nil })
-	c.WaitWhole()
+	c.WaitHealthy()
 
 	without("client", "pause", time.Hour.Milliseconds(), "write")
-	c.WaitWhole()
+	c.WaitHealthy()
 	Eventually(t, readyTimeout, "the pause to begin", func() bool { return back.Del(t.Context(), "nothing").Err() != nil })
 	done(t, c.via[1], "client", "unpause")
 	done(t, c.via[2], "del", "nothing")

@@ -36,7 +36,7 @@ const wallShift = "time.wallShift"
 // cover the wall clock, and preloaded libraries do not affect a static binary.
 func settableClocks(t *testing.T) (program string) {
 	t.Helper()
-	noteSource(t)
+	statSources(t)
 	root, err := testenv.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatalf("go env: %v", err)

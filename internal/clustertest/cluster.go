@@ -33,7 +33,7 @@ const (
 	replyTimeout = time.Minute            // for a reply; longer than hold, so that the node answers first
 	slowestPoll  = 100 * time.Millisecond // maximum polling interval
 	hold         = "30s"                  // value of --hold; outlasts stalls of the test machine
-	keptLog      = 256 << 10              // bytes of a node's log kept for a failing test
+	maxLogBytes  = 256 << 10              // bytes of a node's log kept for a failing test
 )
 
 // Node timeouts. All nodes of a cluster need the same.
@@ -74,7 +74,7 @@ type Node struct {
 	mu   sync.Mutex // guards what follows
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process has been reaped
-	log  tail
+	log  tailBuffer
 }
 
 // Start starts a cluster and waits until every node is up, all slots are served and they are spread over the nodes.
@@ -336,16 +336,16 @@ func (c *Cluster) WaitReady() {
 }
 
 // WaitHealthy waits until every node is up and every slot is served and fully replicated, regardless of balance.
-func (c *Cluster) WaitWhole() {
+func (c *Cluster) WaitHealthy() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
-		c.WaitStatus(n, "the cluster to be healthy", func(st *Status) bool { return whole(st, len(c.Nodes)) })
+		c.WaitStatus(n, "the cluster to be healthy", func(st *Status) bool { return isHealthy(st, len(c.Nodes)) })
 	}
 }
 
 // WaitBalanced waits until the cluster is healthy, primaries are evenly spread, and surplus replicas are gone. Empty
 // slots keep moving briefly after the cluster has become healthy.
-func (c *Cluster) WaitEven() *Status {
+func (c *Cluster) WaitBalanced() *Status {
 	c.t.Helper()
 	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool {
 		copies := 0
@@ -355,11 +355,11 @@ func (c *Cluster) WaitEven() *Status {
 			}
 			copies += m.ReplicaSlots
 		}
-		return st.Leader != "" && whole(st, len(c.Nodes)) && copies%16384 == 0
+		return st.Leader != "" && isHealthy(st, len(c.Nodes)) && copies%16384 == 0
 	})
 }
 
-func whole(st *Status, nodes int) bool {
+func isHealthy(st *Status, nodes int) bool {
 	if len(st.Nodes) != nodes || st.Slots.Assigned != 16384 || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0 {
 		return false
 	}
@@ -406,23 +406,23 @@ func poll(timeout time.Duration, ok func() bool) bool {
 }
 
 // tailBuffer keeps the last maxLogBytes written to it.
-type tail struct {
+type tailBuffer struct {
 	mu  sync.Mutex // guards buf
 	buf bytes.Buffer
 }
 
-var _ io.Writer = (*tail)(nil)
+var _ io.Writer = (*tailBuffer)(nil)
 
-func (w *tail) Write(p []byte) (int, error) {
+func (w *tailBuffer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if over := w.buf.Len() + len(p) - keptLog; over > 0 {
+	if over := w.buf.Len() + len(p) - maxLogBytes; over > 0 {
 		w.buf.Next(over)
 	}
 	return w.buf.Write(p)
 }
 
-func (w *tail) String() string {
+func (w *tailBuffer) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.buf.String()

@@ -315,7 +315,7 @@ func (w watching) rebalances() {
 	w.click("dialog .primary", "Stop")
 	w.shows(".task", "The rebalance was stopped")
 
-	w.c.WaitWhole()
+	w.c.WaitHealthy()
 	w.click("#rebalance", "")
 	w.shows("dialog[open]", "would move")
 	w.click("dialog .primary", "Rebalance")

@@ -23,7 +23,7 @@ func TestFaultFullDisk(t *testing.T) {
 	beside(t)
 	plainly(t)
 	if os.Geteuid() != 0 {
-		testenv.Forbidden(t, "root, to mount a small disk")
+		testenv.SkipUnprivileged(t, "root, to mount a small disk")
 	}
 	for name, leader := range map[string]bool{"leader": true, "follower": false} {
 		t.Run(name, func(t *testing.T) {
@@ -107,7 +107,7 @@ func mountDisk(t *testing.T, dir string) {
 	}
 	if err := syscall.Mount("ringcache-test", dir, "tmpfs", 0, "mode=700,size="+diskBytes); err != nil {
 		t.Logf("mount: %v", err)
-		testenv.Forbidden(t, "the right to mount a disk")
+		testenv.SkipUnprivileged(t, "the right to mount a disk")
 	}
 	t.Cleanup(func() {
 		// Unmount lazily, because the node is still running.

@@ -20,7 +20,7 @@ const (
 // RINGCACHE_SEED repeats the choices but not the timing, RINGCACHE_FAULTS_FOR extends the run, and RINGCACHE_LARGEST
 // adds large values.
 func TestFaultSchedule(t *testing.T) {
-	if !testenv.Race && testenv.Lasts(t, 0) == 0 {
+	if !testenv.Race && testenv.Duration(t, 0) == 0 {
 		atLength(t, "TestFaults has each of its faults; `make check` runs this one under the race detector")
 	}
 	beside(t)
@@ -71,9 +71,9 @@ func keepBusy(t *testing.T) {
 func scheduleLasts(t *testing.T) time.Duration {
 	t.Helper()
 	if testenv.Soak() {
-		return testenv.Lasts(t, scheduleForSoak)
+		return testenv.Duration(t, scheduleForSoak)
 	}
-	return testenv.Lasts(t, scheduleFor)
+	return testenv.Duration(t, scheduleFor)
 }
 
 // schedule injects random faults until the time is up or the test fails.

@@ -123,7 +123,7 @@ func startFaultyWith(t *testing.T, opt Options, cuts bool, seed uint64) *faulty 
 	t.Helper()
 	f := newFaulty(t, seed)
 	if cuts {
-		f.c, f.net = StartApart(t, faultOptions(opt))
+		f.c, f.net = StartInNamespaces(t, faultOptions(opt))
 	} else {
 		f.c = Start(t, faultOptions(opt))
 	}
@@ -226,7 +226,7 @@ func (f *faulty) brace(what *fault, victim *Node) {
 	if !what.orderly {
 		via = append(via, victim)
 	}
-	f.load.Through(via...)
+	f.load.SetNodes(via...)
 	f.load.AwaitFlowing(f.t)
 	f.next = &trouble{fault: what, victim: victim}
 }
@@ -249,7 +249,7 @@ func (f *faulty) endure(lasts time.Duration) {
 	f.note("fault ended")
 	tr.fault.end(f, tr.victim)
 	f.settle(tr.victim)
-	f.load.Through(f.c.Nodes...)
+	f.load.SetNodes(f.c.Nodes...)
 	f.load.AwaitFlowing(f.t)
 	tr.to = f.load.Now()
 	f.note("healthy again")
@@ -262,13 +262,13 @@ func (f *faulty) settle(victim *Node) {
 	var epoch uint64
 	var since time.Time
 	f.c.WaitStatus(f.c.Nodes[0], "the cluster to settle", func(st *Status) bool {
-		if !whole(st, len(f.c.Nodes)) || st.Epoch != epoch || slices.Contains(f.c.Nodes, victim) && !knows(st, victim) {
+		if !isHealthy(st, len(f.c.Nodes)) || st.Epoch != epoch || slices.Contains(f.c.Nodes, victim) && !knows(st, victim) {
 			epoch, since = st.Epoch, time.Now()
 			return false
 		}
 		return time.Since(since) >= settledFor
 	})
-	f.c.WaitWhole()
+	f.c.WaitHealthy()
 }
 
 // hasProcess reports whether st lists the node's current process.

@@ -20,7 +20,7 @@ func TestNodeThatKeepsFailing(t *testing.T) {
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
-	st := c.WaitEven()
+	st := c.WaitBalanced()
 	sick := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !statusOf(st, n).Leader })]
 	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == sick })
 	client := others[0].Client()
@@ -46,7 +46,7 @@ func TestNodeThatKeepsFailing(t *testing.T) {
 			if lapse > 1 && has(st) {
 				t.Fatalf("after %d outages the node has got slots back at once", lapse)
 			}
-			return whole(st, len(c.Nodes)) && (lapse > 1 || has(st))
+			return isHealthy(st, len(c.Nodes)) && (lapse > 1 || has(st))
 		})
 	}
 	sick.Stop()

@@ -49,7 +49,7 @@ func startGiants(t *testing.T, kind string) *giants {
 		g.members = members(t)
 	}
 	g.Cluster = Start(t, Options{Args: args})
-	g.WaitEven()
+	g.WaitBalanced()
 	g.owner, g.other = g.Nodes[1], g.Nodes[2]
 	var locks []uint16
 	for i, n := 0, 0; n < len(g.tags); i++ {
@@ -185,7 +185,7 @@ func TestGiantCollections(t *testing.T) {
 			here, far := patient(g.owner), patient(g.other)
 			from, near, away := g.tags[0]+"from", g.tags[1]+"to", g.tags[2]+"to"
 			fillCollection(ctx, t, here, from, g.members, kind.args, kind.more)
-			before, since := g.WaitEven(), time.Now()
+			before, since := g.WaitBalanced(), time.Now()
 			var payload string
 			run := func(name string, c *redis.Client, key string, args ...any) {
 				t.Run(name, func(t *testing.T) {
@@ -226,7 +226,7 @@ func TestGiantCollections(t *testing.T) {
 				run("SORT-across", here, away, "SORT", from, "ALPHA", "STORE", away)
 			}
 			g.steady(g.Nodes, since)
-			if after := g.WaitEven(); after.Epoch != before.Epoch || after.Leader != before.Leader {
+			if after := g.WaitBalanced(); after.Epoch != before.Epoch || after.Leader != before.Leader {
 				t.Errorf("epoch %d and leader %.8s before, %d and %.8s after", before.Epoch, before.Leader, after.Epoch, after.Leader)
 			}
 			t.Run("killed", func(t *testing.T) {
@@ -303,7 +303,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 					if _, err := pipe.Exec(ctx); err != nil {
 						t.Fatal(err)
 					}
-					return whole(st, len(g.Nodes))
+					return isHealthy(st, len(g.Nodes))
 				})
 			})
 			if ready := readyAgain(t, replica); ready.After(since) {

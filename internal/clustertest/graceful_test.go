@@ -52,7 +52,7 @@ func TestGracefulRestartsLoseNothing(t *testing.T) {
 	beside(t)
 	plainly(t)
 	c := Start(t, Options{Args: []string{"--notify-keyspace-events", "E$", "--auto-colocate", "no"}})
-	c.WaitWhole()
+	c.WaitHealthy()
 	stays := c.Nodes[0].Client()
 	ctx, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
@@ -142,12 +142,12 @@ func TestGracefulRestartsLoseNothing(t *testing.T) {
 		return err
 	})
 
-	restarts := testenv.Often(20, 2)
+	restarts := testenv.Iterations(20, 2)
 	for i := range restarts {
 		n := c.Nodes[1+i%2]
 		n.Stop()
 		n.Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 		goal := acknowledged.Load() + 200
 		Eventually(t, readyTimeout, "the producer to go on", func() bool { return acknowledged.Load() >= goal })
 	}

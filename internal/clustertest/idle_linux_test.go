@@ -19,7 +19,7 @@ func TestIdleNodesSleep(t *testing.T) {
 	}
 	const span, most = 3 * time.Second, 2800 // per second over all nodes; 4400 without timer coalescing
 	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
-	c.WaitEven()
+	c.WaitBalanced()
 	var all []int
 	for range 5 { // retry until startup work has finished
 		before := sleeps(t, c)

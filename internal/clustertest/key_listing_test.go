@@ -32,7 +32,7 @@ type counted struct {
 func startWithKeys(t *testing.T) (c *Cluster, keys []string) {
 	t.Helper()
 	c = Start(t, Options{})
-	c.WaitEven()
+	c.WaitBalanced()
 	for i := range onceKeys {
 		keys = append(keys, fmt.Sprintf("once:%03d", i))
 		if err := c.Nodes[i%3].Client().Set(context.Background(), keys[i], keys[i], 0).Err(); err != nil {

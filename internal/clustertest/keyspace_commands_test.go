@@ -80,7 +80,7 @@ func TestWholeWhileSlotsMove(t *testing.T) {
 		})
 	}
 	c.Add()
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", c.Nodes[3].Addr()}, {"drain", "--undo", c.Nodes[3].Addr()}, {"rebalance", "--wait"}} {
 		// The first attempt may time out on a busy machine.
 		Eventually(t, readyTimeout, fmt.Sprintf("%v to be done", args), func() bool {

@@ -192,18 +192,18 @@ func TestReplicaTakesOver(t *testing.T) {
 	check(c.Nodes[1])
 	victim.Signal(syscall.SIGCONT) // it has been deposed, and must not serve stale data
 	check(victim)
-	c.WaitWhole()
+	c.WaitHealthy()
 	victim.Kill()
 	check(c.Nodes[1])
 	victim.Start()
-	c.WaitWhole()
+	c.WaitHealthy()
 	check(victim)
 	// Kill the others in turn, so that every slot must be replicated again.
 	for _, n := range c.Nodes[:2] {
 		n.Kill()
 		check(victim)
 		n.Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 	}
 }
 
@@ -262,7 +262,7 @@ func isStopped(pid int) bool {
 // ownedBy waits until the slots have stopped moving, and finds a key whose primary is n.
 func ownedBy(t *testing.T, c *Cluster, n *Node) string {
 	t.Helper()
-	c.WaitEven()
+	c.WaitBalanced()
 	ctx := context.Background()
 	cl := c.Nodes[0].Client()
 	slots, err := cl.ClusterSlots(ctx).Result() //nolint:staticcheck // what older clients ask is what is tested

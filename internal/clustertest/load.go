@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	loadDialTimeout   = time.Second
-	loadAnswerTimeout = 30 * time.Second      // should exceed --hold, so that the node replies first
-	loadDrain         = 8 * time.Second       // for in-flight requests at Stop; should exceed --hold
-	loadRetryAfter    = 10 * time.Millisecond // delay after an error
-	loadMaxOps        = 1 << 18               // recorded operations per client: about 50 MB
-	loadFlowing       = 10                    // replies per client that AwaitFlowing waits for
-	loadNoted         = 20 * time.Millisecond // shorter pauses are not recorded
-	loadWatch         = 5 * time.Millisecond  // interval of the machine stall detector
-	loadMaxNotes      = 10_000                // limit on recorded pauses, errors and stalls
-	loadBudget        = 60 * time.Second      // for the linearizability check
+	loadDialTimeout  = time.Second
+	loadReplyTimeout = 30 * time.Second      // should exceed --hold, so that the node replies first
+	loadDrain        = 8 * time.Second       // for in-flight requests at Stop; should exceed --hold
+	loadRetryAfter   = 10 * time.Millisecond // delay after an error
+	loadMaxOps       = 1 << 18               // recorded operations per client: about 50 MB
+	loadFlowing      = 10                    // replies per client that AwaitFlowing waits for
+	loadMinPause     = 20 * time.Millisecond // shorter pauses are not recorded
+	loadStallPoll    = 5 * time.Millisecond  // interval of the machine stall detector
+	loadMaxRecords   = 10_000                // limit on recorded pauses, errors and stalls
+	loadCheckTimeout = 60 * time.Second      // for the linearizability check
 )
 
 // LoadOptions configure a [Load].
@@ -60,9 +60,9 @@ type loadClient struct {
 
 	answered atomic.Int64
 
-	mu   sync.Mutex // guards conn, which Load.Stop may close
-	wire *wire
-	gone bool // prevents reconnecting
+	mu     sync.Mutex // guards conn, which Load.Stop may close
+	conn   *loadConn
+	closed bool // prevents reconnecting
 }
 
 // ClientStats lists one client's pauses and errors. Times are relative to the start of the load.
@@ -103,13 +103,13 @@ func StartLoad(t testing.TB, opt LoadOptions) *Load {
 		opt.Pace = 10 * time.Millisecond
 	}
 	l := &Load{opt: opt, began: time.Now(), stop: make(chan struct{})}
-	l.Through(opt.Via...)
+	l.SetNodes(opt.Via...)
 	for id := range opt.Clients {
 		c := &loadClient{id: id, rng: rand.New(rand.NewPCG(opt.Seed, uint64(id))), stats: ClientStats{Client: id}}
 		l.clients = append(l.clients, c)
 		l.running.Go(func() { c.run(l) })
 	}
-	l.running.Go(l.watch)
+	l.running.Go(l.recordStalls)
 	t.Cleanup(l.Stop)
 	l.AwaitFlowing(t)
 	return l
@@ -132,9 +132,9 @@ func (l *Load) AwaitFlowing(t testing.TB) {
 	})
 }
 
-func (l *Load) watch() {
+func (l *Load) recordStalls() {
 	last := l.Now()
-	tick := time.NewTicker(loadWatch)
+	tick := time.NewTicker(loadStallPoll)
 	defer tick.Stop()
 	for {
 		select {
@@ -143,7 +143,7 @@ func (l *Load) watch() {
 		case <-tick.C:
 		}
 		now := l.Now()
-		if now-last > loadWatch+loadNoted && len(l.stalls) < loadMaxNotes {
+		if now-last > loadStallPoll+loadMinPause && len(l.stalls) < loadMaxRecords {
 			l.stalls = append(l.stalls, Stall{last, now})
 		}
 		last = now
@@ -157,7 +157,7 @@ func (l *Load) target(c *loadClient) *Node {
 }
 
 // SetNodes reassigns the clients to nodes, round-robin, starting with their next request.
-func (l *Load) Through(nodes ...*Node) {
+func (l *Load) SetNodes(nodes ...*Node) {
 	via := slices.Clone(nodes)
 	l.via.Store(&via)
 }
@@ -182,39 +182,39 @@ func (l *Load) Stop() {
 	case <-ended:
 	case <-time.After(loadDrain):
 		for _, c := range l.clients {
-			c.hangUp(true)
+			c.disconnect(true)
 		}
 		<-ended
 	}
 }
 
 func (c *loadClient) run(l *Load) {
-	defer c.hangUp(true)
-	wanting := Pause{Client: c.id, From: -1}
+	defer c.disconnect(true)
+	pause := Pause{Client: c.id, From: -1}
 	for {
 		select {
 		case <-l.stop:
-			if wanting.From >= 0 {
-				c.paused(wanting, l.Now())
+			if pause.From >= 0 {
+				c.recordPause(pause, l.Now())
 			}
 			return
 		default:
 		}
 		n := l.target(c)
-		if wanting.From < 0 {
-			wanting.From, wanting.Via[0] = l.Now(), n
+		if pause.From < 0 {
+			pause.From, pause.Via[0] = l.Now(), n
 		}
-		wanting.Via[1] = n
+		pause.Via[1] = n
 		wait := l.opt.Pace
 		if c.request(l, n) {
-			c.paused(wanting, l.Now())
-			wanting.From = -1
+			c.recordPause(pause, l.Now())
+			pause.From = -1
 			c.answered.Add(1)
 		} else {
 			wait = loadRetryAfter
 		}
 		if len(c.ops) >= loadMaxOps {
-			c.failed(l, n, "the record of this client is full")
+			c.recordError(l, n, "the record of this client is full")
 			return
 		}
 		select {
@@ -224,14 +224,14 @@ func (c *loadClient) run(l *Load) {
 	}
 }
 
-func (c *loadClient) paused(p Pause, to time.Duration) {
-	if p.To = to; to-p.From > loadNoted && len(c.stats.Pauses) < loadMaxNotes {
+func (c *loadClient) recordPause(p Pause, to time.Duration) {
+	if p.To = to; to-p.From > loadMinPause && len(c.stats.Pauses) < loadMaxRecords {
 		c.stats.Pauses = append(c.stats.Pauses, p)
 	}
 }
 
-func (c *loadClient) failed(l *Load, n *Node, text string) {
-	if len(c.stats.Errors) < loadMaxNotes {
+func (c *loadClient) recordError(l *Load, n *Node, text string) {
+	if len(c.stats.Errors) < loadMaxRecords {
 		c.stats.Errors = append(c.stats.Errors, Error{c.id, l.Now(), n, text})
 	}
 }
@@ -240,7 +240,7 @@ func (c *loadClient) failed(l *Load, n *Node, text string) {
 func (c *loadClient) request(l *Load, n *Node) bool {
 	w, err := c.connection(n)
 	if err != nil {
-		c.failed(l, n, err.Error())
+		c.recordError(l, n, err.Error())
 		return false
 	}
 	o := c.next(l)
@@ -249,46 +249,46 @@ func (c *loadClient) request(l *Load, n *Node) bool {
 	o.Return = l.Now()
 	c.ops = append(c.ops, o)
 	if text != "" {
-		c.failed(l, n, text)
+		c.recordError(l, n, text)
 		if !strings.HasPrefix(text, "-") {
-			c.hangUp(false)
+			c.disconnect(false)
 		}
 	}
 	return text == ""
 }
 
 // connection returns a connection to n, reconnecting if necessary.
-func (c *loadClient) connection(n *Node) (*wire, error) {
+func (c *loadClient) connection(n *Node) (*loadConn, error) {
 	c.mu.Lock()
-	w := c.wire
+	w := c.conn
 	c.mu.Unlock()
 	if w != nil && c.at.Load() == n {
 		return w, nil
 	}
-	c.hangUp(false)
-	w, err := dialWire(n.Addr(), loadDialTimeout)
+	c.disconnect(false)
+	w, err := dialLoadConn(n.Addr(), loadDialTimeout)
 	if err != nil {
 		return nil, err
 	}
 	c.at.Store(n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.gone {
+	if c.closed {
 		w.close()
 		return nil, errNotSent
 	}
-	c.wire = w
+	c.conn = w
 	return w, nil
 }
 
-func (c *loadClient) hangUp(forever bool) {
+func (c *loadClient) disconnect(forever bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.wire != nil {
-		c.wire.close()
-		c.wire = nil
+	if c.conn != nil {
+		c.conn.close()
+		c.conn = nil
 	}
-	c.gone = c.gone || forever
+	c.closed = c.closed || forever
 }
 
 // next chooses an operation. It favors writes, to detect lost ones.
@@ -310,15 +310,15 @@ func (l *Load) key(kind history.Kind, i int) string {
 }
 
 // definiteErrors guarantee that a command had no effect. After any other error, the outcome is unknown.
-var refusals = []string{"CLUSTERDOWN ", "NOAUTH ", "OOM ", "LOADING "}
+var definiteErrors = []string{"CLUSTERDOWN ", "NOAUTH ", "OOM ", "LOADING "}
 
 // perform runs o and records its outcome. It returns the error text, prefixed with "-" for an error reply, or "".
-func perform(w *wire, o *history.Op) (text string) {
+func perform(w *loadConn, o *history.Op) (text string) {
 	args := []string{o.Kind.String(), o.Key}
 	if o.Arg != "" {
 		args = append(args, o.Arg)
 	}
-	r, err := w.do(loadAnswerTimeout, args...)
+	r, err := w.do(loadReplyTimeout, args...)
 	switch {
 	case errors.Is(err, errNotSent):
 		o.Outcome = history.Failed
@@ -328,7 +328,7 @@ func perform(w *wire, o *history.Op) (text string) {
 		return err.Error()
 	case r.kind == '-':
 		o.Outcome = history.Unknown
-		if slices.ContainsFunc(refusals, func(p string) bool { return strings.HasPrefix(r.text, p) }) {
+		if slices.ContainsFunc(definiteErrors, func(p string) bool { return strings.HasPrefix(r.text, p) }) {
 			o.Outcome = history.Failed
 		}
 		return "-" + r.text
@@ -355,7 +355,7 @@ func (l *Load) Result(through ...*Node) *Result {
 		res.Clients = append(res.Clients, c.stats)
 	}
 	for i, n := range through {
-		w, err := dialWire(n.Addr(), loadDialTimeout)
+		w, err := dialLoadConn(n.Addr(), loadDialTimeout)
 		if err != nil {
 			res.Unread = append(res.Unread, "all: "+err.Error())
 			continue
@@ -379,7 +379,7 @@ func (l *Load) Result(through ...*Node) *Result {
 }
 
 // Check returns the linearizability violations in the history.
-func (r *Result) Check() []*history.Violation { return history.Check(r.Ops, loadBudget) }
+func (r *Result) Check() []*history.Violation { return history.Check(r.Ops, loadCheckTimeout) }
 
 // Count returns the number of operations with outcome o.
 func (r *Result) Count(o history.Outcome) (n int) {

@@ -14,7 +14,7 @@ import (
 
 // loadConn is a minimal client for recording histories. Unlike a client library, it never retries, and it distinguishes
 // unsent requests from those with an unknown outcome.
-type wire struct {
+type loadConn struct {
 	nc net.Conn
 	r  *bufio.Reader
 }
@@ -30,30 +30,30 @@ type reply struct {
 // errNotSent means that the server cannot have received the complete request.
 var errNotSent = errors.New("not sent")
 
-func dialWire(addr string, timeout time.Duration) (*wire, error) {
+func dialLoadConn(addr string, timeout time.Duration) (*loadConn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return &wire{nc, bufio.NewReader(nc)}, nil
+	return &loadConn{nc, bufio.NewReader(nc)}, nil
 }
 
 // do sends a command and reads its reply.
-func (w *wire) do(timeout time.Duration, args ...string) (reply, error) {
-	if err := w.nc.SetDeadline(time.Now().Add(timeout)); err != nil {
+func (c *loadConn) do(timeout time.Duration, args ...string) (reply, error) {
+	if err := c.nc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return reply{}, fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	p := fmt.Appendf(nil, "*%d\r\n", len(args))
 	for _, a := range args {
 		p = fmt.Appendf(p, "$%d\r\n%s\r\n", len(a), a)
 	}
-	if n, err := w.nc.Write(p); err != nil {
+	if n, err := c.nc.Write(p); err != nil {
 		if n < len(p) {
 			return reply{}, fmt.Errorf("%w: %w", errNotSent, err)
 		}
 		return reply{}, err
 	}
-	raw, err := oracle.ReadReply(w.r, nil)
+	raw, err := oracle.ReadReply(c.r, nil)
 	if err != nil {
 		return reply{}, err
 	}
@@ -93,4 +93,4 @@ func parseReply(raw []byte) (reply, error) {
 	return reply{}, fmt.Errorf("not a reply to such a command: %q", raw)
 }
 
-func (w *wire) close() { w.nc.Close() }
+func (c *loadConn) close() { c.nc.Close() }

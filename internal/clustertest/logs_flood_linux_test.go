@@ -46,7 +46,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 	beside(t)
 	plainly(t)
 	const each, mostKB = 200, 8 << 10
-	lines := testenv.Often(1_000_000, 200_000) // keeping a line would take 150 bytes
+	lines := testenv.Iterations(1_000_000, 200_000) // keeping a line would take 150 bytes
 	c := Start(t, Options{Nodes: 2})
 	n, keeper := c.Nodes[1], c.Nodes[0]
 	client := n.Client()

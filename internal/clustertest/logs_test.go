@@ -64,7 +64,7 @@ func TestLogsOfKilledNode(t *testing.T) {
 	c := Start(t, Options{Args: []string{"--requirepass", password}})
 	login := func(o *redis.Options) { o.Password = password }
 	victim, others := c.Nodes[2], c.Nodes[:2]
-	var followed tail
+	var followed tailBuffer
 	follow := logsCommand(t, victim, "-f", "--level", "warn")
 	follow.Stdout = &followed
 	if err := follow.Start(); err != nil {
@@ -93,7 +93,7 @@ func TestLogsOfKilledNode(t *testing.T) {
 	follows("meanwhile")
 
 	victim.Start()
-	c.WaitWhole()
+	c.WaitHealthy()
 	shown(c.Nodes)
 	scriptWarns(t, victim.Client(login), "back again")
 	follows("back again")
@@ -117,7 +117,7 @@ func TestLogsTellWhyNodeEnds(t *testing.T) {
 	for range tries {
 		c := Start(t, Options{Args: []string{"--shutdown-timeout", "1"}})
 		ending, last := c.Add(), c.Add()
-		c.WaitWhole()
+		c.WaitHealthy()
 		for _, n := range c.Nodes[:3] {
 			n.Kill()
 		}
@@ -173,7 +173,7 @@ func TestFailoverIsOneStory(t *testing.T) {
 func failoverStory(t *testing.T, leader bool) (story, want []string) {
 	timeout, _ := time.ParseDuration(FailoverTimeout)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	st := c.WaitEven()
+	st := c.WaitBalanced()
 	i := slices.IndexFunc(c.Nodes, func(n *Node) bool { return statusOf(st, n).Leader == leader })
 	victim, reader := c.Nodes[i], c.Nodes[(i+1)%3]
 	for _, n := range c.Nodes { // exercise all links and replication streams

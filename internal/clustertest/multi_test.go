@@ -22,7 +22,7 @@ func TestTransactionsAsRedis(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		// Slots must not move, because a handoff invalidates WATCH, which has no equivalent in Redis.
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--auto-colocate", "no"}})
-		c.WaitEven()
+		c.WaitBalanced()
 		asRedis70(t, c)
 		for i, n := range c.Nodes {
 			t.Run(fmt.Sprintf("node-%d-of-%d", i+1, nodes), func(t *testing.T) {
@@ -94,7 +94,7 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	}
 	gen := oracle.NewGen(seed, oracle.Options{Families: families, CrossSlot: true})
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	for x.step = range testenv.Often(400, 60) {
+	for x.step = range testenv.Iterations(400, 60) {
 		key := func() string { return []string{"{a}", "{b}", "{s}"}[rnd.IntN(3)] + strconv.Itoa(1+rnd.IntN(4)) }
 		if rnd.IntN(3) == 0 {
 			x.same(words("WATCH", key(), key()))

@@ -25,19 +25,19 @@ import (
 // Nodes have static ARP tables. To partition one direction, Network points an entry at an unused MAC address, so
 // packets are dropped silently. That needs only the ip tool, and no packet filter.
 type Network struct {
-	t      testing.TB
-	name   string // prefix of interface and namespace names; contains the PID
-	prefix netip.Prefix
-	hosts  []*Node
-	spaces []string // removed on cleanup
+	t          testing.TB
+	name       string // prefix of interface and namespace names; contains the PID
+	prefix     netip.Prefix
+	hosts      []*Node
+	namespaces []string // removed on cleanup
 }
 
 const (
-	maxHosts    = 10 // the subnet has 14 usable addresses
-	subnetBits  = 28
-	nodePort    = 7000 // every node has an address of its own
-	nobodysMAC  = "02:72:63:ff:ff:ff"
-	spacePrefix = "rct"
+	maxHosts     = 10 // the subnet has 14 usable addresses
+	subnetBits   = 28
+	nodePort     = 7000 // every node has an address of its own
+	blackholeMAC = "02:72:63:ff:ff:ff"
+	spacePrefix  = "rct"
 )
 
 // subnets is the range reserved for network benchmarks (RFC 2544).
@@ -50,7 +50,7 @@ var networks atomic.Int64 // number created by this process
 var hostInterfaces sync.RWMutex
 
 // subnetMu is held from choosing a free subnet until it is assigned to an interface.
-var choosing sync.Mutex
+var subnetMu sync.Mutex
 
 // NewNetwork creates a network that is removed when the test ends. It skips the test without the necessary privileges.
 // A missing tool fails the test in CI.
@@ -62,12 +62,12 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 	}
 	hostInterfaces.RLock()
 	t.Cleanup(hostInterfaces.RUnlock)
-	choosing.Lock()
-	defer choosing.Unlock()
+	subnetMu.Lock()
+	defer subnetMu.Unlock()
 	removeLeftOvers()
 	w := &Network{t: t, name: fmt.Sprintf("%s%d-%d", spacePrefix, os.Getpid(), networks.Add(1)), prefix: freeSubnet(t)}
 	t.Cleanup(w.remove)
-	space := w.space("s")
+	space := w.addNamespace("s")
 	w.ip("-n", space, "link", "add", "switch", "type", "bridge")
 	w.ip("-n", space, "link", "set", "switch", "up")
 	w.ip("link", "add", w.name, "type", "veth", "peer", "name", "machine", "netns", space)
@@ -83,7 +83,7 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 // addHost creates the namespace, interface and ARP table of node i.
 func (w *Network) addHost(sw string, i, nodes int) {
 	w.t.Helper()
-	space, port := w.space(strconv.Itoa(i)), "port"+strconv.Itoa(i)
+	space, port := w.addNamespace(strconv.Itoa(i)), "port"+strconv.Itoa(i)
 	w.ip("-n", sw, "link", "add", port, "type", "veth", "peer", "name", "eth0", "address", mac(i), "netns", space)
 	w.ip("-n", sw, "link", "set", port, "master", "switch", "up")
 	w.ip("-n", space, "addr", "add", netip.PrefixFrom(w.addr(i), subnetBits).String(), "dev", "eth0")
@@ -106,7 +106,7 @@ func (w *Network) NewNode(args ...string) *Node {
 		}
 		addr := w.addr(i).String()
 		w.hosts[i] = prepare(w.t, &Node{
-			t: w.t, Port: nodePort, Dir: filepath.Join(testenv.FastDir(w.t), "node"), host: addr, launch: []string{"ip", "netns", "exec", w.spaceOf(i)},
+			t: w.t, Port: nodePort, Dir: filepath.Join(testenv.FastDir(w.t), "node"), host: addr, launch: []string{"ip", "netns", "exec", w.namespaceOf(i)},
 			args: append([]string{"--bind", addr, "--cluster-secret", "of the test"}, args...),
 		})
 		return w.hosts[i]
@@ -116,7 +116,7 @@ func (w *Network) NewNode(args ...string) *Node {
 }
 
 // StartInNamespaces is like [Start], but runs each node in its own network namespace.
-func StartApart(t testing.TB, opt Options) (*Cluster, *Network) {
+func StartInNamespaces(t testing.TB, opt Options) (*Cluster, *Network) {
 	t.Helper()
 	if opt.Nodes == 0 {
 		opt.Nodes = 3
@@ -139,7 +139,7 @@ func StartApart(t testing.TB, opt Options) (*Cluster, *Network) {
 // CutOneWay drops all packets from one node to another.
 func (w *Network) CutOneWay(from, to *Node) {
 	w.t.Helper()
-	w.neighbour(w.index(from), w.index(to), nobodysMAC)
+	w.neighbour(w.index(from), w.index(to), blackholeMAC)
 }
 
 // Cut drops all packets between two nodes.
@@ -185,7 +185,7 @@ func (w *Network) Heal() {
 func (w *Network) Delay(n *Node, d time.Duration) {
 	w.t.Helper()
 	testenv.Tool(w.t, "tc")
-	space := w.spaceOf(w.index(n))
+	space := w.namespaceOf(w.index(n))
 	if d == 0 {
 		w.run("tc", "-n", space, "qdisc", "del", "dev", "eth0", "root")
 		return
@@ -194,7 +194,7 @@ func (w *Network) Delay(n *Node, d time.Duration) {
 }
 
 // Throttle limits a node's total outgoing bandwidth, in MB/s. It skips the test if the kernel lacks tbf.
-func (w *Network) Slow(n *Node, megabytes int) {
+func (w *Network) Throttle(n *Node, megabytes int) {
 	w.t.Helper()
 	testenv.Tool(w.t, "tc")
 	w.shape(n, "tbf", "rate", strconv.Itoa(8*megabytes)+"mbit", "burst", "256kb", "latency", "50ms")
@@ -203,7 +203,7 @@ func (w *Network) Slow(n *Node, megabytes int) {
 // shape installs a queueing discipline on the node's interface.
 func (w *Network) shape(n *Node, kind string, how ...string) {
 	w.t.Helper()
-	args := append([]string{"-n", w.spaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root", kind}, how...)
+	args := append([]string{"-n", w.namespaceOf(w.index(n)), "qdisc", "replace", "dev", "eth0", "root", kind}, how...)
 	if out, err := testenv.Command("tc", args...).CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "qdisc kind is unknown") {
 			w.t.Skipf("this kernel has no %s, which slows packets down", kind)
@@ -218,7 +218,7 @@ func (w *Network) link(n *Node, state string) {
 }
 
 func (w *Network) neighbour(at, of int, address string) {
-	w.ip("-n", w.spaceOf(at), "neigh", "replace", w.addr(of).String(), "lladdr", address, "nud", "permanent", "dev", "eth0")
+	w.ip("-n", w.namespaceOf(at), "neigh", "replace", w.addr(of).String(), "lladdr", address, "nud", "permanent", "dev", "eth0")
 }
 
 func (w *Network) index(n *Node) int {
@@ -243,13 +243,13 @@ func (w *Network) addr(i int) netip.Addr {
 // mac returns the MAC address of node i, which is unique only within its network.
 func mac(i int) string { return fmt.Sprintf("02:72:63:00:00:%02x", i) }
 
-func (w *Network) spaceOf(i int) string { return w.name + strconv.Itoa(i) }
+func (w *Network) namespaceOf(i int) string { return w.name + strconv.Itoa(i) }
 
-func (w *Network) space(suffix string) string {
+func (w *Network) addNamespace(suffix string) string {
 	w.t.Helper()
 	name := w.name + suffix
 	w.ip("netns", "add", name)
-	w.spaces = append(w.spaces, name)
+	w.namespaces = append(w.namespaces, name)
 	return name
 }
 
@@ -269,7 +269,7 @@ func (w *Network) run(name string, args ...string) {
 func (w *Network) remove() {
 	// This also deletes the veth peer. The link may not exist if setup failed.
 	_ = testenv.Command("ip", "link", "del", w.name).Run()
-	for _, space := range w.spaces {
+	for _, space := range w.namespaces {
 		if out, err := testenv.Command("ip", "netns", "del", space).CombinedOutput(); err != nil {
 			w.t.Errorf("remove the namespace %s: %v\n%s", space, err, out)
 		}
@@ -328,13 +328,13 @@ func overlaps(p netip.Prefix, used []net.Addr) bool {
 func needNetworks(t testing.TB) {
 	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
-		testenv.Forbidden(t, "root on Linux, for network namespaces")
+		testenv.SkipUnprivileged(t, "root on Linux, for network namespaces")
 	}
 	testenv.Tool(t, "ip")
 	probe := fmt.Sprintf("%s%d-%dp", spacePrefix, os.Getpid(), networks.Add(1))
 	if out, err := testenv.Command("ip", "netns", "add", probe).CombinedOutput(); err != nil {
 		t.Logf("ip netns add: %v: %s", err, out)
-		testenv.Forbidden(t, "the right to create network namespaces")
+		testenv.SkipUnprivileged(t, "the right to create network namespaces")
 	}
 	if out, err := testenv.Command("ip", "netns", "del", probe).CombinedOutput(); err != nil {
 		t.Fatalf("ip netns del: %v: %s", err, out)

@@ -24,7 +24,7 @@ func TestEventsAsRedis(t *testing.T) {
 	redis := oracle.StartRedis(t, "--notify-keyspace-events", "KEAmn")
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--notify-keyspace-events", "KEAmn", "--auto-colocate", "no"}})
-		c.WaitEven()
+		c.WaitBalanced()
 		asRedis70(t, c)
 		for i, n := range c.Nodes {
 			for _, way := range []string{"alone", "multi", "eval"} {
@@ -34,7 +34,7 @@ func TestEventsAsRedis(t *testing.T) {
 						wanted:       hear(t, redis, "__key*"), heard: hear(t, c.Nodes[(i+1)%nodes].Addr(), "__key*"),
 						way: way, exact: nodes == 1 && way == "alone",
 					}
-					x.run(testenv.Often(1500, 300) / nodes)
+					x.run(testenv.Iterations(1500, 300) / nodes)
 				})
 			}
 		}
@@ -58,12 +58,12 @@ func (m message) event() (name, key string) {
 // eventListener is a client subscribed to a pattern.
 type ear struct {
 	t *testing.T
-	*wire
+	*loadConn
 }
 
 func hear(t *testing.T, addr, pattern string) ear {
 	t.Helper()
-	w, err := dialWire(addr, replyTimeout)
+	w, err := dialLoadConn(addr, replyTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func (x *eventComparison) run(steps int) {
 	gen, rnd := oracle.NewGen(x.seed, oracle.Options{Families: families, CrossSlot: true}), rand.New(rand.NewPCG(x.seed, 1))
 	next := func() [][]byte {
 		for {
-			if args := gen.Next(); !oracle.CutAnywhere(args) && !oracle.OtherEvents(args) {
+			if args := gen.Next(); !oracle.TruncatesUnpredictably(args) && !oracle.EventsDiffer(args) {
 				return args
 			}
 		}

@@ -58,7 +58,7 @@ func TestEventsOfCommands(t *testing.T) {
 	beside(t)
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--" + notifySetting, "EAn"}})
-		c.WaitEven()
+		c.WaitBalanced()
 		cl, e := c.Nodes[0].Client(), hear(t, c.Nodes[nodes-1].Addr(), "__keyevent@0__:*")
 		large := anyWords("SADD large")
 		for i := range 20_000 { // large enough for commands to be offloaded
@@ -136,7 +136,7 @@ func TestEventsOfEviction(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--" + notifySetting, "Ee$", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
-	c.WaitEven()
+	c.WaitBalanced()
 	cl, e := c.Nodes[0].Client(), hear(t, c.Nodes[1].Addr(), "__keyevent@0__:evicted")
 	const keys = 2000
 	for i := range keys {
@@ -163,7 +163,7 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	c.WaitEven()
+	c.WaitBalanced()
 	cl := c.Nodes[0].Client()
 	const keys = 300
 	for i := range keys {
@@ -175,13 +175,13 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 
 	c.Add()
 	c.WaitStatus(c.Nodes[0], "four nodes", func(s *Status) bool { return len(s.Nodes) == 4 })
-	c.WaitWhole()
+	c.WaitHealthy()
 	if out, err := cachectl(t, c.Nodes[0], "rebalance", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	e.expectSets("a rebalance", cl)
 
-	c.WaitWhole()
+	c.WaitHealthy()
 	c.Nodes[1].Kill()
 	e.expectSets("a failover", cl)
 	var events []string
@@ -200,7 +200,7 @@ func TestEventsSetting(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	c.WaitEven()
+	c.WaitBalanced()
 	has := func(n *Node, want string) bool {
 		cl := n.Client()
 		defer cl.Close()
@@ -234,7 +234,7 @@ func TestEventsSetting(t *testing.T) {
 	c.Nodes[2].Start()
 	c.Add("--"+notifySetting, "Ex") // one node's flag does not override the cluster
 	allGet("$K")
-	c.WaitWhole()
+	c.WaitHealthy()
 	e.expectSets("a restart and a new node", c.Nodes[2].Client())
 
 	restart := func(args ...string) {

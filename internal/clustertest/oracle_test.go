@@ -59,7 +59,7 @@ func compareThrough(t *testing.T, redisAddr, addr string) {
 			oracle.Strings, oracle.Keys, oracle.Database, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.Bits, oracle.Geo, oracle.Streams,
 			oracle.Sort, oracle.Select,
 		}})
-		for step := range testenv.Often(10_000, 1000) {
+		for step := range testenv.Iterations(10_000, 1000) {
 			args := gen.Next()
 			w, err := want.Do(args...)
 			if err != nil {

@@ -27,7 +27,7 @@ func TestReplyOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		model := map[string]string{}
-		for round := range testenv.Often(60, 20) {
+		for round := range testenv.Iterations(60, 20) {
 			pipe := cl.Pipeline()
 			var want []string
 			for range 1 + rng.IntN(300) {

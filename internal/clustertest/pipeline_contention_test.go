@@ -55,7 +55,7 @@ func TestPipelinesBesideTransactions(t *testing.T) {
 	seed := testenv.Seed(t)
 	// a machine stall must not cause BUSY errors
 	c := Start(t, Options{Args: []string{"--busy-reply-threshold", "60000"}})
-	c.WaitWhole()
+	c.WaitHealthy()
 	var clients, rivals []*piped
 	for _, n := range c.Nodes {
 		rival := dialPiped(t, n.Addr())
@@ -64,7 +64,7 @@ func TestPipelinesBesideTransactions(t *testing.T) {
 		}
 		clients, rivals = append(clients, dialPiped(t, n.Addr())), append(rivals, rival)
 	}
-	for round := range testenv.Often(120, 8) {
+	for round := range testenv.Iterations(120, 8) {
 		g := newCompeted(seed, round)
 		lines := g.pipeline()
 		want, err := model.do(lines...)

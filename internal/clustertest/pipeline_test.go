@@ -92,7 +92,7 @@ func (k *talk) trouble(rng *rand.Rand) {
 		time.Sleep(randomLasting(rng)) // duration of the fault
 		what.end(f, n)
 		f.note("fault ended")
-		f.c.WaitWhole()
+		f.c.WaitHealthy()
 		k.count(nil)
 	case 5:
 		orderly("drain", n.Addr())
@@ -103,7 +103,7 @@ func (k *talk) trouble(rng *rand.Rand) {
 		f.note("handover of %s", n.Addr())
 		handover.begin(f, n)
 	}
-	f.c.WaitWhole()
+	f.c.WaitHealthy()
 	f.note("healthy")
 }
 
@@ -127,7 +127,7 @@ type talker struct {
 	rng  *rand.Rand
 	node *Node
 	ill  int // the node's faultGen at connect time
-	w    *wire
+	w    *loadConn
 	mind *mind
 	turn int // value of transitions when the pipeline began
 
@@ -179,7 +179,7 @@ func (c *talker) connected() bool {
 	c.mu.Lock()
 	c.ill = c.talk.ill[c.node]
 	c.mu.Unlock()
-	w, err := dialWire(c.node.Addr(), replyTimeout)
+	w, err := dialLoadConn(c.node.Addr(), replyTimeout)
 	if err != nil {
 		if !c.excused() {
 			c.t.Errorf("client %d: %v", c.id, err)

@@ -46,5 +46,5 @@ func TestPortBeforeCluster(t *testing.T) {
 	}
 	out.Close()
 	c.Nodes = append(c.Nodes, n)
-	c.WaitWhole()
+	c.WaitHealthy()
 }

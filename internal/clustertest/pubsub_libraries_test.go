@@ -22,8 +22,8 @@ const publishEvery = 100 * time.Millisecond
 
 // libraryInbox records what one client library has received.
 type hearing struct {
-	name string // name of the library and of its channel
-	log  tail   // the library's errors
+	name string     // name of the library and of its channel
+	log  tailBuffer // the library's errors
 
 	mu     sync.Mutex
 	newest map[string]int64 // publish time of the last message in Unix ms, by kind of subscription
@@ -56,7 +56,7 @@ type subscribingLibrary func(ctx context.Context, h *hearing, cluster bool, subs
 func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 	t.Helper()
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	c.WaitEven()
+	c.WaitBalanced()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -97,7 +97,7 @@ func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 			n.Stop()
 		}
 		n.Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 		allHear(fmt.Sprintf("after a restart of node %d", i))
 	}
 }

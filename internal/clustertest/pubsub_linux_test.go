@@ -37,7 +37,7 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 	inCheck(t)
 	plainly(t)
 	beside(t)
-	c, w := StartApart(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	c, w := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	primary, listening, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	channel, cl := ownedBy(t, c, primary), primary.Client()
 	const subscribers, messages, size = 10, 100, 60 << 10
@@ -70,7 +70,7 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 	awaitSubscribers(t, []*Node{primary, third}, b.channels[0], 2)
 	b.flow()
 	w.Heal()
-	c.WaitEven()
+	c.WaitBalanced()
 	awaitSubscribers(t, c.Nodes, b.channels[0], 3)
 	b.check(false)
 }
@@ -249,7 +249,7 @@ func TestLongMessages(t *testing.T) {
 func TestIdleSubscribers(t *testing.T) {
 	testenv.SoakOnly(t, "it measures CPU time")
 	c := Start(t, Options{Args: []string{"--node-timeout", "1s"}})
-	c.WaitEven()
+	c.WaitBalanced()
 	percent := func() float64 {
 		const span = 5 * time.Second
 		time.Sleep(span) // let earlier work finish

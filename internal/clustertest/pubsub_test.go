@@ -221,14 +221,14 @@ func TestMessagesInRollingRestart(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
-	c.WaitEven()
+	c.WaitBalanced()
 	for i, n := range c.Nodes {
 		t.Run(fmt.Sprint("node ", i), func(t *testing.T) {
 			b := broadcastBeside(t, c, n)
 			n.Stop()
 			b.flow()
 			n.Start()
-			c.WaitEven()
+			c.WaitBalanced()
 			b.check(true)
 		})
 	}
@@ -243,7 +243,7 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 	fillKeys(t, c.Nodes[0])
 	b := broadcastBeside(t, c, nil)
 	added := c.Add()
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", added.Addr()}, {"remove", added.Addr()}} {
 		if out, err := cachectl(t, c.Nodes[0], args...); err != nil {
 			t.Fatalf("%s: %v: %s", args, err, out)
@@ -260,7 +260,7 @@ func TestMessagesInFailover(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	c.WaitEven()
+	c.WaitBalanced()
 	t.Run("killed", func(t *testing.T) {
 		victim := c.Nodes[1]
 		b := broadcastBeside(t, c, victim)
@@ -269,7 +269,7 @@ func TestMessagesInFailover(t *testing.T) {
 		victim.Kill()
 		b.flow()
 		victim.Start()
-		c.WaitEven()
+		c.WaitBalanced()
 		b.check(false)
 	})
 	t.Run("hung", func(t *testing.T) {
@@ -280,7 +280,7 @@ func TestMessagesInFailover(t *testing.T) {
 		awaitSubscribers(t, c.Nodes[:2], b.channels[0], 2)
 		b.flow()
 		victim.Signal(syscall.SIGCONT)
-		c.WaitEven()
+		c.WaitBalanced()
 		awaitSubscribers(t, c.Nodes, b.channels[0], 3)
 		b.check(false)
 	})

@@ -168,7 +168,7 @@ func growAndShrink(t *testing.T, seed uint64, rng *rand.Rand, most int) bool {
 	}
 	for len(f.c.Nodes) < most {
 		f.c.Add()
-		f.c.WaitWhole()
+		f.c.WaitHealthy()
 		spread()
 	}
 	f.even()
@@ -179,14 +179,14 @@ func growAndShrink(t *testing.T, seed uint64, rng *rand.Rand, most int) bool {
 		if out, err := cachectl(t, other, "drain", leaver.Addr()); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		f.load.Through(f.others(leaver)...)
+		f.load.SetNodes(f.others(leaver)...)
 		f.load.AwaitFlowing(t)
 		if out, err := cachectl(t, other, "remove", leaver.Addr()); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		leaver.Stop()
 		f.c.Nodes = f.others(leaver)
-		f.c.WaitWhole()
+		f.c.WaitHealthy()
 		spread()
 	}
 	f.even()

@@ -158,7 +158,7 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	time.Sleep(moveBefore)
 	joined := f.load.Now()
 	f.c.Add()
-	f.c.WaitWhole()
+	f.c.WaitHealthy()
 	out, err := cachectl(t, f.c.Nodes[3], "-o", "json", "rebalance", "--dry-run")
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -216,7 +216,7 @@ func (f *faulty) even() {
 	f.t.Helper()
 	share := 16384 / float64(len(f.c.Nodes))
 	f.c.WaitStatus(f.c.Nodes[0], "the slots to be spread", func(st *Status) bool {
-		return whole(st, len(f.c.Nodes)) && !slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
+		return isHealthy(st, len(f.c.Nodes)) && !slices.ContainsFunc(st.Nodes, func(n NodeStatus) bool {
 			return math.Abs(float64(n.PrimarySlots)/share-1) > moveUneven
 		})
 	})
@@ -262,7 +262,7 @@ func TestRebalanceBlocked(t *testing.T) {
 	}
 	Eventually(t, readyTimeout, "the clients to wait", func() bool { return waiting() >= lists })
 	c.Add()
-	c.WaitWhole()
+	c.WaitHealthy()
 	if out, err := cachectl(t, c.Nodes[2], "rebalance", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

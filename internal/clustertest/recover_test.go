@@ -16,7 +16,7 @@ func TestRecover(t *testing.T) {
 	plainly(t)
 	c := Start(t, Options{Nodes: 5, Args: []string{"--replicas", "3", "--node-timeout", FailoverTimeout}})
 	fillKeys(t, c.Nodes[0])
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, n := range c.Nodes[:3] {
 		n.Kill()
 	}
@@ -29,7 +29,7 @@ func TestRecover(t *testing.T) {
 		st, err := c.Nodes[0].Status(t.Context())
 		return err == nil && len(st.Nodes) == len(c.Nodes)
 	})
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, n := range c.Nodes {
 		checkKeys(t, n)
 	}

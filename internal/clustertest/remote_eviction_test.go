@@ -18,7 +18,7 @@ func TestNodesEvictTogether(t *testing.T) {
 	plainly(t)
 	beside(t)
 	cluster := Start(t, Options{Nodes: 2, Args: []string{"--replicas", "1", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
-	cluster.WaitWhole()
+	cluster.WaitHealthy()
 	ctx := context.Background()
 	a, b := cluster.Nodes[0].Client(), cluster.Nodes[1].Client()
 	value := strings.Repeat("x", 200)

@@ -21,7 +21,7 @@ func TestReplicasOfTheCluster(t *testing.T) {
 			for _, m := range st.Nodes {
 				copies += m.ReplicaSlots
 			}
-			return copies == 16384*int(want[0]-'0') && whole(st, len(c.Nodes))
+			return copies == 16384*int(want[0]-'0') && isHealthy(st, len(c.Nodes))
 		})
 		for _, n := range c.Nodes {
 			if got := n.Client().ConfigGet(ctx, "replicas").Val()["replicas"]; got != want {

@@ -292,7 +292,7 @@ func TestMinReplicas(t *testing.T) {
 	}
 	c.Add("--min-replicas-to-write", "1")
 	Eventually(t, readyTimeout, "a write with a replica in sync", func() bool { return cl.Set(ctx, "k", "v", 0).Err() == nil })
-	c.WaitWhole()
+	c.WaitHealthy()
 	if got := infoOf(t, cl, "replication")["min_slaves_good_slaves"]; got != "1" {
 		t.Errorf("min_slaves_good_slaves:%s", got)
 	}
@@ -454,7 +454,7 @@ func TestHandoverAndDrain(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{})
-	c.WaitEven()
+	c.WaitBalanced()
 	ctx := context.Background()
 	ids := ids(t, c)
 	admin := c.Nodes[0].Client()

@@ -19,7 +19,7 @@ func TestSteadyUnderLoad(t *testing.T) {
 	bench := testenv.Tool(t, "redis-benchmark")
 	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
 	ctx := context.Background()
-	before := c.WaitEven() // the map is stable from here on
+	before := c.WaitBalanced() // the map is stable from here on
 	var runs []*exec.Cmd
 	for _, n := range c.Nodes {
 		cmd := testenv.Command(bench, "-p", strconv.Itoa(n.Port), "-t", "set,get", "-n", "1000000", "-c", "50", "-P", "100", "-r", "100000", "--csv")

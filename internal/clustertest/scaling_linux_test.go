@@ -44,7 +44,7 @@ func TestScaling(t *testing.T) {
 		t.Skip("the race detector changes what requests cost")
 	}
 	c := Start(t, Options{Args: []string{"--node-timeout", "30s", "--auto-colocate", "no", "--maxmemory", "2gb"}})
-	c.WaitEven()
+	c.WaitBalanced()
 	s := &scaling{cluster: c, tag: remoteTag(t, c.Nodes[0])}
 	s.send(t, s.encode(scalingSetup, scalingShape{}, 0), nil)
 	for _, g := range scalingGroups {
@@ -228,7 +228,7 @@ func encodeTemplate(template string, n int, value func(word string, i int) strin
 // fails the test if expected does not match that.
 func (s *scaling) send(t *testing.T, commands []byte, expected *regexp.Regexp) (refusal string) {
 	t.Helper()
-	w, err := dialWire(s.cluster.Nodes[0].Addr(), replyTimeout)
+	w, err := dialLoadConn(s.cluster.Nodes[0].Addr(), replyTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}

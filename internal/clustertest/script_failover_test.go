@@ -15,7 +15,7 @@ func TestScriptOutlivesOwner(t *testing.T) {
 	inCheck(t)
 	beside(t)
 	c := Start(t, Options{Nodes: 3})
-	c.WaitWhole()
+	c.WaitHealthy()
 	ctx, client := t.Context(), c.Nodes[0].Client()
 	var scripts []*redis.Script
 	for i := range 80 {

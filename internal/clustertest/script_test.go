@@ -61,7 +61,7 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 	}
 	gen := oracle.NewGen(seed, oracle.Options{Families: families, CrossSlot: true})
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	for x.step = range testenv.Often(600, 100) {
+	for x.step = range testenv.Iterations(600, 100) {
 		script := anyCommands
 		if proto == "3" && rnd.IntN(2) == 0 {
 			script = "redis.setresp(3)" + script
@@ -70,7 +70,7 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 		var args [][]byte
 		for range 1 + rnd.IntN(5) {
 			command := gen.Next()
-			for oracle.CutAnywhere(command) {
+			for oracle.TruncatesUnpredictably(command) {
 				command = gen.Next()
 			}
 			called = append(called, command)

@@ -51,7 +51,7 @@ func TestClusterWideSettings(t *testing.T) {
 	c.Nodes[1].Stop()
 	c.Nodes[1].Start()
 	c.Add()
-	c.WaitWhole()
+	c.WaitHealthy()
 	for _, n := range c.Nodes {
 		cl := n.Client()
 		Eventually(t, readyTimeout, "the stored policy at "+n.Addr(), func() bool {

@@ -24,7 +24,7 @@ func TestShardPortsAsRedisCluster(t *testing.T) {
 	beside(t)
 	theirs := startRedisCluster(t) // it takes two seconds to serve, while our nodes start
 	c := Start(t, Options{Args: []string{"--auto-colocate", "no"}})
-	c.WaitEven()
+	c.WaitBalanced()
 	var ours []string
 	for _, n := range c.Nodes {
 		ours = append(ours, shardAddrOf(n))
@@ -51,7 +51,7 @@ func TestShardPortsAsRedisCluster(t *testing.T) {
 // startRedisCluster starts three primaries that share all slots, and returns their addresses.
 func startRedisCluster(t *testing.T) (addrs []string) {
 	t.Helper()
-	testenv.ModelRedis(t)
+	testenv.ReferenceRedis(t)
 	var meet []any
 	for i := range 3 {
 		bus := strconv.Itoa(testenv.FreePort(t))

@@ -84,7 +84,7 @@ func TestTwoStopAtOnce(t *testing.T) {
 	beside(t)
 	plainly(t)
 	c := Start(t, Options{})
-	c.WaitWhole()
+	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])
 	var stops sync.WaitGroup
 	for _, n := range c.Nodes[1:] {
@@ -98,7 +98,7 @@ func TestTwoStopAtOnce(t *testing.T) {
 		n.Start()
 	}
 	checkKeys(t, c.Nodes[2])
-	c.WaitWhole()
+	c.WaitHealthy()
 	c.StopAll()
 	if !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return strings.Contains(n.Log(), "nobody is there to take over the data") }) {
 		t.Error("no node says why it ends with data")
@@ -111,7 +111,7 @@ func TestRestartWithoutALook(t *testing.T) {
 	beside(t)
 	plainly(t)
 	c := Start(t, Options{Nodes: 2})
-	c.WaitWhole()
+	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])
 	c.Nodes[1].Stop()
 	c.Nodes[0].Signal(syscall.SIGTERM)

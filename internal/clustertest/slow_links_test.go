@@ -20,10 +20,10 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 	atLength(t, "it takes a minute for each speed")
 	for _, speed := range []int{100, 10} {
 		t.Run(fmt.Sprintf("%d MB a second", speed), func(t *testing.T) {
-			c, net := StartApart(t, Options{})
-			before := c.WaitEven()
+			c, net := StartInNamespaces(t, Options{})
+			before := c.WaitBalanced()
 			for _, n := range c.Nodes {
-				net.Slow(n, speed)
+				net.Throttle(n, speed)
 			}
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()

@@ -36,7 +36,7 @@ func shardAddrOf(n *Node) string {
 func oversee(t *testing.T, args ...string) *overseen {
 	t.Helper()
 	c := &overseen{Cluster: Start(t, Options{Args: append(args, "--auto-colocate", "no")})}
-	c.WaitEven()
+	c.WaitBalanced()
 	for i, n := range c.Nodes {
 		c.via = append(c.via, n.Client(oneConn(fmt.Sprint("via-", i))))
 		c.own = append(c.own, n.Client(oneConn("own"), func(o *redis.Options) { o.Addr = shardAddrOf(n) }))

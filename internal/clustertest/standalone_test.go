@@ -20,7 +20,7 @@ func TestStandaloneMode(t *testing.T) {
 	plainly(t)
 	beside(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--client-mode", "standalone", "--maxmemory", "100mb"}})
-	c.WaitEven()
+	c.WaitBalanced()
 	ctx, cl := t.Context(), c.Nodes[0].Client()
 	keys := make([]string, 60)
 	for i := range keys {

@@ -112,7 +112,7 @@ func TestRedisBenchmark(t *testing.T) {
 		t.Run(strings.Join(run.args, " "), func(t *testing.T) {
 			args := append([]string{
 				"-p", strconv.Itoa(c.Nodes[1].Port), "-t", "set,get,incr,mset,ping", "-r", "10000", "--csv",
-				"-n", strconv.Itoa(testenv.Often(run.requests, run.requests/10)),
+				"-n", strconv.Itoa(testenv.Iterations(run.requests, run.requests/10)),
 			}, run.args...)
 			if args[len(args)-1] == "--cluster" {
 				args[3] = "set,get,incr" // --cluster does not add hash tags to the keys of MSET

@@ -86,8 +86,8 @@ func (c *cacher) run() {
 }
 
 // open connects and runs commands. It returns the connection and the last reply, or nil on any failure.
-func (c *cacher) open(n *Node, commands ...[]string) (w *wire, last []byte) {
-	w, err := dialWire(n.Addr(), loadDialTimeout)
+func (c *cacher) open(n *Node, commands ...[]string) (w *loadConn, last []byte) {
+	w, err := dialLoadConn(n.Addr(), loadDialTimeout)
 	if err != nil {
 		return nil, nil
 	}
@@ -207,7 +207,7 @@ func (c *cacher) toRead(key int) int {
 }
 
 // listen handles replies and pushes until the connection becomes unusable.
-func (c *cacher) listen(w *wire, queue <-chan asked) {
+func (c *cacher) listen(w *loadConn, queue <-chan asked) {
 	for {
 		raw, err := oracle.ReadReply(w.r, nil)
 		if err != nil {

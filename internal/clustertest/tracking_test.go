@@ -35,7 +35,7 @@ func TestNoStaleRead(t *testing.T) {
 	beside(t)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	faults, lasts := []*fault{&kill, &kill, &stop, &restart, &handover}, testenv.Lasts(t, staleFor)
+	faults, lasts := []*fault{&kill, &kill, &stop, &restart, &handover}, testenv.Duration(t, staleFor)
 	if lasts > staleFor {
 		faults = append(faults, amidRebalance(&kill, rng), amidRebalance(&stop, rng))
 	}
@@ -122,7 +122,7 @@ func (s *caches) saw(key int, value int64) {
 // write increments counters, singly and in cross-node scripts. It switches nodes often.
 func (s *caches) write(rng *rand.Rand) {
 	for s.pause(writePace) {
-		w, err := dialWire(s.nodes[rng.IntN(len(s.nodes))].Addr(), loadDialTimeout)
+		w, err := dialLoadConn(s.nodes[rng.IntN(len(s.nodes))].Addr(), loadDialTimeout)
 		if err != nil {
 			continue
 		}

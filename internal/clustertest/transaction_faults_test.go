@@ -12,7 +12,7 @@ import (
 // TestAllOrNothing checks the atomicity of cross-slot transactions, scripts and commands under random faults, some
 // during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the duration.
 func TestAllOrNothing(t *testing.T) {
-	if testenv.Lasts(t, 0) == 0 {
+	if testenv.Duration(t, 0) == 0 {
 		atLength(t, "nodes die under the same workloads in TestSpreadTransfers")
 	}
 	seed := testenv.Seed(t)

@@ -211,7 +211,7 @@ func waitsOf(t *testing.T, n *Node, look time.Duration) time.Duration {
 	end := time.Now().Add(look)
 	for i := range clients {
 		wg.Go(func() {
-			w, err := dialWire(n.Addr(), replyTimeout)
+			w, err := dialLoadConn(n.Addr(), replyTimeout)
 			if err != nil {
 				t.Error(err)
 				return
@@ -278,7 +278,7 @@ func honest(t *testing.T, files int, args ...string) *Cluster {
 	c := &Cluster{t: t, args: n.args, Nodes: []*Node{n}}
 	n.Start()
 	c.Add()
-	c.WaitEven()
+	c.WaitBalanced()
 	return c
 }
 

@@ -103,11 +103,11 @@ func upgradeFrom(t *testing.T, former string) {
 		n.Start()
 		wait(n)
 		slowLogAmongOld(t, n)
-		f.load.Through(f.c.Nodes...)
+		f.load.SetNodes(f.c.Nodes...)
 		f.load.AwaitFlowing(t)
 		tr.to = f.load.Now()
 	}
-	f.c.WaitWhole()
+	f.c.WaitHealthy()
 	// Cross-node transactions must be available once the last node is upgraded.
 	cl := f.c.Nodes[0].Client()
 	Eventually(t, readyTimeout, "a transaction over several nodes", func() bool {
@@ -119,7 +119,7 @@ func upgradeFrom(t *testing.T, former string) {
 		})
 		return err == nil
 	})
-	f.c.WaitWhole()
+	f.c.WaitHealthy()
 	f.judge()
 	fill.check(t, f.c.Nodes[1])
 	f.finish()

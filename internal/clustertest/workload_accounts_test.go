@@ -159,7 +159,7 @@ func transfer(t *testing.T, d duty, others ...duty) {
 		n.Kill()
 		w.awaitTransfers(other)
 		n.Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 	}
 	w.finish()
 }

@@ -57,9 +57,9 @@ var jobsDuty = duty{name: "jobs", start: func(w *work) func() {
 // waitAndLeave blocks a worker on each key through n, then disconnects them. It reports whether all nodes noticed.
 func (w *work) waitAndLeave(n *Node, keys []string, stay time.Duration) bool {
 	var waiting sync.WaitGroup
-	conns := make([]*wire, 0, len(keys))
+	conns := make([]*loadConn, 0, len(keys))
 	for _, key := range keys {
-		c, err := dialWire(n.Addr(), loadDialTimeout)
+		c, err := dialLoadConn(n.Addr(), loadDialTimeout)
 		if err != nil {
 			break
 		}

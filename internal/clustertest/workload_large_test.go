@@ -155,7 +155,7 @@ func largeWrite(n *Node, key string, v largeValue) error {
 	switch {
 	case !refused:
 		return nil
-	case slices.ContainsFunc(refusals, func(p string) bool { return strings.HasPrefix(text, p) }):
+	case slices.ContainsFunc(definiteErrors, func(p string) bool { return strings.HasPrefix(text, p) }):
 		return fmt.Errorf("%w: %s", errNotSent, text)
 	default:
 		return errors.New(text)
@@ -197,8 +197,8 @@ func (r *largeRegister) read(n *Node) error {
 	return err
 }
 
-func largeDial(n *Node) (*wire, error) {
-	w, err := dialWire(n.Addr(), loadDialTimeout)
+func largeDial(n *Node) (*loadConn, error) {
+	w, err := dialLoadConn(n.Addr(), loadDialTimeout)
 	if err != nil {
 		return nil, err
 	}

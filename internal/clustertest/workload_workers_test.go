@@ -124,7 +124,7 @@ func TestWorkers(t *testing.T) {
 		n.Kill()
 		c.WaitStatus(c.Nodes[(i+1)%len(c.Nodes)], "the slots to be served", func(st *Status) bool { return st.Slots.Unserved == 0 })
 		n.Start()
-		c.WaitWhole()
+		c.WaitHealthy()
 		move("DRAIN", n)
 		move("UNDRAIN", n)
 	}

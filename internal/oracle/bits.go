@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-var bitMakes = []make1{
+var bitTemplates = []template{
 	{weight: 8, fn: func(g *Gen) []string {
 		return []string{"setbit", g.key(), g.bitOffset(), g.pick("0", "1", "1", "1", "2", "x")}
 	}},
@@ -22,7 +22,7 @@ var bitMakes = []make1{
 	{weight: 2, fn: func(g *Gen) []string { return []string{"object", "encoding", g.key()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{g.pick("del", "persist"), g.key()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"lpush", g.key(), "7"} }},
-	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.key(), g.after(1)} }},
+	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.key(), g.ttl(1)} }},
 }
 
 func (g *Gen) bitOffset() string {
@@ -38,7 +38,7 @@ func (g *Gen) bitOffset() string {
 // bitRange returns optional range arguments. If open is set, the end may be omitted.
 func (g *Gen) bitRange(open bool) []string {
 	index := func() string {
-		if g.chance(20) {
+		if g.oneIn(20) {
 			return g.pick("x", "9223372036854775807", "-9223372036854775808")
 		}
 		return strconv.Itoa(g.rnd.IntN(60) - 30)
@@ -60,9 +60,9 @@ func genBitop(g *Gen) []string {
 	key := g.key()
 	words := []string{"bitop", g.pick("and", "OR", "xor", "not", "and", "or", "xor", "nor"), key}
 	for range 1 + g.rnd.IntN(3) {
-		words = append(words, g.near(key))
+		words = append(words, g.sameSlotKey(key))
 	}
-	if words[1] == "not" && !g.chance(5) {
+	if words[1] == "not" && !g.oneIn(5) {
 		words = words[:4]
 	}
 	return words

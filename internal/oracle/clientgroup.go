@@ -11,22 +11,22 @@ import (
 
 // ClientGroup is a set of redis-server clients that may block. It sends one command at a time, and detects which
 // blocked clients each command wakes.
-type Crowd struct {
-	conns   []*Conn
-	ids     []string // from CLIENT ID
-	watch   *Conn
-	waiting []call // oldest first
-	unlike  int    // see Divergent; -1 if none
+type ClientGroup struct {
+	conns     []*Conn
+	ids       []string // from CLIENT ID
+	admin     *Conn
+	waiting   []blockedCall // oldest first
+	divergent int           // see Divergent; -1 if none
 }
 
-type call struct {
+type blockedCall struct {
 	client int
 	args   [][]byte
 }
 
 // NewClientGroup connects n clients with RESP version proto.
-func NewCrowd(addr string, n, proto int) (*Crowd, error) {
-	c := &Crowd{unlike: -1}
+func NewClientGroup(addr string, n, proto int) (*ClientGroup, error) {
+	c := &ClientGroup{divergent: -1}
 	for i := range n + 1 {
 		conn, err := Dial(addr)
 		if err != nil {
@@ -48,53 +48,53 @@ func NewCrowd(addr string, n, proto int) (*Crowd, error) {
 		}
 		c.ids = append(c.ids, strings.Trim(string(id), ":\r\n"))
 	}
-	c.watch = c.conns[n]
+	c.admin = c.conns[n]
 	return c, nil
 }
 
 // Close closes the connections.
-func (c *Crowd) Close() {
+func (c *ClientGroup) Close() {
 	for _, conn := range c.conns {
 		conn.Close()
 	}
 }
 
 // Waiting returns the number of blocked clients.
-func (c *Crowd) Waiting() int { return len(c.waiting) }
+func (c *ClientGroup) Waiting() int { return len(c.waiting) }
 
 // Divergent returns a newly blocked client that this server would wake differently from Redis 7.2. The caller must
 // unblock it before the next command.
-func (c *Crowd) Unlike() (client int, ok bool) { return c.unlike, c.unlike >= 0 }
+func (c *ClientGroup) Divergent() (client int, ok bool) { return c.divergent, c.divergent >= 0 }
 
 // Any returns the first client, cyclically from n, that is blocked (or idle, if waits is false). One must exist.
-func (c *Crowd) Any(waits bool, n int) int {
+func (c *ClientGroup) Any(waits bool, n int) int {
 	for c.waits(n%len(c.ids)) != waits {
 		n++
 	}
 	return n % len(c.ids)
 }
 
-func (c *Crowd) waits(client int) bool {
-	return slices.ContainsFunc(c.waiting, func(w call) bool { return w.client == client })
+func (c *ClientGroup) waits(client int) bool {
+	return slices.ContainsFunc(c.waiting, func(w blockedCall) bool { return w.client == client })
 }
 
 // Do sends a command and returns the replies by client: the sender's, unless it blocks, and those of woken clients.
-func (c *Crowd) Do(client int, args ...[]byte) (replies map[int][]byte, err error) {
+func (c *ClientGroup) Do(client int, args ...[]byte) (replies map[int][]byte, err error) {
 	waits, err := c.send(client, args)
 	switch {
 	case err != nil:
 		return nil, err
-	case waits && c.watch.older:
-		if waitsUnlike(args) {
-			c.unlike = client
+	case waits && c.admin.older:
+		if blocksDifferently(args) {
+			c.divergent = client
 		}
-		if _, err := c.watch.newer(args, nil); err != nil {
+		if _, err := c.admin.emulate72(args, nil); err != nil {
 			return nil, err
 		}
-		args, err = c.watch.waitAgain(args)
+		args, err = c.admin.resolveLastID(args)
 	}
 	if waits {
-		c.waiting = append(c.waiting, call{client, args})
+		c.waiting = append(c.waiting, blockedCall{client, args})
 		return nil, err
 	}
 	reply, err := c.conns[client].Receive()
@@ -109,13 +109,13 @@ func (c *Crowd) Do(client int, args ...[]byte) (replies map[int][]byte, err erro
 }
 
 // send sends a command and reports whether it blocked. If not, its reply is ready to read.
-func (c *Crowd) send(client int, args [][]byte) (waits bool, err error) {
+func (c *ClientGroup) send(client int, args [][]byte) (waits bool, err error) {
 	conn := c.conns[client]
 	if err := conn.Send(args...); err != nil {
 		return false, err
 	}
-	const look = time.Millisecond / 4 // usually enough for a non-blocking reply
-	for end := time.Now().Add(requestTimeout); !conn.Readable(look); {
+	const pollInterval = time.Millisecond / 4 // usually enough for a non-blocking reply
+	for end := time.Now().Add(requestTimeout); !conn.Readable(pollInterval); {
 		blocked, err := c.blocked()
 		if err != nil || blocked[client] {
 			return true, err
@@ -128,23 +128,23 @@ func (c *Crowd) send(client int, args [][]byte) (waits bool, err error) {
 }
 
 // Unblock runs CLIENT UNBLOCK with the given reason, and returns the blocked command's reply.
-func (c *Crowd) Unblock(client int, reason string) ([]byte, error) {
-	n, err := c.watch.Do([]byte("CLIENT"), []byte("UNBLOCK"), []byte(c.ids[client]), []byte(reason))
+func (c *ClientGroup) Unblock(client int, reason string) ([]byte, error) {
+	n, err := c.admin.Do([]byte("CLIENT"), []byte("UNBLOCK"), []byte(c.ids[client]), []byte(reason))
 	if err != nil {
 		return nil, err
 	}
 	if string(n) != ":1\r\n" {
 		return nil, fmt.Errorf("oracle: CLIENT UNBLOCK: %q", n)
 	}
-	c.waiting = slices.DeleteFunc(c.waiting, func(w call) bool { return w.client == client })
-	if client == c.unlike {
-		c.unlike = -1
+	c.waiting = slices.DeleteFunc(c.waiting, func(w blockedCall) bool { return w.client == client })
+	if client == c.divergent {
+		c.divergent = -1
 	}
 	return c.conns[client].Receive()
 }
 
 // served collects the replies of the clients that are no longer blocked.
-func (c *Crowd) served() (map[int][]byte, error) {
+func (c *ClientGroup) served() (map[int][]byte, error) {
 	replies := make(map[int][]byte)
 	if len(c.waiting) == 0 {
 		return replies, nil
@@ -164,7 +164,7 @@ func (c *Crowd) served() (map[int][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !servedInVain(w.args, reply) {
+		if !isSpuriousWakeup(w.args, reply) {
 			replies[w.client] = reply
 			continue
 		}
@@ -180,8 +180,8 @@ func (c *Crowd) served() (map[int][]byte, error) {
 }
 
 // blocked returns which clients the server says are blocked.
-func (c *Crowd) blocked() (map[int]bool, error) {
-	list, err := c.watch.Do([]byte("CLIENT"), []byte("LIST"))
+func (c *ClientGroup) blocked() (map[int]bool, error) {
+	list, err := c.admin.Do([]byte("CLIENT"), []byte("LIST"))
 	if err != nil {
 		return nil, err
 	}

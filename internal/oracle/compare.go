@@ -10,13 +10,13 @@ import (
 )
 
 // ClockTolerance is the allowed difference between times in two servers' replies, in milliseconds.
-const Slack = 5000
+const ClockTolerance = 5000
 
 // Compare describes the mismatch between two raw replies to a command, or returns "" if they are equivalent.
 func Compare(args [][]byte, want, got []byte) string {
 	w, g := Normalize(args, want), Normalize(args, got)
-	if w == g || closeEnough(args, want, got) || compressed(args, want, got) || sameDistances(args, want, got) || sameStreams(args, want, got) ||
-		sameInNewer(args, want, got) || olderForm(args, want, got) {
+	if w == g || sameTTL(args, want, got) || sameDump(args, want, got) || sameDistances(args, want, got) || sameStreams(args, want, got) ||
+		isKnownDifference(args, want, got) || olderForm(args, want, got) {
 		return ""
 	}
 	return fmt.Sprintf("%s\n  want %q\n  got  %q", Show(args), want, got)
@@ -38,7 +38,7 @@ func Show(args [][]byte) string {
 type normalizer func(args [][]byte, reply []byte) string
 
 // normalizers holds one map per command family, keyed by command name.
-var normalizers = []map[string]normalizer{hashNormal, listNormal, setNormal, zsetNormal, geoNormal, streamNormal, sortNormal}
+var normalizers = []map[string]normalizer{hashNormalizers, listNormalizers, setNormalizers, zsetNormalizers, geoNormalizers, streamNormalizers, sortNormalizers}
 
 // Normalize removes the nondeterministic parts of a reply: element order, random choices and internal statistics.
 func Normalize(args [][]byte, reply []byte) string {
@@ -61,7 +61,7 @@ func Normalize(args [][]byte, reply []byte) string {
 		return strings.Join(sorted(elements(reply)), "")
 	case "scan": // [cursor, keys]
 		parts := elements(reply)
-		if len(parts) != 2 || !wholeScan(args) {
+		if len(parts) != 2 || !isFullScan(args) {
 			return "a scan"
 		}
 		return parts[0] + strings.Join(sorted(elements([]byte(parts[1]))), "")
@@ -79,7 +79,7 @@ func Normalize(args [][]byte, reply []byte) string {
 }
 
 // isFullScan reports whether a SCAN completes in one call. Partial scans are not comparable between servers.
-func wholeScan(args [][]byte) bool {
+func isFullScan(args [][]byte) bool {
 	const plenty = 100_000 // more keys than a Gen makes
 	if string(args[1]) != "0" {
 		return false
@@ -94,7 +94,7 @@ func wholeScan(args [][]byte) bool {
 }
 
 // sameTTL reports whether two TTLs or expiry times are within ClockTolerance.
-func closeEnough(args [][]byte, want, got []byte) bool {
+func sameTTL(args [][]byte, want, got []byte) bool {
 	unit := int64(1)
 	switch strings.ToLower(string(args[0])) {
 	case "pttl", "pexpiretime":
@@ -109,12 +109,12 @@ func closeEnough(args [][]byte, want, got []byte) bool {
 		return false
 	}
 	d := w - g
-	return max(d, -d) <= Slack/unit
+	return max(d, -d) <= ClockTolerance/unit
 }
 
 // sameDump reports whether two DUMP payloads have the same type and cannot be compared bytewise, because one is
 // compressed or their elements are unordered.
-func compressed(args [][]byte, want, got []byte) bool {
+func sameDump(args [][]byte, want, got []byte) bool {
 	const lzf = 0xc3
 	if !strings.EqualFold(string(args[0]), "dump") {
 		return false

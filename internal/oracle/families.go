@@ -1,6 +1,6 @@
 package oracle
 
-var families = map[Family][]make1{
+var families = map[Family][]template{
 	Strings: {
 		{weight: 8, fn: func(g *Gen) []string { return []string{"set", g.key(), g.value()} }},
 		{weight: 8, fn: genSet},
@@ -13,8 +13,8 @@ var families = map[Family][]make1{
 		{weight: 3, fn: func(g *Gen) []string { return []string{"append", g.key(), g.value()} }},
 		{weight: 2, fn: func(g *Gen) []string { return []string{"strlen", g.key()} }},
 		{weight: 2, fn: func(g *Gen) []string { return []string{"setnx", g.key(), g.value()} }},
-		{weight: 2, fn: func(g *Gen) []string { return []string{"setex", g.key(), g.after(1), g.value()} }},
-		{weight: 2, fn: func(g *Gen) []string { return []string{"psetex", g.key(), g.after(1000), g.value()} }},
+		{weight: 2, fn: func(g *Gen) []string { return []string{"setex", g.key(), g.ttl(1), g.value()} }},
+		{weight: 2, fn: func(g *Gen) []string { return []string{"psetex", g.key(), g.ttl(1000), g.value()} }},
 		{weight: 3, fn: func(g *Gen) []string { return g.keys("mget") }},
 		{weight: 3, fn: genMset},
 		{weight: 2, fn: genMsetnx, oneSlot: true},
@@ -57,25 +57,25 @@ var families = map[Family][]make1{
 			return []string{"swapdb", g.pick("0", "1", "2", "16", "x"), g.pick("0", "1", "2", "-1", "x")}
 		}},
 		{weight: 1, fn: func(g *Gen) []string {
-			if g.chance(3) {
+			if g.oneIn(3) {
 				return []string{g.pick("flushall", "flushdb"), g.pick("async", "SYNC", "x")}
 			}
 			return []string{g.pick("flushall", "flushdb")}
 		}},
 	},
-	Hashes:      hashMakes,
-	Lists:       listMakes,
-	Sets:        setMakes,
-	Zsets:       zsetMakes,
-	HLLs:        hllMakes,
-	Bits:        bitMakes,
-	Geo:         geoMakes,
-	Streams:     streamMakes,
-	Sort:        sortMakes,
-	Pops:        popMakes,
-	Lex:         lexMakes,
-	HashTTL:     hashExpiryMakes,
-	StreamClock: streamClockMakes,
+	Hashes:      hashTemplates,
+	Lists:       listTemplates,
+	Sets:        setTemplates,
+	Zsets:       zsetTemplates,
+	HLLs:        hllTemplates,
+	Bits:        bitTemplates,
+	Geo:         geoTemplates,
+	Streams:     streamTemplates,
+	Sort:        sortTemplates,
+	Pops:        popTemplates,
+	Lex:         lexTemplates,
+	HashTTL:     hashExpiryTemplates,
+	StreamClock: streamClockTemplates,
 	Select: {
 		{weight: 2, fn: func(g *Gen) []string { return []string{"select", g.pick("0", "0", "1", "2")} }},
 	},
@@ -83,19 +83,19 @@ var families = map[Family][]make1{
 
 func genSet(g *Gen) []string {
 	words := []string{"set", g.key(), g.value()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("NX", "XX", "xx"))
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("GET", "get"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.expiry("KEEPTTL")...)
 	}
-	if g.chance(15) {
+	if g.oneIn(15) {
 		words = append(words, g.expiry("NX")...)
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, g.pick("EX", "PERSIST", "NX", "KEEPTTL", "x"))
 	}
 	return words
@@ -103,11 +103,11 @@ func genSet(g *Gen) []string {
 
 func genGetex(g *Gen) []string {
 	words := []string{"getex", g.key()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return words
 	}
 	words = append(words, g.expiry("PERSIST")...)
-	if g.chance(15) {
+	if g.oneIn(15) {
 		words = append(words, g.expiry("KEEPTTL")...)
 	}
 	return words
@@ -115,7 +115,7 @@ func genGetex(g *Gen) []string {
 
 func genSetrange(g *Gen) []string {
 	offset := g.index()
-	if g.chance(10) {
+	if g.oneIn(10) {
 		offset = g.pick("536870912", "9223372036854775807", "-1")
 	}
 	return []string{"setrange", g.key(), offset, g.pick(g.value(), "Redis", "")}
@@ -126,7 +126,7 @@ func genMset(g *Gen) []string {
 	for range 1 + g.rnd.IntN(4) {
 		words = append(words, g.key(), g.value())
 	}
-	if g.chance(10) {
+	if g.oneIn(10) {
 		words = words[:len(words)-1]
 	}
 	return words
@@ -136,7 +136,7 @@ func genMsetnx(g *Gen) []string {
 	key := g.key()
 	words := []string{"msetnx", key, g.value()}
 	for range g.rnd.IntN(3) {
-		words = append(words, g.near(key), g.value())
+		words = append(words, g.sameSlotKey(key), g.value())
 	}
 	return words
 }
@@ -154,16 +154,16 @@ func genLCS(g *Gen) []string {
 
 func genRename(g *Gen) []string {
 	key := g.key()
-	return []string{g.pick("rename", "renamenx"), key, g.near(key)}
+	return []string{g.pick("rename", "renamenx"), key, g.sameSlotKey(key)}
 }
 
 func genCopy(g *Gen) []string {
 	key := g.key()
-	words := []string{"copy", key, g.near(key)}
-	if g.chance(3) {
+	words := []string{"copy", key, g.sameSlotKey(key)}
+	if g.oneIn(3) {
 		words = append(words, "DB", g.pick("0", "1", "2", "16", "-1", "x", "9999999999"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("REPLACE", "replace", "replac"))
 	}
 	return words
@@ -173,15 +173,15 @@ func genExpire(g *Gen) []string {
 	words := []string{g.pick("expire", "pexpire", "expireat", "pexpireat"), g.key()}
 	switch words[0] {
 	case "expire":
-		words = append(words, g.after(1))
+		words = append(words, g.ttl(1))
 	case "pexpire":
-		words = append(words, g.after(1000))
+		words = append(words, g.ttl(1000))
 	case "expireat":
-		words = append(words, g.moment(1))
+		words = append(words, g.timestamp(1))
 	default:
-		words = append(words, g.moment(1000))
+		words = append(words, g.timestamp(1000))
 	}
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("NX", "XX", "GT", "LT", "gt", "lt", "zz"))
 	}
 	return words
@@ -209,24 +209,24 @@ var badPayloads = []string{
 
 func genRestore(g *Gen) []string {
 	payload := g.pick(payloads...)
-	if g.chance(10) {
+	if g.oneIn(10) {
 		payload = g.pick(badPayloads...)
 	}
 	words := []string{"restore", g.key(), "0", payload}
 	switch g.rnd.IntN(4) {
 	case 0:
-		words[2] = g.after(1000)
+		words[2] = g.ttl(1000)
 	case 1:
-		words[2] = g.moment(1000)
+		words[2] = g.timestamp(1000)
 		words = append(words, g.pick("ABSTTL", "absttl"))
 	}
-	if !g.chance(3) {
+	if !g.oneIn(3) {
 		words = append(words, g.pick("REPLACE", "replace"))
 	}
-	for g.chance(4) {
+	for g.oneIn(4) {
 		words = append(words, g.pick("IDLETIME", "FREQ", "idletime", "freq"), g.pick("0", "7", "255", "256", "-1", "x", ""))
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, g.pick("IDLETIME", "FREQ", "NX", "x"))
 	}
 	return words
@@ -244,10 +244,10 @@ func genScan(g *Gen) []string {
 		"scan", g.pick("0", "0", "0", "0", "x", "-", "1x", "99999999999999999999", " 0"), "COUNT",
 		g.pick("1000000", "1000000", "1000000", "0", "-1", "x"),
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "MATCH", g.pattern())
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, "TYPE", g.pick("string", "STRING", "list", "nosuch"))
 	}
 	return words

@@ -40,28 +40,28 @@ type Options struct {
 // Gen generates a deterministic pseudo-random sequence of commands, of which about 10% are invalid. It uses few keys,
 // so that commands interact. Expiry times are distinct and far from now, so that clock skew does not matter.
 type Gen struct {
-	rnd   *rand.Rand
-	opt   Options
-	makes []make1
-	total int
+	rnd       *rand.Rand
+	opt       Options
+	templates []template
+	total     int
 }
 
 // template generates one kind of command, with a probability proportional to weight.
-type make1 struct {
-	weight  int
-	fn      func(g *Gen) []string
-	oneSlot bool // Redis Cluster requires all keys in one slot
-	keep    bool // mutate must not add or replace arguments
-	exact   bool // never mutated
+type template struct {
+	weight   int
+	fn       func(g *Gen) []string
+	oneSlot  bool // Redis Cluster requires all keys in one slot
+	keepArgs bool // mutate must not add or replace arguments
+	exact    bool // never mutated
 }
 
 // NewGen returns a generator.
 func NewGen(seed uint64, opt Options) *Gen {
 	g := &Gen{rnd: rand.New(rand.NewPCG(seed, 0)), opt: opt}
 	for _, f := range opt.Families {
-		g.makes = append(g.makes, families[f]...)
+		g.templates = append(g.templates, families[f]...)
 	}
-	for _, m := range g.makes {
+	for _, m := range g.templates {
 		g.total += m.weight
 	}
 	return g
@@ -70,7 +70,7 @@ func NewGen(seed uint64, opt Options) *Gen {
 // Next returns the next command.
 func (g *Gen) Next() [][]byte {
 	for {
-		if args := g.next(); !Faulty(args) {
+		if args := g.next(); !TriggersRedisBug(args) {
 			return args
 		}
 	}
@@ -78,19 +78,19 @@ func (g *Gen) Next() [][]byte {
 
 func (g *Gen) next() [][]byte {
 	n := g.rnd.IntN(g.total)
-	for _, m := range g.makes {
+	for _, m := range g.templates {
 		if n -= m.weight; n < 0 {
 			if m.exact {
 				return arguments(m.fn(g))
 			}
-			return g.spoil(m.fn(g), m.keep || m.oneSlot && !g.opt.CrossSlot)
+			return g.mutate(m.fn(g), m.keepArgs || m.oneSlot && !g.opt.CrossSlot)
 		}
 	}
 	panic("oracle: weights do not add up")
 }
 
 // mutate occasionally uppercases the command name, or drops, adds or replaces arguments. keepKeys forbids the last two.
-func (g *Gen) spoil(words []string, keepKeys bool) [][]byte {
+func (g *Gen) mutate(words []string, keepKeys bool) [][]byte {
 	switch g.rnd.IntN(40) {
 	case 0:
 		words = words[:g.rnd.IntN(len(words))+1]
@@ -118,7 +118,7 @@ func arguments(words []string) [][]byte {
 
 func (g *Gen) pick(choices ...string) string { return choices[g.rnd.IntN(len(choices))] }
 
-func (g *Gen) chance(n int) bool { return g.rnd.IntN(n) == 0 }
+func (g *Gen) oneIn(n int) bool { return g.rnd.IntN(n) == 0 }
 
 // Keys lists every key that a Gen uses.
 func (g *Gen) Keys() []string { return allKeys }
@@ -130,7 +130,7 @@ var allKeys = []string{
 func (g *Gen) key() string { return g.pick(allKeys...) }
 
 // sameSlotKey returns a key in the slot of key, or any key with CrossSlot.
-func (g *Gen) near(key string) string {
+func (g *Gen) sameSlotKey(key string) string {
 	if g.opt.CrossSlot {
 		return g.key()
 	}
@@ -177,7 +177,7 @@ func (g *Gen) integer() string {
 }
 
 func (g *Gen) float() string {
-	if g.chance(5) {
+	if g.oneIn(5) {
 		return g.pick("1e3", "5.0e-2", "inf", "-inf", "nan", "1e400", "-1e4932", "1e5000", "0x1p3", "1e-400", ".5", "5.", "1e", "",
 			" 1", "1.5 ", "-0", "3.0", "0.1", "3602879701896397.5", "17179869184.25")
 	}
@@ -186,7 +186,7 @@ func (g *Gen) float() string {
 
 // index returns an offset into a string.
 func (g *Gen) index() string {
-	if g.chance(12) {
+	if g.oneIn(12) {
 		return g.integer()
 	}
 	return strconv.Itoa(g.rnd.IntN(60) - 30)
@@ -196,9 +196,9 @@ func (g *Gen) index() string {
 func (g *Gen) farSeconds() int64 { return 100_000 + g.rnd.Int64N(1e9) }
 
 // ttl returns a time to live, usually a long one, in units of 1/perSecond seconds.
-func (g *Gen) after(perSecond int64) string {
-	if g.chance(10) {
-		if perSecond == 1 && g.chance(5) {
+func (g *Gen) ttl(perSecond int64) string {
+	if g.oneIn(10) {
+		if perSecond == 1 && g.oneIn(5) {
 			return "9223372036854775" // overflows in seconds; in milliseconds it would be a valid, repeated TTL
 		}
 		return g.pick("0", "-1", "-1000", "abc", "", "9223372036854775807", "-9223372036854775808", "1.0")
@@ -207,17 +207,17 @@ func (g *Gen) after(perSecond int64) string {
 }
 
 // timestamp returns a Unix time in the distant future or, less often, the distant past.
-func (g *Gen) moment(perSecond int64) string {
-	if g.chance(5) {
+func (g *Gen) timestamp(perSecond int64) string {
+	if g.oneIn(5) {
 		return strconv.FormatInt((1_000_000+g.rnd.Int64N(1e9))*perSecond, 10)
 	}
-	return g.farMoment(perSecond)
+	return g.futureTimestamp(perSecond)
 }
 
 // futureTimestamp returns a distant or invalid Unix time. With a past time, SET would leave an expired key that counts
 // until the server happens to reclaim it.
-func (g *Gen) farMoment(perSecond int64) string {
-	if g.chance(10) {
+func (g *Gen) futureTimestamp(perSecond int64) string {
+	if g.oneIn(10) {
 		return g.pick("0", "-1", "-1000", "abc", "", "9223372036854775807", "-9223372036854775808", "9223372036854775")
 	}
 	return strconv.FormatInt((4_000_000_000+g.farSeconds())*perSecond, 10)
@@ -227,13 +227,13 @@ func (g *Gen) farMoment(perSecond int64) string {
 func (g *Gen) expiry(bare string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:
-		return []string{g.pick("EX", "ex"), g.after(1)}
+		return []string{g.pick("EX", "ex"), g.ttl(1)}
 	case 1:
-		return []string{"PX", g.after(1000)}
+		return []string{"PX", g.ttl(1000)}
 	case 2:
-		return []string{"EXAT", g.farMoment(1)}
+		return []string{"EXAT", g.futureTimestamp(1)}
 	case 3:
-		return []string{"PXAT", g.farMoment(1000)}
+		return []string{"PXAT", g.futureTimestamp(1000)}
 	}
 	return []string{bare}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-var geoMakes = []make1{
+var geoTemplates = []template{
 	{weight: 14, fn: genGeoadd},
 	{weight: 3, fn: func(g *Gen) []string { return g.geoMembers("geopos", 4) }},
 	{weight: 2, fn: func(g *Gen) []string { return g.geoMembers("geohash", 4) }},
@@ -24,7 +24,7 @@ var geoMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{g.pick("del", "unlink"), g.key(), g.key(), g.key()} }},
 }
 
-var geoNormal map[string]normalizer
+var geoNormalizers map[string]normalizer
 
 // sameDistances reports whether two STOREDIST results differ only by rounding, which varies between math libraries.
 func sameDistances(args [][]byte, want, got []byte) bool {
@@ -44,7 +44,7 @@ func sameDistances(args [][]byte, want, got []byte) bool {
 }
 
 func aboutEqual(want, got string) bool {
-	const much = 1e-9 // relative; rounding errors are amplified for antipodal points
+	const tolerance = 1e-9 // relative; rounding errors are amplified for antipodal points
 	number := func(reply string) (float64, bool) {
 		if lines := strings.Split(reply, "\r\n"); len(lines) > 1 && lines[0][0] == '$' {
 			reply = lines[1]
@@ -54,7 +54,7 @@ func aboutEqual(want, got string) bool {
 	}
 	w, ok := number(want)
 	g, ok2 := number(got)
-	return ok && ok2 && math.Abs(w-g) <= much*math.Abs(w)
+	return ok && ok2 && math.Abs(w-g) <= tolerance*math.Abs(w)
 }
 
 // distances is the suffix of STOREDIST destination keys.
@@ -72,7 +72,7 @@ func (g *Gen) distanceKey(key string) string {
 }
 
 func (g *Gen) geoMember() string {
-	if g.chance(3) { // enough members for large results
+	if g.oneIn(3) { // enough members for large results
 		return "m" + strconv.Itoa(g.rnd.IntN(80))
 	}
 	return g.pick("Palermo", "Catania", "m1", "m2", "m3", "m4", "m5", "m6", "m7", "m8", "m9", "", "\x00\r\n\xff", "4711")
@@ -80,7 +80,7 @@ func (g *Gen) geoMember() string {
 
 // centre returns a member that most keys contain.
 func (g *Gen) centre() string {
-	if g.chance(5) {
+	if g.oneIn(5) {
 		return g.geoMember()
 	}
 	return g.pick("Palermo", "Catania", "m1", "")
@@ -95,8 +95,8 @@ func (g *Gen) geoMembers(name string, n int) []string {
 }
 
 // coordinates returns a point scattered around one of a few centers, so that searches have both hits and misses.
-func (g *Gen) place() (lon, lat string) {
-	if g.chance(30) {
+func (g *Gen) coordinates() (lon, lat string) {
+	if g.oneIn(30) {
 		return g.pick("181", "-180.0000001", "inf", "x", "", "nan", "1e5", " 1", "0x10", "1e400"), g.pick("85.06", "-86", "1", "y", "-inf")
 	}
 	centres := [][2]float64{
@@ -114,11 +114,11 @@ func (g *Gen) place() (lon, lat string) {
 		{-58.4, -34.6},
 	}
 	c := centres[g.rnd.IntN(len(centres))]
-	if g.chance(8) {
+	if g.oneIn(8) {
 		return g.pick("180", "-180", "0", "13.361389"), g.pick("85.05112878", "-85.05112878", "0", "38.115556")
 	}
 	spread := math.Pow(10, float64(g.rnd.IntN(9)-6))
-	if g.chance(4) {
+	if g.oneIn(4) {
 		spread = 0
 	}
 	x := math.Max(-180, math.Min(180, c[0]+(g.rnd.Float64()-.5)*spread))
@@ -128,7 +128,7 @@ func (g *Gen) place() (lon, lat string) {
 }
 
 func (g *Gen) unit() string {
-	if g.chance(40) {
+	if g.oneIn(40) {
 		return g.pick("miles", "", "x")
 	}
 	return g.pick("m", "km", "ft", "mi", "KM", "Mi")
@@ -136,10 +136,10 @@ func (g *Gen) unit() string {
 
 // length returns a radius, width or height of any magnitude.
 func (g *Gen) length() string {
-	if g.chance(25) {
+	if g.oneIn(25) {
 		return g.pick("-1", "x", "", "inf", "nan", "1e300", "-0", "1e-320", " 5")
 	}
-	if g.chance(15) {
+	if g.oneIn(15) {
 		return "0"
 	}
 	return strconv.FormatFloat(g.rnd.Float64()*math.Pow(10, float64(g.rnd.IntN(9)-1)), 'g', 1+g.rnd.IntN(15), 64)
@@ -147,11 +147,11 @@ func (g *Gen) length() string {
 
 func genGeoadd(g *Gen) []string {
 	words := []string{"geoadd", g.key()}
-	for g.chance(4) {
+	for g.oneIn(4) {
 		words = append(words, g.pick("NX", "XX", "CH", "nx", "xx", "ch"))
 	}
 	for range 1 + g.rnd.IntN(4) {
-		lon, lat := g.place()
+		lon, lat := g.coordinates()
 		words = append(words, lon, lat, g.pick(g.geoMember(), g.centre()))
 	}
 	return words
@@ -159,7 +159,7 @@ func genGeoadd(g *Gen) []string {
 
 func genGeodist(g *Gen) []string {
 	words := []string{"geodist", g.key(), g.geoMember(), g.geoMember()}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.unit())
 	}
 	return words
@@ -169,65 +169,65 @@ func genGeodist(g *Gen) []string {
 func (g *Gen) searchOptions(words []string, with bool) []string {
 	if with {
 		for _, w := range []string{"WITHCOORD", "WITHDIST", "withhash"} {
-			if g.chance(3) {
+			if g.oneIn(3) {
 				words = append(words, w)
 			}
 		}
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("ASC", "DESC", "asc"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "COUNT", g.pick("1", "2", "3", "5", "10", "100000", "9223372036854775807"))
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.pick("ANY", "any"))
 		}
 	}
-	if g.chance(40) {
+	if g.oneIn(40) {
 		words = append(words, g.pick("COUNT", "0", "ANY", "FROMMEMBER", "BYBOX", "WITHDIST", "x"), g.pick("-1", "0", "x"))
 	}
-	if g.chance(40) && (words[0] == "geosearch" || strings.HasSuffix(words[0], "_ro")) {
+	if g.oneIn(40) && (words[0] == "geosearch" || strings.HasSuffix(words[0], "_ro")) {
 		words = append(words, g.pick("STORE", "STOREDIST"), "x")
 	}
 	return words
 }
 
 // geosearchArgs appends the center and shape in either order, then the common options.
-func (g *Gen) searched(words []string, with bool) []string {
+func (g *Gen) geosearchArgs(words []string, with bool) []string {
 	from := []string{"FROMMEMBER", g.centre()}
-	if g.chance(2) {
-		lon, lat := g.place()
+	if g.oneIn(2) {
+		lon, lat := g.coordinates()
 		from = []string{"FROMLONLAT", lon, lat}
 	}
 	by := []string{"BYRADIUS", g.length(), g.unit()}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		by = []string{"BYBOX", g.length(), g.length(), g.unit()}
 	}
-	if g.chance(5) {
+	if g.oneIn(5) {
 		from, by = by, from
 	}
-	if g.chance(30) {
+	if g.oneIn(30) {
 		from = nil
 	}
 	words = append(append(words, from...), by...)
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = append(words, by...)
 	}
 	return g.searchOptions(words, with)
 }
 
-func genGeosearch(g *Gen) []string { return g.searched([]string{"geosearch", g.key()}, true) }
+func genGeosearch(g *Gen) []string { return g.geosearchArgs([]string{"geosearch", g.key()}, true) }
 
 func genGeosearchstore(g *Gen) []string {
 	key := g.key()
-	if dest := g.distanceKey(key); g.chance(3) && dest != key {
-		return append(g.searched([]string{"geosearchstore", dest, key}, g.chance(30)), g.pick("STOREDIST", "storedist"))
+	if dest := g.distanceKey(key); g.oneIn(3) && dest != key {
+		return append(g.geosearchArgs([]string{"geosearchstore", dest, key}, g.oneIn(30)), g.pick("STOREDIST", "storedist"))
 	}
-	return g.searched([]string{"geosearchstore", g.near(key), key}, g.chance(30))
+	return g.geosearchArgs([]string{"geosearchstore", g.sameSlotKey(key), key}, g.oneIn(30))
 }
 
 func genGeoradius(g *Gen) []string {
-	lon, lat := g.place()
+	lon, lat := g.coordinates()
 	return g.radius([]string{"georadius", g.key(), lon, lat})
 }
 
@@ -239,17 +239,17 @@ func genGeoradiusbymember(g *Gen) []string {
 func (g *Gen) radius(words []string) []string {
 	key := words[1]
 	words = append(words, g.length(), g.unit())
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words[0] += "_ro"
 		return g.searchOptions(words, true)
 	}
-	stores := g.chance(3)
-	words = g.searchOptions(words, !stores || g.chance(30))
+	stores := g.oneIn(3)
+	words = g.searchOptions(words, !stores || g.oneIn(30))
 	switch dest := g.distanceKey(key); {
-	case stores && g.chance(2) && dest != key:
+	case stores && g.oneIn(2) && dest != key:
 		words = append(words, g.pick("STOREDIST", "storedist"), dest)
 	case stores:
-		words = append(words, g.pick("STORE", "store"), g.near(key))
+		words = append(words, g.pick("STORE", "store"), g.sameSlotKey(key))
 	}
 	return words
 }

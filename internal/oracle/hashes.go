@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-var hashMakes = []make1{
+var hashTemplates = []template{
 	{weight: 16, fn: genHset},
 	{weight: 3, fn: func(g *Gen) []string { return []string{"hsetnx", g.hashKey(), g.field(), g.fieldValue()} }},
 	{weight: 5, fn: func(g *Gen) []string { return []string{"hget", g.hashKey(), g.field()} }},
@@ -22,14 +22,14 @@ var hashMakes = []make1{
 	{weight: 4, fn: func(g *Gen) []string { return []string{"object", "encoding", g.hashKey()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{g.pick("del", "persist", "type"), g.key()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"set", g.key(), "7"} }},
-	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.key(), g.after(1)} }},
+	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.key(), g.ttl(1)} }},
 	{weight: 1, fn: genRename, oneSlot: true},
 	{weight: 1, fn: genCopy, oneSlot: true},
 }
 
 // hashKey favors a few keys, so that hashes survive among commands for other types.
 func (g *Gen) hashKey() string {
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return g.key()
 	}
 	return g.pick("{b}3", "{b}3", "{b}3", "n3")
@@ -49,7 +49,7 @@ func (g *Gen) field() string {
 }
 
 func (g *Gen) fieldValue() string {
-	if g.chance(30) {
+	if g.oneIn(30) {
 		return strings.Repeat("v", 60+g.rnd.IntN(10))
 	}
 	return g.value()
@@ -65,13 +65,13 @@ func (g *Gen) fields(words ...string) []string {
 func genHset(g *Gen) []string {
 	words := []string{g.pick("hset", "hset", "hmset"), g.hashKey()}
 	n := 1 + g.rnd.IntN(4)
-	if g.chance(15) {
+	if g.oneIn(15) {
 		n = 30
 	}
 	for range n {
 		words = append(words, g.field(), g.fieldValue())
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = words[:len(words)-1]
 	}
 	return words
@@ -79,15 +79,15 @@ func genHset(g *Gen) []string {
 
 func genHrandfield(g *Gen) []string {
 	words := []string{"hrandfield", g.hashKey()}
-	if g.chance(4) {
+	if g.oneIn(4) {
 		return words
 	}
 	words = append(words, g.pick("0", "1", "2", "5", "20", "1000", "1000", "-1", "-3", "-50", "x", "4611686018427387904",
 		"-9223372036854775808", "9223372036854775807", "1.5"))
-	if !g.chance(3) {
+	if !g.oneIn(3) {
 		words = append(words, g.pick("WITHVALUES", "withvalues"))
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, g.pick("WITHVALUES", "x"))
 	}
 	return words
@@ -95,40 +95,40 @@ func genHrandfield(g *Gen) []string {
 
 func genHscan(g *Gen) []string {
 	words := []string{"hscan", g.hashKey(), g.pick("0", "0", "0", "0", "x", "-", "1x", "99999999999999999999")}
-	if !g.chance(8) {
+	if !g.oneIn(8) {
 		words = append(words, "COUNT", g.pick("1000000", "1000000", "1000000", "0", "-1", "x"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "MATCH", g.pick("*", "m*", "*1", "[a-f]", "?", "-*", "x*", ""))
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, g.pick("TYPE", "COUNT", "MATCH", "x"))
 	}
 	return words
 }
 
 // hashExpiryTemplates generate the field expiry commands of Redis 7.4 and 8.0, with short TTLs.
-var hashExpiryMakes = []make1{
+var hashExpiryTemplates = []template{
 	{weight: 28, fn: genHexpire},
 	{weight: 4, fn: func(g *Gen) []string {
-		return append([]string{g.pick("httl", "hpttl", "hexpiretime", "hpexpiretime"), g.hashKey()}, g.counted(false)...)
+		return append([]string{g.pick("httl", "hpttl", "hexpiretime", "hpexpiretime"), g.hashKey()}, g.fieldsClause(false)...)
 	}},
-	{weight: 8, fn: func(g *Gen) []string { return append([]string{"hpersist", g.hashKey()}, g.counted(false)...) }},
-	{weight: 4, fn: func(g *Gen) []string { return append([]string{"hgetdel", g.hashKey()}, g.counted(false)...) }},
+	{weight: 8, fn: func(g *Gen) []string { return append([]string{"hpersist", g.hashKey()}, g.fieldsClause(false)...) }},
+	{weight: 4, fn: func(g *Gen) []string { return append([]string{"hgetdel", g.hashKey()}, g.fieldsClause(false)...) }},
 	{weight: 4, fn: func(g *Gen) []string {
-		return append(append([]string{"hgetex", g.hashKey()}, g.soon("PERSIST")...), g.counted(false)...)
+		return append(append([]string{"hgetex", g.hashKey()}, g.shortExpiry("PERSIST")...), g.fieldsClause(false)...)
 	}},
 	{weight: 10, fn: func(g *Gen) []string {
 		words := []string{"hsetex", g.hashKey()}
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.pick("FNX", "FXX"))
 		}
-		return append(append(words, g.soon("KEEPTTL")...), g.counted(true)...)
+		return append(append(words, g.shortExpiry("KEEPTTL")...), g.fieldsClause(true)...)
 	}},
 }
 
 // fieldsClause returns "FIELDS n field...", optionally with values.
-func (g *Gen) counted(values bool) []string {
+func (g *Gen) fieldsClause(values bool) []string {
 	var fields []string
 	n := 1 + g.rnd.IntN(4)
 	for range n {
@@ -137,14 +137,14 @@ func (g *Gen) counted(values bool) []string {
 			fields = append(fields, g.fieldValue())
 		}
 	}
-	if g.chance(25) {
+	if g.oneIn(25) {
 		n = g.rnd.IntN(5) - 1
 	}
 	return append([]string{g.pick("FIELDS", "fields"), strconv.Itoa(n)}, fields...)
 }
 
 // shortExpiry returns an expiry option of a few seconds, the keyword other, or nothing.
-func (g *Gen) soon(other string) []string {
+func (g *Gen) shortExpiry(other string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:
 		return []string{"EX", strconv.Itoa(g.rnd.IntN(3))}
@@ -163,22 +163,22 @@ func genHexpire(g *Gen) []string {
 	case "hexpire":
 		when = g.pick("0", "1", "2", "100000")
 	case "hexpireat":
-		when = g.pick("0", "1", g.farMoment(1), g.farMoment(1))
+		when = g.pick("0", "1", g.futureTimestamp(1), g.futureTimestamp(1))
 	case "hpexpireat":
-		when = g.moment(1000)
+		when = g.timestamp(1000)
 	}
 	words := []string{name, g.hashKey(), when}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("NX", "XX", "GT", "LT"))
 	}
-	return append(words, g.counted(false)...)
+	return append(words, g.fieldsClause(false)...)
 }
 
 // hashPayload is the RDB type of a large hash.
 const hashPayload = 4
 
 // hashNormalizers ignore the order and the random choice of fields.
-var hashNormal = map[string]normalizer{
+var hashNormalizers = map[string]normalizer{
 	"hgetall": func(_ [][]byte, reply []byte) string {
 		return string(reply[:1]) + strings.Join(sorted(inPairs(elements(reply))), "")
 	},
@@ -198,7 +198,7 @@ var hashNormal = map[string]normalizer{
 	},
 	"hscan": func(args [][]byte, reply []byte) string {
 		parts := elements(reply)
-		if len(parts) != 2 || !wholeScan(args[1:]) {
+		if len(parts) != 2 || !isFullScan(args[1:]) {
 			return "a scan"
 		}
 		return parts[0] + strings.Join(sorted(inPairs(elements([]byte(parts[1])))), "")

@@ -4,17 +4,17 @@ import "strconv"
 
 // hllTemplates add many elements at once only to hllKeys. Other keys may be corrupt and get one at a time, because
 // Redis keeps the partial result of a PFADD that detects corruption.
-var hllMakes = []make1{
-	{weight: 12, fn: func(g *Gen) []string { return g.elements(g.rnd.IntN(4)) }, keep: true},
-	{weight: 4, fn: func(g *Gen) []string { return g.elements(200 + g.rnd.IntN(500)) }, keep: true},
+var hllTemplates = []template{
+	{weight: 12, fn: func(g *Gen) []string { return g.elements(g.rnd.IntN(4)) }, keepArgs: true},
+	{weight: 4, fn: func(g *Gen) []string { return g.elements(200 + g.rnd.IntN(500)) }, keepArgs: true},
 	{weight: 10, fn: func(g *Gen) []string {
 		words := []string{"pfadd", g.key(), g.element()}
 		return words[:len(words)-g.rnd.IntN(4)/3]
-	}, keep: true},
+	}, keepArgs: true},
 	{weight: 10, fn: func(g *Gen) []string { return []string{"pfcount", g.anyHLL()} }},
 	{weight: 6, fn: func(g *Gen) []string {
 		words := []string{"pfcount", g.anyHLL(), g.anyHLL()}
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.anyHLL(), g.anyHLL())
 		}
 		return words
@@ -26,17 +26,17 @@ var hllMakes = []make1{
 	{weight: 12, fn: func(g *Gen) []string { return []string{g.pick("get", "get", "dump", "strlen"), g.anyHLL()} }},
 	{weight: 3, fn: func(g *Gen) []string { return []string{"object", "encoding", g.anyHLL()} }},
 	{weight: 3, fn: func(g *Gen) []string { return []string{"del", g.anyHLL()} }},
-	{weight: 2, fn: func(g *Gen) []string { return []string{"expire", g.anyHLL(), g.after(1)} }},
+	{weight: 2, fn: func(g *Gen) []string { return []string{"expire", g.anyHLL(), g.ttl(1)} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"lpush", g.key(), "7"} }},
-	{weight: 5, fn: func(g *Gen) []string { return []string{"set", g.key(), g.pick(sketches...)} }, keep: true},
+	{weight: 5, fn: func(g *Gen) []string { return []string{"set", g.key(), g.pick(sketches...)} }, keepArgs: true},
 	{weight: 3, fn: func(g *Gen) []string {
 		return []string{"append", g.pick(g.key(), shortKey), g.pick(moreRegisters...)}
-	}, keep: true},
+	}, keepArgs: true},
 	{weight: 2, fn: func(g *Gen) []string {
 		return []string{"setrange", g.key(), g.pick("0", "4", "5", "8", "15"), g.pick("\x00", "\x01", "\x02", "\x80", "\xff")}
-	}, keep: true},
-	{weight: 2, fn: func(g *Gen) []string { return []string{"set", shortKey, g.pick(shortSketches...)} }, keep: true},
-	{weight: 3, fn: func(g *Gen) []string { return []string{"pfadd", shortKey, g.element()} }, keep: true},
+	}, keepArgs: true},
+	{weight: 2, fn: func(g *Gen) []string { return []string{"set", shortKey, g.pick(shortSketches...)} }, keepArgs: true},
+	{weight: 3, fn: func(g *Gen) []string { return []string{"pfadd", shortKey, g.element()} }, keepArgs: true},
 }
 
 // hllKeys hold only valid HyperLogLogs.
@@ -83,7 +83,7 @@ func (g *Gen) anyHLL() string {
 }
 
 func (g *Gen) element() string {
-	if g.chance(10) {
+	if g.oneIn(10) {
 		return g.value()
 	}
 	return strconv.Itoa(g.rnd.IntN(1 << (3 + g.rnd.IntN(20))))
@@ -99,12 +99,12 @@ func (g *Gen) elements(n int) []string {
 
 func genPfmerge(g *Gen) []string {
 	words := []string{"pfmerge", g.key()}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words[1] = g.hllKey()
 	}
 	for range g.rnd.IntN(4) {
-		source := g.near(words[1])
-		if len(source) > 2 && source[:3] == "{a}" && g.chance(2) {
+		source := g.sameSlotKey(words[1])
+		if len(source) > 2 && source[:3] == "{a}" && g.oneIn(2) {
 			source = g.pick("{a}h1", "{a}h2", "{a}h3")
 		}
 		words = append(words, source)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-var listMakes = []make1{
+var listTemplates = []template{
 	{weight: 60, fn: func(g *Gen) []string {
 		words := []string{g.pick("lpush", "rpush", "lpushx", "rpushx"), g.listKey()}
 		for range 1 + g.rnd.IntN(5) {
@@ -50,14 +50,14 @@ var listMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{"dump", g.listKey()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{g.pick("del", "persist", "type"), g.key()} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"set", g.key(), "7"} }},
-	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.listKey(), g.after(1)} }},
+	{weight: 1, fn: func(g *Gen) []string { return []string{"expire", g.listKey(), g.ttl(1)} }},
 	{weight: 1, fn: genRename, oneSlot: true},
 	{weight: 1, fn: genCopy, oneSlot: true},
 }
 
 // listKey favors keys that other families do not overwrite.
 func (g *Gen) listKey() string {
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return g.key()
 	}
 	return g.pick("{l}1", "{l}2", "list")
@@ -65,10 +65,10 @@ func (g *Gen) listKey() string {
 
 // listNear is like sameSlotKey, but favors list keys.
 func (g *Gen) listNear(key string) string {
-	if strings.HasPrefix(key, "{l}") && !g.chance(3) {
+	if strings.HasPrefix(key, "{l}") && !g.oneIn(3) {
 		return g.pick("{l}1", "{l}2")
 	}
-	return g.near(key)
+	return g.sameSlotKey(key)
 }
 
 // listElement favors a few values, so that searches find them.
@@ -85,7 +85,7 @@ func (g *Gen) listElement() string {
 }
 
 func (g *Gen) listIndex() string {
-	if g.chance(15) {
+	if g.oneIn(15) {
 		return g.pick("100", "-100", "9223372036854775807", "-9223372036854775808", "x", "1.0")
 	}
 	return strconv.Itoa(g.rnd.IntN(16) - 7)
@@ -93,13 +93,13 @@ func (g *Gen) listIndex() string {
 
 func genLpos(g *Gen) []string {
 	words := []string{"lpos", g.listKey(), g.listElement()}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("rank", "RANK"), g.pick("1", "2", "-1", "-2", "3", "0", "-9223372036854775807", "x"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "count", g.pick("0", "1", "2", "3", "-1", "x"))
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, "maxlen", g.pick("0", "1", "3", "10", "-1"))
 	}
 	return words
@@ -107,14 +107,14 @@ func genLpos(g *Gen) []string {
 
 // lposLowestRank reports whether LPOS rejected the rank math.MinInt64, as Redis 7.2 does. Redis 7.0 overflows instead.
 func lposLowestRank(args [][]byte, _, got []byte) bool {
-	return named(args, "lpos") && strings.HasPrefix(string(got), "-ERR value is out of range, value must between") &&
+	return isCommand(args, "lpos") && strings.HasPrefix(string(got), "-ERR value is out of range, value must between") &&
 		slices.ContainsFunc(args[3:], func(a []byte) bool { return string(a) == "-9223372036854775808" })
 }
 
 func genLmpop(g *Gen) []string {
 	n := 1 + g.rnd.IntN(3)
 	words := []string{"lmpop", strconv.Itoa(n)}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words[1] = g.pick("0", "-1", "x", "9223372036854775807")
 	}
 	key := g.listKey()
@@ -123,14 +123,14 @@ func genLmpop(g *Gen) []string {
 		key = g.listNear(key)
 	}
 	words = append(words, g.pick("left", "RIGHT"))
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "count", g.pick("1", "2", "3", "100", "0", "-1", "x"))
 	}
 	return words
 }
 
 // listNormalizers ignore the encoding: Redis 7.0 has no listpack lists, and quicklist node boundaries are arbitrary.
-var listNormal = map[string]normalizer{
+var listNormalizers = map[string]normalizer{
 	"object": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 && (bytes.HasSuffix(reply, []byte("listpack\r\n")) || bytes.HasSuffix(reply, []byte("quicklist\r\n"))) {
 			return "a list, or something small"

@@ -29,26 +29,26 @@ type difference struct {
 // differences can be recognized from a reply alone. See [Conn.emulate72] for those that affect state.
 var differences = []difference{
 	{"a command that waits for a stream whose key goes gets the error of a new call", func(_ [][]byte, want, got []byte) bool {
-		return (begins(want, "-UNBLOCKED the stream key") || begins(want, "-NOGROUP the consumer group this client was blocked on")) &&
-			(begins(got, "-NOGROUP No such key") || begins(got, "-WRONGTYPE"))
+		return (hasPrefix(want, "-UNBLOCKED the stream key") || hasPrefix(want, "-NOGROUP the consumer group this client was blocked on")) &&
+			(hasPrefix(got, "-NOGROUP No such key") || hasPrefix(got, "-WRONGTYPE"))
 	}},
 	{"the error for a time-out that is too long", func(_ [][]byte, want, got []byte) bool {
-		return begins(got, "-ERR timeout is out of range") && begins(want, "-ERR timeout is negative")
+		return hasPrefix(got, "-ERR timeout is out of range") && hasPrefix(want, "-ERR timeout is negative")
 	}},
 	{"the error for streams without their ids names the command", func(_ [][]byte, want, got []byte) bool {
-		return begins(want, "-ERR Unbalanced XREAD list") && begins(got, "-ERR Unbalanced 'xread")
+		return hasPrefix(want, "-ERR Unbalanced XREAD list") && hasPrefix(got, "-ERR Unbalanced 'xread")
 	}},
 	{"ZRANK and ZREVRANK have WITHSCORE", zrankWithScore},
 	{"LPOS refuses the one rank that has no opposite", lposLowestRank},
 	{"small sets are listpacks", func(args [][]byte, want, got []byte) bool {
-		return named(args, "object") && bytes.HasSuffix(got, []byte("listpack\r\n")) &&
+		return isCommand(args, "object") && bytes.HasSuffix(got, []byte("listpack\r\n")) &&
 			(bytes.HasSuffix(want, []byte("intset\r\n")) || bytes.HasSuffix(want, []byte("hashtable\r\n")))
 	}},
 	{"COMMAND GETKEYS may ask about a command without arguments", func(args [][]byte, want, got []byte) bool {
-		return named(args, "command") && begins(want, "-ERR wrong number of arguments for 'command|getkeys") && begins(got, "-ERR The command has no key")
+		return isCommand(args, "command") && hasPrefix(want, "-ERR wrong number of arguments for 'command|getkeys") && hasPrefix(got, "-ERR The command has no key")
 	}},
 	{"packed sorted sets have shorter scores", func(args [][]byte, want, got []byte) bool {
-		return named(args, "dump") && payloadType(want) == packedZset && payloadType(got) == packedZset
+		return isCommand(args, "dump") && payloadType(want) == packedZset && payloadType(got) == packedZset
 	}},
 	{"a command that waits makes its consumer again if that is deleted meanwhile", func(_ [][]byte, want, got []byte) bool {
 		normal := func(reply []byte) []byte { return groupCount.ReplaceAll(consumerCount.ReplaceAll(reply, nil), nil) }
@@ -85,25 +85,25 @@ func OlderFlag(word string) bool {
 
 // blocksDifferently reports whether Redis 7.0 wakes a blocked command differently. 7.2 rechecks all keys when one
 // becomes ready. 7.0 checks only that key, with the first ID given for it.
-func waitsUnlike(args [][]byte) bool {
+func blocksDifferently(args [][]byte) bool {
 	keys := 0
 	for _, arg := range args {
 		if arg[0] == '{' {
 			keys++
 		}
 	}
-	return Older() && keys > 1 && !named(args, "blmove") && !named(args, "brpoplpush")
+	return Older() && keys > 1 && !isCommand(args, "blmove") && !isCommand(args, "brpoplpush")
 }
 
 // isSpuriousWakeup reports whether Redis 7.0 woke a stream reader without entries, just because the last ID grew.
-func servedInVain(args [][]byte, reply []byte) bool {
-	return Older() && (named(args, "xread") || named(args, "xreadgroup")) && bytes.HasSuffix(reply, []byte("*0\r\n"))
+func isSpuriousWakeup(args [][]byte, reply []byte) bool {
+	return Older() && (isCommand(args, "xread") || isCommand(args, "xreadgroup")) && bytes.HasSuffix(reply, []byte("*0\r\n"))
 }
 
 // resolveLastID replaces "$" in an XREAD with the current last ID, so that it can be resent after a spurious wake-up.
-func (c *Conn) waitAgain(args [][]byte) ([][]byte, error) {
+func (c *Conn) resolveLastID(args [][]byte) ([][]byte, error) {
 	id := len(args) - 1
-	if !named(args, "xread") || string(args[id]) != "$" {
+	if !isCommand(args, "xread") || string(args[id]) != "$" {
 		return args, nil
 	}
 	info, err := c.do([]byte("XINFO"), []byte("STREAM"), args[id-1])
@@ -144,9 +144,9 @@ func ShortFloats(reply []byte) []byte {
 	})
 }
 
-func begins(reply []byte, text string) bool { return bytes.HasPrefix(reply, []byte(text)) }
+func hasPrefix(reply []byte, text string) bool { return bytes.HasPrefix(reply, []byte(text)) }
 
-func named(args [][]byte, name string) bool {
+func isCommand(args [][]byte, name string) bool {
 	return len(args) > 0 && strings.EqualFold(string(args[0]), name)
 }
 
@@ -156,16 +156,16 @@ var isOlder atomic.Bool
 func Older() bool { return isOlder.Load() }
 
 // serverVersions maps the address of each started redis-server to its version.
-var models sync.Map
+var serverVersions sync.Map
 
-func noteVersion(addr, version string) {
-	isOlder.Store(version != testenv.Model)
-	models.Store(addr, version)
+func recordVersion(addr, version string) {
+	isOlder.Store(version != testenv.TargetVersion)
+	serverVersions.Store(addr, version)
 }
 
 // isKnownDifference reports whether a version difference or a Redis 7.2.4 bug explains a mismatch.
-func sameInNewer(args [][]byte, want, got []byte) bool {
-	list := faults
+func isKnownDifference(args [][]byte, want, got []byte) bool {
+	list := redisBugs
 	if Older() {
 		list = differences
 	}
@@ -177,7 +177,7 @@ func sameInNewer(args [][]byte, want, got []byte) bool {
 //   - XSETID rejects an ID below the highest deleted ID.
 //   - Scores use the shortest format.
 //   - XINFO reports when a consumer was last active.
-func (c *Conn) newer(args [][]byte, reply []byte) ([]byte, error) {
+func (c *Conn) emulate72(args [][]byte, reply []byte) ([]byte, error) {
 	switch name := strings.ToLower(string(args[0])); {
 	case name != "zscan" && strings.HasPrefix(strings.TrimPrefix(name, "b"), "z"):
 		return ShortFloats(reply), nil
@@ -192,7 +192,7 @@ func (c *Conn) newer(args [][]byte, reply []byte) ([]byte, error) {
 		} {
 			shape := regexp.MustCompile(`(?s)` + regexp.QuoteMeta(field.head) + `(\r\n\$4\r\nname\r\n\$\d+\r\n.*?\r\n(?:\$7\r\npending\r\n:\d+\r\n)?\$\d+\r\n` +
 				field.behind + `\r\n:\d+\r\n)`)
-			reply = shape.ReplaceAll(reply, fmt.Appendf(nil, "%s${1}$$%d\r\n%s\r\n:%s\r\n", field.more, len(field.name), field.name, notKnown))
+			reply = shape.ReplaceAll(reply, fmt.Appendf(nil, "%s${1}$$%d\r\n%s\r\n:%s\r\n", field.more, len(field.name), field.name, unknownActiveTime))
 		}
 	case reply == nil || reply[0] != '-':
 		return reply, c.makeConsumers(name, args)
@@ -201,7 +201,7 @@ func (c *Conn) newer(args [][]byte, reply []byte) ([]byte, error) {
 }
 
 // unknownActiveTime is a placeholder for the consumer activity that Redis 7.0 does not track.
-const notKnown = "-2"
+const unknownActiveTime = "-2"
 
 // makeConsumers creates the consumer that a command names, in each of its streams.
 func (c *Conn) makeConsumers(name string, args [][]byte) error {
@@ -236,9 +236,9 @@ type streamHead struct{ last, added, maxDeleted string }
 var headFields = regexp.MustCompile(`last-generated-id\r\n\$\d+\r\n([\d-]+)\r\n\$20\r\nmax-deleted-entry-id\r\n\$\d+\r\n([\d-]+)\r\n\$13\r\nentries-added\r\n:(-?\d+)`)
 
 // saveStreamHead saves the stream's metadata before an XSETID.
-func (c *Conn) lookAtHead(args [][]byte) error {
+func (c *Conn) saveStreamHead(args [][]byte) error {
 	c.head = nil
-	if !named(args, "xsetid") || len(args) < 3 {
+	if !isCommand(args, "xsetid") || len(args) < 3 {
 		return nil
 	}
 	info, err := c.do([]byte("XINFO"), []byte("STREAM"), args[1])
@@ -250,8 +250,8 @@ func (c *Conn) lookAtHead(args [][]byte) error {
 
 // refuseSetid rolls back an XSETID that Redis 7.2 would reject, and returns 7.2's error.
 func (c *Conn) refuseSetid(args [][]byte, reply []byte) ([]byte, error) {
-	done := begins(reply, "+OK")
-	if c.head == nil || !done && !begins(reply, "-ERR The ID specified in XSETID is smaller than the target") && !begins(reply, "-ERR The entries_added specified") {
+	done := hasPrefix(reply, "+OK")
+	if c.head == nil || !done && !hasPrefix(reply, "-ERR The ID specified in XSETID is smaller than the target") && !hasPrefix(reply, "-ERR The entries_added specified") {
 		return reply, nil
 	}
 	if !idLess(string(args[2]), c.head.maxDeleted) {
@@ -283,7 +283,7 @@ func idParts(id string) (ms, seq uint64) {
 func olderDump(args [][]byte, reply []byte) []byte {
 	const footer, version = 10, 10 // footer size in bytes; RDB version
 	_, payload, _ := bytes.Cut(reply, []byte("\r\n"))
-	if !named(args, "dump") || reply[0] != '$' || len(payload) < footer {
+	if !isCommand(args, "dump") || reply[0] != '$' || len(payload) < footer {
 		return reply
 	}
 	p := payload[:len(payload)-2]
@@ -298,7 +298,7 @@ var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
 // olderForm reports whether Redis dumped a small set or a stream in the 7.2 encoding, and ringcache in that of 7.0.
 func olderForm(args [][]byte, want, got []byte) bool {
 	const packedSet, set, stream3, stream2 = 20, 2, 21, 19
-	if !named(args, "dump") {
+	if !isCommand(args, "dump") {
 		return false
 	}
 	w, g := payloadType(want), payloadType(got)

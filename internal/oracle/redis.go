@@ -28,20 +28,20 @@ const (
 // the test is skipped, or fails in CI.
 func StartRedis(t testing.TB, options ...string) (addr string) {
 	t.Helper()
-	_, version := testenv.ModelRedis(t)
+	_, version := testenv.ReferenceRedis(t)
 	addr = testenv.RedisServer(t, options...)
-	noteVersion(addr, version)
+	recordVersion(addr, version)
 	return addr
 }
 
 // Conn is a client connection that returns raw replies. It is not safe for concurrent use.
 type Conn struct {
-	nc    net.Conn
-	r     *bufio.Reader
-	model bool        // the server was started by StartRedis
-	older bool        // the server is Redis 7.0, so Conn emulates 7.2
-	sent  [][][]byte  // commands awaiting a reply from the reference server
-	head  *streamHead // saved before an XSETID on Redis 7.0
+	nc        net.Conn
+	r         *bufio.Reader
+	reference bool        // the server was started by StartRedis
+	older     bool        // the server is Redis 7.0, so Conn emulates 7.2
+	sent      [][][]byte  // commands awaiting a reply from the reference server
+	head      *streamHead // saved before an XSETID on Redis 7.0
 }
 
 // Dial connects to a server.
@@ -50,8 +50,8 @@ func Dial(addr string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	version, model := models.Load(addr)
-	return &Conn{nc: nc, r: bufio.NewReader(nc), model: model, older: model && version != testenv.Model}, nil
+	version, model := serverVersions.Load(addr)
+	return &Conn{nc: nc, r: bufio.NewReader(nc), reference: model, older: model && version != testenv.TargetVersion}, nil
 }
 
 // Close closes the connection.
@@ -68,11 +68,11 @@ func (c *Conn) Do(args ...[]byte) ([]byte, error) {
 // Send sends one command.
 func (c *Conn) Send(args ...[]byte) error {
 	if c.older {
-		if err := c.lookAtHead(args); err != nil {
+		if err := c.saveStreamHead(args); err != nil {
 			return err
 		}
 	}
-	if c.model {
+	if c.reference {
 		c.sent = append(c.sent, args)
 	}
 	return c.send(args)
@@ -101,13 +101,13 @@ func (c *Conn) send(args [][]byte) error {
 // Receive returns the next reply, raw.
 func (c *Conn) Receive() ([]byte, error) {
 	reply, err := c.receive()
-	if err != nil || !c.model {
+	if err != nil || !c.reference {
 		return reply, err
 	}
 	args := c.sent[0]
 	c.sent = c.sent[1:]
 	if c.older {
-		return c.newer(args, reply)
+		return c.emulate72(args, reply)
 	}
 	return olderDump(args, reply), nil
 }

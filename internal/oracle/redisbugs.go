@@ -14,16 +14,16 @@ import (
 // overflows with undefined behavior. It is not used when comparing with 7.0.
 
 // redisBugs are the bugs that can be recognized from a reply alone.
-var faults = []difference{
+var redisBugs = []difference{
 	{"ZRANGESTORE with BYSCORE or BYLEX makes a small sorted set as if it were a large one", func(args [][]byte, want, got []byte) bool {
 		const zset2 = 5
-		return named(args, "dump") && payloadType(want) == zset2 && payloadType(got) == packedZset ||
-			named(args, "object") && bytes.HasSuffix(want, []byte("skiplist\r\n")) && bytes.HasSuffix(got, []byte("listpack\r\n"))
+		return isCommand(args, "dump") && payloadType(want) == zset2 && payloadType(got) == packedZset ||
+			isCommand(args, "object") && bytes.HasSuffix(want, []byte("skiplist\r\n")) && bytes.HasSuffix(got, []byte("listpack\r\n"))
 	}},
 	{"SADD counts a member as often as it is named when it chooses how to keep the set", func(args [][]byte, want, got []byte) bool {
 		const table, intset = 2, 11
-		return named(args, "dump") && payloadType(want) == table && payloadType(got) == intset ||
-			named(args, "object") && bytes.HasSuffix(want, []byte("hashtable\r\n")) &&
+		return isCommand(args, "dump") && payloadType(want) == table && payloadType(got) == intset ||
+			isCommand(args, "object") && bytes.HasSuffix(want, []byte("hashtable\r\n")) &&
 				(bytes.HasSuffix(got, []byte("intset\r\n")) || bytes.HasSuffix(got, []byte("listpack\r\n")))
 	}},
 	{"about one of a thousand scores has a digit more than it needs", func(args [][]byte, want, got []byte) bool {
@@ -44,7 +44,7 @@ func shortest(reply []byte) []byte {
 }
 
 // TriggersRedisBug reports whether Redis 7.2.4 mishandles a command so that the two servers' data would diverge.
-func Faulty(args [][]byte) bool {
+func TriggersRedisBug(args [][]byte) bool {
 	if Older() {
 		return false
 	}
@@ -55,7 +55,7 @@ func Faulty(args [][]byte) bool {
 			return err == nil && int64(int32(n)) != n //nolint:gosec // it is asked whether it fits
 		}
 	case "restore": // the expiry time overflows
-		if len(args) > 3 && !named(args[len(args)-1:], "absttl") {
+		if len(args) > 3 && !isCommand(args[len(args)-1:], "absttl") {
 			n, err := strconv.ParseInt(string(args[2]), 10, 64)
 			return err == nil && n > math.MaxInt64/2
 		}

@@ -6,7 +6,7 @@ import (
 )
 
 // setTemplates use SPOP only to remove every member or none, so that two servers do not diverge.
-var setMakes = []make1{
+var setTemplates = []template{
 	{weight: 20, fn: func(g *Gen) []string { return g.members("sadd") }},
 	{weight: 4, fn: genSaddMany},
 	{weight: 14, fn: func(g *Gen) []string { return g.members("srem") }},
@@ -29,7 +29,7 @@ var setMakes = []make1{
 }
 
 // popTemplates remove random members.
-var popMakes = []make1{
+var popTemplates = []template{
 	{weight: 3, fn: func(g *Gen) []string { return []string{"spop", g.setKey()} }},
 	{weight: 4, fn: func(g *Gen) []string { return []string{"spop", g.setKey(), strconv.Itoa(g.rnd.IntN(20))} }},
 	{weight: 1, fn: func(g *Gen) []string { return []string{"spop", g.setKey(), strconv.Itoa(g.rnd.IntN(700))} }},
@@ -38,7 +38,7 @@ var popMakes = []make1{
 // setPayload is the RDB type of a hash table set.
 const setPayload = 2
 
-var setNormal = map[string]normalizer{
+var setNormalizers = map[string]normalizer{
 	"smembers": anyOrder, "sinter": anyOrder, "sunion": anyOrder, "sdiff": anyOrder,
 	"spop": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 && len(args[2]) > 3 { // the count covers all members
@@ -49,7 +49,7 @@ var setNormal = map[string]normalizer{
 	"srandmember": func(_ [][]byte, reply []byte) string { return shape(reply) },
 	"sscan": func(args [][]byte, reply []byte) string { // [cursor, members]
 		parts := elements(reply)
-		if len(parts) != 2 || !wholeScan(args[1:]) {
+		if len(parts) != 2 || !isFullScan(args[1:]) {
 			return "a scan"
 		}
 		return parts[0] + anyOrder(args, []byte(parts[1]))
@@ -93,7 +93,7 @@ func (g *Gen) member() string {
 
 // setKey favors keys that other families do not overwrite.
 func (g *Gen) setKey() string {
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return g.key()
 	}
 	return g.pick("{a}set", "{a}set2")
@@ -101,7 +101,7 @@ func (g *Gen) setKey() string {
 
 func (g *Gen) members(name string) []string {
 	words := []string{name, g.setKey()}
-	if g.chance(2) { // integers only, so that some sets keep the intset encoding
+	if g.oneIn(2) { // integers only, so that some sets keep the intset encoding
 		for range 1 + g.rnd.IntN(6) {
 			words = append(words, strconv.Itoa(g.rnd.IntN(12)))
 		}
@@ -117,23 +117,23 @@ func (g *Gen) members(name string) []string {
 func genSaddMany(g *Gen) []string {
 	words := []string{g.pick("sadd", "sadd", "srem"), g.setKey()}
 	first, prefix := g.rnd.IntN(100), g.pick("", "", "m")
-	for i := range g.pick2(20, 130, 520) + g.rnd.IntN(12) {
+	for i := range g.pickInt(20, 130, 520) + g.rnd.IntN(12) {
 		words = append(words, prefix+strconv.Itoa(first+i))
 	}
 	return words
 }
 
-func (g *Gen) pick2(choices ...int) int { return choices[g.rnd.IntN(len(choices))] }
+func (g *Gen) pickInt(choices ...int) int { return choices[g.rnd.IntN(len(choices))] }
 
 // nearKeys returns a command whose keys share a slot, unless CrossSlot is set.
 func (g *Gen) nearKeys(name string) []string {
 	key := g.setKey()
 	words := []string{name, key}
 	for range g.rnd.IntN(4) {
-		if strings.HasPrefix(key, "{a}") && g.chance(2) {
+		if strings.HasPrefix(key, "{a}") && g.oneIn(2) {
 			words = append(words, g.pick("{a}set", "{a}set2"))
 		} else {
-			words = append(words, g.near(key))
+			words = append(words, g.sameSlotKey(key))
 		}
 	}
 	return words
@@ -141,10 +141,10 @@ func (g *Gen) nearKeys(name string) []string {
 
 func genSrandmember(g *Gen) []string {
 	words := []string{"srandmember", g.setKey()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return words
 	}
-	if g.chance(8) {
+	if g.oneIn(8) {
 		return append(words, g.pick("9223372036854775807", "-9223372036854775808", "9223372036854775808", "x", "", "1.5", "0"))
 	}
 	return append(words, strconv.Itoa(g.rnd.IntN(60)-30))
@@ -152,8 +152,8 @@ func genSrandmember(g *Gen) []string {
 
 func genSmove(g *Gen) []string {
 	key := g.setKey()
-	to := g.near(key)
-	if strings.HasPrefix(key, "{a}") && g.chance(2) {
+	to := g.sameSlotKey(key)
+	if strings.HasPrefix(key, "{a}") && g.oneIn(2) {
 		to = g.pick("{a}set", "{a}set2")
 	}
 	return []string{"smove", key, to, g.pick("1", "2", "3", "4", "100", g.member())}
@@ -163,13 +163,13 @@ func genSintercard(g *Gen) []string {
 	words := g.nearKeys("sintercard")
 	keys := words[1:]
 	words = append([]string{"sintercard", strconv.Itoa(len(keys))}, keys...)
-	if g.chance(10) {
+	if g.oneIn(10) {
 		words[1] = g.pick("0", "-1", "x", "70", "9223372036854775807")
 	}
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("LIMIT", "limit", "LIMIT", "limi"), g.pick("0", "1", "2", "3", "100", "-1", "x"))
 	}
-	if g.chance(15) {
+	if g.oneIn(15) {
 		words = append(words, "LIMIT")
 	}
 	return words
@@ -180,10 +180,10 @@ func genSscan(g *Gen) []string {
 	words := []string{
 		"sscan", g.setKey(), g.pick("0", "0", "0", "0", "x", "-", "99999999999999999999"), "COUNT", g.pick("1000000", "1000000", "0", "-1", "x"),
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "MATCH", g.pick("*", "1*", "?", "[12]*", "m*", "nosuch"))
 	}
-	if g.chance(10) {
+	if g.oneIn(10) {
 		words = append(words, g.pick("TYPE", "MATCH", "x"))
 	}
 	return words
@@ -200,7 +200,7 @@ var setPayloads = []string{
 
 func genSetRestore(g *Gen) []string {
 	words := []string{"restore", g.key(), "0", g.pick(setPayloads...)}
-	if !g.chance(4) {
+	if !g.oneIn(4) {
 		words = append(words, "REPLACE")
 	}
 	return words

@@ -10,7 +10,7 @@ import (
 //
 // The input has no zero bytes, at which Redis's locale comparison stops. Nor does it have numbers that overflow a
 // double, after which Redis may reject valid ones. Other families produce those, so they disable numeric sorting.
-var sortMakes = []make1{
+var sortTemplates = []template{
 	{weight: 30, fn: genSort, exact: true},
 	{weight: 4, exact: true, fn: func(g *Gen) []string {
 		return append([]string{g.pick("rpush", "lpush"), g.numbered("{s}list")}, g.sortElems(6)...)
@@ -34,7 +34,7 @@ var sortMakes = []make1{
 	{weight: 1, fn: func(g *Gen) []string { return []string{"type", g.sortKey(g.pick("list", "set", "zset", "dest"))} }},
 }
 
-var sortNormal = map[string]normalizer{"sort": normalSort, "sort_ro": normalSort}
+var sortNormalizers = map[string]normalizer{"sort": normalSort, "sort_ro": normalSort}
 
 // sortForm holds the options that affect the order of a SORT reply.
 type sortForm struct {
@@ -70,8 +70,8 @@ func sortFormOf(args [][]byte) (f sortForm) {
 
 // TruncatesUnpredictably reports whether a script sees an arbitrary part of a SORT reply: the order is unspecified, and
 // the Lua array ends at the first nil from a GET pattern.
-func CutAnywhere(args [][]byte) bool {
-	if len(args) < 2 || !named(args, "sort") && !named(args, "sort_ro") {
+func TruncatesUnpredictably(args [][]byte) bool {
+	if len(args) < 2 || !isCommand(args, "sort") && !isCommand(args, "sort_ro") {
 		return false
 	}
 	f := sortFormOf(args)
@@ -98,17 +98,17 @@ func (g *Gen) numbered(kind string) string { return kind + strconv.Itoa(1+g.rnd.
 
 // sortKey returns a key that usually has the given type. Source lists always have "list" in their name.
 func (g *Gen) sortKey(kind string) string {
-	if g.chance(60) {
+	if g.oneIn(60) {
 		return g.pick("{s}w_1", "{s}list1", "{s}zset1", "{s}h_2", "{s}dest1")
 	}
 	return g.numbered("{s}" + kind)
 }
 
 func (g *Gen) sortElem() string {
-	if g.chance(80) {
+	if g.oneIn(80) {
 		return g.pick("abc", "ab", "nan", "Z", "\xff", "b c")
 	}
-	if g.chance(12) {
+	if g.oneIn(12) {
 		return g.pick("", "-0", "1.5", "1e3", "inf", "-inf", "0x1p3", " 7", "007")
 	}
 	return strconv.Itoa(g.rnd.IntN(30) - 5)
@@ -124,14 +124,14 @@ func (g *Gen) sortElems(n int) []string {
 
 // sortWeight returns a value for a BY key. There are few values, so that ties occur.
 func (g *Gen) sortWeight() string {
-	if g.chance(25) {
+	if g.oneIn(25) {
 		return g.pick("", "a", "b", "1.5", "-2e1", "nan", "1 ", "inf")
 	}
 	return strconv.Itoa(g.rnd.IntN(8))
 }
 
 func (g *Gen) sortPattern() string {
-	if g.chance(20) {
+	if g.oneIn(20) {
 		return g.pick("{s}w_", "{s}h_*->", "{s}*", "{s}h_*->f->", "{s}w_*x", "{s}->*", "#x", "")
 	}
 	return g.pick("{s}w_*", "{s}w_*", "{s}h_*->f", "{s}h_*->weight", "{s}h_*->->")
@@ -139,14 +139,14 @@ func (g *Gen) sortPattern() string {
 
 func genSort(g *Gen) []string {
 	words := []string{g.pick("sort", "sort", "SORT"), g.sortKey(g.pick("list", "set", "zset"))}
-	stores := g.chance(4)
-	if !stores && g.chance(3) {
+	stores := g.oneIn(4)
+	if !stores && g.oneIn(3) {
 		words[0] = "sort_ro"
-		stores = g.chance(30)
+		stores = g.oneIn(30)
 	}
 	others := len(g.opt.Families) > 1
-	alpha := others || g.chance(2)
-	if g.chance(2) {
+	alpha := others || g.oneIn(2)
+	if g.oneIn(2) {
 		pattern := g.pick("nosort", g.sortPattern(), g.sortPattern())
 		// equal elements would be stored in the order of a hash table
 		if stores && !strings.HasPrefix(words[1], "{s}list") {
@@ -157,14 +157,14 @@ func genSort(g *Gen) []string {
 		}
 		words = append(words, g.pick("BY", "by"), pattern)
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("LIMIT", "limit"), g.pick("0", "1", "2", "5", "-1", "100", "9223372036854775807", "x"),
 			g.pick("0", "1", "2", "5", "10", "-1", "-7", "100", "9223372036854775807", "x"))
 	}
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("GET", "get"), g.pick("#", g.sortPattern(), g.sortPattern()))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("ASC", "DESC", "desc"))
 	}
 	if alpha {
@@ -173,7 +173,7 @@ func genSort(g *Gen) []string {
 	if stores {
 		words = append(words, g.pick("STORE", "store"), g.sortKey("dest"))
 	}
-	if g.chance(40) {
+	if g.oneIn(40) {
 		words = append(words, g.pick("BY", "GET", "LIMIT", "x"))
 	}
 	return words

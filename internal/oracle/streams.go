@@ -10,7 +10,7 @@ import (
 
 // streamTemplates use a small range of IDs, mostly 50-*, so that commands hit existing entries. After normalization, no
 // reply depends on the clock.
-var streamMakes = []make1{
+var streamTemplates = []template{
 	{weight: 14, fn: genXadd},
 	{weight: 2, fn: func(g *Gen) []string { return []string{"xlen", g.streamKey()} }},
 	{weight: 4, fn: genXrange},
@@ -31,10 +31,10 @@ var streamMakes = []make1{
 }
 
 // streamClockTemplates generate commands whose replies depend on the clock.
-var streamClockMakes = []make1{
+var streamClockTemplates = []template{
 	{weight: 1, fn: func(g *Gen) []string {
 		words := []string{"xadd", g.streamKey()}
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.trim()...)
 		}
 		return append(append(words, "*"), g.streamFields()...)
@@ -43,14 +43,14 @@ var streamClockMakes = []make1{
 
 // streamKey favors keys that other families do not overwrite, so that streams live long enough to get groups.
 func (g *Gen) streamKey() string {
-	if g.chance(8) {
+	if g.oneIn(8) {
 		return g.key()
 	}
 	return g.pick("{a}s", "{a}s", "{a}s", "{a}s", "{b}s")
 }
 
 func (g *Gen) group() string {
-	if g.chance(20) {
+	if g.oneIn(20) {
 		return g.pick("none", "", "a\x00b", "g\r\n")
 	}
 	return g.pick("g1", "g1", "g1", "g1", "g2")
@@ -62,14 +62,14 @@ func (g *Gen) consumer() string {
 
 // streamMs returns the millisecond part of an ID.
 func (g *Gen) streamMs() string {
-	if g.chance(4) {
+	if g.oneIn(4) {
 		return strconv.Itoa(g.rnd.IntN(51))
 	}
 	return "50"
 }
 
 func (g *Gen) streamID() string {
-	if g.chance(30) {
+	if g.oneIn(30) {
 		return g.pick("0", "0-0", "-", "+", "$", ">", "*", "x", "", "1-", "-1", "1-2-3", "18446744073709551615-18446744073709551615",
 			"18446744073709551616", "18446744073709551615", "+1", " 1", "01-02", "1- 2", "1--2", "1--02", "1-+3", "1-2\x00x", "1 ",
 			strings.Repeat("0", 126)+"1", strings.Repeat("0", 127)+"1")
@@ -103,7 +103,7 @@ func (g *Gen) streamFields() []string {
 // trim returns the trimming options of XADD and XTRIM, occasionally invalid.
 func (g *Gen) trim() []string {
 	words := []string{g.pick("MAXLEN", "maxlen", "MINID", "minid")}
-	if !g.chance(3) {
+	if !g.oneIn(3) {
 		words = append(words, g.pick("=", "~", "~"))
 	}
 	if strings.EqualFold(words[0], "maxlen") {
@@ -111,10 +111,10 @@ func (g *Gen) trim() []string {
 	} else {
 		words = append(words, g.streamID())
 	}
-	if g.chance(4) {
+	if g.oneIn(4) {
 		words = append(words, g.pick("LIMIT", "limit"), g.pick("0", "1", "3", "5", "10", "-1", "x"))
 	}
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = append(words, g.pick("MAXLEN", "LIMIT", "NOMKSTREAM", "~"), "2")
 	}
 	return words
@@ -122,14 +122,14 @@ func (g *Gen) trim() []string {
 
 func genXadd(g *Gen) []string {
 	words := []string{"xadd", g.streamKey()}
-	if g.chance(8) {
+	if g.oneIn(8) {
 		words = append(words, g.pick("NOMKSTREAM", "nomkstream"))
 	}
-	if g.chance(4) {
+	if g.oneIn(4) {
 		words = append(words, g.trim()...)
 	}
 	switch {
-	case g.chance(4):
+	case g.oneIn(4):
 		if id := g.streamID(); id != "*" { // "*" would depend on the clock
 			words = append(words, id)
 			break
@@ -139,7 +139,7 @@ func genXadd(g *Gen) []string {
 		words = append(words, g.streamMs()+"-*")
 	}
 	words = append(words, g.streamFields()...)
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = words[:len(words)-1]
 	}
 	return words
@@ -147,14 +147,14 @@ func genXadd(g *Gen) []string {
 
 // streamBound returns one end of an ID range.
 func (g *Gen) streamBound(open string) string {
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return open
 	}
 	id := g.streamID()
-	if g.chance(3) {
+	if g.oneIn(3) {
 		id, _, _ = strings.Cut(id, "-")
 	}
-	if g.chance(4) {
+	if g.oneIn(4) {
 		id = "(" + id
 	}
 	return id
@@ -162,10 +162,10 @@ func (g *Gen) streamBound(open string) string {
 
 func genXrange(g *Gen) []string {
 	words := []string{"xrange", g.streamKey(), g.streamBound("-"), g.streamBound("+")}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = []string{"xrevrange", words[1], words[3], words[2]}
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("COUNT", "count"), g.pick("0", "1", "2", "5", "-1", "x"))
 	}
 	return words
@@ -180,7 +180,7 @@ func (g *Gen) streams(key string, id func() string) []string {
 	}
 	if !g.opt.CrossSlot && n > 0 {
 		for i := 2; i < len(words); i++ {
-			words[i] = g.near(key)
+			words[i] = g.sameSlotKey(key)
 		}
 	}
 	for range n + 1 {
@@ -190,14 +190,14 @@ func (g *Gen) streams(key string, id func() string) []string {
 		}
 		words = append(words, next)
 	}
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = words[:len(words)-1]
 	}
 	return words
 }
 
 func (g *Gen) readOptions() (words []string) {
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("COUNT", "count"), g.pick("0", "1", "2", "3", "-1", "x"))
 	}
 	return words
@@ -205,11 +205,11 @@ func (g *Gen) readOptions() (words []string) {
 
 func genXread(g *Gen) []string {
 	words := append([]string{"xread"}, g.readOptions()...)
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = append(words, g.pick("NOACK", "BLOCK", "GROUP"), g.pick("x", "-1"))
 	}
 	return append(words, g.streams(g.streamKey(), func() string {
-		if g.chance(5) {
+		if g.oneIn(5) {
 			return "$"
 		}
 		return g.streamID()
@@ -218,14 +218,14 @@ func genXread(g *Gen) []string {
 
 func genXreadgroup(g *Gen) []string {
 	words := append([]string{"xreadgroup", "GROUP", g.group(), g.consumer()}, g.readOptions()...)
-	if g.chance(5) {
+	if g.oneIn(5) {
 		words = append(words, "NOACK")
 	}
-	if g.chance(40) {
+	if g.oneIn(40) {
 		words = append(words, g.pick("BLOCK", "COUNT", "GROUP"), "x")
 	}
 	return append(words, g.streams(g.streamKey(), func() string {
-		if g.chance(3) {
+		if g.oneIn(3) {
 			return g.streamID()
 		}
 		return ">"
@@ -234,7 +234,7 @@ func genXreadgroup(g *Gen) []string {
 
 // idleTime returns a min-idle-time that matches either all entries or only those backdated by XCLAIM.
 func (g *Gen) idleTime() string {
-	if g.chance(15) {
+	if g.oneIn(15) {
 		return g.pick("-1", "x", "")
 	}
 	return g.pick("0", "0", "10000000")
@@ -242,14 +242,14 @@ func (g *Gen) idleTime() string {
 
 func genXpending(g *Gen) []string {
 	words := []string{"xpending", g.streamKey(), g.group()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return words
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("IDLE", "idle"), g.idleTime())
 	}
 	words = append(words, g.streamBound("-"), g.streamBound("+"), g.pick("0", "1", "3", "10", "-1", "x"))
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.consumer())
 	}
 	return words
@@ -257,7 +257,7 @@ func genXpending(g *Gen) []string {
 
 func genXclaim(g *Gen) []string {
 	words := g.streamIDs("xclaim", g.streamKey(), g.group(), g.consumer(), g.idleTime())
-	for g.chance(2) {
+	for g.oneIn(2) {
 		switch g.rnd.IntN(7) {
 		case 0:
 			words = append(words, g.pick("IDLE", "idle"), g.pick("50000000", "0", "-5", "x"))
@@ -278,10 +278,10 @@ func genXclaim(g *Gen) []string {
 
 func genXautoclaim(g *Gen) []string {
 	words := []string{"xautoclaim", g.streamKey(), g.group(), g.consumer(), g.idleTime(), g.streamBound("-")}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("COUNT", "count"), g.pick("1", "1", "2", "5", "0", "-1", "x"))
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("JUSTID", "justid", "x"))
 	}
 	return words
@@ -304,11 +304,11 @@ func genXgroup(g *Gen) []string {
 		return []string{"xgroup", g.pick("help", "nosuch", "create", "setid")}
 	}
 	words := []string{"xgroup", g.pick("CREATE", "create"), key, group, g.pick("$", "0", "0", "0", g.streamID())}
-	if !g.chance(4) {
+	if !g.oneIn(4) {
 		words = append(words, g.pick("MKSTREAM", "mkstream"))
 	}
-	for g.chance(3) {
-		if g.chance(3) {
+	for g.oneIn(3) {
+		if g.oneIn(3) {
 			words = append(words, g.pick("MKSTREAM", "x"))
 		} else {
 			words = append(words, "ENTRIESREAD", g.pick("0", "1", "7", "-1", "-2", "x"))
@@ -336,10 +336,10 @@ func genXinfo(g *Gen) []string {
 
 func genXsetid(g *Gen) []string {
 	words := []string{"xsetid", g.streamKey(), g.pick("50-50", "60-1", g.streamID())}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("ENTRIESADDED", "entriesadded"), g.pick("0", "100", "-1", "x"))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "MAXDELETEDID", g.streamID())
 	}
 	return words
@@ -347,7 +347,7 @@ func genXsetid(g *Gen) []string {
 
 // streamNormalizers ignore idle times and timestamps. They also ignore lag and entries-read, which Redis 7.0 miscounts
 // after trimming or deletion.
-var streamNormal = map[string]normalizer{
+var streamNormalizers = map[string]normalizer{
 	"xpending": func(args [][]byte, reply []byte) string {
 		if len(args) == 3 {
 			return string(reply)
@@ -368,9 +368,9 @@ var streamNormal = map[string]normalizer{
 		if strings.EqualFold(string(args[1]), "consumers") {
 			return idleConsumer.ReplaceAllString(string(reply), "$1 a while")
 		}
-		return moment.ReplaceAllStringFunc(groupCount.ReplaceAllString(string(reply), "$1 some"), func(m string) string {
+		return timestampReply.ReplaceAllStringFunc(groupCount.ReplaceAllString(string(reply), "$1 some"), func(m string) string {
 			n, err := strconv.ParseInt(m[1:len(m)-2], 10, 64)
-			if d := time.Now().UnixMilli() - n; err == nil && d < 100_000_000 && d > -Slack {
+			if d := time.Now().UnixMilli() - n; err == nil && d < 100_000_000 && d > -ClockTolerance {
 				return "a moment\r\n"
 			}
 			return m
@@ -379,16 +379,16 @@ var streamNormal = map[string]normalizer{
 }
 
 // EqualIgnoringLag reports whether two replies are equivalent except for the lag and entries-read of groups.
-func SameButCounts(want, got []byte) bool {
-	return bytes.Equal(want, got) || bytes.Equal(groupCount.ReplaceAll(want, nil), groupCount.ReplaceAll(got, nil)) || sameInNewer(nil, want, got)
+func EqualIgnoringLag(want, got []byte) bool {
+	return bytes.Equal(want, got) || bytes.Equal(groupCount.ReplaceAll(want, nil), groupCount.ReplaceAll(got, nil)) || isKnownDifference(nil, want, got)
 }
 
 var (
-	idlePending  = regexp.MustCompile(`(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n(?s:.*?)\r\n:)(\d+)(\r\n)`)
-	idleConsumer = regexp.MustCompile(`(\$(?:4\r\nidle|8\r\ninactive)\r\n:)\d+`)
-	activity     = regexp.MustCompile(`(\$(?:8\r\ninactive|11\r\nactive-time)\r\n:)-?\d+`)
-	groupCount   = regexp.MustCompile(`(\$(?:3\r\nlag|12\r\nentries-read)\r\n)(?::-?\d+|\$-1|_)`)
-	moment       = regexp.MustCompile(`:\d{13}\r\n`)
+	idlePending    = regexp.MustCompile(`(\*4\r\n\$\d+\r\n\d+-\d+\r\n\$\d+\r\n(?s:.*?)\r\n:)(\d+)(\r\n)`)
+	idleConsumer   = regexp.MustCompile(`(\$(?:4\r\nidle|8\r\ninactive)\r\n:)\d+`)
+	activity       = regexp.MustCompile(`(\$(?:8\r\ninactive|11\r\nactive-time)\r\n:)-?\d+`)
+	groupCount     = regexp.MustCompile(`(\$(?:3\r\nlag|12\r\nentries-read)\r\n)(?::-?\d+|\$-1|_)`)
+	timestampReply = regexp.MustCompile(`:\d{13}\r\n`)
 )
 
 // sameStreams reports whether both DUMP payloads are streams, whose delivery times and compression are not comparable.

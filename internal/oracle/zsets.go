@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-var zsetMakes = []make1{
+var zsetTemplates = []template{
 	{weight: 20, fn: genZadd},
 	{weight: 4, fn: genZaddMany},
 	{weight: 5, fn: func(g *Gen) []string { return []string{"zincrby", g.zsetKey(), g.score(), g.member()} }},
@@ -30,19 +30,19 @@ var zsetMakes = []make1{
 		return g.zoperation(g.pick("zunionstore", "zinterstore", "zdiffstore"), key)
 	}, oneSlot: true},
 	{weight: 3, fn: genZintercard, oneSlot: true},
-	{weight: 6, fn: genZlexAlike, keep: true},
-	{weight: 8, fn: func(g *Gen) []string { return g.zlex(lexKeys[g.rnd.IntN(len(lexKeys))]) }, keep: true},
+	{weight: 6, fn: genZlexAlike, keepArgs: true},
+	{weight: 8, fn: func(g *Gen) []string { return g.zlex(lexKeys[g.rnd.IntN(len(lexKeys))]) }, keepArgs: true},
 	{weight: 8, fn: func(g *Gen) []string {
 		return []string{"zremrangebylex", lexKeys[g.rnd.IntN(len(lexKeys))], g.lexEnd(), g.lexEnd()}
-	}, keep: true},
+	}, keepArgs: true},
 	{weight: 2, fn: genZsetRestore},
 }
 
-var zsetNormal = map[string]normalizer{
+var zsetNormalizers = map[string]normalizer{
 	"zrandmember": func(_ [][]byte, reply []byte) string { return shape(reply) },
 	"zscan": func(args [][]byte, reply []byte) string { // [cursor, members and scores]
 		parts := elements(reply)
-		if len(parts) != 2 || !wholeScan(args[1:]) {
+		if len(parts) != 2 || !isFullScan(args[1:]) {
 			return "a scan"
 		}
 		flat := elements([]byte(parts[1]))
@@ -65,7 +65,7 @@ var zsetNormal = map[string]normalizer{
 
 // zrankWithScore reports whether Redis 7.0 rejected an extra argument to ZRANK or ZREVRANK, where 7.2 has WITHSCORE.
 func zrankWithScore(args [][]byte, want, _ []byte) bool {
-	return len(args) > 3 && (named(args, "zrank") || named(args, "zrevrank")) &&
+	return len(args) > 3 && (isCommand(args, "zrank") || isCommand(args, "zrevrank")) &&
 		(strings.HasPrefix(string(want), "-ERR wrong number of arguments") || strings.HasPrefix(string(want), "-ERR Wrong number of args calling Redis command from script"))
 }
 
@@ -102,7 +102,7 @@ func (g *Gen) scoreEnd() string {
 
 // zsetKey favors keys that other families do not overwrite.
 func (g *Gen) zsetKey() string {
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return g.key()
 	}
 	return g.pick("{a}zset", "{a}zset2", "zset")
@@ -110,13 +110,13 @@ func (g *Gen) zsetKey() string {
 
 // zsetNear is like sameSlotKey, but favors sorted set keys.
 func (g *Gen) zsetNear(key string) string {
-	if strings.HasPrefix(key, "{a}") && !g.chance(3) {
+	if strings.HasPrefix(key, "{a}") && !g.oneIn(3) {
 		return g.pick("{a}zset", "{a}zset2")
 	}
 	if !g.opt.CrossSlot && !strings.HasPrefix(key, "{") {
 		return key
 	}
-	return g.near(key)
+	return g.sameSlotKey(key)
 }
 
 func (g *Gen) zmembers(name string) []string {
@@ -129,12 +129,12 @@ func (g *Gen) zmembers(name string) []string {
 
 func genZadd(g *Gen) []string {
 	words := []string{"zadd", g.zsetKey()}
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("nx", "xx", "gt", "LT", "ch", "CH", "incr", "gt", "x"))
 	}
 	for {
 		words = append(words, g.score(), g.pick(g.member(), strconv.Itoa(g.rnd.IntN(12))))
-		if g.chance(2) {
+		if g.oneIn(2) {
 			break
 		}
 	}
@@ -143,13 +143,13 @@ func genZadd(g *Gen) []string {
 
 // genZaddMany adds or removes enough members to cross the listpack size limit.
 func genZaddMany(g *Gen) []string {
-	remove := g.chance(3)
+	remove := g.oneIn(3)
 	words := []string{"zadd", g.zsetKey()}
 	if remove {
 		words[0] = "zrem"
 	}
 	first, prefix := g.rnd.IntN(100), g.pick("", "", "m")
-	for i := range g.pick2(10, 30, 130) + g.rnd.IntN(12) {
+	for i := range g.pickInt(10, 30, 130) + g.rnd.IntN(12) {
 		if !remove {
 			words = append(words, strconv.Itoa(g.rnd.IntN(1000)))
 		}
@@ -166,30 +166,30 @@ func (g *Gen) zrange(words []string, storing bool) []string {
 	} else {
 		words = append(words, g.rank(), g.rank())
 	}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.pick("rev", "REV"))
 	}
-	if kind < 2 && g.chance(3) || g.chance(20) {
+	if kind < 2 && g.oneIn(3) || g.oneIn(20) {
 		words = append(words, g.limit()...)
 	}
-	if !storing && g.chance(2) || g.chance(20) {
+	if !storing && g.oneIn(2) || g.oneIn(20) {
 		words = append(words, g.pick("withscores", "WITHSCORES"))
 	}
-	if g.chance(30) {
+	if g.oneIn(30) {
 		words = append(words, g.pick("bylex", "rev", "x", "limit", "byscore"))
 	}
 	return words
 }
 
 func (g *Gen) rank() string {
-	if g.chance(12) {
+	if g.oneIn(12) {
 		return g.integer()
 	}
 	return strconv.Itoa(g.rnd.IntN(24) - 12)
 }
 
 func (g *Gen) limit() []string {
-	if g.chance(10) {
+	if g.oneIn(10) {
 		return []string{"limit", g.integer(), g.integer()}
 	}
 	return []string{g.pick("limit", "LIMIT"), strconv.Itoa(g.rnd.IntN(8) - 1), strconv.Itoa(g.rnd.IntN(8) - 2)}
@@ -197,18 +197,18 @@ func (g *Gen) limit() []string {
 
 func genZrangeOld(g *Gen) []string {
 	var words []string
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = []string{"zrevrange", g.zsetKey(), g.rank(), g.rank()}
 	} else {
 		words = []string{g.pick("zrangebyscore", "zrevrangebyscore"), g.zsetKey(), g.scoreEnd(), g.scoreEnd()}
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.limit()...)
 		}
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, "withscores")
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, g.pick("rev", "bylex", "byscore", "limit", "x"))
 	}
 	return words
@@ -234,10 +234,10 @@ func genZremrange(g *Gen) []string {
 
 func genZpop(g *Gen) []string {
 	words := []string{g.pick("zpopmin", "zpopmax"), g.zsetKey()}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("0", "1", "2", "3", "7", "30", "-1", "x", "9223372036854775807", ""))
 	}
-	if g.chance(20) {
+	if g.oneIn(20) {
 		words = append(words, "1")
 	}
 	return words
@@ -250,7 +250,7 @@ func (g *Gen) countedKeys(name string) []string {
 		keys = append(keys, g.zsetNear(key))
 	}
 	n := strconv.Itoa(len(keys))
-	if g.chance(20) {
+	if g.oneIn(20) {
 		n = g.pick("0", "-1", "x", "100", "9223372036854775807", "1")
 	}
 	return append([]string{name, n}, keys...)
@@ -258,7 +258,7 @@ func (g *Gen) countedKeys(name string) []string {
 
 func genZmpop(g *Gen) []string {
 	words := append(g.countedKeys("zmpop"), g.pick("min", "MAX", "min", "max", "mid"))
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("count", "COUNT"), g.pick("1", "2", "5", "20", "0", "-1", "x"))
 	}
 	return words
@@ -266,15 +266,15 @@ func genZmpop(g *Gen) []string {
 
 func genZrandmember(g *Gen) []string {
 	words := []string{"zrandmember", g.zsetKey()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		return words
 	}
-	if g.chance(8) {
+	if g.oneIn(8) {
 		words = append(words, g.pick("9223372036854775807", "-9223372036854775808", "9223372036854775808", "x", "", "1.5", "0"))
 	} else {
 		words = append(words, strconv.Itoa(g.rnd.IntN(60)-30))
 	}
-	if g.chance(2) {
+	if g.oneIn(2) {
 		words = append(words, g.pick("withscores", "WITHSCORES", "withscores", "x"))
 	}
 	return words
@@ -299,16 +299,16 @@ func (g *Gen) zoperation(name, to string) []string {
 	if to != "" {
 		keys--
 	}
-	if g.chance(2) && !strings.HasPrefix(name, "zdiff") || g.chance(20) {
+	if g.oneIn(2) && !strings.HasPrefix(name, "zdiff") || g.oneIn(20) {
 		words = append(words, g.pick("weights", "WEIGHTS"))
 		for range keys {
 			words = append(words, g.pick("1", "2", "-1", "0", "0.5", "1e3", "inf", "-inf", g.score()))
 		}
 	}
-	if g.chance(2) && !strings.HasPrefix(name, "zdiff") || g.chance(20) {
+	if g.oneIn(2) && !strings.HasPrefix(name, "zdiff") || g.oneIn(20) {
 		words = append(words, "aggregate", g.pick("sum", "min", "MAX", "min", "avg"))
 	}
-	if to == "" && g.chance(2) || g.chance(20) {
+	if to == "" && g.oneIn(2) || g.oneIn(20) {
 		words = append(words, "withscores")
 	}
 	return words
@@ -316,7 +316,7 @@ func (g *Gen) zoperation(name, to string) []string {
 
 func genZintercard(g *Gen) []string {
 	words := g.countedKeys("zintercard")
-	for g.chance(3) {
+	for g.oneIn(3) {
 		words = append(words, g.pick("LIMIT", "limit", "LIMIT", "limi"), g.pick("0", "1", "2", "3", "100", "-1", "x"))
 	}
 	return words
@@ -333,7 +333,7 @@ var zsetPayloads = []string{
 
 func genZsetRestore(g *Gen) []string {
 	words := []string{"restore", g.zsetKey(), "0", g.pick(zsetPayloads...)}
-	if !g.chance(4) {
+	if !g.oneIn(4) {
 		words = append(words, "REPLACE")
 	}
 	return words

@@ -3,7 +3,7 @@ package oracle
 import "strconv"
 
 // lexTemplates apply lexical ranges to arbitrary sorted sets.
-var lexMakes = []make1{
+var lexTemplates = []template{
 	{weight: 10, fn: func(g *Gen) []string { return g.zlex(g.zsetKey()) }},
 	{weight: 2, fn: func(g *Gen) []string {
 		key := g.zsetKey()
@@ -16,7 +16,7 @@ var lexKeys = []string{"{a}lex", "{b}lex", "lex"}
 
 func genZlexAlike(g *Gen) []string {
 	key := lexKeys[g.rnd.IntN(len(lexKeys))]
-	if g.chance(8) {
+	if g.oneIn(8) {
 		return []string{g.pick("zpopmin", "zpopmax", "del"), key}
 	}
 	words := []string{"zadd", key}
@@ -36,26 +36,26 @@ func (g *Gen) zlex(key string) []string {
 		return []string{"zremrangebylex", key, g.lexEnd(), g.lexEnd()}
 	case 2, 3:
 		words := []string{"zrange", key, g.lexEnd(), g.lexEnd(), "bylex"}
-		if g.chance(2) {
+		if g.oneIn(2) {
 			words = append(words, "rev")
 		}
-		if g.chance(3) {
+		if g.oneIn(3) {
 			words = append(words, g.limit()...)
 		}
-		if g.chance(15) {
+		if g.oneIn(15) {
 			words = append(words, g.pick("withscores", "byscore", "limit"))
 		}
 		return words
 	}
 	words := []string{g.pick("zrangebylex", "zrevrangebylex"), key, g.lexEnd(), g.lexEnd()}
-	if g.chance(3) {
+	if g.oneIn(3) {
 		words = append(words, g.limit()...)
 	}
 	return words
 }
 
 func (g *Gen) lexEnd() string {
-	if g.chance(12) {
+	if g.oneIn(12) {
 		return g.pick("", "x", "++", "-x", "+\x00x", "(", "[", "[\xff", "(\x00")
 	}
 	return g.pick("-", "+", "["+g.member(), "("+g.member(), "[m"+g.pick("1", "20", "3", "5", "9"), "(m"+g.pick("1", "20", "3", "5", "9"))

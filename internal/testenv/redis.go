@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	startTimeout = time.Minute // for redis-server to answer PING, which takes about 20 ms on a quiet machine
-	pollInterval = 5 * time.Millisecond
-	starts       = 3 // attempts, as another process may take the free port first
+	startTimeout  = time.Minute // for redis-server to answer PING, which takes about 20 ms on a quiet machine
+	pollInterval  = 5 * time.Millisecond
+	startAttempts = 3 // attempts, as another process may take the free port first
 )
 
 // ringcache replies like Redis TargetVersion. By default, tests compare it with OlderVersion, which Debian 12 ships.
 // Package oracle lists the differences.
 const (
-	Model      = "7.2"
-	OlderModel = "7.0"
+	TargetVersion = "7.2"
+	OlderVersion  = "7.0"
 )
 
 // versionVariable can be set to TargetVersion to compare with that version instead.
-const modelVariable = "RINGCACHE_MODEL"
+const versionVariable = "RINGCACHE_MODEL"
 
 // ReferenceRedis returns the path and version of the redis-server to compare with. If the selected version is not
 // installed, it ends the test with [Missing].
-func ModelRedis(t testing.TB) (path, version string) {
+func ReferenceRedis(t testing.TB) (path, version string) {
 	t.Helper()
-	path, version = Tool(t, "redis-server"), OlderModel
-	if os.Getenv(modelVariable) == Model {
-		version = Model
+	path, version = Tool(t, "redis-server"), OlderVersion
+	if os.Getenv(versionVariable) == TargetVersion {
+		version = TargetVersion
 	}
 	out, err := Command(path, "--version").Output()
 	if err != nil {
@@ -52,7 +52,7 @@ func RedisServer(t testing.TB, args ...string) (addr string) {
 	t.Helper()
 	path := Tool(t, "redis-server")
 	var err error
-	for range starts {
+	for range startAttempts {
 		if addr, err = startRedis(t, path, args); err == nil {
 			return addr
 		}
@@ -70,7 +70,7 @@ func startRedis(t testing.TB, path string, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := p.answers(addr); err != nil {
+	if err := p.awaitPing(addr); err != nil {
 		p.stop()
 		return "", fmt.Errorf("%w; its output:\n%s", err, p.output.String())
 	}
@@ -78,7 +78,7 @@ func startRedis(t testing.TB, path string, args []string) (string, error) {
 	return addr, nil
 }
 
-func (p *process) answers(addr string) error {
+func (p *process) awaitPing(addr string) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	deadline := time.After(startTimeout)

@@ -63,7 +63,7 @@ const soakCases = 30
 func Property(t *testing.T, cases int, property func(*rapid.T)) {
 	t.Helper()
 	seed := max(Seed(t), 1) // for 0, rapid draws a fresh one
-	for name, value := range map[string]any{"rapid.seed": seed, "rapid.checks": Often(soakCases*cases, cases)} {
+	for name, value := range map[string]any{"rapid.seed": seed, "rapid.checks": Iterations(soakCases*cases, cases)} {
 		if err := flag.Set(name, fmt.Sprint(value)); err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +79,7 @@ func Seeds(t testing.TB, n int) iter.Seq[uint64] {
 	if os.Getenv(seedVariable) != "" {
 		return slices.Values([]uint64{Seed(t)})
 	}
-	end, fresh := time.Now().Add(Lasts(t, 0)), 0
+	end, fresh := time.Now().Add(Duration(t, 0)), 0
 	if Soak() {
 		fresh = n
 	}

@@ -19,7 +19,7 @@ func Missing(t testing.TB, what string) {
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI is set, and this machine lacks %s", what)
 	} else {
-		Forbidden(t, what)
+		SkipUnprivileged(t, what)
 	}
 }
 
@@ -56,7 +56,7 @@ func InstalledClients() string {
 }
 
 // SkipUnprivileged skips a test that lacks a privilege, even in CI. The test report lists it.
-func Forbidden(t testing.TB, what string) {
+func SkipUnprivileged(t testing.TB, what string) {
 	t.Helper()
 	t.Skipf("this machine lacks %s", what)
 }

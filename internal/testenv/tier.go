@@ -65,7 +65,7 @@ const raceDivisor = 4
 
 // Iterations returns the number of repetitions of a randomized test: soak in `make soak`, and otherwise usual. Under
 // the race detector, `make soak` does the usual number, and other runs a quarter of it.
-func Often(soak, usual int) int {
+func Iterations(soak, usual int) int {
 	switch {
 	case Race && !Soak():
 		return max(1, usual/raceDivisor)
@@ -77,7 +77,7 @@ func Often(soak, usual int) int {
 }
 
 // ShortUnderRace returns n, or short under the race detector outside `make soak`.
-func Raced(n, short int) int {
+func ShortUnderRace(n, short int) int {
 	if Race && !Soak() {
 		return short
 	}
@@ -85,7 +85,7 @@ func Raced(n, short int) int {
 }
 
 // Duration returns the duration of a randomized test: RINGCACHE_FAULTS_FOR if that is set, and otherwise usual.
-func Lasts(t testing.TB, usual time.Duration) time.Duration {
+func Duration(t testing.TB, usual time.Duration) time.Duration {
 	t.Helper()
 	text := os.Getenv("RINGCACHE_FAULTS_FOR")
 	if text == "" {

@@ -341,7 +341,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 }
 
 func TestSimulation(t *testing.T) {
-	for seed := range testenv.Seeds(t, testenv.Often(120, 20)) {
+	for seed := range testenv.Seeds(t, testenv.Iterations(120, 20)) {
 		simulate(t, seed, 6000)
 	}
 }

@@ -43,7 +43,7 @@ func TestRestoreStaggeredBackups(t *testing.T) {
 			backups = append(backups, copyOf(t, x).dir)
 			x.mustStart()
 			ready(t, x)
-			change(t, nodes, testenv.Raced(2*snapshotEvery, 3))
+			change(t, nodes, testenv.ShortUnderRace(2*snapshotEvery, 3))
 		}
 		for _, x := range nodes {
 			x.stop()

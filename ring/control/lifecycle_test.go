@@ -402,7 +402,7 @@ func misroutedSlots(m *ring.Map, nodes int) (list []int) {
 func TestClusterLifecycle(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
-	for seed := range testenv.Seeds(t, testenv.Often(12, 1)) {
+	for seed := range testenv.Seeds(t, testenv.Iterations(12, 1)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runLifecycle(t, seed) })
 	}
 }

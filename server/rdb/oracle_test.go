@@ -12,7 +12,7 @@ import (
 // TestReaderOnRedis reads a sorted set dumped by redis-server: a count, then members with 8-byte scores.
 func TestReaderOnRedis(t *testing.T) {
 	const zset2 = Type(5)
-	testenv.ModelRedis(t)
+	testenv.ReferenceRedis(t)
 	redis, err := oracle.Dial(testenv.RedisServer(t, "--zset-max-listpack-entries", "0"))
 	if err != nil {
 		t.Fatal(err)

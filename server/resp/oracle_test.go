@@ -26,13 +26,13 @@ type oracle struct {
 
 func startOracle(t *testing.T, flags ...string) *oracle {
 	t.Helper()
-	path, version := testenv.ModelRedis(t)
+	path, version := testenv.ReferenceRedis(t)
 	dir, err := os.MkdirTemp("", "oracle") // t.TempDir's names are too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	o := &oracle{socket: filepath.Join(dir, "s"), older: version != testenv.Model}
+	o := &oracle{socket: filepath.Join(dir, "s"), older: version != testenv.TargetVersion}
 	cmd := testenv.Command(path, append([]string{"--port", "0", "--unixsocket", o.socket, "--save", "", "--dir", dir}, flags...)...)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log

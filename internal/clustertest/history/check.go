@@ -12,14 +12,14 @@ import (
 
 // The rules that a history can break.
 const (
-	LostWrite   = "an acknowledged write is lost"
-	FromNowhere = "a value that nobody wrote"
-	TwiceDone   = "a write was done twice"
-	Stale       = "stale read"
-	FromFuture  = "a read saw a later write"
-	NoOrder     = "the history is not linearizable"
-	Undecided   = "the linearizability check timed out"
-	Misused     = "the history itself is wrong"
+	LostWrite       = "an acknowledged write is lost"
+	PhantomValue    = "a value that nobody wrote"
+	DuplicateWrite  = "a write was done twice"
+	StaleRead       = "stale read"
+	FutureRead      = "a read saw a later write"
+	NotLinearizable = "the history is not linearizable"
+	TimedOut        = "the linearizability check timed out"
+	InvalidHistory  = "the history itself is wrong"
 )
 
 // shownOps is the number of operations that a violation shows as context.
@@ -58,9 +58,9 @@ func Check(ops []Op, budget time.Duration) []*Violation {
 	for _, name := range names {
 		list := keys[name]
 		slices.SortStableFunc(list, byCall)
-		kind, err := use(list)
+		kind, err := writeKind(list)
 		if err != nil {
-			found = append(found, &Violation{Key: name, Rule: Misused, Detail: err.Error()})
+			found = append(found, &Violation{Key: name, Rule: InvalidHistory, Detail: err.Error()})
 			continue
 		}
 		var s search
@@ -94,7 +94,7 @@ func Check(ops []Op, budget time.Duration) []*Violation {
 func byCall(a, b *Op) int { return cmp.Compare(a.Call, b.Call) }
 
 // writeKind validates a key's operations and returns the one kind of write among them, or Get if there is none.
-func use(ops []*Op) (Kind, error) {
+func writeKind(ops []*Op) (Kind, error) {
 	kind := Get
 	for _, o := range ops {
 		if o.Outcome == Done && o.Return < o.Call {
@@ -129,15 +129,15 @@ func (s *search) run(budget time.Duration) *Violation {
 	case porcupine.Illegal:
 		return s.explain(max(budget, minBudget))
 	default:
-		return &Violation{Key: s.key, Rule: Undecided, Detail: fmt.Sprintf("%d operations", len(s.ops)), Ops: around(s.all, s.all[len(s.all)-1])}
+		return &Violation{Key: s.key, Rule: TimedOut, Detail: fmt.Sprintf("%d operations", len(s.ops)), Ops: around(s.all, s.all[len(s.all)-1])}
 	}
 }
 
 // explain blames the earliest-returning operation that the longest partial linearization omits.
 func (s *search) explain(budget time.Duration) *Violation {
-	v := &Violation{Key: s.key, Rule: NoOrder}
+	v := &Violation{Key: s.key, Rule: NotLinearizable}
 	_, info := porcupine.CheckOperationsVerbose(s.model, s.ops, budget)
-	longest := longestOrder(&info)
+	longest := longestLinearization(&info)
 	placed := map[*Op]bool{}
 	for _, p := range longest {
 		placed[p.Input.(input).Op] = true
@@ -154,7 +154,7 @@ func (s *search) explain(budget time.Duration) *Violation {
 	return v
 }
 
-func longestOrder(info *porcupine.LinearizationInfo) (longest []porcupine.Operation) {
+func longestLinearization(info *porcupine.LinearizationInfo) (longest []porcupine.Operation) {
 	for _, partition := range info.PartialLinearizationsOperations() {
 		for _, order := range partition {
 			if len(order) > len(longest) {

@@ -72,17 +72,17 @@ func seconds(t *testing.T, s string) time.Duration {
 
 func TestRefused(t *testing.T) {
 	for name, c := range map[string]struct{ rule, history string }{
-		"register: stale read": {NoOrder, `0 1 SET a
+		"register: stale read": {NotLinearizable, `0 1 SET a
 			2 3 SET b
 			4 5 GET -> b
 			6 7 GET -> a
 			8 9 GET -> b`},
-		"register: stale read after a concurrent write was seen": {NoOrder, `0 1 SET a
+		"register: stale read after a concurrent write was seen": {NotLinearizable, `0 1 SET a
 			2 9 SET b
 			3 4 GET -> b
 			5 6 GET -> a
 			10 11 GET -> b`},
-		"register: two readers disagree on the order of two writes": {NoOrder, `0 9 SET a
+		"register: two readers disagree on the order of two writes": {NotLinearizable, `0 9 SET a
 			0 9 SET b
 			10 11 GET -> a
 			12 13 GET -> b`},
@@ -91,35 +91,35 @@ func TestRefused(t *testing.T) {
 		"register: lost write, an older one left": {LostWrite, `0 1 SET a
 			2 3 SET b
 			4 5 GET -> a`},
-		"register: lost write, found again": {NoOrder, `0 1 SET a
+		"register: lost write, found again": {NotLinearizable, `0 1 SET a
 			2 3 GET -> nil
 			4 5 GET -> a`},
-		"register: value from nowhere": {FromNowhere, `0 1 SET a
+		"register: value from nowhere": {PhantomValue, `0 1 SET a
 			2 3 GET -> z`},
-		"register: value of a refused write": {FromNowhere, `0 1 SET a
+		"register: value of a refused write": {PhantomValue, `0 1 SET a
 			2 ! SET b
 			4 5 GET -> b`},
-		"register: value from the future": {FromFuture, `0 1 SET a
+		"register: value from the future": {FutureRead, `0 1 SET a
 			2 3 GET -> b
 			4 5 SET b`},
-		"register: unknown write seen, then gone": {NoOrder, `0 1 SET a
+		"register: unknown write seen, then gone": {NotLinearizable, `0 1 SET a
 			2 ? SET b
 			3 4 GET -> b
 			5 6 GET -> a`},
-		"register: unknown write before its call": {FromFuture, `2 3 GET -> b
+		"register: unknown write before its call": {FutureRead, `2 3 GET -> b
 			4 ? SET b`},
-		"register: unknown write comes twice": {NoOrder, `0 1 SET a
+		"register: unknown write comes twice": {NotLinearizable, `0 1 SET a
 			2 ? SET b
 			3 4 GET -> b
 			5 6 SET c
 			7 8 GET -> c
 			9 10 GET -> b`},
-		"counter: double increment": {TwiceDone, `0 1 INCR -> 1
+		"counter: double increment": {DuplicateWrite, `0 1 INCR -> 1
 			2 3 INCR -> 2
 			4 5 GET -> 3`},
-		"counter: double increment in the answers": {NoOrder, `0 1 INCR -> 1
+		"counter: double increment in the answers": {NotLinearizable, `0 1 INCR -> 1
 			2 3 INCR -> 3`},
-		"counter: unknown increment done twice": {TwiceDone, `0 1 INCR -> 1
+		"counter: unknown increment done twice": {DuplicateWrite, `0 1 INCR -> 1
 			2 ? INCR
 			4 5 GET -> 3`},
 		"counter: lost increment": {LostWrite, `0 1 INCR -> 1
@@ -129,20 +129,20 @@ func TestRefused(t *testing.T) {
 			4 5 GET -> nil`},
 		"counter: one answer twice": {LostWrite, `0 1 INCR -> 1
 			2 3 INCR -> 1`},
-		"counter: stale read": {NoOrder, `0 1 INCR -> 1
+		"counter: stale read": {NotLinearizable, `0 1 INCR -> 1
 			2 3 INCR -> 2
 			4 5 GET -> 1
 			6 7 GET -> 2`},
-		"counter: not a number": {FromNowhere, `0 1 INCR -> 1
+		"counter: not a number": {PhantomValue, `0 1 INCR -> 1
 			2 3 GET -> one`},
-		"counter: unknown increment seen before its call": {NoOrder, `0 1 INCR -> 2
+		"counter: unknown increment seen before its call": {NotLinearizable, `0 1 INCR -> 2
 			2 ? INCR
 			3 4 GET -> 2`},
-		"counter: unknown increment seen, then gone": {NoOrder, `0 1 INCR -> 1
+		"counter: unknown increment seen, then gone": {NotLinearizable, `0 1 INCR -> 1
 			2 ? INCR
 			3 4 GET -> 2
 			5 6 INCR -> 2`},
-		"counter: answers against the times": {NoOrder, `0 1 INCR -> 2
+		"counter: answers against the times": {NotLinearizable, `0 1 INCR -> 2
 			2 3 INCR -> 1
 			4 5 GET -> 2`},
 		"list: lost write": {LostWrite, `0 1 APPEND aa -> 2
@@ -158,27 +158,27 @@ func TestRefused(t *testing.T) {
 		"list: begun anew": {LostWrite, `0 1 APPEND aa -> 2
 			2 3 APPEND bb -> 2
 			6 7 GET -> bb`},
-		"list: done twice": {TwiceDone, `0 1 APPEND aa -> 2
+		"list: done twice": {DuplicateWrite, `0 1 APPEND aa -> 2
 			2 3 GET -> aaaa`},
-		"list: unknown one done twice": {TwiceDone, `0 1 APPEND aa -> 2
+		"list: unknown one done twice": {DuplicateWrite, `0 1 APPEND aa -> 2
 			2 ? APPEND bb
 			4 5 GET -> aabbbb`},
-		"list: token from nowhere": {FromNowhere, `0 1 APPEND aa -> 2
+		"list: token from nowhere": {PhantomValue, `0 1 APPEND aa -> 2
 			2 3 GET -> aaxx`},
-		"list: half a token": {FromNowhere, `0 1 APPEND aa -> 2
+		"list: half a token": {PhantomValue, `0 1 APPEND aa -> 2
 			2 ? APPEND bb
 			2 3 GET -> aab`},
-		"list: token of a refused one": {FromNowhere, `0 1 APPEND aa -> 2
+		"list: token of a refused one": {PhantomValue, `0 1 APPEND aa -> 2
 			2 ! APPEND bb
 			4 5 GET -> aabb`},
-		"list: token from the future": {FromFuture, `0 1 APPEND aa -> 2
+		"list: token from the future": {FutureRead, `0 1 APPEND aa -> 2
 			2 3 GET -> aabb
 			4 5 APPEND bb -> 4`},
-		"list: stale read": {Stale, `0 1 APPEND aa -> 2
+		"list: stale read": {StaleRead, `0 1 APPEND aa -> 2
 			2 3 APPEND bb -> 4
 			4 5 GET -> aa
 			6 7 GET -> aabb`},
-		"list: stale read, other reads first": {Stale, `0 1 APPEND aa -> 2
+		"list: stale read, other reads first": {StaleRead, `0 1 APPEND aa -> 2
 			2 ? APPEND bb
 			4 5 GET -> aabb
 			6 7 GET -> aa
@@ -187,19 +187,19 @@ func TestRefused(t *testing.T) {
 			0 9 APPEND bb -> 4
 			2 3 GET -> bb
 			6 7 GET -> aabb`},
-		"list: order against the times": {NoOrder, `0 1 APPEND aa -> 4
+		"list: order against the times": {NotLinearizable, `0 1 APPEND aa -> 4
 			2 3 APPEND bb -> 2
 			6 7 GET -> bbaa`},
 		"list: one length twice": {LostWrite, `0 1 APPEND aa -> 2
 			0 1 APPEND bb -> 2`},
-		"list: length of no tokens": {FromNowhere, `0 1 APPEND aa -> 3`},
-		"misuse: one value twice": {Misused, `0 1 SET a
+		"list: length of no tokens": {PhantomValue, `0 1 APPEND aa -> 3`},
+		"misuse: one value twice": {InvalidHistory, `0 1 SET a
 			2 3 SET a`},
-		"misuse: a key of two uses": {Misused, `0 1 SET a
+		"misuse: a key of two uses": {InvalidHistory, `0 1 SET a
 			2 3 INCR -> 1`},
-		"misuse: two widths": {Misused, `0 1 APPEND a -> 1
+		"misuse: two widths": {InvalidHistory, `0 1 APPEND a -> 1
 			2 3 APPEND bb -> 3`},
-		"misuse: times": {Misused, `1 0 SET a`},
+		"misuse: times": {InvalidHistory, `1 0 SET a`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			found := Check(parse(t, c.history), testBudget)
@@ -318,7 +318,7 @@ func TestEachKeyByItself(t *testing.T) {
 		b: 2 3 GET -> 2
 		a: 4 5 GET -> nil
 		a: 6 7 GET -> x`), testBudget)
-	if len(found) != 2 || found[0].Key != "a" || found[0].Rule != NoOrder || found[1].Key != "b" || found[1].Rule != TwiceDone {
+	if len(found) != 2 || found[0].Key != "a" || found[0].Rule != NotLinearizable || found[1].Key != "b" || found[1].Rule != DuplicateWrite {
 		t.Fatalf("found %v", found)
 	}
 }
@@ -337,7 +337,7 @@ func TestManyUnknown(t *testing.T) {
 	}
 	fmt.Fprintf(&text, "c: 74 75 INCR -> 32\nr: 74 75 GET -> v7\n")
 	found := Check(parse(t, text.String()), testBudget)
-	if len(found) != 2 || found[0].Rule != NoOrder || found[1].Rule != NoOrder {
+	if len(found) != 2 || found[0].Rule != NotLinearizable || found[1].Rule != NotLinearizable {
 		t.Errorf("not refused: %v", found)
 	}
 	if d := time.Since(began); d > testBudget/2 {
@@ -354,7 +354,7 @@ func TestBudget(t *testing.T) {
 	}
 	fmt.Fprintf(&text, "101 102 GET -> v1\n103 104 GET -> v2\n105 106 GET -> v2\n")
 	found := Check(parse(t, text.String()), 0)
-	if len(found) != 1 || found[0].Rule != Undecided {
+	if len(found) != 1 || found[0].Rule != TimedOut {
 		t.Fatalf("found %v", found)
 	}
 }

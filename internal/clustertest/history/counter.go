@@ -26,8 +26,8 @@ func checkCounter(ops []*Op) (search, *Violation) {
 			answers[o.N] = o
 			s.ops = append(s.ops, operation(o, -1, o.Return))
 		case o.Outcome == Done:
-			if _, err := count(o); err != nil {
-				return search{}, &Violation{Rule: FromNowhere, Detail: err.Error(), Ops: around(ops, o)}
+			if _, err := counterValue(o); err != nil {
+				return search{}, &Violation{Rule: PhantomValue, Detail: err.Error(), Ops: around(ops, o)}
 			}
 			s.ops = append(s.ops, operation(o, -1, o.Return))
 		}
@@ -36,18 +36,18 @@ func checkCounter(ops []*Op) (search, *Violation) {
 	if last == nil {
 		return s, nil
 	}
-	switch n, _ := count(last); {
+	switch n, _ := counterValue(last); {
 	case n < acked:
 		return search{}, &Violation{Rule: LostWrite, Detail: fmt.Sprintf("%d INCRs were acknowledged, and the counter is %d", acked, n), Ops: around(ops, last)}
 	case n > acked+unknown:
 		return search{}, &Violation{
-			Rule: TwiceDone, Detail: fmt.Sprintf("the counter is %d after %d acknowledged INCRs and %d of unknown outcome", n, acked, unknown), Ops: around(ops, last),
+			Rule: DuplicateWrite, Detail: fmt.Sprintf("the counter is %d after %d acknowledged INCRs and %d of unknown outcome", n, acked, unknown), Ops: around(ops, last),
 		}
 	}
 	return s, nil
 }
 
-func count(o *Op) (int64, error) {
+func counterValue(o *Op) (int64, error) {
 	if o.Null {
 		return 0, nil
 	}
@@ -58,23 +58,23 @@ func count(o *Op) (int64, error) {
 	return n, nil
 }
 
-type counted struct {
+type counterState struct {
 	n       int64
 	unknown int // number of applied INCRs of unknown outcome
 }
 
 var counterModel = porcupine.Model{
-	Init: func() any { return counted{} },
+	Init: func() any { return counterState{} },
 	Step: func(state, in, _ any) (bool, any) {
-		c, o := state.(counted), in.(input)
+		c, o := state.(counterState), in.(input)
 		switch {
 		case o.Kind == Get:
-			n, err := count(o.Op)
+			n, err := counterValue(o.Op)
 			return err == nil && n == c.n, c
 		case o.unknown >= 0:
-			return o.unknown == c.unknown, counted{c.n + 1, c.unknown + 1}
+			return o.unknown == c.unknown, counterState{c.n + 1, c.unknown + 1}
 		default:
-			return o.N == c.n+1, counted{c.n + 1, c.unknown}
+			return o.N == c.n+1, counterState{c.n + 1, c.unknown}
 		}
 	},
 }

@@ -20,20 +20,20 @@ func checkList(ops []*Op) *Violation {
 	if v != nil {
 		return v
 	}
-	places := map[*Op]int{} // 1-based token position of each APPEND
+	positions := map[*Op]int{} // 1-based token position of each APPEND
 	if longest != nil {
-		if v := placeAll(ops, longest, tokens, width, places); v != nil {
+		if v := locateTokens(ops, longest, tokens, width, positions); v != nil {
 			return v
 		}
 	}
 	for _, o := range tokens {
 		if o.Outcome == Done {
-			if v := placeAnswered(ops, o, longest, width, places); v != nil {
+			if v := locateAcked(ops, o, longest, width, positions); v != nil {
 				return v
 			}
 		}
 	}
-	return checkTimes(ops, width, places)
+	return checkTimes(ops, width, positions)
 }
 
 // tokensOf indexes the APPENDs by token.
@@ -47,7 +47,7 @@ func tokensOf(ops []*Op) (tokens map[string]*Op, width int, v *Violation) {
 			width = len(o.Arg)
 		}
 		if len(o.Arg) != width || width == 0 || tokens[o.Arg] != nil {
-			return nil, 0, &Violation{Rule: Misused, Detail: "a token of another width, or used before: " + o.String()}
+			return nil, 0, &Violation{Rule: InvalidHistory, Detail: "a token of another width, or used before: " + o.String()}
 		}
 		tokens[o.Arg] = o
 	}
@@ -81,7 +81,7 @@ func contradiction(o, longest *Op) string {
 }
 
 // locateTokens records the position of each APPEND that appears in the longest value.
-func placeAll(ops []*Op, longest *Op, tokens map[string]*Op, width int, places map[*Op]int) *Violation {
+func locateTokens(ops []*Op, longest *Op, tokens map[string]*Op, width int, positions map[*Op]int) *Violation {
 	value := longest.Value
 	for n := 1; len(value) > 0; n++ {
 		token := value[:min(width, len(value))]
@@ -89,38 +89,38 @@ func placeAll(ops []*Op, longest *Op, tokens map[string]*Op, width int, places m
 		o := tokens[token]
 		switch {
 		case o == nil:
-			return &Violation{Rule: FromNowhere, Detail: fmt.Sprintf("token %d, %q", n, token), Ops: around(ops, longest)}
+			return &Violation{Rule: PhantomValue, Detail: fmt.Sprintf("token %d, %q", n, token), Ops: around(ops, longest)}
 		case o.Outcome == Failed:
-			return &Violation{Rule: FromNowhere, Detail: "an APPEND that was refused took effect: " + o.String(), Ops: around(ops, longest)}
-		case places[o] != 0:
-			return &Violation{Rule: TwiceDone, Detail: fmt.Sprintf("tokens %d and %d are both of %v", places[o], n, o), Ops: around(ops, o)}
+			return &Violation{Rule: PhantomValue, Detail: "an APPEND that was refused took effect: " + o.String(), Ops: around(ops, longest)}
+		case positions[o] != 0:
+			return &Violation{Rule: DuplicateWrite, Detail: fmt.Sprintf("tokens %d and %d are both of %v", positions[o], n, o), Ops: around(ops, o)}
 		}
-		places[o] = n
+		positions[o] = n
 	}
 	return nil
 }
 
 // locateAcked checks an acknowledged APPEND's position against the length it returned, or derives it from that.
-func placeAnswered(ops []*Op, o, longest *Op, width int, places map[*Op]int) *Violation {
-	n, read := places[o]
+func locateAcked(ops []*Op, o, longest *Op, width int, positions map[*Op]int) *Violation {
+	n, read := positions[o]
 	switch {
 	case read && int64(n*width) != o.N:
 		return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("its token ends at byte %d, not at the returned length: %v", n*width, o), Ops: around(ops, o)}
 	case read:
 	case o.N <= 0 || o.N%int64(width) != 0:
-		return &Violation{Rule: FromNowhere, Detail: "a length that no tokens have: " + o.String(), Ops: around(ops, o)}
+		return &Violation{Rule: PhantomValue, Detail: "a length that no tokens have: " + o.String(), Ops: around(ops, o)}
 	case longest != nil && o.N <= int64(len(longest.Value)):
 		return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("another token stands in its place: %v", o), Ops: around(ops, o)}
 	case longest != nil && o.Return < longest.Call:
 		return &Violation{Rule: LostWrite, Detail: fmt.Sprintf("%v is not in the longest value: %v", o, longest), Ops: around(ops, o)}
 	default:
-		places[o] = int(o.N / int64(width))
+		positions[o] = int(o.N / int64(width))
 	}
 	return nil
 }
 
 // checkTimes checks that no operation was called after one that follows it in the order had returned.
-func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
+func checkTimes(ops []*Op, width int, positions map[*Op]int) *Violation {
 	type placed struct {
 		*Op
 		n    int // list length after the operation, in tokens
@@ -128,7 +128,7 @@ func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 	}
 	var order []placed
 	for _, o := range ops {
-		if n := places[o]; n > 0 {
+		if n := positions[o]; n > 0 {
 			order = append(order, placed{o, n, 0})
 		} else if o.Kind == Get && o.Outcome == Done {
 			order = append(order, placed{o, len(o.Value) / max(width, 1), 1})
@@ -163,14 +163,14 @@ func checkTimes(ops []*Op, width int, places map[*Op]int) *Violation {
 
 // timesViolation reports that o must precede by, although by had returned before o was called.
 func timesViolation(ops []*Op, o, by *Op, at time.Duration) *Violation {
-	rule := Stale
+	rule := StaleRead
 	switch {
 	case o == lastRead(ops):
 		rule = LostWrite // no later read saw the write
 	case o.Kind == Append && by.Kind == Get:
-		rule = FromFuture
+		rule = FutureRead
 	case o.Kind == Append:
-		rule = NoOrder
+		rule = NotLinearizable
 	}
 	return &Violation{Rule: rule, Detail: fmt.Sprintf("%v; it was called after %.4f, when this had returned: %v", o, at.Seconds(), by), Ops: around(ops, o)}
 }

@@ -95,7 +95,7 @@ func TestRandomHistories(t *testing.T) {
 			continue
 		}
 		found := Check(ops, testBudget)
-		if len(found) == 0 || found[0].Rule == Undecided {
+		if len(found) == 0 || found[0].Rule == TimedOut {
 			t.Fatalf("seed %d: not refused: %s: %v", seed, what, found)
 		}
 		refusals[what]++

@@ -19,7 +19,7 @@ func checkRegister(ops []*Op) (search, *Violation) {
 			continue
 		}
 		if other := writes[o.Arg]; other != nil {
-			return search{}, &Violation{Rule: Misused, Detail: fmt.Sprintf("the value %s is written twice", o.Arg), Ops: []*Op{other, o}}
+			return search{}, &Violation{Rule: InvalidHistory, Detail: fmt.Sprintf("the value %s is written twice", o.Arg), Ops: []*Op{other, o}}
 		}
 		writes[o.Arg] = o
 	}
@@ -30,11 +30,11 @@ func checkRegister(ops []*Op) (search, *Violation) {
 		w := writes[o.Value]
 		switch {
 		case w == nil:
-			return search{}, &Violation{Rule: FromNowhere, Detail: abridged(o.Value), Ops: around(ops, o)}
+			return search{}, &Violation{Rule: PhantomValue, Detail: abridged(o.Value), Ops: around(ops, o)}
 		case w.Outcome == Failed:
-			return search{}, &Violation{Rule: FromNowhere, Detail: "a SET that was refused took effect: " + w.String(), Ops: around(ops, o)}
+			return search{}, &Violation{Rule: PhantomValue, Detail: "a SET that was refused took effect: " + w.String(), Ops: around(ops, o)}
 		case w.Call > o.Return:
-			return search{}, &Violation{Rule: FromFuture, Detail: w.String(), Ops: around(ops, o)}
+			return search{}, &Violation{Rule: FutureRead, Detail: w.String(), Ops: around(ops, o)}
 		}
 		if first, ok := seen[w]; !ok || o.Return < first {
 			seen[w] = o.Return

@@ -61,15 +61,15 @@ func CheckTxns(txns []Txn, budget time.Duration) *Violation {
 	case porcupine.Ok:
 		return nil
 	case porcupine.Illegal:
-		return &Violation{Rule: NoOrder, Detail: whereOrderEnds(ops, &info)}
+		return &Violation{Rule: NotLinearizable, Detail: explainTxnFailure(ops, &info)}
 	default:
-		return &Violation{Rule: Undecided, Detail: fmt.Sprintf("%d transactions", len(ops))}
+		return &Violation{Rule: TimedOut, Detail: fmt.Sprintf("%d transactions", len(ops))}
 	}
 }
 
 // explainTxnFailure shows the end of the longest partial linearization, and the first transaction that it omits.
-func whereOrderEnds(ops []porcupine.Operation, info *porcupine.LinearizationInfo) string {
-	longest := longestOrder(info)
+func explainTxnFailure(ops []porcupine.Operation, info *porcupine.LinearizationInfo) string {
+	longest := longestLinearization(info)
 	placed := map[any]bool{}
 	var b strings.Builder
 	for i, o := range longest {

@@ -16,7 +16,7 @@ func TestBitsOracle(t *testing.T) {
 	}{{"RESP2", 1, 2}, {"RESP3", 1, 3}, {"three nodes", 3, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
 			seed := testenv.Seed(t)
-			steps := testenv.Often(30_000, 2000)
+			steps := testenv.Iterations(30_000, 2000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.Bits}, CrossSlot: tc.nodes == 1,
 			})

@@ -13,7 +13,7 @@ import (
 // Runs random blocking commands and writes here and on redis-server. Both must serve the same clients in the same
 // order.
 func TestBlockingOracle(t *testing.T) {
-	steps := testenv.Often(20_000, 2500)
+	steps := testenv.Iterations(20_000, 2500)
 	for _, proto := range []int{2, 3} {
 		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) { compareBlocking(t, proto, steps) })
 	}
@@ -21,9 +21,9 @@ func TestBlockingOracle(t *testing.T) {
 
 func compareBlocking(t *testing.T, proto, steps int) {
 	seed := testenv.Seed(t)
-	gen := oracle.NewWaits(seed, "{t}")
+	gen := oracle.NewBlockingGen(seed, "{t}")
 	const clients = 12
-	redis, err := oracle.NewCrowd(oracle.StartRedis(t), clients, proto)
+	redis, err := oracle.NewClientGroup(oracle.StartRedis(t), clients, proto)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 	var before []string
 	ends := make(map[string]int)
 	for step := range steps {
-		i, unblock := redis.Unlike()
+		i, unblock := redis.Divergent()
 		if !unblock && redis.Waiting() > 0 && gen.Pick(60) == 0 {
 			i, unblock = redis.Any(true, gen.Pick(clients)), true
 		}
@@ -57,7 +57,7 @@ func compareBlocking(t *testing.T, proto, steps int) {
 		for j := range clients {
 			got := n.client(j).replies
 			n.client(j).replies = nil
-			if w, replied := want[j]; len(got) > 1 || len(got) == 1 != replied || replied && !oracle.SameButCounts(w, []byte(got[0])) {
+			if w, replied := want[j]; len(got) > 1 || len(got) == 1 != replied || replied && !oracle.EqualIgnoringLag(w, []byte(got[0])) {
 				t.Fatalf("seed %d, step %d, %s of client %d: client %d got %q, want %q\nthe commands before:\n  %s", seed, step, line, i, j, got, w,
 					strings.Join(before, "\n  "))
 			}

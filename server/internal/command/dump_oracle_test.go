@@ -106,7 +106,7 @@ func TestRestoreAsRedis(t *testing.T) {
 				list[i] = p
 			}
 		}
-		if redisoracle.Faulty(list) {
+		if redisoracle.TriggersRedisBug(list) {
 			continue
 		}
 		cl.now = time.Now().UnixMilli()

@@ -18,7 +18,7 @@ func familyOracle(t *testing.T, family redisoracle.Family) {
 		for _, proto := range []int{2, 3} {
 			t.Run(fmt.Sprintf("%d nodes RESP%d", nodes, proto), func(t *testing.T) {
 				seed := testenv.Seed(t)
-				steps := testenv.Often(20_000, 2_000)
+				steps := testenv.Iterations(20_000, 2_000)
 				t.Logf("seed %d", seed)
 				gen := redisoracle.NewGen(seed, redisoracle.Options{Families: []redisoracle.Family{family}})
 				compareWithRedis(t, addr, newCluster(nodes), proto, gen, steps)

@@ -28,7 +28,7 @@ func TestHLLOracle(t *testing.T) {
 		t.Run(fmt.Sprintf("%d nodes, RESP%d, %d bytes", tc.nodes, tc.proto, tc.most), func(t *testing.T) {
 			addr := redisoracle.StartRedis(t, "--hll-sparse-max-bytes", strconv.Itoa(tc.most))
 			seed := testenv.Seed(t)
-			steps := testenv.Often(10_000, 1000)
+			steps := testenv.Iterations(10_000, 1000)
 			g := redisoracle.NewGen(seed, redisoracle.Options{
 				Families: []redisoracle.Family{redisoracle.HLLs}, CrossSlot: tc.nodes == 1,
 			})
@@ -54,7 +54,7 @@ func TestHLLBytesAsRedis(t *testing.T) {
 			}
 		}
 	}
-	rounds := testenv.Often(4, 1)
+	rounds := testenv.Iterations(4, 1)
 	for round := range rounds {
 		key := "k" + strconv.Itoa(round)
 		for n := range 2500 {

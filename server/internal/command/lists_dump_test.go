@@ -152,7 +152,7 @@ func FuzzRestoreList(f *testing.F) {
 // With tiny chunks, replicas must reach the same contents and encoding even if their chunk boundaries differ.
 func TestListsReplayLarge(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
-	steps := testenv.Often(4000, 1000)
+	steps := testenv.Iterations(4000, 1000)
 	for _, size := range []int{1, 2, 4, 9} {
 		th := store.DefaultThresholds
 		th.ListSize = size

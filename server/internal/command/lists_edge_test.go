@@ -39,7 +39,7 @@ func TestListLinesAsRedis(t *testing.T) {
 		redis.run(args("HELLO", proto)...)
 		cl.proto = int(proto[0] - '0')
 		for _, line := range listLinesAsRedis {
-			if redisoracle.Faulty(words(line)) {
+			if redisoracle.TriggersRedisBug(words(line)) {
 				continue
 			}
 			if diff := redisoracle.Compare(words(line), redis.run(words(line)...), cl.do(words(line)...)); diff != "" {

@@ -45,7 +45,7 @@ func TestSetsAsRedis(t *testing.T) {
 		{"three nodes, packed", 3, 3, 8, 8, 64, 3},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			steps := testenv.Often(6000, 800)
+			steps := testenv.Iterations(6000, 800)
 			seed := testenv.Seed(t)
 			r := setRun{t: t, redis: startRedis(t), cl: newCluster(tc.nodes), packed: tc.entries > 0}
 			r.redis.run(args("CONFIG", "SET", "set-max-intset-entries", tc.ints)...)

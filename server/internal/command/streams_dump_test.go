@@ -27,7 +27,7 @@ var activityOf = regexp.MustCompile(`\$11\r\nactive-time\r\n:-?\d+\r\n`)
 
 // Builds random streams with groups here and on Redis, and restores each on the other side.
 func TestStreamDumpAsRedis(t *testing.T) {
-	rounds := testenv.Often(12, 3)
+	rounds := testenv.Iterations(12, 3)
 	for round := range rounds {
 		redis, cl := startRedis(t, "--stream-node-max-entries", "4"), newCluster(1)
 		limits := *cl.nodes[0].KS.Thresholds()

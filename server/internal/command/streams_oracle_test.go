@@ -38,7 +38,7 @@ func TestStreamsOracle(t *testing.T) {
 }
 
 func compareStreams(t *testing.T, redis *redisSession, cl *cluster, g *redisoracle.Gen) {
-	steps := testenv.Often(30_000, 2000)
+	steps := testenv.Iterations(30_000, 2000)
 	var last []string
 	errors := 0
 	for step := range steps {

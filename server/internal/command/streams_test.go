@@ -44,7 +44,7 @@ func streamContents(it store.Item) string {
 
 // A replica must keep the same stream nodes as its primary under approximate trimming.
 func TestStreamEffectsInSmallNodes(t *testing.T) {
-	steps := testenv.Often(20_000, 4000)
+	steps := testenv.Iterations(20_000, 4000)
 	cl, follower := newCluster(1), replica(1)
 	for _, c := range []*Ctx{cl.nodes[0], follower} {
 		limits := *c.KS.Thresholds()

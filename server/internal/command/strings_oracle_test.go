@@ -31,7 +31,7 @@ func TestOracle(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seed := testenv.Seed(t)
-			steps := testenv.Often(20000, 2000)
+			steps := testenv.Iterations(20000, 2000)
 			t.Logf("seed %d", seed)
 			cl := newCluster(tc.nodes)
 			for _, c := range cl.nodes {

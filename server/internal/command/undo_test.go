@@ -31,7 +31,7 @@ type undoWorkload struct {
 // A rollback must restore all keys, emit no effects, and leak no memory. Every write command must be covered.
 func TestUndo(t *testing.T) {
 	const transactions, most = 50, 300
-	rounds := uint64(testenv.Often(48, 3))
+	rounds := uint64(testenv.Iterations(48, 3))
 	seed := testenv.Seed(t)
 	changed := map[*Row]int{}
 	var missing []*Row

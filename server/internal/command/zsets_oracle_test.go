@@ -34,7 +34,7 @@ func TestZsetsAsRedis(t *testing.T) {
 		{"three nodes", 3, 3, 8, 64, mixed[2:]},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			steps := testenv.Often(6000, 800)
+			steps := testenv.Iterations(6000, 800)
 			seed := testenv.Seed(t)
 			redis, cl := startRedis(t), newCluster(tc.nodes)
 			redis.run(args("CONFIG", "SET", "zset-max-listpack-entries", tc.entries, "zset-max-listpack-value", tc.valueBytes)...)

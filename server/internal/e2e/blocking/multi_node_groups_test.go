@@ -16,7 +16,7 @@ import (
 // TestMultiNodeConsumerGroup has one group read streams on three nodes while entries are added. Each entry must be
 // delivered exactly once, and no consumer may stay blocked while an entry is undelivered.
 func TestMultiNodeConsumerGroup(t *testing.T) {
-	entries := testenv.Often(6000, 1000)
+	entries := testenv.Iterations(6000, 1000)
 	seed := testenv.Seed(t)
 	nodes, keys := startWithKeyPerNode(t)
 	w := nodes[0].Client(t)

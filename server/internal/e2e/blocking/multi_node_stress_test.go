@@ -24,7 +24,7 @@ func TestMultiNodeStress(t *testing.T) {
 }
 
 func stressMultiNode(t *testing.T, moving bool) {
-	rounds := testenv.Often(1500, 200)
+	rounds := testenv.Iterations(1500, 200)
 	seed := testenv.Seed(t)
 	nodes, keys := startWithKeyPerNode(t)
 	var mu sync.Mutex

@@ -25,7 +25,7 @@ func TestBlockedStress(t *testing.T) {
 }
 
 func stressBlocked(t *testing.T, moving bool) {
-	rounds := testenv.Often(300, 120)
+	rounds := testenv.Iterations(300, 120)
 	seed := testenv.Seed(t)
 	nodes := nodetest.Start(t, 3, 2)
 	keys := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")}
@@ -142,7 +142,7 @@ func stressBlocked(t *testing.T, moving bool) {
 // TestBlockedWakesUp checks that no wake-up is lost: clients block without a timeout while keys are set with NX and
 // slots move, and every key must be taken.
 func TestBlockedWakesUp(t *testing.T) {
-	rounds := testenv.Often(400, 100)
+	rounds := testenv.Iterations(400, 100)
 	nodes := nodetest.Start(t, 3, 2)
 	keys := []string{nodetest.KeyOn(0, 3, "a"), nodetest.KeyOn(1, 3, "b"), nodetest.KeyOn(2, 3, "c")}
 	var over atomic.Bool

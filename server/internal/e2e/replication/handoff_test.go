@@ -219,7 +219,7 @@ func TestMapsChangeUnderLoad(t *testing.T) {
 		})
 	}
 	// Each round starts handoffs for a third of the slots, and completes those that the primary releases.
-	for turn := range testenv.Often(240, 24) {
+	for turn := range testenv.Iterations(240, 24) {
 		m := nodetest.ChangeMap(nodes, func(m *ring.Map) {
 			for s := turn % 3; s < ring.Slots; s += 3 {
 				m.Slots[s].Next = ring.Index((int(m.Slots[s].Primary) + 1 + turn%2) % 3)

@@ -34,7 +34,7 @@ func TestPipelineKeepsPaceWithItsClient(t *testing.T) {
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	far, near := nodetest.KeyOn(1, 2, "far"), nodetest.KeyOn(0, 2, "near")
 	const size = 64 << 10
-	n := testenv.Raced(1500, 400) // more than fits in the output limit
+	n := testenv.ShortUnderRace(1500, 400) // more than fits in the output limit
 	for _, half := range []bool{false, true} {
 		c := nd.Client(t)
 		c.Send(nodetest.Encode("SET", near, strings.Repeat("x", size)))

@@ -15,7 +15,7 @@ func TestLongWritesDoNotBlockLoop(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c, other := nd.Client(t), nd.Client(t)
 	const step = 10_000
-	steps := testenv.Raced(20, 5)
+	steps := testenv.ShortUnderRace(20, 5)
 	for i := range steps {
 		var list strings.Builder
 		for j := range step {
@@ -23,7 +23,7 @@ func TestLongWritesDoNotBlockLoop(t *testing.T) {
 		}
 		c.Want("RPUSH l"+list.String(), fmt.Sprint(":", step*(i+1), "|"))
 	}
-	long := testenv.Raced(32, 8) << 20
+	long := testenv.ShortUnderRace(32, 8) << 20
 	for _, key := range []string{"{s}a", "{s}b"} {
 		c.Want(fmt.Sprint("SETBIT ", key, " ", 8*long-1, " 1"), ":0|")
 	}

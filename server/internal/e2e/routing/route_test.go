@@ -170,7 +170,7 @@ func TestScan(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	nodes := nodetest.Start(t, 3, 2)
 	c := nodes[0].Client(t)
-	stay := testenv.Raced(3000, 1200)
+	stay := testenv.ShortUnderRace(3000, 1200)
 	for i := range stay {
 		c.Send(nodetest.Cmd(fmt.Sprintf("SET stay:%d v", i)))
 	}
@@ -229,7 +229,7 @@ func TestClusterWideCommandsKeepPipelineOrder(t *testing.T) {
 	for i, nd := range nodes {
 		c := nd.Client(t)
 		var want []string
-		for k := range testenv.Often(200, 32) {
+		for k := range testenv.Iterations(200, 32) {
 			key := fmt.Sprintf("k%d:%d", i, k)
 			c.Send(nodetest.Cmd("SET "+key+" v"), nodetest.Cmd("DBSIZE"), nodetest.Cmd("DEL "+key+" "+key+"x"), nodetest.Cmd("KEYS *"), nodetest.Cmd("SET "+key+" v"), nodetest.Cmd("FLUSHALL"), nodetest.Cmd("GET "+key))
 			want = append(want, "+OK|", ":1|", ":1|", "*0|", "+OK|", "+OK|", "$-1|")

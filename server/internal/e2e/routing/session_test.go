@@ -266,7 +266,7 @@ func TestSerializingCommandsBoundInput(t *testing.T) {
 	nd, links, nodes := nodetest.StartWithFakePeer(t, nodetest.DefaultSettings())
 	peer := nodetest.AwaitPeer(t, nd, links, nodes[1])
 	c := nd.Client(t)
-	n := testenv.Raced(20_000, 2000)
+	n := testenv.ShortUnderRace(20_000, 2000)
 	request := nodetest.Cmd("DBSIZE")
 	go c.Send(strings.Repeat(request, n))
 	most := 0

@@ -50,7 +50,7 @@ func TestTransactionsNeedNoTimers(t *testing.T) {
 	for i := range 6 {
 		wg.Go(func() {
 			c := nodes[i%3].Client(t)
-			for n := range testenv.Often(300, 60) {
+			for n := range testenv.Iterations(300, 60) {
 				want := fmt.Sprintf("*3|+OK|:%d|:%d|", n+1, n+1)
 				lines := []string{fmt.Sprint("SET a", i%2, " 1"), fmt.Sprint("HINCRBY b", i%3, " f", i, " 1"), fmt.Sprint("INCR own", i)}
 				if reply := c.Multi(lines...); reply != want {

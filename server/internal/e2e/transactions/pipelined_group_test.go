@@ -262,7 +262,7 @@ func TestPipelineGroupsChangeNoReply(t *testing.T) {
 	for i := range clusters {
 		clusters[i], _ = startProxied(t, layouts[0], [2]string{"from", "to"}, 100*nodetest.Timeout)
 	}
-	sixth := testenv.Often(25, 8)
+	sixth := testenv.Iterations(25, 8)
 	for seed := range 6 * sixth {
 		rng := rand.New(rand.NewPCG(uint64(seed), 0))
 		var clients [2]*nodetest.Client

@@ -86,7 +86,7 @@ func TestFloods(t *testing.T) {
 		var flood sync.WaitGroup
 		for g := range 2 {
 			flood.Go(func() {
-				for i := range testenv.Raced(15_000, 3000) {
+				for i := range testenv.ShortUnderRace(15_000, 3000) {
 					if log.Warn(text(i)); g == 0 && i == 1000 {
 						log.Warn("a node is down")
 					}

@@ -53,7 +53,7 @@ func TestFollow(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, uint64(minLevel)))
 			q := Query{After: Start, Level: levelNames[minLevel]}
 			runs, logged, seen := make([]int, 4), map[string]int{}, map[string]int{}
-			for range testenv.Raced(150, 40) {
+			for range testenv.ShortUnderRace(150, 40) {
 				i, count := 1+random.IntN(3), random.IntN(4)
 				switch n, dice := c.nodes[i], random.IntN(20); {
 				case dice == 0:

@@ -78,7 +78,7 @@ func TestBrokenConnections(t *testing.T) {
 		l.subscribe(t, Monitor, "", 1)
 	}
 	var want []string
-	for round := range testenv.Often(1800, 100) {
+	for round := range testenv.Iterations(1800, 100) {
 		channel := strconv.Itoa(round)
 		for _, l := range subscribers {
 			l.subscribe(t, Channel, channel, 1)

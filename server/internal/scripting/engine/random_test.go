@@ -136,7 +136,7 @@ func TestRandomScripts(t *testing.T) {
 	e := New(Options{})
 	seed := testenv.Seed(t)
 	failed := 0
-	for i := range testenv.Often(12000, 500) {
+	for i := range testenv.Iterations(12000, 500) {
 		w := &writer{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		source := w.script()
 		want, err := c.Do([]byte("EVAL"), []byte(source), []byte("0"))

@@ -232,7 +232,7 @@ func testWritesDuringScan(t *testing.T, largeFrom int) {
 	for i := range 300 {
 		w.do([]byte("SET"), fmt.Append(nil, "fill", i), bytes.Repeat([]byte("v"), i))
 	}
-	for round := range testenv.Often(60, 15) {
+	for round := range testenv.Iterations(60, 15) {
 		w.finish()
 		if diff := cmp.Diff(w.contents(w.from), w.contents(w.to)); diff != "" {
 			t.Fatalf("seed %d, round %d: the replica differs (-primary +replica):\n%s", seed, round, diff)

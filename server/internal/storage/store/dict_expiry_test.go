@@ -133,7 +133,7 @@ func (m *dictModel) compare() {
 
 // TestDictModel compares a Dict with a map under random changes and compaction.
 func TestDictModel(t *testing.T) {
-	rounds := testenv.Often(60, 10)
+	rounds := testenv.Iterations(60, 10)
 	m := newDictModel(t, testenv.Seed(t))
 	for range rounds {
 		for range 1000 {

@@ -99,7 +99,7 @@ func TestConcurrentFlood(t *testing.T) {
 	if testenv.Soak() {
 		limit, writes = 16<<20, 20_000
 	}
-	for _, p := range evicting[:testenv.Raced(len(evicting), 3)] {
+	for _, p := range evicting[:testenv.ShortUnderRace(len(evicting), 3)] {
 		sink := &replicaSink{replica: newKeyspace(Options{Hash: hash})}
 		f := &flood{ks: newKeyspace(Options{Hash: hash, Sink: sink}), limit: limit}
 		f.ks.SetEviction(p, 5)

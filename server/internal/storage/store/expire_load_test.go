@@ -63,7 +63,7 @@ func (l *expireLoad) tick(ms int64) {
 // TestExpiredKeysGoSoon checks that few expired keys linger, and that the scan cost is bounded, for various slot sizes.
 func TestExpiredKeysGoSoon(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
-	keys := testenv.Often(200_000, 50_000)
+	keys := testenv.Iterations(200_000, 50_000)
 	for _, l := range []*expireLoad{
 		{slots: Slots, looks: 20},
 		{slots: Slots, forever: 8, looks: 40},
@@ -174,7 +174,7 @@ func TestPassEndsWithTheLastExpiry(t *testing.T) {
 
 // TestNoExpiryIsForgotten checks that all keys eventually expire, although expiries change at random during passes.
 func TestNoExpiryIsForgotten(t *testing.T) {
-	rounds := testenv.Often(2000, 200)
+	rounds := testenv.Iterations(2000, 200)
 	seed := testenv.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 3))
 	ks := newKeyspace(Options{Hash: goodHash})

@@ -207,7 +207,7 @@ func TestListModel(t *testing.T) {
 			th.ListSize = size
 			ks.SetThresholds(th)
 			m := &listModel{t: t, ks: ks, r: ks.Ref(7, 0, []byte("list"))}
-			for range testenv.Often(12_000, 1200) {
+			for range testenv.Iterations(12_000, 1200) {
 				m.step(rnd)
 				if rnd.IntN(50) == 0 {
 					emptyPages(ks, 7, rnd)

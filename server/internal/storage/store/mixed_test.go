@@ -393,7 +393,7 @@ func TestMixedTypes(t *testing.T) {
 	m.rnd = rand.New(rand.NewPCG(testenv.Seed(t), 17))
 	m.ks = newKeyspace(Options{Hash: goodHash, Poison: true})
 	defer m.ks.Close()
-	for range testenv.Often(48, 12) {
+	for range testenv.Iterations(48, 12) {
 		for range mixedSteps {
 			m.step()
 			m.background()

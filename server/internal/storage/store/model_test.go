@@ -15,7 +15,7 @@ const (
 )
 
 func modelSize(t *testing.T) int {
-	n := testenv.Often(modelOps, modelOpsShort)
+	n := testenv.Iterations(modelOps, modelOpsShort)
 	return envInt(t, "RINGCACHE_MODEL_OPS", n)
 }
 

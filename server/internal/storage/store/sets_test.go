@@ -40,7 +40,7 @@ type setModel struct {
 // leaks.
 func TestSetsModel(t *testing.T) {
 	seed := testenv.Seed(t)
-	steps := testenv.Often(30_000, 4000)
+	steps := testenv.Iterations(30_000, 4000)
 	for i, th := range []Thresholds{
 		{SetIntset: 512, SetEntries: 128, SetValue: 64},
 		{SetIntset: 4, SetEntries: 6, SetValue: 8},

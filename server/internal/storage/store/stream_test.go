@@ -236,7 +236,7 @@ func (m *streamModel) compare(s *Stream, w *modelStream) {
 
 // TestStreamModel compares streams with a model under random changes and compaction.
 func TestStreamModel(t *testing.T) {
-	steps := testenv.Often(30_000, 6000)
+	steps := testenv.Iterations(30_000, 6000)
 	for seed := range testenv.Seeds(t, 3) {
 		ks := newKeyspace(Options{Hash: goodHash, Poison: true})
 		limits := *ks.Thresholds()

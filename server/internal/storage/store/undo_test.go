@@ -28,7 +28,7 @@ var undoSlots = []uint16{3, 3 + Shards, 4}
 func TestUndoLog(t *testing.T) {
 	const changes, audits = 60, 10
 	seed := testenv.Seed(t)
-	for round := range uint64(testenv.Often(120, 6)) {
+	for round := range uint64(testenv.Iterations(120, 6)) {
 		u := &undoer{t: t, rnd: rand.New(rand.NewPCG(seed, round)), ks: newKeyspace(Options{Hash: goodHash, Poison: true}), now: now}
 		if round%3 > 0 {
 			u.ks.SetThresholds(Thresholds{

@@ -50,7 +50,7 @@ func TestOracle(t *testing.T) {
 					c.KS.SetThresholds(th)
 				}
 			}
-			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Often(8000, 1000))
+			compare(t, s, addr, oracle.NewGen(seed, oracle.Options{Families: tc.families, CrossSlot: true}), rand.New(rand.NewPCG(seed, 1)), testenv.Iterations(8000, 1000))
 		})
 	}
 }

@@ -71,8 +71,8 @@ func (d *dataset) appendValue(b []byte, i uint64) []byte {
 
 // TTLs outlast the measurement, and vary as in production.
 const (
-	minLife = 6 * 3600  // seconds
-	maxLife = 48 * 3600 // seconds
+	minTTL = 6 * 3600  // seconds
+	maxTTL = 48 * 3600 // seconds
 )
 
 func (d *dataset) appendSet(b []byte, i uint64) []byte {
@@ -87,7 +87,7 @@ func (d *dataset) appendSet(b []byte, i uint64) []byte {
 	b = append(b, '\r', '\n')
 	if d.ttl {
 		b = append(b, "$2\r\nEX\r\n"...)
-		life := minLife + mix(i^d.seed)%(maxLife-minLife)
+		life := minTTL + mix(i^d.seed)%(maxTTL-minTTL)
 		b = appendBulkHead(b, len(strconv.FormatUint(life, 10)))
 		b = append(strconv.AppendUint(b, life, 10), '\r', '\n')
 	}
@@ -104,11 +104,11 @@ func appendBulkHead(b []byte, n int) []byte {
 }
 
 // isDeleted selects deletePercent of the keys, pseudo-randomly by seed.
-func (d *dataset) doomed(i uint64) bool { return mix(i+mix(d.seed))%100 < d.deletePercent }
+func (d *dataset) isDeleted(i uint64) bool { return mix(i+mix(d.seed))%100 < d.deletePercent }
 
 // deletionOrder returns a permutation of the key indexes, so that keys are not freed in allocation order. It maps j to
 // j*step mod keys, where step is coprime to keys and near its golden section.
-func (d *dataset) scattered() func(j uint64) uint64 {
+func (d *dataset) deletionOrder() func(j uint64) uint64 {
 	step := uint64(float64(d.keys)*0.6180339887) | 1
 	for gcd(step, d.keys) != 1 {
 		step += 2
@@ -151,7 +151,7 @@ func send(ctx context.Context, addr string, n uint64, want string, request func(
 	)
 	for range loadConns {
 		wg.Go(func() {
-			sent, err := sendShare(ctx, addr, &next, n, replies, len(want), request)
+			sent, err := sendWorker(ctx, addr, &next, n, replies, len(want), request)
 			total.Add(sent)
 			if err != nil {
 				cancel(err) // only the first cause is kept
@@ -163,7 +163,7 @@ func send(ctx context.Context, addr string, n uint64, want string, request func(
 }
 
 // sendWorker drives one connection. It claims loadDepth indexes at a time from next.
-func sendShare(ctx context.Context, addr string, next *atomic.Uint64, n uint64, replies []byte, replyLen int,
+func sendWorker(ctx context.Context, addr string, next *atomic.Uint64, n uint64, replies []byte, replyLen int,
 	request func([]byte, uint64) []byte,
 ) (sent int64, err error) {
 	var dialer net.Dialer
@@ -178,7 +178,7 @@ func sendShare(ctx context.Context, addr string, next *atomic.Uint64, n uint64, 
 		in      = make([]byte, len(replies))
 		waiting int
 	)
-	exchange := func() error {
+	roundTrip := func() error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func sendShare(ctx context.Context, addr string, next *atomic.Uint64, n uint64, 
 			return fmt.Errorf("after %d bytes of replies, %q: %w", m, firstLine(got[:m]), err)
 		}
 		if !bytes.Equal(got, want) {
-			return fmt.Errorf("the server answered %q, not %q", differing(got, want, replyLen), replies[:replyLen])
+			return fmt.Errorf("the server answered %q, not %q", firstMismatch(got, want, replyLen), replies[:replyLen])
 		}
 		sent += int64(waiting)
 		out, waiting = out[:0], 0
@@ -210,13 +210,13 @@ func sendShare(ctx context.Context, addr string, next *atomic.Uint64, n uint64, 
 				waiting++
 			}
 			if len(out) >= loadBytes {
-				if err := exchange(); err != nil {
+				if err := roundTrip(); err != nil {
 					return sent, err
 				}
 			}
 		}
 		if waiting > 0 {
-			if err := exchange(); err != nil {
+			if err := roundTrip(); err != nil {
 				return sent, err
 			}
 		}
@@ -224,7 +224,7 @@ func sendShare(ctx context.Context, addr string, next *atomic.Uint64, n uint64, 
 }
 
 // firstMismatch returns the first line of the first unexpected reply.
-func differing(got, want []byte, replyLen int) []byte {
+func firstMismatch(got, want []byte, replyLen int) []byte {
 	for at := 0; at < len(got); at += replyLen {
 		if !bytes.Equal(got[at:at+replyLen], want[at:at+replyLen]) {
 			return firstLine(got[at:])

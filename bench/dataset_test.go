@@ -32,7 +32,7 @@ func TestDataset(t *testing.T) {
 	const n = 100_000
 	gone := 0
 	for i := range uint64(n) {
-		if d.doomed(i) {
+		if d.isDeleted(i) {
 			gone++
 		}
 	}
@@ -42,9 +42,9 @@ func TestDataset(t *testing.T) {
 }
 
 // The deletion order is a permutation in which consecutive keys are far from each other.
-func TestScattered(t *testing.T) {
+func TestDeletionOrder(t *testing.T) {
 	for _, n := range []uint64{1, 2, 3, 10, 1000, 6180, 10_007} {
-		at := (&dataset{keys: n}).scattered()
+		at := (&dataset{keys: n}).deletionOrder()
 		seen, near := make([]bool, n), 0
 		for j := range n {
 			i := at(j)
@@ -77,13 +77,13 @@ func TestSend(t *testing.T) {
 	for _, i := range []uint64{0, 9_999} {
 		key := string(d.appendKey(nil, i))
 		got, err := c.Pipeline(ctx, []string{"GET", key}, []string{"TTL", key})
-		if err != nil || got[0].Str != string(d.appendValue(nil, i)) || got[1].Int < minLife-60 || got[1].Int > maxLife {
+		if err != nil || got[0].Str != string(d.appendValue(nil, i)) || got[1].Int < minTTL-60 || got[1].Int > maxTTL {
 			t.Errorf("%s: %+v, %v", key, got, err)
 		}
 	}
-	order := d.scattered()
+	order := d.deletionOrder()
 	gone, err := send(ctx, server, d.keys, ":1\r\n", func(b []byte, j uint64) []byte {
-		if i := order(j); d.doomed(i) {
+		if i := order(j); d.isDeleted(i) {
 			return d.appendDel(b, i)
 		}
 		return b

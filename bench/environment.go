@@ -10,7 +10,7 @@ import (
 )
 
 // environment describes the machine and the program versions behind a report.
-type facts struct {
+type environment struct {
 	processors int
 	processor  string // CPU model
 	memoryMB   int64
@@ -19,8 +19,8 @@ type facts struct {
 }
 
 // detectEnvironment inspects the machine and the programs. Anything undetectable is reported as unknown.
-func (l launcher) gatherFacts(ctx context.Context, subjects []string) facts {
-	f := facts{processors: runtime.NumCPU(), processor: "unknown", kernel: runtime.GOOS}
+func (l launcher) detectEnvironment(ctx context.Context, subjects []string) environment {
+	f := environment{processors: runtime.NumCPU(), processor: "unknown", kernel: runtime.GOOS}
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		f.processor = field(string(text), "model name")
 	}

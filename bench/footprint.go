@@ -9,9 +9,9 @@ import (
 type footprint struct {
 	subject string
 	keys    int64
-	loaded  loaded
-	reduced reduced // after deletion; zero without -delete
-	fresh   loaded  // a fresh process with only the remaining keys
+	loaded  fillResult
+	reduced deleteResult // after deletion; zero without -delete
+	fresh   fillResult   // a fresh process with only the remaining keys
 }
 
 // overhead returns the resident bytes per key, excluding the key and value themselves.
@@ -20,7 +20,7 @@ func (f *footprint) overhead(d *dataset) float64 {
 }
 
 // reportedOverhead is like overhead, but based on used_memory.
-func (f *footprint) counted(d *dataset) float64 {
+func (f *footprint) reportedOverhead(d *dataset) float64 {
 	return float64(f.loaded.used)/float64(f.loaded.keys) - float64(d.keyLen+d.valueLen)
 }
 
@@ -48,7 +48,7 @@ func printFootprints(w io.Writer, d *dataset, all []footprint) {
 	for i := range all {
 		f := &all[i]
 		fmt.Fprintf(w, "| %s | %d | %.1f | %.1f | %.1f | %.1f | %.0f | %.2f | %v |\n", f.subject, f.keys, mb(f.loaded.resident.bytes),
-			mb(f.loaded.empty.bytes), f.overhead(d), f.counted(d), f.loaded.rate(), f.loaded.cpuMicro(), f.loaded.resident)
+			mb(f.loaded.empty.bytes), f.overhead(d), f.reportedOverhead(d), f.loaded.rate(), f.loaded.cpuMicro(), f.loaded.resident)
 	}
 	if d.deletePercent == 0 {
 		return
@@ -59,6 +59,6 @@ func printFootprints(w io.Writer, d *dataset, all []footprint) {
 	for i := range all {
 		f := &all[i]
 		fmt.Fprintf(w, "| %s | %d | %.1f | %.1f | %.2f | %s | %v |\n", f.subject, f.reduced.keys, mb(f.reduced.resident.bytes),
-			mb(f.fresh.resident.bytes), f.ratio(), digits(f.growthRatio(), 2), f.reduced.resident)
+			mb(f.fresh.resident.bytes), f.ratio(), formatCell(f.growthRatio(), 2), f.reduced.resident)
 	}
 }

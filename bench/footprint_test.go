@@ -10,15 +10,15 @@ func TestFootprint(t *testing.T) {
 	d := dataset{keyLen: 17, valueLen: 32, deletePercent: 90}
 	f := footprint{
 		subject: "a", keys: 1000,
-		loaded: loaded{
-			keys: 1000, empty: settled{bytes: 10_000}, resident: settled{bytes: 80_000, took: 7 * time.Second, steady: true},
+		loaded: fillResult{
+			keys: 1000, empty: settledRSS{bytes: 10_000}, resident: settledRSS{bytes: 80_000, took: 7 * time.Second, steady: true},
 			used: 59_000, took: time.Second, micros: 1500,
 		},
-		reduced: reduced{keys: 100, resident: settled{bytes: 40_000, took: time.Minute}},
-		fresh:   loaded{keys: 100, empty: settled{bytes: 10_000}, resident: settled{bytes: 20_000}},
+		reduced: deleteResult{keys: 100, resident: settledRSS{bytes: 40_000, took: time.Minute}},
+		fresh:   fillResult{keys: 100, empty: settledRSS{bytes: 10_000}, resident: settledRSS{bytes: 20_000}},
 	}
 	for name, v := range map[string]struct{ got, want float64 }{
-		"overhead": {f.overhead(&d), 21}, "counted": {f.counted(&d), 10},
+		"overhead": {f.overhead(&d), 21}, "counted": {f.reportedOverhead(&d), 10},
 		"ratio": {f.ratio(), 2}, "growth ratio": {f.growthRatio(), 3},
 	} {
 		if v.got != v.want {
@@ -37,7 +37,7 @@ func TestFootprint(t *testing.T) {
 }
 
 func TestSteadiness(t *testing.T) {
-	var s steadiness
+	var s sampleWindow
 	const level = 1 << 30
 	for i := range 3 * settleSamples {
 		if s.add(level + int64(i)*level/settleShare/10) {

@@ -35,14 +35,14 @@ func parseIdle(args []string, stderr io.Writer) (*idleOptions, error) {
 		return nil, fmt.Errorf("-rounds and -span are over 0 (%w)", errUsage)
 	}
 	var err error
-	if o.subjects, err = singles(*subjects); err != nil {
+	if o.subjects, err = parseSingleProcess(*subjects); err != nil {
 		return nil, err
 	}
-	o.nodes, err = counts("nodes", *nodes)
+	o.nodes, err = parseCounts("nodes", *nodes)
 	return &o, err
 }
 
-type idlers struct {
+type idleCase struct {
 	nodes   int
 	subject string
 }
@@ -57,12 +57,12 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	runs := make(map[idlers][]float64)
-	var rows []idlers
+	runs := make(map[idleCase][]float64)
+	var rows []idleCase
 	for round := 0; round < o.rounds && err == nil; round++ {
 		for _, nodes := range o.nodes {
 			for _, name := range o.subjects {
-				k := idlers{nodes, name}
+				k := idleCase{nodes, name}
 				var percent float64
 				if percent, err = o.measureIdle(ctx, dir, k); errors.Is(err, errMissing) {
 					fmt.Fprintln(stderr, "bench: left out:", err)
@@ -90,13 +90,13 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 	fmt.Fprintf(stdout, "CPU time of nodes without keys and clients, over %v; %s\n\n", o.span, roundsOf(runs))
 	fmt.Fprintln(stdout, "| nodes | subject | % of a processor, all together |\n|---|---|---|")
 	for _, k := range rows {
-		fmt.Fprintf(stdout, "| %d | %s | %s |\n", k.nodes, k.subject, digits(median(runs[k]), 2))
+		fmt.Fprintf(stdout, "| %d | %s | %s |\n", k.nodes, k.subject, formatCell(median(runs[k]), 2))
 	}
 	return err
 }
 
 // measureIdle starts nodes and returns their total idle CPU use, in percent of one core.
-func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (float64, error) {
+func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idleCase) (float64, error) {
 	s, err := o.newSubject(dir, k.subject)
 	if err != nil {
 		return 0, err
@@ -114,7 +114,7 @@ func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (fl
 			return 0, err
 		}
 	}
-	if err := rest(ctx, o.span); err != nil { // let startup work finish
+	if err := sleep(ctx, o.span); err != nil { // let startup work finish
 		return 0, err
 	}
 	before, err := s.cpuMicros()
@@ -122,7 +122,7 @@ func (o *idleOptions) measureIdle(ctx context.Context, dir string, k idlers) (fl
 		return 0, err
 	}
 	began := time.Now()
-	if err := rest(ctx, o.span); err != nil {
+	if err := sleep(ctx, o.span); err != nil {
 		return 0, err
 	}
 	took := time.Since(began)

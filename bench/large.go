@@ -43,10 +43,10 @@ func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 		return nil, fmt.Errorf("-rounds, -keys, -rate, -clients and -span are over 0 (%w)", errUsage)
 	}
 	var err error
-	if o.subjects, err = ourOrRedis(*subjects); err != nil {
+	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
 		return nil, err
 	}
-	if o.megabytes, err = counts("mb", *megabytes); err != nil {
+	if o.megabytes, err = parseCounts("mb", *megabytes); err != nil {
 		return nil, err
 	}
 	for _, n := range o.megabytes {
@@ -58,7 +58,7 @@ func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 }
 
 // largeCase identifies a row of `bench large`.
-type way struct {
+type largeCase struct {
 	megabytes int
 	subject   string
 	through   string // throughPrimary or throughOther
@@ -66,20 +66,20 @@ type way struct {
 
 // The nodes that a client may send a large value to.
 const (
-	throughOwner = "the owner"
-	throughOther = "another node" // neither primary nor replica
+	throughPrimary = "the owner"
+	throughOther   = "another node" // neither primary nor replica
 )
 
 // largeResult is the result of one largeCase. Failed measurements are NaN.
-type carried struct {
-	set, get carriage
+type largeResult struct {
+	set, get transferResult
 	before   float64 // baseline p99 of the background load, in ms
 	failed   int     // large requests
 	errors   uint64  // background errors; an aborted load counts as one
 }
 
 // transferResult is the result of a large SET or GET.
-type carriage struct {
+type transferResult struct {
 	seconds  float64   // median duration
 	p99Milli float64   // of the background load
 	peaks    []float64 // peak RSS growth in MB, in the order of nodesByRole
@@ -95,11 +95,11 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	runs := make(map[way][]*carried)
-	var rows []way
+	runs := make(map[largeCase][]*largeResult)
+	var rows []largeCase
 	for round := 0; round < o.rounds && err == nil; round++ {
-		for _, k := range o.ways() {
-			var r *carried
+		for _, k := range o.cases() {
+			var r *largeResult
 			if r, err = measureLarge(ctx, o, dir, k, stderr); errors.Is(err, errMissing) {
 				fmt.Fprintln(stderr, "bench: left out:", err)
 				err = nil
@@ -114,7 +114,7 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 			}
 			runs[k] = append(runs[k], r)
 			fmt.Fprintf(stderr, "round %d  %-20s %4d MB through %-12s  SET %s ms, GET %s ms\n", round+1, k.subject, k.megabytes, k.through,
-				digits(r.set.seconds*1000, 2), digits(r.get.seconds*1000, 2))
+				formatCell(r.set.seconds*1000, 2), formatCell(r.get.seconds*1000, 2))
 		}
 	}
 	if len(rows) > 0 {
@@ -123,12 +123,12 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 	return err
 }
 
-func (o *largeOptions) ways() (all []way) {
+func (o *largeOptions) cases() (all []largeCase) {
 	for _, megabytes := range o.megabytes {
 		for _, name := range o.subjects {
-			all = append(all, way{megabytes, name, throughOwner})
+			all = append(all, largeCase{megabytes, name, throughPrimary})
 			if !single(name) {
-				all = append(all, way{megabytes, name, throughOther})
+				all = append(all, largeCase{megabytes, name, throughOther})
 			}
 		}
 	}
@@ -136,7 +136,7 @@ func (o *largeOptions) ways() (all []way) {
 }
 
 // write prints one row per case. Ratios are relative to the first subject in the same round.
-func (o *largeOptions) write(w io.Writer, rows []way, runs map[way][]*carried) {
+func (o *largeOptions) write(w io.Writer, rows []largeCase, runs map[largeCase][]*largeResult) {
 	fmt.Fprintf(w, "Large values, each through a node that has just started. Meanwhile %d other clients at all nodes send %.0f requests/s, half GET and half SET; their\n"+
 		"latency counts from when a request was due. Memory is the most that each node took over what it had before the value came. These are\n"+
 		"%s; memory is the most of all, and failures are those of all. Ratios are to %s in the same round.\n\n",
@@ -144,23 +144,23 @@ func (o *largeOptions) write(w io.Writer, rows []way, runs map[way][]*carried) {
 	fmt.Fprintln(w, "| MB | subject | through | SET ms | ratio | GET ms | ratio | others' p99 ms before, SET, GET | MB in a SET: owner, copy, others | MB in a GET | failed | others' errors |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, k := range rows {
-		base := runs[way{k.megabytes, o.subjects[0], throughOwner}]
-		values := func(f func(*carried) float64) (v []float64) {
+		base := runs[largeCase{k.megabytes, o.subjects[0], throughPrimary}]
+		values := func(f func(*largeResult) float64) (v []float64) {
 			for _, r := range runs[k] {
 				v = append(v, f(r))
 			}
 			return v
 		}
-		ratio := func(f func(*carried) float64) string {
+		ratio := func(f func(*largeResult) float64) string {
 			var v []float64
 			for i, r := range runs[k] {
 				if i < len(base) {
 					v = append(v, f(r)/f(base[i]))
 				}
 			}
-			return digits(median(v), 2)
+			return formatCell(median(v), 2)
 		}
-		set, get := func(r *carried) float64 { return r.set.seconds * 1000 }, func(r *carried) float64 { return r.get.seconds * 1000 }
+		set, get := func(r *largeResult) float64 { return r.set.seconds * 1000 }, func(r *largeResult) float64 { return r.get.seconds * 1000 }
 		failed, errs := 0, uint64(0)
 		var inSet, inGet [][]float64
 		for _, r := range runs[k] {
@@ -168,21 +168,21 @@ func (o *largeOptions) write(w io.Writer, rows []way, runs map[way][]*carried) {
 			inSet, inGet = append(inSet, r.set.peaks), append(inGet, r.get.peaks)
 		}
 		fmt.Fprintf(w, "| %d | %s | %s | %s | %s | %s | %s | %s, %s, %s | %s | %s | %d | %d |\n", k.megabytes, k.subject, k.through,
-			digits(median(values(set)), 2), ratio(set), digits(median(values(get)), 2), ratio(get),
-			digits(median(values(func(r *carried) float64 { return r.before })), 2), digits(median(values(func(r *carried) float64 { return r.set.p99Milli })), 2),
-			digits(median(values(func(r *carried) float64 { return r.get.p99Milli })), 2), most(inSet), most(inGet), failed, errs)
+			formatCell(median(values(set)), 2), ratio(set), formatCell(median(values(get)), 2), ratio(get),
+			formatCell(median(values(func(r *largeResult) float64 { return r.before })), 2), formatCell(median(values(func(r *largeResult) float64 { return r.set.p99Milli })), 2),
+			formatCell(median(values(func(r *largeResult) float64 { return r.get.p99Milli })), 2), columnMaxima(inSet), columnMaxima(inGet), failed, errs)
 	}
 }
 
 // columnMaxima formats the maximum of each column as a comma-separated list.
-func most(rows [][]float64) string {
+func columnMaxima(rows [][]float64) string {
 	var cells []string
 	for i := range rows[0] {
 		high := math.Inf(-1)
 		for _, row := range rows {
 			high = max(high, row[i])
 		}
-		cells = append(cells, digits(high, 0))
+		cells = append(cells, formatCell(high, 0))
 	}
 	return strings.Join(cells, ", ")
 }

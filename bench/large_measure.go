@@ -26,7 +26,7 @@ const (
 
 // measureLarge starts a subject, and writes and reads a large value under background load. Failed requests are logged
 // and counted. It returns an error only if the run cannot continue.
-func measureLarge(ctx context.Context, o *largeOptions, dir string, k way, progress io.Writer) (*carried, error) {
+func measureLarge(ctx context.Context, o *largeOptions, dir string, k largeCase, progress io.Writer) (*largeResult, error) {
 	s, err := o.startSubject(ctx, dir, k.subject, o.threads)
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func measureLarge(ctx context.Context, o *largeOptions, dir string, k way, progr
 	if err := s.fillAll(ctx, d); err != nil {
 		return nil, err
 	}
-	nodes, err := s.roles(ctx, largeKey)
+	nodes, err := s.nodesByRole(ctx, largeKey)
 	if err != nil {
 		return nil, err
 	}
@@ -44,20 +44,20 @@ func measureLarge(ctx context.Context, o *largeOptions, dir string, k way, progr
 	if k.through == throughOther {
 		to = nodes[len(nodes)-1]
 	}
-	t := s.everywhere(d, o.conns, 50)
+	t := s.trafficToAllNodes(d, o.conns, 50)
 	t.Rate = o.rate
 	l, err := load.Start(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	r := newCarried(len(nodes))
-	windows, err := r.carry(ctx, o, s, l, nodes, to, k.megabytes)
+	r := newLargeResult(len(nodes))
+	windows, err := r.measure(ctx, o, s, l, nodes, to, k.megabytes)
 	stopped := l.Stop()
 	if stopped != nil {
 		fmt.Fprintf(progress, "bench: %s, other clients: %v\n", k.subject, stopped)
 	}
-	r.count(windows, stopped)
-	if err = errors.Join(err, s.lives()); ctx.Err() != nil {
+	r.recordBackground(windows, stopped)
+	if err = errors.Join(err, s.checkAlive()); ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
@@ -67,23 +67,23 @@ func measureLarge(ctx context.Context, o *largeOptions, dir string, k way, progr
 	return r, nil
 }
 
-func newCarried(nodes int) *carried {
-	none := func() carriage {
-		return carriage{seconds: math.NaN(), p99Milli: math.NaN(), peaks: slices.Repeat([]float64{math.NaN()}, nodes)}
+func newLargeResult(nodes int) *largeResult {
+	none := func() transferResult {
+		return transferResult{seconds: math.NaN(), p99Milli: math.NaN(), peaks: slices.Repeat([]float64{math.NaN()}, nodes)}
 	}
-	return &carried{set: none(), get: none(), before: math.NaN()}
+	return &largeResult{set: none(), get: none(), before: math.NaN()}
 }
 
 // largeWindows holds the background load's latencies for each phase.
-type carriedWindows struct{ before, set, get []*load.Window }
+type largeWindows struct{ before, set, get []*load.Window }
 
 // measure runs SET and GET once each for their peak memory, then repeats each for o.span to time it.
-func (r *carried) carry(ctx context.Context, o *largeOptions, s *subject, l *load.Load, nodes []int, to, megabytes int) (w carriedWindows, err error) {
-	if err := rest(ctx, warmSpan); err != nil {
+func (r *largeResult) measure(ctx context.Context, o *largeOptions, s *subject, l *load.Load, nodes []int, to, megabytes int) (w largeWindows, err error) {
+	if err := sleep(ctx, warmup); err != nil {
 		return w, err
 	}
 	l.Cut()
-	if err := rest(ctx, o.span); err != nil {
+	if err := sleep(ctx, o.span); err != nil {
 		return w, err
 	}
 	w.before = append(w.before, l.Cut())
@@ -98,13 +98,13 @@ func (r *carried) carry(ctx context.Context, o *largeOptions, s *subject, l *loa
 	}
 	steps := []struct {
 		do      func() error
-		to      *carriage
+		to      *transferResult
 		windows *[]*load.Window
 		took    []float64 // seconds
 	}{{do: c.set, to: &r.set, windows: &w.set}, {do: c.get, to: &r.get, windows: &w.get}}
 	for i := range steps {
 		step := &steps[i]
-		if err := s.forgetPeaks(); err != nil {
+		if err := s.resetPeaks(); err != nil {
 			return w, err
 		}
 		l.Cut()
@@ -149,7 +149,7 @@ func repeat(do func() error, seconds float64) (took []float64, err error) {
 }
 
 // recordBackground records the background load's p99 and errors. If that load failed, its latencies stay unknown.
-func (r *carried) count(w carriedWindows, failed error) {
+func (r *largeResult) recordBackground(w largeWindows, failed error) {
 	if failed != nil {
 		r.errors++
 		return
@@ -171,7 +171,7 @@ func (r *carried) count(w carriedWindows, failed error) {
 }
 
 // nodesByRole returns the indexes of all nodes: first the primary of key, then its replicas, then the rest.
-func (s *subject) roles(ctx context.Context, key string) ([]int, error) {
+func (s *subject) nodesByRole(ctx context.Context, key string) ([]int, error) {
 	if len(s.ports) == 1 {
 		return []int{0}, nil
 	}
@@ -243,17 +243,17 @@ func (c *largeConn) set() error {
 	}
 	for range c.times {
 		if _, err := c.nc.Write(c.chunk); err != nil {
-			return errors.Join(fmt.Errorf("SET: %w", err), c.refusal())
+			return errors.Join(fmt.Errorf("SET: %w", err), c.errorReply())
 		}
 	}
 	if _, err := c.nc.Write([]byte("\r\n")); err != nil {
-		return errors.Join(fmt.Errorf("SET: %w", err), c.refusal())
+		return errors.Join(fmt.Errorf("SET: %w", err), c.errorReply())
 	}
 	return c.expect("SET", "+OK\r\n")
 }
 
 // errorReply returns the error, if any, that the server sent before closing the connection.
-func (c *largeConn) refusal() error {
+func (c *largeConn) errorReply() error {
 	if line, err := c.rd.ReadSlice('\n'); err == nil {
 		return fmt.Errorf("the server answered %q", firstLine(line))
 	}

@@ -49,15 +49,15 @@ func TestLargeFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good := func(seconds float64) *carried {
-		c := carriage{seconds, 2, []float64{150}}
-		return &carried{set: c, get: c, before: 1}
+	good := func(seconds float64) *largeResult {
+		c := transferResult{seconds, 2, []float64{150}}
+		return &largeResult{set: c, get: c, before: 1}
 	}
-	refused := newCarried(1)
+	refused := newLargeResult(1)
 	refused.failed, refused.before = 1, 1
-	redis, node := way{100, subjectRedis, throughOwner}, way{100, subjectNode, throughOwner}
+	redis, node := largeCase{100, subjectRedis, throughPrimary}, largeCase{100, subjectNode, throughPrimary}
 	var out strings.Builder
-	o.write(&out, []way{redis, node}, map[way][]*carried{redis: {good(1), good(2)}, node: {good(3), refused}})
+	o.write(&out, []largeCase{redis, node}, map[largeCase][]*largeResult{redis: {good(1), good(2)}, node: {good(3), refused}})
 	rows := cells(t, out.String(), largeHead)
 	for i, want := range []string{
 		"100 | redis-server | the owner | 1500.00 | 1.00 | 1500.00 | 1.00 | 1.00, 2.00, 2.00 | 150 | 150 | 0 | 0",
@@ -70,9 +70,9 @@ func TestLargeFails(t *testing.T) {
 }
 
 // A background load that times out counts as one error, and has no latency.
-func TestLargeLeavesOthersWaiting(t *testing.T) {
-	r := newCarried(1)
-	r.count(carriedWindows{set: []*load.Window{{}}}, os.ErrDeadlineExceeded)
+func TestLargeBackgroundLoadFails(t *testing.T) {
+	r := newLargeResult(1)
+	r.recordBackground(largeWindows{set: []*load.Window{{}}}, os.ErrDeadlineExceeded)
 	if r.errors != 1 || r.failed != 0 || !math.IsNaN(r.set.p99Milli) {
 		t.Errorf("%+v", r)
 	}

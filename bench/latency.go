@@ -47,7 +47,7 @@ func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 		to         *[]int
 	}{{"rate", *rates, &o.rates}, {"clients", *clients, &o.clients}, {"size", *sizes, &o.sizes}} {
 		var err error
-		if *list.to, err = counts(list.name, list.text); err != nil {
+		if *list.to, err = parseCounts(list.name, list.text); err != nil {
 			return nil, err
 		}
 	}
@@ -55,23 +55,23 @@ func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 }
 
 // latencyResult is the result of a fixed-rate load. Values are NaN if there were no replies.
-type offered struct {
+type latencyResult struct {
 	rps                                     float64 // replies per second
 	p50Milli, p99Milli, p999Milli, maxMilli float64 // measured from each request's scheduled time
 	cpuMicro                                float64 // CPU time per reply, over all processes
 }
 
-const warmSpan = 500 * time.Millisecond
+const warmup = 500 * time.Millisecond
 
 // measureLatency sends requests at a fixed rate, and measures for span after a warm-up.
-func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time.Duration) (r offered, err error) {
+func (s *subject) measureLatency(ctx context.Context, t load.Options, rate int, span time.Duration) (r latencyResult, err error) {
 	t.Rate = float64(rate)
 	l, err := load.Start(ctx, t)
 	if err != nil {
 		return r, err
 	}
 	w, err := func() (*load.Window, error) {
-		if err := rest(ctx, warmSpan); err != nil {
+		if err := sleep(ctx, warmup); err != nil {
 			return nil, err
 		}
 		l.Cut()
@@ -80,7 +80,7 @@ func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time
 			return nil, err
 		}
 		began := time.Now()
-		if err := rest(ctx, span); err != nil {
+		if err := sleep(ctx, span); err != nil {
 			return nil, err
 		}
 		w, took := l.Cut(), time.Since(began)
@@ -98,50 +98,50 @@ func (s *subject) offer(ctx context.Context, t load.Options, rate int, span time
 		return r, err
 	}
 	if w.Errors > 0 {
-		return r, fmt.Errorf("%d requests failed: %s", w.Errors, w.First)
+		return r, fmt.Errorf("%d requests failed: %s", w.Errors, w.FirstError)
 	}
 	r.p50Milli, r.p99Milli, r.p999Milli, r.maxMilli = w.Milli(50), w.Milli(99), w.Milli(99.9), w.Milli(100)
 	return r, nil
 }
 
 // medians returns the median of each metric, but the maximum of maxMilli.
-func medians(runs []offered) (m offered) {
-	values := func(f func(*offered) float64) (v []float64) {
+func medians(runs []latencyResult) (m latencyResult) {
+	values := func(f func(*latencyResult) float64) (v []float64) {
 		for i := range runs {
 			v = append(v, f(&runs[i]))
 		}
 		return v
 	}
-	return offered{
-		rps:       median(values(func(r *offered) float64 { return r.rps })),
-		p50Milli:  median(values(func(r *offered) float64 { return r.p50Milli })),
-		p99Milli:  median(values(func(r *offered) float64 { return r.p99Milli })),
-		p999Milli: median(values(func(r *offered) float64 { return r.p999Milli })),
-		maxMilli:  slices.Max(values(func(r *offered) float64 { return r.maxMilli })),
-		cpuMicro:  median(values(func(r *offered) float64 { return r.cpuMicro })),
+	return latencyResult{
+		rps:       median(values(func(r *latencyResult) float64 { return r.rps })),
+		p50Milli:  median(values(func(r *latencyResult) float64 { return r.p50Milli })),
+		p99Milli:  median(values(func(r *latencyResult) float64 { return r.p99Milli })),
+		p999Milli: median(values(func(r *latencyResult) float64 { return r.p999Milli })),
+		maxMilli:  slices.Max(values(func(r *latencyResult) float64 { return r.maxMilli })),
+		cpuMicro:  median(values(func(r *latencyResult) float64 { return r.cpuMicro })),
 	}
 }
 
 // String formats the result as table cells.
-func (r offered) String() string {
+func (r latencyResult) String() string {
 	return strings.Join([]string{
-		digits(r.rps, 0), digits(r.p50Milli, 2), digits(r.p99Milli, 2), digits(r.p999Milli, 2), digits(r.maxMilli, 2), digits(r.cpuMicro, 2),
+		formatCell(r.rps, 0), formatCell(r.p50Milli, 2), formatCell(r.p99Milli, 2), formatCell(r.p999Milli, 2), formatCell(r.maxMilli, 2), formatCell(r.cpuMicro, 2),
 	}, " | ") + " |"
 }
 
-const offeredHead = "answered/s | p50 ms | p99 ms | p99.9 ms | max ms | CPU us/request |"
+const latencyHeader = "answered/s | p50 ms | p99 ms | p99.9 ms | max ms | CPU us/request |"
 
-const offeredNote = "latency counts from when a request was due; max is that of all rounds"
+const latencyCaption = "latency counts from when a request was due; max is that of all rounds"
 
 // latencyCase identifies a row of `bench latency`.
-type offer struct {
+type latencyCase struct {
 	rate, size, clients int
 	subject             string
 }
 
-type offers struct {
-	rows []offer
-	runs map[offer][]offered
+type latencyTable struct {
+	rows []latencyCase
+	runs map[latencyCase][]latencyResult
 }
 
 // runLatency applies the same loads to each subject, in interleaved rounds.
@@ -154,10 +154,10 @@ func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	all := offers{runs: make(map[offer][]offered)}
+	all := latencyTable{runs: make(map[latencyCase][]latencyResult)}
 	var missing []string
 	for round := 0; round < o.rounds && err == nil; round++ {
-		missing, err = o.visit(ctx, dir, func(s *subject) error { return o.offerAll(ctx, s, &all, round+1, stderr) })
+		missing, err = o.forEachSubject(ctx, dir, func(s *subject) error { return o.measureAll(ctx, s, &all, round+1, stderr) })
 	}
 	for _, m := range missing {
 		fmt.Fprintf(stdout, "left out: %s\n", m)
@@ -172,7 +172,7 @@ func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer
 }
 
 // measureAll runs every case once against s.
-func (o *latencyOptions) offerAll(ctx context.Context, s *subject, all *offers, round int, progress io.Writer) error {
+func (o *latencyOptions) measureAll(ctx context.Context, s *subject, all *latencyTable, round int, progress io.Writer) error {
 	for _, size := range o.sizes {
 		d := o.dataset(size)
 		if err := s.fillAll(ctx, d); err != nil {
@@ -184,11 +184,11 @@ func (o *latencyOptions) offerAll(ctx context.Context, s *subject, all *offers, 
 				return err
 			}
 			for _, rate := range o.rates {
-				r, err := s.offer(ctx, t, rate, o.span)
+				r, err := s.measureLatency(ctx, t, rate, o.span)
 				if err != nil {
 					return err
 				}
-				k := offer{rate, size, clients, s.name}
+				k := latencyCase{rate, size, clients, s.name}
 				if all.runs[k] == nil {
 					all.rows = append(all.rows, k)
 				}
@@ -201,12 +201,12 @@ func (o *latencyOptions) offerAll(ctx context.Context, s *subject, all *offers, 
 	return nil
 }
 
-func (all *offers) write(w io.Writer, o *latencyOptions) {
+func (all *latencyTable) write(w io.Writer, o *latencyOptions) {
 	fmt.Fprintf(w, "%d%% SET and %d%% GET of up to %d keys, at a fixed rate for %v; %s; %s\n\n",
-		o.setPercent, 100-o.setPercent, o.keys, o.span, roundsOf(all.runs), offeredNote)
-	fmt.Fprintln(w, "| offered/s | bytes | clients | subject |", offeredHead)
+		o.setPercent, 100-o.setPercent, o.keys, o.span, roundsOf(all.runs), latencyCaption)
+	fmt.Fprintln(w, "| offered/s | bytes | clients | subject |", latencyHeader)
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|")
-	slices.SortStableFunc(all.rows, func(a, b offer) int {
+	slices.SortStableFunc(all.rows, func(a, b latencyCase) int {
 		return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.clients, b.clients), cmp.Compare(a.rate, b.rate))
 	})
 	for _, k := range all.rows {

@@ -28,14 +28,14 @@ func TestParseLatency(t *testing.T) {
 }
 
 func TestMedians(t *testing.T) {
-	m := medians([]offered{{1, 2, 3, 4, 5, 6}, {9, 9, 9, 9, 9, 9}, {2, 3, 4, 5, 6, 7}})
-	if want := (offered{2, 3, 4, 5, 9, 7}); m != want { // maxMilli is a maximum, not a median
+	m := medians([]latencyResult{{1, 2, 3, 4, 5, 6}, {9, 9, 9, 9, 9, 9}, {2, 3, 4, 5, 6, 7}})
+	if want := (latencyResult{2, 3, 4, 5, 9, 7}); m != want { // maxMilli is a maximum, not a median
 		t.Errorf("%+v, want %+v", m, want)
 	}
 }
 
 // A stall that outlasts the window counts in full for the requests due within the window.
-func TestOfferToStalled(t *testing.T) {
+func TestLatencyOfStalledServer(t *testing.T) {
 	testenv.SoakOnly(t, "it asserts on latencies; package load tests the same by counts")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -49,7 +49,7 @@ func TestOfferToStalled(t *testing.T) {
 			return
 		}
 		defer nc.Close()
-		rd, standing := bufio.NewReader(nc), time.After(warmSpan+span/2)
+		rd, standing := bufio.NewReader(nc), time.After(warmup+span/2)
 		for {
 			if _, err := rd.ReadString('\n'); err != nil {
 				return
@@ -64,7 +64,7 @@ func TestOfferToStalled(t *testing.T) {
 			}
 		}
 	}()
-	r, err := new(subject).offer(t.Context(), load.Options{
+	r, err := new(subject).measureLatency(t.Context(), load.Options{
 		Addrs: []string{ln.Addr().String()}, Conns: 1,
 		Request: func(b []byte, _ uint64) []byte { return append(b, "PING\r\n"...) },
 	}, 1000, span)
@@ -76,10 +76,10 @@ func TestOfferToStalled(t *testing.T) {
 // Unknown values must not appear as numbers or satisfy a target.
 func TestUnknownFigures(t *testing.T) {
 	nan := math.NaN()
-	if got := (offered{rps: 0, p50Milli: nan, p99Milli: nan, p999Milli: nan, maxMilli: math.Inf(1), cpuMicro: nan}).String(); got != "0 | - | - | - | - | - |" {
+	if got := (latencyResult{rps: 0, p50Milli: nan, p99Milli: nan, p999Milli: nan, maxMilli: math.Inf(1), cpuMicro: nan}).String(); got != "0 | - | - | - | - | - |" {
 		t.Error(got)
 	}
-	if got := medians([]offered{{cpuMicro: 1}, {cpuMicro: nan}, {cpuMicro: 2}}).cpuMicro; !math.IsNaN(got) {
+	if got := medians([]latencyResult{{cpuMicro: 1}, {cpuMicro: nan}, {cpuMicro: 2}}).cpuMicro; !math.IsNaN(got) {
 		t.Errorf("the median of 1, 2 and an unknown figure is %v", got)
 	}
 	var v verdict
@@ -116,7 +116,7 @@ func TestLatency(t *testing.T) {
 	if err := runLatency(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	rows := cells(t, out.String(), offeredHead)
+	rows := cells(t, out.String(), latencyHeader)
 	if len(rows) != 2 {
 		t.Errorf("%d rows in\n%s", len(rows), out.String())
 	}
@@ -153,7 +153,7 @@ func TestScaling(t *testing.T) {
 	if rows := cells(t, out.String(), "requests/s ratio | CPU ratio |"); len(rows) != 4 {
 		t.Errorf("%d rows in\n%s", len(rows), out.String())
 	}
-	if rows := cells(t, out.String(), offeredHead); len(rows) != 2 {
+	if rows := cells(t, out.String(), latencyHeader); len(rows) != 2 {
 		t.Errorf("%d rows in\n%s", len(rows), out.String())
 	}
 }

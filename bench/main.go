@@ -114,7 +114,7 @@ func parseFlags(fs *flag.FlagSet, args []string) error {
 }
 
 // parseCounts parses a comma-separated list of positive integers.
-func counts(flagName, text string) ([]int, error) {
+func parseCounts(flagName, text string) ([]int, error) {
 	var list []int
 	for s := range strings.SplitSeq(text, ",") {
 		n, err := strconv.Atoi(s)
@@ -159,8 +159,8 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 		o.tests = redisDefault
 	}
 	var errs [3]error
-	o.pipelines, errs[0] = counts("pipeline", *pipelines)
-	o.sizes, errs[1] = counts("size", *sizes)
-	o.clients, errs[2] = counts("clients", *clients)
+	o.pipelines, errs[0] = parseCounts("pipeline", *pipelines)
+	o.sizes, errs[1] = parseCounts("size", *sizes)
+	o.clients, errs[2] = parseCounts("clients", *clients)
 	return &o, errors.Join(errs[:]...)
 }

@@ -57,7 +57,7 @@ func (o *options) driveRedis(ctx context.Context, s *subject, p *point, requests
 		return m, err
 	}
 	args := p.arguments(s, requests, o.keysAt(p.size), scenarios[p.test].command)
-	out, err := s.redisBenchmark(ctx, patience(requests), args)
+	out, err := s.redisBenchmark(ctx, benchmarkTimeout(requests), args)
 	if err != nil {
 		return m, err
 	}
@@ -72,7 +72,7 @@ func (o *options) driveRedis(ctx context.Context, s *subject, p *point, requests
 }
 
 // benchmarkTimeout assumes that a server slower than 1000 requests per second has hung.
-func patience(requests int) time.Duration {
+func benchmarkTimeout(requests int) time.Duration {
 	return time.Minute + time.Duration(requests)*time.Millisecond
 }
 
@@ -90,11 +90,11 @@ func (l launcher) redisBenchmark(ctx context.Context, limit time.Duration, args 
 // errorReplies sums total_error_replies over a cluster-aware subject, because redis-benchmark --cluster counts errors
 // as successes. Without that flag it exits on an error, so errorReplies returns 0.
 func (s *subject) errorReplies(ctx context.Context) (total int64, err error) {
-	if !s.aware {
+	if !s.clusterAware {
 		return 0, nil
 	}
 	for _, port := range s.ports {
-		n, err := askInfo(ctx, port, "stats", "total_error_replies")
+		n, err := queryInfo(ctx, port, "stats", "total_error_replies")
 		if err != nil {
 			return 0, err
 		}
@@ -114,8 +114,8 @@ func (o *options) ownTraffic(ctx context.Context, s *subject, p *point) (load.Op
 		return t, err
 	}
 	switch p.test {
-	case testMulti, testApart:
-		o.dataset(p.size).asTransactions(&t, p.test == testApart)
+	case testMulti, testCrossSlot:
+		o.dataset(p.size).asTransactions(&t, p.test == testCrossSlot)
 	case testScript:
 		o.dataset(p.size).asScripts(&t)
 	case testQueue, testQueueTagged, testPushShort, testPushLong:
@@ -132,7 +132,7 @@ func driveClosed(ctx context.Context, t *load.Options, p *point, requests int) (
 		return m, err
 	}
 	if w.Errors > 0 {
-		return m, fmt.Errorf("%d requests failed: %s", w.Errors, w.First)
+		return m, fmt.Errorf("%d requests failed: %s", w.Errors, w.FirstError)
 	}
 	return measurement{
 		rps: float64(requests) / took.Seconds(), p50Milli: w.Milli(50), p99Milli: w.Milli(99), p999Milli: w.Milli(99.9),
@@ -184,7 +184,7 @@ func parseBenchmark(text string) (m measurement, err error) {
 
 // cpuMicros returns the total CPU time of the subject's processes. It fails if one of them has exited.
 func (s *subject) cpuMicros() (int64, error) {
-	if err := s.lives(); err != nil {
+	if err := s.checkAlive(); err != nil {
 		return 0, err
 	}
 	total := int64(0)

@@ -69,20 +69,20 @@ func TestErrorsOfCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	s.aware = true
+	s.clusterAware = true
 	for i, slots := range [][]string{{"0", "8191"}, {"8192", "16383"}} { // redis-benchmark rejects a one-node cluster
 		if err := s.startRedis(t.Context(), "--cluster-enabled", "yes", "--cluster-config-file", slots[0]); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ask(t.Context(), s.ports[i], append([]string{"CLUSTER", "ADDSLOTSRANGE"}, slots...)...); err != nil {
+		if _, err := query(t.Context(), s.ports[i], append([]string{"CLUSTER", "ADDSLOTSRANGE"}, slots...)...); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := ask(t.Context(), s.port, "CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(s.ports[1])); err != nil {
+	if _, err := query(t.Context(), s.port, "CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(s.ports[1])); err != nil {
 		t.Fatal(err)
 	}
 	for _, port := range s.ports {
-		if err := s.await(t.Context(), port, clusterWhole); err != nil {
+		if err := s.await(t.Context(), port, checkRedisCluster); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -92,7 +92,7 @@ func TestErrorsOfCluster(t *testing.T) {
 		t.Error(err)
 	}
 	for _, port := range s.ports {
-		if _, err := ask(t.Context(), port, "CONFIG", "SET", "maxmemory", "1"); err != nil {
+		if _, err := query(t.Context(), port, "CONFIG", "SET", "maxmemory", "1"); err != nil {
 			t.Fatal(err)
 		}
 	}

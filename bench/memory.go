@@ -39,13 +39,13 @@ func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 		return nil, err
 	}
 	var err error
-	if o.subjects, err = singles(*subjects); err != nil {
+	if o.subjects, err = parseSingleProcess(*subjects); err != nil {
 		return nil, err
 	}
 	if o.data.deletePercent > 99 {
 		return nil, fmt.Errorf("-delete: %d is not 0 to 99 percent (%w)", o.data.deletePercent, errUsage)
 	}
-	if o.sizes, err = counts("keys", *sizes); err != nil {
+	if o.sizes, err = parseCounts("keys", *sizes); err != nil {
 		return nil, err
 	}
 	for _, n := range o.sizes {
@@ -127,7 +127,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 		return f, err
 	}
 	defer rest.stop()
-	if f.fresh, err = rest.load(ctx, &d, func(i uint64) bool { return !d.doomed(i) }); err != nil {
+	if f.fresh, err = rest.load(ctx, &d, func(i uint64) bool { return !d.isDeleted(i) }); err != nil {
 		return f, fmt.Errorf("load the rest: %w", err)
 	}
 	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident in a fresh process\n", name, f.fresh.keys, mb(f.fresh.resident.bytes))
@@ -138,24 +138,24 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 }
 
 // fillResult is the cost of loading keys into an empty process.
-type loaded struct {
+type fillResult struct {
 	keys            int64
-	empty, resident settled // before and after
-	used            int64   // growth of used_memory, in bytes
+	empty, resident settledRSS // before and after
+	used            int64      // growth of used_memory, in bytes
 	took            time.Duration
 	micros          int64 // server CPU time
 }
 
-func (l *loaded) rate() float64     { return float64(l.keys) / l.took.Seconds() }
-func (l *loaded) cpuMicro() float64 { return float64(l.micros) / float64(l.keys) }
+func (l *fillResult) rate() float64     { return float64(l.keys) / l.took.Seconds() }
+func (l *fillResult) cpuMicro() float64 { return float64(l.micros) / float64(l.keys) }
 
-type reduced struct {
+type deleteResult struct {
 	keys     int64
-	resident settled
+	resident settledRSS
 }
 
 // load sets the keys of d that pick accepts.
-func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool) (l loaded, err error) {
+func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool) (l fillResult, err error) {
 	if l.empty, err = s.settle(ctx); err != nil {
 		return l, err
 	}
@@ -191,10 +191,10 @@ func (s *subject) load(ctx context.Context, d *dataset, pick func(i uint64) bool
 }
 
 // reduce deletes the keys that d.isDeleted selects.
-func (s *subject) reduce(ctx context.Context, d *dataset) (r reduced, err error) {
-	order := d.scattered()
+func (s *subject) reduce(ctx context.Context, d *dataset) (r deleteResult, err error) {
+	order := d.deletionOrder()
 	gone, err := send(ctx, addr(s.port), d.keys, ":1\r\n", func(b []byte, j uint64) []byte {
-		if i := order(j); d.doomed(i) {
+		if i := order(j); d.isDeleted(i) {
 			return d.appendDel(b, i)
 		}
 		return b
@@ -210,7 +210,7 @@ func (s *subject) reduce(ctx context.Context, d *dataset) (r reduced, err error)
 }
 
 // query runs one command on a new connection.
-func ask(ctx context.Context, port int, args ...string) (client.Value, error) {
+func query(ctx context.Context, port int, args ...string) (client.Value, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	c, err := client.Dial(ctx, addr(port), client.Options{})
@@ -223,7 +223,7 @@ func ask(ctx context.Context, port int, args ...string) (client.Value, error) {
 
 // expectKeys reports an error if the subject does not hold n keys.
 func (s *subject) expectKeys(ctx context.Context, n int64) error {
-	v, err := ask(ctx, s.port, "DBSIZE")
+	v, err := query(ctx, s.port, "DBSIZE")
 	if err == nil && v.Int != n {
 		err = fmt.Errorf("the server holds %d keys, not %d", v.Int, n)
 	}
@@ -231,12 +231,12 @@ func (s *subject) expectKeys(ctx context.Context, n int64) error {
 }
 
 func (s *subject) usedMemory(ctx context.Context) (int64, error) {
-	return askInfo(ctx, s.port, "memory", "used_memory")
+	return queryInfo(ctx, s.port, "memory", "used_memory")
 }
 
 // queryInfo returns an integer field of INFO.
-func askInfo(ctx context.Context, port int, section, field string) (int64, error) {
-	v, err := ask(ctx, port, "INFO", section)
+func queryInfo(ctx context.Context, port int, section, field string) (int64, error) {
+	v, err := query(ctx, port, "INFO", section)
 	if err != nil {
 		return 0, err
 	}

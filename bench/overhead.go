@@ -2,12 +2,12 @@ package main
 
 import "context"
 
-const bytesValue = 32
+const overheadValueLen = 32
 
 // overhead stores n small keys in a fresh subject. It returns the resident bytes that each stored copy of a key takes
 // beyond the key and value themselves.
 func (s *subject) overhead(ctx context.Context, n int) (float64, error) {
-	d := &dataset{keys: uint64(n), keyLen: benchKeyLen, valueLen: bytesValue, seed: 1}
+	d := &dataset{keys: uint64(n), keyLen: benchKeyLen, valueLen: overheadValueLen, seed: 1}
 	empty, err := s.settle(ctx)
 	if err != nil {
 		return 0, err
@@ -25,11 +25,11 @@ func (s *subject) fillAll(ctx context.Context, d *dataset) error {
 	case s.memcached:
 		_, err := send(ctx, addr(s.port), d.keys, "STORED\r\n", d.appendMemcachedSet)
 		return err
-	case !s.aware:
+	case !s.clusterAware:
 		_, err := send(ctx, addr(s.port), d.keys, "+OK\r\n", d.appendSet)
 		return err
 	}
-	addrs, keys, err := s.owners(ctx, d)
+	addrs, keys, err := s.keysByPrimary(ctx, d)
 	if err != nil {
 		return err
 	}

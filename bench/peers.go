@@ -16,7 +16,7 @@ import (
 )
 
 // requireProgram returns errMissing, with the Debian package to install, if program is not in PATH.
-func lookFor(program, debian string) error {
+func requireProgram(program, debian string) error {
 	if _, err := exec.LookPath(program); err != nil {
 		return fmt.Errorf("%w: %s (Debian: apt-get install %s)", errMissing, program, debian)
 	}
@@ -38,7 +38,7 @@ func (s *subject) startRedis(ctx context.Context, more ...string) error {
 
 // launchRedis is like startRedis, but does not wait.
 func (s *subject) launchRedis(more ...string) error {
-	if err := lookFor("redis-server", "redis-server"); err != nil {
+	if err := requireProgram("redis-server", "redis-server"); err != nil {
 		return err
 	}
 	port := freePorts(1)[0]
@@ -57,7 +57,7 @@ func (s *subject) launchRedis(more ...string) error {
 const redisClusterNodes = 6
 
 func (s *subject) startRedisCluster(ctx context.Context) error {
-	if err := lookFor("redis-cli", "redis-tools"); err != nil {
+	if err := requireProgram("redis-cli", "redis-tools"); err != nil {
 		return err
 	}
 	create := []string{"--cluster", "create"}
@@ -72,7 +72,7 @@ func (s *subject) startRedisCluster(ctx context.Context) error {
 		return fmt.Errorf("redis-cli: %w\n%s", err, out)
 	}
 	for _, port := range s.ports {
-		if err := s.await(ctx, port, clusterWhole); err != nil {
+		if err := s.await(ctx, port, checkRedisCluster); err != nil {
 			return err
 		}
 	}
@@ -80,7 +80,7 @@ func (s *subject) startRedisCluster(ctx context.Context) error {
 }
 
 // checkRedisCluster returns an error unless the cluster state is ok and, on a replica, the link to the primary is up.
-func clusterWhole(ctx context.Context, c *client.Conn) error {
+func checkRedisCluster(ctx context.Context, c *client.Conn) error {
 	info, err := c.Do(ctx, "CLUSTER", "INFO")
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ const proxyConfig = `bench:
 
 // startProxy starts twemproxy in front of independent redis-servers.
 func (s *subject) startProxy(ctx context.Context) error {
-	if err := lookFor("nutcracker", "nutcracker"); err != nil {
+	if err := requireProgram("nutcracker", "nutcracker"); err != nil {
 		return err
 	}
 	ports := freePorts(2) // client port and mandatory stats port
@@ -140,7 +140,7 @@ func (s *subject) startProxy(ctx context.Context) error {
 const memcachedMemory = "8192"
 
 func (s *subject) startMemcached(ctx context.Context) error {
-	if err := lookFor("memcached", "memcached"); err != nil {
+	if err := requireProgram("memcached", "memcached"); err != nil {
 		return err
 	}
 	s.port = freePorts(1)[0]
@@ -152,11 +152,11 @@ func (s *subject) startMemcached(ctx context.Context) error {
 		return err
 	}
 	s.ports = []int{s.port}
-	return poll(ctx, s.port, func(ctx context.Context) error { return askMemcached(ctx, addr(s.port), "version") })
+	return poll(ctx, s.port, func(ctx context.Context) error { return queryMemcached(ctx, addr(s.port), "version") })
 }
 
 // queryMemcached sends a one-line command and waits for the first line of the reply.
-func askMemcached(ctx context.Context, address, command string) error {
+func queryMemcached(ctx context.Context, address, command string) error {
 	d := net.Dialer{Timeout: replyTimeout}
 	nc, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -174,10 +174,10 @@ func askMemcached(ctx context.Context, address, command string) error {
 // flush empties the subject. It addresses each server directly, because twemproxy does not support FLUSHALL.
 func (s *subject) flush(ctx context.Context) error {
 	if s.memcached {
-		return askMemcached(ctx, addr(s.port), "flush_all")
+		return queryMemcached(ctx, addr(s.port), "flush_all")
 	}
 	for _, port := range s.ports {
-		_, err := ask(ctx, port, "FLUSHALL")
+		_, err := query(ctx, port, "FLUSHALL")
 		if refused := (*client.ServerError)(nil); errors.As(err, &refused) && refused.Code() == "READONLY" {
 			continue
 		}

@@ -47,18 +47,18 @@ func (o *options) plan() [][]point {
 // drives reports whether p applies to s.
 func (p *point) drives(s *subject) bool {
 	if p.driver == driverOwn {
-		return s.memcached && !isOwn(p.test) || !s.memcached && (single(s.name) || isOwn(p.test) && !s.aware)
+		return s.memcached && !isOwn(p.test) || !s.memcached && (single(s.name) || isOwn(p.test) && !s.clusterAware)
 	}
 	return !s.memcached
 }
 
 const (
 	// minRequests is the minimum per round at small pipeline depths, if -requests allows. It suffices for a p99.9.
-	fewest = 100_000
+	minRequests = 100_000
 	// bytesPerRequestCost is the value size that costs as much as one extra request.
-	sizeShare = 2 << 10
+	bytesPerRequestCost = 2 << 10
 	// lrangeCost is the cost of an LRANGE relative to other requests.
-	rangeShare = 10
+	lrangeCost = 10
 	// maxValues limits the total size of a subject's values, in bytes, before replication.
 	maxValues = 128 << 20
 )
@@ -67,12 +67,12 @@ const (
 func (o *options) requestsAt(p *point) int {
 	n := o.requests
 	if p.depth < 16 {
-		n = min(n, max(n*p.depth/16, fewest))
+		n = min(n, max(n*p.depth/16, minRequests))
 	}
 	if strings.HasPrefix(p.test, "lrange") {
-		n /= rangeShare
+		n /= lrangeCost
 	}
-	return max(n/(1+p.size/sizeShare), 1)
+	return max(n/(1+p.size/bytesPerRequestCost), 1)
 }
 
 // keysAt returns the number of distinct keys for a value size.

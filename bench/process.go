@@ -54,16 +54,16 @@ func (s *subject) start(path string, args ...string) error {
 }
 
 // errExited means that a process exited unexpectedly, which invalidates the subject's measurements.
-var errEnded = errors.New("has ended")
+var errExited = errors.New("has ended")
 
 // checkAlive returns an error with the last log line if one of the subject's processes has exited.
-func (s *subject) lives() error {
+func (s *subject) checkAlive() error {
 	for _, p := range s.procs {
 		select {
 		case <-p.ended:
 			text, _ := os.ReadFile(p.log)
 			text = bytes.TrimSpace(text)
-			return fmt.Errorf("%s %w (%v): %s", filepath.Base(p.Path), errEnded, p.ProcessState, text[bytes.LastIndexByte(text, '\n')+1:])
+			return fmt.Errorf("%s %w (%v): %s", filepath.Base(p.Path), errExited, p.ProcessState, text[bytes.LastIndexByte(text, '\n')+1:])
 		default:
 		}
 	}

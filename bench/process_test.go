@@ -24,7 +24,7 @@ func TestProcessEnds(t *testing.T) {
 	}
 	<-s.procs[1].ended
 	for name, measure := range map[string]func() (int64, error){"CPU time": s.cpuMicros, "memory": s.residentMemory} {
-		if n, err := measure(); !errors.Is(err, errEnded) || !strings.Contains(err.Error(), "exit status 3") || !strings.HasSuffix(err.Error(), ": no memory") {
+		if n, err := measure(); !errors.Is(err, errExited) || !strings.Contains(err.Error(), "exit status 3") || !strings.HasSuffix(err.Error(), ": no memory") {
 			t.Errorf("%s: %d, %v", name, n, err)
 		}
 	}

@@ -42,23 +42,23 @@ func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 		return nil, fmt.Errorf("-rounds and -span are over 0, -threads and -size not under it (%w)", errUsage)
 	}
 	var err error
-	if o.subjects, err = ourOrRedis(*subjects); err != nil {
+	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
 		return nil, err
 	}
-	if o.pipelines, err = counts("pipeline", *pipelines); err != nil {
+	if o.pipelines, err = parseCounts("pipeline", *pipelines); err != nil {
 		return nil, err
 	}
-	o.subscribers, err = counts("subscribers", *subscribers)
+	o.subscribers, err = parseCounts("subscribers", *subscribers)
 	return &o, err
 }
 
 // fanoutCase identifies a row of `bench pubsub`. depth is the publisher's pipeline depth.
-type audience struct {
+type fanoutCase struct {
 	subscribers, depth int
 	subject            string
 }
 
-type delivery struct{ perSecond, cpuMicro float64 }
+type fanoutResult struct{ perSecond, cpuMicro float64 }
 
 // runPubSub measures message throughput.
 func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) error {
@@ -70,12 +70,12 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	runs := make(map[audience][]delivery)
+	runs := make(map[fanoutCase][]fanoutResult)
 	for round := 0; round < o.rounds && err == nil; round++ {
 		var missing []string
-		missing, err = o.visit(ctx, dir, func(s *subject) error {
+		missing, err = o.forEachSubject(ctx, dir, func(s *subject) error {
 			for _, n := range o.subscribers {
-				err := o.measureDelivery(ctx, s, n, func(k audience, d delivery) {
+				err := o.measureDelivery(ctx, s, n, func(k fanoutCase, d fanoutResult) {
 					runs[k] = append(runs[k], d)
 					fmt.Fprintf(stderr, "round %d  %-20s %5d subscribers, pipeline %-4d %9.0f messages a second  %7.2f µs each\n", round+1, s.name, n, k.depth, d.perSecond, d.cpuMicro)
 				})
@@ -95,30 +95,30 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 	return err
 }
 
-func (o *pubSubOptions) print(w io.Writer, runs map[audience][]delivery) {
+func (o *pubSubOptions) print(w io.Writer, runs map[fanoutCase][]fanoutResult) {
 	fmt.Fprintf(w, "One publisher, messages of %d bytes; %s. Ratios are to %s.\n\n", o.size, roundsOf(runs), o.subjects[0])
 	fmt.Fprintln(w, "| subscribers | pipeline | subject | delivered a second | ratio | µs of processor for each | ratio |\n|---|---|---|---|---|---|---|")
-	middle := func(k audience) delivery {
+	middle := func(k fanoutCase) fanoutResult {
 		var rates, times []float64
 		for _, d := range runs[k] {
 			rates, times = append(rates, d.perSecond), append(times, d.cpuMicro)
 		}
-		return delivery{median(rates), median(times)}
+		return fanoutResult{median(rates), median(times)}
 	}
 	for _, n := range o.subscribers {
 		for _, depth := range o.pipelines {
-			base := middle(audience{n, depth, o.subjects[0]})
+			base := middle(fanoutCase{n, depth, o.subjects[0]})
 			for _, name := range o.subjects {
-				d := middle(audience{n, depth, name})
+				d := middle(fanoutCase{n, depth, name})
 				fmt.Fprintf(w, "| %d | %d | %s | %s | %s | %s | %s |\n", n, depth, name,
-					digits(d.perSecond, 0), digits(d.perSecond/base.perSecond, 2), digits(d.cpuMicro, 3), digits(d.cpuMicro/base.cpuMicro, 2))
+					formatCell(d.perSecond, 0), formatCell(d.perSecond/base.perSecond, 2), formatCell(d.cpuMicro, 3), formatCell(d.cpuMicro/base.cpuMicro, 2))
 			}
 		}
 	}
 }
 
 // measureDelivery connects the subscribers, and measures each pipeline depth.
-func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscribers int, note func(audience, delivery)) error {
+func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscribers int, record func(fanoutCase, fanoutResult)) error {
 	channel := "feed:" + strconv.Itoa(subscribers)
 	addrs, err := s.prepareChannel(ctx, channel)
 	if err != nil {
@@ -145,7 +145,7 @@ func (o *pubSubOptions) measureDelivery(ctx context.Context, s *subject, subscri
 		if err != nil {
 			return err
 		}
-		note(audience{subscribers, depth, s.name}, delivery{float64(delivered) / took.Seconds(), float64(after-before) / float64(delivered)})
+		record(fanoutCase{subscribers, depth, s.name}, fanoutResult{float64(delivered) / took.Seconds(), float64(after-before) / float64(delivered)})
 	}
 	return nil
 }
@@ -169,13 +169,13 @@ func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []s
 		return addrs, err
 	}
 	ranges, err := c.Slots(ctx)
-	slot, place := int(ring.SlotOf([]byte(channel))), 1
-	if s.aware {
-		place = 0
+	slot, index := int(ring.SlotOf([]byte(channel))), 1
+	if s.clusterAware {
+		index = 0
 	}
 	for _, r := range ranges {
 		if at := slices.Index(addrs, r.Primary.Addr); at >= 0 && r.Start <= slot && slot <= r.End {
-			addrs[at], addrs[place] = addrs[place], addrs[at]
+			addrs[at], addrs[index] = addrs[index], addrs[at]
 			return addrs, nil
 		}
 	}

@@ -19,7 +19,7 @@ type report struct {
 	date    time.Time
 	args    []string // command line
 	options *options
-	facts   facts
+	env     environment
 	missing []string // skipped subjects, with reasons
 	table   *table
 	bytes   map[string]float64 // overhead per key, by subject
@@ -28,7 +28,7 @@ type report struct {
 // reportPage is the generated page. The hand-written README.md in the same directory links to it.
 const reportPage = "peers.md"
 
-type picture struct {
+type chartFile struct {
 	file string
 	chart.Chart
 }
@@ -38,7 +38,7 @@ func (r *report) save(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	pictures := r.pictures()
+	pictures := r.charts()
 	for i := range pictures {
 		if err := os.WriteFile(filepath.Join(dir, pictures[i].file), pictures[i].SVG(), 0o644); err != nil {
 			return err
@@ -49,7 +49,7 @@ func (r *report) save(dir string) error {
 	return os.WriteFile(filepath.Join(dir, reportPage), page.Bytes(), 0o644)
 }
 
-var what = map[string]string{
+var subjectDescriptions = map[string]string{
 	subjectRedis:        "one redis-server",
 	subjectNode:         "one node",
 	subjectMemcached:    "one memcached",
@@ -59,8 +59,8 @@ var what = map[string]string{
 	subjectAware:        "three nodes, a replica of each slot; clients know the slots",
 }
 
-func (r *report) write(w io.Writer, pictures []picture) {
-	f := &r.facts
+func (r *report) write(w io.Writer, pictures []chartFile) {
+	f := &r.env
 	fmt.Fprintf(w, "# ringcache compared with others\n\nThese figures were measured in turn on one machine: %s. [Benchmarks](README.md) has them in short. This page is generated:\n\n    go run ./bench %s\n\n",
 		r.date.UTC().Format("2006-01-02 15:04 UTC"), strings.Join(r.args, " "))
 	fmt.Fprintf(w, "The machine has %d processors (%s), %d MB of memory and %s. All servers and the client share the processors: figures are to be\n"+
@@ -73,7 +73,7 @@ func (r *report) write(w io.Writer, pictures []picture) {
 	for _, s := range r.table.subjects {
 		of, cached := cutBuild(s)
 		kind, _, _ := strings.Cut(of, "@")
-		text := what[kind]
+		text := subjectDescriptions[kind]
 		if cached != "" {
 			text += "; another build"
 		}
@@ -110,11 +110,11 @@ func (r *report) writeFigures(w io.Writer, driver, head string) {
 			if len(r.table.runs[k]) == 0 {
 				continue
 			}
-			rival := r.table.rival(s, p)
+			rival := r.table.baseline(s, p)
 			base := cell{rival, p}
 			fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, p.size, p.clients, s,
-				digits(r.table.median(k, rps), 0), digits(r.table.median(k, p50), 2), digits(r.table.median(k, p99), 2), digits(r.table.median(k, p999), 2),
-				digits(r.table.median(k, cpu), 2), digits(r.table.ratio(k, base, rps), 2), digits(r.table.ratio(k, base, cpu), 2), rival)
+				formatCell(r.table.median(k, rps), 0), formatCell(r.table.median(k, p50), 2), formatCell(r.table.median(k, p99), 2), formatCell(r.table.median(k, p999), 2),
+				formatCell(r.table.median(k, cpu), 2), formatCell(r.table.ratio(k, base, rps), 2), formatCell(r.table.ratio(k, base, cpu), 2), rival)
 		}
 	}
 	fmt.Fprintln(w)
@@ -125,7 +125,7 @@ func (r *report) writeBytes(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "## Memory\n\nGrowth of resident memory over key and value, in bytes a key and copy, with %d keys of %d bytes and values of %d bytes.\n\n",
-		r.options.memoryKeys, benchKeyLen, bytesValue)
+		r.options.memoryKeys, benchKeyLen, overheadValueLen)
 	fmt.Fprintln(w, "| subject | bytes a key |\n|---|---|")
 	for _, s := range r.table.subjects {
 		if n, ok := r.bytes[s]; ok {
@@ -134,7 +134,7 @@ func (r *report) writeBytes(w io.Writer) {
 	}
 }
 
-func (r *report) pictures() (all []picture) {
+func (r *report) charts() (all []chartFile) {
 	o := r.options
 	var depths, sizes, clients []point
 	for _, n := range o.pipelines {
@@ -151,10 +151,10 @@ func (r *report) pictures() (all []picture) {
 	byDepth := func(p point) string { return fmt.Sprintf("pipeline %d", p.depth) }
 	base := fmt.Sprintf("%d clients, values of %d bytes; more is better", o.clients[0], o.sizes[0])
 	less := strings.Replace(base, "more", "less", 1)
-	add := func(file, title, note, unit, driver string, points []point, name func(point) string, f figure) {
+	add := func(file, title, note, unit, driver string, points []point, name func(point) string, f metric) {
 		if c, ok := r.figures(driver, points, name, f); ok {
 			c.Title, c.Note, c.Unit = title, note, unit
-			all = append(all, picture{file, c})
+			all = append(all, chartFile{file, c})
 		}
 	}
 	add("requests.svg", "Requests per second", base, "requests/s", driverRedis, depths, byDepth, rps)
@@ -174,18 +174,18 @@ func (r *report) pictures() (all []picture) {
 		var p chart.Panel
 		for _, s := range r.table.subjects {
 			if n, ok := r.bytes[s]; ok {
-				c.Bars = append(c.Bars, chart.Bar{Name: s, Ours: ours(s)})
+				c.Bars = append(c.Bars, chart.Bar{Name: s, Ours: isRingcache(s)})
 				p.Values = append(p.Values, n)
 			}
 		}
 		c.Lines = [][]chart.Panel{{p}}
-		all = append(all, picture{"memory.svg", c})
+		all = append(all, chartFile{"memory.svg", c})
 	}
 	return all
 }
 
 // figures builds a chart with one row of panels for each of the first two tests.
-func (r *report) figures(driver string, points []point, name func(point) string, f figure) (c chart.Chart, ok bool) {
+func (r *report) figures(driver string, points []point, name func(point) string, f metric) (c chart.Chart, ok bool) {
 	tests := r.options.tests[:min(2, len(r.options.tests))]
 	at := func(s, test string, p point) float64 {
 		p.driver, p.test = driver, test
@@ -195,7 +195,7 @@ func (r *report) figures(driver string, points []point, name func(point) string,
 	for _, s := range r.table.subjects {
 		if !math.IsNaN(at(s, tests[0], points[0])) {
 			subjects = append(subjects, s)
-			c.Bars = append(c.Bars, chart.Bar{Name: s, Ours: ours(s)})
+			c.Bars = append(c.Bars, chart.Bar{Name: s, Ours: isRingcache(s)})
 		}
 	}
 	for _, test := range tests {

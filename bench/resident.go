@@ -20,10 +20,10 @@ const (
 	settleTimeout = 60 * time.Second // after this, the last sample is used
 )
 
-type steadiness struct{ last []int64 }
+type sampleWindow struct{ last []int64 }
 
 // add records a sample and reports whether the last settleSamples are within tolerance.
-func (s *steadiness) add(bytes int64) bool {
+func (s *sampleWindow) add(bytes int64) bool {
 	if len(s.last) == settleSamples {
 		s.last = slices.Delete(s.last, 0, 1)
 	}
@@ -32,14 +32,14 @@ func (s *steadiness) add(bytes int64) bool {
 	return len(s.last) == settleSamples && high-slices.Min(s.last) <= max(high/settleShare, settleFloor)
 }
 
-type settled struct {
+type settledRSS struct {
 	bytes  int64
 	took   time.Duration // time to settle
 	steady bool          // false after a timeout
 }
 
 // String formats the settling time.
-func (s settled) String() string {
+func (s settledRSS) String() string {
 	if !s.steady {
 		return fmt.Sprintf("not in %.0f s", s.took.Seconds())
 	}
@@ -47,11 +47,11 @@ func (s settled) String() string {
 }
 
 // settle waits until the resident memory of the subject's processes is steady, for at most settleTimeout.
-func (s *subject) settle(ctx context.Context) (r settled, err error) {
+func (s *subject) settle(ctx context.Context) (r settledRSS, err error) {
 	start := time.Now()
 	tick := time.NewTicker(settleEvery)
 	defer tick.Stop()
-	for samples := new(steadiness); ; {
+	for samples := new(sampleWindow); ; {
 		if r.bytes, err = s.residentMemory(); err != nil {
 			return r, err
 		}
@@ -84,7 +84,7 @@ const (
 
 // memory returns a /proc/PID/status field for each process, in bytes.
 func (s *subject) memory(field string) (each []int64, err error) {
-	if err := s.lives(); err != nil {
+	if err := s.checkAlive(); err != nil {
 		return nil, err
 	}
 	for _, p := range s.procs {
@@ -104,7 +104,7 @@ func (s *subject) memory(field string) (each []int64, err error) {
 	return each, nil
 }
 
-func (s *subject) forgetPeaks() error {
+func (s *subject) resetPeaks() error {
 	for _, p := range s.procs {
 		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Process.Pid), []byte("5"), 0); err != nil {
 			return err

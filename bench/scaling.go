@@ -37,9 +37,9 @@ func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 		return nil, fmt.Errorf("all numbers are over 0 (%w)", errUsage)
 	}
 	var errs [3]error
-	o.nodes, errs[0] = counts("nodes", *nodes)
-	o.perNode, errs[1] = counts("threads", *threads)
-	o.pipelines, errs[2] = counts("pipeline", *pipelines)
+	o.nodes, errs[0] = parseCounts("nodes", *nodes)
+	o.perNode, errs[1] = parseCounts("threads", *threads)
+	o.pipelines, errs[2] = parseCounts("pipeline", *pipelines)
 	return &o, errors.Join(errs[:]...)
 }
 
@@ -53,7 +53,7 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	t, direct, proxied := newTable(), []offered(nil), []offered(nil)
+	t, direct, proxied := newTable(), []latencyResult(nil), []latencyResult(nil)
 	for round := range o.rounds {
 		// Run one cluster at a time, because even idle ones use CPU time.
 		for _, nodes := range o.nodes {
@@ -64,7 +64,7 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 				fmt.Fprintf(stderr, "round %d  %d nodes with %d threads\n", round+1, nodes, threads)
 			}
 		}
-		d, p, err := o.compareWays(ctx, dir)
+		d, p, err := o.measureForwarding(ctx, dir)
 		if err != nil {
 			return err
 		}
@@ -77,13 +77,13 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 	for _, p := range t.points {
 		for _, name := range t.subjects {
 			k, base := cell{name, p}, cell{t.subjects[0], p}
-			fmt.Fprintf(stdout, "| %s | %d | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, name, digits(t.median(k, rps), 0), digits(t.median(k, p99), 2),
-				digits(t.median(k, cpu), 2), digits(t.ratio(k, base, rps), 2), digits(t.ratio(k, base, cpu), 2))
+			fmt.Fprintf(stdout, "| %s | %d | %s | %s | %s | %s | %s | %s |\n", p.test, p.depth, name, formatCell(t.median(k, rps), 0), formatCell(t.median(k, p99), 2),
+				formatCell(t.median(k, cpu), 2), formatCell(t.ratio(k, base, rps), 2), formatCell(t.ratio(k, base, cpu), 2))
 		}
 	}
 	fmt.Fprintf(stdout, "\nOne of two nodes without replicas, half GET and half SET, %d requests/s; %s; %s\n\n", o.rate,
-		roundsOf(map[string][]offered{"direct": direct}), offeredNote)
-	fmt.Fprintln(stdout, "| keys of |", offeredHead)
+		roundsOf(map[string][]latencyResult{"direct": direct}), latencyCaption)
+	fmt.Fprintln(stdout, "| keys of |", latencyHeader)
 	fmt.Fprintln(stdout, "|---|---|---|---|---|---|---|")
 	fmt.Fprintf(stdout, "| the node that is asked | %s\n| the other node | %s\n", medians(direct), medians(proxied))
 	return nil
@@ -96,11 +96,11 @@ func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *tabl
 		return err
 	}
 	defer s.stop()
-	s.aware = true
+	s.clusterAware = true
 	if err := s.startRingcache(ctx, filepath.Join(dir, "cached"), nodes, threadFlags(threads)); err != nil {
 		return err
 	}
-	t.know(s.name)
+	t.addSubject(s.name)
 	for _, p := range o.plan()[0] {
 		p.driver = driverOwn // redis-benchmark rejects one-node clusters, and its thread count varies with the nodes
 		m, err := measure(ctx, &o.options, s, &p)
@@ -113,13 +113,13 @@ func (o *scalingOptions) measureCluster(ctx context.Context, dir string, t *tabl
 }
 
 // measureForwarding queries one of two nodes, first for its own keys and then for the other's.
-func (o *scalingOptions) compareWays(ctx context.Context, dir string) (direct, proxied offered, err error) {
+func (o *scalingOptions) measureForwarding(ctx context.Context, dir string) (direct, proxied latencyResult, err error) {
 	s, err := o.newSubject(dir, "two nodes")
 	if err != nil {
 		return direct, proxied, err
 	}
 	defer s.stop()
-	s.aware = true
+	s.clusterAware = true
 	if err := s.startRingcache(ctx, filepath.Join(dir, "cached"), 2, []string{"--replicas", "0"}); err != nil {
 		return direct, proxied, err
 	}
@@ -127,14 +127,14 @@ func (o *scalingOptions) compareWays(ctx context.Context, dir string) (direct, p
 	if err := s.fillAll(ctx, d); err != nil {
 		return direct, proxied, err
 	}
-	addrs, keys, err := s.owners(ctx, d)
+	addrs, keys, err := s.keysByPrimary(ctx, d)
 	if err != nil {
 		return direct, proxied, err
 	}
-	for i, to := range []*offered{&direct, &proxied} {
+	for i, to := range []*latencyResult{&direct, &proxied} {
 		t := s.requests(d, o.clients[0], 50, func(_, r uint64) uint64 { return keys[i][r%uint64(len(keys[i]))] })
 		t.Addrs = addrs[:1]
-		if *to, err = s.offer(ctx, t, o.rate, o.span); err != nil {
+		if *to, err = s.measureLatency(ctx, t, o.rate, o.span); err != nil {
 			return direct, proxied, err
 		}
 	}

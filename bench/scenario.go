@@ -25,9 +25,9 @@ type scenario struct {
 type fillKind int
 
 const (
-	fillAsMuch fillKind = iota // one element per request, which consumes it
-	fillKeys                   // every key; reusable
-	fillFew                    // fewElements; reusable
+	fillPerRequest fillKind = iota // one element per request, which consumes it
+	fillKeys                       // every key; reusable
+	fillFew                        // fewElements; reusable
 )
 
 // fewElements is the list length for LRANGE tests.
@@ -47,7 +47,7 @@ var scenarios = map[string]scenario{
 
 // arguments returns the command line for redis-benchmark.
 func (p *point) arguments(s *subject, requests, keys int, command []string) []string {
-	if s.aware {
+	if s.clusterAware {
 		// --cluster adds a per-slot hash tag, which multiplies the number of keys.
 		keys = max(keys/client.TotalSlots, 1)
 	}
@@ -55,7 +55,7 @@ func (p *point) arguments(s *subject, requests, keys int, command []string) []st
 		"-p", strconv.Itoa(s.port), "-n", strconv.Itoa(requests), "-c", strconv.Itoa(p.clients), "-P", strconv.Itoa(p.depth),
 		"-d", strconv.Itoa(p.size), "-r", strconv.Itoa(keys),
 	}
-	if s.aware {
+	if s.clusterAware {
 		args = append(args, "--cluster")
 	}
 	if command == nil {
@@ -80,7 +80,7 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 		return nil
 	}
 	fill := point{driverRedis, sc.fill, fillDepth, p.size, fillClients}
-	if s.aware {
+	if s.clusterAware {
 		fill.depth = fillAwareDepth
 	}
 	requests, keys := o.requestsAt(p), manyMembers
@@ -90,15 +90,15 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 		requests = fillTimes * keys
 	case fillFew:
 		requests = fewElements
-	case fillAsMuch:
+	case fillPerRequest:
 	}
 	// With --cluster, redis-benchmark uses different keys from bench/load.
-	ownKeys := sc.kind == fillKeys && (!s.aware || p.driver == driverOwn)
+	ownKeys := sc.kind == fillKeys && (!s.clusterAware || p.driver == driverOwn)
 	state := fmt.Sprint(fill.test, fill.size, requests, ownKeys)
-	if s.holds == state && sc.kind != fillAsMuch {
+	if s.filledWith == state && sc.kind != fillPerRequest {
 		return nil
 	}
-	s.holds = ""
+	s.filledWith = ""
 	if err := s.flush(ctx); err != nil {
 		return err
 	}
@@ -106,9 +106,9 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 		if err := s.fillAll(ctx, o.dataset(p.size)); err != nil {
 			return err
 		}
-	} else if _, err := s.redisBenchmark(ctx, patience(requests), fill.arguments(s, requests, keys, nil)); err != nil {
+	} else if _, err := s.redisBenchmark(ctx, benchmarkTimeout(requests), fill.arguments(s, requests, keys, nil)); err != nil {
 		return err
 	}
-	s.holds = state
+	s.filledWith = state
 	return nil
 }

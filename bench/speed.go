@@ -29,7 +29,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	}
 	if err == nil && o.memoryKeys > 0 {
 		r.bytes = make(map[string]float64)
-		_, err = o.visit(ctx, dir, func(s *subject) error {
+		_, err = o.forEachSubject(ctx, dir, func(s *subject) error {
 			n, err := s.overhead(ctx, o.memoryKeys)
 			if err != nil {
 				return err
@@ -40,7 +40,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 		})
 	}
 	// Print partial results even after an interrupt.
-	r.facts = o.gatherFacts(context.WithoutCancel(ctx), r.table.subjects)
+	r.env = o.detectEnvironment(context.WithoutCancel(ctx), r.table.subjects)
 	r.write(stdout, nil)
 	if err != nil {
 		return fmt.Errorf("not all was measured: %w", err)
@@ -55,8 +55,8 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 func measureSpeed(ctx context.Context, o *options, dir string, t *table, progress io.Writer) (missing []string, err error) {
 	for _, points := range o.plan() {
 		for round := range o.rounds {
-			missing, err = o.visit(ctx, dir, func(s *subject) error {
-				t.know(s.name)
+			missing, err = o.forEachSubject(ctx, dir, func(s *subject) error {
+				t.addSubject(s.name)
 				for _, p := range points {
 					if !p.drives(s) {
 						continue
@@ -67,7 +67,7 @@ func measureSpeed(ctx context.Context, o *options, dir string, t *table, progres
 					}
 					t.add(s.name, p, m)
 					fmt.Fprintf(progress, "round %d  %-22s %-13s %-4s P=%-3d %5d B %4d clients %9s req/s  p99 %6.2f ms  %5.2f us CPU a request\n",
-						round+1, s.name, p.driver, p.test, p.depth, p.size, p.clients, digits(m.rps, 0), m.p99Milli, m.cpuMicro)
+						round+1, s.name, p.driver, p.test, p.depth, p.size, p.clients, formatCell(m.rps, 0), m.p99Milli, m.cpuMicro)
 				}
 				return nil
 			})

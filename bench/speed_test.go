@@ -63,7 +63,7 @@ func figuresOf(t *testing.T, args string, speeds map[string]float64) *report {
 	}
 	r := &report{
 		date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), args: strings.Fields(args), options: o, missing: []string{"memcached: not installed: memcached (Debian: ...)"},
-		facts: facts{2, "a processor", 4096, "Linux 6", []string{"ringcache v1", "Redis server v=7"}}, table: &table{runs: map[cell][]measurement{}},
+		env: environment{2, "a processor", 4096, "Linux 6", []string{"ringcache v1", "Redis server v=7"}}, table: &table{runs: map[cell][]measurement{}},
 		bytes: map[string]float64{},
 	}
 	for _, name := range o.subjects {
@@ -120,18 +120,18 @@ func TestReport(t *testing.T) {
 }
 
 // The baseline is the fastest competitor, or else the first build of ringcache.
-func TestRival(t *testing.T) {
+func TestBaseline(t *testing.T) {
 	r := figuresOf(t, "-subjects ringcache-1,redis-server,twemproxy-3,redis-cluster,ringcache-3-aware,./old/cached", map[string]float64{
 		subjectNode: 9, subjectRedis: 5, "./old/cached": 8, subjectProxy: 3, subjectRedisCluster: 4, subjectAware: 1,
 	})
 	p := r.table.points[0]
 	for subject, want := range map[string]string{subjectNode: subjectRedis, "./old/cached": subjectRedis, subjectAware: subjectRedisCluster} {
-		if got := r.table.rival(subject, p); got != want {
+		if got := r.table.baseline(subject, p); got != want {
 			t.Errorf("%s is compared with %s, want %s", subject, got, want)
 		}
 	}
 	r = figuresOf(t, "-subjects ringcache-1,./old/cached", map[string]float64{subjectNode: 5, "./old/cached": 8})
-	if got := r.table.rival("./old/cached", r.table.points[0]); got != subjectNode {
+	if got := r.table.baseline("./old/cached", r.table.points[0]); got != subjectNode {
 		t.Errorf("a build is compared with %s, want %s", got, subjectNode)
 	}
 }

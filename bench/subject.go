@@ -27,7 +27,7 @@ const (
 	subjectProxy        = "twemproxy-3"         // three redis-servers without replicas behind twemproxy
 	subjectMemcached    = "memcached"           // does not speak RESP: see driverOwn
 	acksPrimary         = "@primary"            // cluster suffix: --acks primary
-	staysApart          = "@apart"              // cluster suffix: --auto-colocate no
+	noColocate          = "@apart"              // cluster suffix: --auto-colocate no
 )
 
 // allSubjects is the default for -subjects.
@@ -35,7 +35,7 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+staysApart)
+var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
 
 const (
 	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores
@@ -46,20 +46,20 @@ const (
 // subject is one server, or one cluster, under load.
 type subject struct {
 	launcher
-	name      string
-	dir       string // fresh directory for data and logs
-	port      int    // client entry point
-	aware     bool   // clients route by slot, as with redis-benchmark --cluster
-	memcached bool   // it speaks memcached's text protocol, not RESP
-	copies    int    // replication factor, including the primary
-	ports     []int  // data nodes, excluding proxies
-	holds     string // identifies the current contents, to skip refills
-	procs     []*process
+	name         string
+	dir          string // fresh directory for data and logs
+	port         int    // client entry point
+	clusterAware bool   // clients route by slot, as with redis-benchmark --cluster
+	memcached    bool   // it speaks memcached's text protocol, not RESP
+	copies       int    // replication factor, including the primary
+	ports        []int  // data nodes, excluding proxies
+	filledWith   string // identifies the current contents, to skip refills
+	procs        []*process
 }
 
 // forEachSubject starts each subject, calls fn and stops it. Only one runs at a time, because an idle cluster can use a
 // tenth of a core. missing lists the subjects that are not installed.
-func (o *options) visit(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
+func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
 	for _, name := range o.subjects {
 		s, err := o.startSubject(ctx, dir, name, o.threads)
 		if errors.Is(err, errMissing) {
@@ -83,7 +83,7 @@ func (o *options) visit(ctx context.Context, dir string, fn func(*subject) error
 
 // buildCached builds this tree's cached into dir, if one of the subjects needs it.
 func (l launcher) buildCached(ctx context.Context, dir string, subjects []string) error {
-	if !slices.ContainsFunc(subjects, func(s string) bool { _, cached := cutBuild(s); return ours(s) && cached == "" }) {
+	if !slices.ContainsFunc(subjects, func(s string) bool { _, cached := cutBuild(s); return isRingcache(s) && cached == "" }) {
 		return nil
 	}
 	if l.build != nil {
@@ -117,8 +117,8 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	if primary {
 		flags = append(flags, "--acks", "primary")
 	}
-	kind, apart := strings.CutSuffix(kind, staysApart)
-	if apart {
+	kind, colocateOff := strings.CutSuffix(kind, noColocate)
+	if colocateOff {
 		flags = append(flags, "--auto-colocate", "no")
 	}
 	switch {
@@ -132,12 +132,12 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 		s.memcached = true
 		err = s.startMemcached(ctx)
 	case kind == subjectRedisCluster:
-		s.aware, s.copies = true, 2
+		s.clusterAware, s.copies = true, 2
 		err = s.startRedisCluster(ctx)
 	case kind == subjectNode:
 		err = s.startRingcache(ctx, cached, 1, flags)
 	default:
-		s.aware, s.copies = kind == subjectAware, 2
+		s.clusterAware, s.copies = kind == subjectAware, 2
 		err = s.startRingcache(ctx, cached, 3, flags)
 	}
 	if err != nil {
@@ -164,13 +164,13 @@ func cutBuild(name string) (of, cached string) {
 	return name, ""
 }
 
-func ours(name string) bool {
+func isRingcache(name string) bool {
 	of, _ := cutBuild(name)
 	return strings.HasPrefix(of, "ringcache-")
 }
 
 // parseSingleProcess splits a list of subjects, each of which must be a single RESP process.
-func singles(list string) ([]string, error) {
+func parseSingleProcess(list string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
 		if !single(s) {
@@ -181,10 +181,10 @@ func singles(list string) ([]string, error) {
 }
 
 // parseRingcacheOrRedis splits a list of subjects, each of which must be ringcache or redis-server.
-func ourOrRedis(list string) ([]string, error) {
+func parseRingcacheOrRedis(list string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
-		if s != subjectRedis && !ours(s) {
+		if s != subjectRedis && !isRingcache(s) {
 			return nil, fmt.Errorf("-subjects: %s is neither %s nor ringcache (%w)", s, subjectRedis, errUsage)
 		}
 	}

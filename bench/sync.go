@@ -46,10 +46,10 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 		return nil, err
 	}
 	var err error
-	if o.subjects, err = ourOrRedis(*subjects); err != nil {
+	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
 		return nil, err
 	}
-	n, err := counts("keys", *keys)
+	n, err := parseCounts("keys", *keys)
 	if err != nil {
 		return nil, err
 	}
@@ -58,25 +58,25 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 }
 
 // syncResult is the result of adding one node. Its windows are complete once the load has stopped.
-type synced struct {
-	whole                          time.Duration // from process start until in sync
-	moving                         time.Duration // time in which data flowed; 0 if too short to observe
+type syncResult struct {
+	total                          time.Duration // from process start until in sync
+	transfer                       time.Duration // time in which data flowed; 0 if too short to observe
 	bytes                          int64         // replication traffic, including client writes
 	before, joining, during, after *load.Window  // joining is from the start until data moves
 }
 
 // mbPerSecond returns the transfer speed, or NaN if the transfer was too short to observe.
-func (s *synced) megabytes() float64 {
-	if s.moving == 0 {
+func (s *syncResult) mbPerSecond() float64 {
+	if s.transfer == 0 {
 		return math.NaN()
 	}
-	return mb(s.bytes) / s.moving.Seconds()
+	return mb(s.bytes) / s.transfer.Seconds()
 }
 
 // p99Ratio returns the p99 latency during the transfer, relative to before.
-func (s *synced) slower() float64 { return s.during.Milli(99) / s.before.Milli(99) }
+func (s *syncResult) p99Ratio() float64 { return s.during.Milli(99) / s.before.Milli(99) }
 
-func (s *synced) errors() (n uint64) {
+func (s *syncResult) errors() (n uint64) {
 	for _, w := range []*load.Window{s.before, s.joining, s.during, s.after} {
 		n += w.Errors
 	}
@@ -93,10 +93,10 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
 		return err
 	}
-	runs := make(map[string][]*synced)
+	runs := make(map[string][]*syncResult)
 	for round := range o.rounds {
 		for _, name := range o.subjects {
-			var s *synced
+			var s *syncResult
 			s, err = measureSync(ctx, o, dir, name)
 			if errors.Is(err, errMissing) {
 				fmt.Fprintln(stderr, "bench: left out:", err)
@@ -108,8 +108,8 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 				break
 			}
 			runs[name] = append(runs[name], s)
-			fmt.Fprintf(stderr, "round %d  %-20s %6.1f MB, %4s MB/s  p99 %.2f ms before, %s ms meanwhile\n", round+1, name, mb(s.bytes), digits(s.megabytes(), 0),
-				s.before.Milli(99), digits(s.during.Milli(99), 2))
+			fmt.Fprintf(stderr, "round %d  %-20s %6.1f MB, %4s MB/s  p99 %.2f ms before, %s ms meanwhile\n", round+1, name, mb(s.bytes), formatCell(s.mbPerSecond(), 0),
+				s.before.Milli(99), formatCell(s.during.Milli(99), 2))
 		}
 		if err != nil {
 			break
@@ -122,7 +122,7 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 }
 
 // write prints a row for each subject.
-func (o *syncOptions) write(w io.Writer, runs map[string][]*synced) {
+func (o *syncOptions) write(w io.Writer, runs map[string][]*syncResult) {
 	fmt.Fprintf(w, "%d keys of %d bytes with values of %d bytes; %.0f requests/s of %d clients, half GET and half SET; latency counts from when a request was\n"+
 		"due. A cluster gets one more node, and slots move there; others get their first replica. These are %s; worst and errors are of all rounds.\n\n",
 		o.data.keys, o.data.keyLen, o.data.valueLen, o.rate, o.conns, roundsOf(runs))
@@ -133,25 +133,25 @@ func (o *syncOptions) write(w io.Writer, runs map[string][]*synced) {
 		if len(all) == 0 {
 			continue
 		}
-		values := func(f func(*synced) float64) (v []float64) {
+		values := func(f func(*syncResult) float64) (v []float64) {
 			for _, s := range all {
 				v = append(v, f(s))
 			}
 			return v
 		}
-		fmt.Fprintf(w, "| %s | %s | %s | %s |", name, digits(median(values(func(s *synced) float64 { return s.whole.Seconds() })), 2),
-			digits(median(values(func(s *synced) float64 { return mb(s.bytes) })), 1), digits(median(values((*synced).megabytes)), 0))
+		fmt.Fprintf(w, "| %s | %s | %s | %s |", name, formatCell(median(values(func(s *syncResult) float64 { return s.total.Seconds() })), 2),
+			formatCell(median(values(func(s *syncResult) float64 { return mb(s.bytes) })), 1), formatCell(median(values((*syncResult).mbPerSecond)), 0))
 		for _, q := range []float64{50, 99, 99.9, 100} {
 			of := median
 			if q == 100 {
 				of = slices.Max[[]float64]
 			}
 			var four []string
-			for _, window := range []func(*synced) *load.Window{
-				func(s *synced) *load.Window { return s.before }, func(s *synced) *load.Window { return s.joining },
-				func(s *synced) *load.Window { return s.during }, func(s *synced) *load.Window { return s.after },
+			for _, window := range []func(*syncResult) *load.Window{
+				func(s *syncResult) *load.Window { return s.before }, func(s *syncResult) *load.Window { return s.joining },
+				func(s *syncResult) *load.Window { return s.during }, func(s *syncResult) *load.Window { return s.after },
 			} {
-				four = append(four, digits(of(values(func(s *synced) float64 { return window(s).Milli(q) })), 2))
+				four = append(four, formatCell(of(values(func(s *syncResult) float64 { return window(s).Milli(q) })), 2))
 			}
 			fmt.Fprintf(w, " %s |", strings.Join(four, ", "))
 		}
@@ -159,12 +159,12 @@ func (o *syncOptions) write(w io.Writer, runs map[string][]*synced) {
 		for _, s := range all {
 			failed += s.errors()
 		}
-		fmt.Fprintf(w, " %s | %d |\n", digits(median(values((*synced).slower)), 2), failed)
+		fmt.Fprintf(w, " %s | %d |\n", formatCell(median(values((*syncResult).p99Ratio)), 2), failed)
 	}
 }
 
 // measureSync fills a subject, puts it under load and gives it one more node.
-func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced, error) {
+func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*syncResult, error) {
 	s, err := o.startSubject(ctx, dir, name, o.threads)
 	if err != nil {
 		return nil, err
@@ -174,19 +174,19 @@ func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced
 	if err := s.fillAll(ctx, &d); err != nil {
 		return nil, err
 	}
-	t := s.everywhere(&d, o.conns, 50)
+	t := s.trafficToAllNodes(&d, o.conns, 50)
 	t.Rate = o.rate
 	l, err := load.Start(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	r := new(synced)
+	r := new(syncResult)
 	err = func() error {
-		if err := rest(ctx, o.span); err != nil { // warm up
+		if err := sleep(ctx, o.span); err != nil { // warm up
 			return err
 		}
 		l.Cut()
-		if err := rest(ctx, o.span); err != nil {
+		if err := sleep(ctx, o.span); err != nil {
 			return err
 		}
 		r.before = l.Cut()
@@ -194,17 +194,17 @@ func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*synced
 			return err
 		}
 		r.during = l.Cut()
-		if err := rest(ctx, o.span); err != nil {
+		if err := sleep(ctx, o.span); err != nil {
 			return err
 		}
 		r.after = l.Cut()
-		return s.lives()
+		return s.checkAlive()
 	}()
 	return r, errors.Join(err, l.Stop())
 }
 
 // sleep waits for d or until ctx is done.
-func rest(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

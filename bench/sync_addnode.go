@@ -16,15 +16,15 @@ const (
 	syncPoll    = 50 * time.Millisecond
 	syncTimeout = 5 * time.Minute
 	// syncStartBytes is the replication traffic, beyond handshakes and maps, that shows that a full sync has begun.
-	syncBegun = 256 << 10
+	syncStartBytes = 256 << 10
 	// syncIdleBytes is the traffic per poll, excluding client writes, below which a full sync may be over.
-	syncQuiet = 256 << 10
+	syncIdleBytes = 256 << 10
 	// requestOverhead is an upper bound on the size of a write without its key and value, in bytes.
-	requestRoom = 100
+	requestOverhead = 100
 )
 
 // grow adds a node, waits until it has its data, and records the transfer in r.
-func (s *subject) grow(ctx context.Context, o *syncOptions, cached string, l *load.Load, r *synced) error {
+func (s *subject) grow(ctx context.Context, o *syncOptions, cached string, l *load.Load, r *syncResult) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, syncTimeout, fmt.Errorf("the new node is not in sync after %v", syncTimeout))
 	defer cancel()
 	from := s.ports
@@ -40,20 +40,20 @@ func (s *subject) grow(ctx context.Context, o *syncOptions, cached string, l *lo
 	if len(from) > 1 {
 		moved, err = s.rebalance(ctx, l, r)
 	} else {
-		moved, err = s.follow(ctx, o, sent, l, r)
+		moved, err = s.awaitFullSync(ctx, o, sent, l, r)
 	}
 	if err != nil {
 		return err
 	}
-	r.whole, r.moving = time.Since(began), moved
+	r.total, r.transfer = time.Since(began), moved
 	now, err := replicaBytes(ctx, from)
 	r.bytes = now - sent
 	return err
 }
 
 // awaitFullSync waits until the first replica is in sync, and returns the duration of the transfer.
-func (s *subject) follow(ctx context.Context, o *syncOptions, sent int64, l *load.Load, r *synced) (time.Duration, error) {
-	writes := int64(o.rate * syncPoll.Seconds() * float64(o.data.keyLen+o.data.valueLen+requestRoom))
+func (s *subject) awaitFullSync(ctx context.Context, o *syncOptions, sent int64, l *load.Load, r *syncResult) (time.Duration, error) {
+	writes := int64(o.rate * syncPoll.Seconds() * float64(o.data.keyLen+o.data.valueLen+requestOverhead))
 	var moving time.Time // the last poll before data flowed; up to syncPoll early, so the speed is never overstated
 	looked, last := time.Now(), sent
 	for {
@@ -62,10 +62,10 @@ func (s *subject) follow(ctx context.Context, o *syncOptions, sent int64, l *loa
 		if err != nil {
 			return 0, err
 		}
-		if moving.IsZero() && now-sent > syncBegun {
+		if moving.IsZero() && now-sent > syncStartBytes {
 			moving, r.joining = looked, l.Cut()
 		}
-		if now-last < syncQuiet+writes && s.replicated(ctx) { // query only when idle, so as not to add latency
+		if now-last < syncIdleBytes+writes && s.replicated(ctx) { // query only when idle, so as not to add latency
 			if moving.IsZero() {
 				r.joining = l.Cut()
 				return 0, nil
@@ -73,20 +73,20 @@ func (s *subject) follow(ctx context.Context, o *syncOptions, sent int64, l *loa
 			return time.Since(moving), nil
 		}
 		looked, last = at, now
-		if err := rest(ctx, syncPoll); err != nil {
+		if err := sleep(ctx, syncPoll); err != nil {
 			return 0, err
 		}
 	}
 }
 
 // rebalance waits for the new node to join, runs a rebalance, and returns its duration.
-func (s *subject) rebalance(ctx context.Context, l *load.Load, r *synced) (time.Duration, error) {
+func (s *subject) rebalance(ctx context.Context, l *load.Load, r *syncResult) (time.Duration, error) {
 	c, err := client.Dial(ctx, addr(s.port), client.Options{})
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	if err := until(ctx, func() (bool, error) {
+	if err := pollUntil(ctx, func() (bool, error) {
 		st, err := c.Status(ctx)
 		return err == nil && st.Settled(len(s.procs)), err
 	}); err != nil {
@@ -98,7 +98,7 @@ func (s *subject) rebalance(ctx context.Context, l *load.Load, r *synced) (time.
 	if err != nil || plan.ID == 0 { // nothing to move
 		return 0, err
 	}
-	err = until(ctx, func() (bool, error) {
+	err = pollUntil(ctx, func() (bool, error) {
 		st, err := c.RebalanceStatus(ctx)
 		if err != nil || st.ID < plan.ID || st.Running() { // this node may not know the plan yet
 			return false, err
@@ -111,12 +111,12 @@ func (s *subject) rebalance(ctx context.Context, l *load.Load, r *synced) (time.
 	return time.Since(began), err
 }
 
-func until(ctx context.Context, done func() (bool, error)) error {
+func pollUntil(ctx context.Context, done func() (bool, error)) error {
 	for {
 		if yes, err := done(); yes || err != nil {
 			return err
 		}
-		if err := rest(ctx, syncPoll); err != nil {
+		if err := sleep(ctx, syncPoll); err != nil {
 			return err
 		}
 	}
@@ -143,14 +143,14 @@ func (s *subject) replicated(ctx context.Context) bool {
 		return err == nil && st.Settled(len(s.procs))
 	}
 	// Ask the replica, because the primary reports it online before it has loaded the data.
-	info, err := ask(ctx, s.ports[len(s.ports)-1], "INFO", "replication")
+	info, err := query(ctx, s.ports[len(s.ports)-1], "INFO", "replication")
 	return err == nil && strings.Contains(info.Str, "master_link_status:up")
 }
 
 // replicaBytes returns the total replication output of the nodes on ports.
 func replicaBytes(ctx context.Context, ports []int) (total int64, err error) {
 	for _, port := range ports {
-		n, err := askInfo(ctx, port, "stats", "total_net_repl_output_bytes")
+		n, err := queryInfo(ctx, port, "stats", "total_net_repl_output_bytes")
 		if err != nil {
 			return 0, err
 		}

@@ -37,7 +37,7 @@ func TestSync(t *testing.T) {
 }
 
 // A redis-server sync ends when the replica has loaded all keys, not when they have been sent.
-func TestReplicaIsWhole(t *testing.T) {
+func TestSyncWaitsForReplicaLoad(t *testing.T) {
 	testenv.Tool(t, "redis-server")
 	o, err := parseSync([]string{"-keys", "100000", "-rate", "100", "-clients", "1"}, io.Discard)
 	if err != nil {
@@ -56,21 +56,21 @@ func TestReplicaIsWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Stop()
-	var r synced
+	var r syncResult
 	if err := s.grow(t.Context(), o, "", l, &r); err != nil {
 		t.Fatal(err)
 	}
 	replica := subject{port: s.ports[1]}
 	if err := replica.expectKeys(t.Context(), int64(o.data.keys)); err != nil {
-		t.Errorf("after %v the replica counts as in sync: %v", r.whole, err)
+		t.Errorf("after %v the replica counts as in sync: %v", r.total, err)
 	}
-	if r.moving <= 0 || r.moving > r.whole || r.bytes < int64(o.data.keys)*int64(o.data.valueLen) {
-		t.Errorf("%d bytes in %v of %v", r.bytes, r.moving, r.whole)
+	if r.transfer <= 0 || r.transfer > r.total || r.bytes < int64(o.data.keys)*int64(o.data.valueLen) {
+		t.Errorf("%d bytes in %v of %v", r.bytes, r.transfer, r.total)
 	}
 }
 
-func TestTooQuick(t *testing.T) {
-	if speed := (&synced{bytes: 1 << 20}).megabytes(); !math.IsNaN(speed) {
+func TestSyncTooFastToMeasure(t *testing.T) {
+	if speed := (&syncResult{bytes: 1 << 20}).mbPerSecond(); !math.IsNaN(speed) {
 		t.Errorf("%v MB/s", speed)
 	}
 }

@@ -21,7 +21,7 @@ type cell struct {
 
 func newTable() *table { return &table{runs: make(map[cell][]measurement)} }
 
-func (t *table) know(subject string) {
+func (t *table) addSubject(subject string) {
 	if !slices.Contains(t.subjects, subject) {
 		t.subjects = append(t.subjects, subject)
 	}
@@ -35,7 +35,7 @@ func (t *table) add(subject string, p point, m measurement) {
 	t.runs[k] = append(t.runs[k], m)
 }
 
-type figure func(*measurement) float64
+type metric func(*measurement) float64
 
 func rps(m *measurement) float64  { return m.rps }
 func cpu(m *measurement) float64  { return m.cpuMicro }
@@ -44,7 +44,7 @@ func p99(m *measurement) float64  { return m.p99Milli }
 func p999(m *measurement) float64 { return m.p999Milli }
 
 // median returns a metric's median over all rounds, or NaN if it was not measured.
-func (t *table) median(k cell, f figure) float64 {
+func (t *table) median(k cell, f metric) float64 {
 	var v []float64
 	for i := range t.runs[k] {
 		v = append(v, f(&t.runs[k][i]))
@@ -53,7 +53,7 @@ func (t *table) median(k cell, f figure) float64 {
 }
 
 // ratio returns the median of the per-round ratios of k to base, or NaN if either was not measured.
-func (t *table) ratio(k, base cell, f figure) float64 {
+func (t *table) ratio(k, base cell, f metric) float64 {
 	var v []float64
 	for i := range t.runs[k] {
 		if i < len(t.runs[base]) {
@@ -73,7 +73,7 @@ func median(v []float64) float64 {
 }
 
 // formatCell formats v with the given number of decimals, or as "-" if it is not finite.
-func digits(v float64, places int) string {
+func formatCell(v float64, places int) string {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return "-"
 	}
@@ -100,14 +100,14 @@ func oneProcess(name string) bool { return single(name) || name == subjectMemcac
 
 // baseline returns the fastest competitor in the subject's class at p, or the first subject of the class if all are
 // builds of ringcache.
-func (t *table) rival(subject string, p point) string {
+func (t *table) baseline(subject string, p point) string {
 	best, most := "", 0.0
 	for _, name := range t.subjects {
 		n := t.median(cell{name, p}, rps)
 		if oneProcess(name) != oneProcess(subject) || math.IsNaN(n) {
 			continue
 		}
-		if best == "" || !ours(name) && (ours(best) || n > most) {
+		if best == "" || !isRingcache(name) && (isRingcache(best) || n > most) {
 			best, most = name, n
 		}
 	}

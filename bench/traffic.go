@@ -38,10 +38,10 @@ func (d *dataset) appendMemcachedGet(b []byte, i uint64) []byte {
 // traffic returns a load of random GETs and setPercent SETs. For a cluster-aware subject, connections are spread over
 // the primaries and request only local keys.
 func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent uint64) (load.Options, error) {
-	if !s.aware {
+	if !s.clusterAware {
 		return s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys }), nil
 	}
-	addrs, owned, err := s.owners(ctx, d)
+	addrs, owned, err := s.keysByPrimary(ctx, d)
 	o := s.requests(d, conns, setPercent, func(i, r uint64) uint64 {
 		mine := owned[i%uint64(conns)%uint64(len(owned))]
 		return mine[r%uint64(len(mine))]
@@ -51,7 +51,7 @@ func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent
 }
 
 // trafficToAllNodes returns a load whose connections are spread over all nodes and request any key.
-func (s *subject) everywhere(d *dataset, conns int, setPercent uint64) load.Options {
+func (s *subject) trafficToAllNodes(d *dataset, conns int, setPercent uint64) load.Options {
 	o := s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
 	o.Addrs = nil
 	for _, port := range s.ports {
@@ -78,7 +78,7 @@ func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i,
 }
 
 // keysByPrimary returns the address of each primary, and the indexes of its keys.
-func (s *subject) owners(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
+func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	c, err := client.Dial(ctx, addr(s.port), client.Options{})

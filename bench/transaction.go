@@ -11,7 +11,7 @@ import (
 const testMulti = "multi"
 
 // testCrossSlot is testMulti with keys in different slots, which may have different primaries.
-const testApart = "multi-apart"
+const testCrossSlot = "multi-apart"
 
 // testScript runs the commands of testMulti with EVAL.
 const testScript = "script"
@@ -20,15 +20,15 @@ const scriptSource = "redis.call('SET',KEYS[1],ARGV[1]) redis.call('GET',KEYS[1]
 
 // isOwn reports whether a test needs bench/load because redis-benchmark lacks it.
 func isOwn(test string) bool {
-	return test == testMulti || test == testApart || test == testScript || slices.Contains(fixedTests, test)
+	return test == testMulti || test == testCrossSlot || test == testScript || slices.Contains(fixedTests, test)
 }
 
 const transactionReplies = 5
 
 // asTransactions configures o for testMulti or testCrossSlot.
-func (d *dataset) asTransactions(o *load.Options, apart bool) {
+func (d *dataset) asTransactions(o *load.Options, crossSlot bool) {
 	open, end := "{", "}n"
-	if apart {
+	if crossSlot {
 		open, end = "", "n"
 	}
 	o.Request = func(b []byte, i uint64) []byte {

@@ -22,7 +22,7 @@ const (
 var fixedTests = []string{testQueue, testQueueTagged, testPushShort, testPushLong}
 
 // queueWarmup gives a cluster time to colocate the queue's slots before the measurement.
-const queueRuns = 10 * time.Second
+const queueWarmup = 10 * time.Second
 
 // asFixed prepares the keys for one of fixedTests, and configures o to send its transaction.
 func (s *subject) asFixed(ctx context.Context, test string, d *dataset, o *load.Options) error {
@@ -34,11 +34,11 @@ func (s *subject) asFixed(ctx context.Context, test string, d *dataset, o *load.
 		q = "{queue}"
 	}
 	sendAlways(o, "INCR "+q+":id", "LPUSH "+q+":wait job", "RPOPLPUSH "+q+":wait "+q+":active", "LREM "+q+":active 1 job", "HINCRBY "+q+":meta done 1")
-	if test != testQueue || len(s.ports) < 2 || s.holds == test {
+	if test != testQueue || len(s.ports) < 2 || s.filledWith == test {
 		return nil
 	}
 	const step = 1000
-	for began := time.Now(); time.Since(began) < queueRuns; s.holds = test {
+	for began := time.Now(); time.Since(began) < queueWarmup; s.filledWith = test {
 		if _, _, err := load.Closed(ctx, *o, 1, step); err != nil {
 			return err
 		}
@@ -49,8 +49,8 @@ func (s *subject) asFixed(ctx context.Context, test string, d *dataset, o *load.
 // asPushes is asFixed for the tests with a list.
 func (s *subject) asPushes(ctx context.Context, test string, d *dataset, o *load.Options) error {
 	list, counter := "list", "counter"
-	if len(s.ports) > 1 && ours(s.name) {
-		_, keys, err := s.owners(ctx, d)
+	if len(s.ports) > 1 && isRingcache(s.name) {
+		_, keys, err := s.keysByPrimary(ctx, d)
 		if err != nil {
 			return err
 		}
@@ -59,13 +59,13 @@ func (s *subject) asPushes(ctx context.Context, test string, d *dataset, o *load
 	if err := s.flush(ctx); err != nil {
 		return err
 	}
-	s.holds = ""
+	s.filledWith = ""
 	pushes, each := 1, 10
 	if test == testPushLong {
 		pushes, each = 1000, 1000
 	}
 	for range pushes {
-		if _, err := ask(ctx, s.port, append([]string{"RPUSH", list}, slices.Repeat([]string{"x"}, each)...)...); err != nil {
+		if _, err := query(ctx, s.port, append([]string{"RPUSH", list}, slices.Repeat([]string{"x"}, each)...)...); err != nil {
 			return err
 		}
 	}

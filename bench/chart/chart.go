@@ -86,15 +86,15 @@ func (c *Chart) SVG() []byte {
 
 func (c *Chart) panel(b *strings.Builder, p *Panel, x, y int) {
 	text(b, "o", x, y+14, p.Title)
-	most := 0.0
+	maxValue := 0.0
 	for _, v := range p.Values {
 		if !math.IsNaN(v) {
-			most = max(most, v)
+			maxValue = max(maxValue, v)
 		}
 	}
-	top, step := scale(most)
-	const room = panelWidth - labelWidth
-	at := func(v float64) float64 { return float64(x) + v/top*room }
+	top, step := scale(maxValue)
+	const barWidth = panelWidth - labelWidth
+	at := func(v float64) float64 { return float64(x) + v/top*barWidth }
 	y += titleHeight
 	bottom := y + barStep*len(c.Bars)
 	for i := 0; float64(i)*step <= top*1.001; i++ {
@@ -102,7 +102,7 @@ func (c *Chart) panel(b *strings.Builder, p *Panel, x, y int) {
 		fmt.Fprintf(b, `<path class="l" d="M%.1f %dV%d"/>`, at(tick), y-2, bottom+tickLength)
 		text(b, "n m", int(math.Round(at(tick))), bottom+16, Number(tick))
 	}
-	text(b, "n m", x+room/2, bottom+31, c.Unit)
+	text(b, "n m", x+barWidth/2, bottom+31, c.Unit)
 	for i, v := range p.Values {
 		top := y + i*barStep
 		if math.IsNaN(v) {
@@ -126,19 +126,19 @@ func text(b *strings.Builder, class string, x, y int, s string) {
 }
 
 // scale returns an axis limit that covers maxValue, and a tick step of 1, 2 or 5 times a power of ten.
-func scale(most float64) (top, step float64) {
-	if most <= 0 {
+func scale(maxValue float64) (top, step float64) {
+	if maxValue <= 0 {
 		return 1, 1
 	}
 	const ticks = 4 // at most
-	step = math.Pow(10, math.Floor(math.Log10(most/ticks)))
+	step = math.Pow(10, math.Floor(math.Log10(maxValue/ticks)))
 	for _, m := range []float64{1, 2, 5, 10} {
-		if most <= m*step*ticks {
+		if maxValue <= m*step*ticks {
 			step *= m
 			break
 		}
 	}
-	return math.Ceil(most/step*0.999) * step, step
+	return math.Ceil(maxValue/step*0.999) * step, step
 }
 
 // Number formats v with about three significant digits: 1.25M, 312k, 4.1, 0.08.

@@ -48,12 +48,12 @@ func TestSVG(t *testing.T) {
 }
 
 func TestScale(t *testing.T) {
-	for most, want := range map[float64][2]float64{
+	for maxValue, want := range map[float64][2]float64{
 		0: {1, 1}, 1: {1, 0.5}, 3: {3, 1}, 4: {4, 1}, 4.1: {6, 2}, 123_456: {150_000, 50_000}, 0.07: {0.08, 0.02},
 	} {
-		top, step := scale(most)
+		top, step := scale(maxValue)
 		if math.Abs(top-want[0]) > 1e-9*want[0] || math.Abs(step-want[1]) > 1e-9*want[1] {
-			t.Errorf("%v: to %v by %v, want %v", most, top, step, want)
+			t.Errorf("%v: to %v by %v, want %v", maxValue, top, step, want)
 		}
 	}
 }

@@ -20,14 +20,14 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 	if depth < 1 || depth > MaxDepth {
 		return nil, 0, fmt.Errorf("load: a pipeline of %d is not 1 to %d", depth, MaxDepth)
 	}
-	o.complete()
+	o.setDefaults()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	conns, err := dial(ctx, &o)
 	if err != nil {
 		return nil, 0, err
 	}
-	c := closed{opt: o, depth: depth}
+	c := closedLoop{opt: o, depth: depth}
 	c.left.Store(int64(n))
 	c.mu.w = newWindow()
 	defer context.AfterFunc(ctx, func() { // interrupts blocked I/O
@@ -49,7 +49,7 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 	return c.mu.w, time.Since(began), context.Cause(ctx)
 }
 
-type closed struct {
+type closedLoop struct {
 	opt   Options
 	depth int
 	left  atomic.Int64 // unclaimed requests
@@ -61,7 +61,7 @@ type closed struct {
 }
 
 // client drives connection i, which sends requests i, i+Conns, and so on.
-func (c *closed) client(nc net.Conn, i uint64) error {
+func (c *closedLoop) client(nc net.Conn, i uint64) error {
 	rd := bufio.NewReaderSize(nc, 16<<10)
 	var out []byte
 	var messages []string
@@ -76,7 +76,7 @@ func (c *closed) client(nc net.Conn, i uint64) error {
 			i += uint64(c.opt.Conns)
 		}
 		began := time.Now()
-		if err := nc.SetDeadline(began.Add(c.opt.Patience)); err != nil {
+		if err := nc.SetDeadline(began.Add(c.opt.Timeout)); err != nil {
 			return err
 		}
 		if _, err := nc.Write(out); err != nil {
@@ -92,17 +92,17 @@ func (c *closed) client(nc net.Conn, i uint64) error {
 				messages = append(messages, message)
 			}
 		}
-		c.note(time.Since(began), n, messages)
+		c.record(time.Since(began), n, messages)
 	}
 }
 
 // record counts the n replies to a pipeline. messages holds the error replies among them.
-func (c *closed) note(took time.Duration, n int64, messages []string) {
+func (c *closedLoop) record(took time.Duration, n int64, messages []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.w.Replies += uint64(n)
 	for _, m := range messages {
-		c.mu.w.note(took, m)
+		c.mu.w.record(took, m)
 	}
 	_ = c.mu.w.Latency.RecordValues(min(max(took.Microseconds(), lowest), highest), n-int64(len(messages)))
 }

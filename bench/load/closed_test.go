@@ -37,8 +37,8 @@ func TestClosed(t *testing.T) {
 // Error replies are counted. A malformed or missing reply ends the load.
 func TestClosedFails(t *testing.T) {
 	o := Options{Addrs: []string{serve(t, "-ERR no\r\n", func(int) {})}, Conns: 2, Request: line}
-	if w, _, err := Closed(t.Context(), o, 4, 20); err != nil || w.Errors != 20 || w.First != "ERR no" {
-		t.Errorf("%d errors of 20, the first %q; %v", w.Errors, w.First, err)
+	if w, _, err := Closed(t.Context(), o, 4, 20); err != nil || w.Errors != 20 || w.FirstError != "ERR no" {
+		t.Errorf("%d errors of 20, the first %q; %v", w.Errors, w.FirstError, err)
 	}
 	o.Addrs[0] = serve(t, "what?\r\n", func(int) {})
 	if _, _, err := Closed(t.Context(), o, 4, 20); err == nil || !strings.Contains(err.Error(), "what?") {
@@ -50,7 +50,7 @@ func TestClosedFails(t *testing.T) {
 	if _, _, err := Closed(ctx, o, 4, 20); err == nil {
 		t.Error("silence gave no error")
 	}
-	o.Patience = 50 * time.Millisecond
+	o.Timeout = 50 * time.Millisecond
 	if _, _, err := Closed(t.Context(), o, 4, 20); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("silence gave %v", err)
 	}

@@ -59,7 +59,7 @@ func (f *Fanout) subscribe(nc net.Conn, channel string) error {
 	name := fmt.Sprintf("$%d\r\n%s\r\n", len(channel), channel)
 	want := "*3\r\n$9\r\nsubscribe\r\n" + name + ":1\r\n"
 	got := make([]byte, len(want))
-	_ = nc.SetDeadline(time.Now().Add(DefaultPatience)) // the read reports a broken connection
+	_ = nc.SetDeadline(time.Now().Add(DefaultTimeout)) // the read reports a broken connection
 	_, _ = io.WriteString(nc, "*2\r\n$9\r\nSUBSCRIBE\r\n"+name)
 	if _, err := io.ReadFull(nc, got); err != nil || string(got) != want {
 		nc.Close()
@@ -114,7 +114,7 @@ func (f *Fanout) Run(ctx context.Context, depth int, span time.Duration) (delive
 }
 
 func (f *Fanout) publish(pipeline []byte, depth int, rd *bufio.Reader) error {
-	_ = f.publisher.SetDeadline(time.Now().Add(DefaultPatience)) // the write reports a broken connection
+	_ = f.publisher.SetDeadline(time.Now().Add(DefaultTimeout)) // the write reports a broken connection
 	if _, err := f.publisher.Write(pipeline); err != nil {
 		return err
 	}
@@ -135,20 +135,20 @@ func (f *Fanout) publish(pipeline []byte, depth int, rd *bufio.Reader) error {
 func (f *Fanout) receive(ctx context.Context, read, all *atomic.Int64) error {
 	buf := make([]byte, 64<<10)
 	want := bytes.Repeat(f.message, len(buf)/len(f.message)+2)
-	for heard := time.Now(); ctx.Err() == nil && (all.Load() == 0 || read.Load() < all.Load()); {
+	for lastRead := time.Now(); ctx.Err() == nil && (all.Load() == 0 || read.Load() < all.Load()); {
 		ready, err := f.poll.wait(time.Millisecond)
 		if err != nil {
 			return err
 		}
 		if len(ready) > 0 {
-			heard = time.Now()
-		} else if time.Since(heard) > DefaultPatience {
+			lastRead = time.Now()
+		} else if time.Since(lastRead) > DefaultTimeout {
 			return errors.New("load: timed out waiting for messages")
 		}
 		for _, i := range ready {
 			n, err := unix.Read(f.subscribers[i].fd, buf)
 			switch {
-			case again(err):
+			case isRetryable(err):
 				continue
 			case err != nil:
 				return os.NewSyscallError("read", err)

@@ -43,18 +43,18 @@ type Options struct {
 	Request func(b []byte, i uint64) []byte
 	Reply   Reply // nil = RESP
 	// Timeout limits the wait for replies in Stop, and for each pipeline in Closed. 0 means DefaultTimeout.
-	Patience time.Duration
+	Timeout time.Duration
 }
 
 // DefaultTimeout is far longer than any stall worth measuring.
-const DefaultPatience = 30 * time.Second
+const DefaultTimeout = 30 * time.Second
 
-func (o *Options) complete() {
+func (o *Options) setDefaults() {
 	if o.Reply == nil {
 		o.Reply = RESP
 	}
-	if o.Patience == 0 {
-		o.Patience = DefaultPatience
+	if o.Timeout == 0 {
+		o.Timeout = DefaultTimeout
 	}
 }
 
@@ -75,15 +75,15 @@ type Load struct {
 	// mu guards the fields below. No other lock is taken while it is held.
 	mu      sync.Mutex
 	windows []*Window // oldest first; the last is still open
-	broken  error     // first fatal error
+	err     error     // first fatal error
 }
 
 // Window holds the results of the requests scheduled in one interval, even if their replies arrived later.
 type Window struct {
-	Latency *hdrhistogram.Histogram // microseconds from when a request was due to its reply
-	Errors  uint64                  // error replies, which Latency includes
-	First   string
-	Replies uint64 // replies that arrived in the interval, whenever they were scheduled
+	Latency    *hdrhistogram.Histogram // microseconds from when a request was due to its reply
+	Errors     uint64                  // error replies, which Latency includes
+	FirstError string
+	Replies    uint64 // replies that arrived in the interval, whenever they were scheduled
 
 	from time.Time
 }
@@ -103,15 +103,15 @@ func (w *Window) Milli(quantile float64) float64 {
 // Merge adds the results of o to w.
 func (w *Window) Merge(o *Window) {
 	w.Latency.Merge(o.Latency)
-	w.Errors, w.First, w.Replies = w.Errors+o.Errors, cmp.Or(w.First, o.First), w.Replies+o.Replies
+	w.Errors, w.FirstError, w.Replies = w.Errors+o.Errors, cmp.Or(w.FirstError, o.FirstError), w.Replies+o.Replies
 }
 
-func (w *Window) note(took time.Duration, message string) {
+func (w *Window) record(took time.Duration, message string) {
 	_ = w.Latency.RecordValue(min(max(took.Microseconds(), lowest), highest)) // clamped, so it cannot fail
 	if message != "" {
 		w.Errors++
-		if w.First == "" {
-			w.First = message
+		if w.FirstError == "" {
+			w.FirstError = message
 		}
 	}
 }
@@ -121,7 +121,7 @@ func Start(ctx context.Context, o Options) (*Load, error) {
 	if !(o.Rate > 0 && o.Rate <= MaxRate) {
 		return nil, fmt.Errorf("load: a rate of %g is not over 0 and at most %d", o.Rate, MaxRate)
 	}
-	o.complete()
+	o.setDefaults()
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Load{opt: o, cancel: cancel, reading: newReading()}
 	if err := l.open(ctx); err != nil {
@@ -142,9 +142,9 @@ func (l *Load) open(ctx context.Context) error {
 		return err
 	}
 	for i, nc := range conns {
-		c, takenErr := newConn(nc) // closes nc
-		if takenErr != nil {
-			err = takenErr
+		c, connErr := newConn(nc) // closes nc
+		if connErr != nil {
+			err = connErr
 			continue
 		}
 		l.conns = append(l.conns, c)
@@ -195,7 +195,7 @@ func (l *Load) Stop() error {
 	l.close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.broken
+	return l.err
 }
 
 func (l *Load) close() {
@@ -212,8 +212,8 @@ func (l *Load) close() {
 func (l *Load) fail(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.broken == nil {
-		l.broken = err
+	if l.err == nil {
+		l.err = err
 	}
 }
 

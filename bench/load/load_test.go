@@ -58,7 +58,7 @@ func run(t *testing.T, o Options, n uint64) (*Window, error) {
 	deadline := time.After(time.Minute)
 	for {
 		l.mu.Lock()
-		have, broken := l.windows[0].Replies, l.broken
+		have, broken := l.windows[0].Replies, l.err
 		l.mu.Unlock()
 		if have >= n || broken != nil {
 			w := l.Cut()
@@ -73,7 +73,7 @@ func run(t *testing.T, o Options, n uint64) (*Window, error) {
 }
 
 // Every request due during a stall counts as late. A closed loop would see only one slow request.
-func TestStallIsFeltByAll(t *testing.T) {
+func TestNoCoordinatedOmission(t *testing.T) {
 	const stall = 300 * time.Millisecond
 	addr := serve(t, "+OK\r\n", func(n int) {
 		if n == 500 {
@@ -139,7 +139,7 @@ func TestNeverAnswered(t *testing.T) {
 			<-stop
 		}
 	})
-	o := Options{Addrs: []string{addr}, Conns: 1, Rate: rate, Patience: 50 * time.Millisecond}
+	o := Options{Addrs: []string{addr}, Conns: 1, Rate: rate, Timeout: 50 * time.Millisecond}
 	o.Request = func(b []byte, _ uint64) []byte { return append(append(b, make([]byte, size)...), '\n') }
 	l, err := Start(t.Context(), o)
 	if err != nil {
@@ -166,7 +166,7 @@ func TestRate(t *testing.T) {
 	w, err := run(t, Options{Addrs: addrs, Conns: 5, Rate: 5000, Request: line}, 2500)
 	took := time.Since(began)
 	if err != nil || w.Errors != 0 {
-		t.Fatal(err, w.First)
+		t.Fatal(err, w.FirstError)
 	}
 	if n := w.Latency.TotalCount(); n < 2500 || float64(n) > 5000*took.Seconds()+1 || took < 490*time.Millisecond {
 		t.Errorf("%d replies in %v", n, took)
@@ -195,8 +195,8 @@ func TestStopInTheMiddle(t *testing.T) {
 
 func TestErrorReplies(t *testing.T) {
 	w, err := run(t, Options{Addrs: []string{serve(t, "-ERR no\r\n", func(int) {})}, Conns: 2, Rate: 1000, Request: line}, 20)
-	if err != nil || w.Errors != uint64(w.Latency.TotalCount()) || w.First != "ERR no" {
-		t.Errorf("%d errors of %d, the first %q; %v", w.Errors, w.Latency.TotalCount(), w.First, err)
+	if err != nil || w.Errors != uint64(w.Latency.TotalCount()) || w.FirstError != "ERR no" {
+		t.Errorf("%d errors of %d, the first %q; %v", w.Errors, w.Latency.TotalCount(), w.FirstError, err)
 	}
 }
 

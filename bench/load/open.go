@@ -63,15 +63,15 @@ func (l *Load) run(ctx context.Context) {
 		if !end.IsZero() {
 			last = end
 		}
-		next = l.offer(next, last, due)
+		next = l.enqueueDue(next, last, due)
 		more := end.IsZero() || !due(next).After(end)
-		if left := l.left(); !more && left == 0 {
+		if left := l.pending(); !more && left == 0 {
 			return
-		} else if !end.IsZero() && now.Sub(end) > l.opt.Patience {
+		} else if !end.IsZero() && now.Sub(end) > l.opt.Timeout {
 			for ; !due(next).After(end); next++ {
 				left++
 			}
-			l.fail(fmt.Errorf("%d requests were not answered within %v after the last: %w", left, l.opt.Patience, os.ErrDeadlineExceeded))
+			l.fail(fmt.Errorf("%d requests were not answered within %v after the last: %w", left, l.opt.Timeout, os.ErrDeadlineExceeded))
 			return
 		}
 		blocked, err := l.flush()
@@ -80,7 +80,7 @@ func (l *Load) run(ctx context.Context) {
 			return
 		}
 		wait := time.Second / 10 // short enough to notice Stop
-		if blocked || more && l.at(next).full() {
+		if blocked || more && l.connFor(next).full() {
 			wait = blockedPoll
 		} else if more {
 			wait = min(wait, max(0, time.Until(due(next))))
@@ -98,11 +98,11 @@ func (l *Load) run(ctx context.Context) {
 	}
 }
 
-func (l *Load) at(i uint64) *conn { return l.conns[i%uint64(len(l.conns))] }
+func (l *Load) connFor(i uint64) *conn { return l.conns[i%uint64(len(l.conns))] }
 
 func (c *conn) full() bool { return len(c.due)-c.head >= maxPending || len(c.out) >= maxBatch }
 
-func (l *Load) left() (n int) {
+func (l *Load) pending() (n int) {
 	for _, c := range l.conns {
 		n += len(c.due) - c.head
 	}
@@ -110,9 +110,9 @@ func (l *Load) left() (n int) {
 }
 
 // enqueueDue buffers the requests from i on that are due by last, and returns the next index.
-func (l *Load) offer(i uint64, last time.Time, due func(uint64) time.Time) uint64 {
+func (l *Load) enqueueDue(i uint64, last time.Time, due func(uint64) time.Time) uint64 {
 	for at := due(i); !at.After(last); at = due(i) {
-		c := l.at(i)
+		c := l.connFor(i)
 		if c.full() {
 			break
 		}
@@ -133,7 +133,7 @@ func (l *Load) flush() (blocked bool, err error) {
 	left := l.dirty[:0]
 	for _, c := range l.dirty {
 		n, err := unix.Write(c.fd, c.out)
-		if n = max(n, 0); err != nil && !again(err) {
+		if n = max(n, 0); err != nil && !isRetryable(err) {
 			return false, fmt.Errorf("a request to %v: %w", c.addr, err)
 		}
 		if c.out = c.out[:copy(c.out, c.out[n:])]; len(c.out) > 0 {
@@ -145,13 +145,13 @@ func (l *Load) flush() (blocked bool, err error) {
 	return len(left) > 0, nil
 }
 
-func again(err error) bool { return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) }
+func isRetryable(err error) bool { return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) }
 
 // receive reads replies from c and records their latencies.
 func (l *Load) receive(c *conn) error {
 	n, err := unix.Read(c.fd, l.buf)
 	switch {
-	case again(err):
+	case isRetryable(err):
 		return nil
 	case err == nil && n == 0:
 		err = io.ErrUnexpectedEOF
@@ -172,8 +172,8 @@ func (l *Load) parse(c *conn, p []byte) error {
 	}
 	l.src.Reset(p)
 	l.rd.Reset(&l.src)
-	now, whole := time.Now(), 0
-	for whole < len(p) {
+	now, parsed := time.Now(), 0
+	for parsed < len(p) {
 		message, err := l.opt.Reply(l.rd)
 		if errors.Is(err, io.EOF) {
 			break // incomplete reply
@@ -184,18 +184,18 @@ func (l *Load) parse(c *conn, p []byte) error {
 		if c.head == len(c.due) {
 			return fmt.Errorf("%w: nothing was asked", errReply)
 		}
-		l.note(c.due[c.head], now, message)
+		l.record(c.due[c.head], now, message)
 		if c.head++; c.head == len(c.due) {
 			c.due, c.head = c.due[:0], 0
 		}
-		whole = len(p) - l.src.Len() - l.rd.Buffered()
+		parsed = len(p) - l.src.Len() - l.rd.Buffered()
 	}
-	c.in = append(c.in[:0], p[whole:]...)
+	c.in = append(c.in[:0], p[parsed:]...)
 	return nil
 }
 
 // record adds a reply's latency to the window in which its request was due.
-func (l *Load) note(due, now time.Time, message string) {
+func (l *Load) record(due, now time.Time, message string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := len(l.windows) - 1
@@ -203,7 +203,7 @@ func (l *Load) note(due, now time.Time, message string) {
 	for at > 0 && due.Before(l.windows[at].from) {
 		at--
 	}
-	l.windows[at].note(now.Sub(due), message)
+	l.windows[at].record(now.Sub(due), message)
 }
 
 // reading holds the buffers that all connections share.

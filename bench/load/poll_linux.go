@@ -37,7 +37,7 @@ func (p *poller) wait(d time.Duration) ([]int, error) {
 	if d > 0 { // use ppoll, because epoll_wait has only millisecond resolution
 		ts := unix.NsecToTimespec(int64(d))
 		n, err := unix.Ppoll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, &ts, nil)
-		if err != nil && !again(err) {
+		if err != nil && !isRetryable(err) {
 			return nil, os.NewSyscallError("ppoll", err)
 		}
 		if n <= 0 {
@@ -45,7 +45,7 @@ func (p *poller) wait(d time.Duration) ([]int, error) {
 		}
 	}
 	n, err := unix.EpollWait(fd, p.events[:], 0)
-	if err != nil && !again(err) {
+	if err != nil && !isRetryable(err) {
 		return nil, os.NewSyscallError("epoll_wait", err)
 	}
 	p.ready = p.ready[:0]

@@ -28,7 +28,7 @@ func (p *poller) add(fd, i int) error {
 
 // wait returns the readable connections, waiting d rounded up to 1 ms. The result is valid until the next call.
 func (p *poller) wait(d time.Duration) ([]int, error) {
-	if _, err := unix.Poll(p.fds, int((d+time.Millisecond-1)/time.Millisecond)); err != nil && !again(err) {
+	if _, err := unix.Poll(p.fds, int((d+time.Millisecond-1)/time.Millisecond)); err != nil && !isRetryable(err) {
 		return nil, os.NewSyscallError("poll", err)
 	}
 	p.ready = p.ready[:0]

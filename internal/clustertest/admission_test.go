@@ -8,9 +8,9 @@ import (
 
 // TestClientPortClosedUntilJoined: a node refuses clients while it cannot join, and accepts them once it has.
 func TestClientPortClosedUntilJoined(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	first := NewNode(t, "--cluster-secret", "the right one")
 	first.Start()
 	n := NewNode(t, "--join", first.Addr(), "--cluster-secret", "another")

@@ -107,15 +107,15 @@ func nodeOfKey(t *testing.T, c *Cluster, key string) *Node {
 
 func adviceCluster(t *testing.T, args ...string) *Cluster {
 	t.Helper()
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: args})
 	c.WaitBalanced()
 	return c
 }
 
 func TestAdviceMemoryGrows(t *testing.T) {
-	inCheck(t)
+	checkOnly(t)
 	c := adviceCluster(t, "--maxmemory", "256mb")
 	value := strings.Repeat("x", 1000)
 	sendEvenly(t, c.Nodes[0], 600, func(i int) []any { return []any{"SET", fmt.Sprint("key:", i), value} })
@@ -164,7 +164,7 @@ func TestAdviceNothingWrong(t *testing.T) {
 
 func TestAdviceHotKeyAndSlot(t *testing.T) {
 	testenv.SoakOnly(t, "the advice depends on measured rates and latencies; server/internal/observe/advice tests its rules")
-	beside(t)
+	parallel(t)
 	for kind, key := range map[string]func(i int) string{
 		"hot-key":  func(int) string { return "hot\x1b[2J" },
 		"hot-slot": func(i int) string { return fmt.Sprint("{hot}", i%200) },

@@ -19,10 +19,10 @@ import (
 
 // A node that is reachable from other machines without a password serves, but warns in its log and in CLUSTER STATUS. A
 // password clears the warning, even at runtime. A cluster secret does not.
-func TestOpenDoor(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+func TestUnprotectedNodeWarns(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	n := NewNode(t, "--bind", "0.0.0.0", "--cluster-announce-ip", "127.0.0.1", "--cluster-secret", "s")
 	n.Start()
 	password := ""
@@ -47,7 +47,7 @@ func TestOpenDoor(t *testing.T) {
 }
 
 // busRequiresAuth reports whether a node's bus rejects a proxy connection that has the cluster ID but no password.
-func refusesStranger(t *testing.T, n *Node) bool {
+func busRequiresAuth(t *testing.T, n *Node) bool {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "cluster.json"))
 	if err != nil {
@@ -75,21 +75,21 @@ func refusesStranger(t *testing.T, n *Node) bool {
 
 // With --requirepass, the bus requires authentication from the start.
 func TestPasswordGuardsTheBus(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	n := NewNode(t, "--requirepass", "p")
 	n.Start()
 	c := n.Client(func(o *redis.Options) { o.Password = "p" })
 	Eventually(t, readyTimeout, "the node to serve", func() bool { return c.Set(t.Context(), "k", "v", 0).Err() == nil })
-	if !refusesStranger(t, n) {
+	if !busRequiresAuth(t, n) {
 		t.Error("whoever knows no password may read keys through the bus")
 	}
 }
 
 // Passwords that differ between nodes do not protect the bus, which CLUSTER STATUS reports until they match.
 func TestDifferentPasswords(t *testing.T) {
-	atLength(t, "ring/control tests the steps by which members get a key")
-	beside(t)
+	longRunOnly(t, "ring/control tests the steps by which members get a key")
+	parallel(t)
 	c := Start(t, Options{Nodes: 2})
 	passwords := []string{"", ""}
 	client := func(i int) *redis.Client {
@@ -126,6 +126,6 @@ func TestDifferentPasswords(t *testing.T) {
 	Eventually(t, readyTimeout, "the status to show it no more", func() bool { return open() == 0 })
 	for _, n := range c.Nodes {
 		// a new leader initially reports no open bus
-		Eventually(t, readyTimeout, "the bus to be guarded", func() bool { return refusesStranger(t, n) })
+		Eventually(t, readyTimeout, "the bus to be guarded", func() bool { return busRequiresAuth(t, n) })
 	}
 }

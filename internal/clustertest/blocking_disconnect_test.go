@@ -11,15 +11,15 @@ import (
 // Workers block on queues whose primary is then killed, and disconnect. Their commands must not consume later jobs,
 // whether or not they had reached that primary.
 func TestJobsOutliveTheirWorkers(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
-	const jobs, patience = 40, time.Minute
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	const jobs, timeout = 40, time.Minute
 	c := Start(t, Options{})
 	victim := c.Nodes[2]
-	tag := ownedBy(t, c, victim)
+	tag := keyOnPrimary(t, c, victim)
 	dial := func(n *Node) *loadConn {
-		w, err := dialLoadConn(n.Addr(), patience)
+		w, err := dialLoadConn(n.Addr(), timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,8 +45,8 @@ func TestJobsOutliveTheirWorkers(t *testing.T) {
 		work(i)
 	}
 	watch := dial(c.Nodes[0])
-	Eventually(t, patience, "the workers to wait", func() bool {
-		r, err := watch.do(patience, "INFO", "clients")
+	Eventually(t, timeout, "the workers to wait", func() bool {
+		r, err := watch.do(timeout, "INFO", "clients")
 		return err == nil && strings.Contains(r.text, fmt.Sprintf("blocked_clients:%d\r\n", jobs/2))
 	})
 	victim.Kill()
@@ -60,18 +60,18 @@ func TestJobsOutliveTheirWorkers(t *testing.T) {
 	for i := range jobs {
 		w := dial(c.Nodes[1])
 		pushing.Go(func() {
-			if r, err := w.do(patience, "RPUSH", key(i), "job"); err != nil || r.n != 1 {
+			if r, err := w.do(timeout, "RPUSH", key(i), "job"); err != nil || r.n != 1 {
 				t.Errorf("RPUSH: %+v, %v", r, err)
 			}
 		})
 	}
 	pushing.Wait()
-	Eventually(t, patience, "the workers' sessions to end", func() bool {
-		r, err := watch.do(patience, "CLIENT", "LIST")
+	Eventually(t, timeout, "the workers' sessions to end", func() bool {
+		r, err := watch.do(timeout, "CLIENT", "LIST")
 		return err == nil && !strings.Contains(r.text, " cmd=bl") && !strings.Contains(r.text, " cmd=br")
 	})
 	for i := range jobs {
-		if r, err := watch.do(patience, "LLEN", key(i)); err != nil || r.n != 1 {
+		if r, err := watch.do(timeout, "LLEN", key(i)); err != nil || r.n != 1 {
 			t.Errorf("queue %d: %+v, %v: its job is gone", i, r, err)
 		}
 	}

@@ -15,33 +15,33 @@ const waitClients = 12
 
 // TestBlockingOracle compares blocking commands with redis-server: which client wakes, when, and with what reply. It
 // sends one command at a time, so that both see the same order.
-func TestWaitsOracle(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	compareWaits(t, func(seed uint64) (waitCommands, []string) {
+func TestBlockingOracle(t *testing.T) {
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	compareBlocking(t, func(seed uint64) (blockingGenerator, []string) {
 		return oracle.NewBlockingGen(seed, "{a}", "{b}", "{c}", "{d}"), nil
 	})
 }
 
 // The same comparison, for commands that block on keys of several nodes.
-func TestWaitsApartOracle(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	compareWaits(t, func(seed uint64) (waitCommands, []string) {
+func TestCrossSlotBlockingOracle(t *testing.T) {
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	compareBlocking(t, func(seed uint64) (blockingGenerator, []string) {
 		gen := oracle.NewCrossSlotGen(seed, "{a}", "{b}", "{c}", "{d}")
 		return gen, gen.Prepare()
 	})
 }
 
-type waitCommands interface {
+type blockingGenerator interface {
 	Next(mayWait bool) string
 	Pick(n int) int
 }
 
 // compareBlocking runs the comparison. commands returns a generator and its setup commands.
-func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []string)) {
+func compareBlocking(t *testing.T, commands func(seed uint64) (blockingGenerator, []string)) {
 	redis := oracle.StartRedis(t)
 	c := Start(t, Options{Args: []string{"--threads", "1"}}) // a single event loop forwards a node's requests in order
 	for _, proto := range []int{2, 3} {
@@ -53,7 +53,7 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 			}
 			defer crowd.Close()
 			gen, first := commands(seed)
-			w := &waits{t: t, gen: gen, redis: crowd}
+			w := &blockingComparison{t: t, gen: gen, redis: crowd}
 			for i := range waitClients {
 				conn := connect(t, c.Nodes[i%len(c.Nodes)].Addr(), fmt.Sprint(proto))
 				id, err := conn.Do([]byte("CLIENT"), []byte("ID"))
@@ -86,9 +86,9 @@ func compareWaits(t *testing.T, commands func(seed uint64) (waitCommands, []stri
 	}
 }
 
-type waits struct {
+type blockingComparison struct {
 	t       *testing.T
-	gen     waitCommands
+	gen     blockingGenerator
 	redis   *oracle.ClientGroup
 	clients []*oracle.Conn // client i uses node i%3
 	ids     []string       // from CLIENT ID
@@ -98,7 +98,7 @@ type waits struct {
 }
 
 // step sends a command from an idle client, and occasionally unblocks another.
-func (w *waits) step() {
+func (w *blockingComparison) step() {
 	w.t.Helper()
 	if i, unlike := w.redis.Divergent(); unlike {
 		w.unblock(i)
@@ -128,7 +128,7 @@ func (w *waits) step() {
 }
 
 // unblock runs CLIENT UNBLOCK on both servers and compares the client's replies.
-func (w *waits) unblock(i int) {
+func (w *blockingComparison) unblock(i int) {
 	w.t.Helper()
 	reason := []string{"TIMEOUT", "ERROR"}[w.gen.Pick(2)]
 	w.before = append(w.before, fmt.Sprintf("%d is unblocked: %s", i, reason))
@@ -140,7 +140,7 @@ func (w *waits) unblock(i int) {
 	w.compare(i, want)
 }
 
-func (w *waits) compare(i int, want []byte) {
+func (w *blockingComparison) compare(i int, want []byte) {
 	w.t.Helper()
 	got, err := w.clients[i].Receive()
 	if err != nil || !oracle.EqualIgnoringLag(want, got) {
@@ -150,7 +150,7 @@ func (w *waits) compare(i int, want []byte) {
 
 // awaitBlocked waits until a command is blocked on its keys' primaries: its node reports it as blocked, and later
 // commands from that node have reached them.
-func (w *waits) awaitBlocked(i int, args [][]byte) {
+func (w *blockingComparison) awaitBlocked(i int, args [][]byte) {
 	w.t.Helper()
 	watch := w.watches[i%len(w.watches)]
 	if w.clients[i].Readable(0) {

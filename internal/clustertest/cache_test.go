@@ -156,9 +156,9 @@ func (u *cacheUsers) end() {
 
 // The node that the caches use is killed, paused or shut down. `make soak` applies each fault to each node.
 func TestCacheOutlivesNodes(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	faults := []struct {
 		name       string
@@ -185,8 +185,8 @@ func TestCacheOutlivesNodes(t *testing.T) {
 
 // The scripts of a cache work on real nodes, also with long values, in another database, and when memory is full.
 func TestCacheOnFullNodes(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c, ctx := Start(t, Options{Args: []string{"--maxmemory", "64mb", "--maxmemory-policy", "noeviction"}}), t.Context()
 	cache := openCache(t, client.CacheOptions{DB: 5, Timeout: replyTimeout}, c.Nodes[0].Addr())
 	for _, key := range []string{"", "a", "b", "c"} {
@@ -279,13 +279,13 @@ func (f *fetcher) expect(t *testing.T, line string) {
 }
 
 func TestFetchLoadsOnce(t *testing.T) {
-	inCheck(t)
+	checkOnly(t)
 	if addr := os.Getenv(fetcherVariable); addr != "" {
 		runFetcher(t, addr)
 		return
 	}
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx, look := t.Context(), c.Nodes[0].Client()
 	processes := map[string]*fetcher{}

@@ -12,33 +12,33 @@ import (
 )
 
 // startBlocked sends a command on a new connection and waits until it blocks. result receives its eventual error.
-func meanwhile(t *testing.T, n *Node, watch *redis.Client, args ...any) (id int64, result <-chan error) {
+func startBlocked(t *testing.T, n *Node, watch *redis.Client, args ...any) (id int64, result <-chan error) {
 	t.Helper()
 	cl, errs := n.Client(oneConn("meanwhile")), make(chan error, 1)
-	id = done(t, cl, "client", "id").(int64)
+	id = mustDo(t, cl, "client", "id").(int64)
 	go func() { errs <- cl.Do(t.Context(), args...).Err() }()
 	Eventually(t, readyTimeout, fmt.Sprint(args, " to wait"), func() bool {
-		return strings.Contains(done(t, watch, "client", "list", "id", id).(string), " flags=b ")
+		return strings.Contains(mustDo(t, watch, "client", "list", "id", id).(string), " flags=b ")
 	})
 	return id, errs
 }
 
 func TestClientsOfCluster(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	c := oversee(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	c := startConnected(t)
 	ctx := t.Context()
 
 	t.Run("list", func(t *testing.T) {
 		const crowd = 300 // with these long names, the list needs several RPC pages
 		long := strings.Repeat("<", 4000)
 		for range crowd {
-			done(t, c.Nodes[1].Client(oneConn(long), func(o *redis.Options) { o.ReadBufferSize, o.WriteBufferSize = 512, 512 }), "ping")
+			mustDo(t, c.Nodes[1].Client(oneConn(long), func(o *redis.Options) { o.ReadBufferSize, o.WriteBufferSize = 512, 512 }), "ping")
 		}
 		ids := map[int64]bool{}
 		for _, cl := range c.via {
-			id := done(t, cl, "client", "id").(int64)
+			id := mustDo(t, cl, "client", "id").(int64)
 			if ids[id] || id >= 1<<53 {
 				t.Errorf("the id %d after %v", id, ids)
 			}
@@ -46,10 +46,10 @@ func TestClientsOfCluster(t *testing.T) {
 		}
 		for i, cl := range c.via {
 			Eventually(t, readyTimeout, "a list of all clients", func() bool { // a node that answers late is left out
-				list := done(t, cl, "client", "list").(string)
+				list := mustDo(t, cl, "client", "list").(string)
 				return strings.Count(list, " name=via-") == 3 && strings.Count(list, " name="+long+" ") == crowd
 			})
-			if list := done(t, c.own[i], "client", "list").(string); strings.Count(list, " name=via-") != 1 {
+			if list := mustDo(t, c.shard[i], "client", "list").(string); strings.Count(list, " name=via-") != 1 {
 				t.Errorf("the shard port of node %d lists %d of via", i, strings.Count(list, " name=via-"))
 			}
 		}
@@ -57,7 +57,7 @@ func TestClientsOfCluster(t *testing.T) {
 			Total   int
 			Clients []struct{ Node, Lib string }
 		}
-		if err := json.Unmarshal([]byte(done(t, c.via[0], "cluster", "view", "clients", `{"count":5}`).(string)), &v); err != nil {
+		if err := json.Unmarshal([]byte(mustDo(t, c.via[0], "cluster", "view", "clients", `{"count":5}`).(string)), &v); err != nil {
 			t.Fatal(err)
 		}
 		if v.Total < crowd+6 || len(v.Clients) != 5 || v.Clients[0].Node == "" || !strings.HasPrefix(v.Clients[0].Lib, "go-redis") {
@@ -65,40 +65,40 @@ func TestClientsOfCluster(t *testing.T) {
 		}
 	})
 	t.Run("unblock and kill", func(t *testing.T) {
-		id, result := meanwhile(t, c.Nodes[1], c.via[0], "blpop", c.keys[2], 0)
-		if n := done(t, c.own[0], "client", "unblock", id); n != int64(0) {
+		id, result := startBlocked(t, c.Nodes[1], c.via[0], "blpop", c.keys[2], 0)
+		if n := mustDo(t, c.shard[0], "client", "unblock", id); n != int64(0) {
 			t.Errorf("another node's shard port has unblocked %v", n)
 		}
-		if n := done(t, c.via[0], "client", "unblock", id, "error"); n != int64(1) || !strings.HasPrefix(fmt.Sprint(<-result), "UNBLOCKED") {
+		if n := mustDo(t, c.via[0], "client", "unblock", id, "error"); n != int64(1) || !strings.HasPrefix(fmt.Sprint(<-result), "UNBLOCKED") {
 			t.Errorf("CLIENT UNBLOCK: %v", n)
 		}
-		id, result = meanwhile(t, c.Nodes[2], c.via[0], "blpop", c.keys[0], 0)
-		if n := done(t, c.via[1], "client", "kill", "id", id); n != int64(1) || <-result == nil {
+		id, result = startBlocked(t, c.Nodes[2], c.via[0], "blpop", c.keys[0], 0)
+		if n := mustDo(t, c.via[1], "client", "kill", "id", id); n != int64(1) || <-result == nil {
 			t.Errorf("CLIENT KILL: %v", n)
 		}
 	})
 	t.Run("pause all", func(t *testing.T) {
 		began := time.Now()
-		done(t, c.via[0], "client", "pause", 300)
-		if done(t, c.via[2], "ping"); time.Since(began) < 300*time.Millisecond {
+		mustDo(t, c.via[0], "client", "pause", 300)
+		if mustDo(t, c.via[2], "ping"); time.Since(began) < 300*time.Millisecond {
 			t.Errorf("PING was answered after %v", time.Since(began))
 		}
-		done(t, c.via[0], "client", "pause", time.Hour.Milliseconds(), "all")
-		done(t, c.via[1], "client", "unpause")
-		done(t, c.via[2], "ping")
+		mustDo(t, c.via[0], "client", "pause", time.Hour.Milliseconds(), "all")
+		mustDo(t, c.via[1], "client", "unpause")
+		mustDo(t, c.via[2], "ping")
 	})
 	t.Run("pause writes", func(t *testing.T) {
 		key := c.keys[2]
-		done(t, c.via[0], "set", key, 0)
+		mustDo(t, c.via[0], "set", key, 0)
 		tx := c.Nodes[1].Client(oneConn("tx"))
-		done(t, tx, "multi")
-		done(t, tx, "incr", key)
-		_, popped := meanwhile(t, c.Nodes[0], c.via[0], "blpop", "list", 0)
-		done(t, c.via[0], "client", "pause", time.Hour.Milliseconds(), "write")
+		mustDo(t, tx, "multi")
+		mustDo(t, tx, "incr", key)
+		_, popped := startBlocked(t, c.Nodes[0], c.via[0], "blpop", "list", 0)
+		mustDo(t, c.via[0], "client", "pause", time.Hour.Milliseconds(), "write")
 
 		results := []<-chan error{popped}
 		for i, args := range [][]any{{"incr", key}, {"eval", "return redis.call('incr', KEYS[1])", 1, key}, {"rpush", "list", "x"}} {
-			_, result := meanwhile(t, c.Nodes[i%2], c.via[0], args...)
+			_, result := startBlocked(t, c.Nodes[i%2], c.via[0], args...)
 			results = append(results, result)
 		}
 		exec := make(chan error, 1)
@@ -111,31 +111,31 @@ func TestClientsOfCluster(t *testing.T) {
 		gone.do(time.Millisecond, "INCR", key)
 		gone.close()
 		Eventually(t, readyTimeout, "the client that has left to be closed", func() bool {
-			return !strings.Contains(done(t, c.via[0], "client", "list").(string), " addr="+gone.nc.LocalAddr().String()+" ")
+			return !strings.Contains(mustDo(t, c.via[0], "client", "list").(string), " addr="+gone.nc.LocalAddr().String()+" ")
 		})
-		done(t, c.via[1], "eval", "#!lua flags=no-writes\nreturn redis.call('get', KEYS[1])", 1, key)
+		mustDo(t, c.via[1], "eval", "#!lua flags=no-writes\nreturn redis.call('get', KEYS[1])", 1, key)
 
 		// The key's primary restarts during the pause, and must rejoin it.
-		before := done(t, c.via[2], "client", "id").(int64)
+		before := mustDo(t, c.via[2], "client", "id").(int64)
 		c.Nodes[2].Kill()
 		c.Nodes[2].Start()
 		c.WaitHealthy()
 		back := c.Nodes[2].Client(oneConn("back"), func(o *redis.Options) { o.ReadTimeout = time.Second })
 		Eventually(t, readyTimeout, "the node to pause", func() bool { return back.Del(ctx, "nothing").Err() != nil })
-		id, result := meanwhile(t, c.Nodes[2], c.via[0], "incr", key)
+		id, result := startBlocked(t, c.Nodes[2], c.via[0], "incr", key)
 		if id <= before {
 			t.Errorf("the id %d follows %d", id, before)
 		}
-		if got := done(t, c.via[1], "get", key); got != "0" {
+		if got := mustDo(t, c.via[1], "get", key); got != "0" {
 			t.Errorf("the key is %v during the pause", got)
 		}
-		done(t, c.via[1], "client", "unpause")
+		mustDo(t, c.via[1], "client", "unpause")
 		for _, result := range append(results, exec, result) {
 			if err := <-result; err != nil {
 				t.Error(err)
 			}
 		}
-		if got := done(t, c.via[1], "get", key); got != "4" {
+		if got := mustDo(t, c.via[1], "get", key); got != "4" {
 			t.Errorf("the key is %v after the pause, want 4", got)
 		}
 	})
@@ -158,13 +158,13 @@ func TestClientsOfCluster(t *testing.T) {
 			}
 		}()
 		for range 10 {
-			done(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
-			first := done(t, c.via[1], "get", c.keys[1])
+			mustDo(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
+			first := mustDo(t, c.via[1], "get", c.keys[1])
 			Eventually(t, readyTimeout, "the writer to wait", func() bool { return infoOf(t, c.via[0], "clients")["blocked_clients"] == "1" })
-			if then := done(t, c.via[0], "get", c.keys[1]); then != first {
+			if then := mustDo(t, c.via[0], "get", c.keys[1]); then != first {
 				t.Errorf("the key has changed from %v to %v", first, then)
 			}
-			done(t, c.via[1], "client", "unpause")
+			mustDo(t, c.via[1], "client", "unpause")
 		}
 		close(stop)
 		<-stopped
@@ -173,20 +173,20 @@ func TestClientsOfCluster(t *testing.T) {
 
 // A node that was down misses CLIENT PAUSE and UNPAUSE, so it must fetch the state when it returns.
 func TestPauseReachesNodeThatWasDown(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	c := oversee(t, "--node-timeout", FailoverTimeout)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	c := startConnected(t, "--node-timeout", FailoverTimeout)
 	without := func(args ...any) {
 		c.Nodes[2].Signal(syscall.SIGSTOP)
 		defer c.Nodes[2].Signal(syscall.SIGCONT)
 		Eventually(t, readyTimeout, "the node to be down", func() bool {
 			return strings.Contains(fmt.Sprint(c.via[0].Do(t.Context(), "cluster", "view", "clients").Val()), "the node is down")
 		})
-		done(t, c.via[0], args...)
+		mustDo(t, c.via[0], args...)
 	}
 	back := c.Nodes[2].Client(oneConn("back"), func(o *redis.Options) { o.ReadTimeout = time.Second })
-	done(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
+	mustDo(t, c.via[1], "client", "pause", time.Hour.Milliseconds(), "write")
 	without("client", "unpause")
 	Eventually(t, readyTimeout, "the pause to end", func() bool { return back.Del(t.Context(), "nothing").Err() == nil })
 	c.WaitHealthy()
@@ -194,6 +194,6 @@ func TestPauseReachesNodeThatWasDown(t *testing.T) {
 	without("client", "pause", time.Hour.Milliseconds(), "write")
 	c.WaitHealthy()
 	Eventually(t, readyTimeout, "the pause to begin", func() bool { return back.Del(t.Context(), "nothing").Err() != nil })
-	done(t, c.via[1], "client", "unpause")
-	done(t, c.via[2], "del", "nothing")
+	mustDo(t, c.via[1], "client", "unpause")
+	mustDo(t, c.via[2], "del", "nothing")
 }

@@ -17,8 +17,8 @@ import (
 const clientKeys = 500
 
 func TestGoRedisPlain(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	for proto := 2; proto <= 3; proto++ {
@@ -43,8 +43,8 @@ func TestGoRedisPlain(t *testing.T) {
 }
 
 func TestGoRedisCluster(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	cc := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{c.Nodes[1].Addr()}, ReadTimeout: replyTimeout})
@@ -127,8 +127,8 @@ func exerciseGoRedis(ctx context.Context, t *testing.T, c redis.UniversalClient,
 }
 
 func TestRueidis(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	for name, opt := range map[string]rueidis.ClientOption{
@@ -166,8 +166,8 @@ func TestRueidis(t *testing.T) {
 }
 
 func TestUnixSocket(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	path := t.TempDir() + "/s"
 	n := NewNode(t, "--unixsocket", path)
 	n.Start()

@@ -104,10 +104,10 @@ func setClock(t *testing.T, n *Node, ahead time.Duration) {
 
 // A wrong wall clock must not lose data: leases use monotonic clocks, and only the primary's clock expires keys.
 func TestFaultClock(t *testing.T) {
-	plainly(t)
-	atLength(t, "it compiles everything anew")
+	skipUnderRace(t)
+	longRunOnly(t, "it compiles everything anew")
 	program := settableClocks(t)
-	f := newFaulty(t, 1)
+	f := newHarness(t, 1)
 	f.c = &Cluster{t: t}
 	for range 3 {
 		args := faultOptions(Options{}).Args
@@ -136,8 +136,8 @@ func clockOf(t *testing.T, n *Node) time.Duration {
 
 // jumps steps a node's clock in both directions, then restores it.
 var jumps = fault{
-	name: "clock jumps", unnoticed: true,
-	begin: func(f *faulty, n *Node) {
+	name: "clock jumps", transparent: true,
+	begin: func(f *faultHarness, n *Node) {
 		for _, by := range []time.Duration{shortJump, -shortJump, longJump, -longJump} {
 			setClock(f.t, n, by)
 			if is := clockOf(f.t, n); (is - by).Abs() > clockTolerance {
@@ -148,16 +148,16 @@ var jumps = fault{
 			}
 		}
 	},
-	end: func(f *faulty, n *Node) { setClock(f.t, n, 0) },
+	end: func(f *faultHarness, n *Node) { setClock(f.t, n, 0) },
 }
 
 // clockJumps steps the clocks of the leader and a follower under load. No client may notice.
-func clockJumps(f *faulty) {
+func clockJumps(f *faultHarness) {
 	f.t.Helper()
-	f.begin()
-	f.suffer(&jumps, f.victim(true), 0)
-	f.suffer(&jumps, f.victim(false), 0)
-	f.judge()
+	f.startLoad()
+	f.inject(&jumps, f.victim(true), 0)
+	f.inject(&jumps, f.victim(false), 0)
+	f.checkLoad()
 	f.finish()
 }
 

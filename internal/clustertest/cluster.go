@@ -348,14 +348,14 @@ func (c *Cluster) WaitHealthy() {
 func (c *Cluster) WaitBalanced() *Status {
 	c.t.Helper()
 	return c.WaitStatus(c.Nodes[0], "a leader, and even shares", func(st *Status) bool {
-		copies := 0
+		replicas := 0
 		for _, m := range st.Nodes {
 			if m.PrimarySlots < 16384/len(c.Nodes)*99/100 {
 				return false
 			}
-			copies += m.ReplicaSlots
+			replicas += m.ReplicaSlots
 		}
-		return st.Leader != "" && isHealthy(st, len(c.Nodes)) && copies%16384 == 0
+		return st.Leader != "" && isHealthy(st, len(c.Nodes)) && replicas%16384 == 0
 	})
 }
 

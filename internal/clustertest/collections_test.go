@@ -28,7 +28,7 @@ func members(t *testing.T) int {
 }
 
 // collectionKinds holds, for each type, the command that adds member i.
-var adding = []struct {
+var collectionKinds = []struct {
 	name string
 	args func(key string, i int) []any
 	more int // arguments per additional member; 0 if the command adds only one
@@ -90,13 +90,13 @@ const maxDelay = 5 * time.Millisecond
 
 // Deleting, overwriting, expiring or flushing a large collection must not delay other clients, even in the same slot.
 // An idle period serves as the baseline.
-func TestLargeCollectionsGo(t *testing.T) {
-	plainly(t)
-	atLength(t, "it measures delays")
-	n, c := startLone(t)
+func TestFreeingLargeCollections(t *testing.T) {
+	skipUnderRace(t)
+	longRunOnly(t, "it measures delays")
+	n, c := startSingle(t)
 	ctx := context.Background()
 	count := members(t)
-	for _, kind := range adding {
+	for _, kind := range collectionKinds {
 		for _, end := range []string{"DEL", "EXPIRE", "SET", "FLUSHALL"} {
 			t.Run(kind.name+"/"+end, func(t *testing.T) {
 				const tries = 10 // take the best, because noise only adds latency

@@ -13,13 +13,13 @@ import (
 )
 
 // Keys that transactions use together move to one primary within seconds.
-func TestMeetingSlotsComeTogether(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+func TestAutoColocate(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx, cl := context.Background(), c.Nodes[0].Client()
-	keys := []string{ownedBy(t, c, c.Nodes[0]), ownedBy(t, c, c.Nodes[1]), "queue:id", "queue:events", "queue:meta"}
+	keys := []string{keyOnPrimary(t, c, c.Nodes[0]), keyOnPrimary(t, c, c.Nodes[1]), "queue:id", "queue:events", "queue:meta"}
 	primaries := func() int {
 		shards, err := cl.ClusterShards(ctx).Result()
 		if err != nil {

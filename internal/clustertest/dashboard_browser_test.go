@@ -16,7 +16,7 @@ import (
 )
 
 // browserPoll is the polling interval. Each poll costs the browser a few milliseconds.
-const lookEvery = 100 * time.Millisecond
+const browserPoll = 100 * time.Millisecond
 
 // WebDriver key codes.
 const (
@@ -137,7 +137,7 @@ func (b *browser) must(condition string, args ...any) {
 // until waits for a condition.
 func (b *browser) until(condition string, args ...any) {
 	b.t.Helper()
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(browserPoll)
 	defer tick.Stop()
 	for end := time.Now().Add(replyTimeout); !b.is(condition, args...); <-tick.C {
 		if time.Now().After(end) {
@@ -210,7 +210,7 @@ func (b *browser) devtools(command string, params object) {
 }
 
 // consoleErrors returns new console errors, such as exceptions and CSP violations, but not network errors.
-func (b *browser) complaints() (all []string) {
+func (b *browser) consoleErrors() (all []string) {
 	b.t.Helper()
 	for _, e := range b.console() {
 		if e.Source != "network" {

@@ -19,7 +19,7 @@ import (
 const markup = `<img/src=x/onerror="window.broken=1"><b>&amp;`
 
 // dashboardTest is a three-node cluster with HTTP ports, and a browser.
-type watching struct {
+type dashboardTest struct {
 	*browser
 	c     *Cluster
 	ports []string // HTTP, by node
@@ -27,10 +27,10 @@ type watching struct {
 
 // TestPage drives the dashboard in a browser. The subtests share both, and must leave them usable.
 func TestPage(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
-	w := watching{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--cluster-secret", "a secret of this test's nodes"}}}
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	w := dashboardTest{browser: startBrowser(t), c: &Cluster{t: t, args: []string{"--cluster-secret", "a secret of this test's nodes"}}}
 	for range 3 {
 		port := strconv.Itoa(testenv.FreePort(t))
 		w.ports = append(w.ports, port)
@@ -41,47 +41,47 @@ func TestPage(t *testing.T) {
 
 	for _, step := range []struct {
 		name string
-		run  func(watching)
+		run  func(dashboardTest)
 	}{
-		{"shows three nodes", watching.showsNodes},
-		{"keeps text as text", watching.keepsText},
-		{"fits a phone, in both themes", watching.fitsPhone},
-		{"asks nothing while hidden", watching.restsHidden},
-		{"keeps other websites out", watching.keepsOthersOut},
-		{"fails over by keyboard", watching.failsOver},
-		{"drains and rebalances", watching.rebalances},
-		{"asks for the password", watching.logsIn},
-		{"follows killed nodes", watching.followsDeaths},
+		{"shows three nodes", dashboardTest.showsNodes},
+		{"keeps text as text", dashboardTest.escapesHTML},
+		{"fits a phone, in both themes", dashboardTest.fitsPhone},
+		{"asks nothing while hidden", dashboardTest.idlesWhenHidden},
+		{"keeps other websites out", dashboardTest.blocksCrossOrigin},
+		{"fails over by keyboard", dashboardTest.failsOver},
+		{"drains and rebalances", dashboardTest.rebalances},
+		{"asks for the password", dashboardTest.logsIn},
+		{"follows killed nodes", dashboardTest.showsFailures},
 	} {
 		t.Run(step.name, func(t *testing.T) {
-			w := watching{&browser{t, w.url}, w.c, w.ports}
+			w := dashboardTest{&browser{t, w.url}, w.c, w.ports}
 			w.open("about:blank")
-			w.complaints() // discard errors from the previous subtest
+			w.consoleErrors() // discard errors from the previous subtest
 			w.open(w.page(0))
 			w.shows("#health", "Healthy")
 			step.run(w)
-			if all := w.complaints(); len(all) > 0 {
+			if all := w.consoleErrors(); len(all) > 0 {
 				t.Errorf("the console has %q", all)
 			}
 		})
 	}
 }
 
-func (w watching) page(node int) string { return "http://127.0.0.1:" + w.ports[node] + "/" }
+func (w dashboardTest) page(node int) string { return "http://127.0.0.1:" + w.ports[node] + "/" }
 
 // card returns the selector of a node's card.
-func (w watching) card(node int) string {
+func (w dashboardTest) card(node int) string {
 	return fmt.Sprintf(".node[data-addr=%q]", w.c.Nodes[node].Addr())
 }
 
-func (w watching) section(title string) {
+func (w dashboardTest) section(title string) {
 	w.t.Helper()
 	w.click("#tabs a", title)
 	w.shows("#tabs [aria-current]", title)
 }
 
 // member returns a node's status, as reported by the first node.
-func (w watching) member(node int) NodeStatus {
+func (w dashboardTest) member(node int) NodeStatus {
 	w.t.Helper()
 	nodes := w.c.WaitStatus(w.c.Nodes[0], "an answer", func(*Status) bool { return true }).Nodes
 	return nodes[slices.IndexFunc(nodes, func(m NodeStatus) bool { return m.Addr == w.c.Nodes[node].Addr() })]
@@ -90,7 +90,7 @@ func (w watching) member(node int) NodeStatus {
 // slotColours is an expression that counts the distinct colors in the slot map.
 const slotColours = `($("canvas") ? new Set(new Uint32Array($("canvas").getContext("2d").getImageData(0, 0, 256, 64).data.buffer)).size : 0)`
 
-func (w watching) showsNodes() {
+func (w dashboardTest) showsNodes() {
 	w.until(`$$('.node[data-state="up"]').length === 3`)
 	for i := range w.c.Nodes {
 		w.until(`/Processor\s+[\d.]+%/.test(text(args[0]))`, w.card(i))
@@ -106,7 +106,7 @@ func (w watching) showsNodes() {
 }
 
 // escapesHTML checks that markup from other nodes, in keys, client names and logs, is shown as text.
-func (w watching) keepsText() {
+func (w dashboardTest) escapesHTML() {
 	ctx := w.t.Context()
 	cl := w.c.Nodes[1].Client(func(o *redis.Options) { o.ClientName = "name" + markup })
 	inert := func() { w.must(`!window.broken && !$("main img") && !$("main code *") && !$(".message b")`) }
@@ -151,7 +151,7 @@ func (w watching) keepsText() {
 	w.until(`$$(".log li").every((line) => line.innerText.includes("onerror")) && $(".log li")`)
 }
 
-func (w watching) fitsPhone() {
+func (w dashboardTest) fitsPhone() {
 	const width = 390
 	w.devtools("Emulation.setDeviceMetricsOverride", object{"width": width, "height": 844, "deviceScaleFactor": 1, "mobile": false})
 	defer w.devtools("Emulation.clearDeviceMetricsOverride", object{})
@@ -175,7 +175,7 @@ func (w watching) fitsPhone() {
 }
 
 // idlesWhenHidden expects no request in three seconds, in which a visible dashboard makes several.
-func (w watching) restsHidden() {
+func (w dashboardTest) idlesWhenHidden() {
 	w.eval(nil, `(() => {
 		const fetch = window.fetch;
 		window.asked = {hidden: 0, visible: 0};
@@ -191,7 +191,7 @@ func (w watching) restsHidden() {
 
 // otherWebsite serves an empty page at another port of the same host. cookies returns those that the browser has sent
 // it.
-func (w watching) otherWebsite() (url string, cookies func() []*http.Cookie) {
+func (w dashboardTest) otherWebsite() (url string, cookies func() []*http.Cookie) {
 	var mu sync.Mutex
 	var seen []*http.Cookie
 	site := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
@@ -212,7 +212,7 @@ func (w watching) otherWebsite() (url string, cookies func() []*http.Cookie) {
 }
 
 // blocksCrossOrigin runs without a password, so that only the origin and host checks protect the API.
-func (w watching) keepsOthersOut() {
+func (w dashboardTest) blocksCrossOrigin() {
 	other, _ := w.otherWebsite()
 	order := fmt.Sprintf(`{"node": %q}`, w.member(2).ID)
 	for _, site := range []string{other, strings.Replace(other, "127.0.0.1", "other.test", 1)} {
@@ -258,10 +258,10 @@ func (w watching) keepsOthersOut() {
 	if w.eval(&status, `fetch("api/status").then((r) => r.status)`); status != http.StatusForbidden {
 		w.t.Errorf("a request without the page's header gets status %d", status)
 	}
-	w.complaints() // discard the expected cross-origin errors
+	w.consoleErrors() // discard the expected cross-origin errors
 }
 
-func (w watching) failsOver() {
+func (w dashboardTest) failsOver() {
 	w.until(`$(".plot") && $(".slots")`)
 	w.tabTo(w.card(1) + " button")
 	for _, no := range []string{keyEscape, keyEnter} { // Enter activates Cancel
@@ -292,7 +292,7 @@ func (w watching) failsOver() {
 	w.shows(".log", "action=failover")
 }
 
-func (w watching) rebalances() {
+func (w dashboardTest) rebalances() {
 	w.click(w.card(2)+" button", "Drain")
 	w.click("dialog .primary", "Drain")
 	w.shows(w.card(2), "draining")
@@ -324,7 +324,7 @@ func (w watching) rebalances() {
 	w.until(slotColours + ` === 3`)
 }
 
-func (w watching) logsIn() {
+func (w dashboardTest) logsIn() {
 	ctx := w.t.Context()
 	var admins []*redis.Conn // they stay logged in
 	for _, n := range w.c.Nodes {
@@ -380,7 +380,7 @@ func (w watching) logsIn() {
 	locked()
 }
 
-func (w watching) followsDeaths() {
+func (w dashboardTest) showsFailures() {
 	w.c.Nodes[2].Kill()
 	w.shows(w.card(2), "down")
 	w.shows("#health", "1 node down")

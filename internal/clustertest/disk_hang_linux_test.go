@@ -14,17 +14,17 @@ const hangBytes = 64 << 20
 // hang freezes the file system of a node's data directory.
 var hang = fault{
 	name:  "hanging disk",
-	begin: func(f *faulty, n *Node) { freeze(f.t, n.Dir, "--freeze") },
-	end:   func(f *faulty, n *Node) { freeze(f.t, n.Dir, "--unfreeze") },
+	begin: func(f *faultHarness, n *Node) { freeze(f.t, n.Dir, "--freeze") },
+	end:   func(f *faultHarness, n *Node) { freeze(f.t, n.Dir, "--unfreeze") },
 }
 
 // Healthy nodes keep serving while other nodes' disks hang or their processes are killed.
 func TestFaultHangingDisk(t *testing.T) {
-	plainly(t)
-	atLength(t, "it needs disks of its own")
+	skipUnderRace(t)
+	longRunOnly(t, "it needs disks of its own")
 	seed := testenv.Seed(t)
-	duties, opt := chooseDuties(seed)
-	f := newFaulty(t, seed)
+	workloads, opt := chooseWorkloads(seed)
+	f := newHarness(t, seed)
 	f.c = &Cluster{t: t}
 	for range 3 {
 		args := faultOptions(opt).Args
@@ -37,8 +37,8 @@ func TestFaultHangingDisk(t *testing.T) {
 		n.Start()
 	}
 	f.c.WaitReady()
-	f.duties = duties
-	f.schedule([]*fault{&hang, &hang, &kill}, seed, randomLasting)
+	f.workloads = workloads
+	f.schedule([]*fault{&hang, &hang, &kill}, seed, randomDuration)
 }
 
 // mountFreezable mounts a private ext4 file system on dir, whose writes fsfreeze can block.

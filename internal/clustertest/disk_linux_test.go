@@ -19,15 +19,15 @@ const diskBytes = "8m"
 // One node's disk is full while a join needs Raft commits. That node may exit, but must log the cause and must not
 // block the others, even as leader. It recovers once space is freed.
 func TestFaultFullDisk(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	if os.Geteuid() != 0 {
 		testenv.SkipUnprivileged(t, "root, to mount a small disk")
 	}
 	for name, leader := range map[string]bool{"leader": true, "follower": false} {
 		t.Run(name, func(t *testing.T) {
-			f := &faulty{t: t, seed: 1, errors: map[string]int{}, c: &Cluster{t: t}}
+			f := &faultHarness{t: t, seed: 1, errors: map[string]int{}, c: &Cluster{t: t}}
 			var small *Node
 			for i := range 3 {
 				args := faultOptions(Options{}).Args
@@ -51,9 +51,9 @@ func TestFaultFullDisk(t *testing.T) {
 				}
 				return false
 			})
-			f.begin()
-			f.suffer(&fullDisk, small, time.Second)
-			f.judge()
+			f.startLoad()
+			f.inject(&fullDisk, small, time.Second)
+			f.checkLoad()
 			f.finish()
 		})
 	}
@@ -62,7 +62,7 @@ func TestFaultFullDisk(t *testing.T) {
 // fullDisk fills the disk, adds a node, and frees the space.
 var fullDisk = fault{
 	name: "full disk",
-	begin: func(f *faulty, n *Node) {
+	begin: func(f *faultHarness, n *Node) {
 		fillDisk(f.t, n.Dir)
 		joined := NewNode(f.t, append(faultOptions(Options{}).Args, "--join", f.others(n)[0].Addr())...)
 		joined.Start()
@@ -84,7 +84,7 @@ var fullDisk = fault{
 			return strings.Contains(n.Log(), "no space left on device")
 		})
 	},
-	end: func(f *faulty, n *Node) {
+	end: func(f *faultHarness, n *Node) {
 		if err := os.Remove(filepath.Join(n.Dir, "filler")); err != nil {
 			f.t.Fatal(err)
 		}
@@ -93,7 +93,7 @@ var fullDisk = fault{
 		id := joined.Client().Do(ctx, "CLUSTER", "MYID").Val()
 		Eventually(f.t, readyTimeout, "the last drain to be undone", func() bool { return cl.Do(ctx, "CLUSTER", "UNDRAIN", id).Err() == nil })
 		if !n.running() {
-			f.note("it had ended")
+			f.logf("it had ended")
 			n.Start()
 		}
 	},

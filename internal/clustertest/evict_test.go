@@ -31,11 +31,11 @@ func infoInt(t *testing.T, c *redis.Client, name string) int64 {
 
 // CONFIG SET of the memory settings takes effect immediately.
 func TestMaxMemorySettings(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	const limit = 1 << 20
-	n, c := startLone(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "volatile-ttl")
+	n, c := startSingle(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "volatile-ttl")
 	ctx := context.Background()
 	fill := func(prefix string, ttl time.Duration) error {
 		for from := 0; from < 20_000; from += 500 {

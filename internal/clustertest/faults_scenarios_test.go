@@ -22,7 +22,7 @@ const (
 )
 
 func repetitions() int {
-	if inFull() {
+	if fullRun() {
 		return fullRepetitions
 	}
 	return shortRepetitions
@@ -31,12 +31,12 @@ func repetitions() int {
 // scenario injects the same fault repeatedly, into the leader and into followers.
 func scenario(t *testing.T, what *fault, lasts time.Duration) {
 	t.Helper()
-	atLength(t, "TestFaults has each of these once")
-	f := startFaulty(t, what.cut, 1)
+	longRunOnly(t, "TestFaults has each of these once")
+	f := startHarness(t, what.partition, 1)
 	for i := range repetitions() {
-		f.begin()
-		f.suffer(what, f.victim(i%leaderEvery == 0), lasts)
-		f.judge()
+		f.startLoad()
+		f.inject(what, f.victim(i%leaderEvery == 0), lasts)
+		f.checkLoad()
 		if t.Failed() {
 			break
 		}
@@ -45,23 +45,23 @@ func scenario(t *testing.T, what *fault, lasts time.Duration) {
 }
 
 // briefFault is the duration of each fault in TestFaults. It is longer than a failover.
-const shortly = 3 * time.Second
+const briefFault = 3 * time.Second
 
 // TestFaults injects each kind of fault once, alternating between the leader and a follower.
 func TestFaults(t *testing.T) {
-	beside(t)
+	parallel(t)
 	testenv.SkipUnderRace(t, "TestFaultSchedule runs there")
 	faults := []*fault{&kill, &restart, &stop}
 	partitions := canPartition(t)
 	if partitions {
-		faults = append(faults, &isolate, &mute, &deaf)
+		faults = append(faults, &isolate, &dropOutgoing, &dropIncoming)
 	}
-	f := startFaulty(t, partitions, 1)
-	f.begin()
+	f := startHarness(t, partitions, 1)
+	f.startLoad()
 	for i, what := range faults {
-		f.suffer(what, f.victim(i%2 == 0), shortly)
+		f.inject(what, f.victim(i%2 == 0), briefFault)
 	}
-	f.judge()
+	f.checkLoad()
 	f.finish()
 }
 
@@ -76,9 +76,9 @@ func canPartition(t *testing.T) (can bool) {
 }
 
 // longRunOnly skips a test outside `make soak`, unless RINGCACHE_FAULTS is full or shared.
-func atLength(t *testing.T, why string) {
+func longRunOnly(t *testing.T, why string) {
 	t.Helper()
-	if !inFull() && !shared() {
+	if !fullRun() && !sharedMachine() {
 		testenv.SoakOnly(t, why)
 	}
 }
@@ -93,25 +93,25 @@ func TestFaultStop(t *testing.T) { scenario(t, &stop, stoppedFor) }
 func TestFaultCut(t *testing.T) { scenario(t, &isolate, cutFor) }
 
 // A node's outgoing packets are dropped.
-func TestFaultMute(t *testing.T) { scenario(t, &mute, cutFor) }
+func TestFaultDropOutgoing(t *testing.T) { scenario(t, &dropOutgoing, cutFor) }
 
 // A node's incoming packets are dropped.
-func TestFaultDeaf(t *testing.T) { scenario(t, &deaf, cutFor) }
+func TestFaultDropIncoming(t *testing.T) { scenario(t, &dropIncoming, cutFor) }
 
 // Each node restarts gracefully, after its clients have moved away.
 func TestFaultRollingRestart(t *testing.T) {
-	atLength(t, "TestFaults has a restart")
-	f := startFaulty(t, false, 1)
+	longRunOnly(t, "TestFaults has a restart")
+	f := startHarness(t, false, 1)
 	rounds := 1
-	if inFull() {
+	if fullRun() {
 		rounds = fullRepetitions
 	}
 	for range rounds {
-		f.begin()
+		f.startLoad()
 		for _, n := range f.c.Nodes {
-			f.suffer(&restart, n, 0)
+			f.inject(&restart, n, 0)
 		}
-		f.judge()
+		f.checkLoad()
 		if t.Failed() {
 			break
 		}

@@ -21,39 +21,39 @@ const (
 // adds large values.
 func TestFaultSchedule(t *testing.T) {
 	if !testenv.Race && testenv.Duration(t, 0) == 0 {
-		atLength(t, "TestFaults has each of its faults; `make check` runs this one under the race detector")
+		longRunOnly(t, "TestFaults has each of its faults; `make check` runs this one under the race detector")
 	}
-	beside(t)
+	parallel(t)
 	faults := []*fault{&kill, &stop, &restart}
 	partitions := canPartition(t)
 	if partitions {
-		faults = append(faults, &isolate, &mute, &deaf)
+		faults = append(faults, &isolate, &dropOutgoing, &dropIncoming)
 	}
 	seed := testenv.Seed(t)
-	duties, opt := chooseDuties(seed)
-	f := startFaultyWith(t, opt, partitions, seed)
+	workloads, opt := chooseWorkloads(seed)
+	f := startHarnessWith(t, opt, partitions, seed)
 	if measured() {
 		faults = append(faults, &rolling)
 	}
-	f.duties = append(duties, longValues(t)...)
-	f.schedule(faults, seed, randomLasting)
+	f.workloads = append(workloads, longValues(t)...)
+	f.schedule(faults, seed, randomDuration)
 }
 
 // TestFaultBusy kills and quickly restarts nodes while all CPUs are saturated, so that arbitrary preemption exposes
 // ordering bugs. It does not check pauses.
 func TestFaultBusy(t *testing.T) {
-	atLength(t, "the machine may be busy without it")
+	longRunOnly(t, "the machine may be busy without it")
 	seed := testenv.Seed(t)
-	f := startFaulty(t, false, seed)
+	f := startHarness(t, false, seed)
 	f.busy = true
 	for range runtime.NumCPU() {
 		keepBusy(t)
 	}
-	f.schedule([]*fault{&kill}, seed, func(rng *rand.Rand) time.Duration { return time.Duration(rng.Int64N(int64(shortAway))) })
+	f.schedule([]*fault{&kill}, seed, func(rng *rand.Rand) time.Duration { return time.Duration(rng.Int64N(int64(briefOutage))) })
 }
 
 // briefOutage is usually too short for other nodes to detect.
-const shortAway = 400 * time.Millisecond
+const briefOutage = 400 * time.Millisecond
 
 // keepBusy starts a process that saturates one CPU.
 func keepBusy(t *testing.T) {
@@ -68,7 +68,7 @@ func keepBusy(t *testing.T) {
 	})
 }
 
-func scheduleLasts(t *testing.T) time.Duration {
+func scheduleDuration(t *testing.T) time.Duration {
 	t.Helper()
 	if testenv.Soak() {
 		return testenv.Duration(t, scheduleForSoak)
@@ -77,26 +77,26 @@ func scheduleLasts(t *testing.T) time.Duration {
 }
 
 // schedule injects random faults until the time is up or the test fails.
-func (f *faulty) schedule(faults []*fault, seed uint64, lasting func(*rand.Rand) time.Duration) {
+func (f *faultHarness) schedule(faults []*fault, seed uint64, lasting func(*rand.Rand) time.Duration) {
 	f.t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 0))
-	for end := time.Now().Add(scheduleLasts(f.t)); time.Now().Before(end) && !f.t.Failed(); {
-		f.begin()
+	for end := time.Now().Add(scheduleDuration(f.t)); time.Now().Before(end) && !f.t.Failed(); {
+		f.startLoad()
 		for over := time.Now().Add(min(scheduleLoad, time.Until(end))); time.Now().Before(over); {
 			what, lasts := faults[rng.IntN(len(faults))], lasting(rng)
 			victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
 			if rng.IntN(leaderEvery) == 0 {
 				victim = f.victim(true)
 			}
-			f.suffer(what, victim, lasts)
+			f.inject(what, victim, lasts)
 		}
-		f.judge()
+		f.checkLoad()
 	}
 	f.finish()
 }
 
 // randomDuration returns a fault duration that is very short, close to one lease, or arbitrary.
-func randomLasting(rng *rand.Rand) time.Duration {
+func randomDuration(rng *rand.Rand) time.Duration {
 	switch rng.IntN(3) {
 	case 0:
 		return time.Duration(rng.Int64N(int64(300 * time.Millisecond)))

@@ -14,15 +14,15 @@ import (
 
 // A flapping node does not get its slots back immediately, and the leader logs that. No key is lost, and a restart ends
 // the probation.
-func TestNodeThatKeepsFailing(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+func TestFlappingNode(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
 	st := c.WaitBalanced()
-	sick := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !statusOf(st, n).Leader })]
-	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == sick })
+	flapping := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return !statusOf(st, n).Leader })]
+	others := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == flapping })
 	client := others[0].Client()
 	const keys = 2000
 	pipe := client.Pipeline()
@@ -32,25 +32,25 @@ func TestNodeThatKeepsFailing(t *testing.T) {
 	if _, err := pipe.Exec(ctx); err != nil {
 		t.Fatal(err)
 	}
-	has := func(st *Status) bool { return statusOf(st, sick).PrimarySlots > 0 }
-	for lapse := 1; lapse <= 3; lapse++ {
-		sick.Signal(syscall.SIGSTOP)
-		c.WaitStatus(others[0], "the failover", func(st *Status) bool { return !has(st) && statusOf(st, sick).State == "down" })
-		sick.Signal(syscall.SIGCONT)
-		if lapse > 1 {
+	has := func(st *Status) bool { return statusOf(st, flapping).PrimarySlots > 0 }
+	for outage := 1; outage <= 3; outage++ {
+		flapping.Signal(syscall.SIGSTOP)
+		c.WaitStatus(others[0], "the failover", func(st *Status) bool { return !has(st) && statusOf(st, flapping).State == "down" })
+		flapping.Signal(syscall.SIGCONT)
+		if outage > 1 {
 			Eventually(t, readyTimeout, "a line in the leader's log", func() bool {
-				return strings.Contains(others[0].Log()+others[1].Log(), fmt.Sprintf("node=%s times=%d for=%ds", sick.Addr(), lapse, 20*(lapse-1)))
+				return strings.Contains(others[0].Log()+others[1].Log(), fmt.Sprintf("node=%s times=%d for=%ds", flapping.Addr(), outage, 20*(outage-1)))
 			})
 		}
 		c.WaitStatus(others[0], "all replicas and, after the first outage, primary slots", func(st *Status) bool {
-			if lapse > 1 && has(st) {
-				t.Fatalf("after %d outages the node has got slots back at once", lapse)
+			if outage > 1 && has(st) {
+				t.Fatalf("after %d outages the node has got slots back at once", outage)
 			}
-			return isHealthy(st, len(c.Nodes)) && (lapse > 1 || has(st))
+			return isHealthy(st, len(c.Nodes)) && (outage > 1 || has(st))
 		})
 	}
-	sick.Stop()
-	sick.Start()
+	flapping.Stop()
+	flapping.Start()
 	c.WaitStatus(others[0], "slots for the new process", has)
 	if n, err := client.DBSize(ctx).Result(); n != keys {
 		t.Errorf("%d of %d keys are left: %v", n, keys, err)

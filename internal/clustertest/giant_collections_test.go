@@ -23,39 +23,39 @@ import (
 
 // giantCluster is a three-node cluster for very large collections. `make soak` uses 10 million members and the default
 // --node-timeout. Other runs use just enough members to take the same code paths.
-type giants struct {
+type giantCluster struct {
 	*Cluster
 	t       *testing.T
 	members int
-	owner   *Node     // primary of tags[0] and tags[1]
+	primary *Node     // primary of tags[0] and tags[1]
 	other   *Node     // primary of tags[2]
 	tags    [3]string // hash tags whose slots have different latches
 }
 
-func startGiants(t *testing.T, kind string) *giants {
+func startGiantCluster(t *testing.T, kind string) *giantCluster {
 	t.Helper()
-	plainly(t)
+	skipUnderRace(t)
 	if kind != "set" && kind != "list" {
 		testenv.SoakOnly(t, "sets and lists take the same code paths")
 	}
-	g := &giants{t: t, members: 100_000}
+	g := &giantCluster{t: t, members: 100_000}
 	args := []string{"--auto-colocate", "no"}
 	if testenv.Soak() {
-		g.members, args = 10_000_000, append(args, "--node-timeout", promisedTimeout)
+		g.members, args = 10_000_000, append(args, "--node-timeout", defaultNodeTimeout)
 	} else {
-		beside(t)
+		parallel(t)
 	}
 	if os.Getenv("RINGCACHE_MEMBERS") != "" {
 		g.members = members(t)
 	}
 	g.Cluster = Start(t, Options{Args: args})
 	g.WaitBalanced()
-	g.owner, g.other = g.Nodes[1], g.Nodes[2]
+	g.primary, g.other = g.Nodes[1], g.Nodes[2]
 	var locks []uint16
 	for i, n := 0, 0; n < len(g.tags); i++ {
 		tag := fmt.Sprintf("{%d}", i)
 		lock := ring.SlotOf([]byte(tag)) % 64
-		if g.holders(tag)[0] == []*Node{g.owner, g.owner, g.other}[n] && !slices.Contains(locks, lock) {
+		if g.holders(tag)[0] == []*Node{g.primary, g.primary, g.other}[n] && !slices.Contains(locks, lock) {
 			g.tags[n], locks = tag, append(locks, lock)
 			n++
 		}
@@ -64,7 +64,7 @@ func startGiants(t *testing.T, kind string) *giants {
 }
 
 // holders returns the primary of a key, followed by its replicas.
-func (g *giants) holders(key string) (nodes []*Node) {
+func (g *giantCluster) holders(key string) (nodes []*Node) {
 	g.t.Helper()
 	ctx := context.Background()
 	asker, err := client.Dial(ctx, g.Nodes[0].Addr(), client.Options{})
@@ -87,13 +87,13 @@ func (g *giants) holders(key string) (nodes []*Node) {
 	return nodes
 }
 
-func patient(n *Node) *redis.Client {
+func longTimeoutClient(n *Node) *redis.Client {
 	return n.Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
 }
 
 // withBackgroundWrites runs fn while a client of each node writes to unrelated slots, and one more to the slots of
 // tags. It logs the maximum latency of both kinds.
-func (g *giants) others(what string, nodes []*Node, fn func()) {
+func (g *giantCluster) withBackgroundWrites(what string, nodes []*Node, fn func()) {
 	g.t.Helper()
 	var wg sync.WaitGroup
 	var over atomic.Bool
@@ -132,7 +132,7 @@ func (g *giants) others(what string, nodes []*Node, fn func()) {
 }
 
 // expectNoWarnings fails on any warning or error since the given time, such as a lost lease or replication stream.
-func (g *giants) steady(nodes []*Node, since time.Time) {
+func (g *giantCluster) expectNoWarnings(nodes []*Node, since time.Time) {
 	g.t.Helper()
 	for _, n := range nodes {
 		for line := range strings.Lines(n.Log()) {
@@ -177,12 +177,12 @@ var sizeCommands = map[string]string{"set": "SCARD", "hash": "HLEN", "zset": "ZC
 // Building a very large collection, locally or across nodes, must not cost any node its lease, slots or in-sync status.
 // Other clients keep running, and the collection survives an immediate failover.
 func TestGiantCollections(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	for _, kind := range adding[:4] {
+	skipUnderRace(t)
+	checkOnly(t)
+	for _, kind := range collectionKinds[:4] {
 		t.Run(kind.name, func(t *testing.T) {
-			g, ctx := startGiants(t, kind.name), context.Background()
-			here, far := patient(g.owner), patient(g.other)
+			g, ctx := startGiantCluster(t, kind.name), context.Background()
+			here, far := longTimeoutClient(g.primary), longTimeoutClient(g.other)
 			from, near, away := g.tags[0]+"from", g.tags[1]+"to", g.tags[2]+"to"
 			fillCollection(ctx, t, here, from, g.members, kind.args, kind.more)
 			before, since := g.WaitBalanced(), time.Now()
@@ -191,7 +191,7 @@ func TestGiantCollections(t *testing.T) {
 				t.Run(name, func(t *testing.T) {
 					g := *g
 					g.t = t
-					g.others(kind.name+" "+name, g.Nodes, func() {
+					g.withBackgroundWrites(kind.name+" "+name, g.Nodes, func() {
 						reply, err := c.Do(ctx, args...).Result()
 						if err != nil {
 							t.Fatal(err)
@@ -202,7 +202,7 @@ func TestGiantCollections(t *testing.T) {
 						if n, err := c.Do(ctx, sizeCommands[kind.name], key).Int(); args[0] != "SORT" && n != g.members {
 							t.Errorf("%s has %d members: %v", key, n, err)
 						}
-						g.awaitCopy(key)
+						g.awaitReplica(key)
 					})
 				})
 			}
@@ -225,7 +225,7 @@ func TestGiantCollections(t *testing.T) {
 				run("SORT-far", far, near, "SORT", from, "ALPHA", "STORE", near)
 				run("SORT-across", here, away, "SORT", from, "ALPHA", "STORE", away)
 			}
-			g.steady(g.Nodes, since)
+			g.expectNoWarnings(g.Nodes, since)
 			if after := g.WaitBalanced(); after.Epoch != before.Epoch || after.Leader != before.Leader {
 				t.Errorf("epoch %d and leader %.8s before, %d and %.8s after", before.Epoch, before.Leader, after.Epoch, after.Leader)
 			}
@@ -236,7 +236,7 @@ func TestGiantCollections(t *testing.T) {
 				if err := here.Do(ctx, kind.args(near, -1)...).Err(); err != nil {
 					t.Fatal(err)
 				}
-				g.owner.Kill()
+				g.primary.Kill()
 				if n, err := far.Do(ctx, sizeCommands[kind.name], near).Int(); n != g.members+1 {
 					t.Errorf("after the failover the replica has %d members: %v", n, err)
 				}
@@ -246,7 +246,7 @@ func TestGiantCollections(t *testing.T) {
 }
 
 // awaitReplica waits until the replica serves reads of key locally, which means that it has applied all writes.
-func (g *giants) awaitCopy(key string) {
+func (g *giantCluster) awaitReplica(key string) {
 	g.t.Helper()
 	ctx := context.Background()
 	replica := g.holders(key)[1]
@@ -269,13 +269,13 @@ func (g *giants) awaitCopy(key string) {
 
 // A restarted node syncs a very large collection while clients change it. No other node loses a lease or a stream.
 func TestGiantCollectionsAreSynced(t *testing.T) {
-	plainly(t)
-	inCheck(t)
+	skipUnderRace(t)
+	checkOnly(t)
 	removes := map[string]string{"set": "SREM", "hash": "HDEL", "zset": "ZREM"}
-	for _, kind := range adding[:4] {
+	for _, kind := range collectionKinds[:4] {
 		t.Run(kind.name, func(t *testing.T) {
-			g, ctx := startGiants(t, kind.name), context.Background()
-			key, c := g.tags[0]+"giant", patient(g.owner)
+			g, ctx := startGiantCluster(t, kind.name), context.Background()
+			key, c := g.tags[0]+"giant", longTimeoutClient(g.primary)
 			g.members = max(g.members, 400_000) // a smaller list is sent in one piece
 			fillCollection(ctx, t, c, key, g.members, kind.args, kind.more)
 			replica := g.holders(key)[1]
@@ -285,10 +285,10 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 			Eventually(t, readyTimeout, "the failover", func() bool {
 				return strings.Contains(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots")
 			})
-			g.WaitStatus(g.owner, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
+			g.WaitStatus(g.primary, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
 			since, changes := time.Now(), 0
-			g.others("the sync of a "+kind.name, rest, func() {
-				g.WaitStatus(g.owner, "all replicas", func(st *Status) bool {
+			g.withBackgroundWrites("the sync of a "+kind.name, rest, func() {
+				g.WaitStatus(g.primary, "all replicas", func(st *Status) bool {
 					pipe := c.Pipeline()
 					for range 20 {
 						changes++
@@ -309,10 +309,10 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 			if ready := readyAgain(t, replica); ready.After(since) {
 				since = ready // until then, primaries may replace their streams to the new process
 			}
-			g.steady(rest, since)
+			g.expectNoWarnings(rest, since)
 			have := g.holders(key)
 			have[0].Kill()
-			if n, err := patient(have[1]).Do(ctx, sizeCommands[kind.name], key).Int(); n != g.members {
+			if n, err := longTimeoutClient(have[1]).Do(ctx, sizeCommands[kind.name], key).Int(); n != g.members {
 				t.Errorf("after %d changes the replica has %d members, not %d: %v", changes, n, g.members, err)
 			}
 		})

@@ -18,13 +18,13 @@ func TestIdleNodesSleep(t *testing.T) {
 		t.Skip("the race detector has threads of its own")
 	}
 	const span, most = 3 * time.Second, 2800 // per second over all nodes; 4400 without timer coalescing
-	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
+	c := Start(t, Options{Args: []string{"--node-timeout", defaultNodeTimeout}})
 	c.WaitBalanced()
 	var all []int
 	for range 5 { // retry until startup work has finished
-		before := sleeps(t, c)
+		before := contextSwitches(t, c)
 		<-time.After(span)
-		n := (sleeps(t, c) - before) / int(span/time.Second)
+		n := (contextSwitches(t, c) - before) / int(span/time.Second)
 		if all = append(all, n); n <= most {
 			return
 		}
@@ -33,7 +33,7 @@ func TestIdleNodesSleep(t *testing.T) {
 }
 
 // contextSwitches returns the voluntary context switches of all nodes' threads.
-func sleeps(t *testing.T, c *Cluster) (sum int) {
+func contextSwitches(t *testing.T, c *Cluster) (sum int) {
 	t.Helper()
 	for _, n := range c.Nodes {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.PID()))

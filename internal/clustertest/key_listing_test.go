@@ -20,10 +20,10 @@ import (
 )
 
 // listedKeys is enough keys to cover every primary.
-const onceKeys = 300
+const listedKeys = 300
 
 // keyListing is a client's view of the keyspace: DBSIZE, and the results of KEYS or SCAN.
-type counted struct {
+type keyListing struct {
 	keys  int64
 	lists [][]string
 }
@@ -33,7 +33,7 @@ func startWithKeys(t *testing.T) (c *Cluster, keys []string) {
 	t.Helper()
 	c = Start(t, Options{})
 	c.WaitBalanced()
-	for i := range onceKeys {
+	for i := range listedKeys {
 		keys = append(keys, fmt.Sprintf("once:%03d", i))
 		if err := c.Nodes[i%3].Client().Set(context.Background(), keys[i], keys[i], 0).Err(); err != nil {
 			t.Fatal(err)
@@ -44,7 +44,7 @@ func startWithKeys(t *testing.T) (c *Cluster, keys []string) {
 
 // findsOnce retries until a client finds every key exactly once. A slot that moves during an attempt, as may happen on
 // a busy machine, can appear twice or not at all.
-func findsOnce(t *testing.T, who string, want []string, ask func() (counted, error)) {
+func findsOnce(t *testing.T, who string, want []string, ask func() (keyListing, error)) {
 	t.Helper()
 	last := ""
 	if !poll(readyTimeout, func() bool {
@@ -64,25 +64,25 @@ func findsOnce(t *testing.T, who string, want []string, ask func() (counted, err
 
 // Cluster-aware clients find every key once by asking each primary. Other clients find all keys through any node.
 func TestEachKeyOnce(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c, want := startWithKeys(t)
 	ctx := context.Background()
-	finds := func(who string, ask func() (counted, error)) {
+	finds := func(who string, ask func() (keyListing, error)) {
 		t.Helper()
 		findsOnce(t, who, want, ask)
 	}
 
 	for i, n := range c.Nodes {
 		cl := n.Client()
-		finds(fmt.Sprintf("a plain client at node %d", i), func() (counted, error) { return keysAt(ctx, cl) })
+		finds(fmt.Sprintf("a plain client at node %d", i), func() (keyListing, error) { return keysAt(ctx, cl) })
 
 		cc := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{n.Addr()}, ReadTimeout: replyTimeout})
 		t.Cleanup(func() { cc.Close() })
-		finds(fmt.Sprintf("go-redis in cluster mode by node %d", i), func() (counted, error) {
+		finds(fmt.Sprintf("go-redis in cluster mode by node %d", i), func() (keyListing, error) {
 			size, err := cc.DBSize(ctx).Result()
-			all := counted{size, make([][]string, 2)}
+			all := keyListing{size, make([][]string, 2)}
 			var mu sync.Mutex // guards all
 			return all, errors.Join(err, cc.ForEachMaster(ctx, func(ctx context.Context, m *redis.Client) error {
 				own, err := keysAt(ctx, m)
@@ -96,7 +96,7 @@ func TestEachKeyOnce(t *testing.T) {
 		})
 	}
 
-	finds("INFO keyspace of the nodes", func() (all counted, err error) {
+	finds("INFO keyspace of the nodes", func() (all keyListing, err error) {
 		for _, n := range c.Nodes {
 			var keys int64
 			_, err = fmt.Sscanf(infoOf(t, n.Client(), "keyspace")["db0"], "keys=%d,", &keys)
@@ -116,14 +116,14 @@ func TestEachKeyOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(plain.Close)
-		finds(fmt.Sprintf("rueidis at node %d", i), func() (counted, error) {
+		finds(fmt.Sprintf("rueidis at node %d", i), func() (keyListing, error) {
 			size, err := plain.Do(ctx, plain.B().Dbsize().Build()).AsInt64()
 			keys, kerr := plain.Do(ctx, plain.B().Keys().Pattern("*").Build()).AsStrSlice()
-			return counted{size, [][]string{keys}}, errors.Join(err, kerr)
+			return keyListing{size, [][]string{keys}}, errors.Join(err, kerr)
 		})
 	}
-	finds("rueidis in cluster mode", func() (counted, error) {
-		all := counted{lists: make([][]string, 1)}
+	finds("rueidis in cluster mode", func() (keyListing, error) {
+		all := keyListing{lists: make([][]string, 1)}
 		var errs []error
 		for _, node := range r.Nodes() {
 			size, err := node.Do(ctx, node.B().Dbsize().Build()).AsInt64()
@@ -135,7 +135,7 @@ func TestEachKeyOnce(t *testing.T) {
 	})
 
 	for i, n := range c.Nodes {
-		finds(fmt.Sprintf("redis-cli --cluster info by node %d", i), func() (all counted, err error) {
+		finds(fmt.Sprintf("redis-cli --cluster info by node %d", i), func() (all keyListing, err error) {
 			_, out, _ := strings.Cut(tool(t, "", "redis-cli", "--cluster", "info", n.Addr()), "[OK] ")
 			_, err = fmt.Sscanf(out, "%d keys in 3 masters", &all.keys)
 			return all, err
@@ -144,7 +144,7 @@ func TestEachKeyOnce(t *testing.T) {
 }
 
 // keysAt runs DBSIZE, KEYS and SCAN.
-func keysAt(ctx context.Context, cl *redis.Client) (counted, error) {
+func keysAt(ctx context.Context, cl *redis.Client) (keyListing, error) {
 	size, err := cl.DBSize(ctx).Result()
 	listed, lerr := cl.Keys(ctx, "*").Result()
 	var walked []string
@@ -152,19 +152,19 @@ func keysAt(ctx context.Context, cl *redis.Client) (counted, error) {
 	for it.Next(ctx) {
 		walked = append(walked, it.Val())
 	}
-	return counted{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
+	return keyListing{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
 }
 
 // TestClientLibraries is TestEachKeyOnce for libraries in other languages, which also read every key.
 func TestClientLibraries(t *testing.T) {
-	inCheck(t)
-	beside(t)
+	checkOnly(t)
+	parallel(t)
 	dir := testenv.Clients(t)
 	c, want := startWithKeys(t)
 	for _, library := range []string{"ioredis", "node-redis", "redis-py", "phpredis"} {
 		for _, mode := range []string{"cluster", "plain"} {
 			for i, n := range c.Nodes {
-				findsOnce(t, fmt.Sprintf("%s (%s) by node %d", library, mode, i), want, func() (counted, error) {
+				findsOnce(t, fmt.Sprintf("%s (%s) by node %d", library, mode, i), want, func() (keyListing, error) {
 					return runLibrary(filepath.Join(dir, library), mode, n)
 				})
 				if t.Failed() {
@@ -176,7 +176,7 @@ func TestClientLibraries(t *testing.T) {
 }
 
 // runLibrary runs a program from testdata/clients, as installed by .ci/clients.
-func runLibrary(program, mode string, n *Node) (counted, error) {
+func runLibrary(program, mode string, n *Node) (keyListing, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
 	out, err := testenv.CommandContext(ctx, program, mode, n.host, strconv.Itoa(n.Port)).Output()
@@ -184,17 +184,17 @@ func runLibrary(program, mode string, n *Node) (counted, error) {
 		err = fmt.Errorf("%w: %s", err, failed.Stderr)
 	}
 	if err != nil {
-		return counted{}, err
+		return keyListing{}, err
 	}
 	var found struct {
 		Size, Read int64
 		Lists      [][]string
 	}
 	if err := json.Unmarshal(out, &found); err != nil {
-		return counted{}, fmt.Errorf("%w in %.200q", err, out)
+		return keyListing{}, fmt.Errorf("%w in %.200q", err, out)
 	}
 	if found.Read != found.Size {
 		err = fmt.Errorf("%d of %d keys have their values", found.Read, found.Size)
 	}
-	return counted{found.Size, found.Lists}, err
+	return keyListing{found.Size, found.Lists}, err
 }

@@ -19,8 +19,8 @@ import (
 )
 
 func TestLoneNode(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	n := NewNode(t)
 	n.Start()
 	ctx := context.Background()
@@ -37,9 +37,9 @@ func TestLoneNode(t *testing.T) {
 
 // A node keeps its ID across a restart on another address, and across a restart of the whole cluster.
 func TestRestart(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	before := ids(t, c)
@@ -97,9 +97,9 @@ func writeThroughAll(ctx context.Context, t *testing.T, c *Cluster, prefix strin
 
 // A node without a quorum rejects all keys with CLUSTERDOWN.
 func TestMinority(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
 	cl := c.Nodes[0].Client()
@@ -152,13 +152,13 @@ func stateOf(st *Status, n *Node) string {
 // A node hangs with requests in flight, and later dies. Replicas must answer those requests, no acknowledged write may
 // be lost, and the node must resync when it returns.
 func TestReplicaTakesOver(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
 	cl := c.Nodes[0].Client(func(o *redis.Options) { o.ReadTimeout = time.Minute })
 	victim := c.Nodes[2]
-	key := ownedBy(t, c, victim)
+	key := keyOnPrimary(t, c, victim)
 	if err := cl.Set(ctx, key, "v", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -209,14 +209,14 @@ func TestReplicaTakesOver(t *testing.T) {
 
 // A node without replicas dies with requests in flight. They are held until it returns, empty.
 func TestPeerDies(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--replicas", "0", "--node-timeout", FailoverTimeout}})
 	ctx := context.Background()
 	cl := c.Nodes[0].Client(func(o *redis.Options) { o.ReadTimeout = time.Minute })
 	victim := c.Nodes[2]
-	key := ownedBy(t, c, victim)
+	key := keyOnPrimary(t, c, victim)
 	if err := cl.Set(ctx, key, "v", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -259,8 +259,8 @@ func isStopped(pid int) bool {
 	return err != nil || strings.Contains(string(stat), ") T ")
 }
 
-// ownedBy waits until the slots have stopped moving, and finds a key whose primary is n.
-func ownedBy(t *testing.T, c *Cluster, n *Node) string {
+// keyOnPrimary waits until the slots have stopped moving, and finds a key whose primary is n.
+func keyOnPrimary(t *testing.T, c *Cluster, n *Node) string {
 	t.Helper()
 	c.WaitBalanced()
 	ctx := context.Background()
@@ -284,9 +284,9 @@ func ownedBy(t *testing.T, c *Cluster, n *Node) string {
 
 // TestTwoClustersNeverMerge: a node with the state of one cluster refuses to join another.
 func TestTwoClustersNeverMerge(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	a := Start(t, Options{Nodes: 1})
 	b := Start(t, Options{Nodes: 1})
 	n := b.Nodes[0]
@@ -301,15 +301,15 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 }
 
 // The bus rejects and logs peers with a wrong secret or protocol.
-func TestStranger(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+func TestBusRejectsUnauthenticated(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Nodes: 2, Args: []string{"--cluster-secret", "the right one"}})
-	stranger := NewNode(t, "--join", c.Nodes[0].Addr(), "--cluster-secret", "another")
-	stranger.Start()
+	outsider := NewNode(t, "--join", c.Nodes[0].Addr(), "--cluster-secret", "another")
+	outsider.Start()
 	Eventually(t, readyTimeout, "the refusal in the member's log", func() bool { return strings.Contains(c.Nodes[0].Log(), "refused") })
-	stranger.Kill()
+	outsider.Kill()
 
 	nc, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(c.Nodes[1].Port+10000)))
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-func startLone(t *testing.T, args ...string) (*Node, *redis.Client) {
+func startSingle(t *testing.T, args ...string) (*Node, *redis.Client) {
 	t.Helper()
 	n := NewNode(t, args...)
 	n.Start()
@@ -50,13 +50,13 @@ const (
 
 // TestIdleConnections: 10,000 connections that have each been used once cost less than 4 KB each.
 func TestIdleConnections(t *testing.T) {
-	inCheck(t)
-	beside(t)
+	checkOnly(t)
+	parallel(t)
 	if testenv.Race {
 		t.Skip("the race detector's shadow memory is not what is measured")
 	}
 	raiseFileLimit(t, idleConns+1000)
-	n, c := startLone(t, "--maxclients", "20000")
+	n, c := startSingle(t, "--maxclients", "20000")
 	before := rss(t, n.PID())
 	conns := make([]net.Conn, 0, idleConns)
 	defer func() {
@@ -87,9 +87,9 @@ func TestIdleConnections(t *testing.T) {
 }
 
 func TestMaxClients(t *testing.T) {
-	plainly(t)
-	beside(t)
-	n, _ := startLone(t, "--maxclients", "3") // one is the client of startLone
+	skipUnderRace(t)
+	parallel(t)
+	n, _ := startSingle(t, "--maxclients", "3") // one is the client of startSingle
 	for range 2 {
 		nc := dial(t, n)
 		fmt.Fprint(nc, "PING\r\n")
@@ -99,10 +99,10 @@ func TestMaxClients(t *testing.T) {
 }
 
 func TestIdleTimeout(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
-	n, admin := startLone(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	n, admin := startSingle(t)
 	nc := dial(t, n)
 	fmt.Fprint(nc, "PING\r\n")
 	expectLine(t, nc, "+PONG")
@@ -119,10 +119,10 @@ func TestIdleTimeout(t *testing.T) {
 
 // A client that never reads its replies is disconnected, without affecting others.
 func TestOutputLimit(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
-	n, c := startLone(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	n, c := startSingle(t)
 	ctx := context.Background()
 	if err := c.ConfigSet(ctx, "client-output-buffer-limit", "normal 8mb 0 0").Err(); err != nil {
 		t.Fatal(err)
@@ -146,9 +146,9 @@ func TestOutputLimit(t *testing.T) {
 
 // Connections that close in the middle of a request are cleaned up.
 func TestVanishedClients(t *testing.T) {
-	plainly(t)
-	beside(t)
-	n, c := startLone(t)
+	skipUnderRace(t)
+	parallel(t)
+	n, c := startSingle(t)
 	for i := range 200 {
 		nc := dial(t, n)
 		fmt.Fprint(nc, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n", strings.Repeat("y", i*100))
@@ -166,9 +166,9 @@ func TestVanishedClients(t *testing.T) {
 }
 
 func TestProtocolErrors(t *testing.T) {
-	plainly(t)
-	beside(t)
-	n, c := startLone(t)
+	skipUnderRace(t)
+	parallel(t)
+	n, c := startSingle(t)
 	for in, want := range map[string]string{
 		"*1\r\n$9223372036854775807\r\n": "-ERR Protocol error: invalid bulk length",
 		"*9223372036854775807\r\n":       "-ERR Protocol error: invalid multibulk length",
@@ -194,8 +194,8 @@ func TestProtocolErrors(t *testing.T) {
 
 // Unauthenticated clients have lower protocol limits.
 func TestBeforeLogin(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	n := NewNode(t, "--requirepass", "secret")
 	n.Start()
 	c := n.Client(func(o *redis.Options) { o.Password = "secret" })

@@ -42,33 +42,33 @@ func anonymousKB(t *testing.T, n *Node) (kb int) {
 // A flood of warnings must not grow the node or the peer that backs up its log, nor evict an earlier warning. The
 // baseline is taken after a tenth of the flood, when the log buffers are full.
 func TestLogFloodKeepsMemory(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	const each, mostKB = 200, 8 << 10
 	lines := testenv.Iterations(1_000_000, 200_000) // keeping a line would take 150 bytes
 	c := Start(t, Options{Nodes: 2})
-	n, keeper := c.Nodes[1], c.Nodes[0]
+	n, peer := c.Nodes[1], c.Nodes[0]
 	client := n.Client()
 	scriptWarns(t, client, "before the flood")
 	began, idle := time.Now(), anonymousKB(t, n)
 	var before [2]int
 	for i := 0; i < lines; i += each {
 		if i == lines/10 {
-			before = [2]int{anonymousKB(t, keeper), anonymousKB(t, n)}
+			before = [2]int{anonymousKB(t, peer), anonymousKB(t, n)}
 		}
 		floodLog(t, client, scriptWarning, i, each)
 	}
-	after := [2]int{anonymousKB(t, keeper), anonymousKB(t, n)}
+	after := [2]int{anonymousKB(t, peer), anonymousKB(t, n)}
 	t.Logf("%d lines in %v; the node had %d kB before, %d after a tenth, %d after all; its peer %d and %d",
 		lines, time.Since(began).Round(time.Millisecond), idle, before[1], after[1], before[0], after[0])
 	if after[0]-before[0] > mostKB || after[1]-before[1] > mostKB {
 		t.Errorf("memory has grown by more than %d kB", mostKB)
 	}
 	last := fmt.Sprintf("its line %d\n", lines-1)
-	awaitKept(t, keeper, n, last)
+	awaitBackedUp(t, peer, n, last)
 	for _, when := range []string{"alive", "killed"} {
-		text := mergedLog(t, keeper, "--since", "1h")
+		text := mergedLog(t, peer, "--since", "1h")
 		if !strings.Contains(text, "before the flood") || !strings.Contains(text, " lines of "+n.Addr()+" are lost here") || !strings.Contains(text, last) {
 			t.Errorf("%s: %.3000s", when, text)
 		}

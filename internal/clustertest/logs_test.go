@@ -45,21 +45,21 @@ func mergedLog(t *testing.T, at *Node, args ...string) string {
 }
 
 // awaitBackedUp waits until peer has a copy of a node's warning. It pauses that node, so that only peer can supply it.
-func awaitKept(t *testing.T, keeper, of *Node, text string) {
+func awaitBackedUp(t *testing.T, peer, of *Node, text string) {
 	t.Helper()
 	Eventually(t, readyTimeout, "the warning to be backed up", func() bool {
 		mergedLog(t, of) // lets the node run between pauses
 		of.Signal(syscall.SIGSTOP)
 		defer of.Signal(syscall.SIGCONT)
-		return strings.Contains(mergedLog(t, keeper), text)
+		return strings.Contains(mergedLog(t, peer), text)
 	})
 }
 
 // cachectl shows a killed node's last warnings, also after its restart, without secrets or escape sequences. `logs -f`
 // fails over from that node to another, and shows each line once.
 func TestLogsOfKilledNode(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	const password = "hunter2"
 	c := Start(t, Options{Args: []string{"--requirepass", password}})
 	login := func(o *redis.Options) { o.Password = password }
@@ -78,7 +78,7 @@ func TestLogsOfKilledNode(t *testing.T) {
 	scriptWarns(t, victim.Client(login), "last words \x1b[2J\n"+password)
 	const want = ` WARN  a script logs: last words \x1b[2J\x0a(hidden)` + "\n"
 	follows(want)
-	awaitKept(t, others[0], victim, want)
+	awaitBackedUp(t, others[0], victim, want)
 	victim.Kill()
 	shown := func(nodes []*Node) {
 		t.Helper()
@@ -107,10 +107,10 @@ func TestLogsOfKilledNode(t *testing.T) {
 }
 
 // A node that shuts down without a quorum exits with an error, which the surviving node can show.
-func TestLogsTellWhyNodeEnds(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+func TestLogsShowExitError(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	// An exiting node waits only briefly for its peers, which occasionally fails on a busy machine.
 	const tries = 3
 	var text string
@@ -132,10 +132,10 @@ func TestLogsTellWhyNodeEnds(t *testing.T) {
 }
 
 // Go's crash output appears in the merged log after the restart.
-func TestLogsTellOfCrash(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+func TestLogsShowCrash(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Nodes: 1})
 	n := c.Nodes[0]
 	n.Signal(syscall.SIGABRT)
@@ -149,9 +149,9 @@ func TestLogsTellOfCrash(t *testing.T) {
 
 // A failover produces only a few log lines in the whole cluster, in causal order.
 func TestFailoverIsOneStory(t *testing.T) {
-	beside(t)
-	inCheck(t)
-	plainly(t)
+	parallel(t)
+	checkOnly(t)
+	skipUnderRace(t)
 	for _, leader := range []bool{true, false} {
 		t.Run(fmt.Sprint("leader=", leader), func(t *testing.T) {
 			story, want := failoverStory(t, leader)

@@ -10,14 +10,14 @@ import (
 )
 
 // testsPerCPU is more than one because the tests mostly wait.
-const besides = 2
+const testsPerCPU = 2
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
-		if err := flag.Set("test.parallel", strconv.Itoa(besides*runtime.GOMAXPROCS(0))); err != nil {
+		if err := flag.Set("test.parallel", strconv.Itoa(testsPerCPU*runtime.GOMAXPROCS(0))); err != nil {
 			panic(err)
 		}
 	}
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 
 // parallel calls t.Parallel, except if pauses are measured or under the race detector, where one cluster takes all
 // CPUs.
-func beside(t *testing.T) {
+func parallel(t *testing.T) {
 	t.Helper()
 	if !testenv.Race && !measured() {
 		t.Parallel()
@@ -34,14 +34,14 @@ func beside(t *testing.T) {
 }
 
 // checkOnly leaves a test to `make check`. `make test` keeps a few quick process tests for each area.
-func inCheck(t *testing.T) {
+func checkOnly(t *testing.T) {
 	t.Helper()
 	testenv.CheckOnly(t, "real processes make it take seconds")
 }
 
 // skipUnderRace skips a test under the race detector, which makes a cluster ten times slower. The most concurrent tests
 // still run there: the random schedule, reply order, and the server's in-process tests.
-func plainly(t *testing.T) {
+func skipUnderRace(t *testing.T) {
 	t.Helper()
 	testenv.SkipUnderRace(t, "the random schedule and server's own tests look for races in clusters")
 }

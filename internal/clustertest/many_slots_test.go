@@ -13,10 +13,10 @@ import (
 )
 
 // A transaction over thousands of slots is atomic for concurrent readers.
-func TestManySlotsTogether(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+func TestTransactionOverManySlots(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	var wg sync.WaitGroup

@@ -40,8 +40,8 @@ func scrape(t *testing.T, n *Node) (text string, values map[string]float64) {
 
 // The cluster counts each command once. Metric names pass promtool and are documented, and no user data leaks.
 func TestMetrics(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{HTTP: true})
 	ctx := t.Context()
 	const keys = 90
@@ -111,7 +111,7 @@ func startWithHTTP(t *testing.T, args ...string) *Node {
 
 // TestMetricsFollowThePassword: a password that is set later protects the metrics at once. Health checks need none.
 func TestMetricsFollowThePassword(t *testing.T) {
-	beside(t)
+	parallel(t)
 	n := startWithHTTP(t)
 	scrape(t, n)
 	if err := n.Client().ConfigSet(t.Context(), "requirepass", "secret").Err(); err != nil {
@@ -126,7 +126,7 @@ func TestMetricsFollowThePassword(t *testing.T) {
 
 // /metrics and the dashboard login share one rate limit for wrong passwords.
 func TestWrongPasswordsAreLimited(t *testing.T) {
-	beside(t)
+	parallel(t)
 	n := startWithHTTP(t, "--requirepass", "secret", "--http-hosts", "cache.test:8000")
 	try := func(method, path string) int {
 		req, _ := http.NewRequestWithContext(t.Context(), method, n.URL(path), strings.NewReader(`{"password":"wrong"}`))
@@ -156,7 +156,7 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 }
 
 func TestHTTPPortTaken(t *testing.T) {
-	beside(t)
+	parallel(t)
 	n := NewNode(t)
 	n.UseHTTP()
 	l, err := net.Listen("tcp", n.HTTPAddr())
@@ -175,9 +175,9 @@ func TestHTTPPortTaken(t *testing.T) {
 
 // More idle HTTP connections than the open-file limit must not block health checks or reduce the client limit.
 func TestSilentHTTPClients(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	const files = 512
 	n := NewNode(t)
 	n.launch = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
@@ -231,7 +231,7 @@ func useAllCommands(t *testing.T, n *Node) {
 	}
 }
 
-func processorTime(t *testing.T, n *Node) (sum time.Duration) {
+func cpuTime(t *testing.T, n *Node) (sum time.Duration) {
 	t.Helper()
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID()))
 	if err != nil {
@@ -270,13 +270,13 @@ func TestScrapeTime(t *testing.T) {
 	n := startFull(t)
 	const scrapes = 101
 	var times []time.Duration
-	before := processorTime(t, n)
+	before := cpuTime(t, n)
 	for range scrapes {
 		began := time.Now()
 		n.Get("/metrics")
 		times = append(times, time.Since(began))
 	}
-	each := (processorTime(t, n) - before) / scrapes
+	each := (cpuTime(t, n) - before) / scrapes
 	slices.Sort(times)
 	text, values := scrape(t, n)
 	commands := strings.Count(text, "ringcache_command_duration_seconds_count")
@@ -306,11 +306,11 @@ func TestScrapeThroughput(t *testing.T) {
 				}
 			}
 		})
-		before := processorTime(t, n)
+		before := cpuTime(t, n)
 		tool(t, "", "redis-benchmark", "-h", "127.0.0.1", "-p", strconv.Itoa(n.Port), "-t", "get", "-P", "16", "-r", "1000000", "-n", strconv.Itoa(requests), "-q")
 		stop()
 		scraper.Wait()
-		cost[round%2] = append(cost[round%2], (processorTime(t, n)-before)/requests)
+		cost[round%2] = append(cost[round%2], (cpuTime(t, n)-before)/requests)
 	}
 	slices.Sort(cost[0])
 	slices.Sort(cost[1])

@@ -15,9 +15,9 @@ import (
 
 // TestTransactionsAsRedis compares random transactions with redis-server, on one node and on three.
 func TestTransactionsAsRedis(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {
 		// Slots must not move, because a handoff invalidates WATCH, which has no equivalent in Redis.
@@ -35,7 +35,7 @@ func TestTransactionsAsRedis(t *testing.T) {
 }
 
 // comparison sends the same commands to redis-server (want) and ringcache (got).
-type transactions struct {
+type comparison struct {
 	t         *testing.T
 	seed      uint64
 	step      int
@@ -43,7 +43,7 @@ type transactions struct {
 }
 
 // both sends a command to both servers and returns the replies.
-func (x *transactions) both(args [][]byte) (w, g []byte) {
+func (x *comparison) both(args [][]byte) (w, g []byte) {
 	x.t.Helper()
 	w, err := x.want.Do(args...)
 	if err != nil {
@@ -56,21 +56,21 @@ func (x *transactions) both(args [][]byte) (w, g []byte) {
 	return w, g
 }
 
-func (x *transactions) same(args [][]byte) (reply []byte) {
+func (x *comparison) same(args [][]byte) (reply []byte) {
 	x.t.Helper()
 	w, g := x.both(args)
 	x.compare(args, w, g)
 	return g
 }
 
-func (x *transactions) compare(args [][]byte, w, g []byte) {
+func (x *comparison) compare(args [][]byte, w, g []byte) {
 	x.t.Helper()
 	if diff := oracle.Compare(args, w, g); diff != "" {
 		x.t.Fatalf("seed %d step %d: %s", x.seed, x.step, diff)
 	}
 }
 
-func words(list ...string) (args [][]byte) {
+func byteArgs(list ...string) (args [][]byte) {
 	for _, w := range list {
 		args = append(args, []byte(w))
 	}
@@ -81,8 +81,8 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	t.Helper()
 	seed := testenv.Seed(t)
 	t.Logf("RESP%s seed %d", proto, seed)
-	x := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
-	others := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
+	x := &comparison{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
+	others := &comparison{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
 	for _, c := range []*oracle.Conn{x.want, x.got} {
 		must(t, c, "FLUSHALL")
 	}
@@ -97,27 +97,27 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 	for x.step = range testenv.Iterations(400, 60) {
 		key := func() string { return []string{"{a}", "{b}", "{s}"}[rnd.IntN(3)] + strconv.Itoa(1+rnd.IntN(4)) }
 		if rnd.IntN(3) == 0 {
-			x.same(words("WATCH", key(), key()))
+			x.same(byteArgs("WATCH", key(), key()))
 			if rnd.IntN(2) == 0 {
-				others.same(words("SET", key(), "by another"))
+				others.same(byteArgs("SET", key(), "by another"))
 			}
 		}
-		x.same(words("MULTI"))
+		x.same(byteArgs("MULTI"))
 		var queued [][][]byte
 		refused := false // rejected by only one server, because Redis 7.0 lacks some arguments
 		for range rnd.IntN(8) {
 			args := gen.Next()
 			switch rnd.IntN(12) {
 			case 0:
-				args = words("PING")
+				args = byteArgs("PING")
 			case 1:
-				args = words("ECHO", "something")
+				args = byteArgs("ECHO", "something")
 			case 2:
-				args = words("BLPOP", key(), key(), "0")
+				args = byteArgs("BLPOP", key(), key(), "0")
 			case 4:
-				args = words("EVAL", "redis.call('SET', KEYS[1], ARGV[1]) return redis.pcall('GET', KEYS[2])", "2", key(), key(), "of a script")
+				args = byteArgs("EVAL", "redis.call('SET', KEYS[1], ARGV[1]) return redis.pcall('GET', KEYS[2])", "2", key(), key(), "of a script")
 			case 3:
-				args = words("HELLO", []string{"2", "3"}[rnd.IntN(2)])
+				args = byteArgs("HELLO", []string{"2", "3"}[rnd.IntN(2)])
 			}
 			w, g := x.both(args)
 			x.compare(args, w, g)
@@ -127,7 +127,7 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 			refused = refused || resp.IsError(w) != resp.IsError(g)
 		}
 		if refused || rnd.IntN(10) == 0 {
-			x.same(words("DISCARD"))
+			x.same(byteArgs("DISCARD"))
 			continue
 		}
 		x.exec(queued)
@@ -135,13 +135,13 @@ func compareTransactions(t *testing.T, redisAddr, addr, proto string) {
 }
 
 // exec ends a transaction and compares the replies to its commands one by one.
-func (x *transactions) exec(queued [][][]byte) {
+func (x *comparison) exec(queued [][][]byte) {
 	x.t.Helper()
-	w, g := x.both(words("EXEC"))
+	w, g := x.both(byteArgs("EXEC"))
 	n, wants, ok := resp.ParseArray(w)
 	m, gots, also := resp.ParseArray(g)
 	if !ok || !also || n != m || n != len(queued) {
-		x.compare(words("EXEC"), w, g)
+		x.compare(byteArgs("EXEC"), w, g)
 		return
 	}
 	for _, args := range queued {

@@ -18,9 +18,9 @@ import (
 // TestEventsAsRedis compares keyspace notifications with redis-server, for random commands sent directly, in
 // transactions and in scripts. The subscriber and the sender use different nodes.
 func TestEventsAsRedis(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	redis := oracle.StartRedis(t, "--notify-keyspace-events", "KEAmn")
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--notify-keyspace-events", "KEAmn", "--auto-colocate", "no"}})
@@ -30,8 +30,8 @@ func TestEventsAsRedis(t *testing.T) {
 			for _, way := range []string{"alone", "multi", "eval"} {
 				t.Run(fmt.Sprintf("node-%d-of-%d/%s", i+1, nodes, way), func(t *testing.T) {
 					x := &eventComparison{
-						transactions: transactions{t: t, seed: testenv.Seed(t), want: connect(t, redis, "2"), got: connect(t, n.Addr(), "2")},
-						wanted:       hear(t, redis, "__key*"), heard: hear(t, c.Nodes[(i+1)%nodes].Addr(), "__key*"),
+						comparison: comparison{t: t, seed: testenv.Seed(t), want: connect(t, redis, "2"), got: connect(t, n.Addr(), "2")},
+						wantEvents: listenForEvents(t, redis, "__key*"), gotEvents: listenForEvents(t, c.Nodes[(i+1)%nodes].Addr(), "__key*"),
 						way: way, exact: nodes == 1 && way == "alone",
 					}
 					x.run(testenv.Iterations(1500, 300) / nodes)
@@ -56,19 +56,19 @@ func (m message) event() (name, key string) {
 }
 
 // eventListener is a client subscribed to a pattern.
-type ear struct {
+type eventListener struct {
 	t *testing.T
 	*loadConn
 }
 
-func hear(t *testing.T, addr, pattern string) ear {
+func listenForEvents(t *testing.T, addr, pattern string) eventListener {
 	t.Helper()
 	w, err := dialLoadConn(addr, replyTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(w.close)
-	e := ear{t, w}
+	e := eventListener{t, w}
 	fmt.Fprintf(w.nc, "PSUBSCRIBE %s\r\n", pattern)
 	if raw, err := e.read(); err != nil || resp.IsError(raw) {
 		t.Fatalf("PSUBSCRIBE: %q, %v", raw, err)
@@ -76,13 +76,13 @@ func hear(t *testing.T, addr, pattern string) ear {
 	return e
 }
 
-func (e ear) read() ([]byte, error) {
+func (e eventListener) read() ([]byte, error) {
 	e.nc.SetDeadline(time.Now().Add(replyTimeout))
 	return oracle.ReadReply(e.r, nil)
 }
 
 // next waits for the next message.
-func (e ear) next() (message, error) {
+func (e eventListener) next() (message, error) {
 	raw, err := e.read()
 	n, body, ok := resp.ParseArray(raw)
 	if err != nil || !ok || n != 4 {
@@ -99,16 +99,16 @@ func (e ear) next() (message, error) {
 
 // eventComparison compares the events of two servers.
 type eventComparison struct {
-	transactions
-	wanted, heard ear
-	way           string
+	comparison
+	wantEvents, gotEvents eventListener
+	way                   string
 	// exact requires the same total order. Otherwise order is compared per key, and the number of keymiss events may
 	// differ but not be zero: a cross-node command reads each key once, even if it then fails.
 	exact bool
 }
 
 func (x *eventComparison) run(steps int) {
-	x.same(words("FLUSHALL"))
+	x.same(byteArgs("FLUSHALL"))
 	families := []oracle.Family{
 		oracle.Strings, oracle.Keys, oracle.Hashes, oracle.Lists, oracle.Sets, oracle.Zsets, oracle.HLLs, oracle.Bits, oracle.Geo, oracle.Sort, oracle.Select,
 	}
@@ -132,7 +132,7 @@ func (x *eventComparison) run(steps int) {
 		x.compareEvents(commands)
 	}
 	// exposes any surplus events from the last step
-	end := words("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end")
+	end := byteArgs("MSET", "{a}1", "end", "{b}1", "end", "key", "end", "n1", "end", "n2", "end")
 	x.same(end)
 	x.compareEvents([][][]byte{end})
 }
@@ -142,16 +142,16 @@ func (x *eventComparison) send(commands [][][]byte) {
 	case "alone":
 		x.both(commands[0])
 	case "multi":
-		x.same(words("MULTI"))
+		x.same(byteArgs("MULTI"))
 		end := "EXEC"
 		for _, args := range commands {
 			if w, g := x.both(args); resp.IsError(w) != resp.IsError(g) {
 				end = "DISCARD"
 			}
 		}
-		x.both(words(end))
+		x.both(byteArgs(end))
 	default:
-		script := words("EVAL", anyCommands, "1", "{a}1")
+		script := byteArgs("EVAL", anyCommands, "1", "{a}1")
 		for _, args := range commands {
 			script = append(append(script, []byte(strconv.Itoa(len(args)))), args...)
 		}
@@ -173,7 +173,7 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 	}
 	must(x.t, x.want, "PUBLISH", endOfStep, "")
 	for {
-		m, err := x.wanted.next()
+		m, err := x.wantEvents.next()
 		if err != nil {
 			fail(err)
 		}
@@ -191,7 +191,7 @@ func (x *eventComparison) compareEvents(commands [][][]byte) {
 		want = append(want, message{channel: endOfStep})
 	}
 	for len(got) < len(want) || len(misses) > 0 && len(got) == len(want) {
-		m, err := x.heard.next()
+		m, err := x.gotEvents.next()
 		if err != nil {
 			fail(err)
 		}

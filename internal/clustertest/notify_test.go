@@ -13,7 +13,7 @@ import (
 const notifySetting = "notify-keyspace-events"
 
 // expect reads the given events, each written as "name key". Only the order within a key is checked.
-func (e ear) expect(after string, events ...string) {
+func (e eventListener) expect(after string, events ...string) {
 	e.t.Helper()
 	want, got := slices.Clone(events), []string{}
 	for range events {
@@ -33,14 +33,14 @@ func (e ear) expect(after string, events ...string) {
 }
 
 // expectSets sets keys on all nodes and expects only their events, which exposes any earlier surplus event.
-func (e ear) expectSets(after string, cl *redis.Client) {
+func (e eventListener) expectSets(after string, cl *redis.Client) {
 	e.t.Helper()
 	pairs, events := []any{"MSET"}, []string{}
 	for i := range 50 {
 		key := "probe" + strconv.Itoa(i)
 		pairs, events = append(pairs, key, 1), append(events, "set "+key)
 	}
-	done(e.t, cl, pairs...)
+	mustDo(e.t, cl, pairs...)
 	e.expect(after, events...)
 }
 
@@ -53,18 +53,18 @@ func anyWords(line string) (args []any) {
 
 // TestEventsOfCommands covers the events that cannot be compared with Redis 7.0.
 func TestEventsOfCommands(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes, Args: []string{"--" + notifySetting, "EAn"}})
 		c.WaitBalanced()
-		cl, e := c.Nodes[0].Client(), hear(t, c.Nodes[nodes-1].Addr(), "__keyevent@0__:*")
+		cl, e := c.Nodes[0].Client(), listenForEvents(t, c.Nodes[nodes-1].Addr(), "__keyevent@0__:*")
 		large := anyWords("SADD large")
 		for i := range 20_000 { // large enough for commands to be offloaded
 			large = append(large, i)
 		}
-		done(t, cl, large...)
+		mustDo(t, cl, large...)
 		e.expect("SADD", "new large", "sadd large")
 		for _, step := range [][2]string{
 			{"HSET h a 1 b 2 c 3 d 4", "new h, hset h"},
@@ -92,16 +92,16 @@ func TestEventsOfCommands(t *testing.T) {
 			{"RENAME large b", "rename_from large, new b, rename_to b"},
 			{"FLUSHALL", ""},
 		} {
-			done(t, cl, anyWords(step[0])...)
+			mustDo(t, cl, anyWords(step[0])...)
 			e.expect(step[0], strings.FieldsFunc(strings.ReplaceAll(step[1], ", ", ","), func(r rune) bool { return r == ',' })...)
 		}
 
 		// Lazy expiry: the key is already expired when it is set.
-		done(t, cl, "EVAL", "redis.call('SET', KEYS[1], 1, 'PXAT', 1) redis.call('GET', KEYS[1]) return redis.call('SETNX', KEYS[1], 2)", 1, "k")
+		mustDo(t, cl, "EVAL", "redis.call('SET', KEYS[1], 1, 'PXAT', 1) redis.call('GET', KEYS[1]) return redis.call('SETNX', KEYS[1], 2)", 1, "k")
 		e.expect("a read", "new k", "set k", "expire k", "expired k", "new k", "set k")
 
 		// A long-running script is rolled back and rerun off the event loop, without duplicate events.
-		done(t, cl, "EVAL", "redis.call('INCR', KEYS[1]) for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])", 1, "n")
+		mustDo(t, cl, "EVAL", "redis.call('INCR', KEYS[1]) for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])", 1, "n")
 		e.expect("a long script", "new n", "incrby n", "incrby n")
 
 		for _, step := range [][3]string{
@@ -113,7 +113,7 @@ func TestEventsOfCommands(t *testing.T) {
 			served := make(chan error, 1)
 			go func() { served <- c.Nodes[0].Client().Do(t.Context(), anyWords(step[0])...).Err() }()
 			Eventually(t, readyTimeout, "a client that waits", func() bool { return strings.Contains(cl.ClientList(t.Context()).Val(), " flags=b ") })
-			done(t, cl, anyWords(step[1])...)
+			mustDo(t, cl, anyWords(step[1])...)
 			if err := <-served; err != nil {
 				t.Fatal(err)
 			}
@@ -121,7 +121,7 @@ func TestEventsOfCommands(t *testing.T) {
 		}
 
 		// The internal lookups of cross-node commands must not emit keymiss.
-		done(t, cl, "CONFIG", "SET", notifySetting, "Em$")
+		mustDo(t, cl, "CONFIG", "SET", notifySetting, "Em$")
 		for _, line := range []string{"RENAME u v", "LMOVE u v LEFT LEFT", "SMOVE u v a", "LMPOP 3 u v w LEFT", "OBJECT ENCODING u", "COPY u v", "MSETNX u 1 v 1 w 1"} {
 			cl.Do(t.Context(), anyWords(line)...)
 		}
@@ -132,22 +132,22 @@ func TestEventsOfCommands(t *testing.T) {
 
 // Each evicted key produces exactly one event.
 func TestEventsOfEviction(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--" + notifySetting, "Ee$", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"}})
 	c.WaitBalanced()
-	cl, e := c.Nodes[0].Client(), hear(t, c.Nodes[1].Addr(), "__keyevent@0__:evicted")
+	cl, e := c.Nodes[0].Client(), listenForEvents(t, c.Nodes[1].Addr(), "__keyevent@0__:evicted")
 	const keys = 2000
 	for i := range keys {
-		done(t, cl, "SET", i, strings.Repeat("v", 10_000))
+		mustDo(t, cl, "SET", i, strings.Repeat("v", 10_000))
 	}
 	for _, n := range c.Nodes {
-		done(t, n.Client(), "CONFIG", "SET", "maxmemory", 0)
+		mustDo(t, n.Client(), "CONFIG", "SET", "maxmemory", 0)
 	}
 	var events []string
 	for i := range keys {
-		if done(t, cl, "EXISTS", i) == int64(0) {
+		if mustDo(t, cl, "EXISTS", i) == int64(0) {
 			events = append(events, fmt.Sprint("evicted ", i))
 		}
 	}
@@ -159,19 +159,19 @@ func TestEventsOfEviction(t *testing.T) {
 
 // Replication and handoffs emit no events, and a new primary emits each event of its keys once.
 func TestEventsWhileSlotsMove(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
 	cl := c.Nodes[0].Client()
 	const keys = 300
 	for i := range keys {
-		done(t, cl, "RPUSH", fmt.Sprint("list", i), "a")
-		done(t, cl, "SET", fmt.Sprint("probe", i), "a")
+		mustDo(t, cl, "RPUSH", fmt.Sprint("list", i), "a")
+		mustDo(t, cl, "SET", fmt.Sprint("probe", i), "a")
 	}
-	done(t, cl, "CONFIG", "SET", notifySetting, "EAmn")
-	e := hear(t, c.Nodes[0].Addr(), "__keyevent@0__:*")
+	mustDo(t, cl, "CONFIG", "SET", notifySetting, "EAmn")
+	e := listenForEvents(t, c.Nodes[0].Addr(), "__keyevent@0__:*")
 
 	c.Add()
 	c.WaitStatus(c.Nodes[0], "four nodes", func(s *Status) bool { return len(s.Nodes) == 4 })
@@ -187,7 +187,7 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 	var events []string
 	for i := range keys {
 		key := fmt.Sprint("list", i)
-		done(t, cl, "PEXPIRE", key, 100)
+		mustDo(t, cl, "PEXPIRE", key, 100)
 		events = append(events, "expire "+key, "expired "+key)
 	}
 	e.expect("expiry after a failover", events...)
@@ -196,9 +196,9 @@ func TestEventsWhileSlotsMove(t *testing.T) {
 
 // notify-keyspace-events is a cluster-wide setting.
 func TestEventsSetting(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
 	has := func(n *Node, want string) bool {
@@ -213,9 +213,9 @@ func TestEventsSetting(t *testing.T) {
 			Eventually(t, readyTimeout, fmt.Sprintf("%q at %s", want, n.Addr()), func() bool { return has(n, want) })
 		}
 	}
-	e := hear(t, c.Nodes[0].Addr(), "__key*")
+	e := listenForEvents(t, c.Nodes[0].Addr(), "__key*")
 	for i, set := range [][2]string{{"KEA", "AKE"}, {"", ""}, {"E$", "$E"}} {
-		done(t, c.Nodes[i].Client(), "CONFIG", "SET", notifySetting, set[0])
+		mustDo(t, c.Nodes[i].Client(), "CONFIG", "SET", notifySetting, set[0])
 		for _, n := range c.Nodes {
 			if !has(n, set[1]) {
 				t.Errorf("CONFIG SET has returned, and %s lacks %q", n.Addr(), set[1])

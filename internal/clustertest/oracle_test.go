@@ -12,8 +12,8 @@ import (
 // TestOracleOneNode and TestOracleCluster compare random commands with redis-server, in RESP2 and RESP3. oracle.Compare
 // ignores nondeterminism, and docs/differences.md lists the intended differences.
 func TestOracleOneNode(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	redis := oracle.StartRedis(t)
 	c := Start(t, Options{Nodes: 1})
 	asRedis70(t, c)
@@ -21,9 +21,9 @@ func TestOracleOneNode(t *testing.T) {
 }
 
 func TestOracleCluster(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	redis := oracle.StartRedis(t)
 	c := Start(t, Options{})
 	asRedis70(t, c)

@@ -16,7 +16,7 @@ import (
 // TestReplyOrder sends random pipelines that mix local, remote, split, cluster-wide and local-only commands through one
 // connection, and checks every reply against a model. A reply out of place shows at once, because all values differ.
 func TestReplyOrder(t *testing.T) {
-	beside(t)
+	parallel(t)
 	c := Start(t, Options{})
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))

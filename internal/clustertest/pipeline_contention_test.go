@@ -30,12 +30,12 @@ var (
 		"EVAL redis.call('INCR',KEYS[1]);return~redis.call('INCR',ARGV[1]) 1 $n $n",
 	}
 	// commonCommands can occur in every pipeline: single-key commands, and those that are split by primary.
-	competedAlways = []string{
+	commonCommands = []string{
 		"SET $s #", "APPEND $s #", "GET $s", "INCR $n", "RPUSH $l # #", "LPOP $l", "LRANGE $l 0 -1", "ZADD $z # m#", "ZRANGE $z 0 -1",
 		"MSET $s # $s # $n #", "MGET $s $s $n $s", "DEL $s $l $z", "DEL $s $s $s $s", "UNLINK $z $s", "EXISTS $s $l $z", "LCS $s $s LEN",
 	}
 	// rareCommands take other paths. A pipeline gets only a few, because many of them delay the following commands.
-	competedSometimes = []string{
+	rareCommands = []string{
 		"RENAME $s $s", "RENAMENX $l $l", "MSETNX $s # $s #", "LMOVE $l $l LEFT RIGHT", "LMPOP 2 $l $l LEFT", "ZUNIONSTORE $z 2 $z $z AGGREGATE MAX",
 		"ZINTERCARD 2 $z $z", "SORT $l LIMIT 0 5 STORE $l", "DBSIZE",
 		"EVAL return~redis.call('APPEND',KEYS[1],ARGV[1]) 1 $s #",
@@ -47,25 +47,25 @@ var (
 
 // A pipeline gets the same replies as from redis-server while other clients' transactions lock its slots, so that its
 // commands are constantly held and retried. Every fourth round adds a handoff.
-func TestPipelinesBesideTransactions(t *testing.T) {
-	inCheck(t)
-	beside(t)
+func TestPipelinesUnderContention(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
 	testenv.SkipUnderRace(t, "package server holds requests there")
-	model := dialPiped(t, oracle.StartRedis(t))
+	model := dialPipeline(t, oracle.StartRedis(t))
 	seed := testenv.Seed(t)
 	// a machine stall must not cause BUSY errors
 	c := Start(t, Options{Args: []string{"--busy-reply-threshold", "60000"}})
 	c.WaitHealthy()
-	var clients, rivals []*piped
+	var clients, rivals []*pipelineConn
 	for _, n := range c.Nodes {
-		rival := dialPiped(t, n.Addr())
+		rival := dialPipeline(t, n.Addr())
 		if _, err := rival.do("SELECT 5"); err != nil {
 			t.Fatal(err)
 		}
-		clients, rivals = append(clients, dialPiped(t, n.Addr())), append(rivals, rival)
+		clients, rivals = append(clients, dialPipeline(t, n.Addr())), append(rivals, rival)
 	}
 	for round := range testenv.Iterations(120, 8) {
-		g := newCompeted(seed, round)
+		g := newContentionGen(seed, round)
 		lines := g.pipeline()
 		want, err := model.do(lines...)
 		if err != nil {
@@ -97,14 +97,14 @@ func handOver(n *Node) {
 }
 
 // contentionGen generates the commands of one round.
-type competed struct {
+type contentionGen struct {
 	rnd    *rand.Rand
 	tags   []string
 	number int
 }
 
-func newCompeted(seed uint64, round int) *competed {
-	g := &competed{rnd: rand.New(rand.NewPCG(seed, uint64(round)))}
+func newContentionGen(seed uint64, round int) *contentionGen {
+	g := &contentionGen{rnd: rand.New(rand.NewPCG(seed, uint64(round)))}
 	for range 2 + g.rnd.IntN(5) {
 		g.tags = append(g.tags, fmt.Sprintf("{%d}", g.rnd.IntN(12)))
 	}
@@ -112,7 +112,7 @@ func newCompeted(seed uint64, round int) *competed {
 }
 
 // pick expands a random template.
-func (g *competed) pick(commands []string) string {
+func (g *contentionGen) pick(commands []string) string {
 	var b strings.Builder
 	for _, r := range commands[g.rnd.IntN(len(commands))] {
 		switch r {
@@ -129,9 +129,9 @@ func (g *competed) pick(commands []string) string {
 }
 
 // pipeline returns commands that start with FLUSHDB and end by reading all keys.
-func (g *competed) pipeline() []string {
-	commands := slices.Clone(competedAlways)
-	for _, command := range competedSometimes {
+func (g *contentionGen) pipeline() []string {
+	commands := slices.Clone(commonCommands)
+	for _, command := range rareCommands {
 		if g.rnd.IntN(6) == 0 {
 			commands = append(commands, command)
 		}
@@ -152,7 +152,7 @@ func (g *competed) pipeline() []string {
 }
 
 // compete runs conflicting transactions on the round's slots until stop is called.
-func (g *competed) compete(t *testing.T, rivals []*piped) (stop func()) {
+func (g *contentionGen) compete(t *testing.T, rivals []*pipelineConn) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, rival := range rivals {
@@ -173,23 +173,23 @@ func (g *competed) compete(t *testing.T, rivals []*piped) (stop func()) {
 }
 
 // pipelineConn sends a whole pipeline in one write.
-type piped struct {
+type pipelineConn struct {
 	nc net.Conn
 	r  *bufio.Reader
 }
 
-func dialPiped(t *testing.T, addr string) *piped {
+func dialPipeline(t *testing.T, addr string) *pipelineConn {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	return &piped{nc, bufio.NewReader(nc)}
+	return &pipelineConn{nc, bufio.NewReader(nc)}
 }
 
 // do returns the replies received before any error. The commands must fit in the socket buffers.
-func (p *piped) do(lines ...string) (replies [][]byte, err error) {
+func (p *pipelineConn) do(lines ...string) (replies [][]byte, err error) {
 	var b []byte
 	for _, line := range lines {
 		words := strings.Fields(line)

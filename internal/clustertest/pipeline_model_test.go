@@ -9,8 +9,8 @@ import (
 )
 
 // clientModel predicts one client's replies from its connection state and its keys, which no other client writes.
-type mind struct {
-	dbs   [16]map[string]known
+type clientModel struct {
+	dbs   [16]map[string]modelValue
 	db    int
 	proto int
 	name  string
@@ -20,7 +20,7 @@ type mind struct {
 }
 
 // modelValue is an immutable string or list.
-type known struct {
+type modelValue struct {
 	text string
 	list []string // nil for a string
 }
@@ -32,27 +32,27 @@ type expected struct {
 	fits func(raw string) bool // replaces raw for nondeterministic replies
 }
 
-func newMind() *mind { return &mind{proto: 2} }
+func newClientModel() *clientModel { return &clientModel{proto: 2} }
 
 // fresh returns the model of a new connection with the same keys.
-func (m *mind) fresh() *mind { return &mind{dbs: m.dbs, proto: 2} }
+func (m *clientModel) fresh() *clientModel { return &clientModel{dbs: m.dbs, proto: 2} }
 
 // snapshot returns a copy of the model. Databases are copy-on-write.
-func (m *mind) copied() *mind {
+func (m *clientModel) snapshot() *clientModel {
 	c := *m
 	return &c
 }
 
-func (m *mind) get(key string) (known, bool) {
+func (m *clientModel) get(key string) (modelValue, bool) {
 	v, ok := m.dbs[m.db][key]
 	return v, ok
 }
 
 // set stores a value. An empty list deletes the key.
-func (m *mind) set(key string, v known) {
+func (m *clientModel) set(key string, v modelValue) {
 	db := maps.Clone(m.dbs[m.db])
 	if db == nil {
-		db = map[string]known{}
+		db = map[string]modelValue{}
 	}
 	db[key] = v
 	if v.list != nil && len(v.list) == 0 {
@@ -61,10 +61,10 @@ func (m *mind) set(key string, v known) {
 	m.dbs[m.db] = db
 }
 
-func (m *mind) remove(key string) bool {
+func (m *clientModel) remove(key string) bool {
 	_, ok := m.get(key)
 	if ok {
-		m.set(key, known{list: []string{}})
+		m.set(key, modelValue{list: []string{}})
 	}
 	return ok
 }
@@ -83,7 +83,7 @@ func bulks(list []string) string {
 	return b.String()
 }
 
-func (m *mind) null(kind string) string {
+func (m *clientModel) null(kind string) string {
 	if m.proto == 3 {
 		return "_\r\n"
 	}
@@ -91,7 +91,7 @@ func (m *mind) null(kind string) string {
 }
 
 // apply runs a command and returns the expected reply, taking CLIENT REPLY into account.
-func (m *mind) hear(args []string) expected {
+func (m *clientModel) apply(args []string) expected {
 	off, skip := m.off, m.skip
 	m.skip = false
 	want := m.run(args)
@@ -105,14 +105,14 @@ func (m *mind) hear(args []string) expected {
 	return want
 }
 
-func (m *mind) run(args []string) expected {
+func (m *clientModel) run(args []string) expected {
 	switch args[0] {
 	case "CLIENT", "HELLO", "RESET", "SELECT", "QUIT", "PING", "ECHO", "WAIT", "NOSUCH":
 		return m.connection(args)
 	case "MSET", "MGET", "DEL", "EXISTS":
-		return expected{raw: m.several(args)}
+		return expected{raw: m.runMultiKey(args)}
 	case "DBSIZE", "KEYS", "FLUSHDB", "SWAPDB":
-		return m.wide(args)
+		return m.runClusterWide(args)
 	case "RPUSH", "LPUSH", "LPOP", "RPOP", "LLEN", "LRANGE", "BLPOP", "LMOVE", "BLMOVE":
 		return expected{raw: m.lists(args)}
 	}
@@ -120,7 +120,7 @@ func (m *mind) run(args []string) expected {
 	v, there := m.get(key)
 	switch {
 	case args[0] == "SET":
-		m.set(key, known{text: args[2]})
+		m.set(key, modelValue{text: args[2]})
 		return expected{raw: "+OK\r\n"}
 	case v.list != nil:
 		return expected{raw: wrongType}
@@ -141,7 +141,7 @@ func (m *mind) run(args []string) expected {
 	return expected{raw: bulk(v.text)}
 }
 
-func (m *mind) connection(args []string) expected {
+func (m *clientModel) connection(args []string) expected {
 	switch args[0] {
 	case "CLIENT":
 		switch args[1] + " " + args[2] {
@@ -189,12 +189,12 @@ func (m *mind) connection(args []string) expected {
 	return expected{raw: "+OK\r\n"}
 }
 
-func (m *mind) several(args []string) string {
+func (m *clientModel) runMultiKey(args []string) string {
 	n := 0
 	switch args[0] {
 	case "MSET":
 		for i := 1; i < len(args); i += 2 {
-			m.set(args[i], known{text: args[i+1]})
+			m.set(args[i], modelValue{text: args[i+1]})
 		}
 		return "+OK\r\n"
 	case "MGET":
@@ -223,7 +223,7 @@ func (m *mind) several(args []string) string {
 	return number(n)
 }
 
-func (m *mind) wide(args []string) expected {
+func (m *clientModel) runClusterWide(args []string) expected {
 	switch args[0] {
 	case "DBSIZE":
 		return expected{raw: number(len(m.dbs[m.db]))}
@@ -255,7 +255,7 @@ func (m *mind) wide(args []string) expected {
 	return expected{raw: "+OK\r\n"}
 }
 
-func (m *mind) lists(args []string) string {
+func (m *clientModel) lists(args []string) string {
 	key := args[1]
 	v, there := m.get(key)
 	if there && v.list == nil {
@@ -272,7 +272,7 @@ func (m *mind) lists(args []string) string {
 				list = append(list, e)
 			}
 		}
-		m.set(key, known{list: list})
+		m.set(key, modelValue{list: list})
 		return number(len(list))
 	case "LLEN":
 		return number(len(v.list))
@@ -287,9 +287,9 @@ func (m *mind) lists(args []string) string {
 			return wrongType
 		}
 		e := v.list[0]
-		m.set(key, known{list: slices.Clone(v.list[1:])})
+		m.set(key, modelValue{list: slices.Clone(v.list[1:])})
 		to, _ = m.get(args[2])
-		m.set(args[2], known{list: append(slices.Clone(to.list), e)})
+		m.set(args[2], modelValue{list: append(slices.Clone(to.list), e)})
 		return bulk(e)
 	}
 	if !there {
@@ -300,7 +300,7 @@ func (m *mind) lists(args []string) string {
 		at = len(v.list) - 1
 	}
 	e := v.list[at]
-	m.set(key, known{list: slices.Delete(slices.Clone(v.list), at, at+1)})
+	m.set(key, modelValue{list: slices.Delete(slices.Clone(v.list), at, at+1)})
 	if args[0] == "BLPOP" {
 		return bulks([]string{key, e})
 	}

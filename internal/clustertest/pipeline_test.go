@@ -18,67 +18,67 @@ import (
 )
 
 const (
-	talkers      = 7 // each has two private databases, and shares database 0
-	boldTalkers  = 2 // clients that keep using a faulty node
-	talkDeepest  = 80
-	talkKeys     = 8                // keys per client and type
-	talkLong     = 20_000           // size of the occasional large value
-	unsettledFor = 80 * time.Second // how long a command may still run after its connection is lost; exceeds hold
+	pipelineClients    = 7 // each has two private databases, and shares database 0
+	stickyClients      = 2 // clients that keep using a faulty node
+	maxPipelineDepth   = 80
+	pipelineKeys       = 8                // keys per client and type
+	pipelineLargeValue = 20_000           // size of the occasional large value
+	unsettledFor       = 80 * time.Second // how long a command may still run after its connection is lost; exceeds hold
 )
 
 // TestPipelines checks random pipelines against a model, during faults, drains and rebalances. They mix local,
 // forwarded, split, blocking, cluster-wide and connection commands, and clients half-close at random points.
 // RINGCACHE_FAULTS_FOR extends the run, and RINGCACHE_SEED repeats its choices.
 func TestPipelines(t *testing.T) {
-	plainly(t)
+	skipUnderRace(t)
 	if os.Getenv("RINGCACHE_FAULTS_FOR") == "" {
-		atLength(t, "what it finds takes minutes")
+		longRunOnly(t, "what it finds takes minutes")
 	}
 	seed := testenv.Seed(t)
-	f := newFaulty(t, seed)
+	f := newHarness(t, seed)
 	f.c = Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
-	talk := &talk{t: t, f: f, ill: map[*Node]int{}, stop: make(chan struct{})}
-	for id := range talkers {
-		talk.running.Go(func() { talk.client(id, rand.New(rand.NewPCG(seed, uint64(id)))) })
+	test := &pipelineTest{t: t, f: f, faultGen: map[*Node]int{}, stop: make(chan struct{})}
+	for id := range pipelineClients {
+		test.running.Go(func() { test.client(id, rand.New(rand.NewPCG(seed, uint64(id)))) })
 	}
-	rng := rand.New(rand.NewPCG(seed, talkers))
-	for end := time.Now().Add(scheduleLasts(t)); time.Now().Before(end) && !t.Failed(); {
-		talk.trouble(rng)
+	rng := rand.New(rand.NewPCG(seed, pipelineClients))
+	for end := time.Now().Add(scheduleDuration(t)); time.Now().Before(end) && !t.Failed(); {
+		test.injectFault(rng)
 	}
-	close(talk.stop)
-	talk.running.Wait()
-	t.Logf("seed %d: %d pipelines, %d replies, %d pipelines interrupted by faults, %d reads that came too late", seed, talk.pipelines, talk.replies,
-		talk.broken, talk.lateReads)
-	if talk.replies == 0 {
+	close(test.stop)
+	test.running.Wait()
+	t.Logf("seed %d: %d pipelines, %d replies, %d pipelines interrupted by faults, %d reads that came too late", seed, test.pipelines, test.replies,
+		test.broken, test.lateReads)
+	if test.replies == 0 {
 		t.Error("no reply has come")
 	}
 }
 
 // pipelineTest is the state shared by the clients and the fault injector.
-type talk struct {
+type pipelineTest struct {
 	t       *testing.T
-	f       *faulty
+	f       *faultHarness
 	stop    chan struct{}
 	running sync.WaitGroup
 
 	mu                                    sync.Mutex
-	ill                                   map[*Node]int // per node; incremented when a fault begins or ends
+	faultGen                              map[*Node]int // per node; incremented when a fault begins or ends
 	avoid                                 *Node         // current victim, used only by sticky clients
-	turns                                 int           // incremented when any fault begins or ends
+	transitions                           int           // incremented when any fault begins or ends
 	pipelines, replies, broken, lateReads int
 }
 
 // injectFault applies a random fault, and waits for the cluster to recover.
-func (k *talk) trouble(rng *rand.Rand) {
-	f := k.f
+func (p *pipelineTest) injectFault(rng *rand.Rand) {
+	f := p.f
 	n := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
 	other := f.others(n)[0]
 	orderly := func(args ...string) {
-		f.note("%s", strings.Join(args, " "))
-		Eventually(k.t, readyTimeout, strings.Join(args, " "), func() bool {
-			out, err := cachectl(k.t, other, args...)
+		f.logf("%s", strings.Join(args, " "))
+		Eventually(p.t, readyTimeout, strings.Join(args, " "), func() bool {
+			out, err := cachectl(p.t, other, args...)
 			if err != nil {
-				f.note("%v: %s", err, out)
+				f.logf("%v: %s", err, out)
 			}
 			return err == nil
 		})
@@ -86,76 +86,76 @@ func (k *talk) trouble(rng *rand.Rand) {
 	switch at := rng.IntN(8); at {
 	case 0, 1, 2, 3, 4:
 		what := []*fault{&kill, &stop, &restart, &kill, &stop}[at]
-		k.count(n)
-		f.note("%s of %s", what.name, n.Addr())
+		p.setVictim(n)
+		f.logf("%s of %s", what.name, n.Addr())
 		what.begin(f, n)
-		time.Sleep(randomLasting(rng)) // duration of the fault
+		time.Sleep(randomDuration(rng)) // duration of the fault
 		what.end(f, n)
-		f.note("fault ended")
+		f.logf("fault ended")
 		f.c.WaitHealthy()
-		k.count(nil)
+		p.setVictim(nil)
 	case 5:
 		orderly("drain", n.Addr())
 		orderly("drain", "--undo", n.Addr())
 	case 6:
 		orderly("rebalance", "--wait")
 	default:
-		f.note("handover of %s", n.Addr())
+		f.logf("handover of %s", n.Addr())
 		handover.begin(f, n)
 	}
 	f.c.WaitHealthy()
-	f.note("healthy")
+	f.logf("healthy")
 }
 
 // setVictim records the start of a fault on n, or its end if n is nil.
-func (k *talk) count(n *Node) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (p *pipelineTest) setVictim(n *Node) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if n == nil {
-		n = k.avoid
-		k.avoid = nil
+		n = p.avoid
+		p.avoid = nil
 	} else {
-		k.avoid = n
+		p.avoid = n
 	}
-	k.ill[n]++
-	k.turns++
+	p.faultGen[n]++
+	p.transitions++
 }
 
-type talker struct {
-	*talk
-	id   int
-	rng  *rand.Rand
-	node *Node
-	ill  int // the node's faultGen at connect time
-	w    *loadConn
-	mind *mind
-	turn int // value of transitions when the pipeline began
+type pipelineClient struct {
+	*pipelineTest
+	id               int
+	rng              *rand.Rand
+	node             *Node
+	faultGen         int // the node's faultGen at connect time
+	w                *loadConn
+	model            *clientModel
+	startTransitions int // value of transitions when the pipeline began
 
-	life    int       // part of each key; incremented to abandon keys whose state is unknown
-	settled time.Time // when the private databases are safe to use again
-	own     bool      // the private databases are in use
-	log     []string
+	generation int       // part of each key; incremented to abandon keys whose state is unknown
+	settled    time.Time // when the private databases are safe to use again
+	own        bool      // the private databases are in use
+	log        []string
 }
 
 // sentCommand is a command with its expected reply and the model state before it.
-type said struct {
+type sentCommand struct {
 	args   []string
 	want   expected
-	before *mind
+	before *clientModel
 }
 
-func (k *talk) client(id int, rng *rand.Rand) {
-	c := &talker{talk: k, id: id, rng: rng, mind: newMind()}
+func (p *pipelineTest) client(id int, rng *rand.Rand) {
+	c := &pipelineClient{pipelineTest: p, id: id, rng: rng, model: newClientModel()}
 	for {
 		select {
-		case <-k.stop:
+		case <-p.stop:
 			if c.w != nil {
 				c.w.close()
 			}
 			return
 		default:
 		}
-		if k.t.Failed() || !c.connected() {
+		if p.t.Failed() || !c.connected() {
 			time.Sleep(loadRetryAfter) // the node is down, or the test is ending
 			continue
 		}
@@ -164,20 +164,20 @@ func (k *talk) client(id int, rng *rand.Rand) {
 }
 
 // connected reconnects if necessary, and reports whether the client has a usable connection.
-func (c *talker) connected() bool {
+func (c *pipelineClient) connected() bool {
 	c.mu.Lock()
 	avoid := c.avoid
 	c.mu.Unlock()
-	if c.w != nil && (c.id < boldTalkers || c.node != avoid) && c.rng.IntN(10) > 0 {
+	if c.w != nil && (c.id < stickyClients || c.node != avoid) && c.rng.IntN(10) > 0 {
 		return true
 	}
-	c.hangUp()
+	c.disconnect()
 	c.node = c.f.c.Nodes[c.rng.IntN(len(c.f.c.Nodes))]
-	if c.id >= boldTalkers && c.node == avoid {
+	if c.id >= stickyClients && c.node == avoid {
 		return false
 	}
 	c.mu.Lock()
-	c.ill = c.talk.ill[c.node]
+	c.faultGen = c.pipelineTest.faultGen[c.node]
 	c.mu.Unlock()
 	w, err := dialLoadConn(c.node.Addr(), replyTimeout)
 	if err != nil {
@@ -186,18 +186,18 @@ func (c *talker) connected() bool {
 		}
 		return false
 	}
-	c.w, c.mind = w, c.mind.fresh()
+	c.w, c.model = w, c.model.fresh()
 	return true
 }
 
 // faultFree reports whether all nodes have been healthy since the pipeline began.
-func (c *talker) calm() bool {
+func (c *pipelineClient) faultFree() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.turns == c.turn && c.avoid == nil
+	return c.transitions == c.startTransitions && c.avoid == nil
 }
 
-func (c *talker) hangUp() {
+func (c *pipelineClient) disconnect() {
 	if c.w != nil {
 		c.w.close()
 		c.w = nil
@@ -205,28 +205,28 @@ func (c *talker) hangUp() {
 }
 
 // excused reports whether the client's node has had a fault during this connection.
-func (c *talker) excused() bool {
+func (c *pipelineClient) excused() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.talk.ill[c.node] != c.ill || c.avoid == c.node
+	return c.pipelineTest.faultGen[c.node] != c.faultGen || c.avoid == c.node
 }
 
 // resetModel switches to new keys after an unknown outcome.
-func (c *talker) forget() {
-	c.hangUp()
-	c.life++
-	c.mind, c.own = newMind(), false
+func (c *pipelineClient) resetModel() {
+	c.disconnect()
+	c.generation++
+	c.model, c.own = newClientModel(), false
 	c.settled = time.Now().Add(unsettledFor)
 }
 
 // pipeline sends commands and checks their replies.
-func (c *talker) pipeline() {
+func (c *pipelineClient) pipeline() {
 	half := c.rng.IntN(3) == 0
 	c.mu.Lock()
-	c.turn = c.turns
+	c.startTransitions = c.transitions
 	c.mu.Unlock()
-	said, raw := c.compose(half)
-	c.log = append(c.log[max(0, len(c.log)-3):], c.show(said, half))
+	sent, raw := c.compose(half)
+	c.log = append(c.log[max(0, len(c.log)-3):], c.show(sent, half))
 	c.w.nc.SetDeadline(time.Now().Add(replyTimeout))
 	conn := c.w
 	written := make(chan struct{})
@@ -243,9 +243,9 @@ func (c *talker) pipeline() {
 			conn.nc.(*net.TCPConn).CloseWrite()
 		}
 	}()
-	ended := c.check(said, half)
+	ended := c.check(sent, half)
 	if ended {
-		c.hangUp()
+		c.disconnect()
 	}
 	<-written
 	c.mu.Lock()
@@ -254,19 +254,19 @@ func (c *talker) pipeline() {
 }
 
 // check reads the replies. It reports whether the connection has ended.
-func (c *talker) check(list []said, half bool) (ended bool) {
-	sure := true  // all earlier commands have certainly run
-	heard := true // the previous command got a reply
+func (c *pipelineClient) check(list []sentCommand, half bool) (ended bool) {
+	sure := true    // all earlier commands have certainly run
+	replied := true // the previous command got a reply
 	for _, s := range list {
 		if s.want.none {
-			sure, heard = sure && !takes(s.args), false
+			sure, replied = sure && !cancelable(s.args), false
 			continue
 		}
 		raw, err := oracle.ReadReply(c.w.r, nil)
 		if err != nil {
-			return c.cut(s, half, sure, err)
+			return c.handleClose(s, half, sure, err)
 		}
-		sure, heard = true, true
+		sure, replied = true, true
 		c.mu.Lock()
 		c.replies++
 		c.mu.Unlock()
@@ -281,43 +281,43 @@ func (c *talker) check(list []said, half bool) (ended bool) {
 			continue
 		case raw[0] == '-' && c.excused():
 			c.t.Logf("client %d of %s, which has a fault: %q to %.200q", c.id, c.node.Addr(), raw, s.args)
-			c.forget()
+			c.resetModel()
 			return true
 		}
 		c.fail(fmt.Sprintf("%.200q was answered %.300q, want %.300q", s.args, raw, s.want.raw))
 		return true
 	}
-	if !half && !c.mind.quit {
+	if !half && !c.model.quit {
 		return false
 	}
 	// Data after QUIT may reach a closed socket and cause a reset.
-	if rest, err := io.ReadAll(c.w.r); (err != nil && !c.mind.quit || len(rest) > 0) && !c.excused() {
+	if rest, err := io.ReadAll(c.w.r); (err != nil && !c.model.quit || len(rest) > 0) && !c.excused() {
 		c.fail(fmt.Sprintf("after the last reply came %.300q, %v", rest, err))
-	} else if err != nil || half && !sure || !heard && c.excused() {
-		c.forget() // a dying node also closes the connection, and may have skipped commands without replies
+	} else if err != nil || half && !sure || !replied && c.excused() {
+		c.resetModel() // a dying node also closes the connection, and may have skipped commands without replies
 	}
 	return true
 }
 
 // handleClose handles a connection that ended before the reply to s.
-func (c *talker) cut(s said, half, sure bool, err error) bool {
+func (c *pipelineClient) handleClose(s sentCommand, half, sure bool, err error) bool {
 	switch {
 	case c.excused(), half && errors.Is(err, io.EOF) && !sure:
 		c.mu.Lock()
 		c.broken++
 		c.mu.Unlock()
-		c.forget()
-	case half && errors.Is(err, io.EOF) && takes(s.args) && c.calm():
-		c.mind = s.before // s was canceled, and no later command ran
-	case half && errors.Is(err, io.EOF) && takes(s.args):
-		c.forget() // the failed node may have run s
+		c.resetModel()
+	case half && errors.Is(err, io.EOF) && cancelable(s.args) && c.faultFree():
+		c.model = s.before // s was canceled, and no later command ran
+	case half && errors.Is(err, io.EOF) && cancelable(s.args):
+		c.resetModel() // the failed node may have run s
 	default:
 		c.fail(fmt.Sprintf("the connection ended before the reply to %.200q: %v", s.args, err))
 	}
 	return true
 }
 
-func (c *talker) show(list []said, half bool) string {
+func (c *pipelineClient) show(list []sentCommand, half bool) string {
 	b := fmt.Appendf(nil, "%s to %s, half-closed: %v", time.Now().Format("15:04:05.000"), c.node.Addr(), half)
 	for _, s := range list {
 		b = append(b, " |"...)
@@ -328,12 +328,12 @@ func (c *talker) show(list []said, half bool) string {
 	return string(b)
 }
 
-func (c *talker) fail(what string) {
+func (c *pipelineClient) fail(what string) {
 	c.t.Errorf("%s client %d of %s: %s\n%s", time.Now().Format("15:04:05.000"), c.id, c.node.Addr(), what, strings.Join(c.log, "\n"))
 }
 
 // cancelable reports whether a half-close cancels the command if it cannot run immediately.
-func takes(args []string) bool {
+func cancelable(args []string) bool {
 	switch args[0] {
 	case "GETDEL", "LPOP", "RPOP", "BLPOP", "BLMOVE", "LMOVE":
 		return true
@@ -342,11 +342,11 @@ func takes(args []string) bool {
 }
 
 // compose generates a pipeline and applies it to the model.
-func (c *talker) compose(half bool) (list []said, raw []byte) {
-	m := c.mind
+func (c *pipelineClient) compose(half bool) (list []sentCommand, raw []byte) {
+	m := c.model
 	say := func(args ...string) {
-		s := said{args: args, before: m.copied()}
-		s.want = m.hear(args)
+		s := sentCommand{args: args, before: m.snapshot()}
+		s.want = m.apply(args)
 		list = append(list, s)
 		if args[len(args)-1] == "-" {
 			args = args[:len(args)-1]
@@ -363,7 +363,7 @@ func (c *talker) compose(half bool) (list []said, raw []byte) {
 			}
 		}
 	}
-	for range 1 + c.rng.IntN(talkDeepest) {
+	for range 1 + c.rng.IntN(maxPipelineDepth) {
 		say(c.choose(m, a, b)...)
 		if m.quit {
 			raw = appendCommand(raw, []string{"MSET", c.key("s"), "behind QUIT", c.key("s"), "behind QUIT"})
@@ -384,19 +384,19 @@ func (c *talker) compose(half bool) (list []said, raw []byte) {
 func appendCommand(raw []byte, args []string) []byte { return append(raw, bulks(args)...) }
 
 // key returns one of the client's keys. Its lists share a hash tag.
-func (c *talker) key(kind string) string {
-	n := c.rng.IntN(talkKeys)
+func (c *pipelineClient) key(kind string) string {
+	n := c.rng.IntN(pipelineKeys)
 	if kind == "l" {
-		return fmt.Sprintf("{%d.%d}l%d", c.id, c.life, n/2)
+		return fmt.Sprintf("{%d.%d}l%d", c.id, c.generation, n/2)
 	}
-	return fmt.Sprintf("%d.%d:%s%d", c.id, c.life, kind, n)
+	return fmt.Sprintf("%d.%d:%s%d", c.id, c.generation, kind, n)
 }
 
-func (c *talker) choose(m *mind, a, b string) []string {
+func (c *pipelineClient) choose(m *clientModel, a, b string) []string {
 	rng := c.rng
 	value := strconv.FormatUint(rng.Uint64(), 36)
 	if rng.IntN(100) == 0 {
-		value = strings.Repeat(value, talkLong/len(value))
+		value = strings.Repeat(value, pipelineLargeValue/len(value))
 	}
 	s, l := c.key("s"), c.key("l")
 	if rng.IntN(30) == 0 {
@@ -457,7 +457,7 @@ func (c *talker) choose(m *mind, a, b string) []string {
 	case 39:
 		return []string{"WAIT", "0", "0"}
 	case 40, 41:
-		return []string{"KEYS", fmt.Sprintf("%d.%d:*", c.id, c.life)}
+		return []string{"KEYS", fmt.Sprintf("%d.%d:*", c.id, c.generation)}
 	case 42, 43:
 		if m.db != 0 {
 			return [][]string{{"DBSIZE"}, {"DBSIZE"}, {"FLUSHDB"}, {"SWAPDB", a, b}}[rng.IntN(4)]

@@ -36,9 +36,9 @@ func textOf(t *testing.T, path string) string {
 }
 
 func TestAlertRules(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	textOf(t, sampleConfig) // so that go test knows that the result depends on it
 	tool(t, "", "promtool", "check", "config", "--lint-fatal", sampleConfig)
 	tool(t, "", "promtool", "test", "rules", alertTests)
@@ -98,9 +98,9 @@ func panelQueries(t *testing.T) (queries []string) {
 // A real Prometheus scrapes three password-protected nodes. Every Grafana query and alert metric has data, and killing
 // a node raises alerts.
 func TestPrometheus(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	testenv.Tool(t, "prometheus")
 	const password = "a sécret: with blanks"
 	c := Start(t, Options{HTTP: true, Args: []string{"--requirepass", password, "--maxmemory", "100mb", "--node-timeout", FailoverTimeout}})

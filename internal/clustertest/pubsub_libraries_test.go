@@ -21,7 +21,7 @@ import (
 const publishEvery = 100 * time.Millisecond
 
 // libraryInbox records what one client library has received.
-type hearing struct {
+type libraryInbox struct {
 	name string     // name of the library and of its channel
 	log  tailBuffer // the library's errors
 
@@ -29,20 +29,20 @@ type hearing struct {
 	newest map[string]int64 // publish time of the last message in Unix ms, by kind of subscription
 }
 
-func (h *hearing) hear(kind, text string) {
+func (h *libraryInbox) record(kind, text string) {
 	at, _ := strconv.ParseInt(text, 10, 64)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.newest[kind] = at
 }
 
-func (h *hearing) lastErrors() string {
+func (h *libraryInbox) lastErrors() string {
 	text := h.log.String()
 	return text[max(0, len(text)-1500):]
 }
 
 // receivedSince reports whether a subscription has delivered a message published after the given time.
-func (h *hearing) hasHeard(kind string, after time.Time) bool {
+func (h *libraryInbox) receivedSince(kind string, after time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.newest[kind] > after.UnixMilli()
@@ -50,10 +50,10 @@ func (h *hearing) hasHeard(kind string, after time.Time) bool {
 
 // subscribingLibrary subscribes to a channel, a pattern and a shard channel on one node, and publishes the time through
 // another, until ctx ends.
-type subscribingLibrary func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error
+type subscribingLibrary func(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error
 
 // subscribeAcrossRestarts runs each library in plain and cluster mode. All must resubscribe after each node's restart.
-func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
+func subscribeAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 	t.Helper()
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
@@ -61,10 +61,10 @@ func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	var all []*hearing
+	var all []*libraryInbox
 	for name, library := range libraries {
 		for _, cluster := range []bool{false, true} {
-			h, i := &hearing{name: name + "-" + modeOf(cluster), newest: map[string]int64{}}, len(all)
+			h, i := &libraryInbox{name: name + "-" + modeOf(cluster), newest: map[string]int64{}}, len(all)
 			all = append(all, h)
 			wg.Go(func() {
 				if err := library(ctx, h, cluster, c.Nodes[i%3], c.Nodes[(i+1)%3]); ctx.Err() == nil {
@@ -80,16 +80,16 @@ func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 			}
 		}
 	}()
-	allHear := func(when string) {
+	awaitAll := func(when string) {
 		t.Helper()
 		since := time.Now()
 		for _, h := range all {
 			for _, kind := range []string{"channel", "pattern", "shard"} {
-				Eventually(t, replyTimeout, fmt.Sprintf("%s to receive on its %s %s", h.name, kind, when), func() bool { return h.hasHeard(kind, since) })
+				Eventually(t, replyTimeout, fmt.Sprintf("%s to receive on its %s %s", h.name, kind, when), func() bool { return h.receivedSince(kind, since) })
 			}
 		}
 	}
-	allHear("at first")
+	awaitAll("at first")
 	for i, n := range c.Nodes {
 		if i == 0 {
 			n.Kill()
@@ -98,7 +98,7 @@ func hearAcrossRestarts(t *testing.T, libraries map[string]subscribingLibrary) {
 		}
 		n.Start()
 		c.WaitHealthy()
-		allHear(fmt.Sprintf("after a restart of node %d", i))
+		awaitAll(fmt.Sprintf("after a restart of node %d", i))
 	}
 }
 
@@ -110,7 +110,7 @@ func modeOf(cluster bool) string {
 }
 
 // publishTime calls publish with the time until the context ends.
-func publishTime(ctx context.Context, h *hearing, publish func(now string) error) error {
+func publishTime(ctx context.Context, h *libraryInbox, publish func(now string) error) error {
 	for tick := time.Tick(publishEvery); ctx.Err() == nil; <-tick {
 		if err := publish(strconv.FormatInt(time.Now().UnixMilli(), 10)); err != nil {
 			fmt.Fprintln(&h.log, err)
@@ -119,7 +119,7 @@ func publishTime(ctx context.Context, h *hearing, publish func(now string) error
 	return nil
 }
 
-func goRedisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+func goRedisSubscribes(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error {
 	open := func(n *Node) redis.UniversalClient {
 		return redis.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{n.Addr()}, IsClusterMode: cluster})
 	}
@@ -131,7 +131,7 @@ func goRedisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 		messages := ps.Channel()
 		go func() {
 			for m := range messages {
-				h.hear(kind, m.Payload)
+				h.record(kind, m.Payload)
 			}
 		}()
 	}
@@ -140,7 +140,7 @@ func goRedisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 	})
 }
 
-func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+func rueidisSubscribes(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error {
 	var clients []rueidis.Client
 	for _, n := range []*Node{subscriber, publisher} {
 		cl, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{n.Addr()}, ForceSingleClient: !cluster, DisableCache: true})
@@ -157,7 +157,7 @@ func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 		"shard":   sub.B().Ssubscribe().Channel(h.name).Build(),
 	} {
 		go func() {
-			err := sub.Receive(ctx, command, func(m rueidis.PubSubMessage) { h.hear(kind, m.Message) })
+			err := sub.Receive(ctx, command, func(m rueidis.PubSubMessage) { h.record(kind, m.Message) })
 			fmt.Fprintln(&h.log, "Receive has returned:", err)
 		}()
 	}
@@ -170,20 +170,20 @@ func rueidisSubscribes(ctx context.Context, h *hearing, cluster bool, subscriber
 }
 
 func TestGoLibrariesSubscribe(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	hearAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	subscribeAcrossRestarts(t, map[string]subscribingLibrary{"go-redis": goRedisSubscribes, "rueidis": rueidisSubscribes})
 }
 
 // TestLibrariesSubscribe runs the programs in testdata/clients, which print the kind and text of each message.
 func TestLibrariesSubscribe(t *testing.T) {
-	inCheck(t)
-	beside(t)
+	checkOnly(t)
+	parallel(t)
 	dir := testenv.Clients(t)
 	libraries := map[string]subscribingLibrary{}
 	for _, name := range []string{"ioredis", "node-redis", "redis-py"} {
-		libraries[name] = func(ctx context.Context, h *hearing, cluster bool, subscriber, publisher *Node) error {
+		libraries[name] = func(ctx context.Context, h *libraryInbox, cluster bool, subscriber, publisher *Node) error {
 			cmd := testenv.CommandContext(ctx, filepath.Join(dir, name+"-channels"), modeOf(cluster), h.name, subscriber.host, strconv.Itoa(subscriber.Port), strconv.Itoa(publisher.Port))
 			cmd.Stderr = &h.log
 			out, err := cmd.StdoutPipe()
@@ -195,10 +195,10 @@ func TestLibrariesSubscribe(t *testing.T) {
 			}
 			for lines := bufio.NewScanner(out); lines.Scan(); {
 				kind, text, _ := strings.Cut(lines.Text(), " ")
-				h.hear(kind, text)
+				h.record(kind, text)
 			}
 			return cmd.Wait()
 		}
 	}
-	hearAcrossRestarts(t, libraries)
+	subscribeAcrossRestarts(t, libraries)
 }

@@ -34,19 +34,19 @@ func bytesReceived(t *testing.T, n *Node) (sum int) {
 // A message crosses the network once to the node with its subscribers, and not to other nodes. The test then partitions
 // that node in one direction.
 func TestMessagesOnTheNetwork(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c, w := StartInNamespaces(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	primary, listening, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	channel, cl := ownedBy(t, c, primary), primary.Client()
+	channel, cl := keyOnPrimary(t, c, primary), primary.Client()
 	const subscribers, messages, size = 10, 100, 60 << 10
 	var all []*rawClient
 	for range subscribers {
 		all = append(all, newRawClient(t, listening))
 		all[len(all)-1].subscribe(t, "SUBSCRIBE", channel)
 	}
-	body, there, beside := strings.Repeat("x", size), -bytesReceived(t, listening), -bytesReceived(t, third)
+	body, there, atThird := strings.Repeat("x", size), -bytesReceived(t, listening), -bytesReceived(t, third)
 	for range messages {
 		if n, err := cl.Publish(t.Context(), channel, body).Result(); n != subscribers {
 			t.Fatalf("PUBLISH: %d, %v", n, err)
@@ -57,18 +57,18 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 			}
 		}
 	}
-	there, beside = there+bytesReceived(t, listening), beside+bytesReceived(t, third)
-	t.Logf("%d bytes were published. The node of the %d subscribers has received %d, and the third node %d.", messages*size, subscribers, there, beside)
-	if there < messages*size || there > messages*size*3/2 || beside > messages*size/10 {
+	there, atThird = there+bytesReceived(t, listening), atThird+bytesReceived(t, third)
+	t.Logf("%d bytes were published. The node of the %d subscribers has received %d, and the third node %d.", messages*size, subscribers, there, atThird)
+	if there < messages*size || there > messages*size*3/2 || atThird > messages*size/10 {
 		t.Error("messages have not gone once, and to one node only")
 	}
 
-	b := broadcastBeside(t, c, listening)
-	b.hear(listening, true)
+	b := broadcastExcept(t, c, listening)
+	b.addSubscribers(listening, true)
 	w.CutOneWay(listening, primary)
 	w.CutOneWay(listening, third)
 	awaitSubscribers(t, []*Node{primary, third}, b.channels[0], 2)
-	b.flow()
+	b.awaitProgress()
 	w.Heal()
 	c.WaitBalanced()
 	awaitSubscribers(t, c.Nodes, b.channels[0], 3)
@@ -78,13 +78,13 @@ func TestMessagesOnTheNetwork(t *testing.T) {
 // A subscriber that does not read is disconnected at the hard limit, or after a time above the soft limit. Memory stays
 // bounded, and another subscriber misses nothing.
 func TestSubscriberThatDoesNotRead(t *testing.T) {
-	inCheck(t)
-	plainly(t)
+	checkOnly(t)
+	skipUnderRace(t)
 	const limit = 24 << 20
 	for name, limits := range map[string]string{"hard": fmt.Sprint("pubsub ", limit, " 0 0"), "soft": fmt.Sprint("pubsub 0 ", limit/2, " 1")} {
 		t.Run(name, func(t *testing.T) {
-			beside(t)
-			n, cl := startLone(t, "--client-output-buffer-limit", limits)
+			parallel(t)
+			n, cl := startSingle(t, "--client-output-buffer-limit", limits)
 			deaf, good := newRawClient(t, n), newRawClient(t, n)
 			deaf.subscribe(t, "SUBSCRIBE", "c")
 			good.subscribe(t, "SUBSCRIBE", "c")
@@ -114,7 +114,7 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 func TestDelayBesideDeafSubscribers(t *testing.T) {
 	testenv.SoakOnly(t, "it compares delays")
 	c := Start(t, Options{})
-	channel := ownedBy(t, c, c.Nodes[0])
+	channel := keyOnPrimary(t, c, c.Nodes[0])
 	cl, good, body := c.Nodes[0].Client(), newRawClient(t, c.Nodes[1]), strings.Repeat("x", 2000)
 	good.subscribe(t, "SUBSCRIBE", channel)
 	var p99 [2][]time.Duration // without and with a stalled subscriber
@@ -143,19 +143,19 @@ func TestDelayBesideDeafSubscribers(t *testing.T) {
 
 // TestManyChannels measures memory and the cost of PUBLISH with very many channels and patterns.
 func TestManyChannels(t *testing.T) {
-	inCheck(t)
-	plainly(t)
+	checkOnly(t)
+	skipUnderRace(t)
 	channels, patterns := 30_000, 10_000
 	if testenv.Soak() {
 		channels, patterns = 1_000_000, 100_000
 	} else {
-		beside(t)
+		parallel(t)
 	}
 	c := Start(t, Options{Nodes: 2})
-	channel, cl := ownedBy(t, c, c.Nodes[1]), c.Nodes[1].Client()
+	channel, cl := keyOnPrimary(t, c, c.Nodes[1]), c.Nodes[1].Client()
 	publish := func() time.Duration {
 		const times = 5000
-		before := processorTime(t, c.Nodes[1])
+		before := cpuTime(t, c.Nodes[1])
 		if _, err := cl.Pipelined(t.Context(), func(p redis.Pipeliner) error {
 			for range times {
 				p.Publish(t.Context(), "user:7{"+channel+"}", "x")
@@ -164,7 +164,7 @@ func TestManyChannels(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		return (processorTime(t, c.Nodes[1]) - before) / times
+		return (cpuTime(t, c.Nodes[1]) - before) / times
 	}
 	alone := publish()
 	subscribe := func(command, format string, count int) *rawClient {
@@ -210,11 +210,11 @@ func TestManyChannels(t *testing.T) {
 
 // Large and small messages keep their order across nodes, and subscribers share the memory of a large one.
 func TestLongMessages(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Nodes: 2})
-	channel, publisher := ownedBy(t, c, c.Nodes[1]), newRawClient(t, c.Nodes[0])
+	channel, publisher := keyOnPrimary(t, c, c.Nodes[1]), newRawClient(t, c.Nodes[0])
 	const subscribers, size = 20, 8 << 20
 	var all []*rawClient
 	for range subscribers {
@@ -253,9 +253,9 @@ func TestIdleSubscribers(t *testing.T) {
 	percent := func() float64 {
 		const span = 5 * time.Second
 		time.Sleep(span) // let earlier work finish
-		before := processorTime(t, c.Nodes[0])
+		before := cpuTime(t, c.Nodes[0])
 		time.Sleep(span)
-		return 100 * float64(processorTime(t, c.Nodes[0])-before) / float64(span)
+		return 100 * float64(cpuTime(t, c.Nodes[0])-before) / float64(span)
 	}
 	without := percent()
 	for _, n := range c.Nodes {

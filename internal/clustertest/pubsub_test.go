@@ -54,12 +54,12 @@ func (c *rawClient) subscribe(t *testing.T, command string, names ...string) {
 
 // broadcast is a set of publishers of numbered messages, and subscribers that verify them.
 type broadcast struct {
-	t        *testing.T
-	channels []string
-	senders  []*sender
-	hearers  []*hearer
-	ending   atomic.Bool
-	sending  sync.WaitGroup
+	t         *testing.T
+	channels  []string
+	senders   []*sender
+	receivers []*receiver
+	ending    atomic.Bool
+	sending   sync.WaitGroup
 }
 
 type sender struct {
@@ -67,7 +67,7 @@ type sender struct {
 	mayDie   bool         // its node will be killed
 }
 
-type hearer struct {
+type receiver struct {
 	sync.Mutex
 	last   map[int]int64       // highest message number by publisher
 	lastIn map[string]int64    // the same, by publisher and channel
@@ -86,38 +86,38 @@ func newBroadcast(t *testing.T) *broadcast {
 
 // addSubscribers adds a channel subscriber and a pattern subscriber on n. Set gaps if n will be declared down: they may
 // then miss messages, and order holds only within a channel.
-func (b *broadcast) hear(n *Node, gaps bool) {
+func (b *broadcast) addSubscribers(n *Node, gaps bool) {
 	for command, names := range map[string][]string{"SUBSCRIBE": b.channels, "PSUBSCRIBE": {"chat:*"}} {
-		c, h := newRawClient(b.t, n), &hearer{last: map[int]int64{}, lastIn: map[string]int64{}, orders: map[string][]string{}}
+		c, h := newRawClient(b.t, n), &receiver{last: map[int]int64{}, lastIn: map[string]int64{}, orders: map[string][]string{}}
 		c.subscribe(b.t, command, names...)
-		b.hearers = append(b.hearers, h)
+		b.receivers = append(b.receivers, h)
 		go func() {
 			for {
 				lines, err := c.next()
 				if err != nil {
 					return
 				}
-				h.note(lines[len(lines)-3], lines[len(lines)-1], gaps)
+				h.record(lines[len(lines)-3], lines[len(lines)-1], gaps)
 			}
 		}()
 	}
 }
 
-func (h *hearer) note(channel, body string, gaps bool) {
-	h.Lock()
-	defer h.Unlock()
+func (r *receiver) record(channel, body string, gaps bool) {
+	r.Lock()
+	defer r.Unlock()
 	var from int
 	var number int64
 	fmt.Sscan(body, &from, &number)
 	line := fmt.Sprint(from, channel)
-	if h.wrong == "" && (number <= h.lastIn[line] || number != h.last[from]+1 && !gaps) {
-		h.wrong = fmt.Sprintf("message %d of publisher %d came in %s after its message %d", number, from, channel, h.last[from])
+	if r.wrong == "" && (number <= r.lastIn[line] || number != r.last[from]+1 && !gaps) {
+		r.wrong = fmt.Sprintf("message %d of publisher %d came in %s after its message %d", number, from, channel, r.last[from])
 	}
-	h.last[from], h.lastIn[line], h.orders[channel] = max(number, h.last[from]), number, append(h.orders[channel], body)
+	r.last[from], r.lastIn[line], r.orders[channel] = max(number, r.last[from]), number, append(r.orders[channel], body)
 }
 
 // addPublisher adds a publisher on n, which sends pipelines to random channels.
-func (b *broadcast) send(n *Node, mayDie bool) {
+func (b *broadcast) addPublisher(n *Node, mayDie bool) {
 	c, s, id := newRawClient(b.t, n), &sender{mayDie: mayDie}, len(b.senders)
 	b.senders = append(b.senders, s)
 	rng := rand.New(rand.NewPCG(testenv.Seed(b.t), uint64(id)))
@@ -148,7 +148,7 @@ func (b *broadcast) send(n *Node, mayDie bool) {
 	})
 }
 
-func (b *broadcast) flow() {
+func (b *broadcast) awaitProgress() {
 	b.t.Helper()
 	for _, s := range b.senders {
 		want := s.answered.Load() + 100
@@ -165,9 +165,9 @@ func (b *broadcast) stop() {
 // With oneOrder, all subscribers of a channel must also agree on a total order.
 func (b *broadcast) check(oneOrder bool) {
 	b.t.Helper()
-	b.flow()
+	b.awaitProgress()
 	b.stop()
-	for i, h := range b.hearers {
+	for i, h := range b.receivers {
 		Eventually(b.t, readyTimeout, "the last messages to come", func() bool {
 			h.Lock()
 			defer h.Unlock()
@@ -182,24 +182,24 @@ func (b *broadcast) check(oneOrder bool) {
 			return true
 		})
 		for _, channel := range b.channels {
-			if oneOrder && !slices.Equal(h.orders[channel], b.hearers[0].orders[channel]) {
+			if oneOrder && !slices.Equal(h.orders[channel], b.receivers[0].orders[channel]) {
 				b.t.Fatalf("subscribers 0 and %d have different orders in %s", i, channel)
 			}
 		}
 	}
-	b.t.Logf("%d subscribers have got %d messages of the first of %d publishers", len(b.hearers), b.senders[0].answered.Load(), len(b.senders))
+	b.t.Logf("%d subscribers have got %d messages of the first of %d publishers", len(b.receivers), b.senders[0].answered.Load(), len(b.senders))
 }
 
 // broadcastExcept starts a broadcast with clients on all nodes but one.
-func broadcastBeside(t *testing.T, c *Cluster, but *Node) *broadcast {
+func broadcastExcept(t *testing.T, c *Cluster, but *Node) *broadcast {
 	b, nodes := newBroadcast(t), slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == but })
 	for _, n := range nodes {
-		b.hear(n, false)
+		b.addSubscribers(n, false)
 	}
 	for _, n := range nodes {
-		b.send(n, false)
+		b.addPublisher(n, false)
 	}
-	b.flow()
+	b.awaitProgress()
 	return b
 }
 
@@ -217,16 +217,16 @@ func awaitSubscribers(t *testing.T, nodes []*Node, channel string, want int64) {
 
 // During a rolling restart, clients of the other nodes lose and reorder no messages.
 func TestMessagesInRollingRestart(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	c.WaitBalanced()
 	for i, n := range c.Nodes {
 		t.Run(fmt.Sprint("node ", i), func(t *testing.T) {
-			b := broadcastBeside(t, c, n)
+			b := broadcastExcept(t, c, n)
 			n.Stop()
-			b.flow()
+			b.awaitProgress()
 			n.Start()
 			c.WaitBalanced()
 			b.check(true)
@@ -236,19 +236,19 @@ func TestMessagesInRollingRestart(t *testing.T) {
 
 // Messages stay complete and ordered while a node joins, is rebalanced, drained and removed.
 func TestMessagesWhileSlotsMove(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--threads", "4"}})
 	fillKeys(t, c.Nodes[0])
-	b := broadcastBeside(t, c, nil)
+	b := broadcastExcept(t, c, nil)
 	added := c.Add()
 	c.WaitHealthy()
 	for _, args := range [][]string{{"rebalance", "--wait"}, {"drain", added.Addr()}, {"remove", added.Addr()}} {
 		if out, err := cachectl(t, c.Nodes[0], args...); err != nil {
 			t.Fatalf("%s: %v: %s", args, err, out)
 		}
-		b.flow()
+		b.awaitProgress()
 	}
 	b.check(true)
 }
@@ -256,29 +256,29 @@ func TestMessagesWhileSlotsMove(t *testing.T) {
 // When a node dies or hangs, messages from other nodes' clients are retried without duplicates. A dead node's
 // publishers lose only unacknowledged messages. A hung node's subscribers resume with it.
 func TestMessagesInFailover(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	c.WaitBalanced()
 	t.Run("killed", func(t *testing.T) {
 		victim := c.Nodes[1]
-		b := broadcastBeside(t, c, victim)
-		b.send(victim, true)
-		b.flow()
+		b := broadcastExcept(t, c, victim)
+		b.addPublisher(victim, true)
+		b.awaitProgress()
 		victim.Kill()
-		b.flow()
+		b.awaitProgress()
 		victim.Start()
 		c.WaitBalanced()
 		b.check(false)
 	})
 	t.Run("hung", func(t *testing.T) {
 		victim := c.Nodes[2]
-		b := broadcastBeside(t, c, victim)
-		b.hear(victim, true)
+		b := broadcastExcept(t, c, victim)
+		b.addSubscribers(victim, true)
 		victim.Signal(syscall.SIGSTOP)
 		awaitSubscribers(t, c.Nodes[:2], b.channels[0], 2)
-		b.flow()
+		b.awaitProgress()
 		victim.Signal(syscall.SIGCONT)
 		c.WaitBalanced()
 		awaitSubscribers(t, c.Nodes, b.channels[0], 3)

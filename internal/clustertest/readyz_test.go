@@ -26,9 +26,9 @@ func awaitHTTP(t *testing.T, n *Node, path string, want int, text string) {
 // A rolling restart that is gated on /readyz loses no writes, even with SIGKILL, which allows no handoff. The test
 // polls either the restarted node or another one, whose map is initially stale.
 func TestRollingRestartByReadyz(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--node-timeout", FailoverTimeout}})
 	fillKeys(t, c.Nodes[0])
 	load := StartLoad(t, LoadOptions{Clients: 6, Keys: 30, Prefix: "roll", Via: c.Nodes})
@@ -57,9 +57,9 @@ func TestRollingRestartByReadyz(t *testing.T) {
 
 // TestReadyzSaysWhy checks the reasons that /readyz gives as nodes fail one by one.
 func TestReadyzSaysWhy(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	const no = http.StatusServiceUnavailable
 	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
 	others := slices.Clone(c.Nodes) // /readyz covers them although they have no HTTP port
@@ -92,9 +92,9 @@ func TestReadyzSaysWhy(t *testing.T) {
 
 // Before joining and after removal, a node passes /healthz and serves /metrics, but is not ready.
 func TestReadyzOutsideACluster(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	first := NewNode(t)
 	n := NewNode(t, "--join", first.Addr())
 	n.UseHTTP()

@@ -69,7 +69,7 @@ func (f filler) check(t *testing.T, n *Node) {
 		if err == nil && got == f.value(i) {
 			return
 		}
-		if wrong++; wrong <= shownFaults {
+		if wrong++; wrong <= maxShownViolations {
 			t.Errorf("%s is %.40q, %v", f.key(i), got, err)
 		}
 	})
@@ -145,15 +145,15 @@ func outputBytes(t *testing.T, c *Cluster) (n int64) {
 
 // TestRebalanceUnderLoad adds a fourth node and moves slots to it under load.
 func TestRebalanceUnderLoad(t *testing.T) {
-	inCheck(t)
-	beside(t)
+	checkOnly(t)
+	parallel(t)
 	if testenv.Race {
 		t.Skip("planning takes longer under the race detector, with four nodes and their clients on one machine, than is waited for; TestRebalanceBlocked moves slots there")
 	}
-	f := startFaulty(t, false, 1)
+	f := startHarness(t, false, 1)
 	fill := filler{keysToMove(t)}
 	fill.fill(t, f.c.Nodes[0])
-	f.begin()
+	f.startLoad()
 	before := f.load.Now()
 	time.Sleep(moveBefore)
 	joined := f.load.Now()
@@ -195,24 +195,24 @@ func TestRebalanceUnderLoad(t *testing.T) {
 	moved := float64(plan.Sent) / 16384 * float64(fill.keys)
 	t.Logf("%d slots, %d of them sent whole: %.0f keys in %v, %.0f a second; %.2f bytes sent for each byte of keys and values", plan.Slots, plan.Sent,
 		moved, to-from, moved/(to-from).Seconds(), float64(sent)/data)
-	if ratio := float64(sent) / data; inFull() && ratio > moveSent {
+	if ratio := float64(sent) / data; fullRun() && ratio > moveSent {
 		t.Errorf("%.2f bytes are sent for each byte that moves; the limit is %v", ratio, moveSent)
 	}
-	if longest := latency(from, to, 1); inFull() && longest > movePause {
+	if longest := latency(from, to, 1); fullRun() && longest > movePause {
 		t.Errorf("a client waited %v while slots moved; the limit is %v", longest, movePause)
 	}
-	if a, b := latency(before, joined, 0.99), latency(from, to, 0.99); inFull() && b > 2*a {
+	if a, b := latency(before, joined, 0.99), latency(from, to, 0.99); fullRun() && b > 2*a {
 		t.Errorf("p99 was %v before, and %v while slots moved", a, b)
 	}
-	f.judge()
+	f.checkLoad()
 	fill.check(t, f.c.Nodes[3])
-	f.even()
+	f.awaitBalanced()
 	f.finish()
 }
 
 // awaitBalanced waits until primary slots are evenly spread. On a busy machine, a spurious failover can undo that
 // temporarily.
-func (f *faulty) even() {
+func (f *faultHarness) awaitBalanced() {
 	f.t.Helper()
 	share := 16384 / float64(len(f.c.Nodes))
 	f.c.WaitStatus(f.c.Nodes[0], "the slots to be spread", func(st *Status) bool {
@@ -224,9 +224,9 @@ func (f *faulty) even() {
 
 // Blocked commands follow their slot to its new primary.
 func TestRebalanceBlocked(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	const lists = 200

@@ -7,9 +7,9 @@ import (
 
 // CONFIG SET replicas on one node changes the replica count of all slots, and every node reports the new value.
 func TestReplicasOfTheCluster(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	for _, want := range []string{"2", "1"} {
@@ -17,11 +17,11 @@ func TestReplicasOfTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitStatus(c.Nodes[0], want+" replicas of each slot", func(st *Status) bool {
-			copies := 0
+			replicas := 0
 			for _, m := range st.Nodes {
-				copies += m.ReplicaSlots
+				replicas += m.ReplicaSlots
 			}
-			return copies == 16384*int(want[0]-'0') && isHealthy(st, len(c.Nodes))
+			return replicas == 16384*int(want[0]-'0') && isHealthy(st, len(c.Nodes))
 		})
 		for _, n := range c.Nodes {
 			if got := n.Client().ConfigGet(ctx, "replicas").Val()["replicas"]; got != want {

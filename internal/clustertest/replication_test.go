@@ -32,7 +32,7 @@ func infoOf(t *testing.T, cl *redis.Client, section string) map[string]string {
 }
 
 // startWithStandby starts three nodes, of which the last holds only replicas.
-func standby(t *testing.T) *Cluster {
+func startWithStandby(t *testing.T) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t}
 	c.Add()
@@ -56,10 +56,10 @@ var slaveLine = regexp.MustCompile(`^ip=127\.0\.0\.1,port=(\d+),state=online,off
 
 // INFO replication, ROLE and the CLUSTER commands report the actual replicas and replication streams.
 func TestReplicationShown(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
-	c := standby(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	c := startWithStandby(t)
 	ctx := context.Background()
 	first, last := c.Nodes[0].Client(), c.Nodes[2].Client()
 	for i := range 200 {
@@ -179,9 +179,9 @@ func TestReplicationShown(t *testing.T) {
 
 // WAIT works through any node and with each --acks value. It honors its timeout and does not count a hung replica.
 func TestWaitForReplicas(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	for _, acks := range []string{"in-sync", "primary"} {
 		t.Run(acks, func(t *testing.T) {
 			c := Start(t, Options{Args: []string{"--acks", acks}})
@@ -212,7 +212,7 @@ func TestWaitForReplicas(t *testing.T) {
 			if acks == "in-sync" {
 				return // the write itself would wait for the hung replica
 			}
-			key := ownedBy(t, c, c.Nodes[0])
+			key := keyOnPrimary(t, c, c.Nodes[0])
 			conn := c.Nodes[1].Client().Conn()
 			defer conn.Close()
 			if err := conn.Set(ctx, key, "v", 0).Err(); err != nil {
@@ -272,9 +272,9 @@ func replicaOf(t *testing.T, c *Cluster, key string) *Node {
 
 // With min-replicas-to-write, writes fail until enough replicas are in sync.
 func TestMinReplicas(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := &Cluster{t: t}
 	n := c.Add("--min-replicas-to-write", "1")
 	ctx := context.Background()
@@ -304,7 +304,7 @@ func TestMinReplicas(t *testing.T) {
 	if err := cl.ConfigSet(ctx, "min-replicas-to-write", "2").Err(); err != nil {
 		t.Fatal(err)
 	}
-	if err := cl.Set(ctx, ownedBy(t, c, n), "v", 0).Err(); err == nil || err.Error() != refused {
+	if err := cl.Set(ctx, keyOnPrimary(t, c, n), "v", 0).Err(); err == nil || err.Error() != refused {
 		t.Errorf("one replica where two are asked for: %v", err)
 	}
 }
@@ -321,12 +321,12 @@ func forwarded(t *testing.T, cl *redis.Client) int {
 
 // After READONLY, a replica serves reads locally, without modifying its data.
 func TestReadOnly(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
-	key := "{" + ownedBy(t, c, c.Nodes[0]) + "}"
+	key := "{" + keyOnPrimary(t, c, c.Nodes[0]) + "}"
 	replica, writer := replicaOf(t, c, key), c.Nodes[0].Client()
 	cl := replica.Client()
 	conn := cl.Conn()
@@ -388,7 +388,7 @@ func TestReadOnly(t *testing.T) {
 	}
 	Eventually(t, readyTimeout, "the write to come to the replica", func() bool { return conn.Get(ctx, key).Val() == "w" })
 	for _, n := range c.Nodes {
-		far := ownedBy(t, c, n)
+		far := keyOnPrimary(t, c, n)
 		if err := conn.Set(ctx, far, "far", 0).Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -408,12 +408,12 @@ func TestReadOnly(t *testing.T) {
 
 // A replica that was paused while its primary accepted writes must not serve stale reads.
 func TestReadOnlyAfterAStop(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
-	key := ownedBy(t, c, c.Nodes[0])
+	key := keyOnPrimary(t, c, c.Nodes[0])
 	replica, writer := replicaOf(t, c, key), c.Nodes[0].Client()
 	if err := writer.Set(ctx, key, 0, 0).Err(); err != nil {
 		t.Fatal(err)
@@ -451,8 +451,8 @@ func TestReadOnlyAfterAStop(t *testing.T) {
 
 // A handoff causes no errors and no lost or duplicated increments. A drain survives a restart, until it is undone.
 func TestHandoverAndDrain(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{})
 	c.WaitBalanced()
 	ctx := context.Background()

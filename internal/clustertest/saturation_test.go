@@ -12,12 +12,12 @@ import (
 
 // Saturated event loops must not starve leases, Raft or gossip: no lease is lost, and leader and map stay the same.
 func TestSteadyUnderLoad(t *testing.T) {
-	atLength(t, "a busy machine costs nodes their leases, too")
+	longRunOnly(t, "a busy machine costs nodes their leases, too")
 	if testenv.Race {
 		t.Skip("the race detector makes the loops ten times slower, which is not what is measured")
 	}
 	bench := testenv.Tool(t, "redis-benchmark")
-	c := Start(t, Options{Args: []string{"--node-timeout", promisedTimeout}})
+	c := Start(t, Options{Args: []string{"--node-timeout", defaultNodeTimeout}})
 	ctx := context.Background()
 	before := c.WaitBalanced() // the map is stable from here on
 	var runs []*exec.Cmd

@@ -18,15 +18,15 @@ const (
 // The key hash is seeded with a per-cluster secret. It is the same on all nodes and across restarts, so any node can
 // continue a SCAN.
 func TestHashOfCluster(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	ctx := context.Background()
 	c := Start(t, Options{})
-	fill(ctx, t, c.Nodes[0])
+	fillHashSlot(ctx, t, c.Nodes[0])
 	slot := c.Nodes[0].Client().ClusterKeySlot(ctx, hashSlot).Val()
-	bystander := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.Addr() != ownerOf(ctx, t, c.Nodes[0], slot) })
-	before := scan(ctx, t, func(step int) *Node {
+	bystander := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.Addr() != primaryAddrOf(ctx, t, c.Nodes[0], slot) })
+	before := scanThrough(ctx, t, func(step int) *Node {
 		if step == 5 { // restart a node other than the keys' primary
 			c.Nodes[bystander].Stop()
 			c.Nodes[bystander].Start()
@@ -40,8 +40,8 @@ func TestHashOfCluster(t *testing.T) {
 		n.Start()
 	}
 	c.WaitReady()
-	fill(ctx, t, c.Nodes[1])
-	after := scan(ctx, t, func(step int) *Node { return c.Nodes[(step+1)%len(c.Nodes)] })
+	fillHashSlot(ctx, t, c.Nodes[1])
+	after := scanThrough(ctx, t, func(step int) *Node { return c.Nodes[(step+1)%len(c.Nodes)] })
 	if !slices.Equal(before, after) {
 		t.Errorf("the order of keys has changed with a restart:\n%v\n%v", before, after)
 	}
@@ -52,13 +52,13 @@ func TestHashOfCluster(t *testing.T) {
 	if err := other.Client().Del(ctx, "a").Err(); err != nil {
 		t.Fatal(err)
 	}
-	fill(ctx, t, other)
-	if slices.Equal(before, scan(ctx, t, func(int) *Node { return other })) {
+	fillHashSlot(ctx, t, other)
+	if slices.Equal(before, scanThrough(ctx, t, func(int) *Node { return other })) {
 		t.Error("two clusters order their keys alike")
 	}
 }
 
-func fill(ctx context.Context, t *testing.T, n *Node) {
+func fillHashSlot(ctx context.Context, t *testing.T, n *Node) {
 	t.Helper()
 	_, err := n.Client().Pipelined(ctx, func(p redis.Pipeliner) error {
 		for i := range hashKeys {
@@ -71,7 +71,7 @@ func fill(ctx context.Context, t *testing.T, n *Node) {
 	}
 }
 
-func ownerOf(ctx context.Context, t *testing.T, n *Node, slot int64) string {
+func primaryAddrOf(ctx context.Context, t *testing.T, n *Node, slot int64) string {
 	t.Helper()
 	for _, shard := range n.Client().ClusterShards(ctx).Val() {
 		if !slices.ContainsFunc(shard.Slots, func(r redis.SlotRange) bool { return slot >= r.Start && slot <= r.End }) {
@@ -88,7 +88,7 @@ func ownerOf(ctx context.Context, t *testing.T, n *Node, slot int64) string {
 }
 
 // scanThrough runs a full SCAN, sending each step to the node that through returns. Keys come in hash order.
-func scan(ctx context.Context, t *testing.T, through func(step int) *Node) (order []string) {
+func scanThrough(ctx context.Context, t *testing.T, through func(step int) *Node) (order []string) {
 	t.Helper()
 	var cursor uint64
 	for step := 0; ; step++ {

@@ -10,10 +10,10 @@ import (
 
 // Some clients send a script once per connection, and then only its SHA1 digest. That must still work after the primary
 // that ran the script has died.
-func TestScriptOutlivesOwner(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+func TestScriptOutlivesPrimary(t *testing.T) {
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	c := Start(t, Options{Nodes: 3})
 	c.WaitHealthy()
 	ctx, client := t.Context(), c.Nodes[0].Client()

@@ -29,7 +29,7 @@ const (
 // TestBadScripts runs scripts that exhaust time or memory, while another client reads a key every millisecond. Latency
 // counts from each read's scheduled time.
 func TestBadScripts(t *testing.T) {
-	atLength(t, "it measures how long others wait")
+	longRunOnly(t, "it measures how long others wait")
 	n := Start(t, Options{Nodes: 1}).Nodes[0]
 	ctx := context.Background()
 	runner := n.Client(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 2*time.Minute, -1 })

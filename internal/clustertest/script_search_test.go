@@ -9,9 +9,9 @@ import (
 
 // A node fetches a script that another node has run, regardless of earlier failed lookups.
 func TestSearchForScripts(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	c := Start(t, Options{Nodes: 3})
 	ctx, client, other := t.Context(), c.Nodes[0].Client(), c.Nodes[1].Client()
 	t.Run("after a failed lookup", func(t *testing.T) {

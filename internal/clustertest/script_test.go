@@ -27,9 +27,9 @@ return replies`
 
 // TestScriptsAsRedis compares random scripts with redis-server, on one node and on three.
 func TestScriptsAsRedis(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	redis := oracle.StartRedis(t)
 	for _, nodes := range []int{1, 3} {
 		c := Start(t, Options{Nodes: nodes})
@@ -49,7 +49,7 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 	t.Helper()
 	seed := testenv.Seed(t)
 	t.Logf("RESP%s seed %d", proto, seed)
-	x := &transactions{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
+	x := &comparison{t: t, seed: seed, want: connect(t, redisAddr, proto), got: connect(t, addr, proto)}
 	for _, c := range []*oracle.Conn{x.want, x.got} {
 		must(t, c, "FLUSHALL")
 	}
@@ -77,12 +77,12 @@ func compareScripts(t *testing.T, redisAddr, addr, proto string) {
 			args = append(append(args, []byte(strconv.Itoa(len(command)))), command...)
 		}
 		name := []string{"EVAL", "EVAL", "EVAL_RO"}[rnd.IntN(3)]
-		x.scripted(called, append(words(name, script, "1", []string{"{a}", "{b}", "{s}"}[rnd.IntN(3)]+"1"), args...))
+		x.scripted(called, append(byteArgs(name, script, "1", []string{"{a}", "{b}", "{s}"}[rnd.IntN(3)]+"1"), args...))
 	}
 }
 
 // scripted sends a script, and compares the reply of each command that it called.
-func (x *transactions) scripted(called [][][]byte, args [][]byte) {
+func (x *comparison) scripted(called [][][]byte, args [][]byte) {
 	x.t.Helper()
 	w, g := x.both(args)
 	n, wants, ok := resp.ParseArray(w)
@@ -106,17 +106,17 @@ func (x *transactions) scripted(called [][][]byte, args [][]byte) {
 func compareMissing(t *testing.T, redisAddr, addr string) {
 	t.Helper()
 	rng := testenv.Rand(t)
-	x := &transactions{t: t, want: connect(t, redisAddr, "2"), got: connect(t, addr, "2")}
-	x.same(words("FLUSHALL"))
+	x := &comparison{t: t, want: connect(t, redisAddr, "2"), got: connect(t, addr, "2")}
+	x.same(byteArgs("FLUSHALL"))
 	for _, name := range []string{"EVALSHA", "EVALSHA_RO", "FCALL"} {
 		for _, keys := range [][]string{nil, {"a"}, {"b"}, {"c"}, {"d"}, {"a", "b", "c", "d"}} {
 			for _, around := range []string{"", "PING", "INCR a"} {
-				call := words(append([]string{name, fmt.Sprintf("%040x", rng.Uint64()), strconv.Itoa(len(keys))}, keys...)...)
+				call := byteArgs(append([]string{name, fmt.Sprintf("%040x", rng.Uint64()), strconv.Itoa(len(keys))}, keys...)...)
 				if around == "" {
 					x.same(call)
 					continue
 				}
-				for _, args := range [][][]byte{words("MULTI"), words(strings.Fields(around)...), call, words("EXEC")} {
+				for _, args := range [][][]byte{byteArgs("MULTI"), byteArgs(strings.Fields(around)...), call, byteArgs("EXEC")} {
 					x.same(args)
 				}
 			}

@@ -10,8 +10,8 @@ import (
 
 // A node erases secrets from its command line, which all local users can read.
 func TestSecretsInProcessList(t *testing.T) {
-	plainly(t)
-	beside(t)
+	skipUnderRace(t)
+	parallel(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("other systems do not let a process do that")
 	}

@@ -7,15 +7,15 @@ import (
 
 // TestClusterWideSettings checks which nodes CONFIG SET changes at each port, and that later nodes get the value.
 func TestClusterWideSettings(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	const policy = "maxmemory-policy"
-	c := oversee(t, "--"+policy, "allkeys-lru")
+	c := startConnected(t, "--"+policy, "allkeys-lru")
 	expect := func(name string, want ...string) {
 		t.Helper()
 		var got []string
-		for _, cl := range c.own {
+		for _, cl := range c.shard {
 			got = append(got, cl.ConfigGet(t.Context(), name).Val()[name])
 		}
 		if !slices.Equal(got, want) {
@@ -23,12 +23,12 @@ func TestClusterWideSettings(t *testing.T) {
 		}
 	}
 
-	done(t, c.via[0], "config", "set", "maxmemory", "1gb", "MAXMEMORY-POLICY", "allkeys-LFU", "hash-max-ziplist-entries", 1)
+	mustDo(t, c.via[0], "config", "set", "maxmemory", "1gb", "MAXMEMORY-POLICY", "allkeys-LFU", "hash-max-ziplist-entries", 1)
 	expect("maxmemory", "1073741824", "0", "0")
 	for _, key := range c.keys {
-		done(t, c.via[0], "hset", key, "a", 1, "b", 2)
-		done(t, c.via[0], "object", "freq", key) // fails without an LFU policy
-		if got := done(t, c.via[0], "object", "encoding", key); got != "hashtable" {
+		mustDo(t, c.via[0], "hset", key, "a", 1, "b", 2)
+		mustDo(t, c.via[0], "object", "freq", key) // fails without an LFU policy
+		if got := mustDo(t, c.via[0], "object", "encoding", key); got != "hashtable" {
 			t.Errorf("%s is a %s", key, got)
 		}
 	}
@@ -36,8 +36,8 @@ func TestClusterWideSettings(t *testing.T) {
 	if c.via[0].Do(t.Context(), "config", "set", policy, "noeviction", "maxmemory", "much").Err() == nil {
 		t.Error("an invalid value was accepted")
 	}
-	done(t, c.own[1], "config", "set", policy, "volatile-ttl")
-	done(t, c.via[2], "config", "set", "latency-tracking-info-percentiles", "")
+	mustDo(t, c.shard[1], "config", "set", policy, "volatile-ttl")
+	mustDo(t, c.via[2], "config", "set", "latency-tracking-info-percentiles", "")
 	expect("latency-tracking-info-percentiles", "", "", "")
 	expect(policy, "allkeys-lfu", "volatile-ttl", "allkeys-lfu")
 

@@ -26,7 +26,7 @@ const (
 	fanOutLibrary = `#!lua name=lib
 redis.register_function('one', function() return 1 end)
 redis.register_function('spin', function() while true do end end)`
-	sumOfReturn1 = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+	shaOfReturn1 = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 )
 
 var fanOuts = slices.Concat(keyFanOuts, scriptFanOuts, eventFanOuts, adminFanOuts)
@@ -106,8 +106,8 @@ var scriptFanOuts = []fanOut{
 		commands: "script|load script|exists script|flush",
 		run: func(p *primaries) []any {
 			return []any{
-				p.each("SCRIPT LOAD", "return 1").count(sumOfReturn1), p.each("SCRIPT EXISTS", sumOfReturn1),
-				p.each("EVALSHA " + sumOfReturn1 + " 1 KEY"), p.each("SCRIPT FLUSH"), p.each("SCRIPT EXISTS", sumOfReturn1),
+				p.each("SCRIPT LOAD", "return 1").count(shaOfReturn1), p.each("SCRIPT EXISTS", shaOfReturn1),
+				p.each("EVALSHA " + shaOfReturn1 + " 1 KEY"), p.each("SCRIPT FLUSH"), p.each("SCRIPT EXISTS", shaOfReturn1),
 			}
 		},
 		want: "[[1 1 1] [[1] [1] [1]] [1 1 1] " + allOK + " [[0] [0] [0]]]",

@@ -59,9 +59,9 @@ func checkKeys(t *testing.T, n *Node) {
 // A graceful rolling restart loses no data, even without replicas, and even if each node is stopped as soon as the
 // previous one answers PING.
 func TestRollingRestart(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	for _, replicas := range []string{"0", "1"} {
 		t.Run("replicas "+replicas, func(t *testing.T) {
 			c := Start(t, Options{Args: []string{"--replicas", replicas}})
@@ -80,9 +80,9 @@ func TestRollingRestart(t *testing.T) {
 // When two of three nodes shut down together, the third receives all data. When all shut down, none waits for a
 // successor.
 func TestTwoStopAtOnce(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{})
 	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])
@@ -106,10 +106,10 @@ func TestTwoStopAtOnce(t *testing.T) {
 }
 
 // One of two nodes shuts down while the other is restarting and not yet listening. It must wait, and lose no data.
-func TestRestartWithoutALook(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+func TestStopWhilePeerRestarts(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{Nodes: 2})
 	c.WaitHealthy()
 	fillKeys(t, c.Nodes[0])

@@ -17,7 +17,7 @@ import (
 
 // A forwarded 100 MB value crosses slow links without causing a failover, a dropped link or a lost write.
 func TestLargeValuesOnSlowLinks(t *testing.T) {
-	atLength(t, "it takes a minute for each speed")
+	longRunOnly(t, "it takes a minute for each speed")
 	for _, speed := range []int{100, 10} {
 		t.Run(fmt.Sprintf("%d MB a second", speed), func(t *testing.T) {
 			c, net := StartInNamespaces(t, Options{})
@@ -41,7 +41,7 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 				writes <- n
 			}()
 			value := bytes.Repeat([]byte("0123456789abcdef"), 100<<20/16)
-			large := c.withoutCopy("large").Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
+			large := c.nodeWithout("large").Client(func(o *redis.Options) { o.ReadTimeout, o.WriteTimeout = 5*time.Minute, 5*time.Minute })
 			if err := large.Set(ctx, "large", value, 0).Err(); err != nil {
 				t.Fatalf("SET: %v", err)
 			}
@@ -71,7 +71,7 @@ func TestLargeValuesOnSlowLinks(t *testing.T) {
 }
 
 // nodeWithout returns a node that is neither primary nor replica of key.
-func (c *Cluster) withoutCopy(key string) *Node {
+func (c *Cluster) nodeWithout(key string) *Node {
 	c.t.Helper()
 	ctx := context.Background()
 	asker, err := client.Dial(ctx, c.Nodes[0].Addr(), client.Options{})

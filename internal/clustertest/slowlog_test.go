@@ -18,11 +18,11 @@ import (
 )
 
 // connectedCluster is a three-node cluster with clients for each node.
-type overseen struct {
+type connectedCluster struct {
 	*Cluster
-	via  []*redis.Client // named "via-0" and so on
-	own  []*redis.Client // at the shard ports
-	keys []string        // one per primary
+	via   []*redis.Client // named "via-0" and so on
+	shard []*redis.Client // at the shard ports
+	keys  []string        // one per primary
 }
 
 func oneConn(name string) func(*redis.Options) {
@@ -33,15 +33,15 @@ func shardAddrOf(n *Node) string {
 	return net.JoinHostPort(n.host, strconv.Itoa(n.Port+config.ShardPortOffset))
 }
 
-func oversee(t *testing.T, args ...string) *overseen {
+func startConnected(t *testing.T, args ...string) *connectedCluster {
 	t.Helper()
-	c := &overseen{Cluster: Start(t, Options{Args: append(args, "--auto-colocate", "no")})}
+	c := &connectedCluster{Cluster: Start(t, Options{Args: append(args, "--auto-colocate", "no")})}
 	c.WaitBalanced()
 	for i, n := range c.Nodes {
 		c.via = append(c.via, n.Client(oneConn(fmt.Sprint("via-", i))))
-		c.own = append(c.own, n.Client(oneConn("own"), func(o *redis.Options) { o.Addr = shardAddrOf(n) }))
+		c.shard = append(c.shard, n.Client(oneConn("own"), func(o *redis.Options) { o.Addr = shardAddrOf(n) }))
 		for k := 0; len(c.keys) == i; k++ {
-			if key := fmt.Sprint("key-", k); n.IsAt(ownerOf(t.Context(), t, c.Nodes[0], int64(ring.SlotOf([]byte(key))))) {
+			if key := fmt.Sprint("key-", k); n.IsAt(primaryAddrOf(t.Context(), t, c.Nodes[0], int64(ring.SlotOf([]byte(key))))) {
 				c.keys = append(c.keys, key)
 			}
 		}
@@ -50,7 +50,7 @@ func oversee(t *testing.T, args ...string) *overseen {
 }
 
 // mustDo runs a command that must not fail.
-func done(t *testing.T, cl *redis.Client, args ...any) any {
+func mustDo(t *testing.T, cl *redis.Client, args ...any) any {
 	t.Helper()
 	reply, err := cl.Do(t.Context(), args...).Result()
 	if err != nil && err != redis.Nil {
@@ -72,15 +72,15 @@ func slowEntries(t *testing.T, cl *redis.Client, prefix string) []redis.SlowLog 
 }
 
 func TestSlowLogOfCluster(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	c := oversee(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	c := startConnected(t)
 	ctx, a, b := t.Context(), c.keys[1], c.keys[2]
-	done(t, c.via[1], "config", "set", "slowlog-log-slower-than", 0, "slowlog-max-len", 100000)
+	mustDo(t, c.via[1], "config", "set", "slowlog-log-slower-than", 0, "slowlog-max-len", 100000)
 	logged := func(t *testing.T, prefix string) {
 		t.Helper()
-		list, clients := slowEntries(t, c.via[2], prefix), done(t, c.own[0], "client", "list").(string)
+		list, clients := slowEntries(t, c.via[2], prefix), mustDo(t, c.shard[0], "client", "list").(string)
 		if len(list) == 0 {
 			t.Errorf("no entry for %.80q", prefix)
 		}
@@ -106,7 +106,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 		for _, e := range slowEntries(t, c.via[1], "set each-") {
 			keys[e.Args[1]], ids[e.ID] = true, true
 		}
-		for _, cl := range c.own {
+		for _, cl := range c.shard {
 			atShards += len(slowEntries(t, cl, "set each-"))
 		}
 		if len(keys) != calls || len(ids) != calls || atShards != calls {
@@ -119,7 +119,7 @@ func TestSlowLogOfCluster(t *testing.T) {
 		for i := range 100000 {
 			fill = append(fill, fmt.Sprint("member-", i))
 		}
-		done(t, c.via[0], fill...)
+		mustDo(t, c.via[0], fill...)
 		logged(t, "sadd "+big+" member-0")
 		for _, line := range []string{
 			"smembers " + big, "sunion " + big + " " + big, "sunionstore " + big + "2 " + big, "sunionstore " + other + " " + big,
@@ -145,8 +145,8 @@ func TestSlowLogOfCluster(t *testing.T) {
 		logged(t, "decr "+a)
 		logged(t, "decr {"+a+"}2")
 		logged(t, "exec incr "+b+" decr "+a)
-		done(t, c.via[0], "getset", "{"+a+"}long", strings.Repeat("x", 4<<20))
-		done(t, c.via[0], "get", "{"+a+"}long")
+		mustDo(t, c.via[0], "getset", "{"+a+"}long", strings.Repeat("x", 4<<20))
+		mustDo(t, c.via[0], "get", "{"+a+"}long")
 		logged(t, "getset {"+a+"}long "+strings.Repeat("x", 128)+"... (4194176 more bytes)")
 		logged(t, "get {"+a+"}long")
 	})
@@ -164,9 +164,9 @@ func TestSlowLogOfCluster(t *testing.T) {
 		}
 	})
 	t.Run("view", func(t *testing.T) {
-		done(t, c.via[0], "set", a, "<b>\xff\n")
+		mustDo(t, c.via[0], "set", a, "<b>\xff\n")
 		var v slowView
-		if err := json.Unmarshal([]byte(done(t, c.via[2], "cluster", "view", "slowlog", `{"count":1}`).(string)), &v); err != nil {
+		if err := json.Unmarshal([]byte(mustDo(t, c.via[2], "cluster", "view", "slowlog", `{"count":1}`).(string)), &v); err != nil {
 			t.Fatal(err)
 		}
 		if len(v.Entries) != 1 || v.Entries[0].Args[2] != `<b>\xff\x0a` || v.Entries[0].Node != c.Nodes[1].Addr() || v.Entries[0].ClientName != "via-0" {
@@ -174,38 +174,38 @@ func TestSlowLogOfCluster(t *testing.T) {
 		}
 	})
 	t.Run("threshold", func(t *testing.T) {
-		done(t, c.via[2], "config", "set", "slowlog-log-slower-than", 100000, "slowlog-max-len", 2, "latency-monitor-threshold", 100)
-		done(t, c.via[0], "slowlog", "reset")
+		mustDo(t, c.via[2], "config", "set", "slowlog-log-slower-than", 100000, "slowlog-max-len", 2, "latency-monitor-threshold", 100)
+		mustDo(t, c.via[0], "slowlog", "reset")
 		if list := slowEntries(t, c.via[1], "set"); len(list) > 0 {
 			t.Errorf("after the reset: %v", list)
 		}
 		for _, cl := range c.via {
-			done(t, cl, "debug", "sleep", 0.11)
+			mustDo(t, cl, "debug", "sleep", 0.11)
 		}
-		if n := done(t, c.via[0], "slowlog", "len"); n != int64(2) {
+		if n := mustDo(t, c.via[0], "slowlog", "len"); n != int64(2) {
 			t.Errorf("SLOWLOG LEN is %v", n)
 		}
 		if list := slowEntries(t, c.via[0], "debug"); len(list) == 0 || list[0].ClientName != "via-2" || list[0].Duration < 110*time.Millisecond {
 			t.Errorf("%+v", list)
 		}
 		for _, line := range [][]any{{"latency", "latest"}, {"latency", "graph", "command"}, {"latency", "doctor"}} {
-			if got := fmt.Sprint(done(t, c.via[0], line...)); !strings.Contains(got, "command") {
+			if got := fmt.Sprint(mustDo(t, c.via[0], line...)); !strings.Contains(got, "command") {
 				t.Errorf("%v: %s", line, got)
 			}
 		}
-		done(t, c.via[1], "config", "set", "latency-monitor-threshold", 0)
-		if n := done(t, c.via[1], "latency", "reset", "command", "nothing"); n != int64(1) || len(done(t, c.own[2], "latency", "history", "command").([]any)) > 0 {
+		mustDo(t, c.via[1], "config", "set", "latency-monitor-threshold", 0)
+		if n := mustDo(t, c.via[1], "latency", "reset", "command", "nothing"); n != int64(1) || len(mustDo(t, c.shard[2], "latency", "history", "command").([]any)) > 0 {
 			t.Errorf("LATENCY RESET: %v", n)
 		}
 	})
 	t.Run("statistics", func(t *testing.T) {
-		done(t, c.via[0], "config", "resetstat")
+		mustDo(t, c.via[0], "config", "resetstat")
 		for _, key := range c.keys {
-			done(t, c.via[0], "set", key, "v")
+			mustDo(t, c.via[0], "set", key, "v")
 			c.via[0].Do(ctx, "lpop", key)
 		}
-		for calls, cl := range map[string]*redis.Client{"3": c.via[2], "1": c.own[2]} {
-			info := done(t, cl, "info", "commandstats", "errorstats", "latencystats").(string) + fmt.Sprint(done(t, cl, "latency", "histogram", "SET", "set", "nothing"))
+		for calls, cl := range map[string]*redis.Client{"3": c.via[2], "1": c.shard[2]} {
+			info := mustDo(t, cl, "info", "commandstats", "errorstats", "latencystats").(string) + fmt.Sprint(mustDo(t, cl, "latency", "histogram", "SET", "set", "nothing"))
 			for _, want := range []string{"cmdstat_set:calls=" + calls + ",", "errorstat_WRONGTYPE:count=" + calls, "latency_percentiles_usec_set:p50=", "[set [calls " + calls + " histogram_usec ["} {
 				if strings.Count(info, want) != 1 {
 					t.Errorf("%q is not once in %s", want, info)
@@ -216,11 +216,11 @@ func TestSlowLogOfCluster(t *testing.T) {
 	t.Run("a node hangs", func(t *testing.T) {
 		c.Nodes[2].Signal(syscall.SIGSTOP)
 		defer c.Nodes[2].Signal(syscall.SIGCONT)
-		if info := done(t, c.via[0], "info").(string); !strings.Contains(info, "errorstat_WRONGTYPE:count=1\r") {
+		if info := mustDo(t, c.via[0], "info").(string); !strings.Contains(info, "errorstat_WRONGTYPE:count=1\r") {
 			t.Errorf("a plain INFO is not about its node: %s", info)
 		}
 		var v slowView
-		if err := json.Unmarshal([]byte(done(t, c.via[0], "cluster", "view", "slowlog").(string)), &v); err != nil {
+		if err := json.Unmarshal([]byte(mustDo(t, c.via[0], "cluster", "view", "slowlog").(string)), &v); err != nil {
 			t.Fatal(err)
 		}
 		if len(v.Entries) == 0 || !strings.Contains(fmt.Sprint(v.Missing), c.Nodes[2].Addr()) {
@@ -232,12 +232,12 @@ func TestSlowLogOfCluster(t *testing.T) {
 // INFO in a script stays local, because waiting for a hung node would keep the script's slots locked. In MULTI it can
 // query other nodes, because the locks have been released by then.
 func TestScriptAsksNoOtherNode(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
-	c := oversee(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
+	c := startConnected(t)
 	const call = "cmdstat_strlen:"
-	done(t, c.own[1], "strlen", c.keys[1])
+	mustDo(t, c.shard[1], "strlen", c.keys[1])
 	Eventually(t, readyTimeout, "a transaction to see the call at another node", func() bool {
 		tx := c.via[0].TxPipeline()
 		tx.Get(t.Context(), c.keys[0])
@@ -245,7 +245,7 @@ func TestScriptAsksNoOtherNode(t *testing.T) {
 		tx.Exec(t.Context())
 		return strings.Contains(info.Val(), call)
 	})
-	info, _ := done(t, c.via[0], "eval", "return redis.call('info', 'all')", 1, c.keys[0]).(string)
+	info, _ := mustDo(t, c.via[0], "eval", "return redis.call('info', 'all')", 1, c.keys[0]).(string)
 	if !strings.Contains(info, "# Commandstats") || strings.Contains(info, call) {
 		t.Errorf("the script has got %s", info)
 	}

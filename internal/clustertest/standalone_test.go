@@ -16,22 +16,22 @@ import (
 
 // TestStandaloneMode uses a cluster with --client-mode standalone through client libraries and tools.
 func TestStandaloneMode(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	c := Start(t, Options{HTTP: true, Args: []string{"--client-mode", "standalone", "--maxmemory", "100mb"}})
 	c.WaitBalanced()
 	ctx, cl := t.Context(), c.Nodes[0].Client()
 	keys := make([]string, 60)
 	for i := range keys {
 		keys[i] = fmt.Sprint("key-", i)
-		done(t, cl, "set", keys[i], i)
+		mustDo(t, cl, "set", keys[i], i)
 	}
-	done(t, cl, "move", keys[0], 5)
+	mustDo(t, cl, "move", keys[0], 5)
 	keys = keys[1:]
 
 	t.Run("totals", func(t *testing.T) {
-		done(t, cl, "mget", keys[0], keys[1], keys[2], keys[3])
+		mustDo(t, cl, "mget", keys[0], keys[1], keys[2], keys[3])
 		for _, n := range c.Nodes {
 			info := infoOf(t, n.Client(), "default")
 			for name, want := range map[string]string{
@@ -49,7 +49,7 @@ func TestStandaloneMode(t *testing.T) {
 		const disabled = "ERR This instance has cluster support disabled"
 		shard := c.Nodes[0].Client(func(o *redis.Options) { o.Addr = shardAddrOf(c.Nodes[0]) })
 		for _, command := range []string{"CLUSTER SLOTS", "CLUSTER MYID", "CLUSTER COUNTKEYSINSLOT 9000", "READONLY", "READWRITE", "ASKING"} {
-			done(t, shard, anyWords(command)...)
+			mustDo(t, shard, anyWords(command)...)
 			tx := cl.TxPipeline()
 			queued, get := tx.Do(ctx, anyWords(command)...), tx.Get(ctx, keys[0])
 			_, _ = tx.Exec(ctx) // the commands have the errors

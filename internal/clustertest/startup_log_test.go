@@ -11,8 +11,8 @@ import (
 // TestHealthyStartWarnsOfNothing starts a cluster, stops it as a whole, and starts it again. No node logs a warning
 // while it starts, and the lines name nodes by their addresses.
 func TestHealthyStartWarnsOfNothing(t *testing.T) {
-	inCheck(t)
-	beside(t)
+	checkOnly(t)
+	parallel(t)
 	testenv.SkipUnderRace(t, "nodes that start ten times as slowly may say that they wait for each other")
 	c := Start(t, Options{})
 	quiet := func(when string) {

@@ -29,9 +29,9 @@ func tool(t *testing.T, input, name string, args ...string) string {
 }
 
 func TestRedisCLI(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	testenv.Tool(t, "redis-cli")
 	c := Start(t, Options{})
 	port := func(i int) string { return strconv.Itoa(c.Nodes[i].Port) }
@@ -92,9 +92,9 @@ func TestRedisCLI(t *testing.T) {
 }
 
 func TestRedisBenchmark(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	testenv.Tool(t, "redis-benchmark")
 	c := Start(t, Options{})
 	for _, run := range []struct {

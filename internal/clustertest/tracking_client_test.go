@@ -28,37 +28,37 @@ var cacheModes = []string{modeDefault, modeOptIn, modeBcast, modeNoLoop, modeRed
 const readPace = 50 * time.Millisecond
 
 // cachingClient caches each value that it reads, until an invalidation or a lost connection.
-type cacher struct {
+type cachingClient struct {
 	s           *caches
 	mode        string
 	node, other *Node // other is for modeRedirect
 	rng         *rand.Rand
-	forgot      atomic.Int64
+	flushes     atomic.Int64
 
 	mu     sync.Mutex
 	values map[int]int64
 	// invalidated marks the keys invalidated since the pipeline was sent. Only modeRedirect needs it, because its two
 	// connections are not ordered.
-	spoilt [staleKeys]bool
+	invalidated [staleKeys]bool
 }
 
-func (c *cacher) String() string { return "the " + c.mode + " client of " + c.node.Addr() }
+func (c *cachingClient) String() string { return "the " + c.mode + " client of " + c.node.Addr() }
 
-type asked struct {
+type pendingRequest struct {
 	keys  []int   // keys whose values end the reply
 	least []int64 // their highest observed values at send time
 	write bool
 	done  chan struct{} // set for the last request of a pipeline
 }
 
-func (c *cacher) size() int {
+func (c *cachingClient) size() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.values)
 }
 
 // findStale describes a cached value that is below its minimum, or returns "".
-func (c *cacher) older(least *[staleKeys]int64) string {
+func (c *cachingClient) findStale(least *[staleKeys]int64) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, value := range c.values {
@@ -69,24 +69,24 @@ func (c *cacher) older(least *[staleKeys]int64) string {
 	return ""
 }
 
-func (c *cacher) forget() {
+func (c *cachingClient) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.values = map[int]int64{}
-	for key := range c.spoilt {
-		c.spoilt[key] = true
+	for key := range c.invalidated {
+		c.invalidated[key] = true
 	}
-	c.forgot.Add(1)
+	c.flushes.Add(1)
 }
 
-func (c *cacher) run() {
-	for c.forget(); c.s.pause(readPace); c.forget() {
+func (c *cachingClient) run() {
+	for c.flush(); c.s.pause(readPace); c.flush() {
 		c.connect()
 	}
 }
 
 // open connects and runs commands. It returns the connection and the last reply, or nil on any failure.
-func (c *cacher) open(n *Node, commands ...[]string) (w *loadConn, last []byte) {
+func (c *cachingClient) open(n *Node, commands ...[]string) (w *loadConn, last []byte) {
 	w, err := dialLoadConn(n.Addr(), loadDialTimeout)
 	if err != nil {
 		return nil, nil
@@ -108,7 +108,7 @@ func (c *cacher) open(n *Node, commands ...[]string) (w *loadConn, last []byte) 
 }
 
 // connect reads counters until a connection ends.
-func (c *cacher) connect() {
+func (c *cachingClient) connect() {
 	var listeners sync.WaitGroup
 	defer listeners.Wait()
 	broken := make(chan struct{})
@@ -116,18 +116,18 @@ func (c *cacher) connect() {
 	on := []string{"CLIENT", "TRACKING", "ON"}
 	switch c.mode {
 	case modeRedirect:
-		told, id := c.open(c.other, []string{"CLIENT", "ID"})
-		if told == nil {
+		redirect, id := c.open(c.other, []string{"CLIENT", "ID"})
+		if redirect == nil {
 			return
 		}
-		defer told.close()
-		told.nc.SetDeadline(time.Now().Add(loadDrain))
-		told.nc.Write(appendCommand(nil, []string{"SUBSCRIBE", "__redis__:invalidate"}))
-		if reply, err := oracle.ReadReply(told.r, nil); err != nil || reply[0] == '-' {
+		defer redirect.close()
+		redirect.nc.SetDeadline(time.Now().Add(loadDrain))
+		redirect.nc.Write(appendCommand(nil, []string{"SUBSCRIBE", "__redis__:invalidate"}))
+		if reply, err := oracle.ReadReply(redirect.r, nil); err != nil || reply[0] == '-' {
 			return
 		}
-		told.nc.SetDeadline(time.Time{})
-		listeners.Go(func() { c.listen(told, nil); breaks() })
+		redirect.nc.SetDeadline(time.Time{})
+		listeners.Go(func() { c.listen(redirect, nil); breaks() })
 		on = append(on, c.mode, strings.TrimSpace(string(id[1:])))
 	case modeBcast:
 		on = append(on, c.mode, "PREFIX", "counter:")
@@ -139,7 +139,7 @@ func (c *cacher) connect() {
 		return
 	}
 	defer w.close()
-	queue := make(chan asked, 64) // larger than any pipeline
+	queue := make(chan pendingRequest, 64) // larger than any pipeline
 	listeners.Go(func() { c.listen(w, queue); breaks() })
 	for c.s.pause(readPace) {
 		p, done := c.pipeline(queue)
@@ -155,11 +155,11 @@ func (c *cacher) connect() {
 }
 
 // pipeline builds a few requests, and queues a pendingRequest for each.
-func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
+func (c *cachingClient) pipeline(queue chan<- pendingRequest) (p []byte, done chan struct{}) {
 	c.mu.Lock()
-	c.spoilt = [staleKeys]bool{}
+	c.invalidated = [staleKeys]bool{}
 	c.mu.Unlock()
-	ask := func(a asked, args ...string) {
+	ask := func(a pendingRequest, args ...string) {
 		for _, key := range a.keys {
 			a.least = append(a.least, c.s.known[key].Load())
 		}
@@ -168,14 +168,14 @@ func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
 	}
 	for range 1 + c.rng.IntN(3) {
 		a, b := c.toRead(someCounter(c.rng)), c.toRead(c.rng.IntN(staleKeys))
-		one, both := asked{keys: []int{a}}, asked{keys: []int{a, b}}
+		one, both := pendingRequest{keys: []int{a}}, pendingRequest{keys: []int{a, b}}
 		switch way := c.rng.IntN(4); {
 		case c.mode == modeOptIn:
-			ask(asked{}, "CLIENT", "CACHING", "YES")
-			ask(asked{}, "MULTI")
-			ask(asked{}, "PTTL", counterName(a))
-			if ask(asked{}, "GET", counterName(a)); way == 0 {
-				ask(asked{}, "GET", counterName(b))
+			ask(pendingRequest{}, "CLIENT", "CACHING", "YES")
+			ask(pendingRequest{}, "MULTI")
+			ask(pendingRequest{}, "PTTL", counterName(a))
+			if ask(pendingRequest{}, "GET", counterName(a)); way == 0 {
+				ask(pendingRequest{}, "GET", counterName(b))
 				one = both
 			}
 			ask(one, "EXEC")
@@ -184,20 +184,20 @@ func (c *cacher) pipeline(queue chan<- asked) (p []byte, done chan struct{}) {
 		case way == 1:
 			ask(both, "EVAL_RO", "return {redis.call('get', KEYS[1]) or '0', redis.call('get', KEYS[2]) or '0'}", "2", counterName(a), counterName(b))
 		case way == 2 && c.mode == modeNoLoop && !c.s.auditing.Load():
-			ask(asked{keys: []int{a}, write: true}, "INCR", counterName(a))
+			ask(pendingRequest{keys: []int{a}, write: true}, "INCR", counterName(a))
 			fallthrough
 		default:
 			ask(one, "GET", counterName(a))
 		}
 	}
 	done = make(chan struct{})
-	ask(asked{done: done}, "PING")
+	ask(pendingRequest{done: done}, "PING")
 	return p, done
 }
 
 // toRead returns key or its even neighbor. Odd keys are not reread while cached, because that would track them again
 // and hide a missed invalidation.
-func (c *cacher) toRead(key int) int {
+func (c *cachingClient) toRead(key int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, has := c.values[key]; has {
@@ -207,7 +207,7 @@ func (c *cacher) toRead(key int) int {
 }
 
 // listen handles replies and pushes until the connection becomes unusable.
-func (c *cacher) listen(w *loadConn, queue <-chan asked) {
+func (c *cachingClient) listen(w *loadConn, queue <-chan pendingRequest) {
 	for {
 		raw, err := oracle.ReadReply(w.r, nil)
 		if err != nil {
@@ -220,7 +220,7 @@ func (c *cacher) listen(w *loadConn, queue <-chan asked) {
 			c.invalidate(words[1:])
 		case queue == nil:
 			c.invalidate(words[2:])
-		case c.take(<-queue, raw[0] == '-', words) != nil:
+		case c.handleReply(<-queue, raw[0] == '-', words) != nil:
 			return
 		}
 	}
@@ -239,10 +239,10 @@ func flatten(raw []byte) (words []string) {
 	return words
 }
 
-func (c *cacher) invalidate(names []string) {
+func (c *cachingClient) invalidate(names []string) {
 	if names[0] == "" {
-		c.s.forgot.Add(1)
-		c.forget()
+		c.s.flushes.Add(1)
+		c.flush()
 		return
 	}
 	c.mu.Lock()
@@ -253,14 +253,14 @@ func (c *cacher) invalidate(names []string) {
 			c.s.invalidated.Add(1)
 		}
 		delete(c.values, key)
-		c.spoilt[key] = true
+		c.invalidated[key] = true
 	}
 }
 
 var errUnknownWrite = errors.New("a write may still be done, and NOLOOP would not tell of it")
 
 // handleReply checks the values in a reply and caches them.
-func (c *cacher) take(a asked, failed bool, words []string) error {
+func (c *cachingClient) handleReply(a pendingRequest, failed bool, words []string) error {
 	if a.done != nil {
 		close(a.done)
 	}
@@ -279,9 +279,9 @@ func (c *cacher) take(a asked, failed bool, words []string) error {
 			c.s.t.Errorf("%v has read %q for %s, which was %d before it asked", c, word, counterName(key), a.least[i])
 		}
 		_, has := c.values[key] // never overwrite a cached value, which would hide a missed invalidation
-		if c.s.saw(key, value); a.write {
+		if c.s.observe(key, value); a.write {
 			delete(c.values, key)
-		} else if !has && (c.mode != modeRedirect || !c.spoilt[key]) {
+		} else if !has && (c.mode != modeRedirect || !c.invalidated[key]) {
 			c.values[key] = value
 			c.s.cached.Add(1)
 		}

@@ -30,33 +30,33 @@ const (
 //
 // RINGCACHE_FAULTS_FOR sets the duration.
 func TestNoStaleRead(t *testing.T) {
-	plainly(t)
-	inCheck(t)
-	beside(t)
+	skipUnderRace(t)
+	checkOnly(t)
+	parallel(t)
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	faults, lasts := []*fault{&kill, &kill, &stop, &restart, &handover}, testenv.Duration(t, staleFor)
 	if lasts > staleFor {
-		faults = append(faults, amidRebalance(&kill, rng), amidRebalance(&stop, rng))
+		faults = append(faults, duringRebalance(&kill, rng), duringRebalance(&stop, rng))
 	}
 	partitions := canPartition(t)
 	if partitions {
-		faults = append(faults, &isolate, &mute, &deaf)
+		faults = append(faults, &isolate, &dropOutgoing, &dropIncoming)
 	}
-	f := startFaultyWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, partitions, seed)
+	f := startHarnessWith(t, Options{Nodes: 4, Args: []string{"--threads", "2"}}, partitions, seed)
 	s := startCaches(t, f.c.Nodes, seed)
 	s.audit("before any fault", nil)
-	troubles := 0
-	for end := time.Now().Add(lasts); time.Now().Before(end) && !t.Failed(); troubles++ {
+	injected := 0
+	for end := time.Now().Add(lasts); time.Now().Before(end) && !t.Failed(); injected++ {
 		victim := f.c.Nodes[rng.IntN(len(f.c.Nodes))]
 		if rng.IntN(leaderEvery) == 0 {
 			victim = f.victim(true)
 		}
-		s.suffer(f, faults[rng.IntN(len(faults))], victim, randomLasting(rng), rng.IntN(2) == 0)
+		s.inject(f, faults[rng.IntN(len(faults))], victim, randomDuration(rng), rng.IntN(2) == 0)
 	}
 	s.end()
-	t.Logf("seed %d: %d faults, %d audits, %d writes, %d values cached, %d invalidated by name, %d times fully invalidated; the longest audit took %v", seed, troubles, s.audits,
-		s.writes.Load(), s.cached.Load(), s.invalidated.Load(), s.forgot.Load(), s.longest.Round(time.Millisecond))
+	t.Logf("seed %d: %d faults, %d audits, %d writes, %d values cached, %d invalidated by name, %d times fully invalidated; the longest audit took %v", seed, injected, s.audits,
+		s.writes.Load(), s.cached.Load(), s.invalidated.Load(), s.flushes.Load(), s.longest.Round(time.Millisecond))
 }
 
 // caches holds the writers and the caching readers.
@@ -64,14 +64,14 @@ type caches struct {
 	t       *testing.T
 	nodes   []*Node
 	known   [staleKeys]atomic.Int64 // highest observed value of each counter
-	readers []*cacher
+	readers []*cachingClient
 	stop    chan struct{}
 	end     func()
 	running sync.WaitGroup
 	// auditing pauses the writers, whose later invalidations could mask a missed one.
 	auditing atomic.Bool
 
-	writes, cached, invalidated, forgot atomic.Int64
+	writes, cached, invalidated, flushes atomic.Int64
 
 	audits  int
 	longest time.Duration
@@ -94,7 +94,7 @@ func startCaches(t *testing.T, nodes []*Node, seed uint64) *caches {
 	}
 	for i, n := range nodes {
 		for _, mode := range cacheModes {
-			c := &cacher{s: s, mode: mode, node: n, other: nodes[(i+1)%len(nodes)], rng: rand.New(rand.NewPCG(seed, uint64(100+len(s.readers))))}
+			c := &cachingClient{s: s, mode: mode, node: n, other: nodes[(i+1)%len(nodes)], rng: rand.New(rand.NewPCG(seed, uint64(100+len(s.readers))))}
 			s.readers = append(s.readers, c)
 			s.running.Go(c.run)
 		}
@@ -113,7 +113,7 @@ func (s *caches) pause(d time.Duration) bool {
 }
 
 // observe records a value that a client has received.
-func (s *caches) saw(key int, value int64) {
+func (s *caches) observe(key int, value int64) {
 	for old := s.known[key].Load(); old < value && !s.known[key].CompareAndSwap(old, value); {
 		old = s.known[key].Load()
 	}
@@ -138,7 +138,7 @@ func (s *caches) write(rng *rand.Rand) {
 			var r reply
 			// a short timeout, to move on from a hung node
 			if r, err = w.do(time.Second, args...); err == nil && r.kind == ':' {
-				s.saw(key, r.n)
+				s.observe(key, r.n)
 				s.writes.Add(1)
 			}
 		}
@@ -147,34 +147,34 @@ func (s *caches) write(rng *rand.Rand) {
 }
 
 // inject applies a fault and then audits the caches. With amid, it also audits while the victim is unreachable.
-func (s *caches) suffer(f *faulty, what *fault, victim *Node, lasts time.Duration, amid bool) {
+func (s *caches) inject(f *faultHarness, what *fault, victim *Node, lasts time.Duration, amid bool) {
 	s.t.Helper()
 	hasSlots := slices.ContainsFunc(f.status().Nodes, func(m NodeStatus) bool { return m.Addr == victim.Addr() && m.PrimarySlots > 0 })
-	before := map[*cacher]int64{}
+	before := map[*cachingClient]int64{}
 	for _, c := range s.readers {
-		before[c] = c.forgot.Load()
+		before[c] = c.flushes.Load()
 	}
 	name := fmt.Sprintf("%s of %s", what.name, victim.Addr())
-	f.note("%s for %v", name, lasts)
+	f.logf("%s for %v", name, lasts)
 	what.begin(f, victim)
 	s.pause(lasts)
 	if amid && hasSlots && (what == &kill || what == &stop || what == &isolate) {
-		unreached := func(c *cacher) bool {
+		unreached := func(c *cachingClient) bool {
 			return what != &isolate && c.node == victim || c.mode == modeRedirect && c.other == victim
 		}
-		s.within("fully invalidated amid the "+name, func(c *cacher) string {
-			if !unreached(c) && c.forgot.Load() == before[c] {
+		s.within("fully invalidated amid the "+name, func(c *cachingClient) string {
+			if !unreached(c) && c.flushes.Load() == before[c] {
 				return "no invalidation arrived"
 			}
 			return ""
 		})
 		s.audit("amid the "+name, unreached)
 	}
-	f.note("fault ended")
+	f.logf("fault ended")
 	what.end(f, victim)
 	f.settle(victim)
 	s.audit("after the "+name, nil)
-	s.within("caching again after the "+name, func(c *cacher) string {
+	s.within("caching again after the "+name, func(c *cachingClient) string {
 		if c.size() == 0 {
 			return "its cache is empty"
 		}
@@ -183,7 +183,7 @@ func (s *caches) suffer(f *faulty, what *fault, victim *Node, lasts time.Duratio
 }
 
 // audit waits until no reader caches a value older than the latest observed one. spared, if set, exempts readers.
-func (s *caches) audit(when string, spared func(*cacher) bool) {
+func (s *caches) audit(when string, spared func(*cachingClient) bool) {
 	s.t.Helper()
 	if spared == nil { // first produce changes that could be missed
 		from := s.writes.Load()
@@ -196,17 +196,17 @@ func (s *caches) audit(when string, spared func(*cacher) bool) {
 		least[key] = s.known[key].Load()
 	}
 	began := time.Now()
-	s.within("rid of old values "+when, func(c *cacher) string {
+	s.within("rid of old values "+when, func(c *cachingClient) string {
 		if spared != nil && spared(c) {
 			return ""
 		}
-		return c.older(&least)
+		return c.findStale(&least)
 	})
 	s.audits, s.longest = s.audits+1, max(s.longest, time.Since(began))
 }
 
 // within waits up to staleBound until wrong returns "" for every reader.
-func (s *caches) within(what string, wrong func(*cacher) string) {
+func (s *caches) within(what string, wrong func(*cachingClient) string) {
 	s.t.Helper()
 	until := time.Now().Add(staleBound)
 	for _, c := range s.readers {

@@ -13,28 +13,28 @@ import (
 // during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the duration.
 func TestAllOrNothing(t *testing.T) {
 	if testenv.Duration(t, 0) == 0 {
-		atLength(t, "nodes die under the same workloads in TestSpreadTransfers")
+		longRunOnly(t, "nodes die under the same workloads in TestSpreadTransfers")
 	}
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
-	faults := []*fault{&kill, &kill, &stop, &restart, &handover, amidRebalance(&kill, rng), amidRebalance(&stop, rng)}
+	faults := []*fault{&kill, &kill, &stop, &restart, &handover, duringRebalance(&kill, rng), duringRebalance(&stop, rng)}
 	partitions := canPartition(t)
 	if partitions {
-		faults = append(faults, &isolate, &mute, &deaf, amidRebalance(&isolate, rng))
+		faults = append(faults, &isolate, &dropOutgoing, &dropIncoming, duringRebalance(&isolate, rng))
 	}
 	opt := Options{Nodes: 4}
 	if seed%3 == 0 { // gives a dead node's slots several possible successors
 		opt.Args = []string{"--replicas", "2"}
 	}
-	f := startFaultyWith(t, opt, partitions, seed)
-	f.busy, f.duties = true, []duty{bankDuty, movesDuty, historyDuty, spreadDuty, pairsDuty}
-	f.schedule(faults, seed, randomLasting)
+	f := startHarnessWith(t, opt, partitions, seed)
+	f.busy, f.workloads = true, []workload{bankWorkload, movesWorkload, historyWorkload, spreadWorkload, pairsWorkload}
+	f.schedule(faults, seed, randomDuration)
 }
 
 // duringRebalance wraps a fault so that it strikes while another node drains. That node gets its slots back afterwards.
-func amidRebalance(what *fault, rng *rand.Rand) *fault {
+func duringRebalance(what *fault, rng *rand.Rand) *fault {
 	var drained *Node
-	order := func(f *faulty, name string) {
+	order := func(f *faultHarness, name string) {
 		ctx, cl := context.Background(), drained.Client()
 		Eventually(f.t, readyTimeout, name, func() bool {
 			id, err := cl.Do(ctx, "CLUSTER", "MYID").Text()
@@ -42,15 +42,15 @@ func amidRebalance(what *fault, rng *rand.Rand) *fault {
 		})
 	}
 	return &fault{
-		name: what.name + " during a rebalance", cut: what.cut,
-		begin: func(f *faulty, n *Node) {
+		name: what.name + " during a rebalance", partition: what.partition,
+		begin: func(f *faultHarness, n *Node) {
 			others := f.others(n)
 			drained = others[rng.IntN(len(others))]
 			order(f, "DRAIN")
-			time.Sleep(time.Duration(rng.Int64N(int64(shortAway))))
+			time.Sleep(time.Duration(rng.Int64N(int64(briefOutage))))
 			what.begin(f, n)
 		},
-		end: func(f *faulty, n *Node) {
+		end: func(f *faultHarness, n *Node) {
 			what.end(f, n)
 			order(f, "UNDRAIN")
 			Eventually(f.t, readyTimeout, "a rebalance", func() bool {

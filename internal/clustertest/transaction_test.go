@@ -16,8 +16,8 @@ import (
 
 // TestTransactionOverNodes runs a transaction with keys of all nodes through each of them.
 func TestTransactionOverNodes(t *testing.T) {
-	beside(t)
-	plainly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{})
 	ctx := context.Background()
 	keys := []string{"a", "b", "c", "d", "e", "f"}
@@ -110,7 +110,7 @@ func (x *transfersOverNodes) run(c *Cluster, perNode int) {
 }
 
 // awaitMore waits for n further transfers.
-func (x *transfersOverNodes) more(n int64) {
+func (x *transfersOverNodes) awaitMore(n int64) {
 	x.t.Helper()
 	at := x.done.Load() + n
 	Eventually(x.t, readyTimeout, "more transfers", func() bool { return x.done.Load() >= at || x.t.Failed() })
@@ -123,14 +123,14 @@ func (x *transfersOverNodes) stop() {
 
 // TestTransfersOverNodes moves amounts between accounts of different nodes while a node is drained and comes back.
 func TestTransfersOverNodes(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, Options{})
 	x := newTransfers(t, 30)
 	began := time.Now()
 	x.run(c, 3)
-	x.more(300)
+	x.awaitMore(300)
 	t.Logf("300 transfers in %v", time.Since(began))
 	admin := c.Nodes[0].Client()
 	id := c.Nodes[2].Client().Do(context.Background(), "CLUSTER", "MYID").Val().(string)
@@ -146,7 +146,7 @@ func TestTransfersOverNodes(t *testing.T) {
 			}
 			return false
 		})
-		x.more(100)
+		x.awaitMore(100)
 	}
 	x.stop()
 	if sum, err := sumOf(c.Nodes[0].Client(), x.keys); sum != 0 || err != nil {

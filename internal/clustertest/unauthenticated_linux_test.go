@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	strangersMemory = 100 << 20        // maximum growth of the node, in bytes
-	strangersDelay  = 2                // maximum factor on the p99 latency of other clients
-	strangersPace   = time.Millisecond // interval between connection attempts
+	floodMaxMemory   = 100 << 20        // maximum growth of the node, in bytes
+	floodMaxSlowdown = 2                // maximum factor on the p99 latency of other clients
+	floodPace        = time.Millisecond // interval between connection attempts
 )
 
 // crowd is a set of unauthenticated connections that send arbitrary input, and reconnect when closed.
@@ -29,10 +29,10 @@ type crowd struct {
 	stop chan struct{}
 	wg   sync.WaitGroup
 
-	mu    sync.Mutex // guards what follows
-	conns map[int]net.Conn
-	next  time.Time // time of the next connection attempt
-	came  int       // total connections made
+	mu       sync.Mutex // guards what follows
+	conns    map[int]net.Conn
+	next     time.Time // time of the next connection attempt
+	connects int       // total connections made
 }
 
 // crowdEnv passes the node's address and the number of connections to the child process.
@@ -50,17 +50,17 @@ func TestCrowd(t *testing.T) {
 	}
 	c := &crowd{addr: addr, size: n, stop: make(chan struct{}), conns: map[int]net.Conn{}}
 	for i := range n {
-		c.wg.Go(func() { c.stranger(i) })
+		c.wg.Go(func() { c.runClient(i) })
 	}
-	Eventually(t, readyTimeout, "the crowd to be there", c.there)
+	Eventually(t, readyTimeout, "the crowd to be there", c.established)
 	fmt.Println("there")
 	io.Copy(io.Discard, os.Stdin)
-	c.disperse()
+	c.close()
 }
 
 // startCrowd runs a crowd against n until the test ends. In `make soak` it runs at idle priority, as if it were on
 // other machines.
-func gather(t *testing.T, n *Node, strangers int) {
+func startCrowd(t *testing.T, n *Node, connections int) {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -70,7 +70,7 @@ func gather(t *testing.T, n *Node, strangers int) {
 	if testenv.Soak() {
 		cmd = testenv.Command("chrt", "--idle", "0", exe, "-test.run=^TestCrowd$")
 	}
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", crowdEnv, n.Addr(), strangers))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", crowdEnv, n.Addr(), connections))
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -89,13 +89,13 @@ func gather(t *testing.T, n *Node, strangers int) {
 }
 
 // established reports whether the crowd has connected, and most connections are open. The node soon closes about 40%.
-func (c *crowd) there() bool {
+func (c *crowd) established() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.came >= c.size && len(c.conns) > c.size*4/7
+	return c.connects >= c.size && len(c.conns) > c.size*4/7
 }
 
-func (c *crowd) disperse() {
+func (c *crowd) close() {
 	close(c.stop)
 	c.mu.Lock()
 	for _, nc := range c.conns {
@@ -106,28 +106,28 @@ func (c *crowd) disperse() {
 }
 
 // nextDelay paces all connection attempts, including reconnects.
-func (c *crowd) turn() time.Duration {
+func (c *crowd) nextDelay() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if c.next = c.next.Add(strangersPace); c.next.Before(now) {
+	if c.next = c.next.Add(floodPace); c.next.Before(now) {
 		c.next = now
 	}
 	return c.next.Sub(now)
 }
 
-func (c *crowd) stranger(i int) {
+func (c *crowd) runClient(i int) {
 	for {
 		select {
 		case <-c.stop:
 			return
-		case <-time.After(c.turn()):
+		case <-time.After(c.nextDelay()):
 		}
 		if nc, err := net.Dial("tcp", c.addr); err == nil {
 			if !c.enter(i, nc) {
 				return
 			}
-			strangeWays[i%len(strangeWays)](nc, bufio.NewReaderSize(nc, 64))
+			crowdBehaviors[i%len(crowdBehaviors)](nc, bufio.NewReaderSize(nc, 64))
 			c.mu.Lock()
 			delete(c.conns, i)
 			c.mu.Unlock()
@@ -145,29 +145,29 @@ func (c *crowd) enter(i int, nc net.Conn) bool {
 		return false
 	default:
 		c.conns[i] = nc
-		c.came++
+		c.connects++
 		return true
 	}
 }
 
 var (
-	manyShort   = []byte(strings.Repeat("x\r\n", 4000))
-	largeLogin  = []byte("*10\r\n" + strings.Repeat("$16384\r\n"+strings.Repeat("p", 16384)+"\r\n", 9) + "$16384\r\np")
-	halfLogin   = []byte("*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$100\r\nsecr")
-	silence     = func(nc net.Conn, _ *bufio.Reader) { io.Copy(io.Discard, nc) }
-	strangeWays = []func(net.Conn, *bufio.Reader){
+	manyShort      = []byte(strings.Repeat("x\r\n", 4000))
+	largeLogin     = []byte("*10\r\n" + strings.Repeat("$16384\r\n"+strings.Repeat("p", 16384)+"\r\n", 9) + "$16384\r\np")
+	halfLogin      = []byte("*3\r\n$4\r\nAUTH\r\n$7\r\ndefault\r\n$100\r\nsecr")
+	silence        = func(nc net.Conn, _ *bufio.Reader) { io.Copy(io.Discard, nc) }
+	crowdBehaviors = []func(net.Conn, *bufio.Reader){
 		silence,
 		func(nc net.Conn, _ *bufio.Reader) { // never reads
 			for err := error(nil); err == nil; _, err = nc.Write(manyShort) {
 			}
 		},
-		asking("GET k\r\n"), asking("AUTH wrong\r\n"), asking("RESET\r\n"), asking("HELLO 3\r\n"),
-		saying(halfLogin), saying(largeLogin), saying([]byte("*99\r\n")), saying([]byte("POST / HTTP/1.1\r\nHost: here\r\n\r\nFLUSHALL\r\n")),
+		sendRepeatedly("GET k\r\n"), sendRepeatedly("AUTH wrong\r\n"), sendRepeatedly("RESET\r\n"), sendRepeatedly("HELLO 3\r\n"),
+		sendOnce(halfLogin), sendOnce(largeLogin), sendOnce([]byte("*99\r\n")), sendOnce([]byte("POST / HTTP/1.1\r\nHost: here\r\n\r\nFLUSHALL\r\n")),
 	}
 )
 
 // sendRepeatedly repeats a request and reads each reply.
-func asking(request string) func(net.Conn, *bufio.Reader) {
+func sendRepeatedly(request string) func(net.Conn, *bufio.Reader) {
 	return func(nc net.Conn, rd *bufio.Reader) {
 		for {
 			if _, err := io.WriteString(nc, request); err != nil {
@@ -181,7 +181,7 @@ func asking(request string) func(net.Conn, *bufio.Reader) {
 }
 
 // sendOnce sends data and waits for the connection to close.
-func saying(what []byte) func(net.Conn, *bufio.Reader) {
+func sendOnce(what []byte) func(net.Conn, *bufio.Reader) {
 	return func(nc net.Conn, rd *bufio.Reader) {
 		nc.Write(what)
 		silence(nc, rd)
@@ -189,20 +189,20 @@ func saying(what []byte) func(net.Conn, *bufio.Reader) {
 }
 
 // latencySamples is the number of p99 samples, whose median filters out machine noise.
-const patienceLooks = 5
+const latencySamples = 5
 
 // medianP99 measures the p99 latency of authenticated clients.
-func patience(t *testing.T, n *Node, look time.Duration) time.Duration {
+func medianP99(t *testing.T, n *Node, look time.Duration) time.Duration {
 	t.Helper()
 	var waits []time.Duration
-	for range patienceLooks {
-		waits = append(waits, waitsOf(t, n, look/patienceLooks))
+	for range latencySamples {
+		waits = append(waits, measureP99(t, n, look/latencySamples))
 	}
 	slices.Sort(waits)
-	return waits[patienceLooks/2]
+	return waits[latencySamples/2]
 }
 
-func waitsOf(t *testing.T, n *Node, look time.Duration) time.Duration {
+func measureP99(t *testing.T, n *Node, look time.Duration) time.Duration {
 	t.Helper()
 	const clients, pace = 8, time.Millisecond
 	var mu sync.Mutex // guards all
@@ -250,28 +250,28 @@ func waitsOf(t *testing.T, n *Node, look time.Duration) time.Duration {
 }
 
 // Unauthenticated connections beyond the client limit must not lock out other clients or nodes, or use much memory.
-func TestStrangers(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
-	c := honest(t, 700)
-	amongStrangers(t, c, 400, time.Second/2)
+func TestUnauthenticatedFlood(t *testing.T) {
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
+	c := startWithFileLimit(t, 700)
+	measureUnderFlood(t, c, 400, time.Second/2)
 }
 
 // This is TestUnauthenticatedFlood at full scale, with a latency limit.
-func TestTenThousandStrangers(t *testing.T) {
-	atLength(t, "it measures waits")
+func TestUnauthenticatedFloodAtScale(t *testing.T) {
+	longRunOnly(t, "it measures waits")
 	raiseFileLimit(t, 19_000)
 	const all, files, look = 17_500, 20_000, 15 * time.Second // keeps about ten thousand connected
-	c := honest(t, files, "--maxclients", strconv.Itoa(all))
-	before := patience(t, c.Nodes[0], look)
-	if among := amongStrangers(t, c, all, look); among > strangersDelay*before {
+	c := startWithFileLimit(t, files, "--maxclients", strconv.Itoa(all))
+	before := medianP99(t, c.Nodes[0], look)
+	if among := measureUnderFlood(t, c, all, look); among > floodMaxSlowdown*before {
 		t.Errorf("clients wait for %v during the flood, and %v without", among, before)
 	}
 }
 
 // startWithFileLimit starts two password-protected nodes, the first with the given open-file limit.
-func honest(t *testing.T, files int, args ...string) *Cluster {
+func startWithFileLimit(t *testing.T, files int, args ...string) *Cluster {
 	t.Helper()
 	n := NewNode(t, append(args, "--requirepass", "secret")...)
 	n.launch = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
@@ -283,18 +283,18 @@ func honest(t *testing.T, files int, args ...string) *Cluster {
 }
 
 // measureUnderFlood starts a crowd on the first node, then adds a third node. It returns other clients' p99 latency.
-func amongStrangers(t *testing.T, c *Cluster, strangers int, look time.Duration) time.Duration {
+func measureUnderFlood(t *testing.T, c *Cluster, connections int, look time.Duration) time.Duration {
 	t.Helper()
 	n := c.Nodes[0]
 	memory := rss(t, n.PID())
-	gather(t, n, strangers)
-	waits := patience(t, n, look)
+	startCrowd(t, n, connections)
+	waits := medianP99(t, n, look)
 	c.Add()
 	c.WaitReady()
 	grown := rss(t, n.PID()) - memory
-	t.Logf("%d unauthenticated clients take %d KB", strangers, grown>>10)
-	if grown > strangersMemory {
-		t.Errorf("%d unauthenticated clients take %d bytes, more than %d", strangers, grown, strangersMemory)
+	t.Logf("%d unauthenticated clients take %d KB", connections, grown>>10)
+	if grown > floodMaxMemory {
+		t.Errorf("%d unauthenticated clients take %d bytes, more than %d", connections, grown, floodMaxMemory)
 	}
 	return waits
 }

@@ -47,29 +47,29 @@ func buildRelease(t *testing.T, commit string) string {
 func slowLogAmongOld(t *testing.T, n *Node) {
 	t.Helper()
 	cl := n.Client()
-	done(t, cl, "config", "set", "slowlog-log-slower-than", 0)
+	mustDo(t, cl, "config", "set", "slowlog-log-slower-than", 0)
 	Eventually(t, readyTimeout, "a full slow log", func() bool { return len(slowEntries(t, cl, "")) == 128 })
-	done(t, cl, "config", "set", "slowlog-log-slower-than", 10000)
-	if list := done(t, cl, "client", "list").(string); !strings.Contains(list, " cmd=client|list ") {
+	mustDo(t, cl, "config", "set", "slowlog-log-slower-than", 10000)
+	if list := mustDo(t, cl, "client", "list").(string); !strings.Contains(list, " cmd=client|list ") {
 		t.Errorf("CLIENT LIST lacks who asks: %s", list)
 	}
 }
 
-var upgrade = fault{name: "upgrade", orderly: true}
+var upgrade = fault{name: "upgrade", graceful: true}
 
 // TestUpgrade does a rolling upgrade from each release under load, gated on `cachectl wait` and reusing the data
 // directories. No data may be lost, and clients that move away in time see no errors.
 func TestUpgrade(t *testing.T) {
-	inCheck(t)
-	plainly(t)
-	beside(t)
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
 	for _, commit := range releases {
 		t.Run(commit[:8], func(t *testing.T) { upgradeFrom(t, buildRelease(t, commit)) })
 	}
 }
 
 func upgradeFrom(t *testing.T, former string) {
-	f := newFaulty(t, 1)
+	f := newHarness(t, 1)
 	f.c = &Cluster{t: t}
 	for range 3 {
 		args := faultOptions(Options{}).Args
@@ -84,7 +84,7 @@ func upgradeFrom(t *testing.T, former string) {
 	f.c.WaitReady()
 	fill := filler{upgradeKeys}
 	fill.fill(t, f.c.Nodes[0])
-	f.begin()
+	f.startLoad()
 	wait := func(n *Node) {
 		t.Helper()
 		if out, err := cachectl(t, n, "wait", "--nodes", "3", "--timeout", "2m"); err != nil {
@@ -92,12 +92,12 @@ func upgradeFrom(t *testing.T, former string) {
 		}
 	}
 	for _, n := range f.c.Nodes {
-		f.brace(&upgrade, n)
+		f.prepare(&upgrade, n)
 		wait(f.others(n)[0])
 		tr := f.next
 		tr.from = f.load.Now()
-		f.troubles = append(f.troubles, tr)
-		f.note("%s is upgraded", n.Addr())
+		f.incidents = append(f.incidents, tr)
+		f.logf("%s is upgraded", n.Addr())
 		n.Stop()
 		n.program = ""
 		n.Start()
@@ -120,7 +120,7 @@ func upgradeFrom(t *testing.T, former string) {
 		return err == nil
 	})
 	f.c.WaitHealthy()
-	f.judge()
+	f.checkLoad()
 	fill.check(t, f.c.Nodes[1])
 	f.finish()
 }

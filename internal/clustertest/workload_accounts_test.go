@@ -23,7 +23,7 @@ const (
 type attempts struct{ done, unknown atomic.Int64 }
 
 // record counts an attempt, and reports whether its outcome is known.
-func (a *attempts) note(err error) bool {
+func (a *attempts) record(err error) bool {
 	switch {
 	case err == nil:
 		a.done.Add(1)
@@ -35,12 +35,12 @@ func (a *attempts) note(err error) bool {
 
 // accountsWorkload transfers amounts in transactions, so the accounts must always sum to 0. One counter in each
 // transfer, and another updated with WATCH, reveal lost or duplicated transactions.
-var accountsDuty = duty{name: "accounts", start: moveAmounts}
+var accountsWorkload = workload{name: "accounts", start: moveAmounts}
 
 // spreadWorkload is accountsWorkload with accounts on all nodes.
-var spreadDuty = duty{name: "spread", spread: true, start: moveAmounts}
+var spreadWorkload = workload{name: "spread", spread: true, start: moveAmounts}
 
-func moveAmounts(w *work) func() {
+func moveAmounts(w *workloadRun) func() {
 	var keys []string
 	for i := range accounts {
 		keys = append(keys, w.key+strconv.Itoa(i))
@@ -56,7 +56,7 @@ func moveAmounts(w *work) func() {
 				tx.IncrBy(ctx, keys[rng.IntN(accounts)], 7)
 				return nil
 			})
-			return moved.note(err)
+			return moved.record(err)
 		})
 	}
 	w.client(accountClients, func(_ *rand.Rand, cl *redis.Client) bool {
@@ -69,7 +69,7 @@ func moveAmounts(w *work) func() {
 	for id := range 2 {
 		w.client(accountClients+1+id, func(_ *rand.Rand, cl *redis.Client) bool {
 			ctx := context.Background()
-			return watched.note(cl.Watch(ctx, func(tx *redis.Tx) error {
+			return watched.record(cl.Watch(ctx, func(tx *redis.Tx) error {
 				n, err := tx.Get(ctx, counted).Int()
 				if err != nil && !errors.Is(err, redis.Nil) {
 					return redis.TxFailedErr // no write was attempted
@@ -83,7 +83,7 @@ func moveAmounts(w *work) func() {
 		})
 	}
 	return func() {
-		ctx, cl := w.last()
+		ctx, cl := w.freshClient()
 		if sum, err := sumOf(cl, keys); sum != 0 || err != nil {
 			w.t.Errorf("%s: the accounts add up to %d at the end, %v", w.key, sum, err)
 		}
@@ -118,7 +118,7 @@ func sumOf(cl *redis.Client, keys []string) (sum int, err error) {
 	return sum, nil
 }
 
-func (w *work) awaitTransfers(cl *redis.Client) {
+func (w *workloadRun) awaitTransfers(cl *redis.Client) {
 	w.t.Helper()
 	const more = 20
 	first := int64(-1)
@@ -133,25 +133,25 @@ func (w *work) awaitTransfers(cl *redis.Client) {
 
 // TestTransfers kills nodes during accountsWorkload.
 func TestTransfers(t *testing.T) {
-	inCheck(t)
-	transfer(t, accountsDuty)
+	checkOnly(t)
+	transfer(t, accountsWorkload)
 }
 
 // TestSpreadTransfers kills nodes during the cross-slot transaction workloads.
 func TestSpreadTransfers(t *testing.T) {
-	inCheck(t)
-	transfer(t, spreadDuty, bankDuty, movesDuty, historyDuty, pairsDuty)
+	checkOnly(t)
+	transfer(t, spreadWorkload, bankWorkload, movesWorkload, historyWorkload, pairsWorkload)
 }
 
-func transfer(t *testing.T, d duty, others ...duty) {
+func transfer(t *testing.T, d workload, others ...workload) {
 	t.Helper()
-	beside(t)
-	plainly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, faultOptions(Options{}))
-	f := &faulty{t: t, c: c, seed: testenv.Seed(t)}
-	w := startDuty(f, d)
+	f := &faultHarness{t: t, c: c, seed: testenv.Seed(t)}
+	w := startWorkload(f, d)
 	for _, other := range others {
-		defer startDuty(f, other).finish()
+		defer startWorkload(f, other).finish()
 	}
 	for i := range accountKills {
 		n, other := c.Nodes[i%len(c.Nodes)], c.Nodes[(i+1)%len(c.Nodes)].Client()

@@ -23,12 +23,12 @@ redis.call('HINCRBY', to, 'balance', ARGV[2]) return redis.call('HINCRBY', to, '
 	sumScript = `local sum = 0 for _, key in ipairs(KEYS) do sum = sum + (redis.call('HGET', key, 'balance') or 0) end return sum`
 )
 
-type transferWay struct {
+type transferMethod struct {
 	name string
 	do   func(ctx context.Context, cl *redis.Client, name, from, to string, amount int64) error
 }
 
-var transferWays = []transferWay{
+var transferMethods = []transferMethod{
 	{"MULTI", func(ctx context.Context, cl *redis.Client, name, from, to string, amount int64) error {
 		_, err := cl.TxPipelined(ctx, func(tx redis.Pipeliner) error {
 			tx.HIncrBy(ctx, from, "balance", -amount)
@@ -49,21 +49,21 @@ var transferWays = []transferWay{
 
 // bankWorkload transfers between random accounts, while readers sum all accounts in transactions and scripts. No
 // transfer may be lost, duplicated or partially applied.
-var bankDuty = duty{name: "bank", spread: true, start: func(w *work) func() {
+var bankWorkload = workload{name: "bank", spread: true, start: func(w *workloadRun) func() {
 	ctx := context.Background()
 	var keys []string
 	for i := range bankAccounts {
 		keys = append(keys, w.key+strconv.Itoa(i))
 	}
-	tried := make([]attempts, len(transferWays))
-	for id := range 2 * len(transferWays) {
-		way, a := transferWays[id/2], &tried[id/2]
+	tried := make([]attempts, len(transferMethods))
+	for id := range 2 * len(transferMethods) {
+		way, a := transferMethods[id/2], &tried[id/2]
 		w.client(id, func(rng *rand.Rand, cl *redis.Client) bool {
-			return a.note(way.do(ctx, cl, way.name, keys[rng.IntN(len(keys))], keys[rng.IntN(len(keys))], 1+rng.Int64N(100)))
+			return a.record(way.do(ctx, cl, way.name, keys[rng.IntN(len(keys))], keys[rng.IntN(len(keys))], 1+rng.Int64N(100)))
 		})
 	}
 	var looks atomic.Int64
-	w.client(2*len(transferWays), func(rng *rand.Rand, cl *redis.Client) bool {
+	w.client(2*len(transferMethods), func(rng *rand.Rand, cl *redis.Client) bool {
 		var sum int64
 		var err error
 		if rng.IntN(2) == 0 {
@@ -82,13 +82,13 @@ var bankDuty = duty{name: "bank", spread: true, start: func(w *work) func() {
 		return false // pause, because this client locks all the slots
 	})
 	return func() {
-		_, cl := w.last()
+		_, cl := w.freshClient()
 		sums, err := sumFields(cl, keys)
 		if sums["balance"] != 0 || err != nil {
 			w.t.Errorf("%s: the accounts add up to %d at the end, %v", w.key, sums["balance"], err)
 		}
 		var counts []string
-		for i, way := range transferWays {
+		for i, way := range transferMethods {
 			out, in, done, unknown := sums["out "+way.name], sums["in "+way.name], tried[i].done.Load(), tried[i].unknown.Load()
 			if out != in || out < done || out > done+unknown || done == 0 {
 				w.t.Errorf("%s by %s: %d paid and %d got, after %d transfers, and %d of unknown outcome", w.key, way.name, out, in, done, unknown)

@@ -29,7 +29,7 @@ for i = reads + 1, #KEYS do redis.call('SET', KEYS[i], ARGV[i - reads + 1]) end
 return got`
 
 // historyWorkload checks random transactions, scripts and single commands for strict serializability.
-var historyDuty = duty{name: "history", spread: true, start: func(w *work) func() {
+var historyWorkload = workload{name: "history", spread: true, start: func(w *workloadRun) func() {
 	began := time.Now()
 	var mu sync.Mutex
 	histories := map[int64][]history.Txn{}
@@ -61,7 +61,7 @@ var historyDuty = duty{name: "history", spread: true, start: func(w *work) func(
 		})
 	}
 	return func() {
-		_, cl := w.last()
+		_, cl := w.freshClient()
 		for of := range count.Load()/historyLength + 1 {
 			all := history.Txn{Client: historyClients}
 			for key := range history.TxnKeys {

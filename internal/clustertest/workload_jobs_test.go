@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	jobLists  = 10
-	jobStays  = 300 * time.Millisecond // maximum time before the workers disconnect
-	jobLeaves = 5 * time.Second        // a round is discarded unless all nodes see the disconnects within this time
+	jobLists             = 10
+	jobMaxBlock          = 300 * time.Millisecond // maximum time before the workers disconnect
+	jobDisconnectTimeout = 5 * time.Second        // a round is discarded unless all nodes see the disconnects within this time
 )
 
 // jobsWorkload blocks workers on lists and disconnects them. Jobs pushed afterwards must not be consumed.
-var jobsDuty = duty{name: "jobs", start: func(w *work) func() {
+var jobsWorkload = workload{name: "jobs", start: func(w *workloadRun) func() {
 	var kept []string // lists that must hold one job each; written by the single client
 	round := 0
 	w.client(0, func(rng *rand.Rand, _ *redis.Client) bool {
@@ -29,7 +29,7 @@ var jobsDuty = duty{name: "jobs", start: func(w *work) func() {
 		for i := range jobLists {
 			keys = append(keys, fmt.Sprintf("%s%d:%d", w.key, round, i))
 		}
-		if !w.waitAndLeave(w.nodes[at], keys, time.Duration(rng.Int64N(int64(jobStays)))) {
+		if !w.waitAndLeave(w.nodes[at], keys, time.Duration(rng.Int64N(int64(jobMaxBlock)))) {
 			return false
 		}
 		for _, key := range keys {
@@ -40,7 +40,7 @@ var jobsDuty = duty{name: "jobs", start: func(w *work) func() {
 		return true
 	})
 	return func() {
-		ctx, cl := w.last()
+		ctx, cl := w.freshClient()
 		lost := 0
 		for _, key := range kept {
 			if n, err := cl.LLen(ctx, key).Result(); n != 1 || err != nil {
@@ -55,7 +55,7 @@ var jobsDuty = duty{name: "jobs", start: func(w *work) func() {
 }}
 
 // waitAndLeave blocks a worker on each key through n, then disconnects them. It reports whether all nodes noticed.
-func (w *work) waitAndLeave(n *Node, keys []string, stay time.Duration) bool {
+func (w *workloadRun) waitAndLeave(n *Node, keys []string, stay time.Duration) bool {
 	var waiting sync.WaitGroup
 	conns := make([]*loadConn, 0, len(keys))
 	for _, key := range keys {
@@ -78,7 +78,7 @@ func (w *work) waitAndLeave(n *Node, keys []string, stay time.Duration) bool {
 	if len(conns) < len(keys) {
 		return false
 	}
-	return poll(jobLeaves, func() bool {
+	return poll(jobDisconnectTimeout, func() bool {
 		for _, cl := range w.clients {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			info, err := cl.InfoMap(ctx, "clients").Result()

@@ -22,27 +22,27 @@ const (
 	largeSmallest = 100 << 10             // bytes; below the threshold for chunked transfer
 	largeTimeout  = 3 * time.Minute       // per request
 	largePause    = 50 * time.Millisecond // minimum pause between requests
-	largeMost     = 512                   // MB; the protocol limit
+	largeMaxMB    = 512                   // MB; the protocol limit
 )
 
 // longValues returns the workload that RINGCACHE_LARGEST selects, if any.
-func longValues(t *testing.T) []duty {
+func longValues(t *testing.T) []workload {
 	t.Helper()
 	text := os.Getenv("RINGCACHE_LARGEST")
 	if text == "" {
 		return nil
 	}
 	megabytes, err := strconv.Atoi(text)
-	if err != nil || megabytes < 1 || megabytes > largeMost {
-		t.Fatalf("RINGCACHE_LARGEST: %q is not a number of megabytes from 1 to %d", text, largeMost)
+	if err != nil || megabytes < 1 || megabytes > largeMaxMB {
+		t.Fatalf("RINGCACHE_LARGEST: %q is not a number of megabytes from 1 to %d", text, largeMaxMB)
 	}
-	return []duty{largeDuty(megabytes << 20)}
+	return []workload{largeWorkload(megabytes << 20)}
 }
 
 // largeWorkload writes and reads values of up to largest bytes. A read must return exactly the last value written.
 // Clients pause for as long as each request took, to leave CPU time for others.
-func largeDuty(largest int) duty {
-	return duty{name: "large", start: func(w *work) func() {
+func largeWorkload(largest int) workload {
+	return workload{name: "large", start: func(w *workloadRun) func() {
 		registers := make([]*largeRegister, largeClients)
 		for id := range registers {
 			r := &largeRegister{w: w, id: id, largest: largest}
@@ -62,7 +62,7 @@ func largeDuty(largest int) duty {
 		}
 		return func() {
 			for _, r := range registers {
-				w.t.Logf("%s: %d long values written, %d read, %d requests failed", r.key(r.life), r.written, r.seen, r.failed)
+				w.t.Logf("%s: %d long values written, %d read, %d requests failed", r.key(r.generation), r.written, r.seen, r.failed)
 				r.finish()
 			}
 		}
@@ -71,11 +71,11 @@ func largeDuty(largest int) duty {
 
 // largeRegister is a key with a single writer, so its value is known.
 type largeRegister struct {
-	w        *work
-	id, life int // generation counts the abandoned keys
-	largest  int
-	is       largeValue
-	left     []string // abandoned keys that are not yet deleted
+	w              *workloadRun
+	id, generation int // generation counts the abandoned keys
+	largest        int
+	value          largeValue
+	abandoned      []string // abandoned keys that are not yet deleted
 
 	tried, written, seen, failed int
 }
@@ -84,17 +84,17 @@ type largeRegister struct {
 type largeValue struct{ number, size int }
 
 // key returns a key without a hash tag, so that all nodes get large values.
-func (r *largeRegister) key(life int) string {
-	return fmt.Sprintf("%s:%d:%d", strings.Trim(r.w.key, "{}"), r.id, life)
+func (r *largeRegister) key(generation int) string {
+	return fmt.Sprintf("%s:%d:%d", strings.Trim(r.w.key, "{}"), r.id, generation)
 }
 
 // step reads, deletes or writes the key. Value sizes are log-uniform.
 func (r *largeRegister) step(rng *rand.Rand, n *Node) error {
-	if len(r.left) > 0 {
-		if err := largeWrite(n, r.left[0], largeValue{}); err != nil {
+	if len(r.abandoned) > 0 {
+		if err := largeWrite(n, r.abandoned[0], largeValue{}); err != nil {
 			return err
 		}
-		r.left = r.left[1:]
+		r.abandoned = r.abandoned[1:]
 	}
 	v := largeValue{}
 	switch rng.IntN(8) {
@@ -105,15 +105,15 @@ func (r *largeRegister) step(rng *rand.Rand, n *Node) error {
 		r.tried++
 		v = largeValue{r.tried, int(largeSmallest * math.Pow(float64(r.largest)/largeSmallest, rng.Float64()))}
 	}
-	err := largeWrite(n, r.key(r.life), v)
+	err := largeWrite(n, r.key(r.generation), v)
 	if err == nil {
-		r.is = v
+		r.value = v
 		r.written += min(v.number, 1)
 	} else if !errors.Is(err, errNotSent) {
 		// The write may still take effect at any time, so switch to a new key.
-		r.left = append(r.left, r.key(r.life))
-		r.life++
-		r.is = largeValue{}
+		r.abandoned = append(r.abandoned, r.key(r.generation))
+		r.generation++
+		r.value = largeValue{}
 	}
 	return err
 }
@@ -122,12 +122,12 @@ func (r *largeRegister) step(rng *rand.Rand, n *Node) error {
 func (r *largeRegister) finish() {
 	for _, n := range r.w.nodes {
 		if err := r.read(n); err != nil {
-			r.w.t.Errorf("%s cannot be read through %s: %v", r.key(r.life), n.Addr(), err)
+			r.w.t.Errorf("%s cannot be read through %s: %v", r.key(r.generation), n.Addr(), err)
 		}
 	}
-	for life := range r.life + 1 { // including old keys, which a delayed write may have recreated
-		if err := largeWrite(r.w.nodes[0], r.key(life), largeValue{}); err != nil {
-			r.w.t.Errorf("%s cannot be deleted: %v", r.key(life), err)
+	for generation := range r.generation + 1 { // including old keys, which a delayed write may have recreated
+		if err := largeWrite(r.w.nodes[0], r.key(generation), largeValue{}); err != nil {
+			r.w.t.Errorf("%s cannot be deleted: %v", r.key(generation), err)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func (r *largeRegister) read(n *Node) error {
 		return err
 	}
 	defer w.close()
-	key := r.key(r.life)
+	key := r.key(r.generation)
 	if _, err := fmt.Fprintf(w.nc, "*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n", len(key), key); err != nil {
 		return err
 	}
@@ -182,17 +182,17 @@ func (r *largeRegister) read(n *Node) error {
 		return errors.New(text)
 	}
 	want := "$-1"
-	if r.is.size > 0 {
-		want = "$" + strconv.Itoa(r.is.size)
+	if r.value.size > 0 {
+		want = "$" + strconv.Itoa(r.value.size)
 	}
 	if line != want {
 		r.w.t.Errorf("GET %s through %s begins with %q, and should begin with %s", key, n.Addr(), line, want)
 		return nil
 	}
-	at, err := r.is.compare(w.r)
+	at, err := r.value.compare(w.r)
 	r.seen++
-	if err == nil && at < r.is.size {
-		r.w.t.Errorf("%s through %s: value %d of %d bytes is wrong from byte %d on", key, n.Addr(), r.is.number, r.is.size, at)
+	if err == nil && at < r.value.size {
+		r.w.t.Errorf("%s through %s: value %d of %d bytes is wrong from byte %d on", key, n.Addr(), r.value.number, r.value.size, at)
 	}
 	return err
 }

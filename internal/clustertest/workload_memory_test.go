@@ -21,7 +21,7 @@ const (
 
 // memoryWorkload increments counters while other clients force evictions. Counters without a TTL must stay exact. An
 // evicted counter restarts at 1, and its old value must never return.
-var memoryDuty = duty{name: "memory", start: func(w *work) func() {
+var memoryWorkload = workload{name: "memory", start: func(w *workloadRun) func() {
 	for id := range fullFillers {
 		w.client(id, func(rng *rand.Rand, cl *redis.Client) bool {
 			pipe := cl.Pipeline()
@@ -34,11 +34,11 @@ var memoryDuty = duty{name: "memory", start: func(w *work) func() {
 	}
 	counters := make([]counter, 2*fullCounters)
 	for i := range counters {
-		counters[i].name, counters[i].lasts = fmt.Sprintf("counter:%d:%d", w.seed, i), i%2 == 0
+		counters[i].name, counters[i].persistent = fmt.Sprintf("counter:%d:%d", w.seed, i), i%2 == 0
 	}
 	w.client(fullFillers, func(rng *rand.Rand, cl *redis.Client) bool { return counters[rng.IntN(len(counters))].step(w, cl) })
 	return func() {
-		_, cl := w.last()
+		_, cl := w.freshClient()
 		for i := range counters {
 			if !counters[i].step(w, cl) {
 				w.t.Errorf("%s cannot be counted on", counters[i].name)
@@ -49,19 +49,19 @@ var memoryDuty = duty{name: "memory", start: func(w *work) func() {
 
 // counter is a key with a single writer.
 type counter struct {
-	name  string
-	lasts bool  // no TTL, so never evicted
-	life  int   // number of abandoned keys
-	is    int64 // the last reply
+	name       string
+	persistent bool  // no TTL, so never evicted
+	generation int   // number of abandoned keys
+	value      int64 // the last reply
 }
 
 // step increments the counter and reports whether that succeeded.
-func (c *counter) step(w *work, cl *redis.Client) bool {
+func (c *counter) step(w *workloadRun, cl *redis.Client) bool {
 	ctx := context.Background()
-	key := fmt.Sprint(c.name, ":", c.life)
+	key := fmt.Sprint(c.name, ":", c.generation)
 	pipe := cl.Pipeline()
 	reply := pipe.Incr(ctx, key)
-	if !c.lasts {
+	if !c.persistent {
 		pipe.Expire(ctx, key, time.Hour)
 	}
 	_, err := pipe.Exec(ctx)
@@ -70,12 +70,12 @@ func (c *counter) step(w *work, cl *redis.Client) bool {
 	case refused != nil && strings.HasPrefix(refused.Error(), "OOM "):
 		return false
 	case err != nil: // unknown outcome
-		c.life++
-		c.is = 0
+		c.generation++
+		c.value = 0
 		return false
-	case got != c.is+1 && (c.lasts || got != 1):
-		w.t.Errorf("%s was %d, and one more is %d", key, c.is, got)
+	case got != c.value+1 && (c.persistent || got != 1):
+		w.t.Errorf("%s was %d, and one more is %d", key, c.value, got)
 	}
-	c.is = got
+	c.value = got
 	return true
 }

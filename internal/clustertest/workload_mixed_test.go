@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	mixedClients = 3
-	mixedMost    = 300 // a larger collection is deleted; above the limits of the compact encodings
-	mixedLook    = 20  // one step in this many reads a whole collection
+	mixedClients     = 3
+	mixedMaxMembers  = 300 // a larger collection is deleted; above the limits of the compact encodings
+	mixedVerifyEvery = 20  // one step in this many reads a whole collection
 )
 
 // mixedType holds the commands for one collection type. Members contain no commas.
@@ -75,19 +75,19 @@ var mixedTypes = []mixedType{
 
 // mixedCollection is a key with a single writer, and a model of its contents.
 type mixedCollection struct {
-	kind    *mixedType
-	key     string
-	life    int            // number of abandoned keys
-	n       int            // total members added
-	members map[string]int // sequence number of each member
+	kind       *mixedType
+	key        string
+	generation int            // number of abandoned keys
+	n          int            // total members added
+	members    map[string]int // sequence number of each member
 }
 
-func newMixed(w *work, id int, kind *mixedType, life int) *mixedCollection {
-	return &mixedCollection{kind: kind, key: fmt.Sprintf("%s%d:%s:%d", w.key, id, kind.name, life), life: life, members: map[string]int{}}
+func newMixed(w *workloadRun, id int, kind *mixedType, generation int) *mixedCollection {
+	return &mixedCollection{kind: kind, key: fmt.Sprintf("%s%d:%s:%d", w.key, id, kind.name, generation), generation: generation, members: map[string]int{}}
 }
 
 // mixedWorkload grows, shrinks and deletes collections of all types in one slot, and compares them with a model.
-var mixedDuty = duty{name: "mixed", start: func(w *work) func() {
+var mixedWorkload = workload{name: "mixed", start: func(w *workloadRun) func() {
 	all := make([][]*mixedCollection, mixedClients)
 	for id := range all {
 		for i := range mixedTypes {
@@ -96,20 +96,20 @@ var mixedDuty = duty{name: "mixed", start: func(w *work) func() {
 		w.client(id, func(rng *rand.Rand, cl *redis.Client) bool {
 			at := rng.IntN(len(all[id]))
 			c := all[id][at]
-			if rng.IntN(mixedLook) == 0 {
-				c.look(w, cl, false)
+			if rng.IntN(mixedVerifyEvery) == 0 {
+				c.verify(w, cl, false)
 			} else if !c.step(rng, cl) {
 				// The command may still take effect at any time, so switch to a new key.
-				all[id][at] = newMixed(w, id, c.kind, c.life+1)
+				all[id][at] = newMixed(w, id, c.kind, c.generation+1)
 				return false
 			}
 			return true
 		})
 	}
-	_, cl := w.last()
+	_, cl := w.freshClient()
 	return func() {
 		for _, c := range slices.Concat(all...) {
-			c.look(w, cl, true)
+			c.verify(w, cl, true)
 		}
 	}
 }}
@@ -117,7 +117,7 @@ var mixedDuty = duty{name: "mixed", start: func(w *work) func() {
 // step adds a member, removes one, or deletes the key, and reports whether that succeeded.
 func (c *mixedCollection) step(rng *rand.Rand, cl *redis.Client) bool {
 	ctx := context.Background()
-	if len(c.members) > mixedMost || rng.IntN(mixedMost) == 0 {
+	if len(c.members) > mixedMaxMembers || rng.IntN(mixedMaxMembers) == 0 {
 		clear(c.members)
 		return cl.Del(ctx, c.key).Err() == nil
 	}
@@ -138,7 +138,7 @@ func (c *mixedCollection) step(rng *rand.Rand, cl *redis.Client) bool {
 }
 
 // verify compares the collection with the model. It ignores read errors unless must is set.
-func (c *mixedCollection) look(w *work, cl *redis.Client, must bool) {
+func (c *mixedCollection) verify(w *workloadRun, cl *redis.Client, must bool) {
 	got, err := c.kind.read(context.Background(), cl, c.key)
 	if err != nil {
 		if must {

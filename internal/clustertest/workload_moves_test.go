@@ -17,8 +17,8 @@ const (
 
 // movesWorkload moves elements among lists and sets on all nodes. Every snapshot must show each element in exactly one
 // list and one set.
-var movesDuty = duty{name: "moves", spread: true, start: func(w *work) func() {
-	ctx, first := w.last()
+var movesWorkload = workload{name: "moves", spread: true, start: func(w *workloadRun) func() {
+	ctx, first := w.freshClient()
 	list := func(i int) string { return w.key + "list" + strconv.Itoa(i) }
 	set := func(i int) string { return w.key + "set" + strconv.Itoa(i) }
 	if _, err := first.Pipelined(ctx, func(p redis.Pipeliner) error {
@@ -31,7 +31,7 @@ var movesDuty = duty{name: "moves", spread: true, start: func(w *work) func() {
 		w.t.Fatal(err)
 	}
 	var moved attempts
-	note := func(err error) bool { return errors.Is(err, redis.Nil) || moved.note(err) }
+	note := func(err error) bool { return errors.Is(err, redis.Nil) || moved.record(err) }
 	for id := range 2 {
 		w.client(id, func(rng *rand.Rand, cl *redis.Client) bool {
 			_, err := cl.Pipelined(ctx, func(p redis.Pipeliner) error {
@@ -75,7 +75,7 @@ var movesDuty = duty{name: "moves", spread: true, start: func(w *work) func() {
 		return false                   // pause, because this client locks all the slots
 	})
 	return func() {
-		_, cl := w.last()
+		_, cl := w.freshClient()
 		if err := errors.Join(look(cl, false), look(cl, true)); err != nil || moved.done.Load() == 0 {
 			w.t.Errorf("%s after %d moves: %v", w.key, moved.done.Load(), err)
 		}
@@ -84,7 +84,7 @@ var movesDuty = duty{name: "moves", spread: true, start: func(w *work) func() {
 }}
 
 // wantEachOnce checks that the replies have each element once.
-func (w *work) wantEachOnce(replies []redis.Cmder) {
+func (w *workloadRun) wantEachOnce(replies []redis.Cmder) {
 	in := map[string][]any{}
 	for _, r := range replies {
 		for _, element := range r.(*redis.StringSliceCmd).Val() {

@@ -23,7 +23,7 @@ type pair struct {
 
 // pairsWorkload pipelines transactions on the same two keys, which form pipelined groups if the keys share a primary.
 // Each pair has a single writer, so every reply is predictable.
-var pairsDuty = duty{name: "pairs", spread: true, start: func(w *work) func() {
+var pairsWorkload = workload{name: "pairs", spread: true, start: func(w *workloadRun) func() {
 	var tried attempts
 	pairs := make([]pair, pairsClients*pairsEach)
 	for i := range pairs {
@@ -35,7 +35,7 @@ var pairsDuty = duty{name: "pairs", spread: true, start: func(w *work) func() {
 		})
 	}
 	return func() {
-		_, cl := w.last()
+		_, cl := w.freshClient()
 		for i := range pairs {
 			if !pairs[i].increment(w, cl, &tried) {
 				w.t.Errorf("%s can't be incremented at the end", pairs[i].a)
@@ -46,7 +46,7 @@ var pairsDuty = duty{name: "pairs", spread: true, start: func(w *work) func() {
 }}
 
 // increment sends one pipeline, and reports whether every transaction got a reply.
-func (p *pair) increment(w *work, cl *redis.Client, tried *attempts) (answered bool) {
+func (p *pair) increment(w *workloadRun, cl *redis.Client, tried *attempts) (answered bool) {
 	ctx, line := context.Background(), cl.Pipeline()
 	var execs []*redis.Cmd
 	for range pairsDepth {
@@ -59,7 +59,7 @@ func (p *pair) increment(w *work, cl *redis.Client, tried *attempts) (answered b
 	answered = true
 	for _, exec := range execs {
 		got, err := exec.Int64Slice()
-		if !tried.note(err) {
+		if !tried.record(err) {
 			p.unknown, answered = p.unknown+1, false
 			continue
 		}

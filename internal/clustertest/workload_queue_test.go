@@ -19,8 +19,8 @@ const (
 
 // queueWorkload moves elements between two lists, like a reliable queue. Each element must end up in exactly one list,
 // even if a node dies during a move.
-var queueDuty = duty{name: "queue", start: func(w *work) func() {
-	ctx, cl := w.last()
+var queueWorkload = workload{name: "queue", start: func(w *workloadRun) func() {
+	ctx, cl := w.freshClient()
 	from, to := w.key+"from", w.key+"to"
 	if err := cl.Del(ctx, from, to).Err(); err != nil {
 		w.t.Fatal(err)

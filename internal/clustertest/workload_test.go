@@ -14,29 +14,29 @@ import (
 
 // workload is client activity with an invariant that must hold under faults, even if individual requests fail. The
 // files named workload_* define the workloads.
-type duty struct {
+type workload struct {
 	name   string
 	spread bool // the keys span many slots
 	// start launches the clients. check runs after they have stopped and the cluster is healthy.
-	start func(w *work) (check func())
+	start func(w *workloadRun) (check func())
 }
 
 // chooseWorkloads returns the workloads to run alongside the Load, and the node options they need. Ordinary runs get
 // none. Even seeds add jobsWorkload, which needs a single event loop, so that a primary sees a worker's disconnect
 // before a later push through the same node.
-func chooseDuties(seed uint64) ([]duty, Options) {
+func chooseWorkloads(seed uint64) ([]workload, Options) {
 	switch {
 	case !measured():
 		return nil, Options{}
 	case seed%2 == 0:
-		return []duty{mixedDuty, queueDuty, accountsDuty, spreadDuty, workersDuty, jobsDuty}, Options{Args: []string{"--threads", "1"}}
+		return []workload{mixedWorkload, queueWorkload, accountsWorkload, spreadWorkload, workersWorkload, jobsWorkload}, Options{Args: []string{"--threads", "1"}}
 	default:
-		return []duty{mixedDuty, queueDuty, accountsDuty, spreadDuty, workersDuty}, Options{}
+		return []workload{mixedWorkload, queueWorkload, accountsWorkload, spreadWorkload, workersWorkload}, Options{}
 	}
 }
 
 // workloadRun is a running workload.
-type work struct {
+type workloadRun struct {
 	t       *testing.T
 	key     string // key prefix; a hash tag unless the workload is spread
 	seed    uint64
@@ -48,8 +48,8 @@ type work struct {
 }
 
 // startWorkload starts a workload with clients on all nodes.
-func startDuty(f *faulty, d duty) *work {
-	w := &work{t: f.t, key: fmt.Sprintf("{%s%d}", d.name, f.loads), seed: f.seed + uint64(f.loads), nodes: f.c.Nodes, stop: make(chan struct{})}
+func startWorkload(f *faultHarness, d workload) *workloadRun {
+	w := &workloadRun{t: f.t, key: fmt.Sprintf("{%s%d}", d.name, f.loads), seed: f.seed + uint64(f.loads), nodes: f.c.Nodes, stop: make(chan struct{})}
 	if d.spread {
 		w.key = strings.Trim(w.key, "{}") + "-"
 	}
@@ -61,13 +61,13 @@ func startDuty(f *faulty, d duty) *work {
 }
 
 // finish stops the clients and checks the invariant.
-func (w *work) finish() {
-	w.end()
+func (w *workloadRun) finish() {
+	w.stopClients()
 	w.check()
 }
 
 // stopClients stops the clients and waits for them.
-func (w *work) end() {
+func (w *workloadRun) stopClients() {
 	select {
 	case <-w.stop:
 	default:
@@ -76,7 +76,7 @@ func (w *work) end() {
 	w.running.Wait()
 }
 
-func (w *work) over() bool {
+func (w *workloadRun) stopped() bool {
 	select {
 	case <-w.stop:
 		return true
@@ -86,10 +86,10 @@ func (w *work) over() bool {
 }
 
 // client starts a goroutine that repeats step on random nodes. It pauses briefly after a step that returns false.
-func (w *work) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) {
+func (w *workloadRun) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) {
 	rng := rand.New(rand.NewPCG(w.seed, uint64(id)))
 	w.running.Go(func() {
-		for !w.over() {
+		for !w.stopped() {
 			if step(rng, w.clients[rng.IntN(len(w.clients))]) {
 				continue
 			}
@@ -102,6 +102,6 @@ func (w *work) client(id int, step func(rng *rand.Rand, cl *redis.Client) bool) 
 }
 
 // freshClient returns a new client for the final check. The old ones may still return cached dial errors.
-func (w *work) last() (context.Context, *redis.Client) {
+func (w *workloadRun) freshClient() (context.Context, *redis.Client) {
 	return context.Background(), w.nodes[len(w.nodes)-1].Client()
 }

@@ -23,7 +23,7 @@ const (
 
 // workersWorkload blocks workers on queues with different primaries. No job may be delivered twice, and an acknowledged
 // job may be lost only together with a worker's reply.
-var workersDuty = duty{name: "workers", spread: true, start: func(w *work) func() {
+var workersWorkload = workload{name: "workers", spread: true, start: func(w *workloadRun) func() {
 	ctx := context.Background()
 	var queues []any
 	for i := range workerQueues {
@@ -65,7 +65,7 @@ var workersDuty = duty{name: "workers", spread: true, start: func(w *work) func(
 		})
 	}
 	return func() {
-		ctx, cl := w.last()
+		ctx, cl := w.freshClient()
 		for _, queue := range queues {
 			left, err := cl.LRange(ctx, queue.(string), 0, -1).Result()
 			if err != nil {
@@ -95,11 +95,11 @@ var workersDuty = duty{name: "workers", spread: true, start: func(w *work) func(
 
 // TestWorkers kills and drains nodes during workersWorkload.
 func TestWorkers(t *testing.T) {
-	inCheck(t)
-	beside(t)
-	plainly(t)
+	checkOnly(t)
+	parallel(t)
+	skipUnderRace(t)
 	c := Start(t, faultOptions(Options{}))
-	w := startDuty(&faulty{t: t, c: c, seed: testenv.Seed(t)}, workersDuty)
+	w := startWorkload(&faultHarness{t: t, c: c, seed: testenv.Seed(t)}, workersWorkload)
 	move := func(order string, n *Node) {
 		t.Helper()
 		id := n.Client().Do(context.Background(), "CLUSTER", "MYID").Val()

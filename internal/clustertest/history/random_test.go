@@ -90,7 +90,7 @@ func TestRandomHistories(t *testing.T) {
 		for _, v := range Check(ops, testBudget) {
 			t.Fatalf("seed %d: a true history is refused: %v", seed, v)
 		}
-		what := spoil(rng, ops)
+		what := corrupt(rng, ops)
 		if what == "" {
 			continue
 		}
@@ -109,7 +109,7 @@ func TestRandomHistories(t *testing.T) {
 }
 
 // corrupt makes the history non-linearizable and describes how, or returns "" if it cannot.
-func spoil(rng *rand.Rand, ops []Op) string {
+func corrupt(rng *rand.Rand, ops []Op) string {
 	final := func(key string) *Op {
 		return &ops[slices.IndexFunc(ops, func(o Op) bool { return o.Key == key && o.Call == time.Hour-1 })]
 	}

@@ -240,13 +240,13 @@ func (b *balancer) search(free []int) bool {
 
 // sort fills sorted and has.
 func (b *balancer) sort() {
-	b.now = 0
+	b.current = 0
 	for slot, p := range b.primary {
 		if p == None || b.fixed.Has(uint16(slot)) {
 			continue
 		}
 		if last := b.before[slot]; last >= 0 && p != b.primary[last] {
-			b.now++
+			b.current++
 		}
 		b.has[p].add(b.loads[slot], 1)
 	}

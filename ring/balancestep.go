@@ -306,7 +306,7 @@ func (b *balancer) apply(s step) {
 }
 
 func (b *balancer) moveRun(r run, from, to Index) {
-	b.now += b.borderDelta(r, from, to)
+	b.current += b.borderDelta(r, from, to)
 	for slot := range b.slotsIn(r) {
 		b.move(slot, from, to)
 	}

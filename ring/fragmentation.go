@@ -20,14 +20,14 @@ func maxRanges(nodes, replicas int) int {
 }
 
 // borders counts the places where adjacent slots have different nodes.
-type borders struct{ now, limit int }
+type borders struct{ current, limit int }
 
 // borderPrice is the cost of a new border, in moved slots.
 const borderPrice = 4
 
 // surcharge returns the extra gain, in moved slots, required to add borders. It grows as the limit approaches.
 func (b *borders) surcharge(borderDelta int) float64 {
-	switch left := b.limit - b.now - borderDelta; {
+	switch left := b.limit - b.current - borderDelta; {
 	case borderDelta <= 0:
 		return 0
 	case left < 0:

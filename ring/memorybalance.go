@@ -91,10 +91,10 @@ func (l *memoryBalancer) search() bool {
 // fill recomputes the per-node totals and sorted lists.
 func (l *memoryBalancer) fill() {
 	clear(l.has)
-	l.now = 0
+	l.current = 0
 	for slot := 1; slot < Slots; slot++ {
 		if !l.same(slot-1, slot) {
-			l.now++
+			l.current++
 		}
 	}
 	for _, lists := range [][][]uint16{l.list, l.ofPair} {
@@ -298,7 +298,7 @@ func (l *memoryBalancer) apply(s replicaStep) {
 }
 
 func (l *memoryBalancer) moveRun(r run, from, to Index) {
-	l.now += l.borderDelta(r, from, to)
+	l.current += l.borderDelta(r, from, to)
 	for slot := r.start; slot < r.end; slot++ {
 		l.move(slot, from, to)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 type adviseCmd struct{ watchFlags }
@@ -44,9 +44,9 @@ func (*adviseCmd) Run(e *env) error {
 		for _, l := range a.Limits {
 			text := l.Text + " at " + l.Node
 			if l.ReachedSeconds > 0 {
-				text += ", reached in about " + words.Duration(time.Duration(l.ReachedSeconds)*time.Second)
+				text += ", reached in about " + humanize.Duration(time.Duration(l.ReachedSeconds)*time.Second)
 			}
-			head := fmt.Sprintf("  %-9s %4s  ", plain(l.Resource), words.Percent(l.Share))
+			head := fmt.Sprintf("  %-9s %4s  ", plain(l.Resource), humanize.Percent(l.Share))
 			fmt.Fprintln(e.stdout, head+e.paragraph(len(head), text))
 		}
 		e.showMissing(a.Missing)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 const (
@@ -89,7 +89,7 @@ func barLine(share float64, left time.Duration, detail string, width int) string
 		return text
 	}
 	if left > 0 {
-		eta = words.Duration(max(left, time.Second)) + " left"
+		eta = humanize.Duration(max(left, time.Second)) + " left"
 	}
 	const rest = 57 // columns for the percentage, ETA and detail
 	if size := min(barMaxWidth, width-rest); size > 0 {

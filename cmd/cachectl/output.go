@@ -13,7 +13,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 // output wraps stdout and records the first write error, so that a full disk causes a nonzero exit code without a check
@@ -132,7 +132,7 @@ func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 }
 
 // few lists the first items, and says how many more there are.
-func few(items []string) string { return words.ShortList(items) }
+func few(items []string) string { return humanize.ShortList(items) }
 
 // columns is the default line width.
 const columns = 80
@@ -169,4 +169,4 @@ func wrap(items []string, lines int, hint string) string {
 }
 
 // bytesText is a number of bytes for people: 1536 is 1.5kb, in Redis's units.
-func bytesText(n int64) string { return words.Bytes(n) }
+func bytesText(n int64) string { return humanize.Bytes(n) }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 type topCmd struct {
@@ -124,7 +124,7 @@ func (r *topRow) cells(short bool) []any {
 		if micros == 0 {
 			return "-"
 		}
-		return words.Micros(micros)
+		return humanize.Micros(micros)
 	}
 	full := painted{text: "-"}
 	if r.MemoryLimit > 0 {
@@ -132,7 +132,7 @@ func (r *topRow) cells(short bool) []any {
 	} else if r.MemoryMachine > 0 {
 		full = gauge(float64(r.MemoryResident), float64(r.MemoryMachine))
 	}
-	cpu := painted{words.Percent(r.CPU), gauge(r.CPU, min(r.Processors, float64(r.Loops))).colour}
+	cpu := painted{humanize.Percent(r.CPU), gauge(r.CPU, min(r.Processors, float64(r.Loops))).colour}
 	return []any{
 		r.Node, cpu, bytesText(r.MemoryUsed), full, bytesText(r.MemoryResident), count(r.Ops), took(r.P50Micros), took(r.P99Micros),
 		count(float64(r.Clients)), count(float64(r.Keys)), bytesText(int64(r.NetIn)), bytesText(int64(r.NetOut)), bytesText(r.DiskFree),
@@ -141,7 +141,7 @@ func (r *topRow) cells(short bool) []any {
 
 // gauge formats a utilization, in yellow or red if it is high.
 func gauge(used, most float64) painted {
-	p := painted{text: words.Percent(used / most)}
+	p := painted{text: humanize.Percent(used / most)}
 	switch {
 	case used >= 0.9*most:
 		p.colour = red

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -20,7 +20,7 @@ import (
 type delegate List
 
 // logLimits rate-limits warnings caused by incoming messages, which anyone can send if there is no cluster secret.
-type logLimits struct{ badMeta, conflict seldom.Limiter }
+type logLimits struct{ badMeta, conflict loglimit.Limiter }
 
 func (d *delegate) NotifyJoin(n *memberlist.Node)   { d.update(n, Alive) }
 func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.update(n, Alive) }

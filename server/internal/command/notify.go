@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
@@ -46,7 +46,7 @@ type notifier struct {
 	buffers        [store.Shards][]byte // scratch, guarded by each shard's latch
 
 	log     *slog.Logger
-	dropped seldom.Limiter
+	dropped loglimit.Limiter
 }
 
 // maxKeptEvent is the largest buffer that a notifier keeps per shard, in bytes.

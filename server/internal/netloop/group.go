@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 )
 
 // A Group is a set of loops and the listeners that they share. It is safe for concurrent use.
@@ -30,7 +30,7 @@ type Group struct {
 	listeners atomic.Pointer[[]*listener]
 
 	// Rate limits for logging connections that cannot be accepted or served.
-	unaccepted, unserved seldom.Limiter
+	unaccepted, unserved loglimit.Limiter
 
 	// Lock order: mu comes before a listener's mutex and a loop's queue mutex.
 	mu struct {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -50,7 +50,7 @@ type Shared struct {
 	fences  fences
 
 	// Log lines that clients can cause, each at its own limited rate.
-	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients seldom.Limiter
+	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients loglimit.Limiter
 }
 
 // Deps are the components of the same event loop that a Manager uses.
@@ -129,7 +129,7 @@ func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 }
 
 // logLimited logs an event that this client caused, subject to the rate limit of line.
-func (s *Session) logLimited(line *seldom.Limiter, level slog.Level, text string, attrs ...slog.Attr) {
+func (s *Session) logLimited(line *loglimit.Limiter, level slog.Level, text string, attrs ...slog.Attr) {
 	suppressed, due := line.Allow()
 	if !due {
 		return

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
 
@@ -127,7 +127,7 @@ func worstPerKind(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (li
 	}
 	for i := range list {
 		if more := others[list[i].Kind]; len(more) > 0 {
-			list[i].Figures = append(list[i].Figures, "The same goes for "+words.ShortList(more)+".")
+			list[i].Figures = append(list[i].Figures, "The same goes for "+humanize.ShortList(more)+".")
 		}
 	}
 	return list
@@ -195,14 +195,14 @@ func (c *Cluster) nodesOnMachine(n *Node) (count int) {
 func unreachableNodes(c *Cluster) (list []Advice) {
 	if len(c.Down) > 0 {
 		list = append(list, Advice{
-			Severity: Critical, Kind: "node-down", Node: c.Down[0], Title: "Down: " + words.ShortList(c.Down),
+			Severity: Critical, Kind: "node-down", Node: c.Down[0], Title: "Down: " + humanize.ShortList(c.Down),
 			Figures: []string{fmt.Sprintf("Nodes that are down: %d. Nodes that answer: %d.", len(c.Down), len(c.Nodes))},
 			Action:  "Start what is down. If a node will not come back, remove it with `cachectl remove`.",
 		})
 	}
 	if len(c.Silent) > 0 {
 		a := Advice{
-			Severity: Warning, Kind: "node-silent", Node: c.Silent[0], Title: "No answer from " + words.ShortList(c.Silent),
+			Severity: Warning, Kind: "node-silent", Node: c.Silent[0], Title: "No answer from " + humanize.ShortList(c.Silent),
 			Figures: []string{fmt.Sprintf("Nodes that did not answer in time: %d. Nodes that answer: %d.", len(c.Silent), len(c.Nodes))},
 			Action:  "Look at `cachectl status`, and at the machine and the network of each node that is silent.",
 		}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 const (
@@ -67,7 +67,7 @@ func hotSpots(c *Cluster) (list []Advice) {
 				a.Severity = Info
 			}
 			gets := func(ops float64) string {
-				return fmt.Sprintf("It gets %.0f ops/s: %s of the %.0f of the whole cluster.", ops, words.Percent(ops/total), total)
+				return fmt.Sprintf("It gets %.0f ops/s: %s of the %.0f of the whole cluster.", ops, humanize.Percent(ops/total), total)
 			}
 			if s.KeyOps+s.KeyError/2 >= keyShare*s.Ops {
 				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
@@ -115,7 +115,7 @@ func (n *Node) hasLargeSlot() bool { return n.Largest.Bytes > n.SlotBytes/2 }
 
 func splitSlot(n *Node) string {
 	return fmt.Sprintf("Slot %d holds %s in %d keys, and a rebalance moves only whole slots. Split its largest keys, or give its keys different hash tags.",
-		n.Largest.Slot, words.Bytes(n.Largest.Bytes), n.Largest.Keys)
+		n.Largest.Slot, humanize.Bytes(n.Largest.Bytes), n.Largest.Keys)
 }
 
 // unevenMemory reports nodes that hold more than their share of data, or much less, as a new node does.
@@ -133,7 +133,7 @@ func unevenMemory(c *Cluster) []Advice {
 		a := &Advice{
 			Severity: Info, Kind: "uneven-memory", Action: "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
 			Figures: []string{fmt.Sprintf("It is primary of %s, which is %.1f times its share. A typical other node: %s.",
-				words.Bytes(n.SlotBytes), over, words.Bytes(int64(typical)))},
+				humanize.Bytes(n.SlotBytes), over, humanize.Bytes(int64(typical)))},
 		}
 		switch {
 		case !ok || n.Inactive || max(typical, slotBytes(n)) < minMemory:
@@ -187,7 +187,7 @@ func (c *Cluster) slow(n *Node) *Advice {
 	a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
 	if typical, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(minStalled, 3*typical) {
 		a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
-			words.Percent(n.Stalled), words.Percent(typical)))
+			humanize.Percent(n.Stalled), humanize.Percent(typical)))
 		a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
 	}
 	trip := func(o *Node) float64 {
@@ -197,18 +197,18 @@ func (c *Cluster) slow(n *Node) *Advice {
 		return float64(o.RoundTrip.Microseconds())
 	}
 	if typical, ok := c.medianOfOthers(n, trip); ok && n.RoundTrip >= minRoundTrip && trip(n) >= slowFactor*typical {
-		a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", words.Micros(trip(n)), words.Micros(typical)))
+		a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", humanize.Micros(trip(n)), humanize.Micros(typical)))
 		a.Action = "Look at its network and at its machine."
 	}
 	p50, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P50 })
 	p99, _ := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P99 })
 	if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(minP99, slowFactor*p99) || r.P50 >= max(minP50, slowFactor*p50)) {
-		elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", words.Micros(p50), words.Micros(p99))
+		elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", humanize.Micros(p50), humanize.Micros(p99))
 		if p99 == 0 {
 			elsewhere = "Most other nodes ran none."
 		}
 		a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
-			words.Duration(r.Over), words.Micros(r.P50), words.Micros(r.P99), elsewhere))
+			humanize.Duration(r.Over), humanize.Micros(r.P50), humanize.Micros(r.P99), elsewhere))
 		a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
 	}
 	if a.Action == "" {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 )
 
 const (
@@ -88,7 +88,7 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 	if !n.capped() {
 		used, limit, name = n.Now.MemoryResident, n.MemoryMachine, "machine"
 	}
-	return n.limit("memory", float64(used), float64(limit), growth, fmt.Sprintf("%s of %s (%s)", words.Bytes(used), words.Bytes(limit), name))
+	return n.limit("memory", float64(used), float64(limit), growth, fmt.Sprintf("%s of %s (%s)", humanize.Bytes(used), humanize.Bytes(limit), name))
 }
 
 // processorLimit caps the usable CPUs at the number of event loops, since each loop uses at most one.
@@ -107,7 +107,7 @@ func clientLimit(n *Node) Limit {
 func memory(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := c.memoryLimit(n)
-		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("It uses %s, which is %s.", l.Text, words.Percent(l.Share))}}
+		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("It uses %s, which is %s.", l.Text, humanize.Percent(l.Share))}}
 		then := "Then it refuses writes."
 		if !n.capped() {
 			then = "Then the system kills the process."
@@ -126,11 +126,11 @@ func memory(c *Cluster) []Advice {
 				a.Severity, then = Info, "Then it evicts keys, as its policy says."
 			}
 			g := n.Growth.Memory
-			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, words.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", words.Bytes(int64(60*g.PerSecond)), words.Duration(g.Over)), then)
+			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", humanize.Bytes(int64(60*g.PerSecond)), humanize.Duration(g.Over)), then)
 		case l.Share >= nearlyFull:
 			a.Title = "The memory of " + n.Addr + " is nearly full"
-			a.Figures = append(a.Figures, fmt.Sprintf("It is full after %s more. %s", words.Bytes(int64(max(0, l.Limit-l.Used))), then))
+			a.Figures = append(a.Figures, fmt.Sprintf("It is full after %s more. %s", humanize.Bytes(int64(max(0, l.Limit-l.Used))), then))
 		default:
 			return nil, 0
 		}
@@ -151,7 +151,7 @@ func (c *Cluster) memoryAction(n *Node) string {
 	if sharers > 1 {
 		shared = fmt.Sprintf(", which %d nodes share", sharers)
 	}
-	machine := "The machine has " + words.Bytes(n.MemoryMachine) + shared + "."
+	machine := "The machine has " + humanize.Bytes(n.MemoryMachine) + shared + "."
 	budget := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
 	switch {
 	case !c.Partial && c.shareRatio(n, slotBytes) >= overloadRatio && n.hasLargeSlot():
@@ -176,14 +176,14 @@ func processor(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
 		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
-			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, words.Duration(n.Recent.Over), n.Recent.Ops),
+			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, humanize.Duration(n.Recent.Over), n.Recent.Ops),
 		}}
 		switch g := n.Growth.Processor; {
 		case l.Share >= saturated:
 			a.Title = n.Addr + " is at the limit of its processors"
 		case l.Share >= saturated/2 && l.within(soon):
-			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, words.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, words.Duration(g.Over)))
+			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, humanize.Duration(g.Over)))
 		default:
 			return nil, 0
 		}
@@ -213,8 +213,8 @@ func clients(c *Cluster) []Advice {
 		case l.Share >= nearlyFull:
 			a.Title = n.Addr + " can take few more connections"
 		case l.Share >= nearlyFull/4 && l.within(soon):
-			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, words.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, words.Duration(g.Over)))
+			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, humanize.Duration(g.Over)))
 		default:
 			return nil, 0
 		}
@@ -230,7 +230,7 @@ func disk(c *Cluster) []Advice {
 		}
 		return &Advice{
 			Severity: Warning, Kind: "disk", Title: "The disk of " + n.Addr + " is nearly full",
-			Figures: []string{fmt.Sprintf("%s of %s are free.", words.Bytes(n.Now.DiskFree), words.Bytes(n.DiskTotal))},
+			Figures: []string{fmt.Sprintf("%s of %s are free.", humanize.Bytes(n.Now.DiskFree), humanize.Bytes(n.DiskTotal))},
 			Action:  "Free up space on the disk of its data directory. The node keeps the cluster's map there.",
 		}, -float64(n.Now.DiskFree)
 	})

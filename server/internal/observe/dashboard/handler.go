@@ -15,7 +15,7 @@ import (
 	"net/http"
 
 	"github.com/ringcache/ringcache/internal/rpc"
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
@@ -57,7 +57,7 @@ type Handler struct {
 	sessions  sessionStore
 	cache     responseCache
 	actionSem chan struct{} // limits concurrent actions
-	denied    seldom.Limiter
+	denied    loglimit.Limiter
 }
 
 // New returns a Handler. Call [Handler.EndSessions] whenever the password changes.

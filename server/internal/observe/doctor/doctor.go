@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/words"
+	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
@@ -69,7 +69,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"slots", slots, "All slots are served, and have their copies."},
 		{"zones", zones, "The copies of each slot are in different zones."},
 		{"versions", versions, "All nodes that answer run the same version."},
-		{"clocks", clocks, "No two clocks are known to differ by " + words.Micros(float64(noticedSkew.Microseconds())) + "."},
+		{"clocks", clocks, "No two clocks are known to differ by " + humanize.Micros(float64(noticedSkew.Microseconds())) + "."},
 		{"open-files", openFiles, "The limit of open files allows for maxclients."},
 		{"overcommit", overcommit, "No machine has vm.overcommit_memory set to 2."},
 		{"memory", memory, "maxmemory fits the machines, and the data."},
@@ -194,7 +194,7 @@ func versions(f *Facts) []Finding {
 	}
 	var each []string
 	for _, v := range slices.Sorted(maps.Keys(by)) {
-		each = append(each, v+" at "+words.ShortList(by[v]))
+		each = append(each, v+" at "+humanize.ShortList(by[v]))
 	}
 	return []Finding{{
 		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",
@@ -270,17 +270,17 @@ func memory(f *Facts) []Finding {
 		}),
 		f.checkNodes(Problem, "Lower `maxmemory` to three quarters of the machine's memory.", func(n *Node) string {
 			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
-				"maxmemory is %s of %s, which leaves too little for buffers.", words.Bytes(n.MemoryLimit), words.Bytes(n.MemoryMachine))
+				"maxmemory is %s of %s, which leaves too little for buffers.", humanize.Bytes(n.MemoryLimit), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
 			m := machines[n.MachineAt(n.Addr)]
 			return textIf(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
-				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, words.Bytes(m.limits), words.Bytes(n.MemoryMachine))
+				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, humanize.Bytes(m.limits), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
 			after := n.MemoryUsed + gains[n.Addr]
 			return textIf(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
-				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", words.Bytes(after), words.Bytes(n.MemoryLimit))
+				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", humanize.Bytes(after), humanize.Bytes(n.MemoryLimit))
 		}),
 	)
 }

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 )
 
 // errorLog sends net/http's errors to the node's log, at most one per second, because clients can trigger them.
@@ -13,7 +13,7 @@ func errorLog(to *slog.Logger) *log.Logger { return log.New(&errorLogWriter{log:
 
 type errorLogWriter struct {
 	log  *slog.Logger
-	line seldom.Limiter
+	line loglimit.Limiter
 }
 
 func (c *errorLogWriter) Write(p []byte) (int, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/longcopy"
-	"github.com/ringcache/ringcache/internal/seldom"
+	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -48,7 +48,7 @@ type Broker struct {
 	coalescing atomic.Int32                // number of loops that will flush the streams in Work
 	kick       chan struct{}               // wakes the monitor goroutine
 
-	lossLog, slowPatternLog seldom.Limiter
+	lossLog, slowPatternLog loglimit.Limiter
 
 	mu struct {
 		sync.Mutex

@@ -1,5 +1,5 @@
-// Package words formats numbers and lists for people, so that nodes and cachectl print them the same way.
-package words
+// Package humanize formats numbers and lists for people, so that nodes and cachectl print them the same way.
+package humanize
 
 import (
 	"fmt"

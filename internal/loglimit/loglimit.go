@@ -1,5 +1,5 @@
-// Package seldom rate-limits log messages that clients or peers can trigger, so that they cannot fill the disk.
-package seldom
+// Package loglimit rate-limits log messages that clients or peers can trigger, so that they cannot fill the disk.
+package loglimit
 
 import (
 	"sync/atomic"

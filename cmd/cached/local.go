@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	maxLocalNodes      = 100                    // with more nodes, the client port of one would be the bus port of another
+	// with more nodes, the client port of one would be the bus port of another
+	maxLocalNodes      = 100
 	localPoll          = 100 * time.Millisecond // interval between readiness checks
 	localProgressEvery = 20 * time.Second       // interval between "still starting" messages
 	localStop          = 10 * time.Second       // grace period between SIGTERM and SIGKILL

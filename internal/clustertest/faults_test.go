@@ -33,12 +33,13 @@ const busySlack = 4
 const excusingStall = 250 * time.Millisecond
 
 const (
-	faultHold          = "5s"            // the production default of --hold, used in full runs
-	faultClients       = 32              // clients of healthy nodes
-	medianFrom         = 3               // minimum repetitions for a meaningful median
-	perVictim          = 8               // clients of healthy nodes per client of the victim
-	settledFor         = 3 * time.Second // time with a healthy, unchanged map before the next fault; longer than a failover
-	maxShownViolations = 3               // maximum number of violations printed
+	faultHold    = "5s" // the production default of --hold, used in full runs
+	faultClients = 32   // clients of healthy nodes
+	medianFrom   = 3    // minimum repetitions for a meaningful median
+	perVictim    = 8    // clients of healthy nodes per client of the victim
+	// time with a healthy, unchanged map before the next fault; longer than a failover
+	settledFor         = 3 * time.Second
+	maxShownViolations = 3 // maximum number of violations printed
 )
 
 // fault is a failure that can be injected into one node, the victim.

@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	jobLists             = 10
-	jobMaxBlock          = 300 * time.Millisecond // maximum time before the workers disconnect
-	jobDisconnectTimeout = 5 * time.Second        // a round is discarded unless all nodes see the disconnects within this time
+	jobLists    = 10
+	jobMaxBlock = 300 * time.Millisecond // maximum time before the workers disconnect
+	// a round is discarded unless all nodes see the disconnects within this time
+	jobDisconnectTimeout = 5 * time.Second
 )
 
 // jobsWorkload blocks workers on lists and disconnects them. Jobs pushed afterwards must not be consumed.

@@ -99,7 +99,8 @@ func GenerateDocs(w io.Writer) error {
 			name += " (see " + code(s.instead) + ")"
 		}
 		row = append(row, name)
-		if settings()[i+1].noEffectReason != s.noEffectReason { // i+1 is in range, because the last settings have an effect
+		// i+1 is in range, because the last settings have an effect
+		if settings()[i+1].noEffectReason != s.noEffectReason {
 			fmt.Fprintf(b, "| %s | %s |\n", s.noEffectReason, strings.Join(row, ", "))
 			row = nil
 		}

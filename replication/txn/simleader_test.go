@@ -186,7 +186,8 @@ func (s *sim) start(n *simNode) {
 	}
 	origin := uint64(slices.Index(s.nodes, n)+1)<<32 | n.incarnation
 	opt := Options{Self: n.id, Origin: origin, NodeTimeout: simTimeout, Store: n, RetrySlot: s.slots[0]}
-	if n.resetTerm = map[uint16]uint64{}; (origin>>32+n.incarnation)%4 != 0 { // most forget idle slots, as a server does
+	// most forget idle slots, as a server does
+	if n.resetTerm = map[uint16]uint64{}; (origin>>32+n.incarnation)%4 != 0 {
 		opt.Idle = func(slot uint16) (resetTerm uint64, ok bool) {
 			resetTerm, ok = n.resetTerm[slot]
 			return resetTerm, ok

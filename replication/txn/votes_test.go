@@ -13,7 +13,8 @@ func TestStaleVoteOfLostSlot(t *testing.T) {
 	g := newScenario(t, map[uint16][]int{3: {0}, 4: {1}, 5: {2}, 6: {3}})
 	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot == 6 }
 	r := g.submit(0, false, 3, writes, 4, writes, 5, writes, 6, writes)
-	g.nodes[3].n.unlock(g.nodes[3].n.slot(6), g.nodes[0].n.requests[requestKey(r.id)].id) // without the coordinator's knowledge
+	// without the coordinator's knowledge
+	g.nodes[3].n.unlock(g.nodes[3].n.slot(6), g.nodes[0].n.requests[requestKey(r.id)].id)
 	g.hold = func(m Message) bool {
 		return m.Source.Slot == 6 && (m.Kind == MsgStatus || m.Kind == MsgQuery && m.Status != Unknown)
 	}

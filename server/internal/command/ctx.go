@@ -22,10 +22,13 @@ type Env struct {
 	StampOf func(slot uint16) Stamp // detects changes to a slot during offloaded work; called under the slot's latch
 
 	// Ownership and replication.
-	Owned          func(slot uint16) bool // reports whether this node serves the slot; AllPrimaries rows skip other slots
-	Serves         func(slot uint16) bool // reports whether a script may use a slot that it has not declared; nil allows all
-	HasMinReplicas func(slot uint16) bool // reports whether the slot meets min-replicas-to-write; otherwise writes are refused
-	Dedup          Deduplicator           // deduplicates retried requests
+	// reports whether this node serves the slot; AllPrimaries rows skip other slots
+	Owned func(slot uint16) bool
+	// reports whether a script may use a slot that it has not declared; nil allows all
+	Serves func(slot uint16) bool
+	// reports whether the slot meets min-replicas-to-write; otherwise writes are refused
+	HasMinReplicas func(slot uint16) bool
+	Dedup          Deduplicator // deduplicates retried requests
 
 	// Memory and long work.
 	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write need not be refused

@@ -54,8 +54,8 @@ type Cluster interface {
 	View() *control.View       // the leader's latest view of all nodes; never nil
 	Subscribe(func(*ring.Map)) // calls back with the current and later maps, in order, never on a loop
 	Kick()                     // triggers a report to the leader
-	// ReplyToHandoffs reports the node's decisions on the handoffs in the map of the given epoch. The node has stopped serving
-	// the released slots. It keeps serving the refused ones, because it holds keys in them.
+	// ReplyToHandoffs reports the node's decisions on the handoffs in the map of the given epoch. The node has stopped
+	// serving the released slots. It keeps serving the refused ones, because it holds keys in them.
 	ReplyToHandoffs(epoch uint64, released, refused []uint16)
 
 	Depart(ctx context.Context, since time.Duration) control.Departure

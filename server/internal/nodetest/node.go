@@ -166,8 +166,8 @@ func (n *Node) SetLevel(level int) {
 	n.ProtocolLevel = level
 }
 
-// ReplyToHandoffs implements node.Cluster. Like the real control plane, it ignores a release under an older map, because the
-// slot may have received keys since.
+// ReplyToHandoffs implements node.Cluster. Like the real control plane, it ignores a release under an older map,
+// because the slot may have received keys since.
 func (n *Node) ReplyToHandoffs(epoch uint64, released, refused []uint16) {
 	n.Mu.Lock()
 	defer n.Mu.Unlock()

@@ -129,9 +129,9 @@ func SizeClass(size int) int {
 	return 0
 }
 
-// BlockingFull reports whether the link takes no further blocking request. The peer enforces the limits that users see, so
-// this bound must not be reached first: it only matters when the peer does not answer. A cancelled request counts until
-// its reply arrives, and its client may have sent the next one by then, hence twice the number.
+// BlockingFull reports whether the link takes no further blocking request. The peer enforces the limits that users see,
+// so this bound must not be reached first: it only matters when the peer does not answer. A cancelled request counts
+// until its reply arrives, and its client may have sent the next one by then, hence twice the number.
 func (l *Link) BlockingFull() bool {
 	limit := command.DefaultWaitLimits
 	return int64(l.blocking) >= 2*limit.Count || int64(l.blockingBytes) >= limit.Bytes

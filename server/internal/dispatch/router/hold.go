@@ -171,7 +171,8 @@ func (rt *Router) RetryHeld() {
 		if c, ok := h.sink.(client); ok {
 			presence = c.CheckHeld(r.Row, r.Args, h.tag)
 		}
-		if presence == Absent && request.NeedsOutcome(h.sink.(client).WithdrawalSink(), h.id) { // it may have been served
+		// it may have been served
+		if presence == Absent && request.NeedsOutcome(h.sink.(client).WithdrawalSink(), h.id) {
 			h.sink, h.raw, presence = h.sink.(client).WithdrawalSink(), rt.req.WithMinTimeout(h.raw), Present
 			r.Sink, r.Raw = h.sink, h.raw
 			r.Args, _ = rt.req.Parse(h.raw)

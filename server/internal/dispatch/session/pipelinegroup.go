@@ -38,7 +38,8 @@ func (s *Session) mayStartGroup(r *request.Request) bool {
 	if s.txn.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
 		return false
 	}
-	if mgr.view.Settings.MaxMemory > 0 && mgr.exec.Ctx.OutOfMemory() { // MULTI must reject commands when they are queued
+	// MULTI must reject commands when they are queued
+	if mgr.view.Settings.MaxMemory > 0 && mgr.exec.Ctx.OutOfMemory() {
 		return false
 	}
 	return s.mode == command.ReplyOn && s.subs.state == nil && s.long.value == nil && !s.hangup.seen() && mgr.pause == command.NoPause && !mgr.monitored()

@@ -164,8 +164,8 @@ func fromBrowser(word []byte) bool {
 	return bytes.EqualFold(word, []byte("post")) || bytes.EqualFold(word, []byte("host:"))
 }
 
-// AuthFailed records a failed authentication. It logs only existing user names, because clients may send the password as
-// the name, as for the URL redis://PASSWORD@HOST.
+// AuthFailed records a failed authentication. It logs only existing user names, because clients may send the password
+// as the name, as for the URL redis://PASSWORD@HOST.
 func (s *Session) AuthFailed(user string) {
 	s.mgr.counters.Count[stats.Denied]++
 	if user != command.DefaultUser {

@@ -82,7 +82,8 @@ func TestPipelineToAnotherNodeKeepsPace(t *testing.T) {
 	reply := nodetest.Encode(strings.Repeat("x", size))[len("*1\r\n"):]
 	answered := 0
 	for read := range n {
-		for pending := 1; pending > 0 || answered == read; { // the peer answers all requests before the client reads more
+		// the peer answers all requests before the client reads more
+		for pending := 1; pending > 0 || answered == read; {
 			asked := -1
 			nodetest.OnSessions(t, nd, func(s *session.Session) {
 				pending, asked = s.State().Pending, int(nd.Loops[0].Stats.Count[stats.Forwarded])

@@ -14,8 +14,8 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/internal/loglimit"
+	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 

@@ -102,8 +102,8 @@ func (o *Dedup) FlushEffects() {
 // BufferedEffects returns the number of buffered effects.
 func (o *Dedup) BufferedEffects() int { return len(o.buf.list) }
 
-// TruncateEffects discards all but the first n buffered effects. It also rewinds the positions, or complete replicas would
-// look diverged at the next handoff.
+// TruncateEffects discards all but the first n buffered effects. It also rewinds the positions, or complete replicas
+// would look diverged at the next handoff.
 func (o *Dedup) TruncateEffects(n int) {
 	for _, p := range slices.Backward(o.buf.list[n:]) {
 		o.repl.positions.Rewind(p.slot, p.before)

@@ -47,7 +47,8 @@ type Options struct {
 	Waiters        func() *command.Waiters                      // blocked commands; called once by Start
 	Scripts        func() *registry.Registry                    // called once by Start
 	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
-	CatchUp        func(slot uint16) (more bool)                // runs the expiry and eviction that a locked slot missed
+	// runs the expiry and eviction that a locked slot missed
+	CatchUp func(slot uint16) (more bool)
 
 	ErrPanicked string                              // the reply to a command that panics
 	Panicked    func(c *command.Ctx, by request.ID) // logs a panic, and replies to the local client by, if any

@@ -248,7 +248,8 @@ func (a *attempt) runAll() (reply []byte, undo bool) {
 		return a.runCommand(&w.list[0]), false
 	}
 	if marks := command.WatchCheckRequest(w.list); marks != nil {
-		if reply := a.checkWatched(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' { // a watched key has changed
+		// a watched key has changed
+		if reply := a.checkWatched(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' {
 			return reply, true
 		}
 	}

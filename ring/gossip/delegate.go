@@ -168,8 +168,8 @@ func decodeMeta(b []byte) (Member, error) {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
 			return Member{}, errMeta
 		}
-		*s = string(b[1 : 1+b[0]])
-		b = b[1+b[0]:]
+		end := 1 + int(b[0])
+		*s, b = string(b[1:end]), b[end:]
 	}
 	if len(b) != 0 {
 		return Member{}, errMeta

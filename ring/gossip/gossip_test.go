@@ -227,6 +227,17 @@ func TestMetaLimits(t *testing.T) {
 	}
 }
 
+func TestMetaWithLongestField(t *testing.T) {
+	want := Member{Zone: strings.Repeat("z", 255)}
+	b, err := encodeMeta(want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := decodeMeta(b); err != nil || got != want {
+		t.Errorf("got %+v and error %v", got, err)
+	}
+}
+
 func FuzzDecodeMeta(f *testing.F) {
 	b, err := encodeMeta(Member{Addr: "h:1", Bus: "h:10001", Weight: 3, Zone: "z", Incarnation: 300})
 	if err != nil {

@@ -73,13 +73,13 @@ const (
 )
 
 // openUring creates a ring with that capacity, a power of two. It fails on old kernels and in many containers.
-func openUring(operations int) (u *uring, err error) {
+func openUring(operations int) (_ *uring, err error) {
 	p := uringParams{flags: uringSubmitAll | uringCoopTaskrun}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, uintptr(operations), uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
 		return nil, os.NewSyscallError("io_uring_setup", errno)
 	}
-	u = &uring{fd: int(fd)}
+	u := &uring{fd: int(fd)}
 	defer func() {
 		if err != nil {
 			u.close()

@@ -176,7 +176,7 @@ func TestForeignProtocolsAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = nc.SetDeadline(time.Now().Add(testTimeout))
-		if _, err := io.ReadAll(nc); errors.Is(err, context.DeadlineExceeded) {
+		if _, err := io.ReadAll(nc); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%.10q keeps its connection", say)
 		}
 		_ = nc.Close()
@@ -198,7 +198,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	}
 	defer nc.Close()
 	_ = nc.SetDeadline(time.Now().Add(testTimeout))
-	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
+	if _, err := nc.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("Read returned %v", err)
 	}
 }

@@ -2,12 +2,14 @@ package registry
 
 import (
 	"fmt"
+	"reflect"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
 // TestOneHugeScriptAtATime checks that huge scripts are compiled one at a time, since each needs up to 100 times its
@@ -22,6 +24,7 @@ func TestOneHugeScriptAtATime(t *testing.T) {
 				n.sources.put(digestOf(text), source{text: string(text)})
 			}
 		}
+		compile := runtime.FuncForPC(reflect.ValueOf(engine.Compile).Pointer()).Name() + "("
 		stacks := make([]byte, 1<<20)
 		for waits := true; waits; runtime.Gosched() {
 			waits = false
@@ -30,7 +33,7 @@ func TestOneHugeScriptAtATime(t *testing.T) {
 					waits = true
 				}
 			}
-			if at := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "/script.Compile("); at > 1 {
+			if at := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), compile); at > 1 {
 				t.Fatalf("by sum %v: %d scripts are compiled at a time", byDigest, at)
 			}
 		}

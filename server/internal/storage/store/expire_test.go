@@ -62,7 +62,7 @@ func TestExpireSlice(t *testing.T) {
 		t.Errorf("%d keys of slot 3 expired, %d are left", got, ks.Keys())
 	}
 	for range 1000 {
-		if n, _ := ks.ExpireSlice(now+11, time.Millisecond, nil); n == 0 && deleted >= n/4 {
+		if got, _ := ks.ExpireSlice(now+11, time.Millisecond, nil); got == 0 && deleted >= n/4 {
 			break
 		}
 	}

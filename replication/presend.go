@@ -191,7 +191,7 @@ func (s *Sender) referToPreSent(effects, rest []byte) ([]byte, []byte) {
 type ValueBuffer interface {
 	// Bytes returns the buffer. The keyspace may take it over when it is an effect's last argument.
 	Bytes() []byte
-	// SetFilled records how many bytes have been written. Only those count as used memory.
+	// SetWritten records how many bytes have been written. Only those count as used memory.
 	SetWritten(n int)
 	// Discard frees the buffer, unless the keyspace has taken it over.
 	Discard()

@@ -242,7 +242,7 @@ func (s *Sender) processMarks() {
 	}
 }
 
-// markDiverged records that the replica stopped applying a slot at an offset.
+// diverged records that the replica stopped applying a slot at an offset.
 func (s *Sender) diverged(slot uint16, offset uint64) {
 	c := s.slots.at(slot)
 	if c == nil || !c.state.attached() || offset < c.since {

@@ -13,6 +13,7 @@ import (
 // TestOtherModule builds and runs testdata/embedder as a module of its own, from the module cache alone.
 func TestOtherModule(t *testing.T) {
 	testenv.CheckOnly(t, "builds a program")
+	testenv.SkipUnderRace(t, "the nodes run in another program, which is built without the race detector")
 	const module = "github.com/ringcache/ringcache"
 	root, err := filepath.Abs("..")
 	must(t, err)

@@ -108,7 +108,7 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop
-		return nil
+		return nil //nolint:nilerr // a signal during startup is not a failure
 	} else if err != nil {
 		return err
 	}

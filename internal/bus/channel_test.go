@@ -97,7 +97,7 @@ func (c *channelTest) wantDials(t *testing.T, want ...time.Duration) {
 	synctest.Wait()
 	c.state.Lock()
 	defer c.state.Unlock()
-	if !slices.EqualFunc(c.dials, want, func(got, want time.Duration) bool { return got == want*ms }) {
+	if !slices.EqualFunc(c.dials, want, func(got, want time.Duration) bool { return got/ms == want && got%ms == 0 }) {
 		t.Fatalf("dials at %v, want at %d ms", c.dials, want)
 	}
 }

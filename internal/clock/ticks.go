@@ -10,7 +10,7 @@ import (
 type Ticks int64
 
 // tickNanos is the length of a tick in nanoseconds, times 2^tickShift. useTSC is set if ticks come from the CPU.
-var tickNanos, useTSC = calibrate()
+var tickNanos, useTSC = calibrate() //nolint:unused // assembly reads useTSC
 
 const tickShift = 32
 

@@ -52,7 +52,7 @@ var blockPools [maxBlockShift + 1 - minBlockShift]sync.Pool
 // NewChunkBuffer returns a buffer for a value of size bytes.
 func NewChunkBuffer(size int) *ChunkBuffer { return &ChunkBuffer{size: size} }
 
-// Len returns the number of bytes received so far.
+// Received returns the number of bytes received so far.
 func (b *ChunkBuffer) Received() int { return b.received }
 
 // Add copies bytes from p until the value is complete, and returns the rest of p.

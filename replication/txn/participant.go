@@ -105,7 +105,7 @@ func (sm *StateMachine) RequestTurn(slot uint16) {
 	}
 }
 
-// EndExclusive reports that the commands admitted by Store.GiveTurn have run.
+// EndTurn reports that the commands admitted by Store.GiveTurn have run.
 func (sm *StateMachine) EndTurn(slot uint16) {
 	if s := sm.slots.Get(slot); s != nil && s.commandsTurn {
 		s.commandsTurn = false

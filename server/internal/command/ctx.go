@@ -173,16 +173,14 @@ type Conn interface {
 
 // ClientInfo is one line of CLIENT LIST.
 type ClientInfo struct {
-	ID               uint64
-	Addr, LAddr      string
-	FD               int
-	Name             string
-	AgeSec, IdleSec  int64
-	Flags            string // "N", "r" for READONLY, "b", "U" for a unix socket ...
-	DB               int
-	QBuf, QBufFree   int // bytes
-	OBL, OLL, OMem   int // bytes, count, bytes
-	TotMem           int
+	ID              uint64
+	Addr, LAddr     string
+	FD              int
+	Name            string
+	AgeSec, IdleSec int64
+	Flags           string // "N", "r" for READONLY, "b", "U" for a unix socket ...
+	DB              int
+	ClientBuffers
 	Events           string // "r", "rw"
 	Cmd              string // last command, "client|list"
 	User             string
@@ -196,6 +194,13 @@ type ClientInfo struct {
 	Redirect         int64  // the reply of CLIENT GETREDIR, plus 1
 	Type             string // "normal" or "pubsub"
 	Shard            bool   // the client addresses only this node, as at the shard port
+}
+
+// ClientBuffers is a client's memory use, named as in CLIENT LIST.
+type ClientBuffers struct {
+	QBuf, QBufFree int // input buffer: bytes used and free
+	OBL, OLL, OMem int // output: bytes in the fixed buffer, queued replies, and their bytes
+	TotMem         int
 }
 
 // Node is what data commands need of their node. Any goroutine may call its methods. The administrative commands

@@ -118,11 +118,11 @@ func (r *Row) validate() string {
 	case r.Has(Write) && r.Has(ReadOnly):
 		return "both write and readonly"
 	case r.Route == AllPrimaries && r.PartFn == nil:
-		return "an Everywhere row has no PartFn"
+		return "an AllPrimaries row has no PartFn"
 	case r.Route == AllPrimaries && r.keyed != keyNone:
-		return "an Everywhere row has keys"
+		return "an AllPrimaries row has keys"
 	case r.Route == AllPrimaries && r.Has(Write) != (r.ApplyFn != nil):
-		return "an Everywhere row that writes needs an ApplyFn"
+		return "an AllPrimaries row that writes needs an ApplyFn"
 	case r.Route != AllPrimaries && r.Fn == nil && len(r.Sub) == 0 && !r.Has(NoQueue):
 		return "no Fn"
 	case r.Route == ByKey && r.keyed == keyNone && r.Fn != nil:

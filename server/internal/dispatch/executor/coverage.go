@@ -48,7 +48,7 @@ func CutSkipped(b []byte) (reply []byte, skipped *ring.SlotSet, epoch uint64, ok
 	return reply, skipped, binary.LittleEndian.Uint64(tail), !skipped.Empty()
 }
 
-// coverage divides the slots of one node's part of an Everywhere command into those that it handles now and those
+// coverage divides the slots of one node's part of an AllPrimaries command into those that it handles now and those
 // that it leaves to another node or to a later attempt.
 type coverage struct {
 	cover   ring.SlotSet

@@ -114,7 +114,7 @@ func (l *Link) resolved(f *call, raw []byte) error {
 	return nil
 }
 
-// moved takes back a blocked request whose slot has left the peer. raw is the request to send to the new primary.
+// moved reroutes a blocked request whose slot has left the peer. raw is the request to send to the new primary.
 func (l *Link) moved(id uint32, raw []byte) {
 	f := &l.calls[id-1]
 	b := Wait{}

@@ -28,7 +28,7 @@ func (c *recordIndex) add(r *record, n int) {
 		c.recent.add(r.number)
 	}
 	if c.bySlot.positions != nil {
-		c.bySlot.add(r.slot, c.first+uint64(n)-1) //nolint:gosec // not negative
+		c.bySlot.add(r.slot, c.first+uint64(n)-1)
 	}
 	if c.positions == nil {
 		return
@@ -37,7 +37,7 @@ func (c *recordIndex) add(r *record, n int) {
 		c.positions = nil
 		return
 	}
-	c.positions[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1 //nolint:gosec // not negative
+	c.positions[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1
 }
 
 // forget must be called before the first record is removed.
@@ -80,12 +80,12 @@ func (o *origin) find(number uint64, slot uint16) *record {
 		c.positions = make(map[recordKey]uint64, o.n)
 		for i := range o.n {
 			r := o.at(i)
-			c.positions[recordKey{r.number, r.slot}] = c.first + uint64(i) //nolint:gosec // not negative
+			c.positions[recordKey{r.number, r.slot}] = c.first + uint64(i)
 		}
 	}
 	c.unused = 0
 	if pos, known := c.positions[recordKey{number, slot}]; known {
-		return o.at(int(pos - c.first)) //nolint:gosec // within the queue
+		return o.at(int(pos - c.first))
 	}
 	return nil
 }
@@ -157,11 +157,11 @@ func (o *origin) inSlot(slot uint16, fn func(*record)) {
 		b.positions = map[uint16][]uint64{}
 		for i := range o.n {
 			at := o.at(i).slot
-			b.positions[at] = append(b.positions[at], o.index.first+uint64(i)) //nolint:gosec // not negative
+			b.positions[at] = append(b.positions[at], o.index.first+uint64(i))
 		}
 	}
 	b.unused = 0
 	for _, pos := range b.positions[slot] {
-		fn(o.at(int(pos - o.index.first))) //nolint:gosec // within the queue
+		fn(o.at(int(pos - o.index.first)))
 	}
 }

@@ -49,7 +49,7 @@ func (d *dropped) end() uint64 { return max(d.below, d.endBefore(d.first+maxDrop
 func (d *dropped) endBefore(word uint64) uint64 {
 	for i := min(word-d.first, uint64(len(d.words))); i > 0; i-- {
 		if w := d.words[i-1]; w != 0 {
-			return (d.first+i-1)*64 + uint64(bits.Len64(w)) //nolint:gosec // at most 64
+			return (d.first+i-1)*64 + uint64(bits.Len64(w))
 		}
 	}
 	return 0

@@ -26,7 +26,7 @@ func (p *poller) close() { p.epoll.Close() }
 
 // add registers fd as connection i.
 func (p *poller) add(fd, i int) error {
-	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(i)} //nolint:gosec // at most MaxConns
+	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(i)}
 	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(int(p.epoll.Fd()), unix.EPOLL_CTL_ADD, fd, &ev))
 }
 

@@ -11,6 +11,6 @@ const tcpUserTimeout = 18
 // setUserTimeout makes the kernel close the connection if sent data stays unacknowledged for d.
 func setUserTimeout(c syscall.RawConn, d time.Duration) {
 	_ = c.Control(func(fd uintptr) {
-		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, int(d.Milliseconds())) //nolint:gosec // a descriptor fits
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, int(d.Milliseconds()))
 	})
 }

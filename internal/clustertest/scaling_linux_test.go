@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/sha1" //nolint:gosec // it names scripts
+	"crypto/sha1"
 	"fmt"
 	"regexp"
 	"slices"
@@ -207,7 +207,7 @@ func (s *scaling) variables(prefix string, repeated bool, n int) func(word strin
 		case 'K', 'D':
 			value = s.tag + prefix + after[:1]
 		case 'S':
-			value = fmt.Sprintf("%x", sha1.Sum([]byte("return #KEYS"))) //nolint:gosec // it names a script
+			value = fmt.Sprintf("%x", sha1.Sum([]byte("return #KEYS")))
 		}
 		return before + value + after[1:]
 	}
@@ -274,7 +274,7 @@ func (s *scaling) cpu(t *testing.T) (sum time.Duration) {
 	t.Helper()
 	for _, n := range s.cluster.Nodes {
 		var ts unix.Timespec
-		clock := int32(^n.PID()<<3 | 2) //nolint:gosec // what clock_getcpuclockid(3) returns
+		clock := int32(^n.PID()<<3 | 2) // what clock_getcpuclockid(3) returns
 		if err := unix.ClockGettime(clock, &ts); err != nil {
 			t.Fatal(err)
 		}

@@ -52,7 +52,7 @@ func TriggersRedisBug(args [][]byte) bool {
 	case "lset": // Redis truncates the index to 32 bits and changes the wrong element
 		if len(args) == 4 {
 			n, err := strconv.ParseInt(string(args[2]), 10, 64)
-			return err == nil && int64(int32(n)) != n //nolint:gosec // it is asked whether it fits
+			return err == nil && int64(int32(n)) != n
 		}
 	case "restore": // the expiry time overflows
 		if len(args) > 3 && !isCommand(args[len(args)-1:], "absttl") {

@@ -38,7 +38,7 @@ func (t *Table[V]) Put(slot uint16, value V) {
 		return
 	}
 	t.list = append(t.list, tableEntry[V]{value, slot})
-	t.index[slot] = uint16(len(t.list)) //nolint:gosec // at most Count
+	t.index[slot] = uint16(len(t.list))
 }
 
 // Delete removes the entry of a slot, if any.

@@ -19,7 +19,7 @@ const (
 // IsBusy reports whether requests for the slot get a BUSY error.
 func (h Holder) IsBusy() bool { return h >= BusyScript }
 
-func holderOf(m *Message) Holder { return Holder(min(m.Step, int(BusyFunction))) } //nolint:gosec // 0 to 3
+func holderOf(m *Message) Holder { return Holder(min(m.Step, int(BusyFunction))) }
 
 // Scripted is a [Work] that may run scripts.
 type Scripted interface {

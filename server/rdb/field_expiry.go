@@ -22,7 +22,7 @@ func versionOf(payload []byte) uint16 {
 
 // AppendMillis appends a timestamp in unix ms.
 func AppendMillis(dst []byte, at int64) []byte {
-	return binary.LittleEndian.AppendUint64(dst, uint64(at)) //nolint:gosec // keeps all 64 bits
+	return binary.LittleEndian.AppendUint64(dst, uint64(at))
 }
 
 // Millis reads a timestamp in unix ms, without checking its range.
@@ -31,5 +31,5 @@ func (r *Reader) Millis() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int64(binary.LittleEndian.Uint64(b)), nil //nolint:gosec // keeps all 64 bits
+	return int64(binary.LittleEndian.Uint64(b)), nil
 }

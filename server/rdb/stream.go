@@ -10,7 +10,7 @@ const (
 )
 
 // Raw reads n unencoded bytes. The result aliases the payload.
-func (r *Reader) Raw(n int) ([]byte, error) { return r.take(uint64(n)) } //nolint:gosec // the caller's constant
+func (r *Reader) Raw(n int) ([]byte, error) { return r.take(uint64(n)) }
 
 // Int64 reads an 8-byte little-endian integer, such as a stream timestamp.
 func (r *Reader) Int64() (int64, error) {
@@ -18,10 +18,10 @@ func (r *Reader) Int64() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return int64(binary.LittleEndian.Uint64(b)), nil //nolint:gosec // with its sign
+	return int64(binary.LittleEndian.Uint64(b)), nil
 }
 
 // AppendInt64 appends an 8-byte little-endian integer.
 func AppendInt64(dst []byte, n int64) []byte {
-	return binary.LittleEndian.AppendUint64(dst, uint64(n)) //nolint:gosec // with its sign
+	return binary.LittleEndian.AppendUint64(dst, uint64(n))
 }

@@ -112,5 +112,5 @@ func zipInt(b []byte) (v int64, width int, ok bool) {
 	}
 	var word [8]byte
 	copy(word[8-width:], b[1:1+width])
-	return int64(binary.LittleEndian.Uint64(word[:])) >> (64 - 8*width), width, true //nolint:gosec // the sign is the top bit
+	return int64(binary.LittleEndian.Uint64(word[:])) >> (64 - 8*width), width, true
 }

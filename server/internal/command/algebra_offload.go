@@ -251,11 +251,11 @@ func (t *memberTable) add(e store.Element, score float64, g aggregate) {
 		}
 	}
 	t.scoredList.add(e, score)
-	t.buckets[i] = uint32(len(t.members)) //nolint:gosec // no set has so many members
+	t.buckets[i] = uint32(len(t.members))
 }
 
 func (t *memberTable) bucket(text []byte) int {
-	return int(maphash.Bytes(t.seed, text) & uint64(len(t.buckets)-1)) //nolint:gosec // below the length
+	return int(maphash.Bytes(t.seed, text) & uint64(len(t.buckets)-1))
 }
 
 func (t *memberTable) grow() {
@@ -273,6 +273,6 @@ func (t *memberTable) grow() {
 		for t.buckets[i] != 0 {
 			i = (i + 1) & (len(t.buckets) - 1)
 		}
-		t.buckets[i] = uint32(n + 1) //nolint:gosec // no set has so many members
+		t.buckets[i] = uint32(n + 1)
 	}
 }

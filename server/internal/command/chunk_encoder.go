@@ -103,7 +103,7 @@ func (ce *ChunkEncoder) firstEffect(it store.Item, code rdb.Type) [][]byte {
 	if code == rdbHash {
 		n /= 2
 	}
-	b := rdb.AppendLength(rdb.AppendType(ce.payload[:0], code), uint64(n)) //nolint:gosec // not negative
+	b := rdb.AppendLength(rdb.AppendType(ce.payload[:0], code), uint64(n))
 	for i, e := range ce.elements {
 		if b = rdb.AppendString(b, e); code == rdbZset2 {
 			b = rdb.AppendFloat64(b, ce.scores[i])

@@ -80,7 +80,7 @@ func ping(c *Ctx) {
 // SelectedDB returns the database that a SELECT call selects, or false if the call will fail.
 func SelectedDB(args [][]byte) (db uint8, ok bool) {
 	n, ok := store.ParseInt(args[1])
-	return uint8(n), ok && n >= 0 && n < store.Databases //nolint:gosec // it is checked
+	return uint8(n), ok && n >= 0 && n < store.Databases
 }
 
 func selectDB(c *Ctx) {

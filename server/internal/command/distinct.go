@@ -20,7 +20,7 @@ func distinct(n int, text func(i int) []byte) bool {
 				return false
 			}
 		}
-		buckets[at] = hash&^index | uint64(i+1) //nolint:gosec // no payload has 2^32 elements
+		buckets[at] = hash&^index | uint64(i+1)
 	}
 	return true
 }

@@ -141,7 +141,7 @@ func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
 			writeDistance(c, e.dist/q.shape.Unit)
 		}
 		if q.withHash {
-			c.Out.Int(int64(geo.ScoreBits(e.score))) //nolint:gosec // as wide
+			c.Out.Int(int64(geo.ScoreBits(e.score)))
 		}
 		if q.withCoord {
 			writePoint(c, e.point)

@@ -48,7 +48,7 @@ func beginHash(dst []byte, h *store.Hash) []byte {
 	} else {
 		dst = rdb.AppendMillis(rdb.AppendType(dst, rdb.TypeHashMetadata), h.Soonest())
 	}
-	return rdb.AppendLength(dst, uint64(h.Stored())) //nolint:gosec // not negative
+	return rdb.AppendLength(dst, uint64(h.Stored()))
 }
 
 // fieldWriter returns a function that appends each field of a large hash.
@@ -63,7 +63,7 @@ func fieldWriter(dst *[]byte, h *store.Hash) func(field, val store.Element, at i
 		if at != 0 {
 			at -= soonest - 1
 		}
-		b := rdb.AppendLength(*dst, uint64(at)) //nolint:gosec // none expires sooner
+		b := rdb.AppendLength(*dst, uint64(at))
 		*dst = rdb.AppendString(rdb.AppendString(b, field.Str), val.Str)
 	}
 }
@@ -75,7 +75,7 @@ func packedEx(h *store.Hash) store.Packed {
 		fields = append(fields, store.HashField{Name: field.Str, Value: val.Str, At: at})
 	})
 	slices.SortStableFunc(fields, func(a, b store.HashField) int {
-		return cmp.Compare(uint64(a.At-1), uint64(b.At-1)) //nolint:gosec // 0 becomes the greatest
+		return cmp.Compare(uint64(a.At-1), uint64(b.At-1)) // 0 (no TTL) sorts last
 	})
 	p := store.NewPacked(nil)
 	for _, f := range fields {

@@ -194,7 +194,7 @@ func CopyOptions(args [][]byte, db uint8) (to uint8, replace bool) {
 		}
 		i++
 		n, _ := store.ParseInt(args[i])
-		db = uint8(n) //nolint:gosec // it has been checked
+		db = uint8(n)
 	}
 	return db, replace
 }

@@ -35,7 +35,7 @@ func encodeList(dst []byte, it store.Item) []byte {
 
 // beginList appends the header of a quicklist.
 func beginList(dst []byte, nodes int) []byte {
-	return rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(nodes)) //nolint:gosec // not negative
+	return rdb.AppendLength(rdb.AppendType(dst, rdbQuicklist2), uint64(nodes))
 }
 
 func appendListNode(dst []byte, p store.Packed) []byte {

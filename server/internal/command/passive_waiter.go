@@ -38,7 +38,7 @@ func AppendPassiveWait(dst, key []byte, t store.Type) []byte {
 // passiveWait registers a passive waiter. It replies only on errors.
 func passiveWait(c *Ctx) {
 	n, ok := store.ParseInt(c.Args[2])
-	t := store.Type(n) //nolint:gosec // it is compared next
+	t := store.Type(n)
 	if !ok || t != store.TypeList && t != store.TypeZset {
 		c.Out.Error(resp.ErrSyntax)
 		return

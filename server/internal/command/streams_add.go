@@ -216,7 +216,7 @@ func chooseID(c *Ctx, o *addArgs, last store.StreamID) (id store.StreamID, errTe
 	case last == store.MaxStreamID:
 		return id, errAddExhausted
 	case o.auto:
-		if id = (store.StreamID{Ms: uint64(c.Now)}); !last.Less(id) { //nolint:gosec // the time is not negative
+		if id = (store.StreamID{Ms: uint64(c.Now)}); !last.Less(id) {
 			id, _ = last.Next()
 		}
 	case o.autoSeq && id.Ms == last.Ms:

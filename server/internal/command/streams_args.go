@@ -73,7 +73,7 @@ func streamNumber(b []byte) (n uint64, ok bool) {
 		return 0, false
 	}
 	if v, ok := store.ParseInt(b); ok {
-		return uint64(v), v >= 0 //nolint:gosec // not negative, where it counts
+		return uint64(v), v >= 0
 	}
 	b = bytes.TrimLeft(b, " \t\n\v\f\r")
 	negative := len(b) > 0 && b[0] == '-'

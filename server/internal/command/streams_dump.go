@@ -37,7 +37,7 @@ func exactStream(dst []byte, it store.Item) []byte {
 func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, groups []*store.StreamGroup) []byte {
 	length := 0
 	dst = rdb.AppendType(dst, code)
-	dst = rdb.AppendLength(dst, uint64(to-from)) //nolint:gosec // not negative
+	dst = rdb.AppendLength(dst, uint64(to-from))
 	for i := from; i < to; i++ {
 		length += s.NodeLive(i)
 		id, node := s.Node(i)
@@ -45,7 +45,7 @@ func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, group
 		dst = appendRawID(dst, id)
 		dst = rdb.AppendString(dst, node)
 	}
-	dst = rdb.AppendLength(dst, uint64(length)) //nolint:gosec // not negative
+	dst = rdb.AppendLength(dst, uint64(length))
 	dst = appendIDLengths(dst, s.LastID())
 	dst = appendIDLengths(dst, s.FirstID())
 	dst = appendIDLengths(dst, s.MaxDeletedID())
@@ -60,12 +60,12 @@ func encodeNodes(dst []byte, code rdb.Type, s *store.Stream, from, to int, group
 func encodeGroup(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 	dst = rdb.AppendString(dst, []byte(g.Name))
 	dst = appendIDLengths(dst, g.Last)
-	dst = rdb.AppendLength(dst, uint64(g.Read))      //nolint:gosec // -1 is the greatest
-	dst = rdb.AppendLength(dst, uint64(g.Pending())) //nolint:gosec // not negative
+	dst = rdb.AppendLength(dst, uint64(g.Read))
+	dst = rdb.AppendLength(dst, uint64(g.Pending()))
 	for p, found := g.NextPending(store.StreamID{}, nil); found; p, found = pendingAfter(g, p.ID, nil) {
 		dst = appendRawID(dst, p.ID)
 		dst = rdb.AppendInt64(dst, p.Time)
-		dst = rdb.AppendLength(dst, uint64(p.Count)) //nolint:gosec // as it is
+		dst = rdb.AppendLength(dst, uint64(p.Count))
 	}
 	dst = rdb.AppendLength(dst, uint64(len(g.Consumers())))
 	for _, c := range g.Consumers() {
@@ -74,7 +74,7 @@ func encodeGroup(dst []byte, code rdb.Type, g *store.StreamGroup) []byte {
 		if code == rdb.TypeStreamListpacks3 {
 			dst = rdb.AppendInt64(dst, c.Active)
 		}
-		dst = rdb.AppendLength(dst, uint64(c.Pending())) //nolint:gosec // not negative
+		dst = rdb.AppendLength(dst, uint64(c.Pending()))
 		for p, found := g.NextPending(store.StreamID{}, c); found; p, found = pendingAfter(g, p.ID, c) {
 			dst = appendRawID(dst, p.ID)
 		}
@@ -184,10 +184,10 @@ func (r *streamReader) group(code rdb.Type) (g store.StreamGroupData) {
 	g.Name = r.str()
 	g.Last = r.lengths()
 	if code != rdb.TypeStreamListpacks {
-		g.Read = int64(r.length()) //nolint:gosec // the greatest is -1
+		g.Read = int64(r.length())
 	}
 	for n := r.count(minPendingBytes); n > 0 && r.err == nil; n-- {
-		g.Pending = append(g.Pending, store.PendingData{ID: r.rawID(), Time: r.time(), Count: int64(r.length())}) //nolint:gosec // as it is
+		g.Pending = append(g.Pending, store.PendingData{ID: r.rawID(), Time: r.time(), Count: int64(r.length())})
 	}
 	for n := r.count(minConsumerBytes); n > 0 && r.err == nil; n-- {
 		c := store.StreamConsumerData{Name: r.str(), Seen: r.time()}

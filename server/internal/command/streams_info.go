@@ -118,7 +118,7 @@ func streamInfoStream(c *Ctx) {
 	writeID(c, s.LastID())
 	c.Out.BulkString("max-deleted-entry-id")
 	writeID(c, s.MaxDeletedID())
-	writeName(c, "entries-added").Int(int64(s.Added())) //nolint:gosec // as Redis shows it
+	writeName(c, "entries-added").Int(int64(s.Added()))
 	c.Out.BulkString("recorded-first-entry-id")
 	writeID(c, s.FirstID())
 	if full {

@@ -25,7 +25,7 @@ func Redirect(t *tracking.Client) int64 {
 	if t == nil {
 		return -1
 	}
-	return int64(t.Redirect) //nolint:gosec // it was parsed as such
+	return int64(t.Redirect)
 }
 
 // trackName is the internal command that subscribes a node to a key's invalidation before its client reads the key.

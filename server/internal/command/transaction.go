@@ -119,7 +119,7 @@ func (p *planReader) next() bool {
 		return false
 	}
 	p.info, p.plan = p.plan[0], p.plan[1+size:]
-	p.at, p.end = p.end, p.end+int(n) //nolint:gosec // at most the number of arguments
+	p.at, p.end = p.end, p.end+int(n)
 	p.args = p.all[p.at:p.end:p.end]
 	return true
 }

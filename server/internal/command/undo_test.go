@@ -182,7 +182,7 @@ func queued(args [][]byte, db int) [][]byte {
 		w.Bulk(arg)
 	}
 	var q Queue
-	q.Add(row, w.B, len(args), uint8(db), 2) //nolint:gosec // 0..15
+	q.Add(row, w.B, len(args), uint8(db), 2)
 	var rd resp.Reader
 	rd.Feed(bytes.Clone(q.Request()))
 	cmd, _, _ := rd.Next()

@@ -72,7 +72,7 @@ func (p *bufferPool) getHinted(u sizeHint) []byte { return p.get(1 << (poolMinSh
 
 // note records an output of n bytes. The hint rises immediately, and decays one class at a time.
 func (h *sizeHint) note(n int) {
-	now := sizeHint(min(classAbove(n), maxHintClass)) //nolint:gosec // at most maxHintClass
+	now := sizeHint(min(classAbove(n), maxHintClass))
 	if now < *h {
 		now = *h - 1
 	}

@@ -72,7 +72,7 @@ func ScoreBits(score float64) uint64 {
 	case score >= half:
 		return uint64(score-half) | half
 	case score > -half: // a score is never NaN
-		return uint64(int64(score)) //nolint:gosec // negative ones wrap
+		return uint64(int64(score)) // negative ones wrap
 	}
 	return half
 }
@@ -112,10 +112,10 @@ func (c Cell) neighbor(east, north int) Cell {
 	mask := uint32(1)<<c.step - 1
 	x, y := gatherBits(c.bits>>1), gatherBits(c.bits)
 	if east != 0 {
-		x = (x + uint32(east)) & mask //nolint:gosec // a negative number wraps, as does the map
+		x = (x + uint32(east)) & mask // a negative number wraps
 	}
 	if north != 0 {
-		y = (y + uint32(north)) & mask //nolint:gosec // wraps likewise
+		y = (y + uint32(north)) & mask
 	}
 	return Cell{spreadBits(x)<<1 | spreadBits(y), c.step}
 }

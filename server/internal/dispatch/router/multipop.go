@@ -50,12 +50,12 @@ func newMultiPop(s *multiWait, wait *command.Wait) *multiPop {
 func (m *multiPop) tags() int { return len(m.keys) + 1 }
 
 // popTag returns the tag of the pop. The passive waiters are tagged with their key's index.
-func (m *multiPop) popTag() uint32 { return uint32(len(m.keys)) } //nolint:gosec // fewer than arguments
+func (m *multiPop) popTag() uint32 { return uint32(len(m.keys)) }
 
 func (m *multiPop) begin() {
 	m.sending = true
 	for i := range m.keys {
-		m.wait.send(command.AppendPassiveWait(nil, m.wait.args[m.keys[i].at], m.typ), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
+		m.wait.send(command.AppendPassiveWait(nil, m.wait.args[m.keys[i].at], m.typ), uint32(i), command.RequestID{})
 	}
 	m.sending = false
 	m.next()
@@ -118,7 +118,7 @@ func (m *multiPop) popped(reply []byte) {
 		if k.state == keyReady {
 			k.state = keyEmpty
 		}
-		if p, ok := s.router.req.Waits.Get(request.ID{Sink: s, Tag: uint32(i)}).(request.PassiveWaiter); ok && !m.timedOut { //nolint:gosec // fewer than arguments
+		if p, ok := s.router.req.Waits.Get(request.ID{Sink: s, Tag: uint32(i)}).(request.PassiveWaiter); ok && !m.timedOut {
 			p.Recheck()
 		}
 		m.next()

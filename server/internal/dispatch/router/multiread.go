@@ -33,7 +33,7 @@ func (m *multiRead) tags() int { return len(m.keys) }
 func (m *multiRead) begin() {
 	m.busy = true
 	for i, at := range m.keys {
-		m.wait.send(command.AppendOneStream(nil, m.wait.args, at), uint32(i), command.RequestID{}) //nolint:gosec // fewer than arguments
+		m.wait.send(command.AppendOneStream(nil, m.wait.args, at), uint32(i), command.RequestID{})
 	}
 	m.busy = false
 	m.next()
@@ -76,7 +76,7 @@ func (m *multiRead) cancel() {
 	m.busy, m.withdrawn = true, true
 	for i, reply := range m.replies {
 		if reply == nil {
-			m.wait.router.Cancel(request.ID{Sink: m.wait, Tag: uint32(i)}, why) //nolint:gosec // fewer than arguments
+			m.wait.router.Cancel(request.ID{Sink: m.wait, Tag: uint32(i)}, why)
 		}
 	}
 	m.busy = false

@@ -112,7 +112,7 @@ func (w *multiWait) send(raw []byte, tag uint32, id command.RequestID) {
 }
 
 // priorTag returns the tag of the no-op write that fetches the reply of priorID.
-func (w *multiWait) priorTag() uint32 { return uint32(w.strategy.tags()) } //nolint:gosec // about as many as arguments
+func (w *multiWait) priorTag() uint32 { return uint32(w.strategy.tags()) }
 
 func (w *multiWait) Complete(tag uint32, reply []byte) {
 	switch {
@@ -155,7 +155,7 @@ func (w *multiWait) Drop() {
 	w.router.req.Waits.Remove(w)
 	w.router.proxy.Finish(w.ID.Sink, w.ID.Tag, w.priorID, nil) // the earlier attempt's reply no longer matters
 	for tag := range w.strategy.tags() {
-		w.router.Cancel(request.ID{Sink: w, Tag: uint32(tag)}, request.TimedOut) //nolint:gosec // about as many as arguments
+		w.router.Cancel(request.ID{Sink: w, Tag: uint32(tag)}, request.TimedOut)
 	}
 }
 

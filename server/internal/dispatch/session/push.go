@@ -121,7 +121,7 @@ func (q *pushQueue) write(p, long []byte) {
 
 // flushReady writes the queued pushes whose preceding replies have been sent.
 func (q *pushQueue) flushReady() {
-	for len(q.list) > 0 && int32(q.list[0].behind-q.s.out.head) <= 0 { //nolint:gosec // positions may have begun anew
+	for len(q.list) > 0 && int32(q.list[0].behind-q.s.out.head) <= 0 { // the counters wrap around
 		p := q.list[0]
 		q.write(p.buf, p.long)
 		q.s.c.Dirty()

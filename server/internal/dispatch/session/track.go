@@ -167,7 +167,7 @@ func (q *pushQueue) PendingStart() uint32 { return q.s.out.head }
 
 // RepliedUpTo reports whether all replies before end have been sent. The comparison is safe against wraparound.
 func (q *pushQueue) RepliedUpTo(end uint32) bool {
-	return end-1-q.s.out.head >= uint32(q.s.out.len()) //nolint:gosec // a count
+	return end-1-q.s.out.head >= uint32(q.s.out.len())
 }
 
 // tryTracked wraps Session.try for a client with tracking on.

@@ -34,7 +34,7 @@ func (q *replyRing) answeredWrites() (w proxy.AnsweredWrites) {
 			w.AddMany(p.slots, at)
 		case p.writes == writesSlot && (p.done || p.barrier != nil):
 			// a barrier means that local replies were appended after it was answered
-			w.Add(uint16(p.slots), at) //nolint:gosec // it is one
+			w.Add(uint16(p.slots), at)
 		}
 	}
 	return w

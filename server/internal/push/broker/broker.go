@@ -218,7 +218,7 @@ func (b *Broker) addSubscribers(kind Kind, name string, delta int) {
 	p := b.subs.stripeOf(kind, raw)
 	p.Lock()
 	defer p.Unlock()
-	clients := uint32(int(p.topics[name].clients(b.self)) + delta) //nolint:gosec // a count of clients
+	clients := uint32(int(p.topics[name].clients(b.self)) + delta)
 	if b.self.subs.Load() == 0 {
 		defer b.Refresh() // the monitor starts sending heartbeats
 	}

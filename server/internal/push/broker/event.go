@@ -75,8 +75,8 @@ func (ev *Event) appendTo(b []byte) []byte {
 		stamped = 1
 	}
 	b = append(b, byte(ev.Kind), stamped)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(ev.Name))) //nolint:gosec // at most MaxEventBytes
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(ev.Body))) //nolint:gosec // the same
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(ev.Name)))
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(ev.Body)))
 	if stamped == 1 {
 		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, ev.Stamp.Origin), ev.Stamp.Number)
 	}

@@ -326,7 +326,7 @@ func (l *Loop) deliver() bool {
 		}
 		size, _ := l.event.parse(p)
 		if l.budget -= eventCost; l.dispatch(&l.event) {
-			p, l.at = p[size:], l.at+uint64(size) //nolint:gosec // a length
+			p, l.at = p[size:], l.at+uint64(size)
 		} else if !l.flush() {
 			return false
 		}

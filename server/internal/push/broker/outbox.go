@@ -34,8 +34,8 @@ func (o *outbox) attach(nc net.Conn, at uint64) *writer {
 		}
 	}
 	w.write = func(fd uintptr) bool {
-		if n, err := syscall.Write(int(fd), o.next(w)); err == nil { //nolint:gosec // a descriptor
-			w.at += uint64(n) //nolint:gosec // a length
+		if n, err := syscall.Write(int(fd), o.next(w)); err == nil {
+			w.at += uint64(n)
 		}
 		return true
 	}
@@ -88,7 +88,7 @@ func (o *outbox) writeLoop(w *writer, keep bool) {
 			o.Unlock()
 			return
 		}
-		if w.at += uint64(written); !keep { //nolint:gosec // a length
+		if w.at += uint64(written); !keep {
 			o.drop(w.at)
 		}
 		p := o.next(w)

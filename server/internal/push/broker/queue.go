@@ -23,7 +23,7 @@ type chunk struct {
 // Chunk sizes in bytes, unless one frame is longer. A queue starts small, and uses maxChunk only under a backlog.
 const minChunk, defaultChunk, maxChunk = 1 << 10, 16 << 10, 64 << 10
 
-func (q *queue) len() int { return int(q.end - q.start) } //nolint:gosec // it is in memory
+func (q *queue) len() int { return int(q.end - q.start) }
 
 // grow advances the end by n bytes, and returns the chunk to which the caller must append them.
 func (q *queue) grow(n int) *chunk {
@@ -33,7 +33,7 @@ func (q *queue) grow(n int) *chunk {
 		q.chunks = append(q.chunks, chunk{q.end, longcopy.Alloc(max(n, size))})
 		last++
 	}
-	q.end += uint64(n) //nolint:gosec // a length
+	q.end += uint64(n)
 	return &q.chunks[last]
 }
 

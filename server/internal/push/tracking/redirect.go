@@ -56,7 +56,7 @@ func (cs *Clients) redirect(c *Client, keys []byte) {
 		w := resp.Writer{B: cs.out[:0], Proto: 3}
 		w.Push(2)
 		w.BulkString("tracking-redir-broken")
-		w.Int(int64(c.Redirect)) //nolint:gosec // ids are below 2^53
+		w.Int(int64(c.Redirect))
 		c.conn.Push(w.B)
 	}
 }

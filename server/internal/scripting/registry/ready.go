@@ -103,7 +103,7 @@ func (ls *lookups) expire(now time.Duration) {
 // source size in memory, and a transaction may request hundreds at once. No script waits for a much larger one.
 func (ls *lookups) throttle(ctx context.Context, size int, compile func()) {
 	if size >= hugeSource {
-		turn := &ls.huge[min(bits.Len(uint(size/hugeSource)), hugeClasses)-1] //nolint:gosec // a length
+		turn := &ls.huge[min(bits.Len(uint(size/hugeSource)), hugeClasses)-1]
 		turn.Lock()
 		defer turn.Unlock()
 	}

@@ -98,7 +98,7 @@ func (g *gaps) finish(slot uint16) error {
 		break
 	}
 	delete(g.mu.bySlot, slot)
-	if g.n.Add(int32(-n)); n == 0 { //nolint:gosec // maxGaps at most
+	if g.n.Add(int32(-n)); n == 0 {
 		return nil
 	}
 	return fmt.Errorf("replicator: %d keys differ from the primary's, for example: %s", n, why)

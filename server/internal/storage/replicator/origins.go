@@ -65,7 +65,7 @@ func (o *origins) join(b *PeerConn, origin uint64, conn uint16) (replaced *PeerC
 	o.Lock()
 	defer o.Unlock()
 	if old, known := o.newest[origin]; known {
-		if int16(conn-old.conn) < 0 && b.Since < old.since+maxOvertaking { //nolint:gosec // a distance on the circle of 2^16
+		if int16(conn-old.conn) < 0 && b.Since < old.since+maxOvertaking { // the counters wrap around
 			return nil, false
 		}
 		if old.b != nil && old.b != b {

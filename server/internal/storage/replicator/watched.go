@@ -52,7 +52,7 @@ const (
 	stayMarks = 256
 )
 
-func keyOf(r store.Ref) watchedKey { return watchedKey{r.Hash, r.Slot, uint8(r.DB)} } //nolint:gosec // there are 16
+func keyOf(r store.Ref) watchedKey { return watchedKey{r.Hash, r.Slot, uint8(r.DB)} }
 
 // Mark implements command.Watcher.
 func (rep *Replicator) Mark(r store.Ref) command.Mark {

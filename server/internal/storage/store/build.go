@@ -38,7 +38,7 @@ func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 		b.object, d = to, &to.Dict
 	}
 	b.dict, b.markAccounted = d, d.markAccounted
-	if keys := uint32(members); keys > capacity(maxSegment) { //nolint:gosec // bounded by the pool size
+	if keys := uint32(members); keys > capacity(maxSegment) {
 		b.index = planSegments(keys)
 	} else {
 		d.reserve(members)

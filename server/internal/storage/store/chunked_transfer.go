@@ -20,7 +20,7 @@ func (s *Stream) Extend(d *StreamData) bool {
 		return false
 	}
 	d.copyNodes(s)
-	s.length += int(d.Length) //nolint:gosec // verified by Check
+	s.length += int(d.Length)
 	s.last, s.maxDeleted, s.added = d.Last, d.MaxDeleted, d.Added
 	return true
 }

@@ -78,7 +78,7 @@ func (ks *Keyspace) expireFields(slot uint16, db int, hash uint64, it Item, t *h
 
 // expireHash deletes a hash whose fields have all expired.
 func (ks *Keyspace) expireHash(slot uint16, db int, hash uint64, it Item, t *hashTable) {
-	t.sh.mu.dueHashes.removed += uint64(t.Len()) //nolint:gosec // not negative
+	t.sh.mu.dueHashes.removed += uint64(t.Len())
 	ks.event(EventHash, "hexpired", slot, db, it)
 	ks.event(EventGeneric, "del", slot, db, it)
 	ks.deleteWithEffect(slot, db, hash, it)
@@ -102,12 +102,12 @@ func (ks *Keyspace) emitFieldsExpired(slot uint16, db int, it Item, fields ...It
 
 // CountExpiredFields counts n fields that a command removed by setting a past expiry. The caller must hold the latch.
 func (ks *Keyspace) CountExpiredFields(slot uint16, n int) {
-	ks.shardOf(slot).mu.dueHashes.removed += uint64(n) //nolint:gosec // not negative
+	ks.shardOf(slot).mu.dueHashes.removed += uint64(n)
 }
 
 // attach records the hash's key and Object handle, and schedules its field expiry. The caller must hold the latch.
 func (t *hashTable) attach(r Ref, object uint32) {
-	t.slot, t.db, t.hash, t.object = r.Slot, uint8(r.DB), r.Hash, object //nolint:gosec // 0..15
+	t.slot, t.db, t.hash, t.object = r.Slot, uint8(r.DB), r.Hash, object
 	t.heapPos = 0
 	t.schedule()
 }
@@ -148,7 +148,7 @@ func (x *dueHashes) remove(sh *shard, pos int) {
 func (x *dueHashes) sift(sh *shard, pos int, f dueHash) {
 	put := func(pos int, f dueHash) {
 		x.heap[pos] = f
-		sh.mu.objects.get(f.object).(*hashTable).heapPos = int32(pos + 1) //nolint:gosec,forcetypeassert // bounded; only hashes
+		sh.mu.objects.get(f.object).(*hashTable).heapPos = int32(pos + 1)
 	}
 	for pos > 0 && x.heap[(pos-1)/2].at > f.at {
 		put(pos, x.heap[(pos-1)/2])
@@ -259,7 +259,7 @@ func (ks *Keyspace) findHashKey(t *hashTable) (it Item, db int) {
 			}
 		})
 		if it.r != 0 {
-			t.db = uint8(db) //nolint:gosec // 0..15
+			t.db = uint8(db)
 			return it, db
 		}
 	}

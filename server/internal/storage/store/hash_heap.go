@@ -19,7 +19,7 @@ type fieldHeapItem struct {
 
 const fieldHeapItemSize = int(unsafe.Sizeof(fieldHeapItem{}))
 
-func (f fieldHeapItem) when() int64 { return int64(uint64(f.high)<<32 | uint64(f.low)) } //nolint:gosec // rejoins an int64
+func (f fieldHeapItem) when() int64 { return int64(uint64(f.high)<<32 | uint64(f.low)) }
 
 func (d *fieldHeap) all(m *allocator) []fieldHeapItem {
 	if d.n == 0 {
@@ -78,7 +78,7 @@ func (d *fieldHeap) put(m *allocator, pos int, r ref, at int64) {
 		pos = d.n
 		d.resize(m, d.n+1)
 	}
-	d.sift(m, pos, fieldHeapItem{uint32(at), uint32(at >> 32), r}, -1) //nolint:gosec // the halves
+	d.sift(m, pos, fieldHeapItem{uint32(at), uint32(at >> 32), r}, -1)
 }
 
 func (d *fieldHeap) remove(m *allocator, pos int) {
@@ -121,7 +121,7 @@ func (d *fieldHeap) sift(m *allocator, pos int, f fieldHeapItem, was int) {
 func setHeapItem(m *allocator, all []fieldHeapItem, pos int, f fieldHeapItem, was int) {
 	all[pos] = f
 	if was < 0 || pos/heapPosGranularity != was/heapPosGranularity {
-		entry{m.at(f.entry)}.setAccess(uint32(pos / heapPosGranularity)) //nolint:gosec // see fieldHeap
+		entry{m.at(f.entry)}.setAccess(uint32(pos / heapPosGranularity))
 	}
 }
 

@@ -39,7 +39,7 @@ func (s Intset) Len() int {
 
 func (s Intset) width() int { return int(s[0]) }
 
-func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) } //nolint:gosec // intsetMaxLen
+func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) }
 
 // At returns the member at index i, in ascending order.
 func (s Intset) At(i int) int64 { return s.atWidth(s.width(), i) }
@@ -49,22 +49,22 @@ func (s Intset) atWidth(width, i int) int64 {
 	b := s[intsetHeader+i*width:]
 	switch width {
 	case intsetNarrow:
-		return int64(int16(binary.LittleEndian.Uint16(b))) //nolint:gosec // the top bit is the sign, as wanted
+		return int64(int16(binary.LittleEndian.Uint16(b)))
 	case intsetWidest:
-		return int64(binary.LittleEndian.Uint64(b)) //nolint:gosec // the top bit is the sign
+		return int64(binary.LittleEndian.Uint64(b))
 	}
-	return int64(int32(binary.LittleEndian.Uint32(b))) //nolint:gosec // the top bit is the sign
+	return int64(int32(binary.LittleEndian.Uint32(b)))
 }
 
 func (s Intset) put(width, i int, v int64) {
 	b := s[intsetHeader+i*width:]
 	switch width {
 	case intsetNarrow:
-		binary.LittleEndian.PutUint16(b, uint16(v)) //nolint:gosec // the width is that of v at least
+		binary.LittleEndian.PutUint16(b, uint16(v))
 	case intsetWidest:
-		binary.LittleEndian.PutUint64(b, uint64(v)) //nolint:gosec // the sign is the top bit
+		binary.LittleEndian.PutUint64(b, uint64(v))
 	default:
-		binary.LittleEndian.PutUint32(b, uint32(v)) //nolint:gosec // the value fits
+		binary.LittleEndian.PutUint32(b, uint32(v))
 	}
 }
 

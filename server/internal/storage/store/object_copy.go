@@ -75,6 +75,6 @@ func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 // reserve presizes an empty dictionary for a bulk insert.
 func (d *Dict) reserve(members int) {
 	if members > 0 {
-		d.bytes += d.t.reserve(&d.sh.mu.pool, uint32(members)) //nolint:gosec // bounded by the pool size
+		d.bytes += d.t.reserve(&d.sh.mu.pool, uint32(members))
 	}
 }

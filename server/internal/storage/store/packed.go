@@ -249,14 +249,14 @@ func (p Packed) Delete(pos Pos, n int) Packed {
 
 // recount rewrites the header for the current size and n elements.
 func (p Packed) recount(n int) {
-	binary.LittleEndian.PutUint32(p, uint32(len(p)))                      //nolint:gosec // PackedMax
-	binary.LittleEndian.PutUint16(p[4:], uint16(min(n, packedUncounted))) //nolint:gosec // packedUncounted
+	binary.LittleEndian.PutUint32(p, uint32(len(p)))
+	binary.LittleEndian.PutUint16(p[4:], uint16(min(n, packedUncounted)))
 }
 
 // setHeader rewrites the header for the current size, and adjusts the count by added. An unknown count is recomputed
 // once p is too short to hold packedUncounted elements, so that Len is fast again.
 func (p Packed) setHeader(added int) {
-	binary.LittleEndian.PutUint32(p, uint32(len(p))) //nolint:gosec // PackedMax
+	binary.LittleEndian.PutUint32(p, uint32(len(p)))
 	n := p.count()
 	switch {
 	case n != packedUncounted:
@@ -264,5 +264,5 @@ func (p Packed) setHeader(added int) {
 	case added < 0 && len(p) < packedHeader+1+packedUncounted*packedMinimum:
 		n = p.countByWalking()
 	}
-	binary.LittleEndian.PutUint16(p[4:], uint16(n)) //nolint:gosec // packedUncounted
+	binary.LittleEndian.PutUint16(p[4:], uint16(n))
 }

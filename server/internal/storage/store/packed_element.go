@@ -105,7 +105,7 @@ func packedInt(b []byte, head int) (int64, bool) {
 // signed sign-extends the low bits of n.
 func signed(n uint64, bits int) int64 {
 	unused := 64 - bits
-	return int64(n<<unused) >> unused //nolint:gosec // the top bit is the sign, as wanted
+	return int64(n<<unused) >> unused
 }
 
 // packedElement is an element with its chosen encoding, ready to be written.
@@ -166,7 +166,7 @@ func (e packedElement) put(b []byte) {
 		b[0], b[1] = packedStr12|byte(n>>8), byte(n)
 	case packedStr32:
 		b[0] = packedStr32
-		binary.LittleEndian.PutUint32(b[1:], uint32(n)) //nolint:gosec // PackedMax
+		binary.LittleEndian.PutUint32(b[1:], uint32(n))
 	default:
 		b[0] = e.kind
 		for i := 1; i < e.head; i++ {

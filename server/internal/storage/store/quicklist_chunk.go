@@ -43,7 +43,7 @@ func (l listLimit) half() listLimit {
 
 // putPackedHeader writes the header of b, a complete Packed of n elements.
 func putPackedHeader(b []byte, n int) {
-	binary.LittleEndian.PutUint32(b, uint32(len(b))) //nolint:gosec // PackedMax
+	binary.LittleEndian.PutUint32(b, uint32(len(b)))
 	binary.LittleEndian.PutUint16(b[4:], uint16(min(n, packedUncounted)))
 }
 

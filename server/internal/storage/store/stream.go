@@ -174,7 +174,7 @@ func (s *Stream) setNodeInt(n *streamNode, pos Pos, v int64) (moved int) {
 		if moved < 0 {
 			p = Packed(n.data.resize(&s.allocator, was+moved, 0))
 		}
-		binary.LittleEndian.PutUint32(p, uint32(len(p))) //nolint:gosec // PackedMax
+		binary.LittleEndian.PutUint32(p, uint32(len(p)))
 	}
 	e.put(p[pos:])
 	return moved
@@ -304,10 +304,10 @@ func (s *Stream) Release(budget int) (done bool) {
 
 // Evacuate implements [Object]. The cursor counts the nodes, and then the groups' chunks.
 func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
-	at := int(from) //nolint:gosec // a number of blocks
+	at := int(from)
 	for ; at < len(s.nodes); at++ {
 		if looked >= budget {
-			return looked, uint64(at) //nolint:gosec // not negative
+			return looked, uint64(at)
 		}
 		s.nodes[at].data.evacuate(&s.allocator)
 		looked++
@@ -317,7 +317,7 @@ func (s *Stream) Evacuate(from uint64, budget int) (looked int, next uint64) {
 		for _, c := range g.chunkLists() {
 			for i := max(0, at-end); i < c.chunks(); i++ {
 				if looked >= budget {
-					return looked, uint64(end + i) //nolint:gosec // not negative
+					return looked, uint64(end + i)
 				}
 				c.evacuate(&s.allocator, i)
 				looked++

@@ -164,9 +164,9 @@ func (g *StreamGroup) AddConsumer(name []byte, seen int64) *StreamConsumer {
 	if len(g.sorted) < len(g.all) {
 		n := slices.Index(g.all, nil)
 		g.all[n] = c
-		c.number = uint32(n) //nolint:gosec // few
+		c.number = uint32(n)
 	} else {
-		c.number = uint32(len(g.all)) //nolint:gosec // few
+		c.number = uint32(len(g.all))
 		g.all = append(g.all, c)
 	}
 	i, _ := g.consumerAt(name)

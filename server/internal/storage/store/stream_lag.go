@@ -12,7 +12,7 @@ func (s *Stream) deletedFrom(id StreamID) bool {
 
 // readUpTo returns the number of entries ever added up to and including id, or ReadUnknown.
 func (s *Stream) readUpTo(id StreamID) int64 {
-	added := int64(min(s.added, math.MaxInt64)) //nolint:gosec // bounded
+	added := int64(min(s.added, math.MaxInt64))
 	switch {
 	case added == 0:
 		return 0
@@ -61,10 +61,10 @@ func (g *StreamGroup) Lag() (int64, bool) {
 	case g.Last.Less(s.first) && s.maxDeleted.Less(s.first):
 		return int64(s.length), true
 	case g.Read != ReadUnknown && !s.deletedFrom(g.Last):
-		return int64(s.added) - g.Read, true //nolint:gosec // as Redis has it
+		return int64(s.added) - g.Read, true
 	}
 	if read := s.readUpTo(g.Last); read != ReadUnknown {
-		return int64(s.added) - read, true //nolint:gosec // as Redis has it
+		return int64(s.added) - read, true
 	}
 	if last, _ := s.LastEntry(); !g.Last.Less(last) {
 		return 0, true

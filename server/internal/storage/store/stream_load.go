@@ -161,7 +161,7 @@ func (r *nodeReader) skip(n int) {
 // entry reads one entry. fields is the number of fields in the master entry.
 func (r *nodeReader) entry(master StreamID, fields int) (id StreamID, deleted bool) {
 	flags := r.int()
-	id = StreamID{master.Ms + uint64(r.int()), master.Seq + uint64(r.int())} //nolint:gosec // differences wrap, as in Redis
+	id = StreamID{master.Ms + uint64(r.int()), master.Seq + uint64(r.int())} // differences wrap, as in Redis
 	elements := int64(3 + fields)
 	if flags&entrySame != 0 {
 		r.skip(fields)
@@ -272,7 +272,7 @@ func (ks *Keyspace) LoadStream(slot uint16, d *StreamData) *Stream {
 	} else {
 		d.copyNodes(s)
 	}
-	s.length, s.last, s.first, s.maxDeleted, s.added = int(d.Length), d.Last, d.first, d.MaxDeleted, d.Added //nolint:gosec // verified by Check
+	s.length, s.last, s.first, s.maxDeleted, s.added = int(d.Length), d.Last, d.first, d.MaxDeleted, d.Added
 	for i := range d.Groups {
 		g := &d.Groups[i]
 		if d.Uncounted {

@@ -61,9 +61,9 @@ type streamEntry struct {
 func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
 	e.flags = p.intAt(pos)
 	pos = p.after(pos)
-	e.id.Ms = master.Ms + uint64(p.intAt(pos)) //nolint:gosec // differences wrap, as in Redis
+	e.id.Ms = master.Ms + uint64(p.intAt(pos)) // differences wrap, as in Redis
 	pos = p.after(pos)
-	e.id.Seq = master.Seq + uint64(p.intAt(pos)) //nolint:gosec // differences wrap, as in Redis
+	e.id.Seq = master.Seq + uint64(p.intAt(pos)) // differences wrap, as in Redis
 	pos = p.after(pos)
 	if e.flags&entrySame != 0 {
 		e.fields, e.elements = h.fields, h.fields
@@ -114,8 +114,8 @@ func appendEntry(dst []byte, delta StreamID, pairs [][]byte, same bool) ([]byte,
 		flags, elements = entrySame, 3+fields
 	}
 	dst = packInt(flags).append(dst)
-	dst = packInt(int64(delta.Ms)).append(dst)  //nolint:gosec // differences wrap, as in Redis
-	dst = packInt(int64(delta.Seq)).append(dst) //nolint:gosec // differences wrap, as in Redis
+	dst = packInt(int64(delta.Ms)).append(dst)  // differences wrap, as in Redis
+	dst = packInt(int64(delta.Seq)).append(dst) // differences wrap, as in Redis
 	if same {
 		for i := 1; i < len(pairs); i += 2 {
 			dst = packText(pairs[i]).append(dst)

@@ -106,11 +106,11 @@ func (u *UndoLog) findOrAdd(slot uint16) *slotUndo {
 func (u *UndoLog) indexLast() {
 	switch k := len(u.slots); {
 	case u.index != nil:
-		u.index[u.slots[k-1]] = uint16(k) //nolint:gosec // at most Slots
+		u.index[u.slots[k-1]] = uint16(k)
 	case k > maxUnindexedSlots:
 		u.index = new([Slots]uint16)
 		for i, slot := range u.slots {
-			u.index[slot] = uint16(i) + 1 //nolint:gosec // a few
+			u.index[slot] = uint16(i) + 1
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (u *UndoLog) drop(s *slotUndo) {
 	if u.index != nil {
 		u.index[s.slot] = 0
 		if i < k {
-			u.index[u.slots[i]] = uint16(i) + 1 //nolint:gosec // at most Slots
+			u.index[u.slots[i]] = uint16(i) + 1
 		}
 	}
 	u.last = nil
@@ -139,7 +139,7 @@ func (u *UndoLog) drop(s *slotUndo) {
 // Record saves the state of a key that is about to change. The caller must hold the latch.
 func (u *UndoLog) Record(ks *Keyspace, r Ref) {
 	s := u.findOrAdd(r.Slot)
-	db := uint8(r.DB) //nolint:gosec // 0..15
+	db := uint8(r.DB)
 	if s.dbs != nil {
 		if db = s.dbs.origin[r.DB]; s.dbs.flushed[db] != nil {
 			return // the database was flushed, so rollback removes all its current keys anyway
@@ -173,7 +173,7 @@ func (s *slotUndo) has(hash uint64, db uint8, key []byte) bool {
 		return false
 	}
 	mask := len(s.index) - 1
-	for i := int(hash) & mask; s.index[i] != 0; i = (i + 1) & mask { //nolint:gosec // masked
+	for i := int(hash) & mask; s.index[i] != 0; i = (i + 1) & mask {
 		if k := &s.keys[s.index[i]-1]; k.hash == hash && s.matches(k, db, key) {
 			return true
 		}
@@ -189,16 +189,16 @@ func (s *slotUndo) matches(k *keyUndo, db uint8, key []byte) bool {
 func (s *slotUndo) indexLast() {
 	from := len(s.keys) - 1
 	if 2*len(s.keys) > len(s.index) {
-		s.index = make([]uint32, 4<<bits.Len(uint(len(s.keys)))) //nolint:gosec // not negative
+		s.index = make([]uint32, 4<<bits.Len(uint(len(s.keys))))
 		from = 0
 	}
 	mask := len(s.index) - 1
 	for j := from; j < len(s.keys); j++ {
-		i := int(s.keys[j].hash) & mask //nolint:gosec // masked
+		i := int(s.keys[j].hash) & mask
 		for s.index[i] != 0 {
 			i = (i + 1) & mask
 		}
-		s.index[i] = uint32(j) + 1 //nolint:gosec // a shard has fewer keys
+		s.index[i] = uint32(j) + 1
 	}
 }
 

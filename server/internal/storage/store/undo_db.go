@@ -15,7 +15,7 @@ func (s *slotUndo) databases() *dbUndo {
 	if s.dbs == nil {
 		s.dbs = new(dbUndo)
 		for db := range s.dbs.origin {
-			s.dbs.origin[db] = uint8(db) //nolint:gosec // 0..15
+			s.dbs.origin[db] = uint8(db)
 		}
 	}
 	return s.dbs
@@ -79,8 +79,8 @@ func (ks *Keyspace) restoreTable(sh *shard, slot uint16, db int, kept *flushedTa
 	d.tables[slot], d.info[slot] = kept.table, kept.info
 	info := &d.info[slot]
 	ks.account(sh, info.bytes)
-	sh.volatile[db].Add(int32(info.volatile))  //nolint:gosec // bounded by the pool size
-	ks.addSlotKeys(slot, db, int32(kept.keys)) //nolint:gosec // the value fits
+	sh.volatile[db].Add(int32(info.volatile))
+	ks.addSlotKeys(slot, db, int32(kept.keys))
 	if info.volatile > 0 {
 		info.due, info.first = 1, 1
 		ks.refreshDue(slot)

@@ -96,7 +96,7 @@ func ParseInt(b []byte) (int64, bool) {
 		if v > 1<<63 {
 			return 0, false
 		}
-		return -int64(v), true //nolint:gosec // 1<<63 wraps to the least int64, as wanted
+		return -int64(v), true // 1<<63 wraps to the least int64
 	}
 	if v > math.MaxInt64 {
 		return 0, false

@@ -62,7 +62,7 @@ func nodeCap(level int) int {
 }
 
 func (n rankNode) used() int     { return int(*(*uint32)(n.p)) }
-func (n rankNode) setUsed(u int) { *(*uint32)(n.p) = uint32(u) } //nolint:gosec // at most innerCap
+func (n rankNode) setUsed(u int) { *(*uint32)(n.p) = uint32(u) }
 
 func (n rankNode) entry(i int) unsafe.Pointer { return unsafe.Add(n.p, rankHead+i*n.stride) }
 
@@ -72,7 +72,7 @@ func (n rankNode) score(i int) float64 {
 
 func (n rankNode) setScore(i int, f float64) {
 	b := math.Float64bits(f)
-	*(*uint32)(n.entry(i)), *(*uint32)(unsafe.Add(n.entry(i), 4)) = uint32(b), uint32(b>>32) //nolint:gosec // halves
+	*(*uint32)(n.entry(i)), *(*uint32)(unsafe.Add(n.entry(i), 4)) = uint32(b), uint32(b>>32)
 }
 
 func (n rankNode) member(i int) ref       { return *(*ref)(unsafe.Add(n.entry(i), 8)) }
@@ -80,7 +80,7 @@ func (n rankNode) setMember(i int, r ref) { *(*ref)(unsafe.Add(n.entry(i), 8)) =
 func (n rankNode) child(i int) ref        { return *(*ref)(unsafe.Add(n.entry(i), 12)) }
 func (n rankNode) setChild(i int, r ref)  { *(*ref)(unsafe.Add(n.entry(i), 12)) = r }
 func (n rankNode) below(i int) int        { return int(*(*uint32)(unsafe.Add(n.entry(i), 16))) }
-func (n rankNode) setBelow(i, count int)  { *(*uint32)(unsafe.Add(n.entry(i), 16)) = uint32(count) } //nolint:gosec // 2^29
+func (n rankNode) setBelow(i, count int)  { *(*uint32)(unsafe.Add(n.entry(i), 16)) = uint32(count) }
 func (n rankNode) bytes(i, k int) []byte  { return bytesAt(n.entry(i), k*n.stride) }
 func (n rankNode) open(i, k int) {
 	copy(n.bytes(i+k, n.used()-i), n.bytes(i, n.used()-i))

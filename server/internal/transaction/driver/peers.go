@@ -64,7 +64,7 @@ func (d *Driver) send(m *txn.Message) {
 	}
 	start := len(p.round)
 	p.round = txn.AppendMessage(append(p.round, 0, 0, 0, 0), m, p.lastTxn)
-	binary.LittleEndian.PutUint32(p.round[start:], uint32(len(p.round)-start-lengthBytes)) //nolint:gosec // at most maxMessage
+	binary.LittleEndian.PutUint32(p.round[start:], uint32(len(p.round)-start-lengthBytes))
 	if len(p.round)-start > maxMessage {
 		p.round = p.round[:start]
 	} else if m.Txn != nil {

@@ -145,7 +145,7 @@ func (d *Driver) requestTurns(slots []uint16) {
 // startTurn leaves a slot to the event loops until each has retried its held commands.
 func (d *Driver) startTurn(slot uint16) {
 	o := &turn{slot: slot}
-	o.left.Store(int32(len(d.loops))) //nolint:gosec // a few
+	o.left.Store(int32(len(d.loops)))
 	d.turns[slot] = o
 	d.newTurns = append(d.newTurns, o)
 }

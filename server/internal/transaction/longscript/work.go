@@ -327,7 +327,7 @@ func (a *attempt) execute(row *command.Row, args [][]byte, db, proto int, by cal
 	}
 	m := a.w.runner
 	client := a.w.caller
-	client.DB, client.Proto = db, uint8(proto) //nolint:gosec // 2 or 3
+	client.DB, client.Proto = db, uint8(proto)
 	call, err := m.Planner.New(row, clone(args), client, m.Primary)
 	if err != nil {
 		return errorReply(err.Error())

@@ -22,7 +22,7 @@ func FuzzResults(f *testing.F) {
 	f.Fuzz(func(t *testing.T, which int, first, later []byte) {
 		s := newNodes(t, 3)
 		for n := range requests {
-			args := words(requests[(uint(which)+uint(n))%uint(len(requests))]) //nolint:gosec // any will do
+			args := words(requests[(uint(which)+uint(n))%uint(len(requests))])
 			w, err := s.m.New(table.Lookup(args), args, command.Caller{Proto: 2}, s.primary)
 			if err != nil {
 				t.Fatal(err)

@@ -27,7 +27,7 @@ type change struct {
 }
 
 func (d *scratch) Effect(slot uint16, db int, args [][]byte) {
-	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))} //nolint:gosec // there are 16
+	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))}
 	for i, arg := range args {
 		e.args[i] = longcopy.Append([]byte{}, arg)
 		d.bytes += len(arg)

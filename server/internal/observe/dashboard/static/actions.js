@@ -1,4 +1,4 @@
-// Asks before the cluster is steered, and shows how far it has come.
+// Confirmation dialogs and progress bars for cluster operations.
 
 import { ask, Failure } from "./api.js";
 import { byId, h, render } from "./dom.js";
@@ -13,23 +13,23 @@ import { changed, latest, reset } from "./state.js";
  * @typedef {{drain: boolean, before: Member, stuck: number, left: number, movedAt: number, outcome: string}} Handover
  */
 
-const patience = 75; // seconds; the leader of a large cluster plans for long
-const quietMs = 5000; // a failover has ended when nothing has moved for so long
-const endedMs = 60_000; // for so long a rebalance is shown after its end
+const patience = 75; // seconds; planning can be slow in a large cluster
+const quietMs = 5000; // a failover counts as finished after this time without progress
+const endedMs = 60_000; // how long a finished rebalance stays visible
 
 const dialog = /** @type {HTMLDialogElement} */ (byId("confirm"));
-let asked = 0; // counts the questions, so that a late answer does not change a later one
+let asked = 0; // dialog sequence number, so that a late response cannot change a newer dialog
 let dismissed = 0; // id of the rebalance that is no longer shown
 
-/** By the id of the node. @type {Map<string, Handover>} */
+/** Keyed by node ID. @type {Map<string, Handover>} */
 const handovers = new Map();
 
 /**
- * Shows a question. Cancel has the focus, so that no stray key confirms it.
+ * Shows a confirmation dialog. Cancel has the focus, so that no stray key confirms it.
  * @param {string} question
  * @param {Content} explanation
- * @param {string} verb what the button says
- * @param {() => Promise<void>} [action] without it, the question cannot be confirmed
+ * @param {string} verb the label of the confirm button
+ * @param {() => Promise<void>} [action] without it, the dialog cannot be confirmed
  */
 function confirm(question, explanation, verb, action) {
   const mine = ++asked;
@@ -62,12 +62,12 @@ function confirm(question, explanation, verb, action) {
     changed();
   }
 
-  if (!dialog.open) render(dialog, null); // fields begin empty
+  if (!dialog.open) render(dialog, null); // clear the input fields
   draw();
   if (!dialog.open) dialog.showModal();
 }
 
-/** Forgets what this page has started. It is for the end of a session. */
+/** Stops tracking the operations that this page started. Called when a session ends. */
 export function forgetActions() {
   asked++;
   handovers.clear();
@@ -133,7 +133,7 @@ function askCancel() {
   confirm("Stop the rebalance?", h("p", {}, "Slots that have moved stay where they are now."), "Stop it", () => ask("cancel", patience, {}));
 }
 
-/** @param {string} key @param {string} title @param {number} part 1 is done @param {string} text @param {Content} button */
+/** @param {string} key @param {string} title @param {number} part from 0 to 1 @param {string} text @param {Content} button */
 function progress(key, title, part, text, button) {
   return h("section.card.task", { key, "aria-label": title },
     h("h2", { "aria-live": "polite" }, title), h("p.faint", {}, text), button, h("progress", { max: 1, value: part.toFixed(3), "aria-label": title }));
@@ -142,14 +142,14 @@ function progress(key, title, part, text, button) {
 /** @param {() => void} forget */
 const dismiss = (forget) => h("button", { onclick: () => { forget(); changed(); } }, "Dismiss");
 
-/** @param {Rebalance} r @param {number} now unix ms at the node */
+/** @param {Rebalance} r @param {number} now the node's clock, in Unix ms */
 function rebalanceProgress(r, now) {
   const running = r.state === "running";
   if (r.state === "none" || (!running && (r.id === dismissed || now - r.began_ms - r.elapsed_ms > endedMs))) return null;
   const part = r.slots_done / Math.max(1, r.slots);
   const seconds = r.elapsed_ms / 1000;
   let text = `${exact(r.slots_done)} of ${some(r.slots, "slot")} and ${bytes(r.bytes_done)} of ${bytes(r.bytes)} have moved in ${duration(seconds)}.`;
-  const slower = r.bytes > 0 ? Math.min(part, r.bytes_done / r.bytes) : part; // slots that need no copy move at once
+  const slower = r.bytes > 0 ? Math.min(part, r.bytes_done / r.bytes) : part; // slots that need no full sync move immediately
   if (running && slower > 0) text += ` About ${duration(seconds / slower - seconds)} are left.`;
   if (r.state === "done" && part < 1) text += " Nodes have gone meanwhile, so rebalance again.";
   const title = running ? "A rebalance is running" : r.state === "done" ? "The rebalance is done" : "The rebalance was stopped";
@@ -160,7 +160,7 @@ function rebalanceProgress(r, now) {
 function handoverProgress(task, { cluster, now_ms }) {
   const { before, drain, stuck } = task;
   const node = cluster.nodes.find((m) => m.id === before.id);
-  // A drained node keeps its copies if too few others can take them.
+  // A drained node keeps its replicas if too few other nodes can take them.
   const able = cluster.nodes.filter((m) => m !== node && m.state !== "down" && m.state !== "draining").length;
   const toLeave = (/** @type {Member} */ m) => Math.max(0, m.primary_slots - stuck) + (drain && able > cluster.replicas ? m.replica_slots : 0);
   if (!task.outcome || (task.outcome === "has left some slots there" && task.left > 0)) { // slots may still leave after a long pause
@@ -177,7 +177,7 @@ function handoverProgress(task, { cluster, now_ms }) {
   return progress(before.id, title, Math.max(0, 1 - task.left / Math.max(1, toLeave(before))), text, dismiss(() => handovers.delete(before.id)));
 }
 
-/** What is being moved, or was a moment ago. */
+/** Renders the running and recently finished operations. */
 export function tasks() {
   const status = latest("status");
   return status && [rebalanceProgress(status.rebalance, status.now_ms), [...handovers.values()].map((task) => handoverProgress(task, status))];

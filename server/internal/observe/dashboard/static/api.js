@@ -1,6 +1,6 @@
-// Talks to the node that has served the page.
+// HTTP client for the node that served the dashboard.
 
-/** A request that has failed. The status is 0 if the node has not answered. */
+/** A failed request. The status is 0 if the node did not respond. */
 export class Failure extends Error {
   /** @param {number} status @param {string} message */
   constructor(status, message) {
@@ -9,7 +9,7 @@ export class Failure extends Error {
   }
 }
 
-/** What is kept in this browser. It stands in for localStorage where the user has turned that off. @type {Map<string, string>} */
+/** In-memory fallback for when localStorage is disabled. @type {Map<string, string>} */
 const kept = new Map();
 
 /** @param {string} name */
@@ -21,20 +21,20 @@ export function recall(name) {
   }
 }
 
-/** Keeps a value under this page's path, since a proxy may serve several nodes under one origin. @param {string} name @param {string} value */
+/** Stores a value under this page's path, since a proxy may serve several nodes under one origin. @param {string} name @param {string} value */
 export function remember(name, value) {
   kept.set(name, value);
   try {
     localStorage.setItem(location.pathname + name, value);
   } catch {
-    // It lasts until the page is closed.
+    // The in-memory value lasts until the page is closed.
   }
 }
 
 /**
- * Asks the node. With a body, it is a POST.
+ * Sends a request to the node: a POST if there is a body, otherwise a GET.
  * @param {string} path
- * @param {number} seconds how long the node may take
+ * @param {number} seconds the timeout
  * @param {object} [body]
  * @returns {Promise<any>}
  */

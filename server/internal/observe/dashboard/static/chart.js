@@ -1,4 +1,4 @@
-// Charts over time, with a line for each node. The pointer and the arrow keys choose the moment whose figures the legend shows.
+// Time series charts with one line per node. The pointer and the arrow keys select the time that the legend shows.
 
 import { h } from "./dom.js";
 import { clock } from "./format.js";
@@ -7,13 +7,13 @@ import { changed, latest } from "./state.js";
 
 /** @typedef {{title: string, of: (s: Sample) => number, format: (n: number) => string, binary?: boolean}} Measure */
 
-const width = 600; // of the picture's own coordinates; it is stretched to fit
+const width = 600; // in SVG units; the chart is stretched to fit
 const height = 100;
-const maxLegend = 8; // nodes; those with the highest figures are named
-const leastSpan = 60_000; // ms that a chart shows of a cluster that has only just started
+const maxLegend = 8; // nodes; the legend lists those with the highest values
+const leastSpan = 60_000; // minimum time range in ms, for a newly started cluster
 
 let span = 300; // seconds
-let moment = 0; // unix ms that all charts point at, or 0
+let moment = 0; // the time selected in all charts, in Unix ms, or 0
 
 /** @returns {import("./state.js").Wish} */
 export const historyWish = () => ({ name: "history", query: `?span=${span}`, every: Math.min(60, Math.max(3, span / 360)) });
@@ -21,7 +21,7 @@ export const historyWish = () => ({ name: "history", query: `?span=${span}`, eve
 export const spanChoice = () =>
   choice("Span of time", [[300, "5 min"], [3600, "1 h"], [21600, "6 h"], [86400, "24 h"]], span, (s) => (span = s));
 
-/** The lowest round number that is not below n, and whose half is round, too. @param {number} n @param {boolean} binary for bytes */
+/** Returns the smallest round number >= n whose half is also round. @param {number} n @param {boolean} binary for bytes */
 function roundUp(n, binary) {
   if (n <= 0) return 1;
   if (binary) return 2 ** Math.ceil(Math.log2(n));
@@ -29,7 +29,7 @@ function roundUp(n, binary) {
   return unit * ([1, 2, 3, 4, 6, 8].find((m) => m * unit >= n) ?? 10);
 }
 
-/** Cuts samples where a node has recorded nothing. @param {Sample[]} samples @param {number} gap ms */
+/** Splits samples at gaps in the recording. @param {Sample[]} samples @param {number} gap ms */
 function runsOf(samples, gap) {
   /** @type {Sample[][]} */
   const runs = [];
@@ -37,7 +37,7 @@ function runsOf(samples, gap) {
   return runs;
 }
 
-/** @param {Sample[]} samples @param {number} time @param {number} gap ms that it may be away */
+/** @param {Sample[]} samples @param {number} time @param {number} gap maximum distance in ms */
 function nearest(samples, time, gap) {
   const away = (/** @type {Sample} */ s) => Math.abs(s.time_ms - time);
   return samples.filter((s) => away(s) <= gap).sort((a, b) => away(a) - away(b))[0];

@@ -1,5 +1,5 @@
-// Describes elements, and changes the document until it fits a description. Elements that stay keep their focus, selection and scroll position.
-// A string only ever becomes a text node, so nothing that users chose can become markup.
+// A minimal virtual DOM. Reused elements keep their focus, selection and scroll position.
+// A string only ever becomes a text node, so user input cannot inject markup.
 
 /** @typedef {Record<string, string | number | boolean | undefined | ((x: any) => void)>} Attrs */
 /** @typedef {{tag: string, attrs: Attrs, children: Part[]}} Tag */
@@ -8,11 +8,11 @@
 
 const svgTags = new Set(["svg", "path", "line"]);
 
-/** The description that each element was last made to fit. @type {WeakMap<Node, Tag>} */
+/** The virtual element that each DOM element was last rendered from. @type {WeakMap<Node, Tag>} */
 const described = new WeakMap();
 
 /**
- * Describes an element. The name may have classes, as in "p.note.bad". Three kinds of attributes are special: `key` tells siblings apart,
+ * Creates a virtual element. The name may have classes, as in "p.note.bad". Three kinds of attributes are special: `key` distinguishes siblings,
  * `onclick` and the like are handlers, and `paint` is called with the element after each change.
  * @param {string} name
  * @param {Attrs} [attrs]
@@ -32,7 +32,7 @@ function flatten(content) {
   return [typeof content === "number" ? String(content) : content];
 }
 
-/** Makes the children of an element fit a description. @param {Element} parent @param {Content} content */
+/** Updates the children of parent to match content. @param {Element} parent @param {Content} content */
 export function render(parent, content) {
   const parts = flatten(content);
   /** @type {Map<string, ChildNode[]>} */
@@ -51,7 +51,7 @@ export function render(parent, content) {
   });
 }
 
-/** A node may be used again for a part of the same kind. @param {Part} part */
+/** Returns a part's kind. A DOM node can be reused for a part of the same kind. @param {Part} part */
 function kindOf(part) {
   return typeof part === "string" ? "" : `${part.tag} ${part.attrs.key ?? ""}`;
 }
@@ -83,7 +83,7 @@ function update(node, part) {
   if (typeof part.attrs.paint === "function") part.attrs.paint(element);
 }
 
-/** An element of index.html. @param {string} id */
+/** Returns an element of index.html. @param {string} id */
 export function byId(id) {
   return /** @type {HTMLElement} */ (document.getElementById(id));
 }

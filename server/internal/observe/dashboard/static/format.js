@@ -1,6 +1,6 @@
-// Writes figures for people.
+// Human-readable formatting.
 
-/** A number with about three digits. @param {number} n */
+/** Formats a number with about three significant digits. @param {number} n */
 function short(n) {
   return String(Number(n.toFixed(n >= 100 ? 0 : n >= 10 ? 1 : 2)));
 }
@@ -27,7 +27,7 @@ export const byteRate = (n) => `${bytes(n)}/s`;
 /** @param {number} n */
 export const micros = (n) => scaled(n, 1000, [" µs", " ms", " s"]);
 
-/** @param {number} part 1 is the whole */
+/** @param {number} part a fraction; 1 is 100% */
 export const percent = (part) => `${part < 0.1 ? Number((part * 100).toFixed(1)) : Math.round(part * 100)}%`;
 
 /** @param {number} n @param {string} thing */
@@ -44,11 +44,11 @@ export function duration(seconds) {
 const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const dayFormat = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 
-/** The local time, and the day unless it is today. @param {number} ms */
+/** Formats a local time, with the date unless it is today. @param {number} ms */
 export function clock(ms) {
   const day = dayFormat.format(ms);
   return (day === dayFormat.format(Date.now()) ? "" : `${day} `) + timeFormat.format(ms);
 }
 
-/** What a node has said, as a sentence. @param {string} text */
+/** Formats a server message as a sentence. @param {string} text */
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");

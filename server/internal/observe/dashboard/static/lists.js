@@ -1,4 +1,4 @@
-// The sections that are lists: slow log, clients and logs.
+// The list sections: slow log, clients and logs.
 
 import { h } from "./dom.js";
 import { clock, duration, exact, micros, some } from "./format.js";
@@ -7,7 +7,7 @@ import { changed, latest } from "./state.js";
 
 /** @typedef {import("./parts.js").Section} Section */
 
-/** A field that narrows a list to the rows that contain its text. @param {string} label */
+/** Creates an input field that filters a list to the rows that contain its text. @param {string} label */
 function filter(label) {
   let text = "";
   const oninput = (/** @type {Event} */ e) => {
@@ -48,7 +48,7 @@ export const clients = {
   wishes: () => [{ name: "clients", every: 5 }],
   draw: () => card("Clients", clientFilter.field(), viewed("clients", ({ total, clients }) => {
     const shown = clients.filter((c) => clientFilter.fits(c.addr, c.name, c.lib, c.last_command, c.node));
-    shown.sort((a, b) => a.id - b.id); // so that rows stay in their places
+    shown.sort((a, b) => a.id - b.id); // keep the row order stable
     if (total === 0) return empty("No client is connected.");
     return [
       h("p.faint", {}, `The cluster has ${some(total, "client")}.`, clients.length < total && ` The page knows the ${exact(clients.length)} that were active last; CLIENT LIST shows all.`),
@@ -105,7 +105,7 @@ function logTools() {
 export const logs = {
   title: "Logs",
   wishes: () => {
-    if (!members().some((m) => m.addr === node)) node = ""; // it has left the cluster
+    if (!members().some((m) => m.addr === node)) node = ""; // the selected node has left the cluster
     return paused && latest("logs") ? [] : [{ name: "logs", every: 2, query: `?${new URLSearchParams({ level, node })}` }];
   },
   draw: () => card("Logs", logTools(), viewed("logs", ({ lines }) => {

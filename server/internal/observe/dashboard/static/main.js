@@ -1,4 +1,4 @@
-// The frame of the page: sections, health, theme and login.
+// The dashboard's shell: sections, health, theme and login.
 
 import { forgetActions, tasks } from "./actions.js";
 import { ask, recall, remember } from "./api.js";
@@ -11,7 +11,7 @@ import { resources } from "./resources.js";
 import { slots } from "./slots.js";
 import { changed, errorOf, latest, reset, start, state } from "./state.js";
 
-/** By what follows "#" in the address. */
+/** Keyed by URL fragment. */
 const sections = new Map(Object.entries({ overview, resources, slots, slowlog, clients, logs }));
 const current = () => sections.get(location.hash.slice(1)) ?? overview;
 
@@ -19,7 +19,7 @@ const themes = ["auto", "light", "dark"];
 const theme = () => recall("theme") ?? "auto";
 const password = /** @type {HTMLInputElement} */ (byId("password"));
 
-/** The worst that is so. @param {Cluster} cluster @returns {[style: string, text: string]} */
+/** Returns the cluster's most severe condition. @param {Cluster} cluster @returns {[style: string, text: string]} */
 function health({ nodes, slots, unknown_since }) {
   const down = nodes.filter((m) => !alive(m)).length;
   if (state.goneSince) return ["critical", "No connection"];
@@ -31,7 +31,7 @@ function health({ nodes, slots, unknown_since }) {
   return ["up", "Healthy"];
 }
 
-/** What makes everything on the page doubtful, or "". @param {Status | undefined} status */
+/** Returns why the displayed data may be unreliable, or "". @param {Status | undefined} status */
 function trouble(status) {
   if (state.goneSince) {
     return `The node that serves this page has not answered since ${clock(state.goneSince)}, so what you see is old. ` +
@@ -48,7 +48,7 @@ function nextTheme() {
 }
 
 async function logOut() {
-  await ask("logout", 5, {}).catch(() => {}); // without its token, the session is of no use either way
+  await ask("logout", 5, {}).catch(() => {}); // even if this fails, the session is unusable without its token
   remember("token", "");
   reset(true);
 }

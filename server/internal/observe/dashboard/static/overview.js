@@ -1,4 +1,4 @@
-// The first section: totals, advice, nodes, traffic and slots.
+// The overview section: totals, advice, nodes, traffic and slots.
 
 import { askDrain, askFailover, askRebalance, askUndrain } from "./actions.js";
 import { historyWish } from "./chart.js";
@@ -9,13 +9,13 @@ import { charts, measures } from "./resources.js";
 import { picture, slotsWish } from "./slots.js";
 import { latest, state } from "./state.js";
 
-/** Whether a node's figures are those of now. @param {Member} m */
+/** Reports whether a node's statistics are current. @param {Member} m */
 export const alive = (m) => m.state !== "down" && m.state !== "unknown";
 
 /** @param {number[]} figures */
 const sum = (figures) => figures.reduce((a, b) => a + b, 0);
 
-/** What a node has and uses, if it has said so. @param {Member} m */
+/** Returns a node's capacity and usage, if it has reported them. @param {Member} m */
 function resourcesOf(m) {
   const has = latest("now")?.nodes.find((n) => n.id === m.id);
   const uses = has?.samples.at(-1);
@@ -36,7 +36,7 @@ function totals(cluster) {
     tile("Clients", known.length > 0 ? count(sum(known.map((r) => r.clients))) : "–"));
 }
 
-/** Advice has commands between backticks. @param {string} text */
+/** Renders text between backticks as code. @param {string} text */
 const withCode = (text) => text.split(/`([^`]+)`/).map((piece, i) => (i % 2 === 1 ? h("code", {}, piece) : piece));
 
 function advice() {

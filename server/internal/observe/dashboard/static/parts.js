@@ -1,4 +1,4 @@
-// Small parts that several sections use.
+// UI components shared by several sections.
 
 import { h } from "./dom.js";
 import { sentence } from "./format.js";
@@ -7,20 +7,20 @@ import { changed, errorOf, latest, state } from "./state.js";
 /** @typedef {import("./dom.js").Content} Content */
 
 /**
- * A section of the page.
+ * A dashboard section.
  * @typedef {{title: string, wishes: () => import("./state.js").Wish[], draw: (status: Status) => Content}} Section
  */
 
-/** The colours of the first nodes. None is red, which means trouble. */
+/** The colours of the first nodes. Red is reserved for errors. */
 const palette = ["#4d94ee", "#1cb597", "#e2a33a", "#a981ee", "#8fb63c", "#e07cc0", "#38b6d8", "#a8896c"];
 
-/** Orders addresses as people count. */
+/** Compares addresses in natural (numeric) order. */
 export const byAddress = new Intl.Collator("en", { numeric: true }).compare;
 
 /** @type {WeakMap<Member[], Member[]>} */
 const sorted = new WeakMap();
 
-/** The nodes, by their addresses. @returns {Member[]} */
+/** Returns the nodes, sorted by address. @returns {Member[]} */
 export function members() {
   const nodes = latest("status")?.cluster.nodes ?? [];
   const list = sorted.get(nodes) ?? nodes.toSorted((a, b) => byAddress(a.addr, b.addr));
@@ -28,13 +28,13 @@ export function members() {
   return list;
 }
 
-/** The colour of a node, by its address or id. @param {string} node */
+/** Returns a node's colour, given its address or ID. @param {string} node */
 export function colourOf(node) {
   const i = members().findIndex((m) => m.addr === node || m.id === node);
   return i < 0 ? "#8a93a3" : palette[i] ?? `hsl(${50 + ((i * 107) % 280)} 55% ${48 + (i % 3) * 8}%)`;
 }
 
-/** A node's address beside its colour. @param {string} addr */
+/** Renders a node's address with a dot in its colour. @param {string} addr */
 export const nodeName = (addr) => h("span.node-name", {}, h("i.dot", { style: `background: ${colourOf(addr)}` }), addr);
 
 /** @param {string} title @param {Content} tools @param {Content[]} content */
@@ -49,7 +49,7 @@ export const heading = (title, tools) => h("div.heading", { key: `${title} headi
 export const empty = (text) => h("p.empty", {}, text);
 
 /**
- * Draws an answer once it is there, and says what is missing from it.
+ * Renders a response once it has arrived, with a note about any missing data.
  * @template {Exclude<keyof Answers, "status">} N
  * @param {N} name
  * @param {(view: Answers[N]) => Content} draw
@@ -72,10 +72,10 @@ function missing(silent) {
 }
 
 /**
- * Buttons of which one is pressed.
+ * Renders a group of mutually exclusive buttons.
  * @template {string | number} T
  * @param {string} label
- * @param {[T, string][]} choices values and their names
+ * @param {[T, string][]} choices values and their labels
  * @param {T} chosen
  * @param {(value: T) => void} choose
  */
@@ -86,7 +86,7 @@ export function choice(label, choices, chosen, choose) {
 }
 
 /**
- * A table. On a phone, each row becomes a block that repeats the names of the columns.
+ * Renders a table. On a phone, each row becomes a block that repeats the column names.
  * @template T
  * @param {T[]} rows
  * @param {(row: T) => string} key
@@ -99,7 +99,7 @@ export function table(rows, key, columns) {
       h("tr", { key: key(row) }, columns.map(([name, style, cell]) => h("td", { class: style, "data-name": name }, cell(row)))))));
 }
 
-/** A bar that is filled to a part. @param {number} part 1 is full @param {string} [style] */
+/** Renders a meter bar. @param {number} part from 0 to 1 @param {string} [style] */
 export function meter(part, style = "") {
   return h("span.meter", { class: style }, h("span", { style: `width: ${(Math.min(1, Math.max(0, part)) * 100).toFixed(1)}%` }));
 }

@@ -1,4 +1,4 @@
-// The picture of the slots, one cell for each, column by column, and the section with the hot keys.
+// The slot grid (one cell per slot, in column-major order) and the hot keys section.
 
 import { h } from "./dom.js";
 import { bytes, count, exact, some } from "./format.js";
@@ -10,16 +10,16 @@ const columns = 256;
 const rows = slotCount / columns;
 const unserved = "#e5484d";
 const heat = "#f2762e";
-const pale = 0.45; // how opaque a slot is that lacks a copy
+const pale = 0.45; // opacity of an under-replicated slot
 
 /** @typedef {"owner" | "ops" | "bytes"} Mode */
 let mode = /** @type {Mode} */ ("owner");
-let chosen = -1; // the slot that is pointed at
+let chosen = -1; // the selected slot, or -1
 
 /** What each canvas shows, so that it is painted only when that changes. @type {WeakMap<Element, unknown[]>} */
 const painted = new WeakMap();
 
-/** The picture is asked for again soon only while it is of another map than the status. @returns {import("./state.js").Wish} */
+/** Polls the slot grid frequently only while its cluster map differs from that of the status. @returns {import("./state.js").Wish} */
 export function slotsWish() {
   const behind = latest("slots")?.epoch !== latest("status")?.cluster.epoch;
   return { name: "slots", every: behind ? 1 : 60 };

@@ -1,22 +1,22 @@
-// Knows what the node has said last, and asks again for what is on the screen. A hidden tab asks nothing.
+// Caches the node's latest responses, and polls for the data on screen. A hidden tab does not poll.
 
 import { ask, Failure } from "./api.js";
 
 /** @typedef {keyof Answers} Name */
 
 /**
- * A wish for an answer. It is asked for again `every` seconds after it has come.
+ * A polling subscription. The request is repeated `every` seconds after each response.
  * @typedef {{name: Name, every: number, query?: string}} Wish
  */
 
 /** @typedef {{query: string, busy: boolean, at: number, error: string, value?: any}} Feed */
 
-const statusPatience = 5; // seconds until the page says that its node does not answer
+const statusPatience = 5; // seconds until the dashboard reports its node as unreachable
 const viewPatience = 15; // seconds; a view waits for nodes that hang
 
 export const state = {
   needsLogin: false,
-  /** When the node answered last, if it does not answer now; otherwise 0. */
+  /** The time of the last response if the node is unreachable; otherwise 0. */
   goneSince: 0,
 };
 
@@ -28,13 +28,13 @@ let draw = () => {};
 let frame = 0;
 let timer = 0;
 
-/** The last answer of a name. @template {Name} N @param {N} name @returns {Answers[N] | undefined} */
+/** Returns an endpoint's latest response. @template {Name} N @param {N} name @returns {Answers[N] | undefined} */
 export const latest = (name) => feeds.get(name)?.value;
 
-/** Why the last request of a name has failed, or "". @param {Name} name */
+/** Returns the error of an endpoint's latest request, or "". @param {Name} name */
 export const errorOf = (name) => feeds.get(name)?.error ?? "";
 
-/** Has the page drawn anew, and asks for what it needs by now. */
+/** Triggers a redraw, and fetches the data that the dashboard now needs. */
 export function changed() {
   frame ||= requestAnimationFrame(() => {
     frame = 0;
@@ -43,7 +43,7 @@ export function changed() {
   poll();
 }
 
-/** Drops all answers. Those that are on their way are dropped when they come. @param {boolean} needsLogin */
+/** Discards all responses, including those in flight. @param {boolean} needsLogin */
 export function reset(needsLogin) {
   feeds.clear();
   state.needsLogin = needsLogin;
@@ -51,7 +51,7 @@ export function reset(needsLogin) {
   changed();
 }
 
-/** @param {() => Wish[]} wanted says what the screen needs @param {() => void} drawn draws the page */
+/** @param {() => Wish[]} wanted returns the endpoints to poll @param {() => void} drawn draws the page */
 export function start(wanted, drawn) {
   wishes = wanted;
   draw = drawn;

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -94,4 +95,68 @@ func countTrue(conditions ...bool) int {
 		}
 	}
 	return n
+}
+
+// truncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
+func truncateAtNUL(s []byte) []byte {
+	if i := bytes.IndexByte(s, 0); i >= 0 {
+		return s[:i]
+	}
+	return s
+}
+
+// cstring returns b up to its first NUL, as Redis prints it.
+func cstring(b []byte) string { return string(truncateAtNUL(b)) }
+
+// eitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
+func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
+	switch {
+	case is(c.Args[i], first):
+		return true, true
+	case is(c.Args[i], second):
+		return false, true
+	}
+	c.Out.Error(resp.ErrSyntax)
+	return false, false
+}
+
+const (
+	errNumKeys = "ERR numkeys should be greater than 0"
+	errCount   = "ERR count should be greater than 0"
+)
+
+// mpopArgs parses "numkeys key... first|second [COUNT count]" at argument i, or replies with an error. It serves LMPOP,
+// ZMPOP and their blocking forms.
+func mpopArgs(c *Ctx, i int, first, second string) (keys int, isFirst bool, count int64, ok bool) {
+	n, ok := store.ParseInt(c.Args[i])
+	if !ok || n < 1 {
+		c.Out.Error(errNumKeys)
+		return 0, false, 0, false
+	}
+	if n > int64(len(c.Args)-i-2) {
+		c.Out.Error(resp.ErrSyntax)
+		return 0, false, 0, false
+	}
+	keys = int(n)
+	at := i + 1 + keys
+	if isFirst, ok = eitherArg(c, at, first, second); !ok {
+		return 0, false, 0, false
+	}
+	count = 1
+	switch rest := c.Args[at+1:]; {
+	case len(rest) == 0:
+	case len(rest) >= 2 && is(rest[0], "count"):
+		if count, ok = store.ParseInt(rest[1]); !ok || count < 1 {
+			c.Out.Error(errCount)
+			return 0, false, 0, false
+		}
+		if len(rest) == 2 {
+			break
+		}
+		fallthrough
+	default:
+		c.Out.Error(resp.ErrSyntax)
+		return 0, false, 0, false
+	}
+	return keys, isFirst, count, true
 }

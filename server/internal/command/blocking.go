@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/storage/store"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // Blocking commands on lists and sorted sets. Once served, each acts and replicates as its non-blocking equivalent.
@@ -186,18 +185,6 @@ func popZset(c *Ctx, highest bool) {
 	c.ReplicateAs(r.Slot, r.DB, zsetPopName(highest), r.Key)
 }
 
-// eitherArg reports whether argument i is first rather than second. It replies with an error if it is neither.
-func eitherArg(c *Ctx, i int, first, second string) (isFirst, ok bool) {
-	switch {
-	case is(c.Args[i], first):
-		return true, true
-	case is(c.Args[i], second):
-		return false, true
-	}
-	c.Out.Error(resp.ErrSyntax)
-	return false, false
-}
-
 func listBlmove(c *Ctx) {
 	fromLeft, ok := sideArg(c, 3)
 	if !ok {
@@ -227,7 +214,7 @@ func moveList(c *Ctx, fromLeft, toLeft bool) {
 }
 
 func listBlmpop(c *Ctx) {
-	keys, left, count, ok := lmpopArgs(c, 2)
+	keys, left, count, ok := mpopArgs(c, 2, "left", "right")
 	if !ok {
 		return
 	}
@@ -248,74 +235,27 @@ func listBlmpop(c *Ctx) {
 	c.ReplicateAs(r.Slot, r.DB, popName(left), r.Key, strconv.AppendInt(nil, int64(n), 10))
 }
 
-// mpopCall is a parsed BZMPOP.
-type mpopCall struct {
-	first, end int // positions of the keys
-	where      bool
-	count      int
-	millis     int64
-}
-
-// mpopArgs parses the arguments of BZMPOP. m.where is true for word and false for other.
-func mpopArgs(c *Ctx, word, other string) (m mpopCall, ok bool) {
-	n, ok := positiveArg(c, 2, "numkeys")
-	if !ok {
-		return m, false
-	}
-	m.first, m.count = 3, 1
-	if n >= int64(len(c.Args)-m.first) {
-		c.Out.Error(resp.ErrSyntax)
-		return m, false
-	}
-	m.end = m.first + int(n)
-	if m.where, ok = eitherArg(c, m.end, word, other); !ok {
-		return m, false
-	}
-	if rest := c.Args[m.end+1:]; len(rest) > 0 {
-		if !is(rest[0], "count") || len(rest) == 1 {
-			c.Out.Error(resp.ErrSyntax)
-			return m, false
-		}
-		count, ok := positiveArg(c, m.end+2, "count")
-		if !ok {
-			return m, false
-		}
-		if len(rest) > 2 {
-			c.Out.Error(resp.ErrSyntax)
-			return m, false
-		}
-		m.count = int(min(count, math.MaxInt))
-	}
-	m.millis, ok = timeoutArg(c, 1)
-	return m, ok
-}
-
-func positiveArg(c *Ctx, i int, name string) (int64, bool) {
-	n, ok := store.ParseInt(c.Args[i])
-	if !ok || n < 1 {
-		c.Out.Error("ERR " + name + " should be greater than 0")
-		return 0, false
-	}
-	return n, true
-}
-
 func zsetBzmpop(c *Ctx) {
-	m, ok := mpopArgs(c, "min", "max")
+	keys, fromMax, count, ok := mpopArgs(c, 2, "max", "min")
 	if !ok {
 		return
 	}
-	r, it, ok := firstKeyOrBlock(c, m.first, m.end, store.TypeZset, m.millis)
+	millis, ok := timeoutArg(c, 1)
+	if !ok {
+		return
+	}
+	r, it, ok := firstKeyOrBlock(c, 3, 3+keys, store.TypeZset, millis)
 	if !ok {
 		return
 	}
 	c.Out.Array(2)
 	c.Out.Bulk(r.Key)
 	at := len(c.Out.B)
-	n := takeScores(c, r, it, !m.where, m.count, func(member []byte, score float64) {
+	n := takeScores(c, r, it, fromMax, int(min(count, math.MaxInt)), func(member []byte, score float64) {
 		c.Out.Array(2)
 		c.Out.Bulk(member)
 		c.Out.Double(score)
 	})
 	c.Out.InsertArray(at, n)
-	c.ReplicateAs(r.Slot, r.DB, zsetPopName(!m.where), r.Key, strconv.AppendInt(nil, int64(n), 10))
+	c.ReplicateAs(r.Slot, r.DB, zsetPopName(fromMax), r.Key, strconv.AppendInt(nil, int64(n), 10))
 }

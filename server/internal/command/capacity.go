@@ -81,7 +81,7 @@ const pendingEntryBytes = 128
 // readGroupCost is the ExtraBytes of XREADGROUP: one pending entry per newly delivered entry, up to COUNT.
 func readGroupCost(c *Ctx, it store.Item) int {
 	s := asStream(it)
-	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(text(arg)) == ">" }) {
+	if s == nil || !slices.ContainsFunc(c.Args, func(arg []byte) bool { return string(truncateAtNUL(arg)) == ">" }) {
 		return 0 // the call only reads entries that are already pending
 	}
 	var g *store.StreamGroup

@@ -273,16 +273,7 @@ func clampRange(start, end int64, size int) (first, n int) {
 }
 
 // sideArg parses LEFT or RIGHT, or replies with an error.
-func sideArg(c *Ctx, i int) (left, ok bool) {
-	switch {
-	case is(c.Args[i], "left"):
-		return true, true
-	case is(c.Args[i], "right"):
-		return false, true
-	}
-	c.Out.Error(resp.ErrSyntax)
-	return false, false
-}
+func sideArg(c *Ctx, i int) (left, ok bool) { return eitherArg(c, i, "left", "right") }
 
 func listLmove(c *Ctx) {
 	from, ok := sideArg(c, 3)

@@ -168,48 +168,8 @@ func listLpos(c *Ctx) {
 	}
 }
 
-const (
-	errNumKeys = "ERR numkeys should be greater than 0"
-	errCount   = "ERR count should be greater than 0"
-)
-
-// lmpopArgs parses LMPOP's arguments, starting with numkeys at i, or replies with an error.
-func lmpopArgs(c *Ctx, i int) (keys int, left bool, count int64, ok bool) {
-	n, ok := store.ParseInt(c.Args[i])
-	if !ok || n < 1 {
-		c.Out.Error(errNumKeys)
-		return 0, false, 0, false
-	}
-	if n > int64(len(c.Args)-i-2) {
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	keys = int(n)
-	at := i + 1 + keys
-	if left, ok = sideArg(c, at); !ok {
-		return 0, false, 0, false
-	}
-	count = 1
-	switch rest := c.Args[at+1:]; {
-	case len(rest) == 0:
-	case len(rest) >= 2 && is(rest[0], "count"):
-		if count, ok = store.ParseInt(rest[1]); !ok || count < 1 {
-			c.Out.Error(errCount)
-			return 0, false, 0, false
-		}
-		if len(rest) == 2 {
-			break
-		}
-		fallthrough
-	default:
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	return keys, left, count, true
-}
-
 func listLmpop(c *Ctx) {
-	keys, left, count, ok := lmpopArgs(c, 1)
+	keys, left, count, ok := mpopArgs(c, 1, "left", "right")
 	if ok && !listMpop(c, 2, keys, left, count) {
 		c.Out.NullArray()
 	}

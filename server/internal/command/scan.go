@@ -37,37 +37,43 @@ type scanOptions struct {
 }
 
 func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
-	o.count = scanCount
 	if o.cursor, ok = parseCursor(c.Args[1]); !ok {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return o, false
 	}
-	for i := 2; i < len(c.Args); i += 2 {
+	ok = o.parse(c, 2, true)
+	return o, ok
+}
+
+// parse reads the options of SCAN, SSCAN or ZSCAN from argument i, or replies with an error.
+func (o *scanOptions) parse(c *Ctx, i int, allowType bool) (ok bool) {
+	o.count = scanCount
+	for ; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
 		case i+1 == len(c.Args):
 			c.Out.Error(resp.ErrSyntax)
-			return o, false
+			return false
 		case is(arg, "count"):
 			if o.count, ok = IntArg(c, i+1); !ok {
-				return o, false
+				return false
 			}
 			if o.count < 1 {
 				c.Out.Error(resp.ErrSyntax)
-				return o, false
+				return false
 			}
 		case is(arg, "match"):
 			o.pattern = c.Args[i+1]
 			if string(o.pattern) == "*" {
 				o.pattern = nil
 			}
-		case is(arg, "type"):
+		case allowType && is(arg, "type"):
 			o.typeName = c.Args[i+1]
 		default:
 			c.Out.Error(resp.ErrSyntax)
-			return o, false
+			return false
 		}
 	}
-	return o, true
+	return true
 }
 
 // parseCursor reads a number like C's strtoul, which Redis uses: '+' and '-' are allowed, and the text ends at a zero

@@ -21,10 +21,8 @@ func setScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if m.Len() > 0 { // Redis ignores the options for a missing key
-		if o, ok = memberScanOptions(c, 3); !ok {
-			return
-		}
+	if m.Len() > 0 && !o.parse(c, 3, false) { // Redis ignores the options for a missing key
+		return
 	}
 	members := c.Out
 	members.B = nil
@@ -42,38 +40,14 @@ func setScan(c *Ctx) {
 			}
 		})
 	}
+	replyMemberScan(c, next, found, members.B)
+}
+
+// replyMemberScan replies to SSCAN or ZSCAN with the cursor for the hash next, and n encoded elements.
+func replyMemberScan(c *Ctx, next uint64, n int, elements []byte) {
 	c.Out.Array(2)
 	var digits [20]byte
 	c.Out.Bulk(strconv.AppendUint(digits[:0], next>>(64-scanHashBits), 10))
-	c.Out.Array(found)
-	c.Out.Raw(members.B)
-}
-
-// memberScanOptions parses the options of SSCAN or ZSCAN from argument i, or replies with an error.
-func memberScanOptions(c *Ctx, i int) (o scanOptions, ok bool) {
-	o.count = scanCount
-	for ; i < len(c.Args); i += 2 {
-		switch arg := c.Args[i]; {
-		case i+1 == len(c.Args):
-			c.Out.Error(resp.ErrSyntax)
-			return o, false
-		case is(arg, "count"):
-			if o.count, ok = IntArg(c, i+1); !ok {
-				return o, false
-			}
-			if o.count < 1 {
-				c.Out.Error(resp.ErrSyntax)
-				return o, false
-			}
-		case is(arg, "match"):
-			o.pattern = c.Args[i+1]
-			if string(o.pattern) == "*" {
-				o.pattern = nil
-			}
-		default:
-			c.Out.Error(resp.ErrSyntax)
-			return o, false
-		}
-	}
-	return o, true
+	c.Out.Array(n)
+	c.Out.Raw(elements)
 }

@@ -9,7 +9,7 @@ func sortRows() []*Row {
 		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set. Can store the result, too.",
 		Keys:    sortKeys,
-		Effect:  Effect{eventClass: store.EventList, event: "sortstore", ExtraBytes: copyCost}, Fn: sortStore,
+		Effect:  Effect{eventClass: store.EventList, event: "sortstore", ExtraBytes: copyCost}, Fn: runSort,
 	})
 	r.Specs = append(r.Specs, KeySpec{
 		Notes: "The key after `STORE`, wherever that stands",
@@ -19,7 +19,7 @@ func sortRows() []*Row {
 	ro := sortRow(Row{
 		Name: "sort_ro", Flags: ReadOnly | MovableKeys | sorts, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
-		Keys:    sortedKey, Fn: sortRead,
+		Keys:    sortedKey, Fn: runSort,
 	})
 	return []*Row{r, ro}
 }

@@ -23,14 +23,6 @@ func sortScore(s []byte) (float64, bool) {
 	return parseNumber(bytes.TrimLeft(s, " \t\n\v\f\r"))
 }
 
-// truncateAtNUL returns the part of s that Redis sees when it treats s as a C string.
-func truncateAtNUL(s []byte) []byte {
-	if i := bytes.IndexByte(s, 0); i >= 0 {
-		return s[:i]
-	}
-	return s
-}
-
 // parseNumber parses all of s like strtod. It rejects NaN, overflow and inexact underflow.
 func parseNumber(s []byte) (float64, bool) {
 	text := string(s)

@@ -44,10 +44,7 @@ const (
 	maxPooledSortBytes = 256 << 10
 )
 
-func sortStore(c *Ctx) { runSort(c) }
-
-func sortRead(c *Ctx) { runSort(c) }
-
+// runSort implements SORT and SORT_RO.
 func runSort(c *Ctx) {
 	s := sorterPool.Get().(*sorter)
 	*s = sorter{count: -1, get: s.get[:0], elems: s.elems[:0], order: s.order[:0], textArena: textArena{s.arena[:0]}, key: s.key[:0]}

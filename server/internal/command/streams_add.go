@@ -52,7 +52,7 @@ options:
 	for ; i < len(c.Args); i++ {
 		arg, last := c.Args[i], i == len(c.Args)-1
 		switch {
-		case add && string(text(arg)) == "*":
+		case add && string(truncateAtNUL(arg)) == "*":
 			o.auto, o.autoSeq = true, true
 			break options
 		case is(arg, "maxlen") && !last, is(arg, "minid") && !last:
@@ -93,7 +93,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	}
 	o.trims, o.trim.MinID = true, is(c.Args[i], "minid")
 	i++
-	if op := string(text(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
+	if op := string(truncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
 		o.trim.Nodes = o.trim.Approx && c.Applying() // see appendTrim
 		i++
@@ -111,7 +111,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 
 // newID parses argument i as a new entry's ID, or replies with an error. autoSeq is set for "ms-*".
 func newID(c *Ctx, i int) (id store.StreamID, autoSeq, ok bool) {
-	arg := text(c.Args[i])
+	arg := truncateAtNUL(c.Args[i])
 	if ms, found := bytes.CutSuffix(arg, []byte("-*")); found && bytes.IndexByte(ms, '-') < 0 && len(c.Args[i]) <= maxIDText {
 		if id.Ms, ok = streamNumber(ms); !ok {
 			c.Out.Error(errStreamID)
@@ -280,18 +280,26 @@ func appendTrim(args [][]byte, s *store.Stream, buf []byte) [][]byte {
 	return append(args, maxlenName, approxName, zero)
 }
 
+// streamToChange looks up argument 1 for writing, or replies with WRONGTYPE. s is nil if the key does not exist.
+func streamToChange(c *Ctx) (s *store.Stream, r store.Ref, ok bool) {
+	r = c.ref(1)
+	it := c.lookupWrite(r)
+	if wrongType(c, it, store.TypeStream) {
+		return nil, r, false
+	}
+	return asStream(it), r, true
+}
+
 // streamTrim implements XTRIM.
 func streamTrim(c *Ctx) {
 	o, ok := parseAddArgs(c, false)
 	if !ok {
 		return
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeStream) {
+	s, r, ok := streamToChange(c)
+	if !ok {
 		return
 	}
-	s := asStream(it)
 	if s == nil {
 		c.Out.Int(0)
 		return
@@ -316,12 +324,10 @@ func streamTrim(c *Ctx) {
 
 // streamDel implements XDEL.
 func streamDel(c *Ctx) {
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeStream) {
+	s, r, ok := streamToChange(c)
+	if !ok {
 		return
 	}
-	s := asStream(it)
 	if s == nil {
 		c.Out.Int(0)
 		return
@@ -374,12 +380,10 @@ func streamSetid(c *Ctx) {
 			return
 		}
 	}
-	r := c.ref(1)
-	it := c.lookupWrite(r)
-	if wrongType(c, it, store.TypeStream) {
+	s, r, ok := streamToChange(c)
+	if !ok {
 		return
 	}
-	s := asStream(it)
 	if s == nil {
 		c.Out.Error(resp.ErrNoSuchKey)
 		return

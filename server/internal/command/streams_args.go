@@ -29,14 +29,6 @@ func (s *streamScratch) recycle(buf []byte) {
 	}
 }
 
-// text is an argument up to its first NUL: what Redis sees of it where it reads a C string.
-func text(arg []byte) []byte {
-	if i := bytes.IndexByte(arg, 0); i >= 0 {
-		return arg[:i]
-	}
-	return arg
-}
-
 // maxIDText is how long an id's text may be in bytes.
 const maxIDText = 127
 
@@ -45,7 +37,7 @@ func parseStreamID(arg []byte, defaultSeq uint64, strict bool) (id store.StreamI
 	if len(arg) > maxIDText {
 		return id, false
 	}
-	arg = text(arg)
+	arg = truncateAtNUL(arg)
 	if len(arg) == 1 && (arg[0] == '-' || arg[0] == '+') {
 		if arg[0] == '+' {
 			id = store.MaxStreamID
@@ -178,18 +170,18 @@ func intArgOr(c *Ctx, i int, errText string) (int64, bool) {
 
 // replyNoGroup replies that there is no such group, or no such key.
 func replyNoGroup(c *Ctx, key, group []byte, rest string) {
-	c.Out.Error("NOGROUP No such key '" + string(text(key)) + "' or consumer group '" + string(text(group)) + "'" + rest)
+	c.Out.Error("NOGROUP No such key '" + cstring(key) + "' or consumer group '" + cstring(group) + "'" + rest)
 }
 
 // noGroupFor replies that an existing stream has no such group.
 func noGroupFor(c *Ctx, key, group []byte) {
-	c.Out.Error("NOGROUP No such consumer group '" + string(text(group)) + "' for key name '" + string(text(key)) + "'")
+	c.Out.Error("NOGROUP No such consumer group '" + cstring(group) + "' for key name '" + cstring(key) + "'")
 }
 
 // subcommandSyntax replies with Redis's generic syntax error for subcommands.
 func subcommandSyntax(c *Ctx) {
 	c.Out.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(c.Args[1], previewMax) + "'. Try " +
-		upper(string(text(c.Args[0]))) + " HELP.")
+		upper(cstring(c.Args[0])) + " HELP.")
 }
 
 func writeID(c *Ctx, id store.StreamID) {

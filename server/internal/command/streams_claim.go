@@ -153,7 +153,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 		case is(arg, "lastid") && more:
 			o.last, ok = idArg(c, i+1)
 		default:
-			c.Out.Error("ERR Unrecognized XCLAIM option '" + string(text(arg)) + "'")
+			c.Out.Error("ERR Unrecognized XCLAIM option '" + cstring(arg) + "'")
 			ok = false
 		}
 		if !ok {

@@ -88,7 +88,7 @@ func streamGroupCreate(c *Ctx) {
 		return
 	}
 	var id store.StreamID
-	if string(text(c.Args[4])) != "$" {
+	if string(truncateAtNUL(c.Args[4])) != "$" {
 		if id, ok = idArg(c, 4); !ok {
 			return
 		}
@@ -125,7 +125,7 @@ func streamGroupSetid(c *Ctx) {
 		return
 	}
 	id := s.LastID()
-	if string(text(c.Args[4])) != "$" {
+	if string(truncateAtNUL(c.Args[4])) != "$" {
 		if id, ok = parseStreamID(c.Args[4], 0, false); !ok {
 			c.Out.Error(errStreamID)
 			return

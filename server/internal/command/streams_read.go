@@ -162,7 +162,7 @@ func readIDs(c *Ctx, o *readArgs) (ids []store.StreamID, ok bool) {
 }
 
 func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok bool) {
-	switch arg := text(c.Args[i]); {
+	switch arg := truncateAtNUL(c.Args[i]); {
 	case bytes.Equal(arg, []byte("$")):
 		if o.ofGroup {
 			c.Out.Error(errReadDollar)
@@ -189,7 +189,7 @@ func readID(c *Ctx, o *readArgs, i int, s *store.Stream) (id store.StreamID, ok 
 }
 
 // isLastEntryID reports whether an id of XREAD is "+", which asks for the last entry of a stream.
-func isLastEntryID(arg []byte) bool { return string(text(arg)) == "+" }
+func isLastEntryID(arg []byte) bool { return string(truncateAtNUL(arg)) == "+" }
 
 // beforeLastEntry returns the id after which s has only its last entry, or 0-0 if s is nil or empty.
 func beforeLastEntry(s *store.Stream) (id store.StreamID) {
@@ -282,7 +282,7 @@ func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 		w.Keys[i] = o.keyAt + i
 		if at := o.keyAt + o.keys + i; !o.ofGroup && !isLastEntryID(c.Args[at]) {
 			w.Args[at] = ids[i].Append(nil)
-			w.Resolved = w.Resolved || string(text(c.Args[at])) == "$"
+			w.Resolved = w.Resolved || string(truncateAtNUL(c.Args[at])) == "$"
 		}
 	}
 	c.Block(w)

@@ -252,14 +252,6 @@ func (t *Table) CheckError(args [][]byte) string {
 // previewMax limits the bytes that an error quotes of the command name, and of all arguments together.
 const previewMax = 128
 
-// cstring is b up to its first NUL, as Redis prints it.
-func cstring(b []byte) string {
-	if i := slices.Index(b, 0); i >= 0 {
-		b = b[:i]
-	}
-	return string(b)
-}
-
 func clip(b []byte, most int) string { return cstring(b[:min(len(b), most)]) }
 
 // OneLine replaces CR and LF with spaces, so that client input cannot break the framing of an error reply.

@@ -20,9 +20,7 @@ func (m Mark) Append(dst []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, m.Term), m.Seq)
 }
 
-// ParseMark decodes the output of [Mark.Append].
-func ParseMark(b []byte) (m Mark, ok bool) { return parseMark(b) }
-
+// parseMark decodes the output of [Mark.Append].
 func parseMark(b []byte) (m Mark, ok bool) {
 	if len(b) != markBytes {
 		return m, false

@@ -128,7 +128,7 @@ func popEnd(c *Ctx, fromMax bool) {
 
 // zsetMPop implements ZMPOP.
 func zsetMPop(c *Ctx) {
-	keys, fromMax, count, ok := mpopOptions(c, 1)
+	keys, fromMax, count, ok := mpopArgs(c, 1, "max", "min")
 	if !ok {
 		return
 	}
@@ -144,36 +144,6 @@ func zsetMPop(c *Ctx) {
 		return
 	}
 	c.Out.NullArray()
-}
-
-// mpopOptions parses "numkeys key... MIN|MAX [COUNT count]" at argument i, or replies with an error.
-func mpopOptions(c *Ctx, i int) (keys int, fromMax bool, count int64, ok bool) {
-	n, ok := store.ParseInt(c.Args[i])
-	if !ok || n < 1 {
-		c.Out.Error("ERR numkeys should be greater than 0")
-		return 0, false, 0, false
-	}
-	if n >= int64(len(c.Args)-i-1) {
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	i += int(n) + 1
-	fromMax = is(c.Args[i], "max")
-	if !fromMax && !is(c.Args[i], "min") {
-		c.Out.Error(resp.ErrSyntax)
-		return 0, false, 0, false
-	}
-	for i++; i < len(c.Args); i += 2 {
-		if count != 0 || !is(c.Args[i], "count") || i+1 == len(c.Args) {
-			c.Out.Error(resp.ErrSyntax)
-			return 0, false, 0, false
-		}
-		if count, ok = store.ParseInt(c.Args[i+1]); !ok || count < 1 {
-			c.Out.Error("ERR count should be greater than 0")
-			return 0, false, 0, false
-		}
-	}
-	return int(n), fromMax, max(count, 1), true
 }
 
 // mpopFrom pops from an existing sorted set, and replies with its key and the members.

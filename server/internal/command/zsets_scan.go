@@ -22,10 +22,8 @@ func zsetScan(c *Ctx) {
 		return
 	}
 	var o scanOptions
-	if s.Len() > 0 { // Redis ignores the options for a missing key
-		if o, ok = memberScanOptions(c, 3); !ok {
-			return
-		}
+	if s.Len() > 0 && !o.parse(c, 3, false) { // Redis ignores the options for a missing key
+		return
 	}
 	members := c.Out
 	members.B = nil
@@ -49,11 +47,7 @@ func zsetScan(c *Ctx) {
 			found += 2
 		})
 	}
-	c.Out.Array(2)
-	var digits [20]byte
-	c.Out.Bulk(strconv.AppendUint(digits[:0], next>>(64-scanHashBits), 10))
-	c.Out.Array(found)
-	c.Out.Raw(members.B)
+	replyMemberScan(c, next, found, members.B)
 }
 
 // appendLong formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -20,8 +19,7 @@ type idleOptions struct {
 
 func parseIdle(args []string, stderr io.Writer) (*idleOptions, error) {
 	var o idleOptions
-	fs := flag.NewFlagSet("bench idle", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench idle", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
 	fs.DurationVar(&o.span, "span", 10*time.Second, "how long nodes are left alone, and then how long they are measured")
@@ -49,14 +47,11 @@ type idleCase struct {
 
 // runIdle measures the CPU time of idle nodes.
 func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	runs := make(map[idleCase][]float64)
 	var rows []idleCase
 	for round := 0; round < o.rounds && err == nil; round++ {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -25,8 +24,7 @@ const maxMegabytes = 512
 
 func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 	o := largeOptions{options: options{sizes: []int{32}}}
-	fs := flag.NewFlagSet("bench large", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench large", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.keys, "keys", 100_000, "different keys of the other clients")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
@@ -87,14 +85,11 @@ type transferResult struct {
 
 // runLarge measures the transfer time of large values, and their effect on other clients.
 func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	runs := make(map[largeCase][]*largeResult)
 	var rows []largeCase
 	for round := 0; round < o.rounds && err == nil; round++ {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -24,8 +23,7 @@ type latencyOptions struct {
 
 func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 	var o latencyOptions
-	fs := flag.NewFlagSet("bench latency", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench latency", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.keys, "keys", 100_000, "different keys (less with large values)")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
@@ -146,14 +144,11 @@ type latencyTable struct {
 
 // runLatency applies the same loads to each subject, in interleaved rounds.
 func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	all := latencyTable{runs: make(map[latencyCase][]latencyResult)}
 	var missing []string
 	for round := 0; round < o.rounds && err == nil; round++ {

@@ -99,6 +99,12 @@ func subcommand[O any](ctx context.Context, args []string, parse func([]string, 
 	return run(ctx, o, os.Stdout, os.Stderr)
 }
 
+func newFlagSet(name string, stderr io.Writer) *flag.FlagSet {
+	fs := flag.NewFlagSet(name, flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	return fs
+}
+
 // parseFlags parses args and rejects positional arguments.
 func parseFlags(fs *flag.FlagSet, args []string) error {
 	if err := fs.Parse(args); err != nil {
@@ -128,8 +134,7 @@ func parseCounts(flagName, text string) ([]int, error) {
 
 func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	var o options
-	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.requests, "requests", 1_000_000, "requests a round at pipeline 16 (less at smaller pipelines and with large values)")
 	fs.IntVar(&o.keys, "keys", 100_000, "different keys (less with large values)")

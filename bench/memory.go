@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -24,8 +23,7 @@ type memoryOptions struct {
 
 func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 	var o memoryOptions
-	fs := flag.NewFlagSet("bench memory", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench memory", stderr)
 	sizes := fs.String("keys", "2000000", "numbers of keys, comma separated")
 	subjects := fs.String("subjects", subjectRedis+","+subjectNode,
 		"what to measure, one after the other, comma separated; a path is another build of cached, and may follow a subject and a colon")
@@ -70,14 +68,11 @@ func (d *dataset) check() error {
 
 // runMemory measures each subject at each size, in one fresh process at a time.
 func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	var all []footprint
 	for _, n := range o.sizes {
 		for _, name := range o.subjects {

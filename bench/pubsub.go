@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -25,8 +24,7 @@ type pubSubOptions struct {
 
 func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 	var o pubSubOptions
-	fs := flag.NewFlagSet("bench pubsub", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench pubsub", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
 	fs.IntVar(&o.size, "size", 32, "bytes of a message")
@@ -62,14 +60,11 @@ type fanoutResult struct{ perSecond, cpuMicro float64 }
 
 // runPubSub measures message throughput.
 func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	runs := make(map[fanoutCase][]fanoutResult)
 	for round := 0; round < o.rounds && err == nil; round++ {
 		var missing []string

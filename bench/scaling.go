@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -20,8 +19,7 @@ type scalingOptions struct {
 
 func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 	o := scalingOptions{options: options{tests: []string{"get", "set"}, clients: []int{50}, sizes: []int{32}, subjects: []string{subjectAware}}}
-	fs := flag.NewFlagSet("bench scaling", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench scaling", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	fs.IntVar(&o.requests, "requests", 1_000_000, "requests a round at pipeline 16 (less at smaller pipelines)")
 	fs.IntVar(&o.keys, "keys", 100_000, "different keys")
@@ -45,14 +43,11 @@ func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 
 // runScaling measures clusters of several sizes, and the cost of forwarding a request.
 func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	t, direct, proxied := newTable(), []latencyResult(nil), []latencyResult(nil)
 	for round := range o.rounds {
 		// Run one cluster at a time, because even idle ones use CPU time.

@@ -11,17 +11,14 @@ import (
 
 // run measures speed and memory, prints tables, and writes the report if one is asked for.
 func run(ctx context.Context, o *options, args []string, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	if _, err := exec.LookPath("redis-benchmark"); err != nil {
+		return fmt.Errorf("%w (Debian: apt-get install redis-tools)", err)
+	}
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := exec.LookPath("redis-benchmark"); err != nil {
-		return fmt.Errorf("%w (Debian: apt-get install redis-tools)", err)
-	}
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	r := report{date: time.Now(), args: args, options: o, table: newTable()}
 	r.missing, err = measureSpeed(ctx, o, dir, r.table, stderr)
 	if len(r.table.points) == 0 {

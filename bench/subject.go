@@ -81,6 +81,19 @@ func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subje
 	return missing, nil
 }
 
+// newWorkDir creates a temporary directory, and builds cached into it if needed. The caller must remove the directory.
+func (l launcher) newWorkDir(ctx context.Context, subjects []string) (string, error) {
+	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	if err != nil {
+		return "", err
+	}
+	if err := l.buildCached(ctx, dir, subjects); err != nil {
+		_ = os.RemoveAll(dir)
+		return "", err
+	}
+	return dir, nil
+}
+
 // buildCached builds this tree's cached into dir, if one of the subjects needs it.
 func (l launcher) buildCached(ctx context.Context, dir string, subjects []string) error {
 	if !slices.ContainsFunc(subjects, func(s string) bool { _, cached := cutBuild(s); return isRingcache(s) && cached == "" }) {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -29,8 +28,7 @@ type syncOptions struct {
 
 func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	var o syncOptions
-	fs := flag.NewFlagSet("bench sync", flag.ContinueOnError)
-	fs.SetOutput(stderr)
+	fs := newFlagSet("bench sync", stderr)
 	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
 	keys := fs.String("keys", "2000000", "number of keys")
 	fs.IntVar(&o.data.keyLen, "key", 17, "bytes of a key")
@@ -85,14 +83,11 @@ func (s *syncResult) errors() (n uint64) {
 
 // runSync measures adding a node under load.
 func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) error {
-	dir, err := os.MkdirTemp("", "ringcache-bench-")
+	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := o.buildCached(ctx, dir, o.subjects); err != nil {
-		return err
-	}
 	runs := make(map[string][]*syncResult)
 	for round := range o.rounds {
 		for _, name := range o.subjects {

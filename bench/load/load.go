@@ -133,12 +133,13 @@ func Start(ctx context.Context, o Options) (*Load, error) {
 	return l, nil
 }
 
-func (l *Load) open(ctx context.Context) error {
-	conns, err := dial(ctx, &l.opt)
-	if err != nil {
+// open creates the poller and the connections. The caller must call close, even after an error.
+func (l *Load) open(ctx context.Context) (err error) {
+	if l.poll, err = newPoller(); err != nil {
 		return err
 	}
-	if l.poll, err = newPoller(); err != nil {
+	conns, err := dial(ctx, &l.opt)
+	if err != nil {
 		return err
 	}
 	for i, nc := range conns {

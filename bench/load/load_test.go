@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/testenv"
 )
 
 // serve starts a server that calls pause and then sends reply for each line.
@@ -204,16 +206,18 @@ func TestErrorReplies(t *testing.T) {
 func TestBroken(t *testing.T) {
 	for _, reply := range []string{"what?\r\n", "+OK\n", "$x\r\n", "$99999999999\r\n"} {
 		if _, err := run(t, Options{Addrs: []string{serve(t, reply, func(int) {})}, Conns: 3, Rate: 1000, Request: line}, 1<<40); err == nil {
-			t.Errorf("%q ended nothing", reply)
+			t.Errorf("malformed reply %q caused no error", reply)
 		}
 	}
+	listening := []string{serve(t, "+OK\r\n", func(int) {})}
+	reserved := []string{fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))}
 	for _, o := range []Options{
 		{Conns: 1, Rate: 1, Request: line},
-		{Addrs: []string{"127.0.0.1:1"}, Rate: 1, Request: line},
-		{Addrs: []string{"127.0.0.1:1"}, Conns: 1, Request: line},
-		{Addrs: []string{"127.0.0.1:1"}, Conns: 1, Rate: MaxRate * 2, Request: line},
-		{Addrs: []string{"127.0.0.1:1"}, Conns: 1, Rate: 1},
-		{Addrs: []string{"127.0.0.1:1"}, Conns: 1, Rate: 1, Request: line}, // nobody listens
+		{Addrs: listening, Rate: 1, Request: line},
+		{Addrs: listening, Conns: 1, Request: line},
+		{Addrs: listening, Conns: 1, Rate: MaxRate * 2, Request: line},
+		{Addrs: listening, Conns: 1, Rate: 1},
+		{Addrs: reserved, Conns: 1, Rate: 1, Request: line}, // nobody listens
 	} {
 		if _, err := Start(context.Background(), o); err == nil {
 			t.Errorf("started with %+v", o)

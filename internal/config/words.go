@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 )
 
@@ -77,24 +78,10 @@ func unescape(s string) (b byte, width int) {
 		return '\b', 2
 	case 'x':
 		if len(s) >= 4 {
-			hi, okHi := hexDigit(s[2])
-			lo, okLo := hexDigit(s[3])
-			if okHi && okLo {
-				return hi<<4 | lo, 4
+			if n, err := strconv.ParseUint(s[2:4], 16, 8); err == nil {
+				return byte(n), 4
 			}
 		}
 	}
 	return s[1], 2
-}
-
-func hexDigit(c byte) (byte, bool) {
-	switch {
-	case c >= '0' && c <= '9':
-		return c - '0', true
-	case c >= 'a' && c <= 'f':
-		return c - 'a' + 10, true
-	case c >= 'A' && c <= 'F':
-		return c - 'A' + 10, true
-	}
-	return 0, false
 }

@@ -102,20 +102,6 @@ func TestViewErrors(t *testing.T) {
 	}
 }
 
-// until is an output that ends the command when it has got a text.
-type until struct {
-	got  bytes.Buffer
-	text string
-	end  func()
-}
-
-func (u *until) Write(p []byte) (int, error) {
-	if u.got.Write(p); strings.Contains(u.got.String(), u.text) {
-		u.end()
-	}
-	return len(p), nil
-}
-
 // --watch survives errors, exits with code 0, and restores the terminal.
 func TestWatch(t *testing.T) {
 	t.Setenv("TERM", "xterm")
@@ -131,7 +117,7 @@ func TestWatch(t *testing.T) {
 	} {
 		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady, "-ERR no\r\n", statusStarting}})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		out, stderr := &until{text: test.last, end: cancel}, &bytes.Buffer{}
+		out, stderr := &untilText{text: test.last, end: cancel}, &bytes.Buffer{}
 		code := run(ctx, []string{"-a", n.addr, "-o", test.format, "status", "-w", "--interval", "0.1"}, out, stderr, test.tty)
 		cancel()
 		if code != exitDone || !regexp.MustCompile(test.want).Match(out.got.Bytes()) || !strings.Contains(out.got.String()+stderr.String(), "cachectl: ERR no") {

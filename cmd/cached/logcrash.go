@@ -28,7 +28,7 @@ func setUpCrashReports(log *slog.Logger, dir string) {
 		last := filepath.Join(dir, lastCrashFile)
 		_ = os.Rename(path, last) // best effort: the log line has the essentials
 		reason, where := summarizeCrash(report)
-		log.Error("the process before this one has crashed", "at", at.Format(time.RFC3339), "reason", reason, "in", where, "report", last)
+		log.Error("the previous process crashed", "at", at.Format(time.RFC3339), "reason", reason, "in", where, "report", last)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, crashPerm)
 	if err == nil {

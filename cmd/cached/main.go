@@ -80,7 +80,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	log := newAsyncLog(out, func(lost int) []byte {
 		var line bytes.Buffer
-		newLogger(cfg, &line).Warn("lines of the log are left out: nobody took them", "lines", lost)
+		newLogger(cfg, &line).Warn("log lines dropped: the log output is blocked", "lines", lost)
 		return line.Bytes()
 	})
 	defer log.close()

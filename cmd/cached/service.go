@@ -105,11 +105,11 @@ func notifySupervisor(cfg *config.Config, log *slog.Logger, state string) {
 		if told, err := daemon.SdNotify(false, state); err != nil {
 			log.Warn("cannot notify systemd", "err", err)
 		} else if !told && cfg.Supervised == "systemd" && state == daemon.SdNotifyReady {
-			log.Warn("systemd does not ask for the state of this node: supervised systemd is for services of Type=notify")
+			log.Warn("systemd expects no notifications from this node: supervised systemd is for services of Type=notify")
 		}
 	case "upstart":
 		if state == daemon.SdNotifyReady {
-			log.Warn("upstart is not told that this node is ready: only systemd is")
+			log.Warn("readiness notification supports only systemd, not upstart")
 		}
 	}
 }

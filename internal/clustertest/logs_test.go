@@ -123,7 +123,7 @@ func TestLogsShowExitError(t *testing.T) {
 		}
 		ending.Signal(syscall.SIGTERM)
 		ending.wait()
-		if text = mergedLog(t, last, "--level", "error", "--node", ending.Addr()); strings.Contains(text, `the node ends err="stopped after 1s`) {
+		if text = mergedLog(t, last, "--level", "error", "--node", ending.Addr()); strings.Contains(text, `the node is exiting err="stopped after 1s`) {
 			return
 		}
 		last.Kill()
@@ -142,7 +142,7 @@ func TestLogsShowCrash(t *testing.T) {
 	n.wait()
 	n.Start()
 	c.WaitReady()
-	if text := mergedLog(t, n, "--level", "error"); !strings.Contains(text, "has crashed") || !strings.Contains(text, "SIGABRT") {
+	if text := mergedLog(t, n, "--level", "error"); !strings.Contains(text, "previous process crashed") || !strings.Contains(text, "SIGABRT") {
 		t.Error(text)
 	}
 }

@@ -35,7 +35,7 @@ func TestPortBeforeCluster(t *testing.T) {
 	defer out.Close()
 	n.Start()
 	Eventually(t, readyTimeout, "the node to say who has its port", func() bool {
-		return strings.Contains(n.Log(), "an outgoing connection has the port")
+		return strings.Contains(n.Log(), "port in use by an outgoing connection")
 	})
 	if nc, err := net.Dial("tcp", "127.0.0.1:"+strconv.Itoa(n.Port+10000)); err == nil {
 		nc.Close()

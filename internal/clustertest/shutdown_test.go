@@ -100,7 +100,7 @@ func TestTwoStopAtOnce(t *testing.T) {
 	checkKeys(t, c.Nodes[2])
 	c.WaitHealthy()
 	c.StopAll()
-	if !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return strings.Contains(n.Log(), "nobody is there to take over the data") }) {
+	if !slices.ContainsFunc(c.Nodes, func(n *Node) bool { return strings.Contains(n.Log(), "no other node can take over the data") }) {
 		t.Error("no node says why it ends with data")
 	}
 }

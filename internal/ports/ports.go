@@ -49,7 +49,7 @@ func Listen(ctx context.Context, log *slog.Logger, addr string, listen func() er
 				return err
 			}
 		case holder != logged:
-			log.Warn("an outgoing connection has the port: trying again", "addr", addr, "connection", holder, "for", bindTimeout)
+			log.Warn("port in use by an outgoing connection: retrying", "addr", addr, "connection", holder, "for", bindTimeout)
 			logged = holder
 		}
 		select {

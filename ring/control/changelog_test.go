@@ -31,7 +31,7 @@ func TestLostSlotsLogLevel(t *testing.T) {
 		s    *State
 		want string
 	}{
-		{"one after the other", asked(a, b), "level=INFO msg=\"slots begin empty"},
+		{"one after the other", asked(a, b), "level=INFO msg=\"slots start empty"},
 		{"while another node has kept its memory", asked(a, b, c), "level=ERROR msg=\"slots are given up"},
 	} {
 		var out bytes.Buffer

@@ -124,7 +124,7 @@ func (d *disk) reportProblem(w *diskWrite, err error) {
 		if err == nil {
 			err = errors.New("the disk does not answer")
 		}
-		d.log.Error("the data directory cannot be written: this node takes no part in decisions of the cluster", "err", err)
+		d.log.Error("the data directory cannot be written: this node does not participate in Raft", "err", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 			return applyResult{m: next}
 		}
 	}
-	f.log.Debug("a change of the map was refused", "index", l.Index, "err", err)
+	f.log.Debug("a cluster map change was rejected", "index", l.Index, "err", err)
 	return applyResult{m: f.cur, err: err}
 }
 

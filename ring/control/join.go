@@ -133,7 +133,7 @@ func (n *Plane) joinVia(ctx context.Context, client string) error {
 	n.hint.Store(&reply.Leader)
 	if err := n.enterCluster(); err != nil {
 		// Only a restart with a fixed directory or port helps, so the node stays without a lease.
-		n.log.Error("entering the cluster", "err", err)
+		n.log.Error("joining the cluster", "err", err)
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func (n *Plane) checkJoin() error {
 		case errors.Is(a.err, bus.ErrCluster) && !a.former:
 			bad = fmt.Errorf("%w: %s is not of cluster %s, whose state is in %s", ErrOtherCluster, a.client, n.dir.ClusterID(), n.dir.path)
 		case a.err != nil:
-			n.log.Debug("a node to join does not answer", "addr", a.client, "err", a.err)
+			n.log.Debug("a seed node is not responding", "addr", a.client, "err", a.err)
 		}
 	}
 	return bad

@@ -261,7 +261,7 @@ func (lc *leaseClient) logFailure(err error) {
 		lc.n.log.Warn("the leader refuses to grant a lease", "err", err)
 		return
 	}
-	lc.n.log.Debug("asking for a lease", "err", err)
+	lc.n.log.Debug("requesting a lease", "err", err)
 }
 
 // catchUp waits briefly for Raft to deliver the map at epoch, and reports whether it arrived. That is almost as fast as

@@ -140,7 +140,7 @@ func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planR
 		return planReply{}, err
 	}
 	plan.ID = m.Rebalance.ID
-	n.log.Info("a rebalance begins", "id", plan.ID, "slots", plan.Slots, "primaries", plan.Primaries, "bytes", plan.Bytes)
+	n.log.Info("rebalance started", "id", plan.ID, "slots", plan.Slots, "primaries", plan.Primaries, "bytes", plan.Bytes)
 	return planReply{RebalancePlan: plan}, nil
 }
 

@@ -96,6 +96,6 @@ func (n *Plane) stopSession() {
 	n.session.wg.Wait()
 	n.leaseUntil.Store(0)
 	if err := n.gossip.Swap(nil).Stop(false); err != nil { // Swap prevents a second Stop
-		n.log.Debug("ending the gossip", "err", err)
+		n.log.Debug("stopping gossip", "err", err)
 	}
 }

@@ -365,7 +365,7 @@ func (n *Plane) restartSession(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		n.log.Error("entering the cluster", "err", err)
+		n.log.Error("joining the cluster", "err", err)
 		select {
 		case <-ctx.Done():
 			return

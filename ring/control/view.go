@@ -81,7 +81,7 @@ func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 		switch c := c.(type) {
 		case ring.EndRebalance:
 			r, p := s.Map.Rebalance, s.Map.Progress()
-			log.Info("the rebalance has ended", "id", c.ID, "slots", p.Slots, "of", r.Slots, "bytes", p.Bytes,
+			log.Info("rebalance ended", "id", c.ID, "slots", p.Slots, "of", r.Slots, "bytes", p.Bytes,
 				"took", time.Duration(c.At-r.Began)*time.Millisecond)
 		case ring.SetSlots:
 			from := s.Map.Node(s.Map.IndexOf(c.From))
@@ -101,7 +101,7 @@ func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 		}
 	}
 	if empty > 0 {
-		log.Info("slots begin empty, as all nodes have been started again and keys live in memory only", "count", empty)
+		log.Info("slots start empty: all nodes have restarted, and keys are not persisted", "count", empty)
 	}
 	level := slog.LevelWarn
 	if allRestarted {

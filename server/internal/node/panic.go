@@ -38,15 +38,15 @@ func (l *loop) panicked() {
 // logPanicWithoutRequest logs a panic that no request caused, naming the replicated effect being applied, if any.
 func (l *loop) logPanicWithoutRequest() {
 	if effect, primary := l.replicator.Applying(); effect != "" {
-		l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked over an effect, and stops", "effect", effect, "primary", primary)
+		l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked while applying an effect, and stops", "effect", effect, "primary", primary)
 		return
 	}
-	l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked, and stops; no request was under way")
+	l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked, and stops; no request was running")
 }
 
 // reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
 func (s *Server) reportPanic(on *netloop.Loop, c *command.Ctx, by request.ID) {
-	s.log.ErrorContext(logs.FatalContext(), "this node has panicked over a request, and stops", "request", c.Describe())
+	s.log.ErrorContext(logs.FatalContext(), "this node has panicked while running a request, and stops", "request", c.Describe())
 	if by.Sink == nil {
 		return // a transaction step, whose coordinator has been notified
 	}

@@ -13,7 +13,7 @@ import (
 // warnOpen warns when a settings change leaves the node reachable without a password.
 func warnOpen(log *slog.Logger, old, now *config.Config) {
 	if now.Unprotected() && !old.Unprotected() {
-		log.Warn("whoever can reach this node may read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
+		log.Warn("anyone who can reach this node can read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
 	}
 }
 

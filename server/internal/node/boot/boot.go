@@ -58,7 +58,7 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 		}
 	}
 	if err != nil && !o.QuietFailure {
-		log.Error("the node ends", "err", err)
+		log.Error("the node is exiting", "err", err)
 	}
 	return err
 }

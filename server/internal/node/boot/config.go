@@ -129,12 +129,12 @@ func (c clusterConfig) follow() {
 			applied[name] = value
 			switch err := c.Store.Set([][2]string{{name, value}}); {
 			case err != nil:
-				log.Error("this node can't use a setting of the cluster", "setting", name, "value", value, "err", err)
+				log.Error("this node cannot apply a cluster setting", "setting", name, "value", value, "err", err)
 			case flag != "" && flag != value:
-				log.Warn("a setting of the cluster differs from the flag of this node; the flag counts when all nodes have it anew, and CONFIG SET changes it for all",
+				log.Warn("a cluster setting differs from this node's flag; the flag applies once all nodes restart with a new value, and CONFIG SET changes it for all",
 					"setting", name, "value", value, "flag", flag)
 			default:
-				log.Info("a setting of the cluster has changed", "setting", name, "value", value)
+				log.Info("a cluster setting has changed", "setting", name, "value", value)
 			}
 		}
 	})
@@ -159,18 +159,18 @@ func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 			pair := [2]string{name, o.Value}
 			switch _, err := store.Check([][2]string{pair}); {
 			case err != nil: // from a newer version
-				log.Error("this node can't use a setting of the cluster", "setting", name, "value", o.Value, "err", err)
+				log.Error("this node cannot apply a cluster setting", "setting", name, "value", o.Value, "err", err)
 				continue
 			case o.Value == store.Get(name)[0][1]:
 			case flag != defaults[name] && flag != o.Value:
 				log.Warn("CONFIG SET overrides a flag of this node, until all nodes have the same new flag", "setting", name, "value", o.Value, "flag", flag)
 			default:
-				log.Info("a setting of the cluster has changed", "setting", name, "value", o.Value)
+				log.Info("a cluster setting has changed", "setting", name, "value", o.Value)
 			}
 			pairs = append(pairs, pair)
 		}
 		if err := store.Set(pairs); err != nil {
-			log.Error("this node can't use the settings of the cluster", "err", err)
+			log.Error("this node cannot apply the cluster settings", "err", err)
 		}
 	}
 }

@@ -97,6 +97,6 @@ func recordExitError(log *slog.Logger, err error) {
 		return
 	}
 	if p, ok := log.Handler().(*nodeLog); ok && err != nil {
-		slog.New(&nodeLog{slog.DiscardHandler, p.buffered, p.logParts}).Error("the node ends", "err", err)
+		slog.New(&nodeLog{slog.DiscardHandler, p.buffered, p.logParts}).Error("the node is exiting", "err", err)
 	}
 }

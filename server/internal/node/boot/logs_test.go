@@ -42,7 +42,7 @@ func TestLogHidesSecrets(t *testing.T) {
 			t.Error(text)
 		}
 	}
-	if strings.Count(string(view), "the node ends") != 1 || strings.Contains(string(view), "self") || strings.Contains(out.String(), "the node ends") {
+	if strings.Count(string(view), "the node is exiting") != 1 || strings.Contains(string(view), "self") || strings.Contains(out.String(), "the node is exiting") {
 		t.Errorf("the view: %s\nstandard error: %s", view, &out)
 	}
 }

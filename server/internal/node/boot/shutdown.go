@@ -185,10 +185,10 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 		return false, nil
 	case d.Safe:
 	case d.Alone:
-		log.Info("nobody is there to take over the data")
+		log.Info("no other node can take over the data")
 	case d.Left == 0: // no data is lost, but the others may be unable to elect a leader
 	case quick:
-		log.Warn("stopping before others have all data", "slots", d.Left)
+		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
 		return true, fmt.Errorf("stopped after %v, and no leader said whether others have all data", timeout)
 	default:

@@ -55,7 +55,7 @@ func New(h http.Handler, log *slog.Logger) *Server {
 func (s *Server) Serve(l net.Listener) {
 	s.wg.Go(func() {
 		if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Error("the HTTP port has failed", "addr", l.Addr().String(), "err", err)
+			s.log.Error("the HTTP server failed", "addr", l.Addr().String(), "err", err)
 		}
 	})
 }

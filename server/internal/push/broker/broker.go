@@ -261,12 +261,12 @@ func (b *Broker) wakeLoops() {
 
 func (b *Broker) logSlowPatterns(patterns, nameBytes int) {
 	if suppressed, due := b.slowPatternLog.Allow(); due {
-		b.opt.Logger.Warn("patterns exceed their matching budget, so their subscribers miss a message", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", suppressed)
+		b.opt.Logger.Warn("patterns exceed their matching budget, dropping a message for their subscribers", "patterns", patterns, "name_bytes", nameBytes, "unlogged_before", suppressed)
 	}
 }
 
 func (b *Broker) logEventLoss(id ring.NodeID, why string) {
 	if suppressed, due := b.lossLog.Allow(); due {
-		b.opt.Logger.Warn("the clients of a node miss messages", "node", id, "why", why, "unlogged_before", suppressed)
+		b.opt.Logger.Warn("dropping messages for a node's clients", "node", id, "why", why, "unlogged_before", suppressed)
 	}
 }

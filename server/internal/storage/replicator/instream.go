@@ -57,7 +57,7 @@ func (in *inStream) receive(p []byte) {
 		in.c.Out = in.r.ReportMap(in.c.Out)
 	}
 	if err != nil {
-		in.l.c.host.Logger.Warn("closing the stream of a primary", "node", in.peer, "err", err)
+		in.l.c.host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
 		in.c.Close(err)
 		return
 	}

@@ -106,7 +106,7 @@ func (l *Loop) Tick() {
 		f.sender.SetDown(view.Nodes[f.id].State == control.StateDown)
 		f.sender.Tick(now)
 		if times, timeout, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {
-			l.c.host.Logger.Warn("a replica is silent again and again although its node is up: writes wait longer for it from now on",
+			l.c.host.Logger.Warn("a replica keeps timing out although its node is up: raising its timeout, so writes wait longer",
 				"node", f.id, "times", times, "for", timeout)
 		}
 		l.ev.TickBy(f.sender.SilentAt())

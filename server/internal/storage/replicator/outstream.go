@@ -181,7 +181,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 	before, verified := s.sender.Acked(), s.sender.VerifiedCount()
 	rest, err := s.sender.Receive(p, clock.Mono())
 	if err != nil {
-		s.c.host.Logger.Error("malformed answer from a replica, closing the stream", "node", s.id, "err", err)
+		s.c.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
 		c.Close(err)
 		return
 	}

@@ -103,7 +103,7 @@ func (d *Driver) Accept(nc net.Conn, from ring.NodeID) {
 	defer bus.CloseWith(d.opt.Context, nc)()
 	err := d.read(nc, from)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && d.opt.Context.Err() == nil {
-		d.opt.Logger.Warn("closing the connection by which a node sends messages about transactions", "node", from, "err", err)
+		d.opt.Logger.Warn("closing an inbound transaction connection", "node", from, "err", err)
 	}
 }
 

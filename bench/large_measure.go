@@ -189,13 +189,13 @@ func (s *subject) nodesByRole(ctx context.Context, key string) ([]int, error) {
 	slot := int(ring.SlotOf([]byte(key)))
 	at := slices.IndexFunc(ranges, func(r client.SlotRange) bool { return r.Start <= slot && slot <= r.End })
 	if at < 0 {
-		return nil, fmt.Errorf("nobody has slot %d", slot)
+		return nil, fmt.Errorf("slot %d has no primary", slot)
 	}
 	var nodes []int
 	for _, n := range append([]client.SlotNode{ranges[at].Primary}, ranges[at].Replicas...) {
 		i := slices.IndexFunc(s.ports, func(port int) bool { return addr(port) == n.Addr })
 		if i < 0 {
-			return nil, fmt.Errorf("%s, which has slot %d, is no node of this run", n.Addr, slot)
+			return nil, fmt.Errorf("%s, which has slot %d, is not a node of this run", n.Addr, slot)
 		}
 		nodes = append(nodes, i)
 	}

@@ -171,7 +171,7 @@ func parseBenchmark(text string) (m measurement, err error) {
 	_, columns, _ := strings.Cut(summary, "max\n")
 	fields := strings.Fields(columns) // avg, min, p50, p95, p99, max
 	if m.rps <= 0 || m.p999Milli <= 0 || len(fields) < 6 {
-		return m, fmt.Errorf("redis-benchmark printed what cannot be read: %.300q", text)
+		return m, fmt.Errorf("cannot parse the output of redis-benchmark: %.300q", text)
 	}
 	var err50, err99 error
 	m.p50Milli, err50 = strconv.ParseFloat(fields[2], 64)

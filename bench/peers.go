@@ -92,7 +92,7 @@ func checkRedisCluster(ctx context.Context, c *client.Conn) error {
 		return err
 	}
 	if strings.Contains(fmt.Sprint(info), "master_link_status:down") {
-		return errors.New("a replica does not follow yet")
+		return errors.New("a replica is not in sync yet")
 	}
 	return nil
 }

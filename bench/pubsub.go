@@ -174,7 +174,7 @@ func (s *subject) prepareChannel(ctx context.Context, channel string) (addrs []s
 			return addrs, nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("nobody has slot %d", slot), err)
+	return nil, errors.Join(fmt.Errorf("slot %d has no primary", slot), err)
 }
 
 // spareClients is headroom in maxclients for the publisher and for connections left from the previous measurement.

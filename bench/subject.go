@@ -244,11 +244,11 @@ func ready(ctx context.Context, c *client.Conn, nodes int) error {
 		return err
 	}
 	if len(st.Nodes) != nodes || st.Slots.Unserved+st.Slots.Migrating+st.Slots.UnderReplicated > 0 {
-		return errors.New("not spread yet")
+		return errors.New("the slots are not distributed yet")
 	}
 	for _, n := range st.Nodes {
 		if n.State != "up" || n.PrimarySlots < 16384/nodes*9/10 {
-			return errors.New("not spread yet")
+			return errors.New("the slots are not distributed yet")
 		}
 	}
 	return nil

@@ -105,7 +105,7 @@ func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string
 	for i := range d.keys {
 		slot := ring.SlotOf(d.appendKey(nil, i))
 		if owner[slot] == 0 {
-			return nil, nil, fmt.Errorf("nobody has slot %d", slot)
+			return nil, nil, fmt.Errorf("slot %d has no primary", slot)
 		}
 		keys[owner[slot]-1] = append(keys[owner[slot]-1], i)
 	}

@@ -182,7 +182,7 @@ func (l *Load) parse(c *conn, p []byte) error {
 			return err
 		}
 		if c.head == len(c.due) {
-			return fmt.Errorf("%w: nothing was asked", errReply)
+			return fmt.Errorf("%w: no request is pending", errReply)
 		}
 		l.record(c.due[c.head], now, message)
 		if c.head++; c.head == len(c.due) {

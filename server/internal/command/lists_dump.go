@@ -43,8 +43,8 @@ func appendListNode(dst []byte, p store.Packed) []byte {
 }
 
 var (
-	errEmptyList = errors.New("an empty list")
-	errNode      = errors.New("an unknown kind of node")
+	errEmptyList = errors.New("empty list")
+	errNode      = errors.New("unknown list node type")
 )
 
 // restoredList holds a list's elements as listpacks, which may alias the payload.

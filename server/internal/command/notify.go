@@ -99,7 +99,7 @@ func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.Und
 		of.messages.add(n.broker, slot, &it)
 	default:
 		if leftOut, due := n.dropped.Allow(); due {
-			n.log.Warn("subscribers miss keyspace events, because too many wait for the end of a transaction or script", "unlogged_before", leftOut)
+			n.log.Warn("keyspace events dropped: too many are buffered by a transaction or script", "unlogged_before", leftOut)
 		}
 	}
 }

@@ -35,7 +35,7 @@ type Store interface {
 	// Reply completes a request passed to Begin. If ok is false, it must be retried on the slot's next primary.
 	Reply(request writeid.ID, reply []byte, ok bool)
 	// GiveTurn lets the plain commands that wait for the slot run, and reports whether they have finished. If not, the
-	// store calls StateMachine.EndExclusive later.
+	// store calls StateMachine.EndTurn later.
 	GiveTurn(slot uint16) (done bool)
 	// Send sends a message to another node.
 	Send(m Message)

@@ -149,28 +149,28 @@ type FakeReplica struct {
 	InSync, IsDark    atomic.Bool
 }
 
-// Last implements replicator.Follower.
+// Last implements replicator.Replica.
 func (f *FakeReplica) Last(uint16) uint64 { return f.LastSeq.Load() }
 
-// End implements replicator.Follower.
+// End implements replicator.Replica.
 func (f *FakeReplica) End() uint64 { return f.LastSeq.Load() }
 
-// Acked implements replicator.Follower.
+// Acked implements replicator.Replica.
 func (f *FakeReplica) Acked() uint64 { return f.AckedSeq.Load() }
 
-// Waits implements replicator.Follower.
+// Waits implements replicator.Replica.
 func (f *FakeReplica) Waits(uint16) bool { return f.InSync.Load() }
 
-// Live implements replicator.Follower.
+// Live implements replicator.Replica.
 func (f *FakeReplica) Live(uint16) bool { return f.InSync.Load() && !f.IsDark.Load() }
 
-// Unverified implements replicator.Follower.
+// Unverified implements replicator.Replica.
 func (f *FakeReplica) Unverified(uint16) bool { return f.IsDark.Load() }
 
-// AnyUnverified implements replicator.Follower.
+// AnyUnverified implements replicator.Replica.
 func (f *FakeReplica) AnyUnverified() bool { return f.IsDark.Load() }
 
-// VerifiedCount implements replicator.Follower.
+// VerifiedCount implements replicator.Replica.
 func (f *FakeReplica) VerifiedCount() uint64 { return 0 }
 
 // NewFakeReplica returns an in-sync replica with the given stream positions.

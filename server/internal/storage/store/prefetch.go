@@ -40,7 +40,7 @@ func (ks *Keyspace) Prefetch(refs []Ref) {
 	}
 }
 
-// Lookahead collects the keys of commands that are about to run, for [Keyspace.Fetch].
+// Lookahead collects the keys of commands that are about to run, for [Keyspace.Prefetch].
 type Lookahead struct {
 	refs [MaxPrefetch]Ref
 	n    int

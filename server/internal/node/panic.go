@@ -54,13 +54,13 @@ func (s *Server) reportPanic(on *netloop.Loop, c *command.Ctx, by request.ID) {
 	out.Error(errPanicked)
 	by = by.Sink.Requester(by.Tag)
 	to, ok := by.Sink.(interface {
-		On() *netloop.Loop
-		LastWords(tag uint32, reply []byte)
+		EventLoop() *netloop.Loop
+		ReplyOnPanic(tag uint32, reply []byte)
 	})
 	if !ok {
 		return
 	}
-	connLoop, send := to.On(), func() { to.LastWords(by.Tag, out.B) }
+	connLoop, send := to.EventLoop(), func() { to.ReplyOnPanic(by.Tag, out.B) }
 	if connLoop == on {
 		send()
 		return

@@ -40,11 +40,11 @@ func (s *Session) Unblock(why request.CancelReason) bool {
 // Current returns the request ID of the running command.
 func (s *Session) Current() request.ID { return request.ID{Sink: s, Tag: s.out.tail} }
 
-// On returns the session's event loop.
-func (s *Session) On() *netloop.Loop { return s.mgr.loop }
+// EventLoop returns the session's event loop.
+func (s *Session) EventLoop() *netloop.Loop { return s.mgr.loop }
 
-// LastWords writes a reply just before a panic ends the process, unless an earlier reply is pending.
-func (s *Session) LastWords(tag uint32, reply []byte) {
+// ReplyOnPanic writes a reply just before a panic ends the process, unless an earlier reply is pending.
+func (s *Session) ReplyOnPanic(tag uint32, reply []byte) {
 	if tag == s.out.head {
 		s.c.WriteOnPanic(reply)
 	}

@@ -264,4 +264,4 @@ func (x *mixedExec) Serialize() {}
 
 func (x *mixedExec) IsLast(uint32) bool { return x.s.IsLast(x.tag) }
 
-func (x *mixedExec) On() *netloop.Loop { return x.s.mgr.loop }
+func (x *mixedExec) EventLoop() *netloop.Loop { return x.s.mgr.loop }

@@ -392,11 +392,11 @@ func (pr *Peer) closeReplaced() {
 
 var errReplaced = errors.New("session: the peer has replaced this link")
 
-// On returns the connection's event loop.
-func (pr *Peer) On() *netloop.Loop { return pr.mgr.loop }
+// EventLoop returns the connection's event loop.
+func (pr *Peer) EventLoop() *netloop.Loop { return pr.mgr.loop }
 
-// LastWords writes a reply just before a panic ends the process.
-func (pr *Peer) LastWords(id uint32, reply []byte) {
+// ReplyOnPanic writes a reply just before a panic ends the process.
+func (pr *Peer) ReplyOnPanic(id uint32, reply []byte) {
 	frame := bus.AppendHeader(nil, bus.Header{Bytes: uint32(len(reply)), ID: id, Type: bus.FrameReply})
 	pr.c.WriteOnPanic(append(frame, reply...))
 }

@@ -179,7 +179,7 @@ func TestSilentNode(t *testing.T) {
 	})
 }
 
-func TestSlowCommandIsNotGivenUp(t *testing.T) {
+func TestSlowCommandIsNotAbandoned(t *testing.T) {
 	t.Parallel()
 	r := startProxy(t, startServer(t))
 	probes := make(chan struct{}, 100)

@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// TestServerOfExamples reports that TestMain has skipped the examples.
-func TestServerOfExamples(t *testing.T) { testenv.Tool(t, "redis-server") }
+// TestExampleServer reports that TestMain has skipped the examples.
+func TestExampleServer(t *testing.T) { testenv.Tool(t, "redis-server") }
 
 func reader(text string) *replyReader {
 	return &replyReader{r: bufio.NewReaderSize(strings.NewReader(text), 16), max: 1 << 20}
@@ -181,10 +181,10 @@ func TestContextEnds(t *testing.T) {
 	}
 }
 
-// late is a context whose deadline has passed, and whose timer has not noticed yet.
-type late struct{ context.Context }
+// pastDeadlineContext is a context whose deadline has passed, and whose timer has not noticed yet.
+type pastDeadlineContext struct{ context.Context }
 
-func (late) Deadline() (time.Time, bool) { return time.Now(), true }
+func (pastDeadlineContext) Deadline() (time.Time, bool) { return time.Now(), true }
 
 // TestContextHadEnded: if a context has ended before the call, nothing is sent, and the connection still works.
 func TestContextHadEnded(t *testing.T) {
@@ -209,7 +209,7 @@ func TestContextHadEnded(t *testing.T) {
 	if _, err := c.Do(cancelled, "INCR", "n"); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
-	if _, err := c.Do(late{t.Context()}, "INCR", "n"); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := c.Do(pastDeadlineContext{t.Context()}, "INCR", "n"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("too late: %v", err)
 	}
 	if v, err := c.Do(t.Context(), "PING"); err != nil || v.Str != "PONG" {

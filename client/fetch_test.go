@@ -169,7 +169,7 @@ func TestFirstCallerLeaves(t *testing.T) {
 	wantFetched(t, second, "v")
 }
 
-func TestCloseGivesUpLock(t *testing.T) {
+func TestCloseReleasesLock(t *testing.T) {
 	t.Parallel()
 	addr := startServer(t)
 	a, b := openCache(t, slowLocks, addr), openCache(t, CacheOptions{}, addr)

@@ -24,7 +24,7 @@ func goIn(t *testing.T, dir string, env []string, args ...string) string {
 }
 
 // A program can import this package through a replace directive, by the full module path or as "ringcache".
-func TestUsersOfOtherPaths(t *testing.T) {
+func TestImportViaReplaceDirective(t *testing.T) {
 	t.Parallel()
 	root, err := filepath.Abs("..")
 	if err != nil {

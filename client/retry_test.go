@@ -23,7 +23,7 @@ func TestScriptWithOwnErrorRunsOnce(t *testing.T) {
 	}
 }
 
-func TestInternalErrorIsUnsure(t *testing.T) {
+func TestInternalErrorHasUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	r := startProxy(t, startServer(t))
 	c := openCache(t, CacheOptions{}, r.addr)

@@ -304,7 +304,7 @@ func (c *testCluster) advance(d time.Duration) {
 }
 
 // run executes a command at a node, and returns the links that its reply waits for, with their offsets.
-func (n *testNode) run(slot uint16, db int, id writeid.ID, w ...string) map[*testLink]awaited {
+func (n *testNode) run(slot uint16, db int, id writeid.ID, w ...string) map[*testLink]awaitedAck {
 	n.ks.Lock(slot)
 	defer n.ks.Unlock(slot)
 	syncing := false
@@ -332,24 +332,24 @@ func (n *testNode) run(slot uint16, db int, id writeid.ID, w ...string) map[*tes
 	return n.waits(slot)
 }
 
-// awaited is the offset that one replica must acknowledge before a reply is sent.
-type awaited struct {
+// awaitedAck is the offset that one replica must acknowledge before a reply is sent.
+type awaitedAck struct {
 	slot uint16
 	last uint64
 }
 
 // waits returns the acknowledgements that a reply about the slot needs now.
-func (n *testNode) waits(slot uint16) map[*testLink]awaited {
-	waits := map[*testLink]awaited{}
+func (n *testNode) waits(slot uint16) map[*testLink]awaitedAck {
+	waits := map[*testLink]awaitedAck{}
 	for _, l := range n.out {
 		if l.s.Waits(slot) {
-			waits[l] = awaited{slot, l.s.Last(slot)}
+			waits[l] = awaitedAck{slot, l.s.Last(slot)}
 		}
 	}
 	return waits
 }
 
-func released(waits map[*testLink]awaited) bool {
+func released(waits map[*testLink]awaitedAck) bool {
 	for l, w := range waits {
 		if acked := l.s.Acked(); l.s.Waits(w.slot) && (acked < w.last || l.s.Unverified(w.slot)) {
 			return false

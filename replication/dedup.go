@@ -58,7 +58,7 @@ type origin struct {
 	bare  int // number of leading records known to have no long reply
 	used  uint64
 	low   uint64 // highest Low seen; the origin has the replies to all lower numbers
-	lost  dropped
+	lost  droppedSet
 }
 
 type record struct {
@@ -120,7 +120,7 @@ func (q *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 		if len(s.mu.origins) >= maxOrigins {
 			s.evictLRU()
 		}
-		o = &origin{lost: dropped{below: s.mu.evicted.get(id.Origin)}}
+		o = &origin{lost: droppedSet{below: s.mu.evicted.get(id.Origin)}}
 		s.mu.origins[id.Origin] = o
 	}
 	o.used = s.mu.clock

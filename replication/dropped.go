@@ -5,23 +5,23 @@ import "math/bits"
 // maxDroppedWords bounds the bitmap of a dropped set to 2 MB. It spans as many numbers as an origin keeps open.
 const maxDroppedWords = 1 << 24 / 64
 
-// dropped is the set of an origin's request numbers whose records were evicted before the origin had the reply.
+// droppedSet is the set of an origin's request numbers whose records were evicted before the origin had the reply.
 //
 // A watermark alone would also cover a request that has never run, and only waits while later ones are applied. So the
 // set is exact for the highest numbers, and errs towards "dropped" only below them.
-type dropped struct {
+type droppedSet struct {
 	below uint64   // all lower numbers count as dropped
 	first uint64   // the number of the first bit, divided by 64
 	words []uint64 // nil unless records were evicted since the origin's Low last passed them
 }
 
-func (d *dropped) has(number uint64) bool {
+func (d *droppedSet) has(number uint64) bool {
 	i := number/64 - d.first // wraps around for lower numbers
 	return number < d.below || i < uint64(len(d.words)) && d.words[i]>>(number%64)&1 != 0
 }
 
 // add inserts a number. Numbers below low are never looked up.
-func (d *dropped) add(number, low uint64) {
+func (d *droppedSet) add(number, low uint64) {
 	d.prune(low)
 	word := number / 64
 	switch {
@@ -43,10 +43,10 @@ func (d *dropped) add(number, low uint64) {
 }
 
 // end returns a number above all members.
-func (d *dropped) end() uint64 { return max(d.below, d.endBefore(d.first+maxDroppedWords)) }
+func (d *droppedSet) end() uint64 { return max(d.below, d.endBefore(d.first+maxDroppedWords)) }
 
 // endBefore returns one more than the highest number in the bitmap before the given word, or 0.
-func (d *dropped) endBefore(word uint64) uint64 {
+func (d *droppedSet) endBefore(word uint64) uint64 {
 	for i := min(word-d.first, uint64(len(d.words))); i > 0; i-- {
 		if w := d.words[i-1]; w != 0 {
 			return (d.first+i-1)*64 + uint64(bits.Len64(w))
@@ -56,7 +56,7 @@ func (d *dropped) endBefore(word uint64) uint64 {
 }
 
 // prune frees the words below a number.
-func (d *dropped) prune(low uint64) {
+func (d *droppedSet) prune(low uint64) {
 	first := max(d.first, low/64)
 	if n := first - d.first; n < uint64(len(d.words)) {
 		d.words = d.words[n:]

@@ -62,7 +62,7 @@ func TestWaitingWriteIsUnknown(t *testing.T) {
 // TestDroppedIsBounded: numbers that leave the bitmap stay in the set, and the bitmap goes when Low has passed it.
 func TestDroppedIsBounded(t *testing.T) {
 	const span = 64 * maxDroppedWords
-	var d dropped
+	var d droppedSet
 	added := []uint64{70, 200, span + 100, 90, 3 * span, 1 << 60}
 	for i, number := range added {
 		d.add(number, 10)

@@ -32,7 +32,7 @@ func (n *testNode) hold(slot uint16) {
 }
 
 // appendEntry logs an entry, and returns the acknowledgements that a reply would need.
-func (n *testNode) appendEntry(slot uint16, e txn.Entry) map[*testLink]awaited {
+func (n *testNode) appendEntry(slot uint16, e txn.Entry) map[*testLink]awaitedAck {
 	n.ks.Lock(slot)
 	defer n.ks.Unlock(slot)
 	_, applied := n.pos.Append(slot, n.m.Slots[slot].Epoch, e)
@@ -52,7 +52,7 @@ func transaction(number uint64, slots ...uint16) *txn.Txn {
 }
 
 // prepareMove prepares a transaction that moves an element from slot 7 to slot 8.
-func prepareMove(p *testNode, number uint64) (t *txn.Txn, waits map[*testLink]awaited) {
+func prepareMove(p *testNode, number uint64) (t *txn.Txn, waits map[*testLink]awaitedAck) {
 	t = transaction(number, 7, 8)
 	p.hold(7)
 	p.hold(8)
@@ -305,7 +305,7 @@ func TestSyncWaitsForTransaction(t *testing.T) {
 }
 
 // A full sync that waits too long for a transaction is abandoned, so that other slots can sync.
-func TestSyncGivesWay(t *testing.T) {
+func TestBlockedSyncIsAbandoned(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	for _, slot := range []uint16{7, 8} {
 		for i := range 60 {

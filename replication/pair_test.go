@@ -345,7 +345,7 @@ func TestLongFrame(t *testing.T) {
 }
 
 // The replica timeout is extended only while the replica may be applying a long effect.
-func TestLongEffectIsNoSilence(t *testing.T) {
+func TestLongEffectCausesNoTimeout(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	usual := l.s.SilentAt() - c.now
 	waits := p.run(7, 0, writeid.ID{}, "SET", "k", strings.Repeat("v", 8<<20))
@@ -368,7 +368,7 @@ func TestLongEffectIsNoSilence(t *testing.T) {
 }
 
 // The extension covers only one fully sent effect, and none if the replica is down.
-func TestSilenceAmidLongEffects(t *testing.T) {
+func TestTimeoutDuringLongEffects(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	l.s.opt.Buffer = 64 << 20
 	after := func() time.Duration { return l.s.SilentAt() - l.s.mu.lastContact }
@@ -401,7 +401,7 @@ func TestSilenceAmidLongEffects(t *testing.T) {
 func TestOverflow(t *testing.T) {
 	c, p, r, l := pair(t, 7, 8)
 	stream := l.s.mu.stream
-	var waits map[*testLink]awaited
+	var waits map[*testLink]awaitedAck
 	end := uint64(0)
 	for i := range 100 {
 		waits = p.run(7, 0, writeid.ID{}, "SET", fmt.Sprint("k", i), strings.Repeat("v", 20<<10))

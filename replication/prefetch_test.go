@@ -30,7 +30,7 @@ func TestPrefetchKeys(t *testing.T) {
 }
 
 // The dedup record of a write without effects is replicated, and the reply waits for it.
-func TestRecordAlone(t *testing.T) {
+func TestDedupRecordWithoutEffects(t *testing.T) {
 	c, p, r, l := pair(t, 7)
 	id := writeid.ID{Origin: 1, Number: 9, Low: 1}
 	before := l.s.Last(7)

@@ -33,7 +33,7 @@ type simWrite struct {
 	at    *testNode // where it was run, nil = nowhere
 	life  uint64    // incarnation of that node
 	term  uint64
-	waits map[*testLink]awaited
+	waits map[*testLink]awaitedAck
 }
 
 type simReport struct {

@@ -21,7 +21,7 @@ type simTxn struct {
 	txn      *txn.Txn
 	effects  []byte
 	prepared bool
-	waits    map[*testLink]awaited
+	waits    map[*testLink]awaitedAck
 	before   [16]map[string][]string
 }
 

@@ -12,41 +12,43 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// plain is a keyspace that keeps nothing.
-type plain struct{ applied int }
+// discardKeyspace is a keyspace that keeps nothing.
+type discardKeyspace struct{ applied int }
 
-func (*plain) Lock(uint16)                      {}
-func (*plain) Unlock(uint16)                    {}
-func (*plain) Clear(uint16)                     {}
-func (*plain) PrefetchKeys([]Key)               {}
-func (*plain) BeginScan(uint16) int             { return 0 }
-func (*plain) Reserve(uint16, int)              {}
-func (*plain) NewValueBuffer(n int) ValueBuffer { return &testBuffer{bytes: make([]byte, n)} }
+func (*discardKeyspace) Lock(uint16)                      {}
+func (*discardKeyspace) Unlock(uint16)                    {}
+func (*discardKeyspace) Clear(uint16)                     {}
+func (*discardKeyspace) PrefetchKeys([]Key)               {}
+func (*discardKeyspace) BeginScan(uint16) int             { return 0 }
+func (*discardKeyspace) Reserve(uint16, int)              {}
+func (*discardKeyspace) NewValueBuffer(n int) ValueBuffer { return &testBuffer{bytes: make([]byte, n)} }
 
-func (*plain) Load(uint16, int, bool, []byte) error { return nil }
+func (*discardKeyspace) Load(uint16, int, bool, []byte) error { return nil }
 
-func (*plain) Check(uint16, [][]byte) error { return nil }
-func (*plain) FinishSync(uint16) error      { return nil }
-func (*plain) Diverged(uint16, error)       {}
+func (*discardKeyspace) Check(uint16, [][]byte) error { return nil }
+func (*discardKeyspace) FinishSync(uint16) error      { return nil }
+func (*discardKeyspace) Diverged(uint16, error)       {}
 
-func (*plain) Retain(p []byte) []byte { return append([]byte{}, p...) }
+func (*discardKeyspace) Retain(p []byte) []byte { return append([]byte{}, p...) }
 
-func (k *plain) ApplyLate(slot uint16, db int, args [][]byte) error {
+func (k *discardKeyspace) ApplyLate(slot uint16, db int, args [][]byte) error {
 	return k.Apply(slot, db, args, false)
 }
 
-func (k *plain) Apply(uint16, int, [][]byte, bool) error {
+func (k *discardKeyspace) Apply(uint16, int, [][]byte, bool) error {
 	k.applied++
 	return nil
 }
 
-func (*plain) Scan(_ uint16, _ uint64, dst []byte, _ int) ([]byte, uint64, bool) { return dst, 0, true }
+func (*discardKeyspace) Scan(_ uint16, _ uint64, dst []byte, _ int) ([]byte, uint64, bool) {
+	return dst, 0, true
+}
 
 // wire is a connected sender and receiver with no-op keyspaces and reused buffers.
 type wire struct {
 	s              *Sender
 	r              *Receiver
-	ks             *plain
+	ks             *discardKeyspace
 	pos            *Positions
 	term           uint64
 	down, up, rest []byte
@@ -55,7 +57,7 @@ type wire struct {
 
 func newWire(t testing.TB) *wire {
 	m := fuzzMap(t)
-	w := &wire{ks: new(plain), pos: new(Positions), term: m.Slots[3].Epoch}
+	w := &wire{ks: new(discardKeyspace), pos: new(Positions), term: m.Slots[3].Epoch}
 	w.s = NewSender(SenderOptions{
 		Self: nodeID(0), Peer: nodeID(1), Incarnation: 1, Buffer: 256 << 20, NodeTimeout: testTimeout, Source: w.ks, Positions: w.pos,
 	})

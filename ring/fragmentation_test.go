@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestScatteredStay checks that moving empty slots respects the range limit, and that long ranges still move.
-func TestScatteredStay(t *testing.T) {
+// TestEmptySlotMovesRespectRangeLimit checks that moving empty slots respects the range limit, and that long ranges still move.
+func TestEmptySlotMovesRespectRangeLimit(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 7))

@@ -97,8 +97,8 @@ func TestPlanReachesTarget(t *testing.T) {
 	}
 }
 
-// TestPlanFigures checks a plan's key, byte and operation totals.
-func TestPlanFigures(t *testing.T) {
+// TestPlanTotals checks a plan's key, byte and operation totals.
+func TestPlanTotals(t *testing.T) {
 	m, id := threeNodeMap(t)
 	want := must(m.Apply(
 		SetSlots{Slots: []SlotRange{{1, 1}}, From: id[0], Primary: id[2], Force: true, Drop: id[1:2], Add: id[:1]},

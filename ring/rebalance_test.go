@@ -111,8 +111,8 @@ func TestRefusedRebalances(t *testing.T) {
 	must(cur.Apply(StartRebalance{valid()}))(t)
 }
 
-// TestMetWithOtherReplicas checks SlotGoal.Met after the replica count has changed.
-func TestMetWithOtherReplicas(t *testing.T) {
+// TestGoalMetAfterReplicaCountChange checks SlotGoal.Met after the replica count has changed.
+func TestGoalMetAfterReplicaCountChange(t *testing.T) {
 	g := SlotGoal{Primary: 0, Replicas: [MaxReplicas]Index{1, 2, None, None}, ReplicaCount: 2}
 	place := []Index{0, 1, 2, 3}
 	slot := func(inSync uint8, copies ...Index) *Slot {

@@ -166,7 +166,7 @@ func TestSendQueue(t *testing.T) {
 }
 
 // Another client's short frame waits for at most one chunk of a long frame.
-func TestShortPassesLong(t *testing.T) {
+func TestShortFrameOvertakesLongFrame(t *testing.T) {
 	var l SendQueue
 	l.Add("a", 1, AppendHeader(nil, Header{Bytes: 10 * LongFrame, ID: 1, Type: FrameRequest}), make([]byte, 10*LongFrame))
 	l.Add("a", 2, AppendHeader(nil, Header{ID: 2, Type: FrameRequest}), nil)
@@ -206,7 +206,7 @@ func FuzzReassembler(f *testing.F) {
 }
 
 // Clients that always have another long frame must not starve other clients.
-func TestLongFramesTakeTurns(t *testing.T) {
+func TestLongFramesInterleave(t *testing.T) {
 	var l SendQueue
 	add := func(client int) {
 		l.Add(client, uint32(client), AppendHeader(nil, Header{Bytes: LongFrame, ID: uint32(client), Type: FrameRequest}), make([]byte, LongFrame))

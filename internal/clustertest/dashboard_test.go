@@ -25,8 +25,8 @@ type dashboardTest struct {
 	ports []string // HTTP, by node
 }
 
-// TestPage drives the dashboard in a browser. The subtests share both, and must leave them usable.
-func TestPage(t *testing.T) {
+// TestDashboard drives the dashboard in a browser. The subtests share both, and must leave them usable.
+func TestDashboard(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)

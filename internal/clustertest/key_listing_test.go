@@ -63,7 +63,7 @@ func findsOnce(t *testing.T, who string, want []string, ask func() (keyListing, 
 }
 
 // Cluster-aware clients find every key once by asking each primary. Other clients find all keys through any node.
-func TestEachKeyOnce(t *testing.T) {
+func TestKeyListingHasNoDuplicates(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)
@@ -155,7 +155,7 @@ func keysAt(ctx context.Context, cl *redis.Client) (keyListing, error) {
 	return keyListing{size, [][]string{listed, walked}}, errors.Join(err, lerr, it.Err())
 }
 
-// TestClientLibraries is TestEachKeyOnce for libraries in other languages, which also read every key.
+// TestClientLibraries is TestKeyListingHasNoDuplicates for libraries in other languages, which also read every key.
 func TestClientLibraries(t *testing.T) {
 	checkOnly(t)
 	parallel(t)

@@ -148,7 +148,7 @@ func TestLogsShowCrash(t *testing.T) {
 }
 
 // A failover produces only a few log lines in the whole cluster, in causal order.
-func TestFailoverIsOneStory(t *testing.T) {
+func TestFailoverLogIsShortAndOrdered(t *testing.T) {
 	parallel(t)
 	checkOnly(t)
 	skipUnderRace(t)

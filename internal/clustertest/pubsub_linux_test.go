@@ -111,7 +111,7 @@ func TestSubscriberThatDoesNotRead(t *testing.T) {
 }
 
 // Subscribers that do not read must not raise the latency of another subscriber.
-func TestDelayBesideDeafSubscribers(t *testing.T) {
+func TestLatencyWithStalledSubscribers(t *testing.T) {
 	testenv.SoakOnly(t, "it compares delays")
 	c := Start(t, Options{})
 	channel := keyOnPrimary(t, c, c.Nodes[0])

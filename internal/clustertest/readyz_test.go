@@ -55,8 +55,8 @@ func TestRollingRestartByReadyz(t *testing.T) {
 	t.Logf("%d operations during 9 restarts", len(result.Ops))
 }
 
-// TestReadyzSaysWhy checks the reasons that /readyz gives as nodes fail one by one.
-func TestReadyzSaysWhy(t *testing.T) {
+// TestReadyzReportsReason checks the reasons that /readyz gives as nodes fail one by one.
+func TestReadyzReportsReason(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)

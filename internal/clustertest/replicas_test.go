@@ -6,7 +6,7 @@ import (
 )
 
 // CONFIG SET replicas on one node changes the replica count of all slots, and every node reports the new value.
-func TestReplicasOfTheCluster(t *testing.T) {
+func TestClusterReplicaCount(t *testing.T) {
 	skipUnderRace(t)
 	checkOnly(t)
 	parallel(t)

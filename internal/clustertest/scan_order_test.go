@@ -17,7 +17,7 @@ const (
 
 // The key hash is seeded with a per-cluster secret. It is the same on all nodes and across restarts, so any node can
 // continue a SCAN.
-func TestHashOfCluster(t *testing.T) {
+func TestKeyHashIsClusterWide(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)

@@ -8,9 +8,9 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestHealthyStartWarnsOfNothing starts a cluster, stops it as a whole, and starts it again. No node logs a warning
+// TestHealthyStartLogsNoWarnings starts a cluster, stops it as a whole, and starts it again. No node logs a warning
 // while it starts, and the lines name nodes by their addresses.
-func TestHealthyStartWarnsOfNothing(t *testing.T) {
+func TestHealthyStartLogsNoWarnings(t *testing.T) {
 	checkOnly(t)
 	parallel(t)
 	testenv.SkipUnderRace(t, "nodes that start ten times as slowly may say that they wait for each other")

@@ -22,8 +22,8 @@ const (
 	floodPace        = time.Millisecond // interval between connection attempts
 )
 
-// crowd is a set of unauthenticated connections that send arbitrary input, and reconnect when closed.
-type crowd struct {
+// connFlood is a set of unauthenticated connections that send arbitrary input, and reconnect when closed.
+type connFlood struct {
 	addr string
 	size int
 	stop chan struct{}
@@ -38,8 +38,8 @@ type crowd struct {
 // crowdEnv passes the node's address and the number of connections to the child process.
 const crowdEnv = "RINGCACHE_TEST_CROWD"
 
-// TestCrowd is the child process of startCrowd. In the parent, its goroutines would distort the measured latencies.
-func TestCrowd(t *testing.T) {
+// TestConnFloodChild is the child process of startConnFlood. In the parent, its goroutines would distort the measured latencies.
+func TestConnFloodChild(t *testing.T) {
 	addr, count, ok := strings.Cut(os.Getenv(crowdEnv), " ")
 	if !ok {
 		return // not running as the child
@@ -48,7 +48,7 @@ func TestCrowd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{addr: addr, size: n, stop: make(chan struct{}), conns: map[int]net.Conn{}}
+	c := &connFlood{addr: addr, size: n, stop: make(chan struct{}), conns: map[int]net.Conn{}}
 	for i := range n {
 		c.wg.Go(func() { c.runClient(i) })
 	}
@@ -58,9 +58,9 @@ func TestCrowd(t *testing.T) {
 	c.close()
 }
 
-// startCrowd runs a crowd against n until the test ends. In `make soak` it runs at idle priority, as if it were on
+// startConnFlood runs a crowd against n until the test ends. In `make soak` it runs at idle priority, as if it were on
 // other machines.
-func startCrowd(t *testing.T, n *Node, connections int) {
+func startConnFlood(t *testing.T, n *Node, connections int) {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -89,13 +89,13 @@ func startCrowd(t *testing.T, n *Node, connections int) {
 }
 
 // established reports whether the crowd has connected, and most connections are open. The node soon closes about 40%.
-func (c *crowd) established() bool {
+func (c *connFlood) established() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.connects >= c.size && len(c.conns) > c.size*4/7
 }
 
-func (c *crowd) close() {
+func (c *connFlood) close() {
 	close(c.stop)
 	c.mu.Lock()
 	for _, nc := range c.conns {
@@ -106,7 +106,7 @@ func (c *crowd) close() {
 }
 
 // nextDelay paces all connection attempts, including reconnects.
-func (c *crowd) nextDelay() time.Duration {
+func (c *connFlood) nextDelay() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -116,7 +116,7 @@ func (c *crowd) nextDelay() time.Duration {
 	return c.next.Sub(now)
 }
 
-func (c *crowd) runClient(i int) {
+func (c *connFlood) runClient(i int) {
 	for {
 		select {
 		case <-c.stop:
@@ -136,7 +136,7 @@ func (c *crowd) runClient(i int) {
 	}
 }
 
-func (c *crowd) enter(i int, nc net.Conn) bool {
+func (c *connFlood) enter(i int, nc net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	select {
@@ -287,7 +287,7 @@ func measureUnderFlood(t *testing.T, c *Cluster, connections int, look time.Dura
 	t.Helper()
 	n := c.Nodes[0]
 	memory := rss(t, n.PID())
-	startCrowd(t, n, connections)
+	startConnFlood(t, n, connections)
 	waits := medianP99(t, n, look)
 	c.Add()
 	c.WaitReady()

@@ -217,7 +217,7 @@ var largeBytes = func() []byte {
 
 // reader streams the value without materializing it.
 func (v largeValue) reader() io.Reader {
-	return io.LimitReader(&repeated{at: v.number * 104729 % len(largeBytes)}, int64(v.size))
+	return io.LimitReader(&repeatReader{at: v.number * 104729 % len(largeBytes)}, int64(v.size))
 }
 
 // compare returns the length of the common prefix of r and v.
@@ -241,10 +241,10 @@ func (v largeValue) compare(r io.Reader) (at int, err error) {
 	return at, nil
 }
 
-// repeated is an endless reader of largeBytes.
-type repeated struct{ at int }
+// repeatReader is an endless reader of largeBytes.
+type repeatReader struct{ at int }
 
-func (r *repeated) Read(p []byte) (int, error) {
+func (r *repeatReader) Read(p []byte) (int, error) {
 	n := copy(p, largeBytes[r.at:])
 	r.at = (r.at + n) % len(largeBytes)
 	return n, nil

@@ -9,8 +9,8 @@ import (
 // The strict serializability checker. Each write appends its token to a log in each of its slots, and reads the log's
 // length. The logs and replies thus give a precedence graph, which must be acyclic.
 
-// seen is what a request has read of a slot.
-type seen struct {
+// slotRead is what a request has read of a slot.
+type slotRead struct {
 	slot      uint16
 	resetTerm uint64
 	length    int
@@ -18,12 +18,12 @@ type seen struct {
 	sum       int
 }
 
-func (r *request) seen(s *sim) (list []seen) {
+func (r *request) seen(s *sim) (list []slotRead) {
 	for w := range strings.FieldsSeq(r.reply) {
 		if !strings.HasPrefix(w, "read:") {
 			continue
 		}
-		var x seen
+		var x slotRead
 		w = strings.ReplaceAll(w, ":", " ")
 		if _, err := fmt.Sscanf(w, "read %d %d %d %s %d", &x.slot, &x.resetTerm, &x.length, &x.last, &x.sum); err != nil {
 			s.t.Fatalf("%q: %v", w, err)

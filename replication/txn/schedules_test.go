@@ -29,7 +29,7 @@ func TestMoveOfLostWrite(t *testing.T) {
 }
 
 // A reader must wait while only one of two prepare records is replicated.
-func TestReaderSeesHalf(t *testing.T) {
+func TestReaderWaitsForAllPrepareRecords(t *testing.T) {
 	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {0, 2}})
 	g.stop(0, 1)
 	g.submit(0, false, 3, writes, 4, writes)
@@ -113,7 +113,7 @@ func TestParticipantDiesMidway(t *testing.T) {
 }
 
 // Both slots of two conflicting transactions are handed off while the first one holds the locks.
-func TestSlotsMoveMeanwhile(t *testing.T) {
+func TestSlotsMoveDuringTransaction(t *testing.T) {
 	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {1, 0}})
 	g.hold = func(m Message) bool { return m.Kind == MsgRun }
 	a := g.submit(0, false, 3, writes, 4, writes)
@@ -230,7 +230,7 @@ func TestPopOfRolledBackPush(t *testing.T) {
 }
 
 // All lists are cleared during a move between two of them.
-func TestClearMeanwhile(t *testing.T) {
+func TestClearDuringTransaction(t *testing.T) {
 	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}, 5: {1, 2}})
 	g.submit(0, false, 3, []string{"log", "push"})
 	g.hold = func(m Message) bool { return m.Kind == MsgRun && m.Step == 2 && m.ID.Origin>>32 == 1 }
@@ -249,7 +249,7 @@ func TestClearMeanwhile(t *testing.T) {
 }
 
 // Back-to-back transactions must not starve a plain command.
-func TestCommandsHaveTheirTurn(t *testing.T) {
+func TestCommandsAreNotStarved(t *testing.T) {
 	g := newScenario(t, map[uint16][]int{3: {0, 1}, 4: {2, 1}})
 	g.hold = func(m Message) bool { return m.Kind == MsgRun && m.Slot == 4 }
 	first := g.submit(0, false, 3, writes, 4, writes)

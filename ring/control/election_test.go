@@ -11,8 +11,8 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestTurns checks that the first two turns make up exactly a quorum, for any number of voters.
-func TestTurns(t *testing.T) {
+// TestElectionTurns checks that the first two turns make up exactly a quorum, for any number of voters.
+func TestElectionTurns(t *testing.T) {
 	for voters := 2; voters <= maxVoters; voters++ {
 		turns := make([]int, maxVoters)
 		for place := range voters - 1 {

@@ -38,8 +38,8 @@ func runUnfragmented(t *testing.T, s *sim, d time.Duration) {
 	}
 }
 
-// TestKeysComeWhileSlotsMove checks that scattered writes do not fragment the map while a new node gets empty slots.
-func TestKeysComeWhileSlotsMove(t *testing.T) {
+// TestKeysWrittenWhileSlotsMove checks that scattered writes do not fragment the map while a new node gets empty slots.
+func TestKeysWrittenWhileSlotsMove(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	for replicas := range 2 {
@@ -103,9 +103,9 @@ func TestNoSlotWaitsForNeighbours(t *testing.T) {
 	}
 }
 
-// TestDeadSlotsAreNamedElsewhere checks that when a dead node leaves scattered unavailable slots, the shortened CLUSTER
+// TestOnlyUnavailableSlotsAreMisrouted checks that when a dead node leaves scattered unavailable slots, the shortened CLUSTER
 // SLOTS misroutes only those.
-func TestDeadSlotsAreNamedElsewhere(t *testing.T) {
+func TestOnlyUnavailableSlotsAreMisrouted(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b")

@@ -432,8 +432,8 @@ func runLifecycle(t *testing.T, seed uint64) {
 		len(l.living()), l.wantReplicas, l.longest, l.ranges, l.moving, l.misrouted)
 }
 
-// TestNeighboursStay checks that restarts do not fragment a map with scattered keys.
-func TestNeighboursStay(t *testing.T) {
+// TestRestartsDoNotFragmentMap checks that restarts do not fragment a map with scattered keys.
+func TestRestartsDoNotFragmentMap(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 2, "a", "b", "c", "d", "e")

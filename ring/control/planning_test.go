@@ -373,7 +373,7 @@ func TestRebalanceByCosts(t *testing.T) {
 		var costs atomic.Pointer[[ring.Slots]ring.Cost]
 		var nodes []*testNode
 		for len(nodes) < 3 {
-			x, y := newTestNode(t), &syncing{}
+			x, y := newTestNode(t), &syncReporter{}
 			if len(nodes) > 0 {
 				x.join = []string{nodes[0].addr()}
 			}

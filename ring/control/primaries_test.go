@@ -101,8 +101,8 @@ func TestDemotedNodeGivesSlots(t *testing.T) {
 	}
 }
 
-// TestRebalancedStays checks that even an uneven rebalance result is kept while the nodes are unchanged.
-func TestRebalancedStays(t *testing.T) {
+// TestRebalanceResultIsKept checks that even an uneven rebalance result is kept while the nodes are unchanged.
+func TestRebalanceResultIsKept(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()
 	s := mustSim(t, 1, "a", "b", "c")

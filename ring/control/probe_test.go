@@ -61,8 +61,8 @@ func TestUnreachableByTimeout(t *testing.T) {
 	t.Skip("this system queues more connections than a port wants")
 }
 
-// TestNoVoteForTheDead checks that a sole voter does not promote a node that has just died, which would lose quorum.
-func TestNoVoteForTheDead(t *testing.T) {
+// TestNoVoteForDeadNode checks that a sole voter does not promote a node that has just died, which would lose quorum.
+func TestNoVoteForDeadNode(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		nodes := form(t, 2)
 		leader := leading(nodes...)

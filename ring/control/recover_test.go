@@ -315,9 +315,9 @@ func recoverRaftState(d *Dir) error {
 	return d.installRecoveryMap(c, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: c.LocalID, Address: raft.ServerAddress(c.LocalID)}}})
 }
 
-// TestRecoveredOnTheWrongSide checks that a cluster that was serving during a recovery never yields, even after
+// TestServingClusterIgnoresRecovery checks that a cluster that was serving during a recovery never yields, even after
 // restarts or a later loss of quorum, while one that was down does.
-func TestRecoveredOnTheWrongSide(t *testing.T) {
+func TestServingClusterIgnoresRecovery(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		other, nodes := newTestNode(t).mustStart(), form(t, 3)
 		ready(t, other)
@@ -395,9 +395,9 @@ func TestRecoveredTwice(t *testing.T) {
 	})
 }
 
-// TestRecoverAfterAllWereOff checks that an abandoned node that returns first and revives the old cluster yields when
+// TestRecoverAfterFullOutage checks that an abandoned node that returns first and revives the old cluster yields when
 // the successor returns, with --join still pointing at the abandoned node.
-func TestRecoverAfterAllWereOff(t *testing.T) {
+func TestRecoverAfterFullOutage(t *testing.T) {
 	skipClusterUnderRace(t)
 	runVirtual(t, func(t *testing.T) {
 		first, second := formPair(t)
@@ -490,8 +490,8 @@ func TestJoinSendsPredecessorAge(t *testing.T) {
 	})
 }
 
-// TestJoinAfterTheWrongSide checks that a new member inherits the serving history, and so does not yield.
-func TestJoinAfterTheWrongSide(t *testing.T) {
+// TestJoinInheritsServingHistory checks that a new member inherits the serving history, and so does not yield.
+func TestJoinInheritsServingHistory(t *testing.T) {
 	runVirtual(t, func(t *testing.T) {
 		other, x := newTestNode(t).mustStart(), newTestNode(t).mustStart()
 		ready(t, other, x)

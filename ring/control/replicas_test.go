@@ -13,8 +13,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// syncing makes a test node report all its replicas as synced, and records its acknowledged reports.
-type syncing struct {
+// syncReporter makes a test node report all its replicas as synced, and records its acknowledged reports.
+type syncReporter struct {
 	node    atomic.Pointer[Plane] // nil until the node has started
 	mu      sync.Mutex
 	reports []Report
@@ -23,7 +23,7 @@ type syncing struct {
 }
 
 // with installs y's callbacks on x.
-func (y *syncing) with(x *testNode) *testNode {
+func (y *syncReporter) with(x *testNode) *testNode {
 	x.tune = func(cfg *Config) {
 		cfg.Replicas = 1
 		cfg.OnReportAcked = func(r Report) {
@@ -37,13 +37,13 @@ func (y *syncing) with(x *testNode) *testNode {
 }
 
 // start starts the node, for the first time or again.
-func (y *syncing) start(x *testNode) {
+func (y *syncReporter) start(x *testNode) {
 	y.node.Store(nil)
 	x.mustStart()
 	y.node.Store(x.node)
 }
 
-func (y *syncing) report(x *testNode) Report {
+func (y *syncReporter) report(x *testNode) Report {
 	r := x.report()
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -79,16 +79,16 @@ func addTo(sets map[ring.NodeID]SlotSet, id ring.NodeID, slot uint16) {
 }
 
 // formSyncing starts a cluster with evenly spread slots, each with one in-sync replica.
-func formSyncing(t *testing.T, n int) ([]*testNode, []*syncing) {
+func formSyncing(t *testing.T, n int) ([]*testNode, []*syncReporter) {
 	t.Helper()
 	var nodes []*testNode
-	var says []*syncing
+	var says []*syncReporter
 	for len(nodes) < n {
 		x := newTestNode(t)
 		if len(nodes) > 0 {
 			x.join = []string{nodes[0].addr()}
 		}
-		y := &syncing{}
+		y := &syncReporter{}
 		nodes, says = append(nodes, y.with(x)), append(says, y)
 		y.start(x)
 	}

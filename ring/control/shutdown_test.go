@@ -53,9 +53,9 @@ func TestIsGone(t *testing.T) {
 	}
 }
 
-// TestGoneBeforeTheStopEnds checks that even with a long node timeout, peers count as gone well within the 25 s
+// TestPeerIsGoneWithinShutdownTimeout checks that even with a long node timeout, peers count as gone well within the 25 s
 // shutdown timeout.
-func TestGoneBeforeTheStopEnds(t *testing.T) {
+func TestPeerIsGoneWithinShutdownTimeout(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const began = 100 * time.Second // start of this node's shutdown
 	var f departures
@@ -68,8 +68,8 @@ func TestGoneBeforeTheStopEnds(t *testing.T) {
 	}
 }
 
-// TestGoneTooSoon checks that neither a short node timeout nor a canceled shutdown shortens a peer's time to restart.
-func TestGoneTooSoon(t *testing.T) {
+// TestPeerGetsTimeToRestart checks that neither a short node timeout nor a canceled shutdown shortens a peer's time to restart.
+func TestPeerGetsTimeToRestart(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const first, began, timeout = 10 * time.Second, 100 * time.Second, 100 * time.Millisecond
 	var f departures

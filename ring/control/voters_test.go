@@ -12,8 +12,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestVotesOfLeavers checks that leaving nodes can exit without loss of quorum, whatever state the others are in.
-func TestVotesOfLeavers(t *testing.T) {
+// TestLeavingVotersPreserveQuorum checks that leaving nodes can exit without loss of quorum, whatever state the others are in.
+func TestLeavingVotersPreserveQuorum(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")
 	rng := rand.New(rand.NewPCG(23, 1))

@@ -155,7 +155,7 @@ func inputs() map[string]string {
 	}
 }
 
-func TestReaderCuts(t *testing.T) {
+func TestReaderSplitInput(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	small := Limits{Bulk: 1000, Args: 50, Inline: 100, Buffer: 2000}
 	for name, input := range inputs() {

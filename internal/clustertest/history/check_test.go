@@ -310,7 +310,7 @@ func TestAccepted(t *testing.T) {
 }
 
 // Each key's violation is reported, in key order.
-func TestEachKeyByItself(t *testing.T) {
+func TestKeysAreCheckedIndependently(t *testing.T) {
 	found := Check(parse(t, `b: 0 1 INCR -> 1
 		a: 0 1 SET x
 		c: 0 1 SET x

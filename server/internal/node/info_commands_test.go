@@ -7,8 +7,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
-// TestSmallAnswers checks replies that tools and the test suites of client libraries look for.
-func TestSmallAnswers(t *testing.T) {
+// TestCompatibilityReplies checks replies that tools and the test suites of client libraries look for.
+func TestCompatibilityReplies(t *testing.T) {
 	nd := nodetest.Start(t, 1, 1)[0]
 	c := nd.Client(t)
 	for _, tc := range [][2]string{

@@ -53,8 +53,8 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 	}
 }
 
-// Stay cancels a graceful shutdown.
-func (s *Server) Stay() { s.opt.Cluster.CancelDeparture() }
+// CancelLeave cancels a graceful shutdown.
+func (s *Server) CancelLeave() { s.opt.Cluster.CancelDeparture() }
 
 // empty reports whether the node holds no keys, even as a replica, and no functions.
 func (s *Server) empty() bool {

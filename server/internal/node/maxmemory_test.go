@@ -141,9 +141,9 @@ func TestLargeFromAnotherNode(t *testing.T) {
 	c.WantReply("+OK|")
 }
 
-// TestWritesGoOnBeyondTheLimit exceeds maxmemory by lowering it or by replication. Small writes must proceed although
+// TestWritesContinueBeyondLimit exceeds maxmemory by lowering it or by replication. Small writes must proceed although
 // most keys are in a slot in handoff, and cannot be evicted.
-func TestWritesGoOnBeyondTheLimit(t *testing.T) {
+func TestWritesContinueBeyondLimit(t *testing.T) {
 	const limit = 2 << 20
 	for _, replicated := range []bool{false, true} {
 		settings := nodetest.DefaultSettings()

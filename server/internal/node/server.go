@@ -301,8 +301,8 @@ func (s *Server) Report(r *control.Report) {
 	r.Warming = s.broker.Warming()
 }
 
-// Meetings returns the slots that requests have used together.
-func (s *Server) Meetings() []ring.Meeting { return s.stats.CoAccesses() }
+// CoAccesses returns the slots that requests have used together.
+func (s *Server) CoAccesses() []ring.Meeting { return s.stats.CoAccesses() }
 
 // ReportAcked is called when the leader has acknowledged a report, which renews the lease. It wakes the loops that had
 // lost the lease: if all their clients are waiting, nothing else would.

@@ -201,8 +201,8 @@ func TestPartAppliedOnce(t *testing.T) {
 	}
 }
 
-// TestPartTooOldToRemember retries a SWAPDB whose deduplication records were evicted. Running it twice would undo it.
-func TestPartTooOldToRemember(t *testing.T) {
+// TestPartTooOldToDeduplicate retries a SWAPDB whose deduplication records were evicted. Running it twice would undo it.
+func TestPartTooOldToDeduplicate(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]
 	peer, c := nodes[1].DialPeer(t, nd), nd.Client(t)

@@ -158,8 +158,8 @@ func TestLongNames(t *testing.T) {
 	}
 }
 
-// TestLongValuesThatNeverCome checks that announced but unsent bytes use no memory on any node, and no worker permits.
-func TestLongValuesThatNeverCome(t *testing.T) {
+// TestIncompleteLongValues checks that announced but unsent bytes use no memory on any node, and no worker permits.
+func TestIncompleteLongValues(t *testing.T) {
 	nodetest.SkipSlowUnderRace(t)
 	key := nodetest.KeyOn(0, 2, "large")
 	primary, replica := nodetest.StartWithReplica(t, nodetest.DefaultSettings(), key)

@@ -208,8 +208,8 @@ func TestBlockedCommandReturnsToOrigin(t *testing.T) {
 	}
 }
 
-// TestVirtualPoisonousReadIsGivenUp checks that a read that kills its connection every time is not retried forever.
-func TestVirtualPoisonousReadIsGivenUp(t *testing.T) {
+// TestVirtualPoisonReadIsAbandoned checks that a read that kills its connection every time is not retried forever.
+func TestVirtualPoisonReadIsAbandoned(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
 		settings := nodetest.DefaultSettings()
 		settings.Hold = 300 * time.Millisecond

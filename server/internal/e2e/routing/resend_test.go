@@ -214,9 +214,9 @@ func TestWaitsThroughTwoFailures(t *testing.T) {
 	})
 }
 
-// TestRefusedInPart retries an MSET whose rejection is recorded in only some slots. It must be rejected in all, or be
+// TestRetryOfPartlyRejectedWrite retries an MSET whose rejection is recorded in only some slots. It must be rejected in all, or be
 // reported as partial if a slot has applied it.
-func TestRefusedInPart(t *testing.T) {
+func TestRetryOfPartlyRejectedWrite(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}
@@ -245,9 +245,9 @@ func TestRefusedInPart(t *testing.T) {
 	nd.Client(t).Want("EXISTS "+a+" "+b, ":0|")
 }
 
-// TestTooManyToRemember overflows the deduplication records. A retry whose record was evicted must not run, since the
+// TestRetryAfterDedupOverflow overflows the deduplication records. A retry whose record was evicted must not run, since the
 // client may have written since.
-func TestTooManyToRemember(t *testing.T) {
+func TestRetryAfterDedupOverflow(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
 	o := &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nd), ConnID: 1}

@@ -57,8 +57,8 @@ func TestKeysBetweenWrites(t *testing.T) {
 	c.WantMulti("*3|:0|-ERR invalid cursor|+OK|", "DBSIZE", "SCAN x", "SET a 1")
 }
 
-// TestTransactionOfWrongCounts runs a transaction whose commands have no keys because numkeys is invalid.
-func TestTransactionOfWrongCounts(t *testing.T) {
+// TestTransactionWithInvalidNumkeys runs a transaction whose commands have no keys because numkeys is invalid.
+func TestTransactionWithInvalidNumkeys(t *testing.T) {
 	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.WantMulti("*2|-ERR value is not an integer or out of range|-ERR syntax error|", "ZDIFFSTORE 2 a b WITHSCORES", "ZUNIONSTORE d 9223372036854775807 a")
 }

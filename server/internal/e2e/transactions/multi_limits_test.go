@@ -43,8 +43,8 @@ func TestUnwatchInMulti(t *testing.T) {
 	c.WantMulti("*-1|", "UNWATCH", "GET a")
 }
 
-// TestMultiOfFailing checks that queued commands count against the query buffer limit even if they are bound to fail.
-func TestMultiOfFailing(t *testing.T) {
+// TestFailingMultiCountsAgainstQueryBuffer checks that queued commands count against the query buffer limit even if they are bound to fail.
+func TestFailingMultiCountsAgainstQueryBuffer(t *testing.T) {
 	set := nodetest.DefaultSettings()
 	set.QueryBuffer = 1 << 20
 	c := nodetest.StartPartial(t, 1, 1, 1, set)[0].Client(t)

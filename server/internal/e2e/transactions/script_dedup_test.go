@@ -26,9 +26,9 @@ func startWithAllSlots(t *testing.T) (*nodetest.Client, *nodetest.WriteOrigin) {
 	return c, &nodetest.WriteOrigin{PeerConn: nodes[1].DialPeer(t, nodes[0]), ConnID: 1}
 }
 
-// TestScriptWithoutKeysIsDoneOnce repeats a script that declares no key, as a node without slots does when its link
+// TestKeylessScriptIsDeduplicated repeats a script that declares no key, as a node without slots does when its link
 // breaks.
-func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
+func TestKeylessScriptIsDeduplicated(t *testing.T) {
 	c, o := startWithAllSlots(t)
 	var q command.Queue
 	q.Add(command.NewTable(admin.Rows()).Lookup([][]byte{[]byte("eval")}), []byte(nodetest.Eval("return redis.call('incr', 'queued')")), 3, 0, 2)
@@ -43,9 +43,9 @@ func TestScriptWithoutKeysIsDoneOnce(t *testing.T) {
 	}
 }
 
-// TestRepeatedScriptAboutAllKeys retries scripts that write to all slots. Each must apply once and get its own reply,
+// TestRetriedWholeKeyspaceScript retries scripts that write to all slots. Each must apply once and get its own reply,
 // whether or not the original arrived.
-func TestRepeatedScriptAboutAllKeys(t *testing.T) {
+func TestRetriedWholeKeyspaceScript(t *testing.T) {
 	nodetest.SkipHeavy(t)
 	c, o := startWithAllSlots(t)
 	number := uint64(0)

@@ -287,7 +287,7 @@ func report(s *node.Server, c *config.Config) control.Report {
 	load := s.Load()
 	r := control.Report{
 		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Unprotected(),
-		MemoryLimit: int64(c.MaxMemory), Meetings: s.Meetings(),
+		MemoryLimit: int64(c.MaxMemory), Meetings: s.CoAccesses(),
 	}
 	s.Report(&r)
 	return r

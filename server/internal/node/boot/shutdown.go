@@ -181,7 +181,7 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	case s.forced.Err() != nil:
 	case !s.pending(true):
 		log.Info("shutdown aborted")
-		srv.Stay()
+		srv.CancelLeave()
 		return false, nil
 	case d.Safe:
 	case d.Alone:

@@ -228,7 +228,7 @@ func TestActionsAreBounded(t *testing.T) {
 }
 
 // A hundred browsers poll twice a second, but the cluster is queried only every two seconds, even if that fails.
-func TestPagesShareAnswers(t *testing.T) {
+func TestClientsShareResponses(t *testing.T) {
 	for _, refuses := range []error{nil, errors.New("trouble")} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fake{err: refuses}

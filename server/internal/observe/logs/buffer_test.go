@@ -113,7 +113,7 @@ func TestFloods(t *testing.T) {
 }
 
 // A lineStore stays within its limits even if every line is of a new kind.
-func TestEndlessKinds(t *testing.T) {
+func TestLineKindsAreBounded(t *testing.T) {
 	rng := testenv.Rand(t)
 	b, log := newLog()
 	for range 10_000 {

@@ -126,9 +126,9 @@ func TestStaleHello(t *testing.T) {
 	}
 }
 
-// TestWishesOfOthers checks that a remote subscription uses no more heap than documented, and that Publish does not
+// TestRemoteSubscriptionMemory checks that a remote subscription uses no more heap than documented, and that Publish does not
 // allocate.
-func TestWishesOfOthers(t *testing.T) {
+func TestRemoteSubscriptionMemory(t *testing.T) {
 	const count = 100_000
 	heap := func() uint64 {
 		var m runtime.MemStats

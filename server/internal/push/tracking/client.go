@@ -48,10 +48,10 @@ type Client struct {
 	flushes      []uint64            // flush IDs of the nodes that have reported the last FLUSHALL; reset by a read
 	writes       []uint64            // IDs of recent forwarded writes, ascending; only with NoLoop
 	blockingKeys map[string]struct{} // keys of the current blocking read, such as XREAD
-	held         []held
-	bytes        int    // total size of held
-	sentAhead    []held // invalidations sent ahead of replies that are still pending
-	next         uint32 // Conn.PendingStart when sentAhead was last checked
+	held         []heldInvalidation
+	bytes        int                // total size of held
+	sentAhead    []heldInvalidation // invalidations sent ahead of replies that are still pending
+	next         uint32             // Conn.PendingStart when sentAhead was last checked
 }
 
 const (

@@ -12,8 +12,8 @@ import (
 // late, the invalidation is also sent ahead of them. It is then repeated whenever some of those replies are sent,
 // because they may put the old value back into the cache.
 
-// held is an invalidation that must follow pending replies.
-type held struct {
+// heldInvalidation is an invalidation that must follow pending replies.
+type heldInvalidation struct {
 	keys   []byte
 	behind uint32
 	unsent bool          // to be sent after those replies; otherwise already queued in the session
@@ -39,14 +39,14 @@ func (cs *Clients) invalidate(c *Client, keys []byte, again bool) {
 		cs.send(c, keys)
 	}
 	if pending {
-		cs.hold(c, held{keys: keys, behind: end, unsent: c.Redirect != 0, urgent: true})
+		cs.hold(c, heldInvalidation{keys: keys, behind: end, unsent: c.Redirect != 0, urgent: true})
 	}
 	if last := c.conn.PendingEnd(true); again && last != end {
-		cs.hold(c, held{keys: keys, behind: last, unsent: true})
+		cs.hold(c, heldInvalidation{keys: keys, behind: last, unsent: true})
 	}
 }
 
-func (cs *Clients) hold(c *Client, h held) {
+func (cs *Clients) hold(c *Client, h heldInvalidation) {
 	if len(c.held)+len(c.sentAhead) == 0 {
 		cs.holding = append(cs.holding, c)
 	}
@@ -55,13 +55,13 @@ func (cs *Clients) hold(c *Client, h held) {
 		c.held, c.bytes = append(c.held, h), c.bytes+len(h.keys)
 		return
 	}
-	all := held{behind: c.conn.PendingEnd(true), unsent: h.unsent, urgent: true}
+	all := heldInvalidation{behind: c.conn.PendingEnd(true), unsent: h.unsent, urgent: true}
 	for _, old := range c.held {
 		if all.unsent = all.unsent || old.unsent; all.since == 0 {
 			all.since = old.since
 		}
 	}
-	c.held, c.bytes = []held{all}, 0
+	c.held, c.bytes = []heldInvalidation{all}, 0
 }
 
 // release sends the held invalidations whose preceding replies have been sent or are late.
@@ -87,7 +87,7 @@ func (cs *Clients) release(now time.Duration) {
 }
 
 // sendIfDue sends h if it is due, and reports whether it must still be held.
-func (cs *Clients) sendIfDue(c *Client, h *held, now time.Duration) bool {
+func (cs *Clients) sendIfDue(c *Client, h *heldInvalidation, now time.Duration) bool {
 	switch {
 	case c.conn.RepliedUpTo(h.behind):
 		if h.unsent {
@@ -104,7 +104,7 @@ func (cs *Clients) sendIfDue(c *Client, h *held, now time.Duration) bool {
 }
 
 // overtake sends an invalidation ahead of late replies, and remembers it for repeat.
-func (cs *Clients) overtake(c *Client, h held) {
+func (cs *Clients) overtake(c *Client, h heldInvalidation) {
 	if cs.sendAhead(c, h.keys); len(c.sentAhead) == maxSentAhead || len(h.keys) > maxSentAheadBytes {
 		c.sentAhead, h.keys = nil, nil
 	}
@@ -117,7 +117,7 @@ func (cs *Clients) repeat(c *Client) {
 		return
 	}
 	c.next = c.conn.PendingStart()
-	c.sentAhead = slices.DeleteFunc(c.sentAhead, func(h held) bool { return c.conn.RepliedUpTo(h.behind) })
+	c.sentAhead = slices.DeleteFunc(c.sentAhead, func(h heldInvalidation) bool { return c.conn.RepliedUpTo(h.behind) })
 	for _, h := range c.sentAhead {
 		cs.sendAhead(c, h.keys)
 	}
@@ -134,5 +134,7 @@ func (cs *Clients) sendAhead(c *Client, keys []byte) {
 
 // HasUrgent reports whether a held invalidation is waiting for maxDelay, in which case the loop must keep ticking.
 func (cs *Clients) HasUrgent() bool {
-	return slices.ContainsFunc(cs.holding, func(c *Client) bool { return slices.ContainsFunc(c.held, func(h held) bool { return h.urgent }) })
+	return slices.ContainsFunc(cs.holding, func(c *Client) bool {
+		return slices.ContainsFunc(c.held, func(h heldInvalidation) bool { return h.urgent })
+	})
 }

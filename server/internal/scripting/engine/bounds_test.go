@@ -40,8 +40,8 @@ func TestLongLogLine(t *testing.T) {
 	}
 }
 
-// TestLibrariesKeepLittle checks that function names and descriptions are limited in proportion to the source.
-func TestLibrariesKeepLittle(t *testing.T) {
+// TestLibrariesRetainLittleMemory checks that function names and descriptions are limited in proportion to the source.
+func TestLibrariesRetainLittleMemory(t *testing.T) {
 	e := New(Options{})
 	for source, fits := range map[string]bool{
 		`redis.register_function{function_name = "f", callback = function() end, description = ("x"):rep(2^20)}`: false,

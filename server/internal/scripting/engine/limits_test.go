@@ -49,8 +49,8 @@ var greedy = map[string]string{
 	"arguments":          `local s = ("x"):rep(1e6) local t = {} for i = 1, 1000 do t[i] = s end return redis.call("echo", unpack(t))`,
 }
 
-// TestGreedyScripts checks that scripts that exceed the memory limit fail, and that the process stays small.
-func TestGreedyScripts(t *testing.T) {
+// TestScriptMemoryLimit checks that scripts that exceed the memory limit fail, and that the process stays small.
+func TestScriptMemoryLimit(t *testing.T) {
 	const limit = 16 << 20
 	e := New(Options{Memory: limit})
 	var before, after runtime.MemStats

@@ -10,9 +10,9 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// TestMemoryFallsWhileWritesGoOn lowers maxmemory to a third. Writes of any size must proceed during eviction, while
+// TestMemoryFallsUnderWriteLoad lowers maxmemory to a third. Writes of any size must proceed during eviction, while
 // usage never grows and eventually reaches the limit.
-func TestMemoryFallsWhileWritesGoOn(t *testing.T) {
+func TestMemoryFallsUnderWriteLoad(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	for _, size := range []int{10, 16_000, 200_000} {
 		ks := store.New(store.Options{Hash: ring.HashKey{1, 2}.Func()})

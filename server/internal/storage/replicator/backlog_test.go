@@ -118,7 +118,7 @@ func TestBacklogTakesOnlyKnownEffects(t *testing.T) {
 }
 
 // At shutdown, a slot with only a backlog counts as having data, since it may be the last replica.
-func TestBacklogIsData(t *testing.T) {
+func TestBacklogCountsAsData(t *testing.T) {
 	w, work := withBacklog(t)
 	w.target.Lock(w.slot)
 	w.to.host.Keyspace.FlushSlot(w.slot) // as if the collections had come from other slots
@@ -137,7 +137,7 @@ func TestBacklogIsData(t *testing.T) {
 }
 
 // If a queued effect fails, the slot diverges but the other effects are still applied.
-func TestBacklogGoesOnAfterARefusal(t *testing.T) {
+func TestBacklogContinuesAfterRejection(t *testing.T) {
 	testenv.SkipUnderRace(t, "it takes many seconds there")
 	w, work := withBacklog(t)
 	w.mustRun("SET later v")
@@ -214,7 +214,7 @@ func TestBacklogIsBounded(t *testing.T) {
 func TestBacklogKeepsWhatIsAcknowledged(t *testing.T) {
 	testenv.SkipUnderRace(t, "it runs on one goroutine")
 	w, work := withBacklog(t)
-	w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
+	w.from.host.Cluster, w.from.host.Transactions = fixedLevelCluster{level: 6}, 6
 	log := w.from.Log()
 	part := func(number uint64) *txn.Txn {
 		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: number}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
@@ -246,7 +246,7 @@ func TestLongPrepareRecordIsNotCopied(t *testing.T) {
 	testenv.CheckOnly(t, "it takes a second or more")
 	for _, gathered := range []bool{true, false} {
 		w, work := withBacklog(t)
-		w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
+		w.from.host.Cluster, w.from.host.Transactions = fixedLevelCluster{level: 6}, 6
 		log := w.from.Log()
 		tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
 		log.Withhold(w.slot)
@@ -283,7 +283,7 @@ func TestLongPrepareRecordIsNotCopied(t *testing.T) {
 // The empty prepare record of a slot that was only read must not pin the receive buffer.
 func TestEmptyPrepareRecordPinsNoBuffer(t *testing.T) {
 	w, _ := withBacklog(t)
-	w.from.host.Cluster, w.from.host.Transactions = levelled{level: 6}, 6
+	w.from.host.Cluster, w.from.host.Transactions = fixedLevelCluster{level: 6}, 6
 	tx := &txn.Txn{ID: txn.ID{Origin: 1, Number: 1}, Locks: []txn.SlotLock{{Slot: w.slot, Term: 1}}}
 	w.from.Log().Append(w.slot, txn.Entry{Kind: txn.EntryPrepare, Txn: tx})
 	came := w.stream.sender.Take(make([]byte, 0, ZeroCopyMin), ZeroCopyMin)

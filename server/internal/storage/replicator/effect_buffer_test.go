@@ -56,7 +56,7 @@ func newReplicatedKeyspace(tb testing.TB, buffer int) *replicatedKeyspace {
 		},
 		Call: command.Call{Now: 1_750_000_000_000},
 	}
-	src := &source{ks: ks, touched: map[touched]keyChange{}}
+	src := &source{ks: ks, touched: map[touchedKey]keyChange{}}
 	k.sender = replication.NewSender(replication.SenderOptions{
 		Self: m.Nodes[0].ID, Peer: m.Nodes[1].ID, Incarnation: 1, Buffer: buffer, NodeTimeout: time.Hour,
 		Source: src, Positions: &k.repl.positions, Dedup: &k.repl.dedup, Transactions: k.repl.supportsTransactions,

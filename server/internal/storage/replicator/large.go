@@ -26,7 +26,7 @@ const (
 
 // largeKey is a large collection that the scan has reached but not fully sent.
 type largeKey struct {
-	at     touched
+	at     touchedKey
 	chunks command.ChunkEncoder
 	tries  int
 }
@@ -41,14 +41,14 @@ const streamChunksLevel = 2
 func (s *source) canChunkStreams() bool { return supportsLevel(s.cluster, streamChunksLevel) }
 
 func (s *source) queueLarge(db int, key []byte) {
-	at := touched{db, string(key)}
+	at := touchedKey{db, string(key)}
 	if !s.restartLarge(at) {
 		s.large = append(s.large, &largeKey{at: at})
 	}
 }
 
 // restartLarge restarts the transfer of a key, and reports whether it is a queued large collection.
-func (s *source) restartLarge(at touched) bool {
+func (s *source) restartLarge(at touchedKey) bool {
 	i := slices.IndexFunc(s.large, func(k *largeKey) bool { return k.at == at })
 	if i < 0 {
 		return false

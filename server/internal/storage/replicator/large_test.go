@@ -129,7 +129,7 @@ func TestLargeListsThatChange(t *testing.T) {
 				w.mustRun("LREM list 1 x")
 				w.mustRun("LREM list -1 y")
 				// the two LREMs simulate the undo log, which emits no effects
-				w.stream.source.touched[touched{0, "list"}] = changedResumable
+				w.stream.source.touched[touchedKey{0, "list"}] = changedResumable
 				dedup.TruncateEffects(0)
 				dedup.FlushEffects()
 			default:

@@ -20,7 +20,7 @@ import (
 // newLogged returns a primary and a replica with transaction support.
 func newLogged(t testing.TB) (*replicatedKeyspace, *Log) {
 	k := newReplicatedKeyspace(t, 1<<30)
-	k.repl.host.Cluster, k.repl.host.Transactions = levelled{level: 6}, 6
+	k.repl.host.Cluster, k.repl.host.Transactions = fixedLevelCluster{level: 6}, 6
 	k.ctx.UndoLog = new(command.UndoLog)
 	return k, k.repl.Log()
 }

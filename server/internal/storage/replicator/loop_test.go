@@ -190,7 +190,7 @@ func TestLostStreamDial(t *testing.T) {
 }
 
 // A loop must not block on another loop's full queue.
-func TestFullLoopStopsNoOther(t *testing.T) {
+func TestFullLoopDoesNotBlockOthers(t *testing.T) {
 	primary, replica := startPair(t, 2, nil)
 	f := primary.to(replica)
 	entered, unblock := make(chan struct{}), make(chan struct{})
@@ -272,7 +272,7 @@ func TestLongEffectWaitsForNoTick(t *testing.T) {
 }
 
 // Slots are attached even when the rebalance rate limit is exhausted, because clients wait for that.
-func TestRateHoldsUpNoClients(t *testing.T) {
+func TestRateLimitDoesNotBlockClients(t *testing.T) {
 	primary, replica := startPair(t, 1, nil)
 	both := []*member{primary, replica}
 	changeMap(t, both, func(m *ring.Map) { m.Rebalance = &ring.Rebalance{State: ring.RebalanceRunning, Rate: 1} })

@@ -59,7 +59,7 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 		Adopt: func(nc net.Conn) { f.l.ev.Adopt(nc, f.opened) },
 		Post:  func(fn func()) { c.post(f.l, fn) },
 	})
-	f.source = &source{ks: c.host.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.host.Cluster, touched: map[touched]keyChange{}}
+	f.source = &source{ks: c.host.Keyspace, largeFrom: c.opt.largeFrom, cluster: c.host.Cluster, touched: map[touchedKey]keyChange{}}
 	f.sender = replication.NewSender(replication.SenderOptions{
 		Self: c.opt.Self, Peer: id, Incarnation: c.opt.Incarnation, Buffer: c.opt.Buffer, NodeTimeout: c.opt.NodeTimeout,
 		Source: f.source, Stride: store.Shards, Positions: &c.positions, Dedup: &c.dedup,

@@ -20,17 +20,17 @@ type source struct {
 
 	// guards the fields below, because an effect on an abandoned slot may race with the next scan
 	mu      sync.Mutex
-	slot    uint16                // the slot being scanned
-	touched map[touched]keyChange // keys changed since the last step
-	images  int                   // start of this step's last Images frame, or -1
-	large   []*largeKey           // queue of collections to send in chunks
+	slot    uint16                   // the slot being scanned
+	touched map[touchedKey]keyChange // keys changed since the last step
+	images  int                      // start of this step's last Images frame, or -1
+	large   []*largeKey              // queue of collections to send in chunks
 	args    [2][]byte
 	pos     []int // scratch for key positions
 }
 
-// touched is a key that an effect changed during a scan. The incomplete replica may get a different result: a
+// touchedKey is a key that an effect changed during a scan. The incomplete replica may get a different result: a
 // collection may not become empty there, or the source of a RENAME may be missing.
-type touched struct {
+type touchedKey struct {
 	db  int
 	key string
 }
@@ -85,7 +85,7 @@ func (s *source) record(slot uint16, db int, row *command.Row, args [][]byte) bo
 		how = changedResumable
 	}
 	for _, i := range pos {
-		t := touched{db, string(args[i])}
+		t := touchedKey{db, string(args[i])}
 		s.touched[t] = max(s.touched[t], how)
 	}
 	if s.pos = pos; cap(pos) > maxKeptPositions {

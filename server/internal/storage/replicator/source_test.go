@@ -36,13 +36,13 @@ type syncPair struct {
 	rest     []byte
 }
 
-// levelled is a Cluster that only reports a protocol level.
-type levelled struct {
+// fixedLevelCluster is a Cluster that only reports a protocol level.
+type fixedLevelCluster struct {
 	Cluster
 	level int
 }
 
-func (l levelled) Level() int { return l.level }
+func (l fixedLevelCluster) Level() int { return l.level }
 
 func newSyncPair(t testing.TB) *syncPair { return syncPairFrom(t, nil, 0) }
 
@@ -69,7 +69,7 @@ func syncPairFrom(t testing.TB, before *syncPair, largeFrom int) *syncPair {
 	serve := func(id ring.NodeID) *Replicator {
 		c := New(Options{Self: id, Incarnation: 1, NodeTimeout: time.Hour, Buffer: 64 << 20, largeFrom: largeFrom})
 		ks := store.New(store.Options{Hash: m.HashKey.Func(), Sink: c})
-		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: levelled{level: 2}, Logger: slog.New(slog.DiscardHandler), OnFullSync: func(int64) {}})
+		c.Attach(Host{Context: context.Background(), Keyspace: ks, Table: table, Cluster: fixedLevelCluster{level: 2}, Logger: slog.New(slog.DiscardHandler), OnFullSync: func(int64) {}})
 		c.AddLoop(new(Loop), nil, nil, nil)
 		return c
 	}
@@ -275,7 +275,7 @@ func TestXGroupDuringScan(t *testing.T) {
 		t.Fatal("the slot is not scanned")
 	}
 	w.do([]byte("XGROUP"), []byte("CREATE"), []byte("s"), []byte("g"), []byte("$"), []byte("MKSTREAM"))
-	if _, noted := w.stream.source.touched[touched{0, "s"}]; !noted || len(w.stream.source.touched) != 1 {
+	if _, noted := w.stream.source.touched[touchedKey{0, "s"}]; !noted || len(w.stream.source.touched) != 1 {
 		t.Errorf("noted were %v", w.stream.source.touched)
 	}
 	w.do([]byte("RENAME"), []byte("fill1"), []byte("fill2"))

@@ -10,7 +10,7 @@ import (
 )
 
 // Only a write to its own keys invalidates an offloaded command's result. No key stays watched.
-func TestNeighboursDisturbNoWork(t *testing.T) {
+func TestUnrelatedWritesKeepOffloadedResult(t *testing.T) {
 	w := newSyncPair(t)
 	var members strings.Builder
 	for i := range 20_000 {

@@ -9,7 +9,7 @@ import (
 )
 
 // A restarted transaction gets the same WATCH result although another key in the slot changed. The table stays small.
-func TestWatchedForNextAttempt(t *testing.T) {
+func TestWatchResultSurvivesRetry(t *testing.T) {
 	k, log := newLogged(t)
 	slot := ring.SlotOf([]byte("{a}"))
 	for n := range 10 * stayMarks {

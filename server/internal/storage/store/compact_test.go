@@ -56,9 +56,9 @@ func setCompact(ks *Keyspace, i int) {
 	ks.UnlockSlot(slot)
 }
 
-// TestCompactionGivesMemoryBack deletes 90% of the keys. Maintenance must then leave about as many pages resident as a
+// TestCompactionReleasesMemory deletes 90% of the keys. Maintenance must then leave about as many pages resident as a
 // fresh keyspace needs, without changing any value.
-func TestCompactionGivesMemoryBack(t *testing.T) {
+func TestCompactionReleasesMemory(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := 300_000
 	if !testenv.Soak() || raceEnabled {
@@ -178,10 +178,10 @@ func TestConcurrentMaintenance(t *testing.T) {
 	checkAllGone(t, ks)
 }
 
-// longest keeps the 16 longest durations. A shared machine causes a few outliers, but a really slow step recurs.
-type longest [16]time.Duration
+// longestDurations keeps the 16 longest durations. A shared machine causes a few outliers, but a really slow step recurs.
+type longestDurations [16]time.Duration
 
-func (l *longest) add(d time.Duration) {
+func (l *longestDurations) add(d time.Duration) {
 	for i := range l {
 		if d > l[i] {
 			l[i], d = d, l[i]
@@ -190,13 +190,13 @@ func (l *longest) add(d time.Duration) {
 }
 
 // worst returns the 16th longest duration.
-func (l *longest) worst() time.Duration { return l[len(l)-1] }
+func (l *longestDurations) worst() time.Duration { return l[len(l)-1] }
 
 // worstHold runs maintenance to completion, and returns the worst CPU time of one latch hold, ignoring outliers.
 func worstHold(ks *Keyspace) (worst time.Duration, steps int) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	var all longest
+	var all longestDurations
 	for more := true; more; {
 		more = false
 		for i := range ks.shards {

@@ -261,8 +261,8 @@ func TestUsedSinceSampled(t *testing.T) {
 	}
 }
 
-// TestExpiredGoFirst checks that expired keys are removed first, and count as expired rather than evicted.
-func TestExpiredGoFirst(t *testing.T) {
+// TestExpiredKeysAreEvictedFirst checks that expired keys are removed first, and count as expired rather than evicted.
+func TestExpiredKeysAreEvictedFirst(t *testing.T) {
 	for _, p := range evicting {
 		ks := newKeyspace(Options{Hash: hash})
 		ks.SetEviction(p, 64)

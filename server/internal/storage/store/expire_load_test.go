@@ -22,7 +22,7 @@ type expireLoad struct {
 	made, expired int
 	byMs          []int         // keys that expire, by ms from the beginning
 	all           time.Duration // CPU time of slices
-	longest       longest
+	longest       longestDurations
 	slices        int
 }
 
@@ -60,8 +60,8 @@ func (l *expireLoad) tick(ms int64) {
 	}
 }
 
-// TestExpiredKeysGoSoon checks that few expired keys linger, and that the scan cost is bounded, for various slot sizes.
-func TestExpiredKeysGoSoon(t *testing.T) {
+// TestExpiredKeysAreRemovedPromptly checks that few expired keys linger, and that the scan cost is bounded, for various slot sizes.
+func TestExpiredKeysAreRemovedPromptly(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := testenv.Iterations(200_000, 50_000)
 	for _, l := range []*expireLoad{

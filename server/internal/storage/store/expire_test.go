@@ -80,8 +80,8 @@ func TestExpireSlice(t *testing.T) {
 	}
 }
 
-// TestExpiryAtTheEndOfTime checks that an expiry near MaxInt64 does not keep background expiry busy.
-func TestExpiryAtTheEndOfTime(t *testing.T) {
+// TestMaximumExpiry checks that an expiry near MaxInt64 does not keep background expiry busy.
+func TestMaximumExpiry(t *testing.T) {
 	for _, at := range []int64{math.MaxInt64, math.MaxInt64 - 1, math.MaxInt64 - minExpiryLag/2} {
 		ks := newKeyspace(Options{Hash: hash})
 		put(ks, 5, 0, "nearly for ever", at)

@@ -139,8 +139,8 @@ func TestPoolBlocks(t *testing.T) {
 	}
 }
 
-// TestPoolUsesPagesAgain checks that freed pages are reused before new ones.
-func TestPoolUsesPagesAgain(t *testing.T) {
+// TestPoolReusesPages checks that freed pages are reused before new ones.
+func TestPoolReusesPages(t *testing.T) {
 	p := newPool(0)
 	defer p.maps.close()
 	var high int

@@ -109,8 +109,8 @@ func TestObjectsAreReleasedInSteps(t *testing.T) {
 	}
 }
 
-// TestMaintenanceGivesAllBack checks that large blocks freed just after the purge step still return to the OS.
-func TestMaintenanceGivesAllBack(t *testing.T) {
+// TestMaintenanceReleasesAllMemory checks that large blocks freed just after the purge step still return to the OS.
+func TestMaintenanceReleasesAllMemory(t *testing.T) {
 	ks := newKeyspace(Options{Hash: goodHash})
 	defer ks.Close()
 	for k := range 20 * releaseAtOnce {

@@ -11,7 +11,7 @@ import (
 )
 
 // The protocol's clock barely advances while the driver is blocked, and pauses while a slow message arrives.
-func TestLongWorkIsNoSilence(t *testing.T) {
+func TestLongWorkCausesNoTimeout(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Second, Leased: func() bool { return false }}}
 	now := time.Hour
 	pass := func(d time.Duration) time.Duration {

@@ -82,7 +82,7 @@ func TestLockWaitIsNotRunTime(t *testing.T) {
 }
 
 // A script that is killed just as it finishes is rolled back, so the client must not get its result.
-func TestKilledAtItsEnd(t *testing.T) {
+func TestKillAtCompletionRollsBack(t *testing.T) {
 	table := command.NewTable(admin.Rows())
 	m := &Runner{Planner: &planner.Planner{Table: table}, Scripts: registry.New(registry.Options{}), Resume: func(writeid.ID) {}}
 	args := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
@@ -183,7 +183,7 @@ func TestTransactionKeepsItsScripts(t *testing.T) {
 }
 
 // Scripts must not use BLOCK, but an error in an earlier option is reported first, as on an event loop.
-func TestMistakeBeforeBlock(t *testing.T) {
+func TestOptionErrorPrecedesBlockError(t *testing.T) {
 	for line, want := range map[string]string{
 		"XREAD COUNT x BLOCK 1 STREAMS k 0":                "ERR value is not an integer or out of range",
 		"XREAD WHAT BLOCK 1 STREAMS k 0":                   "ERR syntax error",

@@ -13,21 +13,23 @@ import (
 type imageCall struct {
 	w      *work
 	c      *call
-	want   []wanted // images fetched or requested
+	want   []keyOrField // images fetched or requested
 	known  map[wantedName]struct{}
 	images [][][][]byte // the effects that build each image
 	target int          // argument index of the key that is overwritten, or 0
 }
 
-// wanted is a key, or a field of a hash.
-type wanted struct{ key, field []byte }
+// keyOrField is a key, or a field of a hash.
+type keyOrField struct{ key, field []byte }
 
 type wantedName struct {
 	key, field string
 	whole      bool
 }
 
-func (x wanted) name() wantedName { return wantedName{string(x.key), string(x.field), x.field == nil} }
+func (x keyOrField) name() wantedName {
+	return wantedName{string(x.key), string(x.field), x.field == nil}
+}
 
 // planOnImages plans a command that computes its reply or result from entire values.
 func planOnImages(w *work, c *call) stage {
@@ -39,7 +41,7 @@ func planOnImages(w *work, c *call) stage {
 	x.target = c.Row.Destination(c.Args)
 	for _, i := range pos {
 		if i != x.target {
-			x.add(wanted{key: c.Args[i]})
+			x.add(keyOrField{key: c.Args[i]})
 		}
 	}
 	return x.fetch(0)
@@ -89,7 +91,7 @@ func (w *work) resultFrom(c *call, slots []uint16) stage {
 }
 
 // add records that an image is needed, and reports whether it already was.
-func (x *imageCall) add(key wanted) (known bool) {
+func (x *imageCall) add(key keyOrField) (known bool) {
 	name := key.name()
 	if _, known = x.known[name]; !known {
 		x.known[name] = struct{}{}
@@ -135,7 +137,7 @@ func (x *imageCall) run(replies [][]byte) stage {
 		d.put(ring.SlotOf(key), x.c.DB, [][]byte{[]byte("SET"), key, nil})
 	}
 	from := len(x.want)
-	d.ctx.HasImage = func(key, field []byte) bool { return x.add(wanted{slices.Clone(key), slices.Clone(field)}) }
+	d.ctx.HasImage = func(key, field []byte) bool { return x.add(keyOrField{slices.Clone(key), slices.Clone(field)}) }
 	reply := d.run(x.c)
 	if len(x.want) > from {
 		return x.fetch(from)
@@ -146,7 +148,7 @@ func (x *imageCall) run(replies [][]byte) stage {
 // hideExpired expires the hash fields that their primary did not find, since a full hash image may still contain them.
 func (x *imageCall) hideExpired(d *scratch) {
 	for i, w := range x.want {
-		if _, whole := x.known[wanted{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
+		if _, whole := x.known[keyOrField{key: w.key}.name()]; whole && w.field != nil && len(x.images[i]) == 0 {
 			d.put(ring.SlotOf(w.key), x.c.DB, [][]byte{[]byte("HPEXPIREAT"), w.key, []byte(beforeScratchTime), []byte("FIELDS"), []byte("1"), w.field})
 		}
 	}

@@ -78,7 +78,7 @@ func play(t *testing.T, table *command.Table, keys int, other string, lines ...s
 }
 
 // With few keys, several KEYS share a step, and all slots are listed once. With many, each slot is in one chunk.
-func TestKeysCostWhatTheKeysCost(t *testing.T) {
+func TestKeysCostScalesWithKeyCount(t *testing.T) {
 	for _, c := range []struct {
 		line         string
 		keys         int

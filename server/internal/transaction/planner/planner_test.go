@@ -45,7 +45,7 @@ func three(t *testing.T) *nodes {
 }
 
 // LMOVE transfers only the element, not the lists.
-func TestLongListsStay(t *testing.T) {
+func TestLmoveTransfersOnlyElement(t *testing.T) {
 	s := three(t)
 	for _, key := range []string{a, b} {
 		s.want("RPUSH "+key+strings.Repeat(" element", 5000), ":5000|")
@@ -60,7 +60,7 @@ func TestLongListsStay(t *testing.T) {
 }
 
 // A storing command transfers only its result, not the source collection.
-func TestOnlyResultsTravel(t *testing.T) {
+func TestOnlyResultsAreTransferred(t *testing.T) {
 	s := three(t)
 	for i := range 3000 {
 		s.want(fmt.Sprintf("GEOADD %s %f 50 member-%d", a, float64(i)/100, i), ":1|")
@@ -158,7 +158,7 @@ func TestExpiryMoves(t *testing.T) {
 }
 
 // SORT patterns may refer to keys on any primary, and only the needed ones are fetched.
-func TestSortFinds(t *testing.T) {
+func TestSortFetchesPatternKeys(t *testing.T) {
 	s := three(t)
 	for i := range 50 {
 		s.want(fmt.Sprintf("RPUSH l %d", i), fmt.Sprintf(":%d|", i+1))
@@ -177,7 +177,7 @@ func TestSortFinds(t *testing.T) {
 }
 
 // A long chain of dependent commands completes.
-func TestManyThatWait(t *testing.T) {
+func TestLongDependencyChain(t *testing.T) {
 	s := three(t)
 	var list []string
 	for range 1000 {
@@ -204,7 +204,7 @@ func TestManySlots(t *testing.T) {
 }
 
 // A composed command counts in the statistics, and its ops do not.
-func TestCounted(t *testing.T) {
+func TestComposedCommandStats(t *testing.T) {
 	s := three(t)
 	group := stats.NewStatsGroup(table)
 	s.m.Stats = group.NewLoop()

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestEmptySlotMovesRespectRangeLimit checks that moving empty slots respects the range limit, and that long ranges still move.
+// TestEmptySlotMovesRespectRangeLimit checks that moving empty slots respects the range limit, and that long ranges
+// still move.
 func TestEmptySlotMovesRespectRangeLimit(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(50) {

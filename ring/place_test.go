@@ -141,7 +141,8 @@ func TestFreshZones(t *testing.T) {
 	}
 }
 
-// TestPlacementFollowsHashRing logs how far a new cluster deviates from the hash ring, and how much an added node changes it.
+// TestPlacementFollowsHashRing logs how far a new cluster deviates from the hash ring, and how much an added node
+// changes it.
 func TestPlacementFollowsHashRing(t *testing.T) {
 	for _, n := range sizes() {
 		members := testMembers(uint64(n), n+1)

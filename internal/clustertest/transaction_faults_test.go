@@ -9,8 +9,9 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-// TestAtomicityUnderFaults checks the atomicity of cross-slot transactions, scripts and commands under random faults, some
-// during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the duration.
+// TestAtomicityUnderFaults checks the atomicity of cross-slot transactions, scripts and commands under random faults,
+// some during a rebalance. Every node acts as coordinator, participant and replica. RINGCACHE_FAULTS_FOR sets the
+// duration.
 func TestAtomicityUnderFaults(t *testing.T) {
 	if testenv.Duration(t, 0) == 0 {
 		longRunOnly(t, "nodes die under the same workloads in TestSpreadTransfers")

@@ -38,7 +38,8 @@ type connFlood struct {
 // crowdEnv passes the node's address and the number of connections to the child process.
 const crowdEnv = "RINGCACHE_TEST_CROWD"
 
-// TestConnFloodChild is the child process of startConnFlood. In the parent, its goroutines would distort the measured latencies.
+// TestConnFloodChild is the child process of startConnFlood. In the parent, its goroutines would distort the measured
+// latencies.
 func TestConnFloodChild(t *testing.T) {
 	addr, count, ok := strings.Cut(os.Getenv(crowdEnv), " ")
 	if !ok {
@@ -66,9 +67,9 @@ func startConnFlood(t *testing.T, n *Node, connections int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := testenv.Command(exe, "-test.run=^TestCrowd$")
+	cmd := testenv.Command(exe, "-test.run=^TestConnFloodChild$")
 	if testenv.Soak() {
-		cmd = testenv.Command("chrt", "--idle", "0", exe, "-test.run=^TestCrowd$")
+		cmd = testenv.Command("chrt", "--idle", "0", exe, "-test.run=^TestConnFloodChild$")
 	}
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", crowdEnv, n.Addr(), connections))
 	in, err := cmd.StdinPipe()

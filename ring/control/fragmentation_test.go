@@ -103,8 +103,8 @@ func TestNoSlotWaitsForNeighbours(t *testing.T) {
 	}
 }
 
-// TestOnlyUnavailableSlotsAreMisrouted checks that when a dead node leaves scattered unavailable slots, the shortened CLUSTER
-// SLOTS misroutes only those.
+// TestOnlyUnavailableSlotsAreMisrouted checks that when a dead node leaves scattered unavailable slots, the shortened
+// CLUSTER SLOTS misroutes only those.
 func TestOnlyUnavailableSlotsAreMisrouted(t *testing.T) {
 	skipSimUnderRace(t)
 	t.Parallel()

@@ -53,8 +53,8 @@ func TestIsGone(t *testing.T) {
 	}
 }
 
-// TestPeerIsGoneWithinShutdownTimeout checks that even with a long node timeout, peers count as gone well within the 25 s
-// shutdown timeout.
+// TestPeerIsGoneWithinShutdownTimeout checks that even with a long node timeout, peers count as gone well within the 25
+// s shutdown timeout.
 func TestPeerIsGoneWithinShutdownTimeout(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const began = 100 * time.Second // start of this node's shutdown
@@ -68,7 +68,8 @@ func TestPeerIsGoneWithinShutdownTimeout(t *testing.T) {
 	}
 }
 
-// TestPeerGetsTimeToRestart checks that neither a short node timeout nor a canceled shutdown shortens a peer's time to restart.
+// TestPeerGetsTimeToRestart checks that neither a short node timeout nor a canceled shutdown shortens a peer's time to
+// restart.
 func TestPeerGetsTimeToRestart(t *testing.T) {
 	refused := fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
 	const first, began, timeout = 10 * time.Second, 100 * time.Second, 100 * time.Millisecond

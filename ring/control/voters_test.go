@@ -12,7 +12,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// TestLeavingVotersPreserveQuorum checks that leaving nodes can exit without loss of quorum, whatever state the others are in.
+// TestLeavingVotersPreserveQuorum checks that leaving nodes can exit without loss of quorum, whatever state the others
+// are in.
 func TestLeavingVotersPreserveQuorum(t *testing.T) {
 	testenv.CheckOnly(t, "it computes for seconds")
 	testenv.SkipUnderRace(t, "it is pure, and on one goroutine")

@@ -201,7 +201,8 @@ func TestPartAppliedOnce(t *testing.T) {
 	}
 }
 
-// TestPartTooOldToDeduplicate retries a SWAPDB whose deduplication records were evicted. Running it twice would undo it.
+// TestPartTooOldToDeduplicate retries a SWAPDB whose deduplication records were evicted. Running it twice would undo
+// it.
 func TestPartTooOldToDeduplicate(t *testing.T) {
 	nodes := nodetest.Start(t, 2, 1)
 	nd := nodes[0]

@@ -214,8 +214,8 @@ func TestWaitsThroughTwoFailures(t *testing.T) {
 	})
 }
 
-// TestRetryOfPartlyRejectedWrite retries an MSET whose rejection is recorded in only some slots. It must be rejected in all, or be
-// reported as partial if a slot has applied it.
+// TestRetryOfPartlyRejectedWrite retries an MSET whose rejection is recorded in only some slots. It must be rejected in
+// all, or be reported as partial if a slot has applied it.
 func TestRetryOfPartlyRejectedWrite(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]
@@ -245,8 +245,8 @@ func TestRetryOfPartlyRejectedWrite(t *testing.T) {
 	nd.Client(t).Want("EXISTS "+a+" "+b, ":0|")
 }
 
-// TestRetryAfterDedupOverflow overflows the deduplication records. A retry whose record was evicted must not run, since the
-// client may have written since.
+// TestRetryAfterDedupOverflow overflows the deduplication records. A retry whose record was evicted must not run, since
+// the client may have written since.
 func TestRetryAfterDedupOverflow(t *testing.T) {
 	nodes := nodetest.StartPartial(t, 2, 1, 1, nodetest.DefaultSettings())
 	nd := nodes[0]

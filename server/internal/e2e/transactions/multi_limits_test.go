@@ -43,7 +43,8 @@ func TestUnwatchInMulti(t *testing.T) {
 	c.WantMulti("*-1|", "UNWATCH", "GET a")
 }
 
-// TestFailingMultiCountsAgainstQueryBuffer checks that queued commands count against the query buffer limit even if they are bound to fail.
+// TestFailingMultiCountsAgainstQueryBuffer checks that queued commands count against the query buffer limit even if
+// they are bound to fail.
 func TestFailingMultiCountsAgainstQueryBuffer(t *testing.T) {
 	set := nodetest.DefaultSettings()
 	set.QueryBuffer = 1 << 20

@@ -126,8 +126,8 @@ func TestStaleHello(t *testing.T) {
 	}
 }
 
-// TestRemoteSubscriptionMemory checks that a remote subscription uses no more heap than documented, and that Publish does not
-// allocate.
+// TestRemoteSubscriptionMemory checks that a remote subscription uses no more heap than documented, and that Publish
+// does not allocate.
 func TestRemoteSubscriptionMemory(t *testing.T) {
 	const count = 100_000
 	heap := func() uint64 {

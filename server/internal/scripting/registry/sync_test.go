@@ -47,7 +47,8 @@ func TestBrokenCall(t *testing.T) {
 	}
 }
 
-// TestAntiEntropyRepairsMissedChange checks that anti-entropy repairs a node that missed a change without losing its lease.
+// TestAntiEntropyRepairsMissedChange checks that anti-entropy repairs a node that missed a change without losing its
+// lease.
 func TestAntiEntropyRepairsMissedChange(t *testing.T) {
 	s := newNodes(t, "a", "b")
 	a, b := s.list["a"], s.list["b"]

@@ -178,7 +178,8 @@ func TestConcurrentMaintenance(t *testing.T) {
 	checkAllGone(t, ks)
 }
 
-// longestDurations keeps the 16 longest durations. A shared machine causes a few outliers, but a really slow step recurs.
+// longestDurations keeps the 16 longest durations. A shared machine causes a few outliers, but a really slow step
+// recurs.
 type longestDurations [16]time.Duration
 
 func (l *longestDurations) add(d time.Duration) {

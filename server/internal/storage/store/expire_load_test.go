@@ -60,7 +60,8 @@ func (l *expireLoad) tick(ms int64) {
 	}
 }
 
-// TestExpiredKeysAreRemovedPromptly checks that few expired keys linger, and that the scan cost is bounded, for various slot sizes.
+// TestExpiredKeysAreRemovedPromptly checks that few expired keys linger, and that the scan cost is bounded, for various
+// slot sizes.
 func TestExpiredKeysAreRemovedPromptly(t *testing.T) {
 	testenv.SkipUnderRace(t, "one goroutine does it all")
 	keys := testenv.Iterations(200_000, 50_000)

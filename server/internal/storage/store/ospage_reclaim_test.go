@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestUnusedSizeClassesReleaseMemory interleaves pages of several size classes, and deletes all values but those of one size. The memory
-// must return to the OS whatever its page size, and the accounting must stay exact.
+// TestUnusedSizeClassesReleaseMemory interleaves pages of several size classes, and deletes all values but those of one
+// size. The memory must return to the OS whatever its page size, and the accounting must stay exact.
 func TestUnusedSizeClassesReleaseMemory(t *testing.T) {
 	const slot, keys = 5, 6000
 	sizes := []int{20, 600, 1000, 1800, 3000, 5000}

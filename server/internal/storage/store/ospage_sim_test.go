@@ -54,7 +54,7 @@ func newKeyspace(o Options) *Keyspace {
 func NewOnTestSystem(o Options) *Keyspace { return newKeyspace(o) }
 
 // pageSizeTests selects the tests that TestPagesOfOtherSystems reruns: those that map and release memory.
-const pageSizeTests = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceGivesAllBack|TestFullShard|TestFootprint|TestOracle|TestSizesThatGo|TestLastPages)$"
+const pageSizeTests = "^(TestPool.*|TestLarge.*|TestCompaction.*|TestMaintenanceReleasesAllMemory|TestFullShard|TestFootprint|TestOracle|TestUnusedSizeClassesReleaseMemory|TestLastPages)$"
 
 // TestPagesOfOtherSystems checks that the engine works with OS pages of 16 and 64 KB.
 func TestPagesOfOtherSystems(t *testing.T) {

@@ -59,7 +59,7 @@ func TestConnFloodChild(t *testing.T) {
 	c.close()
 }
 
-// startConnFlood runs a crowd against n until the test ends. In `make soak` it runs at idle priority, as if it were on
+// startConnFlood runs a flood against n until the test ends. In `make soak` it runs at idle priority, as if it were on
 // other machines.
 func startConnFlood(t *testing.T, n *Node, connections int) {
 	t.Helper()
@@ -89,7 +89,7 @@ func startConnFlood(t *testing.T, n *Node, connections int) {
 	}
 }
 
-// established reports whether the crowd has connected, and most connections are open. The node soon closes about 40%.
+// established reports whether the flood has connected, and most connections are open. The node soon closes about 40%.
 func (c *connFlood) established() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -283,7 +283,7 @@ func startWithFileLimit(t *testing.T, files int, args ...string) *Cluster {
 	return c
 }
 
-// measureUnderFlood starts a crowd on the first node, then adds a third node. It returns other clients' p99 latency.
+// measureUnderFlood starts a flood on the first node, then adds a third node. It returns other clients' p99 latency.
 func measureUnderFlood(t *testing.T, c *Cluster, connections int, look time.Duration) time.Duration {
 	t.Helper()
 	n := c.Nodes[0]

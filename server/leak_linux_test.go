@@ -318,3 +318,16 @@ func TestPausedNodeIsCollected(t *testing.T) {
 		return nil
 	})
 }
+
+// TestCloseUnmapsScratchKeyspaces runs commands whose coordinator copies keys of other nodes to a scratch keyspace.
+func TestCloseUnmapsScratchKeyspaces(t *testing.T) {
+	checkLeaks(t)
+	rdb := connect(t, startCluster(t, 2).Nodes[0], "")
+	keys := make([]string, 40) // enough for both nodes to have some
+	for i := range keys {
+		keys[i] = fmt.Sprint("set", i)
+		must(t, rdb.SAdd(t.Context(), keys[i], i).Err())
+	}
+	must(t, rdb.SUnionStore(t.Context(), "union", keys...).Err())
+	must(t, rdb.SUnion(t.Context(), keys...).Err())
+}

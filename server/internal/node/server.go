@@ -291,6 +291,7 @@ func (s *Server) Close() {
 	s.cancel()
 	s.group.Close()
 	s.wg.Wait()
+	s.router.Close()
 	s.executor.Scripts.Close()
 	s.clusterView.Close()
 }

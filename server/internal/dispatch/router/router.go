@@ -49,6 +49,13 @@ type Deps struct {
 	Driver   *driver.Loop
 }
 
+// Close releases the planner's memory. Call it after the event loops, the driver and all workers have stopped.
+func (sh *Shared) Close() {
+	if sh.planner != nil {
+		sh.planner.Close()
+	}
+}
+
 // AddLoop initializes the Router of an event loop.
 func (sh *Shared) AddLoop(rt *Router, deps Deps) {
 	if sh.get == nil {

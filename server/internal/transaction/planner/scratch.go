@@ -1,7 +1,10 @@
 package planner
 
 import (
+	"slices"
+	"sync"
 	"time"
+	"weak"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
@@ -36,12 +39,41 @@ func (d *scratch) Effect(slot uint16, db int, args [][]byte) {
 	d.used = append(d.used, slot)
 }
 
+// keyspaceList lists a planner's scratch keyspaces, because a sync.Pool cannot be drained reliably. Its pointers are
+// weak, so the garbage collector still frees the keyspaces that the pool drops.
+type keyspaceList struct {
+	sync.Mutex
+	all []weak.Pointer[store.Keyspace]
+}
+
+func (l *keyspaceList) add(ks *store.Keyspace) {
+	l.Lock()
+	defer l.Unlock()
+	if len(l.all) == cap(l.all) { // prune rarely: Value keeps a keyspace alive for the current collection
+		l.all = slices.DeleteFunc(l.all, func(p weak.Pointer[store.Keyspace]) bool { return p.Value() == nil })
+	}
+	l.all = append(l.all, weak.Make(ks))
+}
+
+// Close unmaps the scratch keyspaces. No work of the planner may run during or after the call.
+func (m *Planner) Close() {
+	m.scratches.Lock()
+	defer m.scratches.Unlock()
+	for _, p := range m.scratches.all {
+		if ks := p.Value(); ks != nil {
+			ks.Close()
+		}
+	}
+	m.scratches.all = nil
+}
+
 func (m *Planner) getScratch() *scratch {
 	if d, ok := m.scratchPool.Get().(*scratch); ok {
 		return d
 	}
 	d := &scratch{like: m.Keyspace}
 	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Keyspace.Ref(0, 0, key).Hash }, Sink: d})
+	m.scratches.add(ks)
 	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, OwnsSlotLocks: true})
 	return d
 }

@@ -28,6 +28,7 @@ type Planner struct {
 	Resume func(id writeid.ID)
 
 	scratchPool sync.Pool
+	scratches   keyspaceList
 	long        sync.Mutex
 }
 

@@ -13,7 +13,7 @@ import { changed, latest, reset } from "./state.js";
  * @typedef {{drain: boolean, before: Member, stuck: number, left: number, movedAt: number, outcome: string}} Handover
  */
 
-const patience = 75; // seconds; planning can be slow in a large cluster
+const actionTimeout = 75; // seconds; planning can be slow in a large cluster
 const quietMs = 5000; // a failover counts as finished after this time without progress
 const endedMs = 60_000; // how long a finished rebalance stays visible
 
@@ -83,7 +83,7 @@ export async function askRebalance() {
   confirm(question, h("p", {}, "The leader is making a plan…"), "Rebalance");
   const mine = asked;
   /** @type {Plan | Failure} */
-  const plan = await ask("plan", patience, {}).catch((failure) => failure);
+  const plan = await ask("plan", actionTimeout, {}).catch((failure) => failure);
   if (mine !== asked || !dialog.open) return;
   if (plan instanceof Failure) return confirm(question, h("p.error", {}, sentence(plan.message)), "Rebalance");
   if (plan.slots === 0) return confirm(question, h("p", {}, "The cluster is balanced. No slot would move."), "Rebalance");
@@ -97,13 +97,13 @@ export async function askRebalance() {
     h("label", {}, "MB/s from each node", h("input", { id: "rate", type: "number", min: 0.001, max: 1 << 20, step: "any", placeholder: "no limit" })),
   ], "Rebalance", async () => {
     const rate = Math.round(Number(/** @type {HTMLInputElement} */ (byId("rate")).value) * (1 << 20));
-    if ((await ask("rebalance", patience, { rate })).id === 0) throw new Failure(409, "there is nothing to move any more");
+    if ((await ask("rebalance", actionTimeout, { rate })).id === 0) throw new Failure(409, "there is nothing to move any more");
   });
 }
 
 /** @param {Member} node @param {boolean} drain */
 async function handOver(node, drain) {
-  const { stuck } = await ask(drain ? "drain" : "failover", patience, { node: node.id });
+  const { stuck } = await ask(drain ? "drain" : "failover", actionTimeout, { node: node.id });
   handovers.set(node.id, { drain, before: node, stuck, left: -1, movedAt: 0, outcome: "" });
 }
 
@@ -124,13 +124,13 @@ export function askDrain(node) {
 /** @param {Member} node */
 export function askUndrain(node) {
   confirm(`End the drain of ${node.addr}?`, h("p", {}, "The node may get slots again. A rebalance gives it its share."), "End the drain", async () => {
-    await ask("undrain", patience, { node: node.id });
+    await ask("undrain", actionTimeout, { node: node.id });
     handovers.delete(node.id);
   });
 }
 
 function askCancel() {
-  confirm("Stop the rebalance?", h("p", {}, "Slots that have moved stay where they are now."), "Stop it", () => ask("cancel", patience, {}));
+  confirm("Stop the rebalance?", h("p", {}, "Slots that have moved stay where they are now."), "Stop it", () => ask("cancel", actionTimeout, {}));
 }
 
 /** @param {string} key @param {string} title @param {number} part from 0 to 1 @param {string} text @param {Content} button */

@@ -15,8 +15,8 @@ const leastSpan = 60_000; // minimum time range in ms, for a newly started clust
 let span = 300; // seconds
 let moment = 0; // the time selected in all charts, in Unix ms, or 0
 
-/** @returns {import("./state.js").Wish} */
-export const historyWish = () => ({ name: "history", query: `?span=${span}`, every: Math.min(60, Math.max(3, span / 360)) });
+/** @returns {import("./state.js").Query} */
+export const historyQuery = () => ({ name: "history", query: `?span=${span}`, every: Math.min(60, Math.max(3, span / 360)) });
 
 export const spanChoice = () =>
   choice("Span of time", [[300, "5 min"], [3600, "1 h"], [21600, "6 h"], [86400, "24 h"]], span, (s) => (span = s));

@@ -26,7 +26,7 @@ const slowFilter = filter("Filter the slow log");
 /** @type {Section} */
 export const slowlog = {
   title: "Slow log",
-  wishes: () => [{ name: "slowlog", every: 3 }],
+  queries: () => [{ name: "slowlog", every: 3 }],
   draw: () => card("Slow log", slowFilter.field(), viewed("slowlog", ({ entries }) => {
     const shown = entries.filter((e) => slowFilter.fits(...e.args, e.client_name, e.client_addr, e.node));
     if (shown.length === 0) return empty(entries.length > 0 ? "No entry fits the filter." : "No command has been slower than slowlog-log-slower-than.");
@@ -45,7 +45,7 @@ const clientFilter = filter("Filter the clients");
 /** @type {Section} */
 export const clients = {
   title: "Clients",
-  wishes: () => [{ name: "clients", every: 5 }],
+  queries: () => [{ name: "clients", every: 5 }],
   draw: () => card("Clients", clientFilter.field(), viewed("clients", ({ total, clients }) => {
     const shown = clients.filter((c) => clientFilter.fits(c.addr, c.name, c.lib, c.last_command, c.node));
     shown.sort((a, b) => a.id - b.id); // keep the row order stable
@@ -104,7 +104,7 @@ function logTools() {
 /** @type {Section} */
 export const logs = {
   title: "Logs",
-  wishes: () => {
+  queries: () => {
     if (!members().some((m) => m.addr === node)) node = ""; // the selected node has left the cluster
     return paused && latest("logs") ? [] : [{ name: "logs", every: 2, query: `?${new URLSearchParams({ level, node })}` }];
   },

@@ -99,4 +99,4 @@ addEventListener("hashchange", () => {
   changed();
 });
 addEventListener("storage", () => (state.needsLogin ? reset(false) : changed())); // another tab has logged in, or has changed the theme
-start(() => [{ name: "status", every: 1 }, ...(latest("status") ? current().wishes() : [])], draw);
+start(() => [{ name: "status", every: 1 }, ...(latest("status") ? current().queries() : [])], draw);

@@ -1,12 +1,12 @@
 // The overview section: totals, advice, nodes, traffic and slots.
 
 import { askDrain, askFailover, askRebalance, askUndrain } from "./actions.js";
-import { historyWish } from "./chart.js";
+import { historyQuery } from "./chart.js";
 import { h } from "./dom.js";
 import { byteRate, bytes, count, exact, micros, percent, some } from "./format.js";
 import { card, heading, members, meter, nodeName, viewed } from "./parts.js";
 import { charts, measures } from "./resources.js";
-import { picture, slotsWish } from "./slots.js";
+import { picture, slotsQuery } from "./slots.js";
 import { latest, state } from "./state.js";
 
 /** Reports whether a node's statistics are current. @param {Member} m */
@@ -94,7 +94,7 @@ function nodeCard(m, { self }) {
 /** @type {import("./parts.js").Section} */
 export const overview = {
   title: "Overview",
-  wishes: () => [{ name: "now", every: 2 }, historyWish(), slotsWish(), { name: "advice", every: 10 }],
+  queries: () => [{ name: "now", every: 2 }, historyQuery(), slotsQuery(), { name: "advice", every: 10 }],
   draw: (status) => {
     const { cluster, rebalance } = status;
     const moving = cluster.slots.migrating;

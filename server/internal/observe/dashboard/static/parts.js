@@ -8,7 +8,7 @@ import { changed, errorOf, latest, state } from "./state.js";
 
 /**
  * A dashboard section.
- * @typedef {{title: string, wishes: () => import("./state.js").Wish[], draw: (status: Status) => Content}} Section
+ * @typedef {{title: string, queries: () => import("./state.js").Query[], draw: (status: Status) => Content}} Section
  */
 
 /** The colours of the first nodes. Red is reserved for errors. */

@@ -1,6 +1,6 @@
 // The section with the charts of all resources.
 
-import { chart, historyWish, spanChoice } from "./chart.js";
+import { chart, historyQuery, spanChoice } from "./chart.js";
 import { h } from "./dom.js";
 import { byteRate, bytes, count, micros, percent } from "./format.js";
 import { heading, viewed } from "./parts.js";
@@ -28,4 +28,4 @@ export function charts(title, shown) {
 }
 
 /** @type {import("./parts.js").Section} */
-export const resources = { title: "Resources", wishes: () => [historyWish()], draw: () => charts("Resources", measures) };
+export const resources = { title: "Resources", queries: () => [historyQuery()], draw: () => charts("Resources", measures) };

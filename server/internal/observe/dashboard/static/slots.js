@@ -19,8 +19,8 @@ let chosen = -1; // the selected slot, or -1
 /** What each canvas shows, so that it is painted only when that changes. @type {WeakMap<Element, unknown[]>} */
 const painted = new WeakMap();
 
-/** Polls the slot grid frequently only while its cluster map differs from that of the status. @returns {import("./state.js").Wish} */
-export function slotsWish() {
+/** Polls the slot grid frequently only while its cluster map differs from that of the status. @returns {import("./state.js").Query} */
+export function slotsQuery() {
   const behind = latest("slots")?.epoch !== latest("status")?.cluster.epoch;
   return { name: "slots", every: behind ? 1 : 60 };
 }
@@ -157,7 +157,7 @@ function hotKeys() {
 /** @type {import("./parts.js").Section} */
 export const slots = {
   title: "Slots",
-  wishes: () => [slotsWish(), { name: "slotload", every: 5 }, { name: "hotkeys", every: 2 }],
+  queries: () => [slotsQuery(), { name: "slotload", every: 5 }, { name: "hotkeys", every: 2 }],
   draw: ({ cluster }) => [
     card("Slots",
       choice("Colour by", /** @type {[Mode, string][]} */ ([["owner", "Primary"], ["ops", "Requests"], ["bytes", "Memory"]]), mode, (m) => (mode = m)),

@@ -6,7 +6,7 @@ import { ask, Failure } from "./api.js";
 
 /**
  * A polling subscription. The request is repeated `every` seconds after each response.
- * @typedef {{name: Name, every: number, query?: string}} Wish
+ * @typedef {{name: Name, every: number, query?: string}} Query
  */
 
 /** @typedef {{query: string, busy: boolean, at: number, error: string, value?: any}} Feed */
@@ -23,7 +23,7 @@ export const state = {
 /** @type {Map<Name, Feed>} */
 const feeds = new Map();
 let heardAt = Date.now();
-let wishes = /** @returns {Wish[]} */ () => [];
+let queries = /** @returns {Query[]} */ () => [];
 let draw = () => {};
 let frame = 0;
 let timer = 0;
@@ -51,9 +51,9 @@ export function reset(needsLogin) {
   changed();
 }
 
-/** @param {() => Wish[]} wanted returns the endpoints to poll @param {() => void} drawn draws the page */
+/** @param {() => Query[]} wanted returns the endpoints to poll @param {() => void} drawn draws the page */
 export function start(wanted, drawn) {
-  wishes = wanted;
+  queries = wanted;
   draw = drawn;
   document.addEventListener("visibilitychange", changed);
   changed();
@@ -63,7 +63,7 @@ function poll() {
   clearTimeout(timer);
   if (document.hidden || state.needsLogin) return;
   let wait = Infinity;
-  for (const { name, every, query = "" } of wishes()) {
+  for (const { name, every, query = "" } of queries()) {
     if (state.goneSince && name !== "status") continue;
     let feed = feeds.get(name);
     if (!feed || feed.query !== query) {

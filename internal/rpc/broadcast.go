@@ -8,7 +8,7 @@ import (
 
 // Limits bound a [Broadcast].
 type Limits struct {
-	Timeout  time.Duration // of each call, from its start
+	Timeout  time.Duration // of each call, from its start; 0 means no limit
 	Parallel int           // calls in flight; 0 means no limit
 }
 
@@ -28,7 +28,10 @@ func Broadcast[T, R any](
 	for done := range targets {
 		for ; started < min(len(targets), done+parallel); started++ {
 			go func(i int) {
-				ctx, cancel := context.WithTimeout(ctx, limits.Timeout)
+				ctx, cancel := ctx, func() {}
+				if limits.Timeout > 0 {
+					ctx, cancel = context.WithTimeout(ctx, limits.Timeout)
+				}
 				reply, err := call(ctx, targets[i])
 				cancel()
 				outcomes <- outcome{i, reply, err}

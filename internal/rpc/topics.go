@@ -167,10 +167,15 @@ type Result[A any] struct {
 
 // AskAll asks every node, this one included, and returns their answers in the order of the members.
 func AskAll[A any](ctx context.Context, n *Registry, topic string, q any) []Result[A] {
-	members := n.Members()
+	return Collect(n.Members(), maxParallelAsks, func(m Member) (A, error) { return Ask[A](ctx, n, m, topic, q) })
+}
+
+// Collect broadcasts ask to members, at most parallel at a time, and returns the results in the order of the members.
+// ask must limit its own duration, as Ask does.
+func Collect[A any](members []Member, parallel int, ask func(Member) (A, error)) []Result[A] {
 	all := make([]Result[A], len(members))
-	ask := func(ctx context.Context, m Member) (A, error) { return Ask[A](ctx, n, m, topic, q) }
-	Broadcast(ctx, members, Limits{Timeout: AskTimeout, Parallel: maxParallelAsks}, ask, func(i int, answer A, err error) {
+	call := func(_ context.Context, m Member) (A, error) { return ask(m) }
+	Broadcast(context.Background(), members, Limits{Parallel: parallel}, call, func(i int, answer A, err error) {
 		all[i] = Result[A]{members[i], answer, err}
 	})
 	return all

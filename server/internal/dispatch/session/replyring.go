@@ -61,7 +61,7 @@ func (q *replyRing) shrink() {
 
 func (q *replyRing) empty() bool { return q.head == q.tail }
 func (q *replyRing) len() int    { return int(q.tail - q.head) }
-func (q *replyRing) full() bool { return q.len() >= q.window || q.bytes >= MaxPendingBytes }
+func (q *replyRing) full() bool  { return q.len() >= q.window || q.bytes >= MaxPendingBytes }
 
 func (q *replyRing) halfFull() bool              { return q.len() > q.window/2 || q.bytes > MaxPendingBytes/2 }
 func (q *replyRing) at(pos uint32) *pendingReply { return &q.ring[pos&uint32(len(q.ring)-1)] }

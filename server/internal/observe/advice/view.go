@@ -92,7 +92,10 @@ func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc
 	for i, clock := range resources.Clocks(ctx, reg, answering) {
 		c.Nodes[i].RoundTrip = clock.RoundTrip
 	}
-	resources.Each(answering, func(i int, m rpc.Member) { c.Nodes[i].Stalled = askStalled(ctx, reg, m) })
+	probe := func(m rpc.Member) (float64, error) { return askStalled(ctx, reg, m), nil }
+	for i, r := range rpc.Collect(answering, resources.MaxProbes, probe) {
+		c.Nodes[i].Stalled = r.Value
+	}
 	return c, missing
 }
 

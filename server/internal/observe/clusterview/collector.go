@@ -8,7 +8,6 @@ package clusterview
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
@@ -88,19 +87,7 @@ const maxConcurrent = 64
 
 // fanOut calls fn concurrently for every node in s and returns the results.
 func fanOut[A any](s scope, fn func(rpc.Member) (A, error)) []rpc.Result[A] {
-	members := s.members()
-	all, sem := make([]rpc.Result[A], len(members)), make(chan struct{}, maxConcurrent)
-	var wg sync.WaitGroup
-	for i, m := range members {
-		sem <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-sem }()
-			all[i].Member = m
-			all[i].Value, all[i].Err = fn(m)
-		})
-	}
-	wg.Wait()
-	return all
+	return rpc.Collect(s.members(), maxConcurrent, fn)
 }
 
 // queryAll sends q to every node in s. The Value of a node that did not reply is zero.

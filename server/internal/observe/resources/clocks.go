@@ -2,7 +2,6 @@ package resources
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
@@ -10,10 +9,12 @@ import (
 )
 
 const (
-	clockTopic    = "clock"
-	clockTrips    = 4   // round trips per node; the shortest is used
-	maxConcurrent = 256 // concurrency limit of Each
+	clockTopic = "clock"
+	clockTrips = 4 // round trips per node; the shortest is used
 )
+
+// MaxProbes limits how many nodes are probed at once.
+const MaxProbes = 256
 
 // Clock is the measured offset of another node's clock. It is zero for this node and for unreachable nodes.
 type Clock struct {
@@ -28,36 +29,23 @@ func registerClock(reg *rpc.Registry) {
 // Clocks measures the members' clock offsets (Cristian's algorithm), allowing one RPC timeout for each.
 func Clocks(ctx context.Context, reg *rpc.Registry, members []rpc.Member) []Clock {
 	clocks := make([]Clock, len(members))
-	Each(members, func(i int, m rpc.Member) {
+	measure := func(ctx context.Context, m rpc.Member) (best Clock, _ error) {
 		if m.ID == reg.Self().ID {
-			return
+			return best, nil
 		}
-		ctx, cancel := context.WithTimeout(ctx, rpc.AskTimeout)
-		defer cancel()
 		for range clockTrips {
 			sent := time.Now()
 			micros, err := rpc.Ask[int64](ctx, reg, m, clockTopic, struct{}{})
 			if err != nil {
-				break
+				return best, err
 			}
-			if trip := time.Since(sent); clocks[i].RoundTrip == 0 || trip < clocks[i].RoundTrip {
-				clocks[i] = Clock{RoundTrip: trip, Ahead: time.UnixMicro(micros).Sub(sent.Add(trip / 2))}
+			if trip := time.Since(sent); best.RoundTrip == 0 || trip < best.RoundTrip {
+				best = Clock{RoundTrip: trip, Ahead: time.UnixMicro(micros).Sub(sent.Add(trip / 2))}
 			}
 		}
-	})
-	return clocks
-}
-
-// Each calls fn concurrently for all members and waits. It is for work that needs several RPCs per node.
-func Each(members []rpc.Member, fn func(i int, m rpc.Member)) {
-	sem := make(chan struct{}, maxConcurrent)
-	var wg sync.WaitGroup
-	for i, m := range members {
-		sem <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-sem }()
-			fn(i, m)
-		})
+		return best, nil
 	}
-	wg.Wait()
+	limits := rpc.Limits{Timeout: rpc.AskTimeout, Parallel: MaxProbes}
+	rpc.Broadcast(ctx, members, limits, measure, func(i int, c Clock, _ error) { clocks[i] = c })
+	return clocks
 }

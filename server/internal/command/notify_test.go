@@ -85,7 +85,7 @@ func TestPendingEventsAreBounded(t *testing.T) {
 			t.Fatalf("SET answers %q", c.Out.B)
 		}
 	}
-	if n := c.UndoLog.MessageCount(); n != capacity || !strings.Contains(logged.String(), "miss keyspace events") {
+	if n := c.UndoLog.MessageCount(); n != capacity || !strings.Contains(logged.String(), "keyspace events dropped") {
 		t.Errorf("%d events wait, want %d; the log has %q", n, capacity, &logged)
 	}
 }

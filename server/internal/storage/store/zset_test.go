@@ -424,8 +424,8 @@ func TestRanksFill(t *testing.T) {
 	}
 }
 
-// TestLargeZsetStepsAreShort checks that compacting and freeing a large sorted set hold the latch only briefly.
-func TestLargeZsetStepsAreShort(t *testing.T) {
+// TestZsetMaintenanceStepsAreShort checks that compacting and freeing a large sorted set hold the latch only briefly.
+func TestZsetMaintenanceStepsAreShort(t *testing.T) {
 	rng := testenv.Rand(t)
 	n := 200_000
 	if !testenv.Soak() || raceEnabled {

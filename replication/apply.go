@@ -81,7 +81,7 @@ func (r *Receiver) handleRecord(slot uint16, f *replicaSlot, body []byte) {
 // maxReserve limits the number of keys that a full sync preallocates.
 const maxReserve = 1 << 20
 
-// beginSync clears the slot. Its position is partial until the sync ends.
+// beginSync clears the slot for a full sync. Until the sync ends, the slot's position matches no other.
 func (r *Receiver) beginSync(slot uint16, f *replicaSlot, body []byte, at uint64, out []byte) []byte {
 	r.opt.Target.Lock(slot)
 	defer r.opt.Target.Unlock(slot)
@@ -115,7 +115,7 @@ func (r *Receiver) endSync(slot uint16, f *replicaSlot, body []byte, at uint64, 
 	}
 	if err := r.opt.Target.FinishSync(slot); err != nil {
 		r.opt.Target.Diverged(slot, err)
-		return r.diverge(slot, f, at, out), nil // the position stays partial
+		return r.diverge(slot, f, at, out), nil // the slot stays marked as incomplete
 	}
 	r.opt.Positions.follow(slot, theirs, r.in.number)
 	f.state = followLive

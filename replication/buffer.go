@@ -21,7 +21,7 @@ type segment struct {
 // longGroup is an atomic group of effects of 1 MB or more. A replica is silent while it applies one.
 type longGroup struct {
 	bytes int
-	end   uint64 // end offset
+	end   uint64 // stream offset at which the group ends
 }
 
 // buffer holds the unacknowledged bytes of a stream, from offset base to end.
@@ -60,7 +60,7 @@ func (b *buffer) appendZeroCopy(p []byte) {
 	b.append(p)
 }
 
-// markGroup records that the replica applies n bytes at once at the current end, if n is large.
+// markGroup records the n bytes just appended as a longGroup, if n is large enough.
 func (b *buffer) markGroup(n int) {
 	if n >= zeroCopyMin {
 		b.longGroups = append(b.longGroups, longGroup{n, b.end})

@@ -157,7 +157,7 @@ func (s *Sender) handleAck(offset uint64) error {
 	}
 	if offset > s.acked() {
 		s.mu.overflowed = false
-	} else { // the replica requests pings, or is receiving a long frame
+	} else { // a repeated offset means that the replica requests pings, or is receiving a long frame
 		s.mu.used = true
 		if s.mu.idle {
 			s.mu.idle, s.mu.usedAt = false, s.mu.now

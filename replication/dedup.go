@@ -14,8 +14,8 @@ const (
 	dedupShards = 16
 	// maxOrigins limits the origins per shard. In total, that is twice what 1,000 nodes with 16 event loops need.
 	maxOrigins = 1 << 12
-	// maxRecords limits an origin's records to about two seconds of writes. Records accumulate during a failover,
-	// because unanswered requests hold back the origin's Low.
+	// maxRecords limits the records per origin (the event loop that issued the IDs) to about two seconds of writes.
+	// They accumulate during a failover, because unanswered requests keep writeid.ID.Low from advancing.
 	maxRecords = 1 << 18
 	// keptRecords is the capacity up to which an empty queue keeps its memory.
 	keptRecords = 1 << 12
@@ -23,8 +23,8 @@ const (
 	maxRecordBytes = 16 << 20
 	// inlineReply is the size up to which a reply, such as +OK or an integer, is stored without an allocation.
 	inlineReply = 16
-	// A transaction has a record per slot. Records at most sharedWithin apart share a reply of sharedReply bytes or
-	// more.
+	// A transaction has a record per slot. To save memory, records at most sharedWithin apart in the queue share one
+	// copy of a reply of at least sharedReply bytes.
 	sharedReply, sharedWithin = 1 << 10, 16
 )
 
@@ -32,7 +32,7 @@ const (
 // like client sessions in Raft. It drops records below their origin's Low, and the oldest others when it is full. The
 // zero value is empty. It is safe for concurrent use, and its mutexes come last in the lock order.
 type DedupTable struct {
-	generations [ring.Slots]atomic.Uint32 // by slot; Forget increments it
+	generations [ring.Slots]atomic.Uint32 // by slot; Forget increments it, which invalidates older records
 	shards      [dedupShards]dedupShard
 }
 
@@ -45,16 +45,16 @@ type dedupShard struct {
 	}
 }
 
-// shard ignores the lowest bit of an origin, which nodes always set.
+// shard returns the shard for an origin. It ignores the lowest bit, which nodes always set.
 func (q *DedupTable) shard(origin uint64) *dedupShard { return &q.shards[origin>>1%dedupShards] }
 
-// origin is the queue of one origin's records in arrival order, which is roughly the order of their numbers.
+// origin queues the records of one issuer of write IDs in arrival order, which is roughly the order of their numbers.
 type origin struct {
 	index recordIndex
-	ring  []record // its length is a power of two
+	ring  []record // circular buffer; its length is a power of two
 	first int
 	n     int
-	bytes int // total size of the long replies
+	bytes int // total size of the replies that are not stored inline
 	bare  int // number of leading records known to have no long reply
 	used  uint64
 	low   uint64 // highest Low seen; the origin has the replies to all lower numbers
@@ -67,7 +67,7 @@ type record struct {
 	slot       uint16
 	size       uint8 // bytes used in inline, if long is nil
 	hasReply   bool  // false if the reply was dropped
-	shared     bool  // a later record has the same long, and counts its bytes
+	shared     bool  // a later record points to the same reply, and counts its bytes
 	inline     [inlineReply]byte
 	long       []byte
 }
@@ -231,7 +231,7 @@ type WriteStatus uint8
 const (
 	Unknown   WriteStatus = iota // not applied to the slot
 	Applied                      // applied; the reply is empty if it was not kept
-	Stale                        // a stale duplicate: the origin has its reply, or has given up
+	Stale                        // a late duplicate: the sender already has the reply, or has given up
 	Forgotten                    // possibly applied, but the record was evicted
 )
 

@@ -40,7 +40,7 @@ func (c *recordIndex) add(r *record, n int) {
 	c.positions[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1
 }
 
-// forget must be called before the first record is removed.
+// forget removes r, the queue's first record, from the index. Call it before r leaves the queue.
 func (c *recordIndex) forget(r *record) {
 	if c.bySlot.positions != nil {
 		c.bySlot.forget(r.slot)
@@ -94,7 +94,7 @@ func (o *origin) find(number uint64, slot uint16) *record {
 // request in each of its slots, mostly in vain, and the filter answers that without building the index.
 type recentFilter struct {
 	top  uint64              // the highest number, divided by 64
-	bits [recentWords]uint64 // ring buffer that ends with the word top
+	bits [recentWords]uint64 // circular bitmap; its newest word is bits[top%recentWords]
 }
 
 const recentWords = 256

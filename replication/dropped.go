@@ -2,7 +2,7 @@ package replication
 
 import "math/bits"
 
-// maxDroppedWords bounds the bitmap of a dropped set to 2 MB. It spans as many numbers as an origin keeps open.
+// maxDroppedWords limits a droppedSet to 2 MB: one bit for each write that an event loop can have unanswered.
 const maxDroppedWords = 1 << 24 / 64
 
 // droppedSet is the set of an origin's request numbers whose records were evicted before the origin had the reply.
@@ -11,8 +11,8 @@ const maxDroppedWords = 1 << 24 / 64
 // set is exact for the highest numbers, and errs towards "dropped" only below them.
 type droppedSet struct {
 	below uint64   // all lower numbers count as dropped
-	first uint64   // the number of the first bit, divided by 64
-	words []uint64 // nil unless records were evicted since the origin's Low last passed them
+	first uint64   // words[0] starts at request number first*64
+	words []uint64 // bitmap; nil while no unanswered request has lost its record
 }
 
 func (d *droppedSet) has(number uint64) bool {

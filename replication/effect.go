@@ -13,8 +13,8 @@ const (
 	infoDB      = 0x0f
 	infoRequest = 0x10 // the effect carries a write ID and a reply
 	infoMore    = 0x20 // the next effect belongs to the same atomic group
-	infoCounts  = 0x40 // the images carry LFU counters instead of LRU times
-	infoPreSent = 0x80 // the last argument was pre-sent
+	infoCounts  = 0x40 // the keys in an Images frame carry LFU counters instead of LRU times
+	infoPreSent = 0x80 // the last argument was sent ahead, and is replaced by its ID
 )
 
 // AppendEffect encodes the command args as an effect, once for all streams. id and reply are zero unless the write was
@@ -139,7 +139,7 @@ func TagEffect(dst, effect []byte, id writeid.ID, reply []byte) (out, rest []byt
 type effect struct {
 	id    writeid.ID
 	reply []byte
-	args  [][]byte // empty for a resync marker
+	args  [][]byte // empty if the frame only forces a full sync
 
 	preSentID, size uint64 // with infoPreSent: ID and size of the last argument
 }

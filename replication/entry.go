@@ -20,7 +20,7 @@ const (
 	// A txn.SlotLock is encoded as three varints.
 	minLockSize, maxLockSize = 3, 3 + 10 + 10
 
-	infoPrepared = 0x10 // in an Outcome frame: see txn.Entry.Undo
+	infoPrepared = 0x10 // flag of an Outcome frame: the aborted transaction had a prepare record
 )
 
 // appendEntry encodes an entry without its effects, which must follow. lastTxn is the last descriptor in the stream.
@@ -102,7 +102,7 @@ func (p *Positions) appendTxnState(dst []byte, slot uint16, supported bool) []by
 		return dst
 	}
 	for o := range t.Outcomes.All() {
-		name := &txn.Txn{ID: o.Txn.ID, Locks: o.Txn.Locks} // the reply travels as a dedup record
+		name := &txn.Txn{ID: o.Txn.ID, Locks: o.Txn.Locks} // omit the reply, which a full sync sends as a dedup record
 		if !o.Committed {
 			dst, _ = appendEntry(dst, slot, &txn.Entry{Kind: txn.EntryAbort, Txn: name}, txn.ID{})
 			continue
@@ -269,7 +269,7 @@ func (r *Receiver) bufferEffects(slot uint16, f *replicaSlot, p []byte) error {
 
 // invalidate marks the slot as diverged, because this node cannot apply the stream to it.
 func (r *Receiver) invalidate(slot uint16, f *replicaSlot, why error) {
-	r.opt.Positions.dropTxnState(slot) // frees the tail, which may be large
+	r.opt.Positions.dropTxnState(slot) // frees the buffered in-doubt effects, which may be large
 	r.opt.Positions.follow(slot, partial, r.in.number)
 	f.state = followDiverged
 	r.opt.Target.Diverged(slot, why)

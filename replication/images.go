@@ -8,14 +8,14 @@ import (
 // A full sync sends most keys as images: opaque bytes that the replica's keyspace loads without running a command.
 
 const (
-	// MaxImage bounds one image, in bytes.
+	// MaxImage is the maximum size of one key's raw bytes in an Images frame.
 	MaxImage = 32 << 10
 	// maxImages is the frame size in bytes after which a new Images frame starts.
 	maxImages = 32 << 10
 )
 
-// AppendImage appends a key's image, extending the frame at last if possible. last is the previous result for the same
-// slot and dst, or -1. For counts, see Target.Load.
+// AppendImage appends a key's raw bytes, extending the frame at offset last if possible. last is the previous result
+// for the same slot and dst, or -1. counts means that the key carries an LFU counter instead of an LRU time.
 func AppendImage(dst []byte, last int, slot uint16, db int, counts bool, image []byte) (out []byte, frame int) {
 	info := uint8(db) & infoDB
 	if counts {

@@ -27,7 +27,7 @@ type incoming struct {
 	peer   ring.NodeID
 	number uint32 // identifies the stream in Positions; never 0
 
-	confirmed  atomic.Int64 // see Inbound.Confirmed
+	confirmed  atomic.Int64 // local time before which everything that the primary sent has arrived
 	read       atomic.Bool  // a replica read was attempted; see Receiver.RequestPings
 	unfollowed unfollowedSet
 
@@ -41,7 +41,7 @@ type incoming struct {
 		stream      uint64 // stream ID, or 0
 		offset      uint64 // offset of the next byte
 		slots       pages[replicaSlot]
-		txn         *txn.Txn // the last descriptor received
+		txn         *txn.Txn // from the last Txn frame; later Prepare frames refer to it
 		wide        wideTxns
 		preSent     map[uint64]*incomingValue
 		open        bool          // the current connection is open
@@ -61,7 +61,7 @@ const (
 	notFollowed    followState = iota
 	followLive                 // the slot matches the primary's as of the current offset
 	followSync                 // full sync in progress; effects apply to the keys present
-	followDiverged             // attached, but effects are dropped
+	followDiverged             // effects are dropped until a full sync begins
 )
 
 // SetMap switches all incoming streams to m, waiting for effects in progress. Afterwards, only m's primaries can apply
@@ -164,7 +164,7 @@ type InboundState struct {
 	LastContact time.Duration // when data last arrived; 0 if never
 	Offset      uint64        // applied offset
 	Slots       int           // attached slots
-	Live        int           // slots that match the sender's as of Offset
+	Live        int           // slots whose data matches the primary's as of Offset
 	Syncing     int           // slots in a full sync
 }
 

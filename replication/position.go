@@ -27,8 +27,8 @@ type Positions struct {
 	slots [ring.Slots]struct {
 		at        Position
 		following uint32        // number of the incoming stream that the slot follows, or 0
-		uncounted uint32        // see Uncounted
-		txnState  *slotTxnState // may be nil
+		uncounted uint32        // counts changes that at does not reflect, such as rollbacks
+		txnState  *slotTxnState // nil if the slot has no transaction state
 	}
 	txn txnTable
 }
@@ -79,7 +79,7 @@ func (p *Positions) Rewind(slot uint16, before Position) {
 func (p *Positions) advanceSlow(slot uint16, term uint64) (followed uint32) {
 	s := &p.slots[slot]
 	switch {
-	case s.at.Partial(): // forced promotion: pick a count that matches no other node's
+	case s.at.Partial(): // promoted with incomplete data: pick a Seq that no other node has
 		s.at = Position{Term: term, Seq: 1<<62 | rand.Uint64()>>2}
 	case term < s.at.Term:
 		return p.Invalidate(slot)

@@ -11,7 +11,7 @@ import (
 type Key struct {
 	Slot uint16
 	DB   int
-	Name []byte // valid during the call only
+	Name []byte // valid only during Target.PrefetchKeys
 }
 
 // maxLookahead is how many frames a receiver prefetches at a time.
@@ -21,7 +21,7 @@ const maxLookahead = 32
 // It does not validate them.
 func (r *Receiver) lookAhead(p []byte) int {
 	keys, n := r.keys[:0], 0
-	for ; r.in.mu.m != nil && n < maxLookahead; n++ { // key hashing is unknown without a map
+	for ; r.in.mu.m != nil && n < maxLookahead; n++ { // the hash seed comes with the first map
 		h, body, rest, ok, err := parseFrame(p, false)
 		if !ok || err != nil {
 			break

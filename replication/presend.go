@@ -46,7 +46,7 @@ type preSendQueue struct {
 	lastID    uint64
 	chunkEnd  uint64 // end offset of the last chunk
 	turn      int
-	callbacks []func() // due, because their values are fully sent or lost
+	callbacks []func() // onDone of the values that are fully sent or lost, not yet called
 }
 
 // PreSend starts sending p, of which have bytes are available (see ExtendPreSent). It returns nil if the stream cannot

@@ -34,7 +34,7 @@ type Target interface {
 	FinishSync(slot uint16) error
 	// Diverged is called with the reason why a slot needs a full sync.
 	Diverged(slot uint16, why error)
-	// Load adds keys from their images (AppendImage). counts says that they carry LFU counters instead of LRU times.
+	// Load adds keys from their raw bytes (AppendImage). counts says that they carry LFU counters, not LRU times.
 	Load(slot uint16, db int, counts bool, images []byte) error
 	// PrefetchKeys hints at the keys of the next effects. No latch is held.
 	PrefetchKeys(keys []Key)
@@ -49,17 +49,17 @@ type Target interface {
 // ReceiverOptions configure a Receiver.
 type ReceiverOptions struct {
 	Self, Peer  ring.NodeID
-	Incarnation uint64 // this node's incarnation
+	Incarnation uint64
 	Target      Target
 	Positions   *Positions
-	Dedup       *DedupTable // may be nil
+	Dedup       *DedupTable // if nil, replies to forwarded writes are not recorded
 	Inbound     *Inbound    // shared by all Receivers of the node
 }
 
 // Receiver is a replica's end of one connection. Only one goroutine may call Receive.
 type Receiver struct {
 	opt        ReceiverOptions
-	in         *incoming // nil until the hello
+	in         *incoming // nil until the Hello frame is accepted
 	generation uint64
 	started    bool
 	waiting    atomic.Bool
@@ -72,8 +72,8 @@ type Receiver struct {
 	leftover          int       // bytes left over by the last Receive
 	scanned           int       // bytes of an incomplete group that scan has already covered
 	args              [][]byte
-	keys              [maxLookahead]Key // scratch
-	decided           txn.Txn           // scratch: the transaction of an outcome
+	keys              [maxLookahead]Key // reused buffer of lookAhead
+	decided           txn.Txn           // reused for the ID in each Outcome frame
 }
 
 // sentAck records when an offset was acknowledged.

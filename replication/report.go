@@ -37,7 +37,7 @@ func (s *Sender) behind() *ring.SlotSet {
 	return cloneOrNil(&set)
 }
 
-// lacksMap reports whether the replica is connected, but its map is older than the awaited epoch.
+// lacksMap reports whether the replica is connected, but has not caught up with this node's cluster map.
 func (s *Sender) lacksMap() bool {
 	return s.mu.conn == connStream && s.mu.peerEpoch != 0 && s.mu.peerEpoch < s.mu.awaited
 }
@@ -79,7 +79,7 @@ func (s *Sender) NeedsReport() bool {
 	return false
 }
 
-// retractsClaim reports whether a slot that was reported as synced is no longer live. Its replies wait for a report.
+// retractsClaim reports whether a slot reported as synced no longer is. Its replies wait until the leader knows.
 func (s *Sender) retractsClaim() bool {
 	for slot := range s.mu.claimed.All() {
 		if c := s.slots.at(slot); !c.inSync && c.state != slotLive {
@@ -108,13 +108,13 @@ type SenderState struct {
 	Connected   bool
 	Since       time.Duration // when the connection last opened or closed
 	LastContact time.Duration // when the replica last responded
-	Incarnation uint64        // the replica's, or 0 if unknown
+	Incarnation uint64        // the replica's incarnation, or 0 if unknown
 	End, Acked  uint64        // offsets: appended, and applied by the replica
 	LagBytes    int           // End - Acked
 	Lag         time.Duration // approximate acknowledgement latency
 
 	Slots    int // slots in the stream
-	Live     int // slots that match the primary's
+	Live     int // slots in which the replica is up to date, except for effects in flight
 	Syncing  int // slots in a full sync
 	Waiting  int // slots that wait for a full sync
 	Required int // slots whose replies wait for the replica

@@ -11,7 +11,7 @@ type retries struct {
 type retry struct {
 	refused int           // consecutive refusals
 	until   time.Duration // earliest start of the next sync
-	held    bool          // until has not passed yet
+	held    bool          // the slot is still backing off
 }
 
 // The delay doubles from minRetryDelay to maxRetryDelay. It resets after more than maxRetryDelay without a refusal.

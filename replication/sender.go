@@ -27,11 +27,11 @@ type Source interface {
 // SenderOptions configure a Sender.
 type SenderOptions struct {
 	Self, Peer  ring.NodeID
-	Incarnation uint64        // this node's incarnation
+	Incarnation uint64
 	Buffer      int           // limit of unacknowledged bytes, beyond which the stream is reset
 	NodeTimeout time.Duration // the replica times out after three quarters of it
 	Source      Source
-	Stride      int // slots this far apart share a shard, and sync faster consecutively
+	Stride      int // slots this far apart share a shard; syncing them in a row is faster
 	Positions   *Positions
 	Dedup       *DedupTable // if set, full syncs include the slot's dedup records
 
@@ -52,14 +52,14 @@ type Sender struct {
 	opt        SenderOptions
 	slots      pages[senderSlot]
 	end        atomic.Uint64
-	confirmed  atomic.Uint64 // see Acked
-	unverified atomic.Int64  // number of unverified slots
-	verified   atomic.Uint64 // see VerifiedCount
-	needsSync  atomic.Bool   // see NeedsSync
+	confirmed  atomic.Uint64 // result of Acked, readable without the mutex
+	unverified atomic.Int64  // slots whose replies wait for a replica not known to match
+	verified   atomic.Uint64 // how often a slot has stopped being unverified
+	needsSync  atomic.Bool   // Sync has work to do
 	full       atomic.Uint64
 	resumed    atomic.Uint64
 
-	scratch []byte // used only by Sync
+	scratch []byte // reused output buffer of Sync
 
 	mu struct {
 		sync.Mutex
@@ -73,7 +73,7 @@ type Sender struct {
 		broken      error // why the connection must be closed
 		conns       uint64
 		stream      uint64
-		incarnation uint64 // as reported by the replica
+		incarnation uint64 // the incarnation in the replica's Welcome frame
 		expected    uint64 // the replica's incarnation according to the map
 		since       time.Duration
 
@@ -81,7 +81,7 @@ type Sender struct {
 		ticked                   bool
 		used                     bool // something other than pings was sent since the last Tick
 		usedAt                   time.Duration
-		idle                     bool // see idleAfter
+		idle                     bool // unused for idleAfter, so pings are rare
 		silent, refused          bool
 		down                     bool          // the cluster considers the replica down
 		awaited                  uint64        // map epoch that the replica should reach; see lacksMap
@@ -94,20 +94,20 @@ type Sender struct {
 
 		counts [tallies]int
 		// Report's sets are maintained incrementally, because scanning all slots is too slow.
-		synced, diverged ring.SlotSet // in sync by the map; and the diverged ones among those
+		synced, diverged ring.SlotSet // slots in sync by the map, and those of them that need a full sync
 		caughtUp         ring.SlotSet // caught up, but not yet in sync by the map
-		claimed          ring.SlotSet // senderSlot.claim is not 0
+		claimed          ring.SlotSet // slots reported as synced, on which the leader may still act
 
-		lastTxn     txn.ID // the last descriptor sent
+		lastTxn     txn.ID // transaction of the last Txn frame sent
 		marks       markQueue
 		preSent     preSendQueue
 		report      uint64        // number of the last report
-		reportDirty bool          // see NeedsReport
+		reportDirty bool          // something has changed that NeedsReport must evaluate
 		reportedAt  time.Duration // when NeedsReport last returned true
 		syncing     int           // the slot being scanned, or -1
 		ready       []uint16      // cached candidates for a full sync
 		pace        pacing
-		holdOff     time.Duration // no sync begins before: see syncRetry
+		holdOff     time.Duration // no full sync begins before this time; see syncRetry
 		retries     retries
 		timeouts    timeoutHistory
 		deferred    deferredSyncs
@@ -122,26 +122,26 @@ type connState uint8
 
 const (
 	connClosed connState = iota
-	connHello            // waits for the welcome
+	connHello            // Hello is queued or sent, and Welcome has not arrived
 	connStream
 )
 
 // senderSlot is the Sender's state of one slot. The Sender's mutex guards the fields that are not atomic.
 type senderSlot struct {
 	last atomic.Uint64 // end offset of the slot's last effect
-	tags atomic.Uint32 // one bit per tally that includes the slot
+	tags atomic.Uint32 // bit set of tallyWaits, tallyLive and so on
 
 	state       slotState
 	inSyncCount uint8 // in-sync replicas by the map
 	inSync      bool  // by the map, the replica is in sync
-	tracking    bool  // live on a healthy replica, so replies wait for it regardless of the map
+	tracking    bool  // the replica is healthy and current, so replies wait for it even if the map does not say so
 	barrier     uint64
 	settled     bool   // the replica has acknowledged barrier, the end of the writes that did not wait for it
 	claim       uint64 // last report that claimed the slot as synced; 0 if the leader can no longer act on one
-	term        uint64 // according to the map
+	term        uint64 // the slot's epoch in the cluster map
 	sentTerm    uint64
 	since       uint64 // end offset of the last Attach or SyncBegin frame
-	mark        uint64 // offset at which the slot becomes live
+	mark        uint64 // the slot becomes slotLive when this offset is acknowledged
 	cursor      uint64 // scan cursor of the full sync
 }
 
@@ -149,11 +149,11 @@ type slotState uint8
 
 const (
 	slotNone      slotState = iota // not replicated by this stream
-	slotDetached                   // to be attached
+	slotDetached                   // the slot's position must be sent, in an Attach frame
 	slotAttaching                  // Attach is in flight; live once acknowledged
 	slotLive                       // the replica matches, except for effects in flight
 	slotDiverged                   // needs a full sync; no effects are sent
-	slotSyncing                    // being scanned
+	slotSyncing                    // a full sync is sending the slot's keys
 	slotEnding                     // SyncEnd is in flight; live once acknowledged
 )
 
@@ -164,11 +164,11 @@ func (s slotState) attached() bool {
 
 // Tallies are the categories in which the Sender counts slots.
 const (
-	tallyWaits        = iota // see Waits
-	tallyUnverified          // see Unverified
-	tallyAwaitsAttach        // see AwaitsAttach
+	tallyWaits        = iota // replies wait for the replica
+	tallyUnverified          // replies wait, but the replica is not known to match
+	tallyAwaitsAttach        // replies wait, and no position was sent in this term
 	tallyDetached
-	tallyReady // a sync may begin
+	tallyReady // a full sync may begin
 	tallySyncing
 	tallyLive
 	tallyDiverged
@@ -252,7 +252,7 @@ func (s *Sender) AppendWith(slot uint16, effects, rest []byte) {
 	defer s.mu.Unlock()
 	if c.state.attached() {
 		at := s.opt.Positions.Get(slot)
-		if len(effects)+len(rest) > MaxGroup || at.Partial() { // see Positions.Invalidate
+		if len(effects)+len(rest) > MaxGroup || at.Partial() { // cannot be replicated, so force a full sync
 			effects, rest = appendResyncMarker(nil, slot), nil
 		}
 		size := len(effects) + len(rest)

@@ -94,7 +94,7 @@ func (s *Sender) setSlot(slot uint16, c *senderSlot, entry *ring.Slot, isPrimary
 		c.state = slotNone
 	}
 	if !isPrimary || entry.Epoch != c.term || !isReplica {
-		c.claim = 0 // claims about an earlier term or replica are void
+		c.claim = 0 // reports about an earlier term or a removed replica no longer count
 		s.mu.retries.forget(slot)
 	}
 	c.term, c.inSync, c.inSyncCount = entry.Epoch, inSync, countInSync(entry)
@@ -151,7 +151,7 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 		return
 	}
 	c.tags.Store(now)
-	// This must precede publish; see Acked.
+	// Store this before publish advances Acked, or a reply could be released for an unverified slot.
 	s.unverified.Store(int64(s.mu.counts[tallyUnverified]))
 	if old>>tallyUnverified&1 == 1 && now>>tallyUnverified&1 == 0 {
 		s.verified.Add(1)
@@ -184,7 +184,7 @@ func (s *Sender) updateHealthy() {
 type mark struct {
 	offset  uint64
 	slot    uint16
-	barrier bool // offset is the slot's barrier; otherwise the slot becomes live
+	barrier bool // the slot may then be reported as synced; if false, it becomes slotLive
 }
 
 // markQueue is a FIFO queue ordered by offset.
@@ -251,7 +251,7 @@ func (s *Sender) diverged(slot uint16, offset uint64) {
 	if c.state == slotSyncing || c.state == slotEnding {
 		s.mu.holdOff = s.mu.now + syncRetry
 	}
-	if c.state != slotAttaching { // a position mismatch is no refusal
+	if c.state != slotAttaching { // differing positions at Attach are normal, and cause no backoff
 		s.mu.retries.recordRefusal(slot, s.mu.now)
 	}
 	s.stopScan(slot)

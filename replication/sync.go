@@ -10,7 +10,7 @@ import (
 
 // Bounds of full syncs.
 const (
-	// syncStep is about how many bytes are scanned per hold of a slot's latch, which takes tens of microseconds.
+	// syncStep is about how many bytes are scanned before the slot's latch is released: tens of microseconds of work.
 	syncStep = 16 << 10
 	// syncWindow and syncWindowMin bound the pacing window in bytes. The maximum fills a fast network, yet leaves most
 	// of the buffer to live effects.
@@ -52,7 +52,7 @@ func (s *Sender) windowOpen() bool {
 // pacing is delay-based congestion control for full syncs, like LEDBAT (RFC 6817). The window grows while the
 // acknowledgement latency is near its minimum, and shrinks when queueing raises it.
 type pacing struct {
-	window  int           // bytes
+	window  int           // unacknowledged bytes at which full syncs pause
 	base    time.Duration // lowest latency on this connection, or 0
 	sentAt  time.Duration // when the measured bytes were appended
 	measure uint64        // offset whose acknowledgement ends the measurement; 0 = none is under way
@@ -97,7 +97,7 @@ func (s *Sender) Sync(now time.Duration, budget int) (sent int, more bool) {
 	return sent, s.NeedsSync()
 }
 
-// Attach is like Sync, but only attaches up to the given number of slots, which is the part that clients wait for.
+// Attach is like Sync, but sends only the positions of up to that many slots, and no keys. Clients wait for this.
 func (s *Sender) Attach(now time.Duration, slots int) (more bool) {
 	for ; slots > 0; slots-- {
 		if s.step(now, 0) == 0 {

@@ -18,7 +18,7 @@ type timeoutHistory struct {
 	last        time.Duration // when the replica last recovered
 	incarnation uint64        // the replica's incarnation that count refers to
 	down        bool          // the node was down at some point of the current timeout
-	unreported  bool          // see [Sender.Slow]
+	unreported  bool          // a repeated timeout that Sender.Slow has not returned yet
 }
 
 // recovered records that a replica responds again after a timeout.

@@ -17,10 +17,10 @@ import (
 // buffer the record until its outcome arrives. So a current or former primary with uncommitted changes matches no
 // replica, whatever its position.
 type slotTxnState struct {
-	txn.SlotState // its ResetTerm is unused; see txnTable
+	txn.SlotState // its ResetTerm is unused: txnTable.resetTerm has it
 
-	bytes       int  // size of the effects in the tail
-	primary     bool // this node has applied the tail as primary, so the entries have no data
+	bytes       int  // size of the effects in SlotState.Tail
+	primary     bool // this node has applied SlotState.Tail as primary, so its entries have no data
 	withholding bool // a transaction has locked the slot, and its effects are withheld
 	changed     bool // at least one effect was withheld
 	busy        bool // mirrors the bit in txnTable.busy
@@ -37,8 +37,8 @@ var txnStatePool = sync.Pool{New: func() any {
 // txnTable is the transaction state that Positions keeps across slots.
 type txnTable struct {
 	busy      [ring.Slots / 64]atomic.Uint64 // bitmap of slots that are locked or in doubt
-	tails     atomic.Int64                   // total bytes buffered as a replica
-	resetTerm [ring.Slots]uint64             // see txn.SlotState.ResetTerm
+	tails     atomic.Int64                   // total size of all SlotState.Tails that this node buffers as a replica
+	resetTerm [ring.Slots]uint64             // by slot: term in which it last restarted empty after data loss
 }
 
 const (
@@ -77,7 +77,7 @@ func (p *Positions) Release(slot uint16) {
 func (p *Positions) Append(slot uint16, term uint64, e txn.Entry) (followed uint32, applied int) {
 	t := p.ensureTxnState(slot)
 	t.primary = true
-	// An outcome ends Withhold on a promoted replica that found the prepare record in its tail.
+	// A commit or abort also ends Withhold, since a promoted replica inherits the prepare record and never appends it.
 	if e.Kind == txn.EntryPrepare || e.Kind == txn.EntryCommit || e.Undo {
 		t.withholding, t.changed = false, false
 	}

@@ -20,10 +20,10 @@ import (
 
 // balancer is the state of the local search over primaries.
 type balancer struct {
-	primary []Index               // per slot; modified in place
+	primary []Index               // each slot's primary; modified in place
 	home    func(slot int) Index  // the slot's primary before the search
 	inSync  func(int, Index) bool // the node already has the slot's data
-	loads   []load                // per slot
+	loads   []load                // each slot's size and request rate
 	fixed   *SlotSet              // empty slots, which the search ignores
 	pinned  func(slot int) bool   // the slot must not move
 
@@ -38,11 +38,11 @@ type balancer struct {
 	free         []int  // per node: empty slots assigned, which move for free
 	stuck        []bool // per node: no improving step was found in this sweep
 
-	// Each slot's nearest non-fixed neighbours, or -1. The empty slots in between move with them.
+	// Each slot's nearest non-empty neighbours, or -1. The empty slots in between move with them.
 	before, after []int
-	prefix        []prefixSum // per slot: totals of the non-fixed slots before it
+	prefix        []prefixSum // per slot: totals of the non-empty slots before it
 
-	order  [dimensions][]uint16   // non-fixed slots, sorted by load
+	order  [dimensions][]uint16   // non-empty slots, sorted by load
 	sorted [dimensions][][]uint16 // per node: its movable slots, sorted by load
 	borders
 }
@@ -98,7 +98,7 @@ func newBalancer(costs *[Slots]Cost, fixed *SlotSet, f *nodeWeights, primary []I
 	return b
 }
 
-// slots returns the number of non-fixed slots in r.
+// slots returns the number of non-empty slots in r.
 func (b *balancer) slots(r run) int { return b.prefix[r.end].slots - b.prefix[r.start].slots }
 
 // adjacentSlots returns each slot's nearest neighbours outside set, or -1 where there is none.
@@ -238,7 +238,7 @@ func (b *balancer) search(free []int) bool {
 	return steps > 0
 }
 
-// sort fills sorted and has.
+// sort recomputes each node's load and sorted slot lists, and the number of range borders.
 func (b *balancer) sort() {
 	b.current = 0
 	for slot, p := range b.primary {

@@ -21,7 +21,7 @@ func (r run) slots() int { return r.end - r.start }
 
 func singleSlot(slot uint16) run { return run{int(slot), int(slot) + 1} }
 
-// slotsIn iterates over the non-fixed slots of r.
+// slotsIn iterates over the non-empty slots of r.
 func (b *balancer) slotsIn(r run) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for slot := r.start; slot >= 0 && slot < r.end && yield(slot); slot = b.after[slot] {
@@ -127,7 +127,7 @@ func (b *balancer) excess(from, to Index, d int) int64 {
 	return int64((float64(b.has[from][d])*wt - float64(b.has[to][d])*wf) / (wf + wt))
 }
 
-// tryBorderShifts tries steps that shift an existing border between the nodes, which works even at the border limit.
+// tryBorderShifts tries moving the boundary between adjacent ranges of the two nodes, which adds no range to the map.
 func (b *balancer) tryBorderShifts(from, to Index, d int, best *step) {
 	even := b.excess(from, to, d)
 	if even <= 0 {
@@ -243,7 +243,7 @@ func (b *balancer) runLoad(r run) load {
 	return all
 }
 
-// borderDelta returns the change in the number of borders if r moves between the nodes.
+// borderDelta returns the change in the number of slot ranges if r moves between the nodes.
 func (b *balancer) borderDelta(r run, from, to Index) (n int) {
 	if b.slots(r) == 0 {
 		return 0
@@ -275,7 +275,7 @@ func (b *balancer) hasOversizedSlot(i Index, gives *load) bool {
 // A step's price is the net number of slots that it moves off their current primary, but at least minPrice.
 const (
 	minPrice   = 0.25
-	readyPrice = 0.5 // for a slot that the receiver has in sync
+	readyPrice = 0.5 // price of a slot that the receiver has in sync, which needs no copying
 )
 
 func (b *balancer) price(slot int, from, to Index) float64 {

@@ -20,10 +20,10 @@ type Change interface {
 // Errors returned by Map.Apply, along with [ErrNode] and [ErrRebalance].
 var (
 	ErrStale  = errors.New("ring: the slot has changed meanwhile")       // compare-and-set failed
-	ErrInUse  = errors.New("ring: the node still holds slots")           // RemoveNode
-	ErrUnsafe = errors.New("ring: the new primary may lack writes")      // SetSlots without Force
+	ErrInUse  = errors.New("ring: the node still holds slots")           // from RemoveNode
+	ErrUnsafe = errors.New("ring: the new primary may lack writes")      // from SetSlots without Force
 	ErrChange = errors.New("ring: change does not fit the map")          // bad node or slots, or over a limit
-	ErrForm   = errors.New("ring: this map belongs to a cluster by now") // Form
+	ErrForm   = errors.New("ring: this map belongs to a cluster by now") // from a second Form
 )
 
 // Form sets a new cluster's ID and hash key. It can be applied only once.

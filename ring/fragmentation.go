@@ -22,7 +22,7 @@ func maxRanges(nodes, replicas int) int {
 // borders counts the places where adjacent slots have different nodes.
 type borders struct{ current, limit int }
 
-// borderPrice is the cost of a new border, in moved slots.
+// borderPrice is the cost of one more slot range in the map, in moved slots.
 const borderPrice = 4
 
 // surcharge returns the extra gain, in moved slots, required to add borders. It grows as the limit approaches.
@@ -188,7 +188,7 @@ func groupAdjacent[K, V comparable](slots int, kind func(int) K, value func(int)
 }
 
 // arrange permutes the new replicas among slots with the same primary and initial replicas, to form long ranges. This
-// changes neither the pair counts nor the number of full syncs.
+// changes neither a node's replica count per primary nor the number of full syncs.
 func (c *replicaPlacer) arrange() {
 	type alike struct {
 		primary Index
@@ -302,7 +302,7 @@ func defragment(m *Map, most int, weights []float64) *Map {
 			for slot := list[i].start; slot < list[i].end; slot++ {
 				m.Slots[slot] = m.Slots[list[to].start]
 			}
-			list[i].weight = -1 // its neighbour waits for the next round
+			list[i].weight = -1 // marks the range as merged, so that the next one waits a round
 		}
 		list = spans(m, weights)
 	}

@@ -19,7 +19,7 @@ type Map struct {
 	Agreed    *Agreed    // the replica count; if nil, the nodes' flags apply
 	Settings  []Setting  // cluster-wide settings, sorted by name
 	history   changeHistory
-	Slots     [Slots]Slot // last, so that the garbage collector does not scan it
+	Slots     [Slots]Slot // the last field, so that the garbage collector does not scan it
 }
 
 // Slot is one slot's replica set, as indexes into [Map.Nodes].

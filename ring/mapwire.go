@@ -6,11 +6,11 @@ const (
 	// The first byte of an encoded map. Unused features are omitted, so that older versions can still read the map.
 	mapVersion         = 1
 	mapVersionKeyed    = 2  // the hash key follows the cluster id
-	mapVersionInc      = 3  // as 1, with incarnations and fresh slots
-	mapVersionKeyedInc = 4  // as 2, with incarnations and fresh slots
-	mapVersionMoving   = 4  // added if a rebalance follows the slots
-	mapVersionAgreed   = 8  // added if Map.Agreed follows
-	mapVersionSettings = 16 // added if Map.Settings follows
+	mapVersionInc      = 3  // like version 1, plus Node.Incarnation and Slot.Fresh
+	mapVersionKeyedInc = 4  // like version 2, plus Node.Incarnation and Slot.Fresh
+	mapVersionMoving   = 4  // added to the version if Map.Rebalance follows the slots
+	mapVersionAgreed   = 8  // added to the version if Map.Agreed follows
+	mapVersionSettings = 16 // added to the version if Map.Settings follows
 
 	// slotFresh encodes Slot.Fresh in the bit above the in-sync set, from version 3 on.
 	slotFresh = 1 << MaxReplicas

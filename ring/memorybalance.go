@@ -16,7 +16,7 @@ type memoryBalancer struct {
 	sum    float64               // total of all shares
 	had    func(int, Index) bool // the node already has the slot's data
 	list   [][]uint16            // per node: its replica slots, sorted by size
-	ofPair [][]uint16            // like list, per pair
+	ofPair [][]uint16            // like list, per pair of primary and replica node
 	stuck  []bool                // per node: no improving step was found in this sweep
 	borders
 }
@@ -197,7 +197,7 @@ func (l *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 				}
 			}
 		}
-		// Try swaps within the same primary, which preserve the pair counts, and then with any slot.
+		// Try swaps among one primary's slots, which keep its replica counts per node, and then with any slot.
 		for _, list := range [][]uint16{l.ofPair[l.at(int(s), to)], l.list[to]} {
 			for _, t := range nearest(list, l.bytes[s]-even, sizeOf) {
 				if l.canMove(int(t), to, from) {
@@ -272,7 +272,7 @@ func (l *memoryBalancer) keepsEven(s replicaStep) bool {
 	return is <= was
 }
 
-// shift moves gives counts from pair at[0] to at[1], and back counts from at[2] to at[3].
+// shift updates the per-pair replica counts: gives slots move from at[0] to at[1], and back slots from at[2] to at[3].
 func (l *memoryBalancer) shift(at [4]int, gives, back int) {
 	for k, by := range [4]int{-gives, gives, -back, back} {
 		if at[k] >= 0 {
@@ -281,7 +281,7 @@ func (l *memoryBalancer) shift(at [4]int, gives, back int) {
 	}
 }
 
-// pairsAt returns the total deviation of the given pairs beyond their slack.
+// pairsAt returns how far the replica counts of the given (primary, replica node) pairs are beyond tolerance.
 func (l *memoryBalancer) pairsAt(at [4]int) float64 {
 	sum := 0.0
 	for k, a := range at {
@@ -321,7 +321,7 @@ func (l *memoryBalancer) runBytes(r run) (sum int64) {
 	return sum
 }
 
-// borderDelta returns the change in the number of borders if r's replicas move between the nodes.
+// borderDelta returns the change in the number of slot ranges if r's replicas move between the nodes.
 func (l *memoryBalancer) borderDelta(r run, from, to Index) (n int) {
 	if r.slots() == 0 {
 		return 0

@@ -33,7 +33,7 @@ type NodePlan struct {
 	Before, After Holding
 	In, Out       int   // primary slots gained and lost
 	Load          int   // slots received by full sync
-	LoadBytes     int64 // total size of those slots
+	LoadBytes     int64 // total size of the slots received
 }
 
 // MovePlan lists the moves from one map to another.
@@ -41,7 +41,7 @@ type MovePlan struct {
 	Moves     []Move     // in execution order
 	Nodes     []NodePlan // by node index
 	Primaries int        // moves that change a primary
-	Loads     int        // number of full syncs of a slot
+	Loads     int        // number of full syncs, one per slot and receiver
 	LoadBytes int64      // total size of the full syncs
 }
 

@@ -2,7 +2,6 @@ package ring
 
 import "slices"
 
-// choosePrimaries fills t.primary.
 func (t *target) choosePrimaries() {
 	held := make([]int, len(t.cur.Nodes))
 	t.balance = nil

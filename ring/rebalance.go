@@ -233,7 +233,7 @@ func (g *SlotGoal) Met(s *Slot, place []Index, replicas int) bool {
 // Progress is the completed part of a rebalance.
 type Progress struct {
 	Slots int   // slots that have reached their goal
-	Bytes int64 // planned bytes of those slots
+	Bytes int64 // planned bytes to copy for the finished slots
 }
 
 // Progress returns the progress of the running or most recent rebalance, or zero if there is none.

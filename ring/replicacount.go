@@ -5,7 +5,7 @@ import "fmt"
 // Agreed is the cluster's replica count per slot. The map stores it once it may differ from the nodes' flags.
 type Agreed struct {
 	Replicas int // 0..MaxReplicas
-	Setting  int // the nodes' --replicas at that time; if all change to a new value, that value applies
+	Setting  int // the nodes' --replicas when Replicas was stored; if all change to a new value, that applies
 }
 
 // SetAgreed stores the replica count, which then stays in the map for good. That keeps out nodes below protocol level

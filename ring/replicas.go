@@ -9,21 +9,21 @@ import (
 // because each new one costs a full sync. A "pair" is a primary and a node that replicates its slots.
 type replicaPlacer struct {
 	weights *nodeWeights
-	primary []Index                // per slot
+	primary []Index                // each slot's primary
 	holders [][]Index              // per slot: its replicas; modified in place
 	number  int                    // desired replicas per slot
 	fixed   func(slot int) bool    // the slot's replicas must not move
-	load    func() *memoryBalancer // nil if slot sizes are unknown
+	load    func() *memoryBalancer // creates the balancer of bytes; nil if slot sizes are unknown
 
 	pair         []int     // replica count at [primary*nodes+holder]
 	total        []int     // replica count per node
-	want         []float64 // fair value of pair
-	wantAll      []float64 // fair value of total
-	slack        []float64 // tolerated deviation of total
-	minPairSlack float64   // in slots; a tighter tolerance would fragment the map
+	want         []float64 // fair replica count, indexed like pair
+	wantAll      []float64 // fair replica count per node
+	slack        []float64 // per node: tolerated deviation from wantAll
+	minPairSlack float64   // lowest tolerance per pair, in slots; less would fragment the map
 
 	initial      []replicaSet
-	all, none    []Index   // the nodes that may hold replicas; a non-nil empty list
+	all, none    []Index   // all: the nodes that may hold replicas; none: a non-nil empty list
 	low          []Index   // cache of nodes with too few replicas; nil if stale
 	lowByPrimary [][]Index // like low, for each primary's slots
 }
@@ -32,8 +32,8 @@ const (
 	// totalTolerance is the relative deviation of a node's replica count that is not worth copying data for.
 	totalTolerance = 0.02
 
-	// pairTolerance is the same for pairs, which determine how evenly a failed node's load is spread. It is wider,
-	// because pairs are many and small.
+	// pairTolerance is like totalTolerance, for a node's replicas of one primary. These counts determine how evenly a
+	// failed node's load is spread. It is wider, because they are many and small.
 	pairTolerance = 0.18
 )
 
@@ -64,7 +64,7 @@ func newReplicaPlacer(f *nodeWeights, primary []Index, holders [][]Index, number
 	return c
 }
 
-// computeShares fills want and wantAll.
+// computeShares computes each node's fair replica count, per primary and in total.
 func (c *replicaPlacer) computeShares(f *nodeWeights, slotsOf []int) {
 	clear(c.want)
 	clear(c.wantAll)
@@ -86,7 +86,7 @@ func (c *replicaPlacer) fitTotalsToWeights(slotsOf []int) {
 	const (
 		rounds    = 24
 		enough    = 0.005 // relative error at which to stop
-		maxFactor = 16.0  // beyond this, zones are the constraint
+		maxFactor = 16.0  // limits the weight adjustment; if more is needed, zones are the obstacle
 	)
 	all, weight := 0.0, 0.0
 	for r, want := range c.wantAll {
@@ -233,7 +233,7 @@ func (c *replicaPlacer) lackingAny(_ int, from Index) []Index {
 	return c.low
 }
 
-// lackingPair is lackingAny for betterSpread.
+// lackingPair returns the receivers that betterSpread could accept.
 func (c *replicaPlacer) lackingPair(slot int, from Index) []Index {
 	if c.overPair(slot, from) > c.pairSlack(c.want[c.at(slot, from)]) {
 		return c.all
@@ -386,7 +386,7 @@ func (c *replicaPlacer) betterBoth(slot int, from, to Index) (float64, bool) {
 	return gain + a - b, ok && a > 0 && b < 0 && c.over(from) > 0 && c.over(to) < 0
 }
 
-// betterPair is like betterTotal, but the move must also improve the pairs.
+// betterPair is like betterTotal, but the move must also spread the replicas of the slot's primary more evenly.
 func (c *replicaPlacer) betterPair(slot int, from, to Index) (float64, bool) {
 	gain, ok := c.betterTotal(slot, from, to)
 	pairs := c.overPair(slot, from) - c.overPair(slot, to)
@@ -405,7 +405,7 @@ func (c *replicaPlacer) betterSpread(slot int, from, to Index) (float64, bool) {
 	return a - b, (full || empty) && a-b > 1
 }
 
-// pairSlack returns the tolerated deviation for a pair whose fair count is want.
+// pairSlack returns how far a node's replica count for one primary may deviate from its fair value want.
 func (c *replicaPlacer) pairSlack(want float64) float64 {
 	return max(1, pairTolerance*want, c.minPairSlack)
 }

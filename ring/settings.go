@@ -41,7 +41,7 @@ func (c SetSetting) apply(m *Map) error {
 	if err := c.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrChange, err)
 	}
-	list := slices.Clone(m.Settings) // older maps share it
+	list := slices.Clone(m.Settings) // copy, because older maps share the slice
 	switch at, found := m.findSetting(c.Name); {
 	case found:
 		list[at] = c.Setting

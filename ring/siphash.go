@@ -76,7 +76,7 @@ func (s *sipState) sum(p []byte) uint64 {
 	return v0 ^ v1 ^ v2 ^ v3
 }
 
-// sipRound is small enough to be inlined.
+// sipRound performs one SipHash round. It is small enough to be inlined.
 func sipRound(v0, v1, v2, v3 uint64) (uint64, uint64, uint64, uint64) {
 	v0 += v1
 	v1 = bits.RotateLeft64(v1, 13) ^ v0

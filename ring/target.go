@@ -82,7 +82,7 @@ func (t *target) solve() *Map {
 	t.solveFrom(t.cur)
 	for range targetRounds {
 		if t.hasSuccessors {
-			break // successors keep their slots until the data has been copied
+			break // a failed node's successors keep its slots until the data has been copied
 		}
 		next := *t
 		next.solveFrom(synced(t.result()))
@@ -276,7 +276,6 @@ func (t *target) result() *Map {
 	return want
 }
 
-// chooseReplicas fills t.holders.
 func (t *target) chooseReplicas() {
 	copies := min(t.goal.Replicas, len(t.node)-1)
 	if t.goal.Pinned && len(t.node) == 1 {

@@ -55,7 +55,7 @@ type coordinator struct {
 	tries      int
 	declared   int                   // number of slots known in advance
 	backingOff bool                  // the transaction restarts at the next resend
-	cancelled  bool                  // see Cancel
+	cancelled  bool                  // the request must not restart; set by Cancel
 	lastStep   smallMap[uint16, int] // by slot: number of the last step that uses it
 	round
 	suspended     bool // Work.Next has returned Later
@@ -68,7 +68,7 @@ type coordinator struct {
 	yield         yieldState
 	lastKeepalive time.Duration
 	startedAt     time.Duration // when this attempt's work started
-	alive         time.Duration // last sign of life from its own script, or from one that it waits for; 0 if none
+	alive         time.Duration // when its own script, or one that it waits for, last made progress; 0 if never
 
 	inline struct { // avoids allocations for up to two slots
 		slots     [4]uint16
@@ -166,7 +166,7 @@ func (sm *StateMachine) remove(r *coordinator) {
 
 func (sm *StateMachine) begin(r *coordinator) {
 	if r.cancelled {
-		sm.opt.Store.Reply(r.request, nil, false) // a retry with its own Work may be waiting
+		sm.opt.Store.Reply(r.request, nil, false) // a duplicate of the cancelled request may be waiting
 		return
 	}
 	r.locks.clear()
@@ -287,7 +287,7 @@ func (sm *StateMachine) lockAll(r *coordinator) bool {
 func (sm *StateMachine) lockNew(r *coordinator, known int) {
 	switch {
 	case len(r.slots) == known:
-	case len(r.slots) == known+1 && r.locks.len() == known: // a script may add thousands, one by one
+	case len(r.slots) == known+1 && r.locks.len() == known: // avoid sorting: scripts add thousands singly
 		slot := r.slots[known]
 		at, _ := slices.BinarySearch(r.slots[:known], slot)
 		r.slots, r.cursor = slices.Insert(r.slots[:known], at, slot), known+1
@@ -418,7 +418,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 func (sm *StateMachine) resend(r *coordinator) {
 	r.resendAt = sm.now + sm.resendInterval()
 	switch {
-	case r.preparing: // the slots finish the protocol
+	case r.preparing: // the participants decide without the coordinator
 	case r.backingOff:
 		sm.remove(r)
 		sm.begin(r)

@@ -79,7 +79,7 @@ func (sm *StateMachine) processSlot(s *slot) {
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
 	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
-	if kind == MsgQuery && status != AllSettled { // only these need the descriptor, which may be long
+	if kind == MsgQuery && status != AllSettled { // only these queries need the Txn, which may be long
 		m.Txn = t
 	}
 	sm.send(m)

@@ -13,7 +13,7 @@ type lockWindow struct {
 
 const (
 	fewSlots     = 3 // up to this many slots are locked one by one
-	windowGrowth = 4 // size of a window per slot that the previous window locked
+	windowGrowth = 4 // the next window is this many times the slots that the last one locked
 )
 
 // usesWindow reports whether the transaction locks by windows, which it does only before its first command.
@@ -64,7 +64,7 @@ func (sm *StateMachine) handleWindowResponse(r *coordinator, m *Message) bool {
 	switch {
 	case m.Kind != MsgGranted && m.Kind != MsgConflict:
 		return false
-	case !a.pending[m.Slot]: // stale message
+	case !a.pending[m.Slot]: // a response to an earlier window, or a duplicate
 		return true
 	case m.Kind == MsgConflict && a.waits: // the slot's queue is full
 		return false

@@ -19,15 +19,15 @@ type slot struct {
 	number       uint16
 	term         uint64
 	leaving      bool   // a handoff is in progress
-	resetTerm    uint64 // see SlotState.ResetTerm
+	resetTerm    uint64 // term in which the slot last restarted empty after data loss
 	inDoubt      []*branch
 	lockedBy     *branch  // nil if the slot is unlocked
 	queue        []queued // waiting for the lock, in FIFO order
-	commandsTurn bool     // plain commands have their turn
+	commandsTurn bool     // commands outside transactions are running, so no lock is granted
 	dirty        bool     // listed in StateMachine.dirty
-	queries      []query  // unanswered
+	queries      []query  // queries that wait for an outcome or for replication
 	retained     smallMap[ID, *retained]
-	due          []*retained // outcomes that need propagate
+	due          []*retained // retained outcomes that may need announcing or forgetting
 
 	inline branch // backs lockedBy; reusable because no lock is granted while a record is in doubt
 }
@@ -42,7 +42,7 @@ type branch struct {
 	index       uint64 // log index of the prepare record
 	lastContact time.Duration
 	step        int    // number of the last step that used the slot
-	result      []byte // that step's result, if this was its first slot
+	result      []byte // result of the last step that listed this slot first, kept for resends
 	holder      Holder
 
 	voted     bool // Prepared was sent to the coordinator's slot
@@ -52,9 +52,9 @@ type branch struct {
 	lockIndex int // index of this slot in txn.Locks
 }
 
-// queued is a waiting lock request, or stands for all waiting plain commands.
+// queued is a waiting lock request, or stands for all commands outside transactions that wait for the slot.
 type queued struct {
-	m           Message // zero for plain commands
+	m           Message // the MsgLock; zero for commands outside transactions
 	lastContact time.Duration
 }
 
@@ -94,8 +94,8 @@ func (s *slot) isFree() bool {
 	return !s.leaving && s.lockedBy == nil && (len(s.inDoubt) == 0 || !s.inDoubt[0].querying)
 }
 
-// RequestTurn queues plain commands for a slot that is not Free. Store.GiveTurn follows, unless the node hands off or
-// loses the slot first.
+// RequestTurn queues the commands outside transactions that wait for a slot that is not Free. Store.GiveTurn follows,
+// unless the node hands off or loses the slot first.
 func (sm *StateMachine) RequestTurn(slot uint16) {
 	s := sm.slot(slot)
 	if s != nil && !s.leaving && !slices.ContainsFunc(s.queue, queued.isCommands) {
@@ -145,7 +145,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 		response.Kind, response.Reply = MsgDuplicate, reply
 	case s.lockedBy != nil && s.lockedBy.id == m.ID:
 		if s.lockedBy.txn != nil {
-			return // stale message
+			return // a late duplicate: the transaction has already prepared
 		}
 		response.Kind, response.Lock, s.lockedBy.lastContact = MsgGranted, s.lockedBy.lock, sm.now
 	case s.lockedBy != nil && s.lockedBy.holder.IsBusy():
@@ -234,7 +234,7 @@ func (sm *StateMachine) handleRun(m *Message) {
 		sm.send(Message{Kind: MsgNotLocked, To: m.From, ID: m.ID, Slot: m.Slot})
 		return
 	case first.step != m.Step:
-		return // stale message
+		return // a late duplicate: a later step has already run
 	}
 	sm.send(Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: first.lock, Step: m.Step, Result: first.result})
 }

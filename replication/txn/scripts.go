@@ -31,7 +31,7 @@ type Scripted interface {
 type Scripts interface {
 	BusyAfter() (ms int64)                         // busy-reply-threshold; 0 or less disables it
 	SetHolder(slot uint16, h Holder)               // records a local slot's lock holder
-	BusyReply(request writeid.ID, h Holder) []byte // nil means that the request must be retried
+	BusyReply(request writeid.ID, h Holder) []byte // the BUSY error, or nil to have the request retried
 }
 
 // holder classifies a transaction for its keepalives.

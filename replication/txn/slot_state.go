@@ -49,7 +49,7 @@ type StateStorage struct {
 	outcomes [1]pair[ID, Outcome]
 }
 
-// State returns an empty state backed by r.
+// State returns an empty SlotState that uses this storage.
 func (r *StateStorage) State() SlotState {
 	return SlotState{Tail: r.tail[:0], Outcomes: Outcomes{smallMap[ID, Outcome]{list: r.outcomes[:0]}}}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Store connects a [StateMachine] to the keyspace, the replicas and the network. Only GiveTurn may re-enter it.
+// Store connects a [StateMachine] to the keyspace, replicas and network. Only GiveTurn may call the state machine.
 type Store interface {
 	// Savepoint starts an undo log for the slot, which lasts until Rollback or Commit.
 	Savepoint(slot uint16) (mark uint64)
@@ -34,8 +34,8 @@ type Store interface {
 	LookupReply(slot uint16, request writeid.ID) (reply []byte, ok bool)
 	// Reply completes a request passed to Begin. If ok is false, it must be retried on the slot's next primary.
 	Reply(request writeid.ID, reply []byte, ok bool)
-	// GiveTurn lets the plain commands that wait for the slot run, and reports whether they have finished. If not, the
-	// store calls StateMachine.EndTurn later.
+	// GiveTurn lets the commands outside transactions that wait for the slot run, and reports whether they have
+	// finished. If not, the store calls StateMachine.EndTurn later.
 	GiveTurn(slot uint16) (done bool)
 	// Send sends a message to another node.
 	Send(m Message)
@@ -44,11 +44,11 @@ type Store interface {
 // Options configure a [StateMachine].
 type Options struct {
 	Self        ring.NodeID
-	Origin      uint64 // see ID
+	Origin      uint64 // ID.Origin of the transactions that this process coordinates
 	NodeTimeout time.Duration
 	Store       Store
-	RetrySlot   uint16  // the lowest slot: see conflict
-	Scripts     Scripts // may be nil
+	RetrySlot   uint16  // the lowest slot; scripts that keep conflicting lock it to run one at a time
+	Scripts     Scripts // if nil, scripts are treated like other transactions
 	// BatchKeepalives, if set, reports whether all nodes accept several slots in one MsgKeepalive. It also runs on the
 	// goroutine that calls StateMachine.Keepalives.
 	BatchKeepalives func() bool
@@ -60,7 +60,7 @@ type Options struct {
 	BeforeGrant func(slot uint16)
 }
 
-// Divisors of NodeTimeout. After a full NodeTimeout of silence, participants roll back or, if prepared, query.
+// Divisors of NodeTimeout. After a full NodeTimeout of silence, participants roll back or, if prepared, ask each other.
 const (
 	resendDivisor = 8 // interval for resending unanswered messages
 	lingerDivisor = 2 // interval for announcing a retained outcome again
@@ -74,7 +74,7 @@ type StateMachine struct {
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
 	votes        map[ID]*votes
-	enabled      bool   // see Enable
+	enabled      bool   // all nodes support transactions, so Begin may start one
 	last         uint64 // last attempt or grant number
 	inbox        []Message
 	running      Message // the MsgRun that is being executed
@@ -309,7 +309,7 @@ func (sm *StateMachine) Gain(number uint16, c SlotState, fresh bool) {
 	s := sm.addSlot(number, c.ResetTerm)
 	if fresh {
 		s.resetTerm = s.term
-		if sm.enabled { // otherwise no transaction can predate the reset
+		if sm.enabled { // before Enable, no transaction can have used the lost data
 			sm.log(s, Entry{Kind: EntryReset, Term: s.term})
 		}
 	}
@@ -333,7 +333,7 @@ func (sm *StateMachine) Gain(number uint16, c SlotState, fresh bool) {
 // needs a full sync.
 func (sm *StateMachine) Lose(slot uint16) (c SlotState, ok bool) {
 	s := sm.slots.Get(slot)
-	if s == nil { // see Options.Idle
+	if s == nil { // the slot was idle, so its state had been discarded
 		return SlotState{}, true
 	}
 	sm.slots.Delete(slot)

@@ -11,7 +11,7 @@ import (
 // ID identifies one attempt at a transaction. Each retry gets a new ID.
 type ID struct {
 	Origin uint64 // unique per node process
-	Number uint64 // sequence number within the origin
+	Number uint64 // sequence number within the process
 }
 
 func (id ID) compare(other ID) int {
@@ -29,8 +29,8 @@ type SlotLock struct {
 type Txn struct {
 	ID      ID
 	Locks   []SlotLock // all slots, even if only read: first the coordinator's, then the others in ascending order
-	Request writeid.ID // may be zero
-	Reply   []byte     // the client's reply, or a reply list; see Replies
+	Request writeid.ID // the client's write ID, for deduplication; may be zero
+	Reply   []byte     // the client's reply, or all replies of a group commit; see Replies
 }
 
 // newTxn returns a descriptor with zeroed locks. The common case of two slots takes one allocation.
@@ -106,7 +106,7 @@ const (
 	MsgValidate                     // to participant: check and release a read-only transaction's Lock
 	MsgValidated                    // to coordinator: the lock was held, and the data read is replicated
 	MsgPrepare                      // to participant: replicate the prepare record
-	MsgQuery                        // slot to slot: asks for the status of Txn, and carries the sender's
+	MsgQuery                        // between participants: asks for the status of Txn, and carries the sender's
 	MsgStatus                       // answers MsgQuery; also the vote after MsgPrepare
 )
 
@@ -118,12 +118,12 @@ type Message struct {
 	ID       ID
 	Slot     uint16   // the slot that the message is about
 	Source   SlotLock // the sending slot; in MsgLock, the coordinator's
-	Lock     SlotLock // MsgGranted, MsgValidate, MsgResult
-	Txn      *Txn     // MsgPrepare, and MsgQuery unless Status is AllSettled
-	Status   Status   // MsgQuery, MsgStatus
+	Lock     SlotLock // the granted lock, in MsgGranted, MsgValidate and MsgResult
+	Txn      *Txn     // set in MsgPrepare, and in MsgQuery unless Status is AllSettled
+	Status   Status   // the sender's status of the transaction, in MsgQuery and MsgStatus
 	Wait     bool     // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
 	Request  writeid.ID
-	Reply    []byte // MsgDuplicate
+	Reply    []byte // the recorded reply, in MsgDuplicate
 	Slots    []uint16
 	// Step is a step number: the slot's last in MsgValidate and MsgPrepare. In MsgKeepalive and MsgConflict it is a
 	// Holder.

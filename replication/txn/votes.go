@@ -17,7 +17,7 @@ type votes struct {
 	answers    []vote   // indexed like txn.Locks
 	received   int      // number of slots that have voted
 	hasOutcome bool     // some slot has reported Committed or Aborted
-	settled    []bool   // indexed like txn.Locks
+	settled    []bool   // slots that know the outcome, indexed like txn.Locks
 	unsettled  int
 
 	nextQuery, nextAnnounce time.Duration // earliest times of the next broadcasts

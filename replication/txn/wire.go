@@ -95,7 +95,7 @@ func (d *decoder) byte() byte {
 }
 
 func (d *decoder) number() uint64 {
-	if len(d.p) > 0 && d.p[0] < 0x80 { // most numbers of a message are 0
+	if len(d.p) > 0 && d.p[0] < 0x80 { // fast path: most numbers in a message are 0
 		return uint64(d.byte())
 	}
 	n, size := binary.Uvarint(d.p)

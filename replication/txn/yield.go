@@ -12,8 +12,8 @@ type yieldState struct {
 }
 
 const (
-	maxYields = 3                 // more could starve the transaction
-	maxStalls = resendDivisor / 2 // half a node timeout
+	maxYields = 3                 // releasing its locks more often could starve a transaction
+	maxStalls = resendDivisor / 2 // resend intervals without a new lock before yielding: half a node timeout
 )
 
 // holdsMany reports whether the transaction holds many locks and still needs more.

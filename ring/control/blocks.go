@@ -11,11 +11,11 @@ const blocksPerNode = 32
 // blocks caches the choices made for the current block.
 type blocks struct {
 	chosen struct {
-		block int // block number plus 1
+		block int // 1 + the block for which node was chosen; 0 if none
 		node  ring.Index
 	}
 	replicas struct {
-		block int   // block number plus 1
+		block int   // 1 + the block for which the counts were taken; 0 if none
 		of    []int // each node's replica count at the start of the block
 	}
 }
@@ -23,7 +23,7 @@ type blocks struct {
 // block returns the block number of slot i.
 func (p *pass) block(i int) int { return i * blocksPerNode * len(p.nodes) / ring.Slots }
 
-// neighbourSlackBlocks is how many blocks more than the lightest node the previous slot's node may have and still win.
+// The previous slot's node is preferred unless it has over neighbourSlackBlocks blocks more than the least loaded node.
 const neighbourSlackBlocks = 4
 
 // lightest returns the node matching may with the fewest slots for its weight. Standbys and leaving nodes come last.

@@ -15,18 +15,18 @@ import (
 // for a manual or automatic full rebalance.
 
 const (
-	// colocateDelay is how long a group must span primaries, and colocateInterval the minimum time between moves.
+	// Related slots must span primaries for colocateDelay before they move. Moves are at least colocateInterval apart.
 	colocateDelay    = 2 * time.Second
 	colocateInterval = 3 * time.Second
 	// maxColocateBytes is the size of the largest slot that automatic colocation copies.
 	maxColocateBytes = 16 << 20
-	// maxSlotPairs is the maximum length of Report.Meetings.
+	// maxSlotPairs limits how many pairs of slots that share transactions a node reports.
 	maxSlotPairs = 1024
 )
 
 // colocator decides when to colocate slots. Only the control loop uses its fields, except busy.
 type colocator struct {
-	since time.Duration // Mono time since which a group spans primaries, or 0
+	since time.Duration // Mono time since which related slots have different primaries, or 0
 	last  time.Duration // Mono time of the last attempt, or 0
 	busy  atomic.Bool
 }

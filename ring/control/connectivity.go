@@ -41,7 +41,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 	if since == 0 && now > lc.connectivity.leaseEnd {
 		since = time.Now().Add(lc.connectivity.leaseEnd - now).UnixMilli()
 	}
-	// logFailure reports refusals by the leader.
+	// A refusal by the leader is no loss of quorum; logFailure logs it.
 	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.n.cfg.NodeTimeout {
 		lc.connectivity.lossLogged = true
 		votes, silent := lc.silentVoters()

@@ -126,7 +126,7 @@ type Plane struct {
 	hint           atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
 	levels         levels
 	shards         shardPorts
-	demoted        atomic.Bool // see Report.Demoted
+	demoted        atomic.Bool // Plane.Failover has demoted this process; sent as Report.Demoted
 	keyManager     keyManager
 	fromRaft       atomic.Bool   // a map has come from Raft, so Raft has state
 	deliveredEpoch atomic.Uint64 // epoch of the last map delivered to all subscribers

@@ -41,7 +41,7 @@ type Liveness struct {
 	Demoted      uint64        // the incarnation that Plane.Failover demoted, or 0
 	ExitApproved time.Duration // how long the node had been leaving when it was allowed to exit, or 0
 	Failures     int           // recent failures of this process; see probation.go
-	Probation    bool          // the node gets no slots back yet
+	Probation    bool          // the node fails too often to get primary slots back yet
 
 	number uint64 // sequence number of the last request
 }
@@ -58,7 +58,7 @@ type State struct {
 	LeaderSince    time.Duration // Mono time at which this leader's term began
 	NodeTimeout    time.Duration
 	Replicas       int  // desired replicas per slot, not counting the primary
-	Spread         bool // primaries may be evened out; see primaries.go
+	Spread         bool // handoffs may even out the primary slot counts; see primaries.go
 	MinSpreadSlots int  // how many slots a node must lack before Spread gives it any
 	ReplicasFlag   int  // the leader's own --replicas; see replicacount.go
 	Level          int  // the protocol level that all members support

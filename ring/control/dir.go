@@ -23,12 +23,12 @@ import (
 // The files of a data directory. The JSON files are replaced atomically; see replaceFile.
 const (
 	lockFile         = "lock"         // held by the running process (flock)
-	nodeFile         = "node.json"    // nodeState
-	clusterFile      = "cluster.json" // clusterState
+	nodeFile         = "node.json"    // the node's ID and incarnation
+	clusterFile      = "cluster.json" // the cluster ID, and how far the node has joined
 	peersFile        = "peers.json"   // last known bus addresses
 	levelsFile       = "levels.json"  // last known protocol levels
 	shardsFile       = "shards.json"  // last known shard ports
-	keysFile         = "keys.json"    // keyState
+	keysFile         = "keys.json"    // the shared keys that authenticate bus connections
 	predecessorsFile = "former.json"  // clusters that this one has replaced; see successor.go
 	recoveryMapFile  = "anew.json"    // initial map of a recovered cluster
 	raftFile         = "raft.db"      // Raft's log and votes
@@ -58,7 +58,7 @@ const (
 
 type nodeState struct {
 	ID          ring.NodeID `json:"id"`
-	Incarnation uint64      `json:"incarnation"`   // see nextIncarnation
+	Incarnation uint64      `json:"incarnation"`   // identifies the latest start of the process
 	Bus         string      `json:"bus,omitempty"` // last advertised bus address
 
 	// Level is the protocol level of the version that wrote the file. A level 1 version drops the field.
@@ -69,7 +69,7 @@ type clusterState struct {
 	ID    string `json:"cluster_id"`
 	Phase phase  `json:"phase"`
 
-	ShardPorts bool `json:"shard_ports,omitempty"` // see shardport.go
+	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 }
 
 // Dir is an opened data directory: the node's identity, locked against other processes. It is opened before the bus and
@@ -80,7 +80,7 @@ type Dir struct {
 	node nodeState
 	keys keyring
 
-	cluster      atomic.Pointer[clusterState] // read by every handshake
+	cluster      atomic.Pointer[clusterState] // atomic, because every bus handshake reads it
 	predecessors atomic.Pointer[[]predecessor]
 	clusterMu    sync.Mutex             // serializes changes of cluster; lock before mu
 	mu           sync.Mutex             // serializes file writes

@@ -58,7 +58,7 @@ type disk struct {
 }
 
 type diskWrite struct {
-	began  time.Duration // Mono time
+	began  time.Duration // Mono time of the first attempt
 	failed error         // the latest error, if any attempt has failed
 }
 

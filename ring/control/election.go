@@ -24,17 +24,17 @@ import (
 const (
 	// A silent leader is rechecked every NodeTimeout/recheckDivisor.
 	recheckDivisor = 4
-	// Turns are NodeTimeout/staggerDivisor apart, to cover an election and the skew between voters' last heartbeats.
+	// Voters check NodeTimeout/staggerDivisor apart, which allows for an election and for skew between heartbeats.
 	staggerDivisor = 20
 	// timeoutNudge is the amount by which checkLeader briefly shortens the heartbeat timeout.
 	timeoutNudge = time.Millisecond
 )
 
-// staggerElections makes Raft check for a silent leader when it is this node's turn.
+// staggerElections makes Raft check for a silent leader at a different time on each voter, to avoid split votes.
 func (n *Plane) staggerElections(ctx context.Context) {
 	c, again := n.cons.Load(), n.cfg.NodeTimeout/recheckDivisor
 	timer := c.silenceTimer.Alarm
-	var taken time.Time // the LastContact for which this node has already taken its turn
+	var taken time.Time // Raft's LastContact when this node last called checkLeader
 	for {
 		select {
 		case <-ctx.Done():
@@ -57,7 +57,7 @@ func (n *Plane) staggerElections(ctx context.Context) {
 		clock.RunDue()
 		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/staggerDivisor
 		switch {
-		case c.State() != raft.Follower || last.Equal(taken): // both are zero before the first leader
+		case c.State() != raft.Follower || last.Equal(taken): // both times are zero before the first leader
 			timer.Reset(again)
 		case silent < turn:
 			timer.Reset(turn - silent)
@@ -109,7 +109,7 @@ func (c *consensus) turn() int {
 	return turnOf(slices.Index(others, c.self), voters)
 }
 
-// turnOf returns the turn of the voter with the given rank among the followers. Turns 0 and 1 make up a quorum.
+// turnOf returns the stagger steps for the follower of rank place. The voters with 0 or 1 steps make up a quorum.
 func turnOf(place, voters int) int { return max(0, place-voters/2+1) }
 
 // checkLeader makes a follower check its heartbeat timeout now, and campaign if it has expired. Raft does that whenever

@@ -105,7 +105,7 @@ func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 		p.successors[i] = to
 	}
 	if to == ring.None {
-		return // retry in the next pass
+		return // no node is healthy; retry in the next pass
 	}
 	p.counts[to].Primaries++
 	*step = newStep(slot)

@@ -2,8 +2,8 @@ package control
 
 import "github.com/ringcache/ringcache/ring"
 
-// If scattered slots stay on a node while those between them move, the map that clients read is fragmented for good. So
-// the shortest ranges are pinned too. This applies in two cases:
+// pinFragments keeps the shortest slot ranges from moving. If scattered slots stay on a node while those between them
+// move, the map that clients read is fragmented for good. That can happen in two cases:
 //   - Empty slots move to even out slot counts, but some have received keys since the placement was computed.
 //   - Plane.Failover hands off a node's slots, but some have no in-sync replica.
 //
@@ -39,7 +39,7 @@ func (p *pass) isPinned(i int) bool { return p.pinned.Has(uint16(i)) }
 // emptySlotTarget returns where a slot is moving only because it is empty, by a cancelable handoff or by the target
 // placement. It returns None for all other slots.
 func (p *pass) emptySlotTarget(i int, slot *ring.Slot) ring.Index {
-	to := slot.Next // takes precedence, because a new leader has no placement yet
+	to := slot.Next // an open handoff takes precedence, because a new leader has no target placement yet
 	if to == ring.None && p.TargetPrimary != nil {
 		to = p.TargetPrimary[i]
 	}

@@ -17,7 +17,7 @@ const maxSnapshot = 16 << 20
 type fsm struct {
 	cur        *ring.Map
 	publish    func(*ring.Map)
-	onDiverged func() error // see Plane.markDiverged
+	onDiverged func() error // called if a snapshot is older than the applied map
 	log        *slog.Logger
 }
 

@@ -33,7 +33,7 @@ var (
 // quorumCheck is a lease or exit request that waits until a quorum acknowledges a heartbeat sent after it arrived.
 type quorumCheck struct {
 	received time.Duration
-	done     chan error // capacity 1
+	done     chan error // receives the check's result; capacity 1
 }
 
 // lease handles a lease request.
@@ -113,7 +113,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	v := l.mu.nodes[req.Node.ID]
 	if v == nil {
-		return leaseReply{}, errNotMember // removed and added again in the meantime
+		return leaseReply{}, errNotMember // the node was removed and added again since its request
 	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
@@ -171,7 +171,7 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	}
 	r := &req.Report
 	if req.Term != l.term {
-		r.Synced = nil // the request may have been delayed; see leaseClient.reportAcked
+		r.Synced = nil // may be a delayed report for an earlier leader; see leaseClient.reportAcked
 	}
 	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.n.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0

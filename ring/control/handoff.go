@@ -35,7 +35,7 @@ func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 		step.clearNext = true
 	case !fresh || !primary.report.Released.Has(number) || step.in.has(slot.Next):
 		// The slot is not released yet, or the target is in sync only as of the next map.
-	case p.BatchHandoffs: // wait for more releases
+	case p.BatchHandoffs: // wait, so that more handoffs complete in the same commit
 	case slot.IsInSync(slot.Next):
 		step.primary = slot.Next
 		// The old primary stays an in-sync replica, even if it is leaving: the target may have just died.
@@ -167,7 +167,7 @@ func (n *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, e
 
 type handoverRequest struct {
 	Node ring.NodeID `json:"node"`
-	On   bool        `json:"on"` // used by Drain only
+	On   bool        `json:"on"` // Drain only: true starts draining, and false stops it
 }
 
 // handleFailover serves Failover on the leader.

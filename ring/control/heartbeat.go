@@ -66,7 +66,7 @@ func (c *consensus) setHeartbeatTimeout(timeout time.Duration) {
 	if now.HeartbeatTimeout == timeout {
 		return
 	}
-	now.HeartbeatTimeout, now.ElectionTimeout = timeout, timeout // Raft requires election >= heartbeat
+	now.HeartbeatTimeout, now.ElectionTimeout = timeout, timeout // Raft rejects a shorter ElectionTimeout
 	_ = c.ReloadConfig(now)                                      // fails only if timeout < LeaderLeaseTimeout
 }
 

@@ -5,7 +5,7 @@ import "time"
 // Scanning all slots takes most of a millisecond, so in an idle cluster the controller scans only once per NodeTimeout,
 // or after an event. On other ticks it only checks that all nodes renew their leases and report no change.
 
-// awaitsAnswer reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
+// isIdle reports whether the controller has nothing to do and nothing to wait for. It is not idle while a node is
 // silent, because it must wake at the exact time that node counts as down.
 func (l *leadership) isIdle(s *State, d *Decision) bool {
 	if len(d.Changes) > 0 || d.Voter != nil || d.StepDown || d.unsettled || d.underReplicated || s.Spread || s.BatchReplicaChanges || s.BatchHandoffs || l.placement.busy ||

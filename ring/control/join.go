@@ -34,7 +34,7 @@ var (
 type joinRequest struct {
 	Node      ring.Node     `json:"node"`
 	Timeout   time.Duration `json:"timeout"`             // the joining node's NodeTimeout
-	Level     int           `json:"level,omitempty"`     // its protocol level; 0 if it predates levels
+	Level     int           `json:"level,omitempty"`     // the joining node's protocol level; 0 from old versions
 	Forwarded bool          `json:"forwarded,omitempty"` // a member has forwarded the request to the leader
 }
 
@@ -43,10 +43,10 @@ type joinReply struct {
 	Leader    rpc.LeaderHint         `json:"leader"`
 	Peers     map[ring.NodeID]string `json:"peers"`            // bus addresses
 	Keys      *keyState              `json:"keys,omitempty"`   // set by the contacted node; nil if no bus key is used
-	Former    []predecessor          `json:"former,omitempty"` // see predecessorsFile
-	Served    []period               `json:"served,omitempty"` // relative to now; see servingHistory
+	Former    []predecessor          `json:"former,omitempty"` // clusters that recoveries have replaced
+	Served    []period               `json:"served,omitempty"` // when the cluster served, as time before now
 
-	ShardPorts bool `json:"shard_ports,omitempty"` // see shardport.go
+	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 }
 
 // join tries the --join addresses in turn until one accepts this node, and gives up only if all lead to the node

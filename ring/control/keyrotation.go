@@ -38,7 +38,7 @@ type leaderKeys struct {
 // that leases never wait for its disk writes.
 type keyManager struct {
 	n    *Plane
-	wake chan struct{} // capacity 1
+	wake chan struct{} // wakes run; capacity 1
 
 	sync.Mutex
 	reports   map[ring.NodeID]keyReport // on the leader: each node's latest report in this term
@@ -58,7 +58,7 @@ func (k *keyManager) recordReport(from ring.NodeID, r *keyReport) *leaderKeys {
 		return nil
 	}
 	if r == nil {
-		r = &keyReport{} // the node is at protocol level 1
+		r = &keyReport{} // the node uses no bus keys, for example at protocol level 1
 	}
 	k.Lock()
 	was, heard := k.reports[from]
@@ -93,7 +93,7 @@ func (k *keyManager) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-k.wake:
-		case <-rounds: // a member may have been removed
+		case <-rounds: // recheck periodically: the member that blocked a rotation may have been removed
 		}
 		var err error
 		if k.n.lead.Load() != nil {

@@ -54,7 +54,7 @@ type keyring struct {
 	password func() string
 
 	state    atomic.Pointer[keyState] // atomic, so that a hung disk cannot block handshakes
-	changing sync.Mutex               // lock before Dir.mu
+	changing sync.Mutex               // serializes calls of change; lock it before Dir.mu
 
 	stretching    sync.Mutex // guards the fields below
 	stretched     []byte

@@ -50,10 +50,10 @@ type leadership struct {
 		// will create, so that a node about to lose slots gets no lease for the old map.
 		floor           uint64
 		seen            *ring.Map          // the last map passed to trackSlotChanges
-		since           [ring.Slots]uint64 // see State.HandoffSince; 0 without a handoff
+		since           [ring.Slots]uint64 // epoch at which each slot's handoff began, or 0
 		open            ring.SlotSet       // slots with a handoff in progress
 		handoffDeadline time.Duration      // Mono time until which handoff replies are batched
-		replicasSince   [ring.Slots]uint64 // see State.ReplicasSince
+		replicasSince   [ring.Slots]uint64 // epoch at which each slot's replica set last changed
 		wire            []byte             // cached encoding of the map at wireEpoch
 		wireEpoch       uint64
 		flaps           flapTracker
@@ -61,7 +61,7 @@ type leadership struct {
 	}
 
 	idleUntil     time.Duration    // Mono time until which slot scans are skipped; control loop only
-	placement     placement        // control loop only
+	placement     placement        // where slots should go; control loop only
 	batchUntil    time.Duration    // Mono time until which replica changes are batched; control loop only
 	syncTimer     <-chan time.Time // fires when batched sync reports are due; control loop only
 	handoffTimer  <-chan time.Time // fires when batched handoff replies are due; control loop only
@@ -71,10 +71,10 @@ type leadership struct {
 	auto          autoRebalancer
 	colocator     colocator
 	plans         planner
-	changeLog     changeLog // control loop only
-	healthLog     healthLog // control loop only
+	changeLog     changeLog // logs map changes; control loop only
+	healthLog     healthLog // logs node failures; control loop only
 
-	probes map[ring.NodeID]nodeProbe // control loop only
+	probes map[ring.NodeID]nodeProbe // last TCP probe of each node; control loop only
 	probed chan probeResult
 }
 
@@ -335,7 +335,7 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	return l.commit(changes)
 }
 
-// commit proposes a batch and waits for the result. The caller must hold l.proposing and have raised the floor.
+// commit proposes a batch and waits for the result. The caller must hold l.proposing and have raised l.mu.floor.
 func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	data, err := ring.EncodeChanges(changes)
 	if err != nil {
@@ -348,7 +348,7 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 		return f
 	})
 	if err != nil {
-		// The outcome is unknown, so the floor stays raised until clearFloor.
+		// The batch may still commit, so leases keep requiring its epoch until clearFloor.
 		return nil, fmt.Errorf("control: proposing a change: %w", err)
 	}
 	a := f.Response().(applyResult)
@@ -356,8 +356,8 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	return a.m, a.err
 }
 
-// clearFloor lowers a floor left by a proposal with an unknown outcome, which a Raft barrier resolves. The caller must
-// hold l.proposing.
+// clearFloor resets the minimum epoch for leases after a proposal with an unknown outcome, once a Raft barrier has
+// resolved it. The caller must hold l.proposing.
 func (l *leadership) clearFloor() {
 	l.mu.Lock()
 	left := l.mu.floor > l.n.Map().Epoch

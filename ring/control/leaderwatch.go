@@ -23,9 +23,9 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 	}()
 	ticks, ticker := clock.NewTicker(n.cfg.NodeTimeout / ticksPerTimeout)
 	defer func() { ticker.Stop() }()
-	ticker.Stop()                   // until this node leads
-	silentSince := time.Duration(0) // Mono time
-	// n.lead was set in this term; no leases are granted before the term's first entry is written
+	ticker.Stop()                   // the disk is checked only while this node leads
+	silentSince := time.Duration(0) // Mono time at which this leader stopped sending heartbeats
+	// led means that Plane.lead was set before the disk hung, so it must be restored afterwards.
 	led := false
 	for {
 		select {

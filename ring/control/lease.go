@@ -56,7 +56,7 @@ type leaseReply struct {
 	Granted bool   `json:"granted"`
 	Term    uint64 `json:"term"`          // echoed in the next request's AnsweredBy
 	Epoch   uint64 `json:"epoch"`         // the lease is valid only with at least this map epoch
-	Map     []byte `json:"map,omitempty"` // see leaseRequest.NeedMap
+	Map     []byte `json:"map,omitempty"` // the encoded cluster map, if NeedMap asked for it
 	View    *View  `json:"view,omitempty"`
 	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
@@ -92,12 +92,12 @@ type leaseClient struct {
 
 	cancelRequest    atomic.Pointer[context.CancelFunc] // aborts the request in flight
 	requestedAt      atomic.Int64                       // Mono time of the last request
-	renewOnHeartbeat atomic.Bool                        // see leaseReply.RenewOnHeartbeat
+	renewOnHeartbeat atomic.Bool                        // the leader wants renewals timed to its heartbeats
 	jumps            atomic.Uint64                      // counts jumps of the clock; see watchClock
 
 	// Only the run goroutine uses the fields below.
 	requestNumber uint64
-	nextRenewal   time.Duration // see leaseReply.Next
+	nextRenewal   time.Duration // delay until the next renewal that the leader suggested, or 0
 	needMap       bool          // Raft has not delivered the map, so the next request asks for it
 	lastWarning   time.Duration // Mono time of the last warning about a refused lease
 	lastReply     struct {

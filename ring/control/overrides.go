@@ -50,8 +50,7 @@ func OverrideIn(m *ring.Map, name string) Override {
 func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
 	agreed, err := callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, rpc.ErrNotLeader)) {
-		// Start scripts send CONFIG SET as soon as the port is open, which may be before the node has found its
-		// cluster.
+		// Start scripts send CONFIG SET once the port is open, possibly before the node has found its cluster.
 		agreed, err = callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
 	}
 	switch {
@@ -109,8 +108,7 @@ func (s *State) overrideChanges(values map[string]string) (changes []ring.Change
 	return changes, nil
 }
 
-// distinctFlags returns the sorted values that the nodes' flags have for a setting, and whether every node has
-// reported.
+// distinctFlags returns the sorted, distinct values of a flag on all nodes, and whether every node has reported.
 func (s *State) distinctFlags(name string) (flags []string, complete bool) {
 	for i := range s.Map.Nodes {
 		id := s.Map.Nodes[i].ID

@@ -25,7 +25,7 @@ type addressBook struct {
 
 	sync.Mutex
 	bus     map[ring.NodeID]string // last known addresses
-	unsaved bool                   // bus differs from the file
+	unsaved bool                   // the addresses differ from those in peersFile
 }
 
 func (b *addressBook) busAddr(id ring.NodeID) (string, error) {

@@ -12,23 +12,23 @@ import (
 // slots are empty, so frequent runs would move slots back and forth. It therefore reruns only when the nodes change, or
 // when slots lack replicas that the cached target cannot place.
 type placement struct {
-	nodes       []placementNode // the nodes in the last query
-	rebalanceID uint64          // the latest rebalance at the last query
+	nodes       []placementNode // the nodes as of the last ring.Target run
+	rebalanceID uint64          // ID of the latest rebalance as of the last run
 	replicas    int
-	epoch       uint64 // the map epoch of the last query
+	epoch       uint64 // map epoch as of the last run
 
-	target                 *ring.Map // the last result, or nil
+	target                 *ring.Map // the last result of ring.Target, or nil
 	targetRebalanceID      uint64    // the rebalanceID that target was computed for
-	busy                   bool      // a query is running
+	busy                   bool      // ring.Target is running in the background
 	forceRefresh           bool      // recompute even if the nodes are unchanged
 	changedDuringRebalance bool      // the nodes changed while a rebalance was running
-	primariesStale         bool      // primaries were spread after target was computed
-	queryIsFresh           bool      // the running query started after the last spread
-	needsSpread            bool      // the nodes changed since the last spread or rebalance
+	primariesStale         bool      // spreadPrimaries has moved slots since target was computed
+	queryIsFresh           bool      // spreadPrimaries has moved no slot since the last run began
+	needsSpread            bool      // the nodes changed, so primaries may need evening out
 	incarnationSum         uint64    // changes when any node restarts
 	reply                  chan *ring.Map
 
-	// primary and replicas hold the target as indexes into ids, the current map's node list.
+	// primary and copies hold each slot's target nodes, as indexes into ids, the current map's node list.
 	ids         []ring.NodeID
 	primary     []ring.Index
 	copies      []replicaSet
@@ -138,7 +138,7 @@ func (p *pass) unchangedSinceRebalance(nodes []placementNode) bool {
 	return true
 }
 
-// trackRestarts sets needsSpread if a node has started since the last spread. A new leader uses the start times.
+// trackRestarts sets needsSpread if a node has started since primaries were evened out. A new leader uses start times.
 func (pl *placement) trackRestarts(m *ring.Map, d *Decision) {
 	starts := uint64(0)
 	for i := range m.Nodes {
@@ -184,7 +184,7 @@ func (pl *placement) fill(s *State) {
 	}
 	s.TargetPrimary, s.TargetReplicas = pl.primary, pl.copies
 	if lastRebalanceID(s.Map) != pl.targetRebalanceID || pl.primariesStale {
-		s.TargetPrimary = nil // do not undo a rebalance or spread, but still add missing replicas
+		s.TargetPrimary = nil // keep the primaries that have moved since, but still add missing replicas
 	}
 }
 
@@ -219,9 +219,8 @@ func (pl *placement) translate(m *ring.Map) {
 	}
 }
 
-// allReported reports whether every node that is up has sent a report since it got its last slots, and no node is in
-// between: suspect, or started again and not yet in the map as such. Otherwise some empty slots would be taken for
-// full, and would stay where they are until something else changes.
+// allReported reports whether every live primary is healthy and has reported since it got its last slots. Otherwise
+// some empty slots would count as non-empty, and stay where they are until the next change.
 func (p *pass) allReported() bool {
 	for i := range p.Map.Slots {
 		slot := &p.Map.Slots[i]
@@ -236,7 +235,7 @@ func (p *pass) allReported() bool {
 	return true
 }
 
-// empty is the slots that their primaries report empty.
+// empty returns the slots that their primaries report as empty.
 func (p *pass) empty() *ring.SlotSet {
 	var free ring.SlotSet
 	for i := range p.Map.Slots {

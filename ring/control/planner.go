@@ -31,7 +31,7 @@ var errPlanning = errors.New("control: the plan is still being made; try again i
 
 // planJob is one computation of a plan. The fields after done are set before it is closed.
 type planJob struct {
-	began      time.Duration // Mono time
+	began      time.Duration // Mono time; also identifies the job to callers that poll
 	done       chan struct{}
 	finishedAt time.Duration // Mono time
 	from       *ring.Map     // the map that the plan is based on; nil on error

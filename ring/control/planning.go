@@ -24,10 +24,10 @@ type RebalanceRequest struct {
 type Share struct {
 	Slots  int     `json:"slots"` // primary slots
 	Copies int     `json:"copies"`
-	Keys   int64   `json:"keys"`        // in primary slots
-	Bytes  int64   `json:"bytes"`       // in primary slots
-	Total  int64   `json:"total_bytes"` // in primary and replica slots
-	Ops    float64 `json:"ops_per_sec"` // on primary slots
+	Keys   int64   `json:"keys"`        // keys in primary slots
+	Bytes  int64   `json:"bytes"`       // size of primary slots
+	Total  int64   `json:"total_bytes"` // size of primary and replica slots
+	Ops    float64 `json:"ops_per_sec"` // operations per second on primary slots
 }
 
 // PlannedNode is one node before and after a rebalance.
@@ -46,7 +46,7 @@ type RebalancePlan struct {
 	ID        uint64        `json:"id"`        // ID of the started rebalance, or 0
 	Slots     int           `json:"slots"`     // slots whose primary or replicas change
 	Primaries int           `json:"primaries"` // slots whose primary changes
-	Sent      int           `json:"sent"`      // full syncs of a slot
+	Sent      int           `json:"sent"`      // number of full syncs, one per slot and receiver
 	Bytes     int64         `json:"bytes"`     // total size of the full syncs
 	Nodes     []PlannedNode `json:"nodes"`
 }

@@ -99,7 +99,7 @@ func (p *pass) quiescent() bool {
 	return true
 }
 
-// countPrimaries requires a quiescent cluster.
+// countPrimaries counts each node's non-empty primary slots and its fair share. The cluster must be quiescent.
 func (p *pass) countPrimaries() *primaryCounts {
 	n := len(p.nodes)
 	e := &primaryCounts{gives: make([]bool, n), takes: make([]bool, n), has: make([]float64, n), share: make([]float64, n), ready: make([]float64, n*n), nodes: n}

@@ -17,7 +17,7 @@ import (
 
 // Durations in eighths of NodeTimeout. Nodes renew their leases every two eighths.
 const (
-	probeAfter   = 3 // silence before the first probe
+	probeAfter   = 3 // how long a node must be silent before it is probed
 	probeTimeout = 2
 	probeEvery   = 1 // time between the starts of two probes
 )

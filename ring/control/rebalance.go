@@ -53,7 +53,7 @@ type rebalanceState struct {
 	slots    []int             // number of slots syncing to each node
 	bytes    []int64
 	handoffs int
-	left     int // active goals, plus reached goals that this pass disturbs
+	left     int // slots not at their goal, including those that this pass changes again
 }
 
 // readGoals converts the rebalance's goals to node indexes, and counts the syncs and handoffs in flight.
@@ -250,7 +250,7 @@ func (p *pass) usableReplicas(slot *ring.Slot, step *slotStep) (n int) {
 	return n + step.add.len()
 }
 
-// addGoalReplicas adds the goal's missing nodes as their windows allow. It reports whether it added or deferred any.
+// addGoalReplicas adds the goal's missing nodes, within their sync limits. It reports whether it added or deferred any.
 func (p *pass) addGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) bool {
 	mv := &p.moving
 	for n := range g.holders {

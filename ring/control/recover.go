@@ -26,7 +26,7 @@ import (
 // The new ID fences off the lost nodes: their connections are refused, and they are told that they were abandoned.
 
 const (
-	// promiseFor is how long a promise is binding. The new cluster must be bootstrapped within half that time.
+	// promiseFor is how long a survivor refuses other recoveries. The new cluster must start within half that time.
 	promiseFor    = 10 * time.Second
 	statusTimeout = 2 * time.Second
 	// maxAddr is the length in bytes of the longest host name plus a port.
@@ -62,14 +62,14 @@ type RecoveryNode struct {
 	Answers      bool        `json:"answers"`         // the node is a survivor; the others are abandoned
 	Empty        bool        `json:"empty,omitempty"` // the node has restarted and holds no data
 	Since        int64       `json:"since,omitempty"` // when it lost quorum, in Unix ms; it lacks later writes
-	PrimarySlots int         `json:"primary_slots"`   // after the recovery
+	PrimarySlots int         `json:"primary_slots"`   // the node's primary slots after the recovery
 }
 
-// nodeStatus is the reply to the "witness" RPC.
+// nodeStatus is a node's lease, map and voters, as polled before a recovery with the "witness" RPC.
 type nodeStatus struct {
 	Incarnation uint64 `json:"incarnation"`
 	Leased      bool   `json:"leased"`
-	Map         []byte `json:"map"` // may still be the predecessor cluster's map
+	Map         []byte `json:"map"` // encoded map; may predate an earlier recovery
 
 	NoQuorumFor time.Duration `json:"alone"`
 	Voters      []ring.NodeID `json:"voters,omitempty"` // empty if Raft has no configuration yet
@@ -151,14 +151,14 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.NoQuorumFor).UnixMilli()
 			m, voters = w.newer(m, voters)
 		}
-		if len(heard) == 0 { // repeat until then, because a newer map may list more nodes
+		if len(heard) == 0 { // otherwise poll again, because a newer map may list more nodes
 			break
 		}
 	}
 	if m.IndexOf(rm.n.Self()) == ring.None {
 		return nil, errSelfRemoved
 	}
-	// This process may have been paused. The plan must include it.
+	// The plan must include this node, whose own status call may have timed out during a pause.
 	if _, ok := stay[rm.n.Self()]; !ok || ctx.Err() != nil {
 		return nil, errSelfTimeout
 	}
@@ -228,14 +228,14 @@ func (p *recoveryPlan) fingerprint(m *ring.Map) string {
 // promiseRequest asks a survivor to follow the sender into the cluster that it is about to bootstrap.
 type promiseRequest struct {
 	By      ring.NodeID `json:"by"`
-	At      string      `json:"at"` // bus address
+	At      string      `json:"at"` // the sender's bus address
 	Cluster string      `json:"cluster"`
 }
 
 // promise is an accepted promiseRequest.
 type promise struct {
 	promiseRequest
-	until time.Duration // Mono time
+	until time.Duration // Mono time at which the promise expires
 }
 
 // handlePromise accepts unless this node has a lease or an unexpired promise to another node.
@@ -274,9 +274,9 @@ type bootstrapRequest struct {
 	oldCluster string
 	cluster    string
 	first      *ring.Map
-	abandoned  []string      // bus addresses
-	deadline   time.Duration // Mono time
-	done       chan error    // capacity 1
+	abandoned  []string      // bus addresses of the nodes left out of the new cluster
+	deadline   time.Duration // Mono time by which the bootstrap must begin
+	done       chan error    // receives the result; capacity 1
 }
 
 // Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster.

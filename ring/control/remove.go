@@ -210,7 +210,7 @@ func (n *Plane) markRemoved(epoch uint64) bool {
 	}
 	n.log.Error("this node was removed from the cluster", "cluster", n.dir.ClusterID(), "epoch", epoch)
 	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
-		n.log.Error("removed from the cluster", "err", err) // the next start will be told again
+		n.log.Error("removed from the cluster", "err", err) // after a restart, the leader reports it again
 	}
 	n.removedOnce.Do(func() { close(n.removed) })
 	return true

@@ -55,7 +55,7 @@ func (s *servingHistory) at(moment time.Duration, others []period) bool {
 	return slices.ContainsFunc(s.times, in) || slices.ContainsFunc(others, in)
 }
 
-// ago returns the periods in wire form.
+// ago returns the periods as time before now, which other nodes can use despite different clocks.
 func (s *servingHistory) ago(now time.Duration) []period {
 	s.Lock()
 	defer s.Unlock()

@@ -44,7 +44,7 @@ type leavingRequest struct {
 }
 
 type leavingReply struct {
-	Left       int `json:"left"`   // see Departure
+	Left       int `json:"left"`   // slots that still need the node
 	Successors int `json:"takers"` // healthy nodes that are not leaving
 
 	VoteNeeded bool `json:"votes,omitempty"` // the remaining voters would have no quorum
@@ -58,7 +58,7 @@ type leaveNotice struct {
 // departures tracks the shutdown of this node and of its peers.
 type departures struct {
 	leaving atomic.Bool
-	mayExit atomic.Bool // the leader's latest verdict
+	mayExit atomic.Bool // the leader's latest reply allowed this node to exit
 
 	mu        sync.Mutex                    // guards the fields below
 	announced map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
@@ -186,7 +186,7 @@ func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingReq
 	l.clearFloor()
 	s := l.currentState()
 	r := s.departure(req.Node, s.Now-max(0, req.For))
-	l.recordExitApproval(&req, r.mayExit()) // under proposing, before the node can be given more slots
+	l.recordExitApproval(&req, r.mayExit()) // under l.proposing, so the node gets no slots in between
 	l.proposing.Unlock()
 	// Another leader may have a newer map by now. Raft would not notice that while its disk hangs.
 	if err := l.confirmLeadership(ctx, Mono()); err != nil {

@@ -80,8 +80,8 @@ type nodeFacts struct {
 	vacating  bool          // leaving or draining, so its slots should be handed off
 	failing   bool          // restarted, or down with all leases expired, so its slots must fail over
 	demoted   bool          // after Plane.Failover, only a rebalance gives it primary slots
-	warming   bool          // see Report.Warming
-	probation bool          // flapping; implies demoted
+	warming   bool          // still loading other nodes' subscriptions, so it gets no handoffs
+	probation bool          // has failed repeatedly; implies demoted
 	absent    bool          // silent for repairAfter, so its replicas are rebuilt elsewhere
 
 	// Report.Synced and Report.Behind by replica index, or nil. synced omits replicas with the wrong incarnation.
@@ -120,7 +120,7 @@ type pass struct {
 	counts          []ring.Count // slots per node, including this pass's assignments
 	placeableCount  int
 	successors      []ring.Index  // next primary of each slot; nil if no node needs a successor
-	allHealthy      bool          // every node is placeable
+	allHealthy      bool          // every node is healthy, and none is leaving or draining
 	fullReplicas    int           // replicas per slot when all nodes are healthy
 	pinned          *ring.SlotSet // empty slots that stay to avoid fragmenting the map, or nil
 	moving          rebalanceState

@@ -25,11 +25,11 @@ const (
 	maxPredecessors = 16
 	// The number of peers asked for a successor per round, and at startup.
 	seekPeers, seekPeersAtStart = 3, 16
-	// seekTimeout bounds one round.
+	// seekTimeout bounds one round of asking peers for a successor cluster.
 	seekTimeout = time.Second
 	// The interval between rounds, in NodeTimeouts, without and with a lease.
 	seekEveryUnleased, seekEveryLeased = 1, 5
-	// followEvery is the time between two rounds after a promise.
+	// followEvery is how often a node that has agreed to a recovery asks whether the new cluster has started.
 	followEvery           = 50 * time.Millisecond
 	splitBrainLogInterval = time.Minute
 	sessionRetry          = time.Second
@@ -40,22 +40,22 @@ const (
 // recoveryManager moves the node from a cluster that has lost its quorum to the successor cluster.
 type recoveryManager struct {
 	n     *Plane
-	wake  chan struct{}          // capacity 1: a promise was made
+	wake  chan struct{}          // capacity 1: this node has agreed to a recovery
 	begin chan *bootstrapRequest // read by run, the only goroutine that switches clusters
 
 	warned atomic.Int64 // Mono time of the last split-brain warning, or 0
 	served servingHistory
 
 	sync.Mutex
-	promise promise  // the latest promise
-	earlier []string // cluster IDs from earlier promises
+	promise promise  // the last recovery that this node agreed to join
+	earlier []string // cluster IDs of recoveries that it agreed to before
 }
 
 // predecessor is a cluster that a recovery has replaced.
 type predecessor struct {
 	ID        string   `json:"id"`
 	At        int64    `json:"at"`             // recovery time in Unix ms; on the wire, ms ago, since clocks differ
-	Abandoned []string `json:"left,omitempty"` // bus addresses
+	Abandoned []string `json:"left,omitempty"` // bus addresses of the nodes that the recovery left out
 }
 
 // flipPredecessorTimes converts each At between Unix time and its relative wire form.
@@ -139,7 +139,7 @@ func (rm *recoveryManager) isRival(former []string) bool {
 	switch {
 	case rm.n.LeaseUntil() <= Mono():
 		return false
-	case slices.Contains(former, rm.n.dir.ClusterID()): // only once this node has decided not to yield
+	case slices.Contains(former, rm.n.dir.ClusterID()): // a rival only once it has refused to yield
 		return rm.warned.Load() != 0
 	}
 	return slices.ContainsFunc(former, rm.n.dir.hasPredecessor)
@@ -243,7 +243,7 @@ func (rm *recoveryManager) seek(ctx context.Context, addrs []string) (found succ
 		if r.Rival != "" {
 			rival = r.Rival
 		}
-		if r.Cluster != "" && !found.Stays { // an abandoned node that rejoined has a new ID
+		if r.Cluster != "" && !found.Stays { // prefer a reply that counts this node as a member
 			found, began = r, now-r.Ago
 		}
 	})
@@ -303,9 +303,9 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 func (rm *recoveryManager) markAbandoned(r successorReply) {
 	rm.n.log.Error("this node was abandoned when its cluster was recovered: its data is obsolete", "was", rm.n.dir.ClusterID(), "is", r.Cluster)
 	if err := rm.n.dir.enter(rm.n.dir.ClusterID(), phaseRemoved); err != nil {
-		rm.n.log.Error("removed from the cluster", "err", err) // the next start will be told again
+		rm.n.log.Error("removed from the cluster", "err", err) // after a restart, the peers report it again
 	}
-	rm.n.leaseUntil.Store(0) // repeated below, in case a renewal races with this
+	rm.n.leaseUntil.Store(0) // cleared again below, in case a concurrent renewal sets it
 	rm.n.removedOnce.Do(func() { close(rm.n.removed) })
 	rm.n.leaseUntil.Store(0)
 }

@@ -33,7 +33,7 @@ type ackTransport struct {
 	nodeTimeout time.Duration
 
 	disk        *disk
-	failed      func() error // Plane.Err
+	failed      func() error // returns the node's fatal error, if any
 	onHeartbeat func()
 	silent      atomic.Bool // suppresses AppendEntries to force an election; see watchLeadership
 
@@ -52,11 +52,11 @@ type ackTransport struct {
 		silent    map[raft.ServerID]chan struct{} // closed when the peer answers a heartbeat, or by wake
 		header    raft.RPCHeader                  // header of this node's AppendEntries in term
 		term      uint64                          // the last term in which this node led, or 0
-		notifying map[raft.ServerID]bool          // see consensus.notifyCommit
-		halfRate  map[raft.ServerID]bool          // see setHalfRate
-		leads     bool                            // only a leader waits for silent peers
-		closed    bool                            // set by stopWaiting
-		muted     bool                            // set by mute
+		notifying map[raft.ServerID]bool          // followers with a commit notification in flight
+		halfRate  map[raft.ServerID]bool          // non-voters that get only every second heartbeat
+		leads     bool                            // this node leads, so entries wait for silent peers
+		closed    bool                            // Raft is stopping, so nothing may wait for silent peers
+		muted     bool                            // no Raft message may be sent any more
 	}
 }
 

@@ -127,7 +127,7 @@ func addrIn(m *ring.Map, id ring.NodeID) string {
 
 // rangesText formats the first ranges for a log line, and returns the total number of slots.
 func rangesText(ranges []ring.SlotRange) (text string, slots int) {
-	const shown = 64 // ranges
+	const shown = 64 // further ranges are elided
 	for k, r := range ranges {
 		slots += int(r.End) - int(r.Start) + 1
 		switch {

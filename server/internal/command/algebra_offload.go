@@ -64,7 +64,7 @@ func (o *operation) worthCopying(first int, tryOffload func(elements, first, end
 	case o.op != opUnion:
 		lookups = least * len(o.sources)
 	}
-	const copiesPerLookup = 4 // relative cost of a lookup
+	const copiesPerLookup = 4 // one lookup costs about as much as copying 4 members
 	return lookups >= offloadThreshold && lookups >= elements/copiesPerLookup && tryOffload(elements, first, first+len(o.sources))
 }
 
@@ -189,7 +189,7 @@ func (s *source) snapshotIncrementally(ks *store.Keyspace, r store.Ref, size int
 				exists = false
 			}
 		})
-		if !ok || !exists { // a slot that moved away may be emptied without an effect
+		if !ok || !exists { // a handoff may delete the key without changing its version
 			return false
 		}
 	}
@@ -238,7 +238,7 @@ func (t *memberTable) add(e store.Element, score float64, g aggregate) {
 	if 2*len(t.members) >= len(t.buckets) {
 		t.grow()
 	}
-	var digits [20]byte // the longest int64
+	var digits [20]byte // fits any int64 in decimal
 	text := e.Str
 	if e.IsInt {
 		text = strconv.AppendInt(digits[:0], e.Int, 10)

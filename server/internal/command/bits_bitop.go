@@ -87,7 +87,7 @@ const bitopBytesPerElement = 256
 
 // offloadBitop computes the result on a worker, which takes the latches for one chunk at a time.
 func offloadBitop(c *Ctx, op func(a, b uint64) uint64, longest int) {
-	const chunk = 256 << 10 // bytes; takes tens of microseconds
+	const chunk = 256 << 10 // bytes per latch acquisition, which takes tens of microseconds
 	row, args := c.Row, copyArgs(c)
 	offloadWrite(c, func(c *Ctx) any {
 		set := setUpWorker(c, row, args)

@@ -33,7 +33,7 @@ type Wait struct {
 	Args [][]byte
 	// Resolved is set if resending the original command later would not be equivalent to Args.
 	Resolved bool
-	// InitiallyReady is set if a passive waiter's key already has data.
+	// InitiallyReady is set if the wait only asks for a wake-up (see passive_waiter.go) and a key already has data.
 	InitiallyReady bool
 	passive        bool
 }
@@ -132,7 +132,7 @@ func (r *Row) timeout(arg []byte) (millis int64, err string) {
 		}
 		return n, ""
 	}
-	if n, ok := store.ParseInt(arg); ok && n >= 0 && n < math.MaxInt64/1000 { // fast path
+	if n, ok := store.ParseInt(arg); ok && n >= 0 && n < math.MaxInt64/1000 { // fast path: whole seconds
 		return n * 1000, ""
 	}
 	f, ok := parseLongDouble(arg)

@@ -138,7 +138,7 @@ func checkListCapacity(c *Ctx, r store.Ref, elements [][]byte) bool {
 
 // checkRestoreCapacity is checkCapacity for a decoded RESTORE value, which may be far larger than its payload.
 func checkRestoreCapacity(c *Ctx, val restored) bool {
-	const ample = 1 << 20 // a payload of this size always fits a shard with ample free space
+	const ample = 1 << 20 // a payload up to this size always fits if HasAmpleCapacity is true
 	set := c.KS.SetOf(c.Slot)
 	if len(c.Args[3]) <= ample && c.KS.HasAmpleCapacity(set) {
 		return true

@@ -12,14 +12,13 @@ import (
 // head apply correctly. Pushes at the tail land directly after the prefix, so they are counted as surplus and popped
 // before the next chunk. Pops at the tail remove the surplus first, and then elements that must be resent.
 
-// Follow accounts for an effect on the key that the replica also receives. If it returns false, the caller must
-// Restart.
+// Follow accounts for an effect on the key that the replica also receives. If it returns false, call Restart.
 func (ce *ChunkEncoder) Follow(row *Row, args [][]byte) bool {
 	if ce.object == nil || ce.object.Type() != store.TypeList {
 		// These edits change each member independently, so they can interleave with chunks in hash order.
 		return ce.hashOrder && (row.Edit == editMembers || row.Edit == editDeleteFields || row.Edit == editExpiry)
 	}
-	n := 1 // count of a pop
+	n := 1 // the number of elements removed, if the effect is a pop
 	if len(args) == 3 {
 		if count, ok := store.ParseInt(args[2]); ok {
 			n = int(count)
@@ -41,7 +40,7 @@ func (ce *ChunkEncoder) Follow(row *Row, args [][]byte) bool {
 	default:
 		return false
 	}
-	return ce.sent > 0 // otherwise the replica may have lost the key, or too many elements
+	return ce.sent > 0 // if nothing sent remains, the replica's list may be gone or wrong
 }
 
 // RolledBack must be called when effects passed to Follow may have been rolled back.

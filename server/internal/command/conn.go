@@ -62,8 +62,8 @@ func NeedsConn(fn Func) Func {
 // AtShardPort reports whether the client addresses this node alone, as it would a node of a Redis Cluster.
 func AtShardPort(c *Ctx) bool { return c.Conn != nil && c.Conn.Info().Shard }
 
-// LocalOnly reports whether an administrative command covers this node only, and not the whole cluster. That is so at
-// the shard port, and in a script, which holds its slots and so must not wait for another node.
+// LocalOnly reports whether an administrative command applies to this node only, and not the whole cluster. That is so
+// at the shard port, and in a script, which has its slots locked and so must not wait for another node.
 func LocalOnly(c *Ctx) bool { return c.mode == modeScript || AtShardPort(c) }
 
 func ping(c *Ctx) {

@@ -39,9 +39,9 @@ func offloadCopy(c *Ctx, it store.Item, from, to store.Ref, old store.Item) copy
 type copyState uint8
 
 const (
-	copyInline  copyState = iota // copy the value inline
+	copyInline  copyState = iota // the caller must copy the value itself
 	copyStored                   // the copy is stored; finish the command
-	copyHandled                  // return: the work is offloaded, or an error was sent
+	copyHandled                  // the caller must return: the work is offloaded, or an error was sent
 )
 
 // buildCopy copies a collection of n members and size bytes into slot. step calls a function under both latches, or
@@ -57,7 +57,8 @@ func buildCopy(c *Ctx, from store.Ref, slot uint16, n, size int, step func(fn fu
 		ok := false
 		unchanged := step(func() {
 			it := c.KS.Lookup(from, 0, store.Expired)
-			if !it.Exists() || largeCollectionLen(it) != n { // a slot that moved away may be emptied without an effect
+			// a handoff may delete the key without changing its version
+			if !it.Exists() || largeCollectionLen(it) != n {
 				return
 			}
 			need := it.CopyCost()

@@ -21,14 +21,13 @@ type Env struct {
 	Scripts *registry.Registry      // scripts and functions that clients have loaded
 	StampOf func(slot uint16) Stamp // detects changes to a slot during offloaded work; called under the slot's latch
 
-	// Ownership and replication.
-	// reports whether this node serves the slot; AllPrimaries rows skip other slots
+	// Owned reports whether this node serves the slot. AllPrimaries commands skip other slots.
 	Owned func(slot uint16) bool
-	// reports whether a script may use a slot that it has not declared; nil allows all
+	// Serves reports whether a script may use a slot that it has not declared. nil allows all slots.
 	Serves func(slot uint16) bool
-	// reports whether the slot meets min-replicas-to-write; otherwise writes are refused
+	// HasMinReplicas reports whether the slot meets min-replicas-to-write. If not, writes are refused.
 	HasMinReplicas func(slot uint16) bool
-	Dedup          Deduplicator // deduplicates retried requests
+	Dedup          Deduplicator
 
 	// Memory and long work.
 	RemoteEviction func() bool // reports whether remote eviction frees memory here, so that a write need not be refused
@@ -48,8 +47,8 @@ type Env struct {
 	UndoLog       *UndoLog // records changes for rollback
 	Watcher       Watcher  // tracks changes to keys under WATCH
 	Stats         Recorder // counts the commands inside transactions and scripts
-	// HasImage is set if KS holds only images of keys (see image.go). It reports whether the key, or hash field, that a
-	// SORT pattern names has been fetched. If one has not, the reply is meaningless.
+	// HasImage is set if KS holds only copies of keys fetched from other nodes (see image.go). It reports whether the
+	// key or hash field that a SORT pattern names has been fetched. If one has not, the reply is meaningless.
 	HasImage func(key, field []byte) bool
 }
 
@@ -57,16 +56,16 @@ type Env struct {
 type Call struct {
 	Caller
 	Row      *Row
-	Args     [][]byte  // the name first; valid only during the call
+	Args     [][]byte  // the command name, then its arguments; valid only during the call
 	Slot     uint16    // slot of the first key, if the row has keys
 	Now      int64     // Unix milliseconds; constant during the command
 	Conn     Conn      // the client's session; nil if the request came from another node
 	Request  RequestID // set if the request may be retried
 	Prepared *Prepared // the result that a worker has computed for this write
 
-	// The remaining fields describe this node's part of an AllPrimaries command.
+	// The remaining fields describe this node's share ("part") of a command that runs on all primaries.
 	CoveredSlots *slots.Set        // the slots for which Owned is true, if they cannot change meanwhile
-	OnlyPart     bool              // no other node has a part
+	OnlyPart     bool              // the command runs on no other node
 	DeferSlot    func(slot uint16) // postpones a slot that a transaction has locked; nil if no slot is locked
 	// StillOwned reports whether the slot that Owned has just accepted has been served here ever since. ResetOwned
 	// clears that state when the part restarts. Both are nil if slots cannot move during the part.
@@ -83,8 +82,8 @@ type Ctx struct {
 	Ready []*WaitQueue // queues of blocked commands that this command has woken; the caller passes them to [Ctx.Serve]
 
 	mode             mode
-	needsTxn         bool // the outcome is NeedsTransaction
-	slotLocked       bool // the outcome is Locked
+	needsTxn         bool // makes Execute return NeedsTransaction
+	slotLocked       bool // makes Execute return Locked
 	wantsIncremental bool
 	outOfMemory      bool // maxmemory was exceeded at the start, and nothing could be evicted
 
@@ -144,7 +143,7 @@ type ReplyMode uint8
 const (
 	ReplyOn ReplyMode = iota
 	ReplyOff
-	ReplySkip // the next command's reply only
+	ReplySkip // suppresses only the next command's reply
 )
 
 // Conn is the client session as connection commands see it. All methods are called on the session's event loop.
@@ -159,8 +158,8 @@ type Conn interface {
 	User() string
 	Authenticated() bool
 	SetAuthenticated(user string)
-	AuthFailed(user string) // records a failed login
-	// takes effect with the next command; CLIENT REPLY OFF and SKIP append no reply themselves
+	AuthFailed(user string)
+	// SetReplyMode takes effect with the next command. CLIENT REPLY OFF and SKIP append no reply themselves.
 	SetReplyMode(m ReplyMode)
 	SetReadOnly(on bool)
 	SetAsking()
@@ -181,8 +180,8 @@ type ClientInfo struct {
 	Flags           string // "N", "r" for READONLY, "b", "U" for a unix socket ...
 	DB              int
 	ClientBuffers
-	Events           string // "r", "rw"
-	Cmd              string // last command, "client|list"
+	Events           string // socket events being polled: "r" or "rw"
+	Cmd              string // the last command, such as "client|list"
 	User             string
 	LibName, LibVer  string
 	Proto            int
@@ -190,7 +189,7 @@ type ClientInfo struct {
 	Queued, MultiMem int // number and bytes of the commands queued since MULTI
 	Watched          int // number of watched keys
 	NoEvict, NoTouch bool
-	Sub, PSub, SSub  int    // subscriptions
+	Sub, PSub, SSub  int    // numbers of channel, pattern and shard channel subscriptions
 	Redirect         int64  // the reply of CLIENT GETREDIR, plus 1
 	Type             string // "normal" or "pubsub"
 	Shard            bool   // the client addresses only this node, as at the shard port
@@ -214,7 +213,7 @@ type Node interface {
 type Recorder interface {
 	Begin(row *Row)
 	Ran(row *Row, args [][]byte, reply []byte, took time.Duration)
-	Reject(row *Row, reply []byte) // a call was refused; row is nil if unknown
+	Reject(row *Row, reply []byte) // counts a call refused before it ran; row is nil for an unknown command
 	// SetErrorPropagated says whether the script that is ending returns the error of its last command, which is already
 	// counted.
 	SetErrorPropagated(bool)

@@ -48,10 +48,10 @@ type Deduplicator interface {
 	// will be resent. It returns nil if the request came over no connection.
 	ConnReplaced() *atomic.Bool
 
-	// BeginPart is called without latches before this node's part of a cluster-wide write. It writes the reply and
-	// returns true if the part must not run.
+	// BeginPart is called without latches before this node runs its share of a cluster-wide write, such as FLUSHALL. It
+	// writes the reply and returns true if the write must not run here.
 	BeginPart(c *Ctx) bool
-	// BeforeSlot is called for each slot of such a part, followed by After. It returns true to skip the slot.
+	// BeforeSlot is called for each slot of a cluster-wide write, followed by After. It returns true to skip the slot.
 	BeforeSlot(c *Ctx, slot uint16) bool
 }
 
@@ -79,7 +79,7 @@ func (c *Ctx) runDeduplicated(row *Row) {
 	} else if !c.Request.Retry || retryFits(c, row) {
 		c.runHandler(row)
 	}
-	if c.needsTxn { // rolled back, so there is no reply to record
+	if c.needsTxn { // the request reruns as a transaction, so there is no reply to record yet
 		c.Dedup.FlushEffects()
 		return
 	}
@@ -92,7 +92,7 @@ func (c *Ctx) attributeToClient() {
 		for _, slot := range c.keySlots() {
 			c.bufferSlotEffects(slot)
 		}
-		if c.eff.buffered != 0 { // otherwise no flush would clear the tag
+		if c.eff.buffered != 0 { // only FlushEffects clears the tag, and it runs only if effects are buffered
 			dedup.Sign(c)
 		}
 	}
@@ -109,7 +109,7 @@ func (c *Ctx) keySlots() []uint16 {
 		c.slots = append(c.slots, c.Slot)
 		return c.slots
 	}
-	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // already validated
+	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // cannot fail: the keys were validated earlier
 	for _, i := range pos {
 		c.slots = append(c.slots, c.SlotOf(c.Args[i]))
 	}

@@ -113,9 +113,9 @@ func decodePayload(payload []byte, limit int) (val restored, errText string) {
 
 type restoreOptions struct {
 	replace, absTTL bool
-	large, extend   bool  // only in effects: see restoreEffect and ChunkEncoder
-	idleSec         int64 // -1: not given
-	freq            int   // -1: not given
+	large, extend   bool  // internal options, which clients cannot send: see restoreEffect and ChunkEncoder
+	idleSec         int64 // IDLETIME, or -1 if not given
+	freq            int   // FREQ, or -1 if not given
 }
 
 // parseRestoreOptions replies with an error on failure. Options may repeat, but IDLETIME and FREQ exclude each other.
@@ -268,7 +268,7 @@ func dumpRows() []*Row {
 // SerializedLength returns the size of the value in an RDB file, in bytes. Strings count as uncompressed.
 func SerializedLength(it store.Item) int {
 	if it.Type() != store.TypeString {
-		return len(appendValue(nil, it)) - 1 // without the code
+		return len(appendValue(nil, it)) - 1 // excludes the RDB type byte
 	}
 	n := it.Len()
 	if v, ok := it.Int(); ok && n <= 11 {

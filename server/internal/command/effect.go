@@ -26,8 +26,8 @@ type effectState struct {
 	changed   bool          // a single-key command changed its key, and is replicated verbatim
 	byValue   bool          // each change is emitted as the key's new state
 	large     bool          // RESTORE must create the large encoding
-	generated bool          // see planGenerated
-	temporary bool          // the result is not kept: see replyResultImage
+	generated bool          // a node generated the command, so it may use internal options: see planGenerated
+	temporary bool          // the result is deleted again, so no effects are emitted: see replyResultImage
 	buffered  store.LockSet // shards whose effects are buffered until the command ends
 	args      [][]byte      // scratch: arguments of the effect being emitted
 	num       [24]byte
@@ -186,7 +186,7 @@ func (c *Ctx) EmitNoOps(in []uint16) {
 	for _, slot := range in {
 		left.Add(slot)
 	}
-	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // already validated
+	pos, _ := c.Row.KeyPositions(c.Args, c.pos[:0]) // cannot fail: the keys were validated earlier
 	for _, i := range pos {
 		key := c.Args[i]
 		slot := c.SlotOf(key)
@@ -218,9 +218,8 @@ func (c *Ctx) expireAt(r store.Ref, it store.Item, at int64) {
 	}
 }
 
-// Apply applies one effect from the slot's primary. It expires nothing, ignores maxmemory, and emits no effects. The
-// reply in Out is meaningless. Apply returns false, with nothing changed, if the effect is unknown or the shard is
-// full.
+// Apply applies one effect from the slot's primary. It expires nothing, ignores maxmemory, and emits no effects. Out is
+// meaningless afterwards. It returns false, with nothing changed, if the effect is unknown or the shard is full.
 func (c *Ctx) Apply(slot uint16, db int, args [][]byte) bool {
 	c.KS.LockSlot(slot)
 	defer c.KS.UnlockSlot(slot)

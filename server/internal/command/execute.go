@@ -30,10 +30,10 @@ type mode uint8
 
 const (
 	modeNormal       mode = iota // a client sent the command
-	modeTransaction              // EXEC runs it, and holds the latches of all keys
-	modeScript                   // a script called it, and holds the latches of all keys
+	modeTransaction              // EXEC runs the command, and holds the latches of all keys
+	modeScript                   // a script called the command, and holds the latches of all keys
 	modeReplicaRead              // a READONLY client reads a replica; nothing may change, not even by expiry
-	modeReplicaApply             // it is an effect from the primary; nothing expires, and nothing is emitted
+	modeReplicaApply             // a replica applies an effect; nothing expires, and nothing is emitted
 )
 
 // nested reports whether the command is part of a transaction or a script, which has taken the latches for it.
@@ -84,7 +84,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 // outcome is the outcome of a handler that has run and has not blocked.
 func (c *Ctx) outcome() Outcome {
 	switch {
-	case c.slotLocked: // found by a handler that takes its latches itself
+	case c.slotLocked: // a SelfLock or keyless handler hit a slot lock
 		return Locked
 	case c.needsTxn:
 		return NeedsTransaction
@@ -111,7 +111,7 @@ func (c *Ctx) invoke(row *Row) {
 // runHandler invokes the handler under the latches of its keys, keeps the undo log if there is one, and emits the
 // effect of a command with one key.
 func (c *Ctx) runHandler(row *Row) {
-	if c.UndoLog == nil || row.IsInternal() { // the commands of a transaction are logged one by one
+	if c.UndoLog == nil || row.IsInternal() { // EXEC itself needs no undo record; its commands make their own
 		c.invoke(row)
 	} else {
 		set := saveKeysForUndo(c, row)
@@ -124,7 +124,7 @@ func (c *Ctx) runHandler(row *Row) {
 	}
 }
 
-// runPart runs this node's part of an AllPrimaries command. The handler takes its own latches.
+// runPart runs an AllPrimaries command on this node's slots. The handler takes its own latches.
 func (c *Ctx) runPart(row *Row) {
 	if c.HasMinReplicas != nil && row.Has(Write) && !c.ownedSlotsHaveMinReplicas() {
 		c.Out.Error(resp.ErrNoReplicas)

@@ -20,7 +20,7 @@ type geoResult struct {
 	seq        int // order of discovery, which breaks ties in distance
 	score      float64
 	point      geo.Point
-	dist       float64 // metres
+	dist       float64 // distance from the search centre, in metres
 }
 
 var geoResultsPool = sync.Pool{New: func() any { return new(geoResults) }}

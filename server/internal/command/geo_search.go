@@ -10,11 +10,11 @@ import (
 type searchKind uint8
 
 const (
-	fromLonLat searchKind = 1 << iota // GEORADIUS
-	fromMember                        // GEORADIUSBYMEMBER
+	fromLonLat searchKind = 1 << iota // the centre is a positional longitude and latitude: GEORADIUS
+	fromMember                        // the centre is a positional member: GEORADIUSBYMEMBER
 	storable                          // STORE and STOREDIST are options
 	byOptions                         // GEOSEARCH and GEOSEARCHSTORE: the centre and the shape are options
-	toKey                             // GEOSEARCHSTORE
+	toKey                             // argument 1 is the destination key: GEOSEARCHSTORE
 )
 
 func geoSearch(c *Ctx) { runGeoSearch(c, 1, byOptions) }
@@ -33,12 +33,12 @@ type geoQuery struct {
 	kind                          searchKind
 	it                            store.Item // the sorted set
 	shape                         geo.Shape
-	member, lonLat                bool // FROMMEMBER, FROMLONLAT
-	circle, box                   bool // BYRADIUS, BYBOX
+	member, lonLat                bool // whether FROMMEMBER or FROMLONLAT was given
+	circle, box                   bool // whether BYRADIUS or BYBOX was given
 	withDist, withHash, withCoord bool
 	order                         int // 1 ascending, -1 descending, 0 unsorted
 	any                           bool
-	count                         int64 // 0 = all
+	count                         int64 // COUNT; 0 = no limit
 	dest                          int   // position of the key to store to, or 0
 	storeDist                     bool
 }

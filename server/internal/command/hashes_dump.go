@@ -12,8 +12,8 @@ import (
 // RDB type codes of hashes.
 const (
 	rdbHash        rdb.Type = 4  // fields and values, one after another
-	rdbHashZipmap  rdb.Type = 9  // up to Redis 2.4
-	rdbHashZiplist rdb.Type = 13 // up to Redis 6.2
+	rdbHashZipmap  rdb.Type = 9  // written by Redis up to 2.4
+	rdbHashZiplist rdb.Type = 13 // written by Redis up to 6.2
 	rdbPackedHash  rdb.Type = 16
 )
 
@@ -112,7 +112,7 @@ func decodeHash(code rdb.Type, r *rdb.Reader) (restored, error) {
 func (v *restoredHash) decodeSmall(code rdb.Type, r *rdb.Reader) error {
 	if code == rdb.TypeHashListpackEx {
 		v.ex = true
-		if _, err := r.Millis(); err != nil { // the earliest expiry, which is redundant
+		if _, err := r.Millis(); err != nil { // skip the earliest expiry, which the fields also contain
 			return err
 		}
 	}

@@ -132,7 +132,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 // exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
 	fnx, fxx bool
-	keep     bool // KEEPTTL, PERSIST
+	keep     bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
 	expires  bool
 	at       int64 // Unix milliseconds; valid if expires
 	fields   [][]byte

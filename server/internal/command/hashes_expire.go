@@ -22,7 +22,7 @@ const maxFieldExpiry = (1<<48 - 1) >> 2
 const (
 	fieldMissing   = -2
 	fieldNoExpiry  = -1
-	fieldUnchanged = 0 // the condition does not hold
+	fieldUnchanged = 0 // the NX, XX, GT or LT condition does not hold
 	fieldChanged   = 1
 	fieldDeleted   = 2 // the expiry is in the past
 )
@@ -125,7 +125,7 @@ type fieldsChange struct {
 	r       store.Ref
 	h       *store.Hash
 	at      int64 // Unix milliseconds; 0 clears the expiry
-	deletes bool  // delete the fields instead
+	deletes bool  // delete the fields instead of changing their expiry
 	expires bool  // count deleted fields as expired
 	changed [][]byte
 }

@@ -152,7 +152,7 @@ func valueText(c *Ctx, e store.Element) []byte {
 
 type hscanOptions struct {
 	count    int64
-	pattern  []byte // nil = any
+	pattern  []byte // MATCH; nil matches all fields
 	noValues bool
 }
 

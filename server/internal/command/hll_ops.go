@@ -223,7 +223,7 @@ func hllPfmerge(c *Ctx) {
 	var at int64
 	var s hll.Sketch
 	if it.Exists() {
-		it, s, _ = mutableSketch(c, r, it) // validated above
+		it, s, _ = mutableSketch(c, r, it) // cannot fail: the loop above validated this key
 		at = it.ExpireAt()
 	}
 	w := hll.NewWriter(s, c.hll, hllSparseMax(c))

@@ -103,15 +103,15 @@ func (r *Row) sourcesAndDestination(args [][]byte, dst []int) (sources []int, ta
 	return sources, target, err
 }
 
-// ResultRequest returns the internal command that computes the result of args without storing it.
+// ResultRequest wraps a storing command, so that it returns its result as effects instead of storing it.
 func ResultRequest(args [][]byte) [][]byte {
 	return append([][]byte{[]byte(internalNames[execResult])}, args...)
 }
 
-// ParseResult decodes a successful reply to a [ResultRequest] into the command's reply and the result's image.
+// ParseResult splits a successful reply to a [ResultRequest] into the command's reply and its result's effects.
 func ParseResult(reply []byte) (own []byte, effects [][][]byte, ok bool) { return parseEffects(reply) }
 
-// ImageRequest returns the internal command that fetches the image of a key, or of one hash field.
+// ImageRequest returns the internal command that fetches a key, or one hash field, as effects that recreate it.
 func ImageRequest(key, field []byte) [][]byte {
 	args := [][]byte{[]byte(internalNames[execImage]), key}
 	if field != nil {
@@ -120,7 +120,7 @@ func ImageRequest(key, field []byte) [][]byte {
 	return args
 }
 
-// ParseImage decodes the reply to an [ImageRequest] into the time of the image and its effects.
+// ParseImage decodes the reply to an [ImageRequest]: the sender's time, and the effects that recreate the key.
 func ParseImage(reply []byte) (now int64, effects [][][]byte, ok bool) {
 	first, effects, ok := parseEffects(reply)
 	if ok {
@@ -139,7 +139,7 @@ func parseEffects(reply []byte) (first []byte, effects [][][]byte, ok bool) {
 		}
 		if i == 0 {
 			first = body[:size]
-		} else if args, ok := parseStrings(body[:size]); ok && len(args) > 1 { // at least a name and a key
+		} else if args, ok := parseStrings(body[:size]); ok && len(args) > 1 { // an effect has a command name and a key
 			effects = append(effects, args)
 		} else {
 			return nil, nil, false

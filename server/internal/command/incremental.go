@@ -140,7 +140,7 @@ func replyListIncrementally(c *Ctx, l *store.List, first, n int) bool {
 	})
 }
 
-// replyZsetIncrementally covers the n members from rank upwards.
+// replyZsetIncrementally tries to start an incremental reply of the n members from rank upwards.
 func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withScores bool) bool {
 	if n < offloadThreshold {
 		return false
@@ -161,7 +161,7 @@ func replyZsetIncrementally(c *Ctx, s *store.Scores, rank, n int, reverse, withS
 	})
 }
 
-// replyStreamIncrementally covers up to count entries from lo to hi. A count of 0 means all.
+// replyStreamIncrementally tries to start an incremental reply of up to count entries (0 = all) from lo to hi.
 func replyStreamIncrementally(c *Ctx, s *store.Stream, lo, hi store.StreamID, count int64, rev bool) bool {
 	if s.Len() < offloadThreshold || count > 0 && count < offloadThreshold {
 		return false

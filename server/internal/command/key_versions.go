@@ -19,7 +19,7 @@ type keyVersions struct {
 }
 
 type keyVersion struct {
-	ref   store.Ref // with Key cleared
+	ref   store.Ref // identifies the key by its hash; ref.Key is nil
 	at    int       // position among the arguments
 	stamp Stamp
 	mark  Mark
@@ -31,7 +31,7 @@ func recordVersions(c *Ctx, bySlot bool) (s keyVersions) {
 	if !bySlot {
 		s.watcher = c.Watcher
 	}
-	pos, _ := c.Row.KeyPositions(c.Args, nil) // already validated
+	pos, _ := c.Row.KeyPositions(c.Args, nil) // cannot fail: the keys were validated earlier
 	slices.Sort(pos)
 	for _, i := range pos {
 		k := keyVersion{ref: c.ref(i), at: i}
@@ -55,7 +55,7 @@ func (v *keyVersions) unchanged(c *Ctx) bool {
 		if v.watcher == nil || now.Term != k.stamp.Term {
 			return false
 		}
-		v.watcher.Mark(k.ref) // Unchanged consumes one watch
+		v.watcher.Mark(k.ref) // watch the key once more, because Unchanged ends one watch
 		if !v.watcher.Unchanged(k.ref, k.mark) {
 			return false
 		}

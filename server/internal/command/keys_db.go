@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// Whole-database commands. Each node's Part function covers the slots of which it is primary.
+// Whole-database commands. Each node runs the row's PartFn on the slots of which it is primary.
 
 func dbsizePart(c *Ctx) {
 	if c.defersLockedSlots() {
@@ -48,7 +48,7 @@ func randomkeyPart(c *Ctx) {
 	c.Out.Bulk(key)
 }
 
-// coveredSlots returns the slots that this part covers, or nil for all.
+// coveredSlots returns the slots that this node handles for an AllPrimaries command, or nil for all.
 func coveredSlots(c *Ctx) *slots.Set {
 	if c.CoveredSlots != nil || c.Owned == nil {
 		return c.CoveredSlots
@@ -78,7 +78,7 @@ func randomKey(c *Ctx, slot int) (key []byte) {
 	return key
 }
 
-// randomkeyJoin picks one part's key by reservoir sampling, weighted by key count.
+// randomkeyJoin picks one of the primaries' random keys by reservoir sampling, weighted by their key counts.
 func randomkeyJoin(c *Ctx, parts [][]byte) {
 	var pick []byte
 	var total int64
@@ -99,7 +99,7 @@ func randomkeyJoin(c *Ctx, parts [][]byte) {
 	c.Out.Raw(pick)
 }
 
-// parseRandomkeyPart returns a part's key count and its RESP-encoded key.
+// parseRandomkeyPart returns the key count and the RESP-encoded key in a reply of randomkeyPart.
 func parseRandomkeyPart(part []byte) (keys int64, key []byte, ok bool) {
 	elements, body, ok := resp.ParseArray(part)
 	if !ok || elements != 2 {

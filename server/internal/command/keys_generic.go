@@ -133,7 +133,7 @@ func keyCopy(c *Ctx) {
 		c.Out.Int(0)
 		return
 	}
-	saveKeyForUndo(c, to) // it may be in another database
+	saveKeyForUndo(c, to) // the automatic undo record misses a destination in another database
 	old := c.lookupWrite(to)
 	if old.Exists() && !replace {
 		c.Out.Int(0)

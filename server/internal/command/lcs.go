@@ -44,7 +44,7 @@ func stringLcs(c *Ctx) {
 		var values [2][]byte
 		enough := strings && hasBudget(c, need)
 		for i := range items {
-			if enough || !strings { // notify only on the last iteration
+			if enough || !strings { // emit keymiss only on the final attempt
 				notifyMiss(c, c.ref(1+i), items[i])
 			}
 			if enough && sizes[i] > 0 {
@@ -136,7 +136,7 @@ func parseLCSOptions(c *Ctx) (o lcsOptions, ok bool) {
 
 // lcsTooLong reports whether Redis would reject these lengths, because its dynamic programming table gets too large.
 func lcsTooLong(a, b int) bool {
-	const cell = 4 // bytes
+	const cell = 4 // bytes per cell of Redis's table
 	return (int64(a)+1)*(int64(b)+1)*cell > maxString
 }
 

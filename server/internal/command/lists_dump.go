@@ -9,10 +9,10 @@ import (
 
 // RDB type codes of lists.
 const (
-	rdbList       rdb.Type = 1  // strings
-	rdbZiplist    rdb.Type = 10 // a ziplist
-	rdbQuicklist  rdb.Type = 14 // ziplists
-	rdbQuicklist2 rdb.Type = 18 // listpacks, and elements too long for one
+	rdbList       rdb.Type = 1  // a count, then the elements
+	rdbZiplist    rdb.Type = 10 // a single ziplist
+	rdbQuicklist  rdb.Type = 14 // a count, then ziplists
+	rdbQuicklist2 rdb.Type = 18 // a count, then nodes: listpacks or single long elements
 )
 
 // Kinds of the nodes of rdbQuicklist2.

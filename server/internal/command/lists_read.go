@@ -67,8 +67,8 @@ const (
 // posOptions are the options of LPOS.
 type posOptions struct {
 	rank   int64
-	count  int64 // -1: not given; 0: all
-	maxLen int64 // 0: no bound
+	count  int64 // COUNT; -1 if not given, 0 for all matches
+	maxLen int64 // MAXLEN: the most elements to compare; 0 for no limit
 }
 
 func parsePosOptions(c *Ctx) (o posOptions, ok bool) {

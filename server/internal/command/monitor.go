@@ -12,8 +12,8 @@ import (
 
 // Limits on MONITOR output, which is formatted on an event loop.
 const (
-	MaxMonitorCallBytes = 64 << 10 // arguments of one command
-	MaxMonitorBytes     = 1 << 20  // one transaction or script; the line that exceeds the limit is the last
+	MaxMonitorCallBytes = 64 << 10 // argument bytes shown per command
+	MaxMonitorBytes     = 1 << 20  // output per transaction or script; the line that exceeds it is the last
 )
 
 // MonitorLines accumulates commands in MONITOR format. The zero value is ready to use.

@@ -61,7 +61,6 @@ func (n *notifier) hasSubscribers() bool {
 	return n.broker.HasSubscribers(broker.Channel) || n.broker.HasSubscribers(broker.Pattern)
 }
 
-// Event implements store.EventSink.
 func (n *notifier) Event(name string, r store.Ref, undo *store.UndoLog) {
 	const overhead = 64 // upper bound on a message's bytes, excluding the key
 	if !n.hasSubscribers() || len(r.Key) > broker.MaxEventBytes-overhead {
@@ -188,7 +187,7 @@ func shouldEmitEvent(c *Ctx, class store.EventClass) bool {
 	switch miss := class == store.EventMiss; {
 	case c.Applying(), c.mode == modeReplicaRead:
 		return false
-	case miss && c.Prepared != nil: // emitted before the work was offloaded
+	case miss && c.Prepared != nil: // the first run emitted keymiss, before it offloaded the work
 		return false
 	case c.eff.temporary: // the source keys are real, but the destination is temporary
 		return miss

@@ -16,8 +16,7 @@ func generatedEmitsEvent(row *Row, miss bool) bool {
 	return row.Has(notifiesMiss) || !miss && !row.Has(imageEffect)
 }
 
-// HasEventSubscribers reports whether any client may receive keyspace events. If so, all nodes support the requests
-// below.
+// HasEventSubscribers reports whether any client may receive keyspace events. If so, all nodes support [EventRequest].
 func HasEventSubscribers(ks *store.Keyspace) bool {
 	e := ks.Events()
 	if e == nil {

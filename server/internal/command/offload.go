@@ -114,7 +114,7 @@ type textArena struct{ arena []byte }
 func (t *textArena) clone(e store.Element) []byte {
 	const (
 		least   = 4 << 10
-		integer = 20 // longest decimal int64, in bytes
+		integer = 20 // length of the longest int64 in decimal
 	)
 	if need := max(len(e.Str), integer); len(t.arena)+need > cap(t.arena) {
 		t.arena = make([]byte, 0, max(least, need, min(2*cap(t.arena), maxPooledSortBytes)))

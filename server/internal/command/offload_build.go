@@ -19,8 +19,8 @@ type builtValue struct {
 // buildStep is how many bytes are built per latch acquisition, which takes a few hundred microseconds.
 const buildStep = 32 << 10
 
-// buildResult builds a collection of n parts for slot, taking the latch for one batch at a time. need bounds the bytes
-// of part i. The result is nil if the shard is full.
+// buildResult builds a collection from n items for slot, taking the latch for one batch at a time. need bounds the
+// bytes of item i. The result is nil if the shard is full.
 func buildResult(c *Ctx, slot uint16, t store.Type, n int, need func(i int) int, add func(to *store.Builder, i int)) *builtValue {
 	b, shard := &builtValue{slot: slot, members: n}, c.KS.SetOf(slot)
 	step := func(bytes int, do func()) bool {
@@ -194,8 +194,7 @@ func putBuilt(c *Ctx, r store.Ref, b *builtValue, at int64) {
 	emitRestore(c, r, strconv.AppendInt(c.eff.num[:0], at, 10), b.payload, true)
 }
 
-// Discard releases p's watches, and frees its value unless it was stored. Any goroutine that holds no latch may call
-// it.
+// Discard ends p's key watches, and frees its value unless it was stored. The caller must hold no latch.
 func (c *Ctx) Discard(p *Prepared) {
 	p.versions.release(c.KS)
 	if b, ok := p.value.(*builtValue); ok {

@@ -105,7 +105,7 @@ func (c *Ctx) WaitsFor(row *Row) (w Wait, ok bool) {
 func (r *Row) AppendNonBlocking(dst []byte, args [][]byte, i int) []byte {
 	w := resp.Writer{B: dst}
 	switch {
-	case r.Keys != nil: // timeout numkeys key ... and more
+	case r.Keys != nil: // BLMPOP and BZMPOP: timeout numkeys key... options
 		n, _ := strconv.Atoi(string(args[2]))
 		rest := args[3+n:]
 		w.Array(3 + len(rest))
@@ -113,7 +113,7 @@ func (r *Row) AppendNonBlocking(dst []byte, args [][]byte, i int) []byte {
 		w.BulkInt(1)
 		w.Bulk(args[i])
 		appendBulks(&w, rest)
-	case r.LastKey > 0: // source destination ... timeout
+	case r.LastKey > 0: // BLMOVE and BRPOPLPUSH: source destination ... timeout
 		w.Array(len(args) - 1)
 		w.BulkString(r.NonBlocking)
 		appendBulks(&w, args[1:len(args)-1])

@@ -68,7 +68,7 @@ func pubsubRows() []*Row {
 	for _, r := range rows {
 		if r.Group = "pubsub"; r.ChangesSubscriptions() {
 			r.Route, r.Complexity = Local, "O(N), N being the names"
-			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // the session runs it
+			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // unreachable: the session runs these commands
 		}
 	}
 	return rows
@@ -161,7 +161,7 @@ func publishOnCommit(c *Ctx, slot uint16, it *broker.Event) (clients int) {
 type pendingMessages struct {
 	broker *broker.Broker
 	bySlot map[uint16][]pendingMessage
-	count  int // last sequence number
+	count  int // messages ever added, which gives each its seq
 	bytes  int
 }
 

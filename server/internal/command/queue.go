@@ -19,7 +19,7 @@ type Queue struct {
 	readsOwned   bool
 	consumes     bool
 
-	trailer uint8 // see SetCaller
+	trailer uint8 // the Caller's flags, appended to the plan unless 0
 }
 
 // queueHeaderBytes is the space reserved for the request's array header and name.
@@ -115,10 +115,10 @@ func trimArrayHeader(raw []byte) []byte {
 	return nil
 }
 
-// Watch makes the transaction conditional on the key being unchanged since mark. Call it before the first Add.
+// Watch makes the transaction run only if the key still has the version mark. Call it before the first Add.
 func (q *Queue) Watch(key []byte, mark Mark, db uint8) { q.WatchEncoded(key, mark.Append(nil), db) }
 
-// WatchEncoded is Watch for an already encoded mark.
+// WatchEncoded is Watch for a key version that [Mark.Append] has already encoded.
 func (q *Queue) WatchEncoded(key, mark []byte, db uint8) {
 	q.add(db|planWatched, 2)
 	w := resp.Writer{B: q.buf}

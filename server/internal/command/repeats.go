@@ -74,7 +74,7 @@ func (c *Ctx) stringSize(key []byte) int {
 
 // rejectRepeatedPatterns rejects a SORT that repeats GET patterns too often for n elements of the given length.
 func (s *sorter) rejectRepeatedPatterns(c *Ctx, n, length int) bool {
-	const header = 16 // reply bytes per element; a stored list needs more
+	const header = 16 // approximate RESP framing per element, in bytes; a stored list needs more
 	all := n * (length + header)
 	if all*len(s.get) <= c.Table.Limits.LongReply {
 		return false
@@ -89,7 +89,7 @@ func (s *sorter) rejectRepeatedPatterns(c *Ctx, n, length int) bool {
 
 // tooManyRepeatedResults reports whether duplicate elements, duplicate patterns and misses make GET return too much.
 func (s *sorter) tooManyRepeatedResults(c *Ctx, order []int) bool {
-	const header = 5 // reply bytes per element
+	const header = 5 // approximate RESP framing per element, in bytes
 	patterns, again := make(map[string]struct{}, len(s.get)), make([]bool, len(s.get))
 	for j := range s.get {
 		name := s.get[j].name()

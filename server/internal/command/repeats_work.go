@@ -5,7 +5,7 @@ package command
 
 const (
 	freeRepeats         = 16      // repeated keys that are always allowed
-	maxRepeatedElements = 1 << 22 // a few hundred milliseconds of work
+	maxRepeatedElements = 1 << 22 // total elements of the repeated keys: a few hundred milliseconds of work
 )
 
 // rejectRepeatedKeys replies with an error and returns true if the keys in c.Args[first:end] exceed both limits. size

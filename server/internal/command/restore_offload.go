@@ -91,8 +91,8 @@ func longPayload(args [][]byte) []byte {
 // IsSlowEffect reports whether an effect should go through [Ctx.PrepareEffect] before it is applied.
 func IsSlowEffect(args [][]byte) bool { return longPayload(args) != nil }
 
-// PrepareEffect does most of the work of a slow effect. The caller must hold no latch. It sets the result as Prepared
-// on the Ctx that applies the effect, and calls [Ctx.Discard] afterwards.
+// PrepareEffect decodes and builds the value of a large RESTORE effect. The caller must hold no latch, set the result
+// as Prepared on the Ctx that applies the effect, and call [Ctx.Discard] afterwards.
 func (c *Ctx) PrepareEffect(slot uint16, args [][]byte) *Prepared {
 	return &Prepared{value: buildPayload(c, slot, longPayload(args), math.MaxInt), tries: maxPrepareTries}
 }

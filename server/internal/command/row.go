@@ -22,22 +22,22 @@ const (
 	ReadOnly                              // reads keys, changes none
 	DenyOOM                               // refused when memory is over the limit
 	Admin                                 // administers the node
-	PubSub                                // publish and subscribe
-	NoScript                              // not from a script
-	Blocking                              // may wait for other clients
+	PubSub                                // belongs to pub/sub
+	NoScript                              // not allowed in scripts
+	Blocking                              // may block the client
 	Loading                               // allowed while loading
 	Stale                                 // allowed on a stale replica
 	SkipMonitor                           // not shown to MONITOR
-	SkipSlowlog                           // not logged as slow
+	SkipSlowlog                           // not recorded in the slow log
 	Asking                                // implies ASKING
 	Fast                                  // takes constant or logarithmic time
-	NoAuth                                // allowed before login
+	NoAuth                                // allowed before authentication
 	MayReplicate                          // may replicate although not a write
 	NoMandatoryKeys                       // keys may be absent
-	NoMulti                               // not in a transaction
+	NoMulti                               // not allowed inside MULTI
 	MovableKeys                           // key positions depend on the arguments: see Row.Keys
 	AllowBusy                             // allowed while a script runs
-	NoAsyncLoading                        // not while loading asynchronously
+	NoAsyncLoading                        // not allowed during asynchronous loading
 	TouchesArbitraryKeys                  // may touch keys that it was not given
 
 	// Slow commands run on a worker goroutine, never on an event loop. They take latches themselves, briefly.
@@ -80,7 +80,7 @@ const (
 	amplifies          // a short call can allocate any amount of memory
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
-	imageEffect        // used to write a key's image in a cross-node command, where it emits no keyspace event
+	imageEffect        // recreates a key for a cross-node command, and then emits no keyspace event
 	notifiesMiss       // emits the key-miss event even as a step of a cross-node command
 )
 
@@ -89,9 +89,9 @@ type Route uint8
 
 // The routes.
 const (
-	ByKey        Route = iota // the primary of its keys' slots
-	Local                     // the node that received it
-	AllPrimaries              // every primary runs its part, and the replies are joined
+	ByKey        Route = iota // runs on the primary of its keys' slots
+	Local                     // runs on the node that received it
+	AllPrimaries              // runs on every primary, and the replies are merged
 )
 
 // Split says how a command whose keys span several primaries is divided. Each part is a command of the same name.
@@ -111,11 +111,11 @@ type Join uint8
 // The joins.
 const (
 	JoinNone   Join = iota
-	JoinSum         // integers, added
-	JoinOK          // +OK if every part succeeded
-	JoinKeys        // arrays, merged in key order
-	JoinConcat      // arrays, concatenated
-	JoinCustom      // Row.JoinFn
+	JoinSum         // add up the integer replies
+	JoinOK          // reply +OK if every primary succeeded
+	JoinKeys        // merge the array replies in key order
+	JoinConcat      // concatenate the array replies
+	JoinCustom      // call Row.JoinFn
 )
 
 // Func executes a command: it reads c.Args and appends exactly one reply to c.Out.
@@ -166,9 +166,9 @@ type Row struct {
 type entry struct {
 	keyed    keyMode
 	number   int
-	fullName string // "client|list"
+	fullName string // includes the container's name, as in "client|list"
 	parent   *Row
-	subs     index // index of Row.Sub
+	subs     index // finds the rows of Row.Sub by name
 }
 
 // Deprecation says since which version of Redis a command is deprecated, and by what it is replaced.
@@ -178,11 +178,11 @@ type Deprecation struct{ Since, By string }
 type Fanout struct {
 	Split  Split
 	Join   Join
-	PartFn Func                         // AllPrimaries: runs one node's part, taking its own latches
+	PartFn Func                         // runs an AllPrimaries command on this node's slots; takes its own latches
 	JoinFn func(c *Ctx, parts [][]byte) // JoinCustom: merges the raw replies; c.Args is the original command
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
-	Gather  func(c *Ctx, replies [][]byte) // SplitGet: the raw replies to GET of each key, in key order
+	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply
 }
 
 // Block describes a blocking command.
@@ -201,7 +201,7 @@ type Effect struct {
 	ExtraBytes func(c *Ctx, it store.Item) int
 	Edit       Edit
 
-	valueAt uint8 // see [Row.ValueAt]
+	valueAt uint8 // position of the argument that becomes the key's value, or 0
 	addsAt  uint8 // position of the key that gets elements for which clients may be blocked, or 0
 
 	// The keyspace event for a StoresResult destination. The defaults are EventZset and the command's name.

@@ -40,13 +40,13 @@ type Edit uint8
 // The edits.
 const (
 	EditRename   Edit = iota + 1 // moves the first key to the second
-	EditRenameNX                 // the same, unless the second key exists
+	EditRenameNX                 // like EditRename, unless the second key exists
 	EditCopy                     // copies the first key to the second
 
 	editDeleteKeys
 	editDeleteFields
 	editMembers // changes each named member of a hash, set or sorted set independently of the others
-	editExpiry  // changes only when the key expires
+	editExpiry  // changes only the key's expiry time
 	editPushHead
 	editPushTail
 	editPopHead

@@ -21,10 +21,10 @@ import (
 
 const (
 	scanHashBits = 48
-	scanEnd      = store.Slots << scanHashBits // the frontier of a finished part
+	scanEnd      = store.Slots << scanHashBits // the position after the last key of the last slot
 
 	scanCount   = 10    // default COUNT
-	scanSlow    = 1000  // largest COUNT for an event loop: about 100 us
+	scanSlow    = 1000  // a larger COUNT runs on a worker; this many keys take about 100 us
 	scanSamples = 128   // slots sampled to estimate this node's share
 	scanStride  = 10127 // sampling stride: coprime to the slot count, and near its golden section
 )
@@ -32,8 +32,8 @@ const (
 type scanOptions struct {
 	cursor   uint64
 	count    int64
-	pattern  []byte // nil = any
-	typeName []byte // nil = any
+	pattern  []byte // MATCH; nil matches all keys
+	typeName []byte // TYPE; nil matches all types
 }
 
 func parseScanOptions(c *Ctx) (o scanOptions, ok bool) {
@@ -76,8 +76,7 @@ func (o *scanOptions) parse(c *Ctx, i int, allowType bool) (ok bool) {
 	return true
 }
 
-// parseCursor reads a number like C's strtoul, which Redis uses: '+' and '-' are allowed, and the text ends at a zero
-// byte.
+// parseCursor parses a number like Redis's strtoul: a sign is allowed, and the text ends at a NUL.
 func parseCursor(b []byte) (uint64, bool) {
 	s := cstring(b)
 	if s == "" {
@@ -172,7 +171,7 @@ func position(slot int, hash uint64) uint64 {
 	return uint64(slot)<<scanHashBits | hash>>(64-scanHashBits)
 }
 
-// scanJoin replies with the lowest frontier and the keys below it.
+// scanJoin merges the primaries' replies: the next cursor is the lowest position reached, and later keys are dropped.
 func scanJoin(c *Ctx, parts [][]byte) {
 	least := uint64(scanEnd)
 	for _, part := range parts {
@@ -218,7 +217,7 @@ func scanJoin(c *Ctx, parts [][]byte) {
 	}
 }
 
-// scanHead splits a part into its frontier and the rest.
+// scanHead splits a reply of scanPart into the position that the scan reached, and the rest.
 func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
 	elements, body, ok := resp.ParseArray(part)
 	if !ok || elements < 1 {
@@ -232,7 +231,7 @@ func scanHead(part []byte) (frontier uint64, body []byte, ok bool) {
 	return uint64(f), body[n:], ok
 }
 
-// scanIsSlow reports whether a call's COUNT is too large for a loop.
+// scanIsSlow reports whether a call's COUNT is too large for an event loop.
 func scanIsSlow(args [][]byte) bool {
 	for i := 2; i+1 < len(args); i += 2 {
 		if is(args[i], "count") {
@@ -247,10 +246,10 @@ func scanIsSlow(args [][]byte) bool {
 // replyCopies is how many copies of a reply can be in memory while it grows and is sent.
 const replyCopies = 3
 
-// keysPart runs this node's part of KEYS.
+// keysPart runs KEYS on this node's slots.
 func keysPart(c *Ctx) {
-	const least = 4 << 20 // bytes
-	for !tryKeysPart(c) { // out of memory budget
+	const least = 4 << 20 // smallest memory budget to ask for, in bytes
+	for !tryKeysPart(c) { // the memory budget ran out, so start over with a larger one
 		if !acquireBudget(c, max(least, 2*int(c.budgetHeld))) {
 			return
 		}

@@ -32,12 +32,12 @@ func nextSlot(c *Ctx, from int) int {
 	}
 }
 
-// slotWalk is the state of one KEYS or SCAN part.
+// slotWalk is the state of one KEYS or SCAN call on this node.
 type slotWalk struct {
 	c        *Ctx
-	deferred bool // the last slot was deferred
+	deferred bool // the last slot was locked, and was passed to DeferSlot
 	timedOut bool // a wait for a slot has timed out
-	waited   bool // the one extended wait has been used
+	waited   bool // some slot got more than one visitTimeout; no other slot may
 }
 
 // walk scans a slot in small steps, from the hash from, until it has seen about want keys. next is where to resume.

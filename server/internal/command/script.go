@@ -173,8 +173,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 // errTooLong is the reply to a script that exceeds its budget in a transaction that cannot restart.
 const errTooLong = "ERR the script takes too long for a transaction"
 
-// restartAsLongScript sets the outcome NeedsTransaction, if a restart is possible. The script must have left no
-// changes.
+// restartAsLongScript sets the outcome NeedsTransaction, if a restart is possible. Roll back any changes first.
 func restartAsLongScript(c *Ctx) {
 	if c.nested() && !c.txnScripts.active {
 		c.Out.Error(errTooLong)

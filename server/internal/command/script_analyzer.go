@@ -14,7 +14,7 @@ import (
 type ScriptAnalyzer struct {
 	bySource, bySHA map[string]bool
 	bytes           int
-	due             time.Time // rate limiter: when the analysis done so far is paid off
+	due             time.Time // rate limiter: each analysis moves this time ahead by its estimated cost
 }
 
 // Limits of a [ScriptAnalyzer], in bytes.
@@ -102,7 +102,7 @@ func (t *Table) hasDeclaredKeys(call []engine.Argument) bool {
 	case call[len(call)-1].Many && (row.LastKey < 0 || row.LastKey >= len(call)-1):
 		return false
 	case row.Route != ByKey:
-		return len(call) == 1 || row.Op == OpSelect // others may have subcommands with keys
+		return len(call) == 1 || row.Op == OpSelect // an argument could name a subcommand that has keys
 	}
 	pos, _ := row.KeyPositions(args, nil)
 	for _, i := range pos {

@@ -103,7 +103,7 @@ func (r *scriptRun) run(row *Row) {
 		parseReadArgs(c, row.Has(Write)) // replies with the error for BLOCK, or for an earlier argument
 	case r.remoteCall != nil && (row.Route == AllPrimaries || hasKeys(row, c.Args)):
 		c.Out.B = append(c.Out.B, r.remoteCall(row, c.Args, c.DB, c.Out.Proto)...)
-	case r.remoteCall != nil: // the handler reports the invalid keys
+	case r.remoteCall != nil: // the call has no valid keys, so it runs here
 		c.runQueued(row)
 	case !r.tryLatchKeys(row):
 		r.request.OverBudget = true // restart as a long-running script

@@ -285,7 +285,7 @@ func setInterStore(c *Ctx) {
 	slices.SortStableFunc(sets, bySize)
 	form := store.EncIntset
 	if sets[0].Encoding() != store.EncIntset && c.KS.Thresholds().SetEntries > 0 {
-		form = store.EncListpack // cheaper to add to; see ToInts
+		form = store.EncListpack // faster to append to; ToInts converts it afterwards if possible
 	}
 	b := newResultSet(c, form)
 	intersect(sets, func(e store.Element) bool {

@@ -28,7 +28,7 @@ func encodeSet(dst []byte, it store.Item) []byte {
 	}
 	m := store.MembersOf(it)
 	dst = rdb.AppendLength(rdb.AppendType(dst, rdbSet), uint64(m.Len()))
-	var digits [20]byte // the longest int64
+	var digits [20]byte // fits any int64 in decimal
 	m.Each(func(e store.Element) bool {
 		text := e.Str
 		if e.IsInt {
@@ -51,7 +51,7 @@ func encodeSetExactly(dst []byte, it store.Item) []byte {
 // restoredSet is a decoded set, with at least one member and no duplicates.
 type restoredSet struct {
 	code    rdb.Type
-	members [][]byte // unless the payload is an intset; may alias the payload
+	members [][]byte // nil if the payload is an intset; may alias the payload
 	ints    store.Intset
 }
 

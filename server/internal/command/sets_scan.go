@@ -28,7 +28,7 @@ func setScan(c *Ctx) {
 	members.B = nil
 	next, found := uint64(0), 0
 	if m.Len() > 0 && cursor>>scanHashBits == 0 {
-		var digits [20]byte // the longest int64
+		var digits [20]byte // fits any int64 in decimal
 		next, _ = m.Scan(cursor<<(64-scanHashBits), int(min(o.count, math.MaxInt32)), func(e store.Element) {
 			text := e.Str
 			if e.IsInt {

@@ -14,7 +14,7 @@ import (
 // sortScore parses a score like C's strtod: it skips leading spaces, accepts hexadecimal and "inf", and stops at NUL.
 // An empty string is zero.
 func sortScore(s []byte) (float64, bool) {
-	if n, ok := store.ParseInt(s); ok { // fast path
+	if n, ok := store.ParseInt(s); ok { // fast path: an integer
 		return float64(n), true
 	}
 	if s = truncateAtNUL(s); len(s) == 0 {
@@ -43,7 +43,7 @@ const minNormal = 0x1p-1022
 func isExact(text string, f float64) bool {
 	const (
 		prec    = 2048 // bits; about twice the fraction bits of any double
-		longest = 4096 // digits; parsing takes quadratic time
+		longest = 4096 // longest text that is checked, because parsing takes quadratic time
 	)
 	if digits := strings.TrimLeft(text, "+-0xX."); digits == "" || strings.ContainsAny(digits[:1], "eEpP") {
 		return true // nothing but zeros

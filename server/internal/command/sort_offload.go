@@ -32,7 +32,7 @@ func (s *sorter) loadIncrementally(c *Ctx, locks store.LockSet, size int) bool {
 		ok := ifUnchanged(c, locks, func() {
 			it := c.KS.Lookup(r, 0, store.Expired)
 			switch n, _ := sortSize(it); {
-			case n != size: // a slot that moved away may be emptied without an effect
+			case n != size: // a handoff may delete the key without changing its version
 				return
 			case it.Type() == store.TypeSet:
 				m := store.MembersOf(it)

@@ -11,8 +11,8 @@ import (
 type sortPattern struct {
 	self          bool // "#"
 	before, after []byte
-	star          bool   // a pattern without '*' finds nothing
-	field         []byte // nil for a string
+	star          bool   // the pattern has a '*'; without one it names no key
+	field         []byte // the hash field after "->"; nil if the pattern names a string key
 }
 
 var arrow = []byte("->")
@@ -34,7 +34,7 @@ func parseSortPattern(text []byte) (p sortPattern) {
 	return p
 }
 
-// patternAllowed reports whether p's keys are accessible: as images, or because they share key's slot.
+// patternAllowed reports whether p's keys can be read: they are fetched from other nodes, or share key's slot.
 func patternAllowed(c *Ctx, p *sortPattern, key []byte) bool {
 	return c.HasImage != nil || p.within(key, c.SlotOf)
 }

@@ -14,7 +14,7 @@ import (
 // so change keyspace memory.
 type sorter struct {
 	desc, alpha   bool
-	unsorted      bool  // BY a pattern without '*'
+	unsorted      bool  // skip sorting, because the BY pattern has no '*'
 	scripted      bool  // called by a script
 	offset, count int64 // LIMIT; a negative count means all
 	by            sortPattern
@@ -22,12 +22,12 @@ type sorter struct {
 	get           []sortPattern
 	dest          int // position of the key to store to, or 0
 	slot          uint16
-	missingImage  bool // see Env.HasImage
+	missingImage  bool // a pattern named a key not yet fetched from its node: see Env.HasImage
 
 	elems     []sortElem
 	order     []int  // indexes into elems
-	textArena        // backs elems
-	key       []byte // scratch
+	textArena        // holds the bytes of elems
+	key       []byte // reused buffer for the key that a pattern names
 }
 
 // sortElem is an element and its sort key.
@@ -70,7 +70,7 @@ func (r *Row) ArgsFromScript(args [][]byte) [][]byte {
 	if !r.Has(sorts) || !r.ArityOK(len(args)) {
 		return args
 	}
-	// if appended, a trailing GET would take it as its pattern
+	// The option goes first, because after a trailing GET it would be taken for a pattern.
 	return slices.Insert(slices.Clone(args), 2, []byte(sortedForScript))
 }
 

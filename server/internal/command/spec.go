@@ -46,8 +46,8 @@ type SearchKind uint8
 // The begin_search types of Redis.
 const (
 	SearchUnknown SearchKind = iota
-	SearchIndex              // at argument Index
-	SearchKeyword            // after Keyword, searched from StartFrom (if negative, backwards from the end)
+	SearchIndex              // the keys begin at argument Index
+	SearchKeyword            // the keys follow Keyword, searched from StartFrom (backwards if negative)
 )
 
 // FindKind says how a [KeySpec] enumerates the keys from where they begin.
@@ -73,9 +73,9 @@ type KeySpec struct {
 	StartFrom int
 
 	Find                   FindKind
-	LastKey, KeyStep       int // FindRange, FindKeyNum (KeyStep)
+	LastKey, KeyStep       int // LastKey is for FindRange; KeyStep is also for FindKeyNum
 	Limit                  int
-	KeyNumIndex, FirstKeyN int // FindKeyNum, relative to the beginning
+	KeyNumIndex, FirstKeyN int // for FindKeyNum: offsets from the position that Search found
 
 	// Positions finds keys that Search and Find cannot describe.
 	Positions func(args [][]byte) []int
@@ -118,7 +118,7 @@ type Param struct {
 	Spec            int // index into Row.Specs, for TypeKey and (if above 0) TypePattern
 	Optional        bool
 	Multiple        bool // may be repeated
-	MultipleToken   bool // the token is repeated with it
+	MultipleToken   bool // Token is repeated with each value
 	Sub             []Param
 }
 
@@ -220,7 +220,7 @@ func (s *KeySpec) AppendKeys(args [][]byte, dst []SpecKey) []SpecKey {
 	if s.FlagsFor != nil {
 		flags = s.FlagsFor(args)
 	}
-	var last int // inclusive
+	var last int // position of the last key
 	switch s.Find {
 	case FindRange:
 		last = first + s.LastKey

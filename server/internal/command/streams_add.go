@@ -34,14 +34,14 @@ type addArgs struct {
 	limited    bool // LIMIT was given
 	idAt       int  // position of XADD's ID, or len(args)
 	id         store.StreamID
-	autoSeq    bool // "ms-*", or "*"
+	autoSeq    bool // the sequence number is generated: the ID is "ms-*" or "*"
 	auto       bool // "*"
 }
 
 // The default LIMIT of approximate trimming is trimNodes full nodes.
 const (
 	trimNodes     = 100
-	trimUnbounded = 10_000 // if the entries per node are unlimited
+	trimUnbounded = 10_000 // the default LIMIT if stream-node-max-entries is 0
 	maxTrimLimit  = 1_000_000
 )
 
@@ -95,7 +95,7 @@ func trimArg(c *Ctx, o *addArgs, i int) (end int, ok bool) {
 	i++
 	if op := string(truncateAtNUL(c.Args[i])); i+1 < len(c.Args) && (op == "~" || op == "=") {
 		o.trim.Approx = op == "~"
-		o.trim.Nodes = o.trim.Approx && c.Applying() // see appendTrim
+		o.trim.Nodes = o.trim.Approx && c.Applying() // "~" is exact in an effect: see appendTrim
 		i++
 	}
 	if o.trim.MinID {
@@ -390,7 +390,7 @@ func streamSetid(c *Ctx) {
 	}
 	top, filled := s.LastEntry()
 	switch {
-	case id.Less(s.MaxDeletedID()) && !c.Applying(): // an older primary may have allowed it
+	case id.Less(s.MaxDeletedID()) && !c.Applying(): // an older-version primary may send such an ID
 		c.Out.Error(errSetidGone)
 	case filled && id.Less(top):
 		c.Out.Error(errSetidTop)

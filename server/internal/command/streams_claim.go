@@ -148,7 +148,7 @@ func parseClaimArgs(c *Ctx) (o claimArgs, ok bool) {
 			o.time, ok = intArgOr(c, i+1, errClaimTime)
 		case is(arg, "retrycount") && more:
 			if o.count, ok = intArgOr(c, i+1, errClaimCount); o.count < 0 && c.Applying() {
-				o.count = math.MaxInt64 // the count overflowed on an older primary
+				o.count = math.MaxInt64 // the count overflowed on an older-version primary
 			}
 		case is(arg, "lastid") && more:
 			o.last, ok = idArg(c, i+1)

@@ -32,7 +32,7 @@ func parseGroupArgs(c *Ctx, create bool) (o groupArgs, ok bool) {
 				return o, false
 			}
 			if o.read < store.ReadUnknown && c.Applying() {
-				o.read = math.MaxInt64 // the counter overflowed on an older primary
+				o.read = math.MaxInt64 // the counter overflowed on an older-version primary
 			}
 			if o.read < store.ReadUnknown {
 				c.Out.Error(errEntriesRead)
@@ -195,7 +195,7 @@ type pendingArgs struct {
 	minIdle  int64
 	from, to store.StreamID
 	count    int64
-	consumer []byte // nil: any
+	consumer []byte // nil for all consumers
 }
 
 func parsePendingArgs(c *Ctx) (o pendingArgs, ok bool) {

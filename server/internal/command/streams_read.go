@@ -24,9 +24,9 @@ const (
 
 // readArgs are the arguments of XREAD and XREADGROUP.
 type readArgs struct {
-	ofGroup         bool // XREADGROUP
+	ofGroup         bool // the command is XREADGROUP, not XREAD
 	group, consumer []byte
-	count           int64 // 0 = any number
+	count           int64 // COUNT; 0 = no limit
 	noack           bool
 	blocks          bool
 	millis          int64 // timeout; 0 for none
@@ -197,7 +197,7 @@ func beforeLastEntry(s *store.Stream) (id store.StreamID) {
 		return id
 	}
 	if last, filled := s.LastEntry(); filled {
-		id, _ = last.Prev() // no entry has the id 0-0
+		id, _ = last.Prev() // cannot fail, because no entry has the ID 0-0
 	}
 	return id
 }
@@ -271,7 +271,7 @@ func hasNew(s *store.Stream, after store.StreamID) bool {
 // means the last entry at the time of serving.
 func blockRead(c *Ctx, o *readArgs, ids []store.StreamID) {
 	if !mayBlock(c) || wasBlocked(c) {
-		c.Block(Wait{}) // the Wait is ignored in these cases
+		c.Block(Wait{}) // no waiter is registered here, so an empty Wait is enough
 		return
 	}
 	w := Wait{Type: store.TypeStream, Millis: o.millis, WakeOnDelete: o.ofGroup, Keys: make([]int, o.keys), Args: make([][]byte, len(c.Args))}

@@ -34,7 +34,7 @@ func stringAppend(c *Ctx) {
 	}
 	notify(c, store.EventString, "append", r)
 	saveRangeForUndo(c, it, size, size)
-	if size == 0 && len(c.Args[2]) >= longArgument { // the store may adopt a pre-sent value without copying
+	if size == 0 && len(c.Args[2]) >= longArgument { // SetAs can adopt a store.StagedValue without copying
 		c.eff.changed = true
 		c.KS.SetAs(r, it, c.Args[2], store.EncRaw, it.ExpireAt(), c.Now)
 		c.Out.Int(int64(len(c.Args[2])))

@@ -12,10 +12,10 @@ import (
 type Table struct {
 	Limits Limits // may be changed only before the first command runs
 
-	rows     []*Row // commands, by name
+	rows     []*Row // top-level commands, sorted by name
 	all      []*Row // commands and subcommands, by Index
 	index    index
-	internal index // index, plus the node-to-node commands
+	internal index // like index, but includes the node-to-node commands
 }
 
 // NewTable builds the command table, and panics on a malformed row. admin is admin.Rows(), or nil for data commands

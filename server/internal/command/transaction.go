@@ -22,15 +22,15 @@ import (
 type internalKind int
 
 const (
-	execReads  internalKind = iota // no command writes
-	execWrites                     // writes, but no command is DenyOOM
+	execReads  internalKind = iota // a transaction in which no command writes
+	execWrites                     // a transaction that writes, but has no DenyOOM command
 	execAllocates
-	execAllSlots   // has a keyspace-wide command: see transaction_keyspace.go
-	execReadsOwned // one node's part of a keyspace-wide read, whose slots are already locked
-	watchMarks     // starts watching keys
+	execAllSlots   // a transaction with a keyspace-wide command, such as FLUSHALL
+	execReadsOwned // a keyspace-wide read of one node's slots, which are already locked
+	watchMarks     // starts watching keys, and returns their versions
 	watchEnds      // stops watching keys
-	execImage      // returns a key's image; only inside a transaction
-	execResult     // returns the image of a command's result; only inside a transaction
+	execImage      // returns effects that recreate a key; only inside a transaction
+	execResult     // returns effects that store a command's result; only inside a transaction
 	execEvents     // emits a key's keyspace events; only inside a transaction
 )
 
@@ -165,7 +165,7 @@ func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, err
 	return dst, nil
 }
 
-// Planned is a command of a transaction, or a watched key. For a watched key, Args holds the key and its mark.
+// Planned is a command of a transaction, or a watched key. For a watched key, Args holds the key and its version.
 type Planned struct {
 	Row       *Row // nil for a watched key
 	Args      [][]byte

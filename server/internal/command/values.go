@@ -89,7 +89,7 @@ func moveValue(c *Ctx, from store.Ref, it store.Item, to store.Ref, old store.It
 		return
 	}
 	at := it.ExpireAt()
-	signalKey(c, to) // one stream may replace another; also, the destination's waiters are served first
+	signalKey(c, to) // a same-type overwrite does not signal; this also serves the destination's waiters first
 	obj := c.KS.TakeObject(from, it)
 	it = c.KS.SetObject(to, c.KS.Lookup(to, c.Now, store.Expired), obj, at, c.Now)
 	if from.Slot == to.Slot && from.DB == to.DB && c.Row.keyed == keyMany {

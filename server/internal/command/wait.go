@@ -5,8 +5,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// ReplicaWait is a parsed WAIT or WAITAOF. The caller of Execute does the waiting, since it knows the replication
-// state.
+// ReplicaWait is a parsed WAIT or WAITAOF. Execute's caller does the waiting, since it knows the replication state.
 type ReplicaWait struct {
 	Replicas int64 // number of replicas that must have all of the session's writes
 	Millis   int64 // timeout; 0 for none

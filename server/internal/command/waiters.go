@@ -23,7 +23,7 @@ type Waiters struct {
 	limit      WaitLimits
 	count      atomic.Int64
 	bytes      atomic.Int64
-	readyCount atomic.Int64 // ready queues that are not collected yet
+	readyCount atomic.Int64 // ready queues that no Ctx has moved to its Ready list yet
 	shards     [store.Shards]waitShard
 }
 
@@ -43,7 +43,7 @@ const ErrTooManyBlocked = "ERR too many blocked commands, try again later"
 type waitShard struct {
 	queues     map[waitKey]*WaitQueue
 	ready      []*WaitQueue
-	duplicates map[requestKey]*Waiter // retryable requests whose first key is here, chained by nextDuplicate
+	duplicates map[requestKey]*Waiter // retryable waiters whose first key is in this shard; see nextDuplicate
 }
 
 // requestKey identifies a retryable request. Its duplicates have the same keys, and so the same latches.
@@ -85,26 +85,26 @@ type waitNode struct {
 type Waiter struct {
 	Caller
 	Row    *Row
-	Args   [][]byte // owned by the waiter
+	Args   [][]byte // a private copy of the command's arguments
 	Millis int64    // initial timeout; 0 for none
 	Slots  []uint16 // slot of each key
 	Reply  []byte   // set when the command is served
 	// InitiallyReady is set if a passive waiter's key had data at registration.
 	InitiallyReady bool
-	// Resolved is copied from [Wait].
+	// Resolved is set if Args has XREAD's "$" replaced by an ID, so the original command must not be resent.
 	Resolved bool
 	Took     time.Duration // total execution time
 	LoopData any           // for use by the waiter's event loop
 
 	request           RequestID
 	nextDuplicate     *Waiter      // next waiter with the same request ID, or nil
-	connReplaced      *atomic.Bool // see Deduplicator.ConnReplaced; may be nil
+	connReplaced      *atomic.Bool // set once the request's connection is replaced; may be nil
 	hasLocalDuplicate bool         // the same request is also blocked for a client of this node
 	deliver           func(*Waiter)
 	ws                *Waiters
 	typ               store.Type
 	wakeOnDelete      bool
-	waiting           bool // writing needs all latches of set; reading needs any one
+	waiting           bool // still queued; written under all latches of set, read under any one
 	passive           bool
 	woken             bool // has an unanswered wake-up; guarded like waiting
 	wakeupExpired     bool // the last wake-up timed out; guarded like waiting
@@ -205,7 +205,7 @@ func registerWaiter(c *Ctx, set store.LockSet) {
 	}
 	request := c.Request
 	if request.AtOrigin {
-		request = RequestID{} // already deduplicated; with its ID it would later look like a stale duplicate
+		request = RequestID{} // drop the ID, or a later retry would look like a stale duplicate
 	}
 	w := &Waiter{
 		Row: c.Row, Args: args, Caller: c.Caller, Millis: wait.Millis,

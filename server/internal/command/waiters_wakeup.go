@@ -22,7 +22,7 @@ func poppableCount(it store.Item) int {
 	return 1
 }
 
-// fullyReserved reports whether wake-ups force the command to block although the key exists.
+// fullyReserved reports whether the command must block because all elements are reserved for woken passive waiters.
 func fullyReserved(c *Ctx, r store.Ref, it store.Item) bool {
 	if !mayBlock(c) {
 		return false

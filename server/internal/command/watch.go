@@ -15,7 +15,7 @@ type Mark Stamp
 
 const markBytes = 16
 
-// Append appends the mark's bytes.
+// Append appends the 16-byte encoding of m to dst.
 func (m Mark) Append(dst []byte) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, m.Term), m.Seq)
 }
@@ -74,7 +74,7 @@ type Watcher interface {
 	Unwatch(r store.Ref)
 }
 
-// markKeys watches each key and replies with the marks.
+// markKeys watches each key and replies with their current versions.
 func markKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
@@ -95,7 +95,7 @@ func expireIfNeeded(c *Ctx, r store.Ref) {
 		if at := h.Soonest(); at == 0 || at >= c.Now {
 			return
 		}
-		h.ExpireFields() // deletes one batch
+		h.ExpireFields() // deletes only a limited number of fields per call
 		it = h.Item()
 	}
 }
@@ -107,7 +107,7 @@ func unwatchKeys(c *Ctx) {
 	c.Out.OK()
 }
 
-// isUnchanged checks a watched key of a transaction. args holds the key and its mark.
+// isUnchanged checks a watched key of a transaction. args holds the key and its version at the time of WATCH.
 func isUnchanged(c *Ctx, args [][]byte, db int) bool {
 	if len(args) != 2 {
 		return false

@@ -13,10 +13,10 @@ import (
 // releases it, waits for twice as much, and restarts. A sole user may exceed the limit, so oversized commands run one
 // at a time.
 type WorkBudget struct {
-	size    func() int64         // bytes
+	size    func() int64         // returns the limit in bytes
 	timeout func() time.Duration // longest wait without progress
 	mu      struct {
-		sync.Mutex // leaf lock
+		sync.Mutex // no other lock is acquired under it
 		used       int64
 		queue      []*budgetWaiter
 		lastGrant  time.Time

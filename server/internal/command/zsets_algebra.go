@@ -314,25 +314,18 @@ func runZsetStoreOperation(c *Ctx, op setOperation) {
 	}
 }
 
-// zsetUnion implements ZUNION.
 func zsetUnion(c *Ctx) { runZsetOperation(c, opUnion) }
 
-// zsetInter implements ZINTER.
 func zsetInter(c *Ctx) { runZsetOperation(c, opInter) }
 
-// zsetDiff implements ZDIFF.
 func zsetDiff(c *Ctx) { runZsetOperation(c, opDiff) }
 
-// zsetUnionStore implements ZUNIONSTORE.
 func zsetUnionStore(c *Ctx) { runZsetStoreOperation(c, opUnion) }
 
-// zsetInterStore implements ZINTERSTORE.
 func zsetInterStore(c *Ctx) { runZsetStoreOperation(c, opInter) }
 
-// zsetDiffStore implements ZDIFFSTORE.
 func zsetDiffStore(c *Ctx) { runZsetStoreOperation(c, opDiff) }
 
-// zsetInterCard implements ZINTERCARD.
 func zsetInterCard(c *Ctx) {
 	o, ok := parseOperation(c, opCard, 1, false)
 	if !ok {

@@ -136,7 +136,7 @@ func (z *restoredZset) readPacked(code rdb.Type, r *rdb.Reader) error {
 }
 
 func (z *restoredZset) create(c *Ctx, r store.Ref, it store.Item, at int64) store.Item {
-	// Like Redis, ignore the members' lengths.
+	// As in Redis, a packed payload stays packed even if a member exceeds zset-max-listpack-value.
 	if z.packed != nil && !c.eff.large && len(z.members) <= c.KS.Thresholds().ZsetEntries {
 		return c.KS.SetPacked(r, it, store.TypeZset, store.EncListpack, z.packed, at, c.Now)
 	}

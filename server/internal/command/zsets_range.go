@@ -12,7 +12,7 @@ import (
 type rangeKind uint8
 
 const (
-	rangeAuto rangeKind = iota // chosen by BYSCORE or BYLEX
+	rangeAuto rangeKind = iota // by rank, unless BYSCORE or BYLEX is given
 	rangeRank                  // negative ranks count from the end
 	rangeScore
 	rangeLex
@@ -227,25 +227,18 @@ func rangeOf(c *Ctx, kind rangeKind, reverse bool) {
 	}
 }
 
-// zsetRange implements ZRANGE.
 func zsetRange(c *Ctx) { rangeOf(c, rangeAuto, false) }
 
-// zsetRevRange implements ZREVRANGE.
 func zsetRevRange(c *Ctx) { rangeOf(c, rangeRank, true) }
 
-// zsetRangeByScore implements ZRANGEBYSCORE.
 func zsetRangeByScore(c *Ctx) { rangeOf(c, rangeScore, false) }
 
-// zsetRevRangeByScore implements ZREVRANGEBYSCORE.
 func zsetRevRangeByScore(c *Ctx) { rangeOf(c, rangeScore, true) }
 
-// zsetRangeByLex implements ZRANGEBYLEX.
 func zsetRangeByLex(c *Ctx) { rangeOf(c, rangeLex, false) }
 
-// zsetRevRangeByLex implements ZREVRANGEBYLEX.
 func zsetRevRangeByLex(c *Ctx) { rangeOf(c, rangeLex, true) }
 
-// zsetRangeStore implements ZRANGESTORE.
 func zsetRangeStore(c *Ctx) {
 	span, ok := parseRangeSpan(c, 3, rangeAuto, false, true)
 	if !ok {
@@ -279,8 +272,7 @@ func zsetRangeStore(c *Ctx) {
 }
 
 // normalizeZeros turns -0 into 0 wherever Redis's ZRANGESTORE would. Redis adds members in range order to a listpack,
-// which loses the sign, until they outgrow it. It skips the listpack only if it knows in advance that there are too
-// many.
+// which loses the sign, until they outgrow it. It skips the listpack only if it knows that there are too many.
 func normalizeZeros(c *Ctx, members []store.Scored, s *rangeSpan) {
 	th := c.KS.Thresholds()
 	if s.kind == rangeRank && len(members) > th.ZsetEntries {
@@ -328,10 +320,8 @@ func storeScored(c *Ctx, r store.Ref, members []store.Scored) {
 	c.Out.Int(int64(len(members)))
 }
 
-// zsetCount implements ZCOUNT.
 func zsetCount(c *Ctx) { countRange(c, rangeScore) }
 
-// zsetLexCount implements ZLEXCOUNT.
 func zsetLexCount(c *Ctx) { countRange(c, rangeLex) }
 
 func countRange(c *Ctx, kind rangeKind) {

@@ -15,7 +15,7 @@ const (
 	// readsPerCall limits the connections read in one system call.
 	readsPerCall = 64
 
-	// readSize is the buffer of each, in bytes. It fits most pipelines; a full buffer causes a separate second read.
+	// readSize is the buffer size per connection, in bytes. It fits most pipelines; a full buffer causes a second read.
 	readSize = 16 << 10
 
 	// readSkew pads the buffers, in bytes. At page multiples, all short requests would share a few CPU cache sets.

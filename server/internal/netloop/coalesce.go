@@ -10,7 +10,7 @@ import "time"
 const (
 	// coalesceDelay is the minimum time between coalesced flushes. A sleeping loop may wake a millisecond late.
 	coalesceDelay = time.Millisecond
-	// coalesceMaxConns waiting connections end the delay early, because other clients wait while all are written.
+	// coalesceMaxConns is how many delayed connections force an early flush. Other clients wait while all are written.
 	coalesceMaxConns = 256
 	// coalesceMaxBytes is the backlog at which a connection is flushed without delay; more would save little.
 	coalesceMaxBytes = 8 << 10

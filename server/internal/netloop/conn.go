@@ -20,18 +20,18 @@ type Conn struct {
 
 	handler Handler
 	loop    *Loop
-	err     error // for the Close callback
+	err     error // why the connection was closed; passed to Handler.Close
 	sock    sock
-	ln      *listener // nil if adopted; otherwise it counts in Loop.load
+	ln      *listener // the accepting listener; nil for a connection from Loop.Adopt
 	remote  netip.AddrPort
 
 	zeroCopy   *zeroCopyQueue // output that precedes Out; usually nil
 	sent       int            // bytes at the front of Out that are written already
 	base       int64          // offset of Out's first byte in all output
 	heldFrom   int64          // if held, the offset from which output waits for Release
-	deadline   time.Duration  // of CloseAfterFlush, on Loop.Mono
+	deadline   time.Duration  // Loop.Mono time at which CloseAfterFlush gives up without progress
 	unacked    int            // unacknowledged bytes when deadline was set
-	slot       int32          // in Loop.conns
+	slot       int32          // index in Loop.conns; unrelated to hash slots
 	generation uint32         // distinguishes connections that reuse a slot
 
 	sizeHint      sizeHint
@@ -128,8 +128,7 @@ func (c *Conn) flushEarly() {
 	}
 }
 
-// NotifyDrained requests a Drained call once the output is written, even if no write blocks. Use it to stream in
-// pieces.
+// NotifyDrained requests a Drained call once the output is written, even if no write blocks. It is for streaming.
 func (c *Conn) NotifyDrained() { c.notifyDrained = true }
 
 // Produced returns the total number of bytes ever appended to the output.
@@ -177,8 +176,7 @@ func (c *Conn) ReadLong(on bool) { c.long = on }
 // SetLowPriority makes the loop serve c last, with a few such connections per batch. The portable transport ignores it.
 func (c *Conn) SetLowPriority(on bool) { c.setLowPriority(on) }
 
-// Pause stops Data calls until Resume, so TCP applies backpressure. A disconnect is still noticed if no input is
-// unread.
+// Pause stops Data calls until Resume, so TCP applies backpressure. Unless input is unread, EOF is still noticed.
 func (c *Conn) Pause() { c.paused = true }
 
 // Resume ends Pause. Data is called in a later batch.

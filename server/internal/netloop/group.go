@@ -18,7 +18,7 @@ type Group struct {
 	opts      Options
 	log       *slog.Logger
 	loops     []*Loop
-	keepAlive atomic.Int64 // time.Duration
+	keepAlive atomic.Int64 // TCP keepalive of new connections, as a time.Duration
 	watched   watchSet
 
 	ticks *clock.Periodic // aligns the ticks of idle loops with the process's other periodic work
@@ -132,7 +132,7 @@ func (g *Group) acceptFailed(ln *listener, err error) {
 	}
 }
 
-// notServed logs that a connection is lost, at most once a second.
+// notServed logs that a new connection could not be added to a loop, at most once a second.
 func (g *Group) notServed(remote string, err error) {
 	if n, due := g.unserved.Allow(); due {
 		g.log.Warn("cannot serve a connection", "remote", remote, "err", err, "unlogged_before", n)

@@ -18,9 +18,9 @@ const unixProbeTimeout = time.Second
 // A listener is one listening socket, shared by all loops of a group.
 type listener struct {
 	addr      net.Addr
-	secondary bool        // see ListenSecondary
-	path      string      // of a unix socket; "" for TCP
-	file      os.FileInfo // of the socket file that this listener created, or nil
+	secondary bool        // opened by ListenSecondary; reported by Conn.Secondary
+	path      string      // file name of a unix socket; "" for TCP
+	file      os.FileInfo // identifies the socket file that this listener created, or nil
 
 	// mu keeps the descriptor from being closed and reused during an accept. No other lock is acquired under it.
 	mu struct {
@@ -99,7 +99,7 @@ func (g *Group) serve(ln *listener, nl net.Listener) error {
 		return fmt.Errorf("netloop: %w", err)
 	}
 	list := append(old[:index:index], ln)
-	g.listeners.Store(&list) // before the first event can name its index
+	g.listeners.Store(&list) // publish first: epoll events refer to the listener by its index
 	if err := g.accept(ln, index); err != nil {
 		ln.close()
 		return fmt.Errorf("netloop: %w", err)

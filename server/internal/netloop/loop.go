@@ -13,7 +13,7 @@ import (
 // A Loop serves its share of a group's connections on one goroutine. Unless said otherwise its methods may be called
 // on that goroutine only, that is inside callbacks and posted functions.
 type Loop struct {
-	Index int // in Group.Loops
+	Index int // position in Group.Loops
 	User  any // for the caller's own state
 
 	group *Group
@@ -25,23 +25,23 @@ type Loop struct {
 	mono time.Duration // since Options.Origin at the start of the batch
 
 	conns      []*Conn // by Conn.slot, nil where free
-	free       []int32 // the free slots
-	generation uint32  // of the latest connection
+	free       []int32 // unused indexes of conns
+	generation uint32  // incremented for each new connection; see Conn.generation
 
 	dirty        []*Conn       // to be flushed at the end of the batch
-	dirtySpare   []*Conn       // the other half of a double buffer
-	coalescer    coalescer     // to be flushed soon
+	dirtySpare   []*Conn       // spare buffer that flushDirty swaps with dirty
+	coalescer    coalescer     // connections whose flush is delayed, to combine writes
 	dead         []*Conn       // closed, but the Close callback has not run yet
-	lingering    []*Conn       // CloseAfterFlush was called, with a deadline
+	lingering    []*Conn       // connections that close once flushed; see CloseAfterFlush
 	nextTick     time.Duration // when the next tick is due
-	tickBy       time.Duration // latest time of that tick; an idle loop waits for a shared wake-up until then
+	tickBy       time.Duration // deadline of the next tick, which an idle loop delays to share a wake-up
 	sharedTickAt atomic.Int64  // Mono time from which a shared wake-up triggers the tick; 0 = not idle
-	slowTicks    bool          // see SlowTicks
-	wakeAt       time.Duration // see WakeAt; 0 = none
+	slowTicks    bool          // the idle loop ticks less often; see SlowTicks
+	wakeAt       time.Duration // Mono time at which to run a batch even without events; 0 = none
 	running      []func()      // posted functions taken from the queue
 	runningPos   int
 	stopping     bool
-	linger       bool // see Linger
+	linger       bool // closing connections wait for TCP to acknowledge their output
 
 	load   atomic.Int32 // accepted connections assigned to this loop
 	asleep atomic.Bool  // the loop waits, or is about to: a post must wake it
@@ -191,7 +191,6 @@ func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) {
 	}
 }
 
-// open starts to serve a connection.
 func (l *Loop) open(c *Conn, newHandler func(*Conn) Handler) {
 	l.generation++
 	c.generation = l.generation
@@ -223,8 +222,8 @@ func (l *Loop) PostAfterRead(fn func()) {
 }
 
 // Linger makes CloseAfterFlush of an accepted connection also wait until the peer has acknowledged the output. A closed
-// socket that receives input is reset, and drops what it has not delivered. No event tells of the acknowledgement, so
-// the caller repeats Linger until the connections are closed. The portable transport does not wait.
+// socket that receives input is reset, and drops what it has not delivered. Acknowledgements raise no event, so the
+// caller must repeat Linger until the connections are closed. The portable transport does not wait.
 func (l *Loop) Linger() {
 	l.linger = true
 	for _, c := range l.lingering {
@@ -241,7 +240,7 @@ func (l *Loop) run() {
 	ended := false
 	defer func() {
 		if !ended && l.opts.Panicked != nil {
-			l.opts.Panicked(l) // not recovered, so the stack trace shows the origin
+			l.opts.Panicked(l) // the panic is not recovered, so its stack trace is preserved
 		}
 	}()
 	for !l.stopping {

@@ -28,7 +28,7 @@ func (a *lowPrioritySet) close() {
 	}
 }
 
-// next returns some low-priority events for a batch with that many others. epoll reports the rest in the next batch.
+// next returns up to max(others, lowPriorityPerBatch) low-priority events. epoll reports the rest in the next batch.
 func (a *lowPrioritySet) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
 	a.ready = false
 	return events[:rawEpollWait(a.epoll, events[:max(others, lowPriorityPerBatch)], 0)]

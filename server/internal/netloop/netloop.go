@@ -55,7 +55,7 @@ const (
 	// the loops and does not stall existing clients.
 	acceptsPerBatch = 16
 
-	// lowPriorityPerBatch is the minimum quota of low-priority events per batch. It grows to match the others.
+	// lowPriorityPerBatch limits a batch's low-priority events, or the number of its normal events does, if larger.
 	lowPriorityPerBatch = 16
 
 	// settleRounds limits a batch's flush rounds when callbacks keep adding output. The rest waits for the next batch.

@@ -31,8 +31,8 @@ const Portable = false
 
 const (
 	wakeEvent        = -1 // EpollEvent.Fd of the eventfd
-	lowPriorityEvent = -2 // of the lowPrioritySet
-	listenEvent      = -3 // of the first listener; later ones count down. Values >= 0 are Conn.slot.
+	lowPriorityEvent = -2 // EpollEvent.Fd of the lowPrioritySet
+	listenEvent      = -3 // EpollEvent.Fd of the first listener; later ones count down. Values >= 0 are Conn.slot.
 
 	writableEvents = unix.EPOLLOUT | unix.EPOLLERR | unix.EPOLLHUP
 	goneEvents     = unix.EPOLLERR | unix.EPOLLHUP
@@ -212,14 +212,14 @@ func (p *poller) tick(l *Loop) {
 // sock is the descriptor of a Conn.
 type sock struct {
 	fd          int32
-	interest    uint32 // events asked for; 0 = not in the set
+	interest    uint32 // the requested epoll events; 0 = not registered
 	lowPriority bool   // registered in poller.lowPriority
 	halfClosed  bool   // EPOLLRDHUP was seen, and is no longer requested
 	hungUp      bool   // EPOLLHUP was seen on a unix socket
 	gone        bool   // fd is closed
 
-	host                uint8 // see hostBit
-	watched, inWatchSet bool  // see Conn.Watch
+	host                uint8 // hash of the remote IP address; see hostBit
+	watched, inWatchSet bool  // Conn.Watch is on; the descriptor is currently in the watchSet
 }
 
 func (s *sock) inFlight() int { return 0 }
@@ -277,7 +277,7 @@ func (c *Conn) updateInterest() {
 		events |= unix.EPOLLOUT
 	}
 	if events == 0 {
-		events = goneEvents // always reported; here so that interest is never 0
+		events = goneEvents // epoll reports these anyway, but an interest of 0 would mean "not registered"
 	}
 	if c.sock.hungUp && !c.canRead() {
 		events |= unix.EPOLLET // a level-triggered EPOLLHUP would fire forever

@@ -17,7 +17,7 @@ const (
 // Load begins with batches in quick succession, and ends when a raw wait times out. A long gap alone does not end it,
 // since the batch may have been long or the thread descheduled.
 type rawWait struct {
-	allowed  bool          // the loops leave a P for other goroutines
+	allowed  bool          // GOMAXPROCS exceeds the number of loops, so other goroutines can still run
 	last     time.Duration // when the last batch began
 	quick    int           // consecutive quick batches, capped at rawWaitAfter
 	timedOut bool          // the last raw wait returned no event

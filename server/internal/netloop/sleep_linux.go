@@ -18,13 +18,13 @@ import (
 type sleeper struct {
 	epoll int             // the loop's epoll set
 	set   *os.File        // a duplicate of epoll, registered with the netpoller; nil unless idle
-	raw   syscall.RawConn // of set
+	raw   syscall.RawConn // raw access to set, for waiting in the netpoller
 
 	poll   func(epoll uintptr) bool // collects events and reports whether there are any; stored to avoid allocating
 	events []unix.EpollEvent        // output buffer of poll
 	ready  int                      // number of events that poll found
 
-	batches int // with events, since the last tick
+	batches int // number of batches that had events since the last tick
 }
 
 // maxIdleBatches is how many batches with events an idle loop may have per tick. Peers cause a few even without

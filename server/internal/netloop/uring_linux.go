@@ -101,7 +101,7 @@ func openUring(operations int) (_ *uring, err error) {
 	u.sqTail = (*atomic.Uint32)(at(p.operationsAt.tail))
 	u.cqTail, u.cqHead = (*atomic.Uint32)(at(p.resultsAt.tail)), (*atomic.Uint32)(at(p.resultsAt.head))
 	for i, order := 0, unsafe.Slice((*uint32)(at(p.operationsAt.order)), p.operations); i < len(order); i++ {
-		order[i] = uint32(i) // identity mapping
+		order[i] = uint32(i) // submission ring position i always refers to entries[i]
 	}
 	return u, nil
 }

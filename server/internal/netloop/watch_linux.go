@@ -46,8 +46,8 @@ func (w *watchSet) close() { unix.Close(w.epoll) }
 
 // watchState is a loop's state for watched connections.
 type watchState struct {
-	conns   int           // of this loop that are in the set
-	reading atomic.Uint64 // hosts whose watched connections this batch reads
+	conns   int           // number of this loop's connections in the watchSet
+	reading atomic.Uint64 // mask of the hosts whose watched connections this batch reads
 
 	undelivered []uint64 // per loop: mask of hosts with undelivered input; empty until poll
 	events      [16]unix.EpollEvent
@@ -61,7 +61,7 @@ func (c *Conn) Watch(on bool) {
 	}
 }
 
-// syncWatch keeps a watched connection in the set while its loop reads it. A paused one would be readable for long.
+// syncWatch keeps a watched connection in the watchSet only while it is read. A paused one would stay readable.
 func (c *Conn) syncWatch(events uint32) {
 	in := c.sock.watched && events&unix.EPOLLIN != 0 && !c.closed
 	if in == c.sock.inWatchSet {
@@ -114,7 +114,7 @@ func (w *watchState) poll(g *Group) {
 	}
 	for i, l := range g.loops {
 		if w.undelivered[i] |= l.poll.watch.reading.Load(); ready == len(w.events) {
-			w.undelivered[i] = ^uint64(0) // there may be more events
+			w.undelivered[i] = ^uint64(0) // the event buffer was full, so assume that every host has input
 		}
 	}
 }

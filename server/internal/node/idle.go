@@ -2,13 +2,13 @@ package node
 
 import "github.com/ringcache/ringcache/server/internal/netloop"
 
-// idle reports whether the loop can stop ticking: it serves its slots, nothing waits, and all links are connected.
+// idle reports whether the loop may tick less often: it serves its slots, nothing waits, and all links are connected.
 func (l *loop) idle() bool {
 	return l.view.Leased && l.view.Settled() && l.sessions.Parked() == 0 && l.router.Held() == 0 && l.executor.Barriers() == 0 && !l.executor.HasDeferred() &&
 		l.proxy.Idle() && l.replicator.Idle() && !l.tracking.HasUrgent()
 }
 
-// resumeTicks schedules a tick if the loop has stopped ticking but is no longer idle.
+// resumeTicks restores the normal tick rate of a loop that is no longer idle.
 func (l *loop) resumeTicks() {
 	if l.ev.HasSlowTicks() && !l.idle() {
 		l.ev.TickBy(l.ev.Mono() + netloop.TickInterval)

@@ -12,7 +12,7 @@ import (
 const (
 	// drainPollInterval is how often a leaving node checks for unfinished requests and open connections.
 	drainPollInterval = 5 * time.Millisecond
-	// departPollInterval is how often it asks the leader for permission to stop, which costs the leader about 1 ms.
+	// departPollInterval is how often a leaving node asks whether it may stop. Each query costs the leader about 1 ms.
 	departPollInterval = 20 * time.Millisecond
 )
 

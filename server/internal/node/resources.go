@@ -60,7 +60,7 @@ func (s *Server) Capacity() resources.Capacity {
 // OpenFiles returns the process's open file limit, or 0 if unlimited.
 func (s *Server) OpenFiles() int64 { return s.sessions.Files }
 
-// AwaitLoops waits until each event loop has run, for at most two seconds. It must not be called on a loop.
+// AwaitLoops waits up to two seconds until each event loop has run a batch. It must not be called on a loop.
 func (s *Server) AwaitLoops() { s.onLoops(func(*loop) {}) }
 
 // KeyRateShare calls [stats.Totals.KeyRateShare].

@@ -52,8 +52,8 @@ func (s *Server) HandleScriptRequest(ctx context.Context, q *registry.Request) (
 // HasScripts reports whether the node has the scripts and functions of the cluster.
 func (s *Server) HasScripts() bool { return s.executor.Scripts.CaughtUp() }
 
-// handOverFunctions reports whether a node that stays has this node's functions, or no node stays. A node that has just
-// restarted can take slots before it has copied the functions, so the leader's permission to stop does not cover them.
+// handOverFunctions reports whether a remaining node has this node's FUNCTION libraries, or no node remains. The
+// leader's permission to stop does not imply that: a restarted node can take slots before it has copied them.
 func (s *Server) handOverFunctions(ctx context.Context) bool {
 	view := s.opt.Cluster.View()
 	staying := slices.DeleteFunc((*scriptPeers)(s).Others(), func(id ring.NodeID) bool { return view.Nodes[id].Leaving })

@@ -50,7 +50,7 @@ import (
 // Cluster is the control plane as a node uses it. See [control.Plane], which implements it.
 type Cluster interface {
 	Map() *ring.Map            // never nil; epoch 0 until the node is a member
-	LeaseUntil() time.Duration // in clock.Mono time; 0 without a lease
+	LeaseUntil() time.Duration // when the lease expires, by clock.Mono; 0 without a lease
 	View() *control.View       // the leader's latest view of all nodes; never nil
 	Subscribe(func(*ring.Map)) // calls back with the current and later maps, in order, never on a loop
 	Kick()                     // triggers a report to the leader
@@ -107,8 +107,8 @@ type Options struct {
 	RemoteEvict func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 	// CallScripts calls [Server.HandleScriptRequest] on another node. It is nil for a lone node.
 	CallScripts func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error)
-	// Stop requests a graceful shutdown (SHUTDOWN), which with now does not wait for replicas to sync. The channel is
-	// closed if the shutdown is aborted.
+	// Stop requests a graceful shutdown (SHUTDOWN). If now is set, it does not wait for replicas to sync. The channel
+	// is closed if the shutdown is aborted.
 	Stop          func(now bool) (aborted <-chan struct{})
 	AbortShutdown func() bool   // for SHUTDOWN ABORT; false if none is under way or it is too late
 	RPC           *rpc.Registry // queries all nodes; nil for a lone node

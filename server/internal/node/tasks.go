@@ -18,7 +18,7 @@ func (g *taskGroup) Go(fn func()) {
 		g.idle = make(chan struct{})
 	}
 	go func() {
-		fn() // a panic ends the process, and must not let Wait return first
+		fn() // the cleanup is not deferred, so that Wait cannot return while a panic ends the process
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if g.running--; g.running == 0 {

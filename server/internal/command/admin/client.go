@@ -290,7 +290,7 @@ func appendClient(b []byte, i *command.ClientInfo) []byte {
 	return append(b, '\n')
 }
 
-// clientFlags is the flags field: N stands for none.
+// clientFlags returns the flags field of CLIENT LIST, which is "N" if no flag is set.
 func clientFlags(i *command.ClientInfo) string {
 	f := i.Flags
 	if f == "N" {

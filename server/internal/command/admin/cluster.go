@@ -313,7 +313,7 @@ func clusterGetKeys(c *command.Ctx) {
 
 // topologyCount summarizes a [Topology] for CLUSTER INFO, INFO and CLUSTER NODES.
 type topologyCount struct {
-	primary, replica []int // slots of each node, by index
+	primary, replica []int // each node's number of primary and replica slots, indexed like Topology.Nodes
 	assigned         int
 	suspect, down    int // slots whose primary is suspect or down; without a quorum, all are suspect
 	masters          int // nodes that are primary of slots
@@ -351,8 +351,7 @@ func countTopology(t *Topology) topologyCount {
 
 func (t *Topology) self() *TopologyNode { return &t.Nodes[t.Self] }
 
-// clusterInfo is CLUSTER INFO. A failed slot is one whose primary is down; it is served again once a replica has taken
-// over.
+// clusterInfo implements CLUSTER INFO. A slot counts as failed from when its primary is down until the failover.
 func clusterInfo(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	stats := nodeOf(c).Stats()

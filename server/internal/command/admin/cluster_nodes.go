@@ -293,7 +293,6 @@ func clusterMyShardID(c *command.Ctx) {
 	c.Out.BulkString(id)
 }
 
-// clusterFailureReports is CLUSTER COUNT-FAILURE-REPORTS.
 func clusterFailureReports(c *command.Ctx) {
 	t, id := nodeOf(c).Topology(), string(c.Args[2])
 	switch at := slices.IndexFunc(t.Nodes, func(n TopologyNode) bool { return n.ID == id }); {

@@ -20,7 +20,7 @@ func clusterSlots(c *command.Ctx) {
 	for i := range t.Nodes {
 		nodes[i] = t.encodeNode(i, nil, c.Out.Proto)
 	}
-	sizeOf := func(r *slots.Range) int { // estimated bytes
+	sizeOf := func(r *slots.Range) int { // estimates the range's bytes in the reply
 		n := slotRangeHead + len(nodes[r.Primary])
 		for _, rep := range r.Replicas {
 			n += len(nodes[rep])

@@ -154,7 +154,6 @@ func commandAll(c *command.Ctx) {
 	}
 }
 
-// commandInfo is COMMAND INFO [name ...].
 func commandInfo(c *command.Ctx) {
 	names := c.Args[2:]
 	if len(names) == 0 {
@@ -283,8 +282,7 @@ func writePair(c *command.Ctx, name string, v int) {
 	c.Out.Int(int64(v))
 }
 
-// commandList is COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]: names of commands and
-// subcommands.
+// commandList implements COMMAND LIST, which includes subcommands.
 func commandList(c *command.Ctx) {
 	keep := func(*command.Row) bool { return true }
 	switch args := c.Args[2:]; {
@@ -333,7 +331,7 @@ const maxRepeatedBytes = 16 << 20
 
 // repeatLimiter keeps a short request from producing a huge reply by naming the same entry many times.
 type repeatLimiter struct {
-	seen []bool // by entry index
+	seen []bool // whether each entry is already in the reply
 	left int    // remaining bytes for duplicates
 }
 

@@ -13,7 +13,7 @@ func commandOf(c *command.Ctx, args [][]byte) *command.Row {
 	case !r.Keyed() || r.Publishes():
 		c.Out.Error(errGetKeysNone)
 	case len(args) != r.Arity && (r.Arity > 0 || len(args) < -r.Arity):
-		// not ArityOK: Redis accepts an incomplete key-value pair here
+		// ArityOK would be too strict: Redis accepts an incomplete key-value pair here.
 		c.Out.Error(errGetKeysArity)
 	default:
 		return r
@@ -21,7 +21,6 @@ func commandOf(c *command.Ctx, args [][]byte) *command.Row {
 	return nil
 }
 
-// commandGetKeys is COMMAND GETKEYS command [argument ...].
 func commandGetKeys(c *command.Ctx) {
 	args := c.Args[2:]
 	r := commandOf(c, args)
@@ -49,7 +48,6 @@ func specMissing(r *command.Row, args [][]byte) bool {
 	return false
 }
 
-// commandGetKeysAndFlags implements COMMAND GETKEYSANDFLAGS command [argument ...].
 func commandGetKeysAndFlags(c *command.Ctx) {
 	args := c.Args[2:]
 	r := commandOf(c, args)

@@ -93,7 +93,7 @@ func memoryStats(c *command.Ctx) {
 	peak := max(s.MemoryPeak, s.MemoryUsed)
 	data := max(s.MemoryUsed-s.MemoryOverhead, 0)
 	f := fragmentationOf(&s)
-	const fields = 27 // plus one per non-empty database
+	const fields = 27 // the reply has one more field per non-empty database
 	c.Out.Map(fields + used)
 	writeName(c, "peak.allocated").Int(peak)
 	writeName(c, "total.allocated").Int(s.MemoryUsed)

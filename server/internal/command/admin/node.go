@@ -17,10 +17,10 @@ type Node interface {
 	ConfigRewrite() error
 	CheckPassword(user, password string) bool
 	PasswordSet() bool
-	Standalone() bool // --client-mode standalone
+	Standalone() bool // reports whether --client-mode is standalone
 	Stats() stats.Snapshot
 	Topology() *Topology // never nil; includes at least this node
-	StatusJSON() []byte  // CLUSTER STATUS
+	StatusJSON() []byte  // returns the reply to CLUSTER STATUS
 	// View queries all nodes for CLUSTER VIEW, and returns JSON. It may block for seconds.
 	View(name string, query []byte) ([]byte, error)
 	// Failover and Drain hand off a node's primary slots. stuck counts those that stay for lack of an in-sync replica.
@@ -64,16 +64,16 @@ type TopologyNode struct {
 	Host           string
 	Port, BusPort  int
 	ShardPort      int    // the port for cluster-aware clients, or 0
-	State          string // one of the Node states
+	State          string // NodeUp, NodeSuspect, NodeDown and so on
 	Zone           string
 	Weight         int
 	Leader         bool
-	Linked         bool  // this node is connected to it
+	Linked         bool  // the local node has a connection to this node
 	LinkSinceMilli int64 // when the oldest open link was established, in Unix ms
-	SendBuffered   int   // bytes waiting on the links to it
-	PingMilli      int64 // unix ms of the oldest unanswered probe of it, 0 = none
-	PongMilli      int64 // when it last responded, in Unix ms; 0 = never, or this node
-	ReplOffset     int64 // bytes of effects that it has sent (a primary) or applied
+	SendBuffered   int   // bytes waiting to be sent to this node
+	PingMilli      int64 // when the oldest unanswered probe was sent, in Unix ms; 0 = none
+	PongMilli      int64 // when the node last responded, in Unix ms; 0 = never, or the local node
+	ReplOffset     int64 // bytes of effects that the node has sent as a primary, or else applied
 }
 
 // clusterPort returns the port advertised to cluster-aware clients: the shard port, if there is one.
@@ -91,13 +91,13 @@ const (
 	NodeDown     = "down"
 	NodeDraining = "draining"
 	NodeStandby  = "standby" // weight 0: holds replicas only
-	NodeUnknown  = "unknown" // see Topology.UnknownSince
+	NodeUnknown  = "unknown" // the local node has lost contact with a quorum, so it cannot tell
 )
 
 // SlotRange is a run of slots with the same nodes.
 type SlotRange struct {
 	Start, End uint16 // inclusive
 	Primary    int    // index into Topology.Nodes; -1 = none
-	Replicas   []int  // in sync, ascending
+	Replicas   []int  // in-sync replicas, as ascending indexes into Topology.Nodes
 	Lagging    []int  // replicas that are still syncing, ascending
 }

@@ -70,7 +70,7 @@ func listChannels(c *command.Ctx, kind broker.Kind) {
 	case len(c.Args) > 3:
 		wrongSubcommand(c, "PUBSUB")
 		return
-	case !all && len(c.Args[2]) > broker.MaxPattern: // it would be compared with millions of names
+	case !all && len(c.Args[2]) > broker.MaxPattern: // too slow to match against millions of channels
 		c.Out.Error(broker.ErrLongPattern.Error())
 		return
 	}

@@ -19,7 +19,7 @@ type Scope interface {
 	Pause(what command.Pause, d time.Duration) error
 	Unpause() error
 
-	SlowSettings() *slowlog.Settings   // of the local node
+	SlowSettings() *slowlog.Settings   // returns the local node's settings, whatever the scope
 	SlowLog(count int) []slowlog.Entry // the newest first
 	SlowLen() int
 	ResetSlowLog()
@@ -30,7 +30,7 @@ type Scope interface {
 	// ConfigSet changes settings. Per-machine settings change only on the local node, whatever the scope.
 	ConfigSet(pairs [][2]string) error
 
-	Stats() stats.Snapshot // the totals: see [stats.Snapshot.Add]
+	Stats() stats.Snapshot // returns the sum over the nodes: see [stats.Snapshot.Add]
 	Usage() *stats.Usage
 	ResetStats()
 }

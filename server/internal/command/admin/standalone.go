@@ -23,8 +23,7 @@ func serverMode(c *command.Ctx) string {
 	return "cluster"
 }
 
-// statsOf returns the figures of the server that the client sees: in standalone mode the totals of all nodes, which may
-// take seconds.
+// statsOf returns this node's statistics or, in standalone mode, the totals of all nodes, which may take seconds.
 func statsOf(c *command.Ctx) stats.Snapshot {
 	if !isStandalone(c) {
 		return nodeOf(c).Stats()

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Acked serves WAIT. It returns the minimum number of caught-up replicas over those of slots that this node is primary
-// of, and the end offsets of its streams. upTo is the ends of the first call; replicas need only reach those.
+// Acked implements WAIT. least is the lowest number of caught-up replicas of any given slot with its primary here. ends
+// encodes the current stream offsets. Later polls pass the first ends as upTo, the offsets that replicas must reach.
 func (e *Executor) Acked(slots iter.Seq[uint16], upTo []byte) (least int64, ends []byte) {
 	if !e.view.Leased {
 		return 0, nil

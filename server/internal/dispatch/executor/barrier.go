@@ -36,7 +36,7 @@ type ackTarget struct {
 // Barrier holds the replies of one batch until the replicas have acknowledged what they depend on.
 type Barrier struct {
 	targets       []ackTarget
-	slots         []uint16     // of the held keyed commands, with duplicates
+	slots         []uint16     // slots of the keyed commands whose replies are held, with duplicates
 	wideSlots     ring.SlotSet // slots that held commands without a key list may have accessed
 	wide          bool         // wideSlots is in use
 	deposed       bool         // a command ran on a slot that this node had already lost
@@ -61,7 +61,7 @@ type output interface {
 
 // joiner is a ReplySink that merges the parts of a multi-node command.
 type joiner interface {
-	// Redo retries slots of a part on their current primaries. It returns false if retries cannot be deduplicated.
+	// Redo retries the slots in left on their current primaries. It returns false if retries cannot be deduplicated.
 	Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool
 	HasOnePart() bool
 }
@@ -173,7 +173,7 @@ func (e *Executor) needsAcksOfMany(of *ring.SlotSet) bool {
 		*of = *ring.EverySlot()
 		e.view.RemoveUnserved(of)
 	}
-	if now != e.view.Map && anyLost(e.view.Map, now, e.shared.Ownership.Self, of) { // as in NeedsAcks
+	if now != e.view.Map && anyLost(e.view.Map, now, e.shared.Ownership.Self, of) { // a slot was lost mid-batch
 		e.Barrier.deposed, wait = true, true
 	}
 	if wait {

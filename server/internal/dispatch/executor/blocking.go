@@ -30,8 +30,8 @@ type Waiter struct {
 	request.Wait
 	exec     *Executor
 	cmd      *command.Waiter
-	deadline time.Duration // on clock.Mono; 0 = none
-	took     time.Duration // duration of the first run
+	deadline time.Duration // when the command times out, by clock.Mono; 0 = never
+	took     time.Duration // execution time before the command blocked
 }
 
 // blockedState is an event loop's state for blocked commands.
@@ -42,7 +42,7 @@ type blockedState struct {
 
 	// These two tell RedirectBlocked whether a new cluster map can affect any waiter.
 	slots   ring.SlotSet // a superset of the waiters' slots
-	usesTxn bool         // multiSlotUsesTxn at the last call
+	usesTxn bool         // result of multiSlotUsesTxn at the last RedirectBlocked
 }
 
 func (x *blockedState) addSlots(slots []uint16) {
@@ -53,7 +53,7 @@ func (x *blockedState) addSlots(slots []uint16) {
 
 // servedInbox receives this loop's waiters from the loops that served them.
 type servedInbox struct {
-	nonEmpty atomic.Bool // readable without the lock
+	nonEmpty atomic.Bool // mu.list has entries; readable without the lock
 	mu       struct {
 		sync.Mutex // no other lock is acquired under it
 		list       []servedWaiter

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// isOnlyPart reports whether sink collects a cluster-wide command that has a single part.
+// isOnlyPart reports whether sink collects a cluster-wide command that was sent to only one primary.
 func isOnlyPart(sink request.ReplySink) bool {
 	all, ok := sink.(joiner)
 	return ok && all.HasOnePart()
@@ -19,7 +19,7 @@ func isOnlyPart(sink request.ReplySink) bool {
 // epoch for the retry, and a zero byte. That byte marks the trailer, since a RESP reply ends in a line feed.
 const skippedTrailerSize = slots.Bytes + 8 + 1
 
-// AppendSkipped appends the slots that a part skipped under the cluster map m to its reply.
+// AppendSkipped appends to the reply b the slots that a cluster-wide command skipped here under the cluster map m.
 func AppendSkipped(b []byte, skipped *ring.SlotSet, m *ring.Map) []byte {
 	if skipped == nil {
 		return b
@@ -52,7 +52,7 @@ func CutSkipped(b []byte) (reply []byte, skipped *ring.SlotSet, epoch uint64, ok
 // that it leaves to another node or to a later attempt.
 type coverage struct {
 	cover   ring.SlotSet
-	skipped *ring.SlotSet // nil if there are none
+	skipped *ring.SlotSet // slots left for a retry; nil if there are none
 }
 
 // skip postpones a slot. It stays postponed even if this node serves it again before the part ends.
@@ -73,11 +73,11 @@ func (e *Executor) cover(p *coverage, requested *ring.SlotSet) {
 	}
 }
 
-// workerPart is the coverage of a part that runs on a worker, while the cluster map may change. A slot counts as done
-// only if this node served it throughout the command's visit.
+// workerPart tracks the slots of a cluster-wide command that runs on a worker, while the cluster map may change. A slot
+// counts as done only if this node served it for as long as the command worked on it.
 type workerPart struct {
 	shared   *Shared
-	startMap *ring.Map // when the part began
+	startMap *ring.Map // the cluster map when the command started
 
 	m       *ring.Map // the newest map seen
 	self    ring.Index
@@ -85,7 +85,7 @@ type workerPart struct {
 
 	coverage
 	done      ring.SlotSet
-	slotEpoch uint64 // of the slot being visited
+	slotEpoch uint64 // epoch of the current slot when the command started on it
 }
 
 func (p *workerPart) refresh() {
@@ -115,7 +115,7 @@ func (p *workerPart) owned(slot uint16) bool {
 	return true
 }
 
-// stillOwned is called after the visit, and reports whether its result is valid.
+// stillOwned reports whether this node has served slot ever since the call of owned. If not, the slot is skipped.
 func (p *workerPart) stillOwned(slot uint16) bool {
 	if !p.serves(slot) || p.m.Slots[slot].Epoch != p.slotEpoch {
 		p.skip(slot)

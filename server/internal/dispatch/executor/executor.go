@@ -29,20 +29,20 @@ type Executor struct {
 	broker   *broker.Loop
 	router   dispatcher
 
-	Ctx       command.Ctx  // of the current command
+	Ctx       command.Ctx  // context of the current command
 	running   *command.Row // the current command, or nil
-	requester requester    // of the last command that did not run directly from a session
+	requester requester    // sender of the last command that did not run directly from a session
 	dedup     *replicator.Dedup
 	out       []byte // scratch: replies to sinks
 
-	part           coverage               // of the current cluster-wide command
+	part           coverage               // slots that the current cluster-wide command runs on or skips
 	hasMinReplicas func(slot uint16) bool // checks min-replicas-to-write
 
-	readable   func(slot uint16) bool // isReadable, bound once
+	readable   func(slot uint16) bool // the method value of isReadable, cached to avoid allocations
 	freshSince time.Duration          // monotonic: replica reads need a stream confirmed after this
 
-	Barrier       *Barrier     // of this batch
-	barriers      []*Barrier   // of earlier batches, oldest first
+	Barrier       *Barrier     // collects this batch's replies that must wait for replicas
+	barriers      []*Barrier   // barriers of earlier batches that are still waiting, oldest first
 	barrierCount  atomic.Int32 // len(barriers), for other goroutines
 	barrierBytes  int          // size of the replies in barriers
 	spareBarriers []*Barrier

@@ -23,12 +23,12 @@ import (
 type incrementalRead struct {
 	ctx       command.Ctx
 	rest      *command.Job
-	retry     request.Request // to dispatch if the read must restart
+	retry     request.Request // dispatched again if the read must restart
 	took      time.Duration
 	ready     bool   // the reply is complete
 	discarded bool   // the partial reply was dropped, so no further step may run
 	atBarrier bool   // the reply has been handed to a barrier
-	slotEpoch uint64 // when the read ran
+	slotEpoch uint64 // the slot's epoch when the read ran; detects a slot lost before the reply
 	unacked   bool   // the reply may reflect a write that replicas lack
 }
 

@@ -35,5 +35,5 @@ func (e *Executor) scriptMayAccess(slot uint16) bool {
 		return true
 	}
 	more := e.Ctx.UndeclaredSlots()
-	return len(e.Ctx.LatchedSlots()) == 0 && (more == nil || more.Has(slot)) // slot is the script's only one
+	return len(e.Ctx.LatchedSlots()) == 0 && (more == nil || more.Has(slot)) // the script has used no other slot
 }

@@ -48,7 +48,7 @@ type localClient interface {
 	IsLast(tag uint32) bool
 }
 
-// requester describes the origin of a request that does not run directly from a session.
+// requester identifies the sender of a request that does not run directly from a session.
 type requester struct {
 	request.ID
 	hops           uint8

@@ -36,8 +36,8 @@ type PreSend struct {
 	transfer *replicator.PreSend
 	draft    *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
 	received int                // bytes of draft filled so far
-	argIndex int                // position of the argument if r omits it; otherwise 0
-	kind     int                // of the task permit held
+	argIndex int                // index of the argument if it was streamed and is missing from r; otherwise 0
+	kind     int                // index of the Tasks counter in which this write holds a permit
 }
 
 // PreSend ships the large argument of r in the background, and then runs r, which must own its bytes. It returns false,

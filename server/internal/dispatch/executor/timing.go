@@ -17,12 +17,12 @@ import (
 // by a goroutine, which would wake a thousand times a second and not resolve microseconds.
 type timing struct {
 	from       clock.Ticks   // start of the next command; 0 = read the clock
-	ended      clock.Ticks   // end of the last command, if the next may start there
+	ended      clock.Ticks   // end of the last command; 0 if it cannot double as the next one's start
 	unfinished time.Duration // time used by the last command that blocked or was offloaded
 	before     time.Duration // time that the next command has used in an earlier run
 }
 
-// briefRun is the longest run whose end doubles as the next start. A longer one may leave a large reply to copy.
+// briefRun is the longest command whose end time is reused as the next one's start. Longer ones may have a big reply.
 const briefRun = 20 * time.Microsecond
 
 // StartAt reuses t, a result of [Executor.Ended], as the start of the next command. The caller must have done nothing

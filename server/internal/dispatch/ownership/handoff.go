@@ -15,8 +15,8 @@ import (
 // cancels the handoff. A refused slot (it has keys that the next primary lacks) is served as before. The decision is
 // made after all loops have applied that map, so none can write to a released slot.
 type handoffs struct {
-	state [ring.Slots]atomic.Uint32 // a decision
-	epoch uint64                    // of the last map; only ApplyMap uses epoch and open
+	state [ring.Slots]atomic.Uint32 // undecided, refused or released
+	epoch uint64                    // epoch of the last applied map; only ApplyMap uses epoch and open
 	open  []uint16                  // this node's slots in handoff under that map
 }
 
@@ -110,7 +110,7 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 	arrived := mgr.eventsDelivered()
 	var free, kept, unreported []uint16
 	for mgr.Cluster.Map() == m {
-		if still := mgr.lockedSlots(locked.All()); *still != *locked { // a transaction publishes when it ends
+		if still := mgr.lockedSlots(locked.All()); *still != *locked { // an ended transaction may have published
 			locked, arrived = still, mgr.eventsDelivered()
 		}
 		rest := slots[:0]
@@ -120,7 +120,7 @@ func (mgr *Manager) quiesce(m *ring.Map, slots []uint16) {
 			switch {
 			case sending || unacked.Has(slot) || !mgr.Replicator.Quiescent(slot) || locked.Has(slot) || mgr.isLocked(slot):
 				rest = append(rest, slot)
-			case !inSync && mgr.Keyspace.SlotKeys(slot) > 0: // written by a transaction that had locked it
+			case !inSync && mgr.Keyspace.SlotKeys(slot) > 0: // a transaction added keys that the next primary lacks
 				mgr.handoff.state[slot].Store(refused)
 				kept = append(kept, slot)
 			case !inSync && mgr.hasTransactions(slot):

@@ -28,7 +28,7 @@ import (
 // Cluster is the part of the control plane that this package needs.
 type Cluster interface {
 	Map() *ring.Map            // never nil
-	LeaseUntil() time.Duration // on the clock of clock.Mono; 0 = no lease
+	LeaseUntil() time.Duration // returns when the lease expires, by clock.Mono; 0 = no lease
 	// ReplyToHandoffs reports the handoff decisions for the map of that epoch. This node no longer serves the released
 	// slots. It has keys in the refused ones, and keeps serving them.
 	ReplyToHandoffs(epoch uint64, released, refused []uint16)

@@ -21,7 +21,7 @@ type View struct {
 	hooks    LoopHooks
 
 	Map        *ring.Map
-	Self       ring.Index // this node in Map, or ring.None
+	Self       ring.Index // this node's index in Map, or ring.None
 	Leased     bool       // the node's lease is valid
 	NoReplicas bool       // no slot of this node has a replica
 	Settings   *settings.Set
@@ -30,7 +30,7 @@ type View struct {
 	unleased    atomic.Bool // the last batch had no lease; see [Manager.WakeUnleased]
 
 	pending       []uint16     // slots marked routePending
-	pendingSpare  []uint16     // the other half of a double buffer
+	pendingSpare  []uint16     // spare buffer that settlePending swaps with pending
 	pendingCount  atomic.Int32 // len(pending), for other goroutines
 	verified      uint64       // countVerified at the last check of pending
 	ownReplicated int          // number of this node's slots that have replicas
@@ -140,10 +140,10 @@ func (v *View) RecheckPending(force bool) bool {
 	return len(v.pending) > 0 && (force || v.verified != v.countVerified()) && v.settlePending()
 }
 
-// Settled reports whether no slot is pending.
+// Settled reports whether no slot is waiting for its replication to become ready; see IsPending.
 func (v *View) Settled() bool { return len(v.pending) == 0 }
 
-// HasPending reports whether any slot is pending. It is safe for concurrent use.
+// HasPending is the negation of Settled, and is safe for concurrent use.
 func (v *View) HasPending() bool { return v.pendingCount.Load() > 0 }
 
 // RemotePrimary returns the map index of slot's primary. It is negative if that is this node or there is none.

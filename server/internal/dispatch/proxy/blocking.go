@@ -101,7 +101,7 @@ func (l *Link) resolved(f *call, raw []byte) error {
 		return fmt.Errorf("%w: a request that does not block was resolved", bus.ErrFrame)
 	}
 	row, count := req.Lookup(args), len(args)
-	timeout := row.TimeoutLeft(args, 0) // the peer's may be shorter, if it has held the request
+	timeout := row.TimeoutLeft(args, 0) // keep our timeout: the peer may have subtracted its hold time
 	if args, ok = req.Parse(raw); !ok || len(args) != count || req.Lookup(args) != row || !row.MayBlock(args) {
 		return fmt.Errorf("%w: a request was resolved to another one", bus.ErrFrame)
 	}
@@ -134,7 +134,7 @@ func (l *Link) moved(id uint32, raw []byte) {
 		l.proxy.Finish(b.ID.Sink, b.ID.Tag, writeID, request.ErrorReply(resp.ErrInternal))
 	case b.ID.Sink.Gone():
 		l.proxy.Finish(b.ID.Sink, b.ID.Tag, writeID, nil)
-	case b.cancelled: // the cancel and the redirect crossed
+	case b.cancelled: // the peer redirected the request before our cancel arrived
 		l.proxy.Finish(b.ID.Sink, b.ID.Tag, writeID, b.why.Reply(b.Proto))
 	default:
 		if !relayed && !writeID.Retry { // it has never run, so it starts again as a new request

@@ -32,7 +32,7 @@ import (
 // Limits of one link.
 const (
 	MaxInflight      = 64 << 10    // unanswered requests
-	maxInflightBytes = 64 << 20    // per size class; a single request may exceed it
+	maxInflightBytes = 64 << 20    // unanswered bytes per SizeClass; a single request may exceed the limit
 	redialMax        = time.Second // maximum backoff between dials
 )
 
@@ -52,7 +52,7 @@ type Link struct {
 	calls         []call
 	free          uint32 // head of the free list in calls, as index + 1; 0 = empty
 	inflight      int
-	bytes         [2]int // in flight, per SizeClass
+	bytes         [2]int // bytes of unanswered non-blocking requests, per SizeClass
 	blocking      int    // unanswered blocking requests; not counted in inflight
 	blockingBytes int
 	cur           *chunk
@@ -61,7 +61,7 @@ type Link struct {
 	queued        uint64          // total requests added to lanes
 	pieces        bus.Reassembler // reassembles large replies
 	in            []byte          // an incomplete frame
-	lastRecv      time.Duration   // monotonic; 0 = nothing received on this connection
+	lastRecv      time.Duration   // monotonic: when data last arrived; 0 = never on this connection
 	busySince     time.Duration   // monotonic: when inflight last rose from zero
 	starved       [2]bool         // per SizeClass: a request waits for capacity
 }
@@ -72,18 +72,18 @@ type call struct {
 
 	sink     request.ReplySink
 	chunk    *chunk
-	cover    *ring.SlotSet // the slots of a part of a cluster-wide command
+	cover    *ring.SlotSet // for a cluster-wide command: the slots that the peer should run it on
 	relay    *relay        // set if later requests may wait for this one
 	off, n   int
-	end      uint64        // Link.appended after its frame; at least notSent while in Link.lanes
+	end      uint64        // output offset of the frame's end; at least notSent while queued in Link.lanes
 	deadline time.Duration // hold deadline; 0 = never held
 	id       command.RequestID
 	tag      uint32
-	next     uint32 // in the free list
+	next     uint32 // next entry of the free list, as index + 1
 	hops     uint8
 	part     bool
 	readOnly bool
-	blocking bool // has its own chunk, and is registered in request.Waits
+	blocking bool // a blocking command: it has its own chunk, and is registered in request.Waits
 	used     bool
 }
 

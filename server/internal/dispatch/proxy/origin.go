@@ -1,6 +1,6 @@
 package proxy
 
-// Origin returns the origin of this event loop's short-lived write IDs.
+// Origin returns the random number that identifies this event loop in its short-lived write IDs.
 func (px *Proxy) Origin() uint64 { return px.ids[kindOf(false)].origin }
 
 // NextNumber returns the sequence number of the next short-lived write ID.

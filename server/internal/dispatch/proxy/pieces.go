@@ -66,8 +66,8 @@ func (l *Link) sendPiece() {
 	}
 }
 
-// interleave advances the large requests after a frame of n bytes has overtaken them. Under constant traffic the output
-// never empties, so Drained alone would starve them.
+// interleave sends more of the queued large requests after a frame of n bytes has overtaken them. Under constant
+// traffic the output never empties, so Drained alone would starve them.
 func (l *Link) interleave(n int) {
 	if l.lanes.Empty() {
 		return

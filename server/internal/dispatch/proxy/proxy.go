@@ -24,7 +24,7 @@ type Proxy struct {
 	links  map[ring.NodeID]*Link
 	byNode []*Link // by index in the cluster map; nil for this node
 	chunks chunkPool
-	conns  uint16         // links opened, modulo 2^16
+	conns  uint16         // connections opened so far, modulo 2^16
 	ids    [2]idAllocator // write IDs: short-lived and long-lived
 
 	relayed map[request.OrderKey]relayCount // unanswered requests that later ones may wait for
@@ -76,7 +76,7 @@ func (px *Proxy) Check(now time.Duration, sendBack func(ring.NodeID)) {
 			l.ch.Poll()
 			continue
 		}
-		// A younger link leads to a restarted process that the leader has not marked up yet.
+		// A new connection may lead to a restarted process that is still marked down, so it gets a grace period.
 		old := l.ch.Uptime() > px.shared.Timeout
 		if old && l.inflight+l.blocking > 0 && down || l.deposed(now) {
 			l.Disconnect(ErrPeerDown)

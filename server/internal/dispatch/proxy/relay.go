@@ -14,14 +14,14 @@ import (
 
 // relay is the ordering state of a call that other requests may wait for.
 type relay struct {
-	slots     []uint16 // of its keys, if it came from a peer or was held
+	slots     []uint16 // the slots of the request's keys, if it came from a peer or was held
 	exclusive bool     // see request.Request.Exclusive
 }
 
 // relayCount counts the unanswered relayed requests of one request.OrderKey.
 type relayCount struct {
 	count int
-	epoch uint64 // of the cluster map that routed the first of them
+	epoch uint64 // epoch of the cluster map that routed the first of these requests
 }
 
 // beginRelay records that r is being sent. slot is that of its first key.

@@ -106,7 +106,7 @@ func (l *Link) callOf(h *bus.Header) (*call, error) {
 		return nil, fmt.Errorf("%w: reply to an unknown request, id %d", bus.ErrFrame, h.ID)
 	}
 	f := &l.calls[h.ID-1]
-	if f.end >= notSent { // the request's bytes are still needed
+	if f.end >= notSent { // accepting the reply would free bytes that are still queued for sending
 		return nil, fmt.Errorf("%w: reply to an unsent request, id %d", bus.ErrFrame, h.ID)
 	}
 	return f, nil

@@ -9,11 +9,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-// idAllocator allocates the sequence numbers of one origin's write IDs. It tracks unreleased numbers in a sliding
+// idAllocator allocates the sequence numbers of an event loop's write IDs. It tracks unreleased numbers in a sliding
 // bitmap, and in a list once they are too old for it.
 type idAllocator struct {
 	origin    uint64
-	base      uint64 // number of the first bit of open; a multiple of 64
+	base      uint64 // sequence number that the first bit of open stands for; a multiple of 64
 	next      uint64
 	open      []uint64 // bitmap of unreleased numbers
 	longLived bool     // the requests may block indefinitely, as BLPOP does on an empty list
@@ -62,7 +62,7 @@ func (a *idAllocator) low() uint64 {
 		return a.old[0]
 	}
 	if len(a.open) == 0 || a.open[0] == 0 {
-		return a.next // an empty first word is the only word
+		return a.next // all are released: advance keeps an empty first word only if no other follows
 	}
 	return a.base + uint64(bits.TrailingZeros64(a.open[0]))
 }

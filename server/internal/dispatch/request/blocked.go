@@ -48,7 +48,7 @@ type Wait struct {
 	local     bool   // the client is connected to this node
 	seq       uint64 // arrival order on the event loop
 	timerAt   time.Duration
-	heapIndex int // in Waits.timers; -1 = no timer
+	heapIndex int // index in Waits.timers; -1 = no timer
 }
 
 func (w *Wait) wait() *Wait { return w }
@@ -212,8 +212,8 @@ const (
 	ClientGone CancelReason = iota
 	Unblocked               // CLIENT UNBLOCK ERROR
 	TimedOut                // the timeout, or CLIENT UNBLOCK TIMEOUT
-	// Superseded is TimedOut for one stream of an XREAD or XREADGROUP of which another stream has entries. A request
-	// that is only queued for its slot still reads its stream once.
+	// Superseded cancels the other streams of a multi-node XREAD or XREADGROUP once one stream has entries. It acts
+	// like TimedOut, except that a request that is still held reads its stream once.
 	Superseded
 )
 
@@ -254,8 +254,8 @@ func (r *Reader) WithMinTimeout(raw []byte) []byte {
 	return r.Lookup(args).AppendWithTimeout(nil, args, 1)
 }
 
-// ReplyInTransit is the reply to a request that was cancelled while it was queued or its link was down. A retried write
-// of a local client may already have run. A peer's request is marked as a retry even if it was only forwarded.
+// ReplyInTransit returns the reply to a request that was cancelled while held or while its link was down. A local
+// client's retried write may have run, so it gets ErrLostWrite. Retry is ignored for peers: relaying also sets it.
 func (why CancelReason) ReplyInTransit(sink ReplySink, proto uint8, id command.RequestID) []byte {
 	if id.Retry && PeerOf(sink) == nil {
 		return ErrorReply(ErrLostWrite)

@@ -2,7 +2,7 @@ package request
 
 // Limits of an event loop's reply buffer pool.
 const (
-	poolBuffers     = 4096    // buffers kept
+	poolBuffers     = 4096    // maximum number of pooled buffers
 	poolBufferBytes = 4 << 10 // a larger buffer is left to the garbage collector
 	newBufferBytes  = 256     // initial capacity; most replies are short
 )

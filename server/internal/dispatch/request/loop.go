@@ -18,7 +18,7 @@ type Loop struct {
 type Holder interface {
 	// Hold queues a copy of r, which fails if it cannot be served by the deadline until.
 	Hold(r *Request, until time.Duration)
-	// EndExclusive unblocks the requests held behind an Exclusive one, and reports whether it was still exclusive.
+	// EndExclusive releases the requests held behind id (see Request.Exclusive), and reports whether id was exclusive.
 	EndExclusive(id ID) bool
 }
 
@@ -42,7 +42,7 @@ type Client interface {
 type Peer interface {
 	ReplySink
 	Node() ring.NodeID
-	// Moved returns a blocking request that had no effect here. The peer sends raw to the new primary.
+	// Moved hands a blocking request back to the peer, unserved. The peer sends raw to the new primary.
 	Moved(tag uint32, raw []byte)
 	// Resolved tells the peer that a request blocks here, and to retry it as raw if this node fails.
 	Resolved(tag uint32, raw []byte)

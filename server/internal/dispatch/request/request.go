@@ -32,8 +32,8 @@ type ReplySink interface {
 	Requester(tag uint32) ID
 }
 
-// SharesID reports whether a sink joins the replies of parts that all carry one write ID. Such a sink finishes the
-// whole request itself, after the last part.
+// SharesID reports whether sink merges the replies of sub-requests that all carry one write ID. Such a sink releases
+// the ID itself, after the last reply.
 func SharesID(sink ReplySink) bool {
 	joiner, ok := sink.(interface{ SharesID() bool })
 	return ok && joiner.SharesID()
@@ -98,12 +98,12 @@ type Request struct {
 	Raw            []byte
 	Hops           uint8
 	WastedOffloads uint8         // offloaded attempts discarded because the request had to be held
-	Part           bool          // one node's part of a cluster-wide command
-	Cover          *ring.SlotSet // the slots of a part, or the remaining slots of a cluster-wide command
-	Epoch          uint64        // of the forwarding node's cluster map; 0 for a local client
+	Part           bool          // this is one node's share of a cluster-wide command, such as KEYS
+	Cover          *ring.SlotSet // cluster-wide commands only: the slots to run on, or to retry
+	Epoch          uint64        // the forwarding node's cluster map epoch; 0 for a local client
 	Sink           ReplySink
 	Tag            uint32
-	Slots          []uint16 // of the keys, set by dispatch; the reply waits for their replicas
+	Slots          []uint16 // the keys' slots, set by dispatch; the reply waits for their replicas
 
 	ID      command.RequestID // deduplication ID of a forwarded write
 	OwnsRaw bool              // Raw is private and immutable, so it need not be copied
@@ -113,7 +113,7 @@ type Request struct {
 	MayGroup  bool // comes directly from its session, so it may start a pipelined group
 	Exclusive bool // later requests for its slots wait for its reply, even across a retry
 
-	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = it is not
+	HeldAt   time.Duration // monotonic: when it was first held or parked; 0 = not held
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
 }
 

@@ -26,7 +26,7 @@ func (rt *Router) Overdue(raw []byte, deadline *time.Duration, now time.Duration
 	return rt.overdue(raw, nil, 0, deadline, now)
 }
 
-// overdue is Overdue for any held request. cover is nil except for cluster-wide commands.
+// overdue reports whether a held request has timed out. cover is the slots of a cluster-wide command, or nil.
 func (rt *Router) overdue(raw []byte, cover *ring.SlotSet, hops uint8, deadline *time.Duration, now time.Duration) bool {
 	if !rt.view.Leased {
 		return now >= *deadline

@@ -17,7 +17,7 @@ import (
 // share is one node's slots of a cluster-wide command.
 type share struct {
 	node  ring.Index
-	cover *ring.SlotSet // immutable, because parts in flight refer to it
+	cover *ring.SlotSet // the node's slots; immutable, because requests in flight refer to the set
 }
 
 // sharesOf groups the slots of cover (nil = all) by primary. It returns false if a slot has none.
@@ -108,7 +108,7 @@ func (rt *Router) fanOut(r *request.Request) request.Verdict {
 
 func (g *gather) HasOnePart() bool { return len(g.parts) == 1 }
 
-// Redo is called by the executor when it loses slots before their part was acknowledged.
+// Redo retries the slots in left on their current primaries, after this node lost some before replicas acknowledged.
 func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
 	if g.row.Route != command.AllPrimaries || g.id.Origin == 0 {
 		return false

@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// gather is the reply sink of a scatter-gather command. It merges the replies of the parts, tagged by index.
+// gather is the reply sink of a scatter-gather command. It merges the replies of its sub-requests ("parts").
 type gather struct {
 	command.Caller
 
@@ -26,11 +26,11 @@ type gather struct {
 	remaining int      // parts without a reply
 	order     []int    // the part index of each key
 
-	id           command.RequestID // of a cluster-wide write; shared by all parts, released after the last
+	id           command.RequestID // write ID shared by all parts of a cluster-wide write
 	skipped      *ring.SlotSet     // slots that the parts have skipped, or nil
-	skippedEpoch uint64            // minimum map epoch for retrying them
+	skippedEpoch uint64            // minimum map epoch for retrying the skipped slots
 	minSkipped   int               // smallest size of skipped so far; 0 = none yet
-	until        time.Duration     // monotonic: deadline for skipped to shrink
+	until        time.Duration     // monotonic: the command fails unless skipped has shrunk by then
 }
 
 // Gone is false for a local client's write, which may be partly applied and must finish. A peer retries by itself.
@@ -40,7 +40,7 @@ func (g *gather) Gone() bool {
 
 func (g *gather) Requester(uint32) request.ID { return g.sink.Requester(g.tag) }
 
-// SharesID is called by request.SharesID.
+// SharesID reports whether all sub-requests carry one write ID; see request.SharesID.
 func (g *gather) SharesID() bool { return g.id.Origin != 0 || request.SharesID(g.sink) }
 
 func (g *gather) Complete(part uint32, reply []byte) {
@@ -191,7 +191,7 @@ func (rt *Router) dedupKeys(args [][]byte) {
 	rt.pos, rt.slots = rt.pos[:kept], rt.slots[:kept]
 }
 
-// allReachable is reachable for the primaries of all of rt.slots.
+// allReachable returns Finished if the primaries of all rt.slots can take r now, and otherwise the reason to wait.
 func (rt *Router) allReachable(r *request.Request) request.Verdict {
 	for _, slot := range rt.slots {
 		primary := rt.view.Map.Slots[slot].Primary
@@ -224,7 +224,7 @@ func (rt *Router) runPerSlot(r *request.Request) {
 	rt.sendParts(r, g)
 }
 
-// isSlotPart reports whether r, with keys in rt.slots, is a part that cannot be split further.
+// isSlotPart reports whether r is a sub-request of a split command whose keys (rt.slots) are all in one slot.
 func (rt *Router) isSlotPart(r *request.Request) bool {
 	_, part := r.Sink.(*gather)
 	return part && !slices.ContainsFunc(rt.slots, func(slot uint16) bool { return slot != rt.slots[0] })
@@ -391,5 +391,4 @@ func (s *sharedIDSink) Gone() bool { return s.sink.Gone() }
 
 func (s *sharedIDSink) Requester(tag uint32) request.ID { return s.sink.Requester(tag) }
 
-// SharesID is called by request.SharesID.
 func (s *sharedIDSink) SharesID() bool { return true }

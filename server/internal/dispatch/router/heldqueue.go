@@ -52,7 +52,7 @@ func (q *heldQueue) remove(h *heldRequest) heldRequest {
 	was := *h
 	delete(q.index, request.ID{Sink: h.sink, Tag: h.tag})
 	*h = heldRequest{}
-	if q.removed++; q.removed > q.len() { // so removed requests never take more than half of the list
+	if q.removed++; q.removed > q.len() { // compact the list once more than half of it is removed entries
 		q.refill(q.drain())
 	}
 	return was

@@ -20,12 +20,12 @@ import (
 // It equals the in-flight limit of one link.
 const MaxHeldBytes = 64 << 20
 
-// heldLimit bounds all requests that a loop holds: those that wait in the middle of a pipeline, came over the bus, or
-// have lost their link. Short and long ones count separately, and a single request may pass the limit.
+// heldLimit bounds the bytes of all requests that an event loop holds: those that wait in the middle of a pipeline,
+// came from a peer, or have lost their link. Each size class counts separately, and one request may exceed the limit.
 //
-// The backpressure comes from the senders, whose clients wait when a link is full. So the limit has capacity for
-// several full links, and only protects the memory of a node that many others send to. To stop reading from the links
-// instead would stall the requests and cancels of all other clients.
+// Backpressure comes from the senders, whose clients wait when a link is full. So the limit allows for several full
+// links, and only protects the memory of a node that many others send to. Pausing reads from the links instead would
+// stall the requests and cancels of all other clients.
 const heldLimit = 4 * MaxHeldBytes
 
 // heldRequest is a request that waits for the cluster map, a link or the lease to change. It owns its bytes.
@@ -43,7 +43,7 @@ type heldRequest struct {
 	sink           request.ReplySink
 	tag            uint32
 	id             command.RequestID
-	slots          []uint16      // of its keys; later requests for them wait behind it
+	slots          []uint16      // the keys' slots; later requests for these slots wait behind this one
 	deadline       time.Duration // monotonic: when it fails with CLUSTERDOWN
 	since          time.Duration // monotonic: when it was first held
 }
@@ -115,7 +115,7 @@ func (rt *Router) HeldBefore(slot uint16, hops uint8) bool {
 // HoldStats summarizes the held requests of an event loop.
 type HoldStats struct {
 	Requests, Bytes int
-	Slots           int           // of their keys
+	Slots           int           // distinct (slot, hop count) pairs for which new requests must wait
 	Until           time.Duration // monotonic: deadline of the first request
 }
 
@@ -171,7 +171,7 @@ func (rt *Router) RetryHeld() {
 		if c, ok := h.sink.(client); ok {
 			presence = c.CheckHeld(r.Row, r.Args, h.tag)
 		}
-		// it may have been served
+		// The client has hung up, but an earlier primary may have served the request. Retry it to find out.
 		if presence == Absent && request.NeedsOutcome(h.sink.(client).WithdrawalSink(), h.id) {
 			h.sink, h.raw, presence = h.sink.(client).WithdrawalSink(), rt.req.WithMinTimeout(h.raw), Present
 			r.Sink, r.Raw = h.sink, h.raw
@@ -202,8 +202,8 @@ type missedCancel struct {
 	why request.CancelReason
 }
 
-// dispatchHeld tries a held request, and reports whether it need not be held any longer. One that waits for capacity
-// has no deadline meanwhile, as in a session.
+// dispatchHeld retries a held request, and reports whether it can leave the queue. Waiting for capacity extends its
+// deadline, so that backpressure never times it out.
 func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
 	v := rt.Dispatch(r)
 	if v == request.LinkFull {
@@ -306,8 +306,8 @@ func (rt *Router) withdraw(id request.ID) bool {
 	return true
 }
 
-// SendBack returns the blocked requests of a node that is marked down, because elements popped for them would be lost.
-// If the node only hangs, it retries them later.
+// SendBack hands blocked requests back to their sender, a node that is marked down, because elements popped for them
+// would be lost. If the node only hangs, it retries them later.
 func (rt *Router) SendBack(id ring.NodeID) {
 	from := func(to request.ReplySink) request.Peer {
 		if peer, ok := to.(request.Peer); ok && peer.Node() == id {

@@ -25,7 +25,7 @@ type multiPop struct {
 }
 
 type popKey struct {
-	at       int // position among the arguments
+	at       int // index of the key in the arguments
 	state    keyState
 	errReply []byte // set for keyFailed
 }
@@ -103,7 +103,6 @@ func (m *multiPop) complete(tag uint32, reply []byte) {
 	m.next()
 }
 
-// popped handles the reply to the pop.
 func (m *multiPop) popped(reply []byte) {
 	i := m.popping - 1
 	m.popping = 0

@@ -15,7 +15,7 @@ import (
 // delivered to it.
 type multiRead struct {
 	wait      *multiWait
-	keys      []int    // positions among the arguments
+	keys      []int    // indexes of the stream keys in the arguments
 	replies   [][]byte // per key; nil = pending, empty = no entries
 	remaining int      // keys without a reply
 	found     bool     // some stream returned entries or an error
@@ -109,7 +109,7 @@ func (m *multiRead) join() []byte {
 		body := w.B
 		w.B = make([]byte, 0, len(body)+maxHeaderSize)
 		if w.Proto == 3 {
-			w.Map(streams / 2) // keys and values were counted
+			w.Map(streams / 2) // ParseArray counts a map's keys and values separately
 		} else {
 			w.Array(streams)
 		}

@@ -15,13 +15,13 @@ import (
 // multiWait is a blocking command whose keys have several primaries. It runs on the client's node, and is the reply
 // sink of one request per key. See docs/design/waiting.md.
 type multiWait struct {
-	request.Wait // of the client's request
-	router       *Router
-	row          *command.Row
-	args         [][]byte // a private copy
-	strategy     waitStrategy
+	request.Wait
+	router   *Router
+	row      *command.Row
+	args     [][]byte // a private copy
+	strategy waitStrategy
 
-	priorID   command.RequestID     // of an earlier attempt that a single primary may have served; or zero
+	priorID   command.RequestID     // write ID of an earlier attempt that one primary may have served, or zero
 	cancelled *request.CancelReason // nil unless Cancel was called
 	done      bool
 }
@@ -145,7 +145,7 @@ func (w *multiWait) end(reply []byte) {
 	w.Drop()
 	gone := w.cancelled != nil && *w.cancelled == request.ClientGone // an error that no client gets is not counted
 	if !gone && w.router.counters.Commands.End(w.row, reply) {
-		w.router.exec.RecordDuration(w.row, w.args, 0, w.ID) // its work was done by other commands
+		w.router.exec.RecordDuration(w.row, w.args, 0, w.ID) // the per-key requests record the execution time
 	}
 	w.ID.Sink.Complete(w.ID.Tag, reply)
 }

@@ -33,7 +33,7 @@ type Shared struct {
 	Table  *command.Table
 	Memory *maxmemory.Manager // large writes may have to wait for eviction
 
-	get         *command.Row // GET, for the parts of commands that fetch keys
+	get         *command.Row // the row of GET, with which split commands fetch their keys
 	planner     *planner.Planner
 	LongScripts *longscript.Runner
 }
@@ -85,9 +85,9 @@ type Router struct {
 
 	held      heldQueue
 	spareHeld []heldRequest                      // scratch for RetryHeld
-	heldBytes [2]int                             // per proxy.SizeClass
+	heldBytes [2]int                             // size of the held requests, per proxy.SizeClass
 	heldSlots map[request.OrderKey]int           // number of held and exclusive requests
-	extended  map[request.OrderKey]time.Duration // see extend; as of the last tick
+	extended  map[request.OrderKey]time.Duration // extended deadlines that later requests inherit; rebuilt each tick
 	retry     retryState
 	missed    []missedCancel
 	exclusive exclusiveSet
@@ -100,11 +100,11 @@ type Router struct {
 
 	parts     resp.Reader  // parses this node's own part of a split command
 	slots     []uint16     // scratch: the slots of the current request's keys
-	pos       []int        // scratch: their positions among the arguments
-	primaries []ring.Index // scratch: the node of each part
+	pos       []int        // scratch: the indexes of the current request's keys in Args
+	primaries []ring.Index // scratch: the node of each sub-request of a split command
 	splitArgs [][]byte     // scratch: the arguments of a split command
-	partRaw   []byte       // scratch: one part of a split command
-	byPart    partKeys     // scratch
+	partRaw   []byte       // scratch: one encoded sub-request of a split command
+	byPart    partKeys     // scratch: the keys of a split command, grouped by sub-request
 }
 
 // LinkTo returns the link to the primary of slot. If the link is down or there is no remote primary, it returns nil and
@@ -130,7 +130,7 @@ func (rt *Router) LinkTo(slot uint16) *proxy.Link {
 // caller must retry it.
 func (rt *Router) Dispatch(r *request.Request) request.Verdict {
 	v := rt.dispatch(r)
-	if v == request.Finished && !r.Sent { // it was answered here, so it is never sent again
+	if v == request.Finished && !r.Sent { // no other component took over the write ID, so release it
 		rt.proxy.Finish(r.Sink, r.Tag, r.ID, nil)
 	}
 	return v
@@ -232,7 +232,7 @@ func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
 	}
 	if rt.needsNewerMap(r) {
 		if peer, ok := r.Sink.(request.Peer); ok && r.Epoch <= rt.view.Map.Epoch && r.Row.MayBlock(r.Args) {
-			peer.Moved(r.Tag, r.Raw) // it may block for long, during which its slot may move again
+			peer.Moved(r.Tag, r.Raw) // the peer reroutes it, so that it blocks one hop from its client
 			return request.Finished
 		}
 		rt.downSince = 0
@@ -259,10 +259,10 @@ func (rt *Router) toPrimary(r *request.Request, slot uint16) request.Verdict {
 	return request.Finished
 }
 
-// waitsForLink reports whether a request, or a part of so many bytes, must wait until a link has drained.
+// waitsForLink reports whether a request of size bytes must wait for capacity on a link.
 //
-// A request of another node never does: it occupies that node's link, whose bound also limits what is forwarded here.
-// If it waited, two nodes that swap slots could each fill the link that the other one's requests need, and deadlock.
+// A peer's request never waits: the limit of the peer's own link already bounds what is relayed here. If it waited, two
+// nodes that swap slots could each fill the link that the other one's requests need, and deadlock.
 func waitsForLink(r *request.Request, k *proxy.Link, size int) bool {
 	return r.Hops == 0 && k.Full(size)
 }
@@ -359,6 +359,6 @@ type Presence uint8
 
 const (
 	Absent  Presence = iota // the client may have disconnected
-	Unknown                 // replies are in flight, and their TCP acknowledgement will show
+	Unknown                 // replies are in flight; a TCP acknowledgement would prove that the client reads
 	Present                 // the client has received replies since it stopped sending
 )

@@ -90,14 +90,14 @@ func (rt *Router) keylessCoordinator(r *request.Request) uint16 {
 
 // coordinatorOfID maps a write ID to a slot by Fibonacci hashing. All nodes get the same result.
 func coordinatorOfID(id command.RequestID) uint16 {
-	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) // 14 bits
+	return uint16((id.Origin + id.Number) * 0x9e3779b97f4a7c15 >> 50) // the top 14 bits are the slot
 }
 
 var coordinatorSeed = maphash.MakeSeed()
 
 // localCoordinator picks a local slot for a read-only script without keys. It varies, so that scripts do not contend.
 func localCoordinator(raw []byte, tag uint32, local func(uint16) bool) uint16 {
-	from := uint16((maphash.Bytes(coordinatorSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) // 14 bits
+	from := uint16((maphash.Bytes(coordinatorSeed, raw) + uint64(tag)*0x9e3779b97f4a7c15) >> 50) // top 14 bits: a slot
 	for i := range uint16(ring.Slots) {
 		if slot := (from + i) % ring.Slots; local(slot) {
 			return slot

@@ -71,7 +71,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 			return request.LinkFull
 		}
 		script := rt.shared.LongScripts.New(r.Row, cloneArgs(r.Args), rt.stepCaller(r), slices.Clone(rt.slots))
-		script.HasReplicas = rt.exec.MinReplicasCheck() // also for a retry, which gets its recorded reply if it ran
+		script.HasReplicas = rt.exec.MinReplicasCheck() // a retry that already ran still gets its recorded reply
 		work = script
 	default:
 		var err error
@@ -135,8 +135,7 @@ func (rt *Router) groupCommit(r *request.Request) request.Verdict {
 	return request.Finished
 }
 
-// withAllSlots dispatches a MULTI with commands on the whole keyspace. It uses rt.pos; without keys, slot 0
-// coordinates.
+// withAllSlots dispatches a MULTI that needs all slots. Its first key (in rt.pos), or slot 0, picks the coordinator.
 func (rt *Router) withAllSlots(r *request.Request) request.Verdict {
 	rt.slots = rt.slots[:0]
 	for _, i := range rt.pos {

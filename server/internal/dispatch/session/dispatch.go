@@ -97,7 +97,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	if why := s.parkReasonFor(mgr.router.Dispatch(&r)); why != notParked {
 		return why
 	}
-	s.serial = (s.serial || r.Serial) && !s.out.empty() || r.Sent && stores // see feature.OrderedOffload
+	s.serial = (s.serial || r.Serial) && !s.out.empty() || r.Sent && stores // the primary may offload such a write
 	if undeclared {
 		s.afterUndeclared(&r)
 	}

@@ -29,7 +29,7 @@ import (
 const (
 	// maxFence limits how long a subscription delays other connections, if it is huge or a node does not reply.
 	maxFence = 250 * time.Millisecond
-	// maxSessionFences bounds the fences of one session. Its last one then covers more input.
+	// maxSessionFences limits the fences of one session. At the limit, the newest fence is extended to later input.
 	maxSessionFences = 64
 	// maxFencedNames is how many unconfirmed channel names count as a flood, as does unread input of
 	// maxInputWhileBlocked bytes. A flooding subscriber raises no fences until it has caught up.
@@ -51,12 +51,12 @@ type fences struct {
 // hostFences are the raised fences of one IP address.
 type hostFences struct {
 	list    []fence // oldest first; never empty
-	awaited bool    // a command waits for one of them
+	awaited bool    // a command waits for one of the fences
 }
 
 type fence struct {
 	number uint64
-	until  time.Duration // monotonic
+	until  time.Duration // monotonic: when the fence expires
 }
 
 // raise raises a fence and returns its number, which is above 0.
@@ -87,7 +87,7 @@ func (f *fences) lower(host netip.Addr, number uint64) (wake bool) {
 	}
 	i, found := slices.BinarySearchFunc(h.list, number, func(x fence, n uint64) int { return cmp.Compare(x.number, n) })
 	switch {
-	case !found: // it has expired
+	case !found: // the fence has already expired
 	case i > 0:
 		h.list = slices.Delete(h.list, i, i+1)
 		f.raised.Add(-1)
@@ -125,7 +125,7 @@ type ownFences struct {
 	list     []ownFence // oldest first
 	received int        // bytes of input, counted from an arbitrary start
 	names    int        // names in unconfirmed (un)subscribe commands, at least one per command
-	flood    bool       // see maxFencedNames
+	flood    bool       // too many subscriptions are unconfirmed, so no fence is raised
 }
 
 // ownFence is lowered when the input up to end has been confirmed.
@@ -184,7 +184,7 @@ func (sb *subscriptions) raiseFence() {
 	}
 }
 
-// floods reports whether a subscriber is too far behind for others to wait for it, and then lowers its fences.
+// floods reports whether a subscriber is too far behind for others to wait for it. If so, it lowers its fences.
 func (sb *subscriptions) floods() bool {
 	own := &sb.state.fences
 	if !own.flood && (own.names >= maxFencedNames || sb.s.rd.Buffered() >= maxInputWhileBlocked) {

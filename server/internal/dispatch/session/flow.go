@@ -75,7 +75,7 @@ func (fc *flowControl) pace(start int64) bool {
 	if s.c.Produced()-start <= maxOutputPerRun {
 		return true
 	}
-	s.c.Pause() // until the buffered input has run
+	s.c.Pause() // read no more until the buffered commands have run
 	s.mgr.enqueue(s)
 	return false
 }

@@ -33,15 +33,15 @@ type hangup struct {
 	endAt      time.Duration // monotonic: when the hangup was seen, or input was last processed
 	endEpoch   uint64        // epoch of the cluster map at the hangup, or of the requests then in flight
 	endOffset  int64         // output offset written when the hangup was seen
-	stillReads bool          // the client has received replies since, so it only half-closed
+	stillReads bool          // the client has received replies since the hangup, so it only half-closed
 	resuming   bool          // Session.resume is running buffered commands
 }
 
 // seen reports whether the client has stopped sending.
 func (h *hangup) seen() bool { return h.eof || h.shut }
 
-// maxDelayAfterEOF is how long a pipeline may stall after a hangup and still count as run immediately, as in Redis. It
-// catches a node that hangs and recovers; a failover shows in the map epoch.
+// maxDelayAfterEOF is how long a pipeline may stall after a hangup before its blocking and consuming commands are
+// withdrawn. It detects a node that hangs and recovers; a failover is detected by the map epoch instead.
 const maxDelayAfterEOF = time.Second
 
 // late reports whether the client has hung up and its pipeline has stalled since. Call it whenever processing resumes.
@@ -133,7 +133,7 @@ func (mgr *Manager) EndSessions() {
 			s.c.CloseAfterFlush() // SHUTDOWN, for example, is never answered
 		}
 	})
-	mgr.req.Wake = true // for held requests
+	mgr.req.Wake = true // retrying the held requests withdraws the blocking ones
 }
 
 func (h *hangup) withdrawBlocked() {
@@ -178,7 +178,7 @@ func (w withdrawalSink) Complete(tag uint32, reply []byte) {
 	case bytes.HasPrefix(reply, unservedReply), bytes.HasPrefix(reply, lostReply):
 		w.s.Withdrawn(tag)
 	case w.NeedsOutcome() && bytes.Equal(reply, request.TimedOut.Reply(w.s.caller.Proto)):
-		// the timeout may come from WithMinTimeout
+		// The timeout may be the 1 ms that WithMinTimeout substituted, which the client must not see.
 		w.s.Withdrawn(tag)
 	default:
 		w.s.Complete(tag, reply)

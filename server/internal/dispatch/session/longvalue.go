@@ -30,7 +30,7 @@ type longValue interface {
 // longInput diverts a long value from the session's reader while it arrives, and then runs its command.
 type longInput struct {
 	s     *Session
-	value longValue // nil if none is arriving
+	value longValue // the large value being received, or nil
 }
 
 // receive diverts a large value from the reader, if one has begun to arrive.
@@ -133,7 +133,7 @@ func (s *Session) inputBytes() int {
 // forwardedValue is a large value for a key on another node.
 type forwardedValue struct {
 	*longcopy.ChunkBuffer
-	at int // its position among the arguments
+	at int // index of the value in the arguments
 }
 
 func (v *forwardedValue) Assemble(args [][]byte) []byte { return v.request(args).AppendTo(nil) }

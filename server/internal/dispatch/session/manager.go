@@ -49,11 +49,11 @@ type Manager struct {
 
 	markState
 
-	spareMulti []*multi               // pool
+	spareMulti []*multi               // finished transactions, kept for reuse
 	confined   command.ScriptAnalyzer // which scripts use only the keys that they declare
 
 	stalled   []*Peer      // peers paused because of their reply backlog
-	partSlots ring.SlotSet // scratch: the slots of a peer's part
+	partSlots ring.SlotSet // scratch: the slots of a peer's cluster-wide request
 	pos       []int        // scratch: key positions
 	slots     []uint16     // scratch: the local slots of a replica read
 }
@@ -66,7 +66,7 @@ type sweep struct {
 }
 
 const (
-	sweepSessions = 1000 // minimum visited per tick
+	sweepSessions = 1000 // minimum number of sessions checked per tick
 	sweepTicks    = 10   // ticks per complete scan
 )
 

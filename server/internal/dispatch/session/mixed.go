@@ -22,7 +22,7 @@ type localCommand struct {
 	raw   []byte // the command, or nil
 	reply []byte // its reply, if that is known already
 
-	db, proto                uint8 // in effect when it runs
+	db, proto                uint8 // the database and RESP version in effect when the command runs
 	subscribes, unsubscribes bool
 }
 
@@ -61,11 +61,11 @@ type mixedExec struct {
 	early []earlySubscription
 
 	count   int    // number of keyed commands
-	keyed   []byte // their replies that are not merged yet
+	keyed   []byte // replies of keyed commands that are not merged yet
 	merged  int
 	reply   []byte
-	running bool // next is running
-	waiting bool // for a local command's reply, or after yielding
+	running bool // a call of next is on the stack; prevents reentry
+	waiting bool // paused for a local command's reply, or to yield to other clients
 	mute    bool // CLIENT REPLY currently suppresses replies
 	async   bool // executeMixed has returned
 }
@@ -85,7 +85,7 @@ func (tx *multiState) executeMixed() parkReason {
 	w := resp.Writer{}
 	w.Array(x.count + len(x.local))
 	x.add(w.B)
-	if s.mgr.monitored() && len(m.watched) == 0 { // otherwise it is not known yet whether the commands run
+	if s.mgr.monitored() && len(m.watched) == 0 { // with WATCH, the commands may turn out not to run
 		s.monitor.showQueued(m)
 	}
 	switch {
@@ -161,7 +161,7 @@ func (x *mixedExec) end() {
 	if s.txn.multi != nil && s.mgr.monitored() {
 		s.monitor.showExec(s.txn.multi)
 	}
-	// the client would mistake a message for its next reply
+	// A RESP2 client that ends up unsubscribed would mistake a queued message for its next reply.
 	if s.txn.multi != nil && s.txn.multi.subscribes && s.caller.Proto == 2 && !s.subs.subscribed() {
 		s.pushes.dropPushes()
 	}

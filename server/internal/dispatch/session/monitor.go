@@ -26,7 +26,7 @@ const (
 type monitorState struct {
 	s     *Session
 	list  *monitorList // the monitors of the event loop, if this session is one of them
-	shown bool         // the current command has been shown
+	shown bool         // the current command has been reported to the monitors
 }
 
 // active reports whether the client has called MONITOR.
@@ -43,7 +43,7 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 		s.txn.multi.queueReply([]byte(errMonitorInMulti))
 		s.txn.replyQueued()
 		return notParked
-	case mon.active(): // Redis does not answer either
+	case mon.active(): // as in Redis, a repeated MONITOR gets no reply
 		return notParked
 	case !s.mgr.broker.Broker().Supported():
 		return s.subs.rejectUnsupported(row, errMonitorOld)

@@ -25,13 +25,13 @@ type multi struct {
 	begun      bool    // MULTI was called
 	aborted    bool    // a command was rejected, so EXEC fails with EXECABORT
 	mayWrite   bool    // a command other than a script may write
-	pauses     bool    // a command is CLIENT PAUSE
-	subscribes bool    // a command is SUBSCRIBE or PSUBSCRIBE
+	pauses     bool    // CLIENT PAUSE is queued
+	subscribes bool    // SUBSCRIBE or PSUBSCRIBE is queued
 	shown      bool    // monitors have seen its commands
 	exec       [4]byte // EXEC as the client spelled it, for monitors
 	db, proto  uint8
 	queue      command.Queue
-	local      []localCommand // in queue order
+	local      []localCommand // commands that this node runs itself, such as PING, in queue order
 	localBytes int            // approximate size of local
 	watched    []watchedKey
 	names      map[string]struct{} // the watched keys, by watchedName
@@ -106,7 +106,7 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 	case row.Has(command.DenyOOM) && s.mgr.view.Settings.MaxMemory > 0 && tx.lacksMemory(row, args):
 		s.reject(row, resp.ErrOOM)
 		return
-	case m.aborted: // it will not run
+	case m.aborted: // EXEC will fail, so the command need not be stored
 	case m.queue.Args()+len(args) > request.BusLimits.Args:
 		s.reject(row, errMultiTooLong)
 		return

@@ -22,7 +22,7 @@ type output struct {
 	routedEpoch uint64            // epoch of the map that the outstanding requests were routed by
 	barrier     *executor.Barrier // replication barrier of the current batch, if it holds this output
 	barriers    int32             // number of barriers that hold this output
-	softSince   int64             // unix ms since when the output is over the soft limit; 0 = it is not
+	softSince   int64             // unix ms: when the output exceeded the soft limit; 0 = within it
 }
 
 // minReplyCapacity is the buffer space ensured before a reply is written, in bytes. Most replies fit.

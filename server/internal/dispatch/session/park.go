@@ -24,10 +24,10 @@ type parkReason uint8
 
 const (
 	notParked parkReason = iota
-	parkHold             // a change of the cluster map, a link or the lease
-	parkWait             // a link to drain, or a subscription fence
-	parkDrain            // the session's pending replies
-	parkPause            // the end of CLIENT PAUSE
+	parkHold             // waits for a change of the cluster map, a link or the lease
+	parkWait             // waits for capacity, such as on a link, or for a subscription fence
+	parkDrain            // waits for the session's pending replies
+	parkPause            // waits for the end of CLIENT PAUSE
 )
 
 // park saves a command for a retry. The session runs nothing else meanwhile.

@@ -71,7 +71,7 @@ func (tx *multiState) execPauseReason() parkReason {
 	list, _ := tx.s.mgr.shared.Table.Plan(nil, cmd.Args)
 	for _, p := range list {
 		if p.Row == nil {
-			continue // a watched key
+			continue // the entry is a watched key, not a command
 		}
 		if why := tx.s.parked.pauseReason(p.Row, p.Args); why != notParked {
 			return why

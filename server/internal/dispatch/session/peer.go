@@ -41,7 +41,7 @@ type Peer struct {
 // NewPeer returns the handler of a connection opened by the node with the ID peer.
 func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
 	b := &Peer{mgr: mgr, c: c, peer: peer}
-	// if the queue is full, the connection ends later anyway
+	// Post may fail on a full queue. The replaced connection then stays open until TCP notices.
 	b.caller.Since, b.caller.Replaced = mgr.loop.Mono(), func() { mgr.loop.Post(b.closeReplaced) }
 	b.pieces.Divert = b.receive
 	c.User = b
@@ -78,7 +78,7 @@ func (pr *Peer) Data(c *netloop.Conn, p []byte) {
 	}
 }
 
-// backlog returns the size of the unsent and held replies. The largest does not count, because others overtake it.
+// backlog returns the size of the unsent and held replies, except the largest, which does not delay the others.
 func (pr *Peer) backlog() int {
 	return pr.c.Backlog() + pr.lanes.BytesExceptLongest() + pr.mgr.exec.HeldReplyBytes()
 }

@@ -47,8 +47,8 @@ func (pr *Peer) sendPiece() {
 	pr.c.Dirty()
 }
 
-// interleave advances the large replies after a frame of n bytes has overtaken them. Under constant traffic the output
-// never empties, so Drained alone would starve them.
+// interleave sends more of the queued large replies after a frame of n bytes has overtaken them. Under constant traffic
+// the output never empties, so Drained alone would starve them.
 func (pr *Peer) interleave(n int) {
 	if pr.lanes.Empty() {
 		return

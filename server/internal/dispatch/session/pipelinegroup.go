@@ -27,7 +27,7 @@ type pipelineGroup struct {
 
 // follower is a member of a group after the first. It is still in the session's reader.
 type follower struct {
-	row           *command.Row // of its last command
+	row           *command.Row // the command, or EXEC for a transaction
 	calls         int          // number of commands, including MULTI and EXEC
 	reads, writes int64        // how many of the commands read and write
 }
@@ -38,7 +38,7 @@ func (s *Session) mayStartGroup(r *request.Request) bool {
 	if s.txn.multi != nil && !r.Row.IsTransaction() { // the client watches keys for the next EXEC
 		return false
 	}
-	// MULTI must reject commands when they are queued
+	// When out of memory, MULTI must reject each write as it is queued. A group would bypass that check.
 	if mgr.view.Settings.MaxMemory > 0 && mgr.exec.Ctx.OutOfMemory() {
 		return false
 	}
@@ -73,7 +73,7 @@ func (s *Session) GroupPipeline(r *request.Request, slots []uint16, maxBytes int
 	}
 	v := &pipelineGroup{s: s, first: *r, others: others}
 	v.first.Raw, v.first.Args, v.first.Slots, v.first.MayGroup = members[:len(r.Raw)], nil, nil, false
-	keys, _ := r.Row.KeyPositions(r.Args, nil) // the router has validated them
+	keys, _ := r.Row.KeyPositions(r.Args, nil) // the router has already validated the keys
 	r.Raw = command.AppendPipelineGroup(nil, r.Args, keys, members)
 	r.Args, _ = s.mgr.req.Parse(r.Raw)
 	r.Row, r.Sink = s.mgr.req.Lookup(r.Args), v
@@ -87,7 +87,7 @@ func sortedUnique(slots []uint16) []uint16 {
 // groupScanner finds the followers of a request in a session's unread input.
 type groupScanner struct {
 	s     *Session
-	slots []uint16 // of the first member, ascending
+	slots []uint16 // the first request's slots, ascending; followers must use exactly these
 	rd    resp.Reader
 	m     *multi // scratch for a follower that is a MULTI; nil until needed
 	seen  []uint16
@@ -166,8 +166,8 @@ func (g *pipelineGroup) Complete(tag uint32, reply []byte) {
 	s.mgr.req.Buffers.Put(out)
 }
 
-// sendFirst dispatches the first member alone, after no member ran. If it is late after a hangup it is held instead, so
-// that the retry can withdraw it.
+// sendFirst dispatches the group's first request alone, after none of the group ran. If the client has hung up and its
+// pipeline has stalled, the request is held instead, so that the retry can withdraw it.
 func (g *pipelineGroup) sendFirst() {
 	mgr, r := g.s.mgr, &g.first
 	r.Args, _ = mgr.req.Parse(r.Raw)

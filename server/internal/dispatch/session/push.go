@@ -22,7 +22,7 @@ type pushQueue struct {
 
 // push is one or more consecutive queued pushes.
 type push struct {
-	behind uint32 // sent once all replies before this position are
+	behind uint32 // position in the reply ring; the push is sent after all earlier replies
 	buf    []byte
 	long   []byte // a zero-copy string body that follows buf; usually nil
 }
@@ -65,7 +65,7 @@ func (q *pushQueue) push(p, long []byte) bool {
 		s.mgr.counters.Count[stats.BytesOut] += int64(len(endOfString))
 	}
 	behind := s.out.tail
-	// a parked command has a row, but no pending reply
+	// Overtake a blocked last command. If the session is parked, s.row is a command without a pending reply.
 	if !s.out.empty() && s.serial && s.parked.why == notParked && s.row != nil && pushesOvertake(s.row) {
 		behind--
 	}

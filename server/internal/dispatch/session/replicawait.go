@@ -77,10 +77,10 @@ type replicaWait struct {
 	until   time.Duration // monotonic deadline; 0 = none
 	backoff time.Duration // delay before the next round
 
-	withdrawn bool // the client stopped sending; only the first round may still satisfy it
+	withdrawn bool // the client stopped sending, so WAIT ends after the first poll
 	extended  bool // until has been extended by waitGrace
 
-	acked int64 // result of the last complete round; -1 = none yet
+	acked int64 // replica count from the last complete poll; -1 = none yet
 	round *pollRound
 	ends  map[ring.NodeID][]byte // stream offsets from each primary's first reply
 	done  bool
@@ -89,7 +89,7 @@ type replicaWait struct {
 // pollRound is the reply sink for one poll of all primaries.
 type pollRound struct {
 	wait      *replicaWait
-	asked     []ring.NodeID // by tag
+	asked     []ring.NodeID // the polled primaries, indexed by request tag
 	remaining int
 	minAcked  int64
 }

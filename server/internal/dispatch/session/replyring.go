@@ -11,8 +11,8 @@ const MaxPending = 8192
 // Peers reply at full speed however slowly the client reads. So the window of pending replies starts small, and adapts
 // to the reply size (see replyRing.adjustWindow).
 const (
-	initialWindow = 64  // of a new session
-	restartWindow = 512 // maximum at the start of a later pipeline
+	initialWindow = 64  // pending replies allowed in a new session
+	restartWindow = 512 // largest window that carries over to the next pipeline
 )
 
 // MaxPendingBytes limits a session's complete replies that wait for an earlier one; a single reply may exceed it. They
@@ -23,14 +23,14 @@ const MaxPendingBytes = 4 << 20
 type pendingReply struct {
 	zeroCopy *longcopy.Borrowed // a large reply that precedes buf; usually nil
 	buf      []byte
-	barrier  *executor.Barrier // set while buf is complete but waits for replicas; only compared
+	barrier  *executor.Barrier // set while buf is complete but waits for replicas; never dereferenced
 	done     bool              // buf is complete and may be sent
 	isTxn    bool              // the request is an inflightTxn
 	ran      bool              // this command and all earlier ones have run; see undeclared.go
 	mute     bool              // CLIENT REPLY OFF or SKIP: the reply is dropped when it comes
 
 	writes uint8  // writesSlot or writesMany for a remote write, otherwise 0
-	slots  uint32 // the slot or slot mask of that write
+	slots  uint32 // the written slot (writesSlot), or a slot mask (writesMany)
 }
 
 // replyRing keeps a session's pending replies in request order. It is a lazily allocated ring of power-of-two size.

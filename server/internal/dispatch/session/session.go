@@ -49,7 +49,7 @@ type Session struct {
 	serial  bool // the next command waits for all pending replies
 	queued  bool // in Manager.ready
 	flags   sessionFlags
-	waitTag uint32     // of the last command that blocked
+	waitTag uint32     // tag of the last command that blocked
 	wrote   slotGroups // slots written, for WAIT
 
 	created int64 // unix ms
@@ -70,9 +70,9 @@ type sessionFlags uint8
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagShard   // see ShardScoped
-	flagSawInfo // see detectClusterCLI
-	flagWakes   // see WakeAtReply
+	flagShard   // commands such as DBSIZE cover only this node's slots
+	flagSawInfo // the client opened with INFO; see detectClusterCLI
+	flagWakes   // retry the held requests at this session's next reply
 )
 
 type sessionInfo struct{ name, libName, libVer, user string }
@@ -196,7 +196,7 @@ func (s *Session) afterCommand(mode command.ReplyMode) {
 // of a pipeline would admit another read, and the buffer would grow without bound.
 func (s *Session) resume() {
 	if s.closed || s.parked.why != notParked || s.serial || s.out.halfFull() {
-		s.subs.settleFences() // it may be parked behind its own fence, or blocked for long
+		s.subs.settleFences() // do not delay other clients, or this one, while the session cannot run
 		return
 	}
 	s.hangup.resuming = true

@@ -17,7 +17,7 @@ func (s *Session) detectClusterCLI(last *command.Row, args [][]byte) {
 	if last != nil {
 		after = last.Op
 	}
-	// a SCAN cursor must stay valid for the next, cluster-wide call
+	// The shard scope ends after one command. SCAN never gets it: its cursor must suit the next, cluster-wide call.
 	if (after != command.OpClusterNodes || s.row.Op == command.OpScan) && !s.c.Secondary() {
 		s.setFlag(flagShard, false)
 	}

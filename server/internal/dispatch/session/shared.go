@@ -36,7 +36,7 @@ type Shared struct {
 	Settings     *atomic.Pointer[settings.Set]
 	Loops        int
 	Files        int64                // the process's open file limit; 0 = none
-	LeaseUntil   func() time.Duration // on the clock of clock.Mono
+	LeaseUntil   func() time.Duration // returns when the node's lease expires, by clock.Mono
 	HasShardPort func() bool          // whether this node advertises a shard port
 	Level        func() int           // the protocol level that all nodes speak
 	NodeIndex    func() int           // this node's index in the cluster map, for client IDs

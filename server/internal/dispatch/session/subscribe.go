@@ -22,8 +22,8 @@ import (
 // It also orders the session's commands after subscriptions that are not confirmed yet.
 type subscriptions struct {
 	s          *Session
-	state      *pushState // nil for most clients
-	fence      uint64     // the newest fence when the input arrived; 0 = none; see fence.go
+	state      *pushState // nil until the client uses Pub/Sub, MONITOR or CLIENT TRACKING
+	fence      uint64     // commands wait for the subscription fences up to this one (fence.go); 0 = none
 	fenceAgain bool       // after fence, also wait for the fences raised meanwhile
 }
 
@@ -44,15 +44,15 @@ func (sb *subscriptions) ensureState() *pushState {
 
 // series records that all pending replies belong to commands that take the same path, and so stay in order.
 type series struct {
-	path int    // 0 = none
-	tail uint32 // replyRing.tail after the last of them
+	path int    // pathSubscribe, pathLocal or pathRemoteSlot+slot; 0 = none
+	tail uint32 // replyRing.tail after the last of these commands
 }
 
 // Values of series.path.
 const (
 	pathSubscribe  = iota + 1
 	pathLocal      // PUBLISH to any local slot
-	pathRemoteSlot // plus the slot number, because remote slots are held and fail over individually
+	pathRemoteSlot // PUBLISH to a remote slot; add the slot number, as slots fail over individually
 )
 
 // mayFollow reports whether a command on path can run without overtaking a pending one.
@@ -72,11 +72,11 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 	}
 	kind, ends := row.Subscription()
 	if kind != 0 || request.SeesKeys(row) {
-		sb.s.c.Watch(kind != 0 && !sb.ensureState().fences.flood) // see fence.go
+		sb.s.c.Watch(kind != 0 && !sb.ensureState().fences.flood) // a SUBSCRIBE must not be overtaken; see fence.go
 	}
 	switch {
 	case kind == 0 && sb.state != nil && sb.state.series.path == pathSubscribe:
-		// the command may cause a message that the client must get
+		// Wait until the subscription is confirmed: this command may cause a message that the client must get.
 		return parkDrain, true
 	case endsSubscriptions(row):
 		sb.leave()
@@ -233,7 +233,7 @@ type subscriptionChange struct {
 	s     *Session
 	row   *command.Row
 	sub   *pubsub.Subscriber
-	names [][]byte // still to process
+	names [][]byte // channels or patterns still to process
 	own   []string // replaces names for an unsubscribe without arguments
 	w     resp.Writer
 }

@@ -20,7 +20,7 @@ type earlySubscription struct {
 // It stops at the first unsubscribe, since order matters from there on.
 func (x *mixedExec) subscribeFirst() {
 	s, left := x.s, x.local
-	var c *subscriptionChange // of left[0]
+	var c *subscriptionChange // progress of the command left[0]; nil between commands
 	s.mgr.broker.RunInSteps(func() bool {
 		switch {
 		case s.closed:

@@ -26,20 +26,20 @@ import (
 type tracker struct {
 	s      *Session
 	client *tracking.Client // nil while tracking is off
-	trying bool             // tryTracked has called try
+	trying bool             // tryTracked is calling Session.try, which must not call it back
 
 	// The keys of the current command, or of the whole transaction.
 	reads, writes []usedKey
-	slots         []uint16        // of all keys
+	slots         []uint16        // the slots of all keys, tracked or not
 	marked        int             // number of reads that markKeys has handled
-	marks         []*tracking.Key // possibly unconfirmed
+	marks         []*tracking.Key // keys whose primaries may not have confirmed tracking yet
 }
 
-// markState is an event loop's state for sending marks.
+// markState is an event loop's state for sending marks, the requests that make a primary track a key.
 type markState struct {
-	awaitsMarks bool     // a session is parked until marks are answered
-	markRaw     []byte   // scratch
-	markArgs    [][]byte // scratch
+	awaitsMarks bool     // a session is parked until primaries confirm that they track its keys
+	markRaw     []byte   // scratch: an encoded tracking request
+	markArgs    [][]byte // scratch: the arguments of markRaw
 }
 
 type usedKey struct {
@@ -80,7 +80,7 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 	return err
 }
 
-// Track implements command.TrackingConn. It returns when all nodes know of it.
+// Track implements command.TrackingConn. It returns when all nodes know of the change.
 func (w *workerConn) Track(m *tracking.Mode) error {
 	done := make(chan error, 1)
 	w.post(func() {
@@ -214,7 +214,7 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	s := t.s
 	if t.client.SetBlockingKeys(nil); !s.txn.inMulti() {
 		t.forgetKeys()
-		// s.row is still the previous command
+		// CLIENT CACHING applies only to the next command. s.row is still the previous one.
 		if s.row == nil || s.row.Parent() == nil || s.row.Parent().Op != command.OpClient {
 			t.client.Caching = false
 		}
@@ -222,7 +222,7 @@ func (t *tracker) noteKeys(row *command.Row, args [][]byte) {
 	if row == nil {
 		return
 	}
-	// inside MULTI, CLIENT CACHING itself runs after the reads
+	// Inside MULTI, CLIENT CACHING would run only after the reads, so apply it when it is queued.
 	if s.txn.inMulti() && t.client.OptIn && row.Op == command.OpClientCaching {
 		t.client.Caching = true
 	}
@@ -252,7 +252,7 @@ func (t *tracker) forgetKeys() {
 	t.reads, t.writes, t.slots, t.marks, t.marked = t.reads[:0], t.writes[:0], t.slots[:0], t.marks[:0], 0
 }
 
-// markKeys sends the marks for the command's reads. It returns why the command must wait, or notParked.
+// markKeys asks the primaries to track the keys that the command reads. It returns why it must wait, or notParked.
 func (t *tracker) markKeys(row *command.Row) parkReason {
 	mgr := t.s.mgr
 	for ; t.marked < len(t.reads); t.marked++ {
@@ -285,7 +285,7 @@ func (t *tracker) markKeys(row *command.Row) parkReason {
 	return notParked
 }
 
-// mayOvertakeMarks reports whether a command may take a different path from the marks of its keys.
+// mayOvertakeMarks reports whether a command could reach a primary before the requests to track its keys do.
 func (t *tracker) mayOvertakeMarks(row *command.Row) bool {
 	slots, of := t.slots, &t.s.mgr.view.Map.Slots
 	elsewhere := func(slot uint16) bool { return of[slot].Primary != of[slots[0]].Primary }
@@ -314,7 +314,7 @@ func (t *tracker) sentKeys(row *command.Row) {
 	t.forgetKeys()
 }
 
-// markSink receives the reply to a mark. It is never gone, because other clients may rely on the same mark.
+// markSink receives the reply to a request to track a key. It is never gone, as other clients may rely on the request.
 type markSink struct {
 	mgr *Manager
 	key *tracking.Key

@@ -20,7 +20,7 @@ const (
 	// maxUnauthOutput limits the unread replies of one client, in bytes, as in Redis.
 	maxUnauthOutput = 16 << 10
 
-	// MaxUnauthInput limits their incomplete requests per node, in bytes. The event loops get equal shares.
+	// MaxUnauthInput limits the buffered input of all unauthenticated clients, in bytes. Loops get equal shares.
 	MaxUnauthInput = 8 << 20
 	minUnauthInput = 512 // bytes that each client may always buffer; enough for AUTH
 
@@ -42,7 +42,7 @@ var (
 // unauthClient is the extra state of an unauthenticated session. Except for the list fields, its event loop owns it.
 type unauthClient struct {
 	s      *Session
-	since  int64 // unix ms
+	since  int64 // unix ms: when the AuthTimeout period began
 	reads  int
 	held   int  // bytes of an incomplete request
 	queued bool // in unauthThrottle.queue
@@ -55,7 +55,7 @@ type unauthClient struct {
 type unauthThrottle struct {
 	queue []*unauthClient
 	next  time.Duration // monotonic: when the next clients are resumed
-	held  int           // input buffered for all of them, in bytes
+	held  int           // input buffered for this loop's unauthenticated clients, in bytes
 }
 
 // unauthList lists the unauthenticated clients of all event loops, oldest first.

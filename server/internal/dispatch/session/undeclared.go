@@ -12,7 +12,7 @@ import (
 // reach any key. Such a request starts only after all earlier commands have run, and the next one waits until it has
 // run. A script that runs immediately on this event loop causes no wait.
 
-// usesUndeclaredKeys reports whether a request has such a pattern, or a script not proven to use only its KEYS.
+// usesUndeclaredKeys reports whether a request may reach keys that it does not name, by a SORT pattern or a script.
 func (mgr *Manager) usesUndeclaredKeys(row *command.Row, args [][]byte) bool {
 	if !row.Has(command.MovableKeys) {
 		return false
@@ -24,7 +24,7 @@ func (mgr *Manager) usesUndeclaredKeys(row *command.Row, args [][]byte) bool {
 // afterUndeclared orders later commands after r, which may use undeclared keys and was just dispatched.
 func (s *Session) afterUndeclared(r *request.Request) {
 	if r.Row.Has(command.Write) && (r.Row.RunsScript() || r.Row.IsTransaction()) {
-		s.WroteAny() // WAIT cannot know which slots
+		s.WroteAny() // the written slots are unknown, so WAIT must check all
 	}
 	switch {
 	case s.out.empty():

@@ -33,7 +33,7 @@ func (q *replyRing) answeredWrites() (w proxy.AnsweredWrites) {
 		case p.writes == writesMany:
 			w.AddMany(p.slots, at)
 		case p.writes == writesSlot && (p.done || p.barrier != nil):
-			// a barrier means that local replies were appended after it was answered
+			// If barrier is set, the write was answered too: only local replies appended to it are still waiting.
 			w.Add(uint16(p.slots), at)
 		}
 	}

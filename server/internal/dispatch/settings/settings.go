@@ -26,9 +26,9 @@ type Set struct {
 	Debug         string // who may run DEBUG: "yes", "no", or "local" (the default)
 
 	// These limits are in bytes, and no flag sets them. Zero selects the default; tests use smaller values.
-	MaxFrame           int // of a request or reply between nodes; see request.MaxFrame
-	MaxHeld            int // of the requests that a loop holds
-	MaxUnauthenticated int // of the incomplete requests of all unauthenticated clients
+	MaxFrame           int // largest request or reply between nodes; see request.MaxFrame
+	MaxHeld            int // total size of an event loop's held requests, per size class
+	MaxUnauthenticated int // total size of the incomplete requests of all unauthenticated clients
 }
 
 // Limit is how many reply bytes a client may leave unread before it is disconnected. 0 means no limit.

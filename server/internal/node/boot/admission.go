@@ -70,7 +70,7 @@ func clientAddrs(cfg *config.Config, advertised string) (addr, httpAddr string) 
 	if addr = advertised; cfg.Port == 0 {
 		addr = cfg.UnixSocket
 	}
-	if addrs, _ := cfg.HTTPAddrs(); len(addrs) > 0 { // awaitHTTPPort has reported the error
+	if addrs, _ := cfg.HTTPAddrs(); len(addrs) > 0 { // awaitHTTPPort has already reported any error
 		httpAddr = addrs[0]
 	}
 	return addr, httpAddr

@@ -32,7 +32,7 @@ const openBusGrace = 15 * time.Second
 // busWarning logs one warning for each period in which the bus is unauthenticated.
 type busWarning struct {
 	mu     sync.Mutex // guards what follows
-	since  time.Time  // zero while the bus is not open
+	since  time.Time  // when the bus became unauthenticated; zero while it is not
 	warned bool
 }
 

@@ -123,7 +123,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), Buffer: int(cfg.ReplicaBuffer),
 		Dial: dialer(identity, bus.KindReplication),
 	})
-	// the cluster's own hash replaces this one before the first key is stored
+	// ring.Hash is a placeholder: OnFirstMap installs the cluster's hash function before the first key is stored.
 	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink})
 	var srv atomic.Pointer[node.Server]
 	defer func() {

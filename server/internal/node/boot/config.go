@@ -26,7 +26,7 @@ type clusterConfig struct {
 // shareTimeout bounds how long CONFIG SET waits for the cluster to agree.
 const shareTimeout = 5 * time.Second
 
-// Get is CONFIG GET, one pattern.
+// Get implements CONFIG GET for one pattern.
 func (c clusterConfig) Get(pattern string) [][2]string {
 	pairs := c.Store.Get(pattern)
 	for i := range pairs {
@@ -140,8 +140,8 @@ func (c clusterConfig) follow() {
 	})
 }
 
-// followOverrides returns a subscriber to maps that applies each new override to the store, and restores the node's own
-// flag when an override ends. Otherwise it leaves the store alone, so that a change at the shard port lasts.
+// followOverrides returns a cluster map callback that applies each cluster-wide CONFIG SET to the store, and restores
+// the node's flag when that override ends. It applies only changes, so a local CONFIG SET at the shard port lasts.
 func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 	flags, defaults := store.Load().ClusterWide(), new(config.Default()).ClusterWide()
 	applied := map[string]control.Override{}
@@ -158,7 +158,7 @@ func followOverrides(store *config.Store, log *slog.Logger) func(*ring.Map) {
 			}
 			pair := [2]string{name, o.Value}
 			switch _, err := store.Check([][2]string{pair}); {
-			case err != nil: // from a newer version
+			case err != nil: // the value may come from a node of a newer version
 				log.Error("this node cannot apply a cluster setting", "setting", name, "value", o.Value, "err", err)
 				continue
 			case o.Value == store.Get(name)[0][1]:

@@ -15,7 +15,7 @@ type names struct {
 // follow sets the function that supplies the current cluster map.
 func (n *names) follow(current func() *ring.Map) { n.current.Store(&current) }
 
-// replace has the form of slog.HandlerOptions.ReplaceAttr.
+// replace substitutes a node's address for an attribute value that is its ID.
 func (n *names) replace(_ []string, a slog.Attr) slog.Attr {
 	var id ring.NodeID
 	switch a.Value.Kind() {

@@ -63,8 +63,7 @@ func (p *shardPort) advertised() int {
 	return 0
 }
 
-// listen opens the port and lets accept serve it. If an outgoing connection has the port, it waits until that has
-// ended.
+// listen opens the port by calling accept. If an outgoing connection occupies the port, it waits for that to close.
 func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Addr, error)) {
 	if p.port == 0 {
 		return

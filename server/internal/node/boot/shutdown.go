@@ -12,7 +12,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/node"
 )
 
-// leaveTimeout limits the last messages of a stopping node, and the whole of a quick shutdown.
+// leaveTimeout limits how long stopping the control plane may take, and also the handover of a quick shutdown.
 const leaveTimeout = 5 * time.Second
 
 // shutdown tracks shutdown requests. A signal is final, whereas a client's SHUTDOWN can be aborted.

@@ -36,12 +36,12 @@ type Broker struct {
 	subs  table
 	inbox inbox
 	self  *listener // represents this node in the subscription table
-	local Stamp     // see LocalStamp
+	local Stamp     // identifies events produced on this node; see LocalStamp
 	loops []*Loop   // all are added before Start
 
 	listeners  atomic.Pointer[[]*listener] // lock-free snapshot of mu.listeners
 	sources    atomic.Pointer[[]*source]   // lock-free snapshot of mu.sources
-	syncs      atomic.Uint64               // the last sync number requested
+	syncs      atomic.Uint64               // the latest sync number; a peer echoes it once it has our subscriptions
 	warm       atomic.Bool                 // the subscriptions of all live nodes are known
 	congested  atomic.Int32                // number of buffers over highWater
 	unacked    atomic.Int32                // number of streams with unacknowledged events
@@ -163,12 +163,12 @@ func (b *Broker) EachName(kind Kind, fn func(name string)) {
 
 // Cluster-wide limits on subscriptions.
 const (
-	MaxChannels   = 4_000_000 // for plain and for sharded channels, each
+	MaxChannels   = 4_000_000 // applies to plain and to sharded channels separately
 	MaxPatterns   = 250_000
 	MaxBucketSize = 4096      // patterns indexed under the same literal prefix or suffix
-	MaxName       = 64 << 10  // bytes of a channel
-	MaxPattern    = 1 << 10   // bytes of a pattern
-	MaxNameBytes  = 512 << 20 // of all names together
+	MaxName       = 64 << 10  // length of a channel name, in bytes
+	MaxPattern    = 1 << 10   // length of a pattern, in bytes
+	MaxNameBytes  = 512 << 20 // total length of all channel names and patterns
 
 	// MaxPatternBytes limits the total size of the patterns of one kind, and thus the cost of matching a name.
 	MaxPatternBytes = 16 << 20

@@ -21,12 +21,12 @@ const (
 	Tracked                        // a client tracking event; the receiving node must subscribe to this kind
 	Monitor                        // a command that a client has sent
 	StreamLost                     // generated locally: events from node Name may be missing from here on
-	StreamRestored                 // generated locally: node Name streams again, and knows only our subscriptions
+	StreamRestored                 // generated locally: node Name streams again; events may have been missed
 
 	kinds = iota + 1
 )
 
-// Control frames. Their two arguments travel in the stamp.
+// Control frames, with two arguments in Event.Stamp. The source node sends events, and the listener node receives them.
 const (
 	frameHello        Kind = iota + 0x80 // to a source: stream ID and offset to resume; Name is the dial number
 	frameWelcome                         // to a listener: stream ID and starting offset
@@ -107,7 +107,7 @@ func (ev *Event) parse(p []byte) (size int, err error) {
 
 func controlFrame(kind Kind, a, b uint64) *Event { return &Event{Kind: kind, Stamp: Stamp{a, b}} }
 
-// hello returns a listener's first frame. dial counts its connection attempts, starting at a random number.
+// hello returns the first frame of a subscribing node. dial numbers its connection attempts, from a random start.
 func hello(stream, at, dial uint64) *Event {
 	return &Event{Kind: frameHello, Stamp: Stamp{stream, at}, Name: binary.LittleEndian.AppendUint64(nil, dial)}
 }

@@ -7,8 +7,8 @@ import "math/rand/v2"
 // A Redis Cluster node knows only its own subscribers, and sends keyspace events and MONITOR lines only to its own
 // clients. Cluster clients therefore ask or subscribe at every node. The shard port gives them that view.
 
-// localBit is set in the Number of a stamp that identifies the producing node. Such a stamp has no Origin, so
-// deduplication and older nodes ignore it. Other stamps without an Origin hold a client ID, a positive int64.
+// localBit is set in Stamp.Number if the stamp identifies the producing node, not a request. Stamp.Origin is then 0, so
+// deduplication and older nodes ignore it. Other stamps with Origin 0 hold a client ID, a positive int64.
 const localBit = 1 << 63
 
 func newLocalStamp() Stamp { return Stamp{Number: localBit | rand.Uint64()} }

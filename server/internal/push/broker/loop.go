@@ -44,20 +44,20 @@ type Loop struct {
 
 	consumers     [kinds]Consumer
 	all           []Consumer // the distinct consumers
-	notified      int        // how many of them have accepted the current StreamLost or StreamRestored
+	notified      int        // consumers that have accepted the current StreamLost or StreamRestored
 	buffering     Consumer   // the consumer with unflushed events, or nil
 	event         Event
 	budget        int
 	subs          int        // number of subscriptions on this loop
 	reading       bool       // registered as a reader of the inbox
-	at            uint64     // offset in the inbox
+	at            uint64     // inbox offset of the next event to deliver
 	afterDelivery []callback // waiting for an inbox offset
-	afterSync     []callback // waiting for all sources to echo a sync number
+	afterSync     []callback // waiting until all nodes have confirmed our subscriptions
 	unrequested   int        // how many of the last afterSync have no sync number yet
 	deferred      []*deferredBatch
 	current       *deferredBatch // replies deferred in the current batch
 	spare         *deferredBatch
-	tasks         []func() bool // see RunInSteps
+	tasks         []func() bool // unfinished step functions of RunInSteps
 	coalescing    bool          // counted in Broker.coalescing
 	batchEnded    bool          // Work will not run again in this batch
 }
@@ -77,7 +77,7 @@ type deferredBatch struct {
 type deferredReply struct {
 	to  ReplySink
 	tag uint32
-	end int // offset in deferredBatch.bytes
+	end int // where the reply ends in deferredBatch.bytes
 }
 
 // AddLoop initializes and registers l. post schedules a function on that loop, and must be safe for concurrent use.
@@ -289,7 +289,7 @@ func (l *Loop) advanceSyncs() {
 	}
 }
 
-// requestSync asks all sources to echo a new sync number, and returns that number.
+// requestSync asks all other nodes to confirm our subscriptions by echoing a new sync number, which it returns.
 func (b *Broker) requestSync() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()

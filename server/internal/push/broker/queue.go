@@ -11,7 +11,7 @@ import (
 // slice may be read without the mutex that guards the queue.
 type queue struct {
 	chunks     []chunk
-	start, end uint64 // offsets
+	start, end uint64 // offsets of the first queued byte, and just past the last
 }
 
 // chunk holds complete frames, starting at offset at.

@@ -37,7 +37,7 @@ type source struct {
 	silentTicks atomic.Int32 // ticks since the peer last sent anything
 
 	stream, at uint64 // stream ID and read offset; reading goroutine only
-	dials      uint64 // see hello; reading goroutine only
+	dials      uint64 // numbers the connection attempts; reading goroutine only
 
 	out        outbox   // subscription updates; its mutex guards the fields below
 	conn       net.Conn // nil while disconnected
@@ -261,7 +261,7 @@ func (s *source) handleFrames(p []byte) error {
 	return nil
 }
 
-// syncedUpTo returns the highest sync number that all sources have echoed, ignoring dropped ones.
+// syncedUpTo returns the highest sync number that all other nodes have echoed, ignoring those dropped as unreachable.
 func (b *Broker) syncedUpTo() uint64 {
 	least := b.syncs.Load()
 	for _, s := range *b.sources.Load() {

@@ -31,7 +31,7 @@ type topic struct{ subs []subscription }
 type subscription struct {
 	node       *listener
 	clients    uint32
-	generation uint32 // see listener.generation
+	generation uint32 // the connection that sent it; those of older connections are swept
 }
 
 // channelStripes is chosen so that scanning one stripe takes about 1 ms with millions of channels.

@@ -13,7 +13,7 @@ type dedupSet struct {
 // dedupWords is the number of words in one generation of a dedupSet.
 const dedupWords = 16 << 10
 
-// add records a stamp and reports whether it is new. A stamp without an Origin always counts as new.
+// add records a message's request ID, and reports whether it is new. Without an ID (Origin 0), it is always new.
 func (s *dedupSet) add(st broker.Stamp) bool {
 	if st.Origin == 0 {
 		return true

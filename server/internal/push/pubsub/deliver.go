@@ -20,7 +20,7 @@ type run struct {
 	groups []*group
 
 	group, member int       // indexes of the next receiver
-	encoded       [2][]byte // for the current group, in RESP2 and RESP3; filled lazily
+	encoded       [2][]byte // the messages as the current group gets them, in RESP2 and RESP3; filled lazily
 }
 
 const (
@@ -40,7 +40,7 @@ const (
 
 // Delivery costs, in estimated nanoseconds.
 const (
-	clientCost    = 2000 // mostly the write system call
+	clientCost    = 2000 // per subscriber, mostly for the write system call
 	bytesPerNano  = 2
 	lookupCost    = 50
 	stepCost      = 3         // per step of pattern matching

@@ -44,7 +44,7 @@ type Client struct {
 
 	conn         Conn                // nil once tracking is off
 	keys         int                 // number of keys tracked; valid only while generation is current
-	generation   uint64              // see keyTable.generation
+	generation   uint64              // keyTable.generation when keys was last counted
 	flushes      []uint64            // flush IDs of the nodes that have reported the last FLUSHALL; reset by a read
 	writes       []uint64            // IDs of recent forwarded writes, ascending; only with NoLoop
 	blockingKeys map[string]struct{} // keys of the current blocking read, such as XREAD

@@ -21,7 +21,7 @@ type Key struct {
 	name   string
 	slot   uint16
 	state  markState
-	sticky bool // marked for a NOLOOP client, whose own writes do not clear the mark
+	sticky bool // the primary keeps tracking the key after a NOLOOP client's own write
 
 	first   *Client
 	others  map[*Client]struct{} // nil for most keys
@@ -32,7 +32,7 @@ type markState uint8
 
 const (
 	unmarked markState = iota
-	marking            // the mark request is in flight
+	marking            // the request to track the key is in flight to its primary
 	marked
 )
 
@@ -67,7 +67,7 @@ func (k *Key) readers() iter.Seq[*Client] {
 
 func (k *Key) unread() bool { return k.first == nil && len(k.others) == 0 }
 
-// Marked reports whether the key's primary has acknowledged the mark.
+// Marked reports whether the key's primary has answered the request to track it.
 func (k *Key) Marked() bool { return k.state == marked }
 
 func (t *keyTable) find(slot uint16, name string) *Key {
@@ -133,7 +133,7 @@ func (t *keyTable) remove(k *Key, c *Client) {
 	t.items--
 }
 
-// NeedsMark returns the reader name for the mark to send before c reads k, or nil if one has been sent already.
+// NeedsMark returns the name under which k's primary must be asked to track it for c, or nil if it has been asked.
 func (cs *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
 	switch {
 	case c.NoLoop && !k.sticky:
@@ -144,10 +144,10 @@ func (cs *Clients) NeedsMark(c *Client, k *Key) (by []byte) {
 	return nil
 }
 
-// MarkSent records that a mark was sent for c. Its reply may already have arrived.
+// MarkSent records that the primary was asked to track k for c. Its reply may already have arrived.
 func (k *Key) MarkSent(c *Client) { k.state, k.sticky = max(k.state, marking), k.sticky || c.NoLoop }
 
-// MarkDone handles the reply to a mark. If the mark failed, the key is invalidated.
+// MarkDone handles the primary's reply to the request to track k. If the request failed, the key is invalidated.
 func (cs *Clients) MarkDone(k *Key, ok bool) {
 	if k.state = marked; !ok && cs.keys.find(k.slot, k.name) == k {
 		cs.changed(k, broker.Stamp{})
@@ -179,7 +179,7 @@ func (cs *Clients) AfterRemoteWrite(c *Client, name string, slot uint16) {
 	}
 }
 
-// changed invalidates k for its readers and untracks them. by is the writer if the mark was kept, otherwise zero.
+// changed invalidates k for its readers and untracks them. by is the writer if the primary still tracks k, or zero.
 func (cs *Clients) changed(k *Key, by broker.Stamp) {
 	for c := range k.readers() {
 		if c.conn != nil && cs.isOwnWrite(c, by) {

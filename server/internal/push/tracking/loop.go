@@ -15,8 +15,8 @@ type Clients struct {
 	m       *ring.Map
 	leased  bool
 
-	origin               uint64 // origin in the write IDs of this loop's short writes
-	reader, stickyReader []byte // this node's name in marks, without and with NOLOOP
+	origin               uint64 // identifies this loop in its short-lived write IDs
+	reader, stickyReader []byte // this node's name in tracking requests, without and with NOLOOP
 
 	clients   map[*Client]struct{}
 	targets   map[string]*target // by decimal client ID
@@ -27,7 +27,7 @@ type Clients struct {
 	published Counts    // this loop's contribution to Tracker.Counts
 
 	work       int    // estimated nanoseconds not yet charged to the budget
-	named, out []byte // scratch
+	named, out []byte // scratch: an encoded key list, and an encoded message
 }
 
 // Costs of sending invalidations, in estimated nanoseconds.
@@ -37,8 +37,8 @@ const (
 	bytesPerNano = 2
 )
 
-// AddLoop initializes l for an event loop. origin is the write ID origin of the short writes that the loop forwards.
-// All loops must be added before any has a client.
+// AddLoop initializes l for an event loop. origin identifies that loop in the IDs of the writes that it forwards,
+// except blocking and large ones. All loops must be added before any has a client.
 func (t *Tracker) AddLoop(l *Clients, nl *broker.Loop, origin uint64) {
 	t.loops++
 	l.tracker, l.events, l.origin, l.reader, l.stickyReader = t, nl, origin, readerName(t.self, 0), readerName(t.self, origin)
@@ -186,9 +186,8 @@ func (cs *Clients) mayTrackKeysOf(node ring.NodeID) bool {
 	return len(cs.clients) > 0 && (node == cs.tracker.self || at != ring.None && slices.ContainsFunc(cs.m.Slots[:], func(s ring.Slot) bool { return s.Primary == at }))
 }
 
-// streamChanged handles the end or restart of a node's event stream. BCAST clients are invalidated both times, since
-// they may have read on other connections in between. That includes a node without slots, whose last events may be
-// lost.
+// streamChanged handles the end or restart of a node's event stream. BCAST clients are invalidated both times, as they
+// may have read on other connections in between. Even a node without slots may have lost its last events.
 func (cs *Clients) streamChanged(node ring.NodeID, ended bool) {
 	if cs.invalidateTargetsOf(node); cs.mayTrackKeysOf(node) {
 		cs.reset(func(c *Client) bool { return ended || c.Bcast })
@@ -208,8 +207,8 @@ func (cs *Clients) invalidateBcastClients() {
 // maxMoved is how many keys of moved slots one map change invalidates individually. More invalidate everything.
 const maxMoved = 8192
 
-// SetMap switches to a new cluster map, and invalidates the keys of slots whose primary changed. A new primary has no
-// marks, and after a failover it may also lack the last writes.
+// SetMap switches to a new cluster map, and invalidates the keys of slots whose primary changed. A new primary does not
+// know who has read them, and after a failover it may also lack the last writes.
 func (cs *Clients) SetMap(m *ring.Map) {
 	old := cs.m
 	if cs.m = m; len(cs.clients) == 0 || old == nil {

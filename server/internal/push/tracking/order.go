@@ -16,7 +16,7 @@ import (
 type heldInvalidation struct {
 	keys   []byte
 	behind uint32
-	unsent bool          // to be sent after those replies; otherwise already queued in the session
+	unsent bool          // to be sent after the pending replies; if false, the session has queued it
 	urgent bool          // also to be sent ahead of the replies if they are late
 	since  time.Duration // monotonic end of the batch that created it; 0 during that batch
 }

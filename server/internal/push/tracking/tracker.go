@@ -21,8 +21,8 @@ type Tracker struct {
 	loops   int
 	flushID uint64 // random; distinguishes this node's flush events from other nodes'
 
-	marked      atomic.Int64 // number of marked keys
-	markedBytes atomic.Int64 // total length of their names
+	marked      atomic.Int64 // number of keys whose next change must be reported to a reader
+	markedBytes atomic.Int64 // total length of the names of the marked keys
 	idleSince   atomic.Int64 // monotonic time since which no client in the cluster tracks, or 0
 	stripes     [stripes]stripe
 
@@ -32,7 +32,7 @@ type Tracker struct {
 // stripes equals the number of keyspace shards, so a caller that holds a shard latch finds its stripe uncontended.
 const stripes = 64
 
-// stripe has the marks of some slots.
+// stripe records which nodes have read the keys of a subset of the slots.
 type stripe struct {
 	sync.Mutex
 	marks   map[string][]*reader
@@ -42,11 +42,11 @@ type stripe struct {
 // reader is a node that has read a key.
 type reader struct {
 	node ring.NodeID
-	// origin is nonzero for NOLOOP clients. Writes whose ID has this origin do not clear the mark.
+	// origin identifies the event loop of a NOLOOP client, or is 0. The key stays tracked after writes from that loop.
 	origin uint64
 }
 
-// Limits on a node's marks and on each loop's key table.
+// Limits on the keys that a primary tracks, and on each loop's key table.
 const (
 	// MaxKey is the longest tracked key, in bytes. A longer key is invalidated right after each read.
 	MaxKey = 64 << 10
@@ -58,8 +58,8 @@ const (
 
 // Tags in the first body byte of a broker.Tracked event.
 const (
-	tagEnded      = 'e' // the key has changed, and the mark is cleared
-	tagKept       = 'k' // the key has changed, and the mark stays
+	tagEnded      = 'e' // the key has changed, and the primary no longer tracks it
+	tagKept       = 'k' // the key has changed, and the primary still tracks it (NOLOOP)
 	tagAll        = 'a' // any key may have changed
 	tagRedirected = 'r' // Name is a client ID, and the rest of the body is its invalidation
 )
@@ -82,7 +82,7 @@ func (t *Tracker) Counts() Counts {
 // Marked returns how many keys of this primary are marked as read.
 func (t *Tracker) Marked() int64 { return t.marked.Load() }
 
-// A reader name is the origin followed by the node ID.
+// A reader name is reader.origin, in 8 bytes, followed by the node ID.
 const originBytes, maxNodeID = 8, 64
 
 func readerName(node ring.NodeID, origin uint64) []byte {
@@ -130,7 +130,7 @@ func (s *stripe) reader(name []byte) *reader {
 	return r
 }
 
-// evictMarks clears marks in s if the table is full. It clears two per call, so a lowered limit takes effect.
+// evictMarks invalidates up to two tracked keys of s if the table is full, so the table shrinks to a lowered limit.
 func (t *Tracker) evictMarks(s *stripe) {
 	limit, left := int64(t.limit()), 2
 	if !t.isFull(limit) {
@@ -171,7 +171,7 @@ func (t *Tracker) Changed(slot uint16, key []byte, by broker.Stamp) {
 	}
 }
 
-// invalidate sends one event to each node that has read key, and clears all marks except a NOLOOP writer's.
+// invalidate sends one event to each node that has read key, and forgets all readers except a NOLOOP writer.
 func (t *Tracker) invalidate(s *stripe, key []byte, by broker.Stamp) {
 	list := s.marks[string(key)]
 	if list == nil {
@@ -210,11 +210,11 @@ func (t *Tracker) Flushed() {
 	t.broker.Publish(&broker.Event{Kind: broker.Tracked, Stamp: broker.Stamp{Origin: t.flushID}, Body: allBody})
 }
 
-// idleRetention is how long marks are kept after the last client stops tracking.
+// idleRetention is how long a primary remembers tracked keys after the last client turns tracking off.
 const idleRetention = 10 * time.Second
 
-// DropIdleMarks drops all marks once no client in the cluster has tracked for idleRetention. Otherwise they would use
-// memory and slow down writes forever. now is monotonic time.
+// DropIdleMarks forgets all tracked keys once no client in the cluster has used tracking for idleRetention. Otherwise
+// they would use memory and slow down writes forever. now is monotonic time.
 func (t *Tracker) DropIdleMarks(now time.Duration, m *ring.Map) {
 	since := time.Duration(t.idleSince.Load())
 	switch {
@@ -229,7 +229,7 @@ func (t *Tracker) DropIdleMarks(now time.Duration, m *ring.Map) {
 	}
 }
 
-// dropMarks clears all marks. A client may just have started tracking, so every node gets a full invalidation.
+// dropMarks forgets all tracked keys. A client may just have started tracking, so every node gets a full invalidation.
 func (t *Tracker) dropMarks(m *ring.Map) {
 	for i := range t.stripes {
 		t.stripes[i].Lock()

@@ -21,7 +21,7 @@ const (
 type deferredEviction struct {
 	rest       store.RemoteEviction
 	replicated func(slot uint16) bool
-	until      time.Duration // clock.Mono
+	until      time.Duration // when the request expires, on clock.Mono
 	tries      int
 }
 
@@ -36,7 +36,7 @@ func (mgr *Manager) deferEviction(r store.RemoteEviction, got store.RemoteEvicti
 }
 
 // CleanUpSlot expires and evicts keys after [store.Keyspace.BeginCleanup]. It takes at most a few milliseconds, and
-// reports whether the slot needs another turn. The caller must hold no latch.
+// reports whether expired keys or fields may remain. The caller must hold no latch.
 func (mgr *Manager) CleanUpSlot(slot uint16) (more bool) {
 	ks, now := mgr.opt.Keyspace, time.Now().UnixMilli()
 	more = ks.ExpireIn(slot, now, SliceBudget)

@@ -71,8 +71,8 @@ const movingPause = time.Second
 
 // reclaimer is the state of Reclaim.
 type reclaimer struct {
-	at   time.Duration // monotonic time of the last full slice
-	more bool          // that slice left work to do
+	at   time.Duration // monotonic time when compaction last ran
+	more bool          // whether work remained after that run
 }
 
 // slice implements Reclaim. While slots move it mostly just frees dropped data, whose memory incoming slots may need.

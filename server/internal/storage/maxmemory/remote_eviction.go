@@ -23,10 +23,10 @@ import (
 
 // RemoteEvictionRequest is the wire form of [store.RemoteEviction].
 type RemoteEvictionRequest struct {
-	Older  int64  `json:"older"` // bytes
-	Even   int64  `json:"even"`  // bytes
+	Older  int64  `json:"older"` // bytes to free from keys that rank below Rank
+	Even   int64  `json:"even"`  // bytes to free even from keys that rank equal to Rank
 	Rank   int64  `json:"rank"`
-	Now    int64  `json:"now"` // unix ms
+	Now    int64  `json:"now"` // the requester's clock, unix ms
 	Policy string `json:"policy"`
 }
 
@@ -39,14 +39,14 @@ type RemoteEvictionReply struct {
 }
 
 const (
-	remoteIdleInterval = 100 * time.Millisecond // between rounds while little needs freeing
-	remoteBusyInterval = 5 * time.Millisecond   // between rounds while primaries would not evict enough unasked
+	remoteIdleInterval = 100 * time.Millisecond // pause between request rounds while little needs freeing
+	remoteBusyInterval = 5 * time.Millisecond   // the pause while primaries would not evict enough unasked
 	remoteBudget       = 3 * time.Millisecond   // time that a primary spends on one request
-	remoteTimeout      = 500 * time.Millisecond // per request
+	remoteTimeout      = 500 * time.Millisecond // timeout of one eviction request
 	remoteFanout       = 8                      // primaries per round, chosen round-robin
 	headroomDivisor    = 32                     // keep at most 1/32 of the limit free
 	minBusyFlow        = 4 << 10                // bytes evicted per round that warrant the busy interval
-	excessDivisor      = 64                     // so does usage more than 1/64 over the limit
+	excessDivisor      = 64                     // usage over 1/64 above the limit selects remoteBusyInterval
 	capacityDivisor    = 16                     // a node with 1/16 of its limit free need not evict
 	sizesMaxAge        = 500 * time.Millisecond // how long per-primary sizes are cached
 )
@@ -64,14 +64,14 @@ const (
 type remoteEviction struct {
 	state    atomic.Int32
 	wake     chan struct{}
-	deferred atomic.Pointer[deferredEviction] // from the latest requester, or nil
+	deferred atomic.Pointer[deferredEviction] // the unmet rest of the latest request, or nil
 
 	evicted      int64 // Keyspace.EvictedBytes at the last round
 	freed        int64 // bytes that primaries freed in the last round
 	flow         int64 // decaying maximum of the bytes evicted per round
 	uneven       bool  // in the last round, primaries had colder keys or spare capacity
 	primaries    []primaryUsage
-	replicaBytes int64 // sum over primaries
+	replicaBytes int64 // total size of the replica data on this node
 	summed       time.Time
 	epoch        uint64 // epoch of the map that primaries was computed from
 	next         int    // index of the primary to ask next

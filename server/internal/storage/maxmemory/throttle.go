@@ -18,8 +18,8 @@ import (
 //   - Evicting whole pages: a page holds keys of all ages.
 type throttle struct {
 	wake        chan struct{}
-	waiting     atomic.Bool  // writes are held
-	need        atomic.Int64 // size of the largest held write
+	waiting     atomic.Bool  // whether any write is waiting for memory
+	need        atomic.Int64 // bytes of the largest waiting write
 	floor       atomic.Int64 // footprint when compaction last finished, or when maxmemory was lowered since
 	bypassUntil atomic.Int64 // monotonic ns; until then writes are not held, because nothing can be freed
 	lastFreed   atomic.Int64 // monotonic, ns: when memory was last freed while writes were held
@@ -28,10 +28,10 @@ type throttle struct {
 
 const (
 	usedSlackDivisor      = 20      // key memory may exceed the limit by 1/20
-	footprintSlackDivisor = 12      // the footprint by 1/12, as some fragmentation is unavoidable
+	footprintSlackDivisor = 12      // resident key memory may exceed it by 1/12, for fragmentation
 	footprintSlack        = 4 << 20 // bytes that the footprint may grow before it is compacted again
 
-	freeMemoryBudget = 20 * time.Millisecond // then other background work gets a turn
+	freeMemoryBudget = 20 * time.Millisecond // time per FreeMemory call, so that other background work runs
 	bypassDuration   = 10 * time.Millisecond
 )
 
@@ -68,7 +68,7 @@ func (t *throttle) mustWait(ks *store.Keyspace, limit, n int64) bool {
 		return false
 	}
 	if p, _ := ks.Eviction(); p == store.NoEviction && ks.OverMemory(limit) {
-		return false // the write is refused instead
+		return false // the write gets an OOM error instead of waiting
 	}
 	if t.tryAdmit(ks, limit, n) {
 		return false

@@ -21,7 +21,7 @@ type backlogs struct {
 	byShard [store.Shards]map[uint16]*backlog // by shard, guarded by its latch; nil if empty
 	slots   [ring.Slots / 64]atomic.Uint64    // bitmap of the slots with a backlog
 	bytes   atomic.Int64                      // total size of the queued effects
-	short   atomic.Int64                      // size of the effects that are not long; limited by Options.Buffer
+	short   atomic.Int64                      // like bytes, without large collections; limited by Options.Buffer
 }
 
 // backlog holds a slot's acknowledged but unapplied effects. The slot's latch guards it.
@@ -43,7 +43,7 @@ const (
 	maxBacklogs = 2 * replication.MaxGroup
 	// argOverhead is the approximate memory overhead of a queued argument in bytes.
 	argOverhead = 48
-	// backlogStep is how many effects are applied per hold of the latch.
+	// backlogStep is how many effects a worker applies before it releases the slot's latch.
 	backlogStep = 32
 )
 
@@ -64,7 +64,7 @@ func queuedSize(args [][]byte) (n int) {
 	return n
 }
 
-// fits reports whether another effect may be queued. Effects that are not long must also stay within shortLimit bytes.
+// fits reports whether another effect may be queued. Those that build no large collection must also fit shortLimit.
 func (l *backlogs) fits(args [][]byte, long bool, shortLimit int) bool {
 	n := int64(queuedSize(args))
 	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(shortLimit))
@@ -156,7 +156,7 @@ func (rep *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]b
 		}
 		b.effects[0], b.effects = queuedEffect{}, b.effects[1:]
 		refusal := t.applyNow(slot, e.db, e.args, false)
-		rep.backlogs.count(&e, -1) // only after applying; see IsEmpty
+		rep.backlogs.count(&e, -1) // subtract only now, or IsEmpty could see neither the effect nor its key
 		// After a failure, apply the rest anyway: it is acknowledged, and this may become the last replica.
 		if refusal != nil && !b.failed {
 			b.failed, err = true, refusal

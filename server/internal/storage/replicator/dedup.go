@@ -25,7 +25,7 @@ type Dedup struct {
 	buf    effectBuffer
 	all    []uint16 // the command's slots, ascending; empty after BeforeSlot
 	partly bool     // an earlier attempt was applied to some of the slots
-	args   [][]byte // scratch
+	args   [][]byte // reused buffer for the remaining arguments of a partly applied MSET
 
 	seen *ring.SlotSet // slots in which a cluster-wide command has already run, or nil
 }
@@ -119,7 +119,7 @@ func (o *Dedup) startRequest(c *command.Ctx) {
 	o.id = c.Request.ID
 }
 
-// BeginPart starts this node's part of a cluster-wide write. It returns true if it has refused the request.
+// BeginPart starts a cluster-wide write, such as FLUSHALL, on this node. It returns true if it has refused the write.
 func (o *Dedup) BeginPart(c *command.Ctx) bool {
 	o.startRequest(c)
 	o.seen = nil
@@ -163,7 +163,7 @@ func (o *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 			return true
 		case replication.Forgotten:
 			if c.Row.MayBlock(c.Args) {
-				continue // a command that blocked for long is as old as evicted records without having run
+				continue // assume that it never ran: a command can block until its ID is as old as evicted records
 			}
 			c.Out.Error(request.ErrLostWrite)
 			return true

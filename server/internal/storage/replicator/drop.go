@@ -21,9 +21,9 @@ func (rep *Replicator) MayDrop(slot uint16) bool {
 	return e.Epoch == o.term[slot] && e.Next == ring.None && clock.Mono() < cluster.LeaseUntil() && !rep.awaitsAttach(o, slot)
 }
 
-// awaitsAttach reports whether this node is a new primary that has not yet sent its position to all in-sync replicas. A
-// removal now would force needless full syncs. An unresponsive replica delays this until it leaves the in-sync set. The
-// caller must hold the slot's latch.
+// awaitsAttach reports whether this node is a new primary that has not yet sent the slot's position to all in-sync
+// replicas. Expiring or evicting a key now would force needless full syncs. An unresponsive replica delays this until
+// it leaves the in-sync set. The caller must hold the slot's latch.
 func (rep *Replicator) awaitsAttach(o *routes, slot uint16) bool {
 	if rep.positions.Get(slot).Term == o.term[slot] {
 		return false // the slot already has an effect in this term
@@ -39,7 +39,7 @@ func (rep *Replicator) awaitsAttach(o *routes, slot uint16) bool {
 	return false
 }
 
-// WaitForDrops waits for removals in the given slots that MayDrop has already allowed.
+// WaitForDrops waits until the expirations and evictions that MayDrop has allowed in these slots have finished.
 func (rep *Replicator) WaitForDrops(slots []uint16) {
 	var set store.LockSet
 	for _, slot := range slots {

@@ -18,7 +18,7 @@ type effectBuffer struct {
 	earlier []earlierChange // undo log of the WATCH table
 
 	restates bool   // the current effects are no-ops, which do not trigger WATCH
-	by       writer // zero if unknown
+	by       writer // the request that caused the effects, for CLIENT TRACKING; zero if unknown
 }
 
 // bufferedEffect locates an effect in effectBuffer.bytes. The range is empty if the slot has no replica.
@@ -70,7 +70,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 		return slot, buf.bytes[begin:end], buf.list[after-1].borrowed, after
 	}
 	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptEffect {
-		buf.joined = nil // a stream may have borrowed it
+		buf.joined = nil // do not reuse a large buffer: a replication stream may still point into it
 	}
 	for _, p := range buf.list[i : after-1] {
 		buf.joined = append(buf.joined, buf.bytes[p.begin:p.end]...)
@@ -86,7 +86,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 	return slot, buf.joined, rest, after
 }
 
-// maxKeptEffects is the capacity up to which the list is reused.
+// maxKeptEffects is the capacity up to which effectBuffer.list is reused.
 const maxKeptEffects = 1024
 
 func (buf *effectBuffer) reset() {

@@ -19,16 +19,16 @@ type gaps struct {
 	}
 }
 
-// gap identifies a key within a slot. It maps to the error text, for the log.
+// gap identifies a key on which an effect failed. gaps maps it to the error text, for the log.
 type gap struct {
 	db  int
 	key string
 }
 
-// A slot with more than maxGaps gaps fails its sync.
+// A full sync fails if effects have failed on more than maxGaps keys of the slot.
 const (
 	maxGaps    = 1 << 16
-	maxGapText = 100 // bytes
+	maxGapText = 100 // bytes of error text kept per key
 )
 
 var errGaps = errors.New("replicator: too many effects failed during a full sync")
@@ -111,7 +111,7 @@ func (t *target) trackGaps(slot uint16, db int, args [][]byte, refusal error) er
 		return nil
 	}
 	row := t.ctx.Table.Lookup(args)
-	if row.ApplyFn != nil { // affects entire databases
+	if row.ApplyFn != nil { // FLUSHALL, FLUSHDB or SWAPDB, which name no keys
 		switch one, all := command.Flushes(args); {
 		case refusal != nil:
 		case all:

@@ -23,7 +23,7 @@ type inStream struct {
 	peer   ring.NodeID
 	to     *target
 	r      *replication.Receiver
-	unread []byte // an incomplete frame, or frames that wait for a map
+	unread []byte // received bytes: an incomplete frame, or frames that wait for a newer cluster map
 }
 
 func (in *inStream) Data(_ *netloop.Conn, p []byte) {
@@ -121,8 +121,8 @@ type target struct {
 	c         *Replicator
 	ctx       command.Ctx
 	ahead     store.Lookahead
-	immutable []byte       // the current input, if it is long and will never change
-	diverged  []divergence // to be logged once no lock is held
+	immutable []byte       // the input being processed, if Retain may point into it instead of copying
+	diverged  []divergence // slots in which an effect failed; logged once no lock is held
 }
 
 type divergence struct {
@@ -156,7 +156,7 @@ func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
 	return err
 }
 
-// Retain avoids copying long input, which would stall the event loop.
+// Retain returns p in memory that never changes. It avoids copying long input, which would stall the event loop.
 func (t *target) Retain(p []byte) []byte {
 	if len(p) >= ZeroCopyMin && within(p, t.immutable) {
 		return p

@@ -18,9 +18,9 @@ import (
 const largeFrom = 4 << 20
 
 const (
-	// largeTries is the number of attempts after which a collection is sent under a single hold of the latch.
+	// largeTries is the number of restarts after which a collection is sent without releasing the latch in between.
 	largeTries = 3
-	// largeChunk is the approximate chunk size in bytes for that last attempt.
+	// largeChunk is the approximate chunk size in bytes once largeTries is exceeded.
 	largeChunk = 64 << 10
 )
 

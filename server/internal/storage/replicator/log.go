@@ -22,15 +22,15 @@ func (rep *Replicator) Log() *Log { return &Log{rep} }
 
 // slotLog is a primary's transaction log state for one slot.
 type slotLog struct {
-	effects []byte        // withheld effects, encoded
+	effects []byte        // encoded effects of the running transaction, not yet sent to replicas
 	watched []*lastChange // watched keys that the transaction has changed
 
-	// last and safe are the highest issued and replicated indexes. marks holds the unreplicated ones, oldest first.
+	// last is the highest log index issued, and safe the highest replicated. marks has those in between, oldest first.
 	last, safe uint64
 	marks      []endMark
 }
 
-// endMark says that log index at needs one replica to acknowledge the offset end. Each index has at least one mark.
+// endMark is a condition for log index at to be replicated: sender's replica must acknowledge the stream offset end.
 type endMark struct {
 	at     uint64
 	sender *replication.Sender // nil if no replica lagged
@@ -67,7 +67,7 @@ func (rep *Replicator) ensureLog(slot uint16) *slotLog {
 	} else {
 		l = new(slotLog)
 	}
-	l.last, l.safe = sh.end, sh.end // all earlier indexes of the slot are replicated
+	l.last, l.safe = sh.end, sh.end // a slot without a slotLog is fully replicated
 	sh.bySlot[slot/store.Shards] = l
 	return l
 }
@@ -167,7 +167,7 @@ func (rep *Replicator) resumeSyncs(slot uint16) {
 func (l *Log) Append(slot uint16, e txn.Entry) {
 	c := l.c
 	o, ok := c.isPrimary(slot)
-	if !ok || e.Kind == txn.EntryReset { // replicas learn of a reset from the map
+	if !ok || e.Kind == txn.EntryReset { // a reset is not sent: replicas see it in the cluster map
 		return
 	}
 	followed, applied := c.positions.Append(slot, o.term[slot], e)
@@ -224,12 +224,12 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 	})
 }
 
-// Unready reports whether commands must wait for a gained slot, because it is in doubt or has a backlog. It needs no
-// latch.
+// Unready reports whether commands must wait for a slot of which this node has just become primary, because it has an
+// in-doubt transaction or unapplied effects. It needs no latch.
 func (l *Log) Unready(slot uint16) bool { return l.c.positions.Busy(slot) || l.c.backlogs.has(slot) }
 
-// Promoting reports whether transactions must wait for a gained slot, because it has a backlog or is not attached yet.
-// An entry before the attach would make identical replicas look diverged. It needs no latch.
+// Promoting reports whether transactions must wait on a slot's new primary, which has unapplied effects or has yet to
+// send its position to a replica. An earlier entry would make identical replicas look diverged. It needs no latch.
 func (l *Log) Promoting(slot uint16) bool {
 	o, ok := l.c.isPrimary(slot)
 	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.setOf[slot]], func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
@@ -287,7 +287,7 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 	return s.last
 }
 
-// lacks reports whether the marks of the last index fail to cover n.
+// lacks reports whether the last log index does not yet wait for n's replica to reach n's offset.
 func (s *slotLog) lacks(n endMark) bool {
 	for i := len(s.marks) - 1; i >= 0 && s.marks[i].at == s.last; i-- {
 		if s.marks[i].sender == n.sender && s.marks[i].end >= n.end {
@@ -297,7 +297,7 @@ func (s *slotLog) lacks(n endMark) bool {
 	return true
 }
 
-// passed reports whether the replica has acknowledged the mark, or is no longer required.
+// passed reports whether the replica has acknowledged the offset n.end, or writes no longer wait for that replica.
 func (n *endMark) passed(slot uint16) bool {
 	if n.sender == nil {
 		return true

@@ -25,7 +25,7 @@ type Loop struct {
 	m             *ring.Map // the map that Replicas is indexed by
 	lastEarlyPing time.Duration
 	inStreams     map[*inStream]struct{}
-	borrowed      atomic.Pointer[borrowed] // see ShareRequest
+	borrowed      atomic.Pointer[borrowed] // request memory that streams need not copy; see ShareRequest
 }
 
 // EventLoop is the part of *netloop.Loop that the replicator uses.
@@ -43,7 +43,7 @@ type Replica interface {
 	End() uint64
 	Acked() uint64
 	Waits(slot uint16) bool
-	Unverified(slot uint16) bool // call after Acked
+	Unverified(slot uint16) bool // call Acked first; its result does not count for an unverified slot
 	AnyUnverified() bool
 	VerifiedCount() uint64
 	Live(slot uint16) bool
@@ -144,7 +144,7 @@ func (l *Loop) pingEarly() {
 	l.lastEarlyPing = now
 	l.c.each(func(f *outStream) {
 		if f.l == l {
-			f.sender.PingEarly(now) // the end of the batch sends it
+			f.sender.PingEarly(now) // only queues the ping; Send flushes it at the end of the batch
 		}
 	})
 }

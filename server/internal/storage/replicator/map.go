@@ -16,10 +16,10 @@ type routes struct {
 	self  ring.Index
 	sets  [][]*outStream     // sets[0] has all streams, sets[1] none; the rest are replica sets
 	setOf [ring.Slots]uint16 // by slot: index into sets
-	// term is each primary slot's term, or 0. Every write reads it, and it takes a quarter of the map's cache space.
+	// term is the slot's epoch if this node is its primary, or 0. Writes read it here, which is denser than the map.
 	term [ring.Slots]uint64
 
-	setIndex map[[ring.MaxReplicas]ring.Index]uint16 // index into sets; only SetMap uses it
+	setIndex map[[ring.MaxReplicas]ring.Index]uint16 // replica list -> index into sets; only SetMap uses it
 }
 
 // next returns the routes for m, in which the caller must still fill in the changed slots.
@@ -97,7 +97,7 @@ func (rep *Replicator) SetMap(m *ring.Map) {
 // AppliedEpoch returns the epoch of the last completed SetMap.
 func (rep *Replicator) AppliedEpoch() uint64 { return rep.epoch.Load() }
 
-// clearFreshSlots empties the gained slots that restart after data loss.
+// clearFreshSlots empties the slots that the map has just assigned to this node after their data was lost.
 func (rep *Replicator) clearFreshSlots(o *routes, changed *ring.SlotSet) {
 	for slot := range changed.All() {
 		e := &o.m.Slots[slot]

@@ -13,8 +13,8 @@ type PeerConn struct {
 	Since    time.Duration // monotonic time at which it was accepted
 	Replaced func()        // called, on any loop, when a newer connection supersedes this one
 
-	origins [2]uint64   // origins seen on the connection; an event loop has two
-	stale   atomic.Bool // superseded
+	origins [2]uint64   // IDs under which the sending event loop issues write IDs; it has two
+	stale   atomic.Bool // the sender has opened a newer connection, so writes on this one are refused
 }
 
 // RegisterConn records that b is an origin's connection number conn, and reports whether it is the newest.
@@ -35,13 +35,13 @@ func (rep *Replicator) RegisterConn(b *PeerConn, origin uint64, conn uint16) boo
 			return ok
 		}
 	}
-	return false // a link never has a third origin
+	return false // protocol violation: an event loop issues write IDs under only two origins
 }
 
 // UnregisterConn records that a connection has closed.
 func (rep *Replicator) UnregisterConn(b *PeerConn) { rep.origins.leave(b) }
 
-// origins tracks each origin's newest connection. Requests still arriving on an older one have been resent.
+// origins tracks the newest connection of each issuer of write IDs. Requests on an older one have been resent.
 type origins struct {
 	sync.Mutex // leaf lock
 	newest     map[uint64]originConn

@@ -38,7 +38,7 @@ const (
 	streamBacklog = 1 << 20
 	// syncSlice is about how many bytes of a full sync a loop produces per batch, which bounds client latency.
 	syncSlice = 8 << 10
-	// attachSlice limits the slots attached per batch while the rebalance rate limit blocks keys.
+	// attachSlice limits the slot positions sent per batch while the rebalance rate limit allows no keys to be sent.
 	attachSlice = 1 << 10
 	// streamRedialMax is the longest wait between two dials of a replica.
 	streamRedialMax = 200 * time.Millisecond

@@ -23,7 +23,7 @@ import (
 // dependencies through [Replicator.Attach].
 type Replicator struct {
 	opt       Options
-	host      Host // like loops, set before the first map
+	host      Host // set by Attach, before the first SetMap
 	loops     []*Loop
 	positions replication.Positions
 	dedup     replication.DedupTable
@@ -44,9 +44,9 @@ type Replicator struct {
 	gaps     gaps
 	backlogs backlogs
 
-	buffers [store.Shards]*effectBuffer // by shard, under its latch: where effects are buffered, or nil
-	watched [store.Shards]*watchedKeys  // by shard, under its latch; nil if empty
-	logs    [store.Shards]shardLogs     // by shard, under its latch
+	buffers [store.Shards]*effectBuffer // by shard, under its latch: the running command's buffer, or nil
+	watched [store.Shards]*watchedKeys  // WATCH tables by shard, under its latch; nil if empty
+	logs    [store.Shards]shardLogs     // transaction log state by shard, under its latch
 	origins origins
 }
 
@@ -58,7 +58,7 @@ type Options struct {
 	Buffer      int        // --replica-buffer: maximum replica lag in bytes
 	Dial        bus.Dialer // if nil, streams never connect
 
-	largeFrom int // replaces the constant of that name unless it is 0
+	largeFrom int // if not 0, overrides the size from which a full sync sends a collection in chunks
 }
 
 // Cluster is the replicator's view of the control plane.

@@ -50,7 +50,7 @@ func (rep *Replicator) Report(r *control.Report) {
 func (rep *Replicator) ReportAcked(r control.Report) {
 	m := rep.host.Cluster.Map()
 	if rep.epoch.Load() < m.Epoch {
-		return // the streams lack the newest map; a later report will do
+		return // the streams have not adopted the newest map yet, so wait for the next report
 	}
 	rep.each(func(f *outStream) {
 		if n := r.Numbers[f.id]; n > 0 {

@@ -16,13 +16,13 @@ type source struct {
 	cluster Cluster
 	encoder command.KeyEncoder
 
-	largeFrom int // see Options
+	largeFrom int // copy of Options.largeFrom
 
-	// guards the fields below, because an effect on an abandoned slot may race with the next scan
+	// mu guards the fields below: an effect on a slot whose scan was abandoned may race with the next slot's scan.
 	mu      sync.Mutex
 	slot    uint16                   // the slot being scanned
-	touched map[touchedKey]keyChange // keys changed since the last step
-	images  int                      // start of this step's last Images frame, or -1
+	touched map[touchedKey]keyChange // keys changed since the last call of Scan
+	images  int                      // offset of the last Images frame in Scan's output, or -1
 	large   []*largeKey              // queue of collections to send in chunks
 	args    [2][]byte
 	pos     []int // scratch for key positions
@@ -44,10 +44,10 @@ const (
 	changedByOthers // the value depends on other keys, so it must be resent
 )
 
-// maxTouched limits the keys changed between two steps. Beyond it, the scan restarts.
+// maxTouched limits the keys changed between two calls of Scan. Beyond it, the full sync restarts.
 const maxTouched = 1 << 16
 
-// Compile-time check that the store's images fit into the stream's.
+// Compile-time check that the largest raw key of the store fits into an Images frame.
 const _ = uint(replication.MaxImage - store.MaxImage)
 
 var (
@@ -71,7 +71,7 @@ func (s *source) record(slot uint16, db int, row *command.Row, args [][]byte) bo
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if row.ApplyFn != nil || s.slot != slot {
-		return true // a flush, or the slot is no longer scanned
+		return true // FLUSHALL or FLUSHDB, which name no keys, or the slot is no longer being scanned
 	}
 	pos, err := row.KeyPositions(args, s.pos[:0])
 	if err != nil || len(s.touched) >= maxTouched {
@@ -116,7 +116,7 @@ const scanStep = 16
 // scannedAll is the cursor when only large collections remain. No other cursor has this bit set.
 const scannedAll = store.Databases
 
-// Scan uses as its cursor a hash whose low bits hold the database.
+// Scan appends about budget bytes of a slot's keys. The cursor is a key hash whose low bits hold the database.
 func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out []byte, next uint64, done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +147,7 @@ func (s *source) Scan(slot uint16, cursor uint64, dst []byte, budget int) (out [
 	}
 }
 
-// append encodes an item as an image or as effects, or queues it if it is large.
+// append encodes a key as its raw bytes in the store, or else as commands. It only queues a large collection.
 func (s *source) append(dst []byte, slot uint16, db int, it store.Item) []byte {
 	if image := it.Image(); image != nil {
 		dst, s.images = replication.AppendImage(dst, s.images, slot, db, s.ks.TracksLFU(), image)
@@ -173,7 +173,7 @@ func (s *source) reconcile(slot uint16, dst []byte) []byte {
 			s.args = [2][]byte{delName, key}
 			dst = replication.AppendEffect(dst, slot, t.db, s.args[:], writeid.ID{}, nil)
 		case how == changedResumable:
-		case s.restartLarge(t): // will be resent anyway
+		case s.restartLarge(t): // a large collection, whose chunked transfer starts over
 		case how == changedByOthers:
 			dst = s.append(dst, slot, t.db, it)
 		}

@@ -13,7 +13,7 @@ type throttle struct {
 	at   time.Duration
 }
 
-// throttleBurst is the bucket size in time. Throttled streams retry at each tick.
+// throttleBurst sizes the bucket: it holds this much time's worth of bytes. Throttled streams retry at each tick.
 const throttleBurst = 200 * time.Millisecond
 
 func (t *throttle) setRate(rate int64, now time.Duration) {

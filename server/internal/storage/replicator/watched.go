@@ -8,16 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// WATCH. A key has changed if its slot's term differs from that of the mark, and is unchanged if the slot has had no
-// effect since. Otherwise a table of each watched key's last change decides. The table may forget a key at any time,
-// after which any change in the slot counts. A key is removed when its last client has checked it, except that it
-// lingers for a distributed transaction, which may restart and check again.
+// WATCH records a mark: the term and effect count of the key's slot. At EXEC, the key has changed if the term differs,
+// and is unchanged if the count is the same. Otherwise a table of each watched key's last change decides. The table may
+// forget a key at any time, after which any change in the slot counts. A key is removed when its last client has
+// checked it, but lingers for a distributed transaction, which may restart and check again.
 
 // watchedKeys is the WATCH table of one shard. The shard's latch guards it.
 type watchedKeys struct {
 	byKey map[watchedKey]*lastChange
 	idle  int    // changes in the shard since a client last watched a key
-	marks uint64 // number of marks issued
+	marks uint64 // how often a key of this shard has been watched
 }
 
 type watchedKey struct {
@@ -27,11 +27,11 @@ type watchedKey struct {
 }
 
 type lastChange struct {
-	term    uint64 // the slot's term
+	term    uint64 // the slot's term when the key was added
 	since   uint64 // the slot's Seq when the key was added
 	at      uint64 // the slot's Seq at the key's last change, or 0
 	clients int    // approximate number of watching clients
-	marked  uint64 // watchedKeys.marks at the key's last mark
+	marked  uint64 // watchedKeys.marks when the key was last watched
 	stays   bool   // a distributed transaction may check the key again
 }
 
@@ -48,7 +48,7 @@ const (
 	// maxIdle is the number of changes without a new WATCH after which a table is dropped. Leftovers of disconnected
 	// clients would otherwise slow down writes forever.
 	maxIdle = 1 << 20
-	// stayMarks is for how many later marks in its shard a lingering key is kept at least.
+	// stayMarks is how many later WATCHes in its shard a key with lastChange.stays survives at least.
 	stayMarks = 256
 )
 
@@ -132,7 +132,7 @@ func (rep *Replicator) Unwatch(r store.Ref) {
 	}
 }
 
-// recordChange updates the table for an effect, which by buffers if it is not nil. The caller must hold the latch.
+// recordChange updates the WATCH table for an effect. by is the effect's buffer, or nil. The caller holds the latch.
 func (rep *Replicator) recordChange(w *watchedKeys, by *effectBuffer, slot uint16, db int, args [][]byte) {
 	if w.idle++; w.idle > maxIdle {
 		rep.watched[slot%store.Shards] = nil
@@ -172,7 +172,7 @@ func (rep *Replicator) eachWatched(w *watchedKeys, slot uint16, db int, args [][
 			return
 		}
 	}
-	for key, last := range w.byKey { // the effect covers entire databases
+	for key, last := range w.byKey { // the effect names no keys, like FLUSHALL, so it changes all of the slot's
 		if key.slot == slot {
 			fn(last)
 		}

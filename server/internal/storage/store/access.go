@@ -83,7 +83,7 @@ func (ks *Keyspace) touch(e entry, now int64) {
 		}
 		a = lfuAccess(n, now)
 	}
-	if a != was { // most reads leave the cache line clean
+	if a != was { // skipping an unchanged value keeps the cache line clean
 		e.setAccess(a)
 	}
 }
@@ -114,7 +114,7 @@ func (ks *Keyspace) SetAccess(it Item, idleSec int64, freq int, now int64) {
 			it.e.setAccess(lfuAccess(uint8(min(freq, math.MaxUint8)), now))
 		}
 	case idleSec >= 0:
-		idleSec = min(idleSec, now/1000, accessMask-maxSkew-1) // the range of 24 bits
+		idleSec = min(idleSec, now/1000, accessMask-maxSkew-1) // clamp to what the 24-bit field can represent
 		it.e.setAccess(uint32(now/1000-idleSec) & accessMask)
 	}
 }

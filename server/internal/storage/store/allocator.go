@@ -46,7 +46,7 @@ func (a *allocator) at(r ref) unsafe.Pointer { return a.sh.mu.pool.at(r) }
 
 func (a *allocator) blockSize(r ref) int { return classSize(a.sh.mu.pool.classAt(r)) }
 
-// evacuate moves a block if its page is marked, and returns its current ref.
+// evacuate moves a block if compaction is emptying its page, and returns the block's current ref.
 func (a *allocator) evacuate(r ref) ref {
 	p := &a.sh.mu.pool
 	if p.pages[r.page()].state != pageMarked {
@@ -61,7 +61,7 @@ func (a *allocator) evacuate(r ref) ref {
 
 // span is a resizable byte buffer in a pool block or, above maxBlock, in a large block. The zero span is empty.
 type span struct {
-	at    uintptr // a reference, or the address of a large block; 0 = there is no block
+	at    uintptr // a pool ref, or the address of a large block; 0 = no block
 	n     uint32  // bytes in use
 	large uint8   // log2 of the large block's address space; 0 = a block of the pool
 }
@@ -142,7 +142,7 @@ func (s *span) free(m *allocator) {
 	*s = span{}
 }
 
-// evacuate moves the block out of a marked page.
+// evacuate moves the span's block if compaction is emptying its page.
 func (s *span) evacuate(m *allocator) {
 	if s.at != 0 && s.large == 0 {
 		s.at = uintptr(m.evacuate(ref(s.at)))

@@ -16,9 +16,8 @@ type Builder struct {
 // indexStep is the number of segments allocated per step. Ten million members need 131,072, and page faults are slow.
 const indexStep = 64
 
-// Build starts a list, set, sorted set or hash for a key of slot. It presizes the dictionary, because members may
-// arrive in hash order, which would split the same segments repeatedly. Add nothing until [Builder.NextIndexBytes] is
-// 0.
+// Build starts a list, set, sorted set or hash for a key of slot. It presizes the index, because members may arrive in
+// hash order and split the same segments repeatedly. Add nothing until [Builder.NextIndexBytes] is 0.
 func (ks *Keyspace) Build(slot uint16, t Type, members int) *Builder {
 	b := &Builder{ks: ks, slot: slot}
 	var d *Dict

@@ -16,7 +16,7 @@ const (
 	fullDivisor    = 16
 	reserveDivisor = 64
 
-	amplePages = maxPages / 2 // 2 GB, which no single request can fill
+	amplePages = maxPages / 2 // 2 GB of free pages, more than any single request can use
 )
 
 // ErrFull is returned when a shard lacks the capacity for the data to be loaded.
@@ -65,7 +65,7 @@ func (ks *Keyspace) HasLittleData(set LockSet) bool {
 func (ks *Keyspace) HasCapacity(set LockSet, n int) bool {
 	for s := uint64(set); s != 0; s &= s - 1 {
 		p := &ks.shards[bits.TrailingZeros64(s)].mu.pool
-		if p.freePages()-p.limit/reserveDivisor < n/pageSize+numClasses { // each class may start a new page
+		if p.freePages()-p.limit/reserveDivisor < n/pageSize+numClasses { // each size class may need a new page
 			return false
 		}
 	}
@@ -78,7 +78,7 @@ const memberOverhead = 128
 // BlocksFor returns an upper bound on the pool bytes for a key, value or member of n bytes.
 func BlocksFor(n int) int {
 	switch {
-	case n <= stepsUntil: // these classes waste at most an eighth
+	case n <= stepsUntil: // size classes in this range waste at most an eighth
 		return n + n/8 + memberOverhead
 	case n <= maxBlock:
 		return 2*n + memberOverhead

@@ -13,7 +13,7 @@ const (
 )
 
 const (
-	smallStep  = 128  // up to here every multiple of unit is a class
+	smallStep  = 128  // up to this size, every multiple of unit is a size class
 	stepsUntil = 2048 // up to this size there are perDouble classes per doubling
 	perDouble  = 8
 	numClasses = smallStep/unit + 4*perDouble + 7
@@ -22,7 +22,7 @@ const (
 var classes = makeClasses()
 
 type classTable struct {
-	size   [numClasses]uint16       // bytes
+	size   [numClasses]uint16       // block size in bytes
 	blocks [numClasses]uint16       // blocks per page
 	of     [maxBlock/unit + 1]uint8 // class by size in units, rounded up
 }

@@ -13,7 +13,7 @@ import (
 // entries need no back references.
 
 const (
-	compactDivisor = 16  // a run starts when 1/16 of a shard's pages could be freed
+	compactDivisor = 16  // compaction starts when it could free 1/16 of a shard's pages
 	compactMin     = 4   // minimum number of pages that a run must be able to free
 	compactSlack   = 32  // 1/32 of the blocks in the remaining pages is left free
 	compactLevels  = 16  // number of fill levels by which pages are ranked
@@ -30,7 +30,7 @@ type compaction struct {
 	object   int    // index among the shard's Objects, which follow the tables
 	from     uint64 // resume position in the table or Object; 0 = its start
 	current  Object // the Object that from refers to, or nil
-	osPages  bool   // the run empties OS pages: see markOSPages
+	osPages  bool   // the goal is to empty whole OS pages: see markOSPages
 	idleLive int    // bytes in use when compaction was last found not worthwhile
 }
 
@@ -97,7 +97,7 @@ func (pg *page) level() int {
 	return (int(pg.used) - 1) * compactLevels / int(classes.blocks[pg.class])
 }
 
-// unmark ends a run, and makes the pages that could not be emptied usable again.
+// unmark ends a compaction run, and makes the pages that could not be emptied usable again.
 func (p *pool) unmark() {
 	for i := range p.pages {
 		if pg := &p.pages[i]; pg.state == pageMarked {
@@ -114,7 +114,7 @@ func (p *pool) unmark() {
 	}
 }
 
-// compact starts, continues or ends a run, and reports whether work remains. The caller must hold the latch.
+// compact does one step of a shard's compaction, and reports whether work remains. The caller must hold the latch.
 func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 	c, p := &sh.mu.compaction, &sh.mu.pool
 	if !c.running {
@@ -130,7 +130,7 @@ func (ks *Keyspace) compact(index int, sh *shard) (more bool) {
 		*c = compaction{running: true, osPages: !byClass}
 	}
 	for budget := compactEntries; budget > 0; {
-		// moving needs free pages
+		// End the run when everything was visited, or when too few free pages are left to move blocks into.
 		if c.db == Databases && c.object == len(sh.mu.objects.all) || p.freePages() < p.limit/reserveDivisor/2 {
 			p.unmark()
 			again := !c.osPages && p.markOSPages()

@@ -27,7 +27,7 @@ const (
 	formShort  = 1
 	formMedium = 2
 	formLarge  = 3
-	formInt8   = 4 // int16, int32, int64 follow
+	formInt8   = 4 // forms 5, 6 and 7 are int16, int32 and int64
 	formInt64  = 7
 	formMask   = 7
 
@@ -39,8 +39,8 @@ const (
 )
 
 const (
-	maxShort  = math.MaxUint8  // bytes of a short value
-	maxMedium = math.MaxUint16 // bytes of a medium value; blocks are smaller
+	maxShort  = math.MaxUint8  // maximum value length in formShort
+	maxMedium = math.MaxUint16 // maximum value length in formMedium; maxBlock is the tighter limit
 
 	expirySize = 8
 	descSize   = 16 // bytes of a large block's descriptor
@@ -279,7 +279,7 @@ func (e entry) putLarge(p unsafe.Pointer, n, class int) {
 type layout struct {
 	flags    uint8
 	klen     int
-	vlen     int // as stored
+	vlen     int // stored length of the value; for an integer, its width
 	size     int // bytes of the entry itself
 	external int // bytes in a large block: the value, and an external key
 }

@@ -5,7 +5,7 @@ type EventClass uint16
 
 // The classes of events.
 const (
-	EventGeneric EventClass = 1 << iota // events that apply to any type
+	EventGeneric EventClass = 1 << iota // events of type-independent commands, such as DEL
 	EventString
 	EventList
 	EventSet

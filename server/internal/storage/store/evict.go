@@ -32,12 +32,12 @@ const (
 )
 
 const (
-	evictors            = 8    // concurrent callers; further ones get EvictMore at once
-	maxSamples          = 1024 // keys sampled per eviction; the pool makes more pointless
+	evictors            = 8    // maximum concurrent Evict calls; further ones get EvictMore at once
+	maxSamples          = 1024 // cap on maxmemory-samples; the candidate pool makes more pointless
 	maxRun              = 64   // keys sampled per latch hold: a few microseconds
 	maxSampledKeys      = 512  // keys sampled per eviction when few have an expiry
 	sumEvery            = 8    // evictions between checks of the clock and of total memory
-	urgentExpiryDivisor = 2    // urgent expiry gets half of a call's time
+	urgentExpiryDivisor = 2    // expireUrgently gets half of Evict's time budget
 	urgentExpiryMargin  = 64   // urgent expiry frees an extra 1/64 of the limit, for the next writes
 	urgentExpiryBackoff = 5 * time.Millisecond
 	backoffFactor       = 10 // wait 10 times as long as a failed search took: at most 10% of a CPU
@@ -51,10 +51,10 @@ const defaultSamples = 5
 type eviction struct {
 	start            time.Time     // origin of the monotonic nanosecond times below
 	setting          atomic.Uint64 // the policy in the upper 32 bits, samples in the lower
-	evicted          atomic.Uint64 // keys
-	backoffUntil     atomic.Int64  // no search until then, because the last one failed; negative while one runs
+	evicted          atomic.Uint64 // total keys evicted
+	backoffUntil     atomic.Int64  // no eviction before this time, after a failed search; negative during a search
 	nextUrgentExpiry atomic.Int64  // until then, evict without first looking for expired keys
-	noneExpiredAt    atomic.Int64  // unix ms
+	noneExpiredAt    atomic.Int64  // unix ms when expireUrgently last found nothing expired
 	overSince        atomic.Int64  // when Evict first found memory over the limit; 0 = within the limit
 	overFor          atomic.Int64  // total nanoseconds over the limit before overSince
 	scanner          volatileScanner
@@ -134,7 +134,7 @@ func (ks *Keyspace) evict(now, limit int64, at, until time.Duration, owned func(
 		e.mu.Unlock()
 		if result == EvictNothing {
 			end := x.clock()
-			x.backoffUntil.CompareAndSwap(-int64(at), int64(end+backoffFactor*(end-at))) // unless reset meanwhile
+			x.backoffUntil.CompareAndSwap(-int64(at), int64(end+backoffFactor*(end-at))) // a concurrent reset wins
 		}
 		return result
 	}
@@ -179,8 +179,8 @@ type evictor struct {
 	until   time.Duration
 	owned   func(slot uint16) bool
 	ceiling int64 // keys with a higher rank are not evicted
-	evicted int   // keys
-	freed   int64 // bytes
+	evicted int   // keys evicted by this call
+	freed   int64 // bytes freed by this call
 
 	// State of the slot being sampled.
 	slot uint16
@@ -258,7 +258,7 @@ func (e *evictor) fillPool() EvictResult {
 		return e.scanVolatile()
 	}
 	e.seen = 0
-	visits := 2*e.samples + 1 // small slots hold less than a run, and some may be empty by now
+	visits := 2*e.samples + 1 // extra visits, since a slot may have too few keys or be empty by now
 	if e.policy.Volatile() {
 		visits = min(visits, maxSampledKeys/e.sampler.run)
 	}

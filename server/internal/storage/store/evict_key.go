@@ -10,7 +10,7 @@ func (e *evictor) sampleSlot(slot uint16, db int) {
 	e.ks.UnlockSlot(slot)
 }
 
-// consider adds an item of the current slot to the pool if it ranks low enough. The caller must hold the latch.
+// consider adds an item to the eviction candidates if it ranks low enough. The caller must hold the latch.
 func (e *evictor) consider(it Item) {
 	rank, ok := e.rank(it)
 	if !ok {
@@ -89,7 +89,7 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 	e.key = append(e.key[:0], it.Key()...) // deletion frees the item's own copy
 	r := Ref{Slot: c.slot, DB: db, Hash: c.hash, Key: e.key}
 	if at := it.ExpireAt(); at != 0 && at < e.now {
-		ks.Lookup(r, e.now, 0) // expires it
+		ks.Lookup(r, e.now, 0) // Lookup deletes the key, which counts as expired rather than evicted
 	} else {
 		ks.eviction.evicted.Add(1)
 		ks.event(EventEvicted, "evicted", c.slot, db, it)

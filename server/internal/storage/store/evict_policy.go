@@ -5,16 +5,16 @@ import "fmt"
 // Policy is a maxmemory-policy: https://redis.io/docs/latest/develop/reference/eviction/
 type Policy uint8
 
-// The policies, and what each evicts.
+// The policies.
 const (
-	NoEviction     Policy = iota // nothing: writes that need memory fail
-	AllKeysLRU                   // the least recently used key
-	AllKeysLFU                   // the least frequently used key
-	AllKeysRandom                // any key
-	VolatileLRU                  // the least recently used key with an expiry
-	VolatileLFU                  // the least frequently used key with an expiry
-	VolatileRandom               // any key that has an expiry
-	VolatileTTL                  // the key that expires soonest
+	NoEviction     Policy = iota // evicts nothing; writes that need memory fail
+	AllKeysLRU                   // evicts the least recently used key
+	AllKeysLFU                   // evicts the least frequently used key
+	AllKeysRandom                // evicts a random key
+	VolatileLRU                  // evicts the least recently used key with an expiry
+	VolatileLFU                  // evicts the least frequently used key with an expiry
+	VolatileRandom               // evicts a random key with an expiry
+	VolatileTTL                  // evicts the key that expires soonest
 )
 
 var policyNames = [...]string{

@@ -3,7 +3,7 @@ package store
 // candidate identifies an evictable key by its hash, so that the pool copies no keys. If two keys of a slot have the
 // same 64-bit hash, either may be evicted.
 type candidate struct {
-	rank int64 // as of sampling; the lowest is evicted first
+	rank int64 // the key's rank when it was sampled; the lowest is evicted first
 	hash uint64
 	slot uint16
 	db   uint8
@@ -13,7 +13,7 @@ func (c *candidate) same(o *candidate) bool {
 	return c.hash == o.hash && c.slot == o.slot && c.db == o.db
 }
 
-// poolSize is Redis's: with 16 the remembered candidates already come close to the exact order.
+// poolSize is the number of eviction candidates kept, as in Redis. 16 already come close to the exact order.
 const poolSize = 16
 
 // candidates keeps the best candidates seen so far, in falling order of rank: the best is the last.

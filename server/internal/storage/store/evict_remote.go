@@ -26,7 +26,7 @@ const (
 // remoteEvictor evicts for replicas and estimates ranks. It keeps no candidates, as each call covers different slots.
 type remoteEvictor struct {
 	evictor
-	scanners map[string]*volatileScanner // by requester
+	scanners map[string]*volatileScanner // keyed by RemoteEviction.Requester
 }
 
 func (r *remoteEvictor) scannerFor(requester string) *volatileScanner {

@@ -24,7 +24,7 @@ type volatileScanner struct {
 	newKeys atomic.Bool // an evictable key was added since the last search, perhaps in a slot already scanned
 }
 
-// fullScanSlots is one full round. The first slot counts twice, because the round may have started in its middle.
+// fullScanSlots is the slots visited in a full scan. The first counts twice, as the scan may have begun in its middle.
 const fullScanSlots = Slots + 1
 
 // scanAheadItems is how many items a successful search scans, so that it has several candidates to choose from.
@@ -76,7 +76,7 @@ func (e *evictor) scanVolatile() EvictResult {
 	return EvictMore
 }
 
-// step looks at the next few items of the slots that are owned.
+// step scans the next few keys of this node's primary slots for eviction candidates.
 func (w *volatileScanner) step(e *evictor) {
 	if e.owned == nil || e.owned(uint16(w.slot)) {
 		for ; w.db < Databases; w.db, w.hash = w.db+1, 0 {

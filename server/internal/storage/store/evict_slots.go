@@ -11,12 +11,12 @@ import (
 //
 // Rejected: rejection sampling, which rejects nearly every draw if one slot is huge and thousands are small.
 
-// Lifetime of the prefix sums.
+// These constants decide when a slotSampler rebuilds its slot weights.
 const (
 	minDraws      = 64              // minimum draws between rebuilds
 	keysPerDraw   = 8               // rebuild when an eighth of the keys may have changed
-	missCost      = minDraws / 4    // draws that hitting an empty slot counts as
-	samplerMaxAge = 1 * time.Second // for nodes that rarely evict
+	missCost      = minDraws / 4    // drawing an empty slot counts as this many draws
+	samplerMaxAge = 1 * time.Second // rebuild after this long, even if there were few draws
 )
 
 // slotSampler draws slots and databases, weighted by key count.

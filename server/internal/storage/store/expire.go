@@ -19,7 +19,7 @@ import (
 // expiry is the expiry schedule of one slot in one database.
 type expiry struct {
 	volatile int   // keys with an expiry
-	early    int   // keys set to expire before due since due was computed
+	early    int   // keys given an expiry earlier than due since the last pass began
 	soonest  int64 // earliest expiry of the early keys, unix ms
 	first    int64 // lower bound of all expiries, unix ms
 	due      int64 // time of the next pass, unix ms; never if nothing expires or a pass is running
@@ -51,11 +51,11 @@ type expirer struct {
 	suspended map[uint16]*passProgress // other interrupted passes, by slot
 
 	fields int // next shard for hash field expiry
-	looked int // total items scanned, as a measure of cost
+	looked int // total keys scanned, as a measure of cost
 
 	limit         int64 // memory target of expireUrgently; 0 = not running
 	maxLag        int64 // how long an expired key may linger, in ms
-	maxLagUpdated int64 // unix ms
+	maxLagUpdated int64 // when maxLag was last computed, unix ms
 }
 
 type passProgress struct {
@@ -222,7 +222,7 @@ func (ks *Keyspace) ExpireIn(slot uint16, now int64, budget time.Duration) (more
 	defer x.Unlock()
 	sh, start := ks.shardOf(slot), time.Now()
 	ks.expireFieldsInCleanup(sh, now, budget/fieldExpireDivisor)
-	more = sh.fieldsDue.Load() <= now+fieldExpireRetry // a skipped hash was postponed by that long
+	more = sh.fieldsDue.Load() <= now+fieldExpireRetry // also counts hashes postponed by fieldExpireRetry
 	if due := ks.dueAt(x, int(slot)); due == 0 || due >= now {
 		return more
 	}
@@ -323,7 +323,7 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 		x.begun, x.from, x.since, x.seen, x.soonest = true, 0, now, [64]int{}, never
 		info.due, info.early = never, 0
 	}
-	var victims [2 * expireStep]Item // more than a step and a bucket's worth
+	var victims [2 * expireStep]Item // Walk finishes its last bucket, so it may exceed expireStep
 	next, done := ks.Walk(slot, x.db, x.from, expireStep, 0, func(it Item) {
 		x.looked++
 		switch at := it.e.expiry(); {

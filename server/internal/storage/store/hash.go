@@ -224,7 +224,7 @@ func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
 	}
 }
 
-// sampleRatio is the number of fields per wanted field above which drawing with retries beats a full scan.
+// Random draws with retries beat a full scan if fewer than 1/sampleRatio of the fields are wanted.
 const sampleRatio = 3
 
 // Sample calls fn with n distinct, uniformly chosen fields. n must be at most Len.

@@ -21,8 +21,8 @@ const (
 
 // dueHashes are the hashes of a shard that have fields with an expiry.
 type dueHashes struct {
-	heap    []dueHash // a binary heap by at
-	args    [][]byte  // scratch
+	heap    []dueHash // min-heap ordered by dueHash.at
+	args    [][]byte  // reused buffer for the arguments of the HDEL effect
 	removed uint64    // fields that were removed because they had expired
 }
 
@@ -210,7 +210,8 @@ func (ks *Keyspace) expireFieldsInCleanup(sh *shard, now int64, budget time.Dura
 	for some := range slices.Chunk(kept, fieldExpireHashes) {
 		sh.mu.Lock()
 		for _, object := range some {
-			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.heapPos != 0 { // a reused handle is harmless
+			// rescheduling any hash is harmless
+			if t, ok := sh.mu.objects.get(object).(*hashTable); ok && t.heapPos != 0 {
 				t.schedule()
 			}
 		}

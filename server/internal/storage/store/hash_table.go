@@ -73,7 +73,7 @@ func (t *hashTable) unset(hash uint64, it Item) {
 	t.Delete(hash, it)
 }
 
-// unexpire prepares a field for its new expiry at, and returns its heap position or -1. If at is 0, it leaves the heap.
+// unexpire returns a field's position in the expiry heap, or -1. If the new expiry at is 0, it removes the field first.
 func (t *hashTable) unexpire(it Item, at int64) (pos int) {
 	if it.r == 0 || it.e.expiry() == 0 {
 		return -1

@@ -14,7 +14,7 @@ const MaxImage = maxBlock
 // ErrImage is returned for a malformed image.
 var ErrImage = errors.New("store: malformed image of a key")
 
-// Image returns the item's image for [Keyspace.Load], or nil if it has none. It is read-only and valid under the latch.
+// Image returns a string key's raw entry for [Keyspace.Load], or nil. It is read-only and valid under the latch.
 func (it Item) Image() []byte {
 	f := it.e.flags()
 	if f&(flagKind|flagExternalKey) != 0 || f&formMask == formLarge {
@@ -23,7 +23,7 @@ func (it Item) Image() []byte {
 	return bytesAt(it.e.p, int(keyStart[f])+it.e.keyLen()+it.e.valueLen())
 }
 
-// image is the parsed header of an image.
+// image is the parsed header of a string key's raw entry: see [Item.Image].
 type image struct {
 	size int
 	key  []byte
@@ -32,7 +32,7 @@ type image struct {
 
 // parseImage parses the image at the start of p. It accepts only what a keyspace could have produced.
 func parseImage(p []byte) (im image, err error) {
-	if len(p) == 0 || len(p) < int(keyStart[p[0]]) { // all lengths precede the key
+	if len(p) == 0 || len(p) < int(keyStart[p[0]]) { // the header must be complete before its lengths are read
 		return im, ErrImage
 	}
 	e := entry{unsafe.Pointer(&p[0])}
@@ -67,7 +67,7 @@ func (ks *Keyspace) Load(slot uint16, db int, p []byte, lfu bool, now int64, bel
 	}
 	sameAccess := lfu == ks.trackLFU.Load()
 	bytes, keys := 0, int32(0)
-	account := func() { // batched rather than per key
+	account := func() { // updates the slot's counters once for many keys
 		if keys > 0 {
 			ks.addSlotKeys(slot, db, keys)
 		}

@@ -23,7 +23,7 @@ const (
 	intsetMaxLen = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
 	intsetNarrow = 2       // minimum width in bytes
 	intsetWidest = 8
-	intsetNumber = 4 // bytes of a number in the header
+	intsetNumber = 4 // size in bytes of each header field
 )
 
 // newIntset returns an empty Intset, reusing buf if it is large enough.

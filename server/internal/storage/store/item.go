@@ -39,7 +39,7 @@ func (it Item) Key() []byte { return it.e.key() }
 // Value returns the string, or the bytes of a packed collection, which must not be modified or retained. An integer's
 // digits are valid only until the next call of Value in the same shard.
 func (it Item) Value() []byte {
-	if f := it.e.flags(); f&(formMask|flagLongKey) == formShort { // the common case
+	if f := it.e.flags(); f&(formMask|flagLongKey) == formShort { // fast path: short key, short value
 		n := it.e.u8(5)
 		return bytesAt(unsafe.Add(it.e.p, uintptr(keyStart[f])+uintptr(it.e.u8(4))), int(n))
 	}

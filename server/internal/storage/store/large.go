@@ -34,7 +34,7 @@ type large struct {
 	mu   struct { // acquired after a latch and before maps.mu
 		sync.Mutex
 		dirty, clean [maxLarge + 1][]block // free lists by class; dirty blocks are still resident
-		nDirty       int                   // bytes
+		nDirty       int                   // resident bytes of the dirty blocks
 		pins         map[unsafe.Pointer]*pin
 	}
 	pinned atomic.Int32 // len(mu.pins)
@@ -89,7 +89,7 @@ func (l *large) addRegion(c int) {
 	if err := l.maps.commit(region); err != nil {
 		panic(err)
 	}
-	for at := len(region) - 1<<c; at >= 0; at -= 1 << c { // so that the lowest address is used first
+	for at := len(region) - 1<<c; at >= 0; at -= 1 << c { // descending, so the lowest address is used first
 		l.mu.clean[c] = append(l.mu.clean[c], block{p: unsafe.Pointer(&region[at])})
 	}
 }

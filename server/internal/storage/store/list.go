@@ -281,7 +281,7 @@ func (l *List) Insert(before bool, pivot, elem []byte) bool {
 	}
 	limit := l.ks.listLimit()
 	l.growFor(elem, limit)
-	at, pos, _ := l.find(pivot) // again, because the list may have been converted
+	at, pos, _ := l.find(pivot) // search again: growFor may have converted the list
 	e := packText(elem)
 	if l.q == nil {
 		if !before {

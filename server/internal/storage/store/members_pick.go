@@ -9,7 +9,7 @@ import (
 // Distinct members are chosen by selection sampling (Knuth, The Art of Computer Programming, volume 2, 3.4.2, algorithm
 // S) or, if few are wanted, by drawing until enough distinct ones are found.
 
-// pickRatio is the members per wanted member above which drawing beats a scan: a draw costs 3 steps, and may repeat.
+// Random draws beat a scan if fewer than 1/pickRatio of the members are wanted: a draw costs 3 steps, and may repeat.
 const pickRatio = 4
 
 // randSource supplies random numbers from the runtime or, in tests, from a seeded generator.

@@ -94,8 +94,8 @@ func bytesAt(p unsafe.Pointer, n int) []byte { return unsafe.Slice((*byte)(p), n
 // Poison bytes, used with Options.Poison and under the race detector. No entry starts with poisonFreed, so a read after
 // free panics at once. A write after free is detected when the memory is reused.
 const (
-	poisonFreed = 0xB8 // an invalid form with misleading flags
-	poisonNew   = 0xA5 // allocated but not yet written
+	poisonFreed = 0xB8 // fills freed memory; invalid as an entry's first byte
+	poisonNew   = 0xA5 // fills memory that is allocated but not yet written
 )
 
 // fill sets every byte of b. It uses copy, because a byte loop is slow under the race detector.

@@ -17,7 +17,7 @@ func (p *pool) roundToOSPages(n int) int {
 	return (n + p.pagesPerOSPage() - 1) &^ (p.pagesPerOSPage() - 1)
 }
 
-// splitOSPage strands all but the first page of a free OS page, and returns pagesPerOSPage.
+// splitOSPage puts all but the first pool page of a free OS page on the stranded list, and returns pagesPerOSPage.
 func (p *pool) splitOSPage(first uint32) int {
 	n := p.pagesPerOSPage()
 	p.addStranded(int(first)+1, int(first)+n)
@@ -71,7 +71,7 @@ func (p *pool) markOSPages() bool {
 		return false
 	}
 	found := false
-	for used := 1; used < size; used++ { // the emptiest first
+	for used := 1; used < size; used++ { // visit the emptiest OS pages first
 		for first := 0; first < len(p.pages) && left > 0; first += size {
 			if p.usedOf(first, size) == used {
 				p.markOSPage(first, size)

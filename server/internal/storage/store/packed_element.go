@@ -35,14 +35,14 @@ func (e Element) Is(text []byte) bool {
 
 // The lowest first byte of each encoding: see [Packed].
 const (
-	packedStr6  = 0x80 // lower bytes are 7-bit integers
+	packedStr6  = 0x80 // a first byte below this is a 7-bit integer
 	packedInt13 = 0xC0
 	packedStr12 = 0xE0
 	packedStr32 = 0xF0
 	packedInt16 = 0xF1
 	packedInt24 = 0xF2
 	packedInt32 = 0xF3
-	packedInt64 = 0xF4 // higher bytes start no element
+	packedInt64 = 0xF4 // a first byte above this is not a valid encoding
 )
 
 // Lengths of strings that take the next longer encoding, in bytes.

@@ -33,10 +33,10 @@ func (r ref) page() uint32 { return uint32(r&refMask) / pageUnits }
 type pageState uint8
 
 const (
-	pageFree   pageState = iota // dirty or clean
+	pageFree   pageState = iota // on the dirty, clean or stranded list
 	pageUsed                    // holds blocks of its class
 	pageMarked                  // being emptied by compaction, so not allocated from; see also markedFree
-	pageRun                     // part of a run, a block of several pages
+	pageRun                     // belongs to a multi-page block: see allocRun
 )
 
 // page is the 16-byte descriptor of a page.
@@ -59,7 +59,7 @@ type pool struct {
 	pages     []page // descriptors of all pages ever used
 	arena     []byte
 	maps      *mappings
-	committed uint32 // pages made usable
+	committed uint32 // pages of the arena that are mapped read-write
 
 	partial  [numClasses]uint32 // per class, the list of pages with free blocks
 	filled   [numClasses]uint8  // pages of each class that have been full, up to populateFrom
@@ -67,7 +67,7 @@ type pool struct {
 	clean    uint32             // list of free pages that were returned to the OS
 	stranded uint32             // list of free pages that share an OS page with pages in use
 
-	nDirty, nClean, nStranded int // free pages
+	nDirty, nClean, nStranded int // number of free pages of each kind
 	live                      int // bytes of blocks in use
 	poison                    bool
 	color                     uint32 // the shard's index, for cache coloring
@@ -76,8 +76,8 @@ type pool struct {
 // Cache coloring: each arena starts at a different page, and each page at a different block, so that the first blocks
 // of the 64 shards do not compete for the same CPU cache sets.
 const (
-	colors      = 8  // pages: 128 KB, one way of a level-2 cache
-	colorStride = 37 // blocks
+	colors      = 8  // distinct start pages; they span 128 KB, one way of an L2 cache
+	colorStride = 37 // blocks by which the start shifts from one page to the next
 )
 
 func (p *pool) at(r ref) unsafe.Pointer { return unsafe.Add(p.base, uintptr(r&refMask)*unit) }
@@ -212,7 +212,7 @@ func (p *pool) extend(n int) uint32 {
 		}
 		p.committed = uint32(upto)
 	}
-	p.maps.resident.Add(int64(end-first) * pageSize) // the pages are used at once
+	p.maps.resident.Add(int64(end-first) * pageSize) // counted now, as they are about to be touched
 	p.pages = slices.Grow(p.pages, end-first)[:end]
 	clear(p.pages[first:])
 	p.addStranded(first+n, end)

@@ -19,8 +19,8 @@ import (
 // Chunk boundaries depend on the list's history, and must not affect behaviour: a replica's may differ.
 type quicklist struct {
 	allocator
-	groups []group // none is empty
-	n      int     // elements
+	groups []group // in list order; no group is empty
+	n      int     // number of elements
 	size   int     // total encoded size of the elements
 
 	releasing bool // being freed; the counts are no longer maintained
@@ -35,9 +35,9 @@ type group struct {
 
 // chunk is the 24-byte descriptor of a non-empty Packed.
 type chunk struct {
-	span            // includes the headroom
+	span            // the chunk's memory, including the headroom
 	headroom uint32 // free bytes before the Packed
-	count    uint32 // elements
+	count    uint32 // number of elements
 }
 
 // chunkPos is a chunk's position: its group's index, and its index in the group.
@@ -233,7 +233,6 @@ func (q *quicklist) removeGroup(i int) {
 // releaseChunk is the cost of freeing one chunk in Release's budget.
 const releaseChunk = 2
 
-// Release implements Object.
 func (q *quicklist) Release(budget int) (done bool) {
 	q.releasing = true
 	for len(q.groups) > 0 && budget > 0 {

@@ -7,8 +7,8 @@ import (
 
 // listLimit is how much a chunk may hold, by list-max-listpack-size.
 type listLimit struct {
-	count   int  // elements
-	bytes   int  // size of the Packed
+	count   int  // maximum number of elements
+	bytes   int  // maximum size of the chunk's listpack
 	byCount bool // the setting limits elements rather than bytes
 }
 
@@ -17,7 +17,7 @@ type listLimit struct {
 const (
 	listSafety   = 8 << 10   // size cap of a chunk that is limited by count
 	listCountMax = 1<<15 - 1 // largest count limit
-	listMinSize  = 4 << 10   // bytes for -1; each further step doubles it
+	listMinSize  = 4 << 10   // chunk size for list-max-listpack-size -1; -2 to -5 each double it
 	listSteps    = 5
 )
 

@@ -9,7 +9,7 @@ func (q *quicklist) push(left bool, e packedElement, limit listLimit) {
 			q.put(at, left, e, limit)
 			return
 		}
-		q.chunk(at).shrinkToFit(&q.allocator) // the chunk is full
+		q.chunk(at).shrinkToFit(&q.allocator) // the chunk is full, so free its spare capacity
 		if !left {
 			at.chunk++
 		}

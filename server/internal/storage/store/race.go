@@ -2,4 +2,4 @@
 
 package store
 
-const raceEnabled = true // freed memory is poisoned
+const raceEnabled = true // race builds poison freed memory: see Options.Poison

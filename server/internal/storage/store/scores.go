@@ -148,7 +148,7 @@ func (e *LexEnd) atMost(name []byte) bool {
 // empty reports whether no name can be in a range.
 func (r *LexRange) empty() bool {
 	if r.Min.Inf != 0 || r.Max.Inf != 0 {
-		return r.Min.Inf > r.Max.Inf || r.Min.Inf == r.Max.Inf // both ends are open
+		return r.Min.Inf > r.Max.Inf || r.Min.Inf == r.Max.Inf // "- -" and "+ +" are empty too
 	}
 	c := bytes.Compare(r.Min.Name, r.Max.Name)
 	return c > 0 || c == 0 && (r.Min.Open || r.Max.Open)
@@ -237,11 +237,11 @@ func (s *Scores) byLexSmall(r *LexRange, reverse bool, offset int) (rank, n int)
 type ScoreIter struct {
 	s    *Scores
 	left int
-	step int      // 1 or -1
+	step int      // 1 for ascending order, -1 for descending
 	pos  Pos      // next member of a small set
 	path rankPath // next member of a large set
 	leaf rankNode
-	used int // entries of leaf
+	used int // number of entries in leaf
 }
 
 // Range iterates over ranks [rank, rank+n), which must exist. With reverse it starts at the highest.

@@ -22,14 +22,14 @@ const (
 	bucketSize  = 64 // bytes
 
 	tagBits  = 8
-	fragBits = tagBits + 32 - refBits // 11
+	fragBits = tagBits + 32 - refBits // 11 hash bits are stored per entry
 )
 
 // bucket is one cache line of pool memory.
 type bucket struct {
 	tags     [bucketSlots]uint8
-	used     uint16 // a bit for each slot in use
-	overflow uint8  // never decremented once it reaches maxOverflow
+	used     uint16 // bitmap of the occupied positions
+	overflow uint8  // entries that probed past this bucket; sticks at maxOverflow
 	_        uint8
 	refs     [bucketSlots]uint32 // the fragment's upper bits, and the entry's ref
 }
@@ -42,15 +42,15 @@ const (
 // segment is a segment's descriptor. A directory repeats it for each matching prefix; only the first maintains used.
 type segment struct {
 	at    ref    // the first bucket; 0 = none
-	used  uint32 // entries
-	n     uint32 // buckets
-	depth uint32 // bits of prefix
+	used  uint32 // number of entries
+	n     uint32 // number of buckets
+	depth uint32 // length in bits of the hash prefix that all entries share
 }
 
 // segmentSteps are the sizes of a segment in buckets; all of them are size classes of the pools.
 var segmentSteps = [...]uint32{1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16}
 
-const maxSegment = 16 // buckets; a larger segment is split, if that helps
+const maxSegment = 16 // a segment with this many buckets is normally split instead of grown
 
 // capacity returns how many entries n buckets hold before they must grow: 7/8 of the positions, or all if n is 1.
 func capacity(n uint32) uint32 {

@@ -11,7 +11,7 @@ type Set struct {
 	it  Item
 	now int64
 
-	expected int // see Expect
+	expected int // the most members that will be added: see Expect
 }
 
 // OpenSet returns a handle for r, whose item must be a set or absent. The caller must hold the latch.

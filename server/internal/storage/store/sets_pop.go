@@ -6,7 +6,8 @@ const popRatio = 5
 
 // PopRebuilds reports whether popping n members rebuilds the set from the remaining ones.
 func (s *Set) PopRebuilds(n int) bool {
-	return (s.Len()-n)*popRatio <= n && s.ks.HasAmpleCapacity(s.ks.SetOf(s.r.Slot)) // both sets exist briefly
+	// the old and the rebuilt set coexist briefly
+	return (s.Len()-n)*popRatio <= n && s.ks.HasAmpleCapacity(s.ks.SetOf(s.r.Slot))
 }
 
 // Pop removes n uniformly chosen members, and calls fn with each before removing it. n must be less than Len.

@@ -13,7 +13,7 @@ type slotLocks struct {
 	count   atomic.Int64
 	_       [120]byte
 	state   [Slots]slotLockState // guarded by the slot's latch
-	holder  [Slots]uint8         // see SetHolder; guarded by the slot's latch
+	holder  [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
 	special atomic.Int64         // slots whose holder is not 0
 	cleanup cleanupStates
 	reads   pendingReads
@@ -49,8 +49,7 @@ func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 	return was == slotContended
 }
 
-// SetHolder records, for waiting requests, the kind of a slot's transaction (0 = normal). The caller must hold the
-// latch.
+// SetHolder records the kind of transaction (0 = normal) that has locked a slot. The caller must hold the latch.
 func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {
 	if was := ks.locks.holder[slot]; was == 0 && kind != 0 {
 		ks.locks.special.Add(1)

@@ -42,7 +42,7 @@ func (ks *Keyspace) BeginCleanup(slot uint16) bool {
 	return true
 }
 
-// EndCleanup ends what BeginCleanup started. more requests another turn. The caller must hold the latch.
+// EndCleanup ends what BeginCleanup started. more means that work remains. The caller must hold the latch.
 func (ks *Keyspace) EndCleanup(slot uint16, more bool) {
 	if ks.locks.cleanup.state[slot] = cleanupNone; more {
 		ks.locks.cleanup.markSkipped(slot)

@@ -28,7 +28,7 @@ func (b *bitmap) next(from int) int {
 
 // Stats holds counters since the keyspace was created, or since [Keyspace.ResetStats].
 type Stats struct {
-	Hits, Misses uint64 // key lookups by reads
+	Hits, Misses uint64 // reads that found, or did not find, their key
 	Expired      uint64 // keys that expired
 	Fields       uint64 // fields of hashes that expired
 	Evicted      uint64 // keys that were evicted

@@ -15,8 +15,8 @@ import (
 // Sizes of the keyspace.
 const (
 	Slots     = slots.Count
-	Databases = 16 // 0..15
-	Shards    = 64 // one latch each, and one bit in a LockSet
+	Databases = 16 // numbered 0 to 15
+	Shards    = 64 // each shard has one latch, and one bit in a LockSet
 )
 
 // Sink receives a keyspace's effects: the commands whose replay reproduces its state.
@@ -39,7 +39,7 @@ type Options struct {
 	// Random, if not nil, makes sampling and LFU counters repeatable. For tests: all shards share it without a lock.
 	Random *rand.Rand
 
-	system *system // nil means the real one
+	system *system // replaces the OS's memory calls in tests; nil otherwise
 }
 
 // Keyspace holds all keys of a node. "The latch" in a method's comment is the mutex of the slot's shard.
@@ -47,7 +47,7 @@ type Keyspace struct {
 	hash func([]byte) uint64
 	sink Sink
 
-	watcher Watcher // see SetWatcher
+	watcher Watcher // notified when keys are created, deleted or change type
 	events  atomic.Pointer[Events]
 
 	shards [Shards]shard
@@ -64,8 +64,8 @@ type Keyspace struct {
 
 	coarseMem  atomic.Int64 // approximates MemoryUsed to within Shards*memFlush bytes
 	trackLFU   atomic.Bool
-	lfuFactor  atomic.Int64 // see SetLFU
-	lfuDecay   atomic.Int64 // minutes; 0 = never
+	lfuFactor  atomic.Int64 // lfu-log-factor
+	lfuDecay   atomic.Int64 // lfu-decay-time in minutes; 0 = no decay
 	thresholds atomic.Pointer[Thresholds]
 	eviction   eviction
 	expirer    expirer
@@ -80,7 +80,7 @@ type Keyspace struct {
 type database struct {
 	tables [Slots]table        // guarded by the slot's latch
 	info   [Slots]slotInfo     // guarded by the slot's latch
-	counts [Slots]atomic.Int32 // keys; written under the slot's latch
+	counts [Slots]atomic.Int32 // number of keys; written under the slot's latch
 }
 
 // slotInfo holds the memory usage and expiry schedule of a slot in one database.
@@ -103,17 +103,17 @@ type shard struct {
 		flushedMem int64  // the part of mem that coarseMem includes
 		expired    uint64 // keys that expired
 		changes    uint64 // effects emitted
-		watched    bool   // see Watch
+		watched    bool   // whether the Watcher is notified of changes in this shard
 		effect     [2][]byte
 		objects    objects
 		lazyFree   lazyFreeQueue
 		dueHashes  dueHashes
 		compaction compaction
 		sizeHint   sizeHint
-		undo       *UndoLog        // see SetUndoLog
+		undo       *UndoLog        // records changes for rollback; nil if none is attached
 		number     [maxIntLen]byte // buffer in which Item.Value formats integers
 	}
-	mem      atomic.Int64            // bytes; changed under mu
+	mem      atomic.Int64            // this shard's share of MemoryUsed, in bytes; changed under mu
 	volatile [Databases]atomic.Int32 // keys with an expiry; changed under mu
 
 	fieldsDue atomic.Int64 // when to next check for expired hash fields, unix ms; changed under mu

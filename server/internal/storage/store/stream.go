@@ -27,7 +27,7 @@ type streamHead struct {
 }
 
 const (
-	streamHeader   = int(unsafe.Sizeof(Stream{})) + 16 // bytes; 16 for its element in the shard's Objects
+	streamHeader   = int(unsafe.Sizeof(Stream{})) + 16 // bytes, including 16 for its entry in objects.all
 	streamNodeSize = int(unsafe.Sizeof(streamNode{}))
 )
 
@@ -146,7 +146,7 @@ func (s *Stream) extend(n *streamNode, id StreamID, pairs [][]byte, buf []byte, 
 	h := p.nodeHead()
 	delta := StreamID{id.Ms - n.id.Ms, id.Seq - n.id.Seq}
 	buf, elements := appendEntry(buf, delta, pairs, p.sameFields(&h, pairs))
-	elements += p.count() // an unknown count stays unknown
+	elements += p.count() // recount caps the sum, so packedUncounted is preserved
 	was := len(p)
 	size := was + len(buf)
 	p = Packed(n.data.resize(&s.allocator, size, min(size/2, max(0, limit-size))))
@@ -203,7 +203,7 @@ func (s *Stream) dropNodes(i, j int) {
 		}
 	}
 	was := cap(s.nodes)
-	if i < len(s.nodes)-j { // the shorter side moves
+	if i < len(s.nodes)-j { // close the gap by moving the side with fewer nodes
 		copy(s.nodes[j-i:j], s.nodes[:i])
 		s.nodes = s.nodes[j-i:]
 	} else {
@@ -334,8 +334,8 @@ type Trim struct {
 	MinID  bool     // trim by ID rather than by MaxLen
 	MaxLen int64    // entries to keep
 	ID     StreamID // lowest ID to keep
-	Approx bool     // whole nodes only
-	Nodes  bool     // replay a primary's trim: its first node now has ID or, without MinID, it has none
+	Approx bool     // the "~" option: remove only whole nodes
+	Nodes  bool     // replay a primary's "~" trim: remove everything below ID or, without MinID, all nodes
 	AtMost int64    // entries to remove at most; 0 = any number
 }
 

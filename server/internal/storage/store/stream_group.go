@@ -9,13 +9,13 @@ import (
 // StreamGroup is a consumer group. It is valid until it is deleted from its stream.
 type StreamGroup struct {
 	Name string
-	Last StreamID // last delivered
+	Last StreamID // ID of the last entry delivered to the group
 	Read int64    // entries read, or ReadUnknown
 
 	s       *Stream
 	pending records[pending]
 	all     []*StreamConsumer // indexed by consumer number; nil if unused
-	sorted  []*StreamConsumer // by name
+	sorted  []*StreamConsumer // the same consumers, sorted by name
 }
 
 // ReadUnknown is the value of StreamGroup.Read when the count is unknown.
@@ -41,7 +41,7 @@ func (c *StreamConsumer) Pending() int { return c.ids.n }
 type PendingEntry struct {
 	ID       StreamID
 	Time     int64 // last delivery, unix ms
-	Count    int64 // deliveries
+	Count    int64 // number of times delivered
 	Consumer *StreamConsumer
 }
 

@@ -13,7 +13,7 @@ type StreamIter struct {
 	rev    bool
 
 	node int
-	p    Packed // nil before the first node
+	p    Packed // the current node's listpack; nil before the first node
 	head nodeHead
 	pos  Pos // start of the next entry or, in reverse, its end
 

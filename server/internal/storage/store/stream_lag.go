@@ -88,7 +88,7 @@ func (s *Stream) RadixNodes() int {
 		}
 	}
 	for i := range s.nodes {
-		count++ // the leaf
+		count++ // one leaf per ID
 		common := -1
 		if i+1 < len(s.nodes) {
 			common = commonBytes(s.nodes[i].id, s.nodes[i+1].id)
@@ -102,7 +102,7 @@ func (s *Stream) RadixNodes() int {
 		switch {
 		case common < 0:
 			if child > 0 {
-				count++ // the run at the root
+				count++ // the compressed prefix that all IDs share
 			}
 		case depth > 0 && stack[depth-1] == common:
 			edge(common, child)

@@ -35,7 +35,7 @@ type StreamGroupData struct {
 	Name      []byte
 	Last      StreamID
 	Read      int64
-	Pending   []PendingData // ascending
+	Pending   []PendingData // in ascending ID order
 	Consumers []StreamConsumerData
 }
 
@@ -52,7 +52,7 @@ type StreamConsumerData struct {
 	Name    []byte
 	Seen    int64
 	Active  int64
-	Pending []StreamID // ascending
+	Pending []StreamID // in ascending order
 }
 
 // Check verifies that d is a consistent stream.
@@ -161,7 +161,7 @@ func (r *nodeReader) skip(n int) {
 // entry reads one entry. fields is the number of fields in the master entry.
 func (r *nodeReader) entry(master StreamID, fields int) (id StreamID, deleted bool) {
 	flags := r.int()
-	id = StreamID{master.Ms + uint64(r.int()), master.Seq + uint64(r.int())} // differences wrap, as in Redis
+	id = StreamID{master.Ms + uint64(r.int()), master.Seq + uint64(r.int())} // the deltas may wrap, as in Redis
 	elements := int64(3 + fields)
 	if flags&entrySame != 0 {
 		r.skip(fields)

@@ -9,7 +9,7 @@ package store
 // others have a field count and field-value pairs. The last element counts the entry's others, for reverse iteration.
 
 const (
-	entryDeleted = 1 // flags of an entry
+	entryDeleted = 1 // entry flag: the entry is a tombstone
 	entrySame    = 2
 )
 
@@ -25,7 +25,7 @@ type streamNode struct {
 type nodeHead struct {
 	fields  int
 	fieldAt Pos
-	entries Pos // the first entry
+	entries Pos // position of the first entry after the master entry
 }
 
 func (p Packed) intAt(pos Pos) int64 {
@@ -61,9 +61,9 @@ type streamEntry struct {
 func (p Packed) entryAt(pos Pos, h *nodeHead, master StreamID) (e streamEntry) {
 	e.flags = p.intAt(pos)
 	pos = p.after(pos)
-	e.id.Ms = master.Ms + uint64(p.intAt(pos)) // differences wrap, as in Redis
+	e.id.Ms = master.Ms + uint64(p.intAt(pos)) // ID deltas may wrap around, as in Redis
 	pos = p.after(pos)
-	e.id.Seq = master.Seq + uint64(p.intAt(pos)) // differences wrap, as in Redis
+	e.id.Seq = master.Seq + uint64(p.intAt(pos))
 	pos = p.after(pos)
 	if e.flags&entrySame != 0 {
 		e.fields, e.elements = h.fields, h.fields
@@ -114,8 +114,8 @@ func appendEntry(dst []byte, delta StreamID, pairs [][]byte, same bool) ([]byte,
 		flags, elements = entrySame, 3+fields
 	}
 	dst = packInt(flags).append(dst)
-	dst = packInt(int64(delta.Ms)).append(dst)  // differences wrap, as in Redis
-	dst = packInt(int64(delta.Seq)).append(dst) // differences wrap, as in Redis
+	dst = packInt(int64(delta.Ms)).append(dst) // ID deltas may wrap around, as in Redis
+	dst = packInt(int64(delta.Seq)).append(dst)
 	if same {
 		for i := 1; i < len(pairs); i += 2 {
 			dst = packText(pairs[i]).append(dst)

@@ -13,7 +13,7 @@ import (
 type pending struct {
 	id       StreamID
 	time     int64 // last delivery, unix ms
-	count    int64 // deliveries
+	count    int64 // number of times delivered
 	consumer uint32
 }
 
@@ -25,7 +25,7 @@ type record interface {
 	pending | StreamID
 }
 
-const recordChunk = 4096 // bytes of a chunk, at most
+const recordChunk = 4096 // maximum chunk size in bytes
 
 // records is a list sorted by ID, in non-empty chunks.
 type records[T record] struct {

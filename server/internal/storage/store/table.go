@@ -17,10 +17,10 @@ type table struct {
 }
 
 const (
-	dirEntry   = 16 // bytes
-	dirMinFill = 8  // keys per entry needed to double, so that colliding prefixes cannot blow up the directory
+	dirEntry   = 16 // size of a directory entry in bytes
+	dirMinFill = 8  // keys per directory entry required for doubling; bounds the directory if prefixes collide
 	dirKeep    = 32 // keys per entry at which the directory is not halved, as it would soon double again
-	maxDepth   = 28 // bits
+	maxDepth   = 28 // longest hash prefix, in bits
 )
 
 func (t *table) entryAt(i uint64) *segment {
@@ -234,7 +234,7 @@ func (t *table) remove(p *pool, hash uint64, r ref) (bytes int) {
 const (
 	shrinkAt    = 2
 	shrinkSlack = 4
-	mergeAt     = maxSegment * bucketSlots * 7 / 8 / 4 // entries per sibling
+	mergeAt     = maxSegment * bucketSlots * 7 / 8 / 4 // siblings merge if neither has more entries than this
 )
 
 // merge joins the segment for hash with its sibling, whose prefix differs in the last bit, if both are small.

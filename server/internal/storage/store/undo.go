@@ -19,9 +19,9 @@ type UndoLog struct {
 
 	ks     *Keyspace
 	slots  []uint16       // slots that have records
-	logs   []*slotUndo    // parallel to slots
+	logs   []*slotUndo    // logs[i] holds the records of slots[i]
 	index  *[Slots]uint16 // 1-based positions in slots; nil while there are few
-	last   *slotUndo      // cache for findOrAdd
+	last   *slotUndo      // the latest result of findOrAdd
 	spare  []*slotUndo
 	blocks map[uintptr]*blockUndo // recorded long strings, by address
 	bytes  int
@@ -42,7 +42,7 @@ const (
 	spareLogs         = 16       // slot logs kept for reuse
 	spareText         = 64 << 10 // largest text buffer that is kept, in bytes
 
-	// More small slot logs are kept, because each running distributed transaction needs some.
+	// Up to spareSmall logs within smallText and smallKeys are kept, as each distributed transaction needs some.
 	spareSmall           = 512
 	smallText, smallKeys = 256, 4
 )

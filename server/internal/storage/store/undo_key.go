@@ -6,7 +6,7 @@ import "unsafe"
 type keyUndo struct {
 	hash   uint64
 	at     int64  // expiry in unix ms, unless the entry is copied
-	object Object // a large collection
+	object Object // the large collection, for savedObject
 	key, n int    // offset and length of the key's name in slotUndo.text
 	entry  int    // offset of the copied entry
 	size   int    // length of the copied entry, or of the value that follows the name
@@ -24,7 +24,7 @@ const keyUndoSize = int(unsafe.Sizeof(keyUndo{}))
 type savedForm uint8
 
 const (
-	savedAbsent savedForm = iota // nothing: the key did not exist
+	savedAbsent savedForm = iota // the key did not exist
 	savedEntry                   // a copy of the entry, including the value
 	savedLong                    // a copy of the entry, whose string stays in its large block
 	savedValue                   // the name, followed by the value

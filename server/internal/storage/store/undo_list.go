@@ -12,7 +12,7 @@ type listChange struct {
 	n    int        // element count or index, depending on kind
 	at   int        // offset of the saved elements in objectUndo.text
 	size int        // length of the saved elements
-	gone *quicklist // the groups that were removed
+	gone *quicklist // the chunk groups that were removed, for undoGroups
 }
 
 const listChangeSize = int(unsafe.Sizeof(listChange{}))
@@ -20,12 +20,12 @@ const listChangeSize = int(unsafe.Sizeof(listChange{}))
 type listUndo uint8
 
 const (
-	undoPush   listUndo = iota // cut n elements from an end
-	undoCut                    // put n elements back to an end
-	undoGroups                 // reattach the groups that were removed
-	undoSet                    // restore the value of element n
-	undoInsert                 // remove element n
-	undoRemove                 // insert the text as element n
+	undoPush   listUndo = iota // rollback removes n elements from an end
+	undoCut                    // rollback puts n elements back at an end
+	undoGroups                 // rollback reattaches the removed chunk groups
+	undoSet                    // rollback restores the value of element n
+	undoInsert                 // rollback removes element n
+	undoRemove                 // rollback reinserts the saved element at index n
 )
 
 func (l *objectUndo) recordList(c listChange) {

@@ -10,7 +10,7 @@ type objectUndo struct {
 	size     int  // the collection's size in bytes when it was retained
 	bytes    int  // approximate size of the records
 
-	text    []byte // names and values
+	text    []byte // the saved bytes, which records refer to by offset
 	members []memberChange
 	lists   []listChange
 	streams []streamChange

@@ -24,17 +24,17 @@ const streamChangeSize = int(unsafe.Sizeof(streamChange{}))
 type streamUndo uint8
 
 const (
-	undoNode           streamUndo = iota // restore a node's data
-	undoNewNode                          // remove a node
-	undoNodes                            // put nodes back
-	undoGroup                            // restore a group's position
-	undoNewGroup                         // remove a group
-	undoDeleteGroup                      // add a group
-	undoConsumer                         // restore a consumer's timestamps
-	undoNewConsumer                      // remove a consumer
-	undoDeleteConsumer                   // add a consumer
-	undoPending                          // restore a pending entry
-	undoNewPending                       // remove a pending entry
+	undoNode           streamUndo = iota // rollback restores a node's data
+	undoNewNode                          // rollback removes the added node
+	undoNodes                            // rollback reinserts the removed nodes
+	undoGroup                            // rollback restores a group's Last and Read
+	undoNewGroup                         // rollback removes the added group
+	undoDeleteGroup                      // rollback recreates the deleted group
+	undoConsumer                         // rollback restores a consumer's timestamps
+	undoNewConsumer                      // rollback removes the added consumer
+	undoDeleteConsumer                   // rollback recreates the deleted consumer
+	undoPending                          // rollback restores a pending entry
+	undoNewPending                       // rollback removes the added pending entry
 )
 
 func (l *objectUndo) recordStream(c streamChange) {

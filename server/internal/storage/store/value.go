@@ -26,7 +26,7 @@ type Encoding uint8
 // Value encodings.
 const (
 	EncRaw       Encoding = iota
-	EncEmbstr             // at most EmbstrMax bytes and not changed in place
+	EncEmbstr             // a string of at most EmbstrMax bytes that was never edited in place
 	EncInt                // the canonical decimal form of an int64
 	EncListpack           // a small list, set, zset or hash
 	EncIntset             // a small set of integers

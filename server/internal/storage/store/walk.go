@@ -24,7 +24,7 @@ func (ks *Keyspace) walk(sh *shard, t *table, from uint64, limit int, now int64,
 		first := homeBucket(fragment(from, s.depth), s.n)
 		s.prefetchEntries(&sh.mu.pool, first)
 		for i := first; i < s.n; i++ {
-			s.prefetchEntries(&sh.mu.pool, i+1) // overlaps with visiting bucket i
+			s.prefetchEntries(&sh.mu.pool, i+1) // loads the next bucket's entries while bucket i is visited
 			limit -= ks.walkHome(sh, s, i, from, now, fn)
 			next = s.homeEnd(begin, i)
 			if limit <= 0 && next != 0 {
@@ -67,7 +67,7 @@ func (ks *Keyspace) walkHome(sh *shard, s *segment, i uint32, from uint64, now i
 			r := ref(b.refs[j] & refMask)
 			e := entry{p.at(r)}
 			if frag == least && ks.hash(e.key()) < from {
-				continue // the cursor dates from before a resize
+				continue // the key precedes the cursor, which can point into a bucket after a resize
 			}
 			n++
 			if when := e.expiry(); when == 0 || when >= now {

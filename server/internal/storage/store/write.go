@@ -243,7 +243,7 @@ func (ks *Keyspace) fits(it Item, l *layout) bool {
 	}
 	if f&formMask == formLarge {
 		p, _, class := it.e.large()
-		// rollback may need the old block
+		// The block must not be overwritten while a rollback or a zero-copy reader may need it.
 		return class == ks.maps.largeClass(l.external) && it.sh.mu.undo == nil && !ks.large.isPinned(p)
 	}
 	size := l.size

@@ -15,7 +15,7 @@ func (*largeZset) Type() Type { return TypeZset }
 
 func (*largeZset) Encoding() Encoding { return EncSkiplist }
 
-const scoreLen = 8 // bytes of a score in a dictionary
+const scoreLen = 8 // a score is stored as the 8 bytes of its float64
 
 func entryScore(e entry) float64 { return scoreIn(e.stored()) }
 

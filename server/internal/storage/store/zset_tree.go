@@ -21,9 +21,9 @@ import (
 // node below rankSparse is rebalanced or merged. Inserting at either end starts a new leaf, so sorted input fills
 // leaves completely. Source: B* trees in D. Comer, "The Ubiquitous B-Tree", ACM Computing Surveys 11 (2), 1979.
 type rankTree struct {
-	root   ref // 0 = empty
+	root   ref // 0 if the tree is empty
 	height int // levels above the leaves
-	n      int // members
+	n      int // number of members
 }
 
 // Node layout. Sizes are in bytes.
@@ -31,14 +31,14 @@ const (
 	rankHead   = 8
 	leafEntry  = 12
 	leafNode   = 512
-	leafCap    = (leafNode - rankHead) / leafEntry // entries: 42
+	leafCap    = (leafNode - rankHead) / leafEntry // 42 entries
 	innerEntry = 20
 	innerNode  = 1024
-	innerCap   = (innerNode - rankHead) / innerEntry // entries: 50
+	innerCap   = (innerNode - rankHead) / innerEntry // 50 entries
 
 	rankSparse = 60 // fill percentage below which a node is rebalanced
 	rankDense  = 96 // highest fill percentage after rebalancing
-	rankLevels = 10 // a tree that fills a whole pool has 8 levels
+	rankLevels = 10 // maximum levels; even a tree that fills a whole pool has only 8
 )
 
 // rankNode is a view of a node in pool memory.

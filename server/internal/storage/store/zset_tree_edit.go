@@ -58,8 +58,7 @@ func (z *largeZset) propagateFirst(path *rankPath, level int) {
 	}
 }
 
-// splitOrShare splits one full node on path, or moves entries to a sibling. The caller retries until the leaf has
-// space.
+// splitOrShare splits one full node on path, or moves entries to a sibling. Repeat it until the leaf has space.
 func (z *largeZset) splitOrShare(path *rankPath) {
 	t := &z.tree
 	level := 0 // the highest of the consecutive full nodes, counting from the leaf
@@ -262,7 +261,7 @@ func (z *largeZset) moved(from, to ref) {
 	}
 }
 
-// evacuateRanks moves tree nodes out of marked pages, starting at rank. It returns the rank to resume from, or 0.
+// evacuateRanks does compaction for the tree's nodes, starting at rank. It returns the rank to resume from, or 0.
 func (z *largeZset) evacuateRanks(rank, budget int) (looked, next int) {
 	const perNode = 8 // budget cost of one leaf
 	t := &z.tree

@@ -37,9 +37,9 @@ type Options struct {
 	Log            Log
 	Leased         func() bool          // whether the node holds a lease
 	Healthy        func() bool          // whether every slot has a reachable, serving primary
-	Newest         func() *ring.Map     // the map that the lease is for
+	Newest         func() *ring.Map     // the node's newest cluster map, which may be ahead of the driver's
 	Level          func() int           // the cluster's protocol level, or 0 if unknown
-	Hold           func() time.Duration // --hold
+	Hold           func() time.Duration // --hold: how long a request may wait for a slot
 	BusyAfter      func() (ms int64)    // busy-reply-threshold
 	Dial           bus.Dialer
 	Unreachable    func(id ring.NodeID, addr string, err error) // logs persistent dial failures
@@ -47,11 +47,11 @@ type Options struct {
 	Waiters        func() *command.Waiters                      // blocked commands; called once by Start
 	Scripts        func() *registry.Registry                    // called once by Start
 	RemoteEviction func() bool                                  // the remote eviction hook of command.Env
-	// runs the expiry and eviction that a locked slot missed
+	// CatchUp runs the expiry and eviction that a slot missed while it was locked.
 	CatchUp func(slot uint16) (more bool)
 
 	ErrPanicked string                              // the reply to a command that panics
-	Panicked    func(c *command.Ctx, by request.ID) // logs a panic, and replies to the local client by, if any
+	Panicked    func(c *command.Ctx, by request.ID) // logs a panic; by is the local request to fail, if any
 }
 
 // Driver runs a node's distributed transactions. Its methods are safe for concurrent use unless noted.
@@ -73,33 +73,33 @@ type driver struct {
 	progress        progress
 	m               *ring.Map
 	own             ring.SlotSet                 // slots that this node is primary of
-	promoting       ring.SlotSet                 // gained slots that are not ready; see Log.Promoting
+	promoting       ring.SlotSet                 // new primary slots that cannot run transactions yet
 	anyPromoting    bool                         // promoting may be non-empty
-	released        ring.SlotSet                 // see Release
+	released        ring.SlotSet                 // slots given up for a handoff that is still pending
 	early           []*pendingRequest            // requests whose first slot is in promoting
-	resetTerms      map[uint16]uint64            // the nonzero txn.SlotState.ResetTerm of own slots
-	requests        map[uint64][]*pendingRequest // by ID number, which several may share
+	resetTerms      map[uint16]uint64            // by slot: the last term in which it restarted empty, if any
+	requests        map[uint64][]*pendingRequest // by writeid.ID.Number, which several requests may share
 	number          uint64                       // last number issued by newLocalID
-	origin          uint64                       // origin of local IDs
-	urgentAcks      slots.Table[ackWait]         // slots that wait for replication
-	lazyAcks        slots.Table[ackWait]         // the same, but no client is waiting
-	turns           map[uint16]*turn             // slots in which plain commands have their turn
-	newTurns        []*turn                      // turns started in this round
+	origin          uint64                       // writeid.ID.Origin of the IDs from newLocalID
+	urgentAcks      slots.Table[ackWait]         // slots whose replication a client waits for
+	lazyAcks        slots.Table[ackWait]         // slots with unreplicated entries that no client waits for
+	turns           map[uint16]*turn             // slots reserved for commands outside transactions
+	newTurns        []*turn                      // entries of turns not yet announced to the event loops
 	deferredTurns   []*turn                      // round.endedTurns, saved while there is no lease
-	deferredAwaited []uint16                     // likewise round.awaited
-	deferredResumes []writeid.ID                 // likewise round.resumed
+	deferredAwaited []uint16                     // round.awaited, saved while there is no lease
+	deferredResumes []writeid.ID                 // round.resumed, saved while there is no lease
 	peers           map[ring.NodeID]*peer
 	adopted         *ring.Map    // the state machine's map; lags m without a lease
 	incoming        *ring.Map    // map of the last BeforeMap: m or its successor
 	checked         [2]*ring.Map // last m and newest map that mayServe accepted
 	ticked          time.Duration
-	tick            bool // this round includes a tick
+	tick            bool // this round runs the protocol's timers
 }
 
 // Bounds of the queue.
 const (
 	maxMessages = 1 << 16  // queued peer messages
-	maxBytes    = 64 << 20 // their total size; one message may exceed it
+	maxBytes    = 64 << 20 // total size of queued peer messages; the last read may exceed it
 	// MaxInFlight limits the requests that a node coordinates at once. Others wait in their sessions.
 	MaxInFlight = 1 << 14
 )
@@ -122,7 +122,7 @@ type round struct {
 	requests   []*pendingRequest
 	awaited    []uint16 // locked slots that commands wait for
 	endedTurns []*turn
-	resumed    []writeid.ID // see Driver.Resume
+	resumed    []writeid.ID // transactions whose background work has finished
 	acked      bool
 }
 
@@ -223,7 +223,7 @@ func (d *Driver) untilTick() time.Duration {
 	return tick
 }
 
-// busy reports whether a tick is needed. One follows each round without a tick, to flush non-urgent output.
+// busy reports whether the tick timer must be armed. A tick follows any other round, to flush non-urgent output.
 func (d *Driver) busy() bool {
 	return !d.tick || d.txn.Busy() || d.lazyAcks.Len() > 0 || d.anyPromoting || len(d.requests)+len(d.early)+len(d.turns)+len(d.groups.waiting) > 0
 }

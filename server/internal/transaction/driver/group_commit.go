@@ -21,7 +21,7 @@ type groupCommit struct {
 	slots   []uint16      // ascending once started
 	since   time.Duration // start time; 0 while members are being collected
 
-	issued bool   // this attempt has returned its step
+	issued bool   // Next has returned the group's only step in this attempt
 	ran    int    // members processed in this attempt
 	undo   bool   // the attempt must be rolled back
 	list   []byte // reply list for the prepare records
@@ -29,11 +29,11 @@ type groupCommit struct {
 
 // Reply limits in bytes. Their sum stays below replication.MaxReply.
 const (
-	maxGroupReplies = 128 << 10 // beyond this, the remaining members wait for the next group
+	maxGroupReplies = 128 << 10 // once a group's replies exceed this, its other requests wait for the next group
 	maxKeptReply    = 768 << 10 // a longer reply is not kept for retries
 )
 
-// groupMark, which starts no RESP request, starts the step of a group commit. The group's number follows.
+// groupMark is the first byte of a group commit's step, followed by the group's number. No RESP request starts so.
 const groupMark = 0
 
 func (g *groupCommit) Slots() []uint16 { return g.slots }
@@ -78,11 +78,11 @@ func (g *groupCommit) run(k *txnStore) {
 		if spoiled || len(g.list) > maxGroupReplies {
 			break
 		}
-		if g.ran++; m.alone { // excluded by an earlier attempt
+		if g.ran++; m.alone { // an earlier attempt found that m needs its own transaction
 			continue
 		}
 		var done bool
-		if m.reply, done = k.LookupReply(m.slots[0], m.r.ID.ID); done { // a retry has already run
+		if m.reply, done = k.LookupReply(m.slots[0], m.r.ID.ID); done { // a duplicate of m has already run
 			continue
 		}
 		script, before := m.r.Row.RunsScript(), 0

@@ -23,7 +23,7 @@ const (
 	maxGroupMembers = 256
 	// MaxGroupSlots limits a group commit's slots, and MaxGroupRequest the bytes of each member.
 	MaxGroupSlots, MaxGroupRequest = 64, 64 << 10
-	// A request waits at most NodeTimeout/groupWaitDivisor, since its group may be stuck on a move or a script.
+	// A request waits at most NodeTimeout/groupWaitDivisor, since a handoff or a script may block its group.
 	groupWaitDivisor = 8
 )
 
@@ -106,7 +106,7 @@ func (q *groupQueue) add(b *groupCommit, slots []uint16, members ...*pendingRequ
 	}
 }
 
-// endGroup completes the members that ran, and requeues the others at the front. If ok is false, all are sent back.
+// endGroup completes the requests that ran, and requeues the others. If ok is false, the event loops retry them all.
 func (d *Driver) endGroup(b *groupCommit, ok bool) {
 	l := &d.groups
 	delete(l.running, b.id.Number)

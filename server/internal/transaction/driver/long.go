@@ -30,13 +30,13 @@ const (
 	slowBytes = 8 << 20
 )
 
-// longWork tracks slow commands and messages. Times are from clock.Mono, except now.
+// longWork tracks slow commands and messages. Times are from clock.Mono, except the field now.
 type longWork struct {
 	lastLongRead atomic.Int64 // when bytes of a long message last arrived
-	lastSlowRead atomic.Int64 // the same for a message that has been arriving for a while
+	lastSlowRead atomic.Int64 // like lastLongRead, for a message in transit for over a heartbeat interval
 	lastActivity atomic.Int64 // see [Driver.LastActivity]
 
-	// While runs is set, the holder of mu may use the driver's state.
+	// While runs is set, the driver is blocked in a command, and whoever holds mu may use the driver's state.
 	mu struct {
 		sync.Mutex
 		runs bool

@@ -27,14 +27,14 @@ type Loop struct {
 	out      []*pendingRequest
 
 	mailbox struct {
-		full atomic.Bool // readable without the lock
+		full atomic.Bool // replies or newTurns is non-empty; readable without the lock
 		mu   struct {
 			sync.Mutex // leaf lock
 			replies    []*pendingRequest
 			newTurns   []*turn
 		}
 	}
-	turns []*turn // turns collected by Poll, for EndTurns
+	turns []*turn // slots on which this loop must retry its held commands before EndTurns
 }
 
 // LoopOptions are the callbacks of a [Loop] into its event loop.
@@ -165,7 +165,7 @@ func (l *Loop) EndTurns() {
 // turn is a pause between a slot's transactions, in which each event loop retries its held commands.
 type turn struct {
 	slot uint16
-	left atomic.Int32 // loops that have not finished
+	left atomic.Int32 // event loops that have not retried their commands yet
 }
 
 // Stats returns the statistics that a txn.Work may update on the driver's goroutine.

@@ -73,7 +73,7 @@ func (d *Driver) setMap(m *ring.Map) {
 		d.adopt()
 		return
 	}
-	for slot := range d.unready(m) { // the lease may return before the driver notices
+	for slot := range d.unready(m) { // lock them now: event loops may see the lease return before the driver
 		d.store.lockUntilReady(slot)
 	}
 }

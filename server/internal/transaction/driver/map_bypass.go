@@ -40,7 +40,7 @@ func (d *Driver) loses(before, m *ring.Map) bool {
 
 // AfterMap adopts m after the replication streams have. When it returns, event loops may serve the gained slots.
 func (d *Driver) AfterMap(m *ring.Map) {
-	var locked []uint16 // must stay locked until the driver has the map
+	var locked []uint16 // new primary slots that must stay locked until the driver has the map
 	d.callOrBypass(func() {
 		d.setMap(m)
 		d.store.ended = append(d.store.ended, locked...)

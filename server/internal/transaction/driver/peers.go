@@ -36,8 +36,8 @@ type peer struct {
 	ch *bus.Channel
 
 	round   []byte   // encoded messages that are not flushed yet
-	lastTxn *txn.Txn // last descriptor in round; earlier flushes may be lost
-	urgent  bool     // round has an urgent message
+	lastTxn *txn.Txn // last Txn encoded since the last flush; later messages may refer to it
+	urgent  bool     // a client may be waiting for one of the buffered messages
 }
 
 func (d *Driver) newPeer(id ring.NodeID) *peer {

@@ -17,9 +17,9 @@ const progressDivisor = 8
 // progress tracks the progress of transactions. Times are from clock.Mono.
 type progress struct {
 	made      bool          // in this round, a transaction has run a command or committed here
-	own       time.Duration // when that last happened
+	own       time.Duration // when this node last made progress
 	reported  time.Duration // when a peer last reported progress
-	published time.Duration // when publishProgress last evaluated these
+	published time.Duration // when publishProgress last passed its rate limit
 }
 
 // publishProgress restarts --hold at this node and its peers, if there has been progress in a healthy cluster.

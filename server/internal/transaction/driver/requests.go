@@ -133,7 +133,7 @@ func (d *Driver) cancelTimedOut(now time.Duration) {
 	}
 }
 
-// requestTurns queues plain commands for the slots that are locked.
+// requestTurns queues, on each locked slot, a pause between transactions in which the waiting commands can run.
 func (d *Driver) requestTurns(slots []uint16) {
 	for _, slot := range slots {
 		if !d.txn.Free(slot) {

@@ -12,7 +12,7 @@ type scriptHooks Driver
 
 func (n *scriptHooks) BusyAfter() (ms int64) { return n.opt.BusyAfter() }
 
-// SetHolder records the holder in the keyspace, where event loops can see it.
+// SetHolder records in the keyspace whether a script holds the slot's lock, so that event loops can reply BUSY.
 func (n *scriptHooks) SetHolder(slot uint16, h txn.Holder) {
 	n.store.withLatch(slot, func() { n.opt.Keyspace.SetHolder(slot, uint8(h)) })
 }

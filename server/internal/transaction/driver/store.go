@@ -239,7 +239,7 @@ func (s *txnStore) LastIndex(slot uint16) (end uint64) {
 			s.n.lazyAcks.Put(slot, ackWait{end, safe})
 		} else {
 			s.n.urgentAcks.Put(slot, ackWait{end, safe})
-			s.urgent = true // the awaited entry may be a lazy one that was not flushed
+			s.urgent = true // the entry waited for may be a commit, which Append does not flush
 		}
 	}
 	s.lazy = false
@@ -253,7 +253,7 @@ func (s *txnStore) ReplicatedIndex(slot uint16) (safe uint64) {
 
 func (s *txnStore) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok bool) {
 	if id.Origin == 0 || id.Origin == s.n.origin {
-		return nil, false // such requests are never retried
+		return nil, false // a request with no ID, or one from newLocalID, is never retried
 	}
 	s.withLatch(slot, func() { reply, ok = s.n.opt.Log.LookupReply(slot, id) })
 	return reply, ok

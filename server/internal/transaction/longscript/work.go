@@ -123,13 +123,13 @@ func (w *Work) firstScript() (function bool, args [][]byte) {
 type attempt struct {
 	w            *Work
 	stopper      engine.Stopper
-	kept         *registry.Snapshot // script goroutine only
+	kept         *registry.Snapshot // the scripts pinned for this attempt; script goroutine only
 	replies      chan []byte        // replies to the script's commands
 	cancelled    chan struct{}      // closed by cancel
 	once         sync.Once
 	allLocked    bool                 // all slots are locked; script goroutine only
 	monitorLines command.MonitorLines // MONITOR output; script goroutine only until done
-	errors       [][]byte             // script errors that no primary has counted; likewise
+	errors       [][]byte             // script errors that no primary has counted; script goroutine only until done
 
 	sync.Mutex          // guards the fields below
 	call       txn.Work // the command that the script waits for
@@ -248,7 +248,7 @@ func (a *attempt) runAll() (reply []byte, undo bool) {
 		return a.runCommand(&w.list[0]), false
 	}
 	if marks := command.WatchCheckRequest(w.list); marks != nil {
-		// a watched key has changed
+		// Any reply but an empty array means that a watched key has changed, or that the check failed.
 		if reply := a.checkWatched(marks); len(reply) < 2 || reply[0] != '*' || reply[1] != '0' {
 			return reply, true
 		}
@@ -321,7 +321,7 @@ func (a *attempt) checkWatched(marks []byte) []byte {
 // execute passes one command to the driver, and waits for its reply.
 func (a *attempt) execute(row *command.Row, args [][]byte, db, proto int, by caller) []byte {
 	select {
-	case <-a.cancelled: // the driver would block on a reply that is never received
+	case <-a.cancelled: // submit nothing more: the driver would block on a reply that nobody receives
 		return errorReply(errInterrupted.Error())
 	default:
 	}

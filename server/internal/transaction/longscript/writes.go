@@ -7,15 +7,15 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 )
 
-// As in Redis, a script may exceed maxmemory if it has allow-oom or has already written. Load decides whether a script
-// runs here or on an event loop, so the same rule must apply. But here it has a minute, enough to exhaust any memory,
-// so the exemption covers only its first writes.
+// As in Redis, a script may exceed maxmemory if it has allow-oom or has already written. The same script may run in
+// this package or on an event loop, depending on load, so both must apply that rule. But here it can run for a minute,
+// enough to exhaust any memory, so the exemption covers only its first writes.
 
 // Write limits per attempt, in bytes.
 const (
 	// maxWritten limits all writes. Primaries buffer each one until the end, outside maxmemory.
 	maxWritten = 256 << 20
-	// maxExempt ends the exemption from maxmemory. On an event loop, only a script with long values gets that far.
+	// maxExempt is how much a script may write while exempt from maxmemory. Few scripts on an event loop get that far.
 	maxExempt = 8 << 20
 	// minCharge is the least that a write counts toward maxExempt, since a new key takes more than its arguments.
 	minCharge = 1 << 10
@@ -36,10 +36,10 @@ const (
 // writes accounts for an attempt's writes.
 type writes struct {
 	bytes     int   // total size of the scripts' write steps
-	charged   int   // see maxExempt
+	charged   int   // bytes counted toward maxExempt
 	wrote     bool  // a completed command may have written
 	primaries []int // primaries that have passed a maxmemory check
-	dirty     []int // primaries where the current, flagless script wrote without such a check
+	dirty     []int // primaries where the current script, which has no flags, wrote without a maxmemory check
 
 	// The remaining fields describe the current command.
 	row     *command.Row

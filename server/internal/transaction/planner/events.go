@@ -13,7 +13,7 @@ func (c *call) event(key []byte, db uint8, fate command.KeyChange) op {
 	return op{slots: []uint16{ring.SlotOf(key)}, flags: c.Row.Flags, args: command.EventRequest(c.Row, key, fate), db: db, proto: 2, composed: true}
 }
 
-// storeEvents returns the notification ops of a command that ran on images.
+// storeEvents returns the ops that emit the keyspace notifications of a command such as SUNIONSTORE.
 func (w *work) storeEvents(c *call, changes []change, reply []byte) []op {
 	switch {
 	case !command.HasEventSubscribers(w.planner.Keyspace) || resp.IsError(reply):
@@ -41,7 +41,7 @@ func (w *work) moveEvents(c *call, db uint8) (ops []op) {
 	return append(ops, c.event(c.Args[2], db, command.KeyStored))
 }
 
-// imageToMove returns the request for the source's image. It counts as a read only for COPY.
+// imageToMove returns the request that serializes the source key of RENAME or COPY. Only COPY counts as a read.
 func (w *work) imageToMove(c *call) [][]byte {
 	if c.Row.Edit != command.EditCopy && command.HasEventSubscribers(w.planner.Keyspace) {
 		return command.QuietImageRequest(c.Args[1])

@@ -9,13 +9,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// imageCall is a command that runs on images of its keys.
+// imageCall is a command that runs in a scratch keyspace, on images (serialized copies) of its keys.
 type imageCall struct {
 	w      *work
 	c      *call
-	want   []keyOrField // images fetched or requested
+	want   []keyOrField // keys and hash fields fetched or requested so far
 	known  map[wantedName]struct{}
-	images [][][][]byte // the effects that build each image
+	images [][][][]byte // for each entry of want, the commands that recreate it
 	target int          // argument index of the key that is overwritten, or 0
 }
 
@@ -47,7 +47,7 @@ func planOnImages(w *work, c *call) stage {
 	return x.fetch(0)
 }
 
-// sources returns a storing command's source slots, and whether they all have one primary.
+// sources returns the source slots of a command such as SUNIONSTORE, and whether they all have one primary.
 func (w *work) sources(c *call) (slots []uint16, ok bool) {
 	if c.wide || !c.Row.Has(command.Write) {
 		return nil, false
@@ -90,7 +90,7 @@ func (w *work) resultFrom(c *call, slots []uint16) stage {
 	}}
 }
 
-// add records that an image is needed, and reports whether it already was.
+// add records that a key or field must be fetched, and reports whether it was already recorded.
 func (x *imageCall) add(key keyOrField) (known bool) {
 	name := key.name()
 	if _, known = x.known[name]; !known {
@@ -100,7 +100,7 @@ func (x *imageCall) add(key keyOrField) (known bool) {
 	return known
 }
 
-// fetch requests the images of want[from:].
+// fetch returns the stage that reads want[from:] from the primaries.
 func (x *imageCall) fetch(from int) stage {
 	s := stage{then: x.run}
 	for _, key := range x.want[from:] {
@@ -154,7 +154,7 @@ func (x *imageCall) hideExpired(d *scratch) {
 	}
 }
 
-// has reports whether the images show if a key exists: it was fetched entirely, or one of its fields was found.
+// has reports whether the key's existence is known: it was fetched entirely, or one of its fields was found.
 func (x *imageCall) has(key []byte) bool {
 	for i, w := range x.want {
 		if bytes.Equal(w.key, key) && (w.field == nil || len(x.images[i]) > 0) {

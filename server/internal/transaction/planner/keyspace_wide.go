@@ -55,7 +55,7 @@ func planKeyspaceWide(w *work, c *call) stage {
 // keyspaceInfo caches what the keyspace-wide commands of an attempt have learned.
 type keyspaceInfo struct {
 	shares  [][]uint16
-	counted bool // no primary has more than keys keys in db; any write resets it
+	counted bool // keys is a valid upper bound of each primary's key count in db; any write clears it
 	db      uint8
 	keys    int64
 }
@@ -94,7 +94,7 @@ var dbsize = [][]byte{[]byte("DBSIZE")}
 
 // shares returns all slots, grouped by primary.
 func (w *work) shares() (shares [][]uint16) {
-	var at []int // by primary + 1: index of its share + 1
+	var at []int // at[primary+1]-1 is the primary's index in shares
 	for slot := range uint16(ring.Slots) {
 		primary := w.primary(slot) + 1
 		for len(at) <= primary {
@@ -133,7 +133,7 @@ func (p op) appendChunks(list []op, slots []uint16, keys int64) []op {
 	return list
 }
 
-// dryPart returns the partial reply of a node without keys.
+// dryPart runs a keyspace-wide command on an empty keyspace, and returns the unmerged reply.
 func (w *work) dryPart(c *call) []byte {
 	d := w.planner.getScratch()
 	defer w.planner.putScratch(d)

@@ -127,7 +127,7 @@ func moveKey(w *work, c *call) stage {
 	}}
 }
 
-// plainSet is the argument count of a SET without expiry. In a string's image, a second effect may set the encoding.
+// plainSet is the argument count of a SET without expiry. A serialized string may add a command that sets its encoding.
 const plainSet = 3
 
 // ifAlive runs next after first only if the key then exists. A string may have expired by its new primary's clock, and

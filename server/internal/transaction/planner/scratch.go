@@ -13,13 +13,13 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// scratch is a temporary keyspace in which a command runs on images of its keys. It records the command's effects.
+// scratch is a temporary keyspace in which a command runs on copies of its keys. It records the command's effects.
 type scratch struct {
 	ctx     command.Ctx
 	like    *store.Keyspace
 	changes []change
 	used    []uint16 // slots to flush on release
-	bytes   int      // total size of images and effects
+	bytes   int      // total size of the loaded keys and recorded effects
 }
 
 // change is an effect of a command.
@@ -102,7 +102,7 @@ func (m *Planner) putScratch(d *scratch) {
 	m.scratchPool.Put(d)
 }
 
-// put applies an effect of an image.
+// put applies one of the commands that recreate a fetched key, and reports whether it succeeded.
 func (d *scratch) put(slot uint16, db uint8, args [][]byte) bool {
 	for _, arg := range args {
 		d.bytes += len(arg)

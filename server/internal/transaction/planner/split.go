@@ -41,7 +41,7 @@ func (w *work) byPrimary(c *call) (groups []group, order []int) {
 	return groups, order
 }
 
-// part returns an op for a group's keys. The call has width arguments per key, of which the op takes the first each.
+// part returns an op for a group's keys. width is the number of arguments per key in the call, and each that in the op.
 func (c *call) part(g group, name []byte, width, each int) op {
 	p := op{flags: c.Row.Flags, args: [][]byte{name}, db: c.DB, proto: c.Proto}
 	for _, n := range g.keys {
@@ -66,7 +66,7 @@ func planSplit(w *work, c *call) stage {
 	return s
 }
 
-// join merges the replies to a call's parts.
+// join merges the primaries' replies to a command that was split among them.
 func (w *work) join(c *call, replies [][]byte, order []int) []byte {
 	d := w.planner.getScratch()
 	defer w.planner.putScratch(d)

@@ -42,7 +42,7 @@ func (w *work) start(c *call) stage {
 	case c.isKeyspaceWide():
 		c.composed = true
 		return planKeyspaceWide(w, c)
-	case len(c.slots) == 0: // malformed, so the dry run returns the error
+	case len(c.slots) == 0: // the arguments are malformed; running on an empty keyspace yields the error
 		return finished(w.dryRun(c))
 	case !several:
 		return planSingle(w, c)

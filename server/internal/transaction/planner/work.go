@@ -21,9 +21,9 @@ type Planner struct {
 	Table    *command.Table
 	Keyspace *store.Keyspace // supplies the hash function, encoding thresholds and notification settings
 
-	Stats *stats.CommandStats // counts composed commands; may be nil
+	Stats *stats.CommandStats // counts the commands that run as several other commands; may be nil
 
-	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, it runs inline.
+	// Go starts a slow computation, and Resume reports its end to the driver. If Go is nil, computations run inline.
 	Go     func(func())
 	Resume func(id writeid.ID)
 
@@ -37,7 +37,7 @@ type work struct {
 	planner   *Planner
 	primary   func(slot uint16) int
 	exec      bool // the request is an EXEC, so its reply is an array
-	allLocked bool // see SetAllLocked
+	allLocked bool // the transaction had locked all slots before this work began
 	caller    command.Caller
 	known     []uint16 // the slots of all keys, in their order
 	marks     []mark
@@ -49,11 +49,11 @@ type work struct {
 
 	begun     bool
 	listedAll bool   // a keyspace-wide call of this attempt has locked all slots
-	steps     []step // in flight
+	steps     []step // steps whose results are outstanding
 	aborted   bool
 	reply     []byte // the reply if aborted
 
-	id writeid.ID // see Planner.Resume
+	id writeid.ID // the transaction's ID, for Planner.Resume
 
 	dirty  bool // Next has modified the calls, so Begin must reset them
 	inline struct {
@@ -100,7 +100,7 @@ type op struct {
 	flags     command.Flag
 	args      [][]byte
 	db, proto uint8
-	composed  bool // see [command.Queue.AddArgs]
+	composed  bool // the op implements another command, and does not count in statistics
 	own       bool // the op reads all slots of its primary; see forShare
 }
 
@@ -156,7 +156,7 @@ func (m *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 	if row.AllSlots() {
 		w.known = withAll(w.known)
 	}
-	if len(w.known) == 0 && w.exec { // a script's single keyless command yields its own error later
+	if len(w.known) == 0 && w.exec { // outside EXEC, a command without keys reports its own error when it runs
 		return nil, errors.New(resp.ErrInternal)
 	}
 	return w, nil
@@ -245,7 +245,7 @@ func (w *work) handleResult(s *step, result []byte) bool {
 			return false
 		}
 		c := &w.calls[at.call]
-		// A composed write cannot continue if its read hit the reply limit, and the other writes must not commit alone.
+		// Abort if a write such as LMOVE could not read its source within the reply limit: EXEC must stay atomic.
 		blind := w.exec && c.Row.Has(command.Write) && bytes.Equal(rest[:size], tooLong)
 		if blind || c.stage.atomic && resp.IsError(rest[:size]) {
 			w.refuse(rest[:size])

@@ -46,7 +46,7 @@ type dedupShard struct {
 }
 
 // shard returns the shard for an origin. It ignores the lowest bit, which nodes always set.
-func (q *DedupTable) shard(origin uint64) *dedupShard { return &q.shards[origin>>1%dedupShards] }
+func (t *DedupTable) shard(origin uint64) *dedupShard { return &t.shards[origin>>1%dedupShards] }
 
 // origin queues the records of one issuer of write IDs in arrival order, which is roughly the order of their numbers.
 type origin struct {
@@ -104,11 +104,11 @@ func (o *origin) share(number uint64, reply []byte) []byte {
 
 // Record stores the reply to a write that was applied to a slot. A reply that is empty or exceeds MaxReply only records
 // that the write ran. A primary calls Record and Sender.Append under one hold of the slot's latch.
-func (q *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
-	if q == nil || id.Origin == 0 {
+func (t *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
+	if t == nil || id.Origin == 0 {
 		return
 	}
-	s := q.shard(id.Origin)
+	s := t.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.clock++
@@ -129,7 +129,7 @@ func (q *DedupTable) Record(id writeid.ID, slot uint16, reply []byte) {
 		o.prune(id.Low)
 	}
 	if id.Number >= id.Low {
-		o.add(id.Number, slot, q.generations[slot].Load(), reply)
+		o.add(id.Number, slot, t.generations[slot].Load(), reply)
 	}
 }
 
@@ -218,9 +218,9 @@ func (o *origin) add(number uint64, slot uint16, generation uint32, reply []byte
 }
 
 // Forget invalidates a slot's records. Call it, under the slot's latch, whenever the slot's data is discarded.
-func (q *DedupTable) Forget(slot uint16) {
-	if q != nil {
-		q.generations[slot].Add(1)
+func (t *DedupTable) Forget(slot uint16) {
+	if t != nil {
+		t.generations[slot].Add(1)
 	}
 }
 
@@ -236,11 +236,11 @@ const (
 )
 
 // Lookup returns the status of a write in a slot, and its reply. The caller must hold the slot's latch.
-func (q *DedupTable) Lookup(id writeid.ID, slot uint16) (reply []byte, a WriteStatus) {
-	if q == nil || id.Origin == 0 {
+func (t *DedupTable) Lookup(id writeid.ID, slot uint16) (reply []byte, a WriteStatus) {
+	if t == nil || id.Origin == 0 {
 		return nil, Unknown
 	}
-	s := q.shard(id.Origin)
+	s := t.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.mu.origins[id.Origin]
@@ -250,7 +250,7 @@ func (q *DedupTable) Lookup(id writeid.ID, slot uint16) (reply []byte, a WriteSt
 		}
 		return nil, Unknown
 	}
-	if r := o.find(id.Number, slot); r != nil && r.generation == q.generations[slot].Load() {
+	if r := o.find(id.Number, slot); r != nil && r.generation == t.generations[slot].Load() {
 		return append([]byte(nil), r.reply()...), Applied
 	}
 	switch {
@@ -264,11 +264,11 @@ func (q *DedupTable) Lookup(id writeid.ID, slot uint16) (reply []byte, a WriteSt
 
 // Slots returns the read-only set of slots to which a write was applied: nil for none, and all for a stale duplicate.
 // forgotten means that records were evicted, so there may be more. The caller must hold the relevant latches.
-func (q *DedupTable) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
-	if q == nil || id.Origin == 0 {
+func (t *DedupTable) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) {
+	if t == nil || id.Origin == 0 {
 		return nil, false
 	}
-	s := q.shard(id.Origin)
+	s := t.shard(id.Origin)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.mu.origins[id.Origin]
@@ -279,7 +279,7 @@ func (q *DedupTable) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) 
 		return ring.EverySlot(), false
 	}
 	for i := range o.n {
-		if r := o.at(i); r.number == id.Number && r.generation == q.generations[r.slot].Load() {
+		if r := o.at(i); r.number == id.Number && r.generation == t.generations[r.slot].Load() {
 			if slots == nil {
 				slots = new(ring.SlotSet)
 			}
@@ -290,16 +290,16 @@ func (q *DedupTable) Slots(id writeid.ID) (slots *ring.SlotSet, forgotten bool) 
 }
 
 // appendRecords encodes a slot's records. Their Low is 0, so the replica prunes them at the origin's next write.
-func (q *DedupTable) appendRecords(dst []byte, slot uint16) []byte {
-	if q == nil {
+func (t *DedupTable) appendRecords(dst []byte, slot uint16) []byte {
+	if t == nil {
 		return dst
 	}
-	for i := range q.shards {
-		s := &q.shards[i]
+	for i := range t.shards {
+		s := &t.shards[i]
 		s.mu.Lock()
 		for id, o := range s.mu.origins {
 			o.inSlot(slot, func(r *record) {
-				if r.generation == q.generations[slot].Load() {
+				if r.generation == t.generations[slot].Load() {
 					dst = AppendRecord(dst, slot, writeid.ID{Origin: id, Number: r.number}, r.reply())
 				}
 			})

@@ -23,34 +23,34 @@ const (
 )
 
 // add indexes the record just appended. n is the new queue length.
-func (c *recordIndex) add(r *record, n int) {
-	if c.recent != nil {
-		c.recent.add(r.number)
+func (idx *recordIndex) add(r *record, n int) {
+	if idx.recent != nil {
+		idx.recent.add(r.number)
 	}
-	if c.bySlot.positions != nil {
-		c.bySlot.add(r.slot, c.first+uint64(n)-1)
+	if idx.bySlot.positions != nil {
+		idx.bySlot.add(r.slot, idx.first+uint64(n)-1)
 	}
-	if c.positions == nil {
+	if idx.positions == nil {
 		return
 	}
-	if c.unused++; c.unused > indexMaxUnused {
-		c.positions = nil
+	if idx.unused++; idx.unused > indexMaxUnused {
+		idx.positions = nil
 		return
 	}
-	c.positions[recordKey{r.number, r.slot}] = c.first + uint64(n) - 1
+	idx.positions[recordKey{r.number, r.slot}] = idx.first + uint64(n) - 1
 }
 
 // forget removes r, the queue's first record, from the index. Call it before r leaves the queue.
-func (c *recordIndex) forget(r *record) {
-	if c.bySlot.positions != nil {
-		c.bySlot.forget(r.slot)
+func (idx *recordIndex) forget(r *record) {
+	if idx.bySlot.positions != nil {
+		idx.bySlot.forget(r.slot)
 	}
-	if c.positions != nil {
-		if key := (recordKey{r.number, r.slot}); c.positions[key] == c.first {
-			delete(c.positions, key)
+	if idx.positions != nil {
+		if key := (recordKey{r.number, r.slot}); idx.positions[key] == idx.first {
+			delete(idx.positions, key)
 		}
 	}
-	c.first++
+	idx.first++
 }
 
 // find returns the newest record of a request in a slot, or nil.

@@ -66,14 +66,14 @@ const (
 
 // SetMap switches all incoming streams to m, waiting for effects in progress. Afterwards, only m's primaries can apply
 // effects. It must be called before any event loop uses m.
-func (r *Inbound) SetMap(m *ring.Map, self ring.NodeID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.m != nil && m.Epoch <= r.mu.m.Epoch {
+func (ib *Inbound) SetMap(m *ring.Map, self ring.NodeID) {
+	ib.mu.Lock()
+	defer ib.mu.Unlock()
+	if ib.mu.m != nil && m.Epoch <= ib.mu.m.Epoch {
 		return
 	}
-	r.mu.m = m
-	for _, in := range r.mu.from {
+	ib.mu.m = m
+	for _, in := range ib.mu.from {
 		in.mu.Lock()
 		in.adopt(m, self)
 		in.mu.Unlock()
@@ -102,24 +102,24 @@ func (in *incoming) forget() {
 
 // join makes a connection the only one that may apply peer's stream. conn orders the connections, whose hellos may be
 // read out of order. If a mutex is busy, which may last seconds, join returns nil without an error instead of blocking.
-func (r *Inbound) join(self, peer ring.NodeID, incarnation, conn uint64) (in *incoming, generation uint64, err error) {
-	if !r.mu.TryLock() {
+func (ib *Inbound) join(self, peer ring.NodeID, incarnation, conn uint64) (in *incoming, generation uint64, err error) {
+	if !ib.mu.TryLock() {
 		return nil, 0, nil
 	}
-	defer r.mu.Unlock()
-	in = r.mu.from[peer]
+	defer ib.mu.Unlock()
+	in = ib.mu.from[peer]
 	if in == nil {
-		if r.mu.from == nil {
-			r.mu.from = make(map[ring.NodeID]*incoming)
+		if ib.mu.from == nil {
+			ib.mu.from = make(map[ring.NodeID]*incoming)
 		}
 		var list []*incoming
-		if now := r.list.Load(); now != nil {
+		if now := ib.list.Load(); now != nil {
 			list = slices.Clone(*now)
 		}
 		in = &incoming{peer: peer, number: uint32(len(list)) + 1}
 		list = append(list, in)
-		r.list.Store(&list)
-		r.mu.from[peer] = in
+		ib.list.Store(&list)
+		ib.mu.from[peer] = in
 	}
 	if !in.mu.TryLock() {
 		return nil, 0, nil
@@ -136,8 +136,8 @@ func (r *Inbound) join(self, peer ring.NodeID, incarnation, conn uint64) (in *in
 	}
 	in.mu.conn, in.mu.open = conn, true
 	in.mu.generation++
-	if r.mu.m != nil {
-		in.adopt(r.mu.m, self)
+	if ib.mu.m != nil {
+		in.adopt(ib.mu.m, self)
 	}
 	return in, in.mu.generation, nil
 }
@@ -145,8 +145,8 @@ func (r *Inbound) join(self, peer ring.NodeID, incarnation, conn uint64) (in *in
 // Confirmed returns a stream's sender, and a local time such that everything sent before it has arrived, or 0. This is
 // the send time of an acknowledgement that the sender has echoed, so a paused replica cannot mistake old data for
 // fresh. The call counts as a replica read, which keeps the pings coming. It takes no lock.
-func (r *Inbound) Confirmed(number uint32) (sender ring.NodeID, at time.Duration) {
-	list := r.list.Load()
+func (ib *Inbound) Confirmed(number uint32) (sender ring.NodeID, at time.Duration) {
+	list := ib.list.Load()
 	if number == 0 || list == nil || int(number) > len(*list) {
 		return "", 0
 	}
@@ -169,8 +169,8 @@ type InboundState struct {
 }
 
 // States returns the status of all incoming streams. It waits for effects that are being applied.
-func (r *Inbound) States() []InboundState {
-	list := r.list.Load()
+func (ib *Inbound) States() []InboundState {
+	list := ib.list.Load()
 	if list == nil {
 		return nil
 	}

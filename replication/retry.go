@@ -9,9 +9,9 @@ type retries struct {
 }
 
 type retry struct {
-	refused int           // consecutive refusals
-	until   time.Duration // earliest start of the next sync
-	held    bool          // the slot is still backing off
+	refused    int           // consecutive refusals
+	until      time.Duration // earliest start of the next sync
+	backingOff bool          // the slot is still backing off
 }
 
 // The delay doubles from minRetryDelay to maxRetryDelay. It resets after more than maxRetryDelay without a refusal.
@@ -32,7 +32,7 @@ func (r *retries) recordRefusal(slot uint16, now time.Duration) {
 		t.until = now + min(minRetryDelay<<min(t.refused-1, 20), maxRetryDelay)
 	}
 	t.refused++
-	t.held = t.until > now
+	t.backingOff = t.until > now
 }
 
 func (r *retries) backingOff(slot uint16) bool {
@@ -40,7 +40,7 @@ func (r *retries) backingOff(slot uint16) bool {
 		return false
 	}
 	t := r.bySlot[slot]
-	return t != nil && t.held
+	return t != nil && t.backingOff
 }
 
 // forget resets the backoff when a slot changes its term or leaves the stream, which may explain the refusals.
@@ -50,10 +50,10 @@ func (r *retries) forget(slot uint16) { delete(r.bySlot, slot) }
 func (r *retries) tick(now time.Duration) (due []uint16) {
 	for slot, t := range r.bySlot {
 		switch {
-		case t.held && now >= t.until:
-			t.held = false
+		case t.backingOff && now >= t.until:
+			t.backingOff = false
 			due = append(due, slot)
-		case !t.held && now-t.until > maxRetryDelay+min(minRetryDelay<<min(t.refused, 20), maxRetryDelay):
+		case !t.backingOff && now-t.until > maxRetryDelay+min(minRetryDelay<<min(t.refused, 20), maxRetryDelay):
 			delete(r.bySlot, slot)
 		}
 	}

@@ -49,15 +49,15 @@ type SenderOptions struct {
 // The lock order is slot latch, then the Sender's mutex. Append and Restart are called under the latch, whereas Sync
 // takes latches itself.
 type Sender struct {
-	opt        SenderOptions
-	slots      pages[senderSlot]
-	end        atomic.Uint64
-	confirmed  atomic.Uint64 // result of Acked, readable without the mutex
-	unverified atomic.Int64  // slots whose replies wait for a replica not known to match
-	verified   atomic.Uint64 // how often a slot has stopped being unverified
-	needsSync  atomic.Bool   // Sync has work to do
-	full       atomic.Uint64
-	resumed    atomic.Uint64
+	opt         SenderOptions
+	slots       pages[senderSlot]
+	end         atomic.Uint64
+	ackedOffset atomic.Uint64 // result of Acked, readable without the mutex
+	unverified  atomic.Int64  // slots whose replies wait for a replica not known to match
+	verified    atomic.Uint64 // how often a slot has stopped being unverified
+	needsSync   atomic.Bool   // Sync has work to do
+	full        atomic.Uint64
+	resumed     atomic.Uint64
 
 	scratch []byte // reused output buffer of Sync
 
@@ -128,8 +128,8 @@ const (
 
 // senderSlot is the Sender's state of one slot. The Sender's mutex guards the fields that are not atomic.
 type senderSlot struct {
-	last atomic.Uint64 // end offset of the slot's last effect
-	tags atomic.Uint32 // bit set of tallyWaits, tallyLive and so on
+	last      atomic.Uint64 // end offset of the slot's last effect
+	tallyBits atomic.Uint32 // bit set of tallyWaits, tallyLive and so on
 
 	state       slotState
 	inSyncCount uint8 // in-sync replicas by the map
@@ -141,7 +141,7 @@ type senderSlot struct {
 	term        uint64 // the slot's epoch in the cluster map
 	sentTerm    uint64
 	since       uint64 // end offset of the last Attach or SyncBegin frame
-	mark        uint64 // the slot becomes slotLive when this offset is acknowledged
+	liveAt      uint64 // the slot becomes slotLive when this offset is acknowledged
 	cursor      uint64 // scan cursor of the full sync
 }
 
@@ -183,7 +183,7 @@ func NewSender(opt SenderOptions) *Sender {
 	s := &Sender{opt: opt}
 	s.mu.stream = newStreamID()
 	s.mu.syncing, s.mu.pace = -1, newPacing()
-	s.confirmed.Store(math.MaxUint64)
+	s.ackedOffset.Store(math.MaxUint64)
 	return s
 }
 
@@ -202,7 +202,7 @@ func (s *Sender) Syncing(slot uint16) bool { return s.has(slot, tallySyncing) }
 
 func (s *Sender) has(slot uint16, tally int) bool {
 	c := s.slots.at(slot)
-	return c != nil && c.tags.Load()>>tally&1 == 1
+	return c != nil && c.tallyBits.Load()>>tally&1 == 1
 }
 
 // Syncs returns the number of full syncs started, and of connections that resumed the stream. It takes no lock.
@@ -222,7 +222,7 @@ func (s *Sender) End() uint64 { return s.end.Load() }
 // Acked returns the offset up to which the stream was acknowledged or discarded by a reset, or MaxUint64 if no slot
 // waits for the replica. A reply may be sent if Acked has reached its slot's Last, and Unverified is false afterwards.
 // It takes no lock.
-func (s *Sender) Acked() uint64 { return s.confirmed.Load() }
+func (s *Sender) Acked() uint64 { return s.ackedOffset.Load() }
 
 // Unverified reports whether a slot waits for the replica without being live there, so that acknowledgements prove
 // nothing about it. Once the slot is live, the replica has all its earlier effects. It takes no lock.
@@ -320,9 +320,9 @@ func (s *Sender) acked() uint64 { return s.mu.buf.base }
 // publish updates the results of Acked and NeedsSync.
 func (s *Sender) publish() {
 	if s.mu.counts[tallyWaits] == 0 {
-		s.confirmed.Store(math.MaxUint64)
+		s.ackedOffset.Store(math.MaxUint64)
 	} else {
-		s.confirmed.Store(s.acked())
+		s.ackedOffset.Store(s.acked())
 	}
 	s.updateNeedsSync()
 }

@@ -76,9 +76,9 @@ func (s *Sender) SetMap(m *ring.Map) {
 }
 
 // matches reports whether the slot's state already agrees with its map entry.
-func (c *senderSlot) matches(entry *ring.Slot, isReplica, inSync bool) bool {
-	return isReplica == (c.state != slotNone) && (isReplica || c.claim == 0) &&
-		c.term == entry.Epoch && c.inSync == inSync && c.inSyncCount == countInSync(entry)
+func (ss *senderSlot) matches(entry *ring.Slot, isReplica, inSync bool) bool {
+	return isReplica == (ss.state != slotNone) && (isReplica || ss.claim == 0) &&
+		ss.term == entry.Epoch && ss.inSync == inSync && ss.inSyncCount == countInSync(entry)
 }
 
 func countInSync(entry *ring.Slot) uint8 { return uint8(bits.OnesCount8(entry.InSync)) }
@@ -127,7 +127,7 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 	c.tracking = tracking
 	s.updateReportSets(slot, c)
 	waits := c.inSync || c.claim != 0 || tracking
-	old, now := c.tags.Load(), uint32(0)
+	old, now := c.tallyBits.Load(), uint32(0)
 	for tally, in := range [tallies]bool{
 		tallyWaits:        waits,
 		tallyUnverified:   waits && c.state != slotLive,
@@ -150,7 +150,7 @@ func (s *Sender) changed(slot uint16, c *senderSlot) {
 	if old == now {
 		return
 	}
-	c.tags.Store(now)
+	c.tallyBits.Store(now)
 	// Store this before publish advances Acked, or a reply could be released for an unverified slot.
 	s.unverified.Store(int64(s.mu.counts[tallyUnverified]))
 	if old>>tallyUnverified&1 == 1 && now>>tallyUnverified&1 == 0 {
@@ -235,7 +235,7 @@ func (s *Sender) processMarks() {
 			c.settled = c.settled || c.tracking && c.barrier == m.offset
 			s.updateReportSets(m.slot, c)
 			s.mu.reportDirty = true
-		case (c.state == slotAttaching || c.state == slotEnding) && c.mark == m.offset:
+		case (c.state == slotAttaching || c.state == slotEnding) && c.liveAt == m.offset:
 			c.state = slotLive
 			s.changed(m.slot, c)
 		}

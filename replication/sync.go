@@ -135,7 +135,7 @@ func (s *Sender) step(now time.Duration, budget int) (sent int) {
 	if c := s.slots.at(slot); c.state == state && s.mu.conn == connStream && s.mu.broken == nil {
 		if state == slotDetached {
 			s.attach(slot, c)
-		} else if c.tags.Load()>>tallyReady&1 == 1 {
+		} else if c.tallyBits.Load()>>tallyReady&1 == 1 {
 			s.beginSync(slot, c)
 			s.put(records)
 			s.mu.lastTxn = txn.ID{}
@@ -183,7 +183,7 @@ func (s *Sender) nextDetached() uint16 {
 
 // nextReady returns the next slot to sync. It caches a sorted list, because a search per slot would be quadratic.
 func (s *Sender) nextReady() uint16 {
-	ready := func(c *senderSlot) bool { return c.tags.Load()>>tallyReady&1 == 1 }
+	ready := func(c *senderSlot) bool { return c.tallyBits.Load()>>tallyReady&1 == 1 }
 	for {
 		for len(s.mu.ready) > 0 {
 			slot := s.mu.ready[0]
@@ -224,8 +224,8 @@ func (s *Sender) position(slot uint16, c *senderSlot) Position {
 
 // liveWhenAcked sets a transitional state, which becomes live once the current end of the stream is acknowledged.
 func (s *Sender) liveWhenAcked(slot uint16, c *senderSlot, state slotState) {
-	c.state, c.mark = state, s.mu.buf.end
-	s.mu.marks.push(mark{c.mark, slot, false})
+	c.state, c.liveAt = state, s.mu.buf.end
+	s.mu.marks.push(mark{c.liveAt, slot, false})
 	s.changed(slot, c)
 }
 

@@ -22,25 +22,25 @@ type timeoutHistory struct {
 }
 
 // recovered records that a replica responds again after a timeout.
-func (q *timeoutHistory) recovered(now time.Duration, incarnation uint64) {
-	if incarnation != q.incarnation {
-		*q = timeoutHistory{incarnation: incarnation}
-	} else if !q.down {
-		q.count, q.last = q.count+1, now
-		q.unreported = q.count > 1
+func (h *timeoutHistory) recovered(now time.Duration, incarnation uint64) {
+	if incarnation != h.incarnation {
+		*h = timeoutHistory{incarnation: incarnation}
+	} else if !h.down {
+		h.count, h.last = h.count+1, now
+		h.unreported = h.count > 1
 	}
-	q.down = false
+	h.down = false
 }
 
 // tick resets an outdated history.
-func (q *timeoutHistory) tick(now, nodeTimeout time.Duration, incarnation uint64, silent bool) {
-	if !silent && (incarnation != q.incarnation || now-q.last > historyLifetime*nodeTimeout) {
-		*q = timeoutHistory{incarnation: incarnation}
+func (h *timeoutHistory) tick(now, nodeTimeout time.Duration, incarnation uint64, silent bool) {
+	if !silent && (incarnation != h.incarnation || now-h.last > historyLifetime*nodeTimeout) {
+		*h = timeoutHistory{incarnation: incarnation}
 	}
 }
 
-func (q *timeoutHistory) extend(usual time.Duration) time.Duration {
-	return usual << min(max(q.count-1, 0), maxDoublings)
+func (h *timeoutHistory) extend(usual time.Duration) time.Duration {
+	return usual << min(max(h.count-1, 0), maxDoublings)
 }
 
 // Slow must be called after each Tick, with up telling whether the replica's node renews its lease. It returns the

@@ -15,18 +15,18 @@ type unfollowedSet struct {
 	slots [ring.Slots / 64]atomic.Uint64
 }
 
-func (l *unfollowedSet) add(slot uint16) {
-	l.slots[slot/64].Or(1 << (slot % 64))
-	l.any.Store(true)
+func (u *unfollowedSet) add(slot uint16) {
+	u.slots[slot/64].Or(1 << (slot % 64))
+	u.any.Store(true)
 }
 
 // drain removes all slots, and calls fn for each.
-func (l *unfollowedSet) drain(fn func(slot uint16)) {
-	if !l.any.Swap(false) {
+func (u *unfollowedSet) drain(fn func(slot uint16)) {
+	if !u.any.Swap(false) {
 		return
 	}
-	for i := range l.slots {
-		for set := l.slots[i].Swap(0); set != 0; set &= set - 1 {
+	for i := range u.slots {
+		for set := u.slots[i].Swap(0); set != 0; set &= set - 1 {
 			fn(uint16(i*64 + bits.TrailingZeros64(set)))
 		}
 	}
@@ -34,8 +34,8 @@ func (l *unfollowedSet) drain(fn func(slot uint16)) {
 
 // Unfollow records that a slot no longer follows the stream number, as returned by [Positions.Next] or
 // [Positions.Invalidate]. It ignores 0. The caller must hold the slot's latch.
-func (r *Inbound) Unfollow(number uint32, slot uint16) {
-	if list := r.list.Load(); number != 0 && list != nil && int(number) <= len(*list) {
+func (ib *Inbound) Unfollow(number uint32, slot uint16) {
+	if list := ib.list.Load(); number != 0 && list != nil && int(number) <= len(*list) {
 		(*list)[number-1].unfollowed.add(slot)
 	}
 }

@@ -20,12 +20,12 @@ import (
 
 // balancer is the state of the local search over primaries.
 type balancer struct {
-	primary []Index               // each slot's primary; modified in place
-	home    func(slot int) Index  // the slot's primary before the search
-	inSync  func(int, Index) bool // the node already has the slot's data
-	loads   []load                // each slot's size and request rate
-	fixed   *SlotSet              // empty slots, which the search ignores
-	pinned  func(slot int) bool   // the slot must not move
+	primary        []Index               // each slot's primary; modified in place
+	initialPrimary func(slot int) Index  // the slot's primary before the search
+	inSync         func(int, Index) bool // the node already has the slot's data
+	loads          []load                // each slot's size and request rate
+	empty          *SlotSet              // empty slots, which the search ignores
+	pinned         func(slot int) bool   // the slot must not move
 
 	nodes        []Index               // nodes that may be primaries
 	weight       []float64             // per node: fraction of the total weight
@@ -55,7 +55,7 @@ type prefixSum struct {
 func newBalancer(costs *[Slots]Cost, fixed *SlotSet, f *nodeWeights, primary []Index) *balancer {
 	n := len(f.primary)
 	b := &balancer{
-		primary: primary, loads: make([]load, Slots), fixed: fixed,
+		primary: primary, loads: make([]load, Slots), empty: fixed,
 		weight: make([]float64, n), has: make([]load, n), stuck: make([]bool, n),
 	}
 	for slot := range b.loads {
@@ -242,7 +242,7 @@ func (b *balancer) search(free []int) bool {
 func (b *balancer) sort() {
 	b.current = 0
 	for slot, p := range b.primary {
-		if p == None || b.fixed.Has(uint16(slot)) {
+		if p == None || b.empty.Has(uint16(slot)) {
 			continue
 		}
 		if last := b.before[slot]; last >= 0 && p != b.primary[last] {

@@ -24,7 +24,7 @@ func TestBalanceMovesBorders(t *testing.T) {
 	now := slices.Clone(primary)
 	target := must(newTarget(withNodes(t, NewMap(), testMembers(1, 3)...), Goal{}))(t)
 	b := newBalancer(costsBy(func(int) (float64, float64) { return 1, 1 }), new(SlotSet), target.weights, primary)
-	b.home = func(slot int) Index { return now[slot] }
+	b.initialPrimary = func(slot int) Index { return now[slot] }
 	b.pinned = func(slot int) bool { return now[slot] == stays }
 	b.inSync = func(int, Index) bool { return true }
 	b.search(make([]int, 3))

@@ -274,19 +274,19 @@ func (b *balancer) hasOversizedSlot(i Index, gives *load) bool {
 
 // A step's price is the net number of slots that it moves off their current primary, but at least minPrice.
 const (
-	minPrice   = 0.25
-	readyPrice = 0.5 // price of a slot that the receiver has in sync, which needs no copying
+	minPrice    = 0.25
+	inSyncPrice = 0.5 // price of a slot that the receiver has in sync, which needs no copying
 )
 
 func (b *balancer) price(slot int, from, to Index) float64 {
-	current := b.home(slot)
+	current := b.initialPrimary(slot)
 	switch {
 	case current == None || from != current && to != current:
 		return 0
 	case to == current:
 		return -1
 	case b.inSync(slot, to):
-		return readyPrice
+		return inSyncPrice
 	}
 	return 1
 }

@@ -189,34 +189,34 @@ func groupAdjacent[K, V comparable](slots int, kind func(int) K, value func(int)
 
 // arrange permutes the new replicas among slots with the same primary and initial replicas, to form long ranges. This
 // changes neither a node's replica count per primary nor the number of full syncs.
-func (c *replicaPlacer) arrange() {
+func (rp *replicaPlacer) arrange() {
 	type alike struct {
 		primary Index
 		had     replicaSet
 		fixed   bool
 	}
 	groupAdjacent(Slots,
-		func(slot int) alike { return alike{c.primary[slot], c.initial[slot], c.fixed(slot)} },
-		func(slot int) replicaSet { return replicaSetOf(c.holders[slot]) },
-		func(slot int, set replicaSet) { c.holders[slot] = set.appendTo(c.holders[slot][:0]) },
+		func(slot int) alike { return alike{rp.primary[slot], rp.initial[slot], rp.fixed(slot)} },
+		func(slot int) replicaSet { return replicaSetOf(rp.holders[slot]) },
+		func(slot int, set replicaSet) { rp.holders[slot] = set.appendTo(rp.holders[slot][:0]) },
 		func(_ int, last replicaSet) replicaSet { return last })
 }
 
 // neighbourReplicas returns the replicas of the adjacent slots that have the same primary.
-func (c *replicaPlacer) neighbourReplicas(slot int) []Index {
+func (rp *replicaPlacer) neighbourReplicas(slot int) []Index {
 	list := make([]Index, 0, 2*MaxReplicas)
 	for _, next := range [2]int{slot - 1, slot + 1} {
-		if next >= 0 && next < Slots && c.primary[next] == c.primary[slot] {
-			list = append(list, c.holders[next]...)
+		if next >= 0 && next < Slots && rp.primary[next] == rp.primary[slot] {
+			list = append(list, rp.holders[next]...)
 		}
 	}
 	return list
 }
 
 // same reports whether two slots have the same nodes.
-func (c *replicaPlacer) same(a, b int) bool {
-	return c.primary[a] == c.primary[b] &&
-		(slices.Equal(c.holders[a], c.holders[b]) || replicaSetOf(c.holders[a]) == replicaSetOf(c.holders[b]))
+func (rp *replicaPlacer) same(a, b int) bool {
+	return rp.primary[a] == rp.primary[b] &&
+		(slices.Equal(rp.holders[a], rp.holders[b]) || replicaSetOf(rp.holders[a]) == replicaSetOf(rp.holders[b]))
 }
 
 // absorbShortRanges returns m with short empty ranges merged into a neighbour, where that removes borders. They are

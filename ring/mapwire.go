@@ -4,13 +4,13 @@ import "fmt"
 
 const (
 	// The first byte of an encoded map. Unused features are omitted, so that older versions can still read the map.
-	mapVersion         = 1
-	mapVersionKeyed    = 2  // the hash key follows the cluster id
-	mapVersionInc      = 3  // like version 1, plus Node.Incarnation and Slot.Fresh
-	mapVersionKeyedInc = 4  // like version 2, plus Node.Incarnation and Slot.Fresh
-	mapVersionMoving   = 4  // added to the version if Map.Rebalance follows the slots
-	mapVersionAgreed   = 8  // added to the version if Map.Agreed follows
-	mapVersionSettings = 16 // added to the version if Map.Settings follows
+	mapVersion          = 1
+	mapVersionKeyed     = 2  // the hash key follows the cluster id
+	mapVersionInc       = 3  // like version 1, plus Node.Incarnation and Slot.Fresh
+	mapVersionKeyedInc  = 4  // like version 2, plus Node.Incarnation and Slot.Fresh
+	mapVersionRebalance = 4  // added to the version if Map.Rebalance follows the slots
+	mapVersionAgreed    = 8  // added to the version if Map.Agreed follows
+	mapVersionSettings  = 16 // added to the version if Map.Settings follows
 
 	// slotFresh encodes Slot.Fresh in the bit above the in-sync set, from version 3 on.
 	slotFresh = 1 << MaxReplicas
@@ -41,7 +41,7 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 		version += mapVersionInc - mapVersion
 	}
 	if m.Rebalance != nil {
-		version += mapVersionMoving
+		version += mapVersionRebalance
 	}
 	if m.Agreed != nil {
 		version += mapVersionAgreed
@@ -126,7 +126,7 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	}
 	d := decoder{p: p}
 	version := d.uint(0x7f, "version")
-	const newest = mapVersionKeyedInc + mapVersionMoving + mapVersionAgreed + mapVersionSettings
+	const newest = mapVersionKeyedInc + mapVersionRebalance + mapVersionAgreed + mapVersionSettings
 	if d.err == nil && (version < mapVersion || version > newest) {
 		return nil, fmt.Errorf("%w: map of version %d, this node reads %d to %d", ErrEncoding, version, mapVersion, newest)
 	}
@@ -134,13 +134,13 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	if settings {
 		version -= mapVersionSettings
 	}
-	agreed := version > mapVersionKeyedInc+mapVersionMoving
+	agreed := version > mapVersionKeyedInc+mapVersionRebalance
 	if agreed {
 		version -= mapVersionAgreed
 	}
 	moving := version > mapVersionKeyedInc
 	if moving {
-		version -= mapVersionMoving
+		version -= mapVersionRebalance
 	}
 	v3 := version >= mapVersionInc
 	m := NewMap()

@@ -62,80 +62,80 @@ func newMemoryBalancer(c *replicaPlacer, b *balancer, had func(int, Index) bool)
 }
 
 // search applies improving steps until none is left, and reports whether it applied any.
-func (l *memoryBalancer) search() bool {
-	l.fill()
+func (mb *memoryBalancer) search() bool {
+	mb.fill()
 	steps, sweep := 0, 0
 	for steps < balanceSteps {
-		i := l.worst()
+		i := mb.worst()
 		if i == None {
 			if sweep == 0 {
 				break
 			}
-			clear(l.stuck)
+			clear(mb.stuck)
 			sweep = 0
 			continue
 		}
-		s, found := l.bestStep(i)
+		s, found := mb.bestStep(i)
 		if !found {
-			l.stuck[i] = true
+			mb.stuck[i] = true
 			continue
 		}
-		l.apply(s)
+		mb.apply(s)
 		steps++
 		sweep++
 	}
-	clear(l.stuck)
+	clear(mb.stuck)
 	return steps > 0
 }
 
 // fill recomputes the per-node totals and sorted lists.
-func (l *memoryBalancer) fill() {
-	clear(l.has)
-	l.current = 0
+func (mb *memoryBalancer) fill() {
+	clear(mb.has)
+	mb.current = 0
 	for slot := 1; slot < Slots; slot++ {
-		if !l.same(slot-1, slot) {
-			l.current++
+		if !mb.same(slot-1, slot) {
+			mb.current++
 		}
 	}
-	for _, lists := range [][][]uint16{l.list, l.ofPair} {
+	for _, lists := range [][][]uint16{mb.list, mb.ofPair} {
 		for i := range lists {
 			lists[i] = lists[i][:0]
 		}
 	}
-	for slot, list := range l.holders {
-		l.has[l.primary[slot]] += l.bytes[slot]
+	for slot, list := range mb.holders {
+		mb.has[mb.primary[slot]] += mb.bytes[slot]
 		for _, r := range list {
-			l.has[r] += l.bytes[slot]
-			l.list[r] = append(l.list[r], uint16(slot))
+			mb.has[r] += mb.bytes[slot]
+			mb.list[r] = append(mb.list[r], uint16(slot))
 		}
 	}
-	for i := range l.list {
-		slices.SortFunc(l.list[i], l.compare)
-		for _, slot := range l.list[i] {
-			at := l.at(int(slot), Index(i))
-			l.ofPair[at] = append(l.ofPair[at], slot)
+	for i := range mb.list {
+		slices.SortFunc(mb.list[i], mb.compare)
+		for _, slot := range mb.list[i] {
+			at := mb.at(int(slot), Index(i))
+			mb.ofPair[at] = append(mb.ofPair[at], slot)
 		}
 	}
 }
 
-func (l *memoryBalancer) compare(x, y uint16) int {
-	return cmp.Or(cmp.Compare(l.bytes[x], l.bytes[y]), cmp.Compare(x, y))
+func (mb *memoryBalancer) compare(x, y uint16) int {
+	return cmp.Or(cmp.Compare(mb.bytes[x], mb.bytes[y]), cmp.Compare(x, y))
 }
 
 // penalty returns node i's contribution to the objective if it holds has bytes.
-func (l *memoryBalancer) penalty(i Index, has int64) float64 {
-	share := l.share[i]
+func (mb *memoryBalancer) penalty(i Index, has int64) float64 {
+	share := mb.share[i]
 	if share <= 0 {
 		return 0
 	}
-	return share / l.sum * deviationPenalty(float64(has)/share-1, targetTolerance[inBytes])
+	return share / mb.sum * deviationPenalty(float64(has)/share-1, targetTolerance[inBytes])
 }
 
-func (l *memoryBalancer) worst() Index {
+func (mb *memoryBalancer) worst() Index {
 	best, most := None, 0.0
-	for k := range l.has {
-		if i := Index(k); !l.stuck[i] && l.weights.replica[i] > 0 {
-			if bad := l.penalty(i, l.has[i]); bad > most {
+	for k := range mb.has {
+		if i := Index(k); !mb.stuck[i] && mb.weights.replica[i] > 0 {
+			if bad := mb.penalty(i, mb.has[i]); bad > most {
 				best, most = i, bad
 			}
 		}
@@ -144,18 +144,20 @@ func (l *memoryBalancer) worst() Index {
 }
 
 // overBytes returns node i's relative deviation from its share.
-func (l *memoryBalancer) overBytes(i Index) float64 { return float64(l.has[i])/max(1, l.share[i]) - 1 }
+func (mb *memoryBalancer) overBytes(i Index) float64 {
+	return float64(mb.has[i])/max(1, mb.share[i]) - 1
+}
 
-func (l *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
-	gives := l.overBytes(i) > 0
+func (mb *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
+	gives := mb.overBytes(i) > 0
 	var others []Index
-	for k := range l.has {
-		if r := Index(k); r != i && l.weights.replica[r] > 0 {
+	for k := range mb.has {
+		if r := Index(k); r != i && mb.weights.replica[r] > 0 {
 			others = append(others, r)
 		}
 	}
 	slices.SortStableFunc(others, func(x, y Index) int {
-		c := cmp.Compare(l.overBytes(x), l.overBytes(y))
+		c := cmp.Compare(mb.overBytes(x), mb.overBytes(y))
 		if gives {
 			return c
 		}
@@ -166,47 +168,47 @@ func (l *memoryBalancer) bestStep(i Index) (step replicaStep, found bool) {
 			break
 		}
 		if gives {
-			l.tryMoves(i, k, &step)
+			mb.tryMoves(i, k, &step)
 		} else {
-			l.tryMoves(k, i, &step)
+			mb.tryMoves(k, i, &step)
 		}
 	}
 	return step, step.score > 0
 }
 
 // tryMoves samples moves and swaps that transfer bytes between the nodes, and keeps the best one.
-func (l *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
-	wf, wt := l.share[from], l.share[to]
-	even := int64((float64(l.has[from])*wt - float64(l.has[to])*wf) / (wf + wt))
+func (mb *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
+	wf, wt := mb.share[from], mb.share[to]
+	even := int64((float64(mb.has[from])*wt - float64(mb.has[to])*wf) / (wf + wt))
 	if even <= 0 {
 		return
 	}
-	sizeOf := func(slot uint16) int64 { return l.bytes[slot] }
+	sizeOf := func(slot uint16) int64 { return mb.bytes[slot] }
 	try := func(s uint16) {
-		if !l.canMove(int(s), from, to) {
+		if !mb.canMove(int(s), from, to) {
 			return
 		}
-		l.try(replicaStep{from: from, to: to, gives: singleSlot(s)}, best)
-		if r := l.runOf(int(s), even, Slots); r.slots() > 1 {
-			l.try(replicaStep{from: from, to: to, gives: r}, best)
-			for _, list := range [][]uint16{l.ofPair[l.at(int(s), to)], l.list[to]} {
+		mb.try(replicaStep{from: from, to: to, gives: singleSlot(s)}, best)
+		if r := mb.runOf(int(s), even, Slots); r.slots() > 1 {
+			mb.try(replicaStep{from: from, to: to, gives: r}, best)
+			for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], mb.list[to]} {
 				for _, t := range nearest(list, 0, sizeOf) {
-					if l.canMove(int(t), to, from) {
-						l.try(replicaStep{from: from, to: to, gives: r, back: l.runOf(int(t), even, r.slots())}, best)
+					if mb.canMove(int(t), to, from) {
+						mb.try(replicaStep{from: from, to: to, gives: r, back: mb.runOf(int(t), even, r.slots())}, best)
 					}
 				}
 			}
 		}
 		// Try swaps among one primary's slots, which keep its replica counts per node, and then with any slot.
-		for _, list := range [][]uint16{l.ofPair[l.at(int(s), to)], l.list[to]} {
-			for _, t := range nearest(list, l.bytes[s]-even, sizeOf) {
-				if l.canMove(int(t), to, from) {
-					l.try(replicaStep{from: from, to: to, gives: singleSlot(s), back: singleSlot(t)}, best)
+		for _, list := range [][]uint16{mb.ofPair[mb.at(int(s), to)], mb.list[to]} {
+			for _, t := range nearest(list, mb.bytes[s]-even, sizeOf) {
+				if mb.canMove(int(t), to, from) {
+					mb.try(replicaStep{from: from, to: to, gives: singleSlot(s), back: singleSlot(t)}, best)
 				}
 			}
 		}
 	}
-	mine := l.list[from]
+	mine := mb.list[from]
 	for _, s := range nearest(mine, even, sizeOf) {
 		try(s)
 	}
@@ -216,125 +218,125 @@ func (l *memoryBalancer) tryMoves(from, to Index, best *replicaStep) {
 	}
 }
 
-func (l *memoryBalancer) canMove(slot int, from, to Index) bool {
-	return l.canHold(to, l.others(slot, slices.Index(l.holders[slot], from)))
+func (mb *memoryBalancer) canMove(slot int, from, to Index) bool {
+	return mb.canHold(to, mb.others(slot, slices.Index(mb.holders[slot], from)))
 }
 
 // try replaces best with s if s scores higher and keeps the replica counts balanced.
-func (l *memoryBalancer) try(s replicaStep, best *replicaStep) {
-	moved, touched := l.runBytes(s.gives)-l.runBytes(s.back), float64(s.gives.slots()+s.back.slots())
-	gain := l.penalty(s.from, l.has[s.from]) + l.penalty(s.to, l.has[s.to]) -
-		l.penalty(s.from, l.has[s.from]-moved) - l.penalty(s.to, l.has[s.to]+moved)
-	if gain < minGainPerSlot*touched || gain < oversizedGainFactor*minGainPerSlot*touched && l.overBytes(s.from) > 1 {
+func (mb *memoryBalancer) try(s replicaStep, best *replicaStep) {
+	moved, touched := mb.runBytes(s.gives)-mb.runBytes(s.back), float64(s.gives.slots()+s.back.slots())
+	gain := mb.penalty(s.from, mb.has[s.from]) + mb.penalty(s.to, mb.has[s.to]) -
+		mb.penalty(s.from, mb.has[s.from]-moved) - mb.penalty(s.to, mb.has[s.to]+moved)
+	if gain < minGainPerSlot*touched || gain < oversizedGainFactor*minGainPerSlot*touched && mb.overBytes(s.from) > 1 {
 		return
 	}
-	borderDelta := l.borderDelta(s.gives, s.from, s.to) + l.borderDelta(s.back, s.to, s.from)
-	if gain < minGainPerSlot*(touched+l.surcharge(borderDelta)) {
+	borderDelta := mb.borderDelta(s.gives, s.from, s.to) + mb.borderDelta(s.back, s.to, s.from)
+	if gain < minGainPerSlot*(touched+mb.surcharge(borderDelta)) {
 		return
 	}
 	price := borderPrice * float64(borderDelta)
 	for slot := s.gives.start; slot < s.gives.end; slot++ {
-		price += l.price(slot, s.from, s.to)
+		price += mb.price(slot, s.from, s.to)
 	}
 	for slot := s.back.start; slot < s.back.end; slot++ {
-		price += l.price(slot, s.to, s.from)
+		price += mb.price(slot, s.to, s.from)
 	}
-	if s.score = gain / max(price, minPrice); s.score > best.score && l.keepsEven(s) {
+	if s.score = gain / max(price, minPrice); s.score > best.score && mb.keepsEven(s) {
 		*best = s
 	}
 }
 
 // price returns the change in the number of full syncs.
-func (l *memoryBalancer) price(slot int, from, to Index) float64 {
+func (mb *memoryBalancer) price(slot int, from, to Index) float64 {
 	price := 0.0
-	if !l.had(slot, to) {
+	if !mb.had(slot, to) {
 		price++
 	}
-	if !l.had(slot, from) {
+	if !mb.had(slot, from) {
 		price--
 	}
 	return price
 }
 
 // keepsEven reports whether s leaves the replica counts at least as balanced as before.
-func (l *memoryBalancer) keepsEven(s replicaStep) bool {
-	if n := float64(s.gives.slots() - s.back.slots()); n > 0 && (l.over(s.from)-n < -l.slack[s.from] || l.over(s.to)+n > l.slack[s.to]) {
+func (mb *memoryBalancer) keepsEven(s replicaStep) bool {
+	if n := float64(s.gives.slots() - s.back.slots()); n > 0 && (mb.over(s.from)-n < -mb.slack[s.from] || mb.over(s.to)+n > mb.slack[s.to]) {
 		return false
 	}
-	at := [4]int{l.at(s.gives.start, s.from), l.at(s.gives.start, s.to), -1, -1}
+	at := [4]int{mb.at(s.gives.start, s.from), mb.at(s.gives.start, s.to), -1, -1}
 	if s.back.slots() > 0 {
-		at[2], at[3] = l.at(s.back.start, s.to), l.at(s.back.start, s.from)
+		at[2], at[3] = mb.at(s.back.start, s.to), mb.at(s.back.start, s.from)
 	}
-	was := l.pairsAt(at)
-	l.shift(at, s.gives.slots(), s.back.slots())
-	is := l.pairsAt(at)
-	l.shift(at, -s.gives.slots(), -s.back.slots())
+	was := mb.pairsAt(at)
+	mb.shift(at, s.gives.slots(), s.back.slots())
+	is := mb.pairsAt(at)
+	mb.shift(at, -s.gives.slots(), -s.back.slots())
 	return is <= was
 }
 
 // shift updates the per-pair replica counts: gives slots move from at[0] to at[1], and back slots from at[2] to at[3].
-func (l *memoryBalancer) shift(at [4]int, gives, back int) {
+func (mb *memoryBalancer) shift(at [4]int, gives, back int) {
 	for k, by := range [4]int{-gives, gives, -back, back} {
 		if at[k] >= 0 {
-			l.pair[at[k]] += by
+			mb.pair[at[k]] += by
 		}
 	}
 }
 
 // pairsAt returns how far the replica counts of the given (primary, replica node) pairs are beyond tolerance.
-func (l *memoryBalancer) pairsAt(at [4]int) float64 {
+func (mb *memoryBalancer) pairsAt(at [4]int) float64 {
 	sum := 0.0
 	for k, a := range at {
 		if a >= 0 && !slices.Contains(at[:k], a) {
-			sum += max(0, math.Abs(float64(l.pair[a])-l.want[a])-l.pairSlack(l.want[a]))
+			sum += max(0, math.Abs(float64(mb.pair[a])-mb.want[a])-mb.pairSlack(mb.want[a]))
 		}
 	}
 	return sum
 }
 
-func (l *memoryBalancer) apply(s replicaStep) {
-	l.moveRun(s.gives, s.from, s.to)
-	l.moveRun(s.back, s.to, s.from)
+func (mb *memoryBalancer) apply(s replicaStep) {
+	mb.moveRun(s.gives, s.from, s.to)
+	mb.moveRun(s.back, s.to, s.from)
 }
 
-func (l *memoryBalancer) moveRun(r run, from, to Index) {
-	l.current += l.borderDelta(r, from, to)
+func (mb *memoryBalancer) moveRun(r run, from, to Index) {
+	mb.current += mb.borderDelta(r, from, to)
 	for slot := r.start; slot < r.end; slot++ {
-		l.move(slot, from, to)
+		mb.move(slot, from, to)
 	}
 }
 
 // runOf returns the longest run from slot with identical nodes, limited to most slots and the given total size.
-func (l *memoryBalancer) runOf(slot int, bytes int64, most int) run {
+func (mb *memoryBalancer) runOf(slot int, bytes int64, most int) run {
 	end, sum := slot, int64(0)
-	for end < Slots && end-slot < most && sum+l.bytes[end] <= bytes && l.same(slot, end) {
-		sum += l.bytes[end]
+	for end < Slots && end-slot < most && sum+mb.bytes[end] <= bytes && mb.same(slot, end) {
+		sum += mb.bytes[end]
 		end++
 	}
 	return run{slot, end}
 }
 
-func (l *memoryBalancer) runBytes(r run) (sum int64) {
+func (mb *memoryBalancer) runBytes(r run) (sum int64) {
 	for slot := r.start; slot < r.end; slot++ {
-		sum += l.bytes[slot]
+		sum += mb.bytes[slot]
 	}
 	return sum
 }
 
 // borderDelta returns the change in the number of slot ranges if r's replicas move between the nodes.
-func (l *memoryBalancer) borderDelta(r run, from, to Index) (n int) {
+func (mb *memoryBalancer) borderDelta(r run, from, to Index) (n int) {
 	if r.slots() == 0 {
 		return 0
 	}
-	set := append(make([]Index, 0, MaxReplicas), l.holders[r.start]...)
+	set := append(make([]Index, 0, MaxReplicas), mb.holders[r.start]...)
 	set[slices.Index(set, from)] = to
 	then := replicaSetOf(set)
 	for _, at := range [2][2]int{{r.start, r.start - 1}, {r.end - 1, r.end}} {
-		if neighbour := at[1]; neighbour >= 0 && neighbour < Slots && l.primary[neighbour] == l.primary[r.start] {
-			if l.same(at[0], neighbour) {
+		if neighbour := at[1]; neighbour >= 0 && neighbour < Slots && mb.primary[neighbour] == mb.primary[r.start] {
+			if mb.same(at[0], neighbour) {
 				n++
 			}
-			if replicaSetOf(l.holders[neighbour]) == then {
+			if replicaSetOf(mb.holders[neighbour]) == then {
 				n--
 			}
 		}
@@ -342,18 +344,18 @@ func (l *memoryBalancer) borderDelta(r run, from, to Index) (n int) {
 	return n
 }
 
-func (l *memoryBalancer) move(slot int, from, to Index) {
-	l.holders[slot][slices.Index(l.holders[slot], from)] = to
-	l.count(slot, from, -1)
-	l.count(slot, to, 1)
-	l.has[from] -= l.bytes[slot]
-	l.has[to] += l.bytes[slot]
-	for _, list := range []*[]uint16{&l.list[from], &l.ofPair[l.at(slot, from)]} {
-		at, _ := slices.BinarySearchFunc(*list, uint16(slot), l.compare)
+func (mb *memoryBalancer) move(slot int, from, to Index) {
+	mb.holders[slot][slices.Index(mb.holders[slot], from)] = to
+	mb.count(slot, from, -1)
+	mb.count(slot, to, 1)
+	mb.has[from] -= mb.bytes[slot]
+	mb.has[to] += mb.bytes[slot]
+	for _, list := range []*[]uint16{&mb.list[from], &mb.ofPair[mb.at(slot, from)]} {
+		at, _ := slices.BinarySearchFunc(*list, uint16(slot), mb.compare)
 		*list = slices.Delete(*list, at, at+1)
 	}
-	for _, list := range []*[]uint16{&l.list[to], &l.ofPair[l.at(slot, to)]} {
-		at, _ := slices.BinarySearchFunc(*list, uint16(slot), l.compare)
+	for _, list := range []*[]uint16{&mb.list[to], &mb.ofPair[mb.at(slot, to)]} {
+		at, _ := slices.BinarySearchFunc(*list, uint16(slot), mb.compare)
 		*list = slices.Insert(*list, at, uint16(slot))
 	}
 }

@@ -11,7 +11,7 @@ func (t *target) choosePrimaries() {
 		for slot := range current {
 			current[slot] = t.currentPrimary(slot)
 		}
-		t.balance.home, t.balance.limit = func(slot int) Index { return current[slot] }, maxRanges(len(t.node), t.goal.Replicas)*3/4
+		t.balance.initialPrimary, t.balance.limit = func(slot int) Index { return current[slot] }, maxRanges(len(t.node), t.goal.Replicas)*3/4
 		t.balance.pinned = func(slot int) bool { return t.successor[slot] != None }
 		t.balance.inSync = func(slot int, to Index) bool { return t.cur.Slots[slot].IsInSync(to) }
 	}
@@ -26,7 +26,7 @@ func (t *target) choosePrimaries() {
 		}
 	}
 	capacity := t.capacity(held)
-	t.moveKeyed(capacity)
+	t.moveNonEmpty(capacity)
 	if t.balance != nil {
 		capacity = t.even(capacity)
 	}
@@ -74,9 +74,9 @@ func (t *target) even(capacity []int) []int {
 	return capacity
 }
 
-// moveKeyed assigns non-empty slots that have no primary, or whose primary is over its quota. Moves that would skew
+// moveNonEmpty assigns non-empty slots that have no primary, or whose primary is over its quota. Moves that would skew
 // bytes or operations come last.
-func (t *target) moveKeyed(capacity []int) {
+func (t *target) moveNonEmpty(capacity []int) {
 	rounds := []func(slot int) Index{
 		func(slot int) Index {
 			if to := t.prefers(slot); t.cur.Slots[slot].IsInSync(to) {

@@ -288,7 +288,7 @@ func (t *target) chooseReplicas() {
 		t.holders[slot] = t.keep(slot)
 	}
 	if weighs {
-		c.load = func() *memoryBalancer {
+		c.newByteBalancer = func() *memoryBalancer {
 			l := newMemoryBalancer(c, t.balance, func(slot int, i Index) bool {
 				s := &t.cur.Slots[slot]
 				return s.Primary == i || s.ReplicaAt(i) >= 0

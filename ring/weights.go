@@ -52,17 +52,17 @@ func newNodeWeights(n int, members []Member, node func(int) int) *nodeWeights {
 }
 
 // otherZones returns the number of usable zones other than node p's.
-func (f *nodeWeights) otherZones(p int) int {
-	if f.zone[p] < f.zones {
-		return f.zones - 1
+func (nw *nodeWeights) otherZones(p int) int {
+	if nw.zone[p] < nw.zones {
+		return nw.zones - 1
 	}
-	return f.zones
+	return nw.zones
 }
 
 // quotas apportions the slots by weight. Rounding favours nodes that already hold the extra slot, to avoid moves. If
 // pinned is set, a node above its share keeps all its slots, and the others share the rest.
-func (f *nodeWeights) quotas(held []int, pinned bool) []int {
-	weight := slices.Clone(f.primary)
+func (nw *nodeWeights) quotas(held []int, pinned bool) []int {
+	weight := slices.Clone(nw.primary)
 	quota := make([]int, len(weight))
 	slots := Slots
 	for full := pinned; full; {
@@ -123,33 +123,33 @@ func divide(quota []int, slots int, weight, held []int) {
 
 // replicaShares returns each node's fair number of replicas of primary p's slots, given their number and the replicas
 // per slot. Shares follow the weights, with each replica in its own zone where possible.
-func (f *nodeWeights) replicaShares(p int, slots float64, copies int) []float64 {
-	n := len(f.replica)
+func (nw *nodeWeights) replicaShares(p int, slots float64, copies int) []float64 {
+	n := len(nw.replica)
 	share, limit := make([]float64, n), make([]float64, n)
-	outside := min(copies, f.otherZones(p)) // replicas that can have their own zone
+	outside := min(copies, nw.otherZones(p)) // replicas that can have their own zone
 	if outside > 0 {
-		weight, zoneLimit := make([]float64, f.zones), make([]float64, f.zones)
-		for i, w := range f.replica {
-			if z := f.zone[i]; w > 0 && z != f.zone[p] {
+		weight, zoneLimit := make([]float64, nw.zones), make([]float64, nw.zones)
+		for i, w := range nw.replica {
+			if z := nw.zone[i]; w > 0 && z != nw.zone[p] {
 				weight[z] += w
 				zoneLimit[z] = slots
 			}
 		}
-		ofZone := make([]float64, f.zones)
+		ofZone := make([]float64, nw.zones)
 		fill(ofZone, slots*float64(outside), weight, zoneLimit)
-		for i, w := range f.replica {
-			if z := f.zone[i]; w > 0 && z != f.zone[p] {
+		for i, w := range nw.replica {
+			if z := nw.zone[i]; w > 0 && z != nw.zone[p] {
 				share[i] = ofZone[z] * w / weight[z] // at most slots, like the zone's share
 			}
 		}
 	}
 	if copies > outside {
-		for i, w := range f.replica {
+		for i, w := range nw.replica {
 			if w > 0 && i != p {
 				limit[i] = slots
 			}
 		}
-		fill(share, slots*float64(copies-outside), f.replica, limit)
+		fill(share, slots*float64(copies-outside), nw.replica, limit)
 	}
 	return share
 }
@@ -183,9 +183,9 @@ func fill(share []float64, amount float64, weight, limit []float64) {
 	}
 }
 
-func (f *nodeWeights) inUnusedZone(i int, holders []Index) bool {
+func (nw *nodeWeights) inUnusedZone(i int, holders []Index) bool {
 	for _, h := range holders {
-		if f.zone[h] == f.zone[i] {
+		if nw.zone[h] == nw.zone[i] {
 			return false
 		}
 	}
@@ -193,12 +193,12 @@ func (f *nodeWeights) inUnusedZone(i int, holders []Index) bool {
 }
 
 // zoneLeft reports whether there is a zone that none of the holders is in.
-func (f *nodeWeights) zoneLeft(holders []Index) bool {
+func (nw *nodeWeights) zoneLeft(holders []Index) bool {
 	n := 0
 	for k, h := range holders {
-		if f.zone[h] < f.zones && f.inUnusedZone(int(h), holders[:k]) {
+		if nw.zone[h] < nw.zones && nw.inUnusedZone(int(h), holders[:k]) {
 			n++
 		}
 	}
-	return n < f.zones
+	return n < nw.zones
 }

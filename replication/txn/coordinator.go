@@ -256,7 +256,7 @@ func (sm *StateMachine) advance(r *coordinator) {
 	}
 }
 
-func (r *coordinator) has(slot uint16) bool { return r.locks.has(slot) }
+func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
 
 // lockAll requests missing locks, and reports whether all slots are locked.
 func (sm *StateMachine) lockAll(r *coordinator) bool {

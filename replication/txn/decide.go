@@ -44,8 +44,8 @@ type retained struct {
 	next      time.Duration
 }
 
-func (k *retained) status() Status {
-	if k.committed {
+func (r *retained) status() Status {
+	if r.committed {
 		return Committed
 	}
 	return Aborted
@@ -115,7 +115,7 @@ func (sm *StateMachine) commit(s *slot) {
 	if !p.voted && p.lockIndex > 0 { // the coordinator's slot may still wait for this vote
 		sm.sendStatus(s, p.txn, 0, MsgStatus, Committed)
 	}
-	sm.opt.Store.Commit(s.number, p.mark, p.txn)
+	sm.opt.Store.Commit(s.number, p.savepoint, p.txn)
 	sm.retain(s, p.txn, true, sm.log(s, Entry{Kind: EntryCommit, Txn: p.txn}))
 }
 
@@ -123,7 +123,7 @@ func (sm *StateMachine) commit(s *slot) {
 func (sm *StateMachine) abort(s *slot, at int) {
 	dropped := slices.Clone(s.inDoubt[at:])
 	s.inDoubt = s.inDoubt[:at]
-	sm.opt.Store.Rollback(s.number, dropped[0].mark)
+	sm.opt.Store.Rollback(s.number, dropped[0].savepoint)
 	end := sm.log(s, Entry{Kind: EntryAbort, Txn: dropped[0].txn, Undo: true})
 	for _, p := range dropped {
 		if s.lockedBy == p {

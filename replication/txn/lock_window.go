@@ -17,8 +17,8 @@ const (
 )
 
 // usesWindow reports whether the transaction locks by windows, which it does only before its first command.
-func (r *coordinator) usesWindow() bool {
-	return r.tries > 0 && r.batch == nil && len(r.slots) > fewSlots
+func (c *coordinator) usesWindow() bool {
+	return c.tries > 0 && c.batch == nil && len(c.slots) > fewSlots
 }
 
 // lockNextWindow requests a new window once the current one is answered. It reports whether all slots are locked.

@@ -38,7 +38,7 @@ type branch struct {
 	coord       SlotLock // the coordinator's slot and term
 	lock        SlotLock
 	txn         *Txn   // nil until prepared
-	mark        uint64 // savepoint taken with the lock
+	savepoint   uint64 // savepoint taken with the lock
 	index       uint64 // log index of the prepare record
 	lastContact time.Duration
 	step        int    // number of the last step that used the slot
@@ -131,7 +131,7 @@ func (sm *StateMachine) NoTxnState(slot uint16) bool {
 // prepare replicates the prepare record of p.
 func (sm *StateMachine) prepare(s *slot, p *branch, t *Txn) {
 	p.txn, p.votes, p.lockIndex, p.next = t, sm.votesOf(t, s.number), t.index(s.number), sm.now+sm.opt.NodeTimeout
-	p.index = sm.log(s, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.EffectsSince(s.number, p.mark)})
+	p.index = sm.log(s, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.EffectsSince(s.number, p.savepoint)})
 	s.inDoubt = append(s.inDoubt, p)
 	sm.markDirty(s.number)
 }
@@ -175,7 +175,7 @@ func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
 		sm.opt.BeforeGrant(s.number)
 	}
 	s.lockedBy = &s.inline
-	s.inline = branch{id: m.ID, coord: m.Source, lock: SlotLock{s.number, s.term, sm.nextNumber()}, mark: sm.opt.Store.Savepoint(s.number), lastContact: sm.now}
+	s.inline = branch{id: m.ID, coord: m.Source, lock: SlotLock{s.number, s.term, sm.nextNumber()}, savepoint: sm.opt.Store.Savepoint(s.number), lastContact: sm.now}
 	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: s.lockedBy.lock, Wait: waited})
 }
 
@@ -298,7 +298,7 @@ func (sm *StateMachine) unlock(s *slot, id ID) {
 	s.queue = slices.DeleteFunc(s.queue, func(q queued) bool { return q.m.ID == id })
 	if s.lockedBy != nil && s.lockedBy.id == id && s.lockedBy.txn == nil {
 		sm.setHolder(s, NoScript)
-		sm.opt.Store.Rollback(s.number, s.lockedBy.mark)
+		sm.opt.Store.Rollback(s.number, s.lockedBy.savepoint)
 		s.lockedBy = nil
 	}
 	sm.markDirty(s.number)

@@ -6,17 +6,17 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 )
 
-// listMark, which starts no RESP reply, marks a Txn.Reply as the reply list of a group commit. Each element is
+// listPrefix, which starts no RESP reply, marks a Txn.Reply as the reply list of a group commit. Each element is
 //
 //	write ID | slot count | slots, two bytes each | reply length | reply
-const listMark = 0
+const listPrefix = 0
 
-func isList(reply []byte) bool { return len(reply) > 0 && reply[0] == listMark }
+func isList(reply []byte) bool { return len(reply) > 0 && reply[0] == listPrefix }
 
 // AppendReply adds a request with keys in slots to a reply list. An empty reply only records that the request ran.
 func AppendReply(list []byte, id writeid.ID, slots []uint16, reply []byte) []byte {
 	if len(list) == 0 {
-		list = append(list, listMark)
+		list = append(list, listPrefix)
 	}
 	list = binary.AppendUvarint(id.Append(list), uint64(len(slots)))
 	for _, slot := range slots {

@@ -50,70 +50,70 @@ type StateStorage struct {
 }
 
 // State returns an empty SlotState that uses this storage.
-func (r *StateStorage) State() SlotState {
-	return SlotState{Tail: r.tail[:0], Outcomes: Outcomes{smallMap[ID, Outcome]{list: r.outcomes[:0]}}}
+func (ss *StateStorage) State() SlotState {
+	return SlotState{Tail: ss.tail[:0], Outcomes: Outcomes{smallMap[ID, Outcome]{list: ss.outcomes[:0]}}}
 }
 
 // ErrMissingPrepare means that an outcome refers to a prepare record that the replica lacks. It needs a full sync.
 var ErrMissingPrepare = errors.New("txn: the replica lacks a prepare record")
 
 // Receive processes the next log entry, and calls apply with the effects that become due. t is nil for plain writes.
-func (c *SlotState) Receive(e Entry, apply func(data []byte, t *Txn)) error {
+func (st *SlotState) Receive(e Entry, apply func(data []byte, t *Txn)) error {
 	switch e.Kind {
 	case EntryEffects:
-		if len(c.Tail) > 0 {
-			c.Tail = append(c.Tail, e)
+		if len(st.Tail) > 0 {
+			st.Tail = append(st.Tail, e)
 			return nil
 		}
 		apply(e.Data, nil)
 	case EntryPrepare:
-		c.Tail = append(c.Tail, e)
+		st.Tail = append(st.Tail, e)
 	case EntryCommit:
-		if len(c.Tail) == 0 || c.Tail[0].Txn.ID != e.Txn.ID {
+		if len(st.Tail) == 0 || st.Tail[0].Txn.ID != e.Txn.ID {
 			return ErrMissingPrepare
 		}
-		c.setOutcome(c.Tail[0].Txn, true)
-		c.applyFirst(apply)
+		st.setOutcome(st.Tail[0].Txn, true)
+		st.applyFirst(apply)
 	case EntryAbort:
-		at := slices.IndexFunc(c.Tail, func(x Entry) bool { return x.Kind == EntryPrepare && x.Txn.ID == e.Txn.ID })
+		at := slices.IndexFunc(st.Tail, func(x Entry) bool { return x.Kind == EntryPrepare && x.Txn.ID == e.Txn.ID })
 		if at < 0 && e.Undo {
 			return ErrMissingPrepare
 		}
-		c.setOutcome(e.Txn, false)
+		st.setOutcome(e.Txn, false)
 		if at >= 0 {
-			for _, x := range c.Tail[at:] {
+			for _, x := range st.Tail[at:] {
 				if x.Kind == EntryPrepare {
-					c.setOutcome(x.Txn, false)
+					st.setOutcome(x.Txn, false)
 				}
 			}
-			c.Tail = slices.Delete(c.Tail, at, len(c.Tail))
+			st.Tail = slices.Delete(st.Tail, at, len(st.Tail))
 		}
 	case EntryForget:
-		c.Outcomes.byID.delete(e.Txn.ID)
+		st.Outcomes.byID.delete(e.Txn.ID)
 	case EntryReset:
-		*c = SlotState{ResetTerm: e.Term}
+		*st = SlotState{ResetTerm: e.Term}
 	}
 	return nil
 }
 
-func (c *SlotState) setOutcome(t *Txn, committed bool) {
-	c.Outcomes.byID.put(t.ID, Outcome{t, committed})
+func (st *SlotState) setOutcome(t *Txn, committed bool) {
+	st.Outcomes.byID.put(t.ID, Outcome{t, committed})
 }
 
 // applyFirst applies the first prepare record, and the effects up to the next one.
-func (c *SlotState) applyFirst(apply func(data []byte, t *Txn)) {
+func (st *SlotState) applyFirst(apply func(data []byte, t *Txn)) {
 	n := 0
-	for n == 0 || n < len(c.Tail) && c.Tail[n].Kind != EntryPrepare {
-		apply(c.Tail[n].Data, c.Tail[n].Txn)
+	for n == 0 || n < len(st.Tail) && st.Tail[n].Kind != EntryPrepare {
+		apply(st.Tail[n].Data, st.Tail[n].Txn)
 		n++
 	}
-	c.Tail = slices.Delete(c.Tail, 0, n)
+	st.Tail = slices.Delete(st.Tail, 0, n)
 }
 
 // Clone returns an independent copy.
-func (c *SlotState) Clone() SlotState {
-	return SlotState{c.ResetTerm, c.Outcomes.Clone(), slices.Clone(c.Tail)}
+func (st *SlotState) Clone() SlotState {
+	return SlotState{st.ResetTerm, st.Outcomes.Clone(), slices.Clone(st.Tail)}
 }
 
 // Empty reports whether no transaction state remains. Only then may a slot without keys move without a full sync.
-func (c *SlotState) Empty() bool { return c.Outcomes.Len() == 0 && len(c.Tail) == 0 }
+func (st *SlotState) Empty() bool { return st.Outcomes.Len() == 0 && len(st.Tail) == 0 }

@@ -18,71 +18,71 @@ type pair[K comparable, V any] struct {
 
 const maxLinearKeys = 16
 
-func (f *smallMap[K, V]) len() int { return len(f.list) }
+func (m *smallMap[K, V]) len() int { return len(m.list) }
 
 // find returns the index of key in list, or -1.
-func (f *smallMap[K, V]) find(key K) int {
-	if f.index != nil {
-		if at, ok := f.index[key]; ok {
+func (m *smallMap[K, V]) find(key K) int {
+	if m.index != nil {
+		if at, ok := m.index[key]; ok {
 			return at
 		}
 		return -1
 	}
-	for i := range f.list {
-		if f.list[i].key == key {
+	for i := range m.list {
+		if m.list[i].key == key {
 			return i
 		}
 	}
 	return -1
 }
 
-func (f *smallMap[K, V]) has(key K) bool { return f.find(key) >= 0 }
+func (m *smallMap[K, V]) has(key K) bool { return m.find(key) >= 0 }
 
-func (f *smallMap[K, V]) get(key K) (value V) {
-	if at := f.find(key); at >= 0 {
-		return f.list[at].value
+func (m *smallMap[K, V]) get(key K) (value V) {
+	if at := m.find(key); at >= 0 {
+		return m.list[at].value
 	}
 	return value
 }
 
-func (f *smallMap[K, V]) put(key K, value V) {
-	if at := f.find(key); at >= 0 {
-		f.list[at].value = value
+func (m *smallMap[K, V]) put(key K, value V) {
+	if at := m.find(key); at >= 0 {
+		m.list[at].value = value
 		return
 	}
-	f.list = append(f.list, pair[K, V]{value, key})
+	m.list = append(m.list, pair[K, V]{value, key})
 	switch {
-	case f.index != nil:
-		f.index[key] = len(f.list) - 1
-	case len(f.list) > maxLinearKeys:
-		f.index = make(map[K]int, 2*len(f.list))
-		for i := range f.list {
-			f.index[f.list[i].key] = i
+	case m.index != nil:
+		m.index[key] = len(m.list) - 1
+	case len(m.list) > maxLinearKeys:
+		m.index = make(map[K]int, 2*len(m.list))
+		for i := range m.list {
+			m.index[m.list[i].key] = i
 		}
 	}
 }
 
-func (f *smallMap[K, V]) delete(key K) {
-	at, last := f.find(key), len(f.list)-1
+func (m *smallMap[K, V]) delete(key K) {
+	at, last := m.find(key), len(m.list)-1
 	switch {
 	case at < 0:
 		return
 	case last == 0:
-		f.clear()
+		m.clear()
 		return
-	case f.index != nil:
-		f.index[f.list[last].key] = at
-		delete(f.index, key)
+	case m.index != nil:
+		m.index[m.list[last].key] = at
+		delete(m.index, key)
 	}
-	f.list[at] = f.list[last]
-	f.list[last] = pair[K, V]{}
-	f.list = f.list[:last]
+	m.list[at] = m.list[last]
+	m.list[last] = pair[K, V]{}
+	m.list = m.list[:last]
 }
 
-func (f *smallMap[K, V]) clear() { f.list, f.index = emptied(f.list), nil }
+func (m *smallMap[K, V]) clear() { m.list, m.index = emptied(m.list), nil }
 
-func (f *smallMap[K, V]) clone() smallMap[K, V] {
-	return smallMap[K, V]{slices.Clone(f.list), maps.Clone(f.index)}
+func (m *smallMap[K, V]) clone() smallMap[K, V] {
+	return smallMap[K, V]{slices.Clone(m.list), maps.Clone(m.index)}
 }
 
 // emptied clears a short list for reuse, and returns nil for a long one.

@@ -320,7 +320,7 @@ func (sm *StateMachine) Gain(number uint16, c SlotState, fresh bool) {
 	for _, e := range c.Tail {
 		if e.Kind == EntryPrepare {
 			s.inDoubt = append(s.inDoubt, &branch{
-				id: e.Txn.ID, txn: e.Txn, mark: sm.opt.Store.Savepoint(number), index: end, querying: true, votes: sm.votesOf(e.Txn, number), lockIndex: e.Txn.index(number),
+				id: e.Txn.ID, txn: e.Txn, savepoint: sm.opt.Store.Savepoint(number), index: end, querying: true, votes: sm.votesOf(e.Txn, number), lockIndex: e.Txn.index(number),
 			})
 		}
 		sm.opt.Store.Apply(number, e.Data)

@@ -138,22 +138,22 @@ func (v *votes) count(m *ring.Map) *tally {
 }
 
 // add counts a vote, or removes it if by is -1. Committed is never removed.
-func (c *tally) add(a vote, by int) {
+func (t *tally) add(a vote, by int) {
 	switch {
 	case a.status == Committed:
-		c.committed = true
-	case a.epoch < c.minEpoch:
+		t.committed = true
+	case a.epoch < t.minEpoch:
 	case a.status == Aborted:
-		c.aborted += by
+		t.aborted += by
 	case a.status == Prepared:
-		c.prepared += by
+		t.prepared += by
 	}
 }
 
 // without returns the counts without one vote.
-func (c *tally) without(a vote) (prepared, aborted int) {
-	prepared, aborted = c.prepared, c.aborted
-	if a.epoch >= c.minEpoch {
+func (t *tally) without(a vote) (prepared, aborted int) {
+	prepared, aborted = t.prepared, t.aborted
+	if a.epoch >= t.minEpoch {
 		switch a.status {
 		case Prepared:
 			prepared--

@@ -17,16 +17,16 @@ const (
 )
 
 // holdsMany reports whether the transaction holds many locks and still needs more.
-func (r *coordinator) holdsMany() bool {
-	return r.locks.len() > fewSlots && r.locks.len() < len(r.slots)
+func (c *coordinator) holdsMany() bool {
+	return c.locks.len() > fewSlots && c.locks.len() < len(c.slots)
 }
 
 // stalled counts one resend interval, and reports whether the transaction has held many locks without progress.
-func (r *coordinator) stalled() bool {
-	if r.holdsMany() {
-		r.yield.stalls++
+func (c *coordinator) stalled() bool {
+	if c.holdsMany() {
+		c.yield.stalls++
 	}
-	return r.yield.stalls >= maxStalls
+	return c.yield.stalls >= maxStalls
 }
 
 // tryYield makes the transaction yield if it may, and reports whether it did.

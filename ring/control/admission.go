@@ -58,41 +58,41 @@ func probePeers(ctx context.Context, c *rpc.Endpoint, addrs []string, duplicateO
 // AwaitAdmission returns true once the node may report itself as started: it has had a lease, or its cluster is down. A
 // cluster that is down grants no lease until more nodes start, and a script that starts nodes one by one is waiting for
 // this one. It returns false if ctx ends, or if the node fails or is removed.
-func (n *Plane) AwaitAdmission(ctx context.Context) bool {
+func (pl *Plane) AwaitAdmission(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	down := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if n.awaitClusterDown(ctx) {
+		if pl.awaitClusterDown(ctx) {
 			close(down)
 		}
 	})
 	defer wg.Wait()
 	defer cancel()
 	select {
-	case <-n.ready:
+	case <-pl.ready:
 	case <-down:
-	case <-n.failed:
-	case <-n.removed:
+	case <-pl.failed:
+	case <-pl.removed:
 	case <-ctx.Done():
 	}
-	return ctx.Err() == nil && n.Err() == nil && !n.isRemoved()
+	return ctx.Err() == nil && pl.Err() == nil && !pl.isRemoved()
 }
 
 // awaitClusterDown returns true once this node is a member and no peer is serving or refusing it, and false if ctx ends
 // first. Partitioned peers look like peers that are down.
-func (n *Plane) awaitClusterDown(ctx context.Context) bool {
+func (pl *Plane) awaitClusterDown(ctx context.Context) bool {
 	for round := 1; ; round++ {
-		if cluster := n.dir.ClusterID(); cluster != "" {
-			addrs := slices.Compact(slices.Sorted(slices.Values(n.peers.peerAddrs())))
+		if cluster := pl.dir.ClusterID(); cluster != "" {
+			addrs := slices.Compact(slices.Sorted(slices.Values(pl.peers.peerAddrs())))
 			rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-			probes := probePeers(ctx, n.calls, addrs[:min(len(addrs), maxProbedPeers)], "")
+			probes := probePeers(ctx, pl.calls, addrs[:min(len(addrs), maxProbedPeers)], "")
 			running := slices.IndexFunc(probes, func(p peerProbe) bool { return p.serves(cluster) || p.refused() })
 			if running < 0 {
 				return ctx.Err() == nil
 			}
 			if p := probes[running]; round%admissionWarnEvery == 0 {
-				n.log.Warn("the client port stays closed until this node has joined its running cluster", "peer", p.addr, "err", p.err)
+				pl.log.Warn("the client port stays closed until this node has joined its running cluster", "peer", p.addr, "err", p.err)
 			}
 		}
 		select {

@@ -124,7 +124,7 @@ func (p *pass) uneven() bool {
 
 // autoRebalance starts a rebalance in the background if one is due.
 func (l *leadership) autoRebalance(s *State, spawn func(func())) {
-	if !l.n.cfg.AutoRebalance || l.auto.busy.Load() || !l.auto.due(s) {
+	if !l.plane.cfg.AutoRebalance || l.auto.busy.Load() || !l.auto.due(s) {
 		return
 	}
 	l.auto.busy.Store(true)
@@ -137,7 +137,7 @@ func (l *leadership) autoRebalance(s *State, spawn func(func())) {
 			reply, err = l.beginRebalance(ctx, planRequest{Wait: planPoll, Begun: reply.Begun})
 		}
 		if err != nil && ctx.Err() == nil {
-			l.n.log.Warn("could not start an automatic rebalance", "err", err)
+			l.plane.log.Warn("could not start an automatic rebalance", "err", err)
 		}
 	})
 }

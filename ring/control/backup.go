@@ -32,12 +32,12 @@ type divergedMarker struct {
 
 // markDiverged records that this node applied changes that the cluster never committed, and fails the node. It must run
 // before Raft truncates those entries, because no evidence remains afterwards.
-func (n *Plane) markDiverged() error {
-	if err := n.dir.write(divergedFile, divergedMarker{}); err != nil {
+func (pl *Plane) markDiverged() error {
+	if err := pl.dir.write(divergedFile, divergedMarker{}); err != nil {
 		return err
 	}
-	n.log.Warn("this node's Raft log has diverged from the cluster's, as after a restore from backup: restarting")
-	n.fail(ErrRestartRequired)
+	pl.log.Warn("this node's Raft log has diverged from the cluster's, as after a restore from backup: restarting")
+	pl.fail(ErrRestartRequired)
 	return nil
 }
 
@@ -99,10 +99,10 @@ func entryAt(s raft.LogStore, index uint64) termStart {
 }
 
 // divergesFrom reports whether log s has an entry with b's index and term that a different leader appended.
-func (b *termStart) divergesFrom(s raft.LogStore) bool {
-	if b == nil {
+func (ts *termStart) divergesFrom(s raft.LogStore) bool {
+	if ts == nil {
 		return false
 	}
-	ours := entryAt(s, b.Index)
-	return ours.Term == b.Term && ours.At != b.At
+	ours := entryAt(s, ts.Index)
+	return ours.Term == ts.Term && ours.At != ts.At
 }

@@ -79,4 +79,4 @@ func callLeaderWithRetry[Resp any](ctx context.Context, n *Plane, name string, r
 }
 
 // notLeader returns the error with which a follower redirects a call to the leader.
-func (n *Plane) notLeader() error { return &rpc.NotLeaderError{Leader: n.leader()} }
+func (pl *Plane) notLeader() error { return &rpc.NotLeaderError{Leader: pl.leader()} }

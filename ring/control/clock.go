@@ -17,7 +17,7 @@ func Mono() time.Duration { return clock.Mono() }
 func (lc *leaseClient) watchClock() (end func()) {
 	return clock.OnJump(func() {
 		lc.jumps.Add(1)
-		lc.n.leaseUntil.Store(0)
+		lc.plane.leaseUntil.Store(0)
 		signal(lc.kick)
 	})
 }

@@ -60,7 +60,7 @@ func (c *colocator) due(s *State) bool {
 
 // autoColocate starts a colocation in the background if one is due.
 func (l *leadership) autoColocate(s *State, spawn func(func())) {
-	if !l.n.cfg.AutoColocate || l.colocator.busy.Load() || !l.colocator.due(s) || l.plans.busy() {
+	if !l.plane.cfg.AutoColocate || l.colocator.busy.Load() || !l.colocator.due(s) || l.plans.busy() {
 		return
 	}
 	l.colocator.since, l.colocator.last = 0, s.Now
@@ -70,7 +70,7 @@ func (l *leadership) autoColocate(s *State, spawn func(func())) {
 		ctx, cancel := context.WithTimeout(l.ctx, costsTimeout)
 		defer cancel()
 		if err := l.beginColocation(ctx); err != nil && ctx.Err() == nil {
-			l.n.log.Warn("could not colocate slots", "err", err)
+			l.plane.log.Warn("could not colocate slots", "err", err)
 		}
 	})
 }
@@ -97,10 +97,10 @@ func (l *leadership) beginColocation(ctx context.Context) error {
 		return fmt.Errorf("%w at node %s", errNoCapacity, s.Map.Nodes[i].Addr)
 	}
 	begin := ring.NewRebalance(want, moves.Moves, func(slot uint16) int64 { return costs[slot].Bytes }, 0, time.Now().UnixMilli())
-	if _, err := l.n.Propose(ctx, ring.StartRebalance{Rebalance: begin}); err != nil {
+	if _, err := l.plane.Propose(ctx, ring.StartRebalance{Rebalance: begin}); err != nil {
 		return err
 	}
-	l.n.log.Info("colocating slots that share transactions", "slots", len(moves.Moves), "bytes", moves.LoadBytes)
+	l.plane.log.Info("colocating slots that share transactions", "slots", len(moves.Moves), "bytes", moves.LoadBytes)
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (l *leadership) broadcastCommit(spawn func(func())) {
 	}
 	l.notifiedIndex = index
 	for id := range l.servers() {
-		if id != l.n.Self() {
+		if id != l.plane.Self() {
 			spawn(func() { l.cons.notifyCommit(raft.ServerID(id)) })
 		}
 	}

@@ -36,16 +36,16 @@ type connectivity struct {
 // markDisconnected marks the View as stale after a failed renewal. It also records the state of the local disk, which
 // may be the cause.
 func (lc *leaseClient) markDisconnected(why error) {
-	disk, old, now := lc.n.diskProblem(), lc.n.View(), Mono()
-	self, since := old.Nodes[lc.n.Self()], old.NoQuorumSince
+	disk, old, now := lc.plane.diskProblem(), lc.plane.View(), Mono()
+	self, since := old.Nodes[lc.plane.Self()], old.NoQuorumSince
 	if since == 0 && now > lc.connectivity.leaseEnd {
 		since = time.Now().Add(lc.connectivity.leaseEnd - now).UnixMilli()
 	}
 	// A refusal by the leader is no loss of quorum; logFailure logs it.
-	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.n.cfg.NodeTimeout {
+	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.cfg.NodeTimeout {
 		lc.connectivity.lossLogged = true
 		votes, silent := lc.silentVoters()
-		lc.n.log.Error("quorum lost: this node is not serving. If nodes are permanently lost, cachectl recover continues without them",
+		lc.plane.log.Error("quorum lost: this node is not serving. If nodes are permanently lost, cachectl recover continues without them",
 			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
 	}
 	if self.State == "" { // no leader has replied since the start
@@ -57,16 +57,16 @@ func (lc *leaseClient) markDisconnected(why error) {
 	v := *old
 	v.Nodes = maps.Clone(old.Nodes)
 	self.Disk, v.NoQuorumSince = disk, since
-	v.Nodes[lc.n.Self()] = self
-	lc.n.view.Store(&v)
+	v.Nodes[lc.plane.Self()] = self
+	lc.plane.view.Store(&v)
 }
 
 // markConnected records a lease that ends at until.
 func (lc *leaseClient) markConnected(until time.Duration) {
 	if lc.connectivity.lossLogged {
-		lc.n.log.Info("quorum restored", "after", (Mono() - lc.connectivity.leaseEnd).Round(time.Millisecond))
+		lc.plane.log.Info("quorum restored", "after", (Mono() - lc.connectivity.leaseEnd).Round(time.Millisecond))
 	}
-	lc.n.recovery.served.add(lc.n.cfg.NodeTimeout, period{Mono(), until})
+	lc.plane.recovery.served.add(lc.plane.cfg.NodeTimeout, period{Mono(), until})
 	lc.connectivity.leaseEnd, lc.connectivity.lossLogged = until, false
 }
 
@@ -80,10 +80,10 @@ func (lc *leaseClient) warnSoleVoter(v *View) {
 	case lc.connectivity.soleVoterChanged == 0:
 		lc.connectivity.soleVoterChanged = now
 		return
-	case now-lc.connectivity.soleVoterChanged < soleVoterWarnAfter*lc.n.cfg.NodeTimeout:
+	case now-lc.connectivity.soleVoterChanged < soleVoterWarnAfter*lc.plane.cfg.NodeTimeout:
 		return
 	}
-	m := lc.n.Map()
+	m := lc.plane.Map()
 	needed, other := m.Node(m.IndexOf(v.SoleVoter)), (*ring.Node)(nil)
 	for i := range m.Nodes {
 		// A replaced node may still be in the map.
@@ -97,20 +97,20 @@ func (lc *leaseClient) warnSoleVoter(v *View) {
 	if lc.connectivity.soleVoter = v.SoleVoter; needed == nil {
 		return
 	}
-	lc.n.log.Warn("a two-node cluster survives only the loss of its non-voter: add a third node, or run cachectl recover if the needed node fails",
+	lc.plane.log.Warn("a two-node cluster survives only the loss of its non-voter: add a third node, or run cachectl recover if the needed node fails",
 		"may_fail", other.Addr, "needed", needed.Addr)
 }
 
 // silentVoters returns the number of voters, and the addresses of those that gossip considers dead or unknown.
 func (lc *leaseClient) silentVoters() (votes int, silent []string) {
-	m, g := lc.n.Map(), lc.n.gossip.Load()
-	for _, s := range lc.n.cons.Load().GetConfiguration().Configuration().Servers {
+	m, g := lc.plane.Map(), lc.plane.gossip.Load()
+	for _, s := range lc.plane.cons.Load().GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		votes++
 		id := ring.NodeID(s.ID)
-		if heard, known := g.Lookup(id); id == lc.n.Self() || known && heard.State != gossip.Dead {
+		if heard, known := g.Lookup(id); id == lc.plane.Self() || known && heard.State != gossip.Dead {
 			continue
 		}
 		at := id.Short()
@@ -123,9 +123,9 @@ func (lc *leaseClient) silentVoters() (votes int, silent []string) {
 }
 
 // explainLeaderError replaces a connection error with the more helpful errMinority if quorum has been lost.
-func (n *Plane) explainLeaderError(err error) error {
+func (pl *Plane) explainLeaderError(err error) error {
 	var unreachable net.Error
-	if n.View().noQuorumFor() > quorumLostAfter*n.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
+	if pl.View().noQuorumFor() > quorumLostAfter*pl.cfg.NodeTimeout && (errors.Is(err, rpc.ErrNotLeader) || errors.Is(err, ErrNoLeader) || errors.As(err, &unreachable)) {
 		return errMinority
 	}
 	return err

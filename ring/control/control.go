@@ -222,9 +222,9 @@ func newPlane(cfg Config) (*Plane, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.init(n)
-	n.keyManager = keyManager{n: n, wake: make(chan struct{}, 1)}
-	n.recovery = recoveryManager{n: n, wake: make(chan struct{}, 1), begin: make(chan *bootstrapRequest)}
-	n.peers = addressBook{n: n, stale: make(chan struct{}, 1), bus: map[ring.NodeID]string{}}
+	n.keyManager = keyManager{plane: n, wake: make(chan struct{}, 1)}
+	n.recovery = recoveryManager{plane: n, wake: make(chan struct{}, 1), begin: make(chan *bootstrapRequest)}
+	n.peers = addressBook{plane: n, stale: make(chan struct{}, 1), bus: map[ring.NodeID]string{}}
 	n.calls = rpc.NewEndpoint(n.ctx, cfg.Bus.Identity(), n.log)
 	n.cur.Store(ring.NewMap())
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{}})
@@ -234,130 +234,130 @@ func newPlane(cfg Config) (*Plane, error) {
 }
 
 // start resumes from the phase recorded in the data directory.
-func (n *Plane) start() error {
-	if n.dir.phase() == phaseRemoved {
-		if len(n.cfg.Join) == 0 {
-			return fmt.Errorf("%w %s: start it with --join to have it join again, or on another directory", ErrRemoved, n.dir.ClusterID())
+func (pl *Plane) start() error {
+	if pl.dir.phase() == phaseRemoved {
+		if len(pl.cfg.Join) == 0 {
+			return fmt.Errorf("%w %s: start it with --join to have it join again, or on another directory", ErrRemoved, pl.dir.ClusterID())
 		}
-		if err := n.dir.clearClusterState(); err != nil {
+		if err := pl.dir.clearClusterState(); err != nil {
 			return err
 		}
 	}
-	if _, err := n.dir.read(peersFile, &n.peers.bus); err != nil {
+	if _, err := pl.dir.read(peersFile, &pl.peers.bus); err != nil {
 		return err
 	}
-	if err := n.levels.load(n.dir); err != nil {
+	if err := pl.levels.load(pl.dir); err != nil {
 		return err
 	}
-	if err := n.shards.load(n); err != nil {
+	if err := pl.shards.load(pl); err != nil {
 		return err
 	}
-	state, complete, err := hasRaftState(n.dir.path)
+	state, complete, err := hasRaftState(pl.dir.path)
 	if err != nil {
 		return err
 	}
-	if err := n.dir.saveBusAddr(n.cfg.Self.Bus); err != nil {
+	if err := pl.dir.saveBusAddr(pl.cfg.Self.Bus); err != nil {
 		return err
 	}
-	rpc.HandleOpen(n.calls, "answers", n.handleLocate)
-	rpc.Handle(n.calls, "lease", n.handleLease)
-	rpc.HandleOpen(n.calls, "join", n.handleJoin)
-	rpc.Handle(n.calls, "keys", n.keyManager.handleKeys)
-	rpc.Handle(n.calls, "failover", n.handleFailover)
-	rpc.Handle(n.calls, "leaving", n.handleLeaving)
-	rpc.Handle(n.calls, "farewell", n.handleLeaveNotice)
-	rpc.Handle(n.calls, "drain", n.handleDrain)
-	rpc.Handle(n.calls, "remove", n.handleRemove)
-	rpc.Handle(n.calls, "rebalance", n.handleRebalance)
-	rpc.Handle(n.calls, "rebalance-cancel", n.handleCancel)
-	rpc.Handle(n.calls, "costs", n.handleCosts)
-	rpc.Handle(n.calls, "replicas", n.handleReplicas)
-	rpc.Handle(n.calls, "setting", n.handleSetting)
-	rpc.Handle(n.calls, "overrides", n.handleOverrides)
-	rpc.Handle(n.calls, "followed", n.handleDelivered)
-	rpc.Handle(n.calls, "relieved", n.handleDemoted)
-	rpc.HandleOpen(n.calls, "successor", n.recovery.handleSuccessor)
-	rpc.Handle(n.calls, "witness", n.recovery.handleStatus)
-	rpc.Handle(n.calls, "promise", n.recovery.handlePromise)
-	n.bus.Handle(bus.KindControl, n.calls.Serve)
-	n.spawn(n.dispatch)
+	rpc.HandleOpen(pl.calls, "answers", pl.handleLocate)
+	rpc.Handle(pl.calls, "lease", pl.handleLease)
+	rpc.HandleOpen(pl.calls, "join", pl.handleJoin)
+	rpc.Handle(pl.calls, "keys", pl.keyManager.handleKeys)
+	rpc.Handle(pl.calls, "failover", pl.handleFailover)
+	rpc.Handle(pl.calls, "leaving", pl.handleLeaving)
+	rpc.Handle(pl.calls, "farewell", pl.handleLeaveNotice)
+	rpc.Handle(pl.calls, "drain", pl.handleDrain)
+	rpc.Handle(pl.calls, "remove", pl.handleRemove)
+	rpc.Handle(pl.calls, "rebalance", pl.handleRebalance)
+	rpc.Handle(pl.calls, "rebalance-cancel", pl.handleCancel)
+	rpc.Handle(pl.calls, "costs", pl.handleCosts)
+	rpc.Handle(pl.calls, "replicas", pl.handleReplicas)
+	rpc.Handle(pl.calls, "setting", pl.handleSetting)
+	rpc.Handle(pl.calls, "overrides", pl.handleOverrides)
+	rpc.Handle(pl.calls, "followed", pl.handleDelivered)
+	rpc.Handle(pl.calls, "relieved", pl.handleDemoted)
+	rpc.HandleOpen(pl.calls, "successor", pl.recovery.handleSuccessor)
+	rpc.Handle(pl.calls, "witness", pl.recovery.handleStatus)
+	rpc.Handle(pl.calls, "promise", pl.recovery.handlePromise)
+	pl.bus.Handle(bus.KindControl, pl.calls.Serve)
+	pl.spawn(pl.dispatch)
 
-	switch p := n.dir.phase(); {
+	switch p := pl.dir.phase(); {
 	case p == phaseNone && state:
-		return fmt.Errorf("%w: %s has the state of a cluster, but %s is missing", ErrDirState, n.dir.path, clusterFile)
+		return fmt.Errorf("%w: %s has the state of a cluster, but %s is missing", ErrDirState, pl.dir.path, clusterFile)
 	case p == phaseMember && !complete, state && !complete:
-		return fmt.Errorf("%w: %s is of a member of cluster %s, but the state in %s is missing", ErrDirState, n.dir.path,
-			n.dir.ClusterID(), raftFile)
-	case p == phaseNone && len(n.cfg.Join) > 0:
-		n.spawn(n.join)
+		return fmt.Errorf("%w: %s is of a member of cluster %s, but the state in %s is missing", ErrDirState, pl.dir.path,
+			pl.dir.ClusterID(), raftFile)
+	case p == phaseNone && len(pl.cfg.Join) > 0:
+		pl.spawn(pl.join)
 		return nil
 	case p == phaseNone:
 		id := newClusterID()
-		n.log.Info("bootstrapping a new cluster", "cluster", id)
-		if err := errors.Join(n.keyManager.bootstrap(), n.dir.setShardPorts(true), n.dir.enter(id, phaseBootstrapping)); err != nil {
+		pl.log.Info("bootstrapping a new cluster", "cluster", id)
+		if err := errors.Join(pl.keyManager.bootstrap(), pl.dir.setShardPorts(true), pl.dir.enter(id, phaseBootstrapping)); err != nil {
 			return err
 		}
 	default:
 		checked := make(chan error, 1)
-		go func() { checked <- n.checkJoin() }()
-		moved := n.recovery.followAtStart()
-		if err := <-checked; err != nil && !moved && !n.isRemoved() {
+		go func() { checked <- pl.checkJoin() }()
+		moved := pl.recovery.followAtStart()
+		if err := <-checked; err != nil && !moved && !pl.isRemoved() {
 			return err
 		}
-		if n.isRemoved() {
+		if pl.isRemoved() {
 			return nil
 		}
 	}
-	return n.enterCluster()
+	return pl.enterCluster()
 }
 
 // spawn runs fn in a goroutine that Stop cancels and waits for.
-func (n *Plane) spawn(fn func(context.Context)) {
-	n.wg.Add(1)
+func (pl *Plane) spawn(fn func(context.Context)) {
+	pl.wg.Add(1)
 	go func() {
-		defer n.wg.Done()
-		fn(n.ctx)
+		defer pl.wg.Done()
+		fn(pl.ctx)
 	}()
 }
 
 // Self returns this node's ID.
-func (n *Plane) Self() ring.NodeID { return n.cfg.Self.ID }
+func (pl *Plane) Self() ring.NodeID { return pl.cfg.Self.ID }
 
 // Map atomically loads the newest known committed map. It is never nil, and has epoch 0 until the node joins.
-func (n *Plane) Map() *ring.Map { return n.cur.Load() }
+func (pl *Plane) Map() *ring.Map { return pl.cur.Load() }
 
 // LeaseUntil atomically loads the Mono time at which the lease expires, or 0. An event loop that read its clock before
 // this call may serve while that reading is below the result.
-func (n *Plane) LeaseUntil() time.Duration { return time.Duration(n.leaseUntil.Load()) }
+func (pl *Plane) LeaseUntil() time.Duration { return time.Duration(pl.leaseUntil.Load()) }
 
 // View atomically loads the leader's latest cluster status. It is never nil, but has no leader before the first lease.
-func (n *Plane) View() *View { return n.view.Load() }
+func (pl *Plane) View() *View { return pl.view.Load() }
 
 // Ready is closed once the node is a member and has had a lease.
-func (n *Plane) Ready() <-chan struct{} { return n.ready }
+func (pl *Plane) Ready() <-chan struct{} { return pl.ready }
 
 // Resign transfers leadership to the best candidate if this node leads, waits up to NodeTimeout, and reports whether
 // another node took over. A stopping node calls it while it still acknowledges replication: without a leader, no
 // replica can be removed from the in-sync set, and writes would block.
-func (n *Plane) Resign(ctx context.Context) bool {
-	c := n.cons.Load()
-	if c == nil || c.State() != raft.Leader || len(n.Map().Nodes) < 2 || ctx.Err() != nil {
+func (pl *Plane) Resign(ctx context.Context) bool {
+	c := pl.cons.Load()
+	if c == nil || c.State() != raft.Leader || len(pl.Map().Nodes) < 2 || ctx.Err() != nil {
 		return false
 	}
 	if err := c.transferLeadership(ctx); err != nil {
-		n.log.Debug("transferring leadership", "err", err)
+		pl.log.Debug("transferring leadership", "err", err)
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
 	tick := time.NewTicker(resignEvery)
 	defer tick.Stop()
-	for c.State() == raft.Leader || n.View().Leader == n.Self() {
+	for c.State() == raft.Leader || pl.View().Leader == pl.Self() {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-tick.C:
-			signal(n.lease.kick)
+			signal(pl.lease.kick)
 		}
 	}
 	return true
@@ -368,34 +368,34 @@ const resignEvery = 5 * time.Millisecond
 
 // Stop transfers leadership, drops the lease, leaves gossip and waits for all goroutines. ctx bounds only the transfer
 // and the gossip leave. The bus listener stays open.
-func (n *Plane) Stop(ctx context.Context) error {
-	n.stopOnce.Do(func() {
-		n.Resign(ctx)
-		n.leaseUntil.Store(0)
-		n.stopErr = n.shutdown(ctx.Err() == nil)
+func (pl *Plane) Stop(ctx context.Context) error {
+	pl.stopOnce.Do(func() {
+		pl.Resign(ctx)
+		pl.leaseUntil.Store(0)
+		pl.stopErr = pl.shutdown(ctx.Err() == nil)
 	})
-	return n.stopErr
+	return pl.stopErr
 }
 
 // shutdown stops everything that was started. Raft stops first, to unblock goroutines that wait for proposals.
-func (n *Plane) shutdown(leave bool) error {
-	n.cancel()
-	n.bus.Handle(bus.KindControl, nil)
-	if c := n.cons.Load(); c != nil {
-		c.close(n.log)
+func (pl *Plane) shutdown(leave bool) error {
+	pl.cancel()
+	pl.bus.Handle(bus.KindControl, nil)
+	if c := pl.cons.Load(); c != nil {
+		c.close(pl.log)
 	}
-	n.calls.Close()
-	n.wg.Wait()
-	if c := n.cons.Load(); c != nil {
-		c.close(n.log) // the node may have entered a cluster in the meantime
+	pl.calls.Close()
+	pl.wg.Wait()
+	if c := pl.cons.Load(); c != nil {
+		c.close(pl.log) // the node may have entered a cluster in the meantime
 	}
-	n.session.wg.Wait()
-	n.leaseUntil.Store(0)
+	pl.session.wg.Wait()
+	pl.leaseUntil.Store(0)
 	var errs []error
-	if g := n.gossip.Load(); g != nil {
+	if g := pl.gossip.Load(); g != nil {
 		errs = append(errs, g.Stop(leave))
 	}
-	errs = append(errs, n.dir.Close())
+	errs = append(errs, pl.dir.Close())
 	return errors.Join(errs...)
 }
 

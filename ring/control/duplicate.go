@@ -107,21 +107,21 @@ func (d *Dir) duplicateError(addr string) error {
 		ErrDuplicateNode, d.NodeID().Short(), addr, d.path)
 }
 
-func (n *Plane) handleLocate(ctx context.Context, _ bus.Peer, req locateRequest) (reply locateReply, err error) {
-	if n.LeaseUntil() > Mono() {
-		reply.Cluster, reply.Timeout = n.dir.ClusterID(), n.cfg.NodeTimeout
+func (pl *Plane) handleLocate(ctx context.Context, _ bus.Peer, req locateRequest) (reply locateReply, err error) {
+	if pl.LeaseUntil() > Mono() {
+		reply.Cluster, reply.Timeout = pl.dir.ClusterID(), pl.cfg.NodeTimeout
 	}
-	if addr, err := n.peers.busAddr(req.Node); err == nil && n.runsAt(ctx, req.Node, addr) {
+	if addr, err := pl.peers.busAddr(req.Node); err == nil && pl.runsAt(ctx, req.Node, addr) {
 		reply.Bus = addr
 	}
 	return reply, nil
 }
 
 // runsAt reports whether node id completes a handshake at addr.
-func (n *Plane) runsAt(ctx context.Context, id ring.NodeID, addr string) bool {
+func (pl *Plane) runsAt(ctx context.Context, id ring.NodeID, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, duplicateDialTimeout)
 	defer cancel()
-	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, n.bus.Identity(), string(id))
+	nc, _, err := bus.Dial(ctx, addr, bus.KindControl, pl.bus.Identity(), string(id))
 	if err != nil {
 		return false
 	}
@@ -132,7 +132,7 @@ func (n *Plane) runsAt(ctx context.Context, id ring.NodeID, addr string) bool {
 // findDuplicate returns the bus address of an earlier incarnation of the node that is still running, or "". One with
 // the same address must have exited, or the new one could not listen there.
 func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at string) {
-	m := l.n.Map()
+	m := l.plane.Map()
 	was := m.Node(m.IndexOf(now.ID))
 	if was == nil || now.Incarnation <= was.Incarnation || was.Bus == now.Bus {
 		return ""
@@ -146,7 +146,7 @@ func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at strin
 		silent = Mono() - max(v.LastRequest, l.since)
 	}
 	l.mu.Unlock()
-	if known || silent > l.n.cfg.NodeTimeout*downAfter/8 || !l.n.runsAt(ctx, now.ID, was.Bus) {
+	if known || silent > l.plane.cfg.NodeTimeout*downAfter/8 || !l.plane.runsAt(ctx, now.ID, was.Bus) {
 		return ""
 	}
 	return was.Bus
@@ -154,7 +154,7 @@ func (l *leadership) findDuplicate(ctx context.Context, now ring.Node) (at strin
 
 // staleIncarnationReply replies to a process whose incarnation is older than the map's.
 func (l *leadership) staleIncarnationReply(ctx context.Context, later *ring.Node, req leaseRequest) (leaseReply, error) {
-	if later.Bus != req.Node.Bus && l.n.runsAt(ctx, later.ID, later.Bus) {
+	if later.Bus != req.Node.Bus && l.plane.runsAt(ctx, later.ID, later.Bus) {
 		return l.duplicateReply(later.Bus, req)
 	}
 	if req.Level < feature.DuplicateNodeReply {
@@ -174,16 +174,16 @@ func (l *leadership) duplicateReply(at string, req leaseRequest) (leaseReply, er
 func (lc *leaseClient) handleFatalReply(reply leaseReply) bool {
 	switch {
 	case reply.DuplicateAddr != "":
-		lc.n.fail(lc.n.dir.duplicateError(reply.DuplicateAddr))
+		lc.plane.fail(lc.plane.dir.duplicateError(reply.DuplicateAddr))
 	case reply.LaterIncarnation != 0:
-		if err := lc.n.dir.raiseIncarnation(reply.LaterIncarnation); err != nil {
-			lc.n.log.Error("saving a later incarnation of this node", "err", err)
+		if err := lc.plane.dir.raiseIncarnation(reply.LaterIncarnation); err != nil {
+			lc.plane.log.Error("saving a later incarnation of this node", "err", err)
 		} else {
-			lc.n.fail(ErrRestartRequired)
+			lc.plane.fail(ErrRestartRequired)
 		}
 	case reply.Diverged:
-		if err := lc.n.markDiverged(); err != nil {
-			lc.n.log.Error("marking the Raft log as diverged", "err", err)
+		if err := lc.plane.markDiverged(); err != nil {
+			lc.plane.log.Error("marking the Raft log as diverged", "err", err)
 		}
 	default:
 		return false
@@ -203,35 +203,35 @@ func (lc *leaseClient) onSelfRedirect(ctx context.Context, said rpc.LeaderHint) 
 	now, was := Mono(), lc.selfRedirects
 	lc.selfRedirects.last = now
 	switch {
-	case lc.n.cons.Load().State() == raft.Leader || now-was.last > lc.n.cfg.NodeTimeout:
+	case lc.plane.cons.Load().State() == raft.Leader || now-was.last > lc.plane.cfg.NodeTimeout:
 		lc.selfRedirects.since = now
-	case now-was.since > selfRedirectTimeouts*lc.n.cfg.NodeTimeout && lc.duplicateRunsAt(ctx, said.Bus):
-		lc.n.fail(lc.n.dir.duplicateError(said.Bus))
+	case now-was.since > selfRedirectTimeouts*lc.plane.cfg.NodeTimeout && lc.duplicateRunsAt(ctx, said.Bus):
+		lc.plane.fail(lc.plane.dir.duplicateError(said.Bus))
 	}
 	return ErrNoLeader
 }
 
 func (lc *leaseClient) duplicateRunsAt(ctx context.Context, addr string) bool {
-	return addr != "" && addr != lc.n.cfg.Self.Bus && errors.Is(lc.n.calls.Call(ctx, addr, "", "answers", locateRequest{lc.n.Self()}, &locateReply{}), bus.ErrSelf)
+	return addr != "" && addr != lc.plane.cfg.Self.Bus && errors.Is(lc.plane.calls.Call(ctx, addr, "", "answers", locateRequest{lc.plane.Self()}, &locateReply{}), bus.ErrSelf)
 }
 
 // fail records a fatal error and revokes the lease permanently.
-func (n *Plane) fail(err error) {
-	n.failOnce.Do(func() {
-		n.failure = err
-		close(n.failed)
-		n.leaseUntil.Store(0)
+func (pl *Plane) fail(err error) {
+	pl.failOnce.Do(func() {
+		pl.failure = err
+		close(pl.failed)
+		pl.leaseUntil.Store(0)
 	})
 }
 
 // Failed is closed when this process must stop acting as its node. Err returns the reason.
-func (n *Plane) Failed() <-chan struct{} { return n.failed }
+func (pl *Plane) Failed() <-chan struct{} { return pl.failed }
 
 // Err returns nil until Failed is closed, and then wraps ErrDuplicateNode, ErrRestartRequired or ErrJoinsItself.
-func (n *Plane) Err() error {
+func (pl *Plane) Err() error {
 	select {
-	case <-n.failed:
-		return n.failure
+	case <-pl.failed:
+		return pl.failure
 	default:
 		return nil
 	}

@@ -31,8 +31,8 @@ const (
 )
 
 // staggerElections makes Raft check for a silent leader at a different time on each voter, to avoid split votes.
-func (n *Plane) staggerElections(ctx context.Context) {
-	c, again := n.cons.Load(), n.cfg.NodeTimeout/recheckDivisor
+func (pl *Plane) staggerElections(ctx context.Context) {
+	c, again := pl.cons.Load(), pl.cfg.NodeTimeout/recheckDivisor
 	timer := c.silenceTimer.Alarm
 	var taken time.Time // Raft's LastContact when this node last called checkLeader
 	for {
@@ -43,7 +43,7 @@ func (n *Plane) staggerElections(ctx context.Context) {
 		}
 		c.silenceTimer.heard.Store(false)
 		if c.State() == raft.Leader {
-			timer.Reset(n.cfg.NodeTimeout) // setLeading resets the timer if leadership ends sooner
+			timer.Reset(pl.cfg.NodeTimeout) // setLeading resets the timer if leadership ends sooner
 			continue
 		}
 		last, timeout := c.LastContact(), c.longestSilence()
@@ -55,7 +55,7 @@ func (n *Plane) staggerElections(ctx context.Context) {
 			continue
 		}
 		clock.RunDue()
-		turn := timeout + time.Duration(c.turn())*n.cfg.NodeTimeout/staggerDivisor
+		turn := timeout + time.Duration(c.turn())*pl.cfg.NodeTimeout/staggerDivisor
 		switch {
 		case c.State() != raft.Follower || last.Equal(taken): // both times are zero before the first leader
 			timer.Reset(again)

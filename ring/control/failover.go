@@ -121,7 +121,7 @@ func (p *pass) promote(i int, slot *ring.Slot, step *slotStep) {
 func (p *pass) excludeRestarted(slot *ring.Slot, step *slotStep) {
 	for _, r := range slot.Copies() {
 		if p.nodes[r].restarted && slot.IsInSync(r) {
-			step.out.add(r)
+			step.markOutOfSync.add(r)
 		}
 	}
 	if slot.Next != ring.None && p.nodes[slot.Next].restarted {

@@ -39,7 +39,7 @@ type quorumCheck struct {
 // lease handles a lease request.
 func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, error) {
 	received := Mono()
-	m := l.n.Map()
+	m := l.plane.Map()
 	if at := l.findDuplicate(ctx, req.Node); at != "" {
 		return l.duplicateReply(at, req)
 	}
@@ -53,11 +53,11 @@ func (l *leadership) lease(ctx context.Context, req leaseRequest) (leaseReply, e
 	case !l.recordRequest(received, req):
 		return leaseReply{}, errStaleRequest
 	}
-	l.n.levels.record(req.Node.ID, req.Level, m)
+	l.plane.levels.record(req.Node.ID, req.Level, m)
 	// Declaring a node removed or diverged needs a fresh quorum check. A plain lease can be shortened instead.
 	servers := l.servers()
 	l.cons.trans.setHalfRate(raft.ServerID(req.Node.ID), req.SupportsAge && !servers[req.Node.ID])
-	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.n.cfg.NodeTimeout*maxLeaseAge/16 {
+	if age := received - l.lastQuorumTime(servers); req.SupportsAge && req.TermStart == nil && m.IndexOf(req.Node.ID) != ring.None && age <= l.plane.cfg.NodeTimeout*maxLeaseAge/16 {
 		reply, err := l.grant(req)
 		if reply.Removed {
 			return leaseReply{}, errNotMember
@@ -82,7 +82,7 @@ func (l *leadership) lastQuorumTime(servers map[ring.NodeID]bool) time.Duration 
 			voters = append(voters, raft.ServerID(id))
 		}
 	}
-	return l.cons.trans.quorumSince(l.term, raft.ServerID(l.n.Self()), voters)
+	return l.cons.trans.quorumSince(l.term, raft.ServerID(l.plane.Self()), voters)
 }
 
 // confirmLeadership waits until a quorum acknowledges a heartbeat sent after received.
@@ -107,7 +107,7 @@ func (l *leadership) confirmLeadership(ctx context.Context, received time.Durati
 func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m := l.n.Map()
+	m := l.plane.Map()
 	if m.IndexOf(req.Node.ID) == ring.None {
 		return leaseReply{Term: l.term, Removed: true, Epoch: m.Epoch}, nil
 	}
@@ -117,16 +117,16 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
-	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.n.levels.mayServe(req.Level, leaseDuration(l.n.cfg.NodeTimeout))
+	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, leaseDuration(l.plane.cfg.NodeTimeout))
 	reply := leaseReply{
 		Granted: same, Term: l.term, Epoch: max(l.mu.floor, m.Epoch), View: l.view.Load(),
-		Next: renewalSchedule(l.n.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
+		Next: renewalSchedule(l.plane.cfg.NodeTimeout).next(Mono()), RenewOnHeartbeat: req.SupportsAge,
 	}
 	if req.ViewNumber != 0 && req.ViewNumber == reply.View.Number && req.AnsweredBy == l.term {
 		reply.View, reply.SameView = nil, true
 	}
 	if same {
-		reply.Keys = l.n.keyManager.recordReport(req.Node.ID, req.Keys)
+		reply.Keys = l.plane.keyManager.recordReport(req.Node.ID, req.Keys)
 	}
 	if req.NeedMap && req.Report.Epoch < m.Epoch {
 		if l.mu.wireEpoch != m.Epoch {
@@ -139,7 +139,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 		reply.Map = l.mu.wire
 	}
 	if same {
-		v.GrantedUntil = Mono() + leaseDuration(l.n.cfg.NodeTimeout)
+		v.GrantedUntil = Mono() + leaseDuration(l.plane.cfg.NodeTimeout)
 	}
 	return reply, nil
 }
@@ -173,7 +173,7 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 	if req.Term != l.term {
 		r.Synced = nil // may be a delayed report for an earlier leader; see leaseClient.reportAcked
 	}
-	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.n.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
+	changed := v.Report == nil || *v.Advertised != req.Node || received-v.LastRequest > l.plane.cfg.NodeTimeout*freshFor/8 || r.Leaving != v.Report.Leaving ||
 		len(r.Behind) > 0
 	l.mu.reportsChanged = l.mu.reportsChanged || v.Report == nil || r.changedFrom(v.Report)
 	v.LastRequest, v.Advertised, v.Report, v.number, v.Unreachable = received, &req.Node, r, req.Number, false
@@ -195,7 +195,7 @@ func (l *leadership) recordRequest(received time.Duration, req leaseRequest) boo
 // heartbeatLoop triggers Raft heartbeats periodically, and for each batch of quorum checks. A check succeeds once a
 // quorum acknowledges a heartbeat sent after the request arrived.
 func (l *leadership) heartbeatLoop() {
-	schedule := renewalSchedule(l.n.cfg.NodeTimeout)
+	schedule := renewalSchedule(l.plane.cfg.NodeTimeout)
 	beat := time.NewTimer(0)
 	defer beat.Stop()
 	for {
@@ -227,10 +227,10 @@ func (l *leadership) heartbeatLoop() {
 		}
 		next := schedule.nextHeartbeat(Mono())
 		if len(l.servers()) == 1 { // no followers: the timer only drives periodic work
-			next += renewInterval(l.n.cfg.NodeTimeout) / heartbeatsPerRenewal
+			next += renewInterval(l.plane.cfg.NodeTimeout) / heartbeatsPerRenewal
 		}
 		beat.Reset(next)
-		l.n.lease.renewIfDue()
+		l.plane.lease.renewIfDue()
 		clock.RunDue()
 	}
 }
@@ -242,7 +242,7 @@ func (l *leadership) awaitQuorum(batch []*quorumCheck) (rest []*quorumCheck) {
 		return nil
 	}
 	rest = l.completeChecks(batch)
-	late := time.NewTimer(l.n.cfg.NodeTimeout / verifyTimeoutDivisor)
+	late := time.NewTimer(l.plane.cfg.NodeTimeout / verifyTimeoutDivisor)
 	defer late.Stop()
 	for len(rest) > 0 {
 		select {

@@ -29,18 +29,18 @@ func (p *pass) advanceHandoff(i int, slot *ring.Slot, step *slotStep) {
 	primary, next := &p.nodes[slot.Primary], &p.nodes[slot.Next]
 	fresh := primary.report != nil && primary.report.Epoch >= p.HandoffSince(i)
 	switch {
-	case !primary.state.Serving(), !next.state.Serving(), next.restarted, step.out.has(slot.Next):
+	case !primary.state.Serving(), !next.state.Serving(), next.restarted, step.markOutOfSync.has(slot.Next):
 		step.clearNext = true
 	case fresh && primary.report.Refused.Has(number):
 		step.clearNext = true
-	case !fresh || !primary.report.Released.Has(number) || step.in.has(slot.Next):
+	case !fresh || !primary.report.Released.Has(number) || step.markInSync.has(slot.Next):
 		// The slot is not released yet, or the target is in sync only as of the next map.
 	case p.BatchHandoffs: // wait, so that more handoffs complete in the same commit
 	case slot.IsInSync(slot.Next):
 		step.primary = slot.Next
 		// The old primary stays an in-sync replica, even if it is leaving: the target may have just died.
 		step.add.add(slot.Primary)
-		step.in.add(slot.Primary)
+		step.markInSync.add(slot.Primary)
 	case primary.report.NonEmpty.Has(number), p.Replicas > 0:
 		step.clearNext = true // the target has fallen out of sync since the release
 	case p.isPinned(i):
@@ -80,7 +80,7 @@ func (p *pass) beginHandoff(i int, slot *ring.Slot, step *slotStep) bool {
 			return p.addTargetAsReplica(i, slot, step)
 		}
 	}
-	if to == ring.None || !p.nodes[to].healthy || p.nodes[to].leaving || step.out.has(to) {
+	if to == ring.None || !p.nodes[to].healthy || p.nodes[to].leaving || step.markOutOfSync.has(to) {
 		return false
 	}
 	step.next = to
@@ -154,15 +154,15 @@ type Handover struct {
 
 // Failover demotes a node: it starts a handoff of each primary slot that has a healthy in-sync replica. It does not
 // wait for the handoffs to complete. It works on any node.
-func (n *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
-	return callLeaderWithRetry[Handover](ctx, n, "failover", handoverRequest{Node: id})
+func (pl *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error) {
+	return callLeaderWithRetry[Handover](ctx, pl, "failover", handoverRequest{Node: id})
 }
 
 // Drain sets or clears a node's draining mark, which survives restarts. A draining node hands off its slots, gets no
 // new ones, and keeps its replicas until they are rebuilt elsewhere. Drain fails without effect if any of the node's
 // slots has no in-sync replica, or no other node could take over. It works on any node.
-func (n *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
-	return callLeaderWithRetry[Handover](ctx, n, "drain", handoverRequest{Node: id, On: on})
+func (pl *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
+	return callLeaderWithRetry[Handover](ctx, pl, "drain", handoverRequest{Node: id, On: on})
 }
 
 type handoverRequest struct {
@@ -171,36 +171,36 @@ type handoverRequest struct {
 }
 
 // handleFailover serves Failover on the leader.
-func (n *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
-	h, err := n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.failover(req.Node) })
+func (pl *Plane) handleFailover(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
+	h, err := pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.failover(req.Node) })
 	if err == nil {
-		n.markDemoted(ctx, req.Node)
+		pl.markDemoted(ctx, req.Node)
 	}
 	return h, err
 }
 
 // handleDrain serves Drain on the leader.
-func (n *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
-	return n.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.drain(req.Node, req.On) })
+func (pl *Plane) handleDrain(ctx context.Context, _ bus.Peer, req handoverRequest) (Handover, error) {
+	return pl.handOver(ctx, func(s *State) ([]ring.Change, Handover, error) { return s.drain(req.Node, req.On) })
 }
 
 // handOver proposes the changes that decide returns. During its first NodeTimeout a leader retries after a refusal,
 // because some nodes may not have reported yet.
-func (n *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
-	l := n.lead.Load()
+func (pl *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Change, Handover, error)) (Handover, error) {
+	l := pl.lead.Load()
 	if l == nil {
-		return Handover{}, n.notLeader()
+		return Handover{}, pl.notLeader()
 	}
 	for {
 		h, err := l.handOver(ctx, decide)
-		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono()-l.since > n.cfg.NodeTimeout {
+		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono()-l.since > pl.cfg.NodeTimeout {
 			return h, err
 		}
 		select {
 		case <-ctx.Done():
 			return h, err
 		case <-l.ctx.Done():
-			return h, n.notLeader()
+			return h, pl.notLeader()
 		case <-time.After(pollInterval):
 		}
 	}
@@ -225,7 +225,7 @@ func (l *leadership) handOver(ctx context.Context, decide func(*State) ([]ring.C
 // proposal may already have been committed.
 func (l *leadership) redirectIfNotLeader(err error) error {
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		return l.n.notLeader()
+		return l.plane.notLeader()
 	}
 	return err
 }

@@ -141,13 +141,13 @@ type DeferredWarning struct {
 
 // Dialled resolves the warning with the result of the first redial. Success means that the peer stayed alive, so the
 // warning is logged. A refusal means that it exited, even if its replacement has the same PID, as in a container.
-func (h *DeferredWarning) Dialled(err error) {
+func (w *DeferredWarning) Dialled(err error) {
 	switch {
-	case h.timer == nil:
-	case err == nil && h.timer.Stop():
-		h.emit(true)
+	case w.timer == nil:
+	case err == nil && w.timer.Stop():
+		w.emit(true)
 	case errors.Is(err, syscall.ECONNREFUSED):
-		h.timer.Stop()
+		w.timer.Stop()
 	}
-	*h = DeferredWarning{}
+	*w = DeferredWarning{}
 }

@@ -27,12 +27,12 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 	if now >= l.idleUntil {
 		return false
 	}
-	m := l.n.Map()
+	m := l.plane.Map()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range m.Nodes {
 		v := l.mu.nodes[m.Nodes[i].ID]
-		if v == nil || now-v.LastRequest >= l.n.cfg.NodeTimeout*probeAfter/8 {
+		if v == nil || now-v.LastRequest >= l.plane.cfg.NodeTimeout*probeAfter/8 {
 			return false
 		}
 	}

@@ -11,10 +11,10 @@ import (
 func TestIdle(t *testing.T) {
 	const timeout = time.Second
 	now := time.Hour
-	l := &leadership{n: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: newPlacement()}
+	l := &leadership{plane: &Plane{cfg: Config{NodeTimeout: timeout}}, placement: newPlacement()}
 	m := ring.NewMap()
 	m.Nodes = []ring.Node{{ID: "a", Weight: 1}, {ID: "b", Weight: 1}}
-	l.n.cur.Store(m)
+	l.plane.cur.Store(m)
 	l.mu.nodes = map[ring.NodeID]*Liveness{"a": {LastRequest: now, Report: &Report{}}, "b": {LastRequest: now, Report: &Report{}}}
 	state := func() *State {
 		s := &State{Now: now, NodeTimeout: timeout, Map: m, Nodes: map[ring.NodeID]Liveness{}}

@@ -51,12 +51,12 @@ type joinReply struct {
 
 // join tries the --join addresses in turn until one accepts this node, and gives up only if all lead to the node
 // itself. It never falls back to bootstrapping, because clients would then write to the wrong cluster.
-func (n *Plane) join(ctx context.Context) {
+func (pl *Plane) join(ctx context.Context) {
 	wait, alone := joinRetryMin, 0
 	for round := 1; ; round++ {
 		own := 0 // addresses that lead to this node
-		for _, client := range n.cfg.Join {
-			err := n.joinVia(ctx, client)
+		for _, client := range pl.cfg.Join {
+			err := pl.joinVia(ctx, client)
 			switch {
 			case ctx.Err() != nil:
 				return
@@ -65,15 +65,15 @@ func (n *Plane) join(ctx context.Context) {
 			case errors.Is(err, bus.ErrSelf):
 				own++
 			case round%joinWarnEvery == 1 && (round > 1 || errors.Is(err, bus.ErrSecret)):
-				n.log.Warn("still trying to join", "via", client, "err", err)
+				pl.log.Warn("still trying to join", "via", client, "err", err)
 			default:
-				n.log.Debug("joining", "via", client, "err", err)
+				pl.log.Debug("joining", "via", client, "err", err)
 			}
 		}
-		if own < len(n.cfg.Join) {
+		if own < len(pl.cfg.Join) {
 			alone = 0
 		} else if alone++; alone == joinSelfRounds {
-			n.fail(ErrJoinsItself)
+			pl.fail(ErrJoinsItself)
 			return
 		}
 		select {
@@ -85,7 +85,7 @@ func (n *Plane) join(ctx context.Context) {
 	}
 }
 
-func (n *Plane) joinVia(ctx context.Context, client string) error {
+func (pl *Plane) joinVia(ctx context.Context, client string) error {
 	addr, err := busAddrOf(client)
 	if err != nil {
 		return err
@@ -93,23 +93,23 @@ func (n *Plane) joinVia(ctx context.Context, client string) error {
 	callCtx, cancel := context.WithTimeout(ctx, joinCallTimeout)
 	defer cancel()
 	var reply joinReply
-	req := joinRequest{Node: n.cfg.Self, Timeout: n.cfg.NodeTimeout, Level: feature.Current}
-	if err := n.calls.Call(callCtx, addr, "", "join", req, &reply); err != nil {
+	req := joinRequest{Node: pl.cfg.Self, Timeout: pl.cfg.NodeTimeout, Level: feature.Current}
+	if err := pl.calls.Call(callCtx, addr, "", "join", req, &reply); err != nil {
 		return err
 	}
 	received := Mono()
 	if !isID(reply.ClusterID) {
 		return fmt.Errorf("control: the cluster's id %.50q is none", reply.ClusterID)
 	}
-	n.peers.Lock()
+	pl.peers.Lock()
 	for id, at := range reply.Peers {
-		if id != n.Self() {
-			n.peers.bus[id] = at
+		if id != pl.Self() {
+			pl.peers.bus[id] = at
 		}
 	}
-	peers := n.peers.bus
-	err = n.dir.write(peersFile, peers)
-	n.peers.Unlock()
+	peers := pl.peers.bus
+	err = pl.dir.write(peersFile, peers)
+	pl.peers.Unlock()
 	if err != nil {
 		return err
 	}
@@ -117,38 +117,38 @@ func (n *Plane) joinVia(ctx context.Context, client string) error {
 		if err := reply.Keys.validate(); err != nil {
 			return err
 		}
-		if err := n.dir.keys.change(func(s *keyState) { *s = *reply.Keys }); err != nil {
+		if err := pl.dir.keys.change(func(s *keyState) { *s = *reply.Keys }); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(n.dir.addPredecessors(flipPredecessorTimes(reply.Former)...), n.dir.setShardPorts(reply.ShardPorts)); err != nil {
+	if err := errors.Join(pl.dir.addPredecessors(flipPredecessorTimes(reply.Former)...), pl.dir.setShardPorts(reply.ShardPorts)); err != nil {
 		return err
 	}
-	if err := n.dir.enter(reply.ClusterID, phaseJoining); err != nil {
+	if err := pl.dir.enter(reply.ClusterID, phaseJoining); err != nil {
 		return err
 	}
-	n.recovery.served.add(n.cfg.NodeTimeout, flipPeriods(reply.Served, received)...)
-	n.log.Info("accepted into a cluster", "cluster", reply.ClusterID, "via", client)
-	n.calls.CloseIdle() // connections made without a cluster id may only ask to join
-	n.hint.Store(&reply.Leader)
-	if err := n.enterCluster(); err != nil {
+	pl.recovery.served.add(pl.cfg.NodeTimeout, flipPeriods(reply.Served, received)...)
+	pl.log.Info("accepted into a cluster", "cluster", reply.ClusterID, "via", client)
+	pl.calls.CloseIdle() // connections made without a cluster id may only ask to join
+	pl.hint.Store(&reply.Leader)
+	if err := pl.enterCluster(); err != nil {
 		// Only a restart with a fixed directory or port helps, so the node stays without a lease.
-		n.log.Error("joining the cluster", "err", err)
+		pl.log.Error("joining the cluster", "err", err)
 	}
 	return nil
 }
 
 // handleJoin admits a node and sends it the bus key; see keyManager.keyFor.
-func (n *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
-	reply, err := n.accept(ctx, from, req)
+func (pl *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
+	reply, err := pl.accept(ctx, from, req)
 	if err == nil && !req.Forwarded {
-		reply.Keys, err = n.keyManager.keyFor(from)
+		reply.Keys, err = pl.keyManager.keyFor(from)
 	}
 	return reply, err
 }
 
 // accept adds the node to the map, or forwards the request to the leader.
-func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
+func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	if !req.Forwarded && from.NodeID != string(req.Node.ID) {
 		return joinReply{}, errors.New("control: a node asks to join for another")
 	}
@@ -158,33 +158,33 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 	if err := req.Node.Validate(); err != nil {
 		return joinReply{}, err
 	}
-	l := n.lead.Load()
+	l := pl.lead.Load()
 	if l == nil {
-		if n.dir.ClusterID() == "" {
+		if pl.dir.ClusterID() == "" {
 			return joinReply{}, errNotFounded
 		}
 		if req.Forwarded {
-			return joinReply{}, n.notLeader()
+			return joinReply{}, pl.notLeader()
 		}
 		req.Forwarded = true
-		return CallLeader[joinReply](ctx, n, "join", req)
+		return CallLeader[joinReply](ctx, pl, "join", req)
 	}
-	if err := errors.Join(n.checkTimeout(req.Timeout), n.checkCanReadMap(req.Level)); err != nil {
+	if err := errors.Join(pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level)); err != nil {
 		return joinReply{}, err
 	}
 	if at := l.findDuplicate(ctx, req.Node); at != "" {
 		return joinReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
-	n.levels.record(req.Node.ID, req.Level, n.Map())
+	pl.levels.record(req.Node.ID, req.Level, pl.Map())
 	m, err := l.admit(ctx, req.Node)
 	if err != nil {
 		return joinReply{}, err
 	}
-	reply := joinReply{ClusterID: n.dir.ClusterID(), Leader: rpc.LeaderHint{ID: n.Self(), Bus: n.cfg.Self.Bus}, Peers: map[ring.NodeID]string{}}
-	reply.Former, reply.ShardPorts = flipPredecessorTimes(*n.dir.predecessors.Load()), n.dir.AdvertisesShardPorts()
-	reply.Served = n.recovery.served.ago(Mono())
+	reply := joinReply{ClusterID: pl.dir.ClusterID(), Leader: rpc.LeaderHint{ID: pl.Self(), Bus: pl.cfg.Self.Bus}, Peers: map[ring.NodeID]string{}}
+	reply.Former, reply.ShardPorts = flipPredecessorTimes(*pl.dir.predecessors.Load()), pl.dir.AdvertisesShardPorts()
+	reply.Served = pl.recovery.served.ago(Mono())
 	for i := range m.Nodes {
-		if addr, err := n.peers.busAddr(m.Nodes[i].ID); err == nil {
+		if addr, err := pl.peers.busAddr(m.Nodes[i].ID); err == nil {
 			reply.Peers[m.Nodes[i].ID] = addr
 		}
 	}
@@ -192,38 +192,38 @@ func (n *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joi
 }
 
 // checkJoin verifies that a member's --join addresses belong to its cluster. It ignores unreachable addresses.
-func (n *Plane) checkJoin() error {
+func (pl *Plane) checkJoin() error {
 	type answer struct {
 		client string
 		err    error
 		former bool // the peer is in a predecessor cluster, and will soon learn of the recovery
 	}
-	answers := make(chan answer, len(n.cfg.Join))
-	for _, client := range n.cfg.Join {
+	answers := make(chan answer, len(pl.cfg.Join))
+	for _, client := range pl.cfg.Join {
 		go func() {
 			addr, err := busAddrOf(client)
 			if err == nil {
-				ctx, cancel := context.WithTimeout(n.ctx, joinCheckTimeout)
+				ctx, cancel := context.WithTimeout(pl.ctx, joinCheckTimeout)
 				defer cancel()
-				nc, p, dialErr := bus.Dial(ctx, addr, bus.KindControl, n.bus.Identity(), "")
+				nc, p, dialErr := bus.Dial(ctx, addr, bus.KindControl, pl.bus.Identity(), "")
 				if err = dialErr; err == nil {
 					_ = nc.Close()
-					if p.ClusterID != "" && p.ClusterID != n.dir.ClusterID() {
+					if p.ClusterID != "" && p.ClusterID != pl.dir.ClusterID() {
 						err = bus.ErrCluster
 					}
 				}
 			}
-			answers <- answer{client, err, errors.Is(err, bus.ErrCluster) && n.inPredecessorCluster(addr)}
+			answers <- answer{client, err, errors.Is(err, bus.ErrCluster) && pl.inPredecessorCluster(addr)}
 		}()
 	}
 	var bad error
-	for range n.cfg.Join {
+	for range pl.cfg.Join {
 		a := <-answers
 		switch {
 		case errors.Is(a.err, bus.ErrCluster) && !a.former:
-			bad = fmt.Errorf("%w: %s is not of cluster %s, whose state is in %s", ErrOtherCluster, a.client, n.dir.ClusterID(), n.dir.path)
+			bad = fmt.Errorf("%w: %s is not of cluster %s, whose state is in %s", ErrOtherCluster, a.client, pl.dir.ClusterID(), pl.dir.path)
 		case a.err != nil:
-			n.log.Debug("a seed node is not responding", "addr", a.client, "err", a.err)
+			pl.log.Debug("a seed node is not responding", "addr", a.client, "err", a.err)
 		}
 	}
 	return bad
@@ -231,16 +231,16 @@ func (n *Plane) checkJoin() error {
 
 // inPredecessorCluster reports whether the node at addr may belong to a cluster that this node's cluster has replaced.
 // An unreachable node may.
-func (n *Plane) inPredecessorCluster(addr string) bool {
-	if len(*n.dir.predecessors.Load()) == 0 {
+func (pl *Plane) inPredecessorCluster(addr string) bool {
+	if len(*pl.dir.predecessors.Load()) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, joinCheckTimeout)
+	ctx, cancel := context.WithTimeout(pl.ctx, joinCheckTimeout)
 	defer cancel()
-	nc, p, err := bus.Dial(ctx, addr, bus.KindControl, n.clusterlessIdentity(), "")
+	nc, p, err := bus.Dial(ctx, addr, bus.KindControl, pl.clusterlessIdentity(), "")
 	if err != nil {
 		return true
 	}
 	_ = nc.Close()
-	return n.dir.hasPredecessor(p.ClusterID)
+	return pl.dir.hasPredecessor(p.ClusterID)
 }

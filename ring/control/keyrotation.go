@@ -21,8 +21,8 @@ func (k *keyManager) keyReport() *keyReport {
 	if !k.enabled() {
 		return nil
 	}
-	s := k.n.dir.keys.current()
-	return &keyReport{Password: k.n.dir.keys.HasPassword(), Key: keyFingerprint(s.Key), Next: keyFingerprint(s.Next), Exposed: s.Exposed}
+	s := k.plane.dir.keys.current()
+	return &keyReport{Password: k.plane.dir.keys.HasPassword(), Key: keyFingerprint(s.Key), Next: keyFingerprint(s.Next), Exposed: s.Exposed}
 }
 
 // lacks reports whether the node is missing the key with that fingerprint. It returns false for "".
@@ -37,8 +37,8 @@ type leaderKeys struct {
 // keyManager rotates the bus key on the leader, and follows the rotation on other nodes. It has its own goroutine, so
 // that leases never wait for its disk writes.
 type keyManager struct {
-	n    *Plane
-	wake chan struct{} // wakes run; capacity 1
+	plane *Plane
+	wake  chan struct{} // wakes run; capacity 1
 
 	sync.Mutex
 	reports   map[ring.NodeID]keyReport // on the leader: each node's latest report in this term
@@ -69,12 +69,12 @@ func (k *keyManager) recordReport(from ring.NodeID, r *keyReport) *leaderKeys {
 	if !heard || was != *r {
 		signal(k.wake)
 	}
-	s := k.n.dir.keys.current()
+	s := k.plane.dir.keys.current()
 	return &leaderKeys{Key: keyFingerprint(s.Key), Next: keyFingerprint(s.Next)}
 }
 
 func (k *keyManager) recordLeaderKeys(w *leaderKeys, leader ring.NodeID) {
-	if w == nil || !k.enabled() || leader == k.n.Self() {
+	if w == nil || !k.enabled() || leader == k.plane.Self() {
 		return
 	}
 	k.Lock()
@@ -86,7 +86,7 @@ func (k *keyManager) recordLeaderKeys(w *leaderKeys, leader ring.NodeID) {
 }
 
 func (k *keyManager) run(ctx context.Context) {
-	rounds, regular := clock.NewTicker(k.n.cfg.NodeTimeout)
+	rounds, regular := clock.NewTicker(k.plane.cfg.NodeTimeout)
 	defer regular.Stop()
 	for {
 		select {
@@ -96,7 +96,7 @@ func (k *keyManager) run(ctx context.Context) {
 		case <-rounds: // recheck periodically: the member that blocked a rotation may have been removed
 		}
 		var err error
-		if k.n.lead.Load() != nil {
+		if k.plane.lead.Load() != nil {
 			err = k.advanceRotation()
 		} else {
 			err = k.syncWithLeader(ctx)
@@ -104,7 +104,7 @@ func (k *keyManager) run(ctx context.Context) {
 		if err == nil {
 			continue
 		}
-		k.n.log.Debug("updating the bus keys", "err", err)
+		k.plane.log.Debug("updating the bus keys", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(fetchEvery):
@@ -114,7 +114,7 @@ func (k *keyManager) run(ctx context.Context) {
 
 // advanceRotation creates or activates the next key, once all members are ready. It runs on the leader.
 func (k *keyManager) advanceRotation() error {
-	now, m := k.n.dir.keys.current(), k.n.Map()
+	now, m := k.plane.dir.keys.current(), k.plane.Map()
 	if !k.enabled() || m.Epoch == 0 {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (k *keyManager) advanceRotation() error {
 		}
 	}
 	k.Unlock()
-	err := k.n.dir.keys.change(func(s *keyState) {
+	err := k.plane.dir.keys.change(func(s *keyState) {
 		if exposed != "" {
 			s.Exposed = exposed
 		}
@@ -141,8 +141,8 @@ func (k *keyManager) advanceRotation() error {
 			s.Next = newKey()
 		}
 	})
-	if err == nil && len(now.Key) == 0 && len(k.n.dir.keys.current().Key) > 0 {
-		k.n.log.Info("the password protects the bus from now on: all members have a key")
+	if err == nil && len(now.Key) == 0 && len(k.plane.dir.keys.current().Key) > 0 {
+		k.plane.log.Info("the password protects the bus from now on: all members have a key")
 	}
 	return err
 }
@@ -152,7 +152,7 @@ func (k *keyManager) syncWithLeader(ctx context.Context) error {
 	k.Lock()
 	w, leader := k.announced, k.leader
 	k.Unlock()
-	err := k.n.dir.keys.change(func(s *keyState) {
+	err := k.plane.dir.keys.change(func(s *keyState) {
 		if w.Key != "" && w.Key == keyFingerprint(s.Next) {
 			*s = keyState{Key: s.Next}
 		}

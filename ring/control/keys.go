@@ -134,27 +134,27 @@ func (passwordOnly) Members() ([][]byte, bool) { return nil, true }
 
 // enabled reports whether this node uses bus keys. A cluster secret replaces them.
 func (k *keyManager) enabled() bool {
-	id := k.n.bus.Identity()
+	id := k.plane.bus.Identity()
 	return len(id.Secret) == 0 && id.Keys != nil
 }
 
 // bootstrap creates the key of a new cluster that has a password, before any client is served.
 func (k *keyManager) bootstrap() error {
-	if !k.enabled() || !k.n.dir.keys.HasPassword() {
+	if !k.enabled() || !k.plane.dir.keys.HasPassword() {
 		return nil
 	}
-	return k.n.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
+	return k.plane.dir.keys.change(func(s *keyState) { *s = keyState{Key: newKey()} })
 }
 
 // fetchKeys gets the keys from the leader, authenticating with the password.
 func (k *keyManager) fetchKeys(ctx context.Context, leader ring.NodeID) error {
-	addr, err := k.n.peers.busAddr(leader)
+	addr, err := k.plane.peers.busAddr(leader)
 	if err != nil {
 		return err
 	}
-	id := k.n.bus.Identity()
-	id.Keys = passwordOnly{&k.n.dir.keys}
-	c := rpc.NewEndpoint(ctx, id, k.n.log)
+	id := k.plane.bus.Identity()
+	id.Keys = passwordOnly{&k.plane.dir.keys}
+	c := rpc.NewEndpoint(ctx, id, k.plane.log)
 	defer c.Close()
 	var got keyState
 	if err := c.Call(ctx, addr, leader, "keys", struct{}{}, &got); err != nil {
@@ -163,10 +163,10 @@ func (k *keyManager) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	if err := got.validate(); err != nil {
 		return err
 	}
-	if err := k.n.dir.keys.change(func(s *keyState) { *s = got }); err != nil {
+	if err := k.plane.dir.keys.change(func(s *keyState) { *s = got }); err != nil {
 		return err
 	}
-	signal(k.n.lease.kick) // the leader is waiting for this node's key report
+	signal(k.plane.lease.kick) // the leader is waiting for this node's key report
 	return nil
 }
 
@@ -189,22 +189,22 @@ func (k *keyManager) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (k
 	if from.Proof != bus.ProvedPassword || !k.enabled() {
 		return keyState{}, errors.New("control: the keys are for who proves the password")
 	}
-	return k.n.dir.keys.current(), nil
+	return k.plane.dir.keys.current(), nil
 }
 
 // keyFor returns the keys for a newly admitted node. Without a password anyone can join, so the key is then marked as
 // exposed.
 func (k *keyManager) keyFor(from bus.Peer) (*keyState, error) {
-	s := k.n.dir.keys.current()
+	s := k.plane.dir.keys.current()
 	if !k.enabled() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
 		return nil, nil
 	}
 	if from.Proof == bus.ProvedPassword {
 		return &s, nil
 	}
-	if k.n.dir.keys.HasPassword() {
+	if k.plane.dir.keys.HasPassword() {
 		return nil, errors.New("control: the password was set just now: prove it")
 	}
-	err := k.n.dir.keys.change(func(s *keyState) { s.Exposed = keyFingerprint(s.Key) })
+	err := k.plane.dir.keys.change(func(s *keyState) { s.Exposed = keyFingerprint(s.Key) })
 	return &keyState{Key: s.Key, Exposed: keyFingerprint(s.Key)}, err
 }

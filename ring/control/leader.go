@@ -28,7 +28,7 @@ const (
 
 // leadership is this node's state for one term as leader.
 type leadership struct {
-	n              *Plane
+	plane          *Plane
 	cons           *consensus
 	term           uint64        // Raft term
 	since          time.Duration // Mono time at which the term began
@@ -79,10 +79,10 @@ type leadership struct {
 }
 
 // beginLeading starts the leader's goroutines, and returns a function that stops them.
-func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
+func (pl *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l = &leadership{
-		n: n, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
+		plane: pl, cons: c, term: c.CurrentTerm(), since: Mono(), ctx: ctx,
 		proposing:      make(slowLock, 1),
 		events:         make(chan struct{}, 1),
 		syncReports:    make(chan struct{}, 1),
@@ -94,8 +94,8 @@ func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, 
 		probed: make(chan probeResult),
 	}
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
-	n.levels.becomeLeader(n.Self())
-	n.keyManager.becomeLeader()
+	pl.levels.becomeLeader(pl.Self())
+	pl.keyManager.becomeLeader()
 	c.trans.becomeLeader()
 	c.setLeading(true)
 	var wg sync.WaitGroup
@@ -105,14 +105,14 @@ func (n *Plane) beginLeading(ctx context.Context, c *consensus) (l *leadership, 
 	return l, func() {
 		cancel()
 		c.setLeading(false)
-		n.lead.CompareAndSwap(l, nil)
+		pl.lead.CompareAndSwap(l, nil)
 		c.trans.wake("")
 		wg.Wait()
 	}
 }
 
 func (l *leadership) controlLoop() {
-	n := l.n
+	n := l.plane
 	timeout := n.cfg.NodeTimeout
 	// Everything that earlier leaders committed must be in the map before the first decision and the first lease.
 	for l.barrier() != nil {
@@ -208,7 +208,7 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 			return true
 		case <-l.handoffReplies:
 			l.mu.Lock()
-			l.trackSlotChanges(l.n.Map())
+			l.trackSlotChanges(l.plane.Map())
 			due := l.handoffBatchWait(Mono())
 			l.mu.Unlock()
 			if due == 0 {
@@ -231,9 +231,9 @@ func (l *leadership) await(tick <-chan struct{}, due <-chan time.Time) bool {
 
 // bootstrap commits the first map, in which this node is primary of every slot.
 func (l *leadership) bootstrap() error {
-	self := l.n.cfg.Self
+	self := l.plane.cfg.Self
 	_, err := l.propose(
-		ring.Form{ClusterID: l.n.dir.ClusterID(), HashKey: ring.NewHashKey()},
+		ring.Form{ClusterID: l.plane.dir.ClusterID(), HashKey: ring.NewHashKey()},
 		ring.AddNode{Node: self},
 		ring.SetSlots{Slots: []ring.SlotRange{{Start: 0, End: ring.Slots - 1}}, Primary: self.ID},
 	)
@@ -268,14 +268,14 @@ func (l *leadership) step() (Decision, State) {
 		l.mu.floor = s.Map.Epoch + 1
 	}
 	l.mu.Unlock()
-	l.healthLog.update(l.n.log, &s)
-	logProbations(l.n.log, probations)
+	l.healthLog.update(l.plane.log, &s)
+	logProbations(l.plane.log, probations)
 
 	if len(d.Changes) > 0 && l.ctx.Err() == nil {
 		if _, err := l.commit(d.Changes); err != nil {
-			l.n.log.Debug("a proposal failed", "err", err)
+			l.plane.log.Debug("a proposal failed", "err", err)
 		} else {
-			l.changeLog.record(l.n.log, &s, d.Changes)
+			l.changeLog.record(l.plane.log, &s, d.Changes)
 		}
 	}
 	return d, s
@@ -291,10 +291,10 @@ func isBatched(c ring.Change) bool {
 func (l *leadership) currentState() State {
 	s := State{
 		Wall:        time.Now().UnixMilli(),
-		LeaderSince: l.since, NodeTimeout: l.n.cfg.NodeTimeout, Self: l.n.Self(),
-		ReplicasFlag: l.n.cfg.Replicas, Flags: l.n.cfg.Settings, NodeFlags: l.n.cfg.NodeFlags,
-		Level: l.n.levels.lowest(l.n.Map()), MinSpreadSlots: minSpreadSlots, LostSlotsAfter: l.n.cfg.LostSlotsAfter,
-		Map: l.n.Map(), Voters: l.servers(),
+		LeaderSince: l.since, NodeTimeout: l.plane.cfg.NodeTimeout, Self: l.plane.Self(),
+		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
+		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: minSpreadSlots, LostSlotsAfter: l.plane.cfg.LostSlotsAfter,
+		Map: l.plane.Map(), Voters: l.servers(),
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
 		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
 	}
@@ -309,13 +309,13 @@ func (l *leadership) currentState() State {
 // Propose commits changes as one batch and returns a map that contains them. On a follower it returns a redirect for
 // CallLeader, so an RPC handler can call it directly. After an error from ring.Map.Apply nothing has changed. After any
 // other error the batch may or may not have been committed.
-func (n *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map, error) {
+func (pl *Plane) Propose(ctx context.Context, changes ...ring.Change) (*ring.Map, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	l := n.lead.Load()
+	l := pl.lead.Load()
 	if l == nil {
-		return nil, n.notLeader()
+		return nil, pl.notLeader()
 	}
 	return l.propose(changes...)
 }
@@ -330,7 +330,7 @@ func (l *leadership) propose(changes ...ring.Change) (*ring.Map, error) {
 // proposeLocked is like propose, but the caller must hold l.proposing.
 func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	l.mu.Lock()
-	l.mu.floor = l.n.Map().Epoch + 1
+	l.mu.floor = l.plane.Map().Epoch + 1
 	l.mu.Unlock()
 	return l.commit(changes)
 }
@@ -344,7 +344,7 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	}
 	var f raft.ApplyFuture
 	err = l.cons.futures.do(context.Background(), func() raft.Future {
-		f = l.cons.Apply(data, l.n.cfg.NodeTimeout)
+		f = l.cons.Apply(data, l.plane.cfg.NodeTimeout)
 		return f
 	})
 	if err != nil {
@@ -360,7 +360,7 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 // resolved it. The caller must hold l.proposing.
 func (l *leadership) clearFloor() {
 	l.mu.Lock()
-	left := l.mu.floor > l.n.Map().Epoch
+	left := l.mu.floor > l.plane.Map().Epoch
 	l.mu.Unlock()
 	if left && l.barrier() == nil {
 		l.resetFloor()
@@ -369,13 +369,13 @@ func (l *leadership) clearFloor() {
 
 // barrier waits until all committed entries have been applied.
 func (l *leadership) barrier() error {
-	return l.cons.futures.do(context.Background(), func() raft.Future { return l.cons.Barrier(l.n.cfg.NodeTimeout) })
+	return l.cons.futures.do(context.Background(), func() raft.Future { return l.cons.Barrier(l.plane.cfg.NodeTimeout) })
 }
 
 func (l *leadership) resetFloor() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.mu.floor = l.n.Map().Epoch
+	l.mu.floor = l.plane.Map().Epoch
 }
 
 // servers returns Raft's membership, with true for voters.
@@ -392,7 +392,7 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 	out := make(map[ring.NodeID]Liveness, len(l.mu.nodes))
 	for id, v := range l.mu.nodes {
 		c := *v
-		if g := l.n.gossip.Load(); g != nil {
+		if g := l.plane.gossip.Load(); g != nil {
 			m, known := g.Lookup(id)
 			c.GossipDead = known && m.State == gossip.Dead
 		}
@@ -404,11 +404,11 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 
 // admit adds a node to the map, or updates its description.
 func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, error) {
-	m := l.n.Map()
+	m := l.plane.Map()
 	node.Draining = false
 	at := m.IndexOf(node.ID)
 	if at == ring.None {
-		l.n.log.Info("accepting a node", "node", node.Addr, "id", node.ID.Short())
+		l.plane.log.Info("accepting a node", "node", node.Addr, "id", node.ID.Short())
 		return l.propose(ring.AddNode{Node: node})
 	}
 	if err := ctx.Err(); err != nil {
@@ -425,7 +425,7 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 
 // changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.
 func (l *leadership) changeVoter(c VoterChange) {
-	id, at, timeout := raft.ServerID(c.Node), raft.ServerAddress(c.Node), l.n.cfg.NodeTimeout
+	id, at, timeout := raft.ServerID(c.Node), raft.ServerAddress(c.Node), l.plane.cfg.NodeTimeout
 	if c.Op == AddVoter && !l.acceptsRaftConn(c.Node) {
 		return // the controller will retry
 	}
@@ -445,9 +445,9 @@ func (l *leadership) changeVoter(c VoterChange) {
 		l.cons.trans.wake(id)
 	}
 	if err != nil {
-		l.n.log.Debug("changing the voters", "op", string(c.Op), "node", c.Node, "err", err)
+		l.plane.log.Debug("changing the voters", "op", string(c.Op), "node", c.Node, "err", err)
 		return
 	}
-	l.n.log.Info("the voters changed", "op", string(c.Op), "node", c.Node)
+	l.plane.log.Info("the voters changed", "op", string(c.Op), "node", c.Node)
 	signal(l.events)
 }

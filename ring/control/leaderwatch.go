@@ -12,8 +12,8 @@ const silentFor = 3
 
 // watchLeadership starts and stops the leader role as Raft dictates. A leader with a hung disk goes silent if others
 // can lead, so that they hold an election.
-func (n *Plane) watchLeadership(ctx context.Context) {
-	c := n.cons.Load()
+func (pl *Plane) watchLeadership(ctx context.Context) {
+	c := pl.cons.Load()
 	var l *leadership
 	var stop func()
 	defer func() {
@@ -21,7 +21,7 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 			stop()
 		}
 	}()
-	ticks, ticker := clock.NewTicker(n.cfg.NodeTimeout / ticksPerTimeout)
+	ticks, ticker := clock.NewTicker(pl.cfg.NodeTimeout / ticksPerTimeout)
 	defer func() { ticker.Stop() }()
 	ticker.Stop()                   // the disk is checked only while this node leads
 	silentSince := time.Duration(0) // Mono time at which this leader stopped sending heartbeats
@@ -34,18 +34,18 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 		case <-ticks:
 			diskProblem, silent := c.disk.problem() != "", c.trans.silent.Load()
 			// Raft cannot notice a later term while it is blocked on the disk.
-			overtaken := l != nil && (n.View().Term > l.term || c.trans.sawLaterTerm(l.term))
+			overtaken := l != nil && (pl.View().Term > l.term || c.trans.sawLaterTerm(l.term))
 			switch {
 			case !silent && l != nil && diskProblem && (overtaken || c.replaceable()):
 				c.trans.silent.Store(true)
-				silentSince, led = Mono(), n.lead.CompareAndSwap(l, nil)
-				n.log.Warn("stepping down as leader while the disk hangs", "term", l.term)
-			case silent && (!diskProblem || !overtaken && Mono()-silentSince > silentFor*n.cfg.NodeTimeout):
+				silentSince, led = Mono(), pl.lead.CompareAndSwap(l, nil)
+				pl.log.Warn("stepping down as leader while the disk hangs", "term", l.term)
+			case silent && (!diskProblem || !overtaken && Mono()-silentSince > silentFor*pl.cfg.NodeTimeout):
 				if led {
-					n.lead.CompareAndSwap(nil, l) // if there is a new leader, Raft will report it shortly
+					pl.lead.CompareAndSwap(nil, l) // if there is a new leader, Raft will report it shortly
 				}
 				c.trans.silent.Store(false)
-			case silent && n.lead.CompareAndSwap(l, nil):
+			case silent && pl.lead.CompareAndSwap(l, nil):
 				led = true // the term's first entry was written, and the disk hangs again
 			}
 		case leads := <-c.LeaderCh():
@@ -56,8 +56,8 @@ func (n *Plane) watchLeadership(ctx context.Context) {
 			}
 			c.trans.silent.Store(false)
 			if leads {
-				l, stop = n.beginLeading(ctx, c)
-				ticks, ticker = clock.NewTicker(n.cfg.NodeTimeout / ticksPerTimeout)
+				l, stop = pl.beginLeading(ctx, c)
+				ticks, ticker = clock.NewTicker(pl.cfg.NodeTimeout / ticksPerTimeout)
 			}
 		}
 	}

@@ -82,7 +82,7 @@ type leaseReply struct {
 
 // leaseClient renews this node's lease with the leader, and applies the map and the view that come with each reply.
 type leaseClient struct {
-	n *Plane
+	plane *Plane
 
 	// Each of these channels has capacity 1, and wakes run.
 	kick           chan struct{} // renew soon: there is something to report
@@ -110,7 +110,7 @@ type leaseClient struct {
 }
 
 func (lc *leaseClient) init(n *Plane) {
-	lc.n, lc.needMap = n, true
+	lc.plane, lc.needMap = n, true
 	for _, c := range []*chan struct{}{&lc.kick, &lc.handoffReplied, &lc.heartbeat, &lc.mapChanged} {
 		*c = make(chan struct{}, 1)
 	}
@@ -124,7 +124,7 @@ func (lc *leaseClient) reset() {
 
 // run renews the lease every renewInterval, and immediately when there is something to report.
 func (lc *leaseClient) run(ctx context.Context) {
-	every := renewInterval(lc.n.cfg.NodeTimeout)
+	every := renewInterval(lc.plane.cfg.NodeTimeout)
 	if lc.connectivity.leaseEnd == 0 {
 		lc.connectivity.leaseEnd = Mono()
 	}
@@ -146,7 +146,7 @@ func (lc *leaseClient) run(ctx context.Context) {
 			}
 		}
 		ok := lc.renew(ctx)
-		if lc.n.isRemoved() || lc.n.Err() != nil {
+		if lc.plane.isRemoved() || lc.plane.Err() != nil {
 			return
 		}
 		switch {
@@ -162,7 +162,7 @@ func (lc *leaseClient) run(ctx context.Context) {
 
 // renewIfDue triggers a renewal that is nearly due. It runs on each heartbeat, when the process is awake anyway.
 func (lc *leaseClient) renewIfDue() {
-	if lc.renewOnHeartbeat.Load() && Mono()-time.Duration(lc.requestedAt.Load()) >= renewInterval(lc.n.cfg.NodeTimeout)*3/4 {
+	if lc.renewOnHeartbeat.Load() && Mono()-time.Duration(lc.requestedAt.Load()) >= renewInterval(lc.plane.cfg.NodeTimeout)*3/4 {
 		signal(lc.heartbeat)
 	}
 }
@@ -177,23 +177,23 @@ func (lc *leaseClient) renewDelay(every time.Duration) time.Duration {
 
 // renew sends one lease request and reports whether the node got a new lease.
 func (lc *leaseClient) renew(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, lc.n.cfg.NodeTimeout/2)
+	ctx, cancel := context.WithTimeout(ctx, lc.plane.cfg.NodeTimeout/2)
 	defer cancel()
 	lc.cancelRequest.Store(&cancel)
 	lc.requestNumber++
-	view := lc.n.View()
+	view := lc.plane.View()
 	term := view.Term
 	req := leaseRequest{
-		Node: lc.n.cfg.Self, Timeout: lc.n.cfg.NodeTimeout, Report: lc.report(), Number: lc.requestNumber, Term: term, NeedMap: lc.needMap,
-		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.n.keyManager.keyReport(),
+		Node: lc.plane.cfg.Self, Timeout: lc.plane.cfg.NodeTimeout, Report: lc.report(), Number: lc.requestNumber, Term: term, NeedMap: lc.needMap,
+		Answered: lc.lastReply.number, AnsweredBy: lc.lastReply.by, Level: feature.Current, SupportsAge: true, Keys: lc.plane.keyManager.keyReport(),
 	}
 	if view.NoQuorumSince == 0 && term == lc.lastReply.by {
 		req.ViewNumber = view.Number
 	}
 	asked, jumps := Mono(), lc.jumps.Load()
 	lc.requestedAt.Store(int64(asked))
-	if lc.n.LeaseUntil() < asked+leaseDuration(lc.n.cfg.NodeTimeout)/2 {
-		req.TermStart = lastTermStart(lc.n.cons.Load().disk)
+	if lc.plane.LeaseUntil() < asked+leaseDuration(lc.plane.cfg.NodeTimeout)/2 {
+		req.TermStart = lastTermStart(lc.plane.cons.Load().disk)
 	}
 	reply, err := lc.requestLease(ctx, req)
 	if err != nil {
@@ -223,9 +223,9 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 		return false
 	}
 	if reply.View != nil {
-		lc.n.keyManager.recordLeaderKeys(reply.Keys, reply.View.Leader)
+		lc.plane.keyManager.recordLeaderKeys(reply.Keys, reply.View.Leader)
 	}
-	lc.replicasMismatch.check(lc.n)
+	lc.replicasMismatch.check(lc.plane)
 	lc.reportAcked(req.Report)
 	return true
 }
@@ -242,8 +242,8 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 //
 // Reports from an earlier process of this node are ignored, because the map has a different incarnation.
 func (lc *leaseClient) reportAcked(r Report) {
-	if lc.n.cfg.OnReportAcked != nil {
-		lc.n.cfg.OnReportAcked(r)
+	if lc.plane.cfg.OnReportAcked != nil {
+		lc.plane.cfg.OnReportAcked(r)
 	}
 }
 
@@ -258,21 +258,21 @@ func isRefusal(err error) bool {
 func (lc *leaseClient) logFailure(err error) {
 	if now := Mono(); isRefusal(err) && now-lc.lastWarning > refusalLogInterval {
 		lc.lastWarning = now
-		lc.n.log.Warn("the leader refuses to grant a lease", "err", err)
+		lc.plane.log.Warn("the leader refuses to grant a lease", "err", err)
 		return
 	}
-	lc.n.log.Debug("requesting a lease", "err", err)
+	lc.plane.log.Debug("requesting a lease", "err", err)
 }
 
 // catchUp waits briefly for Raft to deliver the map at epoch, and reports whether it arrived. That is almost as fast as
 // fetching the full map from the leader, and far cheaper.
 func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
-	if lc.n.Map().Epoch >= epoch {
+	if lc.plane.Map().Epoch >= epoch {
 		return true
 	}
-	late := time.NewTimer(lc.n.cfg.NodeTimeout / mapWaitDivisor)
+	late := time.NewTimer(lc.plane.cfg.NodeTimeout / mapWaitDivisor)
 	defer late.Stop()
-	for lc.n.Map().Epoch < epoch {
+	for lc.plane.Map().Epoch < epoch {
 		select {
 		case <-ctx.Done():
 			return false
@@ -288,62 +288,62 @@ func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
-		if err != nil || m.ClusterID != lc.n.dir.ClusterID() {
-			lc.n.log.Error("the leader sent a map that cannot be used", "err", err)
+		if err != nil || m.ClusterID != lc.plane.dir.ClusterID() {
+			lc.plane.log.Error("the leader sent a map that cannot be used", "err", err)
 			return false
 		}
-		lc.n.publish(m)
+		lc.plane.publish(m)
 	}
 	if reply.View != nil {
 		lc.warnSoleVoter(reply.View)
 	}
 	if reply.View != nil && !reply.SameView {
-		lc.n.view.Store(reply.View)
-		if lc.n.levels.applyView(reply.View, reply.View.Leader == lc.n.Self()) || lc.n.shards.changed(lc.n, reply.View) {
-			signal(lc.n.peers.stale)
+		lc.plane.view.Store(reply.View)
+		if lc.plane.levels.applyView(reply.View, reply.View.Leader == lc.plane.Self()) || lc.plane.shards.changed(lc.plane, reply.View) {
+			signal(lc.plane.peers.stale)
 		}
 	}
-	m := lc.n.Map()
-	if reply.Removed && lc.n.markRemoved(reply.Epoch) {
+	m := lc.plane.Map()
+	if reply.Removed && lc.plane.markRemoved(reply.Epoch) {
 		return false
 	}
-	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.n.Self()) == ring.None || lc.n.ctx.Err() != nil {
+	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.plane.Self()) == ring.None || lc.plane.ctx.Err() != nil {
 		return false
 	}
-	lc.n.leaseUntil.Store(int64(asked + leaseDuration(lc.n.cfg.NodeTimeout)))
-	if lc.jumps.Load() != jumps || lc.n.Err() != nil || lc.n.isRemoved() {
-		lc.n.leaseUntil.Store(0)
+	lc.plane.leaseUntil.Store(int64(asked + leaseDuration(lc.plane.cfg.NodeTimeout)))
+	if lc.jumps.Load() != jumps || lc.plane.Err() != nil || lc.plane.isRemoved() {
+		lc.plane.leaseUntil.Store(0)
 		return false
 	}
-	lc.markConnected(asked + leaseDuration(lc.n.cfg.NodeTimeout))
-	lc.n.readyOnce.Do(func() { close(lc.n.ready) })
+	lc.markConnected(asked + leaseDuration(lc.plane.cfg.NodeTimeout))
+	lc.plane.readyOnce.Do(func() { close(lc.plane.ready) })
 	return true
 }
 
 // report returns the server's report with the control plane's fields filled in.
 func (lc *leaseClient) report() Report {
 	// Read the epoch first, so that the server's report holds for a map at least that new.
-	lc.n.pub.Lock()
-	epoch := lc.n.cur.Load().Epoch
+	lc.plane.pub.Lock()
+	epoch := lc.plane.cur.Load().Epoch
 	var released, refused SlotSet
-	for slot, free := range lc.n.pub.marks {
+	for slot, free := range lc.plane.pub.marks {
 		if free {
 			released.Add(slot)
 		} else {
 			refused.Add(slot)
 		}
 	}
-	lc.n.pub.Unlock()
-	r := lc.n.cfg.Report()
+	lc.plane.pub.Unlock()
+	r := lc.plane.cfg.Report()
 	r.Epoch, r.Released, r.Refused = epoch, released, refused
-	if r.ShardPortAssumed && !lc.n.dir.AdvertisesShardPorts() {
+	if r.ShardPortAssumed && !lc.plane.dir.AdvertisesShardPorts() {
 		r.ShardPort = 0
 	}
-	r.Disk = lc.n.diskProblem()
-	r.Replicas, r.Settings, r.NodeFlags = &lc.n.cfg.Replicas, lc.n.cfg.Settings, lc.n.cfg.NodeFlags
-	r.Leaving = r.Leaving || lc.n.departures.leaving.Load()
-	r.MayExit = lc.n.departures.mayExit.Load()
-	r.Demoted = lc.n.demoted.Load()
+	r.Disk = lc.plane.diskProblem()
+	r.Replicas, r.Settings, r.NodeFlags = &lc.plane.cfg.Replicas, lc.plane.cfg.Settings, lc.plane.cfg.NodeFlags
+	r.Leaving = r.Leaving || lc.plane.departures.leaving.Load()
+	r.MayExit = lc.plane.departures.mayExit.Load()
+	r.Demoted = lc.plane.demoted.Load()
 	if r.CopiesEpoch == 0 {
 		r.CopiesEpoch = epoch
 	}
@@ -351,57 +351,57 @@ func (lc *leaseClient) report() Report {
 }
 
 // diskProblem describes any problem with writing the data directory, or returns "".
-func (n *Plane) diskProblem() string {
-	if s := n.cons.Load().disk.problem(); s != "" {
+func (pl *Plane) diskProblem() string {
+	if s := pl.cons.Load().disk.problem(); s != "" {
 		return s
 	}
-	return n.dir.problem()
+	return pl.dir.problem()
 }
 
 // requestLease calls the presumed leader. If that is unreachable, it tries a random peer and follows its redirect.
 func (lc *leaseClient) requestLease(ctx context.Context, req leaseRequest) (leaseReply, error) {
-	reply, err := CallLeader[leaseReply](ctx, lc.n, "lease", req)
+	reply, err := CallLeader[leaseReply](ctx, lc.plane, "lease", req)
 	var remote *rpc.RemoteError
 	if err == nil || errors.As(err, &remote) || ctx.Err() != nil {
 		return reply, err
 	}
-	peers := lc.n.peers.peerAddrs()
+	peers := lc.plane.peers.peerAddrs()
 	if len(peers) == 0 {
 		return reply, err
 	}
 	addr := peers[rand.IntN(len(peers))]
 	var not *rpc.NotLeaderError
-	err = lc.n.calls.Call(ctx, addr, "", "lease", req, &reply)
+	err = lc.plane.calls.Call(ctx, addr, "", "lease", req, &reply)
 	switch {
 	case err == nil:
 		return reply, nil
-	case errors.As(err, &not) && not.Leader.ID == lc.n.Self():
+	case errors.As(err, &not) && not.Leader.ID == lc.plane.Self():
 		return reply, lc.onSelfRedirect(ctx, not.Leader)
 	case errors.As(err, &not) && not.Leader.ID != "":
-		lc.n.hint.Store(&not.Leader)
-		err = lc.n.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
+		lc.plane.hint.Store(&not.Leader)
+		err = lc.plane.calls.Call(ctx, not.Leader.Bus, not.Leader.ID, "lease", req, &reply)
 	}
 	return reply, err
 }
 
-func (n *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
-	l := n.lead.Load()
+func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseRequest) (leaseReply, error) {
+	l := pl.lead.Load()
 	if l == nil {
-		return leaseReply{}, n.notLeader()
+		return leaseReply{}, pl.notLeader()
 	}
 	if from.NodeID != string(req.Node.ID) {
 		return leaseReply{}, errors.New("control: a node asks for a lease for another")
 	}
-	if err := errors.Join(req.Node.Validate(), n.checkTimeout(req.Timeout), n.checkCanReadMap(req.Level), req.Report.validate()); err != nil {
+	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), req.Report.validate()); err != nil {
 		return leaseReply{}, err
 	}
 	return l.lease(ctx, req)
 }
 
 // checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.
-func (n *Plane) checkTimeout(theirs time.Duration) error {
-	if theirs != n.cfg.NodeTimeout {
-		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, n.cfg.NodeTimeout)
+func (pl *Plane) checkTimeout(theirs time.Duration) error {
+	if theirs != pl.cfg.NodeTimeout {
+		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, pl.cfg.NodeTimeout)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // A member that is down counts with its last known level. The level drops only when an older node joins or returns.
 // That node gets no lease until all lease holders know the lower level, so it serves no client while it may still
 // receive messages that it rejects.
-func (n *Plane) Level() int { return max(feature.Baseline, int(n.levels.agreed.Load())) }
+func (pl *Plane) Level() int { return max(feature.Baseline, int(pl.levels.agreed.Load())) }
 
 // levels tracks the members' protocol levels.
 type levels struct {
@@ -31,90 +31,90 @@ type levels struct {
 }
 
 // load reads levelsFile, so that the level of a member that is down survives a full cluster restart.
-func (v *levels) load(d *Dir) error {
-	v.Lock()
-	defer v.Unlock()
-	_, err := d.read(levelsFile, &v.saved)
-	v.byNode = map[ring.NodeID]int{}
-	maps.Copy(v.byNode, v.saved)
+func (lv *levels) load(d *Dir) error {
+	lv.Lock()
+	defer lv.Unlock()
+	_, err := d.read(levelsFile, &lv.saved)
+	lv.byNode = map[ring.NodeID]int{}
+	maps.Copy(lv.byNode, lv.saved)
 	return err
 }
 
 // save writes levelsFile if it is out of date.
-func (v *levels) save(d *Dir) error {
-	v.Lock()
-	now := maps.Clone(v.byNode)
-	same := maps.Equal(now, v.saved)
-	v.Unlock()
+func (lv *levels) save(d *Dir) error {
+	lv.Lock()
+	now := maps.Clone(lv.byNode)
+	same := maps.Equal(now, lv.saved)
+	lv.Unlock()
 	if same {
 		return nil
 	}
 	err := d.write(levelsFile, now)
 	if err == nil {
-		v.Lock()
-		v.saved = now
-		v.Unlock()
+		lv.Lock()
+		lv.saved = now
+		lv.Unlock()
 	}
 	return err
 }
 
 // record stores a node's reported level on the leader. Level 0 means that the node predates levels.
-func (v *levels) record(id ring.NodeID, level int, m *ring.Map) {
-	v.Lock()
-	defer v.Unlock()
-	if len(v.byNode) > 2*ring.MaxNodes {
-		maps.DeleteFunc(v.byNode, func(id ring.NodeID, _ int) bool { return m.IndexOf(id) == ring.None })
+func (lv *levels) record(id ring.NodeID, level int, m *ring.Map) {
+	lv.Lock()
+	defer lv.Unlock()
+	if len(lv.byNode) > 2*ring.MaxNodes {
+		maps.DeleteFunc(lv.byNode, func(id ring.NodeID, _ int) bool { return m.IndexOf(id) == ring.None })
 	}
-	v.byNode[id] = max(level, feature.Baseline)
+	lv.byNode[id] = max(level, feature.Baseline)
 }
 
 // lowest returns the minimum level of m's nodes. It runs on the leader, and may be ahead of Plane.Level.
-func (v *levels) lowest(m *ring.Map) int {
-	v.Lock()
-	defer v.Unlock()
+func (lv *levels) lowest(m *ring.Map) int {
+	lv.Lock()
+	defer lv.Unlock()
 	level := feature.Current
 	for i := range m.Nodes {
-		level = min(level, max(v.byNode[m.Nodes[i].ID], feature.Baseline))
+		level = min(level, max(lv.byNode[m.Nodes[i].ID], feature.Baseline))
 	}
 	return level
 }
 
 // becomeLeader assumes that all nodes know the level that the previous leader announced to this one.
-func (v *levels) becomeLeader(self ring.NodeID) {
-	v.Lock()
-	defer v.Unlock()
-	v.byNode[self] = feature.Current
-	v.announced, v.before = max(feature.Baseline, int(v.agreed.Load())), 0
+func (lv *levels) becomeLeader(self ring.NodeID) {
+	lv.Lock()
+	defer lv.Unlock()
+	lv.byNode[self] = feature.Current
+	lv.announced, lv.before = max(feature.Baseline, int(lv.agreed.Load())), 0
 }
 
-func (v *levels) fillView(w *View) {
-	v.Lock()
-	defer v.Unlock()
+func (lv *levels) fillView(w *View) {
+	lv.Lock()
+	defer lv.Unlock()
 	w.Level = feature.Current
 	for id, node := range w.Nodes {
-		node.Level = max(v.byNode[id], feature.Baseline)
+		node.Level = max(lv.byNode[id], feature.Baseline)
 		w.Nodes[id] = node
 		w.Level = min(w.Level, node.Level)
 	}
-	if w.Level < v.announced {
-		v.before, v.lowered = v.announced, Mono()
+	if w.Level < lv.announced {
+		lv.before, lv.lowered = lv.announced, Mono()
 	}
-	v.announced = w.Level
+	lv.announced = w.Level
 }
 
 // mayServe reports whether a node at level may get a lease, which requires that no lease holder uses a higher level.
-func (v *levels) mayServe(level int, lease time.Duration) bool {
+func (lv *levels) mayServe(level int, lease time.Duration) bool {
 	level = max(level, feature.Baseline)
-	v.Lock()
-	defer v.Unlock()
-	return level >= v.announced && (level >= v.before || Mono()-v.lowered > lease)
+	lv.Lock()
+	defer lv.Unlock()
+	return level >= lv.announced && (level >= lv.before || Mono()-lv.lowered > lease)
 }
 
 // applyView adopts the levels in w and reports whether they changed. The leader keeps its own, newer per-node levels.
-func (v *levels) applyView(w *View, leads bool) (changed bool) {
-	changed = v.agreed.Swap(int32(w.Level)) != int32(w.Level)
-	v.Lock()
-	defer v.Unlock()
+func (lv *levels) applyView(w *View, leads bool) (changed bool) {
+	changed = lv.agreed.Swap(int32(w.Level)) != int32(w.Level)
+	lv.Lock()
+	defer lv.Unlock()
 	if leads {
 		return changed
 	}
@@ -124,7 +124,7 @@ func (v *levels) applyView(w *View, leads bool) (changed bool) {
 			now[id] = node.Level
 		}
 	}
-	changed = changed || !maps.Equal(now, v.byNode)
-	v.byNode = now
+	changed = changed || !maps.Equal(now, lv.byNode)
+	lv.byNode = now
 	return changed
 }

@@ -47,11 +47,11 @@ func OverrideIn(m *ring.Map, name string) Override {
 }
 
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
-func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
-	agreed, err := callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
+func (pl *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
+	agreed, err := callLeaderWithRetry[mapEpoch](ctx, pl, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, rpc.ErrNotLeader)) {
 		// Start scripts send CONFIG SET once the port is open, possibly before the node has found its cluster.
-		agreed, err = callLeaderWithRetry[mapEpoch](ctx, n, "overrides", values)
+		agreed, err = callLeaderWithRetry[mapEpoch](ctx, pl, "overrides", values)
 	}
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall), err == nil && agreed.Epoch == 0:
@@ -59,17 +59,17 @@ func (n *Plane) SetOverrides(ctx context.Context, values map[string]string) erro
 	case err != nil:
 		return err
 	}
-	return n.awaitAllDelivered(ctx, agreed)
+	return pl.awaitAllDelivered(ctx, agreed)
 }
 
 // handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below feature.SettingOverrides.
-func (n *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapEpoch, error) {
+func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapEpoch, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
 		return mapEpoch{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
 	}
-	l := n.lead.Load()
+	l := pl.lead.Load()
 	if l == nil {
-		return mapEpoch{}, n.notLeader()
+		return mapEpoch{}, pl.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()

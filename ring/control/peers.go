@@ -20,7 +20,7 @@ import (
 
 // addressBook resolves node IDs to bus addresses, and keeps the last known addresses in the peers file.
 type addressBook struct {
-	n     *Plane
+	plane *Plane
 	stale chan struct{} // capacity 1: addresses may have changed
 
 	sync.Mutex
@@ -29,16 +29,16 @@ type addressBook struct {
 }
 
 func (b *addressBook) busAddr(id ring.NodeID) (string, error) {
-	if id == b.n.Self() {
-		return b.n.cfg.Self.Bus, nil
+	if id == b.plane.Self() {
+		return b.plane.cfg.Self.Bus, nil
 	}
-	m := b.n.Map()
+	m := b.plane.Map()
 	agreed := m.Node(m.IndexOf(id))
-	if agreed != nil && agreed.Bus != "" && b.n.LeaseUntil() > Mono() {
+	if agreed != nil && agreed.Bus != "" && b.plane.LeaseUntil() > Mono() {
 		return agreed.Bus, nil
 	}
 	var heard gossip.Member
-	if g := b.n.gossip.Load(); g != nil {
+	if g := b.plane.gossip.Load(); g != nil {
 		heard, _ = g.Lookup(id)
 	}
 	if heard.Bus != "" && heard.State != gossip.Dead && (agreed == nil || agreed.Incarnation <= heard.Incarnation) {
@@ -59,9 +59,9 @@ func (b *addressBook) busAddr(id ring.NodeID) (string, error) {
 // peerAddrs returns the possible bus addresses of peers, from the map, the peers file and --join.
 func (b *addressBook) peerAddrs() []string {
 	var out []string
-	m := b.n.Map()
+	m := b.plane.Map()
 	for i := range m.Nodes {
-		if m.Nodes[i].ID != b.n.Self() {
+		if m.Nodes[i].ID != b.plane.Self() {
 			out = append(out, m.Nodes[i].Bus)
 		}
 	}
@@ -70,27 +70,27 @@ func (b *addressBook) peerAddrs() []string {
 		out = append(out, addr)
 	}
 	b.Unlock()
-	for _, client := range b.n.cfg.Join {
-		if addr, err := busAddrOf(client); err == nil && addr != b.n.cfg.Self.Bus {
+	for _, client := range b.plane.cfg.Join {
+		if addr, err := busAddrOf(client); err == nil && addr != b.plane.cfg.Self.Bus {
 			out = append(out, addr)
 		}
 	}
 	return out
 }
 
-func (n *Plane) onGossipEvent(e gossip.Event) {
-	signal(n.peers.stale)
-	if l := n.lead.Load(); l != nil {
+func (pl *Plane) onGossipEvent(e gossip.Event) {
+	signal(pl.peers.stale)
+	if l := pl.lead.Load(); l != nil {
 		signal(l.events)
 	}
-	if e.Member.State == gossip.Alive && e.Member.ID != n.Self() && n.lead.Load() == nil && n.leader().ID == "" {
-		signal(n.lease.kick) // that peer may know the leader
+	if e.Member.State == gossip.Alive && e.Member.ID != pl.Self() && pl.lead.Load() == nil && pl.leader().ID == "" {
+		signal(pl.lease.kick) // that peer may know the leader
 	}
 }
 
 // ReportFailure says that a bus connection to a node broke. This is a hint for the leader.
-func (n *Plane) ReportFailure(id ring.NodeID) {
-	if g := n.gossip.Load(); g != nil {
+func (pl *Plane) ReportFailure(id ring.NodeID) {
+	if g := pl.gossip.Load(); g != nil {
 		g.ReportFailure(id)
 	}
 }
@@ -114,35 +114,35 @@ func (b *addressBook) persistLoop(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(b.n.cfg.NodeTimeout):
+		case <-time.After(b.plane.cfg.NodeTimeout):
 		}
 	}
 }
 
 // savePeers writes the files that are out of date and reports whether it succeeded.
 func (b *addressBook) savePeers() bool {
-	if err := b.n.levels.save(b.n.dir); err != nil {
-		b.n.log.Error("writing the levels file", "err", err)
+	if err := b.plane.levels.save(b.plane.dir); err != nil {
+		b.plane.log.Error("writing the levels file", "err", err)
 		return false
 	}
-	if err := b.n.shards.save(b.n); err != nil {
-		b.n.log.Error("writing the shard ports file", "err", err)
+	if err := b.plane.shards.save(b.plane); err != nil {
+		b.plane.log.Error("writing the shard ports file", "err", err)
 		return false
 	}
-	m := b.n.Map()
+	m := b.plane.Map()
 	if m.Epoch == 0 {
 		return true // not a member yet: keep the file as it is
 	}
 	now := map[ring.NodeID]string{}
 	for i := range m.Nodes {
-		if id := m.Nodes[i].ID; id != b.n.Self() {
+		if id := m.Nodes[i].ID; id != b.plane.Self() {
 			if addr, err := b.busAddr(id); err == nil {
 				now[id] = addr
 			}
 		}
 	}
 	b.Lock()
-	if b.n.LeaseUntil() < Mono() {
+	if b.plane.LeaseUntil() < Mono() {
 		// Without a lease the map may be stale, so do not remove any address.
 		for id, addr := range b.bus {
 			if now[id] == "" {
@@ -156,8 +156,8 @@ func (b *addressBook) savePeers() bool {
 	if same {
 		return true
 	}
-	if err := b.n.dir.write(peersFile, now); err != nil {
-		b.n.log.Error("writing the peers file", "err", err)
+	if err := b.plane.dir.write(peersFile, now); err != nil {
+		b.plane.log.Error("writing the peers file", "err", err)
 		return false
 	}
 	b.Lock()
@@ -167,20 +167,20 @@ func (b *addressBook) savePeers() bool {
 }
 
 // leader returns the leader according to Raft or the last redirect, or the zero value if it is unknown.
-func (n *Plane) leader() rpc.LeaderHint {
-	if c := n.cons.Load(); c != nil {
+func (pl *Plane) leader() rpc.LeaderHint {
+	if c := pl.cons.Load(); c != nil {
 		// A Raft instance blocked on its disk may not know that it lost leadership.
-		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != n.Self() || n.lead.Load() != nil || !c.trans.silent.Load()) {
-			addr, _ := n.peers.busAddr(ring.NodeID(id))
+		if _, id := c.LeaderWithID(); id != "" && (ring.NodeID(id) != pl.Self() || pl.lead.Load() != nil || !c.trans.silent.Load()) {
+			addr, _ := pl.peers.busAddr(ring.NodeID(id))
 			return rpc.LeaderHint{ID: ring.NodeID(id), Bus: addr}
 		}
 	}
-	return *n.hint.Load()
+	return *pl.hint.Load()
 }
 
 // observe aborts the lease request in flight and renews immediately when Raft reports a new leader.
-func (n *Plane) observe(ctx context.Context) {
-	c := n.cons.Load()
+func (pl *Plane) observe(ctx context.Context) {
+	c := pl.cons.Load()
 	seen := make(chan raft.Observation, 16) // Raft drops observations that do not fit
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
@@ -196,10 +196,10 @@ func (n *Plane) observe(ctx context.Context) {
 			if ob.Data.(raft.LeaderObservation).LeaderID == "" {
 				continue
 			}
-			if cancel := n.lease.cancelRequest.Load(); cancel != nil {
+			if cancel := pl.lease.cancelRequest.Load(); cancel != nil {
 				(*cancel)()
 			}
-			signal(n.lease.kick)
+			signal(pl.lease.kick)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type placement struct {
 	// primary and copies hold each slot's target nodes, as indexes into ids, the current map's node list.
 	ids         []ring.NodeID
 	primary     []ring.Index
-	copies      []replicaSet
+	replicaSets []replicaSet
 	movable     *ring.SlotSet // slots that target may move
 	nextMovable *ring.SlotSet // slots that the running query may move
 }
@@ -182,7 +182,7 @@ func (pl *placement) fill(s *State) {
 	if !slices.EqualFunc(pl.ids, s.Map.Nodes, func(id ring.NodeID, n ring.Node) bool { return id == n.ID }) {
 		pl.translate(s.Map)
 	}
-	s.TargetPrimary, s.TargetReplicas = pl.primary, pl.copies
+	s.TargetPrimary, s.TargetReplicas = pl.primary, pl.replicaSets
 	if lastRebalanceID(s.Map) != pl.targetRebalanceID || pl.primariesStale {
 		s.TargetPrimary = nil // keep the primaries that have moved since, but still add missing replicas
 	}
@@ -206,15 +206,15 @@ func (pl *placement) translate(m *ring.Map) {
 		place[i] = m.IndexOf(pl.target.Nodes[i].ID)
 	}
 	// Allocate new slices, because earlier States may still be in use.
-	pl.primary, pl.copies = make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
+	pl.primary, pl.replicaSets = make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
 	for i := range pl.target.Slots {
 		slot := &pl.target.Slots[i]
-		pl.primary[i], pl.copies[i] = ring.None, noReplicas
+		pl.primary[i], pl.replicaSets[i] = ring.None, noReplicas
 		if slot.Primary != ring.None {
 			pl.primary[i] = place[slot.Primary]
 		}
 		for _, r := range slot.Copies() {
-			pl.copies[i].add(place[r])
+			pl.replicaSets[i].add(place[r])
 		}
 	}
 }

@@ -64,14 +64,14 @@ func (l *leadership) awaitPlan(ctx context.Context, req *planRequest) (*planJob,
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-l.ctx.Done():
-			return nil, l.n.notLeader()
+			return nil, l.plane.notLeader()
 		case <-late.C:
 			if !mine {
 				return &planJob{began: othersPlan}, errPlanning
 			}
 			return d, errPlanning
 		}
-		if mine || d.err == nil && planStillValid(d.from, l.n.Map()) {
+		if mine || d.err == nil && planStillValid(d.from, l.plane.Map()) {
 			return d, nil
 		}
 		l.plans.forget(d)
@@ -105,7 +105,7 @@ func (p *planner) getOrStart(l *leadership) (d *planJob, mine bool) {
 	}
 	d = &planJob{done: make(chan struct{}), began: Mono()}
 	p.current = d
-	l.n.spawn(func(context.Context) {
+	l.plane.spawn(func(context.Context) {
 		d.err = l.computePlan(d)
 		d.finishedAt = Mono()
 		close(d.done)

@@ -72,9 +72,9 @@ type planReply struct {
 
 // Rebalance plans a rebalance and, unless DryRun is set or nothing needs to move, starts it. It does not wait for
 // completion. It works on any node. Only one rebalance runs at a time.
-func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
+func (pl *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalancePlan, error) {
 	for asked := (planRequest{RebalanceRequest: req, Wait: planPoll}); ; {
-		reply, err := callLeaderWithRetry[planReply](ctx, n, "rebalance", asked)
+		reply, err := callLeaderWithRetry[planReply](ctx, pl, "rebalance", asked)
 		if err != nil || reply.Begun == 0 {
 			return reply.RebalancePlan, err
 		}
@@ -83,29 +83,29 @@ func (n *Plane) Rebalance(ctx context.Context, req RebalanceRequest) (RebalanceP
 }
 
 // CancelRebalance stops the running rebalance. Moves in progress are finished or rolled back. It works on any node.
-func (n *Plane) CancelRebalance(ctx context.Context) error {
-	_, err := callLeaderWithRetry[struct{}](ctx, n, "rebalance-cancel", struct{}{})
+func (pl *Plane) CancelRebalance(ctx context.Context) error {
+	_, err := callLeaderWithRetry[struct{}](ctx, pl, "rebalance-cancel", struct{}{})
 	return err
 }
 
 // handleCancel serves CancelRebalance on the leader.
-func (n *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
-	r := n.Map().Rebalance
-	if n.lead.Load() == nil {
-		return struct{}{}, n.notLeader()
+func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (struct{}, error) {
+	r := pl.Map().Rebalance
+	if pl.lead.Load() == nil {
+		return struct{}{}, pl.notLeader()
 	}
 	if !r.Running() {
 		return struct{}{}, fmt.Errorf("%w: none is under way", ring.ErrRebalance)
 	}
-	_, err := n.Propose(ctx, ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})
+	_, err := pl.Propose(ctx, ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})
 	return struct{}{}, err
 }
 
 // handleRebalance serves Rebalance on the leader.
-func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest) (planReply, error) {
-	l := n.lead.Load()
+func (pl *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest) (planReply, error) {
+	l := pl.lead.Load()
 	if l == nil {
-		return planReply{}, n.notLeader()
+		return planReply{}, pl.notLeader()
 	}
 	if req.Rate < 0 || req.Rate > ring.MaxRate {
 		return planReply{}, errRate
@@ -115,7 +115,7 @@ func (n *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planRequest
 
 // beginRebalance plans a rebalance and starts it, unless req is a dry run.
 func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planReply, error) {
-	n := l.n
+	n := l.plane
 	if n.Map().Rebalance.Running() && !req.DryRun {
 		return planReply{}, fmt.Errorf("%w: one is under way", ring.ErrRebalance)
 	}
@@ -222,9 +222,9 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 		}
 		at, id := ring.Index(i), p.Map.Nodes[i].ID
 		asked.Go(func() {
-			c, err := Call[slotCosts](ctx, l.n, id, "costs", struct{}{})
+			c, err := Call[slotCosts](ctx, l.plane, id, "costs", struct{}{})
 			if err != nil || len(c.Keys) != len(c.Slots) || len(c.Bytes) != len(c.Slots) || len(c.Ops) != len(c.Slots) {
-				l.n.log.Warn("could not get a node's slot costs", "node", id, "err", err)
+				l.plane.log.Warn("could not get a node's slot costs", "node", id, "err", err)
 				return
 			}
 			mu.Lock()
@@ -246,13 +246,13 @@ func (l *leadership) costs(ctx context.Context, p *pass) (all *[ring.Slots]ring.
 	return all, true
 }
 
-func (n *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, err error) {
-	if n.cfg.Costs == nil {
+func (pl *Plane) handleCosts(context.Context, bus.Peer, struct{}) (c slotCosts, err error) {
+	if pl.cfg.Costs == nil {
 		return c, nil
 	}
-	m := n.Map()
-	self := m.IndexOf(n.Self())
-	costs := n.cfg.Costs()
+	m := pl.Map()
+	self := m.IndexOf(pl.Self())
+	costs := pl.cfg.Costs()
 	for i := range m.Slots {
 		if m.Slots[i].Primary != self || self == ring.None || costs[i] == (ring.Cost{}) {
 			continue

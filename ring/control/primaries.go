@@ -174,23 +174,23 @@ func (c *primaryCounts) transfers(fewest int) []float64 {
 }
 
 // markDemoted records a manual failover on the leader, and on the node, which reports it to future leaders.
-func (n *Plane) markDemoted(ctx context.Context, id ring.NodeID) {
-	if l, node := n.lead.Load(), n.Map().Node(n.Map().IndexOf(id)); l != nil && node != nil {
+func (pl *Plane) markDemoted(ctx context.Context, id ring.NodeID) {
+	if l, node := pl.lead.Load(), pl.Map().Node(pl.Map().IndexOf(id)); l != nil && node != nil {
 		l.mu.Lock()
 		if v := l.mu.nodes[id]; v != nil {
 			v.Demoted = node.Incarnation
 		}
 		l.mu.Unlock()
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout) // the node may hang while the operator waits
+	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout) // the node may hang while the operator waits
 	defer cancel()
-	if _, err := Call[struct{}](ctx, n, id, "relieved", struct{}{}); err != nil {
-		n.log.Debug("could not notify a node of its demotion", "node", id, "err", err)
+	if _, err := Call[struct{}](ctx, pl, id, "relieved", struct{}{}); err != nil {
+		pl.log.Debug("could not notify a node of its demotion", "node", id, "err", err)
 	}
 }
 
 // handleDemoted records that this process should get no primary slots, except from a rebalance.
-func (n *Plane) handleDemoted(context.Context, bus.Peer, struct{}) (struct{}, error) {
-	n.demoted.Store(true)
+func (pl *Plane) handleDemoted(context.Context, bus.Peer, struct{}) (struct{}, error) {
+	pl.demoted.Store(true)
 	return struct{}{}, nil
 }

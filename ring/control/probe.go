@@ -38,7 +38,7 @@ func (l *leadership) probe(s *State, spawn func(func())) {
 		l.probes[n.ID] = nodeProbe{true, s.Now}
 		id, addr, asked, timeout := n.ID, n.Bus, known.LastRequest, s.NodeTimeout*probeTimeout/8
 		spawn(func() {
-			r := probeResult{id, asked, unreachable(l.ctx, l.n.bus.Identity().Net(), addr, timeout)}
+			r := probeResult{id, asked, unreachable(l.ctx, l.plane.bus.Identity().Net(), addr, timeout)}
 			select {
 			case l.probed <- r:
 			case <-l.ctx.Done():
@@ -79,13 +79,13 @@ func (l *leadership) recordProbe(r probeResult) {
 // because a sole voter that adds a dead node loses its quorum for good. A TCP probe is not enough: the listener may be
 // a different node or a stalled process.
 func (l *leadership) acceptsRaftConn(id ring.NodeID) bool {
-	addr, err := l.n.peers.busAddr(id)
+	addr, err := l.plane.peers.busAddr(id)
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, l.n.cfg.NodeTimeout/2) // same as Raft's transport timeout
+	ctx, cancel := context.WithTimeout(l.ctx, l.plane.cfg.NodeTimeout/2) // same as Raft's transport timeout
 	defer cancel()
-	nc, _, err := bus.Dial(ctx, addr, bus.KindRaft, l.n.bus.Identity(), string(id))
+	nc, _, err := bus.Dial(ctx, addr, bus.KindRaft, l.plane.bus.Identity(), string(id))
 	if err != nil {
 		return false
 	}

@@ -165,18 +165,18 @@ func (p *pass) advance(slot *ring.Slot, g *goal, step *slotStep) bool {
 			continue
 		}
 		lacks = lacks || slot.ReplicaAt(n) < 0
-		ready = ready && slot.IsInSync(n) && !step.out.has(n) && p.nodes[n].healthy
+		ready = ready && slot.IsInSync(n) && !step.markOutOfSync.has(n) && p.nodes[n].healthy
 	}
 	to := g.primary
 	if p.replicaSetFull(slot, g) {
 		for _, r := range slot.Copies() {
-			if slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].healthy {
+			if slot.IsInSync(r) && !step.markOutOfSync.has(r) && p.nodes[r].healthy {
 				to = r
 			}
 		}
 	}
 	switch {
-	case slot.Primary != to && (slot.IsInSync(to) || step.in.has(to)) && !step.out.has(to) && p.nodes[to].healthy:
+	case slot.Primary != to && (slot.IsInSync(to) || step.markInSync.has(to)) && !step.markOutOfSync.has(to) && p.nodes[to].healthy:
 		// Hand off before adding more replicas, so that the load moves as early as possible.
 		if p.moving.handoffs < maxHandingOver {
 			p.moving.handoffs++
@@ -208,7 +208,7 @@ func (p *pass) dropNonGoalReplicas(slot *ring.Slot, g *goal, step *slotStep) boo
 	others := p.Replicas - complete // non-goal replicas that may stay
 	for _, first := range [2]bool{true, false} {
 		for _, r := range slot.Copies() {
-			is := slot.IsInSync(r) && !step.out.has(r) && p.nodes[r].healthy
+			is := slot.IsInSync(r) && !step.markOutOfSync.has(r) && p.nodes[r].healthy
 			switch {
 			case g.replicas.has(r), is != first, p.Map.Nodes[r].Draining:
 			case others == 0:
@@ -289,7 +289,7 @@ func (p *pass) reportedSynced(i int, slot *ring.Slot, n ring.Index) bool {
 
 // evictReplica drops the least useful replica that does not match stays, and reports whether it dropped one.
 func (p *pass) evictReplica(slot *ring.Slot, stays func(ring.Index) bool, step *slotStep) bool {
-	inSync := func(r ring.Index) bool { return slot.IsInSync(r) && !step.out.has(r) }
+	inSync := func(r ring.Index) bool { return slot.IsInSync(r) && !step.markOutOfSync.has(r) }
 	worst, complete, coming := ring.None, 0, step.add.len()
 	for _, r := range slot.Copies() {
 		if step.drop.has(r) {

@@ -90,13 +90,13 @@ func (s *nodeStatus) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring
 }
 
 func (rm *recoveryManager) handleStatus(context.Context, bus.Peer, struct{}) (nodeStatus, error) {
-	b, err := rm.n.Map().MarshalBinary()
-	return nodeStatus{Incarnation: rm.n.dir.Incarnation(), Leased: rm.n.LeaseUntil() > Mono(), Map: b, NoQuorumFor: rm.n.View().noQuorumFor(), Voters: rm.n.voters()}, err
+	b, err := rm.plane.Map().MarshalBinary()
+	return nodeStatus{Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono(), Map: b, NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters()}, err
 }
 
 // voters returns the voters in this node's Raft configuration.
-func (n *Plane) voters() (ids []ring.NodeID) {
-	c := n.cons.Load()
+func (pl *Plane) voters() (ids []ring.NodeID) {
+	c := pl.cons.Load()
 	if c == nil {
 		return nil
 	}
@@ -117,8 +117,8 @@ type recoveryPlan struct {
 }
 
 // PlanRecovery returns what Recover would do now.
-func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
-	p, err := n.recovery.plan(ctx)
+func (pl *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
+	p, err := pl.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -127,18 +127,18 @@ func (n *Plane) PlanRecovery(ctx context.Context) (Recovery, error) {
 
 // plan polls all nodes and plans a recovery with those that reply.
 func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
-	was, m, voters := rm.n.dir.ClusterID(), rm.n.Map(), rm.n.voters()
-	if rm.n.cons.Load() == nil || m.Epoch == 0 {
+	was, m, voters := rm.plane.dir.ClusterID(), rm.plane.Map(), rm.plane.voters()
+	if rm.plane.cons.Load() == nil || m.Epoch == 0 {
 		return nil, errNoCluster
 	}
-	if rm.n.LeaseUntil() > Mono() {
+	if rm.plane.LeaseUntil() > Mono() {
 		return nil, errHasLeader
 	}
 	// Wait until the leases of paused nodes have expired, so that their servingHistory has a gap at the recovery.
-	if rm.n.View().noQuorumFor() < quorumLostAfter*rm.n.cfg.NodeTimeout {
+	if rm.plane.View().noQuorumFor() < quorumLostAfter*rm.plane.cfg.NodeTimeout {
 		return nil, errQuorumJustLost
 	}
-	if r := rm.seek(ctx, rm.n.peers.peerAddrs()); r.Cluster != "" {
+	if r := rm.seek(ctx, rm.plane.peers.peerAddrs()); r.Cluster != "" {
 		return nil, fmt.Errorf("control: the cluster goes on already, as %s, and this node is about to know", r.Cluster)
 	}
 	stay, since := map[ring.NodeID]uint64{}, map[ring.NodeID]int64{}
@@ -155,11 +155,11 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 			break
 		}
 	}
-	if m.IndexOf(rm.n.Self()) == ring.None {
+	if m.IndexOf(rm.plane.Self()) == ring.None {
 		return nil, errSelfRemoved
 	}
 	// The plan must include this node, whose own status call may have timed out during a pause.
-	if _, ok := stay[rm.n.Self()]; !ok || ctx.Err() != nil {
+	if _, ok := stay[rm.plane.Self()]; !ok || ctx.Err() != nil {
 		return nil, errSelfTimeout
 	}
 	answer := 0
@@ -194,7 +194,7 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 		}
 	}
 	ask := func(ctx context.Context, id ring.NodeID) (nodeStatus, error) {
-		return Call[nodeStatus](ctx, rm.n, id, "witness", struct{}{})
+		return Call[nodeStatus](ctx, rm.plane, id, "witness", struct{}{})
 	}
 	heard := map[ring.NodeID]nodeStatus{}
 	var bad error
@@ -203,10 +203,10 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 		case errors.Is(err, rpc.ErrUnknownCall):
 			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
 		case err != nil:
-			rm.n.log.Debug("a node does not answer", "node", ids[i], "err", err)
+			rm.plane.log.Debug("a node does not answer", "node", ids[i], "err", err)
 		case w.Leased:
 			bad = errHasLeader
-		case w.NoQuorumFor < quorumLostAfter*rm.n.cfg.NodeTimeout:
+		case w.NoQuorumFor < quorumLostAfter*rm.plane.cfg.NodeTimeout:
 			bad = errQuorumJustLost
 		default:
 			heard[ids[i]] = w
@@ -240,7 +240,7 @@ type promise struct {
 
 // handlePromise accepts unless this node has a lease or an unexpired promise to another node.
 func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req promiseRequest) (struct{}, error) {
-	if rm.n.LeaseUntil() > Mono() {
+	if rm.plane.LeaseUntil() > Mono() {
 		return struct{}{}, errHasLeader
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
@@ -263,7 +263,7 @@ func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req p
 func (rm *recoveryManager) promised() promiseRequest {
 	rm.Lock()
 	defer rm.Unlock()
-	if rm.promise.until <= Mono() || rm.promise.By == rm.n.Self() {
+	if rm.promise.until <= Mono() || rm.promise.By == rm.plane.Self() {
 		return promiseRequest{}
 	}
 	return rm.promise.promiseRequest
@@ -280,8 +280,8 @@ type bootstrapRequest struct {
 }
 
 // Recover executes a plan from PlanRecovery, and returns once this node has a lease in the new cluster.
-func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
-	p, err := n.recovery.plan(ctx)
+func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
+	p, err := pl.recovery.plan(ctx)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -292,18 +292,18 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	if r.first, err = p.next.Apply(ring.Form{ClusterID: r.cluster, HashKey: p.next.HashKey}); err != nil {
 		return Recovery{}, err
 	}
-	req := promiseRequest{By: n.Self(), At: n.cfg.Self.Bus, Cluster: r.cluster}
+	req := promiseRequest{By: pl.Self(), At: pl.cfg.Self.Bus, Cluster: r.cluster}
 	for _, id := range sortedIDs(p.survivors) { // a fixed order lets one of several concurrent recoveries win
-		if _, err := Call[struct{}](ctx, n, id, "promise", req); err != nil {
+		if _, err := Call[struct{}](ctx, pl, id, "promise", req); err != nil {
 			return Recovery{}, err
 		}
 	}
 	select {
-	case n.recovery.begin <- r:
+	case pl.recovery.begin <- r:
 	case <-ctx.Done():
 		return Recovery{}, ctx.Err()
-	case <-n.ctx.Done():
-		return Recovery{}, n.ctx.Err()
+	case <-pl.ctx.Done():
+		return Recovery{}, pl.ctx.Err()
 	}
 	select {
 	case err = <-r.done:
@@ -315,7 +315,7 @@ func (n *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	}
 	tick := time.NewTicker(leasePollInterval)
 	defer tick.Stop()
-	for n.LeaseUntil() <= Mono() {
+	for pl.LeaseUntil() <= Mono() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -336,12 +336,12 @@ type recoveryMap struct {
 // directory has the new cluster ID.
 func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapRequest) error {
 	switch {
-	case rm.n.LeaseUntil() > Mono():
+	case rm.plane.LeaseUntil() > Mono():
 		return errHasLeader
-	case Mono() > r.deadline, rm.n.dir.ClusterID() != r.oldCluster:
+	case Mono() > r.deadline, rm.plane.dir.ClusterID() != r.oldCluster:
 		return errTooLate
 	}
-	if diskProblem := rm.n.diskProblem(); diskProblem != "" {
+	if diskProblem := rm.plane.diskProblem(); diskProblem != "" {
 		return fmt.Errorf("control: the data directory cannot be written: %s", diskProblem)
 	}
 	b, err := r.first.MarshalBinary()
@@ -350,18 +350,18 @@ func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapR
 	}
 	now := time.Now().UnixMilli()
 	former := append(rm.otherPromised(r.cluster, now), predecessor{ID: r.oldCluster, At: now, Abandoned: r.abandoned})
-	if err := rm.n.dir.write(recoveryMapFile, recoveryMap{r.cluster, b}); err != nil {
+	if err := rm.plane.dir.write(recoveryMapFile, recoveryMap{r.cluster, b}); err != nil {
 		return err
 	}
-	if err := rm.n.dir.addPredecessors(former...); err != nil {
+	if err := rm.plane.dir.addPredecessors(former...); err != nil {
 		return err
 	}
-	if err := rm.n.dir.enter(r.cluster, phaseBootstrapping); err != nil {
+	if err := rm.plane.dir.enter(r.cluster, phaseBootstrapping); err != nil {
 		return err
 	}
-	rm.n.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.oldCluster, "is", r.cluster, "nodes", len(r.first.Nodes))
-	rm.n.hint.Store(&rpc.LeaderHint{})
-	rm.n.restartSession(ctx)
+	rm.plane.log.Warn("recovering from permanent quorum loss: the survivors form a new cluster", "was", r.oldCluster, "is", r.cluster, "nodes", len(r.first.Nodes))
+	rm.plane.hint.Store(&rpc.LeaderHint{})
+	rm.plane.restartSession(ctx)
 	return nil
 }
 

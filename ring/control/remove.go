@@ -34,15 +34,15 @@ const (
 
 // Remove removes a node from the cluster. A live node must be drained first, and may hold only replicas that no other
 // node could take. A down node cannot be removed while it may have the last of a slot's data. Remove works on any node.
-func (n *Plane) Remove(ctx context.Context, id ring.NodeID) error {
+func (pl *Plane) Remove(ctx context.Context, id ring.NodeID) error {
 	for {
-		_, err := CallLeader[struct{}](ctx, n, "remove", removeRequest{Node: id})
+		_, err := CallLeader[struct{}](ctx, pl, "remove", removeRequest{Node: id})
 		if !errors.Is(err, rpc.ErrNotLeader) && !errors.Is(err, ErrNoLeader) {
-			return n.explainLeaderError(err)
+			return pl.explainLeaderError(err)
 		}
 		select {
 		case <-ctx.Done():
-			return n.explainLeaderError(err)
+			return pl.explainLeaderError(err)
 		case <-time.After(removeRetry):
 		}
 	}
@@ -54,10 +54,10 @@ type removeRequest struct {
 
 // handleRemove serves Remove on the leader. It retries briefly, because many refusals are transient: reports may be
 // late, a failover may be in progress, or the next leader may not be a voter yet.
-func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
-	l := n.lead.Load()
+func (pl *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest) (struct{}, error) {
+	l := pl.lead.Load()
 	if l == nil {
-		return struct{}{}, n.notLeader()
+		return struct{}{}, pl.notLeader()
 	}
 	for began := Mono(); ; {
 		err := l.remove(ctx, req.Node)
@@ -72,7 +72,7 @@ func (n *Plane) handleRemove(ctx context.Context, _ bus.Peer, req removeRequest)
 		case <-ctx.Done():
 			return struct{}{}, err
 		case <-l.ctx.Done():
-			return struct{}{}, n.notLeader()
+			return struct{}{}, pl.notLeader()
 		case <-time.After(removeEvery):
 		}
 	}
@@ -109,7 +109,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 	if err != nil {
 		return err
 	}
-	if id == l.n.Self() {
+	if id == l.plane.Self() {
 		// The leader cannot remove itself. It steps down, and the caller retries on the next leader.
 		if err := l.cons.transferLeadership(ctx); err != nil {
 			return fmt.Errorf("%w: %w", errIsLeader, err)
@@ -118,7 +118,7 @@ func (l *leadership) remove(ctx context.Context, id ring.NodeID) error {
 	}
 	gone := s.Map.Node(s.Map.IndexOf(id))
 	if _, err = l.proposeLocked(changes); err == nil && gone != nil {
-		l.n.log.Info("a node is removed", "node", gone.Addr, "id", id.Short())
+		l.plane.log.Info("a node is removed", "node", gone.Addr, "id", id.Short())
 	}
 	return err
 }
@@ -190,11 +190,11 @@ func (p *pass) canSpare(slot *ring.Slot, at ring.Index) bool {
 }
 
 // Removed is closed when this node learns of its removal. It then gets no more leases or maps.
-func (n *Plane) Removed() <-chan struct{} { return n.removed }
+func (pl *Plane) Removed() <-chan struct{} { return pl.removed }
 
-func (n *Plane) isRemoved() bool {
+func (pl *Plane) isRemoved() bool {
 	select {
-	case <-n.removed:
+	case <-pl.removed:
 		return true
 	default:
 		return false
@@ -203,15 +203,15 @@ func (n *Plane) isRemoved() bool {
 
 // markRemoved handles a leader's reply that this node is not in the map at epoch. The leader has confirmed its quorum,
 // so even a node without a map can trust it. markRemoved returns false if the local map is newer or disagrees.
-func (n *Plane) markRemoved(epoch uint64) bool {
-	own := n.Map()
-	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(n.Self()) != ring.None {
+func (pl *Plane) markRemoved(epoch uint64) bool {
+	own := pl.Map()
+	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(pl.Self()) != ring.None {
 		return false
 	}
-	n.log.Error("this node was removed from the cluster", "cluster", n.dir.ClusterID(), "epoch", epoch)
-	if err := n.dir.enter(n.dir.ClusterID(), phaseRemoved); err != nil {
-		n.log.Error("removed from the cluster", "err", err) // after a restart, the leader reports it again
+	pl.log.Error("this node was removed from the cluster", "cluster", pl.dir.ClusterID(), "epoch", epoch)
+	if err := pl.dir.enter(pl.dir.ClusterID(), phaseRemoved); err != nil {
+		pl.log.Error("removed from the cluster", "err", err) // after a restart, the leader reports it again
 	}
-	n.removedOnce.Do(func() { close(n.removed) })
+	pl.removedOnce.Do(func() { close(pl.removed) })
 	return true
 }

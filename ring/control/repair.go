@@ -23,12 +23,12 @@ func (p *pass) updateInSync(i int, slot *ring.Slot, step *slotStep) {
 		switch {
 		case slot.IsInSync(r):
 			if slotsFor(primary.behind, r).Has(uint16(i)) {
-				step.out.add(r)
+				step.markOutOfSync.add(r)
 			}
 		case p.BatchReplicaChanges && slot.Next != r, !present, p.nodes[r].restarted, p.nodes[r].absent:
 			// The change is deferred, the data is lost, or the replica is about to be dropped.
 		case slotsFor(primary.synced, r).Has(uint16(i)):
-			step.in.add(r)
+			step.markInSync.add(r)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func (p *pass) repair(i int, slot *ring.Slot, step *slotStep) {
 	primary, places := &p.nodes[slot.Primary], p.replicaTargets(i, slot)
 	for _, r := range slot.Copies() {
 		f := &p.nodes[r]
-		inSync := slot.IsInSync(r) && !step.out.has(r)
+		inSync := slot.IsInSync(r) && !step.markOutOfSync.has(r)
 		switch {
 		case f.absent && !inSync:
 			step.drop.add(r)
@@ -158,7 +158,7 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 	}
 	var keep []ring.Index
 	for _, r := range slot.Copies() {
-		if !slot.IsInSync(r) || step.out.has(r) || !p.nodes[r].healthy || p.Map.Nodes[r].Draining {
+		if !slot.IsInSync(r) || step.markOutOfSync.has(r) || !p.nodes[r].healthy || p.Map.Nodes[r].Draining {
 			continue
 		}
 		at := slices.IndexFunc(keep, func(k ring.Index) bool { return better(r, k) })
@@ -174,5 +174,5 @@ func (p *pass) trimReplicas(i int, slot *ring.Slot, step *slotStep, places repli
 			p.counts[r].Replicas--
 		}
 	}
-	step.in = noReplicas // all replicas that were not yet in sync have just been dropped
+	step.markInSync = noReplicas // all replicas that were not yet in sync have just been dropped
 }

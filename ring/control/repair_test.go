@@ -258,7 +258,7 @@ func TestEvictReplicaWithLaggingReplica(t *testing.T) {
 		t.Errorf("of three in-sync replicas one can go: %v", step.drop)
 	}
 	step = newStep(&slot)
-	step.out.add(1)
+	step.markOutOfSync.add(1)
 	if p.evictReplica(&slot, stays, &step) {
 		t.Errorf("one of two in-sync replicas is dropped: %v", step.drop)
 	}

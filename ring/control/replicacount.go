@@ -111,22 +111,22 @@ func (s *State) reconcileReplicaCount() []ring.Change {
 }
 
 // checkCanReadMap returns an error if a node at that protocol level could not decode the current map.
-func (n *Plane) checkCanReadMap(level int) error {
-	if m := n.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
+func (pl *Plane) checkCanReadMap(level int) error {
+	if m := pl.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
 	return nil
 }
 
 // Replicas returns how many replicas each slot should have, not counting its primary.
-func (n *Plane) Replicas() int {
-	if a := n.Map().Agreed; a != nil {
+func (pl *Plane) Replicas() int {
+	if a := pl.Map().Agreed; a != nil {
 		return a.Replicas
 	}
-	if r := n.View().Replicas; r != nil {
+	if r := pl.View().Replicas; r != nil {
 		return *r
 	}
-	return n.cfg.Replicas
+	return pl.cfg.Replicas
 }
 
 var (
@@ -144,9 +144,9 @@ type replicasReply struct {
 }
 
 // SetReplicas changes the cluster's replica count and waits until this node's map has it. It works on any node.
-func (n *Plane) SetReplicas(ctx context.Context, replicas int) error {
-	reply, err := callLeaderWithRetry[replicasReply](ctx, n, "replicas", replicasRequest{replicas})
-	for err == nil && n.Map().Epoch < reply.Epoch {
+func (pl *Plane) SetReplicas(ctx context.Context, replicas int) error {
+	reply, err := callLeaderWithRetry[replicasReply](ctx, pl, "replicas", replicasRequest{replicas})
+	for err == nil && pl.Map().Epoch < reply.Epoch {
 		select {
 		case <-ctx.Done():
 			err = ctx.Err()
@@ -157,11 +157,11 @@ func (n *Plane) SetReplicas(ctx context.Context, replicas int) error {
 }
 
 // handleReplicas serves SetReplicas on the leader.
-func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequest) (replicasReply, error) {
-	l := n.lead.Load()
+func (pl *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequest) (replicasReply, error) {
+	l := pl.lead.Load()
 	switch {
 	case l == nil:
-		return replicasReply{}, n.notLeader()
+		return replicasReply{}, pl.notLeader()
 	case req.Replicas < 0 || req.Replicas > ring.MaxReplicas:
 		return replicasReply{}, fmt.Errorf("control: %d copies, at most %d", req.Replicas, ring.MaxReplicas)
 	}
@@ -185,7 +185,7 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 	if err != nil {
 		return replicasReply{}, l.redirectIfNotLeader(err)
 	}
-	n.log.Info("the replica count has changed", "copies", req.Replicas, "before", s.Replicas)
+	pl.log.Info("the replica count has changed", "copies", req.Replicas, "before", s.Replicas)
 	return replicasReply{m.Epoch}, nil
 }
 
@@ -193,12 +193,12 @@ func (n *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasRequ
 type replicasMismatch struct{ logged *int }
 
 // check warns, once per value, if the cluster's replica count differs from this node's --replicas.
-func (o *replicasMismatch) check(n *Plane) {
+func (rm *replicasMismatch) check(n *Plane) {
 	switch now := n.Replicas(); {
 	case now == n.cfg.Replicas:
-		o.logged = nil
-	case o.logged == nil || *o.logged != now:
-		o.logged = &now
+		rm.logged = nil
+	case rm.logged == nil || *rm.logged != now:
+		rm.logged = &now
 		n.log.Warn("the cluster's replica count differs from this node's --replicas; the flag applies once all nodes have it, and "+
 			"CONFIG SET replicas changes it for all", "copies", now, "replicas", n.cfg.Replicas)
 	}

@@ -302,12 +302,12 @@ func TestDrainWithoutReplicas(t *testing.T) {
 
 // TestOldCopyOfADirectory checks that a node with an outdated incarnation gets an error instead of a lease.
 func TestOldCopyOfADirectory(t *testing.T) {
-	l := &leadership{n: &Plane{}}
+	l := &leadership{plane: &Plane{}}
 	m, err := ring.NewMap().Apply(ring.AddNode{Node: ring.Node{ID: id("a"), Addr: "h:7000", Bus: "h:17000", Weight: 1, Incarnation: 7}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.n.cur.Store(m)
+	l.plane.cur.Store(m)
 	node := m.Nodes[0]
 	node.Incarnation = 6
 	_, err = l.lease(context.Background(), leaseRequest{Node: node})
@@ -318,8 +318,8 @@ func TestOldCopyOfADirectory(t *testing.T) {
 
 // TestStaleReports checks that the leader ignores reordered requests, and Report.Synced addressed to another term.
 func TestStaleReports(t *testing.T) {
-	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
-	l.n.cfg.NodeTimeout = time.Second
+	l := &leadership{plane: &Plane{}, term: 4, events: make(chan struct{}, 1)}
+	l.plane.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
 	claim := func(inc, number, term uint64) bool {
 		return l.recordRequest(0, leaseRequest{
@@ -355,8 +355,8 @@ func TestStaleReports(t *testing.T) {
 
 // TestOneWayPartition checks that a node's requests count only while it receives the replies.
 func TestOneWayPartition(t *testing.T) {
-	l := &leadership{n: &Plane{}, term: 4, events: make(chan struct{}, 1)}
-	l.n.cfg.NodeTimeout = time.Second
+	l := &leadership{plane: &Plane{}, term: 4, events: make(chan struct{}, 1)}
+	l.plane.cfg.NodeTimeout = time.Second
 	l.mu.nodes = map[ring.NodeID]*Liveness{}
 	for _, step := range []struct {
 		inc, number, answered, by uint64

@@ -32,70 +32,70 @@ func (s *clusterSession) spawn(fn func(context.Context)) {
 const gossipProbeEvery = 1
 
 // enterCluster starts the first session. The data directory must have the cluster ID.
-func (n *Plane) enterCluster() error {
-	if err := n.startSession(); err != nil {
+func (pl *Plane) enterCluster() error {
+	if err := pl.startSession(); err != nil {
 		return err
 	}
-	n.spawn(n.recovery.run)
+	pl.spawn(pl.recovery.run)
 	return nil
 }
 
 // startSession starts Raft, gossip and the goroutines that use them.
-func (n *Plane) startSession() error {
+func (pl *Plane) startSession() error {
 	var first *raft.Configuration
-	if n.dir.phase() == phaseBootstrapping {
-		id := raft.ServerID(n.Self())
+	if pl.dir.phase() == phaseBootstrapping {
+		id := raft.ServerID(pl.Self())
 		first = &raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	}
-	f := &fsm{cur: ring.NewMap(), log: n.log, onDiverged: n.markDiverged, publish: func(m *ring.Map) {
-		n.fromRaft.Store(true)
-		n.publish(m)
+	f := &fsm{cur: ring.NewMap(), log: pl.log, onDiverged: pl.markDiverged, publish: func(m *ring.Map) {
+		pl.fromRaft.Store(true)
+		pl.publish(m)
 	}}
-	cons, err := openConsensus(n, f, first)
+	cons, err := openConsensus(pl, f, first)
 	if err != nil {
 		return err
 	}
-	n.cons.Store(cons)
-	self := n.cfg.Self
+	pl.cons.Store(cons)
+	self := pl.cfg.Self
 	list, err := gossip.Start(gossip.Config{
 		Self: gossip.Member{
-			ID: self.ID, Addr: self.Addr, Bus: self.Bus, Weight: self.Weight, Zone: self.Zone, Incarnation: n.dir.Incarnation(),
+			ID: self.ID, Addr: self.Addr, Bus: self.Bus, Weight: self.Weight, Zone: self.Zone, Incarnation: pl.dir.Incarnation(),
 		},
-		ClusterID:   n.dir.ClusterID(),
-		Bus:         n.bus,
-		NodeTimeout: n.cfg.NodeTimeout,
-		ProbeEvery:  n.cfg.NodeTimeout * gossipProbeEvery,
-		Peers:       n.peers.peerAddrs,
-		Belongs:     func(id ring.NodeID) bool { return n.Map().IndexOf(id) != ring.None },
-		Hint:        n.onGossipEvent,
-		Logger:      n.log,
+		ClusterID:   pl.dir.ClusterID(),
+		Bus:         pl.bus,
+		NodeTimeout: pl.cfg.NodeTimeout,
+		ProbeEvery:  pl.cfg.NodeTimeout * gossipProbeEvery,
+		Peers:       pl.peers.peerAddrs,
+		Belongs:     func(id ring.NodeID) bool { return pl.Map().IndexOf(id) != ring.None },
+		Hint:        pl.onGossipEvent,
+		Logger:      pl.log,
 	})
 	if err != nil {
-		cons.close(n.log)
+		cons.close(pl.log)
 		return err
 	}
-	n.gossip.Store(list)
-	p := &n.session
-	p.ctx, p.cancel = context.WithCancel(n.ctx)
-	p.spawn(n.observe)
-	p.spawn(n.watchLeadership)
-	p.spawn(n.staggerElections)
-	p.spawn(n.peers.persistLoop)
-	p.spawn(n.keyManager.run)
+	pl.gossip.Store(list)
+	p := &pl.session
+	p.ctx, p.cancel = context.WithCancel(pl.ctx)
+	p.spawn(pl.observe)
+	p.spawn(pl.watchLeadership)
+	p.spawn(pl.staggerElections)
+	p.spawn(pl.peers.persistLoop)
+	p.spawn(pl.keyManager.run)
 	p.spawn(func(ctx context.Context) {
-		defer n.lease.watchClock()()
-		n.lease.run(ctx)
+		defer pl.lease.watchClock()()
+		pl.lease.run(ctx)
 	})
 	return nil
 }
 
 // stopSession stops Raft first, as shutdown does, and then the session's goroutines and gossip.
-func (n *Plane) stopSession() {
-	n.session.cancel()
-	n.cons.Load().close(n.log)
-	n.session.wg.Wait()
-	n.leaseUntil.Store(0)
-	if err := n.gossip.Swap(nil).Stop(false); err != nil { // Swap prevents a second Stop
-		n.log.Debug("stopping gossip", "err", err)
+func (pl *Plane) stopSession() {
+	pl.session.cancel()
+	pl.cons.Load().close(pl.log)
+	pl.session.wg.Wait()
+	pl.leaseUntil.Store(0)
+	if err := pl.gossip.Swap(nil).Stop(false); err != nil { // Swap prevents a second Stop
+		pl.log.Debug("stopping gossip", "err", err)
 	}
 }

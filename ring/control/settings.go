@@ -26,11 +26,11 @@ import (
 var errNoSettings = errors.New("control: some nodes are of an older version, which does not have this setting")
 
 // Setting returns the effective value of a cluster-wide setting.
-func (n *Plane) Setting(name string) string {
-	if s, found := n.Map().Setting(name); found {
+func (pl *Plane) Setting(name string) string {
+	if s, found := pl.Map().Setting(name); found {
 		return s.Value
 	}
-	return n.cfg.Settings[name]
+	return pl.cfg.Settings[name]
 }
 
 func validateFlags(flags map[string]string) error {
@@ -106,38 +106,38 @@ type mapEpoch struct {
 
 // SetSetting changes a cluster-wide setting, and waits until every node has delivered the new map to its subscribers.
 // It waits at most NodeTimeout for a silent node, which gets the map with its next lease. It works on any node.
-func (n *Plane) SetSetting(ctx context.Context, name, value string) error {
-	if v := n.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
-		if value == n.Setting(name) {
+func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
+	if v := pl.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
+		if value == pl.Setting(name) {
 			return nil
 		}
 		return errNoSettings // an older leader may not have this RPC
 	}
-	agreed, err := callLeaderWithRetry[mapEpoch](ctx, n, "setting", settingRequest{name, value})
+	agreed, err := callLeaderWithRetry[mapEpoch](ctx, pl, "setting", settingRequest{name, value})
 	if err != nil {
 		return err
 	}
-	return n.awaitAllDelivered(ctx, agreed)
+	return pl.awaitAllDelivered(ctx, agreed)
 }
 
 // awaitAllDelivered waits until all nodes have delivered a map to their subscribers, with SetSetting's limits.
-func (n *Plane) awaitAllDelivered(ctx context.Context, agreed mapEpoch) error {
-	if _, err := n.handleDelivered(ctx, bus.Peer{}, agreed); err != nil {
+func (pl *Plane) awaitAllDelivered(ctx context.Context, agreed mapEpoch) error {
+	if _, err := pl.handleDelivered(ctx, bus.Peer{}, agreed); err != nil {
 		return err
 	}
 	follow := func(ctx context.Context, node ring.Node) (struct{}, error) {
-		n.awaitDelivered(ctx, node.ID, agreed)
+		pl.awaitDelivered(ctx, node.ID, agreed)
 		return struct{}{}, nil
 	}
-	rpc.Broadcast(ctx, n.Map().Nodes, rpc.Limits{Timeout: n.cfg.NodeTimeout}, follow, nil)
+	rpc.Broadcast(ctx, pl.Map().Nodes, rpc.Limits{Timeout: pl.cfg.NodeTimeout}, follow, nil)
 	return nil
 }
 
 // awaitDelivered waits until a node has delivered map m to its subscribers, the node is down, or ctx ends.
-func (n *Plane) awaitDelivered(ctx context.Context, id ring.NodeID, m mapEpoch) {
+func (pl *Plane) awaitDelivered(ctx context.Context, id ring.NodeID, m mapEpoch) {
 	const again = 50 * time.Millisecond
-	for id != n.Self() && n.View().StateOf(id, n.Self()) != StateDown {
-		if _, err := Call[mapEpoch](ctx, n, id, "followed", m); err == nil {
+	for id != pl.Self() && pl.View().StateOf(id, pl.Self()) != StateDown {
+		if _, err := Call[mapEpoch](ctx, pl, id, "followed", m); err == nil {
 			return
 		}
 		select {
@@ -149,10 +149,10 @@ func (n *Plane) awaitDelivered(ctx context.Context, id ring.NodeID, m mapEpoch) 
 }
 
 // handleDelivered replies once this node has delivered map m to its subscribers.
-func (n *Plane) handleDelivered(ctx context.Context, _ bus.Peer, m mapEpoch) (mapEpoch, error) {
-	ctx, cancel := context.WithTimeout(ctx, deliveryTimeouts*n.cfg.NodeTimeout)
+func (pl *Plane) handleDelivered(ctx context.Context, _ bus.Peer, m mapEpoch) (mapEpoch, error) {
+	ctx, cancel := context.WithTimeout(ctx, deliveryTimeouts*pl.cfg.NodeTimeout)
 	defer cancel()
-	return m, await(ctx, func() bool { return n.deliveredEpoch.Load() >= m.Epoch })
+	return m, await(ctx, func() bool { return pl.deliveredEpoch.Load() >= m.Epoch })
 }
 
 // deliveryTimeouts is how many NodeTimeouts a node waits for a committed map.
@@ -171,21 +171,21 @@ func await(ctx context.Context, cond func() bool) error {
 }
 
 // handleSetting serves SetSetting on the leader.
-func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapEpoch, error) {
-	now := ring.Setting{Name: req.Name, Value: req.Value, Own: n.cfg.Settings[req.Name]}
+func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapEpoch, error) {
+	now := ring.Setting{Name: req.Name, Value: req.Value, Own: pl.cfg.Settings[req.Name]}
 	if err := now.Validate(); err != nil {
 		return mapEpoch{}, fmt.Errorf("control: %w", err)
 	}
-	l := n.lead.Load()
+	l := pl.lead.Load()
 	if l == nil {
-		return mapEpoch{}, n.notLeader()
+		return mapEpoch{}, pl.notLeader()
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
 	if err := ctx.Err(); err != nil {
 		return mapEpoch{}, err
 	}
-	m := n.Map()
+	m := pl.Map()
 	was, found := m.Setting(req.Name)
 	if found {
 		now.Own = was.Own
@@ -193,7 +193,7 @@ func (n *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingReques
 	switch {
 	case now.Value == was.Value && now.Own == was.Own:
 		return mapEpoch{m.Epoch}, nil
-	case n.levels.lowest(m) < feature.ClusterSettings:
+	case pl.levels.lowest(m) < feature.ClusterSettings:
 		return mapEpoch{}, errNoSettings
 	}
 	m, err := l.proposeLocked([]ring.Change{ring.SetSetting{Setting: now}})

@@ -101,7 +101,7 @@ func TestShardPortsOutliveTheirLeader(t *testing.T) {
 	n.dir.cluster.Store(new(clusterState))
 	n.levels.byNode = map[ring.NodeID]int{}
 	n.view.Store(&View{Nodes: map[ring.NodeID]NodeView{a: {ShardPort: 1}, b: {ShardPort: 2}, c: {ShardPort: 3}}})
-	l := &leadership{n: n, term: 2}
+	l := &leadership{plane: n, term: 2}
 	v := l.buildView(&State{Map: m, Self: a, Nodes: map[ring.NodeID]Liveness{a: {Report: &Report{ShardPort: 7}}, b: {Report: &Report{}}}})
 	for who, want := range map[ring.NodeID]int{a: 7, b: 0, c: 3} {
 		if got := v.Nodes[who].ShardPort; got != want {

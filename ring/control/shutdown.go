@@ -66,59 +66,59 @@ type departures struct {
 }
 
 // Depart starts or continues a graceful shutdown that began at Mono time since. The caller polls it for progress.
-func (n *Plane) Depart(ctx context.Context, since time.Duration) Departure {
-	if !n.departures.leaving.Swap(true) {
-		signal(n.lease.kick)
+func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
+	if !pl.departures.leaving.Swap(true) {
+		signal(pl.lease.kick)
 		// Notify the peers, so that those about to leave do not wait for this node.
-		n.spawn(func(ctx context.Context) { n.announceLeaving(ctx, since) })
+		pl.spawn(func(ctx context.Context) { pl.announceLeaving(ctx, since) })
 	}
-	asking, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
+	asking, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
-	r, err := CallLeader[leavingReply](asking, n, "leaving", leavingRequest{Node: n.Self(), For: Mono() - since})
-	n.departures.mayExit.Store(err == nil && r.mayExit())
+	r, err := CallLeader[leavingReply](asking, pl, "leaving", leavingRequest{Node: pl.Self(), For: Mono() - since})
+	pl.departures.mayExit.Store(err == nil && r.mayExit())
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall):
 		// An older leader hands off slots that have replicas, but creates no new replicas.
-		v := n.View().Nodes[n.Self()]
+		v := pl.View().Nodes[pl.Self()]
 		return Departure{Safe: v.Leaving && v.ToHandOver == 0, Left: v.ToHandOver, HasSuccessors: true}
 	case err == nil && r.Left == 0:
 		return Departure{Safe: r.mayExit(), HasSuccessors: true}
 	case err != nil:
-		n.log.Debug("asking whether this node may exit", "err", err)
+		pl.log.Debug("asking whether this node may exit", "err", err)
 		r.Left = -1
 	}
-	return Departure{Alone: r.Successors == 0 && n.announceLeaving(ctx, since), Left: r.Left, HasSuccessors: r.Successors > 0}
+	return Departure{Alone: r.Successors == 0 && pl.announceLeaving(ctx, since), Left: r.Left, HasSuccessors: r.Successors > 0}
 }
 
 // CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
-func (n *Plane) CancelDeparture() {
-	n.departures.leaving.Store(false)
-	n.departures.mayExit.Store(false)
-	signal(n.lease.kick)
+func (pl *Plane) CancelDeparture() {
+	pl.departures.leaving.Store(false)
+	pl.departures.mayExit.Store(false)
+	signal(pl.lease.kick)
 }
 
 // announceLeaving notifies all peers that this node is leaving, and reports whether all are leaving or gone too.
-func (n *Plane) announceLeaving(ctx context.Context, since time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.NodeTimeout)
+func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
-	m := n.Map()
+	m := pl.Map()
 	answers, permits := make(chan bool, len(m.Nodes)), make(chan struct{}, maxConcurrentNotices)
 	asked := 0
 	for i := range m.Nodes {
 		id := m.Nodes[i].ID
-		if id == n.Self() {
+		if id == pl.Self() {
 			continue
 		}
 		asked++
 		permits <- struct{}{}
 		go func() {
-			reply, err := Call[leaveNotice](ctx, n, id, "farewell", leaveNotice{Leaving: true})
+			reply, err := Call[leaveNotice](ctx, pl, id, "farewell", leaveNotice{Leaving: true})
 			if err == nil && reply.Leaving {
 				// If the peer exits before the next call, this node need not wait for it.
-				n.departures.recordLeaving(id, Mono(), n.cfg.NodeTimeout)
+				pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout)
 			}
 			<-permits
-			answers <- err == nil && reply.Leaving || n.departures.isGone(id, err, Mono(), since, n.cfg.NodeTimeout)
+			answers <- err == nil && reply.Leaving || pl.departures.isGone(id, err, Mono(), since, pl.cfg.NodeTimeout)
 		}()
 	}
 	none := true
@@ -162,18 +162,18 @@ func (d *departures) recordLeaving(id ring.NodeID, now, nodeTimeout time.Duratio
 	return !known || now-last > nodeTimeout
 }
 
-func (n *Plane) handleLeaveNotice(_ context.Context, from bus.Peer, req leaveNotice) (leaveNotice, error) {
-	if id := ring.NodeID(from.NodeID); req.Leaving && n.Map().IndexOf(id) != ring.None && n.departures.recordLeaving(id, Mono(), n.cfg.NodeTimeout) {
-		signal(n.lease.kick) // the leader needs a fresh report from every remaining node
+func (pl *Plane) handleLeaveNotice(_ context.Context, from bus.Peer, req leaveNotice) (leaveNotice, error) {
+	if id := ring.NodeID(from.NodeID); req.Leaving && pl.Map().IndexOf(id) != ring.None && pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout) {
+		signal(pl.lease.kick) // the leader needs a fresh report from every remaining node
 	}
-	return leaveNotice{Leaving: n.departures.leaving.Load()}, nil
+	return leaveNotice{Leaving: pl.departures.leaving.Load()}, nil
 }
 
 // handleLeaving serves Depart on the leader.
-func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
-	l := n.lead.Load()
+func (pl *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRequest) (leavingReply, error) {
+	l := pl.lead.Load()
 	if l == nil {
-		return leavingReply{}, n.notLeader()
+		return leavingReply{}, pl.notLeader()
 	}
 	if from.NodeID != string(req.Node) {
 		return leavingReply{}, errors.New("control: a node asks whether another may end")
@@ -190,7 +190,7 @@ func (n *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingReq
 	l.proposing.Unlock()
 	// Another leader may have a newer map by now. Raft would not notice that while its disk hangs.
 	if err := l.confirmLeadership(ctx, Mono()); err != nil {
-		return leavingReply{}, n.notLeader()
+		return leavingReply{}, pl.notLeader()
 	}
 	return r, nil
 }

@@ -166,7 +166,7 @@ func TestLeavingWithoutQuorum(t *testing.T) {
 			}
 			return now != nil
 		})
-		l := &leadership{n: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), quorumChecks: make(chan *quorumCheck, 1)}
+		l := &leadership{plane: x, cons: x.cons.Load(), term: 1 << 40, ctx: ctx, proposing: make(slowLock, 1), events: make(chan struct{}, 1), quorumChecks: make(chan *quorumCheck, 1)}
 		l.mu.nodes = map[ring.NodeID]*Liveness{}
 		go l.heartbeatLoop()
 		if err := l.confirmLeadership(ctx, Mono()); !errors.Is(err, errNoQuorum) {

@@ -18,17 +18,17 @@ var noReplicas = func() (c replicaSet) {
 }()
 
 // add inserts a node. The set has capacity for all replicas of a slot.
-func (c *replicaSet) add(i ring.Index) {
-	if k := slices.Index(c[:], ring.None); k >= 0 && !c.has(i) {
-		c[k] = i
+func (rs *replicaSet) add(i ring.Index) {
+	if k := slices.Index(rs[:], ring.None); k >= 0 && !rs.has(i) {
+		rs[k] = i
 	}
 }
 
-func (c *replicaSet) has(i ring.Index) bool { return slices.Contains(c[:], i) }
+func (rs *replicaSet) has(i ring.Index) bool { return slices.Contains(rs[:], i) }
 
-func (c *replicaSet) without(i ring.Index) replicaSet {
+func (rs *replicaSet) without(i ring.Index) replicaSet {
 	rest := noReplicas
-	for _, k := range c {
+	for _, k := range rs {
 		if k != ring.None && k != i {
 			rest.add(k)
 		}
@@ -36,34 +36,34 @@ func (c *replicaSet) without(i ring.Index) replicaSet {
 	return rest
 }
 
-func (c *replicaSet) len() int {
-	n := slices.Index(c[:], ring.None)
+func (rs *replicaSet) len() int {
+	n := slices.Index(rs[:], ring.None)
 	if n < 0 {
-		return len(c)
+		return len(rs)
 	}
 	return n
 }
 
 // slotStep is the change for one slot. Slots with equal steps share one ring.SetSlots.
 type slotStep struct {
-	from               ring.Index
-	term               uint64
-	primary, next      ring.Index
-	force, clearNext   bool
-	drop, add, out, in replicaSet
+	from                                 ring.Index
+	term                                 uint64
+	primary, next                        ring.Index
+	force, clearNext                     bool
+	drop, add, markOutOfSync, markInSync replicaSet
 }
 
 func newStep(s *ring.Slot) slotStep {
 	return slotStep{
 		from: s.Primary, term: s.Epoch, primary: ring.None, next: ring.None,
-		drop: noReplicas, add: noReplicas, out: noReplicas, in: noReplicas,
+		drop: noReplicas, add: noReplicas, markOutOfSync: noReplicas, markInSync: noReplicas,
 	}
 }
 
 // dropReplica drops r, even if this step was about to mark it in sync.
 func (s *slotStep) dropReplica(r ring.Index) {
 	s.drop.add(r)
-	s.in = s.in.without(r)
+	s.markInSync = s.markInSync.without(r)
 }
 
 // nodeFacts is what a pass knows about one node.
@@ -275,7 +275,7 @@ func (p *pass) setSlots(g *stepGroups) []ring.Change {
 		out = append(out, ring.SetSlots{
 			Slots: g.slots[at], From: p.Map.ID(k.from), Term: k.term, Drop: p.ids(k.drop),
 			Primary: p.Map.ID(k.primary), Force: k.force, Next: p.Map.ID(k.next), ClearNext: k.clearNext,
-			Add: p.ids(k.add), OutOfSync: p.ids(k.out), InSync: p.ids(k.in),
+			Add: p.ids(k.add), OutOfSync: p.ids(k.markOutOfSync), InSync: p.ids(k.markInSync),
 		})
 	}
 	return out

@@ -39,7 +39,7 @@ const (
 
 // recoveryManager moves the node from a cluster that has lost its quorum to the successor cluster.
 type recoveryManager struct {
-	n     *Plane
+	plane *Plane
 	wake  chan struct{}          // capacity 1: this node has agreed to a recovery
 	begin chan *bootstrapRequest // read by run, the only goroutine that switches clusters
 
@@ -111,7 +111,7 @@ type successorReply struct {
 
 // handleSuccessor accepts requests from nodes of any cluster.
 func (rm *recoveryManager) handleSuccessor(_ context.Context, from bus.Peer, req successorRequest) (successorReply, error) {
-	m, own, former := rm.n.Map(), rm.n.dir.ClusterID(), *rm.n.dir.predecessors.Load()
+	m, own, former := rm.plane.Map(), rm.plane.dir.ClusterID(), *rm.plane.dir.predecessors.Load()
 	if req.Cluster == own {
 		return successorReply{Served: rm.served.ago(Mono())}, nil
 	}
@@ -124,7 +124,7 @@ func (rm *recoveryManager) handleSuccessor(_ context.Context, from bus.Peer, req
 	case at < 0:
 		return successorReply{}, nil
 	}
-	leader, stays := rm.n.leader(), m.IndexOf(ring.NodeID(from.NodeID)) != ring.None
+	leader, stays := rm.plane.leader(), m.IndexOf(ring.NodeID(from.NodeID)) != ring.None
 	if stays && leader.ID == "" {
 		return successorReply{}, nil // the requester retries, and then learns the leader too
 	}
@@ -137,32 +137,32 @@ func (rm *recoveryManager) handleSuccessor(_ context.Context, from bus.Peer, req
 // former, or has replaced one of them too.
 func (rm *recoveryManager) isRival(former []string) bool {
 	switch {
-	case rm.n.LeaseUntil() <= Mono():
+	case rm.plane.LeaseUntil() <= Mono():
 		return false
-	case slices.Contains(former, rm.n.dir.ClusterID()): // a rival only once it has refused to yield
+	case slices.Contains(former, rm.plane.dir.ClusterID()): // a rival only once it has refused to yield
 		return rm.warned.Load() != 0
 	}
-	return slices.ContainsFunc(former, rm.n.dir.hasPredecessor)
+	return slices.ContainsFunc(former, rm.plane.dir.hasPredecessor)
 }
 
 // run looks for a successor cluster and moves the node to it, or bootstraps one on request.
 func (rm *recoveryManager) run(ctx context.Context) {
-	timer := time.NewTimer(seekEveryUnleased * rm.n.cfg.NodeTimeout)
+	timer := time.NewTimer(seekEveryUnleased * rm.plane.cfg.NodeTimeout)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-rm.n.removed:
+		case <-rm.plane.removed:
 			return
 		case r := <-rm.begin:
 			r.done <- rm.bootstrapSuccessor(ctx, r)
 		case <-rm.wake:
 		case <-timer.C:
 		}
-		next := seekEveryUnleased * rm.n.cfg.NodeTimeout
-		if rm.n.LeaseUntil() > Mono() {
-			next = seekEveryLeased * rm.n.cfg.NodeTimeout
+		next := seekEveryUnleased * rm.plane.cfg.NodeTimeout
+		if rm.plane.LeaseUntil() > Mono() {
+			next = seekEveryLeased * rm.plane.cfg.NodeTimeout
 		}
 		addrs := rm.missing()
 		if p := rm.promised(); p.At != "" {
@@ -178,16 +178,16 @@ func (rm *recoveryManager) run(ctx context.Context) {
 // missing returns a random sample of peers that are not known to be serving. It includes nodes abandoned in a recovery,
 // because they may be running as a separate cluster.
 func (rm *recoveryManager) missing() (addrs []string) {
-	if rm.n.LeaseUntil() <= Mono() {
-		addrs = rm.n.peers.peerAddrs()
+	if rm.plane.LeaseUntil() <= Mono() {
+		addrs = rm.plane.peers.peerAddrs()
 	} else {
-		m, v := rm.n.Map(), rm.n.View()
+		m, v := rm.plane.Map(), rm.plane.View()
 		for i := range m.Nodes {
-			if id := m.Nodes[i].ID; id != rm.n.Self() && v.Nodes[id].State == StateDown {
+			if id := m.Nodes[i].ID; id != rm.plane.Self() && v.Nodes[id].State == StateDown {
 				addrs = append(addrs, m.Nodes[i].Bus)
 			}
 		}
-		for _, f := range *rm.n.dir.predecessors.Load() {
+		for _, f := range *rm.plane.dir.predecessors.Load() {
 			if time.Since(time.UnixMilli(f.At)) < seekAbandonedFor {
 				addrs = append(addrs, f.Abandoned...)
 			}
@@ -198,8 +198,8 @@ func (rm *recoveryManager) missing() (addrs []string) {
 }
 
 // clusterlessIdentity returns this node's identity without a cluster ID, so that other clusters accept its calls.
-func (n *Plane) clusterlessIdentity() bus.Identity {
-	id := n.bus.Identity()
+func (pl *Plane) clusterlessIdentity() bus.Identity {
+	id := pl.bus.Identity()
 	id.ClusterID = func() string { return "" }
 	return id
 }
@@ -211,7 +211,7 @@ func (rm *recoveryManager) successor(ctx context.Context, addrs []string) succes
 	if r.Cluster == "" || r.Stays {
 		return r
 	}
-	others := rm.n.peers.peerAddrs()
+	others := rm.plane.peers.peerAddrs()
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	return rm.seek(ctx, append(others[:min(len(others), seekPeersAtStart)], addrs...))
 }
@@ -221,10 +221,10 @@ func (rm *recoveryManager) seek(ctx context.Context, addrs []string) (found succ
 	if len(addrs) == 0 {
 		return found
 	}
-	c := rpc.NewEndpoint(ctx, rm.n.clusterlessIdentity(), rm.n.log)
+	c := rpc.NewEndpoint(ctx, rm.plane.clusterlessIdentity(), rm.plane.log)
 	defer c.Close()
-	req := successorRequest{Cluster: rm.n.dir.ClusterID()}
-	for _, f := range *rm.n.dir.predecessors.Load() {
+	req := successorRequest{Cluster: rm.plane.dir.ClusterID()}
+	for _, f := range *rm.plane.dir.predecessors.Load() {
 		req.Former = append(req.Former, f.ID)
 	}
 	ask := func(ctx context.Context, addr string) (reply successorReply, err error) {
@@ -247,8 +247,8 @@ func (rm *recoveryManager) seek(ctx context.Context, addrs []string) (found succ
 			found, began = r, now-r.Ago
 		}
 	})
-	if rm.n.cons.Load() == nil { // at startup, adopt the peers' history
-		rm.served.add(rm.n.cfg.NodeTimeout, others...)
+	if rm.plane.cons.Load() == nil { // at startup, adopt the peers' history
+		rm.served.add(rm.plane.cfg.NodeTimeout, others...)
 	}
 	if found.Cluster != "" && (rm.served.at(began, others) || rm.served.since(began) > yieldLimit) {
 		rival, found = found.Cluster, successorReply{}
@@ -266,15 +266,15 @@ func (r *successorReply) valid() bool {
 // followAtStart looks for a successor before Raft starts, so that old nodes that restart at once do not elect a leader
 // first. It ignores unreachable peers, and reports whether the node has changed cluster.
 func (rm *recoveryManager) followAtStart() (moved bool) {
-	addrs := rm.n.peers.peerAddrs()
-	r := rm.seek(rm.n.ctx, addrs[:min(len(addrs), seekPeersAtStart)])
+	addrs := rm.plane.peers.peerAddrs()
+	r := rm.seek(rm.plane.ctx, addrs[:min(len(addrs), seekPeersAtStart)])
 	switch {
 	case r.Cluster == "":
 	case !r.Stays:
 		rm.markAbandoned(r)
 	default:
 		if err := rm.moveTo(r); err != nil {
-			rm.n.log.Error("moving to the successor cluster", "err", err)
+			rm.plane.log.Error("moving to the successor cluster", "err", err)
 			return false
 		}
 		return true
@@ -288,26 +288,26 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 		rm.markAbandoned(r)
 		return
 	}
-	rm.n.log.Warn("the cluster was recovered after quorum loss: this node joins the new cluster with its data", "was", rm.n.dir.ClusterID(), "is", r.Cluster)
+	rm.plane.log.Warn("the cluster was recovered after quorum loss: this node joins the new cluster with its data", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
 	if err := rm.moveTo(r); err != nil {
-		rm.n.log.Error("following the cluster", "err", err)
+		rm.plane.log.Error("following the cluster", "err", err)
 		return
 	}
 	rm.Lock()
 	rm.promise, rm.earlier = promise{}, nil
 	rm.Unlock()
-	rm.n.restartSession(ctx)
+	rm.plane.restartSession(ctx)
 }
 
 // markAbandoned marks this node as removed, because the successor cluster does not include it.
 func (rm *recoveryManager) markAbandoned(r successorReply) {
-	rm.n.log.Error("this node was abandoned when its cluster was recovered: its data is obsolete", "was", rm.n.dir.ClusterID(), "is", r.Cluster)
-	if err := rm.n.dir.enter(rm.n.dir.ClusterID(), phaseRemoved); err != nil {
-		rm.n.log.Error("removed from the cluster", "err", err) // after a restart, the peers report it again
+	rm.plane.log.Error("this node was abandoned when its cluster was recovered: its data is obsolete", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
+	if err := rm.plane.dir.enter(rm.plane.dir.ClusterID(), phaseRemoved); err != nil {
+		rm.plane.log.Error("removed from the cluster", "err", err) // after a restart, the peers report it again
 	}
-	rm.n.leaseUntil.Store(0) // cleared again below, in case a concurrent renewal sets it
-	rm.n.removedOnce.Do(func() { close(rm.n.removed) })
-	rm.n.leaseUntil.Store(0)
+	rm.plane.leaseUntil.Store(0) // cleared again below, in case a concurrent renewal sets it
+	rm.plane.removedOnce.Do(func() { close(rm.plane.removed) })
+	rm.plane.leaseUntil.Store(0)
 }
 
 // warnSplitBrain logs that cachectl recover ran during a partition and two clusters are serving. Each may have data
@@ -315,25 +315,27 @@ func (rm *recoveryManager) markAbandoned(r successorReply) {
 func (rm *recoveryManager) warnSplitBrain(other string) {
 	now := Mono()
 	if was := rm.warned.Load(); (was == 0 || now-time.Duration(was) > splitBrainLogInterval) && rm.warned.CompareAndSwap(was, int64(now)) {
-		rm.n.log.Error("split brain: two clusters have been serving independently since cachectl recover. Stop the nodes of one of them, and start them on new directories with --join",
-			"this", rm.n.dir.ClusterID(), "other", other)
+		rm.plane.log.Error("split brain: two clusters have been serving independently since cachectl recover. Stop the nodes of one of them, and start them on new directories with --join",
+			"this", rm.plane.dir.ClusterID(), "other", other)
 	}
 }
 
 // moveTo switches the data directory to the successor cluster, and marks the Raft log for deletion.
 func (rm *recoveryManager) moveTo(r successorReply) error {
 	began := time.Now().Add(-r.Ago).UnixMilli()
-	former := append(rm.otherPromised(r.Cluster, began), predecessor{ID: rm.n.dir.ClusterID(), At: began})
+	former := append(rm.otherPromised(r.Cluster, began), predecessor{ID: rm.plane.dir.ClusterID(), At: began})
 	for _, step := range []func() error{
-		func() error { return rm.n.dir.addPredecessors(append(former, flipPredecessorTimes(r.Former)...)...) },
-		func() error { return rm.n.dir.write(divergedFile, divergedMarker{Cluster: r.Cluster}) },
-		func() error { return rm.n.dir.enter(r.Cluster, phaseJoining) },
+		func() error {
+			return rm.plane.dir.addPredecessors(append(former, flipPredecessorTimes(r.Former)...)...)
+		},
+		func() error { return rm.plane.dir.write(divergedFile, divergedMarker{Cluster: r.Cluster}) },
+		func() error { return rm.plane.dir.enter(r.Cluster, phaseJoining) },
 	} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	rm.n.hint.Store(&r.Leader)
+	rm.plane.hint.Store(&r.Leader)
 	return nil
 }
 
@@ -352,20 +354,20 @@ func (rm *recoveryManager) otherPromised(than string, at int64) (former []predec
 
 // restartSession restarts Raft and gossip in the data directory's new cluster. It retries until it succeeds, because
 // this node may have the last of the data.
-func (n *Plane) restartSession(ctx context.Context) {
-	n.stopSession()
-	n.fromRaft.Store(false)
-	n.lease.reset()
-	v := *n.View()
+func (pl *Plane) restartSession(ctx context.Context) {
+	pl.stopSession()
+	pl.fromRaft.Store(false)
+	pl.lease.reset()
+	v := *pl.View()
 	v.Term = 0 // terms from the old cluster are meaningless
-	n.view.Store(&v)
-	n.calls.CloseConns()
+	pl.view.Store(&v)
+	pl.calls.CloseConns()
 	for {
-		err := n.startSession()
+		err := pl.startSession()
 		if err == nil {
 			return
 		}
-		n.log.Error("joining the cluster", "err", err)
+		pl.log.Error("joining the cluster", "err", err)
 		select {
 		case <-ctx.Done():
 			return

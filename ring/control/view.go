@@ -15,11 +15,11 @@ import (
 func (l *leadership) buildView(s *State) *View {
 	replicas := s.Replicas
 	v := &View{
-		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.n.dir.AdvertisesShardPorts(),
+		Leader: s.Self, Term: l.term, Epoch: s.Map.Epoch, Replicas: &replicas, ShardPorts: l.plane.dir.AdvertisesShardPorts(),
 		Nodes: make(map[ring.NodeID]NodeView, len(s.Map.Nodes)),
 	}
 	p := s.newFacts()
-	counts, before := p.counts, l.n.View()
+	counts, before := p.counts, l.plane.View()
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
 		p.chooseSuccessors()
@@ -43,7 +43,7 @@ func (l *leadership) buildView(s *State) *View {
 	if s.isPair() {
 		v.SoleVoter = s.onlyVoter()
 	}
-	l.n.levels.fillView(v)
+	l.plane.levels.fillView(v)
 	return v
 }
 

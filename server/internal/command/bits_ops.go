@@ -258,14 +258,14 @@ func findBit(val []byte, on bool, first, last int64) int64 {
 				at += int64(uniformPrefixLen(val[at:], flip))
 				continue
 			}
-			return within64(at*8+int64(bits.LeadingZeros64(w)), last)
+			return posIfAtMost(at*8+int64(bits.LeadingZeros64(w)), last)
 		}
 		b := val[at] ^ byte(flip)
 		if at == first>>3 {
 			b &= 0xFF >> (first & 7)
 		}
 		if b != 0 {
-			return within64(at*8+int64(bits.LeadingZeros8(b)), last)
+			return posIfAtMost(at*8+int64(bits.LeadingZeros8(b)), last)
 		}
 		at++
 	}
@@ -285,7 +285,7 @@ func uniformPrefixLen(val []byte, word uint64) int {
 	return len(val) - len(rest)
 }
 
-func within64(pos, last int64) int64 {
+func posIfAtMost(pos, last int64) int64 {
 	if pos > last {
 		return -1
 	}

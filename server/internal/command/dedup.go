@@ -88,12 +88,12 @@ func (c *Ctx) runDeduplicated(row *Row) {
 
 // attributeToClient tags the command's effects with the client of a [LocalRequestID].
 func (c *Ctx) attributeToClient() {
-	if dedup, ok := c.Dedup.(interface{ Sign(*Ctx) }); ok {
+	if dedup, ok := c.Dedup.(interface{ SetWriter(*Ctx) }); ok {
 		for _, slot := range c.keySlots() {
 			c.bufferSlotEffects(slot)
 		}
 		if c.eff.buffered != 0 { // only FlushEffects clears the tag, and it runs only if effects are buffered
-			dedup.Sign(c)
+			dedup.SetWriter(c)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func runGeoSearch(c *Ctx, source int, kind searchKind) {
 }
 
 // search collects the members inside the shape, sorted and limited as requested.
-func (f *geoResults) search(q *geoQuery) {
+func (r *geoResults) search(q *geoQuery) {
 	limit := int64(-1)
 	if q.any {
 		limit = q.count
@@ -67,17 +67,17 @@ func (f *geoResults) search(q *geoQuery) {
 	q.shape.Prepare()
 	scores := store.ScoresOf(q.it)
 	q.shape.EachCell(func(cell geo.Cell) bool {
-		if limit >= 0 && int64(len(f.list)) >= limit {
+		if limit >= 0 && int64(len(r.list)) >= limit {
 			return false
 		}
-		f.searchCell(q, &scores, cell, limit)
+		r.searchCell(q, &scores, cell, limit)
 		return true
 	})
-	f.sort(q)
+	r.sort(q)
 }
 
 // searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
-func (f *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
+func (r *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
@@ -93,18 +93,18 @@ func (f *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell
 		if !inside {
 			continue
 		}
-		start := len(f.members)
-		f.members = member.Append(f.members)
-		f.list = append(f.list, geoResult{start, len(f.members), len(f.list), score, p, d})
-		if limit >= 0 && int64(len(f.list)) >= limit {
+		start := len(r.members)
+		r.members = member.Append(r.members)
+		r.list = append(r.list, geoResult{start, len(r.members), len(r.list), score, p, d})
+		if limit >= 0 && int64(len(r.list)) >= limit {
 			return
 		}
 	}
 }
 
 // sort orders and truncates the results. COUNT without ANY implies ascending order.
-func (f *geoResults) sort(q *geoQuery) {
-	order, n := q.order, len(f.list)
+func (r *geoResults) sort(q *geoQuery) {
+	order, n := q.order, len(r.list)
 	if q.count > 0 {
 		n = int(min(q.count, int64(n)))
 		if order == 0 && !q.any {
@@ -113,20 +113,20 @@ func (f *geoResults) sort(q *geoQuery) {
 	}
 	switch {
 	case order == 0 || n == 0:
-	case n == len(f.list):
-		slices.SortFunc(f.list, func(x, y geoResult) int {
+	case n == len(r.list):
+		slices.SortFunc(r.list, func(x, y geoResult) int {
 			if nearer := cmp.Compare(x.dist, y.dist); nearer != 0 {
 				return order * nearer
 			}
 			return cmp.Compare(x.seq, y.seq)
 		})
 	default:
-		partialSort(f.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
+		partialSort(r.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
 	}
-	f.list = f.list[:n]
+	r.list = r.list[:n]
 }
 
-func (f *geoResults) member(i int) []byte { return f.members[f.list[i].start:f.list[i].end] }
+func (r *geoResults) member(i int) []byte { return r.members[r.list[i].start:r.list[i].end] }
 
 func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
 	more := countTrue(q.withDist, q.withHash, q.withCoord)

@@ -45,17 +45,17 @@ func (f *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 }
 
 // filter drops the results outside the shape.
-func (f *geoResults) filter(q *geoQuery) {
+func (r *geoResults) filter(q *geoQuery) {
 	n := 0
-	for _, e := range f.list {
+	for _, e := range r.list {
 		e.point, e.seq = geo.Decode(e.score), n
 		var inside bool
 		if e.dist, inside = q.shape.Distance(e.point); inside {
-			f.list[n] = e
+			r.list[n] = e
 			n++
 		}
 	}
-	f.list = f.list[:n]
+	r.list = r.list[:n]
 }
 
 // offloadSearch finishes a search on a worker. q is passed by value, so that it does not escape on the inline path.

@@ -7,7 +7,7 @@ import (
 )
 
 func hashHgetdel(c *Ctx) {
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -35,7 +35,7 @@ func hashHgetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -47,7 +47,7 @@ func hashHgetex(c *Ctx) {
 			return
 		}
 	}
-	change := changeFields(c, r, &h, o.at, o.keep, buf[:0])
+	change := changeFields(c, r, &h, o.at, o.keepOrPersist, buf[:0])
 	c.Out.Array(len(o.fields))
 	for _, field := range o.fields {
 		val, exists := h.Get(field)
@@ -56,7 +56,7 @@ func hashHgetex(c *Ctx) {
 			continue
 		}
 		c.element(val)
-		if old, _ := h.Expiry(field); o.expires || o.keep && old != 0 {
+		if old, _ := h.Expiry(field); o.expires || o.keepOrPersist && old != 0 {
 			change.apply(field)
 		}
 	}
@@ -68,7 +68,7 @@ func hashHsetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -101,7 +101,7 @@ func dropFields(c *Ctx, r store.Ref, h *store.Hash, pairs [][]byte) {
 // setFieldsEx sets the pairs of HSETEX.
 func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	at := o.at
-	if o.keep {
+	if o.keepOrPersist {
 		at = store.KeepExpiry
 	}
 	notifyWrite(c, store.EventHash, "hset", r, h.Item())
@@ -111,7 +111,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	}
 	h.ConvertIfTooLong(longest)
 	for i := 0; i < len(o.fields); i += 2 {
-		if o.keep {
+		if o.keepOrPersist {
 			h.ExpireField(o.fields[i])
 		}
 		h.Set(o.fields[i], o.fields[i+1], at)
@@ -119,7 +119,7 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 	var buf [6 + 2*inlineFields][]byte
 	words := append(buf[:0], hsetexName, r.Key)
 	switch {
-	case o.keep:
+	case o.keepOrPersist:
 		words = append(words, keepttlName)
 	case o.expires:
 		notify(c, store.EventHash, "hexpire", r)
@@ -131,11 +131,11 @@ func setFieldsEx(c *Ctx, r store.Ref, h *store.Hash, o *exOptions) {
 
 // exOptions holds the parsed arguments of HGETEX or HSETEX.
 type exOptions struct {
-	fnx, fxx bool
-	keep     bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
-	expires  bool
-	at       int64 // Unix milliseconds; valid if expires
-	fields   [][]byte
+	fnx, fxx      bool
+	keepOrPersist bool // KEEPTTL was given to HSETEX, or PERSIST to HGETEX
+	expires       bool
+	at            int64 // Unix milliseconds; valid if expires
+	fields        [][]byte
 }
 
 // parseExOptions parses HGETEX or, if set is true, HSETEX. It replies with an error on failure.
@@ -150,11 +150,11 @@ func parseExOptions(c *Ctx, set bool) (o exOptions, ok bool) {
 		switch {
 		case is(arg, "fields"):
 			return o, exFields(c, &o, i+1, set)
-		case (isUnit || is(arg, keep)) && (o.expires || o.keep):
+		case (isUnit || is(arg, keep)) && (o.expires || o.keepOrPersist):
 			c.Out.Error("ERR Only one of EX, PX, EXAT, PXAT or " + shown + " arguments can be specified")
 			return o, false
 		case is(arg, keep):
-			o.keep = true
+			o.keepOrPersist = true
 		case isUnit && i+1 == len(c.Args):
 			c.Out.Error("ERR missing expire time")
 			return o, false

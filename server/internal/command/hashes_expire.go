@@ -8,11 +8,11 @@ import (
 
 // Errors of commands about the expiry of fields, as of Redis 7.4 and 8.0.
 const (
-	errNoFields     = "ERR Mandatory argument FIELDS is missing or not at the right position"
-	errFieldsTooFew = "ERR Parameter `numFields` should be greater than 0"
-	errFieldsCount  = "ERR Number of fields must be a positive integer"
-	errFieldsMatch  = "ERR The `numfields` parameter must match the number of arguments"
-	errPastExpiry   = "ERR invalid expire time, must be >= 0"
+	errNoFields       = "ERR Mandatory argument FIELDS is missing or not at the right position"
+	errFieldsTooFew   = "ERR Parameter `numFields` should be greater than 0"
+	errFieldsCount    = "ERR Number of fields must be a positive integer"
+	errFieldsMatch    = "ERR The `numfields` parameter must match the number of arguments"
+	errNegativeExpiry = "ERR invalid expire time, must be >= 0"
 )
 
 // maxFieldExpiry is Redis's limit on an absolute or relative field expiry: 2^46 milliseconds, or the year 4199.
@@ -52,7 +52,7 @@ func fieldExpiry(c *Ctx, i int, unit expiryUnit) (at int64, ok bool) {
 		return 0, false
 	}
 	if at < 0 {
-		c.Out.Error(errPastExpiry)
+		c.Out.Error(errNegativeExpiry)
 		return 0, false
 	}
 	if c.Applying() { // the primary sends a validated absolute time
@@ -86,7 +86,7 @@ func hashHexpireat(c *Ctx) { expireFields(c, atSeconds) }
 func hashHpexpireat(c *Ctx) { expireFields(c, atMillis) }
 
 func expireFields(c *Ctx, unit expiryUnit) {
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -185,7 +185,7 @@ var (
 )
 
 func hashHpersist(c *Ctx) {
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -224,7 +224,7 @@ func hashHpexpiretime(c *Ctx) { fieldTimes(c, atMillis) }
 
 // fieldTimes replies with each field's expiry. Seconds are rounded up.
 func fieldTimes(c *Ctx, unit expiryUnit) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}

@@ -20,7 +20,7 @@ func TestFieldExpiry(t *testing.T) {
 		{"HTTL s FIELDS 1 a", "-WRONGTYPE Operation against a key holding the wrong kind of value"},
 		{"HEXPIRE s x FIELDS 1 a", "-WRONGTYPE Operation against a key holding the wrong kind of value"},
 		{"HEXPIRE k x FIELDS 1 a", "-ERR value is not an integer or out of range"},
-		{"HEXPIRE k -1 FIELDS 1 a", "-" + errPastExpiry},
+		{"HEXPIRE k -1 FIELDS 1 a", "-" + errNegativeExpiry},
 		{"HEXPIRE k 9223372036854775807 FIELDS 1 a", "-ERR invalid expire time in 'hexpire' command"},
 		{"HPEXPIREAT k 70368744177664 FIELDS 1 a", "-ERR invalid expire time in 'hpexpireat' command"},
 		{"HEXPIRE k 10 FIELD 1 a", "-" + errNoFields},
@@ -73,7 +73,7 @@ func TestFieldExpiry(t *testing.T) {
 		{"HSETEX k NX FIELDS 1 a 1", "-ERR unknown argument: NX"},
 		{"HSETEX k FIELDS 0 a 1", "-ERR invalid number of fields"},
 		{"HSETEX k FIELDS 2 a 1", "-ERR wrong number of arguments for 'hsetex' command"},
-		{"HGETEX k EX -1 FIELDS 1 a", "-" + errPastExpiry},
+		{"HGETEX k EX -1 FIELDS 1 a", "-" + errNegativeExpiry},
 		{"HGETDEL k FIELD 1 a", "-" + errNoFields},
 	} {
 		wantReply(t, cl, tc[0], tc[1])

@@ -8,8 +8,8 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// readHash opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
-func readHash(c *Ctx) (h store.Hash, ok bool) {
+// hashToRead opens the hash in argument 1 for reading, or replies with WRONGTYPE. A missing key is an empty hash.
+func hashToRead(c *Ctx) (h store.Hash, ok bool) {
 	r := c.ref(1)
 	it := c.lookupRead(r)
 	if wrongType(c, it, store.TypeHash) {
@@ -18,8 +18,8 @@ func readHash(c *Ctx) (h store.Hash, ok bool) {
 	return c.KS.Hash(r, it, c.Now, c.Applying()), true
 }
 
-// findHash is readHash for writing. It also deletes some expired fields.
-func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
+// hashToChange is hashToRead for writing. It also deletes some expired fields.
+func hashToChange(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	r = c.ref(1)
 	it := c.lookupWrite(r)
 	if wrongType(c, it, store.TypeHash) {
@@ -30,8 +30,8 @@ func findHash(c *Ctx) (r store.Ref, h store.Hash, ok bool) {
 	return r, h, true
 }
 
-// fieldValue replies with the field's value, or null.
-func fieldValue(c *Ctx, h *store.Hash, field []byte) {
+// replyFieldValue replies with the field's value, or null.
+func replyFieldValue(c *Ctx, h *store.Hash, field []byte) {
 	if val, ok := h.Get(field); ok {
 		c.element(val)
 	} else {
@@ -57,7 +57,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 		wrongArity(c)
 		return 0, false
 	}
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return 0, false
 	}
@@ -81,7 +81,7 @@ func wrongArity(c *Ctx) {
 }
 
 func hashHsetnx(c *Ctx) {
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -98,20 +98,20 @@ func hashHsetnx(c *Ctx) {
 }
 
 func hashHget(c *Ctx) {
-	if h, ok := readHash(c); ok {
-		fieldValue(c, &h, c.Args[2])
+	if h, ok := hashToRead(c); ok {
+		replyFieldValue(c, &h, c.Args[2])
 	}
 }
 
 func hashHmget(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
 	guard := repeatGuard{start: len(c.Out.B), limit: c.Table.Limits.LongReply}
 	c.Out.Array(len(c.Args) - 2)
 	for _, field := range c.Args[2:] {
-		fieldValue(c, &h, field)
+		replyFieldValue(c, &h, field)
 		if guard.needsCheck(&c.Out) && guard.reject(&c.Out, c.Args[2:], func(field []byte) int { return fieldSize(&h, field) }) {
 			return
 		}
@@ -119,7 +119,7 @@ func hashHmget(c *Ctx) {
 }
 
 func hashHgetall(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -134,7 +134,7 @@ func hashHgetall(c *Ctx) {
 }
 
 func hashHkeys(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -146,7 +146,7 @@ func hashHkeys(c *Ctx) {
 }
 
 func hashHvals(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -158,13 +158,13 @@ func hashHvals(c *Ctx) {
 }
 
 func hashHlen(c *Ctx) {
-	if h, ok := readHash(c); ok {
+	if h, ok := hashToRead(c); ok {
 		c.Out.Int(int64(h.Len()))
 	}
 }
 
 func hashHstrlen(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -177,7 +177,7 @@ func hashHstrlen(c *Ctx) {
 }
 
 func hashHexists(c *Ctx) {
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -189,7 +189,7 @@ func hashHexists(c *Ctx) {
 }
 
 func hashHdel(c *Ctx) {
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -222,7 +222,7 @@ func hashHincrby(c *Ctx) {
 	if !ok {
 		return
 	}
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}
@@ -258,7 +258,7 @@ func hashHincrbyfloat(c *Ctx) {
 		c.Out.Error("ERR value is NaN or Infinity")
 		return
 	}
-	r, h, ok := findHash(c)
+	r, h, ok := hashToChange(c)
 	if !ok {
 		return
 	}

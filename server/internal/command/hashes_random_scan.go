@@ -11,7 +11,7 @@ import (
 
 func hashHrandfield(c *Ctx) {
 	if len(c.Args) == 2 {
-		h, ok := readHash(c)
+		h, ok := hashToRead(c)
 		if !ok {
 			return
 		}
@@ -26,7 +26,7 @@ func hashHrandfield(c *Ctx) {
 	if !ok {
 		return
 	}
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}
@@ -99,7 +99,7 @@ func hashHscan(c *Ctx) {
 		c.Out.Error(resp.ErrInvalidCursor)
 		return
 	}
-	h, ok := readHash(c)
+	h, ok := hashToRead(c)
 	if !ok {
 		return
 	}

@@ -36,12 +36,12 @@ func sampleWithRepeats(c *Ctx, n, total int, begin func(c *Ctx), draw func(c *Ct
 // sampler picks a uniform sample in one pass, by selection sampling (Knuth, TAOCP vol. 2, Algorithm S).
 type sampler struct{ left, wanted int }
 
-func (o *sampler) selectNext(ks *store.Keyspace) bool {
-	took := o.wanted > 0 && ks.RandomBelow(o.left) < o.wanted
+func (s *sampler) selectNext(ks *store.Keyspace) bool {
+	took := s.wanted > 0 && ks.RandomBelow(s.left) < s.wanted
 	if took {
-		o.wanted--
+		s.wanted--
 	}
-	o.left--
+	s.left--
 	return took
 }
 

@@ -67,8 +67,8 @@ func randomKey(c *Ctx, slot int) (key []byte) {
 	if slot == store.Slots {
 		return nil
 	}
-	lockSlot(c, uint16(slot))
-	defer unlockSlot(c, uint16(slot))
+	latchUnlessNested(c, uint16(slot))
+	defer unlatchUnlessNested(c, uint16(slot))
 	if c.deferIfLocked(uint16(slot)) {
 		return nil
 	}
@@ -164,9 +164,9 @@ func eachSlot(c *Ctx, fn func(slot uint16)) {
 			continue
 		}
 		slot := uint16(slot)
-		lockSlot(c, slot)
+		latchUnlessNested(c, slot)
 		if c.KS.AnyTxnLocked() && c.deferIfLocked(slot) {
-			unlockSlot(c, slot)
+			unlatchUnlessNested(c, slot)
 			continue
 		}
 		setUndoLogging(c, slot, true)
@@ -178,7 +178,7 @@ func eachSlot(c *Ctx, fn func(slot uint16)) {
 			c.Dedup.After(c, replyOK)
 		}
 		setUndoLogging(c, slot, false)
-		unlockSlot(c, slot)
+		unlatchUnlessNested(c, slot)
 	}
 	notifyFlushed(c)
 	c.Out.OK()

@@ -104,11 +104,11 @@ func decodeNode(list restoredList, code rdb.Type, r *rdb.Reader) (restoredList, 
 	return list.add(s), nil
 }
 
-// restoredRun is the target size of the listpacks that add builds, in bytes.
-const restoredRun = 4 << 10
+// restoredChunkBytes is the target size of the listpacks that add builds, in bytes.
+const restoredChunkBytes = 4 << 10
 
 func (list restoredList) add(elem []byte) restoredList {
-	if n := len(list); n > 0 && len(list[n-1])+len(elem) <= restoredRun {
+	if n := len(list); n > 0 && len(list[n-1])+len(elem) <= restoredChunkBytes {
 		list[n-1] = list[n-1].Append(elem)
 		return list
 	}

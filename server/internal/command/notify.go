@@ -87,15 +87,15 @@ func appendChannel(dst []byte, prefix string, db int) []byte {
 
 // publish sends a message now, or on commit if there is an undo log.
 func (n *notifier) publish(slot uint16, channel, message []byte, undo *store.UndoLog) {
-	it := broker.Event{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
+	ev := broker.Event{Kind: broker.Channel, Stamp: n.broker.LocalStamp(), Name: channel, Body: message}
 	if undo == nil {
-		n.broker.Publish(&it)
+		n.broker.Publish(&ev)
 		return
 	}
 	switch of, ok := undo.Owner.(*UndoLog); {
-	case !ok || n.broker.CountReceivers(it.Kind, it.Name) == 0:
+	case !ok || n.broker.CountReceivers(ev.Kind, ev.Name) == 0:
 	case of.messages.bytes < maxPendingEventBytes:
-		of.messages.add(n.broker, slot, &it)
+		of.messages.add(n.broker, slot, &ev)
 	default:
 		if leftOut, due := n.dropped.Allow(); due {
 			n.log.Warn("keyspace events dropped: too many are buffered by a transaction or script", "unlogged_before", leftOut)

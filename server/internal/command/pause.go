@@ -23,17 +23,17 @@ func (r *Row) MayWrite() bool { return r.Flags&(Write|MayReplicate) != 0 }
 
 // DeclaresNoWrites reports whether the call runs a script or function with the no-writes flag. known is false while
 // this node is still fetching the script. For lost, see ScriptReady.
-func (r *Row) DeclaresNoWrites(n *registry.Registry, args [][]byte, lost time.Duration) (declares, known bool) {
+func (r *Row) DeclaresNoWrites(reg *registry.Registry, args [][]byte, lost time.Duration) (declares, known bool) {
 	if !r.Has(scripted) || !r.Has(bySHA) && !r.CallsFunction() && !bytes.HasPrefix(args[1], []byte("#!")) {
 		return false, true
 	}
-	if !r.ScriptReady(n, args, registry.AnyRecent, lost) {
+	if !r.ScriptReady(reg, args, registry.AnyRecent, lost) {
 		return false, false
 	}
 	if r.CallsFunction() {
-		fn := n.Function(args[1])
+		fn := reg.Function(args[1])
 		return fn != nil && fn.Flags&engine.NoWrites != 0, true
 	}
-	s, _ := findScript(n, r, args, n.Script) // execution reports the error
+	s, _ := findScript(reg, r, args, reg.Script) // execution reports the error
 	return s != nil && s.Flags&engine.NoWrites != 0, true
 }

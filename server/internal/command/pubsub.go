@@ -130,29 +130,29 @@ func mayPublish(c *Ctx, row *Row, args [][]byte) bool {
 func channelAt(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
 func publishMessage(c *Ctx, kind broker.Kind) {
-	it := broker.Event{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
-	if len(it.Name)+len(it.Body) > broker.MaxEventBytes {
+	ev := broker.Event{Kind: kind, Name: c.Args[1], Body: c.Args[2]}
+	if len(ev.Name)+len(ev.Body) > broker.MaxEventBytes {
 		c.Out.Error(ErrLongMessage)
 		return
 	}
-	if c.UndoLog != nil && c.UndoLog.messages.bytes+len(it.Name)+len(it.Body) > maxPendingMessageBytes {
+	if c.UndoLog != nil && c.UndoLog.messages.bytes+len(ev.Name)+len(ev.Body) > maxPendingMessageBytes {
 		c.Out.Error(errManyMessages)
 		return
 	}
 	if !c.nested() {
-		it.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
+		ev.Stamp = broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}
 	}
-	c.Out.Int(int64(publishOnCommit(c, c.SlotOf(it.Name), &it)))
+	c.Out.Int(int64(publishOnCommit(c, c.SlotOf(ev.Name), &ev)))
 }
 
 // publishOnCommit publishes a message, or buffers it if there is an undo log. It returns the number of subscribers.
-func publishOnCommit(c *Ctx, slot uint16, it *broker.Event) (clients int) {
+func publishOnCommit(c *Ctx, slot uint16, ev *broker.Event) (clients int) {
 	to := c.Node.Broker()
 	if c.UndoLog == nil {
-		return to.Publish(it)
+		return to.Publish(ev)
 	}
-	if clients = to.CountReceivers(it.Kind, it.Name); clients > 0 {
-		c.UndoLog.messages.add(to, slot, it)
+	if clients = to.CountReceivers(ev.Kind, ev.Name); clients > 0 {
+		c.UndoLog.messages.add(to, slot, ev)
 	}
 	return clients
 }
@@ -173,13 +173,13 @@ type pendingMessage struct {
 // pendingMessageOverhead is a message's approximate size in bytes, excluding its channel and body.
 const pendingMessageOverhead = 128
 
-func (p *pendingMessages) add(to *broker.Broker, slot uint16, it *broker.Event) {
+func (p *pendingMessages) add(to *broker.Broker, slot uint16, ev *broker.Event) {
 	if p.broker = to; p.bySlot == nil {
 		p.bySlot = map[uint16][]pendingMessage{}
 	}
 	p.count++
-	p.bytes += len(it.Name) + len(it.Body) + pendingMessageOverhead
-	kept := broker.Event{Kind: it.Kind, Stamp: it.Stamp, Name: bytes.Clone(it.Name), Body: bytes.Clone(it.Body)}
+	p.bytes += len(ev.Name) + len(ev.Body) + pendingMessageOverhead
+	kept := broker.Event{Kind: ev.Kind, Stamp: ev.Stamp, Name: bytes.Clone(ev.Name), Body: bytes.Clone(ev.Body)}
 	p.bySlot[slot] = append(p.bySlot[slot], pendingMessage{kept, p.count})
 }
 

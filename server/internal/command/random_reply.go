@@ -60,9 +60,9 @@ func endRandomReply(c *Ctx) {
 }
 
 // add writes the framing of a bulk string, and defers its contents.
-func (d *randomReply) add(c *Ctx, p []byte) {
+func (r *randomReply) add(c *Ctx, p []byte) {
 	c.Out.B = append(strconv.AppendInt(append(c.Out.B, '$'), int64(len(p)), 10), '\r', '\n')
-	d.deferred = append(d.deferred, deferredString{len(c.Out.B), p})
-	d.bytes += len(p)
+	r.deferred = append(r.deferred, deferredString{len(c.Out.B), p})
+	r.bytes += len(p)
 	c.Out.B = append(c.Out.B, '\r', '\n')
 }

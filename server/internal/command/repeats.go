@@ -33,20 +33,20 @@ type repeatGuard struct {
 	checked bool
 }
 
-func (r *repeatGuard) needsCheck(out *resp.Writer) bool {
-	return len(out.B)-r.start > r.limit && !r.checked
+func (g *repeatGuard) needsCheck(out *resp.Writer) bool {
+	return len(out.B)-g.start > g.limit && !g.checked
 }
 
 // reject replaces the reply with an error and returns true if too many bytes repeat. size returns the length of a
 // name's value.
-func (r *repeatGuard) reject(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
-	r.checked = true
-	seen, left := make(map[string]struct{}, len(names)), r.limit
+func (g *repeatGuard) reject(out *resp.Writer, names [][]byte, size func(name []byte) int) bool {
+	g.checked = true
+	seen, left := make(map[string]struct{}, len(names)), g.limit
 	for _, name := range names {
 		if _, again := seen[string(name)]; !again {
 			seen[string(name)] = struct{}{}
 		} else if left -= size(name); left < 0 {
-			out.B = out.B[:r.start]
+			out.B = out.B[:g.start]
 			out.Error(ErrTooManyRepeats)
 			return true
 		}
@@ -55,9 +55,9 @@ func (r *repeatGuard) reject(out *resp.Writer, names [][]byte, size func(name []
 }
 
 // rejectByAverage is reject with sizes estimated from the values already written.
-func (r *repeatGuard) rejectByAverage(out *resp.Writer, names [][]byte, written int) bool {
-	each := (len(out.B) - r.start) / written
-	return r.reject(out, names, func([]byte) int { return each })
+func (g *repeatGuard) rejectByAverage(out *resp.Writer, names [][]byte, written int) bool {
+	each := (len(out.B) - g.start) / written
+	return g.reject(out, names, func([]byte) int { return each })
 }
 
 func fieldSize(h *store.Hash, field []byte) int {
@@ -149,14 +149,14 @@ func rejectRepeatedClaims(c *Ctx, s *store.Stream, ids []store.StreamID) bool {
 
 // rejectRepeatedHistories rejects an XREADGROUP that reads the same pending entries too often, estimating their size by
 // that of the stream. Call it before any change.
-func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, again *repeatGuard) bool {
+func rejectRepeatedHistories(c *Ctx, o *readArgs, ids []store.StreamID, guard *repeatGuard) bool {
 	var names [][]byte
 	for i, id := range ids {
 		if id != store.MaxStreamID {
 			names = append(names, c.Args[o.keyAt+i])
 		}
 	}
-	return len(names) > 1 && again.reject(&c.Out, names, func(key []byte) int {
+	return len(names) > 1 && guard.reject(&c.Out, names, func(key []byte) int {
 		if s := asStream(c.KS.Lookup(c.KS.Ref(c.SlotOf(key), c.DB, key), c.Now, store.Expired)); s != nil {
 			return s.Size()
 		}

@@ -47,7 +47,7 @@ func buildPayload(c *Ctx, slot uint16, payload []byte, limit int) any {
 	switch v := val.(type) {
 	case restoredList:
 		if c.KS.IsLargeList(len(v), v.bytes()/2) { // halved to discount the listpack headers
-			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddRun(v[i]) })
+			b = buildResult(c, slot, store.TypeList, len(v), func(i int) int { return 2 * len(v[i]) }, func(to *store.Builder, i int) { to.AddChunk(v[i]) })
 		}
 	case *restoredSet:
 		if isLargeSet(c, len(v.members)) {

@@ -51,25 +51,25 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 	}
 	mayWaitLong := !w.waited
 	for w.deferred = false; seen < want && !done; {
-		lockSlot(c, slot)
+		latchUnlessNested(c, slot)
 		switch {
 		case !c.defersLockedSlots() || !c.KS.IsTxnLocked(slot):
 			step(scanStep)
-		case c.StillOwned != nil && !w.timedOut && w.visit(slot, mayWaitLong, step): // only workers set StillOwned
+		case c.StillOwned != nil && !w.timedOut && w.stepOnUnlock(slot, mayWaitLong, step): // only workers set StillOwned
 		default:
 			c.DeferSlot(slot)
 			w.deferred, w.timedOut, done = true, true, true
 		}
-		unlockSlot(c, slot)
+		unlatchUnlessNested(c, slot)
 	}
 	return from, seen, done
 }
 
-// visit runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's latch.
+// stepOnUnlock runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's latch.
 //
 // With mayWaitLong it outwaits long transactions, except busy scripts. A deferred slot restarts, so a large one might
 // otherwise never finish. Only one slot per command gets this wait, because a transaction may hold them all.
-func (w *slotWalk) visit(slot uint16, mayWaitLong bool, step func(keys int)) bool {
+func (w *slotWalk) stepOnUnlock(slot uint16, mayWaitLong bool, step func(keys int)) bool {
 	ks, keys := w.c.KS, visitStep
 	for waits := 0; !ks.ReadOnUnlock(slot, visitTimeout, func() { step(keys) }); waits++ {
 		if !mayWaitLong || waits == maxExtraWaits || ks.Holder(slot) >= store.BusyHolder {

@@ -264,12 +264,12 @@ func (r *Row) HasSHA() bool { return r.Has(bySHA) }
 
 // ScriptReady reports whether the call's script or function is available, and starts fetching it if not. since is when
 // the call began to wait, or 0. lost is when the node last lost its lease.
-func (r *Row) ScriptReady(n *registry.Registry, args [][]byte, since, lost time.Duration) bool {
+func (r *Row) ScriptReady(reg *registry.Registry, args [][]byte, since, lost time.Duration) bool {
 	switch {
 	case r.Has(bySHA):
-		return n.ReadyDigest(args[1], since)
+		return reg.ReadyDigest(args[1], since)
 	case r.CallsFunction():
-		return n.ReadyFunctions(lost)
+		return reg.ReadyFunctions(lost)
 	}
-	return n.ReadySource(args[1], since)
+	return reg.ReadySource(args[1], since)
 }

@@ -33,22 +33,22 @@ const (
 
 // UsesOnlyDeclaredKeys reports whether the scripts of a command or transaction provably use only declared keys. It is
 // always false for functions, which can be replaced.
-func (a *ScriptAnalyzer) UsesOnlyDeclaredKeys(t *Table, n *registry.Registry, row *Row, args [][]byte) bool {
+func (a *ScriptAnalyzer) UsesOnlyDeclaredKeys(t *Table, reg *registry.Registry, row *Row, args [][]byte) bool {
 	switch {
 	case row.IsTransaction():
 		for p := readPlan(args); p.next(); {
-			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) && !a.UsesOnlyDeclaredKeys(t, n, row, p.args) {
+			if row := t.plannedRow(&p); !p.watched() && row != nil && row.Has(scripted) && !a.UsesOnlyDeclaredKeys(t, reg, row, p.args) {
 				return false
 			}
 		}
 		return true
-	case row.CallsFunction() || n == nil:
+	case row.CallsFunction() || reg == nil:
 		return false
 	case row.Has(bySHA):
 		if declared, known := a.bySHA[string(args[1])]; known {
 			return declared
 		}
-		source, known := n.Source(args[1])
+		source, known := reg.Source(args[1])
 		return known && len(source) <= maxAnalyzedSource && a.analyzeRateLimited(t, source)
 	case len(args[1]) > maxAnalyzedSource:
 		return false

@@ -230,9 +230,9 @@ type undeclaredSlots struct {
 	any bool
 }
 
-func (m *undeclaredSlots) reset() {
-	if m.any {
-		*m = undeclaredSlots{}
+func (u *undeclaredSlots) reset() {
+	if u.any {
+		*u = undeclaredSlots{}
 	}
 }
 

@@ -19,14 +19,14 @@ import (
 type CallFunc func(row *Row, args [][]byte, db, proto int) []byte
 
 // PinScripts retains the scripts that the commands call, so that they cannot disappear mid-transaction.
-func PinScripts(n *registry.Registry, list []Planned) *registry.Snapshot {
+func PinScripts(reg *registry.Registry, list []Planned) *registry.Snapshot {
 	var digests [][]byte
 	for _, p := range list {
 		if p.Row != nil && p.Row.Has(bySHA) {
 			digests = append(digests, p.Args[1])
 		}
 	}
-	return n.Snapshot(digests)
+	return reg.Snapshot(digests)
 }
 
 // RunLongScript runs the script call in c.Row and c.Args on this goroutine. slots, those of its keys, are checked

@@ -75,11 +75,11 @@ func setRemove(c *Ctx) {
 // setIsMember implements SISMEMBER.
 func setIsMember(c *Ctx) {
 	if m, ok := setToRead(c, 1); ok {
-		isMember(c, &m, c.Args[2])
+		replyIsMember(c, &m, c.Args[2])
 	}
 }
 
-func isMember(c *Ctx, m *store.Members, member []byte) {
+func replyIsMember(c *Ctx, m *store.Members, member []byte) {
 	if m.Has(member) {
 		c.Out.Int(1)
 		return
@@ -95,7 +95,7 @@ func setAreMembers(c *Ctx) {
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
-		isMember(c, &m, member)
+		replyIsMember(c, &m, member)
 	}
 }
 
@@ -142,7 +142,7 @@ func setMove(c *Ctx) {
 	member := c.Args[3]
 	s := c.KS.OpenSet(from, it, c.Now)
 	if same {
-		isMember(c, &s.Members, member)
+		replyIsMember(c, &s.Members, member)
 		return
 	}
 	if !s.Remove(member) {

@@ -19,7 +19,7 @@ func sortRows() []*Row {
 	ro := sortRow(Row{
 		Name: "sort_ro", Flags: ReadOnly | MovableKeys | sorts, Since: "7.0.0",
 		Summary: "Sorts the elements of a list, set or sorted set.",
-		Keys:    sortedKey, Fn: runSort,
+		Keys:    sortROKeys, Fn: runSort,
 	})
 	return []*Row{r, ro}
 }
@@ -72,8 +72,8 @@ func sortKeys(args [][]byte, dst []int) ([]int, error) {
 	return append(append(dst, 1), sortStoreKey(args)...), nil
 }
 
-// sortedKey is the Row.Keys of SORT_RO. It keeps calls off the single-key fast path, since patterns read other keys.
-func sortedKey(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
+// sortROKeys is the Row.Keys of SORT_RO. It keeps calls off the single-key fast path, since patterns read other keys.
+func sortROKeys(_ [][]byte, dst []int) ([]int, error) { return append(dst, 1), nil }
 
 // NeedsUndeclaredKeys reports whether a command or transaction has a SORT whose BY or GET pattern may name keys outside
 // the sorted key's slot.

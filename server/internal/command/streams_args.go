@@ -173,8 +173,8 @@ func replyNoGroup(c *Ctx, key, group []byte, rest string) {
 	c.Out.Error("NOGROUP No such key '" + cstring(key) + "' or consumer group '" + cstring(group) + "'" + rest)
 }
 
-// noGroupFor replies that an existing stream has no such group.
-func noGroupFor(c *Ctx, key, group []byte) {
+// replyNoGroupInStream replies that an existing stream has no such group.
+func replyNoGroupInStream(c *Ctx, key, group []byte) {
 	c.Out.Error("NOGROUP No such consumer group '" + cstring(group) + "' for key name '" + cstring(key) + "'")
 }
 
@@ -211,20 +211,20 @@ func replyStreamEntries(c *Ctx, s *store.Stream, lo, hi store.StreamID, count in
 }
 
 var (
-	xaddName    = []byte("XADD")
-	xtrimName   = []byte("XTRIM")
-	xackName    = []byte("XACK")
-	xclaimName  = []byte("XCLAIM")
-	xgroupName  = []byte("XGROUP")
-	maxlenName  = []byte("MAXLEN")
-	minidName   = []byte("MINID")
-	approxName  = []byte("~")
-	setidName   = []byte("SETID")
-	createName  = []byte("CREATECONSUMER")
-	readName    = []byte("ENTRIESREAD")
-	timeName    = []byte("TIME")
-	retriesName = []byte("RETRYCOUNT")
-	forceName   = []byte("FORCE")
-	justidName  = []byte("JUSTID")
-	lastidName  = []byte("LASTID")
+	xaddName           = []byte("XADD")
+	xtrimName          = []byte("XTRIM")
+	xackName           = []byte("XACK")
+	xclaimName         = []byte("XCLAIM")
+	xgroupName         = []byte("XGROUP")
+	maxlenName         = []byte("MAXLEN")
+	minidName          = []byte("MINID")
+	approxName         = []byte("~")
+	setidName          = []byte("SETID")
+	createconsumerName = []byte("CREATECONSUMER")
+	entriesreadName    = []byte("ENTRIESREAD")
+	timeName           = []byte("TIME")
+	retriesName        = []byte("RETRYCOUNT")
+	forceName          = []byte("FORCE")
+	justidName         = []byte("JUSTID")
+	lastidName         = []byte("LASTID")
 )

@@ -243,7 +243,7 @@ func touchConsumer(c *Ctx, r store.Ref, g *store.StreamGroup, name []byte) *stor
 	if consumer == nil {
 		consumer = g.AddConsumer(name, c.Now)
 		notify(c, store.EventStream, "xgroup-createconsumer", r)
-		c.ReplicateAs(r.Slot, r.DB, xgroupName, createName, r.Key, []byte(g.Name), name)
+		c.ReplicateAs(r.Slot, r.DB, xgroupName, createconsumerName, r.Key, []byte(g.Name), name)
 	}
 	consumer.Seen = c.Now
 	return consumer

@@ -66,7 +66,7 @@ func groupNamed(c *Ctx) (s *store.Stream, g *store.StreamGroup, ok bool) {
 		return nil, nil, false
 	}
 	if g = s.Group(c.Args[3]); g == nil {
-		noGroupFor(c, c.Args[2], c.Args[3])
+		replyNoGroupInStream(c, c.Args[2], c.Args[3])
 		return nil, nil, false
 	}
 	return s, g, true

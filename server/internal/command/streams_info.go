@@ -40,7 +40,7 @@ func streamInfoConsumers(c *Ctx) {
 	}
 	g := s.Group(c.Args[3])
 	if g == nil {
-		noGroupFor(c, c.Args[2], c.Args[3])
+		replyNoGroupInStream(c, c.Args[2], c.Args[3])
 		return
 	}
 	c.Out.Array(len(g.Consumers()))

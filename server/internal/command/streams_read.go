@@ -391,7 +391,7 @@ func emitGroup(c *Ctx, r store.Ref, g *store.StreamGroup) {
 	if !c.KS.HasSink() || c.Applying() {
 		return
 	}
-	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), readName, strconv.AppendInt(nil, g.Read, 10))
+	c.emit(r.Slot, r.DB, xgroupName, setidName, r.Key, []byte(g.Name), g.Last.Append(nil), entriesreadName, strconv.AppendInt(nil, g.Read, 10))
 }
 
 // GroupOf returns the group name of an XREADGROUP call, or nil.

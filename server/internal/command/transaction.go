@@ -27,14 +27,14 @@ const (
 	execAllocates
 	execAllSlots   // a transaction with a keyspace-wide command, such as FLUSHALL
 	execReadsOwned // a keyspace-wide read of one node's slots, which are already locked
-	watchMarks     // starts watching keys, and returns their versions
-	watchEnds      // stops watching keys
+	watchStart     // starts watching keys, and returns their versions
+	watchEnd       // stops watching keys
 	execImage      // returns effects that recreate a key; only inside a transaction
 	execResult     // returns effects that store a command's result; only inside a transaction
 	execEvents     // emits a key's keyspace events; only inside a transaction
 )
 
-var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchMarks: "watch-marks", watchEnds: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events"}
+var internalNames = [...]string{execReads: "exec-reads", execWrites: "exec-writes", execAllocates: "exec-fills", execAllSlots: "exec-all", execReadsOwned: "exec-own", watchStart: "watch-marks", watchEnd: "watch-ends", execImage: "exec-image", execResult: "exec-result", execEvents: "exec-events"}
 
 // The bits of a plan entry's info byte.
 const (
@@ -67,15 +67,15 @@ func (t *Table) internalRows() []*Row {
 		execAllocates:  {Arity: -2, Flags: Write | FreesMemory | DenyOOM | MovableKeys, Keys: keys, Fn: runTransaction, Block: Block{consumes: t.transactionConsumes}},
 		execAllSlots:   {Arity: -2, Flags: Write | FreesMemory | MovableKeys | allSlots, Keys: wideKeys, Fn: runTransaction},
 		execReadsOwned: {Arity: -2, Flags: ReadOnly | MovableKeys | allSlots, Keys: wideKeys, Fn: runTransaction},
-		watchMarks:     {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: markKeys},
-		watchEnds:      {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
+		watchStart:     {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinKeys}, Fn: watchKeys},
+		watchEnd:       {Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, Fanout: Fanout{Split: SplitKeys, Join: JoinOK}, Fn: unwatchKeys},
 		execImage:      {Arity: -2, Flags: ReadOnly | notifiesMiss, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: replyImage},
 		execResult:     {Arity: -3, Flags: ReadOnly | MovableKeys, Keys: resultKeys, Fn: replyResultImage},
 		execEvents:     {Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, Fn: emitRequestedEvents},
 	}
 	for kind, r := range rows {
 		same := t.index.find([]byte([...]string{
-			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchMarks: "watch", watchEnds: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump",
+			execReads: "exec", execWrites: "exec", execAllocates: "exec", execAllSlots: "exec", execReadsOwned: "exec", watchStart: "watch", watchEnd: "unwatch", execImage: "dump", execResult: "dump", execEvents: "dump",
 		}[kind]))
 		r.Name, r.fullName, r.number, r.Group, r.keyed = internalNames[kind], same.fullName, same.number, same.Group, keyMany
 	}
@@ -306,18 +306,18 @@ func (c *Ctx) runQueued(row *Row) {
 		}
 	}
 	if c.Stats == nil || c.eff.generated {
-		c.runLocked(row, set)
+		c.runLatched(row, set)
 		return
 	}
 	start, args := len(c.Out.B), c.Args
 	c.Stats.Begin(row)
 	began := clock.Tick()
-	c.runLocked(row, set)
+	c.runLatched(row, set)
 	c.Stats.Ran(row, args, c.Out.B[start:], clock.Tick().Since(began))
 }
 
-// runLocked runs the handler, unless it is a write for which the shards in set lack capacity.
-func (c *Ctx) runLocked(row *Row, set store.LockSet) {
+// runLatched runs the handler, unless it is a write for which the shards in set lack capacity.
+func (c *Ctx) runLatched(row *Row, set store.LockSet) {
 	if row.Flags&Write == 0 || checkCapacity(c, row, set) {
 		c.runHandler(row)
 	}

@@ -53,14 +53,14 @@ func (c *Ctx) runKeyspaceWide(row *Row) {
 	c.Join(row, [][]byte{part}, nil)
 }
 
-// lockSlot latches a slot for a keyspace-wide command, unless a transaction or script already holds all latches.
-func lockSlot(c *Ctx, slot uint16) {
+// latchUnlessNested latches a slot for a keyspace-wide command, unless a transaction or script already holds all latches.
+func latchUnlessNested(c *Ctx, slot uint16) {
 	if !c.nested() {
 		c.KS.LockSlot(slot)
 	}
 }
 
-func unlockSlot(c *Ctx, slot uint16) {
+func unlatchUnlessNested(c *Ctx, slot uint16) {
 	if !c.nested() {
 		c.KS.UnlockSlot(slot)
 	}

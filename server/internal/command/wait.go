@@ -99,9 +99,9 @@ func (c *Ctx) TakeReplicaWait() *ReplicaWait {
 }
 
 // AppendReply appends the reply for the given number of acknowledging replicas.
-func (a *ReplicaWait) AppendReply(dst []byte, proto int, replicas int64) []byte {
+func (rw *ReplicaWait) AppendReply(dst []byte, proto int, replicas int64) []byte {
 	w := resp.Writer{B: dst, Proto: proto}
-	if a.Disk {
+	if rw.Disk {
 		w.Array(2)
 		w.Int(0)
 	}

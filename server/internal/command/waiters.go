@@ -124,7 +124,7 @@ func NewWaiters(ks *store.Keyspace, limit WaitLimits) *Waiters {
 func (ws *Waiters) Len() int { return int(ws.count.Load()) }
 
 // Keys counts the keys with blocked commands, and those with a WakeOnDelete waiter. The caller must hold no latch.
-func (ws *Waiters) Keys() (all, onGone int) {
+func (ws *Waiters) Keys() (all, wakeOnDelete int) {
 	for i := range ws.shards {
 		set := store.LockSet(1) << i
 		ws.ks.Lock(set)
@@ -133,12 +133,12 @@ func (ws *Waiters) Keys() (all, onGone int) {
 				all++
 			}
 			if q.deleteWaiters > 0 {
-				onGone++
+				wakeOnDelete++
 			}
 		}
 		ws.ks.Unlock(set)
 	}
-	return all, onGone
+	return all, wakeOnDelete
 }
 
 // HasReady reports whether any ready queue is uncollected, as after a change by a background goroutine.

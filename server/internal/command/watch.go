@@ -54,9 +54,9 @@ func WatchRequest(dst []byte, keys [][]byte, unwatch bool) []byte {
 	w := resp.Writer{B: dst}
 	w.Array(1 + len(keys))
 	if unwatch {
-		w.BulkString(internalNames[watchEnds])
+		w.BulkString(internalNames[watchEnd])
 	} else {
-		w.BulkString(internalNames[watchMarks])
+		w.BulkString(internalNames[watchStart])
 	}
 	for _, key := range keys {
 		w.Bulk(key)
@@ -74,8 +74,8 @@ type Watcher interface {
 	Unwatch(r store.Ref)
 }
 
-// markKeys watches each key and replies with their current versions.
-func markKeys(c *Ctx) {
+// watchKeys watches each key and replies with their current versions.
+func watchKeys(c *Ctx) {
 	c.Out.Array(len(c.Args) - 1)
 	for i := 1; i < len(c.Args); i++ {
 		r := c.ref(i)

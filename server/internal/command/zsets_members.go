@@ -167,11 +167,11 @@ func zsetRemove(c *Ctx) {
 // zsetScore implements ZSCORE.
 func zsetScore(c *Ctx) {
 	if s, ok := zsetToRead(c, 1); ok {
-		scoreOf(c, &s, c.Args[2])
+		replyScore(c, &s, c.Args[2])
 	}
 }
 
-func scoreOf(c *Ctx, s *store.Scores, member []byte) {
+func replyScore(c *Ctx, s *store.Scores, member []byte) {
 	if f, ok := s.Score(member); ok {
 		c.Out.Double(f)
 		return
@@ -187,7 +187,7 @@ func zsetScores(c *Ctx) {
 	}
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
-		scoreOf(c, &s, member)
+		replyScore(c, &s, member)
 	}
 }
 
@@ -199,12 +199,12 @@ func zsetCard(c *Ctx) {
 }
 
 // zsetRank implements ZRANK.
-func zsetRank(c *Ctx) { rankOf(c, false) }
+func zsetRank(c *Ctx) { replyRank(c, false) }
 
 // zsetRevRank implements ZREVRANK.
-func zsetRevRank(c *Ctx) { rankOf(c, true) }
+func zsetRevRank(c *Ctx) { replyRank(c, true) }
 
-func rankOf(c *Ctx, reverse bool) {
+func replyRank(c *Ctx, reverse bool) {
 	withScore := len(c.Args) > 3
 	switch {
 	case len(c.Args) > 4:

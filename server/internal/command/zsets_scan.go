@@ -42,7 +42,7 @@ func zsetScan(c *Ctx) {
 			if s.Small() {
 				members.Bulk(decimal.Append(score[:0], f))
 			} else {
-				members.Bulk(appendLong(score[:0], f))
+				members.Bulk(appendScore17g(score[:0], f))
 			}
 			found += 2
 		})
@@ -50,8 +50,8 @@ func zsetScan(c *Ctx) {
 	replyMemberScan(c, next, found, members.B)
 }
 
-// appendLong formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.
-func appendLong(dst []byte, f float64) []byte {
+// appendScore17g formats a score like C's "%.17g", as Redis's ZSCAN does for large sets.
+func appendScore17g(dst []byte, f float64) []byte {
 	const exact = 1 << 53 // smaller integers are exact in a float64
 	if math.IsInf(f, 0) || f > -exact && f < exact && f == math.Trunc(f) {
 		return decimal.Append(dst, f)

@@ -14,24 +14,24 @@ type lowPrioritySet struct {
 	ready bool // at least one connection has an event
 }
 
-func (a *lowPrioritySet) open(outer int) (err error) {
-	if a.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+func (s *lowPrioritySet) open(outer int) (err error) {
+	if s.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return os.NewSyscallError("epoll_create1", err)
 	}
 	ev := unix.EpollEvent{Events: unix.EPOLLIN, Fd: lowPriorityEvent}
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(outer, unix.EPOLL_CTL_ADD, a.epoll, &ev))
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(outer, unix.EPOLL_CTL_ADD, s.epoll, &ev))
 }
 
-func (a *lowPrioritySet) close() {
-	if a.epoll > 0 {
-		unix.Close(a.epoll)
+func (s *lowPrioritySet) close() {
+	if s.epoll > 0 {
+		unix.Close(s.epoll)
 	}
 }
 
 // next returns up to max(others, lowPriorityPerBatch) low-priority events. epoll reports the rest in the next batch.
-func (a *lowPrioritySet) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
-	a.ready = false
-	return events[:rawEpollWait(a.epoll, events[:max(others, lowPriorityPerBatch)], 0)]
+func (s *lowPrioritySet) next(events []unix.EpollEvent, others int) []unix.EpollEvent {
+	s.ready = false
+	return events[:rawEpollWait(s.epoll, events[:max(others, lowPriorityPerBatch)], 0)]
 }
 
 func (c *Conn) epollSet() int {

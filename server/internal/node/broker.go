@@ -16,13 +16,13 @@ func (s *Server) newBroker() *broker.Broker {
 	if dial == nil {
 		dial = func(context.Context, string, ring.NodeID) (net.Conn, error) { return nil, bus.ErrKind }
 	}
-	n := broker.New(broker.Options{
+	b := broker.New(broker.Options{
 		Self: s.opt.Self.ID, NodeTimeout: s.replicator.Options().NodeTimeout, Context: s.ctx, Go: s.wg.Go, Logger: s.log, Map: s.opt.Cluster.Map, Level: s.level, Dial: dial,
 		Warmed: s.opt.Cluster.Kick,
 		Down:   func(id ring.NodeID) bool { return s.opt.Cluster.View().StateOf(id, s.opt.Self.ID) == control.StateDown },
 	})
-	s.ownership.EventsDelivered = n.DeliveryCheck
-	return n
+	s.ownership.EventsDelivered = b.DeliveryCheck
+	return b
 }
 
 // AcceptEvents serves a peer's connection for an event stream (bus kind 'N', after the handshake).

@@ -59,7 +59,7 @@ type LoopComponents struct {
 	Tracking   *tracking.Clients
 	Stats      *stats.Counters
 
-	Follow func(*ring.Map) // switches the loop to the given cluster map
+	ApplyMap func(*ring.Map) // switches the loop to the given cluster map
 }
 
 // Components returns the parts of the node.
@@ -75,7 +75,7 @@ func (s *Server) Components() Components {
 			Events: l.ev, Requests: &l.req, Sessions: &l.sessions, Ownership: &l.view,
 			Router: &l.router, Proxy: &l.proxy, Executor: &l.executor, Replicator: &l.replicator,
 			Driver: &l.txns, Broker: &l.broker, Tracking: &l.tracking, Stats: &l.stats,
-			Follow: l.ApplyMap,
+			ApplyMap: l.ApplyMap,
 		})
 	}
 	return c

@@ -30,7 +30,7 @@ func writeName(c *command.Ctx, name string) *resp.Writer {
 	return &c.Out
 }
 
-// count returns how many conditions hold.
-func count(conditions ...bool) int {
+// countTrue returns how many conditions hold.
+func countTrue(conditions ...bool) int {
 	return len(slices.DeleteFunc(conditions, func(holds bool) bool { return !holds }))
 }

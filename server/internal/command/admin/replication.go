@@ -84,7 +84,7 @@ func infoReplication(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	if primary == nil {
 		w.str("role", "master")
 	} else {
-		infoSource(w, primary, sourceOf(r, primary.ID))
+		infoReplicaRole(w, primary, sourceOf(r, primary.ID))
 	}
 	// Clients pass connected_slaves to WAIT, so it counts the replicas that every write reaches. The lines below list
 	// more nodes where different slots have different replicas.
@@ -113,8 +113,8 @@ func infoReplication(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("repl_backlog_histlen", r.Kept)
 }
 
-// infoSource writes the INFO fields of a node that holds only replicas.
-func infoSource(w *infoWriter, n *TopologyNode, src stats.SourceStats) {
+// infoReplicaRole writes the INFO fields of a node that holds only replicas.
+func infoReplicaRole(w *infoWriter, n *TopologyNode, src stats.SourceStats) {
 	w.str("role", "slave")
 	w.str("master_host", n.Host)
 	w.int("master_port", int64(n.Port))

@@ -47,13 +47,13 @@ func replicationRole(c *command.Ctx, s *stats.Snapshot) (r *stats.ReplicationSta
 	return &s.Replication, primary
 }
 
-// ownVersion is Row.Since of the commands that Redis does not have.
-const ownVersion = "0.1.0"
+// ringcacheOnlySince is Row.Since of the commands that Redis does not have.
+const ringcacheOnlySince = "0.1.0"
 
 // clusterOnly marks the subcommands that CLUSTER has in Redis. Those of ringcache work in both modes.
 func clusterOnly(cluster *command.Row) *command.Row {
 	for _, sub := range cluster.Sub {
-		if sub.Since != ownVersion {
+		if sub.Since != ringcacheOnlySince {
 			sub.Flags |= command.ClusterOnly
 		}
 	}
@@ -62,7 +62,7 @@ func clusterOnly(cluster *command.Row) *command.Row {
 
 func clusterAdminRow() *command.Row {
 	return &command.Row{
-		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: ownVersion, Complexity: "Depends on the subcommand",
+		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: ringcacheOnlySince, Complexity: "Depends on the subcommand",
 		Tips: []string{"nondeterministic_output"}, Summary: "Runs a subcommand that `--client-mode standalone` refuses.",
 		Params: []command.Param{command.StrParam("subcommand"), command.StrParam("arg").Opt().Repeated()},
 		Note: "Only in ringcache. `cachectl` and the Go client use it, as in `CLUSTER ADMIN SLOTS`. `COUNTKEYSINSLOT` and " +

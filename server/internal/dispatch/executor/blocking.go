@@ -45,9 +45,9 @@ type blockedState struct {
 	usesTxn bool         // result of multiSlotUsesTxn at the last RedirectBlocked
 }
 
-func (x *blockedState) addSlots(slots []uint16) {
+func (s *blockedState) addSlots(slots []uint16) {
 	for _, slot := range slots {
-		x.slots.Add(slot)
+		s.slots.Add(slot)
 	}
 }
 

@@ -56,12 +56,12 @@ type coverage struct {
 }
 
 // skip postpones a slot. It stays postponed even if this node serves it again before the part ends.
-func (p *coverage) skip(slot uint16) {
-	if p.skipped == nil {
-		p.skipped = new(ring.SlotSet)
+func (c *coverage) skip(slot uint16) {
+	if c.skipped == nil {
+		c.skipped = new(ring.SlotSet)
 	}
-	p.skipped.Add(slot)
-	p.cover.Remove(slot)
+	c.skipped.Add(slot)
+	c.cover.Remove(slot)
 }
 
 // cover starts p with those of the requested slots that this node serves and that no transaction has locked.

@@ -132,7 +132,7 @@ func (e *Executor) RunNow(r *request.Request, slot uint16) request.Verdict {
 		c.OnlyPart = isOnlyPart(r.Sink)
 	}
 	if r.ID.Origin != 0 {
-		c.Request, e.dedup.Conn = r.ID, callerOf(r.Sink)
+		c.Request, e.dedup.Conn = r.ID, peerConnOf(r.Sink)
 		c.Request.AtOrigin = e.dedup.Conn == nil
 	}
 	e.requester = requester{request.ID{Sink: r.Sink, Tag: r.Tag}, r.Hops, r.WastedOffloads, r.OwnsRaw && e.MayPreSend(r.Row, len(r.Raw))}

@@ -22,7 +22,7 @@ import (
 
 type incrementalRead struct {
 	ctx       command.Ctx
-	rest      *command.Job
+	job       *command.Job
 	retry     request.Request // dispatched again if the read must restart
 	took      time.Duration
 	ready     bool   // the reply is complete
@@ -56,7 +56,7 @@ func (r *incrementalReads) bytes() (n int) {
 // startIncremental continues the current command as an incremental read that replies to sink.
 func (e *Executor) startIncremental(sink request.ReplySink, tag uint32, rest *command.Job) {
 	c := &e.Ctx
-	rd := &incrementalRead{rest: rest, took: e.timing.unfinished, ctx: c.Fork(e.shared.WorkBudget)}
+	rd := &incrementalRead{job: rest, took: e.timing.unfinished, ctx: c.Fork(e.shared.WorkBudget)}
 	rd.ctx.Owned = c.Owned
 	raw := resp.Writer{}
 	raw.Array(len(c.Args))
@@ -159,7 +159,7 @@ func (e *Executor) step(rd *incrementalRead) (done, ok bool) {
 	}
 	began := time.Now()
 	e.reads.current = rd
-	done, ok = rd.rest.Step(&rd.ctx)
+	done, ok = rd.job.Step(&rd.ctx)
 	e.reads.current = nil
 	rd.took += time.Since(began)
 	return done, ok
@@ -205,7 +205,7 @@ func (e *Executor) finishEarly(rd *incrementalRead) bool {
 
 // endRead releases the memory budget and the permit of rd, and records its duration.
 func (e *Executor) endRead(rd *incrementalRead) {
-	rd.rest.Close(&rd.ctx)
+	rd.job.Close(&rd.ctx)
 	rd.ctx.ReleaseBudget()
 	e.shared.Tasks.end(rd.ctx.Row)
 	e.RecordDuration(rd.ctx.Row, rd.ctx.Args, rd.took, request.ID{Sink: rd.retry.Sink, Tag: rd.retry.Tag})

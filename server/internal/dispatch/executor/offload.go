@@ -72,12 +72,12 @@ type dispatcher interface {
 	MustDelay(row *command.Row, slot uint16, hops uint8, bytes int) bool
 }
 
-// mayBeOvertaken reports whether the current command can finish asynchronously without reordering its client's
+// mayFinishAsync reports whether the current command can finish asynchronously without reordering its client's
 // commands. These cannot:
 //   - a read relayed by a third node, which knows nothing of the client and would retry it;
 //   - a forwarded write without the Stores flag, because the client's node does not wait for it;
 //   - a local client's retried write that is not its latest request, because retries run back to back.
-func (e *Executor) mayBeOvertaken(reads bool) bool {
+func (e *Executor) mayFinishAsync(reads bool) bool {
 	row := e.Ctx.Row
 	if !reads && row.OneKey() {
 		return e.Ctx.Conn == nil && e.requester.preSent
@@ -104,7 +104,7 @@ const maxWastedOffloads = 2
 func (e *Executor) tryOffload(size int64) bool {
 	n, row := e.shared, e.Ctx.Row
 	reads := row.IsReadOnly(e.Ctx.Args)
-	if !e.mayBeOvertaken(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= maxWastedOffloads {
+	if !e.mayFinishAsync(reads) || e.Ctx.Conn == nil && e.requester.wastedOffloads >= maxWastedOffloads {
 		return false
 	}
 	if incremental := row.OneKey() && e.Ctx.WantsIncremental(); reads && !incremental && !e.view.NoReplicas && !e.view.Settings.AcksPrimary {
@@ -205,8 +205,8 @@ func (e *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
 	}
 }
 
-// callerOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.
-func callerOf(sink request.ReplySink) *replicator.PeerConn {
+// peerConnOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.
+func peerConnOf(sink request.ReplySink) *replicator.PeerConn {
 	if peer, ok := sink.Requester(0).Sink.(interface{ Caller() *replicator.PeerConn }); ok {
 		return peer.Caller()
 	}

@@ -34,7 +34,7 @@ type PreSend struct {
 	slot     uint16
 	pending  atomic.Int32 // unfinished steps: the local copy, and the transfer to the replicas
 	transfer *replicator.PreSend
-	draft    *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
+	staged   *store.StagedValue // the argument in keyspace memory; nil if it is not stored verbatim
 	received int                // bytes of draft filled so far
 	argIndex int                // index of the argument if it was streamed and is missing from r; otherwise 0
 	kind     int                // index of the Tasks counter in which this write holds a permit
@@ -61,7 +61,7 @@ func (e *Executor) PreSend(r *request.Request, slot uint16) bool {
 	keeps := r.Row.ValueAt() > 0
 	e.shared.Go(func() {
 		if keeps {
-			ps.draft = e.shared.Keyspace.StageCopy(arg)
+			ps.staged = e.shared.Keyspace.StageCopy(arg)
 		}
 		ps.stepDone()
 	})
@@ -75,18 +75,18 @@ func (e *Executor) Receive(row *command.Row, slot uint16, size int) *PreSend {
 	if !e.MayPreSend(row, size) || !e.shared.Tasks.beginKind(slowUploads) {
 		return nil
 	}
-	ps := &PreSend{exec: e, slot: slot, argIndex: row.ValueAt(), kind: slowUploads, draft: e.shared.Keyspace.NewStagedValue(size)}
-	ps.draft.SetWritten(0)
+	ps := &PreSend{exec: e, slot: slot, argIndex: row.ValueAt(), kind: slowUploads, staged: e.shared.Keyspace.NewStagedValue(size)}
+	ps.staged.SetWritten(0)
 	ps.pending.Store(2)
-	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.draft.Bytes(), 0, ps.stepDone)
+	ps.transfer = e.shared.Ownership.Replicator.PreSend(slot, ps.staged.Bytes(), 0, ps.stepDone)
 	return ps
 }
 
 // Add consumes the bytes of p that belong to the value, and returns the rest.
 func (ps *PreSend) Add(p []byte) (rest []byte) {
-	n := longcopy.Copy(ps.draft.Bytes()[ps.received:], p[:min(len(p), ps.Remaining())])
+	n := longcopy.Copy(ps.staged.Bytes()[ps.received:], p[:min(len(p), ps.Remaining())])
 	ps.received += n
-	ps.draft.SetWritten(ps.received)
+	ps.staged.SetWritten(ps.received)
 	ps.transfer.Extend(ps.received)
 	return p[n:]
 }
@@ -95,7 +95,7 @@ func (ps *PreSend) Add(p []byte) (rest []byte) {
 func (ps *PreSend) Received() int { return ps.received }
 
 // Remaining returns how many bytes of the value are missing.
-func (ps *PreSend) Remaining() int { return len(ps.draft.Bytes()) - ps.received }
+func (ps *PreSend) Remaining() int { return len(ps.staged.Bytes()) - ps.received }
 
 // Run schedules the write after the whole value has arrived. r has an empty argument instead of the value.
 func (ps *PreSend) Run(r *request.Request) {
@@ -114,7 +114,7 @@ func (ps *PreSend) Assemble(args [][]byte) (raw []byte) {
 }
 
 func (ps *PreSend) assemble(args [][]byte) []byte {
-	args[ps.argIndex] = ps.draft.Bytes()
+	args[ps.argIndex] = ps.staged.Bytes()
 	size := 0
 	for _, arg := range args {
 		size += len(arg) + bulkOverhead
@@ -134,8 +134,8 @@ const bulkOverhead = 32
 func (ps *PreSend) Discard() {
 	ps.exec.shared.Tasks[ps.kind].Add(-1)
 	ps.transfer.End()
-	if ps.draft != nil {
-		ps.draft.Discard()
+	if ps.staged != nil {
+		ps.staged.Discard()
 	}
 	ps.exec.req.Wake = true
 }
@@ -187,7 +187,7 @@ func (ps *PreSend) runInPlace(args [][]byte) bool {
 		return false
 	}
 	args = r.Args // FinishEarlierReads may have copied the arguments
-	args[ps.argIndex] = ps.draft.Bytes()
+	args[ps.argIndex] = ps.staged.Bytes()
 	e.repl.ShareValue(args[ps.argIndex])
 	defer e.repl.ShareValue(nil)
 	e.counters.Commands.BeginInPlace(r.Row, args)

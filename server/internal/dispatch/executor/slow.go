@@ -87,7 +87,7 @@ func (e *Executor) RunSlow(r *request.Request, part bool, slot uint16) request.V
 		ctx.Conn = c.WorkerConn()
 	}
 	if r.ID.Origin != 0 {
-		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.NewDedup(callerOf(r.Sink))
+		ctx.Request, ctx.Dedup = r.ID, n.Ownership.Replicator.NewDedup(peerConnOf(r.Sink))
 	}
 	if len(e.blocked.toServe) > 0 {
 		e.serveReady()

@@ -116,7 +116,7 @@ func (l *Link) callOf(h *bus.Header) (*call, error) {
 type longReply struct {
 	link *Link
 	h    bus.Header
-	heap *longcopy.ChunkBuffer
+	buf  *longcopy.ChunkBuffer
 }
 
 // collect begins a longReply, if the frame is a plain reply.
@@ -125,12 +125,12 @@ func (l *Link) collect(h bus.Header, begun []byte) bus.Sink {
 		return nil
 	}
 	r := &longReply{l, h, longcopy.NewChunkBuffer(int(h.Bytes))}
-	r.heap.Add(begun)
+	r.buf.Add(begun)
 	return r
 }
 
 func (r *longReply) Add(p []byte, last bool) error {
-	if r.heap.Add(p); !last {
+	if r.buf.Add(p); !last {
 		return nil
 	}
 	f, err := r.link.callOf(&r.h)
@@ -141,8 +141,8 @@ func (r *longReply) Add(p []byte, last bool) error {
 	sink, tag := f.sink, f.tag
 	r.link.proxy.Finish(sink, tag, f.id, nil)
 	r.link.drop(r.h.ID)
-	request.CompleteZeroCopy(sink, tag, r.heap.Borrow(nil, nil))
+	request.CompleteZeroCopy(sink, tag, r.buf.Borrow(nil, nil))
 	return nil
 }
 
-func (r *longReply) Drop() { r.heap.Discard() }
+func (r *longReply) Drop() { r.buf.Discard() }

@@ -12,7 +12,7 @@ type orphanSink struct{}
 
 func (orphanSink) Complete(uint32, []byte)   {}
 func (orphanSink) Gone() bool                { return false }
-func (f orphanSink) Requester(tag uint32) ID { return ID{Sink: f, Tag: tag} }
+func (s orphanSink) Requester(tag uint32) ID { return ID{Sink: s, Tag: tag} }
 
 // RetrySink returns the sink to use when a request is retried. That is sink itself, unless its client has disconnected
 // and a failed primary may have applied only part of the write.

@@ -119,11 +119,11 @@ func (g *gather) Redo(part uint32, left *ring.SlotSet, by *ring.Map) bool {
 }
 
 // assignID gives a cluster-wide write an ID, so that each slot applies it once even across a failover.
-func (g *gather) assignID(repeat bool) {
+func (g *gather) assignID(retry bool) {
 	if g.id.Origin == 0 {
 		g.id = g.router.proxy.NewID(false)
 	}
-	g.id.Retry = g.id.Retry || repeat
+	g.id.Retry = g.id.Retry || retry
 }
 
 // retrySkipped queues the skipped slots for another round, after all parts have replied. The command fails if their

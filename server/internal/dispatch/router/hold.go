@@ -239,9 +239,9 @@ func (rt *Router) anyLocked(slots iter.Seq[uint16]) bool {
 	}
 	for slot := range slots {
 		ks.LockSlot(slot)
-		taken := ks.IsTxnLocked(slot)
+		locked := ks.IsTxnLocked(slot)
 		ks.UnlockSlot(slot)
-		if taken {
+		if locked {
 			return true
 		}
 	}

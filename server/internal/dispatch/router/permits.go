@@ -12,8 +12,8 @@ type retryState struct {
 }
 
 // begin starts a pass of RetryHeld. Two passes in a row never yield, since the session may no longer want a permit.
-func (t *retryState) begin() {
-	t.active, t.yields, t.wanted = true, t.wanted && t.heldLast && !t.yields, false
+func (s *retryState) begin() {
+	s.active, s.yields, s.wanted = true, s.wanted && s.heldLast && !s.yields, false
 }
 
 func (rt *Router) acquireScriptPermit(r *request.Request) bool {

@@ -129,9 +129,9 @@ func (rt *Router) mayGroupCommit(r *request.Request) bool {
 }
 
 func (rt *Router) groupCommit(r *request.Request) request.Verdict {
-	good := rt.exec.Ctx.HasMinReplicas
+	hasReplicas := rt.exec.Ctx.HasMinReplicas
 	rt.prepareForDriver(r)
-	rt.txns.Join(r, rt.slots, good != nil && slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !good(slot) }))
+	rt.txns.Join(r, rt.slots, hasReplicas != nil && slices.ContainsFunc(rt.slots, func(slot uint16) bool { return !hasReplicas(slot) }))
 	return request.Finished
 }
 

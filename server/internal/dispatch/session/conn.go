@@ -212,13 +212,13 @@ func (s *Session) memory() int {
 // workerConn is the command.Conn of a command on a worker. Getters return a snapshot from the start of the command.
 // Setters are posted to the event loop, and take effect before the reply is sent.
 type workerConn struct {
-	s     *Session
-	info  command.ClientInfo
-	authd bool
+	s      *Session
+	info   command.ClientInfo
+	authed bool
 }
 
 func newWorkerConn(s *Session) command.Conn {
-	return &workerConn{s: s, info: s.Info(), authd: s.authed}
+	return &workerConn{s: s, info: s.Info(), authed: s.authed}
 }
 
 func (w *workerConn) post(fn func()) { w.s.mgr.loop.PostWait(w.s.mgr.shared.Context, fn) }
@@ -231,7 +231,7 @@ func (w *workerConn) DB() int                          { return w.info.DB }
 func (w *workerConn) SetDB(db int)                     { w.post(func() { w.s.SetDB(db) }) }
 func (w *workerConn) SetProto(proto int)               { w.post(func() { w.s.caller.Proto = uint8(proto) }) }
 func (w *workerConn) User() string                     { return w.info.User }
-func (w *workerConn) Authenticated() bool              { return w.authd }
+func (w *workerConn) Authenticated() bool              { return w.authed }
 func (w *workerConn) SetAuthenticated(user string)     { w.post(func() { w.s.SetAuthenticated(user) }) }
 func (w *workerConn) SetReplyMode(m command.ReplyMode) { w.post(func() { w.s.SetReplyMode(m) }) }
 func (w *workerConn) SetReadOnly(on bool)              { w.post(func() { w.s.SetReadOnly(on) }) }

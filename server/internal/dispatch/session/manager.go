@@ -49,8 +49,8 @@ type Manager struct {
 
 	markState
 
-	spareMulti []*multi               // finished transactions, kept for reuse
-	confined   command.ScriptAnalyzer // which scripts use only the keys that they declare
+	spareMulti     []*multi               // finished transactions, kept for reuse
+	scriptAnalyzer command.ScriptAnalyzer // which scripts use only the keys that they declare
 
 	stalled   []*Peer      // peers paused because of their reply backlog
 	partSlots ring.SlotSet // scratch: the slots of a peer's cluster-wide request

@@ -34,18 +34,18 @@ type Peer struct {
 	paused      bool
 	closed      bool
 
-	caller  replicator.PeerConn
-	lookups clientLookups
+	dedupConn replicator.PeerConn
+	lookups   clientLookups
 }
 
 // NewPeer returns the handler of a connection opened by the node with the ID peer.
 func NewPeer(mgr *Manager, c *netloop.Conn, peer string) *Peer {
-	b := &Peer{mgr: mgr, c: c, peer: peer}
+	pr := &Peer{mgr: mgr, c: c, peer: peer}
 	// Post may fail on a full queue. The replaced connection then stays open until TCP notices.
-	b.caller.Since, b.caller.Replaced = mgr.loop.Mono(), func() { mgr.loop.Post(b.closeReplaced) }
-	b.pieces.Divert = b.receive
-	c.User = b
-	return b
+	pr.dedupConn.Since, pr.dedupConn.Replaced = mgr.loop.Mono(), func() { mgr.loop.Post(pr.closeReplaced) }
+	pr.pieces.Divert = pr.receive
+	c.User = pr
+	return pr
 }
 
 // Data implements netloop.Handler.
@@ -152,7 +152,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 	if !ok || !whole || h.Type != bus.FrameRequest {
 		return bus.ErrFrame
 	}
-	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.RegisterConn(&pr.caller, id.Origin, h.Conn) {
+	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.RegisterConn(&pr.dedupConn, id.Origin, h.Conn) {
 		return errReplaced
 	}
 	part := h.Flags&bus.FlagPart != 0
@@ -205,7 +205,7 @@ func (pr *Peer) runLocal(row *command.Row, args [][]byte, slot uint16, h *bus.He
 	c := &pr.mgr.exec.Ctx
 	out := bus.AppendHeader(pr.c.Out, bus.Header{ID: h.ID, Type: bus.FrameReply})
 	c.Load(request.CallerOf(h), nil, args, slot, out)
-	pr.mgr.exec.SetRequester(request.ID{Sink: pr, Tag: h.ID}, h.Hops, id, &pr.caller)
+	pr.mgr.exec.SetRequester(request.ID{Sink: pr, Tag: h.ID}, h.Hops, id, &pr.dedupConn)
 	pr.lookups.deferSend = true
 	var outcome command.Outcome
 	if pr.ownsPayload && len(payload) >= replicator.ZeroCopyMin {
@@ -290,7 +290,7 @@ func (pr *Peer) Requester(id uint32) request.ID { return request.ID{Sink: pr, Ta
 func (pr *Peer) Node() ring.NodeID { return ring.NodeID(pr.peer) }
 
 // Caller returns the handle by which deduplication distinguishes this connection from the peer's earlier ones.
-func (pr *Peer) Caller() *replicator.PeerConn { return &pr.caller }
+func (pr *Peer) Caller() *replicator.PeerConn { return &pr.dedupConn }
 
 // Disconnect implements request.Peer.
 func (pr *Peer) Disconnect(err error) { pr.c.Close(err) }
@@ -378,7 +378,7 @@ func (pr *Peer) Close(*netloop.Conn, error) {
 	pr.lookups.drop()
 	pr.pieces.Drop()
 	pr.lanes.Drop()
-	pr.mgr.shared.Replicator.UnregisterConn(&pr.caller)
+	pr.mgr.shared.Replicator.UnregisterConn(&pr.dedupConn)
 	pr.mgr.req.Waits.CancelAll(pr)
 }
 

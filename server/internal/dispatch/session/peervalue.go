@@ -41,24 +41,24 @@ func (pr *Peer) receive(h bus.Header, begun []byte) bus.Sink {
 	return a
 }
 
-func (a *peerLongRequest) Add(p []byte, last bool) error {
-	a.rd.Feed(a.long.Add(p))
+func (lr *peerLongRequest) Add(p []byte, last bool) error {
+	lr.rd.Feed(lr.long.Add(p))
 	if !last {
-		a.rd.Keep()
+		lr.rd.Keep()
 		return nil
 	}
 	err := bus.ErrFrame
-	if cmd, ok, _ := a.rd.Next(); ok && a.rd.Buffered() == 0 {
-		err = a.peer.run(&a.h, append(a.id, cmd.Raw...), a.long)
+	if cmd, ok, _ := lr.rd.Next(); ok && lr.rd.Buffered() == 0 {
+		err = lr.peer.run(&lr.h, append(lr.id, cmd.Raw...), lr.long)
 	}
 	if err != nil {
-		a.long.Discard()
+		lr.long.Discard()
 	}
-	a.rd.Release()
+	lr.rd.Release()
 	return err
 }
 
-func (a *peerLongRequest) Drop() {
-	a.long.Discard()
-	a.rd.Release()
+func (lr *peerLongRequest) Drop() {
+	lr.long.Discard()
+	lr.rd.Release()
 }

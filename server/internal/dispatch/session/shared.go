@@ -106,23 +106,23 @@ func (sh *Shared) LogMaxClients() {
 
 // NewConn creates the session of an accepted connection, or returns nil to reject it.
 func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
-	d := mgr.shared
+	sh := mgr.shared
 	if mgr.shuttingDown {
 		return nil // it was accepted just before the listener closed
 	}
 	mgr.counters.Count[stats.Connections]++
-	if most := d.MaxClients(len(mgr.view.Map.Nodes)); d.clients.Add(1) > most && !d.unauth.evictOldest() {
-		d.clients.Add(-1)
+	if most := sh.MaxClients(len(mgr.view.Map.Nodes)); sh.clients.Add(1) > most && !sh.unauth.evictOldest() {
+		sh.clients.Add(-1)
 		mgr.counters.Count[stats.Rejected]++
-		if suppressed, due := d.logMaxClients.Allow(); due {
-			d.Logger.Warn("refusing clients: maxclients or the open file limit is reached", "most", most, "unlogged_before", suppressed)
+		if suppressed, due := sh.logMaxClients.Allow(); due {
+			sh.Logger.Warn("refusing clients: maxclients or the open file limit is reached", "most", most, "unlogged_before", suppressed)
 		}
 		c.Out = append(c.Out, "-"+resp.ErrMaxClients+"\r\n"...)
 		return nil
 	}
-	ss := newSession(mgr, c, d.ids.Next(time.Now(), d.NodeIndex()))
+	ss := newSession(mgr, c, sh.ids.Next(time.Now(), sh.NodeIndex()))
 	ss.setFlag(flagShard, c.Secondary())
-	ss.authed = d.Settings.Load().RequirePass == ""
+	ss.authed = sh.Settings.Load().RequirePass == ""
 	ss.setLimits()
 	c.User = ss
 	return ss

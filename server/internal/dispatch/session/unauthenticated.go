@@ -41,11 +41,11 @@ var (
 
 // unauthClient is the extra state of an unauthenticated session. Except for the list fields, its event loop owns it.
 type unauthClient struct {
-	s      *Session
-	since  int64 // unix ms: when the AuthTimeout period began
-	reads  int
-	held   int  // bytes of an incomplete request
-	queued bool // in unauthThrottle.queue
+	s        *Session
+	since    int64 // unix ms: when the AuthTimeout period began
+	reads    int
+	buffered int  // bytes of an incomplete request
+	queued   bool // in unauthThrottle.queue
 
 	prev, next *unauthClient // in unauthList
 	listed     bool
@@ -53,9 +53,9 @@ type unauthClient struct {
 
 // unauthThrottle rate-limits an event loop's reads from unauthenticated clients.
 type unauthThrottle struct {
-	queue []*unauthClient
-	next  time.Duration // monotonic: when the next clients are resumed
-	held  int           // input buffered for this loop's unauthenticated clients, in bytes
+	queue    []*unauthClient
+	next     time.Duration // monotonic: when the next clients are resumed
+	buffered int           // input buffered for this loop's unauthenticated clients, in bytes
 }
 
 // unauthList lists the unauthenticated clients of all event loops, oldest first.
@@ -120,7 +120,7 @@ func (s *Session) syncAuthState() {
 	case s.authed && u != nil:
 		s.unauth = nil
 		s.mgr.shared.unauth.remove(u)
-		s.mgr.unauth.held -= u.held
+		s.mgr.unauth.buffered -= u.buffered
 	case !s.authed && u == nil:
 		s.unauth = &unauthClient{s: s, since: s.mgr.loop.Now()}
 		s.mgr.shared.unauth.add(s.unauth)
@@ -149,9 +149,9 @@ func (s *Session) authIfNoPassword() bool {
 func (u *unauthClient) afterRead() {
 	s, mgr := u.s, u.s.mgr
 	held := s.rd.Buffered()
-	mgr.unauth.held += held - u.held
-	u.held = held
-	if held > minUnauthInput && mgr.unauth.held > cmp.Or(mgr.view.Settings.MaxUnauthenticated, MaxUnauthInput)/mgr.shared.Loops {
+	mgr.unauth.buffered += held - u.buffered
+	u.buffered = held
+	if held > minUnauthInput && mgr.unauth.buffered > cmp.Or(mgr.view.Settings.MaxUnauthenticated, MaxUnauthInput)/mgr.shared.Loops {
 		u.disconnect(errUnauthInput)
 		return
 	}
@@ -213,4 +213,4 @@ func (sh *Shared) Unauthenticated() (count int) {
 }
 
 // UnauthenticatedBytes returns the bytes of incomplete requests that this loop buffers for unauthenticated clients.
-func (mgr *Manager) UnauthenticatedBytes() int { return mgr.unauth.held }
+func (mgr *Manager) UnauthenticatedBytes() int { return mgr.unauth.buffered }

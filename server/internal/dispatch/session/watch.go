@@ -136,4 +136,4 @@ func (discardSink) Complete(uint32, []byte) {}
 
 func (discardSink) Gone() bool { return true }
 
-func (n discardSink) Requester(tag uint32) request.ID { return request.ID{Sink: n, Tag: tag} }
+func (d discardSink) Requester(tag uint32) request.ID { return request.ID{Sink: d, Tag: tag} }

@@ -221,7 +221,7 @@ func TestBarrierForServedWaiter(t *testing.T) {
 		nd.Mu.Lock()
 		nd.CurrentMap = &next
 		nd.Mu.Unlock()
-		l.Follow(&next) // as at the start of a batch
+		l.ApplyMap(&next) // as at the start of a batch
 	})
 	if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") {
 		t.Errorf("the client got %q from the deposed primary", got)

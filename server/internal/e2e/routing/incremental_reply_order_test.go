@@ -107,13 +107,13 @@ func TestIncrementalReadSurvivesHandoff(t *testing.T) {
 				l.Router.Dispatch(reader.NewRequest(l, "LRANGE "+key+" 0 -1"))
 				if early {
 					nd.SetMapSilently(&m)
-					l.Follow(&m)
+					l.ApplyMap(&m)
 				}
 				if r := writer.NewRequest(l, "RPUSH "+key+" more"); l.Router.Dispatch(r) != request.Finished {
 					l.Router.Hold(r, l.Ownership.HoldDeadline(l.Events.Mono(), 0))
 				}
 				nd.SetMapSilently(&m)
-				l.Follow(&m)
+				l.ApplyMap(&m)
 			})
 			nd.SetMap(&m)
 			nodetest.WaitFor(t, "the slot to be released", func() bool { released, _ := nd.HandoffDecision(nodetest.SlotOf(key)); return released })

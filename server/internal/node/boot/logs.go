@@ -15,11 +15,11 @@ import (
 // `cachectl logs` reads.
 type nodeLog struct {
 	output, buffered slog.Handler
-	*logParts
+	*logShared
 }
 
-// logParts is shared by a nodeLog and the handlers derived from it.
-type logParts struct {
+// logShared is shared by a nodeLog and the handlers derived from it.
+type logShared struct {
 	flush   func()
 	buffer  *logs.Buffer
 	secrets secrets
@@ -27,21 +27,21 @@ type logParts struct {
 }
 
 func newNodeLog(o *Options) *nodeLog {
-	p := &logParts{flush: o.FlushLog, buffer: logs.NewBuffer()}
+	p := &logShared{flush: o.FlushLog, buffer: logs.NewBuffer()}
 	p.secrets.learn(&o.Config)
 	return &nodeLog{o.Log, p.buffer.Handler(o.LogLevel), p}
 }
 
 // sanitize replaces node IDs with addresses, and masks secrets. Doing this in each handler's ReplaceAttr would double
 // the cost of a log line.
-func (p *logParts) sanitize(a slog.Attr) slog.Attr {
+func (p *logShared) sanitize(a slog.Attr) slog.Attr {
 	if a.Value = a.Value.Resolve(); a.Value.Kind() == slog.KindGroup {
 		return slog.GroupAttrs(a.Key, p.sanitizeAll(a.Value.Group())...)
 	}
 	return p.secrets.inAttr(p.names.replace(nil, a))
 }
 
-func (p *logParts) sanitizeAll(attrs []slog.Attr) []slog.Attr {
+func (p *logShared) sanitizeAll(attrs []slog.Attr) []slog.Attr {
 	shown := make([]slog.Attr, len(attrs))
 	for i, a := range attrs {
 		shown[i] = p.sanitize(a)
@@ -75,12 +75,12 @@ func (h *nodeLog) Handle(ctx context.Context, r slog.Record) error {
 func (h *nodeLog) WithAttrs(attrs []slog.Attr) slog.Handler {
 	written := h.output.WithAttrs(h.sanitizeAll(attrs))
 	kept := slices.DeleteFunc(h.sanitizeAll(attrs), func(a slog.Attr) bool { return a.Key == "self" })
-	return &nodeLog{written, h.buffered.WithAttrs(kept), h.logParts}
+	return &nodeLog{written, h.buffered.WithAttrs(kept), h.logShared}
 }
 
 // WithGroup implements slog.Handler.
 func (h *nodeLog) WithGroup(name string) slog.Handler {
-	return &nodeLog{h.output.WithGroup(name), h.buffered.WithGroup(name), h.logParts}
+	return &nodeLog{h.output.WithGroup(name), h.buffered.WithGroup(name), h.logShared}
 }
 
 // shareLogs lets other nodes read this node's log, and forwards its warnings to them until stop is called.
@@ -97,6 +97,6 @@ func recordExitError(log *slog.Logger, err error) {
 		return
 	}
 	if p, ok := log.Handler().(*nodeLog); ok && err != nil {
-		slog.New(&nodeLog{slog.DiscardHandler, p.buffered, p.logParts}).Error("the node is exiting", "err", err)
+		slog.New(&nodeLog{slog.DiscardHandler, p.buffered, p.logShared}).Error("the node is exiting", "err", err)
 	}
 }

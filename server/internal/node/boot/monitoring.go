@@ -20,12 +20,12 @@ type runningNode struct {
 }
 
 // startMonitoring starts log sharing, resource recording and the HTTP port. stop must be called even after an error.
-func (w runningNode) startMonitoring(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
-	o.OnStarted(w.log)
-	stopLogs, stopResources := shareLogs(w, handler), recordResources(w)
-	registerDashboardViews(w)
-	serveTopics(w.control, w.topics)
-	stopHTTP, err := serveHTTP(ctx, w)
+func (n runningNode) startMonitoring(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
+	o.OnStarted(n.log)
+	stopLogs, stopResources := shareLogs(n, handler), recordResources(n)
+	registerDashboardViews(n)
+	serveTopics(n.control, n.topics)
+	stopHTTP, err := serveHTTP(ctx, n)
 	return func() {
 		if err == nil {
 			stopHTTP()

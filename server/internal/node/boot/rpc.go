@@ -28,19 +28,19 @@ func serveTopics(ctl *control.Plane, n *rpc.Registry) {
 }
 
 // Members implements rpc.Cluster.
-func (s rpcCluster) Members() []rpc.Member {
-	m, view := s.ctl.Map(), s.ctl.View()
+func (c rpcCluster) Members() []rpc.Member {
+	m, view := c.ctl.Map(), c.ctl.View()
 	members := make([]rpc.Member, len(m.Nodes))
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
-		members[i] = rpc.Member{ID: n.ID, Addr: n.Addr, Down: view.StateOf(n.ID, s.ctl.Self()) == control.StateDown}
+		members[i] = rpc.Member{ID: n.ID, Addr: n.Addr, Down: view.StateOf(n.ID, c.ctl.Self()) == control.StateDown}
 	}
 	return members
 }
 
 // Ask implements rpc.Cluster.
-func (s rpcCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
-	reply, err := control.Call[*rpc.TopicReply](ctx, s.ctl, to, topicCall, q)
+func (c rpcCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
+	reply, err := control.Call[*rpc.TopicReply](ctx, c.ctl, to, topicCall, q)
 	if errors.Is(err, rpc.ErrUnknownCall) {
 		err = rpc.ErrOlderVersion
 	}

@@ -58,14 +58,14 @@ type Broker struct {
 
 // New returns a broker. It connects to other nodes after [Broker.Start].
 func New(opt Options) *Broker {
-	n := &Broker{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
-	n.self = &listener{broker: n, id: opt.Self}
-	n.subs.init()
-	n.subs.onOverBudget, n.inbox.broker = n.logSlowPatterns, n
-	n.listeners.Store(new([]*listener))
-	n.sources.Store(new([]*source))
-	n.mu.listeners, n.mu.sources = map[ring.NodeID]*listener{}, map[ring.NodeID]*source{}
-	return n
+	b := &Broker{opt: opt, local: newLocalStamp(), kick: make(chan struct{}, 1)}
+	b.self = &listener{broker: b, id: opt.Self}
+	b.subs.init()
+	b.subs.onOverBudget, b.inbox.broker = b.logSlowPatterns, b
+	b.listeners.Store(new([]*listener))
+	b.sources.Store(new([]*source))
+	b.mu.listeners, b.mu.sources = map[ring.NodeID]*listener{}, map[ring.NodeID]*source{}
+	return b
 }
 
 // Supported reports whether all nodes support the broker protocol.

@@ -29,75 +29,77 @@ type inbox struct {
 }
 
 // add appends an event that this node has produced. frame is the result of sharedFrame.
-func (b *inbox) add(ev *Event, frame []byte) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (in *inbox) add(ev *Event, frame []byte) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	switch {
-	case b.mu.dropping || len(b.mu.readers) == 0:
+	case in.mu.dropping || len(in.mu.readers) == 0:
 		return
 	case ev.tooLong():
-		b.mu.add(b.selfEvent(StreamLost))
-		b.mu.add(b.selfEvent(StreamRestored))
-	case b.mu.len() > maxBuffered:
-		b.broker.logEventLoss(b.broker.opt.Self, "event buffer overflow")
-		b.mu.dropping = true
-		b.mu.add(b.selfEvent(StreamLost))
+		in.mu.add(in.selfEvent(StreamLost))
+		in.mu.add(in.selfEvent(StreamRestored))
+	case in.mu.len() > maxBuffered:
+		in.broker.logEventLoss(in.broker.opt.Self, "event buffer overflow")
+		in.mu.dropping = true
+		in.mu.add(in.selfEvent(StreamLost))
 	default:
-		b.mu.addShared(ev, frame)
+		in.mu.addShared(ev, frame)
 	}
-	b.afterAdd()
+	in.afterAdd()
 }
 
-func (b *inbox) selfEvent(kind Kind) *Event {
-	return &Event{Kind: kind, Name: []byte(b.broker.opt.Self)}
+func (in *inbox) selfEvent(kind Kind) *Event {
+	return &Event{Kind: kind, Name: []byte(in.broker.opt.Self)}
 }
 
 // force appends an event regardless of the size limit.
-func (b *inbox) force(ev *Event) { b.addFrames(ev.appendTo(nil)) }
+func (in *inbox) force(ev *Event) { in.addFrames(ev.appendTo(nil)) }
 
 // addFrames appends a copy of encoded events.
-func (b *inbox) addFrames(p []byte) {
+func (in *inbox) addFrames(p []byte) {
 	if len(p) > maxChunk {
 		p = longcopy.Append(nil, p) // copy outside the lock, so as not to stall the event loops
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(p) > 0 && len(b.mu.readers) > 0 {
-		b.mu.addFrames(p)
-		b.afterAdd()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(p) > 0 && len(in.mu.readers) > 0 {
+		in.mu.addFrames(p)
+		in.afterAdd()
 	}
 }
 
 // afterAdd updates the backpressure flags and wakes the readers. The caller must hold b.mu.
-func (b *inbox) afterAdd() {
-	if b.mu.len() > maxLag {
-		b.lagging.Store(true)
+func (in *inbox) afterAdd() {
+	if in.mu.len() > maxLag {
+		in.lagging.Store(true)
 	}
-	if !b.mu.congested && b.mu.len() > highWater {
-		b.mu.congested = true
-		b.broker.congested.Add(1)
+	if !in.mu.congested && in.mu.len() > highWater {
+		in.mu.congested = true
+		in.broker.congested.Add(1)
 	}
-	for _, l := range b.mu.readers {
+	for _, l := range in.mu.readers {
 		l.wake()
 	}
 }
 
 // watermark returns a position that is reached once all loops are within maxLag bytes of the current end.
-func (b *inbox) watermark() watermark { return watermark{b.broker.self, max(b.end(), maxLag) - maxLag} }
+func (in *inbox) watermark() watermark {
+	return watermark{in.broker.self, max(in.end(), maxLag) - maxLag}
+}
 
 // await blocks until all loops have read up to m, or ctx is done.
-func (b *inbox) await(ctx context.Context, m watermark) {
+func (in *inbox) await(ctx context.Context, m watermark) {
 	for ctx.Err() == nil {
-		b.mu.Lock()
-		if b.mu.start >= m.end {
-			b.mu.Unlock()
+		in.mu.Lock()
+		if in.mu.start >= m.end {
+			in.mu.Unlock()
 			return
 		}
-		if b.mu.moved == nil {
-			b.mu.moved = make(chan struct{})
+		if in.mu.moved == nil {
+			in.mu.moved = make(chan struct{})
 		}
-		moved := b.mu.moved
-		b.mu.Unlock()
+		moved := in.mu.moved
+		in.mu.Unlock()
 		select {
 		case <-moved:
 		case <-ctx.Done():
@@ -106,65 +108,65 @@ func (b *inbox) await(ctx context.Context, m watermark) {
 }
 
 // join registers l as a reader, and returns the offset at which it starts.
-func (b *inbox) join(l *Loop) uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.mu.readers, l.read = append(b.mu.readers, l), b.mu.end
-	return b.mu.end
+func (in *inbox) join(l *Loop) uint64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.mu.readers, l.read = append(in.mu.readers, l), in.mu.end
+	return in.mu.end
 }
 
-func (b *inbox) leave(l *Loop) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.mu.readers = slices.DeleteFunc(b.mu.readers, func(r *Loop) bool { return r == l })
-	b.trim()
+func (in *inbox) leave(l *Loop) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.mu.readers = slices.DeleteFunc(in.mu.readers, func(r *Loop) bool { return r == l })
+	in.trim()
 }
 
 // next records that l has read up to offset at, and returns the frames that follow.
-func (b *inbox) next(l *Loop, at uint64) []byte {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (in *inbox) next(l *Loop, at uint64) []byte {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	if at != l.read {
 		l.read = at
-		b.trim()
+		in.trim()
 	}
-	return b.mu.from(at)
+	return in.mu.from(at)
 }
 
-func (b *inbox) end() uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.mu.end
+func (in *inbox) end() uint64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.mu.end
 }
 
 // trim discards the frames that all loops have read, and lifts backpressure. The caller must hold b.mu.
-func (b *inbox) trim() {
-	least := b.mu.end
-	for _, l := range b.mu.readers {
+func (in *inbox) trim() {
+	least := in.mu.end
+	for _, l := range in.mu.readers {
 		least = min(least, l.read)
 	}
-	if least == b.mu.start {
+	if least == in.mu.start {
 		return
 	}
-	b.mu.drop(least)
-	if b.broker.self.acked.Store(least); !b.lagging.Load() {
+	in.mu.drop(least)
+	if in.broker.self.acked.Store(least); !in.lagging.Load() {
 		return
 	}
-	b.lagging.Store(b.mu.len() > maxLag)
-	b.broker.wakeLoops()
-	if b.mu.moved != nil {
-		close(b.mu.moved)
-		b.mu.moved = nil
+	in.lagging.Store(in.mu.len() > maxLag)
+	in.broker.wakeLoops()
+	if in.mu.moved != nil {
+		close(in.mu.moved)
+		in.mu.moved = nil
 	}
-	if !b.mu.congested || b.mu.len() > highWater/2 {
+	if !in.mu.congested || in.mu.len() > highWater/2 {
 		return
 	}
-	b.mu.congested = false
-	b.broker.congested.Add(-1)
-	if b.mu.dropping && len(b.mu.readers) > 0 {
-		b.mu.add(b.selfEvent(StreamRestored))
-		b.afterAdd()
+	in.mu.congested = false
+	in.broker.congested.Add(-1)
+	if in.mu.dropping && len(in.mu.readers) > 0 {
+		in.mu.add(in.selfEvent(StreamRestored))
+		in.afterAdd()
 	}
-	b.mu.dropping = false
-	b.broker.wakeAll()
+	in.mu.dropping = false
+	in.broker.wakeAll()
 }

@@ -45,13 +45,13 @@ type source struct {
 	generation uint64   // counts connections; only the reading goroutine changes it
 }
 
-func newSource(n *Broker, id ring.NodeID) *source {
-	s := &source{broker: n, id: id, dials: rand.Uint64()}
-	s.ch = bus.NewChannel(n.opt.Context, bus.ChannelConfig{
-		Peer: id, Dial: n.opt.Dial, MinBackoff: minRedial, MaxBackoff: maxRedial,
+func newSource(b *Broker, id ring.NodeID) *source {
+	s := &source{broker: b, id: id, dials: rand.Uint64()}
+	s.ch = bus.NewChannel(b.opt.Context, bus.ChannelConfig{
+		Peer: id, Dial: b.opt.Dial, MinBackoff: minRedial, MaxBackoff: maxRedial,
 		DialFailed: func(_ string, err error, _ bool) {
 			s.refused.Store(bus.Refused(err))
-			n.Refresh()
+			b.Refresh()
 		},
 	})
 	return s

@@ -58,9 +58,9 @@ type Subscriber struct {
 }
 
 // Init registers the receiver as the event loop's consumer of channel messages.
-func (subs *Subscriptions) Init(n *broker.Loop) {
-	subs.events = n
-	n.SetConsumer(subs, broker.Channel, broker.Shard)
+func (subs *Subscriptions) Init(events *broker.Loop) {
+	subs.events = events
+	events.SetConsumer(subs, broker.Channel, broker.Shard)
 }
 
 // NewSubscriber returns a subscriber without subscriptions.

@@ -65,7 +65,7 @@ func (k *Key) readers() iter.Seq[*Client] {
 	}
 }
 
-func (k *Key) unread() bool { return k.first == nil && len(k.others) == 0 }
+func (k *Key) hasNoReaders() bool { return k.first == nil && len(k.others) == 0 }
 
 // Marked reports whether the key's primary has answered the request to track it.
 func (k *Key) Marked() bool { return k.state == marked }
@@ -193,7 +193,7 @@ func (cs *Clients) changed(k *Key, by broker.Stamp) {
 }
 
 func (t *keyTable) dropUnread(k *Key) {
-	if !k.unread() || t.find(k.slot, k.name) != k {
+	if !k.hasNoReaders() || t.find(k.slot, k.name) != k {
 		return
 	}
 	if delete(t.slots[k.slot], k.name); len(t.slots[k.slot]) == 0 {

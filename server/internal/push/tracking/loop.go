@@ -39,11 +39,11 @@ const (
 
 // AddLoop initializes l for an event loop. origin identifies that loop in the IDs of the writes that it forwards,
 // except blocking and large ones. All loops must be added before any has a client.
-func (t *Tracker) AddLoop(l *Clients, nl *broker.Loop, origin uint64) {
+func (t *Tracker) AddLoop(l *Clients, events *broker.Loop, origin uint64) {
 	t.loops++
-	l.tracker, l.events, l.origin, l.reader, l.stickyReader = t, nl, origin, readerName(t.self, 0), readerName(t.self, origin)
+	l.tracker, l.events, l.origin, l.reader, l.stickyReader = t, events, origin, readerName(t.self, 0), readerName(t.self, origin)
 	l.clients, l.targets = map[*Client]struct{}{}, map[string]*target{}
-	nl.SetConsumer(l, broker.Change, broker.Tracked)
+	events.SetConsumer(l, broker.Change, broker.Tracked)
 }
 
 // On enables tracking for a session, or changes its mode. c is the result of the previous call, or nil. An error is

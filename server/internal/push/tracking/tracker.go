@@ -67,8 +67,8 @@ const (
 var endedBody, keptBody, allBody = []byte{tagEnded}, []byte{tagKept}, []byte{tagAll}
 
 // New returns a tracker. limit returns the maximum number of tracked keys, or 0 for no limit.
-func New(self ring.NodeID, n *broker.Broker, limit func() int) *Tracker {
-	return &Tracker{self: self, broker: n, limit: limit, flushID: rand.Uint64() | 1}
+func New(self ring.NodeID, b *broker.Broker, limit func() int) *Tracker {
+	return &Tracker{self: self, broker: b, limit: limit, flushID: rand.Uint64() | 1}
 }
 
 // Counts holds one node's tracking statistics for INFO.

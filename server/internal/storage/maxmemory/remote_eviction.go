@@ -72,7 +72,7 @@ type remoteEviction struct {
 	uneven       bool  // in the last round, primaries had colder keys or spare capacity
 	primaries    []primaryUsage
 	replicaBytes int64 // total size of the replica data on this node
-	summed       time.Time
+	sizesUpdated time.Time
 	epoch        uint64 // epoch of the map that primaries was computed from
 	next         int    // index of the primary to ask next
 }
@@ -153,9 +153,9 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 	r, ks, limit := &mgr.remote, mgr.opt.Keyspace, mgr.opt.Limit()
 	p, _ := ks.Eviction()
 	evicted := ks.EvictedBytes()
-	gone := evicted - r.evicted + r.freed
+	freedLastRound := evicted - r.evicted + r.freed
 	r.evicted, r.freed = evicted, 0
-	r.flow = max(gone, r.flow*7/8)
+	r.flow = max(freedLastRound, r.flow*7/8)
 	if limit <= 0 || p == store.NoEviction {
 		r.state.Store(remoteUnknown) // earlier replies say nothing about a future limit or policy
 		return false
@@ -173,11 +173,11 @@ func (mgr *Manager) requestRound(ctx context.Context) (soon bool) {
 	now := time.Now().UnixMilli()
 	req := RemoteEvictionRequest{Rank: ks.NextVictimRank(now, mgr.opt.PrimarySlots()), Now: now, Policy: p.String()}
 	used := ks.MemoryUsed()
-	goes := need
+	toFree := need
 	if r.uneven {
-		goes = max(gone, need)
+		toFree = max(freedLastRound, need)
 	}
-	even := float64(goes) * float64(r.replicaBytes) / float64(max(r.replicaBytes, used))
+	even := float64(toFree) * float64(r.replicaBytes) / float64(max(r.replicaBytes, used))
 	got := mgr.requestAll(ctx, asked, func(h primaryUsage) RemoteEvictionRequest {
 		req, share := req, float64(h.bytes)/float64(sum)
 		req.Older, req.Even = int64(float64(need)*share)+1, int64(even*share)
@@ -216,8 +216,8 @@ func (mgr *Manager) nextPrimaries() (asked []primaryUsage, sum int64) {
 	if m == nil || self == ring.None {
 		return nil, 0
 	}
-	if m.Epoch != r.epoch || time.Since(r.summed) > sizesMaxAge {
-		r.epoch, r.summed = m.Epoch, time.Now()
+	if m.Epoch != r.epoch || time.Since(r.sizesUpdated) > sizesMaxAge {
+		r.epoch, r.sizesUpdated = m.Epoch, time.Now()
 		r.sumByPrimary(m, self, mgr.opt.Keyspace.SlotSizes())
 	}
 	for range min(remoteFanout, len(r.primaries)) {

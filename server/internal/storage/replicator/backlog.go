@@ -50,8 +50,8 @@ const (
 var errBacklogs = errors.New("replicator: the backlog of unapplied effects is full")
 
 // at returns the backlog of a slot, or nil. The caller must hold the slot's latch.
-func (l *backlogs) at(slot uint16) *backlog {
-	if of := l.byShard[slot%store.Shards]; of != nil {
+func (bl *backlogs) at(slot uint16) *backlog {
+	if of := bl.byShard[slot%store.Shards]; of != nil {
 		return of[slot]
 	}
 	return nil
@@ -65,33 +65,33 @@ func queuedSize(args [][]byte) (n int) {
 }
 
 // fits reports whether another effect may be queued. Those that build no large collection must also fit shortLimit.
-func (l *backlogs) fits(args [][]byte, long bool, shortLimit int) bool {
+func (bl *backlogs) fits(args [][]byte, long bool, shortLimit int) bool {
 	n := int64(queuedSize(args))
-	return l.bytes.Load()+n <= maxBacklogs && (long || l.short.Load()+n <= int64(shortLimit))
+	return bl.bytes.Load()+n <= maxBacklogs && (long || bl.short.Load()+n <= int64(shortLimit))
 }
 
 // count adds an effect's size to the totals, or subtracts it if sign is -1.
-func (l *backlogs) count(e *queuedEffect, sign int64) {
-	if l.bytes.Add(sign * int64(e.bytes)); !e.long {
-		l.short.Add(sign * int64(e.bytes))
+func (bl *backlogs) count(e *queuedEffect, sign int64) {
+	if bl.bytes.Add(sign * int64(e.bytes)); !e.long {
+		bl.short.Add(sign * int64(e.bytes))
 	}
 }
 
 // has reports whether a slot has a backlog. It needs no lock.
-func (l *backlogs) has(slot uint16) bool { return l.slots[slot/64].Load()>>(slot%64)&1 == 1 }
+func (bl *backlogs) has(slot uint16) bool { return bl.slots[slot/64].Load()>>(slot%64)&1 == 1 }
 
 // drop discards a slot's backlog, if any. The caller must hold the slot's latch.
-func (l *backlogs) drop(slot uint16) {
-	b := l.at(slot)
+func (bl *backlogs) drop(slot uint16) {
+	b := bl.at(slot)
 	if b == nil {
 		return
 	}
 	for _, e := range b.effects {
-		l.count(&e, -1)
+		bl.count(&e, -1)
 	}
 	b.effects = nil
-	l.slots[slot/64].And(^(uint64(1) << (slot % 64)))
-	of := &l.byShard[slot%store.Shards]
+	bl.slots[slot/64].And(^(uint64(1) << (slot % 64)))
+	of := &bl.byShard[slot%store.Shards]
 	if delete(*of, slot); len(*of) == 0 {
 		*of = nil
 	}
@@ -100,7 +100,7 @@ func (l *backlogs) drop(slot uint16) {
 // enqueue adds an effect to a slot's backlog, starting a worker if needed. retain must return its argument in immutable
 // memory. The caller must hold the slot's latch.
 func (t *target) enqueue(slot uint16, db int, args [][]byte, retain func([]byte) []byte) {
-	c, l := t.c, &t.c.backlogs
+	c, l := t.rep, &t.rep.backlogs
 	e := queuedEffect{db: db, args: slices.Clone(args), bytes: queuedSize(args), long: command.IsSlowEffect(args)}
 	l.count(&e, 1)
 	for i, arg := range args {

@@ -19,13 +19,13 @@ import (
 type Dedup struct {
 	Conn *PeerConn // the request's connection; if nil, it is never considered replaced
 
-	repl   *Replicator
-	id     writeid.ID
-	set    store.LockSet // the shards whose effects are buffered
-	buf    effectBuffer
-	all    []uint16 // the command's slots, ascending; empty after BeforeSlot
-	partly bool     // an earlier attempt was applied to some of the slots
-	args   [][]byte // reused buffer for the remaining arguments of a partly applied MSET
+	repl          *Replicator
+	id            writeid.ID
+	set           store.LockSet // the shards whose effects are buffered
+	buf           effectBuffer
+	all           []uint16 // the command's slots, ascending; empty after BeforeSlot
+	partlyApplied bool     // an earlier attempt was applied to some of the slots
+	args          [][]byte // reused buffer for the remaining arguments of a partly applied MSET
 
 	seen *ring.SlotSet // slots in which a cluster-wide command has already run, or nil
 }
@@ -41,94 +41,94 @@ const (
 )
 
 // Before replies to a duplicate request and returns true. Otherwise it starts buffering the effects in slots.
-func (o *Dedup) Before(c *command.Ctx, slots []uint16) bool {
-	o.startRequest(c)
+func (d *Dedup) Before(c *command.Ctx, slots []uint16) bool {
+	d.startRequest(c)
 	switch {
 	case c.Request.Retry:
-		if o.replayReply(c, slots) {
+		if d.replayReply(c, slots) {
 			return true
 		}
 		if w := c.Retrying(); w != nil && w.Superseded() {
 			c.Out.Error(ErrStaleDuplicate)
 			return true
 		}
-	case o.Conn != nil && o.Conn.stale.Load():
+	case d.Conn != nil && d.Conn.stale.Load():
 		c.Out.Error(ErrStaleDuplicate)
 		return true
 	}
-	o.all = append(o.all[:0], slots...)
+	d.all = append(d.all[:0], slots...)
 	for _, slot := range slots {
-		o.BufferEffects(c.KS.SetOf(slot))
+		d.BufferEffects(c.KS.SetOf(slot))
 	}
-	o.Sign(c)
+	d.SetWriter(c)
 	return false
 }
 
 // ConnReplaced returns the flag that is set when the request's connection is superseded, or nil.
-func (o *Dedup) ConnReplaced() *atomic.Bool {
-	if o.Conn == nil {
+func (d *Dedup) ConnReplaced() *atomic.Bool {
+	if d.Conn == nil {
 		return nil
 	}
-	return &o.Conn.stale
+	return &d.Conn.stale
 }
 
 // BufferEffects starts buffering the effects in a set of shards.
-func (o *Dedup) BufferEffects(set store.LockSet) {
-	o.set |= set
+func (d *Dedup) BufferEffects(set store.LockSet) {
+	d.set |= set
 	for left := uint64(set); left != 0; left &= left - 1 {
-		o.repl.buffers[bits.TrailingZeros64(left)] = &o.buf
+		d.repl.buffers[bits.TrailingZeros64(left)] = &d.buf
 	}
 }
 
-func (o *Dedup) stopBuffering() {
-	for left := uint64(o.set); left != 0; left &= left - 1 {
-		o.repl.buffers[bits.TrailingZeros64(left)] = nil
+func (d *Dedup) stopBuffering() {
+	for left := uint64(d.set); left != 0; left &= left - 1 {
+		d.repl.buffers[bits.TrailingZeros64(left)] = nil
 	}
-	o.set = 0
-	o.buf.sort()
+	d.set = 0
+	d.buf.sort()
 }
 
 // FlushEffects replicates the buffered effects without a write ID.
-func (o *Dedup) FlushEffects() {
-	o.stopBuffering()
-	for i := 0; i < len(o.buf.list); {
-		slot, effects, rest, after := o.buf.next(i, writeid.ID{}, nil)
-		o.repl.sendGroup(slot, effects, rest)
+func (d *Dedup) FlushEffects() {
+	d.stopBuffering()
+	for i := 0; i < len(d.buf.list); {
+		slot, effects, rest, after := d.buf.next(i, writeid.ID{}, nil)
+		d.repl.sendGroup(slot, effects, rest)
 		i = after
 	}
-	o.buf.reset()
+	d.buf.reset()
 }
 
 // BufferedEffects returns the number of buffered effects.
-func (o *Dedup) BufferedEffects() int { return len(o.buf.list) }
+func (d *Dedup) BufferedEffects() int { return len(d.buf.list) }
 
 // TruncateEffects discards all but the first n buffered effects. It also rewinds the positions, or complete replicas
 // would look diverged at the next handoff.
-func (o *Dedup) TruncateEffects(n int) {
-	for _, p := range slices.Backward(o.buf.list[n:]) {
-		o.repl.positions.Rewind(p.slot, p.before)
-		o.repl.rolledBack(p.slot)
+func (d *Dedup) TruncateEffects(n int) {
+	for _, p := range slices.Backward(d.buf.list[n:]) {
+		d.repl.positions.Rewind(p.slot, p.before)
+		d.repl.rolledBack(p.slot)
 	}
-	o.buf.rollBackChanges(n)
-	clear(o.buf.list[n:])
-	o.buf.list = o.buf.list[:n]
+	d.buf.rollBackChanges(n)
+	clear(d.buf.list[n:])
+	d.buf.list = d.buf.list[:n]
 }
 
-func (o *Dedup) startRequest(c *command.Ctx) {
-	o.partly = false
-	o.id = c.Request.ID
+func (d *Dedup) startRequest(c *command.Ctx) {
+	d.partlyApplied = false
+	d.id = c.Request.ID
 }
 
 // BeginPart starts a cluster-wide write, such as FLUSHALL, on this node. It returns true if it has refused the write.
-func (o *Dedup) BeginPart(c *command.Ctx) bool {
-	o.startRequest(c)
-	o.seen = nil
+func (d *Dedup) BeginPart(c *command.Ctx) bool {
+	d.startRequest(c)
+	d.seen = nil
 	if !c.Request.Retry {
 		return false
 	}
 	var forgotten bool
 	c.KS.Lock(everyLock) // waits for an earlier attempt to finish its current slot; BeforeSlot then stops that attempt
-	o.seen, forgotten = o.repl.dedup.Slots(o.id)
+	d.seen, forgotten = d.repl.dedup.Slots(d.id)
 	c.KS.Unlock(everyLock)
 	if forgotten { // a second SWAPDB would undo the first in some slots
 		c.Out.Error(request.ErrLostWrite)
@@ -140,23 +140,23 @@ const everyLock = ^store.LockSet(0)
 
 // BeforeSlot reports whether a cluster-wide write must skip a slot. Unchanged slots get no dedup record: the client
 // sends nothing before the reply, so a retry can only meet concurrent writes of other clients.
-func (o *Dedup) BeforeSlot(c *command.Ctx, slot uint16) bool {
-	if o.seen.Has(slot) || o.Conn != nil && o.Conn.stale.Load() {
+func (d *Dedup) BeforeSlot(c *command.Ctx, slot uint16) bool {
+	if d.seen.Has(slot) || d.Conn != nil && d.Conn.stale.Load() {
 		return true
 	}
-	o.all = o.all[:0]
-	o.BufferEffects(c.KS.SetOf(slot))
+	d.all = d.all[:0]
+	d.BufferEffects(c.KS.SetOf(slot))
 	return false
 }
 
 // replayReply writes the reply to a retry that must not run, and reports whether it did. For a partly applied MSET, it
 // removes the finished keys from the arguments and returns false.
-func (o *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
+func (d *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 	var reply []byte
 	var done []uint16
 	refused := 0 // slots that recorded an error
 	for _, slot := range slots {
-		r, a := o.repl.dedup.Lookup(o.id, slot)
+		r, a := d.repl.dedup.Lookup(d.id, slot)
 		switch a {
 		case replication.Stale:
 			c.Out.Error(ErrStaleDuplicate)
@@ -182,13 +182,13 @@ func (o *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 	case refused > 0:
 		c.Out.Error(ErrPartiallyApplied)
 	case len(done) < len(slots) && c.Row.Split == command.SplitPairs:
-		o.args = append(o.args[:0], c.Args[0])
+		d.args = append(d.args[:0], c.Args[0])
 		for i := 1; i+1 < len(c.Args); i += 2 {
 			if _, before := slices.BinarySearch(done, c.SlotOf(c.Args[i])); !before {
-				o.args = append(o.args, c.Args[i], c.Args[i+1])
+				d.args = append(d.args, c.Args[i], c.Args[i+1])
 			}
 		}
-		c.Args, o.partly = o.args, true
+		c.Args, d.partlyApplied = d.args, true
 		return false
 	case len(done) < len(slots):
 		c.Out.Error(ErrPartiallyApplied)
@@ -203,9 +203,9 @@ func (o *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 // After replicates the buffered effects and records the reply. A write that changed nothing is recorded too, because a
 // retry could otherwise hit the client's later writes. It gets a no-op effect, which advances the position, so a
 // replica without the record does not look identical.
-func (o *Dedup) After(c *command.Ctx, reply []byte) {
-	id := o.id
-	if o.partly && resp.IsError(reply) { // the error would imply that nothing was written
+func (d *Dedup) After(c *command.Ctx, reply []byte) {
+	id := d.id
+	if d.partlyApplied && resp.IsError(reply) { // the error would imply that nothing was written
 		start := len(c.Out.B) - len(reply)
 		c.Out.B = c.Out.B[:start]
 		c.Out.Error(ErrPartiallyApplied)
@@ -215,21 +215,21 @@ func (o *Dedup) After(c *command.Ctx, reply []byte) {
 		id = writeid.ID{} // the command has blocked; its only effects are expirations
 	}
 	if id.Origin != 0 && c.Row.Has(command.Write) {
-		o.buf.sort()
-		if slots := o.unchanged(); len(slots) > 0 {
-			o.buf.restates = true
+		d.buf.sort()
+		if slots := d.unchanged(); len(slots) > 0 {
+			d.buf.noOps = true
 			c.EmitNoOps(slots)
-			o.buf.restates = false
+			d.buf.noOps = false
 		}
 	}
-	o.stopBuffering()
-	for i := 0; i < len(o.buf.list); {
-		slot, effects, rest, after := o.buf.next(i, id, reply)
-		o.repl.sendGroup(slot, effects, rest)
-		o.repl.RecordReply(id, slot, reply)
+	d.stopBuffering()
+	for i := 0; i < len(d.buf.list); {
+		slot, effects, rest, after := d.buf.next(i, id, reply)
+		d.repl.sendGroup(slot, effects, rest)
+		d.repl.RecordReply(id, slot, reply)
 		i = after
 	}
-	o.buf.reset()
+	d.buf.reset()
 }
 
 // RecordReply stores the dedup record of a forwarded write. The caller must hold the slot's latch.
@@ -244,9 +244,9 @@ func blocksLocally(c *command.Ctx) bool {
 }
 
 // unchanged reduces o.all to the slots without effects. The buffer must be sorted.
-func (o *Dedup) unchanged() []uint16 {
-	i, list := 0, o.buf.list
-	return slices.DeleteFunc(o.all, func(slot uint16) bool {
+func (d *Dedup) unchanged() []uint16 {
+	i, list := 0, d.buf.list
+	return slices.DeleteFunc(d.all, func(slot uint16) bool {
 		for i < len(list) && list[i].slot < slot {
 			i++
 		}

@@ -17,8 +17,8 @@ type effectBuffer struct {
 
 	earlier []earlierChange // undo log of the WATCH table
 
-	restates bool   // the current effects are no-ops, which do not trigger WATCH
-	by       writer // the request that caused the effects, for CLIENT TRACKING; zero if unknown
+	noOps bool   // the current effects are no-ops, which do not trigger WATCH
+	by    writer // the request that caused the effects, for CLIENT TRACKING; zero if unknown
 }
 
 // bufferedEffect locates an effect in effectBuffer.bytes. The range is empty if the slot has no replica.
@@ -69,7 +69,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 	if contiguous {
 		return slot, buf.bytes[begin:end], buf.list[after-1].borrowed, after
 	}
-	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptEffect {
+	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptBytes {
 		buf.joined = nil // do not reuse a large buffer: a replication stream may still point into it
 	}
 	for _, p := range buf.list[i : after-1] {
@@ -79,7 +79,7 @@ func (buf *effectBuffer) next(i int, id writeid.ID, reply []byte) (slot uint16, 
 		buf.joined, rest = replication.TagZeroCopy(buf.joined, buf.bytes[last.begin:last.end], last.borrowed, id, reply), last.borrowed
 	} else if last.begin < last.end {
 		buf.joined, rest = replication.TagEffect(buf.joined, buf.bytes[last.begin:last.end], id, reply)
-		if len(rest) <= maxKeptEffect {
+		if len(rest) <= maxKeptBytes {
 			buf.joined, rest = append(buf.joined, rest...), nil
 		}
 	}
@@ -91,10 +91,10 @@ const maxKeptEffects = 1024
 
 func (buf *effectBuffer) reset() {
 	buf.by, buf.earlier = writer{}, nil
-	if buf.bytes = buf.bytes[:0]; cap(buf.bytes) > maxKeptEffect {
+	if buf.bytes = buf.bytes[:0]; cap(buf.bytes) > maxKeptBytes {
 		buf.bytes = nil
 	}
-	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptEffect {
+	if buf.joined = buf.joined[:0]; cap(buf.joined) > maxKeptBytes {
 		buf.joined = nil
 	}
 	clear(buf.list) // release borrowed memory

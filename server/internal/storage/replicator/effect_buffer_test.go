@@ -70,7 +70,7 @@ func newReplicatedKeyspace(tb testing.TB, buffer int) *replicatedKeyspace {
 		Positions: new(replication.Positions), Dedup: new(replication.DedupTable), Inbound: new(replication.Inbound),
 	}
 	k.opt.Inbound.SetMap(m, k.opt.Self)
-	f := &outStream{c: k.repl, id: m.Nodes[1].ID, sender: k.sender, source: src}
+	f := &outStream{rep: k.repl, id: m.Nodes[1].ID, sender: k.sender, source: src}
 	o := &routes{m: m, sets: [][]*outStream{{f}, nil}}
 	for i := range o.term {
 		o.term[i] = 1

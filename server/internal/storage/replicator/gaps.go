@@ -106,7 +106,7 @@ func (g *gaps) finish(slot uint16) error {
 
 // trackGaps updates the gaps after an effect during a full sync. refusal is the effect's error, if any.
 func (t *target) trackGaps(slot uint16, db int, args [][]byte, refusal error) error {
-	g := &t.c.gaps
+	g := &t.rep.gaps
 	if refusal == nil && g.n.Load() == 0 {
 		return nil
 	}

@@ -57,7 +57,7 @@ func (in *inStream) receive(p []byte) {
 		in.c.Out = in.r.ReportMap(in.c.Out)
 	}
 	if err != nil {
-		in.l.c.host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
+		in.l.rep.host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
 		in.c.Close(err)
 		return
 	}
@@ -118,7 +118,7 @@ const responseReserve = 128
 
 // target implements replication.Target on the keyspace.
 type target struct {
-	c         *Replicator
+	rep       *Replicator
 	ctx       command.Ctx
 	ahead     store.Lookahead
 	immutable []byte       // the input being processed, if Retain may point into it instead of copying
@@ -131,7 +131,7 @@ type divergence struct {
 }
 
 func newTarget(c *Replicator) *target {
-	return &target{c: c, ctx: command.NewCtx(command.Env{KS: c.host.Keyspace, SlotOf: ring.SlotOf, Table: c.host.Table})}
+	return &target{rep: c, ctx: command.NewCtx(command.Env{KS: c.host.Keyspace, SlotOf: ring.SlotOf, Table: c.host.Table})}
 }
 
 func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
@@ -139,14 +139,14 @@ func (t *target) Lock(slot uint16) { t.ctx.KS.LockSlot(slot) }
 func (t *target) Unlock(slot uint16) { t.ctx.KS.UnlockSlot(slot) }
 
 func (t *target) Check(slot uint16, args [][]byte) error {
-	if long := command.IsSlowEffect(args); (long || t.c.backlogs.has(slot)) && !t.c.backlogs.fits(args, long, t.c.opt.Buffer) {
+	if long := command.IsSlowEffect(args); (long || t.rep.backlogs.has(slot)) && !t.rep.backlogs.fits(args, long, t.rep.opt.Buffer) {
 		return errBacklogs
 	}
 	return t.ctx.CheckEffect(slot, args)
 }
 
 func (t *target) Apply(slot uint16, db int, args [][]byte, filling bool) error {
-	if t.c.backlogs.at(slot) == nil && (filling || !command.IsSlowEffect(args)) {
+	if t.rep.backlogs.at(slot) == nil && (filling || !command.IsSlowEffect(args)) {
 		return t.applyNow(slot, db, args, filling)
 	}
 	err := t.Check(slot, args) // a failure must be reported before the acknowledgement
@@ -173,7 +173,7 @@ func retainLate(arg []byte) []byte {
 }
 
 func (t *target) ApplyLate(slot uint16, db int, args [][]byte) error {
-	if t.c.backlogs.at(slot) == nil && !command.IsSlowEffect(args) {
+	if t.rep.backlogs.at(slot) == nil && !command.IsSlowEffect(args) {
 		return t.applyNow(slot, db, args, false)
 	}
 	t.enqueue(slot, db, args, retainLate)
@@ -198,8 +198,8 @@ func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) erro
 }
 
 func (t *target) FinishSync(slot uint16) error {
-	t.c.host.OnFullSync(t.ctx.KS.SlotBytes(slot))
-	return t.c.gaps.finish(slot)
+	t.rep.host.OnFullSync(t.ctx.KS.SlotBytes(slot))
+	return t.rep.gaps.finish(slot)
 }
 
 // maxLoggedDivergences limits the log lines per read.
@@ -213,7 +213,7 @@ func (t *target) Diverged(slot uint16, why error) {
 
 func (in *inStream) logDivergences() {
 	for _, c := range in.to.diverged {
-		in.l.c.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
+		in.l.rep.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
 	}
 	clear(in.to.diverged)
 	in.to.diverged = in.to.diverged[:0]
@@ -221,8 +221,8 @@ func (in *inStream) logDivergences() {
 
 func (t *target) Load(slot uint16, db int, counts bool, images []byte) error {
 	return t.ctx.KS.Load(slot, db, images, counts, t.ctx.Now, func(key []byte) bool {
-		if t.c.gaps.n.Load() > 0 {
-			t.c.gaps.fill(slot, gap{db, string(key)})
+		if t.rep.gaps.n.Load() > 0 {
+			t.rep.gaps.fill(slot, gap{db, string(key)})
 		}
 		return t.ctx.SlotOf(key) == slot
 	})
@@ -232,8 +232,8 @@ func (t *target) Reserve(slot uint16, keys int) { t.ctx.KS.Reserve(slot, keys) }
 
 func (t *target) Clear(slot uint16) {
 	t.ctx.KS.FlushSlot(slot)
-	t.c.gaps.forget(slot)
-	t.c.backlogs.drop(slot)
+	t.rep.gaps.forget(slot)
+	t.rep.backlogs.drop(slot)
 }
 
 func (t *target) PrefetchKeys(keys []replication.Key) {

@@ -15,7 +15,7 @@ import (
 
 // Log presents the replication streams to the transaction driver as one log per slot. While a transaction locks a slot,
 // its effects are withheld, and then sent as one prepare record. Callers must hold the slot's latch unless noted.
-type Log struct{ c *Replicator }
+type Log struct{ rep *Replicator }
 
 // Log returns the transaction log.
 func (rep *Replicator) Log() *Log { return &Log{rep} }
@@ -90,12 +90,12 @@ func (rep *Replicator) isPrimary(slot uint16) (o *routes, ok bool) {
 }
 
 // Prefetch loads a slot's replication state into the CPU cache. It needs no latch.
-func (l *Log) Prefetch(slot uint16) { l.c.Prefetch(slot) }
+func (l *Log) Prefetch(slot uint16) { l.rep.Prefetch(slot) }
 
 // Withhold starts collecting a slot's effects instead of replicating them.
 func (l *Log) Withhold(slot uint16) {
-	if _, ok := l.c.isPrimary(slot); ok {
-		l.c.positions.Withhold(slot)
+	if _, ok := l.rep.isPrimary(slot); ok {
+		l.rep.positions.Withhold(slot)
 	}
 }
 
@@ -123,7 +123,7 @@ func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]b
 
 // Withheld returns the encoded effects since Withhold.
 func (l *Log) Withheld(slot uint16) []byte {
-	if s := l.c.logAt(slot); s != nil {
+	if s := l.rep.logAt(slot); s != nil {
 		return s.effects
 	}
 	return nil
@@ -131,9 +131,9 @@ func (l *Log) Withheld(slot uint16) []byte {
 
 // Discard ends Withhold after a rollback.
 func (l *Log) Discard(slot uint16) {
-	l.c.rolledBack(slot)
-	l.c.positions.Release(slot)
-	l.c.endTxn(slot, nil)
+	l.rep.rolledBack(slot)
+	l.rep.positions.Release(slot)
+	l.rep.endTxn(slot, nil)
 }
 
 // endTxn clears a slot's withheld state, and calls changed, if set, for each watched key that was changed.
@@ -165,7 +165,7 @@ func (rep *Replicator) resumeSyncs(slot uint16) {
 
 // Append adds an entry to the slot's log. A prepare record ends Withhold.
 func (l *Log) Append(slot uint16, e txn.Entry) {
-	c := l.c
+	c := l.rep
 	o, ok := c.isPrimary(slot)
 	if !ok || e.Kind == txn.EntryReset { // a reset is not sent: replicas see it in the cluster map
 		return
@@ -197,7 +197,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 
 // Flush wakes the event loops to send appended entries, which no batch would send otherwise. It needs no latch.
 func (l *Log) Flush() {
-	l.c.each(func(f *outStream) {
+	l.rep.each(func(f *outStream) {
 		if f.sender.Pending() > 0 && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
 			f.posted.Store(false)
 		}
@@ -207,7 +207,7 @@ func (l *Log) Flush() {
 // Redo applies an entry's effects as a replica does. If a transaction has locked the slot, Redo releases the latch
 // while it builds a large collection.
 func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
-	ks := l.c.host.Keyspace
+	ks := l.rep.host.Keyspace
 	return replication.EachEffect(data, func(db int, args [][]byte, id writeid.ID, reply []byte) error {
 		if command.IsSlowEffect(args) && ks.IsTxnLocked(slot) {
 			var p *command.Prepared
@@ -219,28 +219,30 @@ func (l *Log) Redo(ctx *command.Ctx, slot uint16, data []byte) error {
 		if !ctx.ApplyLocked(slot, db, args) {
 			return command.ErrUnknownEffect
 		}
-		l.c.RecordReply(id, slot, reply)
+		l.rep.RecordReply(id, slot, reply)
 		return nil
 	})
 }
 
 // Unready reports whether commands must wait for a slot of which this node has just become primary, because it has an
 // in-doubt transaction or unapplied effects. It needs no latch.
-func (l *Log) Unready(slot uint16) bool { return l.c.positions.Busy(slot) || l.c.backlogs.has(slot) }
+func (l *Log) Unready(slot uint16) bool {
+	return l.rep.positions.Busy(slot) || l.rep.backlogs.has(slot)
+}
 
 // Promoting reports whether transactions must wait on a slot's new primary, which has unapplied effects or has yet to
 // send its position to a replica. An earlier entry would make identical replicas look diverged. It needs no latch.
 func (l *Log) Promoting(slot uint16) bool {
-	o, ok := l.c.isPrimary(slot)
-	return ok && (l.c.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.setOf[slot]], func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
+	o, ok := l.rep.isPrimary(slot)
+	return ok && (l.rep.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.setOf[slot]], func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
 }
 
 // HasBacklog reports whether a slot has unapplied effects. It needs no latch.
-func (l *Log) HasBacklog(slot uint16) bool { return l.c.backlogs.has(slot) }
+func (l *Log) HasBacklog(slot uint16) bool { return l.rep.backlogs.has(slot) }
 
 // LookupReply returns the reply for a write that must not run again in a slot.
 func (l *Log) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok bool) {
-	reply, a := l.c.dedup.Lookup(id, slot)
+	reply, a := l.rep.dedup.Lookup(id, slot)
 	switch {
 	case a == replication.Stale:
 		return errorReply(ErrStaleDuplicate), true
@@ -256,7 +258,7 @@ func errorReply(text string) []byte { return []byte("-" + text + "\r\n") }
 
 // LastIndex returns an index for the current end of a slot's log. Indexes are issued on demand, not per entry.
 func (l *Log) LastIndex(slot uint16) uint64 {
-	o, ok := l.c.isPrimary(slot)
+	o, ok := l.rep.isPrimary(slot)
 	if !ok {
 		return 0
 	}
@@ -267,14 +269,14 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 			needs = append(needs, n)
 		}
 	}
-	if len(needs) == 0 && l.c.logAt(slot) == nil {
+	if len(needs) == 0 && l.rep.logAt(slot) == nil {
 		return 0
 	}
-	s := l.c.ensureLog(slot)
+	s := l.rep.ensureLog(slot)
 	if len(s.marks) > 0 && !slices.ContainsFunc(needs, s.lacks) {
 		return s.last
 	}
-	sh := &l.c.logs[slot%store.Shards]
+	sh := &l.rep.logs[slot%store.Shards]
 	sh.end++
 	s.last = sh.end
 	if len(needs) == 0 {
@@ -298,20 +300,20 @@ func (s *slotLog) lacks(n endMark) bool {
 }
 
 // passed reports whether the replica has acknowledged the offset n.end, or writes no longer wait for that replica.
-func (n *endMark) passed(slot uint16) bool {
-	if n.sender == nil {
+func (m *endMark) passed(slot uint16) bool {
+	if m.sender == nil {
 		return true
 	}
-	acked := n.sender.Acked() // must be read before Unverified
-	return acked >= n.end && acked != math.MaxUint64 && !n.sender.Unverified(slot) || !n.sender.Waits(slot)
+	acked := m.sender.Acked() // must be read before Unverified
+	return acked >= m.end && acked != math.MaxUint64 && !m.sender.Unverified(slot) || !m.sender.Waits(slot)
 }
 
 // ReplicatedIndex returns the highest index that all required replicas have.
 func (l *Log) ReplicatedIndex(slot uint16) uint64 {
-	if _, ok := l.c.isPrimary(slot); !ok {
+	if _, ok := l.rep.isPrimary(slot); !ok {
 		return 0
 	}
-	s := l.c.logAt(slot)
+	s := l.rep.logAt(slot)
 	if s == nil {
 		return math.MaxUint64 // everything is replicated
 	}
@@ -324,7 +326,7 @@ func (l *Log) ReplicatedIndex(slot uint16) uint64 {
 	if s.marks = slices.Delete(s.marks, 0, passed); len(s.marks) > 0 {
 		return s.safe
 	}
-	l.c.freeLogIfEmpty(slot)
+	l.rep.freeLogIfEmpty(slot)
 	return math.MaxUint64
 }
 
@@ -334,15 +336,15 @@ func (l *Log) Promote(slot uint16, m *ring.Map) (c txn.SlotState, fresh bool) {
 	if fresh = m.Slots[slot].Fresh; fresh {
 		resetTerm = m.Slots[slot].Epoch
 	}
-	return l.c.positions.Promote(slot, resetTerm), fresh
+	return l.rep.positions.Promote(slot, resetTerm), fresh
 }
 
 // Demote records that this node is no longer the slot's primary.
 func (l *Log) Demote(slot uint16) {
-	if of := l.c.logs[slot%store.Shards].bySlot; of != nil {
+	if of := l.rep.logs[slot%store.Shards].bySlot; of != nil {
 		of[slot/store.Shards] = nil
 	}
-	if followed := l.c.positions.Demote(slot); followed != 0 {
-		l.c.inbound.Unfollow(followed, slot)
+	if followed := l.rep.positions.Demote(slot); followed != 0 {
+		l.rep.inbound.Unfollow(followed, slot)
 	}
 }

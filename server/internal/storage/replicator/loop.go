@@ -18,7 +18,7 @@ type Loop struct {
 	// Replicas holds the outgoing streams by node index. An element is nil if there is no stream to that node.
 	Replicas []Replica
 
-	c             *Replicator
+	rep           *Replicator
 	ev            EventLoop
 	usage         *stats.Counters
 	acked         func()
@@ -52,17 +52,17 @@ type Replica interface {
 // AddLoop registers an event loop, which must happen before the first map. The loop calls acked when a replica has made
 // progress, which may release replies on any loop.
 func (rep *Replicator) AddLoop(l *Loop, ev EventLoop, u *stats.Counters, acked func()) {
-	l.c, l.ev, l.usage, l.acked, l.inStreams = rep, ev, u, acked, map[*inStream]struct{}{}
+	l.rep, l.ev, l.usage, l.acked, l.inStreams = rep, ev, u, acked, map[*inStream]struct{}{}
 	rep.loops = append(rep.loops, l)
 }
 
 // SetMap rebuilds Replicas for m.
-func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas = m, l.c.Replicas(m) }
+func (l *Loop) SetMap(m *ring.Map) { l.m, l.Replicas = m, l.rep.Replicas(m) }
 
 // Accept takes over a stream that a primary has opened. Any goroutine may call it.
 func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 	l.ev.Adopt(nc, func(conn *netloop.Conn) netloop.Handler {
-		c := l.c
+		c := l.rep
 		in := &inStream{l: l, c: conn, peer: from, to: newTarget(c)}
 		in.r = replication.NewReceiver(replication.ReceiverOptions{
 			Self: c.opt.Self, Peer: from, Incarnation: c.opt.Incarnation,
@@ -75,7 +75,7 @@ func (l *Loop) Accept(nc net.Conn, from ring.NodeID) {
 
 // Send flushes this batch's effects: directly on this loop's streams, and by waking the loops of the others.
 func (l *Loop) Send() {
-	l.c.each(func(f *outStream) {
+	l.rep.each(func(f *outStream) {
 		switch {
 		case f.l == l:
 			f.pump()
@@ -90,7 +90,7 @@ func (l *Loop) Send() {
 
 // Tick runs the timers of this loop's streams. Call it about ten times a second.
 func (l *Loop) Tick() {
-	now, view := l.ev.Mono(), l.c.host.Cluster.View()
+	now, view := l.ev.Mono(), l.rep.host.Cluster.View()
 	for in := range l.inStreams {
 		if in.r.HelloPending() {
 			in.resume()
@@ -98,7 +98,7 @@ func (l *Loop) Tick() {
 		in.reportUnfollowed()
 		in.requestPings(now)
 	}
-	l.c.each(func(f *outStream) {
+	l.rep.each(func(f *outStream) {
 		if f.l != l {
 			return
 		}
@@ -106,7 +106,7 @@ func (l *Loop) Tick() {
 		f.sender.SetDown(view.Nodes[f.id].State == control.StateDown)
 		f.sender.Tick(now)
 		if times, timeout, again := f.sender.Slow(view.Nodes[f.id].State.Serving()); again {
-			l.c.host.Logger.Warn("a replica keeps timing out although its node is up: raising its timeout, so writes wait longer",
+			l.rep.host.Logger.Warn("a replica keeps timing out although its node is up: raising its timeout, so writes wait longer",
 				"node", f.id, "times", times, "for", timeout)
 		}
 		l.ev.TickBy(f.sender.SilentAt())
@@ -126,7 +126,7 @@ func (l *Loop) Idle() bool {
 		}
 	}
 	idle := true
-	l.c.each(func(f *outStream) {
+	l.rep.each(func(f *outStream) {
 		idle = idle && (f.l != l || f.conn != nil && f.sender.Idle())
 	})
 	return idle
@@ -142,7 +142,7 @@ func (l *Loop) pingEarly() {
 		return
 	}
 	l.lastEarlyPing = now
-	l.c.each(func(f *outStream) {
+	l.rep.each(func(f *outStream) {
 		if f.l == l {
 			f.sender.PingEarly(now) // only queues the ping; Send flushes it at the end of the batch
 		}

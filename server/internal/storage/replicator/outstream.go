@@ -18,7 +18,7 @@ import (
 
 // outStream is the connection to one replica. All event loops use its sender, and the rest belongs to the loop l.
 type outStream struct {
-	c      *Replicator
+	rep    *Replicator
 	l      *Loop
 	id     ring.NodeID
 	sender *replication.Sender
@@ -47,7 +47,7 @@ const (
 var errStreamEnded = errors.New("replicator: the replica has left the cluster")
 
 func newOutStream(c *Replicator, id ring.NodeID) *outStream {
-	f := &outStream{c: c, id: id}
+	f := &outStream{rep: c, id: id}
 	n := 0
 	for _, b := range []byte(id) {
 		n += int(b)
@@ -71,12 +71,12 @@ func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 // setAddr sets the replica's address, and makes the loop dial.
 func (s *outStream) setAddr(addr string) {
 	s.ch.SetAddr(addr)
-	s.c.post(s.l, s.dial)
+	s.rep.post(s.l, s.dial)
 }
 
 // end closes the stream to a node that has left.
 func (s *outStream) end() {
-	s.c.post(s.l, func() {
+	s.rep.post(s.l, func() {
 		s.ch.Close()
 		s.sender.AbortPreSends()
 		s.runPreSendCallbacks()
@@ -133,10 +133,10 @@ func (s *outStream) flush() {
 func (s *outStream) advanceSync() {
 	now := s.l.ev.Mono()
 	var more bool
-	if slice := s.c.throttle.allowed(syncSlice, now); slice > 0 {
+	if slice := s.rep.throttle.allowed(syncSlice, now); slice > 0 {
 		var sent int
 		sent, more = s.sender.Sync(now, slice)
-		s.c.throttle.spend(sent)
+		s.rep.throttle.spend(sent)
 	} else {
 		more = s.sender.Attach(now, attachSlice)
 	}
@@ -147,7 +147,7 @@ func (s *outStream) advanceSync() {
 
 // dial reconnects in the background if that is due.
 func (s *outStream) dial() {
-	if s.c.opt.Dial != nil {
+	if s.rep.opt.Dial != nil {
 		s.ch.Poll()
 	}
 }
@@ -181,7 +181,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 	before, verified := s.sender.Acked(), s.sender.VerifiedCount()
 	rest, err := s.sender.Receive(p, clock.Mono())
 	if err != nil {
-		s.c.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
+		s.rep.host.Logger.Error("malformed reply from a replica, closing the stream", "node", s.id, "err", err)
 		c.Close(err)
 		return
 	}
@@ -194,7 +194,7 @@ func (s *outStream) Data(c *netloop.Conn, p []byte) {
 
 func (s *outStream) reportIfNeeded() {
 	if s.sender.NeedsReport() {
-		s.c.host.Cluster.Kick()
+		s.rep.host.Cluster.Kick()
 	}
 }
 
@@ -204,8 +204,8 @@ func (s *outStream) Close(_ *netloop.Conn, err error) {
 	s.conn, s.in = nil, nil
 	s.ch.Lost(false)
 	if !s.ch.Closed() {
-		n := &s.c.host
-		s.loss = control.ConnLogger{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.c.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
+		n := &s.rep.host
+		s.loss = control.ConnLogger{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.rep.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
 	}
 	s.sender.Closed(s.l.ev.Mono(), false)
 	s.sender.AbortPreSends()

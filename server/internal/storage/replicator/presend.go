@@ -37,22 +37,22 @@ func (rep *Replicator) PreSend(slot uint16, arg []byte, have int, onDone func())
 	return a
 }
 
-func (a *PreSend) finishOne() {
-	if a.left.Add(-1) == 0 {
-		a.onDone()
+func (ps *PreSend) finishOne() {
+	if ps.left.Add(-1) == 0 {
+		ps.onDone()
 	}
 }
 
 // Extend records that have bytes of the argument are available. They are sent at the end of the loop's batch.
-func (a *PreSend) Extend(have int) {
-	for _, p := range a.transfers {
+func (ps *PreSend) Extend(have int) {
+	for _, p := range ps.transfers {
 		p.f.sender.ExtendPreSent(p.p, have)
 	}
 }
 
 // End tells the replicas to discard the argument.
-func (a *PreSend) End() {
-	for _, p := range a.transfers {
+func (ps *PreSend) End() {
+	for _, p := range ps.transfers {
 		p.f.sender.EndPreSent(p.p)
 	}
 }

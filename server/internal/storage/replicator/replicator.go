@@ -124,7 +124,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 		rep.inbound.Unfollow(followed, slot)
 	}
 	by := rep.buffers[slot%store.Shards]
-	if w := rep.watched[slot%store.Shards]; w != nil && (by == nil || !by.restates) {
+	if w := rep.watched[slot%store.Shards]; w != nil && (by == nil || !by.noOps) {
 		rep.recordChange(w, by, slot, db, args)
 	}
 	set := o.sets[o.setOf[slot]]
@@ -149,7 +149,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 	b := rep.encoded.Get().(*[]byte)
 	*b = replication.AppendEffect((*b)[:0], slot, db, args, writeid.ID{}, nil)
 	rep.send(slot, *b, nil)
-	if cap(*b) > maxKeptEffect {
+	if cap(*b) > maxKeptBytes {
 		*b = nil
 	}
 	rep.encoded.Put(b)
@@ -171,8 +171,8 @@ func (rep *Replicator) sendGroup(slot uint16, effects, rest []byte) {
 	}
 }
 
-// maxKeptEffect is the capacity in bytes up to which an encoding buffer is reused.
-const maxKeptEffect = 64 << 10
+// maxKeptBytes is the capacity in bytes up to which an encoding buffer is reused.
+const maxKeptBytes = 64 << 10
 
 // Quiescent reports whether a slot is fully replicated, and neither locked nor in doubt.
 func (rep *Replicator) Quiescent(slot uint16) bool {

@@ -57,7 +57,7 @@ var (
 
 // touch records the keys of an effect on the slot being scanned. The caller must hold the slot's latch.
 func (s *outStream) touch(slot uint16, db int, args [][]byte) {
-	row := s.c.host.Table.Lookup(args)
+	row := s.rep.host.Table.Lookup(args)
 	if row == nil || bytes.EqualFold(args[0], swapdbName) { // the effect keeps the client's letter case
 		s.sender.Restart(slot)
 	} else if !s.source.record(slot, db, row, args) {

@@ -12,9 +12,9 @@ type writer struct {
 	row   *command.Row
 }
 
-// Sign attributes the buffered effects to c.Request. Call it after buffering has started.
-func (o *Dedup) Sign(c *command.Ctx) {
-	o.buf.by = writer{broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}, c.Row}
+// SetWriter attributes the buffered effects to c.Request. Call it after buffering has started.
+func (d *Dedup) SetWriter(c *command.Ctx) {
+	d.buf.by = writer{broker.Stamp{Origin: c.Request.Origin, Number: c.Request.Number}, c.Row}
 }
 
 // invalidateTracked notifies tracking clients of an effect's keys. Every change is an effect, so none is missed.
@@ -22,7 +22,7 @@ func (o *Dedup) Sign(c *command.Ctx) {
 func (rep *Replicator) invalidateTracked(slot uint16, args [][]byte) {
 	var by writer
 	if r := rep.buffers[slot%store.Shards]; r != nil {
-		if by = r.by; r.restates {
+		if by = r.by; r.noOps {
 			return
 		}
 	}

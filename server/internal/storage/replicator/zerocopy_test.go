@@ -22,7 +22,7 @@ func TestZeroCopyEffects(t *testing.T) {
 		}
 		for i := range rapid.IntRange(1, 6).Draw(t, "effects") {
 			slot := uint16(rapid.IntRange(1, 3).Draw(t, "slot"))
-			value := bytes.Repeat([]byte{'a' + byte(i)}, rapid.SampledFrom([]int{1, 200, 2 * maxKeptEffect}).Draw(t, "bytes"))
+			value := bytes.Repeat([]byte{'a' + byte(i)}, rapid.SampledFrom([]int{1, 200, 2 * maxKeptBytes}).Draw(t, "bytes"))
 			args := [][]byte{[]byte("SET"), fmt.Appendf(nil, "key%d", i), value}
 			has := slot != 3
 			copied.add(slot, replication.Position{}, 2, args, has, false)

@@ -63,8 +63,8 @@ func (b *Builder) GrowIndex() {
 	}
 }
 
-// AddRun appends the elements of p to a list.
-func (b *Builder) AddRun(p Packed) {
+// AddChunk appends the elements of p to a list.
+func (b *Builder) AddChunk(p Packed) {
 	b.object.(*quicklist).add(p[packedHeader:len(p)-1], p.Len(), b.ks.listLimit())
 }
 

@@ -92,7 +92,7 @@ func (it Item) ChangeCost() int {
 	if !it.Exists() {
 		return 0
 	}
-	if t, enc := it.e.kind(); t != TypeString && !enc.structured() {
+	if t, enc := it.e.kind(); t != TypeString && !enc.isObject() {
 		return maxBlock + it.unpackedCost()
 	}
 	return maxBlock

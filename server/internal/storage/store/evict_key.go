@@ -61,7 +61,7 @@ func (e *evictor) evictBest() int64 {
 }
 
 // evict deletes a candidate and returns roughly the bytes freed: 0 if it is gone, not evictable, or was requeued.
-func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
+func (e *evictor) evict(c *candidate, mayRequeue bool) int64 {
 	ks, db := e.ks, int(c.db)
 	ks.LockSlot(c.slot)
 	defer ks.UnlockSlot(c.slot)
@@ -78,7 +78,7 @@ func (e *evictor) evict(c *candidate, mayReturn bool) int64 {
 	if !ok || rank > e.ceiling {
 		return 0
 	}
-	if mayReturn && rank > c.rank && e.best.n > 0 && rank > e.best.items[e.best.n-1].rank && !e.policy.random() {
+	if mayRequeue && rank > c.rank && e.best.n > 0 && rank > e.best.items[e.best.n-1].rank && !e.policy.random() {
 		c.rank = rank
 		e.best.put(*c)
 		return 0

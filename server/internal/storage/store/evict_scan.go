@@ -77,29 +77,29 @@ func (e *evictor) scanVolatile() EvictResult {
 }
 
 // step scans the next few keys of this node's primary slots for eviction candidates.
-func (w *volatileScanner) step(e *evictor) {
-	if e.owned == nil || e.owned(uint16(w.slot)) {
-		for ; w.db < Databases; w.db, w.hash = w.db+1, 0 {
-			if w.volatileDBs>>w.db&1 == 0 || e.ks.SlotLen(uint16(w.slot), w.db) == 0 {
+func (s *volatileScanner) step(e *evictor) {
+	if e.owned == nil || e.owned(uint16(s.slot)) {
+		for ; s.db < Databases; s.db, s.hash = s.db+1, 0 {
+			if s.volatileDBs>>s.db&1 == 0 || e.ks.SlotLen(uint16(s.slot), s.db) == 0 {
 				continue
 			}
-			e.slot, e.db = uint16(w.slot), w.db
+			e.slot, e.db = uint16(s.slot), s.db
 			e.ks.LockSlot(e.slot)
-			next, done := e.ks.Walk(e.slot, e.db, w.hash, maxRun, 0, e.considerFn)
+			next, done := e.ks.Walk(e.slot, e.db, s.hash, maxRun, 0, e.considerFn)
 			e.ks.UnlockSlot(e.slot)
-			if w.hash = next; !done {
+			if s.hash = next; !done {
 				return
 			}
 		}
 	}
-	from := w.slot
-	w.slot, w.db, w.hash = e.ks.dueSlots.next(from+1), 0, 0
-	w.emptySlots += w.slot - from
-	if w.slot == Slots {
-		w.slot = e.ks.dueSlots.next(0)
-		w.emptySlots += w.slot
+	from := s.slot
+	s.slot, s.db, s.hash = e.ks.dueSlots.next(from+1), 0, 0
+	s.emptySlots += s.slot - from
+	if s.slot == Slots {
+		s.slot = e.ks.dueSlots.next(0)
+		s.emptySlots += s.slot
 	}
-	if w.slot == Slots { // no volatile keys are left
-		w.slot, w.emptySlots = 0, fullScanSlots
+	if s.slot == Slots { // no volatile keys are left
+		s.slot, s.emptySlots = 0, fullScanSlots
 	}
 }

@@ -46,12 +46,12 @@ type expirer struct {
 	sync.Mutex     // guards the fields below; acquired before any latch
 	slot       int // next slot to visit
 
-	pass uint16 // slot of the current pass
+	passSlot uint16 // slot of the current pass
 	passProgress
 	suspended map[uint16]*passProgress // other interrupted passes, by slot
 
-	fields int // next shard for hash field expiry
-	looked int // total keys scanned, as a measure of cost
+	fieldShard int // next shard for hash field expiry
+	scanned    int // total keys scanned, as a measure of cost
 
 	limit         int64 // memory target of expireUrgently; 0 = not running
 	maxLag        int64 // how long an expired key may linger, in ms
@@ -59,18 +59,18 @@ type expirer struct {
 }
 
 type passProgress struct {
-	db      int
-	begun   bool    // a pass is in progress
-	from    uint64  // hash to resume from
-	since   int64   // start of the pass, unix ms
-	seen    [64]int // histogram: seen[i] counts surviving keys that expire within 2^i ms of since
-	soonest int64   // earliest expiry of the surviving keys
+	db        int
+	begun     bool    // a pass is in progress
+	from      uint64  // hash to resume from
+	since     int64   // start of the pass, unix ms
+	histogram [64]int // histogram: seen[i] counts surviving keys that expire within 2^i ms of since
+	soonest   int64   // earliest expiry of the surviving keys
 }
 
 // switchTo makes slot's pass the current one, and suspends an unfinished pass. If that pass restarted instead, it might
 // never finish a large slot, because slots with many transactions keep interrupting it.
 func (x *expirer) switchTo(slot uint16) {
-	if x.pass == slot {
+	if x.passSlot == slot {
 		return
 	}
 	if x.begun {
@@ -78,9 +78,9 @@ func (x *expirer) switchTo(slot uint16) {
 			x.suspended = map[uint16]*passProgress{}
 		}
 		cut := x.passProgress
-		x.suspended[x.pass] = &cut
+		x.suspended[x.passSlot] = &cut
 	}
-	x.pass, x.db, x.begun = slot, 0, false
+	x.passSlot, x.db, x.begun = slot, 0, false
 	if cut := x.suspended[slot]; cut != nil {
 		x.passProgress = *cut
 		delete(x.suspended, slot)
@@ -271,7 +271,7 @@ func (ks *Keyspace) expireRound(x *expirer, now int64, budget time.Duration, own
 // expired. An interrupted pass is due at once, because the schedule then covers only newly set keys.
 func (ks *Keyspace) dueAt(x *expirer, slot int) int64 {
 	switch {
-	case x.begun && int(x.pass) == slot, x.suspended[uint16(slot)] != nil:
+	case x.begun && int(x.passSlot) == slot, x.suspended[uint16(slot)] != nil:
 		return 1
 	case x.limit > 0:
 		return ks.first[slot].Load()
@@ -320,19 +320,19 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 		return 0, true
 	}
 	if !x.begun {
-		x.begun, x.from, x.since, x.seen, x.soonest = true, 0, now, [64]int{}, never
+		x.begun, x.from, x.since, x.histogram, x.soonest = true, 0, now, [64]int{}, never
 		info.due, info.early = never, 0
 	}
 	var victims [2 * expireStep]Item // Walk finishes its last bucket, so it may exceed expireStep
 	next, done := ks.Walk(slot, x.db, x.from, expireStep, 0, func(it Item) {
-		x.looked++
+		x.scanned++
 		switch at := it.e.expiry(); {
 		case at == 0:
 		case at < now && expired < len(victims):
 			victims[expired] = it
 			expired++
 		default:
-			x.seen[bits.Len64(uint64(max(at-x.since, 0)))]++
+			x.histogram[bits.Len64(uint64(max(at-x.since, 0)))]++
 			x.soonest = min(x.soonest, at)
 		}
 	})
@@ -357,7 +357,7 @@ func (ks *Keyspace) expireStep(x *expirer, slot uint16, now int64) (expired int,
 func (x *expirer) nextDue(volatile int) int64 {
 	worth := max(1, volatile/expireDivisor)
 	n := 0
-	for i, seen := range x.seen {
+	for i, seen := range x.histogram {
 		if n += seen; n >= worth {
 			if n == seen || i == 0 { // the first non-empty bucket has enough keys
 				return x.soonest

@@ -104,12 +104,12 @@ func TestExpiredKeysAreRemovedPromptly(t *testing.T) {
 				}
 			}
 			t.Logf("at most %.2f%% of keys expired and present; %.1f items scanned for each of %d that expired, %d slices of at most %v, %v in all",
-				worst*100, float64(l.ks.expirer.looked)/float64(l.expired), l.expired, l.slices, l.longest.worst(), l.all)
+				worst*100, float64(l.ks.expirer.scanned)/float64(l.expired), l.expired, l.slices, l.longest.worst(), l.all)
 			l.tick(4 * loadMinute)
 			if n := l.ks.VolatileLen(0); n != 0 {
 				t.Errorf("%d keys never expire", n)
 			}
-			if looks := l.ks.expirer.looked / l.expired; looks > l.looks {
+			if looks := l.ks.expirer.scanned / l.expired; looks > l.looks {
 				t.Errorf("%d items scanned for each key that expired", looks)
 			}
 			if worst := l.longest.worst(); worst > loadBudget+holdBound() {
@@ -131,17 +131,17 @@ func TestOneKeyAmongMany(t *testing.T) {
 	for round := range int64(3) {
 		at := now + 10_000*round + 1000
 		l.ks.Set(l.ks.Ref(0, 0, []byte("one")), Item{sh: l.ks.shardOf(0)}, []byte("value"), at, now)
-		before, ms := l.ks.expirer.looked, at-now-900
+		before, ms := l.ks.expirer.scanned, at-now-900
 		for ; l.ks.VolatileLen(0) > 0; ms += loadTick {
 			if ms > at-now+2000 {
 				t.Fatal("the key is there two seconds after its end")
 			}
 			l.tick(ms)
-			if now+ms <= at && l.ks.expirer.looked != before {
-				t.Fatalf("%d items scanned before anything expired", l.ks.expirer.looked-before)
+			if now+ms <= at && l.ks.expirer.scanned != before {
+				t.Fatalf("%d items scanned before anything expired", l.ks.expirer.scanned-before)
 			}
 		}
-		if looked := l.ks.expirer.looked - before; looked > keys+1 {
+		if looked := l.ks.expirer.scanned - before; looked > keys+1 {
 			t.Errorf("%d items scanned for one key", looked)
 		}
 	}
@@ -160,9 +160,9 @@ func TestPassEndsWithTheLastExpiry(t *testing.T) {
 	for round := range int64(3) {
 		at := now + 10_000*round + 1000
 		ks.Set(one, Item{sh: ks.shardOf(0)}, []byte("value"), at, now)
-		before := ks.expirer.looked
-		if ks.ExpireSlice(at, 0, nil); ks.expirer.looked != before {
-			t.Fatalf("%d items scanned before anything expired", ks.expirer.looked-before)
+		before := ks.expirer.scanned
+		if ks.ExpireSlice(at, 0, nil); ks.expirer.scanned != before {
+			t.Fatalf("%d items scanned before anything expired", ks.expirer.scanned-before)
 		}
 		for n := 0; ks.VolatileLen(0) > 0; n++ {
 			if n > keys {

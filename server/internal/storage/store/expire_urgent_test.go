@@ -78,9 +78,9 @@ func TestUrgentExpiryIsBounded(t *testing.T) {
 	limit := ks.MemoryUsed() + 1000 // the index may have grown
 	setLong(ks, 3, "large", now+1000)
 	for calls := 1; ; calls++ { // the number of calls depends on the hash
-		before := ks.expirer.looked
+		before := ks.expirer.scanned
 		got := ks.Evict(now+1001, limit, 0, nil)
-		if looked := ks.expirer.looked - before; looked > 2*expireStep {
+		if looked := ks.expirer.scanned - before; looked > 2*expireStep {
 			t.Errorf("a call without time looked at %d keys", looked)
 		}
 		if got == EvictDone {

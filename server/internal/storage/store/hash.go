@@ -190,7 +190,7 @@ func (h *Hash) Random() (field, val Element, ok bool) {
 // Draw calls fn with n random fields, with replacement, until fn returns false. The hash must not be empty.
 func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
 	if h.t != nil && n > 1 && h.Len()*sampleRatio < h.Stored() { // most fields have expired
-		h.drawAlive(n, fn)
+		h.drawUnexpired(n, fn)
 		return
 	}
 	if h.t != nil || n == 1 {
@@ -213,8 +213,8 @@ func (h *Hash) Draw(n int, fn func(field, val Element) bool) {
 	}
 }
 
-// drawAlive implements Draw by first collecting all unexpired fields of a large hash.
-func (h *Hash) drawAlive(n int, fn func(field, val Element) bool) {
+// drawUnexpired implements Draw by first collecting all unexpired fields of a large hash.
+func (h *Hash) drawUnexpired(n int, fn func(field, val Element) bool) {
 	alive := make([]Item, 0, h.Len())
 	h.t.Walk(0, h.t.Len(), h.asOf, func(it Item) { alive = append(alive, it) })
 	for range n {

@@ -183,17 +183,17 @@ func (ks *Keyspace) expireFieldsSlice(now int64, budget time.Duration, owned fun
 	x := &ks.expirer
 	start := time.Now()
 	for range Shards {
-		sh := &ks.shards[x.fields]
+		sh := &ks.shards[x.fieldShard]
 		for sh.fieldsDue.Load() < now {
 			sh.mu.Lock()
 			ks.expireFieldsStep(sh, now, owned, nil)
 			sh.mu.Unlock()
 			if time.Since(start) >= budget {
-				x.fields = (x.fields + 1) % Shards // so that no shard starves
+				x.fieldShard = (x.fieldShard + 1) % Shards // so that no shard starves
 				return true
 			}
 		}
-		x.fields = (x.fields + 1) % Shards
+		x.fieldShard = (x.fieldShard + 1) % Shards
 	}
 	return false
 }

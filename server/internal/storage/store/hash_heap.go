@@ -21,34 +21,34 @@ const fieldHeapItemSize = int(unsafe.Sizeof(fieldHeapItem{}))
 
 func (f fieldHeapItem) when() int64 { return int64(uint64(f.high)<<32 | uint64(f.low)) }
 
-func (d *fieldHeap) all(m *allocator) []fieldHeapItem {
-	if d.n == 0 {
+func (h *fieldHeap) all(m *allocator) []fieldHeapItem {
+	if h.n == 0 {
 		return nil
 	}
-	return unsafe.Slice((*fieldHeapItem)(d.at.pointer(m)), d.n)
+	return unsafe.Slice((*fieldHeapItem)(h.at.pointer(m)), h.n)
 }
 
-func (d *fieldHeap) resize(m *allocator, n int) {
+func (h *fieldHeap) resize(m *allocator, n int) {
 	if n == 0 {
-		d.free(m)
+		h.free(m)
 		return
 	}
 	extra := 0
-	if n > d.n {
+	if n > h.n {
 		extra = n / 2 * fieldHeapItemSize
 	}
-	d.at.resize(m, n*fieldHeapItemSize, extra)
-	d.n = n
+	h.at.resize(m, n*fieldHeapItemSize, extra)
+	h.n = n
 }
 
-func (d *fieldHeap) free(m *allocator) {
-	d.at.free(m)
-	d.n = 0
+func (h *fieldHeap) free(m *allocator) {
+	h.at.free(m)
+	h.n = 0
 }
 
 // find returns a field's position in the heap.
-func (d *fieldHeap) find(m *allocator, r ref) int {
-	all := d.all(m)
+func (h *fieldHeap) find(m *allocator, r ref) int {
+	all := h.all(m)
 	for i := int(entry{m.at(r)}.access()) * heapPosGranularity; i < len(all); i++ {
 		if all[i].entry == r {
 			return i
@@ -58,8 +58,8 @@ func (d *fieldHeap) find(m *allocator, r ref) int {
 }
 
 // moved updates the heap after compaction moved a field's entry.
-func (d *fieldHeap) moved(m *allocator, from, to ref) {
-	all := d.all(m)
+func (h *fieldHeap) moved(m *allocator, from, to ref) {
+	all := h.all(m)
 	for i := int(entry{m.at(to)}.access()) * heapPosGranularity; i < len(all); i++ {
 		if all[i].entry == from {
 			all[i].entry = to
@@ -70,28 +70,28 @@ func (d *fieldHeap) moved(m *allocator, from, to ref) {
 }
 
 // put sets the expiry of the field at pos, or adds the field if pos is -1. It does nothing if at is 0.
-func (d *fieldHeap) put(m *allocator, pos int, r ref, at int64) {
+func (h *fieldHeap) put(m *allocator, pos int, r ref, at int64) {
 	if at == 0 {
 		return
 	}
 	if pos < 0 {
-		pos = d.n
-		d.resize(m, d.n+1)
+		pos = h.n
+		h.resize(m, h.n+1)
 	}
-	d.sift(m, pos, fieldHeapItem{uint32(at), uint32(at >> 32), r}, -1)
+	h.sift(m, pos, fieldHeapItem{uint32(at), uint32(at >> 32), r}, -1)
 }
 
-func (d *fieldHeap) remove(m *allocator, pos int) {
-	last := d.all(m)[d.n-1]
-	d.resize(m, d.n-1)
-	if pos < d.n {
-		d.sift(m, pos, last, d.n)
+func (h *fieldHeap) remove(m *allocator, pos int) {
+	last := h.all(m)[h.n-1]
+	h.resize(m, h.n-1)
+	if pos < h.n {
+		h.sift(m, pos, last, h.n)
 	}
 }
 
 // sift moves the hole at pos up or down, and stores f in it. was is f's previous position, or -1.
-func (d *fieldHeap) sift(m *allocator, pos int, f fieldHeapItem, was int) {
-	all, at := d.all(m), f.when()
+func (h *fieldHeap) sift(m *allocator, pos int, f fieldHeapItem, was int) {
+	all, at := h.all(m), f.when()
 	for pos > 0 {
 		up := (pos - 1) / 2
 		if all[up].when() <= at {
@@ -129,18 +129,18 @@ func setHeapItem(m *allocator, all []fieldHeapItem, pos int, f fieldHeapItem, wa
 const tailCheckFields = 256
 
 // allBefore reports whether all fields expire before a time.
-func (d *fieldHeap) allBefore(m *allocator, at int64) bool {
-	all := d.all(m)
+func (h *fieldHeap) allBefore(m *allocator, at int64) bool {
+	all := h.all(m)
 	for i := len(all) - 1; i >= max(0, len(all)-tailCheckFields); i-- {
 		if all[i].when() >= at {
 			return false
 		}
 	}
-	return len(all) <= tailCheckFields || d.before(m, at) == len(all)
+	return len(all) <= tailCheckFields || h.before(m, at) == len(all)
 }
 
 // before counts the fields that expire before at. It skips subtrees whose root does not.
-func (d *fieldHeap) before(m *allocator, at int64) int { return countBefore(d.all(m), 0, at) }
+func (h *fieldHeap) before(m *allocator, at int64) int { return countBefore(h.all(m), 0, at) }
 
 func countBefore(all []fieldHeapItem, pos int, at int64) int {
 	if pos >= len(all) || all[pos].when() >= at {

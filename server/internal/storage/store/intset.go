@@ -19,11 +19,11 @@ import (
 type Intset []byte
 
 const (
-	intsetHeader = 8       // bytes before the first integer
-	intsetMaxLen = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
-	intsetNarrow = 2       // minimum width in bytes
-	intsetWidest = 8
-	intsetNumber = 4 // size in bytes of each header field
+	intsetHeader    = 8       // bytes before the first integer
+	intsetMaxLen    = 1 << 30 // hard cap on set-max-intset-entries; that many 8-byte members exceed 4 GB
+	intsetNarrow    = 2       // minimum width in bytes
+	intsetWidest    = 8
+	intsetFieldSize = 4 // size in bytes of each header field
 )
 
 // newIntset returns an empty Intset, reusing buf if it is large enough.
@@ -34,12 +34,12 @@ func (s Intset) Len() int {
 	if s == nil {
 		return 0
 	}
-	return int(binary.LittleEndian.Uint32(s[intsetNumber:]))
+	return int(binary.LittleEndian.Uint32(s[intsetFieldSize:]))
 }
 
 func (s Intset) width() int { return int(s[0]) }
 
-func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetNumber:], uint32(n)) }
+func (s Intset) setLen(n int) { binary.LittleEndian.PutUint32(s[intsetFieldSize:], uint32(n)) }
 
 // At returns the member at index i, in ascending order.
 func (s Intset) At(i int) int64 { return s.atWidth(s.width(), i) }
@@ -162,7 +162,7 @@ func CheckIntset(b []byte) (Intset, error) {
 	if len(b) <= intsetHeader || len(b) > math.MaxUint32 {
 		return nil, errIntsetHeader
 	}
-	width, n := uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[intsetNumber:]))
+	width, n := uint64(binary.LittleEndian.Uint32(b)), uint64(binary.LittleEndian.Uint32(b[intsetFieldSize:]))
 	if width != intsetNarrow && width != 4 && width != intsetWidest || n == 0 || intsetHeader+n*width != uint64(len(b)) {
 		return nil, errIntsetHeader
 	}

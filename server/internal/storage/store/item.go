@@ -81,7 +81,7 @@ func (it Item) Type() Type {
 // Encoding returns the encoding that Redis would report for the value.
 func (it Item) Encoding() Encoding {
 	_, enc := it.e.kind()
-	if enc.structured() {
+	if enc.isObject() {
 		return it.Object().Encoding()
 	}
 	return enc
@@ -89,7 +89,7 @@ func (it Item) Encoding() Encoding {
 
 // Object returns the large collection that the item holds, or nil.
 func (it Item) Object() Object {
-	if _, enc := it.e.kind(); !enc.structured() {
+	if _, enc := it.e.kind(); !enc.isObject() {
 		return nil
 	}
 	return it.sh.mu.objects.get(it.handle())

@@ -4,9 +4,9 @@ import "github.com/ringcache/ringcache/internal/slots"
 
 // Bounds of one estimate of the mean TTL. It samples on demand, so that writes keep no sum.
 const (
-	ttlSlots = 64  // approximate number of slots sampled
-	ttlKeys  = 8   // volatile keys wanted per slot
-	ttlLooks = 256 // maximum keys scanned per slot
+	ttlSlots      = 64  // approximate number of slots sampled
+	ttlKeys       = 8   // volatile keys wanted per slot
+	ttlMaxScanned = 256 // maximum keys scanned per slot
 )
 
 // MeanTTL estimates the mean TTL, in ms, of the volatile keys of one database in the given slots. volatile is their
@@ -46,7 +46,7 @@ func (ks *Keyspace) MeanTTL(db int, in *slots.Set, volatile, now int64) int64 {
 func (ks *Keyspace) sampleTTL(slot uint16, db int, earliest, now int64) float64 {
 	var sum float64
 	found, from := 0, uint64(0)
-	for looked, done := 0, false; !done && found < ttlKeys && looked < ttlLooks; looked += ttlKeys {
+	for looked, done := 0, false; !done && found < ttlKeys && looked < ttlMaxScanned; looked += ttlKeys {
 		from, done = ks.Walk(slot, db, from, ttlKeys, now, func(it Item) {
 			if at := it.e.expiry(); at != 0 {
 				sum += float64(at - now)

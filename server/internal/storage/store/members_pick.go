@@ -15,23 +15,23 @@ const pickRatio = 4
 // randSource supplies random numbers from the runtime or, in tests, from a seeded generator.
 type randSource struct{ r *rand.Rand }
 
-func (c randSource) uint64() uint64 {
-	if c.r != nil {
-		return c.r.Uint64()
+func (s randSource) uint64() uint64 {
+	if s.r != nil {
+		return s.r.Uint64()
 	}
 	return rand.Uint64()
 }
 
-func (c randSource) intN(n int) int {
-	if c.r != nil {
-		return c.r.IntN(n)
+func (s randSource) intN(n int) int {
+	if s.r != nil {
+		return s.r.IntN(n)
 	}
 	return rand.IntN(n)
 }
 
-func (c randSource) uint64N(n uint64) uint64 {
-	if c.r != nil {
-		return c.r.Uint64N(n)
+func (s randSource) uint64N(n uint64) uint64 {
+	if s.r != nil {
+		return s.r.Uint64N(n)
 	}
 	return rand.Uint64N(n)
 }

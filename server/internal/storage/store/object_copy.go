@@ -52,7 +52,7 @@ func (c *ObjectCopy) Step(it Item, members int) (done bool) {
 	case *quicklist:
 		l := ListOf(it)
 		l.Runs(c.rank, min(members, c.members-c.rank), func(p Packed, _ Pos, _ int) { // whole chunks
-			c.AddRun(p)
+			c.AddChunk(p)
 			c.rank += p.Len()
 		})
 		done = c.rank == c.members

@@ -1,7 +1,7 @@
 package store
 
-// packedSpare gives a growing packed collection 1/64 of extra capacity, on top of what its size class adds.
-const packedSpare = 64
+// packedSpareDivisor gives a growing packed collection 1/64 of extra capacity, on top of what its size class adds.
+const packedSpareDivisor = 64
 
 // resizePacked resizes a packed collection to n bytes for in-place editing. Added bytes are uninitialized.
 func (ks *Keyspace) resizePacked(r Ref, it Item, n int) Item {
@@ -33,7 +33,7 @@ func (ks *Keyspace) movePacked(r Ref, old Item, l layout) Item {
 	val := old.e.stored()
 	v := value{layout: l, bytes: val[:min(len(val), l.vlen)], kind: kindOf(old.e.kind()), at: old.e.expiry()}
 	if l.vlen > len(val) && l.flags&formMask != formLarge {
-		v.size = min(l.size+l.vlen/packedSpare, maxBlock)
+		v.size = min(l.size+l.vlen/packedSpareDivisor, maxBlock)
 	}
 	it := ks.newEntry(old.sh, r.Key, &v)
 	it.e.setAccess(old.e.access())

@@ -97,8 +97,8 @@ const entryPrefetchOffset = 48
 
 // prefetchEntry prefetches the key's most likely entry. It reads the bucket without the latch, which is harmless: a
 // freed bucket stays readable while the keyspace is open, and prefetching a wrong address has no effect.
-func (e *prefetchTarget) prefetchEntry() {
-	b, tag := e.bucket, uint64(uint8(e.frag))*lows
+func (t *prefetchTarget) prefetchEntry() {
+	b, tag := t.bucket, uint64(uint8(t.frag))*lows
 	var i int
 	x := binary.LittleEndian.Uint64(b.tags[:8]) ^ tag
 	if m := (x - lows) &^ x & highs; m != 0 {
@@ -111,7 +111,7 @@ func (e *prefetchTarget) prefetchEntry() {
 		}
 		i = 8 + bits.TrailingZeros32(m)>>3
 	}
-	at := unsafe.Add(e.base, uintptr(b.refs[i]&refMask)*unit)
+	at := unsafe.Add(t.base, uintptr(b.refs[i]&refMask)*unit)
 	prefetch.Line(at)
 	prefetch.Line(unsafe.Add(at, entryPrefetchOffset))
 }

@@ -230,15 +230,15 @@ func (q *quicklist) removeGroup(i int) {
 	}
 }
 
-// releaseChunk is the cost of freeing one chunk in Release's budget.
-const releaseChunk = 2
+// chunkReleaseCost is the cost of freeing one chunk in Release's budget.
+const chunkReleaseCost = 2
 
 func (q *quicklist) Release(budget int) (done bool) {
 	q.releasing = true
 	for len(q.groups) > 0 && budget > 0 {
 		i := len(q.groups) - 1
 		g := &q.groups[i]
-		for ; g.chunks > 0 && budget > 0; budget -= releaseChunk {
+		for ; g.chunks > 0 && budget > 0; budget -= chunkReleaseCost {
 			g.chunks--
 			c := q.chunkOf(g, int(g.chunks))
 			c.free(&q.allocator)

@@ -15,10 +15,10 @@ type listLimit struct {
 // Limits of chunks, by Redis's configuration:
 // https://redis.io/docs/latest/operate/oss_and_stack/management/config-file/
 const (
-	listSafety   = 8 << 10   // size cap of a chunk that is limited by count
-	listCountMax = 1<<15 - 1 // largest count limit
-	listMinSize  = 4 << 10   // chunk size for list-max-listpack-size -1; -2 to -5 each double it
-	listSteps    = 5
+	listMaxChunkBytes = 8 << 10   // size cap of a chunk that is limited by count
+	listCountMax      = 1<<15 - 1 // largest count limit
+	listMinSize       = 4 << 10   // chunk size for list-max-listpack-size -1; -2 to -5 each double it
+	listSteps         = 5
 )
 
 func (ks *Keyspace) listLimit() listLimit {
@@ -26,7 +26,7 @@ func (ks *Keyspace) listLimit() listLimit {
 	if size < 0 {
 		return listLimit{count: math.MaxInt, bytes: listMinSize << (min(-size, listSteps) - 1)}
 	}
-	return listLimit{count: min(max(size, 1), listCountMax), bytes: listSafety, byCount: true}
+	return listLimit{count: min(max(size, 1), listCountMax), bytes: listMaxChunkBytes, byCount: true}
 }
 
 func (l listLimit) allows(count, bytes int) bool { return count <= l.count && bytes <= l.bytes }
@@ -47,8 +47,8 @@ func putPackedHeader(b []byte, n int) {
 	binary.LittleEndian.PutUint16(b[4:], uint16(min(n, packedUncounted)))
 }
 
-// chunkSpare gives a growing chunk 1/8 of extra capacity, on top of what its size class adds.
-const chunkSpare = 8
+// chunkSpareDivisor gives a growing chunk 1/8 of extra capacity, on top of what its size class adds.
+const chunkSpareDivisor = 8
 
 // packedFrame is the size of an empty Packed.
 const packedFrame = packedHeader + 1
@@ -77,7 +77,7 @@ func (c *chunk) growFront(m *allocator, size, most int) Packed {
 			copy(block[blockSize-n:], block[c.headroom:c.n])
 			c.headroom, c.n = uint32(blockSize-n), uint32(blockSize)
 		} else {
-			c.move(m, max(n+size, min(n+n/chunkSpare, most)), true)
+			c.move(m, max(n+size, min(n+n/chunkSpareDivisor, most)), true)
 		}
 	}
 	c.headroom -= uint32(size)
@@ -95,7 +95,7 @@ func (c *chunk) growBack(m *allocator, size, most int) Packed {
 		if n+size <= blockSize {
 			c.align(m)
 		} else {
-			c.move(m, max(n+size, min(n+n/chunkSpare, most)), false)
+			c.move(m, max(n+size, min(n+n/chunkSpareDivisor, most)), false)
 		}
 	}
 	c.n += uint32(size)

@@ -9,14 +9,14 @@ import (
 // slotLocks holds the slot locks of distributed transactions. A command that finds its slot locked leaves the keys
 // alone, and retries after the unlock. Every command reads count, so it is padded against false sharing.
 type slotLocks struct {
-	_       [128]byte
-	count   atomic.Int64
-	_       [120]byte
-	state   [Slots]slotLockState // guarded by the slot's latch
-	holder  [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
-	special atomic.Int64         // slots whose holder is not 0
-	cleanup cleanupStates
-	reads   pendingReads
+	_              [128]byte
+	count          atomic.Int64
+	_              [120]byte
+	state          [Slots]slotLockState // guarded by the slot's latch
+	holder         [Slots]uint8         // the kind of transaction that holds the lock; guarded by the slot's latch
+	nonzeroHolders atomic.Int64         // slots whose holder is not 0
+	cleanup        cleanupStates
+	reads          pendingReads
 }
 
 type slotLockState uint8
@@ -52,9 +52,9 @@ func (ks *Keyspace) TxnUnlock(slot uint16) (contended bool) {
 // SetHolder records the kind of transaction (0 = normal) that has locked a slot. The caller must hold the latch.
 func (ks *Keyspace) SetHolder(slot uint16, kind uint8) {
 	if was := ks.locks.holder[slot]; was == 0 && kind != 0 {
-		ks.locks.special.Add(1)
+		ks.locks.nonzeroHolders.Add(1)
 	} else if was != 0 && kind == 0 {
-		ks.locks.special.Add(-1)
+		ks.locks.nonzeroHolders.Add(-1)
 	}
 	ks.locks.holder[slot] = kind
 }
@@ -66,7 +66,7 @@ const BusyHolder = 2
 func (ks *Keyspace) Holder(slot uint16) uint8 { return ks.locks.holder[slot] }
 
 // AnyHolder reports whether any slot has a non-zero holder kind. It needs no latch.
-func (ks *Keyspace) AnyHolder() bool { return ks.locks.special.Load() != 0 }
+func (ks *Keyspace) AnyHolder() bool { return ks.locks.nonzeroHolders.Load() != 0 }
 
 // AnyTxnLocked reports whether any slot may be locked. False is reliable for slots whose latch the caller holds.
 func (ks *Keyspace) AnyTxnLocked() bool { return ks.locks.count.Load() != 0 }

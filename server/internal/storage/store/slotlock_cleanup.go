@@ -6,7 +6,7 @@ import "sync/atomic"
 // starve such a slot, so cleanup gets a turn between two of them. The slot stays locked for commands.
 type cleanupStates struct {
 	state [Slots]cleanupState // guarded by the slot's latch
-	count atomic.Int64
+	skips atomic.Int64
 }
 
 type cleanupState uint8
@@ -23,13 +23,13 @@ func (ks *Keyspace) CleanupBlocked(slot uint16) bool {
 }
 
 // markSkipped records that expiry or eviction has work left in a slot. The caller must hold the latch.
-func (m *cleanupStates) markSkipped(slot uint16) {
-	m.state[slot] = cleanupPending
-	m.count.Add(1)
+func (c *cleanupStates) markSkipped(slot uint16) {
+	c.state[slot] = cleanupPending
+	c.skips.Add(1)
 }
 
 // CleanupSkips returns how often expiry or eviction has skipped a locked slot. It needs no latch.
-func (ks *Keyspace) CleanupSkips() int64 { return ks.locks.cleanup.count.Load() }
+func (ks *Keyspace) CleanupSkips() int64 { return ks.locks.cleanup.skips.Load() }
 
 // BeginCleanup reports whether expiry or eviction has skipped a locked slot and, if so, admits them until EndCleanup.
 // The caller must hold the latch.

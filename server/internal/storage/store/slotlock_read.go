@@ -87,10 +87,10 @@ func (ks *Keyspace) ReadOnUnlock(slot uint16, within time.Duration, read func())
 }
 
 // remove removes and returns the matching reads.
-func (all *pendingReads) remove(match func(*pendingRead) bool) (removed []*pendingRead) {
-	all.Lock()
-	defer all.Unlock()
-	all.list = slices.DeleteFunc(all.list, func(v *pendingRead) bool {
+func (p *pendingReads) remove(match func(*pendingRead) bool) (removed []*pendingRead) {
+	p.Lock()
+	defer p.Unlock()
+	p.list = slices.DeleteFunc(p.list, func(v *pendingRead) bool {
 		if match(v) {
 			removed = append(removed, v)
 		}
@@ -100,8 +100,8 @@ func (all *pendingReads) remove(match func(*pendingRead) bool) (removed []*pendi
 }
 
 // run executes the reads that wait for slot. The caller must hold the latch.
-func (all *pendingReads) run(slot uint16) {
-	for _, v := range all.remove(func(v *pendingRead) bool { return v.slot == slot }) {
+func (p *pendingReads) run(slot uint16) {
+	for _, v := range p.remove(func(v *pendingRead) bool { return v.slot == slot }) {
 		v.read()
 		close(v.done)
 	}

@@ -106,9 +106,9 @@ func (t *table) resize(p *pool, hash uint64, n uint32) (bytes int) {
 // A presized table averages between reservedFill/2 and reservedFill keys per segment; segments that get more grow as
 // usual. Reserve presizes for at most maxReserved keys, because more would stall clients.
 const (
-	reservedFill  = 144
-	reservedSpare = 16 // each segment gets 1/16 extra capacity
-	maxReserved   = 1 << 14
+	reservedFill         = 144
+	reservedSpareDivisor = 16 // each segment gets 1/16 extra capacity
+	maxReserved          = 1 << 14
 )
 
 // reserve presizes an empty table, and returns the bytes allocated.
@@ -126,7 +126,7 @@ func planSegments(keys uint32) []segment {
 	depth := uint32(bits.Len32((keys - 1) / reservedFill))
 	dir := make([]segment, 1<<depth)
 	share := keys >> depth
-	n := bucketsFor(min(share+share/reservedSpare, capacity(maxSegment)))
+	n := bucketsFor(min(share+share/reservedSpareDivisor, capacity(maxSegment)))
 	for i := range dir {
 		dir[i] = segment{n: n, depth: depth}
 	}

@@ -141,7 +141,7 @@ func (u *UndoLog) Record(ks *Keyspace, r Ref) {
 	s := u.findOrAdd(r.Slot)
 	db := uint8(r.DB)
 	if s.dbs != nil {
-		if db = s.dbs.origin[r.DB]; s.dbs.flushed[db] != nil {
+		if db = s.dbs.original[r.DB]; s.dbs.flushed[db] != nil {
 			return // the database was flushed, so rollback removes all its current keys anyway
 		}
 	}

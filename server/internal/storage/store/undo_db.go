@@ -2,8 +2,8 @@ package store
 
 // dbUndo records swaps and flushes of a slot's databases. Key records use the original database numbers.
 type dbUndo struct {
-	origin  [Databases]uint8         // maps current database numbers to original ones
-	flushed [Databases]*flushedTable // contents at the first flush, by original number
+	original [Databases]uint8         // maps current database numbers to original ones
+	flushed  [Databases]*flushedTable // contents at the first flush, by original number
 }
 
 type flushedTable struct {
@@ -14,8 +14,8 @@ type flushedTable struct {
 func (s *slotUndo) databases() *dbUndo {
 	if s.dbs == nil {
 		s.dbs = new(dbUndo)
-		for db := range s.dbs.origin {
-			s.dbs.origin[db] = uint8(db)
+		for db := range s.dbs.original {
+			s.dbs.original[db] = uint8(db)
 		}
 	}
 	return s.dbs
@@ -23,13 +23,13 @@ func (s *slotUndo) databases() *dbUndo {
 
 func (u *UndoLog) recordSwap(slot uint16, a, b int) {
 	d := u.findOrAdd(slot).databases()
-	d.origin[a], d.origin[b] = d.origin[b], d.origin[a]
+	d.original[a], d.original[b] = d.original[b], d.original[a]
 }
 
 // recordFlush takes over a table that is being flushed. It returns false if an earlier flush was already recorded.
 func (u *UndoLog) recordFlush(slot uint16, db int, t *table, info *slotInfo) bool {
 	d := u.findOrAdd(slot).databases()
-	kept := &d.flushed[d.origin[db]]
+	kept := &d.flushed[d.original[db]]
 	if *kept != nil {
 		return false
 	}
@@ -51,13 +51,13 @@ func (ks *Keyspace) clear(slot uint16, db int) {
 }
 
 // restore undoes the swaps, and then the flushes.
-func (d *dbUndo) restore(n *UndoLog, slot uint16) {
-	ks := n.ks
-	for db := range d.origin {
-		for int(d.origin[db]) != db {
-			to := int(d.origin[db])
+func (d *dbUndo) restore(u *UndoLog, slot uint16) {
+	ks := u.ks
+	for db := range d.original {
+		for int(d.original[db]) != db {
+			to := int(d.original[db])
 			ks.SwapSlot(slot, db, to)
-			d.origin[db], d.origin[to] = d.origin[to], d.origin[db]
+			d.original[db], d.original[to] = d.original[to], d.original[db]
 		}
 	}
 	sh := ks.shardOf(slot)
@@ -65,10 +65,10 @@ func (d *dbUndo) restore(n *UndoLog, slot uint16) {
 		if kept == nil {
 			continue
 		}
-		sh.mu.undo = n
+		sh.mu.undo = u
 		ks.clear(slot, db)
 		sh.mu.undo = nil
-		n.bytes -= kept.info.bytes
+		u.bytes -= kept.info.bytes
 		ks.restoreTable(sh, slot, db, kept)
 	}
 }
@@ -96,11 +96,11 @@ func (ks *Keyspace) restoreTable(sh *shard, slot uint16, db int, kept *flushedTa
 }
 
 // discard frees the flushed tables.
-func (d *dbUndo) discard(n *UndoLog, slot uint16) {
+func (d *dbUndo) discard(u *UndoLog, slot uint16) {
 	for _, kept := range d.flushed {
 		if kept != nil {
-			n.bytes -= kept.info.bytes
-			n.ks.detach(n.ks.shardOf(slot), &kept.table, kept.info.bytes)
+			u.bytes -= kept.info.bytes
+			u.ks.detach(u.ks.shardOf(slot), &kept.table, kept.info.bytes)
 		}
 	}
 }

@@ -44,10 +44,10 @@ func (u *UndoLog) recordExisting(s *slotUndo, k *keyUndo, it Item) {
 	k.entry, k.n = len(s.text), e.keyLen()
 	k.class, k.access = it.sh.mu.pool.classAt(it.r), e.access()
 	long := f&formMask == formLarge
-	if enc.structured() || long && f&(flagKind|flagExternalKey) != 0 {
+	if enc.isObject() || long && f&(flagKind|flagExternalKey) != 0 {
 		k.key, k.at = k.entry, e.expiry()
 		s.text = append(s.text, e.key()...)
-		if enc.structured() {
+		if enc.isObject() {
 			k.form, k.object = savedObject, it.Object()
 			beginObjectUndo(u, k.object)
 			return

@@ -28,54 +28,54 @@ const (
 	undoRemove                 // rollback reinserts the saved element at index n
 )
 
-func (l *objectUndo) recordList(c listChange) {
-	l.lists = append(l.lists, c)
-	l.addBytes(listChangeSize + c.size)
+func (u *objectUndo) recordList(c listChange) {
+	u.lists = append(u.lists, c)
+	u.addBytes(listChangeSize + c.size)
 }
 
-func (l *objectUndo) recordPush(left bool, n int) {
-	if k := len(l.lists); k > 0 && l.lists[k-1].kind == undoPush && l.lists[k-1].left == left {
-		l.lists[k-1].n += n
+func (u *objectUndo) recordPush(left bool, n int) {
+	if k := len(u.lists); k > 0 && u.lists[k-1].kind == undoPush && u.lists[k-1].left == left {
+		u.lists[k-1].n += n
 		return
 	}
-	l.recordList(listChange{kind: undoPush, left: left, n: n})
+	u.recordList(listChange{kind: undoPush, left: left, n: n})
 }
 
 // recordCut saves the n elements that are about to be removed from an end.
-func (l *objectUndo) recordCut(q *quicklist, left bool, n int) {
+func (u *objectUndo) recordCut(q *quicklist, left bool, n int) {
 	first := 0
 	if !left {
 		first = q.n - n
 	}
-	c := listChange{kind: undoCut, left: left, n: n, at: len(l.text)}
+	c := listChange{kind: undoCut, left: left, n: n, at: len(u.text)}
 	(&List{q: q}).Runs(first, n, func(p Packed, pos Pos, n int) {
 		end := pos
 		for range n {
 			end = p.after(end)
 		}
-		l.text = append(l.text, p[pos:end]...)
+		u.text = append(u.text, p[pos:end]...)
 	})
-	c.size = len(l.text) - c.at
-	l.recordList(c)
+	c.size = len(u.text) - c.at
+	u.recordList(c)
 }
 
 // recordCutGroups retains groups, with n elements in total, that were removed from an end.
-func (l *objectUndo) recordCutGroups(left bool, n int, gone *quicklist) {
-	l.recordList(listChange{kind: undoGroups, left: left, n: n, gone: gone})
-	l.addBytes(gone.bytes)
+func (u *objectUndo) recordCutGroups(left bool, n int, gone *quicklist) {
+	u.recordList(listChange{kind: undoGroups, left: left, n: n, gone: gone})
+	u.addBytes(gone.bytes)
 }
 
-func (l *objectUndo) recordElement(kind listUndo, i int, text []byte) {
-	c := listChange{kind: kind, n: i, at: len(l.text), size: len(text)}
-	l.text = append(l.text, text...)
-	l.recordList(c)
+func (u *objectUndo) recordElement(kind listUndo, i int, text []byte) {
+	c := listChange{kind: kind, n: i, at: len(u.text), size: len(text)}
+	u.text = append(u.text, text...)
+	u.recordList(c)
 }
 
-func (l *objectUndo) undoList(q *quicklist) {
+func (u *objectUndo) undoList(q *quicklist) {
 	limit := q.ks.listLimit()
-	for i := len(l.lists) - 1; i >= 0; i-- {
-		c := &l.lists[i]
-		text := l.text[c.at:][:c.size]
+	for i := len(u.lists) - 1; i >= 0; i-- {
+		c := &u.lists[i]
+		text := u.text[c.at:][:c.size]
 		switch c.kind {
 		case undoPush:
 			q.cut(c.left, c.n)

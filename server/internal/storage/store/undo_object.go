@@ -22,7 +22,7 @@ type objectUndo struct {
 
 // memberChange is the previous state of a member of a set, sorted set or hash.
 type memberChange struct {
-	had       bool
+	existed   bool
 	expiry    int64 // unix ms
 	at        int   // offset of the name in objectUndo.text; the value follows
 	name, val int   // lengths in bytes
@@ -62,9 +62,9 @@ func beginObjectUndo(n *UndoLog, o Object) {
 	}
 }
 
-func (l *objectUndo) addBytes(bytes int) {
-	l.bytes += bytes
-	l.log.bytes += bytes
+func (u *objectUndo) addBytes(bytes int) {
+	u.bytes += bytes
+	u.log.bytes += bytes
 }
 
 // retainObject keeps a collection that its key has dropped, if rollback needs it, and reports whether it did.
@@ -120,39 +120,39 @@ func discardObjectUndo(o Object) {
 }
 
 // recordMember saves a member's state before a change. The item must come from Find.
-func (l *objectUndo) recordMember(it Item, name []byte) {
-	c := memberChange{at: len(l.text), name: len(name)}
-	l.text = append(l.text, name...)
+func (u *objectUndo) recordMember(it Item, name []byte) {
+	c := memberChange{at: len(u.text), name: len(name)}
+	u.text = append(u.text, name...)
 	if it.r != 0 {
 		val := it.e.stored()
-		c.had, c.expiry, c.val = true, it.e.expiry(), len(val)
-		l.text = append(l.text, val...)
+		c.existed, c.expiry, c.val = true, it.e.expiry(), len(val)
+		u.text = append(u.text, val...)
 	}
-	l.members = append(l.members, c)
-	l.addBytes(memberChangeSize + c.name + c.val)
+	u.members = append(u.members, c)
+	u.addBytes(memberChangeSize + c.name + c.val)
 }
 
-func (l *objectUndo) undoMembers(o Object) {
-	for i := len(l.members) - 1; i >= 0; i-- {
-		c := &l.members[i]
-		name, val := l.text[c.at:][:c.name], l.text[c.at+c.name:][:c.val]
+func (u *objectUndo) undoMembers(o Object) {
+	for i := len(u.members) - 1; i >= 0; i-- {
+		c := &u.members[i]
+		name, val := u.text[c.at:][:c.name], u.text[c.at+c.name:][:c.val]
 		switch o := o.(type) {
 		case *largeSet:
-			if c.had {
+			if c.existed {
 				o.put(name)
 			} else {
 				o.drop(name)
 			}
 		case *largeZset:
 			hash := o.Hash(name)
-			if it := o.Find(hash, name); c.had {
+			if it := o.Find(hash, name); c.existed {
 				o.put(hash, it, name, scoreIn(val))
 			} else {
 				o.drop(hash, it)
 			}
 		case *hashTable:
 			hash := o.Hash(name)
-			if it := o.Find(hash, name); c.had {
+			if it := o.Find(hash, name); c.existed {
 				o.set(hash, it, name, val, c.expiry)
 			} else {
 				o.unset(hash, it)
@@ -160,6 +160,6 @@ func (l *objectUndo) undoMembers(o Object) {
 		}
 	}
 	if t, ok := o.(*hashTable); ok {
-		t.small, t.latest = l.small, l.latest
+		t.small, t.latest = u.small, u.latest
 	}
 }

@@ -37,97 +37,97 @@ const (
 	undoNewPending                       // rollback removes the added pending entry
 )
 
-func (l *objectUndo) recordStream(c streamChange) {
-	l.streams = append(l.streams, c)
-	l.addBytes(streamChangeSize + c.size)
+func (u *objectUndo) recordStream(c streamChange) {
+	u.streams = append(u.streams, c)
+	u.addBytes(streamChangeSize + c.size)
 }
 
 // lastIs reports whether the latest record has the given kind and target.
-func (l *objectUndo) lastIs(kind streamUndo, id StreamID, group, consumer string) bool {
-	if len(l.streams) == 0 {
+func (u *objectUndo) lastIs(kind streamUndo, id StreamID, group, consumer string) bool {
+	if len(u.streams) == 0 {
 		return false
 	}
-	c := &l.streams[len(l.streams)-1]
+	c := &u.streams[len(u.streams)-1]
 	return c.kind == kind && c.id == id && c.group == group && c.consumer == consumer
 }
 
-func (l *objectUndo) recordNode(s *Stream, n *streamNode) {
-	if l.lastIs(undoNode, n.id, "", "") || l.lastIs(undoNewNode, n.id, "", "") {
+func (u *objectUndo) recordNode(s *Stream, n *streamNode) {
+	if u.lastIs(undoNode, n.id, "", "") || u.lastIs(undoNewNode, n.id, "", "") {
 		return
 	}
 	b := n.data.data(&s.allocator)
-	c := streamChange{kind: undoNode, id: n.id, node: *n, at: len(l.text), size: len(b)}
-	l.text = append(l.text, b...)
-	l.recordStream(c)
+	c := streamChange{kind: undoNode, id: n.id, node: *n, at: len(u.text), size: len(b)}
+	u.text = append(u.text, b...)
+	u.recordStream(c)
 }
 
 // recordDropNodes retains nodes i to j-1, which are about to be removed, with their data.
-func (l *objectUndo) recordDropNodes(s *Stream, i, j int) {
+func (u *objectUndo) recordDropNodes(s *Stream, i, j int) {
 	gone := slices.Clone(s.nodes[i:j])
 	bytes := 0
 	for k := range gone {
 		bytes += gone[k].data.memory(&s.allocator)
 	}
 	s.bytes -= bytes
-	l.recordStream(streamChange{kind: undoNodes, i: i, nodes: gone})
-	l.addBytes(bytes + len(gone)*streamNodeSize)
+	u.recordStream(streamChange{kind: undoNodes, i: i, nodes: gone})
+	u.addBytes(bytes + len(gone)*streamNodeSize)
 }
 
 // releaseNodes frees the nodes that were retained for rollback.
-func (l *objectUndo) releaseNodes(p *allocator) {
+func (u *objectUndo) releaseNodes(p *allocator) {
 	unaccounted := allocator{ks: p.ks, sh: p.sh} // the stream's size no longer includes these nodes
-	for i := range l.streams {
-		for k := range l.streams[i].nodes {
-			l.streams[i].nodes[k].data.free(&unaccounted)
+	for i := range u.streams {
+		for k := range u.streams[i].nodes {
+			u.streams[i].nodes[k].data.free(&unaccounted)
 		}
 	}
 }
 
-func (l *objectUndo) recordGroup(g *StreamGroup) {
-	if c := len(l.streams) - 1; c < 0 || l.streams[c].kind != undoGroup || l.streams[c].group != g.Name {
-		l.recordStream(streamChange{kind: undoGroup, group: g.Name, id: g.Last, count: g.Read})
+func (u *objectUndo) recordGroup(g *StreamGroup) {
+	if c := len(u.streams) - 1; c < 0 || u.streams[c].kind != undoGroup || u.streams[c].group != g.Name {
+		u.recordStream(streamChange{kind: undoGroup, group: g.Name, id: g.Last, count: g.Read})
 	}
 }
 
-func (l *objectUndo) recordConsumer(g *StreamGroup, c *StreamConsumer) {
-	if !l.lastIs(undoConsumer, StreamID{}, g.Name, c.Name) {
-		l.recordStream(streamChange{kind: undoConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
+func (u *objectUndo) recordConsumer(g *StreamGroup, c *StreamConsumer) {
+	if !u.lastIs(undoConsumer, StreamID{}, g.Name, c.Name) {
+		u.recordStream(streamChange{kind: undoConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
 	}
 }
 
 // recordPending saves whether an entry is pending, and for which consumer.
-func (l *objectUndo) recordPending(g *StreamGroup, id StreamID) {
+func (u *objectUndo) recordPending(g *StreamGroup, id StreamID) {
 	c := streamChange{kind: undoNewPending, group: g.Name, id: id}
 	if p, ok := g.PendingOf(id); ok {
 		c.kind, c.consumer, c.time, c.count = undoPending, p.Consumer.Name, p.Time, p.Count
 	}
-	l.recordStream(c)
+	u.recordStream(c)
 }
 
-func (l *objectUndo) recordDeleteConsumer(g *StreamGroup, c *StreamConsumer) {
+func (u *objectUndo) recordDeleteConsumer(g *StreamGroup, c *StreamConsumer) {
 	m := &g.s.allocator
 	for at := (recordAt{}); at.chunk < len(c.ids.dir); at = c.ids.next(m, at) {
-		l.recordPending(g, *c.ids.at(m, at))
+		u.recordPending(g, *c.ids.at(m, at))
 	}
-	l.recordStream(streamChange{kind: undoDeleteConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
+	u.recordStream(streamChange{kind: undoDeleteConsumer, group: g.Name, consumer: c.Name, time: c.Seen, count: c.Active})
 }
 
-func (l *objectUndo) recordDeleteGroup(g *StreamGroup) {
+func (u *objectUndo) recordDeleteGroup(g *StreamGroup) {
 	for _, c := range g.sorted {
-		l.recordDeleteConsumer(g, c)
+		u.recordDeleteConsumer(g, c)
 	}
-	l.recordStream(streamChange{kind: undoDeleteGroup, group: g.Name, id: g.Last, count: g.Read})
+	u.recordStream(streamChange{kind: undoDeleteGroup, group: g.Name, id: g.Last, count: g.Read})
 }
 
-func (l *objectUndo) undoStream(s *Stream) {
-	for i := len(l.streams) - 1; i >= 0; i-- {
-		if c := &l.streams[i]; c.kind <= undoNodes {
-			s.undoNode(c, l.text[c.at:][:c.size])
+func (u *objectUndo) undoStream(s *Stream) {
+	for i := len(u.streams) - 1; i >= 0; i-- {
+		if c := &u.streams[i]; c.kind <= undoNodes {
+			s.undoNode(c, u.text[c.at:][:c.size])
 		} else {
 			s.undoGroup(c)
 		}
 	}
-	s.streamHead = l.head
+	s.streamHead = u.head
 }
 
 func (s *Stream) undoNode(c *streamChange, bytes []byte) {

@@ -44,8 +44,8 @@ var encodingNames = [...]string{
 // String returns the name that OBJECT ENCODING reports.
 func (e Encoding) String() string { return encodingNames[e] }
 
-// structured reports whether values of the encoding are Objects, not bytes.
-func (e Encoding) structured() bool { return e >= EncQuicklist }
+// isObject reports whether values of the encoding are Objects, not bytes.
+func (e Encoding) isObject() bool { return e >= EncQuicklist }
 
 // kindOf packs a type and an encoding into an entry's kind byte.
 func kindOf(t Type, e Encoding) uint8 { return uint8(t)<<4 | uint8(e) }

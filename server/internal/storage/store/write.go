@@ -215,7 +215,7 @@ func (ks *Keyspace) replace(r Ref, old, it Item) {
 // freeEntry frees an entry and its Object, and returns their size in bytes.
 func (ks *Keyspace) freeEntry(it Item) (bytes int) {
 	if it.e.flags()&flagKind != 0 {
-		if _, enc := it.e.kind(); enc.structured() {
+		if _, enc := it.e.kind(); enc.isObject() {
 			bytes = it.sh.freeObject(it.handle())
 		}
 	}

@@ -63,8 +63,8 @@ func (a *ranksAudit) node(at ref, level int) error {
 		if err := a.node(n.child(i), level-1); err != nil {
 			return err
 		}
-		if !a.releasing && a.members-before != n.below(i) {
-			return fmt.Errorf("%d members below entry %d of level %d, which says %d", a.members-before, i, level, n.below(i))
+		if !a.releasing && a.members-before != n.subtreeSize(i) {
+			return fmt.Errorf("%d members below entry %d of level %d, which says %d", a.members-before, i, level, n.subtreeSize(i))
 		}
 	}
 	return nil

@@ -79,9 +79,11 @@ func (n rankNode) member(i int) ref       { return *(*ref)(unsafe.Add(n.entry(i)
 func (n rankNode) setMember(i int, r ref) { *(*ref)(unsafe.Add(n.entry(i), 8)) = r }
 func (n rankNode) child(i int) ref        { return *(*ref)(unsafe.Add(n.entry(i), 12)) }
 func (n rankNode) setChild(i int, r ref)  { *(*ref)(unsafe.Add(n.entry(i), 12)) = r }
-func (n rankNode) below(i int) int        { return int(*(*uint32)(unsafe.Add(n.entry(i), 16))) }
-func (n rankNode) setBelow(i, count int)  { *(*uint32)(unsafe.Add(n.entry(i), 16)) = uint32(count) }
-func (n rankNode) bytes(i, k int) []byte  { return bytesAt(n.entry(i), k*n.stride) }
+func (n rankNode) subtreeSize(i int) int  { return int(*(*uint32)(unsafe.Add(n.entry(i), 16))) }
+func (n rankNode) setSubtreeSize(i, count int) {
+	*(*uint32)(unsafe.Add(n.entry(i), 16)) = uint32(count)
+}
+func (n rankNode) bytes(i, k int) []byte { return bytesAt(n.entry(i), k*n.stride) }
 func (n rankNode) open(i, k int) {
 	copy(n.bytes(i+k, n.used()-i), n.bytes(i, n.used()-i))
 	n.setUsed(n.used() + k)
@@ -100,7 +102,7 @@ func (n rankNode) total() int {
 	}
 	sum := 0
 	for i := range n.used() {
-		sum += n.below(i)
+		sum += n.subtreeSize(i)
 	}
 	return sum
 }
@@ -190,7 +192,7 @@ func (z *largeZset) seek(b *bound, path *rankPath) (rank int) {
 			}
 		}
 		for i := range low - 1 {
-			rank += n.below(i)
+			rank += n.subtreeSize(i)
 		}
 		path[level] = rankStep{at, low - 1}
 		at = n.child(low - 1)
@@ -227,7 +229,7 @@ func (z *largeZset) seekRank(rank int, path *rankPath) {
 	at := z.tree.root
 	for level := z.tree.height; level > 0; level-- {
 		n, i := z.node(at, level), 0
-		for below := n.below(0); rank >= below; below = n.below(i) {
+		for below := n.subtreeSize(0); rank >= below; below = n.subtreeSize(i) {
 			rank -= below
 			i++
 		}

@@ -41,7 +41,7 @@ func (z *largeZset) newNode(level int) ref {
 func (z *largeZset) addCounts(path *rankPath, delta int) {
 	for level := z.tree.height; level > 0; level-- {
 		n := z.node(path[level].at, level)
-		n.setBelow(path[level].i, n.below(path[level].i)+delta)
+		n.setSubtreeSize(path[level].i, n.subtreeSize(path[level].i)+delta)
 	}
 }
 
@@ -111,7 +111,7 @@ func (z *largeZset) setChildEntry(up rankNode, i int, at ref, child rankNode) {
 	up.setScore(i, f)
 	up.setMember(i, r)
 	up.setChild(i, at)
-	up.setBelow(i, child.total())
+	up.setSubtreeSize(i, child.total())
 }
 
 // end returns 1 if path points past the last member, -1 if before the first, and 0 otherwise.

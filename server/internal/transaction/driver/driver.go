@@ -231,15 +231,15 @@ func (d *Driver) busy() bool {
 // maxKeptWork is the length up to which a round's slices are reused.
 const maxKeptWork = 1 << 12
 
-func (w *round) emptied() round {
-	if len(w.messages) > maxKeptWork || len(w.requests) > maxKeptWork {
+func (r *round) emptied() round {
+	if len(r.messages) > maxKeptWork || len(r.requests) > maxKeptWork {
 		return round{}
 	}
-	clear(w.calls)
-	clear(w.messages)
-	clear(w.requests)
-	clear(w.endedTurns)
-	return round{calls: w.calls[:0], messages: w.messages[:0], requests: w.requests[:0], awaited: w.awaited[:0], endedTurns: w.endedTurns[:0], resumed: w.resumed[:0]}
+	clear(r.calls)
+	clear(r.messages)
+	clear(r.requests)
+	clear(r.endedTurns)
+	return round{calls: r.calls[:0], messages: r.messages[:0], requests: r.requests[:0], awaited: r.awaited[:0], endedTurns: r.endedTurns[:0], resumed: r.resumed[:0]}
 }
 
 // runRound processes one round. Its output is batched into one write per peer and one wake-up per event loop.

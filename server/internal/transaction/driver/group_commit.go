@@ -15,7 +15,7 @@ import (
 
 // groupCommit runs several requests on local slots in sequence, as one transaction. It is a txn.Work with one step.
 type groupCommit struct {
-	n       *Driver
+	driver  *Driver
 	id      writeid.ID
 	members []*pendingRequest
 	slots   []uint16      // ascending once started
@@ -33,8 +33,8 @@ const (
 	maxKeptReply    = 768 << 10 // a longer reply is not kept for retries
 )
 
-// groupMark is the first byte of a group commit's step, followed by the group's number. No RESP request starts so.
-const groupMark = 0
+// groupPrefix is the first byte of a group commit's step, followed by the group's number. No RESP request starts so.
+const groupPrefix = 0
 
 func (g *groupCommit) Slots() []uint16 { return g.slots }
 
@@ -45,28 +45,28 @@ func (g *groupCommit) Next([][]byte) []txn.Step {
 		return nil
 	}
 	g.issued = true
-	if slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.n.own.Has(slot) }) {
+	if slices.ContainsFunc(g.slots, func(slot uint16) bool { return !g.driver.own.Has(slot) }) {
 		for _, m := range g.members {
 			m.alone = true
 		}
 		return nil
 	}
-	return []txn.Step{{Slots: g.slots, Command: binary.AppendUvarint([]byte{groupMark}, g.id.Number)}}
+	return []txn.Step{{Slots: g.slots, Command: binary.AppendUvarint([]byte{groupPrefix}, g.id.Number)}}
 }
 
 func (g *groupCommit) Reply() (reply []byte, undo bool) { return g.list, g.undo }
 
 // runGroup runs raw if it is the step of a group commit, and reports whether it was.
 func (s *txnStore) runGroup(slots []uint16, raw []byte) bool {
-	if len(raw) == 0 || raw[0] != groupMark {
+	if len(raw) == 0 || raw[0] != groupPrefix {
 		return false
 	}
 	number, _ := binary.Uvarint(raw[1:])
-	b := s.n.groups.running[number]
+	b := s.driver.groups.running[number]
 	if b == nil || !slices.Equal(slots, b.slots) {
 		return false
 	}
-	s.n.withHeartbeat(func() { b.run(s) })
+	s.driver.withHeartbeat(func() { b.run(s) })
 	return true
 }
 
@@ -87,11 +87,11 @@ func (g *groupCommit) run(k *txnStore) {
 		}
 		script, before := m.r.Row.RunsScript(), 0
 		if script {
-			before = k.changed(m.slots)
+			before = k.changeCount(m.slots)
 		}
 		start := len(c.Out.B)
 		if m.alone = k.runMember(m) == command.NeedsTransaction; m.alone {
-			spoiled = !script || k.changed(m.slots) != before
+			spoiled = !script || k.changeCount(m.slots) != before
 			continue
 		}
 		m.reply = slices.Clip(c.Out.B[start:])
@@ -109,8 +109,8 @@ func (g *groupCommit) run(k *txnStore) {
 	c.Out.B, c.Args = nil, nil
 }
 
-// changed returns a number that grows whenever the transaction changes these slots or publishes an event.
-func (s *txnStore) changed(slots []uint16) int {
+// changeCount returns a number that grows whenever the transaction changes these slots or publishes an event.
+func (s *txnStore) changeCount(slots []uint16) int {
 	n := s.undoLog.MessageCount()
 	for _, slot := range slots {
 		n += len(s.EffectsSince(slot, 0))
@@ -134,7 +134,7 @@ func (s *txnStore) runMember(m *pendingRequest) command.Outcome {
 }
 
 func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) command.Outcome {
-	c, r, stats := &s.groupCtx, &m.r, s.n.opt.Stats
+	c, r, stats := &s.groupCtx, &m.r, s.driver.opt.Stats
 	c.Load(r.Caller, nil, args, m.slots[0], c.Out.B)
 	if c.HasMinReplicas = nil; m.lacksReplicas {
 		c.HasMinReplicas = noSlot
@@ -142,7 +142,7 @@ func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) c
 	done := false
 	defer func() {
 		if !done {
-			s.n.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
+			s.driver.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
 		}
 	}()
 	start := len(c.Out.B)

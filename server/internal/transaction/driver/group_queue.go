@@ -51,7 +51,7 @@ func (d *Driver) startGroups(now time.Duration) {
 			continue
 		}
 		if b == nil {
-			b = &groupCommit{n: d}
+			b = &groupCommit{driver: d}
 			made = append(made, b)
 		}
 		l.add(b, m.slots, m)

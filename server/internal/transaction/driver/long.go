@@ -67,7 +67,7 @@ func (w *longWork) recordActivity(at time.Duration) {
 func (d *Driver) LastActivity() time.Duration { return time.Duration(d.long.lastActivity.Load()) }
 
 // LastActivity calls [Driver.LastActivity].
-func (l *Loop) LastActivity() time.Duration { return l.n.LastActivity() }
+func (l *Loop) LastActivity() time.Duration { return l.driver.LastActivity() }
 
 // withHeartbeat calls run, and sends heartbeats while it lasts.
 func (d *Driver) withHeartbeat(run func()) {

@@ -17,7 +17,7 @@ import (
 
 // Loop connects one event loop to the driver. Its exported methods must be called on that loop.
 type Loop struct {
-	n        *Driver
+	driver   *Driver
 	post     func(fn func()) bool
 	complete func(r *request.Request, reply []byte) // see LoopOptions
 	hold     func(r *request.Request)
@@ -48,7 +48,7 @@ type LoopOptions struct {
 
 // AddLoop registers an event loop. It must precede Start.
 func (d *Driver) AddLoop(l *Loop, opt LoopOptions) {
-	l.n, l.post, l.complete, l.hold, l.ran = d, opt.Post, opt.Complete, opt.Hold, opt.Ran
+	l.driver, l.post, l.complete, l.hold, l.ran = d, opt.Post, opt.Complete, opt.Hold, opt.Ran
 	d.loops = append(d.loops, l)
 }
 
@@ -71,7 +71,7 @@ type pendingRequest struct {
 }
 
 // Full reports whether this loop has reached its share of MaxInFlight.
-func (l *Loop) Full() bool { return l.inFlight >= MaxInFlight/len(l.n.loops) }
+func (l *Loop) Full() bool { return l.inFlight >= MaxInFlight/len(l.driver.loops) }
 
 // Begin runs work with this node as coordinator, and completes r with the reply. It copies what it needs of r.
 func (l *Loop) Begin(r *request.Request, work txn.Work) { l.submit(r, &pendingRequest{work: work}) }
@@ -89,7 +89,7 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
 	r.Sent = true
 	l.inFlight++
-	l.n.put(func(w *round) { w.requests = append(w.requests, b) })
+	l.driver.put(func(w *round) { w.requests = append(w.requests, b) })
 }
 
 // flush delivers a round's replies to the event loop. The driver calls it.
@@ -158,7 +158,7 @@ func (l *Loop) EndTurns() {
 	clear(l.turns)
 	l.turns = l.turns[:0]
 	if len(done) > 0 {
-		l.n.put(func(w *round) { w.endedTurns = append(w.endedTurns, done...) })
+		l.driver.put(func(w *round) { w.endedTurns = append(w.endedTurns, done...) })
 	}
 }
 
@@ -169,10 +169,10 @@ type turn struct {
 }
 
 // Stats returns the statistics that a txn.Work may update on the driver's goroutine.
-func (l *Loop) Stats() *stats.CommandStats { return l.n.opt.Stats }
+func (l *Loop) Stats() *stats.CommandStats { return l.driver.opt.Stats }
 
 // Primary calls [Driver.Primary], on behalf of a txn.Work passed to Begin.
-func (l *Loop) Primary(slot uint16) int { return l.n.Primary(slot) }
+func (l *Loop) Primary(slot uint16) int { return l.driver.Primary(slot) }
 
 // InFlight returns the number of this loop's requests that the driver has not finished.
 func (l *Loop) InFlight() int { return l.inFlight }

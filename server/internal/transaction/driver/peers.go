@@ -31,18 +31,18 @@ const (
 
 // peer is the outgoing connection to another node.
 type peer struct {
-	n  *Driver
-	id ring.NodeID
-	ch *bus.Channel
+	driver *Driver
+	id     ring.NodeID
+	ch     *bus.Channel
 
-	round   []byte   // encoded messages that are not flushed yet
-	lastTxn *txn.Txn // last Txn encoded since the last flush; later messages may refer to it
-	urgent  bool     // a client may be waiting for one of the buffered messages
+	unflushed []byte   // encoded messages that are not flushed yet
+	lastTxn   *txn.Txn // last Txn encoded since the last flush; later messages may refer to it
+	urgent    bool     // a client may be waiting for one of the buffered messages
 }
 
 func (d *Driver) newPeer(id ring.NodeID) *peer {
 	opt := &d.opt
-	return &peer{n: d, id: id, ch: bus.NewChannel(opt.Context, bus.ChannelConfig{
+	return &peer{driver: d, id: id, ch: bus.NewChannel(opt.Context, bus.ChannelConfig{
 		Peer: id, Dial: opt.Dial, Go: opt.Go, MaxBackoff: maxRedialBackoff, NodeTimeout: opt.NodeTimeout,
 		DialFailed: func(addr string, err error, persistent bool) {
 			if persistent {
@@ -62,11 +62,11 @@ func (d *Driver) send(m *txn.Message) {
 		p = d.newPeer(m.To)
 		d.peers[m.To] = p
 	}
-	start := len(p.round)
-	p.round = txn.AppendMessage(append(p.round, 0, 0, 0, 0), m, p.lastTxn)
-	binary.LittleEndian.PutUint32(p.round[start:], uint32(len(p.round)-start-lengthBytes))
-	if len(p.round)-start > maxMessage {
-		p.round = p.round[:start]
+	start := len(p.unflushed)
+	p.unflushed = txn.AppendMessage(append(p.unflushed, 0, 0, 0, 0), m, p.lastTxn)
+	binary.LittleEndian.PutUint32(p.unflushed[start:], uint32(len(p.unflushed)-start-lengthBytes))
+	if len(p.unflushed)-start > maxMessage {
+		p.unflushed = p.unflushed[:start]
 	} else if m.Txn != nil {
 		p.lastTxn = m.Txn
 	}
@@ -80,19 +80,19 @@ func isUrgent(m *txn.Message) bool {
 
 // flush sends the buffered messages if one is urgent or all is set.
 func (p *peer) flush(all bool) {
-	if len(p.round) == 0 || !p.urgent && !all {
+	if len(p.unflushed) == 0 || !p.urgent && !all {
 		return
 	}
 	p.urgent, p.lastTxn = false, nil
-	at := p.n.m.IndexOf(p.id)
+	at := p.driver.m.IndexOf(p.id)
 	if at == ring.None {
-		p.round = p.round[:0]
+		p.unflushed = p.unflushed[:0]
 		return
 	}
-	p.ch.SetAddr(p.n.m.Nodes[at].Bus)
-	p.ch.Send(p.round)
-	if p.round = p.round[:0]; cap(p.round) > readBufferSize {
-		p.round = nil
+	p.ch.SetAddr(p.driver.m.Nodes[at].Bus)
+	p.ch.Send(p.unflushed)
+	if p.unflushed = p.unflushed[:0]; cap(p.unflushed) > readBufferSize {
+		p.unflushed = nil
 	}
 }
 

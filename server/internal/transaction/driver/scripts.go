@@ -10,17 +10,17 @@ import (
 // scriptHooks implements txn.Scripts.
 type scriptHooks Driver
 
-func (n *scriptHooks) BusyAfter() (ms int64) { return n.opt.BusyAfter() }
+func (sh *scriptHooks) BusyAfter() (ms int64) { return sh.opt.BusyAfter() }
 
 // SetHolder records in the keyspace whether a script holds the slot's lock, so that event loops can reply BUSY.
-func (n *scriptHooks) SetHolder(slot uint16, h txn.Holder) {
-	n.store.withLatch(slot, func() { n.opt.Keyspace.SetHolder(slot, uint8(h)) })
+func (sh *scriptHooks) SetHolder(slot uint16, h txn.Holder) {
+	sh.store.withLatch(slot, func() { sh.opt.Keyspace.SetHolder(slot, uint8(h)) })
 }
 
 // BusyReply returns nil for a group commit. Its members are retried singly, because some may not need the slot.
-func (n *scriptHooks) BusyReply(id writeid.ID, h txn.Holder) []byte {
+func (sh *scriptHooks) BusyReply(id writeid.ID, h txn.Holder) []byte {
 	w := resp.Writer{}
-	for _, b := range n.requests[id.Number] {
+	for _, b := range sh.requests[id.Number] {
 		if b.id.Origin == id.Origin {
 			w.Error(BusyError(b.r.Row, h))
 			break

@@ -15,27 +15,27 @@ import (
 
 // txnStore implements txn.Store. Except for its atomic field, only the driver's goroutine uses it.
 type txnStore struct {
-	n        *Driver
-	ctx      command.Ctx
-	undoLog  command.UndoLog
-	groupCtx command.Ctx // context for members of group commits
-	rd       resp.Reader
-	pos      []int  // scratch for key positions
-	marks    uint64 // last savepoint number
-	times    frozenTimes
-	locked   slots.Table[bool]   // slots locked in the keyspace; true while effects are withheld
-	eventsOf slots.Table[txn.ID] // slots with unpublished events, and their transaction
-	ended    []uint16            // slots that may have become free in this round
-	urgent   bool                // flush the logs after this round, instead of at the next tick
-	lazy     bool                // no client waits for the last entry; applies to the next LastIndex
-	waits    atomic.Bool         // acknowledgements must wake the driver
+	driver     *Driver
+	ctx        command.Ctx
+	undoLog    command.UndoLog
+	groupCtx   command.Ctx // context for members of group commits
+	rd         resp.Reader
+	pos        []int  // scratch for key positions
+	savepoints uint64 // last savepoint number
+	times      frozenTimes
+	locked     slots.Table[bool]   // slots locked in the keyspace; true while effects are withheld
+	eventsOf   slots.Table[txn.ID] // slots with unpublished events, and their transaction
+	ended      []uint16            // slots that may have become free in this round
+	urgent     bool                // flush the logs after this round, instead of at the next tick
+	lazy       bool                // no client waits for the last entry; applies to the next LastIndex
+	waits      atomic.Bool         // acknowledgements must wake the driver
 }
 
 var _ txn.Store = (*txnStore)(nil)
 
 func (s *txnStore) init(n *Driver) {
 	o := &n.opt
-	s.n, s.times = n, frozenTimes{}
+	s.driver, s.times = n, frozenTimes{}
 	s.rd.SetLimits(request.BusLimits)
 	s.ctx = command.NewCtx(command.Env{
 		KS: o.Keyspace, SlotOf: ring.SlotOf, Node: o.Commands, Table: o.Table, Watcher: o.Watcher, Stats: o.Stats,
@@ -54,11 +54,11 @@ func (s *txnStore) withLatch(slot uint16, fn func()) {
 func (s *txnStore) Savepoint(slot uint16) uint64 {
 	s.withLatch(slot, func() {
 		s.ctx.KS.TxnLock(slot)
-		s.n.opt.Log.Withhold(slot)
+		s.driver.opt.Log.Withhold(slot)
 	})
 	s.locked.Put(slot, true)
-	s.marks++
-	return s.marks
+	s.savepoints++
+	return s.savepoints
 }
 
 // catchUp runs the expiry and eviction that a slot missed while locked, before the next transaction gets it.
@@ -66,7 +66,7 @@ func (s *txnStore) catchUp(slot uint16) {
 	ks, borrowed := s.ctx.KS, false
 	s.withLatch(slot, func() { borrowed = ks.BeginCleanup(slot) })
 	if borrowed {
-		more := s.n.opt.CatchUp(slot)
+		more := s.driver.opt.CatchUp(slot)
 		s.withLatch(slot, func() { ks.EndCleanup(slot, more) })
 	}
 }
@@ -88,13 +88,13 @@ func (s *txnStore) Rollback(slot uint16, _ uint64) {
 	s.eventsOf.Delete(slot)
 	s.withLatch(slot, func() {
 		s.undoLog.Rollback(&s.ctx, slot)
-		s.n.opt.Log.Discard(slot)
+		s.driver.opt.Log.Discard(slot)
 	})
 }
 
 func (s *txnStore) Commit(slot uint16, _ uint64, t *txn.Txn) {
 	s.ended = append(s.ended, slot)
-	s.n.progress.made = true
+	s.driver.progress.made = true
 	s.publishEvents(slot, t)
 	s.withLatch(slot, func() { s.undoLog.Commit(slot) })
 }
@@ -106,7 +106,7 @@ func (s *txnStore) trackEvents(slots []uint16, before int) {
 	}
 	for _, slot := range slots {
 		if s.undoLog.HasMessages(slot) {
-			s.eventsOf.Put(slot, s.n.txn.Running())
+			s.eventsOf.Put(slot, s.driver.txn.Running())
 		}
 	}
 }
@@ -135,7 +135,7 @@ const initialResultCap = 64
 
 func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
-	s.n.progress.made = true
+	s.driver.progress.made = true
 	if s.runGroup(slots, raw) {
 		return nil
 	}
@@ -149,23 +149,23 @@ func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
 		return c.Out.B
 	}
 	row := c.Table.LookupInternal(cmd.Args)
-	if row == nil || !s.within(row, cmd.Args, slots) {
+	if row == nil || !s.isValidStep(row, cmd.Args, slots) {
 		c.Out.Error(errInvalidStep)
 		return c.Out.B
 	}
 	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil
 	if row.AllSlots() {
-		defer s.cover(row, slots)()
+		defer s.restrictTo(row, slots)()
 	}
 	done := false
 	defer func() {
 		if !done {
-			s.n.panicked()
+			s.driver.panicked()
 		}
 	}()
 	now := c.Now
-	c.Now = s.times.time(s.n.txn.Running(), slots[0], now)
-	s.n.withHeartbeat(func() { c.Execute(row) })
+	c.Now = s.times.time(s.driver.txn.Running(), slots[0], now)
+	s.driver.withHeartbeat(func() { c.Execute(row) })
 	c.Now = now
 	done = true
 	reply := c.Out.B
@@ -173,21 +173,21 @@ func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
 	return reply
 }
 
-// cover restricts keyspace-wide commands to the given slots until end is called.
-func (s *txnStore) cover(row *command.Row, slots []uint16) (end func()) {
+// restrictTo restricts keyspace-wide commands to the given slots until end is called.
+func (s *txnStore) restrictTo(row *command.Row, slots []uint16) (end func()) {
 	c, owned, set := &s.ctx, s.ctx.Owned, new(ring.SlotSet)
 	for _, slot := range slots {
 		set.Add(slot)
 	}
 	if row.ReadsOwnedSlots() {
-		set = &s.n.own
+		set = &s.driver.own
 	}
 	c.CoveredSlots, c.Owned = set, set.Has
 	return func() { c.CoveredSlots, c.Owned = nil, owned }
 }
 
-// within reports whether a command is a valid step on these slots.
-func (s *txnStore) within(row *command.Row, args [][]byte, slots []uint16) bool {
+// isValidStep reports whether a command is a valid step on these slots.
+func (s *txnStore) isValidStep(row *command.Row, args [][]byte, slots []uint16) bool {
 	return row.IsTransaction() && row.ArityOK(len(args)) && s.keysWithin(row, args, slots)
 }
 
@@ -207,15 +207,15 @@ func (s *txnStore) keysWithin(row *command.Row, args [][]byte, slots []uint16) b
 }
 
 func (s *txnStore) EffectsSince(slot uint16, _ uint64) (data []byte) {
-	s.withLatch(slot, func() { data = s.n.opt.Log.Withheld(slot) })
+	s.withLatch(slot, func() { data = s.driver.opt.Log.Withheld(slot) })
 	return data
 }
 
 func (s *txnStore) Apply(slot uint16, data []byte) {
 	var err error
-	s.n.withHeartbeat(func() { s.withLatch(slot, func() { err = s.n.opt.Log.Redo(&s.ctx, slot, data) }) })
+	s.driver.withHeartbeat(func() { s.withLatch(slot, func() { err = s.driver.opt.Log.Redo(&s.ctx, slot, data) }) })
 	if err != nil {
-		s.n.opt.Logger.Error("could not apply a prepare record", "slot", slot, "err", err)
+		s.driver.opt.Logger.Error("could not apply a prepare record", "slot", slot, "err", err)
 	}
 }
 
@@ -225,7 +225,7 @@ func (s *txnStore) Append(slot uint16, e txn.Entry) {
 	}
 	s.lazy = e.Kind == txn.EntryCommit || e.Kind == txn.EntryReset
 	s.urgent = s.urgent || !s.lazy && e.Kind != txn.EntryForget
-	s.withLatch(slot, func() { s.n.opt.Log.Append(slot, e) })
+	s.withLatch(slot, func() { s.driver.opt.Log.Append(slot, e) })
 }
 
 func (s *txnStore) LastIndex(slot uint16) (end uint64) {
@@ -233,12 +233,12 @@ func (s *txnStore) LastIndex(slot uint16) (end uint64) {
 		s.waits.Store(true)
 	}
 	var safe uint64
-	s.withLatch(slot, func() { end, safe = s.n.opt.Log.LastIndex(slot), s.n.opt.Log.ReplicatedIndex(slot) })
+	s.withLatch(slot, func() { end, safe = s.driver.opt.Log.LastIndex(slot), s.driver.opt.Log.ReplicatedIndex(slot) })
 	if safe < end {
 		if s.lazy {
-			s.n.lazyAcks.Put(slot, ackWait{end, safe})
+			s.driver.lazyAcks.Put(slot, ackWait{end, safe})
 		} else {
-			s.n.urgentAcks.Put(slot, ackWait{end, safe})
+			s.driver.urgentAcks.Put(slot, ackWait{end, safe})
 			s.urgent = true // the entry waited for may be a commit, which Append does not flush
 		}
 	}
@@ -247,23 +247,23 @@ func (s *txnStore) LastIndex(slot uint16) (end uint64) {
 }
 
 func (s *txnStore) ReplicatedIndex(slot uint16) (safe uint64) {
-	s.withLatch(slot, func() { safe = s.n.opt.Log.ReplicatedIndex(slot) })
+	s.withLatch(slot, func() { safe = s.driver.opt.Log.ReplicatedIndex(slot) })
 	return safe
 }
 
 func (s *txnStore) LookupReply(slot uint16, id writeid.ID) (reply []byte, ok bool) {
-	if id.Origin == 0 || id.Origin == s.n.origin {
+	if id.Origin == 0 || id.Origin == s.driver.origin {
 		return nil, false // a request with no ID, or one from newLocalID, is never retried
 	}
-	s.withLatch(slot, func() { reply, ok = s.n.opt.Log.LookupReply(slot, id) })
+	s.withLatch(slot, func() { reply, ok = s.driver.opt.Log.LookupReply(slot, id) })
 	return reply, ok
 }
 
-func (s *txnStore) Reply(id writeid.ID, reply []byte, ok bool) { s.n.complete(id, reply, ok) }
+func (s *txnStore) Reply(id writeid.ID, reply []byte, ok bool) { s.driver.complete(id, reply, ok) }
 
 func (s *txnStore) GiveTurn(slot uint16) (done bool) {
-	s.n.startTurn(slot)
+	s.driver.startTurn(slot)
 	return false
 }
 
-func (s *txnStore) Send(m txn.Message) { s.n.send(&m) }
+func (s *txnStore) Send(m txn.Message) { s.driver.send(&m) }

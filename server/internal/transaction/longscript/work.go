@@ -47,10 +47,10 @@ type Work struct {
 
 // New returns the work for a request, and retains args. The caller must hold a script permit from the registry, which
 // End releases. slots are those of the declared keys, or else any local slot.
-func (m *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
-	w := &Work{runner: m, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
+func (r *Runner) New(row *command.Row, args [][]byte, caller command.Caller, slots []uint16) *Work {
+	w := &Work{runner: r, row: row, slots: slots, exec: row.IsTransaction(), caller: caller}
 	if w.exec {
-		w.list, _ = m.Planner.Table.Plan(nil, args)
+		w.list, _ = r.Planner.Table.Plan(nil, args)
 	} else {
 		w.list = []command.Planned{{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto}}
 	}
@@ -123,7 +123,7 @@ func (w *Work) firstScript() (function bool, args [][]byte) {
 type attempt struct {
 	w            *Work
 	stopper      engine.Stopper
-	kept         *registry.Snapshot // the scripts pinned for this attempt; script goroutine only
+	pinned       *registry.Snapshot // the scripts pinned for this attempt; script goroutine only
 	replies      chan []byte        // replies to the script's commands
 	cancelled    chan struct{}      // closed by cancel
 	once         sync.Once
@@ -243,7 +243,7 @@ func (w *Work) killed(reply []byte, why error) []byte {
 
 func (a *attempt) runAll() (reply []byte, undo bool) {
 	w := a.w
-	a.kept = command.PinScripts(w.runner.Scripts, w.list)
+	a.pinned = command.PinScripts(w.runner.Scripts, w.list)
 	if !w.exec {
 		return a.runCommand(&w.list[0]), false
 	}
@@ -288,7 +288,7 @@ func (a *attempt) runCommand(p *command.Planned) []byte {
 		return errorReply(err.Error())
 	}
 	var last []byte // the last reply from a primary
-	ctx.RunLongScript(a.kept, &a.stopper, a.w.slots, &a.monitorLines, func(row *command.Row, args [][]byte, db, proto int) []byte {
+	ctx.RunLongScript(a.pinned, &a.stopper, a.w.slots, &a.monitorLines, func(row *command.Row, args [][]byte, db, proto int) []byte {
 		by := byScript
 		if ctx.AllowsOOM() {
 			by = byScriptWithOOM

@@ -35,11 +35,11 @@ const (
 
 // writes accounts for an attempt's writes.
 type writes struct {
-	bytes     int   // total size of the scripts' write steps
-	charged   int   // bytes counted toward maxExempt
-	wrote     bool  // a completed command may have written
-	primaries []int // primaries that have passed a maxmemory check
-	dirty     []int // primaries where the current script, which has no flags, wrote without a maxmemory check
+	bytes      int   // total size of the scripts' write steps
+	charged    int   // bytes counted toward maxExempt
+	wrote      bool  // a completed command may have written
+	oomChecked []int // primaries that have passed a maxmemory check
+	dirty      []int // primaries where the current script, which has no flags, wrote without a maxmemory check
 
 	// The remaining fields describe the current command.
 	row     *command.Row
@@ -76,7 +76,7 @@ func (w *writes) admit(steps []txn.Step, primaryOf func(slot uint16) int) bool {
 
 // skipsOOMCheck reports whether Redis, in this primary's position, would skip the maxmemory check.
 func (w *writes) skipsOOMCheck(primary int) bool {
-	return w.by == byScriptWithOOM || slices.Contains(w.primaries, primary) || slices.Contains(w.dirty, primary)
+	return w.by == byScriptWithOOM || slices.Contains(w.oomChecked, primary) || slices.Contains(w.dirty, primary)
 }
 
 func (w *writes) charge(bytes int) {
@@ -97,7 +97,7 @@ func (w *writes) endCall(done bool) {
 		switch {
 		case w.by == byScriptWithOOM: // maxmemory was not checked
 		case w.row.Has(command.DenyOOM) && !slices.Contains(w.dirty, primary):
-			w.primaries = appendUnique(w.primaries, primary)
+			w.oomChecked = appendUnique(w.oomChecked, primary)
 		case w.by == byScript && w.row.Has(command.Write):
 			w.dirty = appendUnique(w.dirty, primary)
 		}

@@ -115,20 +115,20 @@ func (c *call) asOp() op {
 }
 
 // forShare extends an op to all slots of a primary. If they are already locked, a read lists only the first.
-func (p op) forShare(slots []uint16, locked bool) op {
-	if p.slots, p.own = slots, locked && p.flags&command.Write == 0; p.own {
-		p.slots = slots[:1]
+func (o op) forShare(slots []uint16, locked bool) op {
+	if o.slots, o.allOwnedSlots = slots, locked && o.flags&command.Write == 0; o.allOwnedSlots {
+		o.slots = slots[:1]
 	}
-	return p
+	return o
 }
 
 // appendChunks splits an op over the locked slots of a primary with the given key count.
-func (p op) appendChunks(list []op, slots []uint16, keys int64) []op {
+func (o op) appendChunks(list []op, slots []uint16, keys int64) []op {
 	if keys <= chunkKeys {
-		return append(list, p.forShare(slots, true))
+		return append(list, o.forShare(slots, true))
 	}
-	for p.slots = range slices.Chunk(slots, max(chunkSlots, int(int64(len(slots))*chunkKeys/keys))) {
-		list = append(list, p)
+	for o.slots = range slices.Chunk(slots, max(chunkSlots, int(int64(len(slots))*chunkKeys/keys))) {
+		list = append(list, o)
 	}
 	return list
 }

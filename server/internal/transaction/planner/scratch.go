@@ -29,14 +29,14 @@ type change struct {
 	args [][]byte
 }
 
-func (d *scratch) Effect(slot uint16, db int, args [][]byte) {
+func (s *scratch) Effect(slot uint16, db int, args [][]byte) {
 	e := change{slot: slot, db: uint8(db), args: make([][]byte, len(args))}
 	for i, arg := range args {
 		e.args[i] = longcopy.Append([]byte{}, arg)
-		d.bytes += len(arg)
+		s.bytes += len(arg)
 	}
-	d.changes = append(d.changes, e)
-	d.used = append(d.used, slot)
+	s.changes = append(s.changes, e)
+	s.used = append(s.used, slot)
 }
 
 // keyspaceList lists a planner's scratch keyspaces, because a sync.Pool cannot be drained reliably. Its pointers are
@@ -56,25 +56,25 @@ func (l *keyspaceList) add(ks *store.Keyspace) {
 }
 
 // Close unmaps the scratch keyspaces. No work of the planner may run during or after the call.
-func (m *Planner) Close() {
-	m.scratches.Lock()
-	defer m.scratches.Unlock()
-	for _, p := range m.scratches.all {
+func (p *Planner) Close() {
+	p.scratches.Lock()
+	defer p.scratches.Unlock()
+	for _, p := range p.scratches.all {
 		if ks := p.Value(); ks != nil {
 			ks.Close()
 		}
 	}
-	m.scratches.all = nil
+	p.scratches.all = nil
 }
 
-func (m *Planner) getScratch() *scratch {
-	if d, ok := m.scratchPool.Get().(*scratch); ok {
+func (p *Planner) getScratch() *scratch {
+	if d, ok := p.scratchPool.Get().(*scratch); ok {
 		return d
 	}
-	d := &scratch{like: m.Keyspace}
-	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return m.Keyspace.Ref(0, 0, key).Hash }, Sink: d})
-	m.scratches.add(ks)
-	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: m.Table, NoBlock: true, OwnsSlotLocks: true})
+	d := &scratch{like: p.Keyspace}
+	ks := store.New(store.Options{Hash: func(key []byte) uint64 { return p.Keyspace.Ref(0, 0, key).Hash }, Sink: d})
+	p.scratches.add(ks)
+	d.ctx = command.NewCtx(command.Env{KS: ks, SlotOf: ring.SlotOf, Table: p.Table, NoBlock: true, OwnsSlotLocks: true})
 	return d
 }
 
@@ -84,7 +84,7 @@ const (
 )
 
 // putScratch releases a scratch keyspace. Its replies and effects stay valid.
-func (m *Planner) putScratch(d *scratch) {
+func (p *Planner) putScratch(d *scratch) {
 	ks := d.ctx.KS
 	if d.bytes > maxPooledScratch {
 		ks.Close()
@@ -99,16 +99,16 @@ func (m *Planner) putScratch(d *scratch) {
 	}
 	d.ctx.Args, d.ctx.Out, d.ctx.HasImage = nil, resp.Writer{}, nil
 	d.changes, d.used, d.bytes = nil, d.used[:0], 0
-	m.scratchPool.Put(d)
+	p.scratchPool.Put(d)
 }
 
 // put applies one of the commands that recreate a fetched key, and reports whether it succeeded.
-func (d *scratch) put(slot uint16, db uint8, args [][]byte) bool {
+func (s *scratch) put(slot uint16, db uint8, args [][]byte) bool {
 	for _, arg := range args {
-		d.bytes += len(arg)
+		s.bytes += len(arg)
 	}
-	d.used = append(d.used, slot)
-	return d.ctx.Apply(slot, int(db), args)
+	s.used = append(s.used, slot)
+	return s.ctx.Apply(slot, int(db), args)
 }
 
 // scratchTime is the clock of a scratch keyspace in Unix milliseconds. It is so early that no key expires there,
@@ -118,14 +118,14 @@ const scratchTime = 2
 const beforeScratchTime = "1"
 
 // run executes a call and returns its reply.
-func (d *scratch) run(c *call) []byte {
-	d.ctx.KS.SetThresholds(*d.like.Thresholds())
-	d.ctx.Args, d.ctx.DB, d.ctx.Now, d.ctx.Out = c.Args, int(c.DB), scratchTime, resp.Writer{Proto: int(c.Proto)}
+func (s *scratch) run(c *call) []byte {
+	s.ctx.KS.SetThresholds(*s.like.Thresholds())
+	s.ctx.Args, s.ctx.DB, s.ctx.Now, s.ctx.Out = c.Args, int(c.DB), scratchTime, resp.Writer{Proto: int(c.Proto)}
 	if len(c.slots) > 0 {
-		d.ctx.Slot = c.slots[0]
+		s.ctx.Slot = c.slots[0]
 	}
-	d.ctx.Execute(c.Row)
-	return d.ctx.Out.B
+	s.ctx.Execute(c.Row)
+	return s.ctx.Out.B
 }
 
 // dryRun returns a command's reply on an empty keyspace.

@@ -25,7 +25,7 @@ func (w *work) Next(results [][]byte) []txn.Step {
 		}
 	}
 	if !w.begun {
-		for _, m := range w.marks { // check all watched keys in the first round
+		for _, m := range w.watched { // check all watched keys in the first round
 			s := w.stepAt(w.primary(m.slot))
 			s.queue.WatchEncoded(m.args[0], m.args[1], m.db)
 			s.slots = append(s.slots, m.slot)
@@ -125,7 +125,7 @@ func (w *work) send(at int, c *call) bool {
 func (s *step) add(at int, c *call) {
 	p := &c.stage.ops[c.sent]
 	if c.isKeyspaceWide() {
-		s.queue.SetKeyspaceWide(p.own)
+		s.queue.SetKeyspaceWide(p.allOwnedSlots)
 	}
 	s.queue.AddArgs(p.flags, p.args, p.db, p.proto, p.composed)
 	s.slots = append(s.slots, p.slots...)

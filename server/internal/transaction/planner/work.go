@@ -40,7 +40,7 @@ type work struct {
 	allLocked bool // the transaction had locked all slots before this work began
 	caller    command.Caller
 	known     []uint16 // the slots of all keys, in their order
-	marks     []mark
+	watched   []watchedKey
 	calls     []call
 
 	first   int // index of the first unfinished call
@@ -62,8 +62,8 @@ type work struct {
 	}
 }
 
-// mark is a watched key.
-type mark struct {
+// watchedKey is a watched key.
+type watchedKey struct {
 	args [][]byte
 	db   uint8
 	slot uint16
@@ -96,12 +96,12 @@ type stage struct {
 
 // op is a command for one primary.
 type op struct {
-	slots     []uint16
-	flags     command.Flag
-	args      [][]byte
-	db, proto uint8
-	composed  bool // the op implements another command, and does not count in statistics
-	own       bool // the op reads all slots of its primary; see forShare
+	slots         []uint16
+	flags         command.Flag
+	args          [][]byte
+	db, proto     uint8
+	composed      bool // the op implements another command, and does not count in statistics
+	allOwnedSlots bool // the op reads all slots of its primary; see forShare
 }
 
 // step is the sequence of ops that one primary gets in a round.
@@ -121,13 +121,13 @@ func finished(reply []byte) stage { return stage{reply: reply} }
 // node index of a slot's primary in the newest map. The error is meant for the client.
 //
 // The request must not call a script: package longscript runs those, and calls New for each of their commands.
-func (m *Planner) New(row *command.Row, args [][]byte, caller command.Caller, primary func(slot uint16) int) (txn.Work, error) {
-	w := &work{planner: m, primary: primary, exec: row.IsTransaction(), caller: caller}
+func (p *Planner) New(row *command.Row, args [][]byte, caller command.Caller, primary func(slot uint16) int) (txn.Work, error) {
+	w := &work{planner: p, primary: primary, exec: row.IsTransaction(), caller: caller}
 	var inline [8]command.Planned
 	list := append(inline[:0], command.Planned{Row: row, Args: args, DB: uint8(caller.DB), Proto: caller.Proto})
 	if w.exec {
 		var ok bool
-		if list, ok = m.Table.Plan(inline[:0], args); !ok {
+		if list, ok = p.Table.Plan(inline[:0], args); !ok {
 			return nil, errors.New(resp.ErrInternal)
 		}
 	}
@@ -135,7 +135,7 @@ func (m *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 	for _, next := range list {
 		if next.Row == nil {
 			slot := ring.SlotOf(next.Args[0])
-			w.marks = append(w.marks, mark{args: next.Args, db: next.DB, slot: slot})
+			w.watched = append(w.watched, watchedKey{args: next.Args, db: next.DB, slot: slot})
 			w.known = append(w.known, slot)
 			continue
 		}
@@ -150,7 +150,7 @@ func (m *Planner) New(row *command.Row, args [][]byte, caller command.Caller, pr
 		for _, i := range pos {
 			w.known = append(w.known, ring.SlotOf(next.Args[i]))
 		}
-		wide := next.Row.Route == command.AllPrimaries || m.Table.NeedsUndeclaredKeys(next.Row, next.Args, ring.SlotOf)
+		wide := next.Row.Route == command.AllPrimaries || p.Table.NeedsUndeclaredKeys(next.Row, next.Args, ring.SlotOf)
 		w.calls = append(w.calls, call{Planned: next, slots: w.known[from:len(w.known):len(w.known)], wide: wide})
 	}
 	if row.AllSlots() {

@@ -29,7 +29,7 @@ const (
 	levelsFile       = "levels.json"  // last known protocol levels
 	shardsFile       = "shards.json"  // last known shard ports
 	keysFile         = "keys.json"    // the shared keys that authenticate bus connections
-	predecessorsFile = "former.json"  // clusters that this one has replaced; see successor.go
+	predecessorsFile = "former.json"  // clusters that this one has replaced; see recovery_successor.go
 	recoveryMapFile  = "anew.json"    // initial map of a recovered cluster
 	raftFile         = "raft.db"      // Raft's log and votes
 	snapDir          = "snapshots"    // Raft's snapshots

@@ -21,7 +21,7 @@ import (
 //   - The node that runs Recover polls all others. It refuses if any has a lease, or if a quorum of voters replies.
 //   - Each survivor promises to follow only that node for a while, so at most one concurrent recovery succeeds.
 //   - The node bootstraps a cluster with a new ID, itself as sole voter, and the newest map minus the lost nodes.
-//   - The other survivors discover the successor cluster and join it (successor.go).
+//   - The other survivors discover the successor cluster and join it (recovery_successor.go).
 //
 // The new ID fences off the lost nodes: their connections are refused, and they are told that they were abandoned.
 

@@ -55,7 +55,8 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 		switch {
 		case !c.defersLockedSlots() || !c.KS.IsTxnLocked(slot):
 			step(scanStep)
-		case c.StillOwned != nil && !w.timedOut && w.stepOnUnlock(slot, mayWaitLong, step): // only workers set StillOwned
+		case c.StillOwned != nil && !w.timedOut && w.stepOnUnlock(slot, mayWaitLong, step):
+			// only workers set StillOwned
 		default:
 			c.DeferSlot(slot)
 			w.deferred, w.timedOut, done = true, true, true
@@ -65,7 +66,8 @@ func (w *slotWalk) walk(slot uint16, from uint64, want int, fn func(store.Item))
 	return from, seen, done
 }
 
-// stepOnUnlock runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's latch.
+// stepOnUnlock runs step when the slot lock is released, and reports whether it ran. The caller must hold the slot's
+// latch.
 //
 // With mayWaitLong it outwaits long transactions, except busy scripts. A deferred slot restarts, so a large one might
 // otherwise never finish. Only one slot per command gets this wait, because a transaction may hold them all.

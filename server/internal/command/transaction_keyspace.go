@@ -53,7 +53,8 @@ func (c *Ctx) runKeyspaceWide(row *Row) {
 	c.Join(row, [][]byte{part}, nil)
 }
 
-// latchUnlessNested latches a slot for a keyspace-wide command, unless a transaction or script already holds all latches.
+// latchUnlessNested latches a slot for a keyspace-wide command, unless a transaction or script already holds all
+// latches.
 func latchUnlessNested(c *Ctx, slot uint16) {
 	if !c.nested() {
 		c.KS.LockSlot(slot)

@@ -123,6 +123,8 @@ func (r *Row) validate() string {
 		return "an AllPrimaries row has keys"
 	case r.Route == AllPrimaries && r.Has(Write) != (r.ApplyFn != nil):
 		return "an AllPrimaries row that writes needs an ApplyFn"
+	case r.Fn != nil && (r.PartFn != nil || r.ApplyFn != nil):
+		return "Fn hides PartFn and ApplyFn"
 	case r.Route != AllPrimaries && r.Fn == nil && len(r.Sub) == 0 && !r.Has(NoQueue):
 		return "no Fn"
 	case r.Route == ByKey && r.keyed == keyNone && r.Fn != nil:

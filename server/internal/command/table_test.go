@@ -87,6 +87,7 @@ func TestMalformedRows(t *testing.T) {
 		"no Fn":           func(r *Row) { r.Fn = nil },
 		"both write":      func(r *Row) { r.Flags = Write | ReadOnly },
 		"PartFn":          func(r *Row) { r.Route = AllPrimaries },
+		"Fn hides":        func(r *Row) { r.ApplyFn = fn },
 		"has keys":        func(r *Row) { r.Route, r.PartFn, r.Join = AllPrimaries, fn, JoinOK },
 		"has none":        func(r *Row) { r.FirstKey, r.LastKey, r.KeyStep = 0, 0, 0 },
 		"JoinFn":          func(r *Row) { r.Join = JoinCustom },

@@ -23,19 +23,22 @@ func main() {
 	var nodes []*server.Node
 	var addrs []string
 	for range 3 {
-		node, err := server.Start(ctx, server.Config{Port: server.FreePort, Join: addrs, Threads: 1, Logger: logger})
+		node, err := server.Start(ctx, server.Config{
+			Port: server.FreePort, Join: addrs, Threads: 1, Logger: logger,
+			Settings: map[string]string{"hold": "2m"}, // the test machine may be overloaded
+		})
 		check(err)
 		check(node.WaitReady(ctx))
 		nodes, addrs = append(nodes, node), append(addrs, node.Addr())
 	}
 
-	plain := redis.NewClient(&redis.Options{Addr: addrs[2]})
+	plain := redis.NewClient(&redis.Options{Addr: addrs[2], ReadTimeout: -1})
 	for i := range keys {
 		check(plain.Set(ctx, fmt.Sprint("key", i), i, 0).Err())
 	}
 	fmt.Println("plain client:", sum(ctx, plain))
 
-	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadTimeout: -1})
 	for i := range keys {
 		check(cluster.Incr(ctx, fmt.Sprint("key", i)).Err())
 	}

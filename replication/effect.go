@@ -17,9 +17,9 @@ const (
 	infoPreSent = 0x80 // the last argument was sent ahead, and is replaced by its ID
 )
 
-// AppendEffect encodes the command args as an effect, once for all streams. id and reply are zero unless the write was
-// forwarded. A reply longer than MaxReply is omitted. An effect beyond MaxArgs or MaxEffect is replaced by a marker
-// that forces a full sync of the slot.
+// AppendEffect encodes the command args as an effect, once for all streams. id and reply are optional: the server
+// passes neither, and adds them with TagEffect once the reply is known. A reply longer than MaxReply is omitted. An
+// effect beyond MaxArgs or MaxEffect is replaced by a marker that forces a full sync of the slot.
 func AppendEffect(dst []byte, slot uint16, db int, args [][]byte, id writeid.ID, reply []byte) []byte {
 	start, info := len(dst), uint8(db)&infoDB
 	dst = appendHeader(dst, 0, frameEffect, info, slot)

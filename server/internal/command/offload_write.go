@@ -25,7 +25,8 @@ type Prepared struct {
 
 const maxPrepareTries = 2
 
-// tryOffloadWrite is tryOffload for a write.
+// tryOffloadWrite reports whether a write over that many elements of the keys c.Args[first:end] may compute its result
+// without the latches, and reserves a worker if it needs one. If so, the caller must call offloadWrite.
 func (c *Ctx) tryOffloadWrite(elements, first, end int) bool {
 	if c.Prepared != nil && c.Prepared.tries >= maxPrepareTries {
 		return false

@@ -19,7 +19,8 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 )
 
-// MaxPeerBacklog is the size of unsent and held replies, in bytes, above which a peer's requests are no longer read.
+// MaxPeerBacklog is the backlog, in bytes, above which a peer's requests are not read. It counts the peer's unsent
+// replies, except the longest queued one, and all replies that this event loop holds for replication.
 const MaxPeerBacklog = 64 << 20
 
 // Peer is the receiving end of another node's proxy link. It runs the forwarded requests, and replies in any order.

@@ -19,7 +19,7 @@ const (
 	loadConns    = 4                // enough to saturate a server at loadDepth
 	loadDepth    = 512              // requests sent before the first reply is read
 	loadBytes    = 64 << 10         // maximum size of a pipeline; fits in the socket buffers
-	replyTimeout = 30 * time.Second // per pipeline
+	replyTimeout = 30 * time.Second // timeout for the replies to one pipeline or query
 )
 
 // Bounds of keys and values, in bytes.

@@ -65,10 +65,10 @@ func field(text, name string) string {
 
 // firstOutput returns the first line that a program prints.
 func (l launcher) firstOutput(ctx context.Context, program string, args ...string) string {
-	out, _ := l.command(ctx, program, args...).CombinedOutput() // some exit nonzero after --version
+	out, _ := l.command(ctx, program, args...).CombinedOutput() // some programs exit nonzero after --version
 	line, _, _ := bytes.Cut(bytes.TrimSpace(out), []byte("\n"))
 	if len(line) == 0 {
 		return program + ", version unknown"
 	}
-	return strings.TrimPrefix(string(line), "This is ") // twemproxy's prefix
+	return strings.TrimPrefix(string(line), "This is ") // twemproxy's version line starts this way
 }

@@ -65,22 +65,22 @@ type largeCase struct {
 // The nodes that a client may send a large value to.
 const (
 	throughPrimary = "the owner"
-	throughOther   = "another node" // neither primary nor replica
+	throughOther   = "another node" // a node that is neither primary nor replica of the key
 )
 
 // largeResult is the result of one largeCase. Failed measurements are NaN.
 type largeResult struct {
 	set, get transferResult
 	before   float64 // baseline p99 of the background load, in ms
-	failed   int     // large requests
+	failed   int     // large SETs or GETs that failed
 	errors   uint64  // background errors; an aborted load counts as one
 }
 
 // transferResult is the result of a large SET or GET.
 type transferResult struct {
 	seconds  float64   // median duration
-	p99Milli float64   // of the background load
-	peaks    []float64 // peak RSS growth in MB, in the order of nodesByRole
+	p99Milli float64   // p99 latency of the background load during the transfer
+	peaks    []float64 // each node's peak RSS growth in MB: the key's primary, its replicas, then the rest
 }
 
 // runLarge measures the transfer time of large values, and their effect on other clients.

@@ -100,7 +100,7 @@ func (r *largeResult) measure(ctx context.Context, o *largeOptions, s *subject, 
 		do      func() error
 		to      *transferResult
 		windows *[]*load.Window
-		took    []float64 // seconds
+		took    []float64 // duration of each call, in seconds
 	}{{do: c.set, to: &r.set, windows: &w.set}, {do: c.get, to: &r.get, windows: &w.get}}
 	for i := range steps {
 		step := &steps[i]

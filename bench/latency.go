@@ -90,7 +90,7 @@ func (s *subject) measureLatency(ctx context.Context, t load.Options, rate int, 
 		return w, err
 	}()
 	if stopped := l.Stop(); stopped != nil {
-		return r, stopped // takes precedence, as the likely cause of err
+		return r, stopped // the load generator's error is the likely cause of err
 	}
 	if err != nil {
 		return r, err

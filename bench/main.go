@@ -40,7 +40,7 @@ type options struct {
 	threads                            int
 	pipelines, sizes, clients          []int
 	tests, subjects                    []string
-	report                             string // directory; "" = none
+	report                             string // directory for the report page and charts; "" = no report
 }
 
 const exitUsage = 2

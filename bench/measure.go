@@ -152,7 +152,7 @@ func parseBenchmark(text string) (m measurement, err error) {
 		if at := strings.LastIndex(progress, "rps="); at >= 0 {
 			_, overall, _ := strings.Cut(progress[at:], "(overall: ")
 			text, _, _ := strings.Cut(overall, ")")
-			ticked, _ = strconv.ParseFloat(text, 64) // no rate: 0
+			ticked, _ = strconv.ParseFloat(text, 64) // stays 0 if the line has no rate
 		}
 	}
 	_, text, _ = strings.Cut(text, "Latency by percentile distribution:")

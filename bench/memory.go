@@ -15,10 +15,10 @@ import (
 
 type memoryOptions struct {
 	launcher
-	sizes    []int // numbers of keys
+	sizes    []int // key counts to measure, one run each
 	subjects []string
 	threads  int
-	data     dataset // keys is set for each run
+	data     dataset // template: each run sets data.keys from sizes
 }
 
 func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
@@ -135,7 +135,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 // fillResult is the cost of loading keys into an empty process.
 type fillResult struct {
 	keys            int64
-	empty, resident settledRSS // before and after
+	empty, resident settledRSS // RSS before and after the keys were loaded
 	used            int64      // growth of used_memory, in bytes
 	took            time.Duration
 	micros          int64 // server CPU time

@@ -22,7 +22,7 @@ type report struct {
 	env     environment
 	missing []string // skipped subjects, with reasons
 	table   *table
-	bytes   map[string]float64 // overhead per key, by subject
+	bytes   map[string]float64 // memory overhead in bytes per key, by subject name
 }
 
 // reportPage is the generated page. The hand-written README.md in the same directory links to it.
@@ -140,7 +140,7 @@ func (r *report) charts() (all []chartFile) {
 	for _, n := range o.pipelines {
 		depths = append(depths, point{depth: n, size: o.sizes[0], clients: o.clients[0]})
 	}
-	// Use the second depth, at which neither system calls nor long batches dominate.
+	// Use the second pipeline depth (16 by default), at which neither system calls nor long batches dominate.
 	depth := o.pipelines[min(1, len(o.pipelines)-1)]
 	for _, n := range o.sizes {
 		sizes = append(sizes, point{depth: depth, size: n, clients: o.clients[0]})

@@ -14,9 +14,9 @@ import (
 // Servers return freed memory to the OS with a delay, so RSS is sampled until it is steady.
 const (
 	settleEvery   = 250 * time.Millisecond
-	settleSamples = 25               // about six seconds, slightly more than allocators' release intervals
-	settleShare   = 500              // samples may differ by 1/settleShare
-	settleFloor   = 512 << 10        // or by this many bytes
+	settleSamples = 25               // samples that must agree: 6 s, just over allocators' release intervals
+	settleShare   = 500              // steady samples may differ by 1/settleShare of the highest
+	settleFloor   = 512 << 10        // steady samples may always differ by this many bytes
 	settleTimeout = 60 * time.Second // after this, the last sample is used
 )
 
@@ -35,7 +35,7 @@ func (s *sampleWindow) add(bytes int64) bool {
 type settledRSS struct {
 	bytes  int64
 	took   time.Duration // time to settle
-	steady bool          // false after a timeout
+	steady bool          // false if RSS did not settle within settleTimeout
 }
 
 // String formats the settling time.
@@ -79,7 +79,7 @@ func (s *subject) residentMemory() (total int64, err error) {
 // Fields of /proc/PID/status.
 const (
 	residentNow  = "VmRSS"
-	residentPeak = "VmHWM" // since process start or resetPeaks
+	residentPeak = "VmHWM" // peak RSS since process start or resetPeaks
 )
 
 // memory returns a /proc/PID/status field for each process, in bytes.

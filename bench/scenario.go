@@ -19,15 +19,15 @@ var redisDefault = []string{
 type scenario struct {
 	fill    string // the test that fills the keyspace beforehand; "" = none
 	kind    fillKind
-	command []string // replaces redis-benchmark's built-in test
+	command []string // if set, redis-benchmark runs this instead of its built-in test
 }
 
 type fillKind int
 
 const (
-	fillPerRequest fillKind = iota // one element per request, which consumes it
-	fillKeys                       // every key; reusable
-	fillFew                        // fewElements; reusable
+	fillPerRequest fillKind = iota // add one element for each request to pop; refilled for every run
+	fillKeys                       // set every key; later runs reuse the data
+	fillFew                        // push fewElements onto one list; later runs reuse the data
 )
 
 // fewElements is the list length for LRANGE tests.
@@ -65,11 +65,11 @@ func (p *point) arguments(s *subject, requests, keys int, command []string) []st
 }
 
 const (
-	// fillTimes is the number of random SETs per key, which misses about one key in 150.
+	// fillTimes is the number of random SETs per key during a fill. About one key in 150 stays unset.
 	fillTimes   = 5
 	fillClients = 50
 	fillDepth   = 16
-	// fillAwareDepth is lower, because a cluster-aware pipeline targets one slot, which has few keys.
+	// fillAwareDepth replaces fillDepth with --cluster, where a pipeline targets one slot, which has few keys.
 	fillAwareDepth = 4
 )
 

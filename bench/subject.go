@@ -17,17 +17,17 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// Subject names.
+// Names of the systems under test, for -subjects.
 const (
 	subjectRedis        = "redis-server"
 	subjectRedisCluster = "redis-cluster"       // three primaries and three replicas; cluster-aware clients
 	subjectNode         = "ringcache-1"         // one node
 	subjectCluster      = "ringcache-3-proxied" // three nodes, one replica per slot; all clients on the first node
-	subjectAware        = "ringcache-3-aware"   // the same, with cluster-aware clients
+	subjectAware        = "ringcache-3-aware"   // like subjectCluster, with cluster-aware clients
 	subjectProxy        = "twemproxy-3"         // three redis-servers without replicas behind twemproxy
-	subjectMemcached    = "memcached"           // does not speak RESP: see driverOwn
-	acksPrimary         = "@primary"            // cluster suffix: --acks primary
-	noColocate          = "@apart"              // cluster suffix: --auto-colocate no
+	subjectMemcached    = "memcached"           // driven by bench/load, as it does not speak RESP
+	acksPrimary         = "@primary"            // name suffix that adds --acks primary
+	noColocate          = "@apart"              // name suffix that adds --auto-colocate no
 )
 
 // allSubjects is the default for -subjects.
@@ -48,11 +48,11 @@ type subject struct {
 	launcher
 	name         string
 	dir          string // fresh directory for data and logs
-	port         int    // client entry point
+	port         int    // the port that clients connect to
 	clusterAware bool   // clients route by slot, as with redis-benchmark --cluster
 	memcached    bool   // it speaks memcached's text protocol, not RESP
 	copies       int    // replication factor, including the primary
-	ports        []int  // data nodes, excluding proxies
+	ports        []int  // client ports of the data nodes, excluding proxies
 	filledWith   string // identifies the current contents, to skip refills
 	procs        []*process
 }

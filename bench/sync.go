@@ -21,7 +21,7 @@ type syncOptions struct {
 	subjects []string
 	rate     float64 // requests per second
 	conns    int
-	span     time.Duration // length of the before and after windows
+	span     time.Duration // how long latency is measured before and after the sync
 	threads  int
 	data     dataset
 }
@@ -57,10 +57,10 @@ func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 
 // syncResult is the result of adding one node. Its windows are complete once the load has stopped.
 type syncResult struct {
-	total                          time.Duration // from process start until in sync
+	total                          time.Duration // from the new node's start until it is in sync
 	transfer                       time.Duration // time in which data flowed; 0 if too short to observe
 	bytes                          int64         // replication traffic, including client writes
-	before, joining, during, after *load.Window  // joining is from the start until data moves
+	before, joining, during, after *load.Window  // latencies by phase; joining ends when data starts to flow
 }
 
 // mbPerSecond returns the transfer speed, or NaN if the transfer was too short to observe.
@@ -116,7 +116,6 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 	return err
 }
 
-// write prints a row for each subject.
 func (o *syncOptions) write(w io.Writer, runs map[string][]*syncResult) {
 	fmt.Fprintf(w, "%d keys of %d bytes with values of %d bytes; %.0f requests/s of %d clients, half GET and half SET; latency counts from when a request was\n"+
 		"due. A cluster gets one more node, and slots move there; others get their first replica. These are %s; worst and errors are of all rounds.\n\n",

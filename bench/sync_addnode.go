@@ -95,7 +95,7 @@ func (s *subject) rebalance(ctx context.Context, l *load.Load, r *syncResult) (t
 	r.joining = l.Cut()
 	began := time.Now()
 	plan, err := c.Rebalance(ctx, 0)
-	if err != nil || plan.ID == 0 { // nothing to move
+	if err != nil || plan.ID == 0 { // plan ID 0 means that there is nothing to move
 		return 0, err
 	}
 	err = pollUntil(ctx, func() (bool, error) {

@@ -12,7 +12,7 @@ type target struct {
 	subject, peer string
 	depth         int
 	get, set      float64 // minimum throughput ratio
-	p99           float64 // maximum ratio; 0 for no limit
+	p99           float64 // maximum p99 latency ratio; 0 for no limit
 }
 
 var targets = []target{

@@ -90,7 +90,7 @@ func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string
 	if err != nil {
 		return nil, nil, err
 	}
-	var owner [client.TotalSlots]int // 1 + the index in addrs
+	var owner [client.TotalSlots]int // by slot: 1 + its primary's index in addrs; 0 = no primary
 	for _, r := range ranges {
 		at := slices.Index(addrs, r.Primary.Addr)
 		if at < 0 {

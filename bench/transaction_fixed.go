@@ -14,9 +14,9 @@ import (
 // Custom tests in which all clients send the same transaction.
 const (
 	testQueue       = "queue"        // a job goes through the four keys of a queue
-	testQueueTagged = "queue-tagged" // the same, with all keys in one slot
+	testQueueTagged = "queue-tagged" // like testQueue, with all keys in one slot
 	testPushShort   = "push-short"   // RPUSH and LPOP on a ten-element list, and INCR on another primary
-	testPushLong    = "push-long"    // the same, with a million elements
+	testPushLong    = "push-long"    // like testPushShort, with a million elements
 )
 
 var fixedTests = []string{testQueue, testQueueTagged, testPushShort, testPushLong}
@@ -46,7 +46,7 @@ func (s *subject) asFixed(ctx context.Context, test string, d *dataset, o *load.
 	return nil
 }
 
-// asPushes is asFixed for the tests with a list.
+// asPushes fills the list for testPushShort or testPushLong, and configures o to send their transaction.
 func (s *subject) asPushes(ctx context.Context, test string, d *dataset, o *load.Options) error {
 	list, counter := "list", "counter"
 	if len(s.ports) > 1 && isRingcache(s.name) {

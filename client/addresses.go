@@ -15,10 +15,10 @@ import (
 
 const (
 	maxStatus        = 16 << 20    // bytes allowed for CLUSTER STATUS, even if MaxReply is lower
-	maxDiscovered    = 64          // discovered addresses to keep
+	maxDiscovered    = 64          // most discovered node addresses that are kept
 	failurePenalty   = time.Minute // how long a failed node is tried last
 	discoverInterval = 30 * time.Second
-	discoverRetry    = time.Second // delay after a node or a discovery fails
+	discoverRetry    = time.Second // delay before rediscovery, after a node or a discovery fails
 )
 
 // node is an endpoint that a Cache may connect to.

@@ -143,7 +143,7 @@ func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, erro
 
 	first, err := c.conns[0].connected(ctx)
 	if err != nil {
-		_ = c.Close() // it never fails
+		_ = c.Close()
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("client: no node has answered yet: %w", ctx.Err())
 		}

@@ -38,7 +38,7 @@ const (
 	// Larger ones are written concurrently, or both sides could deadlock on full buffers.
 	writeInline = 16 << 10
 
-	readBuffer = 16 << 10 // bytes read at a time
+	readBuffer = 16 << 10
 )
 
 // ErrClosed is returned by each call on a closed connection or cache.
@@ -86,7 +86,7 @@ func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 	}
 	c := &Conn{nc: nc, r: replyReader{r: bufio.NewReaderSize(nc, readBuffer), max: o.MaxReply}, push: o.Push}
 	if err := c.login(ctx, o); err != nil {
-		_ = c.Close() // report the login error instead
+		_ = c.Close()
 		return nil, err
 	}
 	return c, nil
@@ -111,7 +111,7 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 		return nil
 	}
 	if _, err := c.Do(ctx, args...); err != nil {
-		// an "unknown command" error would echo the password
+		// Strip the echoed arguments from an "unknown command" error: they include the password.
 		if refused := (*ServerError)(nil); errors.As(err, &refused) {
 			refused.Text, _, _ = strings.Cut(refused.Text, ", with args beginning with")
 		}
@@ -169,7 +169,7 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 		err = cause // cancellation surfaces as a socket timeout
 	}
 	c.broken = fmt.Errorf("client: connection to %s is broken: %w", c.nc.RemoteAddr(), err)
-	_ = c.nc.Close() // report the original error instead
+	_ = c.nc.Close()
 	return nil, c.broken
 }
 
@@ -193,7 +193,7 @@ func (c *Conn) roundTrip(ctx context.Context, n int) ([]Value, error) {
 	})
 	defer func() {
 		if !stop() {
-			<-woken // or the deadline could hit the next round trip
+			<-woken // wait for the callback, or its deadline could interrupt the next round trip
 		}
 	}()
 

@@ -29,10 +29,10 @@ type Status struct {
 
 // SlotCounts counts slots by state.
 type SlotCounts struct {
-	Assigned        int `json:"assigned"`         // have a primary
-	Unserved        int `json:"unserved"`         // have no serving primary
-	UnderReplicated int `json:"under_replicated"` // have too few in-sync replicas
-	Migrating       int `json:"migrating"`        // are being handed off
+	Assigned        int `json:"assigned"`         // slots that have a primary
+	Unserved        int `json:"unserved"`         // slots without a serving primary
+	UnderReplicated int `json:"under_replicated"` // slots with too few in-sync replicas
+	Migrating       int `json:"migrating"`        // slots being handed off to another primary
 }
 
 // The states of a node.
@@ -42,7 +42,7 @@ const (
 	StateDown     = "down"
 	StateDraining = "draining"
 	StateStandby  = "standby"
-	StateUnknown  = "unknown" // see Status.UnknownSince
+	StateUnknown  = "unknown" // the queried node has no quorum, so it cannot tell the state
 )
 
 // NodeStatus describes one node in a Status.
@@ -59,10 +59,10 @@ type NodeStatus struct {
 	Keys         int64   `json:"keys"` // keys in its primary slots
 	MemoryBytes  int64   `json:"memory_bytes"`
 	OpsPerSec    float64 `json:"ops_per_sec"`
-	ShardAddr    string  `json:"shard_addr,omitempty"` // where CLUSTER SLOTS sends clients; "" = to Addr
+	ShardAddr    string  `json:"shard_addr,omitempty"` // address listed by CLUSTER SLOTS; "" = same as Addr
 	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
-	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the bus gives access without one
+	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the cluster bus does not
 }
 
 // Alive reports whether the node is up, on standby or draining.
@@ -190,7 +190,7 @@ type SlotRange struct {
 	Replicas []SlotNode `json:"replicas"`
 }
 
-// SlotNode is a node that has a slot.
+// SlotNode is the primary or a replica of a [SlotRange].
 type SlotNode struct {
 	ID   string `json:"id"`
 	Addr string `json:"addr"` // client address, host:port

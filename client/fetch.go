@@ -64,7 +64,7 @@ type fetchRequest struct {
 	load           func(context.Context) (string, error)
 }
 
-// await joins flights for a missing key until one yields a value that was current after this call began.
+// await starts or joins shared loads of a missing key until one yields a value that was current after this call began.
 func (c *Cache) await(ctx context.Context, o fetchRequest) (string, Source, error) {
 	began := c.flights.seq.Add(1)
 	for {
@@ -148,7 +148,7 @@ func (e *PanicError) Error() string {
 
 // flight fetches a missing key for all callers in this process (singleflight). It loads, or waits for the lock.
 type flight struct {
-	fetchRequest               // from the first caller
+	fetchRequest               // the arguments of the Fetch that started the flight
 	lockBusy     chan struct{} // closed when the lock turns out to be held by someone else
 	done         chan struct{} // closed when outcome is set
 	outcome      outcome
@@ -175,7 +175,7 @@ type flights struct {
 
 	mu      sync.Mutex // guards what follows; acquired before goroutines.mu
 	byKey   map[string]*flight
-	running int // includes detached flights
+	running int // unfinished flights, including those removed from byKey
 }
 
 func newFlights() *flights {

@@ -39,9 +39,9 @@ type Source uint8
 // Values of Source.
 const (
 	Missing     Source = iota // Get has found no value
-	FromLocal                 // the memory of this process
-	FromCluster               // a node
-	FromLoad                  // a load, in this process or another
+	FromLocal                 // served from the in-process cache
+	FromCluster               // read from a node
+	FromLoad                  // produced by Fetch's load function, in this process or another
 	FromStale                 // an expired value; see AllowStale
 )
 

@@ -60,7 +60,7 @@ end
 return value or 1`)
 )
 
-// runFlight loads f's value, or waits for the lock holder to. It ignores the cancellation of caller.
+// runFlight loads f's value, or waits while the lock holder does. Canceling the caller's context does not stop it.
 func (c *Cache) runFlight(caller context.Context, f *flight) outcome {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(caller))
 	defer cancel()
@@ -141,7 +141,7 @@ func (c *Cache) loadAndStore(ctx context.Context, f *flight, token string, locke
 	v, err := c.run(ctx, storeScript, f.keyNames, token, value, millis(f.ttl), millis(extra), millis(min(f.ttl, maxStaleTime)+extra))
 	stop()
 	switch {
-	case err != nil: // already reported to the Request hook
+	case err != nil: // the store failed: the Request hook has the error, and the loaded value is still returned
 		c.unlock(ctx, f, token)
 	case v.Kind == KindBulk:
 		return outcome{value: v.Str, from: FromLoad, asOf: asOf}

@@ -48,7 +48,7 @@ type watch struct {
 // localStore is the in-process cache. Reads take no lock. Eviction is second-chance FIFO, so values that are never read
 // again do not displace hot ones.
 type localStore struct {
-	limit   int      // bytes
+	limit   int      // capacity in bytes
 	entries sync.Map // string to *entry; written under mu
 
 	mu       sync.Mutex // guards what follows, and the users of each watch
@@ -75,7 +75,7 @@ func (s *localStore) get(key string) (item, bool) {
 	if now := uptime(); now >= e.expiresAt || !e.conn.trusted(now) {
 		return item{}, false
 	}
-	if !e.used.Load() { // avoid contending for the cache line
+	if !e.used.Load() { // skip a redundant store, which would make readers contend for the CPU cache line
 		e.used.Store(true)
 	}
 	return e.item, true
@@ -115,7 +115,7 @@ func (s *localStore) put(w *watch, it item, l *muxConn, keep bool) {
 	if !keep || s.watches[w.key] != w || e.bytes() > s.limit/largestShare {
 		return
 	}
-	e.key = strings.Clone(e.key) // the caller's key may be a part of a long string
+	e.key = strings.Clone(e.key) // the caller's key may be a substring that pins a much longer string
 	e.used.Store(old != nil)
 	s.evict(e.bytes())
 	e.elem = s.queue.PushBack(e)
@@ -159,7 +159,6 @@ func (s *localStore) drop(keys ...string) {
 	}
 }
 
-// dropAll is drop for all keys.
 func (s *localStore) dropAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,7 +13,7 @@ type LogQuery struct {
 	Since time.Time // older lines are left out
 	Level string    // "debug", "info", "warn" or "error"; lower levels are left out
 	Node  string    // filter by node address, port or ID prefix
-	Limit int       // lines, 2000 at most; 0 means 200
+	Limit int       // most lines to return, up to 2000; 0 means 200
 	// After is a Cursor from any node, or LogsStart, to continue from. If empty, the newest lines are returned.
 	After string
 }
@@ -22,8 +22,8 @@ type LogQuery struct {
 type Logs struct {
 	Lines   []LogLine `json:"lines"` // oldest first
 	Cursor  string    `json:"cursor"`
-	More    bool      `json:"more"`    // some lines did not fit
-	TimeUS  int64     `json:"time_us"` // when the node was asked, by its clock
+	More    bool      `json:"more"`    // more lines matched than fit in this page
+	TimeUS  int64     `json:"time_us"` // Unix time of the query, by the queried node's clock
 	Nodes   []string  `json:"nodes"`   // addresses of all nodes; Cursor is valid on each
 	Missing []Silent  `json:"missing"` // unreachable nodes; only their replicated warnings are shown
 }
@@ -31,11 +31,11 @@ type Logs struct {
 // LogLine is one line of a node's log. Bytes that are not printable UTF-8 are hex-escaped.
 type LogLine struct {
 	TimeUS  int64       `json:"time_us"` // Unix time in microseconds, by the clock of its node
-	Node    string      `json:"node"`    // its address
+	Node    string      `json:"node"`    // address of the node that logged the line
 	Level   string      `json:"level"`
 	Message string      `json:"message"`
 	Attrs   [][2]string `json:"attrs"` // keys and values
-	Lost    uint64      `json:"lost"`  // the node's lines lost just before this one
+	Lost    uint64      `json:"lost"`  // number of this node's lines lost just before this one
 }
 
 // Time returns when the line was logged.

@@ -27,7 +27,7 @@ var trackNext = []string{"CLIENT", "CACHING", "YES"}
 // call is one attempt of a request on one connection.
 type call struct {
 	commands [][]string
-	track    bool                  // send trackNext first; its reply is not added to replies
+	track    bool                  // send trackNext before commands, and omit its reply from replies
 	onReply  func(*muxConn, *call) // optional; runs on the reader goroutine, before the next message is read
 	claimed  atomic.Bool           // set by the writer, or by a caller that cancels first
 	done     chan struct{}         // closed when the following fields are set
@@ -35,7 +35,7 @@ type call struct {
 	sent    time.Duration // uptime just before the write
 	tracked bool          // the server accepted trackNext
 	replies []Value
-	err     error // the reply could not be read
+	err     error // set if a reply was malformed or too large
 }
 
 // muxConn pipelines the calls of many goroutines over one connection, using a writer, a reader and a watchdog
@@ -53,7 +53,7 @@ type muxConn struct {
 	progress    atomic.Int64 // uptime of the last I/O progress, for the watchdog
 	confirmedAt atomic.Int64 // send time (uptime) of the latest call that got a reply
 	tracking    atomic.Bool  // the server accepted CLIENT TRACKING; older versions do not
-	clockOffset atomic.Int64 // the node's clock minus uptime, in ms
+	clockOffset atomic.Int64 // added to uptime in ms, gives the node's Unix time in ms
 
 	alive context.Context // canceled with the reason when the connection ends
 	end   context.CancelCauseFunc
@@ -71,7 +71,7 @@ func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
 		err = errors.New("this is not the node that the cluster has named")
 	}
 	if err != nil {
-		_ = conn.Close() // report the original error instead
+		_ = conn.Close()
 		return nil, err
 	}
 	return conn, nil
@@ -87,12 +87,12 @@ func (c *Cache) openMuxConn(n node, tracks bool) (*muxConn, error) {
 	}
 	l := &muxConn{cache: c, node: n, nc: conn.nc, tracks: tracks, unsent: make(chan *call, maxUnsent), pending: make(chan *call, maxPending)}
 	if err := l.prepare(ctx, conn); err != nil {
-		_ = conn.Close() // report the original error instead
+		_ = conn.Close()
 		return nil, err
 	}
 	l.alive, l.end = context.WithCancelCause(c.lifetime)
 	if !c.goroutines.start(func() { l.run(conn) }) {
-		_ = conn.Close() // nothing was sent
+		_ = conn.Close()
 		return nil, ErrClosed
 	}
 	return l, nil
@@ -146,7 +146,7 @@ func (m *muxConn) readClock(ctx context.Context) {
 
 // parseTime converts a TIME reply to Unix milliseconds.
 func parseTime(v Value) (int64, error) {
-	const latest = 1 << 40 // seconds; no sum overflows below this
+	const latest = 1 << 40 // largest accepted Unix time, in seconds; keeps deadline arithmetic from overflowing
 	if len(v.Elems) != 2 {
 		return 0, v.unexpected("a time")
 	}
@@ -205,7 +205,7 @@ func (m *muxConn) run(conn *Conn) {
 	if tcp, ok := m.nc.(*net.TCPConn); ok && m.inFlight.Load() > 0 {
 		_ = tcp.SetLinger(0) // stop the kernel from delivering abandoned requests
 	}
-	_ = m.nc.Close() // the cause is already recorded
+	_ = m.nc.Close()
 	parts.Wait()
 	if m.tracks {
 		m.cache.local.dropAll()
@@ -317,7 +317,7 @@ func (m *muxConn) read(conn *Conn) error {
 // node also stalls while it holds a request during a failover, so a second connection probes it first.
 func (m *muxConn) watchdog() error {
 	timeout := m.cache.opt.Timeout
-	longest := 4 * timeout // limit even if probes succeed, since this connection alone may be dead
+	longest := 4 * timeout // silence that ends the connection even if probes succeed: it alone may be dead
 	if !m.tracks {
 		longest = max(longest, m.cache.opt.Patience) // Do commands may be slow, and cannot be retried
 	}
@@ -341,7 +341,7 @@ func (m *muxConn) watchdog() error {
 			select {
 			case m.unsent <- m.ping():
 				pinged = now
-			default: // the queue is full
+			default: // the send queue is full; ping at a later tick
 			}
 		}
 	}

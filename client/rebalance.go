@@ -11,10 +11,10 @@ import (
 type Share struct {
 	Slots  int     `json:"slots"` // primary slots
 	Copies int     `json:"copies"`
-	Keys   int64   `json:"keys"`        // in primary slots
-	Bytes  int64   `json:"bytes"`       // in primary slots
-	Total  int64   `json:"total_bytes"` // in primary and replica slots
-	Ops    float64 `json:"ops_per_sec"` // on primary slots
+	Keys   int64   `json:"keys"`        // keys in the node's primary slots
+	Bytes  int64   `json:"bytes"`       // memory of the node's primary slots
+	Total  int64   `json:"total_bytes"` // memory of the node's primary and replica slots
+	Ops    float64 `json:"ops_per_sec"` // throughput of the node's primary slots
 }
 
 // PlannedNode is one node before and after a rebalance.
@@ -24,7 +24,7 @@ type PlannedNode struct {
 	Weight int    `json:"weight"`
 	Before Share  `json:"before"`
 	After  Share  `json:"after"`
-	Gets   int    `json:"gets"` // slots it receives by full sync
+	Gets   int    `json:"gets"` // slots that the node receives by full sync
 	Bytes  int64  `json:"gets_bytes"`
 }
 
@@ -50,7 +50,7 @@ type RebalanceStatus struct {
 	BytesDone int64  `json:"bytes_done"`
 	Rate      int64  `json:"rate"`       // bytes per second per node; 0 = unlimited
 	BeganMs   int64  `json:"began_ms"`   // Unix time
-	ElapsedMs int64  `json:"elapsed_ms"` // total duration if finished
+	ElapsedMs int64  `json:"elapsed_ms"` // time since the start, or total duration once finished
 
 	Raw []byte `json:"-"` // original JSON
 }

@@ -23,9 +23,9 @@ type RecoveryNode struct {
 	Addr    string `json:"addr"`
 	Answers bool   `json:"answers"` // the node is reachable and stays in the cluster
 	Empty   bool   `json:"empty"`   // the node has restarted and holds no data
-	// when it lost the quorum and stopped getting writes, in Unix ms; 0 if Empty
+	// Since is when the node lost its quorum and stopped getting writes, in Unix ms; 0 if Empty.
 	Since        int64 `json:"since"`
-	PrimarySlots int   `json:"primary_slots"` // after the recovery
+	PrimarySlots int   `json:"primary_slots"` // slots that the node is primary of after the recovery
 }
 
 // PlanRecovery is a dry run of Recover. The connected node must have lost its quorum.

@@ -13,7 +13,7 @@ import (
 // Limits on replies, in addition to MaxReply.
 const (
 	maxDepth         = 32       // nesting; Redis's deepest reply, COMMAND DOCS, has 7 levels
-	maxLine          = 64 << 10 // bytes of a line: sizes, numbers, errors
+	maxLine          = 64 << 10 // most bytes in one RESP line, such as a header or an error
 	maxFirstElements = 1024     // most elements to preallocate, whatever a header claims
 	maxFirstBytes    = 64 << 10 // most string bytes to preallocate
 	valueBytes       = 80       // size of a Value, rounded up
@@ -113,7 +113,7 @@ func scalar(kind byte, text string) (Value, error) {
 		}
 	case ',':
 		f, err := strconv.ParseFloat(text, 64)
-		if err == nil || math.IsInf(f, 0) { // out of range is infinite
+		if err == nil || math.IsInf(f, 0) { // accept an out-of-range number as ±Inf
 			return Value{Kind: KindDouble, Float: f, Str: text}, nil
 		}
 	case '(':

@@ -18,19 +18,19 @@ type Resources struct {
 // NodeResources holds one node's limits and usage history.
 type NodeResources struct {
 	ID            string   `json:"id"`
-	Node          string   `json:"node"`       // its address
+	Node          string   `json:"node"`       // the node's address
 	Processors    float64  `json:"processors"` // the machine's CPUs, or the container's limit
 	Loops         int      `json:"loops"`
 	MemoryLimit   int64    `json:"memory_limit"`   // maxmemory in bytes; 0 = none
 	MemoryMachine int64    `json:"memory_machine"` // RAM, or the container's limit; 0 = unknown
 	DiskTotal     int64    `json:"disk_total"`
 	MaxClients    int      `json:"max_clients"`
-	Samples       []Sample `json:"samples"` // oldest first; none in the first second of a node
+	Samples       []Sample `json:"samples"` // oldest first; empty just after the node starts
 }
 
-// Sample is what a node has used in one step of time. Sizes are bytes, and rates are per second.
+// Sample is a node's resource usage over one sampling interval. Sizes are bytes, and rates are per second.
 type Sample struct {
-	TimeMs         int64   `json:"time_ms"` // Unix time at the end of the step
+	TimeMs         int64   `json:"time_ms"` // Unix time at the end of the interval
 	CPU            float64 `json:"cpu"`     // processors in use
 	MemoryUsed     int64   `json:"memory_used"`
 	MemoryResident int64   `json:"memory_resident"`
@@ -40,7 +40,7 @@ type Sample struct {
 	Ops            float64 `json:"ops"`
 	Evicted        float64 `json:"evicted"`
 	Refused        float64 `json:"refused"` // commands rejected with OOM
-	P50Micros      float64 `json:"p50_us"`  // 0 = no command has run
+	P50Micros      float64 `json:"p50_us"`  // median command run time; 0 if no command ran
 	P99Micros      float64 `json:"p99_us"`
 	Clients        int     `json:"clients"`
 	Keys           int64   `json:"keys"`
@@ -70,9 +70,9 @@ type Advice struct {
 		Used           float64 `json:"used"`
 		Limit          float64 `json:"limit"`
 		Share          float64 `json:"share"`        // Used / Limit
-		ReachedSeconds int64   `json:"reached_in_s"` // forecast; 0 without steady growth
+		ReachedSeconds int64   `json:"reached_in_s"` // forecast time until Limit is reached; 0 without steady growth
 		Text           string  `json:"text"`
-	} `json:"limits"` // the nearest first
+	} `json:"limits"` // the resource closest to exhaustion first
 	Missing []Silent `json:"missing"`
 	Raw     []byte   `json:"-"` // original JSON
 }

@@ -104,10 +104,10 @@ func (e *connectError) As(target any) bool { return errors.As(e.err, target) }
 
 // request is one logical operation. Each attempt to send it is a call.
 type request struct {
-	name       string // for the hooks
+	name       string // operation name passed to Hooks
 	commands   [][]string
 	build      func(*muxConn) [][]string // if set, builds the commands for each attempt
-	adjust     func(error) bool          // optional; returns true if the next build will avoid the error
+	adjust     func(error) bool          // optional; returns true if it fixed the error's cause: retry now
 	onReply    func(*muxConn, *call)
 	track      bool // request an invalidation for the first command's key
 	writes     bool // wrap errors in ErrUnsure when inDoubt
@@ -201,8 +201,8 @@ type errorClass struct {
 	switchNode bool // another node may succeed
 }
 
-// transientErrors maps the codes of retryable errors to a part of their text. The code alone is not enough: a script
-// may write and then return its own error with that code.
+// transientErrors maps each retryable error code to a substring that its message must contain. The code alone is not
+// enough: a script may write and then return its own error with that code.
 var transientErrors = map[string]string{
 	"BUSY":       "is busy running a script",
 	"LOADING":    "is loading the dataset",
@@ -215,16 +215,16 @@ func classifyError(text string) errorClass {
 	case code == "CLUSTERDOWN":
 		return errorClass{retryable: true, inDoubt: true, switchNode: rest == "The cluster is down"}
 	case code == "TRYAGAIN" && strings.HasPrefix(rest, "Too many requests are queued"):
-		// other nodes may have applied their parts
+		// If the command was split across nodes, some of them may have applied their share.
 		return errorClass{retryable: true, inDoubt: true}
 	case transientErrors[code] != "" && strings.Contains(rest, transientErrors[code]):
-		// a script may already have written
+		// If the error was raised inside a script, the script may already have written.
 		return errorClass{retryable: true, inDoubt: strings.Contains(rest, "script: "), switchNode: code == "LOADING"}
 	case text == "ERR internal error":
 		return errorClass{retryable: true, inDoubt: true}
 	case code == "ERR":
 		for _, words := range []string{"may or may not have been done", "may have been done", "too long to be kept", "script was interrupted"} {
-			// "unknown command" errors echo the arguments
+			// Skip "unknown command" errors: they echo the arguments, which could contain these words.
 			if strings.Contains(rest, words) && !strings.HasPrefix(rest, "unknown ") {
 				return errorClass{retryable: true, inDoubt: true}
 			}

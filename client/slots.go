@@ -137,7 +137,7 @@ func metadata(node Value, name string) string {
 	return ""
 }
 
-// slotNode reads one node of a row: host, port, id, and more that newer versions add.
+// slotNode parses one node of a CLUSTER SLOTS row: host, port and ID. It ignores further elements.
 func slotNode(v Value) (SlotNode, error) {
 	if len(v.Elems) < 3 {
 		return SlotNode{}, errors.New("a node without host, port and id")

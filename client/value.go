@@ -12,17 +12,17 @@ type Kind uint8
 // The kinds of replies, RESP2 and RESP3.
 const (
 	KindNull   Kind = iota // no value: _, and $-1 and *-1 of RESP2
-	KindSimple             // a short text, such as OK: Str
-	KindError              // Str is its text, code first
-	KindInt                // Int
-	KindBulk               // a string of any bytes, also a verbatim one without its format: Str
-	KindArray              // Elems
-	KindBool               // Int is 1 or 0
-	KindDouble             // Float; Str has the original text
-	KindBigInt             // Str, in decimal
-	KindMap                // Elems: key, value, key, value
-	KindSet                // Elems
-	KindPush               // Elems; out of band
+	KindSimple             // a status such as OK, in Value.Str
+	KindError              // an error code and message, in Value.Str
+	KindInt                // an integer, in Value.Int
+	KindBulk               // a binary-safe or verbatim string (without its format prefix), in Value.Str
+	KindArray              // an array, in Value.Elems
+	KindBool               // a boolean: Value.Int is 1 or 0
+	KindDouble             // a number in Value.Float; Value.Str has the original text
+	KindBigInt             // a decimal integer of any size, in Value.Str
+	KindMap                // keys and values, alternating in Value.Elems
+	KindSet                // a set, in Value.Elems
+	KindPush               // an out-of-band message, such as an invalidation, in Value.Elems
 )
 
 var kindNames = [...]string{"null", "simple string", "error", "integer", "string", "array", "boolean", "double", "big number", "map", "set", "push"}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// Silent is a node that is missing from a view of the whole cluster.
+// Silent is a node that did not reply to a cluster-wide query.
 type Silent struct {
-	Node  string `json:"node"` // its address
+	Node  string `json:"node"` // the node's address
 	Error string `json:"error"`
 }
 

@@ -39,7 +39,7 @@ end
 const allowOOM = "#!lua flags=allow-oom\n"
 
 var (
-	// ARGV[3] is the value and ARGV[4] its TTL.
+	// ARGV[3] is the value, and ARGV[4] its TTL in ms (0 = no expiry).
 	setScript = newScript("set", dedupSource+`
 if first then
   if ARGV[4] == '0' then redis.call('SET', KEYS[1], ARGV[3]) else redis.call('SET', KEYS[1], ARGV[3], 'PX', ARGV[4]) end
@@ -121,7 +121,7 @@ type dedupPool struct {
 
 	mu    sync.Mutex // guards what follows
 	seq   uint64
-	slots map[uint16]dedupFreeList // only slots with writes in flight
+	slots map[uint16]dedupFreeList // free dedup key indexes of each slot with writes in flight
 }
 
 type dedupFreeList struct {

@@ -52,7 +52,7 @@ func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, too
 type closedLoop struct {
 	opt   Options
 	depth int
-	left  atomic.Int64 // unclaimed requests
+	left  atomic.Int64 // requests that no connection has claimed yet
 
 	mu struct {
 		sync.Mutex

@@ -22,7 +22,7 @@ type Fanout struct {
 	got         []int // bytes received, by subscriber
 	poll        *poller
 	request     []byte
-	message     []byte // encoding that subscribers expect
+	message     []byte // the RESP bytes that each subscriber must receive per PUBLISH
 	published   int
 }
 

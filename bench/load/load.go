@@ -35,18 +35,18 @@ const (
 
 // Options configure a load.
 type Options struct {
-	Addrs []string // connections are spread over them
+	Addrs []string // server addresses; connections are spread over them
 	Conns int
 	Rate  float64 // total requests per second
 	// Request appends request i, which must have exactly one reply. Requests are assigned to connections, and
 	// connections to addresses, round-robin.
 	Request func(b []byte, i uint64) []byte
-	Reply   Reply // nil = RESP
+	Reply   Reply // reads one reply; nil means RESP
 	// Timeout limits the wait for replies in Stop, and for each pipeline in Closed. 0 means DefaultTimeout.
 	Timeout time.Duration
 }
 
-// DefaultTimeout is far longer than any stall worth measuring.
+// DefaultTimeout is the default of Options.Timeout. It is far longer than any stall worth measuring.
 const DefaultTimeout = 30 * time.Second
 
 func (o *Options) setDefaults() {

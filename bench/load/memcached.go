@@ -21,7 +21,7 @@ func Memcached(rd *bufio.Reader) (message string, err error) {
 			return "", nil
 		case "NOT_STORED", "ERROR", "CLIENT_ERROR", "SERVER_ERROR":
 			return string(line), nil
-		case "VALUE": // key, flags, bytes; the value is followed by END
+		case "VALUE": // "VALUE key flags length", followed by the value and END
 			n, err := strconv.Atoi(string(line[bytes.LastIndexByte(line, ' ')+1:]))
 			if err != nil || n < 0 || n > maxReply {
 				return "", fmt.Errorf("%w: %.40q", errReply, line)

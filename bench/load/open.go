@@ -17,18 +17,18 @@ import (
 
 // conn is one connection of a Load. It belongs to the Load's goroutine.
 type conn struct {
-	fd   int // non-blocking
+	fd   int // non-blocking socket
 	addr net.Addr
 	out  []byte      // unsent requests
 	in   []byte      // partial reply
-	due  []time.Time // scheduled times; due[head:] await replies
+	due  []time.Time // scheduled send times of requests; those in due[head:] await replies
 	head int
 }
 
 // maxPending limits in-flight requests per connection. Time spent waiting at the limit counts as latency.
 const maxPending = 1 << 16
 
-// blockedPoll is the retry interval for a full connection.
+// blockedPoll is how long to wait before retrying a connection that accepts no more requests.
 const blockedPoll = 100 * time.Microsecond
 
 // newConn takes over a connection from Go's poller, which would wake a thread for each reply.
@@ -213,7 +213,7 @@ type reading struct {
 	rd  *bufio.Reader
 }
 
-const readSize = 64 << 10 // bytes read at once
+const readSize = 64 << 10
 
 func newReading() reading {
 	return reading{buf: make([]byte, readSize), rd: bufio.NewReaderSize(nil, readSize)}

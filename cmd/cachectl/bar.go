@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	barCloseTimeout = time.Second // a terminal paused with Ctrl-S blocks writes
+	barCloseTimeout = time.Second // longest wait for the last write, which Ctrl-S can block
 	barMaxWidth     = 30
 	etaWindow       = 20 * time.Second // the ETA uses the rate over this window
-	etaMinWindow    = time.Second      // no ETA is shown before this
+	etaMinWindow    = time.Second      // shortest observation from which an ETA is shown
 )
 
 // bar is a progress bar with an ETA. It writes from its own goroutine, so that a blocked terminal cannot keep the
@@ -36,7 +36,7 @@ func (e *env) newBar() *bar {
 	go func() {
 		defer close(b.ended)
 		for line := range b.lines {
-			_, _ = io.WriteString(e.stdout, line) // the output type records errors
+			_, _ = io.WriteString(e.stdout, line) // e.stdout records write errors
 		}
 	}()
 	b.put("\r" + barLine(0, 0, "", 0) + eraseLine)
@@ -52,7 +52,7 @@ func (b *bar) put(line string) {
 	b.lines <- line
 }
 
-// show redraws the bar at done/all.
+// show redraws the bar, filled to the fraction done/all and followed by detail.
 func (b *bar) show(done, all int, detail string) {
 	done = min(max(done, 0), all)
 	width, _ := b.screen.size()

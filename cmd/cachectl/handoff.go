@@ -80,7 +80,7 @@ func (e *env) result(r handoffResult, text string) error {
 	return nil
 }
 
-// runHandoff starts a handoff and waits for it. With all, it waits until the node is drained.
+// runHandoff starts a handoff and waits for it. If all is true (a drain), it also waits for the replicas to move.
 func (e *env) runHandoff(name string, timeout time.Duration, ask func(*client.Conn, context.Context, string) (client.Handover, error), all bool) error {
 	if timeout < 0 {
 		return errors.New("--timeout must not be negative")
@@ -135,7 +135,7 @@ func gained(before, after *client.Status) string {
 	return few(list)
 }
 
-// watchHandoff polls until only stuck slots remain or nothing moves. left is the node's remaining primary slots.
+// watchHandoff polls until the node's movable slots have moved, or progress stops. left counts its primary slots.
 func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, left int, err error) {
 	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()

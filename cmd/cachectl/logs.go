@@ -107,7 +107,7 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 			}
 			continue
 		}
-		// stop at the start time, or a flood would page forever
+		// Stop at lines logged after this command began, or a log flood would keep it paging forever.
 		if n := len(logs.Lines); !logs.More || n > 0 && logs.Lines[n-1].TimeUS > began {
 			return nil
 		}
@@ -120,14 +120,14 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 // logReader fetches log pages from one node, and fails over to the others.
 type logReader struct {
 	e     *env
-	addr  string       // the current node
+	addr  string       // address of the node being queried
 	conn  *client.Conn // connection to addr, or nil
 	known []string     // the address that the user has given, and those of all nodes
 }
 
 func (r *logReader) close() {
 	if r.conn != nil {
-		_ = r.conn.Close() // no request is in flight
+		_ = r.conn.Close()
 		r.conn = nil
 	}
 }

@@ -26,7 +26,6 @@ import (
 // version is set by the build.
 var version = "dev"
 
-// Exit codes.
 const (
 	exitDone   = 0
 	exitFailed = 1
@@ -237,7 +236,7 @@ func (g *grammar) password(fromFile bool) (string, error) {
 	return text, nil
 }
 
-// address returns given or, if that is empty, the local node's address, honoring RINGCACHE_PORT.
+// address returns the --addr value or, if that is empty, the local node's address, honoring RINGCACHE_PORT.
 func address(given string, stderr io.Writer) string {
 	if given = config.CutLineEnd(given); given != "" {
 		return given

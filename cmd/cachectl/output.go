@@ -43,7 +43,7 @@ func (o *output) failed() error {
 	return o.err
 }
 
-// print writes raw on one line with -o json, and calls text otherwise.
+// print writes the raw JSON on one line with -o json. Otherwise it calls text() to print the human-readable form.
 func (e *env) print(raw []byte, text func()) error {
 	if !e.json {
 		text()
@@ -92,7 +92,7 @@ func (e *env) table(head []any, rows [][]any, dropped ...string) {
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	_ = w.Flush() // the output type records errors
+	_ = w.Flush() // e.stdout records write errors
 }
 
 // fittedTable prints a table without borders, omitting the dropped columns in order until it fits the terminal.
@@ -137,7 +137,7 @@ func few(items []string) string { return humanize.ShortList(items) }
 // columns is the default line width.
 const columns = 80
 
-// wrap lists items on at most lines indented lines. It ends with a count of the omitted items, followed by hint.
+// wrap formats an indented list within the given number of lines. If items are cut off, it adds their count and hint.
 func wrap(items []string, lines int, hint string) string {
 	const indent = "  "
 	var b strings.Builder
@@ -168,5 +168,5 @@ func wrap(items []string, lines int, hint string) string {
 	return b.String()
 }
 
-// bytesText is a number of bytes for people: 1536 is 1.5kb, in Redis's units.
+// bytesText formats a size in Redis's units: 1536 becomes 1.5kb.
 func bytesText(n int64) string { return humanize.Bytes(n) }

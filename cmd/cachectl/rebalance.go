@@ -149,7 +149,6 @@ func (*rebalanceCancelCmd) Run(e *env) error {
 	return e.print(s.Raw, func() { fmt.Fprintln(e.stdout, progressText(s)) })
 }
 
-// rebalance fetches the rebalance status.
 func (e *env) rebalance(ctx context.Context) (s *client.RebalanceStatus, err error) {
 	err = e.withConn(ctx, func(ctx context.Context, c *client.Conn) error {
 		s, err = c.RebalanceStatus(ctx)

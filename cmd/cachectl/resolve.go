@@ -94,6 +94,6 @@ func addrOf(s *client.Status, name string) string {
 }
 
 func shortID(id string) string {
-	const shown = 8 // digits
+	const shown = 8
 	return id[:min(len(id), shown)]
 }

@@ -13,7 +13,7 @@ import (
 
 // ANSI control sequences.
 const (
-	eraseLine  = "\x1b[K" // from the cursor on
+	eraseLine  = "\x1b[K" // erases from the cursor to the end of the line
 	eraseBelow = "\x1b[J"
 	cursorHome = "\x1b[H"
 	// Enter and leave the alternate screen, with the cursor hidden and line wrap off.
@@ -34,7 +34,7 @@ const (
 
 // terminal describes the capabilities of stdout.
 type terminal struct {
-	file    *os.File // nil if the size cannot be queried
+	file    *os.File // stdout, for querying the window size; nil if it is not a terminal
 	dumb    bool     // TERM=dumb: no cursor movement
 	colours bool
 }

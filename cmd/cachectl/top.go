@@ -41,7 +41,7 @@ func (t *topCmd) Validate() error {
 	return nil
 }
 
-// repeats makes --watch the default on a terminal.
+// repeats returns the refresh interval, or 0 for a single run. On a terminal, --watch is the default.
 func (t *topCmd) repeats(e *env) time.Duration {
 	if e.redraws() && !t.Once {
 		return time.Duration(t.Interval)

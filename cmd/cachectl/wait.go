@@ -11,7 +11,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 )
 
-// pollInterval is much shorter than a failover, and much longer than a status request.
+// pollInterval is the time between status polls: much shorter than a failover, much longer than a request.
 const pollInterval = 100 * time.Millisecond
 
 type waitCmd struct {

@@ -127,11 +127,11 @@ func (e *env) enterAltScreen(quit func()) (giveBack func()) {
 	}
 	before, err := term.MakeRaw(keyboard)
 	if err != nil {
-		return leave // Ctrl-C still works
+		return leave // without raw mode, q does not quit, but Ctrl-C still does
 	}
 	go func() { // may stay blocked in Read until the process exits
 		defer quit()
-		const quitKeys = "qQ\x03\x04" // with Ctrl-C and Ctrl-D
+		const quitKeys = "qQ\x03\x04" // \x03 and \x04 are Ctrl-C and Ctrl-D
 		for keys := make([]byte, 64); ; {
 			if n, err := os.Stdin.Read(keys); err != nil || bytes.ContainsAny(keys[:n], quitKeys) {
 				return

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	logTimeout     = 100 * time.Millisecond // how long Write waits; most writes take microseconds
+	logTimeout     = 100 * time.Millisecond // longest that Write waits for its line to be written
 	logMaxBacklog  = 1 << 20                // bytes; lines are dropped after the backlog reaches this
 	logBatchDelay  = 10 * time.Millisecond  // delay between writes during a flood
 	logFloodLines  = 50                     // more lines than this per logFloodWindow are a flood
@@ -23,7 +23,7 @@ type asyncLog struct {
 	w      io.Writer
 	notice func(lost int) []byte // formats the message about dropped lines
 	wake   chan struct{}         // signals new lines; capacity 1
-	end    chan struct{}         // closed by close
+	end    chan struct{}         // closed to stop the writer goroutine
 
 	mu          sync.Mutex    // guards what follows
 	waiting     []byte        // lines that the writer has not taken yet
@@ -63,7 +63,7 @@ func (l *asyncLog) run() {
 		}
 		l.mu.Lock()
 		l.backlog -= len(lines)
-		// with a larger backlog, a delay could drop lines
+		// During a flood, sleep to batch lines, unless the backlog is so large that it could overflow.
 		gather := l.flood && l.backlog < logMaxBacklog/4 && len(lines) < logMaxBacklog/4
 		l.mu.Unlock()
 		close(done)

@@ -28,15 +28,15 @@ const (
 type child struct {
 	port     string
 	dir      string
-	fresh    bool // it has not joined a cluster yet, or its cluster has removed it
+	fresh    bool // the node has not joined a cluster yet, or has been removed from it
 	args     []string
-	env      []string // extra variables: the secrets, which would be visible in args
+	env      []string // extra environment, for secrets that ps would show if they were in args
 	settings config.Config
 	log      *prefixLog
 
 	cmd    *exec.Cmd
 	output *lineWriter
-	done   chan struct{} // nil until started; closed when it has ended, after err is set
+	done   chan struct{} // nil until started; closed when the process has exited and err is set
 	err    error
 }
 
@@ -81,7 +81,7 @@ func (n *child) start(exe string, others []*child, exits chan<- *child) error {
 		}
 		n.err = n.cmd.Wait()
 		n.output.flush()
-		exits <- n // buffered for all children
+		exits <- n // never blocks: the channel has capacity for all children
 	}()
 	return <-started
 }

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// with more nodes, the client port of one would be the bus port of another
+	// maxLocalNodes is the upper limit of --nodes.
 	maxLocalNodes      = 100
 	localPoll          = 100 * time.Millisecond // interval between readiness checks
 	localProgressEvery = 20 * time.Second       // interval between "still starting" messages
@@ -37,9 +37,9 @@ type localConfig struct {
 
 	HTTPPort int `name:"http-port" placeholder:"PORT" help:"HTTP port of the first node, for the page and the metrics; the others follow. Default: none."`
 
-	nodeArgs []string      // arguments after --
+	nodeArgs []string      // arguments after --, passed to every node
 	exe      string        // the program to run as a node: this one
-	stopTime time.Duration // localStop, except in tests
+	stopTime time.Duration // grace period between SIGTERM and SIGKILL
 }
 
 const localDescription = `Runs a cluster of nodes on this machine, as children of this process. Flags after -- go to every node.
@@ -151,7 +151,7 @@ func (l *local) prepare() error {
 			}
 			plain, _ := config.SecretsToEnv(common)
 			common = append(plain, settings.SecretFlags()...)
-			httpPort = settings.HTTPPort // it may also come from the flags for nodes, the environment or a file
+			httpPort = settings.HTTPPort // the port may also come from node flags, the environment or a file
 		}
 		n.settings = settings
 		n.args, n.env = config.SecretsToEnv(slices.Concat(common, own))
@@ -207,7 +207,7 @@ func (l *local) portsFree() error {
 	}
 	for _, n := range l.nodes {
 		look("--port", append(n.settings.ListenAddrs(), n.settings.BusAddrs()...))
-		addrs, _ := n.settings.HTTPAddrs() // prepare has reported the error
+		addrs, _ := n.settings.HTTPAddrs() // prepare has already checked for this error
 		look("--http-port", addrs)
 	}
 	if len(taken) == 0 {

@@ -47,7 +47,7 @@ func readCrash(path string) (report string, at time.Time) {
 		return "", at
 	}
 	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, crashRead)) // a part is better than nothing
+	text, _ := io.ReadAll(io.LimitReader(f, crashRead)) // on a read error, use the partial report
 	if info, err := f.Stat(); err == nil {
 		at = info.ModTime()
 	}

@@ -24,7 +24,6 @@ import (
 // version is set by the build.
 var version = "dev"
 
-// Exit codes.
 const (
 	exitDone   = 0
 	exitFailed = 1
@@ -90,7 +89,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	defer profiled()
 	if err := runNode(ctx, &cfg, log, out == stderr); err != nil {
-		log.flush(logTimeout) // so that the error is the last line
+		log.flush(logTimeout) // flush the log first, so that the error is the last line
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone
@@ -116,7 +115,7 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 	case <-ctx.Done():
 	case <-node.Done():
 	}
-	return node.Shutdown(context.WithoutCancel(ctx)) // the shutdown-timeout setting limits it
+	return node.Shutdown(context.WithoutCancel(ctx)) // the shutdown-timeout setting bounds this call
 }
 
 // profile writes a CPU profile to the file at path until done is called. It does nothing if path is empty.

@@ -81,7 +81,7 @@ func writePID(cfg *config.Config, log *slog.Logger) (remove func()) {
 	}
 	return func() {
 		if text, err := os.ReadFile(path); err == nil && string(text) == own {
-			_ = os.Remove(path) // best effort
+			_ = os.Remove(path)
 		}
 	}
 }

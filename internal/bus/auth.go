@@ -24,7 +24,7 @@ type Keys interface {
 	Members() (keys [][]byte, inUse bool)
 	// HasPassword reports whether clients need a password. If not, a new node may ask to join unauthenticated.
 	HasPassword() bool
-	// Password returns the result of Stretch, or nil. It authenticates control RPCs of nodes without a member key.
+	// Password returns the client password's Stretch key, or nil. Nodes without a member key use it for control RPCs.
 	Password() []byte
 }
 
@@ -119,7 +119,7 @@ func (id *Identity) verify(h *hello, got, transcript []byte) (secret []byte, by 
 		}
 	}
 	if h.Kind == KindControl && id.Keys.HasPassword() {
-		if password := id.Keys.Password(); len(password) > 0 && proves(password) { // may just have been removed
+		if password := id.Keys.Password(); len(password) > 0 && proves(password) { // empty if just removed
 			return password, ProvedPassword, nil
 		}
 	}

@@ -15,7 +15,7 @@ type backoff struct {
 
 	dialing time.Duration // until when the current dial may still succeed; 0 if there is none
 	next    time.Duration // earliest time of the next dial
-	delay   time.Duration // after the next failure; 0 means min
+	delay   time.Duration // the wait after the next failure; 0 means b.min
 }
 
 // begin reports whether a dial may start now, and if so records it.

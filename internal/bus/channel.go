@@ -35,7 +35,7 @@ type ChannelConfig struct {
 	Go          func(func())         // starts a goroutine that the node waits for when it closes
 	Now         func() time.Duration // monotonic clock; nil means clock.Mono
 	MinBackoff  time.Duration        // delay after the first failed dial; 0 means 20 ms
-	MaxBackoff  time.Duration        // the delay doubles up to this
+	MaxBackoff  time.Duration        // upper limit of the doubling redial delay
 	NodeTimeout time.Duration        // a peer counts as silent after twice this time
 
 	// DialFailed is called after each failed dial, unless the channel is closed. persistent is true once in an outage:
@@ -65,7 +65,7 @@ type Channel struct {
 	mu       sync.Mutex
 	addr     string
 	backoff  backoff
-	up       bool          // between Opened and Lost
+	up       bool          // connected: set by Opened, cleared by Lost
 	openedAt time.Duration // time of the last Opened
 	ackedAt  time.Duration // when the peer's kernel last acknowledged data, or had none to acknowledge
 	out      writer
@@ -217,7 +217,7 @@ func CloseWith(ctx context.Context, nc net.Conn) (release func()) {
 	}
 }
 
-// beginDial reports whether a dial is due. If so, the caller must dial addr.
+// beginDial records the start of a dial if one is due. If it returns true, the caller must dial addr.
 func (c *Channel) beginDial() (addr string, due bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -27,7 +27,7 @@ type SendQueue struct {
 	lanes    []*lane
 	next     int // index of the next lane to serve
 	bytes    int
-	bypassed int // bytes sent past the queue since Bypassed last returned true
+	bypassed int // bytes sent without queueing since Bypassed last returned true
 }
 
 type lane struct {

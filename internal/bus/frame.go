@@ -145,7 +145,7 @@ func FrameSize(p []byte) int {
 	return HeaderSize + int(h.Bytes)
 }
 
-// KeepRest returns the buffer that holds rest for the next read. rest is the tail of in, or of a borrowed buffer.
+// KeepRest saves the unparsed bytes, rest, for the next read. It reuses the input buffer, which rest may alias.
 func KeepRest(in, rest []byte) []byte {
 	if len(rest) > 0 && len(rest) == len(in) {
 		return in // nothing was consumed; avoid copying a large frame after each read

@@ -29,7 +29,7 @@ const (
 	nonceSize = 32 // bytes; random, so no two handshakes have the same transcript
 	proofSize = sha256.Size
 
-	// magic, version, kind, auth, length of cluster id, of node id, nonce
+	// Header sizes in bytes. hello has magic, version, kind, auth, the two ID lengths, and the nonce.
 	helloHead     = 4 + 1 + 1 + 1 + 1 + 1 + nonceSize
 	challengeHead = 1 + 1 + 1 + nonceSize // status, auth, length of text, nonce
 	welcomeHead   = 1 + 1 + 1 + 1         // status, length of cluster id, of node id, of text

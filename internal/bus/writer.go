@@ -88,7 +88,7 @@ func (c *Channel) connect() net.Conn {
 	}
 	var raw syscall.RawConn
 	if sc, ok := nc.(syscall.Conn); ok {
-		if raw, _ = sc.SyscallConn(); raw != nil { // without it, drain does all writes
+		if raw, _ = sc.SyscallConn(); raw != nil { // if raw is nil, drain does all writes
 			setUserTimeout(raw, silentTimeouts*c.cfg.NodeTimeout)
 		}
 	}

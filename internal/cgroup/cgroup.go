@@ -21,7 +21,7 @@ type Machine struct {
 func (m Machine) Within(root fs.FS) Machine {
 	for _, dir := range groupDirs(root, "cpu") {
 		quota, period := readInt(root, dir+"/cpu.max", 0), readInt(root, dir+"/cpu.max", 1)
-		if quota == 0 { // version 1
+		if quota == 0 { // fall back to the files of cgroup v1
 			quota, period = readInt(root, dir+"/cpu.cfs_quota_us", 0), readInt(root, dir+"/cpu.cfs_period_us", 0)
 		}
 		if quota > 0 && period > 0 {
@@ -46,7 +46,7 @@ func groupDirs(root fs.FS, controller string) (dirs []string) {
 		var mounts []string
 		switch {
 		case len(fields) < 3:
-		case fields[1] == "": // version 2
+		case fields[1] == "": // cgroup v2 lists no controllers
 			mounts = []string{"", "unified"}
 		case slices.Contains(strings.Split(fields[1], ","), controller):
 			mounts = []string{controller, fields[1]}

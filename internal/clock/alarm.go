@@ -13,7 +13,7 @@ type Alarm struct {
 
 	fired    chan struct{}
 	mu       sync.Mutex
-	system   *systemTimer // nil if unavailable
+	system   *systemTimer // the kernel timer; nil if unavailable, or after Stop
 	fallback *time.Timer  // used if system is nil; nil after Stop
 }
 

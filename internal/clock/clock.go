@@ -48,7 +48,7 @@ func Simulated() bool {
 func Mono() time.Duration {
 	now := time.Now()
 	since := now.Sub(start)
-	if since < 0 { // a monotonic clock cannot go back, so this is a bubble
+	if since < 0 { // only the virtual clock of testing/synctest can be earlier than start
 		return now.Sub(simulatedStart)
 	}
 	return since + detector.slept(now)

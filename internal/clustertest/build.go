@@ -35,7 +35,7 @@ func Binary(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// with the profile, every package would be compiled again
+	// Profile-guided optimization is off, because it would recompile every package.
 	args := []string{"build", "-pgo=off", "-ldflags=-s -w", "-o", dir}
 	if testenv.Race {
 		args = append(args, "-race")

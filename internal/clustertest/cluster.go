@@ -28,9 +28,9 @@ import (
 )
 
 const (
-	readyTimeout = 2 * time.Minute        // for a cluster to become ready on a busy machine
-	stopTimeout  = time.Minute            // for a graceful shutdown, including handoffs
-	replyTimeout = time.Minute            // for a reply; longer than hold, so that the node answers first
+	readyTimeout = 2 * time.Minute        // longest wait for a cluster to become ready on a busy machine
+	stopTimeout  = time.Minute            // longest wait for a graceful shutdown, including handoffs
+	replyTimeout = time.Minute            // longest wait for a reply; exceeds --hold, so the node answers first
 	slowestPoll  = 100 * time.Millisecond // maximum polling interval
 	hold         = "30s"                  // value of --hold; outlasts stalls of the test machine
 	maxLogBytes  = 256 << 10              // bytes of a node's log kept for a failing test
@@ -407,7 +407,7 @@ func poll(timeout time.Duration, ok func() bool) bool {
 
 // tailBuffer keeps the last maxLogBytes written to it.
 type tailBuffer struct {
-	mu  sync.Mutex // guards buf
+	mu  sync.Mutex
 	buf bytes.Buffer
 }
 

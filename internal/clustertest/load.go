@@ -18,14 +18,14 @@ import (
 const (
 	loadDialTimeout  = time.Second
 	loadReplyTimeout = 30 * time.Second      // should exceed --hold, so that the node replies first
-	loadDrain        = 8 * time.Second       // for in-flight requests at Stop; should exceed --hold
+	loadDrain        = 8 * time.Second       // how long Stop waits for in-flight requests; should exceed --hold
 	loadRetryAfter   = 10 * time.Millisecond // delay after an error
 	loadMaxOps       = 1 << 18               // recorded operations per client: about 50 MB
 	loadFlowing      = 10                    // replies per client that AwaitFlowing waits for
 	loadMinPause     = 20 * time.Millisecond // shorter pauses are not recorded
 	loadStallPoll    = 5 * time.Millisecond  // interval of the machine stall detector
 	loadMaxRecords   = 10_000                // limit on recorded pauses, errors and stalls
-	loadCheckTimeout = 60 * time.Second      // for the linearizability check
+	loadCheckTimeout = 60 * time.Second      // time limit of the linearizability check
 )
 
 // LoadOptions configure a [Load].

@@ -35,7 +35,7 @@ type Network struct {
 const (
 	maxHosts     = 10 // the subnet has 14 usable addresses
 	subnetBits   = 28
-	nodePort     = 7000 // every node has an address of its own
+	nodePort     = 7000 // all nodes can use one port, since each has its own IP address
 	blackholeMAC = "02:72:63:ff:ff:ff"
 	spacePrefix  = "rct"
 )
@@ -43,7 +43,7 @@ const (
 // subnets is the range reserved for network benchmarks (RFC 2544).
 var subnets = netip.MustParsePrefix("198.18.0.0/15")
 
-var networks atomic.Int64 // number created by this process
+var networks atomic.Int64 // counter that makes this process's network names unique
 
 // hostInterfaces is read-locked by each Network, which adds an interface to the machine and removes it. A test
 // that needs the machine's addresses to stay the same locks it.
@@ -288,7 +288,7 @@ func removeLeftOvers() {
 		number, _, dash := strings.Cut(rest, "-")
 		pid, err := strconv.Atoi(number)
 		if ours && dash && err == nil && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-			// fails for all but the network's first namespace
+			// The namespaces of a network share one host link, so only the first attempt to delete it succeeds.
 			_ = testenv.Command("ip", "link", "del", name[:len(name)-1]).Run()
 			_ = testenv.Command("ip", "netns", "del", name).Run() // may race with another test process
 		}

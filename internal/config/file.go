@@ -20,7 +20,7 @@ const (
 
 // Line is one setting of a config file.
 type Line struct {
-	Number int    // 1-based
+	Number int    // line number in the file, from 1
 	Name   string // lowercase setting name, "include", "user", or one of newerIgnored
 	Value  string // arguments joined by spaces; for "user", the password hashes
 }

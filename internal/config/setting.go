@@ -21,16 +21,16 @@ const notInText = "\x00\r\n"
 // setting describes one field of Config. The package comment explains the tags behind its fields.
 type setting struct {
 	name           string
-	alias          string // the "older" tag
-	field          []int  // index in Config
+	alias          string // older name that is still accepted; from the "older" tag
+	field          []int  // reflect index path of the field in Config
 	defaultValue   string
 	enum           []string
-	pattern        *regexp.Regexp // the "shape" tag, or nil
+	pattern        *regexp.Regexp // a value must match it, unless nil; from the "shape" tag
 	only           *string        // the one accepted value, or nil
 	onlyWhy        string
 	noEffectReason string // "" if the setting has an effect
 	instead        string // the setting to use instead, if any
-	warning        string // the "tell" tag
+	warning        string // logged when a setting without effect gets a non-default value; from the "tell" tag
 	seconds        bool
 	clamp          bool
 	fixed          bool
@@ -42,7 +42,7 @@ type setting struct {
 	clusterWide    bool
 	unlisted       bool // CONFIG GET patterns do not match it
 	words          bool
-	min, max       int64 // in bytes or seconds as in CONFIG GET; other durations in nanoseconds
+	min, max       int64 // inclusive bounds, in the unit of CONFIG GET; nanoseconds for durations not in seconds
 }
 
 // settings returns all settings, in the order of Config's fields.

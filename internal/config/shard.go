@@ -43,7 +43,7 @@ func (c *Config) HasExplicitShardPort() bool {
 // not have mapped it. interfaces is normally net.InterfaceAddrs.
 func (c *Config) ShardPortFor(interfaces func() ([]net.Addr, error)) int {
 	if c.ShardPort != shardPortAuto {
-		n, _ := strconv.Atoi(c.ShardPort) // "no" is 0
+		n, _ := strconv.Atoi(c.ShardPort) // "no" fails to parse, which yields 0
 		return n
 	}
 	if c.AnnouncePort != 0 && c.AnnouncePort != c.Port || c.AnnounceIP != "" && !c.isLocalAddr(c.AnnounceIP, interfaces) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ReplicasSetting also has a single value in the cluster, but is stored in its own field of the cluster map.
+// ReplicasSetting names the replica count. Unlike the shared settings, it has its own field in the cluster map.
 const ReplicasSetting = "replicas"
 
 // IsShared reports whether the named setting has a single value, stored by the cluster. Its default must be "".
@@ -51,7 +51,7 @@ type Events string
 func (e Events) String() string { return string(e) }
 
 const (
-	allEvents    = "g$lshzxetd" // what A stands for
+	allEvents    = "g$lshzxetd" // the event classes that the letter A stands for
 	eventLetters = allEvents + "nKEm"
 )
 

@@ -85,11 +85,10 @@ type OutputLimit struct {
 // OutputLimits has one limit for each Class.
 type OutputLimits [classes]OutputLimit
 
-// Bounds of what a setting accepts.
 const (
 	maxAddrs     = 64   // addresses in one list
-	maxHostBytes = 255  // RFC 1035
-	maxTextBytes = 4096 // any value: PATH_MAX, which also fits address lists
+	maxHostBytes = 255  // longest host name, per RFC 1035
+	maxTextBytes = 4096 // longest value of any setting: PATH_MAX, which also fits address lists
 )
 
 var (
@@ -111,7 +110,7 @@ var (
 	shownClasses    = [classes]string{"normal", "slave", "pubsub"}
 )
 
-// ParseSize reads a size; see Size.
+// ParseSize parses a byte count with an optional Redis unit, such as 100, 1k (1000) or 1kb (1024).
 func ParseSize(text string) (Size, error) {
 	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
 	unit, ok := sizeUnits[strings.ToLower(text[digits:])]
@@ -125,7 +124,7 @@ func ParseSize(text string) (Size, error) {
 	return Size(n * unit), nil
 }
 
-// ParseDuration reads a duration that carries its unit; see Duration.
+// ParseDuration parses a non-negative duration with a unit, such as 500ms or 1m30s.
 func ParseDuration(text string) (Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d < 0 {

@@ -48,7 +48,7 @@ func parseUser(args []word, rewritten bool) (hashes []string, err error) {
 		case rule == "+@all", rule == "allcommands":
 			commands = true
 		case rule == "alldbs", rule == "sanitize-payload", rule == "skip-sanitize-payload":
-			// RESTORE checks every payload
+			// These rules change nothing here: all databases are allowed, and RESTORE validates every payload.
 		default:
 			return nil, errUserRules
 		}

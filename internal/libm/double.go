@@ -25,7 +25,7 @@ func product(a, b float64) double {
 	return double{p, math.FMA(a, b, -p)}
 }
 
-// normalize is sum for a lo that is not larger than hi.
+// normalize returns hi + lo without rounding (Dekker's Fast2Sum). It requires |lo| <= |hi|.
 func normalize(hi, lo float64) double {
 	s := hi + lo
 	return double{s, lo - (s - hi)}
@@ -52,7 +52,7 @@ func (a double) div(b double) double {
 	return normalize(q, a.sub(b.times(q)).hi/b.hi)
 }
 
-// sqrt needs a positive number.
+// sqrt returns the square root. The receiver must be positive.
 func (a double) sqrt() double {
 	r := math.Sqrt(a.hi)
 	return normalize(r, a.sub(product(r, r)).hi/(2*r))
@@ -73,7 +73,7 @@ var inverseFactorials = func() (list [28]double) {
 // invalid is the result of an invalid operation. On x86-64 it has the sign bit, and prints as -nan.
 var invalid = math.Copysign(math.NaN(), -1)
 
-// special returns what package math has computed for special arguments, with the NaN that C gives.
+// special returns package math's result for the arguments x and y, replacing a NaN by the one that C would return.
 func special(result, x, y float64) float64 {
 	switch {
 	case !math.IsNaN(result):

@@ -33,7 +33,7 @@ const maxExponent = 750
 // exp returns e^x as m * 2^k. |x| must be at most maxExponent.
 func exp(x double) (m double, k int) {
 	n := math.RoundToEven(x.hi * (steps / math.Ln2))
-	r := x.sub(lnStep.times(n)) // less than 0.0055, so the higher terms of the series need no extra precision
+	r := x.sub(lnStep.times(n)) // |r| < 0.0055, so the higher terms of the series need no extra precision
 	h := r.hi
 	rest := h * h * h * (1.0/6 + h*(1.0/24+h*(1.0/120+h*(1.0/720+h*(1.0/5040+h/40320)))))
 	r = r.add(r.mul(r).times(0.5)).add(double{hi: rest})
@@ -41,7 +41,7 @@ func exp(x double) (m double, k int) {
 	return root.add(root.mul(r)), (int(n) - int(n)&(steps-1)) / steps
 }
 
-// log returns ln x for a positive, finite x. With c a power of two times a root, ln x = ln c + 2 artanh((x-c)/(x+c)).
+// log returns ln x for a positive, finite x. With c = 2^k * roots[n] near x, ln x = ln c + 2 artanh((x-c)/(x+c)).
 func log(x float64) double {
 	fraction, k := math.Frexp(x)
 	n := int(math.RoundToEven(math.Log(2*fraction) * (steps / math.Ln2)))

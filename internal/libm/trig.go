@@ -9,7 +9,7 @@ const (
 	halfPi3 = math.Pi/2 - halfPi1 - halfPi2
 )
 
-// maxAngle is the size up to which those bits suffice. Larger angles are left to package math.
+// maxAngle is the largest |x|, in radians, that reduce handles accurately. Larger angles are left to package math.
 const maxAngle = 0x1p48
 
 // reduce returns r and n so that x = r + n*pi/2, with |r| about pi/4 at most.

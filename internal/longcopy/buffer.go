@@ -79,7 +79,7 @@ func (b *ChunkBuffer) grow() {
 	b.blocks, b.parts = append(b.blocks, block), append(b.parts, *block)
 }
 
-// Borrow returns the contents between prefix and suffix, without copying. The result takes ownership of the buffer.
+// Borrow returns prefix, the buffered value and suffix as one zero-copy view, which takes ownership of the buffer.
 func (b *ChunkBuffer) Borrow(prefix, suffix []byte) *Borrowed {
 	return &Borrowed{Parts: append(append([][]byte{prefix}, b.parts...), suffix), Release: b.Discard}
 }

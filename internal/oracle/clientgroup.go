@@ -16,7 +16,7 @@ type ClientGroup struct {
 	ids       []string // from CLIENT ID
 	admin     *Conn
 	waiting   []blockedCall // oldest first
-	divergent int           // see Divergent; -1 if none
+	divergent int           // a blocked client that Redis 7.0 would wake differently from 7.2, or -1
 }
 
 type blockedCall struct {
@@ -62,8 +62,8 @@ func (c *ClientGroup) Close() {
 // Waiting returns the number of blocked clients.
 func (c *ClientGroup) Waiting() int { return len(c.waiting) }
 
-// Divergent returns a newly blocked client that this server would wake differently from Redis 7.2. The caller must
-// unblock it before the next command.
+// Divergent returns a newly blocked client that Redis 7.0 would wake differently from 7.2. The caller must unblock it
+// before the next command.
 func (c *ClientGroup) Divergent() (client int, ok bool) { return c.divergent, c.divergent >= 0 }
 
 // Any returns the first client, cyclically from n, that is blocked (or idle, if waits is false). One must exist.

@@ -223,7 +223,7 @@ func (g *Gen) futureTimestamp(perSecond int64) string {
 	return strconv.FormatInt((4_000_000_000+g.farSeconds())*perSecond, 10)
 }
 
-// expiry returns an expiry option for SET or GETEX, or the keyword bare.
+// expiry returns a random expiry option for SET or GETEX, or just the given keyword, such as KEEPTTL.
 func (g *Gen) expiry(bare string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:

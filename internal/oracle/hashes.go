@@ -143,7 +143,7 @@ func (g *Gen) fieldsClause(values bool) []string {
 	return append([]string{g.pick("FIELDS", "fields"), strconv.Itoa(n)}, fields...)
 }
 
-// shortExpiry returns an expiry option of a few seconds, the keyword other, or nothing.
+// shortExpiry returns an expiry option of a few seconds, the given keyword (such as PERSIST), or nothing.
 func (g *Gen) shortExpiry(other string) []string {
 	switch g.rnd.IntN(5) {
 	case 0:

@@ -21,12 +21,12 @@ import (
 
 // difference is an accepted mismatch between replies.
 type difference struct {
-	what string // description
+	what string
 	// same reports whether this difference explains why Redis replied want and ringcache got.
 	same func(args [][]byte, want, got []byte) bool
 }
 
-// differences can be recognized from a reply alone. See [Conn.emulate72] for those that affect state.
+// differences lists the changes from Redis 7.0 to 7.2 that show in a reply. [Conn.emulate72] handles those in state.
 var differences = []difference{
 	{"a command that waits for a stream whose key goes gets the error of a new call", func(_ [][]byte, want, got []byte) bool {
 		return (hasPrefix(want, "-UNBLOCKED the stream key") || hasPrefix(want, "-NOGROUP the consumer group this client was blocked on")) &&

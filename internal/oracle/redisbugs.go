@@ -33,7 +33,7 @@ var redisBugs = []difference{
 
 // shortest rewrites the long floats of a reply in their shortest round-trip form.
 func shortest(reply []byte) []byte {
-	const long = 17 // digits
+	const long = 17 // shortest text that is rewritten, in characters
 	return longFloat.ReplaceAllFunc(reply, func(token []byte) []byte {
 		text := longFloat.FindSubmatch(token)[2]
 		if f, err := strconv.ParseFloat(string(text), 64); err == nil && len(text) >= long {

@@ -56,7 +56,7 @@ var zsetNormalizers = map[string]normalizer{
 	"dump": func(_ [][]byte, reply []byte) string {
 		const lzf = "\xc3"
 		if _, payload, _ := strings.Cut(string(reply), "\r\n"); len(payload) > 1 && payload[0] == 5 && strings.Contains(payload, lzf) {
-			// member count
+			// payload[1] is the first byte of the member count.
 			return "a sorted set with compressed members, beginning with " + strconv.Itoa(int(payload[1]))
 		}
 		return ""

@@ -25,7 +25,7 @@ import (
 const (
 	bindTimeout    = 90 * time.Second // TIME_WAIT lasts a minute
 	retryInterval  = 250 * time.Millisecond
-	maxUnexplained = 8 // attempts that find no holder, because it has just closed or is not visible
+	maxUnexplained = 8 // failed binds to tolerate while no connection is seen to hold the port
 )
 
 // Listen calls listen to bind addr. It retries while an outgoing connection holds the port, up to bindTimeout. It fails

@@ -28,7 +28,7 @@ type Options struct {
 
 	// OnBusOpen runs once the node holds its data directory and bus port. undo runs before it releases the port.
 	OnBusOpen func(log *slog.Logger) (undo func())
-	// OnStarted runs once the node's parts are running, before the node joins its cluster.
+	// OnStarted runs once the node's components are running, before the node joins its cluster.
 	OnStarted func(log *slog.Logger)
 	// OnServing runs once the client ports are open. undo runs after the clients have been disconnected.
 	OnServing func(log *slog.Logger) (undo func())

@@ -8,8 +8,8 @@ import (
 
 // Limits bound a [Broadcast].
 type Limits struct {
-	Timeout  time.Duration // of each call, from its start; 0 means no limit
-	Parallel int           // calls in flight; 0 means no limit
+	Timeout  time.Duration // time limit of each call, from its own start; 0 means no limit
+	Parallel int           // maximum concurrent calls; 0 means no limit
 }
 
 // Broadcast runs call for all targets concurrently, and returns when every call has returned. As each outcome arrives,

@@ -31,7 +31,7 @@ var (
 type Member struct {
 	ID   ring.NodeID
 	Addr string // client address
-	Down bool   // according to the leader
+	Down bool   // the Raft leader considers the node down
 }
 
 // TopicRequest asks a node about a topic.
@@ -181,9 +181,9 @@ func Collect[A any](members []Member, parallel int, ask func(Member) (A, error))
 	return all
 }
 
-// MissingNode is a node that a view does not cover. Other tools rely on the JSON field names.
+// MissingNode is a node that did not answer for a cluster-wide report. Other tools rely on the JSON field names.
 type MissingNode struct {
-	Node  string `json:"node"` // its address
+	Node  string `json:"node"` // the node's client address
 	Error string `json:"error"`
 }
 

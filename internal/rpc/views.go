@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// MaxQuery bounds the query of a view, in bytes.
+// MaxQuery limits the JSON query passed to [Registry.View], in bytes.
 const MaxQuery = 256 << 10
 
 // Errors that [Registry.View] returns for a bad request.
@@ -38,7 +38,7 @@ func HandleView[Q, V any](n *Registry, name string, fn func(ctx context.Context,
 	}
 }
 
-// View returns a view as JSON. The query may be empty.
+// View builds the named cluster-wide report and returns it as JSON. The query may be empty.
 func (r *Registry) View(ctx context.Context, name string, query []byte) ([]byte, error) {
 	if len(query) > MaxQuery {
 		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrQuery, MaxQuery)

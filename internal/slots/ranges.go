@@ -7,9 +7,9 @@ import (
 
 // Range is a run of consecutive slots on the same nodes, as in CLUSTER SLOTS. Nodes are identified by index.
 type Range struct {
-	Start, End uint16 // inclusive
+	Start, End uint16 // first and last slot, inclusive
 	Primary    int
-	Replicas   []int // in sync
+	Replicas   []int // in-sync replicas only
 }
 
 func (r *Range) len() int { return int(r.End) - int(r.Start) + 1 }

@@ -13,7 +13,7 @@ import (
 // memoryDisk is where Linux mounts a tmpfs.
 const memoryDisk = "/dev/shm"
 
-// dirPrefix begins the name of a directory, with the id of the process that made it.
+// dirPrefix is the format of a test directory's name prefix; %d is the PID of its creator.
 const dirPrefix = "ringcache-test-%d-"
 
 // removeOrphans frees the memory that killed test processes have left.

@@ -53,10 +53,10 @@ func (g *Group) CommandContext(ctx context.Context, name string, args ...string)
 // Kill sends SIGKILL to all members. The group cannot be used afterwards.
 func (g *Group) Kill() {
 	_ = g.pipe.Close()
-	_ = g.leader.Wait() // it kills itself, too
+	_ = g.leader.Wait() // always an error: the leader kills itself with the group
 }
 
-// children is the group of all processes that need none of their own.
+// children is the default process group, used by Command and CommandContext.
 var children = sync.OnceValue(NewGroup)
 
 // Command is [exec.Command] for tests: the process and its descendants are killed when the test process ends.
@@ -87,7 +87,7 @@ func start(name string, args ...string) (*process, error) {
 	}
 	go func() {
 		defer close(p.done)
-		_ = p.cmd.Wait() // a server runs until it is killed
+		_ = p.cmd.Wait() // the exit status is irrelevant: servers end by being killed
 	}()
 	return p, nil
 }

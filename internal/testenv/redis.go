@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	startTimeout  = time.Minute // for redis-server to answer PING, which takes about 20 ms on a quiet machine
+	startTimeout  = time.Minute // longest wait for redis-server to answer PING; about 20 ms is normal
 	pollInterval  = 5 * time.Millisecond
-	startAttempts = 3 // attempts, as another process may take the free port first
+	startAttempts = 3 // another process may take the free port first
 )
 
 // ringcache replies like Redis TargetVersion. By default, tests compare it with OlderVersion, which Debian 12 ships.

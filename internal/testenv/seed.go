@@ -62,7 +62,7 @@ const soakCases = 30
 // which are global, so the test must not be parallel.
 func Property(t *testing.T, cases int, property func(*rapid.T)) {
 	t.Helper()
-	seed := max(Seed(t), 1) // for 0, rapid draws a fresh one
+	seed := max(Seed(t), 1) // rapid would replace seed 0 with a random one
 	for name, value := range map[string]any{"rapid.seed": seed, "rapid.checks": Iterations(soakCases*cases, cases)} {
 		if err := flag.Set(name, fmt.Sprint(value)); err != nil {
 			t.Fatal(err)

@@ -63,8 +63,8 @@ func SkipUnderRace(t testing.TB, why string) {
 // raceDivisor shortens repetitions under the race detector, which makes code about ten times slower.
 const raceDivisor = 4
 
-// Iterations returns the number of repetitions of a randomized test: soak in `make soak`, and otherwise usual. Under
-// the race detector, `make soak` does the usual number, and other runs a quarter of it.
+// Iterations returns how often a randomized test repeats: the first count in `make soak`, and otherwise the second.
+// Under the race detector, `make soak` uses the second count, and other runs a quarter of it.
 func Iterations(soak, usual int) int {
 	switch {
 	case Race && !Soak():
@@ -84,7 +84,7 @@ func ShortUnderRace(n, short int) int {
 	return n
 }
 
-// Duration returns the duration of a randomized test: RINGCACHE_FAULTS_FOR if that is set, and otherwise usual.
+// Duration returns how long a randomized test runs: RINGCACHE_FAULTS_FOR if set, and otherwise the given default.
 func Duration(t testing.TB, usual time.Duration) time.Duration {
 	t.Helper()
 	text := os.Getenv("RINGCACHE_FAULTS_FOR")

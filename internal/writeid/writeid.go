@@ -6,8 +6,8 @@ import "encoding/binary"
 // ID identifies a write. The zero value means no ID.
 type ID struct {
 	Origin uint64 // random, nonzero ID of the sending event loop
-	Number uint64 // sequence number within the origin
-	Low    uint64 // the origin's lowest unacknowledged sequence number; at most Number
+	Number uint64 // sequence number among that event loop's writes
+	Low    uint64 // that event loop's lowest unacknowledged sequence number; at most Number
 }
 
 // Size is the encoded size of an ID: three little-endian integers.

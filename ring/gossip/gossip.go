@@ -72,7 +72,7 @@ type Config struct {
 	ClusterID   string
 	Bus         *bus.Listener          // carries streams; packets use UDP on the same address
 	NodeTimeout time.Duration          // bounds the wait for replies
-	ProbeEvery  time.Duration          // probe interval; failure detection takes about four
+	ProbeEvery  time.Duration          // probe interval; detecting a failure takes about four intervals
 	Peers       func() []string        // bus addresses of expected members; called on each rejoin
 	Belongs     func(ring.NodeID) bool // optional: reports cluster members, which are always admitted; must not block
 	Hint        func(Event)            // optional: called serially from one goroutine; must not block for long

@@ -32,7 +32,7 @@ type transport struct {
 	advertise string       // host:port of the bus as others reach it
 	label     string       // the cluster ID if input must be validated; "" if a secret authenticates it
 	refused   *log.Logger  // logs invalid packets
-	unread    atomic.Int64 // see checkedConn
+	unread    atomic.Int64 // bytes buffered for validation, across all streams
 	udp       net.PacketConn
 	packets   chan *memberlist.Packet
 	streams   chan net.Conn

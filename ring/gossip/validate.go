@@ -44,7 +44,7 @@ const (
 	maxMessage = maxStates << 10
 	// maxUnread limits the bytes buffered across all streams.
 	maxUnread = 64 << 20
-	// maxFields is more than any message has.
+	// maxFields limits the entries in a message's map. No valid message has more.
 	maxFields = 8
 	// versions is the length of memberlist's protocol version list.
 	versions = 6
@@ -192,13 +192,13 @@ func (v *validator) value(f field) (text []byte, n int64, err error) {
 	case head == 0xc0:
 	case head == 0xc2, head == 0xc3:
 		n, isText = int64(head&1), false
-	case head >= 0xcc && head <= 0xcf: // unsigned
+	case head >= 0xcc && head <= 0xcf: // MessagePack uint 8 to 64
 		size, isText = 1<<(head-0xcc), false
-	case head >= 0xd0 && head <= 0xd3: // signed
+	case head >= 0xd0 && head <= 0xd3: // MessagePack int 8 to 64
 		size, isText = 1<<(head-0xd0), false
-	case head >= 0xc4 && head <= 0xc6: // bytes
+	case head >= 0xc4 && head <= 0xc6: // MessagePack bin 8 to 32
 		size = 1 << (head - 0xc4)
-	case head >= 0xd9 && head <= 0xdb: // text
+	case head >= 0xd9 && head <= 0xdb: // MessagePack str 8 to 32
 		size = 1 << (head - 0xd9)
 	default:
 		return nil, 0, fmt.Errorf("%w: a value of type %#x", errMessage, head)

@@ -8,18 +8,18 @@ import (
 
 // The top two bits of a length's first byte select its encoding.
 const (
-	len6    = 0 << 6 // in the other 6 bits
-	len14   = 1 << 6 // in the other 6 bits and the next byte, big endian
-	len32   = 2 << 6 // in the next 4 bytes, big endian
+	len6    = 0 << 6 // the length is in the low 6 bits
+	len14   = 1 << 6 // the length is in the low 6 bits and the next byte, big endian
+	len32   = 2 << 6 // the length is in the next 4 bytes, big endian
 	len64   = len32 + 1
 	special = 3 << 6 // not a length: the other 6 bits select a string encoding
 )
 
 // Special string encodings.
 const (
-	encInt8  = special + iota // one byte: the string is that number in decimal
-	encInt16                  // little endian
-	encInt32                  // little endian
+	encInt8  = special + iota // an int8 follows; the string is its decimal form
+	encInt16                  // a little-endian int16 follows
+	encInt32                  // a little-endian int32 follows
 	encLZF                    // compressed length, original length, LZF data
 )
 

@@ -20,9 +20,9 @@ import (
 
 // RDB versions. New versions only add types and never change existing ones, so all are read the same way.
 const (
-	Version       = 10 // written unless a type needs more: Redis 7.0's, which later Redis and Valkey also read
-	MaxVersion    = 12 // read: Redis 7.2 and Valkey 8 write 11, Redis 7.4 and 8.0 write 12
-	ValkeyVersion = 80 // read: Valkey 9.0 starts its own numbering here
+	Version       = 10 // default for writing: Redis 7.0's, which later Redis and Valkey also read
+	MaxVersion    = 12 // highest Redis version accepted: Redis 7.2 and Valkey 8 write 11, Redis 7.4 and 8.0 write 12
+	ValkeyVersion = 80 // also accepted: Valkey 9.0 starts its own numbering here
 )
 
 // Type is the first byte of a payload: the type of a value and its encoding.

@@ -97,7 +97,7 @@ func (r *Reader) String(buf []byte) ([]byte, error) {
 	return s, r.charge(n)
 }
 
-// Float64 reads a number of 8 bytes.
+// Float64 reads an 8-byte little-endian IEEE 754 number.
 func (r *Reader) Float64() (float64, error) {
 	b, err := r.take(8)
 	if err != nil {
@@ -139,7 +139,6 @@ func (r *Reader) length() (n uint64, head byte, err error) {
 	return 0, 0, errLength
 }
 
-// take reads n bytes.
 func (r *Reader) take(n uint64) ([]byte, error) {
 	if n > uint64(len(r.p)) {
 		return nil, errShort

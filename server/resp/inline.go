@@ -153,7 +153,6 @@ func unescape(c byte) byte {
 	return c
 }
 
-// hexDigit returns the value of a hexadecimal digit, -1 for any other byte.
 func hexDigit(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':

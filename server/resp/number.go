@@ -12,7 +12,7 @@ func parseInt(s []byte) (n int64, ok bool) {
 	if neg {
 		s = s[1:]
 	}
-	const maxDigits = 19 // of an int64
+	const maxDigits = 19 // decimal digits of the largest int64
 	if len(s) == 0 || len(s) > maxDigits || s[0] == '0' {
 		return 0, false
 	}

@@ -18,7 +18,7 @@ const (
 	maxPooledBytes = 4 << 20
 
 	minArgsBits   = 5       // 32 arguments: the shortest pooled list
-	maxArgsBits   = 11      // 2048: the longest, 48 KB; longer ones go to the garbage collector
+	maxArgsBits   = 11      // 2048 arguments (48 KB): the longest pooled list
 	maxPooledArgs = 1 << 16 // list entries per size class: 1.5 MB, or 11 MB in total
 )
 

@@ -30,18 +30,18 @@ type Reader struct {
 	seen  int    // offset up to which the line at pos has been searched for its end; unused if < pos
 	need  int    // bytes from pos to the end of the argument whose header has been read; 0 = a header comes next
 	left  int    // arguments of the request still to come; 0 = no request begun
-	owned bool   // in is the internal buffer, and rest follows it
-	given bool   // the caller owns a part of in; see Give
-	next  []byte // the larger buffer that will replace in; see growAhead
+	owned bool   // r.in is the internal buffer; the input continues in r.rest
+	given bool   // Give handed part of r.in to the caller, so it must not be overwritten
+	next  []byte // the larger buffer that growAhead fills to replace r.in
 	rest  []byte // fed bytes not yet examined
 	args  [][]byte
-	list  [][]byte  // pooled backing store of args if few is too small; usually nil
+	list  [][]byte  // pooled backing store of r.args if r.few is too small; usually nil
 	few   [5][]byte // backing store of args; enough for SET key value EX seconds
-	line  []byte    // the last inline request, encoded
+	line  []byte    // the last inline request, re-encoded in multibulk form
 	err   *ProtocolError
 
 	limits  Limits
-	limited bool // limits was set
+	limited bool // SetLimits has been called
 }
 
 // growSlack is extra capacity after a large argument, in bytes, so that small arguments after it cause no further copy.

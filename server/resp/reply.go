@@ -24,7 +24,7 @@ const (
 type ReplyScanner struct {
 	pos   int // bytes of complete headers and strings scanned so far
 	line  int // bytes after pos known to hold no line end
-	depth int // levels in use in left; 0 = no reply begun
+	depth int // entries of s.left in use; 0 = no reply begun
 	// left counts the missing elements of each open aggregate. left[0] is the top level, which has one.
 	left [MaxReplyDepth + 1]int
 }

@@ -116,7 +116,7 @@ type search struct {
 	key   string
 	model porcupine.Model
 	ops   []porcupine.Operation
-	all   []*Op // including operations omitted from ops
+	all   []*Op // the key's whole history, including operations left out of the search
 }
 
 // minBudget is the time that a search gets even if the budget is spent. Most take under a millisecond.

@@ -161,7 +161,7 @@ func checkTimes(ops []*Op, width int, positions map[*Op]int) *Violation {
 	return nil
 }
 
-// timesViolation reports that o must precede by, although by had returned before o was called.
+// timesViolation builds the violation for an operation o that is ordered before one that returned before o was called.
 func timesViolation(ops []*Op, o, by *Op, at time.Duration) *Violation {
 	rule := StaleRead
 	switch {

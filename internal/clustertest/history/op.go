@@ -58,7 +58,7 @@ type Op struct {
 	Null    bool   // GET found no key
 	N       int64  // result of INCR or APPEND
 	Call    time.Duration
-	Return  time.Duration // valid only if Done
+	Return  time.Duration // when the reply arrived; valid only if Outcome is Done
 }
 
 // String shows the operation on one line.
@@ -91,7 +91,7 @@ func (o *Op) String() string {
 
 // abridged shortens a long value to its end, which holds the most recent tokens.
 func abridged(v string) string {
-	const shown = 48 // bytes
+	const shown = 48 // trailing bytes to keep
 	if len(v) <= shown {
 		return v
 	}

@@ -16,7 +16,7 @@ const maxUnreadBytes = 64 << 20
 // message is one write, one packet, or the end of a connection.
 type message struct {
 	data    []byte
-	from    net.Addr // of a packet
+	from    net.Addr // sender; set only for packets
 	eof     bool
 	arrives time.Time
 }
@@ -115,7 +115,7 @@ func (b *inbox) writable() error {
 	return nil
 }
 
-// close reports whether the inbox was open.
+// close closes the inbox, discards its messages, and reports whether it was open.
 func (b *inbox) close() (wasOpen bool) {
 	b.change(func() { wasOpen, b.closed, b.queue = !b.closed, true, nil })
 	return wasOpen

@@ -30,7 +30,7 @@ type Network struct {
 	mu        sync.Mutex // guards what follows
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*socket
-	ports     int // returned by FreePort
+	ports     int // number of ports that FreePort has handed out
 }
 
 // FreePort returns a port that it has not returned before.

@@ -36,12 +36,12 @@ func (t test) String() string { return strings.TrimPrefix(t.pkg, modulePrefix) +
 // report collects the events of one run.
 type report struct {
 	out     io.Writer
-	output  map[test][]string // of running tests and packages
-	seconds map[test]float64  // of top-level tests
+	output  map[test][]string // buffered output lines of running tests and packages
+	seconds map[test]float64  // run time of each finished top-level test
 	lacking map[string][]test // skipped tests, by what they need
 	failed  []test
 
-	passed, skipped int // top-level tests
+	passed, skipped int // counts of top-level tests
 }
 
 func newReport(out io.Writer) *report {

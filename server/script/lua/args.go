@@ -78,7 +78,7 @@ func (c *Call) CheckFunction(i int) Value {
 	return c.Arg(i)
 }
 
-// CheckOption returns the index of argument i in options. A non-empty otherwise is the default.
+// CheckOption returns the index of argument i in options. The second parameter is its default, or "" if it is required.
 func (c *Call) CheckOption(i int, otherwise string, options ...string) int {
 	var s string
 	if s = otherwise; s == "" || !c.Arg(i).IsNil() {

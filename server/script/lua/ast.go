@@ -110,7 +110,7 @@ const (
 // variable is a local variable.
 type variable struct {
 	name   string
-	reg    int  // register index; boxed instead if it is registers or higher
+	reg    int  // index in Call.r; a variable beyond that array is boxed instead
 	shared bool // boxed in a cell, usually because a closure captures it
 	cell   int  // index in Call.cells
 }
@@ -150,6 +150,6 @@ type chunk struct {
 	source string // chunk name, such as "@user_script"
 	short  string // name used in runtime errors
 	errors string // name used in syntax errors
-	size   int    // bytes charged for it, if a script loaded it
+	size   int    // bytes charged to the run; 0 unless compiled by load or loadstring
 	mark   uint32
 }

@@ -12,8 +12,8 @@ const (
 	ctlTailCall // c.tail holds the Lua function call that replaces this one
 )
 
-// enter calls v in frame c, with up as the calling frame. args must be in c.r if they fit. It returns the first result,
-// and leaves the count in st.n and the rest in st.more.
+// enter calls v in frame c, from the parent frame up. args must be in c.r if they fit. It returns the first result, and
+// leaves the count in st.n and the rest in st.more.
 func (c *Call) enter(up *Call, at *site, v Value, args []Value) Value {
 	c.parent, c.site, c.tails = up, at, 0
 	if v.ref == nil || v.ref.kind != KindFunction {
@@ -152,7 +152,7 @@ func (c *Call) Invoke(v Value, args ...Value) Value {
 	return out
 }
 
-// Keep roots v for memory accounting until the library function returns, as a table under construction needs.
+// Keep makes memory accounting count v, such as a table under construction, until the library function returns.
 func (c *Call) Keep(v Value) { c.st.temps = append(c.st.temps, v) }
 
 // Drop undoes the last Keep.

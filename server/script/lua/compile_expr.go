@@ -322,7 +322,7 @@ func (k *compiler) table(e *expr) evalFunc {
 	}
 }
 
-// store pops State.temps[base:] into t's array part at offset stored, and returns the number of values.
+// store pops State.temps[base:] into t.array[stored:], and returns the number of values.
 func (c *Call) store(t *Table, stored, base int) int {
 	vs := c.st.temps[base:]
 	if stored+len(vs) > len(t.array) {

@@ -16,7 +16,7 @@ func (k *compiler) numericFor(s *stat) execFunc {
 			step = c.forNumber(st.temps[base+2], "step", line)
 		}
 		st.temps = st.temps[:base]
-		for i := from - step; ; { // as in Lua; this affects rounding with fractional steps
+		for i := from - step; ; { // subtract, then add, so that fractional steps round as in PUC-Rio Lua
 			i += step
 			if step > 0 && i <= to || !(step > 0) && to <= i {
 				declare(c, Value{&numberTag, i})

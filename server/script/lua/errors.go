@@ -9,7 +9,7 @@ import (
 type Error struct {
 	Value   Value  // the argument of error(), or a message
 	Source  string // chunk name, such as "@user_script"; empty if unknown
-	Line    int    // in Source; -1 in library functions
+	Line    int    // line number in Source; -1 in library functions
 	Stopped bool   // uncatchable: caused by [State.Stop] or an exhausted budget
 	Over    bool   // the run exceeded its budget; see [State.Ready]
 }
@@ -63,8 +63,8 @@ func (c *Call) Errorf(format string, args ...any) {
 	c.Throw(c.st.String(c.where(1) + fmt.Sprintf(format, args...)))
 }
 
-// caller returns the frame level levels above c and its current site, or nil beyond the outermost frame. Frames lost to
-// tail calls count as levels, and set replaced.
+// caller walks up the stack from c by the given number of levels. It returns that frame and its current site, or nil
+// beyond the outermost frame. replaced reports that a tail call has overwritten the frame.
 func (c *Call) caller(level int) (call *Call, at *site, replaced bool) {
 	for ; level > 0 && c != nil; level-- {
 		if level <= int(c.tails) {

@@ -69,7 +69,7 @@ func (t token) String() string {
 // lexeme is a token with its value.
 type lexeme struct {
 	token token
-	text  string // for names and strings
+	text  string // the identifier, or the string literal's value
 	num   float64
 	raw   string // source text, for error messages
 }
@@ -249,7 +249,6 @@ func (l *lexer) longText(level int, what string) string {
 
 var escapes = map[byte]byte{'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v'}
 
-// quoted reads a string in quotes.
 func (l *lexer) quoted(quote byte) lexeme {
 	l.pos++
 	var b []byte

@@ -45,7 +45,7 @@ func stringReverse(c *Call) Value {
 	return b.Value()
 }
 
-// mapBytes returns the first argument with each applied to every byte.
+// mapBytes returns the first Lua argument, a string, with every byte transformed by the given function.
 func (c *Call) mapBytes(each func(byte) byte) Value {
 	s := c.CheckString(1)
 	b := c.NewBuffer()

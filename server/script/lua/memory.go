@@ -19,9 +19,9 @@ const (
 type memory struct {
 	st       *State
 	limit    int
-	runLimit int // limit for the current run; at most limit
+	runLimit int // bytes allowed in the current run; at most m.limit
 	used     int // upper bound on the reachable bytes
-	maxAlloc int // largest single allocation
+	maxAlloc int // bytes of the largest single allocation
 	held     int // bytes in library functions' buffers
 	epoch    uint32
 	work     []*object
@@ -29,7 +29,7 @@ type memory struct {
 
 	exhausted bool // a run has run out of memory
 	measured  int  // bytes reachable from pinned values at the last pass of [State.Retained]
-	grown     int  // bytes allocated since that pass
+	grown     int  // bytes allocated since m.measured was computed
 	largest   int  // size of the largest string or table in the last pass
 
 	retainedMaxAlloc int // initial maxAlloc, since a run may use large values pinned by earlier runs

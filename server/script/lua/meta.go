@@ -31,7 +31,7 @@ const (
 	opDiv
 	opMod
 	opPow
-	opMinus // unary
+	opMinus // unary minus
 )
 
 var arithmeticEvents = [...]Value{

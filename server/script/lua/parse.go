@@ -75,7 +75,7 @@ func (p *parser) take(t token) {
 	p.advance()
 }
 
-// close consumes t, which must close the token opening from the given line.
+// close consumes the closing token t. If it is missing, the error names the opening token and its line.
 func (p *parser) close(t, opening token, line int) {
 	if p.accept(t) {
 		return

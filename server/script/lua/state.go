@@ -11,7 +11,7 @@ import (
 const (
 	// maxDepth limits nested Lua calls, as in PUC-Rio Lua.
 	maxDepth = 20000
-	// maxWeight keeps the Go stack under 64 MB. A call weighs its function's nesting depth, at about 150 bytes each.
+	// maxWeight keeps the Go stack under 64 MB. A call weighs its function's nesting depth; a unit is about 150 bytes.
 	maxWeight = 250000
 	// maxNative limits nested calls from Go back into Lua, as in PUC-Rio Lua.
 	maxNative = 198
@@ -32,17 +32,17 @@ type State struct {
 	root       Call    // the host's frame
 	first      *Call   // head of the main thread's list of reusable frames
 	free       *Call   // first unused frame
-	current    *thread // nil outside coroutines
+	current    *thread // the running coroutine; nil on the main thread
 	threads    map[*thread]struct{}
 
 	n     int     // how many values the last call returned
-	more  []Value // those values except the first; valid until the next call
+	more  []Value // the last call's results after the first; valid until the next call
 	temps []Value // stack of temporaries, which memory accounting must see
 
-	main           Function // reused by NewMain
+	main           Function // the main chunk's closure, which NewMain reuses across runs
 	pins           []Value  // values that outlive runs
-	initialGlobals Table    // restored by Clean
-	weight         int      // total weight of the active frames
+	initialGlobals Table    // snapshot of globals, which Clean restores
+	weight         int      // estimated Go stack use of the active frames; see maxWeight
 	weightLimit    int
 	depth          int // nesting of Lua calls
 	native         int // nesting of calls from Go into Lua
@@ -95,7 +95,7 @@ type Function struct {
 type site struct {
 	line       int
 	what, name string // such as "global" and "print"; may be empty
-	nameless   *site  // precomputed result of bare
+	nameless   *site  // the same line without a name, precomputed so that bare does not allocate
 }
 
 // bare returns the site without its name.
@@ -121,7 +121,7 @@ func (w *World) NewState(limit int) *State {
 	return st
 }
 
-// SetLimit changes the limit of [World.NewState], between two runs.
+// SetLimit sets the memory limit of a run, in bytes. Call it only between runs.
 func (st *State) SetLimit(limit int) { st.mem.limit = limit }
 
 var textG = Constant("_G")

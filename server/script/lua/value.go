@@ -45,7 +45,7 @@ var (
 // Value is a Lua value. The zero value is nil.
 type Value struct {
 	ref *object
-	num float64 // if ref is &numberTag
+	num float64 // the number's value; valid only if ref is &numberTag
 }
 
 // Singleton values.

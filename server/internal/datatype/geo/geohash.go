@@ -20,10 +20,10 @@ const (
 	cellSteps   = 26                 // bits per coordinate in a score
 	earthRadius = 6372797.560856     // metres
 	mercatorMax = 20037726.37        // metres: half the width of the Mercator map
-	degree      = pi / 180           // radians
+	degree      = pi / 180           // one degree in radians
 	latBits     = 0x5555555555555555 // the bits of an interleaved number that come from the latitude
 
-	pi float64 = math.Pi // rounded before it is divided
+	pi float64 = math.Pi // typed, so that pi/180 rounds as in C
 )
 
 // Point is a longitude and a latitude in degrees.
@@ -72,7 +72,7 @@ func ScoreBits(score float64) uint64 {
 	case score >= half:
 		return uint64(score-half) | half
 	case score > -half: // a score is never NaN
-		return uint64(int64(score)) // negative ones wrap
+		return uint64(int64(score)) // negative scores wrap around
 	}
 	return half
 }

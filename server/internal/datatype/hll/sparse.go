@@ -73,7 +73,7 @@ type sparseEdit struct {
 // sparseRun locates one run of a sparse sketch. Offsets are in bytes from the end of the header.
 type sparseRun struct {
 	at     int
-	first  int // its first register
+	first  int // index of the run's first register
 	before int // offset of the previous run, if any
 }
 
@@ -102,7 +102,7 @@ func eightRuns(w uint64) (sum, last int) {
 		ones   = 0x0101_0101_0101_0101
 		tops   = 0x80 * ones
 		zeros  = 0x3f * ones // length bits of a run of zeros
-		ranked = 0x3c        // those of them that hold the rank in a non-zero run
+		ranked = 0x3c        // the length bits that a non-zero run uses for its rank instead
 		evens  = 0x00ff_00ff_00ff_00ff
 	)
 	if w<<1&^w&tops != 0 {

@@ -65,7 +65,7 @@ func (w *Writer) Raise(index int, rank uint8) (ok bool) {
 	return ok
 }
 
-// Fill sets the registers to all, into which the sketch must already have been merged. dense forces the dense form.
+// Fill overwrites the sketch's registers with a union that must already include them. dense forces the dense form.
 func (w *Writer) Fill(all *Registers, dense bool) {
 	if !w.owned {
 		w.own()

@@ -40,7 +40,7 @@ type Advice struct {
 // Cluster is the input of the rules.
 type Cluster struct {
 	Nodes  []Node   // the nodes that replied
-	Down   []string // addresses
+	Down   []string // addresses of the nodes that are down
 	Silent []string // addresses of nodes that did not reply, but are neither down nor too old
 	// Partial is set if a node that may own slots did not reply, so cluster-wide shares are unknown.
 	Partial bool
@@ -59,7 +59,7 @@ type Node struct {
 	Inactive bool // drained or of weight 0, so not expected to carry load
 
 	Stalled   float64       // fraction of the probe time that its event loops were unresponsive
-	RoundTrip time.Duration // shortest from the queried node; 0 for that node itself
+	RoundTrip time.Duration // shortest round trip from the queried node; 0 for that node itself
 }
 
 // NodeStats is what a node reports about itself. It is sent as JSON, so its field names must not change.
@@ -71,17 +71,17 @@ type NodeStats struct {
 	Recent Recent
 	Growth struct{ Memory, Processor, Clients Trend }
 
-	SlotOps   float64 // ops/s on its primary slots
+	SlotOps   float64 // ops/s on the node's primary slots
 	SlotBytes int64   // bytes in its primary slots; replicas are left out, as weights and zones skew them by design
 	HotSlots  []Slot  // hottest first
-	Largest   Slot    // by bytes
+	Largest   Slot    // the primary slot with the most bytes
 }
 
 // Slot is the size and load of a slot on its primary.
 type Slot struct {
 	Slot        int
 	Keys, Bytes int64
-	Ops         float64 // per second
+	Ops         float64 // ops/s
 
 	Key      string  // hottest key, quoted; "" if none stands out
 	KeyOps   float64 // lower bound on the ops/s of Key
@@ -117,7 +117,7 @@ func worstPerKind(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (li
 	slices.SortStableFunc(all, func(a, b found) int {
 		return cmp.Or(cmp.Compare(a.Severity.rank(), b.Severity.rank()), cmp.Compare(b.urgency, a.urgency))
 	})
-	others := map[string][]string{} // by kind
+	others := map[string][]string{} // addresses of the less affected nodes, by Advice.Kind
 	for _, f := range all {
 		if slices.ContainsFunc(list, func(a Advice) bool { return a.Kind == f.Kind }) {
 			others[f.Kind] = append(others[f.Kind], f.Node)

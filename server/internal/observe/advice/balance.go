@@ -8,25 +8,25 @@ import (
 )
 
 const (
-	overloadRatio  = 1.3 // multiple of a node's fair share
-	underloadRatio = 0.5 // multiple of a node's fair share
+	overloadRatio  = 1.3 // a node with this multiple of its fair share is overloaded
+	underloadRatio = 0.5 // a node with at most this fraction of its fair share is underloaded
 
 	minHotOps    = 200  // ops/s below which no slot is hot
 	minLoadOps   = 1000 // ops/s below which a node's load is negligible
 	hotShare     = 0.5  // a slot with this fraction of a node's fair load cannot be balanced out
 	cooledFactor = 4    // a slot has cooled if its average is this many times its node's current rate
-	keyShare     = 0.6  // a key with this fraction of a hot slot's requests is the cause
+	keyShare     = 0.6  // a key with this fraction of a hot slot's requests is reported as a hot key
 
 	minMemory       = 64 << 20 // bytes, below which uneven memory does not matter
-	minExtraClients = 60       // connections above the other nodes' median; exceeds one client's pool
+	minExtraClients = 60       // fewest connections above the median to report; more than one client's pool
 	busyShare       = 0.5      // CPU utilization below which extra connections are harmless
-	clientsFactor   = 3        // multiple of the other nodes' median connections
+	clientsFactor   = 3        // report a node only with this multiple of the others' median connections
 
-	minStalled   = 0.25 // fraction of the time
+	minStalled   = 0.25 // a node stalled for less than this fraction of the time is not reported
 	minRoundTrip = 20 * time.Millisecond
-	minP99       = 2000 // microseconds
-	minP50       = 200  // microseconds
-	slowFactor   = 8    // multiple of the other nodes' median latency
+	minP99       = 2000 // p99 latency in µs below which a node is not reported as slow
+	minP50       = 200  // p50 latency in µs below which a node is not reported as slow
+	slowFactor   = 8    // a slow node has at least this multiple of the others' median latency
 )
 
 func slotOps(n *Node) float64   { return n.SlotOps }

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// recentSteps is the number of fine samples behind Recent. A single outlier cannot dominate their median.
+	// recentSteps is how many 5-second samples Recent summarizes. A single outlier cannot dominate their median.
 	recentSteps = 5
 	// minSteps is the fewest samples from which Recent is computed.
 	minSteps = 3
@@ -18,7 +18,7 @@ const (
 type Recent struct {
 	Over               time.Duration
 	CPU, Ops, P50, P99 float64
-	Refused            float64 // commands a second
+	Refused            float64 // commands rejected with OOM, per second
 }
 
 // Trend describes steady growth. The zero value means no growth.
@@ -69,7 +69,7 @@ func sinceLastSlotMove(samples []resources.Sample) []resources.Sample {
 // bestTrend returns the growth of metric in the longest window that shows any, unless a shorter window shows much
 // faster growth. windows must be ordered longest first.
 func bestTrend(metric func(*resources.Sample) float64, least time.Duration, windows ...[]resources.Sample) (best Trend) {
-	const much = 2 // factor
+	const much = 2 // a shorter window wins only if it grows this many times as fast
 	for _, w := range windows {
 		t := trend(w, metric)
 		usual := func(samples []resources.Sample) bool {
@@ -86,7 +86,7 @@ func bestTrend(metric func(*resources.Sample) float64, least time.Duration, wind
 // together cause this pattern.
 const sawtoothDrops = 2
 
-// countDrops counts how often metric fell by at least by. A drop ends when metric has risen by as much again.
+// countDrops counts the falls of metric of size `by` or more. A fall ends when metric has risen by as much again.
 func countDrops(samples []resources.Sample, metric func(*resources.Sample) float64, by float64) (count int) {
 	falling, turn := false, 0.0 // turn is the peak while rising, and the trough while falling
 	for i := range samples {
@@ -134,7 +134,7 @@ func trend(samples []resources.Sample, metric func(*resources.Sample) float64) T
 // maxExtrapolation limits a forecast to this multiple of the observation time.
 const maxExtrapolation = 200
 
-// timeToExhaust returns when the trend will use up remaining. ok is false if no forecast is possible.
+// timeToExhaust returns how long the trend takes to use up the remaining capacity. ok is false without a forecast.
 func (t Trend) timeToExhaust(remaining float64) (in time.Duration, ok bool) {
 	if t.PerSecond <= 0 || remaining <= 0 || remaining/t.PerSecond > maxExtrapolation*t.Over.Seconds() {
 		return 0, false

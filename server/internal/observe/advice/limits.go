@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	nearlyFull  = 0.9            // fraction of a limit
+	nearlyFull  = 0.9            // fraction of the memory or client limit that triggers a warning
 	saturated   = 0.85           // CPU utilization above which requests queue up
 	soon        = 24 * time.Hour // growth that reaches a limit within this time is a warning
 	verySoon    = 10 * time.Minute
@@ -26,7 +26,7 @@ type Limit struct {
 	Used     float64 `json:"used"` // bytes, processors or connections
 	Limit    float64 `json:"limit"`
 	Share    float64 `json:"share"`                  // Used / Limit
-	Reached  int64   `json:"reached_in_s,omitempty"` // forecast; omitted without steady growth
+	Reached  int64   `json:"reached_in_s,omitempty"` // forecast seconds until Limit; omitted without steady growth
 	Text     string  `json:"text"`                   // Used and Limit in human-readable form
 }
 
@@ -91,7 +91,7 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 	return n.limit("memory", float64(used), float64(limit), growth, fmt.Sprintf("%s of %s (%s)", humanize.Bytes(used), humanize.Bytes(limit), name))
 }
 
-// processorLimit caps the usable CPUs at the number of event loops, since each loop uses at most one.
+// processorLimit returns n's CPU use against its CPU count or, if that is lower, its number of event loops.
 func processorLimit(n *Node) Limit {
 	limit := min(n.Processors, float64(n.Loops))
 	used := min(n.Recent.CPU, limit)
@@ -146,7 +146,7 @@ const addNode = "add a node and run `cachectl rebalance`"
 
 // memoryAction recommends the cheapest way to relieve n's memory.
 func (c *Cluster) memoryAction(n *Node) string {
-	const worthRaising = 1.2 // multiple of the current limit
+	const worthRaising = 1.2 // suggest a higher maxmemory only if the machine allows this multiple of it
 	sharers, shared := c.nodesOnMachine(n), ""
 	if sharers > 1 {
 		shared = fmt.Sprintf(", which %d nodes share", sharers)

@@ -23,15 +23,15 @@ const (
 )
 
 const (
-	hotSlots = 3   // slots examined per node
-	hotKeys  = 256 // keys searched for the hottest key of those slots
+	hotSlots = 3   // most hot slots that a node reports
+	hotKeys  = 256 // hot keys fetched to find the hottest key of each hot slot
 
 	// minKeySamples suffice to tell whether one key dominates a slot. A slot at minHotOps converges to 31 samples.
 	minKeySamples = 25
 
 	probeFor   = 600 * time.Millisecond // duration of the event loop stall probe
 	probeEvery = 10 * time.Millisecond
-	stall      = 10 * time.Millisecond // a delay that clients notice
+	stall      = 10 * time.Millisecond // shortest event loop delay that counts as a stall
 )
 
 // View is the response of the "advice" view.
@@ -47,9 +47,9 @@ type Source struct {
 	Recorder   *resources.Recorder
 	Capacity   func() resources.Capacity
 	AwaitLoops func() // returns when every event loop has run an iteration
-	// KeyRateShare is [stats.Totals.KeyRateShare].
+	// KeyRateShare returns the fraction of their true rate reported for a slot's hot keys; below 1 for a new slot.
 	KeyRateShare func(slot int) float64
-	// KeySamples is [stats.Totals.KeySamples].
+	// KeySamples estimates how many key accesses have been sampled in a slot with the given request rate.
 	KeySamples func(slot int, opsPerSec float64) float64
 }
 

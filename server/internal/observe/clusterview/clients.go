@@ -18,7 +18,7 @@ const (
 // Bounds of a page of clients, in bytes.
 const (
 	maxClientText = 16 << 10 // longer client names and library strings are truncated
-	clientBytes   = 2 << 10  // maximum JSON size of a client, without those strings
+	clientBytes   = 2 << 10  // maximum JSON size of a client, without its name and library strings
 	escapedBytes  = 6        // maximum JSON size of one byte of text
 )
 
@@ -62,7 +62,7 @@ func (n *Collector) clientsAfter(id uint64) (page clientPage) {
 
 func truncate(text string, limit int) string { return text[:min(len(text), limit)] }
 
-// Clients implements admin.Scope.
+// Clients returns the clients of the nodes in s, in ascending ID order.
 func (s scope) Clients() (all []command.ClientInfo) {
 	for _, res := range fanOut(s, s.clientsOf) {
 		all = append(all, res.Value...)
@@ -85,10 +85,10 @@ func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
 
 func (n *Collector) kill(f admin.KillFilter) int { return n.opt.Local.KillClients(f.Matches, f.Self) }
 
-// KillClients implements admin.Scope.
+// KillClients closes the clients that match f on the nodes in s, and returns their number.
 func (s scope) KillClients(f *admin.KillFilter) (killed int) {
 	if f.ID != 0 && s.kill(*f) > 0 {
-		return 1 // no other node has that id
+		return 1 // client IDs are unique in the cluster, so no other node has a match
 	}
 	for _, res := range mutateAll[int](s, topicKill, f) {
 		killed += res.Value
@@ -96,7 +96,7 @@ func (s scope) KillClients(f *admin.KillFilter) (killed int) {
 	return killed
 }
 
-// UnblockClient implements admin.Scope.
+// UnblockClient runs CLIENT UNBLOCK on the nodes in s, and reports whether any of them unblocked the client.
 func (s scope) UnblockClient(id uint64, asError bool) bool {
 	if here := s.opt.Local.UnblockClient(id, asError); here || len(s.members()) == 1 {
 		return here

@@ -16,7 +16,7 @@ type mutation[Q any] struct {
 	What Q
 }
 
-// dedupCapacity is ample: duplicates follow within moments, and a node sends only dozens of mutations at a time.
+// dedupCapacity is how many mutation results are kept. Duplicates arrive within moments, so this is ample.
 const dedupCapacity = 4096
 
 // dedupCache holds the results of the most recent mutations.
@@ -24,7 +24,7 @@ type dedupCache struct {
 	mu struct {
 		sync.Mutex // leaf lock
 		done       map[uint64]func() any
-		ids        []uint64 // oldest first
+		ids        []uint64 // keys of done, oldest first, for eviction
 	}
 }
 

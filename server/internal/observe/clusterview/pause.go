@@ -23,7 +23,7 @@ const drainTimeout = time.Second
 type pauseRequest struct {
 	What   command.Pause
 	For    time.Duration
-	Shared bool // cluster-wide
+	Shared bool // the request goes to all nodes, not only to this one
 	// At orders cluster-wide requests. It is the sender's Unix time in nanoseconds, raised above any At it has seen.
 	At int64
 }
@@ -54,9 +54,9 @@ type pause struct {
 	mu struct {
 		sync.Mutex             // leaf lock
 		effective  pauseWindow // the pause that this node enforces
-		shared     pauseWindow // cluster-wide requests only, without those from the shard port
-		last       int64       // At of the latest cluster-wide request
-		ended      int64       // At of the latest cluster-wide unpause
+		shared     pauseWindow // the pause from cluster-wide requests alone; other nodes may copy it
+		last       int64       // timestamp (pauseRequest.At) of the latest cluster-wide request
+		ended      int64       // timestamp of the latest cluster-wide unpause
 		timer      *time.Timer
 	}
 }
@@ -148,7 +148,7 @@ func (n *Collector) SyncPause() {
 	})
 }
 
-// Pause implements admin.Scope. Callers rely on the pause, so it fails unless every live node confirms.
+// Pause runs CLIENT PAUSE on the nodes in s. Callers rely on the pause, so it fails unless every live node confirms.
 func (s scope) Pause(what command.Pause, d time.Duration) error {
 	var failed []string
 	o := pauseRequest{What: what, For: d, Shared: !s.local, At: max(time.Now().UnixNano(), s.pause.clusterState().At+1)}
@@ -163,5 +163,5 @@ func (s scope) Pause(what command.Pause, d time.Duration) error {
 	return nil
 }
 
-// Unpause implements admin.Scope.
+// Unpause ends CLIENT PAUSE on the nodes in s.
 func (s scope) Unpause() error { return s.Pause(command.NoPause, 0) }

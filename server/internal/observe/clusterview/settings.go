@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
-// topicSettings carries the settings of the slow log in a cluster whose older nodes can't take them from the map.
+// topicSettings is the RPC that spreads slow log settings while some nodes are too old to read them from the map.
 const topicSettings = "slowlog-settings"
 
 func (n *Collector) handleSettings() {
@@ -20,7 +20,7 @@ func (n *Collector) handleSettings() {
 	})
 }
 
-// ConfigSet implements admin.Scope.
+// ConfigSet applies settings on this node. Unless s is local, it changes the cluster-wide ones on all nodes.
 func (s scope) ConfigSet(pairs [][2]string) error {
 	if s.local {
 		return s.opt.Local.ConfigSet(pairs)

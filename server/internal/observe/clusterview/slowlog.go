@@ -35,10 +35,10 @@ func (n *Collector) handleSlow() {
 	handleMutation(n, topicEventsReset, log.Events.Reset)
 }
 
-// SlowSettings implements admin.Scope.
+// SlowSettings returns this node's slow log settings.
 func (s scope) SlowSettings() *slowlog.Settings { return s.opt.Slow.Settings() }
 
-// SlowLog implements admin.Scope.
+// SlowLog returns up to count entries from the nodes in s, newest first.
 func (s scope) SlowLog(count int) []slowlog.Entry {
 	entries, _ := s.slowLog(s.opt.Context, count)
 	return entries
@@ -67,7 +67,7 @@ func (s scope) slowOf(ctx context.Context, m rpc.Member, count int) (all []slowl
 	}
 }
 
-// SlowLen implements admin.Scope.
+// SlowLen returns the number of slow log entries on the nodes in s, capped at slowlog-max-len.
 func (s scope) SlowLen() (n int) {
 	for _, res := range queryAll[int](s, topicSlowLen, none{}) {
 		n += res.Value
@@ -75,10 +75,10 @@ func (s scope) SlowLen() (n int) {
 	return min(n, s.SlowSettings().MaxLen)
 }
 
-// ResetSlowLog implements admin.Scope.
+// ResetSlowLog clears the slow log of every node in s.
 func (s scope) ResetSlowLog() { mutateAll[none](s, topicSlowReset, none{}) }
 
-// Events implements admin.Scope.
+// Events returns the merged latency events of the nodes in s, and the addresses of the nodes that did not reply.
 func (s scope) Events() (events []slowlog.Event, missing []string) {
 	var all slowlog.Events
 	for _, res := range queryAll[[]slowlog.Event](s, topicEvents, none{}) {
@@ -92,7 +92,7 @@ func (s scope) Events() (events []slowlog.Event, missing []string) {
 	return all.List(), missing
 }
 
-// ResetEvents implements admin.Scope.
+// ResetEvents deletes the named latency events (all if names is empty), and returns how many distinct ones existed.
 func (s scope) ResetEvents(names []string) int {
 	removed := map[string]bool{}
 	for _, res := range mutateAll[[]string](s, topicEventsReset, names) {

@@ -27,7 +27,7 @@ type totals struct {
 		sync.Mutex                // held during a poll
 		last       stats.Snapshot // result of the last poll
 		ended      uint64         // sequence number of the last finished poll
-		inexact    bool           // the last poll timed out, so the next does not wait for the same outage
+		inexact    bool           // the last poll missed or double-counted slots, so the next does not retry
 	}
 }
 
@@ -35,7 +35,7 @@ func (n *Collector) handleTotals() {
 	handleQuery(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
 }
 
-// Stats implements admin.Scope. The result comes from a poll that started after the call.
+// Stats returns the INFO statistics summed over the nodes in s, from a poll that started after the call.
 func (s scope) Stats() stats.Snapshot {
 	if s.local {
 		return s.opt.Local.Stats()
@@ -78,7 +78,7 @@ func (s scope) sumStats() (sum stats.Snapshot, retry bool) {
 		case res.Err != nil:
 			sum.MissingNodes++
 			older = older || errors.Is(res.Err, rpc.ErrOlderVersion)
-		case stats.LeaseMilli == 0: // its slots may have other primaries by now
+		case stats.LeaseMilli == 0: // no lease: skip the node's keys, as its slots may have new primaries
 			clear(stats.Databases[:])
 			sum.Add(stats)
 		default:

@@ -14,7 +14,7 @@ func (n *Collector) handleUsage() {
 	handleMutation(n, topicUsageReset, func(none) none { n.opt.Local.ConfigResetStat(); return none{} })
 }
 
-// Usage implements admin.Scope.
+// Usage returns the command and error statistics, summed over the nodes in s that reply.
 func (s scope) Usage() *stats.Usage {
 	sum := stats.NewUsage()
 	for _, res := range queryAll[stats.Usage](s, topicUsage, none{}) {
@@ -23,5 +23,5 @@ func (s scope) Usage() *stats.Usage {
 	return sum
 }
 
-// ResetStats implements admin.Scope.
+// ResetStats runs CONFIG RESETSTAT on every node in s.
 func (s scope) ResetStats() { mutateAll[none](s, topicUsageReset, none{}) }

@@ -99,7 +99,7 @@ func (n *Collector) activeClients(count int) ClientsView {
 	for i := range all {
 		c := &all[i]
 		lib := strings.TrimSpace(truncate(c.LibName, maxRowText/2) + " " + truncate(c.LibVer, maxRowText/2))
-		// names are printable ASCII
+		// Client and library names need no escaping: they are printable ASCII.
 		v.Clients[i] = ClientRow{c.ID, n.opt.RPC.Self().Addr, rpc.Escape(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
 	}
 	v.keepActive(count)

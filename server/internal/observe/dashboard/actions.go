@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	maxActions    = 4                // concurrent actions waiting for the leader
-	actionTimeout = 70 * time.Second // write deadline; slightly longer than the node waits for a plan
+	maxActions    = 4                // most admin actions that may wait for the leader at once
+	actionTimeout = 70 * time.Second // HTTP write deadline; slightly above the rebalance planning timeout
 )
 
 type actionRequest struct {
@@ -38,7 +38,7 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, 
 	default:
 		return nil, httpErrorf(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
 	}
-	// fails only if w does not support deadlines
+	// Extend the write deadline. This fails only if w does not support deadlines.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout))
 	body, err := run()
 	if err != nil {

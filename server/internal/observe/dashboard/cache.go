@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// maxCacheEntries includes entries still being filled. One browser needs fewer than ten.
+// maxCacheEntries limits the cached responses, including those in flight. One browser needs fewer than ten.
 const maxCacheEntries = 64
 
 // responseCache coalesces identical requests and briefly caches the result. The zero value is ready.
@@ -43,7 +43,7 @@ func (s *responseCache) get(ctx context.Context, key string, ttl time.Duration, 
 	}
 }
 
-// find returns the entry for key, or nil if the cache is full. If first is set, the caller must fill the entry.
+// find gets or creates the entry for key; nil means the cache is full. If first is true, the caller must fill it.
 func (s *responseCache) find(key string) (a *cacheEntry, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +53,7 @@ func (s *responseCache) find(key string) (a *cacheEntry, first bool) {
 	if s.mu.entries == nil {
 		s.mu.entries = map[string]*cacheEntry{}
 	}
-	// err remains if produce panics
+	// Preset an error, which waiting requests get if fill panics.
 	a = &cacheEntry{done: make(chan struct{}), err: errors.New("the node has failed to answer")}
 	s.mu.entries[key] = a
 	return a, true

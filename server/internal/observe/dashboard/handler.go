@@ -46,7 +46,7 @@ type Options struct {
 	Node    Node
 	Views   Views
 	Hosts   httpd.Hosts
-	Limiter *httpd.LoginLimiter // shared with /metrics
+	Limiter *httpd.LoginLimiter // rate-limits wrong passwords; shared with /metrics
 	Log     *slog.Logger
 }
 
@@ -108,7 +108,7 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 			status = r.status
 		}
 		w.WriteHeader(status)
-		body, _ = json.Marshal(map[string]string{"error": err.Error()}) // strings always marshal
+		body, _ = json.Marshal(map[string]string{"error": err.Error()})
 	}
 	_, _ = w.Write(body) // the browser may have gone
 }

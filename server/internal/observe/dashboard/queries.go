@@ -86,7 +86,7 @@ func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request) ([]byte, er
 		return nil, err
 	}
 	return h.cache.get(r.Context(), q.view+string(query), q.ttl, func() ([]byte, error) {
-		// other browsers may need the result after this one disconnects
+		// Ignore this request's cancellation: other browsers may be waiting for the same result.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout)
 		defer cancel()
 		view, err := h.opt.Views.View(ctx, q.view, query)

@@ -12,8 +12,8 @@ import (
 
 const (
 	maxSessions = 256                // beyond this, the least recently used session is evicted
-	sessionIdle = 12 * time.Hour     // idle timeout
-	sessionLife = 7 * 24 * time.Hour // maximum age
+	sessionIdle = 12 * time.Hour     // a login session expires if unused for this long
+	sessionLife = 7 * 24 * time.Hour // a login session expires at this age, even if in use
 )
 
 // secrets authenticate a session, and a request needs both. The cookie is hidden from scripts, but browsers send it to
@@ -33,8 +33,8 @@ type sessionStore struct {
 	}
 }
 
-// begin creates a session if correct accepts the password. correct runs under the lock, so that a login with an old
-// password cannot race with endAll.
+// begin creates a session if the password check, correct(), succeeds. The check runs under the lock, so that a login
+// with an old password cannot race with endAll.
 func (l *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 const (
 	defaultKeys = 20   // hot keys returned if the query has no count
-	maxKeys     = 1024 // as for CLUSTER HOTKEYS
+	maxKeys     = 1024 // most hot keys per query, as for CLUSTER HOTKEYS
 )
 
 // SlotSource is the subset of admin.Node that the slot and hot key views use.
@@ -63,7 +63,7 @@ type slotRange struct {
 	First    uint16 `json:"first"`
 	Last     uint16 `json:"last"`
 	Primary  int    `json:"primary"`
-	Replicas []int  `json:"replicas"` // in sync
+	Replicas []int  `json:"replicas"` // in-sync replicas
 	Lagging  []int  `json:"lagging"`  // replicas that are still syncing
 }
 
@@ -83,7 +83,7 @@ type slotLoad [4]int64
 
 // loadView lists the load of all slots that have keys or traffic.
 type loadView struct {
-	Slots   []slotLoad        `json:"slots"` // ascending
+	Slots   []slotLoad        `json:"slots"` // sorted by slot number
 	Missing []rpc.MissingNode `json:"missing"`
 }
 
@@ -132,7 +132,7 @@ type hotKey struct {
 	Length int     `json:"length"`
 	Slot   uint16  `json:"slot"`
 	DB     int     `json:"db"`
-	Node   string  `json:"node"` // where it is used most
+	Node   string  `json:"node"` // address of the node that reports the key's highest rate
 	Ops    float64 `json:"ops_per_sec"`
 	Error  float64 `json:"error"`
 

@@ -19,7 +19,7 @@ import (
 // The results of a check.
 const (
 	OK      = "ok"
-	Note    = "note"    // good to know, or not checked
+	Note    = "note"    // informational, or the check could not run
 	Problem = "problem" // needs action
 )
 
@@ -40,7 +40,7 @@ type Facts struct {
 
 	Nodes  []Node   // the nodes that replied
 	Older  []string // addresses of nodes too old to support the RPC
-	Silent []string // addresses of other nodes that have not answered
+	Silent []string // addresses of nodes that are down or did not reply
 }
 
 // Node is a node's self-reported setup, plus its clock offset from the queried node.
@@ -48,11 +48,11 @@ type Node struct {
 	resources.Capacity
 	Version       string
 	OpenFiles     int64  // file descriptor limit; 0 = unlimited
-	WantedClients int    // the setting maxclients
+	WantedClients int    // maxclients as configured, before the open file limit caps it
 	Overcommit    string // vm.overcommit_memory; "" = the system has no such setting
 	MemoryUsed    int64
 	Policy        string
-	Rejected      uint64 // connections
+	Rejected      uint64 // connections refused by maxclients
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`

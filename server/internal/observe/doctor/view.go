@@ -36,7 +36,7 @@ type Source struct {
 func Register(reg *rpc.Registry, self Source) {
 	rpc.HandleTopic(reg, name, func(context.Context, ring.NodeID, struct{}) (Node, error) {
 		st := self.Node.Stats()
-		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // only Linux has it
+		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // the file exists only on Linux
 		return Node{
 			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(),
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,

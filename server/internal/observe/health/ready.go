@@ -50,7 +50,7 @@ func (s *State) NotServing() string {
 	return ""
 }
 
-// reasons returns this node's objections to restarting another. They are public, so they must not name nodes.
+// reasons returns why a rolling restart must wait. The texts are served unauthenticated, so must not name nodes.
 func (s *State) reasons() (list []string) {
 	if why := s.NotServing(); why != "" {
 		return []string{why}

@@ -11,20 +11,20 @@ import (
 
 const (
 	freeAttempts    = 5                // wrong passwords that one address may try without a pause
-	attemptEvery    = 10 * time.Second // after that, one attempt is allowed per interval
-	maxTrackedAddrs = 1024             // further addresses share a single limit
+	attemptEvery    = 10 * time.Second // interval between attempts once freeAttempts are used up
+	maxTrackedAddrs = 1024             // most addresses tracked; any further ones share a single limit
 )
 
 // LoginLimiter rate-limits wrong passwords per address. All endpoints must share one. The zero value is ready.
 type LoginLimiter struct {
 	mu struct {
 		sync.Mutex
-		penaltyEnd map[netip.Addr]time.Time // each wrong password extends it by attemptEvery
+		penaltyEnd map[netip.Addr]time.Time // by client address; each wrong password adds attemptEvery
 	}
 }
 
-// Try calls correct to check r's password. If the address is over its limit, it sets Retry-After and returns the wait
-// instead. correct runs under the lock, so that concurrent attempts are all counted.
+// Try runs the password check, correct(), for r. If r's address is over its limit, it sets Retry-After and returns the
+// wait instead. The check runs under the lock, so that concurrent attempts are all counted.
 func (l *LoginLimiter) Try(w http.ResponseWriter, r *http.Request, correct func() bool) (ok bool, waitSeconds int) {
 	from, now := limiterKey(r.RemoteAddr), time.Now()
 	l.mu.Lock()

@@ -9,8 +9,8 @@ import (
 
 // Readiness says why a node is not ready. An empty list means that it is.
 type Readiness interface {
-	Node() []string                       // readiness to serve clients
-	Cluster(ctx context.Context) []string // readiness for the next step of a rolling restart
+	Node() []string                       // why this node cannot serve clients
+	Cluster(ctx context.Context) []string // why a rolling restart must not stop the next node yet
 }
 
 // Routes is the root handler of the HTTP port.
@@ -20,7 +20,7 @@ type Routes struct {
 	Ready     Readiness
 	Login     Login
 	Hosts     Hosts
-	Limiter   *LoginLimiter // shared with the dashboard
+	Limiter   *LoginLimiter // rate-limits wrong passwords; shared with the dashboard
 }
 
 // ServeHTTP routes a request by its path.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxConns       = 64       // over all listeners
-	maxHeaderBytes = 32 << 10 // browsers also send cookies of other programs on the same host
+	maxConns       = 64       // most open connections, over all listeners
+	maxHeaderBytes = 32 << 10 // generous, as browsers also send other programs' cookies for this host
 	maxBodyBytes   = 64 << 10
 	readTimeout    = 10 * time.Second
 	writeTimeout   = 30 * time.Second // from the request header to the end of the response
@@ -33,7 +33,7 @@ type Server struct {
 
 	conns struct {
 		sync.Mutex                        // leaf lock
-		since      map[net.Conn]time.Time // when each last began or ended a request
+		since      map[net.Conn]time.Time // when each connection last began or ended a request
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxRuns is the number of runs that a node backs up. At warningBytes each, they take at most 2 MB.
+	// maxRuns is how many processes' warnings a node backs up. At warningBytes each, they take at most 2 MB.
 	maxRuns = 32
 	// maxName bounds the address and the id of a node, in bytes.
 	maxName = 300

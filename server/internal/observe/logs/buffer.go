@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	bufferBytes  = 1 << 20  // capacity for a node's own lines: about 5,000
-	warningBytes = 64 << 10 // capacity for one run's warnings on a backup: about 300
+	bufferBytes  = 1 << 20  // memory for a node's own log: about 5,000 lines
+	warningBytes = 64 << 10 // memory for one process's replicated warnings: about 300 lines
 )
 
 // Buffer holds the recent log lines of this process. It is safe for concurrent use.
@@ -56,14 +56,14 @@ func (b *Buffer) add(l *line) {
 	}
 }
 
-// after calls [lineStore.after] under the lock, and also returns the position of the last line.
+// after returns the unsorted lines numbered above number, of minLevel or higher, and the newest line's position.
 func (b *Buffer) after(number uint64, minLevel level) ([]*line, position) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.all.after(number, minLevel), b.mu.end
 }
 
-// warningsAfter returns the warnings after line number, in order.
+// warningsAfter returns the warnings and errors numbered above number, in order.
 func (b *Buffer) warningsAfter(number uint64) []*line {
 	b.mu.Lock()
 	lines := b.mu.warnings.after(number, levelWarn)
@@ -81,7 +81,7 @@ func signal(c chan<- struct{}) {
 
 type fatalKey struct{}
 
-// FatalContext marks the last line before the process exits. Logging with it waits briefly for the backups.
+// FatalContext returns the context for a process's last log line. Logging with it waits briefly for replication.
 func FatalContext() context.Context {
 	return context.WithValue(context.Background(), fatalKey{}, true)
 }

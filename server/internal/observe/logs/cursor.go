@@ -17,8 +17,8 @@ const (
 
 var errCursor = errors.New(`"after" must be the cursor of an earlier answer, or "` + Start + `"`)
 
-// cursor is a reader's position in each run. It holds no timestamps, because clocks differ and lines arrive late. It is
-// valid on every node, so a reader can switch nodes.
+// cursor is a reader's position in each process's log, by run ID. It holds no timestamps, because clocks differ and
+// lines arrive late. It is valid on every node, so a reader can switch nodes.
 type cursor map[uint64]position
 
 // String encodes each run as an 8-byte ID followed by its position as varints, in base64.

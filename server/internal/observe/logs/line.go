@@ -18,7 +18,7 @@ import (
 const (
 	maxText  = 4 << 10 // bytes of the message, the keys and the values together
 	maxValue = 2 << 10 // bytes of the message, or of one value
-	maxKey   = 64      // bytes
+	maxKey   = 64      // bytes of an attribute key
 	maxAttrs = 24
 	cutMark  = "..."
 
@@ -50,8 +50,8 @@ func levelOf(l slog.Level) level {
 	return levelDebug
 }
 
-// position locates a line in a run. For each level it counts the lines so far of that level or higher, so a reader that
-// filters by level can still count the lines it lost.
+// position locates a line in a process's log. For each level it counts the lines so far of that level or higher, so a
+// reader that filters by level can still count the lines it lost.
 type position [levels]uint64
 
 // number returns the line number, counting all levels.
@@ -59,7 +59,7 @@ func (p position) number() uint64 { return p[levelDebug] }
 
 // line is a log line. A stored line is sanitized and immutable.
 type line struct {
-	Pos     position    `json:"n"`              // includes this line
+	Pos     position    `json:"n"`              // line counts up to and including this line
 	Time    int64       `json:"t"`              // Unix time in microseconds
 	Skew    int64       `json:"late,omitempty"` // added to Time to keep sortKey increasing
 	Level   level       `json:"l"`
@@ -67,7 +67,7 @@ type line struct {
 	Attrs   [][2]string `json:"a,omitempty"`
 }
 
-// sortKey returns a timestamp that strictly increases within a run, even if the clock is set back.
+// sortKey returns a timestamp that strictly increases within a process's log, even if the clock is set back.
 func (l *line) sortKey() int64 { return l.Time + l.Skew }
 
 // size estimates the line's memory use in bytes.

@@ -11,13 +11,13 @@ import (
 // with every line, so kinds with the same text before the first colon form a family of limited size.
 const (
 	kindBytes   = 80  // length of the message prefix that determines the kind
-	familyKinds = 16  // further kinds of a family count as one
-	maxKinds    = 256 // further kinds count as one for each level
+	familyKinds = 16  // most kinds per family; any further ones are merged into one
+	maxKinds    = 256 // most kinds in a store; any further ones are merged into one per log level
 )
 
-// lineStore holds one run's lines within a memory budget. It is not safe for concurrent use.
+// lineStore holds one process's log lines within a memory budget. It is not safe for concurrent use.
 type lineStore struct {
-	maxBytes, size int // bytes
+	maxBytes, size int // memory budget and current use, in bytes
 	kinds          map[uint64]*kind
 	families       map[uint64]int // number of kinds per family
 }
@@ -27,7 +27,7 @@ type kind struct {
 	key, family uint64
 	level       level
 	lines       []*line
-	size        int // bytes
+	size        int // memory used by lines, in bytes
 }
 
 func newLineStore(maxBytes int) *lineStore {
@@ -94,10 +94,10 @@ func (s *lineStore) add(l *line) {
 	}
 }
 
-// largest returns the kind to evict from after a line was put in added. A new kind keeps its only line.
+// largest returns the kind that uses the most memory. It spares the kind just added to if that has only one line.
 func (s *lineStore) largest(added *kind) *kind {
 	if added.size > s.size/2 && len(added.lines) > 1 {
-		return added // fast path for floods
+		return added // fast path: a kind with over half of the memory must be the largest
 	}
 	var largest *kind
 	for _, k := range s.kinds {
@@ -122,7 +122,7 @@ func (s *lineStore) dropOldest(k *kind) {
 	}
 }
 
-// after returns the lines of minLevel or higher after line number. The caller sorts them, outside its lock.
+// after returns the lines numbered above number, of minLevel or higher. The caller sorts them, outside its lock.
 func (s *lineStore) after(number uint64, minLevel level) (lines []*line) {
 	for _, k := range s.kinds {
 		if k.level >= minLevel {

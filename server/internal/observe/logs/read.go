@@ -23,16 +23,16 @@ type readRequest struct {
 
 type readReply struct {
 	Runs []runLines `json:"runs"`
-	More bool       `json:"more,omitempty"` // some lines did not fit
+	More bool       `json:"more,omitempty"` // more lines matched than fit in this reply
 	// Edge is the sort key of the last line that fit. The caller must drop other nodes' lines beyond it, or this node's
 	// lines would be missing among them. It is 0 if the line limit already ensures that.
 	Edge int64 `json:"edge,omitempty"`
 }
 
-// runLines holds one run's lines in a readReply.
+// runLines holds one process's log lines in a readReply.
 type runLines struct {
 	source
-	Own   bool        `json:"own,omitempty"` // the run is the replying process
+	Own   bool        `json:"own,omitempty"` // the lines are the replying process's own, not a backup
 	End   position    `json:"end"`           // position of the newest known line, regardless of filters
 	Lines []replyLine `json:"lines,omitempty"`
 }

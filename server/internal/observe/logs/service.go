@@ -154,7 +154,7 @@ func (s *Service) send(ctx context.Context, to rpc.Member, lines []*line) error 
 type backupState struct {
 	acked  uint64 // number of the last acknowledged warning
 	busy   bool   // a send, or the pause after it, is in progress
-	failed bool   // the next node substitutes for it until the retry
+	failed bool   // the last send failed; the next node in ID order is used until the retry
 }
 
 // delivery is the result of a send to a backup.

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	defaultLimit = 200 // lines per view
+	defaultLimit = 200 // lines returned if Query.Limit is 0
 	maxLimit     = 2000
 	// viewBytes bounds the total size of the lines fetched for one view. Each node gets an equal share.
 	viewBytes = 16 << 20
@@ -24,7 +24,7 @@ type Query struct {
 	SinceMS int64  `json:"since_ms"` // Unix time in milliseconds; older lines are left out
 	Level   string `json:"level"`    // debug, info, warn or error; lower levels are left out
 	Node    string `json:"node"`     // filter by node address, port or ID prefix
-	Limit   int    `json:"limit"`    // lines; 0 means 200, and more than 2000 means 2000
+	Limit   int    `json:"limit"`    // most lines to return, capped at 2000; 0 means 200
 	// After is the Cursor of an earlier view, or [Start], to continue from. If empty, the newest lines are returned.
 	After string `json:"after"`
 }
@@ -33,8 +33,8 @@ type Query struct {
 type View struct {
 	Lines   []Line            `json:"lines"` // oldest first
 	Cursor  string            `json:"cursor"`
-	More    bool              `json:"more"`    // some lines did not fit
-	TimeUS  int64             `json:"time_us"` // when the view was made
+	More    bool              `json:"more"`    // more lines matched than fit in this response
+	TimeUS  int64             `json:"time_us"` // Unix time of the query, in microseconds
 	Nodes   []string          `json:"nodes"`   // addresses of all nodes; Cursor is valid on each
 	Missing []rpc.MissingNode `json:"missing"`
 }
@@ -46,7 +46,7 @@ type Line struct {
 	Level   string      `json:"level"`
 	Message string      `json:"message"`
 	Attrs   [][2]string `json:"attrs"`
-	Lost    uint64      `json:"lost"` // the node's lines lost just before this one
+	Lost    uint64      `json:"lost"` // number of this node's lines lost just before this one
 }
 
 // request validates q and builds the request to send to each node. nodes is the cluster size.
@@ -82,7 +82,7 @@ func (s *Service) view(ctx context.Context, query Query) (*View, error) {
 	all := rpc.AskAll[readReply](ctx, s.node, topicRead, q)
 	v := merge(q, all)
 	v.TimeUS = now.UnixMicro()
-	known := q.Node == "" || len(q.After) > 0 // following a node must not fail after its removal
+	known := q.Node == "" || len(q.After) > 0 // a reader with a cursor may be following a since removed node
 	var meant []rpc.Result[readReply]
 	for _, res := range all {
 		v.Nodes = append(v.Nodes, res.Addr)
@@ -98,7 +98,7 @@ func (s *Service) view(ctx context.Context, query Query) (*View, error) {
 	return v, nil
 }
 
-// mergedRun holds one run's lines from all nodes.
+// mergedRun holds the lines that one process logged, as returned by that process and by its backups.
 type mergedRun struct {
 	source
 	own   bool // the process that logged the lines has replied
@@ -106,7 +106,7 @@ type mergedRun struct {
 	lines []*replyLine
 }
 
-// gather groups the lines of all replies by run.
+// gather groups the lines of all replies by the process that logged them.
 func gather(all []rpc.Result[readReply]) map[uint64]*mergedRun {
 	runs := map[uint64]*mergedRun{}
 	for i := range all {
@@ -183,7 +183,7 @@ func merge(q *readRequest, all []rpc.Result[readReply]) *View {
 		next[e.of.Run] = e.Pos
 		v.Lines = append(v.Lines, Line{e.Time, e.of.Addr, levelNames[e.Level], e.Message, append([][2]string{}, e.Attrs...), e.Lost})
 	}
-	if q.Newest || !v.More { // nothing is left to show, so advance to the end of every run
+	if q.Newest || !v.More { // nothing is left to show, so move the cursor to the end of every process's log
 		for run, g := range runs {
 			if g.end.number() > next[run].number() {
 				next[run] = g.end

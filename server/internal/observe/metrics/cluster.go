@@ -42,7 +42,7 @@ func clusterFamilies() []family {
 			for i := range s.Cluster.Nodes {
 				counts[s.Cluster.Nodes[i].State]++
 			}
-			counts[client.StateUnknown] += counts[""] // the leader has not reported their state yet
+			counts[client.StateUnknown] += counts[""] // nodes whose state the leader has not reported yet
 			for _, state := range []string{client.StateUp, client.StateSuspect, client.StateDown, client.StateDraining, client.StateStandby, client.StateUnknown} {
 				add(float64(counts[state]), state)
 			}

@@ -16,8 +16,8 @@ const fineBuckets = 6
 // commandWriter formats the up to 6,000 per-command series by hand, because the Prometheus library takes 12 ms for
 // them. Their only text is command names, which need no escaping.
 type commandWriter struct {
-	labels []string                     // by command index: {command="get"
-	bounds [stats.LatencyBuckets]string // by bucket: ,le="1e-06"; "" if it is not shown
+	labels []string                     // label text by command index, such as `{command="get"`
+	bounds [stats.LatencyBuckets]string // label text by bucket, such as `,le="1e-06"`; "" = not exported
 }
 
 func newCommandWriter(table *command.Table) (c commandWriter) {

@@ -22,7 +22,7 @@ import (
 
 const (
 	prefix     = "ringcache_"
-	maxScrapes = 4               // concurrent scrapes
+	maxScrapes = 4               // most scrapes served at once
 	maxWait    = 5 * time.Second // how long an excess scrape queues before it gets status 503
 	writeBytes = 32 << 10        // output buffer size
 )

@@ -18,7 +18,7 @@ const MaxProbes = 256
 
 // Clock is the measured offset of another node's clock. It is zero for this node and for unreachable nodes.
 type Clock struct {
-	RoundTrip time.Duration // shortest observed
+	RoundTrip time.Duration // shortest round trip measured to the node
 	Ahead     time.Duration // offset from the local wall clock, ± RoundTrip/2
 }
 

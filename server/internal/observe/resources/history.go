@@ -18,11 +18,11 @@ const minSampleSpan = time.Second
 // If the wall clock moves by more than maxClockJump against the monotonic clock, it is considered stepped.
 const maxClockJump = time.Second
 
-// tier holds the samples of one resolution. They come from readings, not finer samples, so percentiles are exact.
+// tier holds the samples of one resolution. They come from raw readings, because percentiles cannot be averaged.
 type tier struct {
 	step    time.Duration
-	from    Reading  // start of the current step
-	samples []Sample // oldest first; never more than its capacity
+	from    Reading  // the reading at the start of the unfinished sample
+	samples []Sample // oldest first; the oldest is dropped at cap(samples)
 }
 
 // History stores samples at three resolutions. Steps are aligned to the wall clock, so the samples of all nodes line
@@ -31,8 +31,8 @@ type History struct {
 	tiers [3]tier
 	last  Reading
 
-	newest     []Sample // at most one element
-	newestFrom Reading  // the reading that ended newest
+	newest     []Sample // the most recent sample; empty until there is one
+	newestFrom Reading  // the reading from which the next value of newest is computed
 }
 
 // NewHistory begins a history with a first reading.

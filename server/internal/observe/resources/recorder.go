@@ -7,9 +7,9 @@ import (
 
 // Source provides a [Recorder] with the node's counters.
 type Source interface {
-	// Reading is cheap. It fills in no field of Resettable except Resets.
+	// Reading returns the counters that are cheap to read. Of the embedded Resettable it sets only Resets.
 	Reading() Reading
-	// Resettable is expensive: it latches every shard and sums the counters of every command.
+	// Resettable returns the counters that CONFIG RESETSTAT clears. It is expensive: it latches every shard.
 	Resettable() Resettable
 }
 
@@ -23,7 +23,7 @@ type Recorder struct {
 	mu struct {
 		sync.Mutex // held while reading the source, which takes shard latches
 		history    *History
-		last       Reading    // its resettable counters only grow
+		last       Reading    // the latest reading, corrected so that CONFIG RESETSTAT does not lower it
 		raw        Resettable // the source's last values, not corrected for resets
 	}
 }

@@ -31,12 +31,12 @@ type Reading struct {
 // Resettable holds the counters that CONFIG RESETSTAT clears. A [Recorder] makes them monotonic.
 type Resettable struct {
 	Resets  uint32 // number of resets so far
-	Evicted uint64 // keys
+	Evicted uint64 // keys evicted
 	Refused uint64 // commands rejected with OOM
 	Latency stats.Latencies
 }
 
-// add adds the increase from before to now, allowing for a reset in between.
+// add adds to r the increase between two readings, allowing for a CONFIG RESETSTAT in between.
 func (r *Resettable) add(before, now *Resettable) {
 	if now.Resets != before.Resets {
 		before = &Resettable{}
@@ -59,12 +59,12 @@ type Sample struct {
 	Clients        int32   `json:"clients"`
 	Slots          int32   `json:"slots"`
 	CPU            float32 `json:"cpu"`     // CPUs in use
-	NetIn          float32 `json:"net_in"`  // bytes a second
-	NetOut         float32 `json:"net_out"` // bytes a second
+	NetIn          float32 `json:"net_in"`  // bytes received per second
+	NetOut         float32 `json:"net_out"` // bytes sent per second
 	Ops            float32 `json:"ops"`     // commands a second
-	Evicted        float32 `json:"evicted"` // keys a second
-	Refused        float32 `json:"refused"` // commands a second
-	P50            float32 `json:"p50_us"`  // 0 = no command has run
+	Evicted        float32 `json:"evicted"` // keys evicted per second
+	Refused        float32 `json:"refused"` // commands rejected with OOM per second
+	P50            float32 `json:"p50_us"`  // median command run time; 0 if no command ran
 	P99            float32 `json:"p99_us"`
 }
 

@@ -42,7 +42,7 @@ type Node struct {
 
 // Query holds the parameters of a [View].
 type Query struct {
-	Span int64 `json:"span_s"` // 0 = newest sample only; capped at a day
+	Span int64 `json:"span_s"` // seconds of history, capped at a day; 0 = newest sample only
 }
 
 // View is the response of the "resources" view.

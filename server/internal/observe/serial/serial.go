@@ -23,7 +23,7 @@ const MaxNodes = 1 << 10
 const (
 	originMicros = 1_735_689_600_000_000 // 2025-01-01, in unix microseconds
 	stepMicros   = 128
-	firstStep    = 1 << 30 // lower bound, for clocks set before the origin
+	firstStep    = 1 << 30 // lowest timestamp in an ID, in case the clock is set far in the past
 )
 
 // Source generates increasing IDs. The zero value is ready and safe for concurrent use.

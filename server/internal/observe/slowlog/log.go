@@ -23,9 +23,9 @@ type Log struct {
 	nodeIndex func() int
 	ids       serial.Source
 	settings  atomic.Pointer[Settings]
-	threshold atomic.Int64 // nanoseconds; see ReachesThreshold
+	threshold atomic.Int64 // the lower of the slow log and latency monitor thresholds, in ns
 	tracking  atomic.Bool
-	fastLimit atomic.Int64 // nanoseconds; see IsFast
+	fastLimit atomic.Int64 // run time in ns below which IsFast is true; 0 if latency-tracking is off
 
 	mu struct {
 		sync.Mutex                // leaf lock
@@ -38,7 +38,7 @@ type storedEntry struct {
 	ID     uint64
 	At     time.Time // when the command ended
 	Took   time.Duration
-	Args   [][]byte // see TruncateArgs
+	Args   [][]byte // the command's arguments, shortened by TruncateArgs
 	Client *Client
 }
 
@@ -74,19 +74,19 @@ func (l *Log) Apply(set Settings) {
 	l.trimLocked()
 }
 
-// IsFast reports whether took needs only to be counted in the first histogram bucket. It is on the hot path.
+// IsFast reports whether a run time only needs counting in the first histogram bucket. It is on the hot path.
 func (l *Log) IsFast(took time.Duration) bool { return int64(took) < l.fastLimit.Load() }
 
 // Settings returns the current settings, which the caller must not modify.
 func (l *Log) Settings() *Settings { return l.settings.Load() }
 
-// ReachesThreshold reports whether took is long enough for the slow log or the latency monitor.
+// ReachesThreshold reports whether a run time is long enough for the slow log or the latency monitor.
 func (l *Log) ReachesThreshold(took time.Duration) bool { return int64(took) >= l.threshold.Load() }
 
 // TrackingEnabled reports whether latency-tracking is on.
 func (l *Log) TrackingEnabled() bool { return l.tracking.Load() }
 
-// RecordEvent records a sample of the named event if took reaches latency-monitor-threshold.
+// RecordEvent records a sample of the named event if its duration reaches latency-monitor-threshold.
 func (l *Log) RecordEvent(name string, took time.Duration) {
 	if took >= l.Settings().EventThreshold {
 		l.Events.Add(name, Sample{time.Now().Unix(), took.Milliseconds()})

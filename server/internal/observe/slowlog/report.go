@@ -29,7 +29,7 @@ func (e *Event) Graph(now int64) string {
 	low, high, _ := e.summary()
 	fmt.Fprintf(&b, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", e.Name, high, low, e.Worst, strings.Repeat("-", graphColumns))
 	for samples := range slices.Chunk(e.Samples, graphColumns) {
-		var columns []string // from the top down
+		var columns []string // one per sample, with its characters from top to bottom
 		longest := 0
 		for _, s := range samples {
 			height := 1 + int((s.Millis-low)*(graphRows-1)/max(high-low, 1))
@@ -49,7 +49,7 @@ func (e *Event) Graph(now int64) string {
 	return b.String()
 }
 
-// age writes a number of seconds in the largest unit that fits.
+// age formats a number of seconds in the largest unit that fits.
 func age(seconds int64) string {
 	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
 	n, unit := max(seconds, 0), "s"

@@ -60,7 +60,7 @@ func (m *coAccessTable) decay(now time.Duration) {
 	m.shrink(func(count float64) float64 { return count * part })
 }
 
-// shrink applies by to every count, and drops pairs left with less than half a sample.
+// shrink replaces every count with by(count), and drops pairs left with less than half a sample.
 func (m *coAccessTable) shrink(by func(float64) float64) {
 	for pair, count := range m.pairs {
 		if count = by(count); count < coAccessEvery/2 {

@@ -13,9 +13,9 @@ import (
 
 // CommandCount holds one command's line of INFO commandstats.
 type CommandCount struct {
-	Calls    uint64 // executed
-	Failed   uint64 // executed, with an error reply
-	Rejected uint64 // refused before execution: arity, login, memory ...
+	Calls    uint64 // calls that ran, including failed ones
+	Failed   uint64 // calls that ran and returned an error
+	Rejected uint64 // calls refused before execution, such as for arity, authentication or OOM
 	Nanos    uint64 // total run time of the finished calls
 }
 
@@ -39,7 +39,7 @@ func (c *CommandCount) sub(o *CommandCount) {
 
 // ErrorCount is one line of INFO errorstats.
 type ErrorCount struct {
-	Prefix string // "ERR", "WRONGTYPE"
+	Prefix string // the error's first word, such as "ERR" or "WRONGTYPE"
 	Count  uint64
 }
 
@@ -68,7 +68,7 @@ type liveCount struct {
 
 // liveHistogram is a command's latency histogram. Its first bucket is kept in liveCount.subMicro instead.
 type liveHistogram struct {
-	changed   [(timeBuckets + 63) / 64]uint64 // a bit for each bucket
+	changed   [(timeBuckets + 63) / 64]uint64 // bitmap of the buckets that changed since the last publish
 	counts    Histogram
 	published [timeBuckets]atomic.Uint64
 }
@@ -76,11 +76,11 @@ type liveHistogram struct {
 // publishedCount is written by the event loop and may be read by any goroutine.
 type publishedCount struct {
 	calls, failed, rejected, nanos, subMicro atomic.Uint64
-	// other goroutines may read only its published field
+	// Other goroutines may read only histogram's published field.
 	histogram atomic.Pointer[liveHistogram]
 }
 
-// Begin counts a call of row.
+// Begin counts one call of the command that row describes.
 func (s *CommandStats) Begin(row *command.Row) { s.touch(row).Calls++ }
 
 // UndoBegin reverts Begin for a call that will be retried, so that it is not counted twice.
@@ -207,7 +207,7 @@ type StatsGroup struct {
 	rows int // command table size, plus a last row for unreported commands
 	mu   struct {
 		sync.Mutex                 // leaf lock, held for microseconds
-		loops      []*CommandStats // only grows
+		loops      []*CommandStats // one per event loop; never removed
 		base       []CommandCount  // totals at the last Reset
 		baseTimes  []*Histogram
 	}

@@ -16,13 +16,13 @@ type Metric int
 // request come first, to share a cache line.
 const (
 	Executed       Metric = iota // commands executed on this node
-	BytesIn                      // from clients
-	BytesOut                     // to clients
+	BytesIn                      // bytes received from clients
+	BytesOut                     // bytes sent to clients
 	Reads                        // read calls on client connections
 	Writes                       // write calls on client connections
 	Forwarded                    // requests forwarded to their primaries
-	Served                       // requests that other nodes sent here
-	Held                         // requests that had to wait for a slot
+	Served                       // requests that other nodes forwarded to this one
+	Held                         // requests that had to wait until their slot was served
 	Connections                  // connections accepted
 	Rejected                     // connections refused by maxclients
 	Denied                       // failed logins
@@ -38,7 +38,7 @@ const (
 // Gauges. A node reports the sum over its event loops.
 const (
 	Parked       Metric = firstGauge + iota // sessions whose next command cannot run yet
-	Holding                                 // requests waiting for a slot
+	Holding                                 // requests now waiting for their slot to be served
 	InFlight                                // requests sent to other nodes that have no reply yet
 	Blocked                                 // sessions that wait in a blocking command
 	BlockedTimed                            // blocked sessions with a timeout
@@ -74,7 +74,7 @@ type Counters struct {
 	published [numMetrics]atomic.Int64 // Count as of the end of the last batch
 }
 
-// BatchStart starts timing an event loop batch and applies a pending reset.
+// BatchStart starts timing an event loop batch, and clears the per-slot counts if CONFIG RESETSTAT has run.
 func (u *Counters) BatchStart() {
 	u.StartTiming()
 	if resets := u.node.resets.Load(); resets != u.resets {
@@ -85,7 +85,7 @@ func (u *Counters) BatchStart() {
 
 // Publish ends a batch and makes its counts visible to other goroutines. This avoids atomic adds per request.
 func (u *Counters) Publish() {
-	u.slots.flush(oneScale) // resumed held or parked requests, for which the clock was not read
+	u.slots.flush(oneScale) // commands that ChargeTime missed, such as resumed ones, are charged only their run time
 	u.Commands.Publish()
 	u.Count[Batches]++
 	for i, v := range u.Count {
@@ -116,11 +116,11 @@ func (u *Counters) ResumeTiming() {
 // SuspendTiming records that the event loop did work that must not be charged to any slot.
 func (u *Counters) SuspendTiming() { u.slots.stale = true }
 
-// ChargeTime divides the time since the last clock reading among the journaled commands.
+// ChargeTime splits the time since the last clock reading among the slots of the commands recorded since then.
 func (u *Counters) ChargeTime() {
 	t := u.slots
 	if t.journalLen == 0 {
-		t.stale = true // none of the work was for this node's slots
+		t.stale = true // no command ran on a local slot, so this time is charged to none
 		return
 	}
 	now, forwarded := clock.Tick(), u.Count[Forwarded]

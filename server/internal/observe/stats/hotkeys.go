@@ -26,7 +26,7 @@ import (
 const (
 	hotEvery    = 64  // one key access in hotEvery is sampled
 	hotEntries  = 256 // keys tracked per event loop; includes any key with 1/256 of the load
-	hotKeyBytes = 128 // stored key prefix; longer keys are distinguished by hash
+	hotKeyBytes = 128 // bytes stored of each key; longer keys are distinguished by hash
 	hotHeads    = 512 // hash table buckets
 
 	maxHotGap = 2*hotEvery - 2 // most keys skipped between samples; the mean is hotEvery-1
@@ -34,7 +34,7 @@ const (
 
 type hotEntry struct {
 	hash      uint64  // hash of the full key and its database
-	count     float64 // samples, decayed
+	count     float64 // number of sampled accesses, with exponential decay
 	overcount float64 // part of count inherited from evicted keys
 	next      int16   // next entry in the hash chain; 0 = none
 	heapIndex int16
@@ -47,7 +47,7 @@ type hotEntry struct {
 
 // hotKeys is a loop's sketch. Entries are numbered from 1.
 type hotKeys struct {
-	seed    maphash.Seed // the same on all loops
+	seed    maphash.Seed // shared by all event loops, so that their sketches can be merged by hash
 	skip    int          // keys to skip before the next sample
 	pos     []int        // scratch: positions of a command's keys
 	used    int16
@@ -127,7 +127,7 @@ func (h *hotKeys) up(i int16) {
 	h.setHeap(i, at)
 }
 
-// down sifts down the entry at heap index at, after its count has grown.
+// down restores the heap order after the count of the entry in h.heap[at] has grown.
 func (h *hotKeys) down(at int) {
 	i := h.heap[at]
 	for {

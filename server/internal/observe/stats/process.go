@@ -9,8 +9,8 @@ import (
 // Process holds this process's resource usage. Values that the OS does not provide are 0.
 type Process struct {
 	PID                int
-	CPUUser, CPUSystem float64 // seconds
-	Resident           int64   // bytes
+	CPUUser, CPUSystem float64 // CPU time in seconds
+	Resident           int64   // resident set size in bytes
 	Machine            int64   // bytes of memory that the machine has
 	HeapUsed, HeapSize int64   // bytes of Go heap objects, and all bytes mapped by the runtime
 }

@@ -16,7 +16,7 @@ type rates struct {
 	sync.Mutex // leaf lock
 	at         [rateWindow]time.Time
 	ops        [rateWindow]int64
-	in, out    [rateWindow]int64 // bytes
+	in, out    [rateWindow]int64 // cumulative bytes from and to clients
 	n          int               // samples taken
 }
 

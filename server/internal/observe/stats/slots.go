@@ -35,18 +35,18 @@ const (
 	minAge       = time.Second / 4  // shortest period that a rate is averaged over
 )
 
-// slotCounts are the counts of a slot since the last fold: 16 bytes, four slots in a cache line.
+// slotCounts holds a slot's counts that are not yet in its slotTotal. At 16 bytes, four fit in a CPU cache line.
 type slotCounts struct{ ops, in, out, nanos uint32 }
 
 const spillBit = 1 << 31
 
-// slotTotal holds a slot's counts up to the last fold.
+// slotTotal holds a slot's cumulative counts. slotStats.fold adds the recent ones about once a second.
 type slotTotal struct {
 	ops, in, out, nanos uint64
 	rate                float64 // operations per second
 }
 
-// slotCharge is a command in the journal.
+// slotCharge is one command's cost to one slot: request bytes, reply bytes, and run time in nanoseconds (weight).
 type slotCharge struct {
 	slot            uint16
 	in, out, weight uint32
@@ -57,14 +57,14 @@ type slotStats struct {
 	journal    [maxJournal]slotCharge
 	journalLen int
 	weight     uint64      // sum of the weights in the journal
-	last       clock.Ticks // start of the interval not yet charged
-	stale      bool        // unrelated work was done since last
+	last       clock.Ticks // start of the time not yet charged to any slot
+	stale      bool        // the time since t.last includes work that belongs to no slot
 	forwarded  int64       // Counts[Forwarded] at the start of the interval
 
-	seen   [ring.Slots / 64]uint64 // scratch: all 0 between uses
+	seen   [ring.Slots / 64]uint64 // scratch bitmap of slots for divide; all 0 between uses
 	recent [ring.Slots]slotCounts
 	totals [ring.Slots]slotTotal
-	folded time.Duration // monotonic time of the last fold
+	folded time.Duration // monotonic time when recent was last added to totals
 }
 
 func newSlotStats(now time.Duration) *slotStats {

@@ -15,7 +15,7 @@ type slowCalls struct {
 	client     *slowlog.Client // shared by the request's entries; nil if it has none
 	suppressed bool
 
-	inPlaceValue *byte    // first byte of the value; see BeginInPlace
+	inPlaceValue *byte    // address of the value passed to BeginInPlace; identifies that call
 	inPlaceArgs  [][]byte // arguments saved by BeginInPlace
 }
 
@@ -27,14 +27,14 @@ func (s *CommandStats) RecordDuration(row *command.Row, args [][]byte, took time
 	}
 }
 
-// Ran counts the reply and the time of a call that has ended.
+// Ran records a finished call: its error reply, if any, and its run time unless the call was rejected.
 func (s *CommandStats) Ran(row *command.Row, args [][]byte, reply []byte, took time.Duration) {
 	if s.End(row, reply) && !s.TryRecordFast(row, took) {
 		s.RecordDuration(row, args, took)
 	}
 }
 
-// SetErrorPropagated implements [command.Recorder].
+// SetErrorPropagated sets whether the next error reply is a script re-raising an error that is already counted.
 func (s *CommandStats) SetErrorPropagated(on bool) { s.errorCounted = on }
 
 // TryRecordFast is the inlinable fast path of RecordDuration. It must directly follow Begin and the command's

@@ -10,13 +10,13 @@ import (
 // "never reset". Nodes exchange it as JSON, so its field names must not change.
 type Snapshot struct {
 	Version    string // ringcache version, such as "0.1.0"
-	RunID      string // 40 hex, new at each start
+	RunID      string // 40 hex digits, regenerated at each process start
 	Executable string
 	ConfigFile string // empty when none was given
 	TCPPort    int
 	PID        int
 	Loops      int   // event loops
-	StartMilli int64 // unix milliseconds
+	StartMilli int64 // when the node started, in Unix ms
 
 	Rebalance RebalanceStatus
 
@@ -39,49 +39,49 @@ type Snapshot struct {
 	InFlight           int // requests sent to other nodes that have no reply yet
 
 	Memory         store.Memory // keyspace memory, including replica slots
-	MemoryUsed     int64        // bytes: Memory.Used
+	MemoryUsed     int64        // keyspace bytes; same as Memory.Used
 	MemoryPeak     int64        // highest MemoryUsed so far
 	MemoryOverhead int64        // bytes of MemoryUsed that are neither keys nor values
 	MemoryRSS      int64        // resident bytes of the process
 	MemorySystem   int64        // bytes of RAM in the machine
-	GoHeapInUse    int64        // bytes
-	GoHeapSys      int64        // bytes obtained from the OS for the heap
+	GoHeapInUse    int64        // bytes of Go heap objects
+	GoHeapSys      int64        // all bytes mapped by the Go runtime
 	ClientBuffers  int64        // bytes in input and output buffers of sessions
 	LinkBuffers    int64        // bytes waiting on bus connections
 	MaxMemory      int64        // bytes, 0 = no limit
 	EvictionPolicy string
 
-	Connections         uint64 // accepted
-	RejectedConnections uint64 // refused because of maxclients
+	Connections         uint64 // client connections accepted
+	RejectedConnections uint64 // client connections refused by maxclients
 	DeniedLogins        uint64
-	Commands            uint64 // executed for clients of this node
+	Commands            uint64 // commands executed on this node
 	OpsPerSec           int64
 	NetIn, NetOut       uint64  // client traffic in bytes
-	InKBps, OutKBps     float64 // client traffic
+	InKBps, OutKBps     float64 // recent client traffic in kB/s
 	ReplIn, ReplOut     uint64  // replication traffic in bytes
 	Reads, Writes       uint64  // read and write calls on client connections
 	Batches             uint64  // event loop iterations that did work
 	Forwarded           uint64  // requests forwarded to their primaries
-	Served              uint64  // requests that other nodes sent here
-	Held                uint64  // requests that had to wait for a slot
-	Expired, Evicted    uint64  // keys
-	ExpiredFields       uint64  // fields of hashes
+	Served              uint64  // requests that other nodes forwarded to this one
+	Held                uint64  // requests that had to wait until their slot was served
+	Expired, Evicted    uint64  // keys removed by expiry, and by eviction
+	ExpiredFields       uint64  // hash fields removed by expiry
 	OverLimitMilli      int64   // milliseconds that memory was over MaxMemory
-	OverLimitNowMilli   int64   // duration of the current excess; 0 = within the limit
+	OverLimitNowMilli   int64   // ms since memory last went over MaxMemory; 0 = within the limit
 	Hits, Misses        uint64  // key lookups by read commands
 	EvictedClients      uint64
 	DirtyKeys           uint64 // changes to the keyspace; never reset
-	UnexpectedErrors    uint64 // replies to peers that should have had no error
+	UnexpectedErrors    uint64 // unexpected_error_replies in INFO; not counted, so always 0
 	SyncFull            uint64 // slots sent to replicas by full sync
 	SyncPartial         uint64 // replication streams resumed from their offset
 	Replication         ReplicationStats
 	CPUSys, CPUUser     float64
-	CPULoopSys          float64 // seconds, the event loops alone
+	CPULoopSys          float64 // system CPU seconds of the event loops; not measured, so always 0
 	CPULoopUser         float64
 	LeaseMilli          int64  // remaining lease time; 0 without a lease
 	LeasesLost          uint64 // times the lease expired before renewal; never reset
 	Term                uint64 // Raft term
-	BusSent, BusRecv    uint64 // frames
+	BusSent, BusRecv    uint64 // cluster bus messages; not counted, so always 0
 	Databases           [store.Databases]DatabaseStats
 	PerCommand          []CommandCount // by command index; nil leaves the INFO section empty
 	Latency             []Latencies    // by command index; not counted while latency-tracking is off
@@ -104,13 +104,13 @@ type RebalanceStatus struct {
 	BytesDone int64  `json:"bytes_done"`
 	Rate      int64  `json:"rate"`       // bytes per second per node; 0 = unlimited
 	BeganMs   int64  `json:"began_ms"`   // Unix time
-	ElapsedMs int64  `json:"elapsed_ms"` // total duration if finished
+	ElapsedMs int64  `json:"elapsed_ms"` // time since the start, or total duration once finished
 }
 
 // ReplicationStats is the data for INFO replication and ROLE. Offsets count the bytes of all the node's replication
 // streams together, so a replica's lag is the difference between the node's offset and its own.
 type ReplicationStats struct {
-	Offset      int64 // never decreases
+	Offset      int64 // bytes written to all replication streams; never decreases
 	Kept        int64 // bytes that replicas have not yet acknowledged
 	KeptAtMost  int64 // limit in bytes per replica: --replica-buffer
 	Replicas    []ReplicaStats
@@ -124,9 +124,9 @@ type ReplicationStats struct {
 type ReplicaStats struct {
 	Host   string
 	Port   int
-	State  string // one of the Replica states
+	State  string // ReplicaWaitingForSync, ReplicaSyncing or ReplicaOnline
 	Offset int64  // acknowledged offset
-	LagSec int64  // seconds since its last message
+	LagSec int64  // seconds since the replica's last message
 }
 
 // SourceStats describes a primary that this node replicates from.
@@ -134,13 +134,13 @@ type SourceStats struct {
 	ID        string
 	Connected bool
 	Copies    bool  // a full sync is in progress
-	LastSec   int64 // seconds since its last message; -1 = never
+	LastSec   int64 // seconds since the primary's last message; -1 = never
 	Offset    int64 // applied offset
 }
 
 // SlotStat is the size and load of a slot on its primary.
 type SlotStat struct {
-	Keys, Bytes   int64 // in all databases; memory of entries, index and structures
+	Keys, Bytes   int64 // over all databases; Bytes includes the index and data structures
 	Ops           uint64
 	NetIn, NetOut uint64 // bytes of requests and replies
 	CPUMicros     uint64
@@ -149,7 +149,7 @@ type SlotStat struct {
 
 // HotKey is a frequently used key. Its recent rate lies between OpsPerSec and OpsPerSec+Error.
 type HotKey struct {
-	Key       []byte // truncated if long
+	Key       []byte // at most the first hotKeyBytes of the key
 	Length    int    // length of the full key
 	Slot      uint16
 	DB        int

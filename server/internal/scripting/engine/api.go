@@ -157,7 +157,7 @@ func (st *state) do(c *lua.Call) (v lua.Value, failed bool) {
 	if st.request.OverBudget {
 		st.Over()
 	}
-	c.Look() // the command may have taken long
+	c.Look() // check the time budget now, since the command may have been slow
 	if len(reply) > 0 && reply[0] == '-' {
 		t := st.errorValue(c, strings.TrimRight(string(reply), "\r\n"))
 		c.RawSet(t.Table(), textIgnore, lua.True)

@@ -23,7 +23,7 @@ var (
 	textSet      = lua.Constant("set")
 )
 
-// textStatusOK is the most common status.
+// textStatusOK saves an allocation for the most common status reply.
 var textStatusOK = lua.Constant("OK")
 
 // fromReply converts the first RESP value in p to Lua, and returns the remaining bytes. A malformed reply is a server

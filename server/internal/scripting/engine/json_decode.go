@@ -38,7 +38,7 @@ type jsonReader struct {
 	at    int
 	depth int
 	token jsonToken
-	from  int // where the token begins
+	from  int // offset in src of the current token
 	value lua.Value
 }
 
@@ -131,7 +131,7 @@ func (r *jsonReader) number(s string) {
 
 var jsonUnescape = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 't': '\t', 'n': '\n', 'f': '\f', 'r': '\r'}
 
-// text reads a string.
+// text scans a quoted JSON string into r.token and r.value.
 func (r *jsonReader) text() {
 	r.at++
 	// Fast path for strings without escapes.
@@ -201,7 +201,7 @@ func hex4(s string, at int) (rune, bool) {
 	return rune(n), err == nil
 }
 
-// read returns the value that begins with the token.
+// read parses the value at the current token. stack counts the slots that PUC-Rio Lua would be using.
 func (r *jsonReader) read(stack int) lua.Value {
 	switch r.token {
 	case jsonString, jsonNumber, jsonBool, jsonNull:

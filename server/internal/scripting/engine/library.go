@@ -15,7 +15,7 @@ type Library struct {
 	Name      string
 	Source    string
 	Functions []*Function // in the order in which they were registered
-	LoadID    uint64      // for the caller of [Engine.Load], to tell two loads of the same source apart
+	LoadID    uint64      // set by the registry, to tell two loads of the same source apart
 	code      *lua.Code
 	loader    *Engine       // pools the library's idle states
 	log       func(logLine) // receives the body's log lines; nil after its first run

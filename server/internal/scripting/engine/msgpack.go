@@ -156,7 +156,6 @@ func (p *packer) table(t *lua.Table, depth int) {
 	}
 }
 
-// unpacker reads MessagePack.
 type unpacker struct {
 	c  *lua.Call
 	st *state
@@ -206,7 +205,7 @@ func (u *unpacker) take(n int) string {
 	return head
 }
 
-// uint reads a number of n bytes.
+// uint reads a big-endian unsigned integer of n bytes.
 func (u *unpacker) uint(n int) (v uint64) {
 	for _, b := range []byte(u.take(n)) {
 		v = v<<8 | uint64(b)

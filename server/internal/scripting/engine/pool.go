@@ -25,7 +25,7 @@ type pool struct {
 	bytes int
 }
 
-// admit lets a library keep states.
+// admit allows put to pool the states of library l.
 func (p *pool) admit(l *Library) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

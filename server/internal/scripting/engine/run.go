@@ -76,11 +76,11 @@ type state struct {
 	args    *lua.Table // ARGV
 	argv    [][]byte
 	bytes   []byte    // backing buffer of argv
-	held    []logLine // see log
+	held    []logLine // redis.log lines, buffered while the run may still be restarted
 
-	// These are set in the state of a library.
+	// The remaining fields are set only if the state belongs to a function library.
 	library   *Library
-	loading   *registration        // while the library's body runs
+	loading   *registration        // non-nil only while the library's body runs
 	callbacks map[string]lua.Value // by the function's name; nil until the body has run
 	size      int                  // bytes that the pool counts for the state
 }

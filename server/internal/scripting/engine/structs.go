@@ -26,7 +26,7 @@ func newLayout(c *lua.Call) *layout {
 	return &layout{c: c, rest: untilZero(c.CheckString(1)), order: binary.LittleEndian, align: 1}
 }
 
-// number reads a number in the format.
+// number consumes a decimal number from the format. If there is none, it returns the given default.
 func (l *layout) number(otherwise int) int {
 	if l.rest == "" || l.rest[0]-'0' > 9 {
 		return otherwise

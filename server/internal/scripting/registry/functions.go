@@ -18,7 +18,7 @@ import (
 type Functions struct {
 	Version   Version
 	Libraries []*engine.Library           // sorted by name
-	byName    map[string]*engine.Function // in lower case
+	byName    map[string]*engine.Function // keyed by lower-case function name
 	bytes     int                         // total size of the sources
 }
 
@@ -68,7 +68,7 @@ func (f *Functions) Find(name []byte) *engine.Function {
 	return f.byName[strings.ToLower(string(name))]
 }
 
-// with returns a snapshot that includes added. An existing library name is an error unless replace is set.
+// with returns a copy of f plus the given libraries. An existing library name is an error unless replace is set.
 func (f *Functions) with(added []*engine.Library, replace bool) (*Functions, error) {
 	next := &Functions{Version: f.Version, byName: map[string]*engine.Function{}}
 	byName := map[string]*engine.Library{}

@@ -28,7 +28,7 @@ type lookups struct {
 	busy  int           // number of running lookups
 	ended time.Duration // when the last lookup ended
 
-	huge [hugeClasses]sync.Mutex // see throttle
+	huge [hugeClasses]sync.Mutex // serializes compilation of huge scripts, per size class
 }
 
 const (
@@ -69,7 +69,7 @@ func (reg *Registry) ready(key string, since time.Duration, remote bool, run fun
 	case !remote && a.busy >= maxCompiles:
 		return true
 	case a.busy >= maxLookups:
-		return false // every finished lookup wakes the event loops
+		return false // the command is retried when any lookup ends
 	case s == nil:
 		s = &lookup{}
 		a.list[key] = s
@@ -127,7 +127,8 @@ func (reg *Registry) SlowDigest(digest []byte) bool {
 	return known && len(src.text) >= longSource && reg.inline.Known([]byte(src.text)) == nil
 }
 
-// ReadySource reports whether EVAL can run now. since is the clock.Mono time at which it began waiting, or 0.
+// ReadySource reports whether EVAL can run now, and otherwise starts compiling in the background. since is the
+// clock.Mono time at which the command began waiting, or 0.
 func (reg *Registry) ReadySource(source []byte, since time.Duration) bool {
 	if !reg.SlowSource(source) {
 		return true
@@ -138,7 +139,7 @@ func (reg *Registry) ReadySource(source []byte, since time.Duration) bool {
 	})
 }
 
-// ReadyDigest is like ReadySource, for EVALSHA. It is also true once all nodes have been asked in vain.
+// ReadyDigest is like ReadySource, for EVALSHA. It also returns true once a lookup found the script on no node.
 func (reg *Registry) ReadyDigest(digest []byte, since time.Duration) bool {
 	return reg.inline.Script(digest) != nil || reg.ReadyDigests([][]byte{digest}, since)
 }

@@ -47,9 +47,9 @@ type Options struct {
 // Registry has the scripts and functions of one node.
 type Registry struct {
 	opt             Options
-	inline          *engine.Engine // for event loops
-	background      *engine.Engine // for background goroutines
-	permits         atomic.Int32   // held by long-running scripts
+	inline          *engine.Engine // runs scripts on the event loops
+	background      *engine.Engine // runs long-running scripts, and loads libraries
+	permits         atomic.Int32   // permits in use; one per long-running script
 	running         running
 	sources         sources
 	lookups         lookups
@@ -60,7 +60,7 @@ type Registry struct {
 	synced          atomic.Int64  // clock.Mono start time of the last successful sync, or 0
 	functionsSynced atomic.Int64  // like synced, for only the functions phase of a sync
 	syncing         atomic.Bool
-	behind          atomic.Bool  // a change may have been missed
+	behind          atomic.Bool  // this node may have missed a change, and must sync
 	leased          atomic.Int64 // clock.Mono expiry of the last lease
 	compared        atomic.Int64 // clock.Mono start time of the last anti-entropy round
 }

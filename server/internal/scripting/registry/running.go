@@ -15,13 +15,13 @@ type Running struct {
 	since    time.Time
 	end      *time.Timer // kills the script at maxRunTime
 
-	// Only the transaction driver uses these.
+	// left and resumed need no lock: only the transaction driver uses them.
 	left    time.Duration // remaining run time as of the last pause
-	resumed time.Time     // zero while it is paused
+	resumed time.Time     // when the script started or last resumed; zero while paused
 
 	mu struct {
 		sync.Mutex
-		stopper *engine.Stopper // for the current attempt
+		stopper *engine.Stopper // interrupts the current attempt
 		killed  error           // why the script was killed
 	}
 }
@@ -137,7 +137,7 @@ func (r *Running) kind() Kind {
 	return KindScript
 }
 
-// Run describes a script that runs.
+// Run describes a running script or function, for FUNCTION STATS.
 type Run struct {
 	Kind   Kind     `json:"kind"`
 	Args   [][]byte `json:"args"`

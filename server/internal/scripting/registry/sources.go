@@ -25,12 +25,11 @@ type sources struct {
 	flushes uint64 // increased by each SCRIPT FLUSH, so that nodes can detect a missed one
 }
 
-// source is the text of a script.
 type source struct {
 	text string
 	// loaded is set by SCRIPT LOAD. Other scripts are evictable, since a client may embed its data in each EVAL.
 	loaded bool
-	entry  *list.Element // in lru; nil if it is loaded
+	entry  *list.Element // element of sources.lru; nil for a script from SCRIPT LOAD
 }
 
 const (
@@ -53,10 +52,10 @@ func (reg *Registry) Compile(text []byte) (*engine.Script, error) {
 	return s, err
 }
 
-// isStale reports whether a use of a compiled script has to update the LRU order. That takes a lock, so it happens only
-// if other scripts were added since the script's last use.
+// isStale records a use of s, and reports whether the caller must update the LRU order. That takes a lock, so it is
+// required only if scripts were added since the last use of s.
 func (reg *Registry) isStale(s *engine.Script) bool {
-	now := reg.sources.added.Load() + 1 // a new Script has 0
+	now := reg.sources.added.Load() + 1 // +1, so that it differs from a new Script's LastUse of 0
 	return s.LastUse.Load() != now && s.LastUse.Swap(now) != now
 }
 
@@ -251,7 +250,8 @@ func (reg *Registry) Exist(digests [][]byte) []bool {
 	exist := make([]bool, len(digests))
 	for i, digest := range digests {
 		src, known := reg.sources.get(digest)
-		exist[i] = known && (src.loaded || reg.scriptThrottled(reg.opt.Context, digest) != nil) // see Learn
+		// Learn may store invalid source
+		exist[i] = known && (src.loaded || reg.scriptThrottled(reg.opt.Context, digest) != nil)
 	}
 	return exist
 }

@@ -17,7 +17,7 @@ type Request struct {
 	Want    []string `json:"want,omitempty"`    // digests of scripts to return
 	Pages   bool     `json:"pages,omitempty"`   // return a page of all scripts, ordered by digest
 	After   string   `json:"after,omitempty"`   // the page starts after this digest
-	Flushes uint64   `json:"flushes,omitempty"` // see sources.flushes
+	Flushes uint64   `json:"flushes,omitempty"` // SCRIPT FLUSH number; flush if above the receiver's
 
 	Kill    Kind `json:"kill,omitempty"`
 	Running bool `json:"running,omitempty"` // return the longest-running function
@@ -52,7 +52,7 @@ var ErrOldNodes = errors.New("ERR functions are possible when all nodes have thi
 type State struct {
 	Version Version  `json:"version"`
 	Sources [][]byte `json:"sources"`
-	LoadIDs []uint64 `json:"load_ids,omitempty"` // of each source; optional, and ignored by older nodes
+	LoadIDs []uint64 `json:"load_ids,omitempty"` // Library.LoadID per source; optional; older nodes ignore it
 }
 
 // pageBytes limits the sources in one response, unless a single source is longer.

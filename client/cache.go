@@ -141,7 +141,7 @@ func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, erro
 	}
 	c.doConn = &retryConn{cache: c}
 
-	first, err := c.conns[0].connected(ctx)
+	first, err := c.conns[0].ensureConnected(ctx)
 	if err != nil {
 		_ = c.Close()
 		if ctx.Err() != nil {
@@ -278,18 +278,18 @@ type goGroup struct {
 }
 
 // start runs fn in a goroutine, or returns false if wait has been called.
-func (w *goGroup) start(fn func()) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.ended {
-		w.running.Go(fn)
+func (g *goGroup) start(fn func()) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.ended {
+		g.running.Go(fn)
 	}
-	return !w.ended
+	return !g.ended
 }
 
-func (w *goGroup) wait() {
-	w.mu.Lock()
-	w.ended = true
-	w.mu.Unlock()
-	w.running.Wait()
+func (g *goGroup) wait() {
+	g.mu.Lock()
+	g.ended = true
+	g.mu.Unlock()
+	g.running.Wait()
 }

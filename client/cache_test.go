@@ -162,7 +162,7 @@ func TestSilentNode(t *testing.T) {
 	must(t, c.Set(t.Context(), "k", "old", 0))
 	warm(t, c, "k")
 	var l *muxConn
-	eventually(t, "there is a connection", func() bool { l, _ = c.conns[0].connected(t.Context()); return l != nil })
+	eventually(t, "there is a connection", func() bool { l, _ = c.conns[0].ensureConnected(t.Context()); return l != nil })
 	read := l.confirmedAt.Load()
 	eventually(t, "an idle connection is pinged", func() bool { return l.confirmedAt.Load() > read || l.ended.Load() })
 

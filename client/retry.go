@@ -46,19 +46,19 @@ func (a *connectAttempt) expired() bool {
 	}
 }
 
-// connected returns the current connection, dialing if needed.
-func (n *retryConn) connected(ctx context.Context) (*muxConn, error) {
-	n.mu.Lock()
-	a := n.latest
+// ensureConnected returns the current connection, dialing if needed.
+func (rc *retryConn) ensureConnected(ctx context.Context) (*muxConn, error) {
+	rc.mu.Lock()
+	a := rc.latest
 	if a == nil || a.expired() {
 		a = &connectAttempt{done: make(chan struct{})}
-		if !n.cache.goroutines.start(func() { n.connect(a) }) {
-			n.mu.Unlock()
+		if !rc.cache.goroutines.start(func() { rc.connect(a) }) {
+			rc.mu.Unlock()
 			return nil, ErrClosed
 		}
-		n.latest = a
+		rc.latest = a
 	}
-	n.mu.Unlock()
+	rc.mu.Unlock()
 	select {
 	case <-a.done:
 		return a.conn, a.err
@@ -67,12 +67,12 @@ func (n *retryConn) connected(ctx context.Context) (*muxConn, error) {
 	}
 }
 
-func (n *retryConn) connect(a *connectAttempt) {
+func (rc *retryConn) connect(a *connectAttempt) {
 	defer close(a.done)
-	c := n.cache
+	c := rc.cache
 	var errs []error
 	for _, to := range c.nodes.inOrder() {
-		l, err := c.openMuxConn(to, n.tracks)
+		l, err := c.openMuxConn(to, rc.tracks)
 		if err != nil && c.lifetime.Err() != nil {
 			errs = []error{ErrClosed}
 			break
@@ -116,25 +116,25 @@ type request struct {
 }
 
 // send retries r until a node replies. An error reply becomes a *ServerError.
-func (n *retryConn) send(ctx context.Context, r *request) (*call, error) {
+func (rc *retryConn) send(ctx context.Context, r *request) (*call, error) {
 	began := uptime()
-	k, err := n.sendWithRetry(ctx, r)
+	k, err := rc.sendWithRetry(ctx, r)
 	if err != nil && r.writes && r.inDoubt {
 		err = fmt.Errorf("%w: %w", ErrUnsure, err)
 	}
-	if hook := n.cache.opt.Hooks.Request; hook != nil {
+	if hook := rc.cache.opt.Hooks.Request; hook != nil {
 		hook(r.name, uptime()-began, err)
 	}
 	return k, err
 }
 
-func (n *retryConn) sendWithRetry(ctx context.Context, r *request) (*call, error) {
-	c := n.cache
+func (rc *retryConn) sendWithRetry(ctx context.Context, r *request) (*call, error) {
+	c := rc.cache
 	retryCtx, cancel := context.WithTimeout(ctx, c.opt.Patience)
 	defer cancel()
 	last := errors.New("no node has answered")
 	for pause := minBackoff; retryCtx.Err() == nil && c.lifetime.Err() == nil; pause = min(2*pause, maxBackoff) {
-		k, again, err := n.try(retryCtx, r)
+		k, again, err := rc.try(retryCtx, r)
 		if err != nil && r.adjust != nil && r.adjust(err) {
 			continue
 		}
@@ -167,8 +167,8 @@ func (n *retryConn) sendWithRetry(ctx context.Context, r *request) (*call, error
 }
 
 // try makes one attempt. On error, again reports whether a retry may succeed.
-func (n *retryConn) try(ctx context.Context, r *request) (k *call, again bool, err error) {
-	l, err := n.connected(ctx)
+func (rc *retryConn) try(ctx context.Context, r *request) (k *call, again bool, err error) {
+	l, err := rc.ensureConnected(ctx)
 	if err != nil {
 		return nil, true, err
 	}

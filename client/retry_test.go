@@ -63,7 +63,7 @@ func TestWriteAfterSleep(t *testing.T) {
 	r, ctx := startProxy(t, startServer(t)), t.Context()
 	c := openCache(t, CacheOptions{Connections: 1}, r.addr)
 	sleep := func() {
-		l, err := c.conns[0].connected(ctx)
+		l, err := c.conns[0].ensureConnected(ctx)
 		must(t, err)
 		l.clockOffset.Add(-time.Hour.Milliseconds())
 	}

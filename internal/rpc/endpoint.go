@@ -99,33 +99,33 @@ type Endpoint struct {
 
 // NewEndpoint returns an endpoint without handlers. The handlers of remote calls run under ctx.
 func NewEndpoint(ctx context.Context, id bus.Identity, log *slog.Logger) *Endpoint {
-	c := &Endpoint{id: id, log: log, ctx: ctx}
-	c.mu.handlers = map[string]handlerFunc{}
-	c.mu.open = map[string]bool{}
-	c.mu.served = map[net.Conn]struct{}{}
-	c.mu.idle = map[string][]net.Conn{}
-	return c
+	e := &Endpoint{id: id, log: log, ctx: ctx}
+	e.mu.handlers = map[string]handlerFunc{}
+	e.mu.open = map[string]bool{}
+	e.mu.served = map[net.Conn]struct{}{}
+	e.mu.idle = map[string][]net.Conn{}
+	return e
 }
 
 // Handle registers fn for calls of the given name, which has at most 32 bytes. Only members of the cluster can call it.
 // fn must be idempotent. Its context ends after CallTimeout, and its error reaches the caller as a [RemoteError].
-func Handle[Req, Resp any](c *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
-	register(c, name, false, fn)
+func Handle[Req, Resp any](e *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+	register(e, name, false, fn)
 }
 
 // HandleOpen is like [Handle], but also accepts calls from nodes that have no cluster yet.
-func HandleOpen[Req, Resp any](c *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
-	register(c, name, true, fn)
+func HandleOpen[Req, Resp any](e *Endpoint, name string, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+	register(e, name, true, fn)
 }
 
-func register[Req, Resp any](c *Endpoint, name string, open bool, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
+func register[Req, Resp any](e *Endpoint, name string, open bool, fn func(context.Context, bus.Peer, Req) (Resp, error)) {
 	if len(name) == 0 || len(name) > maxCallName {
 		panic(fmt.Sprintf("control: the name of a call has 1 to %d bytes: %q", maxCallName, name))
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.mu.open[name] = open
-	c.mu.handlers[name] = func(ctx context.Context, from bus.Peer, body []byte) (any, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.mu.open[name] = open
+	e.mu.handlers[name] = func(ctx context.Context, from bus.Peer, body []byte) (any, error) {
 		var req Req
 		if err := json.Unmarshal(body, &req); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrMalformedCall, err)

@@ -72,9 +72,9 @@ type Registry struct {
 
 // NewRegistry returns an empty Registry. A nil cluster means that the node runs alone.
 func NewRegistry(self Member, cluster Cluster) *Registry {
-	n := &Registry{self: self, cluster: cluster}
-	n.mu.topics, n.mu.views = map[string]handler{}, map[string]handler{}
-	return n
+	r := &Registry{self: self, cluster: cluster}
+	r.mu.topics, r.mu.views = map[string]handler{}, map[string]handler{}
+	return r
 }
 
 // Self returns this node.
@@ -97,10 +97,10 @@ func (r *Registry) Members() []Member {
 
 // HandleTopic registers fn to answer a topic on this node. Questions and answers are encoded as JSON, so they must
 // hold user-supplied text as []byte.
-func HandleTopic[Q, A any](n *Registry, topic string, fn func(ctx context.Context, from ring.NodeID, q Q) (A, error)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.mu.topics[topic] = func(ctx context.Context, from ring.NodeID, body []byte) (any, error) {
+func HandleTopic[Q, A any](r *Registry, topic string, fn func(ctx context.Context, from ring.NodeID, q Q) (A, error)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.topics[topic] = func(ctx context.Context, from ring.NodeID, body []byte) (any, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, fmt.Errorf("a malformed question about %s: %w", topic, err)
@@ -132,7 +132,7 @@ func (r *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest
 }
 
 // Ask asks one node, which may be this one, about a topic. It waits for at most AskTimeout.
-func Ask[A any](ctx context.Context, n *Registry, to Member, topic string, q any) (answer A, err error) {
+func Ask[A any](ctx context.Context, r *Registry, to Member, topic string, q any) (answer A, err error) {
 	if to.Down {
 		return answer, ErrDown
 	}
@@ -143,10 +143,10 @@ func Ask[A any](ctx context.Context, n *Registry, to Member, topic string, q any
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
 	var reply *TopicReply
-	if to.ID == n.self.ID {
-		reply, err = n.Answer(ctx, to.ID, question)
+	if to.ID == r.self.ID {
+		reply, err = r.Answer(ctx, to.ID, question)
 	} else {
-		reply, err = n.cluster.Ask(ctx, to.ID, question)
+		reply, err = r.cluster.Ask(ctx, to.ID, question)
 	}
 	switch {
 	case err != nil:
@@ -166,8 +166,8 @@ type Result[A any] struct {
 }
 
 // AskAll asks every node, this one included, and returns their answers in the order of the members.
-func AskAll[A any](ctx context.Context, n *Registry, topic string, q any) []Result[A] {
-	return Collect(n.Members(), maxParallelAsks, func(m Member) (A, error) { return Ask[A](ctx, n, m, topic, q) })
+func AskAll[A any](ctx context.Context, r *Registry, topic string, q any) []Result[A] {
+	return Collect(r.Members(), maxParallelAsks, func(m Member) (A, error) { return Ask[A](ctx, r, m, topic, q) })
 }
 
 // Collect broadcasts ask to members, at most parallel at a time, and returns the results in the order of the members.

@@ -24,10 +24,10 @@ var (
 
 // HandleView registers fn to build the named view. fn must have no side effects. Its query is a JSON object in which
 // every field is optional. To reject a query, fn wraps [ErrQuery].
-func HandleView[Q, V any](n *Registry, name string, fn func(ctx context.Context, q Q) (V, error)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.mu.views[name] = func(ctx context.Context, _ ring.NodeID, query []byte) (any, error) {
+func HandleView[Q, V any](r *Registry, name string, fn func(ctx context.Context, q Q) (V, error)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.views[name] = func(ctx context.Context, _ ring.NodeID, query []byte) (any, error) {
 		var q Q
 		if len(bytes.TrimSpace(query)) > 0 {
 			if err := json.Unmarshal(query, &q); err != nil {

@@ -310,7 +310,7 @@ type checkedConn struct {
 
 func (c *checkedConn) Read(p []byte) (int, error) {
 	if c.rest == nil {
-		s := &validator{from: bufio.NewReader(c.Conn), reserve: c.hold}
+		s := &validator{from: bufio.NewReader(c.Conn), reserve: c.reserve}
 		if c.label != "" {
 			c.err = s.label(c.label)
 		}
@@ -325,8 +325,8 @@ func (c *checkedConn) Read(p []byte) (int, error) {
 	return c.rest.Read(p)
 }
 
-// hold accounts for n more buffered bytes, and reports whether the total is within maxUnread.
-func (c *checkedConn) hold(n int) bool {
+// reserve accounts for n more buffered bytes, and reports whether the total is within maxUnread.
+func (c *checkedConn) reserve(n int) bool {
 	c.held += int64(n)
 	return c.unread.Add(int64(n)) <= maxUnread
 }

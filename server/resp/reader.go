@@ -40,8 +40,8 @@ type Reader struct {
 	line  []byte    // the last inline request, re-encoded in multibulk form
 	err   *ProtocolError
 
-	limits  Limits
-	limited bool // SetLimits has been called
+	limits    Limits
+	limitsSet bool // SetLimits has been called
 }
 
 // growSlack is extra capacity after a large argument, in bytes, so that small arguments after it cause no further copy.
@@ -51,12 +51,12 @@ const growSlack = 4 << 10
 func (r *Reader) SetLimits(l Limits) {
 	l.Bulk, l.Buffer = min(l.Bulk, maxLength), min(l.Buffer, maxLength)
 	l.Inline = min(l.Inline, l.Buffer)
-	r.limits, r.limited = l, true
+	r.limits, r.limitsSet = l, true
 }
 
 // Feed supplies the next bytes of input. The reader borrows p until Keep, and does not modify it.
 func (r *Reader) Feed(p []byte) {
-	if !r.limited {
+	if !r.limitsSet {
 		r.SetLimits(DefaultLimits)
 	}
 	if r.err != nil || len(p) == 0 {
@@ -111,7 +111,7 @@ func (r *Reader) Keep() {
 	case held == 0:
 		r.in, r.start, r.pos, r.seen = nil, 0, 0, 0
 	case r.owned:
-		r.hold(r.rest)
+		r.appendOwned(r.rest)
 		r.rest = nil
 	default:
 		tail := r.in[r.start:]
@@ -178,7 +178,7 @@ func (r *Reader) Release() {
 	if r.line != nil {
 		putBuffer(r.line)
 	}
-	*r = Reader{limits: r.limits, limited: r.limited}
+	*r = Reader{limits: r.limits, limitsSet: r.limitsSet}
 }
 
 // fail drops all input and makes err sticky.
@@ -209,13 +209,13 @@ func (r *Reader) pull() bool {
 		}
 	}
 	missing = min(missing, len(rest))
-	r.hold(rest[:missing])
+	r.appendOwned(rest[:missing])
 	r.rest = rest[missing:]
 	return true
 }
 
-// hold appends p to the internal buffer. The buffer grows by at least a quarter, so the total copying is linear.
-func (r *Reader) hold(p []byte) {
+// appendOwned appends p to the internal buffer. The buffer grows by at least a quarter, so the total copying is linear.
+func (r *Reader) appendOwned(p []byte) {
 	if len(r.in)+len(p) <= cap(r.in) {
 		r.in = append(r.in, p...)
 		r.growAhead(len(p))

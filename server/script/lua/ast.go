@@ -49,9 +49,9 @@ func (e *expr) multiValued() bool {
 	return e.kind == exprCall || e.kind == exprMethod || e.kind == exprVararg
 }
 
-// late reports whether e is a captured local. Like a Lua register, it must be read after the other operand is
+// isBoxedLocal reports whether e is a captured local. Like a Lua register, it must be read after the other operand is
 // evaluated, since that may call a function that changes it.
-func (e *expr) late() bool { return e.kind == exprLocal && e.local.shared }
+func (e *expr) isBoxedLocal() bool { return e.kind == exprLocal && e.local.boxed }
 
 // site returns e's line and the name that error messages use for it.
 func (e *expr) site() site {
@@ -109,10 +109,10 @@ const (
 
 // variable is a local variable.
 type variable struct {
-	name   string
-	reg    int  // index in Call.r; a variable beyond that array is boxed instead
-	shared bool // boxed in a cell, usually because a closure captures it
-	cell   int  // index in Call.cells
+	name  string
+	reg   int  // index in Call.r; a variable beyond that array is boxed instead
+	boxed bool // boxed in a cell, usually because a closure captures it
+	cell  int  // index in Call.cells
 }
 
 // nextReg returns the register for the next variable. Unnamed variables use none.
@@ -147,9 +147,9 @@ type upvalue struct {
 
 // chunk is a unit of compilation.
 type chunk struct {
-	source string // chunk name, such as "@user_script"
-	short  string // name used in runtime errors
-	errors string // name used in syntax errors
-	size   int    // bytes charged to the run; 0 unless compiled by load or loadstring
-	mark   uint32
+	source     string // chunk name, such as "@user_script"
+	short      string // name used in runtime errors
+	syntaxName string // name used in syntax errors
+	size       int    // bytes charged to the run; 0 unless compiled by load or loadstring
+	mark       uint32
 }

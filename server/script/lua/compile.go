@@ -39,7 +39,7 @@ type compiler struct {
 // Compile compiles source. name is the Lua chunk name used in errors: "@file", "=text", or the source itself. A syntax
 // error is an [*Error].
 func Compile(source, name string) (*Code, error) {
-	ch := &chunk{source: name, short: chunkName(name, 60), errors: chunkName(name, 80)}
+	ch := &chunk{source: name, short: chunkName(name, 60), syntaxName: chunkName(name, 80)}
 	return compile(source, ch, func() {})
 }
 
@@ -69,8 +69,8 @@ func (st *State) NewMain(code *Code) *Function {
 
 // allocCell assigns v a cell if it is captured or does not fit in the registers.
 func (k *compiler) allocCell(v *variable) {
-	if v.shared || v.reg >= registers {
-		v.shared = true
+	if v.boxed || v.reg >= registers {
+		v.boxed = true
 		v.cell = k.cells
 		k.cells++
 	}
@@ -82,7 +82,7 @@ func (k *compiler) function(fn *function) *proto {
 	p := &proto{chunk: k.chunk, params: len(fn.params), vararg: fn.vararg, upvalues: fn.upvalues, regs: min(fn.regs, registers)}
 	p.weight = fn.depth + 6
 	for i, v := range fn.params {
-		if k.allocCell(v); v.shared {
+		if k.allocCell(v); v.boxed {
 			p.paramCells = append(p.paramCells, paramCell{i, v.cell})
 		}
 	}
@@ -105,7 +105,7 @@ var textN = Constant("n")
 
 // declare returns a function that initializes v, in a fresh cell each time if v is boxed.
 func (k *compiler) declare(v *variable) func(*Call, Value) {
-	if v.shared {
+	if v.boxed {
 		cell := v.cell
 		return func(c *Call, to Value) { c.cells[cell] = c.st.newCell(to) }
 	}

@@ -6,7 +6,7 @@ func (k *compiler) expr(e *expr) evalFunc {
 		v := e.v
 		return func(*Call) Value { return v }
 	case exprLocal:
-		if e.local.shared {
+		if e.local.boxed {
 			cell := e.local.cell
 			return func(c *Call) Value { return c.cells[cell].v }
 		}
@@ -102,7 +102,7 @@ func (k *compiler) equal(e *expr) func(*Call) bool {
 		v := e.b.v
 		return func(c *Call) bool { return Equal(a(c), v) }
 	}
-	if e.a.late() {
+	if e.a.isBoxedLocal() {
 		return func(c *Call) bool {
 			y := b(c)
 			return c.equal(a(c), y, line)
@@ -116,7 +116,7 @@ func (k *compiler) equal(e *expr) func(*Call) bool {
 
 func (k *compiler) compare(e *expr) func(*Call) bool {
 	a, b, line := k.expr(e.a), k.expr(e.b), e.line
-	if e.a.late() {
+	if e.a.isBoxedLocal() {
 		kind := e.kind
 		return func(c *Call) bool {
 			y := b(c)
@@ -170,7 +170,7 @@ func (k *compiler) index(e *expr) evalFunc {
 		}
 	}
 	b := k.expr(e.b)
-	if e.a.late() {
+	if e.a.isBoxedLocal() {
 		return func(c *Call) Value {
 			key := b(c)
 			return c.index(a(c), key, &at)
@@ -202,7 +202,7 @@ func (k *compiler) arith(e *expr) evalFunc {
 	}
 	b := k.expr(e.b)
 	at.b = e.b.siteIn(e.line)
-	inRegister := e.a.kind == exprLocal && !e.a.local.shared
+	inRegister := e.a.kind == exprLocal && !e.a.local.boxed
 	if inRegister && (op == opAdd || op == opSub) && e.b.kind == exprConst && e.b.v.IsNumber() {
 		reg, n, by := e.a.local.reg, e.b.v.num, e.b.v
 		if op == opSub {
@@ -216,7 +216,7 @@ func (k *compiler) arith(e *expr) evalFunc {
 			return c.arith(op, *x, by, at)
 		}
 	}
-	if e.a.late() {
+	if e.a.isBoxedLocal() {
 		return func(c *Call) Value {
 			y := b(c)
 			x := a(c)

@@ -168,7 +168,7 @@ func (k *compiler) local(s *stat) execFunc {
 	if len(s.vars) == 1 && len(s.exprs) == 1 {
 		value := k.expr(s.exprs[0])
 		k.allocCell(s.vars[0])
-		if v := s.vars[0]; !v.shared {
+		if v := s.vars[0]; !v.boxed {
 			reg := v.reg
 			return func(c *Call) control {
 				c.r[reg&(registers-1)] = value(c)
@@ -208,7 +208,7 @@ func (k *compiler) assignTo(e *expr, line int) func(*Call, Value) {
 		name, at := e.v, &site{line: line}
 		return func(c *Call, to Value) { c.setIndex(Value{ref: &c.fn.env.object}, name, to, at) }
 	}
-	if e.local.shared {
+	if e.local.boxed {
 		cell := e.local.cell
 		return func(c *Call, to Value) { c.cells[cell].v = to }
 	}
@@ -221,7 +221,7 @@ func (k *compiler) assign(s *stat) execFunc {
 		return k.assignMany(s)
 	}
 	target, value := s.targets[0], k.expr(s.exprs[0])
-	if target.kind == exprLocal && !target.local.shared {
+	if target.kind == exprLocal && !target.local.boxed {
 		reg := target.local.reg
 		return func(c *Call) control {
 			c.r[reg&(registers-1)] = value(c)
@@ -236,7 +236,7 @@ func (k *compiler) assign(s *stat) execFunc {
 		}
 	}
 	object, key, at := k.expr(target.a), k.expr(target.b), target.a.siteIn(s.line)
-	lateObject, lateKey := target.a.late(), target.b.late()
+	lateObject, lateKey := target.a.isBoxedLocal(), target.b.isBoxedLocal()
 	return func(c *Call) control {
 		o := object(c)
 		i := c.evalRooted(o, key)

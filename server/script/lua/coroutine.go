@@ -123,6 +123,6 @@ func (t *thread) walk(m *memory) {
 	m.sum += threadBytes
 	m.value(t.fn)
 	m.values(t.values)
-	m.call(t.first, t.saved.free)
+	m.markFrames(t.first, t.saved.free)
 	m.values(t.saved.temps)
 }

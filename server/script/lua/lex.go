@@ -92,7 +92,7 @@ func (l *lexer) failNear(near, format string, args ...any) {
 }
 
 func (l *lexer) failHere(format string, args ...any) {
-	panic(syntaxError(fmt.Sprintf("%s:%d: ", l.chunk.errors, l.line) + fmt.Sprintf(format, args...)))
+	panic(syntaxError(fmt.Sprintf("%s:%d: ", l.chunk.syntaxName, l.line) + fmt.Sprintf(format, args...)))
 }
 
 // fail raises a syntax error near the current token.

@@ -21,7 +21,7 @@ func (c *Call) load(source, name string) Value {
 	c.Hold(size)
 	defer c.Hold(-size)
 	name = strings.Clone(name) // a substring would pin its parent
-	ch := &chunk{source: name, short: chunkName(name, 60), errors: chunkName(name, 80), size: size}
+	ch := &chunk{source: name, short: chunkName(name, 60), syntaxName: chunkName(name, 80), size: size}
 	if strings.HasPrefix(source, "#") { // skip a shebang line
 		if end := strings.IndexByte(source, '\n'); end >= 0 {
 			source = source[end:]

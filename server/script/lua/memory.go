@@ -103,11 +103,11 @@ func (m *memory) live() int {
 		t.mark = m.epoch
 		m.sum += threadBytes
 		m.values(t.values)
-		m.call(t.first, free)
+		m.markFrames(t.first, free)
 		m.values(temps)
 		free, temps = t.saved.free, t.saved.temps
 	}
-	m.call(st.first, free)
+	m.markFrames(st.first, free)
 	m.values(temps)
 	for len(m.work) > 0 {
 		o := m.work[len(m.work)-1]
@@ -120,8 +120,8 @@ func (m *memory) live() int {
 	return m.sum
 }
 
-// call marks the frames from c up to, but not including, free.
-func (m *memory) call(c, free *Call) {
+// markFrames marks the frames from c up to, but not including, free.
+func (m *memory) markFrames(c, free *Call) {
 	for ; c != nil && c != free; c = c.next {
 		m.values(c.r[:])
 		m.values(c.Args)

@@ -337,7 +337,7 @@ func (p *parser) findUpvalue(fn *function, name string) (int, *variable) {
 			return 0, nil
 		}
 	}
-	v.shared = true
+	v.boxed = true
 	for i, u := range fn.upvalues {
 		if u.v == v {
 			return i, v

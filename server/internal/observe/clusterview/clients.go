@@ -33,17 +33,17 @@ type unblockRequest struct {
 	AsError bool
 }
 
-func (n *Collector) handleClients() {
-	handleQuery(n, topicClients, n.clientsAfter)
-	handleQuery(n, topicActive, n.activeClients)
-	handleMutation(n, topicKill, n.kill)
-	handleMutation(n, topicUnblock, func(u unblockRequest) bool { return n.opt.Local.UnblockClient(u.ID, u.AsError) })
+func (col *Collector) handleClients() {
+	handleQuery(col, topicClients, col.clientsAfter)
+	handleQuery(col, topicActive, col.activeClients)
+	handleMutation(col, topicKill, col.kill)
+	handleMutation(col, topicUnblock, func(u unblockRequest) bool { return col.opt.Local.UnblockClient(u.ID, u.AsError) })
 }
 
 // clientsAfter returns as many clients with IDs above id as fit into one RPC reply.
-func (n *Collector) clientsAfter(id uint64) (page clientPage) {
+func (col *Collector) clientsAfter(id uint64) (page clientPage) {
 	budget := rpc.MaxReplySize
-	for _, c := range n.opt.Local.Clients() {
+	for _, c := range col.opt.Local.Clients() {
 		if c.ID <= id {
 			continue
 		}
@@ -83,7 +83,9 @@ func (s scope) clientsOf(m rpc.Member) (all []command.ClientInfo, err error) {
 	}
 }
 
-func (n *Collector) kill(f admin.KillFilter) int { return n.opt.Local.KillClients(f.Matches, f.Self) }
+func (col *Collector) kill(f admin.KillFilter) int {
+	return col.opt.Local.KillClients(f.Matches, f.Self)
+}
 
 // KillClients closes the clients that match f on the nodes in s, and returns their number.
 func (s scope) KillClients(f *admin.KillFilter) (killed int) {

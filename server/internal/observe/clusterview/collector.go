@@ -68,7 +68,7 @@ func New(opt Options) *Collector {
 }
 
 // Scope returns an admin.Scope for all nodes, or only for this node if local is set.
-func (n *Collector) Scope(local bool) admin.Scope { return scope{n, local} }
+func (col *Collector) Scope(local bool) admin.Scope { return scope{col, local} }
 
 // scope implements admin.Scope.
 type scope struct {

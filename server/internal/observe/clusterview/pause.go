@@ -62,7 +62,7 @@ type pause struct {
 }
 
 // Paused returns which commands are currently paused. It may be called on an event loop.
-func (n *Collector) Paused() command.Pause { return n.pause.remaining().What }
+func (col *Collector) Paused() command.Pause { return col.pause.remaining().What }
 
 func (p *pause) remaining() pauseRequest {
 	p.mu.Lock()
@@ -118,31 +118,31 @@ func (p *pause) setLocked(s pauseWindow, onExpiry func()) {
 }
 
 // Close ends a pause on this node and stops its timer, which would keep the node's memory reachable until it fires.
-func (n *Collector) Close() {
-	n.pause.mu.Lock()
-	defer n.pause.mu.Unlock()
-	n.pause.setLocked(pauseWindow{}, nil)
+func (col *Collector) Close() {
+	col.pause.mu.Lock()
+	defer col.pause.mu.Unlock()
+	col.pause.setLocked(pauseWindow{}, nil)
 }
 
-func (n *Collector) handlePause() {
-	handleQuery(n, topicPaused, func(none) pauseRequest { return n.pause.clusterState() })
-	handleMutation(n, topicPause, func(o pauseRequest) none {
-		n.pause.apply(o, n.opt.Local.ApplyPause)
-		if n.opt.Local.ApplyPause(); o.What != command.NoPause && o.For > 0 {
-			n.opt.Local.AwaitRequests(min(o.For, drainTimeout))
+func (col *Collector) handlePause() {
+	handleQuery(col, topicPaused, func(none) pauseRequest { return col.pause.clusterState() })
+	handleMutation(col, topicPause, func(o pauseRequest) none {
+		col.pause.apply(o, col.opt.Local.ApplyPause)
+		if col.opt.Local.ApplyPause(); o.What != command.NoPause && o.For > 0 {
+			col.opt.Local.AwaitRequests(min(o.For, drainTimeout))
 		}
 		return none{}
 	})
 }
 
 // SyncPause fetches the pause state from the other nodes, after this node has started or been down.
-func (n *Collector) SyncPause() {
-	s := scope{Collector: n}
+func (col *Collector) SyncPause() {
+	s := scope{Collector: col}
 	fanOut(s, func(m rpc.Member) (none, error) {
-		o, err := rpc.Ask[pauseRequest](n.opt.Context, n.opt.RPC, m, topicPaused, none{})
-		if o.At > n.pause.clusterState().At { // apply immediately, since another node may hang
-			n.pause.adopt(o, n.opt.Local.ApplyPause)
-			n.opt.Local.ApplyPause()
+		o, err := rpc.Ask[pauseRequest](col.opt.Context, col.opt.RPC, m, topicPaused, none{})
+		if o.At > col.pause.clusterState().At { // apply immediately, since another node may hang
+			col.pause.adopt(o, col.opt.Local.ApplyPause)
+			col.opt.Local.ApplyPause()
 		}
 		return none{}, err
 	})

@@ -11,9 +11,9 @@ import (
 // topicSettings is the RPC that spreads slow log settings while some nodes are too old to read them from the map.
 const topicSettings = "slowlog-settings"
 
-func (n *Collector) handleSettings() {
-	handleMutation(n, topicSettings, func(pairs [][2]string) (refusal string) {
-		if err := n.opt.Local.ConfigSet(slowLogSettings(pairs)); err != nil {
+func (col *Collector) handleSettings() {
+	handleMutation(col, topicSettings, func(pairs [][2]string) (refusal string) {
+		if err := col.opt.Local.ConfigSet(slowLogSettings(pairs)); err != nil {
 			return err.Error()
 		}
 		return ""

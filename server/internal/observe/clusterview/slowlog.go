@@ -26,13 +26,13 @@ type slowPage struct {
 	Count  int
 }
 
-func (n *Collector) handleSlow() {
-	log := n.opt.Slow
-	handleQuery(n, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
-	handleQuery(n, topicSlowLen, func(none) int { return log.Len() })
-	handleMutation(n, topicSlowReset, func(none) none { log.Reset(); return none{} })
-	handleQuery(n, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
-	handleMutation(n, topicEventsReset, log.Events.Reset)
+func (col *Collector) handleSlow() {
+	log := col.opt.Slow
+	handleQuery(col, topicSlow, func(p slowPage) []slowlog.Entry { return log.Before(p.Before, min(p.Count, pageEntries)) })
+	handleQuery(col, topicSlowLen, func(none) int { return log.Len() })
+	handleMutation(col, topicSlowReset, func(none) none { log.Reset(); return none{} })
+	handleQuery(col, topicEvents, func(none) []slowlog.Event { return log.Events.List() })
+	handleMutation(col, topicEventsReset, log.Events.Reset)
 }
 
 // SlowSettings returns this node's slow log settings.

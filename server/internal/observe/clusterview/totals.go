@@ -31,8 +31,8 @@ type totals struct {
 	}
 }
 
-func (n *Collector) handleTotals() {
-	handleQuery(n, topicStats, func(none) *stats.Snapshot { return new(n.opt.Local.Stats()).Summary() })
+func (col *Collector) handleTotals() {
+	handleQuery(col, topicStats, func(none) *stats.Snapshot { return new(col.opt.Local.Stats()).Summary() })
 }
 
 // Stats returns the INFO statistics summed over the nodes in s, from a poll that started after the call.

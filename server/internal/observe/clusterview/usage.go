@@ -9,9 +9,9 @@ const (
 	topicUsageReset = "usage-reset"
 )
 
-func (n *Collector) handleUsage() {
-	handleQuery(n, topicUsage, func(none) *stats.Usage { return n.opt.Local.Usage() })
-	handleMutation(n, topicUsageReset, func(none) none { n.opt.Local.ConfigResetStat(); return none{} })
+func (col *Collector) handleUsage() {
+	handleQuery(col, topicUsage, func(none) *stats.Usage { return col.opt.Local.Usage() })
+	handleMutation(col, topicUsageReset, func(none) none { col.opt.Local.ConfigResetStat(); return none{} })
 }
 
 // Usage returns the command and error statistics, summed over the nodes in s that reply.

@@ -50,12 +50,12 @@ type SlowRow struct {
 	Node       string   `json:"node"` // the node that ran the command
 }
 
-func (n *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, error) {
+func (col *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, error) {
 	count, err := q.count()
 	if err != nil {
 		return SlowView{}, err
 	}
-	entries, missing := scope{Collector: n}.slowLog(ctx, count)
+	entries, missing := scope{Collector: col}.slowLog(ctx, count)
 	v := SlowView{Entries: make([]SlowRow, len(entries)), Missing: missing}
 	for i, e := range entries {
 		args := make([]string, len(e.Args))
@@ -93,25 +93,25 @@ func (v *ClientsView) keepActive(count int) {
 }
 
 // activeClients returns this node's part of the "clients" view.
-func (n *Collector) activeClients(count int) ClientsView {
-	all := n.opt.Local.Clients()
+func (col *Collector) activeClients(count int) ClientsView {
+	all := col.opt.Local.Clients()
 	v := ClientsView{Total: len(all), Clients: make([]ClientRow, len(all))}
 	for i := range all {
 		c := &all[i]
 		lib := strings.TrimSpace(truncate(c.LibName, maxRowText/2) + " " + truncate(c.LibVer, maxRowText/2))
 		// Client and library names need no escaping: they are printable ASCII.
-		v.Clients[i] = ClientRow{c.ID, n.opt.RPC.Self().Addr, rpc.Escape(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
+		v.Clients[i] = ClientRow{c.ID, col.opt.RPC.Self().Addr, rpc.Escape(c.Addr), truncate(c.Name, maxRowText), lib, c.AgeSec, c.IdleSec, c.Cmd}
 	}
 	v.keepActive(count)
 	return v
 }
 
-func (n *Collector) clientsView(ctx context.Context, q rowsQuery) (ClientsView, error) {
+func (col *Collector) clientsView(ctx context.Context, q rowsQuery) (ClientsView, error) {
 	count, err := q.count()
 	if err != nil {
 		return ClientsView{}, err
 	}
-	all := rpc.AskAll[ClientsView](ctx, n.opt.RPC, topicActive, count)
+	all := rpc.AskAll[ClientsView](ctx, col.opt.RPC, topicActive, count)
 	v := ClientsView{Clients: []ClientRow{}, Missing: rpc.Missing(all)}
 	for _, res := range all {
 		v.Total += res.Value.Total

@@ -28,7 +28,7 @@ type cacheEntry struct {
 // get returns the response for key, calling produce unless a call is in flight or finished within ttl. Errors are
 // cached too, to spare a struggling cluster. Canceling ctx affects only this caller.
 func (s *responseCache) get(ctx context.Context, key string, ttl time.Duration, produce func() ([]byte, error)) ([]byte, error) {
-	a, first := s.find(key)
+	a, first := s.findOrAdd(key)
 	if a == nil {
 		return nil, httpErrorf(http.StatusTooManyRequests, "the node is answering too many different questions")
 	}
@@ -43,8 +43,8 @@ func (s *responseCache) get(ctx context.Context, key string, ttl time.Duration, 
 	}
 }
 
-// find gets or creates the entry for key; nil means the cache is full. If first is true, the caller must fill it.
-func (s *responseCache) find(key string) (a *cacheEntry, first bool) {
+// findOrAdd gets or creates the entry for key; nil means the cache is full. If first is true, the caller must fill it.
+func (s *responseCache) findOrAdd(key string) (a *cacheEntry, first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a = s.mu.entries[key]; a != nil || len(s.mu.entries) >= maxCacheEntries {

@@ -244,7 +244,7 @@ func TestClientsShareResponses(t *testing.T) {
 				t.Errorf("the cluster was asked %d times", n)
 			}
 			<-time.After(time.Minute)
-			if _, first := p.cache.find("hotkeys" + `{"count":50}`); !first {
+			if _, first := p.cache.findOrAdd("hotkeys" + `{"count":50}`); !first {
 				t.Error("the answer is still kept")
 			}
 		})

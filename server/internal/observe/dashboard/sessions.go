@@ -35,59 +35,59 @@ type sessionStore struct {
 
 // begin creates a session if the password check, correct(), succeeds. The check runs under the lock, so that a login
 // with an old password cannot race with endAll.
-func (l *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (ss *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
 	if !correct() {
 		return s, false
 	}
-	if l.mu.sessions == nil {
-		l.mu.sessions = map[[sha256.Size]byte]session{}
+	if ss.mu.sessions == nil {
+		ss.mu.sessions = map[[sha256.Size]byte]session{}
 	}
-	if len(l.mu.sessions) >= maxSessions {
-		l.endIdlest(now)
+	if len(ss.mu.sessions) >= maxSessions {
+		ss.endIdlest(now)
 	}
 	s = secrets{rand.Text(), rand.Text()}
-	l.mu.sessions[s.digest()] = session{now, now}
+	ss.mu.sessions[s.digest()] = session{now, now}
 	return s, true
 }
 
 // endIdlest evicts the least recently used session. The caller must hold l.mu.
-func (l *sessionStore) endIdlest(now time.Time) {
+func (ss *sessionStore) endIdlest(now time.Time) {
 	var idlest [sha256.Size]byte
 	since := now
-	for digest, s := range l.mu.sessions {
+	for digest, s := range ss.mu.sessions {
 		if !s.used.After(since) {
 			idlest, since = digest, s.used
 		}
 	}
-	delete(l.mu.sessions, idlest)
+	delete(ss.mu.sessions, idlest)
 }
 
 // use reports whether s belongs to an unexpired session, and if so resets its idle time.
-func (l *sessionStore) use(s secrets, now time.Time) bool {
+func (ss *sessionStore) use(s secrets, now time.Time) bool {
 	digest := s.digest()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	found, ok := l.mu.sessions[digest]
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	found, ok := ss.mu.sessions[digest]
 	if !ok || now.Sub(found.used) > sessionIdle || now.Sub(found.began) > sessionLife {
-		delete(l.mu.sessions, digest)
+		delete(ss.mu.sessions, digest)
 		return false
 	}
-	l.mu.sessions[digest] = session{found.began, now}
+	ss.mu.sessions[digest] = session{found.began, now}
 	return true
 }
 
-func (l *sessionStore) end(s secrets) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.mu.sessions, s.digest())
+func (ss *sessionStore) end(s secrets) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	delete(ss.mu.sessions, s.digest())
 }
 
-func (l *sessionStore) endAll() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	clear(l.mu.sessions)
+func (ss *sessionStore) endAll() {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	clear(ss.mu.sessions)
 }
 
 // EndSessions logs everybody out.

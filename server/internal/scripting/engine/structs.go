@@ -11,8 +11,8 @@ import (
 // structFunctions implements Roberto Ierusalimschy's struct library, which packs values like C structs.
 var structFunctions = map[string]func(*lua.Call) lua.Value{"pack": structPack, "unpack": structUnpack, "size": structSize}
 
-// maxInteger is how many bytes an integer may have.
-const maxInteger = 32
+// maxIntegerBytes is how many bytes an integer may have.
+const maxIntegerBytes = 32
 
 // layout parses a format string, tracking the current byte order and alignment.
 type layout struct {
@@ -56,8 +56,8 @@ func (l *layout) next(at int) (option byte, size, gap int) {
 	case 'c':
 		return option, l.number(1), 0
 	case 'i', 'I':
-		if size = l.number(4); size > maxInteger {
-			l.c.Errorf("integral size %d is larger than limit of %d", size, maxInteger)
+		if size = l.number(4); size > maxIntegerBytes {
+			l.c.Errorf("integral size %d is larger than limit of %d", size, maxIntegerBytes)
 		}
 	}
 	if size == 0 {

@@ -85,14 +85,14 @@ func New(opt Options) *Registry {
 	if opt.Wake == nil {
 		opt.Wake = func() {}
 	}
-	n := &Registry{opt: opt, checks: make(chan struct{}, loadStates-1)}
-	n.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: n.log})
-	n.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Log: n.log})
-	n.running.list = map[*Running]bool{}
-	n.sources.list = map[string]source{}
-	n.lookups.list = map[string]*lookup{}
-	n.functions.Store(&Functions{byName: map[string]*engine.Function{}})
-	return n
+	reg := &Registry{opt: opt, checks: make(chan struct{}, loadStates-1)}
+	reg.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: reg.log})
+	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Log: reg.log})
+	reg.running.list = map[*Running]bool{}
+	reg.sources.list = map[string]source{}
+	reg.lookups.list = map[string]*lookup{}
+	reg.functions.Store(&Functions{byName: map[string]*engine.Function{}})
+	return reg
 }
 
 // Counts describes the scripts and functions on a node.

@@ -20,7 +20,7 @@ type sources struct {
 	sync.RWMutex
 	list    map[string]source // by lower-case hex SHA1 digest
 	lru     list.List         // digests of the evictable scripts, least recently used first
-	added   atomic.Uint64     // how many scripts have been added; see [Registry.isStale]
+	added   atomic.Uint64     // how many scripts have been added; see [Registry.recordUse]
 	bytes   int
 	flushes uint64 // increased by each SCRIPT FLUSH, so that nodes can detect a missed one
 }
@@ -33,10 +33,10 @@ type source struct {
 }
 
 const (
-	// maxSources bounds the scripts of the cluster, in bytes.
-	maxSources = 64 << 20
-	// sourceBytes is the memory overhead of a script, excluding its text.
-	sourceBytes = 200
+	// maxSourceBytes bounds the scripts of the cluster, in bytes.
+	maxSourceBytes = 64 << 20
+	// sourceOverhead is the memory overhead of a script, excluding its text.
+	sourceOverhead = 200
 	// digestLen is the length of a SHA1 digest in hex.
 	digestLen = 2 * sha1.Size
 )
@@ -46,15 +46,15 @@ var errFull = errors.New("ERR too many scripts are loaded. SCRIPT FLUSH removes 
 // Compile returns the script with that source. The error is a reply, without its '-'.
 func (reg *Registry) Compile(text []byte) (*engine.Script, error) {
 	s, err := reg.inline.Compile(text)
-	if err == nil && reg.isStale(s) {
+	if err == nil && reg.recordUse(s) {
 		reg.sources.put(s.SHA, source{text: s.Source}) // if the registry is full, EVALSHA will not find it
 	}
 	return s, err
 }
 
-// isStale records a use of s, and reports whether the caller must update the LRU order. That takes a lock, so it is
+// recordUse records a use of s, and reports whether the caller must update the LRU order. That takes a lock, so it is
 // required only if scripts were added since the last use of s.
-func (reg *Registry) isStale(s *engine.Script) bool {
+func (reg *Registry) recordUse(s *engine.Script) bool {
 	now := reg.sources.added.Load() + 1 // +1, so that it differs from a new Script's LastUse of 0
 	return s.LastUse.Load() != now && s.LastUse.Swap(now) != now
 }
@@ -66,7 +66,7 @@ func (reg *Registry) Learn(text []byte) {
 		return
 	}
 	if s := reg.inline.Known(text); s != nil {
-		if reg.isStale(s) {
+		if reg.recordUse(s) {
 			reg.sources.put(s.SHA, source{text: s.Source})
 		}
 		return
@@ -87,7 +87,7 @@ func (reg *Registry) Script(digest []byte) *engine.Script {
 			s, _ = reg.inline.Compile([]byte(src.text))
 		}
 	}
-	if s != nil && reg.isStale(s) {
+	if s != nil && reg.recordUse(s) {
 		reg.sources.touch([]byte(s.SHA)) // put would undo a concurrent SCRIPT FLUSH
 	}
 	return s
@@ -143,13 +143,13 @@ func (s *sources) put(digest string, src source) bool {
 		}
 		return true
 	}
-	size := len(src.text) + sourceBytes
-	for s.bytes+size > maxSources && s.lru.Len() > 0 {
+	size := len(src.text) + sourceOverhead
+	for s.bytes+size > maxSourceBytes && s.lru.Len() > 0 {
 		oldest := s.lru.Remove(s.lru.Front()).(string)
-		s.bytes -= len(s.list[oldest].text) + sourceBytes
+		s.bytes -= len(s.list[oldest].text) + sourceOverhead
 		delete(s.list, oldest)
 	}
-	if s.bytes+size > maxSources {
+	if s.bytes+size > maxSourceBytes {
 		return false
 	}
 	if !src.loaded {

@@ -15,7 +15,7 @@ func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	padding := strings.Repeat(" ", 1<<20)
-	for i := range 2 * maxSources / len(padding) {
+	for i := range 2 * maxSourceBytes / len(padding) {
 		text := fmt.Sprintf("return %d%s", i, padding)
 		n.sources.put(digestOf([]byte(text)), source{text: text})
 	}
@@ -26,7 +26,7 @@ func TestEvalDoesNotCrowdOutLoad(t *testing.T) {
 	if known := n.Exist([][]byte{[]byte(first), []byte(second)}); !known[0] || !known[1] {
 		t.Errorf("loaded scripts are known: %v", known)
 	}
-	if n.sources.bytes > maxSources {
+	if n.sources.bytes > maxSourceBytes {
 		t.Errorf("the scripts take %d bytes", n.sources.bytes)
 	}
 }
@@ -76,7 +76,7 @@ func TestHotScriptStays(t *testing.T) {
 	}
 	n.Learn(forwarded)
 	padding := strings.Repeat(" ", 1<<20)
-	for i := range maxSources/len(padding) + 1 {
+	for i := range maxSourceBytes/len(padding) + 1 {
 		n.sources.put(fmt.Sprint(i), source{text: padding})
 		for _, text := range [][]byte{byDigest, byText, forwarded} {
 			if _, known := n.Source([]byte(digestOf(text))); !known {

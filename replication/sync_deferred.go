@@ -10,7 +10,7 @@ import (
 // retry them. A sync that has started blocks all others, so it is abandoned after waiting for NodeTimeout.
 type deferredSyncs struct {
 	slots ring.SlotSet
-	since time.Duration // when the running sync began to wait, or 0
+	since time.Duration // when the full sync in progress was first paused by deferSync, or 0
 }
 
 // deferSync reports whether a slot's full sync must wait, and records that. The caller must hold the slot's latch.

@@ -191,8 +191,9 @@ func canMoveReplicas(s *client.Status, id string) bool {
 	return able > s.Replicas
 }
 
-// handoffProgress shows progress as a bar, or as lines on a dumb terminal. stuck slots will not move. all means a
-// drain, and replicasMove that the node's replicas will move too.
+// handoffProgress returns functions that update and end a progress bar, or print lines on a dumb terminal. first is the
+// node's initial status, and stuck the number of its primary slots that cannot move. all is true for a drain, and
+// replicasMove if the node's replicas will move too.
 func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasMove bool) (show func(client.NodeStatus), end func()) {
 	if !e.redraws() {
 		last := first

@@ -105,7 +105,8 @@ func (d *suspendDetector) slept(now time.Time) time.Duration {
 	return time.Duration(d.total.Load())
 }
 
-// handleJump determines whether the clocks diverged because of a suspension.
+// handleJump runs when the wall and monotonic clocks diverge. It updates total with the suspended time that the OS
+// reports. If the OS cannot tell, a forward jump runs the callbacks.
 func (d *suspendDetector) handleJump(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -97,7 +97,7 @@ type leaseClient struct {
 
 	// Only the run goroutine uses the fields below.
 	requestNumber uint64
-	nextRenewal   time.Duration // delay until the next renewal that the leader suggested, or 0
+	nextRenewal   time.Duration // the leader's suggested delay until the next renewal, or 0
 	needMap       bool          // Raft has not delivered the map, so the next request asks for it
 	lastWarning   time.Duration // Mono time of the last warning about a refused lease
 	lastReply     struct {

@@ -93,7 +93,7 @@ var nodeState = map[string]field{
 type validator struct {
 	from    io.Reader
 	got     []byte
-	reserve func(bytes int) bool // optional: reports whether more bytes may be buffered
+	reserve func(bytes int) bool // optional: charges bytes to a shared budget; false if that is exceeded
 }
 
 func (v *validator) next(n int) ([]byte, error) {

@@ -108,8 +108,8 @@ func (c *Ctx) invoke(row *Row) {
 	fn(c)
 }
 
-// runHandler invokes the handler under the latches of its keys, keeps the undo log if there is one, and emits the
-// effect of a command with one key.
+// runHandler invokes the handler, and records undo information if c.UndoLog is set. If a single-key command changed its
+// key, it emits the command as the effect. The caller must hold the keys' latches.
 func (c *Ctx) runHandler(row *Row) {
 	if c.UndoLog == nil || row.IsInternal() { // EXEC itself needs no undo record; its commands make their own
 		c.invoke(row)

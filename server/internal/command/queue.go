@@ -181,7 +181,7 @@ func (q *Queue) kind() internalKind {
 	return execAllocates
 }
 
-// maxKeptQueue is the largest buffer that Reset keeps for reuse, in bytes.
+// maxKeptQueue is the largest combined capacity of buf and plan that Reset keeps for reuse, in bytes.
 const maxKeptQueue = 4 << 10
 
 // Reset empties the queue.

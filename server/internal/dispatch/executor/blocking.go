@@ -42,7 +42,7 @@ type blockedState struct {
 
 	// These two tell RedirectBlocked whether a new cluster map can affect any waiter.
 	slots   ring.SlotSet // a superset of the waiters' slots
-	usesTxn bool         // result of multiSlotUsesTxn at the last RedirectBlocked
+	usesTxn bool         // whether multi-slot writes ran as transactions at the last RedirectBlocked
 }
 
 func (s *blockedState) addSlots(slots []uint16) {
@@ -168,7 +168,7 @@ func (e *Executor) postServed(w *command.Waiter) {
 	first := !e.blocked.inbox.nonEmpty.Swap(true)
 	mu.Unlock()
 	if first {
-		e.loop.Post(func() {}) // if the queue is full, the loop is awake anyway
+		e.loop.Post(func() {}) // wakes the loop; if Post fails on a full queue, the loop is awake anyway
 	}
 }
 

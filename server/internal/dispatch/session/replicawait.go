@@ -164,7 +164,9 @@ func (w *replicaWait) Cancel(why request.CancelReason) bool {
 
 func (w *replicaWait) Drop() {}
 
-// Withdraw ends the session without a reply, unless the first round finds enough replicas or none was required.
+// Withdraw ends the WAIT because the client has stopped sending. It gives the first poll of the primaries up to
+// waitGrace to finish. If that finds enough replicas, or WAIT asked for none, the client gets its reply; otherwise the
+// session closes without it.
 func (w *replicaWait) Withdraw() {
 	if w.done {
 		return

@@ -106,7 +106,8 @@ func nodeFlags(c *config.Config) map[string]string {
 	return flags
 }
 
-// sharedFlags returns the non-default shared settings that the node was started with.
+// sharedFlags returns the node's non-empty startup values of the settings tagged conf:"shared", which have a single
+// value in the cluster.
 func sharedFlags(c *config.Config) map[string]string {
 	flags := c.Shared()
 	maps.DeleteFunc(flags, func(_, value string) bool { return value == "" })

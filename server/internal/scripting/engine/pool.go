@@ -8,7 +8,7 @@ import (
 
 // The limits of the Lua states that libraries keep between calls, in bytes.
 const (
-	// maxPooled bounds all idle states together. Beyond it, the least recently used one is evicted.
+	// maxPooled limits the total bytes of idle Lua states. Beyond it, the least recently used are evicted.
 	maxPooled = 128 << 20
 	// maxRetained bounds the values of one state. A state that is found to have more is discarded.
 	maxRetained = 16 << 20

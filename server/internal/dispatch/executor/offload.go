@@ -207,8 +207,8 @@ func (e *Executor) RunPrepared(r *request.Request, p *command.Prepared) {
 
 // peerConnOf returns the deduplication handle of the peer connection behind sink, or nil for a local request.
 func peerConnOf(sink request.ReplySink) *replicator.PeerConn {
-	if peer, ok := sink.Requester(0).Sink.(interface{ Caller() *replicator.PeerConn }); ok {
-		return peer.Caller()
+	if peer, ok := sink.Requester(0).Sink.(interface{ DedupConn() *replicator.PeerConn }); ok {
+		return peer.DedupConn()
 	}
 	return nil
 }

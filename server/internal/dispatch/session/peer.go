@@ -290,8 +290,8 @@ func (pr *Peer) Requester(id uint32) request.ID { return request.ID{Sink: pr, Ta
 // Node returns the ID of the other node.
 func (pr *Peer) Node() ring.NodeID { return ring.NodeID(pr.peer) }
 
-// Caller returns the handle by which deduplication distinguishes this connection from the peer's earlier ones.
-func (pr *Peer) Caller() *replicator.PeerConn { return &pr.dedupConn }
+// DedupConn returns the handle by which deduplication distinguishes this connection from the peer's earlier ones.
+func (pr *Peer) DedupConn() *replicator.PeerConn { return &pr.dedupConn }
 
 // Disconnect implements request.Peer.
 func (pr *Peer) Disconnect(err error) { pr.c.Close(err) }

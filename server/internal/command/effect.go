@@ -100,7 +100,9 @@ func (c *Ctx) lookupMode(m store.Mode) store.Mode {
 // lookupRead looks up a key for reading. It updates the LRU/LFU data and the hit statistics.
 func (c *Ctx) lookupRead(r store.Ref) store.Item {
 	it := c.KS.Lookup(r, c.Now, c.lookupMode(store.Touch|store.Count))
-	notifyMiss(c, r, it)
+	if !it.Exists() { // saves a call on every hit
+		notifyMiss(c, r, it)
+	}
 	return it
 }
 

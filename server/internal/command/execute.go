@@ -55,7 +55,7 @@ func (c *Ctx) Execute(row *Row) Outcome {
 		replyRefusal(c, row, resp.ErrOOM)
 		return Done
 	}
-	if !c.Request.Retry && !c.mayWrite(row) { // a retry is checked after deduplication
+	if c.HasMinReplicas != nil && !c.Request.Retry && !c.mayWrite(row) { // a retry is checked after deduplication
 		replyRefusal(c, row, resp.ErrNoReplicas)
 		return Done
 	}

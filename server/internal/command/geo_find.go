@@ -59,7 +59,7 @@ func runGeoSearch(c *Ctx, source int, kind searchKind) {
 }
 
 // search collects the members inside the shape, sorted and limited as requested.
-func (r *geoResults) search(q *geoQuery) {
+func (res *geoResults) search(q *geoQuery) {
 	limit := int64(-1)
 	if q.any {
 		limit = q.count
@@ -67,17 +67,17 @@ func (r *geoResults) search(q *geoQuery) {
 	q.shape.Prepare()
 	scores := store.ScoresOf(q.it)
 	q.shape.EachCell(func(cell geo.Cell) bool {
-		if limit >= 0 && int64(len(r.list)) >= limit {
+		if limit >= 0 && int64(len(res.list)) >= limit {
 			return false
 		}
-		r.searchCell(q, &scores, cell, limit)
+		res.searchCell(q, &scores, cell, limit)
 		return true
 	})
-	r.sort(q)
+	res.sort(q)
 }
 
 // searchCell adds a cell's members that are inside the shape, up to limit results. A negative limit means all.
-func (r *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
+func (res *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell, limit int64) {
 	from, to := cell.Scores()
 	rank, n := scores.ByScore(&store.ScoreRange{Min: from, Max: to, BeforeMax: true})
 	if n == 0 {
@@ -93,18 +93,18 @@ func (r *geoResults) searchCell(q *geoQuery, scores *store.Scores, cell geo.Cell
 		if !inside {
 			continue
 		}
-		start := len(r.members)
-		r.members = member.Append(r.members)
-		r.list = append(r.list, geoResult{start, len(r.members), len(r.list), score, p, d})
-		if limit >= 0 && int64(len(r.list)) >= limit {
+		start := len(res.members)
+		res.members = member.Append(res.members)
+		res.list = append(res.list, geoResult{start, len(res.members), len(res.list), score, p, d})
+		if limit >= 0 && int64(len(res.list)) >= limit {
 			return
 		}
 	}
 }
 
 // sort orders and truncates the results. COUNT without ANY implies ascending order.
-func (r *geoResults) sort(q *geoQuery) {
-	order, n := q.order, len(r.list)
+func (res *geoResults) sort(q *geoQuery) {
+	order, n := q.order, len(res.list)
 	if q.count > 0 {
 		n = int(min(q.count, int64(n)))
 		if order == 0 && !q.any {
@@ -113,20 +113,20 @@ func (r *geoResults) sort(q *geoQuery) {
 	}
 	switch {
 	case order == 0 || n == 0:
-	case n == len(r.list):
-		slices.SortFunc(r.list, func(x, y geoResult) int {
+	case n == len(res.list):
+		slices.SortFunc(res.list, func(x, y geoResult) int {
 			if nearer := cmp.Compare(x.dist, y.dist); nearer != 0 {
 				return order * nearer
 			}
 			return cmp.Compare(x.seq, y.seq)
 		})
 	default:
-		partialSort(r.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
+		partialSort(res.list, 0, n-1, func(x, y *geoResult) int { return order * cmp.Compare(x.dist, y.dist) })
 	}
-	r.list = r.list[:n]
+	res.list = res.list[:n]
 }
 
-func (r *geoResults) member(i int) []byte { return r.members[r.list[i].start:r.list[i].end] }
+func (res *geoResults) member(i int) []byte { return res.members[res.list[i].start:res.list[i].end] }
 
 func writeGeoResults(c *Ctx, q *geoQuery, f *geoResults) {
 	more := countTrue(q.withDist, q.withHash, q.withCoord)

@@ -7,7 +7,7 @@ import (
 
 // copyForOffload tries to reserve a worker for a search of the key in argument i. If it returns true, it has copied the
 // members of all cells that overlap the shape.
-func (f *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
+func (res *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 	scores := store.ScoresOf(q.it)
 	if scores.Len() < offloadThreshold {
 		return false
@@ -29,33 +29,33 @@ func (f *geoResults) copyForOffload(c *Ctx, q *geoQuery, i int) bool {
 	if !may(total, i, i+1) {
 		return false
 	}
-	f.list, f.members = make([]geoResult, 0, total), make([]byte, 0, q.it.Size())
+	res.list, res.members = make([]geoResult, 0, total), make([]byte, 0, q.it.Size())
 	for _, r := range runs {
 		for it := scores.Range(r.rank, r.n, false); ; {
 			member, score, ok := it.Next()
 			if !ok {
 				break
 			}
-			start := len(f.members)
-			f.members = member.Append(f.members)
-			f.list = append(f.list, geoResult{start: start, end: len(f.members), score: score})
+			start := len(res.members)
+			res.members = member.Append(res.members)
+			res.list = append(res.list, geoResult{start: start, end: len(res.members), score: score})
 		}
 	}
 	return true
 }
 
 // filter drops the results outside the shape.
-func (r *geoResults) filter(q *geoQuery) {
+func (res *geoResults) filter(q *geoQuery) {
 	n := 0
-	for _, e := range r.list {
+	for _, e := range res.list {
 		e.point, e.seq = geo.Decode(e.score), n
 		var inside bool
 		if e.dist, inside = q.shape.Distance(e.point); inside {
-			r.list[n] = e
+			res.list[n] = e
 			n++
 		}
 	}
-	r.list = r.list[:n]
+	res.list = res.list[:n]
 }
 
 // offloadSearch finishes a search on a worker. q is passed by value, so that it does not escape on the inline path.

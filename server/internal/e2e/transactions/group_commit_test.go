@@ -40,9 +40,9 @@ func startStalledWithTimeout(t *testing.T, timeout time.Duration, before func(j 
 }
 
 // queue sends a write, and waits until the primary has it. It reads all replies but the last.
-func (s *stalledCluster) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
+func (sc *stalledCluster) queue(c *nodetest.Client, lines ...string) *nodetest.Client {
 	underWay := func() (n int) {
-		nodetest.OnLoop(s, s.nodes[0].Loops[0], func() { n = s.nodes[0].Loops[0].Driver.InFlight() })
+		nodetest.OnLoop(sc, sc.nodes[0].Loops[0], func() { n = sc.nodes[0].Loops[0].Driver.InFlight() })
 		return n
 	}
 	before := underWay()
@@ -52,7 +52,7 @@ func (s *stalledCluster) queue(c *nodetest.Client, lines ...string) *nodetest.Cl
 	for range lines[1:] {
 		c.Reply()
 	}
-	nodetest.WaitFor(s, "the request to arrive", func() bool { return underWay() > before })
+	nodetest.WaitFor(sc, "the request to arrive", func() bool { return underWay() > before })
 	return c
 }
 
@@ -75,8 +75,8 @@ func sendBatch(t *testing.T, frames int) (j *stalledCluster, clients []*nodetest
 }
 
 // wasLong reports whether a script has exceeded its time budget on the primary.
-func (j *stalledCluster) wasLong(source string) bool {
-	s, err := j.nodes[0].Executor.Scripts.Compile([]byte(source))
+func (sc *stalledCluster) wasLong(source string) bool {
+	s, err := sc.nodes[0].Executor.Scripts.Compile([]byte(source))
 	return err == nil && s.IsLong()
 }
 

@@ -36,11 +36,11 @@ func wantTransfers(c *nodetest.Client, n int) {
 }
 
 // sendPipeline sends raw through node via, and waits until its first request reaches the primary.
-func (s *stalledCluster) sendPipeline(via int, raw string) *nodetest.Client {
-	c, l := s.nodes[via].Client(s), s.nodes[0].Loops[0]
+func (sc *stalledCluster) sendPipeline(via int, raw string) *nodetest.Client {
+	c, l := sc.nodes[via].Client(sc), sc.nodes[0].Loops[0]
 	c.Send(raw)
-	nodetest.WaitFor(s, "the pipeline to arrive", func() (arrived bool) {
-		nodetest.OnLoop(s, l, func() { arrived = l.Driver.InFlight() > 1 })
+	nodetest.WaitFor(sc, "the pipeline to arrive", func() (arrived bool) {
+		nodetest.OnLoop(sc, l, func() { arrived = l.Driver.InFlight() > 1 })
 		return arrived
 	})
 	return c

@@ -108,7 +108,7 @@ lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can comp
 fmt: $(TOOLS)/gofumpt ## format the source
 	$(TOOLS)/gofumpt -w $$(git ls-files -co --exclude-standard '*.go')
 
-docs: ## write the generated pages: docs/commands.md and docs/settings.md
+docs: ## write the generated pages: docs/reference/commands.md and docs/reference/settings.md
 	go generate ./...
 
 clean: ## remove what was built

@@ -1,6 +1,6 @@
 // Package replication implements primary-backup replication of slots. Like Redis's effects replication, it ships what
 // commands did. It does no I/O and reads no clock: the caller owns the connections and the slot latches (the shard
-// mutexes). See docs/design/replication.md.
+// mutexes). See docs/internals/replication.md.
 //
 // # Streams
 //

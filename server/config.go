@@ -21,7 +21,7 @@ import (
 const FreePort = -1
 
 // Config configures a node. A field with its zero value leaves the setting at its default, so the zero Config is a
-// single node at 127.0.0.1:7000. docs/settings.md describes all settings.
+// single node at 127.0.0.1:7000. docs/reference/settings.md describes all settings.
 type Config struct {
 	// Bind lists the addresses to listen at. The default is 127.0.0.1. Other machines may reach the node only if
 	// ClusterSecret is set.

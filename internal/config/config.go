@@ -1,6 +1,6 @@
 // Package config defines a node's settings. Each is a field of Config, whose tags determine its flag, environment
-// variable (RINGCACHE_NAME), config file line, CONFIG GET and CONFIG SET behavior, help, and entry in docs/settings.md.
-// There must be no second list of names.
+// variable (RINGCACHE_NAME), config file line, CONFIG GET and CONFIG SET behavior, help, and entry in
+// docs/reference/settings.md. There must be no second list of names.
 //
 // In addition to kong's tags (name, help, group, default, enum, placeholder), a field may have:
 //

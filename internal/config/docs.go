@@ -35,7 +35,7 @@ A size is a number of bytes, or has a unit: ` + "`1k`" + ` is 1000 bytes, ` + "`
 `
 
 const docsScopes = "\n## Changes at run time\n\n" +
-	"| CONFIG SET | at the client port | at the [shard port](network.md#ports) |\n|---|---|---|\n" +
+	"| CONFIG SET | at the client port | at the [shard port](../network.md#ports) |\n|---|---|---|\n" +
 	"| all nodes | changes all nodes, and the cluster stores the value | changes that node, until it restarts or the client port sets the value |\n" +
 	"| one node | changes that node, until it restarts | the same |\n" +
 	"| shared | changes the one value that the cluster has | the same |\n" +
@@ -69,7 +69,7 @@ else with it. The log lists those that are set.
 		"In a file, a value that only other servers have becomes the nearest one, with a warning if clients can notice: `databases 50` is 16, and `allkeys-lrm` is `allkeys-lru`.\n"
 )
 
-// GenerateDocs writes docs/settings.md: every setting by group, in the order of the help.
+// GenerateDocs writes docs/reference/settings.md: every setting by group, in the order of the help.
 func GenerateDocs(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	_, _ = b.WriteString(docsHead) // a bufio.Writer keeps its first error for Flush

@@ -16,7 +16,7 @@ func TestDocsAreCurrent(t *testing.T) {
 	if err := GenerateDocs(&b); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join("..", "..", "docs", "settings.md")
+	path := filepath.Join("..", "..", "docs", "reference", "settings.md")
 	if *update {
 		if err := os.WriteFile(path, b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
@@ -27,17 +27,17 @@ func TestDocsAreCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, b.Bytes()) {
-		t.Error("docs/settings.md is not what internal/config says: run go generate ./internal/config")
+		t.Error("docs/reference/settings.md is not what internal/config says: run go generate ./internal/config")
 	}
 	for _, s := range settings() {
 		if s.noEffectReason != "" {
 			if !strings.Contains(b.String(), code(s.name)) {
-				t.Errorf("%s is not in docs/settings.md", s.name)
+				t.Errorf("%s is not in docs/reference/settings.md", s.name)
 			}
 			continue
 		}
 		if n := strings.Count(b.String(), "\n| `"+s.name+"` | "); n != 1 {
-			t.Errorf("%s has %d rows in docs/settings.md", s.name, n)
+			t.Errorf("%s has %d rows in docs/reference/settings.md", s.name, n)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // PackagesPage holds the two tables that Imports enforces.
-const PackagesPage = "docs/packages.md"
+const PackagesPage = "docs/internals/packages.md"
 
 // The headings of the tables' first columns.
 const (

@@ -2,7 +2,7 @@
 //
 // The protocol is two-phase commit without a decision record, with strict two-phase locking of slots. A transaction is
 // committed exactly if every slot has replicated its prepare record. So slots in doubt can derive the outcome from each
-// other, without the coordinator (decide.go). See docs/design/transactions.md.
+// other, without the coordinator (decide.go). See docs/internals/transactions.md.
 //
 // The package must stay deterministic: no I/O, goroutines or clock. server/internal/transaction/driver runs it.
 //

@@ -1,5 +1,5 @@
 // Package control is the control plane: it replicates the cluster map and decides which nodes may serve. It never
-// touches keys or values. See docs/design/failover.md.
+// touches keys or values. See docs/internals/failover.md.
 //
 // The map is a Raft state machine (Ongaro and Ousterhout, 2014). Only the Raft leader proposes changes, which the
 // controller (Decide, a pure function) computes. A node serves only while it holds a lease (Gray and Cheriton, 1989),

@@ -17,7 +17,7 @@ import (
 )
 
 // A cluster with a password but no cluster secret authenticates bus connections with a random shared key; see
-// docs/design/failover.md. Per-node public keys in the map would not work: a node that was down would not know the
+// docs/internals/failover.md. Per-node public keys in the map would not work: a node that was down would not know the
 // members that joined meanwhile, and one of them may be the leader.
 
 const (

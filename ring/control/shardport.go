@@ -9,8 +9,8 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// A cluster bootstrapped by a version without shard ports (see docs/design.md) does not advertise them by default,
-// because a firewall may block the new ports. Each member stores which kind of cluster it is in.
+// A cluster bootstrapped by a version without shard ports (see docs/internals/design.md) does not advertise them by
+// default, because a firewall may block the new ports. Each member stores which kind of cluster it is in.
 
 // AdvertisesShardPorts reports whether the cluster advertises default shard ports to clients.
 func (d *Dir) AdvertisesShardPorts() bool { return d.cluster.Load().ShardPorts }

@@ -15,7 +15,7 @@ const docsHead = `# Commands
 <!-- Generated from the command table by go generate ./server/internal/command; do not edit. -->
 
 Every command works at every node, and replies as a single Redis would. *Notes in italics* say what differs. [What differs from
-Redis](differences.md) has more on that.
+Redis](../differences.md) has more on that.
 
 "Since" is the version of Redis that had the command first, or that of ringcache for commands that only exist here. "Over several
 nodes" says who runs the command. The *owner* of a key is the node that is primary of its slot.
@@ -33,8 +33,8 @@ nodes" says who runs the command. The *owner* of a key is the node that is prima
 What is not listed here does not exist. It is answered as Redis answers an unknown command.
 `
 
-// GenerateDocs writes docs/commands.md: the commands of t by group, with syntax, version, behaviour over several nodes
-// and what differs from Redis.
+// GenerateDocs writes docs/reference/commands.md: the commands of t by group, with syntax, version, behaviour over
+// several nodes and what differs from Redis.
 func GenerateDocs(w io.Writer, t *Table) error {
 	b := bufio.NewWriter(w)
 	_, _ = b.WriteString(docsHead) // a bufio.Writer keeps its first error for Flush

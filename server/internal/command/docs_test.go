@@ -18,7 +18,7 @@ func TestDocsAreCurrent(t *testing.T) {
 	if err := command.GenerateDocs(&b, testTable); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join("..", "..", "..", "docs", "commands.md")
+	path := filepath.Join("..", "..", "..", "docs", "reference", "commands.md")
 	if *update {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -32,13 +32,13 @@ func TestDocsAreCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, b.Bytes()) {
-		t.Error("docs/commands.md is not what the command table says: run go generate ./server/internal/command")
+		t.Error("docs/reference/commands.md is not what the command table says: run go generate ./server/internal/command")
 	}
 	for i := range testTable.Len() {
 		r := testTable.At(i)
 		syntax := "| `" + strings.ReplaceAll(r.Syntax(), "|", `\|`) + "`"
 		if (len(r.Sub) == 0 || r.Fn != nil) && !strings.Contains(b.String(), syntax) {
-			t.Errorf("%s is not in docs/commands.md", r.FullName())
+			t.Errorf("%s is not in docs/reference/commands.md", r.FullName())
 		}
 	}
 }

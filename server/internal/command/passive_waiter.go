@@ -12,7 +12,7 @@ import (
 //
 // The client's node registers a passive waiter for each key on its primary. The waiter queues like any blocked command,
 // but gets a wake-up instead of an element. The client's node picks one wake-up and pops with a non-blocking command,
-// so only the element that the client receives is removed. See docs/design/waiting.md.
+// so only the element that the client receives is removed. See docs/internals/waiting.md.
 
 const passiveWaitName = "look-out"
 

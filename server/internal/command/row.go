@@ -1,8 +1,8 @@
 // Package command defines the command table and executes Redis commands against a node's keyspace.
 //
 // Each command is one [Row] of the [Table]. The row determines arity errors, routing, latching, how the command is
-// split across primaries, out-of-memory handling, the output of COMMAND, and docs/commands.md. There is no other list
-// of commands. The package does no network I/O: its callers route requests and replicate effects.
+// split across primaries, out-of-memory handling, the output of COMMAND, and docs/reference/commands.md. There is no
+// other list of commands. The package does no network I/O: its callers route requests and replicate effects.
 //
 // A latch is the mutex of a keyspace shard, held briefly. A slot lock belongs to a distributed transaction, and lasts
 // across round trips. An effect is a deterministic command that makes a replica repeat a change (see effect.go).
@@ -139,10 +139,10 @@ type Row struct {
 	Specs []KeySpec // for COMMAND INFO and COMMAND GETKEYSANDFLAGS
 
 	Group, Summary, Since, Complexity string
-	Params                            []Param // the syntax, for COMMAND DOCS and docs/commands.md
+	Params                            []Param // the syntax, for COMMAND DOCS and docs/reference/commands.md
 	History                           [][2]string
 	Deprecated                        Deprecation
-	Note                              string // what differs from Redis, for docs/commands.md
+	Note                              string // what differs from Redis, for docs/reference/commands.md
 
 	Route Route
 	// SlotArg extracts the slot of a keyless command that addresses one slot. The slot's primary runs the call, with

@@ -12,7 +12,7 @@ import (
 // A plain client knows one address, and expects the whole cache there. A cluster-aware client queries every primary and
 // sums the results. Both send the same bytes, so only the port tells them apart: CLUSTER SLOTS, SHARDS and NODES
 // advertise each node's second port. It serves all commands, but whatever such clients sum covers this node only: keys
-// ([command.PerShard]), clients, subscribers, events and running scripts. See docs/design.md.
+// ([command.PerShard]), clients, subscribers, events and running scripts. See docs/internals/design.md.
 //
 // go-redis 9, rueidis 1, ioredis 5, node-redis 5, redis-py 7 and phpredis 5 count keys only at the advertised
 // addresses. StackExchange.Redis also counts at its seed address, so it must be configured with shard ports.

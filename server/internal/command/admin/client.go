@@ -30,7 +30,7 @@ func clientRow() *command.Row {
 		Name: "client", Arity: -2, Op: command.OpClient, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
 		Summary: "Shows and controls the connections of clients.",
 		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
-			"See [clients](watching/clients.md).",
+			"See [clients](../watching/clients.md).",
 	}, []string{"connection"}, clientHelp, append([]*command.Row{
 		{
 			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",

@@ -23,7 +23,7 @@ func trackingRows(flags command.Flag) []*command.Row {
 		{
 			Name: "tracking", Arity: -3, Flags: flags, Op: command.OpClientTracking, Since: "6.0.0", Complexity: "O(1). O(N*N) with N prefixes.",
 			Summary: "Has the client told when keys change that it may have cached.",
-			Note:    "It covers the keys of all nodes, and `REDIRECT` may name a client of any node. See [tracking](tracking.md).",
+			Note:    "It covers the keys of all nodes, and `REDIRECT` may name a client of any node. See [tracking](../tracking.md).",
 			Params: []command.Param{
 				command.OneOf("status", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF")),
 				command.IntParam("client-id").WithToken("REDIRECT").Opt(),

@@ -11,7 +11,7 @@ func viewRow() *command.Row {
 		Tips: []string{"nondeterministic_output"}, Summary: "Shows one aspect of all nodes, as JSON.",
 		Params: []command.Param{command.StrParam("name"), command.StrParam("query").Opt()},
 		Note: "Only in ringcache. `cachectl logs`, `top`, `advise` and `doctor` use it. The query is a JSON object. " +
-			"[Watching a cluster](watching.md#views) lists the views.",
+			"[Watching a cluster](../watching.md#views) lists the views.",
 		Fn: clusterView,
 	}
 }

@@ -50,7 +50,7 @@ func infoRow() *command.Row {
 		Params:  []command.Param{command.StrParam("section").Opt().Repeated()},
 		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
 			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
-			"With `--client-mode standalone`, the client port gives [the totals of all nodes](differences.md#client-modes).",
+			"With `--client-mode standalone`, the client port gives [the totals of all nodes](../differences.md#client-modes).",
 		Route: command.Local, Fn: info,
 		QueriesPeersIf: func(args [][]byte, standalone bool) bool {
 			return infoQueriesPeers(args) || standalone && infoTotals(args)

@@ -15,7 +15,7 @@ func latencyRow() *command.Row {
 	tips, event := []string{"nondeterministic_output", everyNode, "response_policy:special"}, []command.Param{command.StrParam("event")}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "latency", Arity: -2, Group: "server", Since: since, Complexity: "Depends on the subcommand",
-		Summary: "Shows how long commands take, and when something has taken long.", Note: scopeNote + " See [slow log and latency](watching/slowlog.md).",
+		Summary: "Shows how long commands take, and when something has taken long.", Note: scopeNote + " See [slow log and latency](../watching/slowlog.md).",
 	}, nil, latencyHelp, []*command.Row{
 		{
 			Name: "doctor", Arity: 2, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips,

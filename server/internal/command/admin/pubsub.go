@@ -43,7 +43,7 @@ func pubsubRow() *command.Row {
 	}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "pubsub", Arity: -2, Group: "pubsub", Since: "2.8.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows what has subscribers.", Note: scopeNote + " See [publish and subscribe](pubsub.md).",
+		Summary: "Shows what has subscribers.", Note: scopeNote + " See [publish and subscribe](../pubsub.md).",
 	}, nil, pubsubHelp, []*command.Row{
 		list("channels", "2.8.0", "channels", broker.Channel),
 		list("shardchannels", "7.0.0", "sharded channels", broker.Shard),

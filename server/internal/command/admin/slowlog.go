@@ -18,7 +18,7 @@ func slowlogRow() *command.Row {
 	const admin, everyNode = command.Admin | command.Loading | command.Stale | command.Slow, "request_policy:all_nodes"
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "slowlog", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "Depends on the subcommand",
-		Summary: "Shows the commands that have taken long.", Note: scopeNote + " See [slow log and latency](watching/slowlog.md).",
+		Summary: "Shows the commands that have taken long.", Note: scopeNote + " See [slow log and latency](../watching/slowlog.md).",
 	}, nil, slowlogHelp, []*command.Row{
 		{
 			Name: "get", Arity: -2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries that are shown",
@@ -84,6 +84,6 @@ var slowlogHelp = []string{
 func monitorRow() *command.Row {
 	return &command.Row{
 		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
-		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](pubsub.md#monitor).",
+		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](../pubsub.md#monitor).",
 	}
 }

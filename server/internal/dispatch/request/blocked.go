@@ -27,7 +27,7 @@ type Blocked interface {
 }
 
 // PassiveWaiter is a blocked request that consumes nothing. It queues on the primary of a key and sends wake-ups to a
-// [WakeupSink]. See docs/design/waiting.md.
+// [WakeupSink]. See docs/internals/waiting.md.
 type PassiveWaiter interface {
 	Blocked
 	// Recheck declines a wake-up. The waiter keeps its queue position, and sends another when the key has data.

@@ -13,7 +13,7 @@ import (
 )
 
 // multiWait is a blocking command whose keys have several primaries. It runs on the client's node, and is the reply
-// sink of one request per key. See docs/design/waiting.md.
+// sink of one request per key. See docs/internals/waiting.md.
 type multiWait struct {
 	request.Wait
 	router   *Router

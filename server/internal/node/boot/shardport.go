@@ -16,8 +16,8 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// shardPort is the node's second client port, to which cluster-aware clients are sent (see docs/design.md). The node
-// can serve without it, so nothing waits for it.
+// shardPort is the node's second client port, to which cluster-aware clients are sent (see docs/internals/design.md).
+// The node can serve without it, so nothing waits for it.
 type shardPort struct {
 	log  *slog.Logger
 	cfg  *config.Config

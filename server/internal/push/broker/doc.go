@@ -10,5 +10,5 @@
 // reconnect. Events from all sources and from this node are merged in the inbox. All event loops read the inbox in the
 // same order, and pass the events to a [Consumer].
 //
-// See docs/design/events.md.
+// See docs/internals/events.md.
 package broker

@@ -7,5 +7,5 @@
 //
 // An invalidation may be spurious, but must never be missed. Whenever a node is in doubt, it invalidates.
 //
-// See docs/design/tracking.md.
+// See docs/internals/tracking.md.
 package tracking

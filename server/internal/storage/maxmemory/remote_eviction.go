@@ -14,7 +14,7 @@ import (
 )
 
 // Replica data counts towards maxmemory, but only its primary may evict it. So a node that must evict asks those
-// primaries to evict keys that are colder than its own: see docs/design/store.md.
+// primaries to evict keys that are colder than its own: see docs/internals/store.md.
 //
 // Ranks have a resolution of one second. On ties, each primary frees in proportion to its share of the requester's
 // memory. The requester starts slightly below its limit, so that its writes proceed while colder keys are evicted.

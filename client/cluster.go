@@ -22,9 +22,33 @@ type Status struct {
 	// Replicas is the configured number of replicas per slot.
 	Replicas int `json:"replicas"`
 
+	// Health is the queried node's verdict. It is zero from nodes older than 0.3.0.
+	Health Health `json:"health,omitzero"`
+	// Rebalance is the progress of the running rebalance. It is zero if none runs.
+	Rebalance RunningRebalance `json:"rebalance,omitzero"`
+
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`
 	Raw   []byte       `json:"-"` // original JSON, including unknown fields
+}
+
+// The values of Health.State.
+const (
+	HealthHealthy  = "healthy"  // every node is up, and every slot is served and fully replicated
+	HealthDegraded = "degraded" // every slot is served, but a node or a replica is missing, or a disk has failed
+	HealthDown     = "down"     // some or all slots are not served
+)
+
+// Health summarizes the state of a cluster.
+type Health struct {
+	State  string `json:"state"`
+	Reason string `json:"reason"` // one line for people: what is wrong, since when, and whether data is safe
+}
+
+// RunningRebalance is the progress of a rebalance, in slots.
+type RunningRebalance struct {
+	Slots     int `json:"slots"`
+	SlotsDone int `json:"slots_done"`
 }
 
 // SlotCounts counts slots by state.
@@ -63,6 +87,15 @@ type NodeStatus struct {
 	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
 	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the cluster bus does not
+
+	// The fields below are zero if they are unknown, as from nodes older than 0.3.0.
+
+	Version     string `json:"version,omitempty"`
+	UptimeSec   int64  `json:"uptime_s,omitempty"`
+	DownSince   int64  `json:"down_since,omitempty"`  // Unix ms of the last contact with a node that is down
+	Voter       bool   `json:"voter,omitempty"`       // it counts for the quorum
+	Drained     bool   `json:"drained,omitempty"`     // it is in StateDraining, and holds no slot any more
+	Underloaded bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
 }
 
 // Alive reports whether the node is up, on standby or draining.

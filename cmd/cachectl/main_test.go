@@ -293,7 +293,7 @@ func TestAddress(t *testing.T) {
 }
 
 func TestBytesText(t *testing.T) {
-	for n, want := range map[int64]string{0: "0b", 1023: "1023b", 1536: "1.5kb", 1 << 20: "1mb", 3 << 40: "3tb", 5 << 50: "5120tb"} {
+	for n, want := range map[int64]string{0: "0B", 1023: "1023B", 1536: "1.5KB", 1 << 20: "1MB", 3 << 40: "3TB", 5 << 50: "5120TB"} {
 		if got := bytesText(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}

@@ -45,16 +45,16 @@ func TestTop(t *testing.T) {
 	a.replies["CLUSTER STATUS"] = []string{bulk(strings.TrimSuffix(status, "\r\n"))}
 	for args, want := range map[string]string{
 		"slots --by ops": `slot primary keys memory ops/s ops cpu-ms in out
-5 A 1 100b 13 9 4 2kb 30b
-9 B 1 200b 13 9 1 2kb 30b
-1 A 2 3kb 1.2 9 5 2kb 30b
+5 A 1 100B 13 9 4 2KB 30B
+9 B 1 200B 13 9 1 2KB 30B
+1 A 2 3KB 1.2 9 5 2KB 30B
 --- exit 0`,
 		"slots --by bytes --limit 1 -o json": `[{"slot":9,"keys":1,"bytes":4096,"ops":9,"ops_per_sec":0,"cpu_usec":1000,"net_in":2048,"net_out":30,` +
 			`"primary":{"id":"` + idB + `","addr":"B"}}]
 --- exit 0`,
 		"slots --by keys --limit 2": `slot primary keys memory ops/s ops cpu-ms in out
-1 A 2 3kb 1.2 9 5 2kb 30b
-9 B 2 200b 0.0 9 1 2kb 30b
+1 A 2 3KB 1.2 9 5 2KB 30B
+9 B 2 200B 0.0 9 1 2KB 30B
 --- exit 0`,
 		"slots --by cpu": "cachectl: node B (" + idB + "): ERR no\n--- exit 1",
 		"hotkeys": `key length slot db node ops/s error

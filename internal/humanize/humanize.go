@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Bytes formats a size in Redis's units: 1536 is "1.5kb".
+// Bytes formats a size in powers of 1024: 1536 is "1.5KB".
 func Bytes(n int64) string {
-	unit := "b"
+	unit := "B"
 	f := float64(n)
-	for _, next := range []string{"kb", "mb", "gb", "tb"} {
+	for _, next := range []string{"KB", "MB", "GB", "TB"} {
 		if f < 1024 {
 			break
 		}
@@ -38,9 +38,9 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%.0f days", d.Hours()/24)
 }
 
-// Micros formats a duration given in microseconds, such as "768us" or "1.5ms".
+// Micros formats a duration given in microseconds, such as "768µs" or "1.5ms".
 func Micros(us float64) string {
-	unit := "us"
+	unit := "µs"
 	for _, next := range []string{"ms", "s"} {
 		if math.Round(us) < 1000 {
 			break

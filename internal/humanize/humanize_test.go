@@ -8,7 +8,7 @@ import (
 
 func TestFormats(t *testing.T) {
 	for _, test := range [][2]string{
-		{Bytes(1536), "1.5kb"},
+		{Bytes(1536), "1.5KB"},
 		{Percent(0.336), "34%"},
 		{ShortList(nil), ""},
 		{ShortList(strings.Fields("a b c d e f g")), "a, b, c, d, e and 2 more"},
@@ -16,8 +16,8 @@ func TestFormats(t *testing.T) {
 		{Duration(100 * time.Second), "2 min"},
 		{Duration(30 * time.Hour), "30 h"},
 		{Duration(80 * time.Hour), "3 days"},
-		{Micros(0.5), "0.5us"},
-		{Micros(768), "768us"},
+		{Micros(0.5), "0.5µs"},
+		{Micros(768), "768µs"},
 		{Micros(999.7), "1ms"},
 		{Micros(1536), "1.5ms"},
 		{Micros(3.3e7), "33s"},

@@ -5,7 +5,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=dev
+# If set, VERSION replaces the version in internal/version.
+ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$VERSION" -o /out/ ./cmd/cached ./cmd/cachectl \
     && mkdir /out/data
 

@@ -1,6 +1,7 @@
 # ringcache. `make` lists the targets; `make check` is what CI runs. Needed: Go and make; the linters build from source.
 
-VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+# If set, VERSION replaces the version in internal/version.
+VERSION  ?=
 TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 

@@ -8,13 +8,13 @@ import (
 	"maps"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/internal/process"
+	"github.com/ringcache/ringcache/internal/version"
 )
 
 // FreePort is the value of [Config.Port] or [Config.HTTPPort] that makes [Start] choose an unused port.
@@ -148,20 +148,8 @@ func (c *Config) reservePorts(cfg *config.Config) (release func(), err error) {
 func embedded(cfg config.Config) process.Options {
 	nothing := func(*slog.Logger) func() { return func() {} }
 	return process.Options{
-		Config: cfg, Version: moduleVersion(), Loops: cmp.Or(cfg.Threads, max(1, runtime.GOMAXPROCS(0)/2)),
+		Config: cfg, Version: version.String(), Loops: cmp.Or(cfg.Threads, max(1, runtime.GOMAXPROCS(0)/2)),
 		LogLevel: new(slog.LevelVar), FlushLog: func() {},
 		OnBusOpen: nothing, OnStarted: func(*slog.Logger) {}, OnServing: nothing,
 	}
-}
-
-// moduleVersion returns the version of ringcache that the program was built with, for INFO.
-func moduleVersion() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, dep := range info.Deps {
-			if dep.Path == "github.com/ringcache/ringcache" && dep.Replace == nil {
-				return dep.Version
-			}
-		}
-	}
-	return "dev"
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/testenv"
+	release "github.com/ringcache/ringcache/internal/version"
 )
 
 // fakeNode is a variable that makes the test binary a stub node, which serves CLUSTER STATUS and counts joins. Its
@@ -407,7 +408,7 @@ func TestUsage(t *testing.T) {
 			t.Errorf("%s: exit %d, %q, want %q", args, code, stderr.String(), want)
 		}
 	}
-	for args, want := range map[string]string{"-h": "cached local", "local -h": "--nodes", "--version": "cached dev"} {
+	for args, want := range map[string]string{"-h": "cached local", "local -h": "--nodes", "--version": "cached " + release.Number} {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(args), &stdout, &stderr); code != exitDone || !strings.Contains(stdout.String(), want) || stderr.Len() > 0 {
 			t.Errorf("%s: exit %d, %q %q", args, code, stdout.String(), stderr.String())

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,11 +19,14 @@ import (
 
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/process"
+	release "github.com/ringcache/ringcache/internal/version"
 	"github.com/ringcache/ringcache/server"
 )
 
-// version is set by the build.
-var version = "dev"
+// version replaces the built-in version if the build sets it with -X main.version.
+var version string
+
+func programVersion() string { return cmp.Or(version, release.String()) }
 
 const (
 	exitDone   = 0
@@ -66,7 +70,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		}
 		return runLocal(ctx, cfg, stdout, stderr)
 	}
-	cfg, done, err := config.Parse(args, description, "cached "+version, stdout)
+	cfg, done, err := config.Parse(args, description, "cached "+programVersion(), stdout)
 	switch {
 	case err != nil:
 		return fail(stderr, exitUsage, fmt.Errorf("%w (cached -h shows how)", err))
@@ -100,7 +104,7 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 	threads := loops(cfg, processors(os.DirFS("/")))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
-		Config: *cfg, Version: version, Loops: threads, IdleWhenRemoved: true,
+		Config: *cfg, Version: programVersion(), Loops: threads, IdleWhenRemoved: true,
 		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
 		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },

@@ -1,0 +1,43 @@
+package version
+
+import (
+	"os"
+	"regexp"
+	"runtime/debug"
+	"testing"
+)
+
+func TestChangelogHasThisVersion(t *testing.T) {
+	text, err := os.ReadFile("../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(regexp.MustCompile(`(?m)^## \S+`).Find(text)); got != "## "+Number {
+		t.Errorf("the first section of CHANGELOG.md is %q, want version %s", got, Number)
+	}
+}
+
+func TestMetadata(t *testing.T) {
+	vcs := func(modified string) []debug.BuildSetting {
+		return []debug.BuildSetting{{Key: "vcs.revision", Value: "fedcba9876543210"}, {Key: "vcs.modified", Value: modified}}
+	}
+	checkout, app := debug.Module{Path: module, Version: "(devel)"}, debug.Module{Path: "example.com/app"}
+	fetched := debug.Module{Path: module, Version: "v0.0.0-20260102150405-0123456789ab"}
+	replaced := debug.Module{Path: module, Version: fetched.Version, Replace: &debug.Module{Path: ".."}}
+	for name, c := range map[string]struct {
+		info debug.BuildInfo
+		want string
+	}{
+		"go run":               {debug.BuildInfo{Main: checkout}, ""},
+		"go build":             {debug.BuildInfo{Main: checkout, Settings: vcs("false")}, "+fedcba98"},
+		"uncommitted changes":  {debug.BuildInfo{Main: checkout, Settings: vcs("true")}, "+fedcba98.dirty"},
+		"go install of commit": {debug.BuildInfo{Main: fetched}, "+01234567"},
+		"go install of tag":    {debug.BuildInfo{Main: debug.Module{Path: module, Version: "v0.3.0"}}, ""},
+		"embedded":             {debug.BuildInfo{Main: app, Deps: []*debug.Module{&fetched}, Settings: vcs("true")}, "+01234567"},
+		"embedded, replaced":   {debug.BuildInfo{Main: app, Deps: []*debug.Module{&replaced}, Settings: vcs("false")}, ""},
+	} {
+		if got := metadata(&c.info); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -39,7 +39,7 @@ type addressBook struct {
 
 func newAddressBook(addresses []string) (*addressBook, error) {
 	if len(addresses) == 0 {
-		return nil, errors.New("client: Open needs the address of at least one node")
+		return nil, errors.New("at least one node address is required")
 	}
 	b := &addressBook{failureSignal: make(chan struct{}, 1), failures: map[string]time.Duration{}}
 	for i, addr := range addresses {
@@ -47,7 +47,7 @@ func newAddressBook(addresses []string) (*addressBook, error) {
 			return nil, errURL
 		}
 		if _, _, err := net.SplitHostPort(addr); err != nil && !strings.HasPrefix(addr, "unix:") {
-			return nil, fmt.Errorf("client: address %d is neither HOST:PORT nor unix:PATH", i+1)
+			return nil, fmt.Errorf("address %d is neither HOST:PORT nor unix:PATH", i+1)
 		}
 		if n := (node{addr: addr}); !slices.Contains(b.seeds, n) {
 			b.seeds = append(b.seeds, n)

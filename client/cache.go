@@ -30,13 +30,13 @@ const (
 
 var (
 	// ErrNotFound is returned by [Cache.Get] for a key that does not exist.
-	ErrNotFound = errors.New("client: the key does not exist")
+	ErrNotFound = errors.New("key not found")
 
 	// ErrUnavailable is wrapped when no node serves a call within CacheOptions.Patience, or [Open] cannot connect.
-	ErrUnavailable = errors.New("client: the cache is unavailable")
+	ErrUnavailable = errors.New("the cache is unavailable")
 
 	// ErrUnsure is wrapped when a write was sent but its outcome is unknown.
-	ErrUnsure = errors.New("client: the write may or may not have been done")
+	ErrUnsure = errors.New("the write may or may not have been applied")
 )
 
 // CacheOptions configures [Open]. The zero value suits a cluster without a password.
@@ -81,9 +81,9 @@ func (o *CacheOptions) applyDefaults() error {
 	o.Connections = cmp.Or(o.Connections, DefaultConnections)
 	switch {
 	case o.Connections < 0 || o.Connections > maxConnections:
-		return fmt.Errorf("client: Connections is %d, and must be from 1 to %d", o.Connections, maxConnections)
+		return fmt.Errorf("invalid Connections %d: must be between 1 and %d", o.Connections, maxConnections)
 	case o.DB < 0 || o.MaxReply < 0:
-		return errors.New("client: DB and MaxReply must not be negative")
+		return errors.New("DB and MaxReply must not be negative")
 	}
 	for _, t := range []struct {
 		name  string
@@ -96,7 +96,7 @@ func (o *CacheOptions) applyDefaults() error {
 		{"LoadTimeout", &o.LoadTimeout, DefaultLoadTimeout},
 	} {
 		if *t.is = cmp.Or(*t.is, t.usual); *t.is < minDuration || *t.is > maxDuration {
-			return fmt.Errorf("client: %s is %v, and must be from %v to %v", t.name, *t.is, minDuration, maxDuration)
+			return fmt.Errorf("invalid %s %v: must be between %v and %v", t.name, *t.is, minDuration, maxDuration)
 		}
 	}
 	return nil
@@ -145,7 +145,7 @@ func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, erro
 	if err != nil {
 		_ = c.Close()
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("client: no node has answered yet: %w", ctx.Err())
+			return nil, fmt.Errorf("no node has responded yet: %w", ctx.Err())
 		}
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
@@ -265,7 +265,7 @@ func (c *Cache) write(ctx context.Context, s *script, key string, args ...string
 
 func checkTTL(ttl time.Duration) error {
 	if ttl < 0 {
-		return fmt.Errorf("client: the time to live is %v, and must not be negative", ttl)
+		return fmt.Errorf("invalid TTL %v: must not be negative", ttl)
 	}
 	return nil
 }

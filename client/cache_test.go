@@ -58,7 +58,7 @@ func TestOpen(t *testing.T) {
 		want      string
 	}{
 		{nil, CacheOptions{}, "at least one"},
-		{[]string{addr, "redis://:hidden@" + addr}, CacheOptions{}, "no URL"},
+		{[]string{addr, "redis://:hidden@" + addr}, CacheOptions{}, "not a URL"},
 		{[]string{addr, ""}, CacheOptions{}, "address 2"},
 		{[]string{addr}, CacheOptions{Connections: 65}, "Connections"},
 		{[]string{addr}, CacheOptions{Timeout: 5}, "Timeout is 5ns"},
@@ -251,7 +251,7 @@ func TestDo(t *testing.T) {
 		t.Errorf("a read whose reply is lost: %v, %v", v, err)
 	}
 	for _, line := range []string{"", "multi", "SUBSCRIBE c", "BLPOP k 0", "SELECT 1", "XREAD COUNT 1 block 0 STREAMS s $"} {
-		if _, err := c.Do(ctx, strings.Fields(line)...); err == nil || !strings.HasPrefix(err.Error(), "client: ") {
+		if _, err := c.Do(ctx, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), "use Dial") && err.Error() != "empty command" {
 			t.Errorf("%q: %v", line, err)
 		}
 	}
@@ -396,7 +396,7 @@ func TestLearnedAddresses(t *testing.T) {
 
 	r := startProxy(t, startServer(t))
 	r.next("MYID", "+other\r\n")
-	if _, err := openCache(t, CacheOptions{}, r.addr).dial(t.Context(), node{r.addr, "c"}); err == nil || !strings.Contains(err.Error(), "not the node") {
+	if _, err := openCache(t, CacheOptions{}, r.addr).dial(t.Context(), node{r.addr, "c"}); err == nil || !strings.Contains(err.Error(), "unexpected ID") {
 		t.Errorf("another node at a learned address: %v", err)
 	}
 }

@@ -42,10 +42,10 @@ const (
 )
 
 // ErrClosed is returned by each call on a closed connection or cache.
-var ErrClosed = errors.New("client: connection is closed")
+var ErrClosed = errors.New("connection is closed")
 
 // errURL does not repeat the address: a URL may have a password.
-var errURL = errors.New("client: an address is HOST:PORT or unix:PATH, and no URL")
+var errURL = errors.New("the address must be HOST:PORT or unix:PATH, not a URL")
 
 // Options configures Dial. The zero value suits a node without a password.
 type Options struct {
@@ -115,7 +115,7 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 		if refused := (*ServerError)(nil); errors.As(err, &refused) {
 			refused.Text, _, _ = strings.Cut(refused.Text, ", with args beginning with")
 		}
-		return fmt.Errorf("log in: %w", err)
+		return fmt.Errorf("authentication failed: %w", err)
 	}
 	return nil
 }
@@ -148,11 +148,11 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 	}
 	for _, args := range requests {
 		if len(args) == 0 {
-			return nil, errors.New("client: a request without a command")
+			return nil, errors.New("empty command")
 		}
 	}
 	if err := contextErr(ctx); err != nil {
-		return nil, fmt.Errorf("client: nothing was sent: %w", err)
+		return nil, fmt.Errorf("nothing was sent: %w", err)
 	}
 	c.out = c.out[:0]
 	for _, args := range requests {
@@ -168,7 +168,7 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 	if cause := ctx.Err(); cause != nil {
 		err = cause // cancellation surfaces as a socket timeout
 	}
-	c.broken = fmt.Errorf("client: connection to %s is broken: %w", c.nc.RemoteAddr(), err)
+	c.broken = fmt.Errorf("connection to %s is broken: %w", c.nc.RemoteAddr(), err)
 	_ = c.nc.Close()
 	return nil, c.broken
 }

@@ -15,11 +15,11 @@ import (
 // Get sees the command's writes to any key among its arguments.
 func (c *Cache) Do(ctx context.Context, args ...string) (Value, error) {
 	if len(args) == 0 {
-		return Value{}, errors.New("client: a request without a command")
+		return Value{}, errors.New("empty command")
 	}
 	name := strings.ToUpper(args[0])
 	if needsOwnConn(name, args[1:]) {
-		return Value{}, fmt.Errorf("client: %s needs a connection of its own: use Dial", name)
+		return Value{}, fmt.Errorf("%s needs a dedicated connection: use Dial", name)
 	}
 	if err := c.usable(ctx); err != nil {
 		return Value{}, err

@@ -15,7 +15,7 @@ import (
 const maxFlights = 1 << 16
 
 // ErrTooManyLoads is returned by [Cache.Fetch] for a missing key while the Cache loads, or waits for, 65,536 others.
-var ErrTooManyLoads = errors.New("client: too many keys are being loaded")
+var ErrTooManyLoads = errors.New("too many keys are being loaded")
 
 // FetchOption changes what [Cache.Fetch] does.
 type FetchOption struct {
@@ -45,7 +45,7 @@ func (c *Cache) Fetch(ctx context.Context, key string, ttl time.Duration, load f
 		return "", err
 	}
 	if load == nil {
-		return "", errors.New("client: Fetch needs a load function")
+		return "", errors.New("the load function of Fetch is nil")
 	}
 	it, from, err := c.read(ctx, key)
 	if err == nil && from == Missing {
@@ -143,7 +143,7 @@ type PanicError struct {
 
 // Error describes the panic.
 func (e *PanicError) Error() string {
-	return fmt.Sprintf("client: the load function has panicked: %v", e.Value)
+	return fmt.Sprintf("the load function panicked: %v", e.Value)
 }
 
 // flight fetches a missing key for all callers in this process (singleflight). It loads, or waits for the lock.

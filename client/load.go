@@ -176,7 +176,7 @@ func (c *Cache) callLoad(ctx context.Context, load func(context.Context) (string
 	if ctx.Err() != nil {
 		return "", ErrClosed
 	}
-	return "", fmt.Errorf("client: the load function has taken more than %v: %w", c.opt.LoadTimeout, limited.Err())
+	return "", fmt.Errorf("the load function timed out after %v: %w", c.opt.LoadTimeout, limited.Err())
 }
 
 // renew keeps a lock until the context ends, or the lock is lost.

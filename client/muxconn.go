@@ -68,7 +68,7 @@ func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
 	}
 	id, err := conn.cluster(ctx, "MYID")
 	if err == nil && id.Str != n.id {
-		err = errors.New("this is not the node that the cluster has named")
+		err = errors.New("the node at this address has an unexpected ID")
 	}
 	if err != nil {
 		_ = conn.Close()
@@ -288,7 +288,7 @@ func (m *muxConn) read(conn *Conn) error {
 			case k = <-m.pending:
 				skip = k.track
 			default:
-				return errors.Join(err, protocolErrorf("nobody has asked for it"))
+				return errors.Join(err, protocolErrorf("no request is pending"))
 			}
 		}
 		if err != nil { // a protocol error fails only this call; the others are retried
@@ -333,7 +333,7 @@ func (m *muxConn) watchdog() error {
 		since := m.progress.Load()
 		if silence := now - time.Duration(since); waiting && silence >= timeout/2 {
 			if (silence >= longest || !m.probe(timeout/2)) && m.progress.Load() == since {
-				return fmt.Errorf("no answer for %v", (uptime() - time.Duration(since)).Round(time.Millisecond))
+				return fmt.Errorf("no response for %v", (uptime() - time.Duration(since)).Round(time.Millisecond))
 			}
 			continue
 		}

@@ -20,7 +20,7 @@ const (
 )
 
 // ErrProtocol is wrapped by every error about a reply that is not RESP or exceeds a limit.
-var ErrProtocol = errors.New("client: bad reply")
+var ErrProtocol = errors.New("malformed reply")
 
 func protocolErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrProtocol}, args...)...)
@@ -51,7 +51,7 @@ func (r *replyReader) take(n int) error {
 
 func (r *replyReader) value(depth int) (Value, error) {
 	if depth > maxDepth {
-		return Value{}, protocolErrorf("more than %d levels", maxDepth)
+		return Value{}, protocolErrorf("nested deeper than %d levels", maxDepth)
 	}
 	for {
 		line, err := r.line()
@@ -134,7 +134,7 @@ func (r *replyReader) line() (string, error) {
 			return "", unexpectedEOF(err)
 		}
 		if len(long)+len(part) > maxLine {
-			return "", protocolErrorf("a line of more than %d bytes", maxLine)
+			return "", protocolErrorf("line longer than %d bytes", maxLine)
 		}
 		if err != nil {
 			long = append(long, part...)
@@ -180,7 +180,7 @@ func (r *replyReader) bulk(kind byte, text string) (Value, error) {
 		body = body[:len(body)+len(next)]
 	}
 	if body[n] != '\r' || body[n+1] != '\n' {
-		return Value{}, protocolErrorf("a string that is not of its length %d", n)
+		return Value{}, protocolErrorf("string does not have its declared length %d", n)
 	}
 	v := Value{Kind: KindBulk, Str: string(body[:n])}
 	switch {

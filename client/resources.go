@@ -111,7 +111,7 @@ func (c *Conn) rawView(ctx context.Context, name string, query, view any) ([]byt
 		return nil, err
 	}
 	if err := json.Unmarshal(raw, view); err != nil {
-		return nil, fmt.Errorf("client: the view %s: %w", name, err)
+		return nil, fmt.Errorf("decoding view %s: %w", name, err)
 	}
 	return raw, nil
 }

@@ -132,7 +132,7 @@ func (rc *retryConn) sendWithRetry(ctx context.Context, r *request) (*call, erro
 	c := rc.cache
 	retryCtx, cancel := context.WithTimeout(ctx, c.opt.Patience)
 	defer cancel()
-	last := errors.New("no node has answered")
+	last := errors.New("no node responded")
 	for pause := minBackoff; retryCtx.Err() == nil && c.lifetime.Err() == nil; pause = min(2*pause, maxBackoff) {
 		k, again, err := rc.try(retryCtx, r)
 		if err != nil && r.adjust != nil && r.adjust(err) {
@@ -210,6 +210,7 @@ var transientErrors = map[string]string{
 	"TRYAGAIN":   "Multiple keys request",
 }
 
+// classifyError classifies an error reply. Released clients match the same phrases, so the server must keep them.
 func classifyError(text string) errorClass {
 	switch code, rest, _ := strings.Cut(text, " "); {
 	case code == "CLUSTERDOWN":

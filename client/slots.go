@@ -93,7 +93,7 @@ func mergeAdjacent(ranges []SlotRange) []SlotRange {
 // slotRange reads one row of CLUSTER SLOTS: first slot, last slot, primary, replicas.
 func slotRange(row Value) (SlotRange, error) {
 	if len(row.Elems) < 3 {
-		return SlotRange{}, errors.New("a row without a primary")
+		return SlotRange{}, errors.New("slot range without a primary")
 	}
 	start, err := row.Elems[0].Int64()
 	if err != nil {
@@ -104,7 +104,7 @@ func slotRange(row Value) (SlotRange, error) {
 		return SlotRange{}, err
 	}
 	if start < 0 || start > end || end >= TotalSlots {
-		return SlotRange{}, fmt.Errorf("a row of slots %d to %d", start, end)
+		return SlotRange{}, fmt.Errorf("invalid slot range %d-%d", start, end)
 	}
 	r := SlotRange{Start: int(start), End: int(end), Replicas: []SlotNode{}}
 	for i, e := range row.Elems[2:] {

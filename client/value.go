@@ -52,7 +52,7 @@ type ServerError struct {
 // Error returns the server's text.
 func (e *ServerError) Error() string {
 	if e.Text == "" {
-		return "an error reply without a text"
+		return "empty error reply"
 	}
 	return e.Text
 }
@@ -127,5 +127,5 @@ func (v Value) unexpected(want string) error {
 	if err := v.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("client: the reply is %s %.40q, not %s", v.Kind, v.Str, want)
+	return fmt.Errorf("the reply is %s %.40q, not %s", v.Kind, v.Str, want)
 }

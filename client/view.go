@@ -16,7 +16,7 @@ type Silent struct {
 func (c *Conn) View(ctx context.Context, name string, query, view any) error {
 	text, err := json.Marshal(query)
 	if err != nil {
-		return fmt.Errorf("client: the query for the view %s: %w", name, err)
+		return fmt.Errorf("encoding the query for view %s: %w", name, err)
 	}
 	v, err := c.Do(ctx, "CLUSTER", "VIEW", name, string(text))
 	if err != nil {
@@ -27,7 +27,7 @@ func (c *Conn) View(ctx context.Context, name string, query, view any) error {
 		err = json.Unmarshal([]byte(answer), view)
 	}
 	if err != nil {
-		return fmt.Errorf("client: the view %s: %w", name, err)
+		return fmt.Errorf("decoding view %s: %w", name, err)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 const clockSlack = 30 * time.Second
 
 // tooLate is the error reply to a write whose deadline has passed.
-const tooLate = "ERR the write has come after its deadline; the clocks of the nodes may differ"
+const tooLate = "ERR the write arrived after its deadline: check that the node clocks are synchronized"
 
 // Every script's KEYS are the key, its lock, its stale copy and the dedup key. ARGV starts with the sequence number and
 // the deadline in Unix ms. If the dedup key expires immediately, the deadline has passed.

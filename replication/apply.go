@@ -209,7 +209,7 @@ func (r *Receiver) scan(slot uint16, p []byte) (n int, err error) {
 	}
 }
 
-var errEffectTooLong = errors.New("replication: an effect was too long to be sent")
+var errEffectTooLong = errors.New("a write was too large to replicate")
 
 // applyEffect applies or checks one effect. On failure the slot diverges. The caller must hold the slot's latch.
 func (r *Receiver) applyEffect(h header, body []byte, f *replicaSlot, mode applyMode) error {

@@ -98,12 +98,12 @@ var frames = [...]struct {
 	frameStart:      {name: "start", min: 16, max: 16},
 	frameAttach:     {name: "attach", min: 32, max: 32},
 	frameDetach:     {name: "detach"},
-	frameSyncBegin:  {name: "begin of a sync", min: 8, max: 8},
-	frameSyncEnd:    {name: "end of a sync", min: 16, max: 16},
+	frameSyncBegin:  {name: "sync start", min: 8, max: 8},
+	frameSyncEnd:    {name: "sync end", min: 16, max: 16},
 	frameTerm:       {name: "term", min: 8, max: 8},
 	frameRecord:     {name: "record", min: writeid.Size, max: writeid.Size + MaxReply},
 	frameEffect:     {name: "effect", min: 1, max: MaxEffect},
-	frameImages:     {name: "images of keys", min: 1, max: maxImages + MaxImage},
+	frameImages:     {name: "key images", min: 1, max: maxImages + MaxImage},
 	frameTxn:        {name: "transaction descriptor", min: minTxn, max: maxTxn},
 	framePrepare:    {name: "prepare record", max: MaxGroup},
 	frameOutcome:    {name: "outcome of a transaction", min: 16, max: 16},
@@ -126,12 +126,12 @@ func (t frameType) String() string {
 
 // Stream errors. After any of them, the connection must be closed.
 var (
-	ErrFrame    = errors.New("replication: malformed frame")
-	ErrOrder    = errors.New("replication: frame out of order")
-	ErrVersion  = errors.New("replication: the peer speaks another version")
-	ErrReplaced = errors.New("replication: a newer connection of the peer has taken over the stream")
-	ErrOverflow = errors.New("replication: the replica is too far behind")
-	ErrSilent   = errors.New("replication: the replica is silent")
+	ErrFrame    = errors.New("malformed replication frame")
+	ErrOrder    = errors.New("replication frame out of order")
+	ErrVersion  = errors.New("the peer uses a different replication protocol version")
+	ErrReplaced = errors.New("a newer connection from the peer replaced this replication stream")
+	ErrOverflow = errors.New("the replica is too far behind")
+	ErrSilent   = errors.New("the replica is not responding")
 )
 
 type header struct {

@@ -222,7 +222,7 @@ func (r *Receiver) handlePreSent(body []byte) error {
 		in.mu.preSent[id] = p
 	}
 	if uint64(len(p.bytes)) != size || len(body) > len(p.bytes)-p.n {
-		return fmt.Errorf("%w: %d bytes behind %d of a pre-sent value of %d", ErrFrame, len(body), p.n, len(p.bytes))
+		return fmt.Errorf("%w: %d bytes at offset %d of a pre-sent value of %d bytes", ErrFrame, len(body), p.n, len(p.bytes))
 	}
 	p.n += copy(p.bytes[p.n:], body)
 	p.buf.SetWritten(p.n)
@@ -249,7 +249,7 @@ func (in *incoming) dropOrphanedPreSent() {
 func (in *incoming) preSentValue(id uint64, size uint64) ([]byte, error) {
 	p := in.mu.preSent[id]
 	if p == nil || p.n != len(p.bytes) || uint64(p.n) != size {
-		return nil, fmt.Errorf("%w: an effect names pre-sent value %d of %d bytes, which is not there", ErrOrder, id, size)
+		return nil, fmt.Errorf("%w: an effect refers to missing pre-sent value %d of %d bytes", ErrOrder, id, size)
 	}
 	return p.bytes, nil
 }

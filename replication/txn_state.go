@@ -49,7 +49,7 @@ const (
 	tailEntry = 128
 )
 
-var errTails = errors.New("replication: the buffer for in-doubt transactions is full")
+var errTails = errors.New("the buffer for in-doubt transactions is full")
 
 // Withheld is returned by [Positions.Next] for an effect that must not be sent. See [Positions.Withhold].
 const Withheld = math.MaxUint32

@@ -19,11 +19,11 @@ type Change interface {
 
 // Errors returned by Map.Apply, along with [ErrNode] and [ErrRebalance].
 var (
-	ErrStale  = errors.New("ring: the slot has changed meanwhile")       // compare-and-set failed
-	ErrInUse  = errors.New("ring: the node still holds slots")           // from RemoveNode
-	ErrUnsafe = errors.New("ring: the new primary may lack writes")      // from SetSlots without Force
-	ErrChange = errors.New("ring: change does not fit the map")          // bad node or slots, or over a limit
-	ErrForm   = errors.New("ring: this map belongs to a cluster by now") // from a second Form
+	ErrStale  = errors.New("the cluster map changed concurrently")  // compare-and-set failed
+	ErrInUse  = errors.New("the node still holds slots")            // from RemoveNode
+	ErrUnsafe = errors.New("the new primary may be missing writes") // from SetSlots without Force
+	ErrChange = errors.New("invalid cluster map change")            // bad node or slots, or over a limit
+	ErrForm   = errors.New("the cluster has already been formed")   // from a second Form
 )
 
 // Form sets a new cluster's ID and hash key. It can be applied only once.
@@ -138,10 +138,10 @@ func (c AddNode) apply(m *Map) error {
 	}
 	at, found := m.find(c.Node.ID)
 	if found {
-		return fmt.Errorf("%w: node %s is a member already", ErrChange, c.Node.ID.Short())
+		return fmt.Errorf("%w: node %s is already a member", ErrChange, c.Node.ID.Short())
 	}
 	if len(m.Nodes) == MaxNodes {
-		return fmt.Errorf("%w: the cluster has its %d nodes", ErrChange, MaxNodes)
+		return fmt.Errorf("%w: the limit of %d nodes is reached", ErrChange, MaxNodes)
 	}
 	m.Nodes = slices.Insert(m.Nodes, at, c.Node)
 	m.renumber(func(i Index) Index {
@@ -161,7 +161,7 @@ func (c UpdateNode) apply(m *Map) error {
 	m.history.invalidate()
 	if c.Incarnation != 0 {
 		if c.Incarnation < n.Incarnation {
-			return fmt.Errorf("%w: node %s is of incarnation %d, not %d", ErrStale, c.ID.Short(), n.Incarnation, c.Incarnation)
+			return fmt.Errorf("%w: node %s has incarnation %d, not %d", ErrStale, c.ID.Short(), n.Incarnation, c.Incarnation)
 		}
 		n.Incarnation = c.Incarnation
 	}
@@ -212,4 +212,4 @@ func (m *Map) renumber(to func(Index) Index) {
 	}
 }
 
-func unknown(id NodeID) error { return fmt.Errorf("%w: no node %.60q", ErrChange, string(id)) }
+func unknown(id NodeID) error { return fmt.Errorf("%w: unknown node %.60q", ErrChange, string(id)) }

@@ -327,7 +327,7 @@ func (d *decoder) setSlots() SetSlots {
 	after := uint64(0)
 	for i := range c.Slots {
 		if after >= Slots {
-			d.fail("slots beyond the last")
+			d.fail("slot out of range")
 			break
 		}
 		start := after + d.uint(Slots-1-after, "first slot")

@@ -165,7 +165,7 @@ func (m *Map) clone() *Map {
 }
 
 // ErrMap is wrapped by all errors from Map.Validate.
-var ErrMap = errors.New("ring: bad map")
+var ErrMap = errors.New("invalid cluster map")
 
 // Validate checks the map's invariants. Apply and UnmarshalMap return only valid maps.
 func (m *Map) Validate() error {
@@ -180,7 +180,7 @@ func (m *Map) Validate() error {
 			return fmt.Errorf("%w: %w", ErrMap, err)
 		}
 		if i > 0 && m.Nodes[i-1].ID >= m.Nodes[i].ID {
-			return fmt.Errorf("%w: node %s is not in the order of ids", ErrMap, m.Nodes[i].ID.Short())
+			return fmt.Errorf("%w: node %s is not sorted by ID", ErrMap, m.Nodes[i].ID.Short())
 		}
 	}
 	for i := range m.Slots {
@@ -208,13 +208,13 @@ func (s *Slot) validate(nodes int, epoch uint64) error {
 	known := func(i Index) bool { return i >= 0 && int(i) < nodes }
 	if s.Primary == None {
 		if *s != unassigned {
-			return errors.New("has no primary and yet a state")
+			return errors.New("has state but no primary")
 		}
 		return nil
 	}
 	switch {
 	case !known(s.Primary):
-		return fmt.Errorf("primary %d is no node", s.Primary)
+		return fmt.Errorf("primary %d is not a known node", s.Primary)
 	case s.Next != None && (!known(s.Next) || s.Next == s.Primary):
 		return fmt.Errorf("handoff to %d from %d", s.Next, s.Primary)
 	case s.ReplicaCount > MaxReplicas:
@@ -229,7 +229,7 @@ func (s *Slot) validate(nodes int, epoch uint64) error {
 		case k >= int(s.ReplicaCount) && r != None:
 			return fmt.Errorf("replica %d beyond the count %d", r, s.ReplicaCount)
 		case k < int(s.ReplicaCount) && (!known(r) || r == s.Primary || slices.Contains(s.Replicas[:k], r)):
-			return fmt.Errorf("replica %d is no node, the primary or there twice", r)
+			return fmt.Errorf("replica %d is unknown, a duplicate, or the primary", r)
 		}
 	}
 	return nil

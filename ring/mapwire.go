@@ -178,7 +178,7 @@ func UnmarshalMap(p []byte) (*Map, error) {
 		}
 	}
 	if v3 && d.err == nil && !m.needsV3() {
-		d.fail("version %d of a map that needs it not", version) // the encoding must be canonical
+		d.fail("non-canonical map version %d", version) // the encoding must be canonical
 	}
 	if moving && d.err == nil {
 		m.Rebalance = d.rebalance()

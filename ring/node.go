@@ -58,7 +58,7 @@ type Node struct {
 }
 
 // ErrNode is wrapped by all errors from Node.Validate.
-var ErrNode = errors.New("ring: bad node")
+var ErrNode = errors.New("invalid node")
 
 // Validate checks the fields of n alone.
 func (n *Node) Validate() error {

@@ -56,7 +56,7 @@ type Placement struct {
 }
 
 // ErrPlace is wrapped by all errors from Place and Target.
-var ErrPlace = errors.New("ring: cannot place")
+var ErrPlace = errors.New("cannot place slots")
 
 // Place computes each slot's preferred primary, independent of the order of members. It requires 1 to MaxNodes valid,
 // distinct members.
@@ -74,7 +74,7 @@ func Place(members []Member) (*Placement, error) {
 			return nil, fmt.Errorf("%w: member %.60q of weight %d", ErrPlace, string(m.ID), m.Weight)
 		}
 		if i > 0 && p.Members[i-1].ID == m.ID {
-			return nil, fmt.Errorf("%w: member %s is there twice", ErrPlace, m.ID.Short())
+			return nil, fmt.Errorf("%w: duplicate member %s", ErrPlace, m.ID.Short())
 		}
 	}
 	f := newNodeWeights(len(p.Members), p.Members, func(i int) int { return i })

@@ -52,7 +52,7 @@ type MovePlan struct {
 // wait for one node.
 func Plan(cur, want *Map, costs *[Slots]Cost) (*MovePlan, error) {
 	if !slices.EqualFunc(cur.Nodes, want.Nodes, func(a, b Node) bool { return a.ID == b.ID }) {
-		return nil, fmt.Errorf("%w: a plan between maps of different nodes", ErrPlace)
+		return nil, fmt.Errorf("%w: the two maps have different nodes", ErrPlace)
 	}
 	p := &MovePlan{Nodes: make([]NodePlan, len(cur.Nodes))}
 	if costs == nil {

@@ -75,11 +75,11 @@ type EndRebalance struct {
 }
 
 // ErrRebalance means that another rebalance is running, or that the one to end is not.
-var ErrRebalance = errors.New("ring: rebalance")
+var ErrRebalance = errors.New("rebalance")
 
 func (c StartRebalance) apply(m *Map) error {
 	if m.Rebalance.Running() {
-		return fmt.Errorf("%w: one is under way", ErrRebalance)
+		return fmt.Errorf("%w: one is already running", ErrRebalance)
 	}
 	r := c.Rebalance
 	r.ID, r.State, r.Ended = m.Epoch, RebalanceRunning, 0
@@ -104,7 +104,7 @@ func (c StartRebalance) apply(m *Map) error {
 
 func (c EndRebalance) apply(m *Map) error {
 	if !m.Rebalance.Running() || m.Rebalance.ID != c.ID {
-		return fmt.Errorf("%w: none of that id is under way", ErrRebalance)
+		return fmt.Errorf("%w: none with that ID is running", ErrRebalance)
 	}
 	r := *m.Rebalance
 	p := m.Progress()
@@ -138,7 +138,7 @@ func (r *Rebalance) validate(epoch uint64) error {
 	}
 	for i, id := range r.Nodes {
 		if !id.Valid() || i > 0 && id <= r.Nodes[i-1] {
-			return fmt.Errorf("rebalance with a node %.60q, or out of the order of ids", string(id))
+			return fmt.Errorf("rebalance has an invalid or unsorted node ID %.60q", string(id))
 		}
 	}
 	bytes := int64(0)
@@ -156,7 +156,7 @@ func (r *Rebalance) validate(epoch uint64) error {
 		}
 	}
 	if r.Running() && bytes != r.Bytes {
-		return fmt.Errorf("rebalance of %d bytes, by its goals %d", r.Bytes, bytes)
+		return fmt.Errorf("rebalance of %d bytes, but its goals total %d", r.Bytes, bytes)
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ const maxCost = 1 << 48
 func (g *SlotGoal) validate(nodes int) error {
 	known := func(i Index) bool { return i >= 0 && int(i) < nodes }
 	if !known(g.Primary) {
-		return fmt.Errorf("primary %d is no node", g.Primary)
+		return fmt.Errorf("primary %d is not a known node", g.Primary)
 	}
 	if g.ReplicaCount > MaxReplicas {
 		return fmt.Errorf("%d replicas, at most %d", g.ReplicaCount, MaxReplicas)
@@ -177,7 +177,7 @@ func (g *SlotGoal) validate(nodes int) error {
 		case k >= int(g.ReplicaCount) && i != None:
 			return fmt.Errorf("replica %d beyond the count %d", i, g.ReplicaCount)
 		case k < int(g.ReplicaCount) && (!known(i) || i == g.Primary || slices.Contains(g.Replicas[:k], i)):
-			return fmt.Errorf("replica %d is no node, the primary or there twice", i)
+			return fmt.Errorf("replica %d is unknown, a duplicate, or the primary", i)
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func (c SetAgreed) apply(m *Map) error {
 
 func (a *Agreed) validate() error {
 	if a.Replicas < 0 || a.Replicas > MaxReplicas || a.Setting < 0 || a.Setting > MaxReplicas {
-		return fmt.Errorf("%d copies, and %d by the settings, at most %d", a.Replicas, a.Setting, MaxReplicas)
+		return fmt.Errorf("replica count %d, configured %d: the maximum is %d", a.Replicas, a.Setting, MaxReplicas)
 	}
 	return nil
 }
@@ -35,5 +35,5 @@ func (e *encoder) agreed(a *Agreed) {
 }
 
 func (d *decoder) agreed() *Agreed {
-	return &Agreed{Replicas: int(d.uint(MaxReplicas, "copies of each slot")), Setting: int(d.uint(MaxReplicas, "copies by the settings"))}
+	return &Agreed{Replicas: int(d.uint(MaxReplicas, "replica count")), Setting: int(d.uint(MaxReplicas, "configured replica count"))}
 }

@@ -81,13 +81,13 @@ func (c *SetSlots) resolve(m *Map) (*slotStep, error) {
 // run applies the step to one slot. epoch is that of the new map.
 func (c *slotStep) run(s *Slot, epoch uint64) error {
 	if s.Primary != c.from || c.Term != 0 && s.Epoch != c.Term {
-		return fmt.Errorf("%w: its primary is node %d of term %d", ErrStale, s.Primary, s.Epoch)
+		return fmt.Errorf("%w: the primary is node %d in term %d", ErrStale, s.Primary, s.Epoch)
 	}
 	for _, i := range c.drop {
 		if at := s.ReplicaAt(i); at >= 0 {
 			// Promoting what is dropped in the same step is a contradiction that the check below would miss.
 			if i == c.primary {
-				return fmt.Errorf("%w: it drops and promotes one node", ErrChange)
+				return fmt.Errorf("%w: the same node is dropped and promoted", ErrChange)
 			}
 			s.dropReplica(at)
 		}
@@ -98,7 +98,7 @@ func (c *slotStep) run(s *Slot, epoch uint64) error {
 		}
 	}
 	if s.Primary == None {
-		return fmt.Errorf("%w: it has no primary", ErrChange)
+		return fmt.Errorf("%w: the slot has no primary", ErrChange)
 	}
 	if c.ClearNext {
 		s.Next = None
@@ -132,10 +132,10 @@ func (c *slotStep) updateReplicas(s *Slot) error {
 	for _, i := range c.add {
 		switch {
 		case i == s.Primary:
-			return fmt.Errorf("%w: a primary is no replica of itself", ErrChange)
+			return fmt.Errorf("%w: a primary cannot be its own replica", ErrChange)
 		case s.ReplicaAt(i) >= 0:
 		case s.ReplicaCount == MaxReplicas:
-			return fmt.Errorf("%w: it has its %d replicas", ErrChange, MaxReplicas)
+			return fmt.Errorf("%w: the limit of %d replicas is reached", ErrChange, MaxReplicas)
 		default:
 			s.addReplica(i)
 		}
@@ -148,7 +148,7 @@ func (c *slotStep) updateReplicas(s *Slot) error {
 	for _, i := range c.inSync {
 		at := s.ReplicaAt(i)
 		if at < 0 {
-			return fmt.Errorf("%w: node %d is in sync and no replica", ErrChange, i)
+			return fmt.Errorf("%w: node %d is marked in sync but is not a replica", ErrChange, i)
 		}
 		s.InSync |= 1 << at
 	}

@@ -46,7 +46,7 @@ func (c SetSetting) apply(m *Map) error {
 	case found:
 		list[at] = c.Setting
 	case len(list) == MaxSettings:
-		return fmt.Errorf("%w: the map has its %d settings", ErrChange, MaxSettings)
+		return fmt.Errorf("%w: the limit of %d settings is reached", ErrChange, MaxSettings)
 	default:
 		list = slices.Insert(list, at, c.Setting)
 	}
@@ -57,7 +57,7 @@ func (c SetSetting) apply(m *Map) error {
 // Validate checks the setting's name and the length of its values.
 func (s *Setting) Validate() error {
 	if s.Name == "" || !printable(s.Name, MaxSettingName) {
-		return fmt.Errorf("a setting with the name %.80q", s.Name)
+		return fmt.Errorf("invalid setting name %.80q", s.Name)
 	}
 	if n := max(len(s.Value), len(s.Own)); n > MaxSettingValue {
 		return fmt.Errorf("%d bytes in the setting %s, at most %d", n, s.Name, MaxSettingValue)
@@ -74,7 +74,7 @@ func validateSettings(list []Setting) error {
 			return err
 		}
 		if i > 0 && list[i-1].Name >= list[i].Name {
-			return fmt.Errorf("the setting %s is not in the order of names", list[i].Name)
+			return fmt.Errorf("setting %s is not sorted by name", list[i].Name)
 		}
 	}
 	return nil
@@ -105,7 +105,7 @@ func (d *decoder) settings() []Setting {
 	const least = 3 // minimum encoded size of a setting
 	list := make([]Setting, d.count(MaxSettings, least, "number of settings"))
 	if len(list) == 0 && d.err == nil {
-		d.fail("a map without settings has the version of one with them") // the encoding must be canonical
+		d.fail("non-canonical version for a map without settings") // the encoding must be canonical
 	}
 	for i := range list {
 		list[i] = d.setting()

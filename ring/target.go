@@ -56,7 +56,7 @@ func newTarget(cur *Map, g Goal) (*target, error) {
 	t := &target{cur: cur, goal: g, primary: make([]Index, Slots), holders: make([][]Index, Slots)}
 	members := t.chooseMembers()
 	if len(members) == 0 {
-		return nil, fmt.Errorf("%w: no node may hold slots", ErrPlace)
+		return nil, fmt.Errorf("%w: no node is eligible to hold slots", ErrPlace)
 	}
 	if g.Free != nil {
 		if t.goal.Free = longestRanges(g.Free, maxRanges(len(members), g.Replicas)/4); g.Pinned {

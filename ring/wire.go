@@ -8,7 +8,7 @@ import (
 )
 
 // ErrEncoding is wrapped by all decoding errors. Decoders allocate at most a small multiple of their input size.
-var ErrEncoding = errors.New("ring: bad encoding")
+var ErrEncoding = errors.New("invalid cluster map encoding")
 
 // encoder writes integers as unsigned varints, and node IDs as references into a table that precedes the data.
 type encoder struct {
@@ -78,7 +78,7 @@ func (d *decoder) uint(limit uint64, what string) uint64 {
 	case d.err != nil:
 		return 0
 	case n <= 0:
-		d.fail("%s is cut off", what)
+		d.fail("%s is truncated", what)
 		return 0
 	case v > limit:
 		d.fail("%s is %d, at most %d", what, v, limit)
@@ -100,7 +100,7 @@ func (d *decoder) count(limit, size int, what string) int {
 
 func (d *decoder) bytes(n int, what string) []byte {
 	if n > len(d.p) {
-		d.fail("%s is cut off", what)
+		d.fail("%s is truncated", what)
 		return nil
 	}
 	b := d.p[:n]
@@ -154,7 +154,7 @@ func (d *decoder) rawID(what string) NodeID {
 func (d *decoder) hashKey() (k HashKey) {
 	copy(k[:], d.bytes(len(k), "hash key"))
 	if d.err == nil && k.IsZero() {
-		d.fail("hash key of zeros")
+		d.fail("hash key is zero")
 	}
 	return k
 }
@@ -162,7 +162,7 @@ func (d *decoder) hashKey() (k HashKey) {
 // end returns the first error, treating leftover input as one.
 func (d *decoder) end() error {
 	if len(d.p) > 0 {
-		d.fail("%d bytes too many", len(d.p))
+		d.fail("%d trailing bytes", len(d.p))
 	}
 	return d.err
 }

@@ -69,18 +69,18 @@ func (c *Config) resolve() (opts process.Options, release func(), err error) {
 	}
 	cfg, err := c.parse()
 	if err != nil {
-		return opts, nil, fmt.Errorf("server: %w", err)
+		return opts, nil, err
 	}
 	releasePorts, err := c.reservePorts(&cfg)
 	if err != nil {
-		return opts, nil, fmt.Errorf("server: %w", err)
+		return opts, nil, err
 	}
 	if cfg.Dir != "" {
 		return embedded(cfg), releasePorts, nil
 	}
 	if cfg.Dir, err = os.MkdirTemp("", "ringcache-"); err != nil {
 		releasePorts()
-		return opts, nil, fmt.Errorf("server: %w", err)
+		return opts, nil, err
 	}
 	return embedded(cfg), func() {
 		releasePorts()

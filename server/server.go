@@ -27,7 +27,7 @@ import (
 var ErrRemoved = control.ErrRemoved
 
 // ErrStopped is returned by [Node.WaitReady] for a node that has stopped without an error.
-var ErrStopped = errors.New("server: the node has stopped")
+var ErrStopped = errors.New("the node has stopped")
 
 // A Node is a running node. Its methods are safe for concurrent use.
 type Node struct {

@@ -47,8 +47,8 @@ func (e secretError) Error() string { return string(e) }
 func (secretError) Unwrap() error   { return ErrSecret }
 
 const (
-	errNoProof    = secretError("bus: the cluster has a password, and the other side does not prove it: give each node the same requirepass")
-	errWrongProof = secretError("bus: the password is another one than that of the node which was asked")
+	errNoProof    = secretError("the cluster requires a password, and the peer has none: set the same requirepass on every node")
+	errWrongProof = secretError("the passwords differ: set the same requirepass on every node")
 )
 
 // credentials yields the secrets that a dialer tries, in order. nil means no authentication, and is never tried while a
@@ -82,7 +82,7 @@ func (id *Identity) credentials(k Kind) iter.Seq[[]byte] {
 
 // checkAuthMode returns an error if the listener does not accept the dialer's choice of whether to authenticate.
 func (id *Identity) checkAuthMode(h *hello) error {
-	other := fmt.Errorf("%w: one side has a secret, the other none", ErrSecret)
+	other := fmt.Errorf("%w: only one of the two nodes has a secret", ErrSecret)
 	if id.Keys == nil || len(id.Secret) > 0 {
 		if h.Auth != (len(id.Secret) > 0) {
 			return other

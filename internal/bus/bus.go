@@ -99,14 +99,14 @@ type Listener struct {
 // Listen opens the bus port. Connections are accepted at once; a kind without a handler is refused with ErrKind.
 func Listen(addr string, id Identity, log *slog.Logger) (*Listener, error) {
 	if id.ClusterID == nil || id.NodeID == "" || len(id.NodeID) > MaxID {
-		return nil, fmt.Errorf("bus: an identity needs a node id of 1 to %d bytes and a cluster id function", MaxID)
+		return nil, fmt.Errorf("an identity needs a node id of 1 to %d bytes and a cluster id function", MaxID)
 	}
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	ln, err := id.Net().Listen(addr)
 	if err != nil {
-		return nil, fmt.Errorf("bus: %w", err)
+		return nil, fmt.Errorf("opening the bus port: %w", err)
 	}
 	l := &Listener{ln: ln, id: id, log: log, done: make(chan struct{})}
 	l.mu.handlers = map[Kind]func(net.Conn, Peer){}
@@ -222,7 +222,7 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 	case h.Kind == KindControl && h.Cluster == "":
 		// A node that asks to join has no cluster yet.
 	case h.Cluster == "":
-		return nil, fmt.Errorf("%w: the dialling node has no cluster yet", ErrCluster)
+		return nil, fmt.Errorf("%w: the connecting node has no cluster yet", ErrCluster)
 	case mine == "":
 		return nil, errNoCluster
 	case h.Cluster != mine:
@@ -262,7 +262,7 @@ func (l *Listener) logRefusal(from string, err error) {
 func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (nc net.Conn, p Peer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	err = fmt.Errorf("%w: this node has none to prove", ErrSecret) // returned if there is no credential to try
+	err = fmt.Errorf("%w: this node has no secret", ErrSecret) // returned if there is no credential to try
 	tried := false
 	for secret := range id.credentials(k) {
 		nc, p, dialErr := dialWithSecret(ctx, addr, k, id, secret, want)
@@ -281,7 +281,7 @@ func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (n
 func dialWithSecret(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
 	nc, err := id.Net().Dial(ctx, addr)
 	if err != nil {
-		return nil, Peer{}, fmt.Errorf("bus: %w", err)
+		return nil, Peer{}, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	p, err := clientHandshake(nc, k, id, secret)
@@ -301,7 +301,7 @@ func dialWithSecret(ctx context.Context, addr string, k Kind, id Identity, secre
 	}
 	if err != nil {
 		_ = nc.Close()
-		return nil, Peer{}, fmt.Errorf("bus: %s connection to %s: %w", k, addr, err)
+		return nil, Peer{}, fmt.Errorf("%s connection to %s: %w", k, addr, err)
 	}
 	return nc, p, nil
 }

@@ -184,7 +184,7 @@ func (r *Reassembler) Begin(h *Header) error {
 	}
 	if r.frames[h.ID] == nil {
 		if len(r.frames) >= maxLongFrames {
-			return fmt.Errorf("%w: more than %d long frames at a time", ErrFrame, maxLongFrames)
+			return fmt.Errorf("%w: more than %d chunked frames at a time", ErrFrame, maxLongFrames)
 		}
 		r.frames[h.ID] = new(partialFrame)
 	}

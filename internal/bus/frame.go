@@ -56,7 +56,7 @@ const (
 )
 
 // ErrFrame is wrapped by all errors about malformed frames.
-var ErrFrame = errors.New("bus: malformed frame")
+var ErrFrame = errors.New("malformed bus frame")
 
 // Header precedes every frame of a proxy link. Its encoding is little endian:
 //
@@ -110,9 +110,9 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 	case h.Type == FrameChunk && (h.Bytes == 0 || h.Bytes > ChunkSize):
 		return Header{}, false, fmt.Errorf("%w: a chunk of %d bytes", ErrFrame, h.Bytes)
 	case h.Type == FrameCancel && h.Bytes > 0:
-		return Header{}, false, fmt.Errorf("%w: %d bytes of payload of a cancel", ErrFrame, h.Bytes)
+		return Header{}, false, fmt.Errorf("%w: cancel frame with %d bytes of payload", ErrFrame, h.Bytes)
 	case h.Type == FrameClientQuery && h.Bytes > 0, h.Type == FrameClient && h.Bytes > 2*maxClientPart+1:
-		return Header{}, false, fmt.Errorf("%w: %d bytes of payload about a client", ErrFrame, h.Bytes)
+		return Header{}, false, fmt.Errorf("%w: client frame with %d bytes of payload", ErrFrame, h.Bytes)
 	case h.Slot >= slots.Count || h.DB >= 16:
 		return Header{}, false, fmt.Errorf("%w: slot %d, database %d", ErrFrame, h.Slot, h.DB)
 	}

@@ -45,15 +45,15 @@ var magic = [4]byte{'R', 'C', 'B', 'S'}
 
 // Handshake errors.
 var (
-	ErrNotBus    = errors.New("bus: the other side does not speak the ringcache bus protocol")
-	ErrVersion   = errors.New("bus: the other side speaks another version of the bus protocol")
-	ErrSecret    = errors.New("bus: the cluster secrets differ")
-	ErrCluster   = errors.New("bus: the node belongs to another cluster")
-	ErrKind      = errors.New("bus: the node does not take this kind of connection now")
-	ErrNode      = errors.New("bus: another node than the wanted one answers at this address")
-	ErrSelf      = errors.New("bus: the address is this node's own")
-	ErrHandshake = errors.New("bus: malformed handshake")
-	ErrBusy      = errors.New("bus: too many pending handshakes")
+	ErrNotBus    = errors.New("the peer does not speak the ringcache bus protocol")
+	ErrVersion   = errors.New("the peer uses a different bus protocol version")
+	ErrSecret    = errors.New("the cluster secrets differ")
+	ErrCluster   = errors.New("the node belongs to another cluster")
+	ErrKind      = errors.New("the node is not accepting this kind of connection")
+	ErrNode      = errors.New("a different node is listening at this address")
+	ErrSelf      = errors.New("the address belongs to this node")
+	ErrHandshake = errors.New("malformed bus handshake")
+	ErrBusy      = errors.New("too many pending handshakes")
 )
 
 // status is the byte that a challenge or a welcome begins with.
@@ -115,7 +115,7 @@ func (h *hello) bytes() []byte {
 }
 
 // errNoHello means that the peer disconnected without sending anything, as port probes and cancelled dials do.
-var errNoHello = errors.New("bus: connection closed before the handshake")
+var errNoHello = errors.New("connection closed before the handshake")
 
 // readHello reads a hello, and also returns its bytes for the transcript. It rejects other protocols after five bytes.
 func readHello(r io.Reader) (hello, []byte, error) {
@@ -225,11 +225,11 @@ func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, 
 		return Peer{}, fmt.Errorf("%w: ids of %d and %d bytes", ErrHandshake, len(h.Cluster), len(h.Node))
 	}
 	if _, err := rand.Read(h.Nonce[:]); err != nil {
-		return Peer{}, fmt.Errorf("bus: making a nonce: %w", err)
+		return Peer{}, fmt.Errorf("generating a nonce: %w", err)
 	}
 	transcript := h.bytes()
 	if _, err := nc.Write(transcript); err != nil {
-		return Peer{}, fmt.Errorf("bus: sending the hello: %w", err)
+		return Peer{}, fmt.Errorf("sending the hello: %w", err)
 	}
 
 	c, raw, err := readChallenge(nc)
@@ -240,12 +240,12 @@ func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, 
 		return Peer{}, refusal(c.Status, c.Text)
 	}
 	if c.Auth != h.Auth {
-		return Peer{}, fmt.Errorf("%w: one side has a secret, the other none", ErrSecret)
+		return Peer{}, fmt.Errorf("%w: only one of the two nodes has a secret", ErrSecret)
 	}
 	transcript = append(transcript, raw...)
 	if h.Auth {
 		if _, err := nc.Write(proof(secret, labelDialler, transcript)); err != nil {
-			return Peer{}, fmt.Errorf("bus: proving the secret: %w", err)
+			return Peer{}, fmt.Errorf("sending the authentication proof: %w", err)
 		}
 	}
 
@@ -260,7 +260,7 @@ func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, 
 	if h.Auth {
 		var got [proofSize]byte
 		if _, err := io.ReadFull(nc, got[:]); err != nil {
-			return Peer{}, fmt.Errorf("bus: reading the listener's proof: %w", err)
+			return Peer{}, fmt.Errorf("reading the peer's authentication proof: %w", err)
 		}
 		if !hmac.Equal(got[:], proof(secret, labelListener, transcript)) {
 			return Peer{}, ErrSecret
@@ -281,7 +281,7 @@ func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, 
 	}
 	c := challenge{Auth: h.Auth}
 	if _, err := rand.Read(c.Nonce[:]); err != nil {
-		return h, ProvedNothing, fmt.Errorf("bus: making a nonce: %w", err)
+		return h, ProvedNothing, fmt.Errorf("generating a nonce: %w", err)
 	}
 	if err := id.checkAuthMode(&h); err != nil {
 		refuse(nc, err)
@@ -293,12 +293,12 @@ func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, 
 	by := ProvedNothing
 	if c.Auth {
 		if _, err := nc.Write(out); err != nil {
-			return h, ProvedNothing, fmt.Errorf("bus: sending the challenge: %w", err)
+			return h, ProvedNothing, fmt.Errorf("sending the challenge: %w", err)
 		}
 		out = nil
 		var got [proofSize]byte
 		if _, err := io.ReadFull(nc, got[:]); err != nil {
-			return h, ProvedNothing, fmt.Errorf("bus: reading the dialler's proof: %w", err)
+			return h, ProvedNothing, fmt.Errorf("reading the peer's authentication proof: %w", err)
 		}
 		if secret, by, err = id.verify(&h, got[:], transcript); err != nil {
 			w := welcome{Status: statusSecret, Text: err.Error()}
@@ -318,7 +318,7 @@ func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, 
 		out = append(out, proof(secret, labelListener, transcript)...)
 	}
 	if _, err := nc.Write(out); err != nil {
-		return h, ProvedNothing, fmt.Errorf("bus: sending the welcome: %w", err)
+		return h, ProvedNothing, fmt.Errorf("sending the welcome: %w", err)
 	}
 	return h, by, nil
 }

@@ -26,7 +26,7 @@ func TestCopiedDirectory(t *testing.T) {
 	}
 	twin.Start()
 	twin.wait()
-	if code := twin.cmd.ProcessState.ExitCode(); code != 1 || !strings.Contains(twin.Log(), "copy of the data directory") {
+	if code := twin.cmd.ProcessState.ExitCode(); code != 1 || !strings.Contains(twin.Log(), "copy of its data directory") {
 		t.Errorf("it ends with status %d and says %s", code, twin.Log())
 	}
 	if got := client.Get(t.Context(), "key").Val(); got != "value" {

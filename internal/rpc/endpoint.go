@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -52,16 +53,18 @@ const (
 
 // Errors returned by calls. Other errors of a remote handler arrive as a [RemoteError].
 var (
-	ErrNotLeader     = errors.New("control: the node is not the leader")
-	ErrUnknownCall   = errors.New("control: unknown call")
-	ErrMalformedCall = errors.New("control: malformed call")
+	ErrNotLeader     = errors.New("the node is not the leader")
+	ErrUnknownCall   = errors.New("unknown RPC method")
+	ErrMalformedCall = errors.New("malformed RPC")
 )
 
 // RemoteError is an error returned by a handler on another node.
 type RemoteError struct{ Text string }
 
-// Error returns Text.
-func (e *RemoteError) Error() string { return e.Text }
+// Error returns the handler's text, without the package prefix that nodes before 0.3.0 add.
+func (e *RemoteError) Error() string {
+	return strings.TrimPrefix(strings.TrimPrefix(e.Text, "control: "), "ring: ")
+}
 
 // NotLeaderError is a follower's reply to a call that only the leader serves. It wraps ErrNotLeader.
 type NotLeaderError struct{ Leader LeaderHint }
@@ -142,7 +145,7 @@ func (e *Endpoint) run(ctx context.Context, from bus.Peer, name string, body []b
 		return nil, fmt.Errorf("%w: %.32q", ErrUnknownCall, name)
 	}
 	if from.ClusterID == "" && !open {
-		return nil, errors.New("control: a node without a cluster may only ask to join")
+		return nil, errors.New("the caller must join the cluster first")
 	}
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
@@ -169,7 +172,7 @@ func (e *Endpoint) CallLocal(ctx context.Context, name string, req, resp any) er
 	select {
 	case a = <-answers:
 	case <-ctx.Done():
-		return fmt.Errorf("control: call %s: %w", name, ctx.Err())
+		return fmt.Errorf("RPC %s: %w", name, ctx.Err())
 	}
 	if a.err != nil {
 		return a.err
@@ -203,7 +206,7 @@ func (e *Endpoint) Serve(nc net.Conn, from bus.Peer) {
 		name, body, err := readCall(nc)
 		if err != nil {
 			if errors.Is(err, ErrMalformedCall) {
-				e.log.Warn("a malformed control call", "from", from.NodeID, "addr", from.Addr, "err", err)
+				e.log.Warn("received a malformed RPC", "from", from.NodeID, "addr", from.Addr, "err", err)
 			}
 			return
 		}
@@ -252,7 +255,7 @@ func (e *Endpoint) roundTrip(ctx context.Context, nc net.Conn, key, name string,
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return fmt.Errorf("control: call %s: %w", name, err), false
+		return fmt.Errorf("RPC %s: %w", name, err), false
 	}
 	if clean {
 		e.putIdle(key, nc)

@@ -48,7 +48,7 @@ func writeReply(w io.Writer, v any, err error) error {
 		body, err = json.Marshal(v)
 	}
 	if err != nil || len(body) >= maxCallBody {
-		code, body = callFailed, []byte(fmt.Sprintf("control: the reply cannot be sent (%d bytes): %v", len(body), err))
+		code, body = callFailed, []byte(fmt.Sprintf("cannot send the reply (%d bytes): %v", len(body), err))
 	}
 	b := make([]byte, 0, 5+len(body))
 	b = binary.LittleEndian.AppendUint32(b, uint32(1+len(body)))

@@ -24,7 +24,7 @@ const (
 var (
 	ErrDown         = errors.New("the node is down")
 	ErrOlderVersion = errors.New("the node runs an older version")
-	ErrTooLong      = errors.New("the answer is too long")
+	ErrTooLong      = errors.New("the response is too large")
 )
 
 // Member is a node of the cluster.
@@ -103,7 +103,7 @@ func HandleTopic[Q, A any](r *Registry, topic string, fn func(ctx context.Contex
 	r.mu.topics[topic] = func(ctx context.Context, from ring.NodeID, body []byte) (any, error) {
 		var q Q
 		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, fmt.Errorf("a malformed question about %s: %w", topic, err)
+			return nil, fmt.Errorf("malformed %s request: %w", topic, err)
 		}
 		return fn(ctx, from, q)
 	}
@@ -112,7 +112,7 @@ func HandleTopic[Q, A any](r *Registry, topic string, fn func(ctx context.Contex
 // Answer runs the local handler of the requested topic.
 func (r *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest) (*TopicReply, error) {
 	if q == nil {
-		return nil, errors.New("the question is empty")
+		return nil, errors.New("empty request")
 	}
 	r.mu.RLock()
 	fn := r.mu.topics[q.Topic]
@@ -126,7 +126,7 @@ func (r *Registry) Answer(ctx context.Context, from ring.NodeID, q *TopicRequest
 	}
 	body, err := json.Marshal(answer)
 	if len(body) > MaxReplySize {
-		return nil, fmt.Errorf("%w: %d bytes about %s", ErrTooLong, len(body), q.Topic)
+		return nil, fmt.Errorf("%w: %d bytes for %s", ErrTooLong, len(body), q.Topic)
 	}
 	return &TopicReply{Body: body}, err
 }

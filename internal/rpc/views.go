@@ -18,7 +18,7 @@ const MaxQuery = 256 << 10
 
 // Errors that [Registry.View] returns for a bad request.
 var (
-	ErrNoView = errors.New("there is no such view")
+	ErrNoView = errors.New("no such view")
 	ErrQuery  = errors.New("invalid query")
 )
 
@@ -41,13 +41,13 @@ func HandleView[Q, V any](r *Registry, name string, fn func(ctx context.Context,
 // View builds the named cluster-wide report and returns it as JSON. The query may be empty.
 func (r *Registry) View(ctx context.Context, name string, query []byte) ([]byte, error) {
 	if len(query) > MaxQuery {
-		return nil, fmt.Errorf("%w: it has more than %d bytes", ErrQuery, MaxQuery)
+		return nil, fmt.Errorf("%w: longer than %d bytes", ErrQuery, MaxQuery)
 	}
 	r.mu.RLock()
 	fn := r.mu.views[name]
 	r.mu.RUnlock()
 	if fn == nil {
-		return nil, fmt.Errorf("%w; there are: %s", ErrNoView, strings.Join(r.Views(), ", "))
+		return nil, fmt.Errorf("%w; available views: %s", ErrNoView, strings.Join(r.Views(), ", "))
 	}
 	view, err := fn(ctx, r.self.ID, query)
 	if err != nil {

@@ -55,7 +55,7 @@ func (ss *StateStorage) State() SlotState {
 }
 
 // ErrMissingPrepare means that an outcome refers to a prepare record that the replica lacks. It needs a full sync.
-var ErrMissingPrepare = errors.New("txn: the replica lacks a prepare record")
+var ErrMissingPrepare = errors.New("the replica lacks a prepare record")
 
 // Receive processes the next log entry, and calls apply with the effects that become due. t is nil for plain writes.
 func (st *SlotState) Receive(e Entry, apply func(data []byte, t *Txn)) error {

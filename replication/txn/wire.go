@@ -11,7 +11,7 @@ import (
 )
 
 // ErrWire is wrapped by all decoding errors.
-var ErrWire = errors.New("txn: malformed message")
+var ErrWire = errors.New("malformed transaction message")
 
 // Flags of a message.
 const (

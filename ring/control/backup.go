@@ -20,7 +20,7 @@ import (
 
 // ErrRestartRequired means that the data directory was restored from a backup, and had an outdated incarnation or a
 // diverged log. The directory has been repaired; after a restart the node is a normal member.
-var ErrRestartRequired = errors.New("the data directory comes from a backup: the node must start anew")
+var ErrRestartRequired = errors.New("the data directory was restored from a backup: the node must restart")
 
 // divergedFile exists while the Raft log and snapshots are waiting to be discarded.
 const divergedFile = "foreign"
@@ -62,7 +62,7 @@ func (d *Dir) dropDivergedLog(s raft.LogStore) error {
 		err = d.drop(divergedFile)
 	}
 	if err != nil {
-		return fmt.Errorf("control: dropping the log of a backup: %w", err)
+		return fmt.Errorf("discarding the restored Raft log: %w", err)
 	}
 	return nil
 }

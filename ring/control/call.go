@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNoLeader is returned by a call to the leader while no leader is known.
-var ErrNoLeader = errors.New("control: no leader is known")
+var ErrNoLeader = errors.New("no leader is known")
 
 // HandleCall registers fn for the named RPC (at most 32 bytes), which only cluster members can call. Requests and
 // replies are JSON. fn must be idempotent. Its context ends after 10 s or when the node stops, and its error reaches

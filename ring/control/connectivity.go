@@ -22,7 +22,7 @@ const (
 )
 
 // errMinority is returned for operator commands that need a leader while there is no quorum.
-var errMinority = errors.New("control: no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
+var errMinority = errors.New("the cluster has no quorum: restart the missing nodes, or run cachectl recover if they are permanently lost")
 
 // connectivity tracks whether this node can reach a leader. Only leaseClient.run uses it.
 type connectivity struct {
@@ -45,7 +45,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.cfg.NodeTimeout {
 		lc.connectivity.lossLogged = true
 		votes, silent := lc.silentVoters()
-		lc.plane.log.Error("quorum lost: this node is not serving. If nodes are permanently lost, cachectl recover continues without them",
+		lc.plane.log.Error("quorum lost: this node is not serving. Restart the missing nodes, or run cachectl recover if they are permanently lost",
 			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
 	}
 	if self.State == "" { // no leader has replied since the start
@@ -97,7 +97,7 @@ func (lc *leaseClient) warnSoleVoter(v *View) {
 	if lc.connectivity.soleVoter = v.SoleVoter; needed == nil {
 		return
 	}
-	lc.plane.log.Warn("a two-node cluster survives only the loss of its non-voter: add a third node, or run cachectl recover if the needed node fails",
+	lc.plane.log.Warn("a two-node cluster survives only the loss of its non-voter: add a third node, or run cachectl recover if the voter fails",
 		"may_fail", other.Addr, "needed", needed.Addr)
 }
 

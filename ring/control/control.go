@@ -68,7 +68,7 @@ func leaseDuration(nodeTimeout time.Duration) time.Duration { return nodeTimeout
 func renewInterval(nodeTimeout time.Duration) time.Duration { return nodeTimeout / 4 }
 
 // ErrOtherCluster is returned if --join names a node of a different cluster.
-var ErrOtherCluster = errors.New("control: the node to join belongs to another cluster")
+var ErrOtherCluster = errors.New("the node to join belongs to another cluster")
 
 // Config configures one node's control plane.
 type Config struct {
@@ -199,11 +199,11 @@ func newPlane(cfg Config) (*Plane, error) {
 	}
 	switch id := cfg.Bus.Identity(); {
 	case cfg.Replicas < 0 || cfg.Replicas > ring.MaxReplicas:
-		return nil, fmt.Errorf("control: %d replicas, at most %d", cfg.Replicas, ring.MaxReplicas)
+		return nil, fmt.Errorf("invalid replica count %d: the maximum is %d", cfg.Replicas, ring.MaxReplicas)
 	case cfg.NodeTimeout < MinNodeTimeout:
-		return nil, fmt.Errorf("control: a node timeout of %v, at least %v", cfg.NodeTimeout, MinNodeTimeout)
+		return nil, fmt.Errorf("invalid node timeout %v: the minimum is %v", cfg.NodeTimeout, MinNodeTimeout)
 	case cfg.Self.ID != cfg.Dir.NodeID(), id.NodeID != string(cfg.Self.ID), id.ClusterID() != cfg.Dir.ClusterID():
-		return nil, errors.New("control: the node, its bus and its data directory have different identities")
+		return nil, errors.New("the node, its bus and its data directory have different identities")
 	}
 	if err := cfg.Self.Validate(); err != nil {
 		return nil, err
@@ -237,7 +237,7 @@ func newPlane(cfg Config) (*Plane, error) {
 func (pl *Plane) start() error {
 	if pl.dir.phase() == phaseRemoved {
 		if len(pl.cfg.Join) == 0 {
-			return fmt.Errorf("%w %s: start it with --join to have it join again, or on another directory", ErrRemoved, pl.dir.ClusterID())
+			return fmt.Errorf("%w %s: start it with --join to rejoin, or with an empty --dir to form a new cluster", ErrRemoved, pl.dir.ClusterID())
 		}
 		if err := pl.dir.clearClusterState(); err != nil {
 			return err
@@ -284,9 +284,9 @@ func (pl *Plane) start() error {
 
 	switch p := pl.dir.phase(); {
 	case p == phaseNone && state:
-		return fmt.Errorf("%w: %s has the state of a cluster, but %s is missing", ErrDirState, pl.dir.path, clusterFile)
+		return fmt.Errorf("%w: %s contains Raft state, but %s is missing", ErrDirState, pl.dir.path, clusterFile)
 	case p == phaseMember && !complete, state && !complete:
-		return fmt.Errorf("%w: %s is of a member of cluster %s, but the state in %s is missing", ErrDirState, pl.dir.path,
+		return fmt.Errorf("%w: %s belongs to a member of cluster %s, but the Raft state in %s is missing", ErrDirState, pl.dir.path,
 			pl.dir.ClusterID(), raftFile)
 	case p == phaseNone && len(pl.cfg.Join) > 0:
 		pl.spawn(pl.join)
@@ -345,7 +345,7 @@ func (pl *Plane) Resign(ctx context.Context) bool {
 		return false
 	}
 	if err := c.transferLeadership(ctx); err != nil {
-		pl.log.Debug("transferring leadership", "err", err)
+		pl.log.Debug("could not transfer leadership", "err", err)
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
@@ -410,11 +410,11 @@ func signal(c chan struct{}) {
 func busAddrOf(client string) (string, error) {
 	host, port, err := net.SplitHostPort(client)
 	if err != nil {
-		return "", fmt.Errorf("control: node address %q: %w", client, err)
+		return "", fmt.Errorf("node address %q: %w", client, err)
 	}
 	p, err := strconv.Atoi(port)
 	if err != nil || p < 1 || p+BusOffset > 65535 {
-		return "", fmt.Errorf("control: node address %q: the port must be 1 to %d", client, 65535-BusOffset)
+		return "", fmt.Errorf("node address %q: the port must be 1 to %d", client, 65535-BusOffset)
 	}
 	return net.JoinHostPort(host, strconv.Itoa(p+BusOffset)), nil
 }

@@ -40,8 +40,8 @@ const (
 
 // Errors returned by OpenDir.
 var (
-	ErrDirInUse = errors.New("control: the data directory is in use by another process")
-	ErrDirState = errors.New("control: the data directory is damaged")
+	ErrDirInUse = errors.New("the data directory is in use by another process")
+	ErrDirState = errors.New("the data directory is damaged")
 )
 
 // phase records a node's progress in joining or bootstrapping a cluster. After a crash, the phase and the presence of
@@ -100,18 +100,18 @@ func (d *Dir) problem() string {
 // returns ErrDirInUse if another process holds the lock, and ErrDirState if the files are corrupt.
 func OpenDir(path string) (*Dir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fmt.Errorf("control: data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("control: data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, fmt.Errorf("%w: %s", ErrDirInUse, path)
 		}
-		return nil, fmt.Errorf("control: locking %s: %w", path, err)
+		return nil, fmt.Errorf("locking %s: %w", path, err)
 	}
 	d := &Dir{path: path, lock: lock}
 	d.keys.dir, d.keys.password = d, func() string { return "" }
@@ -263,7 +263,7 @@ func (d *Dir) setCluster(cs clusterState) error {
 func (d *Dir) clearClusterState() error {
 	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, predecessorsFile, recoveryMapFile} {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
-			return fmt.Errorf("control: data directory: %w", err)
+			return fmt.Errorf("data directory: %w", err)
 		}
 	}
 	if err := d.keys.change(func(s *keyState) { *s = keyState{} }); err != nil {
@@ -281,14 +281,14 @@ func (d *Dir) read(name string, v any) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("control: data directory: %w", err)
+		return false, fmt.Errorf("data directory: %w", err)
 	}
 	if st.Size() > maxStateFile {
 		return false, fmt.Errorf("%w: %s has %d bytes", ErrDirState, path, st.Size())
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return false, fmt.Errorf("control: data directory: %w", err)
+		return false, fmt.Errorf("data directory: %w", err)
 	}
 	if err := json.Unmarshal(b, v); err != nil {
 		return false, fmt.Errorf("%w: %s: %w", ErrDirState, path, err)
@@ -303,7 +303,7 @@ func (d *Dir) drop(name string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("control: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	return syncDir(d.path)
 }
@@ -311,14 +311,14 @@ func (d *Dir) drop(name string) error {
 func (d *Dir) write(name string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		return fmt.Errorf("control: encoding %s: %w", name, err)
+		return fmt.Errorf("encoding %s: %w", name, err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := replaceFile(d.path, name, append(b, '\n')); err != nil {
 		text := diskErrorText(err)
 		d.lastWriteErr.Store(&text)
-		return fmt.Errorf("control: writing %s: %w", filepath.Join(d.path, name), err)
+		return fmt.Errorf("writing %s: %w", filepath.Join(d.path, name), err)
 	}
 	d.lastWriteErr.Store(nil)
 	return nil

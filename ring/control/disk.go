@@ -75,7 +75,7 @@ func (d *disk) problem() string {
 			return diskErrorText(w.failed)
 		}
 		if took := Mono() - w.began; took > d.hangTimeout {
-			return fmt.Sprintf("a write has taken %v so far", took.Round(time.Second/10))
+			return fmt.Sprintf("a write has been pending for %v", took.Round(time.Second/10))
 		}
 	}
 	return ""
@@ -122,7 +122,7 @@ func (d *disk) reportProblem(w *diskWrite, err error) {
 	if now := Mono(); d.mu.lastLogged == 0 || now-d.mu.lastLogged > diskLogInterval {
 		d.mu.lastLogged = now
 		if err == nil {
-			err = errors.New("the disk does not answer")
+			err = errors.New("the disk is not responding")
 		}
 		d.log.Error("the data directory cannot be written: this node does not participate in Raft", "err", err)
 	}

@@ -22,7 +22,7 @@ import (
 // first lease request. In case the other was unreachable then, the leader checks too (leadership.findDuplicate).
 
 // ErrDuplicateNode means that another running process has this node's ID.
-var ErrDuplicateNode = errors.New("another process runs as this node already, from a copy of the data directory")
+var ErrDuplicateNode = errors.New("another process is already running as this node, from a copy of its data directory")
 
 const (
 	peerProbeTimeout = time.Second
@@ -103,7 +103,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 }
 
 func (d *Dir) duplicateError(addr string) error {
-	return fmt.Errorf("%w: node %s lives with its bus at %s. Start this one on a new directory to have one more node; %s is of use again once the other has stopped",
+	return fmt.Errorf("%w: node %s is at bus address %s. To add a node, use an empty --dir; to use %s, stop the other process first",
 		ErrDuplicateNode, d.NodeID().Short(), addr, d.path)
 }
 
@@ -158,14 +158,14 @@ func (l *leadership) staleIncarnationReply(ctx context.Context, later *ring.Node
 		return l.duplicateReply(later.Bus, req)
 	}
 	if req.Level < feature.DuplicateNodeReply {
-		return leaseReply{}, fmt.Errorf("control: the cluster knows of a later start of node %s: the data directory is an old copy", later.ID.Short())
+		return leaseReply{}, fmt.Errorf("the data directory of node %s is a stale copy: start the node with an empty --dir and --join", later.ID.Short())
 	}
 	return leaseReply{Term: l.term, LaterIncarnation: later.Incarnation}, nil
 }
 
 func (l *leadership) duplicateReply(at string, req leaseRequest) (leaseReply, error) {
 	if req.Level < feature.DuplicateNodeReply {
-		return leaseReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrDuplicateNode, req.Node.ID.Short(), at)
+		return leaseReply{}, fmt.Errorf("%w: node %s is at bus address %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
 	return leaseReply{Term: l.term, DuplicateAddr: at}, nil
 }
@@ -177,13 +177,13 @@ func (lc *leaseClient) handleFatalReply(reply leaseReply) bool {
 		lc.plane.fail(lc.plane.dir.duplicateError(reply.DuplicateAddr))
 	case reply.LaterIncarnation != 0:
 		if err := lc.plane.dir.raiseIncarnation(reply.LaterIncarnation); err != nil {
-			lc.plane.log.Error("saving a later incarnation of this node", "err", err)
+			lc.plane.log.Error("could not save this node's new incarnation number", "err", err)
 		} else {
 			lc.plane.fail(ErrRestartRequired)
 		}
 	case reply.Diverged:
 		if err := lc.plane.markDiverged(); err != nil {
-			lc.plane.log.Error("marking the Raft log as diverged", "err", err)
+			lc.plane.log.Error("could not mark the Raft log as diverged", "err", err)
 		}
 	default:
 		return false

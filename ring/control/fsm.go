@@ -46,14 +46,14 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	b, err := io.ReadAll(io.LimitReader(r, maxSnapshot+1))
 	if err != nil {
-		return fmt.Errorf("control: reading a snapshot: %w", err)
+		return fmt.Errorf("reading a Raft snapshot: %w", err)
 	}
 	if len(b) > maxSnapshot {
-		return fmt.Errorf("control: a snapshot of more than %d bytes", maxSnapshot)
+		return fmt.Errorf("the Raft snapshot exceeds %d bytes", maxSnapshot)
 	}
 	m, err := ring.UnmarshalMap(b)
 	if err != nil {
-		return fmt.Errorf("control: reading a snapshot: %w", err)
+		return fmt.Errorf("reading a Raft snapshot: %w", err)
 	}
 	if m.Epoch < f.cur.Epoch {
 		return f.onDiverged()
@@ -73,7 +73,7 @@ func (s mapSnapshot) Persist(sink raft.SnapshotSink) error {
 	}
 	if err != nil {
 		_ = sink.Cancel()
-		return fmt.Errorf("control: writing a snapshot: %w", err)
+		return fmt.Errorf("writing a Raft snapshot: %w", err)
 	}
 	return sink.Close()
 }

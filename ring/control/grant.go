@@ -25,9 +25,10 @@ const (
 )
 
 var (
+	// Nodes of 0.2.0 and later recognize errNoQuorum by its exact text (isRefusal), so it must not change.
 	errNoQuorum     = errors.New("control: the leader has no quorum")
-	errNotMember    = errors.New("control: the node is not in the map")
-	errStaleRequest = errors.New("control: a later request of the node has come already")
+	errNotMember    = errors.New("the node is not a cluster member")
+	errStaleRequest = errors.New("a newer lease request has superseded this one")
 )
 
 // quorumCheck is a lease or exit request that waits until a quorum acknowledges a heartbeat sent after it arrived.

@@ -104,7 +104,7 @@ func (k *keyManager) run(ctx context.Context) {
 		if err == nil {
 			continue
 		}
-		k.plane.log.Debug("updating the bus keys", "err", err)
+		k.plane.log.Debug("could not update the bus keys", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(fetchEvery):
@@ -142,7 +142,7 @@ func (k *keyManager) advanceRotation() error {
 		}
 	})
 	if err == nil && len(now.Key) == 0 && len(k.plane.dir.keys.current().Key) > 0 {
-		k.plane.log.Info("the password protects the bus from now on: all members have a key")
+		k.plane.log.Info("the bus now requires password authentication: all members have a key")
 	}
 	return err
 }

@@ -170,7 +170,7 @@ func (k *keyManager) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 	return nil
 }
 
-var errKeys = errors.New("control: malformed keys")
+var errKeys = errors.New("malformed bus keys")
 
 func (s *keyState) validate() error {
 	for _, key := range [][]byte{s.Key, s.Next} {
@@ -187,7 +187,7 @@ func (s *keyState) validate() error {
 // handleKeys returns the keys to a peer that authenticated with the password.
 func (k *keyManager) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (keyState, error) {
 	if from.Proof != bus.ProvedPassword || !k.enabled() {
-		return keyState{}, errors.New("control: the keys are for who proves the password")
+		return keyState{}, errors.New("fetching the bus keys requires password authentication")
 	}
 	return k.plane.dir.keys.current(), nil
 }
@@ -203,7 +203,7 @@ func (k *keyManager) keyFor(from bus.Peer) (*keyState, error) {
 		return &s, nil
 	}
 	if k.plane.dir.keys.HasPassword() {
-		return nil, errors.New("control: the password was set just now: prove it")
+		return nil, errors.New("the cluster now requires a password: set the same requirepass on every node")
 	}
 	err := k.plane.dir.keys.change(func(s *keyState) { s.Exposed = keyFingerprint(s.Key) })
 	return &keyState{Key: s.Key, Exposed: keyFingerprint(s.Key)}, err

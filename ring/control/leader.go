@@ -124,7 +124,7 @@ func (l *leadership) controlLoop() {
 	}
 	if n.Map().Epoch == 0 {
 		if err := l.bootstrap(); err != nil {
-			n.log.Error("bootstrapping the cluster", "err", err)
+			n.log.Error("could not bootstrap the cluster", "err", err)
 		}
 	}
 	l.mu.Lock()
@@ -157,7 +157,7 @@ func (l *leadership) controlLoop() {
 			background.Go(func() {
 				defer l.voterBusy.Store(false)
 				if err := l.cons.transferLeadership(l.ctx); err != nil {
-					n.log.Debug("transferring leadership", "err", err)
+					n.log.Debug("could not transfer leadership", "err", err)
 				}
 			})
 		}
@@ -349,7 +349,7 @@ func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	})
 	if err != nil {
 		// The batch may still commit, so leases keep requiring its epoch until clearFloor.
-		return nil, fmt.Errorf("control: proposing a change: %w", err)
+		return nil, fmt.Errorf("proposing a change: %w", err)
 	}
 	a := f.Response().(applyResult)
 	l.resetFloor()
@@ -445,7 +445,7 @@ func (l *leadership) changeVoter(c VoterChange) {
 		l.cons.trans.wake(id)
 	}
 	if err != nil {
-		l.plane.log.Debug("changing the voters", "op", string(c.Op), "node", c.Node, "err", err)
+		l.plane.log.Debug("could not change the voters", "op", string(c.Op), "node", c.Node, "err", err)
 		return
 	}
 	l.plane.log.Info("the voters changed", "op", string(c.Op), "node", c.Node)

@@ -39,7 +39,7 @@ func (pl *Plane) watchLeadership(ctx context.Context) {
 			case !silent && l != nil && diskProblem && (overtaken || c.replaceable()):
 				c.trans.silent.Store(true)
 				silentSince, led = Mono(), pl.lead.CompareAndSwap(l, nil)
-				pl.log.Warn("stepping down as leader while the disk hangs", "term", l.term)
+				pl.log.Warn("stepping down as leader: the disk is not responding", "term", l.term)
 			case silent && (!diskProblem || !overtaken && Mono()-silentSince > silentFor*pl.cfg.NodeTimeout):
 				if led {
 					pl.lead.CompareAndSwap(nil, l) // if there is a new leader, Raft will report it shortly

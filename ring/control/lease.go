@@ -261,7 +261,7 @@ func (lc *leaseClient) logFailure(err error) {
 		lc.plane.log.Warn("the leader refuses to grant a lease", "err", err)
 		return
 	}
-	lc.plane.log.Debug("requesting a lease", "err", err)
+	lc.plane.log.Debug("could not renew the lease", "err", err)
 }
 
 // catchUp waits briefly for Raft to deliver the map at epoch, and reports whether it arrived. That is almost as fast as
@@ -289,7 +289,7 @@ func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply lease
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
 		if err != nil || m.ClusterID != lc.plane.dir.ClusterID() {
-			lc.plane.log.Error("the leader sent a map that cannot be used", "err", err)
+			lc.plane.log.Error("the leader sent an invalid cluster map", "err", err)
 			return false
 		}
 		lc.plane.publish(m)
@@ -390,7 +390,7 @@ func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseReques
 		return leaseReply{}, pl.notLeader()
 	}
 	if from.NodeID != string(req.Node.ID) {
-		return leaseReply{}, errors.New("control: a node asks for a lease for another")
+		return leaseReply{}, errors.New("a node cannot request a lease for another node")
 	}
 	if err := errors.Join(req.Node.Validate(), pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level), req.Report.validate()); err != nil {
 		return leaseReply{}, err
@@ -401,7 +401,7 @@ func (pl *Plane) handleLease(ctx context.Context, from bus.Peer, req leaseReques
 // checkTimeout rejects a node with a different NodeTimeout, whose lease could outlast the leader's failover wait.
 func (pl *Plane) checkTimeout(theirs time.Duration) error {
 	if theirs != pl.cfg.NodeTimeout {
-		return fmt.Errorf("control: the node timeout must be the same on all nodes: %v there, %v on the leader", theirs, pl.cfg.NodeTimeout)
+		return fmt.Errorf("the node timeout must be the same on all nodes: --node-timeout is %v on this node and %v on the leader", theirs, pl.cfg.NodeTimeout)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 const overridePrefix = "override:"
 
 // ErrNoOverrides means that a member runs a version that ignores overrides. Nothing was changed.
-var ErrNoOverrides = errors.New("control: some nodes run an older version, which has no cluster-wide CONFIG SET")
+var ErrNoOverrides = errors.New("cluster-wide CONFIG SET is unavailable until all nodes are upgraded")
 
 // Override is a value that replaces the flags of all nodes.
 type Override struct {
@@ -65,7 +65,7 @@ func (pl *Plane) SetOverrides(ctx context.Context, values map[string]string) err
 // handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below feature.SettingOverrides.
 func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapEpoch, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
-		return mapEpoch{}, fmt.Errorf("control: %d settings, want 1 to %d", len(values), ring.MaxSettings)
+		return mapEpoch{}, fmt.Errorf("%d settings, want 1 to %d", len(values), ring.MaxSettings)
 	}
 	l := pl.lead.Load()
 	if l == nil {
@@ -82,7 +82,7 @@ func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[str
 	}
 	changes, err := s.overrideChanges(values)
 	if err != nil {
-		return mapEpoch{}, fmt.Errorf("control: %w", err)
+		return mapEpoch{}, err
 	}
 	m, err := l.proposeLocked(changes)
 	if err != nil {

@@ -122,11 +122,11 @@ func (b *addressBook) persistLoop(ctx context.Context) {
 // savePeers writes the files that are out of date and reports whether it succeeded.
 func (b *addressBook) savePeers() bool {
 	if err := b.plane.levels.save(b.plane.dir); err != nil {
-		b.plane.log.Error("writing the levels file", "err", err)
+		b.plane.log.Error("could not write the levels file", "err", err)
 		return false
 	}
 	if err := b.plane.shards.save(b.plane); err != nil {
-		b.plane.log.Error("writing the shard ports file", "err", err)
+		b.plane.log.Error("could not write the shard ports file", "err", err)
 		return false
 	}
 	m := b.plane.Map()
@@ -157,7 +157,7 @@ func (b *addressBook) savePeers() bool {
 		return true
 	}
 	if err := b.plane.dir.write(peersFile, now); err != nil {
-		b.plane.log.Error("writing the peers file", "err", err)
+		b.plane.log.Error("could not write the peers file", "err", err)
 		return false
 	}
 	b.Lock()

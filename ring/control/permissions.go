@@ -20,7 +20,7 @@ func (d *Dir) restrictPermissions(log *slog.Logger) {
 		errs = append(errs, restrictTree(filepath.Join(d.path, name)))
 	}
 	if err := errors.Join(errs...); err != nil {
-		log.Warn("others may be able to read the data directory", "err", err)
+		log.Warn("other users may be able to read the data directory", "err", err)
 	}
 }
 

@@ -103,7 +103,7 @@ func (pl *Plane) dispatch(ctx context.Context) {
 		m := pl.Map() // read before fromRaft, which is reset when the node changes cluster
 		if pl.fromRaft.Load() && m.IndexOf(pl.Self()) != ring.None {
 			if err := pl.dir.markMember(m.ClusterID); err != nil {
-				pl.log.Error("saving the membership", "err", err)
+				pl.log.Error("could not save the cluster membership", "err", err)
 			}
 		}
 		pl.subs.Lock()

@@ -36,14 +36,14 @@ const (
 
 // Reasons for refusing a recovery.
 var (
-	errHasLeader      = errors.New("control: a leader with a majority answers: remove the nodes that are gone instead")
-	errHasQuorum      = errors.New("control: a majority of the voters answers, and will elect a leader by itself")
-	errQuorumJustLost = errors.New("control: a majority has answered just now: see whether it comes back")
-	errNoCluster      = errors.New("control: the node is in no cluster yet")
-	errPlanChanged    = errors.New("control: other nodes answer now than when the plan was made: look at it again")
-	errTooLate        = errors.New("control: the others have taken too long to agree: try again")
-	errSelfRemoved    = errors.New("control: the cluster had removed this node: ask another one")
-	errSelfTimeout    = errors.New("control: this node was too slow to say what it has itself: try again")
+	errHasLeader      = errors.New("the cluster has a quorum and needs no recovery: use cachectl remove for nodes that are permanently lost")
+	errHasQuorum      = errors.New("a quorum of voters is reachable: wait for them to elect a leader")
+	errQuorumJustLost = errors.New("the quorum was lost only moments ago and may return: wait, then try again")
+	errNoCluster      = errors.New("the node has not joined a cluster yet")
+	errPlanChanged    = errors.New("the set of reachable nodes has changed: review the recovery plan again")
+	errTooLate        = errors.New("timed out waiting for the other nodes to agree: try again")
+	errSelfRemoved    = errors.New("this node was removed from the cluster: run the recovery on another node")
+	errSelfTimeout    = errors.New("timed out collecting this node's state: try again")
 )
 
 // Recovery describes how a cluster continues without its unreachable nodes.
@@ -139,7 +139,7 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		return nil, errQuorumJustLost
 	}
 	if r := rm.seek(ctx, rm.plane.peers.peerAddrs()); r.Cluster != "" {
-		return nil, fmt.Errorf("control: the cluster goes on already, as %s, and this node is about to know", r.Cluster)
+		return nil, fmt.Errorf("the cluster has already been recovered as %s: wait for this node to notice", r.Cluster)
 	}
 	stay, since := map[ring.NodeID]uint64{}, map[ring.NodeID]int64{}
 	for asked := map[ring.NodeID]bool{}; ; {
@@ -201,9 +201,9 @@ func (rm *recoveryManager) collectStatus(ctx context.Context, m *ring.Map, asked
 	rpc.Broadcast(ctx, ids, rpc.Limits{Timeout: statusTimeout}, ask, func(i int, w nodeStatus, err error) {
 		switch {
 		case errors.Is(err, rpc.ErrUnknownCall):
-			bad = fmt.Errorf("control: node %s is of an older version, which cannot follow: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
+			bad = fmt.Errorf("node %s runs an older version that does not support recovery: stop it first", m.Node(m.IndexOf(ids[i])).Addr)
 		case err != nil:
-			rm.plane.log.Debug("a node does not answer", "node", ids[i], "err", err)
+			rm.plane.log.Debug("a node is not responding", "node", ids[i], "err", err)
 		case w.Leased:
 			bad = errHasLeader
 		case w.NoQuorumFor < quorumLostAfter*rm.plane.cfg.NodeTimeout:
@@ -244,12 +244,12 @@ func (rm *recoveryManager) handlePromise(_ context.Context, from bus.Peer, req p
 		return struct{}{}, errHasLeader
 	}
 	if string(req.By) != from.NodeID || !isID(req.Cluster) || len(req.At) > maxAddr {
-		return struct{}{}, fmt.Errorf("%w: a promise", rpc.ErrMalformedCall)
+		return struct{}{}, fmt.Errorf("%w: invalid recovery promise", rpc.ErrMalformedCall)
 	}
 	rm.Lock()
 	defer rm.Unlock()
 	if rm.promise.until > Mono() && rm.promise.By != req.By {
-		return struct{}{}, fmt.Errorf("control: node %s recovers the cluster just now", rm.promise.By.Short())
+		return struct{}{}, fmt.Errorf("node %s is already recovering the cluster", rm.promise.By.Short())
 	}
 	if was := rm.promise.Cluster; was != "" && was != req.Cluster {
 		rm.earlier = append(rm.earlier[max(0, len(rm.earlier)-maxPredecessors/2):], was)
@@ -308,7 +308,7 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 	select {
 	case err = <-r.done:
 	case <-ctx.Done():
-		err = fmt.Errorf("control: beginning cluster %s takes long: %w", r.cluster, ctx.Err())
+		err = fmt.Errorf("timed out starting the recovered cluster %s: %w", r.cluster, ctx.Err())
 	}
 	if err != nil {
 		return Recovery{}, err
@@ -319,7 +319,7 @@ func (pl *Plane) Recover(ctx context.Context, plan string) (Recovery, error) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return Recovery{}, fmt.Errorf("control: cluster %s has begun, and serves nothing yet: %w", r.cluster, ctx.Err())
+			return Recovery{}, fmt.Errorf("the recovered cluster %s has started, but is not serving yet: %w", r.cluster, ctx.Err())
 		}
 	}
 	p.Done = r.cluster
@@ -342,7 +342,7 @@ func (rm *recoveryManager) bootstrapSuccessor(ctx context.Context, r *bootstrapR
 		return errTooLate
 	}
 	if diskProblem := rm.plane.diskProblem(); diskProblem != "" {
-		return fmt.Errorf("control: the data directory cannot be written: %s", diskProblem)
+		return fmt.Errorf("the data directory cannot be written: %s", diskProblem)
 	}
 	b, err := r.first.MarshalBinary()
 	if err != nil {

@@ -274,7 +274,7 @@ func (rm *recoveryManager) followAtStart() (moved bool) {
 		rm.markAbandoned(r)
 	default:
 		if err := rm.moveTo(r); err != nil {
-			rm.plane.log.Error("moving to the successor cluster", "err", err)
+			rm.plane.log.Error("could not switch to the recovered cluster", "err", err)
 			return false
 		}
 		return true
@@ -290,7 +290,7 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 	}
 	rm.plane.log.Warn("the cluster was recovered after quorum loss: this node joins the new cluster with its data", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
 	if err := rm.moveTo(r); err != nil {
-		rm.plane.log.Error("following the cluster", "err", err)
+		rm.plane.log.Error("could not join the recovered cluster", "err", err)
 		return
 	}
 	rm.Lock()
@@ -301,9 +301,9 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 
 // markAbandoned marks this node as removed, because the successor cluster does not include it.
 func (rm *recoveryManager) markAbandoned(r successorReply) {
-	rm.plane.log.Error("this node was abandoned when its cluster was recovered: its data is obsolete", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
+	rm.plane.log.Error("the cluster was recovered without this node, so its data is obsolete: restart it with --join", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
 	if err := rm.plane.dir.enter(rm.plane.dir.ClusterID(), phaseRemoved); err != nil {
-		rm.plane.log.Error("removed from the cluster", "err", err) // after a restart, the peers report it again
+		rm.plane.log.Error("could not record this node's removal in the data directory", "err", err) // after a restart, the peers report it again
 	}
 	rm.plane.leaseUntil.Store(0) // cleared again below, in case a concurrent renewal sets it
 	rm.plane.removedOnce.Do(func() { close(rm.plane.removed) })
@@ -367,7 +367,7 @@ func (pl *Plane) restartSession(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		pl.log.Error("joining the cluster", "err", err)
+		pl.log.Error("could not join the cluster", "err", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -404,7 +404,7 @@ func (d *Dir) installRecoveryMap(c *raft.Config, store raftStore, snaps raft.Sna
 	}
 	m, err := ring.UnmarshalMap(a.Map)
 	if err != nil {
-		return fmt.Errorf("control: the map to begin with: %w", err)
+		return fmt.Errorf("initial map of the recovered cluster: %w", err)
 	}
 	if err := appendNoop(store, snaps); err != nil {
 		return err

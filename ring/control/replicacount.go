@@ -130,8 +130,8 @@ func (pl *Plane) Replicas() int {
 }
 
 var (
-	errOldNodes = errors.New("control: some nodes are of an older version, which knows the number of copies by --replicas alone")
-	errTooOld   = errors.New("control: the node's version is too old for the map of this cluster; start a newer one")
+	errOldNodes = errors.New("changing the replica count at run time is unavailable until all nodes are upgraded")
+	errTooOld   = errors.New("the node's version is too old for this cluster: upgrade it")
 )
 
 type replicasRequest struct {
@@ -163,7 +163,7 @@ func (pl *Plane) handleReplicas(ctx context.Context, _ bus.Peer, req replicasReq
 	case l == nil:
 		return replicasReply{}, pl.notLeader()
 	case req.Replicas < 0 || req.Replicas > ring.MaxReplicas:
-		return replicasReply{}, fmt.Errorf("control: %d copies, at most %d", req.Replicas, ring.MaxReplicas)
+		return replicasReply{}, fmt.Errorf("invalid replica count %d: the maximum is %d", req.Replicas, ring.MaxReplicas)
 	}
 	l.proposing.Lock()
 	defer l.proposing.Unlock()

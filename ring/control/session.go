@@ -96,6 +96,6 @@ func (pl *Plane) stopSession() {
 	pl.session.wg.Wait()
 	pl.leaseUntil.Store(0)
 	if err := pl.gossip.Swap(nil).Stop(false); err != nil { // Swap prevents a second Stop
-		pl.log.Debug("stopping gossip", "err", err)
+		pl.log.Debug("could not stop gossip", "err", err)
 	}
 }

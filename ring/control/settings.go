@@ -23,7 +23,7 @@ import (
 //
 // So a cluster that never uses a setting keeps a map that older versions can read.
 
-var errNoSettings = errors.New("control: some nodes are of an older version, which does not have this setting")
+var errNoSettings = errors.New("this setting is unavailable until all nodes are upgraded")
 
 // Setting returns the effective value of a cluster-wide setting.
 func (pl *Plane) Setting(name string) string {
@@ -174,7 +174,7 @@ func await(ctx context.Context, cond func() bool) error {
 func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapEpoch, error) {
 	now := ring.Setting{Name: req.Name, Value: req.Value, Own: pl.cfg.Settings[req.Name]}
 	if err := now.Validate(); err != nil {
-		return mapEpoch{}, fmt.Errorf("control: %w", err)
+		return mapEpoch{}, err
 	}
 	l := pl.lead.Load()
 	if l == nil {

@@ -84,7 +84,7 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	case err == nil && r.Left == 0:
 		return Departure{Safe: r.mayExit(), HasSuccessors: true}
 	case err != nil:
-		pl.log.Debug("asking whether this node may exit", "err", err)
+		pl.log.Debug("could not ask the leader for permission to exit", "err", err)
 		r.Left = -1
 	}
 	return Departure{Alone: r.Successors == 0 && pl.announceLeaving(ctx, since), Left: r.Left, HasSuccessors: r.Successors > 0}
@@ -176,7 +176,7 @@ func (pl *Plane) handleLeaving(ctx context.Context, from bus.Peer, req leavingRe
 		return leavingReply{}, pl.notLeader()
 	}
 	if from.NodeID != string(req.Node) {
-		return leavingReply{}, errors.New("control: a node asks whether another may end")
+		return leavingReply{}, errors.New("a node cannot request shutdown for another node")
 	}
 	l.proposing.Lock()
 	if err := ctx.Err(); err != nil { // the caller has given up, and will act on a newer reply

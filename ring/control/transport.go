@@ -61,7 +61,7 @@ type ackTransport struct {
 }
 
 // errMute is returned for suppressed Raft messages.
-var errMute = errors.New("control: the data directory does not answer, or the node stops")
+var errMute = errors.New("message suppressed: the disk is not responding, or the node is shutting down")
 
 // mute closes the transport, because later Raft messages may depend on state that was not persisted.
 func (t *ackTransport) mute() {

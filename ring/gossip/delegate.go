@@ -125,24 +125,24 @@ const metaVersion = 1
 // MaxWeight bounds a node's weight.
 const MaxWeight = ring.MaxWeight
 
-var errMeta = errors.New("gossip: malformed description of a node")
+var errMeta = errors.New("malformed node metadata")
 
 func encodeMeta(m Member) ([]byte, error) {
 	if m.Weight < 0 || m.Weight > MaxWeight {
-		return nil, fmt.Errorf("gossip: weight %d is not in 0..%d", m.Weight, MaxWeight)
+		return nil, fmt.Errorf("weight %d is not in 0..%d", m.Weight, MaxWeight)
 	}
 	b := []byte{metaVersion}
 	b = binary.AppendUvarint(b, m.Incarnation)
 	b = binary.AppendUvarint(b, uint64(m.Weight))
 	for _, s := range []string{m.Addr, m.Bus, m.Zone} {
 		if len(s) > 255 {
-			return nil, fmt.Errorf("gossip: %.40q... is longer than 255 bytes", s)
+			return nil, fmt.Errorf("node metadata %.40q... is longer than 255 bytes", s)
 		}
 		b = append(b, byte(len(s)))
 		b = append(b, s...)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("gossip: addresses and zone take %d bytes, at most %d", len(b), memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("addresses and zone take %d bytes, at most %d", len(b), memberlist.MetaMaxSize)
 	}
 	return b, nil
 }

@@ -130,7 +130,7 @@ func Start(cfg Config) (*List, error) {
 	}
 	if err != nil {
 		_ = tr.Shutdown()
-		return nil, fmt.Errorf("gossip: %w", err)
+		return nil, fmt.Errorf("starting gossip: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
@@ -217,7 +217,7 @@ func (l *List) Stop(leave bool) error {
 			var flush sync.WaitGroup
 			flush.Go(func() { l.flushLeave(done) })
 			if err := l.ml.Leave(l.cfg.NodeTimeout / 4); err != nil {
-				l.log.Debug("leaving the gossip", "err", err)
+				l.log.Debug("could not announce this node's departure", "err", err)
 			}
 			close(done)
 			flush.Wait() // after Shutdown, each pending ping would wait for its timeout
@@ -335,14 +335,14 @@ func (l *List) joinMissing(ctx context.Context) {
 	for _, addr := range missing[:min(rejoinFanout, len(missing))] {
 		ip, err := resolve(ctx, addr, l.cfg.NodeTimeout)
 		if err != nil {
-			l.log.Debug("contacting a peer", "bus", addr, "err", err)
+			l.log.Debug("could not contact a peer", "bus", addr, "err", err)
 			continue
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		if _, err := l.ml.Join([]string{ip}); err != nil {
-			l.log.Debug("contacting a peer", "bus", addr, "err", err)
+			l.log.Debug("could not contact a peer", "bus", addr, "err", err)
 		}
 	}
 }
@@ -351,7 +351,7 @@ func (l *List) joinMissing(ctx context.Context) {
 func resolve(ctx context.Context, addr string, timeout time.Duration) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", fmt.Errorf("gossip: address %q: %w", addr, err)
+		return "", fmt.Errorf("gossip address %q: %w", addr, err)
 	}
 	if net.ParseIP(host) != nil {
 		return addr, nil
@@ -360,7 +360,7 @@ func resolve(ctx context.Context, addr string, timeout time.Duration) (string, e
 	defer cancel()
 	ips, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
-		return "", fmt.Errorf("gossip: %w", err)
+		return "", err
 	}
 	return net.JoinHostPort(ips[0], port), nil
 }

@@ -50,7 +50,7 @@ func freeAddr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(testN
 type refusals struct{ t *testing.T }
 
 func (r refusals) Write(p []byte) (int, error) {
-	if bytes.Contains(p, []byte("no node sends")) && !strings.HasPrefix(r.t.Name(), "TestMalformed") {
+	if bytes.Contains(p, []byte(errMessage.Error())) && !strings.HasPrefix(r.t.Name(), "TestMalformed") {
 		r.t.Errorf("%s", p)
 	}
 	return len(p), nil

@@ -47,7 +47,7 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (*transport, error) {
 	udp, err := l.Identity().Net().ListenPacket(l.Addr().String())
 	if err != nil {
-		return nil, fmt.Errorf("gossip: %w", err)
+		return nil, fmt.Errorf("opening the gossip port: %w", err)
 	}
 	t := &transport{
 		bus: l, advertise: advertise, udp: udp, refused: log,
@@ -68,10 +68,10 @@ func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	a, err := net.ResolveUDPAddr("udp", t.advertise)
 	if err != nil {
-		return nil, 0, fmt.Errorf("gossip: advertised bus address: %w", err)
+		return nil, 0, fmt.Errorf("advertised bus address: %w", err)
 	}
 	if a.IP == nil || a.IP.IsUnspecified() {
-		return nil, 0, fmt.Errorf("gossip: the advertised bus address %q names no host", t.advertise)
+		return nil, 0, fmt.Errorf("the advertised bus address %q has no host", t.advertise)
 	}
 	return a.IP, a.Port, nil
 }
@@ -97,7 +97,7 @@ func (t *transport) read() {
 		}
 		if t.label != "" {
 			if err := checkPacket(buf[:n], t.label); err != nil {
-				t.refused.Printf("[ERR] memberlist: a packet from %v is refused: %v", from, err)
+				t.refused.Printf("[ERR] memberlist: rejected a packet from %v: %v", from, err)
 				continue
 			}
 		}
@@ -154,7 +154,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	to, err := net.ResolveUDPAddr("udp", a.Addr)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("gossip: %w", err)
+		return time.Time{}, err
 	}
 	_, err = t.udp.WriteTo(b, to)
 	return time.Now(), err

@@ -51,7 +51,7 @@ const (
 )
 
 // errMessage is wrapped by all validation errors.
-var errMessage = errors.New("gossip: no node sends such a message")
+var errMessage = errors.New("invalid gossip message")
 
 // field is the schema of one value: a string or a number.
 type field struct {
@@ -98,7 +98,7 @@ type validator struct {
 
 func (v *validator) next(n int) ([]byte, error) {
 	if len(v.got)+n > maxMessage || v.reserve != nil && !v.reserve(n) {
-		return nil, fmt.Errorf("%w: it is too long", errMessage)
+		return nil, fmt.Errorf("%w: too long", errMessage)
 	}
 	at := len(v.got)
 	v.got = append(v.got, make([]byte, n)...)
@@ -132,11 +132,11 @@ func (v *validator) label(want string) error {
 		return err
 	}
 	if head[0] != typeLabel || int(head[1]) != len(want) {
-		return fmt.Errorf("%w: it names no cluster, or another one", errMessage)
+		return fmt.Errorf("%w: missing or wrong cluster ID", errMessage)
 	}
 	b, err := v.next(len(want))
 	if err == nil && string(b) != want {
-		err = fmt.Errorf("%w: it is for another cluster", errMessage)
+		err = fmt.Errorf("%w: wrong cluster ID", errMessage)
 	}
 	return err
 }
@@ -150,7 +150,7 @@ func (v *validator) fields(known map[string]field) (numbers map[string]int64, er
 	}
 	count := int(head &^ 0x80) // MessagePack fixmap: 0x80 plus the number of entries
 	if head&0xf0 != 0x80 || count > maxFields {
-		return nil, fmt.Errorf("%w: it is no map of few fields", errMessage)
+		return nil, fmt.Errorf("%w: expected a small map", errMessage)
 	}
 	numbers = make(map[string]int64, count)
 	for range count {
@@ -171,7 +171,7 @@ func (v *validator) fields(known map[string]field) (numbers map[string]int64, er
 	}
 	for name, f := range known {
 		if _, ok := numbers[name]; !ok && f.min > 0 {
-			return nil, fmt.Errorf("%w: no %s", errMessage, name)
+			return nil, fmt.Errorf("%w: missing %s", errMessage, name)
 		}
 	}
 	return numbers, nil
@@ -209,12 +209,12 @@ func (v *validator) value(f field) (text []byte, n int64, err error) {
 			return nil, 0, err
 		}
 		if head >= 0xd0 && head <= 0xd3 && u>>(8*size-1) == 1 {
-			return nil, 0, fmt.Errorf("%w: a number below 0", errMessage)
+			return nil, 0, fmt.Errorf("%w: negative number", errMessage)
 		}
 		n = int64(min(u, 1<<62))
 	}
 	if isText != f.text || n < f.min || n > f.max {
-		return nil, 0, fmt.Errorf("%w: a value of %d", errMessage, n)
+		return nil, 0, fmt.Errorf("%w: invalid value %d", errMessage, n)
 	}
 	if isText {
 		text, err = v.next(int(n))
@@ -252,13 +252,13 @@ func checkPacket(b []byte, cluster string) error {
 	count := int(rest[1])
 	lengths := rest[2:]
 	if len(lengths) < 2*count {
-		return fmt.Errorf("%w: it breaks off", errMessage)
+		return fmt.Errorf("%w: truncated", errMessage)
 	}
 	parts := lengths[2*count:]
 	for i := range count {
 		n := int(binary.BigEndian.Uint16(lengths[2*i:]))
 		if n > len(parts) {
-			return fmt.Errorf("%w: it breaks off", errMessage)
+			return fmt.Errorf("%w: truncated", errMessage)
 		}
 		if err := checkMessage(parts[:n]); err != nil {
 			return err
@@ -272,7 +272,7 @@ func checkMessage(b []byte) error {
 	s := &validator{from: bytes.NewReader(b)}
 	err := s.message()
 	if err == nil && len(s.got) != len(b) {
-		err = fmt.Errorf("%w: %d bytes too many", errMessage, len(b)-len(s.got))
+		err = fmt.Errorf("%w: %d trailing bytes", errMessage, len(b)-len(s.got))
 	}
 	return err
 }

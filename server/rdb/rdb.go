@@ -33,17 +33,17 @@ const TypeString Type = 0
 
 // Read errors. Errors in a value wrap ErrFormat.
 var (
-	ErrFooter = errors.New("rdb: version or checksum is wrong")
-	ErrFormat = errors.New("rdb: bad data format")
+	ErrFooter = errors.New("wrong RDB version or checksum")
+	ErrFormat = errors.New("bad RDB data format")
 
-	errShort    = fmt.Errorf("%w: the data ends too early", ErrFormat)
-	errLength   = fmt.Errorf("%w: no length", ErrFormat)
-	errEncoding = fmt.Errorf("%w: unknown encoding of a string", ErrFormat)
-	errLZF      = fmt.Errorf("%w: compressed data is wrong", ErrFormat)
-	errType     = fmt.Errorf("%w: a type of Valkey's own", ErrFormat)
-	errLimit    = fmt.Errorf("%w: more data than may be", ErrFormat)
-	errNumber   = fmt.Errorf("%w: no number", ErrFormat)
-	errZiplist  = fmt.Errorf("%w: no ziplist", ErrFormat)
+	errShort    = fmt.Errorf("%w: truncated data", ErrFormat)
+	errLength   = fmt.Errorf("%w: invalid length", ErrFormat)
+	errEncoding = fmt.Errorf("%w: unknown string encoding", ErrFormat)
+	errLZF      = fmt.Errorf("%w: corrupt compressed data", ErrFormat)
+	errType     = fmt.Errorf("%w: unsupported Valkey-specific type", ErrFormat)
+	errLimit    = fmt.Errorf("%w: size limit exceeded", ErrFormat)
+	errNumber   = fmt.Errorf("%w: invalid number", ErrFormat)
+	errZiplist  = fmt.Errorf("%w: invalid ziplist", ErrFormat)
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 )
 
 // ErrReply means that the input is not a prefix of a valid reply.
-var ErrReply = errors.New("resp: malformed reply")
+var ErrReply = errors.New("malformed RESP reply")
 
 const (
 	// MaxReplyDepth limits the nesting of aggregates. Redis's deepest reply, COMMAND DOCS, stays under 16.

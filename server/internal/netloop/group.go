@@ -46,7 +46,7 @@ func New(opts Options) (*Group, error) {
 		opts.Loops = runtime.NumCPU()
 	}
 	if opts.Loops < 1 || opts.Loops > maxLoops {
-		return nil, fmt.Errorf("netloop: %d loops: want 1 to %d", opts.Loops, maxLoops)
+		return nil, fmt.Errorf("invalid number of event loops %d: must be between 1 and %d", opts.Loops, maxLoops)
 	}
 	if opts.Origin.IsZero() {
 		opts.Origin = processStart
@@ -55,7 +55,7 @@ func New(opts Options) (*Group, error) {
 	g.keepAlive.Store(int64(opts.KeepAlive))
 	g.listeners.Store(new([]*listener))
 	if err := g.watched.open(); err != nil {
-		return nil, fmt.Errorf("netloop: %w", err)
+		return nil, err
 	}
 	for i := range opts.Loops {
 		l, err := newLoop(g, i)
@@ -64,7 +64,7 @@ func New(opts Options) (*Group, error) {
 				l.poll.close()
 			}
 			g.watched.close()
-			return nil, fmt.Errorf("netloop: starting loop %d: %w", i, err)
+			return nil, fmt.Errorf("starting event loop %d: %w", i, err)
 		}
 		g.loops = append(g.loops, l)
 		if opts.Init != nil {
@@ -128,7 +128,7 @@ func (g *Group) pick() *Loop {
 // acceptFailed logs that accepting failed, at most once a second.
 func (g *Group) acceptFailed(ln *listener, err error) {
 	if n, due := g.unaccepted.Allow(); due {
-		g.log.Warn("cannot accept connections for now", "listener", ln.addr.String(), "err", err, "unlogged_before", n)
+		g.log.Warn("temporarily unable to accept connections", "listener", ln.addr.String(), "err", err, "unlogged_before", n)
 	}
 }
 

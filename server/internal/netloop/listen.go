@@ -43,7 +43,7 @@ func (g *Group) listenTCP(addr string, secondary bool) (net.Addr, error) {
 	lc.SetMultipathTCP(false)
 	nl, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("netloop: %w", err)
+		return nil, err
 	}
 	ln := &listener{addr: nl.Addr(), secondary: secondary}
 	if err := g.serve(ln, nl); err != nil {
@@ -57,7 +57,7 @@ func (g *Group) listenTCP(addr string, secondary bool) (net.Addr, error) {
 func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	perm = perm.Perm()
 	if err := removeStaleSocket(path); err != nil {
-		return fmt.Errorf("netloop: %w", err)
+		return err
 	}
 	var lc net.ListenConfig
 	if perm != 0 {
@@ -65,7 +65,7 @@ func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	}
 	nl, err := lc.Listen(context.Background(), "unix", path)
 	if err != nil {
-		return fmt.Errorf("netloop: %w", err)
+		return err
 	}
 	nl.(*net.UnixListener).SetUnlinkOnClose(false) // the socket outlives nl; see unlink
 	ln := &listener{addr: nl.Addr(), path: path}
@@ -78,7 +78,7 @@ func (g *Group) ListenUnix(path string, perm fs.FileMode) error {
 	if err != nil {
 		nl.Close()
 		os.Remove(path)
-		return fmt.Errorf("netloop: %w", err)
+		return err
 	}
 	return g.serve(ln, nl)
 }
@@ -96,13 +96,13 @@ func (g *Group) serve(ln *listener, nl net.Listener) error {
 	index := len(old)
 	if err := ln.mu.sock.open(nl); err != nil {
 		ln.unlink()
-		return fmt.Errorf("netloop: %w", err)
+		return err
 	}
 	list := append(old[:index:index], ln)
 	g.listeners.Store(&list) // publish first: epoll events refer to the listener by its index
 	if err := g.accept(ln, index); err != nil {
 		ln.close()
-		return fmt.Errorf("netloop: %w", err)
+		return err
 	}
 	return nil
 }

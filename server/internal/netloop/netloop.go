@@ -68,10 +68,10 @@ const (
 // Errors that a Close callback may see besides io.EOF (the peer closed) and errors of the operating system.
 var (
 	// ErrFlushTimeout means that a closing connection made no progress for FlushTimeout.
-	ErrFlushTimeout = errors.New("netloop: peer did not read its last bytes in time")
+	ErrFlushTimeout = errors.New("timed out flushing output to the peer")
 
 	// ErrClosed means that the group is already closed.
-	ErrClosed = errors.New("netloop: group is closed")
+	ErrClosed = errors.New("the event loops have stopped")
 )
 
 // A Handler receives the events of a connection. Its methods run on the connection's loop and must not block. They may

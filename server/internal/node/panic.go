@@ -15,7 +15,7 @@ import (
 // first. Otherwise the client's node would retry the request on the next primary, and crash that too. All other
 // requests are retried.
 
-const errPanicked = "ERR the node that owned the key has failed over this request and stopped; the request is not repeated"
+const errPanicked = "ERR the key's primary crashed while running this request; the request is not retried"
 
 // panicked is called on the event loop's goroutine after a panic there.
 func (l *loop) panicked() {
@@ -38,15 +38,15 @@ func (l *loop) panicked() {
 // logPanicWithoutRequest logs a panic that no request caused, naming the replicated effect being applied, if any.
 func (l *loop) logPanicWithoutRequest() {
 	if effect, primary := l.replicator.Applying(); effect != "" {
-		l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked while applying an effect, and stops", "effect", effect, "primary", primary)
+		l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked while applying a replicated write, and is exiting", "effect", effect, "primary", primary)
 		return
 	}
-	l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked, and stops; no request was running")
+	l.srv.log.ErrorContext(logs.FatalContext(), "this node has panicked and is exiting; no request was running")
 }
 
 // reportPanic logs the request, and replies with errPanicked if possible. on is the calling event loop, or nil.
 func (s *Server) reportPanic(on *netloop.Loop, c *command.Ctx, by request.ID) {
-	s.log.ErrorContext(logs.FatalContext(), "this node has panicked while running a request, and stops", "request", c.Describe())
+	s.log.ErrorContext(logs.FatalContext(), "this node has panicked while running a request, and is exiting", "request", c.Describe())
 	if by.Sink == nil {
 		return // a transaction step, whose coordinator has been notified
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
@@ -48,8 +47,7 @@ func (n *node) Remove(id string) error {
 
 // adminError converts a control plane error to an error reply.
 func adminError(err error) error {
-	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "control: "), "ring: ")
-	return errors.New("ERR " + text)
+	return errors.New("ERR " + err.Error())
 }
 
 // rebalanceOf returns the progress of m's rebalance. now is in Unix milliseconds.

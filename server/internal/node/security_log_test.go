@@ -64,7 +64,7 @@ func TestClientErrorLogIsRateLimited(t *testing.T) {
 		c.WantClosed()
 	}
 	most := 2 + int(time.Since(began)/time.Second)
-	for _, line := range []string{"protocol error", "failed to log in"} {
+	for _, line := range []string{"protocol error", "authentication failed"} {
 		if n := log.Count(line); n < 1 || n > most {
 			t.Errorf("%d lines say %q, want 1 to %d", n, line, most)
 		}
@@ -86,7 +86,7 @@ func TestNoPasswordInTheLog(t *testing.T) {
 	nd, log := startLogged(t, settings)
 	c := nd.Client(t)
 	c.Want("AUTH hunter2 default", "-WRONGPASS invalid username-password pair or user is disabled.|")
-	if log.Count("failed to log in") != 1 || log.Count("hunter2") != 0 {
+	if log.Count("authentication failed") != 1 || log.Count("hunter2") != 0 {
 		t.Error("the log does not tell of the login, or tells the password")
 	}
 }

@@ -160,7 +160,7 @@ type Server struct {
 // New creates a server and starts its event loops. Call [Server.ListenTCP] or [Server.ListenUnix] to accept clients.
 func New(opt Options) (*Server, error) {
 	if opt.Loops < 1 || opt.Table == nil || opt.Keyspace == nil || opt.Cluster == nil || opt.Dial == nil || opt.Config == nil {
-		return nil, errors.New("node: incomplete options")
+		return nil, errors.New("incomplete node options")
 	}
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -177,7 +177,7 @@ func New(opt Options) (*Server, error) {
 	s.stats.Commands.Slow, s.sessions.SlowLog, s.sessions.NodeIndex = s.slow, s.slow, s.nodeIndex
 	for _, name := range []string{"GET", "WAIT"} { // nodes send these to each other internally
 		if opt.Table.Lookup([][]byte{[]byte(name)}) == nil {
-			return nil, fmt.Errorf("node: the command table has no %s", name)
+			return nil, fmt.Errorf("the command table has no %s", name)
 		}
 	}
 	if s.replicator = opt.Replicator; s.replicator == nil {
@@ -226,7 +226,7 @@ func New(opt Options) (*Server, error) {
 	})
 	if err != nil {
 		s.cancel()
-		return nil, fmt.Errorf("node: %w", err)
+		return nil, err
 	}
 	s.group = group
 	s.startClusterView()

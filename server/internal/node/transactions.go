@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
 
-var errNoDial = errors.New("node: this node has no connections for transactions")
+var errNoDial = errors.New("this node has no connections for transactions")
 
 func (s *Server) newTransactionDriver() *driver.Driver {
 	dial := s.opt.DialTransactions

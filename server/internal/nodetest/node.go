@@ -151,7 +151,7 @@ func (n *Node) Drain(_ context.Context, id ring.NodeID, _ bool) (control.Handove
 func (n *Node) handover(id ring.NodeID) (h control.Handover, err error) {
 	at := n.Map().IndexOf(id)
 	if at == ring.None {
-		return h, errors.New("control: the node is not in the map")
+		return h, errors.New("the node is not a cluster member")
 	}
 	return control.Handover{Slots: n.Map().Counts()[at].Primaries, Stuck: 1}, nil
 }

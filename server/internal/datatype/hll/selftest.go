@@ -25,7 +25,7 @@ func SelfTest(sparseMax int) string {
 			dense.SetRegister(i, want[i])
 		}
 		if got = (Registers{}); !got.Merge(dense) || got != want {
-			return "a dense sketch holds other ranks than it was given"
+			return "dense registers differ from the values set"
 		}
 	}
 	clear(dense)
@@ -45,15 +45,15 @@ func SelfTest(sparseMax int) string {
 		next *= 10
 		if form := sparse.dense; form == nil {
 			if form, ok := sparse.sparse.s.ToDense(); !ok || !bytes.Equal(form[HeaderLen:], dense[HeaderLen:]) {
-				return "the forms differ after " + strconv.Itoa(n) + " elements"
+				return "dense and sparse encodings differ after " + strconv.Itoa(n) + " elements"
 			}
 		} else if !bytes.Equal(form[HeaderLen:], dense[HeaderLen:]) {
-			return "the forms differ after " + strconv.Itoa(n) + " elements"
+			return "dense and sparse encodings differ after " + strconv.Itoa(n) + " elements"
 		}
 		h, _ := dense.count()
 		off := math.Abs(float64(h.estimate()) - float64(n))
 		if off > math.Ceil(selfTestErrors*1.04/math.Sqrt(NumRegisters)*float64(n)) {
-			return fmt.Sprintf("%d elements are taken for %d", n, h.estimate())
+			return fmt.Sprintf("%d elements are estimated as %d", n, h.estimate())
 		}
 	}
 	return ""

@@ -81,13 +81,14 @@ type heldReply struct {
 }
 
 // errDeposed closes the connections of clients whose replies wait for replicas that now follow another primary.
-var errDeposed = errors.New("executor: this node is no longer primary of a slot whose write had no acknowledgement yet")
+var errDeposed = errors.New("the slot's primary changed before a write was acknowledged")
 
 // maxBarrierBuffer is the largest reply buffer that a barrier keeps for reuse, in bytes.
 const maxBarrierBuffer = 64 << 10
 
 // errOutcomeUnknown is the reply to a request that ran here but was not acknowledged before a failover.
-const errOutcomeUnknown = "ERR the node that owned this key has lost it before its replicas had answered: the write may or may not have been done"
+// The Go client matches "may or may not have been done".
+const errOutcomeUnknown = "ERR the key's primary changed before its replicas acknowledged: the write may or may not have been done"
 
 func (b *Barrier) empty() bool {
 	return len(b.outputs) == 0 && len(b.pending) == 0 && len(b.replies) == 0

@@ -88,10 +88,10 @@ type call struct {
 }
 
 var (
-	errLinkRemoved = errors.New("proxy: the node has left the cluster")
+	errLinkRemoved = errors.New("the node has left the cluster")
 	// ErrPeerDown closes the connections to a node that the cluster has marked down.
-	ErrPeerDown     = errors.New("proxy: the node is marked down")
-	errUnresponsive = errors.New("proxy: the node's host is not responding")
+	ErrPeerDown     = errors.New("the node is marked down")
+	errUnresponsive = errors.New("the node's host is not responding")
 )
 
 func newLink(px *Proxy, id ring.NodeID) *Link {

@@ -154,11 +154,12 @@ const (
 // the receiver would close the link and disrupt all other requests on it.
 func MaxFrame(s *settings.Set) int { return cmp.Or(s.MaxFrame, bus.MaxPayload) }
 
-// Error replies for requests that fail between nodes.
+// Error replies for requests that fail between nodes. Released nodes recognize the three ErrLost replies by their exact
+// texts, and the Go client recognizes ErrQueueFull by its first words, so these must not change.
 const (
-	ErrTooLarge      = "ERR the request is too large to be forwarded to the node that owns its keys"
+	ErrTooLarge      = "ERR the request is too large to be forwarded to the primary of its keys"
 	ErrReplyTooLarge = "ERR the reply is too large to be forwarded"
-	ErrQueueFull     = "TRYAGAIN Too many requests are queued at the node that owns these keys"
+	ErrQueueFull     = "TRYAGAIN Too many requests are queued at the primary of these keys"
 	ErrLostWrite     = "ERR the node that owns this key failed before it answered: the write may or may not have been done"
 	ErrLostReply     = "ERR the write has been done, but its reply was too long to be kept"
 	ErrLostRead      = "ERR the node that owns this key failed before it answered, and a later write of the same client may have been done"

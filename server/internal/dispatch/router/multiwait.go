@@ -39,7 +39,7 @@ type waitStrategy interface {
 // MaxWaitKeys limits the keys of a blocking command across primaries. The loop sends one request per key, all at once.
 const MaxWaitKeys = 4096
 
-var errTooManyWaitKeys = fmt.Sprintf("ERR a command can wait for %d keys at most, unless they have a common hash tag", MaxWaitKeys)
+var errTooManyWaitKeys = fmt.Sprintf("ERR a command can block on at most %d keys, unless they share a hash tag", MaxWaitKeys)
 
 // isMultiWait reports whether r, whose keys have several primaries, runs as a multiWait.
 func (rt *Router) isMultiWait(r *request.Request) bool {

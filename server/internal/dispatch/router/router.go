@@ -282,7 +282,7 @@ func (rt *Router) run(r *request.Request, slot uint16) request.Verdict {
 // ResetDownSince gives the last request the full --hold, because what stopped it has only just begun.
 func (rt *Router) ResetDownSince() { rt.downSince = 0 }
 
-const errOldNodes = "ERR transactions with keys of other nodes are possible when all nodes have this version"
+const errOldNodes = "ERR cross-node transactions are unavailable until all nodes are upgraded"
 
 // rejectUnsupported fails a request that older nodes may not understand. Without a lease it holds the request instead,
 // because a starting node is sure to know the protocol level only once it has one.

@@ -9,7 +9,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 )
 
-const errOldScripts = "ERR scripts with keys of other nodes are possible when all nodes have this version"
+const errOldScripts = "ERR cross-node scripts are unavailable until all nodes are upgraded"
 
 // ready reports whether the scripts that r calls are available, and r need not wait to publish.
 func (rt *Router) ready(r *request.Request) bool {

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	errIdle       = errors.New("session: the client has been idle for longer than timeout")
-	errOutputFull = errors.New("session: the client does not read its replies")
+	errIdle       = errors.New("client idle timeout")
+	errOutputFull = errors.New("client output buffer limit exceeded")
 )
 
 // Manager owns the sessions and the inbound peer connections of one event loop.

@@ -16,7 +16,7 @@ import (
 // however often it is retried and wherever it runs. The broker carries the lines to the nodes with monitors.
 
 const (
-	errMonitorOld = "ERR MONITOR is possible when all nodes have this version"
+	errMonitorOld = "ERR MONITOR is unavailable until all nodes are upgraded"
 	// Redis treats a monitor as a replica, and clients expect this text
 	errMonitorKeys    = "ERR Replica can't interact with the keyspace"
 	errMonitorInMulti = "-ERR MONITOR isn't allowed for DENY BLOCKING client\r\n"

@@ -143,7 +143,7 @@ func (tx *multiState) lacksMemory(row *command.Row, args [][]byte) bool {
 	return err == nil && len(pos) > 0 && tx.s.mgr.view.Local(ring.SlotOf(args[pos[0]])) && tx.s.mgr.exec.Ctx.OutOfMemory()
 }
 
-var errLongMulti = errors.New("session: the client's transaction is too long")
+var errLongMulti = errors.New("the client's transaction is too long")
 
 var unwatchCall = []byte("*1\r\n$7\r\nunwatch\r\n")
 

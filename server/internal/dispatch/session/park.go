@@ -77,7 +77,7 @@ func (pc *parkedCommand) retry() bool {
 	}
 	args, ok := s.mgr.req.Parse(pc.raw)
 	if !ok { // unreachable: the command was parsed before
-		s.c.Close(errors.New("session: a parked command does not parse"))
+		s.c.Close(errors.New("a parked command does not parse"))
 		return true
 	}
 	if (s.hangup.late() || pc.until != 0 && s.hangup.seen()) && s.hangup.mustWithdraw(args) {

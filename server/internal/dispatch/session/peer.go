@@ -163,7 +163,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		if part && row.Has(command.WaitsForReplicas) {
 			return pr.replyAcked(args, h)
 		}
-		return fmt.Errorf("%w: %q is not for another node", bus.ErrFrame, row.FullName())
+		return fmt.Errorf("%w: %q cannot be forwarded", bus.ErrFrame, row.FullName())
 	}
 	if long == nil && row != nil && row.OneKey() && row.Route == command.ByKey && row.ArityOK(len(args)) {
 		if slot := ring.SlotOf(args[row.FirstKey]); mgr.view.Local(slot) && !mgr.router.HeldBefore(slot, h.Hops) && !mgr.router.WaitsForMemory(row, len(payload)) {
@@ -391,7 +391,7 @@ func (pr *Peer) closeReplaced() {
 	}
 }
 
-var errReplaced = errors.New("session: the peer has replaced this link")
+var errReplaced = errors.New("the peer has replaced this link")
 
 // EventLoop returns the connection's event loop.
 func (pr *Peer) EventLoop() *netloop.Loop { return pr.mgr.loop }

@@ -330,7 +330,7 @@ func (pr *Peer) replyAcked(args [][]byte, h *bus.Header) error {
 	return nil
 }
 
-var errAcked = errors.New("session: malformed reply to a WAIT poll")
+var errAcked = errors.New("malformed reply to a WAIT poll")
 
 // parseAcked parses the reply that replyAcked writes.
 func parseAcked(reply []byte) (n int64, ends []byte, err error) {

@@ -100,7 +100,7 @@ func (sh *Shared) MaxClients(nodes int) int64 {
 // LogMaxClients logs a warning if the open file limit allows fewer clients than maxclients.
 func (sh *Shared) LogMaxClients() {
 	if most, clients := sh.Settings.Load().MaxClients, sh.MaxClients(1); clients < int64(most) {
-		sh.Logger.Warn("the limit of open files (ulimit -n) allows fewer clients than maxclients", "maxclients", most, "clients", clients, "open_files", sh.Files)
+		sh.Logger.Warn("the open file limit (ulimit -n) allows fewer clients than maxclients", "maxclients", most, "clients", clients, "open_files", sh.Files)
 	}
 }
 
@@ -138,7 +138,7 @@ func (s *Session) logLimited(line *loglimit.Limiter, level slog.Level, text stri
 	s.mgr.shared.Logger.LogAttrs(s.mgr.shared.Context, level, text, attrs...)
 }
 
-var errBrowser = errors.New("session: the client is a browser")
+var errBrowser = errors.New("the client is a browser")
 
 // rejectUnknown rejects an unknown command or a wrong arity. Like Redis, it closes the connection on an HTTP request,
 // whose body would otherwise run as inline commands (cross-protocol scripting).
@@ -171,7 +171,7 @@ func (s *Session) AuthFailed(user string) {
 	if user != command.DefaultUser {
 		user = "unknown"
 	}
-	s.logLimited(&s.mgr.shared.logAuthFailure, slog.LevelWarn, "a client has failed to log in", slog.String("user", user))
+	s.logLimited(&s.mgr.shared.logAuthFailure, slog.LevelWarn, "client authentication failed", slog.String("user", user))
 }
 
 // AuthFailed is never called, because AUTH and HELLO run on the event loop.

@@ -50,7 +50,7 @@ type usedKey struct {
 // maxKeptKeys is the largest capacity of a tracker's slices that is kept for reuse.
 const maxKeptKeys = 64
 
-var errOldTracking = errors.New("ERR tracking is possible when all nodes have this version")
+var errOldTracking = errors.New("ERR client tracking is unavailable until all nodes are upgraded")
 
 // Tracker implements command.TrackingConn.
 func (s *Session) Tracker() *tracking.Client {

@@ -196,7 +196,7 @@ func (u *unauthClient) disconnect(why error) {
 	if s.c.Closed() {
 		return
 	}
-	s.logLimited(&s.mgr.shared.logUnauth, slog.LevelInfo, "closing the connection of a client that has not logged in", slog.Any("why", why))
+	s.logLimited(&s.mgr.shared.logUnauth, slog.LevelInfo, "closing an unauthenticated connection", slog.Any("why", why))
 	s.closing = true
 	s.c.Close(why)
 }

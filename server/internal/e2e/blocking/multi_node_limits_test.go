@@ -35,7 +35,7 @@ func TestMultiNodeKeyLimit(t *testing.T) {
 			want   string
 		}{
 			{"k", router.MaxWaitKeys, "*-1|"},
-			{"k", router.MaxWaitKeys + 1, "-ERR a command can wait for 4096 keys at most, unless they have a common hash tag|"},
+			{"k", router.MaxWaitKeys + 1, "-ERR a command can block on at most 4096 keys, unless they share a hash tag|"},
 			{"{k}", router.MaxWaitKeys + 1, "*-1|"},
 		} {
 			c.Send(nodetest.Cmd(line(test.prefix, test.keys)))

@@ -297,14 +297,14 @@ func TestLimitsOfTracking(t *testing.T) {
 	c.Want("GET "+long, "_|")
 	c.WantReply(invalidation(long))
 	c.Want("CLIENT TRACKING OFF", "+OK|")
-	c.Want("CLIENT TRACKING ON BCAST PREFIX "+long, "-ERR a prefix may have at most 511 bytes|")
-	c.Want("CLIENT TRACKING ON BCAST"+strings.Repeat(" PREFIX a", tracking.MaxPrefixes+1), "-ERR a client may have at most 1024 prefixes|")
+	c.Want("CLIENT TRACKING ON BCAST PREFIX "+long, "-ERR tracking prefix exceeds the limit of 511 bytes|")
+	c.Want("CLIENT TRACKING ON BCAST"+strings.Repeat(" PREFIX a", tracking.MaxPrefixes+1), "-ERR too many tracking prefixes: the limit is 1024 per client|")
 	c.Want("CLIENT TRACKING ON BCAST PREFIX "+strings.Repeat("*", tracking.MaxPrefix), "+OK|")
 	if got := c.Do("track-key k 123456789"); !strings.HasPrefix(got, "-ERR unknown command") {
 		t.Errorf("a client has sent a mark: %q", got)
 	}
 	nodes[0].SetLevel(feature.Broker - 1)
-	nodes[0].Client(t).Want("CLIENT TRACKING ON", "-ERR tracking is possible when all nodes have this version|")
+	nodes[0].Client(t).Want("CLIENT TRACKING ON", "-ERR client tracking is unavailable until all nodes are upgraded|")
 }
 
 // TestTrackingBeginsInMulti expects a full invalidation, because the transaction's own reads were not tracked.

@@ -115,8 +115,8 @@ func TestMultiOldNodes(t *testing.T) {
 	nodes := nodetest.StartWith(t, 2, 2, 1, nodetest.DefaultSettings(), func(nodes []*nodetest.Node) { nodes[0].OldProtocol = true })
 	c := nodes[0].Client(t)
 	c.WantMulti("*1|+OK|", "SET "+nodetest.KeyOn(0, 2, "near")+" 1")
-	c.WantMulti("-ERR transactions with keys of other nodes are possible when all nodes have this version|", "SET "+nodetest.KeyOn(1, 2, "far")+" 1")
-	c.Want("WATCH "+nodetest.KeyOn(0, 2, "near")+" "+nodetest.KeyOn(1, 2, "far"), "-ERR transactions with keys of other nodes are possible when all nodes have this version|")
+	c.WantMulti("-ERR cross-node transactions are unavailable until all nodes are upgraded|", "SET "+nodetest.KeyOn(1, 2, "far")+" 1")
+	c.Want("WATCH "+nodetest.KeyOn(0, 2, "near")+" "+nodetest.KeyOn(1, 2, "far"), "-ERR cross-node transactions are unavailable until all nodes are upgraded|")
 }
 
 // TestMultiOfNewNode has EXEC wait at a node that does not know yet which version the others have.

@@ -61,7 +61,7 @@ func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
 	case "node":
 		reasons = rt.Ready.Node()
 	default:
-		http.Error(w, "scope is cluster or node", http.StatusBadRequest)
+		http.Error(w, "scope must be cluster or node", http.StatusBadRequest)
 		return
 	}
 	if len(reasons) > 0 {
@@ -73,7 +73,7 @@ func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
 
 func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 	if fromBrowser(r) && !rt.Hosts.Allow(r.Host) {
-		http.Error(w, "a browser may only use this host name if --http-hosts has it", http.StatusForbidden)
+		http.Error(w, "host name not allowed: add it to --http-hosts", http.StatusForbidden)
 		return
 	}
 	ok, wait := !rt.Login.PasswordSet(), 0
@@ -82,10 +82,10 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case wait > 0:
-		http.Error(w, "there were too many wrong passwords from this address", http.StatusTooManyRequests)
+		http.Error(w, "too many wrong passwords from this address: try again later", http.StatusTooManyRequests)
 	case !ok:
 		w.Header().Set("WWW-Authenticate", `Basic realm="ringcache", charset="UTF-8"`)
-		http.Error(w, "give the node's password, by basic authentication or as a bearer token", http.StatusUnauthorized)
+		http.Error(w, "authentication required: send the node's password by basic authentication or as a bearer token", http.StatusUnauthorized)
 	default:
 		rt.Metrics.ServeHTTP(w, r)
 	}

@@ -92,7 +92,7 @@ func (s *Service) view(ctx context.Context, query Query) (*View, error) {
 		known = known || len(meant) > 0 || len(res.Value.Runs) > 0
 	}
 	if !known {
-		return nil, fmt.Errorf("%w: there is no node %q", rpc.ErrQuery, q.Node)
+		return nil, fmt.Errorf("%w: unknown node %q", rpc.ErrQuery, q.Node)
 	}
 	v.Missing = rpc.Missing(meant)
 	return v, nil

@@ -176,13 +176,13 @@ const (
 
 // Errors of [Broker.Admit]. The texts are sent to clients.
 var (
-	ErrLongName     = fmt.Errorf("ERR the name of a channel may have at most %d bytes", MaxName)
-	ErrLongPattern  = fmt.Errorf("ERR a pattern may have at most %d bytes", MaxPattern)
-	ErrChannels     = fmt.Errorf("ERR at most %d channels may have subscribers", MaxChannels)
-	ErrPatterns     = fmt.Errorf("ERR at most %d patterns may have subscribers", MaxPatterns)
-	ErrBucketFull   = fmt.Errorf("ERR at most %d patterns may begin with the same text and end with the same text", MaxBucketSize)
-	ErrPatternBytes = fmt.Errorf("ERR all patterns together may have at most %d bytes", MaxPatternBytes)
-	ErrNameBytes    = errors.New("ERR the names of channels and patterns take too much memory")
+	ErrLongName     = fmt.Errorf("ERR channel name exceeds the limit of %d bytes", MaxName)
+	ErrLongPattern  = fmt.Errorf("ERR pattern exceeds the limit of %d bytes", MaxPattern)
+	ErrChannels     = fmt.Errorf("ERR too many subscribed channels: the limit is %d", MaxChannels)
+	ErrPatterns     = fmt.Errorf("ERR too many subscribed patterns: the limit is %d", MaxPatterns)
+	ErrBucketFull   = fmt.Errorf("ERR too many patterns with the same prefix and suffix: the limit is %d", MaxBucketSize)
+	ErrPatternBytes = fmt.Errorf("ERR total size of subscribed patterns exceeds the limit of %d bytes", MaxPatternBytes)
+	ErrNameBytes    = errors.New("ERR subscribed channel names and patterns use too much memory")
 )
 
 // Admit returns an error if subscribing to name would exceed a limit. Concurrent subscriptions on several nodes can

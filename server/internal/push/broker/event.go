@@ -57,7 +57,7 @@ const (
 	stampBytes = 16
 )
 
-var errFrame = errors.New("broker: malformed frame")
+var errFrame = errors.New("malformed event frame")
 
 func (ev *Event) tooLong() bool { return len(ev.Name)+len(ev.Body) > MaxEventBytes }
 
@@ -180,7 +180,7 @@ func (r *reader) first(kind Kind) (*Event, error) {
 	var ev Event
 	size, _ := ev.parse(p)
 	if r.consumed -= len(p) - size; ev.Kind != kind {
-		return nil, fmt.Errorf("%w: the first one is of kind %d", errFrame, ev.Kind)
+		return nil, fmt.Errorf("%w: the first frame has kind %d", errFrame, ev.Kind)
 	}
 	return &ev, nil
 }

@@ -232,7 +232,7 @@ func (b *Broker) welcome(nc net.Conn, from ring.NodeID, hello Stamp, dial uint64
 	return l, hello.Number, l.generation, l.out.attach(nc, hello.Number)
 }
 
-var errReplaced = errors.New("broker: the connection has been replaced")
+var errReplaced = errors.New("the connection has been replaced")
 
 // handleFrame processes a control frame received on the connection with the given generation.
 func (l *listener) handleFrame(ev *Event, generation uint32) error {

@@ -38,8 +38,8 @@ const (
 )
 
 var (
-	errManyPrefixes = fmt.Errorf("ERR a client may have at most %d prefixes", MaxPrefixes)
-	errLongPrefix   = fmt.Errorf("ERR a prefix may have at most %d bytes", MaxPrefix)
+	errManyPrefixes = fmt.Errorf("ERR too many tracking prefixes: the limit is %d per client", MaxPrefixes)
+	errLongPrefix   = fmt.Errorf("ERR tracking prefix exceeds the limit of %d bytes", MaxPrefix)
 )
 
 // checkPrefixes returns an error if adding more to a client's prefixes would exceed a limit or cause an overlap.

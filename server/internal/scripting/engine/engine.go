@@ -98,7 +98,7 @@ func (e *Engine) discardState() {
 // Compile returns the compiled script, from the cache if possible. The error is a client reply without the '-'.
 func (e *Engine) Compile(source []byte) (*Script, error) {
 	if len(source) > MaxSource {
-		return nil, fmt.Errorf("ERR Error compiling script (new function): it is longer than %d bytes", MaxSource)
+		return nil, fmt.Errorf("ERR Error compiling script (new function): the source is longer than %d bytes", MaxSource)
 	}
 	e.mu.RLock()
 	s := e.mu.bySource[string(source)]

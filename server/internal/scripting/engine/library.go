@@ -74,7 +74,7 @@ func (l *Library) load(ctx context.Context, source []byte) error {
 		return err
 	}
 	if len(source) > MaxSource {
-		return fmt.Errorf("ERR Error compiling function: it is longer than %d bytes", MaxSource)
+		return fmt.Errorf("ERR Error compiling function: the source is longer than %d bytes", MaxSource)
 	}
 	l.Name, l.Source = name, string(source)
 	if l.code, err = lua.Compile(body, "@user_function"); err != nil {

@@ -40,10 +40,11 @@ const maxLibraryBytes = 2 << 20
 
 // Error replies for rejected changes. Only the first exists in Redis.
 var (
-	errNoLibrary      = errors.New("ERR Library not found")
-	errLibraries      = fmt.Errorf("ERR all libraries together must not be longer than %d bytes", maxLibraryBytes)
-	errNoCoordinator  = errors.New("CLUSTERDOWN no node can change functions now")
-	errOutcomeUnknown = errors.New("ERR the node that changes functions has failed: the write may or may not have been done")
+	errNoLibrary     = errors.New("ERR Library not found")
+	errLibraries     = fmt.Errorf("ERR total size of function libraries exceeds the limit of %d bytes", maxLibraryBytes)
+	errNoCoordinator = errors.New("CLUSTERDOWN no node is available to coordinate function changes")
+	// The Go client matches "may or may not have been done".
+	errOutcomeUnknown = errors.New("ERR the node coordinating function changes failed: the write may or may not have been done")
 )
 
 // Newest is like Functions, but first syncs with other nodes if this node may have missed a change.

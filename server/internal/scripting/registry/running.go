@@ -34,7 +34,7 @@ type running struct {
 // maxRunTime limits a script's run time. Redis has no such limit, but relies on an operator to send SCRIPT KILL.
 const maxRunTime = time.Minute
 
-var errTimeLimit = errors.New("the script was ended after a minute, and all that it has done was taken back")
+var errTimeLimit = errors.New("the script timed out after one minute and was rolled back")
 
 // AcquirePermit reserves one of the [MaxLongScripts] permits, and reports whether one was free.
 func (reg *Registry) AcquirePermit() bool {

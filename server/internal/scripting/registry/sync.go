@@ -46,7 +46,7 @@ func (r *Response) add(src source) {
 }
 
 // ErrOldNodes means that some nodes are too old to share scripts and functions.
-var ErrOldNodes = errors.New("ERR functions are possible when all nodes have this version")
+var ErrOldNodes = errors.New("ERR functions are unavailable until all nodes are upgraded")
 
 // State is the wire form of [Functions].
 type State struct {

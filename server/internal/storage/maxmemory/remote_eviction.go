@@ -51,7 +51,7 @@ const (
 	sizesMaxAge        = 500 * time.Millisecond // how long per-primary sizes are cached
 )
 
-var errMalformedRequest = errors.New("server: malformed request for relief")
+var errMalformedRequest = errors.New("malformed remote eviction request")
 
 // Values of remoteEviction.state.
 const (

@@ -47,7 +47,7 @@ const (
 	backlogStep = 32
 )
 
-var errBacklogs = errors.New("replicator: the backlog of unapplied effects is full")
+var errBacklogs = errors.New("the backlog of unapplied writes is full")
 
 // at returns the backlog of a slot, or nil. The caller must hold the slot's latch.
 func (bl *backlogs) at(slot uint16) *backlog {
@@ -137,7 +137,7 @@ func (rep *Replicator) drainBacklog(t *target, slot uint16, b *backlog) {
 			t.ctx.Prepared = t.ctx.PrepareEffect(slot, long)
 		}
 		if err != nil {
-			rep.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", slot, "err", err)
+			rep.host.Logger.Error("replica could not apply a write and needs a full sync", "slot", slot, "err", err)
 		}
 	}
 }

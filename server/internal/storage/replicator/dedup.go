@@ -35,9 +35,10 @@ func (rep *Replicator) NewDedup(by *PeerConn) *Dedup { return &Dedup{repl: rep, 
 
 // Error replies to duplicate requests.
 const (
-	ErrStaleDuplicate   = "ERR this is an old copy of a request that has been answered"
-	ErrLostReply        = request.ErrLostReply
-	ErrPartiallyApplied = "ERR the node that owned these keys failed amid this write: it may have been done in some of their slots only"
+	ErrStaleDuplicate = "ERR stale retry of a request that was already answered"
+	ErrLostReply      = request.ErrLostReply
+	// The Go client matches "may have been done".
+	ErrPartiallyApplied = "ERR the primary of these keys failed during the write: it may have been done in only some of their slots"
 )
 
 // Before replies to a duplicate request and returns true. Otherwise it starts buffering the effects in slots.

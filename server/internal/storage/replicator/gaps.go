@@ -31,7 +31,7 @@ const (
 	maxGapText = 100 // bytes of error text kept per key
 )
 
-var errGaps = errors.New("replicator: too many effects failed during a full sync")
+var errGaps = errors.New("too many replicated writes failed during a full sync")
 
 func (g *gaps) add(slot uint16, at gap, why string) error {
 	g.mu.Lock()
@@ -101,7 +101,7 @@ func (g *gaps) finish(slot uint16) error {
 	if g.n.Add(int32(-n)); n == 0 {
 		return nil
 	}
-	return fmt.Errorf("replicator: %d keys differ from the primary's, for example: %s", n, why)
+	return fmt.Errorf("%d keys differ from the primary's, for example: %s", n, why)
 }
 
 // trackGaps updates the gaps after an effect during a full sync. refusal is the effect's error, if any.

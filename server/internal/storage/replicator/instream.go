@@ -186,7 +186,7 @@ func (t *target) applyNow(slot uint16, db int, args [][]byte, filling bool) erro
 	done := t.ctx.ApplyLocked(slot, db, args)
 	var refusal error
 	if resp.IsError(t.ctx.Out.B) {
-		refusal = fmt.Errorf("replicator: %.20q was refused: %.100q", args[0], t.ctx.Out.B)
+		refusal = fmt.Errorf("%.20q was refused: %.100q", args[0], t.ctx.Out.B)
 	}
 	switch {
 	case !done && refusal == nil:
@@ -213,7 +213,7 @@ func (t *target) Diverged(slot uint16, why error) {
 
 func (in *inStream) logDivergences() {
 	for _, c := range in.to.diverged {
-		in.l.rep.host.Logger.Error("replica could not apply an effect and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
+		in.l.rep.host.Logger.Error("replica could not apply a write and needs a full sync", "slot", c.slot, "primary", in.peer, "err", c.why)
 	}
 	clear(in.to.diverged)
 	in.to.diverged = in.to.diverged[:0]

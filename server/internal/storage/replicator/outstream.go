@@ -44,7 +44,7 @@ const (
 	streamRedialMax = 200 * time.Millisecond
 )
 
-var errStreamEnded = errors.New("replicator: the replica has left the cluster")
+var errStreamEnded = errors.New("the replica has left the cluster")
 
 func newOutStream(c *Replicator, id ring.NodeID) *outStream {
 	f := &outStream{rep: c, id: id}

@@ -20,7 +20,7 @@ const (
 )
 
 // ErrFull is returned when a shard lacks the capacity for the data to be loaded.
-var ErrFull = errors.New("store: a shard is full")
+var ErrFull = errors.New("a keyspace shard is full")
 
 func (p *pool) freePages() int { return p.limit - p.nUsed }
 

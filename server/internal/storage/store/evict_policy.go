@@ -29,7 +29,7 @@ func ParsePolicy(name string) (Policy, error) {
 			return Policy(p), nil
 		}
 	}
-	return NoEviction, fmt.Errorf("store: no eviction policy is called %q", name)
+	return NoEviction, fmt.Errorf("unknown eviction policy %q", name)
 }
 
 // String returns Redis's name for the policy.

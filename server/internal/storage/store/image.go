@@ -12,7 +12,7 @@ import (
 const MaxImage = maxBlock
 
 // ErrImage is returned for a malformed image.
-var ErrImage = errors.New("store: malformed image of a key")
+var ErrImage = errors.New("malformed key image")
 
 // Image returns a string key's raw entry for [Keyspace.Load], or nil. It is read-only and valid under the latch.
 func (it Item) Image() []byte {

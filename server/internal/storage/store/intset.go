@@ -150,11 +150,11 @@ func (s Intset) longest() int {
 }
 
 // ErrIntset is wrapped by all errors of CheckIntset.
-var ErrIntset = errors.New("store: not a set of integers")
+var ErrIntset = errors.New("malformed intset")
 
 var (
-	errIntsetHeader = fmt.Errorf("%w: the header or the length is wrong", ErrIntset)
-	errIntsetOrder  = fmt.Errorf("%w: the integers do not ascend", ErrIntset)
+	errIntsetHeader = fmt.Errorf("%w: invalid header or length", ErrIntset)
+	errIntsetOrder  = fmt.Errorf("%w: integers are not sorted", ErrIntset)
 )
 
 // CheckIntset validates untrusted bytes, such as a RESTORE payload, as a non-empty Intset. Errors wrap ErrIntset.

@@ -30,7 +30,7 @@ func realSystem() *system {
 func (s *system) reserve(n int) ([]byte, error) {
 	m, err := s.mmap(-1, 0, n, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE|unix.MAP_NORESERVE)
 	if err != nil {
-		return nil, fmt.Errorf("store: reserving %d bytes of address space: %w", n, err)
+		return nil, fmt.Errorf("reserving %d bytes of address space: %w", n, err)
 	}
 	s.smallPages(m)
 	return m, nil
@@ -39,7 +39,7 @@ func (s *system) reserve(n int) ([]byte, error) {
 // commit makes the page-aligned range m accessible. It reads as zero, and becomes resident when touched.
 func (s *system) commit(m []byte) error {
 	if err := s.mprotect(m, unix.PROT_READ|unix.PROT_WRITE); err != nil {
-		return fmt.Errorf("store: making %d bytes of memory usable: %w", len(m), err)
+		return fmt.Errorf("committing %d bytes of memory: %w", len(m), err)
 	}
 	return nil
 }

@@ -212,13 +212,13 @@ func readBacklen(b []byte) (n, size int) {
 }
 
 // ErrPacked is wrapped by all errors of Check.
-var ErrPacked = errors.New("store: not a packed collection")
+var ErrPacked = errors.New("malformed listpack")
 
 var (
-	errPackedHeader  = fmt.Errorf("%w: the header or the end is wrong", ErrPacked)
-	errPackedElement = fmt.Errorf("%w: an element is wrong", ErrPacked)
-	errPackedBacklen = fmt.Errorf("%w: the length behind an element is wrong", ErrPacked)
-	errPackedCount   = fmt.Errorf("%w: the number of elements is wrong", ErrPacked)
+	errPackedHeader  = fmt.Errorf("%w: invalid header or terminator", ErrPacked)
+	errPackedElement = fmt.Errorf("%w: invalid element", ErrPacked)
+	errPackedBacklen = fmt.Errorf("%w: invalid element back-length", ErrPacked)
+	errPackedCount   = fmt.Errorf("%w: wrong element count", ErrPacked)
 	errPackedMany    = fmt.Errorf("%w: too many elements", ErrPacked)
 )
 

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrStream is returned for inconsistent stream data.
-var ErrStream = errors.New("store: not a stream")
+var ErrStream = errors.New("malformed stream")
 
 // StreamData is a stream decoded from a payload. It is untrusted until Check succeeds.
 type StreamData struct {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"time"
@@ -96,7 +95,7 @@ func (p *peer) flush(all bool) {
 	}
 }
 
-var errMessage = errors.New("driver: message too long")
+var errMessage = errors.New("transaction message too long")
 
 // Accept reads from an authenticated bus.KindTxn connection until it ends.
 func (d *Driver) Accept(nc net.Conn, from ring.NodeID) {
@@ -142,7 +141,7 @@ func (d *Driver) read(nc net.Conn, from ring.NodeID) error {
 			}
 			m, err := txn.ParseMessage(buf[lengthBytes:lengthBytes+size:lengthBytes+size], lastTxn)
 			if err != nil {
-				return fmt.Errorf("driver: %w", err)
+				return err
 			}
 			if m.Txn != nil {
 				lastTxn = m.Txn

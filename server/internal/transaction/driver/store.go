@@ -129,7 +129,7 @@ func (s *txnStore) publishEvents(slot uint16, t *txn.Txn) {
 }
 
 // errInvalidStep is the reply to a step that is malformed or uses slots outside its transaction.
-const errInvalidStep = "ERR a node has sent a command that no transaction has"
+const errInvalidStep = "ERR a node sent a command that is not valid in a transaction"
 
 const initialResultCap = 64
 

@@ -64,8 +64,9 @@ func (w *Work) Slots() []uint16 { return w.slots }
 func (w *Work) SetID(id writeid.ID) { w.id = id }
 
 var (
-	errRestarted   = errors.New("the transaction begins again")
-	errInterrupted = errors.New("the script was interrupted, and all that it has done was taken back")
+	errRestarted = errors.New("the transaction was restarted")
+	// The Go client matches "script was interrupted".
+	errInterrupted = errors.New("the script was interrupted and rolled back")
 )
 
 // Begin implements txn.Work. It restarts the script.

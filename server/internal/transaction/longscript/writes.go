@@ -21,7 +21,7 @@ const (
 	minCharge = 1 << 10
 )
 
-const errWritten = "ERR the script has written more than 256 MB, and all that it has done was taken back"
+const errWritten = "ERR the script wrote more than 256 MB and was rolled back"
 
 // caller says who has called a command.
 type caller uint8

@@ -10,7 +10,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          description: Check that the node runs, and that Prometheus has its password.
+          description: Check that the node is running and that Prometheus sends the right password.
 
       - alert: RingcacheNodeNotServing
         expr: ringcache_node_serving == 0
@@ -18,27 +18,37 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} serves no keys."
-          description: Its /readyz says why.
+          summary: "{{ $labels.instance }} is not serving requests."
+          description: GET /readyz?scope=node on the node's HTTP port shows the reason.
 
+      # Nodes with a quorum know which members are down. A node without one reports all others as "unknown", even live
+      # ones, so then count the members that export no metrics. If no node does, count the failed scrapes.
       - alert: RingcacheNodeDown
-        expr: max by (job) (ringcache_cluster_nodes{state="down"}) > 0
+        expr: |
+          (
+            max by (job) (ringcache_cluster_nodes{state="down"} and ignoring (state) ringcache_node_serving == 1)
+            or max by (job) (sum without (state) (ringcache_cluster_nodes))
+              - count by (job) (sum without (state) (ringcache_cluster_nodes) > 0)
+            or count by (job) (up{job=~"ringcache.*"} == 0)
+          ) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Nodes of {{ $labels.job }} that are down: {{ $value }}."
-          description: Start them again, or run cachectl remove.
+          summary: "Nodes down in {{ $labels.job }}: {{ $value }}."
+          description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
 
-      # A node that is cut off counts all slots, so the node that counts fewest is believed.
+      # A node without a quorum reports all slots as unserved, so take the minimum. If every scrape fails, all count.
       - alert: RingcacheSlotsUnserved
-        expr: min by (job) (ringcache_cluster_slots_unserved) > 0
+        expr: |
+          min by (job) (ringcache_cluster_slots_unserved) > 0
+          or 16384 + (max by (job) (up{job=~"ringcache.*"}) == 0)
         for: 15s
         labels:
           severity: critical
         annotations:
-          summary: "Slots of {{ $labels.job }} that no node serves: {{ $value }}."
-          description: Requests for their keys fail. Run cachectl status.
+          summary: "Unserved slots in {{ $labels.job }}: {{ $value }}."
+          description: Requests for keys in these slots fail, or Prometheus cannot reach any node. Run cachectl status.
 
       - alert: RingcacheSlotsUnderReplicated
         expr: max by (job) (ringcache_cluster_slots_under_replicated and ringcache_node_serving == 1) > 0
@@ -46,20 +56,24 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Slots of {{ $labels.job }} that lack copies: {{ $value }}."
-          description: The next failure can lose keys. Run cachectl status.
+          summary: "Under-replicated slots in {{ $labels.job }}: {{ $value }}."
+          description: Another node failure can lose data. Run cachectl status.
 
-      # A cache that evicts is meant to be full.
+      # A node that evicts is expected to be full. A volatile-* policy evicts only keys with a TTL.
       - alert: RingcacheMemoryNearlyFull
         expr: |
           ringcache_memory_used_bytes / (ringcache_memory_limit_bytes > 0) > 0.9
-          and ignoring (policy) ringcache_memory_policy_info{policy="noeviction"}
+          and ignoring (policy) (
+            ringcache_memory_policy_info{policy="noeviction"}
+            or ringcache_memory_policy_info{policy=~"volatile-.*"}
+              and ignoring (policy) sum without (db) (ringcache_keys_expiring) < 0.1 * sum without (db) (ringcache_keys)
+          )
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory."
-          description: It will refuse writes. Raise maxmemory, or add a node.
+          description: The node has few or no keys that it may evict, so writes will fail with OOM. Raise maxmemory or add a node.
 
       - alert: RingcacheMachineMemoryNearlyFull
         expr: process_resident_memory_bytes / (ringcache_memory_machine_bytes > 0) > 0.9
@@ -67,8 +81,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the memory of its machine."
-          description: The system may kill it. Lower maxmemory, or add a node.
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of system memory."
+          description: The OOM killer may end the process. Lower maxmemory or add a node.
 
       - alert: RingcacheWritesRefused
         expr: rate(ringcache_errors_total{code=~"OOM|NOREPLICAS"}[2m]) > 0
@@ -76,8 +90,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} refuses writes with {{ $labels.code }}."
-          description: OOM means that memory is full. NOREPLICAS means that too few copies are in sync.
+          summary: "{{ $labels.instance }} is rejecting writes with {{ $labels.code }}."
+          description: OOM means that maxmemory is reached. NOREPLICAS means that too few replicas are in sync.
 
       - alert: RingcacheClientsNearLimit
         expr: ringcache_clients_connected / ringcache_clients_limit > 0.9
@@ -85,7 +99,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the clients that it may have."
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its connection limit in use."
           description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
 
       - alert: RingcacheConnectionsRejected
@@ -93,7 +107,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses connections."
+          summary: "{{ $labels.instance }} is rejecting connections."
           description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
 
       - alert: RingcacheReplicaLagging
@@ -102,16 +116,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.replica }} is far behind {{ $labels.instance }}."
-          description: If it falls behind by replica-buffer, its slots are copied anew. Check its processors and the network.
+          summary: "{{ $labels.replica }} is lagging behind its primary {{ $labels.instance }}."
+          description: If the lag exceeds replica-buffer, the replica needs a full sync. Check its CPU usage and the network.
 
       - alert: RingcacheLeasesLost
         expr: increase(ringcache_leases_lost_total[15m]) > 3
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} loses its lease again and again."
-          description: Its clients wait each time. Check the network and the processors, or raise node-timeout.
+          summary: "{{ $labels.instance }} lost its lease more than 3 times in 15 minutes."
+          description: Requests stall while a node has no lease. Check the network and CPU usage, or raise node-timeout.
 
       - alert: RingcacheDiskFailing
         expr: ringcache_node_disk_failing == 1
@@ -120,7 +134,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
-          description: cachectl status says what is wrong with the disk.
+          description: Run cachectl status to see the disk error.
 
       - alert: RingcacheCommandsSlow
         expr: |
@@ -130,8 +144,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One command in a hundred runs for more than 20 ms on {{ $labels.instance }}."
-          description: SLOWLOG GET shows which.
+          summary: "p99 command latency is above 20 ms on {{ $labels.instance }}."
+          description: Run SLOWLOG GET to find the slow commands.
 
       - alert: RingcacheRebalanceStuck
         expr: max by (job) (ringcache_rebalance_running == 1 and changes(ringcache_rebalance_moved_slots[5m]) == 0)
@@ -139,5 +153,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The rebalance of {{ $labels.job }} moves no slots."
-          description: Run cachectl status, and look for a node that is down or full.
+          summary: "The rebalance of {{ $labels.job }} is making no progress."
+          description: Run cachectl status, and look for a node that is down or out of memory.

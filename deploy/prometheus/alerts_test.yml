@@ -18,7 +18,7 @@ tests:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
               summary: "Prometheus cannot scrape a."
-              description: Check that the node runs, and that Prometheus has its password.
+              description: Check that the node is running and that Prometheus sends the right password.
 
   - name: "NodeNotServing: a node without a lease, but no failover"
     interval: 1m
@@ -32,15 +32,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "a serves no keys."
-              description: Its /readyz says why.
+              summary: "a is not serving requests."
+              description: GET /readyz?scope=node on the node's HTTP port shows the reason.
 
   - name: "NodeDown: one alert for the cluster"
     interval: 1m
     input_series:
-      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "1x30"}
-      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="down"}', values: "1x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "1x30"}
       - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="up"}', values: "2x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "1x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="b"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="up"}', values: "2x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="down"}', values: "1x30"}
     alert_rule_test:
       - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
       - alertname: RingcacheNodeDown
@@ -48,10 +51,102 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache"}
             exp_annotations:
-              summary: "Nodes of ringcache that are down: 1."
-              description: Start them again, or run cachectl remove.
+              summary: "Nodes down in ringcache: 1."
+              description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
 
-  - name: "SlotsUnserved: slots that all nodes miss, but not those of a node that is cut off"
+  - name: "NodeDown: the quorum overrules a partitioned node"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="up"}', values: "2x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "1x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="b"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="up"}', values: "2x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="down"}', values: "1x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="c"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="c",state="up"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="c",state="unknown"}', values: "2x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheNodeDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Nodes down in ringcache: 1."
+              description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
+
+  - name: "NodeDown: two of three"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="up"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="unknown"}', values: "2x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheNodeDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Nodes down in ringcache: 2."
+              description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
+
+  - name: "NodeDown: three of five"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_node_serving{job="ringcache",instance="a"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="up"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="down"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="a",state="unknown"}', values: "4x30"}
+      - {series: 'ringcache_node_serving{job="ringcache",instance="b"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="up"}', values: "1x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="down"}', values: "0x30"}
+      - {series: 'ringcache_cluster_nodes{job="ringcache",instance="b",state="unknown"}', values: "4x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheNodeDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Nodes down in ringcache: 3."
+              description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
+
+  - name: "NodeDown: all nodes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringcache",instance="a"}', values: "0x30"}
+      - {series: 'up{job="ringcache",instance="b"}', values: "0x30"}
+      - {series: 'up{job="ringcache",instance="c"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheNodeDown, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheNodeDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache"}
+            exp_annotations:
+              summary: "Nodes down in ringcache: 3."
+              description: Restart the nodes. If they are permanently lost, run cachectl remove, or cachectl recover if there is no quorum.
+
+  - name: "SlotsUnserved: all nodes are down"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ringcache",instance="a"}', values: "0x30"}
+      - {series: 'up{job="ringcache",instance="b"}', values: "0x30"}
+      - {series: 'up{job="ringcache",instance="c"}', values: "0x30"}
+    alert_rule_test:
+      - {alertname: RingcacheSlotsUnserved, eval_time: 0m, exp_alerts: []}
+      - alertname: RingcacheSlotsUnserved
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: "ringcache"}
+            exp_annotations:
+              summary: "Unserved slots in ringcache: 16384."
+              description: Requests for keys in these slots fail, or Prometheus cannot reach any node. Run cachectl status.
+
+  - name: "SlotsUnserved: slots that all nodes miss, but not those of a partitioned node"
     interval: 1m
     input_series:
       - {series: 'ringcache_cluster_slots_unserved{job="ringcache",instance="a"}', values: "16384x30"}
@@ -63,8 +158,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: "ringcache"}
             exp_annotations:
-              summary: "Slots of ringcache that no node serves: 100."
-              description: Requests for their keys fail. Run cachectl status.
+              summary: "Unserved slots in ringcache: 100."
+              description: Requests for keys in these slots fail, or Prometheus cannot reach any node. Run cachectl status.
 
   - name: "SlotsUnderReplicated: by the nodes that have a lease"
     interval: 1m
@@ -80,8 +175,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache"}
             exp_annotations:
-              summary: "Slots of ringcache that lack copies: 7."
-              description: The next failure can lose keys. Run cachectl status.
+              summary: "Under-replicated slots in ringcache: 7."
+              description: Another node failure can lose data. Run cachectl status.
 
   - name: "MemoryNearlyFull: not where keys are evicted, or where there is no limit"
     interval: 1m
@@ -103,7 +198,30 @@ tests:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
               summary: "a uses 95% of maxmemory."
-              description: It will refuse writes. Raise maxmemory, or add a node.
+              description: The node has few or no keys that it may evict, so writes will fail with OOM. Raise maxmemory or add a node.
+
+  - name: "MemoryNearlyFull: a volatile policy, if few keys have a TTL"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_memory_used_bytes{job="ringcache",instance="a"}', values: "95x30"}
+      - {series: 'ringcache_memory_limit_bytes{job="ringcache",instance="a"}', values: "100x30"}
+      - {series: 'ringcache_memory_policy_info{job="ringcache",instance="a",policy="volatile-lru"}', values: "1x30"}
+      - {series: 'ringcache_keys{job="ringcache",instance="a",db="0"}', values: "100x30"}
+      - {series: 'ringcache_keys_expiring{job="ringcache",instance="a",db="0"}', values: "5x30"}
+      - {series: 'ringcache_memory_used_bytes{job="ringcache",instance="b"}', values: "95x30"}
+      - {series: 'ringcache_memory_limit_bytes{job="ringcache",instance="b"}', values: "100x30"}
+      - {series: 'ringcache_memory_policy_info{job="ringcache",instance="b",policy="volatile-lru"}', values: "1x30"}
+      - {series: 'ringcache_keys{job="ringcache",instance="b",db="0"}', values: "100x30"}
+      - {series: 'ringcache_keys_expiring{job="ringcache",instance="b",db="0"}', values: "50x30"}
+    alert_rule_test:
+      - {alertname: RingcacheMemoryNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheMemoryNearlyFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a uses 95% of maxmemory."
+              description: The node has few or no keys that it may evict, so writes will fail with OOM. Raise maxmemory or add a node.
 
   - name: "MachineMemoryNearlyFull: not where the memory of the machine is unknown"
     interval: 1m
@@ -119,8 +237,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "a uses 95% of the memory of its machine."
-              description: The system may kill it. Lower maxmemory, or add a node.
+              summary: "a uses 95% of system memory."
+              description: The OOM killer may end the process. Lower maxmemory or add a node.
 
   - name: "WritesRefused: not for other errors, and not for one moment"
     interval: 1m
@@ -135,8 +253,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: "ringcache", instance: "a", code: "OOM"}
             exp_annotations:
-              summary: "a refuses writes with OOM."
-              description: OOM means that memory is full. NOREPLICAS means that too few copies are in sync.
+              summary: "a is rejecting writes with OOM."
+              description: OOM means that maxmemory is reached. NOREPLICAS means that too few replicas are in sync.
 
   - name: "ClientsNearLimit: above nine tenths"
     interval: 1m
@@ -152,7 +270,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "a has 95% of the clients that it may have."
+              summary: "a has 95% of its connection limit in use."
               description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
 
   - name: "ConnectionsRejected: now, not long ago"
@@ -167,7 +285,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "a refuses connections."
+              summary: "a is rejecting connections."
               description: Raise maxclients and ulimit -n, or spread the clients over the nodes.
 
   - name: "ReplicaLagging: the replica that is behind"
@@ -183,8 +301,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a", replica: "b:7000"}
             exp_annotations:
-              summary: "b:7000 is far behind a."
-              description: If it falls behind by replica-buffer, its slots are copied anew. Check its processors and the network.
+              summary: "b:7000 is lagging behind its primary a."
+              description: If the lag exceeds replica-buffer, the replica needs a full sync. Check its CPU usage and the network.
 
   - name: "LeasesLost: often, not once"
     interval: 1m
@@ -198,8 +316,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "a loses its lease again and again."
-              description: Its clients wait each time. Check the network and the processors, or raise node-timeout.
+              summary: "a lost its lease more than 3 times in 15 minutes."
+              description: Requests stall while a node has no lease. Check the network and CPU usage, or raise node-timeout.
 
   - name: "DiskFailing: the node whose disk fails"
     interval: 1m
@@ -214,7 +332,7 @@ tests:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
               summary: "a cannot write to its data directory."
-              description: cachectl status says what is wrong with the disk.
+              description: Run cachectl status to see the disk error.
 
   - name: "CommandsSlow: not on a fast node, and not on an idle one"
     interval: 1m
@@ -238,8 +356,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
             exp_annotations:
-              summary: "One command in a hundred runs for more than 20 ms on a."
-              description: SLOWLOG GET shows which.
+              summary: "p99 command latency is above 20 ms on a."
+              description: Run SLOWLOG GET to find the slow commands.
 
   - name: "RebalanceStuck: not while slots move"
     interval: 1m
@@ -253,5 +371,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: "ringcache"}
             exp_annotations:
-              summary: "The rebalance of ringcache moves no slots."
-              description: Run cachectl status, and look for a node that is down or full.
+              summary: "The rebalance of ringcache is making no progress."
+              description: Run cachectl status, and look for a node that is down or out of memory.

@@ -68,13 +68,14 @@ func scrapeCluster(t *testing.T, c *Cluster, password string) *testenv.Prometheu
 	return testenv.StartPrometheus(t, filepath.Join(dir, "prometheus.yml"))
 }
 
-// panelQueries returns the queries of the Grafana dashboard, with variables expanded.
-func panelQueries(t *testing.T) (queries []string) {
+// panelQueries returns the queries of the Grafana dashboard, with variables expanded. If titles are given, it selects
+// those panels.
+func panelQueries(t *testing.T, titles ...string) (queries []string) {
 	t.Helper()
 	var board struct {
 		Panels []struct {
-			Type, Title string
-			Targets     []struct{ Expr string }
+			Type, Title, Description string
+			Targets                  []struct{ Expr string }
 		}
 	}
 	if err := json.Unmarshal([]byte(textOf(t, dashboard)), &board); err != nil {
@@ -82,15 +83,18 @@ func panelQueries(t *testing.T) (queries []string) {
 	}
 	variables := strings.NewReplacer("$job", "ringcache", "$instance", ".*", "$__rate_interval", "1m")
 	for _, panel := range board.Panels {
-		if len(panel.Targets) == 0 && panel.Type != "row" {
-			t.Errorf("the panel %q has no query", panel.Title)
+		if len(titles) > 0 && !slices.Contains(titles, panel.Title) {
+			continue
+		}
+		if (len(panel.Targets) == 0 || panel.Description == "") && panel.Type != "row" {
+			t.Errorf("the panel %q lacks a query or a description", panel.Title)
 		}
 		for _, target := range panel.Targets {
 			queries = append(queries, variables.Replace(target.Expr))
 		}
 	}
 	if len(queries) == 0 {
-		t.Fatal("the dashboard has no queries")
+		t.Fatal("the dashboard has no queries", titles)
 	}
 	return queries
 }
@@ -152,4 +156,10 @@ func TestPrometheus(t *testing.T) {
 	for _, alert := range []string{"RingcacheNodeUnreachable", "RingcacheNodeDown"} {
 		await(fmt.Sprintf("ALERTS{alertname=%q}", alert), are(1))
 	}
+	nodesDown := panelQueries(t, "Nodes down")[0]
+	await(nodesDown, are(1))
+
+	cl.Close() // without a quorum, requests would block
+	c.Nodes[1].Kill()
+	await(nodesDown, are(2))
 }

@@ -18,26 +18,26 @@ func replicationFamilies() []family {
 		})
 	}
 	return []family{
-		gauge("replication_replicas_connected", "Nodes to which this one sends its writes.", func(s *Snapshot) int { return len(s.Replication.Replicas) }),
+		gauge("replication_replicas_connected", "Replicas that this node streams writes to.", func(s *Snapshot) int { return len(s.Replication.Replicas) }),
 		eachReplica("replication_lag_bytes", "Bytes of writes that a replica has not acknowledged yet.", func(s *Snapshot, r *stats.ReplicaStats) float64 {
 			return float64(s.Replication.Offset - r.Offset)
 		}),
-		eachReplica("replication_copying", "1 while whole slots are being copied to a replica, or wait for that.", func(_ *Snapshot, r *stats.ReplicaStats) float64 {
+		eachReplica("replication_copying", "1 while a full sync to the replica is running or queued.", func(_ *Snapshot, r *stats.ReplicaStats) float64 {
 			return boolValue(r.State != stats.ReplicaOnline)
 		}),
-		gauge("replication_lag_limit_bytes", "The setting replica-buffer: a replica that lags more gets its slots anew.", func(s *Snapshot) int64 { return s.Replication.KeptAtMost }),
-		counter("replication_slots_copied_total", "Slots that this node has sent whole to replicas.", func(s *Snapshot) uint64 { return s.SyncFull }),
-		counter("replication_streams_resumed_total", "Streams to replicas that went on where they had been.", func(s *Snapshot) uint64 { return s.SyncPartial }),
+		gauge("replication_lag_limit_bytes", "The replica-buffer setting. A replica that lags more needs a full sync.", func(s *Snapshot) int64 { return s.Replication.KeptAtMost }),
+		counter("replication_slots_copied_total", "Slots sent to replicas by full sync.", func(s *Snapshot) uint64 { return s.SyncFull }),
+		counter("replication_streams_resumed_total", "Replication streams resumed without a full sync.", func(s *Snapshot) uint64 { return s.SyncPartial }),
 	}
 }
 
 // clusterFamilies returns cluster-wide metrics. Every node exports them, so they must not be summed over nodes.
 func clusterFamilies() []family {
 	return []family{
-		gauge("cluster_epoch", "Version of the cluster's map that this node has.", func(s *Snapshot) uint64 { return s.Cluster.Epoch }),
-		gauge("cluster_term", "Number of the leader's term. Each election raises it.", func(s *Snapshot) uint64 { return s.Term }),
-		gauge("cluster_replicas_wanted", "Copies that each slot should have beside its primary.", func(s *Snapshot) int { return s.Cluster.Replicas }),
-		gauges("cluster_nodes", "Nodes of the cluster, by their state.", []string{"state"}, func(s *Snapshot, add adder) {
+		gauge("cluster_epoch", "Version of the cluster map on this node.", func(s *Snapshot) uint64 { return s.Cluster.Epoch }),
+		gauge("cluster_term", "Raft term. Each leader election increases it.", func(s *Snapshot) uint64 { return s.Term }),
+		gauge("cluster_replicas_wanted", "Configured number of replicas per slot.", func(s *Snapshot) int { return s.Cluster.Replicas }),
+		gauges("cluster_nodes", "Cluster members by state. A node without a quorum reports all others as unknown.", []string{"state"}, func(s *Snapshot, add adder) {
 			counts := make(map[string]int)
 			for i := range s.Cluster.Nodes {
 				counts[s.Cluster.Nodes[i].State]++
@@ -47,13 +47,13 @@ func clusterFamilies() []family {
 				add(float64(counts[state]), state)
 			}
 		}),
-		gauge("cluster_slots_unserved", "Slots without a primary that serves. A node without a lease counts all slots.", func(s *Snapshot) int { return s.Cluster.Slots.Unserved }),
-		gauge("cluster_slots_under_replicated", "Slots with fewer copies in sync than the cluster can have.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
-		gauge("cluster_slots_migrating", "Slots that are being handed to another primary.", func(s *Snapshot) int { return s.Cluster.Slots.Migrating }),
-		gauge("rebalance_running", "1 while a rebalance runs.", func(s *Snapshot) float64 { return boolValue(s.Rebalance.State == "running") }),
-		gauge("rebalance_planned_slots", "Slots that the newest rebalance set out to move.", func(s *Snapshot) int { return s.Rebalance.Slots }),
-		gauge("rebalance_moved_slots", "Slots that the newest rebalance has moved.", func(s *Snapshot) int { return s.Rebalance.SlotsDone }),
-		gauge("rebalance_planned_bytes", "Bytes that the newest rebalance set out to move.", func(s *Snapshot) int64 { return s.Rebalance.Bytes }),
-		gauge("rebalance_moved_bytes", "Bytes that the newest rebalance has moved.", func(s *Snapshot) int64 { return s.Rebalance.BytesDone }),
+		gauge("cluster_slots_unserved", "Slots without a serving primary. A node without a lease reports all slots.", func(s *Snapshot) int { return s.Cluster.Slots.Unserved }),
+		gauge("cluster_slots_under_replicated", "Slots with fewer in-sync replicas than are configured and possible.", func(s *Snapshot) int { return s.Cluster.Slots.UnderReplicated }),
+		gauge("cluster_slots_migrating", "Slots being handed off to another primary.", func(s *Snapshot) int { return s.Cluster.Slots.Migrating }),
+		gauge("rebalance_running", "1 while a rebalance is running.", func(s *Snapshot) float64 { return boolValue(s.Rebalance.State == "running") }),
+		gauge("rebalance_planned_slots", "Slots that the latest rebalance planned to move.", func(s *Snapshot) int { return s.Rebalance.Slots }),
+		gauge("rebalance_moved_slots", "Slots moved by the latest rebalance.", func(s *Snapshot) int { return s.Rebalance.SlotsDone }),
+		gauge("rebalance_planned_bytes", "Bytes that the latest rebalance planned to move.", func(s *Snapshot) int64 { return s.Rebalance.Bytes }),
+		gauge("rebalance_moved_bytes", "Bytes moved by the latest rebalance.", func(s *Snapshot) int64 { return s.Rebalance.BytesDone }),
 	}
 }

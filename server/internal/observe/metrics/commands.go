@@ -33,22 +33,34 @@ func newCommandWriter(table *command.Table) (c commandWriter) {
 	return c
 }
 
+// commandCounters are the counters with a series per command.
+var commandCounters = []struct {
+	name, help string
+	value      func(*stats.CommandCount) uint64
+}{
+	{"commands_total", "Commands executed on this node.", func(n *stats.CommandCount) uint64 { return n.Calls }},
+	{"commands_failed_total", "Commands that were executed and returned an error.", func(n *stats.CommandCount) uint64 { return n.Failed }},
+	{"commands_rejected_total", "Commands rejected before execution.", func(n *stats.CommandCount) uint64 { return n.Rejected }},
+}
+
+// The latency histogram.
+const (
+	durationName = "command_duration_seconds"
+	durationHelp = "Command execution time on this node, excluding the network and the wait for replicas."
+)
+
 // write writes the series of each command that has been used.
 func (c *commandWriter) write(out *bufio.Writer, s *Snapshot) {
-	counter := func(name, help string, value func(*stats.CommandCount) uint64) {
-		writeHead(out, name, "counter", help)
+	for _, m := range commandCounters {
+		writeHead(out, m.name, "counter", m.help)
 		for i := range s.PerCommand {
 			if n := &s.PerCommand[i]; n.Calls > 0 || n.Rejected > 0 {
-				writeCount(out, name, c.labels[i], "", value(n))
+				writeCount(out, m.name, c.labels[i], "", m.value(n))
 			}
 		}
 	}
-	counter("commands_total", "Commands that this node has run.", func(n *stats.CommandCount) uint64 { return n.Calls })
-	counter("commands_failed_total", "Commands that ran and answered with an error.", func(n *stats.CommandCount) uint64 { return n.Failed })
-	counter("commands_rejected_total", "Commands that were refused before they ran.", func(n *stats.CommandCount) uint64 { return n.Rejected })
 
-	const name = "command_duration_seconds"
-	writeHead(out, name, "histogram", "How long commands ran on this node, without the time on the network and the wait for replicas.")
+	writeHead(out, durationName, "histogram", durationHelp)
 	for i := range min(len(s.Latency), len(s.PerCommand)) {
 		if s.Latency[i] == (stats.Latencies{}) {
 			continue
@@ -56,11 +68,11 @@ func (c *commandWriter) write(out *bufio.Writer, s *Snapshot) {
 		total := uint64(0)
 		for b, n := range &s.Latency[i] {
 			if total += n; c.bounds[b] != "" {
-				writeCount(out, name+"_bucket", c.labels[i], c.bounds[b], total)
+				writeCount(out, durationName+"_bucket", c.labels[i], c.bounds[b], total)
 			}
 		}
-		fmt.Fprintf(out, "%s_sum%s} %g\n", prefix+name, c.labels[i], s.PerCommand[i].Micros()/1e6)
-		writeCount(out, name+"_count", c.labels[i], "", total)
+		fmt.Fprintf(out, "%s_sum%s} %g\n", prefix+durationName, c.labels[i], s.PerCommand[i].Micros()/1e6)
+		writeCount(out, durationName+"_count", c.labels[i], "", total)
 	}
 }
 

@@ -10,7 +10,7 @@ var errorCodes = []string{
 }
 
 func errorFamilies() []family {
-	return []family{counters("errors_total", "Error replies, by their first word.", []string{"code"}, errorSeries)}
+	return []family{counters("errors_total", "Error replies by error code. Codes defined by scripts count as other.", []string{"code"}, errorSeries)}
 }
 
 // errorSeries also adds the codes that have not occurred. Prometheus could not see the first increase otherwise.

@@ -8,7 +8,6 @@ package metrics
 import (
 	"bufio"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -50,7 +49,9 @@ type handler struct {
 func Handler(table *command.Table, read func() *Snapshot) http.Handler {
 	h := &handler{read: read, process: prometheus.NewRegistry(), commands: newCommandWriter(table), sem: make(chan struct{}, maxScrapes)}
 	h.process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	h.families = slices.Concat(nodeFamilies(), clientFamilies(), memoryFamilies(), errorFamilies(), replicationFamilies(), clusterFamilies())
+	for _, g := range groups() {
+		h.families = append(h.families, g.families...)
+	}
 	for _, f := range h.families {
 		h.descs = append(h.descs, prometheus.NewDesc(prefix+f.name, f.help, f.labels, nil))
 	}
@@ -80,6 +81,24 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h.commands.write(out, s)
 	_ = out.Flush()
+}
+
+// group is a section of the metrics reference.
+type group struct {
+	title    string
+	families []family
+}
+
+// groups returns all metrics except those of [commandWriter].
+func groups() []group {
+	return []group{
+		{"Errors", errorFamilies()},
+		{"Memory and keys", memoryFamilies()},
+		{"Clients and network", clientFamilies()},
+		{"Node", nodeFamilies()},
+		{"Replication", replicationFamilies()},
+		{"Cluster", clusterFamilies()},
+	}
 }
 
 // family is a metric with all its series.

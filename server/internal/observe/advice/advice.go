@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 )
@@ -48,15 +49,20 @@ type Cluster struct {
 	Moving bool
 	// NoQuorum is set if the queried node cannot reach a quorum, and so cannot tell which nodes are down.
 	NoQuorum bool
+	// Slots counts the cluster's slots by state.
+	Slots client.SlotCounts
 }
 
 // Node is one node of a [Cluster].
 type Node struct {
 	NodeStats
-	Addr     string
+	ID, Addr string
 	Zone     string
 	Weight   int
 	Inactive bool // drained or of weight 0, so not expected to carry load
+
+	PrimarySlots, ReplicaSlots int
+	Underloaded                bool // it has far fewer slots than its share
 
 	Stalled   float64       // fraction of the probe time that its event loops were unresponsive
 	RoundTrip time.Duration // shortest round trip from the queried node; 0 for that node itself
@@ -65,7 +71,8 @@ type Node struct {
 // NodeStats is what a node reports about itself. It is sent as JSON, so its field names must not change.
 type NodeStats struct {
 	resources.Capacity
-	Evicts bool // at maxmemory the node evicts keys instead of rejecting writes
+	Evicts   bool // at maxmemory the node evicts keys instead of rejecting writes
+	Volatile bool // its policy evicts only keys with a TTL
 
 	Now    resources.Sample // latest sample
 	Recent Recent
@@ -93,7 +100,7 @@ type Slot struct {
 // Evaluate applies all rules and returns the advice, most urgent first. The result is never nil.
 func Evaluate(c *Cluster) []Advice {
 	all := []Advice{}
-	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hotSpots, slowNodes, processor, clients, unevenLoad, unevenMemory, unevenClients, disk} {
+	for _, rule := range []func(*Cluster) []Advice{unreachableNodes, memory, hotSpots, slowNodes, processor, clients, unevenSlots, unevenLoad, unevenMemory, unevenClients, disk} {
 		all = append(all, rule(c)...)
 	}
 	slices.SortStableFunc(all, func(a, b Advice) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
@@ -127,7 +134,7 @@ func worstPerKind(c *Cluster, rule func(*Node) (a *Advice, urgency float64)) (li
 	}
 	for i := range list {
 		if more := others[list[i].Kind]; len(more) > 0 {
-			list[i].Figures = append(list[i].Figures, "The same goes for "+humanize.ShortList(more)+".")
+			list[i].Figures = append(list[i].Figures, "Also affected: "+humanize.ShortList(more)+".")
 		}
 	}
 	return list
@@ -192,23 +199,39 @@ func (c *Cluster) nodesOnMachine(n *Node) (count int) {
 	return count
 }
 
+// subject starts a sentence about nodes: "a is" or "a, b are".
+func subject(addrs []string) string {
+	if len(addrs) == 1 {
+		return addrs[0] + " is"
+	}
+	return humanize.ShortList(addrs) + " are"
+}
+
+// unreachableNodes reports nodes that are down or unresponsive. That is critical only if slots are unserved.
 func unreachableNodes(c *Cluster) (list []Advice) {
 	if len(c.Down) > 0 {
-		list = append(list, Advice{
-			Severity: Critical, Kind: "node-down", Node: c.Down[0], Title: "Down: " + humanize.ShortList(c.Down),
-			Figures: []string{fmt.Sprintf("Nodes that are down: %d. Nodes that answer: %d.", len(c.Down), len(c.Nodes))},
-			Action:  "Start what is down. If a node will not come back, remove it with `cachectl remove`.",
-		})
+		a := Advice{
+			Severity: Warning, Kind: "node-down", Node: c.Down[0], Title: subject(c.Down) + " down",
+			Figures: []string{"All slots are served."},
+			Action:  "Restart each node that is down. If one is permanently lost, run `cachectl remove NODE`.",
+		}
+		if c.Slots.Unserved > 0 {
+			a.Severity, a.Figures = Critical, []string{fmt.Sprintf("Unserved slots: %d. Requests for their keys fail.", c.Slots.Unserved)}
+		}
+		if c.Slots.UnderReplicated > 0 {
+			a.Figures = append(a.Figures, fmt.Sprintf("Under-replicated slots: %d. Another failure can lose data.", c.Slots.UnderReplicated))
+		}
+		list = append(list, a)
 	}
 	if len(c.Silent) > 0 {
 		a := Advice{
-			Severity: Warning, Kind: "node-silent", Node: c.Silent[0], Title: "No answer from " + humanize.ShortList(c.Silent),
-			Figures: []string{fmt.Sprintf("Nodes that did not answer in time: %d. Nodes that answer: %d.", len(c.Silent), len(c.Nodes))},
-			Action:  "Look at `cachectl status`, and at the machine and the network of each node that is silent.",
+			Severity: Warning, Kind: "node-silent", Node: c.Silent[0], Title: subject(c.Silent) + " not responding",
+			Figures: []string{fmt.Sprintf("%d of %d queried nodes did not respond.", len(c.Silent), len(c.Silent)+len(c.Nodes))},
+			Action:  "Run `cachectl status`, and check the host and network of each unresponsive node.",
 		}
 		if c.NoQuorum {
-			a.Severity, a.Figures = Critical, append(a.Figures, "Without a majority of the nodes, nothing is served here.")
-			a.Action = "Start the missing nodes, or repair the network. If they are gone for good, see `cachectl recover`."
+			a.Severity, a.Figures = Critical, append(a.Figures, "The queried node has no quorum, so it serves no keys.")
+			a.Action = "Restart the missing nodes or repair the network. If they are permanently lost, run `cachectl recover`."
 		}
 		list = append(list, a)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -20,7 +21,7 @@ const mb, gb = 1 << 20, 1 << 30
 func healthy() *Cluster {
 	c := &Cluster{}
 	for i, addr := range []string{"a", "b", "c"} {
-		c.Nodes = append(c.Nodes, Node{Addr: addr, Weight: 1, RoundTrip: time.Duration(i) * 200 * time.Microsecond, NodeStats: NodeStats{
+		c.Nodes = append(c.Nodes, Node{ID: addr, Addr: addr, Weight: 1, RoundTrip: time.Duration(i) * 200 * time.Microsecond, NodeStats: NodeStats{
 			Capacity: resources.Capacity{Processors: 2, Loops: 2, MemoryLimit: gb, MemoryMachine: 8 * gb, DiskTotal: 20 * gb, MaxClients: 10000},
 			Now:      resources.Sample{TimeMilli: 1, MemoryUsed: 400 * mb, MemoryResident: 450 * mb, DiskFree: gb, Clients: 100, Ops: 10000},
 			Recent:   Recent{Over: 25 * time.Second, CPU: 0.3, Ops: 10000, P50: 1, P99: 8},
@@ -48,6 +49,13 @@ func both(first, second change) change {
 func hot(n *Node, s Slot) {
 	n.HotSlots, n.SlotOps, n.Now.Ops, n.Recent.Ops = []Slot{s}, n.SlotOps+s.Ops, n.Now.Ops+float32(s.Ops), n.Recent.Ops+s.Ops
 }
+
+func fewSlots(c *Cluster, _, b *Node) {
+	b.NodeStats = NodeStats{Capacity: b.Capacity}
+	c.addStatus(&client.Status{Nodes: []client.NodeStatus{{ID: b.ID, Weight: 1, PrimarySlots: 13, Underloaded: true}}})
+}
+
+func fullOfReplicas(_ *Cluster, _, b *Node) { b.Volatile, b.Now.Keys, b.Now.MemoryUsed = true, 0, gb }
 
 func TestNoFalseAlarm(t *testing.T) {
 	idle := everywhere(func(n *Node) { n.Recent, n.SlotOps, n.HotSlots, n.Now.Ops = Recent{}, 0, nil, 0 })
@@ -78,6 +86,8 @@ func TestNoFalseAlarm(t *testing.T) {
 		"one small pool":               both(everywhere(func(n *Node) { n.Now.Clients = 0 }), func(_ *Cluster, a, _ *Node) { a.Now.Clients = 51 }),
 		"connections by weight":        func(_ *Cluster, _, b *Node) { b.Weight, b.SlotOps, b.SlotBytes, b.Now.Clients = 4, 40000, 800*mb, 400 },
 		"a zone far away":              func(_ *Cluster, _, b *Node) { b.Zone, b.RoundTrip = "far", 50*time.Millisecond },
+		"few slots in a rebalance":     both(fewSlots, func(c *Cluster, _, _ *Node) { c.Moving = true }),
+		"replicas with TTLs":           both(fullOfReplicas, func(_ *Cluster, a, _ *Node) { a.Evicts = true }),
 		"one node has no clients":      func(_ *Cluster, a, _ *Node) { a.Now.Clients = 0 },
 	} {
 		c := healthy()
@@ -95,24 +105,24 @@ func TestSituations(t *testing.T) {
 		want   string // severity, kind and node of the only advice
 		says   string // expected substrings, separated by |
 	}{
-		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400mb of 1gb|15mb a minute|15 min|refuses writes|maxmemory 2048mb` at this node"},
+		"memory grows": {growing, "warning memory-growing b", "in about 42 min|400MB of 1GB|15MB per minute|15 min|rejects writes|`maxmemory` to `2048mb` on this node"},
 		"memory grows everywhere": {
-			both(everywhere(func(n *Node) { n.Growth.Memory = Trend{mb / 8, time.Hour} }), growing), "warning memory-growing b", "The same goes for a, c.",
+			both(everywhere(func(n *Node) { n.Growth.Memory = Trend{mb / 8, time.Hour} }), growing), "warning memory-growing b", "Also affected: a, c.",
 		},
 		"memory grows fast":      {func(_ *Cluster, a, _ *Node) { a.Growth.Memory = Trend{10 * mb, time.Minute} }, "critical memory-growing a", "63 s"},
-		"a cache fills":          {both(growing, everywhere(func(n *Node) { n.Evicts = true })), "info memory-growing b", "evicts keys|needs nothing"},
-		"a small machine":        {both(growing, everywhere(func(n *Node) { n.MemoryMachine = 3 * gb / 2 })), "warning memory-growing b", "no memory for|add a node"},
-		"no maxmemory":           {both(growing, everywhere(func(n *Node) { n.MemoryLimit = 0 })), "warning memory-growing b", "450mb of 8gb|kills|Set `maxmemory` to 6144mb"},
+		"a cache fills":          {both(growing, everywhere(func(n *Node) { n.Evicts = true })), "info memory-growing b", "evicts keys|Act only if"},
+		"a small machine":        {both(growing, everywhere(func(n *Node) { n.MemoryMachine = 3 * gb / 2 })), "warning memory-growing b", "too little for|add a node"},
+		"no maxmemory":           {both(growing, everywhere(func(n *Node) { n.MemoryLimit = 0 })), "warning memory-growing b", "450MB of 8GB|kills|Set `maxmemory` to `6144mb`"},
 		"maxmemory is too large": {func(_ *Cluster, _, b *Node) { b.Evicts, b.MemoryMachine = true, 480*mb }, "warning memory-full b", "94%|kills"},
 		"full": {
-			func(_ *Cluster, _, b *Node) { b.Now.MemoryUsed, b.Recent.Refused = gb, 12 }, "critical memory-full b", "refuses 12.0 commands|Raise `maxmemory`",
+			func(_ *Cluster, _, b *Node) { b.Now.MemoryUsed, b.Recent.Refused = gb, 12 }, "critical memory-full b", "OOM errors: 12.0|Raise `maxmemory`",
 		},
 		"one node is nearly full": {
-			func(c *Cluster, _, b *Node) { c.Moving, b.Now.MemoryUsed, b.SlotBytes = true, 950*mb, 600*mb }, "warning memory-full b", "74mb more|other nodes hold less",
+			func(c *Cluster, _, b *Node) { c.Moving, b.Now.MemoryUsed, b.SlotBytes = true, 950*mb, 600*mb }, "warning memory-full b", "Free: 74MB|other nodes hold less",
 		},
 		"hot key": {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Ops: 30000, Key: `"k"`, KeyOps: 27000}) },
-			"warning hot-key b", `"k" is hot|27000 ops/s|45% of the 60000|slot 7|Split this key`,
+			"warning hot-key b", `"k" is hot|27000 ops/s|45% of the cluster's 60000|slot 7|Split this key`,
 		},
 		"hot key, seen in few samples": {
 			func(c *Cluster, _, b *Node) {
@@ -126,40 +136,50 @@ func TestSituations(t *testing.T) {
 			func(_ *Cluster, _, b *Node) { hot(b, Slot{Slot: 7, Keys: 90, Ops: 30000, Key: `"{t}1"`, KeyOps: 400}) },
 			"warning hot-slot b", `Slot 7|30000 ops/s|50%|90 keys|"{t}1"|hash tag`,
 		},
-		"slow commands":         {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8us|SLOWLOG"},
-		"a node stalls":         {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|its machine"},
-		"a slow network":        {func(_ *Cluster, _, b *Node) { b.RoundTrip = 50 * time.Millisecond }, "warning slow-node b", "50ms|400us|network"},
-		"connections":           {func(_ *Cluster, _, b *Node) { b.Now.Clients = 900 }, "info uneven-connections b", "900 connections|has 100|load balancer"},
-		"busy with connections": {func(_ *Cluster, _, b *Node) { b.Now.Clients, b.Recent.CPU = 900, 1.2 }, "warning uneven-connections b", "1.20 of 2"},
+		"slow commands":         {func(_ *Cluster, _, b *Node) { b.Recent.P99 = 30000 }, "warning slow-node b", "30ms (p99)|8µs|SLOWLOG"},
+		"a node stalls":         {func(_ *Cluster, a, _ *Node) { a.Stalled = 0.6 }, "warning slow-node a", "60% of the time|0%|Check the host"},
+		"a slow network":        {func(_ *Cluster, _, b *Node) { b.RoundTrip = 50 * time.Millisecond }, "warning slow-node b", "50ms|400µs|network"},
+		"connections":           {func(_ *Cluster, _, b *Node) { b.Now.Clients = 900 }, "info uneven-connections b", "900 connections|nodes: 100|load balancer"},
+		"busy with connections": {func(_ *Cluster, _, b *Node) { b.Now.Clients, b.Recent.CPU = 900, 1.2 }, "warning uneven-connections b", "120% of 200%"},
 		"a slow node has handed over": {
 			func(c *Cluster, a, b *Node) {
 				b.Stalled, b.SlotOps, b.SlotBytes, b.Largest, b.HotSlots = 0.6, 0, 0, Slot{}, nil
-				a.SlotOps, a.SlotBytes = 20000, 400*mb
+				a.SlotOps, a.SlotBytes, b.Underloaded = 20000, 400*mb, true
 			},
-			"warning slow-node b", "its machine",
+			"warning slow-node b", "Check the host",
 		},
 		"nodes share a machine": {
-			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "no memory for|3 nodes share",
+			both(growing, everywhere(func(n *Node) { n.Addr, n.MemoryMachine = "h:"+n.Addr, 4*gb })), "warning memory-growing h:b", "too little for|shared by 3 nodes",
 		},
 		"nodes share processors": {
 			both(func(_ *Cluster, _, b *Node) { b.Recent.CPU = 1.9 }, everywhere(func(n *Node) { n.Addr, n.Processors = "h:"+n.Addr, 6 })),
-			"warning processor h:b", "more processors",
+			"warning processor h:b", "more CPU cores",
 		},
-		"no quorum":   {func(c *Cluster, _, _ *Node) { c.NoQuorum, c.Silent = true, []string{"d"} }, "critical node-silent d", "nothing is served|recover"},
+		"no quorum":   {func(c *Cluster, _, _ *Node) { c.NoQuorum, c.Silent = true, []string{"d"} }, "critical node-silent d", "no quorum|recover"},
 		"uneven load": {func(_ *Cluster, _, b *Node) { b.SlotOps = 30000 }, "info uneven-load b", "1.8 times|rebalance"},
-		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200mb|rebalance"},
+		"a new node":  {func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 0, Slot{} }, "info uneven-memory b", "much less|200MB|rebalance"},
 		"a large slot": {
-			func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 900*mb, Slot{Slot: 7, Keys: 2, Bytes: 700 * mb} }, "info large-slot b", "Slot 7 holds 700mb in 2 keys",
+			func(_ *Cluster, _, b *Node) { b.SlotBytes, b.Largest = 900*mb, Slot{Slot: 7, Keys: 2, Bytes: 700 * mb} }, "info large-slot b", "Slot 7 holds 700MB in 2 keys",
 		},
-		"busy processors":    {everywhere(func(n *Node) { n.Recent.CPU = 1.9 }), "warning processor a", "1.90 of 2|add a node|b, c"},
+		"busy processors":    {everywhere(func(n *Node) { n.Recent.CPU = 1.9 }), "warning processor a", "190% of 200%|add a node|b, c"},
 		"too few loops":      {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Processors = 2.1, 8 }, "warning processor b", "--threads"},
-		"a small container":  {func(_ *Cluster, _, b *Node) { b.Processors = 0.33 }, "warning processor b", "0.30 of 0.33"},
+		"a small container":  {func(_ *Cluster, _, b *Node) { b.Processors = 0.33 }, "warning processor b", "30% of 33%"},
 		"load grows":         {func(_ *Cluster, _, b *Node) { b.Recent.CPU, b.Growth.Processor = 1, Trend{0.1 / 3600, 3 * time.Hour} }, "info processor b", "10 h"},
 		"too many clients":   {func(_ *Cluster, _, b *Node) { b.MaxClients = 105 }, "warning clients b", "100 of 105|maxclients"},
-		"connections leak":   {func(_ *Cluster, _, b *Node) { b.MaxClients, b.Growth.Clients = 400, Trend{0.1, time.Hour} }, "warning clients b", "50 min|360 more"},
-		"a full disk":        {func(_ *Cluster, _, b *Node) { b.Now.DiskFree = mb }, "warning disk b", "1mb of 20gb"},
-		"a node is down":     {func(c *Cluster, _, _ *Node) { c.Down = []string{"d"} }, "critical node-down d", "cachectl remove"},
-		"a node is not well": {func(c *Cluster, _, _ *Node) { c.Silent = []string{"d"} }, "warning node-silent d", "No answer from d"},
+		"connections leak":   {func(_ *Cluster, _, b *Node) { b.MaxClients, b.Growth.Clients = 400, Trend{0.1, time.Hour} }, "warning clients b", "50 min|360 connections"},
+		"a full disk":        {func(_ *Cluster, _, b *Node) { b.Now.DiskFree = mb }, "warning disk b", "1MB of 20GB"},
+		"a node is down":     {func(c *Cluster, _, _ *Node) { c.Down = []string{"d"} }, "warning node-down d", "d is down|All slots are served|cachectl remove"},
+		"a node is not well": {func(c *Cluster, _, _ *Node) { c.Silent = []string{"d"} }, "warning node-silent d", "d is not responding"},
+		"slots are unserved": {
+			func(c *Cluster, _, _ *Node) {
+				c.Down = []string{"d", "e"}
+				c.addStatus(&client.Status{Slots: client.SlotCounts{Unserved: 7, UnderReplicated: 9}})
+			},
+			"critical node-down d", "d, e are down|Unserved slots: 7|Under-replicated slots: 9",
+		},
+		"few slots, under load": {fewSlots, "warning uneven-slots b", "13 as primary|cachectl rebalance"},
+		"few slots, no load":    {both(everywhere(func(n *Node) { n.NodeStats = NodeStats{} }), fewSlots), "warning uneven-slots b", "cachectl rebalance"},
+		"replicas without TTLs": {fullOfReplicas, "warning memory-full b", "only keys with a TTL"},
 	} {
 		c := healthy()
 		test.change(c, &c.Nodes[0], &c.Nodes[1])
@@ -294,7 +314,27 @@ func TestStalled(t *testing.T) {
 }
 
 func TestKeyText(t *testing.T) {
-	if got := keyText(&stats.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... of database 3` {
+	if got := keyText(&stats.HotKey{Key: []byte("ä  `\x1b[2J\xff\n"), Length: 200, DB: 3}); got != `"ä\x20\x20\x60\x1b[2J\xff\n"... in database 3` {
 		t.Error(got)
+	}
+}
+
+func TestEvicts(t *testing.T) {
+	for _, test := range []struct {
+		policy         string
+		keys, expiring int64
+		can, volatile  bool
+	}{
+		{"noeviction", 100, 100, false, false},
+		{"allkeys-lru", 0, 0, true, false},
+		{"volatile-lru", 100, 10, true, true},
+		{"volatile-lru", 100, 9, false, true},
+		{"volatile-ttl", 0, 0, false, true},
+	} {
+		st := stats.Snapshot{EvictionPolicy: test.policy}
+		st.Databases[3] = stats.DatabaseStats{Keys: test.keys, Expires: test.expiring}
+		if can, volatile := evicts(st); can != test.can || volatile != test.volatile {
+			t.Errorf("%+v: got %v, %v", test, can, volatile)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/humanize"
@@ -67,18 +68,18 @@ func hotSpots(c *Cluster) (list []Advice) {
 				a.Severity = Info
 			}
 			gets := func(ops float64) string {
-				return fmt.Sprintf("It gets %.0f ops/s: %s of the %.0f of the whole cluster.", ops, humanize.Percent(ops/total), total)
+				return fmt.Sprintf("Load: %.0f ops/s, %s of the cluster's %.0f ops/s.", ops, humanize.Percent(ops/total), total)
 			}
 			if s.KeyOps+s.KeyError/2 >= keyShare*s.Ops {
-				a.Kind, a.Title = "hot-key", "The key "+s.Key+" is hot"
-				a.Figures = []string{gets(s.KeyOps), fmt.Sprintf("It is in slot %d, at %s.", s.Slot, n.Addr)}
-				a.Action = "Split this key into several with different names, or let clients keep its value for a moment. " +
-					"One node serves a key, so more nodes do not help."
+				a.Kind, a.Title = "hot-key", "Key "+s.Key+" is hot"
+				a.Figures = []string{gets(s.KeyOps), fmt.Sprintf("The key is in slot %d on %s.", s.Slot, n.Addr)}
+				a.Action = "Split this key into several keys, or use client-side caching. " +
+					"Adding nodes does not help, because a key has one primary."
 			} else {
 				a.Kind, a.Title = "hot-slot", fmt.Sprintf("Slot %d is hot", s.Slot)
-				a.Figures = []string{gets(s.Ops), fmt.Sprintf("It is at %s, and holds %d keys. No single key gets most of the requests.", n.Addr, s.Keys)}
+				a.Figures = []string{gets(s.Ops), fmt.Sprintf("The slot is on %s and holds %d keys. No single key dominates.", n.Addr, s.Keys)}
 				if s.Key != "" {
-					a.Figures = append(a.Figures, fmt.Sprintf("Its most used key is %s, with %.0f ops/s.", s.Key, s.KeyOps))
+					a.Figures = append(a.Figures, fmt.Sprintf("Hottest key: %s, with %.0f ops/s.", s.Key, s.KeyOps))
 				}
 				a.Action = "Keys with the same hash tag, the part in {braces}, share a slot: give them different tags."
 				if nodes > 1 {
@@ -91,9 +92,40 @@ func hotSpots(c *Cluster) (list []Advice) {
 	return list
 }
 
+const runRebalance = "Run `cachectl rebalance`. Add `--dry-run` to preview the plan."
+
+// balanceIsMeaningful reports whether the nodes' shares are known, stable and not skewed on purpose.
+func (c *Cluster) balanceIsMeaningful() bool {
+	return !c.Moving && !c.Partial && !c.hasEvacuatedSlowNode()
+}
+
+// hasUnderloadedNode reports whether uneven slot counts already explain uneven load and memory.
+func (c *Cluster) hasUnderloadedNode() bool {
+	return slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Underloaded })
+}
+
+// unevenSlots reports nodes with far fewer slots than their share, even in an idle cluster.
+func unevenSlots(c *Cluster) []Advice {
+	if !c.balanceIsMeaningful() {
+		return nil
+	}
+	return worstPerKind(c, func(n *Node) (*Advice, float64) {
+		if !n.Underloaded {
+			return nil, 0
+		}
+		return &Advice{
+			Severity: Warning, Kind: "uneven-slots", Title: n.Addr + " has far fewer slots than its share", Action: runRebalance,
+			Figures: []string{
+				fmt.Sprintf("Slots: %d as primary, %d as replica.", n.PrimarySlots, n.ReplicaSlots),
+				"This is typical of a new node, or of one that is back after a failover.",
+			},
+		}, -float64(n.PrimarySlots)
+	})
+}
+
 // unevenLoad reports nodes with more than their share of requests, spread over many slots.
 func unevenLoad(c *Cluster) []Advice {
-	if c.Moving || c.Partial || c.hasEvacuatedSlowNode() {
+	if !c.balanceIsMeaningful() || c.hasUnderloadedNode() {
 		return nil
 	}
 	total, _ := c.load()
@@ -104,8 +136,8 @@ func unevenLoad(c *Cluster) []Advice {
 		}
 		return &Advice{
 			Severity: Info, Kind: "uneven-load", Title: n.Addr + " gets more requests than its share",
-			Figures: []string{fmt.Sprintf("It gets %.0f of the cluster's %.0f ops/s, which is %.1f times its share.", n.SlotOps, total, over)},
-			Action:  "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
+			Figures: []string{fmt.Sprintf("Load: %.0f of the cluster's %.0f ops/s, %.1f times the node's share.", n.SlotOps, total, over)},
+			Action:  runRebalance,
 		}, over
 	})
 }
@@ -120,7 +152,7 @@ func splitSlot(n *Node) string {
 
 // unevenMemory reports nodes that hold more than their share of data, or much less, as a new node does.
 func unevenMemory(c *Cluster) []Advice {
-	if c.Moving || c.Partial || c.hasEvacuatedSlowNode() {
+	if !c.balanceIsMeaningful() {
 		return nil
 	}
 	large := false
@@ -131,23 +163,25 @@ func unevenMemory(c *Cluster) []Advice {
 		typical, ok := c.medianOfOthers(n, slotBytes)
 		over := c.shareRatio(n, slotBytes)
 		a := &Advice{
-			Severity: Info, Kind: "uneven-memory", Action: "Run `cachectl rebalance`. With `--dry-run` it shows what would move.",
-			Figures: []string{fmt.Sprintf("It is primary of %s, which is %.1f times its share. A typical other node: %s.",
+			Severity: Info, Kind: "uneven-memory", Action: runRebalance,
+			Figures: []string{fmt.Sprintf("Primary data: %s, %.1f times the node's share (median of other nodes: %s).",
 				humanize.Bytes(n.SlotBytes), over, humanize.Bytes(int64(typical)))},
 		}
 		switch {
 		case !ok || n.Inactive || max(typical, slotBytes(n)) < minMemory:
 			return nil, 0
 		case over >= overloadRatio && n.hasLargeSlot():
-			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d fills %s", n.Largest.Slot, n.Addr), splitSlot(n)
+			a.Kind, a.Title, a.Action = "large-slot", fmt.Sprintf("Slot %d holds most of the data on %s", n.Largest.Slot, n.Addr), splitSlot(n)
 			return a, over
 		case large: // a large slot elsewhere skews the shares, and no rebalance fixes that
 			return nil, 0
+		case c.hasUnderloadedNode():
+			return nil, 0
 		case over >= overloadRatio:
-			a.Title = n.Addr + " holds more than its share"
+			a.Title = n.Addr + " holds more data than its share"
 			return a, over
 		case over <= underloadRatio:
-			a.Title = n.Addr + " holds much less than its share"
+			a.Title = n.Addr + " holds much less data than its share"
 			return a, 1 / max(over, 0.01)
 		}
 		return nil, 0
@@ -166,12 +200,12 @@ func unevenClients(c *Cluster) []Advice {
 		}
 		a := &Advice{
 			Severity: Info, Kind: "uneven-connections", Title: n.Addr + " has far more connections than other nodes",
-			Figures: []string{fmt.Sprintf("It has %.0f connections. A typical other node has %.0f.", has, typical)},
-			Action: "Give clients the addresses of all nodes, put a load balancer in front, or use clients in cluster mode. " +
-				"A rebalance moves no connections.",
+			Figures: []string{fmt.Sprintf("%.0f connections (median of other nodes: %.0f).", has, typical)},
+			Action: "Give clients the addresses of all nodes, add a load balancer, or use cluster-aware clients. " +
+				"A rebalance does not move connections.",
 		}
 		if l := processorLimit(n); l.Share >= busyShare {
-			a.Severity, a.Figures = Warning, append(a.Figures, "It uses "+l.Text+".")
+			a.Severity, a.Figures = Warning, append(a.Figures, "Usage: "+l.Text+" (100% = one core).")
 		}
 		return a, has
 	})
@@ -186,9 +220,9 @@ func slowNodes(c *Cluster) []Advice {
 func (c *Cluster) slow(n *Node) *Advice {
 	a := &Advice{Severity: Warning, Kind: "slow-node", Title: n.Addr + " is slower than the other nodes"}
 	if typical, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Stalled }); ok && n.Stalled >= max(minStalled, 3*typical) {
-		a.Figures = append(a.Figures, fmt.Sprintf("It could not take requests for %s of the time, just now. A typical other node: %s.",
+		a.Figures = append(a.Figures, fmt.Sprintf("Event loops stalled %s of the time during this check (median of other nodes: %s).",
 			humanize.Percent(n.Stalled), humanize.Percent(typical)))
-		a.Action = "Look at its machine: other processes, the processor limit of its container, swap. `SLOWLOG GET` shows whether commands are the cause."
+		a.Action = "Check the host for competing processes, CPU throttling and swapping. Run `SLOWLOG GET` to rule out slow commands."
 	}
 	trip := func(o *Node) float64 {
 		if o.RoundTrip == 0 || o.Zone != n.Zone { // latency to other zones is expected
@@ -197,25 +231,25 @@ func (c *Cluster) slow(n *Node) *Advice {
 		return float64(o.RoundTrip.Microseconds())
 	}
 	if typical, ok := c.medianOfOthers(n, trip); ok && n.RoundTrip >= minRoundTrip && trip(n) >= slowFactor*typical {
-		a.Figures = append(a.Figures, fmt.Sprintf("A round trip to it takes %s. To a typical other node it takes %s.", humanize.Micros(trip(n)), humanize.Micros(typical)))
-		a.Action = "Look at its network and at its machine."
+		a.Figures = append(a.Figures, fmt.Sprintf("Round-trip time: %s (median of other nodes: %s).", humanize.Micros(trip(n)), humanize.Micros(typical)))
+		a.Action = "Check the node's network and host."
 	}
 	p50, ok := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P50 })
 	p99, _ := c.medianOfOthers(n, func(o *Node) float64 { return o.Recent.P99 })
 	if r := &n.Recent; ok && r.Ops >= 1 && (r.P99 >= max(minP99, slowFactor*p99) || r.P50 >= max(minP50, slowFactor*p50)) {
-		elsewhere := fmt.Sprintf("At a typical other node: %s and %s.", humanize.Micros(p50), humanize.Micros(p99))
+		elsewhere := fmt.Sprintf("Median of other nodes: %s and %s.", humanize.Micros(p50), humanize.Micros(p99))
 		if p99 == 0 {
-			elsewhere = "Most other nodes ran none."
+			elsewhere = "Most other nodes were idle."
 		}
-		a.Figures = append(a.Figures, fmt.Sprintf("Over the last %s its commands took %s (p50) and %s (p99). %s",
+		a.Figures = append(a.Figures, fmt.Sprintf("Command latency over the last %s: %s (p50) and %s (p99). %s",
 			humanize.Duration(r.Over), humanize.Micros(r.P50), humanize.Micros(r.P99), elsewhere))
-		a.Action = "`SLOWLOG GET` shows its slow commands: split the keys that they work on. If other nodes run the same commands faster, look at its machine."
+		a.Action = "Find the slow commands with `SLOWLOG GET`, and split the large keys that they use. If other nodes run the same commands faster, check the host."
 	}
 	if a.Action == "" {
 		return nil
 	}
 	if n.SlotOps > 0 {
-		a.Action += " If the machine is the cause, `cachectl failover " + n.Addr + "` hands its slots to other nodes."
+		a.Action += " If the host is the cause, `cachectl failover " + n.Addr + "` moves the node's primary slots to their replicas."
 	}
 	return a
 }

@@ -23,7 +23,7 @@ const (
 type Limit struct {
 	Resource string  `json:"resource"` // memory, processor or clients
 	Node     string  `json:"node"`
-	Used     float64 `json:"used"` // bytes, processors or connections
+	Used     float64 `json:"used"` // bytes, CPU cores or connections
 	Limit    float64 `json:"limit"`
 	Share    float64 `json:"share"`                  // Used / Limit
 	Reached  int64   `json:"reached_in_s,omitempty"` // forecast seconds until Limit; omitted without steady growth
@@ -86,7 +86,7 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 	}
 	used, limit, name := n.Now.MemoryUsed, n.MemoryLimit, "maxmemory"
 	if !n.capped() {
-		used, limit, name = n.Now.MemoryResident, n.MemoryMachine, "machine"
+		used, limit, name = n.Now.MemoryResident, n.MemoryMachine, "system memory"
 	}
 	return n.limit("memory", float64(used), float64(limit), growth, fmt.Sprintf("%s of %s (%s)", humanize.Bytes(used), humanize.Bytes(limit), name))
 }
@@ -95,7 +95,7 @@ func (c *Cluster) memoryLimit(n *Node) Limit {
 func processorLimit(n *Node) Limit {
 	limit := min(n.Processors, float64(n.Loops))
 	used := min(n.Recent.CPU, limit)
-	return n.limit("processor", used, limit, n.Growth.Processor, fmt.Sprintf("%.2f of %.3g processors", used, limit))
+	return n.limit("processor", used, limit, n.Growth.Processor, humanize.Percent(used)+" of "+humanize.Percent(limit)+" CPU")
 }
 
 func clientLimit(n *Node) Limit {
@@ -103,19 +103,38 @@ func clientLimit(n *Node) Limit {
 	return n.limit("clients", float64(n.Now.Clients), float64(n.MaxClients), n.Growth.Clients, text)
 }
 
+// canEvict reports whether eviction keeps n within its memory limit. A node counts TTLs only in its primary slots, so
+// under a volatile policy one that holds only replicas is judged by the other nodes' keys.
+func (c *Cluster) canEvict(n *Node) bool {
+	if n.Volatile && n.Now.Keys == 0 && slices.ContainsFunc(c.Nodes, func(o Node) bool { return o.Evicts }) {
+		return n.capped()
+	}
+	return n.capped() && n.Evicts
+}
+
+// atMemoryLimit says what happens when n is full.
+func (n *Node) atMemoryLimit() string {
+	switch {
+	case !n.capped():
+		return "At the limit, the operating system kills the process."
+	case n.Volatile:
+		return "At the limit, the node evicts only keys with a TTL, and rejects writes when none are left."
+	case n.Evicts:
+		return "At the limit, the node evicts keys."
+	}
+	return "At the limit, the node rejects writes."
+}
+
 // memory reports nodes that are full or soon will be. A node that evicts is expected to be full.
 func memory(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := c.memoryLimit(n)
-		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("It uses %s, which is %s.", l.Text, humanize.Percent(l.Share))}}
-		then := "Then it refuses writes."
-		if !n.capped() {
-			then = "Then the system kills the process."
-		}
-		switch evicts := n.capped() && n.Evicts; {
+		a := &Advice{Severity: Warning, Kind: "memory-full", Figures: []string{fmt.Sprintf("Used: %s, or %s.", l.Text, humanize.Percent(l.Share))}}
+		then := n.atMemoryLimit()
+		switch evicts := c.canEvict(n); {
 		case n.MemoryLimit > 0 && n.Now.MemoryUsed > n.MemoryLimit/2 && max(n.Recent.Refused, float64(n.Now.Refused)) > 0:
-			a.Severity, a.Title = Critical, n.Addr+" is full, and refuses writes"
-			a.Figures = append(a.Figures, fmt.Sprintf("It refuses %.1f commands a second.", max(n.Recent.Refused, float64(n.Now.Refused))))
+			a.Severity, a.Title = Critical, n.Addr+" is out of memory and rejects writes"
+			a.Figures = append(a.Figures, fmt.Sprintf("OOM errors: %.1f per second.", max(n.Recent.Refused, float64(n.Now.Refused))))
 		case evicts && l.Share >= nearlyFull:
 			return nil, 0
 		case l.within(soon):
@@ -123,20 +142,20 @@ func memory(c *Cluster) []Advice {
 				a.Severity = Critical
 			}
 			if evicts {
-				a.Severity, then = Info, "Then it evicts keys, as its policy says."
+				a.Severity = Info
 			}
 			g := n.Growth.Memory
-			a.Kind, a.Title = "memory-growing", fmt.Sprintf("The memory of %s is full in about %s", n.Addr, humanize.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has grown by %s a minute over the last %s.", humanize.Bytes(int64(60*g.PerSecond)), humanize.Duration(g.Over)), then)
+			a.Kind, a.Title = "memory-growing", fmt.Sprintf("%s will reach its memory limit in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("Growth: %s per minute over the last %s.", humanize.Bytes(int64(60*g.PerSecond)), humanize.Duration(g.Over)), then)
 		case l.Share >= nearlyFull:
-			a.Title = "The memory of " + n.Addr + " is nearly full"
-			a.Figures = append(a.Figures, fmt.Sprintf("It is full after %s more. %s", humanize.Bytes(int64(max(0, l.Limit-l.Used))), then))
+			a.Title = n.Addr + " is close to its memory limit"
+			a.Figures = append(a.Figures, fmt.Sprintf("Free: %s. %s", humanize.Bytes(int64(max(0, l.Limit-l.Used))), then))
 		default:
 			return nil, 0
 		}
 		a.Action = c.memoryAction(n)
 		if a.Severity == Info {
-			a.Action = "A cache needs nothing. To keep all keys: " + a.Action
+			a.Action = "Act only if you want to avoid evictions. " + a.Action
 		}
 		return a, l.urgency()
 	})
@@ -149,23 +168,23 @@ func (c *Cluster) memoryAction(n *Node) string {
 	const worthRaising = 1.2 // suggest a higher maxmemory only if the machine allows this multiple of it
 	sharers, shared := c.nodesOnMachine(n), ""
 	if sharers > 1 {
-		shared = fmt.Sprintf(", which %d nodes share", sharers)
+		shared = fmt.Sprintf(", shared by %d nodes", sharers)
 	}
-	machine := "The machine has " + humanize.Bytes(n.MemoryMachine) + shared + "."
+	machine := "The host has " + humanize.Bytes(n.MemoryMachine) + shared + "."
 	budget := int64(keysShare*float64(n.MemoryMachine)) / int64(sharers)
 	switch {
 	case !c.Partial && c.shareRatio(n, slotBytes) >= overloadRatio && n.hasLargeSlot():
 		return splitSlot(n)
 	case c.rebalanceHelps(n, slotBytes):
-		return "Run `cachectl rebalance`: other nodes hold less."
+		return "Run `cachectl rebalance`: other nodes hold less data."
 	case !n.capped():
-		return fmt.Sprintf("%s Set `maxmemory` to %s at most: beyond it, the node refuses writes or evicts keys, but stays alive. For more capacity, %s.",
+		return fmt.Sprintf("%s Set `maxmemory` to `%s` or less, so that the node evicts keys or rejects writes instead of being killed. For more capacity, %s.",
 			machine, megabytes(budget), addNode)
 	case float64(budget) >= worthRaising*float64(n.MemoryLimit):
-		return fmt.Sprintf("Raise `maxmemory`, as with `CONFIG SET maxmemory %s` at this node. %s Or %s.",
-			megabytes(min(budget, 2*n.MemoryLimit)), machine, addNode)
+		return fmt.Sprintf("Raise `maxmemory` to `%s` on this node, or %s. %s",
+			megabytes(min(budget, 2*n.MemoryLimit)), addNode, machine)
 	}
-	return machine + " That leaves no memory for a higher `maxmemory`, so " + addNode + "."
+	return machine + " That is too little for a higher `maxmemory`, so " + addNode + "."
 }
 
 // megabytes formats n bytes as a setting value.
@@ -176,26 +195,26 @@ func processor(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := processorLimit(n)
 		a := &Advice{Severity: Warning, Kind: "processor", Figures: []string{
-			fmt.Sprintf("It has used %s over the last %s, for %.0f ops/s.", l.Text, humanize.Duration(n.Recent.Over), n.Recent.Ops),
+			fmt.Sprintf("Usage: %s (100%% = one core) over the last %s, at %.0f ops/s.", l.Text, humanize.Duration(n.Recent.Over), n.Recent.Ops),
 		}}
 		switch g := n.Growth.Processor; {
 		case l.Share >= saturated:
-			a.Title = n.Addr + " is at the limit of its processors"
+			a.Title = n.Addr + " is CPU-bound"
 		case l.Share >= saturated/2 && l.within(soon):
-			a.Severity, a.Title = Info, fmt.Sprintf("%s reaches the limit of its processors in about %s", n.Addr, humanize.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has needed %.2f processors more each hour over the last %s.", 3600*g.PerSecond, humanize.Duration(g.Over)))
+			a.Severity, a.Title = Info, fmt.Sprintf("%s will reach its CPU limit in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("Growth: %s CPU per hour over the last %s.", humanize.Percent(3600*g.PerSecond), humanize.Duration(g.Over)))
 		default:
 			return nil, 0
 		}
 		switch {
 		case len(c.hot(n)) > 0:
-			a.Action = "Begin with its hot key or slot: more nodes do not help with that."
+			a.Action = "Fix the node's hot key or slot first: adding nodes does not spread that load."
 		case n.SlotOps >= minLoadOps && c.rebalanceHelps(n, slotOps):
-			a.Action = "Run `cachectl rebalance`: other nodes have less to do."
+			a.Action = "Run `cachectl rebalance`: other nodes have less load."
 		case n.Processors/float64(c.nodesOnMachine(n)) >= float64(n.Loops+1):
-			a.Action = fmt.Sprintf("Restart it with more `--threads`: it has %d, and %.3g processors. Or %s.", n.Loops, n.Processors, addNode)
+			a.Action = fmt.Sprintf("Restart the node with more `--threads` (now %d, on %.3g cores), or %s.", n.Loops, n.Processors, addNode)
 		default:
-			a.Action = "Give it more processors, or " + addNode + "."
+			a.Action = "Give the node more CPU cores, or " + addNode + "."
 		}
 		return a, l.urgency()
 	})
@@ -206,15 +225,15 @@ func clients(c *Cluster) []Advice {
 	return worstPerKind(c, func(n *Node) (*Advice, float64) {
 		l := clientLimit(n)
 		a := &Advice{
-			Severity: Warning, Kind: "clients", Figures: []string{"It has " + l.Text + "."},
-			Action: "Look for clients that leave connections open, with `CLIENT LIST`. If all are needed, raise `maxclients` and the limit of open files.",
+			Severity: Warning, Kind: "clients", Figures: []string{"In use: " + l.Text + "."},
+			Action: "Check `CLIENT LIST` for leaked connections. If there are none, raise `maxclients` and the open file limit.",
 		}
 		switch g := n.Growth.Clients; {
 		case l.Share >= nearlyFull:
-			a.Title = n.Addr + " can take few more connections"
+			a.Title = n.Addr + " is close to its connection limit"
 		case l.Share >= nearlyFull/4 && l.within(soon):
-			a.Title = fmt.Sprintf("%s refuses connections in about %s", n.Addr, humanize.Duration(l.timeLeft()))
-			a.Figures = append(a.Figures, fmt.Sprintf("It has got %.0f more each hour over the last %s.", 3600*g.PerSecond, humanize.Duration(g.Over)))
+			a.Title = fmt.Sprintf("%s will reach its connection limit in about %s", n.Addr, humanize.Duration(l.timeLeft()))
+			a.Figures = append(a.Figures, fmt.Sprintf("Growth: %.0f connections per hour over the last %s.", 3600*g.PerSecond, humanize.Duration(g.Over)))
 		default:
 			return nil, 0
 		}
@@ -229,9 +248,9 @@ func disk(c *Cluster) []Advice {
 			return nil, 0
 		}
 		return &Advice{
-			Severity: Warning, Kind: "disk", Title: "The disk of " + n.Addr + " is nearly full",
-			Figures: []string{fmt.Sprintf("%s of %s are free.", humanize.Bytes(n.Now.DiskFree), humanize.Bytes(n.DiskTotal))},
-			Action:  "Free up space on the disk of its data directory. The node keeps the cluster's map there.",
+			Severity: Warning, Kind: "disk", Title: n.Addr + " is low on disk space",
+			Figures: []string{fmt.Sprintf("Free: %s of %s.", humanize.Bytes(n.Now.DiskFree), humanize.Bytes(n.DiskTotal))},
+			Action:  "Free up space for the data directory, where the node stores the cluster map.",
 		}, -float64(n.Now.DiskFree)
 	})
 }

@@ -3,12 +3,15 @@ package advice
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
@@ -61,6 +64,11 @@ func Register(reg *rpc.Registry, self Source) {
 	})
 	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {
 		c, missing := self.collect(ctx, reg)
+		var status client.Status
+		if err := json.Unmarshal(self.Node.StatusJSON(), &status); err != nil {
+			return View{}, fmt.Errorf("reading the status: %w", err)
+		}
+		c.addStatus(&status)
 		return View{Advice: Evaluate(c), Limits: Limits(c), Missing: missing}, nil
 	})
 }
@@ -75,12 +83,7 @@ func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc
 	for i := range results {
 		switch a := &results[i]; {
 		case a.Err == nil:
-			n := Node{NodeStats: a.Value, Addr: a.Addr}
-			if i := slices.IndexFunc(topology.Nodes, func(t admin.TopologyNode) bool { return t.ID == string(a.ID) }); i >= 0 {
-				t := &topology.Nodes[i]
-				n.Zone, n.Weight, n.Inactive = t.Zone, t.Weight, t.State == admin.NodeDraining || t.State == admin.NodeStandby
-			}
-			c.Nodes, answering = append(c.Nodes, n), append(answering, a.Member)
+			c.Nodes, answering = append(c.Nodes, Node{NodeStats: a.Value, ID: string(a.ID), Addr: a.Addr}), append(answering, a.Member)
 		case errors.Is(a.Err, rpc.ErrDown):
 			c.Down = append(c.Down, a.Addr)
 		case errors.Is(a.Err, rpc.ErrOlderVersion):
@@ -97,6 +100,19 @@ func (s Source) collect(ctx context.Context, reg *rpc.Registry) (*Cluster, []rpc
 		c.Nodes[i].Stalled = r.Value
 	}
 	return c, missing
+}
+
+// addStatus fills in what CLUSTER STATUS knows about slots and about the nodes that replied.
+func (c *Cluster) addStatus(status *client.Status) {
+	c.Slots = status.Slots
+	for i := range status.Nodes {
+		s := &status.Nodes[i]
+		if at := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.ID == s.ID }); at >= 0 {
+			n := &c.Nodes[at]
+			n.Zone, n.Weight, n.Inactive = s.Zone, s.Weight, s.State == client.StateDraining || s.State == client.StateStandby
+			n.PrimarySlots, n.ReplicaSlots, n.Underloaded = s.PrimarySlots, s.ReplicaSlots, s.Underloaded
+		}
+	}
 }
 
 // askStalled returns the fraction of time that m is stalled. Any process can pause briefly, so a stall must be
@@ -132,7 +148,8 @@ func stalled(ctx context.Context, awaitLoops func()) float64 {
 }
 
 func (s Source) nodeStats() NodeStats {
-	f := NodeStats{Capacity: s.Capacity(), Evicts: evicts(s.Node.Stats())}
+	f := NodeStats{Capacity: s.Capacity()}
+	f.Evicts, f.Volatile = evicts(s.Node.Stats())
 	if newest := s.Recorder.Samples(0); len(newest) > 0 {
 		f.Now = newest[0]
 	}
@@ -162,13 +179,15 @@ func (s Source) nodeStats() NodeStats {
 	return f
 }
 
-// evicts reports whether a full node can free memory by eviction. A volatile policy needs enough keys with a TTL.
-func evicts(st stats.Snapshot) bool {
+// evicts reports whether a full node can free memory by eviction, and whether its policy is a volatile one. Such a
+// policy needs a TTL on at least a tenth of the keys.
+func evicts(st stats.Snapshot) (can, volatile bool) {
 	keys, expiring := int64(0), int64(0)
 	for _, db := range &st.Databases {
 		keys, expiring = keys+db.Keys, expiring+db.Expires
 	}
-	return strings.HasPrefix(st.EvictionPolicy, "allkeys") || strings.HasPrefix(st.EvictionPolicy, "volatile") && 10*expiring >= keys
+	volatile = strings.HasPrefix(st.EvictionPolicy, "volatile")
+	return strings.HasPrefix(st.EvictionPolicy, "allkeys") || volatile && expiring > 0 && 10*expiring >= keys, volatile
 }
 
 // keyText quotes a key for display. It also escapes spaces and backquotes, which affect line wrapping.
@@ -178,7 +197,7 @@ func keyText(k *stats.HotKey) string {
 		text += "..."
 	}
 	if k.DB != 0 {
-		text += " of database " + strconv.Itoa(k.DB)
+		text += " in database " + strconv.Itoa(k.DB)
 	}
 	return text
 }

@@ -65,16 +65,16 @@ func Examine(f *Facts) (all []Finding) {
 		run    func(*Facts) []Finding
 		okText string
 	}{
-		{"nodes", nodes, fmt.Sprintf("All %d nodes answer.", len(f.Nodes))},
-		{"slots", slots, "All slots are served, and have their copies."},
-		{"zones", zones, "The copies of each slot are in different zones."},
-		{"versions", versions, "All nodes that answer run the same version."},
-		{"clocks", clocks, "No two clocks are known to differ by " + humanize.Micros(float64(noticedSkew.Microseconds())) + "."},
-		{"open-files", openFiles, "The limit of open files allows for maxclients."},
-		{"overcommit", overcommit, "No machine has vm.overcommit_memory set to 2."},
-		{"memory", memory, "maxmemory fits the machines, and the data."},
-		{"disk", disk, "All nodes can write their data directories."},
-		{"passwords", passwords, "No node is open to other machines without a password."},
+		{"nodes", nodes, fmt.Sprintf("All %d nodes respond.", len(f.Nodes))},
+		{"slots", slots, "All slots are served and fully replicated."},
+		{"zones", zones, "Each slot's primary and replicas are spread across zones."},
+		{"versions", versions, "All responding nodes run the same version."},
+		{"clocks", clocks, "No clock skew detected above " + humanize.Micros(float64(noticedSkew.Microseconds())) + "."},
+		{"open-files", openFiles, "The open file limit is high enough for maxclients."},
+		{"overcommit", overcommit, "No host has vm.overcommit_memory set to 2."},
+		{"memory", memory, "maxmemory fits the hosts' memory and the data."},
+		{"disk", disk, "All nodes can write to their data directories."},
+		{"passwords", passwords, "No node accepts remote connections without a password."},
 	} {
 		found := check.run(f)
 		if len(found) == 0 {
@@ -116,16 +116,16 @@ func textIf(holds bool, format string, args ...any) string {
 
 func nodes(f *Facts) (list []Finding) {
 	if f.Status.UnknownSince != 0 {
-		list = append(list, Finding{Result: Problem, Text: "No majority of the nodes answers.", Action: "Start the missing nodes, or see `cachectl recover`."})
+		list = append(list, Finding{Result: Problem, Text: "The queried node has no quorum.", Action: "Restart the missing nodes. If they are lost, run `cachectl recover`."})
 	}
 	for _, addr := range f.Silent {
-		list = addFinding(list, Problem, addr, "Down or silent, and so not checked.", "Start the node. If it will not come back, use `cachectl remove`.")
+		list = addFinding(list, Problem, addr, "Not checked: down or not responding.", "Restart the node. If it is permanently lost, run `cachectl remove NODE`.")
 	}
 	for _, addr := range f.Older {
-		list = addFinding(list, Note, addr, "Too old to be checked.", "")
+		list = addFinding(list, Note, addr, "Not checked: the node's version is too old.", "")
 	}
 	if n := len(f.Status.Nodes); n < 3 {
-		list = append(list, Finding{Result: Note, Text: "With fewer than three nodes, the loss of one can stop the cluster.", Action: "Run three nodes or more."})
+		list = append(list, Finding{Result: Note, Text: "With fewer than three nodes, one failure can cost the quorum.", Action: "Run three nodes or more."})
 	}
 	return list
 }
@@ -133,13 +133,13 @@ func nodes(f *Facts) (list []Finding) {
 func slots(f *Facts) []Finding {
 	switch s := f.Status.Slots; {
 	case s.Unserved > 0:
-		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots are not served.", s.Unserved), Action: "Start the nodes that `cachectl status` shows as down."}}
+		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots are not served.", s.Unserved), Action: "Restart the nodes that are not up in `cachectl status`."}}
 	case s.UnderReplicated > 0:
 		return []Finding{{
-			Result: Problem, Text: fmt.Sprintf("%d slots have too few copies in sync.", s.UnderReplicated), Action: "Stop no node before `cachectl wait` succeeds.",
+			Result: Problem, Text: fmt.Sprintf("%d slots are under-replicated.", s.UnderReplicated), Action: "Do not stop a node until `cachectl wait` succeeds.",
 		}}
 	case f.Status.Replicas == 0 || len(f.Status.Nodes) < 2:
-		return []Finding{{Result: Note, Text: "Slots have no copies, so a node that fails loses its keys."}}
+		return []Finding{{Result: Note, Text: "There are no replicas, so a node failure loses that node's keys."}}
 	}
 	return nil
 }
@@ -155,9 +155,9 @@ func zones(f *Facts) []Finding {
 	}
 	switch {
 	case len(all) == 1 && all[""]:
-		return []Finding{{Result: OK, Text: "No node has a zone, so copies can be on any other node."}}
+		return []Finding{{Result: OK, Text: "No zones are configured, so replicas can be on any node."}}
 	case len(all) <= 1:
-		return []Finding{{Result: Note, Text: "All nodes that work are in one zone, and so are all copies.", Action: "Start nodes in another zone."}}
+		return []Finding{{Result: Note, Text: "All active nodes are in one zone, so a zone failure loses all data.", Action: "Start nodes in another zone."}}
 	}
 	crowded, alone := 0, 0
 	for _, r := range f.Slots {
@@ -174,7 +174,7 @@ func zones(f *Facts) []Finding {
 	const action = "Run `cachectl rebalance`."
 	switch {
 	case alone > 0:
-		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots have all their copies in one zone, and are lost with it.", alone), Action: action}}
+		return []Finding{{Result: Problem, Text: fmt.Sprintf("%d slots have no replica outside their primary's zone.", alone), Action: action}}
 	case crowded > 0:
 		return []Finding{{Result: Note, Text: fmt.Sprintf("%d slots are in fewer zones than they could be.", crowded), Action: action}}
 	}
@@ -187,18 +187,18 @@ func versions(f *Facts) []Finding {
 		by[f.Nodes[i].Version] = append(by[f.Nodes[i].Version], f.Nodes[i].Addr)
 	}
 	if len(f.Older) > 0 {
-		by["an older one"] = f.Older
+		by["an older version"] = f.Older
 	}
 	if len(by) < 2 {
 		return nil
 	}
 	var each []string
 	for _, v := range slices.Sorted(maps.Keys(by)) {
-		each = append(each, v+" at "+humanize.ShortList(by[v]))
+		each = append(each, v+" on "+humanize.ShortList(by[v]))
 	}
 	return []Finding{{
 		Result: Problem, Text: "Nodes run different versions: " + strings.Join(each, "; ") + ".",
-		Action: "Finish the upgrade. New features work when the last node has been replaced.",
+		Action: "Finish the upgrade. New features become available once every node is upgraded.",
 	}}
 }
 
@@ -233,26 +233,26 @@ func clocks(f *Facts) []Finding {
 		result = Problem
 	}
 	return []Finding{{
-		Result: result, Nodes: []string{first.Addr, last.Addr}, Action: "Run NTP on all machines.",
-		Text: fmt.Sprintf("The first clock is %s ahead of the second. After a failover, keys expire that much early or late.", skew.Round(time.Millisecond)),
+		Result: result, Nodes: []string{first.Addr, last.Addr}, Action: "Run NTP on all hosts.",
+		Text: fmt.Sprintf("The clock of %s is %s ahead of %s. A failover shifts expiry times by that much.", first.Addr, skew.Round(time.Millisecond), last.Addr),
 	}}
 }
 
 func openFiles(f *Facts) []Finding {
 	return slices.Concat(
 		f.checkNodes(Problem, "Raise the limit with `ulimit -n` or `LimitNOFILE`, or lower `maxclients`.", func(n *Node) string {
-			return textIf(n.MaxClients < n.WantedClients, "The limit of %d open files allows %d clients, and maxclients is %d.", n.OpenFiles, n.MaxClients, n.WantedClients)
+			return textIf(n.MaxClients < n.WantedClients, "The limit of %d open files allows %d clients, but maxclients is %d.", n.OpenFiles, n.MaxClients, n.WantedClients)
 		}),
-		f.checkNodes(Note, "If that goes on, raise `maxclients`.", func(n *Node) string {
-			return textIf(n.Rejected > 0, "Connections have been refused, as there were too many.")
+		f.checkNodes(Note, "If this continues, raise `maxclients`.", func(n *Node) string {
+			return textIf(n.Rejected > 0, "Connections were rejected at the connection limit.")
 		}),
 	)
 }
 
 // overcommit checks vm.overcommit_memory. Unlike Redis it accepts 0, because a node never forks.
 func overcommit(f *Facts) []Finding {
-	return f.checkNodes(Problem, "Run `sysctl vm.overcommit_memory=1`, and keep that in /etc/sysctl.conf.", func(n *Node) string {
-		return textIf(n.Overcommit == "2", "vm.overcommit_memory is 2, so the system can refuse memory while much of it is free.")
+	return f.checkNodes(Problem, "Run `sysctl vm.overcommit_memory=1`, and add the setting to /etc/sysctl.conf.", func(n *Node) string {
+		return textIf(n.Overcommit == "2", "vm.overcommit_memory is 2, so allocations can fail even though memory is free.")
 	})
 }
 
@@ -266,21 +266,21 @@ func memory(f *Facts) []Finding {
 	}
 	return slices.Concat(
 		f.checkNodes(Note, "Set `maxmemory`.", func(n *Node) string {
-			return textIf(n.MemoryLimit == 0, "There is no maxmemory, so keys can fill the machine.")
+			return textIf(n.MemoryLimit == 0, "maxmemory is not set, so data can use all system memory.")
 		}),
-		f.checkNodes(Problem, "Lower `maxmemory` to three quarters of the machine's memory.", func(n *Node) string {
+		f.checkNodes(Problem, "Lower `maxmemory` to 75% of system memory.", func(n *Node) string {
 			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
-				"maxmemory is %s of %s, which leaves too little for buffers.", humanize.Bytes(n.MemoryLimit), humanize.Bytes(n.MemoryMachine))
+				"maxmemory is %s of %s system memory, which leaves too little for buffers.", humanize.Bytes(n.MemoryLimit), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {
 			m := machines[n.MachineAt(n.Addr)]
 			return textIf(m.nodes > 1 && m.limits > n.MemoryMachine/5*4,
-				"Together, the %d nodes of this machine may take %s of its %s.", m.nodes, humanize.Bytes(m.limits), humanize.Bytes(n.MemoryMachine))
+				"The %d nodes on this host have a combined maxmemory of %s, and the host has %s.", m.nodes, humanize.Bytes(m.limits), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Problem, "Raise `maxmemory`, or add a node.", func(n *Node) string {
 			after := n.MemoryUsed + gains[n.Addr]
 			return textIf(gains[n.Addr] > 0 && n.MemoryLimit > 0 && n.Policy == "noeviction" && after > n.MemoryLimit,
-				"After the loss of another node it needs %s, and refuses writes: maxmemory is %s.", humanize.Bytes(after), humanize.Bytes(n.MemoryLimit))
+				"If another node fails, this one needs %s and will reject writes: maxmemory is %s.", humanize.Bytes(after), humanize.Bytes(n.MemoryLimit))
 		}),
 	)
 }
@@ -320,15 +320,15 @@ func (f *Facts) growthAfterNodeLoss() map[string]int64 {
 
 func disk(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = addFinding(list, Problem, n.Addr, textIf(n.Disk != "", "The disk is in trouble: %q.", n.Disk), "Free up space on the disk, or repair it.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.Disk != "", "Disk error: %q.", n.Disk), "Free up space on the disk, or repair it.")
 	}
 	return list
 }
 
 func passwords(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Other machines can read and write all keys without a password."), "Set `requirepass`.")
-		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the bus."), "Set the same `requirepass` on all nodes, of this version.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Remote clients can read and write all keys without a password."), "Set `requirepass`.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the cluster bus."), "Upgrade all nodes and give them the same `requirepass`.")
 	}
 	return list
 }

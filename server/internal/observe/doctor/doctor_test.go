@@ -44,11 +44,11 @@ func TestExamine(t *testing.T) {
 		"refused":    {func(f *Facts) { f.Nodes[1].Rejected = 1 }, []string{"note open-files [b]"}},
 		"overcommit": {func(f *Facts) { f.Nodes[0].Overcommit, f.Nodes[2].Overcommit = "2", "2" }, []string{"problem overcommit [a c]"}},
 		"clocks": {
-			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The first clock is 1.5s ahead"},
+			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The clock of c is 1.5s ahead of b"},
 		},
 		"clocks differ a little": {func(f *Facts) { f.Nodes[1].Clock.Ahead = time.Second / 5 }, []string{"note clocks [b a]"}},
 		"a slow answer":          {func(f *Facts) { f.Nodes[1].Clock = resources.Clock{RoundTrip: 2 * time.Second, Ahead: time.Second} }, nil},
-		"versions":               {func(f *Facts) { f.Nodes[1].Version = "2" }, []string{"problem versions [] Nodes run different versions: 1 at a, c; 2 at b."}},
+		"versions":               {func(f *Facts) { f.Nodes[1].Version = "2" }, []string{"problem versions [] Nodes run different versions: 1 on a, c; 2 on b."}},
 		"an old node":            {func(f *Facts) { f.Nodes, f.Older = f.Nodes[:2], []string{"c"} }, []string{"note nodes [c]", "problem versions"}},
 		"a dead node": {
 			func(f *Facts) { f.Nodes, f.Silent, f.Status.Slots.UnderReplicated = f.Nodes[1:], []string{"a"}, 9 }, []string{"problem nodes [a]", "problem slots [] 9 slots"},
@@ -60,17 +60,17 @@ func TestExamine(t *testing.T) {
 		"no zones":                    {inZone(""), nil},
 		"one zone":                    {inZone("east"), []string{"note zones"}},
 		"no maxmemory":                {func(f *Facts) { f.Nodes[0].MemoryLimit = 0 }, []string{"note memory [a]"}},
-		"maxmemory too high":          {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1gb of 1gb"}},
-		"no capacity for a loss":      {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] After the loss of another node it needs 500mb"}},
+		"maxmemory too high":          {func(f *Facts) { f.Nodes[0].MemoryLimit = 1 << 30 }, []string{"problem memory [a] maxmemory is 1GB of 1GB"}},
+		"no capacity for a loss":      {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20; inZone("")(f) }, []string{"problem memory [c] If another node fails, this one needs 500MB"}},
 		"replicas stay in their zone": {func(f *Facts) { f.Nodes[2].MemoryLimit = 450 << 20 }, nil},
-		"no capacity in the zone":     {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] After the loss of another node it needs 400mb"}},
+		"no capacity in the zone":     {func(f *Facts) { f.Nodes[0].MemoryLimit = 350 << 20 }, []string{"problem memory [a] If another node fails, this one needs 400MB"}},
 		"a light node takes little": {
 			func(f *Facts) {
 				f.Nodes[2].MemoryLimit, f.Status.Nodes[0].Weight, f.Status.Nodes[1].Weight = 450<<20, 9, 9
 				inZone("")(f)
 			}, nil,
 		},
-		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] Together, the 2 nodes"}},
+		"nodes share a machine": {func(f *Facts) { f.Nodes[0].Addr, f.Nodes[1].Addr = "h:1", "h:2" }, []string{"note memory [h:1 h:2] The 2 nodes"}},
 		"a full cache":          {func(f *Facts) { f.Nodes[0].MemoryLimit, f.Nodes[0].Policy = 200<<20, "allkeys-lru" }, nil},
 		"disk":                  {func(f *Facts) { f.Status.Nodes[0].Disk = "full" }, []string{"problem disk [a]"}},
 		"open":                  {func(f *Facts) { f.Status.Nodes[0].Open, f.Status.Nodes[1].OpenBus = true, true }, []string{"problem passwords [a]", "problem passwords [b]"}},

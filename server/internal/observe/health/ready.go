@@ -39,13 +39,13 @@ func (s *State) NotServing() string {
 	case s.Removed:
 		return "this node has been removed from the cluster"
 	case s.Stopping:
-		return "this node is stopping"
+		return "this node is shutting down"
 	case !slices.ContainsFunc(s.Status.Nodes, func(n client.NodeStatus) bool { return n.ID == s.Self }):
 		return "this node has not joined a cluster yet"
 	case !s.Listening:
 		return "this node is starting"
 	case !s.Leased:
-		return "this node has no lease: it does not reach a leader that has a majority"
+		return "this node has no lease: it cannot reach a leader with a quorum"
 	}
 	return ""
 }
@@ -56,7 +56,7 @@ func (s *State) reasons() (list []string) {
 		return []string{why}
 	}
 	if s.SyncingScripts {
-		list = append(list, "this node is copying the scripts and functions")
+		list = append(list, "this node is syncing scripts and functions")
 	}
 	add := func(n int, what string) {
 		if n > 0 {
@@ -64,9 +64,9 @@ func (s *State) reasons() (list []string) {
 		}
 	}
 	add(len(s.Status.Nodes)-s.Status.Alive(), "nodes that are not up")
-	add(s.Leaving, "nodes that are stopping")
-	add(s.Status.Slots.Unserved, "slots that are not served")
-	add(s.Status.Slots.UnderReplicated, "slots that lack copies in sync")
+	add(s.Leaving, "nodes that are shutting down")
+	add(s.Status.Slots.Unserved, "unserved slots")
+	add(s.Status.Slots.UnderReplicated, "under-replicated slots")
 	return list
 }
 
@@ -123,7 +123,7 @@ func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
 	case c.sem <- struct{}{}:
 		defer func() { <-c.sem }()
 	case <-ctx.Done():
-		return []string{"earlier checks are still waiting for other nodes"}
+		return []string{"timed out behind earlier checks that are waiting for other nodes"}
 	}
 	silent, unready := 0, 0
 	for _, res := range rpc.AskAll[readyReply](ctx, c.others, topic, struct{}{}) {
@@ -138,10 +138,10 @@ func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
 		}
 	}
 	if silent > 0 {
-		reasons = append(reasons, fmt.Sprintf("nodes that do not answer: %d", silent))
+		reasons = append(reasons, fmt.Sprintf("unresponsive nodes: %d", silent))
 	}
 	if unready > 0 {
-		reasons = append(reasons, fmt.Sprintf("nodes that say they are not ready: %d", unready))
+		reasons = append(reasons, fmt.Sprintf("nodes that are not ready: %d", unready))
 	}
 	return reasons
 }

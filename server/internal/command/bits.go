@@ -11,7 +11,7 @@ func bitRows() []*Row {
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.2.0",
 			Complexity: "O(1)",
-			Summary:    "Changes one bit of a string. A short string grows, and a missing one is made.",
+			Summary:    "Sets one bit of a string, creating or extending the string as needed.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -25,7 +25,7 @@ func bitRows() []*Row {
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.2.0",
 			Complexity: "O(1)",
-			Summary:    "Gets one bit of a string.",
+			Summary:    "Returns one bit of a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -37,8 +37,8 @@ func bitRows() []*Row {
 			Name: "bitcount", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.6.0",
-			Complexity: "O(N), N being the bytes looked at",
-			Summary:    "Counts the bits of a string that are 1.",
+			Complexity: "O(N) for N bytes scanned",
+			Summary:    "Counts the 1 bits in a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -50,7 +50,7 @@ func bitRows() []*Row {
 						TokenParam("bit", "BIT")).AddedIn("7.0.0").Opt()).Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `BYTE` and `BIT`."},
+				{"7.0.0", "Accepts `BYTE` and `BIT`."},
 			},
 			Fn: bitBitcount,
 		},
@@ -58,8 +58,8 @@ func bitRows() []*Row {
 			Name: "bitpos", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.8.7",
-			Complexity: "O(N), N being the bytes looked at",
-			Summary:    "Finds the first bit of a string that is 1, or 0.",
+			Complexity: "O(N) for N bytes scanned",
+			Summary:    "Returns the position of the first 1 or 0 bit in a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -73,7 +73,7 @@ func bitRows() []*Row {
 							TokenParam("bit", "BIT")).AddedIn("7.0.0").Opt()).Opt()).Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `BYTE` and `BIT`."},
+				{"7.0.0", "Accepts `BYTE` and `BIT`."},
 			},
 			Fn: bitBitpos,
 		},
@@ -81,8 +81,8 @@ func bitRows() []*Row {
 			Name: "bitop", Arity: -4, Flags: Write | DenyOOM | StoresResult, FirstKey: 2, LastKey: -1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "2.6.0",
-			Complexity: "O(N), N being the bytes of the strings",
-			Summary:    "Combines the bits of strings by a logical operation, and stores the result.",
+			Complexity: "O(N) for N bytes of input",
+			Summary:    "Stores the bitwise AND, OR, XOR or NOT of strings.",
 			Specs: []KeySpec{
 				OneKeySpec(KeyOW|KeyUpdate, 2),
 				rangeSpec(KeyRO|KeyAccess, 3, -1, 1),
@@ -98,8 +98,8 @@ func bitRows() []*Row {
 			Name: "bitfield", Arity: -2, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "3.2.0",
-			Complexity: "O(N), N being the integers read or changed",
-			Summary:    "Reads and changes integers of any width up to 64 bits within a string.",
+			Complexity: "O(N) for N integers read or changed",
+			Summary:    "Reads and writes integer fields of up to 64 bits within a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).withFlagsFor(bitfieldKeyFlags).withNotes("Some calls only read the value")},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -128,8 +128,8 @@ func bitRows() []*Row {
 			Name: "bitfield_ro", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"bitmap"},
 			Group: "bitmap", Since: "6.0.0",
-			Complexity: "O(N), N being the integers read or changed",
-			Summary:    "Reads integers of any width up to 64 bits within a string.",
+			Complexity: "O(N) for N integers read or changed",
+			Summary:    "Reads integer fields of up to 64 bits within a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),

@@ -10,7 +10,7 @@ import (
 // Blocking commands on lists and sorted sets. Once served, each acts and replicates as its non-blocking equivalent.
 
 var (
-	floatTimeout    = [][2]string{{"6.0.0", "Takes a time-out with decimals."}}
+	floatTimeout    = [][2]string{{"6.0.0", "Accepts a fractional timeout."}}
 	timeoutParam    = TypedParam("timeout", TypeDouble)
 	keysThenTimeout = []Param{KeyParam("key", 0).Repeated(), timeoutParam}
 	popSpecs        = []KeySpec{rangeSpec(KeyRW|KeyAccess|KeyDelete, 1, -2, 1)}
@@ -34,22 +34,22 @@ func blockingListRows() []*Row {
 	return []*Row{
 		{
 			Name: "blpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
-			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
-			Summary: "Takes the first element out of a list. Waits for one if all the lists are empty.",
+			Group: "list", Since: "2.0.0", Complexity: "O(N) for N keys",
+			Summary: "Pops the head of the first non-empty list. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "LPOP"}, Fn: func(c *Ctx) { popList(c, true) },
 		},
 		{
 			Name: "brpop", Arity: -3, Flags: Write | Blocking, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"list"},
-			Group: "list", Since: "2.0.0", Complexity: "O(N), N being the keys",
-			Summary: "Takes the last element out of a list. Waits for one if all the lists are empty.",
+			Group: "list", Since: "2.0.0", Complexity: "O(N) for N keys",
+			Summary: "Pops the tail of the first non-empty list. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "RPOP"}, Fn: func(c *Ctx) { popList(c, false) },
 		},
 		{
 			Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "6.2.0", Complexity: "O(1)",
-			Summary: "Moves an element from an end of one list to an end of another. Waits for one if the first list is empty.",
+			Summary: "Moves an element from either end of one list to either end of another. Blocks while the source is empty.",
 			Specs:   sourceAndTarget, Params: []Param{
 				KeyParam("source", 0), KeyParam("destination", 1), leftRight("wherefrom"), leftRight("whereto"), timeoutParam,
 			},
@@ -58,7 +58,7 @@ func blockingListRows() []*Row {
 		{
 			Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"list"},
 			Group: "list", Since: "2.2.0", Complexity: "O(1)",
-			Summary: "Moves the last element of a list to the front of another. Waits for one if the first list is empty.",
+			Summary: "Moves the tail of one list to the head of another. Blocks while the source is empty.",
 			Specs:   sourceAndTarget, Params: []Param{KeyParam("source", 0), KeyParam("destination", 1), timeoutParam}, History: floatTimeout,
 			Deprecated: Deprecation{Since: "6.2.0", By: "`BLMOVE` with `RIGHT` and `LEFT`"},
 			Block:      Block{TimeoutAt: lastArg, NonBlocking: "RPOPLPUSH"}, Fn: func(c *Ctx) { moveList(c, false, true) },
@@ -66,8 +66,8 @@ func blockingListRows() []*Row {
 		{
 			Name: "blmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"list"},
 			Group: "list", Since: "7.0.0",
-			Complexity: "O(N+M), N being the keys and M the elements returned",
-			Summary:    "Takes elements out of the first list that has any. Waits for one if all the lists are empty.",
+			Complexity: "O(N+M) for N keys and M elements returned",
+			Summary:    "Pops elements from the first non-empty list. Blocks while all are empty.",
 			Specs:      mpopSpecs, Params: mpopParams(leftRight("where")), Block: Block{TimeoutAt: firstArg, NonBlocking: "LMPOP"}, Fn: listBlmpop,
 		},
 	}
@@ -77,23 +77,23 @@ func blockingZsetRows() []*Row {
 	return []*Row{
 		{
 			Name: "bzpopmin", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
-			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary: "Takes out the member with the lowest score. Waits for one if all the sorted sets are empty.",
+			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) for N members",
+			Summary: "Pops the lowest-scoring member of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMIN"}, Fn: func(c *Ctx) { popZset(c, false) },
 		},
 		{
 			Name: "bzpopmax", Arity: -3, Flags: Write | Blocking | Fast, FirstKey: 1, LastKey: -2, KeyStep: 1, ACL: []string{"sortedset"},
-			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary: "Takes out the member with the highest score. Waits for one if all the sorted sets are empty.",
+			Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) for N members",
+			Summary: "Pops the highest-scoring member of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:   popSpecs, Params: keysThenTimeout, History: floatTimeout,
 			Block: Block{TimeoutAt: lastArg, NonBlocking: "ZPOPMAX"}, Fn: func(c *Ctx) { popZset(c, true) },
 		},
 		{
 			Name: "bzmpop", Arity: -5, Flags: Write | Blocking | MovableKeys, Keys: keysAfterCount(2), ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
-			Complexity: "O(K)+O(M*log(N)), K being the keys, N the members of the sorted set and M those taken",
-			Summary:    "Takes members with the lowest or highest scores out of the first sorted set that has any. Waits for one if all are empty.",
+			Complexity: "O(K)+O(M*log(N)) for K keys, popping M of N members",
+			Summary:    "Pops the lowest- or highest-scoring members of the first non-empty sorted set. Blocks while all are empty.",
 			Specs:      mpopSpecs, Params: mpopParams(OneOf("where", TokenParam("min", "MIN"), TokenParam("max", "MAX"))),
 			Block: Block{TimeoutAt: firstArg, NonBlocking: "ZMPOP"}, Fn: zsetBzmpop,
 		},

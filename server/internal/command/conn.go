@@ -24,25 +24,25 @@ func connRows() []*Row {
 		{
 			Name: "ping", Arity: -1, Flags: Fast, Op: OpPing, ACL: conn,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
-			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers `PONG`, or the message.",
+			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Replies with `PONG`, or with the message.",
 			Params: []Param{StrParam("message").Opt()}, Route: Local, Fn: ping,
 		},
 		{
 			Name: "echo", Arity: 2, Flags: Loading | Stale | Fast, ACL: conn,
-			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Answers the message.",
+			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Replies with the message.",
 			Params: []Param{StrParam("message")}, Route: Local, Fn: func(c *Ctx) { c.Out.Bulk(c.Args[1]) },
 		},
 		{
 			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Op: OpSelect, ACL: conn,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Chooses the database that the connection uses.", Params: []Param{IntParam("index")},
-			Note:  "There are 16 databases, although Redis Cluster has only one.",
+			Summary: "Switches this connection to another database.", Params: []Param{IntParam("index")},
+			Note:  "There are 16 databases, whereas Redis Cluster has one.",
 			Route: Local, Fn: selectDB,
 		},
 		{
 			Name: "time", Arity: 1, Flags: Loading | Stale | Fast, Tips: []string{"nondeterministic_output"},
-			Group: "server", Since: "2.6.0", Complexity: "O(1)", Summary: "Tells the time of the node's clock, in seconds and microseconds.",
-			Note:  "The clock of the node that answers.",
+			Group: "server", Since: "2.6.0", Complexity: "O(1)", Summary: "Returns the node's clock as Unix seconds and microseconds.",
+			Note:  "Clocks may differ between nodes.",
 			Route: Local, Fn: timeOfDay,
 		},
 	}

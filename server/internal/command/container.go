@@ -1,11 +1,17 @@
 package command
 
+import "strings"
+
 // Container attaches subs and a HELP subcommand to r. Each gets r's group, the categories acl and, if it has no keys,
-// the route Local. help is the text of HELP without the common header and footer.
+// the route Local. HELP is generated from subs if help is nil. Otherwise help is its text, without the common header
+// and footer, for replies that must equal Redis's.
 func Container(r *Row, acl, help []string, subs []*Row) *Row {
+	if help == nil {
+		help = helpLines(subs)
+	}
 	subs = append(subs, &Row{
 		Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
-		Summary: "Lists the subcommands, with a line about each.",
+		Summary: "Lists the subcommands.",
 		Fn:      func(c *Ctx) { replyHelp(c, upper(r.Name), help) },
 	})
 	for _, s := range subs {
@@ -17,6 +23,16 @@ func Container(r *Row, acl, help []string, subs []*Row) *Row {
 	}
 	r.Sub, r.Route = subs, Local
 	return r
+}
+
+// helpLines returns the syntax and the summary of each subcommand.
+func helpLines(subs []*Row) []string {
+	lines := make([]string, 0, 2*len(subs))
+	for _, s := range subs {
+		syntax := strings.TrimSpace(upper(s.Name) + " " + joinSyntax(s.Params, " "))
+		lines = append(lines, syntax, "    "+strings.ReplaceAll(s.Summary, "`", ""))
+	}
+	return lines
 }
 
 // HelpSince sets the Redis version that introduced the container's HELP subcommand.

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -14,42 +16,52 @@ const docsHead = `# Commands
 
 <!-- Generated from the command table by go generate ./server/internal/command; do not edit. -->
 
-Every command works at every node, and replies as a single Redis would. *Notes in italics* say what differs. [What differs from
-Redis](../differences.md) has more on that.
+You can send any of these commands to any node, and its keys may be in different slots. Commands behave as on a single Redis 7.2
+server. *Notes in italics* give details specific to ringcache; [compatibility](../compatibility.md) and [edge cases](edge-cases.md) cover
+the other differences. Commands that are not listed return an "unknown command" or "unknown subcommand" error.
 
-"Since" is the version of Redis that had the command first, or that of ringcache for commands that only exist here. "Over several
-nodes" says who runs the command. The *owner* of a key is the node that is primary of its slot.
+In the syntax, square brackets mark optional arguments, angle brackets enclose a choice, and "..." repeats the preceding item.
 
-| word | meaning |
+**Since** is the Redis version that introduced the command, or the ringcache version for commands that Redis does not have.
+
+**Scope** says which nodes a command acts on or reports on. It can depend on the port: ordinary clients use a node's client port,
+and cluster-aware clients are directed to its shard port (see [clients](../clients.md)).
+
+| Scope | Meaning |
 |---|---|
-| here | the node that you ask; the reply is about this node, unless a note says otherwise |
-| owner | the owner of the key, or of the slot that you name |
-| together | the owners of the keys. All of it is done or nothing, and nobody sees a part. |
-| split | each owner runs its part, and you get one reply |
-| fetched | the node that you ask, with values that it gets from their owners |
-| cluster-wide | all primaries, and you get one reply |
-| shared | all primaries, and you get one reply. At a shard port, to which cluster-aware clients are sent, only that node. |
+| key | The primary of the key or slot. The connected node forwards the command if necessary. |
+| atomic | The primaries of all the keys. The command is atomic, even across nodes (see [guarantees](../guarantees.md)). |
+| split | Each primary handles its own keys, and the replies are merged. Outside transactions and scripts, it is not atomic across nodes. |
+| fetch | The connected node reads each value from its primary and computes the reply. The reads are not a snapshot across nodes. |
+| blocking | The primaries of all the keys. When the command may block, keys on different nodes are checked one at a time. |
+| local | Only the connected node, or only your connection. |
+| all nodes | On the client port, every node, with one merged reply. On the shard port, only the connected node. |
+| cluster | The whole cluster, on either port. |
+| varies | See the subcommands. |
 
-What is not listed here does not exist. It is answered as Redis answers an unknown command.
+There are three exceptions. Subscribers on the shard port get keyspace notifications from that node only. In a transaction or script,
+DBSIZE, KEYS and SCAN cover the whole cluster on either port. In a script, SLOWLOG and INFO cover only the node that runs it.
 `
 
-// GenerateDocs writes docs/reference/commands.md: the commands of t by group, with syntax, version, behaviour over
-// several nodes and what differs from Redis.
+// groupTitles has the headings that are not just the capitalized group name.
+var groupTitles = map[string]string{"generic": "Keys", "hyperloglog": "HyperLogLog", "pubsub": "Pub/sub", "sorted-set": "Sorted set"}
+
+// GenerateDocs writes docs/reference/commands.md: the commands of t by group, with syntax, version, scope and notes.
 func GenerateDocs(w io.Writer, t *Table) error {
+	byTitle := map[string][]*Row{}
+	for i := range t.Len() {
+		if r := t.At(i); len(r.Sub) == 0 || r.Fn != nil || r.Note != "" {
+			title := cmp.Or(groupTitles[r.Group], upper(r.Group[:1])+r.Group[1:])
+			byTitle[title] = append(byTitle[title], r)
+		}
+	}
 	b := bufio.NewWriter(w)
 	_, _ = b.WriteString(docsHead) // a bufio.Writer keeps its first error for Flush
-	for _, group := range Groups {
-		titled := false
-		for i := range t.Len() {
-			r := t.At(i)
-			if r.Group != group || len(r.Sub) > 0 && r.Fn == nil && r.Note == "" {
-				continue
-			}
-			if !titled {
-				titled = true
-				fmt.Fprintf(b, "\n## %s%s\n\n| command | since | over several nodes | what it does |\n|---|---|---|---|\n",
-					strings.ToUpper(group[:1]), group[1:])
-			}
+	for _, title := range slices.Sorted(maps.Keys(byTitle)) {
+		fmt.Fprintf(b, "\n## %s\n\n| Command | Since | Scope | Description |\n|---|---|---|---|\n", title)
+		rows := byTitle[title]
+		slices.SortFunc(rows, func(x, y *Row) int { return cmp.Compare(x.fullName, y.fullName) })
+		for _, r := range rows {
 			writeDocsRow(b, r)
 		}
 	}
@@ -61,33 +73,38 @@ func writeDocsRow(b *bufio.Writer, r *Row) {
 	if r.Note != "" {
 		text += " *" + strings.TrimSuffix(r.Note, ".") + ".*"
 	}
-	where := ""
-	if r.Fn != nil || r.PartFn != nil {
-		where = r.routingLabel()
+	since := r.Since
+	if r.Has(Extension) {
+		since = "ringcache " + since
 	}
 	cell := func(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
-	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", cell(r.Syntax()), r.Since, where, cell(text))
+	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", cell(r.Syntax()), since, r.scopeLabel(), cell(text))
 }
 
-// routingLabel returns the row's entry in the column that says which nodes run it.
-func (r *Row) routingLabel() string {
+// scopeLabel returns the row's entry in the Scope column. Route alone does not determine it: a Local handler may
+// contact other nodes.
+func (r *Row) scopeLabel() string {
 	switch {
-	case r.Has(PerShard):
-		return "shared"
-	case r.Route == AllPrimaries:
-		return "cluster-wide"
-	case r.SlotArg != nil:
-		return "owner"
+	case len(r.Sub) > 0 && r.Fn == nil:
+		return "varies"
+	case r.Has(PerShard), r.Has(AllNodes):
+		return "all nodes"
+	case r.Route == AllPrimaries, r.Has(ClusterWide):
+		return "cluster"
+	case r.Op == OpExec:
+		return "atomic"
+	case r.SlotArg != nil, r.OneKey():
+		return "key"
 	case r.Route == Local:
-		return "here"
-	case r.Split == SplitKeys || r.Split == SplitPairs:
+		return "local"
+	case r.Split == SplitKeys, r.Split == SplitPairs:
 		return "split"
 	case r.Split == SplitGet:
-		return "fetched"
-	case r.OneKey():
-		return "owner"
+		return "fetch"
+	case r.Has(Blocking):
+		return "blocking"
 	default:
-		return "together"
+		return "atomic"
 	}
 }
 
@@ -130,7 +147,9 @@ func (p *Param) syntax(inChoice bool) string {
 	if p.Token != "" && p.Type != TypePureToken {
 		s = p.Token + " " + s
 	}
-	if p.Multiple {
+	if p.Multiple && p.Type == TypeOneOf {
+		s += " ..." // too long to spell out twice
+	} else if p.Multiple {
 		again := s
 		if p.Token != "" && !p.MultipleToken {
 			again = strings.TrimPrefix(s, p.Token+" ")

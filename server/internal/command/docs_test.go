@@ -43,6 +43,53 @@ func TestDocsAreCurrent(t *testing.T) {
 	}
 }
 
+func TestDocsScopeAndSince(t *testing.T) {
+	var b strings.Builder
+	if err := command.GenerateDocs(&b, testTable); err != nil {
+		t.Fatal(err)
+	}
+	legend, tables, _ := strings.Cut(b.String(), "\n## ")
+	got := map[string]string{} // by syntax
+	for line := range strings.Lines(tables) {
+		if !strings.HasPrefix(line, "| `") {
+			continue
+		}
+		cells := strings.Split(line, " | ")
+		if !strings.Contains(legend, "\n| "+cells[2]+" | ") {
+			t.Errorf("the scope is not in the legend: %s", line)
+		}
+		if strings.HasPrefix(cells[1], "0.") {
+			t.Errorf("a ringcache version without the Extension flag: %s", line)
+		}
+		got[strings.ReplaceAll(strings.Trim(cells[0], "| `"), `\|`, "|")] = cells[1] + ", " + cells[2]
+	}
+	for name, want := range map[string]string{
+		"get":             "1.0.0, key",
+		"mget":            "1.0.0, split",
+		"rename":          "1.0.0, atomic",
+		"lcs":             "7.0.0, fetch",
+		"blpop":           "2.0.0, blocking",
+		"keys":            "1.0.0, all nodes",
+		"flushall":        "1.0.0, cluster",
+		"multi":           "1.2.0, local",
+		"exec":            "1.2.0, atomic",
+		"watch":           "2.2.0, cluster",
+		"monitor":         "1.0.0, all nodes",
+		"publish":         "2.0.0, cluster",
+		"pubsub|numsub":   "2.8.0, all nodes",
+		"client|list":     "2.4.0, all nodes",
+		"config|get":      "2.0.0, local",
+		"script|load":     "2.6.0, cluster",
+		"script|kill":     "2.6.0, all nodes",
+		"cluster|hotkeys": "ringcache 0.1.0, local",
+		"cluster|view":    "ringcache 0.2.0, cluster",
+	} {
+		if have := got[testTable.LookupName(name).Syntax()]; have != want {
+			t.Errorf("%s: got %q, want %q", name, have, want)
+		}
+	}
+}
+
 func TestSyntax(t *testing.T) {
 	for name, want := range map[string]string{
 		"ping":           "PING [message]",

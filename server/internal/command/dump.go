@@ -228,22 +228,23 @@ func dumpRows() []*Row {
 		{
 			Name: "dump", Arity: 2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.6.0",
-			Complexity: "O(N*M), N being the elements and M their average size",
-			Summary:    "Gets a value in a form that `RESTORE` reads.",
+			Complexity: "O(N*M) for N elements of average size M",
+			Summary:    "Serializes a value for `RESTORE`.",
 			Tips:       []string{"nondeterministic_output"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 			},
-			Note: "Writes the format of Redis 7.0. Compressed strings may have other bytes than in Redis, but give the same value.",
-			Fn:   keyDump,
+			Note: "Uses the format of Redis 7.0, or of 7.4 for hashes with field TTLs. Compressed strings may differ from Redis's " +
+				"byte for byte, but restore to the same value.",
+			Fn: keyDump,
 		},
 		{
 			Name: "restore", Arity: -4, Flags: Write | DenyOOM | imageEffect | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"keyspace", "dangerous"},
 			Group: "generic", Since: "2.6.0",
-			Complexity: "O(N*M), N being the elements and M their average size; O(N*M*log(N)) for sorted sets",
-			Summary:    "Makes a key from what `DUMP` returned.",
+			Complexity: "O(N*M) for N elements of average size M, or O(N*M*log(N)) for sorted sets",
+			Summary:    "Creates a key from a `DUMP` payload.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -255,11 +256,11 @@ func dumpRows() []*Row {
 				IntParam("frequency").WithToken("FREQ").AddedIn("5.0.0").Opt(),
 			},
 			History: [][2]string{
-				{"3.0.0", "Takes `REPLACE`."},
-				{"5.0.0", "Takes `ABSTTL`."},
-				{"5.0.0", "Takes `IDLETIME` and `FREQ`."},
+				{"3.0.0", "Accepts `REPLACE`."},
+				{"5.0.0", "Accepts `ABSTTL`."},
+				{"5.0.0", "Accepts `IDLETIME` and `FREQ`."},
 			},
-			Note: "Reads values of Redis up to 8.0 and of Valkey up to 9. Refuses a value with more bytes behind it.",
+			Note: "Accepts payloads from Redis up to 8.0 and Valkey up to 9. Rejects trailing bytes after the value.",
 			Fn:   keyRestore,
 		},
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-var errShardFull = errors.New("the shard of the slot is full")
+var errShardFull = errors.New("the slot's keyspace shard is full")
 
 // effectRow returns the row of an effect, or nil if args is not a valid effect on slot.
 func effectRow(c *Ctx, slot uint16, args [][]byte) *Row {
@@ -46,7 +46,7 @@ func blocksFor(args [][]byte) (n int) {
 }
 
 // ErrUnknownEffect says that this version does not know an effect.
-var ErrUnknownEffect = errors.New("command: an effect that this node does not know")
+var ErrUnknownEffect = errors.New("unknown command in the replication stream")
 
 // OverwritesKey reports whether an effect fully determines its key, whatever the replica held before. That is true of
 // DEL and of the output of a [KeyEncoder]. Names are compared ignoring case, since effects may be verbatim commands.

@@ -5,7 +5,7 @@ func expireRows() []*Row {
 		{
 			Name: "expire", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Has a key expire after some seconds.",
+			Summary: "Sets a key's time to live (TTL) in seconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -17,14 +17,14 @@ func expireRows() []*Row {
 					TokenParam("lt", "LT")).AddedIn("7.0.0").Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `NX`, `XX`, `GT` and `LT`."},
+				{"7.0.0", "Accepts `NX`, `XX`, `GT` and `LT`."},
 			},
 			Fn: keyExpire,
 		},
 		{
 			Name: "pexpire", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Has a key expire after some milliseconds.",
+			Summary: "Sets a key's TTL in milliseconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -36,14 +36,14 @@ func expireRows() []*Row {
 					TokenParam("lt", "LT")).AddedIn("7.0.0").Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `NX`, `XX`, `GT` and `LT`."},
+				{"7.0.0", "Accepts `NX`, `XX`, `GT` and `LT`."},
 			},
 			Fn: keyPexpire,
 		},
 		{
 			Name: "expireat", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.2.0", Complexity: "O(1)",
-			Summary: "Has a key expire at a Unix time in seconds.",
+			Summary: "Sets a key to expire at a Unix time in seconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -55,14 +55,14 @@ func expireRows() []*Row {
 					TokenParam("lt", "LT")).AddedIn("7.0.0").Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `NX`, `XX`, `GT` and `LT`."},
+				{"7.0.0", "Accepts `NX`, `XX`, `GT` and `LT`."},
 			},
 			Fn: keyExpireat,
 		},
 		{
 			Name: "pexpireat", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Has a key expire at a Unix time in milliseconds.",
+			Summary: "Sets a key to expire at a Unix time in milliseconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -74,14 +74,14 @@ func expireRows() []*Row {
 					TokenParam("lt", "LT")).AddedIn("7.0.0").Opt(),
 			},
 			History: [][2]string{
-				{"7.0.0", "Takes `NX`, `XX`, `GT` and `LT`."},
+				{"7.0.0", "Accepts `NX`, `XX`, `GT` and `LT`."},
 			},
 			Effect: Effect{Edit: editExpiry}, Fn: keyPexpireat,
 		},
 		{
 			Name: "expiretime", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "7.0.0", Complexity: "O(1)",
-			Summary: "Tells when a key expires, as a Unix time in seconds.",
+			Summary: "Returns a key's expiry as a Unix time in seconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -91,7 +91,7 @@ func expireRows() []*Row {
 		{
 			Name: "pexpiretime", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "7.0.0", Complexity: "O(1)",
-			Summary: "Tells when a key expires, as a Unix time in milliseconds.",
+			Summary: "Returns a key's expiry as a Unix time in milliseconds.",
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -101,35 +101,35 @@ func expireRows() []*Row {
 		{
 			Name: "ttl", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Tells how many seconds a key has left.",
+			Summary: "Returns a key's remaining TTL in seconds.",
 			Tips:    []string{"nondeterministic_output"},
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 			},
 			History: [][2]string{
-				{"2.8.0", "Answers -2 for a missing key."},
+				{"2.8.0", "Returns -2 for a missing key."},
 			},
 			Fn: keyTtl,
 		},
 		{
 			Name: "pttl", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Tells how many milliseconds a key has left.",
+			Summary: "Returns a key's remaining TTL in milliseconds.",
 			Tips:    []string{"nondeterministic_output"},
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 			},
 			History: [][2]string{
-				{"2.8.0", "Answers -2 for a missing key."},
+				{"2.8.0", "Returns -2 for a missing key."},
 			},
 			Fn: keyPttl,
 		},
 		{
 			Name: "persist", Arity: 2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"keyspace"},
 			Group: "generic", Since: "2.2.0", Complexity: "O(1)",
-			Summary: "Has a key expire no more.",
+			Summary: "Removes a key's TTL.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),

@@ -4,8 +4,8 @@ func geoRows() []*Row {
 	return []*Row{
 		geoRow(Row{
 			Name: "geoadd", Arity: -5, Flags: Write | DenyOOM, Since: "3.2.0",
-			Complexity: "O(log(N)) for each member, N being the members of the sorted set",
-			Summary:    "Adds members with their positions, or moves them.",
+			Complexity: "O(log(N)) per member added to a sorted set of N members",
+			Summary:    "Adds members with their coordinates, or updates the coordinates.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -14,26 +14,26 @@ func geoRows() []*Row {
 				BlockParam("data",
 					TypedParam("longitude", TypeDouble), TypedParam("latitude", TypeDouble), StrParam("member")).Repeated(),
 			},
-			History: [][2]string{{"6.2.0", "Takes `CH`, `NX` and `XX`."}},
+			History: [][2]string{{"6.2.0", "Accepts `CH`, `NX` and `XX`."}},
 			Fn:      geoAdd,
 		}),
 		geoRow(Row{
 			Name: "geopos", Arity: -2, Flags: ReadOnly, Since: "3.2.0",
-			Complexity: "O(N), N being the members asked for",
-			Summary:    "Gets the positions of members.",
+			Complexity: "O(N) for N members requested",
+			Summary:    "Returns the coordinates of members.",
 			Params:     []Param{KeyParam("key", 0), StrParam("member").Opt().Repeated()},
 			Fn:         geoPos,
 		}),
 		geoRow(Row{
 			Name: "geodist", Arity: -4, Flags: ReadOnly, Since: "3.2.0", Complexity: "O(1)",
-			Summary: "Measures how far two members are from each other.",
+			Summary: "Computes the distance between two members.",
 			Params:  []Param{KeyParam("key", 0), StrParam("member1"), StrParam("member2"), unitParam().Opt()},
 			Fn:      geoDist,
 		}),
 		geoRow(Row{
 			Name: "geohash", Arity: -2, Flags: ReadOnly, Since: "3.2.0",
-			Complexity: "O(N), N being the members asked for",
-			Summary:    "Gets the positions of members as geohashes.",
+			Complexity: "O(N) for N members requested",
+			Summary:    "Returns the coordinates of members as geohashes.",
 			Params:     []Param{KeyParam("key", 0), StrParam("member").Opt().Repeated()},
 			Fn:         geoHash,
 		}),
@@ -56,28 +56,28 @@ func geoRows() []*Row {
 		}),
 		radiusRow(Row{
 			Name: "georadius", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "3.2.0",
-			Summary:    "Finds the members in a circle around a position. Can store them, too.",
+			Summary:    "Finds the members within a radius of a point, and optionally stores them.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`"},
 			History:    [][2]string{anyAdded, upperUnits},
 			Effect:     Effect{event: "georadiusstore", ExtraBytes: copyCost}, Fn: geoRadius,
 		}, false),
 		radiusRow(Row{
 			Name: "georadius_ro", Flags: ReadOnly, Since: "3.2.10",
-			Summary:    "Finds the members in a circle around a position.",
+			Summary:    "Finds the members within a radius of a point.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` with `BYRADIUS`"},
 			History:    [][2]string{anyAdded},
 			Fn:         geoRadiusRO,
 		}, false),
 		radiusRow(Row{
 			Name: "georadiusbymember", Flags: Write | DenyOOM | StoresResult | MovableKeys, Since: "3.2.0",
-			Summary:    "Finds the members in a circle around a member. Can store them, too.",
+			Summary:    "Finds the members within a radius of a member, and optionally stores them.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`"},
 			History:    [][2]string{upperUnits},
 			Effect:     Effect{event: "georadiusstore", ExtraBytes: copyCost}, Fn: geoRadiusByMember,
 		}, true),
 		radiusRow(Row{
 			Name: "georadiusbymember_ro", Flags: ReadOnly, Since: "3.2.10",
-			Summary:    "Finds the members in a circle around a member.",
+			Summary:    "Finds the members within a radius of a member.",
 			Deprecated: Deprecation{By: "`GEOSEARCH` with `BYRADIUS` and `FROMMEMBER`"},
 			Fn:         geoRadiusByMemberRO,
 		}, true),
@@ -85,13 +85,13 @@ func geoRows() []*Row {
 }
 
 const (
-	searchComplexity = "O(N+log(M)), N being the members in the rectangle around the area and M all members"
-	digitsNote       = "`STOREDIST` may store another last digit than Redis, because it rounds correctly."
+	searchComplexity = "O(N+log(M)) for M members, N of them in the search area's bounding box"
+	digitsNote       = "Distances stored by `STOREDIST` may differ from Redis's in the last digit, due to rounding."
 )
 
 var (
-	upperUnits = [2]string{"7.0.0", "Takes units in capitals."}
-	anyAdded   = [2]string{"6.2.0", "Takes `ANY` with `COUNT`."}
+	upperUnits = [2]string{"7.0.0", "Accepts uppercase units."}
+	anyAdded   = [2]string{"6.2.0", "Accepts `ANY` with `COUNT`."}
 )
 
 // geoRow fills in what most of the rows share.

@@ -16,16 +16,16 @@ func hashBasicRows() []*Row {
 	return []*Row{
 		{
 			Name: "hset", Arity: -4, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
-			Complexity: "O(N), N being the fields",
+			Complexity: "O(N) for N fields",
 			Summary:    "Sets fields of a hash.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params:     []Param{KeyParam("key", 0), pair},
-			History:    [][2]string{{"4.0.0", "Takes several fields."}},
+			History:    [][2]string{{"4.0.0", "Accepts multiple fields."}},
 			Effect:     Effect{Edit: editMembers}, Fn: hashHset,
 		},
 		{
 			Name: "hmset", Arity: -4, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
-			Complexity: "O(N), N being the fields",
+			Complexity: "O(N) for N fields",
 			Summary:    "Sets fields of a hash.",
 			Deprecated: Deprecation{Since: "4.0.0", By: "`HSET`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
@@ -34,30 +34,30 @@ func hashBasicRows() []*Row {
 		},
 		{
 			Name: "hsetnx", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
-			Summary: "Sets a field of a hash, unless it exists.",
+			Summary: "Sets a hash field if it does not exist.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), StrParam("value")},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHsetnx,
 		},
 		{
 			Name: "hdel", Arity: -3, Flags: Write | Fast | reclaims, Since: "2.0.0",
-			Complexity: "O(N), N being the fields",
+			Complexity: "O(N) for N fields",
 			Summary:    "Deletes fields of a hash.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params:     []Param{KeyParam("key", 0), StrParam("field").Repeated()},
-			History:    [][2]string{{"2.4.0", "Takes several fields."}},
+			History:    [][2]string{{"2.4.0", "Accepts multiple fields."}},
 			Effect:     Effect{Edit: editDeleteFields}, Fn: hashHdel,
 		},
 		{
 			Name: "hincrby", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.0.0", Complexity: "O(1)",
-			Summary: "Adds an integer to a field of a hash. A missing field counts as 0.",
+			Summary: "Increments a hash field by an integer. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), IntParam("increment")},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHincrby,
 		},
 		{
 			Name: "hincrbyfloat", Arity: 4, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Adds a decimal number to a field of a hash. A missing field counts as 0.",
+			Summary: "Increments a hash field by a floating-point number. A missing field counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params:  []Param{KeyParam("key", 0), StrParam("field"), TypedParam("increment", TypeDouble)},
 			Effect:  Effect{Edit: editMembers}, Fn: hashHincrbyfloat,
@@ -69,36 +69,36 @@ func hashReadRows() []*Row {
 	access := []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
 	look := []KeySpec{OneKeySpec(KeyRO, 1)}
 	unordered := []string{"nondeterministic_output_order"}
-	whole := "O(N), N being the fields"
+	whole := "O(N) for N fields"
 	return []*Row{
 		{
 			Name: "hget", Arity: 3, Flags: ReadOnly | Fast, Since: "2.0.0", Complexity: "O(1)",
-			Summary: "Gets the value of a field.", Specs: access,
+			Summary: "Returns the value of a field.", Specs: access,
 			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHget,
 		},
 		{
 			Name: "hmget", Arity: -3, Flags: ReadOnly | Fast, Since: "2.0.0",
-			Complexity: "O(N), N being the fields",
-			Summary:    "Gets the values of fields.", Specs: access,
+			Complexity: "O(N) for N fields",
+			Summary:    "Returns the values of fields.", Specs: access,
 			Params: []Param{KeyParam("key", 0), StrParam("field").Repeated()},
 			Fn:     hashHmget,
 		},
 		{
 			Name: "hgetall", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
-			Summary: "Gets all fields of a hash with their values.", Specs: access,
+			Summary: "Returns all fields of a hash with their values.", Specs: access,
 			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHgetall,
 		},
 		{
 			Name: "hkeys", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
-			Summary: "Gets the names of all fields of a hash.", Specs: access,
+			Summary: "Returns the names of all fields of a hash.", Specs: access,
 			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHkeys,
 		},
 		{
 			Name: "hvals", Arity: 2, Flags: ReadOnly, Since: "2.0.0", Complexity: whole, Tips: unordered,
-			Summary: "Gets the values of all fields of a hash.", Specs: access,
+			Summary: "Returns the values of all fields of a hash.", Specs: access,
 			Params: []Param{KeyParam("key", 0)},
 			Fn:     hashHvals,
 		},
@@ -110,36 +110,36 @@ func hashReadRows() []*Row {
 		},
 		{
 			Name: "hstrlen", Arity: 3, Flags: ReadOnly | Fast, Since: "3.2.0", Complexity: "O(1)",
-			Summary: "Tells how long the value of a field is, in bytes.", Specs: look,
+			Summary: "Returns the length of a field's value in bytes.", Specs: look,
 			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHstrlen,
 		},
 		{
 			Name: "hexists", Arity: 3, Flags: ReadOnly | Fast, Since: "2.0.0", Complexity: "O(1)",
-			Summary: "Tells whether a hash has a field.", Specs: look,
+			Summary: "Checks whether a hash has a field.", Specs: look,
 			Params: []Param{KeyParam("key", 0), StrParam("field")},
 			Fn:     hashHexists,
 		},
 		{
 			Name: "hrandfield", Arity: -2, Flags: ReadOnly, Since: "6.2.0", Tips: []string{"nondeterministic_output"},
-			Complexity: "O(N), N being the fields returned",
-			Summary:    "Picks fields of a hash at random.", Specs: access,
+			Complexity: "O(N) for N fields returned",
+			Summary:    "Returns random fields of a hash.", Specs: access,
 			Params: []Param{
 				KeyParam("key", 0),
 				BlockParam("options", IntParam("count"), TokenParam("withvalues", "WITHVALUES").Opt()).Opt(),
 			},
-			Note: "A count below -1048576 is out of range.",
+			Note: randomCountNote,
 			Fn:   hashHrandfield,
 		},
 		{
 			Name: "hscan", Arity: -3, Flags: ReadOnly, Since: "2.8.0", Tips: []string{"nondeterministic_output"},
-			Complexity: "O(1) for a call, and O(N) for all calls together, N being the fields",
-			Summary:    "Goes through the fields of a hash, some at a time.", Specs: access,
+			Complexity: "O(1) per call, and O(N) for a full scan of N fields",
+			Summary:    "Iterates over a hash with a cursor.", Specs: access,
 			Params: []Param{
 				KeyParam("key", 0), IntParam("cursor"), TypedParam("pattern", TypePattern).WithToken("MATCH").Opt(),
 				IntParam("count").WithToken("COUNT").Opt(), TokenParam("novalues", "NOVALUES").AddedIn("7.4.0").Opt(),
 			},
-			Note: "A field that is there all the time is returned exactly once.",
+			Note: "A field that exists throughout the scan is returned exactly once.",
 			Fn:   hashHscan,
 		},
 	}

@@ -84,7 +84,7 @@ func packedEx(h *store.Hash) store.Packed {
 	return p
 }
 
-var errHash = errors.New("command: invalid hash payload")
+var errHash = errors.New("invalid hash payload")
 
 type restoredHash struct {
 	packed     store.Packed // the payload's listpack, or nil

@@ -7,7 +7,7 @@ func fieldsParam(each Param) Param {
 
 // hashExpireRows returns the field expiry commands of Redis 7.4.
 func hashExpireRows() []*Row {
-	const perField = "O(N), N being the fields"
+	const perField = "O(N) for N fields"
 	update, access := []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}
 	fields := fieldsParam(StrParam("field"))
 	expire := func(name, summary string, when Param, fn Func) *Row {
@@ -28,22 +28,22 @@ func hashExpireRows() []*Row {
 			Params: []Param{KeyParam("key", 0), fields}, Fn: fn,
 		}
 	}
-	pexpireat := expire("hpexpireat", "Has fields of a hash expire at a Unix time in milliseconds.",
+	pexpireat := expire("hpexpireat", "Sets hash fields to expire at a Unix time in milliseconds.",
 		TypedParam("unix-time-milliseconds", TypeUnixTime), hashHpexpireat)
 	pexpireat.Edit = editMembers
 	rows := []*Row{
-		expire("hexpire", "Has fields of a hash expire after some seconds.", IntParam("seconds"), hashHexpire),
-		expire("hpexpire", "Has fields of a hash expire after some milliseconds.", IntParam("milliseconds"), hashHpexpire),
-		expire("hexpireat", "Has fields of a hash expire at a Unix time in seconds.",
+		expire("hexpire", "Sets the TTL of hash fields in seconds.", IntParam("seconds"), hashHexpire),
+		expire("hpexpire", "Sets the TTL of hash fields in milliseconds.", IntParam("milliseconds"), hashHpexpire),
+		expire("hexpireat", "Sets hash fields to expire at a Unix time in seconds.",
 			TypedParam("unix-time-seconds", TypeUnixTime), hashHexpireat),
 		pexpireat,
-		look("httl", "Tells how many seconds fields of a hash have left.", hashHttl),
-		look("hpttl", "Tells how many milliseconds fields of a hash have left.", hashHpttl),
-		look("hexpiretime", "Tells when fields of a hash expire, as a Unix time in seconds.", hashHexpiretime),
-		look("hpexpiretime", "Tells when fields of a hash expire, as a Unix time in milliseconds.", hashHpexpiretime),
+		look("httl", "Returns the remaining TTL of hash fields in seconds.", hashHttl),
+		look("hpttl", "Returns the remaining TTL of hash fields in milliseconds.", hashHpttl),
+		look("hexpiretime", "Returns the expiry of hash fields as a Unix time in seconds.", hashHexpiretime),
+		look("hpexpiretime", "Returns the expiry of hash fields as a Unix time in milliseconds.", hashHpexpiretime),
 		{
 			Name: "hpersist", Arity: -5, Flags: Write | Fast, Since: "7.4.0", Complexity: perField,
-			Summary: "Has fields of a hash expire no more.", Specs: update,
+			Summary: "Removes the TTL of hash fields.", Specs: update,
 			Params: []Param{KeyParam("key", 0), fields}, Fn: hashHpersist,
 		},
 	}
@@ -66,25 +66,25 @@ func hashExRows() []*Row {
 	return []*Row{
 		{
 			Name: "hgetdel", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
-			Complexity: "O(N), N being the fields",
-			Summary:    "Gets the values of fields, and deletes the fields.",
+			Complexity: "O(N) for N fields",
+			Summary:    "Deletes hash fields and returns their values.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params:     []Param{KeyParam("key", 0), fields},
 			Fn:         hashHgetdel,
 		},
 		{
 			Name: "hgetex", Arity: -5, Flags: Write | Fast, Since: "8.0.0",
-			Complexity: "O(N), N being the fields",
-			Summary:    "Gets the values of fields. Can change when they expire, too.",
+			Complexity: "O(N) for N fields",
+			Summary:    "Returns the values of hash fields, and optionally changes their TTL.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
-				"Can change when fields expire")},
+				"May change the TTL of fields")},
 			Params: []Param{KeyParam("key", 0), units(TokenParam("persist", "PERSIST")), fields},
 			Fn:     hashHgetex,
 		},
 		{
 			Name: "hsetex", Arity: -6, Flags: Write | DenyOOM | Fast, Since: "8.0.0",
-			Complexity: "O(N), N being the fields",
-			Summary:    "Sets fields of a hash. Can say when they expire, too.",
+			Complexity: "O(N) for N fields",
+			Summary:    "Sets hash fields, optionally with a TTL.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0), OneOf("condition", TokenParam("fnx", "FNX"), TokenParam("fxx", "FXX")).Opt(),

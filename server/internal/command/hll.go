@@ -10,7 +10,7 @@ func hllRows() []*Row {
 			Name: "pfadd", Arity: -2, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
-			Complexity: "O(N), N being the elements",
+			Complexity: "O(N) for N elements",
 			Summary:    "Adds elements to a HyperLogLog.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params: []Param{
@@ -23,10 +23,10 @@ func hllRows() []*Row {
 			Name: "pfcount", Arity: -2, Flags: ReadOnly | MayReplicate, FirstKey: 1, LastKey: -1, KeyStep: 1,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
-			Complexity: "O(N), N being the keys",
-			Summary:    "Estimates how many different elements HyperLogLogs have seen.",
+			Complexity: "O(N) for N keys",
+			Summary:    "Estimates the number of distinct elements in the union of HyperLogLogs.",
 			Specs: []KeySpec{rangeSpec(KeyRW|KeyAccess, 1, -1, 1).withNotes(
-				"Keeps the count with the value")},
+				"Caches the count in the value")},
 			Params: []Param{
 				KeyParam("key", 0).Repeated(),
 			},
@@ -36,8 +36,8 @@ func hllRows() []*Row {
 			Name: "pfmerge", Arity: -2, Flags: Write | DenyOOM | AlwaysNotifies, FirstKey: 1, LastKey: -1, KeyStep: 1,
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
-			Complexity: "O(N), N being the keys",
-			Summary:    "Joins HyperLogLogs into one.",
+			Complexity: "O(N) for N keys",
+			Summary:    "Stores the union of HyperLogLogs.",
 			Specs: []KeySpec{
 				OneKeySpec(KeyRW|KeyAccess|KeyInsert, 1),
 				rangeSpec(KeyRO|KeyAccess, 2, -1, 1),
@@ -53,7 +53,7 @@ func hllRows() []*Row {
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",
-			Summary:    "Shows how a HyperLogLog is stored. For tests only.",
+			Summary:    "Inspects a HyperLogLog's encoding. For testing only.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess, 2)},
 			Params: []Param{
 				StrParam("subcommand"),
@@ -66,8 +66,8 @@ func hllRows() []*Row {
 			ACL:   []string{"hyperloglog"},
 			Group: "hyperloglog", Since: "2.8.9",
 			Complexity: "N/A",
-			Summary:    "Checks that HyperLogLogs work. For tests only.",
-			Note:       "Adds a million elements, and Redis adds ten million.",
+			Summary:    "Runs the HyperLogLog self-test. For testing only.",
+			Note:       "Uses one million elements, where Redis uses ten million.",
 			Fn:         hllPfselftest,
 		},
 	}

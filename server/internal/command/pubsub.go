@@ -15,59 +15,59 @@ import (
 // one order, including messages from transactions and scripts. Package session manages the subscriptions.
 
 // ErrLongMessage is the reply to an oversized message.
-var ErrLongMessage = fmt.Sprintf("ERR a message and the name of its channel may have at most %d bytes", broker.MaxEventBytes)
+var ErrLongMessage = fmt.Sprintf("ERR message too large: the message and channel name together must not exceed %d bytes", broker.MaxEventBytes)
 
 // maxPendingMessageBytes limits uncommitted messages, because a script may publish in a loop.
 const maxPendingMessageBytes = 2 * broker.MaxEventBytes
 
-const errManyMessages = "ERR too many messages wait for the end of their transaction or script"
+const errManyMessages = "ERR too many messages are buffered by uncommitted transactions or scripts; publish fewer at a time"
 
 // ErrOldNodes refuses to publish or subscribe during a rolling upgrade.
-const ErrOldNodes = "ERR publish/subscribe is possible when all nodes have this version"
+const ErrOldNodes = "ERR pub/sub is unavailable until all nodes are upgraded"
 
 func pubsubRows() []*Row {
-	const listens, sends = PubSub | NoScript | Loading | Stale, PubSub | Loading | Stale | Fast | MayReplicate
+	const listens, sends = PubSub | NoScript | Loading | Stale | ClusterWide, PubSub | Loading | Stale | Fast | MayReplicate | ClusterWide
 	shards := []KeySpec{rangeSpec(KeyNotKey, 1, -1, 1)}
 	rows := []*Row{
 		{
 			Name: "publish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Channel) },
-			Since: "2.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a channel.",
+			Since: "2.0.0", Complexity: "O(N) for N subscribers", Summary: "Sends a message to the subscribers of a channel.",
 			Params: []Param{StrParam("channel"), StrParam("message")},
 		},
 		{
 			Name: "spublish", Arity: 3, Flags: sends | publishes, Fn: func(c *Ctx) { publishMessage(c, broker.Shard) },
 			FirstKey: 1, LastKey: 1, KeyStep: 1, Specs: []KeySpec{OneKeySpec(KeyNotKey, 1)},
-			Since: "7.0.0", Complexity: "O(N), N being the subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
+			Since: "7.0.0", Complexity: "O(N) for N subscribers", Summary: "Sends a message to the subscribers of a sharded channel.",
 			Params: []Param{StrParam("shardchannel"), StrParam("message")},
 		},
 		{
 			Name: "subscribe", Arity: -2, Flags: listens, Op: opChannels,
-			Since: "2.0.0", Summary: "Has the client get the messages of channels.", Params: []Param{StrParam("channel").Repeated()},
+			Since: "2.0.0", Summary: "Subscribes to channels.", Params: []Param{StrParam("channel").Repeated()},
 		},
 		{
 			Name: "unsubscribe", Arity: -1, Flags: listens, Op: opChannels,
-			Since: "2.0.0", Summary: "Ends subscriptions to channels.", Params: []Param{StrParam("channel").Opt().Repeated()},
+			Since: "2.0.0", Summary: "Unsubscribes from the given channels, or from all.", Params: []Param{StrParam("channel").Opt().Repeated()},
 		},
 		{
 			Name: "psubscribe", Arity: -2, Flags: listens, Op: opPatterns,
-			Since: "2.0.0", Summary: "Has the client get the messages of all channels that match patterns.", Params: []Param{TypedParam("pattern", TypePattern).Repeated()},
+			Since: "2.0.0", Summary: "Subscribes to the channels that match glob patterns.", Params: []Param{TypedParam("pattern", TypePattern).Repeated()},
 		},
 		{
 			Name: "punsubscribe", Arity: -1, Flags: listens, Op: opPatterns,
-			Since: "2.0.0", Summary: "Ends subscriptions to patterns.", Params: []Param{TypedParam("pattern", TypePattern).Opt().Repeated()},
+			Since: "2.0.0", Summary: "Unsubscribes from the given patterns, or from all.", Params: []Param{TypedParam("pattern", TypePattern).Opt().Repeated()},
 		},
 		{
 			Name: "ssubscribe", Arity: -2, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
-			Since: "7.0.0", Summary: "Has the client get the messages of sharded channels.", Params: []Param{StrParam("shardchannel").Repeated()},
+			Since: "7.0.0", Summary: "Subscribes to sharded channels.", Params: []Param{StrParam("shardchannel").Repeated()},
 		},
 		{
 			Name: "sunsubscribe", Arity: -1, Flags: listens, Op: opShards, FirstKey: 1, LastKey: -1, KeyStep: 1, Specs: shards,
-			Since: "7.0.0", Summary: "Ends subscriptions to sharded channels.", Params: []Param{StrParam("shardchannel").Opt().Repeated()},
+			Since: "7.0.0", Summary: "Unsubscribes from the given sharded channels, or from all.", Params: []Param{StrParam("shardchannel").Opt().Repeated()},
 		},
 	}
 	for _, r := range rows {
 		if r.Group = "pubsub"; r.ChangesSubscriptions() {
-			r.Route, r.Complexity = Local, "O(N), N being the names"
+			r.Route, r.Complexity = Local, "O(N) for N channels or patterns given"
 			r.Fn = func(c *Ctx) { c.Out.Error(resp.ErrInternal) } // unreachable: the session runs these commands
 		}
 	}

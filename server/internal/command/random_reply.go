@@ -11,6 +11,8 @@ import (
 const (
 	maxRandomCount = 1 << 20
 	maxRandomBytes = maxString
+
+	randomCountNote = "Fails if `count` is below -1048576, or if a negative `count` would return more than 512 MB."
 )
 
 // randomReply builds a reply with repeats. Long strings are copied in last, so an oversized reply is rejected before it

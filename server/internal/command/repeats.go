@@ -24,7 +24,7 @@ type Limits struct {
 }
 
 // ErrTooManyRepeats rejects a request whose reply would be huge because it names the same data many times.
-const ErrTooManyRepeats = "ERR the reply would be too long: the request names the same thing too often"
+const ErrTooManyRepeats = "ERR reply too large: the request repeats an argument too many times; remove the duplicates"
 
 // repeatGuard limits the repeated bytes in a reply that has one value per requested name.
 type repeatGuard struct {

@@ -37,7 +37,7 @@ func rejectRepeatedKeys(c *Ctx, first, end int, size func(n int) int) bool {
 	return true
 }
 
-const errRepeatedWork = "ERR the request names the same large key too often"
+const errRepeatedWork = "ERR the request repeats a large key too many times; remove the duplicates"
 
 // bytesPerElement is how many string bytes cost about as much CPU time as one element.
 const bytesPerElement = 64

@@ -65,6 +65,12 @@ const (
 	// PerShard marks AllPrimaries rows whose replies cluster-aware clients collect from each primary themselves. At its
 	// shard port a node answers them for its own slots only.
 	PerShard
+	// AllNodes documents that a command acts on every node at the client port, and on one node at the shard port.
+	AllNodes
+	// ClusterWide documents that a command reads or changes state of the whole cluster, at either port.
+	ClusterWide
+	// Extension commands do not exist in Redis. Their Row.Since is a version of ringcache.
+	Extension
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
 	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change

@@ -171,7 +171,7 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 }
 
 // errTooLong is the reply to a script that exceeds its budget in a transaction that cannot restart.
-const errTooLong = "ERR the script takes too long for a transaction"
+const errTooLong = "ERR script ran too long inside a transaction; run it outside MULTI"
 
 // restartAsLongScript sets the outcome NeedsTransaction, if a restart is possible. Roll back any changes first.
 func restartAsLongScript(c *Ctx) {

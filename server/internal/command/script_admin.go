@@ -7,16 +7,16 @@ func scriptRow() *Row {
 	modes := []Param{OneOf("flush-type", TokenParam("async", "ASYNC"), TokenParam("sync", "SYNC")).AddedIn("6.2.0").Opt()}
 	return Container(&Row{
 		Name: "script", Arity: -2, Group: "scripting", Since: "2.6.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows and controls the scripts that are loaded.", Note: "About the whole cluster.",
-	}, []string{"scripting"}, scriptHelp, []*Row{
+		Summary: "Manages the script cache.", Note: "All nodes share the same scripts.",
+	}, []string{"scripting"}, nil, []*Row{
 		{
-			Name: "load", Arity: 3, Flags: NoScript | Stale | Slow, Op: OpScriptLoad, Since: "2.6.0", Complexity: "O(N), N being the length of the script", Tips: nodes,
-			Summary: "Gives a script to all nodes, without running it.", Params: []Param{StrParam("script")}, Fn: scriptLoad,
+			Name: "load", Arity: 3, Flags: NoScript | Stale | Slow | ClusterWide, Op: OpScriptLoad, Since: "2.6.0", Complexity: "O(N) for a script of N bytes", Tips: nodes,
+			Summary: "Caches a script without running it, and returns its SHA1 digest.", Params: []Param{StrParam("script")}, Fn: scriptLoad,
 		},
 		{
-			Name: "exists", Arity: -3, Flags: NoScript | Slow, Since: "2.6.0", Complexity: "O(N), N being the scripts that are asked for",
+			Name: "exists", Arity: -3, Flags: NoScript | Slow | ClusterWide, Since: "2.6.0", Complexity: "O(N) for N digests",
 			Tips:    []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
-			Summary: "Tells which scripts are loaded.", Params: []Param{StrParam("sha1").Repeated()},
+			Summary: "Checks which of the scripts are cached.", Params: []Param{StrParam("sha1").Repeated()},
 			Fn: func(c *Ctx) {
 				known := c.Scripts.Exist(c.Args[2:])
 				c.Out.Array(len(known))
@@ -30,8 +30,8 @@ func scriptRow() *Row {
 			},
 		},
 		{
-			Name: "flush", Arity: -2, Flags: NoScript | Slow, Since: "2.6.0", Complexity: "O(N), N being the scripts", Tips: nodes,
-			Summary: "Removes all scripts.", History: [][2]string{{"6.2.0", "Takes `ASYNC` and `SYNC`."}}, Params: modes,
+			Name: "flush", Arity: -2, Flags: NoScript | Slow | ClusterWide, Since: "2.6.0", Complexity: "O(N) for N scripts", Tips: nodes,
+			Summary: "Empties the script cache.", History: [][2]string{{"6.2.0", "Accepts `ASYNC` and `SYNC`."}}, Params: modes,
 			Fn: func(c *Ctx) {
 				if len(c.Args) > 3 || len(c.Args) == 3 && !is(c.Args[2], "sync") && !is(c.Args[2], "async") {
 					c.Out.Error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
@@ -42,23 +42,23 @@ func scriptRow() *Row {
 			},
 		},
 		{
-			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow, Since: "2.6.0", Complexity: "O(1)",
+			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy | Slow | AllNodes, Since: "2.6.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
-			Summary: "Ends the script that has run longest.",
-			Note: "Also if the script has written: all that it has done is taken back. If scripts run on several nodes, one is ended on each. " +
-				"At the shard port it is about the node that answers.",
+			Summary: "Stops the longest-running script.",
+			Note: "Works even after the script has written: its writes are rolled back. If scripts are running on several nodes, " +
+				"one is stopped on each.",
 			Fn: func(c *Ctx) { killScript(c, registry.KindScript) },
 		},
 		{
 			Name: "debug", Arity: 3, Flags: NoScript, Since: "3.2.0", Complexity: "O(1)",
-			Summary: "Has scripts run as always. Redis can debug them here.", Note: "Only `NO` works.",
-			Params: []Param{OneOf("mode", TokenParam("yes", "YES"), TokenParam("sync", "SYNC"), TokenParam("no", "NO"))},
+			Summary: "Accepts only `NO`, because ringcache has no Lua debugger.",
+			Params:  []Param{OneOf("mode", TokenParam("yes", "YES"), TokenParam("sync", "SYNC"), TokenParam("no", "NO"))},
 			Fn: func(c *Ctx) {
 				switch {
 				case is(c.Args[2], "no"):
 					c.Out.OK()
 				case is(c.Args[2], "yes"), is(c.Args[2], "sync"):
-					c.Out.Error("ERR scripts cannot be debugged here")
+					c.Out.Error("ERR script debugging is not supported; only SCRIPT DEBUG NO is accepted")
 				default:
 					c.Out.Error("ERR Use SCRIPT DEBUG YES/SYNC/NO")
 				}
@@ -83,16 +83,4 @@ func scriptLoad(c *Ctx) {
 		return
 	}
 	c.Out.BulkString(sum)
-}
-
-var scriptHelp = []string{
-	"DEBUG (YES|SYNC|NO)", "    Set the debug mode for subsequent scripts executed.",
-	"EXISTS <sha1> [<sha1> ...]", "    Return information about the existence of the scripts in the script cache.",
-	"FLUSH [ASYNC|SYNC]", "    Flush the Lua scripts cache. Very dangerous on replicas.",
-	"    When called without the optional mode argument, the behavior is determined by the",
-	"    lazyfree-lazy-user-flush configuration directive. Valid modes are:",
-	"    * ASYNC: Asynchronously flush the scripts cache.",
-	"    * SYNC: Synchronously flush the scripts cache.",
-	"KILL", "    Kill the currently executing Lua script.",
-	"LOAD <script>", "    Load a script into the scripts cache without executing it.",
 }

@@ -41,12 +41,12 @@ func scriptRows() []*Row {
 	}
 	rows[4].Keys, rows[5].Keys = functionKeys, functionKeys
 	for i, summary := range []string{
-		"Runs a script in Lua.",
-		"Runs a script in Lua that changes nothing.",
-		"Runs a script that is known by its SHA1 sum.",
-		"Runs a script that is known by its SHA1 sum, and changes nothing.",
+		"Runs a Lua script.",
+		"Runs a read-only Lua script.",
+		"Runs a cached script, given its SHA1 digest.",
+		"Runs a cached read-only script, given its SHA1 digest.",
 		"Calls a function.",
-		"Calls a function that changes nothing.",
+		"Calls a read-only function.",
 	} {
 		rows[i].Summary = summary
 	}

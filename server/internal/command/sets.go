@@ -7,7 +7,7 @@ func setRows() []*Row {
 		{
 			Name: "sadd", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the new members",
+			Complexity: "O(N) for N new members",
 			Summary:    "Adds members to a set.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params: []Param{
@@ -15,14 +15,14 @@ func setRows() []*Row {
 				StrParam("member").Repeated(),
 			},
 			History: [][2]string{
-				{"2.4.0", "Takes several members."},
+				{"2.4.0", "Accepts multiple members."},
 			},
-			Note:   "Small sets are `listpack`s, as in Redis 7.2. With `set-max-listpack-entries 0` they are as in 7.0.",
+			Note:   "Small sets use the `listpack` encoding, as in Redis 7.2. Set `set-max-listpack-entries` to 0 for the encodings of 7.0.",
 			Effect: Effect{Edit: editMembers}, Fn: setAdd,
 		},
 		{
 			Name: "srem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
-			Group: "set", Since: "1.0.0", Complexity: "O(N), N being the members to remove",
+			Group: "set", Since: "1.0.0", Complexity: "O(N) for N members to remove",
 			Summary: "Removes members from a set.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: []Param{
@@ -30,14 +30,14 @@ func setRows() []*Row {
 				StrParam("member").Repeated(),
 			},
 			History: [][2]string{
-				{"2.4.0", "Takes several members."},
+				{"2.4.0", "Accepts multiple members."},
 			},
 			Effect: Effect{Edit: editMembers}, Fn: setRemove,
 		},
 		{
 			Name: "sismember", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Tells whether a set has a member.",
+			Summary: "Checks whether a set has a member.",
 			Specs:   []KeySpec{OneKeySpec(KeyRO, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -48,8 +48,8 @@ func setRows() []*Row {
 		{
 			Name: "smismember", Arity: -3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "6.2.0",
-			Complexity: "O(N), N being the members asked for",
-			Summary:    "Tells for several members whether a set has them.",
+			Complexity: "O(N) for N members requested",
+			Summary:    "Checks which of the given members are in a set.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -59,8 +59,8 @@ func setRows() []*Row {
 		},
 		{
 			Name: "smembers", Arity: 2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
-			Group: "set", Since: "1.0.0", Complexity: "O(N), N being the members",
-			Summary: "Gets all members of a set.",
+			Group: "set", Since: "1.0.0", Complexity: "O(N) for N members",
+			Summary: "Returns all members of a set.",
 			Tips:    []string{"nondeterministic_output_order"},
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -81,8 +81,8 @@ func setRows() []*Row {
 		{
 			Name: "spop", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the `count`",
-			Summary:    "Takes members out of a set at random.",
+			Complexity: "O(N) for a `count` of N",
+			Summary:    "Pops random members from a set.",
 			Tips:       []string{"nondeterministic_output"},
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
@@ -90,15 +90,15 @@ func setRows() []*Row {
 				IntParam("count").AddedIn("3.2.0").Opt(),
 			},
 			History: [][2]string{
-				{"3.2.0", "Takes `count`."},
+				{"3.2.0", "Accepts `count`."},
 			},
 			Fn: setPop,
 		},
 		{
 			Name: "srandmember", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the `count` without its sign",
-			Summary:    "Picks members of a set at random, and leaves them there.",
+			Complexity: "O(N) for a `count` of N or -N",
+			Summary:    "Returns random members of a set without removing them.",
 			Tips:       []string{"nondeterministic_output"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -106,15 +106,15 @@ func setRows() []*Row {
 				IntParam("count").AddedIn("2.6.0").Opt(),
 			},
 			History: [][2]string{
-				{"2.6.0", "Takes `count`."},
+				{"2.6.0", "Accepts `count`."},
 			},
-			Note: "A count below -1048576 is out of range, and so is a reply of more than 512 MB.",
+			Note: randomCountNote,
 			Fn:   setRandom,
 		},
 		{
 			Name: "smove", Arity: 4, Flags: Write | Fast, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Takes a member out of one set, and adds it to another.",
+			Summary: "Moves a member between two sets.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1), OneKeySpec(KeyRW|KeyInsert, 2)},
 			Params: []Param{
 				KeyParam("source", 0),
@@ -126,8 +126,8 @@ func setRows() []*Row {
 		{
 			Name: "sinter", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N*M), N being the members of the smallest set and M the sets",
-			Summary:    "Gets the members that all the sets have.",
+			Complexity: "O(N*M) for M sets, the smallest with N members",
+			Summary:    "Computes the intersection of sets.",
 			Tips:       []string{"nondeterministic_output_order"},
 			Specs:      []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
 			Params: []Param{
@@ -138,8 +138,8 @@ func setRows() []*Row {
 		{
 			Name: "sunion", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the members of all the sets",
-			Summary:    "Gets the members that any of the sets has.",
+			Complexity: "O(N) for N members in all sets",
+			Summary:    "Computes the union of sets.",
 			Tips:       []string{"nondeterministic_output_order"},
 			Specs:      []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
 			Params: []Param{
@@ -150,8 +150,8 @@ func setRows() []*Row {
 		{
 			Name: "sdiff", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the members of all the sets",
-			Summary:    "Gets the members of the first set that no other set has.",
+			Complexity: "O(N) for N members in all sets",
+			Summary:    "Computes the difference between the first set and the others.",
 			Tips:       []string{"nondeterministic_output_order"},
 			Specs:      []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
 			Params: []Param{
@@ -162,8 +162,8 @@ func setRows() []*Row {
 		{
 			Name: "sintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"set"},
 			Group: "set", Since: "7.0.0",
-			Complexity: "O(N*M), N being the members of the smallest set and M the sets",
-			Summary:    "Counts the members that all the sets have.",
+			Complexity: "O(N*M) for M sets, the smallest with N members",
+			Summary:    "Counts the members in the intersection of sets.",
 			Specs:      []KeySpec{{Flags: KeyRO | KeyAccess, Search: SearchIndex, Index: 1, Find: FindKeyNum, FirstKeyN: 1, KeyStep: 1}},
 			Params: []Param{
 				IntParam("numkeys"),
@@ -175,8 +175,8 @@ func setRows() []*Row {
 		{
 			Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM | StoresResult | overwritesFirstKey, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N*M), N being the members of the smallest set and M the sets",
-			Summary:    "Stores the members that all the sets have.",
+			Complexity: "O(N*M) for M sets, the smallest with N members",
+			Summary:    "Stores the intersection of sets.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1), rangeSpec(KeyRO|KeyAccess, 2, -1, 1)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -187,8 +187,8 @@ func setRows() []*Row {
 		{
 			Name: "sunionstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the members of all the sets",
-			Summary:    "Stores the members that any of the sets has.",
+			Complexity: "O(N) for N members in all sets",
+			Summary:    "Stores the union of sets.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), rangeSpec(KeyRO|KeyAccess, 2, -1, 1)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -199,8 +199,8 @@ func setRows() []*Row {
 		{
 			Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
-			Complexity: "O(N), N being the members of all the sets",
-			Summary:    "Stores the members of the first set that no other set has.",
+			Complexity: "O(N) for N members in all sets",
+			Summary:    "Stores the difference between the first set and the others.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), rangeSpec(KeyRO|KeyAccess, 2, -1, 1)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -211,8 +211,8 @@ func setRows() []*Row {
 		{
 			Name: "sscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "2.8.0",
-			Complexity: "O(1) for a call, and O(N) for all calls together, N being the members",
-			Summary:    "Goes through the members of a set, some at a time.",
+			Complexity: "O(1) per call, and O(N) for a full scan of N members",
+			Summary:    "Iterates over a set with a cursor.",
 			Tips:       []string{"nondeterministic_output"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{

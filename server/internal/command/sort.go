@@ -7,12 +7,12 @@ import (
 func sortRows() []*Row {
 	r := sortRow(Row{
 		Name: "sort", Flags: Write | DenyOOM | StoresResult | MovableKeys | sorts, Since: "1.0.0",
-		Summary: "Sorts the elements of a list, set or sorted set. Can store the result, too.",
+		Summary: "Sorts a list, set or sorted set, and returns or stores the result.",
 		Keys:    sortKeys,
 		Effect:  Effect{eventClass: store.EventList, event: "sortstore", ExtraBytes: copyCost}, Fn: runSort,
 	})
 	r.Specs = append(r.Specs, KeySpec{
-		Notes: "The key after `STORE`, wherever that stands",
+		Notes: "The key after `STORE`, at any position",
 		Flags: KeyOW | KeyUpdate, Positions: sortStoreKey,
 	})
 	r.Params = append(r.Params, KeyParam("destination", 2).WithToken("STORE").Opt())
@@ -28,11 +28,11 @@ func sortRows() []*Row {
 func sortRow(r Row) *Row {
 	r.Arity, r.FirstKey, r.LastKey, r.KeyStep = -2, 1, 1, 1
 	r.Group, r.ACL = "generic", []string{"set", "sortedset", "list", "dangerous"}
-	r.Complexity = "O(N+M*log(M)), N being the elements of the key and M those returned; O(N) if they are not sorted"
+	r.Complexity = "O(N+M*log(M)) to return M of N elements, or O(N) without sorting"
 	r.Specs = []KeySpec{
 		OneKeySpec(KeyRO|KeyAccess, 1),
 		{
-			Notes: "The keys to which the patterns of `BY` and `GET` lead",
+			Notes: "The keys that the `BY` and `GET` patterns refer to",
 			Flags: KeyRO | KeyAccess,
 		},
 	}
@@ -44,7 +44,7 @@ func sortRow(r Row) *Row {
 		orderParam(),
 		TokenParam("sorting", "ALPHA").Opt(),
 	}
-	r.Note = "`ALPHA` compares bytes, whatever the locale."
+	r.Note = "`ALPHA` compares bytes and ignores the locale."
 	return &r
 }
 

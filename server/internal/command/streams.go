@@ -12,8 +12,8 @@ var (
 	groupIDParam     = OneOf("id-selector", StrParam("id"), TokenParam("new-id", "$"))
 	readParam        = IntParam("entries-read").WithToken("ENTRIESREAD").Opt()
 	setidReadParam   = IntParam("entriesread").WithDisplay("entries-read").WithToken("ENTRIESREAD").Opt()
-	exclusiveSince   = [][2]string{{"6.2.0", "Takes `(` before an id, which leaves that id out."}}
-	readSince        = [][2]string{{"7.0.0", "Shows `entries-read` and `lag`."}}
+	exclusiveSince   = [][2]string{{"6.2.0", "Accepts `(` before an ID for an exclusive bound."}}
+	readSince        = [][2]string{{"7.0.0", "The reply includes `entries-read` and `lag`."}}
 	groupKeyParams   = []Param{KeyParam("key", 0), StrParam("group")}
 )
 
@@ -38,16 +38,16 @@ func streamRows() []*Row {
 		{
 			Name: "xadd", Arity: -5, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(1); O(N) if old entries are deleted, N being those",
-			Summary:    "Adds an entry to a stream.", Tips: []string{"nondeterministic_output"},
+			Complexity: "O(1), or O(N) when trimming N entries",
+			Summary:    "Appends an entry to a stream, and optionally trims the stream.", Tips: []string{"nondeterministic_output"},
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1).withNotes(
-				"Can delete old entries, too")},
+				"May also trim old entries")},
 			Params: keyPlus(TokenParam("nomkstream", "NOMKSTREAM").AddedIn("6.2.0").Opt(), trimParam.Opt(),
 				OneOf("id-selector", TokenParam("auto-id", "*"), StrParam("id")),
 				BlockParam("data", StrParam("field"), StrParam("value")).Repeated()),
 			History: [][2]string{
-				{"6.2.0", "Takes `NOMKSTREAM`, `MINID` and `LIMIT`."},
-				{"7.0.0", "Takes ids such as `5-*`, where the second number is chosen."},
+				{"6.2.0", "Accepts `NOMKSTREAM`, `MINID` and `LIMIT`."},
+				{"7.0.0", "Accepts IDs such as `5-*`, which generate the sequence number."},
 			},
 			Effect: Effect{addsAt: 1}, Fn: streamAdd,
 		},
@@ -59,45 +59,45 @@ func streamRows() []*Row {
 		{
 			Name: "xrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(N), N being the entries returned",
-			Summary:    "Gets the entries between two ids.",
+			Complexity: "O(N) for N entries returned",
+			Summary:    "Returns the entries in an ID range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(StrParam("start"), StrParam("end"), streamCountParam),
 			History: exclusiveSince, Fn: streamRange,
 		},
 		{
 			Name: "xrevrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(N), N being the entries returned",
-			Summary:    "Gets the entries between two ids, the newest first.",
+			Complexity: "O(N) for N entries returned",
+			Summary:    "Returns the entries in an ID range, newest first.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)}, Params: keyPlus(StrParam("end"), StrParam("start"), streamCountParam),
 			History: exclusiveSince, Fn: streamRevrange,
 		},
 		{
 			Name: "xdel", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(N), N being the ids",
+			Complexity: "O(N) for N IDs",
 			Summary:    "Deletes entries of a stream.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(StrParam("id").Repeated()), Fn: streamDel,
 		},
 		{
 			Name: "xtrim", Arity: -4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(N), N being the entries deleted",
+			Complexity: "O(N) for N entries deleted",
 			Summary:    "Deletes the oldest entries of a stream.", Tips: []string{"nondeterministic_output"},
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)}, Params: keyPlus(trimParam),
-			History: [][2]string{{"6.2.0", "Takes `MINID` and `LIMIT`."}}, Fn: streamTrim,
+			History: [][2]string{{"6.2.0", "Accepts `MINID` and `LIMIT`."}}, Fn: streamTrim,
 		},
 		{
 			Name: "xread", Arity: -4, Flags: ReadOnly | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Summary: "Gets the entries of streams that come after given ids. Can wait for them, too.",
+			Summary: "Reads the entries after the given IDs. With `BLOCK`, waits for new entries.",
 			Specs:   readSpec(1), Params: []Param{streamCountParam, blockParam, streamsParam}, Block: Block{TimeoutAt: blockAt}, Fn: streamRead,
 		},
 		{
 			Name: "xreadgroup", Arity: -7, Flags: Write | Blocking | MovableKeys | notifiesMiss | TimeoutMillis, Keys: readKeys, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(M) for each stream, M being the entries returned",
-			Summary:    "Gets entries of streams for a consumer of a group. Can wait for them, too.",
+			Complexity: "O(M) per stream, for M entries returned",
+			Summary:    "Reads entries as a member of a consumer group. With `BLOCK`, waits for new entries.",
 			Specs:      readSpec(4),
 			Params: []Param{
 				BlockParam("group-block", StrParam("group"), StrParam("consumer")).WithToken("GROUP"), streamCountParam, blockParam,
@@ -108,11 +108,11 @@ func streamRows() []*Row {
 		},
 		{
 			Name: "xsetid", Arity: -3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
-			Group: "stream", Since: "5.0.0", Complexity: "O(1)", Summary: "Sets the last id of a stream, and its counters.",
+			Group: "stream", Since: "5.0.0", Complexity: "O(1)", Summary: "Sets a stream's last ID and counters.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: keyPlus(StrParam("last-id"), IntParam("entries-added").WithToken("ENTRIESADDED").AddedIn("7.0.0").Opt(),
 				StrParam("max-deleted-id").WithToken("MAXDELETEDID").AddedIn("7.0.0").Opt()),
-			History: [][2]string{{"7.0.0", "Takes `ENTRIESADDED` and `MAXDELETEDID`."}}, Fn: streamSetid,
+			History: [][2]string{{"7.0.0", "Accepts `ENTRIESADDED` and `MAXDELETEDID`."}}, Fn: streamSetid,
 		},
 	}
 	return append(append(rows, pendingRows()...), xgroupRow(), xinfoRow())
@@ -123,26 +123,26 @@ func pendingRows() []*Row {
 	return []*Row{
 		{
 			Name: "xack", Arity: -4, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
-			Group: "stream", Since: "5.0.0", Complexity: "O(N), N being the ids",
-			Summary: "Confirms that a group has dealt with entries.",
+			Group: "stream", Since: "5.0.0", Complexity: "O(N) for N IDs",
+			Summary: "Acknowledges pending entries of a consumer group.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)}, Params: keyPlus(StrParam("group"), StrParam("id").Repeated()), Fn: streamAck,
 		},
 		{
 			Name: "xpending", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(N), N being the entries looked at, or the consumers if only the key and the group are named",
-			Summary:    "Tells which entries a group has received but not confirmed.",
+			Complexity: "O(N) for N entries scanned, or for N consumers in the summary form",
+			Summary:    "Reports the entries delivered to a consumer group but not yet acknowledged.",
 			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: keyPlus(StrParam("group"), BlockParam("filters",
 				IntParam("min-idle-time").WithToken("IDLE").AddedIn("6.2.0").Opt(), StrParam("start"), StrParam("end"),
 				IntParam("count"), StrParam("consumer").Opt()).Opt()),
-			History: [][2]string{{"6.2.0", "Takes `IDLE`, and `(` before an id, which leaves that id out."}}, Fn: streamPending,
+			History: [][2]string{{"6.2.0", "Accepts `IDLE`, and `(` before an ID for an exclusive bound."}}, Fn: streamPending,
 		},
 		{
 			Name: "xclaim", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
 			Group: "stream", Since: "5.0.0",
-			Complexity: "O(log(N)) for each id, N being the entries that the group has not confirmed",
-			Summary:    "Hands unconfirmed entries of a group to another consumer.",
+			Complexity: "O(log(N)) per ID, for N pending entries",
+			Summary:    "Transfers pending entries to another consumer.",
 			Tips:       []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: keyPlus(StrParam("group"), StrParam("consumer"), StrParam("min-idle-time"), StrParam("id").Repeated(),
 				IntParam("ms").WithToken("IDLE").Opt(),
@@ -153,13 +153,13 @@ func pendingRows() []*Row {
 		},
 		{
 			Name: "xautoclaim", Arity: -6, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"stream"},
-			Group: "stream", Since: "6.2.0", Complexity: "O(N), N being the `COUNT`",
-			Summary: "Finds entries of a group that have long been unconfirmed, and hands them to another consumer.",
+			Group: "stream", Since: "6.2.0", Complexity: "O(N) for a `COUNT` of N",
+			Summary: "Scans for idle pending entries and transfers them to another consumer.",
 			Tips:    []string{"nondeterministic_output"}, Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: keyPlus(StrParam("group"), StrParam("consumer"), StrParam("min-idle-time"), StrParam("start"), streamCountParam,
 				TokenParam("justid", "JUSTID").Opt()),
 			History: [][2]string{
-				{"7.0.0", "Also returns the ids of entries that were deleted meanwhile."},
+				{"7.0.0", "The reply includes the IDs of pending entries that were deleted."},
 			},
 			Effect: Effect{ExtraBytes: autoclaimCost}, Fn: streamAutoclaim,
 		},
@@ -178,14 +178,14 @@ func xgroupRow() *Row {
 	}
 	row := &Row{
 		Name: "xgroup", Arity: -2, Group: "stream", Since: "5.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Controls the groups of a stream, and their consumers.",
+		Summary: "Manages consumer groups.",
 	}
 	return Container(row, []string{"stream"}, help, []*Row{
 		{
 			Name: "create", Arity: -5, Flags: Write | DenyOOM, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Makes a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyInsert, 2)},
+			Summary: "Adds a consumer group to a stream.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyInsert, 2)},
 			Params:  groupPlus(groupIDParam, TokenParam("mkstream", "MKSTREAM").Opt(), readParam),
-			History: [][2]string{{"7.0.0", "Takes `ENTRIESREAD`."}}, Fn: streamGroupCreate,
+			History: [][2]string{{"7.0.0", "Accepts `ENTRIESREAD`."}}, Fn: streamGroupCreate,
 		},
 		{
 			Name: "createconsumer", Arity: 5, Flags: Write | DenyOOM, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "6.2.0",
@@ -199,15 +199,15 @@ func xgroupRow() *Row {
 		},
 		{
 			Name: "destroy", Arity: 4, Flags: Write, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0",
-			Complexity: "O(N), N being the entries that the group has not confirmed",
-			Summary:    "Deletes a group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 2)}, Params: groupKeyParams,
+			Complexity: "O(N) for N pending entries",
+			Summary:    "Deletes a consumer group.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyDelete, 2)}, Params: groupKeyParams,
 			Fn: streamGroupDestroy,
 		},
 		{
 			Name: "setid", Arity: -5, Flags: Write, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Sets after which entry a group goes on.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 2)},
+			Summary: "Sets the ID after which a consumer group resumes reading.", Specs: []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 2)},
 			Params:  groupPlus(groupIDParam, setidReadParam),
-			History: [][2]string{{"7.0.0", "Takes `ENTRIESREAD`."}}, Fn: streamGroupSetid,
+			History: [][2]string{{"7.0.0", "Accepts `ENTRIESREAD`."}}, Fn: streamGroupSetid,
 		},
 	})
 }
@@ -227,25 +227,25 @@ func xinfoRow() *Row {
 		{
 			Name: "consumers", Arity: 4, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Describes the consumers of a group.", Tips: []string{"nondeterministic_output"}, Specs: spec,
-			History: [][2]string{{"7.2.0", "Shows `inactive`."}},
-			Params:  groupKeyParams, Note: "`idle` counts from the last time that the consumer asked. After a failover it may be less exact.",
+			History: [][2]string{{"7.2.0", "The reply includes `inactive`."}},
+			Params:  groupKeyParams, Note: "`idle` is the time since the consumer's last read attempt. It may be less accurate after a failover.",
 			Fn: streamInfoConsumers,
 		},
 		{
 			Name: "groups", Arity: 3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Describes the groups of a stream.", Specs: spec, Params: keyPlus(), History: readSince, Fn: streamInfoGroups,
+			Summary: "Describes the consumer groups of a stream.", Specs: spec, Params: keyPlus(), History: readSince, Fn: streamInfoGroups,
 		},
 		{
 			Name: "stream", Arity: -3, Flags: ReadOnly, FirstKey: 2, LastKey: 2, KeyStep: 1, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Describes a stream.", Specs: spec,
 			Params: keyPlus(BlockParam("full-block", TokenParam("full", "FULL"), streamCountParam).Opt()),
 			History: [][2]string{
-				{"6.0.0", "Takes `FULL`."},
+				{"6.0.0", "Accepts `FULL`."},
 				{
 					"7.0.0",
-					"Shows `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read` and `lag`.",
+					"The reply includes `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, `entries-read` and `lag`.",
 				},
-				{"7.2.0", "Shows `active-time`. `seen-time` changes whenever the consumer asks."},
+				{"7.2.0", "The reply includes `active-time`. Every read attempt updates `seen-time`."},
 			},
 			Fn: streamInfoStream,
 		},

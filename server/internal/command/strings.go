@@ -5,7 +5,7 @@ func stringRows() []*Row {
 		{
 			Name: "set", Arity: -3, Flags: Write | DenyOOM | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Sets the value of a key, whatever it was before.",
+			Summary: "Sets a key to a string, replacing a value of any type.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate|KeyVariableFlags, 1).withNotes(
 				"Returns the old value only with `GET`").withFlagsFor(setKeyFlags)},
 			Params: []Param{
@@ -21,17 +21,17 @@ func stringRows() []*Row {
 					TokenParam("keepttl", "KEEPTTL").AddedIn("6.0.0")).Opt(),
 			},
 			History: [][2]string{
-				{"2.6.12", "Takes `EX`, `PX`, `NX` and `XX`."},
-				{"6.0.0", "Takes `KEEPTTL`."},
-				{"6.2.0", "Takes `GET`, `EXAT` and `PXAT`."},
-				{"7.0.0", "Takes `NX` and `GET` together."},
+				{"2.6.12", "Accepts `EX`, `PX`, `NX` and `XX`."},
+				{"6.0.0", "Accepts `KEEPTTL`."},
+				{"6.2.0", "Accepts `GET`, `EXAT` and `PXAT`."},
+				{"7.0.0", "Accepts `NX` and `GET` together."},
 			},
 			Effect: Effect{valueAt: 2}, Fn: stringSet,
 		},
 		{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Gets the value of a key.",
+			Summary: "Returns the value of a key.",
 			Specs:   []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -41,9 +41,9 @@ func stringRows() []*Row {
 		{
 			Name: "getex", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "6.2.0", Complexity: "O(1)",
-			Summary: "Gets the value of a key. Can change when it expires, too.",
+			Summary: "Returns a key's value, and optionally changes its TTL.",
 			Specs: []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1).withNotes(
-				"Can change when the value expires")},
+				"May change the TTL")},
 			Params: []Param{
 				KeyParam("key", 0),
 				OneOf("expiration",
@@ -58,7 +58,7 @@ func stringRows() []*Row {
 		{
 			Name: "getdel", Arity: 2, Flags: Write | FreesMemory | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "6.2.0", Complexity: "O(1)",
-			Summary: "Gets the value of a key, and deletes the key.",
+			Summary: "Deletes a key and returns its value.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -68,7 +68,7 @@ func stringRows() []*Row {
 		{
 			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary:    "Sets the value of a key, and gets the old one.",
+			Summary:    "Sets a key and returns its previous value.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`SET` with `GET`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
@@ -80,8 +80,8 @@ func stringRows() []*Row {
 		{
 			Name: "getrange", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.4.0",
-			Complexity: "O(N), N being the bytes returned",
-			Summary:    "Gets a part of a string.",
+			Complexity: "O(N) for N bytes returned",
+			Summary:    "Returns a byte range of a string.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -93,8 +93,8 @@ func stringRows() []*Row {
 		{
 			Name: "substr", Arity: 4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0",
-			Complexity: "O(N), N being the bytes returned",
-			Summary:    "Gets a part of a string.",
+			Complexity: "O(N) for N bytes returned",
+			Summary:    "Returns a byte range of a string.",
 			Deprecated: Deprecation{Since: "2.0.0", By: "`GETRANGE`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -107,8 +107,8 @@ func stringRows() []*Row {
 		{
 			Name: "setrange", Arity: 4, Flags: Write | DenyOOM | amplifies, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.2.0",
-			Complexity: "O(M), M being the bytes written",
-			Summary:    "Overwrites a part of a string. A short string grows, and a missing one is made.",
+			Complexity: "O(M) for M bytes written",
+			Summary:    "Overwrites a string from an offset, creating or extending the string as needed.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -120,8 +120,8 @@ func stringRows() []*Row {
 		{
 			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.0.0",
-			Complexity: "O(M), M being the bytes added",
-			Summary:    "Adds text at the end of a string. A missing string is made.",
+			Complexity: "O(M) for M bytes added",
+			Summary:    "Appends to a string, creating it if needed.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyInsert, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -132,7 +132,7 @@ func stringRows() []*Row {
 		{
 			Name: "strlen", Arity: 2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.2.0", Complexity: "O(1)",
-			Summary: "Tells how long a string is, in bytes.",
+			Summary: "Returns the length of a string in bytes.",
 			Specs:   []KeySpec{OneKeySpec(KeyRO, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -142,7 +142,7 @@ func stringRows() []*Row {
 		{
 			Name: "setnx", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary:    "Sets the value of a key, unless the key exists.",
+			Summary:    "Sets a key if it does not exist.",
 			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `NX`"},
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyInsert, 1)},
 			Params: []Param{
@@ -154,7 +154,7 @@ func stringRows() []*Row {
 		{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.0.0", Complexity: "O(1)",
-			Summary:    "Sets the value of a key that expires after some seconds.",
+			Summary:    "Sets a key with a TTL in seconds.",
 			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `EX`"},
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
@@ -167,7 +167,7 @@ func stringRows() []*Row {
 		{
 			Name: "psetex", Arity: 4, Flags: Write | DenyOOM, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.6.0", Complexity: "O(1)",
-			Summary:    "Sets the value of a key that expires after some milliseconds.",
+			Summary:    "Sets a key with a TTL in milliseconds.",
 			Deprecated: Deprecation{Since: "2.6.12", By: "`SET` with `PX`"},
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1)},
 			Params: []Param{
@@ -179,8 +179,8 @@ func stringRows() []*Row {
 		},
 		{
 			Name: "mget", Arity: -2, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: -1, KeyStep: 1, ACL: []string{"string"},
-			Group: "string", Since: "1.0.0", Complexity: "O(N), N being the keys",
-			Summary: "Gets the values of several keys.",
+			Group: "string", Since: "1.0.0", Complexity: "O(N) for N keys",
+			Summary: "Returns the values of multiple keys.",
 			Tips:    []string{"request_policy:multi_shard"},
 			Specs:   []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, -1, 1)},
 			Params: []Param{
@@ -190,20 +190,20 @@ func stringRows() []*Row {
 		},
 		{
 			Name: "mset", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
-			Group: "string", Since: "1.0.1", Complexity: "O(N), N being the keys",
-			Summary: "Sets the values of several keys.",
+			Group: "string", Since: "1.0.1", Complexity: "O(N) for N keys",
+			Summary: "Sets the values of multiple keys.",
 			Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 			Specs:   []KeySpec{rangeSpec(KeyOW|KeyUpdate, 1, -1, 2)},
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
 			},
-			Note:   "Keys with the same owner are set in the same moment, others one owner after the other.",
+			Note:   "Wrap it in `MULTI` to make it atomic across nodes.",
 			Fanout: Fanout{Split: SplitPairs, Join: JoinOK}, Fn: stringMset,
 		},
 		{
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, FirstKey: 1, LastKey: -1, KeyStep: 2, ACL: []string{"string"},
-			Group: "string", Since: "1.0.1", Complexity: "O(N), N being the keys",
-			Summary: "Sets the values of several keys, unless any of them exists.",
+			Group: "string", Since: "1.0.1", Complexity: "O(N) for N keys",
+			Summary: "Sets multiple keys if none of them exists.",
 			Specs:   []KeySpec{rangeSpec(KeyOW|KeyInsert, 1, -1, 2)},
 			Params: []Param{
 				BlockParam("data", KeyParam("key", 0), StrParam("value")).Repeated(),
@@ -213,7 +213,7 @@ func stringRows() []*Row {
 		{
 			Name: "incr", Arity: 2, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Adds 1 to an integer. A missing key counts as 0.",
+			Summary: "Increments an integer by 1. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -223,7 +223,7 @@ func stringRows() []*Row {
 		{
 			Name: "incrby", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Adds a number to an integer. A missing key counts as 0.",
+			Summary: "Increments an integer by the given amount. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -234,7 +234,7 @@ func stringRows() []*Row {
 		{
 			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast | imageEffect, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Adds a decimal number to a number. A missing key counts as 0.",
+			Summary: "Increments a number by a floating-point amount. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -245,7 +245,7 @@ func stringRows() []*Row {
 		{
 			Name: "decr", Arity: 2, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Subtracts 1 from an integer. A missing key counts as 0.",
+			Summary: "Decrements an integer by 1. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -255,7 +255,7 @@ func stringRows() []*Row {
 		{
 			Name: "decrby", Arity: 3, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Subtracts a number from an integer. A missing key counts as 0.",
+			Summary: "Decrements an integer by the given amount. A missing key counts as 0.",
 			Specs:   []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -266,8 +266,8 @@ func stringRows() []*Row {
 		{
 			Name: "lcs", Arity: -3, Flags: ReadOnly | SelfLock | Slow, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "7.0.0",
-			Complexity: "O(N*M), N and M being the bytes of the two strings",
-			Summary:    "Finds the longest sequence of bytes that two strings have in common, with or without gaps.",
+			Complexity: "O(N*M) for strings of N and M bytes",
+			Summary:    "Computes the longest common subsequence of two strings.",
 			Specs:      []KeySpec{rangeSpec(KeyRO|KeyAccess, 1, 1, 1)},
 			Params: []Param{
 				KeyParam("key1", 0),

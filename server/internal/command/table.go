@@ -86,7 +86,7 @@ func (t *Table) add(r, parent *Row) {
 	r.number = len(t.all)
 	t.all = append(t.all, r)
 	if err := r.validate(); err != "" {
-		panic("command: row " + r.fullName + ": " + err)
+		panic("invalid command row " + r.fullName + ": " + err)
 	}
 	if len(r.Sub) > 0 {
 		for _, sub := range r.Sub {
@@ -281,7 +281,7 @@ func newIndex(rows []*Row) index {
 	x := index{cells: make([]cell, size), shift: uint(64 - bits.TrailingZeros(uint(size)))}
 	for _, r := range rows {
 		if x.find([]byte(r.Name)) != nil {
-			panic("command: two rows named " + r.Name)
+			panic("the command table has two rows named " + r.Name)
 		}
 		head := nameHead([]byte(r.Name))
 		i := nameHash(head, len(r.Name)) >> x.shift

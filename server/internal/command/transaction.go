@@ -135,7 +135,7 @@ func (t *Table) plannedRow(p *planReader) *Row {
 	return t.Lookup(p.args)
 }
 
-var errPlan = errors.New("ERR this is no transaction")
+var errPlan = errors.New("ERR malformed transaction request")
 
 // transactionKeys appends the positions of all keys, including watched ones. wide permits keyspace-wide commands.
 func (t *Table) transactionKeys(args [][]byte, dst []int, wide bool) ([]int, error) {
@@ -271,7 +271,7 @@ func runTransaction(c *Ctx) {
 }
 
 // ErrLongTransaction replaces the result of a read once the transaction's reply is large enough to endanger memory.
-const ErrLongTransaction = "ERR the reply to the transaction would be too long"
+const ErrLongTransaction = "ERR transaction reply too large; read less data in one transaction"
 
 // IsLongReply reports whether a transaction's reply of n bytes is too long to allow further reads.
 func (t *Table) IsLongReply(n int) bool { return n > t.Limits.LongReply }

@@ -67,7 +67,7 @@ func deleteIfExists(c *Ctx, r store.Ref, it store.Item) store.Item {
 func recreateKey(c *Ctx, value []byte, to store.Ref, old store.Item, at int64) store.Item {
 	val, errText := decodePayload(rdb.AppendFooter(value, 0), math.MaxInt)
 	if errText != "" {
-		panic("command: cannot decode an encoded value: " + errText)
+		panic("cannot decode an encoded value: " + errText)
 	}
 	c.eff.large = true
 	it := val.create(c, to, deleteIfExists(c, to, old), at)

@@ -23,20 +23,20 @@ func waitRows() []*Row {
 	tips := []string{"request_policy:all_shards", "response_policy:agg_min"}
 	return []*Row{
 		{
-			Name: "wait", Arity: 3, Flags: WaitsForReplicas, ACL: []string{"connection"}, Tips: tips,
+			Name: "wait", Arity: 3, Flags: WaitsForReplicas | ClusterWide, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "3.0.0", Complexity: "O(1)",
-			Summary: "Waits until replicas have what the connection has written.",
+			Summary: "Blocks until `numreplicas` replicas have this connection's writes, or until the timeout.",
 			Params:  []Param{IntParam("numreplicas"), timeout},
-			Note: "Counts the replicas that have everything that this connection has written, through any node. With `--acks " +
-				"in-sync`, all replicas in sync have a write before its reply leaves.",
+			Note: "Covers the connection's writes to all primaries. With `--acks in-sync`, every in-sync replica already has a " +
+				"write when it is acknowledged.",
 			Route: Local, Fn: NeedsConn(wait),
 		},
 		{
 			Name: "waitaof", Arity: 4, Flags: NoScript | WaitsForReplicas, ACL: []string{"connection"}, Tips: tips,
 			Group: "generic", Since: "7.2.0", Complexity: "O(1)",
-			Summary: "Waits until writes are on disk.",
+			Summary: "In Redis, blocks until writes are on disk.",
 			Params:  []Param{IntParam("numlocal"), IntParam("numreplicas"), timeout},
-			Note:    "Nothing is on disk. So a `numlocal` of 1 is refused, as in Redis without `appendonly`, and no replica ever counts.",
+			Note:    "ringcache has no persistence: a `numlocal` of 1 fails, as in Redis without `appendonly`, and the replica count is always 0.",
 			Route:   Local, Fn: NeedsConn(waitaof),
 		},
 	}

@@ -28,7 +28,7 @@ type budgetWaiter struct {
 	ready chan struct{} // closed when the n bytes are granted
 }
 
-const errBudgetExhausted = "ERR other commands use all the memory that there is for their work, try again later"
+const errBudgetExhausted = "ERR working memory is exhausted by other large commands, try again later"
 
 // NewWorkBudget returns a budget. It calls size and timeout on each use, because settings may change.
 func NewWorkBudget(size func() int64, timeout func() time.Duration) *WorkBudget {

@@ -9,7 +9,7 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zadd", Arity: -4, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(log(N)) for each member, N being the members of the sorted set",
+			Complexity: "O(log(N)) per member added to a sorted set of N members",
 			Summary:    "Adds members to a sorted set, or changes their scores.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyUpdate, 1)},
 			Params: []Param{
@@ -21,17 +21,17 @@ func zsetMemberRows() []*Row {
 				BlockParam("data", TypedParam("score", TypeDouble), StrParam("member")).Repeated(),
 			},
 			History: [][2]string{
-				{"2.4.0", "Takes several members."},
-				{"3.0.2", "Takes `XX`, `NX`, `CH` and `INCR`."},
-				{"6.2.0", "Takes `GT` and `LT`."},
+				{"2.4.0", "Accepts multiple members."},
+				{"3.0.2", "Accepts `XX`, `NX`, `CH` and `INCR`."},
+				{"6.2.0", "Accepts `GT` and `LT`."},
 			},
 			Effect: Effect{Edit: editMembers, addsAt: 1}, Fn: zsetAdd,
 		},
 		{
 			Name: "zincrby", Arity: 4, Flags: Write | DenyOOM | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary:    "Adds a number to the score of a member. A missing member counts as 0.",
+			Complexity: "O(log(N)) for N members",
+			Summary:    "Increments a member's score. A missing member counts as 0.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyUpdate, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -43,7 +43,7 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zrem", Arity: -3, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(M*log(N)), N being the members of the sorted set and M those to remove",
+			Complexity: "O(M*log(N)) to remove M of N members",
 			Summary:    "Removes members from a sorted set.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: []Param{
@@ -51,7 +51,7 @@ func zsetMemberRows() []*Row {
 				StrParam("member").Repeated(),
 			},
 			History: [][2]string{
-				{"2.4.0", "Takes several members."},
+				{"2.4.0", "Accepts multiple members."},
 			},
 			Effect: Effect{Edit: editMembers}, Fn: zsetRemove,
 		},
@@ -59,7 +59,7 @@ func zsetMemberRows() []*Row {
 			Name: "zscore", Arity: 3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
 			Complexity: "O(1)",
-			Summary:    "Gets the score of a member.",
+			Summary:    "Returns the score of a member.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -70,8 +70,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zmscore", Arity: -3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(N), N being the members asked for",
-			Summary:    "Gets the scores of members.",
+			Complexity: "O(N) for N members requested",
+			Summary:    "Returns the scores of members.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -93,8 +93,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zcount", Arity: 4, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary:    "Counts the members between two scores.",
+			Complexity: "O(log(N)) for N members",
+			Summary:    "Counts the members in a score range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -106,8 +106,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zlexcount", Arity: 4, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary:    "Counts the members between two names, where all scores are equal.",
+			Complexity: "O(log(N)) for N members",
+			Summary:    "Counts the members in a lexicographic range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -119,36 +119,36 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zrank", Arity: -3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary:    "Tells the position of a member, counted from the lowest score.",
+			Complexity: "O(log(N)) for N members",
+			Summary:    "Returns a member's rank, counting from the lowest score.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("member"),
 				TokenParam("withscore", "WITHSCORE").Opt(),
 			},
-			History: [][2]string{{"7.2.0", "Takes `WITHSCORE`."}},
+			History: [][2]string{{"7.2.0", "Accepts `WITHSCORE`."}},
 			Fn:      zsetRank,
 		},
 		{
 			Name: "zrevrank", Arity: -3, Flags: ReadOnly | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(log(N)), N being the members of the sorted set",
-			Summary:    "Tells the position of a member, counted from the highest score.",
+			Complexity: "O(log(N)) for N members",
+			Summary:    "Returns a member's rank, counting from the highest score.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 				StrParam("member"),
 				TokenParam("withscore", "WITHSCORE").Opt(),
 			},
-			History: [][2]string{{"7.2.0", "Takes `WITHSCORE`."}},
+			History: [][2]string{{"7.2.0", "Accepts `WITHSCORE`."}},
 			Fn:      zsetRevRank,
 		},
 		{
 			Name: "zpopmin", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
-			Complexity: "O(M*log(N)), N being the members of the sorted set and M those taken",
-			Summary:    "Takes out the members with the lowest scores.",
+			Complexity: "O(M*log(N)) to pop M of N members",
+			Summary:    "Pops the lowest-scoring members.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -159,8 +159,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zpopmax", Arity: -2, Flags: Write | Fast, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "5.0.0",
-			Complexity: "O(M*log(N)), N being the members of the sorted set and M those taken",
-			Summary:    "Takes out the members with the highest scores.",
+			Complexity: "O(M*log(N)) to pop M of N members",
+			Summary:    "Pops the highest-scoring members.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -171,8 +171,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zmpop", Arity: -4, Flags: Write | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
-			Complexity: "O(K)+O(M*log(N)), K being the keys, N the members of the sorted set and M those taken",
-			Summary:    "Takes members with the lowest or highest scores out of the first sorted set that has any.",
+			Complexity: "O(K)+O(M*log(N)) for K keys, popping M of N members",
+			Summary:    "Pops the lowest- or highest-scoring members of the first non-empty sorted set.",
 			Specs:      []KeySpec{numKeysSpec(KeyRW|KeyAccess|KeyDelete, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
@@ -185,10 +185,10 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zrandmember", Arity: -2, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(N), N being the members returned",
-			Summary:    "Picks members of a sorted set at random.",
-			Tips:       []string{"nondeterministic_output"},
-			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
+			Complexity: "O(N) for N members returned",
+			Summary:    "Returns random members of a sorted set.", Note: randomCountNote,
+			Tips:  []string{"nondeterministic_output"},
+			Specs: []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
 				BlockParam("options", IntParam("count"), TokenParam("withscores", "WITHSCORES").Opt()).Opt(),
@@ -198,8 +198,8 @@ func zsetMemberRows() []*Row {
 		{
 			Name: "zscan", Arity: -3, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.0",
-			Complexity: "O(1) for a call, and O(N) for all calls together, N being the members",
-			Summary:    "Goes through the members of a sorted set with their scores, some at a time.",
+			Complexity: "O(1) per call, and O(N) for a full scan of N members",
+			Summary:    "Iterates over a sorted set with a cursor.",
 			Tips:       []string{"nondeterministic_output"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{

@@ -5,8 +5,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zunion", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(N)+O(M*log(M)), N being the members of all the sorted sets and M those of the result",
-			Summary:    "Gets the members that any of the sorted sets has.",
+			Complexity: "O(N)+O(M*log(M)) for N input members and M result members",
+			Summary:    "Computes the union of sorted sets.",
 			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
@@ -20,8 +20,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zinter", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(N*K)+O(M*log(M)), N being the members of the smallest sorted set, K the sorted sets and M the members of the result",
-			Summary:    "Gets the members that all the sorted sets have.",
+			Complexity: "O(N*K)+O(M*log(M)) for K sorted sets, the smallest with N members, and M result members",
+			Summary:    "Computes the intersection of sorted sets.",
 			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
@@ -35,8 +35,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zdiff", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(L+(N-K)*log(N)), L being the members of all the sorted sets, N those of the first and K those of the result",
-			Summary:    "Gets the members of the first sorted set that no other one has.",
+			Complexity: "O(L+(N-K)*log(N)) for L input members, N of them in the first sorted set, and K result members",
+			Summary:    "Computes the difference between the first sorted set and the others.",
 			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),
@@ -48,8 +48,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zunionstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(N)+O(M*log(M)), N being the members of all the sorted sets and M those of the result",
-			Summary:    "Stores the members that any of the sorted sets has.",
+			Complexity: "O(N)+O(M*log(M)) for N input members and M result members",
+			Summary:    "Stores the union of sorted sets.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -63,8 +63,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zinterstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(N*K)+O(M*log(M)), N being the members of the smallest sorted set, K the sorted sets and M the members of the result",
-			Summary:    "Stores the members that all the sorted sets have.",
+			Complexity: "O(N*K)+O(M*log(M)) for K sorted sets, the smallest with N members, and M result members",
+			Summary:    "Stores the intersection of sorted sets.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -78,8 +78,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zdiffstore", Arity: -4, Flags: Write | DenyOOM | StoresResult | MovableKeys, FirstKey: 1, LastKey: 1, KeyStep: 1, Keys: storeNumKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(L+(N-K)*log(N)), L being the members of all the sorted sets, N those of the first and K those of the result",
-			Summary:    "Stores the members of the first sorted set that no other one has.",
+			Complexity: "O(L+(N-K)*log(N)) for L input members, N of them in the first sorted set, and K result members",
+			Summary:    "Stores the difference between the first sorted set and the others.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), numKeysSpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("destination", 0),
@@ -91,8 +91,8 @@ func zsetAlgebraRows() []*Row {
 		{
 			Name: "zintercard", Arity: -3, Flags: ReadOnly | MovableKeys, Keys: numKeys, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "7.0.0",
-			Complexity: "O(N*K), N being the members of the smallest sorted set and K the sorted sets",
-			Summary:    "Counts the members that all the sorted sets have.",
+			Complexity: "O(N*K) for K sorted sets, the smallest with N members",
+			Summary:    "Counts the members in the intersection of sorted sets.",
 			Specs:      []KeySpec{numKeysSpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				IntParam("numkeys"),

@@ -5,8 +5,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two positions, scores or names.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a rank, score or lexicographic range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -18,15 +18,15 @@ func zsetRangeRows() []*Row {
 				TokenParam("withscores", "WITHSCORES").Opt(),
 			},
 			History: [][2]string{
-				{"6.2.0", "Takes `REV`, `BYSCORE`, `BYLEX` and `LIMIT`."},
+				{"6.2.0", "Accepts `REV`, `BYSCORE`, `BYLEX` and `LIMIT`."},
 			},
 			Fn: zsetRange,
 		},
 		{
 			Name: "zrevrange", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two positions, the highest score first.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a rank range, highest score first.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -40,8 +40,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrangebyscore", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.0.5",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two scores.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a score range.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `BYSCORE`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -52,15 +52,15 @@ func zsetRangeRows() []*Row {
 				BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
 			},
 			History: [][2]string{
-				{"2.0.0", "Takes `WITHSCORES`."},
+				{"2.0.0", "Accepts `WITHSCORES`."},
 			},
 			Fn: zsetRangeByScore,
 		},
 		{
 			Name: "zrevrangebyscore", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.2.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two scores, the highest first.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a score range, highest first.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV` and `BYSCORE`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -71,15 +71,15 @@ func zsetRangeRows() []*Row {
 				BlockParam("limit", IntParam("offset"), IntParam("count")).WithToken("LIMIT").Opt(),
 			},
 			History: [][2]string{
-				{"2.1.6", "Takes `(` before a score, which leaves that score out."},
+				{"2.1.6", "Accepts `(` before a score for an exclusive bound."},
 			},
 			Fn: zsetRevRangeByScore,
 		},
 		{
 			Name: "zrangebylex", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two names, where all scores are equal.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a lexicographic range.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `BYLEX`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -93,8 +93,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrevrangebylex", Arity: -4, Flags: ReadOnly, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those returned",
-			Summary:    "Gets the members between two names, the last first, where all scores are equal.",
+			Complexity: "O(log(N)+M) to return M of N members",
+			Summary:    "Returns the members in a lexicographic range, in descending order.",
 			Deprecated: Deprecation{Since: "6.2.0", By: "`ZRANGE` with `REV` and `BYLEX`"},
 			Specs:      []KeySpec{OneKeySpec(KeyRO|KeyAccess, 1)},
 			Params: []Param{
@@ -108,8 +108,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zrangestore", Arity: -5, Flags: Write | DenyOOM | StoresResult, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those stored",
-			Summary:    "Stores the members between two positions, scores or names.",
+			Complexity: "O(log(N)+M) to store M of N members",
+			Summary:    "Stores the members in a rank, score or lexicographic range.",
 			Specs:      []KeySpec{OneKeySpec(KeyOW|KeyUpdate, 1), OneKeySpec(KeyRO|KeyAccess, 2)},
 			Params: []Param{
 				KeyParam("dst", 0),
@@ -125,8 +125,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zremrangebyrank", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.0.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those removed",
-			Summary:    "Removes the members between two positions.",
+			Complexity: "O(log(N)+M) to remove M of N members",
+			Summary:    "Removes the members in a rank range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -138,8 +138,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zremrangebyscore", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "1.2.0",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those removed",
-			Summary:    "Removes the members between two scores.",
+			Complexity: "O(log(N)+M) to remove M of N members",
+			Summary:    "Removes the members in a score range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),
@@ -151,8 +151,8 @@ func zsetRangeRows() []*Row {
 		{
 			Name: "zremrangebylex", Arity: 4, Flags: Write, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "2.8.9",
-			Complexity: "O(log(N)+M), N being the members of the sorted set and M those removed",
-			Summary:    "Removes the members between two names, where all scores are equal.",
+			Complexity: "O(log(N)+M) to remove M of N members",
+			Summary:    "Removes the members in a lexicographic range.",
 			Specs:      []KeySpec{OneKeySpec(KeyRW|KeyDelete, 1)},
 			Params: []Param{
 				KeyParam("key", 0),

@@ -28,28 +28,27 @@ func clientRow() *command.Row {
 	onOff := []command.Param{command.OneOf("enabled", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF"))}
 	return command.Container(&command.Row{
 		Name: "client", Arity: -2, Op: command.OpClient, Group: "connection", Since: "2.4.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows and controls the connections of clients.",
-		Note: "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` are about the clients of all nodes. At the shard port they are about those of the node that answers. " +
-			"See [clients](../watching/clients.md).",
-	}, []string{"connection"}, clientHelp, append([]*command.Row{
+		Summary: "Inspects and manages client connections.",
+		Note:    "Client IDs are unique across the cluster.",
+	}, []string{"connection"}, nil, append([]*command.Row{
 		{
 			Name: "id", Arity: 2, Flags: plain, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Tells the id of the connection.",
+			Summary: "Returns this connection's ID.",
 			Fn:      command.NeedsConn(func(c *command.Ctx) { c.Out.Int(int64(c.Conn.ID())) }),
 		},
 		{
 			Name: "info", Arity: 2, Flags: plain, Since: "6.2.0", Complexity: "O(1)",
 			Tips:    []string{"nondeterministic_output"},
-			Summary: "Describes the connection.",
+			Summary: "Returns the `CLIENT LIST` line for this connection.",
 			Fn: command.NeedsConn(func(c *command.Ctx) {
 				info := c.Conn.Info()
 				c.Out.Verbatim("txt", string(appendClient(nil, &info)))
 			}),
 		},
 		{
-			Name: "list", Arity: -2, Flags: admin | command.Slow, Since: "2.4.0",
-			Complexity: "O(N), N being the connections", Tips: []string{"nondeterministic_output"},
-			Summary: "Describes the connections of clients, one a line.", History: clientListHistory,
+			Name: "list", Arity: -2, Flags: admin | command.Slow | command.AllNodes, Since: "2.4.0",
+			Complexity: "O(N) for N connections", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists client connections, one per line.", History: clientListHistory,
 			Params: []command.Param{
 				{
 					Name: "client-type", Type: command.TypeOneOf, Token: "TYPE", Since: "5.0.0", Optional: true,
@@ -63,7 +62,7 @@ func clientRow() *command.Row {
 			Fn: clientList,
 		},
 		{
-			Name: "getname", Arity: 2, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Tells the name that the connection has been given.",
+			Name: "getname", Arity: 2, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Returns the name set by `CLIENT SETNAME`.",
 			Fn: command.NeedsConn(func(c *command.Ctx) {
 				if name := c.Conn.Name(); name != "" {
 					c.Out.BulkString(name)
@@ -73,7 +72,7 @@ func clientRow() *command.Row {
 			}),
 		},
 		{
-			Name: "setname", Arity: 3, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Gives the connection a name.",
+			Name: "setname", Arity: 3, Flags: plain, Since: "2.6.9", Complexity: "O(1)", Summary: "Names this connection.",
 			Tips:   []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			Params: []command.Param{command.StrParam("connection-name")},
 			Fn: command.NeedsConn(func(c *command.Ctx) {
@@ -88,19 +87,19 @@ func clientRow() *command.Row {
 		{
 			Name: "setinfo", Arity: 4, Flags: plain, Since: "7.2.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			Summary: "Says which client library the connection uses.",
+			Summary: "Records the name or version of the client library.",
 			Params: []command.Param{command.OneOf("attr", command.StrParam("libname").WithToken("LIB-NAME"),
 				command.StrParam("libver").WithToken("LIB-VER"))},
 			Fn: command.NeedsConn(clientSetInfo),
 		},
 		{
-			Name: "kill", Arity: -3, Flags: admin | command.Slow, Since: "2.4.0",
-			Complexity: "O(N), N being the connections", Summary: "Closes connections of clients.",
+			Name: "kill", Arity: -3, Flags: admin | command.Slow | command.AllNodes, Since: "2.4.0",
+			Complexity: "O(N) for N connections", Summary: "Closes the client connections that match all filters. `MAXAGE` matches those at least that many seconds old.",
 			History: clientKillHistory, Params: clientKillParams(), Fn: clientKill,
 		},
 		{
 			Name: "reply", Arity: 3, Flags: plain, Since: "3.2.0", Complexity: "O(1)",
-			Summary: "Turns the replies to the connection on or off, or leaves out the next one.",
+			Summary: "Turns replies on or off for this connection, or skips the next reply.",
 			Params: []command.Param{command.OneOf("action", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF"),
 				command.TokenParam("skip", "SKIP"))},
 			Fn: command.NeedsConn(clientReply),
@@ -110,12 +109,12 @@ func clientRow() *command.Row {
 		unpauseRow(admin),
 		{
 			Name: "no-evict", Arity: 3, Flags: admin, Since: "7.0.0", Complexity: "O(1)", Params: onOff,
-			Summary: "Sets a flag that `CLIENT LIST` shows. No client is ever evicted, with or without it.",
+			Summary: "Sets the `e` flag in `CLIENT LIST`. It has no other effect, because ringcache does not evict clients.",
 			Fn:      command.NeedsConn(func(c *command.Ctx) { onOffArg(c, c.Conn.SetNoEvict) }),
 		},
 		{
 			Name: "no-touch", Arity: 3, Flags: plain, Since: "7.2.0", Complexity: "O(1)", Params: onOff,
-			Summary: "Keeps the connection's commands from counting as use of their keys.",
+			Summary: "Stops this connection's commands from updating the LRU and LFU data of keys.",
 			Fn:      command.NeedsConn(func(c *command.Ctx) { onOffArg(c, c.Conn.SetNoTouch) }),
 		},
 	}, trackingRows(plain)...))
@@ -309,41 +308,11 @@ func clientFlags(i *command.ClientInfo) string {
 }
 
 var clientListHistory = [][2]string{
-	{"2.8.12", "Shows `id`."},
-	{"5.0.0", "Takes `TYPE`."},
-	{"6.0.0", "Shows `user`."},
-	{"6.2.0", "Takes `ID`. Shows `argv-mem`, `tot-mem`, `laddr` and `redir`."},
-	{"7.0.0", "Shows `resp`, `multi-mem`, `rbs` and `rbp`."},
-	{"7.0.3", "Shows `ssub`."},
-	{"7.4.0", "Shows `watch`."},
-}
-
-var clientHelp = []string{
-	"CACHING (YES|NO)", "    Say whether the keys of the next command are tracked, in the modes OPTIN and OPTOUT.",
-	"GETREDIR", "    Return the ID of the client that is told of changed keys in place of this one.",
-	"GETNAME", "    Return the name of the current connection.",
-	"ID", "    Return the ID of the current connection.",
-	"INFO", "    Return information about the current client connection.",
-	"KILL <ip:port>", "    Kill connection made from <ip:port>.",
-	"KILL <option> <value> [<option> <value> [...]]", "    Kill connections. Options are:",
-	"    * ADDR (<ip:port>|<unixsocket>:0)", "      Kill connections made from the specified address",
-	"    * LADDR (<ip:port>|<unixsocket>:0)", "      Kill connections made to specified local address",
-	"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Kill connections by type.",
-	"    * USER <username>", "      Kill connections authenticated by <username>.",
-	"    * SKIPME (YES|NO)", "      Skip killing current connection (default: yes).",
-	"    * ID <client-id>", "      Kill the connection with this id.",
-	"    * MAXAGE <seconds>", "      Kill connections at least so many seconds old.",
-	"LIST [options ...]", "    Return information about client connections. Options:",
-	"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Return clients of specified type.",
-	"    * ID <client-id> [<client-id> ...]", "      Return the clients with these ids.",
-	"PAUSE <timeout> [WRITE|ALL]", "    Hold back all commands, or those that write, for <timeout> milliseconds.",
-	"UNPAUSE", "    End the pause.",
-	"REPLY (ON|OFF|SKIP)", "    Control the replies sent to the current connection.",
-	"SETINFO (LIB-NAME|LIB-VER) <value>", "    Set the name or the version of the client library of the current connection.",
-	"SETNAME <name>", "    Assign the name <name> to the current connection.",
-	"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]] [OPTIN] [OPTOUT] [NOLOOP]", "    Have the client told when keys change that it may have cached.",
-	"TRACKINGINFO", "    Describe what the current connection tracks.",
-	"UNBLOCK <clientid> [TIMEOUT|ERROR]", "    Unblock the specified blocked client.",
-	"NO-EVICT (ON|OFF)", "    Protect current client connection from eviction.",
-	"NO-TOUCH (ON|OFF)", "    Keep the current connection's reads from counting as use of the keys.",
+	{"2.8.12", "The reply includes `id`."},
+	{"5.0.0", "Accepts `TYPE`."},
+	{"6.0.0", "The reply includes `user`."},
+	{"6.2.0", "Accepts `ID`. The reply includes `argv-mem`, `tot-mem`, `laddr` and `redir`."},
+	{"7.0.0", "The reply includes `resp`, `multi-mem`, `rbs` and `rbp`."},
+	{"7.0.3", "The reply includes `ssub`."},
+	{"7.4.0", "The reply includes `watch`."},
 }

@@ -122,12 +122,12 @@ func parseKill(c *command.Ctx, f *KillFilter) bool {
 }
 
 var clientKillHistory = [][2]string{
-	{"2.8.12", "Takes several conditions."},
-	{"2.8.12", "Takes `ID`."},
-	{"3.2.0", "Takes `TYPE master`."},
-	{"5.0.0", "Takes `TYPE replica`, which means the same as `TYPE slave`."},
-	{"6.2.0", "Takes `LADDR`."},
-	{"7.4.0", "Takes `MAXAGE`."},
+	{"2.8.12", "Accepts multiple filters."},
+	{"2.8.12", "Accepts `ID`."},
+	{"3.2.0", "Accepts `TYPE master`."},
+	{"5.0.0", "Accepts `TYPE replica` as an alias of `TYPE slave`."},
+	{"6.2.0", "Accepts `LADDR`."},
+	{"7.4.0", "Accepts `MAXAGE`."},
 }
 
 func clientKillParams() []command.Param {

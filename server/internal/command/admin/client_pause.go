@@ -14,14 +14,14 @@ const maxPause = 100 * 365 * 24 * time.Hour
 // pauseRow is CLIENT PAUSE: https://redis.io/docs/latest/commands/client-pause/
 func pauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
-		Name: "pause", Arity: -3, Flags: flags | command.Slow, Op: command.OpClientPause, Since: "3.0.0", Complexity: "O(N), N being the nodes",
-		Summary: "Holds back the commands of all clients for some milliseconds, or only those that write.",
-		History: [][2]string{{"6.2.0", "Takes `WRITE` and `ALL`."}},
+		Name: "pause", Arity: -3, Flags: flags | command.Slow | command.AllNodes, Op: command.OpClientPause, Since: "3.0.0", Complexity: "O(N) for N nodes",
+		Summary: "Delays all client commands, or only writes, for `timeout` milliseconds.",
+		History: [][2]string{{"6.2.0", "Accepts `WRITE` and `ALL`."}},
 		Params: []command.Param{
 			command.IntParam("timeout"),
 			command.OneOf("mode", command.TokenParam("write", "WRITE"), command.TokenParam("all", "ALL")).AddedIn("6.2.0").Opt(),
 		},
-		Note: "A client may still log in, and end the pause.",
+		Note: "Clients can still authenticate and run `CLIENT UNPAUSE`.",
 		Fn:   clientPause,
 	}
 }
@@ -29,8 +29,8 @@ func pauseRow(flags command.Flag) *command.Row {
 // unpauseRow is CLIENT UNPAUSE: https://redis.io/docs/latest/commands/client-unpause/
 func unpauseRow(flags command.Flag) *command.Row {
 	return &command.Row{
-		Name: "unpause", Arity: 2, Flags: flags | command.Slow | command.PauseExempt, Since: "6.2.0", Complexity: "O(N), N being the clients that wait",
-		Summary: "Ends a pause.",
+		Name: "unpause", Arity: 2, Flags: flags | command.Slow | command.PauseExempt | command.AllNodes, Since: "6.2.0", Complexity: "O(N) for N paused clients",
+		Summary: "Ends a `CLIENT PAUSE` early.",
 		Fn:      func(c *command.Ctx) { command.ReplyOKOrError(c, scopeOf(c).Unpause()) },
 	}
 }

@@ -21,9 +21,9 @@ const (
 func trackingRows(flags command.Flag) []*command.Row {
 	return []*command.Row{
 		{
-			Name: "tracking", Arity: -3, Flags: flags, Op: command.OpClientTracking, Since: "6.0.0", Complexity: "O(1). O(N*N) with N prefixes.",
-			Summary: "Has the client told when keys change that it may have cached.",
-			Note:    "It covers the keys of all nodes, and `REDIRECT` may name a client of any node. See [tracking](../tracking.md).",
+			Name: "tracking", Arity: -3, Flags: flags | command.ClusterWide, Op: command.OpClientTracking, Since: "6.0.0", Complexity: "O(1), or O(N*N) for N prefixes",
+			Summary: "Turns invalidation messages for client-side caching on or off.",
+			Note:    "`REDIRECT` may name a client of any node. See [messaging](../messaging.md).",
 			Params: []command.Param{
 				command.OneOf("status", command.TokenParam("on", "ON"), command.TokenParam("off", "OFF")),
 				command.IntParam("client-id").WithToken("REDIRECT").Opt(),
@@ -35,15 +35,15 @@ func trackingRows(flags command.Flag) []*command.Row {
 			QueriesPeersIf: func(args [][]byte, _ bool) bool { return redirects(args) },
 		},
 		{
-			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Says whether the keys of the next command are tracked.",
+			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Opts the next command in to or out of tracking, in `OPTIN` or `OPTOUT` mode.",
 			Params: []command.Param{command.OneOf("mode", command.TokenParam("yes", "YES"), command.TokenParam("no", "NO"))}, Fn: needsTrackingConn(clientCaching),
 		},
 		{
-			Name: "getredir", Arity: 2, Flags: flags, Since: "6.0.0", Complexity: "O(1)", Summary: "Tells which client is told of changed keys in place of this one.",
+			Name: "getredir", Arity: 2, Flags: flags, Since: "6.0.0", Complexity: "O(1)", Summary: "Returns the ID of the client that receives this connection's invalidation messages.",
 			Fn: needsTrackingConn(func(c *command.Ctx, conn command.TrackingConn) { c.Out.Int(command.Redirect(conn.Tracker())) }),
 		},
 		{
-			Name: "trackinginfo", Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(1)", Summary: "Describes what the connection tracks.",
+			Name: "trackinginfo", Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(1)", Summary: "Returns this connection's tracking mode, redirect target and prefixes.",
 			Fn: needsTrackingConn(clientTrackingInfo),
 		},
 	}

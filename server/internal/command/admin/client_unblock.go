@@ -7,9 +7,9 @@ import (
 // unblockRow is CLIENT UNBLOCK: https://redis.io/docs/latest/commands/client-unblock/
 func unblockRow(flags command.Flag) *command.Row {
 	return &command.Row{
-		Name: "unblock", Arity: -3, Flags: flags | command.Slow, Since: "5.0.0",
-		Complexity: "O(N), N being the connections",
-		Summary:    "Ends the waiting of another client.",
+		Name: "unblock", Arity: -3, Flags: flags | command.Slow | command.AllNodes, Since: "5.0.0",
+		Complexity: "O(N) for N connections",
+		Summary:    "Interrupts another client's blocking command.",
 		Params: []command.Param{
 			command.IntParam("client-id"),
 			command.OneOf("unblock-type", command.TokenParam("timeout", "TIMEOUT"), command.TokenParam("error", "ERROR")).Opt(),

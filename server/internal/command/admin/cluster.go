@@ -21,89 +21,93 @@ const (
 func clusterRows() []*command.Row {
 	return []*command.Row{clusterOnly(command.Container(&command.Row{
 		Name: "cluster", Arity: -2, Group: "cluster", Since: "3.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows and controls the cluster.",
-		Note: "Subcommands that change the cluster, such as `ADDSLOTS`, do not exist: the cluster does that itself, or `cachectl` " +
-			"does. With `--client-mode standalone`, the client port answers only the subcommands that are only in ringcache.",
-	}, nil, clusterHelp, []*command.Row{
+		Summary: "Inspects and manages the cluster.",
+		Note: "ringcache assigns slots and replicas itself, so `ADDSLOTS`, `SETSLOT`, `MEET`, `REPLICATE` and `FAILOVER` do not " +
+			"exist; use [cachectl](cachectl.md). With `--client-mode standalone`, the client port accepts only ringcache's " +
+			"own subcommands.",
+	}, nil, nil, []*command.Row{
 		clusterAdminRow(),
 		{
 			Name: "countkeysinslot", Arity: 3, Flags: command.Stale, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Counts the keys in a slot.", Params: []command.Param{command.IntParam("slot")},
-			Note:    "Works at any node. Counts the selected database.",
+			Note:    "Covers the selected database.",
 			SlotArg: slotArg, Fn: clusterCountKeys,
 		},
 		{
 			Name: "getkeysinslot", Arity: 4, Flags: command.Stale | command.SelfLock, Since: "3.0.0",
-			Complexity: "O(N), N being the keys returned", Tips: []string{"nondeterministic_output"},
-			Summary: "Lists keys of a slot.",
+			Complexity: "O(N) for N keys returned", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists up to `count` keys in a slot.",
 			Params:  []command.Param{command.IntParam("slot"), command.IntParam("count")},
-			Note:    "Works at any node. Lists the selected database.",
+			Note:    "Covers the selected database.",
 			SlotArg: slotArg, SlowIf: manyKeysWanted, Fn: clusterGetKeys,
 		},
 		{
-			Name: "info", Arity: 2, Flags: command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(1)",
-			Tips: []string{"nondeterministic_output"}, Summary: "Tells whether the cluster works, and how large it is.",
+			Name: "info", Arity: 2, Flags: command.Stale | command.Slow | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",
+			Tips: []string{"nondeterministic_output"}, Summary: "Returns the cluster's state, size and slot coverage.",
 			Fn: clusterInfo,
 		},
 		{
 			Name: "keyslot", Arity: 3, Flags: command.Stale, Since: "3.0.0",
-			Complexity: "O(N), N being the bytes of the key", Params: []command.Param{command.StrParam("key")},
-			Summary: "Tells in which slot a key is.",
+			Complexity: "O(N) for a key of N bytes", Params: []command.Param{command.StrParam("key")},
+			Summary: "Computes the slot of a key.",
 			Fn:      func(c *command.Ctx) { c.Out.Int(int64(c.SlotOf(c.Args[2]))) },
 		},
 		{
 			Name: "links", Arity: 2, Flags: command.Stale | command.Slow, Since: "7.0.0",
-			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
-			Summary: "Lists the connections of a node to the others.",
-			Note:    "One entry for each other node, for all connections to it together.",
+			Complexity: "O(N) for N nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists this node's links to other nodes.",
+			Note:    "All connections to one peer are combined in one entry.",
 			Fn:      clusterLinks,
 		},
 		{
-			Name: "myid", Arity: 2, Flags: command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(1)", Summary: "Tells the id of a node.",
+			Name: "myid", Arity: 2, Flags: command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(1)", Summary: "Returns this node's ID.",
 			Fn: func(c *command.Ctx) { c.Out.BulkString(nodeOf(c).Topology().self().ID) },
 		},
 		{
 			Name: "myshardid", Arity: 2, Flags: command.Stale | command.Slow, Since: "7.2.0", Complexity: "O(1)",
-			Tips: []string{"nondeterministic_output"}, Summary: "Tells the id of a node's shard.",
-			Note: "The node's own id, or that of its primary if `CLUSTER NODES` lists it as a replica.",
+			Tips: []string{"nondeterministic_output"}, Summary: "Returns this node's shard ID.",
+			Note: "This is the node's own ID, or its primary's if `CLUSTER NODES` lists the node as a replica.",
 			Fn:   clusterMyShardID,
 		},
 		{
-			Name: "count-failure-reports", Arity: 3, Flags: command.Admin | command.Stale | command.Slow, Since: "3.0.0", Complexity: "O(N), N being the nodes",
-			Tips: []string{"nondeterministic_output"}, Summary: "Counts the reports that a node has failed.",
+			Name: "count-failure-reports", Arity: 3, Flags: command.Admin | command.Stale | command.Slow | command.ClusterWide, Since: "3.0.0", Complexity: "O(N) for N nodes",
+			Tips: []string{"nondeterministic_output"}, Summary: "Counts the failure reports for a node.",
 			Params: []command.Param{command.StrParam("node-id")},
 			Note:   "Only the leader reports failures, so the count is 1 for a node that is suspect or down, and otherwise 0.",
 			Fn:     clusterFailureReports,
 		},
 		{
-			Name: "nodes", Arity: 2, Flags: command.Stale | command.Slow, Op: command.OpClusterNodes, Since: "3.0.0",
-			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
-			Summary: "Lists the nodes, one a line, with their roles and slots.", Fn: clusterNodes,
+			Name: "nodes", Arity: 2, Flags: command.Stale | command.Slow | command.ClusterWide, Op: command.OpClusterNodes, Since: "3.0.0",
+			Complexity: "O(N) for N nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists the nodes with their roles and slots, one per line.", Fn: clusterNodes,
 		},
 		{
-			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
-			Summary: "Has a node hand over the slots that it is primary of.", Params: []command.Param{command.StrParam("node-id")},
-			Note: "Only in ringcache. `cachectl failover` uses it. Replies with the number of slots that are handed over, and of " +
-				"those that stay because no other node has them in sync.",
+			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Hands a node's primary slots over to their replicas.", Params: []command.Param{command.StrParam("node-id")},
+			Note: "Used by `cachectl failover`. Returns the number of slots being handed over, and the number that have no in-sync " +
+				"replica to take over.",
 			Fn: func(c *command.Ctx) {
 				handed, stuck, err := nodeOf(c).Failover(string(c.Args[2]))
 				replyHandover(c, handed, stuck, err)
 			},
 		},
 		{
-			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
-			Summary: "Has a node hand over the slots that it is primary of, and get none from then on.",
+			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Hands over a node's primary slots and stops assigning slots to the node.",
 			Params:  []command.Param{command.StrParam("node-id")},
-			Note:    "Only in ringcache. `cachectl drain` uses it. Replies as `CLUSTER HANDOVER` does.",
+			Note:    "Used by `cachectl drain`. The reply is the same as for `CLUSTER HANDOVER`.",
 			Fn: func(c *command.Ctx) {
 				handed, stuck, err := nodeOf(c).Drain(string(c.Args[2]), true)
 				replyHandover(c, handed, stuck, err)
 			},
 		},
 		{
-			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(1)",
-			Summary: "Lets a node that was drained get slots again.", Params: []command.Param{command.StrParam("node-id")},
-			Note: "Only in ringcache. `cachectl drain --undo` uses it.",
+			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.1.0", Complexity: "O(1)",
+			Summary: "Makes a drained node eligible for slots again.", Params: []command.Param{command.StrParam("node-id")},
+			Note: "Used by `cachectl drain --undo`.",
 			Fn: func(c *command.Ctx) {
 				_, _, err := nodeOf(c).Drain(string(c.Args[2]), false)
 				command.ReplyOKOrError(c, err)
@@ -112,56 +116,59 @@ func clusterRows() []*command.Row {
 		hotKeysRow(),
 		viewRow(),
 		{
-			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow, Since: "3.0.0", Complexity: "O(1)",
+			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Removes a node from the cluster.", Params: []command.Param{command.StrParam("node-id")},
-			Note: "Works at any node, for the whole cluster. `cachectl remove` uses it. Refuses a node that is up and holds data (see " +
-				"`CLUSTER DRAIN`), and the last node that may have the data of a slot.",
+			Note: "Used by `cachectl remove`. Send it once, to any node. Fails if the node is up and holds data (drain it first), " +
+				"or may hold the only copy of a slot.",
 			Fn: func(c *command.Ctx) { command.ReplyOKOrError(c, nodeOf(c).Remove(string(c.Args[2]))) },
 		},
 		{
-			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
-			Tips: []string{"nondeterministic_output"}, Summary: "Has slots move to where they should be.",
+			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.1.0", Complexity: "O(N) for N slots",
+			Tips: []string{"nondeterministic_output"}, Summary: "Redistributes slots across the nodes by weight.",
 			Params: []command.Param{
 				command.OneOf("action", command.TokenParam("start", "START"), command.TokenParam("dryrun", "DRYRUN"), command.TokenParam("status", "STATUS"),
 					command.TokenParam("cancel", "CANCEL")),
 				command.IntParam("bytes-per-second").WithToken("RATE").Opt(),
 			},
-			Note: "Only in ringcache. `cachectl rebalance` uses it. `START` and `DRYRUN` reply with the plan as JSON, `STATUS` with " +
-				"the progress of the last rebalance. `RATE` goes with `START` and limits what each node sends; 0 is no limit.",
+			Note: "Used by `cachectl rebalance`. `START` and `DRYRUN` return the plan as JSON, and `STATUS` returns the progress of " +
+				"the latest rebalance. With `START`, `RATE` limits what each node sends; 0 means unlimited.",
 			Fn: clusterRebalance,
 		},
 		{
-			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the slots",
-			Tips: []string{"nondeterministic_output"}, Summary: "Has the nodes that are left go on where a majority is gone for good.",
-			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithToken("START"))},
-			Note: "Only in ringcache. `cachectl recover` uses it. `PLAN` replies with JSON: a name for the plan, the nodes that would " +
-				"go on, and the slots that would be lost. `START` carries out the plan of that name.",
+			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.2.0", Complexity: "O(N) for N slots",
+			Tips: []string{"nondeterministic_output"}, Summary: "Rebuilds the cluster from the surviving nodes after a permanent loss of quorum.",
+			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithDisplay("plan").WithToken("START"))},
+			Note: "Used by `cachectl recover`. `PLAN` returns JSON with a plan name, the surviving nodes and the slots that would " +
+				"be lost. `START` executes the named plan.",
 			Fn: clusterRecover,
 		},
 		replicasRow("replicas", "5.0.0", command.Deprecation{}),
 		replicasRow("slaves", "3.0.0", command.Deprecation{Since: "5.0.0", By: "`CLUSTER REPLICAS`"}),
 		{
-			Name: "shards", Arity: 2, Flags: command.Loading | command.Stale | command.Slow, Since: "7.0.0",
-			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
-			Summary: "Tells which nodes have which slots, by primary.",
-			Note: "One entry for each primary, with every node that has copies of some of its slots. A node is `online` if all these " +
-				"copies are in sync, else `loading`.",
+			Name: "shards", Arity: 2, Flags: command.Loading | command.Stale | command.Slow | command.ClusterWide, Since: "7.0.0",
+			Complexity: "O(N) for N nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists each primary with its slots and replicas.",
+			Note: "An entry includes every node that replicates any of the primary's slots. A replica is `online` if it is in sync " +
+				"for all those that it holds, and `loading` until then.",
 			Fn: clusterShards,
 		},
 		slotStatsRow(),
 		{
-			Name: "slots", Arity: 2, Flags: command.Loading | command.Stale | command.Slow, Since: "3.0.0",
-			Complexity: "O(N), N being the nodes", Tips: []string{"nondeterministic_output"},
-			Summary: "Tells which nodes have which slots, by range of slots.",
+			Name: "slots", Arity: 2, Flags: command.Loading | command.Stale | command.Slow | command.ClusterWide, Since: "3.0.0",
+			Complexity: "O(N) for N nodes", Tips: []string{"nondeterministic_output"},
+			Summary: "Lists each slot range with its primary and replicas.",
 			History: [][2]string{
-				{"4.0.0", "Shows the ids of the nodes."}, {"7.0.0", "Shows more addresses of each node."},
+				{"4.0.0", "The reply includes node IDs."}, {"7.0.0", "The reply includes additional addresses of each node."},
 			},
 			Deprecated: command.Deprecation{Since: "7.0.0", By: "`CLUSTER SHARDS`"}, Fn: clusterSlots,
 		},
 		{
-			Name: "status", Arity: 2, Flags: command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the nodes",
-			Tips: []string{"nondeterministic_output"}, Summary: "Describes the cluster as JSON, as `cachectl status -o json` shows it.",
-			Note: "Only in ringcache.",
+			Name: "status", Arity: 2, Flags: command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Since: "0.1.0", Complexity: "O(N) for N nodes",
+			Tips: []string{"nondeterministic_output"}, Summary: "Returns the cluster's health and the state of each node as JSON.",
+			Note: "Used by `cachectl status`.",
 			Fn:   func(c *command.Ctx) { c.Out.Bulk(nodeOf(c).StatusJSON()) },
 		},
 	}))}
@@ -216,7 +223,7 @@ func clusterRecover(c *command.Ctx) {
 	c.Out.Bulk(text)
 }
 
-const errRate = "ERR the rate is a number of bytes per second, not below 0"
+const errRate = "ERR RATE must be a non-negative integer in bytes per second; 0 means unlimited"
 
 // replyHandover replies with the numbers of slots that are handed off and that have to stay, or with err.
 func replyHandover(c *command.Ctx, handed, stuck int, err error) {
@@ -232,10 +239,10 @@ func replyHandover(c *command.Ctx, handed, stuck int, err error) {
 // replicasRow is CLUSTER REPLICAS, and CLUSTER SLAVES, its older name.
 func replicasRow(name, since string, old command.Deprecation) *command.Row {
 	return &command.Row{
-		Name: name, Arity: 3, Flags: command.Admin | command.Stale | command.Slow, Since: since, Deprecated: old, Complexity: "O(N), N being the replicas",
+		Name: name, Arity: 3, Flags: command.Admin | command.Stale | command.Slow | command.ClusterWide, Since: since, Deprecated: old, Complexity: "O(N) for N replicas",
 		Tips: []string{"nondeterministic_output"}, Summary: "Lists the replicas of a node.",
 		Params: []command.Param{command.StrParam("node-id")},
-		Note:   "Lists every node that has copies of slots of this one, even if it is primary of other slots.",
+		Note:   "Includes every node that replicates any of its slots, even one that is the primary of other slots.",
 		Fn:     clusterReplicas,
 	}
 }
@@ -377,35 +384,4 @@ func clusterInfo(c *command.Ctx) {
 		w.int("cluster_unknown_since", t.UnknownSince)
 	}
 	c.Out.Verbatim("txt", string(w.b))
-}
-
-var clusterHelp = []string{
-	"ADMIN <subcommand> [<arg> ...]", "    Run a subcommand that --client-mode standalone refuses.",
-	"COUNT-FAILURE-REPORTS <node-id>", "    Return 1 if the leader reports <node-id> as suspect or down, otherwise 0.",
-	"COUNTKEYSINSLOT <slot>", "    Return the number of keys in <slot>.",
-	"DRAIN <node-id>", "    Have a node hand over the slots that it is primary of, and get none from then on.",
-	"GETKEYSINSLOT <slot> <count>", "    Return key names stored in a slot, by whichever node owns it.",
-	"FORGET <node-id>", "    Remove a node that holds nothing, or is down, from the cluster.",
-	"HANDOVER <node-id>", "    Have a node hand over the slots that it is primary of.",
-	"HOTKEYS [COUNT <count>]", "    Return the keys that this node's commands use most.",
-	"REBALANCE <START [RATE <bytes-per-second>]|DRYRUN|STATUS|CANCEL>", "    Have slots move to where they should be.",
-	"RECOVER <PLAN|START <plan>>", "    Have the nodes that are left go on where a majority is gone for good.",
-	"INFO", "    Return information about the cluster.",
-	"KEYSLOT <key>", "    Return the hash slot for <key>.",
-	"MYID", "    Return the node id.",
-	"MYSHARDID", "    Return the id of the node's shard.",
-	"REPLICAS <node-id>", "    Return the nodes that have copies of the slots of <node-id>, in the form of NODES.",
-	"SLAVES <node-id>", "    The older name of REPLICAS.",
-	"NODES", "    Return cluster configuration seen by node. Output format:",
-	"    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
-	"SLOT-STATS <SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
-	"    Return what the slots that this node is primary of hold and are used for.",
-	"SLOTS", "    Return information about slots range mappings. Each range is made of:",
-	"    start, end, master and replicas IP addresses, ports and ids",
-	"SHARDS", "    Return information about slot range mappings and the nodes associated with them.",
-	"STATUS", "    Describe the cluster as JSON, as cachectl status -o json shows it.",
-	"UNDRAIN <node-id>", "    Let a node that was drained get slots again.",
-	"VIEW <name> [<query>]", "    Describe one aspect of all nodes as JSON, such as their logs.",
-	"LINKS", "    Return information about all network links between this node and its peers.",
-	"    Output format is an array where each array element is a map containing attributes of a link",
 }

@@ -48,30 +48,30 @@ var slotMetrics = []slotMetric{
 func slotStatsRow() *command.Row {
 	return &command.Row{
 		Name: "slot-stats", Arity: -4, Flags: command.Loading | command.Stale | command.Slow, Since: "8.2.0",
-		Complexity: "O(N), N being the slots; O(N*log(N)) with `ORDERBY`",
+		Complexity: "O(N) for N slots, or O(N*log(N)) with `ORDERBY`",
 		Tips:       []string{"nondeterministic_output", "request_policy:all_shards"},
-		Summary:    "Tells how many keys slots have, and how much they are used.",
+		Summary:    "Returns the key count and load of each slot.",
 		Params: []command.Param{command.OneOf(
 			"filter",
 			command.BlockParam("slotsrange", command.IntParam("start-slot"), command.IntParam("end-slot")).WithToken("SLOTSRANGE"),
 			command.BlockParam("orderby", command.StrParam("metric"), command.IntParam("limit").WithToken("LIMIT").Opt(),
 				command.OneOf("order", command.TokenParam("asc", "ASC"), command.TokenParam("desc", "DESC")).Opt()).WithToken("ORDERBY"),
 		)},
-		Note: "About the slots of which this node is primary; `cachectl slots --by` asks all nodes. `ops` and `ops-per-sec` exist " +
-			"only in ringcache: how many commands ran on the slot, and how many a second recently.",
+		Note: "Covers this node's primary slots; `cachectl slots --by` queries all nodes. ringcache adds the metrics `ops` " +
+			"(total commands) and `ops-per-sec` (recent rate).",
 		Fn: clusterSlotStats,
 	}
 }
 
 func hotKeysRow() *command.Row {
 	return &command.Row{
-		Name: "hotkeys", Arity: -2, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0",
-		Complexity: "O(N*log(N)), N being the keys that the node follows, some hundreds",
-		Tips:       []string{"nondeterministic_output"}, Summary: "Lists the keys that the answering node's commands use most.",
+		Name: "hotkeys", Arity: -2, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Extension,
+		Since:      "0.1.0",
+		Complexity: "O(N*log(N)) for N sampled keys, typically a few hundred",
+		Tips:       []string{"nondeterministic_output"}, Summary: "Lists the most frequently accessed keys on this node.",
 		Params: []command.Param{command.IntParam("count").WithToken("COUNT").Opt()},
-		Note: "Only in ringcache. `cachectl hotkeys` uses it, and asks all nodes. The figures come from samples of about the last " +
-			"ten seconds: a key is used `ops-per-sec` times a second or more, but at most `error` more. Keys longer than 128 " +
-			"bytes are cut there, and `length` is the true length.",
+		Note: "`cachectl hotkeys` covers all nodes. Rates are sampled over about the last 10 s, and lie between `ops-per-sec` " +
+			"and `ops-per-sec` + `error`. Key names are truncated to 128 bytes; `length` is the full length.",
 		Fn: clusterHotKeys,
 	}
 }

@@ -7,12 +7,12 @@ import (
 
 func viewRow() *command.Row {
 	return &command.Row{
-		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: "0.1.0", Complexity: "O(N), N being the nodes",
-		Tips: []string{"nondeterministic_output"}, Summary: "Shows one aspect of all nodes, as JSON.",
+		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+		Since: "0.2.0", Complexity: "O(N) for N nodes",
+		Tips: []string{"nondeterministic_output"}, Summary: "Returns monitoring data from all nodes as JSON, such as logs or resource usage.",
 		Params: []command.Param{command.StrParam("name"), command.StrParam("query").Opt()},
-		Note: "Only in ringcache. `cachectl logs`, `top`, `advise` and `doctor` use it. The query is a JSON object. " +
-			"[Watching a cluster](../watching.md#views) lists the views.",
-		Fn: clusterView,
+		Note:   "Used by `cachectl`. `query` is a JSON object. See [views](views.md).",
+		Fn:     clusterView,
 	}
 }
 

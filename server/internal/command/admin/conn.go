@@ -29,8 +29,8 @@ func connRows() []*command.Row {
 	return []*command.Row{
 		{
 			Name: "hello", Arity: -1, Flags: beforeLogin, Op: command.OpHello, ACL: conn, Secret: helloSecret,
-			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Chooses the protocol of the connection, and tells about the server. Can log in, too.",
-			History: [][2]string{{"6.2.0", "Needs no arguments. Without them, it only tells about the server."}},
+			Group: "connection", Since: "6.0.0", Complexity: "O(1)", Summary: "Selects RESP2 or RESP3, optionally authenticates, and returns server details.",
+			History: [][2]string{{"6.2.0", "All arguments are optional."}},
 			Params: []command.Param{{
 				Name: "arguments", Type: command.TypeBlock, Optional: true, Sub: []command.Param{
 					command.IntParam("protover"),
@@ -46,20 +46,20 @@ func connRows() []*command.Row {
 		{
 			Name: "auth", Arity: -2, Flags: beforeLogin, Op: command.OpAuth, ACL: conn, Secret: authSecret,
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Logs the connection in.", History: [][2]string{{"6.0.0", "Takes the name of a user."}},
+			Summary: "Authenticates with a password.", History: [][2]string{{"6.0.0", "Accepts a username."}},
 			Params: []command.Param{command.StrParam("username").AddedIn("6.0.0").Opt(), command.StrParam("password")},
-			Note:   "The only user is `default`.",
+			Note:   "There are no ACLs: the only user is `default`.",
 			Route:  command.Local, Fn: auth,
 		},
 		{
 			Name: "quit", Arity: -1, Flags: beforeLogin | command.NoQueue, Op: command.OpQuit, ACL: conn,
-			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Ends the connection.",
+			Group: "connection", Since: "1.0.0", Complexity: "O(1)", Summary: "Closes this connection after pending replies are sent.",
 			Deprecated: command.Deprecation{Since: "7.2.0", By: "closing the connection"},
 			Route:      command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Out.OK(); c.Conn.CloseAfterReply() }),
 		},
 		{
 			Name: "reset", Arity: 1, Flags: beforeLogin | command.NoQueue, Op: command.OpReset, ACL: conn,
-			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Makes the connection as if it were new.",
+			Group: "connection", Since: "6.2.0", Complexity: "O(1)", Summary: "Restores this connection to its initial state.",
 			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) {
 				c.Conn.Reset()
 				c.Out.Proto = 2
@@ -70,21 +70,21 @@ func connRows() []*command.Row {
 		{
 			Name: "readonly", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
-			Summary: "Lets the connection read from copies.",
-			Note: "Reads are answered from the copies of this node if it has all the keys, and if the copies are at most three " +
-				"quarters of `--node-timeout` old. All other requests, and all scripts, go to the primary.",
+			Summary: "Allows this connection to read from replicas.",
+			Note: "The connected node serves a read if it holds all the keys and is stale by at most 75% of `--node-timeout`. Other " +
+				"requests, and all scripts, go to the primary.",
 			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(true); c.Out.OK() }),
 		},
 		{
 			Name: "readwrite", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.ClusterOnly, ACL: conn,
 			Group: "cluster", Since: "3.0.0", Complexity: "O(1)",
-			Summary: "Ends what `READONLY` has begun.",
+			Summary: "Cancels `READONLY`, so that reads go to the primary again.",
 			Route:   command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetReadOnly(false); c.Out.OK() }),
 		},
 		{
 			Name: "asking", Arity: 1, Flags: command.Fast | command.ClusterOnly, ACL: conn,
-			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Says that the next command follows an `-ASK` redirect.",
-			Note:  "Accepted, and changes nothing that you could notice, since no node answers `-ASK`.",
+			Group: "cluster", Since: "3.0.0", Complexity: "O(1)", Summary: "Marks the next command as following an `-ASK` redirect.",
+			Note:  "Has no effect, because ringcache never replies with `-ASK`.",
 			Route: command.Local, Fn: command.NeedsConn(func(c *command.Ctx) { c.Conn.SetAsking(); c.Out.OK() }),
 		},
 	}

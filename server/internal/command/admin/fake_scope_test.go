@@ -11,7 +11,7 @@ import (
 // fakeScope is a cluster of one fakeNode with an empty slow log.
 type fakeScope struct{ *fakeNode }
 
-func (n *fakeNode) Scope(bool) Scope { n.mayWait(); return fakeScope{n} }
+func (n *fakeNode) Scope(bool) Scope { n.mayWait(); n.scoped = true; return fakeScope{n} }
 
 func (s fakeScope) KillClients(f *KillFilter) int            { return s.fakeNode.KillClients(f.Matches, f.Self) }
 func (s fakeScope) Pause(command.Pause, time.Duration) error { return nil }

@@ -67,6 +67,7 @@ type fakeNode struct {
 	shutdown    string // "", "now" or "later"
 	shutdownErr error  // returned by Shutdown
 	mayWait     func() // fails the test if a command that is not Slow calls a blocking method
+	scoped      bool   // Scope was called
 	resets      int
 	listed      int // number of Clients calls
 	unblocked   []string

@@ -45,12 +45,13 @@ func infoRow() *command.Row {
 		Name: "info", Arity: -1, Flags: command.Loading | command.Stale | command.Slow, Op: command.OpInfo, ACL: []string{"dangerous"},
 		Tips:  []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"},
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
-		Summary: "Describes the state of a node, in sections.",
-		History: [][2]string{{"7.0.0", "Takes several sections."}},
+		Summary: "Returns the node's state and statistics, by section.",
+		History: [][2]string{{"7.0.0", "Accepts multiple sections."}},
 		Params:  []command.Param{command.StrParam("section").Opt().Repeated()},
-		Note: "About the node that answers. `keyspace` counts the keys of which it is primary. The section `ringcache` exists " +
-			"only here. With `commandstats`, `latencystats`, `errorstats` or `all`, these three sections are about all nodes, except at the shard port. " +
-			"With `--client-mode standalone`, the client port gives [the totals of all nodes](../differences.md#client-modes).",
+		Note: "`keyspace` counts the keys in this node's primary slots. There is an extra section, `ringcache`. On the client " +
+			"port, `commandstats`, `latencystats` and `errorstats` cover all nodes when requested by name or with `all`. With " +
+			"`--client-mode standalone`, the client port also reports cluster totals for keys, memory, clients and counters; " +
+			"see [clients](../clients.md).",
 		Route: command.Local, Fn: info,
 		QueriesPeersIf: func(args [][]byte, standalone bool) bool {
 			return infoQueriesPeers(args) || standalone && infoTotals(args)

@@ -23,43 +23,43 @@ func introspectRows() []*command.Row {
 	connection := []string{"connection"}
 	r := command.Container(&command.Row{
 		Name: "command", Arity: -1, Flags: open, ACL: connection, Tips: []string{"nondeterministic_output_order"},
-		Group: "server", Since: "2.8.13", Complexity: "O(N), N being the commands",
-		Summary: "Describes the commands that exist.", SlowIf: manyNames, Fn: commandAll,
+		Group: "server", Since: "2.8.13", Complexity: "O(N) for N commands",
+		Summary: "Describes all supported commands.", SlowIf: manyNames, Fn: commandAll,
 	}, connection, commandHelp, []*command.Row{
 		{
 			Name: "count", Arity: 2, Flags: open, Since: "2.8.13", Complexity: "O(1)",
-			Summary: "Counts the commands that exist.",
+			Summary: "Counts the supported commands.",
 			Fn:      func(c *command.Ctx) { c.Out.Int(int64(len(c.Table.Rows()))) },
 		},
 		{
 			Name: "docs", Arity: -2, Flags: open, Since: "7.0.0", Tips: []string{"nondeterministic_output_order"},
-			Complexity: "O(N), N being the commands asked for",
-			Summary:    "Explains commands, with their arguments.",
+			Complexity: "O(N) for N commands requested",
+			Summary:    "Returns the summary, history and arguments of commands.",
 			Params:     []command.Param{command.StrParam("command-name").Opt().Repeated()}, SlowIf: manyNames, Fn: commandDocs,
 		},
 		{
 			Name: "getkeys", Arity: -3, Flags: open, Since: "2.8.13",
-			Complexity: "O(N), N being the arguments",
-			Summary:    "Finds the keys in a call of a command.",
+			Complexity: "O(N) for N arguments",
+			Summary:    "Lists the key arguments of a command line.",
 			Params:     []command.Param{command.StrParam("command"), command.StrParam("arg").Opt().Repeated()}, SlowIf: manyNames, Fn: commandGetKeys,
 		},
 		{
 			Name: "getkeysandflags", Arity: -3, Flags: open, Since: "7.0.0",
-			Complexity: "O(N), N being the arguments",
-			Summary:    "Finds the keys in a call of a command, and tells what the call does to them.",
+			Complexity: "O(N) for N arguments",
+			Summary:    "Lists the key arguments of a command line, and how each key is accessed.",
 			Params:     []command.Param{command.StrParam("command"), command.StrParam("arg").Opt().Repeated()}, SlowIf: manyNames, Fn: commandGetKeysAndFlags,
 		},
 		{
 			Name: "info", Arity: -2, Flags: open, Since: "2.8.13", Tips: []string{"nondeterministic_output_order"},
-			Complexity: "O(N), N being the commands asked for",
-			Summary:    "Describes commands for programs: arguments, keys and flags.",
+			Complexity: "O(N) for N commands requested",
+			Summary:    "Returns the arity, flags and key positions of commands.",
 			History:    [][2]string{{"7.0.0", "Describes all commands if none is named."}},
 			Params:     []command.Param{command.StrParam("command-name").Opt().Repeated()}, SlowIf: manyNames, Fn: commandInfo,
 		},
 		{
 			Name: "list", Arity: -2, Flags: open, Since: "7.0.0", Tips: []string{"nondeterministic_output_order"},
-			Complexity: "O(N), N being the commands",
-			Summary:    "Lists the names of commands.",
+			Complexity: "O(N) for N commands",
+			Summary:    "Lists command names.",
 			Params: []command.Param{{
 				Name: "filterby", Type: command.TypeOneOf, Token: "FILTERBY", Optional: true, Sub: []command.Param{
 					command.StrParam("module-name").WithToken("MODULE"),

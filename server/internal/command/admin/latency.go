@@ -11,37 +11,37 @@ import (
 
 // latencyRow is the container LATENCY: https://redis.io/docs/latest/commands/latency/
 func latencyRow() *command.Row {
-	const admin, since, everyNode = command.Admin | command.NoScript | command.Loading | command.Stale | command.Slow, "2.8.13", "request_policy:all_nodes"
+	const admin, since, everyNode = command.Admin | command.NoScript | command.Loading | command.Stale | command.Slow | command.AllNodes, "2.8.13", "request_policy:all_nodes"
 	tips, event := []string{"nondeterministic_output", everyNode, "response_policy:special"}, []command.Param{command.StrParam("event")}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "latency", Arity: -2, Group: "server", Since: since, Complexity: "Depends on the subcommand",
-		Summary: "Shows how long commands take, and when something has taken long.", Note: scopeNote + " See [slow log and latency](../watching/slowlog.md).",
-	}, nil, latencyHelp, []*command.Row{
+		Summary: "Reports command latency and latency spikes.", Note: "See [monitoring](../monitor.md).",
+	}, nil, nil, []*command.Row{
 		{
 			Name: "doctor", Arity: 2, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips,
-			Summary: "Says in words what has taken long, and what to do about it.", Fn: latencyDoctor,
+			Summary: "Explains the recorded latency spikes and suggests fixes.", Fn: latencyDoctor,
 		},
 		{
 			Name: "graph", Arity: 3, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips, Params: event,
-			Summary: "Draws the history of an event.", Fn: latencyGraph,
+			Summary: "Plots an event's latency spikes as text.", Fn: latencyGraph,
 		},
 		{
-			Name: "histogram", Arity: -2, Flags: admin, Since: "7.0.0", Complexity: "O(N), N being the commands that are shown", Tips: tips,
+			Name: "histogram", Arity: -2, Flags: admin, Since: "7.0.0", Complexity: "O(N) for N commands returned", Tips: tips,
 			Params:  []command.Param{command.StrParam("command").Opt().Repeated()},
-			Summary: "Shows how many calls of each command have taken how long.", Fn: latencyHistogram,
+			Summary: "Returns a cumulative latency histogram for each command, in microseconds.", Fn: latencyHistogram,
 		},
 		{
 			Name: "history", Arity: 3, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips, Params: event,
-			Summary: "Shows when an event has taken how long.", Fn: latencyHistory,
+			Summary: "Lists the time and duration in milliseconds of an event's latency spikes.", Fn: latencyHistory,
 		},
 		{
 			Name: "latest", Arity: 2, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips,
-			Summary: "Shows the last and the longest time of each event.", Fn: latencyLatest,
+			Summary: "Returns the latest and the worst latency spike of each event.", Fn: latencyLatest,
 		},
 		{
 			Name: "reset", Arity: -2, Flags: admin, Since: since, Complexity: "O(1)", Tips: []string{everyNode, "response_policy:agg_sum"},
 			Params:  []command.Param{command.StrParam("event").Opt().Repeated()},
-			Summary: "Forgets the history of some events, or of all.", Fn: latencyReset,
+			Summary: "Clears the latency spikes of the given events, or of all events.", Fn: latencyReset,
 		},
 	}), since)
 }
@@ -163,13 +163,4 @@ func writeHistogram(c *command.Ctx, buckets stats.Latencies) {
 			c.Out.Int(int64(sum))
 		}
 	}
-}
-
-var latencyHelp = []string{
-	"DOCTOR", "    Say in words what has taken long, and what to do about it.",
-	"GRAPH <event>", "    Draw the history of the <event>.",
-	"HISTORY <event>", "    Show when the <event> has taken how many milliseconds.",
-	"LATEST", "    Show the last and the longest time of each event.",
-	"RESET [<event> ...]", "    Forget these events, or all.",
-	"HISTOGRAM [<command> ...]", "    Show how many calls of these commands, or of all, have taken how many microseconds.",
 }

@@ -14,41 +14,41 @@ import (
 // MEMORY, and other commands that tools use to inspect a server: MODULE LIST, LASTSAVE and LOLWUT.
 
 func memoryRow() *command.Row {
-	const note = "About the node that answers, or in standalone mode about all nodes."
+	const note = "With `--client-mode standalone`, the client port reports on all nodes."
 	tips := []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 	ifStandalone := func(_ [][]byte, standalone bool) bool { return standalone }
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "memory", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Tells how memory is used.",
-	}, nil, memoryHelp, []*command.Row{
+		Summary: "Reports memory usage.",
+	}, nil, nil, []*command.Row{
 		{
-			Name: "usage", Arity: -3, Flags: command.ReadOnly, Since: "4.0.0", Complexity: "O(N), N being the samples",
+			Name: "usage", Arity: -3, Flags: command.ReadOnly, Since: "4.0.0", Complexity: "O(N) for N samples",
 			FirstKey: 2, LastKey: 2, KeyStep: 1, Specs: []command.KeySpec{command.OneKeySpec(command.KeyRO, 2)},
-			Summary: "Tells how many bytes a key needs.",
+			Summary: "Returns the memory used by a key and its value, in bytes.",
 			Params:  []command.Param{command.KeyParam("key", 0), command.IntParam("count").WithToken("SAMPLES").Opt()},
-			Note:    "Counts what ringcache needs for the key, not what Redis would need.",
+			Note:    "Sizes reflect ringcache's storage format and differ from those in Redis. `SAMPLES` is ignored.",
 			Fn:      memoryUsage,
 		},
 		{
 			Name: "stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
-			Summary: "Tells what a node needs its memory for.", Note: note,
+			Summary: "Returns a breakdown of the node's memory usage.", Note: note,
 			Fn: memoryStats, QueriesPeersIf: ifStandalone,
 		},
 		{
 			Name: "doctor", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
-			Summary: "Looks for trouble with the memory of a node.", Note: note,
+			Summary: "Checks the node for memory problems.", Note: note,
 			Fn: memoryDoctor, QueriesPeersIf: ifStandalone,
 		},
 		{
 			Name: "malloc-stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
-			Summary: "Describes the allocators of a node.", Note: "About the node that answers. The text is not jemalloc's.",
+			Summary: "Returns statistics for the keyspace allocator and the Go heap.", Note: "The format differs from jemalloc's.",
 			Fn: memoryMallocStats,
 		},
 		{
-			Name: "purge", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(N), N being the size of the Go heap",
+			Name: "purge", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(N) for a Go heap of N bytes",
 			Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
-			Summary: "Returns free memory to the operating system.",
-			Note:    "Collects the garbage of the Go heap at the node that answers. The memory of deleted keys is returned in the background anyway.",
+			Summary: "Releases free memory to the operating system.",
+			Note:    "Runs Go's garbage collector. The memory of deleted keys is released in the background without this command.",
 			Fn: func(c *command.Ctx) {
 				debug.FreeOSMemory()
 				c.Out.OK()
@@ -160,13 +160,16 @@ func memoryDoctor(c *command.Ctx) {
 	s := statsOf(c)
 	report := ""
 	if ratio(s.MemoryPeak, s.MemoryUsed) > doctorPeak {
-		report += " * Peak memory: This node has used more than 150% of the memory that it uses now. It gives the difference back by and by.\n\n"
+		report += " * Peak memory: Peak usage was more than 150% of current usage. Freed memory is released to the operating system " +
+			"gradually; no action is needed.\n\n"
 	}
 	if ratio(s.MemoryRSS, s.MemoryUsed) > doctorFragments && s.MemoryRSS-s.MemoryUsed > doctorWaste {
-		report += " * High total RSS: The process has more than 140% of the memory that its keys need. Go's heap and buffers of connections are in it, too.\n\n"
+		report += " * High total RSS: Resident memory is more than 140% of used_memory. It includes the Go heap and connection " +
+			"buffers. MEMORY STATS shows a breakdown, and MEMORY PURGE releases unused heap memory.\n\n"
 	}
 	if s.ClientBuffers/int64(max(s.Clients, 1)) > doctorBuffers {
-		report += " * Big client buffers: Clients have more than 200 KB of buffers each, on average. CLIENT LIST shows which.\n\n"
+		report += " * Big client buffers: Buffers average more than 200KB per client. Check tot-mem in CLIENT LIST for slow readers " +
+			"and large pipelines.\n\n"
 	}
 	switch {
 	case s.MemoryUsed < doctorMinUsed:
@@ -181,23 +184,14 @@ func memoryDoctor(c *command.Ctx) {
 	c.Out.Verbatim("txt", report)
 }
 
-var memoryHelp = []string{
-	"DOCTOR", "    Return memory problems reports.",
-	"MALLOC-STATS", "    Return the figures of the memory allocators.",
-	"PURGE", "    Return free memory to the operating system.",
-	"STATS", "    Return information about the memory usage of the server.",
-	"USAGE <key> [SAMPLES <count>]", "    Return memory in bytes used by <key> and its value. Nested values are",
-	"    sampled up to <count> times (default: 5, 0 means sample all).",
-}
-
 // moduleRow defines MODULE. There are no modules, but tools expect MODULE LIST to work.
 func moduleRow() *command.Row {
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "module", Arity: -2, Group: "server", Since: "4.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Tells about modules.", Note: "Has `LIST` only, which is empty.",
-	}, nil, []string{"LIST", "    Return a list of loaded modules."}, []*command.Row{{
+		Summary: "Inspects modules.", Note: "ringcache cannot load modules.",
+	}, nil, nil, []*command.Row{{
 		Name: "list", Arity: 2, Flags: command.Admin | command.NoScript, Since: "4.0.0", Complexity: "O(1)",
-		Tips: []string{"nondeterministic_output_order"}, Summary: "Lists the modules.",
+		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns an empty list.",
 		Fn: func(c *command.Ctx) { c.Out.Array(0) },
 	}}), "5.0.0")
 }
@@ -206,8 +200,8 @@ func moduleRow() *command.Row {
 func lastsaveRow() *command.Row {
 	return &command.Row{
 		Name: "lastsave", Arity: 1, Flags: command.Loading | command.Stale | command.Fast | command.Slow, ACL: []string{"admin", "dangerous"}, Tips: []string{"nondeterministic_output"},
-		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Tells when the node started, as a Unix time in seconds.",
-		Note:  "Redis answers this, too, where nothing was saved.",
+		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Returns the node's start time as a Unix time in seconds.",
+		Note:  "ringcache has no persistence. Redis gives the same reply before its first save.",
 		Route: command.Local, Fn: func(c *command.Ctx) { c.Out.Int(nodeOf(c).Stats().StartMilli / 1000) },
 	}
 }
@@ -217,7 +211,7 @@ func lolwutRow() *command.Row {
 	return &command.Row{
 		Name: "lolwut", Arity: -1, Flags: command.ReadOnly | command.Fast, Group: "server", Since: "5.0.0",
 		Params:  []command.Param{command.IntParam("version").WithToken("VERSION").Opt()},
-		Summary: "Tells the version of Redis that the node is compatible with.", Note: "Draws no picture.",
+		Summary: "Returns the Redis version that the node is compatible with.", Note: "Draws no picture.",
 		Route: command.Local, Fn: func(c *command.Ctx) {
 			if len(c.Args) > 2 && is(c.Args[1], "version") {
 				if _, ok := command.IntArg(c, 2); !ok {

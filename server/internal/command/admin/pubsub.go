@@ -8,43 +8,30 @@ import (
 
 // Every node knows all subscriptions, so PUBSUB never queries other nodes.
 
-var pubsubHelp = []string{
-	"CHANNELS [<pattern>]",
-	"    List the channels that have subscribers, or only those that match <pattern>.",
-	"NUMPAT",
-	"    Count the patterns that have subscribers.",
-	"NUMSUB [<channel> ...]",
-	"    Count the subscribers of each channel. Subscribers of patterns are left out.",
-	"SHARDCHANNELS [<pattern>]",
-	"    Like CHANNELS, for sharded channels.",
-	"SHARDNUMSUB [<shardchannel> ...]",
-	"    Like NUMSUB, for sharded channels.",
-}
-
 // maxCountedOnLoop is the number of arguments above which PUBSUB NUMSUB is offloaded.
 const maxCountedOnLoop = 1024
 
 // pubsubRow is the container PUBSUB: https://redis.io/docs/latest/commands/pubsub/
 func pubsubRow() *command.Row {
-	const flags = command.PubSub | command.Loading | command.Stale
+	const flags = command.PubSub | command.Loading | command.Stale | command.AllNodes
 	list := func(name, since, what string, kind broker.Kind) *command.Row {
 		return &command.Row{
-			Name: name, Arity: -2, Flags: flags | command.Slow, Since: since, Complexity: "O(N), N being the " + what + " that have subscribers",
+			Name: name, Arity: -2, Flags: flags | command.Slow, Since: since, Complexity: "O(N) for N " + what + " with subscribers",
 			Summary: "Lists the " + what + " that have subscribers.", Params: []command.Param{command.TypedParam("pattern", command.TypePattern).Opt()},
 			Fn: func(c *command.Ctx) { listChannels(c, kind) },
 		}
 	}
 	count := func(name, since, what, param string, kind broker.Kind) *command.Row {
 		return &command.Row{
-			Name: name, Arity: -2, Flags: flags, Since: since, Complexity: "O(N), N being the names",
+			Name: name, Arity: -2, Flags: flags, Since: since, Complexity: "O(N) for N channels or patterns given",
 			Summary: "Counts the subscribers of " + what + ".", Params: []command.Param{command.StrParam(param).Opt().Repeated()},
 			Fn: func(c *command.Ctx) { countSubscribers(c, kind) }, SlowIf: func(args [][]byte) bool { return len(args) > maxCountedOnLoop },
 		}
 	}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "pubsub", Arity: -2, Group: "pubsub", Since: "2.8.0", Complexity: "Depends on the subcommand",
-		Summary: "Shows what has subscribers.", Note: scopeNote + " See [publish and subscribe](../pubsub.md).",
-	}, nil, pubsubHelp, []*command.Row{
+		Summary: "Inspects subscriptions.", Note: "See [messaging](../messaging.md).",
+	}, nil, nil, []*command.Row{
 		list("channels", "2.8.0", "channels", broker.Channel),
 		list("shardchannels", "7.0.0", "sharded channels", broker.Shard),
 		count("numsub", "2.8.0", "channels", "channel", broker.Channel),

@@ -19,9 +19,10 @@ func roleRow() *command.Row {
 	return &command.Row{
 		Name: "role", Arity: 1, Flags: command.NoScript | command.Loading | command.Stale | command.Fast | command.Slow, ACL: []string{"admin", "dangerous"},
 		Group: "server", Since: "2.8.12", Complexity: "O(1)",
-		Summary: "Tells whether a node is primary or replica, and of which nodes.",
-		Note: "`master` if the node is primary of any slot. A node that only has copies is `slave` of the primary of which it " +
-			"copies most. In standalone mode, always `master` without replicas.",
+		Summary: "Reports whether the node is a primary or a replica, and its replication peers.",
+		Note: "A node with any primary slot is a `master`. A node that holds only replicas is a `slave` of the node from which " +
+			"it replicates the most slots. With `--client-mode standalone`, the client port always reports a `master` without " +
+			"replicas.",
 		Route: command.Local, Fn: role,
 	}
 }

@@ -33,17 +33,17 @@ func serverRows() []*command.Row {
 		latencyRow(),
 		{
 			Name: "shutdown", Arity: -1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
-			Group: "server", Since: "1.0.0", Summary: "Stops a node.",
-			Complexity: "O(N), N being the keys that other nodes still need",
-			History:    [][2]string{{"7.0.0", "Takes `NOW`, `FORCE` and `ABORT`."}},
+			Group: "server", Since: "1.0.0", Summary: "Shuts the node down gracefully.",
+			Complexity: "O(N) for N keys to transfer to other nodes",
+			History:    [][2]string{{"7.0.0", "Accepts `NOW`, `FORCE` and `ABORT`."}},
 			Params: []command.Param{
 				command.OneOf("save-selector", command.TokenParam("nosave", "NOSAVE"), command.TokenParam("save", "SAVE")).Opt(),
 				command.TokenParam("now", "NOW").AddedIn("7.0.0").Opt(),
 				command.TokenParam("force", "FORCE").AddedIn("7.0.0").Opt(),
 				command.TokenParam("abort", "ABORT").AddedIn("7.0.0").Opt(),
 			},
-			Note: "Stops the node that answers, when other nodes have all its data or `--shutdown-timeout` is over. `NOW` does not " +
-				"wait for that. `SAVE` is refused unless `FORCE` is given too, because nothing is ever saved.",
+			Note: "Waits up to `--shutdown-timeout` until other nodes have all its data; `NOW` skips the wait. ringcache has no " +
+				"persistence, so `SAVE` fails unless you add `FORCE`.",
 			Route: command.Local, SlowIf: func(args [][]byte) bool { return len(args) != 2 || !is(args[1], "abort") }, Fn: shutdown,
 		},
 	}
@@ -94,37 +94,36 @@ func configRow() *command.Row {
 	const admin = command.Admin | command.NoScript | command.Loading | command.Stale
 	return command.Container(&command.Row{
 		Name: "config", Arity: -2, Group: "server", Since: "2.0.0", Complexity: "Depends on the subcommand",
-		Summary: "Reads and changes the settings of a node.",
-		Note: "At the client port, `SET` changes the settings that govern data or replies on all nodes. " +
-			"[settings.md](settings.md#changes-at-run-time) says which these are. `GET` is about the node that answers.",
+		Summary: "Reads and changes settings.",
 	}, nil, configHelp, []*command.Row{
 		{
-			Name: "get", Arity: -3, Flags: admin, Since: "2.0.0", Summary: "Shows the settings whose names match a pattern.",
-			Complexity: "O(N), N being the settings",
-			History:    [][2]string{{"7.0.0", "Takes several patterns."}},
+			Name: "get", Arity: -3, Flags: admin, Since: "2.0.0", Summary: "Returns the settings whose names match a glob pattern.",
+			Complexity: "O(N) for N settings",
+			History:    [][2]string{{"7.0.0", "Accepts multiple patterns."}},
 			Params:     []command.Param{command.StrParam("parameter").Repeated()},
 			SlowIf:     manyPatterns,
 			Fn:         configGet,
 		},
 		{
-			Name: "set", Arity: -4, Flags: admin | command.Slow, Since: "2.0.0", Summary: "Changes settings while the node runs.",
-			Complexity: "O(N), N being the settings",
+			Name: "set", Arity: -4, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Summary: "Changes settings at run time.",
+			Complexity: "O(N) for N settings",
 			Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			History:    [][2]string{{"7.0.0", "Takes several settings."}},
+			History:    [][2]string{{"7.0.0", "Accepts multiple settings."}},
 			Params: []command.Param{{
 				Name: "data", Type: command.TypeBlock, Multiple: true,
 				Sub: []command.Param{command.StrParam("parameter"), command.StrParam("value")},
 			}},
-			Fn: configSet, Secret: settingSecret,
+			Note: "The scope depends on the setting: [settings](settings.md) says which change on all nodes, and through which port.",
+			Fn:   configSet, Secret: settingSecret,
 		},
 		{
-			Name: "resetstat", Arity: 2, Flags: admin | command.Slow, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			Summary: "Sets the counters of `INFO` back to zero.", Note: scopeNote,
-			Fn: func(c *command.Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
+			Name: "resetstat", Arity: 2, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Summary: "Resets the counters that `INFO` reports.",
+			Fn:      func(c *command.Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
 		},
 		{
 			Name: "rewrite", Arity: 2, Flags: admin, Since: "2.8.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-			Summary: "Is refused, because a node never writes to its config file.",
+			Summary: "Always fails, because ringcache never writes to its configuration file.",
 			Fn:      func(c *command.Ctx) { command.ReplyOKOrError(c, nodeOf(c).ConfigRewrite()) },
 		},
 	})
@@ -174,19 +173,18 @@ func debugRow() *command.Row {
 	const debug = command.Admin | command.NoScript | command.Loading | command.Stale | command.Protected
 	return command.Container(&command.Row{
 		Name: "debug", Arity: -2, Flags: debug | command.SysCmd, Group: "server", Since: "1.0.0",
-		Complexity: "Depends on the subcommand", Summary: "Helps to look into a node.",
-		Note: "Has `OBJECT` and `SLEEP` only. `SLEEP` delays its own client, and not the node. `--enable-debug-command` says who " +
-			"may use it; the default is clients on the same machine.",
-	}, nil, debugHelp, []*command.Row{
+		Complexity: "Depends on the subcommand", Summary: "Provides debugging tools.",
+		Note: "`--enable-debug-command` controls access. By default, only clients on the node's machine may use it.",
+	}, nil, nil, []*command.Row{
 		{
 			Name: "object", Arity: 3, Flags: debug, Since: "1.0.0", Complexity: "O(1)",
 			FirstKey: 2, LastKey: 2, KeyStep: 1, Specs: []command.KeySpec{command.OneKeySpec(command.KeyRO, 2)},
-			Summary: "Shows how a value is stored.", Params: []command.Param{command.KeyParam("key", 0)},
+			Summary: "Returns a value's encoding, serialized length and idle time.", Params: []command.Param{command.KeyParam("key", 0)},
 			Fn: debugObject,
 		},
 		{
 			Name: "sleep", Arity: 3, Flags: debug | command.Slow, Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Holds the reply back for some seconds.", Params: []command.Param{{Name: "seconds", Type: command.TypeDouble}},
+			Summary: "Delays its own reply by `seconds`, without blocking other clients.", Params: []command.Param{{Name: "seconds", Type: command.TypeDouble}},
 			Fn: debugSleep,
 		},
 	})
@@ -230,11 +228,6 @@ var configHelp = []string{
 	"SET <directive> <value>", "    Set the configuration <directive> to <value>.",
 	"RESETSTAT", "    Reset statistics reported by the INFO command.",
 	"REWRITE", "    Rewrite the configuration file.",
-}
-
-var debugHelp = []string{
-	"OBJECT <key>", "    Show low level info about `key` and associated value.",
-	"SLEEP <seconds>", "    Answer after <seconds>. Decimals allowed. Only this connection waits.",
 }
 
 // secretWords identify settings whose values are redacted. Matching substrings also covers most misspelt names.

@@ -7,23 +7,20 @@ import (
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 )
 
-// scopeNote documents the commands that use a [Scope].
-const scopeNote = "About all nodes. At the shard port it is about the node that answers."
-
 // slowlogDefault is the default count of SLOWLOG GET.
 const slowlogDefault = 10
 
 // slowlogRow is the container SLOWLOG: https://redis.io/docs/latest/commands/slowlog/
 func slowlogRow() *command.Row {
-	const admin, everyNode = command.Admin | command.Loading | command.Stale | command.Slow, "request_policy:all_nodes"
+	const admin, everyNode = command.Admin | command.Loading | command.Stale | command.Slow | command.AllNodes, "request_policy:all_nodes"
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "slowlog", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "Depends on the subcommand",
-		Summary: "Shows the commands that have taken long.", Note: scopeNote + " See [slow log and latency](../watching/slowlog.md).",
-	}, nil, slowlogHelp, []*command.Row{
+		Summary: "Inspects the log of slow commands.", Note: "See [monitoring](../monitor.md).",
+	}, nil, nil, []*command.Row{
 		{
-			Name: "get", Arity: -2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries that are shown",
-			Tips: []string{everyNode, "nondeterministic_output"}, Summary: "Shows the newest entries of the slow log.",
-			History: [][2]string{{"4.0.0", "Shows the address and the name of the client."}},
+			Name: "get", Arity: -2, Flags: admin, Since: "2.2.12", Complexity: "O(N) for N entries returned",
+			Tips: []string{everyNode, "nondeterministic_output"}, Summary: "Returns the newest `count` slow log entries: 10 by default, or all for -1.",
+			History: [][2]string{{"4.0.0", "The reply includes the client's address and name."}},
 			Params:  []command.Param{command.IntParam("count").Opt()},
 			Fn:      slowlogGet,
 		},
@@ -33,7 +30,7 @@ func slowlogRow() *command.Row {
 			Fn: func(c *command.Ctx) { c.Out.Int(int64(scopeOf(c).SlowLen())) },
 		},
 		{
-			Name: "reset", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(N), N being the entries",
+			Name: "reset", Arity: 2, Flags: admin, Since: "2.2.12", Complexity: "O(N) for N entries",
 			Tips: []string{everyNode, "response_policy:all_succeeded"}, Summary: "Empties the slow log.",
 			Fn: func(c *command.Ctx) { scopeOf(c).ResetSlowLog(); c.Out.OK() },
 		},
@@ -73,17 +70,10 @@ func slowlogGet(c *command.Ctx) {
 	}
 }
 
-var slowlogHelp = []string{
-	"GET [<count>]", "    Show the newest <count> entries: 10 by default, and all for -1. An entry has an id, a",
-	"    unix time, the microseconds taken, the arguments, and the client's address and name.",
-	"LEN", "    Count the entries.",
-	"RESET", "    Remove all entries.",
-}
-
 // monitorRow is MONITOR. The session runs it.
 func monitorRow() *command.Row {
 	return &command.Row{
-		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
-		Summary: "Has the client see the commands of all clients.", Note: scopeNote + " See [MONITOR](../pubsub.md#monitor).",
+		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue | command.AllNodes, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
+		Summary: "Streams the commands that clients run.", Note: "See [messaging](../messaging.md).",
 	}
 }

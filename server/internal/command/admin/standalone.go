@@ -47,13 +47,10 @@ func replicationRole(c *command.Ctx, s *stats.Snapshot) (r *stats.ReplicationSta
 	return &s.Replication, primary
 }
 
-// ringcacheOnlySince is Row.Since of the commands that Redis does not have.
-const ringcacheOnlySince = "0.1.0"
-
 // clusterOnly marks the subcommands that CLUSTER has in Redis. Those of ringcache work in both modes.
 func clusterOnly(cluster *command.Row) *command.Row {
 	for _, sub := range cluster.Sub {
-		if sub.Since != ringcacheOnlySince {
+		if !sub.Has(command.Extension) {
 			sub.Flags |= command.ClusterOnly
 		}
 	}
@@ -62,11 +59,12 @@ func clusterOnly(cluster *command.Row) *command.Row {
 
 func clusterAdminRow() *command.Row {
 	return &command.Row{
-		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow, Since: ringcacheOnlySince, Complexity: "Depends on the subcommand",
-		Tips: []string{"nondeterministic_output"}, Summary: "Runs a subcommand that `--client-mode standalone` refuses.",
+		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
+		Since: "0.3.0", Complexity: "Depends on the subcommand",
+		Tips: []string{"nondeterministic_output"}, Summary: "Runs a `CLUSTER` subcommand that `--client-mode standalone` disables.",
 		Params: []command.Param{command.StrParam("subcommand"), command.StrParam("arg").Opt().Repeated()},
-		Note: "Only in ringcache. `cachectl` and the Go client use it, as in `CLUSTER ADMIN SLOTS`. `COUNTKEYSINSLOT` and " +
-			"`GETKEYSINSLOT` need the shard port.",
+		Note: "Used by `cachectl` and the Go client, as in `CLUSTER ADMIN SLOTS`. The scope is that of the subcommand. For " +
+			"`COUNTKEYSINSLOT` and `GETKEYSINSLOT`, use the shard port instead.",
 		Fn: clusterAdmin,
 	}
 }
@@ -75,7 +73,7 @@ func clusterAdmin(c *command.Ctx) {
 	args := append([][]byte{c.Args[0]}, c.Args[2:]...)
 	switch row := c.Table.Lookup(args); {
 	case row == nil || !row.Has(command.ClusterOnly) || row.SlotArg != nil:
-		c.Out.Error("ERR CLUSTER ADMIN can't run this subcommand")
+		c.Out.Error("ERR CLUSTER ADMIN does not support this subcommand; send it without ADMIN to the shard port")
 	case !row.ArityOK(len(args)):
 		c.Out.Error("ERR wrong number of arguments for '" + row.FullName() + "' command")
 	default:

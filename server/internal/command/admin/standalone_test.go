@@ -20,9 +20,9 @@ func TestStandaloneReplies(t *testing.T) {
 		{"CONFIG GET cluster-enabled", "no", "yes"},
 		{"CLUSTER ADMIN myid", idC, idC},
 		{"CLUSTER ADMIN myid x", "wrong number", "wrong number"},
-		{"CLUSTER ADMIN admin myid", "can't run", "can't run"},
-		{"CLUSTER ADMIN countkeysinslot 1", "can't run", "can't run"},
-		{"CLUSTER ADMIN nosuch", "can't run", "can't run"},
+		{"CLUSTER ADMIN admin myid", "does not support", "does not support"},
+		{"CLUSTER ADMIN countkeysinslot 1", "does not support", "does not support"},
+		{"CLUSTER ADMIN nosuch", "does not support", "does not support"},
 	} {
 		for shard, want := range map[bool]string{false: tc.client, true: tc.shard} {
 			a := newAdmin(t)

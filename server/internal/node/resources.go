@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -20,6 +21,9 @@ func (s *Server) Reading() resources.Reading {
 		Resettable: resources.Resettable{Resets: resets},
 		MemoryUsed: load.MemoryBytes, MemoryResident: process.Resident, Keys: load.Keys, Clients: int(s.sessions.Clients()),
 	}
+	for _, stream := range s.replicator.OutStreams() {
+		r.ReplLag += int64(stream.LagBytes)
+	}
 	m := s.opt.Cluster.Map()
 	if self := m.IndexOf(s.opt.Self.ID); self != ring.None {
 		held := m.Counts()[self]
@@ -33,8 +37,9 @@ func (s *Server) Resettable() (r resources.Resettable) {
 	// Read the reset count first: the next call then detects a reset between these lines, and nothing counts twice.
 	_, r.Resets = s.stats.Lifetime()
 	st := s.Node().Stats()
-	r.Evicted = st.Evicted
+	r.Evicted, r.Expired, r.Hits, r.Misses = st.Evicted, st.Expired, st.Hits, st.Misses
 	for _, e := range st.PerError {
+		r.Errors += e.Count
 		if e.Prefix == "OOM" {
 			r.Refused = e.Count
 		}
@@ -47,6 +52,21 @@ func (s *Server) Resettable() (r resources.Resettable) {
 		}
 	}
 	return r
+}
+
+// Peers implements resources.Source.
+func (s *Server) Peers() map[ring.NodeID]*resources.PeerSample {
+	m, view, leased := s.opt.Cluster.Map(), s.opt.Cluster.View(), s.leased()
+	peers := make(map[ring.NodeID]*resources.PeerSample, len(m.Nodes))
+	for i := range m.Nodes {
+		id := m.Nodes[i].ID
+		peers[id] = nil
+		if v := view.Nodes[id]; leased && v.PID != 0 && v.State != control.StateDown && v.State != control.StateSuspect {
+			peers[id] = &resources.PeerSample{MemoryUsed: v.MemoryBytes, Keys: v.Keys, Ops: float32(v.OpsPerSec)}
+		}
+	}
+	delete(peers, s.opt.Self.ID)
+	return peers
 }
 
 // Capacity returns the node's resource limits, ignoring container limits. The CPU and disk fields are left unset.

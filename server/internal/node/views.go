@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
+	"github.com/ringcache/ringcache/server/internal/observe/clusterview/keys"
 )
 
 // View implements admin.Node.
@@ -15,3 +16,11 @@ func (s *Server) Node() admin.Node { return (*node)(s) }
 
 // Table returns the command table. Per-command statistics are indexed by its rows.
 func (s *Server) Table() *command.Table { return s.opt.Table }
+
+// KeySource returns the node's keys, for the "key" and "bigkeys" views.
+func (s *Server) KeySource() *keys.Source {
+	return &keys.Source{Keyspace: s.opt.Keyspace, Map: s.opt.Cluster.Map, Leased: s.leased, Primary: func(slot uint16) bool {
+		m := s.opt.Cluster.Map()
+		return m.ID(m.Slots[slot].Primary) == s.opt.Self.ID && m.Slots[slot].Epoch <= s.replicator.AppliedEpoch()
+	}}
+}

@@ -8,12 +8,11 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
-// registerDashboardViews serves this node's slots and hot keys to all dashboards, even if it has no HTTP port.
-func registerDashboardViews(w runningNode) { dashboard.RegisterViews(w.topics, w.server.Node()) }
-
 // newDashboard returns the handler for all HTTP paths except /metrics, /healthz and /readyz.
 func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.LoginLimiter) http.Handler {
-	p := dashboard.New(dashboard.Options{Node: w.server.Node(), Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log})
+	p := dashboard.New(dashboard.Options{
+		Node: w.server.Node(), Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log, ClientAddrs: w.settings.Load().ListenAddrs(),
+	})
 	w.settings.OnSet(func(old, now *config.Config) {
 		if old.RequirePass != now.RequirePass {
 			p.EndSessions()

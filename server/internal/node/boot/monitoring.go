@@ -3,11 +3,16 @@ package boot
 import (
 	"context"
 	"log/slog"
+	"time"
 
+	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/observe/clusterview/events"
+	"github.com/ringcache/ringcache/server/internal/observe/clusterview/keys"
 )
 
 // runningNode holds the parts of a node that monitoring needs.
@@ -19,18 +24,44 @@ type runningNode struct {
 	log      *slog.Logger
 }
 
-// startMonitoring starts log sharing, resource recording and the HTTP port. stop must be called even after an error.
+// startMonitoring starts log sharing, the views and the HTTP port. stop must be called even after an error.
 func (n runningNode) startMonitoring(ctx context.Context, o *Options, handler *nodeLog) (stop func(), err error) {
 	o.OnStarted(n.log)
 	stopLogs, stopResources := shareLogs(n, handler), recordResources(n)
-	registerDashboardViews(n)
+	stopKeys, stopEvents := n.serveKeyViews(), n.recordEvents()
 	serveTopics(n.control, n.topics)
 	stopHTTP, err := serveHTTP(ctx, n)
 	return func() {
 		if err == nil {
 			stopHTTP()
 		}
+		stopEvents()
+		stopKeys()
 		stopResources()
 		stopLogs()
 	}, err
+}
+
+// serveKeyViews registers the views of the keyspace.
+func (n runningNode) serveKeyViews() (stop func()) {
+	source := n.server.KeySource()
+	keys.RegisterLoad(n.topics, n.server.Node())
+	keys.RegisterLookup(n.topics, source)
+	return keys.RegisterBigKeys(n.topics, source)
+}
+
+// eventPollInterval is how often the event log reads the node states, which can change without a new map.
+const eventPollInterval = 500 * time.Millisecond
+
+// recordEvents starts the event log, and registers its view.
+func (n runningNode) recordEvents() (stop func()) {
+	log := new(events.Log)
+	events.Register(n.topics, log)
+	update := func() {
+		if control.Mono() < n.control.LeaseUntil() {
+			log.Update(time.Now(), n.control.Map(), n.control.View())
+		}
+	}
+	n.control.Subscribe(func(*ring.Map) { update() })
+	return clock.Every(eventPollInterval, update).Stop
 }

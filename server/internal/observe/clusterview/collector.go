@@ -1,5 +1,5 @@
 // Package clusterview implements CLIENT, SLOWLOG, LATENCY, CONFIG SET and the INFO statistics across the cluster, and
-// serves the "slowlog" and "clients" views.
+// serves the "slowlog", "clients" and "commands" views.
 //
 // Each node keeps its own data. The node that gets the command queries the others by RPC and merges the replies,
 // skipping nodes that are down, hung or too old. Calls block, so only [Collector.Paused] may run on an event loop.
@@ -64,6 +64,7 @@ func New(opt Options) *Collector {
 	n.handleUsage()
 	rpc.HandleView(opt.RPC, "slowlog", n.slowView)
 	rpc.HandleView(opt.RPC, "clients", n.clientsView)
+	rpc.HandleView(opt.RPC, "commands", n.commandsView)
 	return n
 }
 

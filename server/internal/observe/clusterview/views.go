@@ -20,7 +20,8 @@ const (
 
 // rowsQuery holds the parameters of the "slowlog" and "clients" views.
 type rowsQuery struct {
-	Count *int `json:"count"`
+	Count      *int `json:"count"`
+	HideValues bool `json:"hide_values"` // slowlog: show only the command and its first argument
 }
 
 func (q rowsQuery) count() (int, error) {
@@ -28,7 +29,7 @@ func (q rowsQuery) count() (int, error) {
 	case q.Count == nil:
 		return defaultRows, nil
 	case *q.Count < 0:
-		return 0, fmt.Errorf("%w: count is negative", rpc.ErrQuery)
+		return 0, fmt.Errorf("%w: count must not be negative", rpc.ErrQuery)
 	}
 	return min(*q.Count, maxRows), nil
 }
@@ -61,6 +62,9 @@ func (col *Collector) slowView(ctx context.Context, q rowsQuery) (SlowView, erro
 		args := make([]string, len(e.Args))
 		for j, arg := range e.Args {
 			args[j] = rpc.Escape(string(arg))
+		}
+		if q.HideValues && len(args) > 2 {
+			args = append(args[:2], "(redacted)")
 		}
 		v.Entries[i] = SlowRow{e.ID, e.UnixMicros / 1000, e.Micros, args, rpc.Escape(e.Addr), rpc.Escape(e.Name), e.Node}
 	}

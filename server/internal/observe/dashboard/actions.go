@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -17,7 +18,7 @@ const (
 )
 
 type actionRequest struct {
-	Node ring.NodeID `json:"node"` // target of failover, drain and undrain
+	Node ring.NodeID `json:"node"` // target of failover, drain, undrain and remove
 	Rate int64       `json:"rate"` // rebalance limit in bytes per second per node; 0 = unlimited
 }
 
@@ -28,7 +29,7 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, 
 		return nil, err
 	}
 	name := r.PathValue("name")
-	run, attrs, err := h.prepareAction(name, o)
+	run, attrs, err := h.prepareAction(r.Context(), name, o)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, 
 	case h.actionSem <- struct{}{}:
 		defer func() { <-h.actionSem }()
 	default:
-		return nil, httpErrorf(http.StatusTooManyRequests, "other actions still wait for the leader; try again in a moment")
+		return nil, httpErrorf(http.StatusTooManyRequests, "too many actions are in progress; try again in a moment")
 	}
 	// Extend the write deadline. This fails only if w does not support deadlines.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(actionTimeout))
@@ -51,31 +52,43 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, 
 }
 
 // prepareAction validates o, and returns the function that runs the action and the attributes to log.
-func (h *Handler) prepareAction(name string, o actionRequest) (run func() ([]byte, error), attrs []any, err error) {
+func (h *Handler) prepareAction(ctx context.Context, name string, o actionRequest) (run func() ([]byte, error), attrs []any, err error) {
 	node := h.opt.Node
 	switch name {
 	case "plan":
 		return func() ([]byte, error) { return node.Rebalance(true, 0) }, nil, nil
 	case "rebalance":
 		if o.Rate < 0 || o.Rate > ring.MaxRate {
-			return nil, nil, httpErrorf(http.StatusBadRequest, "the rate must be from 0 to %d bytes a second", int64(ring.MaxRate))
+			return nil, nil, httpErrorf(http.StatusBadRequest, "the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
 		}
 		return func() ([]byte, error) { return node.Rebalance(false, o.Rate) }, []any{"rate", o.Rate}, nil
 	case "cancel":
 		return func() ([]byte, error) { return []byte("{}"), node.CancelRebalance() }, nil, nil
+	case "bigkeys":
+		return func() ([]byte, error) { return h.startBigKeys(ctx) }, nil, nil
+	case "remove":
+		run = func() ([]byte, error) { return []byte("{}"), node.Remove(string(o.Node)) }
 	case "failover":
 		run = func() ([]byte, error) { return handoffJSON(node.Failover(string(o.Node))) }
 	case "drain", "undrain":
 		run = func() ([]byte, error) { return handoffJSON(node.Drain(string(o.Node), name == "drain")) }
 	default:
-		return nil, nil, httpErrorf(http.StatusNotFound, "there is no such action")
+		return nil, nil, httpErrorf(http.StatusNotFound, "unknown action")
 	}
 	members := h.opt.Views.Members()
 	i := slices.IndexFunc(members, func(m rpc.Member) bool { return m.ID == o.Node })
 	if i < 0 {
-		return nil, nil, httpErrorf(http.StatusBadRequest, "there is no such node")
+		return nil, nil, httpErrorf(http.StatusBadRequest, "node must be the ID of a cluster member")
 	}
 	return run, []any{"target", members[i].Addr}, nil
+}
+
+// startBigKeys starts a scan, and drops the cached result of the previous one.
+func (h *Handler) startBigKeys(ctx context.Context) ([]byte, error) {
+	_, cached := bigKeysRequest.encode()
+	defer h.cache.forget(cached)
+	query, _ := viewRequest{query: map[string]any{"start": true, "count": shownKeys}}.encode()
+	return h.opt.Views.View(context.WithoutCancel(ctx), "bigkeys", query)
 }
 
 func handoffJSON(handed, stuck int, err error) ([]byte, error) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// maxCacheEntries limits the cached responses, including those in flight. One browser needs fewer than ten.
+// maxCacheEntries limits the cached responses, including those in flight. One browser needs about ten.
 const maxCacheEntries = 64
 
 // responseCache coalesces identical requests and briefly caches the result. The zero value is ready.
@@ -30,7 +30,7 @@ type cacheEntry struct {
 func (s *responseCache) get(ctx context.Context, key string, ttl time.Duration, produce func() ([]byte, error)) ([]byte, error) {
 	a, first := s.findOrAdd(key)
 	if a == nil {
-		return nil, httpErrorf(http.StatusTooManyRequests, "the node is answering too many different questions")
+		return nil, httpErrorf(http.StatusTooManyRequests, "too many different queries are in progress; try again in a moment")
 	}
 	if first {
 		s.fill(a, key, ttl, produce)
@@ -54,7 +54,7 @@ func (s *responseCache) findOrAdd(key string) (a *cacheEntry, first bool) {
 		s.mu.entries = map[string]*cacheEntry{}
 	}
 	// Preset an error, which waiting requests get if fill panics.
-	a = &cacheEntry{done: make(chan struct{}), err: errors.New("the node has failed to answer")}
+	a = &cacheEntry{done: make(chan struct{}), err: errors.New("internal error; see the node's log")}
 	s.mu.entries[key] = a
 	return a, true
 }
@@ -62,11 +62,18 @@ func (s *responseCache) findOrAdd(key string) (a *cacheEntry, first bool) {
 func (s *responseCache) fill(a *cacheEntry, key string, ttl time.Duration, produce func() ([]byte, error)) {
 	defer func() {
 		close(a.done)
-		time.AfterFunc(ttl, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			delete(s.mu.entries, key)
-		})
+		if ttl == 0 {
+			s.forget(key)
+		} else {
+			time.AfterFunc(ttl, func() { s.forget(key) })
+		}
 	}()
 	a.body, a.err = produce()
+}
+
+// forget makes the next request for key produce a new response.
+func (s *responseCache) forget(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.mu.entries, key)
 }

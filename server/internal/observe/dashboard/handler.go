@@ -32,6 +32,7 @@ type Node interface {
 	CancelRebalance() error
 	Failover(id string) (handed, stuck int, err error)
 	Drain(id string, on bool) (handed, stuck int, err error)
+	Remove(id string) error
 }
 
 // Views is the subset of [rpc.Registry] that the dashboard uses.
@@ -48,6 +49,8 @@ type Options struct {
 	Hosts   httpd.Hosts
 	Limiter *httpd.LoginLimiter // rate-limits wrong passwords; shared with /metrics
 	Log     *slog.Logger
+	// ClientAddrs lists the host:port addresses at which the node accepts Redis clients.
+	ClientAddrs []string
 }
 
 // Handler serves the dashboard. It is safe for concurrent use.
@@ -77,7 +80,7 @@ func New(opt Options) *Handler {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w.Header())
 	if !h.opt.Hosts.Allow(r.Host) {
-		http.Error(w, "The page is not served under this host name. Open it by the node's IP address, or add the name to --http-hosts.", http.StatusMisdirectedRequest)
+		http.Error(w, "The dashboard is not served under this host name. Open it by the node's IP address, or add the name to --http-hosts.", http.StatusMisdirectedRequest)
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
@@ -119,7 +122,7 @@ func readBody(r *http.Request, into any) error {
 		err = json.Unmarshal(body, into)
 	}
 	if err != nil {
-		return httpErrorf(http.StatusBadRequest, "the request is not understood: %v", err)
+		return httpErrorf(http.StatusBadRequest, "invalid request body: %v", err)
 	}
 	return nil
 }

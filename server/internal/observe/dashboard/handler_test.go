@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -53,6 +54,7 @@ func (f *fake) StatusJSON() []byte                    { return []byte(`{"epoch":
 func (f *fake) RebalanceStatus() []byte               { return []byte(`{}`) }
 func (f *fake) CancelRebalance() error                { return f.record("cancel") }
 func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.record("failover %s", id) }
+func (f *fake) Remove(id string) error                { return f.record("remove %s", id) }
 func (f *fake) Self() rpc.Member                      { return rpc.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
 func (f *fake) Members() []rpc.Member                 { return []rpc.Member{f.Self()} }
 
@@ -188,6 +190,15 @@ func TestRequests(t *testing.T) {
 		{"/api/drain", `{"node":"a1"}`, http.StatusOK, "drain a1 true"},
 		{"/api/undrain", `{"node":"a1"}`, http.StatusOK, "drain a1 false"},
 		{"/api/drain", `{"node":"a2"}`, http.StatusBadRequest, ""},
+		{"/api/remove", `{"node":"a1"}`, http.StatusOK, "remove a1"},
+		{"/api/remove", `{"node":"a2"}`, http.StatusBadRequest, ""},
+		{"/api/bigkeys", `{}`, http.StatusOK, `bigkeys {"count":50,"start":true}`},
+		{"/api/bigkeys?start=true", "", http.StatusOK, `bigkeys {"count":50}`},
+		{"/api/key?key=a%ff&db=2", "", http.StatusOK, `key {"db":2,"hide_values":true,"key":"a\\xff"}`},
+		{"/api/key?key=a&db=x", "", http.StatusBadRequest, ""},
+		{"/api/key", "", http.StatusBadRequest, ""},
+		{"/api/events", "", http.StatusOK, "events {}"},
+		{"/api/commands", "", http.StatusOK, "commands {}"},
 		{"/api/shutdown", `{}`, http.StatusNotFound, ""},
 	} {
 		f := &fake{}
@@ -197,6 +208,33 @@ func TestRequests(t *testing.T) {
 		}
 		if f = (&fake{password: "secret"}); serve(newTestHandler(f), request(c.path, c.body)).Code != http.StatusUnauthorized || len(f.asked()) > 0 {
 			t.Errorf("%s is served without a login", c.path)
+		}
+	}
+}
+
+// Without a password, values are shown only at addresses where the client port listens too.
+func TestValuesNeedTheClientPort(t *testing.T) {
+	for _, c := range []struct {
+		clients, local string
+		hidden         bool
+	}{
+		{"127.0.0.1:7000", "127.0.0.1", false},
+		{"localhost:7000", "127.0.0.1", false},
+		{":7000", "10.0.0.1", false},
+		{"0.0.0.0:7000", "10.0.0.1", false},
+		{"127.0.0.1:7000", "10.0.0.1", true},
+		{"10.0.0.2:7000", "10.0.0.1", true},
+		{"0.0.0.0:7000", "2001:db8::1", true},
+		{"", "127.0.0.1", true}, // only a Unix socket
+	} {
+		for _, path := range []string{"/api/key?key=k&hide_values=false", "/api/slowlog"} {
+			f := &fake{}
+			p := newTestHandler(f)
+			p.opt.ClientAddrs = strings.Fields(c.clients)
+			serve(p, request(path, "").WithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(c.local)})))
+			if !strings.Contains(f.asked()[0], fmt.Sprint(`"hide_values":`, c.hidden)) {
+				t.Errorf("%+v: the node was asked %q", c, f.asked())
+			}
 		}
 	}
 }

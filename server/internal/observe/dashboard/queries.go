@@ -1,12 +1,13 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
-	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
@@ -35,15 +36,24 @@ type viewRequest struct {
 	ttl   time.Duration
 }
 
-// viewRequestFor translates an API endpoint name and its URL parameters into a viewRequest.
-func (h *Handler) viewRequestFor(name string, params url.Values) (viewRequest, error) {
+// encode returns the query as JSON, and the request's key in the cache.
+func (q viewRequest) encode() (query []byte, cacheKey string) {
+	query, _ = json.Marshal(q.query) // strings, numbers and booleans always marshal
+	return query, q.view + string(query)
+}
+
+var bigKeysRequest = viewRequest{"bigkeys", map[string]any{"count": shownKeys}, time.Second / 2}
+
+// viewRequestFor translates a request for the named API endpoint into a viewRequest.
+func (h *Handler) viewRequestFor(name string, r *http.Request) (viewRequest, error) {
+	params := r.URL.Query()
 	switch name {
 	case "now":
 		return viewRequest{"resources", map[string]any{"span_s": 0}, time.Second}, nil
 	case "history":
 		span := params.Get("span")
 		if spans[span] == 0 {
-			return viewRequest{}, httpErrorf(http.StatusBadRequest, "charts cannot show this span of time")
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "span must be 300, 3600, 21600 or 86400 seconds")
 		}
 		return viewRequest{"resources", map[string]any{"span_s": json.Number(span)}, spans[span]}, nil
 	case "slots":
@@ -52,23 +62,33 @@ func (h *Handler) viewRequestFor(name string, params url.Values) (viewRequest, e
 		return viewRequest{"slotload", map[string]any{}, 4 * time.Second}, nil
 	case "hotkeys":
 		return viewRequest{"hotkeys", map[string]any{"count": shownKeys}, 2 * time.Second}, nil
+	case "bigkeys":
+		return bigKeysRequest, nil
+	case "key":
+		db, err := strconv.Atoi(cmp.Or(params.Get("db"), "0"))
+		if err != nil || !params.Has("key") {
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "key is required, and db must be a number")
+		}
+		return viewRequest{"key", map[string]any{"key": rpc.Escape(params.Get("key")), "db": db, "hide_values": !h.mayReadValues(r)}, 0}, nil
+	case "events", "commands":
+		return viewRequest{name, map[string]any{}, 2 * time.Second}, nil
 	case "advice":
 		return viewRequest{"advice", map[string]any{}, 10 * time.Second}, nil
 	case "slowlog":
-		return viewRequest{"slowlog", map[string]any{"count": shownSlow}, 2 * time.Second}, nil
+		return viewRequest{"slowlog", map[string]any{"count": shownSlow, "hide_values": !h.mayReadValues(r)}, 2 * time.Second}, nil
 	case "clients":
 		return viewRequest{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
 	case "logs":
 		level, node := params.Get("level"), params.Get("node")
 		if !slices.Contains(levels, level) {
-			return viewRequest{}, httpErrorf(http.StatusBadRequest, "there is no such level")
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "level must be debug, info, warn or error")
 		}
 		if node != "" && !slices.ContainsFunc(h.opt.Views.Members(), func(m rpc.Member) bool { return m.Addr == node }) {
-			return viewRequest{}, httpErrorf(http.StatusBadRequest, "there is no such node")
+			return viewRequest{}, httpErrorf(http.StatusBadRequest, "node must be the address of a cluster member")
 		}
 		return viewRequest{"logs", map[string]any{"level": level, "node": node, "limit": shownLines}, time.Second}, nil
 	}
-	return viewRequest{}, httpErrorf(http.StatusNotFound, "there is no such view")
+	return viewRequest{}, httpErrorf(http.StatusNotFound, "unknown endpoint")
 }
 
 // handleView serves the read-only endpoints that the dashboard polls.
@@ -77,20 +97,20 @@ func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request) ([]byte, er
 	if name == "status" {
 		return h.cache.get(r.Context(), name, time.Second/2, h.status)
 	}
-	q, err := h.viewRequestFor(name, r.URL.Query())
+	q, err := h.viewRequestFor(name, r)
 	if err != nil {
 		return nil, err
 	}
-	query, err := json.Marshal(q.query)
-	if err != nil {
-		return nil, err
-	}
-	return h.cache.get(r.Context(), q.view+string(query), q.ttl, func() ([]byte, error) {
+	query, key := q.encode()
+	return h.cache.get(r.Context(), key, q.ttl, func() ([]byte, error) {
 		// Ignore this request's cancellation: other browsers may be waiting for the same result.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), viewTimeout)
 		defer cancel()
 		view, err := h.opt.Views.View(ctx, q.view, query)
-		if errors.Is(err, rpc.ErrNoView) {
+		switch {
+		case errors.Is(err, rpc.ErrQuery):
+			err = httpErrorf(http.StatusBadRequest, "%v", err)
+		case errors.Is(err, rpc.ErrNoView):
 			err = httpErrorf(http.StatusNotFound, "this node has no view %q", q.view)
 		}
 		return view, err

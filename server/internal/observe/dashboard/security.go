@@ -1,7 +1,9 @@
 package dashboard
 
 import (
+	"net"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -36,10 +38,26 @@ func sameOrigin(r *http.Request) bool {
 func requireSameOrigin(next endpoint) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !sameOrigin(r) {
-			reply(w, nil, httpErrorf(http.StatusForbidden, "only the node's own page may ask this; a proxy must forward the Host header unchanged"))
+			reply(w, nil, httpErrorf(http.StatusForbidden, "cross-origin request refused: send the %s header; a proxy must forward the Host header unchanged", csrfHeader))
 			return
 		}
 		body, err := next(w, r)
 		reply(w, body, err)
+	})
+}
+
+// mayReadValues reports whether the sender of r, which has passed requireLogin, could also read values with GET. With a
+// password, the sender knows it. Without one, the client port must listen at the address that r arrived at: --http-bind
+// may expose the dashboard to a network that cannot reach the keys.
+func (h *Handler) mayReadValues(r *http.Request) bool {
+	if h.opt.Node.PasswordSet() {
+		return true
+	}
+	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return ok && slices.ContainsFunc(h.opt.ClientAddrs, func(addr string) bool {
+		host, _, err := net.SplitHostPort(addr)
+		ip := net.ParseIP(host)
+		wildcard := host == "" || ip.IsUnspecified() && (ip.To4() == nil) == (local.IP.To4() == nil)
+		return err == nil && (wildcard || ip.Equal(local.IP) || host == "localhost" && local.IP.IsLoopback())
 	})
 }

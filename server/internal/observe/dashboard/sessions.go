@@ -52,7 +52,7 @@ func (ss *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok
 	return s, true
 }
 
-// endIdlest evicts the least recently used session. The caller must hold l.mu.
+// endIdlest evicts the least recently used session. The caller must hold ss.mu.
 func (ss *sessionStore) endIdlest(now time.Time) {
 	var idlest [sha256.Size]byte
 	since := now
@@ -136,7 +136,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) ([]byte, error) 
 	})
 	switch {
 	case wait > 0:
-		return nil, httpErrorf(http.StatusTooManyRequests, "there were too many wrong passwords; try again in %d s", wait)
+		return nil, httpErrorf(http.StatusTooManyRequests, "too many failed logins; try again in %d s", wait)
 	case !ok:
 		if leftOut, due := h.denied.Allow(); due {
 			h.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)

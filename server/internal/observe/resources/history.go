@@ -5,12 +5,19 @@ import (
 	"time"
 )
 
-// Resolution and retention of each history tier: 648 samples of 80 bytes in total.
+// Resolution and retention of each history tier: 648 samples of 112 bytes each.
 const (
 	FineStep, FineSpan     = 5 * time.Second, 15 * time.Minute
 	MediumStep, MediumSpan = time.Minute, 3 * time.Hour
 	CoarseStep, CoarseSpan = 5 * time.Minute, 24 * time.Hour
 )
+
+var tierSpans = [...]time.Duration{FineSpan, MediumSpan, CoarseSpan}
+
+// tierOf returns the index of the tier that serves span.
+func tierOf(span time.Duration) int {
+	return slices.IndexFunc(tierSpans[:], func(s time.Duration) bool { return Step(s) == Step(span) })
+}
 
 // minSampleSpan is the shortest time that a sample covers. Rates over less time are too noisy.
 const minSampleSpan = time.Second
@@ -28,7 +35,7 @@ type tier struct {
 // History stores samples at three resolutions. Steps are aligned to the wall clock, so the samples of all nodes line
 // up. It is not safe for concurrent use.
 type History struct {
-	tiers [3]tier
+	tiers [len(tierSpans)]tier
 	last  Reading
 
 	newest     []Sample // the most recent sample; empty until there is one
@@ -38,7 +45,7 @@ type History struct {
 // NewHistory begins a history with a first reading.
 func NewHistory(first *Reading) *History {
 	h := &History{last: *first, newestFrom: *first}
-	for i, span := range []time.Duration{FineSpan, MediumSpan, CoarseSpan} {
+	for i, span := range tierSpans {
 		h.tiers[i] = tier{step: Step(span), from: *first, samples: make([]Sample, 0, span/Step(span))}
 	}
 	return h
@@ -96,7 +103,7 @@ func (h *History) Samples(span time.Duration) []Sample {
 	if span <= 0 {
 		return append([]Sample{}, h.newest...)
 	}
-	t := &h.tiers[slices.IndexFunc(h.tiers[:], func(t tier) bool { return t.step == Step(span) })]
+	t := &h.tiers[tierOf(span)]
 	list, since := []Sample{}, h.last.Wall.Add(-span).UnixMilli()
 	for _, s := range t.samples {
 		if s.TimeMilli > since {

@@ -3,6 +3,8 @@ package resources
 import (
 	"sync"
 	"time"
+
+	"github.com/ringcache/ringcache/ring"
 )
 
 // Source provides a [Recorder] with the node's counters.
@@ -11,6 +13,8 @@ type Source interface {
 	Reading() Reading
 	// Resettable returns the counters that CONFIG RESETSTAT clears. It is expensive: it latches every shard.
 	Resettable() Resettable
+	// Peers returns the current load of the other members. The entry of a node that is down or unknown is nil.
+	Peers() map[ring.NodeID]*PeerSample
 }
 
 // Recorder maintains a node's History, reading every [FineStep] and on demand. It is safe for concurrent use.
@@ -23,6 +27,7 @@ type Recorder struct {
 	mu struct {
 		sync.Mutex // held while reading the source, which takes shard latches
 		history    *History
+		peers      peerHistories
 		last       Reading    // the latest reading, corrected so that CONFIG RESETSTAT does not lower it
 		raw        Resettable // the source's last values, not corrected for resets
 	}
@@ -34,7 +39,7 @@ func Record(source Source, disk *Disk) *Recorder {
 	r.mu.raw = source.Resettable()
 	r.mu.last = source.Reading()
 	r.mu.last.Resettable = Resettable{}
-	r.mu.history = NewHistory(&r.mu.last)
+	r.mu.history, r.mu.peers = NewHistory(&r.mu.last), peerHistories{}
 	go r.run()
 	return r
 }
@@ -56,6 +61,7 @@ func (r *Recorder) run() {
 		}
 		r.mu.Lock()
 		r.read()
+		r.mu.peers.add(time.Now(), r.source.Peers())
 		r.mu.Unlock()
 	}
 }
@@ -84,6 +90,18 @@ func (r *Recorder) Samples(span time.Duration) []Sample {
 		r.read()
 	}
 	return r.mu.history.Samples(span)
+}
+
+// observed returns what this node has recorded of another node within span, before that node's own samples begin.
+func (r *Recorder) observed(id ring.NodeID, span time.Duration, own []Sample) []PeerSample {
+	now := time.Now()
+	before := now.UnixMilli() + 1
+	if len(own) > 0 {
+		before = time.UnixMilli(own[0].TimeMilli).Truncate(FineStep).UnixMilli()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.peers.samples(id, now, span, before)
 }
 
 // readEvery is the minimum interval between on-demand readings.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
@@ -21,6 +23,7 @@ func steady(after time.Duration) *Reading {
 	s := uint64(after / time.Second)
 	r := &Reading{Wall: midnight.Add(after), Mono: after, CPU: after.Seconds() / 2, Ops: 1000 * s, NetIn: 10 * s, NetOut: 20 * s, MemoryUsed: int64(s)}
 	r.Latency[2], r.Latency[10] = 980*s, 20*s
+	r.Hits, r.Misses, r.Expired, r.Errors, r.ReplLag = 900*s, 100*s, 3*s, 2*s, 64
 	return r
 }
 
@@ -38,17 +41,27 @@ func TestHistoryOfTwoDays(t *testing.T) {
 		for i, s := range list {
 			at := end - time.Duration(len(list)-1-i)*Step(span)
 			want := Sample{TimeMilli: midnight.Add(at).UnixMilli(), MemoryUsed: int64(at.Seconds()), CPU: 0.5, NetIn: 10, NetOut: 20, Ops: 1000, P50: 3, P99: 768}
-			if s != want {
+			if want.CacheSample = s.CacheSample; s != want || *s.CacheSample != (CacheSample{900, 100, 3, 2, 64}) {
 				t.Fatalf("%v: sample %d is %+v, want %+v", span, i, s, want)
 			}
 		}
 	}
 	size := unsafe.Sizeof(*h)
 	for i := range h.tiers {
-		size += uintptr(cap(h.tiers[i].samples)) * unsafe.Sizeof(Sample{})
+		size += uintptr(cap(h.tiers[i].samples)) * (unsafe.Sizeof(Sample{}) + unsafe.Sizeof(CacheSample{}))
 	}
-	if t.Logf("a history takes %d bytes", size); size > 54<<10 {
+	if t.Logf("a history takes %d bytes", size); size > 75<<10 {
 		t.Error("that is more than the manual says")
+	}
+}
+
+func TestSampleOfOlderNode(t *testing.T) {
+	for _, sent := range []string{`{"ops":1}`, `{"ops":1,"hits":0}`} {
+		var s Sample
+		err := json.Unmarshal([]byte(sent), &s)
+		if text, _ := json.Marshal(s); err != nil || strings.Contains(string(text), "hits") != strings.Contains(sent, "hits") {
+			t.Errorf("%s becomes %s, %v", sent, text, err)
+		}
 	}
 }
 
@@ -117,6 +130,8 @@ func (f *fake) Resettable() Resettable {
 	f.costly++
 	return f.counts
 }
+
+func (f *fake) Peers() map[ring.NodeID]*PeerSample { return nil }
 
 // step optionally resets the counters, adds calls to one latency bucket, and advances time by FineStep.
 func (f *fake) step(reset bool, bucket int, calls uint64) {

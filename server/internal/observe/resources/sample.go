@@ -24,6 +24,7 @@ type Reading struct {
 
 	MemoryUsed, MemoryResident, DiskFree int64 // bytes
 	Keys                                 int64 // keys in primary slots
+	ReplLag                              int64 // bytes that replicas have not acknowledged
 	Clients                              int
 	Slots                                int // slots held as primary or in-sync replica
 }
@@ -33,6 +34,10 @@ type Resettable struct {
 	Resets  uint32 // number of resets so far
 	Evicted uint64 // keys evicted
 	Refused uint64 // commands rejected with OOM
+	Expired uint64 // keys expired
+	Hits    uint64
+	Misses  uint64
+	Errors  uint64 // error replies
 	Latency stats.Latencies
 }
 
@@ -44,6 +49,10 @@ func (r *Resettable) add(before, now *Resettable) {
 	grown := func(before, now uint64) uint64 { return now - min(before, now) }
 	r.Evicted += grown(before.Evicted, now.Evicted)
 	r.Refused += grown(before.Refused, now.Refused)
+	r.Expired += grown(before.Expired, now.Expired)
+	r.Hits += grown(before.Hits, now.Hits)
+	r.Misses += grown(before.Misses, now.Misses)
+	r.Errors += grown(before.Errors, now.Errors)
 	for i := range r.Latency {
 		r.Latency[i] += grown(before.Latency[i], now.Latency[i])
 	}
@@ -61,11 +70,22 @@ type Sample struct {
 	CPU            float32 `json:"cpu"`     // CPUs in use
 	NetIn          float32 `json:"net_in"`  // bytes received per second
 	NetOut         float32 `json:"net_out"` // bytes sent per second
-	Ops            float32 `json:"ops"`     // commands a second
+	Ops            float32 `json:"ops"`     // commands per second
 	Evicted        float32 `json:"evicted"` // keys evicted per second
 	Refused        float32 `json:"refused"` // commands rejected with OOM per second
 	P50            float32 `json:"p50_us"`  // median command run time; 0 if no command ran
 	P99            float32 `json:"p99_us"`
+
+	*CacheSample // nil from nodes older than 0.3.0, so that the JSON omits what they do not measure
+}
+
+// CacheSample is the optional part of a [Sample]. It is immutable.
+type CacheSample struct {
+	Hits    float32 `json:"hits"` // per second, like the next three
+	Misses  float32 `json:"misses"`
+	Expired float32 `json:"expired"`
+	Errors  float32 `json:"errors"`
+	ReplLag int64   `json:"repl_lag_bytes"`
 }
 
 func sampleBetween(from, to *Reading) Sample {
@@ -79,6 +99,9 @@ func sampleBetween(from, to *Reading) Sample {
 		NetIn: rate(from.NetIn, to.NetIn), NetOut: rate(from.NetOut, to.NetOut), Ops: rate(from.Ops, to.Ops),
 		Evicted: rate(0, step.Evicted), Refused: rate(0, step.Refused),
 		P50: rounded(quantile(&step.Latency, 0.5), 10), P99: rounded(quantile(&step.Latency, 0.99), 10),
+		CacheSample: &CacheSample{
+			Hits: rate(0, step.Hits), Misses: rate(0, step.Misses), Expired: rate(0, step.Expired), Errors: rate(0, step.Errors), ReplLag: to.ReplLag,
+		},
 	}
 }
 

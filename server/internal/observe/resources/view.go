@@ -50,6 +50,15 @@ type View struct {
 	Step    int64             `json:"step_s"`
 	Nodes   []Node            `json:"nodes"`
 	Missing []rpc.MissingNode `json:"missing"`
+	// Observed fills the gaps in Nodes: it has the load of nodes that are down, and of the time before a restart.
+	Observed []ObservedNode `json:"observed,omitempty"`
+}
+
+// ObservedNode is what the queried node has recorded of another node.
+type ObservedNode struct {
+	ID      string       `json:"id"`
+	Node    string       `json:"node"`
+	Samples []PeerSample `json:"samples"`
 }
 
 func (q Query) span() time.Duration {
@@ -69,7 +78,11 @@ func Register(reg *rpc.Registry, r *Recorder, capacity func() Capacity) {
 		results := rpc.AskAll[Node](ctx, reg, name, q)
 		v := View{Step: int64(Step(q.span()) / time.Second), Nodes: []Node{}, Missing: rpc.Missing(results)}
 		for i := range results {
-			if s := &results[i]; s.Err == nil {
+			s := &results[i]
+			if samples := r.observed(s.ID, q.span(), s.Value.Samples); len(samples) > 0 {
+				v.Observed = append(v.Observed, ObservedNode{string(s.ID), s.Addr, samples})
+			}
+			if s.Err == nil {
 				s.Value.ID, s.Value.Node = string(s.ID), s.Addr
 				v.Nodes = append(v.Nodes, s.Value)
 			}

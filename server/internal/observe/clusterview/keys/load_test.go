@@ -1,4 +1,4 @@
-package dashboard
+package keys
 
 import (
 	"errors"
@@ -39,13 +39,18 @@ func TestViews(t *testing.T) {
 		{full, "slotload", "", `{"slots":[[1,2,90,0],[2,0,0,7]],"missing":[]}`},
 		{
 			full, "hotkeys", `{"count":1}`,
-			`{"keys":[{"key":"é\\xff\\x0a\\xe2\\x80\\xae","cut":true,"length":200,"slot":2,"db":0,"node":"a:1","ops_per_sec":5,"error":0}],"missing":[]}`,
+			`{"keys":[{"key":"é\\xff\\x0a\\xe2\\x80\\xae","key_base64":"w6n/CuKArg==","cut":true,"length":200,"slot":2,"db":0,"node":"a:1","ops_per_sec":5,"error":0}],"missing":[]}`,
 		},
+		{
+			full, "slotstats", `{"by":"bytes","count":1}`,
+			`{"slots":[{"slot":1,"keys":2,"bytes":90,"ops":0,"ops_per_sec":0,"cpu_usec":0,"net_in":0,"net_out":0,"primary":{"id":"a","addr":"a:1"}}],"missing":[]}`,
+		},
+		{full, "slotstats", `{"by":"age"}`, ""},
 		{full, "hotkeys", `{"count":-1}`, ""},
 		{full, "hotkeys", `{"count":1025}`, ""},
 	} {
 		s := rpc.NewRegistry(rpc.Member{ID: "a", Addr: "a:1"}, nil)
-		RegisterViews(s, c.node)
+		RegisterLoad(s, c.node)
 		got, err := s.View(t.Context(), c.view, []byte(c.query))
 		if string(got) != c.want || errors.Is(err, rpc.ErrQuery) != (c.want == "") {
 			t.Errorf("%s %s:\n got %s, %v\nwant %s", c.view, c.query, got, err, c.want)

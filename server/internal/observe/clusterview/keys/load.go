@@ -1,9 +1,8 @@
-package dashboard
+package keys
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 
@@ -13,11 +12,6 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
-const (
-	defaultKeys = 20   // hot keys returned if the query has no count
-	maxKeys     = 1024 // most hot keys per query, as for CLUSTER HOTKEYS
-)
-
 // SlotSource is the subset of admin.Node that the slot and hot key views use.
 type SlotSource interface {
 	Topology() *admin.Topology
@@ -25,9 +19,9 @@ type SlotSource interface {
 	HotKeys(n int) []stats.HotKey
 }
 
-// RegisterViews installs the "slots", "slotload" and "hotkeys" views and their RPC handlers. Every node must call it,
-// even one that serves no dashboard.
-func RegisterViews(s *rpc.Registry, node SlotSource) {
+// RegisterLoad installs the "slots", "slotload", "slotstats" and "hotkeys" views and their RPC handlers.
+func RegisterLoad(s *rpc.Registry, node SlotSource) {
+	registerSlotStats(s, node)
 	rpc.HandleView(s, "slots", func(context.Context, struct{}) (slotsView, error) { return slotsOf(node.Topology()), nil })
 
 	rpc.HandleTopic(s, "slotload", func(context.Context, ring.NodeID, struct{}) ([]slotLoad, error) { return loadOf(node.SlotStats()), nil })
@@ -42,9 +36,9 @@ func RegisterViews(s *rpc.Registry, node SlotSource) {
 		}
 		return keys, nil
 	})
-	rpc.HandleView(s, "hotkeys", func(ctx context.Context, q keysQuery) (keysView, error) {
-		if q.Count = cmp.Or(q.Count, defaultKeys); q.Count < 1 || q.Count > maxKeys {
-			return keysView{}, fmt.Errorf("%w: count must be from 1 to %d", rpc.ErrQuery, maxKeys)
+	rpc.HandleView(s, "hotkeys", func(ctx context.Context, q keysQuery) (v keysView, err error) {
+		if q.Count, err = listLength(q.Count); err != nil {
+			return v, err
 		}
 		return mergeKeys(rpc.AskAll[[]wireHotKey](ctx, s, "hotkeys", q), q.Count), nil
 	})
@@ -128,6 +122,7 @@ type keysView struct {
 
 type hotKey struct {
 	Key    string  `json:"key"`
+	Raw    []byte  `json:"key_base64,omitempty"`
 	Cut    bool    `json:"cut"` // Key is truncated
 	Length int     `json:"length"`
 	Slot   uint16  `json:"slot"`
@@ -152,7 +147,7 @@ func mergeKeys(all []rpc.Result[[]wireHotKey], count int) keysView {
 			id := identity{string(k.Key), k.Length, k.DB, k.Slot}
 			if _, seen := index[id]; !seen {
 				index[id] = len(keys)
-				keys = append(keys, hotKey{Key: rpc.Escape(string(k.Key)), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
+				keys = append(keys, hotKey{Key: escape(k.Key), Raw: rawIfEscaped(k.Key), Cut: len(k.Key) < k.Length, Length: k.Length, Slot: k.Slot, DB: k.DB})
 			}
 			sum := &keys[index[id]]
 			sum.Ops += k.Ops

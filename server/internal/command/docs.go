@@ -25,7 +25,7 @@ In the syntax, square brackets mark optional arguments, angle brackets enclose a
 **Since** is the Redis version that introduced the command, or the ringcache version for commands that Redis does not have.
 
 **Scope** says which nodes a command acts on or reports on. It can depend on the port: ordinary clients use a node's client port,
-and cluster-aware clients are directed to its shard port (see [clients](../clients.md)).
+and cluster-aware clients are directed to its shard port (see [concepts](../concepts.md#two-client-ports)).
 
 | Scope | Meaning |
 |---|---|

@@ -51,7 +51,7 @@ func infoRow() *command.Row {
 		Note: "`keyspace` counts the keys in this node's primary slots. There is an extra section, `ringcache`. On the client " +
 			"port, `commandstats`, `latencystats` and `errorstats` cover all nodes when requested by name or with `all`. With " +
 			"`--client-mode standalone`, the client port also reports cluster totals for keys, memory, clients and counters; " +
-			"see [clients](../clients.md).",
+			"see [clients](../clients.md#client-modes).",
 		Route: command.Local, Fn: info,
 		QueriesPeersIf: func(args [][]byte, standalone bool) bool {
 			return infoQueriesPeers(args) || standalone && infoTotals(args)

@@ -15,7 +15,7 @@ func latencyRow() *command.Row {
 	tips, event := []string{"nondeterministic_output", everyNode, "response_policy:special"}, []command.Param{command.StrParam("event")}
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "latency", Arity: -2, Group: "server", Since: since, Complexity: "Depends on the subcommand",
-		Summary: "Reports command latency and latency spikes.", Note: "See [monitoring](../monitor.md).",
+		Summary: "Reports command latency and latency spikes.", Note: "See [slow log and latency](monitoring.md#slow-log-and-latency).",
 	}, nil, nil, []*command.Row{
 		{
 			Name: "doctor", Arity: 2, Flags: admin, Since: since, Complexity: "O(1)", Tips: tips,

@@ -15,7 +15,7 @@ func slowlogRow() *command.Row {
 	const admin, everyNode = command.Admin | command.Loading | command.Stale | command.Slow | command.AllNodes, "request_policy:all_nodes"
 	return command.HelpSince(command.Container(&command.Row{
 		Name: "slowlog", Arity: -2, Group: "server", Since: "2.2.12", Complexity: "Depends on the subcommand",
-		Summary: "Inspects the log of slow commands.", Note: "See [monitoring](../monitor.md).",
+		Summary: "Inspects the log of slow commands.", Note: "See [slow log and latency](monitoring.md#slow-log-and-latency).",
 	}, nil, nil, []*command.Row{
 		{
 			Name: "get", Arity: -2, Flags: admin, Since: "2.2.12", Complexity: "O(N) for N entries returned",
@@ -74,6 +74,6 @@ func slowlogGet(c *command.Ctx) {
 func monitorRow() *command.Row {
 	return &command.Row{
 		Name: "monitor", Arity: 1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoQueue | command.AllNodes, Op: command.OpMonitor, Route: command.Local, Group: "server", Since: "1.0.0",
-		Summary: "Streams the commands that clients run.", Note: "See [messaging](../messaging.md).",
+		Summary: "Streams the commands that clients run.", Note: "See [edge cases](edge-cases.md#monitor).",
 	}
 }

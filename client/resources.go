@@ -45,6 +45,14 @@ type Sample struct {
 	Clients        int     `json:"clients"`
 	Keys           int64   `json:"keys"`
 	Slots          int     `json:"slots"` // slots held as primary or in-sync replica
+
+	// The fields below are nil from nodes older than 0.3.0.
+
+	Hits         *float64 `json:"hits,omitempty"` // keyspace hits
+	Misses       *float64 `json:"misses,omitempty"`
+	Expired      *float64 `json:"expired,omitempty"`
+	Errors       *float64 `json:"errors,omitempty"`         // error replies
+	ReplLagBytes *float64 `json:"repl_lag_bytes,omitempty"` // writes that replicas have not acknowledged yet
 }
 
 // Resources returns all nodes' usage over span, up to a day. A span of 0 selects only the newest sample.

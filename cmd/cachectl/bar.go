@@ -17,7 +17,7 @@ const (
 )
 
 // bar is a progress bar with an ETA. It writes from its own goroutine, so that a blocked terminal cannot keep the
-// command from exiting. go-pretty's bar assumes a start at zero, so its ETA is wrong for a running rebalance.
+// command from exiting.
 type bar struct {
 	screen terminal
 	lines  chan string // capacity 1: only the newest line matters

@@ -23,7 +23,7 @@ type completionCmd struct {
 }
 
 func (*completionCmd) Help() string {
-	return `The shell then completes commands, flags, and the addresses of nodes. Add one line to its file:
+	return `To complete commands, flags and node addresses, add one of these lines to your shell's startup file:
 
     eval "$(cachectl completion bash)"     # ~/.bashrc
     eval "$(cachectl completion zsh)"      # ~/.zshrc, after compinit
@@ -103,9 +103,13 @@ func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []str
 	if err != nil {
 		return nil
 	}
+	addr, err := address(g.Addr, io.Discard)
+	if err != nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
-	e := &env{addr: address(g.Addr, io.Discard), login: client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply}}
+	e := &env{addr: addr, login: client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply}}
 	if s, err := e.status(ctx); err == nil {
 		for _, n := range s.Nodes {
 			if shellWord.MatchString(n.Addr) {

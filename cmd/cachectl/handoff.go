@@ -13,14 +13,16 @@ import (
 const idlePolls = 10
 
 type failoverCmd struct {
-	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
-	Timeout time.Duration `default:"30s" help:"Give up watching after this long."`
+	Node    string        `arg:"" predictor:"node" help:"${node}"`
+	Timeout time.Duration `default:"30s" help:"Maximum time to wait. The failover continues after a timeout."`
 }
 
 func (*failoverCmd) Help() string {
-	return `The node hands over what it is primary of to other nodes that have it in sync. No request fails and no write is lost; the node
-keeps its copies. By itself it is primary of nothing again before it is started anew, and --auto-rebalance waits for that, too;
-cachectl rebalance gives it slots at once. See drain for a node that is to have none for longer.
+	return `Promotes an in-sync replica of each of the node's primary slots. No request fails, no write is lost, and the node remains a
+replica. The exit code is 0 only if the node has no primary slots left.
+
+The node gets no primary slots until it restarts or you run "cachectl rebalance", even with --auto-rebalance. To keep a node empty
+across restarts, use "cachectl drain".
 
     cachectl failover 127.0.0.1:7001`
 }
@@ -30,17 +32,17 @@ func (f *failoverCmd) Run(e *env) error {
 }
 
 type drainCmd struct {
-	Node    string        `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
-	Undo    bool          `help:"Let a drained node get slots again."`
-	Timeout time.Duration `default:"10m" help:"Give up watching after this long; the node goes on being drained."`
+	Node    string        `arg:"" predictor:"node" help:"${node}"`
+	Undo    bool          `help:"Allow a drained node to hold slots again."`
+	Timeout time.Duration `default:"10m" help:"Maximum time to wait. The drain continues after a timeout."`
 }
 
 func (*drainCmd) Help() string {
-	return `The node hands over what it is primary of, and its copies are made at other nodes, as far as there are enough of them; it gets
-nothing until the drain is undone, also after it was started anew. Where nobody else has a slot in sync, nothing is done.
+	return `Hands the node's primary slots over to their replicas, and rebuilds its replica slots on other nodes if there are enough nodes.
+The drain is refused if one of its slots has no in-sync replica. The node gets no slots until you undo the drain, even after a restart.
 
-    cachectl drain 127.0.0.1:7001 && stop-that-machine
-    cachectl drain --undo 127.0.0.1:7001`
+    cachectl drain 7001
+    cachectl drain --undo 7001 && cachectl rebalance`
 }
 
 func (d *drainCmd) Run(e *env) error {
@@ -55,11 +57,18 @@ func (d *drainCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.printResolved(n)
-	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Undrain(ctx, n.ID) }); err != nil {
+	// Send the request in any state: the status may be stale, and does not show whether a dead node is drained.
+	if err := e.change(requestTimeout, func(ctx context.Context, c *client.Conn) error { return c.Undrain(ctx, n.ID) }); err != nil {
 		return err
 	}
-	return e.result(handoffResult{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, fmt.Sprintf("%s may get slots again", n.Addr))
+	text := " can hold slots again; run `cachectl rebalance` to move slots to it"
+	switch {
+	case !n.Alive():
+		text = " can hold slots when it is up again"
+	case n.State != client.StateDraining:
+		text = " is not drained; nothing to undo"
+	}
+	return e.result(handoffResult{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, plain(n.Addr)+text)
 }
 
 // handoffResult is the JSON output of failover and drain.
@@ -93,31 +102,48 @@ func (e *env) runHandoff(name string, timeout time.Duration, ask func(*client.Co
 	if err != nil {
 		return err
 	}
-	e.printResolved(node)
+	action := "failing over"
+	if all {
+		action = "draining"
+	}
+	e.printResolved(action, node)
 	var h client.Handover
-	err = e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error {
+	err = e.change(requestTimeout, func(ctx context.Context, c *client.Conn) error {
 		h, err = ask(c, ctx, node.ID)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	after, left, err := e.watchHandoff(node.NodeStatus, before, h, timeout, all)
+	after, now, err := e.watchHandoff(node, before, h, timeout, all)
 	if err != nil {
 		return err
 	}
-	r := handoffResult{Node: node.ID, Addr: node.Addr, Handed: h.Handed, Stuck: h.Stuck, PrimarySlots: left}
-	text := fmt.Sprintf("%s has handed over %d slots, and is primary of %d", node.Addr, h.Handed, left)
+	r := handoffResult{Node: node.ID, Addr: node.Addr, Handed: h.Handed, Stuck: h.Stuck, PrimarySlots: now.PrimarySlots}
+	moved := counted(max(0, node.PrimarySlots-now.PrimarySlots), "slot")
+	text := fmt.Sprintf("%s handed over %s, and now has %s", plain(node.Addr), moved, slotCounts(now.PrimarySlots, now.ReplicaSlots))
 	if successors := gained(before, after); h.Handed > 0 && successors != "" {
-		text += "\nnodes that had copies in sync took over: " + successors
+		text += "\nnew primaries: " + plain(successors)
+	}
+	if all && now.ReplicaSlots > 0 {
+		text += "\nits replica slots stay until you add a node, because too few other nodes can hold them"
 	}
 	if err := e.result(r, text); err != nil {
 		return err
 	}
-	if h.Stuck > 0 {
-		return fmt.Errorf("%d slots stay at %s: no other node has them, or those next to them, in sync", h.Stuck, node.Addr)
+	switch {
+	case now.PrimarySlots > h.Stuck:
+		return fmt.Errorf("%s is still the primary of %s; check `cachectl status` for a rebalance or a failed node, and try again",
+			node.Addr, counted(now.PrimarySlots, "slot"))
+	case h.Stuck > 0:
+		return fmt.Errorf("%s is still the primary of %s that no in-sync replica could take over; check that the cluster has replicas, run `cachectl wait`, and try again",
+			node.Addr, counted(h.Stuck, "slot"))
 	}
 	return nil
+}
+
+func slotCounts(primary, replica int) string {
+	return fmt.Sprintf("%d primary and %d replica slots", primary, replica)
 }
 
 // gained lists the nodes that are primary of more slots than before, with how many more.
@@ -135,13 +161,13 @@ func gained(before, after *client.Status) string {
 	return few(list)
 }
 
-// watchHandoff polls until the node's movable slots have moved, or progress stops. left counts its primary slots.
-func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, left int, err error) {
+// watchHandoff polls until the node's movable slots have moved, or progress stops. now is its final status.
+func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h client.Handover, timeout time.Duration, all bool) (last *client.Status, now client.NodeStatus, err error) {
 	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	left = node.PrimarySlots
+	left := node.PrimarySlots
 	replicas := node.ReplicaSlots
 	show, end := e.handoffProgress(node, h.Stuck, all, all && canMoveReplicas(before, node.ID))
 	defer end()
@@ -150,9 +176,9 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 		if err == nil {
 			n, err := findNode(s, node.ID)
 			if err != nil {
-				return nil, 0, err
+				return nil, now, err
 			}
-			show(n.NodeStatus)
+			show(n)
 			quiet++
 			if s.Slots.Migrating > 0 || s.Epoch == before.Epoch && h.Handed > 0 || n.ReplicaSlots != replicas || n.PrimarySlots != left {
 				quiet = 0
@@ -160,22 +186,19 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 			left, replicas = n.PrimarySlots, n.ReplicaSlots
 			switch {
 			case all && left <= h.Stuck && (replicas == 0 || !canMoveReplicas(s, n.ID)):
-				return s, left, nil
+				return s, n, nil
 			case !all && (left <= h.Stuck || quiet >= idlePolls):
-				return s, left, nil
+				return s, n, nil
 			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			if e.ctx.Err() != nil {
-				return nil, 0, e.ctx.Err()
+				return nil, now, e.ctx.Err()
 			}
-			has := fmt.Sprintf("is still primary of %d slots", left)
-			if all {
-				has += fmt.Sprintf(", and has copies of %d", replicas)
-			}
-			return nil, 0, fmt.Errorf("not done after %s: %s %s", timeout, node.Addr, has)
+			return nil, now, fmt.Errorf("timed out after %s: %s still has %s; follow the progress with `cachectl status --watch`",
+				timeout, node.Addr, slotCounts(left, replicas))
 		}
 	}
 }
@@ -184,7 +207,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 func canMoveReplicas(s *client.Status, id string) bool {
 	able := 0
 	for _, n := range s.Nodes {
-		if n.ID != id && n.Alive() && n.State != "draining" {
+		if n.ID != id && n.Alive() && n.State != client.StateDraining {
 			able++
 		}
 	}
@@ -199,7 +222,7 @@ func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasM
 		last := first
 		return func(n client.NodeStatus) {
 			if e.tty && !e.json && (n.PrimarySlots != last.PrimarySlots || all && n.ReplicaSlots != last.ReplicaSlots) {
-				fmt.Fprintf(e.stdout, "%s is primary of %d slots, and has copies of %d\n", n.Addr, n.PrimarySlots, n.ReplicaSlots)
+				fmt.Fprintf(e.stdout, "%s has %s\n", plain(n.Addr), slotCounts(n.PrimarySlots, n.ReplicaSlots))
 			}
 			last = n
 		}, func() {}
@@ -212,9 +235,9 @@ func (e *env) handoffProgress(first client.NodeStatus, stuck int, all, replicasM
 	}
 	bar := e.newBar()
 	return func(n client.NodeStatus) {
-		has := fmt.Sprintf("primary of %d slots", n.PrimarySlots)
+		has := fmt.Sprintf("%d primary slots", n.PrimarySlots)
 		if replicasMove {
-			has += fmt.Sprintf(", %d copies", n.ReplicaSlots)
+			has = slotCounts(n.PrimarySlots, n.ReplicaSlots)
 		}
 		bar.show(steps(first)-steps(n), steps(first), has)
 	}, func() { bar.end("") }

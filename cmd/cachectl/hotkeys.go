@@ -1,13 +1,7 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/ringcache/ringcache/client"
@@ -17,14 +11,13 @@ import (
 const maxTopKeys = 1024
 
 type hotkeysCmd struct {
-	Limit int `default:"20" placeholder:"N" help:"Show so many keys, at most 1024."`
+	Limit int `default:"20" placeholder:"N" help:"Number of keys to list, at most 1024."`
 	watchFlags
 }
 
 func (*hotkeysCmd) Help() string {
-	return `The keys that are used most of late, over all nodes. Nodes look at one use in 64, and forget within some ten seconds: a key is
-used at least "ops/s" times a second, and at most "error" more. A key that is longer than 128 bytes is shown by its beginning;
-"length" is that of the whole key.
+	return `Nodes sample one in 64 key accesses over roughly the last ten seconds, so rates are estimates: a key's rate is between OPS/S and
+OPS/S plus MARGIN ("error" in JSON). Key names are truncated to 128 bytes; NAME-LENGTH is the full length.
 
     cachectl hotkeys -o json | jq -r '.[] | select(.ops_per_sec > 1000) | .key'`
 }
@@ -51,43 +44,19 @@ type hotKey struct {
 }
 
 func (h *hotkeysCmd) Run(e *env) error {
-	type identity struct {
-		key    string
-		length int64
-		db     int
+	top, missing, err := e.hotKeys(h.Limit)
+	if unsupported(err) {
+		top, err = e.legacyHotKeys(h.Limit)
 	}
-	byKey := map[identity]*hotKey{}
-	err := e.forEachPrimary(func(ctx context.Context, n client.NodeStatus, c *client.Conn) error {
-		keys, err := c.HotKeys(ctx, h.Limit)
-		for _, k := range keys {
-			id := identity{string(k.Key), k.Length, k.DB}
-			sum := byKey[id]
-			if sum == nil {
-				sum = &hotKey{Key: id.key, Length: k.Length, Slot: k.Slot, DB: k.DB}
-				byKey[id] = sum
-			}
-			sum.OpsPerSec += k.OpsPerSec
-			sum.Error += k.Error
-			if k.OpsPerSec >= sum.nodeOps { // replicas and former primaries may report the key too
-				sum.nodeOps, sum.Node = k.OpsPerSec, client.SlotNode{ID: n.ID, Addr: n.Addr}
-			}
-		}
-		return err
-	})
 	if err != nil {
 		return err
 	}
-	top := make([]hotKey, 0, len(byKey))
-	for _, k := range byKey {
+	defer e.showMissing(missing)
+	for i, k := range top {
 		if !utf8.ValidString(k.Key) {
-			k.KeyBytes = []byte(k.Key)
+			top[i].KeyBytes = []byte(k.Key)
 		}
-		top = append(top, *k)
 	}
-	slices.SortFunc(top, func(a, b hotKey) int {
-		return cmp.Or(cmp.Compare(b.OpsPerSec, a.OpsPerSec), cmp.Compare(a.Key, b.Key), cmp.Compare(a.DB, b.DB), cmp.Compare(a.Length, b.Length))
-	})
-	top = top[:min(h.Limit, len(top))]
 	if e.json {
 		return e.writeJSON(top)
 	}
@@ -95,15 +64,39 @@ func (h *hotkeysCmd) Run(e *env) error {
 	for i, k := range top {
 		rows[i] = []any{keyText(k.Key), k.Length, k.Slot, k.DB, k.Node.Addr, rateText(k.OpsPerSec), rateText(k.Error)}
 	}
-	e.table([]any{"key", "length", "slot", "db", "node", "ops/s", "error"}, rows)
+	e.table([]any{"key", "name-length", "slot", "db", "node", "ops/s", "margin"}, rows, "name-length")
 	return nil
 }
 
-// keyText shows a key as one word that is safe for a terminal. Keys with other characters are quoted as in Go.
-func keyText(key string) string {
-	needsQuote := func(r rune) bool { return r == utf8.RuneError || r == '"' || unicode.IsSpace(r) || !unicode.IsPrint(r) }
-	if key == "" || strings.ContainsFunc(key, needsQuote) {
-		return strings.ReplaceAll(strconv.Quote(key), " ", `\x20`)
+// hotKeys fetches the hotkeys view, and adds the node IDs.
+func (e *env) hotKeys(limit int) ([]hotKey, []client.Silent, error) {
+	var view struct {
+		Keys []struct {
+			listedKey
+			OpsPerSec float64 `json:"ops_per_sec"`
+			Error     float64 `json:"error"`
+		} `json:"keys"`
+		Missing []client.Silent `json:"missing"`
 	}
-	return key
+	if _, err := e.view("hotkeys", map[string]any{"count": limit}, &view); err != nil {
+		return nil, nil, err
+	}
+	s, err := e.status(e.ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	ids := map[string]string{}
+	for _, n := range s.Nodes {
+		if n.Alive() || ids[n.Addr] == "" {
+			ids[n.Addr] = n.ID
+		}
+	}
+	top := make([]hotKey, len(view.Keys))
+	for i, k := range view.Keys {
+		top[i] = hotKey{
+			Key: k.name(), Length: k.Length, Slot: k.Slot, DB: k.DB,
+			Node: client.SlotNode{ID: ids[k.Node], Addr: k.Node}, OpsPerSec: k.OpsPerSec, Error: k.Error,
+		}
+	}
+	return top, view.Missing, nil
 }

@@ -5,12 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/alecthomas/kong"
 
 	"github.com/ringcache/ringcache/client"
 )
@@ -21,16 +17,16 @@ const (
 )
 
 type logsCmd struct {
-	Follow bool   `short:"f" help:"Go on with new lines, until Ctrl-C."`
-	Since  string `placeholder:"10m|TIME" help:"Show all lines of this last time, or since a time such as 2026-01-31T12:00:00Z."`
-	Level  string `enum:"debug,info,notice,warn,warning,error" default:"debug" placeholder:"LEVEL" help:"Leave out lines below this level: debug, info, warn or error."`
-	Node   string `placeholder:"NODE" help:"Show only this node: its address, its port, or the beginning of its id."`
+	Follow bool   `short:"f" help:"Stream new lines until you press Ctrl-C."`
+	Since  string `placeholder:"10m|TIME" help:"Show lines newer than a duration such as 10m, or a time such as 2026-01-31T12:00:00Z."`
+	Level  string `enum:"debug,info,notice,warn,warning,error" default:"debug" placeholder:"LEVEL" help:"Minimum level: debug, info, warn or error."`
+	Node   string `placeholder:"NODE" predictor:"node" help:"Show only this node: ${node}"`
 	Lines  *int   `short:"n" placeholder:"N" help:"Show only the newest N lines, 2000 at most. Default: 200, or all with --since."`
 }
 
 func (*logsCmd) Help() string {
-	return `Each node keeps its newest lines in memory. Of a node that is down you see the last warnings, which other nodes keep.
-With --follow, cachectl goes on at another node if its own fails. With -o json, each line is one object.
+	return `Each node keeps its recent log lines in memory. For a node that is down, you see its last warnings and errors, which the other
+nodes keep. If the connected node fails during --follow, cachectl tries the other nodes. With -o json, each line is one object.
 
     cachectl logs --since 10m --level warn
     cachectl logs -f -o json | jq -r 'select(.level == "error") | .message'`
@@ -63,7 +59,7 @@ func (l *logsCmd) since(now time.Time) (time.Time, error) {
 // firstQuery selects the newest lines or, with --since but no --lines, the first page from that time.
 func (l *logsCmd) firstQuery() (q client.LogQuery, err error) {
 	redisNames := map[string]string{"notice": "info", "warning": "warn"}
-	q = client.LogQuery{Level: cmp.Or(redisNames[l.Level], l.Level), Node: l.Node}
+	q = client.LogQuery{Level: cmp.Or(redisNames[l.Level], l.Level)}
 	switch {
 	case l.Lines != nil:
 		q.Limit = max(*l.Lines, 1)
@@ -74,26 +70,26 @@ func (l *logsCmd) firstQuery() (q client.LogQuery, err error) {
 	return q, err
 }
 
-func (l *logsCmd) Run(e *env, k *kong.Context) error {
+func (l *logsCmd) Run(e *env) error {
 	q, err := l.firstQuery()
 	if err != nil {
 		return err
 	}
-	p := &logPrinter{e: e, notes: k.Stderr, colours: e.tty && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+	if q.Node, err = l.nodeFilter(e); err != nil {
+		return err
+	}
+	p := &logPrinter{e: e, notes: e.stderr, colours: e.colours}
 	r := &logReader{e: e, addr: e.addr, known: []string{e.addr}}
 	defer r.close()
 	logs, err := r.fetch(q)
-	if refused := (*client.ServerError)(nil); errors.As(err, &refused) && strings.HasPrefix(refused.Text, "ERR unknown ") {
-		return fmt.Errorf("%s keeps no log: it runs an older version, or is no node of ringcache", e.addr)
-	}
 	if err != nil {
-		return err
+		return explainUnsupported(e.addr, err)
 	}
 	switch {
 	case l.Lines != nil && *l.Lines == 0:
 		logs.Lines = nil
 	case l.Lines == nil && q.After == "" && logs.More:
-		p.note("these are the newest %d lines; --since shows older ones", len(logs.Lines))
+		p.note("showing the newest %s; use --since for older ones", counted(len(logs.Lines), "line"))
 	}
 	logs.More = logs.More && q.After != "" // without a cursor, More refers to older lines
 	for began := logs.TimeUS; ; {
@@ -115,6 +111,25 @@ func (l *logsCmd) Run(e *env, k *kong.Context) error {
 			return err
 		}
 	}
+}
+
+// nodeFilter resolves --node to an ID or an address. An address selects every node that has had it.
+func (l *logsCmd) nodeFilter(e *env) (string, error) {
+	if l.Node == "" {
+		return "", nil
+	}
+	s, err := e.status(e.ctx)
+	if err != nil {
+		return "", err
+	}
+	switch found := matchNodes(s, l.Node); {
+	case len(found) == 0 && len(l.Node) >= minIDPrefix:
+		return l.Node, nil // perhaps a removed node, whose warnings the others still keep
+	case shareAddress(found) && !matchesID(found[0].ID, l.Node):
+		return found[0].Addr, nil
+	}
+	n, err := findNode(s, l.Node)
+	return n.ID, err
 }
 
 // logReader fetches log pages from one node, and fails over to the others.
@@ -144,10 +159,7 @@ func (r *logReader) fetch(q client.LogQuery) (logs *client.Logs, err error) {
 	}
 	if err != nil {
 		r.close()
-		if timedOut(err) {
-			err = &timeoutError{r.addr, err}
-		}
-		return nil, err
+		return nil, explainNetwork(r.addr, err)
 	}
 	// A node that has just started knows only itself, so its list must not replace ours.
 	if len(logs.Nodes) > 1 {
@@ -159,11 +171,14 @@ func (r *logReader) fetch(q client.LogQuery) (logs *client.Logs, err error) {
 // fetchAny tries each node until one replies. If all fail, it returns the first error.
 func (r *logReader) fetchAny(q client.LogQuery) (*client.Logs, error) {
 	logs, first := r.fetch(q)
+	if first != nil && !timedOut(first) { // a tunnel may have dropped the connection, and be the only way in
+		logs, first = r.fetch(q)
+	}
 	if first == nil {
 		return logs, nil
 	}
 	next := slices.Index(r.known, r.addr) + 1
-	// retry the current node last: it may only have closed the connection
+	// retry the current node last: it may only have been slow
 	for _, addr := range slices.Concat(r.known[next:], r.known[:next]) {
 		r.addr = addr
 		if logs, err := r.fetch(q); err == nil {
@@ -188,12 +203,12 @@ func (r *logReader) await(q client.LogQuery, atOnce bool, p *logPrinter) *client
 			return nil
 		case err == nil:
 			if told {
-				p.note("%s answers", r.addr)
+				p.note("reconnected to %s", r.addr)
 			}
 			return logs
 		case !told:
 			told = true
-			p.note("no node answers, trying again: %s", err.Error())
+			p.note("no node is reachable, retrying: %s", withoutPrefixes(err.Error()))
 		}
 	}
 }

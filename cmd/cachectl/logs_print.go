@@ -57,7 +57,7 @@ func (p *logPrinter) print(logs *client.Logs) error {
 	missing := map[string]bool{}
 	for _, m := range logs.Missing {
 		if missing[m.Node] = true; !p.missing[m.Node] {
-			p.note("of %s there are only the warnings that other nodes keep: %s", m.Node, m.Error)
+			p.note("showing only the saved warnings of %s: %s", m.Node, withoutPrefixes(m.Error))
 		}
 	}
 	p.missing = missing
@@ -67,10 +67,7 @@ func (p *logPrinter) print(logs *client.Logs) error {
 // text writes l in human-readable form.
 func (p *logPrinter) text(out *bytes.Buffer, l *client.LogLine) {
 	if l.Lost > 0 {
-		lost := fmt.Sprintf("-- %d lines of %s are lost here", l.Lost, l.Node)
-		if l.Lost == 1 {
-			lost = "-- 1 line of " + l.Node + " is lost here"
-		}
+		lost := fmt.Sprintf("-- %s from %s dropped here", counted(int(l.Lost), "line"), l.Node)
 		fmt.Fprintln(out, p.paint(logFaint, lost))
 	}
 	level := p.paint(logColours[l.Level], fmt.Sprintf("%-5s", strings.ToUpper(l.Level)))

@@ -26,7 +26,7 @@ func logsReply(logs client.Logs, messages ...string) []string {
 }
 
 func TestLogsPrints(t *testing.T) {
-	n := startNode(t, map[string][]string{logsQuery(`"level":"warn","node":"b"`): logsReply(client.Logs{
+	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, logsQuery(`"level":"warn","node":"127.0.0.1:7001"`): logsReply(client.Logs{
 		Nodes: []string{"b:1", "long:2"}, Missing: []client.Silent{{Node: "b:1", Error: "down\x1b[2J"}}, More: true,
 		Lines: []client.LogLine{{
 			TimeUS: logsAt.UnixMicro() + 5000, Node: "b:1", Level: "warn", Message: "größe\x1b]0;x\a\n\u009b", Lost: 7,
@@ -34,14 +34,14 @@ func TestLogsPrints(t *testing.T) {
 		}},
 	})})
 	logs := func(tty bool, args ...string) string {
-		return call(t, tty, append([]string{"-a", n.addr, "logs", "--level", "warning", "--node", "b"}, args...)...)
+		return call(t, tty, append([]string{"-a", n.addr, "logs", "--level", "warning", "--node", "localhost:7001"}, args...)...)
 	}
 	const notes = `--- stderr
-cachectl: these are the newest 1 lines; --since shows older ones
-cachectl: of b:1 there are only the warnings that other nodes keep: down\x1b[2J
+cachectl: showing the newest 1 line; use --since for older ones
+cachectl: showing only the saved warnings of b:1: down\x1b[2J
 --- exit 0
 `
-	const plain = `-- 7 lines of b:1 are lost here
+	const plain = `-- 7 lines from b:1 dropped here
 2026-01-31 12:00:00.005 b:1    WARN  größe\x1b]0;x\x07\x0a\xc2\x9b err="no \"key\"" k\x0d="" n=1
 ` + notes
 	t.Setenv("TERM", "xterm")
@@ -87,7 +87,7 @@ func TestLogsRefuses(t *testing.T) {
 	old := startNode(t, nil)
 	for args, want := range map[string]string{
 		"--since soon": "exit 2", "--since=-1m": "exit 2", "--level loud": "exit 2", "-n 2001": "exit 2", "--lines=-1": "exit 2",
-		"-f": "it runs an older version, or is no node of ringcache\n--- exit 1",
+		"-f": "is not a ringcache node; upgrade it, or choose another node with -a\n--- exit 1",
 	} {
 		if got := call(t, false, append([]string{"-a", old.addr, "logs"}, strings.Fields(args)...)...); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", args, got)

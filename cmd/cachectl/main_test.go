@@ -13,11 +13,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
+
+	release "github.com/ringcache/ringcache/internal/version"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +30,8 @@ var update = flag.Bool("update", false, "write the golden files of testdata anew
 // node is a fake server. It returns the scripted replies for each command in order, repeating the last.
 type node struct {
 	addr    string
-	mu      sync.Mutex // guards replies
+	conns   atomic.Int32 // connections accepted
+	mu      sync.Mutex   // guards replies
 	replies map[string][]string
 }
 
@@ -45,6 +49,7 @@ func startNode(t *testing.T, replies map[string][]string) *node {
 			if err != nil {
 				return
 			}
+			n.conns.Add(1)
 			serving.Go(func() { n.serve(c) })
 		}
 	})
@@ -154,68 +159,75 @@ func TestGolden(t *testing.T) {
 			"CLUSTER DRAIN " + idB:    {"*2\r\n:8194\r\n:0\r\n"},
 		})
 	}
-	keeping := startNode(t, map[string][]string{
-		"CLUSTER STATUS":          {statusReady, primaryOf(4, 9, 0)},
-		"CLUSTER HANDOVER " + idB: {"*2\r\n:8190\r\n:4\r\n"},
-		"CLUSTER DRAIN " + idB:    {"-ERR nobody else has slots of this node in sync: 4 of them\r\n"},
-		"CLUSTER UNDRAIN " + idB:  {"+OK\r\n"},
-	})
-	slow := startNode(t, map[string][]string{
-		"CLUSTER STATUS": {statusReady, primaryOf(8000, 9, 8000)}, "CLUSTER DRAIN " + idB: {"*2\r\n:8194\r\n:0\r\n"},
-		"CLUSTER HANDOVER " + idB: {"*1\r\n:1\r\n"},
-	})
+	keeping := func() *node {
+		return startNode(t, map[string][]string{
+			"CLUSTER STATUS":          {statusReady, primaryOf(4, 9, 0)},
+			"CLUSTER HANDOVER " + idB: {"*2\r\n:8190\r\n:4\r\n"},
+			"CLUSTER DRAIN " + idB:    {"-ERR control: nobody else has slots of this node in sync: 4 of them\r\n"},
+		})
+	}
+	draining := startNode(t, map[string][]string{"CLUSTER STATUS": {primaryOf(0, 9, 0)}, "CLUSTER UNDRAIN " + idB: {"+OK\r\n"}})
+	slow := func() *node {
+		return startNode(t, map[string][]string{
+			"CLUSTER STATUS": {primaryOf(8000, 9, 8000)}, "CLUSTER DRAIN " + idB: {"*2\r\n:8194\r\n:0\r\n"},
+			"CLUSTER HANDOVER " + idB: {"*1\r\n:1\r\n"},
+		})
+	}
 	locked := startNode(t, map[string][]string{"CLUSTER STATUS": {"-NOAUTH Authentication required.\r\n"}})
 	for name, test := range map[string]struct {
 		node *node
 		tty  bool
 		args string
 	}{
-		"status":        {node: good, args: "status"},
-		"status-tty":    {node: good, args: "status", tty: true},
-		"status-json":   {node: good, args: "status -o json"},
-		"status-part":   {node: starting, args: "status"},
-		"status-odd":    {node: odd, args: "status"},
-		"status-none":   {node: closed, args: "status"},
-		"nodes":         {node: good, args: "nodes"},
-		"nodes-json":    {node: good, args: "nodes -o json"},
-		"slots":         {node: good, args: "slots"},
-		"slots-tty":     {node: good, args: "slots", tty: true},
-		"slots-json":    {node: good, args: "slots -o json"},
-		"slots-all":     {node: good, args: "slots --all"},
-		"slots-all-tty": {node: good, args: "slots --all", tty: true},
-		"slots-usage":   {node: good, args: "slots --all --by ops"},
-		"nodes-tty":     {node: good, args: "nodes", tty: true},
-		"slots-odd":     {node: odd, args: "slots"},
-		"wait":          {node: good, args: "wait"},
-		"wait-nodes":    {node: good, args: "wait --nodes 2"},
-		"wait-json":     {node: good, args: "wait -o json"},
-		"wait-more":     {node: good, args: "wait --nodes 3 --timeout 1s"},
-		"wait-timeout":  {node: starting, args: "wait --timeout 1s"},
-		"wait-locked":   {node: locked, args: "wait"},
-		"wait-usage":    {node: good, args: "wait --nodes x"},
-		"failover":      {node: taking(), args: "failover 127.0.0.1:7001"},
-		"failover-tty":  {node: taking(), args: "failover " + idB, tty: true},
-		"failover-some": {node: keeping, args: "failover bbbb -o json"},
-		"failover-odd":  {node: slow, args: "failover b"},
-		"failover-who":  {node: good, args: "failover 127.0.0.1:9"},
-		"drain":         {node: taking(), args: "drain b -o json"},
-		"drain-stuck":   {node: keeping, args: "drain b"},
-		"drain-slow":    {node: slow, args: "drain b --timeout 150ms"},
-		"drain-undo":    {node: keeping, args: "drain --undo b"},
-		"drain-usage":   {node: good, args: "drain"},
-		"help-drain":    {node: good, args: "drain -h"},
-		"no-command":    {node: good, args: ""},
-		"unknown":       {node: good, args: "frobnicate"},
-		"bad-output":    {node: good, args: "status -o xml"},
-		"help":          {node: good, args: "-h"},
-		"help-wait":     {node: good, args: "wait -h"},
-		"version":       {node: good, args: "--version"},
+		"status":         {node: good, args: "status"},
+		"status-tty":     {node: good, args: "status", tty: true},
+		"status-json":    {node: good, args: "status -o json"},
+		"status-part":    {node: starting, args: "status"},
+		"status-odd":     {node: odd, args: "status"},
+		"status-none":    {node: closed, args: "status"},
+		"nodes":          {node: good, args: "nodes"},
+		"nodes-json":     {node: good, args: "nodes -o json"},
+		"slots":          {node: good, args: "slots"},
+		"slots-tty":      {node: good, args: "slots", tty: true},
+		"slots-json":     {node: good, args: "slots -o json"},
+		"slots-all":      {node: good, args: "slots --all"},
+		"slots-all-tty":  {node: good, args: "slots --all", tty: true},
+		"slots-usage":    {node: good, args: "slots --all --by ops"},
+		"nodes-tty":      {node: good, args: "nodes", tty: true},
+		"slots-odd":      {node: odd, args: "slots"},
+		"wait":           {node: good, args: "wait"},
+		"wait-nodes":     {node: good, args: "wait --nodes 2"},
+		"wait-json":      {node: good, args: "wait -o json"},
+		"wait-more":      {node: good, args: "wait --nodes 3 --timeout 1s"},
+		"wait-timeout":   {node: starting, args: "wait --timeout 1s"},
+		"wait-locked":    {node: locked, args: "wait"},
+		"wait-usage":     {node: good, args: "wait --nodes x"},
+		"failover":       {node: taking(), args: "failover 127.0.0.1:7001"},
+		"failover-tty":   {node: taking(), args: "failover " + idB, tty: true},
+		"failover-some":  {node: keeping(), args: "failover bbbb -o json"},
+		"failover-odd":   {node: slow(), args: "failover bbbb"},
+		"failover-who":   {node: good, args: "failover 127.0.0.1:9"},
+		"drain":          {node: taking(), args: "drain 7001 -o json"},
+		"drain-stuck":    {node: keeping(), args: "drain 7001"},
+		"drain-slow":     {node: slow(), args: "drain 7001 --timeout 150ms"},
+		"drain-undo":     {node: draining, args: "drain --undo localhost:7001"},
+		"drain-undo-up":  {node: startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "CLUSTER UNDRAIN " + idB: {"+OK\r\n"}}), args: "drain --undo 7001"},
+		"help-rebalance": {node: good, args: "rebalance -h"},
+		"drain-usage":    {node: good, args: "drain"},
+		"help-drain":     {node: good, args: "drain -h"},
+		"no-command":     {node: good, args: ""},
+		"unknown":        {node: good, args: "frobnicate"},
+		"bad-output":     {node: good, args: "status -o xml"},
+		"help":           {node: good, args: "-h"},
+		"help-wait":      {node: good, args: "wait -h"},
+		"version":        {node: good, args: "--version"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("COLUMNS", "100")
 			t.Setenv("TERM", "dumb") // colours and bars have tests of their own
 			got := call(t, test.tty, append([]string{"-a", test.node.addr}, strings.Fields(test.args)...)...)
 			got = strings.ReplaceAll(got, test.node.addr, "ADDR")
+			got = strings.ReplaceAll(got, "cachectl "+release.String(), "cachectl VERSION")
 			file := filepath.Join("testdata", name+".golden")
 			if *update {
 				if err := os.WriteFile(file, []byte(got), 0o600); err != nil {
@@ -260,7 +272,7 @@ func TestNoNode(t *testing.T) {
 	l.Close()
 	for _, args := range []string{"status", "wait --timeout 1s"} {
 		got := call(t, false, strings.Fields(args)...)
-		if !strings.Contains(got, "connection refused") || strings.Count(got, "\n") != 3 || !strings.HasSuffix(got, "exit 1\n") {
+		if !strings.Contains(got, "connection refused; check") || strings.Contains(got, "dial") || strings.Count(got, "\n") != 3 || !strings.HasSuffix(got, "exit 1\n") {
 			t.Errorf("%s: %s", args, got)
 		}
 	}
@@ -280,13 +292,20 @@ func TestAddress(t *testing.T) {
 	for _, test := range []struct{ given, port, want, told string }{
 		{"", "", "127.0.0.1:7000", ""},
 		{"", "7005\n", "127.0.0.1:7005", ""},
+		{"7001", "7005", "127.0.0.1:7001", ""},
+		{":7001", "", "127.0.0.1:7001", ""},
+		{"localhost", "", "localhost:7000", ""},
+		{"10.0.0.1", "7005", "10.0.0.1:7005", ""},
+		{"::1", "", "[::1]:7000", ""},
+		{"[::1]:5", "", "[::1]:5", ""},
+		{"unix:/run/s", "", "unix:/run/s", ""},
 		{"h:1", "7005", "h:1", ""},
 		{"h:1", "tcp://10.96.0.7:7000", "h:1", ""},
-		{"", "tcp://10.96.0.7:7000", "127.0.0.1:7000", "cachectl: RINGCACHE_PORT is ignored, as Kubernetes sets it to the address of a service; asking 127.0.0.1:7000\n"},
+		{"", "tcp://10.96.0.7:7000", "127.0.0.1:7000", "cachectl: ignoring RINGCACHE_PORT, which Kubernetes set to a service address; using port 7000\n"},
 	} {
 		t.Setenv("RINGCACHE_PORT", test.port)
 		var stderr bytes.Buffer
-		if got := address(test.given, &stderr); got != test.want || stderr.String() != test.told {
+		if got, err := address(test.given, &stderr); err != nil || got != test.want || stderr.String() != test.told {
 			t.Errorf("%+v: %s, %q", test, got, stderr.String())
 		}
 	}

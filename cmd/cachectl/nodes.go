@@ -1,12 +1,19 @@
 package main
 
+import (
+	"slices"
+	"strconv"
+
+	"github.com/ringcache/ringcache/client"
+)
+
 type nodesCmd struct{ watchFlags }
 
 func (*nodesCmd) Help() string {
-	return `Each node with the beginning of its id, by which other commands can name it, and with what it was started with. The slots, keys and
-memory of the nodes are in cachectl status. With -o json, all that is known of them:
+	return `Other commands accept the ID or the address shown here. VOTER says whether a node counts toward the quorum; the leader is one
+of the voters. DOWN-SINCE appears while a node is down. A narrow terminal omits some columns; -o json has all fields and the full IDs.
 
-    cachectl nodes -o json | jq -r '.[].id'`
+    cachectl nodes -o json | jq -r '.[] | select(.state == "down") | .addr'`
 }
 
 func (*nodesCmd) Run(e *env) error {
@@ -17,18 +24,34 @@ func (*nodesCmd) Run(e *env) error {
 	if e.json {
 		return e.writeJSON(s.Nodes)
 	}
+	if len(s.Nodes) == 0 {
+		e.showHealth(s)
+		return nil
+	}
+	head := []any{"id", "node", "state", "pid", "weight", "zone", "version", "uptime", "voter"}
+	if slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.DownSince != 0 }) {
+		head = append(head, "down-since")
+	}
+	votersKnown := slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.Voter })
 	rows := make([][]any, len(s.Nodes))
 	for i, n := range s.Nodes {
-		rows[i] = []any{shortID(n.ID), n.Addr, stateOf(n), n.PID, n.Weight, dash(n.Zone)}
+		var pid, uptime, voter string
+		if n.PID != 0 && !unreachable(n) {
+			pid = strconv.Itoa(n.PID)
+		}
+		if (n.Version != "" || n.UptimeSec > 0) && !unreachable(n) {
+			uptime = ageText(n.UptimeSec)
+		}
+		switch {
+		case n.Leader:
+			voter = "leader"
+		case n.Voter:
+			voter = "yes"
+		case votersKnown:
+			voter = "no"
+		}
+		rows[i] = []any{shortID(n.ID), n.Addr, stateOf(n), pid, n.Weight, n.Zone, n.Version, uptime, voter, timeText(n.DownSince)}
 	}
-	e.table([]any{"id", "node", "state", "pid", "weight", "zone"}, rows)
+	e.table(head, rows, "pid", "weight", "zone", "version")
 	return nil
-}
-
-// dash replaces "" with "-", so that scripts can split columns on whitespace.
-func dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }

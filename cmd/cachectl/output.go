@@ -2,16 +2,15 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
+	"time"
 	"unicode/utf8"
-
-	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/ringcache/ringcache/internal/humanize"
 )
@@ -61,42 +60,9 @@ func (e *env) print(raw []byte, text func()) error {
 // writeJSON writes v on one line.
 func (e *env) writeJSON(v any) error { return json.NewEncoder(e.stdout).Encode(v) }
 
-// table prints escaped cells: with borders on a terminal, else as plain columns for awk. A table that is too wide for
-// the terminal falls back to fittedTable.
+// table prints escaped cells in left-aligned columns. On a terminal, it omits the dropped columns, in order, until the
+// table fits.
 func (e *env) table(head []any, rows [][]any, dropped ...string) {
-	if e.tty {
-		w := table.NewWriter()
-		w.SetStyle(table.StyleRounded)
-		w.AppendHeader(head)
-		for _, row := range rows {
-			cells := make([]any, len(row))
-			for i, cell := range row {
-				cells[i] = e.cell(cell)
-			}
-			w.AppendRow(cells)
-		}
-		bordered := w.Render()
-		top, _, _ := strings.Cut(bordered, "\n")
-		if width, _ := e.size(); utf8.RuneCountInString(top) > width {
-			e.fittedTable(head, rows, dropped)
-		} else {
-			fmt.Fprintln(e.stdout, bordered)
-		}
-		return
-	}
-	w := tabwriter.NewWriter(e.stdout, 0, 0, 2, ' ', 0)
-	for _, row := range append([][]any{head}, rows...) {
-		cells := make([]string, len(row))
-		for i, cell := range row {
-			cells[i] = strings.ReplaceAll(fmt.Sprint(e.cell(cell)), ", ", ",")
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
-	}
-	_ = w.Flush() // e.stdout records write errors
-}
-
-// fittedTable prints a table without borders, omitting the dropped columns in order until it fits the terminal.
-func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 	const gap = 2
 	lines := make([][]painted, 1+len(rows))
 	widths, total := make([]int, len(head)), -gap
@@ -105,9 +71,9 @@ func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 		for r, row := range rows {
 			cell, ok := row[c].(painted)
 			if !ok {
-				cell.text = plain(fmt.Sprint(row[c]))
+				cell.text = fmt.Sprint(row[c])
 			}
-			lines[1+r] = append(lines[1+r], cell)
+			lines[1+r] = append(lines[1+r], painted{dash(plain(cell.text)), cell.colour})
 		}
 		for _, line := range lines {
 			widths[c] = max(widths[c], utf8.RuneCountInString(line[c].text))
@@ -116,19 +82,52 @@ func (e *env) fittedTable(head []any, rows [][]any, dropped []string) {
 	}
 	width, _ := e.size()
 	for _, name := range dropped {
-		if c := slices.Index(head, any(name)); c >= 0 && total > width {
+		if c := slices.Index(head, any(name)); e.tty && c >= 0 && total > width {
 			total, widths[c] = total-gap-widths[c], 0
 		}
 	}
 	for _, line := range lines {
-		text := e.paint(line[0].colour, fmt.Sprintf("%-*s", widths[0], line[0].text))
-		for c := 1; c < len(line); c++ {
+		var text strings.Builder
+		for c, cell := range line {
 			if widths[c] > 0 {
-				text += e.paint(line[c].colour, fmt.Sprintf("%*s", gap+widths[c], line[c].text))
+				text.WriteString(e.paint(cell.colour, cell.text) + strings.Repeat(" ", gap+widths[c]-utf8.RuneCountInString(cell.text)))
 			}
 		}
-		fmt.Fprintln(e.stdout, text)
+		fmt.Fprintln(e.stdout, strings.TrimRight(text.String(), " "))
 	}
+}
+
+// dash replaces "" with "-", so that scripts can split columns on whitespace.
+func dash(s string) string { return cmp.Or(s, "-") }
+
+// counted formats a number with its noun: "1 slot", "2 slots".
+func counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// ageText formats a duration as one word with at most two units, such as 42s, 5m3s or 2d4h.
+func ageText(seconds int64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch {
+	case seconds >= day:
+		return fmt.Sprintf("%dd%dh", seconds/day, seconds%day/hour)
+	case seconds >= hour:
+		return fmt.Sprintf("%dh%dm", seconds/hour, seconds%hour/minute)
+	case seconds >= minute:
+		return fmt.Sprintf("%dm%ds", seconds/minute, seconds%minute)
+	}
+	return fmt.Sprintf("%ds", seconds)
+}
+
+// timeText formats a Unix time in milliseconds as one word, and 0 as "".
+func timeText(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
 // few lists the first items, and says how many more there are.
@@ -137,7 +136,7 @@ func few(items []string) string { return humanize.ShortList(items) }
 // columns is the default line width.
 const columns = 80
 
-// wrap formats an indented list within the given number of lines. If items are cut off, it adds their count and hint.
+// wrap formats an indented list within the given number of lines. If items are omitted, it adds their count and hint.
 func wrap(items []string, lines int, hint string) string {
 	const indent = "  "
 	var b strings.Builder
@@ -168,5 +167,5 @@ func wrap(items []string, lines int, hint string) string {
 	return b.String()
 }
 
-// bytesText formats a size in Redis's units: 1536 becomes 1.5kb.
+// bytesText formats a size for people: 1536 becomes 1.5KB.
 func bytesText(n int64) string { return humanize.Bytes(n) }

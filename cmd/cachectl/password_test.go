@@ -21,7 +21,16 @@ func TestPasswordFromFile(t *testing.T) {
 		}
 	}
 	works("a flag with the file's name", "--pass-file", file)
-	for _, args := range [][]string{{"--pass", "my", "s3cret"}, {"--pass", "-s3cret"}, {"--pass s3cret"}, {"--passs3cret"}, {"status", "-a", "redis://:s3cret@127.0.0.1:7000"}} {
+	for _, args := range [][]string{
+		{"--pass", "my", "s3cret"},
+		{"--pass", "-s3cret"},
+		{"--pass s3cret"},
+		{"--passs3cret"},
+		{"-a", "s3cret", "status"},
+		{"-a", "me:s3cret", "status"},
+		{"-a", "s3cret@127.0.0.1:1", "status"},
+		{"status", "-a", "redis://:s3cret@127.0.0.1:7000"},
+	} {
 		if got := call(t, false, args...); strings.Contains(got, "s3cret") || !strings.HasSuffix(got, "exit 2\n") {
 			t.Errorf("%q: %s", args, got)
 		}

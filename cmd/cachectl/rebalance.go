@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,14 +14,16 @@ import (
 )
 
 type rebalanceCmd struct {
-	Start  rebalanceStartCmd  `cmd:"" default:"withargs" help:"Have slots move to where they should be."`
-	Status rebalanceStatusCmd `cmd:"" help:"Show how far the rebalance is."`
-	Cancel rebalanceCancelCmd `cmd:"" help:"Leave the slots where they are."`
+	Start  rebalanceStartCmd  `cmd:"" default:"withargs" help:"Start a rebalance. This is the default subcommand."`
+	Status rebalanceStatusCmd `cmd:"" help:"Show the progress of the current or last rebalance."`
+	Cancel rebalanceCancelCmd `cmd:"" help:"Stop the rebalance. Slots that have moved are not moved back."`
 }
 
 func (*rebalanceCmd) Help() string {
-	return `Slots move so that nodes are evenly loaded by what their slots carry, as their weights say, with the fewest moves. Clients go on
-working meanwhile. The cluster goes on by itself, also when cachectl ends or a node fails.
+	return `Moves as few slots as possible to load each node in proportion to its weight. Run it after adding a node, or when a node has
+returned from a crash. Clients are served throughout, and the rebalance continues if cachectl exits or a node fails.
+
+The plan shows each node's share before and after. RECEIVES is the data that is copied to the node.
 
     cachectl rebalance --dry-run
     cachectl rebalance --wait --rate 50
@@ -29,10 +32,10 @@ working meanwhile. The cluster goes on by itself, also when cachectl ends or a n
 }
 
 type rebalanceStartCmd struct {
-	DryRun  bool          `help:"Only show what would move."`
-	Wait    bool          `help:"Wait until it is done, and show how far it is."`
-	Rate    rate          `placeholder:"MB/s" help:"The most that each node sends, in MB per second, or a size such as 500kb. Default: no bound."`
-	Timeout time.Duration `default:"0s" help:"With --wait: stop watching after this long; the rebalance goes on. 0: never."`
+	DryRun  bool          `help:"Show the plan without moving anything."`
+	Wait    bool          `help:"Show progress until the rebalance ends."`
+	Rate    rate          `placeholder:"MB/s" help:"Limit on the data that each node sends per second, in MB or as a size such as 500KB. Default: unlimited."`
+	Timeout time.Duration `default:"0s" help:"Maximum time for --wait; 0 means no limit. The rebalance continues after a timeout."`
 }
 
 // rate is bytes per second.
@@ -55,7 +58,7 @@ func (r *rate) UnmarshalText(text []byte) error {
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil || math.IsNaN(f) || f <= 0 || f*unit > maxRate || f*unit < 1 {
-		return fmt.Errorf("%q is no rate: a number of MB per second above 0, or a size such as 500kb", text)
+		return fmt.Errorf("%q must be a positive number of MB per second, or a size such as 500KB", text)
 	}
 	*r = rate(f * unit)
 	return nil
@@ -66,7 +69,7 @@ func (r *rebalanceStartCmd) Run(e *env) error {
 		return errors.New("--timeout must not be negative")
 	}
 	var plan *client.RebalancePlan
-	err := e.withConnTimeout(e.ctx, planTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err := e.change(planTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		if r.DryRun {
 			plan, err = c.PlanRebalance(ctx)
 		} else {
@@ -78,7 +81,12 @@ func (r *rebalanceStartCmd) Run(e *env) error {
 		return err
 	}
 	if plan.ID == 0 || !r.Wait {
-		return e.print(plan.Raw, func() { e.showPlan(plan, r.DryRun) })
+		return e.print(plan.Raw, func() {
+			e.showPlan(plan, r.DryRun)
+			if plan.ID != 0 {
+				fmt.Fprintln(e.stdout, "\nFollow the progress with `cachectl rebalance status --wait`.")
+			}
+		})
 	}
 	if !e.json {
 		e.showPlan(plan, false)
@@ -93,34 +101,35 @@ const planTimeout = 70 * time.Second
 func (e *env) showPlan(p *client.RebalancePlan, dry bool) {
 	switch {
 	case p.Slots == 0:
-		fmt.Fprintln(e.stdout, "nothing to move")
+		fmt.Fprintln(e.stdout, "the cluster is balanced; nothing to move")
 	case dry:
-		fmt.Fprintf(e.stdout, "%d slots would move: %d primaries, %d copies sent, %s\n", p.Slots, p.Primaries, p.Sent, bytesText(p.Bytes))
+		fmt.Fprintf(e.stdout, "%d slots would move: %d change primary, %d full syncs, %s to transfer\n", p.Slots, p.Primaries, p.Sent, bytesText(p.Bytes))
 	default:
-		fmt.Fprintf(e.stdout, "rebalance %d: %d slots move: %d primaries, %d copies sent, %s\n", p.ID, p.Slots, p.Primaries, p.Sent, bytesText(p.Bytes))
+		fmt.Fprintf(e.stdout, "rebalance %d is moving %d slots: %d change primary, %d full syncs, %s to transfer\n", p.ID, p.Slots, p.Primaries, p.Sent, bytesText(p.Bytes))
 	}
+	slices.SortStableFunc(p.Nodes, func(a, b client.PlannedNode) int { return compareAddrs(a.Addr, b.Addr) })
 	rows := make([][]any, len(p.Nodes))
-	arrow := func(a, b any) string { return fmt.Sprintf("%v > %v", a, b) }
+	arrow := func(a, b any) string { return fmt.Sprintf("%v->%v", a, b) }
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		rows[i] = []any{
 			n.Addr, n.Weight, arrow(n.Before.Slots, n.After.Slots), arrow(n.Before.Copies, n.After.Copies), arrow(n.Before.Keys, n.After.Keys),
 			arrow(bytesText(n.Before.Total), bytesText(n.After.Total)),
-			arrow(math.Round(n.Before.Ops), math.Round(n.After.Ops)), bytesText(n.Bytes),
+			arrow(int64(math.Round(n.Before.Ops)), int64(math.Round(n.After.Ops))), bytesText(n.Bytes),
 		}
 	}
-	e.table([]any{"node", "weight", "slots", "copies", "keys", "memory", "ops/s", "gets"}, rows, "weight", "keys", "copies", "ops/s")
+	e.table([]any{"node", "weight", "primary", "replica", "keys", "memory", "ops/s", "receives"}, rows, "weight", "keys", "replica", "ops/s")
 }
 
 type rebalanceStatusCmd struct {
-	Wait    bool          `help:"Watch until it is done."`
-	Timeout time.Duration `default:"0s" help:"With --wait: stop watching after this long. 0: never."`
+	Wait    bool          `help:"Show progress until the rebalance ends."`
+	Timeout time.Duration `default:"0s" help:"Maximum time for --wait; 0 means no limit. The rebalance continues after a timeout."`
 	watchFlags
 }
 
 func (r *rebalanceStatusCmd) Validate() error {
 	if r.Wait && r.Watch {
-		return errors.New("--watch does not go with --wait")
+		return errors.New("--watch cannot be combined with --wait")
 	}
 	return nil
 }
@@ -139,7 +148,7 @@ func (r *rebalanceStatusCmd) Run(e *env) error {
 type rebalanceCancelCmd struct{}
 
 func (*rebalanceCancelCmd) Run(e *env) error {
-	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.CancelRebalance(ctx) }); err != nil {
+	if err := e.change(requestTimeout, func(ctx context.Context, c *client.Conn) error { return c.CancelRebalance(ctx) }); err != nil {
 		return err
 	}
 	s, err := e.rebalance(e.ctx)
@@ -160,12 +169,12 @@ func (e *env) rebalance(ctx context.Context) (s *client.RebalanceStatus, err err
 // progressText summarizes s in one line.
 func progressText(s *client.RebalanceStatus) string {
 	if s.State == "none" {
-		return "no rebalance has been asked for"
+		return "no rebalance has been started"
 	}
 	took := time.Duration(s.ElapsedMs) * time.Millisecond
 	text := fmt.Sprintf("rebalance %d %s: %d of %d slots, %s of %s, %s", s.ID, s.State, s.SlotsDone, s.Slots, bytesText(s.BytesDone), bytesText(s.Bytes), took)
 	if sec := took.Seconds(); sec > 0 && s.BytesDone > 0 {
-		text += fmt.Sprintf(", %.1f MB/s", float64(s.BytesDone)/sec/(1<<20))
+		text += fmt.Sprintf(", %s/s", bytesText(int64(float64(s.BytesDone)/sec)))
 		if left := s.Slots - s.SlotsDone; s.Running() && s.SlotsDone > 0 {
 			eta := time.Duration(float64(took) / float64(s.SlotsDone) * float64(left))
 			text += fmt.Sprintf(", %s left", eta.Round(time.Second))
@@ -200,7 +209,7 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 		case err == nil && s.ID < id:
 			lastReply = time.Now() // the node does not know of this rebalance yet
 		case err == nil && s.ID > id:
-			return fmt.Errorf("rebalance %d has ended, and another has begun", id)
+			return fmt.Errorf("rebalance %d has ended, and another has started; see `cachectl rebalance status`", id)
 		case err == nil:
 			lastReply = time.Now()
 			if show(s); !s.Running() {
@@ -215,7 +224,7 @@ func (e *env) watchRebalance(id uint64, timeout time.Duration) error {
 			if e.ctx.Err() != nil {
 				return e.ctx.Err()
 			}
-			return fmt.Errorf("the rebalance still goes on after %s", timeout)
+			return fmt.Errorf("timed out after %s; the rebalance continues, see `cachectl rebalance status`", timeout)
 		}
 	}
 }
@@ -226,7 +235,7 @@ func rebalanceError(s *client.RebalanceStatus) error {
 	case s.State == "cancelled":
 		return fmt.Errorf("rebalance %d was cancelled after %d of %d slots", s.ID, s.SlotsDone, s.Slots)
 	case s.SlotsDone < s.Slots:
-		return fmt.Errorf("%d of %d slots could not be moved: nodes have gone meanwhile; rebalance again", s.Slots-s.SlotsDone, s.Slots)
+		return fmt.Errorf("%d of %d slots were not moved because nodes failed or left; run `cachectl rebalance` again", s.Slots-s.SlotsDone, s.Slots)
 	}
 	return nil
 }

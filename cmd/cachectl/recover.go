@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,21 +18,19 @@ import (
 // recoverTimeout bounds one recovery request, during which the node waits for the unreachable nodes.
 const recoverTimeout = 20 * time.Second
 
-// maxLostText truncates the printed list of lost slots, which may have thousands of ranges.
-const maxLostText = 400
-
 type recoverCmd struct {
-	DryRun bool `help:"Only show what would be kept and what would be lost."`
-	Yes    bool `help:"Do not ask: for scripts."`
+	DryRun bool `help:"Show what would be kept and lost, without changing anything."`
+	Yes    bool `help:"Skip the confirmation prompt."`
 }
 
 func (*recoverCmd) Help() string {
-	return `A cluster that has lost the majority of its nodes serves nothing until they are back. If they are gone for good, ask a node that
-is left: those that answer go on as a new cluster, with what they have in memory. Before, it is shown which slots nobody has any more.
+	return `A cluster without a quorum serves no keys until enough nodes return. If they are permanently lost, run this command against a
+surviving node. The nodes that it can reach form a new cluster with the data in their memory. Slots that none of them holds restart
+empty. The command shows the loss and asks for confirmation first; -o json lists all lost slots.
 
-Make sure that the others are off, and not only unreachable from here, or there will be two clusters. They are given up: when they
-come back they are refused, or join as new, empty nodes if they were started with --join. Of two nodes, the cluster survives the
-loss of one by itself, and of the other with this.
+Make sure that the missing nodes are stopped, not just unreachable, or you will have two clusters (split brain). If an excluded node
+returns, it is refused; if it was started with --join, it joins as a new, empty node. A two-node cluster needs this command only
+after losing the node that "cachectl status" warns about.
 
     cachectl -a 127.0.0.1:7001 recover --dry-run
     cachectl -a 127.0.0.1:7001 recover`
@@ -40,7 +39,7 @@ loss of one by itself, and of the other with this.
 // Run shows the plan, asks for confirmation, and executes it.
 func (r *recoverCmd) Run(e *env) error {
 	var plan *client.Recovery
-	err := e.withConnTimeout(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err := e.change(recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		plan, err = c.PlanRecovery(ctx)
 		return err
 	})
@@ -51,17 +50,17 @@ func (r *recoverCmd) Run(e *env) error {
 		return e.print(plan.Raw, func() { e.showRecovery(plan) })
 	}
 	if e.json && !r.Yes {
-		return errors.New("with -o json nobody is asked: look at --dry-run, and then give --yes")
+		return errors.New("-o json cannot prompt for confirmation; review the plan with --dry-run, then add --yes")
 	}
 	if !e.json {
 		e.showRecovery(plan)
 	}
 	if !r.Yes {
-		if err := e.confirm("\nThe nodes that do not answer are given up for good, with all that they have. Are they off? Type yes: "); err != nil {
+		if err := e.confirm("\nThe unreachable nodes and their data will be excluded permanently.\nType yes to confirm that they are stopped: "); err != nil {
 			return err
 		}
 	}
-	err = e.withConnTimeout(e.ctx, recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
+	err = e.change(recoverTimeout, func(ctx context.Context, c *client.Conn) (err error) {
 		plan, err = c.Recover(ctx, plan.Plan)
 		return err
 	})
@@ -69,44 +68,41 @@ func (r *recoverCmd) Run(e *env) error {
 		return err
 	}
 	return e.print(plan.Raw, func() {
-		fmt.Fprintf(e.stdout, "\nthe nodes that answer go on as cluster %s: cachectl wait\n", plan.Cluster)
+		fmt.Fprintf(e.stdout, "\nthe surviving nodes are forming cluster %s; run `cachectl wait`\n", plain(plan.Cluster))
 	})
 }
 
 // showRecovery prints the surviving nodes and the lost slots.
 func (e *env) showRecovery(r *client.Recovery) {
+	slices.SortStableFunc(r.Nodes, func(a, b client.RecoveryNode) int { return compareAddrs(a.Addr, b.Addr) })
 	answer := 0
 	rows := make([][]any, len(r.Nodes))
 	for i, n := range r.Nodes {
-		state, since := "given up", "-"
+		state := "exclude"
 		switch {
 		case n.Empty:
-			state = "goes on, empty"
+			state = "keep-empty"
 		case n.Answers:
-			state = "goes on"
+			state = "keep"
 		}
 		if n.Answers {
 			answer++
 		}
-		if n.Since != 0 {
-			since = time.UnixMilli(n.Since).UTC().Format(time.RFC3339)
-		}
-		rows[i] = []any{n.Addr, state, since, n.PrimarySlots}
+		rows[i] = []any{n.Addr, state, timeText(n.Since), n.PrimarySlots}
 	}
-	fmt.Fprintf(e.stdout, "nodes   %d of %d answer\nslots   %d kept, %d lost", answer, len(r.Nodes), client.TotalSlots-r.Lost, r.Lost)
-	if text := r.Where; len(text) > maxLostText {
-		fmt.Fprintf(e.stdout, ": %s... (all of them with -o json)", text[:strings.LastIndexByte(text[:maxLostText], ',')+1])
-	} else if r.Lost > 0 {
-		fmt.Fprintf(e.stdout, ": %s", text)
+	fmt.Fprintf(e.stdout, "nodes   %d of %d reachable\nslots   %d kept, %d lost", answer, len(r.Nodes), client.TotalSlots-r.Lost, r.Lost)
+	if r.Lost > 0 {
+		ranges := strings.Fields(strings.ReplaceAll(plain(r.Where), ",", " "))
+		fmt.Fprintf(e.stdout, ": %s\nkeys    about %.3g%% lost, if keys are spread evenly over the slots", few(ranges), 100*float64(r.Lost)/client.TotalSlots)
 	}
 	fmt.Fprint(e.stdout, "\n\n")
-	e.table([]any{"node", "what becomes of it", "in touch until", "primary"}, rows)
+	e.table([]any{"node", "action", "data-as-of", "primary"}, rows)
 }
 
 // confirm returns nil if the user types "yes" on a terminal.
 func (e *env) confirm(question string) error {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		return errors.New("nobody is there to be asked: --yes goes on without")
+		return errors.New("cannot prompt for confirmation without a terminal; add --yes to proceed")
 	}
 	fmt.Fprint(os.Stderr, question)
 	said := make(chan string, 1)
@@ -119,7 +115,7 @@ func (e *env) confirm(question string) error {
 		return e.ctx.Err()
 	case line := <-said:
 		if strings.TrimSpace(line) != "yes" {
-			return errors.New("nothing is done")
+			return errors.New("not confirmed; nothing was changed")
 		}
 	}
 	return nil

@@ -17,10 +17,10 @@ func TestRecover(t *testing.T) {
 	for _, c := range []struct {
 		args, want []string
 	}{
-		{[]string{"recover", "--dry-run"}, []string{"nodes   1 of 2 answer\nslots   16284 kept, 100 lost: 200-299\n", "given up", "2023-11-14T22:13:20Z", "--- exit 0"}},
-		{[]string{"recover"}, []string{"100 lost: 200-299", "nobody is there to be asked", "--- exit 1"}},
-		{[]string{"recover", "--yes"}, []string{"100 lost: 200-299", "go on as cluster " + idC, "--- exit 0"}},
-		{[]string{"-o", "json", "recover"}, []string{"with -o json nobody is asked", "--- exit 1"}},
+		{[]string{"recover", "--dry-run"}, []string{"nodes   1 of 2 reachable\nslots   16284 kept, 100 lost: 200-299\n", "about 0.61% lost", "exclude", "2023-11-14T22:13:20Z", "--- exit 0"}},
+		{[]string{"recover"}, []string{"100 lost: 200-299", "add --yes to proceed", "--- exit 1"}},
+		{[]string{"recover", "--yes"}, []string{"100 lost: 200-299", "forming cluster " + idC, "--- exit 0"}},
+		{[]string{"-o", "json", "recover"}, []string{"-o json cannot prompt", "--- exit 1"}},
 		{[]string{"-o", "json", "recover", "--yes"}, []string{`{"plan":"ab12","nodes":[]`, "--- exit 0"}},
 	} {
 		got := call(t, false, append([]string{"-a", n.addr}, c.args...)...)
@@ -36,7 +36,7 @@ func TestRecover(t *testing.T) {
 func TestRemoveWithoutQuorum(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"leader":"","unknown_since":1,"slots":{},"nodes":[
 {"id":"` + idA + `","addr":"127.0.0.1:7000","state":"unknown"},{"id":"` + idB + `","addr":"127.0.0.1:7001","state":"up"}]}`)}})
-	if got := call(t, false, "-a", n.addr, "remove", "127.0.0.1:7000"); !strings.Contains(got, "cachectl recover goes on without them\n--- exit 1") {
+	if got := call(t, false, "-a", n.addr, "remove", "127.0.0.1:7000"); !strings.Contains(got, "run `cachectl recover`\n--- exit 1") {
 		t.Error(got)
 	}
 }

@@ -9,16 +9,16 @@ import (
 )
 
 type removeCmd struct {
-	Node string `arg:"" predictor:"node" help:"Id of the node, the beginning of it, or HOST:PORT."`
+	Node string `arg:"" predictor:"node" help:"${node}"`
 }
 
-var errNoQuorum = errors.New("no majority of the nodes answers, so the cluster can decide nothing: if they are gone for good, cachectl recover goes on without them")
+var errNoQuorum = errors.New("cannot remove a node without a quorum; restart the missing nodes or, if they are permanently lost, run `cachectl recover`")
 
 func (*removeCmd) Help() string {
-	return `The cluster forgets the node. One that is up must hold nothing: drain it first. The copies of one that is down are made elsewhere;
-while it may have the only ones of a slot, it is not removed. Where several nodes have had a HOST:PORT, the one that is down is meant.
+	return `A running node must be drained first. A node that is down can be removed directly, unless it may hold the only data of a slot;
+its replicas are rebuilt on other nodes. If a dead node and its replacement share an address, the address selects the dead node.
 
-    cachectl drain 127.0.0.1:7003 && cachectl remove 127.0.0.1:7003`
+    cachectl drain 7003 && cachectl remove 7003`
 }
 
 func (r *removeCmd) Run(e *env) error {
@@ -33,13 +33,13 @@ func (r *removeCmd) Run(e *env) error {
 	case err != nil:
 		return err
 	}
-	e.printResolved(n)
-	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return c.Remove(ctx, n.ID) }); err != nil {
+	e.printResolved("removing", n)
+	if err := e.change(requestTimeout, func(ctx context.Context, c *client.Conn) error { return c.Remove(ctx, n.ID) }); err != nil {
 		return err
 	}
 	if e.json {
 		return e.writeJSON(map[string]string{"removed": n.ID, "addr": n.Addr})
 	}
-	fmt.Fprintf(e.stdout, "%s is forgotten\n", n.Addr)
+	fmt.Fprintf(e.stdout, "%s was removed from the cluster\n", plain(n.Addr))
 	return nil
 }

@@ -3,94 +3,104 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ringcache/ringcache/client"
 )
 
-// resolvedNode is the node that a command line argument refers to.
-type resolvedNode struct {
-	client.NodeStatus
-	why string // how the argument matched
-}
+// minIDPrefix is the shortest ID prefix that selects a node, so that a typo is unlikely to match one.
+const minIDPrefix = 4
+
+// notJoined describes a node whose cluster map is still empty.
+const notJoined = "the node has not joined a cluster yet"
 
 // printResolved shows which node a command will act on. JSON output names the node in the result instead.
-func (e *env) printResolved(n resolvedNode) {
+func (e *env) printResolved(action string, n client.NodeStatus) {
 	if !e.json {
-		fmt.Fprintf(e.stdout, "node %s (%s), chosen %s\n", n.Addr, shortID(n.ID), n.why)
+		fmt.Fprintln(e.stdout, action, plain(describeNode(n)))
 	}
 }
 
-// findNode resolves an ID, ID prefix or address. An address can be ambiguous: a node that lost its data directory
-// rejoins with a new ID, and the old one stays in the cluster map until removed.
-func findNode(s *client.Status, name string) (resolvedNode, error) {
-	var found []client.NodeStatus
-	addr := addrOf(s, name)
+func describeNode(n client.NodeStatus) string {
+	return fmt.Sprintf("%s (ID %s, %s)", n.Addr, shortID(n.ID), stateOf(n).text)
+}
+
+// matchNodes returns the nodes that name may refer to. Even a full address can match several: a node that lost its
+// data directory rejoins with a new ID, and the old one stays in the cluster map until it is removed.
+func matchNodes(s *client.Status, name string) (found []client.NodeStatus) {
+	addrs := map[string]bool{}
 	for _, n := range s.Nodes {
-		if n.ID == name {
-			return resolvedNode{n, "by its id"}, nil
+		if matchesAddr(n.Addr, name) {
+			addrs[n.Addr] = true
 		}
-		if name != "" && (n.Addr == addr || strings.HasPrefix(n.ID, name)) {
+	}
+	if len(addrs) == 0 {
+		for _, n := range s.Nodes {
+			if matchesAddr(n.ShardAddr, name) {
+				addrs[n.Addr] = true
+			}
+		}
+	}
+	for _, n := range s.Nodes {
+		if addrs[n.Addr] || matchesID(n.ID, name) {
 			found = append(found, n)
 		}
 	}
+	return found
+}
+
+// matchesID never takes a port for an ID prefix, or a mistyped port could select an unrelated node.
+func matchesID(id, name string) bool {
+	return len(name) >= minIDPrefix && !isPort(name) && strings.HasPrefix(id, name)
+}
+
+func matchesAddr(addr, name string) bool {
+	host, port := splitAddress(addr)
+	wantHost, wantPort := splitAddress(name)
+	return wantHost+wantPort != "" && (wantPort == "" || wantPort == port) && (wantHost == "" || canonicalHost(wantHost) == canonicalHost(host))
+}
+
+func canonicalHost(host string) string {
+	if host == "127.0.0.1" || host == "::1" {
+		return "localhost"
+	}
+	return strings.ToLower(host)
+}
+
+// findNode returns the one node that name refers to.
+func findNode(s *client.Status, name string) (n client.NodeStatus, err error) {
+	found := matchNodes(s, name)
 	switch {
-	case len(found) == 1 && found[0].Addr == name:
-		return resolvedNode{found[0], "by its address"}, nil
-	case len(found) == 1 && found[0].Addr == addr:
-		return resolvedNode{found[0], "by its shard port"}, nil
 	case len(found) == 1:
-		return resolvedNode{found[0], "by the beginning of its id"}, nil
+		return found[0], nil
 	case s.Epoch == 0:
-		return resolvedNode{}, errors.New("the node that was asked has not joined its cluster yet: ask another one")
+		return n, errors.New(notJoined + "; connect to another node with -a")
 	case len(found) == 0:
-		return resolvedNode{}, fmt.Errorf("no node %q: cachectl nodes shows them", name)
-	case found[0].Addr != addr:
-		return resolvedNode{}, fmt.Errorf("%d nodes have ids that begin with %q", len(found), name)
+		return n, fmt.Errorf("no node matches %q; use an address, a port or an ID (at least %d characters) from `cachectl nodes`", name, minIDPrefix)
 	}
-	ids := make([]string, len(found))
-	for i, n := range found {
-		ids[i] = fmt.Sprintf("%s (%s)", shortID(n.ID), n.State)
+	candidates := make([]string, len(found))
+	for i := range found {
+		candidates[i] = describeNode(found[i])
 	}
-	return resolvedNode{}, fmt.Errorf("%d nodes have had the address %s: name one by its id: %s", len(found), addr, strings.Join(ids, ", "))
+	return n, fmt.Errorf("%q matches %d nodes; choose one by its ID: %s", name, len(found), few(candidates))
+}
+
+// shareAddress reports whether there are nodes, and all have the same address.
+func shareAddress(nodes []client.NodeStatus) bool {
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return n.Addr != nodes[0].Addr })
 }
 
 // findNodeToRemove is like findNode, but resolves a shared address to the node that is down. If a drained node has the
 // address too, either could be meant, so the user must give an ID.
-func findNodeToRemove(s *client.Status, name string) (resolvedNode, error) {
-	addr := addrOf(s, name)
-	var down []client.NodeStatus
-	had := 0
-	for _, n := range s.Nodes {
-		if n.Addr != addr {
-			continue
+func findNodeToRemove(s *client.Status, name string) (client.NodeStatus, error) {
+	if found := matchNodes(s, name); shareAddress(found) {
+		removable := slices.DeleteFunc(found, func(n client.NodeStatus) bool { return n.State != client.StateDown && n.State != client.StateDraining })
+		if len(removable) == 1 && removable[0].State == client.StateDown {
+			return removable[0], nil
 		}
-		had++
-		switch n.State {
-		case client.StateDown:
-			down = append(down, n)
-		case client.StateDraining:
-			return findNode(s, name)
-		}
-	}
-	if len(down) == 1 && had > 1 {
-		return resolvedNode{down[0], fmt.Sprintf("as the one that is down, of %d nodes that have had this address", had)}, nil
 	}
 	return findNode(s, name)
-}
-
-// addrOf translates a known shard port address to the node's client address. Other names are returned unchanged.
-func addrOf(s *client.Status, name string) string {
-	addr := name
-	for _, n := range s.Nodes {
-		switch {
-		case n.Addr == name:
-			return name
-		case name != "" && n.ShardAddr == name:
-			addr = n.Addr
-		}
-	}
-	return addr
 }
 
 func shortID(id string) string {

@@ -13,30 +13,29 @@ import (
 )
 
 type slotsCmd struct {
-	All   bool   `help:"Show each range of slots in a row of its own, with all its nodes."`
-	By    string `enum:",ops,bytes,keys,cpu" default:"" placeholder:"ops|bytes|keys|cpu" help:"Show the slots that have most of this instead: operations per second of late, memory, keys, CPU time."`
-	Limit int    `placeholder:"N" help:"With --by: show so many. Default: 20."`
+	All   bool   `help:"List every slot range with its primary and replicas."`
+	By    string `enum:",ops,bytes,keys,cpu" default:"" placeholder:"ops|bytes|keys|cpu" help:"List the top slots by recent ops/s, memory, number of keys or CPU time."`
+	Limit int    `placeholder:"N" help:"Number of slots to list with --by. Default: 20."`
 	watchFlags
 }
 
 func (*slotsCmd) Help() string {
-	return `For each node, the slots that it is primary of, and the nodes that have copies of them. Consistent hashing spreads a node's slots,
-so there may be many ranges. With --all, there is a row for each range of slots that have the same primary and replicas.
+	return `Every key belongs to one of 16384 slots. By default, this command shows each node's primary slots, which usually form many
+ranges, and the nodes that replicate them.
 
-    cachectl slots -o json | jq 'map(.end - .start + 1) | add'
+With --by, it lists the busiest or largest slots. OPS, CPU-MS, IN and OUT are totals of the commands that ran on the slot's current
+primary since it became the primary.
 
-With --by, the hottest or largest slots, with their primary. Operations, CPU time and bytes in and out are those since the
-node became the slot's primary, and of commands that ran there.
-
+    cachectl slots --all
     cachectl slots --by ops --limit 5`
 }
 
 func (s *slotsCmd) Validate() error {
 	switch {
 	case s.By == "" && s.Limit != 0:
-		return errors.New("--limit goes with --by")
+		return errors.New("--limit requires --by")
 	case s.By != "" && s.All:
-		return errors.New("--all does not go with --by, which has --limit")
+		return errors.New("--all cannot be combined with --by; use --limit")
 	case s.Limit < 0 || s.Limit > client.TotalSlots:
 		return fmt.Errorf("--limit must be from 1 to %d", client.TotalSlots)
 	}
@@ -73,7 +72,7 @@ func (e *env) showRanges(ranges []client.SlotRange) {
 		for j, n := range r.Replicas {
 			replicas[j] = n.Addr
 		}
-		rows[i] = []any{r.Start, r.End, r.End - r.Start + 1, r.Primary.Addr, dash(strings.Join(replicas, ","))}
+		rows[i] = []any{r.Start, r.End, r.End - r.Start + 1, r.Primary.Addr, strings.Join(replicas, ",")}
 	}
 	e.table([]any{"first", "last", "count", "primary", "replicas"}, rows)
 }
@@ -133,14 +132,14 @@ func placement(ranges []client.SlotRange) string {
 		lost.add(next, client.TotalSlots-1)
 	}
 	var text []string
-	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+	for _, node := range slices.SortedFunc(maps.Keys(byNode), compareAddrs) {
 		s := byNode[node]
-		replicas := "  no copies"
-		if slices.Sort(s.replicas); len(s.replicas) > 0 {
-			s.replicas[0] = "copies at " + s.replicas[0]
+		replicas := "  no replicas"
+		if slices.SortFunc(s.replicas, compareAddrs); len(s.replicas) > 0 {
+			s.replicas[0] = "replicas on " + s.replicas[0]
 			replicas = wrap(s.replicas, 1, "")
 		}
-		text = append(text, fmt.Sprintf("%s is primary of %d slots:\n%s\n%s\n", node, s.slots, s.text(), replicas))
+		text = append(text, fmt.Sprintf("%s is the primary of %s:\n%s\n%s\n", plain(node), counted(s.slots, "slot"), s.text(), replicas))
 	}
 	if lost.slots > 0 {
 		text = append(text, fmt.Sprintf("%d slots have no primary:\n%s\n", lost.slots, lost.text()))

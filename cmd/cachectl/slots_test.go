@@ -29,13 +29,13 @@ func TestPlacement(t *testing.T) {
 		{Start: 6, End: 9, Primary: client.SlotNode{Addr: "b"}, Replicas: []client.SlotNode{{Addr: "c"}}},
 		{Start: 10, End: 10, Primary: client.SlotNode{Addr: "a"}},
 	}
-	want := `a is primary of 1 slots:
+	want := `a is the primary of 1 slot:
   10
-  no copies
+  no replicas
 
-b is primary of 5 slots:
+b is the primary of 5 slots:
   5-9
-  copies at a, c
+  replicas on a, c
 
 16378 slots have no primary:
   0-4, 11-16383
@@ -67,7 +67,7 @@ b is primary of 5 slots:
 	}
 }
 
-// TestNodesAreNarrow: the table of nodes fits a terminal, also with long addresses.
+// TestNodesAreNarrow: the table of nodes fits a terminal, also with long addresses. A pipe gets every column.
 func TestNodesAreNarrow(t *testing.T) {
 	t.Setenv("NO_COLOR", "1") // colour codes would count as width
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {bulk(`{"epoch":7,"slots":{},"nodes":[
@@ -76,11 +76,11 @@ func TestNodesAreNarrow(t *testing.T) {
 	for _, tty := range []bool{false, true} {
 		got := call(t, tty, "-a", n.addr, "nodes")
 		for line := range strings.Lines(got) {
-			if utf8.RuneCountInString(strings.TrimSuffix(line, "\n")) > columns {
+			if tty && utf8.RuneCountInString(strings.TrimSuffix(line, "\n")) > columns {
 				t.Errorf("on a terminal %v: a line is too long: %s", tty, line)
 			}
 		}
-		if !strings.Contains(got, "aaaaaaaa") {
+		if !strings.Contains(got, "aaaaaaaa") || !tty && !strings.Contains(got, "4194303") {
 			t.Error(got)
 		}
 	}

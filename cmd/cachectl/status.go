@@ -2,8 +2,7 @@ package main
 
 import (
 	"fmt"
-	"strings"
-	"time"
+	"slices"
 
 	"github.com/ringcache/ringcache/client"
 )
@@ -11,12 +10,15 @@ import (
 type statusCmd struct{ watchFlags }
 
 func (*statusCmd) Help() string {
-	return `The cluster as its leader sees it: the version of its map, the state of its slots, and a line for each node. Keys
-are those that a node is primary of. Where no majority of the nodes answers the one that is asked, that one knows of itself
-alone: the others are shown as unknown, with the time since when. A node says so if its data directory cannot be written, if other machines
-can use it without a password, or if its password does not protect what nodes tell each other. With -o json, exactly what CLUSTER STATUS answers:
+	return `The first line gives the cluster's health and the reason. "healthy": all nodes are up, and all slots are served and fully
+replicated. "degraded": all slots are served, but a node, a replica or a disk has failed. "down": some slots are not served.
+The exit code is 0 in all three cases; in scripts, test for readiness with "cachectl wait".
 
-    cachectl status -o json | jq .slots.unserved`
+The epoch is the version of the cluster map, and the leader is the node that coordinates changes to it. PRIMARY and REPLICA count
+a node's slots, and KEYS counts the keys in its primary slots. Without a quorum, the state of the other nodes is "unknown".
+With -o json, the output is the reply to CLUSTER STATUS.
+
+    cachectl status -o json | jq -r .health.state`
 }
 
 func (*statusCmd) Run(e *env) error {
@@ -25,63 +27,109 @@ func (*statusCmd) Run(e *env) error {
 		return err
 	}
 	return e.print(s.Raw, func() {
+		e.showHealth(s)
+		if len(s.Nodes) == 0 {
+			fmt.Fprintln(e.stdout, "Check the node's log, and that --join names the client port of a running node.")
+			return
+		}
 		leader, unknown := "none", ""
 		if s.UnknownSince != 0 {
 			leader, unknown = "unknown", fmt.Sprintf(", %d unknown", s.Unknown())
 		}
 		for _, n := range s.Nodes {
 			if n.ID == s.Leader {
-				leader = n.Addr
+				leader = plain(n.Addr)
 			}
 		}
 		c := s.Slots
-		fmt.Fprintf(e.stdout, "epoch   %d\nleader  %s\nnodes   %d of %d up%s\n", s.Epoch, leader, s.Alive(), len(s.Nodes), unknown)
+		fmt.Fprintf(e.stdout, "\nepoch   %d\nleader  %s\nnodes   %d of %d up%s\n", s.Epoch, leader, s.Alive(), len(s.Nodes), unknown)
 		fmt.Fprintf(e.stdout, "slots   %d assigned, %d unserved, %d under-replicated, %d migrating\n\n", c.Assigned, c.Unserved, c.UnderReplicated, c.Migrating)
-		if s.UnknownSince != 0 {
-			since := time.UnixMilli(s.UnknownSince)
-			fmt.Fprintf(e.stdout, "No majority of the nodes answers %s since %s: nothing is served, and what it shows of the others is what was so then.\n", e.addr,
-				since.UTC().Format(time.RFC3339))
-			fmt.Fprint(e.stdout, "If they are gone for good: cachectl recover\n\n")
-		}
-		for _, n := range s.Nodes {
-			if n.ID == s.Needed && s.UnknownSince == 0 {
-				fmt.Fprintf(e.stdout, "Two nodes survive the loss of only one of them: %s is needed. Three survive the loss of any\n\n", n.Addr)
-			}
-		}
-		var openBus []string
-		for _, n := range s.Nodes {
-			if n.Disk != "" {
-				fmt.Fprintf(e.stdout, "The disk of %s is in trouble: %s\n\n", n.Addr, plain(n.Disk))
-			}
-			if n.Open {
-				fmt.Fprintf(e.stdout, "Whoever can reach %s may read and write all keys: set a password with requirepass\n\n", n.Addr)
-			}
-			if n.OpenBus {
-				openBus = append(openBus, n.Addr)
-			}
-		}
-		if len(openBus) > 0 {
-			fmt.Fprintf(e.stdout, "The password does not protect the bus of %s: set the same requirepass on all nodes, of this version\n\n", strings.Join(openBus, ", "))
-		}
 		rows := make([][]any, len(s.Nodes))
 		for i, n := range s.Nodes {
-			rows[i] = []any{n.Addr, stateOf(n), n.PrimarySlots, n.ReplicaSlots, n.Keys, bytesText(n.MemoryBytes), int64(n.OpsPerSec)}
+			load := []any{n.Keys, bytesText(n.MemoryBytes), int64(n.OpsPerSec)}
+			if unreachable(n) {
+				load = []any{"", "", ""}
+			}
+			rows[i] = append([]any{n.Addr, stateOf(n), n.PrimarySlots, n.ReplicaSlots}, load...)
 		}
 		e.table([]any{"node", "state", "primary", "replica", "keys", "memory", "ops/s"}, rows)
+		for _, note := range statusNotes(s) {
+			fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, note))
+		}
 	})
 }
 
-// stateOf returns the table cell for a node's state, marking the leader.
+// showHealth prints the verdict with which status and top begin.
+func (e *env) showHealth(s *client.Status) {
+	h := healthOf(s)
+	c := map[string]colour{client.HealthHealthy: green, client.HealthDegraded: yellow, client.HealthDown: red}[h.State]
+	fmt.Fprintf(e.stdout, "%s: %s\n", e.paint(c, h.State), e.paragraph(len(h.State+": "), h.Reason))
+}
+
+// healthOf returns the node's verdict, or approximates it for a node older than 0.3.0.
+func healthOf(s *client.Status) client.Health {
+	h := client.Health{State: client.HealthHealthy, Reason: summary(s, 0)}
+	switch {
+	case s.Health.State != "":
+		return s.Health
+	case s.UnknownSince != 0 || s.Slots.Unserved > 0 || s.Slots.Assigned < client.TotalSlots:
+		h.State = client.HealthDown
+	case s.Slots.UnderReplicated > 0 || slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return !n.Alive() || n.Disk != "" }):
+		h.State = client.HealthDegraded
+	}
+	return h
+}
+
+// statusNotes returns what needs the operator's attention. No note begins with an address, which scripts would take
+// for a row of the table.
+func statusNotes(s *client.Status) (notes []string) {
+	about := func(format string, applies func(client.NodeStatus) bool) {
+		var addrs []string
+		for _, n := range s.Nodes {
+			if applies(n) {
+				addrs = append(addrs, n.Addr)
+			}
+		}
+		if len(addrs) > 0 {
+			notes = append(notes, fmt.Sprintf(format, few(addrs)))
+		}
+	}
+	switch r := s.Rebalance; {
+	case s.UnknownSince != 0:
+		notes = append(notes, "No quorum since "+timeText(s.UnknownSince)+": this node serves no keys, and its slot counts date from then. "+
+			"Restart or reconnect the other nodes. If they are permanently lost, run `cachectl recover`.")
+	case r.Slots > 0:
+		notes = append(notes, fmt.Sprintf("A rebalance is running: %d of %d slots moved. Follow it with `cachectl rebalance status --wait`.", r.SlotsDone, r.Slots))
+	default:
+		about("Too few slots on %s. Run `cachectl rebalance` to even out the load.", func(n client.NodeStatus) bool { return n.Underloaded })
+	}
+	about("This two-node cluster stops serving if %s fails. Add a third node to survive the loss of any one.",
+		func(n client.NodeStatus) bool { return n.ID == s.Needed && s.UnknownSince == 0 })
+	for _, n := range s.Nodes {
+		if n.Disk != "" {
+			notes = append(notes, fmt.Sprintf("Disk error on %s: %s", n.Addr, withoutPrefixes(n.Disk)))
+		}
+	}
+	about("Anyone who can reach %s can read and write all keys. Set a password with requirepass.", func(n client.NodeStatus) bool { return n.Open })
+	about("The password does not protect the cluster bus of %s. Set the same requirepass on all nodes, and upgrade old ones.",
+		func(n client.NodeStatus) bool { return n.OpenBus })
+	return notes
+}
+
+// unreachable reports whether there are no current measurements of a node.
+func unreachable(n client.NodeStatus) bool {
+	return n.State == client.StateDown || n.State == client.StateUnknown
+}
+
+// stateOf returns a node's state as one word.
 func stateOf(n client.NodeStatus) painted {
-	state := painted{n.State, yellow}
-	switch n.State {
-	case client.StateUp:
-		state.colour = green
-	case client.StateDown:
-		state.colour = red
+	switch {
+	case n.State == client.StateUp:
+		return painted{n.State, green}
+	case n.State == client.StateDown:
+		return painted{n.State, red}
+	case n.State == client.StateDraining && n.PrimarySlots+n.ReplicaSlots == 0: // old nodes do not set Drained
+		return painted{"drained", cyan}
 	}
-	if n.Leader {
-		state.text += ", leader"
-	}
-	return state
+	return painted{n.State, yellow}
 }

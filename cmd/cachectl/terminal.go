@@ -77,17 +77,6 @@ type painted struct {
 	colour colour
 }
 
-// cell escapes and colours a table value. Numbers are unchanged, so that they are right-aligned.
-func (t terminal) cell(value any) any {
-	switch v := value.(type) {
-	case string:
-		return plain(v)
-	case painted:
-		return t.paint(v.colour, v.text)
-	}
-	return value
-}
-
 // plain escapes unprintable characters as Go does, so that a server cannot inject terminal control sequences.
 func plain(text string) string {
 	var b strings.Builder

@@ -14,19 +14,31 @@ import (
 )
 
 type topCmd struct {
-	Once bool          `help:"Show it once, also on a terminal."`
+	Once bool          `help:"Print once and exit, even on a terminal."`
 	Sort string        `enum:"node,cpu,memory,ops,p99,clients" default:"node" placeholder:"COLUMN" help:"Sort by node, cpu, memory, ops, p99 or clients."`
-	Span time.Duration `placeholder:"TIME" help:"With -o json: all samples of this time, 24h at most."`
+	Span time.Duration `placeholder:"TIME" help:"With -o json, include all samples of this period, at most 24h."`
 	watchFlags
 
 	past map[string][]float64 // recent ops/s by node ID, for the sparkline
 }
 
 func (*topCmd) Help() string {
-	return `What each node uses now. On a terminal it stays up to date until you press q, and leaves out
-the columns that do not fit. "cpu" is 100% for one processor. "full" is the share of maxmemory,
-or else of the machine's memory. "p50" and "p99" are how long commands run at the node. "in"
-and "out" are bytes a second, of clients and of replication. "disk" is the free space.
+	return `On a terminal, the display refreshes until you press q, and omits the columns that do not fit. A dash means no data. The total
+row shows the latency of the slowest node.
+
+    HIT       hit rate: the share of key lookups that found the key
+    OPS/S     commands per second
+    P50, P99  execution time on the server, without network or replication
+    MEMORY    memory in use; LIMIT is maxmemory
+    FULL      MEMORY / LIMIT, or RESIDENT / machine memory without a limit
+    EVICT/S   keys evicted per second
+    ERR/S     error replies per second
+    LAG       writes that replicas have not acknowledged yet
+    CPU       100% is one core
+    RESIDENT  resident memory of the process
+    IN, OUT   client and replication traffic per second
+    DISK      free space in the data directory
+    TREND     recent ops/s
 
     cachectl top -o json --span 1h | jq '.nodes[] | {node, most: ([.samples[].ops] | max)}'`
 }
@@ -34,7 +46,7 @@ and "out" are bytes a second, of clients and of replication. "disk" is the free 
 func (t *topCmd) Validate() error {
 	switch {
 	case t.Once && t.Watch:
-		return errors.New("--watch does not go with --once")
+		return errors.New("--watch cannot be combined with --once")
 	case t.Span < 0:
 		return errors.New("--span must not be negative")
 	}
@@ -66,42 +78,107 @@ var topOrder = map[string]func(*topRow) float64{
 }
 
 var (
-	topHead = []any{"node", "cpu", "memory", "full", "resident", "ops/s", "p50", "p99", "clients", "keys", "in", "out", "disk"}
+	topHead = []any{
+		"node", "hit", "ops/s", "p50", "p99", "memory", "limit", "full", "evict/s", "err/s", "lag",
+		"cpu", "clients", "keys", "resident", "in", "out", "disk",
+	}
 	// topDropped lists the columns to omit on a narrow terminal, least important first.
-	topDropped = []string{trendHead, "resident", "p50", "disk", "in", "out", "keys", "clients"}
+	topDropped = []string{"disk", "resident", "in", "out", trendHead, "p50", "keys", "clients", "limit", "cpu", "lag", "memory"}
 )
 
 func (t *topCmd) Run(e *env) error {
 	if t.Span != 0 && !e.json {
-		return errors.New("--span goes with -o json")
+		return errors.New("--span requires -o json")
 	}
 	r, err := fetchView(e, func(c *client.Conn, ctx context.Context) (*client.Resources, error) { return c.Resources(ctx, t.Span) })
 	if err != nil {
 		return err
 	}
-	return e.print(r.Raw, func() {
-		nodes := make([]topRow, len(r.Nodes))
-		for i := range r.Nodes {
-			if nodes[i].NodeResources = &r.Nodes[i]; len(r.Nodes[i].Samples) > 0 {
-				nodes[i].Sample = r.Nodes[i].Samples[0]
-			}
+	if e.json {
+		return e.print(r.Raw, nil)
+	}
+	s, err := e.status(e.ctx)
+	if err != nil {
+		return err
+	}
+	e.showHealth(s)
+	fmt.Fprintf(e.stdout, "replication: %s per slot configured, %s under-replicated\n\n", counted(s.Replicas, "replica"), counted(s.Slots.UnderReplicated, "slot"))
+	t.showNodes(e, r)
+	fmt.Fprintln(e.stdout, "\nLatency is execution time on the server, without network or replication.")
+	e.showMissing(r.Missing)
+	return nil
+}
+
+// showNodes prints a row for each node, and the total.
+func (t *topCmd) showNodes(e *env, r *client.Resources) {
+	var nodes []topRow
+	for i := range r.Nodes {
+		row := topRow{NodeResources: &r.Nodes[i]}
+		if len(row.Samples) > 0 {
+			row.Sample = row.Samples[0]
 		}
-		by := topOrder[t.Sort]
-		slices.SortFunc(nodes, func(a, b topRow) int { return cmp.Or(cmp.Compare(by(&b), by(&a)), cmp.Compare(a.Node, b.Node)) })
-		rows := make([][]any, 0, len(nodes)+len(r.Missing))
-		for i := range nodes {
-			rows = append(rows, nodes[i].cells(e.tty))
+		nodes = append(nodes, row)
+	}
+	for _, m := range r.Missing {
+		nodes = append(nodes, topRow{NodeResources: &client.NodeResources{Node: m.Node}})
+	}
+	by := topOrder[t.Sort]
+	slices.SortFunc(nodes, func(a, b topRow) int { return cmp.Or(cmp.Compare(by(&b), by(&a)), compareAddrs(a.Node, b.Node)) })
+	var rows [][]any
+	for i := range nodes {
+		rows = append(rows, nodes[i].cells(e.tty))
+	}
+	rows = append(rows, totalOf(nodes).cells(e.tty))
+	head := topHead
+	if e.tty && t.repeats(e) > 0 {
+		head = append(slices.Clone(head), trendHead)
+		for i, line := range append(t.trends(nodes), " ") { // the total has no trend
+			rows[i] = append(rows[i], painted{line, cyan})
 		}
-		if e.tty {
-			t.draw(e, nodes, rows, r.Missing)
-			return
+	}
+	e.table(head, rows, topDropped...)
+}
+
+// totalOf sums the nodes that have a sample. It omits disks and machine memory, which nodes may share.
+func totalOf(nodes []topRow) *topRow {
+	sum := &topRow{NodeResources: &client.NodeResources{Node: "total"}}
+	unlimited := false
+	for i := range nodes {
+		n := &nodes[i]
+		if len(n.Samples) == 0 {
+			continue
 		}
-		for _, m := range r.Missing {
-			rows = append(rows, unknownRow(m.Node))
-			fmt.Fprintf(e.stderr, "cachectl: %s is missing: %s\n", plain(m.Node), plain(m.Error))
-		}
-		e.table(topHead, rows)
-	})
+		sum.Samples = n.Samples // marks the row as having data
+		sum.Hits, sum.Misses = addKnown(sum.Hits, n.Hits), addKnown(sum.Misses, n.Misses)
+		sum.Errors, sum.ReplLagBytes = addKnown(sum.Errors, n.Errors), addKnown(sum.ReplLagBytes, n.ReplLagBytes)
+		sum.P50Micros, sum.P99Micros = max(sum.P50Micros, n.P50Micros), max(sum.P99Micros, n.P99Micros)
+		sum.Ops += n.Ops
+		sum.MemoryUsed += n.MemoryUsed
+		sum.MemoryLimit += n.MemoryLimit
+		sum.MemoryResident += n.MemoryResident
+		sum.Evicted += n.Evicted
+		sum.CPU += n.CPU
+		sum.Processors += n.Processors
+		sum.Loops += n.Loops
+		sum.Clients += n.Clients
+		sum.Keys += n.Keys
+		sum.NetIn += n.NetIn
+		sum.NetOut += n.NetOut
+		unlimited = unlimited || n.MemoryLimit == 0
+	}
+	if unlimited {
+		sum.MemoryLimit = 0
+	}
+	return sum
+}
+
+// addKnown adds two measurements that old nodes do not report.
+func addKnown(a, b *float64) *float64 {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	sum := *a + *b
+	return &sum
 }
 
 // unknownRow returns the row for a node without samples.
@@ -115,6 +192,9 @@ func (r *topRow) cells(short bool) []any {
 		return unknownRow(r.Node)
 	}
 	count := func(n float64) string {
+		if n > 0 && n < 1 { // a rare error must not show as 0
+			return fmt.Sprintf("%.1f", max(n, 0.1))
+		}
 		if short {
 			return countText(n)
 		}
@@ -133,9 +213,25 @@ func (r *topRow) cells(short bool) []any {
 		full = gauge(float64(r.MemoryResident), float64(r.MemoryMachine))
 	}
 	cpu := painted{humanize.Percent(r.CPU), gauge(r.CPU, min(r.Processors, float64(r.Loops))).colour}
+	var hitRate, limit, failed, lag, disk string
+	if r.Hits != nil && r.Misses != nil && *r.Hits+*r.Misses > 0 {
+		hitRate = fmt.Sprintf("%.1f%%", *r.Hits/(*r.Hits+*r.Misses)*100)
+	}
+	if r.MemoryLimit > 0 {
+		limit = bytesText(r.MemoryLimit)
+	}
+	if r.Errors != nil {
+		failed = count(*r.Errors)
+	}
+	if r.ReplLagBytes != nil {
+		lag = bytesText(int64(*r.ReplLagBytes))
+	}
+	if r.DiskTotal > 0 || r.DiskFree > 0 {
+		disk = bytesText(r.DiskFree)
+	}
 	return []any{
-		r.Node, cpu, bytesText(r.MemoryUsed), full, bytesText(r.MemoryResident), count(r.Ops), took(r.P50Micros), took(r.P99Micros),
-		count(float64(r.Clients)), count(float64(r.Keys)), bytesText(int64(r.NetIn)), bytesText(int64(r.NetOut)), bytesText(r.DiskFree),
+		r.Node, hitRate, count(r.Ops), took(r.P50Micros), took(r.P99Micros), bytesText(r.MemoryUsed), limit, full, count(r.Evicted), failed, lag,
+		cpu, count(float64(r.Clients)), count(float64(r.Keys)), bytesText(r.MemoryResident), bytesText(int64(r.NetIn)), bytesText(int64(r.NetOut)), disk,
 	}
 }
 
@@ -174,29 +270,21 @@ const (
 	trendSamples = 16
 )
 
-// draw prints the totals, and as many columns as fit. The table has no borders, as they would take a third of the
-// width.
-func (t *topCmd) draw(e *env, nodes []topRow, rows [][]any, missing []client.Silent) {
-	var sum client.Sample
-	past, head, highest := map[string][]float64{}, topHead, 0.0
+// trends records each node's throughput, and returns the sparklines, all on the same scale.
+func (t *topCmd) trends(nodes []topRow) (lines []string) {
+	past, highest := map[string][]float64{}, 0.0
 	for i := range nodes {
-		n := &nodes[i]
-		sum.Ops, sum.Keys, sum.MemoryUsed, sum.Clients = sum.Ops+n.Ops, sum.Keys+n.Keys, sum.MemoryUsed+n.MemoryUsed, sum.Clients+n.Clients
-		before := t.past[n.ID]
-		past[n.ID] = append(before[max(0, len(before)-trendSamples+1):], n.Ops)
-		highest = max(highest, slices.Max(past[n.ID]))
-	}
-	if t.past = past; t.repeats(e) > 0 {
-		head = append(slices.Clone(head), trendHead)
-		for i := range rows {
-			rows[i] = append(rows[i], painted{sparkline(past[nodes[i].ID], highest), cyan})
+		if n := &nodes[i]; len(n.Samples) > 0 {
+			before := t.past[n.ID]
+			past[n.ID] = append(before[max(0, len(before)-trendSamples+1):], n.Ops)
+			highest = max(highest, slices.Max(past[n.ID]))
 		}
 	}
-	fmt.Fprintf(e.stdout, "%d of %d nodes, %s ops/s, %s keys, %s, %s clients\n", len(nodes), len(nodes)+len(missing),
-		countText(sum.Ops), countText(float64(sum.Keys)), bytesText(sum.MemoryUsed), countText(float64(sum.Clients)))
-	e.showMissing(missing)
-	fmt.Fprintln(e.stdout)
-	e.fittedTable(head, rows, topDropped)
+	t.past = past
+	for i := range nodes {
+		lines = append(lines, sparkline(past[nodes[i].ID], highest))
+	}
+	return lines
 }
 
 // sparkline draws values on a scale from 0 to highest, newest on the right.

@@ -24,14 +24,14 @@ func viewNode(t *testing.T) *node {
 		"CLUSTER STATUS": {bulk(`{"epoch":1,"nodes":[{"id":"a","addr":"10.0.0.1:7000","state":"up","zone":"\u001b[2J","disk":"\u001b]0;x\u0007"},
 {"id":"b","addr":"10.0.0.2:7000","state":"down"},{"id":"c","addr":"$(x):1","state":"up"}]}`)},
 		`CLUSTER VIEW resources {"span_s":0}`: {bulk(`{"step_s":5,"nodes":[
-{"id":"b","node":"100.100.100.102:17000","processors":4,"loops":2,"memory_limit":1073741824,"samples":[{"cpu":1.9,"memory_used":1000000000,
+{"id":"b","node":"100.100.100.102:17000","processors":4,"loops":2,"memory_limit":1073741824,"samples":[{"cpu":1.9,"hits":90,"misses":10,"errors":0.2,"evicted":12,"repl_lag_bytes":2048,"memory_used":1000000000,
 "memory_resident":1200000000,"net_in":123456789,"net_out":987654321,"disk_free":500000000000,"ops":1234567,"p50_us":0.7,"p99_us":1536,"clients":9000,"keys":123456789}]},
 {"id":"a","node":"100.100.100.101:17000","processors":4,"loops":2,"memory_machine":1000,"samples":[{"memory_resident":100}]},
 {"id":"c","node":"new\u001b[2J:1","samples":[]}],"missing":[{"node":"d:1","error":"the node is down"}]}`)},
 		"CLUSTER VIEW advice null": {bulk(`{"advice":[{"severity":"warning","kind":"hot-key","node":"a:1","title":"The key \u001b[2J\u009b is hot",
-"figures":["It gets 27000 requests a second: 45% of the 60000 of the whole cluster, which is much.","It is in slot 7."],
+"figures":["It gets 27000 ops/s: 45% of the 60000 of the whole cluster, which is much.","It is in slot 7."],
 "action":"Split this key into several with different names, or else run ` + "`cachectl rebalance --wait`" + `."}],
-"limits":[{"resource":"memory","node":"a:1","share":0.39,"reached_in_s":2500,"text":"400mb of 1gb (maxmemory)"}],"missing":[]}`)},
+"limits":[{"resource":"memory","node":"a:1","share":0.39,"reached_in_s":2500,"text":"400MB of 1GB (maxmemory)"}],"missing":[]}`)},
 		"CLUSTER VIEW doctor null": {bulk(`{"findings":[{"check":"clocks","result":"ok","nodes":[],"text":"Fine."},{"check":"open-files","result":"problem",
 "nodes":["a:1","b\u001b:1"],"text":"The limit of 1024 open files allows 600 clients, and maxclients is 10000.","action":"Raise it."}],"missing":[]}`)},
 	})
@@ -88,13 +88,13 @@ func TestViewErrors(t *testing.T) {
 		"-a " + old.addr + " advise":         "is too old for this command",
 		"-a " + old.addr + " top --watch":    "exit 1",
 		"doctor -o json":                     "\"missing\":[]}\n--- stderr\ncachectl: 1 problem needs action\n--- exit 1",
-		"top --span 1h":                      "--span goes with -o json",
+		"top --span 1h":                      "--span requires -o json",
 		"top --once --watch":                 "exit 2",
 		"status --watch --interval 0":        "exit 2",
 		"rebalance status --watch --wait":    "exit 2",
 		"drain a --watch":                    "unknown flag --watch",
 		"completion cmd":                     "exit 2",
-		"nodes --watch --interval yesterday": "is no time of 100ms or more",
+		"nodes --watch --interval yesterday": "at least 100ms",
 	} {
 		if got := call(t, false, append([]string{"-a", n.addr}, strings.Fields(args)...)...); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", args, got)
@@ -111,16 +111,16 @@ func TestWatch(t *testing.T) {
 		format, last string
 		want         string // a pattern of the output
 	}{
-		{false, "table", "epoch   3", `^epoch   7\n[^\x1b]*\n\nepoch   3\n[^\x1b]*$`},
+		{false, "table", "epoch   3", `^healthy: .*\n\nepoch   7\n[^\x1b]*\n\nepoch   3\n[^\x1b]*$`},
 		{true, "json", `"epoch":3`, `^{"epoch":7.*}\n{"epoch":3.*}\n$`},
-		{true, "table", "epoch   3", "(?s)^" + regexp.QuoteMeta(enterScreen) + ".*cachectl status, every 100ms.*epoch   7.*ERR no.*epoch   3.*" + regexp.QuoteMeta(leaveScreen) + "$"},
+		{true, "table", "epoch   3", "(?s)^" + regexp.QuoteMeta(enterScreen) + ".*cachectl status, every 100ms.*epoch   7.*cachectl: no.*epoch   3.*" + regexp.QuoteMeta(leaveScreen) + "$"},
 	} {
 		n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady, "-ERR no\r\n", statusStarting}})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		out, stderr := &untilText{text: test.last, end: cancel}, &bytes.Buffer{}
 		code := run(ctx, []string{"-a", n.addr, "-o", test.format, "status", "-w", "--interval", "0.1"}, out, stderr, test.tty)
 		cancel()
-		if code != exitDone || !regexp.MustCompile(test.want).Match(out.got.Bytes()) || !strings.Contains(out.got.String()+stderr.String(), "cachectl: ERR no") {
+		if code != exitDone || !regexp.MustCompile(test.want).Match(out.got.Bytes()) || !strings.Contains(out.got.String()+stderr.String(), "cachectl: no") {
 			t.Errorf("%+v: exit %d, %q, %q", test, code, out.got.String(), stderr.String())
 		}
 	}
@@ -177,7 +177,7 @@ func TestCompletion(t *testing.T) {
 			t.Errorf("%q: %q, %q", line, got, rest)
 		}
 	}
-	if got := call(t, false, "-a", n.addr, "status"); !strings.HasPrefix(got, "epoch") {
+	if got := call(t, false, "-a", n.addr, "status"); !strings.HasPrefix(got, "down: ") {
 		t.Errorf("with COMP_LINE of another program: %s", got)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -15,13 +14,13 @@ import (
 const pollInterval = 100 * time.Millisecond
 
 type waitCmd struct {
-	Nodes   int           `default:"0" help:"Nodes that must be up; 0: all that the cluster knows."`
-	Timeout time.Duration `default:"30s" help:"Give up after this long. 0: look once."`
+	Nodes   int           `default:"0" help:"Number of nodes that must be up. 0 means all members of the cluster."`
+	Timeout time.Duration `default:"30s" help:"Maximum time to wait. 0 checks once."`
 }
 
 func (*waitCmd) Help() string {
-	return `A cluster is ready when the nodes are up, all 16384 slots are served and fully replicated, and none is on its way
-to another node.
+	return `Exits with 0 once the nodes are up, all 16384 slots are served and fully replicated, and no slot is migrating. On timeout, it
+prints what is missing and exits with 1. Use it after starting a cluster, and between the steps of a rolling restart.
 
     cachectl wait --nodes 3 --timeout 1m`
 }
@@ -63,7 +62,7 @@ func (w *waitCmd) Run(e *env) error {
 			}
 		}
 		switch {
-		case refusesLogin(err), errors.As(err, new(*otherServerError)):
+		case refusesLogin(err), unsupported(err):
 			return err // waiting will not help
 		case once:
 			return w.notReadyError(e, last, lastErr)
@@ -97,8 +96,8 @@ func (e *env) probePrimaries(ctx context.Context) error {
 const silentAfter = 500 * time.Millisecond
 
 var (
-	errSilent = errors.New("a node that has slots does not answer")
-	errNoTime = errors.New("all looks well, but no time was left to ask each node")
+	errSilent = errors.New("a primary is not responding")
+	errNoTime = errors.New("no time was left to check every primary; increase --timeout")
 )
 
 // refusesLogin reports whether err is an authentication or permission error.
@@ -114,11 +113,6 @@ func refusesLogin(err error) bool {
 	return strings.HasPrefix(refused.Text, "ERR AUTH ") // a password was given, and the node has none
 }
 
-func timedOut(err error) bool {
-	var t net.Error
-	return errors.As(err, &t) && t.Timeout()
-}
-
 // notReadyError explains why the cluster was not ready at the last poll.
 func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) error {
 	when := "not ready after " + w.Timeout.String()
@@ -131,7 +125,7 @@ func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) erro
 	case lastErr != nil:
 		return fmt.Errorf("%s: %w", when, lastErr)
 	case last == nil:
-		return fmt.Errorf("%s: no answer from %s", when, e.addr)
+		return fmt.Errorf("%s: timed out waiting for %s", when, e.addr)
 	}
 	return fmt.Errorf("%s: %s", when, summary(last, w.Nodes))
 }
@@ -139,7 +133,7 @@ func (w *waitCmd) notReadyError(e *env, last *client.Status, lastErr error) erro
 // summary describes the cluster in one line. want is the expected number of nodes; 0 means all.
 func summary(s *client.Status, want int) string {
 	if len(s.Nodes) == 0 {
-		return "the node has not joined a cluster yet"
+		return notJoined
 	}
 	if want == 0 {
 		want = len(s.Nodes)

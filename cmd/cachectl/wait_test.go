@@ -40,17 +40,20 @@ func TestWaitAsksAllPrimaries(t *testing.T) {
 // If the queried node replies but another primary does not, the error says so.
 func TestWaitSaysWhoIsSilent(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})
-	if got, want := call(t, false, "-a", n.addr, "wait", "--timeout", "1s"), "not ready after 1s: a node that has slots does not answer"; !strings.Contains(got, want) {
+	if got, want := call(t, false, "-a", n.addr, "wait", "--timeout", "1s"), "not ready after 1s: a primary is not responding"; !strings.Contains(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 // Authentication errors are not retried.
 func TestWaitEndsWhereLoginIsRefused(t *testing.T) {
-	for _, refusal := range []string{"WRONGPASS invalid username-password pair or user is disabled.", "ERR AUTH <password> called without any password configured"} {
+	for refusal, text := range map[string]string{
+		"WRONGPASS invalid username-password pair or user is disabled.": "wrong password or user name (WRONGPASS): check --pass, --pass-file, --user and RINGCACHE_REQUIREPASS",
+		"ERR AUTH <password> called without any password configured":    "the node has no password: omit --pass and --pass-file, and unset RINGCACHE_REQUIREPASS",
+	} {
 		n := startNode(t, map[string][]string{"AUTH x": {"-" + refusal + "\r\n"}})
 		for _, timeout := range []string{"1h", "0"} {
-			if got, want := call(t, false, "-a", n.addr, "--pass", "x", "wait", "--timeout", timeout), "--- stderr\ncachectl: log in: "+refusal+"\n--- exit 1\n"; got != want {
+			if got, want := call(t, false, "-a", n.addr, "--pass", "x", "wait", "--timeout", timeout), "--- stderr\ncachectl: "+text+"\n--- exit 1\n"; got != want {
 				t.Errorf("%q, want %q", got, want)
 			}
 		}
@@ -61,7 +64,7 @@ func TestWaitEndsWhereLoginIsRefused(t *testing.T) {
 func TestWaitEndsAtAnotherServer(t *testing.T) {
 	const refusal = "ERR unknown subcommand 'STATUS'. Try CLUSTER HELP."
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {"-" + refusal + "\r\n"}})
-	want := "--- stderr\ncachectl: " + n.addr + " is another server than a node of ringcache: " + refusal + "\n--- exit 1\n"
+	want := "--- stderr\ncachectl: " + n.addr + " is not a ringcache node: " + strings.TrimPrefix(refusal, "ERR ") + "\n--- exit 1\n"
 	if got := call(t, false, "-a", n.addr, "wait", "--timeout", "1h"); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -72,7 +75,7 @@ func TestWaitWithoutTime(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "RANDOMKEY": {""}})
 	got := call(t, false, "-a", n.addr, "wait", "--timeout", "200ms")
 	// the latter if not even the status came in time
-	if !strings.Contains(got, "no time was left") && !strings.Contains(got, "no answer from "+n.addr) {
+	if !strings.Contains(got, "no time was left") && !strings.Contains(got, "timed out waiting for "+n.addr) {
 		t.Error(got)
 	}
 }
@@ -85,7 +88,7 @@ func TestNoAnswer(t *testing.T) {
 		_, err := c.Do(ctx, "PING")
 		return err
 	})
-	if err == nil || err.Error() != "no answer from "+n.addr || !timedOut(err) {
+	if err == nil || err.Error() != "timed out waiting for "+n.addr || !timedOut(err) {
 		t.Errorf("%v, which is a time-out: %v", err, timedOut(err))
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 // watchFlags are embedded by the commands that support --watch.
 type watchFlags struct {
-	Watch    bool     `short:"w" help:"Show it again and again, until q or Ctrl-C."`
-	Interval interval `default:"2s" help:"Time between two looks."`
+	Watch    bool     `short:"w" help:"Refresh the output until you press q or Ctrl-C."`
+	Interval interval `default:"2s" help:"Refresh interval."`
 }
 
 // repeats returns the refresh interval, or 0 for a single run.
@@ -39,7 +39,7 @@ func (i *interval) UnmarshalText(text []byte) error {
 		d, err = time.ParseDuration(string(text) + "s")
 	}
 	if err != nil || d < minInterval {
-		return fmt.Errorf("%q is no time of %s or more", text, minInterval)
+		return fmt.Errorf("%q must be a duration of at least %s, such as 2s", text, minInterval)
 	}
 	*i = interval(d)
 	return nil
@@ -102,7 +102,7 @@ func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first 
 		}
 		return err
 	}
-	lines := []string{e.paint(bold, title) + "   " + time.Now().Format(time.TimeOnly) + "   q ends it", ""}
+	lines := []string{e.paint(bold, title) + "   " + time.Now().Format(time.TimeOnly) + "   press q to quit", ""}
 	if failure != nil {
 		var line strings.Builder
 		fail(&line, exitFailed, failure)
@@ -118,7 +118,7 @@ func (e *env) showAgain(title string, shown *bytes.Buffer, failure error, first 
 }
 
 // enterAltScreen switches to the alternate screen and calls quit on q or Ctrl-C. Its result restores the terminal.
-func (e *env) enterAltScreen(quit func()) (giveBack func()) {
+func (e *env) enterAltScreen(quit func()) (restore func()) {
 	fmt.Fprint(e.stdout, enterScreen)
 	leave := func() { fmt.Fprint(e.stdout, leaveScreen) }
 	keyboard := int(os.Stdin.Fd())

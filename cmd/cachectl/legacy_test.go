@@ -18,8 +18,8 @@ func hotKeyReply(key string, length, db int, ops, off string) string {
 		"+error\r\n" + bulk(off)
 }
 
-// slots --by and hotkeys find both primaries through the first node, and merge their results.
-func TestTop(t *testing.T) {
+// Without the views, slots --by and hotkeys find both primaries through the first node, and merge their results.
+func TestLegacyFallback(t *testing.T) {
 	ask := func(metric string, limit int) string {
 		return fmt.Sprintf("CLUSTER SLOT-STATS ORDERBY %s LIMIT %d DESC", metric, limit)
 	}
@@ -44,7 +44,7 @@ func TestTop(t *testing.T) {
 	status := strings.NewReplacer("127.0.0.1:7000", a.addr, "127.0.0.1:7001", b.addr).Replace(strings.SplitN(statusReady, "\r\n", 2)[1])
 	a.replies["CLUSTER STATUS"] = []string{bulk(strings.TrimSuffix(status, "\r\n"))}
 	for args, want := range map[string]string{
-		"slots --by ops": `slot primary keys memory ops/s ops cpu-ms in out
+		"slots --by ops": `SLOT PRIMARY KEYS MEMORY OPS/S OPS CPU-MS IN OUT
 5 A 1 100B 13 9 4 2KB 30B
 9 B 1 200B 13 9 1 2KB 30B
 1 A 2 3KB 1.2 9 5 2KB 30B
@@ -52,21 +52,21 @@ func TestTop(t *testing.T) {
 		"slots --by bytes --limit 1 -o json": `[{"slot":9,"keys":1,"bytes":4096,"ops":9,"ops_per_sec":0,"cpu_usec":1000,"net_in":2048,"net_out":30,` +
 			`"primary":{"id":"` + idB + `","addr":"B"}}]
 --- exit 0`,
-		"slots --by keys --limit 2": `slot primary keys memory ops/s ops cpu-ms in out
+		"slots --by keys --limit 2": `SLOT PRIMARY KEYS MEMORY OPS/S OPS CPU-MS IN OUT
 1 A 2 3KB 1.2 9 5 2KB 30B
 9 B 2 200B 0.0 9 1 2KB 30B
 --- exit 0`,
-		"slots --by cpu": "cachectl: node B (" + idB + "): ERR no\n--- exit 1",
-		"hotkeys": `key length slot db node ops/s error
+		"slots --by cpu": "cachectl: A runs an old version, so every primary must be queried, and B failed: no\n--- exit 1",
+		"hotkeys": `KEY NAME-LENGTH SLOT DB NODE OPS/S MARGIN
 a 1 7 0 A 130 14
 long 200 7 0 B 120 5.0
 "\xff\x1b\x20b" 4 7 2 A 51 0.0
 --- exit 0`,
 		"hotkeys --limit 1 -o json": `[{"key":"a","length":1,"slot":7,"db":0,"node":{"id":"` + idA + `","addr":"A"},"ops_per_sec":100,"error":10}]
 --- exit 0`,
-		"hotkeys --limit 0":             "cachectl: hotkeys: --limit must be from 1 to 1024 (cachectl -h shows how)\n--- exit 2",
-		"slots --limit 3":               "cachectl: slots: --limit goes with --by (cachectl -h shows how)\n--- exit 2",
-		"slots --by ops --limit 100000": "cachectl: slots: --limit must be from 1 to 16384 (cachectl -h shows how)\n--- exit 2",
+		"hotkeys --limit 0":             "cachectl: hotkeys: --limit must be from 1 to 1024 (see `cachectl help hotkeys`)\n--- exit 2",
+		"slots --limit 3":               "cachectl: slots: --limit requires --by (see `cachectl help slots`)\n--- exit 2",
+		"slots --by ops --limit 100000": "cachectl: slots: --limit must be from 1 to 16384 (see `cachectl help slots`)\n--- exit 2",
 	} {
 		got := call(t, false, append([]string{"-a", a.addr}, strings.Fields(args)...)...)
 		got = strings.NewReplacer(a.addr, "A", b.addr, "B", "--- stderr\n", "").Replace(got)

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+// fail prints one line and returns the code.
+func fail(stderr io.Writer, code int, err error) int {
+	text := withoutPrefixes(strings.Join(strings.Fields(err.Error()), " "))
+	switch reply := errorReply(err); {
+	case errors.Is(err, context.Canceled):
+		text = "interrupted"
+	case strings.HasPrefix(reply, "NOAUTH"):
+		text = "the node requires a password (NOAUTH): use --pass-file or RINGCACHE_REQUIREPASS"
+	case strings.HasPrefix(reply, "WRONGPASS"):
+		text = "wrong password or user name (WRONGPASS): check --pass, --pass-file, --user and RINGCACHE_REQUIREPASS"
+	case strings.HasPrefix(reply, "ERR AUTH "):
+		text = "the node has no password: omit --pass and --pass-file, and unset RINGCACHE_REQUIREPASS"
+	}
+	fmt.Fprintf(stderr, "cachectl: %s\n", plain(text))
+	return code
+}
+
+var (
+	errorPrefixes = regexp.MustCompile(`(^|: )(?:ERR |(?:bus|client|control|gossip|replication|ring|server): )+`)
+	dialPrefix    = regexp.MustCompile(`dial tcp (\S+): (?:connect: )?`)
+)
+
+// withoutPrefixes removes the generic error code, and the Go package names that libraries and old nodes prepend.
+func withoutPrefixes(text string) string {
+	return dialPrefix.ReplaceAllString(errorPrefixes.ReplaceAllString(text, "$1"), "cannot connect to $1: ")
+}
+
+// errorReply returns the server's error reply in err, or "".
+func errorReply(err error) string {
+	if reply := (*client.ServerError)(nil); errors.As(err, &reply) {
+		return reply.Text
+	}
+	return ""
+}
+
+// unsupported reports whether the server does not know a command or a view.
+func unsupported(err error) bool {
+	reply := errorReply(err)
+	return strings.HasPrefix(reply, "ERR unknown ") || strings.Contains(reply, "no such view") || strings.Contains(reply, "cluster support disabled")
+}
+
+func timedOut(err error) bool {
+	var t net.Error
+	return errors.As(err, &t) && t.Timeout()
+}
+
+// explainedError replaces the text of its cause.
+type explainedError struct {
+	text  string
+	cause error
+}
+
+func (e *explainedError) Error() string { return e.text }
+
+func (e *explainedError) Unwrap() error { return e.cause }
+
+func explainUnsupported(addr string, err error) error {
+	if unsupported(err) {
+		return &explainedError{addr + " is too old for this command, or is not a ringcache node; upgrade it, or choose another node with -a", err}
+	}
+	return err
+}
+
+// explainNetwork rewords a failure to talk to addr. It returns other errors unchanged.
+func explainNetwork(addr string, err error) error {
+	var op *net.OpError
+	var text string
+	switch {
+	case errors.As(err, new(*net.DNSError)):
+		text = "cannot resolve the host name in " + addr + "; check -a"
+	case timedOut(err):
+		text = "timed out waiting for " + addr
+	case errors.As(err, &op) && op.Op == "dial":
+		text = fmt.Sprintf("cannot connect to %s: %s; check that the node is running, or choose another with -a", addr, strings.TrimPrefix(op.Err.Error(), "connect: "))
+	case op != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		text = addr + " closed the connection; check that the node is running and that this is its client port"
+	case errors.Is(err, client.ErrProtocol):
+		text = err.Error() + "; check that this is the node's client port"
+	default:
+		return err
+	}
+	return &explainedError{text, err}
+}

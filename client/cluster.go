@@ -26,6 +26,8 @@ type Status struct {
 	Health Health `json:"health,omitzero"`
 	// Rebalance is the progress of the running rebalance. It is zero if none runs.
 	Rebalance RunningRebalance `json:"rebalance,omitzero"`
+	// Placing means that empty slots are still being distributed, as they are after a node joins.
+	Placing bool `json:"placing,omitempty"`
 
 	Slots SlotCounts   `json:"slots"`
 	Nodes []NodeStatus `json:"nodes"`
@@ -124,7 +126,7 @@ func (s *Status) Unknown() (n int) {
 }
 
 // Settled reports whether at least the given number of nodes (0 = all) are alive, and every slot is served, fully
-// replicated and not migrating.
+// replicated, and neither migrating nor about to.
 func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
 		nodes = max(len(s.Nodes), 1)
@@ -135,7 +137,7 @@ func (s *Status) Settled(nodes int) bool {
 			alive-- // just joined: it has not reported yet and accepts no clients
 		}
 	}
-	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0
+	return alive >= nodes && c.Assigned == TotalSlots && c.Unserved == 0 && c.UnderReplicated == 0 && c.Migrating == 0 && !s.Placing
 }
 
 // cluster runs a subcommand that CLUSTER has in Redis too. A node with --client-mode standalone refuses those, and runs

@@ -115,6 +115,7 @@ type Decision struct {
 	Voter    *VoterChange
 	StepDown bool // transfer leadership to another node
 
+	placing         bool // empty slots have yet to reach their target nodes
 	spreadStarted   bool // Changes begins handoffs that even out primaries
 	spreadDone      bool // primaries need no more evening out
 	unsettled       bool // a change of primary is pending, so placement should be computed after it
@@ -129,7 +130,7 @@ func Decide(s State) Decision {
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
-	d.unsettled, d.underReplicated = p.unsettled, p.underReplicated
+	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing()
 	if len(d.Changes) == 0 && !d.unsettled {
 		d.Changes, d.spreadDone = p.spreadPrimaries()
 		d.spreadStarted = len(d.Changes) > 0

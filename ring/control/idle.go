@@ -40,8 +40,10 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 }
 
 // publishView rebuilds the leader's View. An unchanged view keeps its number; see leaseReply.SameView.
-func (l *leadership) publishView(s *State) {
+func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
+	v.Placing = l.placement.pending(s, d)
+	v.addLostSlots(d.Changes)
 	switch {
 	case before == nil:
 		v.Number = 1

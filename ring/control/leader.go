@@ -132,7 +132,7 @@ func (l *leadership) controlLoop() {
 	l.mu.Unlock()
 	l.healthLog.inherit(n.View())
 	s := l.currentState()
-	l.publishView(&s)
+	l.publishView(&s, &Decision{})
 	n.lead.Store(l)
 	defer n.lead.CompareAndSwap(l, nil)
 	n.log.Info("this node is the leader now", "term", l.term, "epoch", n.Map().Epoch)
@@ -263,7 +263,7 @@ func (l *leadership) step() (Decision, State) {
 	if slices.ContainsFunc(d.Changes, isBatched) {
 		l.batchUntil = s.Now + batchDelay
 	}
-	l.publishView(&s)
+	l.publishView(&s, &d)
 	if len(d.Changes) > 0 {
 		l.mu.floor = s.Map.Epoch + 1
 	}

@@ -252,6 +252,9 @@ func (l *lifecycle) checkClusterSlots(rebalanced bool) error {
 
 // checkHealthy returns an error unless all tasks are done and all slots are served and replicated.
 func (l *lifecycle) checkHealthy() error {
+	if l.placing() {
+		return fmt.Errorf("%v: empty slots are still being placed", l.Now)
+	}
 	if len(l.tasks) > 0 {
 		return fmt.Errorf("%d tasks are left, the first is: %s", len(l.tasks), l.tasks[0].what)
 	}

@@ -62,12 +62,8 @@ func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
 	if pl.busy || d.unsettled || len(d.Changes) > 0 {
 		return placementQuery{}, false
 	}
-	now := make([]placementNode, len(s.Map.Nodes))
 	p := s.newFacts()
-	for i := range now {
-		n := &s.Map.Nodes[i]
-		now[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, p.nodes[i].present && !p.nodes[i].leaving, p.nodes[i].probation}
-	}
+	now := p.placementNodes()
 	moves, running := lastRebalanceID(s.Map), s.Map.Rebalance.Running()
 	if running {
 		moves = pl.rebalanceID // recompute when the rebalance has ended
@@ -102,6 +98,41 @@ func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
 		goal.Exclude = func(i ring.Index) bool { return !now[i].present }
 	}
 	return placementQuery{s.Map, goal, stays}, true
+}
+
+func (p *pass) placementNodes() []placementNode {
+	nodes := make([]placementNode, len(p.nodes))
+	for i := range nodes {
+		n, f := &p.Map.Nodes[i], &p.nodes[i]
+		nodes[i] = placementNode{ring.Member{ID: n.ID, Weight: n.Weight, Zone: n.Zone}, n.Draining, f.present && !f.leaving, f.probation}
+	}
+	return nodes
+}
+
+// pending reports whether empty slots may still move: the target for the current nodes is not computed, or not reached.
+// The map alone does not show this, because it has no handoff between two steps.
+func (pl *placement) pending(s *State, d *Decision) bool {
+	return d.placing || pl.busy || !slices.Equal(s.newFacts().placementNodes(), pl.nodes)
+}
+
+// placing reports whether a handoff is open, or an empty slot is still on its way to its target primary or replicas.
+func (p *pass) placing() bool {
+	for i, to := range p.TargetPrimary {
+		switch slot := &p.Map.Slots[i]; {
+		case slot.Next != ring.None:
+			return true
+		case to == ring.None:
+		case to != slot.Primary:
+			if p.emptySlotTarget(i, slot) != ring.None && p.placeable(to) && !p.nodes[to].demoted {
+				return true
+			}
+		case p.allHealthy && p.movable(i, p.nodes[to].report) && p.goalOf(i) == nil:
+			if slices.ContainsFunc(slot.Copies(), func(r ring.Index) bool { return !p.TargetReplicas[i].has(r) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
@@ -150,7 +181,7 @@ func (pl *placement) trackRestarts(m *ring.Map, d *Decision) {
 
 // startedAfter reports whether any node started after the Unix time ms, judging by its incarnation's timestamp.
 func startedAfter(m *ring.Map, ms int64) bool {
-	return slices.ContainsFunc(m.Nodes, func(n ring.Node) bool { return int64(n.Incarnation>>randomBits) > ms })
+	return slices.ContainsFunc(m.Nodes, func(n ring.Node) bool { return StartTime(&n).UnixMilli() > ms })
 }
 
 // compute runs a query and sends the result to the control loop.

@@ -421,6 +421,9 @@ func (s *sim) checkLeases() error {
 
 // checkSettled checks that all slots are served and fully replicated, and that the map is not fragmented.
 func (s *sim) checkSettled() error {
+	if s.placing() {
+		return fmt.Errorf("%v: empty slots are still being placed, so cachectl wait would not return", s.Now)
+	}
 	if n := ranges(s.Map); n > 100*len(s.Map.Nodes) {
 		return fmt.Errorf("%v: the slots of %d nodes are in %d ranges", s.Now, len(s.Map.Nodes), n)
 	}

@@ -1,16 +1,15 @@
 package control
 
 import (
-	"context"
-	"fmt"
-	"log/slog"
-	"maps"
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/ring"
 )
+
+// maxVersionText limits a version in the view, in bytes.
+const maxVersionText = 64
 
 func (l *leadership) buildView(s *State) *View {
 	replicas := s.Replicas
@@ -19,7 +18,7 @@ func (l *leadership) buildView(s *State) *View {
 		Nodes: make(map[ring.NodeID]NodeView, len(s.Map.Nodes)),
 	}
 	p := s.newFacts()
-	counts, before := p.counts, l.plane.View()
+	counts, underloaded, before := p.counts, p.underloaded(), cmp.Or(l.view.Load(), l.plane.View())
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
 		p.chooseSuccessors()
@@ -31,9 +30,14 @@ func (l *leadership) buildView(s *State) *View {
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
 			nv.Open, nv.OpenBus, nv.ShardPort = r.Open, r.OpenBus, r.ShardPort
+			nv.Version = r.Version[:min(len(r.Version), maxVersionText)]
 		} else {
-			nv.ShardPort = before.Nodes[n.ID].ShardPort
+			nv.ShardPort, nv.Version = before.Nodes[n.ID].ShardPort, before.Nodes[n.ID].Version
 		}
+		if p.nodes[i].report == nil || !nv.State.Serving() {
+			nv.Outage = cmp.Or(before.Nodes[n.ID].Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
+		}
+		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
 		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
 		if toHandOver != nil {
 			nv.ToHandOver = toHandOver[i]
@@ -47,99 +51,43 @@ func (l *leadership) buildView(s *State) *View {
 	return v
 }
 
-// changeLog logs committed map changes that matter to operators.
-type changeLog struct {
-	restarted map[ring.NodeID]bool // nodes that restarted during this term
-}
-
-// allRestarted reports whether every node that has requested a lease has restarted.
-func (cl *changeLog) allRestarted(s *State) bool {
-	for i := range s.Map.Nodes {
-		id := s.Map.Nodes[i].ID
-		if s.Nodes[id].Advertised != nil && !cl.restarted[id] {
-			return false
-		}
-	}
-	return true
-}
-
-// record logs restarts, failovers, lost slots and finished rebalances. Data loss after a full cluster restart is not a
-// warning, because keys are kept in memory only.
-func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
+// addLostSlots adds the slots that changes give up to every current outage. It runs before the changes are committed,
+// so that no view shows such slots as served without showing the loss.
+func (v *View) addLostSlots(changes []ring.Change) {
 	for _, c := range changes {
-		if c, ok := c.(ring.UpdateNode); ok && c.Incarnation > s.Map.Node(s.Map.IndexOf(c.ID)).Incarnation {
-			log.Info("a node has restarted", "node", c.ID, "incarnation", c.Incarnation)
-			if cl.restarted == nil {
-				cl.restarted = map[ring.NodeID]bool{}
-			}
-			cl.restarted[c.ID] = true
+		set, ok := c.(ring.SetSlots)
+		if !ok || !set.Force {
+			continue
 		}
-	}
-	allRestarted, empty := cl.allRestarted(s), 0
-	taken := map[ring.NodeID]map[string]int{} // slot counts by old primary and successor address
-	for _, c := range changes {
-		switch c := c.(type) {
-		case ring.EndRebalance:
-			r, p := s.Map.Rebalance, s.Map.Progress()
-			log.Info("rebalance ended", "id", c.ID, "slots", p.Slots, "of", r.Slots, "bytes", p.Bytes,
-				"took", time.Duration(c.At-r.Began)*time.Millisecond)
-		case ring.SetSlots:
-			from := s.Map.Node(s.Map.IndexOf(c.From))
-			slots, n := rangesText(c.Slots)
-			switch {
-			case c.Force && allRestarted && cl.restarted[c.From]:
-				empty += n
-			case c.Force:
-				log.Error("slots are given up and restart empty: no node with their data is left", "slots", slots, "count", n,
-					"from", c.From, "to", c.Primary)
-			case c.Primary != "" && !s.StateOf(from).Serving(), c.Primary != "" && s.restarted(from):
-				if taken[c.From] == nil {
-					taken[c.From] = map[string]int{}
-				}
-				taken[c.From][addrIn(s.Map, c.Primary)] += n
+		_, lost := rangesText(set.Slots)
+		for id, n := range v.Nodes {
+			if n.Outage.Since != 0 {
+				n.Outage.LostSlots = min(ring.Slots, n.Outage.LostSlots+lost)
+				v.Nodes[id] = n
 			}
 		}
 	}
-	if empty > 0 {
-		log.Info("slots start empty: all nodes have restarted, and keys are not persisted", "count", empty)
-	}
-	level := slog.LevelWarn
-	if allRestarted {
-		level = slog.LevelInfo
-	}
-	for from, successors := range taken {
-		count := 0
-		for _, n := range successors {
-			count += n
-		}
-		to := strings.Join(slices.Sorted(maps.Keys(successors)), ",")
-		log.Log(context.Background(), level, "a replica takes over slots", "count", count, "from", from, "to", to)
-	}
 }
 
-// addrIn returns a node's address, or its ID if it is not in m.
-func addrIn(m *ring.Map, id ring.NodeID) string {
-	if n := m.Node(m.IndexOf(id)); n != nil {
-		return n.Addr
-	}
-	return string(id)
-}
-
-// rangesText formats the first ranges for a log line, and returns the total number of slots.
-func rangesText(ranges []ring.SlotRange) (text string, slots int) {
-	const shown = 64 // further ranges are elided
-	for k, r := range ranges {
-		slots += int(r.End) - int(r.Start) + 1
-		switch {
-		case k == shown:
-			text += ",..."
-		case k > shown:
-		case k > 0:
-			text += ","
-			fallthrough
-		default:
-			text += fmt.Sprintf("%d-%d", r.Start, r.End)
+// underloaded reports for each node whether it has so few primary slots that a rebalance is due. A rebalance may give
+// a node with a lower memory limit fewer slots, so its share shrinks in proportion.
+func (p *pass) underloaded() []bool {
+	nodes, weights, largest := p.balanceInputs(), 0, int64(0)
+	for _, n := range nodes {
+		if n.placeable {
+			weights, largest = weights+n.member.Weight, max(largest, n.memoryLimit)
 		}
 	}
-	return text, slots
+	under := make([]bool, len(nodes))
+	for i, n := range nodes {
+		share := float64(ring.Slots*n.member.Weight) / float64(max(1, weights))
+		if n.placeable && n.memoryLimit > 0 {
+			share *= float64(n.memoryLimit) / float64(largest)
+		}
+		under[i] = n.placeable && float64(p.counts[i].Primaries+1) < spreadThreshold*share
+	}
+	return under
 }
+
+// StartTime returns when the process of node n started, by that node's clock. Version 0.1.0 does not record it.
+func StartTime(n *ring.Node) time.Time { return time.UnixMilli(int64(n.Incarnation >> randomBits)) }

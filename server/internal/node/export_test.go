@@ -10,8 +10,6 @@ const (
 	MaintenanceInterval = maintenanceInterval
 )
 
-type StatusReport = status
-
 func (s *Server) StatusReportJSON() []byte { return s.statusJSON() }
 
 func (s *Server) Linger(ctx context.Context) { s.linger(ctx) }

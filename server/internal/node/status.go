@@ -1,109 +1,121 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
-	"math/bits"
+	"net/netip"
+	"slices"
+	"time"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 )
 
-// status is the output of `cachectl status -o json`. Other tools depend on its field names.
-type status struct {
-	Epoch  uint64 `json:"epoch"`
-	Leader string `json:"leader"`
-
-	// UnknownSince is when, in Unix ms, the node lost contact with a leader that has a quorum. If it is set, the data
-	// about other nodes is stale.
-	UnknownSince int64 `json:"unknown_since,omitempty"`
-
-	Needed string `json:"needed,omitempty"` // in a two-node cluster, the node that the other cannot serve without
-
-	Replicas int `json:"replicas"` // configured replicas per slot
-
-	Slots statusSlots  `json:"slots"`
-	Nodes []statusNode `json:"nodes"`
+// clusterState is what one node knows about the cluster: its own map, and the leader's latest view.
+type clusterState struct {
+	self     ring.NodeID
+	m        *ring.Map
+	view     *control.View
+	leased   bool
+	replicas int // configured replicas per slot
+	now      time.Time
 }
 
-type statusSlots struct {
-	Assigned        int `json:"assigned"`
-	Unserved        int `json:"unserved"`
-	UnderReplicated int `json:"under_replicated"`
-	Migrating       int `json:"migrating"`
-}
-
-type statusNode struct {
-	ID           string `json:"id"`
-	Addr         string `json:"addr"`
-	State        string `json:"state"`
-	PID          int    `json:"pid"`
-	Leader       bool   `json:"leader"`
-	Weight       int    `json:"weight"`
-	Zone         string `json:"zone"`
-	PrimarySlots int    `json:"primary_slots"`
-	ReplicaSlots int    `json:"replica_slots"`
-	Keys         int64  `json:"keys"`
-	MemoryBytes  int64  `json:"memory_bytes"`
-	OpsPerSec    int64  `json:"ops_per_sec"`
-	Disk         string `json:"disk,omitempty"`       // the data directory's disk problem, if any
-	Open         bool   `json:"open,omitempty"`       // reachable from other machines without a password
-	ShardAddr    string `json:"shard_addr,omitempty"` // where cluster-aware clients are sent
-	OpenBus      bool   `json:"open_bus,omitempty"`   // clients need a password, but the bus does not
-}
-
-// eligibleNodes counts the nodes that may hold slots, which caps the achievable number of replicas.
-func (st *status) eligibleNodes() (n int) {
-	for i := range st.Nodes {
-		if st.Nodes[i].State != string(control.StateDraining) {
-			n++
-		}
-	}
-	return n
-}
-
-// statusJSON describes the cluster from this node's map and the leader's latest view. Without a lease, all slots are
-// reported as unserved, because the node cannot know better.
+// statusJSON returns the reply to CLUSTER STATUS.
 func (s *Server) statusJSON() []byte {
-	m, view := s.opt.Cluster.Map(), s.opt.Cluster.View()
-	leased := s.leased()
-	st := status{Epoch: m.Epoch, UnknownSince: view.NoQuorumSince, Needed: string(view.SoleVoter), Replicas: s.opt.Cluster.Replicas(), Nodes: []statusNode{}}
-	if view.NoQuorumSince == 0 {
-		st.Leader = string(view.Leader)
-	}
-	counts := m.Counts()
-	down := make([]bool, len(m.Nodes))
-	for i := range m.Nodes {
-		n := &m.Nodes[i]
-		load := view.Nodes[n.ID]
-		down[i] = !leased || load.State == control.StateDown
-		st.Nodes = append(st.Nodes, statusNode{
-			ID: string(n.ID), Addr: n.Addr, State: string(view.StateOf(n.ID, s.opt.Self.ID)), PID: load.PID, Leader: view.Leads(n.ID), Weight: n.Weight,
-			Zone: n.Zone, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas, Keys: load.Keys,
-			MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, Disk: load.Disk, Open: load.Open, OpenBus: load.OpenBus,
-			ShardAddr: shardAddr(n, load.ShardPort),
-		})
-	}
-	wantReplicas := max(0, min(st.Replicas, st.eligibleNodes()-1))
-	for i := range m.Slots {
-		e := &m.Slots[i]
-		if e.Primary != ring.None && bits.OnesCount8(e.InSync) < wantReplicas {
-			st.Slots.UnderReplicated++
-		}
-		if e.Primary == ring.None {
-			st.Slots.Unserved++
-			continue
-		}
-		st.Slots.Assigned++
-		if down[e.Primary] {
-			st.Slots.Unserved++
-		}
-		if e.Next != ring.None {
-			st.Slots.Migrating++
-		}
-	}
-	text, err := json.Marshal(st)
+	c := s.opt.Cluster
+	state := clusterState{self: s.opt.Self.ID, m: c.Map(), view: c.View(), leased: s.leased(), replicas: c.Replicas(), now: time.Now()}
+	text, err := json.Marshal(state.status())
 	if err != nil {
 		return []byte("{}") // unreachable: the type always marshals
 	}
 	return text
+}
+
+func (c *clusterState) status() *client.Status {
+	st := &client.Status{
+		Epoch: c.m.Epoch, UnknownSince: c.view.NoQuorumSince, Needed: string(c.view.SoleVoter), Replicas: c.replicas,
+		Nodes: make([]client.NodeStatus, len(c.m.Nodes)),
+	}
+	if c.view.NoQuorumSince == 0 {
+		st.Leader, st.Placing = string(c.view.Leader), c.view.Placing
+	}
+	if r := c.m.Rebalance; r.Running() {
+		st.Rebalance = client.RunningRebalance{Slots: r.Slots, SlotsDone: c.m.Progress().Slots}
+	}
+	var orphaned int
+	st.Slots, orphaned = c.countSlots()
+	settled := st.Slots == client.SlotCounts{Assigned: ring.Slots} && !st.Placing && !c.m.Rebalance.Running() && c.view.Epoch == c.m.Epoch
+	for i, count := range c.m.Counts() {
+		st.Nodes[i] = c.nodeStatus(&c.m.Nodes[i], count)
+		st.Nodes[i].Underloaded = settled && c.view.Nodes[c.m.Nodes[i].ID].Underloaded
+	}
+	slices.SortStableFunc(st.Nodes, func(a, b client.NodeStatus) int { return compareAddrs(a.Addr, b.Addr) })
+	st.Health = c.health(st, orphaned)
+	return st
+}
+
+func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeStatus {
+	v, state := c.view.Nodes[n.ID], c.view.StateOf(n.ID, c.self)
+	st := client.NodeStatus{
+		ID: string(n.ID), Addr: n.Addr, ShardAddr: shardAddr(n, v.ShardPort), State: string(state), PID: v.PID, Version: v.Version,
+		Leader: c.view.Leads(n.ID), Voter: v.Voter, Weight: n.Weight, Zone: n.Zone, PrimarySlots: count.Primaries, ReplicaSlots: count.Replicas,
+		Drained: state == control.StateDraining && count == ring.Count{}, Disk: v.Disk, Open: v.Open, OpenBus: v.OpenBus,
+	}
+	if v.State == control.StateDown {
+		st.DownSince = v.Outage.Since
+	}
+	if state != control.StateDown && state != control.StateUnknown { // otherwise the last report is out of date
+		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
+		if v.Version != "" { // older nodes may have no start time
+			st.UptimeSec = max(1, int64(c.now.Sub(control.StartTime(n)).Seconds()))
+		}
+	}
+	return st
+}
+
+// countSlots counts the slots by state. Without a lease all are unserved, because the node cannot know better. A slot
+// is orphaned if its primary is down and no in-sync replica is left to take over.
+func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
+	down, eligible := make([]bool, len(c.m.Nodes)), 0
+	for i := range c.m.Nodes {
+		state := c.view.StateOf(c.m.Nodes[i].ID, c.self)
+		if down[i] = state == control.StateDown; state != control.StateDraining {
+			eligible++
+		}
+	}
+	for i := range c.m.Slots {
+		slot, inSync := &c.m.Slots[i], 0
+		if slot.Primary == ring.None {
+			n.Unserved++
+			continue
+		}
+		n.Assigned++
+		for k, r := range slot.Copies() {
+			if slot.InSync>>k&1 == 1 && !down[r] {
+				inSync++
+			}
+		}
+		if inSync < min(c.replicas, eligible-1) {
+			n.UnderReplicated++
+		}
+		if !c.leased || down[slot.Primary] {
+			n.Unserved++
+		}
+		if down[slot.Primary] && inSync == 0 {
+			orphaned++
+		}
+		if slot.Next != ring.None {
+			n.Migrating++
+		}
+	}
+	return n, orphaned
+}
+
+// compareAddrs orders IP addresses and their ports numerically, and host names alphabetically before them.
+func compareAddrs(a, b string) int {
+	x, _ := netip.ParseAddrPort(a)
+	y, _ := netip.ParseAddrPort(b)
+	return cmp.Or(x.Compare(y), cmp.Compare(a, b))
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
 
@@ -22,7 +22,7 @@ func TestStatusOfAMinority(t *testing.T) {
 		n.CurrentView.Nodes[x.ID] = control.NodeView{State: control.StateUp}
 	}
 	n.Mu.Unlock()
-	var st node.StatusReport
+	var st client.Status
 	if err := json.Unmarshal(n.StatusReportJSON(), &st); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/humanize"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// health returns the verdict on st that cachectl and the dashboard show. See countSlots for orphaned.
+func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
+	down := func(reason string) client.Health { return client.Health{State: client.HealthDown, Reason: reason} }
+	switch {
+	case c.m.IndexOf(c.self) == ring.None:
+		return down("this node has not joined a cluster")
+	case st.UnknownSince != 0:
+		return down(fmt.Sprintf("this node has had no quorum for %s, and serves no keys", c.age(st.UnknownSince)))
+	case !c.leased:
+		return down("this node has no lease from a leader, and serves no keys")
+	}
+	state, facts := client.HealthDegraded, c.nodeProblems(st)
+	switch {
+	case st.Slots.Unserved > 0:
+		state = client.HealthDown
+	case len(facts) == 0 && st.Slots.UnderReplicated == 0:
+		state = client.HealthHealthy
+	}
+	if len(facts) == 0 {
+		facts = []string{fmt.Sprintf("%d of %d nodes up", st.Alive(), len(st.Nodes))}
+	}
+	facts = append(append(facts, c.dataLoss(st, orphaned)...), slotsText(st, orphaned))
+	return client.Health{State: state, Reason: strings.Join(facts, "; ")}
+}
+
+// nodeProblems returns one phrase for each kind of problem that nodes have.
+func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
+	var down, suspect, disks []string
+	var since int64 // of the latest outage
+	for i := range st.Nodes {
+		switch n := &st.Nodes[i]; {
+		case n.State == client.StateDown:
+			down, since = append(down, n.Addr), max(since, n.DownSince)
+		case n.State == client.StateSuspect:
+			suspect = append(suspect, n.Addr)
+		case n.Disk != "":
+			disks = append(disks, n.Addr)
+		}
+	}
+	add := func(nodes []string, singular, plural, rest string) {
+		if len(nodes) == 1 {
+			plural = singular
+		}
+		if len(nodes) > 0 {
+			problems = append(problems, humanize.ShortList(nodes)+" "+plural+" "+rest)
+		}
+	}
+	if since == 0 {
+		add(down, "is", "are", "down")
+	} else {
+		add(down, "has been down for", "have been down for at least", c.age(since))
+	}
+	add(suspect, "is", "are", "not responding")
+	add(disks, "has", "have", "a failing disk")
+	return problems
+}
+
+// dataLoss says whether slots have lost their keys since a node went down. It says nothing if that is not known.
+func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
+	lost, known := 0, false
+	for i := range st.Nodes {
+		if n := &st.Nodes[i]; n.DownSince != 0 {
+			lost, known = max(lost, c.view.Nodes[ring.NodeID(n.ID)].Outage.LostSlots), true
+		}
+	}
+	emptiedSinceView := func(s ring.Slot) bool { return s.Fresh && s.Epoch > c.view.Epoch }
+	switch {
+	case lost > 0:
+		return []string{fmt.Sprintf("the keys of %d slots were lost", lost)}
+	case known && orphaned == 0 && !slices.ContainsFunc(c.m.Slots[:], emptiedSinceView):
+		return []string{"data is safe"}
+	}
+	return nil
+}
+
+func slotsText(st *client.Status, orphaned int) string {
+	unreplicated := true
+	for i := range st.Nodes {
+		unreplicated = unreplicated && st.Nodes[i].ReplicaSlots == 0
+	}
+	switch n := st.Slots; {
+	case orphaned > 0:
+		return fmt.Sprintf("%d slots are not served, and the keys of %d may be lost: they have no in-sync replica", n.Unserved, orphaned)
+	case n.Unserved > 0:
+		return fmt.Sprintf("%d slots are not served until their replicas take over", n.Unserved)
+	case n.UnderReplicated > 0:
+		return fmt.Sprintf("all slots are served, %d under-replicated", n.UnderReplicated)
+	case unreplicated:
+		return "all slots are served, without replicas"
+	}
+	return "all slots are served and replicated"
+}
+
+// age formats the time since a Unix time in ms, which may come from another node's clock.
+func (c *clusterState) age(ms int64) string {
+	return humanize.Duration(max(0, c.now.Sub(time.UnixMilli(ms))))
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -144,7 +145,13 @@ func (p *pass) toHandOver() []int {
 }
 
 // errNotServing rejects a manual failover of an unhealthy node. Automatic failover replaces it once that is safe.
-var errNotServing = errors.New("control: the node does not serve")
+var errNotServing = errors.New("the node is not up; its replicas take over automatically")
+
+// errRebalanceTarget rejects a manual failover that the running rebalance would undo.
+var errRebalanceTarget = errors.New("a running rebalance would move slots back to the node; wait for it, or run cachectl rebalance cancel")
+
+// rebalanceWait is how long a manual failover waits for a rebalance to end. Those of --auto-colocate are shorter.
+const rebalanceWait = 2 * time.Second
 
 // Handover summarizes what happens to a node's primary slots.
 type Handover struct {
@@ -191,9 +198,13 @@ func (pl *Plane) handOver(ctx context.Context, decide func(*State) ([]ring.Chang
 	if l == nil {
 		return Handover{}, pl.notLeader()
 	}
-	for {
+	for began := Mono(); ; {
 		h, err := l.handOver(ctx, decide)
-		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono()-l.since > pl.cfg.NodeTimeout {
+		retryUntil := l.since + pl.cfg.NodeTimeout
+		if errors.Is(err, errRebalanceTarget) {
+			retryUntil = began + rebalanceWait
+		}
+		if err == nil || errors.Is(err, errNotMember) || errors.Is(err, rpc.ErrNotLeader) || Mono() > retryUntil {
 			return h, err
 		}
 		select {
@@ -240,14 +251,29 @@ func (s *State) failover(id ring.NodeID) ([]ring.Change, Handover, error) {
 	if !p.nodes[from].healthy {
 		return nil, Handover{}, fmt.Errorf("%w: %s", errNotServing, id.Short())
 	}
+	if rebalancesTo(s.Map, from) {
+		return nil, Handover{}, errRebalanceTarget
+	}
 	p.planVacate(from)
-	steps, h := p.handovers(from, p.findFragments(func(i int) ring.Index {
-		if slot := &p.Map.Slots[i]; slot.Primary != from || slot.Next != ring.None {
-			return ring.None
-		}
-		return p.successors[i]
-	}))
+	steps, h := p.handovers(from, nil)
+	if h.Stuck > 0 { // only a partial failover splits slot ranges
+		steps, h = p.handovers(from, p.findFragments(func(i int) ring.Index {
+			if slot := &p.Map.Slots[i]; slot.Primary != from || slot.Next != ring.None {
+				return ring.None
+			}
+			return p.successors[i]
+		}))
+	}
 	return p.setSlots(&steps), h, nil
+}
+
+// rebalancesTo reports whether a running rebalance has node i as the primary of any slot.
+func rebalancesTo(m *ring.Map, i ring.Index) bool {
+	if !m.Rebalance.Running() {
+		return false
+	}
+	place := m.Rebalance.Places(m)
+	return slices.ContainsFunc(m.Rebalance.Goals, func(g ring.SlotGoal) bool { return place[g.Primary] == i })
 }
 
 // planVacate chooses successors for the slots of node from. p must come from newFacts.
@@ -278,8 +304,8 @@ func (p *pass) handovers(from ring.Index, stay *ring.SlotSet) (steps stepGroups,
 
 // Reasons for refusing to drain a node.
 var (
-	errStuck       = errors.New("control: nobody else has slots of this node in sync")
-	errNoSuccessor = errors.New("control: no other node could take over")
+	errStuck       = errors.New("the node has slots without an in-sync replica")
+	errNoSuccessor = errors.New("no other node could take over; add a node first")
 )
 
 // drain returns the change for Plane.Drain. The controller starts the handoffs later.
@@ -309,7 +335,7 @@ func (s *State) drain(id ring.NodeID, on bool) ([]ring.Change, Handover, error) 
 	case others == 0:
 		return nil, h, errNoSuccessor
 	case h.Stuck > 0:
-		return nil, h, fmt.Errorf("%w: %d of them", errStuck, h.Stuck)
+		return nil, h, fmt.Errorf("%w (%d); run cachectl wait, or raise the setting replicas if it is 0", errStuck, h.Stuck)
 	}
 	return change, h, nil
 }

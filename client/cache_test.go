@@ -61,7 +61,7 @@ func TestOpen(t *testing.T) {
 		{[]string{addr, "redis://:hidden@" + addr}, CacheOptions{}, "not a URL"},
 		{[]string{addr, ""}, CacheOptions{}, "address 2"},
 		{[]string{addr}, CacheOptions{Connections: 65}, "Connections"},
-		{[]string{addr}, CacheOptions{Timeout: 5}, "Timeout is 5ns"},
+		{[]string{addr}, CacheOptions{Timeout: 5}, "invalid Timeout 5ns"},
 		{[]string{nobody}, CacheOptions{}, "refused"},
 		{[]string{addr}, CacheOptions{Timeout: testTimeout}, "NOAUTH"},
 		{[]string{addr}, CacheOptions{Timeout: testTimeout, Password: "hidden"}, "WRONGPASS"},

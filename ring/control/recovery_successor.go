@@ -303,7 +303,8 @@ func (rm *recoveryManager) follow(ctx context.Context, r successorReply) {
 func (rm *recoveryManager) markAbandoned(r successorReply) {
 	rm.plane.log.Error("the cluster was recovered without this node, so its data is obsolete: restart it with --join", "was", rm.plane.dir.ClusterID(), "is", r.Cluster)
 	if err := rm.plane.dir.enter(rm.plane.dir.ClusterID(), phaseRemoved); err != nil {
-		rm.plane.log.Error("could not record this node's removal in the data directory", "err", err) // after a restart, the peers report it again
+		// After a restart, the peers report the removal again.
+		rm.plane.log.Error("could not record this node's removal in the data directory", "err", err)
 	}
 	rm.plane.leaseUntil.Store(0) // cleared again below, in case a concurrent renewal sets it
 	rm.plane.removedOnce.Do(func() { close(rm.plane.removed) })

@@ -205,12 +205,12 @@ func (c *Conn) handover(ctx context.Context, how, id string) (h Handover, err er
 	}
 	counts, err := v.Array()
 	if err != nil || len(counts) != 2 {
-		return h, fmt.Errorf("CLUSTER %s: not two numbers", how)
+		return h, fmt.Errorf("CLUSTER %s: expected two integers in the reply", how)
 	}
 	for i, to := range []*int{&h.Handed, &h.Stuck} {
 		n, err := counts[i].Int64()
 		if err != nil || n < 0 || n > TotalSlots {
-			return h, fmt.Errorf("CLUSTER %s: not a number of slots", how)
+			return h, fmt.Errorf("CLUSTER %s: invalid slot count in the reply", how)
 		}
 		*to = int(n)
 	}

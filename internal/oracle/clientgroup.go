@@ -121,7 +121,7 @@ func (c *ClientGroup) send(client int, args [][]byte) (waits bool, err error) {
 			return true, err
 		}
 		if time.Now().After(end) {
-			return false, fmt.Errorf("oracle: %s neither replies nor waits", Show(args))
+			return false, fmt.Errorf("%s neither replies nor waits", Show(args))
 		}
 	}
 	return false, nil
@@ -134,7 +134,7 @@ func (c *ClientGroup) Unblock(client int, reason string) ([]byte, error) {
 		return nil, err
 	}
 	if string(n) != ":1\r\n" {
-		return nil, fmt.Errorf("oracle: CLIENT UNBLOCK: %q", n)
+		return nil, fmt.Errorf("CLIENT UNBLOCK: %q", n)
 	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(w blockedCall) bool { return w.client == client })
 	if client == c.divergent {
@@ -172,7 +172,7 @@ func (c *ClientGroup) served() (map[int][]byte, error) {
 		case err != nil:
 			return nil, err
 		case !waits:
-			return nil, fmt.Errorf("oracle: %s did not block again", Show(w.args))
+			return nil, fmt.Errorf("%s did not block again", Show(w.args))
 		}
 		c.waiting = append(c.waiting, w)
 	}

@@ -128,7 +128,7 @@ func (c *Conn) Readable(within time.Duration) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-var errReply = errors.New("oracle: not a reply")
+var errReply = errors.New("not a reply")
 
 // ReadReply reads one whole reply, of RESP2 or RESP3, and appends its bytes to dst.
 func ReadReply(r *bufio.Reader, dst []byte) ([]byte, error) {

@@ -55,7 +55,7 @@ func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 			case c.Force && allRestarted && cl.restarted[c.From]:
 				empty += n
 			case c.Force:
-				log.Error("slots are given up and restart empty: no node with their data is left", "slots", slots, "count", n,
+				log.Error("slots lost their data and restart empty: no primary or in-sync replica is left", "slots", slots, "count", n,
 					"from", c.From, "to", c.Primary)
 			case c.Primary != "" && !s.StateOf(from).Serving(), c.Primary != "" && s.restarted(from):
 				if taken[c.From] == nil {

@@ -32,7 +32,7 @@ func TestLostSlotsLogLevel(t *testing.T) {
 		want string
 	}{
 		{"one after the other", asked(a, b), "level=INFO msg=\"slots start empty"},
-		{"while another node has kept its memory", asked(a, b, c), "level=ERROR msg=\"slots are given up"},
+		{"while another node has kept its memory", asked(a, b, c), "level=ERROR msg=\"slots lost their data"},
 	} {
 		var out bytes.Buffer
 		var seen changeLog

@@ -27,7 +27,7 @@ const (
 )
 
 // errPlanning reaches only callers that do not poll.
-var errPlanning = errors.New("control: the plan is still being made; try again in a moment")
+var errPlanning = errors.New("the plan is still being computed; try again in a moment")
 
 // planJob is one computation of a plan. The fields after done are set before it is closed.
 type planJob struct {
@@ -171,7 +171,7 @@ func (l *leadership) computePlan(d *planJob) error {
 		return err
 	}
 	if i := moves.Overfull(limits); i != ring.None {
-		return fmt.Errorf("%w: by its share node %s would have %d MB and may have %d MB (maxmemory); add a node, or memory", errNoCapacity,
+		return fmt.Errorf("%w: node %s would hold %dMB, but its maxmemory is %dMB; add a node, or raise maxmemory", errNoCapacity,
 			s.Map.Nodes[i].Addr, moves.Nodes[i].After.Memory>>20, limits[i]>>20)
 	}
 	d.from, d.want, d.moves, d.costs = s.Map, want, moves, costs

@@ -53,10 +53,10 @@ type RebalancePlan struct {
 
 // Planning errors.
 var (
-	errUnsettled    = errors.New("control: some nodes have not said yet what they have; try again in a moment")
-	errCostsUnknown = errors.New("control: some nodes do not say what their slots carry, so nobody knows where that fits; try again in a moment")
-	errNoCapacity   = errors.New("control: the data does not fit")
-	errRate         = fmt.Errorf("control: the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
+	errUnsettled    = errors.New("some nodes have not reported their state yet; try again in a moment")
+	errCostsUnknown = errors.New("some nodes have not reported their slot sizes; try again in a moment")
+	errNoCapacity   = errors.New("the data does not fit")
+	errRate         = fmt.Errorf("the rate must be between 0 and %d bytes per second", int64(ring.MaxRate))
 )
 
 type planRequest struct {
@@ -95,6 +95,7 @@ func (pl *Plane) handleCancel(ctx context.Context, _ bus.Peer, _ struct{}) (stru
 		return struct{}{}, pl.notLeader()
 	}
 	if !r.Running() {
+		// Client programs match this text.
 		return struct{}{}, fmt.Errorf("%w: none is under way", ring.ErrRebalance)
 	}
 	_, err := pl.Propose(ctx, ring.EndRebalance{ID: r.ID, Cancelled: true, At: time.Now().UnixMilli()})
@@ -117,7 +118,7 @@ func (pl *Plane) handleRebalance(ctx context.Context, _ bus.Peer, req planReques
 func (l *leadership) beginRebalance(ctx context.Context, req planRequest) (planReply, error) {
 	n := l.plane
 	if n.Map().Rebalance.Running() && !req.DryRun {
-		return planReply{}, fmt.Errorf("%w: one is under way", ring.ErrRebalance)
+		return planReply{}, fmt.Errorf("%w: one is already running", ring.ErrRebalance)
 	}
 	d, err := l.awaitPlan(ctx, &req)
 	switch {

@@ -237,7 +237,7 @@ func TestChannelsAmongOldNodes(t *testing.T) {
 	c := nd.Client(t)
 	for _, line := range []string{"SUBSCRIBE a", "PSUBSCRIBE a", "SSUBSCRIBE a", "PUBLISH a x", "SPUBLISH a x", "EVAL return~redis.call('publish','a','x') 0", "MONITOR"} {
 		c.Send(encodeStep(line))
-		if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, "until all nodes are upgraded") && !strings.Contains(got, "until all nodes are upgraded") {
+		if got := c.Reply(); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, "until all nodes are upgraded") {
 			t.Errorf("%s: %q", line, got)
 		}
 	}

@@ -6,41 +6,45 @@ import (
 	"strings"
 )
 
-// OperationsPage has the tables of errors that QuotedErrors checks.
-const OperationsPage = "docs/operations.md"
+// TroubleshootPage has the tables of errors that QuotedErrors checks.
+const TroubleshootPage = "docs/troubleshoot.md"
 
 // errorHeads identifies the error tables by the headings of their first columns.
 var errorHeads = []string{"error", "`cached` says", "line"}
 
 var (
-	fenced  = regexp.MustCompile("(?ms)^```.*?^```$")
-	linked  = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	fenced = regexp.MustCompile("(?ms)^```.*?^```$")
+	code   = regexp.MustCompile(fenced.String() + "|`[^`\n]*`")
+	// linked matches the target of a Markdown link or image, or of an HTML attribute.
+	linked  = regexp.MustCompile(`(?:\]\(|\s(?:src|srcset|href)=")([^)"\s]+)`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.*)$`)
 	// notInAnchor matches the characters that are dropped from a heading to form its anchor.
 	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// Links checks that links between Markdown pages point to existing pages and headings.
+// Links checks that the relative links and images of Markdown pages point to existing files, directories and headings.
 func Links(t *Tree) (problems []Problem) {
 	for _, f := range t.Text {
 		if path.Ext(f.Path) != ".md" || strings.Contains(f.Path, "testdata/") {
 			continue
 		}
-		for _, at := range linked.FindAllStringSubmatchIndex(f.Body, -1) {
-			link := f.Body[at[2]:at[3]]
+		// Code such as f[i](x) is not a link. Its newlines stay, to keep the line numbers.
+		prose := code.ReplaceAllStringFunc(f.Body, func(s string) string { return strings.Repeat("\n", strings.Count(s, "\n")) })
+		for _, at := range linked.FindAllStringSubmatchIndex(prose, -1) {
+			link := prose[at[2]:at[3]]
 			to, anchor, _ := strings.Cut(link, "#")
-			if strings.Contains(to, ":") || to != "" && path.Ext(to) != ".md" {
-				continue // an external link, or not Markdown
+			if strings.Contains(to, ":") {
+				continue // an external link
 			}
-			page := f.Path
+			target := f.Path
 			if to != "" {
-				page = path.Join(path.Dir(f.Path), to)
+				target = path.Join(path.Dir(f.Path), to)
 			}
-			line := 1 + strings.Count(f.Body[:at[0]], "\n")
-			switch body := t.textOf(page); {
-			case body == "":
-				problems = append(problems, Problem{f.Path, line, "there is no page " + link})
-			case anchor != "" && !hasAnchor(body, anchor):
+			line := 1 + strings.Count(prose[:at[2]], "\n")
+			switch {
+			case !t.paths[target]:
+				problems = append(problems, Problem{f.Path, line, "there is no file " + link})
+			case anchor != "" && path.Ext(target) == ".md" && !hasAnchor(t.textOf(target), anchor):
 				problems = append(problems, Problem{f.Path, line, "there is no heading " + link})
 			}
 		}
@@ -57,19 +61,19 @@ func hasAnchor(page, anchor string) bool {
 	return false
 }
 
-// QuotedErrors checks that the errors quoted on OperationsPage occur in the source, because operators search the page
+// QuotedErrors checks that the errors quoted on TroubleshootPage occur in the source, because operators search the page
 // for them. " ... " stands for omitted text.
 func QuotedErrors(t *Tree) (problems []Problem) {
-	page := t.textOf(OperationsPage)
+	page := t.textOf(TroubleshootPage)
 	for _, head := range errorHeads {
 		rows := readTable(page, head)
 		if len(rows) == 0 {
-			problems = append(problems, Problem{OperationsPage, 0, "no table begins with " + head})
+			problems = append(problems, Problem{TroubleshootPage, 0, "no table begins with " + head})
 		}
 		for name := range rows {
 			for part := range strings.SplitSeq(name, " ... ") {
 				if !t.contains(part) {
-					problems = append(problems, Problem{OperationsPage, 0, "no source contains " + part})
+					problems = append(problems, Problem{TroubleshootPage, 0, "no source contains " + part})
 				}
 			}
 		}

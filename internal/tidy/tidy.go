@@ -37,6 +37,7 @@ type Tree struct {
 	Go     []*File // sorted by path
 	Text   []*File // Go files, docs, scripts and config files
 	files  *token.FileSet
+	paths  map[string]bool // every file and directory
 }
 
 // File is one file of a Tree.
@@ -62,7 +63,7 @@ func Read(root fs.FS) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tree{files: token.NewFileSet()}
+	t := &Tree{files: token.NewFileSet(), paths: map[string]bool{}}
 	for line := range strings.Lines(string(mod)) {
 		if name, ok := strings.CutPrefix(line, "module "); ok {
 			t.Module = strings.TrimSpace(name)
@@ -77,7 +78,9 @@ func Read(root fs.FS) (*Tree, error) {
 			return err
 		case d.IsDir() && (slices.Contains(skipped, name) || strings.HasPrefix(name, "ringcache-")):
 			return fs.SkipDir
-		case d.IsDir() || !d.Type().IsRegular():
+		}
+		t.paths[name] = true
+		if !d.Type().IsRegular() {
 			return nil
 		}
 		return t.add(root, name)

@@ -25,6 +25,9 @@ var maySleep = map[string]string{
 	"server/internal/netloop/limits_test.go":              "the pause between two looks at a condition, and a span in which the CPU time of doing nothing is measured",
 }
 
+// wireErrors keep their package prefix, because released nodes compare them byte for byte.
+var wireErrors = []string{"control: the leader has no quorum"}
+
 // TestSource runs every rule over the tree that this package stands in.
 func TestSource(t *testing.T) {
 	tree, err := Read(os.DirFS(root(t)))
@@ -44,6 +47,7 @@ func TestSource(t *testing.T) {
 		"comments":         Documented,
 		"links":            Links,
 		"quoted errors":    QuotedErrors,
+		"error prefixes":   func(t *Tree) []Problem { return ErrorPrefixes(t, wireErrors) },
 		"repeatable":       Repeatable,
 		"sleeps":           func(t *Tree) []Problem { return Sleeps(t, maySleep) },
 	} {

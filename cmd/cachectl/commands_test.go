@@ -17,9 +17,9 @@ func entryNode(t *testing.T, other string) *node {
 		"CLUSTER HANDOVER " + idB: {"*2\r\n:9\r\n:0\r\n"}, "CLUSTER DRAIN " + idB: {"*2\r\n:9\r\n:0\r\n"},
 		"CLUSTER SLOTS": {"*1\r\n*3\r\n:0\r\n:16383\r\n" + slotNode(int(netip.MustParseAddrPort(other).Port()), idB)},
 	}
-	status := `{"epoch":1,"slots":{"assigned":16384},"nodes":[{"id":"` + idB + `","addr":"OTHER","state":"up","pid":1,"primary_slots":%d}]}`
+	status := `{"epoch":1,"slots":{"assigned":16384},"nodes":[{"id":"` + idB + `","addr":"OTHER","state":%q,"pid":1,"primary_slots":%d}]}`
 	for request, texts := range map[string][]string{
-		"STATUS":                 {fmt.Sprintf(status, 9), fmt.Sprintf(status, 0)},
+		"STATUS":                 {fmt.Sprintf(status, "up", 9), fmt.Sprintf(status, "draining", 0)},
 		"REBALANCE START RATE 0": {`{"id":1,"slots":1,"nodes":[{"addr":"OTHER","before":{"slots":5},"after":{"slots":4}}]}`},
 		"REBALANCE STATUS":       {`{"id":1,"state":"done"}`},
 		"RECOVER PLAN":           {`{"plan":"p","nodes":[{"addr":"OTHER","answers":true}]}`},
@@ -92,6 +92,17 @@ func TestKeyErrors(t *testing.T) {
 func TestFailoverFailsIfSlotsRemain(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady, primaryOf(3257, 9, 0)}, "CLUSTER HANDOVER " + idB: {"*2\r\n:8194\r\n:0\r\n"}})
 	expect(t, n, "failover 7001", "handed over 4937 slots", "still the primary of 3257 slots", "exit 1")
+}
+
+// The status lags behind a change, so drain and its undo wait until the next command would see the new state.
+func TestDrainAwaitsStatus(t *testing.T) {
+	up, drained := bulk(`{"epoch":9,"nodes":[{"id":"`+idB+`","addr":"127.0.0.1:7001","state":"up"}]}`), primaryOf(0, 9, 0)
+	n := startNode(t, map[string][]string{
+		"CLUSTER STATUS": {up, up, up, drained, drained, drained, up}, "CLUSTER DRAIN " + idB: {"*2\r\n:0\r\n:0\r\n"}, "CLUSTER UNDRAIN " + idB: {"+OK\r\n"},
+	})
+	expect(t, n, "drain 7001", "exit 0")
+	expect(t, n, "drain --undo 7001", "can hold slots again")
+	expect(t, n, "drain --undo 7001", "is not drained", "exit 0")
 }
 
 func TestChangesNameTheConnection(t *testing.T) {

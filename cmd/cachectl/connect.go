@@ -35,7 +35,7 @@ func address(given string, stderr io.Writer) (string, error) {
 		return given, nil
 	case port == "" && (host == "" || host == "localhost" || net.ParseIP(host) != nil):
 		port = defaultPort(stderr)
-	case !isPort(port) || strings.ContainsAny(host, "@/ "):
+	case !isPort(port) || strings.ContainsAny(host, "@/[] "):
 		return "", errAddress
 	}
 	return net.JoinHostPort(cmp.Or(host, "127.0.0.1"), port), nil

@@ -85,7 +85,7 @@ func explainNetwork(addr string, err error) error {
 	case timedOut(err):
 		text = "timed out waiting for " + addr
 	case errors.As(err, &op) && op.Op == "dial":
-		text = fmt.Sprintf("cannot connect to %s: %s; check that the node is running, or choose another with -a", addr, strings.TrimPrefix(op.Err.Error(), "connect: "))
+		text = fmt.Sprintf("cannot connect to %s: %s; check that the node is running and has joined its cluster, or choose another with -a", addr, strings.TrimPrefix(op.Err.Error(), "connect: "))
 	case op != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		text = addr + " closed the connection; check that the node is running and that this is its client port"
 	case errors.Is(err, client.ErrProtocol):

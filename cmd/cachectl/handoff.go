@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -21,8 +22,8 @@ func (*failoverCmd) Help() string {
 	return `Promotes an in-sync replica of each of the node's primary slots. No request fails, no write is lost, and the node remains a
 replica. The exit code is 0 only if the node has no primary slots left.
 
-The node gets no primary slots until it restarts or you run "cachectl rebalance", even with --auto-rebalance. To keep a node empty
-across restarts, use "cachectl drain".
+Unless it must take over from another node, the node gets no primary slots until it restarts or you run "cachectl rebalance",
+even with --auto-rebalance. To keep a node empty across restarts, use "cachectl drain".
 
     cachectl failover 127.0.0.1:7001`
 }
@@ -67,8 +68,23 @@ func (d *drainCmd) Run(e *env) error {
 		text = " can hold slots when it is up again"
 	case n.State != client.StateDraining:
 		text = " is not drained; nothing to undo"
+	default:
+		e.awaitUndrained(n.ID)
 	}
 	return e.result(handoffResult{Node: n.ID, Addr: n.Addr, PrimarySlots: n.PrimarySlots}, plain(n.Addr)+text)
+}
+
+// awaitUndrained briefly waits for the status to show the change, so that the next command sees it.
+func (e *env) awaitUndrained(id string) {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for range idlePolls {
+		s, err := e.status(e.ctx)
+		if err != nil || !slices.ContainsFunc(s.Nodes, func(n client.NodeStatus) bool { return n.ID == id && n.State == client.StateDraining }) {
+			return
+		}
+		<-tick.C
+	}
 }
 
 // handoffResult is the JSON output of failover and drain.
@@ -185,6 +201,7 @@ func (e *env) watchHandoff(node client.NodeStatus, before *client.Status, h clie
 			}
 			left, replicas = n.PrimarySlots, n.ReplicaSlots
 			switch {
+			case all && n.State == client.StateUp && quiet < idlePolls: // the status does not show the drain yet
 			case all && left <= h.Stuck && (replicas == 0 || !canMoveReplicas(s, n.ID)):
 				return s, n, nil
 			case !all && (left <= h.Stuck || quiet >= idlePolls):

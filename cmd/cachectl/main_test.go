@@ -166,7 +166,7 @@ func TestGolden(t *testing.T) {
 			"CLUSTER DRAIN " + idB:    {"-ERR control: nobody else has slots of this node in sync: 4 of them\r\n"},
 		})
 	}
-	draining := startNode(t, map[string][]string{"CLUSTER STATUS": {primaryOf(0, 9, 0)}, "CLUSTER UNDRAIN " + idB: {"+OK\r\n"}})
+	draining := startNode(t, map[string][]string{"CLUSTER STATUS": {primaryOf(0, 9, 0), statusReady}, "CLUSTER UNDRAIN " + idB: {"+OK\r\n"}})
 	slow := func() *node {
 		return startNode(t, map[string][]string{
 			"CLUSTER STATUS": {primaryOf(8000, 9, 8000)}, "CLUSTER DRAIN " + idB: {"*2\r\n:8194\r\n:0\r\n"},

@@ -146,5 +146,8 @@ func summary(s *client.Status, want int) string {
 	if n := s.Slots.Migrating; n > 0 {
 		text += fmt.Sprintf(", %d migrating", n)
 	}
+	if s.Placing {
+		text += ", slots are still being distributed"
+	}
 	return text
 }

@@ -15,6 +15,7 @@ func TestWaitSaysWhatIsMissing(t *testing.T) {
 	for status, want := range map[string]string{
 		`{"slots":{"assigned":0,"unserved":16384},"nodes":[]}`:             "not ready: the node has not joined a cluster yet\n",
 		`{"slots":{"assigned":0,"unserved":16384},"nodes":` + node + `}`:   " 1 of 1 nodes up, 0 of 16384 slots served\n",
+		`{"placing":true,"slots":{"assigned":16384},"nodes":` + node + `}`: " served, slots are still being distributed\n",
 		`{"slots":{"assigned":100,"unserved":16294},"nodes":` + node + `}`: " 1 of 1 nodes up, 90 of 16384 slots served\n",
 		`{"slots":{"assigned":16384,"unserved":10},"nodes":` + node + `}`:  " 1 of 1 nodes up, 16374 of 16384 slots served\n",
 	} {

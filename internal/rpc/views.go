@@ -22,8 +22,8 @@ var (
 	ErrQuery  = errors.New("invalid query")
 )
 
-// HandleView registers fn to build the named view. fn must have no side effects. Its query is a JSON object in which
-// every field is optional. To reject a query, fn wraps [ErrQuery].
+// HandleView registers fn to build the named view. fn must not change keys or settings. Its query is a JSON object,
+// which may be empty. To reject a query, fn wraps [ErrQuery].
 func HandleView[Q, V any](r *Registry, name string, fn func(ctx context.Context, q Q) (V, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -216,7 +216,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "flushall", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
-			Group: "server", Since: "1.0.0",
+			Logging: Logging{Action: LoggedAs("flushall", 1)},
+			Group:   "server", Since: "1.0.0",
 			Complexity: "O(N) for N keys in all databases",
 			Summary:    "Deletes every key in every database.",
 			Tips:       []string{"request_policy:all_shards", "response_policy:all_succeeded"},
@@ -234,7 +235,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "flushdb", Arity: -1, Flags: Write | FreesMemory, ACL: []string{"keyspace", "dangerous"},
-			Group: "server", Since: "1.0.0",
+			Logging: Logging{Action: func([][]byte) Action { return Action{Name: "flushdb", OnDatabase: true, ArgsAt: 1} }},
+			Group:   "server", Since: "1.0.0",
 			Complexity: "O(N) for N keys in the database",
 			Summary:    "Deletes every key in the selected database.",
 			Tips:       []string{"request_policy:all_shards", "response_policy:all_succeeded"},
@@ -252,7 +254,8 @@ func keyRows() []*Row {
 		},
 		{
 			Name: "swapdb", Arity: 3, Flags: Write | FreesMemory | Fast, ACL: []string{"keyspace", "dangerous"},
-			Group: "server", Since: "4.0.0",
+			Logging: Logging{Action: LoggedAs("swapdb", 1)},
+			Group:   "server", Since: "4.0.0",
 			Complexity: "O(N) for N slots",
 			Summary:    "Swaps the contents of two databases.",
 			Params: []Param{

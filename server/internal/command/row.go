@@ -71,6 +71,9 @@ const (
 	ClusterWide
 	// Extension commands do not exist in Redis. Their Row.Since is a version of ringcache.
 	Extension
+	// Management commands are those of cachectl. They spend their time waiting for other nodes, off the event loop, so
+	// the slow log and the latency monitor ignore them.
+	Management
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
 	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change
@@ -160,12 +163,11 @@ type Row struct {
 	SlowIf func(args [][]byte) bool // reports whether to treat this call as Slow
 	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
 	QueriesPeersIf func(args [][]byte, standalone bool) bool
-	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
-	Secret func(args [][]byte, i int) bool
-	Sub    []*Row
+	Sub            []*Row
 
 	Block
 	Effect
+	Logging
 }
 
 // entry holds the fields of a row that the table computes.
@@ -189,6 +191,14 @@ type Fanout struct {
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply
+}
+
+// Logging says how calls appear in logs.
+type Logging struct {
+	// Secret reports whether the slow log and MONITOR must redact argument i. It may be nil.
+	Secret func(args [][]byte, i int) bool
+	// Action describes a call of a keyless command for the log of operator actions. It may be nil.
+	Action func(args [][]byte) Action
 }
 
 // Block describes a blocking command.

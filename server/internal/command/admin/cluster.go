@@ -82,8 +82,9 @@ func clusterRows() []*command.Row {
 			Summary: "Lists the nodes with their roles and slots, one per line.", Fn: clusterNodes,
 		},
 		{
-			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-			Since: "0.1.0", Complexity: "O(1)",
+			Name: "handover", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Logging: command.Logging{Action: nodeAction("failover")},
+			Since:   "0.1.0", Complexity: "O(1)",
 			Summary: "Hands a node's primary slots over to their replicas.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl failover`. Returns the number of slots being handed over, and the number that have no in-sync " +
 				"replica to take over.",
@@ -93,8 +94,9 @@ func clusterRows() []*command.Row {
 			},
 		},
 		{
-			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-			Since: "0.1.0", Complexity: "O(1)",
+			Name: "drain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Logging: command.Logging{Action: nodeAction("drain")},
+			Since:   "0.1.0", Complexity: "O(1)",
 			Summary: "Hands over a node's primary slots and stops assigning slots to the node.",
 			Params:  []command.Param{command.StrParam("node-id")},
 			Note:    "Used by `cachectl drain`. The reply is the same as for `CLUSTER HANDOVER`.",
@@ -104,8 +106,9 @@ func clusterRows() []*command.Row {
 			},
 		},
 		{
-			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-			Since: "0.1.0", Complexity: "O(1)",
+			Name: "undrain", Arity: 3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Logging: command.Logging{Action: nodeAction("undrain")},
+			Since:   "0.1.0", Complexity: "O(1)",
 			Summary: "Makes a drained node eligible for slots again.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl drain --undo`.",
 			Fn: func(c *command.Ctx) {
@@ -116,15 +119,17 @@ func clusterRows() []*command.Row {
 		hotKeysRow(),
 		viewRow(),
 		{
-			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",
+			Name: "forget", Arity: 3, Flags: command.Admin | command.Stale | command.NoAsyncLoading | command.Slow | command.Management | command.ClusterWide, Since: "3.0.0", Complexity: "O(1)",
+			Logging: command.Logging{Action: nodeAction("remove")},
 			Summary: "Removes a node from the cluster.", Params: []command.Param{command.StrParam("node-id")},
 			Note: "Used by `cachectl remove`. Send it once, to any node. Fails if the node is up and holds data (drain it first), " +
 				"or may hold the only copy of a slot.",
 			Fn: func(c *command.Ctx) { command.ReplyOKOrError(c, nodeOf(c).Remove(string(c.Args[2]))) },
 		},
 		{
-			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-			Since: "0.1.0", Complexity: "O(N) for N slots",
+			Name: "rebalance", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Logging: command.Logging{Action: rebalanceAction},
+			Since:   "0.1.0", Complexity: "O(N) for N slots",
 			Tips: []string{"nondeterministic_output"}, Summary: "Redistributes slots across the nodes by weight.",
 			Params: []command.Param{
 				command.OneOf("action", command.TokenParam("start", "START"), command.TokenParam("dryrun", "DRYRUN"), command.TokenParam("status", "STATUS"),
@@ -136,8 +141,9 @@ func clusterRows() []*command.Row {
 			Fn: clusterRebalance,
 		},
 		{
-			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-			Since: "0.2.0", Complexity: "O(N) for N slots",
+			Name: "recover", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+			Logging: command.Logging{Action: recoverAction},
+			Since:   "0.2.0", Complexity: "O(N) for N slots",
 			Tips: []string{"nondeterministic_output"}, Summary: "Rebuilds the cluster from the surviving nodes after a permanent loss of quorum.",
 			Params: []command.Param{command.OneOf("action", command.TokenParam("plan", "PLAN"), command.StrParam("start").WithDisplay("plan").WithToken("START"))},
 			Note: "Used by `cachectl recover`. `PLAN` returns JSON with a plan name, the surviving nodes and the slots that would " +
@@ -165,7 +171,7 @@ func clusterRows() []*command.Row {
 			Deprecated: command.Deprecation{Since: "7.0.0", By: "`CLUSTER SHARDS`"}, Fn: clusterSlots,
 		},
 		{
-			Name: "status", Arity: 2, Flags: command.Stale | command.Slow | command.ClusterWide | command.Extension,
+			Name: "status", Arity: 2, Flags: command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
 			Since: "0.1.0", Complexity: "O(N) for N nodes",
 			Tips: []string{"nondeterministic_output"}, Summary: "Returns the cluster's health and the state of each node as JSON.",
 			Note: "Used by `cachectl status`.",

@@ -7,8 +7,9 @@ import (
 
 func viewRow() *command.Row {
 	return &command.Row{
-		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.ClusterWide | command.Extension,
-		Since: "0.2.0", Complexity: "O(N) for N nodes",
+		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+		Logging: command.Logging{Action: viewAction},
+		Since:   "0.2.0", Complexity: "O(N) for N nodes",
 		Tips: []string{"nondeterministic_output"}, Summary: "Returns monitoring data from all nodes as JSON, such as logs or resource usage.",
 		Params: []command.Param{command.StrParam("name"), command.StrParam("query").Opt()},
 		Note:   "Used by `cachectl`. `query` is a JSON object. See [views](views.md).",

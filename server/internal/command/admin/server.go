@@ -33,7 +33,8 @@ func serverRows() []*command.Row {
 		latencyRow(),
 		{
 			Name: "shutdown", Arity: -1, Flags: command.Admin | command.NoScript | command.Loading | command.Stale | command.NoMulti | command.AllowBusy,
-			Group: "server", Since: "1.0.0", Summary: "Shuts the node down gracefully.",
+			Logging: command.Logging{Action: shutdownAction},
+			Group:   "server", Since: "1.0.0", Summary: "Shuts the node down gracefully.",
 			Complexity: "O(N) for N keys to transfer to other nodes",
 			History:    [][2]string{{"7.0.0", "Accepts `NOW`, `FORCE` and `ABORT`."}},
 			Params: []command.Param{
@@ -49,11 +50,10 @@ func serverRows() []*command.Row {
 	}
 }
 
-// shutdown implements SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. On success the connection closes without a reply.
-// ABORT runs on the event loop, because pending SHUTDOWN calls could occupy all workers.
-func shutdown(c *command.Ctx) {
-	var save, nosave, now, force, abort bool
-	for _, a := range c.Args[1:] {
+// parseShutdown returns the options of SHUTDOWN, or the error reply.
+func parseShutdown(args [][]byte) (now, abort bool, refusal string) {
+	var save, nosave, force bool
+	for _, a := range args[1:] {
 		switch {
 		case is(a, "nosave"):
 			nosave = true
@@ -66,19 +66,28 @@ func shutdown(c *command.Ctx) {
 		case is(a, "abort"):
 			abort = true
 		default:
-			c.Out.Error(resp.ErrSyntax)
-			return
+			return false, false, resp.ErrSyntax
 		}
 	}
 	switch {
 	case abort && (save || nosave || now || force) || save && nosave:
-		c.Out.Error(resp.ErrSyntax)
+		refusal = resp.ErrSyntax
+	case save && !force:
+		refusal = errShutdownSave
+	}
+	return now, abort, refusal
+}
+
+// shutdown implements SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]. On success the connection closes without a reply.
+// ABORT runs on the event loop, because pending SHUTDOWN calls could occupy all workers.
+func shutdown(c *command.Ctx) {
+	switch now, abort, refusal := parseShutdown(c.Args); {
+	case refusal != "":
+		c.Out.Error(refusal)
 	case abort && nodeOf(c).ShutdownAbort():
 		c.Out.OK()
 	case abort:
 		c.Out.Error(errShutdownAbort)
-	case save && !force:
-		c.Out.Error(errShutdownSave)
 	default:
 		if nodeOf(c).Shutdown(now) != nil {
 			c.Out.Error(errShutdownSave)
@@ -106,6 +115,7 @@ func configRow() *command.Row {
 		},
 		{
 			Name: "set", Arity: -4, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Summary: "Changes settings at run time.",
+			Logging:    command.Logging{Action: command.LoggedAs("config-set", 2), Secret: settingSecret},
 			Complexity: "O(N) for N settings",
 			Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			History:    [][2]string{{"7.0.0", "Accepts multiple settings."}},
@@ -114,10 +124,11 @@ func configRow() *command.Row {
 				Sub: []command.Param{command.StrParam("parameter"), command.StrParam("value")},
 			}},
 			Note: "The scope depends on the setting: [settings](settings.md) says which change on all nodes, and through which port.",
-			Fn:   configSet, Secret: settingSecret,
+			Fn:   configSet,
 		},
 		{
 			Name: "resetstat", Arity: 2, Flags: admin | command.Slow | command.AllNodes, Since: "2.0.0", Complexity: "O(1)", Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
+			Logging: command.Logging{Action: command.LoggedAs("config-resetstat", 2)},
 			Summary: "Resets the counters that `INFO` reports.",
 			Fn:      func(c *command.Ctx) { scopeOf(c).ResetStats(); c.Out.OK() },
 		},

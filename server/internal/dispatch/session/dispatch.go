@@ -90,11 +90,13 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	if alone {
 		s.detectClusterCLI(before, args)
+		s.actions().begin(row, args)
 	}
 	r := request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: s, Tag: s.ReserveReply(), HeldAt: s.parked.heldSince(), MayGroup: true}
 	s.serial = alone
 	stores := row.Has(command.StoresResult) && !row.IsReadOnly(args)
 	if why := s.parkReasonFor(mgr.router.Dispatch(&r)); why != notParked {
+		s.actions().take() // the retry begins it again
 		return why
 	}
 	s.serial = (s.serial || r.Serial) && !s.out.empty() || r.Sent && stores // the primary may offload such a write
@@ -211,6 +213,9 @@ func (s *Session) runHere(row *command.Row, args [][]byte) {
 	if a := c.TakeReplicaWait(); a != nil {
 		s.waitForReplicas(a)
 		return
+	}
+	if row.Action != nil {
+		s.actions().finish(s.actions().describe(row, args, s.caller.DB), c.Out.B[start:])
 	}
 	s.out.commit(c.Out.B, start, before != command.ReplyOn && s.mode != command.ReplyOn)
 	if s.closing {

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 	"github.com/ringcache/ringcache/server/resp"
 )
 
@@ -136,6 +137,7 @@ func (x *mixedExec) add(reply []byte) {
 
 func (x *mixedExec) Complete(tag uint32, reply []byte) {
 	if tag == tagLocal {
+		x.s.actions().end(reply)
 		x.add(reply)
 		x.waiting = false
 		x.next()
@@ -144,6 +146,7 @@ func (x *mixedExec) Complete(tag uint32, reply []byte) {
 	_, body, ok := resp.ParseArray(reply)
 	// an error, or a watched key changed: nothing ran
 	if !ok || len(body) == 0 && x.count > 0 || reply[0] == '_' || bytes.HasPrefix(reply, nullArray) {
+		x.s.txn.endQueuedActions(audit.Failed, "EXEC failed, or a watched key changed")
 		x.reply = x.reply[:0]
 		x.add(reply)
 		x.abort()
@@ -214,6 +217,7 @@ func (x *mixedExec) next() {
 				x.end()
 				return
 			}
+			x.s.txn.logQueuedAction(x.merged, x.keyed[:n])
 			x.add(x.keyed[:n])
 			x.keyed = x.keyed[n:]
 			x.merged++
@@ -232,6 +236,7 @@ func (x *mixedExec) run(raw []byte) {
 	row := mgr.req.Lookup(args)
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waiting = true
+		s.actions().begin(row, args)
 		x.dispatch(request.Request{Row: row, Args: args, Raw: raw, Caller: s.caller, Sink: x, Tag: tagLocal})
 		return
 	}

@@ -33,6 +33,7 @@ type multi struct {
 	queue      command.Queue
 	local      []localCommand // commands that this node runs itself, such as PING, in queue order
 	localBytes int            // approximate size of local
+	actions    []*action      // operator actions in queue, such as FLUSHALL
 	watched    []watchedKey
 	names      map[string]struct{} // the watched keys, by watchedName
 	nameBytes  int
@@ -112,7 +113,10 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		return
 	case kind == broker.Shard && !ends:
 		m.queueReply([]byte(errShardInMulti))
-	case row.Queueable() || row.Route == command.AllPrimaries:
+	case row.Route == command.AllPrimaries:
+		tx.queueAction(row, args)
+		fallthrough
+	case row.Queueable():
 		row, raw = m.withSource(s.mgr.shared.Table, row, args, raw)
 		m.queue.Add(row, raw, len(args), m.db, m.proto)
 	default:

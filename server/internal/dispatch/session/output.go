@@ -89,9 +89,10 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 	if p.isTxn {
 		o.untrackTxn(pos)
 	}
-	if s.flags&flagWakes != 0 {
+	if s.flags&(flagWakes|flagAction) != 0 {
+		s.mgr.req.Wake = s.mgr.req.Wake || s.flags&flagWakes != 0
 		s.flags &^= flagWakes
-		s.mgr.req.Wake = true
+		s.actions().end(reply)
 	}
 	if p.mute {
 		reply = nil

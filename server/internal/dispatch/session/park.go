@@ -170,6 +170,7 @@ func (mgr *Manager) ExpireParked(now time.Duration) {
 func (pc *parkedCommand) refuse(raw []byte) {
 	s := pc.s
 	text := s.mgr.router.DownError(s.txn.effectiveRequest(raw))
+	s.actions().refuse(raw, text)
 	if s.txn.inMulti() {
 		s.txn.unwatch()
 		s.txn.endMulti()

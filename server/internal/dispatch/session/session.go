@@ -73,9 +73,13 @@ const (
 	flagShard   // commands such as DBSIZE cover only this node's slots
 	flagSawInfo // the client opened with INFO; see detectClusterCLI
 	flagWakes   // retry the held requests at this session's next reply
+	flagAction  // the next reply ends details.action
 )
 
-type sessionInfo struct{ name, libName, libVer, user string }
+type sessionInfo struct {
+	name, libName, libVer, user string
+	action                      *action // the operator action in flight
+}
 
 // setLimits applies the request size limits for the session's authentication state.
 func (s *Session) setLimits() {
@@ -275,6 +279,7 @@ func (s *Session) reject(row *command.Row, text string) {
 // Close implements netloop.Handler.
 func (s *Session) Close(_ *netloop.Conn, err error) {
 	s.closed = true
+	s.actions().abandon()
 	if s.serial {
 		s.mgr.router.Cancel(request.ID{Sink: s, Tag: s.waitTag}, request.ClientGone)
 		if p := s.mgr.req.Waits.Get(request.ID{Sink: s.WithdrawalSink(), Tag: s.waitTag}); p != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/router"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
 	"github.com/ringcache/ringcache/server/internal/netloop"
+	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 	"github.com/ringcache/ringcache/server/internal/observe/serial"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -48,6 +49,7 @@ type Shared struct {
 	ids     serial.Source
 	unauth  unauthList
 	fences  fences
+	audit   audit.Log
 
 	// Log lines that clients can cause, each at its own limited rate.
 	logProtocol, logDisconnect, logIdle, logOutputLimit, logBrowser, logAuthFailure, logUnauth, logMaxClients loglimit.Limiter

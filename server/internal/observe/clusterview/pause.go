@@ -158,7 +158,7 @@ func (s scope) Pause(what command.Pause, d time.Duration) error {
 		}
 	}
 	if len(failed) > 0 {
-		return errors.New("ERR done on the other nodes, but not confirmed by " + strings.Join(failed, ", "))
+		return errors.New("ERR applied on the other nodes, but not confirmed by " + strings.Join(failed, ", ") + "; repeat the command")
 	}
 	return nil
 }

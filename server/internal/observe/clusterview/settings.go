@@ -46,7 +46,7 @@ func (s scope) broadcastSlowLogSettings(pairs [][2]string) {
 			res.Err = errors.New(res.Value)
 		}
 		if res.Err != nil && !errors.Is(res.Err, rpc.ErrDown) {
-			s.opt.Logger.Warn("a node has not confirmed the new slow log settings", "addr", res.Addr, "err", res.Err)
+			s.opt.Logger.Warn("a node did not confirm the new slow log settings; repeat CONFIG SET", "addr", res.Addr, "err", res.Err)
 		}
 	}
 }

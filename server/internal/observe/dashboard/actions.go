@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 )
 
 const (
@@ -22,17 +24,28 @@ type actionRequest struct {
 	Rate int64       `json:"rate"` // rebalance limit in bytes per second per node; 0 = unlimited
 }
 
-// handleAction starts an administrative action and returns. The dashboard polls the status for its progress.
-func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+// handleAction starts an operator action and logs it. The dashboard polls the status for its progress.
+func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) (body []byte, err error) {
 	var o actionRequest
 	if err := readBody(r, &o); err != nil {
 		return nil, err
 	}
-	name := r.PathValue("name")
-	run, attrs, err := h.prepareAction(r.Context(), name, o)
-	if err != nil {
-		return nil, err
+	run, entry, err := h.prepareAction(r.Context(), r.PathValue("name"), o)
+	if err == nil {
+		body, err = h.runAction(w, run)
 	}
+	entry.Origin, entry.Addr = "dashboard", r.RemoteAddr
+	switch {
+	case entry.Action == "":
+	case err != nil:
+		h.audit.Record(h.opt.Log, &entry, audit.Failed, err.Error())
+	default:
+		h.audit.Record(h.opt.Log, &entry, audit.OK, "")
+	}
+	return body, err
+}
+
+func (h *Handler) runAction(w http.ResponseWriter, run func() ([]byte, error)) ([]byte, error) {
 	select {
 	case h.actionSem <- struct{}{}:
 		defer func() { <-h.actionSem }()
@@ -45,27 +58,24 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) ([]byte, 
 	if err != nil {
 		return nil, httpErrorf(http.StatusConflict, "%s", strings.TrimPrefix(err.Error(), "ERR "))
 	}
-	if name != "plan" {
-		h.opt.Log.Info("dashboard action started", append([]any{"action", name, "addr", r.RemoteAddr}, attrs...)...)
-	}
 	return body, nil
 }
 
-// prepareAction validates o, and returns the function that runs the action and the attributes to log.
-func (h *Handler) prepareAction(ctx context.Context, name string, o actionRequest) (run func() ([]byte, error), attrs []any, err error) {
+// prepareAction validates o, and returns the function that runs the action. entry is zero if there is nothing to log.
+func (h *Handler) prepareAction(ctx context.Context, name string, o actionRequest) (run func() ([]byte, error), entry audit.Entry, err error) {
 	node := h.opt.Node
 	switch name {
 	case "plan":
-		return func() ([]byte, error) { return node.Rebalance(true, 0) }, nil, nil
+		return func() ([]byte, error) { return node.Rebalance(true, 0) }, entry, nil
 	case "rebalance":
 		if o.Rate < 0 || o.Rate > ring.MaxRate {
-			return nil, nil, httpErrorf(http.StatusBadRequest, "the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
+			err = httpErrorf(http.StatusBadRequest, "the rate must be from 0 to %d bytes per second", int64(ring.MaxRate))
 		}
-		return func() ([]byte, error) { return node.Rebalance(false, o.Rate) }, []any{"rate", o.Rate}, nil
+		return func() ([]byte, error) { return node.Rebalance(false, o.Rate) }, audit.Entry{Action: name, Args: fmt.Sprint("RATE ", o.Rate)}, err
 	case "cancel":
-		return func() ([]byte, error) { return []byte("{}"), node.CancelRebalance() }, nil, nil
+		return func() ([]byte, error) { return []byte("{}"), node.CancelRebalance() }, audit.Entry{Action: "rebalance-cancel"}, nil
 	case "bigkeys":
-		return func() ([]byte, error) { return h.startBigKeys(ctx) }, nil, nil
+		return func() ([]byte, error) { return h.startBigKeys(ctx) }, audit.Entry{Action: name}, nil
 	case "remove":
 		run = func() ([]byte, error) { return []byte("{}"), node.Remove(string(o.Node)) }
 	case "failover":
@@ -73,14 +83,14 @@ func (h *Handler) prepareAction(ctx context.Context, name string, o actionReques
 	case "drain", "undrain":
 		run = func() ([]byte, error) { return handoffJSON(node.Drain(string(o.Node), name == "drain")) }
 	default:
-		return nil, nil, httpErrorf(http.StatusNotFound, "unknown action")
+		return nil, entry, httpErrorf(http.StatusNotFound, "unknown action")
 	}
 	members := h.opt.Views.Members()
 	i := slices.IndexFunc(members, func(m rpc.Member) bool { return m.ID == o.Node })
 	if i < 0 {
-		return nil, nil, httpErrorf(http.StatusBadRequest, "node must be the ID of a cluster member")
+		return nil, audit.Entry{Action: name, Target: string(o.Node)}, httpErrorf(http.StatusBadRequest, "node must be the ID of a cluster member")
 	}
-	return run, []any{"target", members[i].Addr}, nil
+	return run, audit.Entry{Action: name, Target: members[i].Addr}, nil
 }
 
 // startBigKeys starts a scan, and drops the cached result of the previous one.

@@ -17,6 +17,7 @@ import (
 	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
+	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 )
 
 // maxBody bounds the body of a request, in bytes. The longest thing in it is a password.
@@ -60,6 +61,7 @@ type Handler struct {
 	sessions  sessionStore
 	cache     responseCache
 	actionSem chan struct{} // limits concurrent actions
+	audit     audit.Log
 	denied    loglimit.Limiter
 }
 

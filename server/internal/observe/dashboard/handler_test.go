@@ -246,6 +246,24 @@ func TestRefusedAction(t *testing.T) {
 	}
 }
 
+func TestActionsAreLogged(t *testing.T) {
+	for _, c := range []struct{ name, body, want string }{
+		{"remove", `{"node":"a1"}`, "action=remove target=10.0.0.1:7000 origin=dashboard addr=192.0.2.1:1234 outcome=ok"},
+		{"drain", `{"node":"a2"}`, "action=drain target=a2 origin=dashboard addr=192.0.2.1:1234 outcome=failed err="},
+		{"bigkeys", `{}`, "action=bigkeys origin=dashboard"},
+		{"plan", `{}`, ""},
+		{"unknown", `{}`, ""},
+	} {
+		var log strings.Builder
+		p := newTestHandler(&fake{})
+		p.opt.Log = slog.New(slog.NewTextHandler(&log, nil))
+		serve(p, request("/api/"+c.name, c.body))
+		if !strings.Contains(log.String(), c.want) || strings.Count(log.String(), "\n") != min(len(c.want), 1) {
+			t.Errorf("%s: the log has %q, want %q", c.name, &log, c.want)
+		}
+	}
+}
+
 func TestActionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{hangs: make(chan struct{})}

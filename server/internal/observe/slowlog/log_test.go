@@ -105,7 +105,7 @@ func TestReports(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	got := Doctor([]Event{e}, &Settings{SlowThreshold: Never, EventThreshold: 100 * time.Millisecond}, []string{"a:1"}, 180)
-	for _, want := range []string{"1. command: 3 latency spikes", "233 ms on average", "slowlog-log-slower-than 100000", "not answered: a:1"} {
+	for _, want := range []string{"1. command: 3 latency spikes", "233 ms on average", "slowlog-log-slower-than 100000", "did not respond: a:1"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in %s", want, got)
 		}

@@ -66,11 +66,11 @@ func age(seconds int64) string {
 
 // advice holds the LATENCY DOCTOR recommendation for each event.
 var advice = map[string]string{
-	EventCommand: "Some commands take long. SLOWLOG GET names them and their clients. Read large values in parts, with SCAN, HSCAN, SSCAN or ZSCAN, " +
+	EventCommand: "Some commands are slow. SLOWLOG GET lists them with their clients. Iterate over large collections with SCAN, HSCAN, SSCAN or ZSCAN, " +
 		"and keep scripts short.",
-	EventFastCommand: "Commands that do little work have taken long. Either their values are very large, or the node did not get a processor. " +
-		"Look for other programs on its machine, for a limit on its CPU time, and for swapping. `cachectl top` shows each node.",
-	EventExpireCycle: "Removing expired or evicted keys has taken long. Let fewer large keys expire at the same moment, or raise maxmemory.",
+	EventFastCommand: "O(1) or O(log N) commands were slow. Either their values are very large, or the node was starved of CPU time. " +
+		"Check for other busy processes, CPU throttling and swapping. `cachectl top` shows each node.",
+	EventExpireCycle: "Expiry or eviction was slow. Add jitter to the TTLs of large keys, or raise maxmemory.",
 }
 
 // Doctor renders LATENCY DOCTOR at Unix time now. missing lists the nodes that did not reply.
@@ -80,7 +80,7 @@ func Doctor(events []Event, set *Settings, missing []string, now int64) string {
 	case set.EventThreshold == Never:
 		b.WriteString("The latency monitor is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n")
 	case len(events) == 0:
-		fmt.Fprintf(&b, "Nothing has taken %d ms or longer.\n", set.EventThreshold.Milliseconds())
+		fmt.Fprintf(&b, "No latency spikes of %d ms or more were recorded.\n", set.EventThreshold.Milliseconds())
 	}
 	for i := range events {
 		e := &events[i]
@@ -89,11 +89,11 @@ func Doctor(events []Event, set *Settings, missing []string, now int64) string {
 			i+1, e.Name, len(e.Samples), age(now-e.Samples[0].Unix+1), mean, age(now-e.Samples[len(e.Samples)-1].Unix), e.Worst, advice[e.Name])
 	}
 	if len(events) > 0 && set.EventThreshold != Never && (set.SlowThreshold > set.EventThreshold || set.MaxLen == 0) {
-		fmt.Fprintf(&b, "The slow log misses some of these commands. It has them with slowlog-log-slower-than %d, and a slowlog-max-len above 0.\n",
+		fmt.Fprintf(&b, "The slow log misses some of these commands. To record them, set slowlog-log-slower-than %d and a slowlog-max-len above 0.\n",
 			set.EventThreshold/time.Microsecond)
 	}
 	if len(missing) > 0 {
-		fmt.Fprintf(&b, "These nodes have not answered: %s.\n", strings.Join(missing, ", "))
+		fmt.Fprintf(&b, "These nodes did not respond: %s.\n", strings.Join(missing, ", "))
 	}
 	return b.String()
 }

@@ -83,7 +83,7 @@ func (s *CommandStats) RecordWithLogArgs(row *command.Row, shown [][]byte, took 
 // checkSlow passes a call to the latency monitor and reports whether it belongs in the slow log. A transaction is
 // logged only if none of its commands was.
 func (s *CommandStats) checkSlow(row *command.Row, took time.Duration) bool {
-	if s.slow.suppressed || row.Index() == len(s.live)-1 {
+	if s.slow.suppressed || row.Has(command.Management) || row.Index() == len(s.live)-1 {
 		return false
 	}
 	event := slowlog.EventCommand

@@ -1,0 +1,149 @@
+package session
+
+import (
+	"bytes"
+	"strconv"
+	"strings"
+
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
+	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
+)
+
+// The session logs operator actions (see command.Row.Action), because only it knows the client and sees the final
+// reply, however many nodes take part. Such commands have no keys and run alone, so at most one is in flight.
+
+// action is an operator action that has not been logged yet.
+type action struct {
+	audit.Entry
+	secret  bool // an argument is redacted
+	noReply bool
+	index   int // in a transaction: position among the keyed commands
+}
+
+// maxQueuedActions limits how many keyspace-wide actions of one transaction, such as FLUSHDB, are logged.
+const maxQueuedActions = 64
+
+// actionLog logs the actions of a session. Its state is in sessionInfo, which most sessions never allocate.
+type actionLog struct{ s *Session }
+
+func (s *Session) actions() actionLog { return actionLog{s} }
+
+// describe returns the action that a call in database db performs, or nil.
+func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
+	if row.Action == nil {
+		return nil
+	}
+	what := row.Action(args)
+	if what.Name == "" {
+		return nil
+	}
+	a := &action{
+		Entry:   audit.Entry{Action: what.Name, Target: what.Node, Origin: "client", Addr: l.s.c.RemoteAddr(), Name: l.s.Name()},
+		noReply: what.NoReply,
+	}
+	m := l.s.mgr.view.Map
+	if n := m.Node(m.IndexOf(ring.NodeID(what.Node))); n != nil {
+		a.Target = n.Addr
+	}
+	if what.OnDatabase {
+		a.Target = "db" + strconv.Itoa(db)
+	}
+	if what.ArgsAt > 0 {
+		a.Args = string(bytes.Join(row.SlowlogArgs(args)[what.ArgsAt:], []byte(" ")))
+	}
+	for i := range min(len(args), slowlog.MaxArgs) {
+		a.secret = a.secret || row.Secret != nil && row.Secret(args, i)
+	}
+	return a
+}
+
+// finish logs a, which may be nil, with the outcome that its reply shows.
+func (l actionLog) finish(a *action, reply []byte) {
+	if len(reply) > 0 && reply[0] == '-' {
+		l.record(a, audit.Failed, string(bytes.TrimSpace(reply[1:])))
+	} else {
+		l.record(a, audit.OK, "")
+	}
+}
+
+func (l actionLog) record(a *action, outcome audit.Outcome, reason string) {
+	if a == nil {
+		return
+	}
+	if a.secret && outcome != audit.OK { // an unquoted password may have spilled into other arguments, and the error
+		a.Args = "(redacted)"
+		reason, _, _ = strings.Cut(reason, " ")
+	}
+	l.s.mgr.shared.audit.Record(l.s.mgr.shared.Logger, &a.Entry, outcome, reason)
+}
+
+// begin precedes the dispatch of a command that runs alone. If that is an action, the next reply ends it.
+func (l actionLog) begin(row *command.Row, args [][]byte) {
+	switch a := l.describe(row, args, l.s.caller.DB); {
+	case a == nil:
+	case a.noReply:
+		l.record(a, audit.OK, "")
+	default:
+		l.s.info().action = a
+		l.s.flags |= flagAction
+	}
+}
+
+// end logs the action in flight, if any.
+func (l actionLog) end(reply []byte) { l.finish(l.take(), reply) }
+
+// take removes and returns the action in flight, or nil.
+func (l actionLog) take() (a *action) {
+	if l.s.flags&flagAction != 0 {
+		l.s.flags &^= flagAction
+		a, l.s.details.action = l.s.details.action, nil
+	}
+	return a
+}
+
+// queueAction notes the action, if any, of the command that is about to join the keyed commands of the transaction.
+func (tx *multiState) queueAction(row *command.Row, args [][]byte) {
+	m := tx.multi
+	if a := tx.s.actions().describe(row, args, int(m.db)); a != nil && len(m.actions) < maxQueuedActions {
+		a.index = m.queue.Len()
+		m.actions = append(m.actions, a)
+	}
+}
+
+// logQueuedAction logs the action, if any, of the keyed command at index.
+func (tx *multiState) logQueuedAction(index int, reply []byte) {
+	if m := tx.multi; m != nil && len(m.actions) > 0 && m.actions[0].index == index {
+		tx.s.actions().finish(m.actions[0], reply)
+		m.actions = m.actions[1:]
+	}
+}
+
+// endQueuedActions logs the actions of a transaction that did not return their replies.
+func (tx *multiState) endQueuedActions(outcome audit.Outcome, reason string) {
+	if m := tx.multi; m != nil {
+		for _, a := range m.actions {
+			tx.s.actions().record(a, outcome, reason)
+		}
+		m.actions = nil
+	}
+}
+
+// abandon logs the actions that are in flight when the connection closes.
+func (l actionLog) abandon() {
+	l.record(l.take(), audit.Unknown, "")
+	if l.s.serial { // inside MULTI, only EXEC makes the session wait
+		l.s.txn.endQueuedActions(audit.Unknown, "")
+	}
+}
+
+// refuse logs the actions of a parked command, possibly EXEC, that has timed out.
+func (l actionLog) refuse(raw []byte, reason string) {
+	l.s.txn.endQueuedActions(audit.Failed, reason)
+	if l.s.row != nil && l.s.row.Action != nil {
+		if args, ok := l.s.mgr.req.Parse(raw); ok {
+			l.record(l.describe(l.s.row, args, l.s.caller.DB), audit.Failed, reason)
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 const (
 	scanStep     = 64                     // keys per latch hold
 	scanPause    = time.Millisecond       // between bursts
-	scanBurst    = 6 * scanStep           // keys per scanPause
+	scanBurst    = 4 * scanStep           // keys per scanPause
 	maxScanBurst = 4 * scanBurst          // keys after a pause that lasted longer, as on a busy node
 	minStepCost  = 4                      // a latch hold counts as at least this many keys
 	scanLockWait = 100 * time.Millisecond // wait for a locked slot before checking for shutdown

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -207,6 +208,22 @@ func (b *browser) tabTo(selector string) {
 func (b *browser) devtools(command string, params object) {
 	b.t.Helper()
 	b.call(http.MethodPost, "/goog/cdp/execute", object{"cmd": command, "params": params}, nil)
+}
+
+// screenshot saves the whole page as name.png in the directory RINGCACHE_SCREENSHOTS, if that is set.
+func (b *browser) screenshot(name string) {
+	b.t.Helper()
+	dir := os.Getenv("RINGCACHE_SCREENSHOTS")
+	if dir == "" {
+		return
+	}
+	var clip object
+	b.eval(&clip, `scrollTo(0, 0), {x: 0, y: 0, width: innerWidth, height: document.documentElement.scrollHeight, scale: 1}`)
+	var image struct{ Data []byte }
+	b.call(http.MethodPost, "/goog/cdp/execute", object{"cmd": "Page.captureScreenshot", "params": object{"clip": clip, "captureBeyondViewport": true}}, &image)
+	if err := os.WriteFile(filepath.Join(dir, name+".png"), image.Data, 0o600); err != nil {
+		b.t.Fatal(err)
+	}
 }
 
 // consoleErrors returns new console errors, such as exceptions and CSP violations, but not network errors.

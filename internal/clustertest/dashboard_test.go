@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -34,7 +35,7 @@ func TestDashboard(t *testing.T) {
 	for range 3 {
 		port := strconv.Itoa(testenv.FreePort(t))
 		w.ports = append(w.ports, port)
-		w.c.Add("--http-port", port, "--http-hosts", "allowed.test")
+		w.c.Add("--http-port", port, "--http-hosts", "allowed.test", "--maxmemory", "256mb")
 	}
 	w.c.WaitReady()
 	filler{40_000}.fill(t, w.c.Nodes[0])
@@ -45,13 +46,18 @@ func TestDashboard(t *testing.T) {
 	}{
 		{"shows three nodes", dashboardTest.showsNodes},
 		{"keeps text as text", dashboardTest.escapesHTML},
-		{"fits a phone, in both themes", dashboardTest.fitsPhone},
+		{"looks up keys", dashboardTest.looksUpKeys},
+		{"fits both screens, in both themes", dashboardTest.fitsScreens},
+		{"sums up 50 nodes", dashboardTest.showsManyNodes},
+		{"sorts by keyboard", dashboardTest.sorts},
+		{"reports partial results", dashboardTest.showsPartialResults},
 		{"asks nothing while hidden", dashboardTest.idlesWhenHidden},
 		{"keeps other websites out", dashboardTest.blocksCrossOrigin},
 		{"fails over by keyboard", dashboardTest.failsOver},
 		{"drains and rebalances", dashboardTest.rebalances},
 		{"asks for the password", dashboardTest.logsIn},
 		{"follows killed nodes", dashboardTest.showsFailures},
+		{"removes a dead node", dashboardTest.removesNode},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			w := dashboardTest{&browser{t, w.url}, w.c, w.ports}
@@ -69,10 +75,19 @@ func TestDashboard(t *testing.T) {
 
 func (w dashboardTest) page(node int) string { return "http://127.0.0.1:" + w.ports[node] + "/" }
 
-// card returns the selector of a node's card.
-func (w dashboardTest) card(node int) string {
+// row returns the selector of a node's table row.
+func (w dashboardTest) row(node int) string {
 	return fmt.Sprintf(".node[data-addr=%q]", w.c.Nodes[node].Addr())
 }
+
+// named returns the selector of a descendant that is a tile or a table cell.
+func named(name string) string { return fmt.Sprintf(" [data-name=%q]", name) }
+
+// labelled returns the selector of a card or a chart.
+func labelled(title string) string { return fmt.Sprintf("[aria-label=%q]", title) }
+
+// everyChartMarks is the condition that all charts mark an event of the kind args[0].
+const everyChartMarks = `$(".chart") && $$(".chart").every((chart) => chart.querySelector(".mark[data-kind=" + args[0] + "]"))`
 
 func (w dashboardTest) section(title string) {
 	w.t.Helper()
@@ -93,15 +108,24 @@ const slotColours = `($("canvas") ? new Set(new Uint32Array($("canvas").getConte
 func (w dashboardTest) showsNodes() {
 	w.until(`$$('.node[data-state="up"]').length === 3`)
 	for i := range w.c.Nodes {
-		w.until(`/Processor\s+[\d.]+%/.test(text(args[0]))`, w.card(i))
+		w.until(`/^[\d.]+%$/.test(text(args[0]))`, w.row(i)+named("CPU"))
+		w.until(`/^\d+[sm]$/.test(text(args[0])) && /\w/.test(text(args[1]))`, w.row(i)+named("Uptime"), w.row(i)+named("Version"))
 	}
-	w.shows(w.card(0), "serves this page")
-	w.until(`/Keys\s+40k/.test(text(".totals"))`)
+	w.shows(w.row(0), "this node")
+	w.shows(".summary", "3 of 3 up · 40,000 keys")
+	w.shows(".totals"+named("Memory"), "of 768MB")
+	w.shows(".totals"+named("Replication"), "In sync")
+	cl := w.c.Nodes[0].Client()
+	Eventually(w.t, replyTimeout, "a hit rate, and a line for each node in each chart", func() bool {
+		for i := range 30 {
+			cl.Get(w.t.Context(), "absent"+strconv.Itoa(i))
+		}
+		return w.is(`text(args[0]) === "0%" && $$(".chart .line[d^=M]").length === 3 * 6`, ".totals"+named("Hit rate")+" .figure")
+	})
 	w.until(slotColours + ` === 3`)
-	w.until(`$$(".chart .line[d^=M]").length === 6`)
-	w.until(`$('[aria-label="Advice"]') && !$('[aria-label="Advice"] :is(.empty, .note.bad)')`)
-	w.section("Resources")
-	w.until(`$$(".chart .line[d^=M]").length === 33`)
+	w.until(`performance.getEntriesByType("resource").some((r) => r.name.endsWith("api/advice") && r.responseStatus === 200) && !$(".note")`)
+	w.section("Metrics")
+	w.until(`$$(".chart .line[d^=M]").length === 3 * 18`)
 	w.must(`performance.getEntriesByType("resource").every((r) => r.name.startsWith(args[0]))`, w.page(0))
 }
 
@@ -111,7 +135,7 @@ func (w dashboardTest) escapesHTML() {
 	cl := w.c.Nodes[1].Client(func(o *redis.Options) { o.ClientName = "name" + markup })
 	inert := func() { w.must(`!window.broken && !$("main img") && !$("main code *") && !$(".message b")`) }
 
-	w.section("Slots")
+	w.section("Keys")
 	Eventually(w.t, replyTimeout, "the hot key", func() bool {
 		p := cl.Pipeline()
 		for range 2000 {
@@ -120,9 +144,23 @@ func (w dashboardTest) escapesHTML() {
 		if _, err := p.Exec(ctx); err != nil {
 			w.t.Fatal(err)
 		}
-		return w.is(`text("table").includes(args[0])`, "key"+markup+`\xff\x0a`)
+		return w.is(`text(args[0]).includes(args[1])`, labelled("Hot keys"), "key"+markup+`\xff\x0a`)
 	})
+	w.click(labelled("Hot keys")+" .link", markup)
+	w.shows(".key-info", "key"+markup+`\xff\x0a in database 0`)
 	inert()
+
+	if err := cl.Set(ctx, "big"+markup, strings.Repeat(markup, 100), 0).Err(); err != nil {
+		w.t.Fatal(err)
+	}
+	w.click("#scan", "")
+	w.click("dialog .primary", "Scan")
+	w.shows(labelled("Biggest keys")+" tbody tr", "big"+markup)
+	w.click(labelled("Biggest keys")+" .link", "big"+markup)
+	w.shows(".preview", markup+markup)
+	w.shows(".preview", "truncated")
+	inert()
+	w.checkLayouts("lookup", "Keys")
 
 	w.section("Clients")
 	w.shows("table", "name"+markup)
@@ -135,9 +173,10 @@ func (w dashboardTest) escapesHTML() {
 			w.t.Fatal(err)
 		}
 	}
-	w.section("Slow log")
-	w.shows("table", "<i>slow</i>")
-	w.shows("table", "name"+markup)
+	w.section("Commands")
+	w.shows(labelled("Commands"), "INCR")
+	w.shows(labelled("Slow log"), "<i>slow</i>")
+	w.shows(labelled("Slow log"), "name"+markup)
 	inert()
 
 	if err := cl.Eval(ctx, `redis.log(redis.LOG_WARNING, ARGV[1]); return 1`, nil, "line"+markup).Err(); err != nil {
@@ -151,27 +190,58 @@ func (w dashboardTest) escapesHTML() {
 	w.until(`$$(".log li").every((line) => line.innerText.includes("onerror")) && $(".log li")`)
 }
 
-func (w dashboardTest) fitsPhone() {
-	const width = 390
-	w.devtools("Emulation.setDeviceMetricsOverride", object{"width": width, "height": 844, "deviceScaleFactor": 1, "mobile": false})
-	defer w.devtools("Emulation.clearDeviceMetricsOverride", object{})
-	for _, title := range []string{"Overview", "Resources", "Slots", "Slow log", "Clients", "Logs"} {
-		w.section(title)
-		w.until(`!text("main").includes("Loading")`)
-		w.must(`innerWidth === args[0] && document.documentElement.scrollWidth <= args[0]`, width, title)
-	}
+func (w dashboardTest) looksUpKeys() {
+	ctx, cl := w.t.Context(), w.c.Nodes[1].Client()
+	const key = "{foo} a+b&db=1#%"
+	w.section("Keys")
+	w.click("#key", "")
+	w.press(key + keyEnter)
+	w.shows(".key-info", key+" does not exist")
 
-	const dark = `getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128`
-	for _, scheme := range []string{"dark", "light"} {
-		w.devtools("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}})
-		w.until(`(`+dark+`) === args[0]`, scheme == "dark")
+	p := cl.Pipeline()
+	p.RPush(ctx, key, "a", "b")
+	p.Expire(ctx, key, 10*time.Hour)
+	if _, err := p.Exec(ctx); err != nil {
+		w.t.Fatal(err)
 	}
+	w.press(keyEnter)
+	for _, fact := range []string{"Type\nlist", "TTL\n10h", "2 elements", "Slot\n12182", "Primary\n127.0.0.1:", "Replicas\n127.0.0.1:"} {
+		w.shows(".key-info", fact)
+	}
+}
+
+const isDark = `getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128`
+
+// checkLayouts checks that nothing in the tabs scrolls sideways, on a desktop and on a phone, in both themes.
+func (w dashboardTest) checkLayouts(name string, tabs ...string) {
+	w.t.Helper()
+	defer w.devtools("Emulation.clearDeviceMetricsOverride", object{})
+	for _, tab := range tabs {
+		w.section(tab)
+		w.until(`!text("main").includes("Loading")`)
+		w.must(`!/NaN|undefined|Infinity/.test(text("body"))`)
+		for _, width := range []int{390, 1440} {
+			w.devtools("Emulation.setDeviceMetricsOverride", object{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 1000})
+			for _, scheme := range []string{"dark", "light"} {
+				w.devtools("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}})
+				w.until(`(`+isDark+`) === args[0] && innerWidth === args[1]`, scheme == "dark", width)
+				w.screenshot(fmt.Sprintf("%s-%s-%d-%s", name, strings.ToLower(tab), width, scheme))
+				w.must(`$$("html, .table, .totals .card").every((e) => e.scrollWidth <= e.clientWidth)`, tab, width)
+			}
+		}
+	}
+}
+
+func (w dashboardTest) fitsScreens() {
+	w.checkLayouts("healthy", "Overview", "Metrics", "Keys", "Commands", "Slots", "Clients", "Logs")
 	for _, theme := range []string{"light", "dark"} {
 		w.click("#theme", "")
 		w.until(`document.documentElement.dataset.theme === args[0]`, theme)
 	}
 	w.call(http.MethodPost, "/refresh", object{}, nil)
-	w.until(dark)
+	w.until(isDark)
+	w.click("#theme", "")
+	w.until(`document.documentElement.dataset.theme === "auto"`)
 }
 
 // idlesWhenHidden expects no request in three seconds, in which a visible dashboard makes several.
@@ -244,7 +314,7 @@ func (w dashboardTest) blocksCrossOrigin() {
 			form.append(Object.assign(document.createElement("input"), {name: args[1].slice(0, -1) + ', "rest": "', value: '"}'}));
 			document.body.appendChild(form).submit();
 		})()`, w.page(0), order)
-		w.shows("body", "only the node's own page may ask this")
+		w.shows("body", "cross-origin request refused")
 	}
 	if m := w.member(2); m.State != "up" || m.PrimarySlots == 0 {
 		w.t.Errorf("another website has changed the node to %+v", m)
@@ -263,43 +333,44 @@ func (w dashboardTest) blocksCrossOrigin() {
 
 func (w dashboardTest) failsOver() {
 	w.until(`$(".plot") && $(".slots")`)
-	w.tabTo(w.card(1) + " button")
+	w.tabTo(w.row(1) + " button")
 	for _, no := range []string{keyEscape, keyEnter} { // Enter activates Cancel
 		w.press(keyEnter)
 		w.shows("dialog[open]", "Fail over "+w.c.Nodes[1].Addr()+"?")
 		w.press(no)
-		w.until(`!$("dialog[open]") && document.activeElement.matches(args[0])`, w.card(1)+" button")
+		w.until(`!$("dialog[open]") && document.activeElement.matches(args[0])`, w.row(1)+" button")
 	}
 	w.must(`!performance.getEntriesByType("resource").some((r) => r.name.endsWith("api/failover"))`)
 
 	w.press(keyEnter)
 	w.shows("dialog[open]", "Fail over")
 	w.press(keyTab + keyEnter)
-	w.shows(".task", "The failover of "+w.c.Nodes[1].Addr()+" is done")
+	w.shows(".task", "Failover of "+w.c.Nodes[1].Addr()+" complete")
 	if m := w.member(1); m.PrimarySlots != 0 {
 		w.t.Errorf("the node is still primary of %d slots", m.PrimarySlots)
 	}
 	w.until(slotColours + ` === 2`)
+	w.until(everyChartMarks, "failover")
 
 	w.tabTo(".plot")
 	w.press(keyLeft)
 	w.until(`$(".plot .cursor")`)
 	w.tabTo(".slots")
 	w.press(keyRight + keyRight + keyDown)
-	w.shows(".slot", "Slot 65 is at 127.0.0.1:")
+	w.shows(".slot", "Slot 65. Primary: 127.0.0.1:")
 	w.tabTo(`a[href="#logs"]`)
 	w.press(keyEnter)
 	w.shows(".log", "action=failover")
 }
 
 func (w dashboardTest) rebalances() {
-	w.click(w.card(2)+" button", "Drain")
+	w.click(w.row(2)+" button", "Drain")
 	w.click("dialog .primary", "Drain")
-	w.shows(w.card(2), "draining")
-	w.shows(".task", "The drain of "+w.c.Nodes[2].Addr()+" is done")
-	w.click(w.card(2)+" button", "End the drain")
-	w.click("dialog .primary", "End the drain")
-	w.until(`!$("dialog[open]") && $(args[0]).dataset.state === "up"`, w.card(2))
+	w.shows(w.row(2)+" .badge", "drained")
+	w.shows(".task", "Drain of "+w.c.Nodes[2].Addr()+" complete")
+	w.click(w.row(2)+" button", "Undrain")
+	w.click("dialog .primary", "Undrain")
+	w.until(`!$("dialog[open]") && $(args[0]).dataset.state === "up"`, w.row(2))
 
 	// At this rate the rebalance would take minutes, so its progress can be observed.
 	w.click("#rebalance", "")
@@ -307,21 +378,25 @@ func (w dashboardTest) rebalances() {
 	w.click("#rate", "")
 	w.press("0.01")
 	w.click("dialog .primary", "Rebalance")
-	w.shows(".task", "A rebalance is running")
+	w.shows(".task", "Rebalance running")
 	var part float64
 	w.eval(&part, `$(".task progress").value`)
-	w.until(`$(".task progress").value > args[0] && $(".task progress").value < 1 && text(".task").includes("are left")`, part)
+	w.until(`$(".task progress").value > args[0] && $(".task progress").value < 1 && text(".task").includes("remaining")`, part)
 	w.click(".task button", "Stop")
 	w.click("dialog .primary", "Stop")
-	w.shows(".task", "The rebalance was stopped")
+	w.shows(".task", "Rebalance cancelled")
 
 	w.c.WaitHealthy()
 	w.click("#rebalance", "")
 	w.shows("dialog[open]", "would move")
 	w.click("dialog .primary", "Rebalance")
-	w.shows(".task", "The rebalance is done")
-	w.until(`$$(".node").every((card) => /Slots\s+5,\d\d\d/.test(card.innerText))`)
+	w.shows(".task", "Rebalance complete")
+	w.until(`$$(args[0]).filter((cell) => /^5,\d\d\d$/.test(cell.innerText)).length === 3`, ".node"+named("Primary slots"))
 	w.until(slotColours + ` === 3`)
+	w.until(everyChartMarks, "rebalance")
+	w.section("Metrics")
+	w.must(`!$(".task")`)
+	w.shows(labelled("Events"), "rebalance")
 }
 
 func (w dashboardTest) logsIn() {
@@ -381,20 +456,52 @@ func (w dashboardTest) logsIn() {
 }
 
 func (w dashboardTest) showsFailures() {
+	dead := w.c.Nodes[2].Addr()
+	line := fmt.Sprintf(" .line[data-node=%q][d*=L]", dead)
+	w.until(`$(args[0])`, labelled("Evictions")+line)
 	w.c.Nodes[2].Kill()
-	w.shows(w.card(2), "down")
-	w.shows("#health", "1 node down")
-	w.until(`/Nodes up\s+2 of 3/.test(text(".totals")) && /Slots\s+0\s/.test(text(args[0]))`, w.card(2))
-	w.shows(".missing", w.c.Nodes[2].Addr())
-	w.section("Clients")
-	w.shows(".missing", w.c.Nodes[2].Addr())
-	w.section("Overview")
+	w.shows(w.row(2), "down")
+	w.shows("#health", "Degraded")
+	w.shows(".verdict", dead+" has been down for")
+	w.shows(".verdict", "data is safe; all slots are served and replicated")
+	w.shows(".summary .warn", "2 of 3 up")
+	w.until(`text(args[0]) === "0" && text(args[1]) === "–"`, w.row(2)+named("Primary slots"), w.row(2)+named("Keys"))
+	w.until(everyChartMarks, "down")
+	w.must(`$(args[0])`, labelled("Evictions")+line) // kept by the browser
+	w.call(http.MethodPost, "/refresh", object{}, nil)
+	w.until(`$(args[0])`, labelled("Throughput")+line) // kept by the server
+	for _, tab := range []string{"Clients", "Overview"} {
+		w.checkLayouts("dead", tab)
+		w.until(`$$(".note, .advice").filter((e) => e.textContent.includes(args[0])).length === 1`, dead)
+	}
+
+	w.c.Nodes[1].Kill()
+	w.shows("#health", "Down")
+	w.shows(".verdict", "Actions are disabled")
+	for _, tab := range []string{"Keys", "Overview"} {
+		w.checkLayouts("no-quorum", tab)
+		w.must(`$$(".note").length === 1 && !/dial tcp|refused|deadline|EOF/.test(text("body"))`)
+		w.must(`$$(".node button, #rebalance, #scan").every((button) => button.disabled)`)
+	}
+	w.c.Nodes[1].Start()
 	w.c.Nodes[2].Start()
 	w.until(`$$('.node[data-state="up"]').length === 3`)
+	w.c.WaitHealthy()
 
 	w.c.Nodes[0].Kill()
-	w.shows("#trouble", "The node that serves this page has not answered")
+	w.shows("#trouble", "The node that serves this dashboard has not responded")
 	w.must(`$$(".node button").every((button) => button.disabled)`)
 	w.c.Nodes[0].Start()
 	w.until(`text("#trouble") === "" && $$('.node[data-state="up"]').length === 3`)
+}
+
+func (w dashboardTest) removesNode() {
+	w.c.WaitHealthy()
+	w.c.Nodes[2].Kill()
+	w.click(w.row(2)+" button", "Remove")
+	w.shows("dialog[open]", "Remove "+w.c.Nodes[2].Addr()+"?")
+	w.shows(".verdict", "data is safe; all slots are served and replicated")
+	w.click("dialog .primary", "Remove")
+	w.shows(".summary", "2 of 2 up")
+	w.shows("#health", "Healthy")
 }

@@ -4,17 +4,18 @@ type Nested<T> = T | Nested<T>[];
 
 // What the node answers below api/.
 
-interface Silent { node: string; error: string }
-interface View { missing: Silent[] }
+interface MissingNode { node: string; error: string }
+interface View { missing: MissingNode[] }
 
 interface Member {
   id: string; addr: string; state: string; leader: boolean; zone: string; weight: number;
   primary_slots: number; replica_slots: number; keys: number; memory_bytes: number; ops_per_sec: number;
-  disk?: string; open?: boolean;
+  disk?: string; open?: boolean; version?: string; uptime_s?: number; drained?: boolean;
 }
 
 interface Cluster {
   epoch: number; unknown_since?: number; replicas: number; nodes: Member[];
+  health: { state: "healthy" | "degraded" | "down"; reason: string };
   slots: { assigned: number; unserved: number; under_replicated: number; migrating: number };
 }
 
@@ -28,21 +29,31 @@ interface Status { self: string; now_ms: number; password: boolean; cluster: Clu
 interface Share { slots: number; total_bytes: number }
 interface Plan { id: number; slots: number; bytes: number; nodes: { addr: string; before: Share; after: Share }[] }
 
+// A sample observed by another node has only the required fields, and one from an older node lacks some others.
 interface Sample {
-  time_ms: number; cpu: number; memory_used: number; memory_resident: number; net_in: number; net_out: number;
-  disk_free: number; ops: number; p50_us: number; p99_us: number; clients: number; keys: number;
+  time_ms: number; ops: number; keys: number; memory_used: number;
+  cpu?: number; memory_resident?: number; net_in?: number; net_out?: number; disk_free?: number; p50_us?: number; p99_us?: number;
+  clients?: number; slots?: number; evicted?: number; refused?: number;
+  hits?: number; misses?: number; expired?: number; errors?: number; repl_lag_bytes?: number;
 }
 
-interface NodeResources {
-  id: string; node: string; processors: number; memory_limit: number; memory_machine: number; disk_total: number; samples: Sample[];
-}
-
-interface Resources extends View { step_s: number; nodes: NodeResources[] }
+interface NodeSamples { node: string; samples: Sample[] }
+interface NodeResources extends NodeSamples { id: string; memory_limit: number }
+interface Timeline { step_s: number; nodes: NodeSamples[] }
+interface Resources extends View, Timeline { nodes: NodeResources[]; observed?: NodeSamples[] }
 
 interface SlotRange { first: number; last: number; primary: number; replicas: number[]; lagging: number[] }
 interface Slots extends View { epoch: number; nodes: string[]; ranges: SlotRange[] }
 interface SlotLoad extends View { slots: [slot: number, keys: number, bytes: number, ops: number][] }
 
+interface KeyInfo extends View {
+  key: string; db: number; slot: number; exists: boolean; type: string; encoding: string; ttl_ms: number; bytes: number; length: number;
+  primary: string; replicas: string[]; preview: string; preview_cut: boolean; preview_hidden?: boolean;
+}
+
+interface BigKey { key: string; cut: boolean; db: number; type: string; bytes: number; length: number; slot: number; node: string }
+interface ClusterEvent { time_ms: number; kind: string; node: string; text: string }
+interface CommandStats { name: string; calls: number; usec: number; failed: number }
 interface HotKey { key: string; cut: boolean; length: number; slot: number; db: number; node: string; ops_per_sec: number }
 interface Advice { severity: string; kind: string; node: string; title: string; figures: string[]; action: string }
 interface SlowEntry { id: number; time_ms: number; micros: number; args: string[]; client_addr: string; client_name: string; node: string }
@@ -55,6 +66,10 @@ interface Answers {
   history: Resources;
   slots: Slots;
   slotload: SlotLoad;
+  events: View & { events: ClusterEvent[] };
+  commands: View & { commands: CommandStats[] };
+  key: KeyInfo;
+  bigkeys: View & { state: "none" | "running" | "done"; scanned: number; total: number; started_ms: number; keys: BigKey[] };
   hotkeys: View & { keys: HotKey[] };
   advice: View & { advice: Advice[] };
   slowlog: View & { entries: SlowEntry[] };

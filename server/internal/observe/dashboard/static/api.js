@@ -49,7 +49,7 @@ export async function ask(path, seconds, body) {
     });
     answer = await response.json();
   } catch {
-    throw new Failure(0, "the node does not answer");
+    throw new Failure(0, "the node did not respond");
   }
   if (!response.ok) throw new Failure(response.status, answer.error);
   return answer;

@@ -1,103 +1,146 @@
-// Time series charts with one line per node. The pointer and the arrow keys select the time that the legend shows.
+// Time series charts. The pointer and the arrow keys select the time that all legends show.
 
 import { h } from "./dom.js";
-import { clock } from "./format.js";
-import { byAddress, choice, colourOf, empty, nodeName } from "./parts.js";
+import { byteRate, bytes, clock, orDash, timeOfDay } from "./format.js";
+import { completeHistory } from "./history.js";
+import { sum } from "./measures.js";
+import { choice, colourOf, empty, heading, members, menu, naturalOrder, nodeName, viewed } from "./parts.js";
+import { roundUp, seriesOf, timeTicks, valueAt } from "./series.js";
 import { changed, latest } from "./state.js";
 
-/** @typedef {{title: string, of: (s: Sample) => number, format: (n: number) => string, binary?: boolean}} Measure */
+/** @typedef {import("./measures.js").Measure} Measure */
+/** @typedef {import("./series.js").Point} Point */
 
-const width = 600; // in SVG units; the chart is stretched to fit
-const height = 100;
-const maxLegend = 8; // nodes; the legend lists those with the highest values
-const leastSpan = 60_000; // minimum time range in ms, for a newly started cluster
+/** A time axis in ms. `x` returns a percentage of the width. @typedef {{begin: number, end: number, step: number, x: (time: number) => number}} Axis */
+
+const maxColoured = 8; // nodes whose lines can be told apart
+const outliers = 4; // lines that keep their colour among more than maxColoured
+const minSpan = 60_000; // ms, for a newly started cluster
+const maxGap = 2.5; // steps without a sample that interrupt a line
+const labelWidth = 24; // of an event's label, in percent of the narrowest chart
+
+/** The labels of events. Where they would overlap, the earlier in this list wins. */
+export const eventNames = new Map(Object.entries({
+  failover: "failover", rebalance: "rebalance", drain: "drain", down: "node down", up: "node up", "rebalance-end": "rebalance end",
+}));
 
 let span = 300; // seconds
-let moment = 0; // the time selected in all charts, in Unix ms, or 0
+let scope = "cluster"; // or "nodes", or a node's address
+let selected = 0; // the time selected in all charts, in Unix ms, or 0
 
-/** @returns {import("./state.js").Query} */
-export const historyQuery = () => ({ name: "history", query: `?span=${span}`, every: Math.min(60, Math.max(3, span / 360)) });
+/** @returns {import("./state.js").Query[]} */
+export const chartQueries = () => [
+  { name: "history", query: `?span=${span}`, every: Math.min(60, Math.max(3, span / 360)) },
+  { name: "events", every: 3 },
+];
 
-export const spanChoice = () =>
-  choice("Span of time", [[300, "5 min"], [3600, "1 h"], [21600, "6 h"], [86400, "24 h"]], span, (s) => (span = s));
-
-/** Returns the smallest round number >= n whose half is also round. @param {number} n @param {boolean} binary for bytes */
-function roundUp(n, binary) {
-  if (n <= 0) return 1;
-  if (binary) return 2 ** Math.ceil(Math.log2(n));
-  const unit = 10 ** Math.floor(Math.log10(n));
-  return unit * ([1, 2, 3, 4, 6, 8].find((m) => m * unit >= n) ?? 10);
+/** @param {Timeline} history @returns {Axis} */
+function timeAxis({ nodes, step_s }) {
+  const end = Math.max(latest("status")?.now_ms ?? 0, ...nodes.map((n) => n.samples.at(-1)?.time_ms ?? 0));
+  const begin = Math.max(end - span * 1000, Math.min(end - minSpan, ...nodes.map((n) => n.samples[0]?.time_ms ?? end)));
+  return { begin, end, step: step_s * 1000, x: (time) => Number((((time - begin) / (end - begin)) * 100).toFixed(2)) };
 }
 
-/** Splits samples at gaps in the recording. @param {Sample[]} samples @param {number} gap ms */
-function runsOf(samples, gap) {
-  /** @type {Sample[][]} */
-  const runs = [];
-  samples.forEach((s, i) => (i > 0 && s.time_ms - samples[i - 1].time_ms <= gap ? runs[runs.length - 1].push(s) : runs.push([s])));
-  return runs;
+/** @param {Axis} axis */
+function eventMarks({ begin, end, x }) {
+  const events = (latest("events")?.events ?? []).filter((e) => e.time_ms >= begin && e.time_ms <= end);
+  const labelAt = (/** @type {ClusterEvent} */ e) => Math.min(x(e.time_ms), 100 - labelWidth / 3);
+  /** @type {number[]} */
+  const taken = [];
+  return [...eventNames].map(([kind, name]) => events.filter((e) => e.kind === kind).map((e) => {
+    const attrs = { "data-kind": kind, title: `${clock(e.time_ms)} ${e.text}` };
+    const labelled = taken.every((at) => Math.abs(at - labelAt(e)) >= labelWidth);
+    if (labelled) taken.push(labelAt(e));
+    return [h("i.mark", { ...attrs, style: `left: ${x(e.time_ms)}%` }), labelled && h("span.flag", { ...attrs, style: `left: ${labelAt(e)}%` }, name)];
+  }));
 }
 
-/** @param {Sample[]} samples @param {number} time @param {number} gap maximum distance in ms */
-function nearest(samples, time, gap) {
-  const away = (/** @type {Sample} */ s) => Math.abs(s.time_ms - time);
-  return samples.filter((s) => away(s) <= gap).sort((a, b) => away(a) - away(b))[0];
-}
-
-/** @param {Resources} history @param {Measure} measure */
-export function chart(history, { title, of, format, binary = false }) {
-  const frame = (/** @type {import("./dom.js").Content[]} */ ...content) => h("figure.card.chart", { key: title }, h("figcaption", {}, title), content);
-  const all = history.nodes.flatMap((n) => n.samples);
-  if (all.length === 0) return frame(empty("The nodes have recorded nothing yet."));
-
-  const step = history.step_s * 1000;
-  const gap = 2.5 * step;
-  const end = Math.max(all.reduce((t, s) => Math.max(t, s.time_ms), 0), (latest("status")?.now_ms ?? 0) - gap);
-  const begin = Math.max(end - span * 1000, all.reduce((t, s) => Math.min(t, s.time_ms), end - leastSpan));
-  const top = roundUp(all.reduce((most, s) => Math.max(most, of(s)), 0), binary);
-  const x = (/** @type {number} */ time) => (((time - begin) / (end - begin)) * width).toFixed(1);
-  const y = (/** @type {Sample} */ s) => (height - (of(s) / top) * height).toFixed(1);
-
-  const lines = history.nodes.map((n) => {
-    const runs = runsOf(n.samples.filter((s) => s.time_ms >= begin), gap);
-    const paths = runs.map((run) => `M${run.map((s) => `${x(s.time_ms)} ${y(s)}`).join("L")}h0`);
-    const areas = paths.map((path, i) => `${path}V${height}H${x(runs[i][0].time_ms)}Z`);
-    const colour = colourOf(n.node);
-    return [history.nodes.length <= 4 && h("path.area", { d: areas.join(""), fill: colour }), h("path.line", { d: paths.join(""), stroke: colour })];
-  });
-
-  const pointed = moment >= begin && moment <= end;
-  const figures = history.nodes.map((n) => {
-    const sample = nearest(n.samples, pointed ? moment : end, gap);
-    return { node: n.node, value: sample ? of(sample) : -1 };
-  });
-  if (figures.length > maxLegend) figures.sort((a, b) => b.value - a.value).length = maxLegend;
-  figures.sort((a, b) => byAddress(a.node, b.node));
-
-  const point = (/** @type {number} */ time) => {
-    moment = time && Math.min(end, Math.max(begin, time));
+/** Returns the event handlers that select a time. @param {Axis} axis */
+function cursorHandlers({ begin, end, step }) {
+  const select = (/** @type {number} */ time) => {
+    selected = time && Math.min(end, Math.max(begin, time));
     changed();
   };
-  const onpointermove = (/** @type {PointerEvent} */ e) => {
-    const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect();
-    point(begin + ((e.clientX - box.left) / box.width) * (end - begin));
+  return {
+    onpointermove(/** @type {PointerEvent} */ e) {
+      const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect();
+      select(begin + ((e.clientX - box.left) / box.width) * (end - begin));
+    },
+    onkeydown(/** @type {KeyboardEvent} */ e) {
+      const from = selected || end;
+      const to = { ArrowLeft: from - step, ArrowRight: from + step, Home: begin, End: end, Escape: 0 }[e.key];
+      if (to === undefined || e.altKey || e.metaKey) return;
+      e.preventDefault();
+      select(to);
+    },
+    onpointerleave: () => select(0),
+    onblur: () => select(0),
   };
-  const onkeydown = (/** @type {KeyboardEvent} */ e) => {
-    const from = pointed ? moment : end;
-    const to = { ArrowLeft: from - step, ArrowRight: from + step, Home: begin, End: end, Escape: 0 }[e.key];
-    if (to === undefined || e.altKey || e.metaKey) return;
-    e.preventDefault();
-    point(to);
-  };
-  const leave = () => point(0);
+}
 
-  return frame(
+/** Chooses what a chart draws: the total, nodes in their colours, and nodes in grey. @param {import("./series.js").Series} series @param {Measure} measure */
+function linesOf({ total, nodes }, { extreme, lowIsBad }) {
+  const many = nodes.length > maxColoured;
+  if (scope === "cluster") return { total: many || !extreme ? total : [], coloured: many ? [] : nodes, grey: [] };
+  if (scope !== "nodes") return { total: [], coloured: nodes.filter((n) => n.node === scope), grey: [] };
+  if (!many) return { total: [], coloured: nodes, grey: [] };
+  const ranked = nodes.filter((n) => n.points.length > 0)
+    .map((n) => ({ ...n, mean: sum(n.points.map((p) => p.value)) / n.points.length }))
+    .sort((a, b) => (lowIsBad ? a.mean - b.mean : b.mean - a.mean));
+  return { total: [], coloured: ranked.slice(0, outliers), grey: ranked.slice(outliers) };
+}
+
+/** @param {Timeline} history @param {Measure} measure @param {Axis} axis */
+function chart(history, measure, axis) {
+  const { title, note, format } = measure;
+  const { begin, end, step, x } = axis;
+  const series = seriesOf(history, measure);
+  const { total, coloured, grey } = linesOf(series, measure);
+  const visible = (/** @type {Point[]} */ points) => points.filter((p) => p.time >= begin);
+  const peaks = [total, ...[...coloured, ...grey].map((n) => n.points)].map((points) => Math.max(0, ...visible(points).map((p) => p.value)));
+  const top = roundUp(Math.max(...peaks), format === bytes || format === byteRate);
+  const path = (/** @type {Point[]} */ points) => visible(points).map((p, i, all) => {
+    const at = `${x(p.time)} ${(100 - (p.value / top) * 100).toFixed(1)}`;
+    return i > 0 && p.time - all[i - 1].time <= maxGap * step ? `L${at}` : `M${at}h0`;
+  }).join("");
+
+  const cursor = selected && Math.max(selected, begin);
+  const reading = (/** @type {Point[]} */ points) => h("b", {}, orDash(format, valueAt(points, cursor || end, (cursor ? 1.5 : 3) * step)));
+  const ticks = timeTicks(begin, end);
+  const seconds = ticks.some((t) => t % 60_000 !== 0);
+
+  return h("figure.card.chart", { key: title, "aria-label": title },
+    h("figcaption", {}, h("b", {}, title), h("span.faint", {}, note), cursor > 0 && h("time", {}, clock(cursor))),
     h("div.axes", {},
       h("div.y", { "aria-hidden": "true" }, [top, top / 2, 0].map((n) => h("span", {}, n === 0 ? "0" : format(n)))),
-      h("div.plot", { tabindex: 0, role: "img", "aria-label": `${title}. The arrow keys choose a moment.`, onpointermove, onkeydown, onpointerleave: leave, onblur: leave },
-        h("svg", { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: "none" },
-          [0, height / 2, height].map((at) => h("line.grid", { x1: 0, x2: width, y1: at, y2: at })),
-          lines,
-          pointed && h("line.cursor", { x1: x(moment), x2: x(moment), y1: 0, y2: height }))),
-      h("div.x", {}, h("span", {}, clock(begin)), pointed && h("b", {}, clock(moment)), h("span", {}, clock(end)))),
-    h("ul.legend", {}, figures.map((f) => h("li", { key: f.node }, nodeName(f.node), h("b", {}, f.value < 0 ? "–" : format(f.value))))));
+      h("div.plot", { tabindex: 0, role: "img", "aria-label": `${title}. The arrow keys select a time.`, ...cursorHandlers(axis) },
+        h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" },
+          h("path.grid", { d: `M0 0H100M0 50H100M0 100H100${ticks.map((t) => `M${x(t)} 0V103`).join("")}` }),
+          grey.length > 0 && h("path.others", { d: grey.map((n) => path(n.points)).join("") }),
+          coloured.map((n) => h("path.line", { d: path(n.points), stroke: colourOf(n.node), "data-node": n.node })),
+          total.length > 0 && h("path.total", { d: path(total) }),
+          cursor > 0 && h("path.cursor", { d: `M${x(cursor)} 0V100` })),
+        eventMarks(axis)),
+      h("div.ticks", { "aria-hidden": "true" }, ticks.filter((t) => x(t) < 96).map((t) => h("span", { style: `left: ${x(t)}%` }, timeOfDay(t, seconds))))),
+    h("ul.legend", {},
+      h("li.sum", {}, h("span.node-name", {}, total.length > 0 && h("i.dot"), measure.total), reading(series.total)),
+      coloured.toSorted((a, b) => naturalOrder(a.node, b.node)).map((n) => h("li", { key: n.node }, nodeName(n.node), reading(n.points))),
+      grey.length > 0 && h("li", {}, `${grey.length} ${measure.lowIsBad ? "higher" : "lower"} nodes in grey`)));
+}
+
+/** Renders a chart for each measure, and the controls that they share. @param {Measure[]} shown */
+export function charts(shown) {
+  const scopes = [["cluster", "Cluster"], ["nodes", "Compare nodes"], ...members().map((m) => [m.addr, m.addr])];
+  if (!scopes.some(([value]) => value === scope)) scope = "cluster"; // the selected node has been removed
+  return h("section", { key: "charts", "aria-label": "Metrics" },
+    heading("Metrics", [
+      menu("Nodes in the charts", scopes, scope, (s) => (scope = s)),
+      choice("Time range", [[300, "5m"], [3600, "1h"], [21600, "6h"], [86400, "24h"]], span, (s) => (span = s)),
+    ]),
+    viewed("history", (response) => {
+      const history = completeHistory(response, span, latest("status")?.now_ms ?? 0);
+      if (history.nodes.every((n) => n.samples.length === 0)) return empty("No samples yet.");
+      const axis = timeAxis(history);
+      return h("div.charts", {}, shown.map((measure) => chart(history, measure, axis)));
+    }));
 }

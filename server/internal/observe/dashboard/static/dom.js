@@ -6,7 +6,7 @@
 /** @typedef {Tag | string} Part */
 /** @typedef {Nested<Part | number | false | null | undefined>} Content */
 
-const svgTags = new Set(["svg", "path", "line"]);
+const svgTags = new Set(["svg", "path"]);
 
 /** The virtual element that each DOM element was last rendered from. @type {WeakMap<Node, Tag>} */
 const described = new WeakMap();
@@ -43,9 +43,11 @@ export function render(parent, content) {
   }
   const nodes = parts.map((part) => spare.get(kindOf(part))?.pop() ?? create(part));
   for (const left of spare.values()) left.forEach((node) => node.remove());
+  const focused = document.activeElement;
   let next = parent.firstChild;
   nodes.forEach((node, i) => {
-    if (node === next) next = node.nextSibling;
+    // Moving an element would blur it, so its siblings move around it instead.
+    if (node === next || node.contains(focused)) next = node.nextSibling;
     else parent.insertBefore(node, next);
     update(node, parts[i]);
   });

@@ -1,46 +1,27 @@
-// The dashboard's shell: sections, health, theme and login.
+// The dashboard's shell: tabs, theme and login.
 
-import { forgetActions, tasks } from "./actions.js";
+import { askCancel, canAct, drawDialog, forgetActions } from "./actions.js";
 import { ask, recall, remember } from "./api.js";
+import { commands } from "./commands.js";
 import { byId, h, render } from "./dom.js";
-import { clock, sentence, some } from "./format.js";
-import { clients, logs, slowlog } from "./lists.js";
-import { alive, overview } from "./overview.js";
+import { sentence } from "./format.js";
+import { problems, verdict } from "./health.js";
+import { keys } from "./keys.js";
+import { clients, logs } from "./lists.js";
+import { metrics } from "./metrics.js";
+import { overview } from "./overview.js";
 import { empty } from "./parts.js";
-import { resources } from "./resources.js";
 import { slots } from "./slots.js";
 import { changed, errorOf, latest, reset, start, state } from "./state.js";
+import { dismissTasks, tasks } from "./tasks.js";
 
 /** Keyed by URL fragment. */
-const sections = new Map(Object.entries({ overview, resources, slots, slowlog, clients, logs }));
+const sections = new Map(Object.entries({ overview, metrics, keys, commands, slots, clients, logs }));
 const current = () => sections.get(location.hash.slice(1)) ?? overview;
 
 const themes = ["auto", "light", "dark"];
 const theme = () => recall("theme") ?? "auto";
 const password = /** @type {HTMLInputElement} */ (byId("password"));
-
-/** Returns the cluster's most severe condition. @param {Cluster} cluster @returns {[style: string, text: string]} */
-function health({ nodes, slots, unknown_since }) {
-  const down = nodes.filter((m) => !alive(m)).length;
-  if (state.goneSince) return ["critical", "No connection"];
-  if (unknown_since) return ["critical", "No majority"];
-  if (slots.unserved > 0) return ["critical", `${some(slots.unserved, "slot")} not served`];
-  if (down > 0) return ["warning", `${some(down, "node")} down`];
-  if (slots.under_replicated > 0) return ["warning", "Copies are missing"];
-  if (nodes.some((m) => m.state === "suspect")) return ["warning", "A node is silent"];
-  return ["up", "Healthy"];
-}
-
-/** Returns why the displayed data may be unreliable, or "". @param {Status | undefined} status */
-function trouble(status) {
-  if (state.goneSince) {
-    return `The node that serves this page has not answered since ${clock(state.goneSince)}, so what you see is old. ` +
-      "The cluster may be well: the page of any other node shows it. This page keeps trying.";
-  }
-  if (errorOf("status")) return sentence(errorOf("status"));
-  const since = status?.cluster.unknown_since;
-  return since ? `No majority of the nodes has answered ${status.self} since ${clock(since)}. It serves no keys, and shows the others as they were then.` : "";
-}
 
 function nextTheme() {
   remember("theme", themes[(themes.indexOf(theme()) + 1) % themes.length]);
@@ -70,8 +51,8 @@ async function logIn(e) {
 function draw() {
   const status = latest("status");
   const section = current();
-  const [style, text] = status ? health(status.cluster) : ["", ""];
-  const problem = trouble(status);
+  const [style, text] = status ? verdict(status.cluster) : ["", ""];
+  const stop = h("button", { disabled: !canAct(), onclick: askCancel }, "Stop");
   document.documentElement.dataset.theme = theme();
   document.title = status ? `${text} · ${section.title} · ringcache` : "ringcache";
 
@@ -81,9 +62,9 @@ function draw() {
     h("button.quiet", { id: "theme", "aria-label": `Theme: ${theme()}`, title: "Change the theme", onclick: nextTheme }, h("i.half"), h("span", {}, theme())),
     status?.password && h("button.quiet", { id: "logout", onclick: logOut }, "Log out"),
   ]);
-  render(byId("trouble"), problem !== "" && h("p.note.bad", {}, problem));
+  render(byId("trouble"), problems(status, section.queries()));
   byId("main").classList.toggle("old", state.goneSince > 0);
-  render(byId("main"), status ? [tasks(), section.draw(status)] : !state.needsLogin && problem === "" && empty("Loading…"));
+  render(byId("main"), status ? [tasks(status, stop), section.draw(status)] : !state.needsLogin && errorOf("status") === "" && empty("Loading…"));
 
   const form = byId("login");
   if (form.hidden === state.needsLogin) {
@@ -91,11 +72,13 @@ function draw() {
     forgetActions();
     password.focus();
   }
+  drawDialog();
 }
 
 byId("login").addEventListener("submit", logIn);
 addEventListener("hashchange", () => {
   scrollTo(0, 0);
+  dismissTasks();
   changed();
 });
 addEventListener("storage", () => (state.needsLogin ? reset(false) : changed())); // another tab has logged in, or has changed the theme

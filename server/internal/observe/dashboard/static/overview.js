@@ -1,113 +1,86 @@
-// The overview section: totals, advice, nodes, traffic and slots.
+// The Overview tab: key figures, advice, nodes, the main charts and the slot map.
 
-import { askDrain, askFailover, askRebalance, askUndrain } from "./actions.js";
-import { historyQuery } from "./chart.js";
+import { chartQueries, charts } from "./chart.js";
 import { h } from "./dom.js";
-import { byteRate, bytes, count, exact, micros, percent, some } from "./format.js";
-import { card, heading, members, meter, nodeName, viewed } from "./parts.js";
-import { charts, measures } from "./resources.js";
-import { picture, slotsQuery } from "./slots.js";
-import { latest, state } from "./state.js";
+import { bytes, orDash, percent, some } from "./format.js";
+import { measures, sum } from "./measures.js";
+import { nodeRows, nodes } from "./nodes.js";
+import { card, meter, viewed, withCode } from "./parts.js";
+import { slotMap, slotsQuery } from "./slots.js";
+import { errorOf, latest } from "./state.js";
 
-/** Reports whether a node's statistics are current. @param {Member} m */
-export const alive = (m) => m.state !== "down" && m.state !== "unknown";
+/** @typedef {import("./dom.js").Content} Content */
+/** @typedef {import("./nodes.js").Row} Row */
 
-/** @param {number[]} figures */
-const sum = (figures) => figures.reduce((a, b) => a + b, 0);
+/** Kinds of advice that would repeat the health banner. */
+const coveredByHealth = ["node-down", "node-silent"];
 
-/** Returns a node's capacity and usage, if it has reported them. @param {Member} m */
-function resourcesOf(m) {
-  const has = latest("now")?.nodes.find((n) => n.id === m.id);
-  const uses = has?.samples.at(-1);
-  return alive(m) && has && uses ? { ...has, ...uses } : undefined;
+/** @param {string} name @param {Content} figure @param {Content} detail @param {{style?: string | false, hint?: string}} [options] */
+function tile(name, figure, detail, { style, hint } = {}) {
+  return h("div.card", { "data-name": name, title: hint }, h("dt", {}, name), h("dd.figure", { class: style }, figure), h("dd.faint", {}, detail));
 }
 
-/** @param {Cluster} cluster */
-function totals(cluster) {
-  const up = cluster.nodes.filter(alive);
-  const known = up.flatMap((m) => resourcesOf(m) ?? []);
-  const tile = (/** @type {string} */ name, /** @type {string} */ figure) => h("div.card", {}, h("dt", {}, name), h("dd", {}, figure));
+/** @param {Row[]} rows */
+function memoryTile(rows) {
+  const known = rows.filter((m) => m.now.length > 0);
+  if (known.length === 0) return tile("Memory", "–", "");
+  const used = measures.memory.of(known.flatMap((m) => m.now));
+  const unlimited = known.filter((m) => m.limit === 0).length;
+  const limit = sum(known.map((m) => m.limit));
+  const detail = unlimited === 0 ? [`${percent(used / limit)} of ${bytes(limit)}`, meter(used / limit, true)] :
+    unlimited < known.length ? `no limit on ${some(unlimited, "node")}` : "no maxmemory set";
+  return tile("Memory", bytes(used), detail, { hint: "Used memory of all live nodes, replicas included, against their maxmemory." });
+}
+
+/** @param {Cluster} cluster @param {string} lag */
+function replicationTile({ slots, replicas, nodes, unknown_since }, lag) {
+  const name = "Replication";
+  const possible = Math.min(replicas, nodes.filter((m) => m.state !== "draining").length - 1);
+  if (unknown_since) return tile(name, "–", "unknown");
+  if (slots.unserved > 0) return tile(name, some(slots.unserved, "slot"), "not served", { style: "error" });
+  if (slots.under_replicated > 0) return tile(name, some(slots.under_replicated, "slot"), "under-replicated", { style: "warn" });
+  if (possible <= 0) return tile(name, "None", replicas > 0 ? "needs a second node" : "replicas is set to 0");
+  return tile(name, "In sync", `${some(possible, "replica")} · lag ${lag}`, { style: "good" });
+}
+
+/** @param {Row[]} rows @param {Cluster} cluster */
+function tiles(rows, cluster) {
+  const samples = rows.flatMap((m) => m.now);
+  const now = (/** @type {keyof measures} */ name) => orDash(measures[name].format, measures[name].of(samples));
   return h("dl.totals", {},
-    tile("Nodes up", `${up.length} of ${cluster.nodes.length}`),
-    tile("Requests a second", count(sum(up.map((m) => m.ops_per_sec)))),
-    tile("Worst 99th percentile", known.some((r) => r.p99_us > 0) ? micros(Math.max(...known.map((r) => r.p99_us))) : "–"),
-    tile("Keys", count(sum(up.map((m) => m.keys)))),
-    tile("Memory, with copies", bytes(sum(up.map((m) => m.memory_bytes)))),
-    tile("Clients", known.length > 0 ? count(sum(known.map((r) => r.clients))) : "–"));
+    tile("Hit rate", now("hitRate"), samples.length > 0 && samples.every((s) => s.hits === 0 && s.misses === 0) ? "no key reads" : measures.hitRate.note),
+    tile("Throughput", [now("ops"), h("small", {}, " ops/s")], orDash((n) => some(n, "client"), measures.clients.of(samples))),
+    tile("p99 latency", now("p99"), measures.p99.note, { hint: "On the slowest node. Clients also wait for the network, forwarding and replication." }),
+    memoryTile(rows),
+    tile("Evictions", now("evicted"), `${now("expired")} expired`),
+    tile("Errors", now("errors"), `${now("refused")} out of memory`, { style: measures.errors.of(samples) > 0 && "warn" }),
+    replicationTile(cluster, now("lag")));
 }
-
-/** Renders text between backticks as code. @param {string} text */
-const withCode = (text) => text.split(/`([^`]+)`/).map((piece, i) => (i % 2 === 1 ? h("code", {}, piece) : piece));
 
 function advice() {
-  return card("Advice", null, viewed("advice", ({ advice }) => advice.length === 0 ? h("p.faint", {}, "Nothing needs to be done.") :
-    h("ul.advice", {}, advice.map((a) =>
-      h("li", {},
-        h("h3", {}, h("span.badge", { "data-state": a.severity }, a.severity), a.title),
-        h("ul.faint", {}, a.figures.map((figure) => h("li", {}, figure))),
-        h("p", {}, withCode(a.action)))))));
-}
-
-/** @param {string} name @param {string} text @param {number} part */
-function gauge(name, text, part) {
-  return h("div.gauge", {}, h("span.faint", {}, name), h("span", {}, text), meter(part, part >= 0.9 ? "full" : ""));
-}
-
-/** @param {Member} m */
-function gauges(m) {
-  const r = resourcesOf(m);
-  if (!r) return [gauge("Processor", "–", 0), gauge("Memory", alive(m) ? bytes(m.memory_bytes) : "–", 0), gauge("Disk", "–", 0)];
-  const room = r.memory_limit || r.memory_machine;
-  const busy = r.cpu / (r.processors || 1);
-  return [
-    gauge("Processor", `${percent(busy)} of ${count(r.processors)}`, busy),
-    gauge("Memory", bytes(r.memory_used) + (room ? ` of ${bytes(room)}` : ""), room && r.memory_used / room),
-    gauge("Disk", r.disk_total ? `${bytes(r.disk_free)} free` : "–", r.disk_total && 1 - r.disk_free / r.disk_total),
-  ];
-}
-
-/** @param {Member} m @param {Status} status */
-function nodeCard(m, { self }) {
-  const r = resourcesOf(m);
-  const fact = (/** @type {string} */ name, /** @type {string | false | undefined} */ figure) => h("div", {}, h("dt", {}, name), h("dd", {}, figure || "–"));
-  const button = (/** @type {string} */ verb, /** @type {(m: Member) => void} */ action, /** @type {boolean} */ possible) =>
-    h("button", { "aria-label": `${verb} ${m.addr}`, disabled: !possible || state.goneSince > 0, onclick: () => action(m) }, `${verb}…`);
-  const roles = [m.leader && "leader", m.addr === self && "serves this page", m.zone && `zone ${m.zone}`, m.id.slice(0, 8)];
-  return h("article.card.node", { key: m.id, "data-addr": m.addr, "data-state": m.state },
-    h("h3", {}, nodeName(m.addr), h("span.badge", { "data-state": m.state }, m.state)),
-    h("p.faint.roles", {}, roles.filter(Boolean).join(" · ")),
-    gauges(m),
-    h("dl.facts", {},
-      fact("Requests/s", alive(m) && count(m.ops_per_sec)),
-      fact("Keys", alive(m) && count(m.keys)),
-      fact("Clients", r && count(r.clients)),
-      fact("Slots", exact(m.primary_slots)),
-      fact("Copies", exact(m.replica_slots)),
-      fact("Network", r && byteRate(r.net_in + r.net_out))),
-    m.disk && h("p.note.bad", { key: "disk" }, `The disk is in trouble: ${m.disk}`),
-    m.open && h("p.note.warn", { key: "open" }, "Other machines can use this node without a password."),
-    h("div.buttons", { key: "buttons" },
-      button("Fail over", askFailover, alive(m) && m.primary_slots > 0),
-      m.state === "draining" ? button("End the drain", askUndrain, true) : button("Drain", askDrain, alive(m))));
+  const list = latest("advice")?.advice.filter((a) => !coveredByHealth.includes(a.kind)) ?? [];
+  return (list.length > 0 || errorOf("advice") !== "") && card("Advice", null, viewed("advice", () => list.map((a) =>
+    h("details.advice", { key: `${a.kind} ${a.node}`, open: a.severity === "critical" },
+      h("summary", {}, h("span.badge", { "data-state": a.severity }, a.severity), a.title),
+      h("ul.faint", {}, a.figures.map((figure) => h("li", {}, figure))),
+      h("p", {}, withCode(a.action))))));
 }
 
 /** @type {import("./parts.js").Section} */
 export const overview = {
   title: "Overview",
-  queries: () => [{ name: "now", every: 2 }, historyQuery(), slotsQuery(), { name: "advice", every: 10 }],
+  queries: () => [{ name: "now", every: 2 }, ...chartQueries(), slotsQuery(), { name: "advice", every: 10 }],
   draw: (status) => {
-    const { cluster, rebalance } = status;
-    const moving = cluster.slots.migrating;
-    const urgent = latest("advice")?.advice.some((a) => a.severity !== "info") ?? false;
+    const { cluster } = status;
+    const { migrating } = cluster.slots;
+    const rows = nodeRows();
     return [
-      totals(cluster),
-      urgent && advice(),
-      h("section", { key: "nodes", "aria-label": "Nodes" },
-        heading("Nodes", h("button", { id: "rebalance", disabled: rebalance.state === "running" || state.goneSince > 0, onclick: askRebalance }, "Rebalance…")),
-        viewed("now", () => null),
-        h("div.nodes", { key: "nodes" }, members().map((m) => nodeCard(m, status)))),
-      charts("Traffic", measures.slice(0, 2)),
-      h("div.pair", {}, card("Slots", moving > 0 && h("span.faint", {}, `${some(moving, "slot")} on the move`), picture(cluster, "owner")), !urgent && advice()),
+      errorOf("now") !== "" && viewed("now", () => null),
+      tiles(rows, cluster),
+      !cluster.unknown_since && advice(),
+      nodes(rows, status),
+      charts([measures.ops, measures.hitRate, measures.p99, measures.memory, measures.evicted, measures.lag]),
+      card("Slots", migrating > 0 && h("span.faint", {}, `${some(migrating, "slot")} migrating`), h("div.compact", {}, slotMap(cluster, "primary"))),
     ];
   },
 };

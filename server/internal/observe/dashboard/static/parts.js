@@ -14,19 +14,14 @@ import { changed, errorOf, latest, state } from "./state.js";
 /** The colours of the first nodes. Red is reserved for errors. */
 const palette = ["#4d94ee", "#1cb597", "#e2a33a", "#a981ee", "#8fb63c", "#e07cc0", "#38b6d8", "#a8896c"];
 
-/** Compares addresses in natural (numeric) order. */
-export const byAddress = new Intl.Collator("en", { numeric: true }).compare;
+/** Compares strings, with runs of digits as numbers. */
+export const naturalOrder = new Intl.Collator("en", { numeric: true }).compare;
 
-/** @type {WeakMap<Member[], Member[]>} */
-const sorted = new WeakMap();
+/** Returns the nodes, which the server sorts by address. */
+export const members = () => latest("status")?.cluster.nodes ?? [];
 
-/** Returns the nodes, sorted by address. @returns {Member[]} */
-export function members() {
-  const nodes = latest("status")?.cluster.nodes ?? [];
-  const list = sorted.get(nodes) ?? nodes.toSorted((a, b) => byAddress(a.addr, b.addr));
-  sorted.set(nodes, list);
-  return list;
-}
+/** Reports whether a node's statistics are current. @param {Member} m */
+export const alive = (m) => m.state !== "down" && m.state !== "unknown";
 
 /** Returns a node's colour, given its address or ID. @param {string} node */
 export function colourOf(node) {
@@ -36,6 +31,12 @@ export function colourOf(node) {
 
 /** Renders a node's address with a dot in its colour. @param {string} addr */
 export const nodeName = (addr) => h("span.node-name", {}, h("i.dot", { style: `background: ${colourOf(addr)}` }), addr);
+
+/** @type {import("./table.js").Column<{node: string}>} */
+export const nodeColumn = { name: "Node", value: (row) => row.node, cell: (row) => nodeName(row.node) };
+
+/** Renders text between backticks as code. @param {string} text */
+export const withCode = (text) => text.split(/`([^`]+)`/).map((piece, i) => (i % 2 === 1 ? h("code", {}, piece) : piece));
 
 /** @param {string} title @param {Content} tools @param {Content[]} content */
 export function card(title, tools, ...content) {
@@ -49,7 +50,7 @@ export const heading = (title, tools) => h("div.heading", { key: `${title} headi
 export const empty = (text) => h("p.empty", {}, text);
 
 /**
- * Renders a response once it has arrived, with a note about any missing data.
+ * Renders a response once it has arrived, or why it has not.
  * @template {Exclude<keyof Answers, "status">} N
  * @param {N} name
  * @param {(view: Answers[N]) => Content} draw
@@ -58,17 +59,11 @@ export const empty = (text) => h("p.empty", {}, text);
 export function viewed(name, draw) {
   const view = latest(name);
   const error = state.goneSince ? "" : errorOf(name);
+  if (error !== "" && latest("status")?.cluster.unknown_since) return empty("Unavailable without a quorum.");
   return [
-    error !== "" && h("p.note.bad", { key: "error" }, view ? "This is not up to date. " : "This cannot be shown. ", sentence(error)),
-    view ? [missing(view.missing), draw(view)] : error === "" && empty(state.goneSince ? "Nothing is known of this." : "Loading…"),
+    error !== "" && h("p.note.bad", { key: "error" }, view && "This data is stale. ", sentence(error)),
+    view ? draw(view) : error === "" && empty(state.goneSince ? "No data." : "Loading…"),
   ];
-}
-
-/** @param {Silent[]} silent */
-function missing(silent) {
-  const named = silent.slice(0, 5).map((s) => `${s.node} (${s.error})`);
-  if (silent.length > named.length) named.push(`${silent.length - named.length} more`);
-  return named.length > 0 && h("p.note.warn.missing", { key: "missing" }, `No answer from ${named.join(", ")}.`);
 }
 
 /**
@@ -86,20 +81,24 @@ export function choice(label, choices, chosen, choose) {
 }
 
 /**
- * Renders a table. On a phone, each row becomes a block that repeats the column names.
- * @template T
- * @param {T[]} rows
- * @param {(row: T) => string} key
- * @param {[name: string, style: "" | "num" | "wide", cell: (row: T) => Content][]} columns
+ * Renders a drop-down menu.
+ * @param {string} label
+ * @param {string[][]} choices values and their labels
+ * @param {string} chosen
+ * @param {(value: string) => void} choose
  */
-export function table(rows, key, columns) {
-  return h("table", {},
-    h("thead", {}, h("tr", {}, columns.map(([name, style]) => h("th", { scope: "col", class: style }, name)))),
-    h("tbody", {}, rows.map((row) =>
-      h("tr", { key: key(row) }, columns.map(([name, style, cell]) => h("td", { class: style, "data-name": name }, cell(row)))))));
+export function menu(label, choices, chosen, choose) {
+  const onchange = (/** @type {Event} */ e) => {
+    choose(/** @type {HTMLSelectElement} */ (e.target).value);
+    changed();
+  };
+  return h("select", { "aria-label": label, onchange }, choices.map(([value, name]) => h("option", { key: value, value, selected: value === chosen }, name)));
 }
 
-/** Renders a meter bar. @param {number} part from 0 to 1 @param {string} [style] */
-export function meter(part, style = "") {
-  return h("span.meter", { class: style }, h("span", { style: `width: ${(Math.min(1, Math.max(0, part)) * 100).toFixed(1)}%` }));
+/** Renders a bar. @param {number} part from 0 to 1 @param {boolean} [limited] whether to warn when it is nearly full */
+export function meter(part, limited) {
+  return h("span.meter", { class: limited && part >= 0.9 && "full" }, h("span", { style: `width: ${(Math.min(1, Math.max(0, part)) * 100).toFixed(1)}%` }));
 }
+
+/** Renders a figure with a bar. @param {string} text @param {number} value */
+export const share = (text, value, max = 1) => h("span.share", {}, text, meter(value / max));

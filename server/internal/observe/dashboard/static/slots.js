@@ -1,8 +1,8 @@
-// The slot grid (one cell per slot, in column-major order) and the hot keys section.
+// The slot map: one cell per slot, in column-major order.
 
 import { h } from "./dom.js";
 import { bytes, count, exact, some } from "./format.js";
-import { card, choice, colourOf, empty, members, meter, nodeName, table, viewed } from "./parts.js";
+import { card, choice, colourOf, members, nodeName, viewed } from "./parts.js";
 import { changed, latest } from "./state.js";
 
 const slotCount = 16384;
@@ -12,8 +12,8 @@ const unserved = "#e5484d";
 const heat = "#f2762e";
 const pale = 0.45; // opacity of an under-replicated slot
 
-/** @typedef {"owner" | "ops" | "bytes"} Mode */
-let mode = /** @type {Mode} */ ("owner");
+/** @typedef {"primary" | "ops" | "bytes"} Mode */
+let mode = /** @type {Mode} */ ("primary");
 let chosen = -1; // the selected slot, or -1
 
 /** What each canvas shows, so that it is painted only when that changes. @type {WeakMap<Element, unknown[]>} */
@@ -36,7 +36,7 @@ function fill(pen, first, last) {
 }
 
 /** @param {CanvasRenderingContext2D} pen @param {Slots} slots @param {Cluster} cluster */
-function paintOwners(pen, slots, cluster) {
+function paintPrimaries(pen, slots, cluster) {
   const wanted = Math.min(cluster.replicas, cluster.nodes.filter((m) => m.state !== "draining").length - 1);
   const colours = slots.nodes.map((id) => (cluster.nodes.some((m) => m.id === id && m.state === "down") ? unserved : colourOf(id)));
   pen.fillStyle = unserved;
@@ -64,15 +64,15 @@ function paintLoad(pen, load, by) {
 
 /** @param {number} slot @param {Slots} slots @param {SlotLoad | undefined} load */
 function describe(slot, slots, load) {
-  const name = (/** @type {number} */ i) => members().find((m) => m.id === slots.nodes[i])?.addr ?? "a node that has left";
+  const name = (/** @type {number} */ i) => members().find((m) => m.id === slots.nodes[i])?.addr ?? "a removed node";
   const range = slots.ranges.find((r) => r.first <= slot && slot <= r.last);
   if (!range) return `Slot ${slot} has no primary.`;
   const [, keys, size, ops] = load?.slots.find((s) => s[0] === slot) ?? [slot, 0, 0, 0];
   return [
-    `Slot ${slot} is at ${name(range.primary)}.`,
-    range.replicas.length > 0 ? `Copies: ${range.replicas.map(name).join(", ")}.` : "It has no copy in sync.",
-    range.lagging.length > 0 ? `Being copied to ${range.lagging.map(name).join(", ")}.` : "",
-    load ? `It has ${some(keys, "key")}, ${bytes(size)} and ${some(ops, "request")} a second.` : "",
+    `Slot ${slot}. Primary: ${name(range.primary)}.`,
+    range.replicas.length > 0 ? `Replicas: ${range.replicas.map(name).join(", ")}.` : "No in-sync replica.",
+    range.lagging.length > 0 ? `Syncing to ${range.lagging.map(name).join(", ")}.` : "",
+    load ? `${some(keys, "key")}, ${bytes(size)}, ${exact(ops)} ops/s.` : "",
   ].join(" ");
 }
 
@@ -98,39 +98,39 @@ function onkeydown(e) {
 }
 
 /** @param {Cluster} cluster @param {Mode} by @param {SlotLoad} [load] */
-export function picture(cluster, by, load) {
+export function slotMap(cluster, by, load) {
   return viewed("slots", (slots) => {
     const paint = (/** @type {HTMLCanvasElement} */ canvas) => {
-      const shows = [by, by === "owner" ? slots : load, cluster.nodes.map((m) => m.state).join()];
+      const shows = [by, by === "primary" ? slots : load, cluster.nodes.map((m) => m.state).join()];
       const pen = canvas.getContext("2d");
       if (!pen || painted.get(canvas)?.every((was, i) => was === shows[i])) return;
       painted.set(canvas, shows);
       pen.globalAlpha = 1;
       pen.clearRect(0, 0, columns, rows);
-      if (by === "owner") paintOwners(pen, slots, cluster);
+      if (by === "primary") paintPrimaries(pen, slots, cluster);
       else if (load) paintLoad(pen, load, by);
     };
     const place = `left: ${((Math.floor(chosen / rows) + 0.5) / columns) * 100}%; top: ${(((chosen % rows) + 0.5) / rows) * 100}%`;
     const leave = (/** @type {PointerEvent} */ e) => e.pointerType === "touch" || choose(-1);
     return [
-      h("div.slots", { key: "picture", class: by, tabindex: 0, role: "img", "aria-label": "All slots. The arrow keys choose one.",
+      h("div.slots", { key: "picture", class: by, tabindex: 0, role: "img", "aria-label": "Slot map. The arrow keys select a slot.",
         onpointermove, onpointerdown: onpointermove, onkeydown, onpointerleave: leave, onblur: () => choose(-1) },
         h("canvas", { width: columns, height: rows, paint }),
         chosen >= 0 && h("i", { style: place })),
-      h("div.x.even", { key: "numbers", "aria-hidden": "true" }, [0, 4096, 8192, 12288, slotCount - 1].map((slot) => h("span", {}, slot))),
-      by === "owner" ? ownersLegend(cluster) : load && loadLegend(load, by),
-      h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Point at a slot to read about it." : describe(chosen, slots, load)),
+      h("div.slot-axis", { key: "numbers", "aria-hidden": "true" }, [0, 4096, 8192, 12288, slotCount - 1].map((slot) => h("span", {}, slot))),
+      by === "primary" ? primariesLegend(cluster) : load && loadLegend(load, by),
+      h("p.faint.slot", { key: "slot", "aria-live": "polite" }, chosen < 0 ? "Point at a slot for details." : describe(chosen, slots, load)),
     ];
   });
 }
 
 /** @param {Cluster} cluster */
-function ownersLegend({ slots }) {
+function primariesLegend({ slots, unknown_since }) {
   const entry = (/** @type {string} */ style, /** @type {string} */ text, /** @type {number} */ n) =>
     n > 0 && h("li", {}, h("span.node-name", {}, h("i.dot", { style }), text), h("b", {}, exact(n)));
   return h("ul.legend", {},
-    members().map((m) => h("li", { key: m.id }, nodeName(m.addr), h("b", {}, exact(m.primary_slots)))),
-    entry(`background: var(--faint); opacity: ${pale}`, "pale: lacks a copy", slots.under_replicated),
+    !unknown_since && members().filter((m) => m.primary_slots > 0).map((m) => h("li", { key: m.id }, nodeName(m.addr), h("b", {}, exact(m.primary_slots)))),
+    entry(`background: var(--faint); opacity: ${pale}`, "under-replicated (pale)", slots.under_replicated),
     entry(`background: ${unserved}`, "not served", slots.unserved));
 }
 
@@ -138,31 +138,19 @@ function ownersLegend({ slots }) {
 function loadLegend(load, by) {
   const figures = figuresOf(load, by);
   const most = Math.max(0, ...figures);
-  const text = `${by === "ops" ? `${count(most)} a second` : bytes(most)}, in slot ${load.slots[figures.indexOf(most)]?.[0]}`;
-  return h("ul.legend", {}, h("li", {}, most === 0 ? (by === "ops" ? "No slot is in use." : "All slots are empty.") :
+  const text = `${by === "ops" ? `${count(most)} ops/s` : bytes(most)}, in slot ${load.slots[figures.indexOf(most)]?.[0]}`;
+  return h("ul.legend", {}, h("li", {}, most === 0 ? (by === "ops" ? "No traffic." : "All slots are empty.") :
     ["0", h("span.ramp", { style: `background: linear-gradient(to right, transparent, ${heat})` }), h("b", {}, text)]));
-}
-
-function hotKeys() {
-  return viewed("hotkeys", ({ keys }) => keys.length === 0 ? empty("No key has been used much in the last seconds.") :
-    table(keys, (k) => `${k.db} ${k.slot} ${k.length} ${k.key}`, [
-      ["Key", "wide", (k) => [h("code", {}, k.key), k.cut && h("span.faint", {}, `… (${bytes(k.length)})`)]],
-      ["Requests/s", "num", (k) => h("span.share", {}, count(k.ops_per_sec), meter(k.ops_per_sec / keys[0].ops_per_sec))],
-      ["Slot", "num", (k) => k.slot],
-      ["DB", "num", (k) => k.db],
-      ["Node", "", (k) => nodeName(k.node)],
-    ]));
 }
 
 /** @type {import("./parts.js").Section} */
 export const slots = {
   title: "Slots",
-  queries: () => [slotsQuery(), { name: "slotload", every: 5 }, { name: "hotkeys", every: 2 }],
+  queries: () => [slotsQuery(), { name: "slotload", every: 5 }],
   draw: ({ cluster }) => [
     card("Slots",
-      choice("Colour by", /** @type {[Mode, string][]} */ ([["owner", "Primary"], ["ops", "Requests"], ["bytes", "Memory"]]), mode, (m) => (mode = m)),
-      mode !== "owner" && viewed("slotload", () => null),
-      picture(cluster, mode, latest("slotload"))),
-    card("Hot keys", null, hotKeys()),
+      choice("Colour by", /** @type {[Mode, string][]} */ ([["primary", "Primary"], ["ops", "Ops/s"], ["bytes", "Memory"]]), mode, (m) => (mode = m)),
+      mode !== "primary" && viewed("slotload", () => null),
+      slotMap(cluster, mode, latest("slotload"))),
   ],
 };

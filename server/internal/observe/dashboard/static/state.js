@@ -11,8 +11,8 @@ import { ask, Failure } from "./api.js";
 
 /** @typedef {{query: string, busy: boolean, at: number, error: string, value?: any}} Feed */
 
-const statusPatience = 5; // seconds until the dashboard reports its node as unreachable
-const viewPatience = 15; // seconds; a view waits for nodes that hang
+const statusTimeout = 5; // seconds until the dashboard reports its node as unreachable
+const viewTimeout = 15; // seconds; a view waits for nodes that hang
 
 export const state = {
   needsLogin: false,
@@ -41,6 +41,12 @@ export function changed() {
     draw();
   });
   poll();
+}
+
+/** Discards an endpoint's response, so that it is requested again. @param {Name} name */
+export function refetch(name) {
+  feeds.delete(name);
+  changed();
 }
 
 /** Discards all responses, including those in flight. @param {boolean} needsLogin */
@@ -84,7 +90,7 @@ async function load(name, feed) {
   feed.busy = true;
   let failure;
   try {
-    feed.value = await ask(name + feed.query, name === "status" ? statusPatience : viewPatience);
+    feed.value = await ask(name + feed.query, name === "status" ? statusTimeout : viewTimeout);
   } catch (error) {
     failure = /** @type {Failure} */ (error);
   }

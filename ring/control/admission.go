@@ -21,7 +21,7 @@ const (
 )
 
 // ErrRefused means that most other members reject this member's cluster secret or password.
-var ErrRefused = errors.New("the cluster secret must be the same on all nodes, or the password if there is no secret; members that refuse this node")
+var ErrRefused = errors.New("the cluster secret must be the same on all nodes, or the password if there is no secret; members that reject this node")
 
 // peerProbe is the result of the "answers" RPC to one bus address.
 type peerProbe struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -16,8 +17,9 @@ const (
 	// Bounds of the exponential backoff between rounds over the --join addresses.
 	joinRetryMin = 50 * time.Millisecond
 	joinRetryMax = 2 * time.Second
-	// joinWarnEvery is the number of failed rounds per warning. The first takes 5 s, so peers have time to start.
-	joinWarnEvery = 7
+	// The first warning waits briefly, because nodes that start together may not be listening yet.
+	joinWarnAfter = time.Second
+	joinWarnEvery = 15 * time.Second
 	// joinSelfRounds is how many consecutive rounds (5 s) may reach only this node before it gives up. A DNS name with
 	// several addresses eventually resolves to another node.
 	joinSelfRounds  = 8
@@ -26,9 +28,9 @@ const (
 
 var (
 	// ErrJoinsItself means that every --join address leads to this node.
-	ErrJoinsItself = errors.New("control: --join names only this node itself: leave it out to found a new cluster, or name a node of the one to join")
+	ErrJoinsItself = errors.New("--join names only this node itself: list a node of the cluster to join, or omit --join to create a new cluster")
 
-	errNotFounded = errors.New("control: the node that was asked is in no cluster yet itself: one node has to be started without --join, to found it")
+	errNotFounded = errors.New("that node has not joined a cluster either: start one node without --join to create the cluster")
 )
 
 type joinRequest struct {
@@ -49,26 +51,41 @@ type joinReply struct {
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 }
 
-// join tries the --join addresses in turn until one accepts this node, and gives up only if all lead to the node
-// itself. It never falls back to bootstrapping, because clients would then write to the wrong cluster.
+// join tries the --join addresses in turn until one accepts this node. It gives up only if each leads to the node
+// itself or has the wrong port. It never falls back to bootstrapping, because clients would then write to the wrong
+// cluster.
 func (pl *Plane) join(ctx context.Context) {
-	wait, alone := joinRetryMin, 0
-	for round := 1; ; round++ {
-		own := 0 // addresses that lead to this node
+	pl.log.Info("joining a cluster", "join", strings.Join(pl.cfg.Join, ","))
+	began := Mono()
+	wait, alone, warnAt := joinRetryMin, 0, began+joinWarnAfter
+	for {
+		own := 0          // addresses that lead to this node
+		var wrong []error // addresses that have the wrong port
+		warn := Mono() >= warnAt
 		for _, client := range pl.cfg.Join {
 			err := pl.joinVia(ctx, client)
 			switch {
-			case ctx.Err() != nil:
-				return
-			case err == nil:
+			case ctx.Err() != nil, err == nil:
 				return
 			case errors.Is(err, bus.ErrSelf):
 				own++
-			case round%joinWarnEvery == 1 && (round > 1 || errors.Is(err, bus.ErrSecret)):
-				pl.log.Warn("still trying to join", "via", client, "err", err)
+			case err.Error() == ErrNoLeader.Error() && Mono()-began < joinWarnEvery:
+				// A new cluster is still electing its first leader. Only the text of this error crosses the bus.
+			case warn:
+				err, warnAt = pl.explainJoinError(ctx, client, err), Mono()+joinWarnEvery
+				if errors.Is(err, errJoinPort) {
+					wrong = append(wrong, err)
+				}
+				if len(wrong)+own < len(pl.cfg.Join) {
+					pl.log.Warn("still trying to join", "via", client, "err", err)
+				}
 			default:
 				pl.log.Debug("joining", "via", client, "err", err)
 			}
+		}
+		if len(wrong) > 0 && len(wrong)+own == len(pl.cfg.Join) {
+			pl.fail(wrong[0])
+			return
 		}
 		if own < len(pl.cfg.Join) {
 			alone = 0
@@ -99,7 +116,7 @@ func (pl *Plane) joinVia(ctx context.Context, client string) error {
 	}
 	received := Mono()
 	if !isID(reply.ClusterID) {
-		return fmt.Errorf("control: the cluster's id %.50q is none", reply.ClusterID)
+		return fmt.Errorf("the join reply has an invalid cluster ID %.50q", reply.ClusterID)
 	}
 	pl.peers.Lock()
 	for id, at := range reply.Peers {
@@ -133,7 +150,7 @@ func (pl *Plane) joinVia(ctx context.Context, client string) error {
 	pl.hint.Store(&reply.Leader)
 	if err := pl.enterCluster(); err != nil {
 		// Only a restart with a fixed directory or port helps, so the node stays without a lease.
-		pl.log.Error("joining the cluster", "err", err)
+		pl.log.Error("cannot finish joining the cluster: fix the error and restart this node", "err", err)
 	}
 	return nil
 }
@@ -150,10 +167,10 @@ func (pl *Plane) handleJoin(ctx context.Context, from bus.Peer, req joinRequest)
 // accept adds the node to the map, or forwards the request to the leader.
 func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (joinReply, error) {
 	if !req.Forwarded && from.NodeID != string(req.Node.ID) {
-		return joinReply{}, errors.New("control: a node asks to join for another")
+		return joinReply{}, errors.New("join rejected: the request names a node other than its sender")
 	}
 	if req.Forwarded && from.ClusterID == "" {
-		return joinReply{}, errors.New("control: only a member forwards a request to join")
+		return joinReply{}, errors.New("join rejected: only a member may forward the request")
 	}
 	if err := req.Node.Validate(); err != nil {
 		return joinReply{}, err
@@ -173,7 +190,7 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 		return joinReply{}, err
 	}
 	if at := l.findDuplicate(ctx, req.Node); at != "" {
-		return joinReply{}, fmt.Errorf("%w: node %s lives with its bus at %s", ErrDuplicateNode, req.Node.ID.Short(), at)
+		return joinReply{}, fmt.Errorf("%w: node %s is at bus address %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
 	pl.levels.record(req.Node.ID, req.Level, pl.Map())
 	m, err := l.admit(ctx, req.Node)
@@ -221,7 +238,9 @@ func (pl *Plane) checkJoin() error {
 		a := <-answers
 		switch {
 		case errors.Is(a.err, bus.ErrCluster) && !a.former:
-			bad = fmt.Errorf("%w: %s is not of cluster %s, whose state is in %s", ErrOtherCluster, a.client, pl.dir.ClusterID(), pl.dir.path)
+			bad = fmt.Errorf("%w: %s is not in cluster %.8s, to which this node belongs. To join it, use an empty --dir, or delete the data directory %s if it has no files of yours. "+
+				"That discards this node's ID and its membership of the old cluster; the directory holds no keys. To stay in the old cluster, correct or omit --join",
+				ErrOtherCluster, a.client, pl.dir.ClusterID(), pl.dir.path)
 		case a.err != nil:
 			pl.log.Debug("a seed node is not responding", "addr", a.client, "err", a.err)
 		}

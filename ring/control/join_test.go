@@ -45,3 +45,38 @@ func TestJoinsAJoiner(t *testing.T) {
 		})
 	})
 }
+
+// TestJoinWrongPort checks the errors for --join addresses that have no bus.
+func TestJoinWrongPort(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		a := newTestNode(t).mustStart()
+		ready(t, a)
+		shard, other := addrOf(a.port+shardPortOffset), addrOf(testNet.FreePort())
+		waiting := newTestNode(t, shard, other).mustStart()
+		explain := func(addr, want string) {
+			t.Helper()
+			if err := waiting.node.explainJoinError(t.Context(), addr, waiting.node.joinVia(t.Context(), addr)); !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+		explain(shard, "cannot reach "+shard) // it may be the client port of a node that starts later
+		for _, addr := range []string{shard, other} {
+			l, err := testNet.Listen(addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+		}
+		explain(other, other+" is reachable, but its cluster bus is not")
+		for _, addr := range []string{shard, addrOf(a.port + BusOffset)} {
+			x := newTestNode(t, addr).mustStart()
+			wait(t, "the node to give up", func() bool { return x.node.Err() != nil })
+			if err := x.node.Err(); !strings.HasSuffix(err.Error(), "use --join "+a.addr()) {
+				t.Errorf("--join %s: %v", addr, err)
+			}
+		}
+		if err := waiting.node.Err(); err != nil {
+			t.Errorf("a node gave up although one of its addresses may still work: %v", err)
+		}
+	})
+}

@@ -1,16 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -18,8 +16,6 @@ import (
 )
 
 const (
-	lastLines     = 5        // log lines quoted when a node exits
-	maxLogLine    = 64 << 10 // longer log lines are split
 	statusTimeout = 2 * time.Second
 	pipeDelay     = time.Second // time to drain a node's output after it exits
 )
@@ -56,6 +52,10 @@ func dialable(addr string) string {
 // the starting thread exits, so the goroutine stays locked to its thread while the node runs.
 func (n *child) start(exe string, others []*child, exits chan<- *child) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
+		return err
+	}
+	// Nothing restarts a local node automatically, so starting a removed one is deliberate.
+	if err := os.Remove(filepath.Join(n.dir, removedFile)); err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	join := make([]string, len(others))
@@ -112,79 +112,12 @@ func (n *child) status(ctx context.Context) (*client.Status, error) {
 
 // exitError describes how the node exited, with its last log lines.
 func (n *child) exitError() error {
-	how := "ended"
+	how := "exited"
 	if n.err != nil {
 		how += ": " + n.err.Error()
 	}
-	if last := n.output.tail(); last != "" {
-		how += "; its last lines: " + last
+	if last := n.output.tail(); last != "" && n.err != nil {
+		how += "; last log lines: " + last
 	}
 	return fmt.Errorf("node %s %s", n.port, how)
-}
-
-// prefixLog merges the output of several nodes, prefixing each line with its node's name.
-type prefixLog struct {
-	mu sync.Mutex // acquired after lineWriter.mu
-	w  io.Writer
-}
-
-func (l *prefixLog) line(prefix, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	fmt.Fprintf(l.w, "%s | %s\n", prefix, text)
-}
-
-// lineWriter cuts a node's output into lines for the log, and keeps the last ones.
-type lineWriter struct {
-	prefix string
-	log    *prefixLog
-
-	mu   sync.Mutex // guards what follows
-	part []byte     // incomplete last line
-	last []string
-}
-
-// Write never fails, so that logging cannot stop a node.
-func (w *lineWriter) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.part = append(w.part, p...)
-	for {
-		end := bytes.IndexByte(w.part, '\n')
-		next := end + 1
-		if end < 0 {
-			if len(w.part) < maxLogLine {
-				return len(p), nil
-			}
-			end, next = maxLogLine, maxLogLine
-		}
-		w.emit(string(w.part[:end]))
-		w.part = append(w.part[:0], w.part[next:]...)
-	}
-}
-
-// emit logs and remembers a line. The caller must hold w.mu.
-func (w *lineWriter) emit(line string) {
-	w.log.line(w.prefix, line)
-	if len(w.last) == lastLines {
-		w.last = w.last[1:]
-	}
-	w.last = append(w.last, line)
-}
-
-// flush emits an unterminated last line.
-func (w *lineWriter) flush() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.part) > 0 {
-		w.emit(string(w.part))
-		w.part = nil
-	}
-}
-
-// tail returns the last lines, joined into one.
-func (w *lineWriter) tail() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return strings.Join(w.last, " / ")
 }

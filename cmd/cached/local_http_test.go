@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
@@ -41,9 +42,32 @@ func TestLocalCountsHTTPPortsUp(t *testing.T) {
 	}
 }
 
-func TestLocalWithoutHTTP(t *testing.T) {
-	if l, err := prepared(t, ""); err != nil || l.nodes[2].settings.HTTPPort != 0 || strings.Contains(l.welcome(), "http") {
-		t.Errorf("error %v, or there is an HTTP port", err)
+func TestLocalDefaultDashboard(t *testing.T) {
+	for _, c := range []struct {
+		args      string
+		firstFree int
+		want      string
+	}{
+		{"", 0, "127.0.0.1:7080"},
+		{"--bind * --protected-mode no", 0, "127.0.0.1:7080"},
+		{"", 7081, "127.0.0.1:7180"},
+		{"", 65536, ""},
+		{"--http-port 0", 0, ""},
+		{"-- --http-port 0", 0, ""},
+		{"--http-port 9000", 65536, "127.0.0.1:9000"},
+	} {
+		l, err := prepared(t, "--nodes 2 "+c.args)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.addDashboard(func(port int) bool { return port >= c.firstFree })
+		node, _, err := config.Parse(l.nodes[0].args, "", "", io.Discard)
+		if addrs, _ := node.HTTPAddrs(); err != nil || strings.Join(addrs, " ") != c.want {
+			t.Errorf("%+v: the node serves HTTP at %q, %v", c, addrs, err)
+		}
+		if strings.Contains(l.welcome(), "http://"+c.want) != (c.want != "") {
+			t.Errorf("%+v: %s", c, l.welcome())
+		}
 	}
 }
 
@@ -67,7 +91,7 @@ func TestLocalHTTPPortTaken(t *testing.T) {
 	defer l.Close()
 	c := startLocal(t, "good", port, "--http-port", strconv.Itoa(port+3))
 	c.ends(t, exitFailed)
-	if got, want := c.stderr.String(), fmt.Sprintf("cached: in use: %s; choose others with --http-port, or stop what listens there\n", l.Addr()); got != want {
+	if got, want := c.stderr.String(), fmt.Sprintf("cached: already in use: %s; choose other ports with --http-port, or stop the process that uses them\n", l.Addr()); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -20,7 +20,7 @@ func (l *local) rejoin(dead *child) error {
 		return dead.exitError()
 	}
 	dead.fresh = true
-	l.log.line("local", "node "+dead.port+" joins anew")
+	l.log.line("local", "node "+dead.port+" was removed from the cluster, and rejoins as a new node")
 	return dead.start(l.cfg.exe, l.members(), l.exits)
 }
 
@@ -34,9 +34,9 @@ func (l *local) hint() (text string) {
 		switch {
 		case err != nil || cluster == "" || ours == "":
 		case started && cluster != ours:
-			text += fmt.Sprintf("; %s is of another cluster: without that directory its node joins this one", dir)
+			text += fmt.Sprintf("; %s belongs to another cluster: delete that directory to let its node join this one", dir)
 		case !started && cluster == ours:
-			text += fmt.Sprintf("; the cluster also has %s, which may be needed: --nodes starts more", filepath.Base(dir))
+			text += fmt.Sprintf("; the cluster also has %s, which may be needed for a quorum: raise --nodes to start it", filepath.Base(dir))
 		}
 	}
 	return text

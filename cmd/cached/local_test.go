@@ -168,6 +168,7 @@ type cluster struct {
 func startLocal(t *testing.T, how string, port int, args ...string) *cluster {
 	t.Helper()
 	t.Setenv(fakeNode, how)
+	t.Setenv("RINGCACHE_HTTP_PORT", "0") // the default ports are not reserved for this test
 	c := &cluster{port: port, code: make(chan int, 1)}
 	cfg, done, err := parseLocal(append([]string{"--port", strconv.Itoa(port)}, args...), &c.stdout)
 	if err != nil || done {
@@ -214,7 +215,7 @@ func TestLocal(t *testing.T) {
 	} {
 		c.stderr.wait(t, want)
 	}
-	_, after, _ := strings.Cut(c.stdout.String(), "The nodes' data is in ")
+	_, after, _ := strings.Cut(c.stdout.String(), "Cluster state is in ")
 	dir, _, _ := strings.Cut(after, ",")
 	if _, err := os.Stat(filepath.Join(dir, fmt.Sprintf("node-%d", first), "cluster.json")); err != nil {
 		t.Errorf("the data is not where it is said to be: %v", err)
@@ -309,7 +310,7 @@ func TestLocalHint(t *testing.T) {
 		t.Errorf("a node of the cluster is not started: %s", got)
 	}
 	l.nodes = append(l.nodes, &child{port: "7002", dir: filepath.Join(dir, "node-7002")}, &child{port: "7003", dir: filepath.Join(dir, "node-7003")})
-	if got := l.hint(); !strings.Contains(got, "node-7002 is of another cluster") || strings.Contains(got, "node-7003") {
+	if got := l.hint(); !strings.Contains(got, "node-7002 belongs to another cluster") || strings.Contains(got, "node-7003") {
 		t.Errorf("a node is of another cluster: %s", got)
 	}
 }
@@ -317,7 +318,7 @@ func TestLocalHint(t *testing.T) {
 func TestLocalNodeDiesAtStart(t *testing.T) {
 	c := startLocal(t, "die", testenv.FreePorts(t, 3))
 	c.ends(t, exitFailed)
-	want := "cached: node %d ended: exit status 1; its last lines: node %d, weight 1, join \"127.0.0.1:%d\", state false / cannot go on"
+	want := "cached: node %d exited: exit status 1; last log lines: node %d, weight 1, join \"127.0.0.1:%d\", state false / cannot go on"
 	text := c.stderr.String()
 	if !strings.Contains(text, fmt.Sprintf(want, c.port+1, c.port+1, c.port)) && !strings.Contains(text, fmt.Sprintf(want, c.port+2, c.port+2, c.port)) {
 		t.Errorf("the death is not reported:\n%s", text)
@@ -328,7 +329,7 @@ func TestLocalNodeDiesLater(t *testing.T) {
 	c := startLocal(t, "good", testenv.FreePorts(t, 2), "--nodes", "2", "--", "--requirepass=")
 	c.stdout.wait(t, "ringcache is ready: 2 nodes")
 	stopFake(t, c.port+1)
-	c.stderr.wait(t, fmt.Sprintf("local | node %d ended; its last lines:", c.port+1))
+	c.stderr.wait(t, fmt.Sprintf("local | node %d exited\n", c.port+1))
 	if conn, err := net.Dial("tcp", "127.0.0.1:"+strconv.Itoa(c.port)); err != nil {
 		t.Errorf("the other node is gone as well: %v", err)
 	} else {
@@ -336,7 +337,7 @@ func TestLocalNodeDiesLater(t *testing.T) {
 	}
 	stopFake(t, c.port)
 	c.ends(t, exitFailed)
-	c.stderr.wait(t, "cached: no node is left")
+	c.stderr.wait(t, "cached: all nodes have exited")
 }
 
 // stopFake ends the child of this process that has the port on its command line.
@@ -368,21 +369,21 @@ func TestLocalKillsNodesIgnoringSIGTERM(t *testing.T) {
 	c.stdout.wait(t, "ringcache is ready")
 	c.interrupt()
 	c.ends(t, exitDone)
-	if n := strings.Count(c.stderr.String(), "did not end in 50ms and was killed"); n != 2 {
+	if n := strings.Count(c.stderr.String(), "did not stop within 50ms and was killed"); n != 2 {
 		t.Errorf("%d nodes were killed:\n%s", n, c.stderr.String())
 	}
 }
 
 func TestLocalPortTaken(t *testing.T) {
 	port := testenv.FreePorts(t, 3)
-	for _, taken := range []int{port + 1, port + 2 + config.BusPortOffset} {
+	for _, taken := range []int{port + 1, port + config.ShardPortOffset, port + 2 + config.BusPortOffset} {
 		l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(taken))
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := startLocal(t, "good", port)
 		c.ends(t, exitFailed)
-		want := fmt.Sprintf("cached: in use: 127.0.0.1:%d; choose others with --port, or stop what listens there\n", taken)
+		want := fmt.Sprintf("cached: already in use: 127.0.0.1:%d; choose other ports with --port, or stop the process that uses them\n", taken)
 		if got := c.stderr.String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -392,23 +393,29 @@ func TestLocalPortTaken(t *testing.T) {
 
 func TestUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"local --nodes 0":               "cached: --nodes: 1 to 100 (cached local -h shows how)\n",
-		"local --nosuch":                "cached: unknown flag --nosuch (cached local -h shows how)\n",
-		"local -- --nosuch":             "cached: node 7000: unknown flag --nosuch\n",
-		"local -- --join a:1":           "cached: --join is not for nodes of a local cluster: they join each other\n",
-		"local -- -h":                   "cached: flags after -- are for nodes: for their help, cached -h\n",
+		"local --nodes 0":               "cached: --nodes must be between 1 and 100 (see cached local -h)\n",
+		"local --nosuch":                "cached: unknown flag --nosuch (see cached local -h)\n",
+		"local -- --nosuch":             "cached: unknown flag --nosuch\n",
+		"local -- --join a:1":           "cached: --join cannot be used with cached local, which creates its own cluster\n",
+		"local --maxmemory":             "cached: --maxmemory: needs a value (see cached local -h)\n",
+		"local --maxmemroy 1":           "cached: unknown flag --maxmemroy, did you mean \"--maxmemory\"? (see cached local -h)\n",
+		"local --maxmemory 256 MB":      "cached: --maxmemory: argument must be a memory value: use a whole number and a unit, such as 256mb, 1536mb or 2gb\n",
+		"local -- -h":                   "cached: only node settings may follow --; cached --help lists them\n",
 		"local --port 55535":            "cached: node 55536: --port: argument must be between 0 and 55535 inclusive\n",
-		"--port x":                      "cached: --port: argument couldn't be parsed into an integer (cached -h shows how)\n",
-		"--bind 0.0.0.0 --port=7000":    "cached: --bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no (cached -h shows how)\n",
-		"locale":                        "cached: unexpected argument locale (cached -h shows how)\n",
-		"--config /no/such/file --port": "cached: --port: needs a value (cached -h shows how)\n",
+		"--port x":                      "cached: --port: argument couldn't be parsed into an integer: use a whole number, such as 7000 (see cached -h)\n",
+		"--bind 0.0.0.0 --port=7000":    "cached: --bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no (see cached -h)\n",
+		"locale":                        "cached: unexpected argument locale (see cached -h)\n",
+		"--config /no/such/file --port": "cached: --port: needs a value (see cached -h)\n",
 	} {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(args), &stdout, &stderr); code != exitUsage || stderr.String() != want || stdout.Len() > 0 {
 			t.Errorf("%s: exit %d, %q, want %q", args, code, stderr.String(), want)
 		}
 	}
-	for args, want := range map[string]string{"-h": "cached local", "local -h": "--nodes", "--version": "cached " + release.Number} {
+	for args, want := range map[string]string{
+		"help": "--join", "help local": "--nodes", "help weight": "--weight", "version": "cached " + release.Number,
+		"-h": "cached local", "local -h": "--nodes", "--version": "cached " + release.Number,
+	} {
 		var stdout, stderr bytes.Buffer
 		if code := run(t.Context(), strings.Fields(args), &stdout, &stderr); code != exitDone || !strings.Contains(stdout.String(), want) || stderr.Len() > 0 {
 			t.Errorf("%s: exit %d, %q %q", args, code, stdout.String(), stderr.String())

@@ -34,16 +34,14 @@ const (
 	exitUsage  = 2
 )
 
-const description = `A node of ringcache: a cluster that is one Redis-like cache.
+const description = `Run a node of ringcache, a Redis-compatible cache cluster.
 
-  cached                            a node at 127.0.0.1:7000, a cluster of its own
-  cached --join 10.0.0.4:7000 ...   a node that joins a cluster
-  cached local                      a cluster of three nodes on this machine (cached local -h)
+  cached local                               try it: three nodes on this machine (cached help local)
+  cached                                     start a new cluster with one node, at 127.0.0.1:7000
+  cached --port 7001 --join 127.0.0.1:7000   add a node to that cluster
 
-Every setting is a flag, a variable of the environment (--node-timeout is RINGCACHE_NODE_TIMEOUT), a line of the
-file that --config names (node-timeout 1s), and in CONFIG GET. Flags come first, then the environment, then the file.
-Secrets belong into files or the environment: others see flags in the list of processes for a moment.
-Sizes read 64mb, times 500ms or 5s.`
+Each flag is also an environment variable (--http-port is RINGCACHE_HTTP_PORT) and a config file line
+(http-port 8000), in that order of precedence. Write sizes as 64mb, and durations as 500ms or 5s.`
 
 // logLevel is the level of the process's log. CONFIG SET loglevel changes it while the node runs.
 var logLevel slog.LevelVar
@@ -58,13 +56,30 @@ func main() {
 // isLocal reports whether the arguments ask for a cluster on this machine.
 func isLocal(args []string) bool { return len(args) > 0 && args[0] == "local" }
 
+// expandCommand translates the help and version commands to flags.
+func expandCommand(args []string) []string {
+	switch strings.Join(args, " ") {
+	case "help", "help help", "help version":
+		return []string{"-h"}
+	case "help local", "local help":
+		return []string{"local", "-h"}
+	case "version":
+		return []string{"--version"}
+	}
+	if len(args) > 0 && args[0] == "help" { // any other topic is presumably a setting
+		return []string{"--help"}
+	}
+	return args
+}
+
 // run runs the program and returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	args = expandCommand(args)
 	if isLocal(args) {
 		cfg, done, err := parseLocal(args[1:], stdout)
 		switch {
 		case err != nil:
-			return fail(stderr, exitUsage, fmt.Errorf("%w (cached local -h shows how)", err))
+			return fail(stderr, exitUsage, fmt.Errorf("%w (see cached local -h)", err))
 		case done:
 			return exitDone
 		}
@@ -73,7 +88,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cfg, done, err := config.Parse(args, description, "cached "+programVersion(), stdout)
 	switch {
 	case err != nil:
-		return fail(stderr, exitUsage, fmt.Errorf("%w (cached -h shows how)", err))
+		return fail(stderr, exitUsage, fmt.Errorf("%w (see cached -h)", err))
 	case done:
 		return exitDone
 	}
@@ -101,13 +116,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.
 func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
+	if err := checkRejoin(cfg); err != nil {
+		return err
+	}
 	threads := loops(cfg, processors(os.DirFS("/")))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
-		Config: *cfg, Version: programVersion(), Loops: threads, IdleWhenRemoved: true,
+		Config: *cfg, Version: programVersion(), Loops: threads,
 		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
 		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },
+		OnRemoved: func(log *slog.Logger) { blockRejoin(cfg, log) },
 		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop

@@ -61,7 +61,7 @@ func logTo(cfg *config.Config, stderr io.Writer) (io.Writer, error) {
 	file.Close()
 	foreground := ""
 	if cfg.Daemonize == config.Yes {
-		foreground = ", and stays in the foreground in spite of daemonize yes"
+		foreground = ", and stays in the foreground despite daemonize yes"
 	}
 	fmt.Fprintf(stderr, "cached: this node writes its log to %s%s\n", f.path, foreground)
 	return f, nil
@@ -105,7 +105,7 @@ func notifySupervisor(cfg *config.Config, log *slog.Logger, state string) {
 		if told, err := daemon.SdNotify(false, state); err != nil {
 			log.Warn("cannot notify systemd", "err", err)
 		} else if !told && cfg.Supervised == "systemd" && state == daemon.SdNotifyReady {
-			log.Warn("systemd expects no notifications from this node: supervised systemd is for services of Type=notify")
+			log.Warn("systemd expects no notifications from this node: set Type=notify in the unit, or remove --supervised systemd")
 		}
 	case "upstart":
 		if state == daemon.SdNotifyReady {

@@ -98,7 +98,7 @@ func TestDebianConf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(string(log), "settings of Redis that have no effect here: "); n != 1 {
+	if n := strings.Count(string(log), "ignoring Redis settings that have no effect in ringcache: "); n != 1 {
 		t.Errorf("the log lists what has no effect %d times:\n%s", n, log)
 	}
 	for _, want := range []string{"always-show-logo", "daemonize yes: this node stays in the foreground", "serving clients"} {

@@ -87,7 +87,7 @@ func TestLocalEndsWithItsTerminal(t *testing.T) {
 	signal.Notify(heard, syscall.SIGHUP) // or, under nohup, the child would inherit SIGHUP as ignored
 	defer signal.Stop(heard)
 	temp := t.TempDir()
-	cmd := testenv.Command(os.Args[0], "local", "--nodes", "1", "--port", strconv.Itoa(testenv.FreePorts(t, 1)))
+	cmd := testenv.Command(os.Args[0], "local", "--nodes", "1", "--http-port", "0", "--port", strconv.Itoa(testenv.FreePorts(t, 1)))
 	cmd.Env = append(os.Environ(), realNode+"=yes", "TMPDIR="+temp)
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {

@@ -4,6 +4,8 @@ package clustertest
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -90,7 +92,8 @@ func TestReadyzReportsReason(t *testing.T) {
 	awaitHTTP(t, n, "/metrics", http.StatusOK, "\nringcache_node_serving 0\n")
 }
 
-// Before joining and after removal, a node passes /healthz and serves /metrics, but is not ready.
+// Before joining, a node passes /healthz and serves /metrics, but is not ready. After its removal it exits, and a
+// restart by a supervisor does not bring it back.
 func TestReadyzOutsideACluster(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
@@ -111,5 +114,16 @@ func TestReadyzOutsideACluster(t *testing.T) {
 	for _, step := range []string{"drain", "remove"} {
 		tool(t, "", Tool(t, "cachectl"), "-a", first.Addr(), step, n.Addr())
 	}
-	outside("has been removed")
+	n.awaitStop()
+	n.Start()
+	n.wait()
+	marker := filepath.Join(n.Dir, "removed")
+	if !strings.Contains(n.Log(), "delete the file "+marker) {
+		t.Errorf("the restarted node does not say how to add it again:\n%s", n.Log())
+	}
+	if err := os.Remove(marker); err != nil {
+		t.Fatal(err)
+	}
+	n.Start()
+	awaitHTTP(t, n, "/readyz", http.StatusOK, "ready")
 }

@@ -33,6 +33,20 @@ func joinArgs(args []string) (out []string) {
 	return append(out, args...)
 }
 
+// SplitSettings separates the flags in args that are settings, except those named in keep, from the other arguments.
+func SplitSettings(args []string, keep ...string) (flags, rest []string) {
+	for len(args) > 0 {
+		s, _, consumed := parseOption(args)
+		if s == nil || slices.Contains(keep, s.name) {
+			rest = append(rest, args[:consumed]...)
+		} else {
+			flags = append(flags, args[:consumed]...)
+		}
+		args = args[consumed:]
+	}
+	return flags, rest
+}
+
 // parseOption parses the setting at the start of args. s is nil if args[0] is not a setting or lacks a value.
 func parseOption(args []string) (s *setting, value string, consumed int) {
 	name, value, joined := strings.Cut(args[0], "=")
@@ -44,6 +58,9 @@ func parseOption(args []string) (s *setting, value string, consumed int) {
 		return nil, "", 1
 	}
 	consumed = 2
+	if _, size := s.fieldOf(defaults()).Interface().(Size); size && len(args) > 2 && sizeUnits[strings.ToLower(args[2])] > 1 {
+		consumed++ // "256 MB" is invalid, but should get the error that shows how to write a size
+	}
 	for s.words && consumed < len(args) && !strings.HasPrefix(args[consumed], "--") {
 		consumed++
 	}

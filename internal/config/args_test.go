@@ -92,10 +92,10 @@ func TestVariables(t *testing.T) {
 		t.Errorf("port %d, shard port %s", c.Port, c.ShardPort)
 	}
 	want := []string{
-		"ignored, as Kubernetes sets them to the addresses of services: RINGCACHE_PORT, RINGCACHE_SHARD_PORT, RINGCACHE_CLUSTER_PORT, RINGCACHE_TLS_PORT",
-		"the variable RINGCACHE_MAXCLIENT is no setting, and has no effect; did you mean RINGCACHE_MAXCLIENTS?",
-		"the variable RINGCACHE_MAXMEMROY is no setting, and has no effect; did you mean RINGCACHE_MAXMEMORY?",
-		"the variable RINGCACHE_QQQQ is no setting, and has no effect",
+		"ignoring variables that Kubernetes sets to service addresses: RINGCACHE_PORT, RINGCACHE_SHARD_PORT, RINGCACHE_CLUSTER_PORT, RINGCACHE_TLS_PORT",
+		"the variable RINGCACHE_MAXCLIENT is not a setting and is ignored; did you mean RINGCACHE_MAXCLIENTS?",
+		"the variable RINGCACHE_MAXMEMROY is not a setting and is ignored; did you mean RINGCACHE_MAXMEMORY?",
+		"the variable RINGCACHE_QQQQ is not a setting and is ignored",
 	}
 	if diff := cmp.Diff(want, told); diff != "" {
 		t.Error(diff)

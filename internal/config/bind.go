@@ -25,7 +25,7 @@ func (c *Config) resolveBind() {
 			continue
 		}
 		if may && !canListen(host) {
-			c.Notes = append(c.Notes, Note{slog.LevelInfo, "bind: this machine does not have the address " + host})
+			c.Notes = append(c.Notes, Note{slog.LevelInfo, "skipping an optional bind address that this machine does not have: " + host})
 			continue
 		}
 		all = all || isWildcard(host)

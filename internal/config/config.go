@@ -13,6 +13,7 @@
 //	conf:"shared"      has a single value in the cluster; see IsShared
 //	conf:"clusterwide" CONFIG SET on the client port changes all nodes; see ClusterWideName
 //	conf:"words"       the value may span several command line arguments, as in Redis
+//	conf:"common"      listed in the short help
 //	range:"1 100"      inclusive bounds, in the units of CONFIG GET; sizes may have suffixes
 //	only:"no"          the only accepted value; only-why gives the reason
 //	older:"name"       an alias, accepted wherever the name is
@@ -52,100 +53,102 @@ const ClientModeStandalone = "standalone"
 // Config holds every setting of a node. Once shared it is immutable: Store publishes a new one for each change.
 type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
+	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
+	HTTPDisabled bool `kong:"-"`
 
-	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start" help:"Client port. The bus between nodes uses this port + 10000, TCP and UDP. 0: a single node that serves --unixsocket only."`
-	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words" placeholder:"ADDR,..." help:"Addresses to serve clients at; * is all of them. The bus between nodes uses the first."`
-	UnixSocket     string `name:"unixsocket" group:"net" default:"" conf:"immutable" placeholder:"PATH" help:"Listen for clients on this Unix socket too."`
-	UnixSocketPerm Perm   `name:"unixsocketperm" group:"net" default:"0" conf:"immutable" placeholder:"OCTAL" help:"Permissions of the Unix socket; 0 leaves them to the umask."`
-	AnnounceIP     string `name:"cluster-announce-ip" group:"net" default:"" conf:"start" placeholder:"IP" help:"Address that other nodes and clients are told; default: the first of --bind."`
-	AnnouncePort   int    `name:"cluster-announce-port" group:"net" default:"0" range:"0 55535" conf:"start" help:"Client port that others are told; 0: --port."`
-	ShardPort      string `name:"shard-port" group:"net" default:"auto" conf:"immutable" placeholder:"auto|no|PORT" help:"Second client port, which cluster-aware clients are told: there DBSIZE, KEYS and SCAN are about the keys of this node alone. auto: --port + 5500, unless the address that others are told is not this machine's, or the cluster is older than this port."`
-	ClientMode     string `name:"client-mode" group:"net" default:"cluster" enum:"cluster,standalone" conf:"immutable" help:"What the client port says it is: a cluster node, or with standalone a single server with the totals of all nodes. The shard port is a cluster node in both modes. Give all nodes the same mode."`
-	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable" help:"Port for HTTP: a page about the whole cluster, /metrics, /healthz and /readyz; 0: none."`
-	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP at; * is all of them. Default: those of --bind."`
-	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names by which browsers may open the page, in addition to localhost and IP addresses."`
+	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start,common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, a single node serves only --unixsocket."`
+	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words,common" placeholder:"ADDR,..." help:"Addresses to listen on, or * for all. The cluster bus uses the first."`
+	UnixSocket     string `name:"unixsocket" group:"net" default:"" conf:"immutable" placeholder:"PATH" help:"Also accept clients on this Unix socket."`
+	UnixSocketPerm Perm   `name:"unixsocketperm" group:"net" default:"0" conf:"immutable" placeholder:"OCTAL" help:"Permissions of the Unix socket. With 0, the umask decides."`
+	AnnounceIP     string `name:"cluster-announce-ip" group:"net" default:"" conf:"start" placeholder:"IP" help:"Address to advertise to other nodes and clients. Default: the first --bind address, or an address of this machine if that is *."`
+	AnnouncePort   int    `name:"cluster-announce-port" group:"net" default:"0" range:"0 55535" conf:"start" help:"Client port to advertise, for use behind NAT. 0 means --port."`
+	ShardPort      string `name:"shard-port" group:"net" default:"auto" conf:"immutable" placeholder:"auto|no|PORT" help:"Second client port, advertised to cluster-aware clients. On it, DBSIZE, KEYS and SCAN cover only this node's keys. auto means --port + 5500, but no shard port behind NAT or in a cluster that predates shard ports."`
+	ClientMode     string `name:"client-mode" group:"net" default:"cluster" enum:"cluster,standalone" conf:"immutable" help:"How the client port identifies itself: as a Redis Cluster node (cluster), or as a single server with cluster-wide totals (standalone). The shard port is always a cluster node. Use the same mode on all nodes."`
+	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable,common" help:"Port for the dashboard, /metrics, /healthz and /readyz. Each node on a machine needs its own. 0 disables HTTP."`
+	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP on, or * for all. Default: the --bind addresses."`
+	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names under which browsers may open the dashboard. localhost and IP addresses are always allowed."`
 
-	Dir           string   `name:"dir" group:"cluster" default:"" conf:"start" placeholder:"DIR" help:"Data directory: the node's id and the cluster's map. Default: ringcache-PORT."`
-	Join          Addrs    `name:"join" group:"cluster" default:"" conf:"immutable" placeholder:"HOST:PORT,..." help:"Join the cluster of any of these nodes (client addresses). Without it a fresh node starts a cluster of its own."`
-	Replicas      int      `name:"replicas" group:"cluster" default:"1" range:"0 4" help:"Copies that other nodes have of each slot. It is one setting of the whole cluster: it counts when all nodes have the same, and CONFIG SET changes it for all."`
-	Acks          string   `name:"acks" group:"cluster" default:"in-sync" enum:"in-sync,primary" conf:"immutable" help:"Who must have a write before it is acknowledged: every in-sync replica, or the primary alone."`
-	NodeTimeout   Duration `name:"node-timeout" group:"cluster" default:"1s" range:"100ms 1m" conf:"immutable" help:"How long a silent node keeps its role. Shorter means faster failover."`
-	Hold          Duration `name:"hold" group:"cluster" default:"5s" range:"0s 10m" help:"How long a request waits for a slot that has no serving primary, or a write for memory, before it fails."`
-	LostAfter     Grace    `name:"lost-slots-after" group:"cluster" default:"30s" conf:"immutable" placeholder:"TIME|never" help:"How long slots wait for the last node that may have their data, before they begin anew, empty. The leader's setting counts."`
-	AutoRebalance YesNo    `name:"auto-rebalance" group:"cluster" default:"no" conf:"immutable" placeholder:"yes|no" help:"When nodes come or go, move slots that have keys without being asked. The leader's setting counts."`
-	AutoColocate  YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Give slots one primary that often meet in transactions, which then are faster. The leader's setting counts."`
-	ReplicaBuffer Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Bytes that a replica may be behind before it is out of sync and gets its slots anew."`
-	MinReplicas   int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Writes to a slot are refused while it has fewer copies in sync."`
-	Weight        int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Share of the slots compared with other nodes: 2 gets twice as many as 1. With 0 the node only has copies."`
-	Zone          string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain; copies of a slot are kept in different zones."`
+	Dir           string   `name:"dir" group:"cluster" default:"" conf:"start,common" placeholder:"DIR" help:"Data directory. It stores the node's ID and the cluster map, but no keys. Default: ringcache-PORT."`
+	Join          Addrs    `name:"join" group:"cluster" default:"" conf:"immutable,common" placeholder:"HOST:PORT,..." help:"Client addresses of one or more nodes of the cluster to join. Without it, a new node creates a new cluster."`
+	Replicas      int      `name:"replicas" group:"cluster" default:"1" range:"0 4" conf:"common" help:"Replicas per slot, not counting the primary. Give all nodes the same value, or change it with CONFIG SET."`
+	Acks          string   `name:"acks" group:"cluster" default:"in-sync" enum:"in-sync,primary" conf:"immutable" help:"When a write is acknowledged: once every in-sync replica has it (in-sync), or once the primary has it (primary). With primary, a failover can lose acknowledged writes."`
+	NodeTimeout   Duration `name:"node-timeout" group:"cluster" default:"1s" range:"100ms 1m" conf:"immutable" help:"How long a node may be unreachable before its slots fail over. Must be the same on all nodes."`
+	Hold          Duration `name:"hold" group:"cluster" default:"5s" range:"0s 10m" help:"How long a request waits for a failover, or a write for free memory, before it fails."`
+	LostAfter     Grace    `name:"lost-slots-after" group:"cluster" default:"30s" conf:"immutable" placeholder:"TIME|never" help:"How long a slot stays unavailable when all nodes with its data are down. After that, it restarts empty. The leader's value applies."`
+	AutoRebalance YesNo    `name:"auto-rebalance" group:"cluster" default:"no" conf:"immutable" placeholder:"yes|no" help:"Rebalance automatically when nodes join or leave. Empty slots move in either case. The leader's value applies."`
+	AutoColocate  YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Speed up transactions by moving slots that they often use together to one primary. The leader's value applies."`
+	ReplicaBuffer Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Maximum replication lag, in bytes. A replica that falls further behind needs a full sync."`
+	MinReplicas   int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Reject writes to a slot that has fewer in-sync replicas than this."`
+	Weight        int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
+	Zone          string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
 
-	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" help:"Memory for the keys of this node and its copies of others, such as 512mb; 0: no limit."`
-	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide" placeholder:"POLICY" help:"What gives way at --maxmemory: noeviction (writes fail), allkeys- or volatile- with lru, lfu or random, or volatile-ttl."`
-	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Keys that are compared for each eviction."`
-	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"How slowly the LFU counter grows."`
-	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Minutes after which the LFU counter falls by one; 0: never."`
+	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" conf:"common" help:"Memory limit for this node's keys, including its replicas, such as 512mb. 0 means no limit."`
+	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide,common" placeholder:"POLICY" help:"What to evict at the memory limit: any key (allkeys-lru, -lfu or -random), or only keys with a TTL (volatile-lru, -lfu, -random or -ttl). With noeviction, writes fail instead."`
+	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Number of keys sampled for each eviction."`
+	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"Logarithmic factor of the LFU counter. With a higher value, the counter grows more slowly."`
+	LFUDecayTime     int    `name:"lfu-decay-time" group:"memory" default:"1" range:"0 2147483647" conf:"clusterwide" help:"Idle minutes after which a key's LFU counter drops by one. 0 disables decay."`
 
-	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Most fields of a packed hash. Packed collections take less memory."`
-	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest field or value of a packed hash, in bytes."`
-	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" conf:"clusterwide" help:"Most elements of one chunk of a list. From -1 to -5 it is the size of a chunk: 4kb to 64kb. Less counts as -5."`
-	SetIntset     int  `name:"set-max-intset-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Most members of a packed set of integers."`
-	SetEntries    int  `name:"set-max-listpack-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Most members of any other packed set."`
-	SetValue      Size `name:"set-max-listpack-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest member of a packed set, in bytes."`
-	ZsetEntries   int  `name:"zset-max-listpack-entries" older:"zset-max-ziplist-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Most members of a packed sorted set."`
-	ZsetValue     Size `name:"zset-max-listpack-value" older:"zset-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Longest member of a packed sorted set, in bytes."`
-	StreamBytes   Size `name:"stream-node-max-bytes" group:"encodings" default:"4096" range:"0 1gb" conf:"clusterwide" help:"Most bytes of one node of a stream; 0: no limit."`
-	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" conf:"clusterwide" help:"Most entries of one node of a stream; 0: no limit."`
-	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Largest sparse form of a HyperLogLog, in bytes."`
+	HashEntries   int  `name:"hash-max-listpack-entries" older:"hash-max-ziplist-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of fields in a hash with the compact encoding, which uses less memory."`
+	HashValue     Size `name:"hash-max-listpack-value" older:"hash-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a field or value in a compact hash, in bytes."`
+	ListSize      int  `name:"list-max-listpack-size" older:"list-max-ziplist-size" group:"encodings" default:"-2" range:"-2147483648 2147483647" conf:"clusterwide" help:"Maximum number of elements in one chunk of a list. -1 to -5 limit its size instead, to 4, 8, 16, 32 or 64 KB. Lower values act as -5."`
+	SetIntset     int  `name:"set-max-intset-entries" group:"encodings" default:"512" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of members in a compact set of integers."`
+	SetEntries    int  `name:"set-max-listpack-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of members in any other compact set."`
+	SetValue      Size `name:"set-max-listpack-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a member of a compact set, in bytes."`
+	ZsetEntries   int  `name:"zset-max-listpack-entries" older:"zset-max-ziplist-entries" group:"encodings" default:"128" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of members in a compact sorted set."`
+	ZsetValue     Size `name:"zset-max-listpack-value" older:"zset-max-ziplist-value" group:"encodings" default:"64" range:"0 1gb" conf:"clusterwide" help:"Maximum length of a member of a compact sorted set, in bytes."`
+	StreamBytes   Size `name:"stream-node-max-bytes" group:"encodings" default:"4096" range:"0 1gb" conf:"clusterwide" help:"Maximum size of one chunk of a stream, in bytes. 0 means no limit."`
+	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of entries in one chunk of a stream. 0 means no limit."`
+	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
-	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password that clients give with AUTH or HELLO; better in a file."`
-	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read the password from FILE, at start."`
-	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Shared by all nodes: encrypts gossip and proves each bus connection; better in a file."`
-	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read the cluster's secret from FILE, at start."`
-	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start without a cluster secret where other machines can reach the node."`
-	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Who may run DEBUG: no client, yes for all, or local for those on this machine."`
+	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password that clients must send with AUTH or HELLO. Prefer --requirepass-file: flags are briefly visible in the process list."`
+	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE at startup."`
+	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`
+	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the cluster secret from FILE at startup. Nodes that bind a non-loopback address need one, to authenticate each other."`
+	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
+	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
 
-	MaxClients       int          `name:"maxclients" group:"clients" default:"10000" range:"1 4294967295" help:"Most client connections at a time."`
-	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a connection that is idle for this many seconds; 0: never."`
-	TCPKeepAlive     Duration     `name:"tcp-keepalive" group:"clients" default:"300" range:"0 2147483647" unit:"s" help:"Seconds between TCP keepalives to clients; 0: off."`
-	OutputLimits     OutputLimits `name:"client-output-buffer-limit" group:"clients" default:"normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60" conf:"words" placeholder:"'CLASS HARD SOFT SECONDS'" help:"Close a client whose unread replies outgrow this; classes: normal, replica, pubsub."`
-	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" conf:"clusterwide" placeholder:"MS" help:"Milliseconds that a script of this node may run before others who need its slots get BUSY; 0: never."`
-	TrackedKeys      int          `name:"tracking-table-max-keys" group:"clients" default:"1000000" conf:"clusterwide" help:"Keys that this node remembers for CLIENT TRACKING. Beyond it, clients are told to forget some; 0: no limit."`
-	Notify           Events       `name:"notify-keyspace-events" group:"clients" default:"" conf:"shared" placeholder:"LETTERS" help:"Which events of keys are published, such as Ex for keys that expire. It is one setting of the whole cluster: it counts when all nodes have the same, and CONFIG SET changes it for all."`
-	QueryBufferLimit Size         `name:"client-query-buffer-limit" group:"clients" default:"1gb" range:"1mb 9223372036854775807" help:"Largest unparsed input of one client."`
-	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" conf:"clusterwide" help:"Largest single argument."`
+	MaxClients       int          `name:"maxclients" group:"clients" default:"10000" range:"1 4294967295" help:"Maximum number of client connections."`
+	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a client connection after this many idle seconds. 0 disables the timeout."`
+	TCPKeepAlive     Duration     `name:"tcp-keepalive" group:"clients" default:"300" range:"0 2147483647" unit:"s" help:"Seconds between TCP keepalive probes to clients. 0 disables them."`
+	OutputLimits     OutputLimits `name:"client-output-buffer-limit" group:"clients" default:"normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60" conf:"words" placeholder:"'CLASS HARD SOFT SECONDS'" help:"Disconnect a client whose unread replies reach HARD bytes, or exceed SOFT bytes for SECONDS. CLASS is normal, replica or pubsub. 0 means no limit."`
+	BusyAfter        int          `name:"busy-reply-threshold" older:"lua-time-limit" group:"clients" default:"5000" conf:"clusterwide" placeholder:"MS" help:"Milliseconds that a script may run before other requests for its slots get a BUSY error. 0 means never."`
+	TrackedKeys      int          `name:"tracking-table-max-keys" group:"clients" default:"1000000" conf:"clusterwide" help:"Maximum number of keys that a node tracks for CLIENT TRACKING. Above it, the node invalidates some. 0 means no limit."`
+	Notify           Events       `name:"notify-keyspace-events" group:"clients" default:"" conf:"shared" placeholder:"LETTERS" help:"Keyspace notifications to publish, such as Ex for expired keys. Give all nodes the same value, or change it with CONFIG SET."`
+	QueryBufferLimit Size         `name:"client-query-buffer-limit" group:"clients" default:"1gb" range:"1mb 9223372036854775807" help:"Maximum size of one client's unprocessed input."`
+	ProtoMaxBulkLen  Size         `name:"proto-max-bulk-len" group:"clients" default:"512mb" range:"1mb 9223372036854775807" conf:"clusterwide" help:"Maximum size of one command argument."`
 
-	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" group:"latency" default:"10000" range:"-1 9223372036854775807" conf:"clusterwide" placeholder:"MICROSECONDS" help:"A command that takes so long gets into the slow log; 0: each one, -1: none."`
-	SlowLogMaxLen                  int    `name:"slowlog-max-len" group:"latency" default:"128" conf:"clusterwide" help:"Most entries of the slow log."`
-	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" group:"latency" default:"0" conf:"clusterwide" placeholder:"MS" help:"LATENCY keeps a history of what takes so many milliseconds; 0: off."`
-	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" conf:"clusterwide" placeholder:"yes|no" help:"Count how long commands take, for LATENCY HISTOGRAM, INFO latencystats, metrics and charts."`
-	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"clusterwide,words" placeholder:"'P ...'" help:"Percentiles from 0 to 100 that INFO latencystats shows."`
+	SlowLogSlowerThan              int    `name:"slowlog-log-slower-than" group:"latency" default:"10000" range:"-1 9223372036854775807" conf:"clusterwide" placeholder:"MICROSECONDS" help:"Record commands that take at least this many microseconds in the slow log. 0 records every command, and -1 none."`
+	SlowLogMaxLen                  int    `name:"slowlog-max-len" group:"latency" default:"128" conf:"clusterwide" help:"Maximum number of entries in the slow log."`
+	LatencyMonitorThreshold        int    `name:"latency-monitor-threshold" group:"latency" default:"0" conf:"clusterwide" placeholder:"MS" help:"Record events that take at least this many milliseconds for the LATENCY command. 0 disables the monitor."`
+	LatencyTracking                YesNo  `name:"latency-tracking" group:"latency" default:"yes" conf:"clusterwide" placeholder:"yes|no" help:"Measure command latency, for LATENCY HISTOGRAM, INFO latencystats, the metrics and the dashboard."`
+	LatencyTrackingInfoPercentiles string `name:"latency-tracking-info-percentiles" group:"latency" default:"50 99 99.9" shape:"^([0-9.]+( [0-9.]+)*)?$" conf:"clusterwide,words" placeholder:"'P ...'" help:"Percentiles that INFO latencystats reports, each from 0 to 100."`
 
-	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"How long a node that is told to stop waits until others have all its data; 0: no copies are made."`
+	ShutdownTimeout Duration `name:"shutdown-timeout" group:"cluster" default:"25" range:"0 2147483647" unit:"s" help:"Seconds that a graceful shutdown waits for other nodes to take over this node's data. With 0, it does not wait for replicas to sync."`
 
-	Threads    int    `name:"threads" group:"process" default:"0" range:"0 1024" conf:"immutable" help:"Event loops that serve clients; 0: one for every two processors."`
-	LogLevel   string `name:"loglevel" group:"process" default:"notice" enum:"debug,verbose,notice,warning,nothing" help:"What to log: debug, verbose, notice, warning or nothing."`
-	LogFormat  string `name:"log-format" group:"process" default:"text" enum:"text,json" conf:"immutable" help:"Form of log lines on standard error: text or json."`
-	LogFile    string `name:"logfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the log to FILE instead of standard error. A relative path begins at --dir. If the file is moved away, a new one is begun."`
-	PidFile    string `name:"pidfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the process id to FILE while the node runs. A relative path begins at --dir."`
-	Supervised string `name:"supervised" group:"process" default:"no" enum:"upstart,systemd,auto,no" conf:"immutable" placeholder:"no|systemd|auto" help:"Tell systemd when the node accepts connections, for services of Type=notify; auto: if systemd asks for it."`
-	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof; %p in its name is the port."`
-	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly" placeholder:"FILE" help:"Read settings from FILE: lines of NAME VALUE, as in redis.conf."`
+	Threads    int    `name:"threads" group:"process" default:"0" range:"0 1024" conf:"immutable" help:"Number of event loops that serve clients. 0 means half the CPUs."`
+	LogLevel   string `name:"loglevel" group:"process" default:"notice" enum:"debug,verbose,notice,warning,nothing" help:"Log level: debug, verbose, notice, warning or nothing."`
+	LogFormat  string `name:"log-format" group:"process" default:"text" enum:"text,json" conf:"immutable" help:"Log format: text or json."`
+	LogFile    string `name:"logfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the log to FILE instead of standard error. A relative path starts at --dir. Log rotation needs no signal."`
+	PidFile    string `name:"pidfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the process ID to FILE while the node runs. A relative path starts at --dir."`
+	Supervised string `name:"supervised" group:"process" default:"no" enum:"upstart,systemd,auto,no" conf:"immutable" placeholder:"no|systemd|auto" help:"Notify systemd when the node accepts connections, for a Type=notify service. auto detects whether systemd expects this."`
+	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof. %p in the name becomes the client port."`
+	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly,common" placeholder:"FILE" help:"Read settings from FILE, in redis.conf format."`
 
-	RedisPersistence `why:"Keys live in memory only, and no file of them is written or read."`
-	RedisReplication `why:"The cluster places copies by itself, and keeps them equal."`
-	RedisCluster     `why:"Nodes find each other, and agree, in their own way."`
+	RedisPersistence `why:"There is no persistence: keys are in memory only."`
+	RedisReplication `why:"The cluster places and syncs replicas automatically."`
+	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
 	RedisTLS         `why:"Connections are not encrypted."`
-	RedisCommands    `why:"The commands that these are for are not there."`
-	RedisMemory      `why:"A node packs and cleans up its memory in its own way."`
-	RedisProcess     `why:"The operating system, or what starts the node, decides this."`
+	RedisCommands    `why:"ACLs and modules are not supported, and RESTORE always validates its payload."`
+	RedisMemory      `why:"Nodes have their own memory management."`
+	RedisProcess     `why:"These are fixed, or left to the operating system or service manager."`
 
-	SlotStats      YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"what slots are used for is always counted" help:"Always yes."`
-	AppendOnly     YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"a cache keeps its data in memory" help:"Always no."`
-	ACLFile        string `name:"aclfile" hidden:"" default:"" only:"" only-why:"there are no users but default, whose password is requirepass" conf:"immutable" help:"Always empty."`
-	ReplicaOf      string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"a node joins a cluster with --join, which makes copies by itself" conf:"immutable" help:"Always empty."`
-	TLSPort        int    `name:"tls-port" hidden:"" default:"0" only:"0" only-why:"there is no TLS" help:"Always 0."`
-	TLSCluster     YesNo  `name:"tls-cluster" hidden:"" default:"no" only:"no" only-why:"there is no TLS" help:"Always no."`
-	TLSReplication YesNo  `name:"tls-replication" hidden:"" default:"no" only:"no" only-why:"there is no TLS" help:"Always no."`
+	SlotStats      YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
+	AppendOnly     YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"persistence is not supported" help:"Always no."`
+	ACLFile        string `name:"aclfile" hidden:"" default:"" only:"" only-why:"ACLs are not supported; set the default user's password with requirepass" conf:"immutable" help:"Always empty."`
+	ReplicaOf      string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
+	TLSPort        int    `name:"tls-port" hidden:"" default:"0" only:"0" only-why:"TLS is not supported" help:"Always 0."`
+	TLSCluster     YesNo  `name:"tls-cluster" hidden:"" default:"no" only:"no" only-why:"TLS is not supported" help:"Always no."`
+	TLSReplication YesNo  `name:"tls-replication" hidden:"" default:"no" only:"no" only-why:"TLS is not supported" help:"Always no."`
 }
 
 // defaults is built once; Default hands out copies.
@@ -218,7 +221,7 @@ func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, erro
 	if host == "" {
 		addrs, err := interfaces()
 		if err != nil {
-			return "", fmt.Errorf("which address to advertise: %w", err)
+			return "", fmt.Errorf("cannot list this machine's addresses (set --cluster-announce-ip): %w", err)
 		}
 		if host = bestAddr(addrs); host == "" {
 			return "", fmt.Errorf("no address to advertise on this machine: set --cluster-announce-ip")
@@ -287,7 +290,7 @@ func (c *Config) Check() error {
 		}
 	}
 	if c.AnnounceIP != "" && !validHost(c.AnnounceIP) {
-		return fmt.Errorf("--cluster-announce-ip %s: not an address", c.AnnounceIP)
+		return fmt.Errorf("--cluster-announce-ip %s: expected an IP address or a host name", c.AnnounceIP)
 	}
 	if !isBareHost(c.AnnounceIP) {
 		return fmt.Errorf("--cluster-announce-ip %s: %w", c.AnnounceIP, errNotBareHost)
@@ -298,7 +301,7 @@ func (c *Config) Check() error {
 	for _, addr := range c.Join {
 		host, port, err := net.SplitHostPort(addr)
 		if n, perr := strconv.Atoi(port); err != nil || perr != nil || n < 1 || n > 65535-BusPortOffset || !validHost(host) {
-			return fmt.Errorf("--join %s: want HOST:PORT, the client address of a node", addr)
+			return fmt.Errorf("--join %s: expected a node's client address as HOST:PORT, such as 127.0.0.1:7000", addr)
 		}
 	}
 	return nil

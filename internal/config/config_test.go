@@ -83,10 +83,10 @@ func TestParseErrors(t *testing.T) {
 	write(t, bad, "port 7000\n\nnosuch 1\n")
 	for _, test := range []struct{ args, want string }{
 		{"--port 55536", "--port: argument must be between 0 and 55535 inclusive"},
-		{"--port 0", "--port 0 needs --unixsocket: clients could not connect"},
+		{"--port 0", "--port 0 needs --unixsocket, because it disables TCP for clients"},
 		{"--port 0 --unixsocket s --join a:1", "--port 0 is for a single node: a node that joins a cluster needs a port"},
 		{"--port", "--port: needs a value"},
-		{"--port 70.5", "--port: argument couldn't be parsed into an integer"},
+		{"--port 70.5", "--port: argument couldn't be parsed into an integer: use a whole number, such as 7000"},
 		{"--hold 11m", "--hold: argument must be between 0s and 10m inclusive"},
 		{"--hold 5", "--hold: argument must be a duration such as 500ms or 5s"},
 		{"--acks all", "--acks: argument(s) must be one of the following: in-sync, primary"},
@@ -96,15 +96,15 @@ func TestParseErrors(t *testing.T) {
 		{"--config " + bad, bad + ": line 3: unknown setting 'nosuch'"},
 		{"--config /no/such", "open /no/such: no such file or directory"},
 		{"--port --dir x", "--port: needs a value"},
-		{"--appendonly yes", "--appendonly: argument must be 'no': a cache keeps its data in memory"},
-		{"--tls-port 6380", "--tls-port: argument must be '0': there is no TLS"},
-		{"--replicaof 10.0.0.4 6379", "--replicaof: argument must be '': a node joins a cluster with --join, which makes copies by itself"},
+		{"--appendonly yes", "--appendonly: argument must be 'no': persistence is not supported"},
+		{"--tls-port 6380", "--tls-port: argument must be '0': TLS is not supported"},
+		{"--replicaof 10.0.0.4 6379", "--replicaof: argument must be '': replicas are placed automatically; add a node with --join"},
 		{"--bind 0.0.0.0", "--bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no"},
 		{"--bind ::", "--bind :: lets other machines reach this node: set --cluster-secret, or --protected-mode no"},
 		{"--bind 127.0.0.1,*", "--bind * lets other machines reach this node: set --cluster-secret, or --protected-mode no"},
 		{"--bind=", "--bind needs at least one address"},
-		{"--join host", "--join host: want HOST:PORT, the client address of a node"},
-		{"--join host:60000", "--join host:60000: want HOST:PORT, the client address of a node"},
+		{"--join host", "--join host: expected a node's client address as HOST:PORT, such as 127.0.0.1:7000"},
+		{"--join host:60000", "--join host:60000: expected a node's client address as HOST:PORT, such as 127.0.0.1:7000"},
 	} {
 		_, done, err := Parse(strings.Fields(test.args), "", "", &bytes.Buffer{})
 		if done || err == nil || err.Error() != test.want {
@@ -119,14 +119,14 @@ func TestParseErrors(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
-	for _, arg := range []string{"-h", "--version"} {
+	for _, arg := range []string{"--help", "--version"} {
 		var out bytes.Buffer
 		_, done, err := Parse([]string{arg}, "A node.", "ringcache 1", &out)
 		if !done || err != nil {
 			t.Errorf("%s: done %v, %v", arg, done, err)
 		}
 		want := []string{"ringcache 1"}
-		if arg == "-h" {
+		if arg == "--help" {
 			want = []string{"A node.", "Network:", "Cluster:", "--port=7000", "--protected-mode=yes|no"}
 		}
 		for _, w := range want {

@@ -34,6 +34,9 @@ func TestDocsAreCurrent(t *testing.T) {
 			if !strings.Contains(b.String(), code(s.name)) {
 				t.Errorf("%s is not in docs/reference/settings.md", s.name)
 			}
+			if strings.Contains(b.String(), "\n| `"+s.name+"` | ") {
+				t.Errorf("%s has no effect, but has a row of its own", s.name)
+			}
 			continue
 		}
 		if n := strings.Count(b.String(), "\n| `"+s.name+"` | "); n != 1 {

@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-var errNoText = errors.New("has bytes that are no text: save it as text in UTF-8")
+var errNoText = errors.New("not a text file: save it as UTF-8")
 
 const byteOrderMark = "\ufeff"
 

@@ -68,10 +68,10 @@ func readEnv() (values map[string]string, notes []Note, err error) {
 		if near := suggestNames(strings.ReplaceAll(strings.ToLower(name[len(EnvPrefix)+1:]), "_", "-")); len(near) > 0 {
 			hint = "; did you mean " + envName(near[0]) + "?"
 		}
-		notes = append(notes, Note{slog.LevelWarn, "the variable " + printable(name) + " is no setting, and has no effect" + hint})
+		notes = append(notes, Note{slog.LevelWarn, "the variable " + printable(name) + " is not a setting and is ignored" + hint})
 	}
 	if skipped != nil {
-		notes = append(notes, Note{slog.LevelInfo, "ignored, as Kubernetes sets them to the addresses of services: " + strings.Join(skipped, ", ")})
+		notes = append(notes, Note{slog.LevelInfo, "ignoring variables that Kubernetes sets to service addresses: " + strings.Join(skipped, ", ")})
 	}
 	slices.SortFunc(notes, func(a, b Note) int { return strings.Compare(a.Text, b.Text) })
 	return values, notes, nil

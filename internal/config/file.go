@@ -31,12 +31,12 @@ const include = "include"
 // refusedDirectives are unsupported redis.conf lines that would be unsafe to ignore, so they prevent startup.
 var refusedDirectives = map[string]string{
 	"rename-command": "commands can't be renamed or removed",
-	"sentinel":       "this is no sentinel: nodes watch each other",
+	"sentinel":       "Sentinel is not supported: failover is built in",
 }
 
 // ignoredDirectives are unsupported redis.conf lines that are safe to skip, each with an optional warning.
 var ignoredDirectives = map[string]string{
-	"loadmodule":               "there are no modules, and their commands are unknown",
+	"loadmodule":               "ignored, because modules are not supported",
 	"list-max-ziplist-entries": "",
 	"list-max-ziplist-value":   "",
 	"lua-replicate-commands":   "",
@@ -61,7 +61,7 @@ func ParseFile(text string) (lines []Line, notes []Note, err error) {
 	for row := range strings.Lines(text) {
 		number++
 		if number > maxFileLines {
-			errs = append(errs, fmt.Sprintf("line %d: a config file has at most %d lines", number, maxFileLines))
+			errs = append(errs, fmt.Sprintf("line %d: a config file may have at most %d lines", number, maxFileLines))
 			break
 		}
 		row = strings.TrimSpace(row)
@@ -120,7 +120,7 @@ func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err
 		}
 		return l, "", unknownLine(words, suggest)
 	case s.flagOnly:
-		return l, "", fmt.Errorf("%s cannot stand in a config file", s.name)
+		return l, "", fmt.Errorf("%s is not allowed in a config file", s.name)
 	case len(words) == 1:
 		return l, "", fmt.Errorf("%s has no value", s.name)
 	}
@@ -157,7 +157,7 @@ func (s *setting) lintValue(words []word, value string) string {
 		switch {
 		case w.quoted:
 		case i == 0 && len(words) > 1 && (w.text == "=" || w.text == ":"):
-			return "the " + w.text + " is part of the value: leave it out between name and value"
+			return "the " + w.text + " is part of the value: separate the name and the value with only a space"
 		case first == '#' && (i > 0 || len(words) > 1):
 			return "# begins a comment only at the start of a line, so this is part of the value: move it to a line of its own, or write " + s.name + " " + shown
 		case strings.ContainsRune("“”„‟«‘’‚", first):
@@ -165,7 +165,7 @@ func (s *setting) lintValue(words []word, value string) string {
 		}
 	}
 	if i := strings.IndexFunc(value, func(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }); i >= 0 {
-		return "the value has a special blank, as web pages have: type a plain one"
+		return "the value contains a non-ASCII space, perhaps copied from a web page: type a plain space"
 	}
 	if !utf8.ValidString(value) {
 		return "the value is not in UTF-8, which most clients use: save the file in UTF-8"
@@ -178,7 +178,7 @@ func (s *setting) lintValue(words []word, value string) string {
 func unknownLine(words []word, suggest bool) error {
 	name := words[0].text
 	if i := strings.IndexAny(name, "=:"); i > 0 && lookup(name[:i]) != nil {
-		return fmt.Errorf("write a blank instead of %s between %s and its value", name[i:i+1], strings.ToLower(name[:i]))
+		return fmt.Errorf("use a space instead of %s between %s and its value", name[i:i+1], strings.ToLower(name[:i]))
 	}
 	if strings.HasPrefix(name, ";") || strings.HasPrefix(name, "//") {
 		return errors.New("unknown setting (a comment begins with #)")

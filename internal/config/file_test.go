@@ -31,20 +31,20 @@ func TestParseFile(t *testing.T) {
 
 func TestParseFileErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"port 7000\nslaveof a 1":                 "line 2: replicaof: argument must be '': a node joins a cluster with --join, which makes copies by itself",
+		"port 7000\nslaveof a 1":                 "line 2: replicaof: argument must be '': replicas are placed automatically; add a node with --join",
 		"port 7000\nnosuch a 1":                  "line 2: unknown setting 'nosuch'",
-		"appendonly yes":                         "line 1: appendonly: argument must be 'no': a cache keeps its data in memory",
-		"aclfile /etc/users.acl":                 "line 1: aclfile: argument must be '': there are no users but default, whose password is requirepass",
-		"user bob on":                            "line 1: user: there are no users but default, whose password is requirepass",
+		"appendonly yes":                         "line 1: appendonly: argument must be 'no': persistence is not supported",
+		"aclfile /etc/users.acl":                 "line 1: aclfile: argument must be '': ACLs are not supported; set the default user's password with requirepass",
+		"user bob on":                            "line 1: user: ACLs are not supported; set the default user's password with requirepass",
 		"rename-command FLUSHALL \"\"":           "line 1: rename-command: commands can't be renamed or removed",
 		"port":                                   "line 1: port has no value",
-		"port x":                                 "line 1: port: argument couldn't be parsed into an integer",
+		"port x":                                 "line 1: port: argument couldn't be parsed into an integer: use a whole number, such as 7000",
 		"\n\nzone \"a":                           "line 3: unbalanced quotes",
 		"zone \"a\"b":                            "line 1: unbalanced quotes",
-		"config other.conf":                      "line 1: config cannot stand in a config file",
-		"save 3600":                              "line 1: save: argument has another form",
+		"config other.conf":                      "line 1: config is not allowed in a config file",
+		"save 3600":                              "line 1: save: argument has an invalid format",
 		"zone \"a\\nb\"":                         "line 1: zone: argument must be one line of text",
-		strings.Repeat("\n", maxFileLines) + "x": "line 10001: a config file has at most 10000 lines",
+		strings.Repeat("\n", maxFileLines) + "x": "line 10001: a config file may have at most 10000 lines",
 	} {
 		if _, _, err := ParseFile(text); err == nil || err.Error() != want {
 			t.Errorf("%.40q\n got  %v\n want %s", text, err, want)

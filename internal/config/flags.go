@@ -12,21 +12,6 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// groups lists the help sections in order. Key is the value of the group tag.
-var groups = []kong.Group{
-	{Key: "net", Title: "Network:"},
-	{Key: "cluster", Title: "Cluster:"},
-	{Key: "memory", Title: "Memory:"},
-	{Key: "encodings", Title: "Encodings:"},
-	{Key: "security", Title: "Security:"},
-	{Key: "clients", Title: "Clients:"},
-	{Key: "latency", Title: "Slow log and latency:"},
-	{Key: "process", Title: "Process:"},
-}
-
-// helpColumns is the maximum width of the help.
-const helpColumns = 110
-
 // Parse reads and validates the settings from args (without the program name), the environment and the config file. For
 // --help and --version it prints to stdout and sets done. An error is a one-line usage error.
 func Parse(args []string, description, version string, stdout io.Writer) (c Config, done bool, err error) {
@@ -64,7 +49,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		kong.Vars{"version": version},
 		kong.ExplicitGroups(groups),
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: helpColumns, NoAppDescFormat: true}),
-		kong.ValueFormatter(plainHelp),
+		kong.ValueFormatter(flagHelp),
 		kong.Writers(stdout, stdout),
 		kong.Exit(func(int) { done = true }),
 		kong.Resolvers(given),
@@ -75,13 +60,9 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		kong.TypeMapper(reflect.TypeFor[OutputLimits](), mapper), kong.TypeMapper(reflect.TypeFor[Events](), mapper),
 	)
 	if err != nil {
-		return Config{}, false, fmt.Errorf("config: %w", err)
+		return Config{}, false, err
 	}
-	for _, f := range parser.Model.Flags {
-		if s := lookup(f.Name); s != nil && s.noEffectReason != "" && f.Help == "" {
-			f.Hidden = true
-		}
-	}
+	selectHelp(parser.Model, slices.Contains(args, "-h"))
 	_, err = parser.Parse(args)
 	if done {
 		return Config{}, true, nil
@@ -109,11 +90,9 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		return Config{}, false, HideValues(err, args)
 	}
 	cli.Notes = slices.Concat(given.notes, cli.Notes, cli.noEffectNotes(given.names(args)))
+	cli.HTTPDisabled = cli.HTTPPort == 0 && slices.Contains(given.names(args), "http-port")
 	return cli.Config, false, nil
 }
-
-// plainHelp omits each flag's environment variable, since the description explains the naming rule.
-func plainHelp(v *kong.Value) string { return v.Help }
 
 // mapper makes kong use setting.parse, so that every source accepts the same values.
 var mapper = kong.MapperFunc(func(ctx *kong.DecodeContext, target reflect.Value) error {

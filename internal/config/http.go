@@ -23,7 +23,7 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 	case c.Port:
 		return nil, fmt.Errorf("--http-port %d is the client port: choose another", c.HTTPPort)
 	case c.Port + BusPortOffset:
-		return nil, fmt.Errorf("--http-port %d is the port of the bus: choose another", c.HTTPPort)
+		return nil, fmt.Errorf("--http-port %d is the cluster bus port: choose another", c.HTTPPort)
 	}
 	h := c.forHTTP()
 	if len(h.Bind) == 0 {

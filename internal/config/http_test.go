@@ -15,7 +15,7 @@ func TestHTTPAddrs(t *testing.T) {
 		"--http-port 8000 --http-bind * --requirepass x": ":8000",
 		"--http-port 8000 --http-bind 127.0.0.1:8000":    "--http-bind 127.0.0.1:8000: " + errNotBareHost.Error(),
 		"--http-port 7000":                               "--http-port 7000 is the client port: choose another",
-		"--http-port 17000":                              "--http-port 17000 is the port of the bus: choose another",
+		"--http-port 17000":                              "--http-port 17000 is the cluster bus port: choose another",
 	} {
 		c, _, err := Parse(strings.Fields(args), "", "", io.Discard)
 		if err != nil {

@@ -53,7 +53,7 @@ func (r *fileReader) read(path string, depth int) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	if len(b) > maxFileBytes {
-		return fmt.Errorf("%s: a config file has at most %d bytes", path, maxFileBytes)
+		return fmt.Errorf("%s: a config file may have at most %d bytes", path, maxFileBytes)
 	}
 	text, err := decode(b)
 	if err != nil {

@@ -79,7 +79,7 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 	switch s.name {
 	case "databases":
 		if n, err := parseInt(value); err == nil && n > s.max {
-			return s.defaultValue, "a node has " + s.defaultValue + " databases, and SELECT refuses the others"
+			return s.defaultValue, "a node has " + s.defaultValue + " databases, and SELECT rejects higher numbers"
 		}
 	case "io-threads":
 		if n, err := parseInt(value); err == nil && n > s.max {
@@ -93,7 +93,7 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 	case "notify-keyspace-events":
 		if strings.ContainsAny(value, newerEventLetters) {
 			letters := slices.DeleteFunc([]byte(value), func(c byte) bool { return strings.IndexByte(newerEventLetters, c) >= 0 })
-			return string(letters), "the classes of Redis 8 (" + newerEventLetters + ") are not published"
+			return string(letters), "the event classes added in Redis 8 (" + newerEventLetters + ") are not published"
 		}
 	}
 	if has(newerWords[s.name]...) {

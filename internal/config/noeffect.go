@@ -28,7 +28,7 @@ type RedisPersistence struct {
 	KeyLoadDelay                      int    `name:"key-load-delay" default:"0" range:"-2147483648 2147483647" conf:"unlisted"`
 	AutoAOFRewriteMinSize             Size   `name:"auto-aof-rewrite-min-size" default:"64mb"`
 	LoadingProcessEventsIntervalBytes int    `name:"loading-process-events-interval-bytes" default:"2097152" range:"1024 2147483647" conf:"unlisted"`
-	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"nothing is saved, because keys live in memory only; copies on other nodes protect them" conf:"words"`
+	Save                              string `name:"save" default:"" shape:"^([1-9][0-9]* [0-9]+( [1-9][0-9]* [0-9]+)*)?$" tell:"nothing is saved, because there is no persistence; keys are protected by replication only" conf:"words"`
 	EnableProtectedConfigs            string `name:"enable-protected-configs" default:"no" enum:"no,yes,local" conf:"immutable"`
 }
 
@@ -126,7 +126,7 @@ type RedisMemory struct {
 	MaxMemoryTenacity          int           `name:"maxmemory-eviction-tenacity" default:"10" range:"0 100"`
 	ListDepth                  int           `name:"list-compress-depth" default:"0" range:"0 2147483647"`
 	ActiveExpireEffort         int           `name:"active-expire-effort" default:"1" range:"1 10"`
-	Hz                         int           `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Accepted, and without effect."`
+	Hz                         int           `name:"hz" group:"process" default:"10" range:"1 500" conf:"clamp" help:"Ignored; accepted for compatibility with Redis."`
 	ActiveDefragMaxScanFields  int           `name:"active-defrag-max-scan-fields" default:"1000" range:"1 9223372036854775807"`
 	ActiveDefragIgnoreBytes    Size          `name:"active-defrag-ignore-bytes" default:"100mb" range:"1 9223372036854775807"`
 	MaxMemoryClients           SizeOrPercent `name:"maxmemory-clients" default:"0" instead:"client-output-buffer-limit"`
@@ -134,7 +134,7 @@ type RedisMemory struct {
 
 // RedisProcess holds Redis's process and operating system settings.
 type RedisProcess struct {
-	Daemonize            YesNo  `name:"daemonize" default:"no" conf:"immutable" tell:"this node stays in the foreground; systemd, or nohup with &, can keep it running"`
+	Daemonize            YesNo  `name:"daemonize" default:"no" conf:"immutable" tell:"this node stays in the foreground; use systemd or nohup to run it in the background"`
 	IOThreadsDoReads     YesNo  `name:"io-threads-do-reads" default:"no" conf:"immutable"`
 	AlwaysShowLogo       YesNo  `name:"always-show-logo" default:"no" conf:"immutable"`
 	SetProcTitle         YesNo  `name:"set-proc-title" default:"yes" conf:"immutable"`
@@ -156,7 +156,7 @@ type RedisProcess struct {
 	ShutdownOnSIGTERM    string `name:"shutdown-on-sigterm" default:"default" shape:"^(default|save|nosave|now|force)( (save|nosave|now|force))*$" conf:"words" instead:"shutdown-timeout"`
 	Databases            int    `name:"databases" default:"16" range:"1 16" conf:"immutable,fixed"`
 	IOThreads            int    `name:"io-threads" default:"1" range:"1 128" conf:"immutable" instead:"threads"`
-	TCPBacklog           int    `name:"tcp-backlog" group:"clients" default:"511" range:"0 2147483647" conf:"immutable" help:"Accepted, and without effect."`
+	TCPBacklog           int    `name:"tcp-backlog" group:"clients" default:"511" range:"0 2147483647" conf:"immutable" help:"Ignored; accepted for compatibility with Redis."`
 	WatchdogPeriod       int    `name:"watchdog-period" default:"0" range:"0 2147483647" conf:"unlisted"`
 	SocketMarkID         int    `name:"socket-mark-id" default:"0" range:"0 4294967295" conf:"immutable"`
 	OOMScoreAdjValues    string `name:"oom-score-adj-values" default:"0 200 800" shape:"^(-?[0-9]{1,4}( |$)){3}$" conf:"words"`

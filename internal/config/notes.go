@@ -40,7 +40,7 @@ func (c *Config) noEffectNotes(names []string) (notes []Note) {
 		}
 	}
 	if len(list) > 0 {
-		notes = append(notes, Note{slog.LevelInfo, "settings of Redis that have no effect here: " + strings.Join(list, ", ")})
+		notes = append(notes, Note{slog.LevelInfo, "ignoring Redis settings that have no effect in ringcache: " + strings.Join(list, ", ")})
 	}
 	return notes
 }

@@ -51,7 +51,7 @@ func (c *Config) readSecrets() error {
 func invisiblePart(secret string) string {
 	switch {
 	case strings.HasPrefix(secret, byteOrderMark):
-		return "begins with a byte-order mark, which nobody can type: save the file without it"
+		return "begins with a byte-order mark, which counts as part of it: save the file without it"
 	case strings.TrimSpace(secret) != secret:
 		return "begins or ends with white space, which is part of it: remove that unless it is intended"
 	}
@@ -72,11 +72,11 @@ func ReadSecret(path string) (string, error) {
 	text := CutLineEnd(string(b))
 	switch {
 	case len(b) > maxTextBytes:
-		return "", fmt.Errorf("%s: a secret has at most %d bytes", path, maxTextBytes)
+		return "", fmt.Errorf("%s: a secret may have at most %d bytes", path, maxTextBytes)
 	case text == "":
 		return "", fmt.Errorf("%s is empty", path)
 	case strings.ContainsAny(text, notInText):
-		return "", fmt.Errorf("%s: a secret is one line of text", path)
+		return "", fmt.Errorf("%s: a secret must be one line of text", path)
 	}
 	return text, nil
 }
@@ -164,7 +164,7 @@ func HideValues(err error, args []string, names ...string) error {
 		return fmt.Errorf("%s (from the variable %s)", text[:m[0]], text[m[2]:m[3]])
 	}
 	if at := valueInError.FindStringIndex(text); at != nil {
-		return fmt.Errorf("%sneeds a value; one that begins with - is written --NAME=VALUE", text[:at[0]])
+		return fmt.Errorf("%sneeds a value; if the value begins with -, write --NAME=VALUE", text[:at[0]])
 	}
 	if !unknownArg.MatchString(text) {
 		return err
@@ -172,7 +172,7 @@ func HideValues(err error, args []string, names ...string) error {
 	all := strings.ToLower(strings.Join(args, " "))
 	for _, name := range append(names, secretNames()...) {
 		if strings.Contains(all, name) && (!plainFlag.MatchString(text) || strings.Contains(text, name)) {
-			return fmt.Errorf("an argument next to --%s is unknown, and not shown as it may hold a secret: write --%s VALUE, in quotes if it has blanks", name, name)
+			return fmt.Errorf("an argument next to --%s is unknown (not shown, because it may be a secret): write --%s VALUE, in quotes if it contains spaces", name, name)
 		}
 	}
 	return err

@@ -91,11 +91,11 @@ func TestSecretFiles(t *testing.T) {
 	for args, want := range map[string]string{
 		"--requirepass-file " + good:                              "",
 		"--requirepass-file " + empty:                             "--requirepass-file: " + empty + " is empty",
-		"--requirepass-file " + long:                              "--requirepass-file: " + long + ": a secret has at most 4096 bytes",
+		"--requirepass-file " + long:                              "--requirepass-file: " + long + ": a secret may have at most 4096 bytes",
 		"--requirepass-file " + dir + "/none":                     "--requirepass-file: open " + dir + "/none: no such file or directory",
 		"--cluster-secret x --cluster-secret-file " + good:        "--cluster-secret and --cluster-secret-file are both set: choose one",
 		"--bind 0.0.0.0 --cluster-secret-file " + good:            "",
-		"--bind 0.0.0.0 --requirepass-file " + good + " --port=x": "--port: argument couldn't be parsed into an integer",
+		"--bind 0.0.0.0 --requirepass-file " + good + " --port=x": "--port: argument couldn't be parsed into an integer: use a whole number, such as 7000",
 	} {
 		_, _, err := Parse(strings.Fields(args), "", "", &bytes.Buffer{})
 		got := ""

@@ -42,6 +42,7 @@ type setting struct {
 	clusterWide    bool
 	unlisted       bool // CONFIG GET patterns do not match it
 	words          bool
+	common         bool
 	min, max       int64 // inclusive bounds, in the unit of CONFIG GET; nanoseconds for durations not in seconds
 }
 
@@ -49,7 +50,7 @@ type setting struct {
 var settings = sync.OnceValue(func() (list []*setting) {
 	t := reflect.TypeFor[Config]()
 	for _, f := range reflect.VisibleFields(t) {
-		if f.Anonymous || f.Type == reflect.TypeFor[[]Note]() {
+		if f.Anonymous || f.Tag.Get("kong") == "-" {
 			continue
 		}
 		s := newSetting(f)
@@ -108,6 +109,8 @@ func newSetting(f reflect.StructField) *setting {
 			s.clamp = true
 		case "words":
 			s.words = true
+		case "common":
+			s.common = true
 		case "unlisted":
 			s.unlisted = true
 		case "shared":
@@ -157,7 +160,7 @@ func (s *setting) parse(cur reflect.Value, text string) (reflect.Value, error) {
 	}
 	if s.secret && text == masked {
 		if cur.String() == "" {
-			return cur, errors.New("argument is what is shown in place of a secret")
+			return cur, errors.New("argument is the placeholder for a hidden secret: give the real value")
 		}
 		return cur, nil
 	}
@@ -188,7 +191,7 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 	case int:
 		n, err := parseInt(text)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: use a whole number, such as %s", err, s.defaultValue)
 		}
 		return s.checkRange(n, strconv.FormatInt)
 	case Size:

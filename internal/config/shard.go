@@ -19,7 +19,7 @@ const (
 	shardPortNone = "no"
 )
 
-var errShardPort = errors.New("want auto, no, or a port from 1 to 65535 that is neither the client port nor that of the bus")
+var errShardPort = errors.New("expected auto, no, or a port from 1 to 65535 other than the client port and the cluster bus port")
 
 // checkShardPort checks the setting against the node's other ports.
 func (c *Config) checkShardPort() error {

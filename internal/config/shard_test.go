@@ -36,7 +36,7 @@ func TestShardPort(t *testing.T) {
 	}
 	for _, bad := range []string{"", "yes", "0", "-1", "+8000", "65536", "7000", "17000", "8000x", "AUTO "} {
 		_, _, err := Parse([]string{"--shard-port=" + bad}, "", "", &bytes.Buffer{})
-		if err == nil || !strings.Contains(err.Error(), "--shard-port "+bad+": want auto, no, or a port") {
+		if err == nil || !strings.Contains(err.Error(), "--shard-port "+bad+": expected auto, no, or a port") {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}

@@ -17,13 +17,13 @@ func (c *Config) resolveSocketOnly() error {
 	case c.Port != 0:
 		return nil
 	case c.UnixSocket == "":
-		return errors.New("--port 0 needs --unixsocket: clients could not connect")
+		return errors.New("--port 0 needs --unixsocket, because it disables TCP for clients")
 	case len(c.Join) > 0:
 		return errors.New("--port 0 is for a single node: a node that joins a cluster needs a port")
 	}
 	busPort, err := freeLoopbackPort()
 	if err != nil {
-		return fmt.Errorf("--port 0: a port for the bus: %w", err)
+		return fmt.Errorf("--port 0: cannot choose a cluster bus port: %w", err)
 	}
 	c.Bind, c.AnnounceIP, c.AnnouncePort, c.ShardPort = Addrs{"127.0.0.1"}, "", busPort-BusPortOffset, shardPortNone
 	c.ClusterSecret = rand.Text()
@@ -46,5 +46,5 @@ func freeLoopbackPort() (int, error) {
 			return addr.Port, nil
 		}
 	}
-	return 0, errors.New("none is free")
+	return 0, errors.New("no free port found")
 }

@@ -36,22 +36,22 @@ func TestSetErrors(t *testing.T) {
 		{pairs("tcp-backlog", "5"), failed("tcp-backlog", "can't set immutable config")},
 		{pairs("cluster-enabled", "maybe"), failed("cluster-enabled", "can't set immutable config")},
 		{pairs("MAXMEMORY", "1", "maxmemory", "2"), failed("maxmemory", "duplicate parameter")},
-		{pairs("maxmemory", "abc"), failed("maxmemory", "argument must be a memory value")},
-		{pairs("maxmemory", "-1"), failed("maxmemory", "argument must be a memory value")},
-		{pairs("maxmemory-clients", "-1"), failed("maxmemory-clients", "argument must be a memory or percent value")},
-		{pairs("maxmemory-clients", "x%"), failed("maxmemory-clients", "argument must be a memory or percent value")},
+		{pairs("maxmemory", "abc"), failed("maxmemory", "argument must be a memory value: use a whole number and a unit, such as 256mb, 1536mb or 2gb")},
+		{pairs("maxmemory", "-1"), failed("maxmemory", "argument must be a memory value: use a whole number and a unit, such as 256mb, 1536mb or 2gb")},
+		{pairs("maxmemory-clients", "-1"), failed("maxmemory-clients", "argument must be a memory or percent value: for example 256mb or 5%")},
+		{pairs("maxmemory-clients", "x%"), failed("maxmemory-clients", "argument must be a memory or percent value: for example 256mb or 5%")},
 		{pairs("maxmemory-clients", "101%"), failed("maxmemory-clients", "percentage argument must be less or equal to 100")},
 		{pairs("maxmemory-policy", "foo"), failed("maxmemory-policy", "argument(s) must be one of the following: volatile-lru, volatile-lfu, "+
 			"volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction")},
 		{pairs("loglevel", "foo"), failed("loglevel", "argument(s) must be one of the following: debug, verbose, notice, warning, nothing")},
-		{pairs("maxclients", "abc"), failed("maxclients", "argument couldn't be parsed into an integer")},
+		{pairs("maxclients", "abc"), failed("maxclients", "argument couldn't be parsed into an integer: use a whole number, such as 10000")},
 		{pairs("maxclients", "0"), failed("maxclients", "argument must be between 1 and 4294967295 inclusive")},
 		{pairs("timeout", "-1"), failed("timeout", "argument must be between 0 and 2147483647 inclusive")},
 		{pairs("timeout", "9999999999"), failed("timeout", "argument must be between 0 and 2147483647 inclusive")},
-		{pairs("tcp-keepalive", "abc"), failed("tcp-keepalive", "argument couldn't be parsed into an integer")},
+		{pairs("tcp-keepalive", "abc"), failed("tcp-keepalive", "argument couldn't be parsed into an integer: use seconds or a duration, such as 30 or 5m")},
 		{pairs("timeout", "1500ms"), failed("timeout", "argument must be a whole number of seconds")},
 		{pairs("appendonly", "maybe"), failed("appendonly", "argument must be 'yes' or 'no'")},
-		{pairs("appendonly", "yes"), failed("appendonly", "argument must be 'no': a cache keeps its data in memory")},
+		{pairs("appendonly", "yes"), failed("appendonly", "argument must be 'no': persistence is not supported")},
 		{pairs("proto-max-bulk-len", "10"), failed("proto-max-bulk-len", "argument must be between 1048576 and 9223372036854775807 inclusive")},
 		{pairs("maxmemory-samples", "0"), failed("maxmemory-samples", "argument must be between 1 and 2147483647 inclusive")},
 		{pairs("client-output-buffer-limit", "normal 0 0"), failed("client-output-buffer-limit", "Wrong number of arguments in buffer limit configuration.")},
@@ -211,10 +211,10 @@ func TestSetWithoutEffect(t *testing.T) {
 		set  [][2]string
 		want string
 	}{
-		{pairs("hz", "20", "maxmemory", "1gb"), "settings of Redis that have no effect here: hz"},
+		{pairs("hz", "20", "maxmemory", "1gb"), "ignoring Redis settings that have no effect in ringcache: hz"},
 		{pairs("hz", "30"), ""},
-		{pairs("save", "900 1"), "save 900 1: nothing is saved, because keys live in memory only; copies on other nodes protect them"},
-		{pairs("slave-priority", "0", "cluster-node-timeout", "5000"), "settings of Redis that have no effect here: replica-priority, cluster-node-timeout (see node-timeout)"},
+		{pairs("save", "900 1"), "save 900 1: nothing is saved, because there is no persistence; keys are protected by replication only"},
+		{pairs("slave-priority", "0", "cluster-node-timeout", "5000"), "ignoring Redis settings that have no effect in ringcache: replica-priority, cluster-node-timeout (see node-timeout)"},
 		{pairs("port", "7000", "dir", "ringcache-7000", "protected-mode", "no"), ""},
 	} {
 		if err := st.Set(test.set); err != nil {

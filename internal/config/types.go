@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"net/netip"
 	"strconv"
@@ -92,16 +93,16 @@ const (
 )
 
 var (
-	errSize         = errors.New("argument must be a memory value")
-	errShare        = errors.New("argument must be a memory or percent value")
+	errSize         = errors.New("argument must be a memory value: use a whole number and a unit, such as 256mb, 1536mb or 2gb")
+	errShare        = errors.New("argument must be a memory or percent value: for example 256mb or 5%")
 	errPercent      = errors.New("percentage argument must be less or equal to 100")
 	errInteger      = errors.New("argument couldn't be parsed into an integer")
 	errYesNo        = errors.New("argument must be 'yes' or 'no'")
 	errDuration     = errors.New("argument must be a duration such as 500ms or 5s")
-	errGrace        = errors.New("argument must be a duration such as 500ms or 5s, above 0, or never")
+	errGrace        = errors.New("argument must be a duration above 0, such as 30s, or never")
 	errWholeSeconds = errors.New("argument must be a whole number of seconds")
-	errShape        = errors.New("argument has another form")
-	errAddrs        = errors.New("argument must be a list of addresses")
+	errShape        = errors.New("argument has an invalid format")
+	errAddrs        = errors.New("argument must be a list of addresses, separated by commas or spaces")
 	errLimitCount   = errors.New("Wrong number of arguments in buffer limit configuration.")                   //nolint:staticcheck // Redis's text
 	errLimitClass   = errors.New("Invalid client class specified in buffer limit configuration.")              //nolint:staticcheck // Redis's text
 	errLimitValue   = errors.New("Error in hard, soft or soft_seconds setting in buffer limit configuration.") //nolint:staticcheck // Redis's text
@@ -156,7 +157,7 @@ func parseSeconds(text string) (int64, error) {
 	d, err := ParseDuration(text)
 	switch {
 	case err != nil:
-		return 0, errInteger
+		return 0, fmt.Errorf("%w: use seconds or a duration, such as 30 or 5m", errInteger)
 	case time.Duration(d)%time.Second != 0:
 		return 0, errWholeSeconds
 	}
@@ -219,7 +220,7 @@ func (s SizeOrPercent) String() string {
 func parsePerm(text string) (Perm, error) {
 	n, err := strconv.ParseUint(text, 8, 32)
 	if err != nil || n > 0o777 {
-		return 0, errInteger
+		return 0, fmt.Errorf("%w: use an octal mode, such as 770", errInteger)
 	}
 	return Perm(n), nil
 }
@@ -257,7 +258,7 @@ func validHost(s string) bool {
 	return strings.Trim(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz0123456789.-_:[]%") == ""
 }
 
-var errNotBareHost = errors.New("want an address without its port, which has a setting of its own, and without brackets")
+var errNotBareHost = errors.New("expected an address without a port or brackets, such as 10.0.0.4 or ::1")
 
 // isBareHost reports whether host has neither a port nor brackets.
 func isBareHost(host string) bool {

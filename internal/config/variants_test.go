@@ -81,21 +81,21 @@ var sameFiles = map[string]string{
 
 // wrongFiles are invalid or ambiguous. The message must name the cause and the line.
 var wrongFiles = map[string]struct{ text, want string }{
-	"comment behind a number":   {swap("port 7100", "port 7100 # clients"), "line 2: port: argument couldn't be parsed into an integer (# begins a comment only at the start of a line"},
+	"comment behind a number":   {swap("port 7100", "port 7100 # clients"), "line 2: port: argument couldn't be parsed into an integer: use a whole number, such as 7000 (# begins a comment only at the start of a line"},
 	"comment behind a folder":   {swap("node-1", "node-1 # data"), `line 4: dir: # begins a comment only at the start of a line, so this is part of the value: move it to a line of its own, or write dir "/data/node-1 # data"`},
 	"comment behind a password": {swap(`"correct horse"`, "horse # old"), `write requirepass "..."`},
-	"equals signs":              {swap("dir /", "dir = /"), "line 4: dir: the = is part of the value: leave it out between name and value"},
-	"equals signs, no blanks":   {swap("port 7100", "port=7100"), "line 2: write a blank instead of = between port and its value"},
+	"equals signs":              {swap("dir /", "dir = /"), "line 4: dir: the = is part of the value: separate the name and the value with only a space"},
+	"equals signs, no blanks":   {swap("port 7100", "port=7100"), "line 2: use a space instead of = between port and its value"},
 	"typographic quotes":        {swap(`"correct horse"`, "“correct horse”"), "line 8: requirepass: typographic quotes are part of the value"},
 	"a quote that does not end": {swap(`horse"`, "horse"), "line 8: unbalanced quotes"},
 	"comments of other files":   {"; a node\n" + plainConf, "line 1: unknown setting (a comment begins with #)"},
 	"Latin-1 in a value":        {swap("correct", "h\xf6rt"), "line 8: requirepass: the value is not in UTF-8"},
-	"a special blank":           {swap("512mb", "512\u00a0mb"), "line 6: maxmemory: argument must be a memory value (the value has a special blank"},
+	"a special blank":           {swap("512mb", "512\u00a0mb"), "line 6: maxmemory: argument must be a memory value: use a whole number and a unit, such as 256mb, 1536mb or 2gb (the value contains a non-ASCII space"},
 	"misspelt names": {
 		strings.NewReplacer("port", "prot", "maxmemory-policy", "maxmemory_polcy", "timeout", "timeuot").Replace(plainConf),
 		"line 2: unknown setting 'prot', did you mean port?; line 7: unknown setting 'maxmemory_polcy', did you mean maxmemory-policy?; line 10: unknown setting 'timeuot', did you mean timeout?",
 	},
-	"a packed file": {"\x1f\x8b\x08\x00\x00\x00" + plainConf, "has bytes that are no text: save it as text in UTF-8"},
+	"a packed file": {"\x1f\x8b\x08\x00\x00\x00" + plainConf, "not a text file: save it as UTF-8"},
 }
 
 // Every variant of a file yields the same settings, or a message that explains the problem.

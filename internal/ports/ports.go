@@ -134,15 +134,22 @@ func parseProcAddr(text []byte) (netip.AddrPort, bool) {
 // Available reports whether a node could bind addr, possibly after an outgoing connection has closed. It detects only
 // ports in use, and leaves other errors for the node to report.
 func Available(addr string) bool {
-	t, err := net.Listen("tcp", addr)
-	if err != nil {
-		holder, _ := portHolder(os.DirFS("/"), Of(addr))
-		return !errors.Is(err, syscall.EADDRINUSE) || holder != ""
+	if !AvailableTCP(addr) {
+		return false
 	}
-	defer t.Close()
 	u, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		return !errors.Is(err, syscall.EADDRINUSE)
 	}
 	return u.Close() == nil
+}
+
+// AvailableTCP is Available for a port that is not used for UDP, such as a shard port, whose UDP side Reserve holds.
+func AvailableTCP(addr string) bool {
+	t, err := net.Listen("tcp", addr)
+	if err != nil {
+		holder, _ := portHolder(os.DirFS("/"), Of(addr))
+		return !errors.Is(err, syscall.EADDRINUSE) || holder != ""
+	}
+	return t.Close() == nil
 }

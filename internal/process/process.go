@@ -10,8 +10,8 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// Options are what a node gets from its program. All fields must be set. The hooks that take a logger run again when
-// the node restarts itself, and the logger is the node's own.
+// Options are what a node gets from its program. All fields but OnRemoved must be set. The hooks that take a logger run
+// again when the node restarts itself, and the logger is the node's own.
 type Options struct {
 	Config  config.Config
 	Version string
@@ -22,14 +22,13 @@ type Options struct {
 	// QuietFailure keeps the error that ends the node out of the log, because the program prints it there itself.
 	QuietFailure bool
 
-	// IdleWhenRemoved keeps a node that was removed from its cluster running, without serving, until it is stopped.
-	// A supervisor would restart a process that exits, and the node would join again.
-	IdleWhenRemoved bool
-
 	// OnBusOpen runs once the node holds its data directory and bus port. undo runs before it releases the port.
 	OnBusOpen func(log *slog.Logger) (undo func())
 	// OnStarted runs once the node's components are running, before the node joins its cluster.
 	OnStarted func(log *slog.Logger)
 	// OnServing runs once the client ports are open. undo runs after the clients have been disconnected.
 	OnServing func(log *slog.Logger) (undo func())
+	// OnRemoved runs when a running node has been removed from its cluster, before it releases its data directory. The
+	// node then stops without an error. If OnRemoved is nil, it stops with ErrRemoved.
+	OnRemoved func(log *slog.Logger)
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/rpc"
@@ -13,16 +16,16 @@ import (
 
 // Reasons for refusing to remove a node.
 var (
-	errHoldsSlots     = errors.New("control: the node still holds slots: drain it first")
-	errTooFewReplicas = errors.New("control: other nodes have too few copies of its slots: wait until they are made, and remove nodes first that are gone for good")
-	errPrimary        = errors.New("control: nobody else can take over slots of this node")
-	errIsLeader       = errors.New("control: the node leads, and no other can yet")
-	errLastNode       = errors.New("control: the cluster has no other node")
-	errRemovedVoter   = errors.New("control: a node that was removed before still has its vote: try again in a moment")
+	errHoldsSlots     = errors.New("the node still holds slots: drain it first")
+	errTooFewReplicas = errors.New("the node's slots have too few replicas on other nodes: wait for them to sync, and first remove any nodes that are permanently down")
+	errPrimary        = errors.New("no other node can take over this node's slots: restart the nodes that are down, or wait until --lost-slots-after has passed")
+	errIsLeader       = errors.New("the node is the leader, and no other node can take over yet (try again in a moment)")
+	errLastNode       = errors.New("cannot remove the last node of a cluster: stop its process instead")
+	errRemovedVoter   = errors.New("a previous removal is still in progress: try again in a moment")
 )
 
 // ErrRemoved means that this node was removed from its cluster.
-var ErrRemoved = errors.New("control: the node was removed from cluster")
+var ErrRemoved = errors.New("this node was removed from cluster")
 
 const (
 	// removeRetry is the delay before Remove retries after a leader change.
@@ -30,6 +33,8 @@ const (
 	// The leader retries a removal every removeEvery for removeFor, which is below the operator's timeout.
 	removeFor   = 2 * time.Second
 	removeEvery = 20 * time.Millisecond
+	// revokeTimeouts bounds AwaitVoteRevoked, in node timeouts.
+	revokeTimeouts = 10
 )
 
 // Remove removes a node from the cluster. A live node must be drained first, and may hold only replicas that no other
@@ -167,7 +172,7 @@ func (s *State) remove(id ring.NodeID) ([]ring.Change, error) {
 		if s.Map.Nodes[at].Draining {
 			return nil, errTooFewReplicas
 		}
-		return nil, fmt.Errorf("%w: copies of %d", errHoldsSlots, held)
+		return nil, fmt.Errorf("%w (it has replicas of %d slots)", errHoldsSlots, held)
 	}
 	return append(p.setSlots(&steps), ring.RemoveNode{ID: id}), nil
 }
@@ -192,6 +197,27 @@ func (p *pass) canSpare(slot *ring.Slot, at ring.Index) bool {
 // Removed is closed when this node learns of its removal. It then gets no more leases or maps.
 func (pl *Plane) Removed() <-chan struct{} { return pl.removed }
 
+// AwaitVoteRevoked waits until this removed node may stop without endangering the quorum; see awaitRaftRemoval. The
+// wait is bounded, because a node that was removed during a partition never receives the new Raft configuration.
+func (pl *Plane) AwaitVoteRevoked(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeouts*pl.cfg.NodeTimeout)
+	defer cancel()
+	for pl.hasVote() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(removeEvery):
+		}
+	}
+}
+
+func (pl *Plane) hasVote() bool {
+	c := pl.cons.Load()
+	return c != nil && slices.ContainsFunc(c.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
+		return s.ID == c.self && s.Suffrage == raft.Voter
+	})
+}
+
 func (pl *Plane) isRemoved() bool {
 	select {
 	case <-pl.removed:
@@ -208,9 +234,10 @@ func (pl *Plane) markRemoved(epoch uint64) bool {
 	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(pl.Self()) != ring.None {
 		return false
 	}
-	pl.log.Error("this node was removed from the cluster", "cluster", pl.dir.ClusterID(), "epoch", epoch)
+	pl.log.Warn("this node was removed from the cluster", "cluster", pl.dir.ClusterID(), "epoch", epoch)
 	if err := pl.dir.enter(pl.dir.ClusterID(), phaseRemoved); err != nil {
-		pl.log.Error("removed from the cluster", "err", err) // after a restart, the leader reports it again
+		// After a restart, the leader reports the removal again.
+		pl.log.Error("cannot record the removal in the data directory", "err", err)
 	}
 	pl.removedOnce.Do(func() { close(pl.removed) })
 	return true

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -135,4 +136,34 @@ func TestDrainAndRemove(t *testing.T) {
 // isTransient reports whether a refused removal is worth retrying.
 func isTransient(err error) bool {
 	return slices.ContainsFunc([]error{errIsLeader, errPrimary, errTooFewReplicas}, func(e error) bool { return strings.Contains(err.Error(), e.Error()) })
+}
+
+// TestRemovedVoterStops checks that the quorum survives if a removed voter stops while another voter is down.
+func TestRemovedVoterStops(t *testing.T) {
+	skipClusterUnderRace(t)
+	runVirtual(t, func(t *testing.T) {
+		one := newTestNode(t).mustStart()
+		down, x := newTestNode(t, one.addr()), newTestNode(t, one.addr())
+		for _, n := range []*testNode{down, x} {
+			n.tune = func(c *Config) { c.Self.Weight = 0 }
+			ready(t, n.mustStart())
+		}
+		settled(t, one, down, x)
+		wait(t, "three voters", func() bool { return down.node.hasVote() && x.node.hasVote() })
+		dead := down.node.Self()
+		down.kill()
+		wait(t, "the failure to be detected", func() bool { return one.node.View().Nodes[dead].State == StateDown })
+		var removing sync.WaitGroup
+		defer removing.Wait()
+		id := x.node.Self()
+		removing.Go(func() {
+			if err := one.node.Remove(t.Context(), id); err != nil {
+				t.Error(err)
+			}
+		})
+		awaitRemoved(t, x)
+		x.node.AwaitVoteRevoked(t.Context())
+		x.kill()
+		ready(t, newTestNode(t, one.addr()).mustStart()) // joining needs a quorum
+	})
 }

@@ -32,9 +32,9 @@ func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus
 			return err
 		case logged:
 		case errors.Is(err, control.ErrNodeTimeout):
-			log.Error("waiting until the nodes with another --node-timeout have stopped", "err", err)
+			log.Error("waiting until the nodes with another --node-timeout have stopped; if the change is unintended, restart this node with their value", "err", err)
 		default:
-			log.Error("waiting until the nodes with another cluster secret or password have stopped", "err", err)
+			log.Error("waiting until the nodes with another cluster secret or password have stopped; if the change is unintended, restart this node with their value", "err", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -48,6 +48,6 @@ func (w *busWarning) check(log *slog.Logger, open bool, now time.Time) {
 	w.warned = w.warned || due
 	w.mu.Unlock()
 	if due {
-		log.Warn("the password does not protect the bus: set the same requirepass on all nodes, of this version, or a cluster secret")
+		log.Warn("the password does not protect the bus: set a cluster secret, or upgrade all nodes and give them the same requirepass")
 	}
 }

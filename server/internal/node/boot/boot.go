@@ -173,7 +173,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
 		defer cancel()
 		if err := ctl.Stop(bounded); err != nil {
-			log.Warn("stopping the control plane", "err", err)
+			log.Warn("the control plane did not stop cleanly", "err", err)
 		}
 	}()
 
@@ -197,7 +197,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	srv.Store(s)
 	settings.Watch(func(now *config.Config) { // the cluster map may already have changed settings
 		if err := tune(keyspace, now); err != nil {
-			log.Error("CONFIG SET", "err", err)
+			log.Error("cannot apply the eviction settings", "err", err)
 		}
 		s.Apply(clientSettings(now))
 		s.SetNotifications(string(now.Notify))
@@ -243,7 +243,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	case len(cfg.Join) > 0:
 		err = errRejoin
 	default:
-		err = fmt.Errorf("%w %s", err, dir.ClusterID())
+		err = fmt.Errorf("%w %s: start it with --join and the address of a running node, to rejoin as a new, empty node", err, dir.ClusterID())
 	}
 	// Refuse new data connections. The listener itself stays open until the control plane has stopped.
 	listener.Handle(bus.KindProxy, nil)
@@ -269,11 +269,11 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
+		return ring.Node{}, fmt.Errorf("invalid advertised address: %w", err)
 	}
 	p, err := strconv.Atoi(port)
 	if err != nil {
-		return ring.Node{}, fmt.Errorf("advertised address: %w", err)
+		return ring.Node{}, fmt.Errorf("invalid advertised address: %w", err)
 	}
 	return ring.Node{
 		ID: id, Addr: addr, Bus: net.JoinHostPort(host, strconv.Itoa(p+control.BusOffset)), Weight: cfg.Weight, Zone: cfg.Zone,

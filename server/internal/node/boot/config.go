@@ -90,8 +90,7 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 
 // setFailed is the reply to a CONFIG SET that the cluster has not committed.
 func setFailed(name string, err error) error {
-	why := strings.TrimPrefix(err.Error(), "control: ")
-	return fmt.Errorf("ERR CONFIG SET failed (possibly related to argument '%s') - %s", strings.ToLower(name), why)
+	return fmt.Errorf("ERR CONFIG SET failed (possibly related to argument '%s') - %w", strings.ToLower(name), err)
 }
 
 // nodeFlags returns the cluster-wide settings that a node was started with, without defaults. The leader only compares

@@ -3,9 +3,11 @@ package boot
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"syscall"
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/config"
@@ -23,7 +25,9 @@ func awaitHTTPPort(ctx context.Context, log *slog.Logger, cfg *config.Config) er
 	if err != nil {
 		return err
 	}
-	if err := ports.Await(ctx, log, addrs); err != nil {
+	if err := ports.Await(ctx, log, addrs); errors.Is(err, syscall.EADDRINUSE) {
+		return fmt.Errorf("--http-port %d: %w; choose another port (each node on a machine needs its own)", cfg.HTTPPort, err)
+	} else if err != nil {
 		return fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
 	}
 	return nil

@@ -16,6 +16,8 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 )
 
+const noShardPort = "no shard port: cluster-aware clients will use the client port, where DBSIZE, KEYS and SCAN cover the whole cluster"
+
 // shardPort is the node's second client port, to which cluster-aware clients are sent (see docs/internals/design.md).
 // The node can serve without it, so nothing waits for it.
 type shardPort struct {
@@ -30,17 +32,16 @@ type shardPort struct {
 func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *ring.Node) *shardPort {
 	p := &shardPort{log: log, cfg: cfg, port: cfg.ShardPortFor(net.InterfaceAddrs)}
 	host, _, _ := net.SplitHostPort(self.Addr)
-	const instead = "no shard port: cluster-aware clients are sent to the client port, and count the keys of all nodes there"
 	switch {
 	case p.port == 0:
-		log.Info(instead)
+		log.Info(noShardPort)
 		return p
 	case cfg.ShardPortAssumed() && dir.ClusterID() != "" && !dir.AdvertisesShardPorts():
-		log.Info(instead+". The cluster is older than shard ports, and a firewall may be closed there: --shard-port with a number, at each node, opens one", "port", p.port)
+		log.Info(noShardPort+". The cluster predates shard ports, so a firewall may block this one: to enable it, set --shard-port PORT on every node", "port", p.port)
 		p.port = 0
 		return p
 	case !cfg.HasExplicitShardPort() && dir.PeerUsesPort(host, p.port):
-		log.Warn(instead+". Another node of the cluster needs it: --shard-port chooses another", "port", p.port)
+		log.Warn(noShardPort+". Another node uses this port: choose a different one with --shard-port", "port", p.port)
 		p.port = 0
 		return p
 	}
@@ -78,7 +79,7 @@ func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Ad
 		})
 		if err != nil {
 			if ctx.Err() == nil {
-				p.log.Warn("no shard port: cluster-aware clients count the keys of all nodes at this one; --shard-port chooses another port", "err", err)
+				p.log.Warn(noShardPort+". Choose a free port with --shard-port", "err", err)
 			}
 			return
 		}
@@ -93,5 +94,5 @@ func withShardPortHint(err error, addr string) error {
 	if !errors.Is(err, syscall.EADDRINUSE) || other < 1 || ports.Available(net.JoinHostPort(host, strconv.Itoa(other))) {
 		return err
 	}
-	return fmt.Errorf("%w: it may be the shard port of the node at port %d, which --shard-port gives another one", err, other)
+	return fmt.Errorf("%w: it may be the shard port of the node at port %d; choose another --port, or change that node's --shard-port", err, other)
 }

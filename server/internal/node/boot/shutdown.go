@@ -113,14 +113,14 @@ func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl 
 			if ready != nil {
 				return control.ErrRemoved
 			}
-			if !o.IdleWhenRemoved {
-				return errRemovedWhileRunning
-			}
-			// Stop serving, but do not exit: a supervisor would restart the process, and the node would rejoin.
 			srv.CloseClients()
 			srv.Close()
-			log.Error("removed from the cluster: nothing is served here any more; stop this process")
-			<-ctx.Done()
+			ctl.AwaitVoteRevoked(ctx)
+			if o.OnRemoved == nil {
+				return errRemovedWhileRunning
+			}
+			o.OnRemoved(log)
+			log.Warn("exiting because this node is no longer a member of the cluster")
 			return nil
 		case <-ctx.Done():
 		case <-s.requested:
@@ -190,9 +190,9 @@ func (s *shutdown) leave(srv *node.Server, ctl *control.Plane, timeout time.Dura
 	case quick:
 		log.Warn("stopping before the handoff is complete", "slots", d.Left)
 	case d.Left < 0:
-		return true, fmt.Errorf("stopped after %v, and no leader said whether others have all data", timeout)
+		return true, fmt.Errorf("graceful shutdown timed out after %v: no leader confirmed that other nodes have this node's data, so keys may be lost", timeout)
 	default:
-		return true, fmt.Errorf("stopped after %v, before others had all data: %d slots are left", timeout, d.Left)
+		return true, fmt.Errorf("graceful shutdown timed out after %v with %d slots not handed off, so keys may be lost: raise --shutdown-timeout, or drain the node first", timeout, d.Left)
 	}
 	return true, nil
 }

@@ -18,8 +18,8 @@ type environment struct {
 	versions   []string // one per program
 }
 
-// detectEnvironment inspects the machine and the programs. Anything undetectable is reported as unknown.
-func (l launcher) detectEnvironment(ctx context.Context, subjects []string) environment {
+// detectMachine inspects the hardware and the kernel. Anything undetectable is reported as unknown.
+func detectMachine() environment {
 	f := environment{processors: runtime.NumCPU(), processor: "unknown", kernel: runtime.GOOS}
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		f.processor = field(string(text), "model name")
@@ -31,15 +31,22 @@ func (l launcher) detectEnvironment(ctx context.Context, subjects []string) envi
 		}
 	}
 	if text, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
-		f.kernel = "Linux " + strings.TrimSpace(string(text))
+		release, _, _ := strings.Cut(strings.TrimSpace(string(text)), "-")
+		f.kernel = "Linux " + release
 	}
+	return f
+}
+
+// detectEnvironment adds the versions of the subjects' programs to detectMachine.
+func (l launcher) detectEnvironment(ctx context.Context, subjects []string) environment {
+	f := detectMachine()
 	f.versions = []string{
 		"ringcache " + l.firstOutput(ctx, "git", "describe", "--tags", "--always", "--dirty") + ", built with " + runtime.Version(),
 		l.firstOutput(ctx, "redis-benchmark", "--version"),
 	}
 	programs := map[string][]string{
 		subjectRedis: {"redis-server"}, subjectRedisCluster: {"redis-server"}, subjectProxy: {"redis-server", "nutcracker"},
-		subjectMemcached: {"memcached"},
+		subjectMemcached: {"memcached"}, subjectValkey: {subjectValkey},
 	}
 	seen := map[string]bool{}
 	for _, s := range subjects {

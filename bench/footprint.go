@@ -41,9 +41,9 @@ func printFootprints(w io.Writer, d *dataset, all []footprint) {
 	if d.ttl {
 		expiry = "with an expiry"
 	}
-	fmt.Fprintf(w, "%d-byte keys, %d-byte values, %s; a process each; MB of 2^20 bytes\n\n", d.keyLen, d.valueLen, expiry)
-	fmt.Fprintln(w, "| subject | keys | resident MB | before MB | bytes/key over key and value | by used_memory | SET/s | "+
-		"CPU us/SET | steady after |")
+	fmt.Fprintf(w, "%d-byte keys, %d-byte values, %s; one process per row; MB of 2^20 bytes\n\n", d.keyLen, d.valueLen, expiry)
+	fmt.Fprintln(w, "| subject | keys | resident MB | before MB | overhead bytes/key | by used_memory | SET/s | "+
+		"CPU µs/SET | steady after |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|")
 	for i := range all {
 		f := &all[i]

@@ -20,17 +20,18 @@ type idleOptions struct {
 func parseIdle(args []string, stderr io.Writer) (*idleOptions, error) {
 	var o idleOptions
 	fs := newFlagSet("bench idle", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
-	fs.DurationVar(&o.span, "span", 10*time.Second, "how long nodes are left alone, and then how long they are measured")
-	nodes := fs.String("nodes", "3,10,20", "numbers of nodes, comma separated")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.DurationVar(&o.span, "span", 10*time.Second, "duration of the warm-up, and of the measurement")
+	nodes := fs.String("nodes", "3,10,20", "node counts, comma-separated")
 	subjects := fs.String("subjects", subjectRedis+","+subjectNode,
-		"what to measure, comma separated: ringcache-1 is a node of a cluster, redis-server one of as many that know nothing of each other; a path is another build of cached")
+		"subjects, comma-separated: ringcache-1 forms a cluster, redis-server runs independent servers; a path selects another cached binary")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.threads < 0 || o.span <= 0 {
-		return nil, fmt.Errorf("-rounds and -span are over 0 (%w)", errUsage)
+		return nil, fmt.Errorf("-rounds and -span must be positive (%w)", errUsage)
 	}
 	var err error
 	if o.subjects, err = parseSingleProcess(*subjects); err != nil {
@@ -60,19 +61,19 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 				k := idleCase{nodes, name}
 				var percent float64
 				if percent, err = o.measureIdle(ctx, dir, k); errors.Is(err, errMissing) {
-					fmt.Fprintln(stderr, "bench: left out:", err)
+					fmt.Fprintln(stderr, "bench: skipped:", err)
 					err = nil
 					continue
 				}
 				if err != nil {
-					err = fmt.Errorf("not all was measured: %d of %s: %w", nodes, name, err)
+					err = fmt.Errorf("incomplete run: %d of %s: %w", nodes, name, err)
 					break
 				}
 				if runs[k] == nil {
 					rows = append(rows, k)
 				}
 				runs[k] = append(runs[k], percent)
-				fmt.Fprintf(stderr, "round %d  %3d of %-14s %7.2f%% of a processor\n", round+1, nodes, name, percent)
+				fmt.Fprintf(stderr, "round %d  %3d of %-14s %7.2f%% of a core\n", round+1, nodes, name, percent)
 			}
 			if err != nil {
 				break
@@ -82,8 +83,8 @@ func runIdle(ctx context.Context, o *idleOptions, stdout, stderr io.Writer) erro
 	if len(rows) == 0 {
 		return err
 	}
-	fmt.Fprintf(stdout, "CPU time of nodes without keys and clients, over %v; %s\n\n", o.span, roundsOf(runs))
-	fmt.Fprintln(stdout, "| nodes | subject | % of a processor, all together |\n|---|---|---|")
+	fmt.Fprintf(stdout, "CPU time of empty, idle nodes, over %v; %s\n\n", o.span, roundsOf(runs))
+	fmt.Fprintln(stdout, "| nodes | subject | % of a core, total |\n|---|---|---|")
 	for _, k := range rows {
 		fmt.Fprintf(stdout, "| %d | %s | %s |\n", k.nodes, k.subject, formatCell(median(runs[k]), 2))
 	}

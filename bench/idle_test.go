@@ -21,7 +21,7 @@ func TestIdle(t *testing.T) {
 	if err := runIdle(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	rows := cells(t, out.String(), "all together |")
+	rows := cells(t, out.String(), "total |")
 	if len(rows) != 2 || !strings.Contains(out.String(), "medians of 2 rounds") {
 		t.Fatalf("%d rows in\n%s", len(rows), out.String())
 	}

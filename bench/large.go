@@ -25,20 +25,21 @@ const maxMegabytes = 512
 func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 	o := largeOptions{options: options{sizes: []int{32}}}
 	fs := newFlagSet("bench large", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.keys, "keys", 100_000, "different keys of the other clients")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
-	fs.Float64Var(&o.rate, "rate", 5000, "requests per second of the other clients, half GET and half SET of small values")
-	fs.DurationVar(&o.span, "span", 2*time.Second, "how long the other clients are measured alone, and for how long SET, and then GET, is repeated, at least once")
-	megabytes := fs.String("mb", "1,10,100,512", "sizes of the large value in MB of 2^20 bytes, comma separated")
-	fs.IntVar(&o.conns, "clients", 50, "connections of the other clients")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys of the background clients")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.Float64Var(&o.rate, "rate", 5000, "requests per second of the background clients, half GET and half SET of small values")
+	fs.DurationVar(&o.span, "span", 2*time.Second, "duration of each phase: baseline, SET and GET")
+	megabytes := fs.String("mb", "1,10,100,512", "sizes of the large value in MB of 2^20 bytes, comma-separated")
+	fs.IntVar(&o.conns, "clients", 50, "connections of the background clients")
 	subjects := fs.String("subjects", subjectRedis+","+subjectCluster,
-		"what to measure, comma separated: redis-server, or nodes of ringcache; a path is another build of cached, and may follow a subject and a colon")
+		"subjects, comma-separated: redis-server, or nodes of ringcache; PATH or SUBJECT:PATH selects another cached binary")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.keys < 1 || o.conns < 1 || o.threads < 0 || !(o.rate > 0) || o.span <= 0 {
-		return nil, fmt.Errorf("-rounds, -keys, -rate, -clients and -span are over 0 (%w)", errUsage)
+		return nil, fmt.Errorf("-rounds, -keys, -rate, -clients and -span must be positive (%w)", errUsage)
 	}
 	var err error
 	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
@@ -49,7 +50,7 @@ func parseLarge(args []string, stderr io.Writer) (*largeOptions, error) {
 	}
 	for _, n := range o.megabytes {
 		if n > maxMegabytes {
-			return nil, fmt.Errorf("-mb: a value has at most %d MB (%w)", maxMegabytes, errUsage)
+			return nil, fmt.Errorf("-mb: the maximum value size is %d MB (%w)", maxMegabytes, errUsage)
 		}
 	}
 	return &o, nil
@@ -64,7 +65,7 @@ type largeCase struct {
 
 // The nodes that a client may send a large value to.
 const (
-	throughPrimary = "the owner"
+	throughPrimary = "the primary"
 	throughOther   = "another node" // a node that is neither primary nor replica of the key
 )
 
@@ -96,12 +97,12 @@ func runLarge(ctx context.Context, o *largeOptions, stdout, stderr io.Writer) er
 		for _, k := range o.cases() {
 			var r *largeResult
 			if r, err = measureLarge(ctx, o, dir, k, stderr); errors.Is(err, errMissing) {
-				fmt.Fprintln(stderr, "bench: left out:", err)
+				fmt.Fprintln(stderr, "bench: skipped:", err)
 				err = nil
 				continue
 			}
 			if err != nil {
-				err = fmt.Errorf("not all was measured: %s: %w", k.subject, err)
+				err = fmt.Errorf("incomplete run: %s: %w", k.subject, err)
 				break
 			}
 			if runs[k] == nil {
@@ -132,11 +133,11 @@ func (o *largeOptions) cases() (all []largeCase) {
 
 // write prints one row per case. Ratios are relative to the first subject in the same round.
 func (o *largeOptions) write(w io.Writer, rows []largeCase, runs map[largeCase][]*largeResult) {
-	fmt.Fprintf(w, "Large values, each through a node that has just started. Meanwhile %d other clients at all nodes send %.0f requests/s, half GET and half SET; their\n"+
-		"latency counts from when a request was due. Memory is the most that each node took over what it had before the value came. These are\n"+
-		"%s; memory is the most of all, and failures are those of all. Ratios are to %s in the same round.\n\n",
+	fmt.Fprintf(w, "Large values, each on freshly started nodes. Meanwhile %d background clients at all nodes send %.0f ops/s, half GET and half SET; their\n"+
+		"latency is measured from the scheduled send time. Memory is each node's peak growth. These are\n"+
+		"%s; memory is the maximum, and failures are the total. Ratios are to %s in the same round.\n\n",
 		o.conns, o.rate, roundsOf(runs), o.subjects[0])
-	fmt.Fprintln(w, "| MB | subject | through | SET ms | ratio | GET ms | ratio | others' p99 ms before, SET, GET | MB in a SET: owner, copy, others | MB in a GET | failed | others' errors |")
+	fmt.Fprintln(w, "| MB | subject | through | SET ms | ratio | GET ms | ratio | background p99 ms before, SET, GET | MB in a SET: primary, replica, others | MB in a GET | failed | background errors |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, k := range rows {
 		base := runs[largeCase{k.megabytes, o.subjects[0], throughPrimary}]

@@ -54,7 +54,7 @@ func measureLarge(ctx context.Context, o *largeOptions, dir string, k largeCase,
 	windows, err := r.measure(ctx, o, s, l, nodes, to, k.megabytes)
 	stopped := l.Stop()
 	if stopped != nil {
-		fmt.Fprintf(progress, "bench: %s, other clients: %v\n", k.subject, stopped)
+		fmt.Fprintf(progress, "bench: %s, background clients: %v\n", k.subject, stopped)
 	}
 	r.recordBackground(windows, stopped)
 	if err = errors.Join(err, s.checkAlive()); ctx.Err() != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-const largeHead = "failed | others' errors |"
+const largeHead = "failed | background errors |"
 
 // TestLarge runs every case with a 1 MB value.
 func TestLarge(t *testing.T) {
@@ -60,8 +60,8 @@ func TestLargeFails(t *testing.T) {
 	o.write(&out, []largeCase{redis, node}, map[largeCase][]*largeResult{redis: {good(1), good(2)}, node: {good(3), refused}})
 	rows := cells(t, out.String(), largeHead)
 	for i, want := range []string{
-		"100 | redis-server | the owner | 1500.00 | 1.00 | 1500.00 | 1.00 | 1.00, 2.00, 2.00 | 150 | 150 | 0 | 0",
-		"100 | ringcache-1 | the owner | - | - | - | - | 1.00, -, - | - | - | 1 | 0",
+		"100 | redis-server | the primary | 1500.00 | 1.00 | 1500.00 | 1.00 | 1.00, 2.00, 2.00 | 150 | 150 | 0 | 0",
+		"100 | ringcache-1 | the primary | - | - | - | - | 1.00, -, - | - | - | 1 | 0",
 	} {
 		if got := strings.Join(rows[i], " | "); got != want {
 			t.Errorf("%s, want\n%s", got, want)

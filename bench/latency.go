@@ -24,20 +24,21 @@ type latencyOptions struct {
 func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 	var o latencyOptions
 	fs := newFlagSet("bench latency", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.keys, "keys", 100_000, "different keys (less with large values)")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
-	fs.DurationVar(&o.span, "span", 5*time.Second, "how long each subject is measured in a round")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys (fewer with large values)")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.DurationVar(&o.span, "span", 5*time.Second, "duration of each measurement")
 	fs.Uint64Var(&o.setPercent, "set", 50, "percent of the requests that are SET; the others are GET")
-	rates := fs.String("rate", "20000", "requests per second, comma separated")
-	clients := fs.String("clients", "50", "numbers of connections, comma separated")
-	sizes := fs.String("size", "32", "bytes of a value, comma separated")
-	subjects := fs.String("subjects", strings.Join(allSubjects, ","), "what to measure, comma separated; a path is another build of cached, and may follow a subject and a colon")
+	rates := fs.String("rate", "20000", "requests per second, comma-separated")
+	clients := fs.String("clients", "50", "connection counts, comma-separated")
+	sizes := fs.String("size", "32", "value size in bytes, comma-separated")
+	subjects := fs.String("subjects", strings.Join(allSubjects, ","), "subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.keys < 1 || o.threads < 0 || o.span <= 0 || o.setPercent > 100 {
-		return nil, fmt.Errorf("-rounds, -keys and -span are over 0, -set is 0 to 100 (%w)", errUsage)
+		return nil, fmt.Errorf("-rounds, -keys and -span must be positive, -set must be 0 to 100 (%w)", errUsage)
 	}
 	o.subjects = strings.Split(*subjects, ",")
 	for _, list := range []struct {
@@ -127,9 +128,9 @@ func (r latencyResult) String() string {
 	}, " | ") + " |"
 }
 
-const latencyHeader = "answered/s | p50 ms | p99 ms | p99.9 ms | max ms | CPU us/request |"
+const latencyHeader = "replies/s | p50 ms | p99 ms | p99.9 ms | max ms | CPU µs/request |"
 
-const latencyCaption = "latency counts from when a request was due; max is that of all rounds"
+const latencyCaption = "latency is measured from the scheduled send time; max covers all rounds"
 
 // latencyCase identifies a row of `bench latency`.
 type latencyCase struct {
@@ -155,13 +156,13 @@ func runLatency(ctx context.Context, o *latencyOptions, stdout, stderr io.Writer
 		missing, err = o.forEachSubject(ctx, dir, func(s *subject) error { return o.measureAll(ctx, s, &all, round+1, stderr) })
 	}
 	for _, m := range missing {
-		fmt.Fprintf(stdout, "left out: %s\n", m)
+		fmt.Fprintf(stdout, "skipped: %s\n", m)
 	}
 	if len(all.rows) > 0 {
 		all.write(stdout, o)
 	}
 	if err != nil {
-		return fmt.Errorf("not all was measured: %w", err)
+		return fmt.Errorf("incomplete run: %w", err)
 	}
 	return nil
 }
@@ -188,7 +189,7 @@ func (o *latencyOptions) measureAll(ctx context.Context, s *subject, all *latenc
 					all.rows = append(all.rows, k)
 				}
 				all.runs[k] = append(all.runs[k], r)
-				fmt.Fprintf(progress, "round %d  %-22s %7d/s %5d B %4d clients  p99 %6.2f ms  %5.2f us CPU a request\n", round, s.name, rate, size,
+				fmt.Fprintf(progress, "round %d  %-22s %7d/s %5d B %4d clients  p99 %6.2f ms  %5.2f µs CPU/request\n", round, s.name, rate, size,
 					clients, r.p99Milli, r.cpuMicro)
 			}
 		}

@@ -150,7 +150,7 @@ func TestScaling(t *testing.T) {
 	if err := runScaling(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	if rows := cells(t, out.String(), "requests/s ratio | CPU ratio |"); len(rows) != 4 {
+	if rows := cells(t, out.String(), "ops/s ratio | CPU ratio |"); len(rows) != 4 {
 		t.Errorf("%d rows in\n%s", len(rows), out.String())
 	}
 	if rows := cells(t, out.String(), latencyHeader); len(rows) != 2 {

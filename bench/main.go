@@ -1,24 +1,16 @@
-// Command bench compares ringcache with Redis, Redis Cluster, twemproxy and memcached. It measures these subjects in
+// Command bench compares ringcache with Redis, Redis Cluster, Valkey, twemproxy and memcached. It measures them in
 // interleaved rounds, so that drift in the machine's speed affects all alike. On a noisy machine, the most reliable
 // metric is server CPU time per request.
 //
 // Without a subcommand it measures throughput and memory, with redis-benchmark or, for memcached, with bench/load:
 //
 //	go run ./bench    # GET and SET at pipeline depths 1, 16 and 64
-//	go run ./bench -report docs/benchmarks -size 32,1024,16384 -clients 50,1,1000
+//	go run ./bench -report bin/report -size 32,1024,16384 -clients 50,1,1000
 //	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
 //
-// The subcommands are:
+// `bench -h` lists the subcommands. `bench report` generates docs/benchmarks.md; its code is in report*.go.
 //
-//	latency -rate 20000               # latency at a fixed request rate
-//	scaling                           # gain from nodes and threads; cost of forwarding
-//	memory -keys 2000000 -delete 90   # resident memory per key, and after deletion
-//	sync -keys 2000000                # full sync and rebalance, and their effect on clients
-//	large -mb 1,10,100,512            # time and memory for large values, and their effect on clients
-//	pubsub -subscribers 1,100,10000   # message throughput and CPU time
-//	idle -nodes 3,10,20               # CPU time of idle nodes
-//
-// Except in scaling, a subject can be the path of another build of cached (./old/cached), to evaluate a change.
+// In -subjects, a subject can be the path of another build of cached (./old/cached), to evaluate a change.
 package main
 
 import (
@@ -45,6 +37,22 @@ type options struct {
 
 const exitUsage = 2
 
+const usage = `Usage: bench [SUBCOMMAND] [flags]
+
+  report    measure a fixed suite, and generate docs/benchmarks.md (make bench)
+  render    generate that page again from the saved results
+  latency   latency at a fixed request rate
+  scaling   gain from nodes and threads; cost of forwarding
+  memory    resident memory per key, also after deletion
+  sync      full sync and rebalance, and their effect on clients
+  large     time and memory for large values, and their effect on clients
+  pubsub    message throughput and CPU time
+  idle      CPU time of idle nodes
+
+Run bench SUBCOMMAND -h for its flags. Without a subcommand, bench compares throughput and memory:
+
+`
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := mainErr(ctx, os.Args[1:])
@@ -61,11 +69,15 @@ func main() {
 }
 
 // errUsage is wrapped by errors about invalid flags.
-var errUsage = errors.New("bench -h and bench latency|scaling|memory|sync|large|pubsub|idle -h show how")
+var errUsage = errors.New("add -h for usage")
 
 func mainErr(ctx context.Context, args []string) error {
 	if len(args) > 0 {
 		switch args[0] {
+		case "report":
+			return subcommand(ctx, args[1:], parseReport, runReport)
+		case "render":
+			return subcommand(ctx, args[1:], parseRender, runRender)
 		case "memory":
 			return subcommand(ctx, args[1:], parseMemory, runMemory)
 		case "idle":
@@ -114,7 +126,7 @@ func parseFlags(fs *flag.FlagSet, args []string) error {
 		return fmt.Errorf("%w (%w)", err, errUsage)
 	}
 	if fs.NArg() > 0 {
-		return fmt.Errorf("%q is not expected (%w)", fs.Arg(0), errUsage)
+		return fmt.Errorf("unexpected argument %q (%w)", fs.Arg(0), errUsage)
 	}
 	return nil
 }
@@ -125,7 +137,7 @@ func parseCounts(flagName, text string) ([]int, error) {
 	for s := range strings.SplitSeq(text, ",") {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("-%s: %q is no positive number (%w)", flagName, s, errUsage)
+			return nil, fmt.Errorf("-%s: %q is not a positive integer (%w)", flagName, s, errUsage)
 		}
 		list = append(list, n)
 	}
@@ -135,29 +147,29 @@ func parseCounts(flagName, text string) ([]int, error) {
 func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 	var o options
 	fs := newFlagSet("bench", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.requests, "requests", 1_000_000, "requests a round at pipeline 16 (less at smaller pipelines and with large values)")
-	fs.IntVar(&o.keys, "keys", 100_000, "different keys (less with large values)")
-	fs.IntVar(&o.memoryKeys, "memory-keys", 1_000_000, "keys with which memory is measured; 0 = not at all")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
-	fs.StringVar(&o.report, "report", "", "directory for a page with charts; none = tables are printed only")
-	pipelines := fs.String("pipeline", "1,16,64", "pipeline depths, comma separated")
-	sizes := fs.String("size", "32", "bytes of a value, comma separated")
-	clients := fs.String("clients", "50", "numbers of connections, comma separated")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.requests, "requests", 1_000_000, "requests per round at pipeline 16 (fewer at smaller pipelines and with large values)")
+	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys (fewer with large values)")
+	fs.IntVar(&o.memoryKeys, "memory-keys", memoryKeyCount, "number of keys for the memory measurement; 0 skips it")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.StringVar(&o.report, "report", "", "also write the tables and charts to this `directory`")
+	pipelines := fs.String("pipeline", "1,16,64", "pipeline depths, comma-separated")
+	sizes := fs.String("size", "32", "value size in bytes, comma-separated")
+	clients := fs.String("clients", "50", "connection counts, comma-separated")
 	tests := fs.String("tests", "get,set",
-		"tests, comma separated: those of redis-benchmark, or default for its default list; script; and for transactions multi, multi-apart, "+strings.Join(fixedTests, ", "))
+		"tests, comma-separated: any redis-benchmark test, default (its default list), script, or the transactions multi, multi-apart, "+strings.Join(fixedTests, ", "))
 	subjects := fs.String("subjects", strings.Join(allSubjects, ","),
-		"what to measure, comma separated; a path is another build of cached, and may follow a subject and a colon; all: "+strings.Join(knownSubjects, ","))
+		"subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary; all: "+strings.Join(knownSubjects, ","))
 	fs.Usage = func() {
-		fmt.Fprintln(stderr, "bench compares speed and memory. Flags:")
+		fmt.Fprint(stderr, usage)
 		fs.PrintDefaults()
-		fmt.Fprintln(stderr, "Other measurements have flags of their own: bench latency|scaling|memory|sync|large|pubsub|idle -h")
 	}
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.requests < 1 || o.keys < 1 || o.memoryKeys < 0 || o.threads < 0 {
-		return nil, fmt.Errorf("-rounds, -requests and -keys are over 0, -memory-keys and -threads not under it (%w)", errUsage)
+		return nil, fmt.Errorf("-rounds, -requests and -keys must be positive, -memory-keys and -threads must not be negative (%w)", errUsage)
 	}
 	o.tests, o.subjects = strings.Split(*tests, ","), strings.Split(*subjects, ",")
 	if *tests == "default" {

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ringcache/ringcache/bench/load"
@@ -20,14 +21,19 @@ type measurement struct {
 	rps                           float64 // requests per second
 	p50Milli, p99Milli, p999Milli float64
 	cpuMicro                      float64 // CPU time of all the subject's processes, user and system, per request
+	clientCores                   float64 // cores that the load generator kept busy
 }
 
-// measure drives one subject and takes the CPU time of its processes before and after.
+// measure prepares the keyspace and runs one workload.
 func measure(ctx context.Context, o *options, s *subject, p *point) (m measurement, err error) {
 	if err := o.prepare(ctx, s, p); err != nil {
 		return m, err
 	}
-	requests := o.requestsAt(p)
+	return o.drive(ctx, s, p, o.requestsAt(p))
+}
+
+// drive sends the requests, and takes the CPU time of servers and load generator before and after.
+func (o *options) drive(ctx context.Context, s *subject, p *point, requests int) (m measurement, err error) {
 	var traffic load.Options
 	if p.driver == driverOwn {
 		if traffic, err = o.ownTraffic(ctx, s, p); err != nil {
@@ -38,6 +44,7 @@ func measure(ctx context.Context, o *options, s *subject, p *point) (m measureme
 	if err != nil {
 		return m, err
 	}
+	began, clientBefore := time.Now(), clientCPU()
 	if p.driver == driverOwn {
 		m, err = driveClosed(ctx, &traffic, p, requests)
 	} else {
@@ -48,7 +55,18 @@ func measure(ctx context.Context, o *options, s *subject, p *point) (m measureme
 	}
 	after, err := s.cpuMicros()
 	m.cpuMicro = float64(after-before) / float64(requests)
+	m.clientCores = (clientCPU() - clientBefore).Seconds() / time.Since(began).Seconds()
 	return m, err
+}
+
+// clientCPU returns the CPU time of this process and its exited children, which excludes running servers.
+func clientCPU() (total time.Duration) {
+	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
+		var u syscall.Rusage
+		_ = syscall.Getrusage(who, &u) // fails only for invalid arguments
+		total += time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	}
+	return total
 }
 
 func (o *options) driveRedis(ctx context.Context, s *subject, p *point, requests int) (m measurement, err error) {
@@ -143,13 +161,14 @@ func driveClosed(ctx context.Context, t *load.Options, p *point, requests int) (
 // first line that reaches it, such as "99.902% <= 3.023 milliseconds (cumulative count 99904)".
 //
 // With --cluster, the threads stop only on a 250 ms tick, so the summary includes idle time. The rate then comes from
-// the last progress line ("GET: rps=1.0 (overall: 1.0) ..."), and is NaN if there is none.
+// the last progress line ("GET: rps=1.0 (overall: 1.0) ..."), and is NaN if there is none. The first line does not
+// count, because it is printed after a millisecond.
 func parseBenchmark(text string) (m measurement, err error) {
 	ticked := 0.0
 	progress, _, threads := strings.Cut(text, "multi-thread: yes")
 	if threads {
 		// A progress line has two "overall" values. The first is the rate.
-		if at := strings.LastIndex(progress, "rps="); at >= 0 {
+		if at := strings.LastIndex(progress, "rps="); at > strings.Index(progress, "rps=") {
 			_, overall, _ := strings.Cut(progress[at:], "(overall: ")
 			text, _, _ := strings.Cut(overall, ")")
 			ticked, _ = strconv.ParseFloat(text, 64) // stays 0 if the line has no rate

@@ -53,6 +53,7 @@ func TestParseClusterRate(t *testing.T) {
 	threads := "  multi-thread: yes\n  threads: 3\n"
 	for text, want := range map[string]float64{
 		lines + threads + printed: 500000, threads + printed: math.NaN(), lines + printed: 467289.72,
+		"GET: rps=4.0 (overall: 1000.0)\r" + threads + printed: math.NaN(),
 	} {
 		if m, err := parseBenchmark(text); err != nil || m.rps != want && !(math.IsNaN(m.rps) && math.IsNaN(want)) {
 			t.Errorf("%v ops/s, want %v; %v", m.rps, want, err)

@@ -24,15 +24,16 @@ type memoryOptions struct {
 func parseMemory(args []string, stderr io.Writer) (*memoryOptions, error) {
 	var o memoryOptions
 	fs := newFlagSet("bench memory", stderr)
-	sizes := fs.String("keys", "2000000", "numbers of keys, comma separated")
+	sizes := fs.String("keys", strconv.Itoa(memoryKeyCount), "key counts, comma-separated")
 	subjects := fs.String("subjects", subjectRedis+","+subjectNode,
-		"what to measure, one after the other, comma separated; a path is another build of cached, and may follow a subject and a colon")
-	fs.IntVar(&o.data.keyLen, "key", 17, "bytes of a key")
-	fs.IntVar(&o.data.valueLen, "value", 32, "bytes of a value")
-	fs.BoolVar(&o.data.ttl, "ttl", false, "keys have an expiry, hours away")
+		"subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary")
+	fs.IntVar(&o.data.keyLen, "key", memoryKeyLen, "key size in bytes")
+	fs.IntVar(&o.data.valueLen, "value", memoryValueLen, "value size in bytes")
+	fs.BoolVar(&o.data.ttl, "ttl", false, "give each key a TTL of several hours")
 	fs.Uint64Var(&o.data.deletePercent, "delete", 0, "percent of the keys that are then deleted at random")
-	fs.Uint64Var(&o.data.seed, "seed", 1, "seed of values, expiries and of what is deleted")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
+	fs.Uint64Var(&o.data.seed, "seed", 1, "random seed for values, TTLs and deletions")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func runMemory(ctx context.Context, o *memoryOptions, stdout, stderr io.Writer) 
 		for _, name := range o.subjects {
 			f, err := measureMemory(ctx, o, dir, name, uint64(n), stderr)
 			if errors.Is(err, errMissing) {
-				fmt.Fprintln(stderr, "bench: left out:", err)
+				fmt.Fprintln(stderr, "bench: skipped:", err)
 				continue
 			}
 			if err != nil {
@@ -105,7 +106,7 @@ func measureMemory(ctx context.Context, o *memoryOptions, dir, name string, keys
 	if f.loaded, err = s.load(ctx, &d, func(uint64) bool { return true }); err != nil {
 		return f, err
 	}
-	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident, %.1f before  %8.0f SET/s  %.2f us CPU a SET\n", name, keys,
+	fmt.Fprintf(progress, "%-14s %9d keys  %7.1f MB resident, %.1f before  %8.0f SET/s  %.2f µs CPU/SET\n", name, keys,
 		mb(f.loaded.resident.bytes), mb(f.loaded.empty.bytes), f.loaded.rate(), f.loaded.cpuMicro())
 	if d.deletePercent == 0 {
 		return f, nil

@@ -2,12 +2,17 @@ package main
 
 import "context"
 
-const overheadValueLen = 32
+// Overhead per key depends on the count and the lengths, so all memory measurements share these defaults.
+const (
+	memoryKeyCount = 2_000_000
+	memoryKeyLen   = 17
+	memoryValueLen = 32
+)
 
 // overhead stores n small keys in a fresh subject. It returns the resident bytes that each stored copy of a key takes
 // beyond the key and value themselves.
 func (s *subject) overhead(ctx context.Context, n int) (float64, error) {
-	d := &dataset{keys: uint64(n), keyLen: benchKeyLen, valueLen: overheadValueLen, seed: 1}
+	d := &dataset{keys: uint64(n), keyLen: memoryKeyLen, valueLen: memoryValueLen, seed: 1}
 	empty, err := s.settle(ctx)
 	if err != nil {
 		return 0, err

@@ -7,21 +7,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/ringcache/ringcache/client"
 )
-
-// requireProgram returns errMissing, with the Debian package to install, if program is not in PATH.
-func requireProgram(program, debian string) error {
-	if _, err := exec.LookPath(program); err != nil {
-		return fmt.Errorf("%w: %s (Debian: apt-get install %s)", errMissing, program, debian)
-	}
-	return nil
-}
 
 func ping(ctx context.Context, c *client.Conn) error {
 	_, err := c.Do(ctx, "PING")
@@ -38,7 +29,11 @@ func (s *subject) startRedis(ctx context.Context, more ...string) error {
 
 // launchRedis is like startRedis, but does not wait.
 func (s *subject) launchRedis(more ...string) error {
-	if err := requireProgram("redis-server", "redis-server"); err != nil {
+	program := subjectRedis
+	if s.name == subjectValkey {
+		program = subjectValkey
+	}
+	if err := s.requireProgram(program); err != nil {
 		return err
 	}
 	port := freePorts(1)[0]
@@ -46,7 +41,7 @@ func (s *subject) launchRedis(more ...string) error {
 		s.port = port
 	}
 	args := append([]string{"--port", strconv.Itoa(port), "--save", "", "--appendonly", "no", "--dir", s.dir}, more...)
-	if err := s.start("redis-server", args...); err != nil {
+	if err := s.start(program, args...); err != nil {
 		return err
 	}
 	s.ports = append(s.ports, port)
@@ -57,12 +52,13 @@ func (s *subject) launchRedis(more ...string) error {
 const redisClusterNodes = 6
 
 func (s *subject) startRedisCluster(ctx context.Context) error {
-	if err := requireProgram("redis-cli", "redis-tools"); err != nil {
+	if err := s.requireProgram("redis-cli"); err != nil {
 		return err
 	}
 	create := []string{"--cluster", "create"}
 	for i := range redisClusterNodes {
-		if err := s.startRedis(ctx, "--cluster-enabled", "yes", "--cluster-config-file", fmt.Sprintf("nodes-%d.conf", i)); err != nil {
+		if err := s.startRedis(ctx, "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0",
+			"--cluster-config-file", fmt.Sprintf("nodes-%d.conf", i)); err != nil {
 			return err
 		}
 		create = append(create, addr(s.ports[i]))
@@ -113,7 +109,7 @@ const proxyConfig = `bench:
 
 // startProxy starts twemproxy in front of independent redis-servers.
 func (s *subject) startProxy(ctx context.Context) error {
-	if err := requireProgram("nutcracker", "nutcracker"); err != nil {
+	if err := s.requireProgram("nutcracker"); err != nil {
 		return err
 	}
 	ports := freePorts(2) // client port and mandatory stats port
@@ -140,7 +136,7 @@ func (s *subject) startProxy(ctx context.Context) error {
 const memcachedMemory = "8192"
 
 func (s *subject) startMemcached(ctx context.Context) error {
-	if err := requireProgram("memcached", "memcached"); err != nil {
+	if err := s.requireProgram("memcached"); err != nil {
 		return err
 	}
 	s.port = freePorts(1)[0]

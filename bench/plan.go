@@ -47,7 +47,7 @@ func (o *options) plan() [][]point {
 // drives reports whether s is to be measured with p's load generator and test.
 func (p *point) drives(s *subject) bool {
 	if p.driver == driverOwn {
-		return s.memcached && !isOwn(p.test) || !s.memcached && (single(s.name) || isOwn(p.test) && !s.clusterAware)
+		return s.memcached && !isOwn(p.test) || !s.memcached && (oneProcess(s.name) || isOwn(p.test) && !s.clusterAware)
 	}
 	return !s.memcached
 }

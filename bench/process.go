@@ -17,9 +17,12 @@ import (
 type launcher struct {
 	newCommand func(ctx context.Context, name string, args ...string) *exec.Cmd
 	build      func(ctx context.Context, dir string) error
+
+	redisDir, valkeyDir string // "" = search PATH
 }
 
 func (l launcher) command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	name = l.path(name)
 	if l.newCommand != nil {
 		return l.newCommand(ctx, name, args...)
 	}
@@ -54,7 +57,7 @@ func (s *subject) start(path string, args ...string) error {
 }
 
 // errExited means that a process exited unexpectedly, which invalidates the subject's measurements.
-var errExited = errors.New("has ended")
+var errExited = errors.New("exited unexpectedly")
 
 // checkAlive returns an error with the last log line if one of the subject's processes has exited.
 func (s *subject) checkAlive() error {

@@ -25,19 +25,20 @@ type pubSubOptions struct {
 func parsePubSub(args []string, stderr io.Writer) (*pubSubOptions, error) {
 	var o pubSubOptions
 	fs := newFlagSet("bench pubsub", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
-	fs.IntVar(&o.size, "size", 32, "bytes of a message")
-	fs.DurationVar(&o.span, "span", time.Second, "how long messages are published for each figure")
-	subscribers := fs.String("subscribers", "1,100,10000", "numbers of subscribers, comma separated")
-	pipelines := fs.String("pipeline", "1,64", "pipeline depths of the publisher, comma separated")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
+	fs.IntVar(&o.size, "size", 32, "message size in bytes")
+	fs.DurationVar(&o.span, "span", time.Second, "duration of each measurement")
+	subscribers := fs.String("subscribers", "1,100,10000", "subscriber counts, comma-separated")
+	pipelines := fs.String("pipeline", "1,64", "pipeline depths of the publisher, comma-separated")
 	subjects := fs.String("subjects", subjectRedis+","+subjectNode+","+subjectAware+","+subjectCluster,
-		"what to measure, comma separated; the others are compared with the first. The publisher of "+subjectAware+" asks the channel's primary, and that of "+subjectCluster+" another node")
+		"subjects, comma-separated; the others are compared with the first. The publisher of "+subjectAware+" connects to the channel's primary, and that of "+subjectCluster+" to another node")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.threads < 0 || o.size < 0 || o.span <= 0 {
-		return nil, fmt.Errorf("-rounds and -span are over 0, -threads and -size not under it (%w)", errUsage)
+		return nil, fmt.Errorf("-rounds and -span must be positive, -threads and -size must not be negative (%w)", errUsage)
 	}
 	var err error
 	if o.subjects, err = parseRingcacheOrRedis(*subjects); err != nil {
@@ -72,7 +73,7 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 			for _, n := range o.subscribers {
 				err := o.measureDelivery(ctx, s, n, func(k fanoutCase, d fanoutResult) {
 					runs[k] = append(runs[k], d)
-					fmt.Fprintf(stderr, "round %d  %-20s %5d subscribers, pipeline %-4d %9.0f messages a second  %7.2f µs each\n", round+1, s.name, n, k.depth, d.perSecond, d.cpuMicro)
+					fmt.Fprintf(stderr, "round %d  %-20s %5d subscribers, pipeline %-4d %9.0f messages/s  %7.2f µs each\n", round+1, s.name, n, k.depth, d.perSecond, d.cpuMicro)
 				})
 				if err != nil {
 					return err
@@ -81,7 +82,7 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 			return nil
 		})
 		for _, what := range missing {
-			fmt.Fprintln(stderr, "bench: left out:", what)
+			fmt.Fprintln(stderr, "bench: skipped:", what)
 		}
 	}
 	if len(runs) > 0 {
@@ -92,7 +93,7 @@ func runPubSub(ctx context.Context, o *pubSubOptions, stdout, stderr io.Writer) 
 
 func (o *pubSubOptions) print(w io.Writer, runs map[fanoutCase][]fanoutResult) {
 	fmt.Fprintf(w, "One publisher, messages of %d bytes; %s. Ratios are to %s.\n\n", o.size, roundsOf(runs), o.subjects[0])
-	fmt.Fprintln(w, "| subscribers | pipeline | subject | delivered a second | ratio | µs of processor for each | ratio |\n|---|---|---|---|---|---|---|")
+	fmt.Fprintln(w, "| subscribers | pipeline | subject | deliveries/s | ratio | CPU µs/delivery | ratio |\n|---|---|---|---|---|---|---|")
 	middle := func(k fanoutCase) fanoutResult {
 		var rates, times []float64
 		for _, d := range runs[k] {

@@ -21,7 +21,7 @@ func TestPubSub(t *testing.T) {
 	if err := runPubSub(t.Context(), o, &out, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	rows := cells(t, out.String(), "for each | ratio |")
+	rows := cells(t, out.String(), "CPU µs/delivery | ratio |")
 	if len(rows) != 8 {
 		t.Fatalf("%d rows in\n%s", len(rows), out.String())
 	}

@@ -20,19 +20,19 @@ type scalingOptions struct {
 func parseScaling(args []string, stderr io.Writer) (*scalingOptions, error) {
 	o := scalingOptions{options: options{tests: []string{"get", "set"}, clients: []int{50}, sizes: []int{32}, subjects: []string{subjectAware}}}
 	fs := newFlagSet("bench scaling", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
-	fs.IntVar(&o.requests, "requests", 1_000_000, "requests a round at pipeline 16 (less at smaller pipelines)")
-	fs.IntVar(&o.keys, "keys", 100_000, "different keys")
-	fs.IntVar(&o.rate, "rate", 10_000, "requests per second at which proxied requests are compared with direct ones")
-	fs.DurationVar(&o.span, "span", 5*time.Second, "how long these are measured in a round")
-	nodes := fs.String("nodes", "1,2,3", "numbers of nodes, comma separated")
-	threads := fs.String("threads", "1,2", "numbers of threads of each node, comma separated")
-	pipelines := fs.String("pipeline", "16", "pipeline depths, comma separated")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
+	fs.IntVar(&o.requests, "requests", 1_000_000, "requests per round at pipeline 16 (fewer at smaller pipelines)")
+	fs.IntVar(&o.keys, "keys", 100_000, "number of distinct keys")
+	fs.IntVar(&o.rate, "rate", 10_000, "requests per second at which forwarded requests are compared with direct ones")
+	fs.DurationVar(&o.span, "span", 5*time.Second, "duration of each fixed-rate measurement")
+	nodes := fs.String("nodes", "1,2,3", "node counts, comma-separated")
+	threads := fs.String("threads", "1,2", "thread counts per node, comma-separated")
+	pipelines := fs.String("pipeline", "16", "pipeline depths, comma-separated")
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
 	if o.rounds < 1 || o.requests < 1 || o.keys < 1 || o.rate < 1 || o.span <= 0 {
-		return nil, fmt.Errorf("all numbers are over 0 (%w)", errUsage)
+		return nil, fmt.Errorf("all numbers must be positive (%w)", errUsage)
 	}
 	var errs [3]error
 	o.nodes, errs[0] = parseCounts("nodes", *nodes)
@@ -65,9 +65,9 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 		}
 		direct, proxied = append(direct, d), append(proxied, p)
 	}
-	fmt.Fprintf(stdout, "%d clients of bench/load that know the slots, values of %d bytes; %s; ratios to the first line of a test.\n"+
-		"All share the processors.\n\n", o.clients[0], o.sizes[0], roundsOf(t.runs))
-	fmt.Fprintln(stdout, "| test | P | cluster | requests/s | p99 ms | CPU us/request | requests/s ratio | CPU ratio |")
+	fmt.Fprintf(stdout, "%d cluster-aware bench/load clients, values of %d bytes; %s; ratios to the first line of a test.\n"+
+		"Nodes and clients share the cores.\n\n", o.clients[0], o.sizes[0], roundsOf(t.runs))
+	fmt.Fprintln(stdout, "| test | P | cluster | ops/s | p99 ms | CPU µs/request | ops/s ratio | CPU ratio |")
 	fmt.Fprintln(stdout, "|---|---|---|---|---|---|---|---|")
 	for _, p := range t.points {
 		for _, name := range t.subjects {
@@ -76,11 +76,11 @@ func runScaling(ctx context.Context, o *scalingOptions, stdout, stderr io.Writer
 				formatCell(t.median(k, cpu), 2), formatCell(t.ratio(k, base, rps), 2), formatCell(t.ratio(k, base, cpu), 2))
 		}
 	}
-	fmt.Fprintf(stdout, "\nOne of two nodes without replicas, half GET and half SET, %d requests/s; %s; %s\n\n", o.rate,
+	fmt.Fprintf(stdout, "\nOne of two nodes without replicas, half GET and half SET, %d ops/s; %s; %s\n\n", o.rate,
 		roundsOf(map[string][]latencyResult{"direct": direct}), latencyCaption)
 	fmt.Fprintln(stdout, "| keys of |", latencyHeader)
 	fmt.Fprintln(stdout, "|---|---|---|---|---|---|---|")
-	fmt.Fprintf(stdout, "| the node that is asked | %s\n| the other node | %s\n", medians(direct), medians(proxied))
+	fmt.Fprintf(stdout, "| the connected node | %s\n| the other node | %s\n", medians(direct), medians(proxied))
 	return nil
 }
 

@@ -38,6 +38,7 @@ const manyMembers = 1_000_000_000
 
 var scenarios = map[string]scenario{
 	"set": {fill: "set", kind: fillKeys}, "get": {fill: "set", kind: fillKeys},
+	testMulti: {fill: "set", kind: fillKeys}, testCrossSlot: {fill: "set", kind: fillKeys}, testScript: {fill: "set", kind: fillKeys},
 	"lpop": {fill: "lpush"}, "rpop": {fill: "lpush"}, "spop": {fill: "sadd"}, "zpopmin": {fill: "zadd"},
 	"lrange_100": {fill: "lpush", kind: fillFew, command: []string{"LRANGE", "mylist", "0", "99"}},
 	"lrange_300": {fill: "lpush", kind: fillFew, command: []string{"LRANGE", "mylist", "0", "299"}},
@@ -88,6 +89,10 @@ func (o *options) prepare(ctx context.Context, s *subject, p *point) error {
 	case fillKeys:
 		keys = o.keysAt(p.size)
 		requests = fillTimes * keys
+		if s.clusterAware && keys < o.keys && p.size <= largeValue {
+			// With so few keys per slot, a pipelined fill would leave many slots empty, and GET would measure misses.
+			fill.depth, requests = 1, fillTimes*max(keys, client.TotalSlots)
+		}
 	case fillFew:
 		requests = fewElements
 	case fillPerRequest:

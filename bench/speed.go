@@ -5,21 +5,20 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"time"
 )
 
 // run measures speed and memory, prints tables, and writes the report if one is asked for.
 func run(ctx context.Context, o *options, args []string, stdout, stderr io.Writer) error {
-	if _, err := exec.LookPath("redis-benchmark"); err != nil {
-		return fmt.Errorf("%w (Debian: apt-get install redis-tools)", err)
+	if err := o.requireProgram("redis-benchmark"); err != nil {
+		return err
 	}
 	dir, err := o.newWorkDir(ctx, o.subjects)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	r := report{date: time.Now(), args: args, options: o, table: newTable()}
+	r := speedTables{date: time.Now(), args: args, options: o, table: newTable()}
 	r.missing, err = measureSpeed(ctx, o, dir, r.table, stderr)
 	if len(r.table.points) == 0 {
 		return err
@@ -32,7 +31,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 				return err
 			}
 			r.bytes[s.name] = n
-			fmt.Fprintf(stderr, "%-22s %6.1f bytes a key over key and value\n", s.name, n)
+			fmt.Fprintf(stderr, "%-22s %6.1f bytes of overhead per key\n", s.name, n)
 			return nil
 		})
 	}
@@ -40,7 +39,7 @@ func run(ctx context.Context, o *options, args []string, stdout, stderr io.Write
 	r.env = o.detectEnvironment(context.WithoutCancel(ctx), r.table.subjects)
 	r.write(stdout, nil)
 	if err != nil {
-		return fmt.Errorf("not all was measured: %w", err)
+		return fmt.Errorf("incomplete run: %w", err)
 	}
 	if o.report == "" {
 		return nil
@@ -63,7 +62,7 @@ func measureSpeed(ctx context.Context, o *options, dir string, t *table, progres
 						return err
 					}
 					t.add(s.name, p, m)
-					fmt.Fprintf(progress, "round %d  %-22s %-13s %-4s P=%-3d %5d B %4d clients %9s req/s  p99 %6.2f ms  %5.2f us CPU a request\n",
+					fmt.Fprintf(progress, "round %d  %-22s %-13s %-4s P=%-3d %5d B %4d clients %9s ops/s  p99 %6.2f ms  %5.2f µs CPU/request\n",
 						round+1, s.name, p.driver, p.test, p.depth, p.size, p.clients, formatCell(m.rps, 0), m.p99Milli, m.cpuMicro)
 				}
 				return nil

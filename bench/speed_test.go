@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
-var update = flag.Bool("update", false, "write the golden file of testdata anew")
+var update = flag.Bool("update", false, "rewrite golden files and generated pages")
 
 func TestParseSpeed(t *testing.T) {
 	o, err := parseSpeed(strings.Fields("-pipeline 1,16 -size 32,1024 -clients 50,1000 -tests get -subjects redis-server,./old/cached"), io.Discard)
@@ -55,13 +55,13 @@ func TestKeysAt(t *testing.T) {
 }
 
 // figuresOf builds a synthetic report from each subject's speed, in thousands of requests per second.
-func figuresOf(t *testing.T, args string, speeds map[string]float64) *report {
+func figuresOf(t *testing.T, args string, speeds map[string]float64) *speedTables {
 	t.Helper()
 	o, err := parseSpeed(strings.Fields(args), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &report{
+	r := &speedTables{
 		date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), args: strings.Fields(args), options: o, missing: []string{"memcached: not installed: memcached (Debian: ...)"},
 		env: environment{2, "a processor", 4096, "Linux 6", []string{"ringcache v1", "Redis server v=7"}}, table: &table{runs: map[cell][]measurement{}},
 		bytes: map[string]float64{},
@@ -76,7 +76,7 @@ func figuresOf(t *testing.T, args string, speeds map[string]float64) *report {
 		for _, p := range slices.Concat(o.plan()...) {
 			if p.driver == driverRedis {
 				n := speed * 1000 * math.Sqrt(float64(p.depth))
-				r.table.add(name, p, measurement{n, 50_000 / n, 100_000 / n, 200_000 / n, 1e6 / n})
+				r.table.add(name, p, measurement{n, 50_000 / n, 100_000 / n, 200_000 / n, 1e6 / n, 0})
 			}
 		}
 	}
@@ -115,7 +115,7 @@ func TestReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), string(got)); diff != "" {
-		t.Errorf("%s (go test ./bench -run TestReport -update writes it anew):\n%s", golden, diff)
+		t.Errorf("%s (go test ./bench -run TestReport -update rewrites it):\n%s", golden, diff)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range allSubjects {
-		if n := strings.Count(out.String(), " | 50 | "+name+" | "); n < 2 && !strings.Contains(out.String(), "Left out: "+name) {
+		if n := strings.Count(out.String(), " | 50 | "+name+" | "); n < 2 && !strings.Contains(out.String(), "Skipped: "+name) {
 			t.Errorf("%d rows of %s in\n%s", n, name, out.String())
 		}
 	}

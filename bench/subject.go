@@ -20,6 +20,7 @@ import (
 // Names of the systems under test, for -subjects.
 const (
 	subjectRedis        = "redis-server"
+	subjectValkey       = "valkey-server"
 	subjectRedisCluster = "redis-cluster"       // three primaries and three replicas; cluster-aware clients
 	subjectNode         = "ringcache-1"         // one node
 	subjectCluster      = "ringcache-3-proxied" // three nodes, one replica per slot; all clients on the first node
@@ -35,7 +36,7 @@ var allSubjects = []string{
 	subjectRedis, subjectNode, subjectMemcached, subjectProxy, subjectCluster, subjectRedisCluster, subjectAware,
 }
 
-var knownSubjects = append(slices.Clone(allSubjects), subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
+var knownSubjects = append(slices.Clone(allSubjects), subjectValkey, subjectCluster+acksPrimary, subjectAware+acksPrimary, subjectCluster+noColocate)
 
 const (
 	startTimeout = 3 * time.Minute // enough for twenty nodes on two cores
@@ -76,7 +77,7 @@ func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subje
 		}
 	}
 	if len(missing) == len(o.subjects) {
-		return missing, errors.New("nothing is left to measure: " + strings.Join(missing, "; "))
+		return missing, errors.New("no subject is installed: " + strings.Join(missing, "; "))
 	}
 	return missing, nil
 }
@@ -136,8 +137,8 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	}
 	switch {
 	case !slices.Contains(knownSubjects, of):
-		err = fmt.Errorf("there are %s, and paths of cached (%w)", strings.Join(knownSubjects, ", "), errUsage)
-	case kind == subjectRedis:
+		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
+	case kind == subjectRedis || kind == subjectValkey:
 		err = s.startRedis(ctx)
 	case kind == subjectProxy:
 		err = s.startProxy(ctx)
@@ -187,7 +188,7 @@ func parseSingleProcess(list string) ([]string, error) {
 	subjects := strings.Split(list, ",")
 	for _, s := range subjects {
 		if !single(s) {
-			return nil, fmt.Errorf("-subjects: %s is more than one process, or is not known (%w)", s, errUsage)
+			return nil, fmt.Errorf("-subjects: %s is not redis-server, ringcache-1 or the path of a cached binary (%w)", s, errUsage)
 		}
 	}
 	return subjects, nil

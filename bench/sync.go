@@ -29,17 +29,18 @@ type syncOptions struct {
 func parseSync(args []string, stderr io.Writer) (*syncOptions, error) {
 	var o syncOptions
 	fs := newFlagSet("bench sync", stderr)
-	fs.IntVar(&o.rounds, "rounds", 3, "rounds, interleaved")
+	fs.IntVar(&o.rounds, "rounds", 3, "number of interleaved rounds")
 	keys := fs.String("keys", "2000000", "number of keys")
-	fs.IntVar(&o.data.keyLen, "key", 17, "bytes of a key")
-	fs.IntVar(&o.data.valueLen, "value", 32, "bytes of a value")
-	fs.Uint64Var(&o.data.seed, "seed", 1, "seed of values")
-	fs.Float64Var(&o.rate, "rate", 10_000, "requests per second meanwhile, half GET and half SET")
+	fs.IntVar(&o.data.keyLen, "key", 17, "key size in bytes")
+	fs.IntVar(&o.data.valueLen, "value", 32, "value size in bytes")
+	fs.Uint64Var(&o.data.seed, "seed", 1, "random seed for values")
+	fs.Float64Var(&o.rate, "rate", 10_000, "requests per second of the background load, half GET and half SET")
 	fs.IntVar(&o.conns, "clients", 50, "connections")
-	fs.DurationVar(&o.span, "span", 5*time.Second, "how long latency is measured before and after")
-	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 = its default")
+	fs.DurationVar(&o.span, "span", 5*time.Second, "duration of the latency measurements before and after the sync")
+	fs.IntVar(&o.threads, "threads", 0, "--threads of every ringcache node; 0 uses the default")
 	subjects := fs.String("subjects", subjectRedis+","+subjectNode+","+subjectCluster,
-		"what to measure, comma separated: a cluster gets one more node, others get their first replica; a path is another build of cached, and may follow a subject and a colon")
+		"subjects, comma-separated: a cluster gains a node, a single server its first replica; PATH or SUBJECT:PATH selects another cached binary")
+	o.addProgramFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}
@@ -94,16 +95,16 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 			var s *syncResult
 			s, err = measureSync(ctx, o, dir, name)
 			if errors.Is(err, errMissing) {
-				fmt.Fprintln(stderr, "bench: left out:", err)
+				fmt.Fprintln(stderr, "bench: skipped:", err)
 				err = nil
 				continue
 			}
 			if err != nil {
-				err = fmt.Errorf("not all was measured: %s: %w", name, err)
+				err = fmt.Errorf("incomplete run: %s: %w", name, err)
 				break
 			}
 			runs[name] = append(runs[name], s)
-			fmt.Fprintf(stderr, "round %d  %-20s %6.1f MB, %4s MB/s  p99 %.2f ms before, %s ms meanwhile\n", round+1, name, mb(s.bytes), formatCell(s.mbPerSecond(), 0),
+			fmt.Fprintf(stderr, "round %d  %-20s %6.1f MB, %4s MB/s  p99 %.2f ms before, %s ms during\n", round+1, name, mb(s.bytes), formatCell(s.mbPerSecond(), 0),
 				s.before.Milli(99), formatCell(s.during.Milli(99), 2))
 		}
 		if err != nil {
@@ -117,10 +118,10 @@ func runSync(ctx context.Context, o *syncOptions, stdout, stderr io.Writer) erro
 }
 
 func (o *syncOptions) write(w io.Writer, runs map[string][]*syncResult) {
-	fmt.Fprintf(w, "%d keys of %d bytes with values of %d bytes; %.0f requests/s of %d clients, half GET and half SET; latency counts from when a request was\n"+
-		"due. A cluster gets one more node, and slots move there; others get their first replica. These are %s; worst and errors are of all rounds.\n\n",
+	fmt.Fprintf(w, "%d keys of %d bytes with values of %d bytes; %.0f ops/s of %d clients, half GET and half SET; latency is measured from the scheduled\n"+
+		"send time. A cluster gains a node and rebalances; a single server gains its first replica. These are %s; worst and errors cover all rounds.\n\n",
 		o.data.keys, o.data.keyLen, o.data.valueLen, o.rate, o.conns, roundsOf(runs))
-	fmt.Fprintln(w, "| subject | whole after s | sent MB | MB/s | p50 ms before, joining, during, after | p99 ms | p99.9 ms | worst ms | p99 during/before | errors |")
+	fmt.Fprintln(w, "| subject | in sync after s | sent MB | MB/s | p50 ms before, joining, during, after | p99 ms | p99.9 ms | worst ms | p99 during/before | errors |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|")
 	for _, name := range o.subjects {
 		all := runs[name]

@@ -96,7 +96,9 @@ func roundsOf[K comparable, V any](runs map[K][]V) string {
 }
 
 // oneProcess reports a subject's class: one process, or several nodes. Only subjects of one class are compared.
-func oneProcess(name string) bool { return single(name) || name == subjectMemcached }
+func oneProcess(name string) bool {
+	return single(name) || name == subjectValkey || name == subjectMemcached
+}
 
 // baseline returns the fastest competitor in the subject's class at p, or the first subject of the class if all are
 // builds of ringcache.

@@ -52,13 +52,13 @@ func (v *verdict) check(name string, ratio, bound float64, atLeast bool) string 
 
 func (v *verdict) String() string {
 	if len(v.missed) == 0 {
-		return "reached"
+		return "met"
 	}
-	return "falls short: " + strings.Join(v.missed, ", ")
+	return "missed: " + strings.Join(v.missed, ", ")
 }
 
 // writeTargets prints the rows of targets whose cells were measured.
-func (r *report) writeTargets(w io.Writer) {
+func (r *speedTables) writeTargets(w io.Writer) {
 	var rows strings.Builder
 	for _, goal := range targets {
 		for _, test := range []string{"get", "set"} {
@@ -72,7 +72,7 @@ func (r *report) writeTargets(w io.Writer) {
 			if test == "set" {
 				wanted = goal.set
 			}
-			requests := v.check("requests/s", r.table.ratio(is, peer, rps), wanted, true)
+			requests := v.check("ops/s", r.table.ratio(is, peer, rps), wanted, true)
 			late := fmt.Sprintf("%.2f", r.table.ratio(is, peer, p99))
 			if goal.p99 > 0 {
 				late = v.check("p99", r.table.ratio(is, peer, p99), goal.p99, false)
@@ -82,14 +82,13 @@ func (r *report) writeTargets(w io.Writer) {
 		}
 	}
 	if rows.Len() > 0 {
-		fmt.Fprintf(w, "## Targets\n\nRatios to the peer's figure in the same round, medians; %d clients, values of %d bytes.\n\n", targetClients, targetSize)
-		fmt.Fprintf(w, "| subject | compared with | test | P | requests/s | p99 | CPU a request | |\n|---|---|---|---|---|---|---|---|\n%s\n", &rows)
-		fmt.Fprintf(w, "[What limits it](README.md#what-limits-it) says why the others fall short.\n\n")
+		fmt.Fprintf(w, "## Targets\n\nMedians of the per-round ratios to the peer; %d clients, values of %d bytes.\n\n", targetClients, targetSize)
+		fmt.Fprintf(w, "| subject | compared with | test | P | ops/s | p99 | CPU/request | |\n|---|---|---|---|---|---|---|---|\n%s\n", &rows)
 	}
 	node, redis := r.bytes[subjectNode], r.bytes[subjectRedis]
 	if node > 0 && redis > 0 {
 		var v verdict
-		fmt.Fprintf(w, "Memory of %s over key and value, compared with %s: %s, %s.\n\n", subjectNode, subjectRedis,
-			v.check("bytes a key", node/redis, targetBytes, false), &v)
+		fmt.Fprintf(w, "Memory overhead of %s, relative to %s: %s, %s.\n\n", subjectNode, subjectRedis,
+			v.check("bytes/key", node/redis, targetBytes, false), &v)
 	}
 }

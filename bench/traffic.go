@@ -110,7 +110,7 @@ func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string
 		keys[owner[slot]-1] = append(keys[owner[slot]-1], i)
 	}
 	if slices.ContainsFunc(keys, func(k []uint64) bool { return len(k) == 0 }) {
-		return nil, nil, errors.New("there are too few keys: some primary has none")
+		return nil, nil, errors.New("a primary has no keys; raise -keys")
 	}
 	return addrs, keys, nil
 }

@@ -18,7 +18,7 @@ const MaxDepth = 10_000
 // throughput, and [Start] to measure latency.
 func Closed(ctx context.Context, o Options, depth int, n uint64) (w *Window, took time.Duration, err error) {
 	if depth < 1 || depth > MaxDepth {
-		return nil, 0, fmt.Errorf("load: a pipeline of %d is not 1 to %d", depth, MaxDepth)
+		return nil, 0, fmt.Errorf("pipeline depth is %d, but must be 1 to %d", depth, MaxDepth)
 	}
 	o.setDefaults()
 	ctx, cancel := context.WithCancelCause(ctx)

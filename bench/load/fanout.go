@@ -33,7 +33,7 @@ const maxUnread = 256 << 10
 // the last. size is the message length in bytes.
 func Subscribe(ctx context.Context, addrs []string, channel string, subscribers, size int) (_ *Fanout, err error) {
 	if subscribers < 1 || subscribers > MaxConns {
-		return nil, fmt.Errorf("load: %d subscribers are not 1 to %d", subscribers, MaxConns)
+		return nil, fmt.Errorf("subscriber count is %d, but must be 1 to %d", subscribers, MaxConns)
 	}
 	rest := fmt.Sprintf("$%d\r\n%s\r\n$%d\r\n%s\r\n", len(channel), channel, size, bytes.Repeat([]byte("x"), size))
 	f := &Fanout{request: []byte("*3\r\n$7\r\nPUBLISH\r\n" + rest), message: []byte("*3\r\n$7\r\nmessage\r\n" + rest), got: make([]int, subscribers)}
@@ -63,7 +63,7 @@ func (f *Fanout) subscribe(nc net.Conn, channel string) error {
 	_, _ = io.WriteString(nc, "*2\r\n$9\r\nSUBSCRIBE\r\n"+name)
 	if _, err := io.ReadFull(nc, got); err != nil || string(got) != want {
 		nc.Close()
-		return errors.Join(fmt.Errorf("load: SUBSCRIBE was answered with %q", got), err)
+		return errors.Join(fmt.Errorf("SUBSCRIBE was answered with %q", got), err)
 	}
 	c, err := newConn(nc)
 	if err != nil {
@@ -87,7 +87,7 @@ func (f *Fanout) Close() {
 // total time. After an error, the Fanout can only be closed.
 func (f *Fanout) Run(ctx context.Context, depth int, span time.Duration) (delivered int, took time.Duration, err error) {
 	if depth < 1 || depth > MaxDepth {
-		return 0, 0, fmt.Errorf("load: a pipeline of %d is not 1 to %d", depth, MaxDepth)
+		return 0, 0, fmt.Errorf("pipeline depth is %d, but must be 1 to %d", depth, MaxDepth)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -124,7 +124,7 @@ func (f *Fanout) publish(pipeline []byte, depth int, rd *bufio.Reader) error {
 			return err
 		}
 		if line[0] != ':' {
-			return fmt.Errorf("load: PUBLISH was answered with %q", line)
+			return fmt.Errorf("PUBLISH was answered with %q", line)
 		}
 	}
 	f.published += depth
@@ -143,7 +143,7 @@ func (f *Fanout) receive(ctx context.Context, read, all *atomic.Int64) error {
 		if len(ready) > 0 {
 			lastRead = time.Now()
 		} else if time.Since(lastRead) > DefaultTimeout {
-			return errors.New("load: timed out waiting for messages")
+			return errors.New("timed out waiting for messages")
 		}
 		for _, i := range ready {
 			n, err := unix.Read(f.subscribers[i].fd, buf)
@@ -153,7 +153,7 @@ func (f *Fanout) receive(ctx context.Context, read, all *atomic.Int64) error {
 			case err != nil:
 				return os.NewSyscallError("read", err)
 			case n == 0 || !bytes.HasPrefix(want[f.got[i]%len(f.message):], buf[:n]):
-				return fmt.Errorf("load: a subscriber at %v was closed, or got something else: %.60q", f.subscribers[i].addr, buf[:n])
+				return fmt.Errorf("a subscriber at %v was disconnected or received unexpected data: %.60q", f.subscribers[i].addr, buf[:n])
 			}
 			f.got[i] += n
 			read.Add(int64(n))

@@ -119,7 +119,7 @@ func (w *Window) record(took time.Duration, message string) {
 // Start connects and starts an open-loop load.
 func Start(ctx context.Context, o Options) (*Load, error) {
 	if !(o.Rate > 0 && o.Rate <= MaxRate) {
-		return nil, fmt.Errorf("load: a rate of %g is not over 0 and at most %d", o.Rate, MaxRate)
+		return nil, fmt.Errorf("rate is %g, but must be positive and at most %d", o.Rate, MaxRate)
 	}
 	o.setDefaults()
 	ctx, cancel := context.WithCancel(ctx)
@@ -160,9 +160,9 @@ func (l *Load) open(ctx context.Context) (err error) {
 func dial(ctx context.Context, o *Options) (conns []net.Conn, err error) {
 	switch {
 	case len(o.Addrs) == 0 || o.Request == nil:
-		return nil, errors.New("load: no address, or no request")
+		return nil, errors.New("no address, or no request")
 	case o.Conns < 1 || o.Conns > MaxConns:
-		return nil, fmt.Errorf("load: %d connections are not 1 to %d", o.Conns, MaxConns)
+		return nil, fmt.Errorf("connection count is %d, but must be 1 to %d", o.Conns, MaxConns)
 	}
 	for i := range o.Conns {
 		d := net.Dialer{Timeout: dialTimeout}

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ringcache/ringcache/internal/testenv"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readText(t *testing.T, root, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, name))
+	must(t, err)
+	return string(text)
+}
+
+func wantText(t *testing.T, got any, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(fmt.Sprint(got), part) {
+			t.Errorf("%q is missing in:\n%v", part, got)
+		}
+	}
+}
+
+// renderSynthetic saves and renders results that are 100,000 ops/s and otherwise 0.5, except for the changes.
+func renderSynthetic(t *testing.T, changes map[series][]float64) (root string) {
+	t.Helper()
+	r := results{runInfo: runInfo{
+		Commit: "abc1234", Date: "2026-01-02", CPU: "AMD EPYC 7763 64-Core Processor", Kernel: "Linux 6", Go: "go1", Span: "1s",
+		Versions: slices.Repeat([]string{"Peer 1.2.3"}, 5),
+	}}
+	for _, s := range requiredSeries() {
+		values := []float64{0.5}
+		if changes[s] != nil {
+			values = changes[s]
+		} else if s.metric == metricOps {
+			values = []float64{100_000}
+		}
+		for _, v := range values {
+			r.add(s.cell, s.metric, v)
+		}
+	}
+	root = t.TempDir()
+	must(t, r.save(root))
+	must(t, writeFiles(root, map[string][]byte{readmeFile: []byte("before\n" + blockStart + "old" + blockEnd + "\nafter\n")}))
+	must(t, runRender(t.Context(), &root, io.Discard, io.Discard))
+	return root
+}
+
+func TestVerdictsFollowResults(t *testing.T) {
+	wantText(t, readText(t, renderSynthetic(t, nil), pageFile), "slower\n\nIn no workload.", "faster\n\nIn no workload.", "`abc1234`")
+
+	get, set := pipelined[0], pipelined[1]
+	root := renderSynthetic(t, map[series][]float64{
+		{cell{subjectValkey, get}, metricOps}:     {200_000},
+		{cell{subjectValkey, get}, metricP99}:     {0.25},
+		{cell{subjectNode, get}, metricClientCPU}: {0.95},
+		{cell{subjectCluster, get}, metricOps}:    {90_000, 400_000, 300_000},
+		{cell{subjectAware, get}, metricOps}:      {80_000},
+		{cell{subjectAware, set}, metricOps}:      {20_000},
+	})
+	wantText(t, readText(t, root, pageFile), "peer's in 3,", "higher\nin 1.", "worse in 1.",
+		"slower\n\n- 0.20× Redis Cluster: SET P16 (three nodes, cluster-aware)\n- 0.50× Valkey: GET P16 (one node)\n- 0.80× Redis Cluster",
+		"faster\n\n- ≈3.00× twemproxy: GET P16 (three nodes, forwarding)\n\n",
+		"| GET P16† | 100k | 100k | 200k | **0.50×** | 0.5/0.25 | 0.5/0.5 |")
+	wantText(t, readText(t, root, readmeFile), "before\n"+blockStart+"\n", "\n"+blockEnd+"\nafter\n",
+		"Weakest result, SET (pipeline 16) on three nodes, cluster-aware: 20k ops/s, 0.20×")
+	wantText(t, readText(t, root, resultsFile), ",get,16,32,50,ops_per_sec,300000,90000,400000,90000 400000 300000\n")
+}
+
+// The texts are longest when every table contributes its longest labels to both lists.
+func TestReportLength(t *testing.T) {
+	changes := map[series][]float64{}
+	for _, c := range suite {
+		points := slices.SortedFunc(slices.Values(c.points), func(a, b point) int {
+			return strings.Count(b.label(), " ") - strings.Count(a.label(), " ")
+		})
+		for i, p := range points[:min(4, len(points))] {
+			changes[series{cell{c.ours, p}, metricOps}] = []float64{[]float64{1e4, 1e6}[i%2]}
+		}
+	}
+	root := renderSynthetic(t, changes)
+	for file, limit := range map[string]int{pageFile: 1200, readmeFile: 70} {
+		if n := len(strings.Fields(readText(t, root, file))); n > limit {
+			t.Errorf("%s has %d words, want at most %d", file, n, limit)
+		}
+	}
+	for _, c := range suite {
+		if c.chart != "" {
+			wantText(t, readText(t, root, pageFile), "(benchmarks/"+c.chart+")")
+			wantText(t, readText(t, root, resultsDir+c.chart), productName(c.peers[0]))
+		}
+	}
+}
+
+func TestDocsAreCurrent(t *testing.T) {
+	const root = ".."
+	r, err := loadResults(root)
+	if errors.Is(err, os.ErrNotExist) && !strings.ContainsAny(readText(t, root, pageFile), "0123456789") {
+		return // a page without figures needs no results
+	}
+	must(t, err)
+	if r.Draft {
+		t.Error("the saved results are a draft; run make bench")
+	}
+	files, err := r.render(root)
+	must(t, err)
+	if *update {
+		must(t, writeFiles(root, files))
+	}
+	for name, want := range files {
+		if diff := cmp.Diff(string(want), readText(t, root, name)); diff != "" {
+			t.Errorf("%s differs from the saved results; run go run ./bench render:\n%s", name, diff)
+		}
+	}
+}
+
+func TestTargetsAreDocumented(t *testing.T) {
+	rows := map[string]string{}
+	for _, goal := range targets {
+		rows[fmt.Sprintf("| `%s` | `%s` |", goal.subject, goal.peer)] += fmt.Sprintf(" %g/%g |", goal.get, goal.set)
+	}
+	for head, ratios := range rows {
+		wantText(t, readText(t, "..", "docs/internals/measuring.md"), head+ratios)
+	}
+}
+
+func TestRenderRejectsDamagedFiles(t *testing.T) {
+	for _, c := range []struct{ file, from, to, want string }{
+		{resultsFile, "subject,", "name,", "the header must be"},
+		{resultsFile, "100000\n", "NaN\n", `results.csv:2: "NaN"`},
+		{resultsFile, ",16,", ",x,", "results.csv:2"},
+		{resultsFile, ",16,", ",", "wrong number of fields"},
+		{resultsFile, metricPause, "other", "lacks pause_ms"},
+		{runFile, "{", "", "run.json"},
+		{readmeFile, blockStart, "", "add the lines"},
+		{readmeFile, blockEnd, "", "add the lines"},
+	} {
+		root := renderSynthetic(t, nil)
+		must(t, writeFiles(root, map[string][]byte{c.file: []byte(strings.Replace(readText(t, root, c.file), c.from, c.to, 1))}))
+		wantText(t, runRender(t.Context(), &root, io.Discard, io.Discard), c.want)
+	}
+}
+
+func TestReportNeedsCleanCommit(t *testing.T) {
+	testenv.Tool(t, "git")
+	l, root := testLauncher(), t.TempDir()
+	for _, args := range []string{"init", "-c user.name=a -c user.email=a@example.com -c commit.gpgsign=false commit --allow-empty -m a"} {
+		must(t, l.command(t.Context(), "git", append([]string{"-C", root}, strings.Fields(args)...)...).Run())
+	}
+	if commit, err := l.publishableCommit(t.Context(), root, nil); err != nil || commit == "" {
+		t.Errorf("clean tree: %q, %v", commit, err)
+	}
+	_, err := l.publishableCommit(t.Context(), root, []string{"RINGCACHE_ACKS=primary"})
+	wantText(t, err, "unset RINGCACHE_ACKS")
+	must(t, writeFiles(root, map[string][]byte{"new.go": nil}))
+	_, err = l.publishableCommit(t.Context(), root, nil)
+	wantText(t, err, "uncommitted changes", "new.go")
+}
+
+func TestReportNeedsGenuinePeers(t *testing.T) {
+	l := testLauncher()
+	l.redisDir, l.valkeyDir = t.TempDir(), t.TempDir()
+	must(t, os.WriteFile(l.path("redis-server"), []byte("#!/bin/sh\necho Valkey server v=9.1.0\n"), 0o755))
+	_, err := l.peerVersions(t.Context())
+	wantText(t, err, "redis-server is not the expected program", "valkey-server is not installed", "-valkey DIR")
+}
+
+func TestParseReport(t *testing.T) {
+	for _, bad := range []string{"-rounds 2", "-draft x -rounds 0", "-span 0s", "-keys 0", "-memory-keys 0", "more"} {
+		if _, err := parseReport(strings.Fields(bad), io.Discard); !errors.Is(err, errUsage) {
+			t.Errorf("%s: %v", bad, err)
+		}
+	}
+}
+
+func TestMeasureForSizesRequests(t *testing.T) {
+	var counts []int
+	_, err := measureFor(2*time.Second, 100, func(n int) (measurement, error) {
+		if counts = append(counts, n); n < 250 {
+			return measurement{rps: math.NaN()}, nil
+		}
+		return measurement{rps: 1000}, nil
+	})
+	if err != nil || !slices.Equal(counts, []int{100, 400, 2000}) {
+		t.Errorf("request counts %v, %v", counts, err)
+	}
+}

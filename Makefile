@@ -62,8 +62,8 @@ FUZZTIME ?= 500x
 fuzz: ## run every fuzz target for FUZZTIME: 500x is a number of inputs, 30s a time
 	@.ci/fuzz $(FUZZTIME)
 
-bench: ## compare ringcache with its peers, and write docs/benchmarks/peers.md and its charts; BENCH holds further flags
-	go run ./bench -report docs/benchmarks -size 32,1024,16384 -clients 50,1,1000 $(BENCH)
+bench: ## compare ringcache with its peers, and generate docs/benchmarks.md; BENCH holds flags
+	go run ./bench report $(BENCH)
 
 # Samples of lockSlow are left out. With a single one of them the compiler puts that function into Lock, which then is too large to be put into its callers.
 pgo: ## measure what the compiler is to optimize for: cmd/cached/default.pgo, which go build finds

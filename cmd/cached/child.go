@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -52,10 +51,6 @@ func dialable(addr string) string {
 // the starting thread exits, so the goroutine stays locked to its thread while the node runs.
 func (n *child) start(exe string, others []*child, exits chan<- *child) error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
-		return err
-	}
-	// Nothing restarts a local node automatically, so starting a removed one is deliberate.
-	if err := os.Remove(filepath.Join(n.dir, removedFile)); err != nil && !os.IsNotExist(err) {
 		return err
 	}
 	join := make([]string, len(others))

@@ -116,9 +116,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.
 func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
-	if err := checkRejoin(cfg); err != nil {
-		return err
-	}
 	threads := loops(cfg, processors(os.DirFS("/")))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
@@ -126,7 +123,7 @@ func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStder
 		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
 		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },
-		OnRemoved: func(log *slog.Logger) { blockRejoin(cfg, log) },
+		OnRemoved: func(log *slog.Logger) { afterRemoval(ctx, cfg, log) },
 		OnServing: func(log *slog.Logger) func() { return supervise(ctx, cfg, log) },
 	}})
 	if err == ctx.Err() && err != nil { //nolint:errorlint // Start returns this very error after a clean stop

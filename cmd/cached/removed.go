@@ -1,34 +1,30 @@
 package main
 
 import (
-	"fmt"
+	"context"
 	"log/slog"
 	"os"
-	"path/filepath"
+	"strconv"
 
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// removedFile, in the data directory, keeps a node that exited because of its removal from starting again. Otherwise a
-// supervisor that restarts the process with the same --join would undo the removal.
-const removedFile = "removed"
-
-// blockRejoin writes removedFile. A node without --join needs none, because it cannot rejoin with the same flags.
-func blockRejoin(cfg *config.Config, log *slog.Logger) {
-	if len(cfg.Join) == 0 {
-		return
-	}
-	const text = "This node was removed from its cluster. Delete this file to let it join again.\n"
-	if err := os.WriteFile(filepath.Join(cfg.DataDir(), removedFile), []byte(text), 0o600); err != nil {
-		log.Warn("cannot record the removal: this node will join the cluster again if it is restarted", "err", err)
+// afterRemoval returns when a node that was removed from its cluster may exit. A supervisor would restart it with the
+// same --join, and so undo the removal. Such a node therefore waits until it is stopped.
+func afterRemoval(ctx context.Context, cfg *config.Config, log *slog.Logger) {
+	if len(cfg.Join) > 0 && mayBeRestarted(cfg) {
+		log.Warn("this node serves nothing any more: stop its service or container. It does not exit, because a restart would make it join again")
+		<-ctx.Done()
 	}
 }
 
-// checkRejoin returns an error if the data directory has removedFile.
-func checkRejoin(cfg *config.Config) error {
-	path := filepath.Join(cfg.DataDir(), removedFile)
-	if _, err := os.Stat(path); err == nil {
-		return fmt.Errorf("this node was removed from its cluster: to add it again, delete the file %s and start it with --join", path)
-	}
-	return nil
+// mayBeRestarted reports whether the process runs under systemd or supervisord, or is a container's main process.
+func mayBeRestarted(cfg *config.Config) bool {
+	return os.Getpid() == 1 || cfg.Supervised == "systemd" || os.Getenv("SYSTEMD_EXEC_PID") == strconv.Itoa(os.Getpid()) ||
+		os.Getenv("SUPERVISOR_ENABLED") != "" || os.Getppid() == 1 && inContainer()
+}
+
+func inContainer() bool {
+	_, err := os.Stat("/.dockerenv")
+	return err == nil || os.Getenv("container") != "" || os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }

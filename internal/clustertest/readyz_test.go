@@ -4,8 +4,6 @@ package clustertest
 
 import (
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -92,8 +90,8 @@ func TestReadyzReportsReason(t *testing.T) {
 	awaitHTTP(t, n, "/metrics", http.StatusOK, "\nringcache_node_serving 0\n")
 }
 
-// Before joining, a node passes /healthz and serves /metrics, but is not ready. After its removal it exits, and a
-// restart by a supervisor does not bring it back.
+// Before joining, a node passes /healthz and serves /metrics, but is not ready. After its removal it exits, unless
+// a supervisor would restart it.
 func TestReadyzOutsideACluster(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
@@ -110,20 +108,18 @@ func TestReadyzOutsideACluster(t *testing.T) {
 	n.Start()
 	outside("has not joined")
 	first.Start()
-	awaitHTTP(t, n, "/readyz", http.StatusOK, "ready")
-	for _, step := range []string{"drain", "remove"} {
-		tool(t, "", Tool(t, "cachectl"), "-a", first.Addr(), step, n.Addr())
+	remove := func() {
+		awaitHTTP(t, n, "/readyz", http.StatusOK, "ready")
+		for _, step := range []string{"drain", "remove"} {
+			tool(t, "", Tool(t, "cachectl"), "-a", first.Addr(), step, n.Addr())
+		}
 	}
+	remove()
 	n.awaitStop()
+	n.launch = []string{"env", "SUPERVISOR_ENABLED=1"}
 	n.Start()
-	n.wait()
-	marker := filepath.Join(n.Dir, "removed")
-	if !strings.Contains(n.Log(), "delete the file "+marker) {
-		t.Errorf("the restarted node does not say how to add it again:\n%s", n.Log())
-	}
-	if err := os.Remove(marker); err != nil {
-		t.Fatal(err)
-	}
-	n.Start()
-	awaitHTTP(t, n, "/readyz", http.StatusOK, "ready")
+	remove()
+	Eventually(t, readyTimeout, "the node to ask for its stop", func() bool { return strings.Contains(n.Log(), "stop its service") })
+	outside("has been removed")
+	n.Stop()
 }

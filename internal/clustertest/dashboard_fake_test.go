@@ -172,6 +172,14 @@ func (w dashboardTest) showsPartialResults() {
 	w.must(`!$(".task progress")`)
 	w.screenshot("incomplete-failover")
 
+	// A node dies in the middle of a step, and the other takes over its load.
+	node := func(i int, lastAge int64, ops int) object {
+		return object{"node": fakeAddr(i), "samples": []object{{"time_ms": fakeNow - 60_000, "ops": 100}, {"time_ms": fakeNow - lastAge, "ops": ops}}}
+	}
+	set("history", object{"step_s": 60, "nodes": []object{node(1, 0, 200)}, "observed": []object{node(fakeDead, 30_000, 100)}})
+	w.click(".choice button", "1h")
+	w.until(`text(".sum b") === "200"`)
+
 	set("clients", object{"total": 0, "clients": []object{}, "missing": []object{{"node": fakeAddr(2)}, {"node": fakeAddr(fakeDead)}}})
 	w.section("Clients")
 	w.shows(".missing", "Some data from "+fakeAddr(2)+" is missing")

@@ -57,7 +57,7 @@ func TestDashboard(t *testing.T) {
 		{"drains and rebalances", dashboardTest.rebalances},
 		{"asks for the password", dashboardTest.logsIn},
 		{"follows killed nodes", dashboardTest.showsFailures},
-		{"removes a dead node", dashboardTest.removesNode},
+		{"removes a node", dashboardTest.removesNode},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			w := dashboardTest{&browser{t, w.url}, w.c, w.ports}
@@ -144,9 +144,10 @@ func (w dashboardTest) escapesHTML() {
 		if _, err := p.Exec(ctx); err != nil {
 			w.t.Fatal(err)
 		}
-		return w.is(`text(args[0]).includes(args[1])`, labelled("Hot keys"), "key"+markup+`\xff\x0a`)
+		// Click at once, because the key leaves the list when it cools down.
+		return w.is(`$$(args[0]).find((link) => link.innerText === args[1])?.dispatchEvent(new Event("click"))`, labelled("Hot keys")+" .link", "key"+markup+`\xff\x0a`)
 	})
-	w.click(labelled("Hot keys")+" .link", markup)
+	inert()
 	w.shows(".key-info", "key"+markup+`\xff\x0a in database 0`)
 	inert()
 
@@ -466,7 +467,9 @@ func (w dashboardTest) showsFailures() {
 	w.shows(".verdict", "data is safe; all slots are served and replicated")
 	w.shows(".summary .warn", "2 of 3 up")
 	w.until(`text(args[0]) === "0" && text(args[1]) === "–"`, w.row(2)+named("Primary slots"), w.row(2)+named("Keys"))
+	w.shows(w.row(2)+" button:enabled", "Remove")
 	w.until(everyChartMarks, "down")
+	w.must(`text(".chart .legend").includes(args[0])`, dead+"\n–")
 	w.must(`$(args[0])`, labelled("Evictions")+line) // kept by the browser
 	w.call(http.MethodPost, "/refresh", object{}, nil)
 	w.until(`$(args[0])`, labelled("Throughput")+line) // kept by the server
@@ -497,10 +500,12 @@ func (w dashboardTest) showsFailures() {
 
 func (w dashboardTest) removesNode() {
 	w.c.WaitHealthy()
-	w.c.Nodes[2].Kill()
+	w.click(w.row(2)+" button", "Drain")
+	w.click("dialog .primary", "Drain")
+	w.shows(w.row(2)+" .badge", "drained")
 	w.click(w.row(2)+" button", "Remove")
 	w.shows("dialog[open]", "Remove "+w.c.Nodes[2].Addr()+"?")
-	w.shows(".verdict", "data is safe; all slots are served and replicated")
+	w.shows(".totals"+named("Replication"), "In sync")
 	w.click("dialog .primary", "Remove")
 	w.shows(".summary", "2 of 2 up")
 	w.shows("#health", "Healthy")

@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { byteRate, bytes, clock, orDash, timeOfDay } from "./format.js";
 import { completeHistory } from "./history.js";
 import { sum } from "./measures.js";
-import { choice, colourOf, empty, heading, members, menu, naturalOrder, nodeName, viewed } from "./parts.js";
+import { alive, choice, colourOf, empty, heading, members, menu, naturalOrder, nodeName, viewed } from "./parts.js";
 import { roundUp, seriesOf, timeTicks, valueAt } from "./series.js";
 import { changed, latest } from "./state.js";
 
@@ -19,7 +19,7 @@ const minSpan = 60_000; // ms, for a newly started cluster
 const maxGap = 2.5; // steps without a sample that interrupt a line
 const labelWidth = 24; // of an event's label, in percent of the narrowest chart
 
-/** The labels of events. Where they would overlap, the earlier in this list wins. */
+/** The labels of events. Where they would overlap, the earlier in this list wins, then the newer event. */
 export const eventNames = new Map(Object.entries({
   failover: "failover", rebalance: "rebalance", drain: "drain", down: "node down", up: "node up", "rebalance-end": "rebalance end",
 }));
@@ -43,7 +43,7 @@ function timeAxis({ nodes, step_s }) {
 
 /** @param {Axis} axis */
 function eventMarks({ begin, end, x }) {
-  const events = (latest("events")?.events ?? []).filter((e) => e.time_ms >= begin && e.time_ms <= end);
+  const events = (latest("events")?.events ?? []).filter((e) => e.time_ms >= begin && e.time_ms <= end).reverse();
   const labelAt = (/** @type {ClusterEvent} */ e) => Math.min(x(e.time_ms), 100 - labelWidth / 3);
   /** @type {number[]} */
   const taken = [];
@@ -90,6 +90,9 @@ function linesOf({ total, nodes }, { extreme, lowIsBad }) {
   return { total: [], coloured: ranked.slice(0, outliers), grey: ranked.slice(outliers) };
 }
 
+/** @param {string} addr */
+const isAlive = (addr) => members().some((m) => m.addr === addr && alive(m));
+
 /** @param {Timeline} history @param {Measure} measure @param {Axis} axis */
 function chart(history, measure, axis) {
   const { title, note, format } = measure;
@@ -124,7 +127,7 @@ function chart(history, measure, axis) {
       h("div.ticks", { "aria-hidden": "true" }, ticks.filter((t) => x(t) < 96).map((t) => h("span", { style: `left: ${x(t)}%` }, timeOfDay(t, seconds))))),
     h("ul.legend", {},
       h("li.sum", {}, h("span.node-name", {}, total.length > 0 && h("i.dot"), measure.total), reading(series.total)),
-      coloured.toSorted((a, b) => naturalOrder(a.node, b.node)).map((n) => h("li", { key: n.node }, nodeName(n.node), reading(n.points))),
+      coloured.toSorted((a, b) => naturalOrder(a.node, b.node)).map((n) => h("li", { key: n.node }, nodeName(n.node), reading(cursor || isAlive(n.node) ? n.points : []))),
       grey.length > 0 && h("li", {}, `${grey.length} ${measure.lowIsBad ? "higher" : "lower"} nodes in grey`)));
 }
 

@@ -51,7 +51,7 @@ export const measures = {
   resident: { title: "Process memory", note: "resident set size", format: bytes, ...summed("memory_resident") },
   netIn: { title: "Network in", note: "", format: byteRate, ...summed("net_in") },
   netOut: { title: "Network out", note: "", format: byteRate, ...summed("net_out") },
-  slots: { title: "Primary slots", note: "", format: count, ...summed("slots") },
+  slots: { title: "Slots", note: "primaries and in-sync replicas", format: count, ...summed("slots") },
   disk: {
     title: "Free disk space", note: "for cluster metadata", total: "Lowest", extreme: true, lowIsBad: true, format: bytes,
     of: over("disk_free", (v) => Math.min(...v)),

@@ -7,6 +7,14 @@
 /** Charts are redrawn at each move of the pointer, so series are computed once per response. @type {WeakMap<Timeline, Map<Measure, Series>>} */
 const cache = new WeakMap();
 
+const maxSkew = 7500; // ms between samples that count as simultaneous; nodes take one every 5 s
+
+/** Drops the sample of a node that died during the step, because its successors count the same keys. @param {Sample[]} group */
+function simultaneous(group) {
+  const median = group.map((s) => s.time_ms).sort((a, b) => a - b)[group.length >> 1];
+  return group.filter((s) => Math.abs(s.time_ms - median) <= maxSkew);
+}
+
 /** Groups the samples of all nodes by step, oldest first. @param {Timeline} history */
 function byStep({ nodes, step_s }) {
   /** @type {Map<number, Sample[]>} */
@@ -20,7 +28,7 @@ function byStep({ nodes, step_s }) {
       steps.get(previous)?.push(s) ?? steps.set(previous, [s]);
     });
   }
-  const groups = [...steps].sort(([a], [b]) => a - b).map(([, group]) => group);
+  const groups = [...steps].sort(([a], [b]) => a - b).map(([, group]) => simultaneous(group));
   // Nodes do not sample at the same instant. An incomplete step at either end would look like a drop of the total.
   const last = groups.length - 1;
   return groups.filter((group, i) => last === 0 || (i > 0 && i < last) || group.length >= groups[i === 0 ? 1 : last - 1].length);
@@ -55,7 +63,7 @@ export function roundUp(n, binary) {
 /** Returns up to six round local times in a range of Unix ms. @param {number} begin @param {number} end */
 export function timeTicks(begin, end) {
   const fits = (/** @type {number} */ seconds) => (end - begin) / 1000 / seconds <= (seconds < 60 ? 4 : 6); // labels with seconds are wider
-  const step = 1000 * ([15, 30, 45, 60, 120, 300, 600, 900, 1800, 3600, 7200].find(fits) ?? 14400);
+  const step = 1000 * ([15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200].find(fits) ?? 14400);
   const zone = new Date(end).getTimezoneOffset() * 60_000;
   const times = [];
   for (let t = Math.ceil((begin - zone) / step) * step + zone; t < end; t += step) times.push(t);

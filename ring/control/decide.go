@@ -130,7 +130,7 @@ func Decide(s State) Decision {
 	d.Changes = append(append(d.Changes, p.endRebalance()...), s.reconcileReplicaCount()...)
 	d.Changes = append(d.Changes, s.reconcileSettings()...)
 	d.Changes = append(d.Changes, s.endOverrides()...)
-	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing()
+	d.unsettled, d.underReplicated, d.placing = p.unsettled, p.underReplicated, p.placing(len(d.Changes) > 0 || p.unsettled)
 	if len(d.Changes) == 0 && !d.unsettled {
 		d.Changes, d.spreadDone = p.spreadPrimaries()
 		d.spreadStarted = len(d.Changes) > 0

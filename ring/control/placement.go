@@ -52,6 +52,16 @@ type placementQuery struct {
 	unchanged bool // cur is already the target
 }
 
+// excludesAll reports whether no node may hold slots, as when the whole cluster shuts down.
+func (q *placementQuery) excludesAll() bool {
+	for i := range q.cur.Nodes {
+		if q.goal.Exclude == nil || !q.goal.Exclude(ring.Index(i)) {
+			return false
+		}
+	}
+	return true
+}
+
 // nextQuery returns a query if the placement should be recomputed now. The caller must pass it to compute.
 func (pl *placement) nextQuery(s *State, d *Decision) (placementQuery, bool) {
 	if d.spreadStarted {
@@ -116,12 +126,14 @@ func (pl *placement) pending(s *State, d *Decision) bool {
 }
 
 // placing reports whether a handoff is open, or an empty slot is still on its way to its target primary or replicas.
-func (p *pass) placing() bool {
+// acting says whether this pass changes anything. If not, a slot that waits for neither a sync nor a report is as close
+// to its target as it will get. For example, a full replica set has no capacity to relocate a replica.
+func (p *pass) placing(acting bool) bool {
 	for i, to := range p.TargetPrimary {
 		switch slot := &p.Map.Slots[i]; {
 		case slot.Next != ring.None:
 			return true
-		case to == ring.None:
+		case to == ring.None, !acting && !p.awaitsPrimary(slot):
 		case to != slot.Primary:
 			if p.emptySlotTarget(i, slot) != ring.None && p.placeable(to) && !p.nodes[to].demoted {
 				return true
@@ -133,6 +145,15 @@ func (p *pass) placing() bool {
 		}
 	}
 	return false
+}
+
+// awaitsPrimary reports whether the slot's primary has yet to sync a replica, or to report in its current term.
+func (p *pass) awaitsPrimary(slot *ring.Slot) bool {
+	if slot.Primary == ring.None {
+		return false
+	}
+	report := p.nodes[slot.Primary].report
+	return report == nil || report.Epoch < slot.Epoch || slot.InSync != 1<<slot.ReplicaCount-1
 }
 
 // holderInFlux reports whether a node that holds slots is leaving, or is down and may return soon.
@@ -191,7 +212,7 @@ func (pl *placement) compute(q placementQuery, log *slog.Logger) {
 		return
 	}
 	to, err := ring.Target(q.cur, q.goal)
-	if err != nil {
+	if err != nil && !q.excludesAll() {
 		log.Warn("could not compute the slot placement", "err", err)
 	}
 	pl.reply <- to

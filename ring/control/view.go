@@ -19,6 +19,7 @@ func (l *leadership) buildView(s *State) *View {
 	}
 	p := s.newFacts()
 	counts, underloaded, before := p.counts, p.underloaded(), cmp.Or(l.view.Load(), l.plane.View())
+	missedLoss := before.Term != l.term && before.MayMissLoss(s.Map)
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
 		p.chooseSuccessors()
@@ -27,15 +28,18 @@ func (l *leadership) buildView(s *State) *View {
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		nv := NodeView{State: p.nodes[i].state, Leaving: p.nodes[i].leaving, PrimarySlots: counts[i].Primaries, ReplicaSlots: counts[i].Replicas}
+		was := before.Nodes[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
 			nv.Open, nv.OpenBus, nv.ShardPort = r.Open, r.OpenBus, r.ShardPort
-			nv.Version = r.Version[:min(len(r.Version), maxVersionText)]
+			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 		} else {
-			nv.ShardPort, nv.Version = before.Nodes[n.ID].ShardPort, before.Nodes[n.ID].Version
+			nv.ShardPort, nv.Version, nv.AcksPrimary = was.ShardPort, was.Version, was.AcksPrimary
 		}
 		if p.nodes[i].report == nil || !nv.State.Serving() {
-			nv.Outage = cmp.Or(before.Nodes[n.ID].Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
+			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
+			untracked := was.State == StateDown && was.Outage.Since == 0 // by a leader before version 0.3.0
+			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss && nv.Outage.LostSlots == 0
 		}
 		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
 		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
@@ -49,6 +53,11 @@ func (l *leadership) buildView(s *State) *View {
 	}
 	l.plane.levels.fillView(v)
 	return v
+}
+
+// MayMissLoss reports whether a slot of m has restarted empty since v was built.
+func (v *View) MayMissLoss(m *ring.Map) bool {
+	return slices.ContainsFunc(m.Slots[:], func(s ring.Slot) bool { return s.Fresh && s.Epoch > v.Epoch })
 }
 
 // addLostSlots adds the slots that changes give up to every current outage. It runs before the changes are committed,

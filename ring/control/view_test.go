@@ -1,7 +1,9 @@
 package control
 
 import (
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,5 +81,57 @@ func TestUnderloaded(t *testing.T) {
 	}
 	if got := s.newFacts().underloaded(); slices.Contains(got, true) {
 		t.Errorf("with little memory on the last node: %v", got)
+	}
+}
+
+// TestPlacingEndsWithFullReplicaSets checks that placement does not wait for a replica that cannot move, because its
+// slot has no capacity for another.
+func TestPlacingEndsWithFullReplicaSets(t *testing.T) {
+	s := benchState(t, ring.MaxReplicas+2)
+	s.Replicas, s.TargetPrimary, s.TargetReplicas = ring.MaxReplicas, make([]ring.Index, ring.Slots), make([]replicaSet, ring.Slots)
+	s.Nodes[s.Map.Nodes[0].ID].Report.NonEmpty = nil
+	for i := range s.Map.Slots {
+		slot := &s.Map.Slots[i]
+		slot.Primary, slot.ReplicaCount, slot.InSync = 0, ring.MaxReplicas, 1<<ring.MaxReplicas-1
+		for k := range slot.Replicas {
+			slot.Replicas[k], s.TargetReplicas[i][k] = ring.Index(k+1), ring.Index(k+2)
+		}
+	}
+	if d := Decide(s); d.placing {
+		t.Errorf("placement is pending, with %d changes", len(d.Changes))
+	}
+}
+
+// TestInheritedOutage checks that a new leader knows when its count of lost slots may be too low.
+func TestInheritedOutage(t *testing.T) {
+	s := benchState(t, 3)
+	dead := s.Map.Nodes[0].ID
+	delete(s.Nodes, dead)
+	for name, test := range map[string]struct {
+		outage              Outage
+		emptied, incomplete bool
+	}{
+		"tracked":                      {Outage{Since: 1}, false, false},
+		"from an older leader":         {Outage{}, false, true},
+		"the last view did not arrive": {Outage{Since: 1}, true, true},
+		"already incomplete":           {Outage{Since: 1, Incomplete: true}, false, true},
+	} {
+		n := &Plane{dir: new(Dir)}
+		n.dir.cluster.Store(new(clusterState))
+		n.levels.byNode = map[ring.NodeID]int{}
+		n.view.Store(&View{Epoch: s.Map.Epoch, Nodes: map[ring.NodeID]NodeView{dead: {State: StateDown, AcksPrimary: true, Outage: test.outage}}})
+		s.Map.Slots[0].Fresh, s.Map.Slots[0].Epoch = test.emptied, s.Map.Epoch+1
+		if got := (&leadership{plane: n, term: 2}).buildView(&s).Nodes[dead]; got.Outage.Incomplete != test.incomplete || !got.AcksPrimary {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestPlacementIsQuietWhenAllNodesStop(t *testing.T) {
+	var log strings.Builder
+	pl, goal := newPlacement(), ring.Goal{Exclude: func(ring.Index) bool { return true }}
+	pl.compute(placementQuery{cur: benchState(t, 3).Map, goal: goal}, slog.New(slog.NewTextHandler(&log, nil)))
+	if <-pl.reply != nil || log.Len() > 0 {
+		t.Errorf("a target was computed, or a line logged: %s", &log)
 	}
 }

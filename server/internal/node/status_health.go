@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -70,17 +69,23 @@ func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 
 // dataLoss says whether slots have lost their keys since a node went down. It says nothing if that is not known.
 func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
-	lost, known := 0, false
+	lost, down, async, certain := 0, false, false, orphaned == 0
 	for i := range st.Nodes {
-		if n := &st.Nodes[i]; n.DownSince != 0 {
-			lost, known = max(lost, c.view.Nodes[ring.NodeID(n.ID)].Outage.LostSlots), true
+		n := &st.Nodes[i]
+		v := c.view.Nodes[ring.NodeID(n.ID)]
+		if n.DownSince == 0 {
+			certain = certain && v.Outage.Since == 0 // a silent node may have died with the last replica of a slot
+			continue
 		}
+		lost, down, async = max(lost, v.Outage.LostSlots), true, async || v.AcksPrimary
+		certain = certain && !v.Outage.Incomplete && v.Version != "" // older nodes do not report their --acks
 	}
-	emptiedSinceView := func(s ring.Slot) bool { return s.Fresh && s.Epoch > c.view.Epoch }
 	switch {
 	case lost > 0:
 		return []string{fmt.Sprintf("the keys of %d slots were lost", lost)}
-	case known && orphaned == 0 && !slices.ContainsFunc(c.m.Slots[:], emptiedSinceView):
+	case async:
+		return []string{"recent writes may be lost (--acks primary)"}
+	case down && certain && !c.view.MayMissLoss(c.m):
 		return []string{"data is safe"}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func threeNodes() *clusterState {
 }
 
 func TestHealthVerdicts(t *testing.T) {
-	dead := control.NodeView{State: control.StateDown, Outage: control.Outage{Since: 58_000}}
+	dead := control.NodeView{State: control.StateDown, Version: "0.3.0", Outage: control.Outage{Since: 58_000}}
 	for want, change := range map[string]func(*clusterState){
 		"healthy: 3 of 3 nodes up; all slots are served and replicated":       func(*clusterState) {},
 		"degraded: 3 of 3 nodes up; all slots are served, 1 under-replicated": func(c *clusterState) { c.m.Slots[7].InSync = 0 },
@@ -71,5 +72,22 @@ func TestStatusOmitsFiguresOfDeadNodes(t *testing.T) {
 	}
 	if n := nodes[1]; n.ID != "b" || n.Keys != 4 || n.UptimeSec != 100 {
 		t.Errorf("live node: %+v", n)
+	}
+}
+
+func TestDataIsSafeOnlyIfCertain(t *testing.T) {
+	for name, change := range map[string]func(dead, other *control.NodeView){
+		"asynchronous replication": func(dead, _ *control.NodeView) { dead.AcksPrimary = true },
+		"an older node":            func(dead, _ *control.NodeView) { dead.Version = "" },
+		"uncounted losses":         func(dead, _ *control.NodeView) { dead.Outage.Incomplete = true },
+		"a second silent node":     func(dead, other *control.NodeView) { other.State, other.Outage = control.StateSuspect, dead.Outage },
+	} {
+		c := threeNodes()
+		dead, other := control.NodeView{State: control.StateDown, Version: "0.3.0", Outage: control.Outage{Since: 1}}, c.view.Nodes["b"]
+		change(&dead, &other)
+		c.view.Nodes["c"], c.view.Nodes["b"] = dead, other
+		if reason := c.status().Health.Reason; strings.Contains(reason, "safe") || strings.Contains(reason, "--acks primary") != dead.AcksPrimary {
+			t.Errorf("%s: %s", name, reason)
+		}
 	}
 }

@@ -145,7 +145,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		AutoColocate: cfg.AutoColocate == config.Yes,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
-			r.Version = o.Version
+			r.Version, r.AcksPrimary = o.Version, cfg.Acks == config.AcksPrimary
 			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.advertised(), cfg.ShardPortAssumed()
 			warn.check(log, r.OpenBus, time.Now())
 			return r

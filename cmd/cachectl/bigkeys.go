@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -71,9 +72,17 @@ func (b *bigkeysCmd) scan(e *env) (*bigkeysView, []byte, error) {
 		progress = e.newBar()
 		defer progress.end("")
 	}
-	for start := !b.Last; ; start = false {
+	if !b.Last {
+		err := e.change(viewTimeout, func(ctx context.Context, c *client.Conn) error {
+			return c.View(ctx, "bigkeys", map[string]any{"start": true, "count": b.Limit}, new(bigkeysView))
+		})
+		if err != nil {
+			return nil, nil, explainUnsupported(e.addr, err)
+		}
+	}
+	for {
 		v := &bigkeysView{}
-		raw, err := e.view("bigkeys", map[string]any{"start": start, "count": b.Limit}, v)
+		raw, err := e.view("bigkeys", map[string]any{"start": false, "count": b.Limit}, v)
 		if err != nil || v.State != "running" {
 			return v, raw, err
 		}

@@ -107,7 +107,7 @@ func TestDrainAwaitsStatus(t *testing.T) {
 
 func TestChangesNameTheConnection(t *testing.T) {
 	n := startNode(t, map[string][]string{"CLUSTER STATUS": {statusReady}, "CLIENT SETNAME cachectl": {"-DENIED named\r\n"}})
-	for _, args := range []string{"failover 7001", "drain 7001", "drain --undo 7001", "remove 7001", "rebalance", "rebalance cancel", "recover"} {
+	for _, args := range []string{"failover 7001", "drain 7001", "drain --undo 7001", "remove 7001", "rebalance", "rebalance cancel", "recover", "bigkeys"} {
 		expect(t, n, args, "DENIED named")
 	}
 }

@@ -193,11 +193,16 @@ type logWriter struct {
 
 func stdLogger(l *slog.Logger) *log.Logger { return log.New(&logWriter{log: l}, "", 0) }
 
+// reportsDeadPeer recognizes the errors that every node gets when a peer dies. The leader logs that failure once.
+func reportsDeadPeer(msg string) bool {
+	return strings.HasPrefix(msg, "Push/Pull with ") && strings.Contains(msg, "dial tcp") || strings.HasPrefix(msg, "Failed fallback TCP ping")
+}
+
 func (w *logWriter) Write(p []byte) (int, error) {
 	line := strings.TrimSpace(string(p))
 	level, rest, _ := strings.Cut(strings.TrimPrefix(line, "["), "] ")
 	msg := strings.TrimPrefix(rest, "memberlist: ")
-	if level != "ERR" && level != "ERROR" {
+	if level != "ERR" && level != "ERROR" || reportsDeadPeer(msg) {
 		w.log.Debug(msg, "from", "memberlist")
 		return len(p), nil
 	}

@@ -30,3 +30,17 @@ func TestLogOfManyMessages(t *testing.T) {
 		t.Errorf("%d lines, want 2 to %d", written, most)
 	}
 }
+
+func TestDeadPeerIsNotLogged(t *testing.T) {
+	for msg, want := range map[string]lines{
+		"Push/Pull with a failed: dial tcp 127.0.0.1:17001: connect: connection refused": 0,
+		"Failed fallback TCP ping: EOF":                     0,
+		"Push/Pull with a failed: received invalid msgType": 1,
+	} {
+		var written lines
+		stdLogger(slog.New(slog.NewTextHandler(&written, nil))).Print("[ERR] memberlist: ", msg)
+		if written != want {
+			t.Errorf("%s: %d lines, want %d", msg, written, want)
+		}
+	}
+}

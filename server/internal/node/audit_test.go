@@ -33,6 +33,7 @@ func TestOperatorActionsAreLogged(t *testing.T) {
 		{"CLUSTER VIEW bigkeys {};CLUSTER REBALANCE STATUS;CLUSTER REBALANCE DRYRUN;CLUSTER RECOVER PLAN;DBSIZE", ""},
 		{"CONFIG SET requirepass swordfish", "config-set args="},
 		{"CONFIG SET requirepass my swordfish", "config-set args=(redacted) @failed err=ERR\n"},
+		{"CONFIG SET requirepas my swordfish", "config-set args=(redacted) @failed err=ERR\n"},
 		{"CLIENT KILL ID 99", `client-kill args="ID 99" @ok`},
 		{"CLIENT PAUSE 0", "client-pause args=0 @ok"},
 		{"SCRIPT FLUSH", "script-flush @ok"},

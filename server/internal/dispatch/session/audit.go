@@ -8,7 +8,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
-	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 )
 
 // The session logs operator actions (see command.Row.Action), because only it knows the client and sees the final
@@ -17,7 +16,7 @@ import (
 // action is an operator action that has not been logged yet.
 type action struct {
 	audit.Entry
-	secret  bool // an argument is redacted
+	secret  bool // the command can have a password among its arguments
 	noReply bool
 	index   int // in a transaction: position among the keyed commands
 }
@@ -41,6 +40,7 @@ func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
 	}
 	a := &action{
 		Entry:   audit.Entry{Action: what.Name, Target: what.Node, Origin: "client", Addr: l.s.c.RemoteAddr(), Name: l.s.Name()},
+		secret:  row.Secret != nil,
 		noReply: what.NoReply,
 	}
 	m := l.s.mgr.view.Map
@@ -52,9 +52,6 @@ func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
 	}
 	if what.ArgsAt > 0 {
 		a.Args = string(bytes.Join(row.SlowlogArgs(args)[what.ArgsAt:], []byte(" ")))
-	}
-	for i := range min(len(args), slowlog.MaxArgs) {
-		a.secret = a.secret || row.Secret != nil && row.Secret(args, i)
 	}
 	return a
 }
@@ -72,7 +69,7 @@ func (l actionLog) record(a *action, outcome audit.Outcome, reason string) {
 	if a == nil {
 		return
 	}
-	if a.secret && outcome != audit.OK { // an unquoted password may have spilled into other arguments, and the error
+	if a.secret && outcome != audit.OK { // after a typo, a password can be in any argument, and in the error
 		a.Args = "(redacted)"
 		reason, _, _ = strings.Cut(reason, " ")
 	}

@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -57,7 +58,9 @@ func (in *inStream) receive(p []byte) {
 		in.c.Out = in.r.ReportMap(in.c.Out)
 	}
 	if err != nil {
-		in.l.rep.host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
+		if host := &in.l.rep.host; !errors.Is(err, replication.ErrReplaced) { // otherwise the peer has reconnected, or was removed
+			host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
+		}
 		in.c.Close(err)
 		return
 	}

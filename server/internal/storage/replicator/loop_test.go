@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,11 +26,12 @@ import (
 // member is a minimal node: a replicator and event loops with real connections.
 type member struct {
 	*Replicator
-	ks   *store.Keyspace
-	m    atomic.Pointer[ring.Map]
-	ctx  context.Context
-	next atomic.Uint32 // the loop that takes the next connection
-	idle atomic.Bool   // stops the loops from calling Send and Tick
+	warnings lineCount
+	ks       *store.Keyspace
+	m        atomic.Pointer[ring.Map]
+	ctx      context.Context
+	next     atomic.Uint32 // the loop that takes the next connection
+	idle     atomic.Bool   // stops the loops from calling Send and Tick
 }
 
 func (n *member) Map() *ring.Map            { return n.m.Load() }
@@ -67,7 +69,7 @@ func startPair(t *testing.T, loops int, dial func(next bus.Dialer) bus.Dialer) (
 		n.ctx = t.Context()
 		var wg sync.WaitGroup
 		n.Attach(Host{
-			Keyspace: n.ks, Table: command.NewTable(admin.Rows()), Cluster: n, Logger: slog.New(slog.DiscardHandler),
+			Keyspace: n.ks, Table: command.NewTable(admin.Rows()), Cluster: n, Logger: slog.New(slog.NewTextHandler(&n.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 			Context: n.ctx, Go: wg.Go, Barrier: func() { n.onLoops(t, func(*Loop) {}) }, OnFullSync: func(int64) {},
 		})
 		n.m.Store(m)
@@ -279,4 +281,34 @@ func TestRateLimitDoesNotBlockClients(t *testing.T) {
 	primary.throttle.spend(1 << 40)
 	changeMap(t, both, func(m *ring.Map) { m.Slots[2] = m.Slots[0]; m.Slots[2].Epoch = m.Epoch })
 	waitFor(t, "the replica to be equal", func() bool { return primary.to(replica).sender.Live(2) })
+}
+
+type lineCount struct{ atomic.Int64 }
+
+func (n *lineCount) Write(p []byte) (int, error) {
+	n.Add(1)
+	return len(p), nil
+}
+
+// The replica learns of the primary's removal first, and closes the stream without a warning.
+func TestRemovalClosesStreamQuietly(t *testing.T) {
+	a, b := startPair(t, 1, nil)
+	m := ring.NewMap()
+	m.Epoch, m.Nodes = b.Map().Epoch+1, b.Map().Nodes[1:]
+	b.inbound.SetMap(m, b.opt.Self)
+	b.onLoops(t, func(l *Loop) {
+		for in := range l.inStreams {
+			in.receive(nil)
+		}
+	})
+	if n := b.warnings.Load(); n > 0 {
+		t.Errorf("%d warnings", n)
+	}
+	changeMap(t, []*member{a}, func(m *ring.Map) {
+		m.Nodes = slices.Clone(m.Nodes)
+		m.Nodes[0].Draining = true
+	})
+	if a.drained() {
+		t.Error("a node that is still a primary must warn about lost streams")
+	}
 }

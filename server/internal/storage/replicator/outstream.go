@@ -203,7 +203,7 @@ func (s *outStream) Drained(*netloop.Conn) { s.pump() }
 func (s *outStream) Close(_ *netloop.Conn, err error) {
 	s.conn, s.in = nil, nil
 	s.ch.Lost(false)
-	if !s.ch.Closed() {
+	if !s.ch.Closed() && !s.rep.drained() {
 		n := &s.rep.host
 		s.loss = control.ConnLogger{Context: n.Context, Log: n.Logger, View: n.Cluster.View, NodeTimeout: s.rep.opt.NodeTimeout}.Warn("stream to a replica lost", s.id, err)
 	}
@@ -211,4 +211,12 @@ func (s *outStream) Close(_ *netloop.Conn, err error) {
 	s.sender.AbortPreSends()
 	s.runPreSendCallbacks()
 	s.dial()
+}
+
+// drained reports whether this node is drained or removed, and so has nothing to replicate. Its peers close its streams
+// when it is removed, possibly before it learns of that.
+func (rep *Replicator) drained() bool {
+	m := rep.host.Cluster.Map()
+	self := m.IndexOf(rep.opt.Self)
+	return self == ring.None || m.Nodes[self].Draining && m.Counts()[self].Primaries == 0
 }

@@ -58,8 +58,8 @@ func (in *inStream) receive(p []byte) {
 		in.c.Out = in.r.ReportMap(in.c.Out)
 	}
 	if err != nil {
-		if host := &in.l.rep.host; !errors.Is(err, replication.ErrReplaced) { // otherwise the peer has reconnected, or was removed
-			host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
+		if !errors.Is(err, replication.ErrReplaced) { // otherwise the peer has reconnected, or was removed
+			in.l.rep.host.Logger.Warn("closing an inbound replication stream", "node", in.peer, "err", err)
 		}
 		in.c.Close(err)
 		return

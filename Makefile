@@ -109,7 +109,7 @@ lint: $(LINTERS) ## formatting, linters (vet among them), whether macOS can comp
 fmt: $(TOOLS)/gofumpt ## format the source
 	$(TOOLS)/gofumpt -w $$(git ls-files -co --exclude-standard '*.go')
 
-docs: ## write the generated pages: docs/reference/commands.md and docs/reference/settings.md
+docs: ## write the generated pages in docs/reference
 	go generate ./...
 
 clean: ## remove what was built

@@ -45,6 +45,7 @@ func TestSource(t *testing.T) {
 		"init functions":   Inits,
 		"marks":            Marks,
 		"comments":         Documented,
+		"manual length":    ManualLength,
 		"links":            Links,
 		"quoted errors":    QuotedErrors,
 		"error prefixes":   func(t *Tree) []Problem { return ErrorPrefixes(t, wireErrors) },

@@ -69,7 +69,7 @@ func TestLogFloodKeepsMemory(t *testing.T) {
 	awaitBackedUp(t, peer, n, last)
 	for _, when := range []string{"alive", "killed"} {
 		text := mergedLog(t, peer, "--since", "1h")
-		if !strings.Contains(text, "before the flood") || !strings.Contains(text, " lines of "+n.Addr()+" are lost here") || !strings.Contains(text, last) {
+		if !strings.Contains(text, "before the flood") || !strings.Contains(text, " lines from "+n.Addr()+" dropped here") || !strings.Contains(text, last) {
 			t.Errorf("%s: %.3000s", when, text)
 		}
 		n.Kill()

@@ -123,7 +123,7 @@ func TestLogsShowExitError(t *testing.T) {
 		}
 		ending.Signal(syscall.SIGTERM)
 		ending.wait()
-		if text = mergedLog(t, last, "--level", "error", "--node", ending.Addr()); strings.Contains(text, `the node is exiting err="stopped after 1s`) {
+		if text = mergedLog(t, last, "--level", "error", "--node", ending.Addr()); strings.Contains(text, `the node is exiting err="graceful shutdown timed out after 1s`) {
 			return
 		}
 		last.Kill()

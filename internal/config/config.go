@@ -128,8 +128,8 @@ type Config struct {
 	Threads    int    `name:"threads" group:"process" default:"0" range:"0 1024" conf:"immutable" help:"Number of event loops that serve clients. 0 means half the CPUs."`
 	LogLevel   string `name:"loglevel" group:"process" default:"notice" enum:"debug,verbose,notice,warning,nothing" help:"Log level: debug, verbose, notice, warning or nothing."`
 	LogFormat  string `name:"log-format" group:"process" default:"text" enum:"text,json" conf:"immutable" help:"Log format: text or json."`
-	LogFile    string `name:"logfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the log to FILE instead of standard error. A relative path starts at --dir. Log rotation needs no signal."`
-	PidFile    string `name:"pidfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the process ID to FILE while the node runs. A relative path starts at --dir."`
+	LogFile    string `name:"logfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the log to FILE instead of standard error. A relative path starts at --dir, if that is set. Log rotation needs no signal."`
+	PidFile    string `name:"pidfile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write the process ID to FILE while the node runs. A relative path starts at --dir, if that is set."`
 	Supervised string `name:"supervised" group:"process" default:"no" enum:"upstart,systemd,auto,no" conf:"immutable" placeholder:"no|systemd|auto" help:"Notify systemd when the node accepts connections, for a Type=notify service. auto detects whether systemd expects this."`
 	Profile    string `name:"cpu-profile" group:"process" default:"" conf:"immutable" placeholder:"FILE" help:"Write a CPU profile of the whole run to FILE, for go tool pprof. %p in the name becomes the client port."`
 	File       string `name:"config" group:"process" default:"" conf:"immutable,flagonly,common" placeholder:"FILE" help:"Read settings from FILE, in redis.conf format."`

@@ -409,7 +409,7 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 	at := m.IndexOf(node.ID)
 	if at == ring.None {
 		l.plane.log.Info("accepting a node", "node", node.Addr, "id", node.ID.Short())
-		return l.propose(ring.AddNode{Node: node})
+		return l.addNode(node)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -421,6 +421,19 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 	}
 	// Leave the incarnation to the controller, which reassigns the node's slots in the same commit.
 	return l.propose(ring.UpdateNode{ID: node.ID, Addr: node.Addr, Bus: node.Bus, Weight: node.Weight, Zone: node.Zone})
+}
+
+// addNode adds a node to the map. Its join request counts as contact, or it would seem silent since the term began.
+func (l *leadership) addNode(node ring.Node) (*ring.Map, error) {
+	l.proposing.Lock()
+	defer l.proposing.Unlock()
+	m, err := l.proposeLocked([]ring.Change{ring.AddNode{Node: node}})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil && l.mu.nodes[node.ID] == nil {
+		l.mu.nodes[node.ID] = &Liveness{LastRequest: Mono()}
+	}
+	return m, err
 }
 
 // changeVoter applies one Raft membership change. The node ID stands in for the address; see addressProvider.

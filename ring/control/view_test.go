@@ -135,3 +135,18 @@ func TestPlacementIsQuietWhenAllNodesStop(t *testing.T) {
 		t.Errorf("a target was computed, or a line logged: %s", &log)
 	}
 }
+
+func TestJoiningNodeIsNotDown(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		leader := form(t, 1)[0].node
+		end := Mono() + 2*testTimeout
+		wait(t, "the term to age", func() bool { return Mono() > end })
+		if _, err := leader.lead.Load().admit(t.Context(), ring.Node{ID: id("a"), Addr: addrOf(1), Bus: addrOf(2), Weight: 1}); err != nil {
+			t.Fatal(err)
+		}
+		s := leader.lead.Load().currentState()
+		if state := s.StateOf(s.Map.Node(s.Map.IndexOf(id("a")))); state != StateUp {
+			t.Errorf("a node that has just joined is %s", state)
+		}
+	})
+}

@@ -22,7 +22,9 @@ func (s *Server) Reading() resources.Reading {
 		MemoryUsed: load.MemoryBytes, MemoryResident: process.Resident, Keys: load.Keys, Clients: int(s.sessions.Clients()),
 	}
 	for _, stream := range s.replicator.OutStreams() {
-		r.ReplLag += int64(stream.LagBytes)
+		if stream.Slots > 0 { // the stream to a dead node keeps its last bytes
+			r.ReplLag += int64(stream.LagBytes)
+		}
 	}
 	m := s.opt.Cluster.Map()
 	if self := m.IndexOf(s.opt.Self.ID); self != ring.None {

@@ -135,11 +135,8 @@ func summary(s *client.Status, want int) string {
 	if len(s.Nodes) == 0 {
 		return notJoined
 	}
-	if want == 0 {
-		want = len(s.Nodes)
-	}
 	served := min(s.Slots.Assigned, client.TotalSlots-s.Slots.Unserved) // slots without a primary are unserved, too
-	text := fmt.Sprintf("%d of %d nodes up, %d of %d slots served", s.Alive(), want, served, client.TotalSlots)
+	text := fmt.Sprintf("%d of %d nodes up, %d of %d slots served", s.Alive(), max(want, len(s.Nodes)), served, client.TotalSlots)
 	if n := s.Slots.UnderReplicated; n > 0 {
 		text += fmt.Sprintf(", %d under-replicated", n)
 	}

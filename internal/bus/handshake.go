@@ -318,7 +318,7 @@ func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, 
 		out = append(out, proof(secret, labelListener, transcript)...)
 	}
 	if _, err := nc.Write(out); err != nil {
-		return h, ProvedNothing, fmt.Errorf("sending the welcome: %w", err)
+		return h, ProvedNothing, fmt.Errorf("completing the handshake: %w", err)
 	}
 	return h, by, nil
 }

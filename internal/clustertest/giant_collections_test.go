@@ -283,7 +283,7 @@ func TestGiantCollectionsAreSynced(t *testing.T) {
 			replica.Kill()
 			replica.Start()
 			Eventually(t, readyTimeout, "the failover", func() bool {
-				return strings.Contains(rest[0].Log()+rest[1].Log()+replica.Log(), "takes over slots")
+				return strings.Contains(rest[0].Log()+rest[1].Log()+replica.Log(), "replicas promoted")
 			})
 			g.WaitStatus(g.primary, "the new process", func(st *Status) bool { return statusOf(st, replica).PID == replica.PID() })
 			since, changes := time.Now(), 0

@@ -188,7 +188,7 @@ func failoverStory(t *testing.T, leader bool) (story, want []string) {
 		text := mergedLog(t, reader)
 		return strings.Contains(text, "op=add-voter node="+c.Nodes[1].Addr()) && strings.Contains(text, "op=add-voter node="+c.Nodes[2].Addr())
 	})
-	want = []string{"a node is down", "a replica takes over slots", "all slots are served and fully replicated again"}
+	want = []string{"a node is down", "failover: replicas promoted", "all slots are served and fully replicated again"}
 	if leader {
 		want = slices.Insert(want, 0, "this node is the leader now")
 	}

@@ -78,7 +78,7 @@ func (cl *changeLog) record(log *slog.Logger, s *State, changes []ring.Change) {
 			count += n
 		}
 		to := strings.Join(slices.Sorted(maps.Keys(successors)), ",")
-		log.Log(context.Background(), level, "a replica takes over slots", "count", count, "from", from, "to", to)
+		log.Log(context.Background(), level, "failover: replicas promoted", "count", count, "from", from, "to", to)
 	}
 }
 

@@ -45,7 +45,7 @@ func (lc *leaseClient) markDisconnected(why error) {
 	if without := now - lc.connectivity.leaseEnd; !isRefusal(why) && !lc.connectivity.lossLogged && without > quorumLostAfter*lc.plane.cfg.NodeTimeout {
 		lc.connectivity.lossLogged = true
 		votes, silent := lc.silentVoters()
-		lc.plane.log.Error("quorum lost: this node is not serving. Restart the missing nodes, or run cachectl recover if they are permanently lost",
+		lc.plane.log.Error("quorum lost: this node is not serving. Restart the missing nodes, or run cachectl recover if they are permanently lost.",
 			"for", without.Round(time.Millisecond), "voters", votes, "silent", silent)
 	}
 	if self.State == "" { // no leader has replied since the start

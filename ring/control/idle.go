@@ -43,7 +43,7 @@ func (l *leadership) stillIdle(now time.Duration) bool {
 func (l *leadership) publishView(s *State, d *Decision) {
 	v, before := l.buildView(s), l.view.Load()
 	v.Placing = l.placement.pending(s, d)
-	v.addLostSlots(d.Changes)
+	v.Loss.add(d.Changes, s.Wall)
 	switch {
 	case before == nil:
 		v.Number = 1

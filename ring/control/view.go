@@ -19,6 +19,7 @@ func (l *leadership) buildView(s *State) *View {
 	}
 	p := s.newFacts()
 	counts, underloaded, before := p.counts, p.underloaded(), cmp.Or(l.view.Load(), l.plane.View())
+	v.Loss = before.Loss
 	missedLoss := before.Term != l.term && before.MayMissLoss(s.Map)
 	var toHandOver []int
 	if slices.ContainsFunc(p.nodes, func(f nodeFacts) bool { return f.vacating }) {
@@ -39,7 +40,7 @@ func (l *leadership) buildView(s *State) *View {
 		if p.nodes[i].report == nil || !nv.State.Serving() {
 			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})
 			untracked := was.State == StateDown && was.Outage.Since == 0 // by a leader before version 0.3.0
-			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss && nv.Outage.LostSlots == 0
+			nv.Outage.Incomplete = nv.Outage.Incomplete || untracked || missedLoss
 		}
 		nv.Voter, nv.Underloaded = s.Voters[n.ID], underloaded[i]
 		nv.Failures, nv.Probation = s.Nodes[n.ID].Failures, s.Nodes[n.ID].Probation
@@ -60,20 +61,19 @@ func (v *View) MayMissLoss(m *ring.Map) bool {
 	return slices.ContainsFunc(m.Slots[:], func(s ring.Slot) bool { return s.Fresh && s.Epoch > v.Epoch })
 }
 
-// addLostSlots adds the slots that changes give up to every current outage. It runs before the changes are committed,
-// so that no view shows such slots as served without showing the loss.
-func (v *View) addLostSlots(changes []ring.Change) {
+// oneIncident is the longest gap between two losses of slots that are reported as one.
+const oneIncident = time.Minute
+
+// add counts the slots that changes give up, at Unix ms now. It runs before the changes are committed, so that no view
+// shows such slots as served without showing the loss.
+func (l *Loss) add(changes []ring.Change, now int64) {
 	for _, c := range changes {
-		set, ok := c.(ring.SetSlots)
-		if !ok || !set.Force {
-			continue
-		}
-		_, lost := rangesText(set.Slots)
-		for id, n := range v.Nodes {
-			if n.Outage.Since != 0 {
-				n.Outage.LostSlots = min(ring.Slots, n.Outage.LostSlots+lost)
-				v.Nodes[id] = n
+		if set, ok := c.(ring.SetSlots); ok && set.Force {
+			if now-l.At > oneIncident.Milliseconds() {
+				l.Slots = 0
 			}
+			_, lost := rangesText(set.Slots)
+			l.At, l.Slots = now, min(ring.Slots, l.Slots+lost)
 		}
 	}
 }

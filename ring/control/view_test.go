@@ -52,15 +52,15 @@ func TestOutageSurvivesLeaderChange(t *testing.T) {
 		died := time.Now()
 		dead.kill()
 		outage := func() Outage { return rest[0].node.View().Nodes[id].Outage }
-		waitFor(t, 10*time.Minute, "lost slots", func() bool { return outage().LostSlots > 0 })
+		waitFor(t, 10*time.Minute, "lost slots", func() bool { return rest[0].node.View().Loss.Slots > 0 })
 		before, term := outage(), rest[0].node.View().Term
-		if before.LostSlots != slots || died.Sub(time.UnixMilli(before.Since)).Abs() > testTimeout {
+		if died.Sub(time.UnixMilli(before.Since)).Abs() > testTimeout {
 			t.Errorf("outage %+v of a node that died at %d with %d slots", before, died.UnixMilli(), slots)
 		}
 		leader.kill()
 		wait(t, "a new leader", func() bool { return rest[0].node.View().Term > term })
-		if got := outage(); got != before {
-			t.Errorf("the new leader has outage %+v, want %+v", got, before)
+		if got := outage(); got.Since != before.Since || rest[0].node.View().Loss.Slots != slots {
+			t.Errorf("the new leader has outage %+v and loss %+v, want %+v and %d slots", got, rest[0].node.View().Loss, before, slots)
 		}
 	})
 }

@@ -67,9 +67,14 @@ func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 	return problems
 }
 
-// dataLoss says whether slots have lost their keys since a node went down. It says nothing if that is not known.
+// showLossFor is how long the verdict mentions lost keys even if all nodes are up again.
+const showLossFor = time.Hour
+
+// dataLoss says whether slots have lost their keys recently, or since a node went down. It says nothing if that is not
+// known.
 func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
-	lost, down, async, certain := 0, false, false, orphaned == 0
+	since := c.now.Add(-showLossFor).UnixMilli()
+	down, async, certain := false, false, orphaned == 0
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		v := c.view.Nodes[ring.NodeID(n.ID)]
@@ -77,18 +82,20 @@ func (c *clusterState) dataLoss(st *client.Status, orphaned int) []string {
 			certain = certain && v.Outage.Since == 0 // a silent node may have died with the last replica of a slot
 			continue
 		}
-		lost, down, async = max(lost, v.Outage.LostSlots), true, async || v.AcksPrimary
+		since, down, async = min(since, n.DownSince), true, async || v.AcksPrimary
 		certain = certain && !v.Outage.Incomplete && v.Version != "" // older nodes do not report their --acks
 	}
-	switch {
-	case lost > 0:
-		return []string{fmt.Sprintf("the keys of %d slots were lost", lost)}
+	switch loss := c.view.Loss; {
+	case loss.Slots > 0 && loss.At >= since:
+		return []string{fmt.Sprintf("the keys of %d slots were lost %s ago", loss.Slots, c.age(loss.At))}
 	case async:
 		return []string{"recent writes may be lost (--acks primary)"}
-	case down && certain && !c.view.MayMissLoss(c.m):
-		return []string{"data is safe"}
+	case !down || !certain || c.view.MayMissLoss(c.m):
+		return nil
+	case st.Slots.UnderReplicated > 0:
+		return []string{"no keys were lost"}
 	}
-	return nil
+	return []string{"data is safe"}
 }
 
 func slotsText(st *client.Status, orphaned int) string {
@@ -98,7 +105,7 @@ func slotsText(st *client.Status, orphaned int) string {
 	}
 	switch n := st.Slots; {
 	case orphaned > 0:
-		return fmt.Sprintf("%d slots are not served, and the keys of %d may be lost: they have no in-sync replica", n.Unserved, orphaned)
+		return fmt.Sprintf("%d slots are not served, and the keys of %d slots may be lost: they have no in-sync replica", n.Unserved, orphaned)
 	case n.Unserved > 0:
 		return fmt.Sprintf("%d slots are not served until their replicas take over", n.Unserved)
 	case n.UnderReplicated > 0:

@@ -29,16 +29,17 @@ func TestHealthVerdicts(t *testing.T) {
 		"degraded: 10.0.0.8:7000 has been down for 42 s; data is safe; all slots are served and replicated": func(c *clusterState) {
 			c.view.Nodes["c"] = dead
 		},
-		"degraded: 10.0.0.9:7000 has been down for 42 s; data is safe; all slots are served, 16384 under-replicated": func(c *clusterState) {
+		"degraded: 10.0.0.9:7000 has been down for 42 s; no keys were lost; all slots are served, 16384 under-replicated": func(c *clusterState) {
 			c.view.Nodes["b"] = dead
 		},
 		"degraded: 10.0.0.8:7000 is down; all slots are served and replicated": func(c *clusterState) {
 			c.view.Nodes["c"] = control.NodeView{State: control.StateDown} // from an older leader
 		},
-		"degraded: 10.0.0.8:7000 has been down for 42 s; the keys of 9 slots were lost; all slots are served and replicated": func(c *clusterState) {
-			lossy := dead
-			lossy.Outage.LostSlots = 9
-			c.view.Nodes["c"] = lossy
+		"degraded: 10.0.0.8:7000 has been down for 42 s; the keys of 9 slots were lost 10 s ago; all slots are served and replicated": func(c *clusterState) {
+			c.view.Nodes["c"], c.view.Loss = dead, control.Loss{At: 90_000, Slots: 9}
+		},
+		"healthy: 3 of 3 nodes up; the keys of 9 slots were lost 10 s ago; all slots are served and replicated": func(c *clusterState) {
+			c.view.Loss = control.Loss{At: 90_000, Slots: 9}
 		},
 		"degraded: 10.0.0.9:7000 is not responding; 10.0.0.8:7000 has a failing disk; all slots are served and replicated": func(c *clusterState) {
 			c.view.Nodes["b"] = control.NodeView{State: control.StateSuspect}
@@ -47,7 +48,7 @@ func TestHealthVerdicts(t *testing.T) {
 		"down: 10.0.0.8:7000 has been down for 42 s; data is safe; 2 slots are not served until their replicas take over": func(c *clusterState) {
 			c.view.Nodes["c"], c.m.Slots[0].Primary, c.m.Slots[1].Primary = dead, 2, 2
 		},
-		"down: 10.0.0.8:7000 has been down for 42 s; 2 slots are not served, and the keys of 1 may be lost: they have no in-sync replica": func(c *clusterState) {
+		"down: 10.0.0.8:7000 has been down for 42 s; 2 slots are not served, and the keys of 1 slots may be lost: they have no in-sync replica": func(c *clusterState) {
 			c.view.Nodes["c"], c.m.Slots[0].Primary, c.m.Slots[1].Primary, c.m.Slots[1].InSync = dead, 2, 2, 0
 		},
 		"down: this node has had no quorum for 5 s, and serves no keys":  func(c *clusterState) { c.view.NoQuorumSince, c.leased = 95_000, false },

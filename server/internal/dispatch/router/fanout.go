@@ -159,9 +159,8 @@ func (rt *Router) reachable(r *request.Request, i ring.Index) request.Verdict {
 		}
 		return request.Finished
 	}
-	k := rt.proxy.At(i)
-	if k.Down() {
-		rt.downSince = k.DownSince()
+	k := rt.usableLink(i)
+	if k == nil {
 		return request.MustHold
 	}
 	if waitsForLink(r, k, 0) {

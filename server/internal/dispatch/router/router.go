@@ -107,7 +107,7 @@ type Router struct {
 	byPart    partKeys     // scratch: the keys of a split command, grouped by sub-request
 }
 
-// LinkTo returns the link to the primary of slot. If the link is down or there is no remote primary, it returns nil and
+// LinkTo returns the link to the primary of slot. If it is unusable or there is no remote primary, it returns nil and
 // records when the outage began, for HoldUntil.
 func (rt *Router) LinkTo(slot uint16) *proxy.Link {
 	rt.downSince = 0
@@ -118,7 +118,20 @@ func (rt *Router) LinkTo(slot uint16) *proxy.Link {
 		}
 		return nil
 	}
-	k := rt.proxy.At(ring.Index(to))
+	return rt.usableLink(ring.Index(to))
+}
+
+// usableLink returns the link to node i if requests may be forwarded on it. Otherwise it returns nil and records when
+// the outage began.
+//
+// A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so the request could wait
+// without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum.
+func (rt *Router) usableLink(i ring.Index) *proxy.Link {
+	if v := rt.view; !v.Leased && v.LeaseLostAt > 0 && v.Self != ring.None {
+		rt.downSince = v.LeaseLostAt
+		return nil
+	}
+	k := rt.proxy.At(i)
 	if k.Down() {
 		rt.downSince = k.DownSince()
 		return nil

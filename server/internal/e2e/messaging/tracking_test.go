@@ -241,9 +241,15 @@ func TestTrackingFollowsTheMap(t *testing.T) {
 func TestTrackingWithoutLease(t *testing.T) {
 	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
 	key, c := nodetest.KeyOn(1, 2, "k"), nodes[0].TrackingClient(t, "")
+	nodes[0].SetHold(time.Millisecond)
 	nodes[0].SetLease(0)
 	c.WantReply(invalidateAll)
+	c.Want("GET "+key, "-CLUSTERDOWN The cluster is down|") // so there is nothing to cache
+
+	nodes[0].SetHold(time.Hour)
+	nodes[0].SetLease(1 << 62)
 	c.Want("GET "+key, "_|")
+	nodes[1].Client(t).Want("SET "+key+" v", "+OK|")
 	c.WantReply(invalidation(key))
 }
 

@@ -24,7 +24,7 @@ func TestFailoverDuringRebalance(t *testing.T) {
 	want := *s.Map
 	from := s.Map.Slots[0].Primary
 	to := (from + 1) % 3
-	want.Slots[0].Primary, want.Slots[0].Replicas[0] = to, from
+	want.Slots[0].Primary, want.Slots[0].Replicas[s.Map.Slots[0].ReplicaAt(to)] = to, from
 	plan, err := ring.Plan(s.Map, &want, nil)
 	if err != nil {
 		t.Fatal(err)

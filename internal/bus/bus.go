@@ -240,7 +240,7 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 // logRefusal logs a refused connection, with at most one warning per logInterval. Refusals that are normal while nodes
 // start and stop are logged at debug level.
 func (l *Listener) logRefusal(from string, err error) {
-	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) {
+	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) || errors.Is(err, ErrSelf) {
 		l.log.Debug("bus connection refused", "from", from, "err", err)
 		return
 	}

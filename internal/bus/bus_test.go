@@ -109,8 +109,8 @@ func TestDial(t *testing.T) {
 			if err != nil {
 				if !errors.Is(err, ErrNode) {
 					waitLog(t, log, "refused")
-					// ErrKind is normal during startup, so it must not cause a warning.
-					if warned := strings.Contains(log.String(), "level=WARN"); warned == errors.Is(err, ErrKind) {
+					// ErrKind is normal during startup, and ErrSelf if --join lists all nodes.
+					if warned := strings.Contains(log.String(), "level=WARN"); warned == (errors.Is(err, ErrKind) || errors.Is(err, ErrSelf)) {
 						t.Errorf("warned: %v: %s", warned, log)
 					}
 				}

@@ -28,6 +28,21 @@ func (id Identity) Net() Network {
 	return id.Network
 }
 
+// Resolve returns every IP address of host:port, each with the port. A name may stand for all nodes of a cluster, and
+// dialing the name would reach only the first, which may be the caller itself.
+func Resolve(ctx context.Context, addr string) ([]string, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	addrs := make([]string, len(ips))
+	for i, ip := range ips {
+		addrs[i] = net.JoinHostPort(ip, port)
+	}
+	return addrs, err
+}
+
 type systemNetwork struct{}
 
 func (systemNetwork) Listen(addr string) (net.Listener, error) {

@@ -68,19 +68,20 @@ type Config struct {
 	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP on, or * for all. Default: the --bind addresses."`
 	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names under which browsers may open the dashboard. localhost and IP addresses are always allowed."`
 
-	Dir           string   `name:"dir" group:"cluster" default:"" conf:"start,common" placeholder:"DIR" help:"Data directory. It stores the node's ID and the cluster map, but no keys. Default: ringcache-PORT."`
-	Join          Addrs    `name:"join" group:"cluster" default:"" conf:"immutable,common" placeholder:"HOST:PORT,..." help:"Client addresses of one or more nodes of the cluster to join. Without it, a new node creates a new cluster."`
-	Replicas      int      `name:"replicas" group:"cluster" default:"1" range:"0 4" conf:"common" help:"Replicas per slot, not counting the primary. Give all nodes the same value, or change it with CONFIG SET."`
-	Acks          string   `name:"acks" group:"cluster" default:"in-sync" enum:"in-sync,primary" conf:"immutable" help:"When a write is acknowledged: once every in-sync replica has it (in-sync), or once the primary has it (primary). With primary, a failover can lose acknowledged writes."`
-	NodeTimeout   Duration `name:"node-timeout" group:"cluster" default:"1s" range:"100ms 1m" conf:"immutable" help:"How long a node may be unreachable before its slots fail over. Must be the same on all nodes."`
-	Hold          Duration `name:"hold" group:"cluster" default:"5s" range:"0s 10m" help:"How long a request waits for a failover, or a write for free memory, before it fails."`
-	LostAfter     Grace    `name:"lost-slots-after" group:"cluster" default:"30s" conf:"immutable" placeholder:"TIME|never" help:"How long a slot stays unavailable when all nodes with its data are down. After that, it restarts empty. The leader's value applies."`
-	AutoRebalance YesNo    `name:"auto-rebalance" group:"cluster" default:"no" conf:"immutable" placeholder:"yes|no" help:"Rebalance automatically when nodes join or leave. Empty slots move in either case. The leader's value applies."`
-	AutoColocate  YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Speed up transactions by moving slots that they often use together to one primary. The leader's value applies."`
-	ReplicaBuffer Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Maximum replication lag, in bytes. A replica that falls further behind needs a full sync."`
-	MinReplicas   int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Reject writes to a slot that has fewer in-sync replicas than this."`
-	Weight        int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
-	Zone          string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
+	Dir             string   `name:"dir" group:"cluster" default:"" conf:"start,common" placeholder:"DIR" help:"Data directory. It stores the node's ID and the cluster map, but no keys. Default: ringcache-PORT."`
+	Join            Addrs    `name:"join" group:"cluster" default:"" conf:"immutable,common" placeholder:"HOST:PORT,..." help:"Client addresses of one or more nodes of the cluster to join. A DNS name may stand for several nodes. Without it, a new node creates a new cluster."`
+	BootstrapExpect int      `name:"bootstrap-expect" group:"cluster" default:"0" range:"0 1000" conf:"immutable,common" help:"Let nodes with equal arguments create a cluster, once --join leads to at least this many new nodes and all its addresses answer. A node that finds a cluster joins it. 0 turns this off."`
+	Replicas        int      `name:"replicas" group:"cluster" default:"1" range:"0 4" conf:"common" help:"Replicas per slot, not counting the primary. Give all nodes the same value, or change it with CONFIG SET."`
+	Acks            string   `name:"acks" group:"cluster" default:"in-sync" enum:"in-sync,primary" conf:"immutable" help:"When a write is acknowledged: once every in-sync replica has it (in-sync), or once the primary has it (primary). With primary, a failover can lose acknowledged writes."`
+	NodeTimeout     Duration `name:"node-timeout" group:"cluster" default:"1s" range:"100ms 1m" conf:"immutable" help:"How long a node may be unreachable before its slots fail over. Must be the same on all nodes."`
+	Hold            Duration `name:"hold" group:"cluster" default:"5s" range:"0s 10m" help:"How long a request waits for a failover, or a write for free memory, before it fails."`
+	LostAfter       Grace    `name:"lost-slots-after" group:"cluster" default:"30s" conf:"immutable" placeholder:"TIME|never" help:"How long a slot stays unavailable when all nodes with its data are down. After that, it restarts empty. The leader's value applies."`
+	AutoRebalance   YesNo    `name:"auto-rebalance" group:"cluster" default:"no" conf:"immutable" placeholder:"yes|no" help:"Rebalance automatically when nodes join or leave. Empty slots move in either case. The leader's value applies."`
+	AutoColocate    YesNo    `name:"auto-colocate" group:"cluster" default:"yes" conf:"immutable" placeholder:"yes|no" help:"Speed up transactions by moving slots that they often use together to one primary. The leader's value applies."`
+	ReplicaBuffer   Size     `name:"replica-buffer" group:"cluster" default:"256mb" range:"1mb 64gb" conf:"immutable" help:"Maximum replication lag, in bytes. A replica that falls further behind needs a full sync."`
+	MinReplicas     int      `name:"min-replicas-to-write" older:"min-slaves-to-write" group:"cluster" default:"0" range:"0 2147483647" conf:"clusterwide" help:"Reject writes to a slot that has fewer in-sync replicas than this."`
+	Weight          int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
+	Zone            string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
 
 	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" conf:"common" help:"Memory limit for this node's keys, including its replicas, such as 512mb. 0 means no limit."`
 	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide,common" placeholder:"POLICY" help:"What to evict at the memory limit: any key (allkeys-lru, -lfu or -random), or only keys with a TTL (volatile-lru, -lfu, -random or -ttl). With noeviction, writes fail instead."`
@@ -297,6 +298,9 @@ func (c *Config) Check() error {
 	}
 	if err := c.checkShardPort(); err != nil {
 		return err
+	}
+	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
+		return fmt.Errorf("--bootstrap-expect %d needs --join with the addresses of all nodes, or a DNS name for them", c.BootstrapExpect)
 	}
 	for _, addr := range c.Join {
 		host, port, err := net.SplitHostPort(addr)

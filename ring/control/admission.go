@@ -76,6 +76,7 @@ func (pl *Plane) AwaitAdmission(ctx context.Context) bool {
 	case <-pl.removed:
 	case <-ctx.Done():
 	}
+	pl.discovery.awaitFormed(ctx)
 	return ctx.Err() == nil && pl.Err() == nil && !pl.isRemoved()
 }
 

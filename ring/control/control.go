@@ -22,9 +22,10 @@
 //	dispatch             delivers new maps to subscribers
 //	persistLoop          writes the peers file
 //	keyManager.run       rotates the bus keys
-//	join                 retries until the node is accepted
+//	discovery.run        retries until the node is in a cluster
+//	invitations.run      invites new nodes at the addresses of missing members
 //	observe              notices leader changes
-//	recoveryManager.run  moves the node to a successor cluster, restarting all others but dispatch and join
+//	recoveryManager.run  moves the node to a successor cluster, restarting all others but dispatch
 //
 // Lock order: leadership.proposing before leadership.mu. All other locks are leaves.
 package control
@@ -85,6 +86,9 @@ type Config struct {
 
 	// Costs, if set, returns the size and load of this node's primary slots for a rebalance. It may be slow.
 	Costs func() *[ring.Slots]ring.Cost
+
+	// BootstrapExpect, if not 0, lets new nodes form a cluster once Join leads to so many of them; see formation.go.
+	BootstrapExpect int
 
 	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
@@ -154,17 +158,19 @@ type Plane struct {
 		list []*subscriber
 	}
 
-	departures departures
-	session    clusterSession
-	recovery   recoveryManager
-	lease      leaseClient
-	peers      addressBook
+	discovery   discovery
+	invitations invitations
+	departures  departures
+	session     clusterSession
+	recovery    recoveryManager
+	lease       leaseClient
+	peers       addressBook
 }
 
 // Start starts the control plane without waiting for a lease; see Ready. On error it closes the data directory.
-//   - A new node without Join bootstraps a cluster and becomes primary of every slot.
-//   - A new node with Join retries until it is accepted, and never bootstraps. If Join lists only the node itself, it
-//     fails later with ErrJoinsItself; see Failed.
+//   - A new node without Join bootstraps a cluster, unless a member invites it within inviteWait.
+//   - A new node with Join retries until it is accepted, and bootstraps only with BootstrapExpect. Otherwise, if
+//     Join lists only the node itself, it fails later with ErrJoinsItself; see Failed.
 //   - A member rejoins its cluster, and Join only helps to find peers. Start returns ErrOtherCluster if a listed node
 //     belongs to a different cluster.
 //   - A removed node with Join starts as a new node. Without Join, Start returns ErrRemoved rather than bootstrap.
@@ -222,6 +228,8 @@ func newPlane(cfg Config) (*Plane, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.init(n)
+	n.invitations.init(n)
+	n.discovery.plane = n
 	n.keyManager = keyManager{plane: n, wake: make(chan struct{}, 1)}
 	n.recovery = recoveryManager{plane: n, wake: make(chan struct{}, 1), begin: make(chan *bootstrapRequest)}
 	n.peers = addressBook{plane: n, stale: make(chan struct{}, 1), bus: map[ring.NodeID]string{}}
@@ -279,6 +287,8 @@ func (pl *Plane) start() error {
 	rpc.HandleOpen(pl.calls, "successor", pl.recovery.handleSuccessor)
 	rpc.Handle(pl.calls, "witness", pl.recovery.handleStatus)
 	rpc.Handle(pl.calls, "promise", pl.recovery.handlePromise)
+	rpc.HandleOpen(pl.calls, "discover", pl.discovery.handleDiscover)
+	pl.invitations.listen()
 	pl.bus.Handle(bus.KindControl, pl.calls.Serve)
 	pl.spawn(pl.dispatch)
 
@@ -288,15 +298,11 @@ func (pl *Plane) start() error {
 	case p == phaseMember && !complete, state && !complete:
 		return fmt.Errorf("%w: %s belongs to a member of cluster %s, but the Raft state in %s is missing", ErrDirState, pl.dir.path,
 			pl.dir.ClusterID(), raftFile)
-	case p == phaseNone && len(pl.cfg.Join) > 0:
-		pl.spawn(pl.join)
+	case p == phaseNone && (len(pl.cfg.Join) > 0 || pl.invitations.await(pl.ctx)):
+		pl.spawn(pl.discovery.run)
 		return nil
 	case p == phaseNone:
-		id := newClusterID()
-		pl.log.Info("bootstrapping a new cluster", "cluster", id)
-		if err := errors.Join(pl.keyManager.bootstrap(), pl.dir.setShardPorts(true), pl.dir.enter(id, phaseBootstrapping)); err != nil {
-			return err
-		}
+		return pl.bootstrap()
 	default:
 		checked := make(chan error, 1)
 		go func() { checked <- pl.checkJoin() }()

@@ -227,7 +227,7 @@ func (pl *Plane) fail(err error) {
 // Failed is closed when this process must stop acting as its node. Err returns the reason.
 func (pl *Plane) Failed() <-chan struct{} { return pl.failed }
 
-// Err returns nil until Failed is closed, and then wraps ErrDuplicateNode, ErrRestartRequired or ErrJoinsItself.
+// Err returns nil until Failed is closed, and then the reason, such as ErrDuplicateNode or ErrRestartRequired.
 func (pl *Plane) Err() error {
 	select {
 	case <-pl.failed:

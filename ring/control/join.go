@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -13,24 +12,13 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-const (
-	// Bounds of the exponential backoff between rounds over the --join addresses.
-	joinRetryMin = 50 * time.Millisecond
-	joinRetryMax = 2 * time.Second
-	// The first warning waits briefly, because nodes that start together may not be listening yet.
-	joinWarnAfter = time.Second
-	joinWarnEvery = 15 * time.Second
-	// joinSelfRounds is how many consecutive rounds (5 s) may reach only this node before it gives up. A DNS name with
-	// several addresses eventually resolves to another node.
-	joinSelfRounds  = 8
-	joinCallTimeout = 3 * time.Second
-)
+const joinCallTimeout = 3 * time.Second
 
 var (
 	// ErrJoinsItself means that every --join address leads to this node.
 	ErrJoinsItself = errors.New("--join names only this node itself: list a node of the cluster to join, or omit --join to create a new cluster")
 
-	errNotFounded = errors.New("that node has not joined a cluster either: start one node without --join to create the cluster")
+	errNotFounded = errors.New("that node has not joined a cluster either: start one node without --join to create the cluster, or give all nodes --bootstrap-expect")
 )
 
 type joinRequest struct {
@@ -51,57 +39,7 @@ type joinReply struct {
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 }
 
-// join tries the --join addresses in turn until one accepts this node. It gives up only if each leads to the node
-// itself or has the wrong port. It never falls back to bootstrapping, because clients would then write to the wrong
-// cluster.
-func (pl *Plane) join(ctx context.Context) {
-	pl.log.Info("joining a cluster", "join", strings.Join(pl.cfg.Join, ","))
-	began := Mono()
-	wait, alone, warnAt := joinRetryMin, 0, began+joinWarnAfter
-	for {
-		own := 0          // addresses that lead to this node
-		var wrong []error // addresses that have the wrong port
-		warn := Mono() >= warnAt
-		for _, client := range pl.cfg.Join {
-			err := pl.joinVia(ctx, client)
-			switch {
-			case ctx.Err() != nil, err == nil:
-				return
-			case errors.Is(err, bus.ErrSelf):
-				own++
-			case err.Error() == ErrNoLeader.Error() && Mono()-began < joinWarnEvery:
-				// A new cluster is still electing its first leader. Only the text of this error crosses the bus.
-			case warn:
-				err, warnAt = pl.explainJoinError(ctx, client, err), Mono()+joinWarnEvery
-				if errors.Is(err, errJoinPort) {
-					wrong = append(wrong, err)
-				}
-				if len(wrong)+own < len(pl.cfg.Join) {
-					pl.log.Warn("still trying to join", "via", client, "err", err)
-				}
-			default:
-				pl.log.Debug("joining", "via", client, "err", err)
-			}
-		}
-		if len(wrong) > 0 && len(wrong)+own == len(pl.cfg.Join) {
-			pl.fail(wrong[0])
-			return
-		}
-		if own < len(pl.cfg.Join) {
-			alone = 0
-		} else if alone++; alone == joinSelfRounds {
-			pl.fail(ErrJoinsItself)
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
-		wait = min(2*wait, joinRetryMax)
-	}
-}
-
+// joinVia asks the node at a client address to admit this node, and records the cluster in the data directory.
 func (pl *Plane) joinVia(ctx context.Context, client string) error {
 	addr, err := busAddrOf(client)
 	if err != nil {
@@ -148,10 +86,6 @@ func (pl *Plane) joinVia(ctx context.Context, client string) error {
 	pl.log.Info("accepted into a cluster", "cluster", reply.ClusterID, "via", client)
 	pl.calls.CloseIdle() // connections made without a cluster id may only ask to join
 	pl.hint.Store(&reply.Leader)
-	if err := pl.enterCluster(); err != nil {
-		// Only a restart with a fixed directory or port helps, so the node stays without a lease.
-		pl.log.Error("cannot finish joining the cluster: fix the error and restart this node", "err", err)
-	}
 	return nil
 }
 

@@ -82,6 +82,7 @@ func (pl *Plane) startSession() error {
 	p.spawn(pl.staggerElections)
 	p.spawn(pl.peers.persistLoop)
 	p.spawn(pl.keyManager.run)
+	p.spawn(pl.invitations.run)
 	p.spawn(func(ctx context.Context) {
 		defer pl.lease.watchClock()()
 		pl.lease.run(ctx)

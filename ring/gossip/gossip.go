@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -324,43 +325,30 @@ func (l *List) joinMissing(ctx context.Context) {
 			known[m.Bus] = true
 		}
 	}
-	var missing []string
-	for _, addr := range l.cfg.Peers() {
-		if !known[addr] {
-			known[addr] = true
-			missing = append(missing, addr)
-		}
-	}
-	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
-	for _, addr := range missing[:min(rejoinFanout, len(missing))] {
-		ip, err := resolve(ctx, addr, l.cfg.NodeTimeout)
+	var ips []string
+	for _, addr := range pickMissing(l.cfg.Peers(), known) {
+		// memberlist's own resolver tries slow DNS over TCP first.
+		lookup, cancel := context.WithTimeout(ctx, l.cfg.NodeTimeout)
+		resolved, err := bus.Resolve(lookup, addr)
+		cancel()
 		if err != nil {
 			l.log.Debug("could not contact a peer", "bus", addr, "err", err)
-			continue
 		}
+		ips = append(ips, pickMissing(resolved, known)...)
+	}
+	for _, ip := range ips {
 		if ctx.Err() != nil {
 			return
 		}
 		if _, err := l.ml.Join([]string{ip}); err != nil {
-			l.log.Debug("could not contact a peer", "bus", addr, "err", err)
+			l.log.Debug("could not contact a peer", "bus", ip, "err", err)
 		}
 	}
 }
 
-// resolve converts host:port to ip:port with the system resolver. memberlist's own tries slow DNS over TCP first.
-func resolve(ctx context.Context, addr string, timeout time.Duration) (string, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", fmt.Errorf("gossip address %q: %w", addr, err)
-	}
-	if net.ParseIP(host) != nil {
-		return addr, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil {
-		return "", err
-	}
-	return net.JoinHostPort(ips[0], port), nil
+// pickMissing returns up to rejoinFanout random addresses that are not known.
+func pickMissing(addrs []string, known map[string]bool) []string {
+	missing := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(addrs))), func(addr string) bool { return known[addr] })
+	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
+	return missing[:min(rejoinFanout, len(missing))]
 }

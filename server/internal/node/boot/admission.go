@@ -22,6 +22,26 @@ import (
 // othersRetry is the wait before a node checks again whether its settings match those of its cluster.
 const othersRetry = time.Second
 
+// awaitOwnName waits until the node's announced address resolves, and returns false if ctx ends first. DNS lists a pod
+// some seconds after it has started, and until then no other node could connect to it.
+func awaitOwnName(ctx context.Context, log *slog.Logger, addr string) bool {
+	const warnEvery = 15 // attempts
+	for attempt := 0; ; attempt++ {
+		_, err := bus.Resolve(ctx, addr)
+		if err == nil {
+			return true
+		}
+		if attempt%warnEvery == 0 {
+			log.Warn("waiting until this node's own name resolves; if it never will, correct --cluster-announce-ip", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(othersRetry):
+		}
+	}
+}
+
 // awaitOthers returns when this node may open its bus port. A node whose --node-timeout or secret differs from that of
 // the running nodes waits until they have ended. If it became the leader, they could not rejoin with their data.
 func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus.Identity, cfg *config.Config) error {

@@ -97,6 +97,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 
 	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Secret: []byte(cfg.ClusterSecret)}
 	identity.Keys = dir.Keys(func() string { return settings.Load().RequirePass })
+	if !awaitOwnName(ctx, log, self.Bus) {
+		return dir.Close()
+	}
 	if err := awaitOthers(ctx, log, dir, identity, &cfg); err != nil {
 		return errors.Join(err, dir.Close())
 	}
@@ -119,9 +122,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	defer listener.Close()
 	defer o.OnBusOpen(log)()
 
+	peers := peerDialer{identity: identity}
 	sink := replicator.New(replicator.Options{
 		Self: self.ID, Incarnation: dir.Incarnation(), NodeTimeout: cfg.NodeTimeout.Std(), Buffer: int(cfg.ReplicaBuffer),
-		Dial: dialer(identity, bus.KindReplication),
+		Dial: peers.dialer(bus.KindReplication),
 	})
 	// ring.Hash is a placeholder: OnFirstMap installs the cluster's hash function before the first key is stored.
 	keyspace := store.New(store.Options{Hash: ring.Hash, Sink: sink})
@@ -142,7 +146,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Self: self, Dir: dir, Join: cfg.Join, Replicas: cfg.Replicas, Settings: sharedFlags(&cfg), NodeFlags: nodeFlags(&cfg),
 		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.Yes,
-		AutoColocate: cfg.AutoColocate == config.Yes,
+		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary = o.Version, cfg.Acks == config.AcksPrimary
@@ -166,6 +170,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	if err != nil {
 		return err
 	}
+	peers.control.Store(ctl)
 	handler.names.follow(ctl.Map)
 	conf := clusterConfig{settings, ctl, log}
 	conf.follow()
@@ -184,7 +189,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	all := newTopicRegistry(ctl, &self)
 	s, err := node.New(node.Options{
 		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
-		Dial: dialer(identity, bus.KindProxy), DialTransactions: dialer(identity, bus.KindTxn), DialEvents: dialer(identity, bus.KindEvents),
+		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
 		CallScripts: scriptsCaller(ctl), RPC: all,
@@ -253,10 +258,19 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	return err
 }
 
-// dialer opens connections of one kind to other nodes.
-func dialer(identity bus.Identity, kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
+// peerDialer connects to other nodes, and reports failures to the control plane once that has started.
+type peerDialer struct {
+	identity bus.Identity
+	control  atomic.Pointer[control.Plane]
+}
+
+// dialer returns a function that opens connections of one kind.
+func (d *peerDialer) dialer(kind bus.Kind) func(context.Context, string, ring.NodeID) (net.Conn, error) {
 	return func(ctx context.Context, addr string, id ring.NodeID) (net.Conn, error) {
-		nc, _, err := bus.Dial(ctx, addr, kind, identity, string(id))
+		nc, _, err := bus.Dial(ctx, addr, kind, d.identity, string(id))
+		if ctl := d.control.Load(); err != nil && ctl != nil {
+			ctl.DialFailed(id)
+		}
 		return nc, err
 	}
 }

@@ -1,0 +1,181 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+)
+
+// The node that created a cluster usually has no --join. If it restarts without its data directory, it would create a
+// second, empty cluster at the address that clients use. So members send invitations to the address of each missing
+// member, and a new node listens for one before it bootstraps. If an invitation comes late, the node exits instead.
+
+const (
+	// inviteWait is how long a new node listens before it bootstraps. It spans two invitations.
+	inviteWait  = 250 * time.Millisecond
+	inviteEvery = 100 * time.Millisecond
+	// inviteFor is how long a member counts as missing after a failed dial, in NodeTimeouts. Then the view tells.
+	inviteFor = 2
+	// inviteOftenFor is how long a missing member gets frequent invitations. Later it gets one per NodeTimeout.
+	inviteOftenFor = 10 * time.Minute
+	// yieldFor is how long after it has bootstrapped a single node still gives way to an invitation. Later the address
+	// is more likely reused on purpose, and the node has keys.
+	yieldFor = time.Minute
+)
+
+// ErrSecondCluster means that this node has bootstrapped at the address of a member of a running cluster.
+var ErrSecondCluster = errors.New("this node has created a new cluster, but its address belongs to a running one")
+
+type invitation struct {
+	Cluster string `json:"cluster"`
+	Addr    string `json:"addr"` // the sender's client address
+}
+
+// invitations sends and receives invitations.
+type invitations struct {
+	plane        *Plane
+	listenUntil  time.Duration // Mono time
+	received     chan string   // capacity 1: the client address of a member
+	bootstrapped atomic.Int64  // Mono time at which this process has bootstrapped, or 0
+	wake         chan struct{} // capacity 1: a dial has failed
+
+	mu         sync.Mutex                    // guards dialFailed
+	dialFailed map[ring.NodeID]time.Duration // Mono time of the last failed dial
+}
+
+func (in *invitations) init(pl *Plane) {
+	in.plane, in.received, in.wake = pl, make(chan string, 1), make(chan struct{}, 1)
+	in.dialFailed = map[ring.NodeID]time.Duration{}
+}
+
+// listen starts to accept invitations.
+func (in *invitations) listen() {
+	in.listenUntil = Mono() + inviteWait
+	rpc.HandleOpen(in.plane.calls, "invite", in.handle)
+}
+
+// await waits until the node has listened for inviteWait, and reports whether an invitation is pending.
+func (in *invitations) await(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(in.listenUntil - Mono()):
+	}
+	return len(in.received) > 0
+}
+
+// take returns the address in the pending invitation, or "".
+func (in *invitations) take() string {
+	select {
+	case addr := <-in.received:
+		return addr
+	default:
+		return ""
+	}
+}
+
+func (in *invitations) handle(_ context.Context, from bus.Peer, req invitation) (struct{}, error) {
+	pl := in.plane
+	if from.Proof == bus.ProvedNothing && pl.dir.keys.HasPassword() {
+		return struct{}{}, errors.New("an invitation needs this node's password")
+	}
+	sender := ring.Node{ID: ring.NodeID(from.NodeID), Addr: req.Addr, Bus: req.Addr}
+	if _, err := busAddrOf(req.Addr); err != nil || sender.Validate() != nil {
+		return struct{}{}, errors.New("the invitation has an invalid address")
+	}
+	switch own, at := pl.dir.ClusterID(), time.Duration(in.bootstrapped.Load()); {
+	case own == "":
+		select {
+		case in.received <- req.Addr:
+		default:
+		}
+	case own != req.Cluster && at != 0 && Mono()-at < yieldFor && len(pl.Map().Nodes) <= 1:
+		// As a removed node, it does not serve its own cluster again when a supervisor restarts it.
+		pl.fail(errors.Join(fmt.Errorf("%w: start it with --join %s", ErrSecondCluster, req.Addr), pl.dir.enter(own, phaseRemoved)))
+	}
+	return struct{}{}, nil
+}
+
+// DialFailed says that a member could not be reached. It is the earliest sign that its process has been replaced.
+func (pl *Plane) DialFailed(id ring.NodeID) {
+	in := &pl.invitations
+	in.mu.Lock()
+	in.dialFailed[id] = Mono()
+	in.mu.Unlock()
+	signal(in.wake)
+}
+
+// run sends invitations while members are missing.
+func (in *invitations) run(ctx context.Context) {
+	pl := in.plane
+	calls := rpc.NewEndpoint(ctx, pl.clusterlessIdentity(), pl.log)
+	defer calls.Close()
+	ticks, ticker := clock.NewTicker(pl.cfg.NodeTimeout)
+	defer ticker.Stop()
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	for {
+		addrs, often := in.missing()
+		for _, addr := range addrs { // at most maxProbedPeers * peerProbeTimeout / inviteEvery calls are in flight
+			sending.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, peerProbeTimeout)
+				defer cancel()
+				_ = calls.Call(ctx, addr, "", "invite", invitation{pl.dir.ClusterID(), pl.cfg.Self.Addr}, &struct{}{})
+			})
+		}
+		if len(addrs) == 0 {
+			calls.CloseIdle()
+		} else {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(inviteEvery):
+			}
+		}
+		if !often {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticks:
+			case <-in.wake:
+			}
+		}
+	}
+}
+
+// missing returns the bus addresses of some missing members, and whether any went missing recently. To bound the
+// traffic in a large cluster, only its voters invite.
+func (in *invitations) missing() (addrs []string, recent bool) {
+	pl := in.plane
+	m, view := pl.Map(), pl.View()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	maps.DeleteFunc(in.dialFailed, func(_ ring.NodeID, at time.Duration) bool { return Mono()-at > inviteFor*pl.cfg.NodeTimeout })
+	if pl.isRemoved() || pl.departures.leaving.Load() || len(m.Nodes) > maxVoters && !view.Nodes[pl.Self()].Voter {
+		return nil, false
+	}
+	inUse := map[string]bool{} // a replacement may have the address of a member that is down
+	for i := range m.Nodes {
+		n := &m.Nodes[i]
+		_, failed := in.dialFailed[n.ID]
+		if n.ID == pl.Self() || !failed && view.StateOf(n.ID, pl.Self()).Serving() {
+			inUse[n.Bus] = true
+		}
+	}
+	for _, i := range rand.Perm(len(m.Nodes)) {
+		if n := &m.Nodes[i]; !inUse[n.Bus] && len(addrs) < maxProbedPeers {
+			since := max(view.Nodes[n.ID].Outage.Since, view.NoQuorumSince)
+			addrs, recent = append(addrs, n.Bus), recent || since == 0 || time.Since(time.UnixMilli(since)) < inviteOftenFor
+		}
+	}
+	return addrs, recent
+}

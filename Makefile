@@ -6,7 +6,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race checkptr fuzz cover bench pgo microbench bench-compare check soak clients lint fmt docs clean
+.PHONY: help build test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -17,8 +17,8 @@ build: ## build bin/cached and bin/cachectl
 
 # Tests and linters compile alike, so they share the build cache, also between clones. They need no C compiler, no
 # profile and no debug information; vet is one of the linters.
-test race checkptr fuzz cover lint soak: export CGO_ENABLED := 0
-test race checkptr fuzz cover lint soak: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
+test race checkptr fuzz cover lint soak deploy-test: export CGO_ENABLED := 0
+test race checkptr fuzz cover lint soak deploy-test: export GOFLAGS += -trimpath -vet=off -pgo=off -gcflags=all=-dwarf=false
 
 # Runs `go test` once for each list of arguments after a `--`, and prints one report.
 REPORT := go run ./internal/testenv/report
@@ -95,6 +95,9 @@ soak: ## the long, random and timed runs: for a night on a quiet machine
 	$(REPORT) -- -count=1 -timeout 3h -p 1 ./... -- -count=1 $(VIRTUAL) -- -count=1 -tags front_portable ./server/internal/netloop
 	CGO_ENABLED=1 $(REPORT) -- -count=1 -timeout 3h -p 1 -race ./...
 	.ci/fuzz 60s
+
+deploy-test: ## test the image, packages, Compose file, unit and chart; needs root and the tools in CONTRIBUTING.md
+	go test -tags deploy -count=1 -timeout 90m $(TESTFLAGS) ./internal/deploytest
 
 clients: ## install client libraries of other languages under bin, for `make check`
 	.ci/clients

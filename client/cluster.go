@@ -85,6 +85,7 @@ type NodeStatus struct {
 	Keys         int64   `json:"keys"` // keys in its primary slots
 	MemoryBytes  int64   `json:"memory_bytes"`
 	OpsPerSec    float64 `json:"ops_per_sec"`
+	Hostname     string  `json:"hostname,omitempty"`   // the node's cluster-announce-hostname
 	ShardAddr    string  `json:"shard_addr,omitempty"` // address listed by CLUSTER SLOTS; "" = same as Addr
 	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password

@@ -13,6 +13,7 @@
 //	conf:"shared"      has a single value in the cluster; see IsShared
 //	conf:"clusterwide" CONFIG SET on the client port changes all nodes; see ClusterWideName
 //	conf:"words"       the value may span several command line arguments, as in Redis
+//	conf:"hostname"    the value must pass hostname.Check
 //	conf:"common"      listed in the short help
 //	range:"1 100"      inclusive bounds, in the units of CONFIG GET; sizes may have suffixes
 //	only:"no"          the only accepted value; only-why gives the reason
@@ -62,6 +63,8 @@ type Config struct {
 	UnixSocketPerm Perm   `name:"unixsocketperm" group:"net" default:"0" conf:"immutable" placeholder:"OCTAL" help:"Permissions of the Unix socket. With 0, the umask decides."`
 	AnnounceIP     string `name:"cluster-announce-ip" group:"net" default:"" conf:"start" placeholder:"IP" help:"Address to advertise to other nodes and clients. Default: the first --bind address, or an address of this machine if that is *."`
 	AnnouncePort   int    `name:"cluster-announce-port" group:"net" default:"0" range:"0 55535" conf:"start" help:"Client port to advertise, for use behind NAT. 0 means --port."`
+	Hostname       string `name:"cluster-announce-hostname" group:"net" default:"" conf:"hostname" placeholder:"NAME" help:"Hostname to advertise to clients. Nodes never resolve or dial it."`
+	EndpointType   string `name:"cluster-preferred-endpoint-type" group:"net" default:"ip" enum:"ip,hostname,unknown-endpoint" placeholder:"TYPE" help:"Where this node tells cluster-aware clients to connect: to each node's address (ip), to its hostname if it has one (hostname), or to the host that the client already uses (unknown-endpoint)."`
 	ShardPort      string `name:"shard-port" group:"net" default:"auto" conf:"immutable" placeholder:"auto|no|PORT" help:"Second client port, advertised to cluster-aware clients. On it, DBSIZE, KEYS and SCAN cover only this node's keys. auto means --port + 5500, but no shard port behind NAT or in a cluster that predates shard ports."`
 	ClientMode     string `name:"client-mode" group:"net" default:"cluster" enum:"cluster,standalone" conf:"immutable" help:"How the client port identifies itself: as a Redis Cluster node (cluster), or as a single server with cluster-wide totals (standalone). The shard port is always a cluster node. Use the same mode on all nodes."`
 	HTTPPort       int    `name:"http-port" group:"net" default:"0" range:"0 65535" conf:"immutable,common" help:"Port for the dashboard, /metrics, /healthz and /readyz. Each node on a machine needs its own. 0 disables HTTP."`

@@ -68,9 +68,7 @@ type RedisCluster struct {
 	ClusterAllowReadsWhenDown       YesNo  `name:"cluster-allow-reads-when-down" default:"no"`
 	ClusterAllowPubsubshardWhenDown YesNo  `name:"cluster-allow-pubsubshard-when-down" default:"yes"`
 	ClusterConfigFile               string `name:"cluster-config-file" default:"nodes.conf" conf:"immutable" instead:"dir"`
-	ClusterAnnounceHostname         string `name:"cluster-announce-hostname" default:""`
 	ClusterAnnounceHumanNodename    string `name:"cluster-announce-human-nodename" default:""`
-	ClusterPreferredEndpointType    string `name:"cluster-preferred-endpoint-type" default:"ip" enum:"ip,hostname,unknown-endpoint"`
 	ClusterPort                     int    `name:"cluster-port" default:"0" range:"0 65535" conf:"immutable"`
 	ClusterAnnounceBusPort          int    `name:"cluster-announce-bus-port" default:"0" range:"0 65535"`
 	ClusterAnnounceTLSPort          int    `name:"cluster-announce-tls-port" default:"0" range:"0 65535"`

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/hostname"
 )
 
 // masked is shown instead of a secret. CONFIG SET treats it as "unchanged", so tools can write back what they read.
@@ -42,6 +44,7 @@ type setting struct {
 	clusterWide    bool
 	unlisted       bool // CONFIG GET patterns do not match it
 	words          bool
+	hostname       bool
 	common         bool
 	min, max       int64 // inclusive bounds, in the unit of CONFIG GET; nanoseconds for durations not in seconds
 }
@@ -109,6 +112,8 @@ func newSetting(f reflect.StructField) *setting {
 			s.clamp = true
 		case "words":
 			s.words = true
+		case "hostname":
+			s.hostname = true
 		case "common":
 			s.common = true
 		case "unlisted":
@@ -246,6 +251,9 @@ func (s *setting) checkRange(n int64, format func(int64, int) string) (int64, er
 }
 
 func (s *setting) parseText(text string) (string, error) {
+	if s.hostname {
+		return text, hostname.Check(text)
+	}
 	if s.enum == nil {
 		if strings.ContainsAny(text, notInText) {
 			return "", errors.New("argument must be one line of text")

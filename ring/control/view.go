@@ -32,10 +32,10 @@ func (l *leadership) buildView(s *State) *View {
 		was := before.Nodes[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
-			nv.Open, nv.OpenBus, nv.ShardPort = r.Open, r.OpenBus, r.ShardPort
+			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 		} else {
-			nv.ShardPort, nv.Version, nv.AcksPrimary = was.ShardPort, was.Version, was.AcksPrimary
+			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
 		}
 		if p.nodes[i].report == nil || !nv.State.Serving() {
 			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})

@@ -149,7 +149,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect,
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
-			r.Version, r.AcksPrimary = o.Version, cfg.Acks == config.AcksPrimary
+			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.advertised(), cfg.ShardPortAssumed()
 			warn.check(log, r.OpenBus, time.Now())
 			return r

@@ -4,6 +4,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"io/fs"
 	"path"
 	"slices"
@@ -16,6 +17,9 @@ type Machine struct {
 	Processors float64 // may be a fraction, in a container
 	Memory     int64   // bytes; 0 = not known
 }
+
+// unlimited is a lower bound for what cgroup v1 reports as no memory limit. The exact value depends on the page size.
+const unlimited = 1 << 62
 
 // Within caps m at the limits of the process's control groups. root is the root file system.
 func (m Machine) Within(root fs.FS) Machine {
@@ -30,8 +34,8 @@ func (m Machine) Within(root fs.FS) Machine {
 	}
 	for _, dir := range groupDirs(root, "memory") {
 		for _, file := range []string{"/memory.max", "/memory.limit_in_bytes"} {
-			if limit := readInt(root, dir+file, 0); limit > 0 {
-				m.Memory = min(m.Memory, limit)
+			if limit := readInt(root, dir+file, 0); limit > 0 && limit < cmp.Or(m.Memory, unlimited) {
+				m.Memory = limit
 			}
 		}
 	}

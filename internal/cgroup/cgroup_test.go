@@ -32,5 +32,11 @@ func TestMachine(t *testing.T) {
 		if got := (Machine{8, 1 << 30}).Within(root); got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
+		if test.want.Memory == 1<<30 {
+			test.want.Memory = 0
+		}
+		if got := (Machine{Processors: 8}).Within(root); got != test.want {
+			t.Errorf("%s, on a machine with unknown memory: %+v, want %+v", name, got, test.want)
+		}
 	}
 }

@@ -15,6 +15,7 @@
 //	conf:"words"       the value may span several command line arguments, as in Redis
 //	conf:"hostname"    the value must pass hostname.Check
 //	conf:"common"      listed in the short help
+//	conf:"percent"     a size that may be given as a percentage of the memory that the process may use
 //	range:"1 100"      inclusive bounds, in the units of CONFIG GET; sizes may have suffixes
 //	only:"no"          the only accepted value; only-why gives the reason
 //	older:"name"       an alias, accepted wherever the name is
@@ -86,7 +87,7 @@ type Config struct {
 	Weight          int      `name:"weight" group:"cluster" default:"1" range:"0 100" conf:"immutable" help:"Relative share of the slots, as a whole number. For a ratio of 1.5 to 1, use weights 3 and 2. With 0, the node holds only replicas."`
 	Zone            string   `name:"zone" group:"cluster" default:"" conf:"immutable" placeholder:"NAME" help:"Failure domain, such as a rack or an availability zone. A slot's primary and replicas are placed in different zones where possible."`
 
-	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" conf:"common" help:"Memory limit for this node's keys, including its replicas, such as 512mb. 0 means no limit."`
+	MaxMemory        Size   `name:"maxmemory" group:"memory" default:"0" conf:"common,percent" help:"Memory limit for this node's keys, including its replicas: a size such as 512mb, or a share of the container's or machine's memory such as 75%. 0 means no limit."`
 	MaxMemoryPolicy  string `name:"maxmemory-policy" group:"memory" default:"noeviction" enum:"volatile-lru,volatile-lfu,volatile-random,volatile-ttl,allkeys-lru,allkeys-lfu,allkeys-random,noeviction" conf:"clusterwide,common" placeholder:"POLICY" help:"What to evict at the memory limit: any key (allkeys-lru, -lfu or -random), or only keys with a TTL (volatile-lru, -lfu, -random or -ttl). With noeviction, writes fail instead."`
 	MaxMemorySamples int    `name:"maxmemory-samples" group:"memory" default:"5" range:"1 2147483647" conf:"clusterwide" help:"Number of keys sampled for each eviction."`
 	LFULogFactor     int    `name:"lfu-log-factor" group:"memory" default:"10" range:"0 2147483647" conf:"clusterwide" help:"Logarithmic factor of the LFU counter. With a higher value, the counter grows more slowly."`

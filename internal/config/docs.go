@@ -93,6 +93,8 @@ func (s *setting) values(f *reflect.StructField) string {
 		return lo + " or more"
 	case ranged:
 		return lo + " to " + hi
+	case s.percent:
+		return "a size, or 1% to 100%"
 	case f.Type == reflect.TypeFor[Size]():
 		return "a size"
 	case f.Type.Kind() == reflect.Int:

@@ -107,6 +107,7 @@ func FuzzParseFile(f *testing.F) {
 // FuzzSet feeds CONFIG SET any name and value: what it accepts must come back from CONFIG GET and be accepted again.
 func FuzzSet(f *testing.F) {
 	f.Add("maxmemory", "64mb")
+	f.Add("maxmemory", "75%")
 	f.Add("hz", "-1")
 	f.Add("client-output-buffer-limit", "normal 1 2 3")
 	f.Add("requirepass", "x")

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
+
 	"github.com/ringcache/ringcache/internal/hostname"
 )
 
@@ -46,6 +48,7 @@ type setting struct {
 	words          bool
 	hostname       bool
 	common         bool
+	percent        bool
 	min, max       int64 // inclusive bounds, in the unit of CONFIG GET; nanoseconds for durations not in seconds
 }
 
@@ -116,6 +119,8 @@ func newSetting(f reflect.StructField) *setting {
 			s.hostname = true
 		case "common":
 			s.common = true
+		case "percent":
+			s.percent = true
 		case "unlisted":
 			s.unlisted = true
 		case "shared":
@@ -200,6 +205,9 @@ func (s *setting) parseType(cur reflect.Value, text string) (any, error) {
 		}
 		return s.checkRange(n, strconv.FormatInt)
 	case Size:
+		if s.percent && strings.HasSuffix(text, "%") {
+			return percentOf(cgroup.Current().Memory, text)
+		}
 		n, err := ParseSize(text)
 		if err != nil {
 			return nil, err

@@ -6,7 +6,7 @@ TOOLS    := bin/tools
 LINTERS  := $(TOOLS)/golangci-lint $(TOOLS)/gofumpt $(TOOLS)/foreign
 
 .DEFAULT_GOAL := help
-.PHONY: help build test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
+.PHONY: help build dist test race checkptr fuzz cover bench pgo microbench bench-compare check soak deploy-test clients lint fmt docs clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -14,6 +14,10 @@ help: ## list the targets
 # One profile for both programs: what they have in common would be compiled twice otherwise.
 build: ## build bin/cached and bin/cachectl
 	CGO_ENABLED=0 go build -trimpath -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$(VERSION)" -o bin/ ./cmd/...
+
+# A snapshot needs no git tag, and takes its version from the source.
+dist: ## build the release archives, deb and rpm into dist; needs GoReleaser
+	PACKAGE_VERSION=$$(sed -n 's/^const Number = "\(.*\)"/\1/p' internal/version/version.go) goreleaser release --snapshot --clean --timeout 1h
 
 # Tests and linters compile alike, so they share the build cache, also between clones. They need no C compiler, no
 # profile and no debug information; vet is one of the linters.

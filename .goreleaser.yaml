@@ -1,0 +1,77 @@
+# Release archives and packages. `make dist` builds them into dist/.
+version: 2
+project_name: ringcache
+
+before:
+  hooks:
+    - deploy/packages/completions.sh
+
+# The flags are those of the Makefile and the Dockerfile. The programs take their version from internal/version.
+builds:
+  - &build
+    id: cached
+    binary: cached
+    main: ./cmd/cached
+    env: [CGO_ENABLED=0]
+    flags: [-trimpath, -pgo=cmd/cached/default.pgo]
+    ldflags: [-s -w]
+    goos: [linux, darwin]
+    goarch: [amd64, arm64]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+  - <<: *build
+    id: cachectl
+    binary: cachectl
+    main: ./cmd/cachectl
+
+archives:
+  - formats: [tar.gz]
+    wrap_in_directory: true
+    files:
+      - LICENSE
+      - README.md
+      - CHANGELOG.md
+      - {src: bin/completions/*, dst: completions, strip_parent: true}
+      - {src: deploy/systemd/*, dst: systemd, strip_parent: true}
+
+nfpms:
+  - formats: [deb, rpm]
+    description: Redis-compatible cache cluster
+    maintainer: The ringcache authors
+    license: MIT
+    section: database
+    contents:
+      - src: deploy/systemd/ringcache.conf
+        dst: /etc/ringcache/ringcache.conf
+        type: config|noreplace
+        file_info: {mode: 0640, group: ringcache} # it may contain a password
+      - {dst: /etc/ringcache, type: dir, file_info: {mode: 0755}}
+      - {dst: /var/lib/ringcache, type: dir, file_info: {mode: 0700, owner: ringcache, group: ringcache}}
+      - {src: deploy/systemd/ringcache.service, dst: /usr/lib/systemd/system/ringcache.service, file_info: {mode: 0644}}
+      - {src: bin/completions/cachectl, dst: /usr/share/bash-completion/completions/cachectl}
+      - {src: bin/completions/cachectl.fish, dst: /usr/share/fish/vendor_completions.d/cachectl.fish}
+      - {src: bin/completions/_cachectl, dst: /usr/share/zsh/vendor-completions/_cachectl, packager: deb}
+      - {src: bin/completions/_cachectl, dst: /usr/share/zsh/site-functions/_cachectl, packager: rpm}
+      - {src: LICENSE, dst: /usr/share/doc/ringcache/copyright, packager: deb}
+      - {src: LICENSE, dst: /usr/share/licenses/ringcache/LICENSE, type: license, packager: rpm}
+    scripts:
+      preinstall: deploy/packages/preinstall.sh
+      postinstall: deploy/packages/reload.sh
+      preremove: deploy/packages/preremove.sh
+      postremove: deploy/packages/reload.sh
+    deb:
+      predepends: [passwd]
+    overrides:
+      rpm:
+        dependencies: [/usr/sbin/useradd]
+
+checksum:
+  name_template: checksums.txt
+
+snapshot:
+  version_template: '{{ envOrDefault "PACKAGE_VERSION" .Version }}'
+
+# CHANGELOG.md has the release notes, and nothing is uploaded.
+changelog:
+  disable: true
+release:
+  disable: true

@@ -1,0 +1,73 @@
+# A three-node cluster for development. It has no password, so all ports are published on 127.0.0.1 only.
+#
+#   docker compose -f deploy/compose.yaml up -d --wait                # localhost:7000, dashboard at localhost:8000
+#   docker compose -f deploy/compose.yaml --profile monitoring up -d  # adds Grafana at localhost:3000
+name: ringcache
+
+x-node: &node
+  build: ..
+  command:
+    - --bootstrap-expect=3
+    - --join=node1:7000,node2:7001,node3:7002
+    # Cluster clients on the host reach each node at localhost, so each node has its own client and shard port.
+    # For cluster clients in this Compose network, delete the next two lines.
+    - --cluster-announce-hostname=localhost
+    - --cluster-preferred-endpoint-type=hostname
+    - --http-port=8000
+    - --maxmemory=256mb
+    - --maxmemory-policy=allkeys-lru
+  restart: unless-stopped
+  stop_grace_period: 30s # must exceed shutdown-timeout (25 s), during which a node hands off its keys
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+services:
+  node1:
+    <<: *node
+    environment:
+      RINGCACHE_PORT: "7000"
+    ports: ["127.0.0.1:7000:7000", "127.0.0.1:12500:12500", "127.0.0.1:8000:8000"]
+    volumes: ["node1:/data"]
+
+  node2:
+    <<: *node
+    environment:
+      RINGCACHE_PORT: "7001"
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:12501:12501", "127.0.0.1:8001:8000"]
+    volumes: ["node2:/data"]
+
+  node3:
+    <<: *node
+    environment:
+      RINGCACHE_PORT: "7002"
+    ports: ["127.0.0.1:7002:7002", "127.0.0.1:12502:12502", "127.0.0.1:8002:8000"]
+    volumes: ["node3:/data"]
+
+  prometheus:
+    profiles: [monitoring]
+    image: docker.io/prom/prometheus:v3.5.0
+    restart: unless-stopped
+    ports: ["127.0.0.1:9090:9090"]
+    volumes:
+      - ./compose/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./prometheus/alerts.yml:/etc/prometheus/alerts.yml:ro
+
+  grafana:
+    profiles: [monitoring]
+    image: docker.io/grafana/grafana:12.1.0
+    restart: unless-stopped
+    depends_on: [prometheus]
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/ringcache.json
+    ports: ["127.0.0.1:3000:3000"]
+    volumes:
+      - ./compose/grafana-datasources.yml:/etc/grafana/provisioning/datasources/ringcache.yml:ro
+      - ./compose/grafana-dashboards.yml:/etc/grafana/provisioning/dashboards/ringcache.yml:ro
+      - ./grafana/ringcache.json:/etc/grafana/dashboards/ringcache.json:ro
+
+volumes:
+  node1:
+  node2:
+  node3:

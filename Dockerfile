@@ -1,31 +1,43 @@
-# ringcache as an image: two static binaries on nothing. `docker build -t ringcache .`
+# docker build -t ringcache .
+# docker buildx build --platform linux/amd64,linux/arm64 -t ringcache .
+# buildah bud --format docker -t ringcache .    (the default OCI format drops HEALTHCHECK, also with podman)
 
-FROM golang:1.26 AS build
+# Go cross-compiles, so no platform needs emulation.
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+ARG TARGETARCH
 # If set, VERSION replaces the version in internal/version.
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -pgo=cmd/cached/default.pgo -ldflags "-s -w -X main.version=$VERSION" -o /out/ ./cmd/cached ./cmd/cachectl \
-    && mkdir /out/data
+# The flags are those of the Makefile and .goreleaser.yaml. The links keep the paths of earlier images working.
+RUN CGO_ENABLED=0 GOOS=linux GOARCH=$TARGETARCH go build -trimpath -pgo=cmd/cached/default.pgo \
+        -ldflags "-s -w -X main.version=$VERSION" -o /out/usr/local/bin/ ./cmd/cached ./cmd/cachectl \
+    && ln -s usr/local/bin/cached usr/local/bin/cachectl /out/ \
+    && mkdir -m 1777 /out/tmp \
+    && mkdir /data
 
 FROM scratch
-COPY --from=build /out/cached /out/cachectl /
-# A volume that is created at /data takes its owner from here.
-COPY --from=build --chown=65532:65532 /out/data /data
+LABEL org.opencontainers.image.title="ringcache" \
+      org.opencontainers.image.description="Redis-compatible cache cluster" \
+      org.opencontainers.image.licenses="MIT"
+COPY --from=build /out/ /
+COPY LICENSE /usr/share/licenses/ringcache/LICENSE
+# A new volume inherits this owner.
+COPY --from=build --chown=65532:65532 /data /data
 
-# Numbers, as there is no /etc/passwd to find a name in, and orchestrators want to see that it is not 0.
+# Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 65532:65532
 WORKDIR /data
 VOLUME /data
 
-# The container's network is the fence; set RINGCACHE_CLUSTER_SECRET_FILE and RINGCACHE_REQUIREPASS_FILE where others share it.
-ENV RINGCACHE_BIND="*" RINGCACHE_DIR=/data RINGCACHE_PROTECTED_MODE=no
+# On a shared network, also set RINGCACHE_CLUSTER_SECRET_FILE and RINGCACHE_REQUIREPASS_FILE.
+ENV PATH=/usr/local/bin RINGCACHE_BIND="*" RINGCACHE_DIR=/data RINGCACHE_PROTECTED_MODE=no
 EXPOSE 7000 12500 17000 17000/udp
 
-# Is this node alive: does it answer? Not `cachectl wait`, which asks for the whole cluster: one node's death must not make
-# an orchestrator restart those that are well. cachectl reads RINGCACHE_PORT and the password's variables as the node does.
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["/cachectl", "status", "-o", "json"]
+# Liveness of this node only: one failed node must not make the others unhealthy. The check needs no password, and takes
+# the port from RINGCACHE_PORT.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 CMD ["/usr/local/bin/cachectl", "ping"]
 
-ENTRYPOINT ["/cached"]
+ENTRYPOINT ["/usr/local/bin/cached"]

@@ -51,6 +51,7 @@ type grammar struct {
 	Logs   logsCmd   `cmd:"" group:"Monitor the cluster:" help:"Show the logs of all nodes, merged by time."`
 	Advise adviseCmd `cmd:"" group:"Monitor the cluster:" help:"Find bottlenecks and recommend what to do."`
 	Doctor doctorCmd `cmd:"" group:"Monitor the cluster:" help:"Check the configuration of the nodes and their machines."`
+	Ping   pingCmd   `cmd:"" group:"Monitor the cluster:" help:"Check that one node responds. Needs no password."`
 	Wait   waitCmd   `cmd:"" group:"Monitor the cluster:" help:"Wait until all slots are served and fully replicated."`
 
 	Key     keyCmd     `cmd:"" group:"Inspect data:" help:"Show a key's type, TTL, size, slot and nodes."`

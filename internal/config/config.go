@@ -228,7 +228,13 @@ func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, erro
 		if err != nil {
 			return "", fmt.Errorf("cannot list this machine's addresses (set --cluster-announce-ip): %w", err)
 		}
-		if host = bestAddr(addrs); host == "" {
+		host = bestAddr(addrs)
+		// A container may have only loopback. A node that is configured for peers must fail instead, and be restarted:
+		// its network may not be up yet.
+		if host == "" && len(c.Join) == 0 && c.ClusterSecret == "" {
+			host = "127.0.0.1"
+		}
+		if host == "" {
 			return "", fmt.Errorf("no address to advertise on this machine: set --cluster-announce-ip")
 		}
 	}

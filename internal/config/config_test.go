@@ -203,7 +203,9 @@ func TestAdvertised(t *testing.T) {
 		{"--bind * --protected-mode no", "10.0.0.4:7000", machine},
 		{"--bind * --protected-mode no", "[2001:db8::5]:7000", ifaces("127.0.0.1/8", "2001:db8::5/64")},
 		{"--cluster-announce-ip 192.0.2.1 --cluster-announce-port 7777", "192.0.2.1:7777", machine},
-		{"--bind * --protected-mode no", "", ifaces("127.0.0.1/8")},
+		{"--bind * --protected-mode no", "127.0.0.1:7000", ifaces("127.0.0.1/8")},
+		{"--bind * --protected-mode no --join 10.0.0.1:7000", "", ifaces("127.0.0.1/8")},
+		{"--bind * --cluster-secret 0123456789abcdef", "", ifaces("127.0.0.1/8")},
 	} {
 		c := parse(t, strings.Fields(test.args)...)
 		got, err := c.Advertised(test.ifaces)

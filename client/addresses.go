@@ -33,6 +33,7 @@ type addressBook struct {
 	failureSignal chan struct{} // wakes discoverLoop; capacity 1
 
 	mu         sync.Mutex // guards what follows
+	named      []node     // discovered nodes, by announced hostname
 	discovered []node
 	failures   map[string]time.Duration // uptime of the last failure, by address
 }
@@ -56,8 +57,8 @@ func newAddressBook(addresses []string) (*addressBook, error) {
 	return b, nil
 }
 
-// inOrder returns the nodes in the order to try them: seeds, discovered nodes, then failed ones, oldest failure first.
-// The first two groups are shuffled to spread clients over the nodes.
+// inOrder returns the nodes in the order to try them: seeds, announced hostnames, discovered addresses, then failed
+// ones, oldest failure first. The first three groups are shuffled to spread clients over the nodes.
 func (b *addressBook) inOrder() []node {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +67,7 @@ func (b *addressBook) inOrder() []node {
 			delete(b.failures, addr)
 		}
 	}
-	nodes := slices.Concat(shuffled(b.seeds), shuffled(b.discovered))
+	nodes := slices.Concat(shuffled(b.seeds), shuffled(b.named), shuffled(b.discovered))
 	slices.SortStableFunc(nodes, func(x, y node) int { return cmp.Compare(b.failures[x.addr], b.failures[y.addr]) })
 	return nodes
 }
@@ -89,18 +90,29 @@ func (b *addressBook) markFailed(addr string) {
 
 // update replaces the discovered nodes. It skips loopback addresses unless s came from this machine.
 func (b *addressBook) update(s *Status, sameMachine bool) {
-	var nodes []node
+	usable := func(host, addr string) bool {
+		if host == "" || host == "unix" || slices.Contains(b.seeds, node{addr: addr}) {
+			return false
+		}
+		ip := net.ParseIP(host)
+		return sameMachine || !ip.IsLoopback() && !ip.IsUnspecified() && !strings.EqualFold(host, "localhost")
+	}
+	var named, nodes []node
 	for _, n := range s.Nodes {
-		host, _, err := net.SplitHostPort(n.Addr)
-		if err != nil || n.ID == "" || host == "" || host == "unix" || slices.Contains(b.seeds, node{addr: n.Addr}) {
+		host, port, err := net.SplitHostPort(n.Addr)
+		if err != nil || n.ID == "" {
 			continue
 		}
-		if ip := net.ParseIP(host); sameMachine || !ip.IsLoopback() && !ip.IsUnspecified() && host != "localhost" {
+		if usable(host, n.Addr) {
 			nodes = append(nodes, node{n.Addr, n.ID})
+		}
+		if addr := net.JoinHostPort(n.Hostname, port); addr != n.Addr && usable(n.Hostname, addr) {
+			named = append(named, node{addr, n.ID})
 		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.named = shuffled(named)[:min(len(named), maxDiscovered)]
 	b.discovered = shuffled(nodes)[:min(len(nodes), maxDiscovered)]
 }
 

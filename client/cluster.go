@@ -86,7 +86,7 @@ type NodeStatus struct {
 	MemoryBytes  int64   `json:"memory_bytes"`
 	OpsPerSec    float64 `json:"ops_per_sec"`
 	Hostname     string  `json:"hostname,omitempty"`   // the node's cluster-announce-hostname
-	ShardAddr    string  `json:"shard_addr,omitempty"` // address listed by CLUSTER SLOTS; "" = same as Addr
+	ShardAddr    string  `json:"shard_addr,omitempty"` // address of the shard port; "" = same as Addr
 	Disk         string  `json:"disk,omitempty"`       // data directory error; "" if healthy
 	Open         bool    `json:"open,omitempty"`       // reachable from other machines without a password
 	OpenBus      bool    `json:"open_bus,omitempty"`   // clients need a password, but the cluster bus does not

@@ -137,13 +137,16 @@ func metadata(node Value, name string) string {
 	return ""
 }
 
-// slotNode parses one node of a CLUSTER SLOTS row: host, port and ID. It ignores further elements.
+// slotNode parses one node of a CLUSTER SLOTS row: endpoint, port, ID and metadata. If the endpoint is a hostname or
+// null, the metadata has the IP address, which is how [Status] names the node.
 func slotNode(v Value) (SlotNode, error) {
 	if len(v.Elems) < 3 {
 		return SlotNode{}, errors.New("a node without host, port and id")
 	}
 	host, err := v.Elems[0].Text()
-	if err != nil {
+	if ip := metadata(v, "ip"); ip != "" {
+		host = ip
+	} else if err != nil {
 		return SlotNode{}, err
 	}
 	port, err := v.Elems[1].Int64()

@@ -10,8 +10,10 @@ import (
 func TestPlacement(t *testing.T) {
 	a, b := "*4\r\n+h\r\n:12000\r\n+a\r\n*0\r\n", "*4\r\n+h\r\n:12001\r\n+b\r\n*0\r\n"
 	for name, alone := range map[string]string{
-		"RESP2": "*4\r\n+h\r\n:12000\r\n+a\r\n*2\r\n+replicas\r\n+b\r\n",
-		"RESP3": "*4\r\n+h\r\n:12000\r\n+a\r\n%1\r\n+replicas\r\n+b\r\n",
+		"RESP2":            "*4\r\n+h\r\n:12000\r\n+a\r\n*2\r\n+replicas\r\n+b\r\n",
+		"hostname":         "*4\r\n+name\r\n:12000\r\n+a\r\n%2\r\n+ip\r\n+h\r\n+replicas\r\n+b\r\n",
+		"unknown endpoint": "*4\r\n_\r\n:12000\r\n+a\r\n%2\r\n+ip\r\n+h\r\n+replicas\r\n+b\r\n",
+		"RESP3":            "*4\r\n+h\r\n:12000\r\n+a\r\n%1\r\n+replicas\r\n+b\r\n",
 	} {
 		v, err := reader("*3\r\n*3\r\n:0\r\n:0\r\n" + alone + "*4\r\n:10\r\n:16383\r\n" + b + a + "*4\r\n:1\r\n:9\r\n" + a + b).read()
 		if err != nil {

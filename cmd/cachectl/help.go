@@ -79,6 +79,9 @@ func parse(parser *kong.Kong, g *grammar, args []string) (*kong.Context, error) 
 
 // usageError hides secrets in a parse error, and points to the help of the command concerned.
 func usageError(err error, args []string) error {
+	if problem, _, _ := strings.Cut(err.Error(), ","); problem == "unknown flag -p" || problem == "unknown flag --port" {
+		return errors.New(problem + "; use -a PORT or -a HOST:PORT")
+	}
 	help := "cachectl help"
 	if parsed := (*kong.ParseError)(nil); errors.As(err, &parsed) && parsed.Context != nil && parsed.Context.Selected() != nil {
 		help += " " + parsed.Context.Selected().Path()

@@ -43,11 +43,21 @@ func matchNodes(s *client.Status, name string) (found []client.NodeStatus) {
 		}
 	}
 	for _, n := range s.Nodes {
-		if addrs[n.Addr] || matchesID(n.ID, name) {
+		if addrs[n.Addr] || matchesHostname(n, name) || matchesID(n.ID, name) {
 			found = append(found, n)
 		}
 	}
 	return found
+}
+
+// matchesHostname reports whether name is the node's hostname or its first label, optionally with one of its ports.
+func matchesHostname(n client.NodeStatus, name string) bool {
+	host, port := splitAddress(name)
+	label, _, _ := strings.Cut(n.Hostname, ".")
+	if host == "" || canonicalHost(host) != canonicalHost(n.Hostname) && !strings.EqualFold(host, label) {
+		return false
+	}
+	return port == "" || matchesAddr(n.Addr, port) || matchesAddr(n.ShardAddr, port)
 }
 
 // matchesID never takes a port for an ID prefix, or a mistyped port could select an unrelated node.
@@ -91,10 +101,18 @@ func shareAddress(nodes []client.NodeStatus) bool {
 	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return n.Addr != nodes[0].Addr })
 }
 
+// shareHostname reports whether all nodes have the same hostname and port.
+func shareHostname(nodes []client.NodeStatus) bool {
+	return !slices.ContainsFunc(nodes, func(n client.NodeStatus) bool {
+		_, port := splitAddress(n.Addr)
+		return n.Hostname == "" || !strings.EqualFold(n.Hostname, nodes[0].Hostname) || !matchesAddr(nodes[0].Addr, port)
+	})
+}
+
 // findNodeToRemove is like findNode, but resolves a shared address to the node that is down. If a drained node has the
 // address too, either could be meant, so the user must give an ID.
 func findNodeToRemove(s *client.Status, name string) (client.NodeStatus, error) {
-	if found := matchNodes(s, name); shareAddress(found) {
+	if found := matchNodes(s, name); shareAddress(found) || shareHostname(found) {
 		removable := slices.DeleteFunc(found, func(n client.NodeStatus) bool { return n.State != client.StateDown && n.State != client.StateDraining })
 		if len(removable) == 1 && removable[0].State == client.StateDown {
 			return removable[0], nil

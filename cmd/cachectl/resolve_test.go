@@ -53,6 +53,34 @@ var spelled = &client.Status{Epoch: 1, Nodes: []client.NodeStatus{
 	{ID: "eeeeeeee", Addr: "bbbb:7003"},
 }}
 
+func TestNodeHostnames(t *testing.T) {
+	s := &client.Status{Epoch: 1, Nodes: []client.NodeStatus{
+		{ID: "a", Addr: "10.0.0.1:7000", ShardAddr: "10.0.0.1:12500", Hostname: "cache-0.svc.test"},
+		{ID: "b", Addr: "10.0.0.1:7000", Hostname: "cache-1.svc.test", State: client.StateDown}, // its IP was reused
+		{ID: "c", Addr: "10.0.0.2:7000", Hostname: "cache-1.svc.test"},
+		{ID: "d", Addr: "10.0.0.3:7001", Hostname: "localhost", State: client.StateDown},
+		{ID: "e", Addr: "10.0.0.4:7002", Hostname: "localhost"},
+	}}
+	for name, want := range map[string][2]string{ // the results of findNode and findNodeToRemove
+		"cache-0": {"a", "a"}, "CACHE-0.svc.test": {"a", "a"}, "cache-0:7000": {"a", "a"}, "cache-0.svc.test:12500": {"a", "a"},
+		"cache-1": {"", "b"}, "127.0.0.1:7002": {"e", "e"}, "localhost": {}, "cache": {}, "cache-0.svc": {}, "cache-0:7001": {},
+	} {
+		found, _ := findNode(s, name)
+		removed, _ := findNodeToRemove(s, name)
+		if got := [2]string{found.ID, removed.ID}; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestPortFlagHint(t *testing.T) {
+	for args, want := range map[string]bool{"-p 7001": true, "status -p7001": true, "--port=7001 nodes": true, "--portal": false} {
+		if got := call(t, false, strings.Fields(args)...); strings.Contains(got, "use -a PORT") != want {
+			t.Errorf("%s: %s", args, got)
+		}
+	}
+}
+
 func TestNodeSpellings(t *testing.T) {
 	for want, names := range map[string][]string{
 		idA:               {"7000", ":7000", "127.0.0.1:7000", "localhost:7000", "12500", "localhost:12500", "aaaa", idA},

@@ -77,6 +77,10 @@ func nearestValue(s *setting, value string) (nearest, warning string) {
 		return slices.ContainsFunc(words, func(w string) bool { return slices.Contains(some, w) })
 	}
 	switch s.name {
+	case "cluster-announce-hostname": // versions before 0.3.0 accepted any text
+		if err := s.check(value); err != nil {
+			return "", "ignored: " + err.Error()
+		}
 	case "databases":
 		if n, err := parseInt(value); err == nil && n > s.max {
 			return s.defaultValue, "a node has " + s.defaultValue + " databases, and SELECT rejects higher numbers"

@@ -271,6 +271,9 @@ func (s *setting) parseText(text string) (string, error) {
 		}
 		return text, nil
 	}
+	if s.name == "loglevel" && strings.EqualFold(text, "warn") { // as the log spells it
+		text = "warning"
+	}
 	for _, word := range s.enum {
 		if strings.EqualFold(word, text) {
 			return word, nil

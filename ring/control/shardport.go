@@ -1,11 +1,13 @@
 package control
 
 import (
+	"errors"
 	"maps"
 	"net"
 	"strconv"
 	"sync/atomic"
 
+	"github.com/ringcache/ringcache/internal/hostname"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -41,13 +43,14 @@ func (d *Dir) PeerUsesPort(host string, port int) bool {
 	return false
 }
 
-// shardPorts persists all nodes' shard ports, so that a starting node can advertise them before it reaches the leader.
-// Some clients ask only once.
+// shardPorts persists all nodes' shard ports and hostnames, so that a starting node can advertise them before it
+// reaches the leader. Some clients ask only once.
 type shardPorts struct {
 	saved atomic.Pointer[map[ring.NodeID]int]
+	names atomic.Pointer[map[ring.NodeID]string]
 }
 
-// load seeds the node's first View with the saved ports.
+// load seeds the node's first View with the saved ports and hostnames.
 func (p *shardPorts) load(n *Plane) error {
 	saved := map[ring.NodeID]int{}
 	if _, err := n.dir.read(shardsFile, &saved); err != nil {
@@ -60,17 +63,28 @@ func (p *shardPorts) load(n *Plane) error {
 			v.Nodes[id] = NodeView{ShardPort: port}
 		}
 	}
+	names := map[ring.NodeID]string{}
+	if _, err := n.dir.read(hostnamesFile, &names); err != nil {
+		return err
+	}
+	p.names.Store(&names)
+	for id, name := range names {
+		if hostname.Check(name) == nil {
+			v.Nodes[id] = NodeView{ShardPort: v.Nodes[id].ShardPort, Hostname: name}
+		}
+	}
 	n.view.Store(v)
 	return nil
 }
 
 // changed reports whether v differs from the saved state.
 func (p *shardPorts) changed(n *Plane, v *View) bool {
-	return v.ShardPorts && !n.dir.AdvertisesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load())
+	return v.ShardPorts && !n.dir.AdvertisesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load()) ||
+		!maps.Equal(v.hostnames(), *p.names.Load())
 }
 
-// save persists the ports in the current View. A node that joined with an older version learns here that the cluster
-// advertises them.
+// save persists the ports and hostnames in the current View. A node that joined with an older version learns here
+// that the cluster advertises shard ports.
 func (p *shardPorts) save(n *Plane) error {
 	v := n.View()
 	if v.Leader == "" {
@@ -81,13 +95,17 @@ func (p *shardPorts) save(n *Plane) error {
 			return err
 		}
 	}
-	now := v.shardPorts()
-	if maps.Equal(now, *p.saved.Load()) {
+	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, v.shardPorts()), saveChanged(n.dir, hostnamesFile, &p.names, v.hostnames()))
+}
+
+// saveChanged writes now to the file, unless it equals saved.
+func saveChanged[V comparable](dir *Dir, file string, saved *atomic.Pointer[map[ring.NodeID]V], now map[ring.NodeID]V) error {
+	if maps.Equal(now, *saved.Load()) {
 		return nil
 	}
-	err := n.dir.write(shardsFile, now)
+	err := dir.write(file, now)
 	if err == nil {
-		p.saved.Store(&now)
+		saved.Store(&now)
 	}
 	return err
 }
@@ -100,6 +118,16 @@ func (v *View) shardPorts() map[ring.NodeID]int {
 		}
 	}
 	return ports
+}
+
+func (v *View) hostnames() map[ring.NodeID]string {
+	names := map[ring.NodeID]string{}
+	for id, node := range v.Nodes {
+		if node.Hostname != "" {
+			names[id] = node.Hostname
+		}
+	}
+	return names
 }
 
 func validPort(port int) bool { return port > 0 && port <= 65535 }

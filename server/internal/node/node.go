@@ -200,6 +200,7 @@ func (n *node) Topology() *admin.Topology {
 		tn := admin.TopologyNode{
 			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
 			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
+			Hostname: view.Nodes[nd.ID].Hostname,
 		}
 		if p := s.proxy.Peer(nd.ID); p != nil && ring.Index(i) != self {
 			tn.Linked = p.Links.Load() > 0
@@ -208,6 +209,8 @@ func (n *node) Topology() *admin.Topology {
 		}
 		t.Nodes = append(t.Nodes, tn)
 	}
+	own := n.settings.Load() // newer than the view after CONFIG SET
+	t.EndpointType, t.Nodes[t.Self].Hostname = own.EndpointType, own.Hostname
 	sent := int64(s.replicator.Offset())
 	t.Nodes[t.Self].ReplOffset = sent
 	for id, state := range s.replicator.OutStreams() {

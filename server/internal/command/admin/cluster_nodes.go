@@ -12,7 +12,7 @@ import (
 
 // clusterNodes implements CLUSTER NODES, with one line per node:
 //
-//	<id> <ip:port@bus-port> <flags> <master> <ping-sent> <pong-received> <config-epoch> <link-state> <slot> ...
+//	<id> <ip:port@bus-port[,hostname]> <flags> <master> <ping-sent> <pong-received> <config-epoch> <link-state> <slot> ...
 func clusterNodes(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	masters := mastersOf(t)
@@ -41,6 +41,9 @@ func (t *Topology) appendNode(b []byte, i, master int) []byte {
 	b = append(append(append(b, n.ID...), ' '), n.Host...)
 	b = strconv.AppendInt(append(b, ':'), n.clusterPort(), 10)
 	b = strconv.AppendInt(append(b, '@'), int64(n.BusPort), 10)
+	if n.Hostname != "" {
+		b = append(append(b, ','), n.Hostname...)
+	}
 	b = append(b, ' ')
 	if i == t.Self {
 		b = append(b, "myself,"...)
@@ -211,23 +214,28 @@ func clusterShards(c *command.Ctx) {
 		}
 		w.BulkString("nodes")
 		w.Array(1 + len(s.replicas))
-		writeShardNode(c, &t.Nodes[s.primary], "master", "online")
+		t.writeShardNode(c, &t.Nodes[s.primary], "master", "online")
 		for _, rep := range slices.Sorted(maps.Keys(s.replicas)) {
 			health := "loading"
 			if s.replicas[rep] {
 				health = "online"
 			}
-			writeShardNode(c, &t.Nodes[rep], "replica", health)
+			t.writeShardNode(c, &t.Nodes[rep], "replica", health)
 		}
 	}
 }
 
-func writeShardNode(c *command.Ctx, n *TopologyNode, role, health string) {
+func (t *Topology) writeShardNode(c *command.Ctx, n *TopologyNode, role, health string) {
 	if n.State == NodeDown {
 		health = "fail"
 	}
 	w := &c.Out
-	w.Map(7)
+	fields := 7
+	if n.Hostname != "" {
+		fields++
+	}
+	endpoint, _ := t.endpoint(n)
+	w.Map(fields)
 	w.BulkString("id")
 	w.BulkString(n.ID)
 	w.BulkString("port")
@@ -235,7 +243,11 @@ func writeShardNode(c *command.Ctx, n *TopologyNode, role, health string) {
 	w.BulkString("ip")
 	w.BulkString(n.Host)
 	w.BulkString("endpoint")
-	w.BulkString(n.Host)
+	w.BulkString(endpoint)
+	if n.Hostname != "" {
+		w.BulkString("hostname")
+		w.BulkString(n.Hostname)
+	}
 	w.BulkString("role")
 	w.BulkString(role)
 	w.BulkString("replication-offset")

@@ -12,7 +12,7 @@ import (
 // slotsBytesPerNode is the size budget of CLUSTER SLOTS. A larger reply is made less precise: see slots.Shorten.
 const slotsBytesPerNode = 20_000
 
-// clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], each node as [host, port, id, metadata].
+// clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], each node as [endpoint, port, id, metadata].
 // Out-of-sync replicas are omitted, because clients would read from them.
 func clusterSlots(c *command.Ctx) {
 	t := nodeOf(c).Topology()
@@ -83,20 +83,32 @@ func sameNodes(a, b []int) bool {
 func (t *Topology) encodeNode(i int, replicas []int, proto int) []byte {
 	n, w := &t.Nodes[i], resp.Writer{Proto: proto}
 	w.Array(4)
-	w.BulkString(n.Host)
+	endpoint, isIP := t.endpoint(n)
+	if t.EndpointType == endpointUnknown {
+		w.Null()
+	} else {
+		w.BulkString(endpoint)
+	}
 	w.Int(n.clusterPort())
 	w.BulkString(n.ID)
-	if len(replicas) == 0 {
-		w.Map(0)
-		return w.B
+	var metadata []string
+	if !isIP {
+		metadata = append(metadata, "ip", n.Host)
 	}
-	ids := make([]string, len(replicas))
-	for k, of := range replicas {
-		ids[k] = t.Nodes[of].ID
+	if n.Hostname != "" && t.EndpointType != endpointHostname {
+		metadata = append(metadata, "hostname", n.Hostname)
 	}
-	w.Map(1)
-	w.BulkString("replicas")
-	w.BulkString(strings.Join(ids, ","))
+	if len(replicas) > 0 {
+		ids := make([]string, len(replicas))
+		for k, of := range replicas {
+			ids[k] = t.Nodes[of].ID
+		}
+		metadata = append(metadata, "replicas", strings.Join(ids, ","))
+	}
+	w.Map(len(metadata) / 2)
+	for _, text := range metadata {
+		w.BulkString(text)
+	}
 	return w.B
 }
 

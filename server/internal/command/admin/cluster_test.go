@@ -180,10 +180,49 @@ func TestClusterShapeAsRedis(t *testing.T) {
 			Nodes: []TopologyNode{{ID: id.(string), Host: "10.0.0.1", Port: 7000, BusPort: 17000, State: NodeUp}},
 			Slots: []SlotRange{{Start: 0, End: 5000}, {Start: 5001, End: 5001, Primary: -1}, {Start: 5002, End: 16382}},
 		}
-		for _, ask := range []string{"MYID", "INFO", "NODES", "SLOTS", "SHARDS", "LINKS"} {
-			if want, got := redis.do("CLUSTER "+ask), a.do("CLUSTER "+ask); want != got {
-				t.Errorf("CLUSTER %s\n got %q\nwant %q", ask, got, want)
+		compare := func(asks ...string) {
+			for _, ask := range asks {
+				if want, got := redis.do("CLUSTER "+ask), a.do("CLUSTER "+ask); want != got {
+					t.Errorf("CLUSTER %s\n got %q\nwant %q", ask, got, want)
+				}
 			}
+		}
+		compare("MYID", "INFO", "NODES", "SLOTS", "SHARDS", "LINKS")
+		for _, tc := range [][2]string{{endpointUnknown, ""}, {endpointUnknown, "a.test"}, {"ip", "b.test"}, {endpointHostname, "c.test"}} {
+			a.node.topology.EndpointType, a.node.topology.Nodes[0].Hostname = tc[0], tc[1]
+			redis.do(fmt.Sprintf("CONFIG SET cluster-preferred-endpoint-type %s cluster-announce-hostname %q", tc[0], tc[1]))
+			compare("NODES", "SLOTS", "SHARDS")
+		}
+	}
+}
+
+func TestMissingHostnameFallsBackToIP(t *testing.T) {
+	for _, ask := range []string{"CLUSTER SLOTS", "CLUSTER SHARDS"} {
+		a := newAdmin(t)
+		want := a.do(ask)
+		a.node.topology.EndpointType = endpointHostname
+		if got := a.do(ask); got != want {
+			t.Errorf("%s\n got %q\nwant %q", ask, got, want)
+		}
+	}
+}
+
+func TestLongHostnames(t *testing.T) {
+	a, name := newAdmin(t), strings.Repeat("h", 255)
+	top := &a.node.topology
+	for i := range top.Nodes {
+		top.Nodes[i].Hostname = name
+	}
+	if got := a.do("CLUSTER REPLICAS " + idA); !strings.Contains(got, "@17002,"+name+" slave") {
+		t.Errorf("CLUSTER REPLICAS lacks the hostname: %q", got)
+	}
+	top.Slots = nil
+	for i := range slots.Count {
+		top.Slots = append(top.Slots, SlotRange{Start: uint16(i), End: uint16(i), Primary: i % 3, Replicas: []int{(i + 1) % 3}})
+	}
+	for _, top.EndpointType = range []string{"ip", endpointHostname, endpointUnknown} {
+		if got, limit := len(a.do("CLUSTER SLOTS")), slotsBytesPerNode*len(top.Nodes); got > limit {
+			t.Errorf("%s: CLUSTER SLOTS has %d bytes, want at most %d", top.EndpointType, got, limit)
 		}
 	}
 }

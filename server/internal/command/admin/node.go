@@ -54,6 +54,7 @@ type Topology struct {
 	OK        bool // this node serves (it has a lease) and every slot has a serving primary
 	// UnknownSince is when, in Unix ms, this node lost contact with a quorum, or 0 if it is in contact.
 	UnknownSince int64
+	EndpointType string // this node's cluster-preferred-endpoint-type
 	Nodes        []TopologyNode
 	Slots        []SlotRange // ascending; neighbours with the same nodes are merged
 }
@@ -62,6 +63,7 @@ type Topology struct {
 type TopologyNode struct {
 	ID             string // 40 hex digits
 	Host           string
+	Hostname       string // cluster-announce-hostname, or ""
 	Port, BusPort  int
 	ShardPort      int    // the port for cluster-aware clients, or 0
 	State          string // NodeUp, NodeSuspect, NodeDown and so on
@@ -82,6 +84,27 @@ func (n *TopologyNode) clusterPort() int64 {
 		return int64(n.ShardPort)
 	}
 	return int64(n.Port)
+}
+
+// The values of Topology.EndpointType other than "ip".
+const (
+	endpointHostname = "hostname"
+	endpointUnknown  = "unknown-endpoint"
+)
+
+// endpoint returns the host at which clients should reach n, or "" for the host that they already use. isIP means
+// that it is n.Host.
+//
+// For a missing hostname Redis returns "?", which no client can use. Here the IP stands in, because a leader before
+// version 0.3.0 relays no hostnames, and those versions ignored the endpoint type.
+func (t *Topology) endpoint(n *TopologyNode) (host string, isIP bool) {
+	switch {
+	case t.EndpointType == endpointUnknown:
+		return "", false
+	case t.EndpointType == endpointHostname && n.Hostname != "":
+		return n.Hostname, false
+	}
+	return n.Host, true
 }
 
 // The states of a [TopologyNode].

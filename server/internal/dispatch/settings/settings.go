@@ -19,6 +19,8 @@ type Set struct {
 	Subscribers   Limit  // output limits of subscribers
 	TrackedKeys   int    // limit of keys remembered for CLIENT TRACKING; 0 = no limit
 	Standalone    bool   // the client port answers as a single server: --client-mode standalone
+	Hostname      string // cluster-announce-hostname
+	EndpointType  string // cluster-preferred-endpoint-type
 	AcksPrimary   bool   // replies do not wait for replicas: --acks primary
 	MinReplicas   int    // writes to slots with fewer replicas in sync are refused
 	MaxMemory     int64  // bytes; 0 = no limit

@@ -99,6 +99,22 @@ type NodeStatus struct {
 	Voter       bool   `json:"voter,omitempty"`       // it counts for the quorum
 	Drained     bool   `json:"drained,omitempty"`     // it is in StateDraining, and holds no slot any more
 	Underloaded bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
+	ReplacedBy  string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
+}
+
+// Retired reports whether the node is dead and replaced, and has neither slots nor a vote. Nothing waits for it.
+func (n NodeStatus) Retired() bool {
+	return n.ReplacedBy != "" && !n.Voter && n.PrimarySlots+n.ReplicaSlots == 0
+}
+
+// Expected returns the number of nodes that should be alive: all but the retired ones.
+func (s *Status) Expected() (n int) {
+	for _, node := range s.Nodes {
+		if !node.Retired() {
+			n++
+		}
+	}
+	return n
 }
 
 // Alive reports whether the node is up, on standby or draining.
@@ -126,11 +142,11 @@ func (s *Status) Unknown() (n int) {
 	return n
 }
 
-// Settled reports whether at least the given number of nodes (0 = all) are alive, and every slot is served, fully
+// Settled reports whether at least the given number of nodes (0 = Expected) are alive, and every slot is served, fully
 // replicated, and neither migrating nor about to.
 func (s *Status) Settled(nodes int) bool {
 	if nodes == 0 {
-		nodes = max(len(s.Nodes), 1)
+		nodes = max(s.Expected(), 1)
 	}
 	c, alive := s.Slots, s.Alive()
 	for _, n := range s.Nodes {

@@ -40,7 +40,8 @@ type drainCmd struct {
 
 func (*drainCmd) Help() string {
 	return `Hands the node's primary slots over to their replicas, and rebuilds its replica slots on other nodes if there are enough nodes.
-The drain is refused if one of its slots has no in-sync replica. The node gets no slots until you undo the drain, even after a restart.
+Unless replicas is 0, the drain is refused if one of its slots has no in-sync replica.
+The node gets no slots until you undo the drain, even after a restart.
 
     cachectl drain 7001
     cachectl drain --undo 7001 && cachectl rebalance`

@@ -103,6 +103,8 @@ func statusNotes(s *client.Status) (notes []string) {
 	default:
 		about("Too few slots on %s. Run `cachectl rebalance` to even out the load.", func(n client.NodeStatus) bool { return n.Underloaded })
 	}
+	about("No slots are assigned to %s because of a drain, even after a restart. Run `cachectl drain --undo NODE` or `cachectl remove NODE`.",
+		func(n client.NodeStatus) bool { return n.State == client.StateDraining && n.PrimarySlots == 0 })
 	about("This two-node cluster stops serving if %s fails. Add a third node to survive the loss of any one.",
 		func(n client.NodeStatus) bool { return n.ID == s.Needed && s.UnknownSince == 0 })
 	for _, n := range s.Nodes {
@@ -126,6 +128,8 @@ func stateOf(n client.NodeStatus) painted {
 	switch {
 	case n.State == client.StateUp:
 		return painted{n.State, green}
+	case n.ReplacedBy != "":
+		return painted{"replaced", yellow}
 	case n.State == client.StateDown:
 		return painted{n.State, red}
 	case n.State == client.StateDraining && n.PrimarySlots+n.ReplicaSlots == 0: // old nodes do not set Drained

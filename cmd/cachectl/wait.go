@@ -14,7 +14,7 @@ import (
 const pollInterval = 100 * time.Millisecond
 
 type waitCmd struct {
-	Nodes   int           `default:"0" help:"Number of nodes that must be up. 0 means all members of the cluster."`
+	Nodes   int           `default:"0" help:"Number of nodes that must be up. 0 means all members that have not been replaced."`
 	Timeout time.Duration `default:"30s" help:"Maximum time to wait. 0 checks once."`
 }
 
@@ -136,7 +136,7 @@ func summary(s *client.Status, want int) string {
 		return notJoined
 	}
 	served := min(s.Slots.Assigned, client.TotalSlots-s.Slots.Unserved) // slots without a primary are unserved, too
-	text := fmt.Sprintf("%d of %d nodes up, %d of %d slots served", s.Alive(), max(want, len(s.Nodes)), served, client.TotalSlots)
+	text := fmt.Sprintf("%d of %d nodes up, %d of %d slots served", s.Alive(), max(want, s.Expected()), served, client.TotalSlots)
 	if n := s.Slots.UnderReplicated; n > 0 {
 		text += fmt.Sprintf(", %d under-replicated", n)
 	}

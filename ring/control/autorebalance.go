@@ -15,7 +15,7 @@ import (
 const (
 	// autoRebalanceDelay is how long the imbalance must last, because nodes are often added in groups.
 	autoRebalanceDelay = 10 * time.Second
-	// autoRebalanceInterval is the minimum time between two attempts: an immediate retry would do no better.
+	// autoRebalanceInterval is the minimum time between two attempts with the same nodes: a retry would do no better.
 	autoRebalanceInterval = time.Minute
 	// A node is imbalanced if it deviates from its share by both this fraction and this many slots.
 	minImbalanceRatio = 0.1
@@ -44,7 +44,7 @@ func (a *autoRebalancer) due(s *State) bool {
 	if a.since == 0 {
 		a.since = s.Now
 	}
-	if s.Now-a.since < autoRebalanceDelay || a.began != 0 && s.Now-a.began < autoRebalanceInterval {
+	if s.Now-a.since < autoRebalanceDelay || a.nodes != nil && s.Now-a.began < autoRebalanceInterval {
 		return false
 	}
 	a.since, a.began, a.nodes, a.prevRebalance = 0, s.Now, among, lastRebalanceID(s.Map)

@@ -92,6 +92,8 @@ type Config struct {
 
 	// AutoRebalance rebalances slots that have been uneven for a while. The leader's value applies.
 	AutoRebalance bool
+	// AutoRemoveAfter, if positive, removes nodes that are replaced, or down that long. The leader's value applies.
+	AutoRemoveAfter time.Duration
 	// AutoColocate moves slots that often share transactions to one primary. The leader's value applies.
 	AutoColocate bool
 
@@ -138,6 +140,7 @@ type Plane struct {
 	ready       chan struct{}
 	readyOnce   sync.Once
 	removed     chan struct{} // closed when the cluster has removed this node
+	rejoin      atomic.Bool   // see ShouldRejoin
 	removedOnce sync.Once
 	failed      chan struct{} // closed on a fatal error
 	failure     error         // set before failed is closed

@@ -69,13 +69,16 @@ type State struct {
 	BatchHandoffs bool
 	// LostSlotsAfter is how long a slot waits for the last node that may have its data; negative means forever.
 	LostSlotsAfter time.Duration
+	// AutoRemoveAfter is Config.AutoRemoveAfter.
+	AutoRemoveAfter time.Duration
 
 	Self      ring.NodeID
 	Flags     map[string]string // the leader's Config.Settings
 	NodeFlags map[string]string // the leader's Config.NodeFlags
 	Map       *ring.Map
 	Nodes     map[ring.NodeID]Liveness
-	Voters    map[ring.NodeID]bool // Raft's servers: true for voters
+	Voters    map[ring.NodeID]bool     // Raft's servers: true for voters
+	LastView  map[ring.NodeID]NodeView // the nodes of the latest view, which may be an earlier leader's
 
 	// TargetPrimary is each slot's desired primary, or ring.None for no preference. If nil, no empty slot moves.
 	TargetPrimary []ring.Index

@@ -110,7 +110,7 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	defer l.mu.Unlock()
 	m := l.plane.Map()
 	if m.IndexOf(req.Node.ID) == ring.None {
-		return leaseReply{Term: l.term, Removed: true, Epoch: m.Epoch}, nil
+		return leaseReply{Term: l.term, Removed: true, AutoRemoves: l.plane.cfg.AutoRemoveAfter > 0, Epoch: m.Epoch}, nil
 	}
 	v := l.mu.nodes[req.Node.ID]
 	if v == nil {

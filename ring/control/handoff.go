@@ -167,7 +167,7 @@ func (pl *Plane) Failover(ctx context.Context, id ring.NodeID) (Handover, error)
 
 // Drain sets or clears a node's draining mark, which survives restarts. A draining node hands off its slots, gets no
 // new ones, and keeps its replicas until they are rebuilt elsewhere. Drain fails without effect if any of the node's
-// slots has no in-sync replica, or no other node could take over. It works on any node.
+// slots should have an in-sync replica but has none, or no other node could take over. It works on any node.
 func (pl *Plane) Drain(ctx context.Context, id ring.NodeID, on bool) (Handover, error) {
 	return callLeaderWithRetry[Handover](ctx, pl, "drain", handoverRequest{Node: id, On: on})
 }
@@ -330,12 +330,15 @@ func (s *State) drain(id ring.NodeID, on bool) ([]ring.Change, Handover, error) 
 	}
 	p.planVacate(at)
 	_, h := p.handovers(at, nil)
+	if s.Replicas == 0 { // evacuate creates a temporary replica of each slot
+		h = Handover{Slots: h.Slots + h.Stuck}
+	}
 	switch {
 	case change == nil:
 	case others == 0:
 		return nil, h, errNoSuccessor
 	case h.Stuck > 0:
-		return nil, h, fmt.Errorf("%w (%d); run cachectl wait, or raise the setting replicas if it is 0", errStuck, h.Stuck)
+		return nil, h, fmt.Errorf("%w (%d); run cachectl wait, and try again", errStuck, h.Stuck)
 	}
 	return change, h, nil
 }

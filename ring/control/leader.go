@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -169,6 +170,7 @@ func (l *leadership) controlLoop() {
 			})
 		}
 		l.probe(&s, background.Go)
+		l.autoRemove(&s)
 		l.autoRebalance(&s, background.Go)
 		l.autoColocate(&s, background.Go)
 		if l.idleUntil = 0; !asks && l.isIdle(&s, &d) {
@@ -295,6 +297,7 @@ func (l *leadership) currentState() State {
 		ReplicasFlag: l.plane.cfg.Replicas, Flags: l.plane.cfg.Settings, NodeFlags: l.plane.cfg.NodeFlags,
 		Level: l.plane.levels.lowest(l.plane.Map()), MinSpreadSlots: minSpreadSlots, LostSlotsAfter: l.plane.cfg.LostSlotsAfter,
 		Map: l.plane.Map(), Voters: l.servers(),
+		AutoRemoveAfter: l.plane.cfg.AutoRemoveAfter, LastView: cmp.Or(l.view.Load(), l.plane.View()).Nodes,
 		HandoffSince:  func(slot int) uint64 { return l.mu.since[slot] },
 		ReplicasSince: func(slot int) uint64 { return l.mu.replicasSince[slot] },
 	}

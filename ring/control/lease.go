@@ -63,6 +63,8 @@ type leaseReply struct {
 
 	Keys    *leaderKeys `json:"keys,omitempty"`
 	Removed bool        `json:"removed,omitempty"` // the requester is not in the map at Epoch
+	// AutoRemoves accompanies Removed if the leader has --auto-remove-after; see Plane.ShouldRejoin.
+	AutoRemoves bool `json:"auto_removes,omitempty"`
 
 	// Age is how long before the request the leader last confirmed its quorum, or 0. It shortens the lease.
 	Age time.Duration `json:"age,omitempty"`
@@ -304,7 +306,7 @@ func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply lease
 		}
 	}
 	m := lc.plane.Map()
-	if reply.Removed && lc.plane.markRemoved(reply.Epoch) {
+	if reply.Removed && lc.plane.markRemoved(reply.Epoch, reply.AutoRemoves && lc.wasAway()) {
 		return false
 	}
 	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.plane.Self()) == ring.None || lc.plane.ctx.Err() != nil {

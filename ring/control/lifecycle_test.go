@@ -282,7 +282,7 @@ func (l *lifecycle) checkHealthy() error {
 		if !n.on() || n.lease <= l.Now || n.m != l.Map || slot.Next != ring.None {
 			return fmt.Errorf("slot %d is not served: %s", i, showSlot(l.Map, i))
 		}
-		if places > 0 && l.wantReplicas > 0 && l.Map.Nodes[slot.Primary].Draining {
+		if places > 0 && l.Map.Nodes[slot.Primary].Draining {
 			return fmt.Errorf("slot %d is still at a drained node: %s", i, showSlot(l.Map, i))
 		}
 		complete := 0

@@ -160,7 +160,7 @@ func (l *lifecycle) expendable(n *simNode, graceful bool) bool {
 	return 2*stay > all && (!graceful || len(l.living()) > 1)
 }
 
-// remove removes a node. A live node is drained first, or shut down if there are no replicas.
+// remove removes a node. A live node is drained first.
 func (l *lifecycle) remove(n *simNode) {
 	asked := l.Now
 	l.onLeader(name(n.id)+" is removed", func() (bool, error) {
@@ -171,8 +171,6 @@ func (l *lifecycle) remove(n *simNode) {
 		if n.runs && !n.leaving && !l.Map.Nodes[at].Draining {
 			changes, _, err := l.State.drain(n.id, true)
 			switch {
-			case errors.Is(err, errStuck) && l.Replicas == 0:
-				l.stop(n, true, func() {})
 			case errors.Is(err, errNoSuccessor):
 				l.drain(l.living()[0], false)
 			case err == nil && len(changes) > 0:

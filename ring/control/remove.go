@@ -229,11 +229,12 @@ func (pl *Plane) isRemoved() bool {
 
 // markRemoved handles a leader's reply that this node is not in the map at epoch. The leader has confirmed its quorum,
 // so even a node without a map can trust it. markRemoved returns false if the local map is newer or disagrees.
-func (pl *Plane) markRemoved(epoch uint64) bool {
+func (pl *Plane) markRemoved(epoch uint64, rejoin bool) bool {
 	own := pl.Map()
 	if epoch < own.Epoch || epoch == own.Epoch && own.IndexOf(pl.Self()) != ring.None {
 		return false
 	}
+	pl.rejoin.Store(rejoin)
 	pl.log.Warn("this node was removed from the cluster", "cluster", pl.dir.ClusterID(), "epoch", epoch)
 	if err := pl.dir.enter(pl.dir.ClusterID(), phaseRemoved); err != nil {
 		// After a restart, the leader reports the removal again.

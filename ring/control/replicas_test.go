@@ -283,6 +283,10 @@ func TestDrainWithoutReplicas(t *testing.T) {
 		}
 	}
 	id := s.Map.Nodes[0].ID
+	if changes, h, err := s.drain(id, true); len(changes) != 1 || h != (Handover{Slots: 8192}) || err != nil {
+		t.Errorf("with replicas 0: %d changes, %+v, %v", len(changes), h, err)
+	}
+	s.Replicas = 1
 	changes, h, err := s.drain(id, true)
 	if changes != nil || h != (Handover{Slots: 4096, Stuck: 4096}) || !errors.Is(err, errStuck) {
 		t.Errorf("%d changes, %+v, %v", len(changes), h, err)

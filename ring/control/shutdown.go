@@ -224,10 +224,10 @@ func (s *State) departure(id ring.NodeID, since time.Duration) (r leavingReply) 
 			stays[i] = f.fresh && s.Nodes[s.Map.Nodes[i].ID].LastRequest >= since
 		}
 	}
-	if at == ring.None {
-		return r
-	}
 	r.VoteNeeded = r.Successors > 0 && s.Voters[id] && s.neededForQuorum(id, false)
+	if at == ring.None {
+		return r // a node that was just removed may still have its vote
+	}
 	for i := range s.Map.Slots {
 		if !p.nodes[at].leaving || slotNeedsNode(&s.Map.Slots[i], at, stays) {
 			r.Left++
@@ -255,9 +255,12 @@ func slotNeedsNode(slot *ring.Slot, at ring.Index, stays []bool) bool {
 	return true
 }
 
-// evacuate ensures that a slot whose primary is leaving has a replica on a remaining node, and reports success.
+// evacuate ensures that a slot whose primary is vacating has a replica on a remaining node, and reports success.
 func (p *pass) evacuate(i int, slot *ring.Slot, step *slotStep) bool {
-	stays := func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving }
+	stays := p.placeable
+	if p.nodes[slot.Primary].leaving { // even a draining node is better than none
+		stays = func(r ring.Index) bool { return p.nodes[r].healthy && !p.nodes[r].leaving }
+	}
 	worst := ring.None // the replica to evict if the set is full, preferably one out of sync
 	for _, r := range slot.Copies() {
 		switch {

@@ -236,7 +236,7 @@ func (p *pass) step(i int, slot *ring.Slot) slotStep {
 		p.advanceHandoff(i, slot, &step)
 	case p.beginHandoff(i, slot, &step):
 	case !primary.healthy:
-	case primary.leaving && p.evacuate(i, slot, &step):
+	case (primary.leaving || primary.vacating && p.Replicas == 0) && p.evacuate(i, slot, &step):
 	case p.goalOf(i) == nil || !p.advance(slot, p.goalOf(i), &step):
 		p.repair(i, slot, &step)
 	}

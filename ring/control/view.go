@@ -49,6 +49,7 @@ func (l *leadership) buildView(s *State) *View {
 		}
 		v.Nodes[n.ID] = nv
 	}
+	s.trackReplacements(v.Nodes, before.Term == l.term)
 	if s.isPair() {
 		v.SoleVoter = s.onlyVoter()
 	}

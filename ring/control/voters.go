@@ -229,8 +229,13 @@ func (s *State) onlyVoter() (only ring.NodeID) {
 	return only
 }
 
+// longSilent reports whether a node is not expected back. That takes less time once another node has replaced it.
 func (s *State) longSilent(id ring.NodeID) bool {
-	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > voterGrace*s.NodeTimeout
+	grace := voterGrace * s.NodeTimeout
+	if s.LastView[id].ReplacedBy != "" {
+		grace = repairAfter * s.NodeTimeout
+	}
+	return id != s.Self && s.Now-max(s.Nodes[id].LastRequest, s.LeaderSince) > grace
 }
 
 // bestSpare returns the node to promote to voter: the lowest ID in the zone with the fewest voters.

@@ -66,6 +66,9 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 	if v.State == control.StateDown {
 		st.DownSince = v.Outage.Since
 	}
+	if state == control.StateDown {
+		st.ReplacedBy = string(v.ReplacedBy)
+	}
 	if state != control.StateDown && state != control.StateUnknown { // otherwise the last report is out of date
 		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
 		if v.Version != "" { // older nodes may have no start time
@@ -81,7 +84,7 @@ func (c *clusterState) countSlots() (n client.SlotCounts, orphaned int) {
 	down, eligible := make([]bool, len(c.m.Nodes)), 0
 	for i := range c.m.Nodes {
 		state := c.view.StateOf(c.m.Nodes[i].ID, c.self)
-		if down[i] = state == control.StateDown; state != control.StateDraining {
+		if down[i] = state == control.StateDown; state != control.StateDraining && c.view.Nodes[c.m.Nodes[i].ID].ReplacedBy == "" {
 			eligible++
 		}
 	}

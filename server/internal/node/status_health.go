@@ -38,9 +38,12 @@ func (c *clusterState) health(st *client.Status, orphaned int) client.Health {
 // nodeProblems returns one phrase for each kind of problem that nodes have.
 func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 	var down, suspect, disks []string
+	var replaced []*client.NodeStatus
 	var since int64 // of the latest outage
 	for i := range st.Nodes {
 		switch n := &st.Nodes[i]; {
+		case n.ReplacedBy != "":
+			replaced = append(replaced, n)
 		case n.State == client.StateDown:
 			down, since = append(down, n.Addr), max(since, n.DownSince)
 		case n.State == client.StateSuspect:
@@ -64,7 +67,22 @@ func (c *clusterState) nodeProblems(st *client.Status) (problems []string) {
 	}
 	add(suspect, "is", "are", "not responding")
 	add(disks, "has", "have", "a failing disk")
+	if len(replaced) > 0 {
+		problems = append(problems, replacedText(replaced))
+	}
 	return problems
+}
+
+// replacedText names dead nodes by ID, because their replacements may have the same address.
+func replacedText(nodes []*client.NodeStatus) string {
+	ids := make([]string, len(nodes))
+	for i, n := range nodes {
+		ids[i] = ring.NodeID(n.ID).Short()
+	}
+	if len(ids) > 1 {
+		return "the dead nodes " + humanize.ShortList(ids) + " have been replaced (run `cachectl remove ID` for each)"
+	}
+	return fmt.Sprintf("the dead node at %s has been replaced (run `cachectl remove %s`)", nodes[0].Addr, ids[0])
 }
 
 // showLossFor is how long the verdict mentions lost keys even if all nodes are up again.

@@ -32,6 +32,9 @@ func TestHealthVerdicts(t *testing.T) {
 		"degraded: 10.0.0.9:7000 has been down for 42 s; no keys were lost; all slots are served, 16384 under-replicated": func(c *clusterState) {
 			c.view.Nodes["b"] = dead
 		},
+		"degraded: the dead node at 10.0.0.8:7000 has been replaced (run `cachectl remove c`); all slots are served and replicated": func(c *clusterState) {
+			c.view.Nodes["c"], c.replicas = control.NodeView{State: control.StateDown, ReplacedBy: "b"}, 2
+		},
 		"degraded: 10.0.0.8:7000 is down; all slots are served and replicated": func(c *clusterState) {
 			c.view.Nodes["c"] = control.NodeView{State: control.StateDown} // from an older leader
 		},

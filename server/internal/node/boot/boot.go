@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -52,8 +53,10 @@ func Run(ctx, aborted context.Context, o Options) (err error) {
 	handler := newNodeLog(&o)
 	log := slog.New(handler)
 	o.Config.Log(log)
-	for range maxStarts {
-		if err = runNode(ctx, aborted, &o, handler); !shouldRestart(err) {
+	for starts := 0; starts < maxStarts; starts++ {
+		if err = runNode(ctx, aborted, &o, handler); errors.Is(err, errAutoRemoved) {
+			starts = 0 // every long partition may end like this
+		} else if !shouldRestart(err) {
 			break
 		}
 	}
@@ -69,6 +72,9 @@ var errRemovedWhileRunning = fmt.Errorf("%w", control.ErrRemoved)
 // errRejoin is returned by runNode if the cluster had removed the node before this start. If the node is started again,
 // it joins like a new one.
 var errRejoin = errors.New("the cluster has removed this node")
+
+// errAutoRemoved is like errRejoin, for a node that was removed under --auto-remove-after.
+var errAutoRemoved = errors.New("the cluster has removed this node while it was unreachable")
 
 func shouldRestart(err error) bool {
 	return errors.Is(err, errRejoin) || errors.Is(err, control.ErrRestartRequired)
@@ -147,6 +153,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		NodeTimeout: cfg.NodeTimeout.Std(), Bus: listener, Logger: log,
 		LostSlotsAfter: cfg.LostAfter.Std(), AutoRebalance: cfg.AutoRebalance == config.Yes,
 		AutoColocate: cfg.AutoColocate == config.Yes, BootstrapExpect: cfg.BootstrapExpect,
+		AutoRemoveAfter: cfg.AutoRemoveAfter.Std(),
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
@@ -245,6 +252,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	switch {
 	case !errors.Is(err, control.ErrRemoved), errors.Is(err, errRemovedWhileRunning):
+	case ctl.ShouldRejoin():
+		log.Warn("rejoining as a new, empty node, because the cluster removed this one while it was unreachable")
+		o.Config.Join, err = rejoinAddrs(&cfg, ctl.Map(), self.ID), errAutoRemoved
 	case len(cfg.Join) > 0:
 		err = errRejoin
 	default:
@@ -256,6 +266,18 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	listener.Handle(bus.KindTxn, nil)
 	listener.Handle(bus.KindEvents, nil)
 	return err
+}
+
+// rejoinAddrs returns --join, and the other members of m: the first node of a cluster has no --join, and that of other
+// nodes may be out of date. With --bootstrap-expect, --join already leads to all nodes.
+func rejoinAddrs(cfg *config.Config, m *ring.Map, self ring.NodeID) []string {
+	addrs := slices.Clone(cfg.Join)
+	for i := range m.Nodes {
+		if n := &m.Nodes[i]; cfg.BootstrapExpect == 0 && n.ID != self && !slices.Contains(addrs, n.Addr) {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	return addrs
 }
 
 // peerDialer connects to other nodes, and reports failures to the control plane once that has started.

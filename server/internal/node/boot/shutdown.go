@@ -97,7 +97,7 @@ func (s *shutdown) pending(commit bool) bool {
 }
 
 // await blocks until the node should exit, normally after a shutdown request and the handover. It returns ErrRemoved if
-// the cluster had removed the node before this start.
+// the cluster had removed the node before this start, or automatically.
 func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl *control.Plane, settings *config.Store, log *slog.Logger) (err error) {
 	defer func() { recordExitError(log, err) }()
 	for ready := ctl.Ready(); ; {
@@ -110,12 +110,12 @@ func (s *shutdown) await(ctx context.Context, o *Options, srv *node.Server, ctl 
 		case <-ctl.Failed():
 			return ctl.Err()
 		case <-ctl.Removed():
-			if ready != nil {
+			if ready != nil || ctl.ShouldRejoin() {
 				return control.ErrRemoved
 			}
 			srv.CloseClients()
 			srv.Close()
-			ctl.AwaitVoteRevoked(ctx)
+			ctl.AwaitVoteRevoked(s.forced) // SIGTERM may follow the removal immediately
 			if o.OnRemoved == nil {
 				return errRemovedWhileRunning
 			}

@@ -19,6 +19,8 @@ const (
 	topic = "ready"
 	// maxWait bounds one check, including the time it queues behind other checks.
 	maxWait = 2 * rpc.AskTimeout
+	// maxParallelPolls limits the requests that one check has in flight.
+	maxParallelPolls = 64
 )
 
 // State is a snapshot of the inputs to a readiness check.
@@ -63,7 +65,7 @@ func (s *State) reasons() (list []string) {
 			list = append(list, fmt.Sprintf("%s: %d", what, n))
 		}
 	}
-	add(len(s.Status.Nodes)-s.Status.Alive(), "nodes that are not up")
+	add(s.Status.Expected()-s.Status.Alive(), "nodes that are not up")
 	add(s.Leaving, "nodes that are shutting down")
 	add(s.Status.Slots.Unserved, "unserved slots")
 	add(s.Status.Slots.UnderReplicated, "under-replicated slots")
@@ -106,19 +108,20 @@ func (c *Checker) Node() (reasons []string) {
 
 // Cluster returns the reasons, if any, not to restart the next node yet.
 func (c *Checker) Cluster(ctx context.Context) (reasons []string) {
-	if s := c.state(); len(s.reasons()) > 0 {
+	s := c.state()
+	if len(s.reasons()) > 0 {
 		return s.reasons()
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	if reasons = c.pollNodes(ctx); len(reasons) > 0 {
+	if reasons = c.pollNodes(ctx, s.Status); len(reasons) > 0 {
 		return reasons
 	}
-	s := c.state() // check again: the fallback may have used a newer cluster map
+	s = c.state() // check again: the fallback may have used a newer cluster map
 	return s.reasons()
 }
 
-func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
+func (c *Checker) pollNodes(ctx context.Context, status *client.Status) (reasons []string) {
 	select {
 	case c.sem <- struct{}{}:
 		defer func() { <-c.sem }()
@@ -126,7 +129,13 @@ func (c *Checker) pollNodes(ctx context.Context) (reasons []string) {
 		return []string{"timed out behind earlier checks that are waiting for other nodes"}
 	}
 	silent, unready := 0, 0
-	for _, res := range rpc.AskAll[readyReply](ctx, c.others, topic, struct{}{}) {
+	ask := func(m rpc.Member) (readyReply, error) {
+		if slices.ContainsFunc(status.Nodes, func(n client.NodeStatus) bool { return n.ID == string(m.ID) && n.Retired() }) {
+			return readyReply{Ready: true}, nil
+		}
+		return rpc.Ask[readyReply](ctx, c.others, m, topic, struct{}{})
+	}
+	for _, res := range rpc.Collect(c.others.Members(), maxParallelPolls, ask) {
 		if errors.Is(res.Err, rpc.ErrOlderVersion) {
 			res.Value.Ready, res.Err = c.fallback(ctx, res.ID)
 		}

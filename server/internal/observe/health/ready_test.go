@@ -41,6 +41,10 @@ func (p *pair) fallback(ctx context.Context, id ring.NodeID) (bool, error) {
 }
 
 func TestChecker(t *testing.T) {
+	dead := func(n client.NodeStatus) func(*State) {
+		n.ID, n.State = "b", client.StateDown
+		return func(s *State) { s.Status.Nodes[1] = n }
+	}
 	for name, c := range map[string]struct {
 		change  func(*State)
 		other   string // what b replies
@@ -57,6 +61,10 @@ func TestChecker(t *testing.T) {
 		"a dead node":             {other: "dead", want: "unresponsive nodes: 1"},
 		"a hanging node":          {other: "hangs", want: "unresponsive nodes: 1"},
 		"a suspect node":          {change: func(s *State) { s.Status.Nodes[1].State = client.StateSuspect }, want: "nodes that are not up: 1"},
+		"a restarting node":       {change: dead(client.NodeStatus{}), want: "not up: 1"},
+		"a replaced node":         {change: dead(client.NodeStatus{ReplacedBy: "a"}), other: "hangs"},
+		"a replaced voter":        {change: dead(client.NodeStatus{ReplacedBy: "a", Voter: true}), want: "not up: 1"},
+		"a replaced replica":      {change: dead(client.NodeStatus{ReplacedBy: "a", ReplicaSlots: 1}), want: "not up: 1"},
 		"a stopping node":         {change: func(s *State) { s.Leaving = 1 }, want: "nodes that are shutting down: 1"},
 		"unserved":                {change: func(s *State) { s.Status.Slots.Unserved = 2 }, want: "unserved slots: 2"},
 		"under-replicated":        {change: func(s *State) { s.Status.Slots.UnderReplicated = 3 }, want: "under-replicated slots: 3"},

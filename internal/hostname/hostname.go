@@ -17,7 +17,7 @@ var (
 	errCharacter = errors.New("Hostnames may only contain alphanumeric characters, hyphens or dots")
 )
 
-// Check applies Redis's rules, which make a name safe to embed in CLUSTER NODES. The empty name means none, and is valid.
+// Check applies Redis's rules, which make a name safe to embed in CLUSTER NODES. The empty name is valid.
 func Check(name string) error {
 	switch {
 	case len(name) > MaxLen:

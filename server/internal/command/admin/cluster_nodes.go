@@ -12,7 +12,7 @@ import (
 
 // clusterNodes implements CLUSTER NODES, with one line per node:
 //
-//	<id> <ip:port@bus-port[,hostname]> <flags> <master> <ping-sent> <pong-received> <config-epoch> <link-state> <slot> ...
+//	<id> <ip:port@cport[,hostname]> <flags> <master> <ping-sent> <pong-recv> <config-epoch> <link-state> <slot> ...
 func clusterNodes(c *command.Ctx) {
 	t := nodeOf(c).Topology()
 	masters := mastersOf(t)

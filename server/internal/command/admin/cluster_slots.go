@@ -12,7 +12,7 @@ import (
 // slotsBytesPerNode is the size budget of CLUSTER SLOTS. A larger reply is made less precise: see slots.Shorten.
 const slotsBytesPerNode = 20_000
 
-// clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], each node as [endpoint, port, id, metadata].
+// clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], nodes as [endpoint, port, id, metadata].
 // Out-of-sync replicas are omitted, because clients would read from them.
 func clusterSlots(c *command.Ctx) {
 	t := nodeOf(c).Topology()

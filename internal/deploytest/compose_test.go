@@ -1,0 +1,156 @@
+//go:build deploy && linux
+
+package deploytest_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+type composeService struct {
+	Command     []string
+	Environment map[string]string
+	Volumes     []struct{ Type, Source, Target string }
+	Ports       []struct {
+		HostIP    string `json:"host_ip"`
+		Published string
+		Target    int
+	}
+}
+
+func composeServices(t *testing.T, flags ...string) map[string]composeService {
+	t.Helper()
+	var file struct{ Services map[string]composeService }
+	must(t, json.Unmarshal([]byte(sh(t, `docker-compose -f deploy/compose.yaml "$@" config --format json`, flags...)), &file))
+	return file.Services
+}
+
+func TestComposeConfig(t *testing.T) {
+	all := composeServices(t, "--profile", "monitoring")
+	if n := len(composeServices(t)); n != 3 || len(all) != 5 {
+		t.Errorf("%d services, and %d with the profile; want 3 and 5", n, len(all))
+	}
+	for name, s := range all {
+		for _, p := range s.Ports {
+			if p.HostIP != "127.0.0.1" {
+				t.Errorf("%s publishes port %s on %q", name, p.Published, p.HostIP)
+			}
+		}
+		for _, v := range s.Volumes {
+			if v.Type == "bind" {
+				sh(t, `test -f "$1"`, v.Source)
+			}
+		}
+	}
+}
+
+// publish forwards connections, as Docker's userland proxy does.
+func publish(t *testing.T, addr string, target func() string) {
+	l, err := net.Listen("tcp", addr)
+	must(t, err)
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			in, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer in.Close()
+				if out, err := net.Dial("tcp", target()); err == nil {
+					go func() { io.Copy(out, in); out.Close() }()
+					io.Copy(in, out)
+				}
+			}()
+		}
+	}()
+}
+
+// Each service's command runs in its own network namespace, with the image's environment and user, on a read-only root.
+func TestComposeCluster(t *testing.T) {
+	if !sandbox(t, buildPrograms) {
+		return
+	}
+	services := composeServices(t, "--profile", "monitoring")
+	names := []string{"node1", "node2", "node3"}
+	var shift atomic.Int32
+	ip := func(i int) string { return fmt.Sprint("192.0.2.", 2+(i+int(shift.Load()))%len(names)) }
+	sh(t, `ip link add br0 type bridge; ip addr add 192.0.2.1/24 dev br0; ip link set br0 up
+		touch /run/hosts; mount --bind /run/hosts /etc/hosts`)
+	for i, name := range names {
+		sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master br0 up
+			ip -n $1 link set lo up; ip -n $1 link set eth0 up
+			mkdir -p /run/$1/{data,etc,proc}; chown 65532 /run/$1/data; cp bin/deploytest/cached /run/$1
+			ln /run/hosts /run/$1/etc; mount -t proc proc /run/$1/proc`, name)
+		for _, p := range services[name].Ports {
+			publish(t, net.JoinHostPort(p.HostIP, p.Published), func() string { return net.JoinHostPort(ip(i), strconv.Itoa(p.Target)) })
+		}
+	}
+	start := func(i int) daemon {
+		command := "env " + sh(t, `sed -n 's/^ENV PATH=[^ ]*//p' Dockerfile`)
+		for name, value := range services[names[i]].Environment {
+			command += " " + name + "=" + value
+		}
+		command += fmt.Sprintf(` nsenter --net=/run/netns/%s chroot --userspec 65532:65532 /run/%[1]s /cached "$@"`, names[i])
+		return startDaemon(t, command, services[names[i]].Command...)
+	}
+	const ready = "bin/deploytest/cachectl wait --nodes 3"
+	up := func() []daemon {
+		sh(t, "echo 127.0.0.1 localhost >/run/hosts; ip neigh flush dev br0")
+		for i, name := range names {
+			sh(t, `ip -n $1 addr flush dev eth0; ip -n $1 addr add $2/24 dev eth0; echo $2 $1 >>/run/hosts`, name, ip(i))
+		}
+		nodes := []daemon{start(0), start(1), start(2)}
+		await(t, ready)
+		return nodes
+	}
+	nodes := up()
+
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: []string{"localhost:7000"}, ReadTimeout: hangLimit,
+		NewClient: func(o *redis.Options) *redis.Client {
+			if !strings.HasPrefix(o.Addr, "localhost:") {
+				t.Errorf("the cluster client was sent to %s, which is not published", o.Addr)
+			}
+			return redis.NewClient(o)
+		},
+	})
+	defer cluster.Close()
+	const keys = 300
+	for i := range keys {
+		must(t, cluster.Set(t.Context(), fmt.Sprint("key", i), i, 0).Err())
+	}
+	if n, err := cluster.DBSize(t.Context()).Result(); n != keys {
+		t.Errorf("the cluster client counts %d keys, want %d: %v", n, keys, err)
+	}
+	contains(t, sh(t, "curl -fsS --noproxy '*' -H 'Sec-Fetch-Mode: navigate' http://localhost:8000/"), "<title>")
+
+	for _, v := range services["prometheus"].Volumes {
+		sh(t, `install -D "$1" "/run$2"`, v.Source, v.Target)
+	}
+	prometheus := startDaemon(t, "prometheus --config.file /run/etc/prometheus/prometheus.yml --storage.tsdb.path /run/tsdb")
+	await(t, `promtool query instant http://127.0.0.1:9090 'count(ringcache_node_info)' | grep '=> 3 '`)
+	stop(t, prometheus)
+
+	stop(t, nodes[0])
+	nodes[0] = start(0)
+	await(t, ready)
+	for i := range names {
+		contains(t, sh(t, "redis-cli -p $1 dbsize", strconv.Itoa(7000+i)), strconv.Itoa(keys))
+	}
+
+	// After "down" and "up", the volumes remain, but Docker assigns the addresses in a different order.
+	stop(t, nodes...)
+	shift.Store(1)
+	nodes = up()
+	contains(t, sh(t, "redis-cli -p 7000 mset a 1 b 2 c 3"), "OK")
+	stop(t, nodes...)
+}

@@ -40,14 +40,18 @@ type discovery struct {
 	// Only run uses these.
 	formation formation
 	warnAt    time.Duration // Mono time of the next warning
-	sawOther  time.Duration // Mono time at which --join last led to anything but this node
+	sawOther  time.Duration // Mono time of the last sign that there may be a cluster to join
 }
 
 // run does rounds until the node is in a cluster. It gives up only if each address leads to the node itself or has the
-// wrong port. Without BootstrapExpect it never bootstraps, because clients would then write to the wrong cluster.
+// wrong port. With Join but no BootstrapExpect it never bootstraps: clients would write to the wrong cluster.
 func (d *discovery) run(ctx context.Context) {
 	pl := d.plane
-	pl.log.Info("joining a cluster", "join", strings.Join(pl.cfg.Join, ","))
+	if len(pl.cfg.Join) == 0 {
+		pl.log.Info("joining a cluster that is missing a member at this address; to create a new cluster, use another --port")
+	} else {
+		pl.log.Info("joining a cluster", "join", strings.Join(pl.cfg.Join, ","))
+	}
 	d.formation = formation{self: pl.Self(), expect: pl.cfg.BootstrapExpect}
 	d.warnAt, d.sawOther = Mono()+joinWarnAfter, Mono()
 	for wait := joinRetryMin; ; wait = min(2*wait, joinRetryMax) {
@@ -72,21 +76,30 @@ func (d *discovery) round(ctx context.Context) (done bool, err error) {
 		d.formation.remember(addr, Mono())
 	}
 	seeds, failures := resolveSeeds(ctx, pl.cfg.Join)
-	replies, members := d.probe(ctx, d.formation.addrs(seeds, Mono()), failures)
+	addrs := d.formation.addrs(seeds, Mono())
+	replies, members := d.probe(ctx, addrs, failures)
 	for _, addr := range members {
 		if failures[addr] = pl.joinVia(ctx, addr); failures[addr] == nil {
 			return true, pl.enterCluster()
 		}
 	}
 	waiting := d.formation.endRound(seeds, replies, Mono())
-	if pl.cfg.BootstrapExpect == 0 {
-		if len(failures) > 0 || len(seeds) == 0 {
+	switch {
+	case len(seeds) == 0: // the node was invited, and waits only as long as that cluster may exist
+		if len(members) > 0 || len(replies) < len(addrs) {
+			d.sawOther = Mono()
+		} else if Mono()-d.sawOther > joinSelfFor && !pl.invitations.await(ctx) && ctx.Err() == nil {
+			return true, pl.bootstrap()
+		}
+		waiting = nil
+	case pl.cfg.BootstrapExpect == 0:
+		if len(failures) > 0 {
 			d.sawOther = Mono()
 		} else if Mono()-d.sawOther > joinSelfFor {
 			return true, ErrJoinsItself
 		}
 		waiting = nil
-	} else {
+	default:
 		if waiting == nil && !pl.invitations.await(ctx) && ctx.Err() == nil {
 			d.forms.Store(true)
 			return true, pl.bootstrap()

@@ -3,7 +3,9 @@ package control
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/ring"
@@ -73,6 +75,82 @@ func TestLateInvitation(t *testing.T) {
 			t.Errorf("restart: %v", err)
 		}
 	})
+}
+
+// elapse advances virtual time.
+func elapse(d time.Duration) { <-time.After(d) }
+
+// TestInvitedAfterFailover checks that the invitation still comes before the node bootstraps.
+func TestInvitedAfterFailover(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		wipe(t, nodes[0])
+		elapse(10*testTimeout + testTimeout/2)
+		ready(t, nodes[0].mustStart())
+		if a, b := nodes[0].node.dir.ClusterID(), nodes[1].node.dir.ClusterID(); a != b {
+			t.Errorf("clusters %s and %s", a, b)
+		}
+	})
+}
+
+// TestInvitationAtReusedAddress gives a dead member's address to a node that is meant for another cluster.
+func TestInvitationAtReusedAddress(t *testing.T) {
+	for expect := range 3 {
+		runVirtual(t, func(t *testing.T) {
+			nodes := form(t, 3)
+			n := nodes[2]
+			wipe(t, n)
+			n.join, n.tune = []string{newTestNode(t).addr()}, func(c *Config) { c.BootstrapExpect = expect }
+			if expect == 1 {
+				n.join = []string{n.addr()}
+			}
+			n.mustStart()
+			elapse(5 * testTimeout)
+			if n.node.dir.ClusterID() == nodes[0].node.dir.ClusterID() || n.node.Err() != nil {
+				t.Errorf("with --bootstrap-expect %d, the node followed the invitation: %v", expect, n.node.Err())
+			}
+		})
+	}
+}
+
+// TestSeedIsInvited wipes the only node that the common --join lists.
+func TestSeedIsInvited(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		nodes := form(t, 3)
+		n := nodes[0]
+		wipe(t, n)
+		elapse(5 * testTimeout)
+		n.join, n.tune = nodes[1].join, func(c *Config) { c.BootstrapExpect = 1 }
+		ready(t, n.mustStart())
+		if a, b := n.node.dir.ClusterID(), nodes[1].node.dir.ClusterID(); a != b {
+			t.Errorf("clusters %s and %s", a, b)
+		}
+	})
+}
+
+// TestInvitingClusterEnds replaces both nodes of a cluster in turn, or stops the second one.
+func TestInvitingClusterEnds(t *testing.T) {
+	for _, replaced := range []bool{true, false} {
+		runVirtual(t, func(t *testing.T) {
+			nodes := form(t, 2)
+			wipe(t, nodes[0])
+			elapse(5 * testTimeout)
+			first := nodes[0].mustStart().node
+			elapse(2 * joinSelfFor)
+			if first.dir.ClusterID() != "" {
+				t.Fatal("the node did not wait for its cluster")
+			}
+			if err := first.joinVia(t.Context(), nodes[1].addr()); err == nil || !strings.Contains(err.Error(), "cachectl recover") {
+				t.Errorf("joining without a quorum: %v", err)
+			}
+			if wipe(t, nodes[1]); replaced {
+				ready(t, nodes[1].mustStart())
+			} else {
+				elapse(rememberFor)
+			}
+			ready(t, nodes[0])
+		})
+	}
 }
 
 func FuzzInvitation(f *testing.F) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +27,6 @@ const (
 	inviteEvery = 100 * time.Millisecond
 	// inviteFor is how long a member counts as missing after a failed dial, in NodeTimeouts. Then the view tells.
 	inviteFor = 2
-	// inviteOftenFor is how long a missing member gets frequent invitations. Later it gets one per NodeTimeout.
-	inviteOftenFor = 10 * time.Minute
 	// yieldFor is how long after it has bootstrapped a single node still gives way to an invitation. Later the address
 	// is more likely reused on purpose, and the node has keys.
 	yieldFor = time.Minute
@@ -37,8 +36,16 @@ const (
 var ErrSecondCluster = errors.New("this node has created a new cluster, but its address belongs to a running one")
 
 type invitation struct {
-	Cluster string `json:"cluster"`
-	Addr    string `json:"addr"` // the sender's client address
+	Cluster string   `json:"cluster"`
+	Addr    string   `json:"addr"`           // the sender's client address
+	Join    []string `json:"join,omitempty"` // the sender's --join
+}
+
+// concerns reports whether a node with this configuration heeds the invitation. Addresses are reused, as those of pods
+// are, so --join decides which cluster a node is meant for. A node that never bootstraps needs no invitation.
+func (inv invitation) concerns(cfg *Config) bool {
+	return len(cfg.Join) == 0 ||
+		cfg.BootstrapExpect > 0 && slices.ContainsFunc(cfg.Join, func(seed string) bool { return slices.Contains(inv.Join, seed) })
 }
 
 // invitations sends and receives invitations.
@@ -93,6 +100,7 @@ func (in *invitations) handle(_ context.Context, from bus.Peer, req invitation) 
 		return struct{}{}, errors.New("the invitation has an invalid address")
 	}
 	switch own, at := pl.dir.ClusterID(), time.Duration(in.bootstrapped.Load()); {
+	case !req.concerns(&pl.cfg):
 	case own == "":
 		select {
 		case in.received <- req.Addr:
@@ -129,7 +137,7 @@ func (in *invitations) run(ctx context.Context) {
 			sending.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, peerProbeTimeout)
 				defer cancel()
-				_ = calls.Call(ctx, addr, "", "invite", invitation{pl.dir.ClusterID(), pl.cfg.Self.Addr}, &struct{}{})
+				_ = calls.Call(ctx, addr, "", "invite", invitation{pl.dir.ClusterID(), pl.cfg.Self.Addr, pl.cfg.Join}, &struct{}{})
 			})
 		}
 		if len(addrs) == 0 {
@@ -152,9 +160,9 @@ func (in *invitations) run(ctx context.Context) {
 	}
 }
 
-// missing returns the bus addresses of some missing members, and whether any went missing recently. To bound the
+// missing returns the bus addresses of some missing members, and whether to invite them frequently. To bound the
 // traffic in a large cluster, only its voters invite.
-func (in *invitations) missing() (addrs []string, recent bool) {
+func (in *invitations) missing() (addrs []string, often bool) {
 	pl := in.plane
 	m, view := pl.Map(), pl.View()
 	in.mu.Lock()
@@ -171,11 +179,12 @@ func (in *invitations) missing() (addrs []string, recent bool) {
 			inUse[n.Bus] = true
 		}
 	}
+	// Once the leader knows of an outage, its frequent invitations suffice.
+	responsible := pl.lead.Load() != nil || view.NoQuorumSince != 0
 	for _, i := range rand.Perm(len(m.Nodes)) {
 		if n := &m.Nodes[i]; !inUse[n.Bus] && len(addrs) < maxProbedPeers {
-			since := max(view.Nodes[n.ID].Outage.Since, view.NoQuorumSince)
-			addrs, recent = append(addrs, n.Bus), recent || since == 0 || time.Since(time.UnixMilli(since)) < inviteOftenFor
+			addrs, often = append(addrs, n.Bus), often || responsible || view.Nodes[n.ID].Outage.Since == 0
 		}
 	}
-	return addrs, recent
+	return addrs, often
 }

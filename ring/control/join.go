@@ -118,6 +118,9 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 			return joinReply{}, pl.notLeader()
 		}
 		req.Forwarded = true
+		if pl.View().noQuorumFor() > quorumLostAfter*pl.cfg.NodeTimeout {
+			return joinReply{}, errMinority
+		}
 		return CallLeader[joinReply](ctx, pl, "join", req)
 	}
 	if err := errors.Join(pl.checkTimeout(req.Timeout), pl.checkCanReadMap(req.Level)); err != nil {

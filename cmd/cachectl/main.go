@@ -64,6 +64,7 @@ type grammar struct {
 	Drain     drainCmd     `cmd:"" group:"Change the cluster:" help:"Move all primary and replica slots off a node."`
 	Remove    removeCmd    `cmd:"" group:"Change the cluster:" help:"Remove a drained or dead node from the cluster."`
 	Recover   recoverCmd   `cmd:"" group:"Change the cluster:" help:"Restore service after a permanent loss of quorum."`
+	Prestop   prestopCmd   `cmd:"" group:"Change the cluster:" help:"Drain and remove a Kubernetes pod's node on scale-down."`
 
 	Completion  completionCmd `cmd:"" group:"Other commands:" help:"Print a shell completion script."`
 	ShowVersion struct{}      `cmd:"" name:"version" group:"Other commands:" help:"Print the version of cachectl."`

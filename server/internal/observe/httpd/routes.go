@@ -11,6 +11,7 @@ import (
 type Readiness interface {
 	Node() []string                       // why this node cannot serve clients
 	Cluster(ctx context.Context) []string // why a rolling restart must not stop the next node yet
+	Startup(ctx context.Context) []string // like Cluster, but without nodes that stay down
 }
 
 // Routes is the root handler of the HTTP port.
@@ -58,10 +59,12 @@ func (rt *Routes) readyz(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Query().Get("scope") {
 	case "", "cluster":
 		reasons = rt.Ready.Cluster(r.Context())
+	case "startup":
+		reasons = rt.Ready.Startup(r.Context())
 	case "node":
 		reasons = rt.Ready.Node()
 	default:
-		http.Error(w, "scope must be cluster or node", http.StatusBadRequest)
+		http.Error(w, "scope must be cluster, startup or node", http.StatusBadRequest)
 		return
 	}
 	if len(reasons) > 0 {

@@ -32,6 +32,7 @@ type underReplicated struct{}
 
 func (underReplicated) Node() []string                   { return nil }
 func (underReplicated) Cluster(context.Context) []string { return []string{"one", "two"} }
+func (underReplicated) Startup(context.Context) []string { return []string{"two"} }
 
 func routes(p password) *Routes {
 	says := func(text string) http.HandlerFunc {
@@ -54,6 +55,7 @@ func TestRoutes(t *testing.T) {
 		{"pw", "HEAD /healthz", "any.example", "", 200, ""},
 		{"pw", "GET /readyz", "any.example", "", 503, "not ready\none\ntwo\n"},
 		{"pw", "GET /readyz?scope=node", "any.example", "", 200, "ready\n"},
+		{"pw", "GET /readyz?scope=startup", "any.example", "", 503, "not ready\ntwo\n"},
 		{"", "GET /readyz?scope=nod", "any.example", "", 400, ""},
 		{"", "POST /metrics", "localhost", "", 405, ""},
 

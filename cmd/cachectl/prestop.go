@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/internal/kube"
+)
+
+// The API server gets at most 17 s in all. The Helm chart's grace period allows for that.
+const (
+	kubeAttempts   = 3
+	kubeRetryDelay = time.Second
+)
+
+type prestopCmd struct {
+	Pod            string        `env:"POD_NAME" placeholder:"NAME" help:"Name of this pod."`
+	ServiceAccount string        `default:"/var/run/secrets/kubernetes.io/serviceaccount" placeholder:"DIR" help:"Directory with the pod's API credentials."`
+	Delay          time.Duration `default:"5s" help:"Time to wait first, so that Services stop sending new connections to the pod."`
+	Timeout        time.Duration `default:"10m" help:"Maximum time to wait for the drain."`
+}
+
+func (*prestopCmd) Help() string {
+	return `This is the Helm chart's preStop hook. It reads the pod's StatefulSet from the Kubernetes API server. If the pod is being scaled
+away, it acts like "cachectl remove --drain" on the node that it is connected to. It changes nothing if the pod is restarting, if all pods
+are stopping, or if it cannot read the StatefulSet.`
+}
+
+func (p *prestopCmd) Validate() error {
+	if p.Delay < 0 || p.Timeout <= 0 {
+		return errors.New("--timeout must be positive, and --delay must not be negative")
+	}
+	return nil
+}
+
+func (p *prestopCmd) Run(e *env) error {
+	leaving, err := p.scaledAway(e.ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot tell a scale-down from a restart, so the node stays a member: %w", err)
+	case !leaving && e.json:
+		return e.writeJSON(map[string]any{"removed": nil})
+	case !leaving:
+		fmt.Fprintln(e.stdout, "the pod is not being scaled away; the node stays a member")
+		return nil
+	}
+	var id client.Value
+	if err := e.withConn(e.ctx, func(ctx context.Context, c *client.Conn) (err error) {
+		id, err = c.Do(ctx, "CLUSTER", "MYID")
+		return err
+	}); err != nil {
+		return err
+	}
+	return (&removeCmd{Node: id.Str, Drain: true, Timeout: p.Timeout}).Run(e)
+}
+
+// scaledAway asks the API server, after the delay.
+func (p *prestopCmd) scaledAway(ctx context.Context) (leaving bool, err error) {
+	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
+	if host == "" || port == "" || p.Pod == "" {
+		return false, errors.New("KUBERNETES_SERVICE_HOST, KUBERNETES_SERVICE_PORT or POD_NAME is not set; run this command in a pod")
+	}
+	pod := kube.Pod{Name: p.Pod, Server: net.JoinHostPort(host, port), Account: os.DirFS(p.ServiceAccount)}
+	wait := p.Delay
+	for range kubeAttempts {
+		select {
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-time.After(wait):
+		}
+		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
+		leaving, err = pod.ScaledAway(attempt)
+		cancel()
+		if !errors.Is(err, kube.ErrUnavailable) {
+			break
+		}
+		wait = kubeRetryDelay
+	}
+	return leaving, err
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+func TestPrestop(t *testing.T) {
+	var failNext atomic.Int32
+	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if code := failNext.Swap(0); code != 0 {
+			w.WriteHeader(int(code))
+		}
+		fmt.Fprint(w, `{"kind":"StatefulSet","metadata":{"name":"cache"},"spec":{"replicas":1}}`)
+	}))
+	defer api.Close()
+	host, port := splitAddress(api.Listener.Addr().String())
+	t.Setenv("KUBERNETES_SERVICE_HOST", host)
+	t.Setenv("KUBERNETES_SERVICE_PORT", port)
+	account := t.TempDir()
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})
+	for name, data := range map[string][]byte{"token": []byte("abc"), "namespace": []byte("shop"), "ca.crt": ca} {
+		if err := os.WriteFile(filepath.Join(account, name), data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const removed = "127.0.0.1:7001 was removed from the cluster\n--- stderr\n--- exit 0"
+	for _, c := range []struct {
+		pod     string
+		failure int32
+		want    string
+	}{
+		{"cache-0", 0, "stays a member\n--- stderr\n--- exit 0"},
+		{"cache-1", 0, removed},
+		{"cache-1", http.StatusServiceUnavailable, removed},
+		{"cache-1", http.StatusForbidden, "may get it\n--- exit 1"},
+		{"", 0, "in a pod\n--- exit 1"},
+	} {
+		n := startNode(t, map[string][]string{
+			"CLUSTER MYID": {bulk(idB)}, "CLUSTER STATUS": {primaryOf(0, 9, 0)}, "CLUSTER FORGET " + idB: {"+OK\r\n"},
+		})
+		t.Setenv("POD_NAME", c.pod)
+		failNext.Store(c.failure)
+		got := call(t, false, "-a", n.addr, "prestop", "--delay=0s", "--service-account", account)
+		if !strings.Contains(got, c.want) || c.want != removed && n.conns.Load() > 0 {
+			t.Errorf("%+v: %d connections to the node, and:\n%s", c, n.conns.Load(), got)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+{{/* At most 52 characters: the StatefulSet controller appends a hash, and puts the result into a label. */}}
+{{- define "ringcache.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-ringcache" .Release.Name) (contains "ringcache" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | replace "." "-" | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "ringcache.selector" -}}
+app.kubernetes.io/name: ringcache
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "ringcache.labels" -}}
+{{ include "ringcache.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* Ends with the labels, so that a caller can append more. */}}
+{{- define "ringcache.metadata" -}}
+name: {{ include "ringcache.name" . }}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "ringcache.labels" . | nindent 2 }}
+{{- end }}
+
+{{- define "ringcache.secret" -}}
+{{ .Values.auth.existingSecret | default (include "ringcache.name" .) }}
+{{- end }}
+
+{{- define "ringcache.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (ternary (include "ringcache.name" .) "default" .Values.serviceAccount.create) }}
+{{- end }}
+
+{{/* A value as cached expects it. YAML reads yes and no as booleans, and Helm prints large numbers with an exponent. */}}
+{{- define "ringcache.scalar" -}}
+{{- if kindIs "bool" . }}{{ ternary "yes" "no" . }}
+{{- else if kindIs "float64" . }}{{ int64 . }}
+{{- else }}{{ . }}
+{{- end }}
+{{- end }}
+
+{{- define "ringcache.image" -}}
+{{- required "image.repository is required: build the Dockerfile, and push the image to your registry" .Values.image.repository }}
+{{- with .Values.image.digest }}@{{ . }}
+{{- else }}:{{ include "ringcache.scalar" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- end }}
+{{- end }}
+
+{{/* Rejects values that the schema allows, but with which the cluster would not work. */}}
+{{- define "ringcache.validate" -}}
+{{- if and (hasSuffix "%" (toString .Values.maxmemory)) (not ((.Values.resources).limits).memory) }}
+  {{- fail "maxmemory is a percentage: set resources.limits.memory, or give maxmemory as a size" }}
+{{- end }}
+{{- $values := dict "maxmemory" "maxmemory" "node-timeout" "nodeTimeout" "auto-remove-after" "autoRemoveAfter"
+  "shutdown-timeout" "termination.shutdownSeconds" "port" "service.port" "bootstrap-expect" "nodes"
+  "requirepass" "auth.existingSecret" "requirepass-file" "auth.existingSecret"
+  "cluster-secret" "auth.existingSecret" "cluster-secret-file" "auth.existingSecret" }}
+{{- $fixed := list "bind" "dir" "join" "http-port" "http-bind" "cluster-announce-ip" "cluster-announce-port" "cluster-announce-hostname" }}
+{{- range $name, $_ := .Values.settings }}
+  {{- if hasKey $values $name }}
+    {{- fail (printf "settings.%s is managed by the chart: use the value %s" $name (get $values $name)) }}
+  {{- else if has $name $fixed }}
+    {{- fail (printf "settings.%s is managed by the chart: remove it" $name) }}
+  {{- end }}
+{{- end }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
+{{- $timeout := dig "metadata" "annotations" "ringcache/node-timeout" .Values.nodeTimeout $live }}
+{{- if and (dig "status" "replicas" 0 $live) (ne $timeout .Values.nodeTimeout) }}
+  {{- fail (printf "nodeTimeout cannot change in a rolling update: keep %s, or first scale to 0, which loses all keys" $timeout) }}
+{{- end }}
+{{- end }}
+
+{{- define "ringcache.antiAffinity" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ringcache.selector" . | fromYaml)) }}
+{{- if eq .Values.antiAffinity "hard" }}
+requiredDuringSchedulingIgnoredDuringExecution:
+  - {{ toJson $term }}
+{{- else }}
+preferredDuringSchedulingIgnoredDuringExecution:
+  - weight: 100
+    podAffinityTerm: {{ toJson $term }}
+{{- end }}
+{{- end }}

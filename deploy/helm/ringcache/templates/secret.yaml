@@ -1,0 +1,15 @@
+{{- if not .Values.auth.existingSecret }}
+{{- $live := lookup "v1" "Secret" .Release.Namespace (include "ringcache.name" .) }}
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "ringcache.metadata" . | nindent 2 }}
+  annotations:
+    # Also keeps Helm from deleting the Secret when auth.existingSecret is later set to its name.
+    helm.sh/resource-policy: keep
+type: Opaque
+data:
+  {{- range list "cluster-secret" "password" }}
+  {{ . }}: {{ dig "data" . (randAlphaNum 43 | b64enc) $live | quote }}
+  {{- end }}
+{{- end }}

@@ -1,0 +1,139 @@
+{{- include "ringcache.validate" . }}
+{{- $name := include "ringcache.name" . }}
+{{- $domain := printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
+{{- $stop := .Values.termination }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if and (ne .Values.antiAffinity "none") (not $affinity.podAntiAffinity) }}
+  {{- $_ := set $affinity "podAntiAffinity" (include "ringcache.antiAffinity" . | fromYaml) }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "ringcache.metadata" . | nindent 2 }}
+  annotations:
+    ringcache/node-timeout: {{ .Values.nodeTimeout | quote }}
+spec:
+  replicas: {{ .Values.nodes }}
+  serviceName: {{ $name }}-headless
+  # No pod is ready without a quorum, so OrderedReady would never start the second one.
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      {{- include "ringcache.selector" . | nindent 6 }}
+  # Nothing in the template may depend on the number of nodes, or scaling would restart every pod.
+  template:
+    metadata:
+      labels:
+        {{- merge (include "ringcache.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      serviceAccountName: {{ include "ringcache.serviceAccount" . | quote }}
+      automountServiceAccountToken: true
+      # A Service named ringcache would set RINGCACHE_PORT.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ add $stop.delaySeconds $stop.drainSeconds $stop.shutdownSeconds 30 }}
+      {{- $optional := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
+      {{- range $field, $value := merge $optional (dict "affinity" $affinity "securityContext" .Values.podSecurityContext) }}
+      {{- if $value }}
+      {{- dict $field $value | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      containers:
+        - name: ringcache
+          image: {{ include "ringcache.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - --join={{ $domain }}:7000
+            - --cluster-announce-ip=$(POD_IP)
+            - --cluster-announce-hostname=$(POD_NAME).{{ $domain }}
+            - --http-port=8000
+            - --maxmemory={{ include "ringcache.scalar" .Values.maxmemory }}
+            - --node-timeout={{ .Values.nodeTimeout }}
+            - --auto-remove-after={{ .Values.autoRemoveAfter }}
+            - --shutdown-timeout={{ $stop.shutdownSeconds }}s
+            {{- range $setting, $value := .Values.settings }}
+            - {{ printf "--%s=%s" $setting (include "ringcache.scalar" $value) | quote }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: POD_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            - name: RINGCACHE_BOOTSTRAP_EXPECT
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}
+            - name: RINGCACHE_CLUSTER_SECRET_FILE
+              value: /etc/ringcache/cluster-secret
+            {{- if .Values.auth.enabled }}
+            - name: RINGCACHE_REQUIREPASS_FILE  # cachectl reads it too
+              value: /etc/ringcache/password
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: redis, containerPort: 7000}
+            - {name: shard, containerPort: 12500}
+            - {name: bus, containerPort: 17000}  # also UDP; a second entry with this number would break patches
+            - {name: http, containerPort: 8000}
+          # Paces rolling updates and evictions: it succeeds once all slots are replicated again.
+          startupProbe:
+            httpGet: {path: "/readyz?scope=startup", port: http}
+            {{- toYaml .Values.startupProbe | nindent 12 }}
+          readinessProbe:
+            httpGet: {path: "/readyz?scope=node", port: http}
+            {{- toYaml .Values.readinessProbe | nindent 12 }}
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            {{- toYaml .Values.livenessProbe | nindent 12 }}
+          lifecycle:
+            preStop:
+              exec:
+                command: [cachectl, prestop, "--delay={{ $stop.delaySeconds }}s", "--timeout={{ $stop.drainSeconds }}s"]
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          securityContext:
+            {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: credentials, mountPath: /etc/ringcache, readOnly: true}
+      volumes:
+        - name: credentials
+          secret:
+            secretName: {{ include "ringcache.secret" . | quote }}
+            defaultMode: 288  # 0440
+            items:
+              - {key: cluster-secret, path: cluster-secret}
+              {{- if .Values.auth.enabled }}
+              - {key: password, path: password}
+              {{- end }}
+        {{- if not .Values.volume.enabled }}
+        - name: data
+          emptyDir: {}
+        {{- end }}
+  {{- if .Values.volume.enabled }}
+  persistentVolumeClaimRetentionPolicy:
+    whenScaled: {{ .Values.volume.whenScaled }}
+    whenDeleted: {{ .Values.volume.whenDeleted }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.volume.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.volume.size | quote }}
+  {{- end }}

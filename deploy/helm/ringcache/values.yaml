@@ -1,0 +1,115 @@
+# See docs/reference/kubernetes.md.
+
+image:
+  repository: ""  # required: no image is published
+  tag: ""  # default: the chart's appVersion
+  digest: ""  # takes precedence over the tag
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Number of pods. Changing it restarts no pod.
+nodes: 3
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+# Memory for each node's keys and replicas: a percentage of resources.limits.memory, or a size such as 512mb.
+maxmemory: 70%
+
+# How long a node may be unreachable before its slots fail over. It cannot change while pods run.
+nodeTimeout: 2s
+# How long a node may be down before it is removed from the cluster. If its pod returns, it joins as a new node.
+autoRemoveAfter: 5m
+
+# Further settings of cached, by name: see docs/reference/settings.md.
+settings:
+  replicas: 1
+  auto-rebalance: true
+  maxmemory-policy: allkeys-lru
+extraEnv: []
+
+auth:
+  # Whether clients need a password. Nodes always authenticate each other.
+  enabled: true
+  # A Secret with the keys cluster-secret and password. By default the chart generates one.
+  # Required with `helm template` and Argo CD, which would generate different credentials each time.
+  existingSecret: ""
+
+# The volume stores the node's ID and the cluster map, but no keys. Without it, each new pod is a new node.
+volume:
+  enabled: true
+  size: 1Gi
+  storageClass: ""  # default: the cluster's default class
+  whenScaled: Retain
+  whenDeleted: Delete
+
+# The pod's grace period is the sum of these, plus a margin.
+termination:
+  delaySeconds: 5  # keep serving until the Service has stopped sending new connections
+  drainSeconds: 600  # limit for moving the keys away on scale-down
+  shutdownSeconds: 120  # limit for the handoff on any other stop
+
+service:
+  type: ClusterIP
+  port: 7000
+  annotations: {}
+clusterDomain: cluster.local
+
+serviceAccount:
+  create: true
+  name: ""
+  annotations: {}
+rbac:
+  # Lets the pods read their own StatefulSet, to tell a scale-down from a restart.
+  create: true
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+# soft prefers one pod per machine, hard requires it, none sets no rule. affinity.podAntiAffinity takes precedence.
+antiAffinity: soft
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+startupProbe:
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 900  # 30 minutes, as the node may be waiting for other pods or for a full sync
+readinessProbe:
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 5  # longer than a leader election, during which no node has a lease
+livenessProbe:
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+fullnameOverride: ""

@@ -1,0 +1,71 @@
+package kube
+
+import (
+	"cmp"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func statefulSet(metadata, spec string) string {
+	return `{"kind":"StatefulSet","metadata":{"name":"my-cache"` + metadata + `},"spec":{` + spec + `}}`
+}
+
+func TestScaledAway(t *testing.T) {
+	three := statefulSet("", `"replicas":3`)
+	for name, c := range map[string]struct {
+		pod, body, missing, err string
+		status                  int
+		want                    bool
+	}{
+		"scale-down":    {body: three, want: true},
+		"restart":       {pod: "my-cache-2", body: three},
+		"scale to zero": {body: statefulSet("", `"replicas":0`)},
+		"deletion":      {body: statefulSet(`,"deletionTimestamp":"2026-01-01T00:00:00Z"`, `"replicas":3`)},
+		"start ordinal": {body: statefulSet("", `"replicas":3,"ordinals":{"start":1}`)},
+		"no replicas":   {body: statefulSet("", ""), err: "does not describe"},
+		"other object":  {body: strings.Replace(three, "my-", "", 1), err: "does not describe"},
+		"negative":      {body: statefulSet("", `"replicas":-1`), err: "invalid reply"},
+		"truncated":     {body: three[:len(three)-1], err: "invalid reply"},
+		"too large":     {body: three + strings.Repeat(" ", maxBytes), err: "exceeds 4MB"},
+		"forbidden":     {body: three, status: http.StatusForbidden, err: "may get it"},
+		"overloaded":    {body: three, status: http.StatusTooManyRequests, err: ErrUnavailable.Error()},
+		"no token":      {body: three, missing: "token", err: "automountServiceAccountToken"},
+		"no ordinal":    {pod: "my-cache-x7k2p", err: "STATEFULSET-ORDINAL"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path != "/apis/apps/v1/namespaces/shop/statefulsets/my-cache" || r.Header.Get("Authorization") != "Bearer abc" {
+					t.Errorf("unexpected request: %v %v", r.URL, r.Header)
+				}
+				w.WriteHeader(cmp.Or(c.status, http.StatusOK))
+				fmt.Fprint(w, c.body)
+			}))
+			defer server.Close()
+			account := fstest.MapFS{
+				"token":     {Data: []byte("abc\n")},
+				"namespace": {Data: []byte("shop")},
+				"ca.crt":    {Data: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})},
+			}
+			delete(account, c.missing)
+			got, err := Pod{Name: cmp.Or(c.pod, "my-cache-3"), Server: server.Listener.Addr().String(), Account: account}.ScaledAway(t.Context())
+			if got != c.want || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
+				t.Errorf("got %v, %v; want %v, %q", got, err, c.want, c.err)
+			}
+		})
+	}
+}
+
+func FuzzExcludes(f *testing.F) {
+	f.Add([]byte(statefulSet("", `"replicas":3`)), int64(3))
+	f.Add([]byte(statefulSet("", `"replicas":4294967295,"ordinals":{"start":1}`)), int64(0))
+	f.Fuzz(func(t *testing.T, body []byte, ordinal int64) {
+		if gone, err := excludes(body, "my-cache", ordinal); gone && (err != nil || ordinal <= 0) {
+			t.Errorf("pod %d is scaled away, with error %v", ordinal, err)
+		}
+	})
+}

@@ -1,0 +1,30 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+// absentAfter is how long a member that is down keeps the startup check failing.
+const absentAfter = 30 * time.Second
+
+// Startup is like Cluster, but ignores members that have been down for a while, once all slots are served and
+// replicated without them. Kubernetes sends no clients to a pod until its startup probe succeeds. With Cluster as that
+// probe, one unschedulable pod would keep every restarted pod out of service.
+func (c *Checker) Startup(ctx context.Context) (reasons []string) {
+	s := c.state()
+	present := *s.Status
+	present.Nodes = slices.DeleteFunc(slices.Clone(present.Nodes), func(n client.NodeStatus) bool {
+		return n.DownSince != 0 && time.Since(time.UnixMilli(n.DownSince)) >= absentAfter
+	})
+	if len(present.Nodes) == len(s.Status.Nodes) {
+		return c.Cluster(ctx)
+	}
+	// Polling is pointless, as no node is ready while a member is down. This node's lease shows that its map already
+	// reflects its own restart.
+	s.Status = &present
+	return s.reasons()
+}

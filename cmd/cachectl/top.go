@@ -209,7 +209,7 @@ func (r *topRow) cells(short bool) []any {
 	full := painted{text: "-"}
 	if r.MemoryLimit > 0 {
 		full = gauge(float64(r.MemoryUsed), float64(r.MemoryLimit))
-	} else if r.MemoryMachine > 0 {
+	} else if r.MemoryMachine > 0 && r.MemoryResident > 0 {
 		full = gauge(float64(r.MemoryResident), float64(r.MemoryMachine))
 	}
 	cpu := painted{humanize.Percent(r.CPU), gauge(r.CPU, min(r.Processors, float64(r.Loops))).colour}

@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/process"
 	release "github.com/ringcache/ringcache/internal/version"
@@ -116,10 +117,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // runNode runs a node that owns this process, until the node stops or ctx ends.
 func runNode(ctx context.Context, cfg *config.Config, out *asyncLog, logsToStderr bool) error {
-	threads := loops(cfg, processors(os.DirFS("/")))
+	threads := loops(cfg, processors(cgroup.Current()))
 	runtime.GOMAXPROCS(threads + spareProcs)
 	node, err := server.Start(ctx, server.Config{Logger: newLogger(*cfg, out), Process: &process.Options{
-		Config: *cfg, Version: programVersion(), Loops: threads,
+		Config: *cfg, Version: programVersion(), Loops: threads, OnKeyspace: limitGoMemory,
 		LogLevel: &logLevel, FlushLog: func() { out.flush(logTimeout) }, QuietFailure: logsToStderr,
 		OnBusOpen: func(log *slog.Logger) func() { return writePID(cfg, log) },
 		OnStarted: func(log *slog.Logger) { setUpCrashReports(log, cfg.DataDir()) },

@@ -1,26 +1,14 @@
 package main
 
 import (
-	"io/fs"
 	"math"
-	"runtime"
 
 	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
 )
 
-// processors returns the usable CPUs. Unlike the Go runtime, it also honors the limits of ancestor cgroups.
-func processors(root fs.FS) int {
-	return max(1, min(runtime.NumCPU(), processorLimit(root)))
-}
-
-// processorLimit returns the lowest cgroup CPU limit, rounded up, or math.MaxInt. root is the file system root.
-func processorLimit(root fs.FS) int {
-	if limit := (cgroup.Machine{Processors: math.MaxInt32}).Within(root).Processors; limit < math.MaxInt32 {
-		return int(math.Ceil(limit))
-	}
-	return math.MaxInt
-}
+// processors returns the usable CPUs, rounded up.
+func processors(m cgroup.Machine) int { return int(math.Ceil(m.Processors)) }
 
 // spareProcs is added to GOMAXPROCS so that leases, Raft and gossip never wait for a busy event loop. The OS shares the
 // CPUs fairly among the threads.

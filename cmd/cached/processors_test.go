@@ -4,9 +4,9 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
 )
 
@@ -48,11 +48,10 @@ func TestProcessorLimit(t *testing.T) {
 				}
 			}
 			root := os.DirFS(dir)
-			if got := processorLimit(root); got != c.want {
-				t.Errorf("a limit of %d processors, want %d", got, c.want)
-			}
-			if got, want := processors(root), min(c.want, runtime.NumCPU()); got != want {
-				t.Errorf("%d processors, want %d", got, want)
+			for _, cpus := range []int{2, 1024} {
+				if got, want := processors(cgroup.Machine{Processors: float64(cpus)}.Within(root)), min(c.want, cpus); got != want {
+					t.Errorf("%d of %d processors, want %d", got, cpus, want)
+				}
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -297,7 +298,7 @@ func (n *node) Stats() stats.Snapshot {
 	ks := s.opt.Keyspace
 	keys := ks.Stats()
 	memory := ks.Memory()
-	process := stats.ReadProcess()
+	process, machine := stats.ReadProcess(), cgroup.Current()
 	ops, in, out := s.stats.Rates()
 	commands := s.stats.Commands.Totals()
 	total := uint64(0)
@@ -313,7 +314,7 @@ func (n *node) Stats() stats.Snapshot {
 		Clients: int(s.sessions.Clients()), PeerLinks: int(sum(stats.Links)), MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
 		MaxInput: int(sum(stats.MaxInput)), MaxOutput: int(sum(stats.MaxOutput)),
 		BlockedClients: int(sum(stats.Blocked)), TimedClients: int(sum(stats.BlockedTimed)), HeldRequests: int(sum(stats.Parked) + sum(stats.Holding)),
-		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: process.Machine,
+		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: machine.Memory,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
 		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
 		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), DeniedLogins: sum(stats.Denied), Commands: total, OpsPerSec: ops,
@@ -324,7 +325,7 @@ func (n *node) Stats() stats.Snapshot {
 		Expired: keys.Expired, ExpiredFields: keys.Fields, Evicted: keys.Evicted, OverLimitMilli: keys.OverLimit.Milliseconds(),
 		OverLimitNowMilli: keys.OverLimitNow.Milliseconds(), Hits: keys.Hits, Misses: keys.Misses,
 		DirtyKeys: keys.Changes, Batches: sum(stats.Batches),
-		CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
+		CPULimit: machine.Processors, CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
 		PerCommand: commands, Latency: s.stats.Commands.Latencies(), PerError: s.stats.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
 	st.Tracking = s.tracking.Counts()

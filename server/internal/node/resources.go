@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
@@ -71,10 +72,11 @@ func (s *Server) Peers() map[ring.NodeID]*resources.PeerSample {
 	return peers
 }
 
-// Capacity returns the node's resource limits, ignoring container limits. The CPU and disk fields are left unset.
+// Capacity returns the node's resource limits. The disk field is left unset.
 func (s *Server) Capacity() resources.Capacity {
+	machine := cgroup.Current()
 	return resources.Capacity{
-		Loops: len(s.loops), MemoryLimit: s.settings.Load().MaxMemory, MemoryMachine: stats.ReadProcess().Machine,
+		Loops: len(s.loops), MemoryLimit: s.settings.Load().MaxMemory, MemoryMachine: machine.Memory, Processors: machine.Processors,
 		MaxClients: int(s.sessions.MaxClients(len(s.opt.Cluster.Map().Nodes))),
 	}
 }

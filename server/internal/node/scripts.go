@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -63,6 +64,7 @@ func (s *Server) handOverFunctions(ctx context.Context) bool {
 func (s *Server) newScriptRegistry() *registry.Registry {
 	opt := registry.Options{ // One extra loop for the transaction driver, which also runs short scripts.
 		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.ownership.WakeAll, Timeout: s.replicator.Options().NodeTimeout, Logger: s.log,
+		Memory: cgroup.Current().Memory,
 	}
 	if s.opt.CallScripts != nil {
 		opt.Cluster = (*scriptPeers)(s)

@@ -27,6 +27,9 @@ type memory struct {
 	work     []*object
 	sum      int
 
+	quota    *Quota // if not nil, runLimit grows on demand
+	acquired int    // bytes taken from quota
+
 	exhausted bool // a run has run out of memory
 	measured  int  // bytes reachable from pinned values at the last pass of [State.Retained]
 	grown     int  // bytes allocated since m.measured was computed
@@ -46,7 +49,7 @@ func (m *memory) charge(n int) {
 
 // recount measures the reachable memory, and raises an error if n more bytes would exceed 80% of the limit.
 func (m *memory) recount(n int) {
-	if m.runLimit < m.limit {
+	if m.runLimit < m.limit && m.quota == nil {
 		m.st.Over()
 	}
 	m.used -= n
@@ -55,7 +58,7 @@ func (m *memory) recount(n int) {
 		m.st.check()
 		live = m.live()
 	}
-	if live+n > m.limit/5*4 || n >= m.limit {
+	if live+n > m.limit/5*4 || n >= m.limit || m.quota != nil && !m.grow(live+n) {
 		m.exhausted = true
 		panic(&Error{Value: notEnoughMemory})
 	}
@@ -63,6 +66,10 @@ func (m *memory) recount(n int) {
 }
 
 func (m *memory) reset() {
+	if m.quota != nil {
+		m.quota.release(m.acquired)
+		m.quota, m.acquired, m.runLimit = nil, 0, m.limit
+	}
 	m.used, m.held, m.maxAlloc = 0, 0, m.retainedMaxAlloc
 	m.work = nil
 }

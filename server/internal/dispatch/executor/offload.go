@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/settings"
-	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -23,7 +23,7 @@ const (
 )
 
 func newWorkBudget(set *atomic.Pointer[settings.Set]) *command.WorkBudget {
-	machine := stats.ReadProcess().Machine
+	machine := cgroup.Current().Memory
 	return command.NewWorkBudget(func() int64 {
 		if limit := set.Load().MaxMemory; limit > 0 {
 			return max(minWorkBudget, limit/workShare)

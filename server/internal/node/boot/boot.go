@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/internal/process"
@@ -90,6 +91,9 @@ func shouldRestart(err error) bool {
 //   - the client sockets, once the node has joined or found its cluster down (see admission.go)
 func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	cfg, log, stopper := o.Config, slog.New(handler), newShutdown(ctx, aborted)
+	if err := checkMemory(log, cgroup.Current().Memory); err != nil {
+		return err
+	}
 	settings := config.NewStore(cfg)
 	dir, err := control.OpenDir(cfg.DataDir())
 	if err != nil {
@@ -145,6 +149,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		defer keyspace.Unlock(all)
 		keyspace.Close()
 	}()
+	if err := reserveAddressSpace(log, keyspace); err != nil {
+		return errors.Join(err, dir.Close())
+	}
+	defer o.OnKeyspace(keyspace.Footprint)()
 	table := command.NewTable(admin.Rows())
 
 	var warn busWarning
@@ -217,9 +225,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	serveRemoteEviction(ctl, s)
 	serveScripts(ctl, s)
 	warnOpen(log, new(config.Config), &cfg)
+	warnMaxMemory(log, 0, cfg.MaxMemory, cgroup.Current().Memory)
 	settings.OnSet(func(old, now *config.Config) {
 		now.Log(log)
 		warnOpen(log, old, now)
+		warnMaxMemory(log, old.MaxMemory, now.MaxMemory, cgroup.Current().Memory)
 		o.LogLevel.Set(now.SlogLevel())
 	})
 	listener.Handle(bus.KindProxy, s.AcceptLink)

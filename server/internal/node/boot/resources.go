@@ -2,9 +2,7 @@ package boot
 
 import (
 	"os"
-	"runtime"
 
-	"github.com/ringcache/ringcache/internal/cgroup"
 	"github.com/ringcache/ringcache/server/internal/observe/advice"
 	"github.com/ringcache/ringcache/server/internal/observe/doctor"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
@@ -17,8 +15,6 @@ func recordResources(w runningNode) (stop func()) {
 	recorder := resources.Record(w.server, disk)
 	capacity := func() resources.Capacity { // read each time: the limits of a container can change while it runs
 		c := w.server.Capacity()
-		m := cgroup.Machine{Processors: float64(runtime.NumCPU()), Memory: c.MemoryMachine}.Within(root)
-		c.Processors, c.MemoryMachine = m.Processors, m.Memory
 		_, c.DiskTotal = disk.Space()
 		return c
 	}

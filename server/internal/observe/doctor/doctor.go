@@ -269,7 +269,7 @@ func memory(f *Facts) []Finding {
 			return textIf(n.MemoryLimit == 0, "maxmemory is not set, so data can use all system memory.")
 		}),
 		f.checkNodes(Problem, "Lower `maxmemory` to 75% of system memory.", func(n *Node) string {
-			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine/5*4,
+			return textIf(n.MemoryMachine > 0 && n.MemoryLimit > n.MemoryMachine-n.MemoryMachine/5,
 				"maxmemory is %s of %s system memory, which leaves too little for buffers.", humanize.Bytes(n.MemoryLimit), humanize.Bytes(n.MemoryMachine))
 		}),
 		f.checkNodes(Note, "Lower `maxmemory`, unless each node has a container with that much memory.", func(n *Node) string {

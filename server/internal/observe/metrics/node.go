@@ -18,6 +18,7 @@ func nodeFamilies() []family {
 			add(float64(s.Self.PrimarySlots), "primary")
 			add(float64(s.Self.ReplicaSlots), "replica")
 		}),
+		gauge("cpu_limit_cores", "CPU cores of the machine, or the container's limit if that is lower.", func(s *Snapshot) float64 { return s.CPULimit }),
 		gauge("event_loops", "Event loops that serve clients. Each can use one CPU core.", func(s *Snapshot) int { return s.Loops }),
 		counter("leases_lost_total", "Times that this node's lease expired before it was renewed.", func(s *Snapshot) uint64 { return s.LeasesLost }),
 	}
@@ -62,7 +63,7 @@ func memoryFamilies() []family {
 		gauge("memory_used_bytes", "Memory used by primary and replica data, which maxmemory limits.", func(s *Snapshot) int64 { return s.MemoryUsed }),
 		gauge("memory_peak_bytes", "Peak memory used by primary and replica data.", func(s *Snapshot) int64 { return s.MemoryPeak }),
 		gauge("memory_limit_bytes", "The maxmemory setting, or 0 for no limit.", func(s *Snapshot) int64 { return s.MaxMemory }),
-		gauge("memory_machine_bytes", "Total system memory, or 0 if unknown.", func(s *Snapshot) int64 { return s.MemorySystem }),
+		gauge("memory_machine_bytes", "Memory of the machine, or the container's limit if that is lower. 0 if unknown.", func(s *Snapshot) int64 { return s.MemorySystem }),
 		gauges("memory_buffers_bytes", "Memory in the connection buffers of clients, peers or replicas.", []string{"of"}, func(s *Snapshot, add adder) {
 			add(float64(s.ClientBuffers), "clients")
 			add(float64(s.LinkBuffers), "peers")

@@ -11,7 +11,6 @@ type Process struct {
 	PID                int
 	CPUUser, CPUSystem float64 // CPU time in seconds
 	Resident           int64   // resident set size in bytes
-	Machine            int64   // bytes of memory that the machine has
 	HeapUsed, HeapSize int64   // bytes of Go heap objects, and all bytes mapped by the runtime
 }
 
@@ -23,7 +22,7 @@ func ReadProcess() Process {
 		p.CPUUser = float64(r.Utime.Sec) + float64(r.Utime.Usec)/1e6
 		p.CPUSystem = float64(r.Stime.Sec) + float64(r.Stime.Usec)/1e6
 	}
-	p.Resident, p.Machine = memory()
+	p.Resident = residentBytes()
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}}
 	metrics.Read(heap)
 	p.HeapUsed, p.HeapSize = int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())

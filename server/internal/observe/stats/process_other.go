@@ -2,5 +2,5 @@
 
 package stats
 
-// memory returns zeros: it is implemented only for Linux.
-func memory() (resident, machine int64) { return 0, 0 }
+// residentBytes returns 0: it is implemented only for Linux.
+func residentBytes() int64 { return 0 }

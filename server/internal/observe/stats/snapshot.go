@@ -43,7 +43,7 @@ type Snapshot struct {
 	MemoryPeak     int64        // highest MemoryUsed so far
 	MemoryOverhead int64        // bytes of MemoryUsed that are neither keys nor values
 	MemoryRSS      int64        // resident bytes of the process
-	MemorySystem   int64        // bytes of RAM in the machine
+	MemorySystem   int64        // bytes of RAM in the machine, or the container's limit
 	GoHeapInUse    int64        // bytes of Go heap objects
 	GoHeapSys      int64        // all bytes mapped by the Go runtime
 	ClientBuffers  int64        // bytes in input and output buffers of sessions
@@ -75,6 +75,7 @@ type Snapshot struct {
 	SyncFull            uint64 // slots sent to replicas by full sync
 	SyncPartial         uint64 // replication streams resumed from their offset
 	Replication         ReplicationStats
+	CPULimit            float64 // cores of the machine, or the container's limit
 	CPUSys, CPUUser     float64
 	CPULoopSys          float64 // system CPU seconds of the event loops; not measured, so always 0
 	CPULoopUser         float64

@@ -97,6 +97,7 @@ func (s *Snapshot) addCounters(o *Snapshot) {
 	s.UnexpectedErrors += o.UnexpectedErrors
 	s.SyncFull += o.SyncFull
 	s.SyncPartial += o.SyncPartial
+	s.CPULimit += o.CPULimit
 	s.CPUSys += o.CPUSys
 	s.CPUUser += o.CPUUser
 	s.CPULoopSys += o.CPULoopSys

@@ -16,10 +16,14 @@ import (
 type Options struct {
 	States  int // how many scripts may run at once; 16 by default
 	Memory  int // bytes for one run's values, and again for its reply; 256 MB by default
+	Pooled  int // bytes for the idle states of libraries; 128 MB by default
 	Scripts int // how many bytes of sources are kept compiled; 2 MB by default
 	// Log receives redis.log output and engine panics, while the script runs. Levels are 0 (debug) to 3 (warning).
 	Log func(level int, text string)
 }
+
+// DefaultMemory is the default of [Options.Memory].
+const DefaultMemory = 256 << 20
 
 const levelWarning = 3
 
@@ -52,13 +56,15 @@ func New(options Options) *Engine {
 		}
 	}
 	byDefault(&options.States, 16)
-	byDefault(&options.Memory, 256<<20)
+	byDefault(&options.Memory, DefaultMemory)
+	byDefault(&options.Pooled, maxPooled)
 	byDefault(&options.Scripts, 2<<20)
 	if options.Log == nil {
 		options.Log = func(int, string) {}
 	}
 	e := &Engine{options: options, idle: make(chan *state, options.States)}
 	e.eval, e.call, e.load = newEnvironments()
+	e.pool.limit = options.Pooled
 	e.pool.idle = map[*Library][]*list.Element{}
 	e.mu.bySource, e.mu.bySHA = map[string]*Script{}, map[string]*Script{}
 	return e

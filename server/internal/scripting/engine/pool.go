@@ -8,7 +8,7 @@ import (
 
 // The limits of the Lua states that libraries keep between calls, in bytes.
 const (
-	// maxPooled limits the total bytes of idle Lua states. Beyond it, the least recently used are evicted.
+	// maxPooled is the default limit for all idle Lua states. Beyond it, the least recently used are evicted.
 	maxPooled = 128 << 20
 	// maxRetained bounds the values of one state. A state that is found to have more is discarded.
 	maxRetained = 16 << 20
@@ -23,6 +23,7 @@ type pool struct {
 	idle  map[*Library][]*list.Element // the most recently used last; only libraries that may keep states have an entry
 	lru   list.List                    // of *state, the most recently used last
 	bytes int
+	limit int // of bytes
 }
 
 // admit allows put to pool the states of library l.
@@ -51,7 +52,7 @@ func (p *pool) put(st *state) {
 		return
 	}
 	p.idle[st.library] = append(idle, p.lru.PushBack(st))
-	for p.bytes += st.size; p.bytes > maxPooled; {
+	for p.bytes += st.size; p.bytes > p.limit; {
 		p.remove(p.lru.Front().Value.(*state).library, 0)
 	}
 }

@@ -35,6 +35,8 @@ type Request struct {
 	Budget     time.Duration
 	Memory     int
 	OverBudget bool
+	// Quota, if not nil, limits the values of all runs that share it. Memory must then be 0.
+	Quota *lua.Quota
 }
 
 // ErrKilled is the error of a script that SCRIPT KILL has stopped.
@@ -134,6 +136,9 @@ func (e *Engine) run(ctx context.Context, dst []byte, r *Request, name string, l
 	defer st.Clean()
 	st.request, st.proto, st.Host = r, 2, st
 	st.Ready(r.Budget, r.Memory)
+	if r.Quota != nil {
+		st.UseQuota(r.Quota)
+	}
 	stopper := r.Stopper
 	if ctx.Done() != nil {
 		if stopper == nil {

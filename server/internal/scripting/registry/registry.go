@@ -22,6 +22,7 @@ import (
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/scripting/engine"
+	"github.com/ringcache/ringcache/server/script/lua"
 )
 
 // Cluster connects a [Registry] to the other nodes. It must be safe for concurrent use.
@@ -37,6 +38,7 @@ type Options struct {
 	Self    ring.NodeID
 	Cluster Cluster // nil: the node is alone
 	Loops   int     // event loops that run scripts
+	Memory  int64   // bytes that the process may use; 0 = unknown
 	Context context.Context
 	Go      func(func())  // starts a background goroutine
 	Wake    func()        // makes event loops retry commands for which a Ready method returned false
@@ -49,6 +51,7 @@ type Registry struct {
 	opt             Options
 	inline          *engine.Engine // runs scripts on the event loops
 	background      *engine.Engine // runs long-running scripts, and loads libraries
+	quota           *lua.Quota     // memory of all long-running scripts; nil on a large machine
 	permits         atomic.Int32   // permits in use; one per long-running script
 	running         running
 	sources         sources
@@ -65,7 +68,7 @@ type Registry struct {
 	compared        atomic.Int64 // clock.Mono start time of the last anti-entropy round
 }
 
-// MaxLongScripts limits concurrent long-running scripts. Each may use 256 MB.
+// MaxLongScripts limits concurrent long-running scripts. See memoryLimits for their memory.
 const MaxLongScripts = 12
 
 // loadStates is the number of Lua states for loading libraries: one for installing, the rest for checks.
@@ -85,9 +88,10 @@ func New(opt Options) *Registry {
 	if opt.Wake == nil {
 		opt.Wake = func() {}
 	}
-	reg := &Registry{opt: opt, checks: make(chan struct{}, loadStates-1)}
+	each, quota := memoryLimits(opt.Memory)
+	reg := &Registry{opt: opt, quota: quota, checks: make(chan struct{}, loadStates-1)}
 	reg.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: reg.log})
-	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Log: reg.log})
+	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Memory: each, Pooled: each / 2, Log: reg.log})
 	reg.running.list = map[*Running]bool{}
 	reg.sources.list = map[string]source{}
 	reg.lookups.list = map[string]*lookup{}
@@ -126,11 +130,13 @@ func (reg *Registry) Run(dst []byte, s *engine.Script, r *engine.Request) []byte
 
 // RunLong is like Run, for a background goroutine. At most [MaxLongScripts] may run at a time.
 func (reg *Registry) RunLong(dst []byte, s *engine.Script, r *engine.Request) []byte {
+	r.Quota = reg.quota
 	return reg.background.Run(reg.opt.Context, dst, s, r)
 }
 
 // CallLong is like RunLong, for a function.
 func (reg *Registry) CallLong(dst []byte, fn *engine.Function, r *engine.Request) []byte {
+	r.Quota = reg.quota
 	return reg.background.Call(reg.opt.Context, dst, fn, r)
 }
 

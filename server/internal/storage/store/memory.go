@@ -67,9 +67,17 @@ type mappings struct {
 
 // reserve maps address space until close. It panics on failure, which is as fatal as exhausting the Go heap.
 func (m *mappings) reserve(n int) []byte {
-	b, err := m.system.reserve(n)
+	b, err := m.tryReserve(n)
 	if err != nil {
 		panic(err)
+	}
+	return b
+}
+
+func (m *mappings) tryReserve(n int) ([]byte, error) {
+	b, err := m.system.reserve(n)
+	if err != nil {
+		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -77,7 +85,7 @@ func (m *mappings) reserve(n int) []byte {
 		panic("store: a closed keyspace is written to")
 	}
 	m.mu.all = append(m.mu.all, b)
-	return b
+	return b, nil
 }
 
 func (m *mappings) close() {

@@ -196,7 +196,9 @@ func (p *pool) populate(n uint32, c uint8) {
 // extend takes n contiguous never-used pages, and returns the first. The rest of their last OS page is stranded.
 func (p *pool) extend(n int) uint32 {
 	if p.base == nil {
-		p.arena = p.maps.reserve(arenaSize)
+		if p.arena == nil { // see Keyspace.MapArenas
+			p.arena = p.maps.reserve(arenaSize)
+		}
 		p.base = unsafe.Pointer(&p.arena[0])
 		p.pages = make([]page, p.roundToOSPages(1+int(p.color%colors))) // skipped pages, including page 0
 	}

@@ -125,6 +125,9 @@ func (x *imageCall) run(replies [][]byte) stage {
 	}
 	d := x.w.planner.getScratch()
 	defer x.w.planner.putScratch(d)
+	if x.c.Row.Has(command.Write) && !d.reserve(x.c.slots...) { // it may create a key that has no image
+		return finished(oomReply)
+	}
 	for i, effects := range x.images {
 		for _, args := range effects {
 			if !d.put(ring.SlotOf(x.want[i].key), x.c.DB, args) {

@@ -3,6 +3,7 @@ package planner
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -20,6 +21,7 @@ type scratch struct {
 	changes []change
 	used    []uint16 // slots to flush on release
 	bytes   int      // total size of the loaded keys and recorded effects
+	failed  bool     // the process ran out of address space, so keys may be missing
 }
 
 // change is an effect of a command.
@@ -44,6 +46,9 @@ func (s *scratch) Effect(slot uint16, db int, args [][]byte) {
 type keyspaceList struct {
 	sync.Mutex
 	all []weak.Pointer[store.Keyspace]
+
+	// scarce is set once address space has run out. It ends pooling, because a pooled keyspace keeps its arenas.
+	scarce atomic.Bool
 }
 
 func (l *keyspaceList) add(ks *store.Keyspace) {
@@ -86,7 +91,10 @@ const (
 // putScratch releases a scratch keyspace. Its replies and effects stay valid.
 func (p *Planner) putScratch(d *scratch) {
 	ks := d.ctx.KS
-	if d.bytes > maxPooledScratch {
+	if d.failed {
+		p.scratches.scarce.Store(true)
+	}
+	if d.bytes > maxPooledScratch || p.scratches.scarce.Load() {
 		ks.Close()
 		return
 	}
@@ -108,7 +116,17 @@ func (s *scratch) put(slot uint16, db uint8, args [][]byte) bool {
 		s.bytes += len(arg)
 	}
 	s.used = append(s.used, slot)
-	return s.ctx.Apply(slot, int(db), args)
+	return s.reserve(slot) && s.ctx.Apply(slot, int(db), args)
+}
+
+// reserve maps address space for writes to slots, and reports whether this and all earlier calls have succeeded.
+func (s *scratch) reserve(slots ...uint16) bool {
+	var set store.LockSet
+	for _, slot := range slots {
+		set |= s.ctx.KS.SetOf(slot)
+	}
+	s.failed = s.failed || s.ctx.KS.MapArenas(set) != nil
+	return !s.failed
 }
 
 // scratchTime is the clock of a scratch keyspace in Unix milliseconds. It is so early that no key expires there,
@@ -119,6 +137,9 @@ const beforeScratchTime = "1"
 
 // run executes a call and returns its reply.
 func (s *scratch) run(c *call) []byte {
+	if s.failed {
+		return oomReply
+	}
 	s.ctx.KS.SetThresholds(*s.like.Thresholds())
 	s.ctx.Args, s.ctx.DB, s.ctx.Now, s.ctx.Out = c.Args, int(c.DB), scratchTime, resp.Writer{Proto: int(c.Proto)}
 	if len(c.slots) > 0 {

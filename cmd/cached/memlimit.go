@@ -1,0 +1,78 @@
+package main
+
+import (
+	"math"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/cgroup"
+)
+
+const (
+	softLimitInterval = 250 * time.Millisecond
+	minHeapGrowth     = 16 << 20 // bytes that the heap may always grow between two collections
+)
+
+// memoryUsage is the input of the Go runtime's soft memory limit, in bytes.
+type memoryUsage struct {
+	limit    int64 // of the container or machine; 0 = unknown
+	offHeap  int64 // the keyspace, which the runtime does not count
+	live     int64 // heap objects that survived the last collection
+	overhead int64 // runtime memory that a collection does not free: stacks, metadata and fragmentation
+}
+
+// softLimit returns what the keyspace leaves of 90% of the memory. The other 10% are for the executable and socket
+// buffers. The heap may always grow by a quarter, because a limit near its live size makes the GC run continuously.
+func (u memoryUsage) softLimit() int64 {
+	if u.limit == 0 {
+		return math.MaxInt64
+	}
+	return max(u.limit/10*9-u.offHeap, u.overhead+u.live+max(u.live/4, minHeapGrowth))
+}
+
+func readMemoryUsage(offHeap int64) memoryUsage {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return memoryUsage{limit: cgroup.Current().Memory, offHeap: offHeap, live: value(0), overhead: value(1) - value(2) - value(3) - value(4)}
+}
+
+// limitGoMemory keeps the runtime's soft memory limit up to date until stop is called, unless GOMEMLIMIT is set.
+func limitGoMemory(offHeap func() int64) (stop func()) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	current := readMemoryUsage(offHeap()).softLimit()
+	debug.SetMemoryLimit(current)
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		ticks := time.Tick(softLimitInterval)
+		for {
+			select {
+			case <-done:
+				return
+			case <-ticks:
+			}
+			// Setting the limit stops the world, so skip small changes.
+			if want := readMemoryUsage(offHeap()).softLimit(); max(want-current, current-want) > current/32 {
+				current = want
+				debug.SetMemoryLimit(current)
+			}
+		}
+	})
+	return func() {
+		close(done)
+		wg.Wait()
+		debug.SetMemoryLimit(math.MaxInt64)
+	}
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"math"
+	"runtime/debug"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/cgroup"
+)
+
+func TestSoftLimit(t *testing.T) {
+	const mb = 1 << 20
+	for u, want := range map[memoryUsage]int64{
+		{live: 10 * mb}: math.MaxInt64,
+		{limit: 1000 * mb, offHeap: 750 * mb, live: 10 * mb}:                    150 * mb,
+		{limit: 1000 * mb, offHeap: 2000 * mb, live: 10 * mb, overhead: 4 * mb}: 30 * mb,
+		{limit: 1000 * mb, offHeap: 750 * mb, live: 200 * mb}:                   250 * mb,
+	} {
+		if got := u.softLimit(); got != want {
+			t.Errorf("%+v: %d, want %d", u, got, want)
+		}
+	}
+}
+
+func TestSoftLimitFollowsKeyspace(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	memory := cgroup.Current().Memory
+	for env, want := range map[string]int64{"": memory/10*9 - memory/4, "off": math.MaxInt64} {
+		t.Setenv("GOMEMLIMIT", env)
+		synctest.Test(t, func(t *testing.T) {
+			var offHeap atomic.Int64
+			defer limitGoMemory(offHeap.Load)()
+			offHeap.Store(memory / 4)
+			<-time.After(softLimitInterval) // fake time
+			synctest.Wait()
+			if got := debug.SetMemoryLimit(-1); got != want {
+				t.Errorf("GOMEMLIMIT=%s: %d, want %d", env, got, want)
+			}
+		})
+	}
+}

@@ -190,6 +190,23 @@ func (d *discovery) handleDiscover(context.Context, bus.Peer, struct{}) (discove
 	return r, nil
 }
 
+// abandonStalledJoin makes the node start over under a new ID if it was admitted, but receives no map. Its cluster may
+// have vanished with the directory of its only voter, and as a member this node would block a new one for good.
+func (d *discovery) abandonStalledJoin(ctx context.Context) {
+	pl := d.plane
+	if pl.cfg.BootstrapExpect == 0 {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(formationTimeouts * pl.cfg.NodeTimeout):
+		if pl.dir.phase() == phaseJoining && pl.Map().Epoch == 0 {
+			pl.log.Warn("the cluster that admitted this node does not respond: starting over")
+			pl.markRemoved(0, true)
+		}
+	}
+}
+
 // awaitFormed waits until a cluster that this node has helped to form has its nodes and has distributed its slots.
 // Earlier writes would have no replica, and would pin their slots to the first node.
 func (d *discovery) awaitFormed(ctx context.Context) {

@@ -169,3 +169,24 @@ func FuzzInvitation(f *testing.F) {
 		}
 	})
 }
+
+// TestFormationOutlivesItsFounder checks that a node which a vanished cluster has admitted becomes a candidate again.
+func TestFormationOutlivesItsFounder(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		a, b := newTestNode(t), newTestNode(t)
+		for _, n := range []*testNode{a, b} {
+			n.join, n.tune = []string{a.addr(), b.addr()}, func(c *Config) { c.BootstrapExpect = 2 }
+		}
+		d, err := OpenDir(b.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(d.enter(newClusterID(), phaseJoining), d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		a.mustStart()
+		wait(t, "the admitted node to start over", b.mustStart().node.isRemoved)
+		b.kill()
+		ready(t, a, b.mustStart())
+	})
+}

@@ -20,6 +20,8 @@ import (
 // Two nodes that probe each other cannot both bootstrap: the one with the higher ID sees a lower ID, a member, or no
 // answer. This needs no promise on disk, so it also holds if directories are lost.
 //
+// With N = 1 no other node confirms the list, so two nodes that DNS lists only to themselves both bootstrap.
+//
 // Rejected: bootstrapping with any N nodes that answer. Nodes that have lost their directories would then form a second
 // cluster during a network partition.
 

@@ -83,6 +83,7 @@ func (pl *Plane) startSession() error {
 	p.spawn(pl.peers.persistLoop)
 	p.spawn(pl.keyManager.run)
 	p.spawn(pl.invitations.run)
+	p.spawn(pl.discovery.abandonStalledJoin)
 	p.spawn(func(ctx context.Context) {
 		defer pl.lease.watchClock()()
 		pl.lease.run(ctx)

@@ -37,7 +37,11 @@ func (r *removeCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	n, err := findNodeToRemove(s, r.Node)
+	find := findNodeToRemove
+	if r.Drain {
+		find = findNode // a live node could be meant too
+	}
+	n, err := find(s, r.Node)
 	switch {
 	case s.UnknownSince != 0 && !r.Drain:
 		return errNoQuorum

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,8 @@ const (
 	// A node is imbalanced if it deviates from its share by both this fraction and this many slots.
 	minImbalanceRatio = 0.1
 	minImbalanceSlots = 16
+	// Keys hash to slots at random, so non-empty slots must also be off by this many standard deviations.
+	minImbalanceSigmas = 4
 )
 
 // autoRebalancer decides when a rebalance is due. Only the control loop uses its fields, except busy.
@@ -99,12 +102,14 @@ func (p *pass) steady() bool {
 	return true
 }
 
-// uneven reports whether any node is far from its share of the slots. The cluster must be steady.
+// uneven reports whether any node is far from its share of all slots, or of the non-empty ones: empty slots
+// move by themselves, so a new node may have its share of slots, but no keys. The cluster must be steady.
 func (p *pass) uneven() bool {
-	weights := 0
+	weights, nonEmpty, allNonEmpty := 0, p.countPrimaries().has, 0.0
 	for i := range p.nodes {
 		if p.placeable(ring.Index(i)) {
 			weights += p.Map.Nodes[i].Weight
+			allNonEmpty += nonEmpty[i]
 		}
 	}
 	if weights == 0 {
@@ -116,6 +121,10 @@ func (p *pass) uneven() bool {
 		}
 		share := float64(ring.Slots) * float64(p.Map.Nodes[i].Weight) / float64(weights)
 		if d := float64(p.counts[i].Primaries) - share; max(d, -d) > max(minImbalanceSlots, minImbalanceRatio*share) {
+			return true
+		}
+		share *= allNonEmpty / ring.Slots
+		if math.Abs(nonEmpty[i]-share) > max(minImbalanceSlots, minImbalanceRatio*share, minImbalanceSigmas*math.Sqrt(share)) {
 			return true
 		}
 	}

@@ -74,6 +74,7 @@ func newLifecycle(seed uint64) (*lifecycle, error) {
 	l.sim = s
 	l.ReplicasFlag, l.Level, l.MinSpreadSlots = l.replicasFlag, feature.ReplicaCount, minSpreadSlots
 	l.gossip = []time.Duration{0, time.Second, 3 * time.Second}[l.rng.IntN(3)]
+	l.AutoRemoveAfter = []time.Duration{0, 4 * time.Second, 20 * time.Second}[seed%3]
 	l.slots = nil
 	l.fill()
 	l.nodes[l.Self].replicas = &l.replicasFlag
@@ -118,6 +119,9 @@ func (l *lifecycle) tick() error {
 	}
 	l.observeMap()
 	if l.leader != nil {
+		if err := l.autoRemove(); err != nil {
+			return err
+		}
 		l.raft()
 	}
 	tasks := l.tasks

@@ -204,6 +204,28 @@ func (l *lifecycle) applyRemoval(n *simNode, changes []ring.Change) (bool, error
 	return true, nil
 }
 
+// autoRemove tracks replacements and removes dead nodes, as a leader does. A node that was only away joins again.
+func (l *lifecycle) autoRemove() error {
+	l.refreshView()
+	r := l.autoRemoval()
+	if r == nil {
+		return nil
+	}
+	n := l.nodes[r.node.ID]
+	l.note("%s is removed automatically: %s", name(n.id), r.reason)
+	for i := range l.Map.Slots {
+		if slot, at := &l.Map.Slots[i], l.Map.IndexOf(n.id); slot.Primary == at || slot.IsInSync(at) {
+			return fmt.Errorf("%v: %s is removed with the data of slot %d", l.Now, name(n.id), i)
+		}
+	}
+	if !l.gone[n.id] {
+		l.gone[n.id] = true
+		l.join()
+	}
+	_, err := l.applyRemoval(n, r.changes)
+	return err
+}
+
 // dead returns the members that are gone for good but not removed.
 func (l *lifecycle) dead() []*simNode {
 	return slices.DeleteFunc(l.sorted(), func(n *simNode) bool { return !l.gone[n.id] || n.runs || l.Map.IndexOf(n.id) == ring.None })

@@ -2,7 +2,8 @@
 # docker buildx build --platform linux/amd64,linux/arm64 -t ringcache .
 # buildah bud --format docker -t ringcache .    (the default OCI format drops HEALTHCHECK, also with podman)
 
-# Go cross-compiles, so no platform needs emulation.
+# Go cross-compiles, so no platform needs emulation. To cross-build with buildah 1.28, also pass the host's platform:
+# --build-arg BUILDPLATFORM=linux/amd64.
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -230,9 +230,9 @@ func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, erro
 			return "", fmt.Errorf("cannot list this machine's addresses (set --cluster-announce-ip): %w", err)
 		}
 		host = bestAddr(addrs)
-		// A container may have only loopback. A node that is configured for peers must fail instead, and be restarted:
+		// A container may have only loopback. A node with remote peers must fail instead, and be restarted:
 		// its network may not be up yet.
-		if host == "" && len(c.Join) == 0 && c.ClusterSecret == "" {
+		if host == "" && !c.expectsRemotePeers() {
 			host = "127.0.0.1"
 		}
 		if host == "" {
@@ -240,6 +240,16 @@ func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, erro
 		}
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
+}
+
+// expectsRemotePeers reports whether the settings suggest that the cluster has nodes on other machines.
+func (c *Config) expectsRemotePeers() bool {
+	for _, addr := range c.Join {
+		if host, _, _ := net.SplitHostPort(addr); !isLoopback(host) {
+			return true
+		}
+	}
+	return c.ClusterSecret != ""
 }
 
 // bestAddr returns the address most likely to be reachable, or "". It prefers IPv4, then private networks.

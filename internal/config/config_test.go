@@ -204,6 +204,7 @@ func TestAdvertised(t *testing.T) {
 		{"--bind * --protected-mode no", "[2001:db8::5]:7000", ifaces("127.0.0.1/8", "2001:db8::5/64")},
 		{"--cluster-announce-ip 192.0.2.1 --cluster-announce-port 7777", "192.0.2.1:7777", machine},
 		{"--bind * --protected-mode no", "127.0.0.1:7000", ifaces("127.0.0.1/8")},
+		{"--bind * --protected-mode no --join 127.0.0.1:7001", "127.0.0.1:7000", ifaces("127.0.0.1/8")},
 		{"--bind * --protected-mode no --join 10.0.0.1:7000", "", ifaces("127.0.0.1/8")},
 		{"--bind * --cluster-secret 0123456789abcdef", "", ifaces("127.0.0.1/8")},
 	} {

@@ -46,7 +46,7 @@ services:
 
   prometheus:
     profiles: [monitoring]
-    image: docker.io/prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.5.0
     restart: unless-stopped
     ports: ["127.0.0.1:9090:9090"]
     volumes:
@@ -55,7 +55,7 @@ services:
 
   grafana:
     profiles: [monitoring]
-    image: docker.io/grafana/grafana:12.1.0
+    image: grafana/grafana:12.1.0
     restart: unless-stopped
     depends_on: [prometheus]
     environment:

@@ -53,6 +53,9 @@ type leavingReply struct {
 // leaveNotice tells a peer whether the sender is leaving. It is both request and reply.
 type leaveNotice struct {
 	Leaving bool `json:"leaving"`
+	// Exiting means that the sender found all nodes leaving, and exits now. Peers may have no other way to tell: a
+	// container's address vanishes with it, so connections time out instead of being refused.
+	Exiting bool `json:"exiting,omitempty"`
 }
 
 // departures tracks the shutdown of this node and of its peers.
@@ -62,6 +65,7 @@ type departures struct {
 
 	mu        sync.Mutex                    // guards the fields below
 	announced map[ring.NodeID]time.Duration // Mono time of each peer's last leave notice
+	exited    map[ring.NodeID]time.Duration // Mono time of each peer's notice with Exiting
 	gone      map[ring.NodeID]time.Duration // Mono time since which each peer refuses connections
 }
 
@@ -70,7 +74,7 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 	if !pl.departures.leaving.Swap(true) {
 		signal(pl.lease.kick)
 		// Notify the peers, so that those about to leave do not wait for this node.
-		pl.spawn(func(ctx context.Context) { pl.announceLeaving(ctx, since) })
+		pl.spawn(func(ctx context.Context) { pl.announceLeaving(ctx, since, false) })
 	}
 	asking, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
@@ -87,7 +91,11 @@ func (pl *Plane) Depart(ctx context.Context, since time.Duration) Departure {
 		pl.log.Debug("could not ask the leader for permission to exit", "err", err)
 		r.Left = -1
 	}
-	return Departure{Alone: r.Successors == 0 && pl.announceLeaving(ctx, since), Left: r.Left, HasSuccessors: r.Successors > 0}
+	alone := r.Successors == 0 && pl.announceLeaving(ctx, since, false)
+	if alone {
+		pl.announceLeaving(ctx, since, true)
+	}
+	return Departure{Alone: alone, Left: r.Left, HasSuccessors: r.Successors > 0}
 }
 
 // CancelDeparture aborts a graceful shutdown. Slots that were already handed off do not move back.
@@ -98,7 +106,7 @@ func (pl *Plane) CancelDeparture() {
 }
 
 // announceLeaving notifies all peers that this node is leaving, and reports whether all are leaving or gone too.
-func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration) bool {
+func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration, exiting bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, pl.cfg.NodeTimeout)
 	defer cancel()
 	m := pl.Map()
@@ -112,7 +120,7 @@ func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration) bool 
 		asked++
 		permits <- struct{}{}
 		go func() {
-			reply, err := Call[leaveNotice](ctx, pl, id, "farewell", leaveNotice{Leaving: true})
+			reply, err := Call[leaveNotice](ctx, pl, id, "farewell", leaveNotice{Leaving: true, Exiting: exiting})
 			if err == nil && reply.Leaving {
 				// If the peer exits before the next call, this node need not wait for it.
 				pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout)
@@ -133,6 +141,11 @@ func (pl *Plane) announceLeaving(ctx context.Context, since time.Duration) bool 
 func (d *departures) isGone(id ring.NodeID, answer error, now, since, nodeTimeout time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if answer == nil { // the peer is not leaving, so it has restarted or aborted its shutdown
+		delete(d.exited, id)
+	} else if at, exited := d.exited[id]; exited && at >= since {
+		return true
+	}
 	taken := errors.Is(answer, bus.ErrNode) || errors.Is(answer, bus.ErrSelf) // another node has the address
 	if !taken && !errors.Is(answer, syscall.ECONNREFUSED) {
 		delete(d.gone, id)
@@ -162,9 +175,23 @@ func (d *departures) recordLeaving(id ring.NodeID, now, nodeTimeout time.Duratio
 	return !known || now-last > nodeTimeout
 }
 
+func (d *departures) recordExit(id ring.NodeID, now time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.exited == nil {
+		d.exited = map[ring.NodeID]time.Duration{}
+	}
+	d.exited[id] = now
+}
+
 func (pl *Plane) handleLeaveNotice(_ context.Context, from bus.Peer, req leaveNotice) (leaveNotice, error) {
-	if id := ring.NodeID(from.NodeID); req.Leaving && pl.Map().IndexOf(id) != ring.None && pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout) {
-		signal(pl.lease.kick) // the leader needs a fresh report from every remaining node
+	if id := ring.NodeID(from.NodeID); req.Leaving && pl.Map().IndexOf(id) != ring.None {
+		if req.Exiting {
+			pl.departures.recordExit(id, Mono())
+		}
+		if pl.departures.recordLeaving(id, Mono(), pl.cfg.NodeTimeout) {
+			signal(pl.lease.kick) // the leader needs a fresh report from every remaining node
+		}
 	}
 	return leaveNotice{Leaving: pl.departures.leaving.Load()}, nil
 }

@@ -53,6 +53,21 @@ func TestIsGone(t *testing.T) {
 	}
 }
 
+func TestSilentPeerIsGoneAfterExitNotice(t *testing.T) {
+	const began = 100 * time.Second
+	var f departures
+	gone := func(answer error) bool { return f.isGone(id("b"), answer, began+time.Second, began, time.Second) }
+	if f.recordExit(id("b"), began-time.Second); gone(context.DeadlineExceeded) {
+		t.Error("a notice from before this shutdown counts")
+	}
+	if f.recordExit(id("b"), began); !gone(context.DeadlineExceeded) {
+		t.Error("a peer that has exited is waited for")
+	}
+	if gone(nil) || gone(context.DeadlineExceeded) {
+		t.Error("the notice still counts after the peer has restarted")
+	}
+}
+
 // TestPeerIsGoneWithinShutdownTimeout checks that even with a long node timeout, peers count as gone well within the 25
 // s shutdown timeout.
 func TestPeerIsGoneWithinShutdownTimeout(t *testing.T) {

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringcache/ringcache/client"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // TestChartCluster installs the chart on a real control plane. Kubernetes' own controllers create, replace and publish
@@ -28,6 +30,9 @@ func TestChartCluster(t *testing.T) {
 	})
 	t.Run("no-rbac", func(t *testing.T) {
 		chartWithoutHook(installChart(api.namespace(t), "nodes=5", "rbac.create=false", "autoRemoveAfter=20s"))
+	})
+	t.Run("recover", func(t *testing.T) {
+		chartRecover(installChart(api.namespace(t), "volume.enabled=false", "settings.replicas=2"))
 	})
 	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })
 }
@@ -59,8 +64,10 @@ func chartWithoutVolumes(r *chartRelease) {
 	r.wantKept(second, l.step("machine failure", 3, r.pod("ringcache-0").lose), 2)
 	l.step("two pods deleted", 3, func() { r.kubectl("delete pod ringcache-1 ringcache-2") })
 	l.stop()
+	began := time.Now()
 	r.kubectl("delete pods --all")
 	r.settle(3)
+	r.t.Logf("all pods deleted: a new cluster after %v", time.Since(began).Round(time.Second))
 }
 
 // chartWithoutHook checks the fallback: a graceful shutdown, and then automatic removal.
@@ -71,6 +78,27 @@ func chartWithoutHook(r *chartRelease) {
 		r.t.Errorf("the hook without a Role: %v: %s", err, out)
 	}
 	r.startLoad().step("scale to 3", 3, func() { r.helm("nodes=3") })
+}
+
+// chartRecover follows the manual after a majority has lost its data directories, and then changes the password.
+func chartRecover(r *chartRelease) {
+	r.settle(3)
+	before := r.startLoad()
+	before.stop()
+	r.pod("ringcache-1").lose()
+	r.pod("ringcache-2").lose()
+	kubeAwait(r.t, func() error { return r.checkEndpoints(0) })
+	if out, err := r.pod("ringcache-0").command(r.t.Context(), "cachectl", "recover", "--yes").CombinedOutput(); err != nil {
+		r.t.Fatalf("cachectl recover: %v: %s", err, out)
+	}
+	r.settle(3)
+	r.password = "changed"
+	r.kubectl(`patch secret/ringcache -p {"stringData":{"password":"changed"}}`)
+	r.kubectl("rollout restart statefulset/ringcache")
+	r.settle(3)
+	if lost := r.countLost(before.acked); lost > 0 {
+		r.t.Errorf("%d keys were lost", lost)
+	}
 }
 
 // chartOutage restarts all pods at new addresses, which loses the keys, but must not need an operator.
@@ -137,8 +165,9 @@ func (r *chartRelease) settle(nodes int) (ids []string, slots []int) {
 			}
 			ids, slots = append(ids, n.ID), append(slots, n.PrimarySlots)
 		}
-		if slices.Max(slots)*100 > slices.Min(slots)*105 {
-			return fmt.Errorf("primary slots differ by more than 5%%: %v", slots)
+		// This is the tolerance of a rebalance: see ring/target.go.
+		if share := ring.Slots / nodes; max(slices.Max(slots)-share, share-slices.Min(slots)) > share/20 {
+			return fmt.Errorf("primary slots are not within 5%% of an equal share: %v", slots)
 		}
 		return nil
 	})

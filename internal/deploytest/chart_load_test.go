@@ -103,22 +103,26 @@ func (l *chartLoad) step(name string, nodes int, change func()) []string {
 	acked, closed, slowest := l.acked, l.closed, l.slowest
 	l.closed, l.slowest = 0, 0
 	l.results.Unlock()
-	c := l.connect(l.pod("ringcache-0"))
-	defer c.Close()
-	lost := 0
-	for keys := range slices.Chunk(acked, 1000) {
-		values, err := c.MGet(l.t.Context(), keys...).Result()
-		kubeMust(l.t, err)
-		for i, key := range keys {
-			if values[i] != key {
-				lost++
-			}
-		}
-	}
+	lost := l.countLost(acked)
 	l.t.Logf("%s: %v; %d of %d keys lost; %d closed connections; slowest write %v; primary slots %v",
 		name, took.Round(time.Second), lost, len(acked), closed, slowest.Round(time.Millisecond), slots)
 	if lost > 0 || slowest == 0 {
 		l.t.Fatal("keys were lost, or no write succeeded")
 	}
 	return ids
+}
+
+func (r *chartRelease) countLost(acked []string) (lost int) {
+	c := r.connect(r.pod("ringcache-0"))
+	defer c.Close()
+	for keys := range slices.Chunk(acked, 1000) {
+		values, err := c.MGet(r.t.Context(), keys...).Result()
+		kubeMust(r.t, err)
+		for i, key := range keys {
+			if values[i] != key {
+				lost++
+			}
+		}
+	}
+	return lost
 }

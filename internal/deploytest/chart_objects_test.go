@@ -34,7 +34,7 @@ func TestChartValues(t *testing.T) {
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,
 		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: password}`,
 	} {
-		if out, err := testenv.Command("helm", "template", "ringcache", chartDir, chartImage, "--set-json", value).CombinedOutput(); !strings.Contains(string(out), want) {
+		if out, err := testenv.Command("helm", "template", "ringcache", chartDir, `--set-json=image.repository="ringcache"`, "--set-json", value).CombinedOutput(); !strings.Contains(string(out), want) {
 			t.Errorf("%s: want %q, got %v:\n%s", value, want, err, out)
 		}
 	}

@@ -19,11 +19,17 @@ func TestScalingWithoutOperator(t *testing.T) {
 	first, last := c.Nodes[0], c.Nodes[3]
 	fillKeys(t, first)
 	c.WaitHealthy()
+	if err := first.Client().ConfigSet(t.Context(), "maxclients", "777").Err(); err != nil {
+		t.Fatal(err)
+	}
 	first.Signal(syscall.SIGSTOP)
 	c.WaitStatus(last, "the automatic removal", func(st *Status) bool { return len(st.Nodes) == 3 })
 	first.Signal(syscall.SIGCONT)
 	c.WaitStatus(last, "the node to rejoin", func(st *Status) bool { return isHealthy(st, 4) })
 	c.WaitHealthy()
+	if got, err := first.Client().ConfigGet(t.Context(), "maxclients").Result(); got["maxclients"] != "777" {
+		t.Errorf("the node lost its CONFIG SET value: %v, %v", got, err)
+	}
 
 	leaving := slices.Clone(c.Nodes[:3])
 	var removals sync.WaitGroup

@@ -33,6 +33,17 @@ func NewStore(c Config) *Store {
 // Load returns the current snapshot, which must not be modified.
 func (st *Store) Load() *Config { return st.cur.Load() }
 
+// CopyLocal copies to c the current values of the settings that CONFIG SET changes only on this node. The others keep
+// their values in c, because a cluster must be able to tell its overrides from a node's flags.
+func (st *Store) CopyLocal(c *Config) {
+	now := st.Load()
+	for _, s := range settings() {
+		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {
+			s.fieldOf(c).Set(s.fieldOf(now))
+		}
+	}
+}
+
 // OnSet registers fn to run after each successful Set has published its snapshot. Calls are serial and in order.
 func (st *Store) OnSet(fn func(old, now *Config)) {
 	st.mu.Lock()

@@ -232,3 +232,17 @@ func TestSetWithoutEffect(t *testing.T) {
 		t.Errorf("another port: %v", err)
 	}
 }
+
+func TestCopyLocal(t *testing.T) {
+	got, want := Default(), Default()
+	st := NewStore(got)
+	err := st.Set(pairs("requirepass", "pw", "maxclients", "7", "replicas", "3", "min-replicas-to-write", "1", "notify-keyspace-events", "KA"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	st.CopyLocal(&got)
+	want.RequirePass, want.MaxClients = "pw", 7
+	if diff := cmp.Diff(NewStore(want).Get("*"), NewStore(got).Get("*")); diff != "" {
+		t.Error(diff)
+	}
+}

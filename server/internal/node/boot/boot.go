@@ -95,6 +95,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return err
 	}
 	settings := config.NewStore(cfg)
+	defer settings.CopyLocal(&o.Config) // a node that restarts itself must not lose a password from CONFIG SET
 	dir, err := control.OpenDir(cfg.DataDir())
 	if err != nil {
 		return err

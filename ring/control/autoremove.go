@@ -1,6 +1,12 @@
 package control
 
-import "github.com/ringcache/ringcache/ring"
+import (
+	"errors"
+
+	"github.com/ringcache/ringcache/ring"
+)
+
+var errRejoinInterrupted = errors.New("this node was removed from its cluster, and has not rejoined yet: start it with --join, or with an empty --dir to form a new cluster")
 
 // minNodesAfterRemoval is the smallest cluster that survives the failure of any node. Of two nodes only one votes.
 const minNodesAfterRemoval = 3
@@ -46,8 +52,8 @@ func (p *pass) removalReason(at ring.Index) string {
 		}
 	}
 	n, enough := &p.Map.Nodes[at], remaining >= minNodesAfterRemoval
-	// Another member may have restarted with this node's IP address, so an address alone must not cost a voter.
-	if by := p.endpointTakenBy(n); by != "" && (enough || p.hostname(n.ID) != "" || !p.Voters[n.ID]) {
+	// Another member may have this node's hostname or IP address, so the endpoint alone must not cost a voter.
+	if by := p.endpointTakenBy(n); by != "" && (enough || !p.Voters[n.ID]) {
 		return "replaced by node " + by.Short()
 	}
 	if p.Now-p.nodes[at].lastSeen >= p.AutoRemoveAfter && (enough || n.Draining) {

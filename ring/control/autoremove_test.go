@@ -70,6 +70,8 @@ func TestAutoRemoval(t *testing.T) {
 		"another pod has the IP":  {four + "takes d c; up c=p; time 2s; up a b d=q", false},
 		"a member has the IP":     {three + "takes b c; time 2s; up a b", false},
 		"a shared hostname":       {four + "takes d c; takes b c; up c=p; time 2s; up a b=p d=p", false},
+		"a pair's hostname":       {"map a c; voters a -c; takes a c; up a=p c=p; time 2s; up a=p", false},
+		"a member's hostname":     {three + "takes b c; up b=p c=p; time 2s; up a b=p", false},
 		"replaced at another one": {three + "up a b c; time 2s; apply add d; up a b d", false},
 	} {
 		s := newScript().play(t, test.commands)

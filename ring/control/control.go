@@ -246,6 +246,9 @@ func newPlane(cfg Config) (*Plane, error) {
 
 // start resumes from the phase recorded in the data directory.
 func (pl *Plane) start() error {
+	if pl.dir.cluster.Load().Rejoining && len(pl.cfg.Join) == 0 {
+		return errRejoinInterrupted
+	}
 	if pl.dir.phase() == phaseRemoved {
 		if len(pl.cfg.Join) == 0 {
 			return fmt.Errorf("%w %s: start it with --join to rejoin, or with an empty --dir to form a new cluster", ErrRemoved, pl.dir.ClusterID())

@@ -70,6 +70,9 @@ type clusterState struct {
 	ID    string `json:"cluster_id"`
 	Phase phase  `json:"phase"`
 
+	// Rejoining marks a removed node in phaseNone. No member would invite it, so it must not start without --join.
+	Rejoining bool `json:"rejoining,omitempty"`
+
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
 }
 
@@ -245,7 +248,7 @@ func (d *Dir) markMember(cluster string) error {
 func (d *Dir) enterLocked(cluster string, p phase) error {
 	is := *d.cluster.Load()
 	cs := is
-	cs.ID, cs.Phase = cluster, p
+	cs.ID, cs.Phase, cs.Rejoining = cluster, p, is.Phase == phaseRemoved && p == phaseNone
 	if is == cs || is.Phase == phaseRemoved && p == phaseMember {
 		return nil
 	}

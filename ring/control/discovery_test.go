@@ -190,3 +190,28 @@ func TestFormationOutlivesItsFounder(t *testing.T) {
 		ready(t, a, b.mustStart())
 	})
 }
+
+// TestInterruptedRejoin checks that a removed node does not create a second cluster if it stops before it has rejoined.
+func TestInterruptedRejoin(t *testing.T) {
+	runVirtual(t, func(t *testing.T) {
+		a, b := newTestNode(t), newTestNode(t)
+		d, err := OpenDir(b.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(d.enter(newClusterID(), phaseRemoved), d.Close()); err != nil {
+			t.Fatal(err)
+		}
+		b.join = []string{a.addr()}
+		b.mustStart().kill()
+		b.join = nil
+		if err := b.start(); !errors.Is(err, errRejoinInterrupted) {
+			t.Fatalf("start without --join: %v", err)
+		}
+		b.join = []string{a.addr()}
+		ready(t, a.mustStart(), b.mustStart())
+		b.kill()
+		b.join = nil
+		ready(t, a, b.mustStart())
+	})
+}

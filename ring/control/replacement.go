@@ -31,9 +31,12 @@ func (s *State) endpoint(n *ring.Node) string {
 }
 
 // endpointTakenBy returns the live node that has the endpoint of dead, or "". An endpoint that several live nodes
-// share, such as a load balancer's, identifies none of them.
+// or all members share, such as a load balancer's, identifies none of them.
 func (s *State) endpointTakenBy(dead *ring.Node) (by ring.NodeID) {
 	endpoint := s.endpoint(dead)
+	if !slices.ContainsFunc(s.Map.Nodes, func(n ring.Node) bool { return s.endpoint(&n) != endpoint }) {
+		return ""
+	}
 	for i := range s.Map.Nodes {
 		n := &s.Map.Nodes[i]
 		if s.Nodes[n.ID].Report == nil || s.StateOf(n) == StateDown || s.endpoint(n) != endpoint {

@@ -42,6 +42,7 @@ func entryNode(t *testing.T, other string) *node {
 			replies["CLUSTER "+request] = append(replies["CLUSTER "+request], bulk(strings.ReplaceAll(text, "OTHER", other)))
 		}
 	}
+	replies["PING"] = []string{"+PONG\r\n"}
 	return startNode(t, replies)
 }
 
@@ -52,7 +53,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 	commands := map[string][]string{
 		"status": nil, "nodes": nil, "wait": nil, "slots": nil, "slots --all": nil, "doctor": nil, "logs --node bbbb": nil,
 		"failover bbbb": nil, "drain bbbb": nil, "drain --undo bbbb": nil, "remove bbbb": nil, "recover --yes": nil,
-		"rebalance status": nil, "rebalance cancel": nil, "completion bash": nil, "version": nil, "help": nil,
+		"rebalance status": nil, "rebalance cancel": nil, "completion bash": nil, "version": nil, "ping": nil, "help": nil,
 
 		"advise":                     {" CPU "},
 		"rebalance start --wait":     {" RECEIVES\n", " 5->4 "},

@@ -29,6 +29,7 @@ func TestChartValues(t *testing.T) {
 		`settings.auto-colocate=false`: `"--auto-colocate=no"`,
 		`settings.node-timeout="5s"`:   "use the value nodeTimeout",
 		`settings.join="a:1"`:          "managed by the chart",
+		`fullnameOverride="no"`:        "YAML keyword",
 		`nodes=1`:                      `bootstrap-expect: "1"`,
 		`antiAffinity="hard"`:          "requiredDuringScheduling",
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,

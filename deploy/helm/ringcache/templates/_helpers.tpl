@@ -49,6 +49,9 @@ labels:
 
 {{/* Rejects values that the schema allows, but with which the cluster would not work. */}}
 {{- define "ringcache.validate" -}}
+{{- if regexMatch "^([0-9].*|y|n|yes|no|on|off|true|false|null)$" (include "ringcache.name" .) }}
+  {{- fail "the name must start with a letter, and not be a YAML keyword: choose another with fullnameOverride" }}
+{{- end }}
 {{- if and (hasSuffix "%" (toString .Values.maxmemory)) (not ((.Values.resources).limits).memory) }}
   {{- fail "maxmemory is a percentage: set resources.limits.memory, or give maxmemory as a size" }}
 {{- end }}
@@ -56,7 +59,7 @@ labels:
   "shutdown-timeout" "termination.shutdownSeconds" "port" "service.port" "bootstrap-expect" "nodes"
   "requirepass" "auth.existingSecret" "requirepass-file" "auth.existingSecret"
   "cluster-secret" "auth.existingSecret" "cluster-secret-file" "auth.existingSecret" }}
-{{- $fixed := list "bind" "dir" "join" "http-port" "http-bind" "cluster-announce-ip" "cluster-announce-port" "cluster-announce-hostname" }}
+{{- $fixed := list "bind" "dir" "join" "shard-port" "http-port" "http-bind" "cluster-announce-ip" "cluster-announce-port" "cluster-announce-hostname" }}
 {{- range $name, $_ := .Values.settings }}
   {{- if hasKey $values $name }}
     {{- fail (printf "settings.%s is managed by the chart: use the value %s" $name (get $values $name)) }}

@@ -23,6 +23,9 @@ func (c *Checker) Startup(ctx context.Context) (reasons []string) {
 	if len(present.Nodes) == len(s.Status.Nodes) {
 		return c.Cluster(ctx)
 	}
+	if len(present.Nodes) <= present.Replicas {
+		present.Slots.UnderReplicated = 0 // too few nodes remain, so waiting would not help
+	}
 	// Polling is pointless, as no node is ready while a member is down. This node's lease shows that its map already
 	// reflects its own restart.
 	s.Status = &present

@@ -30,5 +30,7 @@ func TestStartup(t *testing.T) {
 		expect("")
 		s.Status.Slots.UnderReplicated = 1
 		expect("under-replicated slots: 1")
+		s.Status.Replicas = 1
+		expect("")
 	})
 }

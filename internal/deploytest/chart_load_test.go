@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -73,12 +74,15 @@ func (l *chartLoad) write(ctx context.Context, p *kubePod) {
 	for err := error(nil); err == nil && kubeTick(ctx, chartWritePause); {
 		key, began := fmt.Sprint("written:", l.next.Add(1)), time.Now()
 		err = c.Set(context.WithoutCancel(ctx), key, key, 0).Err()
+		var op *net.OpError
 		l.results.Lock()
 		switch {
 		case err == nil:
 			l.acked, l.slowest = append(l.acked, key), max(l.slowest, time.Since(began))
 		case p.stopped() && isClosedConnection(err):
 			l.closed++
+		case p.killed.Load() && p.deleted.Err() != nil && errors.As(err, &op) && op.Op == "dial":
+			l.closed++ // a failed machine cannot refuse the connection
 		case l.t.Context().Err() == nil:
 			l.t.Errorf("%s: SET through %s at %s: %v", began.Format(time.StampMilli), p.meta.Name, p.ip, err)
 		}

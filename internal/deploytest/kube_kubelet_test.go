@@ -84,7 +84,7 @@ func (k *kubelet) syncPods(running *sync.WaitGroup) {
 		switch p := k.pod(meta.UID); {
 		case p == nil && k.schedule(meta.Name, spec):
 			p = &kubePod{kubeNamespace: k.kubeNamespace, meta: meta, spec: *spec, ip: fmt.Sprint("198.18.0.", 1+k.ips.Add(1)), home: k.dir + "/" + meta.UID}
-			p.deleted, p.terminate = context.WithCancel(k.t.Context())
+			p.deleted, p.terminate = context.WithCancel(k.t.Context()) //nolint:fatcontext // one for each pod
 			k.mu.Lock()
 			k.pods = append(k.pods, p)
 			k.mu.Unlock()

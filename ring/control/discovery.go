@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -40,6 +41,7 @@ type discovery struct {
 	// Only run uses these.
 	formation formation
 	warnAt    time.Duration // Mono time of the next warning
+	level     slog.Level    // of that warning; the first is Info, as other nodes may still be starting
 	sawOther  time.Duration // Mono time of the last sign that there may be a cluster to join
 }
 
@@ -163,7 +165,8 @@ func (d *discovery) warn(ctx context.Context, failures map[string]error, waiting
 		log.Debug("joining", "failures", len(failures), "waiting", waiting)
 		return nil
 	}
-	d.warnAt = Mono() + joinWarnEvery
+	level := d.level
+	d.warnAt, d.level = Mono()+joinWarnEvery, slog.LevelWarn
 	addrs := slices.Sorted(maps.Keys(failures))
 	addrs = addrs[:min(len(addrs), maxProbedPeers)]
 	explained := make([]error, len(addrs))
@@ -174,10 +177,10 @@ func (d *discovery) warn(ctx context.Context, failures map[string]error, waiting
 		return explained[0]
 	}
 	for i, addr := range addrs {
-		log.Warn("still trying to join", "via", addr, "err", explained[i])
+		log.Log(ctx, level, "still trying to join", "via", addr, "err", explained[i])
 	}
 	if waiting != nil {
-		log.Warn("not creating a cluster yet", "bootstrap_expect", d.plane.cfg.BootstrapExpect, "reason", waiting)
+		log.Log(ctx, level, "not creating a cluster yet", "bootstrap_expect", d.plane.cfg.BootstrapExpect, "reason", waiting)
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func shardClient(t *testing.T, n *nodetest.Node) *nodetest.Client {
 // TestShardPortCountsOwnSubscribers: PUBSUB counts a subscriber at the shard port of its node, and at every client
 // port.
 func TestShardPortCountsOwnSubscribers(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	sub := nodes[0].Subscriber(t, "a")
 	sub.Do("PSUBSCRIBE p*")
 	sub.Do("SSUBSCRIBE s")
@@ -166,7 +166,7 @@ func TestShardPortCountsOwnSubscribers(t *testing.T) {
 // transaction, and every message that a client publishes. One at the client port gets everything.
 func TestShardPortSendsOwnEvents(t *testing.T) {
 	const channel = "__keyevent@0__:set"
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	var subs []*nodetest.Client
 	for _, n := range nodes {
 		command.SetNotifications(n.Keyspace, n.Broker, n.Options.Logger, "E$")
@@ -195,7 +195,7 @@ func TestShardPortSendsOwnEvents(t *testing.T) {
 
 // TestShardPortMonitorsOwnNode: MONITOR at the shard port shows the clients and scripts of that node.
 func TestShardPortMonitorsOwnNode(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	own := shardClient(t, nodes[0])
 	own.Want("MONITOR", "+OK|")
 	all := nodes[0].Monitor(t)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/ringcache/ringcache/internal/bus"
@@ -81,6 +82,8 @@ func StartWith(tb testing.TB, n, real, loops int, settings node.Settings, ready 
 	for _, nd := range nodes[:real] {
 		nd.WaitForPeers(tb, real)
 	}
+	// A peer that refused the first dial counts as gone, and subscriptions would not wait for it.
+	WaitForBrokers(tb, slices.DeleteFunc(slices.Clone(nodes[:real]), func(nd *Node) bool { return !nd.Broker.Supported() }))
 	return nodes
 }
 

@@ -93,7 +93,7 @@ func TestNoMessageInPlaceOfReply(t *testing.T) {
 func TestNoReplyOvertakesPush(t *testing.T) {
 	for line, reply := range map[string]string{"RESET": "+RESET|", "HELLO 2": "*14|"} {
 		t.Run(line, func(t *testing.T) {
-			nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+			nodes := nodetest.Start(t, 2, 1)
 			key, c, admin := nodetest.KeyOn(0, 2, "k"), nodes[0].Client(t), nodes[0].Client(t)
 			c.Do("HELLO 3")
 			id := strings.Trim(c.Do("CLIENT ID"), ":|")

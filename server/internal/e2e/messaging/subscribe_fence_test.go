@@ -46,7 +46,7 @@ func TestVirtualSubscribeIsNotAwaited(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.InVirtualTime(t, func(t *testing.T) {
-				nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 2))
+				nodes := nodetest.Start(t, 2, 2)
 				sub, reader := nodes[0].Subscriber(t, "old"), nodes[0].Client(t)
 				learn := forgetSubscriptions(t, nodes[1])
 				for _, raw := range writes {
@@ -73,7 +73,7 @@ func TestVirtualFenceEndsWithConfirmation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.InVirtualTime(t, func(t *testing.T) {
-				nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+				nodes := nodetest.Start(t, 2, 1)
 				sub, other := nodes[0].Client(t), nodes[0].Client(t)
 				sub.Send(nodetest.Cmd("HELLO 3"))
 				sub.Reply()
@@ -96,7 +96,7 @@ func TestVirtualFenceEndsWithConfirmation(t *testing.T) {
 // TestVirtualFenceExpires: a subscription that a silent node does not confirm delays other clients only briefly.
 func TestVirtualFenceExpires(t *testing.T) {
 	nodetest.InVirtualTime(t, func(t *testing.T) {
-		nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+		nodes := nodetest.Start(t, 2, 1)
 		forgetSubscriptions(t, nodes[1])
 		nodes[0].Client(t).SendAndWaitForRead(t, nodes[0], nodetest.Cmd("SUBSCRIBE ch"))
 		nodes[0].Client(t).Want("PING", "+PONG|")
@@ -115,7 +115,7 @@ func TestVirtualFloodRaisesNoFence(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodetest.InVirtualTime(t, func(t *testing.T) {
-				nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+				nodes := nodetest.Start(t, 2, 1)
 				sub, other := nodes[0].Subscriber(t, "old"), nodes[0].Client(t)
 				forgetSubscriptions(t, nodes[1])
 				before := nodes[0].Count(stats.BytesIn)
@@ -133,7 +133,7 @@ func TestVirtualFloodRaisesNoFence(t *testing.T) {
 
 // TestWarmingIsReported: a node asks for no slots while it would drop their keyspace events.
 func TestWarmingIsReported(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	warming := func() bool {
 		var r control.Report
 		nodes[1].Report(&r)

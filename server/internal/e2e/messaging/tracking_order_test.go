@@ -35,7 +35,7 @@ func wantEntries(t *testing.T, c *nodetest.Client, key string) {
 // TestParkedBlockingReadIsInvalidated clears the mark of an XREAD BLOCK before it is forwarded. Its reply is then
 // untracked, so an invalidation must follow it.
 func TestParkedBlockingReadIsInvalidated(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	nodes := nodetest.Start(t, 3, 1)
 	key, c := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, "")
 	resume := stall(nodes[2])
 	c.Send(nodetest.Cmd("SET " + nodetest.KeyOn(2, 3, "stuck") + " 1"))
@@ -55,7 +55,7 @@ func TestParkedBlockingReadIsInvalidated(t *testing.T) {
 // TestBlockingReadIsInvalidatedAtOnce checks that the invalidation after XREAD BLOCK does not wait for a later, slow
 // reply.
 func TestBlockingReadIsInvalidatedAtOnce(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	nodes := nodetest.Start(t, 3, 1)
 	key, c, w := nodetest.KeyOn(1, 3, "s"), nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
 	w.Do("XADD " + key + " 1-1 f v")
 	stall(nodes[2])
@@ -71,7 +71,7 @@ func TestBlockingReadIsInvalidatedAtOnce(t *testing.T) {
 // TestOldValueBetweenLateReplies has an invalidation overtake a reply with the old value. It must be repeated after
 // that reply, although a later one is still pending.
 func TestOldValueBetweenLateReplies(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 4, 1))
+	nodes := nodetest.Start(t, 4, 1)
 	key, c := nodetest.KeyOn(0, 4, "k"), nodes[0].TrackingClient(t, "")
 	resume := stall(nodes[1])
 	stall(nodes[2])
@@ -87,7 +87,7 @@ func TestOldValueBetweenLateReplies(t *testing.T) {
 
 // TestNoLoopReportsWokenClientsWrite checks that a blocked client's write is not attributed to the client that woke it.
 func TestNoLoopReportsWokenClientsWrite(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	for primary, nd := range nodes {
 		from := nodetest.KeyOn(primary, 2, "l")
 		to, c := "{"+from+"}to", nodes[0].TrackingClient(t, "NOLOOP")
@@ -130,7 +130,7 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 		c.WantReply(invalidateAll)
 	})
 	t.Run("it is lost afterwards", func(t *testing.T) {
-		nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+		nodes := nodetest.Start(t, 2, 1)
 		c := nodes[0].TrackingClient(t, "BCAST")
 		handOverAll(t, nodes, c)
 		c.Want("PING", "+PONG|")
@@ -141,7 +141,7 @@ func TestPrefixesOfDrainedNode(t *testing.T) {
 
 // TestPrefixesBeginInMulti expects a full invalidation, because EXEC replies before the primaries know the prefixes.
 func TestPrefixesBeginInMulti(t *testing.T) {
-	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.Do("HELLO 3")
 	c.WantMulti("*1|+OK|", "CLIENT TRACKING ON BCAST")
 	c.WantReply(invalidateAll)

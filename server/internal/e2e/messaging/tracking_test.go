@@ -104,7 +104,7 @@ func TestVirtualTrackingOfExpiry(t *testing.T) {
 // TestInvalidationFollowsOldValue races a write with a read. If the read gets the old value, an invalidation must
 // follow.
 func TestInvalidationFollowsOldValue(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.StartReplicated(t))
+	nodes := nodetest.StartReplicated(t)
 	key, far := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "far")
 	for _, read := range [][]string{{"GET " + key}, {"MGET " + far + " " + key}, {"MULTI", "GET " + far, "GET " + key, "EXEC"}} {
 		for _, nd := range nodes {
@@ -130,7 +130,7 @@ func TestInvalidationFollowsOldValue(t *testing.T) {
 
 // TestNoLoopReportsOthersWrites checks that a NOLOOP client's own writes, even no-ops, do not hide another client's.
 func TestNoLoopReportsOthersWrites(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	nodes := nodetest.Start(t, 3, 1)
 	key := nodetest.KeyOn(0, 3, "k")
 	for _, nd := range nodes[:2] {
 		c, other := nd.TrackingClient(t, "NOLOOP"), nd.Client(t)
@@ -145,7 +145,7 @@ func TestNoLoopReportsOthersWrites(t *testing.T) {
 
 // TestNoLoopPublishes checks that the writer's stamp does not make two messages look like duplicates.
 func TestNoLoopPublishes(t *testing.T) {
-	nd := nodetest.WaitForBrokers(t, nodetest.Start(t, 1, 1))[0]
+	nd := nodetest.Start(t, 1, 1)[0]
 	c, sub := nd.TrackingClient(t, "NOLOOP"), nd.Subscriber(t, "ch")
 	for range 2 {
 		c.Want("PUBLISH ch x", ":1|")
@@ -156,7 +156,7 @@ func TestNoLoopPublishes(t *testing.T) {
 // TestOwnWriteInvalidatesWithReply checks that the invalidation directly follows the write's reply, for
 // read-your-writes.
 func TestOwnWriteInvalidatesWithReply(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	c := nodes[0].TrackingClient(t, "")
 	for primary := range nodes {
 		key := nodetest.KeyOn(primary, 2, "k")
@@ -169,7 +169,7 @@ func TestOwnWriteInvalidatesWithReply(t *testing.T) {
 
 // TestBlockingReadIsInvalidated expects an invalidation after the reply, since the waking write also clears the mark.
 func TestBlockingReadIsInvalidated(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	key := nodetest.KeyOn(1, 2, "s")
 	c, w := nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
 	c.Send(nodetest.Cmd("XREAD BLOCK 0 STREAMS " + key + " 0"))
@@ -183,7 +183,7 @@ func TestBlockingReadIsInvalidated(t *testing.T) {
 
 // TestLateReplyDelaysNoInvalidation checks that an invalidation is sent both ahead of and after a stalled reply.
 func TestLateReplyDelaysNoInvalidation(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	nodes := nodetest.Start(t, 3, 1)
 	key, stuck := nodetest.KeyOn(1, 3, "k"), nodetest.KeyOn(2, 3, "stuck")
 	c := nodes[0].TrackingClient(t, "")
 	c.Want("GET "+key, "_|")
@@ -200,7 +200,7 @@ func TestLateReplyDelaysNoInvalidation(t *testing.T) {
 }
 
 func TestFlushInvalidatesOnce(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 2))
+	nodes := nodetest.Start(t, 3, 2)
 	c, w := nodes[0].TrackingClient(t, ""), nodes[1].Client(t)
 	for _, flush := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1"} {
 		for i := range 100 {
@@ -217,7 +217,7 @@ func TestFlushInvalidatesOnce(t *testing.T) {
 }
 
 func TestTrackingFollowsTheMap(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 3, 1))
+	nodes := nodetest.Start(t, 3, 1)
 	moves, stays := nodetest.KeyOn(1, 3, "moves"), nodetest.KeyOn(1, 3, "stays")
 	c, all := nodes[0].TrackingClient(t, ""), nodes[0].TrackingClient(t, "BCAST")
 	moveTo := func(to ring.Index) {
@@ -239,7 +239,7 @@ func TestTrackingFollowsTheMap(t *testing.T) {
 }
 
 func TestTrackingWithoutLease(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	key, c := nodetest.KeyOn(1, 2, "k"), nodes[0].TrackingClient(t, "")
 	nodes[0].SetHold(time.Millisecond)
 	nodes[0].SetLease(0)
@@ -254,7 +254,7 @@ func TestTrackingWithoutLease(t *testing.T) {
 }
 
 func TestTrackingLosesANode(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+	nodes := nodetest.Start(t, 2, 1)
 	c, all := nodes[0].TrackingClient(t, ""), nodes[0].TrackingClient(t, "BCAST")
 	nodes[1].Close()
 	c.WantReply(invalidateAll)
@@ -266,7 +266,7 @@ func TestTrackingLosesANode(t *testing.T) {
 func TestTrackedKeysAreBounded(t *testing.T) {
 	const keys, most = 1000, 100
 	for bounded := range 2 {
-		nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))
+		nodes := nodetest.Start(t, 2, 1)
 		set := *nodes[bounded].Settings.Load()
 		set.TrackedKeys = most
 		nodes[bounded].Apply(set)
@@ -298,7 +298,7 @@ func TestTrackedKeysAreBounded(t *testing.T) {
 }
 
 func TestLimitsOfTracking(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 1, 1))
+	nodes := nodetest.Start(t, 1, 1)
 	c, long := nodes[0].TrackingClient(t, ""), strings.Repeat("k", tracking.MaxKey+1)
 	c.Want("GET "+long, "_|")
 	c.WantReply(invalidation(long))
@@ -315,7 +315,7 @@ func TestLimitsOfTracking(t *testing.T) {
 
 // TestTrackingBeginsInMulti expects a full invalidation, because the transaction's own reads were not tracked.
 func TestTrackingBeginsInMulti(t *testing.T) {
-	c := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 1))[0].Client(t)
+	c := nodetest.Start(t, 2, 1)[0].Client(t)
 	c.Do("HELLO 3")
 	if got := c.Multi("CLIENT TRACKING ON", "GET "+nodetest.KeyOn(1, 2, "k")); got != "*2|+OK|_|" {
 		t.Fatalf("EXEC: %q", got)
@@ -324,7 +324,7 @@ func TestTrackingBeginsInMulti(t *testing.T) {
 }
 
 func TestRedirectAndClientList(t *testing.T) {
-	nodes := nodetest.WaitForBrokers(t, nodetest.Start(t, 2, 2))
+	nodes := nodetest.Start(t, 2, 2)
 	key, target, w := nodetest.KeyOn(1, 2, "k"), nodes[0].Client(t), nodes[0].Client(t)
 	id := strings.Trim(target.Do("CLIENT ID"), ":|")
 	target.Do("SUBSCRIBE __redis__:invalidate")

@@ -82,8 +82,9 @@ func (ib *Inbound) SetMap(m *ring.Map, self ring.NodeID) {
 
 // adopt switches the stream to m. If the sender has left the cluster, it invalidates the connection and the stream.
 func (in *incoming) adopt(m *ring.Map, self ring.NodeID) {
+	wasMember := in.mu.m != nil && in.mu.at != ring.None // otherwise m may just predate the sender
 	in.mu.m, in.mu.self, in.mu.at = m, m.IndexOf(self), m.IndexOf(in.peer)
-	if in.mu.at == ring.None {
+	if wasMember && in.mu.at == ring.None {
 		in.mu.generation++
 		in.forget()
 	}

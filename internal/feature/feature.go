@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 12
+const Current = 13
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -63,4 +63,9 @@ const (
 
 	// StepCaller: a step of a cross-node transaction can carry the client's flags, such as NO-TOUCH.
 	StepCaller = 12
+
+	// Catalog: Raft holds a catalogue of settings, users and functions.
+	Catalog = 13
+	// Users: a forwarded script carries its ACL user.
+	Users = 13
 )

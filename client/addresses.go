@@ -30,6 +30,7 @@ type node struct {
 // addressBook tracks the known nodes and their recent failures.
 type addressBook struct {
 	seeds         []node
+	tls           bool          // discover TLS ports
 	failureSignal chan struct{} // wakes discoverLoop; capacity 1
 
 	mu         sync.Mutex // guards what follows
@@ -38,15 +39,12 @@ type addressBook struct {
 	failures   map[string]time.Duration // uptime of the last failure, by address
 }
 
-func newAddressBook(addresses []string) (*addressBook, error) {
+func newAddressBook(addresses []string, tls bool) (*addressBook, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("at least one node address is required")
 	}
-	b := &addressBook{failureSignal: make(chan struct{}, 1), failures: map[string]time.Duration{}}
+	b := &addressBook{tls: tls, failureSignal: make(chan struct{}, 1), failures: map[string]time.Duration{}}
 	for i, addr := range addresses {
-		if strings.Contains(addr, "://") {
-			return nil, errURL
-		}
 		if _, _, err := net.SplitHostPort(addr); err != nil && !strings.HasPrefix(addr, "unix:") {
 			return nil, fmt.Errorf("address %d is neither HOST:PORT nor unix:PATH", i+1)
 		}
@@ -99,6 +97,9 @@ func (b *addressBook) update(s *Status, sameMachine bool) {
 	}
 	var named, nodes []node
 	for _, n := range s.Nodes {
+		if b.tls {
+			n.Addr = cmp.Or(n.TLSAddr, n.Addr)
+		}
 		host, port, err := net.SplitHostPort(n.Addr)
 		if err != nil || n.ID == "" {
 			continue

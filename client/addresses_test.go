@@ -26,3 +26,16 @@ func TestDiscoverHostnames(t *testing.T) {
 		}
 	}
 }
+
+func TestDiscoverTLSPorts(t *testing.T) {
+	for secure, want := range map[bool][]node{
+		false: {{"a.test:7000", "a"}, {"10.0.0.1:7000", "a"}},
+		true:  {{"a.test:7443", "a"}, {"10.0.0.1:7443", "a"}},
+	} {
+		b := addressBook{tls: secure}
+		b.update(&Status{Nodes: []NodeStatus{{ID: "a", Addr: "10.0.0.1:7000", TLSAddr: "10.0.0.1:7443", Hostname: "a.test"}}}, false)
+		if got := b.inOrder(); !slices.Equal(got, want) {
+			t.Errorf("TLS %v: got %v", secure, got)
+		}
+	}
+}

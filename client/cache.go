@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -44,6 +45,10 @@ type CacheOptions struct {
 	User     string // empty is the default user
 	Password string
 	DB       int // database number
+
+	// TLSConfig turns on TLS for all connections. Each node's certificate must be valid for the host by which it was
+	// given or discovered. If the nodes share one name, set ServerName.
+	TLSConfig *tls.Config
 
 	// LocalBytes is the capacity of the in-process cache. One value may use up to an eighth of it. Zero means
 	// DefaultLocalBytes, and a negative number disables the local cache.
@@ -124,13 +129,20 @@ type Cache struct {
 	once       sync.Once
 }
 
-// Open connects to a cluster through any of addresses, each HOST:PORT or unix:PATH, without retrying. ctx bounds only
-// Open itself. The caller must close the cache.
+// Open connects to a cluster through any of addresses, without retrying. ctx bounds only Open itself. The caller must
+// close the cache.
+//
+// An address is HOST:PORT, unix:PATH, or a URL (see [ParseURL]). The scheme, credentials and database of a URL apply to
+// all nodes, so URLs must agree on them. Options that are set take precedence.
 func Open(ctx context.Context, addresses []string, o CacheOptions) (*Cache, error) {
+	addresses, err := o.applyURLs(addresses)
+	if err != nil {
+		return nil, err
+	}
 	if err := o.applyDefaults(); err != nil {
 		return nil, err
 	}
-	nodes, err := newAddressBook(addresses)
+	nodes, err := newAddressBook(addresses, o.TLSConfig != nil)
 	if err != nil {
 		return nil, err
 	}

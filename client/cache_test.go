@@ -58,7 +58,7 @@ func TestOpen(t *testing.T) {
 		want      string
 	}{
 		{nil, CacheOptions{}, "at least one"},
-		{[]string{addr, "redis://:hidden@" + addr}, CacheOptions{}, "not a URL"},
+		{[]string{addr, "http://:hidden@" + addr}, CacheOptions{}, "invalid URL"},
 		{[]string{addr, ""}, CacheOptions{}, "address 2"},
 		{[]string{addr}, CacheOptions{Connections: 65}, "Connections"},
 		{[]string{addr}, CacheOptions{Timeout: 5}, "invalid Timeout 5ns"},
@@ -384,7 +384,7 @@ func TestEviction(t *testing.T) {
 
 func TestLearnedAddresses(t *testing.T) {
 	t.Parallel()
-	b, err := newAddressBook([]string{"given.test:1"})
+	b, err := newAddressBook([]string{"given.test:1"}, false)
 	must(t, err)
 	b.update(&Status{Nodes: []NodeStatus{{ID: "a", Addr: "given.test:1"}, {ID: "b", Addr: "127.0.0.1:2"}, {ID: "c", Addr: "c.test:3"}, {ID: "d", Addr: "unix:/s"}}}, false)
 	if got := b.inOrder(); !slices.Equal(got, []node{{"given.test:1", ""}, {"c.test:3", "c"}}) {

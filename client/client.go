@@ -18,7 +18,9 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -44,68 +46,106 @@ const (
 // ErrClosed is returned by each call on a closed connection or cache.
 var ErrClosed = errors.New("connection is closed")
 
-// errURL does not repeat the address: a URL may have a password.
-var errURL = errors.New("the address must be HOST:PORT or unix:PATH, not a URL")
+// ErrHandshake is wrapped, together with its cause, when the TLS handshake fails.
+var ErrHandshake = errors.New("TLS handshake failed")
 
 // Options configures Dial. The zero value suits a node without a password.
 type Options struct {
 	User     string      // for AUTH; empty is the default user
-	Password string      // empty: no AUTH is sent
+	Password string      // if empty, the default user sends no AUTH
 	Proto    int         // RESP version, 2 or 3; 0 means 2
 	MaxReply int         // bytes of memory that one reply may take; 0 is DefaultMaxReply
 	Push     func(Value) // called with each push message (RESP3) while a reply is awaited; nil drops them
+
+	// TLSConfig turns on TLS. Unless it sets ServerName, the certificate must be valid for the dialed host.
+	TLSConfig *tls.Config
 }
 
 // Conn is a single connection. It is not safe for concurrent use.
 type Conn struct {
 	nc     net.Conn
+	socket net.Conn // nc without TLS; closing it never blocks
 	r      replyReader
 	push   func(Value)
 	out    []byte // reusable request buffer
 	broken error  // set when the connection is closed or out of sync
 }
 
-// Dial connects to addr, host:port or unix:PATH, and logs in. ctx bounds both steps.
-func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
-	if strings.Contains(addr, "://") {
-		return nil, errURL
+// Dial connects to addr and logs in. ctx bounds both steps. addr is HOST:PORT, unix:PATH, or a URL (see [ParseURL]).
+// Options that are set take precedence over the URL.
+func Dial(ctx context.Context, addr string, o Options) (c *Conn, err error) {
+	u := URL{Addr: addr}
+	if isURL(addr) {
+		if u, err = ParseURL(addr); err != nil {
+			return nil, err
+		}
 	}
+	o.User, o.Password = cmp.Or(o.User, u.User), cmp.Or(o.Password, u.Password)
 	ctx, cancel := context.WithTimeout(ctx, DefaultDialTimeout)
 	defer cancel()
-	network := "tcp"
-	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
-		network, addr = "unix", path
-	}
-	var d net.Dialer
-	nc, err := d.DialContext(ctx, network, addr)
-	if err != nil {
+	c = &Conn{push: o.Push}
+	if err = c.connect(ctx, u.Addr, u.tlsConfig(o.TLSConfig)); err != nil {
 		return nil, err
 	}
-	if o.MaxReply == 0 {
-		o.MaxReply = DefaultMaxReply
+	c.r = replyReader{r: bufio.NewReaderSize(c.nc, readBuffer), max: cmp.Or(o.MaxReply, DefaultMaxReply)}
+	if err = c.login(ctx, o); err == nil {
+		err = c.selectDB(ctx, u.DB)
 	}
-	c := &Conn{nc: nc, r: replyReader{r: bufio.NewReaderSize(nc, readBuffer), max: o.MaxReply}, push: o.Push}
-	if err := c.login(ctx, o); err != nil {
+	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
-func (c *Conn) login(ctx context.Context, o Options) error {
-	user := o.User
-	if user == "" {
-		user = "default"
+// connect opens the socket, and does the TLS handshake unless config is nil.
+func (c *Conn) connect(ctx context.Context, addr string, config *tls.Config) (err error) {
+	network := "tcp"
+	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
+		network, addr = "unix", path
 	}
+	var d net.Dialer
+	c.socket, err = d.DialContext(ctx, network, addr)
+	if c.nc = c.socket; err != nil || config == nil {
+		return err
+	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(addr) // without a name, the handshake fails
+	}
+	secured := tls.Client(c.socket, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = c.socket.Close()
+		return fmt.Errorf("%w: %w", ErrHandshake, err)
+	}
+	c.nc = secured
+	return nil
+}
+
+// selectDB switches a new connection to a database.
+func (c *Conn) selectDB(ctx context.Context, db int) error {
+	if db == 0 {
+		return nil
+	}
+	if _, err := c.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {
+		return fmt.Errorf("select database %d: %w", db, err)
+	}
+	return nil
+}
+
+func (c *Conn) login(ctx context.Context, o Options) error {
+	user := cmp.Or(o.User, "default")
+	// A named user logs in even without a password, or it would silently get the default user's permissions.
+	auth := o.Password != "" || user != "default"
 	var args []string
 	switch {
-	case o.Proto == 3 && o.Password != "":
+	case o.Proto == 3 && auth:
 		args = []string{"HELLO", "3", "AUTH", user, o.Password}
 	case o.Proto == 3:
 		args = []string{"HELLO", "3"}
-	case o.Password != "" && o.User == "":
+	case auth && o.User == "":
 		args = []string{"AUTH", o.Password} // works with every Redis version
-	case o.Password != "":
+	case auth:
 		args = []string{"AUTH", user, o.Password}
 	default:
 		return nil
@@ -169,7 +209,7 @@ func (c *Conn) Pipeline(ctx context.Context, requests ...[]string) ([]Value, err
 		err = cause // cancellation surfaces as a socket timeout
 	}
 	c.broken = fmt.Errorf("connection to %s is broken: %w", c.nc.RemoteAddr(), err)
-	_ = c.nc.Close()
+	_ = c.socket.Close()
 	return nil, c.broken
 }
 

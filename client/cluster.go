@@ -93,6 +93,7 @@ type NodeStatus struct {
 
 	// The fields below are zero if they are unknown, as from nodes older than 0.3.0.
 
+	TLSAddr     string `json:"tls_addr,omitempty"` // address of the TLS port
 	Version     string `json:"version,omitempty"`
 	UptimeSec   int64  `json:"uptime_s,omitempty"`
 	DownSince   int64  `json:"down_since,omitempty"`  // Unix ms of the last contact with a node that is down

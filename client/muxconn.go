@@ -62,7 +62,7 @@ type muxConn struct {
 
 // dial connects to a node and logs in.
 func (c *Cache) dial(ctx context.Context, n node) (*Conn, error) {
-	conn, err := Dial(ctx, n.addr, Options{User: c.opt.User, Password: c.opt.Password, Proto: 3, MaxReply: c.opt.MaxReply})
+	conn, err := Dial(ctx, n.addr, Options{User: c.opt.User, Password: c.opt.Password, TLSConfig: c.opt.TLSConfig, Proto: 3, MaxReply: c.opt.MaxReply})
 	if err != nil || n.id == "" {
 		return conn, err
 	}
@@ -100,10 +100,8 @@ func (c *Cache) openMuxConn(n node, tracks bool) (*muxConn, error) {
 
 // prepare selects the database, reads the clock and turns tracking on.
 func (m *muxConn) prepare(ctx context.Context, conn *Conn) error {
-	if db := m.cache.opt.DB; db != 0 {
-		if _, err := conn.Do(ctx, "SELECT", strconv.Itoa(db)); err != nil {
-			return fmt.Errorf("select database %d: %w", db, err)
-		}
+	if err := conn.selectDB(ctx, m.cache.opt.DB); err != nil {
+		return err
 	}
 	k := m.ping()
 	k.sent = uptime()
@@ -202,10 +200,10 @@ func (m *muxConn) run(conn *Conn) {
 	parts.Go(func() { m.fail(m.read(conn)) })
 	parts.Go(func() { m.fail(m.watchdog()) })
 	<-m.alive.Done()
-	if tcp, ok := m.nc.(*net.TCPConn); ok && m.inFlight.Load() > 0 {
+	if tcp, ok := conn.socket.(*net.TCPConn); ok && m.inFlight.Load() > 0 {
 		_ = tcp.SetLinger(0) // stop the kernel from delivering abandoned requests
 	}
-	_ = m.nc.Close()
+	_ = conn.socket.Close()
 	parts.Wait()
 	if m.tracks {
 		m.cache.local.dropAll()
@@ -351,7 +349,7 @@ func (m *muxConn) watchdog() error {
 func (m *muxConn) probe(within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(m.alive, within)
 	defer cancel()
-	conn, err := Dial(ctx, m.node.addr, Options{MaxReply: maxLine})
+	conn, err := Dial(ctx, m.node.addr, Options{TLSConfig: m.cache.opt.TLSConfig, MaxReply: maxLine})
 	if err != nil {
 		return false
 	}

@@ -102,6 +102,11 @@ func (ln *listener) acceptOne() (fd int, sa unix.Sockaddr, err error) {
 
 // accepted hands a new connection to its loop; l is the calling one.
 func (g *Group) accepted(l *Loop, ln *listener, fd int, sa unix.Sockaddr) {
+	if ln.tls != nil {
+		setTCPOptions(fd, time.Duration(g.keepAlive.Load()))
+		g.handshake(ln, &acceptedSocket{os.NewFile(uintptr(fd), "tcp"), ln.addr, net.TCPAddrFromAddrPort(addrPortOfSockaddr(sa))})
+		return
+	}
 	target := g.pick()
 	c := &Conn{loop: target, ln: ln, isUnix: ln.path != "", sock: sock{fd: int32(fd)}}
 	if !c.isUnix {

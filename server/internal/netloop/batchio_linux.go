@@ -108,7 +108,7 @@ func (b *batchIO) result(at int) (buf []byte, n int, errno syscall.Errno, done b
 // keep saves the input read from a connection that has since been paused, and reports whether there was any.
 func (b *batchIO) keep(c *Conn, at int) bool {
 	buf, n, _, _ := b.result(at)
-	if n == 0 || !c.paused {
+	if n == 0 || !c.paused || c.IsTLS() {
 		return false
 	}
 	b.kept = append(b.kept, keptRead{c, append([]byte(nil), buf[:n]...)})
@@ -122,13 +122,13 @@ func (b *batchIO) keeps(c *Conn) bool {
 			return true
 		}
 	}
-	return false
+	return c.sock.tls.buffered()
 }
 
 // resumed schedules another batch if c has saved input.
 func (b *batchIO) resumed(c *Conn) {
 	if b.keeps(c) {
-		c.loop.postAlways(func() {})
+		c.loop.poll.hasInput = true
 	}
 }
 
@@ -149,6 +149,18 @@ func (b *batchIO) deliverKept() {
 	}
 }
 
+// nextBatchedWrite returns the bytes to send for nextWrite, or nil if that may take several system calls.
+func (c *Conn) nextBatchedWrite() []byte {
+	p := c.nextWrite()
+	switch t := c.sock.tls; {
+	case t == nil:
+		return p
+	case len(p) == 0 || len(p) > tlsChunk || t.out != nil:
+		return nil
+	}
+	return c.records(p)
+}
+
 func (p *poller) flush(list []*Conn) {
 	m := &p.batch
 	for len(list) > 0 {
@@ -159,7 +171,7 @@ func (p *poller) flush(list []*Conn) {
 			if m.ring == nil || c.closed {
 				continue
 			}
-			if p := c.nextWrite(); len(p) > 0 {
+			if p := c.nextBatchedWrite(); len(p) > 0 {
 				m.ring.add(uringSend, c.sock.fd, p, unix.MSG_NOSIGNAL, i)
 			}
 		}
@@ -170,7 +182,11 @@ func (p *poller) flush(list []*Conn) {
 			case m.written[i] == notDone:
 				c.flush()
 			default:
-				c.wrote(splitResult(m.written[i]))
+				n, errno := splitResult(m.written[i])
+				if c.IsTLS() {
+					n = c.sentRecords(n, tlsChunk)
+				}
+				c.wrote(n, errno)
 				c.flushed(true)
 			}
 		}

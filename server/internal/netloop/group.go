@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/loglimit"
+	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
 // A Group is a set of loops and the listeners that they share. It is safe for concurrent use.
@@ -20,6 +21,8 @@ type Group struct {
 	loops     []*Loop
 	keepAlive atomic.Int64 // TCP keepalive of new connections, as a time.Duration
 	watched   watchSet
+
+	handshakes *tlsconn.Acceptor
 
 	ticks *clock.Periodic // aligns the ticks of idle loops with the process's other periodic work
 
@@ -53,6 +56,7 @@ func New(opts Options) (*Group, error) {
 	}
 	g := &Group{opts: opts, log: cmp.Or(opts.Logger, slog.Default())}
 	g.keepAlive.Store(int64(opts.KeepAlive))
+	g.handshakes = tlsconn.NewAcceptor(tlsconn.AcceptorOptions{MaxPending: opts.MaxHandshakes, NotTLSReply: opts.NotTLSReply, Logger: g.log})
 	g.listeners.Store(new([]*listener))
 	if err := g.watched.open(); err != nil {
 		return nil, err
@@ -98,6 +102,7 @@ func (g *Group) Close() {
 	g.mu.Unlock()
 	if first {
 		g.CloseListeners()
+		g.handshakes.Close()
 		g.ticks.Stop()
 		for _, l := range g.loops {
 			l.stop()

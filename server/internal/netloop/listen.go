@@ -2,6 +2,7 @@ package netloop
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,6 +23,8 @@ type listener struct {
 	path      string      // file name of a unix socket; "" for TCP
 	file      os.FileInfo // identifies the socket file that this listener created, or nil
 
+	tls func() *tls.Config // nil for plaintext
+
 	// mu keeps the descriptor from being closed and reused during an accept. No other lock is acquired under it.
 	mu struct {
 		sync.Mutex
@@ -32,12 +35,14 @@ type listener struct {
 
 // ListenTCP accepts connections to addr ("host:port"; port 0 chooses one) and returns the address listened on. It may
 // be called for several addresses.
-func (g *Group) ListenTCP(addr string) (net.Addr, error) { return g.listenTCP(addr, false) }
+func (g *Group) ListenTCP(addr string) (net.Addr, error) { return g.listenTCP(addr, &listener{}) }
 
 // ListenSecondary is like ListenTCP, but [Conn.Secondary] is true for its connections.
-func (g *Group) ListenSecondary(addr string) (net.Addr, error) { return g.listenTCP(addr, true) }
+func (g *Group) ListenSecondary(addr string) (net.Addr, error) {
+	return g.listenTCP(addr, &listener{secondary: true})
+}
 
-func (g *Group) listenTCP(addr string, secondary bool) (net.Addr, error) {
+func (g *Group) listenTCP(addr string, ln *listener) (net.Addr, error) {
 	// Multipath TCP, the default of package net, slows every read and write and does not help a cache.
 	lc := net.ListenConfig{KeepAlive: -1}
 	lc.SetMultipathTCP(false)
@@ -45,7 +50,7 @@ func (g *Group) listenTCP(addr string, secondary bool) (net.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln := &listener{addr: nl.Addr(), secondary: secondary}
+	ln.addr = nl.Addr()
 	if err := g.serve(ln, nl); err != nil {
 		return nil, err
 	}
@@ -112,6 +117,21 @@ func (g *Group) CloseListeners() {
 	for _, ln := range *g.listeners.Load() {
 		ln.close()
 	}
+}
+
+// CloseListener stops accepting on an address that a Listen method returned. Existing connections stay open.
+func (g *Group) CloseListener(addr net.Addr) {
+	for _, ln := range *g.listeners.Load() {
+		if ln.addr.String() == addr.String() {
+			ln.close()
+		}
+	}
+}
+
+func (ln *listener) isClosed() bool {
+	ln.mu.Lock()
+	defer ln.mu.Unlock()
+	return ln.mu.closed
 }
 
 func (ln *listener) close() {

@@ -174,21 +174,26 @@ func (l *Loop) post(fn func(), bound int) bool {
 	return true
 }
 
-// Adopt takes ownership of nc, a *net.TCPConn or *net.UnixConn with nothing buffered. h creates its handler, as
-// Options.NewConn does. On failure, or if the loop has stopped, nc is closed and h is never called. Adopt may be called
-// from any goroutine.
-func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) {
+// Adopt takes ownership of nc, a *net.TCPConn or *net.UnixConn with nothing buffered, or a *tlsconn.Conn over one after
+// its handshake. h creates its handler, as Options.NewConn does. On failure, or if the loop has stopped, nc is closed
+// and h is never called. Adopt may be called from any goroutine.
+func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) { l.adopt(nc, nil, h) }
+
+// adopt is Adopt for a connection from ln, which may be nil. It reports whether the loop got the connection.
+func (l *Loop) adopt(nc net.Conn, ln *listener, h func(*Conn) Handler) bool {
 	s, err := detach(nc)
 	if err != nil {
 		nc.Close()
 		l.group.notServed(addrString(nc.RemoteAddr()), err)
-		return
+		return false
 	}
 	remote, isUnix := addrPortOf(nc.RemoteAddr())
-	c := &Conn{loop: l, sock: s, remote: remote, isUnix: isUnix}
+	c := &Conn{loop: l, ln: ln, sock: s, remote: remote, isUnix: isUnix}
 	if !l.postAlways(func() { l.open(c, h) }) {
 		c.sock.discard()
+		return false
 	}
+	return true
 }
 
 func (l *Loop) open(c *Conn, newHandler func(*Conn) Handler) {
@@ -277,7 +282,7 @@ func (l *Loop) nextEvent() time.Duration {
 
 // pending reports whether there is work other than I/O events.
 func (l *Loop) pending() bool {
-	return l.runningPos < len(l.running) || l.posted.Load() > 0 || len(l.dirty) > 0 || len(l.dead) > 0
+	return l.runningPos < len(l.running) || l.posted.Load() > 0 || len(l.dirty) > 0 || len(l.dead) > 0 || l.poll.pending()
 }
 
 func (l *Loop) readClock() {

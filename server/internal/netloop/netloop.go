@@ -19,6 +19,9 @@
 // On Linux a loop uses epoll (poll_linux.go), and io_uring where available to batch reads and writes
 // (batchio_linux.go). Elsewhere, a goroutine per connection feeds the loop (poll_portable.go), which is simple but
 // slower. The build tag front_portable selects that transport on Linux too, for tests.
+//
+// Handlers see only plaintext. A TLS handshake runs on a goroutine (tls.go). Afterwards, records are encrypted and
+// decrypted on the loop (tls_linux.go), or by the portable transport's goroutines.
 package netloop
 
 import (
@@ -121,6 +124,13 @@ type Options struct {
 
 	// KeepAlive is the TCP keepalive time of accepted connections; 0 disables it. See Group.SetKeepAlive.
 	KeepAlive time.Duration
+
+	// MaxHandshakes limits the TLS handshakes in progress, each of which has a descriptor; 0 means
+	// tlsconn.MaxHandshakes.
+	MaxHandshakes int
+
+	// NotTLSReply is sent to a client that sends plaintext to a TLS listener.
+	NotTLSReply string
 
 	// Origin is the zero point of Loop.Mono, by default the process start. Clocks compared with Mono must share it.
 	Origin time.Time

@@ -57,6 +57,8 @@ type poller struct {
 	buf         []byte // the shared read buffer
 	batch       batchIO
 	lowPriority lowPrioritySet
+	tls         tlsLoop
+	hasInput    bool // input that has left its socket awaits the next batch
 
 	watch watchState
 
@@ -147,11 +149,16 @@ func (p *poller) wait(l *Loop, timeout time.Duration) {
 }
 
 func (p *poller) noEvents() bool { return p.ready == 0 }
+func (p *poller) pending() bool  { return p.hasInput }
 
 // dispatch handles the events of a batch.
 func (p *poller) dispatch(l *Loop) {
 	p.watch.begin(l, p.events[:p.ready])
+	p.hasInput = false
 	p.batch.deliverKept()
+	if len(p.tls.ready) > 0 {
+		p.tls.deliverBuffered()
+	}
 	p.serve(l, p.events[:p.ready])
 	p.watch.end()
 	if p.lowPriority.ready {
@@ -211,6 +218,8 @@ func (p *poller) tick(l *Loop) {
 
 // sock is the descriptor of a Conn.
 type sock struct {
+	tls *tlsState // nil for plaintext
+
 	fd          int32
 	interest    uint32 // the requested epoll events; 0 = not registered
 	lowPriority bool   // registered in poller.lowPriority
@@ -250,6 +259,7 @@ func (s *sock) localAddr() string {
 // register puts the connection into its loop's epoll set.
 func (c *Conn) register() error {
 	c.sock.host = hostBit(c.RemoteIP())
+	c.scheduleBuffered()
 	return c.control(unix.EPOLL_CTL_ADD, unix.EPOLLIN)
 }
 
@@ -260,6 +270,9 @@ func (c *Conn) release() {
 		_ = unix.EpollCtl(c.epollSet(), unix.EPOLL_CTL_DEL, int(c.sock.fd), nil) // it is in the set: this cannot fail
 	}
 	c.syncWatch(0)
+	if c.IsTLS() {
+		c.releaseTLS()
+	}
 	c.sock.gone = true
 	unix.Close(int(c.sock.fd))
 }
@@ -268,7 +281,7 @@ func (c *Conn) release() {
 func (c *Conn) updateInterest() {
 	var events uint32
 	switch {
-	case c.canRead():
+	case c.canRead() || c.readsAhead():
 		events = unix.EPOLLIN
 	case !c.sock.halfClosed && !c.closing && !c.eof:
 		events = unix.EPOLLRDHUP
@@ -303,6 +316,7 @@ func (c *Conn) control(op int, events uint32) error {
 func (c *Conn) resumed() {
 	c.updateInterest()
 	c.loop.poll.batch.resumed(c)
+	c.scheduleBuffered()
 }
 
 // handleEvent handles one epoll event. at is its index in the batched read.
@@ -318,7 +332,7 @@ func (c *Conn) handleEvent(events uint32, at int) {
 	}
 	switch {
 	case c.closed:
-	case c.canRead():
+	case c.canRead() || c.readsAhead():
 		// Read on a hangup too, because earlier input may remain.
 		if readable(events) && !c.loop.poll.batch.keeps(c) {
 			c.read(at)
@@ -350,7 +364,7 @@ func readable(events uint32) bool { return events&^unix.EPOLLOUT != 0 }
 func (c *Conn) read(at int) {
 	if buf, n, errno, done := c.loop.poll.batch.result(at); done {
 		c.received(buf, n, errno)
-		if n < len(buf) || !c.canRead() {
+		if n < len(buf) || !c.canRead() || c.sock.tls.buffered() {
 			return
 		}
 	}
@@ -358,16 +372,19 @@ func (c *Conn) read(at int) {
 		buf := c.limitRead(c.loop.poll.buf)
 		n, errno := rawRecv(c.sock.fd, buf)
 		c.received(buf, n, errno)
-		if !c.long || reads == longReads || n < len(buf) || !c.canRead() {
+		if !c.long || reads == longReads || n < len(buf) || !c.canRead() || c.sock.tls.buffered() {
 			return
 		}
 	}
 }
 
-// limitRead truncates buf under ReadShort.
+// limitRead truncates buf under ReadShort, and for reading ahead.
 func (c *Conn) limitRead(buf []byte) []byte {
-	if c.short {
+	switch {
+	case c.short:
 		return buf[:ShortRead]
+	case c.paused:
+		return buf[:tlsReadAhead]
 	}
 	return buf
 }
@@ -375,6 +392,8 @@ func (c *Conn) limitRead(buf []byte) []byte {
 // received handles the result of a read.
 func (c *Conn) received(buf []byte, n int, errno syscall.Errno) {
 	switch {
+	case c.IsTLS() && errno == 0:
+		c.receivedRecords(buf[:n])
 	case n > 0:
 		c.deliver(buf[:n])
 	case errno == unix.EAGAIN || errno == unix.EINTR:
@@ -397,8 +416,16 @@ func (c *Conn) handleEOF() {
 func (c *Conn) handleHalfClose() {
 	var b [1]byte
 	n, _, err := unix.Recvfrom(int(c.sock.fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-	if n == 0 && err == nil {
+	if n == 0 && err == nil && !c.sock.tls.buffered() {
 		c.handleEOF()
+		return
+	}
+	c.notifyHalfClose()
+}
+
+// notifyHalfClose tells the handler, once, that the unread input is the last.
+func (c *Conn) notifyHalfClose() {
+	if c.sock.halfClosed || c.eof {
 		return
 	}
 	c.sock.halfClosed = true

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
 // The portable transport uses one reader goroutine per connection and one goroutine per write, which post their results
@@ -46,6 +47,7 @@ func (p *poller) open() error {
 func (p *poller) close()            { p.timer.Stop() }
 func (p *poller) start() func()     { return func() {} }
 func (p *poller) noEvents() bool    { return true }
+func (p *poller) pending() bool     { return false }
 func (p *poller) dispatch(*Loop)    {}
 func (p *poller) tick(*Loop)        {}
 func (p *poller) idle() bool        { return false }
@@ -132,6 +134,7 @@ func (p *poller) wait(l *Loop, timeout time.Duration) {
 // sock is the net.Conn of a Conn, and its I/O in flight.
 type sock struct {
 	nc        net.Conn
+	tls       *tlsconn.Conn // nc, if it is encrypted
 	next      chan struct{} // tells the reader that its buffer is free; closed on release
 	got       []byte        // input not yet delivered to the handler
 	err       error         // the reader's final error
@@ -143,7 +146,8 @@ type sock struct {
 func detach(nc net.Conn) (sock, error) {
 	switch nc.LocalAddr().(type) {
 	case *net.TCPAddr, *net.UnixAddr:
-		return sock{nc: nc}, nil
+		tc, _ := nc.(*tlsconn.Conn)
+		return sock{nc: nc, tls: tc}, nil
 	}
 	return sock{}, errors.New("neither a TCP nor a unix connection")
 }
@@ -200,7 +204,7 @@ func (c *Conn) arrived() {
 	}
 	switch {
 	case len(s.got) > 0 || s.err == nil || c.closed:
-	case errors.Is(s.err, io.EOF):
+	case errors.Is(s.err, io.EOF), errors.Is(s.err, io.ErrUnexpectedEOF): // the latter within a TLS record
 		// Flush the remaining output, subject to FlushTimeout.
 		if !c.notifyEOF() {
 			c.CloseAfterFlush()
@@ -327,14 +331,18 @@ func (g *Group) accept(ln *listener, _ int) error {
 }
 
 func (g *Group) accepted(ln *listener, nc net.Conn) {
-	l := g.pick()
-	c := &Conn{loop: l, ln: ln, sock: sock{nc: nc}}
-	c.remote, c.isUnix = addrPortOf(nc.RemoteAddr())
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if d := time.Duration(g.keepAlive.Load()); d > 0 {
 			tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: d, Interval: max(time.Second, d/3), Count: 3})
 		}
 	}
+	if ln.tls != nil {
+		g.handshake(ln, nc)
+		return
+	}
+	l := g.pick()
+	c := &Conn{loop: l, ln: ln, sock: sock{nc: nc}}
+	c.remote, c.isUnix = addrPortOf(nc.RemoteAddr())
 	if !l.postAlways(func() { l.open(c, g.opts.NewConn) }) {
 		l.load.Add(-1)
 		nc.Close()

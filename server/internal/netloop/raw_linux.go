@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
 // rawEpollWait is epoll_wait(2) as a raw system call. It returns 0 on an error, which can only be EINTR.
@@ -67,8 +69,10 @@ func dupSocket(from any) (fd int, err error) {
 
 // detach takes the descriptor out of nc, and closes nc.
 func detach(nc net.Conn) (sock, error) {
-	switch nc.(type) {
-	case *net.TCPConn, *net.UnixConn:
+	switch nc := nc.(type) {
+	case *tlsconn.Conn:
+		return detachTLS(nc)
+	case *net.TCPConn, *net.UnixConn, *acceptedSocket:
 	default:
 		return sock{}, errors.New("neither a TCP nor a unix connection")
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // Acked returns the output offset (as in Produced) that the peer's TCP stack has acknowledged. It returns false if that
-// is unknown or the connection was reset, as happens on the first write after the peer closed its socket.
+// is unknown or the connection was reset, as happens on the first write after the peer closed its socket. With TLS,
+// the offset is too low by the overhead of the unacknowledged records.
 func (c *Conn) Acked() (upTo int64, ok bool) {
 	if c.closed {
 		return 0, false
@@ -21,7 +22,7 @@ func (c *Conn) Acked() (upTo int64, ok bool) {
 			return 0, false
 		}
 	}
-	return c.Written() - int64(left), true
+	return max(0, c.Written()-int64(left)), true
 }
 
 // Silence returns the time since the peer's last TCP acknowledgement, and whether one is outstanding. A peer that

@@ -32,15 +32,23 @@ func (c *Conn) write() {
 		return
 	}
 	if p := c.nextWrite(); len(p) > 0 {
-		c.wrote(rawSend(c.sock.fd, p))
+		c.wrote(c.send(p))
 	}
+}
+
+// send writes the next bytes of output without blocking, and returns how many count as written.
+func (c *Conn) send(p []byte) (n int, errno syscall.Errno) {
+	if c.IsTLS() {
+		return c.sendRecords(p)
+	}
+	return rawSend(c.sock.fd, p)
 }
 
 // WriteOnPanic makes a best-effort write of the output and p before a panic ends the process; c is unusable afterwards.
 // It does nothing if output is held, because nothing after a hold may be sent.
 func (c *Conn) WriteOnPanic(p []byte) {
 	if !c.closed && c.zeroCopy == nil && c.writableLen() == len(c.Out) {
-		_, _ = rawSend(c.sock.fd, append(c.Out[c.sent:], p...))
+		_, _ = c.send(append(c.Out[c.sent:], p...))
 	}
 }
 
@@ -159,7 +167,7 @@ func (c *Conn) flushZeroCopy() (all bool) {
 		}
 		n := 0
 		if some > 0 {
-			n = c.checkWrite(rawSend(c.sock.fd, p[:some]))
+			n = c.checkWrite(c.send(p[:some]))
 		}
 		buf.Parts[0], q.bytes, quota = p[n:], q.bytes-n, quota-n
 		if n < some || some == 0 {

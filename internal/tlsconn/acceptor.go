@@ -1,0 +1,268 @@
+package tlsconn
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/loglimit"
+)
+
+const (
+	// HandshakeTimeout limits an accepted connection's handshake, including its waits for CPU time.
+	HandshakeTimeout = 10 * time.Second
+
+	// MaxHandshakes is the default limit on handshakes in progress. Each has a descriptor and a goroutine. It is high
+	// enough for many connection pools that reconnect at once.
+	MaxHandshakes = 4096
+
+	// maxHandshakeInput limits the bytes that one handshake reads, and maxTotalInput those of all in progress. A typical
+	// client sends 2 KB, and its certificate chain.
+	maxHandshakeInput = 64 << 10
+	maxTotalInput     = 16 << 20
+
+	// procsPerPermit is the number of Ps for each handshake that may compute. The rest stay free for event loops and
+	// lease renewals.
+	procsPerPermit = 4
+
+	// ipv6SourceBits is the prefix length that counts as one source, because a host usually controls a whole /64.
+	ipv6SourceBits = 64
+)
+
+var (
+	errTimeout  = errors.New("the handshake timed out")
+	errEvicted  = errors.New("too many handshakes are in progress")
+	errTooLarge = errors.New("the handshake is larger than 64KB")
+	errNoConfig = errors.New("no certificate is loaded")
+)
+
+// AcceptorOptions configures an Acceptor. The zero value is valid.
+type AcceptorOptions struct {
+	MaxPending  int          // limit on handshakes in progress; 0 means MaxHandshakes
+	NotTLSReply string       // sent in plaintext to a client that does not speak TLS
+	Logger      *slog.Logger // nil means slog.Default()
+}
+
+// Stats counts an Acceptor's handshakes by outcome. A client that leaves without sending a byte has no outcome.
+type Stats struct {
+	Pending   int64 // in progress now
+	Completed int64
+	Failed    int64 // rejected by either side, or not TLS
+	TimedOut  int64
+	Evicted   int64 // closed to stay within the limits on number and memory
+}
+
+// An Acceptor runs the handshakes of untrusted clients, and limits their duration, number, memory and CPU time. At a
+// limit it evicts a handshake instead of refusing the new one, so that stalled clients cannot lock others out.
+type Acceptor struct {
+	opts    AcceptorOptions
+	permits chan struct{} // has an element for each handshake that is computing
+	wg      sync.WaitGroup
+	logs    [failureKinds]loglimit.Limiter
+
+	// mu also guards each handshake's input, and each source's count. Only contexts are locked under it.
+	mu struct {
+		sync.Mutex
+		pending []*handshake // oldest first
+		sources map[netip.Prefix]*source
+		input   int // sum over pending
+		stats   Stats
+		closed  bool
+	}
+}
+
+// source is a host with handshakes in progress.
+type source struct {
+	prefix netip.Prefix
+	count  int
+}
+
+// handshake is the state of one connection in an Acceptor.
+type handshake struct {
+	acceptor *Acceptor
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	source   *source     // nil once removed from the pending ones
+	input    int         // bytes read
+	active   atomic.Bool // has a permit or waits for one, rather than for the peer
+}
+
+// NewAcceptor returns an Acceptor. It starts no goroutine.
+func NewAcceptor(opts AcceptorOptions) *Acceptor {
+	opts.MaxPending = cmp.Or(opts.MaxPending, MaxHandshakes)
+	opts.Logger = cmp.Or(opts.Logger, slog.Default())
+	a := &Acceptor{opts: opts, permits: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/procsPerPermit))}
+	a.mu.sources = map[netip.Prefix]*source{}
+	return a
+}
+
+// Accept runs the handshake of nc on a new goroutine, which calls established on success, and otherwise closes nc.
+func (a *Acceptor) Accept(nc net.Conn, config func() *tls.Config, established func(*Conn)) {
+	if !a.start(sourceOf(nc.RemoteAddr()), func(h *handshake) {
+		c, err := h.run(nc, config())
+		if a.finish(h, nc, err); err != nil {
+			nc.Close()
+			return
+		}
+		established(c)
+	}) {
+		nc.Close()
+	}
+}
+
+// start registers a handshake and starts its goroutine, unless the Acceptor is closed.
+func (a *Acceptor) start(from netip.Prefix, run func(*handshake)) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.closed {
+		return false
+	}
+	if len(a.mu.pending) >= a.opts.MaxPending {
+		a.evict((*handshake).crowding)
+	}
+	h := &handshake{acceptor: a, source: a.mu.sources[from]}
+	h.ctx, h.cancel = context.WithCancelCause(context.Background())
+	if h.source == nil {
+		h.source = &source{prefix: from}
+		a.mu.sources[from] = h.source
+	}
+	h.source.count++
+	a.mu.pending = append(a.mu.pending, h)
+	a.wg.Go(func() { run(h) })
+	return true
+}
+
+// evict aborts the oldest handshake with the highest rank. The caller must hold a.mu.
+func (a *Acceptor) evict(rank func(*handshake) int) {
+	victim, highest := a.mu.pending[0], 0
+	for _, h := range a.mu.pending {
+		if r := rank(h); r > highest {
+			victim, highest = h, r
+		}
+	}
+	victim.cancel(errEvicted)
+	a.remove(victim)
+}
+
+// remove unregisters h, if it is registered. The caller must hold a.mu.
+func (a *Acceptor) remove(h *handshake) {
+	if h.source == nil {
+		return
+	}
+	i := slices.Index(a.mu.pending, h)
+	a.mu.pending = slices.Delete(a.mu.pending, i, i+1)
+	a.mu.input -= h.input
+	if h.source.count--; h.source.count == 0 {
+		delete(a.mu.sources, h.source.prefix)
+	}
+	h.source = nil
+}
+
+// finish unregisters h, and counts and logs its outcome.
+func (a *Acceptor) finish(h *handshake, nc net.Conn, err error) {
+	h.cancel(nil)
+	a.mu.Lock()
+	a.remove(h)
+	switch stats := &a.mu.stats; {
+	case err == nil:
+		stats.Completed++
+	case errors.Is(err, errTimeout):
+		stats.TimedOut++
+	case errors.Is(err, errEvicted):
+		stats.Evicted++
+	case a.mu.closed, h.input == 0 && !errors.Is(err, errNoConfig):
+		err = nil // a shutdown, or a TCP health check
+	default:
+		stats.Failed++
+	}
+	a.mu.Unlock()
+	if err != nil {
+		a.explain(nc, err)
+	}
+}
+
+// Stats returns the current counts.
+func (a *Acceptor) Stats() Stats {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	stats := a.mu.stats
+	stats.Pending = int64(len(a.mu.pending))
+	return stats
+}
+
+// Close aborts the handshakes in progress, waits for their goroutines, and refuses new ones.
+func (a *Acceptor) Close() {
+	a.mu.Lock()
+	a.mu.closed = true
+	for _, h := range a.mu.pending {
+		h.cancel(net.ErrClosed)
+	}
+	a.mu.Unlock()
+	a.wg.Wait()
+}
+
+func (h *handshake) run(nc net.Conn, config *tls.Config) (*Conn, error) {
+	if config == nil {
+		return nil, errNoConfig
+	}
+	defer time.AfterFunc(HandshakeTimeout, func() { h.cancel(errTimeout) }).Stop()
+	c := Server(nc, config)
+	c.codec.transport.limits = h
+	return c, c.HandshakeContext(h.ctx)
+}
+
+// crowding ranks h for eviction: first by how many handshakes its source has, then by whether it waits for the peer.
+func (h *handshake) crowding() int {
+	if h.active.Load() {
+		return 2 * h.source.count
+	}
+	return 2*h.source.count + 1
+}
+
+// compute accounts for n bytes of input, and waits for a permit to process them.
+func (h *handshake) compute(n int) error {
+	a := h.acceptor
+	a.mu.Lock()
+	if h.input += n; h.source != nil {
+		for a.mu.input += n; a.mu.input > maxTotalInput; {
+			a.evict(func(h *handshake) int { return h.input })
+		}
+	}
+	a.mu.Unlock()
+	if h.input > maxHandshakeInput {
+		return errTooLarge
+	}
+	h.active.Store(true)
+	select {
+	case a.permits <- struct{}{}:
+		return nil
+	case <-h.ctx.Done():
+		h.active.Store(false)
+		return context.Cause(h.ctx)
+	}
+}
+
+// awaitPeer returns the permit, if h has one. It precedes all I/O, so that a stalled peer holds none.
+func (h *handshake) awaitPeer() {
+	if h.active.Swap(false) {
+		<-h.acceptor.permits
+	}
+}
+
+func sourceOf(addr net.Addr) netip.Prefix {
+	tcp, ok := addr.(*net.TCPAddr)
+	if !ok {
+		return netip.Prefix{}
+	}
+	ip := tcp.AddrPort().Addr().Unmap()
+	return netip.PrefixFrom(ip, min(ip.BitLen(), ipv6SourceBits)).Masked()
+}

@@ -2,7 +2,6 @@ package netloop
 
 import (
 	"context"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -170,28 +169,6 @@ func (l *Loop) post(fn func(), bound int) bool {
 	// lock keeps the poller's descriptor from being closed and reused meanwhile.
 	if l.asleep.Load() && l.asleep.CompareAndSwap(true, false) {
 		l.poll.wake()
-	}
-	return true
-}
-
-// Adopt takes ownership of nc, a *net.TCPConn or *net.UnixConn with nothing buffered, or a *tlsconn.Conn over one after
-// its handshake. h creates its handler, as Options.NewConn does. On failure, or if the loop has stopped, nc is closed
-// and h is never called. Adopt may be called from any goroutine.
-func (l *Loop) Adopt(nc net.Conn, h func(*Conn) Handler) { l.adopt(nc, nil, h) }
-
-// adopt is Adopt for a connection from ln, which may be nil. It reports whether the loop got the connection.
-func (l *Loop) adopt(nc net.Conn, ln *listener, h func(*Conn) Handler) bool {
-	s, err := detach(nc)
-	if err != nil {
-		nc.Close()
-		l.group.notServed(addrString(nc.RemoteAddr()), err)
-		return false
-	}
-	remote, isUnix := addrPortOf(nc.RemoteAddr())
-	c := &Conn{loop: l, ln: ln, sock: s, remote: remote, isUnix: isUnix}
-	if !l.postAlways(func() { l.open(c, h) }) {
-		c.sock.discard()
-		return false
 	}
 	return true
 }
@@ -403,6 +380,9 @@ func (l *Loop) reap() {
 			c.handler = nil
 		}
 		c.release()
+		if c.sock.onRelease != nil {
+			c.sock.onRelease()
+		}
 		c.releaseZeroCopy()
 		l.pool.put(c.Out)
 		c.Out, c.sent = nil, 0

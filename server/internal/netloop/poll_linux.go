@@ -218,7 +218,8 @@ func (p *poller) tick(l *Loop) {
 
 // sock is the descriptor of a Conn.
 type sock struct {
-	tls *tlsState // nil for plaintext
+	tls       *tlsState // nil for plaintext
+	onRelease func()    // see Revocable; may be nil
 
 	fd          int32
 	interest    uint32 // the requested epoll events; 0 = not registered

@@ -135,6 +135,7 @@ func (p *poller) wait(l *Loop, timeout time.Duration) {
 type sock struct {
 	nc        net.Conn
 	tls       *tlsconn.Conn // nc, if it is encrypted
+	onRelease func()        // see Revocable; may be nil
 	next      chan struct{} // tells the reader that its buffer is free; closed on release
 	got       []byte        // input not yet delivered to the handler
 	err       error         // the reader's final error

@@ -34,7 +34,7 @@ func (g *Group) handshake(ln *listener, nc net.Conn) {
 	g.handshakes.Accept(nc, ln.tls, func(tc *tlsconn.Conn) {
 		if ln.isClosed() {
 			tc.Close()
-		} else if l := g.pick(); !l.adopt(tc, ln, g.opts.NewConn) {
+		} else if l := g.pick(); !l.adopt(tc, ln, g.opts.NewConn, nil) {
 			l.load.Add(-1)
 		}
 	})

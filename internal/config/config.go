@@ -57,6 +57,8 @@ type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
 	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
 	HTTPDisabled bool `kong:"-"`
+	// UserLines holds the config file's user lines, in the syntax of an ACL file. It contains password hashes.
+	UserLines string `kong:"-"`
 
 	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start,common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, a single node serves only --unixsocket."`
 	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words,common" placeholder:"ADDR,..." help:"Addresses to listen on, or * for all. The cluster bus uses the first."`
@@ -106,8 +108,11 @@ type Config struct {
 	StreamEntries int  `name:"stream-node-max-entries" group:"encodings" default:"100" range:"0 2147483647" conf:"clusterwide" help:"Maximum number of entries in one chunk of a stream. 0 means no limit."`
 	HLLSparse     Size `name:"hll-sparse-max-bytes" group:"encodings" default:"3000" range:"0 16mb" conf:"clusterwide" help:"Maximum size of a HyperLogLog with the sparse encoding, in bytes."`
 
-	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password that clients must send with AUTH or HELLO. Prefer --requirepass-file: flags are briefly visible in the process list."`
+	RequirePass       string `name:"requirepass" group:"security" default:"" conf:"secret" placeholder:"PASSWORD" help:"Password of the default user, until ACL changes that user. Prefer --requirepass-file: flags are briefly visible in the process list."`
 	RequirePassFile   string `name:"requirepass-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the client password from FILE at startup."`
+	ACLFile           string `name:"aclfile" group:"security" default:"" conf:"immutable" placeholder:"FILE" help:"Read ACL users from FILE. They apply if the cluster has no users yet, on ACL LOAD, or when all nodes start with the same changed file. A relative path starts at --dir, if that is set."`
+	ACLPubsubDefault  string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`
+	ACLLogMaxLen      int    `name:"acllog-max-len" group:"security" default:"128" conf:"clusterwide" help:"Maximum number of entries in ACL LOG."`
 	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`
 	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the cluster secret from FILE at startup. Nodes that bind a non-loopback address need one, to authenticate each other."`
 	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
@@ -144,13 +149,12 @@ type Config struct {
 	RedisReplication `why:"The cluster places and syncs replicas automatically."`
 	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
 	RedisTLS         `why:"Connections are not encrypted."`
-	RedisCommands    `why:"ACLs and modules are not supported, and RESTORE always validates its payload."`
+	RedisCommands    `why:"Modules are not supported, and RESTORE always validates its payload."`
 	RedisMemory      `why:"Nodes have their own memory management."`
 	RedisProcess     `why:"These are fixed, or left to the operating system or service manager."`
 
 	SlotStats      YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
 	AppendOnly     YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"persistence is not supported" help:"Always no."`
-	ACLFile        string `name:"aclfile" hidden:"" default:"" only:"" only-why:"ACLs are not supported; set the default user's password with requirepass" conf:"immutable" help:"Always empty."`
 	ReplicaOf      string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
 	TLSPort        int    `name:"tls-port" hidden:"" default:"0" only:"0" only-why:"TLS is not supported" help:"Always 0."`
 	TLSCluster     YesNo  `name:"tls-cluster" hidden:"" default:"no" only:"no" only-why:"TLS is not supported" help:"Always no."`

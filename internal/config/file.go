@@ -22,7 +22,7 @@ const (
 type Line struct {
 	Number int    // line number in the file, from 1
 	Name   string // lowercase setting name, "include", "user", or one of newerIgnored
-	Value  string // arguments joined by spaces; for "user", the password hashes
+	Value  string // arguments joined by spaces; for "user", a line of an ACL file
 }
 
 // include is the directive that inserts another file.
@@ -103,8 +103,8 @@ func parseLine(row string, suggest, rewritten bool) (l Line, warning string, err
 	s := lookup(name)
 	switch {
 	case name == userLine && len(words) > 1:
-		hashes, err := parseUser(words[1:], rewritten)
-		return Line{Name: name, Value: strings.Join(hashes, " ")}, "", err
+		line, err := parseUser(words[1:], rewritten)
+		return Line{Name: name, Value: line}, "", err
 	case s == nil && len(words) > 1 && slices.Contains(newerIgnored, name):
 		return Line{Name: name, Value: value}, ignoredWarning(name, value), nil
 	case refusedDirectives[name] != "" && len(words) > 1:

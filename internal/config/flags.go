@@ -75,7 +75,7 @@ func parseWith(args []string, env envReader, description, version string, stdout
 		err = cli.readSecrets()
 	}
 	if err == nil {
-		err = checkUserPassword(strings.Fields(given.values[userLine]), given.filePassword, cli.RequirePass)
+		err = cli.resolveUsers(given.values[userLine], given.filePassword)
 	}
 	if err == nil {
 		err = cli.checkSocketGroup(given.values["unixsocketgroup"])

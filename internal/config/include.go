@@ -81,6 +81,8 @@ func (r *fileReader) read(path string, depth int) error {
 			}
 			if s := lookup(l.Name); s != nil {
 				l.Value = s.combine(had, l.Value, false)
+			} else if l.Name == userLine {
+				l.Value = had + "\n" + l.Value
 			}
 		}
 		r.values[l.Name] = l.Value

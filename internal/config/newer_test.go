@@ -31,41 +31,46 @@ func warnings(c *Config) string {
 	return text.String()
 }
 
-// The user line from CONFIG REWRITE is accepted unless it is stricter than what the node enforces.
+// A user line defines a user, unless it is the one from CONFIG REWRITE and only repeats requirepass.
 func TestUserLine(t *testing.T) {
 	withHash := "user default on sanitize-payload #" + passwordHash("s3cret") + " ~* &* +@all\n"
 	for _, tc := range []struct {
 		text string
 		args []string
-		want error
+		want int // lines kept
 	}{
-		{"user default on nopass ~* +@all\n" + rewriteMarker, nil, nil},
-		{"user default on nopass ~* &* +@all", nil, nil},
-		{"user default on nopass sanitize-payload ~* &* alldbs +@all", nil, nil},
-		{"requirepass s3cret\n" + withHash, nil, nil},
-		{withHash + "requirepass s3cret", nil, nil},
-		{"requirepass s3cret\nuser default on >s3cret allkeys allchannels allcommands", nil, nil},
-		{"requirepass s3cret\n" + withHash, []string{"--requirepass", "newer"}, nil},
-		{withHash, []string{"--requirepass", "s3cret"}, nil},
+		{"user default on nopass ~* +@all\n" + rewriteMarker, nil, 0},
+		{"user default on nopass ~* &* +@all", nil, 0},
+		{"user default on nopass sanitize-payload ~* &* alldbs +@all", nil, 0},
+		{"requirepass s3cret\n" + withHash, nil, 0},
+		{withHash + "requirepass s3cret", nil, 0},
+		{"requirepass s3cret\nuser default on >s3cret allkeys allchannels allcommands", nil, 0},
+		{"requirepass s3cret\n" + withHash, []string{"--requirepass", "newer"}, 0},
+		{withHash, []string{"--requirepass", "s3cret"}, 0},
 
-		{withHash, nil, errUserPass},
-		{"requirepass revoked\n" + withHash, nil, errUserPass},
-		{"requirepass s3cret\n" + withHash, []string{"--requirepass="}, errUserPass},
-		{"user default on >s3cret ~* &* +@all", nil, errUserPass},
-		{"user worker on nopass ~* &* +@all", nil, errOtherUser},
-		{"user default off nopass ~* &* +@all", nil, errUserRules},
-		{"user default on ~* &* +@all", nil, errUserRules},
-		{"user default on nopass ~app:* &* +@all", nil, errUserRules},
-		{"user default on nopass ~* +@all", nil, errUserRules},
-		{"user default on nopass ~* resetchannels +@all", nil, errUserRules},
-		{"user default on nopass ~* &* +@all -flushall", nil, errUserRules},
-		{"user default on nopass ~* &* db=0 +@all", nil, errUserRules},
-		{"user default on nopass ~* &*", nil, errUserRules},
+		{withHash, nil, 1},
+		{"requirepass revoked\n" + withHash, nil, 1},
+		{"requirepass s3cret\n" + withHash, []string{"--requirepass="}, 1},
+		{"user default on >s3cret ~* &* +@all", nil, 1},
+		{"user worker on nopass ~* &* +@all", nil, 1},
+		{"user default off nopass ~* &* +@all", nil, 1},
+		{"user default on ~* &* +@all", nil, 1},
+		{"user default on nopass ~app:* &* +@all", nil, 1},
+		{"user default on nopass ~* +@all", nil, 1},
+		{"user default on nopass ~* resetchannels +@all", nil, 1},
+		{"user default on nopass ~* &* +@all -flushall", nil, 1},
+		{"user default on nopass ~* &* db=0 +@all", nil, 1},
+		{"user default on nopass ~* &*", nil, 1},
+		{"user a on '>my s3cret' '<my s3cret'\nuser b '(+get ~k)'\n" + withHash, nil, 3},
+		{"user a on\nuser default on nopass ~* &* +@all", []string{"--requirepass", "s3cret"}, 1},
 	} {
-		_, err := parseText(t, tc.text, tc.args...)
-		if (err == nil) != (tc.want == nil) || err != nil && (!strings.HasSuffix(err.Error(), tc.want.Error()) || strings.Contains(err.Error(), "s3cret")) {
-			t.Errorf("%q %q: %v, want %v", tc.text, tc.args, err, tc.want)
+		c, err := parseText(t, tc.text, tc.args...)
+		if err != nil || strings.Count(c.UserLines, "user ") != tc.want || strings.Contains(c.UserLines, "s3cret") {
+			t.Errorf("%q %q: %q, %v; want %d lines", tc.text, tc.args, c.UserLines, err, tc.want)
 		}
+	}
+	if _, err := parseText(t, "user a on\naclfile users.acl"); err == nil || err.Error() != errUserBoth.Error() {
+		t.Errorf("user lines and an ACL file: %v", err)
 	}
 }
 

@@ -100,10 +100,8 @@ type RedisTLS struct {
 
 // RedisCommands holds the settings of unsupported Redis commands.
 type RedisCommands struct {
-	ACLPubsubDefault    string `name:"acl-pubsub-default" default:"resetchannels" enum:"allchannels,resetchannels"`
 	SanitizeDumpPayload string `name:"sanitize-dump-payload" default:"no" enum:"no,yes,clients"`
 	EnableModuleCommand string `name:"enable-module-command" default:"no" enum:"no,yes,local" conf:"immutable"`
-	ACLLogMaxLen        int    `name:"acllog-max-len" default:"128"`
 }
 
 // RedisMemory holds Redis's memory management settings.

@@ -36,6 +36,7 @@ type Entry struct {
 	Origin string // "client" or "dashboard"
 	Addr   string // remote address of the connection
 	Name   string // from CLIENT SETNAME
+	User   string // the ACL user; empty for the default user
 }
 
 // Log writes rate-limited audit lines. The zero value is ready for concurrent use.
@@ -59,7 +60,15 @@ func (l *Log) Record(to *slog.Logger, e *Entry, outcome Outcome, reason string) 
 	}
 	var attrs []slog.Attr
 	for _, a := range [][2]string{
-		{"action", e.Action}, {"target", e.Target}, {"args", e.Args}, {"origin", e.Origin}, {"addr", e.Addr}, {"name", e.Name}, {"outcome", string(outcome)}, {"err", reason},
+		{"action", e.Action},
+		{"target", e.Target},
+		{"args", e.Args},
+		{"origin", e.Origin},
+		{"addr", e.Addr},
+		{"name", e.Name},
+		{"user", e.User},
+		{"outcome", string(outcome)},
+		{"err", reason},
 	} {
 		if len(a[1]) > maxText {
 			a[1] = a[1][:maxText] + "..."

@@ -7,8 +7,8 @@ import (
 )
 
 // A Change is one of [Form], [AddNode], [UpdateNode], [RemoveNode], [SetDraining], [SetSlots], [SetAgreed],
-// [SetSetting], [StartRebalance] and [EndRebalance]. Changes name nodes by ID, because an Index is valid for one map
-// only. They are deltas, so that unrelated decisions do not undo each other.
+// [SetSetting], [UpdateSection], [StartRebalance] and [EndRebalance]. Changes name nodes by ID, because an Index is
+// valid for one map only. They are deltas, so that unrelated decisions do not undo each other.
 type Change interface {
 	// apply modifies m, an unpublished map that already has its new epoch. After an error m must be discarded.
 	apply(m *Map) error

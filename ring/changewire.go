@@ -4,7 +4,7 @@ import "fmt"
 
 const (
 	// MaxBatchBytes limits an encoded batch, because Raft keeps each entry in memory and sends it as one message. One
-	// change per slot, each with a replica, takes 487 KB with 1000 nodes.
+	// change per slot, each with a replica, takes 487 KB with 1000 nodes. A sole UpdateSection may take 3 MB.
 	MaxBatchBytes = 1 << 20
 
 	// MaxBatch is the most changes in a batch: one for each slot and each node.
@@ -39,6 +39,8 @@ const (
 
 	tagSetAgreed  tag = 12
 	tagSetSetting tag = 13
+
+	tagUpdateSection tag = 14
 )
 
 func (RemoveNode) tag() tag  { return tagRemoveNode }
@@ -49,6 +51,7 @@ func (StartRebalance) tag() tag { return tagStartRebalance }
 func (EndRebalance) tag() tag   { return tagEndRebalance }
 func (SetAgreed) tag() tag      { return tagSetAgreed }
 func (SetSetting) tag() tag     { return tagSetSetting }
+func (UpdateSection) tag() tag  { return tagUpdateSection }
 
 func (c AddNode) tag() tag {
 	if c.Node.Incarnation == 0 {
@@ -101,17 +104,17 @@ func EncodeChanges(changes []Change) ([]byte, error) {
 		head.buf = appendID(head.buf, id)
 	}
 	p := append(head.buf, body.buf...)
-	if len(p) > MaxBatchBytes || len(body.ids) > maxBatchNodes {
+	if len(p) > batchLimit(p) || len(body.ids) > maxBatchNodes {
 		return nil, fmt.Errorf("%w: a batch of %d bytes and %d nodes, at most %d and %d", ErrEncoding,
-			len(p), len(body.ids), MaxBatchBytes, maxBatchNodes)
+			len(p), len(body.ids), batchLimit(p), maxBatchNodes)
 	}
 	return p, nil
 }
 
 // DecodeChanges decodes the output of EncodeChanges. It checks only the syntax; Map.Apply checks the semantics.
 func DecodeChanges(p []byte) ([]Change, error) {
-	if len(p) > MaxBatchBytes {
-		return nil, fmt.Errorf("%w: a batch of %d bytes, at most %d", ErrEncoding, len(p), MaxBatchBytes)
+	if len(p) > batchLimit(p) {
+		return nil, fmt.Errorf("%w: a batch of %d bytes, at most %d", ErrEncoding, len(p), batchLimit(p))
 	}
 	d := decoder{p: p}
 	if v := d.uint(0x7f, "version"); d.err == nil && v != batchVersion {
@@ -170,6 +173,8 @@ func (d *decoder) change() Change {
 		return SetAgreed{*d.agreed()}
 	case tagSetSetting:
 		return SetSetting{d.setting()}
+	case tagUpdateSection:
+		return d.updateSection()
 	default:
 		d.fail("unknown change %d", t)
 		return nil

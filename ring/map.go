@@ -18,6 +18,7 @@ type Map struct {
 	Rebalance *Rebalance // the running or most recent rebalance, or nil
 	Agreed    *Agreed    // the replica count; if nil, the nodes' flags apply
 	Settings  []Setting  // cluster-wide settings, sorted by name
+	Catalog   Catalog    // users and function libraries
 	history   changeHistory
 	Slots     [Slots]Slot // the last field, so that the garbage collector does not scan it
 }
@@ -193,7 +194,7 @@ func (m *Map) Validate() error {
 			return fmt.Errorf("%w: %w", ErrMap, err)
 		}
 	}
-	if err := validateSettings(m.Settings); err != nil {
+	if err := errors.Join(validateSettings(m.Settings), m.Catalog.validate(m.Epoch)); err != nil {
 		return fmt.Errorf("%w: %w", ErrMap, err)
 	}
 	if m.Agreed != nil {

@@ -11,12 +11,13 @@ const (
 	mapVersionRebalance = 4  // added to the version if Map.Rebalance follows the slots
 	mapVersionAgreed    = 8  // added to the version if Map.Agreed follows
 	mapVersionSettings  = 16 // added to the version if Map.Settings follows
+	mapVersionCatalog   = 32 // added to the version if Map.Catalog follows
 
 	// slotFresh encodes Slot.Fresh in the bit above the in-sync set, from version 3 on.
 	slotFresh = 1 << MaxReplicas
 
 	// MaxMapBytes limits an encoded map. The worst case takes 1.01 MB, or 1.5 MB with a rebalance of every slot.
-	// Typical sizes are 16 KB for three nodes, 22 KB for ten, and 100 KB for a hundred.
+	// Typical sizes are 16 KB for three nodes, 22 KB for ten, and 100 KB for a hundred. Map.Catalog is extra.
 	MaxMapBytes = 2 << 20
 )
 
@@ -28,6 +29,7 @@ const (
 //	| for each run of slots: state<<1 | 1 if a length follows | length-2
 //	| rebalance (versions 5 to 8, 13 to 16) | replica count | replicas flag (versions 9 to 16)
 //	| settings | settings x (name | value | flag) (versions 17 to 32, which are otherwise as 1 to 16)
+//	| users | function libraries (versions 33 to 64, which are otherwise as 1 to 32)
 //
 // Many slots have the same state, so each distinct state is listed once, in order of first use.
 func (m *Map) MarshalBinary() ([]byte, error) {
@@ -48,6 +50,9 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	}
 	if len(m.Settings) > 0 {
 		version += mapVersionSettings
+	}
+	if m.Catalog.Used() {
+		version += mapVersionCatalog
 	}
 	e.buf = append(e.buf, version)
 	e.uint(m.Epoch)
@@ -101,6 +106,11 @@ func (m *Map) MarshalBinary() ([]byte, error) {
 	if len(m.Settings) > 0 {
 		e.settings(m.Settings)
 	}
+	if m.Catalog.Used() {
+		for _, s := range m.Catalog {
+			e.section(s)
+		}
+	}
 	return e.buf, nil
 }
 
@@ -121,16 +131,20 @@ func (m *Map) needsV3() bool {
 
 // UnmarshalMap reads what MarshalBinary wrote. The map is valid, or the error wraps [ErrEncoding] or [ErrMap].
 func UnmarshalMap(p []byte) (*Map, error) {
-	if len(p) > MaxMapBytes {
-		return nil, fmt.Errorf("%w: a map of %d bytes, at most %d", ErrEncoding, len(p), MaxMapBytes)
+	if len(p) > mapLimit(p) {
+		return nil, fmt.Errorf("%w: a map of %d bytes, at most %d", ErrEncoding, len(p), mapLimit(p))
 	}
 	d := decoder{p: p}
 	version := d.uint(0x7f, "version")
-	const newest = mapVersionKeyedInc + mapVersionRebalance + mapVersionAgreed + mapVersionSettings
+	const newest = mapVersionKeyedInc + mapVersionRebalance + mapVersionAgreed + mapVersionSettings + mapVersionCatalog
 	if d.err == nil && (version < mapVersion || version > newest) {
 		return nil, fmt.Errorf("%w: map of version %d, this node reads %d to %d", ErrEncoding, version, mapVersion, newest)
 	}
-	settings := version > newest-mapVersionSettings
+	catalog := version > mapVersionCatalog
+	if catalog {
+		version -= mapVersionCatalog
+	}
+	settings := version > mapVersionSettings
 	if settings {
 		version -= mapVersionSettings
 	}
@@ -188,6 +202,9 @@ func UnmarshalMap(p []byte) (*Map, error) {
 	}
 	if settings && d.err == nil {
 		m.Settings = d.settings()
+	}
+	if catalog {
+		m.Catalog = d.catalog()
 	}
 	if err := d.end(); err != nil {
 		return nil, err

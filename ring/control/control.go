@@ -9,7 +9,7 @@
 //   - A lease is renewed every 1/4 NodeTimeout. It lasts 3/4 on the monotonic clock, counted from the request or
 //     earlier (leaseReply.Age). A quorum has acknowledged the leader at or after that start (ackTransport).
 //   - A lease is valid only with a map of at least the epoch it names. So its holder knows every change committed
-//     before the lease began.
+//     before the lease began, and has confirmed that map's catalogue (catalog.go).
 //   - A new leader waits one full lease before it replaces a silent primary.
 //   - Only the incarnation in the map gets a lease. A restarted process has lost its keys, so one commit must first
 //     record the restart and reassign its slots. A second process with the same ID is refused (duplicate.go).
@@ -20,14 +20,16 @@
 //	leaseClient.run      renews the lease
 //	watchLeadership      runs the leader, with at most one voter change and one placement query at a time
 //	dispatch             delivers new maps to subscribers
+//	Catalog.deliver      delivers new settings, users and functions to subscribers
 //	persistLoop          writes the peers file
 //	keyManager.run       rotates the bus keys
 //	discovery.run        retries until the node is in a cluster
 //	invitations.run      invites new nodes at the addresses of missing members
 //	observe              notices leader changes
-//	recoveryManager.run  moves the node to a successor cluster, restarting all others but dispatch
+//	recoveryManager.run  moves the node to a successor cluster, restarting all others but the two that deliver
 //
-// Lock order: leadership.proposing before leadership.mu. All other locks are leaves.
+// Lock order: Catalog.updating, leadership.proposing, then leadership.mu or Plane.pub; Catalog.delivering before
+// Plane.pub. All other locks are leaves.
 package control
 
 import (
@@ -123,19 +125,18 @@ type Plane struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	cur            atomic.Pointer[ring.Map]
-	view           atomic.Pointer[View]
-	leaseUntil     atomic.Int64 // Mono time in nanoseconds; 0 means no lease
-	cons           atomic.Pointer[consensus]
-	gossip         atomic.Pointer[gossip.List]
-	lead           atomic.Pointer[leadership]     // nil while another node leads
-	hint           atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
-	levels         levels
-	shards         shardPorts
-	demoted        atomic.Bool // Plane.Failover has demoted this process; sent as Report.Demoted
-	keyManager     keyManager
-	fromRaft       atomic.Bool   // a map has come from Raft, so Raft has state
-	deliveredEpoch atomic.Uint64 // epoch of the last map delivered to all subscribers
+	cur        atomic.Pointer[ring.Map]
+	view       atomic.Pointer[View]
+	leaseUntil atomic.Int64 // Mono time in nanoseconds; 0 means no lease
+	cons       atomic.Pointer[consensus]
+	gossip     atomic.Pointer[gossip.List]
+	lead       atomic.Pointer[leadership]     // nil while another node leads
+	hint       atomic.Pointer[rpc.LeaderHint] // last known leader, used when Raft knows none
+	levels     levels
+	shards     shardPorts
+	demoted    atomic.Bool // Plane.Failover has demoted this process; sent as Report.Demoted
+	keyManager keyManager
+	fromRaft   atomic.Bool // a map has come from Raft, so Raft has state
 
 	ready       chan struct{}
 	readyOnce   sync.Once
@@ -161,6 +162,7 @@ type Plane struct {
 		list []*subscriber
 	}
 
+	catalog     Catalog
 	discovery   discovery
 	invitations invitations
 	departures  departures
@@ -231,6 +233,7 @@ func newPlane(cfg Config) (*Plane, error) {
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.lease.init(n)
+	n.catalog.init(n)
 	n.invitations.init(n)
 	n.discovery.plane = n
 	n.keyManager = keyManager{plane: n, wake: make(chan struct{}, 1)}
@@ -288,7 +291,9 @@ func (pl *Plane) start() error {
 	rpc.Handle(pl.calls, "replicas", pl.handleReplicas)
 	rpc.Handle(pl.calls, "setting", pl.handleSetting)
 	rpc.Handle(pl.calls, "overrides", pl.handleOverrides)
-	rpc.Handle(pl.calls, "followed", pl.handleDelivered)
+	rpc.Handle(pl.calls, "followed", pl.catalog.handleConfirm)
+	rpc.Handle(pl.calls, "catalog-update", pl.catalog.handleUpdate)
+	rpc.Handle(pl.calls, "catalog-section", pl.catalog.handleSection)
 	rpc.Handle(pl.calls, "relieved", pl.handleDemoted)
 	rpc.HandleOpen(pl.calls, "successor", pl.recovery.handleSuccessor)
 	rpc.Handle(pl.calls, "witness", pl.recovery.handleStatus)
@@ -297,6 +302,7 @@ func (pl *Plane) start() error {
 	pl.invitations.listen()
 	pl.bus.Handle(bus.KindControl, pl.calls.Serve)
 	pl.spawn(pl.dispatch)
+	pl.spawn(pl.catalog.deliver)
 
 	switch p := pl.dir.phase(); {
 	case p == phaseNone && state:

@@ -35,8 +35,8 @@ const (
 	raftFile         = "raft.db"      // Raft's log and votes
 	snapDir          = "snapshots"    // Raft's snapshots
 
-	// maxStateFile is the size limit of a JSON file, in bytes. ring.MaxNodes peers need about 300 KB.
-	maxStateFile = 4 << 20
+	// maxStateFile is the size limit of a JSON file, in bytes. The largest is recoveryMapFile with a full catalogue.
+	maxStateFile = 12 << 20
 )
 
 // Errors returned by OpenDir.

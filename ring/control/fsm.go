@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// maxSnapshot is the size limit of a snapshot in bytes. A map with ring.MaxNodes and four replicas is under 1 MB.
+// maxSnapshot is the size limit of a snapshot in bytes. The largest map with a full catalogue is under 6 MB.
 const maxSnapshot = 16 << 20
 
 // fsm is Raft's state machine: the Map, changed by batches of ring.Change. Raft calls it from one goroutine.

@@ -116,6 +116,9 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	if v == nil {
 		return leaseReply{}, errNotMember // the node was removed and added again since its request
 	}
+	if err := l.plane.checkCanReadMap(req.Level); err != nil {
+		return leaseReply{}, err // the map has changed since handleLease checked
+	}
 	// Grant nothing while the map has an older incarnation, or the node would serve slots whose data it has lost. The
 	// same goes for a node whose map has diverged; see backup.go.
 	same := req.Report.Epoch <= max(l.mu.floor, m.Epoch) && m.Node(m.IndexOf(req.Node.ID)).Incarnation == req.Node.Incarnation && l.plane.levels.mayServe(req.Level, leaseDuration(l.plane.cfg.NodeTimeout))
@@ -131,13 +134,13 @@ func (l *leadership) grant(req leaseRequest) (leaseReply, error) {
 	}
 	if req.NeedMap && req.Report.Epoch < m.Epoch {
 		if l.mu.wireEpoch != m.Epoch {
-			b, err := m.MarshalBinary()
+			b, err := marshalWithoutCatalog(m)
 			if err != nil {
 				return leaseReply{}, err
 			}
 			l.mu.wire, l.mu.wireEpoch = b, m.Epoch
 		}
-		reply.Map = l.mu.wire
+		reply.Map, reply.Catalog = l.mu.wire, m.Catalog.Versions()
 	}
 	if same {
 		v.GrantedUntil = Mono() + leaseDuration(l.plane.cfg.NodeTimeout)

@@ -130,7 +130,7 @@ func (pl *Plane) accept(ctx context.Context, from bus.Peer, req joinRequest) (jo
 		return joinReply{}, fmt.Errorf("%w: node %s is at bus address %s", ErrDuplicateNode, req.Node.ID.Short(), at)
 	}
 	pl.levels.record(req.Node.ID, req.Level, pl.Map())
-	m, err := l.admit(ctx, req.Node)
+	m, err := l.admit(ctx, req.Node, req.Level)
 	if err != nil {
 		return joinReply{}, err
 	}

@@ -338,7 +338,8 @@ func (l *leadership) proposeLocked(changes []ring.Change) (*ring.Map, error) {
 	return l.commit(changes)
 }
 
-// commit proposes a batch and waits for the result. The caller must hold l.proposing and have raised l.mu.floor.
+// commit proposes a batch and waits for the result. The caller must hold l.proposing and, unless the batch changes
+// only the catalogue, have raised l.mu.floor.
 func (l *leadership) commit(changes []ring.Change) (*ring.Map, error) {
 	data, err := ring.EncodeChanges(changes)
 	if err != nil {
@@ -406,13 +407,13 @@ func (l *leadership) liveness() map[ring.NodeID]Liveness {
 }
 
 // admit adds a node to the map, or updates its description.
-func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, error) {
+func (l *leadership) admit(ctx context.Context, node ring.Node, level int) (*ring.Map, error) {
 	m := l.plane.Map()
 	node.Draining = false
 	at := m.IndexOf(node.ID)
 	if at == ring.None {
 		l.plane.log.Info("accepting a node", "node", node.Addr, "id", node.ID.Short())
-		return l.addNode(node)
+		return l.addNode(node, level)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -427,9 +428,12 @@ func (l *leadership) admit(ctx context.Context, node ring.Node) (*ring.Map, erro
 }
 
 // addNode adds a node to the map. Its join request counts as contact, or it would seem silent since the term began.
-func (l *leadership) addNode(node ring.Node) (*ring.Map, error) {
+func (l *leadership) addNode(node ring.Node, level int) (*ring.Map, error) {
 	l.proposing.Lock()
 	defer l.proposing.Unlock()
+	if err := l.plane.checkCanReadMap(level); err != nil {
+		return nil, err // the map has changed since accept checked
+	}
 	m, err := l.proposeLocked([]ring.Change{ring.AddNode{Node: node}})
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -61,6 +61,8 @@ type leaseReply struct {
 	// SameView means that View is omitted, because the requester already has it.
 	SameView bool `json:"same_view,omitempty"`
 
+	Catalog ring.CatalogVersions `json:"catalog,omitzero"` // the sections that Map omits
+
 	Keys    *leaderKeys `json:"keys,omitempty"`
 	Removed bool        `json:"removed,omitempty"` // the requester is not in the map at Epoch
 	// AutoRemoves accompanies Removed if the leader has --auto-remove-after; see Plane.ShouldRejoin.
@@ -99,6 +101,7 @@ type leaseClient struct {
 
 	// Only the run goroutine uses the fields below.
 	requestNumber uint64
+	mustConfirm   uint64        // number of the catalogue snapshot that the last granted lease required
 	nextRenewal   time.Duration // the leader's suggested delay until the next renewal, or 0
 	needMap       bool          // Raft has not delivered the map, so the next request asks for it
 	lastWarning   time.Duration // Mono time of the last warning about a refused lease
@@ -182,6 +185,9 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lc.plane.cfg.NodeTimeout/2)
 	defer cancel()
 	lc.cancelRequest.Store(&cancel)
+	if lc.plane.catalog.awaitConfirmed(ctx, lc.mustConfirm) != nil {
+		return false // a node that cannot use a lease stays silent, so that the leader replaces it
+	}
 	lc.requestNumber++
 	view := lc.plane.View()
 	term := view.Term
@@ -221,7 +227,7 @@ func (lc *leaseClient) renew(ctx context.Context) bool {
 	if lc.needMap = reply.Granted && len(reply.Map) == 0 && !lc.catchUp(ctx, reply.Epoch); lc.needMap {
 		return false
 	}
-	if !lc.applyReply(asked-reply.Age, jumps, reply) {
+	if !lc.applyReply(ctx, asked-reply.Age, jumps, reply) {
 		return false
 	}
 	if reply.View != nil {
@@ -287,11 +293,14 @@ func (lc *leaseClient) catchUp(ctx context.Context, epoch uint64) bool {
 }
 
 // applyReply installs a reply's map, view and lease, and reports whether the lease, counted from asked, is usable.
-func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply leaseReply) bool {
+func (lc *leaseClient) applyReply(ctx context.Context, asked time.Duration, jumps uint64, reply leaseReply) bool {
 	if len(reply.Map) > 0 {
 		m, err := ring.UnmarshalMap(reply.Map)
 		if err != nil || m.ClusterID != lc.plane.dir.ClusterID() {
 			lc.plane.log.Error("the leader sent an invalid cluster map", "err", err)
+			return false
+		}
+		if lc.needMap = !lc.plane.catalog.attach(m, &reply); lc.needMap {
 			return false
 		}
 		lc.plane.publish(m)
@@ -305,11 +314,14 @@ func (lc *leaseClient) applyReply(asked time.Duration, jumps uint64, reply lease
 			signal(lc.plane.peers.stale)
 		}
 	}
-	m := lc.plane.Map()
 	if reply.Removed && lc.plane.markRemoved(reply.Epoch, reply.AutoRemoves && lc.wasAway()) {
 		return false
 	}
-	if !reply.Granted || m.Epoch < reply.Epoch || m.IndexOf(lc.plane.Self()) == ring.None || lc.plane.ctx.Err() != nil {
+	if !reply.Granted || lc.plane.Map().Epoch < reply.Epoch {
+		return false
+	}
+	lc.mustConfirm = lc.plane.catalog.markCurrent()
+	if lc.plane.catalog.awaitConfirmed(ctx, lc.mustConfirm) != nil || lc.plane.Map().IndexOf(lc.plane.Self()) == ring.None || lc.plane.ctx.Err() != nil {
 		return false
 	}
 	lc.plane.leaseUntil.Store(int64(asked + leaseDuration(lc.plane.cfg.NodeTimeout)))

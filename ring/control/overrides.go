@@ -48,10 +48,10 @@ func OverrideIn(m *ring.Map, name string) Override {
 
 // SetOverrides overrides settings on all nodes, atomically. It may be called on any node, and waits as SetSetting does.
 func (pl *Plane) SetOverrides(ctx context.Context, values map[string]string) error {
-	agreed, err := callLeaderWithRetry[mapEpoch](ctx, pl, "overrides", values)
+	agreed, err := callLeaderWithRetry[receipt](ctx, pl, "overrides", values)
 	for ctx.Err() == nil && (errors.Is(err, ErrNoLeader) || errors.Is(err, rpc.ErrNotLeader)) {
 		// Start scripts send CONFIG SET once the port is open, possibly before the node has found its cluster.
-		agreed, err = callLeaderWithRetry[mapEpoch](ctx, pl, "overrides", values)
+		agreed, err = callLeaderWithRetry[receipt](ctx, pl, "overrides", values)
 	}
 	switch {
 	case errors.Is(err, rpc.ErrUnknownCall), err == nil && agreed.Epoch == 0:
@@ -59,36 +59,21 @@ func (pl *Plane) SetOverrides(ctx context.Context, values map[string]string) err
 	case err != nil:
 		return err
 	}
-	return pl.awaitAllDelivered(ctx, agreed)
+	return pl.catalog.confirm(ctx, agreed)
 }
 
 // handleOverrides serves SetOverrides on the leader. It returns epoch 0 if a member is below feature.SettingOverrides.
-func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (mapEpoch, error) {
+func (pl *Plane) handleOverrides(ctx context.Context, _ bus.Peer, values map[string]string) (receipt, error) {
 	if len(values) == 0 || len(values) > ring.MaxSettings {
-		return mapEpoch{}, fmt.Errorf("%d settings, want 1 to %d", len(values), ring.MaxSettings)
+		return receipt{}, fmt.Errorf("%d settings, want 1 to %d", len(values), ring.MaxSettings)
 	}
-	l := pl.lead.Load()
-	if l == nil {
-		return mapEpoch{}, pl.notLeader()
-	}
-	l.proposing.Lock()
-	defer l.proposing.Unlock()
-	if err := ctx.Err(); err != nil {
-		return mapEpoch{}, err
-	}
-	s := l.currentState()
-	if s.Level < feature.SettingOverrides {
-		return mapEpoch{}, nil
-	}
-	changes, err := s.overrideChanges(values)
-	if err != nil {
-		return mapEpoch{}, err
-	}
-	m, err := l.proposeLocked(changes)
-	if err != nil {
-		return mapEpoch{}, l.redirectIfNotLeader(err)
-	}
-	return mapEpoch{m.Epoch}, nil
+	return pl.catalog.commit(ctx, func(l *leadership) ([]ring.Change, error) {
+		s := l.currentState()
+		if s.Level < feature.SettingOverrides {
+			return nil, ErrNoCatalog
+		}
+		return s.overrideChanges(values)
+	})
 }
 
 // overrideChanges returns the changes that add values to the map as overrides.

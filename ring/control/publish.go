@@ -80,6 +80,7 @@ func (pl *Plane) publish(m *ring.Map) {
 		pl.cfg.OnFirstMap(m)
 	}
 	pl.cur.Store(m)
+	pl.catalog.observeLocked(old, m)
 	pl.pub.Unlock()
 	signal(pl.changed)
 	signal(pl.peers.stale)
@@ -115,6 +116,5 @@ func (pl *Plane) dispatch(ctx context.Context) {
 				s.fn(m)
 			}
 		}
-		pl.deliveredEpoch.Store(m.Epoch)
 	}
 }

@@ -71,6 +71,8 @@ type nodeStatus struct {
 	Leased      bool   `json:"leased"`
 	Map         []byte `json:"map"` // encoded map; may predate an earlier recovery
 
+	Catalog ring.CatalogVersions `json:"catalog,omitzero"` // the sections that Map omits
+
 	NoQuorumFor time.Duration `json:"alone"`
 	Voters      []ring.NodeID `json:"voters,omitempty"` // empty if Raft has no configuration yet
 }
@@ -90,8 +92,12 @@ func (s *nodeStatus) newer(m *ring.Map, voters []ring.NodeID) (*ring.Map, []ring
 }
 
 func (rm *recoveryManager) handleStatus(context.Context, bus.Peer, struct{}) (nodeStatus, error) {
-	b, err := rm.plane.Map().MarshalBinary()
-	return nodeStatus{Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono(), Map: b, NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters()}, err
+	m := rm.plane.Map()
+	b, err := marshalWithoutCatalog(m)
+	return nodeStatus{
+		Incarnation: rm.plane.dir.Incarnation(), Leased: rm.plane.LeaseUntil() > Mono(), Map: b, Catalog: m.Catalog.Versions(),
+		NoQuorumFor: rm.plane.View().noQuorumFor(), Voters: rm.plane.voters(),
+	}, err
 }
 
 // voters returns the voters in this node's Raft configuration.
@@ -149,7 +155,13 @@ func (rm *recoveryManager) plan(ctx context.Context) (*recoveryPlan, error) {
 		}
 		for id, w := range heard {
 			stay[id], since[id] = w.Incarnation, time.Now().Add(-w.NoQuorumFor).UnixMilli()
-			m, voters = w.newer(m, voters)
+			known := m
+			if m, voters = w.newer(m, voters); m == known {
+				continue
+			}
+			if m.Catalog, err = rm.plane.catalog.fetch(ctx, id, w.Catalog); err != nil {
+				return nil, err
+			}
 		}
 		if len(heard) == 0 { // otherwise poll again, because a newer map may list more nodes
 			break

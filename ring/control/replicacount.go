@@ -115,6 +115,9 @@ func (pl *Plane) checkCanReadMap(level int) error {
 	if m := pl.Map(); level < feature.ReplicaCount && m.Agreed != nil || level < feature.ClusterSettings && len(m.Settings) > 0 {
 		return errTooOld
 	}
+	if level < feature.Catalog && pl.Map().Catalog.Used() {
+		return fmt.Errorf("%w to 0.3.0 or later, because the cluster has stored users or functions", errTooOld)
+	}
 	return nil
 }
 

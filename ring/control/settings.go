@@ -7,11 +7,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
-	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
 )
 
@@ -100,12 +98,7 @@ type settingRequest struct {
 	Value string `json:"value"`
 }
 
-type mapEpoch struct {
-	Epoch uint64 `json:"epoch"`
-}
-
-// SetSetting changes a cluster-wide setting, and waits until every node has delivered the new map to its subscribers.
-// It waits at most NodeTimeout for a silent node, which gets the map with its next lease. It works on any node.
+// SetSetting changes a cluster-wide setting from any node, and waits for confirmations as Catalog.Update does.
 func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
 	if v := pl.View(); v.Leader != "" && v.Level < feature.ClusterSettings {
 		if value == pl.Setting(name) {
@@ -113,92 +106,31 @@ func (pl *Plane) SetSetting(ctx context.Context, name, value string) error {
 		}
 		return errNoSettings // an older leader may not have this RPC
 	}
-	agreed, err := callLeaderWithRetry[mapEpoch](ctx, pl, "setting", settingRequest{name, value})
+	agreed, err := callLeaderWithRetry[receipt](ctx, pl, "setting", settingRequest{name, value})
 	if err != nil {
 		return err
 	}
-	return pl.awaitAllDelivered(ctx, agreed)
-}
-
-// awaitAllDelivered waits until all nodes have delivered a map to their subscribers, with SetSetting's limits.
-func (pl *Plane) awaitAllDelivered(ctx context.Context, agreed mapEpoch) error {
-	if _, err := pl.handleDelivered(ctx, bus.Peer{}, agreed); err != nil {
-		return err
-	}
-	follow := func(ctx context.Context, node ring.Node) (struct{}, error) {
-		pl.awaitDelivered(ctx, node.ID, agreed)
-		return struct{}{}, nil
-	}
-	rpc.Broadcast(ctx, pl.Map().Nodes, rpc.Limits{Timeout: pl.cfg.NodeTimeout}, follow, nil)
-	return nil
-}
-
-// awaitDelivered waits until a node has delivered map m to its subscribers, the node is down, or ctx ends.
-func (pl *Plane) awaitDelivered(ctx context.Context, id ring.NodeID, m mapEpoch) {
-	const again = 50 * time.Millisecond
-	for id != pl.Self() && pl.View().StateOf(id, pl.Self()) != StateDown {
-		if _, err := Call[mapEpoch](ctx, pl, id, "followed", m); err == nil {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(again):
-		}
-	}
-}
-
-// handleDelivered replies once this node has delivered map m to its subscribers.
-func (pl *Plane) handleDelivered(ctx context.Context, _ bus.Peer, m mapEpoch) (mapEpoch, error) {
-	ctx, cancel := context.WithTimeout(ctx, deliveryTimeouts*pl.cfg.NodeTimeout)
-	defer cancel()
-	return m, await(ctx, func() bool { return pl.deliveredEpoch.Load() >= m.Epoch })
-}
-
-// deliveryTimeouts is how many NodeTimeouts a node waits for a committed map.
-const deliveryTimeouts = 5
-
-// await polls until cond is true or ctx ends.
-func await(ctx context.Context, cond func() bool) error {
-	for !cond() {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pollInterval):
-		}
-	}
-	return nil
+	return pl.catalog.confirm(ctx, agreed)
 }
 
 // handleSetting serves SetSetting on the leader.
-func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (mapEpoch, error) {
+func (pl *Plane) handleSetting(ctx context.Context, _ bus.Peer, req settingRequest) (receipt, error) {
 	now := ring.Setting{Name: req.Name, Value: req.Value, Own: pl.cfg.Settings[req.Name]}
 	if err := now.Validate(); err != nil {
-		return mapEpoch{}, err
+		return receipt{}, err
 	}
-	l := pl.lead.Load()
-	if l == nil {
-		return mapEpoch{}, pl.notLeader()
-	}
-	l.proposing.Lock()
-	defer l.proposing.Unlock()
-	if err := ctx.Err(); err != nil {
-		return mapEpoch{}, err
-	}
-	m := pl.Map()
-	was, found := m.Setting(req.Name)
-	if found {
-		now.Own = was.Own
-	}
-	switch {
-	case now.Value == was.Value && now.Own == was.Own:
-		return mapEpoch{m.Epoch}, nil
-	case pl.levels.lowest(m) < feature.ClusterSettings:
-		return mapEpoch{}, errNoSettings
-	}
-	m, err := l.proposeLocked([]ring.Change{ring.SetSetting{Setting: now}})
-	if err != nil {
-		return mapEpoch{}, l.redirectIfNotLeader(err)
-	}
-	return mapEpoch{m.Epoch}, nil
+	return pl.catalog.commit(ctx, func(*leadership) ([]ring.Change, error) {
+		m := pl.Map()
+		was, found := m.Setting(req.Name)
+		if found {
+			now.Own = was.Own
+		}
+		switch {
+		case now.Value == was.Value && now.Own == was.Own:
+			return nil, nil
+		case pl.levels.lowest(m) < feature.ClusterSettings:
+			return nil, errNoSettings
+		}
+		return []ring.Change{ring.SetSetting{Setting: now}}, nil
+	})
 }

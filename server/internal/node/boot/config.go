@@ -113,14 +113,15 @@ func sharedFlags(c *config.Config) map[string]string {
 	return flags
 }
 
-// follow applies the cluster's agreed settings to the store. Call it before creating the server, so that a map's
-// settings take effect before the server sees that map.
+// follow applies the cluster's agreed settings to the store. Call it before creating the server, so that the
+// settings take effect before the server has a lease.
 func (c clusterConfig) follow() {
 	log := c.log
-	c.ctl.Subscribe(followOverrides(c.Store, log))
+	follow := followOverrides(c.Store, log)
+	c.ctl.Catalog().Subscribe(func(control.Snapshot) { follow(c.ctl.Map()) })
 	flags := c.Load().Shared()
 	applied := maps.Clone(flags)
-	c.ctl.Subscribe(func(*ring.Map) {
+	c.ctl.Catalog().Subscribe(func(control.Snapshot) {
 		for name, flag := range flags {
 			value := c.ctl.Setting(name)
 			if value == applied[name] {

@@ -92,7 +92,7 @@ func TestVariables(t *testing.T) {
 		t.Errorf("port %d, shard port %s", c.Port, c.ShardPort)
 	}
 	want := []string{
-		"ignoring variables that Kubernetes sets to service addresses: RINGCACHE_PORT, RINGCACHE_SHARD_PORT, RINGCACHE_CLUSTER_PORT, RINGCACHE_TLS_PORT",
+		"ignoring variables that Kubernetes sets to service addresses: RINGCACHE_PORT, RINGCACHE_SHARD_PORT, RINGCACHE_TLS_PORT, RINGCACHE_CLUSTER_PORT",
 		"the variable RINGCACHE_MAXCLIENT is not a setting and is ignored; did you mean RINGCACHE_MAXCLIENTS?",
 		"the variable RINGCACHE_MAXMEMROY is not a setting and is ignored; did you mean RINGCACHE_MAXMEMORY?",
 		"the variable RINGCACHE_QQQQ is not a setting and is ignored",

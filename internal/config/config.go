@@ -118,6 +118,8 @@ type Config struct {
 	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
 	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
 
+	TLS
+
 	MaxClients       int          `name:"maxclients" group:"clients" default:"10000" range:"1 4294967295" help:"Maximum number of client connections."`
 	Timeout          Duration     `name:"timeout" group:"clients" default:"0" range:"0 2147483647" unit:"s" help:"Close a client connection after this many idle seconds. 0 disables the timeout."`
 	TCPKeepAlive     Duration     `name:"tcp-keepalive" group:"clients" default:"300" range:"0 2147483647" unit:"s" help:"Seconds between TCP keepalive probes to clients. 0 disables them."`
@@ -148,17 +150,14 @@ type Config struct {
 	RedisPersistence `why:"There is no persistence: keys are in memory only."`
 	RedisReplication `why:"The cluster places and syncs replicas automatically."`
 	RedisCluster     `why:"Nodes use Raft and their own gossip, not the Redis Cluster protocol."`
-	RedisTLS         `why:"Connections are not encrypted."`
+	RedisTLS         `why:"Go's TLS library chooses the cipher order and the TLS 1.3 ciphers, has no DHE, and needs no session cache."`
 	RedisCommands    `why:"Modules are not supported, and RESTORE always validates its payload."`
 	RedisMemory      `why:"Nodes have their own memory management."`
 	RedisProcess     `why:"These are fixed, or left to the operating system or service manager."`
 
-	SlotStats      YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
-	AppendOnly     YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"persistence is not supported" help:"Always no."`
-	ReplicaOf      string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
-	TLSPort        int    `name:"tls-port" hidden:"" default:"0" only:"0" only-why:"TLS is not supported" help:"Always 0."`
-	TLSCluster     YesNo  `name:"tls-cluster" hidden:"" default:"no" only:"no" only-why:"TLS is not supported" help:"Always no."`
-	TLSReplication YesNo  `name:"tls-replication" hidden:"" default:"no" only:"no" only-why:"TLS is not supported" help:"Always no."`
+	SlotStats  YesNo  `name:"cluster-slot-stats-enabled" hidden:"" default:"yes" only:"yes" only-why:"slot statistics are always collected" help:"Always yes."`
+	AppendOnly YesNo  `name:"appendonly" hidden:"" default:"no" only:"no" only-why:"persistence is not supported" help:"Always no."`
+	ReplicaOf  string `name:"replicaof" older:"slaveof" hidden:"" default:"" only:"" only-why:"replicas are placed automatically; add a node with --join" conf:"immutable" help:"Always empty."`
 }
 
 // defaults is built once; Default hands out copies.

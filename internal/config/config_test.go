@@ -97,7 +97,6 @@ func TestParseErrors(t *testing.T) {
 		{"--config /no/such", "open /no/such: no such file or directory"},
 		{"--port --dir x", "--port: needs a value"},
 		{"--appendonly yes", "--appendonly: argument must be 'no': persistence is not supported"},
-		{"--tls-port 6380", "--tls-port: argument must be '0': TLS is not supported"},
 		{"--replicaof 10.0.0.4 6379", "--replicaof: argument must be '': replicas are placed automatically; add a node with --join"},
 		{"--bind 0.0.0.0", "--bind 0.0.0.0 lets other machines reach this node: set --cluster-secret, or --protected-mode no"},
 		{"--bind ::", "--bind :: lets other machines reach this node: set --cluster-secret, or --protected-mode no"},

@@ -9,6 +9,7 @@ var groups = []kong.Group{
 	{Key: "memory", Title: "Memory:"},
 	{Key: "encodings", Title: "Encodings:"},
 	{Key: "security", Title: "Security:"},
+	{Key: "tls", Title: "TLS:"},
 	{Key: "clients", Title: "Clients:"},
 	{Key: "latency", Title: "Slow log and latency:"},
 	{Key: "process", Title: "Process:"},

@@ -71,31 +71,17 @@ type RedisCluster struct {
 	ClusterAnnounceHumanNodename    string `name:"cluster-announce-human-nodename" default:""`
 	ClusterPort                     int    `name:"cluster-port" default:"0" range:"0 65535" conf:"immutable"`
 	ClusterAnnounceBusPort          int    `name:"cluster-announce-bus-port" default:"0" range:"0 65535"`
-	ClusterAnnounceTLSPort          int    `name:"cluster-announce-tls-port" default:"0" range:"0 65535"`
 	ClusterNodeTimeout              int    `name:"cluster-node-timeout" default:"15000" instead:"node-timeout"`
 	ClusterPingInterval             int    `name:"cluster-ping-interval" default:"0" conf:"unlisted"`
 	ClusterLinkSendbufLimit         Size   `name:"cluster-link-sendbuf-limit" default:"0"`
 }
 
-// RedisTLS holds Redis's TLS settings.
+// RedisTLS holds the TLS settings for which Go offers no choice.
 type RedisTLS struct {
 	TLSSessionCacheSize    int    `name:"tls-session-cache-size" default:"20480" range:"0 2147483647"`
-	TLSSessionCacheTimeout int    `name:"tls-session-cache-timeout" default:"300" range:"0 2147483647"`
-	TLSAuthClients         string `name:"tls-auth-clients" default:"yes" enum:"no,yes,optional"`
 	TLSPreferServerCiphers YesNo  `name:"tls-prefer-server-ciphers" default:"no"`
-	TLSSessionCaching      YesNo  `name:"tls-session-caching" default:"yes"`
-	TLSCertFile            string `name:"tls-cert-file" default:""`
-	TLSKeyFile             string `name:"tls-key-file" default:""`
-	TLSKeyFilePass         string `name:"tls-key-file-pass" default:"" conf:"secret"`
-	TLSClientCertFile      string `name:"tls-client-cert-file" default:""`
-	TLSClientKeyFile       string `name:"tls-client-key-file" default:""`
-	TLSClientKeyFilePass   string `name:"tls-client-key-file-pass" default:"" conf:"secret"`
 	TLSDHParamsFile        string `name:"tls-dh-params-file" default:""`
-	TLSCACertFile          string `name:"tls-ca-cert-file" default:""`
-	TLSCACertDir           string `name:"tls-ca-cert-dir" default:""`
-	TLSProtocols           string `name:"tls-protocols" default:""`
-	TLSCiphers             string `name:"tls-ciphers" default:""`
-	TLSCiphersuites        string `name:"tls-ciphersuites" default:""`
+	TLSCiphersuites        string `name:"tls-ciphersuites" default:"" tell:"not enforced; TLS 1.3 always allows AES-128-GCM, AES-256-GCM and ChaCha20-Poly1305"`
 }
 
 // RedisCommands holds the settings of unsupported Redis commands.

@@ -19,6 +19,7 @@ type Store struct {
 
 	mu    sync.Mutex // serializes Set; held while hooks run, so they must not call Set or OnSet
 	hooks []func(old, now *Config)
+	steps []func(now *Config, names []string) error
 	noted map[string]bool // settings that need no further "no effect" note
 }
 
@@ -49,6 +50,35 @@ func (st *Store) OnSet(fn func(old, now *Config)) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.hooks = append(st.hooks, fn)
+}
+
+// BeforeSet registers fn to apply settings that can fail, such as a port. names are the settings that Set was given. If
+// fn fails, it must have changed nothing; Set then calls the earlier functions with the old snapshot, and fails.
+func (st *Store) BeforeSet(fn func(now *Config, names []string) error) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.steps = append(st.steps, fn)
+}
+
+// applySteps runs the BeforeSet functions. The caller must hold st.mu.
+func (st *Store) applySteps(old, now *Config, chosen []*setting) error {
+	names := make([]string, len(chosen))
+	for i, s := range chosen {
+		names[i] = s.name
+	}
+	for i, step := range st.steps {
+		err := step(now, names)
+		if err == nil {
+			continue
+		}
+		for _, undo := range slices.Backward(st.steps[:i]) {
+			if failed := undo(old, names); failed != nil {
+				err = fmt.Errorf("%w; the rollback failed too: %w", err, failed)
+			}
+		}
+		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
+	}
+	return nil
 }
 
 // Watch calls fn with the current snapshot and, without missing any, with every later one.
@@ -100,6 +130,9 @@ func (st *Store) Set(pairs [][2]string) error {
 	old := st.cur.Load()
 	now, err := old.with(chosen, pairs)
 	if err != nil {
+		return err
+	}
+	if err := st.applySteps(old, now, chosen); err != nil {
 		return err
 	}
 	now.Notes = now.noEffectNotes(st.markNoted(chosen))

@@ -96,6 +96,12 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	settings := config.NewStore(cfg)
 	defer settings.CopyLocal(&o.Config) // a node that restarts itself must not lose a password from CONFIG SET
+	certs, stopReloading, err := loadCertificates(ctx, log, settings)
+	if err != nil {
+		return err
+	}
+	defer stopReloading()
+	_ = certs
 	dir, err := control.OpenDir(cfg.DataDir())
 	if err != nil {
 		return err

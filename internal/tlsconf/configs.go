@@ -1,0 +1,154 @@
+package tlsconf
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// configs is an immutable snapshot of a Source.
+type configs struct {
+	options   Options
+	material  *material
+	summaries []Summary
+
+	clients, http, busServer, busClient *tls.Config
+}
+
+func newConfigs(o Options, m *material, now func() time.Time) (*configs, error) {
+	switch {
+	case o.Serve && m.server == nil:
+		return nil, errors.New("TLS needs a certificate: set tls-cert-file and tls-key-file (cachectl cert creates them)")
+	case o.Serve && o.AuthClients != AuthNo && len(m.cas) == 0:
+		return nil, errors.New("no CA to verify client certificates: set tls-ca-cert-file, or tls-auth-clients no")
+	}
+	base, err := baseConfig(o.Protocols, o.Ciphers)
+	if err != nil {
+		return nil, err
+	}
+	c := &configs{options: o, material: m, summaries: m.summaries()}
+	c.clients, c.http = c.forClients(base, now), c.forClients(base, now)
+	if c.http.ClientAuth == tls.RequireAndVerifyClientCert {
+		c.http.ClientAuth = tls.VerifyClientCertIfGiven
+	}
+	return c, c.setBus(base)
+}
+
+func (c *configs) forClients(base *tls.Config, now func() time.Time) *tls.Config {
+	conf := base.Clone()
+	if c.material.server != nil {
+		conf.Certificates = []tls.Certificate{*c.material.server}
+	}
+	conf.ClientCAs = poolOf(c.material.cas) // never nil, which would trust the system's CAs
+	switch c.options.AuthClients {
+	case AuthNo:
+	case AuthOptional:
+		conf.ClientAuth = tls.VerifyClientCertIfGiven
+	default:
+		conf.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	limitSessions(conf, c.options.SessionTimeout, now)
+	return conf
+}
+
+// limitSessions makes conf's session tickets expire after timeout, instead of crypto/tls's seven days.
+func limitSessions(conf *tls.Config, timeout time.Duration, now func() time.Time) {
+	conf.SessionTicketsDisabled = timeout == 0
+	conf.WrapSession = func(cs tls.ConnectionState, s *tls.SessionState) ([]byte, error) {
+		issued, err := now().UTC().MarshalBinary()
+		if err != nil {
+			return nil, err
+		}
+		s.Extra = [][]byte{issued}
+		return conf.EncryptTicket(cs, s)
+	}
+	conf.UnwrapSession = func(ticket []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
+		s, err := conf.DecryptTicket(ticket, cs)
+		var issued time.Time
+		if s == nil || len(s.Extra) != 1 || issued.UnmarshalBinary(s.Extra[0]) != nil || now().Sub(issued) > timeout {
+			return nil, err // a full handshake follows
+		}
+		return s, nil
+	}
+}
+
+func (c *configs) setBus(base *tls.Config) (err error) {
+	m := c.material
+	server := m.server
+	if server == nil {
+		if c.options.Bus && len(m.cas) > 0 {
+			return errors.New("tls-cluster with a CA needs a certificate from that CA: set tls-cert-file and tls-key-file")
+		}
+		if server, err = selfSigned(); err != nil {
+			return err
+		}
+	}
+	client := cmp.Or(m.client, server)
+	c.busServer, c.busClient = base.Clone(), base.Clone()
+	c.busServer.Certificates, c.busServer.SessionTicketsDisabled = []tls.Certificate{*server}, true
+	c.busClient.GetClientCertificate = always(client)
+	c.busClient.InsecureSkipVerify = true // VerifyConnection checks the chain, without a host name
+	if len(m.cas) == 0 {
+		return nil
+	}
+	roots := poolOf(m.cas)
+	c.busServer.ClientAuth = tls.RequireAnyClientCert
+	// A node may dial with its server certificate, even if the CA has not marked that for clients.
+	c.busServer.VerifyConnection = chainVerifier(roots, x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth)
+	c.busClient.VerifyConnection = chainVerifier(roots, x509.ExtKeyUsageServerAuth)
+	if !c.options.Bus {
+		return nil
+	}
+	// A CA rotation in the wrong order would partition the node.
+	if err := cmp.Or(
+		c.busClient.VerifyConnection(tls.ConnectionState{PeerCertificates: chainOf(server)}),
+		c.busServer.VerifyConnection(tls.ConnectionState{PeerCertificates: chainOf(client)}),
+	); err != nil {
+		return fmt.Errorf("tls-cluster needs a node certificate that is valid for the configured CA: %w", err)
+	}
+	return nil
+}
+
+func chainVerifier(roots *x509.CertPool, usages ...x509.ExtKeyUsage) func(tls.ConnectionState) error {
+	return func(cs tls.ConnectionState) error {
+		chain := cs.PeerCertificates
+		if len(chain) == 0 {
+			return errors.New("the peer sent no certificate")
+		}
+		_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: poolOf(chain[1:]), KeyUsages: usages})
+		return err
+	}
+}
+
+// always presents cert even if the server asks for another CA, so that the error names the real problem.
+func always(cert *tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cert, nil }
+}
+
+// ClientOptions mirror the TLS flags of redis-cli.
+type ClientOptions struct {
+	CAFile, CADir     string // default: the system's CAs
+	CertFile, KeyFile string
+	ServerName        string // default: the dialed host
+	Insecure          bool   // do not verify the server
+}
+
+// Client returns the configuration for a tool that connects to nodes.
+func Client(o ClientOptions) (*tls.Config, error) {
+	conf := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: o.ServerName}
+	conf.InsecureSkipVerify = o.Insecure
+	m, err := readMaterial(&Options{CAFile: o.CAFile, CADir: o.CADir, ClientPair: KeyPair{CertFile: o.CertFile, KeyFile: o.KeyFile}})
+	if err != nil {
+		return nil, err
+	}
+	if len(m.cas) > 0 {
+		conf.RootCAs = poolOf(m.cas)
+	}
+	if m.client != nil {
+		conf.GetClientCertificate = always(m.client)
+	}
+	return conf, nil
+}

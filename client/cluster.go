@@ -101,6 +101,8 @@ type NodeStatus struct {
 	Drained     bool   `json:"drained,omitempty"`     // it is in StateDraining, and holds no slot any more
 	Underloaded bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
 	ReplacedBy  string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
+
+	Bus *BusStatus `json:"bus,omitempty"`
 }
 
 // Retired reports whether the node is dead and replaced, and has neither slots nor a vote. Nothing waits for it.

@@ -53,6 +53,7 @@ func (*statusCmd) Run(e *env) error {
 			rows[i] = append([]any{n.Addr, stateOf(n), n.PrimarySlots, n.ReplicaSlots}, load...)
 		}
 		e.table([]any{"node", "state", "primary", "replica", "keys", "memory", "ops/s"}, rows)
+		e.showBus(s)
 		for _, note := range statusNotes(s) {
 			fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, note))
 		}

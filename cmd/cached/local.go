@@ -109,7 +109,11 @@ func (l *local) prepare() error {
 				return err
 			}
 			plain, _ := config.SecretsToEnv(common)
-			common = append(plain, settings.SecretFlags()...)
+			secrets, err := settings.SecretFlags()
+			if err != nil {
+				return err
+			}
+			common = slices.Concat(plain, secrets)
 			httpPort = settings.HTTPPort // the port may also come from node flags, the environment or a file
 		}
 		n.settings = settings

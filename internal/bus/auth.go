@@ -51,13 +51,40 @@ const (
 	errWrongProof = secretError("the passwords differ: set the same requirepass on every node")
 )
 
-// credentials yields the secrets that a dialer tries, in order. nil means no authentication, and is never tried while a
-// member key is in use, because the listener could be an impostor. The password comes last because it is slow to
-// derive, except on a joining node, which probably needs it.
-func (id *Identity) credentials(k Kind) iter.Seq[[]byte] {
+// credential is one way to authenticate. The zero value is not to authenticate.
+type credential struct {
+	key    []byte // signs the transcript
+	secret string // the entry of Policy.Secrets that allows it
+	level  Proof  // set by the listener
+}
+
+// credentials yields what a dialer tries, in order. Secrets after the first reach a peer that has missed a step of a
+// rotation.
+func (id *Identity) credentials(k Kind) iter.Seq[credential] {
+	return func(yield func(credential) bool) {
+		for _, secret := range id.Policy().Secrets {
+			if secret != NoSecret {
+				if !id.KeysOnly && !yield(credential{key: []byte(secret), secret: secret}) {
+					return
+				}
+				continue
+			}
+			for key := range id.keys(k) {
+				if !yield(credential{key: key}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// keys yields what a dialer tries in place of NoSecret. nil means no authentication, and is never tried while a member
+// key is in use, because the listener could be an impostor. The password comes last because it is slow to derive,
+// except on a joining node, which probably needs it.
+func (id *Identity) keys(k Kind) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		if len(id.Secret) > 0 || id.Keys == nil {
-			yield(id.Secret)
+		if id.Keys == nil {
+			yield(nil)
 			return
 		}
 		keys, inUse := id.Keys.Members()
@@ -83,8 +110,9 @@ func (id *Identity) credentials(k Kind) iter.Seq[[]byte] {
 // checkAuthMode returns an error if the listener does not accept the dialer's choice of whether to authenticate.
 func (id *Identity) checkAuthMode(h *hello) error {
 	other := fmt.Errorf("%w: only one of the two nodes has a secret", ErrSecret)
-	if id.Keys == nil || len(id.Secret) > 0 {
-		if h.Auth != (len(id.Secret) > 0) {
+	p := id.Policy()
+	if id.Keys == nil || p.RequiresSecret() {
+		if h.Auth && !p.HasSecret() || !h.Auth && p.RequiresSecret() {
 			return other
 		}
 		return nil
@@ -93,7 +121,7 @@ func (id *Identity) checkAuthMode(h *hello) error {
 	switch {
 	case h.Cluster != "" && id.ClusterID() == "" && h.Node != id.NodeID:
 		return errNoCluster // members learn of a joining node before it has the key
-	case h.Auth && len(keys) == 0 && !id.Keys.HasPassword():
+	case h.Auth && len(keys) == 0 && !id.Keys.HasPassword() && !p.HasSecret():
 		return other
 	case h.Auth, !inUse:
 		return nil
@@ -103,25 +131,31 @@ func (id *Identity) checkAuthMode(h *hello) error {
 	return errNoProof
 }
 
-// verify finds the secret with which the dialer has signed the transcript.
-func (id *Identity) verify(h *hello, got, transcript []byte) (secret []byte, by Proof, err error) {
+// verify finds the credential with which the dialer has signed the transcript.
+func (id *Identity) verify(h *hello, got, transcript []byte) (credential, error) {
 	proves := func(secret []byte) bool { return hmac.Equal(got, proof(secret, labelDialler, transcript)) }
-	if len(id.Secret) > 0 || id.Keys == nil {
-		if proves(id.Secret) {
-			return id.Secret, ProvedMember, nil
+	p := id.Policy()
+	for _, secret := range p.Secrets {
+		if secret != NoSecret && proves([]byte(secret)) {
+			return credential{key: []byte(secret), secret: secret, level: ProvedMember}, nil
 		}
-		return nil, ProvedNothing, ErrSecret
+	}
+	if id.Keys == nil || p.RequiresSecret() {
+		return credential{}, ErrSecret
 	}
 	keys, _ := id.Keys.Members()
 	for _, key := range keys {
 		if proves(key) {
-			return key, ProvedMember, nil
+			return credential{key: key, level: ProvedMember}, nil
 		}
 	}
 	if h.Kind == KindControl && id.Keys.HasPassword() {
 		if password := id.Keys.Password(); len(password) > 0 && proves(password) { // empty if just removed
-			return password, ProvedPassword, nil
+			return credential{key: password, level: ProvedPassword}, nil
 		}
 	}
-	return nil, ProvedNothing, errWrongProof
+	if p.HasSecret() {
+		return credential{}, ErrSecret
+	}
+	return credential{}, errWrongProof
 }

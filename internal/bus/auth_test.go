@@ -97,11 +97,11 @@ func TestNoPasswordProvesNothing(t *testing.T) {
 	id := identity("a", "c", "")
 	id.Keys = removedPassword{keyring{keys: []string{"k"}, inUse: true}}
 	h, transcript := hello{Kind: KindControl, Auth: true, Node: "b"}, []byte("said")
-	if _, by, err := id.verify(&h, proof(nil, labelDialler, transcript), transcript); !errors.Is(err, ErrSecret) || by != ProvedNothing {
-		t.Errorf("an empty secret proves %d, with the error %v", by, err)
+	if cred, err := id.verify(&h, proof(nil, labelDialler, transcript), transcript); !errors.Is(err, ErrSecret) || cred.level != ProvedNothing {
+		t.Errorf("an empty secret proves %d, with the error %v", cred.level, err)
 	}
 	for secret := range id.credentials(KindControl) {
-		if string(secret) != "k" {
+		if string(secret.key) != "k" {
 			t.Errorf("a member tries the secret %q", secret)
 		}
 	}

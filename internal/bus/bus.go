@@ -3,16 +3,19 @@
 // Each node has one TCP listener. A connection starts with an HMAC challenge-response handshake, which states its Kind
 // and rejects unauthenticated peers and nodes of other clusters. Only then does the handler of that kind get it. The
 // package also redials (Channel) and frames forwarded requests (Header), but never interprets those requests.
+//
+// A Policy lists the accepted secrets, and says whether the handshake and all that follows run inside TLS.
 package bus
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"sync"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
 // Kind says what a connection is for.
@@ -51,7 +54,7 @@ func (k Kind) String() string {
 }
 
 const (
-	// handshakeTimeout bounds a whole handshake: it costs two round trips, so only a hung or hostile peer takes longer.
+	// handshakeTimeout bounds a whole handshake: it costs a few round trips, so only a hung peer takes longer.
 	handshakeTimeout = 3 * time.Second
 	// acceptBackoff is the delay after a failed accept, for example for lack of file descriptors.
 	acceptBackoff = 50 * time.Millisecond
@@ -63,8 +66,10 @@ const (
 type Identity struct {
 	ClusterID func() string // "" while the node has no cluster
 	NodeID    string
-	Secret    []byte  // the cluster secret; if empty, Keys is used
-	Keys      Keys    // if nil and Secret is empty, there is no authentication
+	Guard     *Guard  // holds the node's Policy
+	Secret    []byte  // without a Guard: the only cluster secret, and there is no TLS
+	Keys      Keys    // used in place of NoSecret; if nil, that means no authentication
+	KeysOnly  bool    // dial with Keys even if there is a secret
 	Network   Network // nil: the system's TCP and UDP
 }
 
@@ -82,6 +87,7 @@ type Listener struct {
 	id       Identity
 	log      *slog.Logger
 	pending  pending
+	tls      *tlsconn.Acceptor // limits the CPU time and memory of TLS handshakes
 	done     chan struct{}
 	wg       sync.WaitGroup // the accept loop and the handshakes
 	handlers sync.WaitGroup // running handlers
@@ -109,6 +115,7 @@ func Listen(addr string, id Identity, log *slog.Logger) (*Listener, error) {
 		return nil, fmt.Errorf("opening the bus port: %w", err)
 	}
 	l := &Listener{ln: ln, id: id, log: log, done: make(chan struct{})}
+	l.tls = tlsconn.NewAcceptor(tlsconn.AcceptorOptions{MaxPending: maxPending, Logger: log})
 	l.mu.handlers = map[Kind]func(net.Conn, Peer){}
 	l.mu.handshake = handshakeTimeout
 	l.wg.Add(1)
@@ -146,6 +153,7 @@ func (l *Listener) Close() {
 	close(l.done)
 	_ = l.ln.Close()
 	l.pending.close()
+	l.tls.Close()
 	l.wg.Wait()
 }
 
@@ -182,32 +190,41 @@ func (l *Listener) accept() {
 // handshake authenticates an accepted connection and passes it to its handler.
 func (l *Listener) handshake(c *pendingConn) {
 	defer l.wg.Done()
-	nc := c.nc
-	var fn func(net.Conn, Peer)
-	h, by, err := serverHandshake(nc, l.id, func(h hello) error {
-		if !l.pending.markAuthenticated(c) {
-			return ErrBusy
-		}
-		var err error
-		fn, err = l.admit(h)
-		return err
-	})
+	var (
+		fn   func(net.Conn, Peer)
+		h    hello
+		cred credential
+	)
+	policy := l.id.Policy()
+	during, nc, err := l.negotiate(c.nc, policy)
+	if err == nil {
+		h, cred, err = serverHandshake(during, l.id, func(h hello) (err error) {
+			if !l.pending.markAuthenticated(c) {
+				return ErrBusy
+			}
+			fn, err = l.admit(h)
+			return err
+		})
+	}
 	evicted, closed := l.pending.finish(c)
 	switch {
 	case closed:
-		_ = nc.Close()
+		_ = c.nc.Close()
 		return
 	case evicted:
 		err = ErrBusy
 	case err == nil:
 		err = nc.SetDeadline(time.Time{})
 	}
+	if err == nil {
+		nc, err = l.id.Guard.watch(&guardedConn{Conn: nc, secret: cred.secret}, policy)
+	}
 	if err != nil {
-		_ = nc.Close()
-		l.logRefusal(nc.RemoteAddr().String(), err)
+		_ = c.nc.Close()
+		l.logRefusal(c.nc.RemoteAddr().String(), err)
 		return
 	}
-	from := Peer{NodeID: h.Node, ClusterID: h.Cluster, Addr: nc.RemoteAddr().String(), Proof: by}
+	from := Peer{NodeID: h.Node, ClusterID: h.Cluster, Addr: nc.RemoteAddr().String(), Proof: cred.level}
 	l.handlers.Go(func() { fn(nc, from) })
 }
 
@@ -238,9 +255,9 @@ func (l *Listener) admit(h hello) (func(net.Conn, Peer), error) {
 }
 
 // logRefusal logs a refused connection, with at most one warning per logInterval. Refusals that are normal while nodes
-// start and stop are logged at debug level.
+// start, stop and turn on TLS are logged at debug level.
 func (l *Listener) logRefusal(from string, err error) {
-	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) || errors.Is(err, ErrSelf) {
+	if errors.Is(err, ErrKind) || errors.Is(err, errNoHello) || errors.Is(err, ErrSelf) || errors.Is(err, errNoTLS) {
 		l.log.Debug("bus connection refused", "from", from, "err", err)
 		return
 	}
@@ -255,53 +272,4 @@ func (l *Listener) logRefusal(from string, err error) {
 	l.mu.lastLog, l.mu.unlogged = now, 0
 	l.mu.Unlock()
 	l.log.Warn("bus connection refused", "from", from, "err", err, "unlogged_before", unlogged)
-}
-
-// Dial connects to a bus address and performs the handshake. want is the expected node ID, or "" for any. The
-// connection has no deadline. If the peer refuses, the error wraps a handshake error such as ErrSecret.
-func Dial(ctx context.Context, addr string, k Kind, id Identity, want string) (nc net.Conn, p Peer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
-	defer cancel()
-	err = fmt.Errorf("%w: this node has no secret", ErrSecret) // returned if there is no credential to try
-	tried := false
-	for secret := range id.credentials(k) {
-		nc, p, dialErr := dialWithSecret(ctx, addr, k, id, secret, want)
-		if !errors.Is(dialErr, ErrSecret) {
-			return nc, p, dialErr
-		}
-		if !tried || secret != nil { // a wrong proof is a more useful error than a missing one
-			err = dialErr
-		}
-		tried = true
-	}
-	return nil, Peer{}, err
-}
-
-// dialWithSecret makes one attempt. A nil secret means no authentication.
-func dialWithSecret(ctx context.Context, addr string, k Kind, id Identity, secret []byte, want string) (net.Conn, Peer, error) {
-	nc, err := id.Net().Dial(ctx, addr)
-	if err != nil {
-		return nil, Peer{}, err
-	}
-	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
-	p, err := clientHandshake(nc, k, id, secret)
-	if !stop() && err == nil {
-		err = ctx.Err()
-	}
-	switch {
-	case err != nil && ctx.Err() != nil:
-		err = errors.Join(ctx.Err(), err)
-	case err != nil:
-	case p.NodeID == id.NodeID:
-		err = ErrSelf
-	case want != "" && p.NodeID != want:
-		err = fmt.Errorf("%w: %s, not %s", ErrNode, p.NodeID, want)
-	case k != KindControl && p.ClusterID != id.ClusterID():
-		err = fmt.Errorf("%w: %s", ErrCluster, p.ClusterID)
-	}
-	if err != nil {
-		_ = nc.Close()
-		return nil, Peer{}, fmt.Errorf("%s connection to %s: %w", k, addr, err)
-	}
-	return nc, p, nil
 }

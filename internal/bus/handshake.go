@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 )
 
 // The handshake. Each message has a fixed-size header with the length of the rest (at most a few hundred bytes), so
@@ -227,8 +228,12 @@ func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, 
 	if _, err := rand.Read(h.Nonce[:]); err != nil {
 		return Peer{}, fmt.Errorf("generating a nonce: %w", err)
 	}
-	transcript := h.bytes()
-	if _, err := nc.Write(transcript); err != nil {
+	transcript, err := channelBinding(nc)
+	if err != nil {
+		return Peer{}, err
+	}
+	transcript = append(transcript, h.bytes()...)
+	if _, err := nc.Write(h.bytes()); err != nil {
 		return Peer{}, fmt.Errorf("sending the hello: %w", err)
 	}
 
@@ -271,56 +276,59 @@ func clientHandshake(nc net.Conn, kind Kind, id Identity, secret []byte) (Peer, 
 
 // serverHandshake runs the listener's side of the handshake. check accepts or refuses the authenticated dialer. The
 // caller must set the connection's deadline.
-func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, Proof, error) {
-	h, transcript, err := readHello(nc)
+func serverHandshake(nc net.Conn, id Identity, check func(hello) error) (hello, credential, error) {
+	h, raw, err := readHello(nc)
 	if err != nil {
 		if errors.Is(err, ErrVersion) || errors.Is(err, ErrHandshake) {
 			refuse(nc, err)
 		}
-		return h, ProvedNothing, err
+		return h, credential{}, err
 	}
 	c := challenge{Auth: h.Auth}
 	if _, err := rand.Read(c.Nonce[:]); err != nil {
-		return h, ProvedNothing, fmt.Errorf("generating a nonce: %w", err)
+		return h, credential{}, fmt.Errorf("generating a nonce: %w", err)
 	}
 	if err := id.checkAuthMode(&h); err != nil {
 		refuse(nc, err)
-		return h, ProvedNothing, err
+		return h, credential{}, err
+	}
+	binding, err := channelBinding(nc)
+	if err != nil {
+		return h, credential{}, err
 	}
 	out := c.bytes()
-	transcript = append(transcript, out...)
-	var secret []byte
-	by := ProvedNothing
+	transcript := slices.Concat(binding, raw, out)
+	var cred credential
 	if c.Auth {
 		if _, err := nc.Write(out); err != nil {
-			return h, ProvedNothing, fmt.Errorf("sending the challenge: %w", err)
+			return h, credential{}, fmt.Errorf("sending the challenge: %w", err)
 		}
 		out = nil
 		var got [proofSize]byte
 		if _, err := io.ReadFull(nc, got[:]); err != nil {
-			return h, ProvedNothing, fmt.Errorf("reading the peer's authentication proof: %w", err)
+			return h, credential{}, fmt.Errorf("reading the peer's authentication proof: %w", err)
 		}
-		if secret, by, err = id.verify(&h, got[:], transcript); err != nil {
+		if cred, err = id.verify(&h, got[:], transcript); err != nil {
 			w := welcome{Status: statusSecret, Text: err.Error()}
 			_, _ = nc.Write(w.append(nil))
-			return h, ProvedNothing, err
+			return h, credential{}, err
 		}
 	}
 	w := welcome{Cluster: id.ClusterID(), Node: id.NodeID}
 	if err := check(h); err != nil {
 		w = welcome{Status: statusOf(err), Text: clip(err.Error())}
 		_, _ = nc.Write(w.append(out))
-		return h, ProvedNothing, err
+		return h, credential{}, err
 	}
 	transcript = w.append(transcript)
 	out = w.append(out)
 	if c.Auth {
-		out = append(out, proof(secret, labelListener, transcript)...)
+		out = append(out, proof(cred.key, labelListener, transcript)...)
 	}
 	if _, err := nc.Write(out); err != nil {
-		return h, ProvedNothing, fmt.Errorf("completing the handshake: %w", err)
+		return h, credential{}, fmt.Errorf("completing the handshake: %w", err)
 	}
-	return h, by, nil
+	return h, cred, nil
 }
 
 // refuse answers a hello with a challenge that carries a refusal.

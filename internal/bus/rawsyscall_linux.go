@@ -21,10 +21,9 @@ type rawSyscallConn struct {
 // maxRawTransfer limits the bytes per system call, because a raw call cannot be preempted.
 const maxRawTransfer = 64 << 10
 
-// WithRawSyscalls wraps a connection that carries short messages while the process is idle. An ordinary system call
-// would wake the runtime's sysmon thread, which costs more than the message.
-func WithRawSyscalls(nc net.Conn) net.Conn {
-	if tcp, ok := nc.(*net.TCPConn); ok {
+// withRawSyscalls is WithRawSyscalls for a connection without a TLS layer.
+func withRawSyscalls(nc net.Conn) net.Conn {
+	if tcp, ok := unguarded(nc).(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			return &rawSyscallConn{nc, raw}
 		}

@@ -13,7 +13,7 @@ func TestUserTimeout(t *testing.T) {
 	defer (<-goroutines)()
 	defer c.Close()
 	want := int(2 * c.cfg.NodeTimeout.Milliseconds())
-	err := c.out.raw.Control(func(fd uintptr) {
+	err := rawConn(c.out.nc).Control(func(fd uintptr) {
 		if got, err := syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout); err != nil || got != want {
 			t.Errorf("the limit is %d ms, %v; want %d ms", got, err, want)
 		}

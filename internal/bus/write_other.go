@@ -4,5 +4,5 @@ package bus
 
 import "syscall"
 
-// writeNow leaves all writing to a goroutine.
-func writeNow(syscall.RawConn, []byte) int { return 0 }
+// rawTryWriter leaves all writing to a goroutine.
+func rawTryWriter(syscall.RawConn) func([]byte) int { return writeNothing }

@@ -4,14 +4,18 @@ package bus
 
 import "syscall"
 
-// writeNow writes as much of p as the socket accepts without blocking, and returns the byte count.
-func writeNow(c syscall.RawConn, p []byte) (n int) {
-	err := c.Write(func(fd uintptr) bool {
-		n, _ = syscall.Write(int(fd), p)
+// rawTryWriter is TryWriter for a plaintext socket. Its closures share their variables, so a write does not allocate.
+func rawTryWriter(c syscall.RawConn) func([]byte) int {
+	var out []byte
+	var n int
+	write := func(fd uintptr) bool {
+		n, _ = syscall.Write(int(fd), out)
 		return true // do not wait until the socket is writable
-	})
-	if err != nil {
-		return 0
 	}
-	return max(n, 0)
+	return func(p []byte) int {
+		out, n = p, 0
+		_ = c.Write(write)
+		out = nil
+		return max(n, 0)
+	}
 }

@@ -2,7 +2,6 @@ package bus
 
 import (
 	"net"
-	"syscall"
 
 	"github.com/ringcache/ringcache/internal/longcopy"
 )
@@ -16,8 +15,8 @@ const (
 
 // writer is the state of Channel.Send. The channel's mutex guards it.
 type writer struct {
-	nc      net.Conn        // nil while disconnected
-	raw     syscall.RawConn // nil if nc has no file descriptor
+	nc      net.Conn         // nil while disconnected
+	try     func([]byte) int // nc's TryWriter
 	unsent  []byte
 	writing bool     // a goroutine is draining unsent
 	torn    net.Conn // if set, unsent starts in the middle of a message that began on this connection
@@ -32,8 +31,8 @@ func (c *Channel) Send(p []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w, sent := &c.out, 0
-	if !w.writing && w.raw != nil {
-		if sent = writeNow(w.raw, p); sent > 0 && sent < len(p) {
+	if !w.writing && w.try != nil {
+		if sent = w.try(p); sent > 0 && sent < len(p) {
 			w.torn = w.nc
 		}
 	}
@@ -86,14 +85,11 @@ func (c *Channel) connect() net.Conn {
 		_ = nc.Close()
 		return nil
 	}
-	var raw syscall.RawConn
-	if sc, ok := nc.(syscall.Conn); ok {
-		if raw, _ = sc.SyscallConn(); raw != nil { // if raw is nil, drain does all writes
-			setUserTimeout(raw, silentTimeouts*c.cfg.NodeTimeout)
-		}
+	if raw := rawConn(Socket(nc)); raw != nil {
+		setUserTimeout(raw, silentTimeouts*c.cfg.NodeTimeout)
 	}
 	c.mu.Lock()
-	c.out.nc, c.out.raw = nc, raw
+	c.out.nc, c.out.try = nc, TryWriter(nc)
 	c.mu.Unlock()
 	c.cfg.Go(func() {
 		defer CloseWith(c.ctx, nc)()
@@ -108,7 +104,7 @@ func (c *Channel) disconnect(nc net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.out.nc == nc {
-		c.out.nc, c.out.raw = nil, nil
+		c.out.nc, c.out.try = nil, nil
 		c.lostLocked(true)
 	}
 }

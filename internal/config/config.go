@@ -57,6 +57,8 @@ type Config struct {
 	Notes []Note `kong:"-"` // messages from parsing, to be logged
 	// HTTPDisabled distinguishes an explicit http-port 0 from the default, for `cached local`.
 	HTTPDisabled bool `kong:"-"`
+	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
+	FileSecrets []string `kong:"-"`
 	// UserLines holds the config file's user lines, in the syntax of an ACL file. It contains password hashes.
 	UserLines string `kong:"-"`
 
@@ -114,7 +116,7 @@ type Config struct {
 	ACLPubsubDefault  string `name:"acl-pubsub-default" group:"security" default:"resetchannels" enum:"allchannels,resetchannels" conf:"clusterwide" help:"Channels that a new ACL user may use: allchannels, or resetchannels for none."`
 	ACLLogMaxLen      int    `name:"acllog-max-len" group:"security" default:"128" conf:"clusterwide" help:"Maximum number of entries in ACL LOG."`
 	ClusterSecret     string `name:"cluster-secret" group:"security" default:"" conf:"immutable,secret" placeholder:"SECRET" help:"Secret that authenticates nodes to each other and encrypts gossip. Must be the same on all nodes. Prefer --cluster-secret-file."`
-	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"immutable,common" placeholder:"FILE" help:"Read the cluster secret from FILE at startup. Nodes that bind a non-loopback address need one, to authenticate each other."`
+	ClusterSecretFile string `name:"cluster-secret-file" group:"security" default:"" conf:"common" placeholder:"FILE" help:"Read the cluster secret from FILE, and again when it changes. To rotate it, list several, one per line. Nodes that bind a non-loopback address need one, to authenticate each other."`
 	ProtectedMode     YesNo  `name:"protected-mode" group:"security" default:"yes" placeholder:"yes|no" help:"Refuse to start on a non-loopback address without a cluster secret."`
 	EnableDebug       string `name:"enable-debug-command" group:"security" default:"local" enum:"no,yes,local" conf:"immutable" help:"Which clients may run DEBUG: none (no), all (yes), or those on this machine (local)."`
 

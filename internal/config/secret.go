@@ -15,35 +15,52 @@ import (
 // secretFiles pairs each secret with its --NAME-file setting.
 func (c *Config) secretFiles() [2]secretFile {
 	return [2]secretFile{
-		{"requirepass", c.RequirePassFile, &c.RequirePass},
-		{"cluster-secret", c.ClusterSecretFile, &c.ClusterSecret},
+		{"requirepass", c.RequirePassFile, &c.RequirePass, c.loadPassword},
+		{"cluster-secret", c.ClusterSecretFile, &c.ClusterSecret, c.loadClusterSecrets},
 	}
 }
 
 type secretFile struct {
 	name, path string
 	secret     *string
+	load       func(path string) error
 }
 
 // readSecrets loads the secrets that are given as files.
 func (c *Config) readSecrets() error {
 	for _, f := range c.secretFiles() {
-		name := f.name
 		if f.path != "" {
 			if *f.secret != "" {
 				return fmt.Errorf("--%s and --%s-file are both set: choose one", f.name, f.name)
 			}
-			text, err := ReadSecret(f.path)
-			if err != nil {
+			if err := f.load(f.path); err != nil {
 				return fmt.Errorf("--%s-file: %w", f.name, err)
 			}
-			*f.secret, name = text, name+"-file"
-		}
-		if why := invisiblePart(*f.secret); why != "" {
-			c.Notes = append(c.Notes, Note{slog.LevelWarn, name + ": the secret " + why})
+		} else {
+			c.noteInvisible(f.name, *f.secret)
 		}
 	}
 	return nil
+}
+
+func (c *Config) loadPassword(path string) (err error) {
+	c.RequirePass, err = ReadSecret(path)
+	c.noteInvisible("requirepass-file", c.RequirePass)
+	return err
+}
+
+func (c *Config) loadClusterSecrets(path string) error {
+	secrets, err := readClusterSecrets(path)
+	if err != nil {
+		return err
+	}
+	return c.setClusterSecrets(secrets)
+}
+
+func (c *Config) noteInvisible(setting, secret string) {
+	if why := invisiblePart(secret); why != "" {
+		c.Notes = append(c.Notes, Note{slog.LevelWarn, setting + ": the secret " + why})
+	}
 }
 
 // invisiblePart describes a character at either end of a secret that people do not see, or returns "". The character
@@ -60,23 +77,30 @@ func invisiblePart(secret string) string {
 
 // ReadSecret returns the single line in the file at path, without its newline.
 func ReadSecret(path string) (string, error) {
+	text, err := readSecretFile(path, maxTextBytes)
+	if strings.ContainsAny(text, notInText) {
+		return "", fmt.Errorf("%s: a secret must be one line of text", path)
+	}
+	return text, err
+}
+
+// readSecretFile returns the text of a file of at most limit bytes, without its last line end.
+func readSecretFile(path string, limit int) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxTextBytes+1))
+	b, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
 	if err != nil {
 		return "", err
 	}
 	text := CutLineEnd(string(b))
 	switch {
-	case len(b) > maxTextBytes:
+	case len(b) > limit:
 		return "", fmt.Errorf("%s: a secret may have at most %d bytes", path, maxTextBytes)
 	case text == "":
 		return "", fmt.Errorf("%s is empty", path)
-	case strings.ContainsAny(text, notInText):
-		return "", fmt.Errorf("%s: a secret must be one line of text", path)
 	}
 	return text, nil
 }
@@ -111,12 +135,15 @@ func secretArgs(args, names []string, found func(name, value string, from, to in
 }
 
 // SecretFlags returns flags that pass c's secrets to another process. They hold the values rather than file names,
-// because a file may be a pipe that cannot be read twice.
-func (c *Config) SecretFlags() (args []string) {
-	for _, f := range c.secretFiles() {
-		args = append(args, "--"+f.name+"="+*f.secret, "--"+f.name+"-file=")
+// because a file may be a pipe that cannot be read twice. A regular cluster secret file is named, to allow rotation.
+func (c *Config) SecretFlags() ([]string, error) {
+	secret, file := c.ClusterSecret, ""
+	if c.SecretFileRereadable() {
+		secret, file = "", c.ClusterSecretFile
+	} else if len(c.FileSecrets) > 1 {
+		return nil, fmt.Errorf("--cluster-secret-file: only one node could read %s: put several secrets into a regular file", c.ClusterSecretFile)
 	}
-	return args
+	return []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}, nil
 }
 
 // SecretsToEnv converts the secret and secret-file flags in args to environment variables. The caller must let these

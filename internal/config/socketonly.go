@@ -26,7 +26,7 @@ func (c *Config) resolveSocketOnly() error {
 		return fmt.Errorf("--port 0: cannot choose a cluster bus port: %w", err)
 	}
 	c.Bind, c.AnnounceIP, c.AnnouncePort, c.ShardPort = Addrs{"127.0.0.1"}, "", busPort-BusPortOffset, shardPortNone
-	c.ClusterSecret = rand.Text()
+	c.ClusterSecret, c.ClusterSecretFile, c.FileSecrets = rand.Text(), "", nil
 	return nil
 }
 

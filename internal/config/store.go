@@ -38,6 +38,7 @@ func (st *Store) Load() *Config { return st.cur.Load() }
 // their values in c, because a cluster must be able to tell its overrides from a node's flags.
 func (st *Store) CopyLocal(c *Config) {
 	now := st.Load()
+	c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
 	for _, s := range settings() {
 		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {
 			s.fieldOf(c).Set(s.fieldOf(now))
@@ -136,11 +137,16 @@ func (st *Store) Set(pairs [][2]string) error {
 		return err
 	}
 	now.Notes = now.noEffectNotes(st.markNoted(chosen))
+	st.publish(old, now)
+	return nil
+}
+
+// publish replaces the snapshot and runs the hooks. The caller must hold st.mu.
+func (st *Store) publish(old, now *Config) {
 	st.cur.Store(now)
 	for _, hook := range st.hooks {
 		hook(old, now)
 	}
-	return nil
 }
 
 // markNoted returns the names of the settings that it has not seen before. The caller must hold st.mu.
@@ -196,6 +202,11 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 			return nil, setError(pairs[i][0], "can't set immutable config")
 		}
 		s.fieldOf(&now).Set(v)
+	}
+	if now.ClusterSecretFile != c.ClusterSecretFile {
+		if err := now.switchSecretFile(); err != nil {
+			return nil, setError("cluster-secret-file", err.Error())
+		}
 	}
 	if err := now.Check(); err != nil && len(chosen) > 0 {
 		return nil, setError(pairs[0][0], err.Error())

@@ -78,7 +78,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 
 	c := rpc.NewEndpoint(ctx, id, slog.New(slog.DiscardHandler))
 	defer c.Close()
-	var other error
+	var other, reason error
 	served, refusals := false, 0
 	for _, p := range probePeers(ctx, c, addrs, d.NodeID()) {
 		switch {
@@ -88,7 +88,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 			return d.duplicateError(p.Bus)
 		case p.addr == d.node.Bus: // a node of any cluster may have the old address by now
 		case p.refused() && slices.Contains(members, p.addr):
-			refusals++
+			refusals, reason = refusals+1, p.err
 		case p.serves(d.ClusterID()):
 			served = true
 			if nodeTimeout != 0 && p.Timeout != nodeTimeout {
@@ -97,7 +97,7 @@ func (d *Dir) CheckDuplicate(ctx context.Context, id bus.Identity, join []string
 		}
 	}
 	if d.ClusterID() != "" && !served && 2*refusals > len(members) {
-		return fmt.Errorf("%w: %d of %d", ErrRefused, refusals, len(members))
+		return fmt.Errorf("%w: %d of %d (%w)", ErrRefused, refusals, len(members), reason)
 	}
 	return other
 }

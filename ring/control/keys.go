@@ -132,10 +132,10 @@ type passwordOnly struct{ *keyring }
 
 func (passwordOnly) Members() ([][]byte, bool) { return nil, true }
 
-// enabled reports whether this node uses bus keys. A cluster secret replaces them.
+// enabled reports whether this node uses bus keys. A cluster secret replaces them once it is required.
 func (k *keyManager) enabled() bool {
 	id := k.plane.bus.Identity()
-	return len(id.Secret) == 0 && id.Keys != nil
+	return !id.Policy().RequiresSecret() && id.Keys != nil
 }
 
 // bootstrap creates the key of a new cluster that has a password, before any client is served.
@@ -153,7 +153,7 @@ func (k *keyManager) fetchKeys(ctx context.Context, leader ring.NodeID) error {
 		return err
 	}
 	id := k.plane.bus.Identity()
-	id.Keys = passwordOnly{&k.plane.dir.keys}
+	id.Keys, id.KeysOnly = passwordOnly{&k.plane.dir.keys}, true
 	c := rpc.NewEndpoint(ctx, id, k.plane.log)
 	defer c.Close()
 	var got keyState
@@ -196,10 +196,11 @@ func (k *keyManager) handleKeys(_ context.Context, from bus.Peer, _ struct{}) (k
 // exposed.
 func (k *keyManager) keyFor(from bus.Peer) (*keyState, error) {
 	s := k.plane.dir.keys.current()
-	if !k.enabled() || len(s.Key) == 0 || from.Proof == bus.ProvedMember {
+	if !k.enabled() || len(s.Key) == 0 || from.Proof == bus.ProvedMember && !k.plane.bus.Identity().Policy().HasSecret() {
 		return nil, nil
 	}
-	if from.Proof == bus.ProvedPassword {
+	// While a secret is optional, a node that joins with it needs the key too, or its own bus would be open.
+	if from.Proof != bus.ProvedNothing {
 		return &s, nil
 	}
 	if k.plane.dir.keys.HasPassword() {

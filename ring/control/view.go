@@ -32,6 +32,7 @@ func (l *leadership) buildView(s *State) *View {
 		was := before.Nodes[n.ID]
 		if r := s.Nodes[n.ID].Report; r != nil {
 			nv.PID, nv.Keys, nv.MemoryBytes, nv.OpsPerSec, nv.Disk = r.PID, r.Keys, r.MemoryBytes, r.OpsPerSec, r.Disk
+			nv.Bus = r.Bus.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
 		} else {

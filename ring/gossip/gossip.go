@@ -7,8 +7,6 @@ package gossip
 
 import (
 	"context"
-	"crypto/hkdf"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -34,10 +32,6 @@ const (
 	rejoinFanout = 3
 	// A leaving node sends a ping every NodeTimeout/leavePingDivisor.
 	leavePingDivisor = 200
-	// keyInfo binds the derived key to its use.
-	keyInfo = "ringcache gossip key 1"
-	// keySize in bytes selects AES-256.
-	keySize = 32
 )
 
 // State is a node's liveness according to gossip.
@@ -125,10 +119,7 @@ func Start(cfg Config) (*List, error) {
 	l.mu.table = map[ring.NodeID]Member{}
 	l.mu.meta = meta
 
-	mc, err := l.memberlistConfig()
-	if err == nil {
-		l.ml, err = memberlist.Create(mc)
-	}
+	l.ml, err = memberlist.Create(l.memberlistConfig())
 	if err != nil {
 		_ = tr.Shutdown()
 		return nil, fmt.Errorf("starting gossip: %w", err)
@@ -143,7 +134,7 @@ func Start(cfg Config) (*List, error) {
 
 // memberlistConfig tunes failure detection to about four probe intervals on three nodes: up to two until the node is
 // probed, one for the probe to fail, and one of suspicion.
-func (l *List) memberlistConfig() (*memberlist.Config, error) {
+func (l *List) memberlistConfig() *memberlist.Config {
 	t := l.cfg.NodeTimeout
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = string(l.cfg.Self.ID)
@@ -169,14 +160,8 @@ func (l *List) memberlistConfig() (*memberlist.Config, error) {
 	mc.Conflict = (*delegate)(l)
 	mc.Logger = stdLogger(l.log)
 	mc.LogOutput = nil
-	if secret := l.cfg.Bus.Identity().Secret; len(secret) > 0 {
-		key, err := hkdf.Key(sha256.New, secret, []byte(l.cfg.ClusterID), keyInfo, keySize)
-		if err != nil {
-			return nil, fmt.Errorf("deriving the key: %w", err)
-		}
-		mc.SecretKey = key
-	}
-	return mc, nil
+	mc.UDPBufferSize -= sealOverhead
+	return mc
 }
 
 // Members returns every node that gossip knows of, this one included, the dead too, in no order.

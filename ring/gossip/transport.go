@@ -29,8 +29,8 @@ const (
 // transport carries memberlist's packets by UDP on the bus port and its streams over the bus.
 type transport struct {
 	bus       *bus.Listener
-	advertise string       // host:port of the bus as others reach it
-	label     string       // the cluster ID if input must be validated; "" if a secret authenticates it
+	advertise string // host:port of the bus as others reach it
+	keys      *keyring
 	refused   *log.Logger  // logs invalid packets
 	unread    atomic.Int64 // bytes buffered for validation, across all streams
 	udp       net.PacketConn
@@ -50,14 +50,11 @@ func newTransport(l *bus.Listener, advertise, cluster string, log *log.Logger) (
 		return nil, fmt.Errorf("opening the gossip port: %w", err)
 	}
 	t := &transport{
-		bus: l, advertise: advertise, udp: udp, refused: log,
+		bus: l, advertise: advertise, udp: udp, refused: log, keys: &keyring{id: l.Identity(), cluster: cluster},
 		packets: make(chan *memberlist.Packet, packetQueue),
 		streams: make(chan net.Conn, streamQueue),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	if len(l.Identity().Secret) == 0 {
-		t.label = cluster
-	}
 	l.Handle(bus.KindGossip, t.accept)
 	t.wg.Add(1)
 	go t.read()
@@ -95,13 +92,12 @@ func (t *transport) read() {
 		if n == 0 {
 			continue
 		}
-		if t.label != "" {
-			if err := checkPacket(buf[:n], t.label); err != nil {
-				t.refused.Printf("[ERR] memberlist: rejected a packet from %v: %v", from, err)
-				continue
-			}
+		plain, err := t.keys.openPacket(buf[:n])
+		if err != nil {
+			t.refused.Printf("[ERR] memberlist: rejected a packet from %v: %v", from, err)
+			continue
 		}
-		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: time.Now()}
+		p := &memberlist.Packet{Buf: plain, From: from, Timestamp: time.Now()}
 		select {
 		case t.packets <- p:
 		default:
@@ -111,15 +107,34 @@ func (t *transport) read() {
 
 // accept queues a stream from the bus listener, or closes it if the queue is full or the transport is shut down.
 func (t *transport) accept(nc net.Conn, _ bus.Peer) {
-	nc = t.own(nc)
-	if t.label != "" {
-		nc = &checkedConn{Conn: nc, label: t.label, unread: &t.unread}
+	nc, err := t.stream(nc, false)
+	if err != nil {
+		return
 	}
 	select {
 	case t.streams <- nc:
 	default:
 		_ = nc.Close()
 	}
+}
+
+// stream prepares a bus connection for memberlist, or closes it. The stream is encrypted with the secret of the bus
+// handshake, which both sides are known to have.
+func (t *transport) stream(nc net.Conn, dialed bool) (net.Conn, error) {
+	cluster := t.keys.cluster
+	key, err := newCipher(t.bus.Identity().SecretOf(nc), cluster)
+	if err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	c := &checkedConn{Conn: t.own(nc), unread: &t.unread}
+	if key != nil {
+		c.Conn = &sealedConn{Conn: c.Conn, key: key, cluster: cluster, dialed: dialed}
+	}
+	if !dialed {
+		c.label = cluster
+	}
+	return c, nil
 }
 
 // own returns nc as a connection that Shutdown closes. memberlist would keep it until its deadline.
@@ -156,7 +171,9 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	if err != nil {
 		return time.Time{}, err
 	}
-	_, err = t.udp.WriteTo(b, to)
+	if b, err = t.keys.sealPacket(b); err == nil {
+		_, err = t.udp.WriteTo(b, to)
+	}
 	return time.Now(), err
 }
 
@@ -171,11 +188,7 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	if err != nil {
 		return nil, err
 	}
-	nc = t.own(nc)
-	if t.label != "" {
-		nc = &checkedConn{Conn: nc, unread: &t.unread}
-	}
-	return nc, nil
+	return t.stream(nc, true)
 }
 
 func (t *transport) Shutdown() error {

@@ -15,7 +15,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 )
 
-// Without a cluster secret, memberlist trusts any input: it decompresses without a limit, allocates what the sender
+// memberlist trusts any input, even unauthenticated: it decompresses without a limit, allocates what the sender
 // asks for, and assumes the length of some lists. So each message is validated first. memberlist sees only what a
 // ringcache node could have sent: known fields within their limits, neither compressed nor nested.
 //

@@ -240,10 +240,7 @@ func FuzzValidator(f *testing.F) {
 	}
 	defer b.Close()
 	l.cfg.Bus, l.mu.table = b, map[ring.NodeID]Member{}
-	mc, err := l.memberlistConfig()
-	if err != nil {
-		f.Fatal(err)
-	}
+	mc := l.memberlistConfig()
 	mc.Transport = wire
 	ml, err := memberlist.Create(mc)
 	if err != nil {

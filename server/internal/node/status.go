@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringcache/ringcache/client"
@@ -71,6 +72,9 @@ func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeSta
 	}
 	if state != control.StateDown && state != control.StateUnknown { // otherwise the last report is out of date
 		st.Keys, st.MemoryBytes, st.OpsPerSec = v.Keys, v.MemoryBytes, float64(v.OpsPerSec)
+		if b := v.Bus; b.TLS != "" {
+			st.Bus = &client.BusStatus{Secrets: strings.Fields(b.Secrets), TLS: b.TLS, CAs: strings.Fields(b.CAs), Issuer: b.Issuer, Error: b.Error}
+		}
 		if v.Version != "" { // older nodes may have no start time
 			st.UptimeSec = max(1, int64(c.now.Sub(control.StartTime(n)).Seconds()))
 		}

@@ -19,7 +19,7 @@ func warnOpen(log *slog.Logger, old, now *config.Config) {
 
 // openBus reports whether clients need a password while other nodes need none.
 func openBus(id *bus.Identity) bool {
-	if len(id.Secret) > 0 || !id.Keys.HasPassword() {
+	if id.Policy().RequiresSecret() || !id.Keys.HasPassword() {
 		return false
 	}
 	_, inUse := id.Keys.Members()

@@ -101,7 +101,6 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return err
 	}
 	defer stopReloading()
-	_ = certs
 	dir, err := control.OpenDir(cfg.DataDir())
 	if err != nil {
 		return err
@@ -112,7 +111,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	log = log.With("self", self.Addr)
 
-	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Secret: []byte(cfg.ClusterSecret)}
+	security := newBusSecurity(log, settings, certs)
+	defer security.start()()
+	identity := bus.Identity{ClusterID: dir.ClusterID, NodeID: string(self.ID), Guard: security.guard}
 	identity.Keys = dir.Keys(func() string { return settings.Load().RequirePass })
 	if !awaitOwnName(ctx, log, self.Bus) {
 		return dir.Close()
@@ -173,6 +174,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
 			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.advertised(), cfg.ShardPortAssumed()
+			r.Bus = *security.state.Load()
 			warn.check(log, r.OpenBus, time.Now())
 			return r
 		},
@@ -187,7 +189,10 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 				s.ReportAcked(r)
 			}
 		},
-		OnFirstMap: func(m *ring.Map) { keyspace.SetHash(m.HashKey.Func()) },
+		OnFirstMap: func(m *ring.Map) {
+			keyspace.SetHash(m.HashKey.Func())
+			security.setLabelKey(m.HashKey)
+		},
 	})
 	if err != nil {
 		return err

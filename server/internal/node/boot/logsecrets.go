@@ -13,7 +13,7 @@ const (
 	// minSecretLen is the shortest secret that is masked, in bytes. Shorter ones would match much harmless text.
 	minSecretLen = 4
 	// maxSecrets is how many secrets are masked. That includes old passwords, which other nodes may still use.
-	maxSecrets = 8
+	maxSecrets = 8 + config.MaxClusterSecrets
 	secretMask = "(hidden)"
 	// scriptLogPrefix starts the only log message that contains user-supplied text.
 	scriptLogPrefix = "a script logs: "
@@ -30,7 +30,7 @@ func (s *secrets) learn(cfg *config.Config) {
 	if old := s.known.Load(); old != nil {
 		known = slices.Clone(*old)
 	}
-	for _, secret := range []string{cfg.ClusterSecret, cfg.RequirePass} {
+	for _, secret := range slices.Concat(cfg.ClusterSecrets(), []string{cfg.RequirePass}) {
 		if len(secret) >= minSecretLen {
 			known = append(slices.DeleteFunc(known, func(k string) bool { return k == secret }), secret)
 		}

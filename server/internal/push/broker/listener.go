@@ -106,7 +106,7 @@ func (l *listener) disconnect() {
 // drop ends the stream, and releases everything that waits for the peer. The caller must hold l.out.
 func (l *listener) drop() {
 	l.dropped.Store(true)
-	if tcp, ok := l.conn.(*net.TCPConn); ok {
+	if tcp, ok := bus.Socket(l.conn).(*net.TCPConn); ok {
 		// Discard unsent data. Otherwise the kernel would deliver it when the network heals, after newer events from
 		// the next primary.
 		_ = tcp.SetLinger(0)

@@ -3,7 +3,8 @@ package broker
 import (
 	"net"
 	"sync"
-	"syscall"
+
+	"github.com/ringcache/ringcache/internal/bus"
 )
 
 // outbox is a queue of frames that is written to a connection.
@@ -20,25 +21,13 @@ type writer struct {
 	more chan struct{} // wakes writeLoop
 	idle bool          // writeLoop is asleep, so another goroutine may write
 
-	raw   syscall.RawConn    // nil if the connection has no descriptor
-	write func(uintptr) bool // non-blocking write; stored to avoid allocating a closure each time
+	try func([]byte) int // non-blocking write
 }
 
 // attach replaces the connection. Its writeLoop will start at offset at. The caller must hold the mutex.
 func (o *outbox) attach(nc net.Conn, at uint64) *writer {
 	o.stop()
-	w := &writer{nc: nc, at: at, more: make(chan struct{}, 1)}
-	if sc, ok := nc.(syscall.Conn); ok {
-		if raw, err := sc.SyscallConn(); err == nil {
-			w.raw = raw
-		}
-	}
-	w.write = func(fd uintptr) bool {
-		if n, err := syscall.Write(int(fd), o.next(w)); err == nil {
-			w.at += uint64(n)
-		}
-		return true
-	}
+	w := &writer{nc: nc, at: at, more: make(chan struct{}, 1), try: bus.TryWriter(nc)}
 	o.to = w
 	return w
 }
@@ -74,8 +63,9 @@ func (o *outbox) wake() {
 // writeNow writes small output on the caller's goroutine, which is cheaper than waking writeLoop. It never blocks:
 // writeLoop sends whatever is left. The caller must hold the mutex.
 func (o *outbox) writeNow() {
-	if w := o.to; w != nil && w.idle && w.raw != nil && w.at < o.end && o.end-w.at <= maxChunk {
-		_ = w.raw.Write(w.write) // writeLoop will get the same error
+	if w := o.to; w != nil && w.idle && w.at < o.end && o.end-w.at <= maxChunk {
+		n := w.try(o.next(w))
+		w.at += uint64(n)
 	}
 	o.wake()
 }

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+// busStep is a client.BusStatus as table cells.
+type busStep struct{ secrets, tls, cas, issuer string }
+
+var (
+	unknownBus   = busStep{secrets: "unknown", tls: "unknown"} // the node is down, or older than 0.3.0
+	unsecuredBus = busStep{secrets: "none", tls: "no"}
+)
+
+// busRows groups the nodes by their step, so that a step is complete when there is a single row. It returns nothing if
+// no node is known to have a cluster secret or TLS.
+func busRows(nodes []client.NodeStatus) (rows [][]any) {
+	var steps []busStep
+	addrs, secured := map[busStep][]string{}, false
+	for _, n := range nodes {
+		step := unknownBus
+		if b := n.Bus; b != nil {
+			step = busStep{strings.Join(b.Secrets, ","), b.TLS, strings.Join(b.CAs, ","), b.Issuer}
+			secured = secured || step != unsecuredBus
+		}
+		if addrs[step] == nil {
+			steps = append(steps, step)
+		}
+		addrs[step] = append(addrs[step], n.Addr)
+	}
+	if !secured {
+		return nil
+	}
+	for _, step := range steps {
+		who := "all"
+		if len(steps) > 1 {
+			who = few(addrs[step])
+		}
+		rows = append(rows, []any{step.secrets, step.tls, step.cas, step.issuer, who})
+	}
+	return rows
+}
+
+// showBus prints the nodes' steps in the rotations of the cluster secret, the CA and tls-cluster.
+func (e *env) showBus(s *client.Status) {
+	if rows := busRows(s.Nodes); rows != nil {
+		fmt.Fprintln(e.stdout)
+		e.table([]any{"secrets", "tls-cluster", "trusted", "issuer", "nodes"}, rows)
+	}
+	for _, n := range s.Nodes {
+		if n.Bus != nil && n.Bus.Error != "" {
+			fmt.Fprintf(e.stdout, "\n%s\n", e.paragraph(0, plain(fmt.Sprintf("Cluster bus error on %s: %s", n.Addr, n.Bus.Error))))
+		}
+	}
+}

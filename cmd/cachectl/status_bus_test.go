@@ -1,0 +1,26 @@
+package main
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringcache/ringcache/client"
+)
+
+func TestBusRows(t *testing.T) {
+	open := &client.BusStatus{Secrets: []string{"none"}, TLS: "no"}
+	ahead := &client.BusStatus{Secrets: []string{"aa", "none"}, TLS: "yes", CAs: []string{"c1", "c2"}, Issuer: "c1"}
+	for want, buses := range map[string][]*client.BusStatus{
+		"[]":                           {open, nil},
+		"[[aa,none yes c1,c2 c1 all]]": {ahead, ahead},
+		"[[none no   n0] [aa,none yes c1,c2 c1 n1] [unknown unknown   n2]]": {open, ahead, nil},
+	} {
+		var nodes []client.NodeStatus
+		for i, b := range buses {
+			nodes = append(nodes, client.NodeStatus{Addr: fmt.Sprint("n", i), Bus: b})
+		}
+		if got := fmt.Sprint(busRows(nodes)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

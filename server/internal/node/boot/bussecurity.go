@@ -1,0 +1,181 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/tlsconf"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+)
+
+const (
+	// busPollEvery is how often a node reads its secret file, and looks for reloaded certificates.
+	busPollEvery = time.Second
+
+	secretLabelBytes = 2 // enough to tell a few secrets apart
+	caLabelBytes     = 4
+)
+
+var tlsModes = map[string]bus.TLSMode{"no": bus.TLSOff, "optional": bus.TLSOptional, "yes": bus.TLSRequired}
+
+// busSecurity keeps the bus's policy up to date with the settings, the secret file and the certificates.
+type busSecurity struct {
+	settings *config.Store
+	certs    *tlsconf.Source
+	log      *slog.Logger
+	guard    *bus.Guard
+
+	labelKey atomic.Pointer[ring.HashKey]     // nil until the node has a map
+	state    atomic.Pointer[control.BusState] // published after the policy is enforced
+	fileErr  atomic.Pointer[string]           // why the secret file is not in use, or ""
+	lastRead []string                         // result of the previous pollFile, which owns it
+
+	// mu serializes apply. It comes after the settings' lock.
+	mu struct {
+		sync.Mutex
+		policy  bus.Policy
+		certErr bool // a rejected certificate has been logged
+	}
+}
+
+func newBusSecurity(log *slog.Logger, settings *config.Store, certs *tlsconf.Source) *busSecurity {
+	b := &busSecurity{settings: settings, certs: certs, log: log}
+	b.mu.policy = bus.Policy{Secrets: settings.Load().ClusterSecrets()}
+	b.guard = bus.NewGuard(b.mu.policy)
+	b.state.Store(new(control.BusState))
+	b.fileErr.Store(new(string))
+	settings.Watch(func(*config.Config) { b.apply() })
+	return b
+}
+
+// start polls until stop is called. Polling continues during a graceful shutdown, which needs the bus.
+func (b *busSecurity) start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		ticks, ticker := clock.NewTicker(busPollEvery)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticks:
+				b.pollFile()
+				b.apply()
+			}
+		}
+	})
+	return func() { cancel(); polling.Wait() }
+}
+
+// pollFile adopts the secret file once two consecutive reads agree, because a half-written secret looks valid.
+func (b *busSecurity) pollFile() {
+	var err error
+	if cfg := b.settings.Load(); cfg.SecretFileRereadable() {
+		before := b.lastRead
+		if b.lastRead, err = cfg.RereadClusterSecrets(); !slices.Equal(b.lastRead, before) {
+			return
+		}
+		if err == nil {
+			err = b.settings.SetClusterSecrets(cfg.ClusterSecretFile, b.lastRead)
+		}
+	}
+	text := ""
+	if err != nil {
+		text = "cluster-secret-file: " + err.Error()
+	}
+	if *b.fileErr.Swap(&text) != text && err != nil {
+		b.log.Warn("cannot reload the cluster secret file; the previous secrets stay in use", "err", err)
+	}
+}
+
+// apply enforces the current settings and certificates, and then publishes the state.
+func (b *busSecurity) apply() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	cfg, before, state := b.settings.Load(), b.mu.policy, *b.state.Load()
+	p := bus.Policy{
+		Secrets: cfg.ClusterSecrets(), TLS: tlsModes[cfg.BusTLS()],
+		Server: b.certs.BusServer(), Client: b.certs.BusClient(), CAs: b.certs.CAs(),
+	}
+	if p.Server != b.certs.BusServer() { // a reload came in between; the next poll gets a consistent set
+		p.Server, p.Client, p.CAs = cmp.Or(before.Server, p.Server), cmp.Or(before.Client, p.Client), before.CAs
+	}
+	newSecrets := !slices.Equal(p.Secrets, before.Secrets)
+	if newSecrets || p.TLS != before.TLS || p.Server != before.Server {
+		b.mu.policy = p
+		if closed := b.guard.Set(p); closed > 0 || newSecrets {
+			b.log.Info("the cluster bus has new credentials", "secrets", len(p.Secrets), "tls_cluster", cfg.BusTLS(), "closed_connections", closed)
+		}
+		if !config.SharesSecret(p.Secrets, before.Secrets) {
+			b.log.Warn("the cluster secret was replaced in one step: this node cannot reach the nodes that lack the new one; list both secrets until all have it")
+		}
+		state = control.BusState{TLS: cfg.BusTLS()}
+		if p.TLS != bus.TLSOff {
+			state.CAs, state.Issuer = caLabels(p.CAs, b.certs.Chain())
+		}
+	}
+	certErr := b.guard.CertError(time.Now())
+	if certErr != "" && !b.mu.certErr {
+		b.log.Warn("a certificate was rejected on the cluster bus: each node's tls-ca-cert-file must contain the CAs of all nodes", "err", certErr)
+	}
+	b.mu.certErr = certErr != ""
+	state.Secrets, state.Error = secretLabels(p.Secrets, b.labelKey.Load()), cmp.Or(*b.fileErr.Load(), certErr)
+	if err := b.certs.Err(); err != nil && p.TLS != bus.TLSOff {
+		state.Error = cmp.Or(state.Error, err.Error())
+	}
+	b.state.Store(&state)
+}
+
+// setLabelKey supplies the key of secretLabels.
+func (b *busSecurity) setLabelKey(key ring.HashKey) {
+	b.labelKey.Store(&key)
+	b.apply()
+}
+
+// secretLabels names secrets in the status. A plain hash would let its readers test guesses offline, so the labels are
+// keyed with the cluster's random hash key, which clients never see. Without that key they say nothing.
+func secretLabels(secrets []string, key *ring.HashKey) string {
+	labels := make([]string, len(secrets))
+	for i, secret := range secrets {
+		switch {
+		case secret == bus.NoSecret:
+			labels[i] = config.NoSecretLine
+		case key == nil || key.IsZero():
+			labels[i] = "set"
+		default:
+			mac := hmac.New(sha256.New, key[:])
+			mac.Write([]byte("ringcache secret label 1" + secret))
+			labels[i] = hex.EncodeToString(mac.Sum(nil)[:secretLabelBytes])
+		}
+	}
+	return strings.Join(labels, " ")
+}
+
+// caLabels names the trusted CAs, and the one that has signed chain.
+func caLabels(cas, chain []*x509.Certificate) (trusted, issuer string) {
+	labels := make([]string, len(cas))
+	for i, ca := range cas {
+		sum := sha256.Sum256(ca.Raw)
+		labels[i] = hex.EncodeToString(sum[:caLabelBytes])
+		if slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.Equal(ca) || c.CheckSignatureFrom(ca) == nil }) {
+			issuer = labels[i]
+		}
+	}
+	slices.Sort(labels)
+	return strings.Join(slices.Compact(labels), " "), issuer
+}

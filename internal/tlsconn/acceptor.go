@@ -21,7 +21,7 @@ const (
 	// HandshakeTimeout limits an accepted connection's handshake, including its waits for CPU time.
 	HandshakeTimeout = 10 * time.Second
 
-	// MaxHandshakes is the default limit on handshakes in progress. Each has a descriptor and a goroutine. It is high
+	// MaxHandshakes limits the handshakes in progress. Each has a descriptor and a goroutine. It is high
 	// enough for many connection pools that reconnect at once.
 	MaxHandshakes = 4096
 
@@ -29,6 +29,9 @@ const (
 	// client sends 2 KB, and its certificate chain.
 	maxHandshakeInput = 64 << 10
 	maxTotalInput     = 16 << 20
+
+	// maxEnding is the number of ended handshakes that may still have a descriptor before an Acceptor is congested.
+	maxEnding = 32
 
 	// procsPerPermit is the number of Ps for each handshake that may compute. The rest stay free for event loops and
 	// lease renewals.
@@ -47,7 +50,7 @@ var (
 
 // AcceptorOptions configures an Acceptor. The zero value is valid.
 type AcceptorOptions struct {
-	MaxPending  int          // limit on handshakes in progress; 0 means MaxHandshakes
+	MaxPending  func() int   // if set, may lower MaxHandshakes; called by Accept
 	NotTLSReply string       // sent in plaintext to a client that does not speak TLS
 	Logger      *slog.Logger // nil means slog.Default()
 }
@@ -67,6 +70,7 @@ type Acceptor struct {
 	opts    AcceptorOptions
 	permits chan struct{} // has an element for each handshake that is computing
 	wg      sync.WaitGroup
+	running atomic.Int64 // goroutines in wg
 	logs    [failureKinds]loglimit.Limiter
 
 	// mu also guards each handshake's input, and each source's count. Only contexts are locked under it.
@@ -98,7 +102,6 @@ type handshake struct {
 
 // NewAcceptor returns an Acceptor. It starts no goroutine.
 func NewAcceptor(opts AcceptorOptions) *Acceptor {
-	opts.MaxPending = cmp.Or(opts.MaxPending, MaxHandshakes)
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
 	a := &Acceptor{opts: opts, permits: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/procsPerPermit))}
 	a.mu.sources = map[netip.Prefix]*source{}
@@ -107,26 +110,31 @@ func NewAcceptor(opts AcceptorOptions) *Acceptor {
 
 // Accept runs the handshake of nc on a new goroutine, which calls established on success, and otherwise closes nc.
 func (a *Acceptor) Accept(nc net.Conn, config func() *tls.Config, established func(*Conn)) {
-	if !a.start(sourceOf(nc.RemoteAddr()), func(h *handshake) {
+	run := func(h *handshake) {
 		c, err := h.run(nc, config())
 		if a.finish(h, nc, err); err != nil {
 			nc.Close()
 			return
 		}
 		established(c)
-	}) {
+	}
+	if !a.start(sourceOf(nc.RemoteAddr()), run) {
 		nc.Close()
 	}
 }
 
 // start registers a handshake and starts its goroutine, unless the Acceptor is closed.
 func (a *Acceptor) start(from netip.Prefix, run func(*handshake)) bool {
+	limit := MaxHandshakes
+	if a.opts.MaxPending != nil {
+		limit = min(limit, max(1, a.opts.MaxPending()))
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.mu.closed {
 		return false
 	}
-	if len(a.mu.pending) >= a.opts.MaxPending {
+	for len(a.mu.pending) >= limit {
 		a.evict((*handshake).crowding)
 	}
 	h := &handshake{acceptor: a, source: a.mu.sources[from]}
@@ -137,7 +145,11 @@ func (a *Acceptor) start(from netip.Prefix, run func(*handshake)) bool {
 	}
 	h.source.count++
 	a.mu.pending = append(a.mu.pending, h)
-	a.wg.Go(func() { run(h) })
+	a.running.Add(1)
+	a.wg.Go(func() {
+		defer a.running.Add(-1)
+		run(h)
+	})
 	return true
 }
 
@@ -189,6 +201,10 @@ func (a *Acceptor) finish(h *handshake, nc net.Conn, err error) {
 		a.explain(nc, err)
 	}
 }
+
+// Congested reports whether the caller should briefly stop accepting. An evicted connection is closed by its own
+// goroutine, so a faster caller could run out of descriptors.
+func (a *Acceptor) Congested() bool { return a.running.Load()-a.Stats().Pending > maxEnding }
 
 // Stats returns the current counts.
 func (a *Acceptor) Stats() Stats {

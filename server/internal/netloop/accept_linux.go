@@ -73,6 +73,9 @@ func (p *poller) acceptReady(l *Loop, index int) {
 	g := l.group
 	ln := (*g.listeners.Load())[index]
 	for range acceptsPerBatch {
+		if ln.tls != nil && g.handshakes.Congested() {
+			return // epoll reports the listener again
+		}
 		fd, sa, err := ln.acceptOne()
 		switch {
 		case err == nil:

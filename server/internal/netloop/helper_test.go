@@ -1,6 +1,7 @@
 package netloop
 
 import (
+	"crypto/tls"
 	"io"
 	"log/slog"
 	"net"
@@ -66,14 +67,48 @@ func start(t testing.TB, opts Options) (*Group, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(g.Close)
-	addr, err := g.ListenTCP("127.0.0.1:0")
+	listen := g.ListenTCP
+	if overTLS(t) {
+		listen = func(addr string) (net.Addr, error) {
+			return g.ListenTLS(addr, func() *tls.Config { return serverConfig })
+		}
+	}
+	addr, err := listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return g, addr.String()
 }
 
-func dial(t testing.TB, addr string) *net.TCPConn {
+// peer is the client's end of a connection.
+type peer interface {
+	net.Conn
+	CloseWrite() error
+	SetLinger(sec int) error
+}
+
+// connected returns both ends of a connection to a new group.
+func connected(t testing.TB, h Handler) (*Conn, peer) {
+	t.Helper()
+	conns := make(chan *Conn, 1)
+	_, addr := start(t, Options{Loops: 1, NewConn: func(c *Conn) Handler { conns <- c; return h }})
+	nc := dial(t, addr)
+	return wait(t, conns), nc
+}
+
+func dial(t testing.TB, addr string) peer {
+	t.Helper()
+	if !overTLS(t) {
+		return dialTCP(t, addr)
+	}
+	nc := tls.Client(dialTCP(t, addr), clientConfig)
+	if err := nc.Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	return tlsPeer{nc}
+}
+
+func dialTCP(t testing.TB, addr string) *net.TCPConn {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", addr, testTimeout)
 	if err != nil {
@@ -95,7 +130,7 @@ func expect(t testing.TB, nc net.Conn, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if n, err := io.ReadFull(nc, got); err != nil || string(got) != want {
-		t.Fatalf("read %q, %v; want %q", got[:n], err, want)
+		t.Fatalf("read %.200q, %v; want %.200q", got[:n], err, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/internal/testenv"
 )
 
@@ -111,4 +112,50 @@ func TestHoldAtRandom(t *testing.T) {
 	}
 	on(t, l, func() { c.Release(c.Produced()) })
 	expect(t, nc, want.String())
+}
+
+// TestHeldZeroCopySlowReader combines a full socket, a zero-copy value, and holds inside and after that value.
+func TestHeldZeroCopySlowReader(t *testing.T) {
+	c, nc := connected(t, &funcs{})
+	l, released := c.Loop(), 0
+	first, value := strings.Repeat("abcdefg", 1<<20), strings.Repeat("0123456789", 1<<20)
+	all := first + value + "last"
+	on(t, l, func() { echo(c, []byte(first)) })
+	on(t, l, func() {
+		c.Hold(c.Produced())
+		buf := []byte(value)
+		c.WriteZeroCopy(&longcopy.Borrowed{Parts: [][]byte{buf[:5], buf[5:]}, Release: func() { clear(buf); released++ }})
+		echo(c, []byte("last"))
+	})
+	from := 0
+	for _, upTo := range []int{len(first), len(first) + len(value) - 12345, len(all) - 1, len(all)} {
+		on(t, l, func() { c.Release(int64(upTo)) })
+		expect(t, nc, all[from:upTo])
+		on(t, l, func() {
+			if c.Written() != int64(upTo) {
+				t.Errorf("Written is %d after a release up to %d", c.Written(), upTo)
+			}
+		})
+		expectNothing(t, nc)
+		from = upTo
+	}
+	if released != 1 {
+		t.Errorf("the value was released %d times", released)
+	}
+}
+
+func TestWriteOnPanic(t *testing.T) {
+	for held, want := range map[bool]string{false: "reply,panic", true: ""} {
+		c, nc := connected(t, &funcs{})
+		on(t, c.Loop(), func() {
+			if c.Out = append(c.Out, "reply,"...); held {
+				c.Hold(0)
+			}
+			c.WriteOnPanic([]byte("panic"))
+			c.Close(nil)
+		})
+		if got := expectEnd(t, nc); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

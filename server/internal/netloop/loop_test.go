@@ -1,6 +1,7 @@
 package netloop
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringcache/ringcache/internal/tlsconn"
 )
 
 func TestPostStorm(t *testing.T) {
@@ -119,9 +122,17 @@ func pipe(t *testing.T) (a, b net.Conn) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	b = dial(t, ln.Addr().String())
+	b = dialTCP(t, ln.Addr().String())
 	if a, err = ln.Accept(); err != nil {
 		t.Fatal(err)
+	}
+	if overTLS(t) {
+		server, client := tlsconn.Server(a, serverConfig), tls.Client(b, clientConfig)
+		go client.Handshake()
+		if err := server.Handshake(); err != nil {
+			t.Fatal(err)
+		}
+		return server, client
 	}
 	return a, b
 }

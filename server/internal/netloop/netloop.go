@@ -125,9 +125,8 @@ type Options struct {
 	// KeepAlive is the TCP keepalive time of accepted connections; 0 disables it. See Group.SetKeepAlive.
 	KeepAlive time.Duration
 
-	// MaxHandshakes limits the TLS handshakes in progress, each of which has a descriptor; 0 means
-	// tlsconn.MaxHandshakes.
-	MaxHandshakes int
+	// MaxHandshakes returns how many descriptors TLS handshakes may use now. tlsconn.MaxHandshakes applies as well.
+	MaxHandshakes func() int
 
 	// NotTLSReply is sent to a client that sends plaintext to a TLS listener.
 	NotTLSReply string

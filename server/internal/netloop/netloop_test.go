@@ -32,6 +32,7 @@ func TestEcho(t *testing.T) {
 	for i := range conns {
 		conns[i] = dial(t, addr)
 	}
+	eventually(t, "all open", func() bool { return open.Load() >= int64(clients) })
 	for i, nc := range conns {
 		wg.Go(func() {
 			limit <- struct{}{}
@@ -193,12 +194,12 @@ func TestPauseResume(t *testing.T) {
 
 // TestPausedPeerGone checks that a disconnect is noticed while reading is paused.
 func TestPausedPeerGone(t *testing.T) {
-	for name, leave := range map[string]func(*net.TCPConn){
-		"close":     func(nc *net.TCPConn) { nc.Close() },
-		"half":      func(nc *net.TCPConn) { nc.CloseWrite() },
-		"reset":     func(nc *net.TCPConn) { nc.SetLinger(0); nc.Close() },
-		"unread":    func(nc *net.TCPConn) { nc.Write([]byte("x")); nc.SetLinger(0); nc.Close() },
-		"half-data": func(nc *net.TCPConn) { nc.Write([]byte("rest")); nc.CloseWrite() },
+	for name, leave := range map[string]func(peer){
+		"close":     func(nc peer) { nc.Close() },
+		"half":      func(nc peer) { nc.CloseWrite() },
+		"reset":     func(nc peer) { nc.SetLinger(0); nc.Close() },
+		"unread":    func(nc peer) { nc.Write([]byte("x")); nc.SetLinger(0); nc.Close() },
+		"half-data": func(nc peer) { nc.Write([]byte("rest")); nc.CloseWrite() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			if portable && (name == "unread" || name == "half-data") {
@@ -409,10 +410,13 @@ func TestCloseEverywhere(t *testing.T) {
 		mode.Store(m)
 		for range 5 {
 			eventually(t, "idle loops", func() bool { return g.loops[0].load.Load() == 0 && g.loops[1].load.Load() == 0 })
-			conns := make([]*net.TCPConn, 20)
+			conns := make([]peer, 20)
 			for i := range conns {
 				conns[i] = dial(t, addr)
 				conns[i].Write([]byte("hello"))
+				if m == 4 && i < 2 { // handshakes may finish in any order
+					eventually(t, "served", func() bool { return opened.Load() == (4*5+round)*20+int64(i)+1 })
+				}
 			}
 			if m == 4 {
 				round++

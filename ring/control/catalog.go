@@ -15,8 +15,9 @@ import (
 // A node has confirmed a snapshot once all its subscribers have returned from it. It accepts a lease only after it has
 // confirmed the catalogue of the lease's map. So one lease after a commit, no node serves with an older catalogue.
 type Catalog struct {
-	plane *Plane
-	wake  chan struct{} // capacity 1: there is a new snapshot
+	plane   *Plane
+	wake    chan struct{} // capacity 1: there is a new snapshot
+	applied chan struct{} // capacity 1: Raft has changed a section
 
 	updating [len(ring.Catalog{})]slowLock // keeps this node's updates of a section from conflicting
 
@@ -45,7 +46,7 @@ type Snapshot struct {
 }
 
 func (c *Catalog) init(pl *Plane) {
-	c.plane, c.wake, c.delivering = pl, make(chan struct{}, 1), make(slowLock, 1)
+	c.plane, c.wake, c.applied, c.delivering = pl, make(chan struct{}, 1), make(chan struct{}, 1), make(slowLock, 1)
 	for kind := range c.updating {
 		c.updating[kind] = make(slowLock, 1)
 	}

@@ -21,6 +21,7 @@
 //	watchLeadership      runs the leader, with at most one voter change and one placement query at a time
 //	dispatch             delivers new maps to subscribers
 //	Catalog.deliver      delivers new settings, users and functions to subscribers
+//	Catalog.checkpoint   takes a Raft snapshot after a change of users or functions
 //	persistLoop          writes the peers file
 //	keyManager.run       rotates the bus keys
 //	discovery.run        retries until the node is in a cluster

@@ -55,6 +55,10 @@ const (
 	phaseJoining       phase = "joining"       // accepted by a cluster; the map may not have arrived yet
 	phaseMember        phase = "member"        // Raft state must exist, or the directory is damaged
 	phaseRemoved       phase = "removed"       // removed from the cluster
+
+	// phaseMemberWithCatalog stands for phaseMember in clusterFile once the cluster has stored users or functions.
+	// Older versions would skip those Raft entries and serve without ACLs. They refuse this phase, and print it.
+	phaseMemberWithCatalog phase = "member; needs ringcache 0.3.0 or later"
 )
 
 type nodeState struct {
@@ -74,6 +78,8 @@ type clusterState struct {
 	Rejoining bool `json:"rejoining,omitempty"`
 
 	ShardPorts bool `json:"shard_ports,omitempty"` // the cluster advertises default shard ports
+
+	catalogUsed bool // see phaseMemberWithCatalog
 }
 
 // Dir is an opened data directory: the node's identity, locked against other processes. It is opened before the bus and
@@ -133,6 +139,8 @@ func (d *Dir) load() error {
 	}
 	switch cs.Phase {
 	case phaseNone, phaseBootstrapping, phaseJoining, phaseMember, phaseRemoved:
+	case phaseMemberWithCatalog:
+		cs.Phase, cs.catalogUsed = phaseMember, true
 	default:
 		return fmt.Errorf("%w: %s: phase %q", ErrDirState, clusterFile, cs.Phase)
 	}
@@ -249,14 +257,31 @@ func (d *Dir) enterLocked(cluster string, p phase) error {
 	is := *d.cluster.Load()
 	cs := is
 	cs.ID, cs.Phase, cs.Rejoining = cluster, p, is.Phase == phaseRemoved && p == phaseNone
+	cs.catalogUsed = is.catalogUsed && p != phaseNone
 	if is == cs || is.Phase == phaseRemoved && p == phaseMember {
 		return nil
 	}
 	return d.setCluster(cs)
 }
 
+// markCatalogUsed makes versions without the catalogue refuse the directory.
+func (d *Dir) markCatalogUsed() error {
+	d.clusterMu.Lock()
+	defer d.clusterMu.Unlock()
+	cs := *d.cluster.Load()
+	if cs.catalogUsed {
+		return nil
+	}
+	cs.catalogUsed = true
+	return d.setCluster(cs)
+}
+
 func (d *Dir) setCluster(cs clusterState) error {
-	if err := d.write(clusterFile, cs); err != nil {
+	stored := cs
+	if cs.catalogUsed && cs.Phase == phaseMember {
+		stored.Phase = phaseMemberWithCatalog
+	}
+	if err := d.write(clusterFile, stored); err != nil {
 		return err
 	}
 	d.cluster.Store(&cs)

@@ -47,9 +47,14 @@ func (pl *Plane) startSession() error {
 		id := raft.ServerID(pl.Self())
 		first = &raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(id)}}}
 	}
+	var sections ring.Catalog
 	f := &fsm{cur: ring.NewMap(), log: pl.log, onDiverged: pl.markDiverged, publish: func(m *ring.Map) {
 		pl.fromRaft.Store(true)
 		pl.publish(m)
+		if m.Catalog != sections {
+			sections = m.Catalog
+			signal(pl.catalog.applied)
+		}
 	}}
 	cons, err := openConsensus(pl, f, first)
 	if err != nil {
@@ -81,6 +86,7 @@ func (pl *Plane) startSession() error {
 	p.spawn(pl.watchLeadership)
 	p.spawn(pl.staggerElections)
 	p.spawn(pl.peers.persistLoop)
+	p.spawn(pl.catalog.checkpoint)
 	p.spawn(pl.keyManager.run)
 	p.spawn(pl.invitations.run)
 	p.spawn(pl.discovery.abandonStalledJoin)

@@ -1,0 +1,78 @@
+package ring
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// withEntries updates a section through the encodings of the change and of the map.
+func withEntries(tb testing.TB, m *Map, kind Kind, want map[string]string) (next *Map, batch []byte) {
+	tb.Helper()
+	u, _, err := m.Catalog.Diff(kind, want)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	batch = must(EncodeChanges([]Change{u}))(tb)
+	next = must(m.Apply(must(DecodeChanges(batch))(tb)...))(tb)
+	next = must(UnmarshalMap(must(next.MarshalBinary())(tb)))(tb)
+	if !maps.Equal(next.Catalog[kind].Entries(), want) || next.Catalog[kind].Version() != next.Epoch {
+		tb.Fatal("the section differs from what was written")
+	}
+	if _, err := next.Apply(u); !errors.Is(err, ErrStale) {
+		tb.Fatalf("a repeated update: %v", err)
+	}
+	return next, batch
+}
+
+func numbered(from, count, size int) map[string]string {
+	entries := map[string]string{}
+	for i := range count {
+		entries[fmt.Sprintf("%013d", from+i)] = strings.Repeat("\xff", size)
+	}
+	return entries
+}
+
+func TestCatalogLimits(t *testing.T) {
+	t.Parallel()
+	m, _ := withEntries(t, NewMap(), KindUser, numbered(0, MaxUsers, 1000))
+	if _, batch := withEntries(t, m, KindUser, numbered(1, MaxUsers, 1000)); len(batch) > 1100 {
+		t.Errorf("replacing one user takes %d bytes", len(batch))
+	}
+	for _, users := range []map[string]string{numbered(0, MaxUsers+1, 1), numbered(0, 1, MaxUserBytes)} {
+		if _, _, err := m.Catalog.Diff(KindUser, users); !errors.Is(err, ErrCatalogFull) {
+			t.Errorf("%d users: %v", len(users), err)
+		}
+	}
+	const shortest = len("#!lua name=a\nredis.register_function('a',type)")
+	for _, from := range []int{0, 1e6} {
+		m, _ = withEntries(t, m, KindFunction, numbered(from, 2<<20/shortest, shortest))
+	}
+	withEntries(t, m, KindFunction, nil)
+}
+
+// FuzzCatalog decodes its input as a section, a batch and a map. Whatever is accepted must survive an encoding.
+func FuzzCatalog(f *testing.F) {
+	base, _ := withEntries(f, NewMap(), KindUser, numbered(0, 3, 2))
+	next, batch := withEntries(f, base, KindUser, numbered(1, 3, 2))
+	f.Add(batch)
+	f.Add(must(next.MarshalBinary())(f))
+	f.Add(must(next.Catalog[KindUser].MarshalBinary())(f))
+	f.Fuzz(func(t *testing.T, p []byte) {
+		if s, err := UnmarshalSection(KindUser, p); err == nil {
+			if !reflect.DeepEqual(s, must(UnmarshalSection(KindUser, must(s.MarshalBinary())(t)))(t)) {
+				t.Error("the section has changed")
+			}
+		}
+		m, _ := UnmarshalMap(p)
+		if changes, err := DecodeChanges(p); err == nil {
+			m, _ = base.Apply(changes...)
+		}
+		if m != nil && !reflect.DeepEqual(m.Catalog, must(UnmarshalMap(must(m.MarshalBinary())(t)))(t).Catalog) {
+			t.Error("the catalogue has changed")
+		}
+	})
+}

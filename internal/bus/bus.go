@@ -115,7 +115,7 @@ func Listen(addr string, id Identity, log *slog.Logger) (*Listener, error) {
 		return nil, fmt.Errorf("opening the bus port: %w", err)
 	}
 	l := &Listener{ln: ln, id: id, log: log, done: make(chan struct{})}
-	l.tls = tlsconn.NewAcceptor(tlsconn.AcceptorOptions{MaxPending: maxPending, Logger: log})
+	l.tls = tlsconn.NewAcceptor(tlsconn.AcceptorOptions{MaxPending: func() int { return maxPending }, Logger: log})
 	l.mu.handlers = map[Kind]func(net.Conn, Peer){}
 	l.mu.handshake = handshakeTimeout
 	l.wg.Add(1)

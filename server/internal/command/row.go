@@ -145,7 +145,9 @@ type Row struct {
 
 	ACL   []string // categories beyond those that the flags imply, without '@'
 	Tips  []string
-	Specs []KeySpec // for COMMAND INFO and COMMAND GETKEYSANDFLAGS
+	Specs []KeySpec // for COMMAND; ACLs apply the first to the first key, the last to the others
+	// RevealsKeys reports whether a call needs the right to read all keys. It may be nil.
+	RevealsKeys func(args [][]byte) bool
 
 	Group, Summary, Since, Complexity string
 	Params                            []Param // the syntax, for COMMAND DOCS and docs/reference/commands.md
@@ -174,6 +176,7 @@ type Row struct {
 type entry struct {
 	keyed    keyMode
 	number   int
+	rights   *rowRights
 	fullName string // includes the container's name, as in "client|list"
 	parent   *Row
 	subs     index // finds the rows of Row.Sub by name

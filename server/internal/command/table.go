@@ -6,6 +6,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
 
 // Table holds every command of a node.
@@ -14,6 +16,7 @@ type Table struct {
 
 	rows     []*Row // top-level commands, sorted by name
 	all      []*Row // commands and subcommands, by Index
+	acl      *acl.Commands
 	index    index
 	internal index // like index, but includes the node-to-node commands
 }
@@ -51,7 +54,7 @@ func newTable(rows []*Row) *Table {
 	for _, r := range t.rows {
 		t.add(r, nil)
 	}
-	t.index = newIndex(t.rows)
+	t.index, t.acl = newIndex(t.rows), indexRights(t.all)
 	t.internal = t.index
 	if t.index.find([]byte("exec")) != nil { // tables in tests may lack EXEC
 		t.internal = newIndex(append(append(t.internalRows(), t.passiveWaitRow(), t.trackRow(), t.pipelineGroupRow()), t.rows...))

@@ -99,42 +99,6 @@ var shownFlags = []struct {
 	{command.AllowBusy, "allow_busy"},
 }
 
-// aclCategories are all categories, in the order in which COMMAND INFO shows them.
-var aclCategories = []string{
-	"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo", "stream",
-	"pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
-}
-
-// categoriesOf returns a command's ACL categories without '@', including those that Redis derives from its flags.
-func categoriesOf(r *command.Row) []string {
-	implied := func(cat string) bool {
-		switch cat {
-		case "write":
-			return r.Has(command.Write) && !r.RunsScript()
-		case "read":
-			return r.Has(command.ReadOnly) && !slices.Contains(r.ACL, "scripting")
-		case "admin", "dangerous":
-			return r.Has(command.Admin)
-		case "pubsub":
-			return r.Has(command.PubSub)
-		case "blocking":
-			return r.Has(command.Blocking)
-		case "fast":
-			return r.Has(command.Fast)
-		case "slow":
-			return !r.Has(command.Fast)
-		}
-		return false
-	}
-	var cats []string
-	for _, cat := range aclCategories {
-		if slices.Contains(r.ACL, cat) || implied(cat) {
-			cats = append(cats, cat)
-		}
-	}
-	return cats
-}
-
 // flagNames returns a command's flags as COMMAND INFO shows them.
 func flagNames(r *command.Row) []string {
 	var names []string
@@ -204,7 +168,7 @@ func writeInfo(c *command.Ctx, r *command.Row) {
 	w.Int(int64(r.FirstKey))
 	w.Int(int64(r.LastKey))
 	w.Int(int64(r.KeyStep))
-	writeStatusSet(c, categoriesOf(r), "@")
+	writeStatusSet(c, r.Categories().Names(), "@")
 	w.Set(len(r.Tips))
 	for _, tip := range r.Tips {
 		w.BulkString(tip)
@@ -294,7 +258,7 @@ func commandList(c *command.Ctx) {
 		keep = func(*command.Row) bool { return false } // there are no modules
 	case is(args[1], "aclcat"):
 		cat := strings.ToLower(string(args[2]))
-		keep = func(r *command.Row) bool { return slices.Contains(categoriesOf(r), cat) }
+		keep = func(r *command.Row) bool { return slices.Contains(r.Categories().Names(), cat) }
 	case is(args[1], "pattern"):
 		pattern := []byte(strings.ToLower(string(args[2]))) // names are in lower case
 		keep = func(r *command.Row) bool { return glob.Match(pattern, []byte(r.FullName())) }

@@ -34,6 +34,7 @@ func parseLatency(args []string, stderr io.Writer) (*latencyOptions, error) {
 	sizes := fs.String("size", "32", "value size in bytes, comma-separated")
 	subjects := fs.String("subjects", strings.Join(allSubjects, ","), "subjects, comma-separated; PATH or SUBJECT:PATH selects another cached binary")
 	o.addProgramFlags(fs)
+	o.addSecurityFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@
 //	go run ./bench    # GET and SET at pipeline depths 1, 16 and 64
 //	go run ./bench -report bin/report -size 32,1024,16384 -clients 50,1,1000
 //	go run ./bench -tests default -pipeline 16 -subjects redis-server,ringcache-1
+//	go run ./bench -subjects valkey-server@tls,ringcache-1@tls,ringcache-1@acl,ringcache-1
 //
 // `bench -h` lists the subcommands. `bench report` generates docs/benchmarks.md; its code is in report*.go.
 //
@@ -33,6 +34,7 @@ type options struct {
 	pipelines, sizes, clients          []int
 	tests, subjects                    []string
 	report                             string // directory for the report page and charts; "" = no report
+	securitySuffixes                   bool   // the subcommand accepts @tls, @user and @acl
 }
 
 const exitUsage = 2
@@ -165,6 +167,7 @@ func parseSpeed(args []string, stderr io.Writer) (*options, error) {
 		fs.PrintDefaults()
 	}
 	o.addProgramFlags(fs)
+	o.addSecurityFlags(fs)
 	if err := parseFlags(fs, args); err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (s *subject) launchRedis(more ...string) error {
 		s.port = port
 	}
 	args := append([]string{"--port", strconv.Itoa(port), "--save", "", "--appendonly", "no", "--dir", s.dir}, more...)
-	if err := s.start(program, args...); err != nil {
+	if err := s.start(program, append(args, s.serverTLSFlags(port)...)...); err != nil {
 		return err
 	}
 	s.ports = append(s.ports, port)
@@ -55,13 +55,13 @@ func (s *subject) startRedisCluster(ctx context.Context) error {
 	if err := s.requireProgram("redis-cli"); err != nil {
 		return err
 	}
-	create := []string{"--cluster", "create"}
+	create := append(s.clientTLSFlags(), "--cluster", "create")
 	for i := range redisClusterNodes {
 		if err := s.startRedis(ctx, "--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0",
 			"--cluster-config-file", fmt.Sprintf("nodes-%d.conf", i)); err != nil {
 			return err
 		}
-		create = append(create, addr(s.ports[i]))
+		create = append(create, addr(s.loadPort(s.ports[i])))
 	}
 	create = append(create, "--cluster-replicas", "1", "--cluster-yes")
 	if out, err := s.command(ctx, "redis-cli", create...).CombinedOutput(); err != nil {

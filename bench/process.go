@@ -19,6 +19,7 @@ type launcher struct {
 	build      func(ctx context.Context, dir string) error
 
 	redisDir, valkeyDir string // "" = search PATH
+	secure              security
 }
 
 func (l launcher) command(ctx context.Context, name string, args ...string) *exec.Cmd {

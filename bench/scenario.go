@@ -53,11 +53,15 @@ func (p *point) arguments(s *subject, requests, keys int, command []string) []st
 		keys = max(keys/client.TotalSlots, 1)
 	}
 	args := []string{
-		"-p", strconv.Itoa(s.port), "-n", strconv.Itoa(requests), "-c", strconv.Itoa(p.clients), "-P", strconv.Itoa(p.depth),
+		"-p", strconv.Itoa(s.loadPort(s.port)), "-n", strconv.Itoa(requests), "-c", strconv.Itoa(p.clients), "-P", strconv.Itoa(p.depth),
 		"-d", strconv.Itoa(p.size), "-r", strconv.Itoa(keys),
 	}
 	if s.clusterAware {
 		args = append(args, "--cluster")
+	}
+	args = append(args, s.clientTLSFlags()...)
+	if s.secure.logsIn() {
+		args = append(args, "--user", benchUser, "-a", benchPassword)
 	}
 	if command == nil {
 		return append(args, "-t", p.test)

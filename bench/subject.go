@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -56,20 +57,26 @@ type subject struct {
 	ports        []int  // client ports of the data nodes, excluding proxies
 	filledWith   string // identifies the current contents, to skip refills
 	procs        []*process
+	tlsConfig    *tls.Config // for measured connections; nil without TLS
 }
 
 // forEachSubject starts each subject, calls fn and stops it. Only one runs at a time, because an idle cluster can use a
 // tenth of a core. missing lists the subjects that are not installed.
 func (o *options) forEachSubject(ctx context.Context, dir string, fn func(*subject) error) (missing []string, err error) {
 	for _, name := range o.subjects {
-		s, err := o.startSubject(ctx, dir, name, o.threads)
-		if errors.Is(err, errMissing) {
+		l, base := o.launcher, name
+		if o.securitySuffixes {
+			base = l.secure.cutSuffixes(name)
+		}
+		s, err := l.startSubject(ctx, dir, base, o.threads)
+		if errors.Is(err, errMissing) || errors.Is(err, errPlainOnly) {
 			missing = append(missing, strings.TrimPrefix(err.Error(), "start "))
 			continue
 		}
 		if err != nil {
 			return missing, err
 		}
+		s.name = name
 		err = fn(s)
 		s.stop()
 		if err != nil {
@@ -110,7 +117,10 @@ func (l launcher) buildCached(ctx context.Context, dir string, subjects []string
 	return nil
 }
 
-var errMissing = errors.New("not installed")
+var (
+	errMissing   = errors.New("not installed")
+	errPlainOnly = errors.New("not measured with TLS or users")
+)
 
 // newSubject creates a subject without processes, and a directory for it under dir, which stop removes.
 func (l launcher) newSubject(dir, name string) (*subject, error) {
@@ -135,7 +145,13 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	if colocateOff {
 		flags = append(flags, "--auto-colocate", "no")
 	}
+	if s.secure.tls {
+		err = s.createCertificates()
+	}
 	switch {
+	case err != nil:
+	case s.secure != security{} && (kind == subjectProxy || kind == subjectMemcached):
+		err = errPlainOnly
 	case !slices.Contains(knownSubjects, of):
 		err = fmt.Errorf("unknown subject; use one of %s, or the path of a cached binary (%w)", strings.Join(knownSubjects, ", "), errUsage)
 	case kind == subjectRedis || kind == subjectValkey:
@@ -153,6 +169,9 @@ func (l launcher) startSubject(ctx context.Context, dir, name string, threads in
 	default:
 		s.clusterAware, s.copies = kind == subjectAware, 2
 		err = s.startRingcache(ctx, cached, 3, flags)
+	}
+	if err == nil && s.secure.logsIn() {
+		err = s.createUser(ctx)
 	}
 	if err != nil {
 		s.stop()
@@ -235,7 +254,7 @@ func (s *subject) addNode(cached string, port int, flags []string) error {
 		args = append(args, "--join", addr(s.ports[0]))
 	}
 	s.ports = append(s.ports, port)
-	return s.start(cached, args...)
+	return s.start(cached, append(args, s.serverTLSFlags(port)...)...)
 }
 
 // ready returns an error unless the cluster is healthy and balanced over the given number of nodes.
@@ -295,17 +314,19 @@ const (
 	highestPort = 16_500
 )
 
-// freePorts finds n ports that are free now, whose shard ports and bus ports are free as well.
+// freePorts finds n ports that are free now, whose TLS ports, shard ports and bus ports are free as well.
 func freePorts(n int) []int {
 	var ports []int
 	for len(ports) < n {
 		port := lowestPort + rand.IntN(highestPort-lowestPort)
-		if !slices.Contains(ports, port) && isFree(port) && isFree(port+5500) && isFree(port+10000) {
+		if !slices.Contains(ports, port) && isFreeForNode(port) && isFreeForNode(port+tlsPortOffset) {
 			ports = append(ports, port)
 		}
 	}
 	return ports
 }
+
+func isFreeForNode(port int) bool { return isFree(port) && isFree(port+5500) && isFree(port+10000) }
 
 func isFree(port int) bool {
 	l, err := net.Listen("tcp", addr(port))

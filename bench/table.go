@@ -97,6 +97,7 @@ func roundsOf[K comparable, V any](runs map[K][]V) string {
 
 // oneProcess reports a subject's class: one process, or several nodes. Only subjects of one class are compared.
 func oneProcess(name string) bool {
+	name = new(security).cutSuffixes(name)
 	return single(name) || name == subjectValkey || name == subjectMemcached
 }
 

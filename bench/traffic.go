@@ -55,14 +55,17 @@ func (s *subject) trafficToAllNodes(d *dataset, conns int, setPercent uint64) lo
 	o := s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
 	o.Addrs = nil
 	for _, port := range s.ports {
-		o.Addrs = append(o.Addrs, addr(port))
+		o.Addrs = append(o.Addrs, addr(s.loadPort(port)))
 	}
 	return o
 }
 
 // requests returns a load on s.port. key maps a request's index and a random number to a key index.
 func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i, random uint64) uint64) load.Options {
-	o := load.Options{Addrs: []string{addr(s.port)}, Conns: conns}
+	o := load.Options{Addrs: []string{addr(s.loadPort(s.port))}, Conns: conns, TLS: s.tlsConfig}
+	if s.secure.logsIn() {
+		o.User, o.Password = benchUser, benchPassword
+	}
 	set, get := d.appendSet, d.appendGet
 	if s.memcached {
 		set, get, o.Reply = d.appendMemcachedSet, d.appendMemcachedGet, load.Memcached
@@ -81,7 +84,7 @@ func (s *subject) requests(d *dataset, conns int, setPercent uint64, key func(i,
 func (s *subject) keysByPrimary(ctx context.Context, d *dataset) (addrs []string, keys [][]uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
-	c, err := client.Dial(ctx, addr(s.port), client.Options{})
+	c, err := client.Dial(ctx, addr(s.loadPort(s.port)), client.Options{TLSConfig: s.tlsConfig})
 	if err != nil {
 		return nil, nil, err
 	}

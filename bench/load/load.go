@@ -8,6 +8,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
@@ -44,6 +45,9 @@ type Options struct {
 	Reply   Reply // reads one reply; nil means RESP
 	// Timeout limits the wait for replies in Stop, and for each pipeline in Closed. 0 means DefaultTimeout.
 	Timeout time.Duration
+
+	TLS            *tls.Config // nil means plain TCP
+	User, Password string      // sent with AUTH unless User is empty
 }
 
 // DefaultTimeout is the default of Options.Timeout. It is far longer than any stall worth measuring.
@@ -165,8 +169,7 @@ func dial(ctx context.Context, o *Options) (conns []net.Conn, err error) {
 		return nil, fmt.Errorf("connection count is %d, but must be 1 to %d", o.Conns, MaxConns)
 	}
 	for i := range o.Conns {
-		d := net.Dialer{Timeout: dialTimeout}
-		nc, err := d.DialContext(ctx, "tcp", o.Addrs[i%len(o.Addrs)])
+		nc, err := o.connect(ctx, o.Addrs[i%len(o.Addrs)])
 		if err != nil {
 			for _, nc := range conns {
 				nc.Close()

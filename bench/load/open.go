@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,10 @@ type conn struct {
 	in   []byte      // partial reply
 	due  []time.Time // scheduled send times of requests; those in due[head:] await replies
 	head int
+
+	tls       *tls.Conn // nil on a plain connection
+	transport *transport
+	encrypted int // leading bytes of out that are TLS records already
 }
 
 // maxPending limits in-flight requests per connection. Time spent waiting at the limit counts as latency.
@@ -33,12 +38,16 @@ const blockedPoll = 100 * time.Microsecond
 
 // newConn takes over a connection from Go's poller, which would wake a thread for each reply.
 func newConn(nc net.Conn) (*conn, error) {
+	c := &conn{addr: nc.RemoteAddr()}
+	if secured, ok := nc.(*tls.Conn); ok {
+		c.tls, c.transport = secured, secured.NetConn().(*transport)
+		nc, c.transport.detached = c.transport.Conn, true
+	}
 	defer nc.Close()
 	raw, err := nc.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{addr: nc.RemoteAddr()}
 	var dupErr error
 	err = raw.Control(func(fd uintptr) { c.fd, dupErr = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
 	return c, errors.Join(err, os.NewSyscallError("fcntl", dupErr))
@@ -132,6 +141,9 @@ func (l *Load) enqueueDue(i uint64, last time.Time, due func(uint64) time.Time) 
 func (l *Load) flush() (blocked bool, err error) {
 	left := l.dirty[:0]
 	for _, c := range l.dirty {
+		if err := c.encrypt(); err != nil {
+			return false, fmt.Errorf("a request to %v: %w", c.addr, err)
+		}
 		n, err := unix.Write(c.fd, c.out)
 		if n = max(n, 0); err != nil && !isRetryable(err) {
 			return false, fmt.Errorf("a request to %v: %w", c.addr, err)
@@ -139,6 +151,7 @@ func (l *Load) flush() (blocked bool, err error) {
 		if c.out = c.out[:copy(c.out, c.out[n:])]; len(c.out) > 0 {
 			left = append(left, c)
 		}
+		c.encrypted = len(c.out)
 	}
 	clear(l.dirty[len(left):])
 	l.dirty = left
@@ -155,6 +168,8 @@ func (l *Load) receive(c *conn) error {
 		return nil
 	case err == nil && n == 0:
 		err = io.ErrUnexpectedEOF
+	case err == nil && c.tls != nil:
+		err = l.decrypt(c, l.buf[:n])
 	case err == nil:
 		err = l.parse(c, l.buf[:n])
 	}
@@ -208,13 +223,13 @@ func (l *Load) record(due, now time.Time, message string) {
 
 // reading holds the buffers that all connections share.
 type reading struct {
-	buf []byte
-	src bytes.Reader
-	rd  *bufio.Reader
+	buf, plaintext []byte
+	src            bytes.Reader
+	rd             *bufio.Reader
 }
 
 const readSize = 64 << 10
 
 func newReading() reading {
-	return reading{buf: make([]byte, readSize), rd: bufio.NewReaderSize(nil, readSize)}
+	return reading{buf: make([]byte, readSize), plaintext: make([]byte, readSize), rd: bufio.NewReaderSize(nil, readSize)}
 }

@@ -75,6 +75,7 @@ func TestEveryCommandUsesOneAddress(t *testing.T) {
 		}
 	}
 	commands["prestop"] = nil // it also needs an API server, and then runs remove: see TestPrestop
+	commands["cert"] = nil    // it connects to no node
 	for _, cmd := range model(t).Leaves(false) {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(commands)), func(args string) bool { return strings.HasPrefix(args, cmd.Path()) }) {
 			t.Errorf("add %q to this test", cmd.Path())

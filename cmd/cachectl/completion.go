@@ -7,15 +7,14 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 	"github.com/posener/complete"
 	"github.com/willabides/kongplete"
-
-	"github.com/ringcache/ringcache/client"
-	"github.com/ringcache/ringcache/internal/config"
 )
 
 type completionCmd struct {
@@ -99,17 +98,17 @@ func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []str
 	if strings.HasPrefix(a.Last, "-") {
 		return nil
 	}
-	password, err := g.password(false)
+	u, err := g.target(io.Discard)
 	if err != nil {
 		return nil
 	}
-	addr, err := address(g.Addr, io.Discard)
+	login, err := g.login(u, nil)
 	if err != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
-	e := &env{addr: addr, login: client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply}}
+	e := &env{addr: u.Addr, login: login}
 	if s, err := e.status(ctx); err == nil {
 		for _, n := range s.Nodes {
 			if shellWord.MatchString(n.Addr) {
@@ -121,7 +120,7 @@ func nodeAddresses(ctx context.Context, g *grammar, a complete.Args) (list []str
 }
 
 // connectionFlag matches a fully typed global flag and its value.
-var connectionFlag = regexp.MustCompile(`\s(-a|--addr|--user|--pass|--pass-file|-o|--output)(?:=|\s+)(\S+)\s`)
+var connectionFlag = regexp.MustCompile(`\s(-a|--addr|--user|--pass|--pass-file|--cacert|--cert|--key|--sni|-o|--output)(?:=|\s+)(\S+)\s`)
 
 // readLine extracts the address and credentials from the environment and a partial command line. rest omits those
 // flags, because kongplete would count their values as positional arguments.
@@ -130,7 +129,16 @@ func readLine(line string) (g *grammar, rest string) {
 		Addr: os.Getenv("RINGCACHE_ADDR"), User: os.Getenv("RINGCACHE_USER"),
 		Pass: os.Getenv("RINGCACHE_REQUIREPASS"), PassFile: os.Getenv("RINGCACHE_REQUIREPASS_FILE"),
 	}
-	flags := map[string]*string{"-a": &g.Addr, "--addr": &g.Addr, "--user": &g.User, "--pass": &g.Pass, "--pass-file": &g.PassFile}
+	words := strings.Fields(line)
+	secure, _ := strconv.ParseBool(os.Getenv("RINGCACHE_TLS"))
+	g.tlsFlags = tlsFlags{
+		TLS: secure || strings.EqualFold(os.Getenv("RINGCACHE_TLS"), "yes") || slices.Contains(words, "--tls"), Insecure: slices.Contains(words, "--insecure"),
+		CACert: os.Getenv("RINGCACHE_CACERT"), Cert: os.Getenv("RINGCACHE_CERT"), KeyFile: os.Getenv("RINGCACHE_KEY"), SNI: os.Getenv("RINGCACHE_SNI"),
+	}
+	flags := map[string]*string{
+		"-a": &g.Addr, "--addr": &g.Addr, "--user": &g.User, "--pass": &g.Pass, "--pass-file": &g.PassFile,
+		"--cacert": &g.CACert, "--cert": &g.Cert, "--key": &g.KeyFile, "--sni": &g.SNI,
+	}
 	for m := connectionFlag.FindStringSubmatch(line); m != nil; m = connectionFlag.FindStringSubmatch(line) {
 		if to := flags[m[1]]; to != nil {
 			*to = strings.Trim(m[2], `"'`)

@@ -20,21 +20,19 @@ import (
 )
 
 // errAddress does not quote the value, which may be a password or a URL that contains one.
-var errAddress = errors.New("-a (--addr) must be HOST:PORT, a port, an IP address or localhost. " +
+var errAddress = errors.New("-a (--addr) must be HOST:PORT, a port, an IP address, localhost or a redis[s]:// URL. " +
 	"Unlike in redis-cli, -a is not the password: use --pass-file or RINGCACHE_REQUIREPASS")
 
 // address completes the --addr value with the default host and port. Host names other than localhost need a port: a
 // bare word may be a password, which must reach neither DNS nor an error message.
-func address(given string, stderr io.Writer) (string, error) {
+func address(given string, secure bool, stderr io.Writer) (string, error) {
 	given = config.CutLineEnd(given)
 	host, port := splitAddress(given)
 	switch {
-	case strings.Contains(given, "://"):
-		return "", errAddress
 	case strings.HasPrefix(given, "unix:"):
 		return given, nil
 	case port == "" && (host == "" || host == "localhost" || net.ParseIP(host) != nil):
-		port = defaultPort(stderr)
+		port = defaultPort(secure, stderr)
 	case !isPort(port) || strings.ContainsAny(host, "@/[] "):
 		return "", errAddress
 	}
@@ -58,12 +56,18 @@ func isPort(text string) bool {
 }
 
 // defaultPort returns the port of a node that was started in the same environment.
-func defaultPort(stderr io.Writer) string {
+func defaultPort(secure bool, stderr io.Writer) string {
+	if port := config.CutLineEnd(os.Getenv("RINGCACHE_TLS_PORT")); secure && isPort(port) {
+		return port
+	}
 	const variable, usual = "RINGCACHE_PORT", "7000"
 	port := config.CutLineEnd(os.Getenv(variable))
 	if config.IsKubernetesServiceVar(variable, port) {
 		fmt.Fprintf(stderr, "cachectl: ignoring %s, which Kubernetes set to a service address; using port %s\n", variable, usual)
 		return usual
+	}
+	if port == "0" { // the node has only a TLS port
+		port = config.CutLineEnd(os.Getenv("RINGCACHE_TLS_PORT"))
 	}
 	return cmp.Or(port, usual)
 }
@@ -81,13 +85,13 @@ func (e *env) withConnTimeout(ctx context.Context, timeout time.Duration, fn fun
 		defer c.Close()
 		err = fn(ctx, c)
 	}
-	return explainNetwork(e.addr, err)
+	return e.explainNetwork(e.addr, err)
 }
 
 // change is withConnTimeout for requests that change the cluster. Nodes log them with the connection's name.
 func (e *env) change(timeout time.Duration, fn func(context.Context, *client.Conn) error) error {
 	return e.withConnTimeout(e.ctx, timeout, func(ctx context.Context, c *client.Conn) error {
-		if _, err := c.Do(ctx, "CLIENT", "SETNAME", "cachectl"); err != nil && !unsupported(err) {
+		if _, err := c.Do(ctx, "CLIENT", "SETNAME", "cachectl"); err != nil && !unsupported(err) && !strings.HasPrefix(errorReply(err), "NOPERM") {
 			return err
 		}
 		return fn(ctx, c)

@@ -22,6 +22,8 @@ func fail(stderr io.Writer, code int, err error) int {
 		text = "the node requires a password (NOAUTH): use --pass-file or RINGCACHE_REQUIREPASS"
 	case strings.HasPrefix(reply, "WRONGPASS"):
 		text = "wrong password or user name (WRONGPASS): check --pass, --pass-file, --user and RINGCACHE_REQUIREPASS"
+	case strings.HasPrefix(reply, "NOPERM"):
+		text = strings.TrimPrefix(reply, "NOPERM ") + " (NOPERM): choose another user with --user, or grant the permission with ACL SETUSER"
 	case strings.HasPrefix(reply, "ERR AUTH "):
 		text = "the node has no password: omit --pass and --pass-file, and unset RINGCACHE_REQUIREPASS"
 	}
@@ -76,10 +78,14 @@ func explainUnsupported(addr string, err error) error {
 }
 
 // explainNetwork rewords a failure to talk to addr. It returns other errors unchanged.
-func explainNetwork(addr string, err error) error {
+func (e *env) explainNetwork(addr string, err error) error {
 	var op *net.OpError
-	var text string
+	text, other := tlsHint(addr, err), "; for a TLS port, add --tls or --cacert"
+	if e.login.TLSConfig != nil {
+		other = "; if it requires a client certificate, use --cert and --key" // a reset can overtake the TLS alert
+	}
 	switch {
+	case text != "":
 	case errors.As(err, new(*net.DNSError)):
 		text = "cannot resolve the host name in " + addr + "; check -a"
 	case timedOut(err):
@@ -87,9 +93,9 @@ func explainNetwork(addr string, err error) error {
 	case errors.As(err, &op) && op.Op == "dial":
 		text = fmt.Sprintf("cannot connect to %s: %s; check that the node is running and has joined its cluster, or choose another with -a", addr, strings.TrimPrefix(op.Err.Error(), "connect: "))
 	case op != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		text = addr + " closed the connection; check that the node is running and that this is its client port"
+		text = addr + " closed the connection; check that the node is running and that this is its client port" + other
 	case errors.Is(err, client.ErrProtocol):
-		text = err.Error() + "; check that this is the node's client port"
+		text = err.Error() + "; check that this is the node's client port" + other
 	default:
 		return err
 	}

@@ -82,11 +82,14 @@ func usageError(err error, args []string) error {
 	if problem, _, _ := strings.Cut(err.Error(), ","); problem == "unknown flag -p" || problem == "unknown flag --port" {
 		return errors.New(problem + "; use -a PORT or -a HOST:PORT")
 	}
+	if problem, _, _ := strings.Cut(err.Error(), ","); problem == "unknown flag -u" || problem == "unknown flag --uri" {
+		return errors.New(problem + "; use -a URL")
+	}
 	help := "cachectl help"
 	if parsed := (*kong.ParseError)(nil); errors.As(err, &parsed) && parsed.Context != nil && parsed.Context.Selected() != nil {
 		help += " " + parsed.Context.Selected().Path()
 	} else if strings.HasPrefix(err.Error(), "expected one of") {
 		err = errors.New("missing command")
 	}
-	return fmt.Errorf("%w (see `%s`)", config.HideValues(err, args, passFlag), help)
+	return fmt.Errorf("%s (see `%s`)", config.WithoutURLCredentials(config.HideValues(err, args, passFlag).Error()), help)
 }

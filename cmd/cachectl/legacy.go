@@ -91,7 +91,7 @@ func (e *env) forEachPrimary(fn func(context.Context, client.NodeStatus, *client
 			continue
 		}
 		at := *e
-		at.addr = n.Addr
+		at.addr = e.dialAddr(&n)
 		if err := at.withConn(e.ctx, func(ctx context.Context, c *client.Conn) error { return fn(ctx, n, c) }); err != nil {
 			return fmt.Errorf("%s runs an old version, so every primary must be queried, and %s failed: %w", e.addr, n.Addr, err)
 		}

@@ -134,10 +134,11 @@ func (l *logsCmd) nodeFilter(e *env) (string, error) {
 
 // logReader fetches log pages from one node, and fails over to the others.
 type logReader struct {
-	e     *env
-	addr  string       // address of the node being queried
-	conn  *client.Conn // connection to addr, or nil
-	known []string     // the address that the user has given, and those of all nodes
+	e       *env
+	addr    string       // address of the node being queried
+	conn    *client.Conn // connection to addr, or nil
+	known   []string     // the address that the user has given, and those of all nodes
+	members []string     // the node list from which known was built
 }
 
 func (r *logReader) close() {
@@ -159,13 +160,28 @@ func (r *logReader) fetch(q client.LogQuery) (logs *client.Logs, err error) {
 	}
 	if err != nil {
 		r.close()
-		return nil, explainNetwork(r.addr, err)
+		return nil, r.e.explainNetwork(r.addr, err)
 	}
 	// A node that has just started knows only itself, so its list must not replace ours.
-	if len(logs.Nodes) > 1 {
-		r.known = append(slices.DeleteFunc(slices.Clone(logs.Nodes), func(addr string) bool { return addr == r.e.addr }), r.e.addr)
+	if len(logs.Nodes) > 1 && !slices.Equal(logs.Nodes, r.members) {
+		r.learn(ctx, logs.Nodes)
 	}
 	return logs, nil
+}
+
+// learn updates the addresses to fail over to.
+func (r *logReader) learn(ctx context.Context, members []string) {
+	addrs := slices.Clone(members)
+	if r.e.login.TLSConfig != nil { // only the status has TLS ports and host names
+		if s, err := r.conn.Status(ctx); err == nil {
+			addrs = nil
+			for i := range s.Nodes {
+				addrs = append(addrs, r.e.dialAddr(&s.Nodes[i]))
+			}
+		}
+	}
+	r.members = members
+	r.known = append(slices.DeleteFunc(addrs, func(addr string) bool { return addr == r.e.addr }), r.e.addr)
 }
 
 // fetchAny tries each node until one replies. If all fail, it returns the first error.

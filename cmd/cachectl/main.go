@@ -6,11 +6,9 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
 	"time"
 
@@ -38,12 +36,13 @@ const maxReply = 128 << 20
 
 // grammar defines the command line for kong.
 type grammar struct {
-	Addr     string           `short:"a" env:"RINGCACHE_ADDR" placeholder:"HOST:PORT" help:"Client address of any node. A port, an IP address or localhost alone also works. Default: 127.0.0.1, port $$RINGCACHE_PORT or 7000."`
-	Output   string           `short:"o" enum:"table,json" default:"table" placeholder:"table|json" help:"Output format."`
-	User     string           `env:"RINGCACHE_USER" placeholder:"NAME" help:"User name for authentication."`
-	Pass     string           `env:"RINGCACHE_REQUIREPASS" placeholder:"PASSWORD" help:"Password. Prefer --pass-file or the environment variable, which stay out of the shell history."`
-	PassFile string           `env:"RINGCACHE_REQUIREPASS_FILE" placeholder:"FILE" predictor:"file" help:"Read the password from FILE. --pass takes precedence."`
-	Version  kong.VersionFlag `help:"Print the version of cachectl."`
+	Addr     string `short:"a" env:"RINGCACHE_ADDR" placeholder:"HOST:PORT" help:"Client address of any node, or a URL redis[s]://[USER[:PASSWORD]@]HOST:PORT. A port, an IP address or localhost alone also works. Default: 127.0.0.1, port $$RINGCACHE_PORT (with TLS, $$RINGCACHE_TLS_PORT) or 7000."`
+	Output   string `short:"o" enum:"table,json" default:"table" placeholder:"table|json" help:"Output format."`
+	User     string `env:"RINGCACHE_USER" placeholder:"NAME" help:"User name for authentication."`
+	Pass     string `env:"RINGCACHE_REQUIREPASS" placeholder:"PASSWORD" help:"Password. Prefer --pass-file or the environment variable, which stay out of the shell history."`
+	PassFile string `env:"RINGCACHE_REQUIREPASS_FILE" placeholder:"FILE" predictor:"file" help:"Read the password from FILE. --pass takes precedence."`
+	tlsFlags
+	Version kong.VersionFlag `help:"Print the version of cachectl."`
 
 	Status statusCmd `cmd:"" group:"Monitor the cluster:" help:"Show the cluster's health, and each node's slots and keys."`
 	Top    topCmd    `cmd:"" group:"Monitor the cluster:" help:"Show hit rate, ops/s, latency and memory, live."`
@@ -66,9 +65,10 @@ type grammar struct {
 	Recover   recoverCmd   `cmd:"" group:"Change the cluster:" help:"Restore service after a permanent loss of quorum."`
 	Prestop   prestopCmd   `cmd:"" group:"Change the cluster:" help:"Drain and remove a Kubernetes pod's node on scale-down."`
 
-	Completion  completionCmd `cmd:"" group:"Other commands:" help:"Print a shell completion script."`
-	ShowVersion struct{}      `cmd:"" name:"version" group:"Other commands:" help:"Print the version of cachectl."`
-	ShowHelp    helpCmd       `cmd:"" name:"help" group:"Other commands:" help:"Show the help of a command."`
+	Certificates certCmd       `cmd:"" name:"cert" group:"Other commands:" help:"Create or renew a CA, and node and client certificates."`
+	Completion   completionCmd `cmd:"" group:"Other commands:" help:"Print a shell completion script."`
+	ShowVersion  struct{}      `cmd:"" name:"version" group:"Other commands:" help:"Print the version of cachectl."`
+	ShowHelp     helpCmd       `cmd:"" name:"help" group:"Other commands:" help:"Show the help of a command."`
 }
 
 // env holds the connection options and outputs that every subcommand gets.
@@ -85,6 +85,7 @@ type env struct {
 
 func main() {
 	args := config.HideArgs(passFlag)
+	config.HideURLArgs()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
@@ -114,23 +115,23 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 	case err != nil:
 		return fail(stderr, exitUsage, usageError(err, args))
 	}
-	addr, err := address(g.Addr, stderr)
-	if err != nil {
-		return fail(stderr, exitUsage, err)
-	}
-	password, err := g.password(onlyFile(chosen))
-	if err != nil {
-		return fail(stderr, exitFailed, err)
-	}
 	e := &env{
 		ctx:      ctx,
-		addr:     addr,
-		login:    client.Options{User: config.CutLineEnd(g.User), Password: password, MaxReply: maxReply},
 		json:     g.Output == "json",
 		stdout:   stdout,
 		stderr:   stderr,
 		tty:      tty,
 		terminal: screen,
+	}
+	if chosen.Selected().Name != "cert" { // it needs no node, and creates the files that RINGCACHE_CACERT may already name
+		u, err := g.target(stderr)
+		if err != nil {
+			return fail(stderr, exitUsage, err)
+		}
+		e.addr = u.Addr
+		if e.login, err = g.login(u, chosen); err != nil {
+			return fail(stderr, exitFailed, err)
+		}
 	}
 	if err = e.runChosen(chosen); err == nil {
 		err = out.failed()
@@ -139,26 +140,4 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		return fail(stderr, exitFailed, err)
 	}
 	return exitDone
-}
-
-const passFlag = "pass"
-
-// onlyFile reports whether the command line has --pass-file but not --pass.
-func onlyFile(c *kong.Context) bool {
-	has := func(flag string) bool {
-		return slices.ContainsFunc(c.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == flag })
-	}
-	return has(passFlag+"-file") && !has(passFlag)
-}
-
-// password returns --pass or the content of --pass-file. If both are set, fromFile selects the file.
-func (g *grammar) password(fromFile bool) (string, error) {
-	if g.Pass != "" && !fromFile || g.PassFile == "" {
-		return config.CutLineEnd(g.Pass), nil
-	}
-	text, err := config.ReadSecret(config.CutLineEnd(g.PassFile))
-	if err != nil {
-		return "", fmt.Errorf("--pass-file: %w", err)
-	}
-	return text, nil
 }

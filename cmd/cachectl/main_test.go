@@ -37,6 +37,11 @@ type node struct {
 
 func startNode(t *testing.T, replies map[string][]string) *node {
 	t.Helper()
+	return startWrappedNode(t, replies, func(c net.Conn) net.Conn { return c })
+}
+
+func startWrappedNode(t *testing.T, replies map[string][]string, wrap func(net.Conn) net.Conn) *node {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +55,7 @@ func startNode(t *testing.T, replies map[string][]string) *node {
 				return
 			}
 			n.conns.Add(1)
-			serving.Go(func() { n.serve(c) })
+			serving.Go(func() { n.serve(wrap(c)) })
 		}
 	})
 	t.Cleanup(func() {
@@ -305,7 +310,7 @@ func TestAddress(t *testing.T) {
 	} {
 		t.Setenv("RINGCACHE_PORT", test.port)
 		var stderr bytes.Buffer
-		if got, err := address(test.given, &stderr); err != nil || got != test.want || stderr.String() != test.told {
+		if got, err := address(test.given, false, &stderr); err != nil || got != test.want || stderr.String() != test.told {
 			t.Errorf("%+v: %s, %q", test, got, stderr.String())
 		}
 	}

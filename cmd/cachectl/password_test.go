@@ -29,7 +29,11 @@ func TestPasswordFromFile(t *testing.T) {
 		{"-a", "s3cret", "status"},
 		{"-a", "me:s3cret", "status"},
 		{"-a", "s3cret@127.0.0.1:1", "status"},
-		{"status", "-a", "redis://:s3cret@127.0.0.1:7000"},
+		{"status", "-a", "http://:s3cret@" + n.addr},
+		{"status", "-a", "redis://:s3cret/x@" + n.addr},
+		{"status", "-a", "redis://:s3cret@" + n.addr + "/1"},
+		{"status", "redis://:s3cret@" + n.addr},
+		{"status", "-u", "redis://:s3cret@" + n.addr},
 	} {
 		if got := call(t, false, args...); strings.Contains(got, "s3cret") || !strings.HasSuffix(got, "exit 2\n") {
 			t.Errorf("%q: %s", args, got)

@@ -79,7 +79,7 @@ func (e *env) drainAndRemove(s *client.Status, n client.NodeStatus, timeout time
 	addrs := []string{e.addr}
 	for _, o := range s.Nodes {
 		if o.ID != n.ID && o.State != client.StateDown {
-			addrs = append(addrs, o.Addr)
+			addrs = append(addrs, e.dialAddr(&o))
 		}
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, cmp.Or(timeout, math.MaxInt64))

@@ -106,8 +106,8 @@ func FuzzArguments(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		findNodeToRemove(spelled, text)
-		if addr, err := address(text, io.Discard); err == nil && !strings.HasPrefix(addr, "unix:") {
-			if again, err := address(addr, io.Discard); again != addr {
+		if addr, err := address(text, false, io.Discard); err == nil && !strings.HasPrefix(addr, "unix:") {
+			if again, err := address(addr, false, io.Discard); again != addr {
 				t.Errorf("%q became %q, %v", addr, again, err)
 			}
 		}

@@ -162,7 +162,7 @@ func TestCompletion(t *testing.T) {
 	for line, want := range map[string]string{
 		"cachectl d":                          "doctor drain",
 		"cachectl -o ":                        "json table",
-		"cachectl top --s":                    "--sort --span",
+		"cachectl top --s":                    "--sni --sort --span",
 		"cachectl rebalance c":                "cancel",
 		"cachectl completion ":                "bash fish zsh",
 		"cachectl -a " + n.addr + " drain ":   "10.0.0.1:7000 10.0.0.2:7000",

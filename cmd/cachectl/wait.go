@@ -62,7 +62,7 @@ func (w *waitCmd) Run(e *env) error {
 			}
 		}
 		switch {
-		case refusesLogin(err), unsupported(err):
+		case refusesLogin(err), unsupported(err), certificateHint(e.addr, err) != "":
 			return err // waiting will not help
 		case once:
 			return w.notReadyError(e, last, lastErr)

@@ -93,14 +93,16 @@ type NodeStatus struct {
 
 	// The fields below are zero if they are unknown, as from nodes older than 0.3.0.
 
-	TLSAddr     string `json:"tls_addr,omitempty"` // address of the TLS port
-	Version     string `json:"version,omitempty"`
-	UptimeSec   int64  `json:"uptime_s,omitempty"`
-	DownSince   int64  `json:"down_since,omitempty"`  // Unix ms of the last contact with a node that is down
-	Voter       bool   `json:"voter,omitempty"`       // it counts for the quorum
-	Drained     bool   `json:"drained,omitempty"`     // it is in StateDraining, and holds no slot any more
-	Underloaded bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
-	ReplacedBy  string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
+	TLSAddr      string `json:"tls_addr,omitempty"`       // address of the TLS port
+	TLSShardAddr string `json:"tls_shard_addr,omitempty"` // address of the TLS shard port
+	TLSOnly      bool   `json:"tls_only,omitempty"`       // the plain ports are closed
+	Version      string `json:"version,omitempty"`
+	UptimeSec    int64  `json:"uptime_s,omitempty"`
+	DownSince    int64  `json:"down_since,omitempty"`  // Unix ms of the last contact with a node that is down
+	Voter        bool   `json:"voter,omitempty"`       // it counts for the quorum
+	Drained      bool   `json:"drained,omitempty"`     // it is in StateDraining, and holds no slot any more
+	Underloaded  bool   `json:"underloaded,omitempty"` // it has far fewer slots than its share; a rebalance fixes that
+	ReplacedBy   string `json:"replaced_by,omitempty"` // ID of the node that has taken the place of this dead one
 
 	Bus *BusStatus `json:"bus,omitempty"`
 }

@@ -66,6 +66,8 @@ func (s *Status) clientAddrs(ranges []SlotRange) {
 		for i := range s.Nodes {
 			if is := &s.Nodes[i]; is.ID == n.ID && is.ShardAddr == n.Addr {
 				n.Addr = is.Addr
+			} else if is.ID == n.ID && is.TLSShardAddr == n.Addr {
+				n.Addr = is.TLSAddr
 			}
 		}
 	}

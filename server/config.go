@@ -17,7 +17,7 @@ import (
 	"github.com/ringcache/ringcache/internal/version"
 )
 
-// FreePort is the value of [Config.Port] or [Config.HTTPPort] that makes [Start] choose an unused port.
+// FreePort is the value of a port in [Config] that makes [Start] choose an unused port.
 const FreePort = -1
 
 // Config configures a node. A field with its zero value leaves the setting at its default, so the zero Config is a
@@ -29,6 +29,9 @@ type Config struct {
 	// Port is the client port, or FreePort. The default is 7000. The node also listens at Port+5500 for cluster-aware
 	// clients, and at Port+10000 for other nodes.
 	Port int
+	// TLSPort is the client port for TLS, or FreePort. The default is none. It needs tls-cert-file, tls-key-file and
+	// tls-ca-cert-file in Settings. To accept only TLS, also set "port" to "0" there.
+	TLSPort int
 	// HTTPPort is the port of the dashboard, the metrics and the health checks, or FreePort. The default is none.
 	HTTPPort int
 
@@ -93,7 +96,7 @@ func (c *Config) parse() (config.Config, error) {
 	values := make(map[string]string)
 	maps.Copy(values, c.Settings)
 	for name, value := range map[string]string{
-		"bind": strings.Join(c.Bind, ","), "port": number(c.Port), "http-port": number(c.HTTPPort),
+		"bind": strings.Join(c.Bind, ","), "port": number(c.Port), "tls-port": number(c.TLSPort), "http-port": number(c.HTTPPort),
 		"join": strings.Join(c.Join, ","), "dir": c.Dir, "requirepass": c.Password, "cluster-secret": c.ClusterSecret,
 		"maxmemory": number(c.MaxMemory), "threads": number(c.Threads),
 	} {
@@ -108,6 +111,12 @@ func (c *Config) parse() (config.Config, error) {
 	}
 	if c.HTTPPort == FreePort {
 		delete(values, "http-port")
+	}
+	if c.TLSPort == FreePort {
+		values["tls-port"] = "1" // a placeholder until reservePorts, so that port 0 is valid
+	}
+	if c.Port == FreePort && c.TLSPort == config.Default().Port {
+		values["port"] = "1" // likewise, because the default would collide
 	}
 	cfg, err := config.FromValues(values)
 	if err != nil {
@@ -136,6 +145,9 @@ func (c *Config) reservePorts(cfg *config.Config) (release func(), err error) {
 	}
 	if c.HTTPPort == FreePort {
 		wanted = append(wanted, &cfg.HTTPPort)
+	}
+	if c.TLSPort == FreePort {
+		wanted = append(wanted, &cfg.TLSPort)
 	}
 	first, release, err := ports.Reserve(strings.TrimPrefix(cfg.Bind[0], "*"), len(wanted))
 	for i, port := range wanted {

@@ -31,7 +31,7 @@ var ErrStopped = errors.New("the node has stopped")
 
 // A Node is a running node. Its methods are safe for concurrent use.
 type Node struct {
-	addr, httpAddr string
+	addrs boot.Addrs
 
 	stop  context.CancelFunc // begins a graceful shutdown
 	abort context.CancelFunc // stops the node without a handover
@@ -66,9 +66,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		n.err = boot.Run(stopped, aborted, boot.Options{
 			Options: opts,
 			Log:     cmp.Or(cfg.Logger, slog.Default()).Handler(),
-			Serving: func(addr, httpAddr string) {
+			Serving: func(addrs boot.Addrs) {
 				first.Do(func() {
-					n.addr, n.httpAddr = addr, httpAddr
+					n.addrs = addrs
 					close(serving)
 				})
 			},
@@ -87,11 +87,14 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 }
 
 // Addr returns the host:port at which clients reach the node, and which other nodes can list in [Config.Join]. For a
-// node that serves only a Unix socket, it returns the socket's path.
-func (n *Node) Addr() string { return n.addr }
+// node that serves only a Unix socket, it returns the socket's path. With only a TLS port, it equals TLSAddr.
+func (n *Node) Addr() string { return n.addrs.Client }
+
+// TLSAddr returns the host:port for TLS clients, or "" if the node was started without [Config.TLSPort].
+func (n *Node) TLSAddr() string { return n.addrs.TLS }
 
 // HTTPAddr returns the host:port of the dashboard, the metrics and the health checks, or "" without [Config.HTTPPort].
-func (n *Node) HTTPAddr() string { return n.httpAddr }
+func (n *Node) HTTPAddr() string { return n.addrs.HTTP }
 
 // WaitReady waits until the node is a member of a cluster that has a quorum, so that it can serve requests. Slots may
 // still be moving to the node. WaitReady returns an error if ctx ends first, or if the node has stopped.

@@ -91,6 +91,9 @@ func (l *local) prepare() error {
 		if httpPort != 0 {
 			own = append(own, "--http-port="+strconv.Itoa(httpPort+i))
 		}
+		if i > 0 && l.nodes[0].settings.TLSPort != 0 {
+			own = append(own, "--tls-port="+strconv.Itoa(l.nodes[0].settings.TLSPort+i))
+		}
 		settings, done, err := config.Parse(slices.Concat(common, own, []string{"--join="}), "", "", io.Discard)
 		switch {
 		case err != nil && i == 0:
@@ -101,6 +104,12 @@ func (l *local) prepare() error {
 			return errors.New("only node settings may follow --; cached --help lists them")
 		case settings.HasExplicitShardPort():
 			return errors.New("--shard-port must be auto or no with cached local, because each node needs its own port")
+		case settings.Port == 0:
+			return errors.New("--port 0 cannot be used with cached local, which watches its nodes through their plain ports")
+		case settings.AnnounceTLSPort != 0:
+			return errors.New("--cluster-announce-tls-port cannot be used with cached local, because each node needs its own port")
+		case settings.TLSPort != 0 && max(settings.TLSPort-settings.Port, settings.Port-settings.TLSPort) < l.cfg.Nodes:
+			return fmt.Errorf("--tls-port must be at least %d away from --port, because the other nodes use the next ports", l.cfg.Nodes)
 		case len(settings.Join) > 0:
 			return errors.New("--join cannot be used with cached local, which creates its own cluster")
 		}

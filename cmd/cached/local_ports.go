@@ -27,7 +27,8 @@ func (l *local) addDashboard(free func(port int) bool) {
 	}
 	for try := range dashboardTries {
 		offset := dashboardOffset + try*maxLocalNodes
-		if offset < len(l.nodes) || slices.ContainsFunc(l.nodes, func(n *child) bool { return !free(n.settings.Port + offset) }) {
+		fromTLS := l.nodes[0].settings.Port + offset - l.nodes[0].settings.TLSPort
+		if min(offset, max(fromTLS, -fromTLS)) < len(l.nodes) || slices.ContainsFunc(l.nodes, func(n *child) bool { return !free(n.settings.Port + offset) }) {
 			continue
 		}
 		for _, n := range l.nodes {
@@ -77,6 +78,7 @@ func (l *local) portsFree() error {
 		if shard := n.settings.ShardPortFor(net.InterfaceAddrs); shard != 0 {
 			look("--port", ports.AvailableTCP, n.settings.AddrsAt(shard))
 		}
+		look("--tls-port", ports.AvailableTCP, n.settings.ForTLS().ListenAddrs())
 		addrs, _ := n.settings.HTTPAddrs() // prepare has already checked for this error
 		look("--http-port", ports.AvailableTCP, addrs)
 	}

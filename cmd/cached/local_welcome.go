@@ -17,8 +17,15 @@ func (l *local) welcome() string {
 	} else {
 		fmt.Fprintf(&b, "ringcache is ready: %d nodes, %s to %s. Any node serves any key.\n", len(l.nodes), first.addr(), last.addr())
 	}
+	if first.settings.TLSPort != 0 {
+		fmt.Fprintf(&b, "TLS ports start at %d.\n", first.settings.TLSPort)
+	}
+	scheme := "http"
+	if first.settings.HTTPTLS == config.Yes {
+		scheme = "https"
+	}
 	if addrs, _ := first.settings.HTTPAddrs(); len(addrs) > 0 {
-		fmt.Fprintf(&b, "Dashboard: http://%s/\n", dialable(addrs[0]))
+		fmt.Fprintf(&b, "Dashboard: %s://%s/\n", scheme, dialable(addrs[0]))
 	} else if !first.settings.HTTPDisabled {
 		b.WriteString("The dashboard is off because its default ports are in use. Choose a port with --http-port.\n")
 	}

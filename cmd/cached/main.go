@@ -103,7 +103,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return line.Bytes()
 	})
 	defer log.close()
-	profiled, err := profile(strings.ReplaceAll(cfg.Profile, "%p", strconv.Itoa(cfg.Port)))
+	profiled, err := profile(strings.ReplaceAll(cfg.Profile, "%p", strconv.Itoa(cfg.Base().Port)))
 	if err != nil {
 		return fail(stderr, exitFailed, err)
 	}

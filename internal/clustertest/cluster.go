@@ -49,6 +49,8 @@ type Options struct {
 	Nodes int      // 3 if 0
 	Args  []string // extra flags for every node
 	HTTP  bool     // every node has an HTTP port: see [Node.URL]
+
+	TLS *testenv.Certs // see [Node.TLS]
 }
 
 // Cluster is a running test cluster.
@@ -57,6 +59,7 @@ type Cluster struct {
 	Nodes []*Node
 	args  []string // flags for every node, including those added later
 	http  bool     // every node gets an HTTP port
+	tls   *testenv.Certs
 }
 
 // Node is one cached process.
@@ -68,6 +71,9 @@ type Node struct {
 	host     string
 	launch   []string // optional command prefix, such as "ip netns exec"
 	args     []string
+
+	// TLS makes Port a tls-port, with port 0. Client, Status and StartLoad then use TLS.
+	TLS *testenv.Certs
 
 	program string // overrides [Binary] if set
 
@@ -83,7 +89,7 @@ func Start(t testing.TB, opt Options) *Cluster {
 	if opt.Nodes == 0 {
 		opt.Nodes = 3
 	}
-	c := &Cluster{t: t, args: opt.Args, http: opt.HTTP}
+	c := &Cluster{t: t, args: opt.Args, http: opt.HTTP, tls: opt.TLS}
 	for range opt.Nodes {
 		c.Add()
 	}
@@ -99,6 +105,7 @@ func (c *Cluster) Add(args ...string) *Node {
 		args = append(args, "--join", c.Nodes[0].Addr())
 	}
 	n := NewNode(c.t, args...)
+	n.TLS = c.tls
 	if c.http {
 		n.UseHTTP()
 	}
@@ -142,7 +149,7 @@ func (n *Node) Start(extra ...string) {
 	if program == "" {
 		program = Binary(n.t)
 	}
-	args := slices.Concat(n.launch, []string{program, "--port", strconv.Itoa(n.Port), "--dir", n.Dir, "--hold", hold, "--node-timeout", nodeTimeout}, n.httpArgs(), n.args, extra)
+	args := slices.Concat(n.launch, []string{program}, n.portArgs(), []string{"--dir", n.Dir, "--hold", hold, "--node-timeout", nodeTimeout}, n.httpArgs(), n.args, extra)
 	cmd := testenv.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "GORACE=halt_on_error=1")
 	n.mu.Lock()
@@ -268,7 +275,7 @@ func (n *Node) dial(ctx context.Context, network, addr string) (nc net.Conn, err
 		nc, err = new(net.Dialer).DialContext(ctx, network, addr)
 		return !errors.Is(err, syscall.ECONNREFUSED) || !n.running()
 	})
-	return nc, err
+	return n.secure(nc), err
 }
 
 // Status is the reply to CLUSTER STATUS.
@@ -294,7 +301,7 @@ type NodeStatus struct {
 
 // Status asks the node for its view of the cluster.
 func (n *Node) Status(ctx context.Context) (*Status, error) {
-	c := redis.NewClient(&redis.Options{Addr: n.Addr(), MaxRetries: -1, DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second, Password: n.password()})
+	c := redis.NewClient(&redis.Options{Addr: n.Addr(), TLSConfig: n.TLSConfig(), MaxRetries: -1, DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second, Password: n.password()})
 	defer c.Close()
 	text, err := c.Do(ctx, "CLUSTER", "STATUS").Text()
 	if err != nil {

@@ -266,7 +266,7 @@ func (c *loadClient) connection(n *Node) (*loadConn, error) {
 		return w, nil
 	}
 	c.disconnect(false)
-	w, err := dialLoadConn(n.Addr(), loadDialTimeout)
+	w, err := n.dialLoad()
 	if err != nil {
 		return nil, err
 	}
@@ -355,7 +355,7 @@ func (l *Load) Result(through ...*Node) *Result {
 		res.Clients = append(res.Clients, c.stats)
 	}
 	for i, n := range through {
-		w, err := dialLoadConn(n.Addr(), loadDialTimeout)
+		w, err := n.dialLoad()
 		if err != nil {
 			res.Unread = append(res.Unread, "all: "+err.Error())
 			continue

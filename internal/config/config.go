@@ -59,10 +59,12 @@ type Config struct {
 	HTTPDisabled bool `kong:"-"`
 	// FileSecrets is the content of --cluster-secret-file; see ClusterSecrets.
 	FileSecrets []string `kong:"-"`
+	// StartedAt is set once the node runs; see Base.
+	StartedAt BasePort `kong:"-"`
 	// UserLines holds the config file's user lines, in the syntax of an ACL file. It contains password hashes.
 	UserLines string `kong:"-"`
 
-	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"start,common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, a single node serves only --unixsocket."`
+	Port           int    `name:"port" group:"net" default:"7000" range:"0 55535" conf:"common" help:"Client port. The node also uses this port + 5500 (shard port) and + 10000 (cluster bus, TCP and UDP). With 0, --tls-port takes its place, or a single node serves only --unixsocket. CONFIG SET can only close and reopen it."`
 	Bind           Addrs  `name:"bind" group:"net" default:"127.0.0.1" conf:"start,words,common" placeholder:"ADDR,..." help:"Addresses to listen on, or * for all. The cluster bus uses the first."`
 	UnixSocket     string `name:"unixsocket" group:"net" default:"" conf:"immutable" placeholder:"PATH" help:"Also accept clients on this Unix socket."`
 	UnixSocketPerm Perm   `name:"unixsocketperm" group:"net" default:"0" conf:"immutable" placeholder:"OCTAL" help:"Permissions of the Unix socket. With 0, the umask decides."`
@@ -183,7 +185,7 @@ func (c *Config) DataDir() string {
 	if c.Dir != "" {
 		return filepath.Clean(c.Dir)
 	}
-	return "ringcache-" + strconv.Itoa(c.Port)
+	return "ringcache-" + strconv.Itoa(c.Base().Port)
 }
 
 // Path resolves a file name from a setting. As in Redis, relative names are relative to Dir.
@@ -203,7 +205,9 @@ func (c *Config) ListenAddrs() []string {
 }
 
 // BusAddrs returns the bus host:port for each Bind address.
-func (c *Config) BusAddrs() []string { return c.addrs(cmp.Or(c.Port, c.AnnouncePort) + BusPortOffset) }
+func (c *Config) BusAddrs() []string {
+	return c.addrs(cmp.Or(c.Base().Port, c.AnnouncePort) + BusPortOffset)
+}
 
 func (c *Config) addrs(port int) []string {
 	out := make([]string, len(c.Bind))
@@ -219,10 +223,7 @@ func (c *Config) addrs(port int) []string {
 // Advertised returns the client host:port to announce. The host is cluster-announce-ip, else the first non-wildcard
 // Bind address, else the best address from interfaces, which is normally net.InterfaceAddrs.
 func (c *Config) Advertised(interfaces func() ([]net.Addr, error)) (string, error) {
-	port := c.Port
-	if c.AnnouncePort != 0 {
-		port = c.AnnouncePort
-	}
+	port := c.Base().Announced
 	host := c.AnnounceIP
 	for _, b := range c.Bind {
 		if host == "" && !isWildcard(b) {
@@ -322,7 +323,7 @@ func (c *Config) Check() error {
 	if !isBareHost(c.AnnounceIP) {
 		return fmt.Errorf("--cluster-announce-ip %s: %w", c.AnnounceIP, errNotBareHost)
 	}
-	if err := c.checkShardPort(); err != nil {
+	if err := cmp.Or(c.checkShardPort(), c.checkTLSPort()); err != nil {
 		return err
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {

@@ -22,7 +22,7 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 		return nil, nil
 	case c.Port:
 		return nil, fmt.Errorf("--http-port %d is the client port: choose another", c.HTTPPort)
-	case c.Port + BusPortOffset:
+	case c.Base().Port + BusPortOffset:
 		return nil, fmt.Errorf("--http-port %d is the cluster bus port: choose another", c.HTTPPort)
 	}
 	h := c.forHTTP()
@@ -38,4 +38,6 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 }
 
 // HTTPUnprotected reports whether other machines can use the HTTP port without a password.
-func (c *Config) HTTPUnprotected() bool { return c.HTTPPort != 0 && c.forHTTP().Unprotected() }
+func (c *Config) HTTPUnprotected() bool {
+	return c.HTTPPort != 0 && c.forHTTP().Unprotected() && (c.HTTPTLS != Yes || !c.RequiresClientCert())
+}

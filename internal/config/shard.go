@@ -28,7 +28,7 @@ func (c *Config) checkShardPort() error {
 		return nil
 	}
 	n, err := strconv.Atoi(c.ShardPort)
-	if err != nil || n < 1 || n > 65535 || n == c.Port || n == c.Port+BusPortOffset || strings.HasPrefix(c.ShardPort, "+") {
+	if err != nil || n < 1 || n > 65535 || n == c.Port || n == c.Base().Port+BusPortOffset || strings.HasPrefix(c.ShardPort, "+") {
 		return fmt.Errorf("--shard-port %s: %w", c.ShardPort, errShardPort)
 	}
 	return nil
@@ -42,6 +42,9 @@ func (c *Config) HasExplicitShardPort() bool {
 // ShardPortFor returns the shard port, or 0 for none. "auto" disables the port behind NAT, because the operator will
 // not have mapped it. interfaces is normally net.InterfaceAddrs.
 func (c *Config) ShardPortFor(interfaces func() ([]net.Addr, error)) int {
+	if c.Port == 0 {
+		return 0
+	}
 	if c.ShardPort != shardPortAuto {
 		n, _ := strconv.Atoi(c.ShardPort) // "no" fails to parse, which yields 0
 		return n

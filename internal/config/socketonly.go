@@ -10,16 +10,16 @@ import (
 // freePortTries bounds the search for a port that is free for both TCP and UDP.
 const freePortTries = 20
 
-// resolveSocketOnly handles port 0, where, as in Redis, only the Unix socket's permissions grant access. The node still
-// needs a bus, which must not bypass them, so it gets a free loopback port and a random secret.
+// resolveSocketOnly handles port 0 without tls-port, where only the Unix socket's permissions grant access. The node
+// still needs a bus, which must not bypass them, so it gets a free loopback port and a random secret.
 func (c *Config) resolveSocketOnly() error {
 	switch {
-	case c.Port != 0:
+	case c.Port != 0 || c.TLSPort != 0:
 		return nil
 	case c.UnixSocket == "":
-		return errors.New("--port 0 needs --unixsocket, because it disables TCP for clients")
+		return errors.New("--port 0 needs --unixsocket or --tls-port, because it disables plain TCP for clients")
 	case len(c.Join) > 0:
-		return errors.New("--port 0 is for a single node: a node that joins a cluster needs a port")
+		return errors.New("--port 0 is for a single node: a node that joins a cluster needs a port or --tls-port")
 	}
 	busPort, err := freeLoopbackPort()
 	if err != nil {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +26,7 @@ type Store struct {
 
 // NewStore returns a Store that holds c. It fills in an empty Dir, so that CONFIG GET dir shows a real path.
 func NewStore(c Config) *Store {
-	c.Dir = c.DataDir()
+	c.Dir, c.StartedAt = c.DataDir(), c.Base()
 	st := new(Store)
 	st.cur.Store(&c)
 	return st
@@ -39,6 +40,7 @@ func (st *Store) Load() *Config { return st.cur.Load() }
 func (st *Store) CopyLocal(c *Config) {
 	now := st.Load()
 	c.ClusterSecret, c.FileSecrets = now.ClusterSecret, now.FileSecrets
+	c.StartedAt = now.StartedAt
 	for _, s := range settings() {
 		if !s.immutable && !s.atStart && !s.shared && !s.clusterWide && s.name != ReplicasSetting {
 			s.fieldOf(c).Set(s.fieldOf(now))
@@ -208,7 +210,7 @@ func (c *Config) with(chosen []*setting, pairs [][2]string) (*Config, error) {
 			return nil, setError("cluster-secret-file", err.Error())
 		}
 	}
-	if err := now.Check(); err != nil && len(chosen) > 0 {
+	if err := cmp.Or(now.checkPortChange(), now.Check()); err != nil && len(chosen) > 0 {
 		return nil, setError(pairs[0][0], err.Error())
 	}
 	return &now, nil

@@ -48,6 +48,9 @@ func (t *TLS) BusTLS() string {
 	return t.TLSCluster
 }
 
+// RequiresClientCert reports whether every TLS client must present a certificate.
+func (t *TLS) RequiresClientCert() bool { return t.TLSAuthClients == "yes" }
+
 // LoginByCertificate reports whether a client certificate's common name selects the user.
 func (t *TLS) LoginByCertificate() bool { return t.TLSAuthClientsUser == "CN" }
 

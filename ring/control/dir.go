@@ -29,6 +29,7 @@ const (
 	levelsFile       = "levels.json"  // last known protocol levels
 	shardsFile       = "shards.json"  // last known shard ports
 	hostnamesFile    = "hosts.json"   // last known hostnames
+	tlsPortsFile     = "tls.json"     // last known TLS ports
 	keysFile         = "keys.json"    // the shared keys that authenticate bus connections
 	predecessorsFile = "former.json"  // clusters that this one has replaced; see recovery_successor.go
 	recoveryMapFile  = "anew.json"    // initial map of a recovered cluster
@@ -290,7 +291,7 @@ func (d *Dir) setCluster(cs clusterState) error {
 
 // clearClusterState deletes a removed node's cluster state. The phase changes last, so a crash repeats the cleanup.
 func (d *Dir) clearClusterState() error {
-	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, hostnamesFile, predecessorsFile, recoveryMapFile} {
+	for _, name := range []string{raftFile, snapDir, peersFile, levelsFile, shardsFile, hostnamesFile, tlsPortsFile, predecessorsFile, recoveryMapFile} {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}

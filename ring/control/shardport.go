@@ -43,11 +43,23 @@ func (d *Dir) PeerUsesPort(host string, port int) bool {
 	return false
 }
 
-// shardPorts persists all nodes' shard ports and hostnames, so that a starting node can advertise them before it
-// reaches the leader. Some clients ask only once.
+// TLSPorts are the ports at which a node accepts TLS clients; 0 means none.
+type TLSPorts struct {
+	Port      int  `json:"port,omitempty"`
+	ShardPort int  `json:"shard_port,omitempty"`
+	Only      bool `json:"only,omitempty"` // the plain ports are closed
+}
+
+func (p TLSPorts) valid() bool {
+	return (p.Port == 0 || validPort(p.Port)) && (p.ShardPort == 0 || validPort(p.ShardPort))
+}
+
+// shardPorts persists all nodes' shard ports, TLS ports and hostnames, so that a starting node can advertise them
+// before it reaches the leader. Some clients ask only once.
 type shardPorts struct {
 	saved atomic.Pointer[map[ring.NodeID]int]
 	names atomic.Pointer[map[ring.NodeID]string]
+	tls   atomic.Pointer[map[ring.NodeID]TLSPorts]
 }
 
 // load seeds the node's first View with the saved ports and hostnames.
@@ -73,6 +85,17 @@ func (p *shardPorts) load(n *Plane) error {
 			v.Nodes[id] = NodeView{ShardPort: v.Nodes[id].ShardPort, Hostname: name}
 		}
 	}
+	tls := map[ring.NodeID]TLSPorts{}
+	if _, err := n.dir.read(tlsPortsFile, &tls); err != nil {
+		return err
+	}
+	p.tls.Store(&tls)
+	for id, ports := range tls {
+		if node := v.Nodes[id]; ports.valid() {
+			node.TLSPorts = ports
+			v.Nodes[id] = node
+		}
+	}
 	n.view.Store(v)
 	return nil
 }
@@ -80,7 +103,7 @@ func (p *shardPorts) load(n *Plane) error {
 // changed reports whether v differs from the saved state.
 func (p *shardPorts) changed(n *Plane, v *View) bool {
 	return v.ShardPorts && !n.dir.AdvertisesShardPorts() || !maps.Equal(v.shardPorts(), *p.saved.Load()) ||
-		!maps.Equal(v.hostnames(), *p.names.Load())
+		!maps.Equal(v.hostnames(), *p.names.Load()) || !maps.Equal(v.tlsPorts(), *p.tls.Load())
 }
 
 // save persists the ports and hostnames in the current View. A node that joined with an older version learns here
@@ -95,7 +118,8 @@ func (p *shardPorts) save(n *Plane) error {
 			return err
 		}
 	}
-	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, v.shardPorts()), saveChanged(n.dir, hostnamesFile, &p.names, v.hostnames()))
+	return errors.Join(saveChanged(n.dir, shardsFile, &p.saved, v.shardPorts()), saveChanged(n.dir, hostnamesFile, &p.names, v.hostnames()),
+		saveChanged(n.dir, tlsPortsFile, &p.tls, v.tlsPorts()))
 }
 
 // saveChanged writes now to the file, unless it equals saved.
@@ -111,23 +135,26 @@ func saveChanged[V comparable](dir *Dir, file string, saved *atomic.Pointer[map[
 }
 
 func (v *View) shardPorts() map[ring.NodeID]int {
-	ports := make(map[ring.NodeID]int, len(v.Nodes))
-	for id, node := range v.Nodes {
-		if node.ShardPort != 0 {
-			ports[id] = node.ShardPort
-		}
-	}
-	return ports
+	return nonZeroByNode(v, func(n NodeView) int { return n.ShardPort })
 }
 
 func (v *View) hostnames() map[ring.NodeID]string {
-	names := map[ring.NodeID]string{}
+	return nonZeroByNode(v, func(n NodeView) string { return n.Hostname })
+}
+
+func (v *View) tlsPorts() map[ring.NodeID]TLSPorts {
+	return nonZeroByNode(v, func(n NodeView) TLSPorts { return n.TLSPorts })
+}
+
+func nonZeroByNode[V comparable](v *View, field func(NodeView) V) map[ring.NodeID]V {
+	var zero V
+	values := map[ring.NodeID]V{}
 	for id, node := range v.Nodes {
-		if node.Hostname != "" {
-			names[id] = node.Hostname
+		if value := field(node); value != zero {
+			values[id] = value
 		}
 	}
-	return names
+	return values
 }
 
 func validPort(port int) bool { return port > 0 && port <= 65535 }

@@ -35,8 +35,10 @@ func (l *leadership) buildView(s *State) *View {
 			nv.Bus = r.Bus.clipped()
 			nv.Open, nv.OpenBus, nv.ShardPort, nv.Hostname = r.Open, r.OpenBus, r.ShardPort, r.Hostname
 			nv.Version, nv.AcksPrimary = r.Version[:min(len(r.Version), maxVersionText)], r.AcksPrimary
+			nv.TLSPorts = r.TLSPorts
 		} else {
 			nv.ShardPort, nv.Hostname, nv.Version, nv.AcksPrimary = was.ShardPort, was.Hostname, was.Version, was.AcksPrimary
+			nv.TLSPorts = was.TLSPorts
 		}
 		if p.nodes[i].report == nil || !nv.State.Serving() {
 			nv.Outage = cmp.Or(was.Outage, Outage{Since: s.Wall - (s.Now - p.nodes[i].lastSeen).Milliseconds()})

@@ -193,6 +193,7 @@ type ClientInfo struct {
 	Redirect         int64  // the reply of CLIENT GETREDIR, plus 1
 	Type             string // "normal" or "pubsub"
 	Shard            bool   // the client addresses only this node, as at the shard port
+	TLS              bool
 }
 
 // ClientBuffers is a client's memory use, named as in CLIENT LIST.

@@ -201,7 +201,7 @@ func (n *node) Topology() *admin.Topology {
 		tn := admin.TopologyNode{
 			ID: string(nd.ID), Host: host, Port: port, BusPort: busPort, State: string(view.StateOf(nd.ID, s.opt.Self.ID)), Zone: nd.Zone,
 			Weight: nd.Weight, Leader: view.Leads(nd.ID), Linked: ring.Index(i) == self, ShardPort: view.Nodes[nd.ID].ShardPort,
-			Hostname: view.Nodes[nd.ID].Hostname,
+			Hostname: view.Nodes[nd.ID].Hostname, TLS: admin.TLSPorts(view.Nodes[nd.ID].TLSPorts),
 		}
 		if p := s.proxy.Peer(nd.ID); p != nil && ring.Index(i) != self {
 			tn.Linked = p.Links.Load() > 0
@@ -328,6 +328,7 @@ func (n *node) Stats() stats.Snapshot {
 		CPULimit: machine.Processors, CPUSys: process.CPUSystem, CPUUser: process.CPUUser, LeaseMilli: max(0, left.Milliseconds()), Term: s.opt.Cluster.View().Term,
 		PerCommand: commands, Latency: s.stats.Commands.Latencies(), PerError: s.stats.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
+	s.addTLSStats(&st)
 	st.Tracking = s.tracking.Counts()
 	st.BlockingKeys, st.BlockingKeysOnGone = s.executor.Waiters.Keys()
 	own := s.primarySlots() // replicated keys are counted on their primary only

@@ -25,6 +25,7 @@ func (s *Server) replicationStats() stats.ReplicationStats {
 			continue
 		}
 		rep := stats.ReplicaStats{State: stats.ReplicaOnline, Offset: int64(state.LagBytes), LagSec: seconds(now - state.LastContact)}
+		rep.ID = string(n.ID)
 		rep.Host, rep.Port = splitAddr(n.Addr)
 		switch {
 		case state.Syncing > 0:

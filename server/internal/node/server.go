@@ -23,6 +23,7 @@ import (
 	"github.com/ringcache/ringcache/internal/clock"
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/internal/tlsconf"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -114,6 +115,8 @@ type Options struct {
 	RPC           *rpc.Registry // queries all nodes; nil for a lone node
 	Logger        *slog.Logger
 	Info          Info
+
+	Certificates *tlsconf.Source // nil if the node never listens for TLS
 }
 
 // Info holds the constant process details that INFO reports.
@@ -190,7 +193,10 @@ func New(opt Options) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.sessions.Context, s.sessions.Logger, s.sessions.Table, s.sessions.Replicator, s.sessions.Settings = s.ctx, s.log, opt.Table, s.replicator, &s.settings
 	s.sessions.Loops, s.sessions.Files, s.sessions.LeaseUntil = opt.Loops, openFileLimit(), opt.Cluster.LeaseUntil
-	s.sessions.HasShardPort = func() bool { return opt.Cluster.View().Nodes[opt.Self.ID].ShardPort != 0 }
+	s.sessions.HasShardPort = func() bool {
+		self := opt.Cluster.View().Nodes[opt.Self.ID]
+		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
+	}
 	s.sessions.WakeAll = s.ownership.WakeAll
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View

@@ -31,8 +31,8 @@ func (s *Server) primarySlots() *ring.SlotSet {
 	return own
 }
 
-// shardAddr returns the address of a node's shard port, or "" if it has none.
-func shardAddr(n *ring.Node, port int) string {
+// addrAt returns the address of another port of n, or "" if port is 0.
+func addrAt(n *ring.Node, port int) string {
 	host, _, err := net.SplitHostPort(n.Addr)
 	if err != nil || port == 0 {
 		return ""

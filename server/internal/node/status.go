@@ -60,10 +60,11 @@ func (c *clusterState) status() *client.Status {
 func (c *clusterState) nodeStatus(n *ring.Node, count ring.Count) client.NodeStatus {
 	v, state := c.view.Nodes[n.ID], c.view.StateOf(n.ID, c.self)
 	st := client.NodeStatus{
-		ID: string(n.ID), Addr: n.Addr, Hostname: v.Hostname, ShardAddr: shardAddr(n, v.ShardPort), State: string(state), PID: v.PID, Version: v.Version,
+		ID: string(n.ID), Addr: n.Addr, Hostname: v.Hostname, ShardAddr: addrAt(n, v.ShardPort), State: string(state), PID: v.PID, Version: v.Version,
 		Leader: c.view.Leads(n.ID), Voter: v.Voter, Weight: n.Weight, Zone: n.Zone, PrimarySlots: count.Primaries, ReplicaSlots: count.Replicas,
 		Drained: state == control.StateDraining && count == ring.Count{}, Disk: v.Disk, Open: v.Open, OpenBus: v.OpenBus,
 	}
+	st.TLSAddr, st.TLSShardAddr, st.TLSOnly = addrAt(n, v.TLSPorts.Port), addrAt(n, v.TLSPorts.ShardPort), v.TLSPorts.Only
 	if v.State == control.StateDown {
 		st.DownSince = v.Outage.Since
 	}

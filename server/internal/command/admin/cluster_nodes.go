@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,7 +15,7 @@ import (
 //
 //	<id> <ip:port@cport[,hostname]> <flags> <master> <ping-sent> <pong-recv> <config-epoch> <link-state> <slot> ...
 func clusterNodes(c *command.Ctx) {
-	t := nodeOf(c).Topology()
+	t := callerTopology(c)
 	masters := mastersOf(t)
 	slots := make([][]byte, len(t.Nodes))
 	for i := 0; i < len(t.Slots); {
@@ -74,7 +75,7 @@ func (t *Topology) appendNode(b []byte, i, master int) []byte {
 // clusterReplicas implements CLUSTER REPLICAS. Every node that replicates a slot of the named node is listed as its
 // slave, even if it is the primary of other slots.
 func clusterReplicas(c *command.Ctx) {
-	t, id := nodeOf(c).Topology(), string(c.Args[2])
+	t, id := callerTopology(c), string(c.Args[2])
 	of := slices.IndexFunc(t.Nodes, func(n TopologyNode) bool { return n.ID == id })
 	switch {
 	case of < 0:
@@ -234,12 +235,21 @@ func (t *Topology) writeShardNode(c *command.Ctx, n *TopologyNode, role, health 
 	if n.Hostname != "" {
 		fields++
 	}
+	if n.TLS.Port != 0 && !n.TLS.Only {
+		fields++
+	}
 	endpoint, _ := t.endpoint(n)
 	w.Map(fields)
 	w.BulkString("id")
 	w.BulkString(n.ID)
-	w.BulkString("port")
-	w.Int(n.clusterPort())
+	if n.TLS.Port == 0 || !n.TLS.Only {
+		w.BulkString("port")
+		w.Int(n.clusterPort())
+	}
+	if n.TLS.Port != 0 {
+		w.BulkString("tls-port")
+		w.Int(int64(cmp.Or(n.TLS.ShardPort, n.TLS.Port)))
+	}
 	w.BulkString("ip")
 	w.BulkString(n.Host)
 	w.BulkString("endpoint")

@@ -15,7 +15,7 @@ const slotsBytesPerNode = 20_000
 // clusterSlots implements CLUSTER SLOTS: [start, end, primary, replica ...], nodes as [endpoint, port, id, metadata].
 // Out-of-sync replicas are omitted, because clients would read from them.
 func clusterSlots(c *command.Ctx) {
-	t := nodeOf(c).Topology()
+	t := callerTopology(c)
 	nodes := make([][]byte, len(t.Nodes))
 	for i := range t.Nodes {
 		nodes[i] = t.encodeNode(i, nil, c.Out.Proto)

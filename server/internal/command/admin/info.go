@@ -1,10 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
@@ -184,7 +184,7 @@ func infoServer(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.int("process_id", int64(s.PID))
 	w.str("process_supervised", "no")
 	w.str("run_id", s.RunID)
-	w.int("tcp_port", int64(s.TCPPort))
+	w.int("tcp_port", int64(cmp.Or(s.TCPPort, s.TLS.Port)))
 	w.int("server_time_usec", c.Now*1000)
 	up := max(c.Now-s.StartMilli, 0) / 1000
 	w.int("uptime_in_seconds", up)
@@ -195,9 +195,7 @@ func infoServer(w *infoWriter, c *command.Ctx, s *stats.Snapshot) {
 	w.str("executable", s.Executable)
 	w.str("config_file", s.ConfigFile)
 	w.int("io_threads_active", 0)
-	for _, bind := range nodeOf(c).ConfigGet([]string{"bind"}) {
-		w.str("listener0", "name=tcp,bind="+strings.Join(strings.Fields(bind[1]), ",bind=")+",port="+strconv.Itoa(s.TCPPort))
-	}
+	infoListeners(w, c, s)
 	w.int("event_loops", int64(s.Loops))
 }
 

@@ -65,7 +65,8 @@ type TopologyNode struct {
 	Host           string
 	Hostname       string // cluster-announce-hostname, or ""
 	Port, BusPort  int
-	ShardPort      int    // the port for cluster-aware clients, or 0
+	ShardPort      int // the port for cluster-aware clients, or 0
+	TLS            TLSPorts
 	State          string // NodeUp, NodeSuspect, NodeDown and so on
 	Zone           string
 	Weight         int

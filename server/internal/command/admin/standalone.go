@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"slices"
+
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -40,7 +42,13 @@ func replicationRole(c *command.Ctx, s *stats.Snapshot) (r *stats.ReplicationSta
 	if isStandalone(c) {
 		return &stats.ReplicationStats{Offset: s.Replication.Offset, KeptAtMost: s.Replication.KeptAtMost}, nil
 	}
-	t := nodeOf(c).Topology()
+	t := callerTopology(c)
+	for i := range s.Replication.Replicas {
+		rep := &s.Replication.Replicas[i]
+		if at := slices.IndexFunc(t.Nodes, func(n TopologyNode) bool { return n.ID == rep.ID && n.TLS.Port != 0 }); at >= 0 {
+			rep.Port = t.Nodes[at].Port
+		}
+	}
 	if from := mastersOf(t)[t.Self]; from >= 0 {
 		primary = &t.Nodes[from]
 	}

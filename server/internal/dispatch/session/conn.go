@@ -118,7 +118,7 @@ func (s *Session) Info() command.ClientInfo {
 		AgeSec: (now - s.created) / 1000, IdleSec: (now - s.flow.active) / 1000, DB: s.caller.DB,
 		ClientBuffers: command.ClientBuffers{QBuf: s.inputBytes(), OMem: s.c.Backlog() + s.out.bytes + s.pushes.bytes, TotMem: s.memory()},
 		Events:        "r", User: s.User(), Proto: int(s.caller.Proto),
-		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), Flags: s.flagLetters(),
+		NoEvict: s.flags&flagNoEvict != 0, NoTouch: s.caller.NoTouch, Type: "normal", Shard: s.ShardScoped(), TLS: s.c.IsTLS(), Flags: s.flagLetters(),
 	}
 	if ci.Redirect = command.Redirect(s.Tracker()) + 1; s.subs.subscribed() {
 		sub := s.subs.state.subscriber

@@ -3,16 +3,12 @@ package boot
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/config"
-	"github.com/ringcache/ringcache/internal/ports"
 	"github.com/ringcache/ringcache/ring/control"
-	"github.com/ringcache/ringcache/server/internal/node"
 )
 
 // A node that cannot join its cluster must not look healthy: a rolling restart would go on and stop the nodes that have
@@ -62,36 +58,4 @@ func awaitOthers(ctx context.Context, log *slog.Logger, dir *control.Dir, id bus
 		case <-time.After(othersRetry):
 		}
 	}
-}
-
-// listenForClients opens the configured TCP ports and Unix socket.
-func listenForClients(ctx context.Context, s *node.Server, cfg *config.Config, log *slog.Logger) error {
-	for _, addr := range cfg.ListenAddrs() {
-		var bound net.Addr
-		if err := ports.Listen(ctx, log, addr, func() (err error) {
-			bound, err = s.ListenTCP(addr)
-			return err
-		}); err != nil {
-			return err
-		}
-		log.Info("serving clients", "addr", bound.String())
-	}
-	if cfg.UnixSocket != "" {
-		if err := s.ListenUnix(cfg.UnixSocket, fs.FileMode(cfg.UnixSocketPerm)); err != nil {
-			return err
-		}
-		log.Info("serving clients", "socket", cfg.UnixSocket)
-	}
-	return nil
-}
-
-// clientAddrs returns the client address (or Unix socket) and the HTTP address, for the embedding program.
-func clientAddrs(cfg *config.Config, advertised string) (addr, httpAddr string) {
-	if addr = advertised; cfg.Port == 0 {
-		addr = cfg.UnixSocket
-	}
-	if addrs, _ := cfg.HTTPAddrs(); len(addrs) > 0 { // awaitHTTPPort has already reported any error
-		httpAddr = addrs[0]
-	}
-	return addr, httpAddr
 }

@@ -14,7 +14,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,7 +42,7 @@ type Options struct {
 
 	// Serving is called when the client ports are open, and Ready when the node is a member and has had a lease.
 	// Both are called again after the node has restarted itself.
-	Serving func(addr, httpAddr string)
+	Serving func(Addrs)
 	Ready   func()
 }
 
@@ -121,13 +120,13 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	if err := awaitOthers(ctx, log, dir, identity, &cfg); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	if err := ports.Await(ctx, log, cfg.ListenAddrs()); err != nil {
-		return errors.Join(withShardPortHint(err, cfg.ListenAddrs()[0]), dir.Close())
+	clients, err := awaitClientPorts(ctx, log, &cfg, dir, &self)
+	if err != nil {
+		return errors.Join(err, dir.Close())
 	}
 	if err := awaitHTTPPort(ctx, log, &cfg); err != nil {
 		return errors.Join(err, dir.Close())
 	}
-	shard := newShardPort(log, &cfg, dir, &self)
 	var listener *bus.Listener
 	busAddr := cfg.BusAddrs()[0]
 	if err := ports.Listen(ctx, log, busAddr, func() (err error) {
@@ -173,8 +172,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Report: func() control.Report {
 			r := report(srv.Load(), settings.Load())
 			r.Version, r.AcksPrimary, r.Hostname = o.Version, cfg.Acks == config.AcksPrimary, settings.Load().Hostname
-			r.OpenBus, r.ShardPort, r.ShardPortAssumed = openBus(&identity), shard.advertised(), cfg.ShardPortAssumed()
 			r.Bus = *security.state.Load()
+			r.OpenBus = openBus(&identity)
+			clients.report(&r, settings.Load())
 			warn.check(log, r.OpenBus, time.Now())
 			return r
 		},
@@ -219,7 +219,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
-		CallScripts: scriptsCaller(ctl), RPC: all,
+		CallScripts: scriptsCaller(ctl), RPC: all, Certificates: certs,
 		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
@@ -253,22 +253,18 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
-		err = listenForClients(ctx, s, &cfg, log.With("loops", o.Loops, "version", o.Version))
+		err = clients.serve(ctx, s, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if err == nil {
-		listenCtx, end := context.WithCancel(ctx)
-		var opening sync.WaitGroup
 		if admitted {
 			defer o.OnServing(log)()
-			opening.Go(func() { shard.listen(listenCtx, s.ListenShard) })
 			o.Serving(clientAddrs(&cfg, self.Addr))
 		}
 		err = stopper.await(ctx, o, s, ctl, settings, log)
-		end()
-		opening.Wait()
 	} else {
 		err = errors.Join(err, stopper.leaveAfterError(s, ctl, cfg.ShutdownTimeout.Std(), log))
 	}
+	clients.stop()
 	if aborted.Err() == nil {
 		s.CloseClients()
 	}

@@ -43,10 +43,10 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 		return func() {}, err
 	}
 	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.LoginLimiter)
-	s := httpd.New(&httpd.Routes{
+	s := httpd.New(requireTLS(w.settings, &httpd.Routes{
 		Metrics:   metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
 		Dashboard: newDashboard(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Limiter: guesses,
-	}, w.log)
+	}), w.log)
 	for _, addr := range addrs {
 		var l net.Listener
 		if err := ports.Listen(ctx, w.log, addr, func() (err error) {
@@ -56,7 +56,7 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 			s.Close()
 			return nil, fmt.Errorf("--http-port %d: %w", cfg.HTTPPort, err)
 		}
-		s.Serve(l)
+		s.Serve(httpsListener{l, w.settings, w.server.Certificates()})
 		w.log.Info("serving HTTP", "addr", l.Addr().String())
 	}
 	if cfg.HTTPUnprotected() {

@@ -29,14 +29,19 @@ type shardPort struct {
 
 // newShardPort checks whether the port is free. If so, the node reports it from the beginning. Otherwise clients that
 // ask for the cluster's map early would be told another port first.
-func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *ring.Node) *shardPort {
+func newShardPort(log *slog.Logger, cfg *config.Config, dir *control.Dir, self *ring.Node, isTLS bool) *shardPort {
+	if isTLS {
+		log = log.With("tls", true)
+	}
 	p := &shardPort{log: log, cfg: cfg, port: cfg.ShardPortFor(net.InterfaceAddrs)}
 	host, _, _ := net.SplitHostPort(self.Addr)
 	switch {
+	case cfg.Port == 0:
+		return p
 	case p.port == 0:
 		log.Info(noShardPort)
 		return p
-	case cfg.ShardPortAssumed() && dir.ClusterID() != "" && !dir.AdvertisesShardPorts():
+	case !isTLS && cfg.ShardPortAssumed() && dir.ClusterID() != "" && !dir.AdvertisesShardPorts():
 		log.Info(noShardPort+". The cluster predates shard ports, so a firewall may block this one: to enable it, set --shard-port PORT on every node", "port", p.port)
 		p.port = 0
 		return p
@@ -65,26 +70,29 @@ func (p *shardPort) advertised() int {
 }
 
 // listen opens the port by calling accept. If an outgoing connection occupies the port, it waits for that to close.
-func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Addr, error)) {
+func (p *shardPort) listen(ctx context.Context, accept func(addr string) (net.Addr, error)) (bound []net.Addr) {
 	if p.port == 0 {
-		return
+		return nil
 	}
 	for _, addr := range p.cfg.AddrsAt(p.port) {
 		err := ports.Listen(ctx, p.log, addr, func() error {
-			_, err := accept(addr)
+			at, err := accept(addr)
 			if err != nil {
 				p.open.Store(false)
+				return err
 			}
-			return err
+			bound = append(bound, at)
+			return nil
 		})
 		if err != nil {
 			if ctx.Err() == nil {
 				p.log.Warn(noShardPort+". Choose a free port with --shard-port", "err", err)
 			}
-			return
+			return bound
 		}
 	}
 	p.open.Store(true)
+	return bound
 }
 
 // withShardPortHint adds a hint to an EADDRINUSE error if the port may be another local node's shard port.

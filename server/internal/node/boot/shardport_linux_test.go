@@ -29,7 +29,7 @@ func shardOf(t *testing.T, port int, dir string, bind ...string) *shardPort {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	return newShardPort(slog.New(slog.DiscardHandler), &cfg, d, &ring.Node{Addr: fmt.Sprintf("127.0.0.1:%d", cfg.Port)})
+	return newShardPort(slog.New(slog.DiscardHandler), &cfg, d, &ring.Node{Addr: fmt.Sprintf("127.0.0.1:%d", cfg.Port)}, false)
 }
 
 func accepts(t *testing.T) func(string) (net.Addr, error) {

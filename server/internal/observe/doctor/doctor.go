@@ -14,6 +14,7 @@ import (
 	"github.com/ringcache/ringcache/internal/humanize"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // The results of a check.
@@ -34,6 +35,7 @@ type Finding struct {
 
 // Facts is the input of the checks.
 type Facts struct {
+	Now    time.Time
 	Status client.Status
 	Slots  []admin.SlotRange
 	Zones  []string // zone of each node index used in Slots
@@ -53,6 +55,7 @@ type Node struct {
 	MemoryUsed    int64
 	Policy        string
 	Rejected      uint64 // connections refused by maxclients
+	TLS           stats.TLS
 
 	Addr  string          `json:"-"`
 	Clock resources.Clock `json:"-"`
@@ -74,6 +77,7 @@ func Examine(f *Facts) (all []Finding) {
 		{"overcommit", overcommit, "No host has vm.overcommit_memory set to 2."},
 		{"memory", memory, "maxmemory fits the hosts' memory and the data."},
 		{"disk", disk, "All nodes can write to their data directories."},
+		{"tls", certificates, "No TLS certificate expires within 30 days."},
 		{"passwords", passwords, "No node accepts remote connections without a password."},
 	} {
 		found := check.run(f)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
@@ -38,13 +39,13 @@ func Register(reg *rpc.Registry, self Source) {
 		st := self.Node.Stats()
 		mode, _ := fs.ReadFile(self.Root, "proc/sys/vm/overcommit_memory") // the file exists only on Linux
 		return Node{
-			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(),
+			Capacity: self.Capacity(), Version: st.Version, OpenFiles: self.OpenFiles, WantedClients: self.WantedClients(), TLS: st.TLS,
 			Overcommit: strings.TrimSpace(string(mode)), MemoryUsed: st.MemoryUsed, Policy: st.EvictionPolicy, Rejected: st.RejectedConnections,
 		}, nil
 	})
 	rpc.HandleView(reg, name, func(ctx context.Context, _ struct{}) (View, error) {
 		results, topology := rpc.AskAll[Node](ctx, reg, name, struct{}{}), self.Node.Topology()
-		f := &Facts{Slots: topology.Slots}
+		f := &Facts{Now: time.Now(), Slots: topology.Slots}
 		if err := json.Unmarshal(self.Node.StatusJSON(), &f.Status); err != nil {
 			return View{}, fmt.Errorf("reading the status: %w", err)
 		}

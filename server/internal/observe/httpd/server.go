@@ -6,6 +6,7 @@ package httpd
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -74,6 +75,9 @@ func (s *Server) Close() {
 // track enforces maxConns. For a new connection it runs on the accept goroutine, which thus waits for the eviction.
 func (s *Server) track(c net.Conn, state http.ConnState) {
 	if idlest := s.updateConn(c, state); idlest != nil {
+		if secured, ok := idlest.(*tls.Conn); ok {
+			idlest = secured.NetConn() // sending the TLS close alert could block
+		}
 		idlest.Close()
 	}
 }

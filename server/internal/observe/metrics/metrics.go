@@ -95,6 +95,7 @@ func groups() []group {
 		{"Errors", errorFamilies()},
 		{"Memory and keys", memoryFamilies()},
 		{"Clients and network", clientFamilies()},
+		{"TLS", tlsFamilies()},
 		{"Node", nodeFamilies()},
 		{"Replication", replicationFamilies()},
 		{"Cluster", clusterFamilies()},

@@ -19,6 +19,7 @@ type Snapshot struct {
 	StartMilli int64 // when the node started, in Unix ms
 
 	Rebalance RebalanceStatus
+	TLS       TLS
 
 	PrimarySlots slots.Set // the slots whose keys Databases counts
 	MissingNodes int       // in cluster totals: nodes that did not reply
@@ -123,6 +124,7 @@ type ReplicationStats struct {
 
 // ReplicaStats describes a connected replica of this node.
 type ReplicaStats struct {
+	ID     string
 	Host   string
 	Port   int
 	State  string // ReplicaWaitingForSync, ReplicaSyncing or ReplicaOnline

@@ -1,0 +1,46 @@
+package boot
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/tlsconf"
+)
+
+// httpsListener adds TLS to the connections that it accepts while http-tls is set.
+type httpsListener struct {
+	net.Listener
+	settings *config.Store
+	certs    *tlsconf.Source
+}
+
+func (l httpsListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	if err != nil || l.settings.Load().HTTPTLS != config.Yes {
+		return nc, err
+	}
+	return tls.Server(nc, l.certs.HTTP()), nil
+}
+
+// requireTLS enforces http-tls and tls-auth-clients for each request, because a connection may be older than these
+// settings, and because health probes have no certificate.
+func requireTLS(settings *config.Store, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		refuse := func(why string) {
+			w.Header().Set("Connection", "close")
+			http.Error(w, why, http.StatusForbidden)
+		}
+		switch c := settings.Load(); {
+		case c.HTTPTLS != config.Yes, r.URL.Path == "/healthz", r.URL.Path == "/readyz":
+			next.ServeHTTP(w, r)
+		case r.TLS == nil:
+			refuse("this port now requires TLS: use https")
+		case c.RequiresClientCert() && len(r.TLS.VerifiedChains) == 0:
+			refuse("a client certificate is required: present one, or set tls-auth-clients to optional")
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}

@@ -1,0 +1,34 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+)
+
+// Remaining lifetimes at which a certificate gets a note, and becomes a problem.
+const (
+	expiryNote    = 30 * 24 * time.Hour
+	expiryProblem = 7 * 24 * time.Hour
+)
+
+func certificates(f *Facts) []Finding {
+	list := f.checkNodes(Problem, "Fix the files before the node restarts. The previous certificates stay in use until then.", func(n *Node) string {
+		return textIf(n.TLS.ReloadError != "", "Cannot reload the TLS certificates: %s.", n.TLS.ReloadError)
+	})
+	for i := range f.Nodes {
+		for _, c := range f.Nodes[i].TLS.Certificates {
+			result, verb := Problem, "expires"
+			switch left := c.NotAfter.Sub(f.Now); {
+			case left > expiryNote:
+				continue
+			case left > expiryProblem:
+				result = Note
+			case left < 0:
+				verb = "expired"
+			}
+			text := fmt.Sprintf("A TLS certificate (%s) %s on %s UTC.", c.Role, verb, c.NotAfter.UTC().Format(time.DateTime))
+			list = addFinding(list, result, f.Nodes[i].Addr, text, "Replace the files. The node reloads them within 10 seconds.")
+		}
+	}
+	return list
+}

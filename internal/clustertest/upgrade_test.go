@@ -18,7 +18,7 @@ const upgradeKeys = 3000
 var releases = []string{"36bd10875f8f42feade4f6c41cd836b9a4eeb10a", "12e384e5a6aedcd8c84a45b5ba92b89f4d9d8641"}
 
 // buildRelease builds cached as it was at a commit, and returns its path.
-func buildRelease(t *testing.T, commit string) string {
+func buildRelease(t testing.TB, commit string) string {
 	t.Helper()
 	out, err := testenv.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {

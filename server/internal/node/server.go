@@ -229,6 +229,9 @@ func New(opt Options) (*Server, error) {
 		KeepAlive:  opt.Settings.KeepAlive,
 		Origin:     clock.Start(),
 		Logger:     opt.Logger,
+
+		MaxHandshakes: func() int { return s.sessions.MaxHandshakes(len(opt.Cluster.Map().Nodes)) },
+		NotTLSReply:   "-ERR this port requires TLS: connect with --tls or a rediss:// URL\r\n",
 	})
 	if err != nil {
 		s.cancel()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -85,18 +86,29 @@ func (sh *Shared) Clients() int64 { return sh.clients.Load() }
 const (
 	// ownFiles covers bus handshakes, the data directory, listeners, and connections about to be rejected.
 	ownFiles = 384
+	// handshakeFiles of them are for TLS handshakes when clients have all of theirs.
+	handshakeFiles = 16
 	// nodeFiles covers replication, events, Raft, gossip and RPCs with one peer. Proxy links add two per loop.
 	nodeFiles = 10
 )
 
 // MaxClients returns maxclients, reduced to what the open file limit allows in a cluster of that size.
 func (sh *Shared) MaxClients(nodes int) int64 {
-	most := int64(sh.Settings.Load().MaxClients)
+	return min(int64(sh.Settings.Load().MaxClients), sh.clientFiles(nodes))
+}
+
+// MaxHandshakes returns how many descriptors the connected clients leave for TLS handshakes.
+func (sh *Shared) MaxHandshakes(nodes int) int {
+	return int(max(handshakeFiles, sh.clientFiles(nodes)-sh.Clients()))
+}
+
+// clientFiles returns how many descriptors clients may use in a cluster of that size.
+func (sh *Shared) clientFiles(nodes int) int64 {
 	if sh.Files == 0 {
-		return most
+		return math.MaxInt32
 	}
 	kept := int64(ownFiles + max(0, nodes-1)*(nodeFiles+2*sh.Loops))
-	return min(most, sh.Files-min(kept, sh.Files/2))
+	return sh.Files - min(kept, sh.Files/2)
 }
 
 // LogMaxClients logs a warning if the open file limit allows fewer clients than maxclients.

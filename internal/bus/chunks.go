@@ -251,7 +251,7 @@ func (r *Reassembler) check(f *partialFrame) error {
 		if err != nil || !ok && r.left > 0 {
 			return err
 		}
-		if ok && h.ID == r.id && (h.Type == FrameRequest || h.Type == FrameReply) {
+		if ok && h.ID == r.id && (h.Type.IsRequest() || h.Type == FrameReply) {
 			f.size = HeaderSize + int(h.Bytes)
 		}
 	}

@@ -27,7 +27,35 @@ const (
 	FrameChunk       FrameType = 4 // a chunk of the long frame with the same ID; see chunks.go
 	FrameClientQuery FrameType = 5 // asks which client sent the request with the same ID; Epoch holds a query number
 	FrameClient      FrameType = 6 // answers the FrameClientQuery with the same query number
+	// FrameUserRequest is a FrameRequest that names its user, after the write ID; see [AppendUser]. It requires
+	// feature.Users.
+	FrameUserRequest FrameType = 7
 )
+
+// IsRequest reports whether the frame carries a request.
+func (t FrameType) IsRequest() bool { return t == FrameRequest || t == FrameUserRequest }
+
+const userLengthSize = 4
+
+// UserSize returns the number of bytes that [AppendUser] appends.
+func UserSize(name string) int { return userLengthSize + len(name) }
+
+// AppendUser appends the user of a FrameUserRequest: the length of the name, and the name.
+func AppendUser(dst []byte, name string) []byte {
+	return append(binary.LittleEndian.AppendUint32(dst, uint32(len(name))), name...)
+}
+
+// CutUser splits what [AppendUser] has appended off p. ok is false if p is too short.
+func CutUser(p []byte) (name, rest []byte, ok bool) {
+	if len(p) < userLengthSize {
+		return nil, nil, false
+	}
+	n, p := binary.LittleEndian.Uint32(p), p[userLengthSize:]
+	if uint64(n) > uint64(len(p)) {
+		return nil, nil, false
+	}
+	return p[:n], p[n:], true
+}
 
 // Frame flags. The meaning of a bit depends on the frame type.
 const (
@@ -103,7 +131,7 @@ func ParseHeader(p []byte) (h Header, ok bool, err error) {
 		Epoch: binary.LittleEndian.Uint64(p[16:]),
 	}
 	switch {
-	case h.Type < FrameRequest || h.Type > FrameClient:
+	case h.Type < FrameRequest || h.Type > FrameUserRequest:
 		return Header{}, false, fmt.Errorf("%w: type %d", ErrFrame, h.Type)
 	case h.Bytes > MaxPayload:
 		return Header{}, false, fmt.Errorf("%w: %d bytes of payload, at most %d", ErrFrame, h.Bytes, MaxPayload)

@@ -1,11 +1,17 @@
 package command
 
+import "github.com/ringcache/ringcache/server/internal/command/acl"
+
 // Caller is the state of a client connection that affects how its commands run. Every type that represents a request
 // embeds it and copies it as a whole, so that a new field reaches every node and goroutine that runs the request.
 //
 // A new field must also be added to the two wire encodings: request.Request.Header and request.CallerOf for forwarded
 // requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
 type Caller struct {
+	// User is the client's user as of the request's admission. Rights are checked on the client's node, so only requests
+	// with scripts take it to another node. It is nil in other forwarded requests, and in transaction steps.
+	User *acl.User
+
 	DB      int   // selected database, 0..15
 	Proto   uint8 // RESP version of the reply, 2 or 3
 	NoTouch bool  // CLIENT NO-TOUCH: lookups do not update the LRU or LFU data of keys

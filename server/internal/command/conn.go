@@ -7,7 +7,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// DefaultUser is the only user. --requirepass sets its password.
+// DefaultUser is the user of a new connection. --requirepass sets its password.
 const DefaultUser = "default"
 
 // ErrClusterDisabled is the reply to a ClusterOnly command in standalone mode. Clients detect the mode by this text.

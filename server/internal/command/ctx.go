@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/slots"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -157,7 +158,7 @@ type Conn interface {
 	SetProto(proto int)
 	User() string
 	Authenticated() bool
-	SetAuthenticated(user string)
+	SetAuthenticated(user *acl.User)
 	AuthFailed(user string)
 	// SetReplyMode takes effect with the next command. CLIENT REPLY OFF and SKIP append no reply themselves.
 	SetReplyMode(m ReplyMode)
@@ -208,6 +209,11 @@ type ClientBuffers struct {
 type Node interface {
 	Broker() *broker.Broker
 	MaxMemory() int64 // bytes, 0 = no limit
+	Users() *acl.Users
+	// ScriptUser returns the current rights of the user who sent a script, or nil if the script must not run. sender is
+	// nil if the request did not name a user.
+	ScriptUser(sender *acl.User) *acl.User
+	ACLLog() *acl.Log
 }
 
 // Recorder counts the commands that transactions and scripts run. It belongs to one goroutine.

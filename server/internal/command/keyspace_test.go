@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
 )
@@ -163,8 +164,9 @@ type limitNode struct {
 	limit int64
 }
 
-func (n *limitNode) MaxMemory() int64       { return n.limit }
-func (n *limitNode) Broker() *broker.Broker { return idleBroker }
+func (n *limitNode) ScriptUser(*acl.User) *acl.User { return acl.DefaultUser("") }
+func (n *limitNode) MaxMemory() int64               { return n.limit }
+func (n *limitNode) Broker() *broker.Broker         { return idleBroker }
 
 func TestOutOfMemory(t *testing.T) {
 	cl := newCluster(1)

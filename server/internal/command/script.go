@@ -31,6 +31,7 @@ type scriptRun struct {
 	db      int // the script's selected database
 	out     []byte
 	monitor MonitorLines // calls recorded while MONITOR is active
+	access  scriptAccess
 
 	micros      int64 // the first result of TIME, or 0
 	readOnly    bool
@@ -144,6 +145,9 @@ func beginScript(c *Ctx, flags engine.Flags) *scriptRun {
 		request: engine.Request{Keys: keys, Args: c.Args[3+numkeys:], Proto: c.Out.Proto, Caller: r, Budget: scriptTime, Memory: scriptMemory},
 	}
 	switch {
+	case !r.resolveUser():
+		c.Out.Error(errScriptUser)
+		return nil
 	case compat || reads:
 	case ro:
 		c.Out.Error(errWritesInRO)
@@ -189,6 +193,7 @@ func endScript(c *Ctx, r *scriptRun, outer *savedCall, reply []byte) (long bool)
 	c.Out.B = reply
 	if long = r.request.OverBudget; !long && r.remoteCall == nil {
 		r.publishToMonitor()
+		r.logDenials()
 	}
 	if r.ownsUndoLog {
 		r.finish(long)

@@ -39,12 +39,6 @@ func (r *scriptRun) Call(args [][]byte, proto int) []byte {
 	return r.out
 }
 
-// Allowed implements redis.acl_check_cmd. Every known command is allowed.
-func (r *scriptRun) Allowed(args [][]byte) (allowed, known bool) {
-	known = r.c.Table.Lookup(args) != nil
-	return known, known
-}
-
 // checkCall returns the error text if the script must not call the command, or "".
 func (r *scriptRun) checkCall(row *Row) string {
 	c := r.c
@@ -55,6 +49,11 @@ func (r *scriptRun) checkCall(row *Row) string {
 		return errScriptArity
 	case row.Has(NoScript), row.Has(NoQueue), row.Fn == nil && row.PartFn == nil:
 		return errScriptDenied
+	}
+	if text := r.authorize(row); text != "" {
+		return text
+	}
+	switch {
 	case r.readOnly && row.Flags&(Write|MayReplicate) != 0:
 		return errScriptReads
 	case row.Has(publishes) && !c.Node.Broker().Supported():

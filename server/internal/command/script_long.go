@@ -126,6 +126,11 @@ func (t *Table) HasScripts(args [][]byte) bool {
 	return false
 }
 
+// CallsScripts reports whether a request is a script, or a transaction that calls one.
+func (t *Table) CallsScripts(row *Row, args [][]byte) bool {
+	return row.RunsScript() || row.IsTransaction() && t.HasScripts(args)
+}
+
 // beginTxnScripts starts an undo log if the transaction calls scripts, and reports whether it did.
 func beginTxnScripts(c *Ctx, p *planReader) bool {
 	if c.UndoLog != nil || len(p.plan) == 0 || p.plan[0]&planUndeclaredKeys == 0 || !c.Table.HasScripts(c.Args) {

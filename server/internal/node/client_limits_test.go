@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -140,7 +141,7 @@ func TestClientListAndKill(t *testing.T) {
 
 func TestAuthInAPipeline(t *testing.T) {
 	settings := nodetest.DefaultSettings()
-	settings.RequirePass = "secret"
+	settings.Users = acl.FromPassword("secret")
 	nd := nodetest.StartPartial(t, 1, 1, 1, settings)[0]
 	c := nd.Client(t)
 	c.Send(nodetest.Cmd("GET k"), nodetest.Cmd("PING"), nodetest.Cmd("AUTH wrong"), nodetest.Cmd("AUTH secret"), nodetest.Cmd("SET k v"), nodetest.Cmd("RESET"), nodetest.Cmd("GET k"))

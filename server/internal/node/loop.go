@@ -66,7 +66,10 @@ func (l *loop) batchStart() {
 	if m := l.srv.opt.Cluster.Map(); m != l.view.Map {
 		l.ApplyMap(m)
 	}
-	l.req.Wake = l.view.BeginBatch() || l.req.Wake
+	if regained := l.view.BeginBatch(); regained {
+		l.req.Wake = true
+		l.sessions.ConfirmLogins()
+	}
 	l.stats.BatchStart()
 	l.executor.BeginBatch()
 	l.broker.Begin()

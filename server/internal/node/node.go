@@ -2,8 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"iter"
 	"net"
@@ -126,7 +124,6 @@ func (n *node) UnblockClient(id uint64, asError bool) bool {
 }
 
 func (n *node) ConfigSet(pairs [][2]string) error { return n.opt.Config.Set(pairs) }
-func (n *node) PasswordSet() bool                 { return n.settings.Load().RequirePass != "" }
 func (n *node) Standalone() bool                  { return n.settings.Load().Standalone }
 func (n *node) MaxMemory() int64                  { return n.settings.Load().MaxMemory }
 func (n *node) ShutdownAbort() bool               { return n.opt.AbortShutdown() }
@@ -176,12 +173,6 @@ func (n *node) ConfigRewrite() error {
 func (n *node) ConfigResetStat() {
 	n.stats.Reset()
 	n.opt.Keyspace.ResetStats()
-}
-
-// CheckPassword compares in constant time; the only user is "default".
-func (n *node) CheckPassword(user, password string) bool {
-	want := n.settings.Load().RequirePass
-	return user == "default" && (want == "" || constantTimeEqual(want, password))
 }
 
 // Topology describes the cluster according to this node's current map.
@@ -340,10 +331,4 @@ func (n *node) Stats() stats.Snapshot {
 		}
 	}
 	return st
-}
-
-// constantTimeEqual compares hashes, so that timing reveals neither a common prefix nor a length mismatch.
-func constantTimeEqual(a, b string) bool {
-	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
-	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }

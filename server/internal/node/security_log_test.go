@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
 )
@@ -52,7 +53,7 @@ func TestHTTPRequestsAreRejected(t *testing.T) {
 // TestClientErrorLogIsRateLimited checks that many failures produce few log lines, which count the suppressed ones.
 func TestClientErrorLogIsRateLimited(t *testing.T) {
 	settings := nodetest.DefaultSettings()
-	settings.RequirePass = "secret"
+	settings.Users = acl.FromPassword("secret")
 	nd, log := startLogged(t, settings)
 	began := time.Now()
 	const many = 300
@@ -82,7 +83,7 @@ func TestClientErrorLogIsRateLimited(t *testing.T) {
 // TestNoPasswordInTheLog checks that a password sent as the user name, as for redis://PASSWORD@HOST, is not logged.
 func TestNoPasswordInTheLog(t *testing.T) {
 	settings := nodetest.DefaultSettings()
-	settings.RequirePass = "hunter2"
+	settings.Users = acl.FromPassword("hunter2")
 	nd, log := startLogged(t, settings)
 	c := nd.Client(t)
 	c.Want("AUTH hunter2 default", "-WRONGPASS invalid username-password pair or user is disabled.|")

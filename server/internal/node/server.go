@@ -27,6 +27,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
@@ -77,6 +78,9 @@ type Cluster interface {
 
 // Settings are the client-facing settings that can change at run time.
 type Settings = settings.Set
+
+// Access is the part of [Settings] that says who may use the node.
+type Access = settings.Access
 
 // Limit is an output buffer limit in [Settings].
 type Limit = settings.Limit
@@ -168,6 +172,9 @@ func New(opt Options) (*Server, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
+	if opt.Settings.Users == nil {
+		opt.Settings.Users = acl.FromPassword("")
+	}
 	if opt.RPC == nil {
 		opt.RPC = rpc.NewRegistry(rpc.Member{ID: opt.Self.ID, Addr: opt.Self.Addr}, nil)
 	}
@@ -197,7 +204,7 @@ func New(opt Options) (*Server, error) {
 		self := opt.Cluster.View().Nodes[opt.Self.ID]
 		return self.ShardPort != 0 || self.TLSPorts.ShardPort != 0
 	}
-	s.sessions.WakeAll = s.ownership.WakeAll
+	s.sessions.WakeAll, s.sessions.ACLLog = s.ownership.WakeAll, acl.NewLog()
 	s.sessions.LogMaxClients()
 	s.proxy.Context, s.proxy.Go, s.proxy.Dial, s.proxy.View = s.ctx, s.wg.Go, opt.Dial, opt.Cluster.View
 	s.proxy.Timeout, s.proxy.Logger, s.proxy.Level, s.sessions.Level = s.replicator.Options().NodeTimeout, s.log, s.level, s.level
@@ -274,9 +281,12 @@ func (s *Server) AcceptStream(nc net.Conn, from bus.Peer) {
 	l.replicator.Accept(nc, ring.NodeID(from.NodeID))
 }
 
-// Apply replaces the run-time settings.
+// Apply replaces the run-time settings, except for the users; see [Server.InstallUsers].
 func (s *Server) Apply(set Settings) {
-	old := s.settings.Swap(&set)
+	old := s.editSettings(func(now *Settings) {
+		set.Access = now.Access
+		*now = set
+	})
 	if old.MaxClients != set.MaxClients {
 		s.sessions.LogMaxClients()
 	}

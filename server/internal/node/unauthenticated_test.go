@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/nodetest"
@@ -15,7 +16,7 @@ import (
 // passwordSettings returns settings with a password and no output limit.
 func passwordSettings() node.Settings {
 	set := nodetest.DefaultSettings()
-	set.RequirePass, set.OutputHard = "secret", 0
+	set.Users, set.OutputHard = acl.FromPassword("secret"), 0
 	return set
 }
 
@@ -171,8 +172,9 @@ func TestPasswordRemoved(t *testing.T) {
 	nd := nodetest.StartPartial(t, 1, 1, 1, set)[0]
 	c := nd.Client(t)
 	c.Want("GET k", "-NOAUTH Authentication required.|")
-	set.RequirePass = ""
-	nd.Apply(set)
+	if err := nd.InstallUsers(t.Context(), acl.FromPassword(""), false); err != nil {
+		t.Fatal(err)
+	}
 	c.Want("GET k", "$-1|")
 	c.Send(nodetest.Encode("SET", "k", strings.Repeat("v", 100_000))) // above the limit for unauthenticated clients
 	c.WantReply("+OK|")

@@ -111,6 +111,9 @@ func (p *PeerConn) TryReadRequest() (bus.Header, string, error) {
 			p.TB.Errorf("malformed write ID %v", p.LastID)
 		}
 	}
+	if h.Type == bus.FrameUserRequest && err == nil {
+		_, body, _ = bus.CutUser(body)
+	}
 	if h.Flags&bus.FlagSlots != 0 && err == nil {
 		body, _ = p.LastSlots.Parse(body)
 	}

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"slices"
-	"strconv"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -42,7 +41,7 @@ func clientRow() *command.Row {
 			Summary: "Returns the `CLIENT LIST` line for this connection.",
 			Fn: command.NeedsConn(func(c *command.Ctx) {
 				info := c.Conn.Info()
-				c.Out.Verbatim("txt", string(appendClient(nil, &info)))
+				c.Out.Verbatim("txt", string(command.AppendClient(nil, &info)))
 			}),
 		},
 		{
@@ -206,7 +205,7 @@ func clientList(c *command.Ctx) {
 	}
 	text := make([]byte, 0, len(clients)*clientLine)
 	for i := range clients {
-		text = appendClient(text, &clients[i])
+		text = command.AppendClient(text, &clients[i])
 	}
 	c.Out.Verbatim("txt", string(text))
 }
@@ -240,73 +239,6 @@ func clientsByID(c *command.Ctx, args [][]byte) []command.ClientInfo {
 
 // clientLine is the approximate size of a CLIENT LIST line in bytes.
 const clientLine = 320
-
-// appendClient appends a CLIENT LIST line with the fields of Redis 7.4, in its order. Unsupported ones are zero.
-func appendClient(b []byte, i *command.ClientInfo) []byte {
-	num := func(name string, v int64) {
-		b = strconv.AppendInt(append(append(b, ' '), name...), v, 10)
-	}
-	str := func(name, v string) {
-		b = append(append(append(b, ' '), name...), v...)
-	}
-	b = strconv.AppendUint(append(b, "id="...), i.ID, 10)
-	str("addr=", i.Addr)
-	str("laddr=", i.LAddr)
-	num("fd=", int64(i.FD))
-	str("name=", i.Name)
-	num("age=", i.AgeSec)
-	num("idle=", i.IdleSec)
-	str("flags=", clientFlags(i))
-	num("db=", int64(i.DB))
-	num("sub=", int64(i.Sub))
-	num("psub=", int64(i.PSub))
-	num("ssub=", int64(i.SSub))
-	queued := -1
-	if i.InMulti {
-		queued = i.Queued
-	}
-	num("multi=", int64(queued))
-	num("watch=", int64(i.Watched))
-	num("qbuf=", int64(i.QBuf))
-	num("qbuf-free=", int64(i.QBufFree))
-	str("argv-mem=0", "")
-	num("multi-mem=", int64(i.MultiMem))
-	str("rbs=0 rbp=0", "")
-	num("obl=", int64(i.OBL))
-	num("oll=", int64(i.OLL))
-	num("omem=", int64(i.OMem))
-	num("tot-mem=", int64(i.TotMem))
-	str("events=", i.Events)
-	cmd := i.Cmd
-	if cmd == "" {
-		cmd = "NULL"
-	}
-	str("cmd=", cmd)
-	str("user=", i.User)
-	num("redir=", i.Redirect-1)
-	num("resp=", int64(i.Proto))
-	str("lib-name=", i.LibName)
-	str("lib-ver=", i.LibVer)
-	return append(b, '\n')
-}
-
-// clientFlags returns the flags field of CLIENT LIST, which is "N" if no flag is set.
-func clientFlags(i *command.ClientInfo) string {
-	f := i.Flags
-	if f == "N" {
-		f = ""
-	}
-	if i.NoEvict {
-		f += "e"
-	}
-	if i.NoTouch {
-		f += "T"
-	}
-	if f == "" {
-		return "N"
-	}
-	return f
-}
 
 var clientListHistory = [][2]string{
 	{"2.8.12", "The reply includes `id`."},

@@ -85,11 +85,11 @@ func parseKill(c *command.Ctx, f *KillFilter) bool {
 				return false
 			}
 		case is(opt, "user"):
-			if string(v) != command.DefaultUser {
+			if c.Node.Users().Get(string(v)) == nil {
 				c.Out.Error("ERR No such user '" + string(v) + "'")
 				return false
 			}
-			f.User = command.DefaultUser
+			f.User = string(v)
 		case is(opt, "addr"):
 			f.Addr = address(v)
 		case is(opt, "laddr"):

@@ -48,7 +48,6 @@ func connRows() []*command.Row {
 			Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Authenticates with a password.", History: [][2]string{{"6.0.0", "Accepts a username."}},
 			Params: []command.Param{command.StrParam("username").AddedIn("6.0.0").Opt(), command.StrParam("password")},
-			Note:   "There are no ACLs: the only user is `default`.",
 			Route:  command.Local, Fn: auth,
 		},
 		{
@@ -94,7 +93,7 @@ func auth(c *command.Ctx) {
 	var user, pass string
 	switch len(c.Args) {
 	case 2:
-		if !nodeOf(c).PasswordSet() {
+		if c.Node.Users().Default().NoPass() {
 			c.Out.Error(errNoPassSet)
 			return
 		}
@@ -111,10 +110,11 @@ func auth(c *command.Ctx) {
 }
 
 // login authenticates the session, or writes the error and reports false.
-func login(c *command.Ctx, user, pass string) bool {
-	if user != command.DefaultUser || nodeOf(c).PasswordSet() && !nodeOf(c).CheckPassword(user, pass) {
+func login(c *command.Ctx, name, pass string) bool {
+	user := c.Node.Users().Get(name)
+	if !user.CheckPassword(pass) {
 		if c.Conn != nil {
-			c.Conn.AuthFailed(user)
+			c.Conn.AuthFailed(name)
 		}
 		c.Out.Error(resp.ErrWrongPass)
 		return false

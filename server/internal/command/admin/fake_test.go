@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
@@ -43,7 +44,7 @@ func (f *fakeConn) SetNoEvict(on bool)               { f.info.NoEvict = on }
 func (f *fakeConn) SetNoTouch(on bool)               { f.info.NoTouch = on }
 func (f *fakeConn) CloseAfterReply()                 { f.closing = true }
 func (f *fakeConn) Info() command.ClientInfo         { return f.info }
-func (f *fakeConn) SetAuthenticated(u string)        { f.authenticated, f.info.User = true, u }
+func (f *fakeConn) SetAuthenticated(u *acl.User)     { f.authenticated, f.info.User = true, u.Name() }
 func (f *fakeConn) AuthFailed(string)                { f.denied++ }
 
 func (f *fakeConn) SetLib(name, ver string) {
@@ -126,6 +127,10 @@ func (n *fakeNode) ConfigResetStat() { n.resets++ }
 func (n *fakeNode) ConfigRewrite() error {
 	return errors.New("ERR The server is running without a config file")
 }
+
+func (n *fakeNode) Users() *acl.Users              { return acl.FromPassword(n.password) }
+func (n *fakeNode) ScriptUser(*acl.User) *acl.User { return n.Users().Default() }
+func (n *fakeNode) ACLLog() *acl.Log               { return acl.NewLog() }
 
 func (n *fakeNode) CheckPassword(user, password string) bool {
 	return user == command.DefaultUser && password == n.password

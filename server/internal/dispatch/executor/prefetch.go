@@ -62,7 +62,7 @@ func (e *Executor) PrefetchFrames(p []byte) int {
 		}
 		payload := p[bus.HeaderSize:][:h.Bytes]
 		p = p[bus.HeaderSize+int(h.Bytes):]
-		if _, request, whole := request.CutID(&h, payload); whole && h.Flags&bus.FlagPart == 0 {
+		if _, request, whole := request.CutID(&h, payload); whole && h.Type == bus.FrameRequest && h.Flags&bus.FlagPart == 0 {
 			if key, size := resp.KeyOf(request); size > 0 && key != nil {
 				e.prefetch(h.Slot)
 				a.refs.Add(e.Ctx.KS, h.Slot, int(h.DB), key)

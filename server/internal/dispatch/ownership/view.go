@@ -41,9 +41,10 @@ type View struct {
 }
 
 // RecheckLease checks the lease again before newly read requests run. The process may have been suspended since the
-// batch began, and another node may have become primary. It also starts charging CPU time to slots.
+// batch began, and another node may have become primary or changed the users. It also starts
+// charging CPU time to slots.
 func (v *View) RecheckLease() {
-	if v.NoReplicas || !v.Leased {
+	if v.NoReplicas && !v.Settings.ClusterUsers || !v.Leased {
 		v.counters.ResumeTiming()
 		return
 	}

@@ -142,11 +142,15 @@ func (l *Link) Send(r *request.Request, slot uint16) { l.send(r, slot, nil, len(
 
 // send forwards a request of size bytes, which come from long, or from r.Raw if long is nil.
 func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, size int) {
-	if size > request.MaxFrame(l.proxy.view.Settings)-writeid.Size-slots.Bytes {
+	userSize, refusal := 0, ""
+	if r.Row.Has(command.MovableKeys) {
+		userSize, refusal = l.proxy.userSize(r)
+	}
+	if refusal != "" || size+userSize > request.MaxFrame(l.proxy.view.Settings)-writeid.Size-slots.Bytes {
 		if long != nil {
 			long.Release()
 		}
-		l.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(request.ErrTooLarge))
+		l.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(cmp.Or(refusal, request.ErrTooLarge)))
 		return
 	}
 	r.Sent = true
@@ -178,6 +182,10 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	ck.refs++
 	h := r.Header()
 	h.Bytes, h.ID, h.Slot, h.Epoch = uint32(size), id, slot, l.proxy.view.Map.Epoch
+	if userSize > 0 {
+		h.Type = bus.FrameUserRequest
+		h.Bytes += uint32(userSize)
+	}
 	if r.Part {
 		h.Flags |= bus.FlagPart
 	}
@@ -231,11 +239,14 @@ func (l *Link) send(r *request.Request, slot uint16, long *longcopy.Borrowed, si
 	l.interleave(bus.HeaderSize + int(h.Bytes))
 }
 
-// appendHead appends the frame header, and the write ID and slot set if there are any.
+// appendHead appends the frame header, and the write ID, user and slot set if there are any.
 func appendHead(dst []byte, h bus.Header, r *request.Request) []byte {
 	dst = bus.AppendHeader(dst, h)
 	if h.Flags&bus.FlagWriteID != 0 {
 		dst = r.ID.Append(dst)
+	}
+	if h.Type == bus.FrameUserRequest {
+		dst = bus.AppendUser(dst, r.User.Name())
 	}
 	if r.Cover != nil {
 		dst = r.Cover.Append(dst)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
@@ -139,6 +141,20 @@ func (px *Proxy) UpdateStats() {
 			px.shared.Peer(id).Buffered.Store(int64(l.c.Backlog()))
 		}
 	}
+}
+
+// userSize returns how many bytes r needs to name its user, so that the peer can check the calls of its scripts, or an
+// error reply. Naming begins before the cluster has users: otherwise a peer that learns of the first user sooner would
+// refuse this node's scripts.
+func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
+	switch {
+	case r.User == nil || !px.req.CallsScripts(r):
+	case px.view.Settings.ClusterUsers || px.shared.Level() >= feature.Users:
+		return bus.UserSize(r.User.Name()), ""
+	case !r.User.Unrestricted():
+		return 0, "ERR scripts of restricted users cannot be forwarded until all nodes are upgraded"
+	}
+	return 0, ""
 }
 
 // At returns the link to the node with that index in the cluster map, or nil for this node.

@@ -70,6 +70,9 @@ func (r *Reader) MayBlock(args [][]byte) bool {
 	return row != nil && row.ArityOK(len(args)) && row.Has(command.Blocking)
 }
 
+// CallsScripts reports whether req is a script, or a transaction that calls one.
+func (r *Reader) CallsScripts(req *Request) bool { return r.table.CallsScripts(req.Row, req.Args) }
+
 // CutID splits the write ID, if there is one, off the payload of a forwarded request.
 func CutID(h *bus.Header, payload []byte) (id command.RequestID, rest []byte, ok bool) {
 	if h.Flags&bus.FlagWriteID == 0 {

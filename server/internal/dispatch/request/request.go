@@ -39,6 +39,13 @@ func SharesID(sink ReplySink) bool {
 	return ok && joiner.SharesID()
 }
 
+// Rechecker is a ReplySink whose requests are commands of a local client, as the client sent them.
+type Rechecker interface {
+	// Recheck returns the error for a request that was admitted earlier if its user has since lost a right that it
+	// needs, and otherwise "".
+	Recheck(caller command.Caller, raw []byte) string
+}
+
 // OwningSink is a ReplySink that can take ownership of a reply instead of copying it.
 type OwningSink interface {
 	ReplySink
@@ -117,7 +124,7 @@ type Request struct {
 	Deadline time.Duration // monotonic: when holding it times out; 0 = never held
 }
 
-// CallerOf decodes the caller of a forwarded request.
+// CallerOf decodes the caller of a forwarded request, except for its user, which is in the payload.
 func CallerOf(h *bus.Header) command.Caller {
 	c := command.Caller{DB: int(h.DB), Proto: 2, NoTouch: h.Flags&bus.FlagNoTouch != 0}
 	if h.Flags&bus.FlagProto3 != 0 {

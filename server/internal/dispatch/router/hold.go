@@ -205,6 +205,9 @@ type missedCancel struct {
 // dispatchHeld retries a held request, and reports whether it can leave the queue. Waiting for capacity extends its
 // deadline, so that backpressure never times it out.
 func (rt *Router) dispatchHeld(r *request.Request, h *heldRequest) bool {
+	if rt.rejectRevoked(r) {
+		return true
+	}
 	v := rt.Dispatch(r)
 	if v == request.LinkFull {
 		h.deadline = max(h.deadline, rt.loop.Mono()+max(rt.view.Settings.Hold, scriptGrace))

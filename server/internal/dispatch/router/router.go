@@ -125,9 +125,10 @@ func (rt *Router) LinkTo(slot uint16) *proxy.Link {
 // the outage began.
 //
 // A member that has lost its lease forwards nothing: only a leader declares a hung peer down, so the request could wait
-// without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum.
+// without limit. A starting or removed node still forwards, because its lack of a lease is no sign of a lost quorum,
+// unless its users may be out of date.
 func (rt *Router) usableLink(i ring.Index) *proxy.Link {
-	if v := rt.view; !v.Leased && v.LeaseLostAt > 0 && v.Self != ring.None {
+	if v := rt.view; !v.Leased && (v.LeaseLostAt > 0 && v.Self != ring.None || v.Settings.ClusterUsers) {
 		rt.downSince = v.LeaseLostAt
 		return nil
 	}

@@ -66,7 +66,7 @@ func (rt *Router) runTransaction(r *request.Request) request.Verdict {
 		work = rt.decline(command.EmptyGroupReply)
 	case r.ID.Retry && rt.lacksReplicas(r):
 		work = rt.decline([]byte("-" + resp.ErrNoReplicas + "\r\n"))
-	case r.Row.RunsScript() || r.Row.IsTransaction() && rt.shared.Table.HasScripts(r.Args):
+	case rt.req.CallsScripts(r):
 		if !rt.acquireScriptPermit(r) {
 			return request.LinkFull
 		}

@@ -43,6 +43,9 @@ func (l actionLog) describe(row *command.Row, args [][]byte, db int) *action {
 		secret:  row.Secret != nil,
 		noReply: what.NoReply,
 	}
+	if user := l.s.User(); user != command.DefaultUser {
+		a.User = user
+	}
 	m := l.s.mgr.view.Map
 	if n := m.Node(m.IndexOf(ring.NodeID(what.Node))); n != nil {
 		a.Target = n.Addr

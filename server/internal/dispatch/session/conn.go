@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
@@ -55,19 +56,10 @@ func (s *Session) SetProto(proto int) {
 }
 
 // User returns the name of the authenticated user.
-func (s *Session) User() string {
-	if s.details == nil || s.details.user == "" {
-		return "default"
-	}
-	return s.details.user
-}
+func (s *Session) User() string { return s.caller.User.Name() }
 
 // SetAuthenticated marks the session as authenticated as user.
-func (s *Session) SetAuthenticated(user string) {
-	s.info().user = user
-	s.authed = true
-	s.setLimits()
-}
+func (s *Session) SetAuthenticated(user *acl.User) { s.access().login(user, true) }
 
 // SetReplyMode implements CLIENT REPLY.
 func (s *Session) SetReplyMode(m command.ReplyMode) {
@@ -104,10 +96,9 @@ func (s *Session) Reset() {
 	}
 	s.SetProto(2)
 	if s.details != nil {
-		s.details.name, s.details.user = "", ""
+		s.details.name = ""
 	}
-	s.authed = s.mgr.shared.Settings.Load().RequirePass == ""
-	s.setLimits()
+	s.access().start()
 }
 
 // Info returns the session's entry in CLIENT LIST.
@@ -232,7 +223,7 @@ func (w *workerConn) SetDB(db int)                     { w.post(func() { w.s.Set
 func (w *workerConn) SetProto(proto int)               { w.post(func() { w.s.caller.Proto = uint8(proto) }) }
 func (w *workerConn) User() string                     { return w.info.User }
 func (w *workerConn) Authenticated() bool              { return w.authed }
-func (w *workerConn) SetAuthenticated(user string)     { w.post(func() { w.s.SetAuthenticated(user) }) }
+func (w *workerConn) SetAuthenticated(user *acl.User)  { w.post(func() { w.s.SetAuthenticated(user) }) }
 func (w *workerConn) SetReplyMode(m command.ReplyMode) { w.post(func() { w.s.SetReplyMode(m) }) }
 func (w *workerConn) SetReadOnly(on bool)              { w.post(func() { w.s.SetReadOnly(on) }) }
 func (w *workerConn) SetAsking()                       {}

@@ -7,24 +7,25 @@ import (
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
-	"github.com/ringcache/ringcache/server/resp"
 )
 
 // try checks one command, and runs or dispatches it. It returns why the command must wait, or notParked once its reply
 // is written or pending.
 func (s *Session) try(args [][]byte, raw []byte) parkReason {
+	mgr := s.mgr
+	row, before := mgr.shared.Table.Lookup(args), s.row
+	valid := row != nil && row.ArityOK(len(args))
+	if !s.unrestricted && valid && !s.admit(row, args) {
+		return notParked
+	}
+	if mgr.monitored() && valid {
+		s.monitor.show(row, args)
+	}
 	if s.subs.tracks() && !s.subs.state.trying {
 		return s.subs.state.tryTracked(args, raw)
 	}
-	mgr := s.mgr
-	row, before := mgr.shared.Table.Lookup(args), s.row
-	s.row = row
-	if row == nil || !row.ArityOK(len(args)) {
+	if s.row = row; !valid {
 		s.rejectUnknown(row, args)
-		return notParked
-	}
-	if !s.authed && !row.Has(command.NoAuth) && !s.authIfNoPassword() {
-		s.reject(row, resp.ErrNoAuth)
 		return notParked
 	}
 	if s.subs.fence != 0 && s.subs.fenced(row) {
@@ -105,6 +106,7 @@ func (s *Session) try(args [][]byte, raw []byte) parkReason {
 	}
 	if row.Has(command.Blocking) {
 		s.waitFor(r.Tag)
+		s.access().noteBlocking(r.Tag, raw)
 	}
 	return notParked
 }

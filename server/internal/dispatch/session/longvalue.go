@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -41,7 +43,7 @@ func (in *longInput) receive() {
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch {
-	case row == nil:
+	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // a forbidden value must not reach the keyspace
 	case s.mgr.view.RemotePrimary(slot) >= 0:
 		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())
@@ -83,6 +85,11 @@ func (in *longInput) execLong(args [][]byte, raw []byte) {
 	long := in.value
 	in.value = nil
 	row, mode, size := s.mgr.req.Lookup(args), s.mode, long.Received()
+	if row.ArityOK(len(args)) && !s.admit(row, args) {
+		long.Discard()
+		s.afterCommand(mode)
+		return
+	}
 	mustWait := !s.out.empty() && s.out.routedEpoch != s.mgr.view.Map.Epoch || len(s.out.txns) > 0 && s.out.overtakesTxn(row, args)
 	if !row.ArityOK(len(args)) || mustWait || s.subs.forbidden(row) != "" || s.mgr.pause != command.NoPause || !in.start(long, row, args, raw) {
 		raw = long.Assemble(args)

@@ -46,6 +46,7 @@ type Manager struct {
 	sweep        sweep
 
 	monitors monitorList
+	userChanges
 
 	markState
 
@@ -87,7 +88,7 @@ func (mgr *Manager) CheckSessions() {
 		case idleAfter > 0 && idle > idleAfter && s.parked.why == notParked && s.out.empty() && s.out.barriers == 0 && !s.subs.subscribed() && !s.monitor.active():
 			s.logLimited(&mgr.shared.logIdle, slog.LevelInfo, "closing an idle client", slog.Int64("idle_sec", idle/1000))
 			c.Close(errIdle)
-		case s.unauth != nil && now-s.unauth.since > AuthTimeout.Milliseconds() && mgr.view.Settings.RequirePass != "":
+		case s.unauth != nil && now-s.unauth.since > AuthTimeout.Milliseconds() && !isOpen(mgr.users().Default()):
 			s.unauth.disconnect(errAuthTimeout)
 		default:
 			s.out.checkOutput()

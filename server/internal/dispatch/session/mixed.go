@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
@@ -52,6 +53,27 @@ func (m *multi) queueReply(reply []byte) *localCommand {
 	m.local = append(m.local, localCommand{after: m.queue.Len(), reply: reply, db: m.db})
 	m.localBytes += len(reply) + watchedBytes
 	return &m.local[len(m.local)-1]
+}
+
+// each visits the commands in queue order. local is nil for a keyed command. c.Row is nil if only a reply is stored.
+func (m *multi) each(t *command.Table, visit func(c command.Planned, local *localCommand)) {
+	var keyed []command.Planned
+	if !m.queue.Empty() {
+		keyed, _ = t.Plan(nil, parse(m.queue.Request()))
+		keyed = slices.DeleteFunc(keyed, func(p command.Planned) bool { return p.Row == nil })
+	}
+	for i, local := 0, m.local; i <= len(keyed); i++ {
+		for ; len(local) > 0 && local[0].after == i; local = local[1:] {
+			c := command.Planned{Args: parse(local[0].raw), DB: local[0].db}
+			if c.Args != nil {
+				c.Row = t.Lookup(c.Args)
+			}
+			visit(c, &local[0])
+		}
+		if i < len(keyed) {
+			visit(keyed[i], nil)
+		}
+	}
 }
 
 // mixedExec runs an EXEC with local commands, and is the reply sink of its requests.
@@ -234,6 +256,10 @@ func (x *mixedExec) run(raw []byte) {
 	s, mgr := x.s, x.s.mgr
 	args, _ := mgr.req.Parse(raw)
 	row := mgr.req.Lookup(args)
+	if text := s.txn.refusal(row, args); text != "" { // the rights may have changed since EXEC began
+		x.add(request.ErrorReply(text))
+		return
+	}
 	if request.SeesKeys(row) || row.IsSlow(args) {
 		x.waiting = true
 		s.actions().begin(row, args)
@@ -263,6 +289,10 @@ func (x *mixedExec) Requester(uint32) request.ID { return request.ID{Sink: x.s, 
 
 // WorkerConn and the next methods let a mixedExec stand in for its session.
 func (x *mixedExec) WorkerConn() command.Conn { return x.s.WorkerConn() }
+
+func (x *mixedExec) Recheck(caller command.Caller, raw []byte) string {
+	return x.s.Recheck(caller, raw)
+}
 
 // Serialize does nothing, because the session already waits for EXEC.
 func (x *mixedExec) Serialize() {}

@@ -47,6 +47,8 @@ func (mon *monitorState) start(row *command.Row) parkReason {
 		return notParked
 	case !s.mgr.broker.Broker().Supported():
 		return s.subs.rejectUnsupported(row, errMonitorOld)
+	case s.mgr.router.AwaitsUsers():
+		return parkHold
 	case !s.out.empty():
 		return parkDrain
 	}
@@ -129,13 +131,11 @@ func (m *monitorList) Flush(budget *int) bool {
 	return true
 }
 
-// show reports the next command to the monitors, unless it will be rejected, queued or paused.
-func (mon *monitorState) show(args [][]byte) {
+// show reports an admitted command to the monitors, unless it will be rejected, queued or paused.
+func (mon *monitorState) show(row *command.Row, args [][]byte) {
 	s := mon.s
-	row := s.mgr.shared.Table.Lookup(args)
 	switch {
-	case mon.shown, row == nil, !row.ArityOK(len(args)):
-	case !s.authed && !row.Has(command.NoAuth) && !s.authIfNoPassword():
+	case mon.shown:
 	case s.mgr.pause != command.NoPause && s.parked.pauseReason(row, args) != notParked:
 	case s.subs.forbidden(row) != "":
 	case s.txn.inMulti() && (!row.Has(command.NoQueue) || row.Op == command.OpUnwatch):
@@ -174,22 +174,12 @@ func (mon *monitorState) showQueued(m *multi) {
 	}
 	m.shown = true
 	var lines command.MonitorLines
-	var keyed []command.Planned
-	if !m.queue.Empty() {
-		keyed, _ = mon.s.mgr.shared.Table.Plan(nil, parse(m.queue.Request()))
-		keyed = slices.DeleteFunc(keyed, func(p command.Planned) bool { return p.Row == nil })
-	}
-	from, own := mon.clientAddr(), m.local
-	for i := 0; i <= len(keyed); i++ {
-		for ; len(own) > 0 && own[0].after == i; own = own[1:] {
-			if args := parse(own[0].raw); args != nil {
-				lines.Add(mon.s.mgr.shared.Table.Lookup(args), args, int(own[0].db), from)
-			}
+	from := mon.clientAddr()
+	m.each(mon.s.mgr.shared.Table, func(c command.Planned, _ *localCommand) {
+		if c.Row != nil {
+			lines.Add(c.Row, c.Args, int(c.DB), from)
 		}
-		if i < len(keyed) {
-			lines.Add(keyed[i].Row, keyed[i].Args, int(keyed[i].DB), from)
-		}
-	}
+	})
 	lines.Publish(mon.s.mgr.broker.Broker())
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 	"github.com/ringcache/ringcache/server/resp"
@@ -30,6 +31,7 @@ type multi struct {
 	shown      bool    // monitors have seen its commands
 	exec       [4]byte // EXEC as the client spelled it, for monitors
 	db, proto  uint8
+	admitted   *acl.User // the rights that all queued commands have passed; nil makes EXEC check them again
 	queue      command.Queue
 	local      []localCommand // commands that this node runs itself, such as PING, in queue order
 	localBytes int            // approximate size of local
@@ -43,6 +45,14 @@ type multi struct {
 const maxSpareMulti = 64
 
 func (tx *multiState) inMulti() bool { return tx.multi != nil && tx.multi.begun }
+
+// begin opens the empty queue.
+func (m *multi) begin(caller command.Caller) {
+	m.begun, m.db, m.proto, m.admitted = true, uint8(caller.DB), caller.Proto, caller.User
+	for i := range m.watched {
+		m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
+	}
+}
 
 // hasWork reports whether EXEC would do anything.
 func (m *multi) hasWork() bool { return !m.aborted && (!m.queue.Empty() || len(m.local) > 0) }
@@ -113,6 +123,16 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		return
 	case kind == broker.Shard && !ends:
 		m.queueReply([]byte(errShardInMulti))
+	default:
+		tx.add(row, args, raw)
+	}
+	tx.replyQueued()
+}
+
+// add stores a command as a keyed or a local one.
+func (tx *multiState) add(row *command.Row, args [][]byte, raw []byte) {
+	s, m := tx.s, tx.multi
+	switch {
 	case row.Route == command.AllPrimaries:
 		tx.queueAction(row, args)
 		fallthrough
@@ -123,7 +143,6 @@ func (tx *multiState) enqueue(row *command.Row, args [][]byte, raw []byte) {
 		m.noteLoad(row, args)
 		m.queueLocal(row, args, raw)
 	}
-	tx.replyQueued()
 }
 
 // replyQueued replies QUEUED, or closes the connection if the transaction has grown too large.
@@ -170,11 +189,7 @@ func (tx *multiState) transact(row *command.Row, args [][]byte) (why parkReason,
 			s.fail(row, resp.ErrNestedMulti)
 			return notParked, true
 		}
-		m := tx.transaction()
-		m.begun, m.db, m.proto = true, uint8(s.caller.DB), s.caller.Proto
-		for i := range m.watched {
-			m.queue.Watch(m.watched[i].key, m.watched[i].mark, m.watched[i].db)
-		}
+		tx.transaction().begin(s.caller)
 		s.replyCounted(row, okReply)
 	case command.OpDiscard:
 		if !tx.inMulti() {
@@ -238,6 +253,9 @@ func (s *Session) fail(row *command.Row, text string) {
 func (tx *multiState) execute(row *command.Row) parkReason {
 	s := tx.s
 	m := tx.multi
+	if !s.unrestricted && tx.inMulti() && m.hasWork() && m.admitted != s.caller.User {
+		tx.readmit()
+	}
 	mixed := m != nil && (len(m.local) > 0 || m.queue.KeyspaceWide() || s.mgr.monitored())
 	switch {
 	case !tx.inMulti():
@@ -254,6 +272,8 @@ func (tx *multiState) execute(row *command.Row) parkReason {
 		return notParked
 	case !s.out.empty() && (s.out.routedEpoch != s.mgr.view.Map.Epoch || mixed || m.queue.Publishes()):
 		return parkDrain
+	case m.subscribes && s.mgr.router.AwaitsUsers():
+		return parkHold
 	case mixed:
 		return tx.executeMixed()
 	}

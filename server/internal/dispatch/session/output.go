@@ -89,10 +89,11 @@ func (o *output) complete(pos uint32, reply []byte, own bool) {
 	if p.isTxn {
 		o.untrackTxn(pos)
 	}
-	if s.flags&(flagWakes|flagAction) != 0 {
+	if s.flags&(flagWakes|flagAction|flagRevoked) != 0 {
 		s.mgr.req.Wake = s.mgr.req.Wake || s.flags&flagWakes != 0
 		s.flags &^= flagWakes
 		s.actions().end(reply)
+		reply = s.access().revokedReply(pos, reply)
 	}
 	if p.mute {
 		reply = nil

@@ -90,9 +90,6 @@ func (pc *parkedCommand) retry() bool {
 			return false
 		}
 	}
-	if s.mgr.monitored() {
-		s.monitor.show(args)
-	}
 	raw := pc.raw
 	if row := s.mgr.req.Lookup(args); row != nil && row.Has(command.Blocking) && pc.until != 0 {
 		args, raw = s.mgr.router.WithTimeLeft(row, args, raw, pc.heldAt)

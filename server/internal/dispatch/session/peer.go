@@ -12,6 +12,7 @@ import (
 	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -144,13 +145,19 @@ func (pr *Peer) handleFrames(p []byte) ([]byte, error) {
 func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error {
 	mgr := pr.mgr
 	id, payload, whole := request.CutID(h, payload)
+	var user *acl.User
+	if whole && h.Type == bus.FrameUserRequest {
+		var name []byte
+		name, payload, whole = bus.CutUser(payload)
+		user = mgr.userNamed(name)
+	}
 	var cover *ring.SlotSet
 	if whole && h.Flags&bus.FlagSlots != 0 {
 		cover = &mgr.partSlots
 		payload, whole = cover.Parse(payload)
 	}
 	args, ok := mgr.req.Parse(payload)
-	if !ok || !whole || h.Type != bus.FrameRequest {
+	if !ok || !whole || !h.Type.IsRequest() {
 		return bus.ErrFrame
 	}
 	if id.Origin != 0 && h.Hops == 1 && !mgr.shared.Replicator.RegisterConn(&pr.dedupConn, id.Origin, h.Conn) {
@@ -176,6 +183,7 @@ func (pr *Peer) run(h *bus.Header, payload []byte, long *executor.PreSend) error
 		Row: row, Args: args, Raw: payload, Caller: request.CallerOf(h), Hops: h.Hops, Part: part, Cover: cover,
 		Epoch: h.Epoch, Sink: pr, Tag: h.ID, ID: id,
 	}
+	r.User = user
 	if long != nil {
 		long.Run(&r)
 		return nil

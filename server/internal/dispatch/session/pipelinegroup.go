@@ -99,14 +99,15 @@ func (sc *groupScanner) end() {
 	}
 }
 
-// call parses the next command and counts it in f. The row is nil if the command is incomplete or invalid.
+// call parses the next command and counts it in f. The row is nil if the command is incomplete, invalid or
+// forbidden.
 func (sc *groupScanner) call(f *follower) (*command.Row, resp.Command) {
 	cmd, ok, _ := sc.rd.Next() // the session's own reader reports any error later
 	if !ok {
 		return nil, cmd
 	}
 	row := sc.s.mgr.shared.Table.Lookup(cmd.Args)
-	if row == nil || !row.ArityOK(len(cmd.Args)) {
+	if row == nil || !row.ArityOK(len(cmd.Args)) || !sc.s.permits(row, cmd.Args) {
 		return nil, cmd
 	}
 	switch f.calls++; {
@@ -170,6 +171,10 @@ func (g *pipelineGroup) Complete(tag uint32, reply []byte) {
 // pipeline has stalled, the request is held instead, so that the retry can withdraw it.
 func (g *pipelineGroup) sendFirst() {
 	mgr, r := g.s.mgr, &g.first
+	if text := g.s.Recheck(r.Caller, r.Raw); text != "" {
+		request.Fail(r.Sink, r.Tag, text)
+		return
+	}
 	r.Args, _ = mgr.req.Parse(r.Raw)
 	if g.s.hangup.late() || mgr.router.Dispatch(r) != request.Finished {
 		mgr.router.Hold(r, mgr.view.HoldDeadline(mgr.loop.Mono(), 0))

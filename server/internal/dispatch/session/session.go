@@ -52,6 +52,8 @@ type Session struct {
 	waitTag uint32     // tag of the last command that blocked
 	wrote   slotGroups // slots written, for WAIT
 
+	unrestricted bool // authenticated as a user who may do everything, so admit can be skipped
+
 	created int64 // unix ms
 	row     *command.Row
 	details *sessionInfo // allocated on first use
@@ -65,20 +67,24 @@ func newSession(mgr *Manager, c *netloop.Conn, id uint64) *Session {
 	return s
 }
 
-type sessionFlags uint8
+type sessionFlags uint16
 
 const (
 	flagReadOnly sessionFlags = 1 << iota
 	flagNoEvict
-	flagShard   // commands such as DBSIZE cover only this node's slots
-	flagSawInfo // the client opened with INFO; see detectClusterCLI
-	flagWakes   // retry the held requests at this session's next reply
-	flagAction  // the next reply ends details.action
+	flagShard       // commands such as DBSIZE cover only this node's slots
+	flagSawInfo     // the client opened with INFO; see detectClusterCLI
+	flagWakes       // retry the held requests at this session's next reply
+	flagAction      // the next reply ends details.action
+	flagAwaitsUsers // the client connected before the node knew the users
+	flagUnconfirmed // the client logged in while the node's users may have been out of date
+	flagRevoked     // details.blocking is being cancelled, because its user has lost a right
 )
 
 type sessionInfo struct {
-	name, libName, libVer, user string
-	action                      *action // the operator action in flight
+	name, libName, libVer string
+	blocking              blockingCommand
+	action                *action // the operator action in flight
 }
 
 // setLimits applies the request size limits for the session's authentication state.
@@ -175,9 +181,6 @@ func (s *Session) run() {
 // exec runs one command, or parks the session with it.
 func (s *Session) exec(args [][]byte, raw []byte) {
 	mode := s.mode
-	if s.mgr.monitored() {
-		s.monitor.show(args)
-	}
 	if why := s.try(args, raw); why == parkHold && (s.mgr.router.HoldExpired() || s.mgr.router.Busy(s.txn.effectiveRequest(raw))) {
 		s.parked.refuse(raw)
 	} else if why != notParked {
@@ -240,6 +243,7 @@ func (s *Session) drained() {
 		s.c.CloseAfterFlush()
 	case s.serial:
 		s.serial = false
+		s.access().endBlocking()
 		s.mgr.enqueue(s)
 	case s.parked.why == parkDrain:
 		s.mgr.req.Wake = true

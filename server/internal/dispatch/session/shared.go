@@ -6,11 +6,13 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/loglimit"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
@@ -42,6 +44,7 @@ type Shared struct {
 	HasShardPort func() bool          // whether this node advertises a shard port
 	Level        func() int           // the protocol level that all nodes speak
 	NodeIndex    func() int           // this node's index in the cluster map, for client IDs
+	ACLLog       *acl.Log
 	SlowLog      *slowlog.Log
 	WakeAll      func() // makes every loop retry its parked commands; never blocks
 
@@ -136,8 +139,7 @@ func (mgr *Manager) NewConn(c *netloop.Conn) netloop.Handler {
 	}
 	ss := newSession(mgr, c, sh.ids.Next(time.Now(), sh.NodeIndex()))
 	ss.setFlag(flagShard, c.Secondary())
-	ss.authed = sh.Settings.Load().RequirePass == ""
-	ss.setLimits()
+	ss.access().start()
 	c.User = ss
 	return ss
 }
@@ -182,9 +184,10 @@ func fromBrowser(word []byte) bool {
 // as the name, as for the URL redis://PASSWORD@HOST.
 func (s *Session) AuthFailed(user string) {
 	s.mgr.counters.Count[stats.Denied]++
-	if user != command.DefaultUser {
+	if s.mgr.users().Get(user) == nil {
 		user = "unknown"
 	}
+	s.access().log(acl.Denial{Reason: acl.ReasonAuth, Object: strings.ToUpper(s.row.Name)}, user)
 	s.logLimited(&s.mgr.shared.logAuthFailure, slog.LevelWarn, "client authentication failed", slog.String("user", user))
 }
 

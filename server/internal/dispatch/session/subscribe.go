@@ -94,6 +94,8 @@ func (sb *subscriptions) intercept(row *command.Row, args [][]byte, raw []byte) 
 		return sb.publish(row, args, raw), true
 	case ends:
 		return sb.unsubscribe(row, args[1:]), true
+	case sb.s.mgr.router.AwaitsUsers():
+		return parkHold, true
 	}
 	return sb.subscribe(row, args[1:]), true
 }
@@ -297,6 +299,9 @@ func (c *subscriptionChange) step() (more bool) {
 	}
 	if kind, ends := c.row.Subscription(); ends {
 		c.s.mgr.channels.Unsubscribe(c.sub, kind, string(name))
+	} else if !c.s.access().mayReceive(kind, name) { // the rights have changed since the command began
+		c.s.access().disconnect()
+		return false
 	} else if err := c.s.mgr.channels.Subscribe(c.sub, kind, name); err != nil {
 		c.w.Error(err.Error())
 		return false

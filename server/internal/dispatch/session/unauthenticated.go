@@ -135,16 +135,6 @@ func (s *Session) dropAuthState() {
 	s.syncAuthState()
 }
 
-// authIfNoPassword authenticates the session if requirepass has been cleared, and reports whether it did.
-func (s *Session) authIfNoPassword() bool {
-	if s.mgr.shared.Settings.Load().RequirePass != "" {
-		return false
-	}
-	s.authed = true
-	s.setLimits()
-	return true
-}
-
 // afterRead enforces the memory limits and the read rate after the client's input was processed.
 func (u *unauthClient) afterRead() {
 	s, mgr := u.s, u.s.mgr

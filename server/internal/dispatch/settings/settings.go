@@ -1,11 +1,17 @@
 // Package settings holds the client-facing settings that can change at run time. Package config names and parses them.
 package settings
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+)
 
 // Set is an immutable snapshot of the settings, so that each event loop batch sees consistent values.
 type Set struct {
-	RequirePass   string
+	Access
+
+	CertLogin     bool // a verified client certificate authenticates the user that it names
 	MaxClients    int
 	Timeout       time.Duration // idle timeout of clients; 0 = none
 	KeepAlive     time.Duration // TCP keepalive of clients; 0 = off
@@ -31,6 +37,15 @@ type Set struct {
 	MaxFrame           int // largest request or reply between nodes; see request.MaxFrame
 	MaxHeld            int // total size of an event loop's held requests, per size class
 	MaxUnauthenticated int // total size of the incomplete requests of all unauthenticated clients
+}
+
+// Access says who may use the node.
+type Access struct {
+	Users *acl.Users
+	// ClusterUsers is set once Users are the cluster's, and not just the default user of this node's requirepass. They
+	// can then be out of date while the node has no lease.
+	ClusterUsers bool
+	UsersUnknown bool // the node has yet to learn the cluster's users, and refuses all commands but PING
 }
 
 // Limit is how many reply bytes a client may leave unread before it is disconnected. 0 means no limit.

@@ -25,6 +25,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -232,6 +233,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			log.Error("cannot apply the eviction settings", "err", err)
 		}
 		s.Apply(clientSettings(now))
+		_ = s.InstallUsers(context.Background(), acl.FromPassword(now.RequirePass), false) // fails only at shutdown
 		s.SetNotifications(string(now.Notify))
 	})
 	serveRemoteEviction(ctl, s)
@@ -352,7 +354,8 @@ func report(s *node.Server, c *config.Config) control.Report {
 func clientSettings(c *config.Config) node.Settings {
 	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return node.Settings{
-		RequirePass: c.RequirePass, MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(),
+		Access: node.Access{Users: acl.FromPassword(c.RequirePass)}, CertLogin: c.TLSAuthClientsUser == "CN",
+		MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),
 		AcksPrimary: c.Acks == config.AcksPrimary, Policy: c.MaxMemoryPolicy, MinReplicas: c.MinReplicas, Debug: c.EnableDebug, BusyAfter: int64(c.BusyAfter),

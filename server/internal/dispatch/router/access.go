@@ -1,0 +1,42 @@
+package router
+
+import (
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+)
+
+// AwaitsUsers reports whether a command on keys or channels must be held because the node has no lease, and so may have
+// missed a change of the cluster's users. If so, it records when the outage began, for HoldUntil.
+func (rt *Router) AwaitsUsers() bool {
+	if rt.view.Leased || !rt.view.Settings.ClusterUsers {
+		return false
+	}
+	rt.downSince = rt.view.LeaseLostAt
+	return true
+}
+
+// rejectRevoked fails a local client's held request if its user has lost a right that it needs, and reports whether it
+// did. A split write that may be partly applied is completed instead.
+func (rt *Router) rejectRevoked(r *request.Request) bool {
+	sink, ok := r.Sink.(request.Rechecker)
+	if !ok || r.Row == nil || r.ID.Retry && r.Row.Split != command.NoSplit {
+		return false
+	}
+	text := sink.Recheck(r.Caller, r.Raw)
+	if text == "" {
+		return false
+	}
+	if r.ID.Retry { // NOPERM would promise that the first attempt had no effect
+		text = request.ErrLostWrite
+	}
+	rt.proxy.Finish(r.Sink, r.Tag, r.ID, request.ErrorReply(text))
+	return true
+}
+
+// Recheck implements request.Rechecker for a part of a read, by checking the whole command.
+func (g *gather) Recheck(command.Caller, []byte) string {
+	if sink, ok := g.sink.(request.Rechecker); ok && !g.row.Has(command.Write) {
+		return sink.Recheck(g.Caller, g.raw)
+	}
+	return ""
+}

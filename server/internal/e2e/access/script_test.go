@@ -1,0 +1,94 @@
+package access
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/nodetest"
+)
+
+const (
+	// spin exceeds the memory budget of a script on an event loop, so that it restarts as a long-running one.
+	spin = "local s = string.rep('x', 5e6) "
+	// trespass writes its first key, and then a forbidden key of the same slot.
+	trespass    = "redis.call('incr', KEYS[1]) return redis.call('set', 'no{' .. KEYS[1] .. '}', 1)"
+	scriptNoKey = "-ERR ACL failure in script: No permissions to access a key"
+	unknownUser = "-NOPERM the user of this script is unknown"
+)
+
+func TestScriptTouchesAForbiddenKey(t *testing.T) {
+	throughEach(t, nodetest.StartReplicated(t), func(t *testing.T, nd *nodetest.Node, admin *nodetest.Client) {
+		c, k := login(t, nd), key(0, "ok")
+		for _, call := range []string{
+			nodetest.Eval(trespass, k),
+			nodetest.Eval(trespass+" -- group commit", k, key(0, "ok-other")),
+			nodetest.Eval(trespass+" -- across nodes", k, key(1, "ok")),
+			nodetest.Eval(spin+trespass, k),
+			nodetest.Eval("local KEYS = {'" + k + "'} " + trespass),
+			nodetest.Encode("EVAL", trespass+" -- in chunks", "1", k, strings.Repeat("x", bus.LongFrame)),
+		} {
+			c.Send(call)
+			wantIn(t, c.Reply(), scriptNoKey)
+			c.SendRawMulti(call)
+			wantIn(t, c.Reply(), "*1|"+scriptNoKey)
+		}
+		admin.Want("GET "+k, "$2|12|")
+		admin.Want("DBSIZE", ":1|")
+		c.Send(nodetest.Eval(trespass, "no"))
+		c.WantReply(noKey)
+		c.Send(nodetest.Eval("local f = redis.acl_check_cmd return {f('get', 'ok'), f('get', 'no'), f('publish', 'no', 1), f('get')}", k))
+		c.WantReply("*4|:1|$-1|$-1|$-1|")
+	})
+}
+
+func TestScriptKeepsItsUserAfterAFailover(t *testing.T) {
+	for to := range ring.Index(2) { // the client's own node, and another
+		nodes, c, link := startWithFakePrimary(t)
+		c.Send(nodetest.Eval(trespass, key(2, "ok")))
+		link.ReadRequest()
+		failOver(nodes, link, to)
+		wantIn(t, c.Reply(), scriptNoKey)
+	}
+}
+
+func TestScriptKeepsItsUserWhenRelayedAndHeld(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	grant(t, nodes, "+@all ~*")
+	c, k := login(t, nodes[0]), key(1, "ok")
+	nodetest.ChangeMap(nodes[1:], func(m *ring.Map) { m.Slots[nodetest.SlotOf(k)].Primary = 2 })
+	nodes[2].SetLease(0)
+	c.Send(nodetest.Eval(trespass, k))
+	nodetest.WaitForHeld(t, nodes[2], 1, 0)
+	grant(t, nodes, "+@all ~ok*")
+	nodes[2].SetLease(forever)
+	wantIn(t, c.Reply(), scriptNoKey)
+}
+
+func TestScriptWithoutAKnownUser(t *testing.T) {
+	nodes := nodetest.Start(t, 3, 1)
+	c, call := nodes[0].Client(t), nodetest.Eval("return redis.call('incr', KEYS[1])", key(1, "ok"))
+	run := func(want string) {
+		t.Helper()
+		c.Send(call)
+		wantIn(t, c.Reply(), want)
+	}
+	nodes[0].SetLevel(feature.Users - 1) // names no user, like an older node
+	run(":1|")
+	setUsers(t, nodes[1:])
+	run(unknownUser)
+	nodes[0].SetLevel(feature.Users) // not having heard of the cluster's first users is no reason to fail
+	run(":2|")
+	grant(t, nodes[:1], "+@all ~* &*")
+	c.Want("AUTH app secret", "+OK|")
+	run(unknownUser)
+
+	grant(t, nodes[:1], "+@all ~ok*")
+	if err := nodes[0].InstallUsers(t.Context(), nodes[0].Users(), false); err != nil { // as from its own ACL file
+		t.Fatal(err)
+	}
+	nodes[0].SetLevel(feature.Users - 1)
+	run("until all nodes are upgraded")
+}

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+)
+
+// Users returns the users that the node goes by.
+func (s *Server) Users() *acl.Users { return s.settings.Load().Users }
+
+// ACLLog returns this node's log of refused commands and logins.
+func (s *Server) ACLLog() *acl.Log { return s.sessions.ACLLog }
+
+// editSettings atomically replaces the settings with an edited copy, and returns the old ones.
+func (s *Server) editSettings(edit func(*Settings)) *Settings {
+	for {
+		old := s.settings.Load()
+		next := *old
+		if edit(&next); s.settings.CompareAndSwap(old, &next) {
+			return old
+		}
+	}
+}
+
+// revokeWaitDivisor divides the node timeout to give how long InstallUsers waits for other nodes to cancel blocked
+// commands. An unreachable peer must not cost this node its lease.
+const revokeWaitDivisor = 8
+
+// InstallUsers replaces the node's users. clusterWide says that they are the cluster's, and not just derived from
+// requirepass. It returns when every event loop goes by them, and has closed or rechecked its connections. It fails only
+// if ctx ends or the server closes. Calls must not overlap, nor be made on an event loop.
+func (s *Server) InstallUsers(ctx context.Context, users *acl.Users, clusterWide bool) error {
+	s.editSettings(func(set *Settings) { set.Access = Access{Users: users, ClusterUsers: clusterWide} })
+	revoking, err := s.anyLoop(ctx, func(l *loop) bool {
+		l.sessions.ApplyUsers()
+		return l.sessions.Revoking()
+	})
+	for began := time.Now(); revoking && time.Since(began) < s.proxy.Timeout/revokeWaitDivisor; {
+		time.Sleep(time.Millisecond)
+		revoking, err = s.anyLoop(ctx, func(l *loop) bool { return l.sessions.Revoking() })
+	}
+	return err
+}
+
+// anyLoop runs fn on every loop, even if ctx ends, and reports whether any call returned true. Unlike onLoops, it has
+// no timeout.
+func (s *Server) anyLoop(ctx context.Context, fn func(*loop) bool) (some bool, err error) {
+	results := make(chan bool, len(s.loops))
+	for _, l := range s.loops {
+		s.post(l.ev, func() { results <- fn(l) })
+	}
+	for range s.loops {
+		select {
+		case result := <-results:
+			some = some || result
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-s.ctx.Done():
+			return false, s.ctx.Err()
+		}
+	}
+	return some, nil
+}
+
+func (n *node) Users() *acl.Users { return n.srv().Users() }
+func (n *node) ACLLog() *acl.Log  { return n.srv().ACLLog() }
+
+// unnamedUser runs the scripts that arrive without a user. Nodes send those only for unrestricted users, and only
+// during a rolling upgrade, which ends before the cluster can have users.
+var unnamedUser = acl.DefaultUser("")
+
+// ScriptUser implements command.Node.
+func (n *node) ScriptUser(sender *acl.User) *acl.User {
+	switch set := n.settings.Load(); {
+	case set.UsersUnknown, sender == nil && set.ClusterUsers:
+		return nil
+	case sender == nil:
+		return unnamedUser
+	default:
+		return set.Users.Get(sender.Name())
+	}
+}
+
+// PasswordSet reports whether a new client must authenticate.
+func (n *node) PasswordSet() bool {
+	set := n.settings.Load()
+	user := set.Users.Default()
+	return set.UsersUnknown || !user.Enabled() || !user.NoPass()
+}
+
+// CheckPassword reports whether a client could authenticate with these credentials.
+func (n *node) CheckPassword(user, password string) bool {
+	set := n.settings.Load()
+	return !set.UsersUnknown && set.Users.Get(user).CheckPassword(password)
+}

@@ -51,6 +51,10 @@ func authorize(user *acl.User, row *Row, args [][]byte, readsAnyKey bool) acl.De
 		}
 	case row.keyed == keyMany:
 		return authorizeKeys(user, row, &call)
+	case row.Has(Delegates):
+		if sibling := row.parent.subs.find(args[2]); sibling != nil && !user.Check(&call).Denied() {
+			call.Command = &sibling.rights.command
+		}
 	}
 	return user.Check(&call)
 }
@@ -92,7 +96,12 @@ func indexRights(rows []*Row) *acl.Commands {
 }
 
 // unimplemented are the commands of Redis 7.2 that have no row. Rules may name them, so that Redis's ACL files load.
-var unimplemented = []string{}
+var unimplemented = []string{
+	"bgrewriteaof", "bgsave", "failover", "migrate", "psync", "replconf", "replicaof", "restore-asking", "save", "slaveof", "sync",
+	"cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch", "cluster|delslots", "cluster|delslotsrange",
+	"cluster|failover", "cluster|flushslots", "cluster|meet", "cluster|replicate", "cluster|reset", "cluster|saveconfig",
+	"cluster|set-config-epoch", "cluster|setslot", "module|load", "module|loadex", "module|unload",
+}
 
 func (f KeyFlag) access() (a acl.Access) {
 	if f&KeyAccess != 0 {

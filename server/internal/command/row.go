@@ -74,6 +74,8 @@ const (
 	// Management commands are those of cachectl. They spend their time waiting for other nodes, off the event loop, so
 	// the slow log and the latency monitor ignore them.
 	Management
+	// Delegates marks a subcommand that runs the sibling named by its first argument. A user needs the right to both.
+	Delegates
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
 	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change

@@ -16,7 +16,7 @@ import (
 // Rows returns new rows for all commands of this package, for [command.NewTable].
 func Rows() []*command.Row {
 	rows := slices.Concat(connRows(), serverRows(), clusterRows(), introspectRows())
-	return append(rows, pubsubRow(), monitorRow())
+	return append(rows, pubsubRow(), monitorRow(), aclRow())
 }
 
 // is reports whether an argument is the keyword word, in any case.

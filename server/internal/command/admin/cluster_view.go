@@ -8,13 +8,22 @@ import (
 func viewRow() *command.Row {
 	return &command.Row{
 		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-		Logging: command.Logging{Action: viewAction},
-		Since:   "0.2.0", Complexity: "O(N) for N nodes",
+		Logging: command.Logging{Action: viewAction}, RevealsKeys: viewRevealsKeys,
+		Since: "0.2.0", Complexity: "O(N) for N nodes",
 		Tips: []string{"nondeterministic_output"}, Summary: "Returns monitoring data from all nodes as JSON, such as logs or resource usage.",
 		Params: []command.Param{command.StrParam("name"), command.StrParam("query").Opt()},
 		Note:   "Used by `cachectl`. `query` is a JSON object. See [views](views.md).",
 		Fn:     clusterView,
 	}
+}
+
+// viewRevealsKeys lists the views without names or values of keys, so that a new view is restricted by default.
+func viewRevealsKeys(args [][]byte) bool {
+	switch string(args[2]) {
+	case "resources", "events", "slots", "slotload", "slotstats", "commands", "clients", "doctor":
+		return false
+	}
+	return true
 }
 
 func clusterView(c *command.Ctx) {

@@ -67,7 +67,7 @@ func clusterOnly(cluster *command.Row) *command.Row {
 
 func clusterAdminRow() *command.Row {
 	return &command.Row{
-		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
+		Name: "admin", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension | command.Delegates,
 		Logging: command.Logging{Action: clusterAdminAction},
 		Since:   "0.3.0", Complexity: "Depends on the subcommand",
 		Tips: []string{"nondeterministic_output"}, Summary: "Runs a `CLUSTER` subcommand that `--client-mode standalone` disables.",

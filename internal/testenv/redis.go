@@ -50,7 +50,17 @@ func ReferenceRedis(t testing.TB) (path, version string) {
 // address. args are extra flags.
 func RedisServer(t testing.TB, args ...string) (addr string) {
 	t.Helper()
-	path := Tool(t, "redis-server")
+	return runRedis(t, Tool(t, "redis-server"), args)
+}
+
+// TargetRedisServer is RedisServer for tests that need exactly TargetVersion, which .ci/redis installs.
+func TargetRedisServer(t testing.TB, args ...string) (addr string) {
+	t.Helper()
+	return runRedis(t, Tool(t, "redis-server-"+TargetVersion), args)
+}
+
+func runRedis(t testing.TB, path string, args []string) (addr string) {
+	t.Helper()
 	var err error
 	for range startAttempts {
 		if addr, err = startRedis(t, path, args); err == nil {

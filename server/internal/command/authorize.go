@@ -137,5 +137,8 @@ func (r *Row) deriveCategories() (set acl.Category) {
 	add(r.Has(Blocking), "blocking")
 	add(r.Has(Fast), "fast")
 	add(!r.Has(Fast), "slow")
+	if r.parent != nil {
+		set |= r.parent.Categories()
+	}
 	return set
 }

@@ -88,7 +88,7 @@ func (t *Commands) validate(r commandRule) error {
 		return errNestedFirstArg
 	case arg == "":
 		return errSyntax
-	case hasSub:
+	case hasSub && name != "debug": // DEBUG has no subcommands in Redis, so any first argument is valid
 		return errUnknownName
 	}
 	return nil

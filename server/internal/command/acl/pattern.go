@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"bytes"
 	"encoding/binary"
 	"strings"
 
@@ -27,14 +28,16 @@ type pattern struct {
 	word, mask uint64
 	wordAt     int
 
-	prefix string // the text before the first special character
-	rest   []byte // the remainder
-	text   string
-	access Access
+	prefix  string // the text before the first special character
+	rest    []byte // the remainder
+	oneStar bool   // rest is * and then literal text
+	text    string
+	access  Access
 }
 
 func newPattern(text string, access Access) pattern {
-	n := strings.IndexAny(text, `*?[\`)
+	const special = `*?[\`
+	n := strings.IndexAny(text, special)
 	if n < 0 {
 		n = len(text)
 	}
@@ -42,6 +45,7 @@ func newPattern(text string, access Access) pattern {
 	return pattern{
 		word: firstWord([]byte(text[at:n])), mask: 1<<(8*(n-at)) - 1, wordAt: at,
 		prefix: text[:n], rest: []byte(text[n:]), text: text, access: access,
+		oneStar: strings.HasPrefix(text[n:], "*") && !strings.ContainsAny(text[n+1:], special),
 	}
 }
 
@@ -79,7 +83,7 @@ func matchAny(patterns []pattern, name []byte, need Access, budget *int) bool {
 
 // match requires that name is at least as long as the prefix, and agrees with word.
 func (p *pattern) match(name []byte, budget *int) bool {
-	if *budget -= p.wordAt / 32; p.wordAt > 0 && string(name[:p.wordAt]) != p.prefix[:p.wordAt] {
+	if *budget -= len(p.text) / 32; p.wordAt > 0 && string(name[:p.wordAt]) != p.prefix[:p.wordAt] {
 		return false
 	}
 	tail := name[len(p.prefix):]
@@ -88,8 +92,8 @@ func (p *pattern) match(name []byte, budget *int) bool {
 		return len(tail) == 0
 	case len(name) == 0: // as in Redis, not even * matches the empty name
 		return false
-	case len(p.rest) == 1 && p.rest[0] == '*':
-		return true
+	case p.oneStar:
+		return len(p.rest) == 1 || bytes.HasSuffix(tail, p.rest[1:])
 	case len(tail) == 0:
 		*budget -= len(p.rest)
 		return strings.TrimLeft(p.text[len(p.prefix):], "*") == ""

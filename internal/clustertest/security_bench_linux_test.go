@@ -80,7 +80,8 @@ func benchmarkHandshakeLoad(b *testing.B) {
 func benchmarkUsers(b *testing.B) {
 	baseline := buildRelease(b, beforeUsers)
 	Binary(b)
-	tenPatterns := "~cart:* ~feed:* ~job:* ~lock:* ~order:* ~page:* ~rate:* ~session:* ~user:* ~key:*" // the last one matches
+	// Only the last pattern matches.
+	tenPatterns := "~cart:* ~feed:* ~job:* ~lock:* ~order:* ~page:* ~rate:* ~session:* ~user:* ~key:*"
 	results := newCostTable("baseline "+beforeUsers, "unrestricted user", "ten key patterns")
 	runTrials(130*time.Second, func() {
 		old, current := NewNode(b, "--threads", "1"), NewNode(b, "--threads", "1")

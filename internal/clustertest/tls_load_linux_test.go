@@ -84,7 +84,7 @@ type handshakeLoad struct {
 	stop      func()
 }
 
-// startHandshakeLoad returns once all stalled connections are open. They send nothing, half a ClientHello, or all of it.
+// startHandshakeLoad returns once all stalled connections are open. They send none, half or all of a ClientHello.
 func startHandshakeLoad(t testing.TB, target tlsTarget) *handshakeLoad {
 	t.Helper()
 	raiseFileLimit(t, 2*stalledHandshakes)

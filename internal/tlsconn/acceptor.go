@@ -25,8 +25,8 @@ const (
 	// enough for many connection pools that reconnect at once.
 	MaxHandshakes = 4096
 
-	// maxHandshakeInput limits the bytes that one handshake reads, and maxTotalInput those of all in progress. A typical
-	// client sends 2 KB, and its certificate chain.
+	// maxHandshakeInput limits the bytes that one handshake reads, and maxTotalInput those of all in progress. A
+	// typical client sends 2 KB, and its certificate chain.
 	maxHandshakeInput = 64 << 10
 	maxTotalInput     = 16 << 20
 

@@ -124,7 +124,8 @@ func TestFewHandshakesCompute(t *testing.T) {
 }
 
 func TestHandshakeMemory(t *testing.T) {
-	record := append([]byte{typeHandshake, 3, 1, 0x40, 0, 1, 0, 0xff, 0xff}, make([]byte, MaxRecord-4)...) // of a 64 KB ClientHello
+	// The record starts a ClientHello of 64 KB.
+	record := append([]byte{typeHandshake, 3, 1, 0x40, 0, 1, 0, 0xff, 0xff}, make([]byte, MaxRecord-4)...)
 	withAcceptor(t, MaxHandshakes, func(f *fixture) {
 		nc := f.dial(1)
 		nc.Write(bytes.Repeat(record, 5))

@@ -62,7 +62,7 @@ func (c *Codec) next(dst []byte) (_ []byte, more bool) {
 }
 
 // Decrypt consumes src, and appends the plaintext of every record that it completes to dst. Only an incomplete record
-// stays buffered. dst is not reallocated if it has len(src)+2*MaxRecord spare bytes. Check Err and HasOutput afterwards.
+// stays buffered. dst is not reallocated if it has len(src)+2*MaxRecord spare bytes. Then check Err and HasOutput.
 func (c *Codec) Decrypt(dst, src []byte) []byte {
 	// Each read takes a whole record, so no further one is needed to learn that crypto/tls has nothing left.
 	for c.transport.in = src; len(c.transport.in) > 0 && c.err == nil; {

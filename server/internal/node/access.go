@@ -29,7 +29,7 @@ func (s *Server) editSettings(edit func(*Settings)) *Settings {
 const revokeWaitDivisor = 8
 
 // InstallUsers replaces the node's users. clusterWide says that they are the cluster's, and not just derived from
-// requirepass. It returns when every event loop goes by them, and has closed or rechecked its connections. It fails only
+// requirepass. It returns when every loop goes by them, and has closed or rechecked its connections. It fails only
 // if ctx ends or the server closes. Calls must not overlap, nor be made on an event loop.
 func (s *Server) InstallUsers(ctx context.Context, users *acl.Users, clusterWide bool) error {
 	s.editSettings(func(set *Settings) { set.Access = Access{Users: users, ClusterUsers: clusterWide} })

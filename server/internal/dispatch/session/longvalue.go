@@ -43,7 +43,7 @@ func (in *longInput) receive() {
 	}
 	row, slot := s.mgr.longWrite(&s.rd)
 	switch {
-	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // a forbidden value must not reach the keyspace
+	case row == nil, !s.permits(row, append(slices.Clip(s.rd.Begun()), nil)): // never stage a forbidden value
 	case s.mgr.view.RemotePrimary(slot) >= 0:
 		in.value = &forwardedValue{longcopy.NewChunkBuffer(s.rd.Coming()), len(s.rd.Begun())}
 		in.value.Add(s.rd.Divert())

@@ -33,6 +33,8 @@ type local struct {
 	dir   string
 	nodes []*child
 	exits chan *child // receives each child when it exits
+
+	needsUser bool // ACL has refused the default user
 }
 
 // runLocal runs a cluster until ctx ends or the cluster fails, and returns the exit code. After startup, a node that
@@ -183,7 +185,7 @@ func (l *local) await(ctx context.Context, wanted func(*client.Status) bool) err
 	defer slow.Stop()
 	for {
 		s, err := l.members()[0].status(ctx)
-		if err == nil && wanted(s) {
+		if l.needsUser = deniedByACL(err); err == nil && wanted(s) || l.needsUser && l.allAnswer(ctx) {
 			return nil
 		}
 		select {

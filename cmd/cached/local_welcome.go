@@ -30,9 +30,12 @@ func (l *local) welcome() string {
 		b.WriteString("The dashboard is off because its default ports are in use. Choose a port with --http-port.\n")
 	}
 
-	if first.settings.RequirePass == "" {
+	switch {
+	case l.needsUser:
+		b.WriteString("\nTry it in another terminal, and add --user and --pass for one of your ACL users:\n\n")
+	case first.settings.RequirePass == "":
 		b.WriteString("\nTry it in another terminal:\n\n")
-	} else {
+	default:
 		b.WriteString("\nTry it in another terminal, with your password in place of PASSWORD:\n\n" +
 			"  export REDISCLI_AUTH='PASSWORD' RINGCACHE_REQUIREPASS='PASSWORD'\n")
 	}

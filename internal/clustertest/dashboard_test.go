@@ -424,7 +424,7 @@ func (w dashboardTest) logsIn() {
 	setPassword("first")
 	locked()
 	w.press("wrong" + keyEnter)
-	w.shows("#refused", "The password is wrong.")
+	w.shows("#refused", "The user name or password is wrong.")
 	logIn("first")
 	w.open(w.page(1))
 	logIn("first")

@@ -20,8 +20,8 @@ func TestUnprotected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.Unprotected() != want {
-			t.Errorf("%q: open is %v", args, c.Unprotected())
+		if open := c.Exposed() && c.RequirePass == ""; open != want {
+			t.Errorf("%q: open is %v", args, open)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // forHTTP returns a partial Config whose Bind holds the HTTP addresses.
 func (c *Config) forHTTP() *Config {
-	h := &Config{Bind: c.Bind, RequirePass: c.RequirePass}
+	h := &Config{Bind: c.Bind}
 	if len(c.HTTPBind) > 0 {
 		h.Bind = c.HTTPBind
 		h.resolveBind()
@@ -37,7 +37,7 @@ func (c *Config) HTTPAddrs() ([]string, error) {
 	return h.addrs(c.HTTPPort), nil
 }
 
-// HTTPUnprotected reports whether other machines can use the HTTP port without a password.
-func (c *Config) HTTPUnprotected() bool {
-	return c.HTTPPort != 0 && c.forHTTP().Unprotected() && (c.HTTPTLS != Yes || !c.RequiresClientCert())
+// HTTPExposed reports whether other machines can connect to the HTTP port without a certificate.
+func (c *Config) HTTPExposed() bool {
+	return c.HTTPPort != 0 && c.forHTTP().reachable() && (c.HTTPTLS != Yes || !c.RequiresClientCert())
 }

@@ -25,7 +25,7 @@ func TestHTTPAddrs(t *testing.T) {
 		got := strings.Join(addrs, " ")
 		if err != nil {
 			got = err.Error()
-		} else if c.HTTPUnprotected() {
+		} else if c.HTTPExposed() && c.RequirePass == "" {
 			got += " open"
 		}
 		if got != want {

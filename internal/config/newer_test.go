@@ -132,8 +132,8 @@ func TestSocketOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.ListenAddrs()) > 0 || c.ShardPortFor(nil) != 0 || c.ClusterSecret == "" || c.Unprotected() {
-		t.Errorf("clients at %v, shard port %s, open %v", c.ListenAddrs(), c.ShardPort, c.Unprotected())
+	if len(c.ListenAddrs()) > 0 || c.ShardPortFor(nil) != 0 || c.ClusterSecret == "" || c.Exposed() {
+		t.Errorf("clients at %v, shard port %s, open %v", c.ListenAddrs(), c.ShardPort, c.Exposed())
 	}
 	if want := fmt.Sprint("127.0.0.1:", c.AnnouncePort+BusPortOffset); !slices.Equal(c.BusAddrs(), []string{want}) {
 		t.Errorf("the bus is at %v, and is advertised at %s", c.BusAddrs(), want)

@@ -15,6 +15,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/dispatch/session"
@@ -129,6 +130,9 @@ func (n *node) MaxMemory() int64                  { return n.settings.Load().Max
 func (n *node) ShutdownAbort() bool               { return n.opt.AbortShutdown() }
 func (n *node) StatusJSON() []byte                { return n.srv().statusJSON() }
 
+// UserStore returns the service behind the ACL commands, or nil.
+func (n *node) UserStore() admin.UserStore { return n.opt.UserStore }
+
 // errShutdownAborted is the result of an aborted SHUTDOWN. Clients get Redis's error text instead.
 var errShutdownAborted = errors.New("shutdown aborted")
 
@@ -172,6 +176,7 @@ func (n *node) ConfigRewrite() error {
 
 func (n *node) ConfigResetStat() {
 	n.stats.Reset()
+	n.ACLLog().ResetCounts()
 	n.opt.Keyspace.ResetStats()
 }
 
@@ -308,7 +313,7 @@ func (n *node) Stats() stats.Snapshot {
 		Memory: memory, MemoryUsed: memory.Used, MemoryPeak: s.stats.Peak(), MemoryRSS: process.Resident, MemorySystem: machine.Memory,
 		GoHeapInUse: process.HeapUsed, GoHeapSys: process.HeapSize, ClientBuffers: counts[stats.ClientBytes], LinkBuffers: counts[stats.LinkBytes],
 		MaxMemory: set.MaxMemory, EvictionPolicy: set.Policy,
-		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), DeniedLogins: sum(stats.Denied), Commands: total, OpsPerSec: ops,
+		Connections: sum(stats.Connections), RejectedConnections: sum(stats.Rejected), Commands: total, OpsPerSec: ops,
 		NetIn: sum(stats.BytesIn), NetOut: sum(stats.BytesOut), InKBps: in, OutKBps: out, Reads: sum(stats.Reads), Writes: sum(stats.Writes),
 		Forwarded: sum(stats.Forwarded), Served: sum(stats.Served), Held: sum(stats.Held), InFlight: int(sum(stats.InFlight)), LeasesLost: sum(stats.LeasesLost),
 		Rebalance: rebalanceOf(n.opt.Cluster.Map(), time.Now().UnixMilli()),
@@ -320,6 +325,9 @@ func (n *node) Stats() stats.Snapshot {
 		PerCommand: commands, Latency: s.stats.Commands.Latencies(), PerError: s.stats.Commands.Errors.Counts(), Replication: s.replicationStats(),
 	}
 	s.addTLSStats(&st)
+	denied := s.ACLLog().Count
+	st.DeniedLogins, st.DeniedCommands = denied(acl.ReasonAuth), denied(acl.ReasonCommand)
+	st.DeniedKeys, st.DeniedChannels = denied(acl.ReasonKey), denied(acl.ReasonChannel)
 	st.Tracking = s.tracking.Counts()
 	st.BlockingKeys, st.BlockingKeysOnGone = s.executor.Waiters.Keys()
 	own := s.primarySlots() // replicated keys are counted on their primary only

@@ -28,6 +28,7 @@ import (
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/dispatch/executor"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
@@ -121,6 +122,8 @@ type Options struct {
 	Info          Info
 
 	Certificates *tlsconf.Source // nil if the node never listens for TLS
+
+	UserStore admin.UserStore // serves the ACL commands; optional
 }
 
 // Info holds the constant process details that INFO reports.

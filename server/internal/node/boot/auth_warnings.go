@@ -8,13 +8,26 @@ import (
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/server/internal/node/users"
 )
 
-// warnOpen warns when a settings change leaves the node reachable without a password.
-func warnOpen(log *slog.Logger, old, now *config.Config) {
-	if now.Unprotected() && !old.Unprotected() {
-		log.Warn("anyone who can reach this node can read and write all keys: set a password with requirepass", "bind", strings.Join(now.Bind, ","))
-	}
+// warnOpen warns each time that the client port or the HTTP port becomes usable without a password.
+func warnOpen(log *slog.Logger, cfg *config.Config, access *users.Service) {
+	var wasOpen, wasOpenHTTP bool
+	access.Watch(func() {
+		open, openHTTP := cfg.Exposed() && access.Unprotected(), cfg.HTTPExposed() && access.OpenTo("cluster", "status")
+		fix := "set a password with requirepass"
+		if access.DefinesDefault() {
+			fix = "give the default user a password with ACL SETUSER, or turn it off"
+		}
+		if open && !wasOpen {
+			log.Warn("anyone who can reach this node can read and write all keys: "+fix, "bind", strings.Join(cfg.Bind, ","))
+		}
+		if openHTTP && !wasOpenHTTP {
+			log.Warn("anyone who can reach the HTTP port can monitor and control the cluster: "+fix, "port", cfg.HTTPPort)
+		}
+		wasOpen, wasOpenHTTP = open, openHTTP
+	})
 }
 
 // openBus reports whether clients need a password while other nodes need none.

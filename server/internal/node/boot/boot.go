@@ -25,7 +25,6 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/command/acl"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/node"
 	"github.com/ringcache/ringcache/server/internal/storage/replicator"
@@ -110,6 +109,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return errors.Join(err, dir.Close())
 	}
 	log = log.With("self", self.Addr)
+	table := command.NewTable(admin.Rows())
+	access, err := openUsers(&cfg, settings, dir, table, log)
+	if err != nil {
+		return errors.Join(err, dir.Close())
+	}
 
 	security := newBusSecurity(log, settings, certs)
 	defer security.start()()
@@ -161,7 +165,6 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return errors.Join(err, dir.Close())
 	}
 	defer o.OnKeyspace(keyspace.Footprint)()
-	table := command.NewTable(admin.Rows())
 
 	var warn busWarning
 	ctl, err := control.Start(control.Config{
@@ -176,6 +179,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 			r.Bus = *security.state.Load()
 			r.OpenBus = openBus(&identity)
 			clients.report(&r, settings.Load())
+			r.Open = settings.Load().Exposed() && access.Unprotected()
+			r.OpenBus = r.OpenBus || access.HasUsers() && settings.Load().BusExposed()
 			warn.check(log, r.OpenBus, time.Now())
 			return r
 		},
@@ -200,7 +205,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	peers.control.Store(ctl)
 	handler.names.follow(ctl.Map)
-	conf := clusterConfig{settings, ctl, log}
+	conf := clusterConfig{settings, ctl, log, access}
 	conf.follow()
 	defer func() {
 		bounded, cancel := context.WithTimeout(aborted, leaveTimeout)
@@ -220,7 +225,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
-		CallScripts: scriptsCaller(ctl), RPC: all, Certificates: certs,
+		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs,
 		Info: node.Info{Version: o.Version, ConfigFile: cfg.File, Executable: exe, Port: cfg.Port},
 	})
 	if err != nil {
@@ -228,21 +233,20 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	}
 	defer s.Close()
 	srv.Store(s)
+	defer startUsers(ctx, access, s, ctl, all)()
 	settings.Watch(func(now *config.Config) { // the cluster map may already have changed settings
 		if err := tune(keyspace, now); err != nil {
 			log.Error("cannot apply the eviction settings", "err", err)
 		}
 		s.Apply(clientSettings(now))
-		_ = s.InstallUsers(context.Background(), acl.FromPassword(now.RequirePass), false) // fails only at shutdown
 		s.SetNotifications(string(now.Notify))
 	})
 	serveRemoteEviction(ctl, s)
 	serveScripts(ctl, s)
-	warnOpen(log, new(config.Config), &cfg)
+	warnOpen(log, &cfg, access)
 	warnMaxMemory(log, 0, cfg.MaxMemory, cgroup.Current().Memory)
 	settings.OnSet(func(old, now *config.Config) {
 		now.Log(log)
-		warnOpen(log, old, now)
 		warnMaxMemory(log, old.MaxMemory, now.MaxMemory, cgroup.Current().Memory)
 		o.LogLevel.Set(now.SlogLevel())
 	})
@@ -251,10 +255,11 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	listener.Handle(bus.KindTxn, s.AcceptTransactions)
 	listener.Handle(bus.KindEvents, s.AcceptEvents)
 
-	stopMonitoring, err := runningNode{server: s, control: ctl, topics: all, settings: settings, log: log}.startMonitoring(ctx, o, handler)
+	stopMonitoring, err := runningNode{server: s, users: access, control: ctl, topics: all, settings: settings, log: log}.startMonitoring(ctx, o, handler)
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
+		awaitUsers(ctx, access, cfg.NodeTimeout.Std())
 		err = clients.serve(ctx, s, settings, log.With("loops", o.Loops, "version", o.Version))
 	}
 	if err == nil {
@@ -339,11 +344,11 @@ func selfNode(cfg *config.Config, id ring.NodeID) (ring.Node, error) {
 // report builds the node's report to the leader. s is nil until the server is ready.
 func report(s *node.Server, c *config.Config) control.Report {
 	if s == nil {
-		return control.Report{PID: os.Getpid(), Open: c.Unprotected(), MemoryLimit: int64(c.MaxMemory), Warming: true}
+		return control.Report{PID: os.Getpid(), MemoryLimit: int64(c.MaxMemory), Warming: true}
 	}
 	load := s.Load()
 	r := control.Report{
-		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(), Open: c.Unprotected(),
+		PID: os.Getpid(), Keys: load.Keys, MemoryBytes: load.MemoryBytes, OpsPerSec: load.OpsPerSec, NonEmpty: s.NonEmpty(),
 		MemoryLimit: int64(c.MaxMemory), Meetings: s.CoAccesses(),
 	}
 	s.Report(&r)
@@ -354,7 +359,8 @@ func report(s *node.Server, c *config.Config) control.Report {
 func clientSettings(c *config.Config) node.Settings {
 	normal, subscribers := c.OutputLimits[config.ClassNormal], c.OutputLimits[config.ClassPubSub]
 	return node.Settings{
-		Access: node.Access{Users: acl.FromPassword(c.RequirePass)}, CertLogin: c.TLSAuthClientsUser == "CN",
+		Access:     node.Access{UsersUnknown: true}, // only the initial value; see startUsers
+		CertLogin:  c.TLSAuthClientsUser == "CN",
 		MaxClients: c.MaxClients, Timeout: c.Timeout.Std(), KeepAlive: c.TCPKeepAlive.Std(), Hold: c.Hold.Std(),
 		QueryBuffer: int(c.QueryBufferLimit), MaxBulk: int(c.ProtoMaxBulkLen), OutputHard: int(normal.Hard), OutputSoft: int(normal.Soft),
 		OutputSoftFor: time.Duration(normal.SoftSeconds) * time.Second, MaxMemory: int64(c.MaxMemory),

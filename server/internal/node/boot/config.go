@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,14 +14,16 @@ import (
 	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/node/users"
 )
 
 // clusterConfig implements CONFIG GET and SET. The replica count, and the settings that package config calls shared or
 // cluster-wide, go through the control plane.
 type clusterConfig struct {
 	*config.Store
-	ctl *control.Plane
-	log *slog.Logger
+	ctl   *control.Plane
+	log   *slog.Logger
+	users *users.Service
 }
 
 // shareTimeout bounds how long CONFIG SET waits for the cluster to agree.
@@ -32,6 +35,11 @@ func (c clusterConfig) Get(pattern string) [][2]string {
 	for i := range pairs {
 		if pairs[i][0] == config.ReplicasSetting {
 			pairs[i][1] = strconv.Itoa(c.ctl.Replicas())
+		}
+		if pairs[i][0] == passwordSetting && c.users.DefinesDefault() {
+			if pairs[i][1] = config.Masked; c.users.Users().Default().NoPass() {
+				pairs[i][1] = ""
+			}
 		}
 	}
 	return pairs
@@ -51,9 +59,16 @@ func (c clusterConfig) SetCluster(pairs [][2]string) (localOnly bool, err error)
 // set changes the cluster first, because only that step can fail after the check. The store gets the cluster's values
 // from the map, in the order in which all other nodes get them: see follow and followOverrides.
 func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, err error) {
+	aclDefault := c.users.DefinesDefault()
+	if aclDefault && !c.users.Users().Default().NoPass() { // Get shows a mask, even if the store has no password
+		pairs = slices.DeleteFunc(slices.Clone(pairs), func(p [2]string) bool { return strings.EqualFold(p[0], passwordSetting) && p[1] == config.Masked })
+	}
 	now, err := c.Check(pairs)
 	if err != nil {
 		return false, err
+	}
+	if c.users.HasUsers() && now.BusExposed() && !c.Load().BusExposed() {
+		return false, setFailed("cluster-secret-file", users.ErrNeedsSecret)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout)
 	defer cancel()
@@ -64,6 +79,9 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 		switch current, clusterWide := config.ClusterWideName(name); {
 		case clusterWide && allNodes:
 			overrides[current], wide = now.ClusterWide()[current], append(wide, pair)
+		case name == passwordSetting && aclDefault:
+			// The store needs it too, for a bus without a secret. The catalogue has its own timeout.
+			err, own = c.users.SetDefaultPassword(context.WithoutCancel(ctx), now.RequirePass), append(own, pair)
 		case config.IsShared(name):
 			err = c.ctl.SetSetting(ctx, name, now.Shared()[name])
 		case name == config.ReplicasSetting:

@@ -3,7 +3,6 @@ package boot
 import (
 	"net/http"
 
-	"github.com/ringcache/ringcache/internal/config"
 	"github.com/ringcache/ringcache/server/internal/observe/dashboard"
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
@@ -11,12 +10,8 @@ import (
 // newDashboard returns the handler for all HTTP paths except /metrics, /healthz and /readyz.
 func newDashboard(w runningNode, hosts httpd.Hosts, guesses *httpd.LoginLimiter) http.Handler {
 	p := dashboard.New(dashboard.Options{
-		Node: w.server.Node(), Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log, ClientAddrs: w.settings.Load().ListenAddrs(),
+		Node: w.server.Node(), Access: w.users, Views: w.topics, Hosts: hosts, Limiter: guesses, Log: w.log, ClientAddrs: w.settings.Load().ListenAddrs(),
 	})
-	w.settings.OnSet(func(old, now *config.Config) {
-		if old.RequirePass != now.RequirePass {
-			p.EndSessions()
-		}
-	})
+	w.users.Watch(p.UsersChanged)
 	return p
 }

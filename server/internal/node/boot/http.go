@@ -45,7 +45,7 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 	hosts, guesses := httpd.ParseHosts(cfg.HTTPHosts), new(httpd.LoginLimiter)
 	s := httpd.New(requireTLS(w.settings, &httpd.Routes{
 		Metrics:   metrics.Handler(w.server.Table(), func() *metrics.Snapshot { return metricsSnapshot(ctx, w) }),
-		Dashboard: newDashboard(w, hosts, guesses), Ready: checker, Login: w.server.Node(), Hosts: hosts, Limiter: guesses,
+		Dashboard: newDashboard(w, hosts, guesses), Ready: checker, Access: w.users, Hosts: hosts, Limiter: guesses,
 	}), w.log)
 	for _, addr := range addrs {
 		var l net.Listener
@@ -58,9 +58,6 @@ func serveHTTP(ctx context.Context, w runningNode) (stop func(), err error) {
 		}
 		s.Serve(httpsListener{l, w.settings, w.server.Certificates()})
 		w.log.Info("serving HTTP", "addr", l.Addr().String())
-	}
-	if cfg.HTTPUnprotected() {
-		w.log.Warn("anyone who can reach the HTTP port can monitor and control the cluster: set a password with requirepass", "port", cfg.HTTPPort)
 	}
 	return s.Close, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/node/users"
 	"github.com/ringcache/ringcache/server/internal/observe/clusterview/events"
 	"github.com/ringcache/ringcache/server/internal/observe/clusterview/keys"
 )
@@ -18,6 +19,7 @@ import (
 // runningNode holds the parts of a node that monitoring needs.
 type runningNode struct {
 	server   *node.Server
+	users    *users.Service
 	control  *control.Plane
 	topics   *rpc.Registry
 	settings *config.Store

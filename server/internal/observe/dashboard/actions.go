@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringcache/ringcache/internal/rpc"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 	"github.com/ringcache/ringcache/server/internal/observe/logs/audit"
 )
 
@@ -25,7 +26,10 @@ type actionRequest struct {
 }
 
 // handleAction starts an operator action and logs it. The dashboard polls the status for its progress.
-func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) (body []byte, err error) {
+func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request, c caller) (body []byte, err error) {
+	if actionCommands(r) == nil {
+		return nil, httpErrorf(http.StatusNotFound, "unknown action")
+	}
 	var o actionRequest
 	if err := readBody(r, &o); err != nil {
 		return nil, err
@@ -35,6 +39,9 @@ func (h *Handler) handleAction(w http.ResponseWriter, r *http.Request) (body []b
 		body, err = h.runAction(w, run)
 	}
 	entry.Origin, entry.Addr = "dashboard", r.RemoteAddr
+	if c.User != httpd.DefaultUser {
+		entry.User = c.User
+	}
 	switch {
 	case entry.Action == "":
 	case err != nil:

@@ -1,7 +1,7 @@
 // Package dashboard serves the web UI for monitoring and administering the cluster.
 //
 // The UI is plain HTML, CSS and JavaScript, embedded from static/, and polls a JSON API under api/. The API accepts
-// only same-origin requests, and requires a login if the node has a password. Responses are cached, so more browsers do
+// only same-origin requests, and authorizes each as a command of its user. Responses are cached, so more browsers do
 // not mean more cluster load. Nothing runs while no browser is connected.
 package dashboard
 
@@ -25,8 +25,6 @@ const maxBody = 64 << 10
 
 // Node is the subset of admin.Node that the dashboard uses.
 type Node interface {
-	PasswordSet() bool
-	CheckPassword(user, password string) bool
 	StatusJSON() []byte
 	RebalanceStatus() []byte
 	Rebalance(dryRun bool, rate int64) ([]byte, error)
@@ -47,6 +45,7 @@ type Views interface {
 type Options struct {
 	Node    Node
 	Views   Views
+	Access  httpd.Access
 	Hosts   httpd.Hosts
 	Limiter *httpd.LoginLimiter // rate-limits wrong passwords; shared with /metrics
 	Log     *slog.Logger
@@ -65,7 +64,7 @@ type Handler struct {
 	denied    loglimit.Limiter
 }
 
-// New returns a Handler. Call [Handler.EndSessions] whenever the password changes.
+// New returns a Handler. Call [Handler.UsersChanged] after each change of the users.
 func New(opt Options) *Handler {
 	p := &Handler{opt: opt, mux: http.NewServeMux(), actionSem: make(chan struct{}, maxActions)}
 	for name, file := range staticFiles() {
@@ -73,8 +72,8 @@ func New(opt Options) *Handler {
 	}
 	p.mux.Handle("POST /api/login", requireSameOrigin(p.login))
 	p.mux.Handle("POST /api/logout", requireSameOrigin(p.logout))
-	p.mux.Handle("GET /api/{name}", requireSameOrigin(p.requireLogin(p.handleView)))
-	p.mux.Handle("POST /api/{name}", requireSameOrigin(p.requireLogin(p.handleAction)))
+	p.mux.Handle("GET /api/{name}", requireSameOrigin(p.requireUser(viewCommands, p.handleView)))
+	p.mux.Handle("POST /api/{name}", requireSameOrigin(p.requireUser(actionCommands, p.handleAction)))
 	return p
 }
 

@@ -22,11 +22,12 @@ import (
 	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
-// fake implements Node and Views, and records the calls it gets.
+// fake implements Node, Views and httpd.Access, and records the calls it gets.
 type fake struct {
-	password string
-	err      error         // returned by every action and view
-	hangs    chan struct{} // actions and views wait for it to be closed, unless it is nil
+	password  string
+	forbidden string        // prefix of the commands that nobody may run
+	err       error         // returned by every action and view
+	hangs     chan struct{} // actions and views wait for it to be closed, unless it is nil
 
 	mu    sync.Mutex
 	calls []string
@@ -48,15 +49,27 @@ func (f *fake) asked() []string {
 	return slices.Clone(f.calls)
 }
 
-func (f *fake) PasswordSet() bool                     { return f.password != "" }
-func (f *fake) CheckPassword(_, password string) bool { return password == f.password }
-func (f *fake) StatusJSON() []byte                    { return []byte(`{"epoch":7}`) }
-func (f *fake) RebalanceStatus() []byte               { return []byte(`{}`) }
-func (f *fake) CancelRebalance() error                { return f.record("cancel") }
-func (f *fake) Failover(id string) (int, int, error)  { return 5, 1, f.record("failover %s", id) }
-func (f *fake) Remove(id string) error                { return f.record("remove %s", id) }
-func (f *fake) Self() rpc.Member                      { return rpc.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
-func (f *fake) Members() []rpc.Member                 { return []rpc.Member{f.Self()} }
+func (f *fake) Login(user, password, _ string) (httpd.Identity, bool) {
+	return httpd.Identity{User: user, PasswordHash: password}, password == f.password
+}
+
+func (f *fake) Authorize(_, _ string, args ...string) error {
+	if f.forbidden != "" && strings.HasPrefix(strings.Join(args, " "), f.forbidden) {
+		return errors.New("no permissions")
+	}
+	return nil
+}
+
+func (f *fake) Known() bool                          { return true }
+func (f *fake) HasUsers() bool                       { return false }
+func (f *fake) Valid(id httpd.Identity) bool         { return id.PasswordHash == f.password }
+func (f *fake) StatusJSON() []byte                   { return []byte(`{"epoch":7}`) }
+func (f *fake) RebalanceStatus() []byte              { return []byte(`{}`) }
+func (f *fake) CancelRebalance() error               { return f.record("cancel") }
+func (f *fake) Failover(id string) (int, int, error) { return 5, 1, f.record("failover %s", id) }
+func (f *fake) Remove(id string) error               { return f.record("remove %s", id) }
+func (f *fake) Self() rpc.Member                     { return rpc.Member{ID: "a1", Addr: "10.0.0.1:7000"} }
+func (f *fake) Members() []rpc.Member                { return []rpc.Member{f.Self()} }
 
 func (f *fake) Drain(id string, on bool) (int, int, error) {
 	return 5, 0, f.record("drain %s %v", id, on)
@@ -72,7 +85,7 @@ func (f *fake) View(ctx context.Context, name string, query []byte) ([]byte, err
 }
 
 func newTestHandler(f *fake) *Handler {
-	return New(Options{Node: f, Views: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Limiter: new(httpd.LoginLimiter), Log: slog.New(slog.DiscardHandler)})
+	return New(Options{Node: f, Views: f, Access: f, Hosts: httpd.ParseHosts("Cache.example:8000"), Limiter: new(httpd.LoginLimiter), Log: slog.New(slog.DiscardHandler)})
 }
 
 // request builds a request like those of the dashboard's scripts: a POST if it has a body, else a GET.
@@ -209,6 +222,9 @@ func TestRequests(t *testing.T) {
 		if f = (&fake{password: "secret"}); serve(newTestHandler(f), request(c.path, c.body)).Code != http.StatusUnauthorized || len(f.asked()) > 0 {
 			t.Errorf("%s is served without a login", c.path)
 		}
+		if f = (&fake{forbidden: "cluster"}); serve(newTestHandler(f), request(c.path, c.body)).Code < http.StatusForbidden || len(f.asked()) > 0 {
+			t.Errorf("%s is served without the right", c.path)
+		}
 	}
 }
 
@@ -235,6 +251,20 @@ func TestValuesNeedTheClientPort(t *testing.T) {
 			if !strings.Contains(f.asked()[0], fmt.Sprint(`"hide_values":`, c.hidden)) {
 				t.Errorf("%+v: the node was asked %q", c, f.asked())
 			}
+		}
+	}
+}
+
+func TestCachedResponsesAreAuthorized(t *testing.T) {
+	for path, command := range map[string]string{
+		"status": "cluster status", "advice": "cluster view", "slowlog": "slowlog get", "clients": "client list", "key?key=k": "get k",
+	} {
+		f := &fake{}
+		p := newTestHandler(f)
+		before := serve(p, request("/api/"+path, "")).Code
+		f.forbidden = command
+		if after := serve(p, request("/api/"+path, "")).Code; before != http.StatusOK || after != http.StatusForbidden {
+			t.Errorf("%s: status %d, and %d without the right to %s", path, before, after, command)
 		}
 	}
 }
@@ -349,7 +379,7 @@ func FuzzRequest(f *testing.F) {
 			r.Host, r.URL = host, &url.URL{Path: path, RawQuery: query}
 			r.Header = http.Header{"Origin": {origin}, "Cookie": {cookie}, csrfHeader: {token}}
 			got := serve(newTestHandler(node), r)
-			if node.PasswordSet() && (len(node.asked()) > 0 || strings.Contains(got.Body.String(), `"epoch":7`)) {
+			if node.password != "" && (len(node.asked()) > 0 || strings.Contains(got.Body.String(), `"epoch":7`)) {
 				t.Errorf("without a session: status %d, and the node was asked %q", got.Code, node.asked())
 			}
 		}

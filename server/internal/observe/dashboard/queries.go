@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
 // Maximum lengths of the dashboard's lists.
@@ -45,7 +46,7 @@ func (q viewRequest) encode() (query []byte, cacheKey string) {
 var bigKeysRequest = viewRequest{"bigkeys", map[string]any{"count": shownKeys}, time.Second / 2}
 
 // viewRequestFor translates a request for the named API endpoint into a viewRequest.
-func (h *Handler) viewRequestFor(name string, r *http.Request) (viewRequest, error) {
+func (h *Handler) viewRequestFor(name string, r *http.Request, c caller) (viewRequest, error) {
 	params := r.URL.Query()
 	switch name {
 	case "now":
@@ -69,13 +70,13 @@ func (h *Handler) viewRequestFor(name string, r *http.Request) (viewRequest, err
 		if err != nil || !params.Has("key") {
 			return viewRequest{}, httpErrorf(http.StatusBadRequest, "key is required, and db must be a number")
 		}
-		return viewRequest{"key", map[string]any{"key": rpc.Escape(params.Get("key")), "db": db, "hide_values": !h.mayReadValues(r)}, 0}, nil
+		return viewRequest{"key", map[string]any{"key": rpc.Escape(params.Get("key")), "db": db, "hide_values": !h.mayReadValues(r, c)}, 0}, nil
 	case "events", "commands":
 		return viewRequest{name, map[string]any{}, 2 * time.Second}, nil
 	case "advice":
 		return viewRequest{"advice", map[string]any{}, 10 * time.Second}, nil
 	case "slowlog":
-		return viewRequest{"slowlog", map[string]any{"count": shownSlow, "hide_values": !h.mayReadValues(r)}, 2 * time.Second}, nil
+		return viewRequest{"slowlog", map[string]any{"count": shownSlow, "hide_values": !h.mayReadValues(r, c)}, 2 * time.Second}, nil
 	case "clients":
 		return viewRequest{"clients", map[string]any{"count": shownClients}, 4 * time.Second}, nil
 	case "logs":
@@ -92,12 +93,17 @@ func (h *Handler) viewRequestFor(name string, r *http.Request) (viewRequest, err
 }
 
 // handleView serves the read-only endpoints that the dashboard polls.
-func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request) ([]byte, error) {
+func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request, c caller) ([]byte, error) {
 	name := r.PathValue("name")
 	if name == "status" {
-		return h.cache.get(r.Context(), name, time.Second/2, h.status)
+		status, err := h.cache.get(r.Context(), name, time.Second/2, h.status)
+		if err != nil || !c.loggedIn {
+			return status, err
+		}
+		user, _ := json.Marshal(c.User) // a string always marshals
+		return slices.Concat([]byte(`{"user":`), user, []byte(","), status[1:]), nil
 	}
-	q, err := h.viewRequestFor(name, r)
+	q, err := h.viewRequestFor(name, r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -119,12 +125,13 @@ func (h *Handler) handleView(_ http.ResponseWriter, r *http.Request) ([]byte, er
 
 // status returns this node's view of the cluster, without contacting other nodes.
 func (h *Handler) status() ([]byte, error) {
-	node := h.opt.Node
+	node, access := h.opt.Node, h.opt.Access
 	return json.Marshal(struct {
 		Self      string          `json:"self"` // this node's address
 		NowMs     int64           `json:"now_ms"`
 		Password  bool            `json:"password"`
+		Users     bool            `json:"users"`
 		Cluster   json.RawMessage `json:"cluster"`
 		Rebalance json.RawMessage `json:"rebalance"`
-	}{h.opt.Views.Self().Addr, time.Now().UnixMilli(), node.PasswordSet(), node.StatusJSON(), node.RebalanceStatus()})
+	}{h.opt.Views.Self().Addr, time.Now().UnixMilli(), !access.Valid(httpd.Anonymous()), access.HasUsers(), node.StatusJSON(), node.RebalanceStatus()})
 }

@@ -46,11 +46,11 @@ func requireSameOrigin(next endpoint) http.Handler {
 	})
 }
 
-// mayReadValues reports whether the sender of r, which has passed requireLogin, could also read values with GET. With a
+// mayReadValues reports whether the sender of r, which has passed requireUser, could also read values with GET. With a
 // password, the sender knows it. Without one, the client port must listen at the address that r arrived at: --http-bind
 // may expose the dashboard to a network that cannot reach the keys.
-func (h *Handler) mayReadValues(r *http.Request) bool {
-	if h.opt.Node.PasswordSet() {
+func (h *Handler) mayReadValues(r *http.Request, c caller) bool {
+	if c.PasswordHash != "" {
 		return true
 	}
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)

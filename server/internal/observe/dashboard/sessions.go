@@ -1,13 +1,17 @@
 package dashboard
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ringcache/ringcache/server/internal/observe/httpd"
 )
 
 const (
@@ -23,7 +27,10 @@ type secrets struct{ cookie, token string }
 // digest returns the key under which the session is stored. Hashing keeps lookup timing from leaking the secrets.
 func (s secrets) digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.cookie + "\n" + s.token)) }
 
-type session struct{ began, used time.Time }
+type session struct {
+	id          httpd.Identity
+	began, used time.Time
+}
 
 // sessionStore holds this node's login sessions. The zero value is ready.
 type sessionStore struct {
@@ -33,12 +40,13 @@ type sessionStore struct {
 	}
 }
 
-// begin creates a session if the password check, correct(), succeeds. The check runs under the lock, so that a login
-// with an old password cannot race with endAll.
-func (ss *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok bool) {
+// begin creates a session if the password check, login(), succeeds. The check runs under the lock, so that a login
+// with an old password cannot race with UsersChanged.
+func (ss *sessionStore) begin(now time.Time, login func() (httpd.Identity, bool)) (s secrets, ok bool) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	if !correct() {
+	id, ok := login()
+	if !ok {
 		return s, false
 	}
 	if ss.mu.sessions == nil {
@@ -48,7 +56,7 @@ func (ss *sessionStore) begin(now time.Time, correct func() bool) (s secrets, ok
 		ss.endIdlest(now)
 	}
 	s = secrets{rand.Text(), rand.Text()}
-	ss.mu.sessions[s.digest()] = session{now, now}
+	ss.mu.sessions[s.digest()] = session{id, now, now}
 	return s, true
 }
 
@@ -64,18 +72,18 @@ func (ss *sessionStore) endIdlest(now time.Time) {
 	delete(ss.mu.sessions, idlest)
 }
 
-// use reports whether s belongs to an unexpired session, and if so resets its idle time.
-func (ss *sessionStore) use(s secrets, now time.Time) bool {
+// use returns the identity of the unexpired session that s belongs to, and resets its idle time.
+func (ss *sessionStore) use(s secrets, now time.Time) (httpd.Identity, bool) {
 	digest := s.digest()
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	found, ok := ss.mu.sessions[digest]
 	if !ok || now.Sub(found.used) > sessionIdle || now.Sub(found.began) > sessionLife {
 		delete(ss.mu.sessions, digest)
-		return false
+		return httpd.Identity{}, false
 	}
-	ss.mu.sessions[digest] = session{found.began, now}
-	return true
+	ss.mu.sessions[digest] = session{found.id, found.began, now}
+	return found.id, true
 }
 
 func (ss *sessionStore) end(s secrets) {
@@ -84,14 +92,13 @@ func (ss *sessionStore) end(s secrets) {
 	delete(ss.mu.sessions, s.digest())
 }
 
-func (ss *sessionStore) endAll() {
+// UsersChanged ends the sessions whose user or password is gone, so that they stay ended even if it comes back.
+func (h *Handler) UsersChanged() {
+	ss := &h.sessions
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	clear(ss.mu.sessions)
+	maps.DeleteFunc(ss.mu.sessions, func(_ [sha256.Size]byte, s session) bool { return !h.opt.Access.Valid(s.id) })
 }
-
-// EndSessions logs everybody out.
-func (h *Handler) EndSessions() { h.sessions.endAll() }
 
 // cookie builds the session cookie. Its name contains the node ID, because nodes on one host share cookies. It has no
 // Path, so the browser scopes it to api/, even under a proxy's prefix.
@@ -112,26 +119,22 @@ func (h *Handler) secretsOf(r *http.Request) secrets {
 	return s
 }
 
-// requireLogin rejects requests without a session, if the node has a password.
-func (h *Handler) requireLogin(next endpoint) endpoint {
-	return func(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-		if h.opt.Node.PasswordSet() && !h.sessions.use(h.secretsOf(r), time.Now()) {
-			return nil, httpErrorf(http.StatusUnauthorized, "log in first")
-		}
-		return next(w, r)
-	}
-}
-
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	var given struct {
+		User     string `json:"user"`
 		Password string `json:"password"`
 	}
 	if err := readBody(r, &given); err != nil {
 		return nil, err
 	}
+	if !h.opt.Access.Known() {
+		return nil, httpd.ErrUsersUnknown
+	}
 	var s secrets
 	ok, wait := h.opt.Limiter.Try(w, r, func() (begun bool) {
-		s, begun = h.sessions.begin(time.Now(), func() bool { return h.opt.Node.CheckPassword("default", given.Password) })
+		s, begun = h.sessions.begin(time.Now(), func() (httpd.Identity, bool) {
+			return h.opt.Access.Login(cmp.Or(given.User, httpd.DefaultUser), given.Password, r.RemoteAddr)
+		})
 		return begun
 	})
 	switch {
@@ -141,7 +144,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) ([]byte, error) 
 		if leftOut, due := h.denied.Allow(); due {
 			h.opt.Log.Warn("dashboard login failed", "addr", r.RemoteAddr, "left_out", leftOut)
 		}
-		return nil, httpErrorf(http.StatusUnauthorized, "the password is wrong")
+		return nil, httpErrorf(http.StatusUnauthorized, "the user name or password is wrong")
 	}
 	http.SetCookie(w, h.cookie(r, s.cookie, int(sessionLife/time.Second)))
 	return json.Marshal(map[string]string{"token": s.token})

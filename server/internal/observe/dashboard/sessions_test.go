@@ -41,7 +41,8 @@ func (v visitor) send(p *Handler, path, body string) int {
 func (v visitor) admitted(p *Handler) bool { return v.send(p, "/api/status", "") == http.StatusOK }
 
 func TestSessionNeedsBothSecrets(t *testing.T) {
-	p := newTestHandler(&fake{password: "secret"})
+	f := &fake{password: "secret"}
+	p := newTestHandler(f)
 	a, b := logIn(t, p), logIn(t, p)
 	if c := a.cookie; c.Name != "ringcache-a1" || !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Secure {
 		t.Errorf("the cookie is %v", c)
@@ -58,7 +59,12 @@ func TestSessionNeedsBothSecrets(t *testing.T) {
 	if a.admitted(p) || !b.admitted(p) {
 		t.Error("a logout must end its own session, and no other")
 	}
-	p.EndSessions()
+	if p.UsersChanged(); !b.admitted(p) {
+		t.Error("an unrelated change has ended a session")
+	}
+	f.password = "other"
+	p.UsersChanged()
+	f.password = "secret"
 	if b.admitted(p) {
 		t.Error("a session has outlived its password")
 	}

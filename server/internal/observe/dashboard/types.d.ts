@@ -24,7 +24,7 @@ interface Rebalance {
   slots: number; slots_done: number; bytes: number; bytes_done: number; began_ms: number; elapsed_ms: number;
 }
 
-interface Status { self: string; now_ms: number; password: boolean; cluster: Cluster; rebalance: Rebalance }
+interface Status { self: string; now_ms: number; password: boolean; users: boolean; user?: string; cluster: Cluster; rebalance: Rebalance }
 
 interface Share { slots: number; total_bytes: number }
 interface Plan { id: number; slots: number; bytes: number; nodes: { addr: string; before: Share; after: Share }[] }

@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -9,21 +10,42 @@ import (
 	"strings"
 )
 
-// Login checks passwords as AUTH does.
-type Login interface {
-	PasswordSet() bool
-	CheckPassword(user, password string) bool
+// Identity is what a login has proved.
+type Identity struct {
+	User         string
+	PasswordHash string // empty if the user needed no password
 }
 
-const defaultUser = "default"
+// DefaultUser is the user of requests that name none.
+const DefaultUser = "default"
+
+// Anonymous returns the identity of a request without credentials.
+func Anonymous() Identity { return Identity{User: DefaultUser} }
+
+// Access applies the ACL users to HTTP requests. Refusals go to the ACL log, under the client's address addr.
+type Access interface {
+	// Known is false until the node has the cluster's users. Meanwhile everything is refused.
+	Known() bool
+	// HasUsers reports whether access is defined by ACL, and not just by requirepass.
+	HasUsers() bool
+	// Login checks credentials as AUTH does.
+	Login(user, password, addr string) (Identity, bool)
+	// Valid reports whether the credentials behind an identity would still be accepted.
+	Valid(id Identity) bool
+	// Authorize returns an error unless user may run the command.
+	Authorize(user, addr string, args ...string) error
+}
+
+// ErrUsersUnknown is the response while [Access.Known] is false.
+var ErrUsersUnknown = errors.New("this node does not have the cluster's users yet: try again when it has joined")
 
 // credentials extracts basic or bearer credentials from r.
 func credentials(r *http.Request) (user, password string, given bool) {
 	if user, password, ok := r.BasicAuth(); ok {
-		return cmp.Or(user, defaultUser), password, true
+		return cmp.Or(user, DefaultUser), password, true
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	return defaultUser, token, strings.EqualFold(scheme, "Bearer")
+	return DefaultUser, token, strings.EqualFold(scheme, "Bearer")
 }
 
 // Hosts lists the names that browsers may use for a node, in addition to localhost and IP addresses. It prevents DNS

@@ -19,7 +19,7 @@ type Routes struct {
 	Metrics   http.Handler
 	Dashboard http.Handler // gets all other paths and does its own access control
 	Ready     Readiness
-	Login     Login
+	Access    Access
 	Hosts     Hosts
 	Limiter   *LoginLimiter // rate-limits wrong passwords; shared with the dashboard
 }
@@ -79,17 +79,29 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "host name not allowed: add it to --http-hosts", http.StatusForbidden)
 		return
 	}
-	ok, wait := !rt.Login.PasswordSet(), 0
-	if user, password, given := credentials(r); given && !ok {
-		ok, wait = rt.Limiter.Try(w, r, func() bool { return rt.Login.CheckPassword(user, password) })
+	if !rt.Access.Known() {
+		http.Error(w, ErrUsersUnknown.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	id := Anonymous()
+	ok, wait := rt.Access.Valid(id), 0
+	if user, password, given := credentials(r); given && (!ok || rt.Access.HasUsers()) {
+		ok, wait = rt.Limiter.Try(w, r, func() (correct bool) {
+			id, correct = rt.Access.Login(user, password, r.RemoteAddr)
+			return correct
+		})
 	}
 	switch {
 	case wait > 0:
 		http.Error(w, "too many wrong passwords from this address: try again later", http.StatusTooManyRequests)
 	case !ok:
 		w.Header().Set("WWW-Authenticate", `Basic realm="ringcache", charset="UTF-8"`)
-		http.Error(w, "authentication required: send the node's password by basic authentication or as a bearer token", http.StatusUnauthorized)
+		http.Error(w, "authentication required: use basic authentication, or send the default user's password as a bearer token", http.StatusUnauthorized)
 	default:
+		if err := rt.Access.Authorize(id.User, r.RemoteAddr, "info"); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
 		rt.Metrics.ServeHTTP(w, r)
 	}
 }

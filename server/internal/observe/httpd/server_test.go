@@ -19,12 +19,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// password is the Login of a node with one user. "" is no password.
+// password is the Access of a node with one user. "" is no password.
 type password string
 
-func (p password) PasswordSet() bool { return p != "" }
-func (p password) CheckPassword(user, given string) bool {
-	return user == "default" && given == string(p)
+func (password) Known() bool                              { return true }
+func (password) HasUsers() bool                           { return false }
+func (p password) Valid(Identity) bool                    { return p == "" }
+func (password) Authorize(_, _ string, _ ...string) error { return nil }
+func (p password) Login(user, given, _ string) (Identity, bool) {
+	return Identity{User: user}, user == "default" && given == string(p)
 }
 
 // underReplicated is a node that serves, in a cluster that is not ready.
@@ -38,7 +41,7 @@ func routes(p password) *Routes {
 	says := func(text string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, text) }
 	}
-	return &Routes{Metrics: says("figures"), Dashboard: says("page"), Ready: underReplicated{}, Login: p, Limiter: new(LoginLimiter), Hosts: ParseHosts("Cache.example, b.example:8000")}
+	return &Routes{Metrics: says("figures"), Dashboard: says("page"), Ready: underReplicated{}, Access: p, Limiter: new(LoginLimiter), Hosts: ParseHosts("Cache.example, b.example:8000")}
 }
 
 func TestRoutes(t *testing.T) {

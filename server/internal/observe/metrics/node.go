@@ -32,6 +32,11 @@ func clientFamilies() []family {
 		counter("connections_total", "Client connections accepted.", func(s *Snapshot) uint64 { return s.Connections }),
 		counter("connections_rejected_total", "Client connections rejected at the connection limit.", func(s *Snapshot) uint64 { return s.RejectedConnections }),
 		counter("logins_denied_total", "Failed client authentications.", func(s *Snapshot) uint64 { return s.DeniedLogins }),
+		counters("acl_denied_total", "Commands refused by ACL, by the missing right: command, key or channel.", []string{"reason"}, func(s *Snapshot, add adder) {
+			add(float64(s.DeniedCommands), "command")
+			add(float64(s.DeniedKeys), "key")
+			add(float64(s.DeniedChannels), "channel")
+		}),
 		counters("network_received_bytes_total", "Bytes received, by traffic: clients or replication.", []string{"traffic"}, func(s *Snapshot, add adder) {
 			add(float64(s.NetIn), "clients")
 			add(float64(s.ReplIn), "replication")

@@ -73,6 +73,9 @@ func (s *Snapshot) addCounters(o *Snapshot) {
 	s.Connections += o.Connections
 	s.RejectedConnections += o.RejectedConnections
 	s.DeniedLogins += o.DeniedLogins
+	s.DeniedCommands += o.DeniedCommands
+	s.DeniedKeys += o.DeniedKeys
+	s.DeniedChannels += o.DeniedChannels
 	s.Commands += o.Commands
 	s.OpsPerSec += o.OpsPerSec
 	s.NetIn += o.NetIn

@@ -48,7 +48,7 @@ function keyInfo(k) {
       fact("Slot", k.slot),
       fact("Primary", nodeName(k.primary)),
       fact("Replicas", k.replicas.length > 0 ? k.replicas.map(nodeName) : "none")),
-    k.preview_hidden && h("p.faint", {}, "Set a password (requirepass) to see values here."),
+    k.preview_hidden && h("p.faint", {}, "Set a password (requirepass or ACL), and log in with it, to see values here."),
     k.preview && h("p.preview", {}, h("code", {}, k.preview), k.preview_cut && h("span.faint", {}, "… (truncated)")));
 }
 

@@ -21,6 +21,7 @@ const current = () => sections.get(location.hash.slice(1)) ?? overview;
 
 const themes = ["auto", "light", "dark"];
 const theme = () => recall("theme") ?? "auto";
+const user = /** @type {HTMLInputElement} */ (byId("user"));
 const password = /** @type {HTMLInputElement} */ (byId("password"));
 
 function nextTheme() {
@@ -37,13 +38,13 @@ async function logOut() {
 /** @param {Event} e */
 async function logIn(e) {
   e.preventDefault();
-  render(byId("refused"), null);
+  reset(true);
   try {
-    remember("token", (await ask("login", 10, { password: password.value })).token);
+    remember("token", (await ask("login", 10, { user: user.value.trim(), password: password.value })).token);
     password.value = "";
     reset(false);
   } catch (error) {
-    render(byId("refused"), sentence(/** @type {Error} */ (error).message));
+    reset(true, /** @type {Error} */ (error).message);
     password.select();
   }
 }
@@ -60,12 +61,14 @@ function draw() {
   render(byId("tabs"), status && [...sections].map(([name, s]) => h("a", { href: `#${name}`, "aria-current": s === section && "page" }, s.title)));
   render(byId("tools"), [
     h("button.quiet", { id: "theme", "aria-label": `Theme: ${theme()}`, title: "Change the theme", onclick: nextTheme }, h("i.half"), h("span", {}, theme())),
-    status?.password && h("button.quiet", { id: "logout", onclick: logOut }, "Log out"),
+    status?.user !== undefined && h("button.quiet", { id: "logout", title: `Logged in as ${status.user}`, onclick: logOut }, "Log out"),
+    status?.users && status.user === undefined && h("button.quiet", { id: "switch", onclick: () => reset(true) }, "Log in"),
   ]);
   render(byId("trouble"), problems(status, section.queries()));
   byId("main").classList.toggle("old", state.goneSince > 0);
   render(byId("main"), status ? [tasks(status, stop), section.draw(status)] : !state.needsLogin && errorOf("status") === "" && empty("Loading…"));
 
+  render(byId("refused"), state.refusal !== "" && sentence(state.refusal));
   const form = byId("login");
   if (form.hidden === state.needsLogin) {
     form.hidden = !state.needsLogin;

@@ -16,6 +16,8 @@ const viewTimeout = 15; // seconds; a view waits for nodes that hang
 
 export const state = {
   needsLogin: false,
+  /** Why the last login or user was refused, or "". */
+  refusal: "",
   /** The time of the last response if the node is unreachable; otherwise 0. */
   goneSince: 0,
 };
@@ -50,7 +52,8 @@ export function refetch(name) {
 }
 
 /** Discards all responses, including those in flight. @param {boolean} needsLogin */
-export function reset(needsLogin) {
+export function reset(needsLogin, refusal = "") {
+  state.refusal = refusal;
   feeds.clear();
   state.needsLogin = needsLogin;
   state.goneSince = 0;
@@ -96,6 +99,10 @@ async function load(name, feed) {
   }
   if (feeds.get(name) !== feed) return;
   if (failure?.status === 401) return reset(true);
+  if (failure?.status === 403) {
+    if (name === "status") return reset(true, failure.message);
+    feed.value = undefined;
+  }
   Object.assign(feed, { busy: false, at: performance.now(), error: failure?.message ?? "" });
   if (name === "status") {
     if (failure?.status !== 0) heardAt = Date.now();

@@ -1,0 +1,53 @@
+package boot
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/feature"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/node"
+	"github.com/ringcache/ringcache/server/internal/node/users"
+)
+
+const passwordSetting = "requirepass"
+
+// openUsers reads the node's users. cfg differs from settings in that its Dir has no default.
+func openUsers(cfg *config.Config, settings *config.Store, dir *control.Dir, table *command.Table, log *slog.Logger) (*users.Service, error) {
+	opt := users.Options{Settings: settings, ClusterID: dir.ClusterID, Table: table, Log: log}
+	if cfg.ACLFile != "" {
+		opt.ACLPath = cfg.Path(cfg.ACLFile)
+	}
+	return users.Open(opt)
+}
+
+// startUsers gives the server its users, and keeps them up to date.
+func startUsers(ctx context.Context, u *users.Service, s *node.Server, ctl *control.Plane, topics *rpc.Registry) (stop func()) {
+	u.Start(users.Cluster{
+		Catalog: ctl.Catalog(), Server: s, RPC: topics,
+		Leads:    func() bool { return ctl.View().Leader == ctl.Self() },
+		Upgraded: func() bool { return ctl.Level() >= feature.Users },
+	})
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { u.Run(ctx) })
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// awaitUsers spares clients LOADING errors from a new node that was admitted during an election. It does not wait
+// for a cluster that is down.
+func awaitUsers(ctx context.Context, u *users.Service, nodeTimeout time.Duration) {
+	select {
+	case <-u.Installed():
+	case <-ctx.Done():
+	case <-time.After(nodeTimeout):
+	}
+}

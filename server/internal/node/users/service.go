@@ -1,0 +1,245 @@
+// Package users keeps a node's ACL users equal to the cluster's. See docs/reference/users.md.
+//
+// The Raft catalogue stores each user as canonical rules. A [Service] turns ACL commands into updates of the catalogue.
+// It confirms a version of the catalogue only after the event loops use it and the data directory has it, because a
+// node that restarts without a quorum cannot learn from Raft which of its log entries are committed.
+package users
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+)
+
+// Catalog is the subset of [control.Catalog] that a Service uses.
+type Catalog interface {
+	Snapshot() control.Snapshot
+	Subscribe(fn func(control.Snapshot))
+	Update(ctx context.Context, kind ring.Kind, edit func(*ring.Section) (map[string]string, error)) error
+}
+
+// Server is the part of a node that enforces the users.
+type Server interface {
+	InstallUsers(ctx context.Context, users *acl.Users, clusterWide bool) error
+	ACLLog() *acl.Log
+}
+
+// Options configure [Open].
+type Options struct {
+	Settings  *config.Store
+	ClusterID func() string // "" until the node has created or found its cluster
+	ACLPath   string        // of aclfile, or ""
+	Table     *command.Table
+	Log       *slog.Logger
+}
+
+// Cluster holds the running parts that [Service.Start] connects.
+type Cluster struct {
+	Catalog Catalog
+	Server  Server // must have started with its users unknown
+	RPC     *rpc.Registry
+	// Leads reports whether this node is the leader, and Upgraded whether all members support users.
+	Leads, Upgraded func() bool
+}
+
+// Service manages the users of one node. It is safe for concurrent use.
+type Service struct {
+	opt     Options
+	cluster Cluster
+
+	file      atomic.Pointer[aclFile] // as last read or written; empty if the node has none
+	fileOps   sync.Mutex              // serializes ACL LOAD, ACL SAVE and applying the file
+	state     atomic.Pointer[state]   // nil while the users are unknown
+	installed atomic.Pointer[view]    // likewise
+	known     chan struct{}           // closed when installed is first set
+
+	installing sync.Mutex // serializes install, and guards hooks
+	hooks      []func()
+
+	saving sync.Mutex // serializes writes of the state file, and guards saved
+	saved  *state     // what a restart would begin with
+}
+
+// view is what the event loops go by.
+type view struct {
+	users       *acl.Users
+	rules       ruleSet // lacks the default user if password defines that
+	password    string
+	clusterWide bool
+}
+
+// ErrNeedsSecret refuses users on a bus that any client could join.
+var ErrNeedsSecret = errors.New("ACL users need a cluster secret, because the cluster bus is reachable from other machines: set --cluster-secret-file on all nodes")
+
+// Open reads the node's ACL file and state file. Call it before the node joins a cluster.
+func Open(opt Options) (*Service, error) {
+	s := &Service{opt: opt, known: make(chan struct{})}
+	file, err := s.readACLFile()
+	if err != nil {
+		return nil, err
+	}
+	s.file.Store(file)
+	if err := s.restore(); err != nil {
+		return nil, err
+	}
+	s.state.Store(s.saved)
+	if opt.Settings.Load().BusExposed() && (len(file.rules) > 0 || s.saved != nil && len(s.saved.rules) > 0) {
+		return nil, ErrNeedsSecret
+	}
+	return s, nil
+}
+
+func (s *Service) statePath() string {
+	return filepath.Join(s.opt.Settings.Load().DataDir(), stateFile)
+}
+
+// restore sets s.saved from the state file, unless the users are unknown.
+func (s *Service) restore() error {
+	path, cluster := s.statePath(), s.opt.ClusterID()
+	if cluster == "" && len(s.opt.Settings.Load().Join) > 0 {
+		return markUnknown(path) // otherwise a crash while joining would leave a member that seems to have no users
+	}
+	text, err := readFile(path)
+	var st *state
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // the cluster is new, or has never had users
+		s.saved = &state{cluster: cluster}
+		return nil
+	case err == nil && text == "":
+		return nil
+	case err == nil:
+		st, err = decodeState(text)
+	}
+	if err == nil && st.cluster != cluster {
+		err = errors.New("the file is from another cluster")
+	}
+	if err != nil {
+		s.opt.Log.Error("cannot read the stored users; clients are refused until this node reaches a quorum", "file", path, "err", err)
+	} else {
+		s.saved = st
+	}
+	return nil
+}
+
+// Start installs the users, and keeps them up to date until the server closes.
+func (s *Service) Start(c Cluster) {
+	s.cluster = c
+	s.handleFileQueries()
+	s.handleLogQueries()
+	c.Catalog.Subscribe(s.confirm)
+	s.opt.Settings.Watch(func(now *config.Config) {
+		c.Server.ACLLog().SetMaxLen(now.ACLLogMaxLen)
+		if v := s.installed.Load(); v == nil || v.password != now.RequirePass {
+			s.install()
+		}
+	})
+}
+
+// Installed is closed once the node knows its users.
+func (s *Service) Installed() <-chan struct{} { return s.known }
+
+// Watch calls fn after each change of the users, and at once if they are known. Calls are serial.
+func (s *Service) Watch(fn func()) {
+	s.installing.Lock()
+	defer s.installing.Unlock()
+	s.hooks = append(s.hooks, fn)
+	if s.Known() {
+		fn()
+	}
+}
+
+// confirm puts a snapshot into effect. Until one is current, Raft may be replaying old entries, so only versions that
+// are known to be newer count.
+func (s *Service) confirm(snap control.Snapshot) {
+	old := s.state.Load()
+	next := &state{cluster: s.opt.ClusterID(), version: snap.Users.Version(), rules: sectionOf(snap.Users).rules}
+	switch {
+	case !snap.Current && (old == nil || old.cluster != next.cluster || next.version <= old.version):
+		return
+	case old == nil:
+	case next.version == old.version && (old.cluster == next.cluster || old.cluster == "") && maps.Equal(next.rules, old.rules):
+		return
+	case next.version < old.version:
+		s.opt.Log.Warn("the cluster's users are older than this node's, as after a recovery or a restored backup; check ACL LIST")
+	}
+	s.state.Store(next)
+	s.install()
+	if err := s.save(); err != nil {
+		if next.version > 0 {
+			err = errors.Join(err, s.invalidate())
+		}
+		s.opt.Log.Error("cannot store the users; until a retry succeeds, a restart of this node needs a quorum", "err", err)
+	}
+}
+
+// save brings the state file up to date.
+func (s *Service) save() error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	st := s.state.Load()
+	if st == s.saved {
+		return nil
+	}
+	err := replaceFile(s.statePath(), st.encode())
+	if err == nil {
+		s.saved = st
+	}
+	return err
+}
+
+// invalidate keeps a restart from using an outdated state file.
+func (s *Service) invalidate() error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	s.saved = nil
+	return markUnknown(s.statePath())
+}
+
+// withFileDefault returns a copy of rules. If they lack the default user, it has that of the ACL file, so that a node
+// is never more open than both its file and the cluster say.
+func (s *Service) withFileDefault(rules ruleSet) ruleSet {
+	all := ruleSet{}
+	if text, ok := s.file.Load().rules[acl.DefaultName]; ok {
+		all[acl.DefaultName] = text
+	}
+	maps.Copy(all, rules)
+	return all
+}
+
+// install makes the event loops go by the current state, ACL file and requirepass.
+func (s *Service) install() {
+	s.installing.Lock()
+	defer s.installing.Unlock()
+	st, old := s.state.Load(), s.installed.Load()
+	if st == nil {
+		return
+	}
+	v := &view{rules: s.withFileDefault(st.rules), password: s.opt.Settings.Load().RequirePass, clusterWide: st.version > 0}
+	if !v.clusterWide {
+		v.rules = s.file.Load().rules
+	}
+	v.users = s.compile(v, old)
+	s.installed.Store(v)
+	_ = s.cluster.Server.InstallUsers(context.Background(), v.users, v.clusterWide) // fails only if the server is closed
+	if old == nil {
+		close(s.known)
+		if user := v.users.Default(); v.password != "" && (user.NoPass() || !user.CheckPassword(v.password)) {
+			s.opt.Log.Warn("requirepass does not apply to clients, because ACL defines the default user; change that with ACL SETUSER")
+		}
+	}
+	for _, hook := range s.hooks {
+		hook()
+	}
+}

@@ -1,0 +1,331 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ringcache/ringcache/internal/config"
+	"github.com/ringcache/ringcache/internal/rpc"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
+	"github.com/ringcache/ringcache/server/internal/command/acl"
+	"github.com/ringcache/ringcache/server/internal/command/admin"
+)
+
+// testCluster is a catalogue that commits at once, and an RPC network.
+type testCluster struct {
+	t       *testing.T
+	table   *command.Table
+	m       *ring.Map
+	history []*ring.Section
+	nodes   []*testNode
+	mixed   bool // some node is too old for users
+}
+
+// testNode is a node's catalogue and server.
+type testNode struct {
+	*Service
+	c         *testCluster
+	id        ring.NodeID
+	cfg       config.Config
+	clusterID string
+	down      bool
+	snap      control.Snapshot
+	deliver   func(control.Snapshot)
+	enforced  *acl.Users
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newCluster starts nodes that all have an ACL file with the given text.
+func newCluster(t *testing.T, nodes int, text string) *testCluster {
+	c := &testCluster{t: t, table: command.NewTable(admin.Rows()), m: ring.NewMap()}
+	for i := range nodes {
+		n := &testNode{c: c, id: ring.NodeID(fmt.Sprint(i)), cfg: config.Default(), clusterID: "c"}
+		n.cfg.Dir = t.TempDir()
+		c.nodes = append(c.nodes, n)
+		n.restartWith(text)
+	}
+	return c
+}
+
+func (c *testCluster) Members() (all []rpc.Member) {
+	for _, n := range c.nodes {
+		all = append(all, rpc.Member{ID: n.id, Down: n.down})
+	}
+	return all
+}
+
+func (c *testCluster) Ask(ctx context.Context, to ring.NodeID, q *rpc.TopicRequest) (*rpc.TopicReply, error) {
+	return c.nodes[to[0]-'0'].cluster.RPC.Answer(ctx, "", q)
+}
+
+func (n *testNode) Snapshot() control.Snapshot { return n.snap }
+func (n *testNode) ACLLog() *acl.Log           { return acl.NewLog() }
+
+func (n *testNode) Subscribe(fn func(control.Snapshot)) {
+	n.deliver = fn
+	fn(n.snap)
+}
+
+func (n *testNode) InstallUsers(_ context.Context, users *acl.Users, _ bool) error {
+	n.enforced = users
+	return nil
+}
+
+func (n *testNode) Update(_ context.Context, kind ring.Kind, edit func(*ring.Section) (map[string]string, error)) error {
+	c := n.c
+	if c.mixed {
+		return control.ErrNoCatalog
+	}
+	_, _ = edit(c.m.Catalog[kind]) // as if another update had come first
+	want, err := edit(c.m.Catalog[kind])
+	if err != nil {
+		return err
+	}
+	change, differs, err := c.m.Catalog.Diff(kind, want)
+	if !differs {
+		return err
+	}
+	c.m, err = c.m.Apply(change)
+	must(c.t, err)
+	c.history = append(c.history, c.m.Catalog[kind])
+	for _, n := range c.nodes {
+		n.lease()
+	}
+	return nil
+}
+
+func (n *testNode) lease() {
+	n.snap = control.Snapshot{Users: n.c.m.Catalog[ring.KindUser], Current: true}
+	n.deliver(n.snap)
+}
+
+func (n *testNode) aclPath() string { return filepath.Join(n.cfg.Dir, "users.acl") }
+
+func (n *testNode) write(path, text string) { must(n.c.t, os.WriteFile(path, []byte(text), 0o600)) }
+
+// start starts the node without a quorum.
+func (n *testNode) start() error {
+	s, err := Open(Options{
+		Settings: config.NewStore(n.cfg), ClusterID: func() string { return n.clusterID }, ACLPath: n.aclPath(),
+		Table: n.c.table, Log: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		return err
+	}
+	n.Service, n.snap, n.enforced = s, control.Snapshot{}, nil
+	s.Start(Cluster{
+		Catalog: n, Server: n, RPC: rpc.NewRegistry(rpc.Member{ID: n.id}, n.c),
+		Leads: func() bool { return n.id == "0" }, Upgraded: func() bool { return !n.c.mixed },
+	})
+	return nil
+}
+
+func (n *testNode) restartWith(text string) {
+	n.write(n.aclPath(), text)
+	must(n.c.t, n.start())
+	n.lease()
+	for _, n := range n.c.nodes {
+		n.Reconcile(n.c.t.Context())
+	}
+}
+
+func (n *testNode) set(name, rules string) {
+	n.c.t.Helper()
+	must(n.c.t, n.SetUser(n.c.t.Context(), name, acl.Fields(rules)))
+}
+
+// expect checks the names of the enabled users, or "unknown".
+func (n *testNode) expect(want string) {
+	n.c.t.Helper()
+	got := "unknown"
+	if n.enforced != nil {
+		got = ""
+		for _, u := range n.enforced.All() {
+			if u.Enabled() {
+				got += " " + u.Name()
+			}
+		}
+	}
+	if got = strings.TrimSpace(got); got != want {
+		n.c.t.Fatalf("node %s has the users %q, want %q", n.id, got, want)
+	}
+}
+
+// replay delivers the whole log, as Raft does at startup, and expects the same users throughout.
+func (n *testNode) replay(want string) {
+	n.c.t.Helper()
+	n.expect(want)
+	for _, old := range n.c.history {
+		n.deliver(control.Snapshot{Users: old})
+		n.expect(want)
+	}
+}
+
+func TestRestart(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before func(*testNode)
+		want   string
+	}{
+		"intact":        {func(*testNode) {}, "b\xff"},
+		"other cluster": {func(n *testNode) { n.clusterID = "other" }, "unknown"},
+		"damaged": {func(n *testNode) {
+			n.write(n.statePath(), strings.Replace(n.saved.encode(), " off ", " on ", 1))
+		}, "unknown"},
+		"newer format": {func(n *testNode) {
+			n.write(n.statePath(), strings.Replace(n.saved.encode(), " 1 ", " 2 ", 1))
+		}, "unknown"},
+		"failed write": {func(n *testNode) { must(n.c.t, n.invalidate()) }, "unknown"},
+		"crash while joining": {func(n *testNode) {
+			must(n.c.t, os.Remove(n.statePath()))
+			n.clusterID, n.cfg.Join = "", []string{"127.0.0.1:7000"}
+			must(n.c.t, n.start())
+			n.replay("unknown")
+			n.clusterID = "c"
+		}, "unknown"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newCluster(t, 1, "").nodes[0]
+			n.set("a", "on")
+			n.set("b\xff", "on")
+			n.set("default", "off")
+			if deleted, err := n.DeleteUsers(t.Context(), []string{"a", "a", "none"}); deleted != 1 || err != nil {
+				t.Fatalf("deleted %d users: %v", deleted, err)
+			}
+			if info, err := os.Stat(n.statePath()); err != nil || info.Mode().Perm() != 0o600 {
+				t.Fatalf("the state file: %v, %v", info, err)
+			}
+			tc.before(n)
+			must(t, n.start())
+			n.replay(tc.want)
+			n.lease()
+			n.expect("b\xff")
+			must(t, n.start())
+			n.replay("b\xff")
+		})
+	}
+}
+
+func TestFileAppliesWhenAllHaveIt(t *testing.T) {
+	const first, second = "user default off\nuser a on", "user b on"
+	c := newCluster(t, 3, first)
+	a := c.nodes[0]
+	roll := func(text, during, after string) {
+		t.Helper()
+		for _, n := range c.nodes {
+			if !n.down {
+				a.expect(during)
+				n.restartWith(text)
+			}
+		}
+		a.expect(after)
+	}
+	a.set("x", "on")
+	roll("# the same users\r\n"+first, "a x", "a x")
+	roll("", "a x", "a x")
+	roll(second, "a x", "b")
+	roll(first, "b", "a")
+
+	// A file that was loaded or saved does not undo later changes.
+	a.write(a.aclPath(), second)
+	must(t, a.Load(t.Context()))
+	a.set("b", "off")
+	roll(second, "", "")
+	a.set("y", "on >p (+get ~k)")
+	must(t, a.Save(t.Context()))
+	saved, err := readFile(a.aclPath())
+	must(t, err)
+	a.set("y", "off")
+	roll(saved, "", "")
+
+	a.write(a.aclPath(), "user z on\nuser broken +nosuch")
+	if err := a.Load(t.Context()); err == nil || !strings.Contains(err.Error(), "line 2: rule 1") {
+		t.Errorf("loading an invalid file: %v", err)
+	}
+	if a.start() == nil {
+		t.Error("a node has started with an invalid file")
+	}
+	c.nodes[2].down = true
+	roll(first, "", "a")
+}
+
+func TestFileClosesItsNode(t *testing.T) {
+	const text = "user default off\nuser a on"
+	c := newCluster(t, 2, "")
+	c.mixed = true
+	c.nodes[1].restartWith(text)
+	c.nodes[1].expect("a")
+	c.nodes[0].expect("default")
+	c.mixed = false
+	c.nodes[1].set("b", "on") // comes before Reconcile, and must not lose the file's users
+	c.nodes[0].expect("a b")
+
+	c = newCluster(t, 2, "user b on")
+	c.nodes[1].restartWith(text)
+	c.nodes[1].expect("b")
+}
+
+func TestUsersNeedASecret(t *testing.T) {
+	n := newCluster(t, 1, "").nodes[0]
+	n.cfg.Bind = []string{"*"}
+	n.restartWith("")
+	if err := n.SetUser(t.Context(), "a", nil); !errors.Is(err, ErrNeedsSecret) {
+		t.Errorf("ACL SETUSER: %v", err)
+	}
+	n.write(n.aclPath(), "user a")
+	if err := n.start(); !errors.Is(err, ErrNeedsSecret) {
+		t.Errorf("starting with an ACL file: %v", err)
+	}
+	n.cfg.ClusterSecret = "secret"
+	n.restartWith("")
+	n.set("a", "on")
+	n.cfg.ClusterSecret = ""
+	if err := n.start(); !errors.Is(err, ErrNeedsSecret) {
+		t.Errorf("starting with stored users: %v", err)
+	}
+}
+
+func TestUnprotected(t *testing.T) {
+	n := newCluster(t, 1, "").nodes[0]
+	for rules, want := range map[string]bool{
+		"on nopass ~* +get": true, "on nopass +@all": true, "on nopass +ping": false, "off nopass ~* +@all": false, "on >p ~* +@all": false,
+	} {
+		if n.set("default", "reset "+rules); n.Unprotected() != want {
+			t.Errorf("%s: want %v", rules, want)
+		}
+	}
+}
+
+// Whatever an ACL file defines survives ACL SAVE and the state file.
+func FuzzFiles(f *testing.F) {
+	f.Add("# c\r\nuser a on >p ~k* (+get %R~\xff)\n\nuser default off")
+	f.Add((&state{"c", 7, ruleSet{"a": "on"}}).encode())
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = decodeState(text)
+		file, err := parseACLFile(acl.Parser{}, text)
+		if err != nil {
+			return
+		}
+		again, err := parseACLFile(acl.Parser{AllChannels: true}, formatLines(file.rules))
+		must(t, err)
+		st, err := decodeState((&state{"c", 1, file.rules}).encode())
+		must(t, err)
+		if !maps.Equal(again.rules, file.rules) || !maps.Equal(st.rules, file.rules) || again.digest != digestOf(file.rules) {
+			t.Errorf("%q became %q and %q", file.rules, again.rules, st.rules)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package control
 import (
 	"errors"
 	"io"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,7 +25,7 @@ type ack struct {
 //   - It records when each acknowledged heartbeat was sent, which leases depend on. VerifyLeader is not enough: it
 //     accepts replies to heartbeats already in flight, and a leader that was paused finds such replies on waking.
 //   - It resumes replication as soon as a silent peer acknowledges a heartbeat. Raft backs off for up to ten seconds.
-//   - It retries vote requests that hit a stale connection; see retryOnStaleConn.
+//   - It retries requests that hit a stale connection; see retryOnStaleConn.
 //   - It keeps a node with a hung disk from campaigning, and from leading if others can. A failed node cannot campaign
 //     either, because its map may have diverged.
 type ackTransport struct {
@@ -111,10 +112,13 @@ func (t *ackTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, ar
 		resp.Term, resp.Success = args.Term, true
 		return nil
 	}
-	sent, err := Mono(), errMute
-	if !t.isMute() && !t.silent.Load() {
-		err = t.NetworkTransport.AppendEntries(id, at, args, resp)
-	}
+	sent := Mono()
+	err := retryOnStaleConn(func() error {
+		if t.isMute() || t.silent.Load() {
+			return errMute
+		}
+		return t.NetworkTransport.AppendEntries(id, at, args, resp)
+	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if args.Term > t.mu.term {
@@ -225,12 +229,12 @@ func (t *ackTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args 
 	return retryOnStaleConn(func() error { return t.NetworkTransport.TimeoutNow(id, at, args, resp) })
 }
 
-// retryOnStaleConn retries an idempotent call if the peer had closed the pooled connection. Otherwise a restarted peer
-// would seem to refuse its vote, and the election would take twice as long.
+// retryOnStaleConn retries an idempotent call if the pooled connection had been closed. Otherwise a restarted peer
+// would seem to refuse its vote, and dropping a cluster secret would cost enough heartbeats to start an election.
 func retryOnStaleConn(call func() error) error {
 	err := call()
 	for range raftPool {
-		if !endedByPeer(err) {
+		if !isConnClosed(err) {
 			return err
 		}
 		err = call()
@@ -238,10 +242,10 @@ func retryOnStaleConn(call func() error) error {
 	return err
 }
 
-// endedByPeer reports whether the peer closed the connection. Raft's decoder wraps errors with Cause, not Unwrap.
-func endedByPeer(err error) bool {
+// isConnClosed reports whether either side closed the connection. Raft's decoder wraps errors with Cause, not Unwrap.
+func isConnClosed(err error) bool {
 	for err != nil {
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed) {
 			return true
 		}
 		var wrapped interface{ Cause() error }

@@ -84,7 +84,7 @@ func TestParseErrors(t *testing.T) {
 	for _, test := range []struct{ args, want string }{
 		{"--port 55536", "--port: argument must be between 0 and 55535 inclusive"},
 		{"--port 0", "--port 0 needs --unixsocket or --tls-port, because it disables plain TCP for clients"},
-		{"--port 0 --unixsocket s --join a:1", "--port 0 is for a single node: a node that joins a cluster needs a port"},
+		{"--port 0 --unixsocket s --join a:1", "--port 0 is for a single node: a node that joins a cluster needs a port or --tls-port"},
 		{"--port", "--port: needs a value"},
 		{"--port 70.5", "--port: argument couldn't be parsed into an integer: use a whole number, such as 7000"},
 		{"--hold 11m", "--hold: argument must be between 0s and 10m inclusive"},

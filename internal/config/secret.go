@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -169,7 +170,17 @@ func HideArgs(names ...string) []string {
 	for i, a := range os.Args {
 		args[i] = strings.Clone(a)
 	}
-	secretArgs(os.Args, append(names, secretNames()...), func(_, value string, _, _ int) { overwrite(value) })
+	names = append(secretNames(), names...)
+	for i, arg := range args {
+		flag, _, joined := strings.Cut(arg, "=")
+		switch name, isFlag := strings.CutPrefix(flag, "--"); {
+		case !isFlag || !slices.Contains(names, name):
+		case joined:
+			overwrite(os.Args[i][len(flag)+1:])
+		case i+1 < len(args):
+			overwrite(os.Args[i+1]) // even if it looks like a flag
+		}
+	}
 	return args
 }
 

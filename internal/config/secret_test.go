@@ -146,7 +146,8 @@ func TestProcessList(t *testing.T) {
 	}
 	const again = "RINGCACHE_TEST_PROCESS_LIST"
 	if os.Getenv(again) == "" {
-		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--", "--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4")
+		cmd := testenv.Command(os.Args[0], "-test.run=TestProcessList$", "-test.v", "--", "--requirepass", "hunter2", "--port=1", "--cluster-secret=hunter3", "--pass", "hunter4",
+			"--pass", "--port", "--pass", "pass")
 		cmd.Env = append(os.Environ(), again+"=1")
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -155,14 +156,14 @@ func TestProcessList(t *testing.T) {
 		return
 	}
 	args := strings.Join(HideArgs("pass"), " ")
-	if !strings.HasSuffix(args, " --requirepass hunter2 --port=1 --cluster-secret=hunter3 --pass hunter4") {
+	if !strings.HasSuffix(args, " --requirepass hunter2 --port=1 --cluster-secret=hunter3 --pass hunter4 --pass --port --pass pass") {
 		t.Errorf("the program gets %q", args)
 	}
 	list, err := os.ReadFile("/proc/self/cmdline")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := string(list); !strings.HasSuffix(s, "\x00--requirepass\x00*******\x00--port=1\x00--cluster-secret=*******\x00--pass\x00*******\x00") {
+	if s := string(list); !strings.HasSuffix(s, "\x00--requirepass\x00*******\x00--port=1\x00--cluster-secret=*******\x00--pass\x00*******\x00--pass\x00******\x00--pass\x00****\x00") {
 		t.Errorf("the process list shows %q", s)
 	}
 }

@@ -155,3 +155,21 @@ groups:
         annotations:
           summary: "The rebalance of {{ $labels.job }} is making no progress."
           description: Run cachectl status, and look for a node that is down or out of memory.
+
+      - alert: RingcacheCertificateExpiring
+        expr: ringcache_tls_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A TLS certificate ({{ $labels.role }}) of {{ $labels.instance }} has less than 7 days left."
+          description: Replace the files. The node reloads them within 10 seconds.
+
+      - alert: RingcacheCertificateReloadFailing
+        expr: ringcache_tls_reload_failing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its TLS certificates."
+          description: Run cachectl doctor to see the error, and fix the files before the node restarts.

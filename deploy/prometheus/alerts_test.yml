@@ -373,3 +373,31 @@ tests:
             exp_annotations:
               summary: "The rebalance of ringcache is making no progress."
               description: Run cachectl status, and look for a node that is down or out of memory.
+
+  - name: "CertificateExpiring"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_tls_certificate_expiry_timestamp_seconds{job="ringcache",instance="a",role="ca"}', values: "605400x30"}
+    alert_rule_test:
+      - {alertname: RingcacheCertificateExpiring, eval_time: 9m, exp_alerts: []}
+      - alertname: RingcacheCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a", role: "ca"}
+            exp_annotations:
+              summary: "A TLS certificate (ca) of a has less than 7 days left."
+              description: Replace the files. The node reloads them within 10 seconds.
+
+  - name: "CertificateReloadFailing"
+    interval: 1m
+    input_series:
+      - {series: 'ringcache_tls_reload_failing{job="ringcache",instance="a"}', values: "1x30"}
+    alert_rule_test:
+      - {alertname: RingcacheCertificateReloadFailing, eval_time: 4m, exp_alerts: []}
+      - alertname: RingcacheCertificateReloadFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: "ringcache", instance: "a"}
+            exp_annotations:
+              summary: "a cannot reload its TLS certificates."
+              description: Run cachectl doctor to see the error, and fix the files before the node restarts.

@@ -176,10 +176,10 @@ func TestClientLibraries(t *testing.T) {
 }
 
 // runLibrary runs a program from testdata/clients, as installed by .ci/clients.
-func runLibrary(program, mode string, n *Node) (keyListing, error) {
+func runLibrary(program, mode string, n *Node, extra ...string) (keyListing, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), toolTimeout)
 	defer cancel()
-	out, err := testenv.CommandContext(ctx, program, mode, n.host, strconv.Itoa(n.Port)).Output()
+	out, err := testenv.CommandContext(ctx, program, append([]string{mode, n.host, strconv.Itoa(n.Port)}, extra...)...).Output()
 	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
 		err = fmt.Errorf("%w: %s", err, failed.Stderr)
 	}

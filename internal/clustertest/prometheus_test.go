@@ -107,7 +107,7 @@ func TestPrometheus(t *testing.T) {
 	parallel(t)
 	testenv.Tool(t, "prometheus")
 	const password = "a sécret: with blanks"
-	c := Start(t, Options{HTTP: true, Args: []string{"--requirepass", password, "--maxmemory", "100mb", "--node-timeout", FailoverTimeout}})
+	c := Start(t, Options{HTTP: true, TLS: testenv.NewCerts(t), Args: []string{"--requirepass", password, "--maxmemory", "100mb", "--node-timeout", FailoverTimeout}})
 	prometheus := scrapeCluster(t, c, password)
 	cl := c.Nodes[0].Client(func(o *redis.Options) { o.Password = password })
 	const keys = 30

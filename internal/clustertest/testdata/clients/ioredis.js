@@ -1,4 +1,4 @@
-// What ioredis finds in a cache: ioredis.js cluster|plain HOST PORT prints {"size", "lists", "read"}; see TestClientLibraries.
+// What ioredis finds in a cache: ioredis.js cluster|plain HOST PORT [CA CERT KEY] prints {"size", "lists", "read"}; see TestClientLibraries.
 const Redis = require("ioredis");
 
 async function scan(node) {
@@ -12,8 +12,12 @@ async function scan(node) {
   return found;
 }
 
-async function main([mode, host, port]) {
-  const client = mode === "cluster" ? new Redis.Cluster([{ host, port: Number(port) }]) : new Redis(Number(port), host);
+async function main([mode, host, port, ...files]) {
+  const [ca, cert, key] = files.map((file) => require("fs").readFileSync(file));
+  const tls = ca && { ca, cert, key };
+  // By default, ioredis resolves the seed first, and then verifies its address instead of its name.
+  const options = tls && { redisOptions: { tls }, dnsLookup: (name, done) => done(null, name) };
+  const client = mode === "cluster" ? new Redis.Cluster([{ host, port: Number(port) }], options) : new Redis(Number(port), host, { tls });
   await new Promise((resolve, reject) => client.once("ready", resolve).once("error", reject));
   const nodes = mode === "cluster" ? client.nodes("master") : [client];
   const found = { size: 0, lists: [[], []], read: 0 };

@@ -9,6 +9,7 @@ import (
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/server/internal/command/admin"
 	"github.com/ringcache/ringcache/server/internal/observe/resources"
+	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
 
 // healthy returns a cluster with nodes a and b in one zone, and c in another.
@@ -43,6 +44,14 @@ func TestExamine(t *testing.T) {
 		"open files": {func(f *Facts) { f.Nodes[1].OpenFiles, f.Nodes[1].MaxClients = 1024, 600 }, []string{"problem open-files [b] The limit of 1024 open files allows 600"}},
 		"refused":    {func(f *Facts) { f.Nodes[1].Rejected = 1 }, []string{"note open-files [b]"}},
 		"overcommit": {func(f *Facts) { f.Nodes[0].Overcommit, f.Nodes[2].Overcommit = "2", "2" }, []string{"problem overcommit [a c]"}},
+		"certificates": {
+			func(f *Facts) {
+				for i, days := range []int{31, 30, -1} {
+					f.Nodes[i].TLS.Certificates = []stats.Certificate{{Role: "ca", NotAfter: f.Now.AddDate(0, 0, days)}}
+				}
+				f.Nodes[0].TLS.ReloadError = "bad"
+			}, []string{"problem tls [a] Cannot reload", "note tls [b]", "problem tls [c] A TLS certificate (ca) expired"},
+		},
 		"clocks": {
 			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The clock of c is 1.5s ahead of b"},
 		},

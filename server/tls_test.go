@@ -113,3 +113,16 @@ func TestTLSOnly(t *testing.T) {
 	wantText(t, get(certs.Client(), "/metrics"), fmt.Sprint(`expiry_timestamp_seconds{role="server"} `, float64(short.TLS.Leaf.NotAfter.Unix())))
 	wantText(t, rdb.Do(ctx, "cluster", "view", "doctor"), "A TLS certificate (server) expires")
 }
+
+func TestTLSLoginByCertificate(t *testing.T) {
+	ctx, certs := t.Context(), testenv.NewCerts(t)
+	node := start(t, server.Config{Port: server.FreePort, TLSPort: server.FreePort, Password: "p", Settings: tlsSettings(certs)})
+	admin := connect(t, node, "p")
+	whoami := func() *redis.Cmd { return connectTLS(t, node, certs.Client()).Do(ctx, "acl", "whoami") }
+	must(t, admin.ACLSetUser(ctx, "node", "on", "+@all").Err())
+	wantText(t, whoami(), "NOAUTH")
+	must(t, admin.ConfigSet(ctx, "tls-auth-clients-user", "CN").Err())
+	wantText(t, whoami().Val(), "node")
+	must(t, admin.ACLSetUser(ctx, "node", "off").Err())
+	wantText(t, whoami(), "NOAUTH")
+}

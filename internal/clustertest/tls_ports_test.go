@@ -117,7 +117,9 @@ func TestMoveToTLSByConfigSet(t *testing.T) {
 	parallel(t)
 	for _, live := range []int{3, 2} {
 		t.Run(fmt.Sprint(live, " of 3 nodes"), func(t *testing.T) {
-			parallel(t)
+			if live == 3 {
+				testenv.SoakOnly(t, "the case with a dead node takes the same steps")
+			}
 			m := startTLSMove(t, 3, live)
 			set := func(n *Node, name, value string) {
 				if err := n.Client().ConfigSet(t.Context(), name, value).Err(); err != nil {

@@ -2,9 +2,11 @@ package config
 
 import "slices"
 
-// Exposed reports whether other machines can connect as clients without a certificate, so that only a password keeps
-// them out. A cluster secret makes no difference, because clients do not present it.
-func (c *Config) Exposed() bool { return c.reachable() && (!c.TLSOnly() || !c.RequiresClientCert()) }
+// Exposed reports whether only a password keeps other machines out. Client certificates do so too, if neither the bus
+// nor HTTP bypasses them. A cluster secret alone does not, because clients do not present it.
+func (c *Config) Exposed() bool {
+	return c.reachable() && (!c.TLSOnly() || !c.RequiresClientCert() || c.BusExposed() || c.HTTPExposed())
+}
 
 // BusExposed reports whether other machines can connect without a cluster secret to the bus, which listens on the
 // first Bind address.

@@ -15,6 +15,13 @@ func TestUnprotected(t *testing.T) {
 		"--bind 0.0.0.0 --cluster-secret s --requirepass p": false,
 		"--bind localhost,::1 --cluster-secret s":           false,
 		"": false,
+
+		"--bind * --cluster-secret s --tls-port 1":                                       true,
+		"--bind * --cluster-secret s --tls-port 1 --port 0":                              false,
+		"--bind * --protected-mode no --tls-port 1 --port 0":                             true,
+		"--bind * --cluster-secret s --tls-port 1 --port 0 --tls-auth-clients optional":  true,
+		"--bind * --cluster-secret s --tls-port 1 --port 0 --http-port 2":                true,
+		"--bind * --cluster-secret s --tls-port 1 --port 0 --http-port 2 --http-tls yes": false,
 	} {
 		c, _, err := Parse(strings.Fields(args), "", "", &bytes.Buffer{})
 		if err != nil {

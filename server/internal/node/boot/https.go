@@ -37,10 +37,20 @@ func requireTLS(settings *config.Store, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		case r.TLS == nil:
 			refuse("this port now requires TLS: use https")
-		case c.RequiresClientCert() && len(r.TLS.VerifiedChains) == 0:
+		case c.RequiresClientCert() && !hasCertificate(r):
 			refuse("a client certificate is required: present one, or set tls-auth-clients to optional")
 		default:
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
+
+// addrsOpenTo returns the client addresses that the sender of r could use, so that HTTP does not bypass mutual TLS.
+func addrsOpenTo(c *config.Config, r *http.Request) []string {
+	if c.TLSOnly() && (!c.RequiresClientCert() || hasCertificate(r) && !c.LoginByCertificate()) {
+		return c.ForTLS().ListenAddrs()
+	}
+	return c.ListenAddrs()
 }

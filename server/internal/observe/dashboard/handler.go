@@ -49,8 +49,8 @@ type Options struct {
 	Hosts   httpd.Hosts
 	Limiter *httpd.LoginLimiter // rate-limits wrong passwords; shared with /metrics
 	Log     *slog.Logger
-	// ClientAddrs lists the host:port addresses at which the node accepts Redis clients.
-	ClientAddrs []string
+	// ClientAddrs lists the host:port addresses at which the node would accept the sender of r as a Redis client.
+	ClientAddrs func(r *http.Request) []string
 }
 
 // Handler serves the dashboard. It is safe for concurrent use.

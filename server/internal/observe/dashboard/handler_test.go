@@ -246,7 +246,7 @@ func TestValuesNeedTheClientPort(t *testing.T) {
 		for _, path := range []string{"/api/key?key=k&hide_values=false", "/api/slowlog"} {
 			f := &fake{}
 			p := newTestHandler(f)
-			p.opt.ClientAddrs = strings.Fields(c.clients)
+			p.opt.ClientAddrs = func(*http.Request) []string { return strings.Fields(c.clients) }
 			serve(p, request(path, "").WithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(c.local)})))
 			if !strings.Contains(f.asked()[0], fmt.Sprint(`"hide_values":`, c.hidden)) {
 				t.Errorf("%+v: the node was asked %q", c, f.asked())

@@ -54,7 +54,7 @@ func (h *Handler) mayReadValues(r *http.Request, c caller) bool {
 		return true
 	}
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return ok && slices.ContainsFunc(h.opt.ClientAddrs, func(addr string) bool {
+	return ok && h.opt.ClientAddrs != nil && slices.ContainsFunc(h.opt.ClientAddrs(r), func(addr string) bool {
 		host, _, err := net.SplitHostPort(addr)
 		ip := net.ParseIP(host)
 		wildcard := host == "" || ip.IsUnspecified() && (ip.To4() == nil) == (local.IP.To4() == nil)

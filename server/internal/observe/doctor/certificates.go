@@ -30,5 +30,18 @@ func certificates(f *Facts) []Finding {
 			list = addFinding(list, result, f.Nodes[i].Addr, text, "Replace the files. The node reloads them within 10 seconds.")
 		}
 	}
+	return append(list, busSecurity(f)...)
+}
+
+func busSecurity(f *Facts) (list []Finding) {
+	for i := range f.Status.Nodes {
+		n := &f.Status.Nodes[i]
+		if n.Bus == nil {
+			continue
+		}
+		list = addFinding(list, Problem, n.Addr, textIf(n.Bus.Error != "", "The cluster bus reports: %s.", n.Bus.Error), "Check the node's secret and certificate files.")
+		list = addFinding(list, Note, n.Addr, textIf(len(n.Bus.Secrets) > 1, "More than one cluster secret is accepted."), "Finish the rotation by removing the old secret.")
+		list = addFinding(list, Note, n.Addr, textIf(n.Bus.TLS == "optional", "The cluster bus still accepts plain connections."), "Once no node has tls-cluster no, set it to yes.")
+	}
 	return list
 }

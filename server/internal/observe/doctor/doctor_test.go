@@ -52,6 +52,12 @@ func TestExamine(t *testing.T) {
 				f.Nodes[0].TLS.ReloadError = "bad"
 			}, []string{"problem tls [a] Cannot reload", "note tls [b]", "problem tls [c] A TLS certificate (ca) expired"},
 		},
+		"an unfinished rotation": {
+			func(f *Facts) {
+				f.Status.Nodes[0].Bus = &client.BusStatus{Secrets: []string{"x", "y"}, TLS: "optional", Error: "bad"}
+			},
+			[]string{"problem tls [a] The cluster bus", "note tls [a] More", "note tls [a] The cluster bus"},
+		},
 		"clocks": {
 			func(f *Facts) { f.Nodes[1].Clock.Ahead, f.Nodes[2].Clock.Ahead = -time.Second, time.Second/2 }, []string{"problem clocks [c b] The clock of c is 1.5s ahead of b"},
 		},

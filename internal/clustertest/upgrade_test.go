@@ -64,7 +64,14 @@ func TestUpgrade(t *testing.T) {
 	skipUnderRace(t)
 	parallel(t)
 	for _, commit := range releases {
-		t.Run(commit[:8], func(t *testing.T) { upgradeFrom(t, buildRelease(t, commit)) })
+		t.Run(commit[:8], func(t *testing.T) {
+			former := buildRelease(t, commit)
+			t.Run("load", func(t *testing.T) { upgradeFrom(t, former) })
+			if commit == releases[1] { // 0.2.0 has functions, but no catalogue
+				t.Run("functions", func(t *testing.T) { upgradeFunctionsFrom(t, former) })
+				t.Run("downgrade", func(t *testing.T) { downgradeTo(t, former) })
+			}
+		})
 	}
 }
 

@@ -56,9 +56,9 @@ func (s *Server) Leave(ctx context.Context, since time.Duration, quick func() bo
 // CancelLeave cancels a graceful shutdown.
 func (s *Server) CancelLeave() { s.opt.Cluster.CancelDeparture() }
 
-// empty reports whether the node holds no keys, even as a replica, and no functions.
+// empty reports whether the node holds no keys, even as a replica, and no functions that exist only in memory.
 func (s *Server) empty() bool {
-	return s.replicator.IsEmpty() && s.executor.Scripts.Functions().Count() == 0
+	return s.replicator.IsEmpty() && !s.executor.Scripts.Unsaved()
 }
 
 // After its handoffs, a node keeps forwarding until it has been idle for lingerQuiet, but at most for lingerTimeout.

@@ -25,7 +25,7 @@ func (p *scriptPeers) Others() (ids []ring.NodeID) {
 	return ids
 }
 
-// The primary of functionsSlot coordinates changes to functions. All nodes agree on it, even after a failover.
+// The primary of functionsSlot coordinates changes to functions while a node of 0.2.0 remains.
 const functionsSlot = 0
 
 // Coordinator returns the primary of functionsSlot, or "" if there is none or it is this node without a lease.
@@ -50,6 +50,9 @@ func (s *Server) HandleScriptRequest(ctx context.Context, q *registry.Request) (
 	return s.executor.Scripts.Handle(ctx, q)
 }
 
+// FollowFunctions adopts the function libraries of a snapshot of the catalogue.
+func (s *Server) FollowFunctions(c control.Snapshot) { s.executor.Scripts.Follow(c.Functions) }
+
 // HasScripts reports whether the node has the scripts and functions of the cluster.
 func (s *Server) HasScripts() bool { return s.executor.Scripts.CaughtUp() }
 
@@ -64,7 +67,7 @@ func (s *Server) handOverFunctions(ctx context.Context) bool {
 func (s *Server) newScriptRegistry() *registry.Registry {
 	opt := registry.Options{ // One extra loop for the transaction driver, which also runs short scripts.
 		Self: s.opt.Self.ID, Loops: s.opt.Loops + 1, Context: s.ctx, Go: s.wg.Go, Wake: s.ownership.WakeAll, Timeout: s.replicator.Options().NodeTimeout, Logger: s.log,
-		Memory: cgroup.Current().Memory,
+		Memory: cgroup.Current().Memory, Catalog: s.opt.Functions,
 	}
 	if s.opt.CallScripts != nil {
 		opt.Cluster = (*scriptPeers)(s)

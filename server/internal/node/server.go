@@ -113,6 +113,8 @@ type Options struct {
 	RemoteEvict func(ctx context.Context, to ring.NodeID, req maxmemory.RemoteEvictionRequest) (maxmemory.RemoteEvictionReply, error)
 	// CallScripts calls [Server.HandleScriptRequest] on another node. It is nil for a lone node.
 	CallScripts func(ctx context.Context, to ring.NodeID, q *registry.Request) (*registry.Response, error)
+	// Functions stores the function libraries; see [Server.FollowFunctions]. It is nil for a lone node.
+	Functions registry.Catalog
 	// Stop requests a graceful shutdown (SHUTDOWN). If now is set, it does not wait for replicas to sync. The channel
 	// is closed if the shutdown is aborted.
 	Stop          func(now bool) (aborted <-chan struct{})

@@ -222,7 +222,8 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	all := newTopicRegistry(ctl, &self)
 	s, err := node.New(node.Options{
 		Self: self, Loops: o.Loops, Table: table, Keyspace: keyspace, Replicator: sink, Cluster: ctl,
-		Dial: peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
+		Functions: functionCatalog{ctl},
+		Dial:      peers.dialer(bus.KindProxy), DialTransactions: peers.dialer(bus.KindTxn), DialEvents: peers.dialer(bus.KindEvents),
 		Settings: clientSettings(settings.Load()), Config: conf, SetCluster: conf.SetCluster,
 		Stop: stopper.request, AbortShutdown: stopper.abort, Logger: log, RemoteEvict: remoteEvictionCaller(ctl),
 		CallScripts: scriptsCaller(ctl), RPC: all, UserStore: access, Certificates: certs,

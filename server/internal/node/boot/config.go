@@ -26,7 +26,7 @@ type clusterConfig struct {
 	users *users.Service
 }
 
-// shareTimeout bounds how long CONFIG SET waits for the cluster to agree.
+// shareTimeout bounds how long CONFIG SET waits for the cluster to agree, in addition to one node timeout.
 const shareTimeout = 5 * time.Second
 
 // Get implements CONFIG GET for one pattern.
@@ -70,7 +70,7 @@ func (c clusterConfig) set(pairs [][2]string, allNodes bool) (localOnly bool, er
 	if c.users.HasUsers() && now.BusExposed() && !c.Load().BusExposed() {
 		return false, setFailed("cluster-secret-file", users.ErrNeedsSecret)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout+time.Duration(now.NodeTimeout))
 	defer cancel()
 	var own, wide [][2]string
 	overrides := map[string]string{}

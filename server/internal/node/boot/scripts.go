@@ -2,6 +2,8 @@ package boot
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/feature"
@@ -23,7 +25,26 @@ func scriptsCaller(ctl *control.Plane) func(context.Context, ring.NodeID, *regis
 	}
 }
 
+// functionCatalog adapts the control plane to registry.Catalog.
+type functionCatalog struct{ ctl *control.Plane }
+
+func (c functionCatalog) Available() bool { return c.ctl.Level() >= feature.Catalog }
+
+func (c functionCatalog) Update(ctx context.Context, edit func(*ring.Section) (map[string]string, error)) error {
+	err := c.ctl.Catalog().Update(ctx, ring.KindFunction, edit)
+	switch {
+	case errors.Is(err, control.ErrNoCatalog):
+		return registry.ErrOldNodes
+	case errors.Is(err, control.ErrUnavailable):
+		return fmt.Errorf("CLUSTERDOWN %w", err)
+	case errors.Is(err, control.ErrUnconfirmed):
+		return fmt.Errorf("ERR %w", err)
+	}
+	return err
+}
+
 func serveScripts(ctl *control.Plane, s *node.Server) {
+	ctl.Catalog().Subscribe(s.FollowFunctions)
 	control.HandleCall(ctl, scriptsCall, func(ctx context.Context, _ bus.Peer, q *registry.Request) (*registry.Response, error) {
 		return s.HandleScriptRequest(ctx, q)
 	})

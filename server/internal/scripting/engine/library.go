@@ -49,9 +49,9 @@ func (e *Engine) Load(ctx context.Context, source []byte) (*Library, error) {
 	return l, nil
 }
 
-// Check returns the error that [Engine.Load] would, and keeps nothing. The body's lines are logged only if it fails,
-// since no Load follows then.
-func (e *Engine) Check(ctx context.Context, source []byte) error {
+// Check is like [Engine.Load], but pools no Lua state. The body's lines are logged only if it fails, since no
+// Load follows then.
+func (e *Engine) Check(ctx context.Context, source []byte) (*Library, error) {
 	var lines []logLine
 	l := &Library{loader: e, log: func(line logLine) {
 		if len(lines) < maxHeldLines {
@@ -64,7 +64,7 @@ func (e *Engine) Check(ctx context.Context, source []byte) error {
 			e.options.Log(line.level, line.text)
 		}
 	}
-	return err
+	return l, err
 }
 
 // load fills in a new library from its source.

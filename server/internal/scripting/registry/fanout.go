@@ -1,51 +1,52 @@
 package registry
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 
-	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/scripting/engine"
 )
 
 // Changes that a cluster client sends to every primary.
 //
 // In Redis Cluster each node has its own libraries, so FUNCTION LOAD, DELETE and RESTORE succeed once per node. Here
 // the first command changes the whole cluster, and the rest would fail with "already exists" or "not found". So the
-// coordinator accepts the same change once through each node's shard port. A repeat on one node fails, as in Redis.
+// same change is accepted once through each node's shard port. A repeat on one node fails, as in Redis.
 
-// maxFanOuts is the number of changes in each of the two generations of fanOuts.
-const maxFanOuts = 1024
+// fanOuts records at which shard ports recent changes have succeeded, oldest first. A record is a hash of the change
+// followed by a hash of the node's ID. It is stored with the libraries.
+type fanOuts string
 
-// fanOuts has, for each recent change, the nodes at whose shard ports it has succeeded.
-type fanOuts struct {
-	recent, older map[changeDigest][]ring.NodeID
-}
+const (
+	maxFanOuts  = 2048 // records
+	hashBytes   = 8
+	recordBytes = 2 * hashBytes
+)
 
-type changeDigest [sha256.Size]byte
-
-// digest identifies a change by its content, regardless of the node it comes from.
-func (c *Change) digest() changeDigest {
-	text := fmt.Appendf(nil, "%q %t %t %t", c.Remove, c.Flush, c.Replace, c.Load)
+func (c *Change) record() fanOuts {
+	text := fmt.Appendf(nil, "%q %t", c.Remove, c.Load)
 	for _, source := range c.Add {
 		text = fmt.Appendf(text, " %x", sha256.Sum256(source))
 	}
-	return sha256.Sum256(text)
+	change, node := sha256.Sum256(text), sha256.Sum256([]byte(c.Shard))
+	return fanOuts(change[:hashBytes]) + fanOuts(node[:hashBytes])
 }
 
-func (f *fanOuts) get(digest changeDigest) []ring.NodeID {
-	if nodes, ok := f.recent[digest]; ok {
-		return nodes
+// without drops the records that begin with prefix.
+func (f fanOuts) without(prefix fanOuts) fanOuts {
+	var kept []byte
+	for ; len(f) >= recordBytes; f = f[recordBytes:] {
+		if f[:len(prefix)] != prefix {
+			kept = append(kept, f[:recordBytes]...)
+		}
 	}
-	return f.older[digest]
+	return fanOuts(kept)
 }
 
-func (f *fanOuts) put(digest changeDigest, nodes []ring.NodeID) {
-	if f.recent == nil || len(f.recent) >= maxFanOuts {
-		f.older, f.recent = f.recent, map[changeDigest][]ring.NodeID{}
-	}
-	f.recent[digest] = nodes
+func (f fanOuts) has(prefix fanOuts) bool { return f.without(prefix) != f }
+
+func (f fanOuts) with(record fanOuts) fanOuts {
+	return f[max(0, len(f)-(maxFanOuts-1)*recordBytes):] + record
 }
 
 // ChangeAtShard is [Registry.Change] for a client of this node's shard port.
@@ -54,26 +55,24 @@ func (reg *Registry) ChangeAtShard(c *Change) error {
 	return reg.Change(c)
 }
 
-// commitFanOut is like commit, but also accepts a change already made through another node's shard port. The caller
-// must hold reg.changes.
-func (reg *Registry) commitFanOut(ctx context.Context, term uint64, c *Change) (*Functions, error) {
-	next, err := reg.commit(ctx, term, c)
-	if c.Shard == "" {
-		return next, err
-	}
-	digest := c.digest()
-	var done []ring.NodeID
-	if err != nil {
-		done = reg.changes.fanOuts.get(digest)
-		if len(done) == 0 || len(done) >= ring.MaxNodes || slices.Contains(done, c.Shard) {
-			return nil, err
+// applyFanOut is like apply, but also accepts a change already made through another node's shard port.
+func (f *Functions) applyFanOut(c *Change, added []*engine.Library) (*Functions, error) {
+	next, err := f.apply(c, added)
+	records := f.fanOuts
+	if c.Shard != "" && !c.Flush && !c.Replace { // those two can be repeated anyway
+		record := c.record()
+		if change := record[:hashBytes]; err == nil {
+			records = records.without(change)
+		} else if records.has(change) && !records.has(record) {
+			repeat := *c
+			repeat.Retry = true
+			next, err = f.apply(&repeat, added)
 		}
-		repeat := *c
-		repeat.Retry = true
-		next, err = reg.commit(ctx, term, &repeat)
+		records = records.with(record)
 	}
-	if next != nil {
-		reg.changes.fanOuts.put(digest, append(done, c.Shard))
+	if err != nil {
+		return nil, err
 	}
-	return next, err
+	next.fanOuts = records
+	return next, nil
 }

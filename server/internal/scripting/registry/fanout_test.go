@@ -10,7 +10,10 @@ import (
 // TestChangeSucceedsOnceAtEachShard sends changes to shard ports in several orders. Each reply is that of a Redis
 // Cluster node, which has libraries of its own.
 func TestChangeSucceedsOnceAtEachShard(t *testing.T) {
-	s := newNodes(t, "a", "b", "c")
+	inBothProtocols(t, testChangeSucceedsOnceAtEachShard)
+}
+
+func testChangeSucceedsOnceAtEachShard(t *testing.T, s *testCluster) {
 	load := Change{Load: true, Add: [][]byte{library("lib", "f")}}
 	other := Change{Load: true, Add: [][]byte{library("lib", "g")}}
 	restore := Change{Add: [][]byte{library("lib", "f"), library("two", "h")}}
@@ -61,11 +64,11 @@ func TestChangeSucceedsOnceAtEachShard(t *testing.T) {
 
 func TestFanOutsAreBounded(t *testing.T) {
 	var f fanOuts
-	digest := func(i int) changeDigest { return (&Change{Remove: strconv.Itoa(i)}).digest() }
-	for i := range 3 * maxFanOuts {
-		f.put(digest(i), []ring.NodeID{"a"})
+	record := func(i int) fanOuts { return (&Change{Remove: strconv.Itoa(i), Shard: "a"}).record() }
+	for i := range 2 * maxFanOuts {
+		f = f.with(record(i))
 	}
-	if n := len(f.recent) + len(f.older); n > 2*maxFanOuts || f.get(digest(2*maxFanOuts-1)) == nil {
+	if n := len(f) / recordBytes; n > maxFanOuts || !f.has(record(maxFanOuts)) {
 		t.Errorf("%d changes are remembered, or a recent one is not", n)
 	}
 }

@@ -10,8 +10,9 @@ import (
 )
 
 // TestLoadResetsVariables: a library keeps its variables on each node until that library is loaded again.
-func TestLoadResetsVariables(t *testing.T) {
-	s := newNodes(t, "a", "b")
+func TestLoadResetsVariables(t *testing.T) { inBothProtocols(t, testLoadResetsVariables) }
+
+func testLoadResetsVariables(t *testing.T, s *testCluster) {
 	counter := [][]byte{[]byte("#!lua name=l\nlocal n = 0 redis.register_function('f', function() n = n + 1 return n end)")}
 	for _, step := range []struct {
 		change  Change
@@ -51,8 +52,9 @@ func TestLoadResetsVariables(t *testing.T) {
 
 // TestBadLibraryStaysOnItsNode checks that the client's node rejects a library that fails to load. On the coordinator
 // it would delay other changes, and its error might not survive encoding.
-func TestBadLibraryStaysOnItsNode(t *testing.T) {
-	s := newNodes(t, "a", "b")
+func TestBadLibraryStaysOnItsNode(t *testing.T) { inBothProtocols(t, testBadLibraryStaysOnItsNode) }
+
+func testBadLibraryStaysOnItsNode(t *testing.T, s *testCluster) {
 	var logs [2]strings.Builder
 	for i, id := range []ring.NodeID{"a", "b"} {
 		s.list[id].opt.Logger = slog.New(slog.NewTextHandler(&logs[i], nil))

@@ -180,13 +180,3 @@ func (reg *Registry) scriptThrottled(ctx context.Context, digest []byte) *engine
 	}
 	return s
 }
-
-// ReadyFunctions reports whether the functions have been synced since lost, and otherwise starts a sync. lost is the
-// clock.Mono time at which the node last lost its lease, or 0.
-func (reg *Registry) ReadyFunctions(lost time.Duration) bool {
-	if reg.opt.Cluster == nil || time.Duration(reg.functionsSynced.Load()) > lost {
-		return true
-	}
-	reg.catchUp()
-	return false
-}

@@ -2,10 +2,9 @@
 // through one node works on all. It must not make an event loop wait for a peer or a long compilation.
 //   - A script is immutable and named by its SHA1 digest. SCRIPT LOAD broadcasts it (sources.go). A node asks its peers
 //     for an unknown digest before it replies NOSCRIPT (ready.go).
-//   - Function libraries are mutable. The primary of slot 0, the coordinator, serializes all changes and broadcasts the
-//     new state before it replies (functions.go).
-//   - After a start or a lost lease, a node syncs with its peers before it runs functions. As anti-entropy, it also
-//     compares versions with a random peer every few seconds (sync.go).
+//   - After a start or a lost lease, a node copies the scripts from a peer (sync.go).
+//   - Function libraries are mutable (functions.go), and are stored in the cluster's catalogue (catalog.go). While a
+//     node of 0.2.0 remains, they use that version's protocol instead (legacy.go).
 //
 // A [Registry] also runs scripts. It has two engines, so that long-running scripts cannot starve the event loops'.
 package registry
@@ -28,8 +27,8 @@ import (
 // Cluster connects a [Registry] to the other nodes. It must be safe for concurrent use.
 type Cluster interface {
 	Others() []ring.NodeID                      // the other nodes that are not down
-	Coordinator() (id ring.NodeID, term uint64) // "" if there is none; term grows with each new coordinator
-	// Call invokes [Registry.Handle] on another node.
+	Coordinator() (id ring.NodeID, term uint64) // see legacy.go; "" if there is none
+	// Call invokes [Registry.Handle] on a node, which may be this one.
 	Call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error)
 }
 
@@ -37,6 +36,7 @@ type Cluster interface {
 type Options struct {
 	Self    ring.NodeID
 	Cluster Cluster // nil: the node is alone
+	Catalog Catalog // nil: libraries are kept in memory
 	Loops   int     // event loops that run scripts
 	Memory  int64   // bytes that the process may use; 0 = unknown
 	Context context.Context
@@ -48,24 +48,23 @@ type Options struct {
 
 // Registry has the scripts and functions of one node.
 type Registry struct {
-	opt             Options
-	inline          *engine.Engine // runs scripts on the event loops
-	background      *engine.Engine // runs long-running scripts, and loads libraries
-	quota           *lua.Quota     // memory of all long-running scripts; nil on a large machine
-	permits         atomic.Int32   // permits in use; one per long-running script
-	running         running
-	sources         sources
-	lookups         lookups
-	functions       atomic.Pointer[Functions]
-	changes         changeLock
-	checks          chan struct{} // semaphore for concurrent library checks
-	installing      sync.Mutex    // serializes updates of functions
-	synced          atomic.Int64  // clock.Mono start time of the last successful sync, or 0
-	functionsSynced atomic.Int64  // like synced, for only the functions phase of a sync
-	syncing         atomic.Bool
-	behind          atomic.Bool  // this node may have missed a change, and must sync
-	leased          atomic.Int64 // clock.Mono expiry of the last lease
-	compared        atomic.Int64 // clock.Mono start time of the last anti-entropy round
+	opt        Options
+	inline     *engine.Engine // runs scripts on the event loops
+	background *engine.Engine // runs long-running scripts, and loads libraries
+	quota      *lua.Quota     // memory of all long-running scripts; nil on a large machine
+	permits    atomic.Int32   // permits in use; one per long-running script
+	running    running
+	sources    sources
+	lookups    lookups
+	functions  atomic.Pointer[Functions]
+	required   atomic.Pointer[ring.Section] // the last section that Follow has confirmed
+	legacy     legacyState
+	checks     chan struct{} // semaphore for concurrent library checks
+	installing sync.Mutex    // serializes updates of functions
+	synced     atomic.Int64  // clock.Mono start time of the last successful sync, or 0
+	syncing    atomic.Bool
+	behind     atomic.Bool  // this node may have missed a change, and must sync
+	leased     atomic.Int64 // clock.Mono expiry of the last lease
 }
 
 // MaxLongScripts limits concurrent long-running scripts. See memoryLimits for their memory.
@@ -92,6 +91,9 @@ func New(opt Options) *Registry {
 	reg := &Registry{opt: opt, quota: quota, checks: make(chan struct{}, loadStates-1)}
 	reg.inline = engine.New(engine.Options{States: max(1, opt.Loops), Memory: inlineMemory, Log: reg.log})
 	reg.background = engine.New(engine.Options{States: MaxLongScripts + loadStates, Memory: each, Pooled: each / 2, Log: reg.log})
+	if opt.Cluster == nil {
+		reg.opt.Catalog = &localCatalog{follow: reg.Follow}
+	}
 	reg.running.list = map[*Running]bool{}
 	reg.sources.list = map[string]source{}
 	reg.lookups.list = map[string]*lookup{}
@@ -164,16 +166,25 @@ func (reg *Registry) broadcast(ctx context.Context, q *Request, handle func(*Res
 
 // call sends q to one node. Library updates and flushes, which the node would not fetch by itself, are retried until it
 // responds, is down, or ctx is done.
-func (reg *Registry) call(ctx context.Context, to ring.NodeID, q *Request) (*Response, error) {
-	for {
-		a, err := reg.opt.Cluster.Call(ctx, to, q)
-		if err == nil || q.Functions == nil && q.Flushes == 0 || errors.Is(err, ErrOldNodes) || !slices.Contains(reg.opt.Cluster.Others(), to) {
-			return a, err
-		}
+func (reg *Registry) call(ctx context.Context, to ring.NodeID, q *Request) (a *Response, err error) {
+	retry(ctx, func() bool {
+		a, err = reg.opt.Cluster.Call(ctx, to, q)
+		return err == nil || q.Functions == nil && q.Flushes == 0 || errors.Is(err, ErrOldNodes) || !slices.Contains(reg.opt.Cluster.Others(), to)
+	})
+	return a, err
+}
+
+// retryAfter is the delay before a failed request to another node is retried.
+const retryAfter = 50 * time.Millisecond
+
+// retry calls try until it returns true, and reports whether it did before ctx ended.
+func retry(ctx context.Context, try func() bool) bool {
+	for !try() {
 		select {
 		case <-ctx.Done():
-			return nil, err
+			return false
 		case <-time.After(retryAfter):
 		}
 	}
+	return true
 }

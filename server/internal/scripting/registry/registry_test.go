@@ -170,8 +170,9 @@ func TestScriptsAreEverywhere(t *testing.T) {
 }
 
 // TestFunctionsAreEverywhere changes libraries through several nodes concurrently, and after a failover.
-func TestFunctionsAreEverywhere(t *testing.T) {
-	s := newNodes(t, "a", "b", "c")
+func TestFunctionsAreEverywhere(t *testing.T) { inBothProtocols(t, testFunctionsAreEverywhere) }
+
+func testFunctionsAreEverywhere(t *testing.T, s *testCluster) {
 	won := make(chan string, 3)
 	var all sync.WaitGroup
 	for id, n := range s.list {
@@ -249,7 +250,7 @@ func TestLostLease(t *testing.T) {
 	s.Lock()
 	s.down["b"] = false
 	s.Unlock()
-	lost := time.Duration(n.synced.Load()) + 1
+	lost := time.Duration(n.legacy.synced.Load()) + 1
 	s.await(t, "the next sync", func() bool { return n.ReadyFunctions(lost) })
 	if n.Function([]byte("f")) == nil {
 		t.Error("it has missed a change")

@@ -42,7 +42,8 @@ type Config struct {
 	// same member.
 	Dir string
 
-	// Password is what clients must send with AUTH: the requirepass setting.
+	// Password is what clients must send with AUTH: the requirepass setting. It applies until ACL changes the default
+	// user. For other users, set "aclfile" in Settings.
 	Password string
 	// ClusterSecret authenticates the nodes to each other. All nodes of a cluster need the same.
 	ClusterSecret string

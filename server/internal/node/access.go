@@ -82,16 +82,3 @@ func (n *node) ScriptUser(sender *acl.User) *acl.User {
 		return set.Users.Get(sender.Name())
 	}
 }
-
-// PasswordSet reports whether a new client must authenticate.
-func (n *node) PasswordSet() bool {
-	set := n.settings.Load()
-	user := set.Users.Default()
-	return set.UsersUnknown || !user.Enabled() || !user.NoPass()
-}
-
-// CheckPassword reports whether a client could authenticate with these credentials.
-func (n *node) CheckPassword(user, password string) bool {
-	set := n.settings.Load()
-	return !set.UsersUnknown && set.Users.Get(user).CheckPassword(password)
-}

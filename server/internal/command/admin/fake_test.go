@@ -132,11 +132,7 @@ func (n *fakeNode) Users() *acl.Users              { return acl.FromPassword(n.p
 func (n *fakeNode) ScriptUser(*acl.User) *acl.User { return n.Users().Default() }
 func (n *fakeNode) ACLLog() *acl.Log               { return acl.NewLog() }
 
-func (n *fakeNode) CheckPassword(user, password string) bool {
-	return user == command.DefaultUser && password == n.password
-}
 func (n *fakeNode) Standalone() bool      { return n.standalone }
-func (n *fakeNode) PasswordSet() bool     { return n.password != "" }
 func (n *fakeNode) Stats() stats.Snapshot { n.mayWait(); return n.stats }
 func (n *fakeNode) Topology() *Topology   { n.mayWait(); return &n.topology }
 func (n *fakeNode) View(name string, query []byte) ([]byte, error) {

@@ -15,8 +15,6 @@ type Node interface {
 	Scope(localOnly bool) Scope    // all nodes, or this one alone
 	ConfigGet(patterns []string) [][2]string
 	ConfigRewrite() error
-	CheckPassword(user, password string) bool
-	PasswordSet() bool
 	Standalone() bool // reports whether --client-mode is standalone
 	Stats() stats.Snapshot
 	Topology() *Topology // never nil; includes at least this node

@@ -183,7 +183,6 @@ func fromBrowser(word []byte) bool {
 // AuthFailed records a failed authentication. It logs only existing user names, because clients may send the password
 // as the name, as for the URL redis://PASSWORD@HOST.
 func (s *Session) AuthFailed(user string) {
-	s.mgr.counters.Count[stats.Denied]++
 	if s.mgr.users().Get(user) == nil {
 		user = "unknown"
 	}

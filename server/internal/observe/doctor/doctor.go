@@ -331,8 +331,8 @@ func disk(f *Facts) (list []Finding) {
 
 func passwords(f *Facts) (list []Finding) {
 	for _, n := range f.Status.Nodes {
-		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Remote clients can read and write all keys without a password."), "Set `requirepass`.")
-		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the cluster bus."), "Upgrade all nodes and give them the same `requirepass`.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.Open, "Remote clients can read and write all keys without a password."), "Set `requirepass`. If ACL defines the default user, give it a password or turn it off.")
+		list = addFinding(list, Problem, n.Addr, textIf(n.OpenBus, "The password does not protect the cluster bus."), "Upgrade all nodes and give them the same `requirepass`. ACL users need a cluster secret.")
 	}
 	return list
 }

@@ -25,7 +25,6 @@ const (
 	Held                         // requests that had to wait until their slot was served
 	Connections                  // connections accepted
 	Rejected                     // connections refused by maxclients
-	Denied                       // failed logins
 	ProtocolErrors               // connections closed after a protocol error
 	ReplIn                       // bytes of effects and syncs from primaries
 	ReplOut                      // bytes of effects and syncs to replicas

@@ -32,19 +32,21 @@ type rotation struct {
 	steps         func(r *rotating)
 	revoked       bus.Policy // opens the bus before, and not after
 	done          func(*client.BusStatus) bool
+
+	stale   []string // flags that restore the old credentials, if the steps have overwritten them
+	refresh func()   // corrects those without a restart
 }
 
 var rotations = map[string]func(*testing.T) rotation{
 	"secret": func(t *testing.T) rotation {
-		file := fileWith(t, "old secret\n")
+		file, stale := fileWith(t, "old secret\n"), fileWith(t, "old secret\n")
 		flags := []string{"--cluster-secret-file", file}
 		return rotation{
 			before: flags, after: flags, revoked: bus.Policy{Secrets: []string{"old secret"}},
+			stale: []string{"--cluster-secret-file", stale}, refresh: func() { replaceFile(t, stale, "new secret\n") },
 			steps: func(r *rotating) {
 				for i, text := range []string{"old secret\nnew secret\n", "new secret\nold secret\n", "new secret\n"} {
-					if err := os.Rename(fileWith(t, text), file); err != nil {
-						t.Fatal(err)
-					}
+					replaceFile(t, file, text)
 					for _, n := range r.live {
 						Eventually(t, readyTimeout, "a reload", func() bool { return strings.Count(n.Log(), "has new credentials") > i })
 					}
@@ -100,7 +102,7 @@ func firstSecret(t *testing.T, flags ...string) rotation {
 }
 
 // Each rotation runs under write load without an error, a lost write, a failover or a full sync, and locks out the
-// old credentials. A node that is down meanwhile returns with the new ones.
+// old credentials. A node that is down meanwhile waits until it has the new ones.
 func TestRotation(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
@@ -108,6 +110,9 @@ func TestRotation(t *testing.T) {
 	for name, prepare := range rotations {
 		for _, down := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/down=%v", name, down), func(t *testing.T) {
+				if name == "first secret" || down != (name == "secret" || name == "TLS") {
+					testenv.SoakOnly(t, "make check runs one variant of each kind of rotation")
+				}
 				parallel(t)
 				runRotation(t, prepare(t), down)
 			})
@@ -157,8 +162,15 @@ func runRotation(t *testing.T, rot rotation, down bool) {
 		}
 	}
 	if down {
-		absent.SetArgs(slices.Concat(fixed, rot.after)...)
-		absent.Start()
+		absent.Start(rot.stale...)
+		Eventually(t, readyTimeout, "the old credentials to be refused", func() bool { return strings.Contains(absent.Log(), "members that reject") })
+		if rot.refresh != nil {
+			rot.refresh()
+		} else {
+			absent.Kill()
+			absent.SetArgs(slices.Concat(fixed, rot.after)...)
+			absent.Start()
+		}
 		c.WaitHealthy()
 		r.awaitWrites()
 	}
@@ -306,6 +318,13 @@ func fileWith(t *testing.T, text string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+func replaceFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.Rename(fileWith(t, text), path); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // busPolicyWith returns a policy that presents a new client certificate from the CA.

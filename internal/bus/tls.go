@@ -85,7 +85,7 @@ func (e tlsError) Unwrap() error { return e.error }
 func clientHandshakeTLS(c *tlsconn.Conn, k Kind, id Identity, key []byte) (peer Peer, err error) {
 	tlsErr := c.Handshake()
 	if err = tlsErr; err == nil {
-		peer, err = clientHandshake(c, k, id, key) // in TLS 1.3, only a read shows that the peer rejects the certificate
+		peer, err = clientHandshake(c, k, id, key) // in TLS 1.3, only a read reveals a rejected certificate
 	}
 	op, isOp := errors.AsType[*net.OpError](err)
 	alert := isOp && op.Op == "remote error"

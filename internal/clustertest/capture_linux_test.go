@@ -112,7 +112,8 @@ func TestTrafficIsEncrypted(t *testing.T) {
 			seen := startCapture(t, w)
 			onBus, fromClients := sendMarkedTraffic(t, w, mode)
 			Eventually(t, readyTimeout, "gossip", func() bool { seen.drain(); return len(seen.udp) > 0 })
-			all, hidden := slices.Concat(seen.bus, seen.clients, seen.udp), []string{"of the test", "SourceNode"} // the secret; gossip
+			all := slices.Concat(seen.bus, seen.clients, seen.udp)
+			hidden := []string{"of the test", "SourceNode"} // the cluster secret, and a field of gossip packets
 			if mode == "yes" {
 				onBus, fromClients, hidden = nil, nil, slices.Concat(hidden, onBus, fromClients)
 			}

@@ -35,7 +35,7 @@ func TestSecretRotationCausesNoElection(t *testing.T) {
 			for _, x := range nodes {
 				x.bus.Identity().Guard.Set(bus.Policy{Secrets: secrets})
 				for _, to := range without(nodes, a) {
-					id, obsolete := raft.ServerID(to.node.Self()), new(raft.AppendEntriesRequest) // of term 0, so it has no effect
+					id, obsolete := raft.ServerID(to.node.Self()), new(raft.AppendEntriesRequest) // of term 0
 					obsolete.ProtocolVersion = raft.ProtocolVersionMax
 					if err := a.node.cons.Load().trans.AppendEntries(id, raft.ServerAddress(id), obsolete, new(raft.AppendEntriesResponse)); err != nil {
 						t.Fatalf("the first message after %q: %v", secrets, err)

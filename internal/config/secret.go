@@ -144,7 +144,11 @@ func (c *Config) SecretFlags() ([]string, error) {
 	} else if len(c.FileSecrets) > 1 {
 		return nil, fmt.Errorf("--cluster-secret-file: only one node could read %s: put several secrets into a regular file", c.ClusterSecretFile)
 	}
-	return []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}, nil
+	flags := []string{"--requirepass=" + c.RequirePass, "--requirepass-file=", "--cluster-secret=" + secret, "--cluster-secret-file=" + file}
+	if c.TLSKeyFilePass+c.TLSClientKeyFilePass != "" {
+		flags = append(flags, "--tls-key-file-pass="+c.TLSKeyFilePass, "--tls-client-key-file-pass="+c.TLSClientKeyFilePass)
+	}
+	return flags, nil
 }
 
 // SecretsToEnv converts the secret and secret-file flags in args to environment variables. The caller must let these

@@ -93,7 +93,7 @@ func TestWatchKeepsTheLastGoodFiles(t *testing.T) {
 		o, ca, _ := newFiles(t)
 		s := must(NewSource(o))
 		go s.Watch(t.Context(), slog.New(slog.DiscardHandler))
-		tick := func() { time.Sleep(ReloadInterval); synctest.Wait() }
+		tick := func() { <-time.After(ReloadInterval); synctest.Wait() } // virtual time
 		for want, damage := range map[string]func(){
 			"does not match":     func() { write(o.Pair.CertFile, issue(ca, 0).CertPEM) },
 			"no such file":       func() { check(os.Remove(o.Pair.KeyFile)) },

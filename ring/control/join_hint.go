@@ -39,7 +39,7 @@ func (pl *Plane) explainJoinError(ctx context.Context, client string, err error)
 			return fmt.Errorf("%w, but %s is a %s port: use --join %s", errJoinPort, client, kind.name, meant)
 		}
 	}
-	return fmt.Errorf("%s is reachable, but its cluster bus is not: check that %d is the --port of a ringcache node, and that port %d is open (%w)",
+	return fmt.Errorf("%s is reachable, but its cluster bus is not: check that %d is the --port of a ringcache node (or its --tls-port, if it started with --port 0), and that port %d is open (%w)",
 		client, port, port+BusOffset, err)
 }
 

@@ -248,6 +248,9 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	warnMaxMemory(log, 0, cfg.MaxMemory, cgroup.Current().Memory)
 	settings.OnSet(func(old, now *config.Config) {
 		now.Log(log)
+		if old.Port != now.Port || old.AdvertisedTLSPort() != now.AdvertisedTLSPort() {
+			ctl.Kick() // clients are told the old ports until the leader has the new ones
+		}
 		warnMaxMemory(log, old.MaxMemory, now.MaxMemory, cgroup.Current().Memory)
 		o.LogLevel.Set(now.SlogLevel())
 	})

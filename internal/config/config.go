@@ -78,7 +78,7 @@ type Config struct {
 	HTTPBind       Addrs  `name:"http-bind" group:"net" default:"" conf:"immutable,words" placeholder:"ADDR,..." help:"Addresses to serve HTTP on, or * for all. Default: the --bind addresses."`
 	HTTPHosts      string `name:"http-hosts" group:"net" default:"" conf:"immutable" placeholder:"NAME,..." help:"Host names under which browsers may open the dashboard. localhost and IP addresses are always allowed."`
 
-	Dir             string   `name:"dir" group:"cluster" default:"" conf:"start,common" placeholder:"DIR" help:"Data directory. It stores the node's ID and the cluster map, but no keys. Default: ringcache-PORT."`
+	Dir             string   `name:"dir" group:"cluster" default:"" conf:"start,common" placeholder:"DIR" help:"Data directory. It stores the node's ID, the cluster map, users and functions, but no keys. Default: ringcache-PORT."`
 	Join            Addrs    `name:"join" group:"cluster" default:"" conf:"immutable,common" placeholder:"HOST:PORT,..." help:"Client addresses of one or more nodes of the cluster to join. A DNS name may stand for several nodes. Without it, a new node creates a new cluster."`
 	BootstrapExpect int      `name:"bootstrap-expect" group:"cluster" default:"0" range:"0 1000" conf:"immutable,common" help:"Let nodes with equal arguments create a cluster, once --join leads to at least this many new nodes and all its addresses answer. A node that finds a cluster joins it. 0 turns this off."`
 	Replicas        int      `name:"replicas" group:"cluster" default:"1" range:"0 4" conf:"common" help:"Replicas per slot, not counting the primary. Give all nodes the same value, or change it with CONFIG SET."`

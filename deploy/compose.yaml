@@ -2,6 +2,8 @@
 #
 #   docker compose -f deploy/compose.yaml up -d --wait                # localhost:7000, dashboard at localhost:8000
 #   docker compose -f deploy/compose.yaml --profile monitoring up -d  # adds Grafana at localhost:3000
+#
+# compose.secure.yaml adds TLS and users.
 name: ringcache
 
 x-node: &node

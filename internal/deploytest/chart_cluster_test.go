@@ -3,6 +3,7 @@
 package deploytest
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ func TestChartCluster(t *testing.T) {
 	t.Run("recover", func(t *testing.T) {
 		chartRecover(installChart(api.namespace(t), "volume.enabled=false", "settings.replicas=2"))
 	})
+	t.Run("secure", func(t *testing.T) { chartSecure(api.namespace(t)) })
+	t.Run("enable-tls", func(t *testing.T) { chartEnableTLS(installChart(api.namespace(t))) })
 	t.Run("outage", func(t *testing.T) { chartOutage(installChart(api.namespace(t))) })
 }
 
@@ -124,7 +127,8 @@ func chartOutage(r *chartRelease) {
 // chartRelease is an installed chart with running pods.
 type chartRelease struct {
 	*kubelet
-	password string
+	user, password string
+	tls            *tls.Config
 }
 
 func installChart(n *kubeNamespace, values ...string) *chartRelease {

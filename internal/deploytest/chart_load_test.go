@@ -36,7 +36,10 @@ type chartLoad struct {
 }
 
 func (r *chartRelease) connect(p *kubePod) *redis.Client {
-	return redis.NewClient(&redis.Options{Addr: p.addr("redis"), Password: r.password, MaxRetries: -1, DialerRetries: 1, PoolSize: 1, ReadTimeout: kubeHang})
+	return redis.NewClient(&redis.Options{
+		Addr: p.addr("redis"), Username: r.user, Password: r.password, TLSConfig: r.tls,
+		MaxRetries: -1, DialerRetries: 1, PoolSize: 1, ReadTimeout: kubeHang,
+	})
 }
 
 func (r *chartRelease) startLoad() *chartLoad {

@@ -19,6 +19,7 @@ const (
 func TestChartValues(t *testing.T) {
 	t.Setenv("KUBECONFIG", t.TempDir()+"/none")
 	kubeRun(t, "helm", "lint", "--strict", chartDir, chartImage, "--set=serviceMonitor.enabled=true,serviceMonitor.labels.a=b")
+	const secure = `tls.existingSecret="certs",serviceMonitor.enabled=true,`
 	for value, want := range map[string]string{
 		`image.repository=""`:          "image.repository is required",
 		`image.tag=20260101`:           `ringcache:20260101"`,
@@ -34,6 +35,15 @@ func TestChartValues(t *testing.T) {
 		`antiAffinity="hard"`:          "requiredDuringScheduling",
 		`auth.existingSecret="mine"`:   `secretName: "mine"`,
 		`serviceMonitor.enabled=true`:  `credentials: {name: "ringcache", key: password}`,
+
+		`settings.tls-port=7000`:                       "use the value tls.existingSecret",
+		`auth.aclSecret="a",auth.enabled=false`:        "need auth.enabled",
+		secure + `tls.serverName="cache"`:              `serverName: "cache"`,
+		secure + `settings.tls-cluster="optional"`:     "--tls-cluster=optional",
+		secure + `settings.tls-auth-clients=true`:      "set serviceMonitor.clientCertSecret",
+		secure + `auth.user="hook"`:                    "set serviceMonitor.basicAuthSecret",
+		secure + `serviceMonitor.clientCertSecret="a"`: `keySecret: {name: "a", key: tls.key}`,
+		secure + `serviceMonitor.basicAuthSecret="a"`:  `username: {name: "a", key: username}`,
 	} {
 		if out, err := testenv.Command("helm", "template", "ringcache", chartDir, `--set-json=image.repository="ringcache"`, "--set-json", value).CombinedOutput(); !strings.Contains(string(out), want) {
 			t.Errorf("%s: want %q, got %v:\n%s", value, want, err, out)
@@ -80,6 +90,9 @@ func chartObjects(n *kubeNamespace) {
 	}
 	if out, err := testenv.Command("helm", n.helmArgs("nodeTimeout=9s")...).CombinedOutput(); !strings.Contains(string(out), "cannot change in a rolling update") {
 		t.Errorf("changing nodeTimeout: %v: %s", err, out)
+	}
+	if out, err := testenv.Command("helm", n.helmArgs("tls.existingSecret=certs")...).CombinedOutput(); !strings.Contains(string(out), "tls-cluster=optional") {
+		t.Errorf("turning on TLS in one step: %v: %s", err, out)
 	}
 	n.helm("antiAffinity=hard", "nodeSelector.a=b", "tolerations[0].operator=Exists", "imagePullSecrets[0].name=a", "podLabels.a=b", "podAnnotations.a=b",
 		"extraEnv[0].name=A", "service.annotations.a=b", "serviceAccount.annotations.a=b", "priorityClassName=a")

@@ -74,12 +74,18 @@ func publish(t *testing.T, addr string, target func() string) {
 	}()
 }
 
-// Each service's command runs in its own network namespace, with the image's environment and user, on a read-only root.
-func TestComposeCluster(t *testing.T) {
-	if !sandbox(t, buildPrograms) {
-		return
-	}
-	services := composeServices(t, "--profile", "monitoring")
+// composeCluster runs each node's command in its own network namespace, with the image's environment and user, on a
+// read-only root.
+type composeCluster struct {
+	shift *atomic.Int32         // rotates the addresses
+	exec  func(node int) string // returns the prefix for a command in the container
+	start func(node int) daemon
+	up    func() []daemon
+}
+
+const composeReady = "bin/deploytest/cachectl wait --nodes 3"
+
+func newComposeCluster(t *testing.T, services map[string]composeService) composeCluster {
 	names := []string{"node1", "node2", "node3"}
 	var shift atomic.Int32
 	ip := func(i int) string { return fmt.Sprint("192.0.2.", 2+(i+int(shift.Load()))%len(names)) }
@@ -88,31 +94,77 @@ func TestComposeCluster(t *testing.T) {
 	for i, name := range names {
 		sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master br0 up
 			ip -n $1 link set lo up; ip -n $1 link set eth0 up
-			mkdir -p /run/$1/{data,etc,proc}; chown 65532 /run/$1/data; cp bin/deploytest/cached /run/$1
+			mkdir -p /run/$1/{data,etc,proc}; chown 65532 /run/$1/data; cp bin/deploytest/* /run/$1
 			ln /run/hosts /run/$1/etc; mount -t proc proc /run/$1/proc`, name)
+		for _, v := range services[name].Volumes {
+			if v.Type == "bind" {
+				sh(t, `mkdir -p "$2"; mount --bind -o ro "$1" "$2"`, v.Source, "/run/"+name+v.Target)
+			}
+		}
 		for _, p := range services[name].Ports {
 			publish(t, net.JoinHostPort(p.HostIP, p.Published), func() string { return net.JoinHostPort(ip(i), strconv.Itoa(p.Target)) })
 		}
 	}
-	start := func(i int) daemon {
+	exec := func(i int) string {
 		command := "env " + sh(t, `sed -n 's/^ENV PATH=[^ ]*//p' Dockerfile`)
 		for name, value := range services[names[i]].Environment {
 			command += " " + name + "=" + value
 		}
-		command += fmt.Sprintf(` nsenter --net=/run/netns/%s chroot --userspec 65532:65532 /run/%[1]s /cached "$@"`, names[i])
-		return startDaemon(t, command, services[names[i]].Command...)
+		return command + fmt.Sprintf(` nsenter --net=/run/netns/%s chroot --userspec 65532:65532 /run/%[1]s `, names[i])
 	}
-	const ready = "bin/deploytest/cachectl wait --nodes 3"
+	start := func(i int) daemon {
+		return startDaemon(t, exec(i)+`/cached "$@"`, services[names[i]].Command...)
+	}
 	up := func() []daemon {
 		sh(t, "echo 127.0.0.1 localhost >/run/hosts; ip neigh flush dev br0")
 		for i, name := range names {
 			sh(t, `ip -n $1 addr flush dev eth0; ip -n $1 addr add $2/24 dev eth0; echo $2 $1 >>/run/hosts`, name, ip(i))
 		}
 		nodes := []daemon{start(0), start(1), start(2)}
-		await(t, ready)
+		await(t, composeReady)
 		return nodes
 	}
-	nodes := up()
+	return composeCluster{&shift, exec, start, up}
+}
+
+func checkScrapes(t *testing.T, service composeService) {
+	for _, v := range service.Volumes {
+		sh(t, `mkdir -p "$(dirname "/run$2")"; cp -r "$1" "/run$2"`, v.Source, v.Target)
+	}
+	prometheus := startDaemon(t, "prometheus --config.file /run/etc/prometheus/prometheus.yml --storage.tsdb.path /run/tsdb")
+	await(t, `promtool query instant http://127.0.0.1:9090 'count(ringcache_node_info)' | grep '=> 3 '`)
+	stop(t, prometheus)
+}
+
+func TestComposeSecure(t *testing.T) {
+	if !sandbox(t, buildPrograms) {
+		return
+	}
+	t.Setenv("SECRETS_DIR", "/run/secrets")
+	const generate = "PATH=bin/deploytest:$PATH deploy/compose/secrets.sh"
+	sh(t, generate)
+	t.Setenv("RINGCACHE_ADDR", "rediss://admin:"+sh(t, "cat /run/secrets/admin.password")+"@localhost:7000")
+	t.Setenv("RINGCACHE_CACERT", "/run/secrets/ca/ca.crt")
+	services := composeServices(t, "-f", "deploy/compose.secure.yaml", "--profile", "monitoring")
+	c := newComposeCluster(t, services)
+	nodes := c.up()
+	sh(t, "unset RINGCACHE_ADDR; "+c.exec(1)+"/cachectl ping")
+	sh(t, generate)
+	checkScrapes(t, services["prometheus"])
+	await(t, `openssl s_client -connect localhost:7002 </dev/null | openssl x509 | cmp - /run/secrets/ca/node.crt`)
+	const cli = "redis-cli -p 12500 -c --tls --cacert $RINGCACHE_CACERT"
+	contains(t, sh(t, cli+" get a"), "NOAUTH")
+	contains(t, sh(t, `printf 'mset a 1\nincrby b 42\nflushall\n' | REDISCLI_AUTH=$(cat /run/secrets/app.password) `+cli+" --user app"), "OK", "42", "NOPERM")
+	stop(t, nodes...)
+}
+
+func TestComposeCluster(t *testing.T) {
+	if !sandbox(t, buildPrograms) {
+		return
+	}
+	services := composeServices(t, "--profile", "monitoring")
+	c := newComposeCluster(t, services)
+	nodes := c.up()
 
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: []string{"localhost:7000"}, ReadTimeout: hangLimit,
@@ -133,24 +185,19 @@ func TestComposeCluster(t *testing.T) {
 	}
 	contains(t, sh(t, "curl -fsS --noproxy '*' -H 'Sec-Fetch-Mode: navigate' http://localhost:8000/"), "<title>")
 
-	for _, v := range services["prometheus"].Volumes {
-		sh(t, `install -D "$1" "/run$2"`, v.Source, v.Target)
-	}
-	prometheus := startDaemon(t, "prometheus --config.file /run/etc/prometheus/prometheus.yml --storage.tsdb.path /run/tsdb")
-	await(t, `promtool query instant http://127.0.0.1:9090 'count(ringcache_node_info)' | grep '=> 3 '`)
-	stop(t, prometheus)
+	checkScrapes(t, services["prometheus"])
 
 	stop(t, nodes[0])
-	nodes[0] = start(0)
-	await(t, ready)
-	for i := range names {
+	nodes[0] = c.start(0)
+	await(t, composeReady)
+	for i := range nodes {
 		contains(t, sh(t, "redis-cli -p $1 dbsize", strconv.Itoa(7000+i)), strconv.Itoa(keys))
 	}
 
 	// After "down" and "up", the volumes remain, but Docker assigns the addresses in a different order.
 	stop(t, nodes...)
-	shift.Store(1)
-	nodes = up()
+	c.shift.Store(1)
+	nodes = c.up()
 	contains(t, sh(t, "redis-cli -p 7000 mset a 1 b 2 c 3"), "OK")
 	stop(t, nodes...)
 }

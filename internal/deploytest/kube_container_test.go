@@ -53,7 +53,7 @@ type kubeContainer struct {
 }
 
 type kubeProbe struct {
-	HTTPGet                                         struct{ Path, Port string }
+	HTTPGet                                         struct{ Path, Port, Scheme string }
 	PeriodSeconds, TimeoutSeconds, FailureThreshold int
 }
 
@@ -120,8 +120,9 @@ func (p *kubePod) provision(v kubeVolume) string {
 		dir = p.dir + "/" + claim.Metadata.UID
 	case v.Secret != nil:
 		for _, item := range v.Secret.Items {
-			kubeWrite(p.t, dir+"/"+item.Path, string(p.secret(v.Secret.SecretName)[item.Key]))
-			share(dir+"/"+item.Path, v.Secret.DefaultMode)
+			kubeWrite(p.t, dir+"/.new", string(p.secret(v.Secret.SecretName)[item.Key]))
+			share(dir+"/.new", v.Secret.DefaultMode)
+			kubeMust(p.t, os.Rename(dir+"/.new", dir+"/"+item.Path))
 		}
 	case v.Projected != nil:
 		var token struct{ Status struct{ Token string } }

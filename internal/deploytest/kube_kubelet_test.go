@@ -4,6 +4,7 @@ package deploytest
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"iter"
 	"net"
@@ -207,8 +208,10 @@ func (p *kubePod) runProbes(ctx context.Context) {
 
 // verdicts yields true for each success of a probe, and false when its failures reach the threshold.
 func (p *kubePod) verdicts(ctx context.Context, probe kubeProbe) iter.Seq[bool] {
-	client := http.Client{Timeout: time.Duration(probe.TimeoutSeconds) * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.addr(probe.HTTPGet.Port)+probe.HTTPGet.Path, http.NoBody)
+	// A kubelet verifies no certificate, and presents none.
+	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	client := http.Client{Timeout: time.Duration(probe.TimeoutSeconds) * time.Second, Transport: transport}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, probe.HTTPGet.Scheme+"://"+p.addr(probe.HTTPGet.Port)+probe.HTTPGet.Path, http.NoBody)
 	kubeMust(p.t, err)
 	return func(yield func(bool) bool) {
 		for failures := 0; ctx.Err() == nil; kubeTick(ctx, time.Duration(probe.PeriodSeconds)*time.Second) {

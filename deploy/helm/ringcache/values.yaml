@@ -37,8 +37,18 @@ auth:
   # A Secret with the keys cluster-secret and password. By default the chart generates one.
   # Required with `helm template` and Argo CD, which would generate different credentials each time.
   existingSecret: ""
+  # A Secret with the key users.acl, an ACL file.
+  aclSecret: ""
+  # The user as whom cachectl logs in within the pods, with the password above. The preStop hook needs +cluster.
+  user: ""
 
-# The volume stores the node's ID and the cluster map, but no keys. Without it, each new pod is a new node.
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt, such as cert-manager's. It turns on TLS for all ports.
+  existingSecret: ""
+  # A name in the certificate, which cachectl and Prometheus verify. Default: SERVICE.NAMESPACE.svc.
+  serverName: ""
+
+# The volume stores the node's ID, the cluster map, users and functions, but no keys. Without it, each new pod is a new node.
 volume:
   enabled: true
   size: 1Gi
@@ -74,6 +84,8 @@ serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
+  basicAuthSecret: ""  # a Secret with the username and password of a user with +info; default: the default user
+  clientCertSecret: ""  # a Secret with tls.crt and tls.key, for settings.tls-auth-clients
 
 # soft prefers one pod per machine, hard requires it, none sets no rule. affinity.podAntiAffinity takes precedence.
 antiAffinity: soft

@@ -40,6 +40,26 @@ labels:
 {{- end }}
 {{- end }}
 
+{{- define "ringcache.serverName" -}}
+{{ .Values.tls.serverName | default (printf "%s.%s.svc" (include "ringcache.name" .) .Release.Namespace) }}
+{{- end }}
+
+{{/* The value settings as a JSON object of strings, with the defaults for TLS. Certificates cannot list pod IPs. */}}
+{{- define "ringcache.settings" -}}
+{{- $all := dict }}
+{{- if (.Values.tls).existingSecret }}
+  {{- $all = dict "tls-cluster" "yes" "tls-auth-clients" "no" "cluster-preferred-endpoint-type" "hostname" }}
+{{- end }}
+{{- range $name, $value := .Values.settings }}
+  {{- $_ := set $all $name (include "ringcache.scalar" $value) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{- define "ringcache.tlsCluster" -}}
+{{ include "ringcache.settings" . | fromJson | dig "tls-cluster" "no" }}
+{{- end }}
+
 {{- define "ringcache.image" -}}
 {{- required "image.repository is required: build the Dockerfile, and push the image to your registry" .Values.image.repository }}
 {{- with .Values.image.digest }}@{{ . }}
@@ -58,6 +78,8 @@ labels:
 {{- $values := dict "maxmemory" "maxmemory" "node-timeout" "nodeTimeout" "auto-remove-after" "autoRemoveAfter"
   "shutdown-timeout" "termination.shutdownSeconds" "port" "service.port" "bootstrap-expect" "nodes"
   "requirepass" "auth.existingSecret" "requirepass-file" "auth.existingSecret"
+  "aclfile" "auth.aclSecret" "user" "auth.aclSecret" "tls-port" "tls.existingSecret" "http-tls" "tls.existingSecret"
+  "tls-cert-file" "tls.existingSecret" "tls-key-file" "tls.existingSecret" "tls-ca-cert-file" "tls.existingSecret"
   "cluster-secret" "auth.existingSecret" "cluster-secret-file" "auth.existingSecret" }}
 {{- $fixed := list "bind" "dir" "join" "shard-port" "http-port" "http-bind" "cluster-announce-ip" "cluster-announce-port" "cluster-announce-hostname" }}
 {{- range $name, $_ := .Values.settings }}
@@ -67,7 +89,14 @@ labels:
     {{- fail (printf "settings.%s is managed by the chart: remove it" $name) }}
   {{- end }}
 {{- end }}
+{{- if and (or .Values.auth.aclSecret .Values.auth.user) (not .Values.auth.enabled) }}
+  {{- fail "auth.aclSecret and auth.user need auth.enabled" }}
+{{- end }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "ringcache.name" .) }}
+{{- $change := list (dig "metadata" "annotations" "ringcache/tls-cluster" "no" $live) (include "ringcache.tlsCluster" .) }}
+{{- if and (dig "status" "replicas" 0 $live) (has "yes" $change) (has "no" $change) }}
+  {{- fail "pods with and without TLS could not reach each other: first roll out settings.tls-cluster=optional" }}
+{{- end }}
 {{- $timeout := dig "metadata" "annotations" "ringcache/node-timeout" .Values.nodeTimeout $live }}
 {{- if and (dig "status" "replicas" 0 $live) (ne $timeout .Values.nodeTimeout) }}
   {{- fail (printf "nodeTimeout cannot change in a rolling update: keep %s, or first scale to 0, which loses all keys" $timeout) }}

@@ -14,7 +14,27 @@ spec:
   endpoints:
     - port: http
       interval: {{ .Values.serviceMonitor.interval }}
-      {{- if .Values.auth.enabled }}
+      {{- if (.Values.tls).existingSecret }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "ringcache.serverName" . | quote }}
+        ca:
+          secret: {name: {{ .Values.tls.existingSecret | quote }}, key: ca.crt}
+        {{- if .Values.serviceMonitor.clientCertSecret }}
+        cert:
+          secret: {name: {{ .Values.serviceMonitor.clientCertSecret | quote }}, key: tls.crt}
+        keySecret: {name: {{ .Values.serviceMonitor.clientCertSecret | quote }}, key: tls.key}
+        {{- else if eq "yes" (get (include "ringcache.settings" . | fromJson) "tls-auth-clients") }}
+          {{- fail "with settings.tls-auth-clients, Prometheus needs a certificate: set serviceMonitor.clientCertSecret" }}
+        {{- end }}
+      {{- end }}
+      {{- if .Values.serviceMonitor.basicAuthSecret }}
+      basicAuth:
+        username: {name: {{ .Values.serviceMonitor.basicAuthSecret | quote }}, key: username}
+        password: {name: {{ .Values.serviceMonitor.basicAuthSecret | quote }}, key: password}
+      {{- else if .Values.auth.user }}
+        {{- fail "with auth.user, Prometheus needs a user too: set serviceMonitor.basicAuthSecret" }}
+      {{- else if .Values.auth.enabled }}
       authorization:
         credentials: {name: {{ include "ringcache.secret" . | quote }}, key: password}
       {{- end }}

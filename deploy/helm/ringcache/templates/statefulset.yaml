@@ -2,6 +2,8 @@
 {{- $name := include "ringcache.name" . }}
 {{- $domain := printf "%s-headless.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
 {{- $stop := .Values.termination }}
+{{- $tls := (.Values.tls).existingSecret }}
+{{- $scheme := ternary "HTTP" "HTTPS" (empty $tls) }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- if and (ne .Values.antiAffinity "none") (not $affinity.podAntiAffinity) }}
   {{- $_ := set $affinity "podAntiAffinity" (include "ringcache.antiAffinity" . | fromYaml) }}
@@ -12,6 +14,7 @@ metadata:
   {{- include "ringcache.metadata" . | nindent 2 }}
   annotations:
     ringcache/node-timeout: {{ .Values.nodeTimeout | quote }}
+    ringcache/tls-cluster: {{ include "ringcache.tlsCluster" . | quote }}
 spec:
   replicas: {{ .Values.nodes }}
   serviceName: {{ $name }}-headless
@@ -56,8 +59,19 @@ spec:
             - --node-timeout={{ .Values.nodeTimeout }}
             - --auto-remove-after={{ .Values.autoRemoveAfter }}
             - --shutdown-timeout={{ $stop.shutdownSeconds }}s
-            {{- range $setting, $value := .Values.settings }}
-            - {{ printf "--%s=%s" $setting (include "ringcache.scalar" $value) | quote }}
+            {{- if $tls }}
+            - --port=0
+            - --tls-port=7000
+            - --tls-cert-file=/etc/ringcache-tls/tls.crt
+            - --tls-key-file=/etc/ringcache-tls/tls.key
+            - --tls-ca-cert-file=/etc/ringcache-tls/ca.crt
+            - --http-tls=yes
+            {{- end }}
+            {{- if .Values.auth.aclSecret }}
+            - --aclfile=/etc/ringcache-acl/users.acl
+            {{- end }}
+            {{- range $setting, $value := include "ringcache.settings" . | fromJson }}
+            - {{ printf "--%s=%s" $setting $value | quote }}
             {{- end }}
           env:
             - name: POD_NAME
@@ -75,6 +89,16 @@ spec:
             - name: RINGCACHE_REQUIREPASS_FILE  # cachectl reads it too
               value: /etc/ringcache/password
             {{- end }}
+            {{- with .Values.auth.user }}
+            - {name: RINGCACHE_USER, value: {{ quote . }}}
+            {{- end }}
+            {{- if $tls }}
+            # For cachectl.
+            - {name: RINGCACHE_CACERT, value: /etc/ringcache-tls/ca.crt}
+            - {name: RINGCACHE_CERT, value: /etc/ringcache-tls/tls.crt}
+            - {name: RINGCACHE_KEY, value: /etc/ringcache-tls/tls.key}
+            - {name: RINGCACHE_SNI, value: {{ include "ringcache.serverName" . | quote }}}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -85,13 +109,13 @@ spec:
             - {name: http, containerPort: 8000}
           # Paces rolling updates and evictions: it succeeds once all slots are replicated again.
           startupProbe:
-            httpGet: {path: "/readyz?scope=startup", port: http}
+            httpGet: {path: "/readyz?scope=startup", port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.startupProbe | nindent 12 }}
           readinessProbe:
-            httpGet: {path: "/readyz?scope=node", port: http}
+            httpGet: {path: "/readyz?scope=node", port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.readinessProbe | nindent 12 }}
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             {{- toYaml .Values.livenessProbe | nindent 12 }}
           lifecycle:
             preStop:
@@ -102,9 +126,16 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
+          # No subPath: the kubelet would not update the files when a Secret changes.
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: credentials, mountPath: /etc/ringcache, readOnly: true}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/ringcache-tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.auth.aclSecret }}
+            - {name: acl, mountPath: /etc/ringcache-acl, readOnly: true}
+            {{- end }}
       volumes:
         - name: credentials
           secret:
@@ -115,6 +146,20 @@ spec:
               {{- if .Values.auth.enabled }}
               - {key: password, path: password}
               {{- end }}
+        {{- with $tls }}
+        - name: tls
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+        {{- end }}
+        {{- with .Values.auth.aclSecret }}
+        - name: acl
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items: [{key: users.acl, path: users.acl}]
+        {{- end }}
         {{- if not .Values.volume.enabled }}
         - name: data
           emptyDir: {}

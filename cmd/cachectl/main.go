@@ -123,7 +123,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, tty bool)
 		tty:      tty,
 		terminal: screen,
 	}
-	if chosen.Selected().Name != "cert" { // it needs no node, and creates the files that RINGCACHE_CACERT may already name
+	if chosen.Selected().Name != "cert" { // it needs no node, and RINGCACHE_CACERT may not exist yet
 		u, err := g.target(stderr)
 		if err != nil {
 			return fail(stderr, exitUsage, err)

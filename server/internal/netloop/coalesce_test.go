@@ -2,6 +2,7 @@ package netloop
 
 import (
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +34,11 @@ func newCoalesceFixture(t *testing.T, n int) *coalesceFixture {
 
 // write appends text to connections with DirtySoon, after setting the remaining coalescing delay to pause.
 func (q *coalesceFixture) write(pause time.Duration, text string, to ...*Conn) {
+	// On the portable transport, the end of an earlier write would flush the new output.
+	eventually(q.t, "no write in flight", func() (idle bool) {
+		on(q.t, q.l, func() { idle = !slices.ContainsFunc(to, func(c *Conn) bool { return c.sock.inFlight() > 0 }) })
+		return idle
+	})
 	on(q.t, q.l, func() {
 		q.l.coalescer.until = q.l.Mono() + pause
 		for _, c := range to {

@@ -93,7 +93,7 @@ func TestUsersAreClusterWide(t *testing.T) {
 		expectAs(n, "app:app-pw", "EXISTS other", "NOPERM")
 	}
 	expectAs(a, "", "ACL LOG", "count:3")
-	awaitAs(a, "", "INFO stats", "acl_access_denied_key:3")
+	expectAs(a, "", "INFO stats", "acl_access_denied_key:1") // counts this node only
 	expectAs(b, "", "ACL LOG RESET", "OK")
 	expectAs(a, "", "ACL LOG", "[]")
 

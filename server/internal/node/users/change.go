@@ -51,10 +51,14 @@ func (s *Service) update(ctx context.Context, edit func(*section) error) error {
 	return err
 }
 
-// Users returns the users that this node goes by. While they are unknown, nobody has a right.
+// Users returns the users that this node goes by. While they are unknown, nobody has a right, except that
+// a node outside any cluster goes by its own settings: its metrics must show that it has not joined.
 func (s *Service) Users() *acl.Users {
 	if v := s.installed.Load(); v != nil {
 		return v.users
+	}
+	if s.opt.ClusterID() == "" {
+		return s.own
 	}
 	return acl.NewUsers()
 }

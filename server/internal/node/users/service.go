@@ -58,6 +58,7 @@ type Cluster struct {
 type Service struct {
 	opt     Options
 	cluster Cluster
+	own     *acl.Users // from the ACL file and requirepass at startup
 
 	file      atomic.Pointer[aclFile] // as last read or written; empty if the node has none
 	fileOps   sync.Mutex              // serializes ACL LOAD, ACL SAVE and applying the file
@@ -91,6 +92,7 @@ func Open(opt Options) (*Service, error) {
 		return nil, err
 	}
 	s.file.Store(file)
+	s.own = s.compile(&view{rules: file.rules, password: opt.Settings.Load().RequirePass}, nil)
 	if err := s.restore(); err != nil {
 		return nil, err
 	}

@@ -195,7 +195,10 @@ func TestRestart(t *testing.T) {
 			n.clusterID, n.cfg.Join = "", []string{"127.0.0.1:7000"}
 			must(n.c.t, n.start())
 			n.replay("unknown")
-			n.clusterID = "c"
+			outside := n.OpenTo("info")
+			if n.clusterID = "c"; !outside || n.OpenTo("info") {
+				n.c.t.Error("a joining node's own settings must apply to its metrics only until it finds its cluster")
+			}
 		}, "unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -24,7 +24,8 @@ func Anonymous() Identity { return Identity{User: DefaultUser} }
 
 // Access applies the ACL users to HTTP requests. Refusals go to the ACL log, under the client's address addr.
 type Access interface {
-	// Known is false until the node has the cluster's users. Meanwhile everything is refused.
+	// Known is false until the node has the cluster's users. Meanwhile the other methods refuse everything, or go by
+	// the settings of a node that has not found its cluster.
 	Known() bool
 	// HasUsers reports whether access is defined by ACL, and not just by requirepass.
 	HasUsers() bool

@@ -79,10 +79,6 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "host name not allowed: add it to --http-hosts", http.StatusForbidden)
 		return
 	}
-	if !rt.Access.Known() {
-		http.Error(w, ErrUsersUnknown.Error(), http.StatusServiceUnavailable)
-		return
-	}
 	id := Anonymous()
 	ok, wait := rt.Access.Valid(id), 0
 	if user, password, given := credentials(r); given && (!ok || rt.Access.HasUsers()) {
@@ -94,6 +90,8 @@ func (rt *Routes) metrics(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case wait > 0:
 		http.Error(w, "too many wrong passwords from this address: try again later", http.StatusTooManyRequests)
+	case !ok && !rt.Access.Known():
+		http.Error(w, ErrUsersUnknown.Error(), http.StatusServiceUnavailable)
 	case !ok:
 		w.Header().Set("WWW-Authenticate", `Basic realm="ringcache", charset="UTF-8"`)
 		http.Error(w, "authentication required: use basic authentication, or send the default user's password as a bearer token", http.StatusUnauthorized)

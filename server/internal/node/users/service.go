@@ -234,7 +234,7 @@ func (s *Service) install() {
 	}
 	v.users = s.compile(v, old)
 	s.installed.Store(v)
-	_ = s.cluster.Server.InstallUsers(context.Background(), v.users, v.clusterWide) // fails only if the server is closed
+	_ = s.cluster.Server.InstallUsers(context.Background(), v.users, v.clusterWide) // fails only at shutdown
 	if old == nil {
 		close(s.known)
 		if user := v.users.Default(); v.password != "" && (user.NoPass() || !user.CheckPassword(v.password)) {

@@ -52,43 +52,45 @@ type Snapshot struct {
 	MaxMemory      int64        // bytes, 0 = no limit
 	EvictionPolicy string
 
-	Connections                                uint64 // client connections accepted
-	RejectedConnections                        uint64 // client connections refused by maxclients
-	DeniedCommands, DeniedKeys, DeniedChannels uint64 // by ACL
-	DeniedLogins                               uint64
-	Commands                                   uint64 // commands executed on this node
-	OpsPerSec                                  int64
-	NetIn, NetOut                              uint64  // client traffic in bytes
-	InKBps, OutKBps                            float64 // recent client traffic in kB/s
-	ReplIn, ReplOut                            uint64  // replication traffic in bytes
-	Reads, Writes                              uint64  // read and write calls on client connections
-	Batches                                    uint64  // event loop iterations that did work
-	Forwarded                                  uint64  // requests forwarded to their primaries
-	Served                                     uint64  // requests that other nodes forwarded to this one
-	Held                                       uint64  // requests that had to wait until their slot was served
-	Expired, Evicted                           uint64  // keys removed by expiry, and by eviction
-	ExpiredFields                              uint64  // hash fields removed by expiry
-	OverLimitMilli                             int64   // milliseconds that memory was over MaxMemory
-	OverLimitNowMilli                          int64   // ms since memory last went over MaxMemory; 0 = within the limit
-	Hits, Misses                               uint64  // key lookups by read commands
-	EvictedClients                             uint64
-	DirtyKeys                                  uint64 // changes to the keyspace; never reset
-	UnexpectedErrors                           uint64 // unexpected_error_replies in INFO; not counted, so always 0
-	SyncFull                                   uint64 // slots sent to replicas by full sync
-	SyncPartial                                uint64 // replication streams resumed from their offset
-	Replication                                ReplicationStats
-	CPULimit                                   float64 // cores of the machine, or the container's limit
-	CPUSys, CPUUser                            float64
-	CPULoopSys                                 float64 // system CPU seconds of the event loops; not measured, so always 0
-	CPULoopUser                                float64
-	LeaseMilli                                 int64  // remaining lease time; 0 without a lease
-	LeasesLost                                 uint64 // times the lease expired before renewal; never reset
-	Term                                       uint64 // Raft term
-	BusSent, BusRecv                           uint64 // cluster bus messages; not counted, so always 0
-	Databases                                  [store.Databases]DatabaseStats
-	PerCommand                                 []CommandCount // by command index; nil leaves the INFO section empty
-	Latency                                    []Latencies    // by command index; not counted while latency-tracking is off
-	PerError                                   []ErrorCount
+	Connections         uint64 // client connections accepted
+	RejectedConnections uint64 // client connections refused by maxclients
+	DeniedCommands      uint64 // by ACL, like the next two
+	DeniedKeys          uint64
+	DeniedChannels      uint64
+	DeniedLogins        uint64
+	Commands            uint64 // commands executed on this node
+	OpsPerSec           int64
+	NetIn, NetOut       uint64  // client traffic in bytes
+	InKBps, OutKBps     float64 // recent client traffic in kB/s
+	ReplIn, ReplOut     uint64  // replication traffic in bytes
+	Reads, Writes       uint64  // read and write calls on client connections
+	Batches             uint64  // event loop iterations that did work
+	Forwarded           uint64  // requests forwarded to their primaries
+	Served              uint64  // requests that other nodes forwarded to this one
+	Held                uint64  // requests that had to wait until their slot was served
+	Expired, Evicted    uint64  // keys removed by expiry, and by eviction
+	ExpiredFields       uint64  // hash fields removed by expiry
+	OverLimitMilli      int64   // milliseconds that memory was over MaxMemory
+	OverLimitNowMilli   int64   // ms since memory last went over MaxMemory; 0 = within the limit
+	Hits, Misses        uint64  // key lookups by read commands
+	EvictedClients      uint64
+	DirtyKeys           uint64 // changes to the keyspace; never reset
+	UnexpectedErrors    uint64 // unexpected_error_replies in INFO; not counted, so always 0
+	SyncFull            uint64 // slots sent to replicas by full sync
+	SyncPartial         uint64 // replication streams resumed from their offset
+	Replication         ReplicationStats
+	CPULimit            float64 // cores of the machine, or the container's limit
+	CPUSys, CPUUser     float64
+	CPULoopSys          float64 // system CPU seconds of the event loops; not measured, so always 0
+	CPULoopUser         float64
+	LeaseMilli          int64  // remaining lease time; 0 without a lease
+	LeasesLost          uint64 // times the lease expired before renewal; never reset
+	Term                uint64 // Raft term
+	BusSent, BusRecv    uint64 // cluster bus messages; not counted, so always 0
+	Databases           [store.Databases]DatabaseStats
+	PerCommand          []CommandCount // by command index; nil leaves the INFO section empty
+	Latency             []Latencies    // by command index; not counted while latency-tracking is off
+	PerError            []ErrorCount
 }
 
 // DatabaseStats is one line of INFO keyspace: the keys that this node is primary of.

@@ -218,6 +218,16 @@ var eventFanOuts = []fanOut{
 
 var adminFanOuts = []fanOut{
 	{
+		commands: "acl|setuser acl|deluser acl|save", notInRedis: "each node has its own users, so each DELUSER counts one",
+		run: func(p *primaries) []any {
+			return []any{
+				p.each("ACL SETUSER fan on +get"), p.each("ACL USERS").count("fan"), p.each("ACL SAVE").codes(),
+				slices.Contains(p.each("ACL DELUSER fan"), any(int64(1))), p.each("ACL USERS").count("fan"),
+			}
+		},
+		want: "[" + allOK + " [1 1 1] " + allRefused + " true [0 0 0]]",
+	},
+	{
 		commands: "ping client|setname client|getname time lastsave memory|doctor",
 		run: func(p *primaries) []any {
 			return []any{

@@ -165,9 +165,7 @@ type Row struct {
 
 	Fn     Func                     // nil for containers, rows with only a PartFn, and commands that the session runs
 	SlowIf func(args [][]byte) bool // reports whether to treat this call as Slow
-	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
-	QueriesPeersIf func(args [][]byte, standalone bool) bool
-	Sub            []*Row
+	Sub    []*Row
 
 	Block
 	Effect
@@ -196,6 +194,8 @@ type Fanout struct {
 	// ApplyFn applies an AllPrimaries write as an effect on c.Slot alone, under its latch.
 	ApplyFn Func
 	Gather  func(c *Ctx, replies [][]byte) // for SplitGet: computes the reply from each key's raw GET reply
+	// QueriesPeersIf reports whether a call without the Admin flag may wait for other nodes. It may be nil.
+	QueriesPeersIf func(args [][]byte, standalone bool) bool
 }
 
 // Logging says how calls appear in logs.

@@ -165,7 +165,7 @@ func (p Parser) addSelector(u *User, rules string, known *Commands) error {
 		if err := s.apply(rule, known); err != nil {
 			return err
 		}
-		// In the canonical text, ')' would end the selector early. Redis strips quotes here, so it would match other keys.
+		// In the canonical text, ')' would end the selector early. Redis would strip the quotes.
 		if endsSelector(rule) || strings.ContainsAny(rule, `"'`) {
 			return errAmbiguous
 		}

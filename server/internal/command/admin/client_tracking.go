@@ -32,7 +32,7 @@ func trackingRows(flags command.Flag) []*command.Row {
 				command.TokenParam("optout", "OPTOUT").Opt(), command.TokenParam("noloop", "NOLOOP").Opt(),
 			},
 			SlowIf: redirects, Fn: needsTrackingConn(clientTracking),
-			QueriesPeersIf: func(args [][]byte, _ bool) bool { return redirects(args) },
+			Fanout: command.Fanout{QueriesPeersIf: func(args [][]byte, _ bool) bool { return redirects(args) }},
 		},
 		{
 			Name: "caching", Arity: 3, Flags: flags, Op: command.OpClientCaching, Since: "6.0.0", Complexity: "O(1)", Summary: "Opts the next command in to or out of tracking, in `OPTIN` or `OPTOUT` mode.",

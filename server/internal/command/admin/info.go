@@ -53,9 +53,9 @@ func infoRow() *command.Row {
 			"`--client-mode standalone`, the client port also reports cluster totals for keys, memory, clients and counters; " +
 			"see [clients](../clients.md#client-modes).",
 		Route: command.Local, Fn: info,
-		QueriesPeersIf: func(args [][]byte, standalone bool) bool {
+		Fanout: command.Fanout{QueriesPeersIf: func(args [][]byte, standalone bool) bool {
 			return infoQueriesPeers(args) || standalone && infoTotals(args)
-		},
+		}},
 	}
 }
 

@@ -32,12 +32,12 @@ func memoryRow() *command.Row {
 		{
 			Name: "stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Returns a breakdown of the node's memory usage.", Note: note,
-			Fn: memoryStats, QueriesPeersIf: ifStandalone,
+			Fn: memoryStats, Fanout: command.Fanout{QueriesPeersIf: ifStandalone},
 		},
 		{
 			Name: "doctor", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,
 			Summary: "Checks the node for memory problems.", Note: note,
-			Fn: memoryDoctor, QueriesPeersIf: ifStandalone,
+			Fn: memoryDoctor, Fanout: command.Fanout{QueriesPeersIf: ifStandalone},
 		},
 		{
 			Name: "malloc-stats", Arity: 2, Flags: command.Slow, Since: "4.0.0", Complexity: "O(1)", Tips: tips,

@@ -183,7 +183,7 @@ func compareCategories(p *aclPair) (names []string, arities map[string]int) {
 }
 
 // malformed matches the errors of a call that, if it is also forbidden, may get either error.
-var malformed = regexp.MustCompile(`^-ERR (wrong number|syntax error|Unbalanced|value is not an integer)`)
+var malformed = regexp.MustCompile(`^-ERR (wrong number|syntax error|Unbalanced|value is not an integer|The \w+ option is only supported|Missing GROUP|timeout is)`)
 
 // aclFields matches the categories, key flags and key positions in a reply to COMMAND INFO.
 var aclFields = regexp.MustCompile(`(?m)^(\+(@\w+|no_auth|RO|RW|OW|RM|access|update|insert|delete|not_key)|:-?\d+)\r`)

@@ -31,7 +31,7 @@ $ cannot 'ctl monitor' logs hotkeys 'key app:greeting' 'drain 7002'
 $ cannot 'cli operator' 'GET app:greeting' 'ACL SETUSER x' 'CONFIG SET timeout 0' MONITOR
 $ cannot 'ctl operator' 'key app:greeting' logs hotkeys
 $ can operator 'wait --timeout 2m' top slots 'rebalance --dry-run' 'remove --drain 7002'
-$ cli admin ACL SETUSER operator '%R~*'
+$ cli admin ACL SETUSER operator '%R~*' +get
 OK
 $ can operator logs advise hotkeys 'key app:greeting'
 $ cli node GET app:greeting

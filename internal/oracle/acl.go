@@ -1,6 +1,9 @@
 package oracle
 
-import "strings"
+import (
+	"strconv"
+	"strings"
+)
 
 // Rules returns random arguments for ACL SETUSER, which suit the keys and channels that g uses. names are commands,
 // subcommands and categories with their '@'. About one list in five is invalid. No rule disables the user.
@@ -11,15 +14,19 @@ func (g *Gen) Rules(names []string) []string {
 	}
 	rules = append(rules, g.selectorRules(names)...)
 	for g.oneIn(3) {
-		selector := "(" + strings.Join(g.selectorRules(names), " ") + g.pick(")", " )")
+		unique := " +select|" + strconv.Itoa(g.rnd.IntN(1<<30)) // unlike Redis, ringcache drops a repeated selector
+		selector := "(" + strings.Join(g.selectorRules(names), " ") + unique + g.pick(")", " )")
 		if g.oneIn(2) {
 			rules = append(rules, selector)
 		} else {
 			rules = append(rules, strings.Fields(selector)...)
 		}
 	}
+	if g.oneIn(50) {
+		rules = append(rules, "clearselectors", "()")
+	}
 	if g.oneIn(5) {
-		rules = append(rules, g.pick("clearselectors", "resetpass", ">q", "#"+strings.Repeat("ab", 32), "", "()", "(+get", "(on)", "+get)",
+		rules = append(rules, g.pick("clearselectors", "resetpass", ">q", "#"+strings.Repeat("ab", 32), "", "(+get", "(on)", "+get)",
 			"((+get))", "+nosuch", "-@nosuch", "+", "+get|", "-get|a", "+config|nosuch", "+config|get|a", "%~a", "%X~a", "~a b", "&a b", "nosuch"))
 	}
 	return rules

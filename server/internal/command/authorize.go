@@ -8,6 +8,16 @@ import (
 	"github.com/ringcache/ringcache/server/internal/push/broker"
 )
 
+// Authorization says what a call needs beyond the rights to its own command, keys and channels. Each field may be nil.
+type Authorization struct {
+	// RevealsKeys reports whether a call needs the right to read all keys.
+	RevealsKeys func(args [][]byte) bool
+	// AlsoNeeds returns the full name of another command that the user must be allowed to run, or "".
+	AlsoNeeds func(args [][]byte) string
+	// NeedsLease reports whether a Slow call is held, like a command on keys, while the node's users may be stale.
+	NeedsLease func(args [][]byte) bool
+}
+
 // Authorize returns why user may not make a call, or zero. A nil user has no rights. args must have at least the
 // row's minimum number of arguments.
 //
@@ -51,9 +61,9 @@ func authorize(user *acl.User, row *Row, args [][]byte, readsAnyKey bool) acl.De
 		}
 	case row.keyed == keyMany:
 		return authorizeKeys(user, row, &call)
-	case row.Has(Delegates):
-		if sibling := row.parent.subs.find(args[2]); sibling != nil && !user.Check(&call).Denied() {
-			call.Command = &sibling.rights.command
+	case row.AlsoNeeds != nil:
+		if other := r.byName[row.AlsoNeeds(args)]; other != nil && !user.Check(&call).Denied() {
+			call.Command, call.Args = other, nil
 		}
 	}
 	return user.Check(&call)
@@ -77,20 +87,22 @@ type rowRights struct {
 	firstKey    [1]int
 	first, rest acl.Access                  // for the first key, and for the others
 	flagsFor    func(args [][]byte) KeyFlag // overrides first in a row with one key
+	byName      map[string]*acl.Command     // all commands of the table
 }
 
 // indexRights prepares the rows for Authorize.
 func indexRights(rows []*Row) *acl.Commands {
-	commands := make([]*acl.Command, len(rows))
+	commands, byName := make([]*acl.Command, len(rows)), map[string]*acl.Command{}
 	for i, r := range rows {
 		rights := &rowRights{
 			command:  acl.Command{Name: r.fullName, Categories: r.deriveCategories(), NoAuth: r.Has(NoAuth)},
 			firstKey: [1]int{r.FirstKey},
+			byName:   byName,
 		}
 		if n := len(r.Specs); n > 0 {
 			rights.first, rights.rest, rights.flagsFor = r.Specs[0].Flags.access(), r.Specs[n-1].Flags.access(), r.Specs[0].FlagsFor
 		}
-		r.rights, commands[i] = rights, &rights.command
+		r.rights, commands[i], byName[r.fullName] = rights, &rights.command, &rights.command
 	}
 	return acl.NewCommands(commands, unimplemented)
 }

@@ -8,8 +8,8 @@ import "github.com/ringcache/ringcache/server/internal/command/acl"
 // A new field must also be added to the two wire encodings: request.Request.Header and request.CallerOf for forwarded
 // requests, [Queue.SetCaller] and [StepCaller] for the steps of a distributed transaction.
 type Caller struct {
-	// User is the client's user at admission. Rights are checked on the client's node, so only requests
-	// with scripts take it to another node. It is nil in other forwarded requests, and in transaction steps.
+	// User is the client's user at admission. Rights are checked on the client's node, so only scripts and
+	// blocking commands take it to another node. It is nil in other forwarded requests, and in transaction steps.
 	User *acl.User
 
 	DB      int   // selected database, 0..15

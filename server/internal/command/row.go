@@ -74,8 +74,6 @@ const (
 	// Management commands are those of cachectl. They spend their time waiting for other nodes, off the event loop, so
 	// the slow log and the latency monitor ignore them.
 	Management
-	// Delegates marks a subcommand that runs the sibling named by its first argument. A user needs the right to both.
-	Delegates
 	TimeoutMillis  // the timeout of a Blocking row is in milliseconds, not seconds
 	SysCmd         // COMMAND DOCS marks it as a system command
 	AlwaysNotifies // with StoresResult: emits its keyspace event even if the destination does not change
@@ -148,8 +146,7 @@ type Row struct {
 	ACL   []string // categories beyond those that the flags imply, without '@'
 	Tips  []string
 	Specs []KeySpec // for COMMAND; ACLs apply the first to the first key, the last to the others
-	// RevealsKeys reports whether a call needs the right to read all keys. It may be nil.
-	RevealsKeys func(args [][]byte) bool
+	Authorization
 
 	Group, Summary, Since, Complexity string
 	Params                            []Param // the syntax, for COMMAND DOCS and docs/reference/commands.md

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"github.com/ringcache/ringcache/server/internal/command/acl"
 )
@@ -24,44 +23,28 @@ func (s *Server) editSettings(edit func(*Settings)) *Settings {
 	}
 }
 
-// revokeWaitDivisor divides the node timeout to give how long InstallUsers waits for other nodes to cancel blocked
-// commands. An unreachable peer must not cost this node its lease.
-const revokeWaitDivisor = 8
-
 // InstallUsers replaces the node's users. clusterWide says that they are the cluster's, and not just derived from
 // requirepass. It returns when every loop goes by them, and has closed or rechecked its connections. It fails only
 // if ctx ends or the server closes. Calls must not overlap, nor be made on an event loop.
 func (s *Server) InstallUsers(ctx context.Context, users *acl.Users, clusterWide bool) error {
 	s.editSettings(func(set *Settings) { set.Access = Access{Users: users, ClusterUsers: clusterWide} })
-	revoking, err := s.anyLoop(ctx, func(l *loop) bool {
-		l.sessions.ApplyUsers()
-		return l.sessions.Revoking()
-	})
-	for began := time.Now(); revoking && time.Since(began) < s.proxy.Timeout/revokeWaitDivisor; {
-		time.Sleep(time.Millisecond)
-		revoking, err = s.anyLoop(ctx, func(l *loop) bool { return l.sessions.Revoking() })
-	}
-	return err
-}
-
-// anyLoop runs fn on every loop, even if ctx ends, and reports whether any call returned true. Unlike onLoops, it has
-// no timeout.
-func (s *Server) anyLoop(ctx context.Context, fn func(*loop) bool) (some bool, err error) {
-	results := make(chan bool, len(s.loops))
-	for _, l := range s.loops {
-		s.post(l.ev, func() { results <- fn(l) })
+	done := make(chan struct{}, len(s.loops))
+	for _, l := range s.loops { // not onLoops, which has a timeout
+		s.post(l.ev, func() {
+			l.sessions.ApplyUsers()
+			done <- struct{}{}
+		})
 	}
 	for range s.loops {
 		select {
-		case result := <-results:
-			some = some || result
+		case <-done:
 		case <-ctx.Done():
-			return false, ctx.Err()
+			return ctx.Err()
 		case <-s.ctx.Done():
-			return false, s.ctx.Err()
+			return s.ctx.Err()
 		}
 	}
-	return some, nil
+	return nil
 }
 
 func (n *node) Users() *acl.Users { return n.srv().Users() }

@@ -68,7 +68,7 @@ func (l *loop) batchStart() {
 	}
 	if regained := l.view.BeginBatch(); regained {
 		l.req.Wake = true
-		l.sessions.ConfirmLogins()
+		l.sessions.ConfirmUsers()
 	}
 	l.stats.BatchStart()
 	l.executor.BeginBatch()

@@ -88,8 +88,12 @@ func TestErrorsHidePasswords(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	p, half := testParser(), "~"+strings.Repeat("k", MaxTextBytes/2)
+	selectors := make([]string, MaxSelectors+1)
+	for i := range selectors {
+		selectors[i] = fmt.Sprintf("(~%d)", i)
+	}
 	for i, rules := range [][]string{
-		slices.Repeat([]string{"on"}, MaxRules+1), slices.Repeat([]string{"()"}, MaxSelectors+1),
+		slices.Repeat([]string{"on"}, MaxRules+1), selectors,
 		{half + "2"},
 		{"(~a) +get)"},
 		{`(~"a")`},

@@ -74,6 +74,7 @@ func (p Parser) apply(old *User, rules []string, known *Commands) (*User, error)
 			return nil, &ruleError{i, rule, err}
 		}
 	}
+	u.dropRepeatedSelectors()
 	if len(u.selectors)-1 > MaxSelectors || tooLarge(u.Text()) {
 		return nil, errTooLarge
 	}
@@ -86,6 +87,17 @@ func (p Parser) apply(old *User, rules []string, known *Commands) (*User, error)
 		u.unrestricted = u.unrestricted || s.unrestricted()
 	}
 	return &u, nil
+}
+
+// dropRepeatedSelectors keeps the first of equal selectors, because cluster clients send ACL SETUSER to every node.
+func (u *User) dropRepeatedSelectors() {
+	seen, kept := map[Rights]bool{}, u.selectors[:1]
+	for i, rights := range u.Rights()[1:] {
+		if !seen[rights] {
+			seen[rights], kept = true, append(kept, u.selectors[i+1])
+		}
+	}
+	u.selectors = kept
 }
 
 func tooLarge(rules ...string) bool {

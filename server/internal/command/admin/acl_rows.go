@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/ringcache/ringcache/server/internal/command"
 )
@@ -15,6 +16,7 @@ func aclRow() *command.Row {
 		perRule  = "O(N) for N rules"
 		channels = "Rules can restrict channels."
 	)
+	changesUsers := command.Authorization{NeedsLease: everyCall} // or a deleted user could recreate itself
 	username := command.StrParam("username")
 	everyNode := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 	return command.HelpSince(command.Container(&command.Row{
@@ -26,7 +28,7 @@ func aclRow() *command.Row {
 			Summary: "Returns all categories, or the commands of one.", Params: []command.Param{command.StrParam("category").Opt()},
 		},
 		{
-			Name: "deluser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perUser, Tips: everyNode, Fn: withStore(aclDelUser),
+			Name: "deluser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perUser, Tips: everyNode, Fn: withStore(aclDelUser), Authorization: changesUsers,
 			Summary: "Removes users, and disconnects their clients.", Params: []command.Param{username.Repeated()},
 			Logging: command.Logging{Action: command.LoggedAs("acl-deluser", 2)},
 		},
@@ -49,7 +51,7 @@ func aclRow() *command.Row {
 			Summary: "Returns each user as a line of an ACL file.",
 		},
 		{
-			Name: "load", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Fn: withStore(aclLoad),
+			Name: "load", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: perUser, Fn: withStore(aclLoad), Authorization: changesUsers,
 			Summary: "Replaces all users with those in this node's `aclfile`.", Logging: command.Logging{Action: command.LoggedAs("acl-load", 0)},
 		},
 		{
@@ -63,7 +65,7 @@ func aclRow() *command.Row {
 			Summary: "Writes all users to `aclfile`.", Logging: command.Logging{Action: command.LoggedAs("acl-save", 0)},
 		},
 		{
-			Name: "setuser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perRule, Tips: everyNode, Fn: withStore(aclSetUser),
+			Name: "setuser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: perRule, Tips: everyNode, Fn: withStore(aclSetUser), Authorization: changesUsers,
 			Summary: "Applies rules to a user, who is created if necessary.", Params: []command.Param{username, command.StrParam("rule").Opt().Repeated()},
 			History: [][2]string{{"6.2.0", channels}, {"7.0.0", "Rules can have selectors, and separate read and write patterns."}},
 			Logging: command.Logging{Action: setUserAction, Secret: secretFrom(2)},
@@ -77,6 +79,13 @@ func aclRow() *command.Row {
 			Fn: command.NeedsConn(func(c *command.Ctx) { c.Out.BulkString(c.Conn.User()) }),
 		},
 	}), "6.0.0")
+}
+
+func everyCall([][]byte) bool { return true }
+
+// setsRequirePass reports whether a CONFIG SET may change the default user.
+func setsRequirePass(args [][]byte) bool {
+	return slices.ContainsFunc(args, func(arg []byte) bool { return is(arg, "requirepass") })
 }
 
 // secretFrom marks the arguments from position first on as secret.

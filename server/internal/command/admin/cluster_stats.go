@@ -66,10 +66,10 @@ func slotStatsRow() *command.Row {
 func hotKeysRow() *command.Row {
 	return &command.Row{
 		Name: "hotkeys", Arity: -2, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.Extension,
-		RevealsKeys: func([][]byte) bool { return true },
-		Since:       "0.1.0",
-		Complexity:  "O(N*log(N)) for N sampled keys, typically a few hundred",
-		Tips:        []string{"nondeterministic_output"}, Summary: "Lists the most frequently accessed keys on this node.",
+		Authorization: command.Authorization{RevealsKeys: everyCall},
+		Since:         "0.1.0",
+		Complexity:    "O(N*log(N)) for N sampled keys, typically a few hundred",
+		Tips:          []string{"nondeterministic_output"}, Summary: "Lists the most frequently accessed keys on this node.",
 		Params: []command.Param{command.IntParam("count").WithToken("COUNT").Opt()},
 		Note: "`cachectl hotkeys` covers all nodes. Rates are sampled over about the last 10 s, and lie between `ops-per-sec` " +
 			"and `ops-per-sec` + `error`. Key names are truncated to 128 bytes; `length` is the full length.",

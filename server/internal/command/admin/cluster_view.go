@@ -8,7 +8,12 @@ import (
 func viewRow() *command.Row {
 	return &command.Row{
 		Name: "view", Arity: -3, Flags: command.Admin | command.NoScript | command.Stale | command.Slow | command.Management | command.ClusterWide | command.Extension,
-		Logging: command.Logging{Action: viewAction}, RevealsKeys: viewRevealsKeys,
+		Logging: command.Logging{Action: viewAction},
+		Authorization: command.Authorization{
+			RevealsKeys: viewRevealsKeys,
+			AlsoNeeds:   func(args [][]byte) string { return viewEquivalents[string(args[2])] },
+			NeedsLease:  func(args [][]byte) bool { return string(args[2]) == "key" },
+		},
 		Since: "0.2.0", Complexity: "O(N) for N nodes",
 		Tips: []string{"nondeterministic_output"}, Summary: "Returns monitoring data from all nodes as JSON, such as logs or resource usage.",
 		Params: []command.Param{command.StrParam("name"), command.StrParam("query").Opt()},
@@ -16,6 +21,9 @@ func viewRow() *command.Row {
 		Fn:     clusterView,
 	}
 }
+
+// viewEquivalents maps a view to the command that returns the same data.
+var viewEquivalents = map[string]string{"key": "get", "slowlog": "slowlog|get", "clients": "client|list"}
 
 // viewRevealsKeys lists the views without names or values of keys, so that a new view is restricted by default.
 func viewRevealsKeys(args [][]byte) bool {

@@ -95,6 +95,29 @@ func (e *Executor) block(r *request.Request, w *command.Waiter) {
 	if peer, ok := r.Sink.(request.Peer); ok && w.Resolved {
 		peer.Resolved(r.Tag, w.Row.AppendWithTimeout(nil, w.Args, w.Millis))
 	}
+	b.refuseIfRevoked() // the users may have changed while the request was in transit
+}
+
+// RefuseRevoked ends the blocked commands of peers that the current users forbid. The client's node cancels them too,
+// but it may be slow or partitioned, whereas this node serves nothing after a change until it has applied it.
+func (e *Executor) RefuseRevoked() {
+	for p := range e.req.Waits.All() {
+		if w, ok := p.(*Waiter); ok {
+			w.refuseIfRevoked()
+		}
+	}
+}
+
+func (w *Waiter) refuseIfRevoked() {
+	set := w.exec.view.Settings
+	// The client's node pops for a passive waiter, and needs a lease for that.
+	if w.Hops == 0 || w.User == nil || w.cmd.IsPassive() || !set.ClusterUsers {
+		return
+	}
+	name := w.User.Name()
+	if d := command.Authorize(set.Users.Get(name), w.cmd.Row, w.cmd.Args); d.Denied() && w.cmd.Cancel() {
+		w.reply(request.ErrorReply(d.Reply(name)))
+	}
 }
 
 // wakeupTTL is how long an element stays set aside for a passive waiter. A node silent for longer is probably down.

@@ -8,6 +8,7 @@ import (
 	"github.com/ringcache/ringcache/internal/feature"
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/ownership"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/netloop"
@@ -143,15 +144,15 @@ func (px *Proxy) UpdateStats() {
 	}
 }
 
-// userSize returns how many bytes r needs to name its user, so that the peer can check the calls of its scripts, or an
-// error reply. Naming begins before the cluster has users: otherwise a peer that learns of the first user sooner would
-// refuse this node's scripts.
+// userSize returns how many bytes r needs to name its user, or an error reply. The peer checks the calls of scripts,
+// and blocked commands when the users change. Naming begins before the cluster has users: otherwise a peer that learns
+// of the first user sooner would refuse this node's scripts.
 func (px *Proxy) userSize(r *request.Request) (size int, refusal string) {
-	switch {
-	case r.User == nil || !px.req.CallsScripts(r):
+	switch blocks := r.Row.Has(command.Blocking); {
+	case r.User == nil || !blocks && !px.req.CallsScripts(r):
 	case px.view.Settings.ClusterUsers || px.shared.Level() >= feature.Users:
 		return bus.UserSize(r.User.Name()), ""
-	case !r.User.Unrestricted():
+	case !blocks && !r.User.Unrestricted():
 		return 0, "ERR scripts of restricted users cannot be forwarded until all nodes are upgraded"
 	}
 	return 0, ""

@@ -15,6 +15,12 @@ func (rt *Router) AwaitsUsers() bool {
 	return true
 }
 
+// needsCurrentUsers reports whether r must not even begin while AwaitsUsers holds. Once it is split, or waits for the
+// leader on a worker, nothing checks its rights again.
+func needsCurrentUsers(r *request.Request) bool {
+	return r.Hops == 0 && (r.Row.Has(command.Write) || r.Row.NeedsLease != nil && r.Row.NeedsLease(r.Args))
+}
+
 // rejectRevoked fails a local client's held request if its user has lost a right that it needs, and reports whether it
 // did. A split write that may be partly applied is completed instead.
 func (rt *Router) rejectRevoked(r *request.Request) bool {

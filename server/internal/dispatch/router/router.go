@@ -157,6 +157,8 @@ func (rt *Router) dispatch(r *request.Request) request.Verdict {
 	case r.Row == nil || !r.Row.ArityOK(len(r.Args)):
 		request.Fail(r.Sink, r.Tag, rt.shared.Table.CheckError(r.Args))
 		return request.Finished
+	case !rt.view.Leased && needsCurrentUsers(r) && rt.AwaitsUsers():
+		return request.MustHold
 	case r.Part:
 		return rt.runPart(r)
 	case r.Row.Route == command.AllPrimaries:

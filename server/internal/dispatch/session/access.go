@@ -18,8 +18,8 @@ func (s *Session) access() access { return access{s} }
 
 // userChanges is what an event loop tracks about changes of the users.
 type userChanges struct {
-	revoked     []request.ID // blocked commands that the last change cancelled
-	unconfirmed bool         // a session may have flagUnconfirmed
+	withheld    map[*Session]withheldOutput // see withhold.go
+	unconfirmed bool                        // a session may have flagUnconfirmed
 }
 
 // blockingCommand is the blocking command that a session waits for.
@@ -79,11 +79,12 @@ func (a access) setUser(user *acl.User) {
 	a.s.caller.User, a.s.unrestricted = user, a.s.authed && user.Unrestricted()
 }
 
-// ConfirmLogins is called when the node gains a lease, which proves that its users are up to date.
+// ConfirmUsers is called when the node gains a lease, which proves that its users are up to date.
 //
 // As in Redis, a connection outlives the password that it logged in with. But a node without a lease may accept a
 // password whose removal was answered long ago. Such a login ends when the node learns of the removal.
-func (mgr *Manager) ConfirmLogins() {
+func (mgr *Manager) ConfirmUsers() {
+	mgr.releaseWithheld()
 	if mgr.unconfirmed {
 		mgr.unconfirmed = false
 		mgr.eachSession(func(s *Session) { s.setFlag(flagUnconfirmed, false) })
@@ -100,14 +101,10 @@ func keepsLogins(old, user *acl.User) bool {
 // ApplyUsers makes all sessions go by the users in the settings. It closes those that have lost their user or a
 // subscription, and cancels blocked commands that are now forbidden. Parked and held ones are checked when retried.
 func (mgr *Manager) ApplyUsers() {
-	mgr.view.Settings, mgr.revoked, mgr.req.Wake = mgr.shared.Settings.Load(), nil, true
+	mgr.view.Settings, mgr.req.Wake = mgr.shared.Settings.Load(), true
+	mgr.recheckWithheld()
 	mgr.eachSession(func(s *Session) { s.access().update() })
-}
-
-// Revoking reports whether a command that ApplyUsers cancelled may still be blocked on another node.
-func (mgr *Manager) Revoking() bool {
-	mgr.revoked = slices.DeleteFunc(mgr.revoked, func(id request.ID) bool { return mgr.req.Waits.Get(id) == nil })
-	return len(mgr.revoked) > 0
+	mgr.exec.RefuseRevoked()
 }
 
 func (a access) update() {
@@ -134,9 +131,6 @@ func (a access) disconnect() {
 	if s.serial && !s.subs.subscribed() && !s.monitor.active() && s.row != nil && (s.row.Has(command.Admin) || s.txn.inMulti() && !s.txn.multi.subscribes) {
 		s.finish()
 		return
-	}
-	if s.hasBlockedCommand() {
-		s.mgr.revoked = append(s.mgr.revoked, request.ID{Sink: s, Tag: s.waitTag})
 	}
 	s.closing = true
 	s.c.Close(errRevoked)
@@ -179,8 +173,8 @@ func (a access) endBlocking() {
 	}
 }
 
-// recheckBlocking cancels the session's blocking command if it is now forbidden. Redis waits until a key is ready, but
-// here that happens on the key's primary, which does not know the user.
+// recheckBlocking cancels the session's blocking command if it is now forbidden. The key's primary
+// does not depend on that cancel; see executor.Executor.RefuseRevoked.
 func (a access) recheckBlocking(before command.Caller) {
 	s := a.s
 	if s.details == nil || s.details.blocking.raw == nil || s.flags&flagRevoked != 0 {
@@ -190,7 +184,6 @@ func (a access) recheckBlocking(before command.Caller) {
 	if b.refusal = s.Recheck(before, b.raw); b.refusal != "" {
 		id := request.ID{Sink: s, Tag: b.tag}
 		s.setFlag(flagRevoked, true)
-		s.mgr.revoked = append(s.mgr.revoked, id)
 		s.mgr.router.Cancel(id, request.Unblocked)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // Admission.
 //
 // Every command of a client passes Session.check before monitors, tracking or the router see it, and again whenever it
-// is retried. Other nodes trust the result. Only the calls of scripts are checked where they run.
+// is retried. Other nodes trust the result. Only scripts and blocked commands are also checked where they run.
 
 // refusal says why a command must not run. The zero value admits it.
 type refusal struct {

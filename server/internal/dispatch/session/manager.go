@@ -73,6 +73,7 @@ const (
 
 // CheckSessions advances the sweep that enforces the idle timeout, AuthTimeout and the soft output limit.
 func (mgr *Manager) CheckSessions() {
+	mgr.expireWithheld()
 	now, w, n := mgr.loop.Now(), &mgr.sweep, &mgr.counters.Count
 	idleAfter := mgr.view.Settings.Timeout.Milliseconds()
 	w.at = mgr.loop.EachInRange(w.at, max(sweepSessions, mgr.loop.Conns()/sweepTicks), func(c *netloop.Conn) {

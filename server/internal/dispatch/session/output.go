@@ -144,7 +144,12 @@ func (o *output) BarrierOpened(end int64, lost error) {
 		s.c.Close(lost)
 	case s.closed:
 	case o.barriers > 0:
-		s.c.Release(end)
+		if w, ok := s.mgr.withheld[s]; ok {
+			s.c.Release(min(end, w.from))
+			s.c.Hold(w.from) // Release ends the hold if the first message is still queued
+		} else {
+			s.c.Release(end)
+		}
 	default:
 		s.c.Release(s.c.Produced())
 	}

@@ -13,7 +13,7 @@ import (
 // which may wait forever.
 
 // pushQueue delivers the pushes of a session, and keeps those that wait behind pending replies. It implements
-// pubsub.Client and tracking.Conn.
+// pubsub.Client.
 type pushQueue struct {
 	s     *Session
 	list  []push
@@ -35,21 +35,21 @@ func (q *pushQueue) Proto() int { return int(q.s.caller.Proto) }
 
 // Push sends a copy of p to the client.
 func (q *pushQueue) Push(p []byte) {
-	if q.push(p, nil) {
+	if q.admitMessage(); q.push(p, nil) {
 		q.s.c.Dirty()
 	}
 }
 
 // PushCoalesced is Push for fan-out. The write may be delayed briefly, to coalesce it with later ones.
 func (q *pushQueue) PushCoalesced(p []byte) {
-	if q.push(p, nil) {
+	if q.admitMessage(); q.push(p, nil) {
 		q.s.c.DirtySoon()
 	}
 }
 
 // PushLong is Push for a message that ends in a large string. head is copied; body is not, and must never change.
 func (q *pushQueue) PushLong(head, body []byte) {
-	if q.push(head, body) {
+	if q.admitMessage(); q.push(head, body) {
 		q.s.c.Dirty()
 	}
 }

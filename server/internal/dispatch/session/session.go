@@ -291,6 +291,7 @@ func (s *Session) Close(_ *netloop.Conn, err error) {
 		}
 	}
 	s.mgr.shared.clients.Add(-1)
+	delete(s.mgr.withheld, s)
 	s.dropAuthState()
 	s.txn.unwatch()
 	s.txn.endMulti()

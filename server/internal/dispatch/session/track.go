@@ -73,7 +73,7 @@ func (s *Session) Track(m *tracking.Mode) (err error) {
 		return errOldTracking
 	}
 	t := &s.subs.ensureState().tracker
-	if t.client, err = s.mgr.tracking.On(&s.pushes, t.client, *m); err == nil && s.txn.inMulti() {
+	if t.client, err = s.mgr.tracking.On(invalidations{&s.pushes}, t.client, *m); err == nil && s.txn.inMulti() {
 		c := t.client // reads in or just after this transaction may go untracked, so invalidate everything
 		s.mgr.tracking.AfterSync(func() { s.mgr.tracking.InvalidateAll(c) })
 	}
@@ -130,7 +130,7 @@ func (mgr *Manager) SetRedirectTarget(id uint64, from ring.NodeID) (found bool) 
 	mgr.eachSession(func(s *Session) {
 		if s.id == id {
 			found = true
-			mgr.tracking.AddTarget(&s.pushes, from)
+			mgr.tracking.AddTarget(invalidations{&s.pushes}, from)
 		}
 	})
 	return found
@@ -140,7 +140,8 @@ func (q *pushQueue) ID() uint64 { return q.s.id }
 
 func (q *pushQueue) Subscribes() bool { return q.s.subs.subscribed() }
 
-func (q *pushQueue) PushAhead(p []byte) {
+func (q invalidations) PushAhead(p []byte) {
+	q.closeIfWithheld()
 	s := q.s
 	if !s.c.Closed() && !s.closing && s.out.checkLimits(len(p)) {
 		s.mgr.counters.Count[stats.BytesOut] += int64(len(p))

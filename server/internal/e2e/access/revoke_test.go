@@ -48,7 +48,7 @@ func TestRevokedWhileBlocked(t *testing.T) {
 
 		nodetest.WaitForWaiters(t, nodes[0], 0)
 		one.Block(t, nodes[0], 1, "BLPOP "+kept+" 0")
-		setUsers(t, nodes)
+		setUsers(t, append([]*nodetest.Node{nd}, nodes...)) // a primary that knows first sends NOPERM before the close
 		admin.Want("RPUSH "+kept+" x", ":1|")
 		one.WantClosed()
 		many.WantClosed()
@@ -87,6 +87,8 @@ func TestHeldWithoutALease(t *testing.T) {
 	for _, line := range []string{
 		"SET " + k + " v", "MGET " + k + " " + key(2, "k"), "RENAME " + k + " " + key(2, "k"), "EVAL return 1 " + k,
 		"PUBLISH " + k + " x", "SUBSCRIBE " + k, "MONITOR", "KEYS *",
+		"MSET " + k + " v " + key(2, "k") + " v", "DEL " + k + " " + key(2, "k"), "FLUSHALL", "BLPOP " + k + " " + key(2, "k") + " 0",
+		"ACL SETUSER app +@all", "ACL DELUSER other", "ACL LOAD", "CONFIG SET timeout 0 RequirePass mine", "FUNCTION FLUSH", "CLUSTER VIEW key {}",
 	} {
 		c := login(t, nodes[0])
 		c.Send(nodetest.Cmd(line))

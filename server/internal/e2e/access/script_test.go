@@ -92,3 +92,25 @@ func TestScriptWithoutAKnownUser(t *testing.T) {
 	nodes[0].SetLevel(feature.Users - 1)
 	run("until all nodes are upgraded")
 }
+
+func TestFunctionTouchesAForbiddenKey(t *testing.T) {
+	nodes := nodetest.StartReplicated(t)
+	for _, nd := range nodes { // these nodes share no catalogue
+		admin := nd.Client(t)
+		admin.Send(nodetest.Encode("FUNCTION", "LOAD", "REPLACE", "#!lua name=l\n"+
+			"redis.register_function('short', function(KEYS) "+trespass+" end)\n"+
+			"redis.register_function('long', function(KEYS) "+spin+trespass+" end)\n"+
+			"redis.register_function{function_name='read', flags={'no-writes'}, callback=function() return redis.call('get', 'no') end}"))
+		admin.WantReply("$1|l|")
+	}
+	throughEach(t, nodes, func(t *testing.T, nd *nodetest.Node, admin *nodetest.Client) {
+		c, k := login(t, nd), key(0, "ok")
+		for _, line := range []string{"FCALL short 1 " + k, "FCALL short 2 " + k + " " + key(1, "ok"), "FCALL long 1 " + k, "FCALL_RO read 0", "FCALL_RO read 1 " + k} {
+			wantIn(t, c.Do(line), scriptNoKey)
+			wantIn(t, c.Multi(line), "*1|"+scriptNoKey)
+		}
+		c.Want("FCALL short 1 no", noKey)
+		admin.Want("GET "+k, "$1|6|")
+		admin.Want("DBSIZE", ":1|")
+	})
+}

@@ -151,13 +151,30 @@ func (c *Conn) login(ctx context.Context, o Options) error {
 		return nil
 	}
 	if _, err := c.Do(ctx, args...); err != nil {
-		// Strip the echoed arguments from an "unknown command" error: they include the password.
 		if refused := (*ServerError)(nil); errors.As(err, &refused) {
+			if auth && o.Password == "" && refused.Code() == "WRONGPASS" && c.needsNoLogin(ctx, user) {
+				return c.login(ctx, Options{Proto: o.Proto})
+			}
+			// Strip the echoed arguments from an "unknown command" error: they include the password.
 			refused.Text, _, _ = strings.Cut(refused.Text, ", with args beginning with")
 		}
 		return fmt.Errorf("authentication failed: %w", err)
 	}
 	return nil
+}
+
+// needsNoLogin reports whether the client's certificate has already logged it in as user, or the server has no named
+// users. There, a user name without a password is ignored, as it was before version 0.3.0.
+func (c *Conn) needsNoLogin(ctx context.Context, user string) bool {
+	current, err := c.Do(ctx, "ACL", "WHOAMI")
+	if refused := (*ServerError)(nil); errors.As(err, &refused) {
+		return strings.HasPrefix(refused.Text, "ERR unknown command")
+	}
+	if current.Str != "default" {
+		return current.Str == user
+	}
+	users, err := c.Do(ctx, "ACL", "USERS")
+	return err == nil && len(users.Elems) == 1
 }
 
 // Close closes the connection. It returns nil if the connection is already closed or broken.

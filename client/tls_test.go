@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,5 +44,22 @@ func TestTLS(t *testing.T) {
 	}
 	if _, err := Dial(ctx, plain, Options{User: "app"}); !errors.As(err, new(*ServerError)) {
 		t.Errorf("a user without its password must not become the default user: %v", err)
+	}
+}
+
+func TestUserNameIsIgnoredWithoutUsers(t *testing.T) {
+	for _, flags := range [][]string{nil, {"--rename-command", "ACL", "HIDDEN"}} { // nodes before 0.3.0 have no ACL
+		addr := testenv.RedisServer(t, flags...)
+		for _, proto := range []int{2, 3} {
+			conn, err := Dial(t.Context(), addr, Options{User: "app", Proto: proto})
+			must(t, err)
+			info, err := conn.Do(t.Context(), "CLIENT", "INFO")
+			if conn.Close(); !strings.Contains(info.Str, "resp="+strconv.Itoa(proto)) {
+				t.Errorf("RESP%d: %q, %v", proto, info.Str, err)
+			}
+		}
+		if _, err := Dial(t.Context(), addr, Options{User: "app", Password: "p"}); err == nil {
+			t.Error("a wrong password was ignored")
+		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringcache/ringcache/client"
 	"github.com/ringcache/ringcache/internal/testenv"
+	"github.com/ringcache/ringcache/internal/tlsconf"
 )
 
 func openCache(t testing.TB, o client.CacheOptions, addr string) *client.Cache {
@@ -48,14 +49,15 @@ type cacheUsers struct {
 }
 
 // startCacheUsers gives both caches one address only, so they have to learn the others.
-func startCacheUsers(t *testing.T, via *Node, prefix string) *cacheUsers {
+func startCacheUsers(t *testing.T, via *Node, o client.CacheOptions, prefix string) *cacheUsers {
 	u := &cacheUsers{t: t, truth: map[string]*atomic.Int64{}}
-	u.writer = openCache(t, client.CacheOptions{}, via.Addr())
-	u.reader = openCache(t, client.CacheOptions{Hooks: client.Hooks{Read: func(_ string, from client.Source) {
+	u.writer = openCache(t, o, via.Addr())
+	o.Hooks.Read = func(_ string, from client.Source) {
 		if from == client.FromLocal {
 			u.local.Add(1)
 		}
-	}}}, via.Addr())
+	}
+	u.reader = openCache(t, o, via.Addr())
 	u.ctx, u.stop = context.WithCancel(t.Context())
 	t.Cleanup(func() { u.stop(); u.running.Wait() })
 	for i := range 8 {
@@ -159,7 +161,27 @@ func TestCacheOutlivesNodes(t *testing.T) {
 	checkOnly(t)
 	skipUnderRace(t)
 	parallel(t)
-	c := Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}})
+	outliveNodes(t, Start(t, Options{Args: []string{"--node-timeout", FailoverTimeout}}), client.CacheOptions{}, testenv.Iterations(9, 3))
+}
+
+// The same holds over TLS, for the user of docs/security.md, who logs in by certificate.
+func TestCacheOutlivesTLSNodes(t *testing.T) {
+	checkOnly(t)
+	skipUnderRace(t)
+	parallel(t)
+	certs := testenv.NewCerts(t)
+	c := Start(t, Options{TLS: certs, Args: []string{"--node-timeout", FailoverTimeout, "--tls-cluster", "yes", "--tls-auth-clients-user", "CN"}})
+	mustDo(t, c.Nodes[0].Client(), "acl", "setuser", "app", "on", "~app:*", "+@all", "-@dangerous", "+cluster|status",
+		"~ringcache:{*}:lock:app:*", "~ringcache:{*}:stale:app:*", "~ringcache:{*}:done:*")
+	_, cert, key := certs.Issue(t, tlsconf.Request{Name: "app"})
+	config, err := tlsconf.Client(tlsconf.ClientOptions{CAFile: certs.CAFile, CertFile: cert, KeyFile: key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	outliveNodes(t, c, client.CacheOptions{User: "app", TLSConfig: config}, testenv.Iterations(9, 1))
+}
+
+func outliveNodes(t *testing.T, c *Cluster, o client.CacheOptions, rounds int) {
 	faults := []struct {
 		name       string
 		begin, end func(*Node)
@@ -169,9 +191,9 @@ func TestCacheOutlivesNodes(t *testing.T) {
 		{"stop", (*Node).Stop, func(n *Node) { n.Start() }},
 	}
 	c.WaitHealthy()
-	for round := range testenv.Iterations(9, 3) {
+	for round := range rounds {
 		fault, victim := faults[round%3], c.Nodes[(round+round/3)%3]
-		u := startCacheUsers(t, victim, fmt.Sprint(round))
+		u := startCacheUsers(t, victim, o, fmt.Sprint("app:", round))
 		u.awaitFlowing()
 		fault.begin(victim)
 		u.awaitFlowing()

@@ -94,9 +94,12 @@ func (c *Config) changeClusterSecrets(secrets []string) error {
 	return c.setClusterSecrets(secrets)
 }
 
-// SharesSecret reports whether nodes with the two lists of ClusterSecrets can connect.
-func SharesSecret(a, b []string) bool {
-	return slices.ContainsFunc(a, func(secret string) bool { return slices.Contains(b, secret) })
+// checkKeepsPeers fails unless secrets includes one of the current ones.
+func (c *Config) checkKeepsPeers(secrets []string) error {
+	if !slices.ContainsFunc(c.ClusterSecrets(), func(secret string) bool { return slices.Contains(secrets, secret) }) {
+		return fmt.Errorf("the node would lose its peers: the file must list the current secret too, or the line %s if the node has no secret", NoSecretLine)
+	}
+	return nil
 }
 
 // switchSecretFile loads the file that CONFIG SET has named. It must contain a current secret, so that a client can
@@ -108,8 +111,8 @@ func (c *Config) switchSecretFile() (err error) {
 			return err
 		}
 	}
-	if !SharesSecret(secrets, c.ClusterSecrets()) {
-		return fmt.Errorf("the node would lose its peers: the file must list the current secret too, or %s if there is none", NoSecretLine)
+	if err := c.checkKeepsPeers(secrets); err != nil {
+		return err
 	}
 	return c.changeClusterSecrets(secrets)
 }
@@ -133,8 +136,9 @@ func (c *Config) RereadClusterSecrets() ([]string, error) {
 	return readClusterSecrets(c.ClusterSecretFile)
 }
 
-// SetClusterSecrets publishes secrets that were read from path, unless CONFIG SET has named another file since.
-func (st *Store) SetClusterSecrets(path string, secrets []string) error {
+// SetClusterSecrets publishes secrets that were read from path, unless CONFIG SET has named another file since. A
+// serving node must keep one of its secrets. A node that still waits to join has no peers to lose.
+func (st *Store) SetClusterSecrets(path string, secrets []string, serving bool) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	old := st.cur.Load()
@@ -143,6 +147,9 @@ func (st *Store) SetClusterSecrets(path string, secrets []string) error {
 	}
 	now := *old
 	if err := now.changeClusterSecrets(secrets); err != nil {
+		return err
+	}
+	if err := old.checkKeepsPeers(secrets); err != nil && serving {
 		return err
 	}
 	st.publish(old, &now)

@@ -70,7 +70,7 @@ func TestReloadCannotOpenAProtectedBus(t *testing.T) {
 	write(t, path, "old")
 	st := NewStore(parse(t, "--bind", "0.0.0.0", "--cluster-secret-file", path))
 	for _, secrets := range [][]string{{"old", ""}, {NoSecretLine}} {
-		if err := st.SetClusterSecrets(path, secrets); err == nil || st.Load().ClusterSecret != "old" {
+		if err := st.SetClusterSecrets(path, secrets, false); err == nil || st.Load().ClusterSecret != "old" {
 			t.Errorf("%q was accepted", secrets)
 		}
 	}

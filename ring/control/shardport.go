@@ -54,6 +54,16 @@ func (p TLSPorts) valid() bool {
 	return (p.Port == 0 || validPort(p.Port)) && (p.ShardPort == 0 || validPort(p.ShardPort))
 }
 
+// TLSPortOf returns the TLS port that the node of a data directory has last advertised, or 0 if none is known.
+func TLSPortOf(path string) int {
+	var node nodeState
+	var ports map[ring.NodeID]TLSPorts
+	d := &Dir{path: path}
+	_, _ = d.read(nodeFile, &node)
+	_, _ = d.read(tlsPortsFile, &ports)
+	return ports[node.ID].Port
+}
+
 // shardPorts persists all nodes' shard ports, TLS ports and hostnames, so that a starting node can advertise them
 // before it reaches the leader. Some clients ask only once.
 type shardPorts struct {

@@ -100,7 +100,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 		return err
 	}
 	defer stopReloading()
-	dir, err := control.OpenDir(cfg.DataDir())
+	dir, err := openDataDir(log, &cfg)
 	if err != nil {
 		return err
 	}
@@ -263,6 +263,7 @@ func runNode(ctx, aborted context.Context, o *Options, handler *nodeLog) error {
 	defer stopMonitoring()
 	admitted := err == nil && ctl.AwaitAdmission(ctx) // if false, shutdown.await returns the reason
 	if admitted {
+		security.serving.Store(true)
 		awaitUsers(ctx, access, cfg.NodeTimeout.Std())
 		err = clients.serve(ctx, s, settings, log.With("loops", o.Loops, "version", o.Version))
 	}

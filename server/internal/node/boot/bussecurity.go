@@ -39,6 +39,7 @@ type busSecurity struct {
 	log      *slog.Logger
 	guard    *bus.Guard
 
+	serving  atomic.Bool                      // the node has been admitted, so a reload must not partition it
 	labelKey atomic.Pointer[ring.HashKey]     // nil until the node has a map
 	state    atomic.Pointer[control.BusState] // published after the policy is enforced
 	fileErr  atomic.Pointer[string]           // why the secret file is not in use, or ""
@@ -91,7 +92,7 @@ func (b *busSecurity) pollFile() {
 			return
 		}
 		if err == nil {
-			err = b.settings.SetClusterSecrets(cfg.ClusterSecretFile, b.lastRead)
+			err = b.settings.SetClusterSecrets(cfg.ClusterSecretFile, b.lastRead, b.serving.Load())
 		}
 	}
 	text := ""
@@ -120,9 +121,6 @@ func (b *busSecurity) apply() {
 		b.mu.policy = p
 		if closed := b.guard.Set(p); closed > 0 || newSecrets {
 			b.log.Info("the cluster bus has new credentials", "secrets", len(p.Secrets), "tls_cluster", cfg.BusTLS(), "closed_connections", closed)
-		}
-		if !config.SharesSecret(p.Secrets, before.Secrets) {
-			b.log.Warn("the cluster secret was replaced in one step: this node cannot reach the nodes that lack the new one; list both secrets until all have it")
 		}
 		state = control.BusState{TLS: cfg.BusTLS()}
 		if p.TLS != bus.TLSOff {

@@ -15,7 +15,7 @@ import (
 
 func TestSecretFileIsReloaded(t *testing.T) {
 	cfg := config.Default()
-	cfg.ClusterSecret, cfg.ClusterSecretFile = "old", filepath.Join(t.TempDir(), "secret")
+	cfg.ClusterSecret, cfg.ClusterSecretFile = "stale", filepath.Join(t.TempDir(), "secret")
 	certs, err := tlsconf.NewSource(tlsconf.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -29,6 +29,9 @@ func TestSecretFileIsReloaded(t *testing.T) {
 		want  string
 		bad   bool
 	}{
+		{"old", 2, "old", false},    // corrected before the node serves
+		{"hunter2", 3, "old", true}, // would partition the node
+		{"old", 2, "old", false},
 		{"old\nhun", 1, "old", false}, // half-written
 		{"old\nhunter2\n", 2, "old hunter2", false},
 		{"", 3, "old hunter2", true},
@@ -48,12 +51,13 @@ func TestSecretFileIsReloaded(t *testing.T) {
 			b.pollFile()
 			b.apply()
 		}
+		b.serving.Store(true)
 		got := strings.Join(bus.Identity{Guard: b.guard}.Policy().Secrets, " ")
 		if state := b.state.Load(); got != step.want || (state.Error != "") != step.bad {
 			t.Errorf("%q: got %q, %+v", step.file, got, state)
 		}
 	}
-	if text := log.String(); strings.Count(text, "WARN") != 4 || strings.Contains(text, "hunter2") {
+	if text := log.String(); strings.Count(text, "WARN") != 5 || strings.Contains(text, "hunter2") {
 		t.Errorf("want one warning for each bad file, and no secret:\n%s", text)
 	}
 }

@@ -61,9 +61,6 @@ func awaitClientPorts(ctx context.Context, log *slog.Logger, cfg *config.Config,
 		}
 		p.shard.Store(newShardPort(log, own, dir, self, p.isTLS))
 	}
-	if cfg.Dir == "" && cfg.Port != 0 && cfg.TLSPort != 0 {
-		log.Warn("the data directory is named after --port: set --dir before you restart with --port 0, or the node loses its identity", "dir", cfg.DataDir())
-	}
 	return c, nil
 }
 

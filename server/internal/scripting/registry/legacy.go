@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ import (
 // legacyState is the state of the protocol of 0.2.0.
 type legacyState struct {
 	synced    atomic.Int64 // clock.Mono start time of the last successful legacySync, or 0
+	compareAt atomic.Int64 // clock.Mono time at which antiEntropy is due
 	migrating atomic.Bool
 
 	sync.Mutex // serializes changes on the coordinator
@@ -120,6 +122,31 @@ func (reg *Registry) legacySync(ctx context.Context) bool {
 	reg.legacy.synced.Store(int64(began))
 	reg.opt.Wake()
 	return true
+}
+
+const antiEntropyInterval = 5 * time.Second
+
+// antiEntropy periodically asks a random peer for newer libraries while old nodes remain. A node can miss a change
+// without losing its lease, if only the coordinator cannot reach it or does not know it yet.
+func (reg *Registry) antiEntropy() {
+	if !reg.isLegacy() || reg.opt.Catalog != nil && reg.opt.Catalog.Available() {
+		return
+	}
+	due, now := reg.legacy.compareAt.Load(), clock.Mono()
+	if int64(now) < due || !reg.legacy.compareAt.CompareAndSwap(due, int64(now+antiEntropyInterval)) {
+		return
+	}
+	reg.opt.Go(func() {
+		nodes := reg.opt.Cluster.Others()
+		if len(nodes) == 0 {
+			return
+		}
+		ctx, cancel := context.WithTimeout(reg.opt.Context, antiEntropyInterval)
+		defer cancel()
+		if a, err := reg.opt.Cluster.Call(ctx, nodes[rand.IntN(len(nodes))], &Request{Newer: &reg.Functions().legacy}); err == nil {
+			reg.legacyInstall(a.Functions) // not a.Flushes: a missed SCRIPT FLUSH is harmless, but a late one is not
+		}
+	})
 }
 
 func (reg *Registry) legacyReady(lost time.Duration) bool {

@@ -130,6 +130,8 @@ func (reg *Registry) LeaseRenewed(until time.Duration) {
 	}
 	if reg.opt.Cluster != nil && reg.behind.Load() {
 		reg.catchUp()
+	} else {
+		reg.antiEntropy()
 	}
 	reg.migrate()
 }

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -43,6 +44,28 @@ func TestBrokenCall(t *testing.T) {
 	digest, _ := b.Load([]byte("return 1"))
 	if a.Flush(); b.Script([]byte(digest)) != nil {
 		t.Error("b has missed a flush")
+	}
+}
+
+// TestAntiEntropy: in a mixed cluster, a node that has missed a change without losing its lease gets the libraries. It
+// does not get a missed SCRIPT FLUSH, which would drop newer scripts.
+func TestAntiEntropy(t *testing.T) {
+	s := newNodes(t, "a", "b")
+	s.useCatalog().mixed = true
+	a, b := s.list["a"], s.list["b"]
+	b.opt.Go = func(f func()) { f() }
+	b.catchUp()
+	s.down["b"] = true
+	mustChange(t, a, adding("f"))
+	s.down["a"], s.down["b"] = true, false
+	a.flush(1)
+	digest, _ := b.Load([]byte("return 1"))
+	s.down["a"] = false
+	if b.LeaseRenewed(math.MaxInt64); names(b) != "f" {
+		t.Errorf("got the libraries %q", names(b))
+	}
+	if b.Script([]byte(digest)) == nil {
+		t.Error("the script is gone")
 	}
 }
 

@@ -152,6 +152,9 @@ func (st *Store) SetClusterSecrets(path string, secrets []string, serving bool) 
 	if err := old.checkKeepsPeers(secrets); err != nil && serving {
 		return err
 	}
+	if err := st.applySteps(old, &now, []string{"cluster-secret-file"}); err != nil {
+		return err
+	}
 	st.publish(old, &now)
 	return nil
 }

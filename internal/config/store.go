@@ -64,11 +64,7 @@ func (st *Store) BeforeSet(fn func(now *Config, names []string) error) {
 }
 
 // applySteps runs the BeforeSet functions. The caller must hold st.mu.
-func (st *Store) applySteps(old, now *Config, chosen []*setting) error {
-	names := make([]string, len(chosen))
-	for i, s := range chosen {
-		names[i] = s.name
-	}
+func (st *Store) applySteps(old, now *Config, names []string) error {
 	for i, step := range st.steps {
 		err := step(now, names)
 		if err == nil {
@@ -79,7 +75,7 @@ func (st *Store) applySteps(old, now *Config, chosen []*setting) error {
 				err = fmt.Errorf("%w; the rollback failed too: %w", err, failed)
 			}
 		}
-		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
+		return err
 	}
 	return nil
 }
@@ -135,8 +131,12 @@ func (st *Store) Set(pairs [][2]string) error {
 	if err != nil {
 		return err
 	}
-	if err := st.applySteps(old, now, chosen); err != nil {
-		return err
+	names := make([]string, len(chosen))
+	for i, s := range chosen {
+		names[i] = s.name
+	}
+	if err := st.applySteps(old, now, names); err != nil {
+		return setError(names[0], strings.Join(strings.Fields(err.Error()), " "))
 	}
 	now.Notes = now.noEffectNotes(st.markNoted(chosen))
 	st.publish(old, now)

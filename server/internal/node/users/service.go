@@ -97,10 +97,21 @@ func Open(opt Options) (*Service, error) {
 		return nil, err
 	}
 	s.state.Store(s.saved)
-	if opt.Settings.Load().BusExposed() && (len(file.rules) > 0 || s.saved != nil && len(s.saved.rules) > 0) {
+	if opt.Settings.Load().BusExposed() && s.needsSecret() {
 		return nil, ErrNeedsSecret
 	}
+	opt.Settings.BeforeSet(func(now *config.Config, _ []string) error {
+		if now.BusExposed() && !opt.Settings.Load().BusExposed() && s.needsSecret() {
+			return ErrNeedsSecret
+		}
+		return nil
+	})
 	return s, nil
+}
+
+func (s *Service) needsSecret() bool {
+	st := s.state.Load()
+	return len(s.file.Load().rules) > 0 || st != nil && len(st.rules) > 0
 }
 
 func (s *Service) statePath() string {
@@ -179,14 +190,11 @@ func (s *Service) confirm(snap control.Snapshot) {
 	s.state.Store(next)
 	s.install()
 	if err := s.save(); err != nil {
-		if next.version > 0 {
-			err = errors.Join(err, s.invalidate())
-		}
-		s.opt.Log.Error("cannot store the users; until a retry succeeds, a restart of this node needs a quorum", "err", err)
+		s.opt.Log.Error("cannot store the users; until a retry succeeds, restart this node only while it can reach a quorum", "err", err)
 	}
 }
 
-// save brings the state file up to date.
+// save brings the state file up to date, or else empties it, so that a restart does not use outdated users.
 func (s *Service) save() error {
 	s.saving.Lock()
 	defer s.saving.Unlock()
@@ -197,20 +205,13 @@ func (s *Service) save() error {
 	err := replaceFile(s.statePath(), st.encode())
 	if err == nil {
 		s.saved = st
+	} else if st.version > 0 {
+		s.saved, err = nil, errors.Join(err, markUnknown(s.statePath()))
 	}
 	return err
 }
 
-// invalidate keeps a restart from using an outdated state file.
-func (s *Service) invalidate() error {
-	s.saving.Lock()
-	defer s.saving.Unlock()
-	s.saved = nil
-	return markUnknown(s.statePath())
-}
-
-// withFileDefault returns a copy of rules. If they lack the default user, it has that of the ACL file, so that a node
-// is never more open than both its file and the cluster say.
+// withFileDefault returns a copy of rules. If they lack the default user, it has that of the ACL file.
 func (s *Service) withFileDefault(rules ruleSet) ruleSet {
 	all := ruleSet{}
 	if text, ok := s.file.Load().rules[acl.DefaultName]; ok {

@@ -189,7 +189,7 @@ func TestRestart(t *testing.T) {
 		"newer format": {func(n *testNode) {
 			n.write(n.statePath(), strings.Replace(n.saved.encode(), " 1 ", " 2 ", 1))
 		}, "unknown"},
-		"failed write": {func(n *testNode) { must(n.c.t, n.invalidate()) }, "unknown"},
+		"failed write": {func(n *testNode) { must(n.c.t, markUnknown(n.statePath())) }, "unknown"},
 		"crash while joining": {func(n *testNode) {
 			must(n.c.t, os.Remove(n.statePath()))
 			n.clusterID, n.cfg.Join = "", []string{"127.0.0.1:7000"}
@@ -300,6 +300,25 @@ func TestUsersNeedASecret(t *testing.T) {
 	if err := n.start(); !errors.Is(err, ErrNeedsSecret) {
 		t.Errorf("starting with stored users: %v", err)
 	}
+}
+
+func TestSecretStaysWhileUsersExist(t *testing.T) {
+	n := newCluster(t, 1, "").nodes[0]
+	path := filepath.Join(n.cfg.Dir, "secret")
+	n.cfg.Bind, n.cfg.ProtectedMode, n.cfg.ClusterSecret, n.cfg.ClusterSecretFile = []string{"*"}, config.No, "old", path
+	n.restartWith("")
+	settings := n.opt.Settings
+	reload := func(secrets ...string) error { return settings.SetClusterSecrets(path, secrets, true) }
+	must(t, reload("old", ""))
+	must(t, reload("old"))
+	n.set("a", "on")
+	n.write(path+"2", "old\nnone\n")
+	for i, err := range []error{reload("old", ""), settings.Set([][2]string{{"cluster-secret-file", path + "2"}})} {
+		if err == nil || !strings.Contains(err.Error(), ErrNeedsSecret.Error()) || settings.Load().BusExposed() {
+			t.Errorf("attempt %d to open the bus: %v", i, err)
+		}
+	}
+	must(t, reload("new", "old"))
 }
 
 func TestUnprotected(t *testing.T) {

@@ -77,7 +77,7 @@ func decodeState(text string) (*state, error) {
 func markUnknown(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return err
+		return errors.Join(err, os.Truncate(path, 0)) // not durable, but needs no file descriptor
 	}
 	return errors.Join(f.Sync(), f.Close(), syncDir(filepath.Dir(path)))
 }

@@ -44,7 +44,7 @@ func measureLarge(ctx context.Context, o *largeOptions, dir string, k largeCase,
 	if k.through == throughOther {
 		to = nodes[len(nodes)-1]
 	}
-	t := s.trafficToAllNodes(d, o.conns, 50)
+	t := s.trafficToAllNodes(d, o.conns)
 	t.Rate = o.rate
 	l, err := load.Start(ctx, t)
 	if err != nil {

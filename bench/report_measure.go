@@ -128,7 +128,7 @@ func (o *reportOptions) measureFailover(ctx context.Context, s *subject, r *resu
 	if err := o.prepare(ctx, s, &unpipelined[0]); err != nil {
 		return err
 	}
-	t := s.trafficToAllNodes(o.dataset(failoverPoint.size), failoverPoint.clients, 50)
+	t := s.trafficToAllNodes(o.dataset(failoverPoint.size), failoverPoint.clients)
 	t.Addrs, t.Rate = t.Addrs[1:2], failoverRate
 	l, err := load.Start(ctx, t)
 	if err != nil {

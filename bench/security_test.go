@@ -34,7 +34,7 @@ func TestSecureSubject(t *testing.T) {
 				return err
 			}
 		}
-		traffic := s.trafficToAllNodes(o.dataset(size), 2, 50)
+		traffic := s.trafficToAllNodes(o.dataset(size), 2)
 		traffic.Rate = 1000
 		request, enough := traffic.Request, make(chan struct{})
 		traffic.Request = func(b []byte, i uint64) []byte {

@@ -169,7 +169,7 @@ func measureSync(ctx context.Context, o *syncOptions, dir, name string) (*syncRe
 	if err := s.fillAll(ctx, &d); err != nil {
 		return nil, err
 	}
-	t := s.trafficToAllNodes(&d, o.conns, 50)
+	t := s.trafficToAllNodes(&d, o.conns)
 	t.Rate = o.rate
 	l, err := load.Start(ctx, t)
 	if err != nil {

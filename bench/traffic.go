@@ -50,9 +50,9 @@ func (s *subject) traffic(ctx context.Context, d *dataset, conns int, setPercent
 	return o, err
 }
 
-// trafficToAllNodes returns a load whose connections are spread over all nodes and request any key.
-func (s *subject) trafficToAllNodes(d *dataset, conns int, setPercent uint64) load.Options {
-	o := s.requests(d, conns, setPercent, func(_, r uint64) uint64 { return r % d.keys })
+// trafficToAllNodes returns a load of 50% SETs whose connections are spread over all nodes and request any key.
+func (s *subject) trafficToAllNodes(d *dataset, conns int) load.Options {
+	o := s.requests(d, conns, 50, func(_, r uint64) uint64 { return r % d.keys })
 	o.Addrs = nil
 	for _, port := range s.ports {
 		o.Addrs = append(o.Addrs, addr(s.loadPort(port)))

@@ -52,7 +52,7 @@ func TestTLSPorts(t *testing.T) {
 	advertises := func(cl *redis.Client, want int) {
 		t.Helper()
 		clustertest.Eventually(t, time.Minute, fmt.Sprint("port ", want, " in CLUSTER SLOTS"), func() bool {
-			slots := cl.ClusterSlots(ctx).Val()
+			slots := cl.ClusterSlots(ctx).Val() //nolint:staticcheck // CLUSTER SLOTS is the command under test
 			return len(slots) > 0 && int(ports.Of(slots[0].Nodes[0].Addr)) == want
 		})
 		wantText(t, cl.ClusterNodes(ctx), fmt.Sprintf(":%d@%d", want, port+config.BusPortOffset))

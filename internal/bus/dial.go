@@ -53,7 +53,8 @@ func (d *dialing) attempt(ctx context.Context, cred credential, useTLS bool) (ne
 		return nil, Peer{}, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
-	nc, p := socket, Peer{}
+	nc := socket
+	var p Peer
 	if useTLS {
 		c := tlsconn.Client(socket, d.policy.Client)
 		nc = c

@@ -27,6 +27,12 @@ func Authorize(user *acl.User, row *Row, args [][]byte) acl.Denial {
 	return authorize(user, row, args, row.RevealsKeys != nil && row.RevealsKeys(args))
 }
 
+// PlainlyAllowed is a shortcut for single-key commands: if it returns true, [Authorize] allows the call.
+func PlainlyAllowed(user *acl.User, row *Row, args [][]byte) bool {
+	r := row.rights
+	return user != nil && r != nil && r.plain && user.RootAllows(&r.command, args[row.FirstKey], r.firstAccess(args))
+}
+
 // MayReadAnyKey reports whether one selector of user allows both the call and reading all keys.
 func MayReadAnyKey(user *acl.User, row *Row, args [][]byte) bool {
 	return !authorize(user, row, args, true).Denied()
@@ -50,9 +56,7 @@ func authorize(user *acl.User, row *Row, args [][]byte, readsAnyKey bool) acl.De
 	call.Command, call.Args, call.First, call.Rest, call.ReadsAnyKey = &r.command, args, r.first, r.rest, readsAnyKey
 	switch {
 	case row.keyed == keyOne:
-		if call.Keys = r.firstKey[:]; r.flagsFor != nil {
-			call.First = r.flagsFor(args).access()
-		}
+		call.Keys, call.First = r.firstKey[:], r.firstAccess(args)
 	case row.Publishes():
 		call.Channels = 1
 	case row.ChangesSubscriptions():
@@ -88,6 +92,14 @@ type rowRights struct {
 	first, rest acl.Access                  // for the first key, and for the others
 	flagsFor    func(args [][]byte) KeyFlag // overrides first in a row with one key
 	byName      map[string]*acl.Command     // all commands of the table
+	plain       bool                        // the row needs only its command and one key
+}
+
+func (r *rowRights) firstAccess(args [][]byte) acl.Access {
+	if r.flagsFor != nil {
+		return r.flagsFor(args).access()
+	}
+	return r.first
 }
 
 // indexRights prepares the rows for Authorize.
@@ -97,6 +109,7 @@ func indexRights(rows []*Row) *acl.Commands {
 		rights := &rowRights{
 			command:  acl.Command{Name: r.fullName, Categories: r.deriveCategories(), NoAuth: r.Has(NoAuth)},
 			firstKey: [1]int{r.FirstKey},
+			plain:    r.keyed == keyOne && r.RevealsKeys == nil && r.AlsoNeeds == nil && !r.Has(sorts),
 			byName:   byName,
 		}
 		if n := len(r.Specs); n > 0 {

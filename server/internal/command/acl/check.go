@@ -38,6 +38,15 @@ func (u *User) Check(call *Call) Denial {
 	return Denial{reason, clip(call.Args[at])}
 }
 
+// RootAllows reports whether u's root selector alone is known to allow c on one key. If not, [User.Check] decides.
+func (u *User) RootAllows(c *Command, key []byte, need Access) bool {
+	if len(u.selectors) == 0 {
+		return false
+	}
+	s, budget := &u.selectors[0], maxSteps
+	return u.precompiled(s, c) && (s.allKeys || matchAny(s.keys, key, need, &budget))
+}
+
 // precompiled reports whether s is known to allow every call of c.
 func (u *User) precompiled(s *selector, c *Command) bool {
 	return c.table == u.table && c.index/64 < uint(len(s.allowed)) && s.allowed[c.index/64]&(1<<(c.index%64)) != 0

@@ -9,7 +9,7 @@ import (
 
 // Admission.
 //
-// Every command of a client passes Session.check before monitors, tracking or the router see it, and again whenever it
+// Every command of a client passes Session.admit before monitors, tracking or the router see it, and again whenever it
 // is retried. Other nodes trust the result. Only scripts and blocked commands are also checked where they run.
 
 // refusal says why a command must not run. The zero value admits it.
@@ -44,6 +44,9 @@ func (s *Session) permits(row *command.Row, args [][]byte) bool {
 
 // admit reports whether the client's next command may run. If not, it has sent the error.
 func (s *Session) admit(row *command.Row, args [][]byte) bool {
+	if s.authed && s.flags&flagAwaitsUsers == 0 && command.PlainlyAllowed(s.caller.User, row, args) {
+		return true
+	}
 	if !s.authed && !row.Has(command.NoAuth) {
 		s.access().loginIfOpen()
 	}

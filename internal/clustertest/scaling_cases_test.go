@@ -165,7 +165,7 @@ var scalingGroups = []scalingGroup{
 			"SSUBSCRIBE [ $k ] ; PUBSUB SHARDNUMSUB [ $k ] ; SUNSUBSCRIBE [ $k ]",
 			"MULTI ; SUBSCRIBE [ $k ] ; EXEC", "MULTI ; [ PUBLISH $k m ; ] EXEC",
 			"CLIENT TRACKING ON BCAST [ PREFIX $k: ]",
-			"COMMAND GETKEYS MSET [ $k v ]", "COMMAND GETKEYSANDFLAGS MSET [ $k v ]",
+			"COMMAND GETKEYS MSET [ $k v ]", "COMMAND GETKEYSANDFLAGS MSET [ $k v ]", "ACL DRYRUN default MSET [ $k v ]",
 		},
 	},
 	{
@@ -197,7 +197,7 @@ var scalingGroups = []scalingGroup{
 var scalingRejected = []string{
 	"AUTH [ x ]", "PING [ x ]", "SHUTDOWN [ x ]", "FLUSHALL [ x ]", "FLUSHDB [ x ]", "CONFIG SET [ s$e 1 ]", "CONFIG SET [ timeout 0 ]",
 	"CLIENT UNBLOCK [ x ]", "CLIENT PAUSE [ x ]", "COMMAND LIST [ x ]", "SLOWLOG GET [ x ]", "SCRIPT FLUSH [ x ]",
-	"CLUSTER ADMIN [ x ]",
+	"CLUSTER ADMIN [ x ]", "ACL LOG [ x ]", "ACL GENPASS [ x ]", "ACL CAT [ x ]", "ACL SETUSER u reset [ ~k$e ]", "ACL DELUSER [ u$e ]",
 	"CLUSTER HOTKEYS [ x ]", "CLUSTER VIEW [ x ]", "CLUSTER REBALANCE [ x ]", "CLUSTER RECOVER [ x ]", "CLUSTER SLOT-STATS [ x ]",
 	"FUNCTION LOAD [ REPLACE ] x", "FUNCTION FLUSH [ x ]", "FUNCTION LIST [ WITHCODE ]", "FUNCTION RESTORE [ x ]",
 	"PUBSUB CHANNELS [ x ]", "PUBSUB SHARDCHANNELS [ x ]", "RESTORE k 0 x [ REPLACE ]", "BITCOUNT k [ x ]", "BITPOS k [ x ]",

@@ -335,7 +335,7 @@ func (c *Conn) handleEvent(events uint32, at int) {
 	case c.closed:
 	case c.canRead() || c.readsAhead():
 		// Read on a hangup too, because earlier input may remain.
-		if readable(events) && !c.loop.poll.batch.keeps(c) {
+		if readable(events) && (c.readsAhead() || !c.loop.poll.batch.keeps(c)) {
 			c.read(at)
 		}
 	case c.loop.poll.batch.keep(c, at):

@@ -22,7 +22,8 @@ import (
 // as it has unsent records, and the peer cannot have decrypted more than Conn.Written.
 //
 // Input is decrypted as soon as it is read. Plaintext that the handler cannot take yet is buffered, and the socket is
-// not read until that is delivered. epoll knows nothing of it, so the loop lists such connections itself.
+// not read until that is delivered, except by Conn.readsAhead. epoll knows nothing of buffered plaintext, so the loop
+// lists such connections itself.
 
 const (
 	// tlsChunk is how much plaintext is encrypted for one write, in bytes. With tlsOverhead, which allows for the
@@ -77,10 +78,11 @@ func detachTLS(tc *tlsconn.Conn) (sock, error) {
 // buffered reports whether plaintext, or its end, awaits delivery. t may be nil.
 func (t *tlsState) buffered() bool { return t != nil && (len(t.in) > 0 || t.end != nil) }
 
-// readsAhead reports whether a connection is read even if it is paused. Only decryption tells close_notify from data,
-// so a TLS connection is read until it has yielded either.
+// readsAhead reports whether a connection is read although it is paused. Only decryption reveals close_notify, so a
+// TLS connection is read until tlsReadAhead bytes are buffered. Behind more input, only a TCP half-close is noticed.
 func (c *Conn) readsAhead() bool {
-	return c.IsTLS() && !c.sock.tls.buffered() && !c.closing && !c.eof && !c.closed
+	t := c.sock.tls
+	return t != nil && c.paused && t.end == nil && len(t.in) < tlsReadAhead && !c.closing && !c.eof && !c.closed
 }
 
 // receivedRecords handles the bytes of a read. None mean that the peer has closed the socket, which many clients do
@@ -102,7 +104,10 @@ func (c *Conn) receivedRecords(records []byte) {
 		return
 	}
 	if rest := p[c.deliverPlaintext(p):]; len(rest) > 0 {
-		t.in = append(c.loop.pool.get(len(rest)), rest...)
+		if t.in == nil {
+			t.in = c.loop.pool.get(len(rest))
+		}
+		t.in = append(t.in, rest...)
 	}
 	c.scheduleBuffered()
 }

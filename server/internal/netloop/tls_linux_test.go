@@ -76,3 +76,24 @@ func TestTLSOffsets(t *testing.T) {
 		t.Errorf("the peer got %d bytes, and %d count as written", got, written)
 	}
 }
+
+// TestTLSLateCloseNotify checks that a paused connection notices a close_notify that follows buffered input.
+func TestTLSLateCloseNotify(t *testing.T) {
+	h := &shutFuncs{funcs: funcs{data: echo}, shut: make(chan bool, 1)}
+	conns := make(chan *Conn, 1)
+	_, addr := start(t, Options{Loops: 1, NewConn: func(c *Conn) Handler { c.Pause(); conns <- c; return h }})
+	nc := dial(t, addr)
+	send(t, nc, "a")
+	c := wait(t, conns)
+	for i, next := range []string{"b", "c"} {
+		eventually(t, "buffered input", func() (done bool) {
+			on(t, c.Loop(), func() { done = len(c.sock.tls.in) > i })
+			return done
+		})
+		send(t, nc, next)
+	}
+	nc.CloseWrite()
+	wait(t, h.shut)
+	on(t, c.Loop(), c.Resume)
+	expect(t, nc, "abc")
+}

@@ -9,7 +9,7 @@
 package feature
 
 // Current is the highest level that this version speaks. It also speaks all lower levels.
-const Current = 13
+const Current = 14
 
 // Each constant is the lowest level at which every node supports the feature.
 const (
@@ -68,4 +68,7 @@ const (
 	Catalog = 13
 	// Users: a forwarded script carries its ACL user.
 	Users = 13
+
+	// OneRound: one message can lock, run and prepare a participant's share of a transaction.
+	OneRound = 14
 )

@@ -40,7 +40,7 @@ func BenchmarkTransaction(b *testing.B) {
 				for len(store.net) > 0 {
 					m := store.net[0]
 					store.net = store.net[1:]
-					nodes[m.To[len(m.To)-1]-'1'].Receive(m)
+					nodes[m.To[len(m.To)-1]-'1'].Receive(&m)
 				}
 			}
 			if store.replies != store.number {
@@ -60,7 +60,7 @@ type benchStore struct {
 func (s *benchStore) Savepoint(uint16) uint64                       { return 0 }
 func (s *benchStore) Rollback(uint16, uint64)                       {}
 func (s *benchStore) Commit(uint16, uint64, *Txn)                   {}
-func (s *benchStore) Run([]uint16, []byte) []byte                   { return nil }
+func (s *benchStore) Run([]uint16, []byte) ([]byte, RunStatus)      { return nil, Succeeded }
 func (s *benchStore) EffectsSince(uint16, uint64) []byte            { return nil }
 func (s *benchStore) Apply(uint16, []byte)                          {}
 func (s *benchStore) Append(slot uint16, _ Entry)                   { s.ends[slot]++ }
@@ -103,7 +103,7 @@ func BenchmarkAllSlots(b *testing.B) {
 	deliver := func() (messages int) {
 		for ; messages < len(store.net); messages++ {
 			m := store.net[messages]
-			nodes[m.To[len(m.To)-1]-'1'].Receive(m)
+			nodes[m.To[len(m.To)-1]-'1'].Receive(&m)
 		}
 		store.net = store.net[:0]
 		return messages

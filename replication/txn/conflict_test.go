@@ -26,7 +26,7 @@ func TestUndeclaredSlotsQueue(t *testing.T) {
 	g, _ := manySlots(t, slots, writes)
 	other := ID{Origin: 1 << 40, Number: 1}
 	tell := func(kind MessageKind, slot uint16) {
-		g.nodes[slot%3].n.Receive(Message{Kind: kind, From: g.nodes[3].id, ID: other, Slot: slot, Source: SlotLock{Slot: slot, Term: g.m.Slots[slot].Epoch}})
+		g.nodes[slot%3].n.Receive(&Message{Kind: kind, From: g.nodes[3].id, ID: other, Slot: slot, Source: SlotLock{Slot: slot, Term: g.m.Slots[slot].Epoch}})
 	}
 	locked := []uint16{5, 3, 1}
 	for _, slot := range locked {

@@ -33,6 +33,9 @@ type Step struct {
 	Slots   []uint16
 	Command []byte
 	Reads   bool // the command is read-only
+	// Final says that no step follows this round, and that the work commits if each step has Succeeded. Only the
+	// coordinator's slots then record the reply, so it must not be a reply list.
+	Final bool
 }
 
 // Later is returned by [Work.Next] while the next steps are not known yet.
@@ -58,6 +61,7 @@ type coordinator struct {
 	cancelled  bool                  // the request must not restart; set by Cancel
 	lastStep   smallMap[uint16, int] // by slot: number of the last step that uses it
 	round
+	shortcuts     shortcuts
 	suspended     bool // Work.Next has returned Later
 	writes        bool // a command may have changed something
 	preparing     bool
@@ -76,6 +80,7 @@ type coordinator struct {
 		requested [2]pair[uint16, struct{}]
 		lastStep  [2]pair[uint16, int]
 		sent      [2]bool
+		prepared  [1]pair[uint16, struct{}]
 	}
 }
 
@@ -176,6 +181,13 @@ func (sm *StateMachine) begin(r *coordinator) {
 	r.highest, r.cursor, r.window, r.yield.stalls, r.lastKeepalive = -1, 0, lockWindow{}, 0, sm.now
 	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
 	sm.add(r)
+	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.oneRound() {
+		if sm.lockLocal(r) {
+			r.shortcuts.enabled, r.shortcuts.localOnly, r.shortcuts.prepared.list = true, true, r.inline.prepared[:0]
+		} else {
+			r.tries++
+		}
+	}
 	r.work.Begin()
 	sm.advance(r)
 }
@@ -211,7 +223,7 @@ func (sm *StateMachine) abandon(r *coordinator) {
 // advance requests missing locks and sends the next steps. Steps are pipelined behind their lock requests.
 func (sm *StateMachine) advance(r *coordinator) {
 	r.resendAt = sm.now + sm.resendInterval()
-	all := sm.lockAll(r)
+	all := r.shortcuts.localOnly || sm.lockAll(r)
 	if r.left == 0 {
 		if r.suspended || !all && (r.batch != nil || r.tries > 0) {
 			return
@@ -223,12 +235,11 @@ func (sm *StateMachine) advance(r *coordinator) {
 		}
 		r.first += len(r.batch)
 		r.batch = r.work.Next(r.results)
-		if r.suspended = isLater(r.batch); r.suspended {
-			r.batch, r.results = []Step{}, nil
-			return
-		}
-		if len(r.batch) == 0 {
-			sm.finish(r)
+		if r.suspended = isLater(r.batch); r.suspended || len(r.batch) == 0 {
+			r.batch, r.results, r.shortcuts.localOnly = []Step{}, nil, false
+			if sm.lockAll(r) && !r.suspended {
+				sm.finish(r)
+			}
 			return
 		}
 		r.left, r.sent, r.results = len(r.batch), append(r.sent[:0], make([]bool, len(r.batch))...), make([][]byte, len(r.batch))
@@ -242,18 +253,38 @@ func (sm *StateMachine) advance(r *coordinator) {
 				}
 			}
 		}
-		sm.lockNew(r, known)
+		if r.shortcuts.enabled {
+			sm.sendWithShortcuts(r, len(r.slots) > known)
+		}
+		if !r.shortcuts.localOnly {
+			sm.lockNew(r, known)
+		}
 	}
 	for i, step := range r.batch {
-		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) && !r.requested.has(slot) }) {
+		if r.sent[i] || r.results[i] != nil || slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.hasAsked(slot) }) {
 			continue
 		}
 		r.sent[i] = true
-		sm.send(Message{
-			Kind: MsgRun, ID: r.id, Slot: step.Slots[0], Slots: step.Slots, Step: r.first + i, Command: step.Command,
-			Wait: slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !r.has(slot) }),
-		})
+		sm.send(r.runMessage(i))
 	}
+}
+
+// runMessage returns the message for a step of the current round.
+func (c *coordinator) runMessage(i int) Message {
+	step := &c.batch[i]
+	return Message{
+		Kind: MsgRun, ID: c.id, Slot: step.Slots[0], Slots: step.Slots, Step: c.first + i, Command: step.Command,
+		Wait: slices.ContainsFunc(step.Slots, func(slot uint16) bool { return !c.has(slot) }),
+	}
+}
+
+func (c *coordinator) source() SlotLock { return SlotLock{Slot: c.coordSlot, Term: c.term} }
+
+func (c *coordinator) hasAsked(slot uint16) bool { return c.has(slot) || c.requested.has(slot) }
+
+func (c *coordinator) addLock(lock SlotLock) {
+	c.locks.put(lock.Slot, lock)
+	c.highest, c.yield.stalls = max(c.highest, int(lock.Slot)), 0
 }
 
 func (c *coordinator) has(slot uint16) bool { return c.locks.has(slot) }
@@ -272,7 +303,7 @@ func (sm *StateMachine) lockAll(r *coordinator) bool {
 	for r.cursor < len(r.slots) {
 		slot := r.slots[r.cursor]
 		r.cursor++
-		if r.has(slot) || r.requested.has(slot) {
+		if r.hasAsked(slot) {
 			continue
 		}
 		single := r.tries > 0 && len(r.slots)-r.locks.len() <= fewSlots
@@ -291,7 +322,9 @@ func (sm *StateMachine) lockNew(r *coordinator, known int) {
 		slot := r.slots[known]
 		at, _ := slices.BinarySearch(r.slots[:known], slot)
 		r.slots, r.cursor = slices.Insert(r.slots[:known], at, slot), known+1
-		sm.requestLock(r, slot, r.tries > 0 && int(slot) > r.highest)
+		if !r.hasAsked(slot) {
+			sm.requestLock(r, slot, r.tries > 0 && int(slot) > r.highest)
+		}
 	default:
 		slices.Sort(r.slots)
 		r.slots, r.cursor = slices.Compact(r.slots), 0
@@ -301,7 +334,7 @@ func (sm *StateMachine) lockNew(r *coordinator, known int) {
 
 func (sm *StateMachine) requestLock(r *coordinator, slot uint16, wait bool) {
 	r.requested.put(slot, struct{}{})
-	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: SlotLock{Slot: r.coordSlot, Term: r.term}, Request: r.request, Wait: wait})
+	sm.send(Message{Kind: MsgLock, ID: r.id, Slot: slot, Source: r.source(), Request: r.request, Wait: wait})
 }
 
 // maxReplies limits a reply's size times the slot count, in bytes, since a node compares the reply once per slot. A
@@ -313,12 +346,12 @@ const maxReplies = 256 << 20
 func (sm *StateMachine) finish(r *coordinator) {
 	reply, undo := r.work.Reply()
 	switch {
+	case r.shortcuts.txn != nil && (undo || slices.ContainsFunc(r.shortcuts.txn.Locks, func(l SlotLock) bool { return l != r.lockOf(l.Slot) })):
+		sm.retry(r, false) // the next attempt gets its locks only once the early prepare records are rolled back
+		return
 	case undo:
 		sm.release(r)
 		sm.opt.Store.Reply(r.request, reply, true)
-		return
-	case r.locks.len() < len(r.slots): // the work had no steps; finish again once all locks are granted
-		r.batch, r.results = []Step{}, nil
 		return
 	case !r.writes:
 		r.reply = reply
@@ -329,23 +362,30 @@ func (sm *StateMachine) finish(r *coordinator) {
 		sm.sendValidate(r)
 		return
 	}
-	t := newTxn(r.id, r.locks.len())
-	t.Request, t.Reply = r.request, reply
+	t := r.describe()
+	t.Reply = reply
 	if r.reply = reply; len(reply)*r.locks.len() > maxReplies && !isList(reply) {
 		t.Reply = nil
 	}
-	t.Locks[0] = r.locks.get(r.coordSlot)
-	others := t.Locks[1:1]
-	for _, got := range r.locks.list {
-		if got.key != r.coordSlot {
-			others = append(others, got.value)
-		}
-	}
-	slices.SortFunc(others, func(a, b SlotLock) int { return int(a.Slot) - int(b.Slot) })
 	r.preparing = true
 	for _, p := range t.Locks {
-		sm.send(Message{Kind: MsgPrepare, ID: r.id, Slot: p.Slot, Txn: t, Step: r.lastStep.get(p.Slot)})
+		if !r.shortcuts.prepared.has(p.Slot) {
+			sm.send(Message{Kind: MsgPrepare, ID: r.id, Slot: p.Slot, Txn: t, Step: r.lastStep.get(p.Slot)})
+		}
 	}
+	sm.inbox = append(sm.inbox, r.shortcuts.votes...)
+}
+
+// describe returns the descriptor of the current attempt, without a reply.
+func (c *coordinator) describe() *Txn {
+	t := newTxn(c.id, len(c.slots))
+	t.Request, t.Locks = c.request, append(t.Locks[:0], c.lockOf(c.coordSlot))
+	for _, slot := range c.slots {
+		if slot != c.coordSlot {
+			t.Locks = append(t.Locks, c.lockOf(slot))
+		}
+	}
+	return t
 }
 
 func (sm *StateMachine) sendValidate(r *coordinator) {
@@ -373,11 +413,10 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 	}
 	switch m.Kind {
 	case MsgGranted:
-		if r.has(m.Slot) {
+		if r.has(m.Slot) || m.Lock.Slot != m.Slot {
 			return
 		}
-		r.locks.put(m.Slot, m.Lock)
-		r.highest, r.yield.stalls = max(r.highest, int(m.Slot)), 0
+		r.addLock(m.Lock)
 		for i, step := range r.batch {
 			// Steps that arrived while the lock request was queued have not run, so resend them.
 			r.sent[i] = r.sent[i] && (!m.Wait || !slices.Contains(step.Slots, m.Slot))
@@ -388,12 +427,11 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 	case MsgMoved, MsgNotLocked:
 		sm.retry(r, true)
 	case MsgDuplicate:
-		sm.release(r)
-		sm.opt.Store.Reply(r.request, m.Reply, true)
+		sm.handleDuplicate(r, m)
 	case MsgResult:
 		// Accept a result only under the lock that we know. The slot may have been unlocked, changed and locked again.
-		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && r.has(m.Slot) {
-			if r.locks.get(m.Slot) != m.Lock {
+		if i := m.Step - r.first; i >= 0 && i < len(r.batch) && r.results[i] == nil && (r.has(m.Slot) || m.Sequence != 0) {
+			if r.shortcuts.enabled && !r.acceptShortcuts(&r.batch[i], m) || r.locks.get(m.Slot) != m.Lock {
 				sm.retry(r, true)
 				return
 			}
@@ -428,7 +466,7 @@ func (sm *StateMachine) resend(r *coordinator) {
 	default:
 		sm.sendKeepalives(r)
 		r.requested.clear()
-		r.cursor = 0
+		r.cursor, r.shortcuts.localOnly = 0, false
 		clear(r.sent)
 		sm.advance(r)
 	}

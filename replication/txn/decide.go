@@ -26,7 +26,7 @@ import (
 type query struct {
 	from     ring.NodeID
 	id       ID
-	txn      *Txn // nil for MsgValidate
+	txn      *Txn // may be nil if vote has an outcome
 	fromSlot uint16
 	vote     vote // the status that the querying slot knows
 
@@ -79,7 +79,7 @@ func (sm *StateMachine) processSlot(s *slot) {
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
 	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
-	if kind == MsgQuery && status != AllSettled { // only these queries need the Txn, which may be long
+	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.oneRound()) { // the Txn may be long
 		m.Txn = t
 	}
 	sm.send(m)
@@ -192,8 +192,8 @@ func (sm *StateMachine) handleQuery(s *slot, m *Message) {
 		}
 		return
 	}
-	s.queries = slices.DeleteFunc(s.queries, func(a query) bool { return a.txn != nil && a.id == m.Txn.ID && a.fromSlot == m.Source.Slot })
-	s.queries = append(s.queries, query{from: m.From, id: m.Txn.ID, txn: m.Txn, fromSlot: m.Source.Slot, vote: vote{m.Status, m.Epoch, m.Source.Term}, responseKind: MsgStatus})
+	s.queries = slices.DeleteFunc(s.queries, func(a query) bool { return a.responseKind == MsgStatus && a.id == m.ID && a.fromSlot == m.Source.Slot })
+	s.queries = append(s.queries, query{from: m.From, id: m.ID, txn: m.Txn, fromSlot: m.Source.Slot, vote: vote{m.Status, m.Epoch, m.Source.Term}, responseKind: MsgStatus})
 	sm.markDirty(s.number)
 }
 
@@ -201,13 +201,13 @@ func (sm *StateMachine) handleQuery(s *slot, m *Message) {
 func (sm *StateMachine) answerQueries(s *slot) {
 	left := s.queries[:0]
 	for _, a := range s.queries {
-		if a.txn != nil && a.status == Unknown {
+		if a.responseKind == MsgStatus && a.status == Unknown {
 			a.status, a.index = sm.status(s, &a)
 		}
 		switch {
-		case a.txn != nil && a.status == Unknown, a.index > sm.opt.Store.ReplicatedIndex(s.number):
+		case a.responseKind == MsgStatus && a.status == Unknown, a.index > sm.opt.Store.ReplicatedIndex(s.number):
 			left = append(left, a)
-		case a.txn == nil:
+		case a.responseKind != MsgStatus:
 			sm.send(Message{Kind: a.responseKind, To: a.from, ID: a.id, Slot: s.number})
 		default:
 			sm.send(Message{Kind: a.responseKind, To: a.from, ID: a.id, Slot: a.fromSlot, Source: SlotLock{Slot: s.number, Term: s.term}, Status: a.status})
@@ -220,24 +220,24 @@ func (sm *StateMachine) answerQueries(s *slot) {
 // status returns the slot's response to a query, or Unknown if it must wait, and the log index that backs it.
 func (sm *StateMachine) status(s *slot, a *query) (Status, uint64) {
 	t, hasOutcome := a.txn, a.vote.status != Unknown
-	if s.lockedBy != nil && s.lockedBy.id == t.ID && s.lockedBy.txn == nil {
-		sm.unlock(s, t.ID) // ensures that the slot can never prepare
+	if s.lockedBy != nil && s.lockedBy.id == a.id && s.lockedBy.txn == nil {
+		sm.unlock(s, a.id) // ensures that the slot can never prepare
 	}
-	if i := s.find(t.ID); i >= 0 {
+	if i := s.find(a.id); i >= 0 {
 		p := s.inDoubt[i]
 		if hasOutcome {
 			sm.recordVote(p.votes, p.votes.txn.index(a.fromSlot), a.vote)
-			if s.find(t.ID) >= 0 {
+			if s.find(a.id) >= 0 {
 				sm.resolve(s, p)
 			}
 		} else if i == 0 {
 			return Prepared, p.index
 		}
-		if s.find(t.ID) >= 0 {
+		if s.find(a.id) >= 0 {
 			return Unknown, 0
 		}
 	}
-	k := s.retained.get(t.ID)
+	k := s.retained.get(a.id)
 	switch {
 	case hasOutcome && k != nil:
 		return Settled, k.index
@@ -255,6 +255,9 @@ func (sm *StateMachine) status(s *slot, a *query) (Status, uint64) {
 func (sm *StateMachine) handleStatus(s *slot, m *Message) {
 	v := sm.votes[m.ID]
 	if v == nil {
+		if r := sm.coordinators[m.ID]; r != nil {
+			r.shortcuts.keepVote(m)
+		}
 		return
 	}
 	index := v.txn.index(m.Source.Slot)

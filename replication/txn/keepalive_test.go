@@ -56,11 +56,11 @@ func TestKeepaliveForLostLocks(t *testing.T) {
 	coord, participant := g.nodes[0], g.nodes[1].n
 	id := coord.n.sortedIDs()[0]
 	for _, slot := range []uint16{4, 7} {
-		participant.Receive(Message{Kind: MsgUnlock, ID: id, Slot: slot})
+		participant.Receive(&Message{Kind: MsgUnlock, ID: id, Slot: slot})
 	}
 	participant.Tick(g.now + simTimeout/2)
 	before := len(g.net)
-	participant.Receive(Message{Kind: MsgKeepalive, From: coord.id, ID: id, Slot: 2, Slots: []uint16{1, 4, 7, 10}})
+	participant.Receive(&Message{Kind: MsgKeepalive, From: coord.id, ID: id, Slot: 2, Slots: []uint16{1, 4, 7, 10}})
 	if said := g.net[before:]; len(said) != 1 || said[0].Kind != MsgNotLocked || said[0].Slot != 4 {
 		t.Errorf("the participant says %+v", said)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/ring"
 )
 
 // slot is the participant's state of one primary slot.
@@ -128,8 +129,10 @@ func (sm *StateMachine) NoTxnState(slot uint16) bool {
 	return s == nil || sm.Quiescent(slot) && s.retained.len() == 0
 }
 
-// prepare replicates the prepare record of p.
-func (sm *StateMachine) prepare(s *slot, p *branch, t *Txn) {
+// prepare replicates the prepare record of the transaction that has locked s.
+func (sm *StateMachine) prepare(s *slot, t *Txn) {
+	sm.setHolder(s, NoScript)
+	p := s.lockedBy
 	p.txn, p.votes, p.lockIndex, p.next = t, sm.votesOf(t, s.number), t.index(s.number), sm.now+sm.opt.NodeTimeout
 	p.index = sm.log(s, Entry{Kind: EntryPrepare, Txn: t, Data: sm.opt.Store.EffectsSince(s.number, p.savepoint)})
 	s.inDoubt = append(s.inDoubt, p)
@@ -144,9 +147,6 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 	case done:
 		response.Kind, response.Reply = MsgDuplicate, reply
 	case s.lockedBy != nil && s.lockedBy.id == m.ID:
-		if s.lockedBy.txn != nil {
-			return // a late duplicate: the transaction has already prepared
-		}
 		response.Kind, response.Lock, s.lockedBy.lastContact = MsgGranted, s.lockedBy.lock, sm.now
 	case s.lockedBy != nil && s.lockedBy.holder.IsBusy():
 		response.Kind, response.Step = MsgConflict, int(s.lockedBy.holder)
@@ -157,7 +157,7 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 		response.Kind, response.Step = MsgConflict, int(s.lockedBy.holder) // the request stays queued
 	case s.leaving:
 		response.Kind = MsgMoved
-	case s.lockedBy == nil && len(s.queue)+len(s.inDoubt) == 0 && !s.commandsTurn:
+	case s.uncontended():
 		sm.grant(s, m, false)
 		return
 	case len(s.queue) < maxQueue && (m.Wait || s.lockedBy == nil && len(s.queue) == 0):
@@ -170,13 +170,30 @@ func (sm *StateMachine) handleLock(s *slot, m *Message) {
 	sm.send(response)
 }
 
-func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
+func (s *slot) uncontended() bool {
+	return s.lockedBy == nil && len(s.queue)+len(s.inDoubt) == 0 && !s.commandsTurn
+}
+
+// grantable reports whether handleLock would grant a slot's lock to a request at once.
+func (sm *StateMachine) grantable(slot uint16, request writeid.ID) bool {
+	if s := sm.slot(slot); s == nil || s.leaving || !s.uncontended() {
+		return false
+	}
+	_, done := sm.opt.Store.LookupReply(slot, request)
+	return !done
+}
+
+func (sm *StateMachine) lock(s *slot, id ID, coord SlotLock, grant uint64) SlotLock {
 	if sm.opt.BeforeGrant != nil {
 		sm.opt.BeforeGrant(s.number)
 	}
 	s.lockedBy = &s.inline
-	s.inline = branch{id: m.ID, coord: m.Source, lock: SlotLock{s.number, s.term, sm.nextNumber()}, savepoint: sm.opt.Store.Savepoint(s.number), lastContact: sm.now}
-	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: s.lockedBy.lock, Wait: waited})
+	s.inline = branch{id: id, coord: coord, lock: SlotLock{s.number, s.term, grant}, savepoint: sm.opt.Store.Savepoint(s.number), lastContact: sm.now}
+	return s.inline.lock
+}
+
+func (sm *StateMachine) grant(s *slot, m *Message, waited bool) {
+	sm.send(Message{Kind: MsgGranted, To: m.From, ID: m.ID, Slot: s.number, Lock: sm.lock(s, m.ID, m.Source, sm.nextNumber()), Wait: waited})
 }
 
 // grantNext gives a free slot to the head of its queue.
@@ -209,8 +226,8 @@ func (sm *StateMachine) grantNext(s *slot) {
 // handleRun executes a step at most once. A pending handoff does not stop it, but waits for the transaction.
 func (sm *StateMachine) handleRun(m *Message) {
 	for _, slot := range m.Slots {
-		if s := sm.slot(slot); s == nil || s.lockedBy == nil || s.lockedBy.id != m.ID || s.lockedBy.txn != nil {
-			if !m.Wait {
+		if s := sm.slot(slot); s == nil || s.lockedBy == nil || s.lockedBy.id != m.ID {
+			if !m.Wait && sm.slot(m.Slot) != nil {
 				sm.send(Message{Kind: MsgNotLocked, To: m.From, ID: m.ID, Slot: slot})
 			}
 			return
@@ -218,29 +235,62 @@ func (sm *StateMachine) handleRun(m *Message) {
 	}
 	first, fresh := sm.slots.Get(m.Slots[0]).lockedBy, 0
 	for _, slot := range m.Slots {
-		if sm.slots.Get(slot).lockedBy.step < m.Step {
+		if p := sm.slots.Get(slot).lockedBy; p.step < m.Step && p.txn == nil {
 			fresh++
 		}
 	}
 	switch {
 	case fresh == len(m.Slots):
+		sm.running = runningStep{m.ID, m.From, first.lock, m.Step, m.Sequence}
+		result, status := sm.opt.Store.Run(m.Slots, m.Command)
+		sm.running = runningStep{}
+		if status == Deferred {
+			sm.deferred = append(sm.deferred, *m)
+			return
+		}
 		for _, slot := range m.Slots {
 			sm.slots.Get(slot).lockedBy.step = m.Step
 		}
-		sm.running = *m
-		first.result = sm.opt.Store.Run(m.Slots, m.Command)
-		sm.running = Message{}
+		if first.result = result; m.Txn != nil && status == Succeeded {
+			sm.prepareEarly(m)
+		}
 	case fresh > 0: // the step has run, and one of its slots has since been unlocked and locked again
 		sm.send(Message{Kind: MsgNotLocked, To: m.From, ID: m.ID, Slot: m.Slot})
 		return
 	case first.step != m.Step:
 		return // a late duplicate: a later step has already run
 	}
-	sm.send(Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: first.lock, Step: m.Step, Result: first.result})
+	result := Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: first.lock, Step: m.Step, Sequence: m.Sequence, Result: first.result}
+	if first.txn != nil {
+		result.Status = Prepared
+	}
+	sm.send(result)
+}
+
+// HasDeferred reports whether a step waits for RunDeferred.
+func (sm *StateMachine) HasDeferred() bool { return len(sm.deferred) > 0 }
+
+// RunDeferred retries the steps for which Store.Run has returned Deferred.
+func (sm *StateMachine) RunDeferred() {
+	list := sm.deferred
+	sm.deferred = nil
+	for i := range list {
+		sm.handleRun(&list[i])
+		sm.drain()
+	}
+}
+
+// runningStep identifies the step that Store.Run is executing.
+type runningStep struct {
+	id       ID
+	from     ring.NodeID
+	lock     SlotLock
+	step     int
+	sequence uint64
 }
 
 // Running returns the transaction whose step Store.Run is executing.
-func (sm *StateMachine) Running() ID { return sm.running.ID }
+func (sm *StateMachine) Running() ID { return sm.running.id }
 
 // HoldsLock reports whether a transaction has locked a slot of this node.
 func (sm *StateMachine) HoldsLock(id ID, slot uint16) bool {
@@ -252,13 +302,13 @@ func (sm *StateMachine) HoldsLock(id ID, slot uint16) bool {
 // sends nothing and returns the request's ID.
 func (sm *StateMachine) Fail(result []byte) (request writeid.ID, here bool) {
 	m := sm.running
-	if m.From != sm.opt.Self {
-		if len(m.Slots) > 0 {
-			sm.send(Message{Kind: MsgResult, To: m.From, ID: m.ID, Slot: m.Slots[0], Lock: sm.slots.Get(m.Slots[0]).lockedBy.lock, Step: m.Step, Result: result})
+	if m.from != sm.opt.Self {
+		if m.from != "" {
+			sm.send(Message{Kind: MsgResult, To: m.from, ID: m.id, Slot: m.lock.Slot, Lock: m.lock, Step: m.step, Sequence: m.sequence, Result: result})
 		}
 		return request, false
 	}
-	r := sm.coordinators[m.ID]
+	r := sm.coordinators[m.id]
 	if r == nil {
 		return request, false
 	}
@@ -289,8 +339,7 @@ func (sm *StateMachine) handlePrepare(s *slot, m *Message) {
 		sm.handleQuery(s, m)
 		return
 	}
-	sm.setHolder(s, NoScript)
-	sm.prepare(s, s.lockedBy, m.Txn)
+	sm.prepare(s, m.Txn)
 }
 
 // unlock dequeues a transaction, or rolls it back and releases its lock. It leaves a prepared transaction alone.

@@ -30,7 +30,8 @@ type sim struct {
 	moves       bool // enables handoffs
 	quiet       bool // disables faults
 	dropReplies bool // drops all replies to clients
-	oldNodes    bool // nodes ignore the slot list of a keepalive
+	oldNodes    bool // nodes ignore the slot list of a keepalive, and do not begin one-round commits
+	oneRound    bool // enables one-round commit
 	net         []Message
 	cuts        map[[2]*simNode]bool
 	clients     []*client
@@ -135,7 +136,7 @@ func (s *sim) deliver(m Message) {
 		m.Slots = nil
 	}
 	if to.up && to.leased {
-		to.n.Receive(m)
+		to.n.Receive(&m)
 	}
 }
 
@@ -202,6 +203,7 @@ func (s *sim) pass(d time.Duration) {
 	for _, n := range s.nodes {
 		if n.up && n.leased {
 			n.n.Tick(s.now)
+			n.n.RunDeferred()
 		}
 	}
 }
@@ -324,6 +326,7 @@ func simulate(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 		s := newSim(t, seed, 3+int(seed%2), int(seed/2%3), 5)
+		s.oneRound = true
 		for i := range steps {
 			s.oldNodes = (uint64(i/1000)+seed)%3 == 0 // alternates during the run
 			s.step()

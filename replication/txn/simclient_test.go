@@ -113,6 +113,9 @@ func (s *sim) replied(id writeid.ID, reply string) {
 	if c.now == nil || c.now.id != id || !s.quiet && s.r.IntN(10) == 0 || s.dropReplies {
 		return
 	}
+	if _, lost := s.lost[c.now.slots[0]]; reply == "" && !lost {
+		s.t.Fatalf("the reply to %s is lost, although its coordinator's slot is not", c.now.token)
+	}
 	c.now.reply, c.now.ended = reply, s.steps
 	c.history = append(c.history, c.now)
 	c.now = nil
@@ -148,7 +151,10 @@ func (w *simWork) Next(results [][]byte) (steps []Step) {
 		if w.next > first && (w.r.undeclared || strings.Contains(command, "$") || slices.Contains(w.r.slots[first:w.next], slot)) {
 			break
 		}
-		steps = append(steps, Step{[]uint16{slot}, []byte(strings.ReplaceAll(command, "$", popped)), !strings.Contains(command, "log")})
+		steps = append(steps, Step{Slots: []uint16{slot}, Command: []byte(strings.ReplaceAll(command, "$", popped)), Reads: !strings.Contains(command, "log")})
+	}
+	for i := range steps {
+		steps[i].Final = w.next == len(w.r.slots) && !w.r.undo
 	}
 	return steps
 }

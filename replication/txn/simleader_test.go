@@ -193,6 +193,7 @@ func (s *sim) start(n *simNode) {
 			return resetTerm, ok
 		}
 	}
+	opt.OneRound = func() bool { return s.oneRound && !s.oldNodes }
 	opt.BatchKeepalives = func() bool { return !s.oldNodes }
 	n.n = New(opt)
 	n.n.Tick(s.now)

@@ -145,8 +145,19 @@ func (n *simNode) Commit(slot uint16, mark uint64, t *Txn) {
 	}
 }
 
-// Run runs commands of the form "VERB SLOT [ARG]", one a line. An argument $ is what was popped last.
-func (n *simNode) Run(slots []uint16, command []byte) []byte {
+// Run defers some steps, and reports some as failed, as a server may.
+func (n *simNode) Run(slots []uint16, command []byte) ([]byte, RunStatus) {
+	switch {
+	case n.s.quiet || n.s.r.IntN(8) > 0:
+		return n.execute(slots, command), Succeeded
+	case n.s.r.IntN(2) == 0:
+		return nil, Deferred
+	}
+	return n.execute(slots, command), Failed
+}
+
+// execute runs commands of the form "VERB SLOT [ARG]", one a line. An argument $ is what was popped last.
+func (n *simNode) execute(slots []uint16, command []byte) []byte {
 	var out []string
 	popped := "-"
 	for line := range strings.SplitSeq(string(command), "\n") {
@@ -260,7 +271,7 @@ func (n *simNode) single(request writeid.ID, slot uint16, command string) {
 	n.order++
 	if !done {
 		at := len(c.journal)
-		reply = n.Run([]uint16{slot}, []byte(command))
+		reply = n.execute([]uint16{slot}, []byte(command))
 		data := []byte(strings.Join(c.journal[at:], "\n"))
 		if len(c.marks) == 0 {
 			c.journal = nil

@@ -19,7 +19,7 @@ type Store interface {
 	// Commit releases a savepoint, records the reply for deduplication, and serves blocked commands.
 	Commit(slot uint16, mark uint64, t *Txn)
 	// Run executes a command on locked slots, and returns its result.
-	Run(slots []uint16, command []byte) []byte
+	Run(slots []uint16, command []byte) ([]byte, RunStatus)
 	// EffectsSince returns the slot's encoded effects since a savepoint.
 	EffectsSince(slot uint16, mark uint64) []byte
 	// Apply applies encoded effects, as a replica does.
@@ -41,6 +41,18 @@ type Store interface {
 	Send(m Message)
 }
 
+// RunStatus is the outcome of [Store.Run].
+type RunStatus uint8
+
+const (
+	// Succeeded means that the result cannot make the work roll back.
+	Succeeded RunStatus = iota
+	// Failed means that it may, so the slots must not prepare before the coordinator has seen it.
+	Failed
+	// Deferred means that the command has not run, and waits for [StateMachine.RunDeferred].
+	Deferred
+)
+
 // Options configure a [StateMachine].
 type Options struct {
 	Self        ring.NodeID
@@ -52,6 +64,8 @@ type Options struct {
 	// BatchKeepalives, if set, reports whether all nodes accept several slots in one MsgKeepalive. It also runs on the
 	// goroutine that calls StateMachine.Keepalives.
 	BatchKeepalives func() bool
+	// OneRound, if set, reports whether all nodes support the shortcuts of one_round.go.
+	OneRound func() bool
 	// Idle, if set, lets the state machine discard idle slots. It returns such a slot's SlotState.ResetTerm, and
 	// whether this node is its primary.
 	Idle func(slot uint16) (resetTerm uint64, ok bool)
@@ -70,6 +84,9 @@ const (
 type StateMachine struct {
 	opt          Options
 	m            *ring.Map
+	self         ring.Index // this node in m
+	sequences    sequences
+	deferred     []Message // steps for which Store.Run has returned Deferred
 	now          time.Duration
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
@@ -77,7 +94,7 @@ type StateMachine struct {
 	enabled      bool   // all nodes support transactions, so Begin may start one
 	last         uint64 // last attempt or grant number
 	inbox        []Message
-	running      Message // the MsgRun that is being executed
+	running      runningStep
 	dirty        []*slot // slots that need processSlot
 	spare        []*slot // reusable buffer for dirty
 	unused       []*slot // free list
@@ -87,7 +104,7 @@ type StateMachine struct {
 
 // New returns a state machine without slots.
 func New(opt Options) *StateMachine {
-	return &StateMachine{opt: opt, m: ring.NewMap(), coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
+	return &StateMachine{opt: opt, m: ring.NewMap(), self: ring.None, sequences: sequences{}, coordinators: map[ID]*coordinator{}, requests: map[ID]*coordinator{}, votes: map[ID]*votes{}}
 }
 
 func (sm *StateMachine) resendInterval() time.Duration { return sm.opt.NodeTimeout / resendDivisor }
@@ -189,10 +206,10 @@ func (sm *StateMachine) drain() {
 	}
 }
 
-// Receive processes a message from another node. It ignores invalid messages.
-func (sm *StateMachine) Receive(m Message) {
+// Receive processes a message from another node. It may modify m, and ignores an invalid one.
+func (sm *StateMachine) Receive(m *Message) {
 	if m.valid() {
-		sm.dispatch(&m)
+		sm.dispatch(m)
 	}
 	sm.drain()
 }
@@ -207,6 +224,14 @@ func (sm *StateMachine) dispatch(m *Message) {
 	case MsgKeepalive:
 		sm.handleKeepalive(m)
 		return
+	case MsgRun:
+		if m.Sequence != 0 && !sm.lockForRun(m) {
+			m.Sequence = 0
+		}
+		sm.handleRun(m)
+		return
+	case MsgLock:
+		sm.sequences.advance(m.ID.Origin, m.ID.Number) // a retry makes the messages of earlier attempts stale
 	default:
 	}
 	s := sm.slot(m.Slot)
@@ -219,10 +244,11 @@ func (sm *StateMachine) dispatch(m *Message) {
 	switch m.Kind {
 	case MsgLock:
 		sm.handleLock(s, m)
-	case MsgRun:
-		sm.handleRun(m)
 	case MsgUnlock:
 		sm.unlock(s, m.ID)
+		if at := s.find(m.ID); at >= 0 { // the slot has prepared early, and the coordinator has given up
+			s.inDoubt[at].next = sm.now
+		}
 	case MsgValidate:
 		sm.handleValidate(s, m)
 	case MsgPrepare:
@@ -283,7 +309,7 @@ func (sm *StateMachine) sortedIDs() []ID {
 // SetMap adopts a cluster map. First call Lose for each slot that the node lost or whose term changed. Afterwards call
 // Gain for each slot that it has in a new term.
 func (sm *StateMachine) SetMap(m *ring.Map) {
-	sm.m = m
+	sm.m, sm.self = m, m.IndexOf(sm.opt.Self)
 	for i := range sm.slots.Len() {
 		_, s := sm.slots.At(i)
 		s.leaving = m.Slots[s.number].Next != ring.None

@@ -119,32 +119,35 @@ type Message struct {
 	Slot     uint16   // the slot that the message is about
 	Source   SlotLock // the sending slot; in MsgLock, the coordinator's
 	Lock     SlotLock // the granted lock, in MsgGranted, MsgValidate and MsgResult
-	Txn      *Txn     // set in MsgPrepare, and in MsgQuery unless Status is AllSettled
-	Status   Status   // the sender's status of the transaction, in MsgQuery and MsgStatus
+	Txn      *Txn     // in MsgPrepare, in a MsgRun that prepares, and in MsgQuery unless it announces an outcome
+	Status   Status   // the sender's status of the transaction, in MsgQuery, MsgStatus and MsgResult
 	Wait     bool     // MsgLock: may queue; MsgGranted: was queued; MsgRun: the locks may be pending
 	Request  writeid.ID
 	Reply    []byte // the recorded reply, in MsgDuplicate
 	Slots    []uint16
 	// Step is a step number: the slot's last in MsgValidate and MsgPrepare. In MsgKeepalive and MsgConflict it is a
 	// Holder.
-	Step    int
-	Command []byte
-	Result  []byte
+	Step int
+	// Sequence, if not 0, makes a MsgRun lock its Slots first. It rises with each such message of a process. In
+	// MsgResult it says that all these locks are implicit grants.
+	Sequence uint64
+	Command  []byte
+	Result   []byte
 }
 
 func (m *Message) valid() bool {
 	switch m.Kind {
 	case MsgRun:
-		return len(m.Slots) > 0
+		return len(m.Slots) > 0 && (m.Txn == nil || m.Txn.ID == m.ID)
 	case MsgPrepare:
 		return m.Txn != nil && m.Txn.index(m.Slot) >= 0
 	case MsgQuery, MsgStatus:
 		if m.Txn == nil {
-			return m.Kind == MsgStatus || m.Status == AllSettled
+			return m.Kind == MsgStatus || m.Status == AllSettled || m.Status == Committed
 		}
 		return m.Txn.index(m.Slot) >= 0 && m.Txn.index(m.Source.Slot) >= 0
 	default:
-		return true
+		return m.Txn == nil
 	}
 }
 

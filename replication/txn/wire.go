@@ -15,9 +15,10 @@ var ErrWire = errors.New("malformed transaction message")
 
 // Flags of a message.
 const (
-	wireWait    = 1 << iota
-	wireTxn     // a Txn follows
-	wireSameTxn // the Txn is the last one sent on this connection
+	wireWait     = 1 << iota
+	wireTxn      // a Txn follows
+	wireSameTxn  // the Txn is the last one sent on this connection
+	wireSequence // a Sequence follows the flags and the status
 )
 
 // AppendMessage encodes m without From and To, which the connection implies. lastTxn, which may be nil, is the last
@@ -27,6 +28,9 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 	if m.Wait {
 		flags |= wireWait
 	}
+	if m.Sequence != 0 {
+		flags |= wireSequence
+	}
 	known := m.Txn != nil && lastTxn != nil && m.Txn.ID == lastTxn.ID
 	switch {
 	case known:
@@ -35,6 +39,9 @@ func AppendMessage(dst []byte, m *Message, lastTxn *Txn) []byte {
 		flags |= wireTxn
 	}
 	dst = append(dst, byte(m.Kind), flags, byte(m.Status))
+	if m.Sequence != 0 {
+		dst = appendNumbers(dst, m.Sequence)
+	}
 	dst = appendNumbers(dst, m.Epoch, m.ID.Origin, m.ID.Number, uint64(m.Slot), uint64(m.Step))
 	dst = appendLock(appendLock(dst, m.Source), m.Lock)
 	dst = m.Request.Append(dst)
@@ -184,8 +191,11 @@ func ParseMessage(p []byte, lastTxn *Txn) (Message, error) {
 	m := Message{Kind: MessageKind(w.byte())}
 	flags := w.byte()
 	m.Wait, m.Status = flags&wireWait != 0, Status(w.byte())
-	if m.Kind > MsgStatus || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn) != 0 {
+	if m.Kind > MsgStatus || m.Status > AllSettled || flags&^(wireWait|wireTxn|wireSameTxn|wireSequence) != 0 {
 		w.fail("kind %d, flags %#x, state %d", m.Kind, flags, m.Status)
+	}
+	if flags&wireSequence != 0 {
+		m.Sequence = w.number()
 	}
 	m.Epoch, m.ID, m.Slot, m.Step = w.number(), ID{w.number(), w.number()}, w.slot(), int(w.number()&(1<<31-1))
 	m.Source, m.Lock, m.Request = w.lock(), w.lock(), w.request()

@@ -19,6 +19,9 @@ func someMessages() (list []Message) {
 	for kind := MsgLock; kind <= MsgStatus; kind++ {
 		m := Message{Kind: kind, Epoch: 300, ID: ID{1 << 63, 2}, Slot: 3, Source: SlotLock{4, 3, 2}, Lock: SlotLock{3, 2, 1}, Wait: kind%2 == 0, Step: 5}
 		m.Slots, m.Command, m.Result, m.Reply, m.Status = []uint16{3, 9}, []byte("INCR k"), []byte(":1"), []byte("*0"), Status(kind%4)
+		if kind == MsgRun {
+			m.Sequence, m.ID, m.Txn = 77, someTxn.ID, someTxn
+		}
 		if kind >= MsgPrepare {
 			m.Txn = someTxn
 		}
@@ -78,7 +81,7 @@ func FuzzMessage(f *testing.F) {
 		n.n.Begin(writeid.ID{Origin: 1, Number: 1}, &simWork{r: &request{slots: []uint16{3, 4}, commands: []string{"log 3 a", "log 4 a"}}})
 		m.From, m.To = s.nodes[1].id, n.id
 		if m.Kind != MsgRun { // the simulated store accepts only its own commands
-			n.n.Receive(m)
+			n.n.Receive(&m)
 			n.n.Tick(s.now + simTimeout)
 		}
 	})

@@ -208,6 +208,16 @@ func (t *Table) transactionConsumes(args [][]byte) bool {
 	return false
 }
 
+// HasUnboundedWork reports whether [Row.HasUnboundedWork] is true of any command of a transaction.
+func (t *Table) HasUnboundedWork(args [][]byte) bool {
+	for p := readPlan(args); p.next(); {
+		if row := t.plannedRow(&p); !p.watched() && row != nil && row.HasUnboundedWork() {
+			return true
+		}
+	}
+	return false
+}
+
 // Queueable reports whether, in a transaction, the command runs on the primary of its keys.
 func (r *Row) Queueable() bool { return r.Route == ByKey && r.keyed != keyNone }
 

@@ -49,7 +49,7 @@ func newLoop(s *Server, ev *netloop.Loop) *loop {
 	s.executor.AddLoop(&l.executor, executor.Deps{
 		Loop: ev, Counters: &l.stats, Request: &l.req, Replication: &l.replicator, View: &l.view, Proxy: &l.proxy, Router: &l.router, Broker: &l.broker,
 	})
-	s.driver.AddLoop(&l.txns, driver.LoopOptions{Post: ev.Post, Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.executor.RecordTransaction})
+	s.driver.AddLoop(&l.txns, driver.LoopOptions{Loop: ev, Complete: l.router.FinishTransaction, Hold: l.router.Requeue, Ran: l.executor.RecordTransaction})
 	s.router.AddLoop(&l.router, router.Deps{
 		Loop: ev, Counters: &l.stats, Request: &l.req, View: &l.view, Proxy: &l.proxy, Executor: &l.executor, Driver: &l.txns,
 	})
@@ -73,6 +73,7 @@ func (l *loop) batchStart() {
 	l.stats.BatchStart()
 	l.executor.BeginBatch()
 	l.broker.Begin()
+	l.txns.BeginBatch()
 }
 
 // batchEnd resumes the work that the batch has unblocked, before output is flushed.
@@ -167,7 +168,7 @@ func (l *loop) ApplyMap(m *ring.Map) {
 
 // onReplicaAck wakes the transaction driver and the other loops that are waiting for replicas.
 func (l *loop) onReplicaAck() {
-	l.srv.driver.Acked()
+	l.txns.Acked()
 	for _, other := range l.srv.loops {
 		if other != l && (other.executor.Barriers() > 0 || other.view.HasPending()) {
 			other.ev.Post(noop)

@@ -10,7 +10,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/ring/control"
 	"github.com/ringcache/ringcache/server/internal/command"
-	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/transaction/driver"
 )
@@ -34,7 +34,7 @@ func (s *Server) newTransactionDriver() *driver.Driver {
 			w := control.ConnLogger{Context: s.ctx, Log: s.log, View: s.opt.Cluster.View, NodeTimeout: s.replicator.Options().NodeTimeout}
 			w.Warn("cannot reach a node for transactions", id, err, "addr", addr)
 		},
-		ErrPanicked: errPanicked, Panicked: func(c *command.Ctx, by request.ID) { s.reportPanic(nil, c, by) },
+		ErrPanicked: errPanicked, Panicked: s.reportPanic,
 	})
 }
 
@@ -52,5 +52,6 @@ func (s *Server) primariesReachable() bool {
 
 // AcceptTransactions serves a peer's connection for transaction messages (bus kind 'T', after the handshake).
 func (s *Server) AcceptTransactions(nc net.Conn, from bus.Peer) {
-	s.driver.Accept(nc, ring.NodeID(from.NodeID))
+	l := s.loops[int(s.nextLoop.Add(1))%len(s.loops)]
+	l.ev.Adopt(nc, func(*netloop.Conn) netloop.Handler { return l.txns.Accept(ring.NodeID(from.NodeID)) })
 }

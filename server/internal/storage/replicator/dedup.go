@@ -169,7 +169,9 @@ func (d *Dedup) replayReply(c *command.Ctx, slots []uint16) bool {
 			c.Out.Error(request.ErrLostWrite)
 			return true
 		case replication.Applied:
-			done, reply = append(done, slot), r
+			if done = append(done, slot); len(r) > 0 { // not every slot of a transaction has its reply
+				reply = r
+			}
 			if resp.IsError(r) {
 				refused++
 			}

@@ -1,4 +1,4 @@
-// Package driver runs the two-phase commit state machine of replication/txn on a node. One goroutine takes peer
+// Package driver runs the two-phase commit state machine of replication/txn on a node. Each round takes peer
 // messages, requests, replica acknowledgements and cluster maps from a queue, and applies the result to the keyspace.
 // Multi-slot writes whose slots are all local share transactions by group commit.
 //

@@ -3,7 +3,6 @@ package driver
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 	"unsafe"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 	"github.com/ringcache/ringcache/server/internal/scripting/registry"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
@@ -50,14 +50,16 @@ type Options struct {
 	// CatchUp runs the expiry and eviction that a slot missed while it was locked.
 	CatchUp func(slot uint16) (more bool)
 
-	ErrPanicked string                              // the reply to a command that panics
-	Panicked    func(c *command.Ctx, by request.ID) // logs a panic; by is the local request to fail, if any
+	ErrPanicked string // the reply to a command that panics
+	// Panicked logs a panic on an event loop, or on the goroutine if on is nil. by is the local request to fail, if any.
+	Panicked func(on *netloop.Loop, c *command.Ctx, by request.ID)
 }
 
 // Driver runs a node's distributed transactions. Its methods are safe for concurrent use unless noted.
 type Driver struct {
 	opt    Options
 	queue  queue
+	runner runner
 	loops  []*Loop
 	long   longWork
 	bypass bypass
@@ -65,7 +67,7 @@ type Driver struct {
 	driver
 }
 
-// driver is the state that belongs to the driver's goroutine.
+// driver is the state that belongs to whoever runs the current round.
 type driver struct {
 	txn             *txn.StateMachine
 	store           txnStore
@@ -83,6 +85,7 @@ type driver struct {
 	origin          uint64                       // writeid.ID.Origin of the IDs from newLocalID
 	urgentAcks      slots.Table[ackWait]         // slots whose replication a client waits for
 	lazyAcks        slots.Table[ackWait]         // slots with unreplicated entries that no client waits for
+	lazyPollAt      int                          // length of lazyAcks at which to poll it
 	turns           map[uint16]*turn             // slots reserved for commands outside transactions
 	newTurns        []*turn                      // entries of turns not yet announced to the event loops
 	deferredTurns   []*turn                      // round.endedTurns, saved while there is no lease
@@ -94,36 +97,6 @@ type driver struct {
 	checked         [2]*ring.Map // last m and newest map that mayServe accepted
 	ticked          time.Duration
 	tick            bool // this round runs the protocol's timers
-}
-
-// Bounds of the queue.
-const (
-	maxMessages = 1 << 16  // queued peer messages
-	maxBytes    = 64 << 20 // total size of queued peer messages; the last read may exceed it
-	// MaxInFlight limits the requests that a node coordinates at once. Others wait in their sessions.
-	MaxInFlight = 1 << 14
-)
-
-type queue struct {
-	wake chan struct{} // capacity 1
-
-	mu struct {
-		sync.Mutex // leaf lock, also taken under slot latches
-		round
-		closed bool
-	}
-}
-
-// round is the input of one iteration of the driver.
-type round struct {
-	calls      []func()
-	messages   []txn.Message
-	bytes      int // total size of messages
-	requests   []*pendingRequest
-	awaited    []uint16 // locked slots that commands wait for
-	endedTurns []*turn
-	resumed    []writeid.ID // transactions whose background work has finished
-	acked      bool
 }
 
 // New returns a driver without slots.
@@ -144,17 +117,6 @@ func (d *Driver) Start() {
 	d.opt.Go(d.drive)
 }
 
-// put calls add on the next round's input, and wakes the driver.
-func (d *Driver) put(add func(w *round)) {
-	d.queue.mu.Lock()
-	add(&d.queue.mu.round)
-	d.queue.mu.Unlock()
-	select {
-	case d.queue.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
-}
-
 // call runs fn on the driver's goroutine, and waits until it has run or the node closes.
 func (d *Driver) call(fn func()) {
 	done := make(chan struct{})
@@ -162,13 +124,6 @@ func (d *Driver) call(fn func()) {
 	select {
 	case <-done:
 	case <-d.opt.Context.Done():
-	}
-}
-
-// Acked notifies the driver that replicas have acknowledged more data.
-func (d *Driver) Acked() {
-	if d.store.waits.Load() {
-		d.put(func(w *round) { w.acked = true })
 	}
 }
 
@@ -180,67 +135,6 @@ type IDSetter interface{ SetID(id writeid.ID) }
 
 // Ender is a txn.Work that must be notified when its transaction finishes or is abandoned.
 type Ender interface{ End() }
-
-// tickDivisor is the number of ticks per node timeout while the driver is busy.
-const tickDivisor = 16
-
-// drive is the driver's main loop.
-func (d *Driver) drive() {
-	tick := d.opt.NodeTimeout / tickDivisor
-	timer := time.NewTimer(tick)
-	defer timer.Stop()
-	var spare round
-	set := true // whether the timer is armed
-	for {
-		select {
-		case <-d.opt.Context.Done():
-			return
-		case <-d.queue.wake:
-		case <-timer.C:
-			set = false
-		}
-		d.queue.mu.Lock()
-		w := d.queue.mu.round
-		d.queue.mu.round = spare
-		d.queue.mu.Unlock()
-		d.runRound(&w)
-		if !set && d.busy() {
-			set = true
-			timer.Reset(d.untilTick())
-		}
-		if spare = w.emptied(); !set {
-			spare = round{}
-		}
-	}
-}
-
-// untilTick returns the time until the next tick. Without a lease there are none, and it returns a full interval.
-func (d *Driver) untilTick() time.Duration {
-	tick := d.opt.NodeTimeout / tickDivisor
-	if left := d.ticked + tick - clock.Mono(); left > 0 {
-		return left
-	}
-	return tick
-}
-
-// busy reports whether the tick timer must be armed. A tick follows any other round, to flush non-urgent output.
-func (d *Driver) busy() bool {
-	return !d.tick || d.txn.Busy() || d.lazyAcks.Len() > 0 || d.anyPromoting || len(d.requests)+len(d.early)+len(d.turns)+len(d.groups.waiting) > 0
-}
-
-// maxKeptWork is the length up to which a round's slices are reused.
-const maxKeptWork = 1 << 12
-
-func (r *round) emptied() round {
-	if len(r.messages) > maxKeptWork || len(r.requests) > maxKeptWork {
-		return round{}
-	}
-	clear(r.calls)
-	clear(r.messages)
-	clear(r.requests)
-	clear(r.endedTurns)
-	return round{calls: r.calls[:0], messages: r.messages[:0], requests: r.requests[:0], awaited: r.awaited[:0], endedTurns: r.endedTurns[:0], resumed: r.resumed[:0]}
-}
 
 // runRound processes one round. Its output is batched into one write per peer and one wake-up per event loop.
 func (d *Driver) runRound(w *round) {
@@ -266,7 +160,7 @@ func (d *Driver) runRound(w *round) {
 	if d.opt.Level() >= feature.Transactions {
 		d.txn.Enable()
 	}
-	if d.tick = now >= d.ticked+d.opt.NodeTimeout/tickDivisor; d.tick {
+	if d.tick = d.runner.loop == nil && now >= d.ticked+d.opt.NodeTimeout/tickDivisor; d.tick {
 		d.ticked = now
 		d.txn.Tick(d.protocolTime(now))
 		d.failTimedOut(now)
@@ -277,10 +171,11 @@ func (d *Driver) runRound(w *round) {
 	if w.acked || d.tick {
 		d.pollAcks()
 	}
+	d.txn.RunDeferred()
 	d.lookAhead(w)
 	for i := range w.messages {
 		if !d.handleHeartbeat(&w.messages[i], now) {
-			d.txn.Receive(w.messages[i])
+			d.txn.Receive(&w.messages[i])
 		}
 	}
 	for _, b := range w.requests {
@@ -304,7 +199,7 @@ func (d *Driver) runRound(w *round) {
 		d.deferredTurns, d.deferredResumes = nil, nil
 	}
 	if d.groups.due() { // a group has ended; start the next in a new round, for fairness
-		d.put(func(*round) {})
+		d.queue.pending.Store(true)
 	}
 	d.publishProgress()
 	d.finish()
@@ -320,7 +215,7 @@ func (d *Driver) lookAhead(w *round) {
 		d.opt.Log.Prefetch(slot)
 	}
 	for i := range w.messages {
-		if m := &w.messages[i]; m.Kind == txn.MsgLock || m.Kind == txn.MsgPrepare || m.Kind == txn.MsgQuery || m.Kind == txn.MsgStatus {
+		if m := &w.messages[i]; m.Kind == txn.MsgLock || m.Kind == txn.MsgRun || m.Kind == txn.MsgPrepare || m.Kind == txn.MsgQuery || m.Kind == txn.MsgStatus {
 			ask(m.Slot)
 		}
 	}
@@ -341,10 +236,10 @@ func (d *Driver) finish() {
 	for _, p := range d.peers {
 		p.flush(d.tick)
 	}
-	if d.store.urgent || d.tick {
-		d.store.urgent = false
+	if (d.store.urgent || d.tick) && d.runner.loop == nil { // an event loop flushes at the end of its batch
 		d.opt.Log.Flush()
 	}
+	d.store.urgent = false
 	d.opt.Stats.Publish()
 	for _, l := range d.loops {
 		l.flush()

@@ -56,18 +56,16 @@ func (g *groupCommit) Next([][]byte) []txn.Step {
 
 func (g *groupCommit) Reply() (reply []byte, undo bool) { return g.list, g.undo }
 
-// runGroup runs raw if it is the step of a group commit, and reports whether it was.
-func (s *txnStore) runGroup(slots []uint16, raw []byte) bool {
+// groupOf returns the group commit whose step is raw, or nil.
+func (s *txnStore) groupOf(slots []uint16, raw []byte) *groupCommit {
 	if len(raw) == 0 || raw[0] != groupPrefix {
-		return false
+		return nil
 	}
 	number, _ := binary.Uvarint(raw[1:])
-	b := s.driver.groups.running[number]
-	if b == nil || !slices.Equal(slots, b.slots) {
-		return false
+	if b := s.driver.groups.running[number]; b != nil && slices.Equal(slots, b.slots) {
+		return b
 	}
-	s.driver.withHeartbeat(func() { b.run(s) })
-	return true
+	return nil
 }
 
 // run executes the members. If a script has written and then cannot finish here, the whole group is rolled back.
@@ -142,7 +140,7 @@ func (s *txnStore) runCall(m *pendingRequest, row *command.Row, args [][]byte) c
 	done := false
 	defer func() {
 		if !done {
-			s.driver.opt.Panicked(c, request.ID{Sink: r.Sink, Tag: r.Tag})
+			s.driver.opt.Panicked(s.driver.runner.loop, c, request.ID{Sink: r.Sink, Tag: r.Tag})
 		}
 	}()
 	start := len(c.Out.B)

@@ -71,6 +71,10 @@ func (l *Loop) LastActivity() time.Duration { return l.driver.LastActivity() }
 
 // withHeartbeat calls run, and sends heartbeats while it lasts.
 func (d *Driver) withHeartbeat(run func()) {
+	if d.runner.loop != nil { // only short steps run there
+		run()
+		return
+	}
 	w := &d.long
 	w.mu.Lock()
 	if every := d.opt.NodeTimeout / heartbeatDivisor; w.timer == nil {

@@ -2,7 +2,6 @@ package driver
 
 import (
 	"encoding/binary"
-	"net"
 	"testing"
 	"time"
 
@@ -55,14 +54,7 @@ func TestLongMessagesDoNotStopTheClock(t *testing.T) {
 	n := &Driver{opt: Options{NodeTimeout: time.Hour, Leased: func() bool { return false }}}
 	p := txn.AppendMessage(make([]byte, lengthBytes), &txn.Message{Kind: txn.MsgResult, Result: make([]byte, 2*longMessage)}, nil)
 	binary.LittleEndian.PutUint32(p, uint32(len(p)-lengthBytes))
-	there, here := net.Pipe()
-	go func() {
-		defer there.Close()
-		if _, err := there.Write(p); err != nil {
-			t.Error(err)
-		}
-	}()
-	if err := n.read(here, "other"); len(n.queue.mu.messages) != 1 {
+	if got, err := readAll(n, p, nil); len(got) != 1 {
 		t.Fatalf("the message has not come: %v", err)
 	}
 	now, tick := clock.Mono()+n.opt.NodeTimeout/heartbeatDivisor, n.opt.NodeTimeout/tickDivisor

@@ -11,6 +11,7 @@ import (
 	"github.com/ringcache/ringcache/internal/writeid"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
+	"github.com/ringcache/ringcache/server/internal/netloop"
 	"github.com/ringcache/ringcache/server/internal/observe/slowlog"
 	"github.com/ringcache/ringcache/server/internal/observe/stats"
 )
@@ -18,11 +19,12 @@ import (
 // Loop connects one event loop to the driver. Its exported methods must be called on that loop.
 type Loop struct {
 	driver   *Driver
-	post     func(fn func()) bool
+	ev       *netloop.Loop
 	complete func(r *request.Request, reply []byte) // see LoopOptions
 	hold     func(r *request.Request)
 	ran      func(r *request.Request, took time.Duration, reply []byte)
 
+	willPoll bool // Poll will be called without another wake-up
 	inFlight int
 	out      []*pendingRequest
 
@@ -39,7 +41,7 @@ type Loop struct {
 
 // LoopOptions are the callbacks of a [Loop] into its event loop.
 type LoopOptions struct {
-	Post     func(fn func()) bool // see netloop.Loop.Post
+	Loop     *netloop.Loop
 	Complete func(r *request.Request, reply []byte)
 	Hold     func(r *request.Request) // holds a request for a retry
 	// Ran records a request's duration, including all waits.
@@ -48,7 +50,7 @@ type LoopOptions struct {
 
 // AddLoop registers an event loop. It must precede Start.
 func (d *Driver) AddLoop(l *Loop, opt LoopOptions) {
-	l.driver, l.post, l.complete, l.hold, l.ran = d, opt.Post, opt.Complete, opt.Hold, opt.Ran
+	l.driver, l.ev, l.complete, l.hold, l.ran = d, opt.Loop, opt.Complete, opt.Hold, opt.Ran
 	d.loops = append(d.loops, l)
 }
 
@@ -89,7 +91,15 @@ func (l *Loop) submit(r *request.Request, b *pendingRequest) {
 	b.r.Args, b.r.Slots, b.r.Raw = nil, nil, longcopy.Append(nil, r.Raw)
 	r.Sent = true
 	l.inFlight++
-	l.driver.put(func(w *round) { w.requests = append(w.requests, b) })
+	long := len(r.Raw) > shortStepBytes || b.work != nil && len(b.work.Slots()) > shortRoundSlots
+	l.put(func(w *round) { w.requests, w.long = append(w.requests, b), w.long || long })
+}
+
+// Acked notifies the driver that replicas have acknowledged more data.
+func (l *Loop) Acked() {
+	if l.driver.store.waits.Load() {
+		l.put(func(w *round) { w.acked = true })
+	}
 }
 
 // flush delivers a round's replies to the event loop. The driver calls it.
@@ -108,14 +118,15 @@ func (l *Loop) notify(add func()) {
 	add()
 	first := !l.mailbox.full.Swap(true)
 	l.mailbox.mu.Unlock()
-	if first {
-		l.post(func() {}) // if the queue is full, the loop wakes anyway
+	if first && l.driver.runner.loop != l.ev {
+		l.ev.Post(func() {}) // if the queue is full, the loop wakes anyway
 	}
 }
 
-// Poll completes the finished requests, and reports whether held requests should be retried.
+// Poll runs a round if one is due, and completes the finished requests. It reports whether held requests should be
+// retried. The replication streams must be flushed afterwards.
 func (l *Loop) Poll() (wake bool) {
-	if !l.mailbox.full.Load() {
+	if l.runRound(); !l.mailbox.full.Load() {
 		return false
 	}
 	l.mailbox.mu.Lock()
@@ -158,7 +169,7 @@ func (l *Loop) EndTurns() {
 	clear(l.turns)
 	l.turns = l.turns[:0]
 	if len(done) > 0 {
-		l.driver.put(func(w *round) { w.endedTurns = append(w.endedTurns, done...) })
+		l.put(func(w *round) { w.endedTurns = append(w.endedTurns, done...) })
 	}
 }
 
@@ -168,7 +179,7 @@ type turn struct {
 	left atomic.Int32 // event loops that have not retried their commands yet
 }
 
-// Stats returns the statistics that a txn.Work may update on the driver's goroutine.
+// Stats returns the statistics that a txn.Work may update during a round.
 func (l *Loop) Stats() *stats.CommandStats { return l.driver.opt.Stats }
 
 // Primary calls [Driver.Primary], on behalf of a txn.Work passed to Begin.

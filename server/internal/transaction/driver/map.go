@@ -20,12 +20,13 @@ func (d *Driver) init() {
 	d.txn = txn.New(txn.Options{
 		Self: d.opt.Self, Origin: rand.Uint64() | 1, NodeTimeout: d.opt.NodeTimeout, Store: &d.store, Scripts: (*scriptHooks)(d),
 		BatchKeepalives: func() bool { return d.opt.Level() >= feature.HoldLists },
+		OneRound:        func() bool { return d.opt.Level() >= feature.OneRound },
 		BeforeGrant:     d.store.catchUp,
 		Idle:            func(slot uint16) (uint64, bool) { return d.resetTerms[slot], d.own.Has(slot) },
 	})
 }
 
-// Primary returns the node index of a slot's primary in the driver's map. Only the driver's goroutine may call it.
+// Primary returns the node index of a slot's primary in the driver's map. It may be called only during a round.
 func (d *Driver) Primary(slot uint16) int { return int(d.m.Slots[slot].Primary) }
 
 // dropLostSlots is the driver's side of [Driver.BeforeMap].

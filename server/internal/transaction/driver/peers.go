@@ -1,16 +1,10 @@
 package driver
 
 import (
-	"cmp"
 	"encoding/binary"
-	"errors"
-	"io"
-	"net"
 	"time"
 
 	"github.com/ringcache/ringcache/internal/bus"
-	"github.com/ringcache/ringcache/internal/clock"
-	"github.com/ringcache/ringcache/internal/longcopy"
 	"github.com/ringcache/ringcache/replication/txn"
 	"github.com/ringcache/ringcache/ring"
 )
@@ -22,9 +16,8 @@ const (
 	lengthBytes = 4
 	// maxMessage limits a message in bytes. It fits the largest forwarded request or reply.
 	maxMessage = bus.MaxPayload + 1<<20
-	// readBufferSize is the size of a read buffer, which decoded messages alias.
-	readBufferSize   = 64 << 10
-	minReadSize      = 4 << 10
+	// maxKeptBuffer is the capacity up to which a write buffer is reused.
+	maxKeptBuffer    = 64 << 10
 	maxRedialBackoff = time.Second
 )
 
@@ -90,80 +83,7 @@ func (p *peer) flush(all bool) {
 	}
 	p.ch.SetAddr(p.driver.m.Nodes[at].Bus)
 	p.ch.Send(p.unflushed)
-	if p.unflushed = p.unflushed[:0]; cap(p.unflushed) > readBufferSize {
+	if p.unflushed = p.unflushed[:0]; cap(p.unflushed) > maxKeptBuffer {
 		p.unflushed = nil
 	}
-}
-
-var errMessage = errors.New("transaction message too long")
-
-// Accept reads from an authenticated bus.KindTxn connection until it ends.
-func (d *Driver) Accept(nc net.Conn, from ring.NodeID) {
-	defer bus.CloseWith(d.opt.Context, nc)()
-	err := d.read(nc, from)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && d.opt.Context.Err() == nil {
-		d.opt.Logger.Warn("closing an inbound transaction connection", "node", from, "err", err)
-	}
-}
-
-// read decodes messages, and queues those of each read together.
-func (d *Driver) read(nc net.Conn, from ring.NodeID) error {
-	var buf []byte // incomplete message; consumed bytes are never overwritten
-	var list []txn.Message
-	var lastTxn *txn.Txn
-	var began time.Duration // when the long message in buf began to arrive; 0 = there is none
-	for {
-		need := lengthBytes
-		if len(buf) >= lengthBytes {
-			need += int(binary.LittleEndian.Uint32(buf))
-		}
-		if need > maxMessage {
-			return errMessage
-		}
-		if cap(buf)-len(buf) < minReadSize { // grow only as the bytes arrive
-			buf = longcopy.Append(longcopy.Alloc(len(buf)+max(readBufferSize, min(need-len(buf), len(buf)))), buf)
-		}
-		got, err := nc.Read(buf[len(buf):cap(buf)])
-		if err != nil {
-			return err
-		}
-		buf = buf[:len(buf)+got]
-		if need >= longMessage {
-			now := clock.Mono()
-			began = cmp.Or(began, now)
-			d.recordLongRead(began, now)
-		}
-		bytes := 0
-		for len(buf) >= lengthBytes {
-			size := int(binary.LittleEndian.Uint32(buf))
-			if len(buf)-lengthBytes < size {
-				break
-			}
-			m, err := txn.ParseMessage(buf[lengthBytes:lengthBytes+size:lengthBytes+size], lastTxn)
-			if err != nil {
-				return err
-			}
-			if m.Txn != nil {
-				lastTxn = m.Txn
-			}
-			m.From, m.To = from, d.opt.Self
-			list, bytes, buf = append(list, m), bytes+size, buf[lengthBytes+size:]
-		}
-		if len(list) > 0 {
-			began = 0
-			d.receive(list, bytes)
-			clear(list)
-			list = list[:0]
-		}
-	}
-}
-
-// receive queues messages for the driver, or drops them if the queue is full.
-func (d *Driver) receive(list []txn.Message, bytes int) {
-	d.put(func(w *round) {
-		if len(w.messages) < maxMessages && w.bytes < maxBytes {
-			w.messages = append(w.messages, list...)
-			w.bytes += bytes
-		}
-	})
 }

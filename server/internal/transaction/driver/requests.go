@@ -116,7 +116,7 @@ func (d *Driver) panicked() {
 	for _, p := range d.peers {
 		p.flush(true)
 	}
-	d.opt.Panicked(&d.store.ctx, by)
+	d.opt.Panicked(d.runner.loop, &d.store.ctx, by)
 }
 
 // cancelTimedOut returns timed-out requests to their event loops, which fail them, while the node has no lease.
@@ -183,7 +183,7 @@ func (d *Driver) unlockSlots() {
 		d.opt.WakeAll()
 	}
 	if d.store.ctx.Waiters.HasReady() { // a transaction has changed keys of blocked commands
-		d.loops[0].post(func() {})
+		d.loops[0].ev.Post(func() {})
 	}
 }
 
@@ -193,10 +193,16 @@ type ackWait struct {
 	safe uint64 // the replicated index at the last poll
 }
 
+// lazyPollBatch is how many slots join lazyAcks before it is polled ahead of the next tick.
+const lazyPollBatch = 32
+
 // pollAcks passes replication progress to the state machine. Only urgentAcks makes acknowledgements wake the driver.
 func (d *Driver) pollAcks() {
 	d.pollAckList(&d.urgentAcks)
-	d.pollAckList(&d.lazyAcks)
+	if d.tick || d.lazyAcks.Len() >= d.lazyPollAt {
+		d.pollAckList(&d.lazyAcks)
+		d.lazyPollAt = d.lazyAcks.Len() + lazyPollBatch
+	}
 	d.store.waits.Store(d.urgentAcks.Len() > 0 || d.anyPromoting)
 }
 

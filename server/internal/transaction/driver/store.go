@@ -13,7 +13,7 @@ import (
 	"github.com/ringcache/ringcache/server/resp"
 )
 
-// txnStore implements txn.Store. Except for its atomic field, only the driver's goroutine uses it.
+// txnStore implements txn.Store. Except for its atomic field, it is used only during rounds.
 type txnStore struct {
 	driver     *Driver
 	ctx        command.Ctx
@@ -133,11 +133,15 @@ const errInvalidStep = "ERR a node sent a command that is not valid in a transac
 
 const initialResultCap = 64
 
-func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
+func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
-	if s.runGroup(slots, raw) {
-		return nil
+	if g := s.groupOf(slots, raw); g != nil {
+		if !s.isShort(slots, false) {
+			return nil, txn.Deferred
+		}
+		s.driver.withHeartbeat(func() { g.run(s) })
+		return nil, txn.Succeeded
 	}
 	c := &s.ctx
 	c.Out = resp.Writer{Proto: 2, B: make([]byte, 0, initialResultCap)}
@@ -146,12 +150,15 @@ func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
 	if err != nil || !ok || s.rd.Buffered() != 0 {
 		s.rd.Release()
 		c.Out.Error(errInvalidStep)
-		return c.Out.B
+		return c.Out.B, txn.Failed
 	}
 	row := c.Table.LookupInternal(cmd.Args)
 	if row == nil || !s.isValidStep(row, cmd.Args, slots) {
 		c.Out.Error(errInvalidStep)
-		return c.Out.B
+		return c.Out.B, txn.Failed
+	}
+	if !s.isShort(slots, row.AllSlots() || c.Table.HasUnboundedWork(cmd.Args)) {
+		return nil, txn.Deferred
 	}
 	c.Args, c.Caller, c.Slot, c.Conn = cmd.Args, command.StepCaller(cmd.Args), slots[0], nil
 	if row.AllSlots() {
@@ -170,7 +177,21 @@ func (s *txnStore) Run(slots []uint16, raw []byte) []byte {
 	done = true
 	reply := c.Out.B
 	c.Out.B, c.Args = nil, nil
-	return reply
+	return reply, statusOf(reply)
+}
+
+// statusOf classifies the reply to a step. It has succeeded if it is an array without errors.
+func statusOf(reply []byte) txn.RunStatus {
+	n, rest, ok := resp.ParseArray(reply)
+	for ; ok && n > 0 && !resp.IsError(rest); n-- {
+		var size int
+		size, ok, _ = resp.ReplyLen(rest)
+		rest = rest[size:]
+	}
+	if !ok || n != 0 {
+		return txn.Failed
+	}
+	return txn.Succeeded
 }
 
 // restrictTo restricts keyspace-wide commands to the given slots until end is called.

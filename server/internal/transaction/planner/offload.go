@@ -25,7 +25,7 @@ func (w *work) offload(c *call) bool {
 	for _, reply := range c.replies {
 		n += len(reply)
 	}
-	if n < offloadMin || w.planner.Go == nil || w.id == (writeid.ID{}) {
+	if n < offloadMin && (!c.composed || !c.Row.HasUnboundedWork()) || w.planner.Go == nil || w.id == (writeid.ID{}) {
 		return false
 	}
 	t, then, got, m, id := new(offloadedStage), c.stage.then, c.replies, w.planner, w.id

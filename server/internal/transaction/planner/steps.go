@@ -42,14 +42,26 @@ func (w *work) Next(results [][]byte) []txn.Step {
 		w.stepAt(w.primary(w.known[0])).slots = w.known[:1:1] // a transaction needs at least one step
 	}
 	w.begun = true
+	final := w.isFinal()
 	list := make([]txn.Step, len(w.steps))
 	for i := range w.steps {
 		s := &w.steps[i]
 		slices.Sort(s.slots)
 		s.queue.SetCaller(w.caller)
-		list[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes()}
+		list[i] = txn.Step{Slots: slices.Compact(s.slots), Command: s.queue.Request(), Reads: !s.queue.Writes(), Final: final}
 	}
 	return list
+}
+
+// isFinal reports whether the current steps end the transaction. The call of a script, which has no ID, does not. With
+// watched keys a rollback is too likely.
+func (w *work) isFinal() bool {
+	for i := len(w.calls) - 1; i >= w.first; i-- {
+		if c := &w.calls[i]; !c.done() && (!c.stage.last || c.offloaded != nil || c.sent < len(c.stage.ops)) {
+			return false
+		}
+	}
+	return w.id.Origin != 0 && len(w.watched) == 0
 }
 
 var tooLong = []byte("-" + command.ErrLongTransaction + "\r\n")

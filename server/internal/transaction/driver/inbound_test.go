@@ -4,33 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"io"
-	"net"
 	"testing"
 
 	"github.com/ringcache/ringcache/replication/txn"
 )
-
-// splitConn delivers its bytes in reads of the given sizes plus one, followed by EOF.
-type splitConn struct {
-	net.Conn
-	all   []byte
-	sizes []byte
-}
-
-func (p *splitConn) Read(b []byte) (int, error) {
-	if len(p.all) == 0 {
-		return 0, io.EOF
-	}
-	n := len(p.all)
-	if len(p.sizes) > 0 {
-		n = min(n, int(p.sizes[0])+1)
-		p.sizes = p.sizes[1:]
-	}
-	n = copy(b, p.all[:n])
-	p.all = p.all[n:]
-	return n, nil
-}
 
 func framed(list ...txn.Message) (b []byte) {
 	for i := range list {
@@ -41,11 +18,19 @@ func framed(list ...txn.Message) (b []byte) {
 	return b
 }
 
-func readAll(all, sizes []byte) ([]txn.Message, error) {
-	n := &Driver{}
-	n.queue.wake = make(chan struct{}, 1)
-	err := n.read(&splitConn{all: all, sizes: sizes}, "other")
-	return n.queue.mu.messages, err
+// readAll delivers bytes in reads of the given sizes plus one.
+func readAll(d *Driver, all, sizes []byte) (_ []txn.Message, err error) {
+	in := &inbound{loop: &Loop{driver: d, willPoll: true}, from: "other"}
+	for len(all) > 0 && err == nil {
+		n := len(all)
+		if len(sizes) > 0 {
+			n, sizes = min(n, int(sizes[0])+1), sizes[1:]
+		}
+		p := bytes.Clone(all[:n])
+		err, all = in.read(p), all[n:]
+		clear(p) // an event loop reuses its read buffer
+	}
+	return d.queue.mu.messages, err
 }
 
 // Messages are decoded correctly however the reads split them.
@@ -55,8 +40,8 @@ func TestSplitMessages(t *testing.T) {
 		{Kind: txn.MsgUnlock, Slot: 1}, {Kind: txn.MsgRun, Slots: []uint16{2}, Command: long}, {Kind: txn.MsgResult, Slot: 3, Result: []byte("short")}, {Kind: txn.MsgKeepalive, Slot: 4},
 	}
 	for _, sizes := range [][]byte{nil, {0, 0, 0, 0, 0}, bytes.Repeat([]byte{200}, 3000)} {
-		got, err := readAll(framed(want...), sizes)
-		if !errors.Is(err, io.EOF) || len(got) != len(want) {
+		got, err := readAll(&Driver{}, framed(want...), sizes)
+		if err != nil || len(got) != len(want) {
 			t.Fatalf("%d messages, %v", len(got), err)
 		}
 		for i := range got {
@@ -65,18 +50,19 @@ func TestSplitMessages(t *testing.T) {
 			}
 		}
 	}
-	if _, err := readAll([]byte{0xff, 0xff, 0xff, 0xff}, nil); !errors.Is(err, errMessage) {
+	if _, err := readAll(&Driver{}, []byte{0xff, 0xff, 0xff, 0xff}, nil); !errors.Is(err, errMessage) {
 		t.Errorf("a message of 4 GB: %v", err)
 	}
 }
 
-// Any input ends with an error rather than a panic.
+// No input causes a panic, and the result does not depend on how the reads split it.
 func FuzzRead(f *testing.F) {
 	f.Add(framed(txn.Message{Kind: txn.MsgUnlock, Slot: 1}, txn.Message{Kind: txn.MsgKeepalive}), []byte{3, 4})
 	f.Add([]byte{1, 0, 0, 0, 0}, []byte{})
 	f.Fuzz(func(t *testing.T, all, sizes []byte) {
-		if _, err := readAll(all, sizes); err == nil {
-			t.Error("the stream has no end")
+		want, wantErr := readAll(&Driver{}, all, nil)
+		if got, err := readAll(&Driver{}, all, sizes); len(got) != len(want) || (err == nil) != (wantErr == nil) {
+			t.Errorf("%d messages, %v; in one read %d, %v", len(got), err, len(want), wantErr)
 		}
 	})
 }

@@ -1,0 +1,120 @@
+package txn
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+)
+
+var threePrimaries = map[uint16][]int{3: {0, 3}, 4: {1, 0}, 5: {2, 1}}
+
+// newOneRound is newScenario with one-round commit.
+func newOneRound(t *testing.T, at map[uint16][]int) *scenario {
+	g := newScenario(t, at)
+	g.oneRound = true
+	return g
+}
+
+// The client has its reply after one message to each participant.
+func TestOneRound(t *testing.T) {
+	g := newOneRound(t, threePrimaries)
+	got := map[*simNode]int{}
+	g.hold = func(m Message) bool {
+		to := g.node(g.m.IndexOf(m.To))
+		got[to]++
+		return to != g.nodes[0] && got[to] > 1
+	}
+	if r := g.submit(0, false, 3, writes, 4, writes, 5, writes); !g.ended(r) {
+		t.Fatal("the transaction needs a second round")
+	}
+	g.end()
+}
+
+// Each message of a transaction is lost, late or duplicated, and each node crashes at each message.
+func TestFaultAtEveryStep(t *testing.T) {
+	shapes := map[string][]any{
+		"writes": {3, writes, 4, writes, 5, writes},
+		"move":   {3, []string{"log", "pop"}, 4, []string{"log", "put"}},
+	}
+	for shape, work := range shapes {
+		for _, fault := range []string{"lost", "late", "duplicated", "crash0", "crash1", "crash2", "crash3"} {
+			for step, reached := 0, true; reached; step++ {
+				reached = false
+				t.Run(fmt.Sprint(shape, "/", fault, "/", step), func(t *testing.T) { reached = faultAt(t, work, fault, step) })
+			}
+		}
+	}
+}
+
+// faultAt injects a fault at a transaction's message with that index, and reports whether there is such a message.
+func faultAt(t *testing.T, work []any, fault string, step int) bool {
+	g := newOneRound(t, threePrimaries)
+	g.submit(0, false, 3, []string{"log", "push"})
+	g.hold = func(Message) bool { step--; return step < 0 }
+	g.submit(0, false, work...)
+	if len(g.net) == 0 {
+		return false
+	}
+	m := g.net[0]
+	switch fault {
+	case "lost", "late":
+		g.net = g.net[1:]
+	case "duplicated":
+	default:
+		g.kill(int(fault[len("crash")] - '0'))
+	}
+	g.submit(1, false, 5, reads, 4, reads, 3, reads)
+	g.submit(2, false, 4, writes)
+	if g.end(); fault != "lost" {
+		g.deliver(m)
+		g.end()
+	}
+	return true
+}
+
+// A participant gets the message that prepares it after the transaction was aborted.
+func TestPrepareAfterAbort(t *testing.T) {
+	for _, forgotten := range []bool{false, true} {
+		t.Run(fmt.Sprint("forgotten=", forgotten), func(t *testing.T) {
+			g := newOneRound(t, threePrimaries)
+			late := g.nodes[2]
+			g.hold = func(m Message) bool {
+				return m.To == late.id && m.Kind != MsgQuery && m.Kind != MsgStatus || !forgotten && m.Status >= Settled
+			}
+			r := g.submit(0, false, 3, writes, 4, writes, 5, writes)
+			prepare := g.net[slices.IndexFunc(g.net, func(m Message) bool { return m.Kind == MsgRun && m.Txn != nil })]
+			g.nodes[0].n.Cancel(r.id)
+			g.wait(3 * simTimeout)
+			if late.n.NoTxnState(5) != forgotten || g.has(1, 4, r) {
+				t.Fatal("setup failed")
+			}
+			g.net = nil
+			g.deliver(prepare)
+			if !g.has(2, 5, r) || !forgotten && len(late.n.slot(5).inDoubt) > 0 {
+				t.Fatal("the slot must run the step, but not prepare after answering Aborted")
+			}
+			g.hold = func(Message) bool { return false }
+			if g.wait(3 * simTimeout); g.has(2, 5, r) {
+				t.Fatal("one slot has committed an aborted transaction")
+			}
+			g.end()
+		})
+	}
+}
+
+// Only the coordinator's slot has the reply. It is still in doubt when the retry finds another slot committed.
+func TestRetryWaitsForReply(t *testing.T) {
+	g := newOneRound(t, map[uint16][]int{3: {2, 1}, 4: {0, 1}})
+	g.dropReplies = true
+	g.hold = func(m Message) bool { return m.Kind == MsgStatus }
+	r := g.submit(0, false, 4, writes, 3, writes)
+	g.stop(0, 1)
+	g.hold = func(m Message) bool { return m.To == g.nodes[1].id && (m.Kind == MsgStatus || m.Kind == MsgQuery) }
+	g.run()
+	g.dropReplies = false
+	g.kill(0)
+	if g.resend(0); g.ended(r) || g.nodes[1].n.Quiescent(4) || !g.nodes[2].n.Quiescent(3) {
+		t.Fatalf("the retry is answered with %q, or the setup failed", r.reply)
+	}
+	g.end()
+}

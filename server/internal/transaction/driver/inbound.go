@@ -1,0 +1,89 @@
+package driver
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/bus"
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/longcopy"
+	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+)
+
+// inbound decodes a peer's messages on an event loop.
+type inbound struct {
+	loop    *Loop
+	from    ring.NodeID
+	partial []byte // an incomplete message
+	lastTxn *txn.Txn
+	began   time.Duration // when the long message in partial began to arrive; 0 = there is none
+}
+
+// Accept returns the handler of an authenticated bus.KindTxn connection.
+func (l *Loop) Accept(from ring.NodeID) netloop.Handler { return &inbound{loop: l, from: from} }
+
+func (in *inbound) Data(c *netloop.Conn, p []byte) {
+	if err := in.read(p); err != nil {
+		c.Close(err)
+		return
+	}
+	c.ReadLong(in.began != 0)
+}
+
+func (*inbound) Drained(*netloop.Conn) {}
+
+func (in *inbound) Close(_ *netloop.Conn, err error) {
+	if opt := &in.loop.driver.opt; err != nil && !errors.Is(err, io.EOF) && opt.Context.Err() == nil {
+		opt.Logger.Warn("closing an inbound transaction connection", "node", in.from, "err", err)
+	}
+}
+
+var errMessage = errors.New("transaction message too long")
+
+// messageSize returns the size of the first message in p, including its length prefix, as far as it is known.
+func messageSize(p []byte) int {
+	if len(p) < lengthBytes {
+		return lengthBytes
+	}
+	return lengthBytes + int(min(binary.LittleEndian.Uint32(p), maxMessage))
+}
+
+// read queues the messages that p completes, or drops them if the queue is full.
+func (in *inbound) read(p []byte) (err error) {
+	d := in.loop.driver
+	buf := bus.AppendPartial(in.partial, p, messageSize(in.partial)) // messages alias it, so it is never reused
+	if messageSize(buf) >= longMessage {
+		now := clock.Mono()
+		in.began = cmp.Or(in.began, now)
+		d.recordLongRead(in.began, now)
+	}
+	if len(buf) >= messageSize(buf) {
+		in.loop.put(func(w *round) { buf, err = in.decode(w, buf) })
+		in.began, buf = 0, longcopy.Append(nil, buf)
+	}
+	if in.partial = buf; messageSize(buf) > maxMessage {
+		return errMessage
+	}
+	return err
+}
+
+// decode adds the complete messages of buf to w, and returns the rest.
+func (in *inbound) decode(w *round, buf []byte) ([]byte, error) {
+	fits := len(w.messages) < maxMessages && w.bytes < maxBytes
+	for size := messageSize(buf); size <= len(buf); size = messageSize(buf) {
+		m, err := txn.ParseMessage(buf[lengthBytes:size:size], in.lastTxn)
+		if err != nil {
+			return nil, err
+		}
+		m.From, m.To = in.from, in.loop.driver.opt.Self
+		if buf, in.lastTxn = buf[size:], cmp.Or(m.Txn, in.lastTxn); fits {
+			w.messages, w.bytes = append(w.messages, m), w.bytes+size
+		}
+	}
+	return buf, nil
+}

@@ -1,0 +1,210 @@
+package driver
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringcache/ringcache/internal/clock"
+	"github.com/ringcache/ringcache/internal/writeid"
+	"github.com/ringcache/ringcache/replication/txn"
+	"github.com/ringcache/ringcache/server/internal/netloop"
+)
+
+// The driver works in rounds, one at a time. An event loop that has queued input runs the round itself at the end of
+// its batch, so a short transaction wakes no other thread. If a round is in progress, the loop leaves its input to
+// whoever runs that (flat combining). The driver's goroutine runs the timers, and all rounds that may take long.
+
+// Bounds of the queue.
+const (
+	maxMessages = 1 << 16  // queued peer messages
+	maxBytes    = 64 << 20 // total size of queued peer messages; the last read may exceed it
+	// MaxInFlight limits the requests that a node coordinates at once. Others wait in their sessions.
+	MaxInFlight = 1 << 14
+)
+
+// Limits of what an event loop does in a round. Each takes a few milliseconds.
+const (
+	shortRoundBytes = 1 << 20   // of its input, and of the undo log
+	shortRoundSlots = 1 << 11   // locked, or about to be
+	shortStepBytes  = 256 << 10 // of the keys that a step uses
+)
+
+type queue struct {
+	wake    chan struct{} // wakes the goroutine; capacity 1
+	pending atomic.Bool   // mu.round has input
+
+	mu struct {
+		sync.Mutex // leaf lock, also taken under slot latches
+		round
+	}
+}
+
+// runner says who runs the current round. Its mutex guards all of the driver's state. Event loops only try to take it.
+type runner struct {
+	sync.Mutex
+	loop  *netloop.Loop // nil for the goroutine
+	round round         // the round's input; empty between rounds
+	armed bool          // the goroutine's timer is set
+}
+
+// round is the input of one iteration of the driver.
+type round struct {
+	calls      []func()
+	messages   []txn.Message
+	bytes      int // total size of messages
+	requests   []*pendingRequest
+	long       bool     // a request is too large to start on an event loop
+	awaited    []uint16 // locked slots that commands wait for
+	endedTurns []*turn
+	resumed    []writeid.ID // transactions whose background work has finished
+	acked      bool
+}
+
+// maxKeptWork is the length up to which a round's slices are reused.
+const maxKeptWork = 1 << 12
+
+func (r *round) emptied() round {
+	if len(r.messages) > maxKeptWork || len(r.requests) > maxKeptWork {
+		return round{}
+	}
+	clear(r.calls)
+	clear(r.messages)
+	clear(r.requests)
+	clear(r.endedTurns)
+	return round{calls: r.calls[:0], messages: r.messages[:0], requests: r.requests[:0], awaited: r.awaited[:0], endedTurns: r.endedTurns[:0], resumed: r.resumed[:0]}
+}
+
+func (q *queue) add(add func(w *round)) {
+	q.mu.Lock()
+	add(&q.mu.round)
+	q.pending.Store(true)
+	q.mu.Unlock()
+}
+
+func (q *queue) wakeGoroutine() {
+	select {
+	case q.wake <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+}
+
+// put calls add on the next round's input, and wakes the goroutine.
+func (d *Driver) put(add func(w *round)) {
+	d.queue.add(add)
+	d.queue.wakeGoroutine()
+}
+
+// put calls add on the next round's input, and makes sure that this loop calls Poll soon.
+func (l *Loop) put(add func(w *round)) {
+	l.driver.queue.add(add)
+	l.schedulePoll()
+}
+
+func (l *Loop) schedulePoll() {
+	if !l.willPoll {
+		l.willPoll = true
+		l.ev.Post(func() {}) // if the queue is full, the loop wakes anyway
+	}
+}
+
+// BeginBatch must be called at the start of each batch, and Poll near its end.
+func (l *Loop) BeginBatch() { l.willPoll = true }
+
+// runRound runs a round on the event loop, if one is due and will be short.
+func (l *Loop) runRound() {
+	d := l.driver
+	if l.willPoll = false; !d.queue.pending.Load() || !d.runner.TryLock() {
+		return
+	}
+	ran := d.takeAndRun(l.ev)
+	handOver := !ran || d.txn.HasDeferred() || !d.runner.armed
+	d.runner.Unlock()
+	if handOver {
+		d.queue.wakeGoroutine()
+	} else if d.queue.pending.Load() {
+		l.schedulePoll()
+	}
+}
+
+// takeAndRun runs a round with the queued input, on l or, if that is nil, on the goroutine. It returns false if the
+// round is not for an event loop.
+func (d *Driver) takeAndRun(l *netloop.Loop) bool {
+	q, r := &d.queue, &d.runner
+	q.mu.Lock()
+	if l != nil && d.mayTakeLong(&q.mu.round) {
+		q.mu.Unlock()
+		return false
+	}
+	r.round, q.mu.round = q.mu.round, r.round
+	q.pending.Store(false)
+	q.mu.Unlock()
+	r.loop = l
+	d.runRound(&r.round)
+	r.round = r.round.emptied()
+	return true
+}
+
+// mayTakeLong reports whether a round with that input is for the goroutine. Long steps are found later: see isShort.
+func (d *Driver) mayTakeLong(w *round) bool {
+	return w.long || len(w.calls)+len(w.resumed)+len(d.deferredResumes) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
+		w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
+}
+
+// tickDivisor is the number of ticks per node timeout while the driver is busy.
+const tickDivisor = 16
+
+// drive is the driver's goroutine.
+func (d *Driver) drive() {
+	timer := time.NewTimer(d.opt.NodeTimeout / tickDivisor)
+	defer timer.Stop()
+	for r, armed := &d.runner, true; ; {
+		select {
+		case <-d.opt.Context.Done():
+			return
+		case <-d.queue.wake:
+		case <-timer.C:
+			armed = false
+		}
+		r.Lock()
+		d.takeAndRun(nil)
+		if !armed && d.busy() {
+			armed = true
+			timer.Reset(d.untilTick())
+		}
+		if r.armed = armed; !armed {
+			r.round = round{}
+		}
+		r.Unlock()
+		if d.queue.pending.Load() && !d.loops[0].ev.Post(func() {}) {
+			d.queue.wakeGoroutine()
+		}
+	}
+}
+
+// untilTick returns the time until the next tick. Without a lease there are none, and it returns a full interval.
+func (d *Driver) untilTick() time.Duration {
+	tick := d.opt.NodeTimeout / tickDivisor
+	if left := d.ticked + tick - clock.Mono(); left > 0 {
+		return left
+	}
+	return tick
+}
+
+// busy reports whether the tick timer must be armed. A tick follows any other round, to flush non-urgent output.
+func (d *Driver) busy() bool {
+	return !d.tick || d.txn.Busy() || d.lazyAcks.Len() > 0 || d.anyPromoting || len(d.requests)+len(d.early)+len(d.turns)+len(d.groups.waiting) > 0
+}
+
+// isShort reports whether a step on these slots may run in the current round. The work of most commands is bounded by
+// the size of their slots.
+func (s *txnStore) isShort(slots []uint16, unbounded bool) bool {
+	if s.driver.runner.loop == nil {
+		return true
+	}
+	var bytes int64
+	for _, slot := range slots {
+		s.withLatch(slot, func() { bytes += s.ctx.KS.SlotBytes(slot) })
+	}
+	return !unbounded && bytes <= shortStepBytes
+}

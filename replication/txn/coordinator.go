@@ -56,6 +56,7 @@ type coordinator struct {
 	requested  smallMap[uint16, struct{}] // slots whose lock was requested
 	cursor     int                        // slots before this index are locked or requested
 	tries      int
+	bytes      int                   // size of the commands and results of all attempts
 	declared   int                   // number of slots known in advance
 	backingOff bool                  // the transaction restarts at the next resend
 	cancelled  bool                  // the request must not restart; set by Cancel
@@ -162,9 +163,11 @@ func (sm *StateMachine) Resume(request writeid.ID) {
 func (sm *StateMachine) add(r *coordinator) {
 	r.id = ID{sm.opt.Origin, sm.nextNumber()}
 	sm.coordinators[r.id], sm.requests[requestKey(r.request)] = r, r
+	sm.heavy.weigh(r, 0)
 }
 
 func (sm *StateMachine) remove(r *coordinator) {
+	sm.heavy.delete(r.id)
 	delete(sm.coordinators, r.id)
 	delete(sm.requests, requestKey(r.request))
 }
@@ -181,7 +184,7 @@ func (sm *StateMachine) begin(r *coordinator) {
 	r.highest, r.cursor, r.window, r.yield.stalls, r.lastKeepalive = -1, 0, lockWindow{}, 0, sm.now
 	r.first, r.batch, r.results, r.left, r.suspended, r.writes, r.preparing, r.backingOff = 1, nil, nil, 0, false, false, false, false
 	sm.add(r)
-	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.oneRound() {
+	if r.shortcuts = (shortcuts{}); r.tries == 0 && sm.opt.oneRound() {
 		if sm.lockLocal(r) {
 			r.shortcuts.enabled, r.shortcuts.localOnly, r.shortcuts.prepared.list = true, true, r.inline.prepared[:0]
 		} else {
@@ -246,6 +249,7 @@ func (sm *StateMachine) advance(r *coordinator) {
 		known := len(r.slots)
 		for i, step := range r.batch {
 			r.writes = r.writes || !step.Reads
+			sm.heavy.weigh(r, len(step.Command))
 			for _, slot := range step.Slots {
 				r.lastStep.put(slot, r.first+i)
 				if _, found := slices.BinarySearch(r.slots[:known], slot); !found {
@@ -436,6 +440,7 @@ func (sm *StateMachine) handleResponse(r *coordinator, m *Message) {
 				return
 			}
 			r.results[i] = longcopy.Append([]byte{}, m.Result)
+			sm.heavy.weigh(r, len(m.Result))
 			if r.left--; r.left == 0 {
 				sm.advance(r)
 			}

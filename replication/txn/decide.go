@@ -79,7 +79,7 @@ func (sm *StateMachine) processSlot(s *slot) {
 // sendStatus sends a MsgQuery or MsgStatus on behalf of s to the slot at an index of t.Locks.
 func (sm *StateMachine) sendStatus(s *slot, t *Txn, index int, kind MessageKind, status Status) {
 	m := Message{Kind: kind, Slot: t.Locks[index].Slot, Source: SlotLock{Slot: s.number, Term: s.term}, ID: t.ID, Status: status}
-	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.oneRound()) { // the Txn may be long
+	if kind == MsgQuery && status != AllSettled && (status != Committed || !sm.opt.oneRound()) { // the Txn may be long
 		m.Txn = t
 	}
 	sm.send(m)

@@ -55,6 +55,9 @@ func (sm *StateMachine) handleKeepalive(m *Message) {
 		case s == nil:
 		case s.lockedBy != nil && s.lockedBy.id == m.ID:
 			s.lockedBy.lastContact = sm.now
+			if p := s.lockedBy; p.txn != nil && !p.querying { // it has prepared early, and a query would abort
+				p.next = sm.now + sm.opt.NodeTimeout
+			}
 			sm.setHolder(s, holderOf(m))
 		case !told:
 			told = true

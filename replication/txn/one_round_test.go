@@ -118,3 +118,15 @@ func TestRetryWaitsForReply(t *testing.T) {
 	}
 	g.end()
 }
+
+// A participant that has prepared early must not abort the attempt while another one is slow.
+func TestKeepaliveAfterEarlyPrepare(t *testing.T) {
+	g := newOneRound(t, threePrimaries)
+	g.hold = func(m Message) bool { return m.Kind == MsgResult && m.Slot == 5 }
+	g.submit(0, false, 3, writes, 4, writes, 5, writes)
+	first := g.nodes[0].n.sortedIDs()[0]
+	if g.wait(3 * simTimeout); !g.nodes[1].n.HoldsLock(first, 4) {
+		t.Error("the first attempt was aborted, so its slow step runs twice")
+	}
+	g.end()
+}

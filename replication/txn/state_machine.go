@@ -90,6 +90,7 @@ type StateMachine struct {
 	now          time.Duration
 	coordinators map[ID]*coordinator
 	requests     map[ID]*coordinator // by requestKey
+	heavy        heavySet
 	votes        map[ID]*votes
 	enabled      bool   // all nodes support transactions, so Begin may start one
 	last         uint64 // last attempt or grant number

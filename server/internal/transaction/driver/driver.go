@@ -51,7 +51,7 @@ type Options struct {
 	CatchUp func(slot uint16) (more bool)
 
 	ErrPanicked string // the reply to a command that panics
-	// Panicked logs a panic on an event loop, or on the goroutine if on is nil. by is the local request to fail, if any.
+	// Panicked logs a panic on an event loop, or the goroutine if on is nil. by is the local request to fail, if any.
 	Panicked func(on *netloop.Loop, c *command.Ctx, by request.ID)
 }
 

@@ -118,7 +118,7 @@ func (l *Loop) runRound() {
 		return
 	}
 	ran := d.takeAndRun(l.ev)
-	handOver := !ran || d.txn.HasDeferred() || !d.runner.armed
+	handOver := !ran || d.txn.HasDeferred()
 	d.runner.Unlock()
 	if handOver {
 		d.queue.wakeGoroutine()
@@ -132,7 +132,7 @@ func (l *Loop) runRound() {
 func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 	q, r := &d.queue, &d.runner
 	q.mu.Lock()
-	if l != nil && d.mayTakeLong(&q.mu.round) {
+	if l != nil && d.needsGoroutine(&q.mu.round) {
 		q.mu.Unlock()
 		return false
 	}
@@ -145,9 +145,11 @@ func (d *Driver) takeAndRun(l *netloop.Loop) bool {
 	return true
 }
 
-// mayTakeLong reports whether a round with that input is for the goroutine. Long steps are found later: see isShort.
-func (d *Driver) mayTakeLong(w *round) bool {
-	return w.long || len(w.calls)+len(w.resumed)+len(d.deferredResumes) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
+// needsGoroutine reports whether a round with that input may take long, or must first advance the clock of an idle
+// driver. Long steps are found later: see isShort.
+func (d *Driver) needsGoroutine(w *round) bool {
+	return !d.runner.armed || d.txn.HasHeavyWork() ||
+		w.long || len(w.calls)+len(w.resumed)+len(d.deferredResumes) > 0 || d.adopted != d.m || d.anyPromoting || d.txn.HasDeferred() ||
 		w.bytes+d.store.undoLog.Bytes() > shortRoundBytes || d.store.locked.Len()+len(w.messages) > 2*shortRoundSlots
 }
 

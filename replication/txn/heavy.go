@@ -1,0 +1,19 @@
+package txn
+
+// heavyBytes is the size of commands and results from which a transaction is heavy.
+const heavyBytes = 1 << 20
+
+// heavySet holds the current attempts of heavy transactions.
+type heavySet struct{ smallMap[ID, struct{}] }
+
+// HasHeavyWork reports whether even a short message may cause a slow call of a [Work]: this node coordinates a script,
+// whose commands are computed inside Work.Next, or a transaction with long commands or results.
+func (sm *StateMachine) HasHeavyWork() bool { return sm.heavy.len() > 0 }
+
+// weigh adds to the size of a transaction, and records whether it is heavy.
+func (h *heavySet) weigh(r *coordinator, bytes int) {
+	r.bytes += bytes
+	if _, script := r.work.(Scripted); script || r.bytes >= heavyBytes {
+		h.put(r.id, struct{}{})
+	}
+}

@@ -121,7 +121,7 @@ func hashReadRows() []*Row {
 			Fn:     hashHexists,
 		},
 		{
-			Name: "hrandfield", Arity: -2, Flags: ReadOnly | superlinear, Since: "6.2.0", Tips: []string{"nondeterministic_output"},
+			Name: "hrandfield", Arity: -2, Flags: ReadOnly | Superlinear, Since: "6.2.0", Tips: []string{"nondeterministic_output"},
 			Complexity: "O(N) for N fields returned",
 			Summary:    "Returns random fields of a hash.", Specs: access,
 			Params: []Param{

@@ -87,7 +87,7 @@ const (
 	sorts              // may read keys that its BY and GET patterns name
 	pipelineGroup      // the internal request that carries a pipelined group
 	amplifies          // a short call can allocate any amount of memory
-	superlinear        // the work can far exceed the size of the keys and arguments
+	Superlinear        // the work can far exceed the size of the keys and arguments
 	reclaims           // expiry and eviction are replicated as this command
 	overwritesFirstKey // replaces its first key, although its key spec, as in Redis, says that it also reads it
 	imageEffect        // recreates a key for a cross-node command, and then emits no keyspace event
@@ -261,7 +261,7 @@ func (r *Row) RunsScript() bool { return r.Has(scripted) }
 func (r *Row) CallsFunction() bool { return r.Has(callsFunction) }
 
 // HasUnboundedWork reports whether a call can take long even if its keys and arguments are small.
-func (r *Row) HasUnboundedWork() bool { return r.Flags&(amplifies|superlinear) != 0 }
+func (r *Row) HasUnboundedWork() bool { return r.Flags&(amplifies|Superlinear) != 0 }
 
 // Has reports whether the row carries all of the flags f.
 func (r *Row) Has(f Flag) bool { return r.Flags&f == f }

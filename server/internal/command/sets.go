@@ -95,7 +95,7 @@ func setRows() []*Row {
 			Fn: setPop,
 		},
 		{
-			Name: "srandmember", Arity: -2, Flags: ReadOnly | superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
+			Name: "srandmember", Arity: -2, Flags: ReadOnly | Superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"set"},
 			Group: "set", Since: "1.0.0",
 			Complexity: "O(N) for a `count` of N or -N",
 			Summary:    "Returns random members of a set without removing them.",

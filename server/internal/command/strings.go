@@ -264,7 +264,7 @@ func stringRows() []*Row {
 			Fn: stringDecrby,
 		},
 		{
-			Name: "lcs", Arity: -3, Flags: ReadOnly | superlinear | SelfLock | Slow, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"string"},
+			Name: "lcs", Arity: -3, Flags: ReadOnly | Superlinear | SelfLock | Slow, FirstKey: 1, LastKey: 2, KeyStep: 1, ACL: []string{"string"},
 			Group: "string", Since: "7.0.0",
 			Complexity: "O(N*M) for strings of N and M bytes",
 			Summary:    "Computes the longest common subsequence of two strings.",

@@ -183,7 +183,7 @@ func zsetMemberRows() []*Row {
 			Fn: zsetMPop,
 		},
 		{
-			Name: "zrandmember", Arity: -2, Flags: ReadOnly | superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
+			Name: "zrandmember", Arity: -2, Flags: ReadOnly | Superlinear, FirstKey: 1, LastKey: 1, KeyStep: 1, ACL: []string{"sortedset"},
 			Group: "sorted-set", Since: "6.2.0",
 			Complexity: "O(N) for N members returned",
 			Summary:    "Returns random members of a sorted set.", Note: randomCountNote,

@@ -90,7 +90,7 @@ func testTakeMove(c *command.Ctx) {
 // longWriteRow defines LINGER key key signal, a long write that runs without latches until the key signal exists.
 func longWriteRow(running *atomic.Int32) *command.Row {
 	return &command.Row{
-		Name: "linger", Arity: 4, Flags: command.Write | command.SelfLock, FirstKey: 1, LastKey: 2, KeyStep: 1,
+		Name: "linger", Arity: 4, Flags: command.Write | command.SelfLock | command.Superlinear, FirstKey: 1, LastKey: 2, KeyStep: 1,
 		Group: "string", Since: "1.0.0", Summary: "A test",
 		Specs: []command.KeySpec{{Flags: command.KeyRW | command.KeyUpdate, Search: command.SearchIndex, Index: 1, Find: command.FindRange, LastKey: 1, KeyStep: 1}},
 		Fn: func(c *command.Ctx) {

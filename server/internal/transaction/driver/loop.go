@@ -68,6 +68,7 @@ type pendingRequest struct {
 	// The remaining fields are for members of group commits.
 	slots         []uint16          // sorted and unique
 	lacksReplicas bool              // a slot has too few replicas for writes
+	unbounded     bool              // see command.Row.HasUnboundedWork
 	alone         bool              // the request needs its own transaction
 	slow          []*slowlog.Client // slow log entries whose client must be filled in
 }
@@ -83,7 +84,8 @@ func (l *Loop) Begin(r *request.Request, work txn.Work) { l.submit(r, &pendingRe
 func (l *Loop) Join(r *request.Request, slots []uint16, lacksReplicas bool) {
 	own := slices.Clone(slots)
 	slices.Sort(own)
-	l.submit(r, &pendingRequest{slots: slices.Compact(own), lacksReplicas: lacksReplicas})
+	unbounded := r.Row.HasUnboundedWork() || r.Row.IsTransaction() && l.driver.opt.Table.HasUnboundedWork(r.Args)
+	l.submit(r, &pendingRequest{slots: slices.Compact(own), lacksReplicas: lacksReplicas, unbounded: unbounded})
 }
 
 func (l *Loop) submit(r *request.Request, b *pendingRequest) {

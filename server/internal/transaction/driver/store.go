@@ -137,7 +137,7 @@ func (s *txnStore) Run(slots []uint16, raw []byte) ([]byte, txn.RunStatus) {
 	defer s.trackEvents(slots, s.undoLog.MessageCount())
 	s.driver.progress.made = true
 	if g := s.groupOf(slots, raw); g != nil {
-		if !s.isShort(slots, false) {
+		if !s.isShort(slots, slices.ContainsFunc(g.members, func(m *pendingRequest) bool { return m.unbounded })) {
 			return nil, txn.Deferred
 		}
 		s.driver.withHeartbeat(func() { g.run(s) })

@@ -110,8 +110,10 @@ func TestClientsOfCluster(t *testing.T) {
 		}
 		gone.do(time.Millisecond, "INCR", key)
 		gone.close()
+		// A connection to another node may have the same source port.
+		ends := fmt.Sprintf(" addr=%s laddr=%s ", gone.nc.LocalAddr(), gone.nc.RemoteAddr())
 		Eventually(t, readyTimeout, "the client that has left to be closed", func() bool {
-			return !strings.Contains(mustDo(t, c.via[0], "client", "list").(string), " addr="+gone.nc.LocalAddr().String()+" ")
+			return !strings.Contains(mustDo(t, c.via[0], "client", "list").(string), ends)
 		})
 		mustDo(t, c.via[1], "eval", "#!lua flags=no-writes\nreturn redis.call('get', KEYS[1])", 1, key)
 

@@ -224,3 +224,23 @@ func TestLog(t *testing.T) {
 		}
 	})
 }
+
+// TestRootAllowsAsCheck compares the shortcut with the full check, around the edges of short prefixes.
+func TestRootAllowsAsCheck(t *testing.T) {
+	p := testParser()
+	get := p.Commands.all[0]
+	texts := []string{"", "a", "b", "ab", "a?", "a*", `a\`, "abcdefg", "abcdefgh", "abcdefghi", "abcdefghj"}
+	for _, text := range texts {
+		for _, form := range []string{"~%s*", "~%s", "~%s*b", "%%R~%s*", "%%W~%s*", "~%s* resetkeys", "~%s* -@all"} {
+			u := mustApply(t, p, "+@all "+fmt.Sprintf(form, text))
+			for _, key := range append(texts, "\x00", "a\x00") {
+				for need := range Read | Write + 1 {
+					want := !u.Check(&Call{Command: get, Args: [][]byte{nil, []byte(key)}, Keys: []int{1}, First: need}).Denied()
+					if got := u.RootAllows(get, []byte(key), need); got != want {
+						t.Errorf("%s, key %q, access %d: got %v", u.Text(), key, need, got)
+					}
+				}
+			}
+		}
+	}
+}

@@ -40,11 +40,16 @@ func (u *User) Check(call *Call) Denial {
 
 // RootAllows reports whether u's root selector alone is known to allow c on one key. If not, [User.Check] decides.
 func (u *User) RootAllows(c *Command, key []byte, need Access) bool {
-	if len(u.selectors) == 0 {
+	if len(u.selectors) == 0 || !u.precompiled(&u.selectors[0], c) {
 		return false
 	}
-	s, budget := &u.selectors[0], maxSteps
-	return u.precompiled(s, c) && (s.allKeys || matchAny(s.keys, key, need, &budget))
+	s, head, budget := &u.selectors[0], firstWord(key), maxSteps
+	for _, p := range s.prefixes {
+		if head&p.mask == p.word {
+			return true
+		}
+	}
+	return s.allKeys || matchAny(s.keys, key, need, &budget)
 }
 
 // precompiled reports whether s is known to allow every call of c.

@@ -49,6 +49,19 @@ func newPattern(text string, access Access) pattern {
 	}
 }
 
+// shortPrefix is the most common pattern: 1 to 8 literal bytes and a star, with all access. One comparison decides it.
+type shortPrefix struct{ word, mask uint64 }
+
+func shortPrefixes(patterns []pattern) (list []shortPrefix) {
+	for _, p := range patterns {
+		// A zero byte would match the padding of a shorter name.
+		if p.wordAt == 0 && p.prefix != "" && string(p.rest) == "*" && p.access == Read|Write && !strings.Contains(p.prefix, "\x00") {
+			list = append(list, shortPrefix{p.word, p.mask})
+		}
+	}
+	return list
+}
+
 // firstWord returns the first 8 bytes of b, padded with zeros.
 func firstWord(b []byte) (word uint64) {
 	if len(b) >= 8 {

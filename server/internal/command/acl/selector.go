@@ -11,6 +11,7 @@ type selector struct {
 	allKeys, allChannels bool
 	allowed              []uint64 // by Command.index: the commands that rules allow with any first argument
 	keys, channels       []pattern
+	prefixes             []shortPrefix // those of keys that have this form
 	rules                []commandRule
 }
 
@@ -121,8 +122,9 @@ func (s *selector) evaluate(c *Command, firstArg []byte) bool {
 	return s.allCommands
 }
 
-// compile fills s.allowed.
+// compile fills s.allowed and s.prefixes.
 func (s *selector) compile(t *Commands) {
+	s.prefixes = shortPrefixes(s.keys)
 	s.allowed = make([]uint64, (len(t.all)+63)/64)
 	for i, c := range t.all {
 		// A later version may have subcommands where this one has arguments, and forbid one of them.

@@ -59,6 +59,7 @@ type Call struct {
 	Row      *Row
 	Args     [][]byte  // the command name, then its arguments; valid only during the call
 	Slot     uint16    // slot of the first key, if the row has keys
+	Hint     *KeyHint  // nil, or what is known of one key in Args
 	Now      int64     // Unix milliseconds; constant during the command
 	Conn     Conn      // the client's session; nil if the request came from another node
 	Request  RequestID // set if the request may be retried

@@ -76,11 +76,17 @@ func (c *Ctx) emit(slot uint16, db int, args ...[]byte) {
 }
 
 // ref returns a reference to the key in argument i.
-func (c *Ctx) ref(i int) store.Ref {
-	if c.Row.keyed == keyOne {
-		return c.KS.Ref(c.Slot, c.DB, c.Args[i])
+func (c *Ctx) ref(i int) (r store.Ref) {
+	if h := c.Hint; h.Describes(c.Args[i]) && h.Hashed {
+		r.Slot, r.DB, r.Hash, r.Key = h.Slot, c.DB, h.Hash, c.Args[i]
+		return r
 	}
-	return c.KS.Ref(c.SlotOf(c.Args[i]), c.DB, c.Args[i])
+	slot := c.Slot
+	if c.Row.keyed != keyOne {
+		slot = c.SlotOf(c.Args[i])
+	}
+	c.KS.SetRef(&r, slot, c.DB, c.Args[i])
+	return r
 }
 
 // lookupMode adjusts m for CLIENT NO-TOUCH and for replicas.

@@ -7,6 +7,7 @@ import (
 	"github.com/ringcache/ringcache/internal/bus"
 	"github.com/ringcache/ringcache/internal/prefetch"
 	"github.com/ringcache/ringcache/ring"
+	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
 	"github.com/ringcache/ringcache/server/internal/storage/store"
 	"github.com/ringcache/ringcache/server/resp"
@@ -16,8 +17,9 @@ import (
 // batches. Prefetching the keys of the next requests lets their misses overlap. It is only a hint: the requests are
 // still parsed and routed as usual.
 type lookahead struct {
-	keys [store.MaxPrefetch][]byte
-	refs store.Lookahead
+	keys  [store.MaxPrefetch][]byte
+	hints [store.MaxPrefetch]command.KeyHint
+	refs  store.Lookahead
 }
 
 // prefetch loads the per-slot state that a command needs into the CPU cache.
@@ -29,27 +31,41 @@ func (e *Executor) prefetch(slot uint16) {
 	}
 }
 
-// PrefetchRequests prefetches the keys of rd's next requests. It returns how many to run before the next call (>= 1).
-func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) int {
+// PrefetchRequests prefetches the keys of rd's next requests. It returns a hint for each request to run before the next
+// call, and at least one.
+func (e *Executor) PrefetchRequests(rd *resp.Reader, db int) []command.KeyHint {
 	a := &e.lookahead
 	n := rd.Ahead(a.keys[:])
+	keys, hints := a.keys[:n], a.hints[:max(n, 1)]
 	if n < 2 || !e.view.Leased { // a node does not know the hash seed before it has joined
-		return max(n, 1)
+		clear(hints)
+		return hints
 	}
-	var last []byte
-	for _, key := range a.keys[:n] {
-		if key == nil || bytes.Equal(key, last) { // the commands of a transaction often have the same key
-			continue
-		}
-		last = key
-		if slot := ring.SlotOf(key); e.view.RemotePrimary(slot) < 0 {
-			e.prefetch(slot)
-			a.refs.Add(e.Ctx.KS, slot, db, key)
+	for i, key := range keys {
+		hints[i].Set(key, ring.SlotOf(key))
+	}
+	var local [store.MaxPrefetch]bool
+	for i := range hints { // in a loop of their own, these cache misses overlap too
+		local[i] = e.view.RemotePrimary(hints[i].Slot) < 0
+	}
+	last := -1 // the commands of a transaction often have the same key
+	for i, key := range keys {
+		if h := &hints[i]; key != nil && local[i] && (last < 0 || h.Slot != hints[last].Slot || !bytes.Equal(key, keys[last])) {
+			e.prefetch(h.Slot)
+			h.Hash, h.Hashed, last = a.refs.Add(e.Ctx.KS, h.Slot, db, key), true, i
 		}
 	}
-	clear(a.keys[:n])
+	clear(keys)
 	a.refs.Prefetch(e.Ctx.KS)
-	return n
+	return hints
+}
+
+// SlotOf returns the slot of a key of the request that is being dispatched.
+func (e *Executor) SlotOf(key []byte) uint16 {
+	if h := e.Ctx.Hint; h.Describes(key) {
+		return h.Slot
+	}
+	return ring.SlotOf(key)
 }
 
 // PrefetchFrames is [Executor.PrefetchRequests] for the request frames at the start of p.

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"github.com/ringcache/ringcache/ring"
 	"github.com/ringcache/ringcache/server/internal/command"
 	"github.com/ringcache/ringcache/server/internal/dispatch/proxy"
 	"github.com/ringcache/ringcache/server/internal/dispatch/request"
@@ -134,7 +133,7 @@ func (s *Session) hasBlockedCommand() bool {
 // tryOneKey is the fast path for single-key commands. It calls the executor or the link directly.
 func (s *Session) tryOneKey(row *command.Row, args [][]byte, raw []byte) parkReason {
 	mgr := s.mgr
-	slot := ring.SlotOf(args[row.FirstKey])
+	slot := mgr.exec.SlotOf(args[row.FirstKey])
 	if row.Has(command.Write) {
 		s.wrote.add(slot)
 	}

@@ -140,9 +140,9 @@ func (s *Session) blocked() bool {
 func (s *Session) run() {
 	late, start := s.hangup.late(), s.c.Produced()
 	var ended clock.Ticks // end of the previous command, if nothing else has run since
-	for prefetched := 0; !s.blocked(); prefetched-- {
-		if prefetched == 0 {
-			prefetched, ended = s.mgr.exec.PrefetchRequests(&s.rd, s.caller.DB), 0
+	for hints := []command.KeyHint(nil); !s.blocked(); hints = hints[1:] {
+		if len(hints) == 0 {
+			hints, ended = s.mgr.exec.PrefetchRequests(&s.rd, s.caller.DB), 0
 		}
 		cmd, ok, err := s.rd.Next()
 		if err != nil {
@@ -168,7 +168,12 @@ func (s *Session) run() {
 		if s.long.value != nil {
 			s.long.execLong(cmd.Args, cmd.Raw)
 		} else {
+			c, unread := &s.mgr.exec.Ctx, s.rd.Buffered()
+			c.Hint = &hints[0]
 			s.exec(cmd.Args, cmd.Raw)
+			if c.Hint = nil; s.rd.Buffered() != unread { // a pipelined group took the next requests
+				hints = hints[:1]
+			}
 		}
 		if ended = s.mgr.exec.Ended(); s.c.FlushIfLarge() {
 			if ended = 0; !s.flow.pace(start) {

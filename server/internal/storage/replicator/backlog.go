@@ -178,7 +178,7 @@ func (rep *Replicator) applySome(t *target, slot uint16, b *backlog) (long [][]b
 func (rep *Replicator) markDiverged(slot uint16) {
 	rep.inbound.Unfollow(rep.positions.Invalidate(slot), slot)
 	if o, ok := rep.isPrimary(slot); ok {
-		for _, f := range o.sets[o.setOf[slot]] {
+		for _, f := range o.streamsOf(slot) {
 			f.sender.ForceFullSync(slot)
 		}
 	}

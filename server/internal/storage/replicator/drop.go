@@ -31,7 +31,7 @@ func (rep *Replicator) awaitsAttach(o *routes, slot uint16) bool {
 	if rep.epoch.Load() < o.term[slot] {
 		return true // the streams do not have the map yet
 	}
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if f.sender.AwaitsAttach(slot) {
 			return true
 		}

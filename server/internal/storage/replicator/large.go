@@ -70,7 +70,7 @@ func (rep *Replicator) rolledBack(slot uint16) {
 	if o == nil {
 		return
 	}
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if !f.sender.Syncing(slot) {
 			continue
 		}

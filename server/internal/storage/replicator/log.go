@@ -107,7 +107,7 @@ func (rep *Replicator) withholdEffect(o *routes, slot uint16, db int, args [][]b
 	if w := rep.watched[slot%store.Shards]; w != nil {
 		rep.eachWatched(w, slot, db, args, func(last *lastChange) { l.watched = append(l.watched, last) })
 	}
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if f.sender.Syncing(slot) {
 			f.touch(slot, db, args)
 		}
@@ -156,7 +156,7 @@ func (rep *Replicator) resumeSyncs(slot uint16) {
 	if !ok || rep.positions.Busy(slot) {
 		return
 	}
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if f.sender.ResumeSync(slot) && f.posted.CompareAndSwap(false, true) && !f.l.ev.Post(f.pumpPosted) {
 			f.posted.Store(false)
 		}
@@ -174,7 +174,7 @@ func (l *Log) Append(slot uint16, e txn.Entry) {
 	if followed != 0 {
 		c.inbound.Unfollow(followed, slot)
 	}
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		f.sender.AppendEntry(slot, &e, applied)
 	}
 	switch e.Kind {
@@ -234,7 +234,7 @@ func (l *Log) Unready(slot uint16) bool {
 // send its position to a replica. An earlier entry would make identical replicas look diverged. It needs no latch.
 func (l *Log) Promoting(slot uint16) bool {
 	o, ok := l.rep.isPrimary(slot)
-	return ok && (l.rep.backlogs.has(slot) || slices.ContainsFunc(o.sets[o.setOf[slot]], func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
+	return ok && (l.rep.backlogs.has(slot) || slices.ContainsFunc(o.streamsOf(slot), func(f *outStream) bool { return f.sender.AwaitsAttach(slot) }))
 }
 
 // HasBacklog reports whether a slot has unapplied effects. It needs no latch.
@@ -264,7 +264,7 @@ func (l *Log) LastIndex(slot uint16) uint64 {
 	}
 	var scratch [4]endMark
 	needs := scratch[:0]
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if n := (endMark{sender: f.sender, end: f.sender.Last(slot)}); !n.passed(slot) {
 			needs = append(needs, n)
 		}

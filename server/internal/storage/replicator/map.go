@@ -22,6 +22,14 @@ type routes struct {
 	setIndex map[[ring.MaxReplicas]ring.Index]uint16 // replica list -> index into sets; only SetMap uses it
 }
 
+// streamsOf returns the streams to a slot's replicas.
+func (o *routes) streamsOf(slot uint16) []*outStream {
+	if len(o.sets) <= 2 { // no slot has a replica; this saves a cache miss
+		return nil
+	}
+	return o.sets[o.setOf[slot]]
+}
+
 // next returns the routes for m, in which the caller must still fill in the changed slots.
 func (o *routes) next(m *ring.Map, self ring.Index) (n *routes, changed *ring.SlotSet, sameNodes bool) {
 	if o != nil {

@@ -25,7 +25,7 @@ func (rep *Replicator) PreSend(slot uint16, arg []byte, have int, onDone func())
 	a := &PreSend{onDone: onDone}
 	a.left.Store(1)
 	o := rep.out.Load()
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		a.left.Add(1)
 		if p := f.sender.PreSend(slot, arg, have, a.finishOne); p != nil {
 			a.transfers = append(a.transfers, transfer{f, p})

@@ -127,7 +127,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 	if w := rep.watched[slot%store.Shards]; w != nil && (by == nil || !by.noOps) {
 		rep.recordChange(w, by, slot, db, args)
 	}
-	set := o.sets[o.setOf[slot]]
+	set := o.streamsOf(slot)
 	for _, f := range set {
 		if f.sender.Syncing(slot) {
 			f.touch(slot, db, args)
@@ -158,7 +158,7 @@ func (rep *Replicator) Effect(slot uint16, db int, args [][]byte) {
 // send appends effects, followed by rest, to a slot's streams. The caller must hold the slot's latch.
 func (rep *Replicator) send(slot uint16, effects, rest []byte) {
 	o := rep.out.Load()
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		f.sender.AppendWith(slot, effects, rest)
 	}
 }
@@ -180,7 +180,7 @@ func (rep *Replicator) Quiescent(slot uint16) bool {
 		return false
 	}
 	o := rep.out.Load()
-	for _, f := range o.sets[o.setOf[slot]] {
+	for _, f := range o.streamsOf(slot) {
 		if f.sender.Waits(slot) && (f.sender.Last(slot) > f.sender.Acked() || f.sender.Unverified(slot)) {
 			return false
 		}
@@ -243,7 +243,7 @@ func (rep *Replicator) Prefetch(slot uint16) {
 	rep.positions.Prefetch(slot)
 	if o := rep.out.Load(); o != nil {
 		prefetch.Line(unsafe.Pointer(&o.term[slot]))
-		for _, f := range o.sets[o.setOf[slot]] {
+		for _, f := range o.streamsOf(slot) {
 			f.sender.Prefetch(slot)
 		}
 	}

@@ -23,6 +23,12 @@ func (ks *Keyspace) Ref(slot uint16, db int, key []byte) Ref {
 	return Ref{Slot: slot, DB: db, Hash: ks.hash(key), Key: key}
 }
 
+// SetRef is [Keyspace.Ref] for hot paths. Copying a Ref right after its fields were written stalls the CPU.
+func (ks *Keyspace) SetRef(r *Ref, slot uint16, db int, key []byte) {
+	r.Hash = ks.hash(key)
+	r.Slot, r.DB, r.Key = slot, db, key
+}
+
 // Item is a handle to one key and its value. It is valid under the slot's latch, until that key changes.
 type Item struct {
 	e  entry

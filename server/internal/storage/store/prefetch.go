@@ -46,10 +46,12 @@ type Lookahead struct {
 	n    int
 }
 
-// Add adds a key. The capacity is MaxPrefetch.
-func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) {
-	a.refs[a.n] = ks.Ref(slot, db, key)
+// Add adds a key, and returns its hash. The capacity is MaxPrefetch.
+func (a *Lookahead) Add(ks *Keyspace, slot uint16, db int, key []byte) uint64 {
+	r := &a.refs[a.n]
+	ks.SetRef(r, slot, db, key)
 	a.n++
+	return r.Hash
 }
 
 // Prefetch prefetches the collected keys and resets a.

@@ -84,9 +84,10 @@ func benchmarkUsers(b *testing.B) {
 	tenPatterns := "~cart:* ~feed:* ~job:* ~lock:* ~order:* ~page:* ~rate:* ~session:* ~user:* ~key:*"
 	results := newCostTable("baseline "+beforeUsers, "unrestricted user", "ten key patterns")
 	runTrials(130*time.Second, func() {
-		old, current := NewNode(b, "--threads", "1"), NewNode(b, "--threads", "1")
+		// Each has its own process, so that all have equally many connections and equally cold caches.
+		old, all, ten := NewNode(b, "--threads", "1"), NewNode(b, "--threads", "1"), NewNode(b, "--threads", "1")
 		old.program = baseline
-		for _, n := range []*Node{old, current} {
+		for _, n := range []*Node{old, all, ten} {
 			n.Start()
 			defer n.Kill()
 		}
@@ -101,7 +102,7 @@ func benchmarkUsers(b *testing.B) {
 			}
 			return newCostClient(b, n.PID(), dial, "AUTH "+user+" secret\r\n")
 		}
-		results.trial(18, 12*time.Millisecond, connect(old, "", ""), connect(current, "all", "~*"), connect(current, "ten", tenPatterns))
+		results.trial(18, 12*time.Millisecond, connect(old, "", ""), connect(all, "all", "~*"), connect(ten, "ten", tenPatterns))
 	})
 	results.print("targets: CPU ratio below 1.01 if unrestricted, below 1.10 with patterns")
 }
